@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/vfs/crashfs"
 	"github.com/seglog/seglog/internal/vfs/faultfs"
 )
@@ -39,16 +40,16 @@ func (h *heard) events() seglog.Events {
 func TestALogTellsWhatHappens(t *testing.T) {
 	var h heard
 	var text bytes.Buffer
-	opts := quick
+	opts := testkit.Quick
 	opts.Events = h.events()
 	opts.Logger = slog.New(slog.NewTextHandler(&text, nil))
 	dir := filepath.Join(t.TempDir(), "orders-0")
 	l, err := seglog.Open(dir, opts)
 	require.NoError(t, err)
-	appendEach(t, l, many(10, 1)...)
+	testkit.AppendEach(t, l, testkit.Many(10, 1)...)
 	_, err = l.Roll()
 	require.NoError(t, err)
-	appendEach(t, l, many(5, 100)...)
+	testkit.AppendEach(t, l, testkit.Many(5, 100)...)
 	require.NoError(t, l.DeleteBefore(10))
 	require.NoError(t, l.Close())
 	require.Len(t, h.opened, 1)
@@ -58,13 +59,13 @@ func TestALogTellsWhatHappens(t *testing.T) {
 	require.Equal(t, int64(10), h.removed[0].Start)
 	require.Contains(t, text.String(), "removed segments")
 
-	edit(t, segmentFile(dir, 10, ".log"), func(b []byte) []byte {
+	testkit.Edit(t, testkit.SegmentFile(dir, 10, ".log"), func(b []byte) []byte {
 		b[len(b)/2] ^= 1
 		return b
 	})
 	l, err = seglog.Open(dir, seglog.Options{ReadOnly: true, Events: h.events()})
 	require.NoError(t, err)
-	_, damage := offsetsFrom(t, l, 10)
+	_, damage := testkit.OffsetsFrom(t, l, 10)
 	require.Equal(t, damage, h.damaged)
 	require.NoError(t, l.Close())
 }

@@ -1,0 +1,164 @@
+package testkit
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// CopyDir copies the plain files of a directory, without the lock, and with
+// their times.
+func CopyDir(t TB, from, to string) string {
+	t.Helper()
+	require.NoError(t, os.MkdirAll(to, 0o755))
+	entries, err := os.ReadDir(from)
+	require.NoError(t, err)
+	// The state first: who flushes meanwhile moves the recovery point when the files below
+	// are as they stay, and not before.
+	slices.SortStableFunc(entries, func(a, b fs.DirEntry) int {
+		state := func(e fs.DirEntry) bool { return strings.HasPrefix(e.Name(), "seglog.state") }
+		switch {
+		case state(a) == state(b):
+			return 0
+		case state(a):
+			return -1
+		}
+		return 1
+	})
+	for _, e := range entries {
+		if e.IsDir() || e.Name() == ".lock" {
+			continue
+		}
+		path := filepath.Join(from, e.Name())
+		info, err := e.Info()
+		if errors.Is(err, fs.ErrNotExist) {
+			continue // a temporary file of a writer at work
+		}
+		require.NoError(t, err)
+		data, err := os.ReadFile(path)
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		require.NoError(t, err)
+		out := filepath.Join(to, e.Name())
+		require.NoError(t, os.WriteFile(out, data, 0o644))
+		require.NoError(t, os.Chtimes(out, info.ModTime(), info.ModTime()))
+	}
+	return to
+}
+
+func SegmentFile(dir string, base int64, suffix string) string {
+	return filepath.Join(dir, fmt.Sprintf("%020d%s", base, suffix))
+}
+
+// WriteLog writes a .log of the given pieces.
+func WriteLog(t TB, dir string, base int64, pieces ...[]byte) string {
+	t.Helper()
+	require.NoError(t, os.MkdirAll(dir, 0o755))
+	path := SegmentFile(dir, base, ".log")
+	require.NoError(t, os.WriteFile(path, bytes.Join(pieces, nil), 0o644))
+	return path
+}
+
+func ReadFile(t TB, path string) []byte {
+	t.Helper()
+	data, err := os.ReadFile(path)
+	require.NoError(t, err)
+	return data
+}
+
+func WriteFile(t TB, path string, data []byte) {
+	t.Helper()
+	require.NoError(t, os.WriteFile(path, data, 0o644))
+}
+
+// Edit changes a file in place.
+func Edit(t TB, path string, change func([]byte) []byte) {
+	t.Helper()
+	WriteFile(t, path, change(ReadFile(t, path)))
+}
+
+func FileSize(t TB, path string) int64 {
+	t.Helper()
+	info, err := os.Stat(path)
+	require.NoError(t, err)
+	return info.Size()
+}
+
+// Names lists a directory without the files every log has for itself.
+func Names(t TB, dir string) []string {
+	t.Helper()
+	entries, err := os.ReadDir(dir)
+	require.NoError(t, err)
+	list := []string{}
+	for _, e := range entries {
+		if e.Name() != ".lock" && !strings.HasPrefix(e.Name(), "seglog.state") {
+			list = append(list, e.Name())
+		}
+	}
+	return list
+}
+
+// Trace is what must not change in a file that nobody wrote to.
+type Trace struct {
+	Info fs.FileInfo
+	Data string
+}
+
+// Traces are those of every file of a directory, but for the two of every log.
+func Traces(t TB, dir string) map[string]Trace {
+	t.Helper()
+	all := map[string]Trace{}
+	for _, name := range Names(t, dir) {
+		path := filepath.Join(dir, name)
+		info, err := os.Stat(path)
+		require.NoError(t, err)
+		tr := Trace{Info: info}
+		if info.Mode().IsRegular() {
+			tr.Data = string(ReadFile(t, path))
+		}
+		all[name] = tr
+	}
+	return all
+}
+
+// RequireUntouched compares names, bytes, times and identity of files.
+func RequireUntouched(t TB, dir string, before map[string]Trace) {
+	t.Helper()
+	after := Traces(t, dir)
+	for name, was := range before {
+		is, ok := after[name]
+		require.True(t, ok, "%s is gone", name)
+		require.Equal(t, was.Data, is.Data, "bytes of %s", name)
+		require.Equal(t, was.Info.ModTime(), is.Info.ModTime(), "modification time of %s", name)
+		require.True(t, os.SameFile(was.Info, is.Info), "%s is another file now", name)
+	}
+	require.Len(t, after, len(before), "files have come: %v", Names(t, dir))
+}
+
+// Age sets the modification time of every file back.
+func Age(t TB, dir string, by time.Duration) {
+	t.Helper()
+	then := time.Now().Add(-by).Truncate(time.Second)
+	for _, name := range Names(t, dir) {
+		require.NoError(t, os.Chtimes(filepath.Join(dir, name), then, then))
+	}
+}
+
+// RemoveState removes what a log remembers of itself, both copies.
+func RemoveState(t TB, dir string) {
+	t.Helper()
+	files, err := filepath.Glob(filepath.Join(dir, "seglog.state*"))
+	require.NoError(t, err)
+	for _, path := range files {
+		require.NoError(t, os.Remove(path))
+	}
+}

@@ -1,0 +1,176 @@
+package testkit
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/logtest"
+	"github.com/stretchr/testify/require"
+)
+
+// AheadLog is a log on a disk in memory, where there can be room ahead on every system.
+type AheadLog struct {
+	*seglog.Log
+	t    *testing.T
+	Disk *logtest.Disk
+	Next int
+}
+
+func OpenAhead(t *testing.T, disk *logtest.Disk, opts seglog.Options) *AheadLog {
+	t.Helper()
+	opts.FS = disk.FS()
+	l, err := seglog.Open("log", opts)
+	require.NoError(t, err)
+	t.Cleanup(func() { l.Close() })
+	return &AheadLog{Log: l, t: t, Disk: disk}
+}
+
+// Fill appends n records, each a batch of about 180 bytes.
+func (l *AheadLog) Fill(n int) {
+	l.t.Helper()
+	for range n {
+		l.Next++
+		_, err := l.Append([]seglog.Record{{Timestamp: 5, Value: fmt.Appendf(nil, "%0100d", l.Next)}}, nil)
+		require.NoError(l.t, err)
+	}
+}
+
+var Roomy = seglog.Options{Sync: seglog.SyncNever, TimestampAfterMax: -1, AheadBytes: 64 << 10}
+
+type ExpectedLookup struct {
+	Timestamp, Offset, Found int64
+}
+
+// FirstSince is the definition of a look-up by time.
+func FirstSince(records []seglog.Record, timestamp int64) ExpectedLookup {
+	for _, r := range records {
+		if r.Timestamp >= timestamp && r.Timestamp >= 0 {
+			return ExpectedLookup{timestamp, r.Offset, r.Timestamp}
+		}
+	}
+	return ExpectedLookup{timestamp, -1, -1}
+}
+
+// Dense indexes every batch but the first of a segment.
+var Dense = seglog.Options{IndexIntervalBytes: 1, Sync: seglog.SyncNever, TimestampAfterMax: -1}
+
+// SealedAndActive is a closed log of two segments, 0 sealed and 10 active, ten
+// small batches each, every one indexed. Timestamps are those of the offsets
+// plus start.
+func SealedAndActive(t testing.TB, start int64) string {
+	t.Helper()
+	dir := filepath.Join(t.TempDir(), "orders-0")
+	l, err := seglog.Open(dir, Dense)
+	require.NoError(t, err)
+	AppendEach(t, l, Many(10, start)...)
+	_, err = l.Roll()
+	require.NoError(t, err)
+	AppendEach(t, l, Many(10, start+10)...)
+	CloseLog(t, l)
+	return dir
+}
+
+// RequireTwenty looks up all that sealedAndActive has written.
+func RequireTwenty(t testing.TB, l *seglog.Log, start int64) {
+	t.Helper()
+	require.Equal(t, Span(0, 19), OffsetsOf(ReadAll(t, l, 0)))
+	for o := range int64(20) {
+		r, err := l.Get(o)
+		require.NoError(t, err)
+		require.Equal(t, start+o, r.Timestamp)
+		require.Equal(t, o, OffsetForTime(t, l, start+o))
+	}
+	require.Equal(t, int64(-1), OffsetForTime(t, l, start+20))
+}
+
+func OffsetsOf(records []seglog.Record) []int64 {
+	list := []int64{}
+	for _, r := range records {
+		list = append(list, r.Offset)
+	}
+	return list
+}
+
+// Noise looks random and is the same each time.
+func Noise(n int) []byte {
+	b := make([]byte, n)
+	x := uint64(88172645463325252)
+	for i := range b {
+		x ^= x << 13
+		x ^= x >> 7
+		x ^= x << 17
+		b[i] = byte(x >> 32)
+	}
+	return b
+}
+
+// Meanwhile is a context that has something done when it is asked for the second time
+// whether it has ended: while a log is being read.
+type Meanwhile struct {
+	context.Context
+	Asked int
+	Do    func()
+}
+
+func (m *Meanwhile) Err() error {
+	if m.Asked++; m.Asked == 2 {
+		m.Do()
+	}
+	return m.Context.Err()
+}
+
+// OpenBeside opens a log once more, as another process does that only reads.
+func OpenBeside(t *testing.T, l *seglog.Log, opts seglog.Options) *seglog.Log {
+	t.Helper()
+	opts.ReadOnly = true
+	return OpenLog(t, l.Dir(), opts)
+}
+
+// FiveSegments appends 5 segments of 10 records to a log, the last one active.
+func FiveSegments(t *testing.T, l *seglog.Log) {
+	t.Helper()
+	for i := range int64(5) {
+		if i > 0 {
+			Roll(t, l)
+		}
+		AppendEach(t, l, Many(10, 10*i)...)
+	}
+}
+
+// SegmentsIn is how many segments of a directory are there that were not removed.
+func SegmentsIn(t *testing.T, disk *logtest.Disk, dir string) (n int) {
+	t.Helper()
+	names, err := disk.ReadDir(dir)
+	require.NoError(t, err)
+	for _, name := range names {
+		if strings.HasSuffix(name, ".log") {
+			n++
+		}
+	}
+	return n
+}
+
+const Day = 24 * time.Hour
+
+// Kafka returns a path below testdata/kafka, where the files of real brokers are.
+func Kafka(elem ...string) string {
+	return filepath.Join(moduleRoot(), "testdata", "kafka", filepath.Join(elem...))
+}
+
+// moduleRoot is the nearest directory above the test's own that has Kafka's files.
+var moduleRoot = sync.OnceValue(func() string {
+	dir, _ := os.Getwd()
+	for ; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		if _, err := os.Stat(filepath.Join(dir, "testdata", "kafka", "README.md")); err == nil {
+			break
+		}
+	}
+	return dir
+})

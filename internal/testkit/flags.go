@@ -1,0 +1,38 @@
+package testkit
+
+import (
+	"flag"
+	"time"
+
+	_ "pgregory.net/rapid" // so that every package of tests accepts its flags
+)
+
+var RaceRounds = flag.Int("race.rounds", 1, "how many times longer the tests of readers and writers at once take")
+
+var (
+	CrashStates = flag.Int("crash.states", 8, "disk states to try at each crash point")
+	FaultsEvery = flag.Int("faults.every", 5, "of the failures of calls that take long to try, try every nth; 1 tries them all")
+	CrashSeeds  = flag.Uint64("crash.seeds", 4, "random histories to try")
+)
+
+var (
+	HandleLogs     = flag.Int("handles.logs", 15, "logs of which each segment is read")
+	HandleSegments = flag.Int("handles.segments", 20, "segments of each of them")
+)
+
+var (
+	Histories    = flag.Int("histories", 100, "random histories of failures and crashes to try")
+	HistorySeeds = flag.Uint64("histories.from", 1, "seed of the first")
+)
+
+var KillRounds = flag.Int("kill.rounds", 25, "how often to kill a writing process")
+
+var SoakTime = flag.Duration("soak", 2*time.Second, "how long appenders, readers and all the rest work on one log")
+
+// The models do real I/O, so plain runs try fewer histories than rapid's hundred.
+// The command line is parsed later, and overrides this.
+func init() {
+	if err := flag.Set("rapid.checks", "30"); err != nil {
+		panic(err)
+	}
+}

@@ -1,0 +1,117 @@
+package append_test
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit"
+)
+
+// appendedAhead opens a log and appends until there is room ahead; false, with the reason
+// in the test's log, on a file system that is not mapped.
+func appendedAhead(t *testing.T, opts seglog.Options) (l *seglog.Log, file string, ok bool) {
+	t.Helper()
+	l = testkit.OpenLog(t, filepath.Join(t.TempDir(), "orders-0"), opts)
+	testkit.AppendEach(t, l, testkit.Many(300, 1000)...)
+	file = testkit.SegmentFile(l.Dir(), 0, ".log")
+	if testkit.FileSize(t, file) == testkit.Stats(t, l).Size {
+		t.Logf("NOT TESTED: %s is not on a file system that is written to through memory", l.Dir())
+		return l, file, false
+	}
+	return l, file, true
+}
+
+// Someone who cuts the file of a log that is being written to takes the memory away
+// beneath it. That is an error of the next append, or of the next sync at the latest; the
+// process goes on, and the log goes on when it was opened again.
+func TestAFileThatIsCutUnderItsWriterIsAnError(t *testing.T) {
+	for _, row := range []struct {
+		name string
+		left func(size int64) int64
+	}{
+		{"to nothing", func(int64) int64 { return 0 }},
+		{"to a page", func(int64) int64 { return 4096 }},
+		{"in the last batch's length", func(size int64) int64 { return size - 80 }},
+		{"in the last batch", func(size int64) int64 { return size - 3 }},
+	} {
+		t.Run(row.name, func(t *testing.T) {
+			l, file, ok := appendedAhead(t, seglog.Options{Sync: seglog.SyncNever, TimestampAfterMax: -1, AheadBytes: 32 << 10})
+			if !ok {
+				return
+			}
+			left := row.left(testkit.Stats(t, l).Size)
+			require.NoError(t, os.Truncate(file, left))
+			_, err := l.Append(testkit.Many(1, 2000), nil)
+			if err == nil {
+				err = l.Sync()
+			}
+			require.ErrorIs(t, err, seglog.ErrFailed)
+			require.ErrorIs(t, testkit.Stats(t, l).Failed, seglog.ErrCorrupt)
+			_, err = l.Append(testkit.Many(1, 2000), nil)
+			require.ErrorIs(t, err, seglog.ErrFailed)
+			l.Close()
+			require.LessOrEqual(t, testkit.FileSize(t, file), max(left, 1), "it is not made longer")
+
+			l = testkit.OpenLog(t, l.Dir(), testkit.Quick)
+			end := l.Offsets().End
+			require.Less(t, end, int64(301))
+			require.Equal(t, testkit.Span(0, end-1), testkit.OffsetsOf(testkit.ReadAll(t, l, 0)))
+			testkit.AppendEach(t, l, testkit.Many(5, 3000)...)
+			testkit.CloseLog(t, l)
+			testkit.RequireSound(t, l.Dir())
+		})
+	}
+}
+
+func TestSomeoneElsesBytesBehindTheEndAreAnErrorAndStay(t *testing.T) {
+	for _, row := range []struct {
+		name   string
+		usedUp bool
+	}{{"in the room ahead", false}, {"where the next append makes room", true}} {
+		t.Run(row.name, func(t *testing.T) {
+			l, file, ok := appendedAhead(t, seglog.Options{Sync: seglog.SyncNever, TimestampAfterMax: -1, AheadBytes: 32 << 10})
+			if !ok {
+				return
+			}
+			for size := int64(0); row.usedUp && testkit.FileSize(t, file)-testkit.Stats(t, l).Size >= size; {
+				before := testkit.Stats(t, l).Size
+				testkit.AppendEach(t, l, testkit.Many(1, 2000)...)
+				size = testkit.Stats(t, l).Size - before
+			}
+			end := l.Offsets().End
+			f, err := os.OpenFile(file, os.O_WRONLY, 0)
+			require.NoError(t, err)
+			_, err = f.WriteAt(testkit.PlainBatch(t, end, end+1), testkit.Stats(t, l).Size)
+			require.NoError(t, err)
+			require.NoError(t, f.Close())
+			_, err = l.Append(testkit.Many(1, 2000), nil)
+			require.ErrorIs(t, err, seglog.ErrFailed)
+			l.Close()
+			l = testkit.OpenLog(t, l.Dir(), testkit.Quick)
+			require.EqualValues(t, end+2, l.Offsets().End)
+		})
+	}
+}
+
+// On a file system that is mapped, what is synced is what was appended through memory:
+// a copy of the files, as another process sees them, has all of it.
+func TestWhatIsAppendedThroughMemoryIsInTheFile(t *testing.T) {
+	l, _, ok := appendedAhead(t, seglog.Options{AheadBytes: 16 << 10, TimestampAfterMax: -1})
+	if !ok {
+		return
+	}
+	for i := range 20 {
+		testkit.AppendEach(t, l, testkit.Many(30, int64(2000+i))...)
+		end := l.Offsets().End
+		view := testkit.OpenLog(t, l.Dir(), seglog.Options{ReadOnly: true})
+		require.Equal(t, end, view.Offsets().End)
+		require.Equal(t, testkit.ReadAll(t, l, 0), testkit.ReadAll(t, view, 0))
+		testkit.CloseLog(t, view)
+	}
+	copied := testkit.OpenLog(t, testkit.Crash(t, l), testkit.Quick)
+	require.Equal(t, testkit.ReadAll(t, l, 0), testkit.ReadAll(t, copied, 0))
+}

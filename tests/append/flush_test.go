@@ -1,0 +1,62 @@
+package append_test
+
+import (
+	"runtime"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/vfs"
+)
+
+// A writer may roll faster than snapshots can be written. Here one roll comes with each.
+func TestDeleteBeforeDoesNotWaitForSnapshotsOfLaterRolls(t *testing.T) {
+	const enough = 500 // of an endless number
+	var l *seglog.Log
+	var rolls atomic.Int32
+	roll := func() bool {
+		n := rolls.Add(1)
+		if n > enough {
+			return false
+		}
+		_, err := l.Append(testkit.Many(1, 1), &seglog.AppendOptions{Producer: &seglog.Producer{ID: int64(n)}})
+		if err == nil {
+			_, err = l.Roll()
+		}
+		return err == nil
+	}
+	opts := testkit.Quick
+	opts.FS = &testkit.SnapshotHook{FS: vfs.OS, Hook: func() { roll() }}
+	l = testkit.OpenLog(t, t.TempDir(), opts)
+	require.True(t, roll())
+	require.NoError(t, l.DeleteBefore(1))
+	require.Less(t, rolls.Swap(enough), int32(enough), "rolls until it returned")
+}
+
+func TestRollsThatComeFasterThanTheyAreFlushedShareOneFlush(t *testing.T) {
+	flushes := func() int {
+		stacks := make([]byte, 4<<20)
+		return strings.Count(string(stacks[:runtime.Stack(stacks, true)]), "(*Log).flushSealed(")
+	}
+	opts := testkit.Quick
+	stuck := make(chan struct{})
+	opts.FS = &testkit.SnapshotHook{FS: vfs.OS, Hook: func() { <-stuck }}
+	var last atomic.Int64
+	opts.Events.Sealed = func(next int64) { last.Store(next) }
+	l := testkit.OpenLog(t, t.TempDir(), opts)
+	others := flushes() // of logs that tests of crashes have left as they were
+	for i := range int64(50) {
+		_, err := l.Append(testkit.Many(1, 1), &seglog.AppendOptions{Producer: &seglog.Producer{ID: i}})
+		require.NoError(t, err)
+		_, err = l.Roll()
+		require.NoError(t, err)
+	}
+	require.LessOrEqual(t, flushes(), others+2, "one that is under way, and one that waits for it")
+	close(stuck)
+	testkit.CloseLog(t, l)
+	require.EqualValues(t, 50, last.Load(), "and all is told")
+}

@@ -1,0 +1,76 @@
+package read_test
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit"
+)
+
+// asked counts how often a context is asked whether it has ended.
+type asked struct {
+	context.Context
+	times *atomic.Int64
+}
+
+func (a asked) Err() error {
+	a.times.Add(1)
+	return a.Context.Err()
+}
+
+// An end of what can be read may lie above the last record that can: inside a batch.
+func TestAFollowerRestsWhereNothingCanBeReadBelowTheEnd(t *testing.T) {
+	for name, tt := range map[string]struct {
+		opts seglog.Options
+		hold func(l *seglog.Log) error
+		free func(l *seglog.Log) error
+		want error
+	}{
+		"a log cut inside a batch": {
+			hold: func(l *seglog.Log) error { return l.TruncateTo(15) },
+			free: func(l *seglog.Log) error { _, err := testkit.AppendStamped(l, 1); return err },
+		},
+		"a log cut inside a batch, of which the rest is deleted": {
+			hold: func(l *seglog.Log) error { return l.TruncateTo(15) },
+			free: func(l *seglog.Log) error { return l.DeleteBefore(15) },
+			want: seglog.ErrOffsetOutOfRange,
+		},
+		"a high watermark inside a batch": {
+			opts: seglog.Options{Replicated: true},
+			hold: func(l *seglog.Log) error { _, err := l.SetHighWatermark(15); return err },
+			free: func(l *seglog.Log) error { _, err := l.SetHighWatermark(20); return err },
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			testkit.RequireNoLeak(t)
+			l := testkit.OpenLog(t, t.TempDir(), tt.opts)
+			for range 2 {
+				_, err := testkit.AppendStamped(l, 10)
+				require.NoError(t, err)
+			}
+			require.NoError(t, tt.hold(l))
+			ctx := asked{t.Context(), new(atomic.Int64)}
+			came := make(chan error, 1)
+			go func() {
+				for r, err := range l.Records(ctx, 10, &seglog.IterOptions{Follow: true}) {
+					if err == nil {
+						err = testkit.StampedError(r)
+					}
+					came <- err
+					return
+				}
+			}()
+			time.Sleep(100 * time.Millisecond) // a follower that does not rest asks thousands of times
+			require.Less(t, ctx.times.Load(), int64(100))
+			require.Empty(t, came)
+			require.NoError(t, tt.free(l))
+			require.ErrorIs(t, <-came, tt.want)
+			require.NoError(t, l.Close())
+		})
+	}
+}
