@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/deletions"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/segment"
@@ -55,6 +56,8 @@ type Dir struct {
 	maintenance maintenance
 	cleaner     *Cleaner
 	topics      topics
+	deletions   *deletions.List
+	serial      atomic.Int64 // of the newest partition
 
 	places     *segment.Places
 	open       atomic.Int64 // segments whose files are open, of all logs
@@ -91,6 +94,9 @@ type partition struct {
 	topicPartition
 	dir  *Dir
 	path string
+
+	serial  int64
+	topicID atomic.Pointer[[16]byte] // nil until partition.metadata was read
 
 	mu   sync.Mutex          // held while the log is opened, closed or deleted
 	log  atomic.Pointer[Log] // the last one opened; written under mu
@@ -142,6 +148,7 @@ func openDir(path string, opts DirOptions) (*Dir, error) {
 	}
 	d := &Dir{path: path, opts: opts, places: segment.NewPlaces(opts.LookupBytes), brokerEpoch: -1}
 	d.mu.partitions = map[topicPartition]*partition{}
+	d.deletions = deletions.New(opts.FS, path)
 	if d.cleaner, err = d.newCleaner(); err != nil {
 		return nil, err
 	}
@@ -196,6 +203,9 @@ func (d *Dir) start() error {
 		return err
 	}
 	if err := d.list(); err != nil {
+		return err
+	}
+	if err := d.loadDeletions(); err != nil {
 		return err
 	}
 	d.startMaintenance()
@@ -303,7 +313,7 @@ func (d *Dir) takeLocked(e fs.DirEntry) {
 
 func (d *Dir) newPartition(tp topicPartition) *partition {
 	return &partition{
-		topicPartition: tp, dir: d, path: d.file(tp.String()),
+		topicPartition: tp, dir: d, path: d.file(tp.String()), serial: d.serial.Add(1),
 		given: checkpoint.State{RecoveryPoint: math.MaxInt64}, highWatermark: -1,
 	}
 }
@@ -518,6 +528,9 @@ func (p *partition) createLocked(opts *CreateOptions) (*Log, error) {
 	if err := p.dir.forget(p.topicPartition); err != nil {
 		return nil, err
 	}
+	if err := p.beginIncarnation(opts); err != nil {
+		return nil, err
+	}
 	err := makeDirectory(fsys, p.path)
 	if err == nil && opts != nil && opts.TopicID != [16]byte{} {
 		m := checkpoint.PartitionMetadata{TopicID: opts.TopicID}
@@ -539,6 +552,7 @@ func (p *partition) createLocked(opts *CreateOptions) (*Log, error) {
 // DeletePartition deletes a partition, as Kafka does: its log is closed and its
 // directory renamed, and maintenance removes it after the file.delete.delay.ms of the
 // directory's default settings. A partition that was set aside can be deleted too.
+// The offsets that groups have committed to it in this directory are removed.
 func (d *Dir) DeletePartition(topic string, n int32) error {
 	p, err := d.partition(topicPartition{topic, n})
 	if err == nil {
@@ -573,11 +587,17 @@ func (p *partition) delete() error {
 	if err != nil {
 		return err
 	}
+	undo, err := p.noteDeletion()
+	if err != nil {
+		return err
+	}
 	if err := d.opts.FS.Rename(p.path, d.file(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		undo()
 		return err
 	}
 	p.gone = true
 	err = d.opts.FS.SyncDir(d.path)
+	d.told(forgetOffsets, d.deletions.Deleted(p.key()))
 	d.drop(p)
 	d.mu.Lock()
 	d.mu.doubtful = d.mu.doubtful || err != nil

@@ -31,7 +31,10 @@ func (d *Dir) startReadOnly() error {
 	if err := d.readCheckpoints(); err != nil {
 		return err
 	}
-	return d.list()
+	if err := d.list(); err != nil {
+		return err
+	}
+	return d.loadDeletions()
 }
 
 // Refresh looks again what partitions there are, in a directory that was opened with
@@ -47,12 +50,13 @@ func (d *Dir) Refresh() error {
 	}
 	defer d.working.Done()
 	gone, err := d.listAgain()
-	errs := []error{err}
+	errs := []error{err, d.deletions.Load(d.has)}
 	for _, p := range gone {
 		errs = append(errs, p.forget())
 	}
 	for _, p := range d.all() {
 		p.setAside.Store(nil) // it may be whole by now
+		p.topicID.Store(nil)
 		l := p.log.Load()
 		if l == nil || l.closed.Load() {
 			continue

@@ -20,6 +20,8 @@ import (
 var floors = map[string][]string{
 	"internal/vfs":           {},
 	"internal/layout":        {},
+	"internal/wire":          {},
+	"internal/deletions":     {"internal/vfs"},
 	"internal/prefetch":      {},
 	"internal/crc32c":        {},
 	"record":                 {"internal/crc32c"},
@@ -32,10 +34,11 @@ var floors = map[string][]string{
 	"internal/producerstate": {"record", "internal/vfs", "internal/layout"},
 	"segment":                {"record", "index", "timeindex", "internal/crc32c", "internal/mapped", "internal/prefetch", "internal/vfs", "internal/layout", "internal/txnindex"},
 	"compaction":             {"record", "segment", "internal/txnindex", "internal/layout", "internal/vfs"},
-	"": {"segment", "record", "index", "timeindex", "internal/vfs", "internal/layout", "internal/checkpoint",
+	"": {"internal/deletions", "segment", "record", "index", "timeindex", "internal/vfs", "internal/layout", "internal/checkpoint",
 		"internal/txnindex", "internal/producerstate", "internal/leaderepoch", "compaction"},
-	"offsetslog": {"", "record"},
-	"consumer":   {"", "offsetslog", "record"},
+	"offsetslog": {"", "record", "internal/wire"},
+	"txn":        {"", "offsetslog", "record", "internal/vfs", "internal/wire"},
+	"consumer":   {"", "offsetslog", "record", "txn"},
 	"logtest":    {"", "internal/vfs", "internal/vfs/crashfs", "internal/vfs/faultfs"},
 }
 

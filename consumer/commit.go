@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/offsetslog"
 )
 
@@ -26,6 +27,7 @@ type commit struct {
 // one with the higher number counts, in whatever order they are sent.
 type numbered struct {
 	call int64
+	of   seglog.Incarnation
 	offsetslog.Commit
 }
 
@@ -122,7 +124,9 @@ func (c *Consumer) number(p *partition, offset int64, metadata string) numbered 
 	if offset == p.position {
 		epoch = p.epoch
 	}
-	return numbered{c.mu.calls, offsetslog.Commit{TopicPartition: p.TopicPartition, Offset: offset, LeaderEpoch: epoch, Metadata: metadata}}
+	return numbered{c.mu.calls, p.of, offsetslog.Commit{
+		TopicPartition: p.TopicPartition, Offset: offset, LeaderEpoch: epoch, Metadata: metadata, TopicID: p.of.TopicID,
+	}}
 }
 
 // sendRetrying sends a commit until it has succeeded or that is of no use.
@@ -176,7 +180,7 @@ func (c *Consumer) send(ctx context.Context, r *commit) (refused, error) {
 	var parts []*partition
 	for p, o := range r.offsets {
 		switch {
-		case c.mu.assigned[p.TopicPartition] != p:
+		case c.mu.assigned[p.TopicPartition] != p, replaced(o.of, c.dir.Incarnation(p.Topic, p.Partition)):
 			failed[p] = ErrStale
 		case p.sent <= o.call: // else a later commit has been there
 			parts = append(parts, p)

@@ -61,6 +61,8 @@ type partition struct {
 	offsetslog.TopicPartition
 	// place is where the next Poll reads on. Its position is -1 until it is known.
 	place
+	// of is the partition of that name that place belongs to; zero until it is known.
+	of seglog.Incarnation
 	// seeks counts the times that place was set by other means than reading.
 	seeks  int
 	paused bool

@@ -285,6 +285,10 @@ func (c *Consumer) read(f *fetched, most int) error {
 		return &PartitionError{p.TopicPartition, f.from.position, err}
 	}
 	r := &p.reader
+	if c.recreated(p) {
+		f.to = f.from
+		return c.restart(f, log)
+	}
 	if r.log != log {
 		r.close()
 		r.log, r.isolation = log, c.opts.Isolation

@@ -12,7 +12,7 @@ import (
 
 // setLocked sets the place by other means than reading, which ends what is in flight.
 func (p *partition) setLocked(to place) {
-	p.place, p.reset = to, nil
+	p.place, p.reset, p.of = to, nil, seglog.Incarnation{}
 	p.seeks++
 	if p.safe != nil {
 		p.generation = p.safe.Reset(to.position)
@@ -32,7 +32,7 @@ func (c *Consumer) SeekToEpoch(tp offsetslog.TopicPartition, offset int64, leade
 	if offset < 0 {
 		return &PartitionError{tp, offset, offsetslog.ErrInvalidRequest}
 	}
-	return c.each([]offsetslog.TopicPartition{tp}, func(p *partition) { p.setLocked(place{offset, leaderEpoch}) })
+	return c.each([]offsetslog.TopicPartition{tp}, func(p *partition) { c.placeLocked(p, place{offset, leaderEpoch}) })
 }
 
 // SeekToBeginning sets the positions of partitions to the starts of their logs. It is done
@@ -227,7 +227,7 @@ func (c *Consumer) settle(p *partition, seeks int, to place) bool {
 	if p.seeks != seeks {
 		return false
 	}
-	p.setLocked(to)
+	c.placeLocked(p, to)
 	return true
 }
 

@@ -194,7 +194,9 @@ func TestGroupsGoInTheOrderThatABrokerWants(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, Empty, d.State)
 			require.Equal(t, tt.kind, d.Type)
-			h.commit("g", orders, 6)
+			if tt.kind != ShareGroup {
+				h.commit("g", orders, 6)
+			}
 			from = h.end("g")
 			require.NoError(t, h.DeleteGroup(ctx, "g"))
 			left := slices.DeleteFunc(slices.Clone(tt.order), func(k KeyType) bool { return slices.Contains(tt.gone, k) })

@@ -1,6 +1,7 @@
 package offsetslog
 
 import (
+	"cmp"
 	"context"
 	"time"
 )
@@ -48,7 +49,8 @@ type CommitRequest struct {
 // It is checked who commits, as in Kafka: an error other than a *PartitionsError says
 // that nothing was committed; an ErrNotCoordinator or the error of ctx, that it is not
 // known. A *PartitionsError lists offsets that were refused by themselves
-// (ErrMetadataTooLarge, ErrInvalidTopic, ErrInvalidRequest): all others were committed.
+// (ErrMetadataTooLarge, ErrInvalidTopic, ErrInvalidRequest, ErrUnknownTopicID): all others
+// were committed. A share group takes no commits: ErrGroupNotFound.
 //
 // The offsets are one batch of the log, and a crash leaves all of them or none. Commits
 // that wait at the same time share one sync.
@@ -65,13 +67,14 @@ func (s *Store) Commit(ctx context.Context, r CommitRequest) error {
 	e := newEncoder()
 	refused := s.encode(e, r.Group, r.Offsets, now.UnixMilli(), expire)
 	last, err := p.commit(&r, e)
-	if err != nil {
+	return p.finishCommit(ctx, e, last, refused, err)
+}
+
+// finishCommit waits for an appended commit, or frees e if nothing was appended.
+func (p *partition) finishCommit(ctx context.Context, e *encoder, last int64, refused refusals, err error) error {
+	if err != nil || last < 0 {
 		e.free()
-		return err
-	}
-	if last < 0 {
-		e.free()
-		return refused.err()
+		return cmp.Or(err, refused.err())
 	}
 	if err := p.settle(ctx, last); err != nil {
 		return err
@@ -84,7 +87,7 @@ func (p *partition) commit(r *CommitRequest, e *encoder) (last int64, err error)
 	p.order.Lock()
 	defer p.order.Unlock()
 	p.mu.Lock()
-	err = p.mayCommitLocked(r)
+	err = p.mayCommitLocked(r.Group, r.Member, r.Version, false)
 	p.mu.Unlock()
 	if err != nil || e.len() == 0 {
 		return -1, err
@@ -92,42 +95,32 @@ func (p *partition) commit(r *CommitRequest, e *encoder) (last int64, err error)
 	return p.append(e, nil)
 }
 
-// mayCommitLocked is OffsetMetadataManager.validateOffsetCommit. A commit of a member
-// shows that it lives.
-func (p *partition) mayCommitLocked(r *CommitRequest) error {
-	if p.mu.closed {
-		return ErrNotAvailable
-	}
-	m := r.Member
+// mayCommitLocked is validateOffsetCommit and validateTransactionalOffsetCommit of
+// OffsetMetadataManager. A plain commit also counts as the member's heartbeat.
+func (p *partition) mayCommitLocked(group string, m *Member, version int16, transactional bool) error {
 	if m == nil {
 		m = &nobody
 	}
-	g := p.mu.groups[r.Group]
-	if g == nil {
-		switch {
-		case m.Generation < 0:
-			return nil
-		case r.Version > 0 && r.Version < 9:
-			return ErrIllegalGeneration
-		default:
-			return ErrGroupNotFound
-		}
+	g := p.mu.groups[group]
+	switch {
+	case p.mu.closed:
+		return ErrNotAvailable
+	case g == nil && m.Generation < 0:
+		return nil
+	case g == nil && (transactional || version > 0 && version < 9):
+		return ErrIllegalGeneration
+	case g == nil:
+		return ErrGroupNotFound
+	case g.modern != nil:
+		return g.modern.mayCommit(m, transactional)
+	case g.classic == nil:
+		return (&classic{state: Empty}).mayCommit(m, transactional)
 	}
-	if g.modern != nil {
-		return g.modern.mayCommit(m)
+	err := g.classic.mayCommit(m, transactional)
+	if member := g.classic.members[m.ID]; err == nil && member != nil && !transactional {
+		member.heard()
 	}
-	if g.classic == nil {
-		return (&classic{state: Empty}).mayCommit(m, false)
-	}
-	if err := g.classic.mayCommit(m, false); err != nil {
-		return err
-	}
-	if st := g.classic.state; st == Stable || st == PreparingRebalance {
-		if member := g.classic.members[m.ID]; member != nil {
-			member.heard()
-		}
-	}
-	return nil
+	return err
 }
 
 // nobody is who is no member.
@@ -174,21 +167,6 @@ func (c *classic) check(m *Member) error {
 	return nil
 }
 
-// mayCommit is ConsumerGroup.validateOffsetCommit.
-func (g *modern) mayCommit(m *Member) error {
-	if m.Generation < 0 && len(g.members) == 0 {
-		return nil
-	}
-	epoch, ok := g.members[m.ID]
-	switch {
-	case !ok:
-		return ErrUnknownMember
-	case epoch != m.Generation:
-		return ErrStaleMemberEpoch
-	}
-	return nil
-}
-
 // maxTopic is how long the name of a topic may be (Topic.java).
 const maxTopic = 249
 
@@ -216,6 +194,8 @@ func (s *Store) valid(c *Commit) error {
 		return ErrInvalidRequest
 	case len(c.Metadata) > s.opts.MaxMetadata && utf16Length(c.Metadata) > s.opts.MaxMetadata, len(c.Metadata) > maxString:
 		return ErrMetadataTooLarge
+	case c.TopicID != [16]byte{} && otherTopic(c.TopicID, s.incarnation(c.TopicPartition).TopicID):
+		return ErrUnknownTopicID
 	}
 	return nil
 }

@@ -2,7 +2,6 @@ package offsetslog
 
 import (
 	"context"
-	"errors"
 	"slices"
 )
 
@@ -15,28 +14,19 @@ func (s *Store) DeleteOffsets(ctx context.Context, group string, partitions []To
 	if err != nil {
 		return err
 	}
-	p.order.Lock()
-	defer p.order.Unlock()
-	if err := p.drain(); err != nil {
+	var refused refusals
+	err = p.update(func(e *encoder) (err error) {
+		refused, err = p.mu.groups[group].deleteOffsets(e, partitions)
 		return err
-	}
-	e := newEncoder()
-	refused, err := p.offsetsToDelete(e, group, partitions)
+	})
 	if err != nil {
-		e.free()
-		return err
-	}
-	if err := p.write(e); err != nil {
 		return err
 	}
 	return refused.err()
 }
 
-// offsetsToDelete is OffsetMetadataManager.deleteOffsets.
-func (p *partition) offsetsToDelete(e *encoder, id string, partitions []TopicPartition) (refused refusals, err error) {
-	p.mu.RLock()
-	defer p.mu.RUnlock()
-	g := p.mu.groups[id]
+// deleteOffsets is OffsetMetadataManager.deleteOffsets. g may be nil.
+func (g *group) deleteOffsets(e *encoder, partitions []TopicPartition) (refused refusals, err error) {
 	if err := g.mayDelete(true); err != nil {
 		return nil, err
 	}
@@ -57,6 +47,8 @@ func (g *group) mayDelete(onlyOffsets bool) error {
 	switch {
 	case g == nil:
 		return ErrGroupNotFound
+	case onlyOffsets && g.isShare():
+		return errShareGroup
 	case g.modern != nil && len(g.modern.members) > 0:
 		return ErrNonEmptyGroup
 	case g.classic == nil || g.classic.state == Empty:
@@ -91,23 +83,14 @@ func (s *Store) DeleteGroup(ctx context.Context, group string) error {
 	if err != nil {
 		return err
 	}
-	p.order.Lock()
-	defer p.order.Unlock()
-	if err := p.drain(); err != nil {
+	return p.update(func(e *encoder) error {
+		g := p.mu.groups[group]
+		err := g.mayDelete(false)
+		if err == nil {
+			g.tombstones(e)
+		}
 		return err
-	}
-	e := newEncoder()
-	p.mu.RLock()
-	g := p.mu.groups[group]
-	if err = g.mayDelete(false); err == nil {
-		g.tombstones(e)
-	}
-	p.mu.RUnlock()
-	if err != nil {
-		e.free()
-		return err
-	}
-	return p.write(e)
+	})
 }
 
 // tombstones adds what removes all of a group, itself last.
@@ -146,43 +129,4 @@ func (g *group) all(wanted func(TopicPartition) bool) []TopicPartition {
 	}
 	slices.SortFunc(tps, comparePartitions)
 	return slices.Compact(tps)
-}
-
-// PartitionsDeleted removes what all groups have committed to partitions that do not
-// exist any more: a topic that is created again must not begin where another has ended.
-// It loads every partition there is, and goes on when one fails.
-// (OffsetMetadataManager.onPartitionsDeleted)
-func (s *Store) PartitionsDeleted(ctx context.Context, deleted []TopicPartition) error {
-	gone := make(map[TopicPartition]bool, len(deleted))
-	for _, tp := range deleted {
-		gone[tp] = true
-	}
-	var errs []error
-	for _, p := range s.partitions {
-		if err := p.ready(ctx, true); errors.Is(err, errElsewhere) {
-			continue
-		} else if err != nil {
-			errs = append(errs, err)
-			continue
-		}
-		errs = append(errs, p.partitionsDeleted(gone))
-	}
-	return errors.Join(errs...)
-}
-
-func (p *partition) partitionsDeleted(gone map[TopicPartition]bool) error {
-	p.order.Lock()
-	defer p.order.Unlock()
-	if err := p.drain(); err != nil {
-		return err
-	}
-	e := newEncoder()
-	p.mu.RLock()
-	for _, g := range p.mu.groups {
-		for _, tp := range g.all(func(tp TopicPartition) bool { return gone[tp] }) {
-			e.remove(g, tp)
-		}
-	}
-	p.mu.RUnlock()
-	return p.write(e)
 }

@@ -1,5 +1,5 @@
-// Package offsetslog keeps what consumer groups have read: Kafka's __consumer_offsets,
-// in a seglog.Dir.
+// Package offsetslog stores the offsets of consumer groups and coordinates their members.
+// It keeps Kafka's topic __consumer_offsets in a seglog.Dir.
 //
 //	dir, err := seglog.OpenDir(path, offsetslog.Configure(seglog.DirOptions{}))
 //	store, err := offsetslog.Open(dir, offsetslog.Options{})
@@ -11,29 +11,25 @@
 //
 // # What is stored
 //
-// The topic has 50 partitions, and is compacted. A group's records lie in the one that
-// PartitionFor says. Each commit is one batch of records, one for each partition:
+// The topic is compacted and has 50 partitions by default. PartitionFor gives the partition
+// of a group. A commit is one batch with a record for each offset:
 //
 //	key    type 1 (2)  group  topic  partition (4)
 //	value  version (2)  offset (8)  leader epoch (4)  metadata  commit timestamp (8)
 //
-// A record without a value, a tombstone, removes what has its key. A group with members
-// has a record of its own. What a broker has written is read, and the other way round;
-// records of newer kinds are left as they are, and counted.
+// A record without a value removes its key. A group with members also has a record of its
+// own. A Store reads what a broker wrote, and a broker reads what a Store wrote. A Store
+// keeps the records of consumer, share and streams groups, but does not coordinate them.
 //
 // # Promises
 //
-// Commit returns when its records are on disk; only then does Fetch show them. So an
-// offset that was shown is never taken back by a crash. Commits at the same time share
-// syncs. Of two commits the later record in the log counts, also when one was made in a
-// transaction that ended later.
+//   - Commit returns when its records are on disk. Fetch shows them only then, so a crash
+//     never takes back an offset that you have seen.
+//   - Concurrent commits share syncs.
+//   - Of two commits the later record in the log wins, even if the earlier one belongs to a
+//     transaction that ends later.
+//   - Deleting a partition from the Dir removes its offsets.
+//   - A Store checks requests as Kafka does, and returns Kafka's errors: see Error.
 //
-// What a group may do is checked as Kafka's coordinator does, in its order and with its
-// errors: see Error.
-//
-// # Concurrency
-//
-// All methods of a Store may be called from any goroutine. Fetch waits for no disk,
-// once the group's partition was loaded. Lock order: partition.order, then
-// partition.mu; the locks of a log come behind both.
+// You may call all methods from any goroutine.
 package offsetslog

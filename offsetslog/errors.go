@@ -63,6 +63,8 @@ const (
 	// ErrUnstable: a transaction has committed an offset there, and not ended yet.
 	// Retriable.
 	ErrUnstable Error = 88
+	// ErrUnknownTopicID: the commit names the id of an earlier topic of that name.
+	ErrUnknownTopicID Error = 100
 	// ErrStaleMemberEpoch: the member of a group of the new protocol has missed a
 	// change.
 	ErrStaleMemberEpoch Error = 113
@@ -115,6 +117,8 @@ func (e Error) name() string {
 		return "GROUP_SUBSCRIBED_TO_TOPIC"
 	case ErrUnstable:
 		return "UNSTABLE_OFFSET_COMMIT"
+	case ErrUnknownTopicID:
+		return "UNKNOWN_TOPIC_ID"
 	case ErrStaleMemberEpoch:
 		return "STALE_MEMBER_EPOCH"
 	default:

@@ -2,7 +2,6 @@ package offsetslog
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"slices"
 	"time"
@@ -26,26 +25,16 @@ type Expired struct {
 //
 // One with an expire timestamp expires then, and none while a transaction that has not
 // ended has committed one there. Of a group that is rebalancing nothing expires, nor of
-// one of another protocol type than consumers that has members.
+// one of another protocol type than consumers that has members. A share group never expires.
 // (ClassicGroup.offsetExpirationCondition, OffsetMetadataManager.cleanupExpiredOffsets)
 func (s *Store) Expire(ctx context.Context) (Expired, error) {
 	var all Expired
-	var errs []error
-	for _, p := range s.partitions {
-		if err := p.ready(ctx, true); errors.Is(err, errElsewhere) {
-			continue
-		} else if err != nil {
-			if errs = append(errs, err); ctx.Err() != nil {
-				break
-			}
-			continue
-		}
+	err := s.each(ctx, func(p *partition) error {
 		n, err := p.expire(time.Now().UnixMilli())
-		all.Offsets += n.Offsets
-		all.Groups += n.Groups
-		errs = append(errs, err)
-	}
-	return all, errors.Join(errs...)
+		all.add(n)
+		return err
+	})
+	return all, err
 }
 
 func (s *Store) expireOnTheClock(ctx context.Context) {
@@ -88,22 +77,23 @@ func (p *partition) expire(now int64) (n Expired, err error) {
 
 // removeExpired looks again, when nothing is in flight.
 func (p *partition) removeExpired(ids []string, now int64) (n Expired, err error) {
-	p.order.Lock()
-	defer p.order.Unlock()
-	if err := p.drain(); err != nil {
-		return n, err
-	}
-	e := newEncoder()
-	n = p.findExpired(e, ids, now)
-	if err := p.write(e); err != nil {
+	err = p.update(func(e *encoder) error {
+		n = p.findExpiredLocked(e, ids, now)
+		return nil
+	})
+	if err != nil {
 		return Expired{}, err
 	}
 	return n, nil
 }
 
-func (p *partition) findExpired(e *encoder, ids []string, now int64) (n Expired) {
+func (p *partition) findExpired(e *encoder, ids []string, now int64) Expired {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
+	return p.findExpiredLocked(e, ids, now)
+}
+
+func (p *partition) findExpiredLocked(e *encoder, ids []string, now int64) (n Expired) {
 	for _, id := range ids {
 		if g := p.mu.groups[id]; g != nil {
 			n.add(g.expire(e, now, p.store.opts.Retention))
@@ -129,7 +119,7 @@ func (g *group) expire(e *encoder, now int64, retention time.Duration) (n Expire
 			n.Offsets++
 		}
 	}
-	if n.Offsets == g.offsets.len() && len(g.pending) == 0 && g.mayDelete(false) == nil {
+	if n.Offsets == g.offsets.len() && len(g.pending) == 0 && g.mayDelete(false) == nil && !g.isShare() {
 		g.ownTombstones(e)
 		n.Groups++
 	}

@@ -26,12 +26,26 @@ type Fetched struct {
 }
 
 // Fetch returns the committed offsets of a group, in the order in which they are asked
-// for, or sorted. A group that does not exist has none, which is no error.
+// for, or sorted. A group that does not exist has none, which is no error. An offset of an
+// earlier topic with the same name counts as none.
 func (s *Store) Fetch(ctx context.Context, r FetchRequest) ([]Fetched, error) {
 	p, err := s.group(ctx, Describe, r.Group)
 	if err != nil {
 		return nil, err
 	}
+	fetched := p.fetch(r)
+	if r.Partitions == nil {
+		return slices.DeleteFunc(fetched, s.outdated), nil
+	}
+	for i, f := range fetched {
+		if s.outdated(f) {
+			fetched[i].Committed = none
+		}
+	}
+	return fetched, nil
+}
+
+func (p *partition) fetch(r FetchRequest) []Fetched {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	g := p.mu.groups[r.Group]
@@ -39,13 +53,13 @@ func (s *Store) Fetch(ctx context.Context, r FetchRequest) ([]Fetched, error) {
 		g = nil
 	}
 	if r.Partitions == nil {
-		return g.fetchAll(r.RequireStable), nil
+		return g.fetchAll(r.RequireStable)
 	}
 	fetched := make([]Fetched, len(r.Partitions))
 	for i, tp := range r.Partitions {
 		fetched[i] = g.fetch(tp, r.RequireStable)
 	}
-	return fetched, nil
+	return fetched
 }
 
 // fetch also works on nil, a group that does not exist.

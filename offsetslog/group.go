@@ -283,12 +283,12 @@ func (c *classic) learnSubscriptions() {
 
 // subscribedTopics decodes no more than all versions have in common.
 func subscribedTopics(b []byte) (topics []string, err error) {
-	r := reader{what: "subscription", b: b}
+	r := newReader("subscription", b)
 	r.protocolVersion()
-	for n := r.count("topics", 2); n > 0 && r.err == nil; n-- {
-		topics = append(topics, r.string("topic"))
+	for n := r.Count("topics", 2); n > 0 && r.Err == nil; n-- {
+		topics = append(topics, r.String("topic"))
 	}
-	return topics, r.err
+	return topics, r.Err
 }
 
 func (m *member) metadata(protocol string) []byte {

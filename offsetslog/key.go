@@ -126,21 +126,21 @@ type keyView struct {
 }
 
 func viewKey(b []byte) (k keyView, err error) {
-	r := reader{what: "key", b: b}
-	if k.kind = KeyType(r.int16("type")); r.err == nil && !k.kind.Known() {
+	r := newReader("key", b)
+	if k.kind = KeyType(r.Int16("type")); r.Err == nil && !k.kind.Known() {
 		return k, nil
 	}
-	k.group = r.view("group")
+	k.group = r.View("group")
 	switch {
 	case k.kind.IsOffset():
-		k.topic = r.view("topic")
-		k.partition = r.int32("partition")
+		k.topic = r.View("topic")
+		k.partition = r.Int32("partition")
 	case k.kind.hasMember():
-		k.member = r.view("member id")
+		k.member = r.View("member id")
 	case k.kind == ConsumerGroupRegexKey:
-		k.member = r.view("regular expression")
+		k.member = r.View("regular expression")
 	}
-	return k, r.end()
+	return k, r.End()
 }
 
 // String tells the type and what it is about.

@@ -44,25 +44,19 @@ type GroupListing struct {
 // out.
 func (s *Store) Groups(ctx context.Context) ([]GroupListing, error) {
 	var all []GroupListing
-	var errs []error
-	for _, p := range s.partitions {
-		if err := p.ready(ctx, true); errors.Is(err, errElsewhere) {
-			continue
-		} else if err != nil {
-			errs = append(errs, err)
-			continue
-		}
+	err := s.each(ctx, func(p *partition) error {
 		p.mu.RLock()
+		defer p.mu.RUnlock()
 		for _, g := range p.mu.groups {
 			all = append(all, g.listing())
 		}
-		p.mu.RUnlock()
-	}
+		return nil
+	})
 	if s.opts.Authorize != nil {
 		all = slices.DeleteFunc(all, func(g GroupListing) bool { return s.opts.Authorize(Describe, g.Group) != nil })
 	}
 	slices.SortFunc(all, func(a, b GroupListing) int { return cmp.Compare(a.Group, b.Group) })
-	return all, errors.Join(errs...)
+	return all, err
 }
 
 func (g *group) listing() GroupListing {

@@ -22,8 +22,8 @@ type partition struct {
 	loading sync.Mutex
 	loaded  atomic.Bool
 
-	// order is held from the moment a change is decided to that when it is appended,
-	// so that changes are decided on what was decided before.
+	// order is held from deciding a change until it is appended, so that each decision
+	// sees the earlier ones. Lock order: order, mu, the locks of the log.
 	order     sync.Mutex
 	sequences map[int64]sequence // of producers with an open transaction; guarded by order
 
@@ -55,6 +55,17 @@ func newPartition(s *Store, n int32, exists bool) *partition {
 	p.mu.state = newState()
 	p.loaded.Store(!exists && !s.opts.Elsewhere) // nothing to load
 	return p
+}
+
+// lock takes both locks, for what may write a record.
+func (p *partition) lock() {
+	p.order.Lock()
+	p.mu.Lock()
+}
+
+func (p *partition) unlock() {
+	p.mu.Unlock()
+	p.order.Unlock()
 }
 
 // ready loads the partition if it was not. If somebody is about it that is ErrLoading,
@@ -352,6 +363,28 @@ func (p *partition) settleAll(ctx context.Context) error {
 		return nil
 	}
 	return p.settle(ctx, last)
+}
+
+// update lets decide look at a state with nothing in flight, and writes the records that
+// it adds to e. decide runs with both locks held.
+func (p *partition) update(decide func(e *encoder) error) error {
+	p.order.Lock()
+	defer p.order.Unlock()
+	if err := p.drain(); err != nil {
+		return err
+	}
+	e := newEncoder()
+	var err error = ErrNotAvailable
+	p.mu.Lock()
+	if !p.mu.closed {
+		err = decide(e)
+	}
+	p.mu.Unlock()
+	if err != nil {
+		e.free()
+		return err
+	}
+	return p.write(e)
 }
 
 // maxRemoval bounds the batches of tombstones, which come in any number.

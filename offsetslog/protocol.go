@@ -25,23 +25,23 @@ type Subscription struct {
 // (ConsumerProtocolSubscription.json). Of versions newer than 3 it decodes what version
 // 3 has. UserData is that of b.
 func ParseSubscription(b []byte) (s Subscription, err error) {
-	r := reader{what: "subscription", b: b}
+	r := newReader("subscription", b)
 	version := r.protocolVersion()
-	for n := r.count("topics", 2); n > 0 && r.err == nil; n-- {
-		s.Topics = append(s.Topics, r.string("topic"))
+	for n := r.Count("topics", 2); n > 0 && r.Err == nil; n-- {
+		s.Topics = append(s.Topics, r.String("topic"))
 	}
-	s.UserData = r.bytes("user data", 4)
+	s.UserData = r.Bytes("user data", 4)
 	s.Generation = -1
 	if version >= 1 {
 		s.Owned = r.partitions()
 	}
 	if version >= 2 {
-		s.Generation = r.int32("generation")
+		s.Generation = r.Int32("generation")
 	}
 	if version >= 3 {
-		s.Rack = r.nullable("rack")
+		s.Rack = r.Nullable("rack")
 	}
-	return s, r.err
+	return s, r.Err
 }
 
 // AppendTo appends the encoded subscription to dst, in version 3.
@@ -66,11 +66,11 @@ type Assignment struct {
 // ParseAssignment decodes the assignment of a member of a group of consumers
 // (ConsumerProtocolAssignment.json), of any version. UserData is that of b.
 func ParseAssignment(b []byte) (a Assignment, err error) {
-	r := reader{what: "assignment", b: b}
+	r := newReader("assignment", b)
 	r.protocolVersion()
 	a.Partitions = r.partitions()
-	a.UserData = r.bytes("user data", 4)
-	return a, r.err
+	a.UserData = r.Bytes("user data", 4)
+	return a, r.Err
 }
 
 // AppendTo appends the encoded assignment to dst, in version 0, which all later ones
@@ -84,18 +84,18 @@ func (a Assignment) AppendTo(dst []byte) []byte {
 // protocolVersion reads a version. What is newer than all we know begins as the newest
 // of those, and may go on after it.
 func (r *reader) protocolVersion() int16 {
-	version := r.int16("version")
-	if r.err == nil && version < 0 {
-		r.fail("version", "negative")
+	version := r.Int16("version")
+	if r.Err == nil && version < 0 {
+		r.Fail("version", "negative")
 	}
 	return version
 }
 
 func (r *reader) partitions() (tps []TopicPartition) {
-	for n := r.count("topics", 6); n > 0 && r.err == nil; n-- {
-		topic := r.string("topic")
-		for m := r.count("partitions", 4); m > 0 && r.err == nil; m-- {
-			tps = append(tps, TopicPartition{topic, r.int32("partition")})
+	for n := r.Count("topics", 6); n > 0 && r.Err == nil; n-- {
+		topic := r.String("topic")
+		for m := r.Count("partitions", 4); m > 0 && r.Err == nil; m-- {
+			tps = append(tps, TopicPartition{topic, r.Int32("partition")})
 		}
 	}
 	return tps

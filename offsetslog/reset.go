@@ -155,8 +155,11 @@ func (s *Store) mayReset(ctx context.Context, r *ResetRequest) error {
 	}
 	p.mu.RLock()
 	defer p.mu.RUnlock()
-	if g := p.mu.groups[r.Group]; g != nil && g.state() != Empty {
+	switch g := p.mu.groups[r.Group]; {
+	case g != nil && g.state() != Empty:
 		return fmt.Errorf("%w: its state is %s", ErrNonEmptyGroup, g.state())
+	case g.isShare():
+		return errShareGroup
 	}
 	return nil
 }

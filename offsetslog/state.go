@@ -1,10 +1,8 @@
 package offsetslog
 
 import (
-	"cmp"
 	"encoding/binary"
 	"fmt"
-	"slices"
 
 	"github.com/seglog/seglog/record"
 )
@@ -49,54 +47,6 @@ type group struct {
 type entry struct {
 	Committed
 	record int64
-}
-
-// modern is what we know of a group of a newer protocol (KIP-848, KIP-932, KIP-1071).
-// Their records are kept in the log and not interpreted further.
-type modern struct {
-	members map[string]int32    // epoch of each, -1 until it is known
-	keys    map[string]struct{} // of the records that are there
-}
-
-// kind is told by the records that there are.
-func (g *modern) kind() GroupType {
-	for key := range g.keys {
-		switch k, _ := viewKey([]byte(key)); {
-		case k.kind >= StreamsGroupKey:
-			return StreamsGroup
-		case k.kind >= ShareGroupPartitionsKey && k.kind <= ShareGroupStateKey:
-			return ShareGroup
-		}
-	}
-	return ConsumerGroup
-}
-
-// removals lists the keys whose removal takes all of a group away, or no more than its
-// members, in an order in which a broker can load them: what a member has before the
-// member, and the group itself last. It takes a log for unreadable otherwise.
-// (ConsumerGroup.createGroupTombstoneRecords and those of ShareGroup and StreamsGroup,
-// GroupMetadataManager.replay)
-func (g *modern) removals(onlyMembers bool) []string {
-	var keys []string
-	for key := range g.keys {
-		k, _ := viewKey([]byte(key))
-		if !onlyMembers || k.kind.hasMember() || k.kind == ConsumerGroupRegexKey {
-			keys = append(keys, key)
-		}
-	}
-	slices.SortFunc(keys, func(a, b string) int {
-		return cmp.Or(cmp.Compare(removalRank(b), removalRank(a)), cmp.Compare(a, b))
-	})
-	return keys
-}
-
-// removalRank is the higher the earlier a record goes.
-func removalRank(key string) KeyType {
-	k, _ := viewKey([]byte(key))
-	if k.kind.isGroup() {
-		return -1
-	}
-	return k.kind
 }
 
 // replay applies one record. What cannot be decoded changes nothing and is a

@@ -179,7 +179,8 @@ func Open(dir *seglog.Dir, opts Options) (*Store, error) {
 		return nil, fmt.Errorf("open offsets: %w", err)
 	}
 	ctx, stop := context.WithCancel(context.Background())
-	s.stop = stop
+	release := dir.KeepOffsets(s.forgetDeleted)
+	s.stop = func() { stop(); release() }
 	if opts.RetentionCheckInterval > 0 {
 		s.done.Add(1)
 		go s.expireOnTheClock(ctx)
@@ -293,8 +294,8 @@ func (s *Store) Close() error {
 }
 
 func (s *Store) closeOnce() error {
-	s.closed.Store(true)
 	s.stop()
+	s.closed.Store(true)
 	s.done.Wait()
 	var errs []error
 	for _, p := range s.partitions {
@@ -311,9 +312,19 @@ func (s *Store) Partitions() int32 { return int32(len(s.partitions)) }
 // reading all of the log, and memory for what is live in it. It goes on when one fails,
 // and ends with ctx; the errors are joined.
 func (s *Store) Load(ctx context.Context) error {
+	return s.each(ctx, func(*partition) error { return nil })
+}
+
+// each loads every partition of this directory and calls do with it. It goes on when one
+// fails, until ctx ends.
+func (s *Store) each(ctx context.Context, do func(*partition) error) error {
 	var errs []error
 	for _, p := range s.partitions {
-		if err := p.ready(ctx, true); err != nil && !errors.Is(err, errElsewhere) {
+		err := p.ready(ctx, true)
+		if err == nil {
+			err = do(p)
+		}
+		if err != nil && !errors.Is(err, errElsewhere) {
 			errs = append(errs, fmt.Errorf("%s-%d: %w", Topic, p.n, err))
 			if ctx.Err() != nil {
 				break

@@ -50,24 +50,14 @@ func (s *Store) CommitTransactional(ctx context.Context, r TransactionalCommitRe
 	e := newEncoder()
 	refused := s.encode(e, r.Group, r.Offsets, time.Now().UnixMilli(), -1)
 	last, err := p.commitTransactional(&r, e)
-	if err != nil || last < 0 {
-		e.free()
-		if err == nil {
-			err = refused.err()
-		}
-		return err
-	}
-	if err := p.settle(ctx, last); err != nil {
-		return err
-	}
-	return refused.err()
+	return p.finishCommit(ctx, e, last, refused, err)
 }
 
 func (p *partition) commitTransactional(r *TransactionalCommitRequest, e *encoder) (last int64, err error) {
 	p.order.Lock()
 	defer p.order.Unlock()
 	p.mu.RLock()
-	err = p.mayCommitTransactionalLocked(r)
+	err = p.mayCommitLocked(r.Group, r.Member, 0, true)
 	p.mu.RUnlock()
 	if err != nil || e.len() == 0 {
 		return -1, err
@@ -110,34 +100,6 @@ func (p *partition) sequence(log *seglog.Log, producer Producer) (int32, error) 
 	return 0, nil
 }
 
-// mayCommitTransactionalLocked is OffsetMetadataManager.validateTransactionalOffsetCommit.
-func (p *partition) mayCommitTransactionalLocked(r *TransactionalCommitRequest) error {
-	if p.mu.closed {
-		return ErrNotAvailable
-	}
-	m := r.Member
-	if m == nil {
-		m = &nobody
-	}
-	g := p.mu.groups[r.Group]
-	switch {
-	case g == nil && m.Generation < 0:
-		return nil
-	case g == nil:
-		return ErrIllegalGeneration
-	case g.modern != nil:
-		err := g.modern.mayCommit(m)
-		if err == ErrStaleMemberEpoch {
-			return ErrIllegalGeneration
-		}
-		return err
-	case g.classic == nil:
-		return (&classic{state: Empty}).mayCommit(m, true)
-	default:
-		return g.classic.mayCommit(m, true)
-	}
-}
-
 // EndTransaction ends the transaction of a producer in the partition of a group, and
 // returns when that is on disk: the offsets that it has committed count now, each unless
 // a later one was committed meanwhile, or are dropped. Other groups of the partition are
@@ -148,6 +110,19 @@ func (p *partition) mayCommitTransactionalLocked(r *TransactionalCommitRequest) 
 func (s *Store) EndTransaction(ctx context.Context, group string, producer Producer, result seglog.TransactionResult, coordinatorEpoch int32) error {
 	p, err := s.group(ctx, Read, group)
 	if err != nil {
+		return err
+	}
+	return s.EndTransactionIn(ctx, p.n, producer, result, coordinatorEpoch)
+}
+
+// EndTransactionIn is EndTransaction for a transaction coordinator, which knows the number
+// of the partition and not the group. It waits while the partition is loading.
+func (s *Store) EndTransactionIn(ctx context.Context, partition int32, producer Producer, result seglog.TransactionResult, coordinatorEpoch int32) error {
+	if partition < 0 || partition >= s.Partitions() {
+		return ErrUnknownPartition
+	}
+	p := s.partitions[partition]
+	if err := p.ready(ctx, true); err != nil {
 		return err
 	}
 	last, err := p.endTransaction(producer, result, coordinatorEpoch)

@@ -46,28 +46,28 @@ func ParseOffsetValue(b []byte) (c Committed, version int16, err error) {
 }
 
 func viewOffsetValue(b []byte) (c Committed, metadata []byte, version int16, err error) {
-	r := reader{what: "offset commit value", b: b}
-	version = r.int16("version")
-	if r.err == nil && (version < 0 || version > 4) {
-		r.fail("version", fmt.Sprintf("%d is not known", version))
+	r := newReader("offset commit value", b)
+	version = r.Int16("version")
+	if r.Err == nil && (version < 0 || version > 4) {
+		r.Fail("version", fmt.Sprintf("%d is not known", version))
 	}
-	r.flexible = version >= 4
+	r.Flexible = version >= 4
 	c = none
-	c.Offset = r.int64("offset")
+	c.Offset = r.Int64("offset")
 	if version >= 3 {
-		c.LeaderEpoch = r.int32("leader epoch")
+		c.LeaderEpoch = r.Int32("leader epoch")
 	}
-	metadata = r.view("metadata")
-	c.CommitTimestamp = r.int64("commit timestamp")
+	metadata = r.View("metadata")
+	c.CommitTimestamp = r.Int64("commit timestamp")
 	if version == 1 {
-		c.ExpireTimestamp = r.int64("expire timestamp")
+		c.ExpireTimestamp = r.Int64("expire timestamp")
 	}
-	r.tags(func(tag uint32, b []byte) {
+	r.Tags(func(tag uint32, b []byte) {
 		if tag == topicIDTag && len(b) == len(c.TopicID) {
 			copy(c.TopicID[:], b)
 		}
 	})
-	if err = r.end(); err != nil {
+	if err = r.End(); err != nil {
 		return none, nil, version, err
 	}
 	return c, metadata, version, nil
@@ -144,49 +144,49 @@ type MemberValue struct {
 // ParseGroupValue decodes the metadata of a group, of version 0 to 4
 // (GroupMetadataValue.json), and returns the version, too. Byte slices are those of b.
 func ParseGroupValue(b []byte) (g GroupValue, version int16, err error) {
-	r := reader{what: "group metadata value", b: b}
-	version = r.int16("version")
-	if r.err == nil && (version < 0 || version > 4) {
-		r.fail("version", fmt.Sprintf("%d is not known", version))
+	r := newReader("group metadata value", b)
+	version = r.Int16("version")
+	if r.Err == nil && (version < 0 || version > 4) {
+		r.Fail("version", fmt.Sprintf("%d is not known", version))
 	}
-	r.flexible = version >= 4
-	g.ProtocolType = r.string("protocol type")
-	g.Generation = r.int32("generation")
-	g.Protocol = r.nullable("protocol")
-	g.Leader = r.nullable("leader")
+	r.Flexible = version >= 4
+	g.ProtocolType = r.String("protocol type")
+	g.Generation = r.Int32("generation")
+	g.Protocol = r.Nullable("protocol")
+	g.Leader = r.Nullable("leader")
 	g.StateTimestamp = -1
 	if version >= 2 {
-		g.StateTimestamp = r.int64("state timestamp")
+		g.StateTimestamp = r.Int64("state timestamp")
 	}
 	// the smallest member has six empty fields with a length, and a timeout
-	for n := r.count("members", 9); n > 0 && r.err == nil; n-- {
+	for n := r.Count("members", 9); n > 0 && r.Err == nil; n-- {
 		g.Members = append(g.Members, r.member(version))
 	}
-	r.tags(nil)
-	if err = r.end(); err != nil {
+	r.Tags(nil)
+	if err = r.End(); err != nil {
 		return GroupValue{}, version, err
 	}
 	return g, version, nil
 }
 
 func (r *reader) member(version int16) (m MemberValue) {
-	m.ID = r.string("member id")
+	m.ID = r.String("member id")
 	if version >= 3 {
-		m.InstanceID = r.nullable("group instance id")
+		m.InstanceID = r.Nullable("group instance id")
 	}
-	m.ClientID = r.string("client id")
-	m.ClientHost = r.string("client host")
+	m.ClientID = r.String("client id")
+	m.ClientHost = r.String("client host")
 	m.RebalanceTimeout = -1
 	if version >= 1 {
-		m.RebalanceTimeout = r.int32("rebalance timeout")
+		m.RebalanceTimeout = r.Int32("rebalance timeout")
 	}
-	m.SessionTimeout = r.int32("session timeout")
+	m.SessionTimeout = r.Int32("session timeout")
 	if m.RebalanceTimeout == -1 {
 		m.RebalanceTimeout = m.SessionTimeout
 	}
-	m.Subscription = r.bytes("subscription", 4)
-	m.Assignment = r.bytes("assignment", 4)
-	r.tags(nil)
+	m.Subscription = r.Bytes("subscription", 4)
+	m.Assignment = r.Bytes("assignment", 4)
+	r.Tags(nil)
 	return m
 }
 

@@ -1,0 +1,204 @@
+// Package deletions remembers the deleted partitions of a log directory until the offsets
+// committed to them are removed. Without it a crash, or a deletion while no store is open,
+// would leave a new partition of the same name with the old one's offsets.
+package deletions
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"math"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/seglog/seglog/internal/vfs"
+)
+
+// FileName is the list's file. It exists only while offsets wait to be removed.
+const FileName = "seglog.deleted-partitions"
+
+const (
+	header     = "version 1"
+	lineFormat = "%q %d %d %t" // topic, partition, note.at, note.certain
+)
+
+// ErrDamaged says that the file has lines that cannot be read.
+var ErrDamaged = errors.New("damaged list of deleted partitions")
+
+// Partition names a partition.
+type Partition struct {
+	Topic string
+	N     int32
+}
+
+// Forget removes the offsets that were committed to a partition up to a time.
+type Forget func(topic string, n int32, until int64) error
+
+type note struct {
+	at int64 // milliseconds since the epoch
+	// certain is set before the name is used again. Without it, a partition that exists
+	// means that a crash came before the deletion.
+	certain bool
+}
+
+// List is safe for concurrent use.
+type List struct {
+	fsys vfs.FS
+	path string
+	// notes is replaced under mu, so that At waits for no disk.
+	notes atomic.Pointer[map[Partition]note]
+
+	mu     sync.Mutex
+	forget *Forget
+	// absent holds the partitions that were deleted since New and not created again. A
+	// slow consumer may still commit to them. Creating reads it without mu.
+	absent sync.Map
+}
+
+// New returns the list of a log directory. It is empty until Load.
+func New(fsys vfs.FS, dir string) *List {
+	l := &List{fsys: fsys, path: filepath.Join(dir, FileName)}
+	l.notes.Store(&map[Partition]note{})
+	return l
+}
+
+// Load reads the file. With ErrDamaged the readable lines count.
+func (l *List) Load(exists func(Partition) bool) error {
+	b, err := vfs.ReadFile(l.fsys, l.path, 1<<30)
+	if errors.Is(err, fs.ErrNotExist) {
+		b, err = []byte(header), nil
+	}
+	if err != nil {
+		return err
+	}
+	lines := strings.Split(strings.TrimSpace(string(b)), "\n")
+	if strings.TrimSpace(lines[0]) != header {
+		return fmt.Errorf("%s: %w: it does not begin with %q", l.path, ErrDamaged, header)
+	}
+	notes := map[Partition]note{}
+	for i, line := range lines[1:] {
+		var p Partition
+		var n note
+		if _, bad := fmt.Sscanf(line, lineFormat, &p.Topic, &p.N, &n.at, &n.certain); bad != nil {
+			err = fmt.Errorf("%s: %w: line %d: %v", l.path, ErrDamaged, i+2, bad)
+		} else if n.certain || !exists(p) {
+			notes[p] = n
+		}
+	}
+	l.notes.Store(&notes)
+	return err
+}
+
+// At is when p was deleted, or 0 if no offsets wait to be removed.
+func (l *List) At(p Partition) int64 { return (*l.notes.Load())[p].at }
+
+// Deleting notes that p is about to be deleted. Call undo if that fails, or else Deleted.
+func (l *List) Deleting(p Partition) (undo func(), err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	before := (*l.notes.Load())[p]
+	l.set(p, note{now(), before.certain})
+	// Deleting is the way out of a full disk. Creating saves the note again.
+	if err := l.save(); err != nil && !vfs.IsNoSpace(err) {
+		l.set(p, before)
+		return nil, err
+	}
+	return func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.set(p, before) // Load drops the saved note, since p exists
+	}, nil
+}
+
+// Deleted removes the offsets of p, if a store is attached.
+func (l *List) Deleted(p Partition) error {
+	if l.At(p) == 0 {
+		return nil
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.absent.Store(p, true)
+	if l.forget == nil {
+		return nil
+	}
+	return l.settle(p, math.MaxInt64)
+}
+
+// Creating makes sure that the offsets of an earlier p do not count for the new one.
+func (l *List) Creating(p Partition) error {
+	// No lock yet: the store creates its own partitions while forget waits for it.
+	if _, absent := l.absent.Load(p); !absent && l.At(p) == 0 {
+		return nil
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.forget == nil || l.settle(p, math.MaxInt64) != nil {
+		l.set(p, note{max(now(), l.At(p)), true})
+		if err := l.save(); err != nil {
+			return err
+		}
+	}
+	l.absent.Delete(p)
+	return nil
+}
+
+// Attach sets the store and lets it remove the offsets that wait.
+func (l *List) Attach(forget Forget) (release func(), err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.forget = &forget
+	for p, n := range *l.notes.Load() {
+		// A broker may have served the new partition meanwhile: later commits stay.
+		err = errors.Join(err, l.settle(p, n.at))
+	}
+	return func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if l.forget == &forget {
+			l.forget = nil
+		}
+	}, err
+}
+
+// settle removes the offsets of p, and then its note.
+func (l *List) settle(p Partition, until int64) error {
+	if err := (*l.forget)(p.Topic, p.N, until); err != nil {
+		return fmt.Errorf("%s-%d: %w", p.Topic, p.N, err)
+	}
+	if l.At(p) == 0 {
+		return nil
+	}
+	l.set(p, note{})
+	return l.save()
+}
+
+// set replaces the note of p. The zero note removes it.
+func (l *List) set(p Partition, n note) {
+	notes := maps.Clone(*l.notes.Load())
+	if notes[p] = n; n.at == 0 {
+		delete(notes, p)
+	}
+	l.notes.Store(&notes)
+}
+
+func (l *List) save() error {
+	var lines []string
+	for p, n := range *l.notes.Load() {
+		lines = append(lines, fmt.Sprintf(lineFormat+"\n", p.Topic, p.N, n.at, n.certain))
+	}
+	if len(lines) > 0 {
+		slices.Sort(lines)
+		return vfs.WriteFileAtomic(l.fsys, l.path, []byte(header+"\n"+strings.Join(lines, "")))
+	}
+	if err := l.fsys.Remove(l.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return l.fsys.SyncDir(filepath.Dir(l.path))
+}
+
+func now() int64 { return max(1, time.Now().UnixMilli()) }

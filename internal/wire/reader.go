@@ -1,0 +1,167 @@
+// Package wire decodes the fields of the records in Kafka's internal topics.
+package wire
+
+import (
+	"encoding/binary"
+	"fmt"
+	"math"
+)
+
+// Reader decodes both encodings of Kafka's messages. After the first error every read
+// returns zero. It never allocates for a length that the bytes do not have.
+type Reader struct {
+	// Flexible selects the encoding with varint lengths and tagged fields (KIP-482).
+	Flexible bool
+	// Err is the first error.
+	Err error
+
+	what  string
+	b     []byte
+	at    int
+	fault Fault
+}
+
+// Fault makes the error for a field that cannot be decoded.
+type Fault func(what, field string, position int, detail string) error
+
+// NewReader reads b. what names the message in errors.
+func NewReader(what string, b []byte, fault Fault) Reader {
+	return Reader{what: what, b: b, fault: fault}
+}
+
+// Fail ends the reading, unless it has ended already.
+func (r *Reader) Fail(field, detail string) {
+	if r.Err == nil {
+		r.Err = r.fault(r.what, field, r.at, detail)
+	}
+}
+
+// Take returns the next n bytes, which are those of b.
+func (r *Reader) Take(field string, n int) []byte {
+	if r.Err == nil && (n < 0 || n > len(r.b)-r.at) {
+		r.Fail(field, fmt.Sprintf("%d bytes are wanted, %d are left", n, len(r.b)-r.at))
+	}
+	if r.Err != nil {
+		return nil
+	}
+	b := r.b[r.at : r.at+n : r.at+n]
+	r.at += n
+	return b
+}
+
+// Int16 reads two bytes.
+func (r *Reader) Int16(field string) int16 {
+	if b := r.Take(field, 2); b != nil {
+		return int16(binary.BigEndian.Uint16(b))
+	}
+	return 0
+}
+
+// Int32 reads four bytes.
+func (r *Reader) Int32(field string) int32 {
+	if b := r.Take(field, 4); b != nil {
+		return int32(binary.BigEndian.Uint32(b))
+	}
+	return 0
+}
+
+// Int64 reads eight bytes.
+func (r *Reader) Int64(field string) int64 {
+	if b := r.Take(field, 8); b != nil {
+		return int64(binary.BigEndian.Uint64(b))
+	}
+	return 0
+}
+
+// uvarint reads an unsigned varint of at most 32 bits.
+func (r *Reader) uvarint(field string) uint32 {
+	if r.Err != nil {
+		return 0
+	}
+	v, n := binary.Uvarint(r.b[r.at:min(len(r.b), r.at+5)])
+	if n <= 0 || v > math.MaxUint32 {
+		r.Fail(field, "not a varint")
+		return 0
+	}
+	r.at += n
+	return uint32(v)
+}
+
+// Length reads the length of a string (2 bytes), of bytes or of an array (4), or in
+// the flexible encoding of any of them. -1 is null.
+func (r *Reader) Length(field string, size int) int {
+	switch {
+	case r.Flexible:
+		return int(int64(r.uvarint(field)) - 1)
+	case size == 2:
+		return int(r.Int16(field))
+	default:
+		return int(r.Int32(field))
+	}
+}
+
+// Bytes returns nil for null, and never for empty.
+func (r *Reader) Bytes(field string, size int) []byte {
+	n := r.Length(field, size)
+	if n == -1 {
+		return nil
+	}
+	return r.Take(field, n)
+}
+
+// View is a string that may not be null, as bytes of b.
+func (r *Reader) View(field string) []byte {
+	b := r.Bytes(field, 2)
+	if b == nil {
+		r.Fail(field, "null")
+	}
+	return b
+}
+
+// String is View as a copy.
+func (r *Reader) String(field string) string { return string(r.View(field)) }
+
+// Nullable reads a string that may be null.
+func (r *Reader) Nullable(field string) *string {
+	b := r.Bytes(field, 2)
+	if b == nil {
+		return nil
+	}
+	s := string(b)
+	return &s
+}
+
+// Count reads the length of an array whose elements take at least so many bytes each.
+func (r *Reader) Count(field string, atLeast int) int {
+	n := r.Length(field, 4)
+	if r.Err == nil && (n < 0 || n > (len(r.b)-r.at)/atLeast) {
+		r.Fail(field, fmt.Sprintf("%d elements in %d bytes", n, len(r.b)-r.at))
+	}
+	if r.Err != nil {
+		return 0
+	}
+	return n
+}
+
+// Tags reads the tagged fields at the end of a flexible structure. Those that known
+// does not want are passed over.
+func (r *Reader) Tags(known func(tag uint32, b []byte)) {
+	if !r.Flexible {
+		return
+	}
+	for n := r.uvarint("tagged fields"); n > 0 && r.Err == nil; n-- {
+		tag := r.uvarint("tag")
+		size := r.uvarint("size of tagged field")
+		if b := r.Take("tagged field", int(min(int64(size), math.MaxInt32))); b != nil && known != nil {
+			known(tag, b)
+		}
+	}
+}
+
+// End is the error, which bytes that are left over are, too.
+func (r *Reader) End() error {
+	if r.Err == nil && r.at != len(r.b) {
+		r.Fail("end", fmt.Sprintf("%d bytes are left over", len(r.b)-r.at))
+	}
+	return r.Err
+}

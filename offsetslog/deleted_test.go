@@ -1,0 +1,122 @@
+package offsetslog
+
+import (
+	"errors"
+	"syscall"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/logtest"
+)
+
+var payments = TopicPartition{"payments", 0}
+
+func houseOn(t *testing.T, disk *logtest.Disk) *house {
+	h := &house{t: t, path: "data", opts: onePartition, dirs: inMemory()}
+	h.dirs.FS, h.dirs.Log.SegmentIndexBytes, h.dirs.Log.AheadBytes = disk.FS(), 1<<10, -1
+	h.open()
+	return h
+}
+
+// committedHouse has the offset 2 in orders and in payments.
+func committedHouse(t *testing.T) (*house, *logtest.Disk) {
+	disk := logtest.NewDisk(logtest.DiskOptions{})
+	h := houseOn(t, disk)
+	h.topic(orders, 3)
+	h.commit("g", orders, 2)
+	h.commit("g", payments, 2)
+	return h, disk
+}
+
+func TestDeletedPartitionLosesItsOffsets(t *testing.T) {
+	h, disk := committedHouse(t)
+	pending := TransactionalCommitRequest{Group: "other", Producer: Producer{ID: 1}, Offsets: simple("", orders, 3).Offsets}
+	require.NoError(t, h.CommitTransactional(ctx, pending))
+	require.NoError(t, h.dir.DeletePartition("orders", 0))
+	require.EqualValues(t, -1, h.at("g", orders))
+	h.commit("late", orders, 3)
+	h.topic(orders, 5)
+	require.NoError(t, h.EndTransaction(ctx, "other", pending.Producer, seglog.Commit, 0))
+	h.commit("new", orders, 1)
+	h.reopen()
+	for group, want := range map[string]int64{"g": -1, "other": -1, "late": -1, "new": 1} {
+		require.Equal(t, want, h.at(group, orders), group)
+	}
+	require.EqualValues(t, 2, h.at("g", payments))
+	names, err := disk.ReadDir("data")
+	require.NoError(t, err)
+	require.NotContains(t, names, "seglog.deleted-partitions")
+}
+
+func TestOffsetsGoWithTheirPartitionInEveryCrash(t *testing.T) {
+	for _, withStore := range []bool{true, false} {
+		h, disk := committedHouse(t)
+		if !withStore {
+			require.NoError(t, h.Store.Close())
+		}
+		var crashes []logtest.Crash
+		disk.OnCrash(4, 1, nil, func(c logtest.Crash) { crashes = append(crashes, c) })
+		require.NoError(t, h.dir.DeletePartition("orders", 0))
+		h.topic(orders, 1)
+		disk.OnOp(nil)
+		seen := map[int64]bool{}
+		for _, c := range crashes {
+			after := houseOn(t, c.Disk)
+			want := int64(-1)
+			if log, err := after.dir.Partition("orders", 0); errors.Is(err, seglog.ErrNoPartition) {
+				after.topic(orders, 0)
+			} else if log.Offsets().End == 3 {
+				want = 2
+			}
+			seen[want] = true
+			require.Equal(t, want, after.at("g", orders), "%s", c)
+			require.EqualValues(t, 2, after.at("g", payments), "%s", c)
+			after.close()
+		}
+		require.Len(t, seen, 2)
+	}
+}
+
+func TestFailedDeletionKeepsTheOffsets(t *testing.T) {
+	h, disk := committedHouse(t)
+	disk.Fail(logtest.Calls{Kind: logtest.Rename, Name: "orders-0"}, syscall.EIO)
+	require.ErrorIs(t, h.dir.DeletePartition("orders", 0), syscall.EIO)
+	require.EqualValues(t, 2, h.at("g", orders))
+	h.reopen()
+	require.EqualValues(t, 2, h.at("g", orders))
+}
+
+func TestPartitionIsDeletedOnAFullDisk(t *testing.T) {
+	h, disk := committedHouse(t)
+	disk.Fail(logtest.Calls{Kind: logtest.Write}, syscall.ENOSPC)
+	require.NoError(t, h.dir.DeletePartition("orders", 0))
+	require.EqualValues(t, -1, h.at("g", orders))
+	disk.Heal()
+	h.topic(orders, 5)
+	h.reopen()
+	require.EqualValues(t, -1, h.at("g", orders))
+}
+
+func TestOffsetsGoByTheTopicID(t *testing.T) {
+	h := newHouse(t, onePartition)
+	commit := func(group string, id byte) error {
+		r := simple(group, orders, 2)
+		r.Offsets[0].TopicID = [16]byte{id}
+		return h.Commit(ctx, r)
+	}
+	require.NoError(t, errors.Join(commit("unknown", 0), commit("old", 1), commit("same", 2)))
+	_, err := h.dir.CreatePartition("orders", 0, &seglog.CreateOptions{TopicID: [16]byte{2}})
+	require.NoError(t, err)
+	for range 2 {
+		require.ErrorIs(t, commit("same", 1), ErrUnknownTopicID)
+		for group, want := range map[string]int64{"unknown": 2, "old": -1, "same": 2} {
+			require.Equal(t, want, h.at(group, orders), group)
+		}
+		lags, err := h.Lags(ctx, "old")
+		require.NoError(t, err)
+		require.Empty(t, lags)
+		h.reopen()
+	}
+}

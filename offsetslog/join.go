@@ -1,0 +1,315 @@
+package offsetslog
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"fmt"
+	"math"
+	"time"
+)
+
+// Protocol is a way to assign that a member knows, and what it has to say about it. For
+// consumers the name is that of an assignor and the metadata an encoded Subscription.
+type Protocol struct {
+	Name     string
+	Metadata []byte
+}
+
+// JoinRequest is a wish to be a member of a group.
+type JoinRequest struct {
+	Group string
+	// MemberID is "" for a new member.
+	MemberID string
+	// InstanceID makes a static member, who keeps its assignment when it comes back
+	// within the session timeout (KIP-345).
+	InstanceID string
+	// ClientID and ClientHost are shown to operators.
+	ClientID, ClientHost string
+	// SessionTimeout is after how long without a heartbeat the member is gone. 0 means
+	// 45 seconds.
+	SessionTimeout time.Duration
+	// RebalanceTimeout is how long the member may take to join again in a rebalance.
+	// 0 means SessionTimeout.
+	RebalanceTimeout time.Duration
+	// ProtocolType is "consumer" if left empty.
+	ProtocolType string
+	// Protocols are those the member knows, the best first. There must be one that all
+	// members know.
+	Protocols []Protocol
+}
+
+// JoinResult is a member's place in a generation of its group.
+type JoinResult struct {
+	Member
+	// Protocol is the one that was chosen.
+	ProtocolType, Protocol string
+	// Leader is the id of the member that assigns.
+	Leader string
+	// Members are all of the group if this is the leader.
+	Members []JoinedMember
+	// SkipAssignment: the leader is a static member that came back, and nothing is to
+	// be assigned anew (KIP-814).
+	SkipAssignment bool
+}
+
+// JoinedMember is a member that the leader assigns to.
+type JoinedMember struct {
+	ID, InstanceID string
+	Metadata       []byte // for the protocol that was chosen
+}
+
+// IsLeader reports whether the member has to assign.
+func (r JoinResult) IsLeader() bool { return r.ID == r.Leader }
+
+// JoinGroup makes or keeps somebody a member of a group of the classic protocol. It
+// waits for all others to join, or for the rebalance timeout, which excludes who has
+// not. Then SyncGroup has to be called, by the leader with the assignments. If ctx ends
+// a new member is forgotten. An empty consumer or streams group becomes a classic one.
+//
+// A member has to join again whenever Heartbeat, Commit or SyncGroup says
+// ErrRebalancing or ErrIllegalGeneration, and as a new one after ErrUnknownMember. No
+// one is asked to come back with the id it got, as a broker does (KIP-394): who waits
+// here is known to be alive.
+// (GroupMetadataManager.classicGroupJoin)
+func (s *Store) JoinGroup(ctx context.Context, r JoinRequest) (JoinResult, error) {
+	if r.Group == "" {
+		return JoinResult{}, ErrInvalidGroupID
+	}
+	if err := r.complete(s.opts); err != nil {
+		return JoinResult{}, err
+	}
+	p, err := s.group(ctx, Read, r.Group)
+	if err != nil {
+		return JoinResult{}, err
+	}
+	if r.MemberID == "" && len(r.Protocols) > 0 {
+		if err := p.convert(r.Group); err != nil {
+			return JoinResult{}, err
+		}
+	}
+	m, wait, err := p.join(&r)
+	if err != nil {
+		return JoinResult{}, err
+	}
+	select {
+	case reply := <-wait:
+		if r.InstanceID != "" && r.MemberID == "" && reply.err == nil {
+			reply.err = p.settleAll(ctx) // its new id may have been written
+		}
+		return reply.result, reply.err
+	case <-ctx.Done():
+		if reply, ok := p.giveUp(r.Group, m, wait, r.MemberID == ""); ok {
+			return reply.result, reply.err
+		}
+		return JoinResult{}, ctx.Err()
+	}
+}
+
+// maxTimeout is the longest that can be stored: 32 bits of milliseconds.
+const maxTimeout = math.MaxInt32 * time.Millisecond
+
+// complete checks the request, and puts in what was left out.
+func (r *JoinRequest) complete(opts Options) error {
+	if r.SessionTimeout == 0 {
+		r.SessionTimeout = 45 * time.Second
+	}
+	if r.SessionTimeout < opts.MinSessionTimeout || r.SessionTimeout > opts.MaxSessionTimeout {
+		return fmt.Errorf("%w: %v", ErrInvalidSessionTimeout, r.SessionTimeout)
+	}
+	if r.RebalanceTimeout <= 0 {
+		r.RebalanceTimeout = r.SessionTimeout
+	}
+	r.RebalanceTimeout = min(r.RebalanceTimeout, maxTimeout)
+	if r.ProtocolType == "" {
+		r.ProtocolType = ConsumerProtocol
+	}
+	long := max(len(r.MemberID), len(r.InstanceID)+40, len(r.ClientID)+40, len(r.ClientHost), len(r.ProtocolType))
+	protocols := make([]Protocol, len(r.Protocols))
+	for i, p := range r.Protocols {
+		protocols[i] = Protocol{p.Name, bytes.Clone(p.Metadata)}
+		long = max(long, len(p.Name))
+	}
+	if r.Protocols = protocols; long > maxString {
+		return fmt.Errorf("%w: a string of %d bytes", ErrInvalidRequest, long)
+	}
+	return nil
+}
+
+// join lets somebody in, who then waits for the reply.
+func (p *partition) join(r *JoinRequest) (*member, chan joinReply, error) {
+	p.lock()
+	defer p.unlock()
+	if p.mu.closed {
+		return nil, nil, ErrNotAvailable
+	}
+	g := p.mu.groups[r.Group]
+	if r.MemberID != "" && (g == nil || g.classic == nil) {
+		return nil, nil, ErrUnknownMember
+	}
+	if g == nil {
+		g = p.mu.group([]byte(r.Group))
+	}
+	if g.classic == nil {
+		g.classic = newClassic()
+		defer func() {
+			if len(g.classic.members) == 0 {
+				g.classic = nil // refused
+				p.mu.tidy(g)
+			}
+		}()
+	}
+	c := g.classic
+	switch {
+	case g.modern != nil, !c.supports(r.ProtocolType, r.Protocols):
+		return nil, nil, ErrInconsistentProtocol
+	case c.state == Dead:
+		return nil, nil, ErrNotAvailable
+	case !c.accepts(r.MemberID, p.store.opts.MaxGroupSize):
+		if m := c.members[r.MemberID]; m != nil {
+			c.remove(m, ErrGroupFull)
+		}
+		return nil, nil, ErrGroupFull
+	case r.MemberID != "":
+		return p.rejoin(g, r)
+	}
+	if old := c.members[c.static[r.InstanceID]]; r.InstanceID != "" && old != nil {
+		return p.comeBack(g, old, r)
+	}
+	m := &member{id: newMemberID(r), instanceID: r.InstanceID, clientID: r.ClientID, clientHost: r.ClientHost}
+	if len(c.members) == 0 {
+		c.protocolType = r.ProtocolType
+	}
+	if c.state == PreparingRebalance && c.before == Empty {
+		c.newcomer = true
+	}
+	wait := m.update(r)
+	c.add(m)
+	p.beginSession(g, m)
+	p.rebalance(g)
+	return m, wait, nil
+}
+
+// newMemberID is ClassicGroup.generateMemberId.
+func newMemberID(r *JoinRequest) string {
+	if r.InstanceID != "" {
+		return r.InstanceID + "-" + rand.Text()
+	}
+	return r.ClientID + "-" + rand.Text()
+}
+
+// update takes what a member says, who waits from now on.
+func (m *member) update(r *JoinRequest) chan joinReply {
+	m.reply(JoinResult{}, ErrRebalancing) // to an earlier call, which nobody waits for
+	m.protocols, m.sessionTimeout, m.rebalanceTimeout = r.Protocols, r.SessionTimeout, r.RebalanceTimeout
+	wait := make(chan joinReply, 1)
+	m.join = wait
+	return wait
+}
+
+// accepts is GroupMetadataManager.acceptJoiningMember.
+func (c *classic) accepts(id string, most int) bool {
+	m := c.members[id]
+	switch c.state {
+	case PreparingRebalance:
+		return m != nil && m.join != nil || c.awaitingJoin() < most
+	case CompletingRebalance, Stable:
+		return m != nil || len(c.members) < most
+	default:
+		return true
+	}
+}
+
+// rejoin is for who is a member already. In a generation that has begun, one who says
+// nothing new is told where it is; the leader can have a new one.
+func (p *partition) rejoin(g *group, r *JoinRequest) (*member, chan joinReply, error) {
+	c := g.classic
+	if err := c.check(&Member{ID: r.MemberID, InstanceID: r.InstanceID}); err != nil {
+		return nil, nil, err
+	}
+	m := c.members[r.MemberID]
+	same := m.matches(r.Protocols)
+	switch {
+	case c.state == CompletingRebalance && same, c.state == Stable && same && m.id != c.leader:
+		wait := make(chan joinReply, 1)
+		wait <- joinReply{result: c.joined(m)}
+		return m, wait, nil
+	default:
+		wait := m.update(r)
+		p.rebalance(g)
+		return m, wait, nil
+	}
+}
+
+// comeBack gives a static member that has lost its id a new one, and its place. The
+// generation stays if nothing else changes.
+// (GroupMetadataManager.updateStaticMemberThenRebalanceOrCompleteJoin)
+func (p *partition) comeBack(g *group, old *member, r *JoinRequest) (*member, chan joinReply, error) {
+	c := g.classic
+	leads := c.leader == old.id
+	c.remove(old, ErrFencedInstance)
+	m := &member{id: newMemberID(r), instanceID: r.InstanceID, clientID: r.ClientID, clientHost: r.ClientHost, assignment: old.assignment}
+	wait := m.update(r)
+	c.add(m)
+	if leads {
+		c.leader = m.id
+	}
+	p.beginSession(g, m)
+	switch {
+	case c.state == Stable && orEmpty(c.protocol) == c.choose():
+		c.learnSubscriptions()
+		p.writeGroup(g, c.assignments())
+		result := c.joined(m)
+		result.SkipAssignment = leads
+		m.reply(result, nil)
+	case c.state == Stable, c.state == CompletingRebalance:
+		p.prepareRebalance(g)
+	default:
+		p.maybeCompleteJoin(g)
+	}
+	return m, wait, nil
+}
+
+func (c *classic) assignments() map[string][]byte {
+	all := make(map[string][]byte, len(c.members))
+	for id, m := range c.members {
+		all[id] = m.assignment
+	}
+	return all
+}
+
+// joined is what a member is told about the generation.
+func (c *classic) joined(m *member) JoinResult {
+	r := JoinResult{
+		Member:       Member{ID: m.id, InstanceID: m.instanceID, Generation: c.generation},
+		ProtocolType: c.protocolType, Protocol: orEmpty(c.protocol), Leader: c.leader,
+	}
+	if r.IsLeader() {
+		for _, o := range c.sorted() {
+			r.Members = append(r.Members, JoinedMember{o.id, o.instanceID, bytes.Clone(o.metadata(r.Protocol))})
+		}
+	}
+	return r
+}
+
+// giveUp is for who does not wait for its reply any more, which may have come all the
+// same.
+func (p *partition) giveUp(id string, m *member, wait chan joinReply, isNew bool) (reply joinReply, ok bool) {
+	p.lock()
+	defer p.unlock()
+	select {
+	case reply = <-wait:
+		return reply, true
+	default:
+	}
+	g := p.mu.groups[id]
+	if g == nil || g.classic == nil || g.classic.members[m.id] != m || m.join != wait {
+		return reply, false
+	}
+	m.join = nil
+	m.heard()
+	if isNew && m.instanceID == "" {
+		p.removeMember(g, m, ErrUnknownMember)
+	}
+	return reply, false
+}

@@ -1,0 +1,106 @@
+package offsetslog
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+)
+
+// modern is what we know of a group of a newer protocol (KIP-848, KIP-932, KIP-1071).
+// Their records are kept in the log and not interpreted further.
+type modern struct {
+	members map[string]int32    // epoch of each, -1 until it is known
+	keys    map[string]struct{} // of the records that are there
+}
+
+// kind is told by the records that there are.
+func (g *modern) kind() GroupType {
+	for key := range g.keys {
+		switch k, _ := viewKey([]byte(key)); {
+		case k.kind >= StreamsGroupKey:
+			return StreamsGroup
+		case k.kind >= ShareGroupPartitionsKey && k.kind <= ShareGroupStateKey:
+			return ShareGroup
+		}
+	}
+	return ConsumerGroup
+}
+
+// removals lists the keys whose removal takes all of a group away, or no more than its
+// members, in an order in which a broker can load them: what a member has before the
+// member, and the group itself last. It takes a log for unreadable otherwise.
+// (ConsumerGroup.createGroupTombstoneRecords and those of ShareGroup and StreamsGroup,
+// GroupMetadataManager.replay)
+func (g *modern) removals(onlyMembers bool) []string {
+	var keys []string
+	for key := range g.keys {
+		k, _ := viewKey([]byte(key))
+		if !onlyMembers || k.kind.hasMember() || k.kind == ConsumerGroupRegexKey {
+			keys = append(keys, key)
+		}
+	}
+	slices.SortFunc(keys, func(a, b string) int {
+		return cmp.Or(cmp.Compare(removalRank(b), removalRank(a)), cmp.Compare(a, b))
+	})
+	return keys
+}
+
+// removalRank is the higher the earlier a record goes.
+func removalRank(key string) KeyType {
+	k, _ := viewKey([]byte(key))
+	if k.kind.isGroup() {
+		return -1
+	}
+	return k.kind
+}
+
+// errShareGroup refuses offsets for a share group. Its progress is in __share_group_state,
+// and a broker's expiry fails on a share group that has offsets.
+var errShareGroup = fmt.Errorf("%w: it is a share group, which has no committed offsets", ErrGroupNotFound)
+
+// isShare also works on nil.
+func (g *group) isShare() bool { return g != nil && g.modern != nil && g.modern.kind() == ShareGroup }
+
+// mayCommit is validateOffsetCommit of ConsumerGroup, StreamsGroup and ShareGroup.
+func (g *modern) mayCommit(m *Member, transactional bool) error {
+	epoch, known := g.members[m.ID]
+	switch {
+	case g.kind() == ShareGroup:
+		return errShareGroup
+	case m.Generation < 0 && len(g.members) == 0:
+		return nil
+	case transactional && *m == nobody: // old producers do not name a member
+		return nil
+	case !known:
+		return ErrUnknownMember
+	case epoch == m.Generation:
+		return nil
+	case transactional:
+		return ErrIllegalGeneration
+	}
+	return ErrStaleMemberEpoch
+}
+
+// convertible reports whether a classic member may take the group over. g may be nil.
+func (g *group) convertible() bool {
+	return g != nil && g.modern != nil && len(g.modern.members) == 0 && !g.isShare()
+}
+
+// convert turns an empty consumer or streams group into a classic one. Its offsets stay.
+// (GroupMetadataManager.maybeDeleteEmptyConsumerGroup)
+func (p *partition) convert(id string) error {
+	p.mu.RLock()
+	needed := p.mu.groups[id].convertible()
+	p.mu.RUnlock()
+	if !needed {
+		return nil
+	}
+	return p.update(func(e *encoder) error {
+		if g := p.mu.groups[id]; g.convertible() {
+			for _, key := range g.modern.removals(false) {
+				e.rawTombstone(key)
+			}
+		}
+		return nil
+	})
+}

@@ -1,0 +1,158 @@
+package offsetslog
+
+import (
+	"maps"
+	"time"
+
+	"github.com/seglog/seglog"
+)
+
+// rebalance is maybePrepareRebalanceOrCompleteJoin.
+func (p *partition) rebalance(g *group) {
+	if g.classic.state == PreparingRebalance {
+		p.maybeCompleteJoin(g)
+	} else {
+		p.prepareRebalance(g)
+	}
+}
+
+// prepareRebalance asks all members to join. An empty group gives others some time to
+// come, too.
+func (p *partition) prepareRebalance(g *group) {
+	c := g.classic
+	if c.state == CompletingRebalance {
+		c.propagate(nil, ErrRebalancing)
+	}
+	clear(c.toSync)
+	initial := c.state == Empty
+	c.become(PreparingRebalance)
+	delay := p.store.opts.InitialRebalanceDelay
+	switch {
+	case initial && delay > 0:
+		p.delayInitial(g, delay, max(c.rebalanceTimeout()-delay, 0))
+	case c.allJoined():
+		p.completeJoin(g)
+	default:
+		p.schedule(g, c.rebalanceTimeout(), p.completeJoin)
+	}
+}
+
+// delayInitial waits a while for more members, and once more after each, up to the
+// rebalance timeout. (tryCompleteInitialRebalanceElseSchedule)
+func (p *partition) delayInitial(g *group, delay, remaining time.Duration) {
+	p.schedule(g, delay, func(g *group) {
+		if !g.classic.newcomer || remaining == 0 {
+			p.completeJoin(g)
+			return
+		}
+		g.classic.newcomer = false
+		p.delayInitial(g, min(p.store.opts.InitialRebalanceDelay, remaining), max(remaining-delay, 0))
+	})
+}
+
+// schedule has do called, with both locks held, unless the phase of the group ends
+// before.
+func (p *partition) schedule(g *group, after time.Duration, do func(*group)) {
+	c := g.classic
+	c.endPhase()
+	phase := c.phases
+	c.phase = time.AfterFunc(after, func() {
+		p.lock()
+		defer p.unlock()
+		if !p.mu.closed && g.classic == c && c.phases == phase {
+			do(g)
+		}
+	})
+}
+
+func (c *classic) endPhase() {
+	c.phases++
+	if c.phase != nil {
+		c.phase.Stop()
+	}
+}
+
+func (p *partition) maybeCompleteJoin(g *group) {
+	if c := g.classic; c.state == PreparingRebalance && c.allJoined() && (c.before != Empty || p.store.opts.InitialRebalanceDelay < 0) {
+		p.completeJoin(g)
+	}
+}
+
+// completeJoin begins a generation of those that have joined, and of static members,
+// whom the session timeout alone removes.
+func (p *partition) completeJoin(g *group) {
+	c := g.classic
+	c.endPhase()
+	for _, m := range c.sorted() {
+		if m.join == nil && m.instanceID == "" {
+			c.remove(m, ErrUnknownMember)
+		}
+	}
+	if len(c.members) > 0 && !c.electJoined() {
+		p.schedule(g, c.rebalanceTimeout(), p.completeJoin)
+		return
+	}
+	c.newcomer = false
+	c.nextGeneration()
+	if c.state == Empty {
+		p.writeGroup(g, nil)
+		return
+	}
+	for _, m := range c.members {
+		m.reply(c.joined(m), nil)
+		m.heard()
+		c.toSync[m.id] = struct{}{}
+	}
+	p.schedule(g, c.rebalanceTimeout(), p.expireSync)
+}
+
+// electJoined finds a leader among those that have joined, if there are any.
+func (c *classic) electJoined() bool {
+	if m := c.members[c.leader]; m != nil && m.join != nil {
+		return true
+	}
+	for _, m := range c.sorted() {
+		if m.join != nil {
+			c.leader = m.id
+			return true
+		}
+	}
+	return false
+}
+
+// expireSync removes the members that have joined and then not asked for their
+// assignment. (expirePendingSync)
+func (p *partition) expireSync(g *group) {
+	c := g.classic
+	if c.state != CompletingRebalance && c.state != Stable || len(c.toSync) == 0 {
+		return
+	}
+	for id := range maps.Clone(c.toSync) {
+		if m := c.members[id]; m != nil {
+			c.remove(m, ErrUnknownMember)
+		}
+	}
+	p.prepareRebalance(g)
+}
+
+// writeGroup writes the record of a group. If that fails what is stored of it is of an
+// earlier generation, whose members are gone and will be found to be so. It returns the
+// last offset for settle.
+func (p *partition) writeGroup(g *group, assignments map[string][]byte) (last int64, err error) {
+	log, err := p.writable()
+	if err != nil {
+		return 0, err
+	}
+	e := newEncoder()
+	defer e.free()
+	e.group(g.id, g.classic.value(assignments))
+	at, err := log.Append(e.build(time.Now().UnixMilli()), &seglog.AppendOptions{Sync: &never})
+	if err != nil {
+		return 0, coordinatorError(err)
+	}
+	p.mu.queue = append(p.mu.queue, change{base: at.BaseOffset, last: at.LastOffset})
+	if p.store.opts.Sync == seglog.SyncNever {
+		p.applyLocked(at.LastOffset)
+	}
+	return at.LastOffset, nil
+}

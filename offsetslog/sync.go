@@ -1,0 +1,125 @@
+package offsetslog
+
+import (
+	"bytes"
+	"context"
+)
+
+// SyncRequest asks for a member's assignment.
+type SyncRequest struct {
+	Group  string
+	Member Member
+	// Assignments are those of all members, by their ids, from the leader. See
+	// JoinResult.Assign.
+	Assignments map[string][]byte
+}
+
+// SyncGroup returns what the leader has assigned to a member. It waits until the leader
+// has called it, and the assignments are on disk. The caller owns the bytes; for
+// consumers they are an encoded Assignment, or empty.
+func (s *Store) SyncGroup(ctx context.Context, r SyncRequest) ([]byte, error) {
+	p, err := s.group(ctx, Read, r.Group)
+	if err != nil {
+		return nil, err
+	}
+	wait, finish, err := p.sync(&r)
+	if err != nil {
+		return nil, err
+	}
+	if finish != nil {
+		finish(context.WithoutCancel(ctx)) // others wait for it, too
+	}
+	select {
+	case reply := <-wait:
+		return bytes.Clone(reply.assignment), reply.err
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+func (p *partition) sync(r *SyncRequest) (wait chan syncReply, finish func(context.Context), err error) {
+	p.lock()
+	defer p.unlock()
+	g := p.mu.groups[r.Group]
+	if p.mu.closed {
+		return nil, nil, ErrNotAvailable
+	}
+	if err := g.mayAct(&r.Member); err != nil {
+		return nil, nil, err
+	}
+	c := g.classic
+	m := c.members[r.Member.ID]
+	wait = make(chan syncReply, 1)
+	switch c.state {
+	case PreparingRebalance:
+		return nil, nil, ErrRebalancing
+	case Stable:
+		delete(c.toSync, m.id)
+		wait <- syncReply{assignment: m.assignment}
+		return wait, nil, nil
+	}
+	delete(c.toSync, m.id)
+	m.replySync(nil, ErrRebalancing) // to an earlier call, which nobody waits for
+	m.sync = wait
+	if m.id != c.leader {
+		return wait, nil, nil
+	}
+	assignments := make(map[string][]byte, len(c.members))
+	for id := range c.members {
+		assignments[id] = bytes.Clone(r.Assignments[id])
+	}
+	last, failed := p.writeGroup(g, assignments)
+	generation := c.generation
+	return wait, func(ctx context.Context) {
+		if failed == nil {
+			failed = p.settle(ctx, last)
+		}
+		p.finishSync(g, c, generation, assignments, failed)
+	}, nil
+}
+
+// finishSync gives all members their assignments, unless the group has gone on
+// meanwhile.
+func (p *partition) finishSync(g *group, c *classic, generation int32, assignments map[string][]byte, err error) {
+	p.lock()
+	defer p.unlock()
+	if p.mu.closed || g.classic != c || c.state != CompletingRebalance || c.generation != generation {
+		return
+	}
+	if err != nil {
+		c.propagate(nil, err)
+		p.prepareRebalance(g)
+		return
+	}
+	c.propagate(assignments, nil)
+	c.become(Stable)
+}
+
+// propagate answers all that wait for their assignments.
+func (c *classic) propagate(assignments map[string][]byte, err error) {
+	for id, m := range c.members {
+		m.assignment = assignments[id]
+		if m.sync != nil {
+			m.replySync(m.assignment, err)
+			m.heard()
+		}
+	}
+}
+
+// mayAct checks who says that it is a member. It also works on nil, a group that does
+// not exist.
+func (g *group) mayAct(m *Member) error {
+	switch {
+	case g == nil || g.classic == nil:
+		return ErrUnknownMember
+	case g.classic.state == Dead:
+		return ErrNotAvailable
+	}
+	if err := g.classic.check(m); err != nil {
+		return err
+	}
+	if m.Generation != g.classic.generation {
+		return ErrIllegalGeneration
+	}
+	return nil
+}
