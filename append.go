@@ -293,6 +293,9 @@ func (l *Log) appendAssigned(b record.Batch, origin producerstate.Origin, opts *
 	l.append.Lock()
 	at, err := l.appendAssignedLocked(b, origin, opts)
 	l.append.Unlock()
+	if err != nil && l.freedSpaceFor(err) {
+		return l.appendAssigned(b, origin, opts)
+	}
 	if err != nil {
 		return AppendResult{}, err
 	}
@@ -397,6 +400,9 @@ func (l *Log) appendReplicated(b []byte, opts *AppendOptions) (AppendResult, err
 		err = l.writeReplicatedLocked(w)
 	}
 	l.append.Unlock()
+	if err != nil && l.freedSpaceFor(err) {
+		return l.appendReplicated(b, opts)
+	}
 	if err != nil {
 		return AppendResult{}, err
 	}
@@ -417,7 +423,7 @@ func (l *Log) writeReplicatedLocked(w write) error {
 		// leader has.
 		l.epochs.TruncateFromEnd(l.end.Load())
 		for _, e := range w.epochs {
-			if err := l.assignEpochLocked(e.Epoch, e.StartOffset); err != nil {
+			if err := l.assignReplicatedEpochLocked(e); err != nil {
 				l.takeBackEpochsLocked(before, epoch)
 				return named(err)
 			}

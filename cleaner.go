@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"math"
 	"sync"
 	"time"
 
 	"github.com/seglog/seglog/compaction"
+	"github.com/seglog/seglog/record"
 )
 
 // CleanerOptions are the settings of a Cleaner.
@@ -43,8 +46,19 @@ type Cleaner struct {
 }
 
 type putAside struct {
-	err error
-	at  time.Time
+	err       error
+	at        time.Time
+	succeeded int64 // compactions of the log until then
+}
+
+// stands reports whether l is still set aside. A compaction that has worked since takes it
+// back in, and a log that is opened again is another Log.
+func (a putAside) stands(l *Log) bool { return !l.closed.Load() && l.compactions() == a.succeeded }
+
+func (l *Log) compactions() int64 {
+	l.cleaning.Lock()
+	defer l.cleaning.Unlock()
+	return l.cleaning.succeeded
 }
 
 // CleanerStats are figures of a Cleaner since it was made.
@@ -96,7 +110,7 @@ func (c *Cleaner) CleanWorst(ctx context.Context, logs []*Log) (*Log, error) {
 		if err := context.Cause(ctx); err != nil {
 			return nil, err
 		}
-		l := c.worst(logs, passed)
+		l := c.worst(ctx, logs, passed)
 		if l == nil {
 			return nil, nil
 		}
@@ -119,9 +133,9 @@ func (c *Cleaner) CleanWorst(ctx context.Context, logs []*Log) (*Log, error) {
 }
 
 // worst chooses. A log that cannot say how dirty it is is set aside, too.
-func (c *Cleaner) worst(logs []*Log, passed map[*Log]bool) *Log {
+func (c *Cleaner) worst(ctx context.Context, logs []*Log, passed map[*Log]bool) *Log {
 	now := time.Now()
-	c.forgetClosed()
+	c.takeBack()
 	var worst *Log
 	var ratio, dirtiest float64
 	var overdue time.Duration
@@ -129,7 +143,7 @@ func (c *Cleaner) worst(logs []*Log, passed map[*Log]bool) *Log {
 		if passed[l] || l.opts.ReadOnly || l.closed.Load() || !l.settings().CleanupPolicy.Compacts() || c.isAside(l, now) {
 			continue
 		}
-		d, err := l.dirtiness(now, true)
+		d, err := l.dirtiness(ctx, now, true)
 		if err != nil {
 			if !l.closed.Load() {
 				c.setAside(l, err)
@@ -159,7 +173,7 @@ func (c *Cleaner) isAside(l *Log, now time.Time) bool {
 func (c *Cleaner) setAside(l *Log, err error) {
 	c.mu.Lock()
 	before, again := c.aside[l]
-	c.aside[l] = putAside{err: err, at: time.Now()}
+	c.aside[l] = putAside{err: err, at: time.Now(), succeeded: l.compactions()}
 	c.stats.Failed++
 	c.mu.Unlock()
 	if again && before.err.Error() == err.Error() {
@@ -171,15 +185,11 @@ func (c *Cleaner) setAside(l *Log, err error) {
 	}
 }
 
-// forgetClosed: a log that is opened again is another Log.
-func (c *Cleaner) forgetClosed() {
+// takeBack forgets the logs that are not set aside any more.
+func (c *Cleaner) takeBack() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for l := range c.aside {
-		if l.closed.Load() {
-			delete(c.aside, l)
-		}
-	}
+	maps.DeleteFunc(c.aside, func(l *Log, a putAside) bool { return !a.stands(l) })
 }
 
 func (c *Cleaner) count(l *Log, r CompactResult) {
@@ -224,9 +234,77 @@ func (c *Cleaner) Stats() CleanerStats {
 	s := c.stats
 	s.Uncleanable = map[string]error{}
 	for l, aside := range c.aside {
-		if !l.closed.Load() {
+		if aside.stands(l) {
 			s.Uncleanable[l.dir] = aside.err
 		}
 	}
 	return s
+}
+
+// tombstones is what a log knows of the tombstones and transaction markers in its clean part.
+// A log that is not written to never gets dirty, so their expiry must make it due. Times are
+// in milliseconds since the epoch.
+type tombstones struct {
+	lookAt  int64 // when to read the log for horizon
+	horizon int64 // the latest delete horizon; 0 for none
+	swept   int64 // the horizon that the log was last cleaned for
+}
+
+// noteCleaned follows a compaction, which may have set new horizons. A log that is compacted
+// again before they expire is never read for them.
+func (l *Log) noteCleaned(now time.Time, swept int64) {
+	l.cleaning.Lock()
+	defer l.cleaning.Unlock()
+	t := &l.cleaning.tombstones
+	*t = tombstones{lookAt: now.Add(max(0, l.settings().DeleteRetention)).UnixMilli(), swept: max(t.swept, swept)}
+}
+
+// expiredHorizon returns the latest delete horizon of the log, if it has passed and the log was
+// not cleaned for it yet; else 0.
+func (l *Log) expiredHorizon(ctx context.Context, now time.Time) int64 {
+	l.cleaning.Lock()
+	t := l.cleaning.tombstones
+	l.cleaning.Unlock()
+	if !l.opts.ReadOnly && now.UnixMilli() >= t.lookAt {
+		horizon, err := l.latestHorizon(ctx)
+		if err != nil && !errors.Is(err, ErrCorrupt) {
+			return 0 // the next call looks again
+		}
+		l.cleaning.Lock()
+		if l.cleaning.tombstones == t {
+			l.cleaning.tombstones = tombstones{lookAt: math.MaxInt64, horizon: horizon, swept: t.swept}
+		}
+		t = l.cleaning.tombstones
+		l.cleaning.Unlock()
+	}
+	if t.horizon <= t.swept || t.horizon > now.UnixMilli() {
+		return 0
+	}
+	return t.horizon
+}
+
+// latestHorizon reads the clean part. A batch keeps its horizon after its tombstones have gone,
+// so the records decide.
+func (l *Log) latestHorizon(ctx context.Context) (latest int64, err error) {
+	start, clean := l.start.Load(), l.stateNow().FirstDirty
+	if clean <= start {
+		return 0, nil
+	}
+	var it record.Iterator
+	defer it.Close()
+	for b, err := range l.Batches(ctx, start, &IterOptions{To: clean, Isolation: ReadLogEnd}) {
+		if err != nil {
+			return latest, err
+		}
+		horizon, ok := b.DeleteHorizon()
+		if !ok || horizon <= latest || it.Reset(b) != nil {
+			continue
+		}
+		for horizon > latest && it.Next() {
+			if b.IsControl() || it.Record().Value == nil {
+				latest = horizon
+			}
+		}
+	}
+	return latest, nil
 }

@@ -23,8 +23,7 @@ type CompactOptions struct {
 	// is all there is unless the keys do not fit the map. A read-only log can do
 	// nothing else.
 	DryRun bool
-	// Full cleans the whole log again, not only what is dirty and what it supersedes:
-	// tombstones whose time has come go then, though nothing was appended since.
+	// Full cleans the whole log again, not only what is dirty and what it supersedes.
 	Full bool
 	// MapBytes bounds the memory for keys: 24 bytes for each different key in the dirty
 	// part of the log. If they do not fit it takes more passes. 0 means 128 MiB.
@@ -207,9 +206,14 @@ func (c *compactRun) beginAnew(d *doubt, err error) error {
 
 func (c *compactRun) passes(ctx context.Context) error {
 	l := c.log
-	target := int64(-1)
+	target, expired := int64(-1), int64(0)
 	for {
 		d, err := c.round(c.res.Passes == 0 && c.opts.Full)
+		if err == nil && c.res.Passes == 0 && d.FirstDirty >= d.FirstUncleanable {
+			if expired = l.expiredHorizon(ctx, c.opts.Now); expired > 0 {
+				d, err = c.round(true)
+			}
+		}
 		if err != nil {
 			return err
 		}
@@ -222,6 +226,9 @@ func (c *compactRun) passes(ctx context.Context) error {
 		d.FirstUncleanable = min(d.FirstUncleanable, target)
 		c.res.FirstDirty = d.FirstDirty
 		if d.FirstDirty >= d.FirstUncleanable {
+			if c.res.Passes > 0 {
+				l.noteCleaned(c.opts.Now, expired)
+			}
 			return nil
 		}
 		c.res.Passes++
@@ -307,6 +314,9 @@ func (l *Log) notClean(ctx context.Context, err error) error {
 	l.cleaning.Lock()
 	defer l.cleaning.Unlock()
 	l.cleaning.uncleanable = named(err)
+	if err == nil {
+		l.cleaning.succeeded++
+	}
 	return err
 }
 
@@ -781,7 +791,8 @@ type Dirtiness struct {
 	// record is older than Options.MaxCompactionLag.
 	Ratio   float64
 	Overdue time.Duration
-	// Due: by Options.MinCleanableDirtyRatio and MaxCompactionLag it is time.
+	// Due: by Options.MinCleanableDirtyRatio and MaxCompactionLag it is time, or
+	// Options.DeleteRetention has passed for the tombstones of the clean part.
 	Due bool
 	// Uncleanable is why the last Compact failed, or nil.
 	Uncleanable error
@@ -789,9 +800,12 @@ type Dirtiness struct {
 	Paused bool
 }
 
-// Dirtiness tells what there is to compact. It reads no records: the cost is that of
-// looking at each segment's size, and with a lag at the ends of the dirty ones.
-func (l *Log) Dirtiness() (Dirtiness, error) { return l.dirtiness(time.Now(), false) }
+// Dirtiness tells what there is to compact. It looks at each segment's size, and with a lag
+// at the ends of the dirty ones. If nothing else is due, it reads the clean part of a writable
+// log once, to learn when its tombstones expire.
+func (l *Log) Dirtiness() (Dirtiness, error) {
+	return l.dirtiness(context.Background(), time.Now(), false)
+}
 
 // choose finds out what may be cleaned. It is errGone if another process has changed a
 // read-only log.
@@ -810,7 +824,7 @@ func (l *Log) choose(now time.Time, reset bool) (compaction.Choice, error) {
 
 // dirtiness is Dirtiness at a given time. With reset set a first dirty offset outside of
 // the log is put right on disk.
-func (l *Log) dirtiness(now time.Time, reset bool) (Dirtiness, error) {
+func (l *Log) dirtiness(ctx context.Context, now time.Time, reset bool) (Dirtiness, error) {
 	choice, err := l.choose(now, reset)
 	for again := maxRefreshes; errors.Is(err, errGone) && again > 0; again-- {
 		if err = l.Refresh(); err == nil {
@@ -823,12 +837,13 @@ func (l *Log) dirtiness(now time.Time, reset bool) (Dirtiness, error) {
 	if reset && choice.Reset {
 		l.tellCleaned()
 	}
+	due := choice.Due(l.settings().compactionPolicy()) || l.expiredHorizon(ctx, now) > 0
 	l.cleaning.Lock()
 	defer l.cleaning.Unlock()
 	return Dirtiness{
 		FirstDirty: choice.FirstDirty, FirstUncleanable: choice.FirstUncleanable,
 		CleanBytes: choice.CleanBytes, DirtyBytes: choice.CleanableBytes,
-		Ratio: choice.Ratio(), Overdue: choice.Overdue, Due: choice.Due(l.settings().compactionPolicy()),
+		Ratio: choice.Ratio(), Overdue: choice.Overdue, Due: due,
 		Uncleanable: l.cleaning.uncleanable, Paused: l.cleaning.paused > 0,
 	}, nil
 }

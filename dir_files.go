@@ -45,3 +45,14 @@ func (d *Dir) reclaimLocked(target int64, flush bool) {
 		}
 	}
 }
+
+// freeSpace removes at once what nobody can read any more, whatever the delay and the rate of
+// removals say. It reports whether there was anything.
+func (d *Dir) freeSpace() (some bool) {
+	for _, p := range d.all() {
+		if l := p.log.Load(); l != nil {
+			some = l.removeUnreadable() || some
+		}
+	}
+	return d.removeAllNow() || some
+}

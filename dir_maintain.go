@@ -551,3 +551,23 @@ func (d *Dir) logger() *slog.Logger {
 	}
 	return slog.New(slog.DiscardHandler)
 }
+
+// removeAllNow removes the files and directories that wait for their time, and reports whether
+// one has gone. They stay in the queue, which reports those that cannot be removed.
+func (d *Dir) removeAllNow() (some bool) {
+	m := &d.maintenance
+	m.mu.Lock()
+	waiting := slices.Clone(m.removal)
+	m.mu.Unlock()
+	for _, r := range waiting {
+		if _, err := d.opts.FS.Stat(r.path); err != nil {
+			continue
+		}
+		if r.dir {
+			some = removeTree(d.opts.FS, r.path) == nil || some
+		} else {
+			some = d.opts.FS.Remove(r.path) == nil || some
+		}
+	}
+	return some
+}

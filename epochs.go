@@ -186,9 +186,43 @@ func (l *Log) collectEpochs(segments []*segment.Segment) error {
 // start, whose file is still there, is not: a log of which all was deleted forgets its
 // epochs, and what was written then may be of a lower one.
 func (l *Log) noteEpoch(epoch int32, first, last int64) {
-	if latest, ok := l.epochs.Latest(); epoch >= 0 && last >= l.state.LogStartOffset && (!ok || epoch > latest.Epoch) {
-		l.epochs.Assign(epoch, first) // neither is negative
+	if last >= l.state.LogStartOffset {
+		l.epochsFound.Add(epoch, first)
 	}
+}
+
+// assignFoundEpochs adds the epochs that the batches have and the file does not list.
+func (l *Log) assignFoundEpochs() {
+	for _, e := range l.epochsFound.Entries() {
+		if latest, ok := l.epochs.Latest(); !ok || e.Epoch > latest.Epoch {
+			l.epochs.Assign(e.Epoch, e.StartOffset) // neither is negative
+		}
+	}
+	l.epochsFound = leaderepoch.Collector{}
+}
+
+// followEpochsLocked makes a replica's epoch the latest that its log still has, as an open
+// would.
+func (l *Log) followEpochsLocked() {
+	l.append.epoch = l.opts.LeaderEpoch
+	l.raiseEpoch()
+}
+
+// assignReplicatedEpochLocked is assignEpochLocked for a batch from the leader. If its epoch
+// goes on from the one before the latest, the latest was a damaged header, and is forgotten.
+func (l *Log) assignReplicatedEpochLocked(e leaderepoch.Entry) error {
+	latest, _ := l.epochs.Latest()
+	if above, ok := l.epochs.Next(e.Epoch); ok && above == latest {
+		l.epochs.TruncateFromEnd(latest.StartOffset)
+		l.append.epochsUnsaved = true
+		if _, some := l.epochs.Latest(); !some {
+			e.StartOffset = latest.StartOffset
+		}
+		if l.append.epoch == latest.Epoch {
+			l.followEpochsLocked()
+		}
+	}
+	return l.assignEpochLocked(e.Epoch, e.StartOffset)
 }
 
 // settleEpochs fits the epochs to the log once its bounds are known, and begins the
@@ -224,6 +258,7 @@ func (l *Log) raiseEpoch() {
 // which it has no record does not learn what it must cut off (KIP-101).
 func (l *Log) beginEpoch(end int64) error {
 	if l.opts.Replicated {
+		l.followEpochsLocked()
 		return nil
 	}
 	_, err := l.epochs.Assign(l.append.epoch, end)

@@ -65,6 +65,9 @@ func (l *Log) tellOpened() {
 	for _, m := range r.Missing {
 		attrs = append(attrs, "missing", m.String())
 	}
+	if r.Restarted {
+		attrs = append(attrs, "restarted", true, "removed", r.Removed)
+	}
 	if r.StateLost {
 		attrs = append(attrs, "state_lost", true)
 	}

@@ -48,6 +48,8 @@ type Log struct {
 		abort       context.CancelCauseFunc // nil if there is none
 		paused      int                     // how often, without a resume
 		uncleanable error                   // why the last one failed
+		succeeded   int64                   // how many have
+		tombstones  tombstones
 	}
 	swaps atomic.Int64 // how often cleaned segments have taken the place of others
 	// steadied is what the files of a read-only log were when it was last refreshed for
@@ -111,6 +113,8 @@ type Log struct {
 
 	// epochs are the leader epochs and where they begin. It has a lock of its own.
 	epochs *leaderepoch.Cache
+	// epochsFound are those of the batches that the open has read.
+	epochsFound leaderepoch.Collector
 
 	// state is what the state files hold. Its lock is the last in lock order.
 	state struct {
@@ -178,6 +182,8 @@ type Log struct {
 	// untouched: in a log directory, and no broker had it since a seglog has.
 	untouched bool
 	ours      bool // a state file is ours and whole
+	// wroteLast: the state file is ours, and no broker can have written to the log since.
+	wroteLast bool
 	// gapsBelow: somebody has synced what lies below it, us, or a broker in whose log
 	// directory it is. There offsets that are missing between segments were compacted
 	// away, and are not what a crash has taken. It is not below the recovery point,
@@ -383,7 +389,10 @@ func (l *Log) settleStateLocked() error {
 	if !l.state.owed.Load() {
 		return nil
 	}
-	return l.changeState(func(*checkpoint.State) {})
+	if err := l.changeState(func(*checkpoint.State) {}); err != nil {
+		return err
+	}
+	return l.markUntouched()
 }
 
 // Dir is the path of the log's directory, an absolute one.

@@ -502,6 +502,7 @@ func (l *Log) readState() (err error) {
 	if !l.ours {
 		state = checkpoint.State{RecoveryPoint: unknownOffset}
 	}
+	l.wroteLast = l.ours && (l.untouched || !l.brokerMayHaveWritten(broker))
 	l.gapsBelow = broker.FirstDirty
 	for _, point := range []int64{state.RecoveryPoint, broker.RecoveryPoint} {
 		if point < unknownOffset {
@@ -518,6 +519,13 @@ func (l *Log) readState() (err error) {
 		KnownGaps:      state.KnownGaps,
 	}
 	return nil
+}
+
+// brokerMayHaveWritten reports whether the log lies in a broker's directory, or has a line
+// in the checkpoints around it.
+func (l *Log) brokerMayHaveWritten(broker checkpoint.State) bool {
+	_, err := l.opts.FS.Stat(filepath.Join(filepath.Dir(l.dir), layout.MetaPropertiesName))
+	return err == nil || broker.RecoveryPoint < unknownOffset
 }
 
 // firstDirty is the offset below which the log is clean for sure. A log directory that
@@ -765,6 +773,11 @@ func (l *Log) recover(segments []*segment.Segment) error {
 		if err := l.reloadForRecovery(segments, i, first); err != nil {
 			return err
 		}
+		if !l.wroteLast && i+1 < len(segments) { // the gap will not end the log
+			if _, err := l.noteLostEnd(segments, i); err != nil {
+				return err
+			}
+		}
 		o := segment.RecoverOptions{MayOverflow: !l.ours, Resize: l.ours && known, Visit: func(h record.Summary, load func() (record.Batch, error)) error {
 			return l.recovered(s, h, load, &it)
 		}}
@@ -873,7 +886,7 @@ func (l *Log) firstToRecover(segments []*segment.Segment) (first int, known bool
 // is distrusted, what was closed properly is taken to be as it was.
 func (l *Log) foresee(distrusted bool) error {
 	view := newLog(l.dir, l.opts)
-	view.opts.ReadOnly, view.listed = true, l.listed
+	view.opts.ReadOnly, view.listed, view.wroteLast = true, l.listed, l.wroteLast
 	view.owner, view.ours, view.untouched, view.gapsBelow, view.state.State = l.owner, l.ours, l.untouched, l.gapsBelow, l.state.State
 	segments, err := view.surveyed()
 	if err != nil || len(segments) == 0 {
@@ -964,8 +977,8 @@ func (l *Log) dropHidden(segments []*segment.Segment, i int) ([]*segment.Segment
 }
 
 // lostBehind reports whether offsets are missing between segment i, which was read, and
-// the next one. We leave no gap behind the recovery point; see secureLocked. Segments
-// that overlap are an error.
+// the next one. seglog leaves no gap after the recovery point (see rollBehindGapLocked), but
+// a broker does, as a cleaner or as a follower. Segments that overlap are an error.
 func (l *Log) lostBehind(segments []*segment.Segment, i int) (bool, error) {
 	if i+1 == len(segments) {
 		return false, nil
@@ -974,7 +987,7 @@ func (l *Log) lostBehind(segments []*segment.Segment, i int) (bool, error) {
 	if end > next {
 		return false, &OverlapError{Segment: segments[i].Base(), LastOffset: end - 1, Next: next}
 	}
-	return l.ours && next > l.gapsBelow && end < next, nil
+	return l.wroteLast && next > l.gapsBelow && end < next, nil
 }
 
 // joined reports whether the good batches of segment i end where the next segment
@@ -1078,7 +1091,12 @@ func (l *Log) reindex(segments []*segment.Segment) ([]*segment.Segment, error) {
 			markers = markers || b.IsControl() && b.IsTransactional()
 			return nil
 		}
-		r, err := segments[i].Reindex(segment.ReindexOptions{OverflowBelow: segments[i+1].Base(), Visit: visit})
+		lost, err := l.noteLostEnd(segments, i)
+		if err != nil {
+			return nil, err
+		}
+		// Indexes that prove a loss stay, so that readers are told.
+		r, err := segments[i].Reindex(segment.ReindexOptions{DryRun: lost, OverflowBelow: segments[i+1].Base(), Visit: visit})
 		if errors.Is(err, segment.ErrOffsetOverflow) {
 			if segments, err = l.splitOne(segments, i); err != nil {
 				return nil, err
@@ -1101,9 +1119,6 @@ func (l *Log) reindex(segments []*segment.Segment) ([]*segment.Segment, error) {
 			l.unlisted = append(l.unlisted, segments[i])
 		}
 		l.recovery.Scanned++
-		if r.Emptied {
-			l.missing(OffsetRange{segments[i].Base(), segments[i+1].Base()})
-		}
 		switch {
 		case r.Zeros && joined(segments, i): // room of a process that was killed after a roll
 			if err := segments[i].CutZeros(r.Bytes); err != nil {
@@ -1115,6 +1130,17 @@ func (l *Log) reindex(segments []*segment.Segment) ([]*segment.Segment, error) {
 		}
 	}
 	return segments, nil
+}
+
+// noteLostEnd reports whether the indexes of sealed segment i prove that it has lost its last
+// batches, and lists their offsets as missing.
+func (l *Log) noteLostEnd(segments []*segment.Segment, i int) (bool, error) {
+	upper := segments[i+1].Base()
+	first, lost, err := segments[i].LostEnd(upper)
+	if lost {
+		l.missing(OffsetRange{First: first, Next: upper})
+	}
+	return lost, err
 }
 
 // overlapped looks whether sealed segments, which were just read, have offsets of those
@@ -1228,6 +1254,7 @@ func (l *Log) freeName(name string) (string, error) {
 // settle makes what was found durable, unless that is left to makeTailDurable, and sets the
 // offsets. foreign says that someone else may have written to the log last.
 func (l *Log) settle(foreign bool) error {
+	l.assignFoundEpochs()
 	set := l.set.Load()
 	end := set.active.NextOffset()
 	point, durable := l.onDiskOf(set.active)
@@ -1240,6 +1267,9 @@ func (l *Log) settle(foreign bool) error {
 		// Everything up to the log start is gone. Its offsets are not given
 		// out again.
 		l.recovery.Restarted = true
+		for s := range set.ascending() {
+			l.recovery.Removed = append(l.recovery.Removed, s.Name())
+		}
 		return l.restartLocked(start)
 	}
 	l.append.producers.Advance(end)

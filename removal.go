@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/seglog/seglog/internal/checkpoint"
-	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/segment"
 )
 
@@ -90,14 +89,7 @@ func (l *Log) finishRemoval() error {
 func (l *Log) takeOffDisk(gone []*segment.Segment) error {
 	start := l.set.Load().first().Base()
 	snapshot := l.writeSnapshots(start)
-	full := vfs.IsNoSpace(snapshot)
-	if full { // to make room comes first
-		snapshot = nil
-	}
-	err := snapshot
-	if err == nil {
-		err = l.syncGone(gone)
-	}
+	err := l.syncGone(gone)
 	if err == nil {
 		err = l.mark(gone)
 	}
@@ -110,8 +102,8 @@ func (l *Log) takeOffDisk(gone []*segment.Segment) error {
 		err = errors.Join(err, l.changeState(func(st *checkpoint.State) { st.LogStartOffset = max(st.LogStartOffset, start) }))
 	}
 	err = errors.Join(err, l.removeAllMarked())
-	if full && err == nil { // there is room now, or will be: the next flush tries again
-		_ = l.writeSnapshots(start)
+	if snapshot != nil && err == nil { // there may be room now
+		l.warnOfSnapshot(l.writeSnapshots(start))
 	}
 	return err
 }

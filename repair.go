@@ -124,6 +124,8 @@ func (r DamagedRange) mayHoldRecords() bool { return r.LastOffset < 0 || r.LastO
 // given out again. So a log that Open refuses because its end is missing is opened
 // afterwards, with a gap.
 //
+// A segment whose offsets span more than 31 bits is split, as Open splits it.
+//
 // Indexes are made anew where they disagree with their log. So are transaction
 // indexes, from the markers in the log, but an old entry that agrees with them is
 // kept: compaction may have removed what it is about. Leader epochs that cannot be
@@ -133,8 +135,7 @@ func (r DamagedRange) mayHoldRecords() bool { return r.LastOffset < 0 || r.LastO
 //
 // A log that the disk cannot read is left alone, since what cannot be read cannot
 // be kept; copy it with Recover. RepairReport.Left is what stays otherwise: batches that cannot be read for their codec or
-// size, which is our limit and no damage; offsets that an old broker has put into
-// a segment too small for them, which opening the log for writing splits; gaps; and a
+// size, which is our limit and no damage; gaps; and a
 // damaged partition.metadata, though a broker takes a log directory with such a file
 // offline (PartitionMetadataFile.read). Without the file it would take the log for one
 // that is no longer wanted and put the whole directory aside
@@ -156,7 +157,7 @@ type repair struct {
 	report RepairReport
 
 	segments []outline
-	epochs   *leaderepoch.Cache // by the batches
+	epochs   leaderepoch.Collector // by the batches
 }
 
 // outline is what is to be made of a segment.
@@ -164,6 +165,7 @@ type outline struct {
 	ranges    []DamagedRange // to be taken out
 	next      int64          // offset behind the last good batch
 	aborted   []txnindex.Entry
+	rewritten bool // it is written again: without the ranges, and split where offsets do not fit
 	reindexed bool // the indexes are made anew
 	retried   bool // the transaction index is
 }
@@ -222,9 +224,6 @@ func (r *repair) plan() (err error) {
 	if err != nil {
 		return err
 	}
-	if r.epochs, err = leaderepoch.New(nil); err != nil {
-		return err
-	}
 	defer txns.it.Close()
 	for i, base := range r.dir.bases {
 		if err := txns.begin(l.opts.FS, filepath.Join(l.dir, layout.TxnIndexName(base)+r.dir.suffix[base])); err != nil {
@@ -235,7 +234,7 @@ func (r *repair) plan() (err error) {
 			return err
 		}
 		out.aborted, out.retried = txns.entries, txns.changed()
-		out.reindexed = len(out.ranges) > 0 || r.stale[base]
+		out.reindexed = out.rewritten || r.stale[base]
 		r.segments = append(r.segments, out)
 		r.announce(base, out)
 	}
@@ -262,7 +261,8 @@ func (r *repair) outline(i int, txns *abortedTxns) (outline, error) {
 		r.report.Batches++
 		r.report.Records += countRecords(b, &it)
 		txns.batch(b)
-		return r.assignEpoch(b)
+		r.epochs.Add(b.LeaderEpoch(), b.BaseOffset())
+		return nil
 	}, func(d DamagedRange) error {
 		if d.Kind != "zero_tail" {
 			sum, err := hashOf(log, d.Position, d.Length)
@@ -275,23 +275,8 @@ func (r *repair) outline(i int, txns *abortedTxns) (outline, error) {
 		out.ranges = append(out.ranges, d)
 		return nil
 	})
-	out.next = s.next
-	if s.split && len(out.ranges) == 0 {
-		for _, b := range r.bad[r.dir.bases[i]] {
-			r.leave(b.problem)
-		}
-	}
+	out.next, out.rewritten = s.next, s.split || len(out.ranges) > 0
 	return out, err
-}
-
-// assignEpoch follows the leader epochs as a broker's recovery does.
-func (r *repair) assignEpoch(b record.Batch) error {
-	last, some := r.epochs.Latest()
-	if epoch := b.LeaderEpoch(); epoch >= 0 && (!some || epoch > last.Epoch) {
-		_, err := r.epochs.Assign(epoch, b.BaseOffset())
-		return err
-	}
-	return nil
 }
 
 func (r *repair) announce(base int64, out outline) {

@@ -37,12 +37,12 @@ func (r *repair) apply() error {
 		var err error
 		base := r.dir.bases[i]
 		switch {
-		case len(out.ranges) > 0:
+		case out.rewritten:
 			err = r.rewrite(i)
 		case out.reindexed:
 			_, err = segment.Open(r.log.dir, base, r.log.rescueOptions(r.sizes[i])).Reindex(segment.ReindexOptions{})
 		}
-		if err == nil && out.retried && len(out.ranges) == 0 {
+		if err == nil && out.retried && !out.rewritten {
 			err = r.log.writeAborted(base, out.aborted)
 		}
 		if err != nil {
@@ -75,7 +75,8 @@ func (r *repair) secure() error {
 	}
 	return l.changeState(func(st *checkpoint.State) {
 		st.RecoveryPoint, st.Clean = r.report.End, nil
-		if !l.ours || r.report.End > last.next || len(r.report.Removed)+len(r.report.Gaps) > 0 {
+		rewritten := slices.ContainsFunc(r.segments, func(o outline) bool { return o.rewritten })
+		if !l.wroteLast || r.report.End > last.next || rewritten || len(r.report.Gaps) > 0 {
 			st.KnownGaps = r.report.End
 		}
 	})

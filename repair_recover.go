@@ -280,7 +280,7 @@ func (r *recovering) copy() (err error) {
 // log had, and what was left out, or where a segment was parted.
 func (r *recovering) knownGaps() int64 {
 	parted := func(base int64) bool { return !slices.Contains(r.dir.bases, base) }
-	if !r.log.ours || len(r.report.LeftOut) > 0 || slices.ContainsFunc(r.writer.bases, parted) {
+	if !r.log.wroteLast || len(r.report.LeftOut) > 0 || slices.ContainsFunc(r.writer.bases, parted) {
 		return r.report.End
 	}
 	v := &verification{dir: r.log.dir, opts: VerifyOptions{FS: r.log.opts.FS}}

@@ -2,7 +2,6 @@ package seglog
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
@@ -154,21 +153,27 @@ func (s *sieve) stretch(bad stretch) error {
 	return s.reject(bad.pos, bad.end-bad.pos, bad.kind, bad.reason)
 }
 
-// rising reports whether what comes next says that a batch is rightly as far
-// above the base offset as it claims, which no checksum guards: the batch behind
-// it goes on from there, or the next segment does.
+// rising reports whether a batch really lies as far above the base offset as it claims.
+// No checksum covers that claim, so the next batch or the next segment decides. At the log
+// end the rule is that of Open: only an old broker writes such a batch.
 func (s *sieve) rising(bad stretch) (bool, error) {
-	s.walk.Reset(s.log, s.f.dir.bases[s.i], bad.pos, bad.end)
+	base := s.f.dir.bases[s.i]
+	s.walk.Reset(s.log, base, bad.pos, s.f.sizes[s.i])
 	if !s.walk.Next() || s.walk.Part().Kind != segment.Whole {
 		return false, s.walk.Err()
 	}
 	last := s.walk.Part().Summary.LastOffset
-	if s.f.sizes[s.i]-bad.end < record.MinFrame {
-		return s.limit < math.MaxInt64 && last < s.limit, nil
+	for s.walk.Next() {
+		if next := s.walk.Part(); next.Kind == segment.Whole {
+			return next.Summary.BaseOffset > last, nil
+		}
 	}
-	var b [8]byte
-	_, err := vfs.ReadFull(s.log, b[:], bad.end)
-	return int64(binary.BigEndian.Uint64(b[:])) > last, err
+	if s.limit < math.MaxInt64 {
+		return last < s.limit, s.walk.Err()
+	}
+	// A repair that was interrupted has left its state, with the recovery point at the end.
+	believed := !s.f.log.ours || last < s.f.log.state.RecoveryPoint
+	return believed && last-base < segment.MaxSpan, s.walk.Err()
 }
 
 // reject adds bytes to the present damage.

@@ -25,19 +25,60 @@ import (
 // what stands in the way, when ApplyRetention, Close, a truncation, or DeleteBefore of
 // an offset at or below the log start, which changes nothing else, returns. If the disk
 // is full, or files of earlier calls could not be removed or are many, this call waits,
-// too. In a Dir the room is free after Options.FileDeleteDelay.
+// too. In a Dir the room is free after Options.FileDeleteDelay. On a full disk
+// everything below the log start is freed at once, the active segment too.
 //
 // It costs a sync of what lies below offset and is not on disk yet, and one of the
 // state, however much is deleted.
 //
 // Kafka calls this DeleteRecords.
 func (l *Log) DeleteBefore(offset int64) error {
+	full := l.full.Load()
 	removed, err := l.deleteBefore(offset)
 	l.tellRemoved(removed)
+	if full || vfs.IsNoSpace(err) {
+		if l.freeSpace() && vfs.IsNoSpace(err) {
+			removed, err = l.deleteBefore(offset)
+			l.tellRemoved(removed)
+		}
+	}
 	if err != nil {
 		return fmt.Errorf("delete before offset %d: %w", offset, named(err))
 	}
 	return nil
+}
+
+// freeSpace removes at once what nobody can read any more, in a Dir from all logs. It is for a
+// full disk, and reports whether there was anything. The caller holds no lock.
+func (l *Log) freeSpace() bool {
+	if l.owner != nil {
+		return l.owner.dir.freeSpace()
+	}
+	return l.removeUnreadable()
+}
+
+// freedSpaceFor reports whether an append that failed with err may fit now.
+func (l *Log) freedSpaceFor(err error) bool {
+	return vfs.IsNoSpace(err) && !errors.Is(err, ErrFailed) && l.freeSpace()
+}
+
+// removeUnreadable removes the segments below the log start, the active one too.
+func (l *Log) removeUnreadable() bool {
+	l.removal.Lock()
+	owed := len(l.removal.segments) > 0
+	l.removal.Unlock()
+	var removed RetentionResult
+	l.maintain.Lock()
+	err := l.mayMaintain()
+	if err == nil {
+		removed, err = l.removeLeading(context.Background(), func(_, next *segment.Segment) (bool, error) {
+			return l.upperOf(next) <= l.start.Load(), nil
+		})
+	}
+	l.maintain.Unlock()
+	removed.Start = l.start.Load()
+	l.tellRemoved(removed)
+	return err == nil && (owed || removed.Segments > 0) // the next removal meets a failure again, and reports it
 }
 
 // deleteBefore puts the new start on disk and takes what lies below out of the log. On a
@@ -59,16 +100,15 @@ func (l *Log) deleteBefore(offset int64) (removed RetentionResult, err error) {
 		return removed, err
 	}
 	l.abortCompaction(errRemovedMeanwhile)
-	below := func(_, next *segment.Segment) (bool, error) {
-		return next != nil && next.Base() <= offset, nil
-	}
 	wait := l.removalIsUrgent()
 	err = l.syncAndMoveStart(offset)
 	full := errors.Is(err, ErrNoSpace)
 	if err != nil && (!full || errors.Is(err, ErrFailed)) {
 		return removed, err
 	}
-	removed, rerr := l.detachLeading(context.Background(), below)
+	removed, rerr := l.detachLeading(context.Background(), func(_, next *segment.Segment) (bool, error) {
+		return (next != nil || full) && l.upperOf(next) <= offset, nil
+	})
 	if full || wait {
 		rerr = errors.Join(rerr, l.finishRemoval())
 	} else {
@@ -147,6 +187,7 @@ func (l *Log) applyRetention(ctx context.Context, res *RetentionResult) error {
 	if err := l.mayMaintain(); err != nil {
 		return err
 	}
+	l.warnOfSnapshot(l.writeSnapshots(l.set.Load().first().Base())) // one that an earlier call could not write
 	if err := l.retain(ctx, l.belowStart, res); err != nil {
 		return err
 	}
@@ -305,11 +346,9 @@ func (l *Log) detachLeading(ctx context.Context, decide decider) (RetentionResul
 // finishRemoval to take them off the disk. It returns how many it took.
 func (l *Log) detachOldest(gone []*segment.Segment, activeSize int64) (int, error) {
 	// If all go the one that is begun in their place has its snapshot before they are
-	// removed, see there. Without room on the disk there is none: to make room comes first.
+	// removed, see there.
 	if stays := l.set.Load().after(gone[len(gone)-1].Base()); stays != nil {
-		if err := l.secureProducers(stays.Base()); err != nil && !vfs.IsNoSpace(err) {
-			return 0, err
-		}
+		l.warnOfSnapshot(l.secureProducers(stays.Base()))
 	}
 	n, err := l.publishWithout(gone, activeSize)
 	if n > 0 {
@@ -342,6 +381,9 @@ func (l *Log) publishWithout(gone []*segment.Segment, activeSize int64) (int, er
 		var size int64
 		if size, err = last.Size(); err == nil && size == activeSize {
 			err = l.rollLocked(l.end.Load())
+			if vfs.IsNoSpace(err) && n == 1 && l.append.failed == nil && l.stateNow().LogStartOffset == l.end.Load() {
+				err = l.emptyAndRollLocked(last)
+			}
 			if err == nil { // nothing else may tell where the log ends
 				err = l.opts.FS.SyncDir(l.dir)
 			}
@@ -359,6 +401,20 @@ func (l *Log) publishWithout(gone []*segment.Segment, activeSize int64) (int, er
 	l.start.Store(max(l.start.Load(), rest[0].Base()))
 	l.set.Store(newSegmentSet(rest))
 	return n, err
+}
+
+// emptyAndRollLocked is for a disk so full that it takes no empty file. The state on disk says
+// that the log starts after its only segment, so a crash in between loses no offset.
+func (l *Log) emptyAndRollLocked(active *segment.Segment) error {
+	err := active.TruncateTo(active.Base())
+	if err == nil {
+		err = l.rollLocked(l.end.Load())
+	}
+	if err != nil {
+		return l.failedLocked(err)
+	}
+	l.captureProducersLocked(l.end.Load())
+	return nil
 }
 
 // Size is the number of bytes in the .log files.

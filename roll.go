@@ -383,6 +383,14 @@ func (l *Log) flushSealedOnce() (base int64, done bool, err error) {
 	return base, true, nil
 }
 
+// warnOfSnapshot reports a producer snapshot that could not be written. The next flush tries
+// again. Retention goes on meanwhile, or the disk would fill up.
+func (l *Log) warnOfSnapshot(err error) {
+	if err != nil {
+		l.logger().Warn("cannot write a producer snapshot: a crash now forgets producers whose records were removed", "cause", err)
+	}
+}
+
 // writeSnapshots writes the producer snapshots that rolls up to a base offset have
 // captured, and returns when they are on disk, their names too. Later ones, which may
 // come as fast as they can be written, are left to the flush of their rolls. What cannot

@@ -66,9 +66,10 @@ func (l *Log) splitInto(s *segment.Segment, suffix string) (bases []int64, damag
 			break
 		}
 		if err == nil && !out.Fits(b.LastOffset()) {
-			if err = finish(out, aborted, b.BaseOffset()); err == nil {
-				out, err = l.createPart(b.BaseOffset(), suffix)
-				bases = append(bases, b.BaseOffset())
+			first := firstOffset(b, out.NextOffset())
+			if err = finish(out, aborted, first); err == nil {
+				out, err = l.createPart(first, suffix)
+				bases = append(bases, first)
 			}
 		}
 		if err != nil {
@@ -80,6 +81,17 @@ func (l *Log) splitInto(s *segment.Segment, suffix string) (bases []int64, damag
 		c.Advance()
 	}
 	return bases, damage, finish(out, aborted, math.MaxInt64)
+}
+
+// firstOffset is the offset of the first record of b, which is at least next. The header of
+// an old-format wrapper has only the last offset. If the wrapper cannot be decompressed, the
+// result is the lowest base offset of a segment that can hold it.
+func firstOffset(b record.Batch, next int64) int64 {
+	lowest := max(next, b.LastOffset()-math.MaxInt32)
+	if first, err := b.FirstOffset(nil); err == nil {
+		return max(first, lowest)
+	}
+	return lowest
 }
 
 func (l *Log) createPart(base int64, suffix string) (*segment.Segment, error) {

@@ -163,7 +163,8 @@ type Recovery struct {
 	SetAside []string
 	// Removed lists leftovers that were deleted: ".deleted" and ".cleaned"
 	// files, temporary files, indexes without a log unless they tell of what is
-	// Missing, and what a ".swap" set replaced.
+	// Missing, what a ".swap" set replaced, and the segments of a log that ended below its
+	// log start (see Restarted).
 	Removed []string
 	// Swapped lists the files that a ".swap" set put in place.
 	Swapped []string

@@ -57,9 +57,11 @@ func (l *Log) truncateTo(offset int64, force bool) error {
 // end as a leader, and another was elected before anything was written in it, goes all
 // the same (UnifiedLog.truncateTo).
 func (l *Log) forgetEmptyEpochsLocked() error {
-	if !l.opts.Replicated || !l.epochs.TruncateFromEnd(l.end.Load()) {
+	if !l.opts.Replicated {
 		return nil
 	}
+	l.epochs.TruncateFromEnd(l.end.Load())
+	l.followEpochsLocked()
 	return l.saveEpochsLocked()
 }
 
@@ -273,7 +275,6 @@ func (l *Log) restartLocked(offset int64) error {
 		}
 	}
 	l.append.tail, l.append.unwritten = unwritten{}, nil
-	lowest := min(offset, l.start.Load())
 	l.lowerDurable(offset)
 	l.lowerUnstable(offset)
 	// Old segments go before the new one comes: between the two the state
@@ -293,24 +294,61 @@ func (l *Log) restartLocked(offset int64) error {
 	if err := l.lowerCheckpoints(offset); err != nil {
 		return err
 	}
-	if err := removeBackwards(old); err != nil {
+	fresh, err := l.replaceAll(old, offset)
+	if err != nil {
+		l.publishRemains(old, offset)
 		return err
+	}
+	l.publishEmpty(fresh)
+	l.drawJitterLocked()
+	l.epochs.Clear()
+	return l.settleEpochs(offset, offset)
+}
+
+// replaceAll removes the old segments, and creates an empty one at offset.
+func (l *Log) replaceAll(old []*segment.Segment, offset int64) (*segment.Segment, error) {
+	if err := removeBackwards(old); err != nil {
+		return nil, err
 	}
 	if err := l.lowerStart(offset); err != nil {
-		return err
+		return nil, err
 	}
-	fresh, err := l.createSegment(offset)
-	if err != nil {
-		return err
-	}
-	l.publishTruncated([]*segment.Segment{fresh}, offset, lowest)
+	return l.createSegment(offset)
+}
+
+// publishEmpty shows readers a log that has nothing but the empty segment s.
+func (l *Log) publishEmpty(s *segment.Segment) {
+	offset := s.Base()
+	l.publishTruncated([]*segment.Segment{s}, offset, min(offset, l.start.Load()))
 	l.unstable.Store(noTransaction)
 	l.start.Store(offset)
 	l.watermark.Store(offset)
 	l.durable.Store(offset)
-	l.drawJitterLocked()
-	l.epochs.Clear()
-	return l.settleEpochs(offset, offset)
+}
+
+// publishRemains lets readers go on after replaceAll has failed, which has closed all old
+// segments. They get those whose files are still there.
+func (l *Log) publishRemains(old []*segment.Segment, offset int64) {
+	o := l.segmentOptions()
+	o.ReadOnly = true
+	var left []*segment.Segment
+	end := l.end.Load()
+	for _, s := range old {
+		s = segment.Open(l.dir, s.Base(), o)
+		if _, err := s.Size(); err != nil {
+			end = s.Base()
+			break
+		}
+		left = append(left, s)
+	}
+	if len(left) == 0 {
+		l.publishEmpty(segment.OpenAbsent(l.dir, offset, o))
+		return
+	}
+	if len(left) < len(old) { // markers that aborted a transaction may be gone
+		l.lowerUnstable(l.start.Load())
+	}
+	l.publishTruncated(left, end, end)
 }
 
 // truncations is the lowest offset that was taken away in each generation, for

@@ -477,7 +477,7 @@ func TestRepairLeavesBatchesThatOnlyWeCannotRead(t *testing.T) {
 	require.Equal(t, before, specimen.Contents(t, v.Dir, "*"))
 }
 
-func TestRepairLeavesOffsetsThatDoNotFitToOpen(t *testing.T) {
+func TestRepairSplitsASegmentWhoseOffsetsDoNotFit(t *testing.T) {
 	v := specimen.New(t, 10, 2, 0)
 	starts := specimen.Positions(t, v.Read(specimen.FirstLog))
 	far := int64(math.MaxInt32) + 100
@@ -491,10 +491,9 @@ func TestRepairLeavesOffsetsThatDoNotFitToOpen(t *testing.T) {
 	r, err := seglog.Repair(t.Context(), v.Dir, seglog.RepairOptions{Apply: true, IndexIntervalBytes: 1})
 	require.NoError(t, err)
 	require.Empty(t, r.Removed)
-	require.Len(t, r.Left, 1, "%v", r.Left)
-	require.Equal(t, "offset_range", r.Left[0].Kind)
+	require.Equal(t, []int64{0, far, far + 2}, segmentBases(t, vfs.OS, v.Dir))
+	specimen.NoDamage(t, v.Dir)
 
-	// With damage besides, the segment is written anew, and so parted.
 	v.Edit(specimen.FirstLog, specimen.Flip(starts[3]+70, 1))
 	r = v.Repaired()
 	require.Len(t, r.Removed, 1)

@@ -53,7 +53,7 @@ func (s *Segment) Append(set Set) error {
 	s.touch()
 	indexed := s.sinceIndex > s.opts.IndexIntervalBytes
 	if indexed { // room for the entries first: a full disk stops us before the log is written
-		err := errors.Join(s.open.index.Reserve(), s.open.time.Reserve())
+		err := errors.Join(s.completeIndexes(), s.open.index.Reserve(), s.open.time.Reserve())
 		if errors.Is(err, index.ErrFault) {
 			err = s.heal()
 			indexed = false // a healed index counts anew, as after opening
@@ -142,6 +142,7 @@ func (s *Segment) Seal() error {
 		s.writable.Store(false)
 		return nil
 	}
+	_ = s.completeIndexes() // if they stay short, the next open of the log rebuilds them
 	err := s.closingEntry()
 	if errors.Is(err, index.ErrFault) {
 		if err = s.heal(); err == nil {

@@ -84,7 +84,7 @@ func (s *Segment) openFilesLocked(toWrite bool) error {
 		s.size.Store(fi.Size())
 		s.open.seen = sight{fi.Size(), fi.ModTime()}
 	}
-	err = errors.Join(s.openIndexesLocked(toWrite), s.openTxnIndex(false))
+	err = errors.Join(s.openIndexesLocked(toWrite, first), s.openTxnIndex(false))
 	if err == nil && first && s.opts.ReadOnly {
 		err = s.leaveOutRoomLocked()
 	}
@@ -136,94 +136,6 @@ func (s *Segment) findRoomLocked(size int64) error {
 		}
 	}
 	return w.Err()
-}
-
-// openIndexesLocked opens both indexes for reading. One that is missing or
-// damaged is rebuilt from the log, or left out when the segment is read-only or the
-// disk is full: look-ups then scan from the start of the log.
-func (s *Segment) openIndexesLocked(toWrite bool) error {
-	if s.opts.ReadOnly {
-		s.open.index = usable(index.OpenReadOnly(s.indexPath(), s.base, s.indexOptions()))
-		s.open.time = usable(timeindex.OpenReadOnly(s.timeIndexPath(), s.base, s.timeIndexOptions()))
-		if s.newestContradicted() {
-			err := s.open.time.Close()
-			s.open.time = nil
-			return err
-		}
-		return nil
-	}
-	ix, err := index.OpenReadOnly(s.indexPath(), s.base, s.indexOptions())
-	if err == nil && (ix.Check() != nil || ix.Padding() > 0) {
-		ix.Close()
-		err = errUnusable
-	}
-	tx, terr := timeindex.OpenReadOnly(s.timeIndexPath(), s.base, s.timeIndexOptions())
-	if terr == nil && (tx.Check() != nil || tx.Padding() > 0) {
-		tx.Close()
-		terr = errUnusable
-	}
-	if err == nil && terr == nil {
-		s.open.index, s.open.time = ix, tx
-		if !s.newestContradicted() {
-			return nil
-		}
-		terr = errUnusable
-		s.open.index, s.open.time = nil, nil
-		tx.Close()
-	}
-	if ix != nil && err == nil {
-		ix.Close()
-	}
-	if tx != nil && terr == nil {
-		tx.Close()
-	}
-	for _, e := range []error{err, terr} {
-		if e != nil && !rebuildable(e) {
-			return e
-		}
-	}
-	rebuilt := s.rebuildIndexesLocked(err != nil, terr != nil)
-	if vfs.IsNoSpace(rebuilt) && !toWrite {
-		if err == nil {
-			s.open.index = usable(index.OpenReadOnly(s.indexPath(), s.base, s.indexOptions()))
-		}
-		if terr == nil {
-			s.open.time = usable(timeindex.OpenReadOnly(s.timeIndexPath(), s.base, s.timeIndexOptions()))
-		}
-		return nil
-	}
-	if rebuilt != nil {
-		return fmt.Errorf("rebuild indexes of segment %d: %w", s.base, rebuilt)
-	}
-	return nil
-}
-
-var errUnusable = errors.New("index is damaged")
-
-func rebuildable(err error) bool {
-	var corrupt *index.CorruptError // both kinds of index have the same
-	return errors.Is(err, errUnusable) || errors.Is(err, fs.ErrNotExist) ||
-		errors.Is(err, index.ErrFault) || errors.As(err, &corrupt)
-}
-
-type checked interface {
-	comparable
-	Check() error
-	Close() error
-}
-
-// usable is for reading without repair: an index that cannot be opened or
-// does not hold together is as good as none.
-func usable[T checked](x T, err error) T {
-	var none T
-	if err != nil {
-		return none
-	}
-	if x.Check() != nil {
-		x.Close()
-		return none
-	}
-	return x
 }
 
 // setOpen notes whether the files are open. open is held exclusively.

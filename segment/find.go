@@ -166,21 +166,21 @@ func (s *Segment) seekHeader(c *Scanner, offset int64, b Bound) (record.Summary,
 	return c.Header()
 }
 
-// newestContradicted reports whether the last entry of the time index, which
+// checkNewest reports whether the last entry of the time index, which
 // stands for the whole segment, is not what the batch it is about says: then a
 // segment would be passed over, or removed for its age, without a reason. A batch
 // that cannot be read contradicts nothing.
-func (s *Segment) newestContradicted() bool {
+func (s *Segment) checkNewest() (contradicted, pastEnd bool) {
 	last, ok := s.lastTimeEntry()
 	if !ok {
-		return false
+		return false, false
 	}
 	var c Scanner
 	h, err := s.seekHeader(&c, last.Offset, Unbounded)
 	if errors.Is(err, io.EOF) {
-		return !s.opts.ReadOnly // a writer may have added it since the end was fixed
+		return !s.opts.ReadOnly, true // a writer may have added it since the end was fixed
 	}
-	return err == nil && h.MaxTimestamp != last.Timestamp
+	return err == nil && h.MaxTimestamp != last.Timestamp, false
 }
 
 // SkipOlder advances to the first batch, from the present one on, whose largest
@@ -289,9 +289,12 @@ func (s *Segment) KnownNewest() (newest TimestampOffset, known bool) {
 
 func (s *Segment) lastTimeEntry() (TimestampOffset, bool) {
 	if s.open.time == nil {
-		return TimestampOffset{}, false
+		return TimestampOffset{-1, s.base}, false
 	}
 	e, ok := s.open.time.Last()
+	if !ok {
+		return TimestampOffset{-1, s.base}, false
+	}
 	return TimestampOffset{e.Timestamp, e.Offset}, ok
 }
 

@@ -57,8 +57,8 @@ func (c *Scanner) inOrder(h record.Summary) error {
 	switch {
 	case h.BaseOffset <= c.last:
 		return c.misplaced(h, fmt.Errorf("base offset %d, want one above %d", h.BaseOffset, c.last))
-	case h.LastOffset-c.seg.base >= maxOverflow:
-		return c.misplaced(h, fmt.Errorf("offsets up to %d, want them below %d", h.LastOffset, c.seg.base+maxOverflow))
+	case h.LastOffset-c.seg.base >= MaxSpan:
+		return c.misplaced(h, fmt.Errorf("offsets up to %d, want them below %d", h.LastOffset, c.seg.base+MaxSpan))
 	case c.bound.Sealed && h.LastOffset >= upper && (h.BaseOffset >= upper || width(h) < upper-c.last):
 		// Without room below it has not been moved: segments that overlap are told
 		// elsewhere, and it holds what it says.

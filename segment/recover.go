@@ -91,6 +91,7 @@ func (s *Segment) Recover(o RecoverOptions) (Recovery, error) {
 		return r, errors.Join(fmt.Errorf("recover segment %d: %w", s.base, err), s.closeFilesLocked())
 	}
 	s.startWriting()
+	s.indexesOwed = r.NoRoom
 	s.setOpen(true)
 	return r, nil
 }
@@ -106,7 +107,7 @@ func (s *Segment) recoverLocked(o RecoverOptions) (Recovery, error) {
 	p := replay{s: s, offsets: s.open.index, times: s.open.time, recovery: &o}
 	p.walk.inPlace = s.inPlaceWalk()
 	if o.MayOverflow {
-		p.overflowBelow = s.base + maxOverflow
+		p.overflowBelow = s.base + MaxSpan
 	}
 	if err := p.run(end); err != nil {
 		return p.out, err
@@ -328,7 +329,7 @@ func (s *Segment) Examine(o RecoverOptions, until int64) (Recovery, error) {
 	s.open.log = f
 	p := replay{s: s, recovery: &o, until: until}
 	if o.MayOverflow {
-		p.overflowBelow = s.base + maxOverflow
+		p.overflowBelow = s.base + MaxSpan
 	}
 	fi, err := f.Stat()
 	if err == nil {
@@ -369,9 +370,10 @@ func (s *Segment) Reindex(o ReindexOptions) (Recovery, error) {
 	if err == nil {
 		s.size.Store(fi.Size())
 		emptied := fi.Size() == 0 && s.hasEntries()
-		p := replay{s: s, visit: o.Visit, overflowBelow: min(o.OverflowBelow, s.base+maxOverflow)}
+		p := replay{s: s, visit: o.Visit, overflowBelow: min(o.OverflowBelow, s.base+MaxSpan)}
 		if o.DryRun {
 			err = p.count()
+			s.newest.known = false // the time index that stays has the last word
 		} else {
 			err = p.rebuild(true, true)
 		}
@@ -402,27 +404,12 @@ func (s *Segment) CutZeros(end int64) error {
 
 // hasEntries reports whether the index that is there leads into a log that has bytes.
 func (s *Segment) hasEntries() bool {
-	ix := usable(index.OpenReadOnly(s.indexPath(), s.base, s.indexOptions()))
-	if ix == nil {
+	ix, err := index.OpenReadOnly(s.indexPath(), s.base, s.indexOptions())
+	if usable(ix, err, true) == nil {
 		return false
 	}
 	defer ix.Close()
 	return ix.Len() > 0
-}
-
-// rebuildIndexesLocked makes the named indexes anew from the log of a sealed
-// segment, and leaves both open for reading.
-func (s *Segment) rebuildIndexesLocked(offsets, times bool) error {
-	p := replay{s: s}
-	err := p.rebuild(offsets, times)
-	if err != nil {
-		return err
-	}
-	if s.open.index, err = index.OpenReadOnly(s.indexPath(), s.base, s.indexOptions()); err != nil {
-		return err
-	}
-	s.open.time, err = timeindex.OpenReadOnly(s.timeIndexPath(), s.base, s.timeIndexOptions())
-	return err
 }
 
 // rebuild writes new index files and puts them in place when they are complete
@@ -623,7 +610,11 @@ func (p *replay) fault(part Part) (bad, err error) {
 		return s.corrupt(part.Position, part.Size, h.BaseOffset, h.LastOffset,
 			fmt.Errorf("last offset %d, want %d or more", h.LastOffset, s.nextOffset)), nil
 	case s.Fits(h.LastOffset):
-		return s.moved(&p.walk, part, s.nextOffset)
+		first, err := p.walk.firstOffset(s.nextOffset)
+		if err != nil {
+			return nil, err
+		}
+		return s.moved(&p.walk, part, first, s.nextOffset)
 	}
 	// Base offsets are not under the checksum. One that does not fit is
 	// damage if the batches behind it go on below; else an old broker let the
@@ -638,13 +629,16 @@ func (p *replay) fault(part Part) (bad, err error) {
 	return nil, s.corrupt(part.Position, part.Size, h.BaseOffset, h.LastOffset, ErrOffsetOverflow)
 }
 
-// moved doubts a batch that leaves a gap before it, where want was due: the base
-// offset is not under the checksum, and if the next one goes on below, it was moved up.
-// Gaps are rare.
-func (s *Segment) moved(w *Walker, part Part, want int64) (bad, err error) {
+// moved checks a batch that begins at first, where offset want is due. No checksum covers
+// the base offset. A batch that begins below want overlaps the one before. One that leaves
+// a gap was moved up, if the next batch goes on inside that gap or inside the batch.
+func (s *Segment) moved(w *Walker, part Part, first, want int64) (bad, err error) {
 	h := part.Summary
-	if h.BaseOffset <= want {
+	if first == want {
 		return nil, nil
+	}
+	if first < want {
+		return s.corrupt(part.Position, part.Size, first, h.LastOffset, fmt.Errorf("base offset %d, want %d or more", first, want)), nil
 	}
 	next, ok, err := w.batchAt(part.Position + part.Size)
 	if err != nil || !ok || next.BaseOffset < want || next.BaseOffset > h.LastOffset {
@@ -652,6 +646,22 @@ func (s *Segment) moved(w *Walker, part Part, want int64) (bad, err error) {
 	}
 	return s.corrupt(part.Position, part.Size, h.BaseOffset, h.LastOffset,
 		fmt.Errorf("base offset %d, and the next batch begins at %d", h.BaseOffset, next.BaseOffset)), nil
+}
+
+// firstOffset is the offset of the first record of the present batch. An old-format wrapper
+// must be decompressed to tell; the result is otherwise if that fails.
+func (w *Walker) firstOffset(otherwise int64) (int64, error) {
+	if h := w.part.Summary; h.Magic == record.MagicV2 {
+		return h.BaseOffset, nil
+	}
+	b, err := w.Batch()
+	if err != nil {
+		return 0, err
+	}
+	if first, err := b.FirstOffset(nil); err == nil {
+		return first, nil
+	}
+	return otherwise, nil
 }
 
 // stop looks whether good batches are among what is to be cut, and refuses to
@@ -754,9 +764,6 @@ func (s *Segment) findEndLocked() error {
 	var c Scanner
 	size := s.size.Load()
 	newest, timed := s.lastTimeEntry()
-	if !timed {
-		newest = TimestampOffset{-1, s.base}
-	}
 	s.nextOffset, s.anchor, s.sinceIndex = s.base, -1, 0
 	c.Reset(s, 0, size)
 	if h, err := c.header(); err == nil {
@@ -916,7 +923,7 @@ func (t *tail) fault(w *Walker, part Part) (bad, err error) {
 		return s.corrupt(part.Position, part.Size, h.BaseOffset, h.LastOffset,
 			fmt.Errorf("last offset %d, want %d or more", h.LastOffset, t.nextOffset)), nil
 	}
-	return s.moved(w, part, t.nextOffset)
+	return s.moved(w, part, h.BaseOffset, t.nextOffset)
 }
 
 // stop notes bytes that are no sound batch.

@@ -110,7 +110,7 @@ func (c *Scanner) Header() (record.Summary, error) {
 // header is Header for one who does not mind the order.
 func (c *Scanner) header() (record.Summary, error) {
 	if c.pos >= c.end {
-		return record.Summary{}, io.EOF
+		return record.Summary{}, c.atEnd()
 	}
 	left := c.end - c.pos
 	b, err := c.window(min(left, record.HeaderSize))
@@ -225,7 +225,7 @@ func (c *Scanner) Held() (record.Batch, bool) {
 	next, err := record.ParseFrame(c.buf[off+size:])
 	if err != nil || next.Magic < record.MagicV0 || next.Magic > record.MagicV2 || int64(next.Size) > c.end-c.pos-size ||
 		first <= c.last || last < first || next.Offset <= last ||
-		last-c.seg.base >= maxOverflow || c.bound.Sealed && last >= c.bound.Upper ||
+		last-c.seg.base >= MaxSpan || c.bound.Sealed && last >= c.bound.Upper ||
 		batch.ComputeCRC() != batch.CRC() {
 		return record.Batch{}, false
 	}

@@ -144,10 +144,11 @@ type Segment struct {
 	indexesUnsynced error // see syncIndexes; guarded by trimming
 
 	// The rest belongs to the writer.
-	sinceIndex int64     // bytes since the last index entry
-	nextOffset int64     // last offset + 1, when writable
-	anchor     int64     // max timestamp of the first batch, -1 unknown: the start of segment.ms
-	created    time.Time // when this process created or opened it
+	indexesOwed bool      // see completeIndexes
+	sinceIndex  int64     // bytes since the last index entry
+	nextOffset  int64     // last offset + 1, when writable
+	anchor      int64     // max timestamp of the first batch, -1 unknown: the start of segment.ms
+	created     time.Time // when this process created or opened it
 }
 
 // sight is what a file was like when it was looked at.
@@ -163,7 +164,8 @@ type files struct {
 	time   *timeindex.Index // nil: likewise
 	txn    *txnindex.Index
 
-	unlisted bool // txn is missing, damaged or not to be trusted
+	lostOffset int64 // see indexedPastEnd
+	unlisted   bool  // txn is missing, damaged or not to be trusted
 }
 
 // Open returns the segment of the given base offset in dir. No file is touched

@@ -436,13 +436,13 @@ func (w *Walker) resume() (int64, error) {
 	return w.search(w.pos + 1)
 }
 
-// maxOverflow is how many offsets a segment may have. It spans 31 bits of them; old
+// MaxSpan is how many offsets a segment may have. It spans 31 bits of them; old
 // brokers made some that span more.
-const maxOverflow = 1 << 33
+const MaxSpan = 1 << 33
 
 // plausible reports whether a batch of this segment could start at offset.
 func (w *Walker) plausible(offset int64) bool {
-	return offset >= w.base && offset-w.base < maxOverflow
+	return offset >= w.base && offset-w.base < MaxSpan
 }
 
 // lookAhead is how far behind a batch a search looks for the next one to see

@@ -2,6 +2,7 @@ package producers_test
 
 import (
 	"fmt"
+	"io/fs"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -489,8 +490,9 @@ func TestTheRecoveryPointWaitsForTheSnapshots(t *testing.T) {
 }
 
 // 257: when all segments have expired it is the snapshot of the one begun in their place
-// that knows their producers, and without it they stay.
-func TestNothingIsRemovedBeforeItsProducersAreWrittenDown(t *testing.T) {
+// that knows their producers. If it cannot be written, retention goes on, and a later call
+// writes it.
+func TestProducersOfRemovedSegmentsAreWrittenDown(t *testing.T) {
 	for _, failing := range []bool{false, true} {
 		disk := logtest.NewDisk(logtest.DiskOptions{})
 		opts := testkit.Small
@@ -512,9 +514,9 @@ func TestNothingIsRemovedBeforeItsProducersAreWrittenDown(t *testing.T) {
 		if failing {
 			disk.Fail(logtest.Calls{Kind: logtest.Write, Name: "*3.snapshot*"}, syscall.EIO)
 			_, err := l.ApplyRetention(t.Context())
-			require.ErrorIs(t, err, syscall.EIO)
-			_, err = disk.ReadFile("log/00000000000000000000.log")
 			require.NoError(t, err)
+			_, err = disk.ReadFile("log/00000000000000000000.log")
+			require.ErrorIs(t, err, fs.ErrNotExist)
 			disk.Heal()
 		}
 		res, err := l.ApplyRetention(t.Context())

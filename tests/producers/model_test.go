@@ -168,10 +168,15 @@ func (m *producersModel) assign(epoch int32, start int64) {
 	m.epochs = append(m.epochs, pEpoch{epoch, start})
 }
 
-// begin has the present epoch go on at the log end.
+// begin follows a truncation: a lone log goes on in its epoch, a replica in the latest that is left.
 func (m *producersModel) begin() {
 	if !m.opts.Replicated {
 		m.assign(m.leader, m.end)
+		return
+	}
+	m.leader = m.opts.LeaderEpoch
+	if n := len(m.epochs); n > 0 {
+		m.leader = max(m.leader, m.epochs[n-1].epoch)
 	}
 }
 
@@ -484,6 +489,7 @@ func (m *producersModel) Truncate(t *rapid.T) {
 	if to == m.end {
 		if m.opts.Replicated { // an epoch begun as a leader that has no record goes all the same
 			m.epochs = slices.DeleteFunc(m.epochs, func(e pEpoch) bool { return e.start >= to })
+			m.begin()
 		}
 		return
 	}

@@ -1,0 +1,69 @@
+package leaderepoch
+
+import (
+	"cmp"
+	"slices"
+)
+
+// A Collector finds the epochs of a log in the headers of its batches. No checksum covers a
+// batch's epoch, but epochs never fall. So the Collector believes the largest set of batches
+// whose epochs do not fall, and the lower epoch where two sets are equal. The zero value is
+// ready.
+type Collector struct {
+	// best holds, for rising epochs, the best history that ends in that epoch. Their
+	// batches rise too.
+	best  []*history
+	first int64 // offset of the first batch
+}
+
+// history is a list of entries, from the latest back.
+type history struct {
+	Entry
+	before    *history
+	batches   int64 // that agree with it
+	confirmed bool  // more than one batch has the latest epoch
+}
+
+// maxLoneStep is how far the last batch alone can raise the epoch. Nothing follows that
+// could contradict it, and a wrong epoch would fence every later leader.
+const maxLoneStep = 1 << 20
+
+// Add takes the next batch. One without an epoch does not count.
+func (c *Collector) Add(epoch int32, offset int64) {
+	if epoch < 0 || offset < 0 {
+		return
+	}
+	if len(c.best) == 0 {
+		c.first = offset
+	}
+	i, found := slices.BinarySearchFunc(c.best, epoch, func(h *history, epoch int32) int { return cmp.Compare(h.Epoch, epoch) })
+	if !found {
+		h := &history{Entry: Entry{epoch, c.first}}
+		if i > 0 {
+			h.StartOffset, h.before, h.batches = offset, c.best[i-1], c.best[i-1].batches
+		}
+		c.best = slices.Insert(c.best, i, h)
+	}
+	c.best[i].batches++
+	c.best[i].confirmed = found
+	if i+1 < len(c.best) && c.best[i+1].batches <= c.best[i].batches {
+		c.best = slices.Delete(c.best, i+1, i+2)
+	}
+}
+
+// Entries returns the epochs and where they begin.
+func (c *Collector) Entries() []Entry {
+	if len(c.best) == 0 {
+		return nil
+	}
+	h := c.best[len(c.best)-1]
+	if !h.confirmed && h.before != nil && h.Epoch-h.before.Epoch > maxLoneStep {
+		h = h.before
+	}
+	var entries []Entry
+	for ; h != nil; h = h.before {
+		entries = append(entries, h.Entry)
+	}
+	slices.Reverse(entries)
+	return entries
+}

@@ -1,0 +1,206 @@
+package segment
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+
+	"github.com/seglog/seglog/index"
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/record"
+	"github.com/seglog/seglog/timeindex"
+)
+
+// openIndexesLocked opens both indexes for reading, and rebuilds one that is missing,
+// damaged or, at the first open, short. A read-only segment, or one on a full disk, does
+// without a bad index: look-ups then scan the log.
+func (s *Segment) openIndexesLocked(toWrite, first bool) error {
+	if err := s.loadIndexes(); err != nil {
+		return err
+	}
+	contradicted, pastEnd := s.checkNewest()
+	if !toWrite {
+		s.open.lostOffset = s.indexedPastEnd(pastEnd)
+	}
+	if contradicted && s.open.lostOffset == 0 { // else a look-up by time has to run into the loss
+		s.dropTimes()
+	}
+	if s.opts.ReadOnly || s.open.lostOffset > 0 { // the indexes are the only proof of the loss
+		return nil
+	}
+	offsets, times := s.open.index == nil, s.open.time == nil
+	if first && !offsets && s.opts.Suffix == "" {
+		fewOffsets, fewTimes := s.indexesShort(toWrite)
+		offsets, times = fewOffsets, times || fewTimes || fewOffsets
+	}
+	if !offsets && !times {
+		return nil
+	}
+	s.closeIndexes()
+	p := replay{s: s}
+	failed := p.rebuild(offsets, times)
+	if failed != nil && (toWrite || !vfs.IsNoSpace(failed)) {
+		return fmt.Errorf("rebuild indexes of segment %d: %w", s.base, failed)
+	}
+	err := s.loadIndexes()
+	if failed != nil && contradicted {
+		s.dropTimes()
+	}
+	return err
+}
+
+// loadIndexes opens the indexes that are usable, and leaves the others nil.
+func (s *Segment) loadIndexes() error {
+	ix, err := index.OpenReadOnly(s.indexPath(), s.base, s.indexOptions())
+	s.open.index = usable(ix, err, s.opts.ReadOnly)
+	tx, terr := timeindex.OpenReadOnly(s.timeIndexPath(), s.base, s.timeIndexOptions())
+	s.open.time = usable(tx, terr, s.opts.ReadOnly)
+	for _, err := range []error{err, terr} {
+		if err != nil && !s.opts.ReadOnly && !rebuildable(err) {
+			return err
+		}
+	}
+	return nil
+}
+
+// closeIndexes closes indexes that were only read, so an error costs nothing.
+func (s *Segment) closeIndexes() {
+	if s.open.index != nil {
+		s.open.index.Close()
+	}
+	s.open.index = nil
+	s.dropTimes()
+}
+
+func (s *Segment) dropTimes() {
+	if s.open.time != nil {
+		s.open.time.Close()
+		s.open.time = nil
+	}
+}
+
+func rebuildable(err error) bool {
+	var corrupt *index.CorruptError // both kinds of index have the same
+	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, index.ErrFault) || errors.As(err, &corrupt)
+}
+
+type anyIndex interface {
+	Check() error
+	Padding() int
+	Close() error
+}
+
+// usable returns an index that was opened and holds together, and else nil. padded allows
+// the zeros that a writer keeps after the last entry.
+func usable[T anyIndex](x T, err error, padded bool) (none T) {
+	if err != nil {
+		return none
+	}
+	if x.Check() != nil || !padded && x.Padding() > 0 {
+		x.Close()
+		return none
+	}
+	return x
+}
+
+// indexedPastEnd returns an offset that an index lists and the log does not reach, or 0.
+// Both fields of the entry must lie past the end, so one flipped bit proves nothing.
+func (s *Segment) indexedPastEnd(newestPastEnd bool) int64 {
+	var c Scanner
+	if s.open.index != nil {
+		if e, ok := s.open.index.Last(); ok && e.Position >= s.size.Load() && s.SeekOffset(&c, e.Offset) == io.EOF {
+			return e.Offset
+		}
+	}
+	if e, ok := s.lastTimeEntry(); ok && newestPastEnd {
+		newest := TimestampOffset{-1, s.base}
+		if s.scanNewest(&c, 0, &newest) == nil && e.Timestamp > newest.Timestamp {
+			return e.Offset
+		}
+	}
+	return 0
+}
+
+var errCutShort = errors.New("the file ends here, but its index lists later records")
+
+// atEnd is io.EOF, or the damage of a sealed segment that was cut between two batches.
+// Compaction leaves such gaps too, but no index entries in them.
+func (c *Scanner) atEnd() error {
+	if lost := c.seg.open.lostOffset; lost > 0 && c.bound.Sealed && lost < c.bound.Upper && !c.Behind() {
+		return c.damage(0, c.last+1, c.bound.Upper-1, errCutShort)
+	}
+	return io.EOF
+}
+
+// LostEnd reports whether the indexes prove that the log has lost its last batches, and the
+// first offset that is lost. upper is the base offset of the next segment. It changes no file.
+func (s *Segment) LostEnd(upper int64) (first int64, lost bool, err error) {
+	twin := Open(s.dir, s.base, Options{FS: s.opts.FS, ReadOnly: true, Suffix: *s.logSuffix.Load()})
+	defer twin.Retire()
+	if err := twin.Acquire(); err != nil {
+		return 0, false, err
+	}
+	defer twin.Release()
+	if at := twin.open.lostOffset; at == 0 || at >= upper {
+		return 0, false, nil
+	}
+	last, err := twin.LastOffset(new(Scanner))
+	return last + 1, err == nil, err
+}
+
+// indexesShort reports which indexes lack entries at their end. It reads the batches after
+// the last entry of the offset index, which are a few kilobytes in a whole one.
+func (s *Segment) indexesShort(toWrite bool) (offsets, times bool) {
+	var c Scanner
+	last, indexed := s.open.index.Last()
+	allowed := s.opts.IndexIntervalBytes
+	if indexed {
+		// Each open starts to count the interval again. In the active segment that must not
+		// cost a rebuild every few opens.
+		if allowed *= 4; toWrite {
+			allowed = max(allowed, s.size.Load()/8)
+		}
+	}
+	if s.SeekOffset(&c, max(s.base, last.Offset)) != nil {
+		return false, false
+	}
+	full := s.open.index.Len() >= cmp.Or(s.opts.IndexMaxBytes, defaultIndexMaxBytes)/indexEntrySize
+	newest, timed := s.lastTimeEntry()
+	for from := c.pos; ; c.Advance() {
+		b, err := c.Checked()
+		if err != nil { // readers report damage
+			return false, times
+		}
+		times = times || b.MaxTimestamp() >= 0 && (!timed || b.MaxTimestamp() > newest.Timestamp)
+		if c.pos-from > allowed {
+			return !full, times
+		}
+	}
+}
+
+// completeIndexes adds the entries that a recovery on a full disk had no room for. It comes
+// before any later entry, which would hide the hole.
+func (s *Segment) completeIndexes() error {
+	if !s.indexesOwed {
+		return nil
+	}
+	if err := errors.Join(s.open.index.Reserve(), s.open.time.Reserve()); err != nil {
+		return err
+	}
+	have, _ := s.open.index.Last()
+	timed, _ := s.lastTimeEntry()
+	p := replay{s: s, offsets: s.open.index, times: s.open.time, newest: timed, lastIndexed: have.Position}
+	var pos int64
+	var failed error
+	err := s.Headers(func(h record.Summary) {
+		p.newest.raise(h.MaxTimestamp, h.LastOffset)
+		if failed == nil && pos-p.lastIndexed > s.opts.IndexIntervalBytes {
+			failed, p.lastIndexed = p.index(h.LastOffset, pos), pos
+		}
+		pos += int64(h.Size)
+	})
+	s.indexesOwed = err != nil || failed != nil
+	return errors.Join(err, failed)
+}

@@ -1,0 +1,80 @@
+package retention_test
+
+import (
+	"fmt"
+	"syscall"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/logtest"
+)
+
+func appendUntilFull(t *testing.T, l *seglog.Log) {
+	t.Helper()
+	for range 1000 {
+		if _, err := l.Append([]seglog.Record{{Value: testkit.Noise(5000)}}, nil); err != nil {
+			require.ErrorIs(t, err, seglog.ErrNoSpace)
+			return
+		}
+	}
+	require.Fail(t, "the disk does not fill up")
+}
+
+func TestAFullDiskFreesWhatNobodyCanRead(t *testing.T) {
+	for _, segmentBytes := range []int64{50_000, 0} {
+		for _, inDir := range []bool{false, true} {
+			for _, brim := range []bool{false, true} {
+				disk := logtest.NewDisk(logtest.DiskOptions{Capacity: 400_000})
+				opts := seglog.Options{FS: disk.FS(), SegmentBytes: segmentBytes, SegmentIndexBytes: 1000}
+				l := testkit.OpenLog(t, "log", opts)
+				if opts.FS = nil; inDir {
+					l = testkit.Create(t, testkit.OpenDir(t, "dir", seglog.DirOptions{FS: disk.FS(), Log: opts}), "orders", 0)
+				}
+				appendUntilFull(t, l)
+				for i := 0; brim && disk.WriteFile(fmt.Sprint("other", i), make([]byte, 100)) == nil; i++ {
+				}
+				require.NoError(t, l.DeleteBefore(l.Offsets().End))
+				require.NoError(t, disk.WriteFile("free", make([]byte, 100_000)), "the space is free at once")
+				testkit.AppendEach(t, l, seglog.Record{Value: testkit.Noise(40_000)})
+			}
+		}
+	}
+}
+
+func TestAnAppendOnAFullDiskFreesWhatOtherPartitionsHaveDeleted(t *testing.T) {
+	for _, whole := range []bool{false, true} {
+		disk := logtest.NewDisk(logtest.DiskOptions{Capacity: 400_000})
+		d := testkit.OpenDir(t, "dir", seglog.DirOptions{FS: disk.FS(), Log: seglog.Options{SegmentIndexBytes: 1000, AheadBytes: -1}})
+		old, next := testkit.Create(t, d, "old", 0), testkit.Create(t, d, "next", 0)
+		testkit.AppendEach(t, old, seglog.Record{Value: testkit.Noise(250_000)})
+		if whole {
+			require.NoError(t, d.DeletePartition("old", 0))
+		} else {
+			require.NoError(t, old.DeleteBefore(1))
+		}
+		testkit.AppendEach(t, next, seglog.Record{Value: testkit.Noise(250_000)})
+	}
+}
+
+func TestReadingGoesOnAfterAFailedFullTruncation(t *testing.T) {
+	for name, end := range map[string]int64{"*20.log": 30, "*20.index": 20, "*10.log": 20, "*00.log": 10, "*00.index": 500} {
+		disk := logtest.NewDisk(logtest.DiskOptions{})
+		opts := seglog.Options{FS: disk.FS(), SegmentIndexBytes: 1000}
+		l := testkit.OpenLog(t, "log", opts)
+		for range 3 {
+			testkit.Roll(t, l)
+			testkit.Plain(t, l, 10)
+		}
+		disk.Fail(logtest.Calls{Kind: logtest.Rename, Name: name}, syscall.EIO)
+		require.ErrorIs(t, l.TruncateFullyAndStartAt(500), seglog.ErrFailed)
+		at := l.Offsets()
+		require.Equal(t, end, at.End, name)
+		require.Len(t, testkit.ReadAll(t, l, at.Start), int(end%500), name)
+		disk.Heal()
+		require.ErrorIs(t, l.Close(), seglog.ErrFailed)
+		require.Equal(t, int64(500), testkit.OpenLog(t, "log", opts).Offsets().Start)
+	}
+}
