@@ -103,6 +103,9 @@ var encoders = sync.Pool{New: func() any { return new(encoder) }}
 // and only in its turn: otherwise the error is a *ProducerError. Records that the
 // log's options do not allow give a *RecordsError.
 func (l *Log) Append(records []Record, opts *AppendOptions) (AppendResult, error) {
+	if l.opts.ReadOnly { // whatever else is wrong with the records
+		return AppendResult{}, fmt.Errorf("append: %w", ErrReadOnly)
+	}
 	b := encoders.Get().(*encoder)
 	defer encoders.Put(b)
 	batch, err := l.encode(b, records, opts.producer())
@@ -299,6 +302,7 @@ func (l *Log) appendAssigned(b record.Batch, origin producerstate.Origin, opts *
 	if err != nil {
 		return AppendResult{}, err
 	}
+	l.tellReplicaChanged()
 	return at, l.finishAppend(at.LastOffset, opts)
 }
 

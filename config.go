@@ -169,6 +169,9 @@ func topicProperties() map[string]property {
 		"message.downconversion.enable":       inert(property{apply: boolean}, "no old consumers are served"),
 		"preallocate":                         inert(property{apply: boolean}, "Options.AheadBytes makes room for a log that is being written to, in steps"),
 
+		"errors.deadletterqueue.group.enable": inert(property{apply: boolean}, "share groups are not served"),
+		"max.decompressed.message.bytes":      inert(whole(1, math.MaxInt32, nil), "a batch may decompress to record.DefaultMaxDecompressed"),
+
 		"unclean.leader.election.enable":          inert(property{apply: boolean}, inertReplication),
 		"min.insync.replicas":                     inert(whole(1, math.MaxInt32, nil), inertReplication),
 		"leader.replication.throttled.replicas":   inert(property{apply: anything}, inertReplication),
@@ -178,6 +181,8 @@ func topicProperties() map[string]property {
 		"remote.log.copy.disable":      inert(property{apply: boolean}, inertRemote),
 		"remote.log.delete.on.disable": inert(property{apply: boolean}, inertRemote),
 		"local.retention.ms":           inert(whole(-2, math.MaxInt64, nil), inertRemote),
+		"remote.copy.lag.ms":           inert(whole(-1, math.MaxInt64, nil), inertRemote),
+		"remote.copy.lag.bytes":        inert(whole(-1, math.MaxInt64, nil), inertRemote),
 		"local.retention.bytes":        inert(whole(-2, math.MaxInt64, nil), inertRemote),
 	}
 }

@@ -128,6 +128,9 @@ func dirProperties() map[string]dirProperty {
 		"log.retention.bytes":                     "retention.bytes",
 		"log.local.retention.ms":                  "local.retention.ms",
 		"log.local.retention.bytes":               "local.retention.bytes",
+		"log.remote.copy.lag.ms":                  "remote.copy.lag.ms",
+		"log.remote.copy.lag.bytes":               "remote.copy.lag.bytes",
+		"max.decompressed.message.bytes":          "max.decompressed.message.bytes",
 		"message.max.bytes":                       "max.message.bytes",
 		"log.segment.delete.delay.ms":             "file.delete.delay.ms",
 		"log.cleanup.policy":                      "cleanup.policy",
@@ -158,7 +161,7 @@ func dirProperties() map[string]dirProperty {
 	)
 	for key, why := range map[string]string{
 		"log.dir": elsewhere, "log.dirs": elsewhere, "num.partitions": elsewhere, "auto.create.topics.enable": elsewhere,
-		"create.topic.policy.class.name": elsewhere, "alter.config.policy.class.name": elsewhere,
+		"create.topic.policy.class.name": elsewhere, "alter.config.policy.class.name": elsewhere, "cordoned.log.dirs": elsewhere,
 		"log.dir.failure.timeout.ms": "a Dir is one directory: what fails in it is an error of the call",
 		"log.cleaner.threads":        oneLog, "log.cleaner.io.buffer.size": asNeeded,
 	} {

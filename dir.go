@@ -16,6 +16,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/seglog/seglog/internal/brokermeta"
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/deletions"
 	"github.com/seglog/seglog/internal/layout"
@@ -68,6 +69,7 @@ type Dir struct {
 	wasClean    bool  // the marker of a clean shutdown was there
 	brokerEpoch int64 // that the marker names, -1 if it does not
 	findings    []error
+	metadata    *brokermeta.Metadata // nil unless a broker has left it
 
 	stop       context.CancelCauseFunc
 	running    context.Context // ends with Close
@@ -139,6 +141,7 @@ func OpenDir(path string, opts DirOptions) (*Dir, error) {
 }
 
 func openDir(path string, opts DirOptions) (*Dir, error) {
+	given := opts.Log
 	opts, err := opts.resolve()
 	if err != nil {
 		return nil, err
@@ -154,7 +157,10 @@ func openDir(path string, opts DirOptions) (*Dir, error) {
 	}
 	d.running, d.stop = context.WithCancelCause(context.Background())
 	if opts.ReadOnly {
-		return d, d.startReadOnly()
+		if err := d.startReadOnly(); err != nil {
+			return nil, err
+		}
+		return d, d.adoptBrokerSettings(given)
 	}
 	if err := makeDirectory(opts.FS, d.path); err != nil {
 		return nil, err
@@ -165,7 +171,7 @@ func openDir(path string, opts DirOptions) (*Dir, error) {
 	if d.lock, err = opts.FS.Lock(d.file(layout.LockFileName), vfs.Exclusive); err != nil {
 		return nil, err
 	}
-	if err := d.start(); err != nil {
+	if err := d.start(given); err != nil {
 		return nil, errors.Join(err, d.lock.Close())
 	}
 	return d, nil
@@ -189,7 +195,7 @@ func (d *Dir) checkDirectory() error {
 
 // start reads what is there. The marker of a clean shutdown goes off the disk before
 // any log is touched: a crash from here on must not find it (KAFKA-10471).
-func (d *Dir) start() error {
+func (d *Dir) start(given Options) error {
 	if err := d.identify(); err != nil {
 		return err
 	}
@@ -206,6 +212,9 @@ func (d *Dir) start() error {
 		return err
 	}
 	if err := d.loadDeletions(); err != nil {
+		return err
+	}
+	if err := d.adoptBrokerSettings(given); err != nil {
 		return err
 	}
 	d.startMaintenance()

@@ -16,11 +16,17 @@ import (
 // is one.
 type DirOptions struct {
 	// Log are the settings of every topic that Topics does not name.
+	//
+	// In a broker's directory the broker's metadata overrides them, and RetentionTime
+	// has no default: see DirEvents.UnknownRetention.
 	Log Options
 	// Topics are the settings of single topics, complete ones: what is zero there
 	// means its default, not what Log says. See OptionsFromProperties for settings
 	// that change a few of Log.
 	Topics map[string]Options
+	// MetadataDir is metadata.log.dir: the directory that holds __cluster_metadata-0,
+	// for a broker that has several. It is only read. "" means this directory.
+	MetadataDir string
 
 	// MaxOpenSegments is how many segments of all logs together keep their files
 	// open. One that is sealed costs a descriptor and two mappings; the active one
@@ -112,6 +118,12 @@ type DirEvents struct {
 	// MaintenanceFailed is called when a part of maintenance fails. It is tried
 	// again at its next turn.
 	MaintenanceFailed func(cause error)
+	// UnknownRetention is called once, by OpenDir, with the topics of a broker's directory
+	// for which neither DirOptions nor the broker's metadata gives a retention. No
+	// retention is applied to them.
+	UnknownRetention func(topics []string)
+	// ReplicaChanged is Events.ReplicaChanged of any log.
+	ReplicaChanged func(topic string, partition int32, otherNodes []int32)
 }
 
 // Identity says whose a log directory is (meta.properties, MetaProperties.java).

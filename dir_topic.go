@@ -28,6 +28,7 @@ type topicConfig struct {
 	// Guarded by topics.
 	base  Options           // what SetTopicOptions was given, or DirOptions
 	given map[string]string // by AlterTopic, on top of base
+	kept  map[string]string // of a broker's metadata, without a field in Options
 }
 
 // config returns the settings of a topic, for a log of it.
@@ -52,18 +53,17 @@ func (d *Dir) TopicOptions(topic string) Options {
 
 // TopicProperties returns the settings of a topic under the names and with the values
 // that Kafka has for them, as "kafka-configs --describe --all" does: those that are
-// applied here, and what AlterTopic was given of the others.
+// applied here, and what AlterTopic or a broker's metadata says of the others.
 func (d *Dir) TopicProperties(topic string) map[string]string {
 	d.topics.Lock()
 	defer d.topics.Unlock()
 	options := d.TopicOptions(topic)
 	props := options.properties()
 	if c, ok := d.topics.configs.Load(topic); ok {
-		for key, value := range c.(*topicConfig).given {
-			if _, there := props[key]; !there {
-				props[key] = value
-			}
-		}
+		applied := maps.Clone(props)
+		maps.Copy(props, c.(*topicConfig).kept)
+		maps.Copy(props, c.(*topicConfig).given)
+		maps.Copy(props, applied)
 	}
 	return props
 }
@@ -113,7 +113,8 @@ func (d *Dir) alter(topic string, set map[string]string, unset []string) error {
 	}
 	var errs []error
 	for _, key := range unset {
-		if _, ok := known[key]; !ok {
+		_, kept := c.kept[key]
+		if _, ok := known[key]; !ok && !kept {
 			errs = append(errs, unknownTopicProperty(key))
 		}
 		if _, both := set[key]; both {
@@ -136,6 +137,9 @@ func (d *Dir) alter(topic string, set map[string]string, unset []string) error {
 		return err
 	}
 	c.given = given
+	for _, key := range unset {
+		delete(c.kept, key)
+	}
 	d.apply(topic, c, next)
 	return nil
 }

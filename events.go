@@ -39,6 +39,10 @@ type Events struct {
 	// Damaged is called when reading meets damage, but not while it is being
 	// called already.
 	Damaged func(*CorruptionError)
+	// ReplicaChanged is called by the first append to a partition of a stopped broker
+	// whose metadata names replicas on other nodes. Unless you copy the partition to
+	// those nodes, the cluster truncates the change away or its replicas differ.
+	ReplicaChanged func(otherNodes []int32)
 }
 
 func (l *Log) logger() *slog.Logger {

@@ -165,6 +165,8 @@ type Log struct {
 	opened   *openFiles  // segments whose files are open
 	closing  sync.Mutex  // held by the one who closes idle segments
 	telling  sync.Mutex  // held while Events.Damaged is called
+
+	replicasTold atomic.Bool // see tellReplicaChanged
 	// sealedTold is what Events.Sealed was called with, or the base offset of the active
 	// segment at the beginning.
 	sealedTold atomic.Int64

@@ -97,6 +97,7 @@ func (s Severity) String() string {
 //	snapshot_bad         a producer snapshot is damaged otherwise
 //	checkpoint_bad       a checkpoint or state file is damaged
 //	orphan               a file of a segment that has no log (Warning)
+//	not_checked          an index was checked without its log (Warning)
 //	leftover             a file that waits to be removed or replaced (Note)
 //	set_aside            a .cut file, which keeps what was taken out of the log (Note)
 //	foreign_name         not a file of a log: left alone (Note, or Warning if it is a pipe or the like in its place)
@@ -180,7 +181,7 @@ func Verify(ctx context.Context, path string, opts VerifyOptions) (VerifyReport,
 		v.report.Stopped = ctx.Err() != nil
 		return v.report, fmt.Errorf("verify %s: %w", path, err)
 	}
-	return v.report, nil
+	return withReadersLimit(ctx, path, opts.FS, v.report), nil
 }
 
 // verification is one call of Verify.

@@ -364,7 +364,11 @@ func (v *verification) segmentFile(f layout.File) error {
 	if err := v.measure([]*segmentCheck{job}); err != nil {
 		return err
 	}
-	return v.segments([]*segmentCheck{job})
+	if err := v.segments([]*segmentCheck{job}); err != nil || !job.alone {
+		return err
+	}
+	return v.about(Warning, "not_checked", f.Name,
+		"%s is not beside it: length and order were checked, but not whether the entries match the log", job.name)
 }
 
 // lastLog is the largest base offset of a log in the directory.

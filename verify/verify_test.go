@@ -705,7 +705,7 @@ func TestVerifyTakesASingleFile(t *testing.T) {
 	alone.Write(specimen.FirstLog+".deleted", v.Read(specimen.FirstLog))
 	r, err := seglog.Verify(t.Context(), alone.Path(specimen.FirstIndex), seglog.VerifyOptions{})
 	require.NoError(t, err)
-	require.Equal(t, []string{"index_order"}, specimen.KindsOf(r))
+	require.Equal(t, []string{"index_order", "not_checked"}, specimen.KindsOf(r))
 	r, err = seglog.Verify(t.Context(), alone.Path(specimen.FirstLog+".deleted"), seglog.VerifyOptions{})
 	require.NoError(t, err)
 	require.Equal(t, []string{"crc_mismatch"}, specimen.KindsOf(r))

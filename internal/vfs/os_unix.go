@@ -14,8 +14,12 @@ import (
 // caller, and no signal would end him, and a device may do anything.
 func openFile(name string, flag int, perm fs.FileMode) (*os.File, error) {
 	const special = fs.ModeNamedPipe | fs.ModeSocket | fs.ModeDevice | fs.ModeIrregular
-	if fi, err := os.Stat(name); err == nil && fi.Mode()&special != 0 {
+	fi, err := os.Stat(name)
+	if err == nil && fi.Mode()&special != 0 {
 		return nil, &fs.PathError{Op: "open", Path: name, Err: ErrNotRegular}
+	}
+	if err != nil && flag&os.O_CREATE != 0 && os.Geteuid() == 0 {
+		return createAsRoot(name, flag, perm)
 	}
 	return os.OpenFile(name, flag, perm)
 }

@@ -209,7 +209,7 @@ func TestOnePartitionThatIsDamagedIsSetAside(t *testing.T) {
 		require.Equal(t, p.Topic == "none", p.State == seglog.PartitionSetAside, p.Name)
 		if p.Topic != "none" {
 			l := testkit.Partition(t, d, p.Topic, p.Partition)
-			testkit.AppendEach(t, l, testkit.One(1, "goes on"))
+			testkit.Put(t, l, "k", "v")
 		}
 	}
 	require.NoError(t, d.Maintain(t.Context()))

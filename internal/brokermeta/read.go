@@ -1,0 +1,189 @@
+package brokermeta
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/record"
+	"github.com/seglog/seglog/segment"
+)
+
+var (
+	// ErrNone says that the log directory has no metadata log.
+	ErrNone = errors.New("the directory has no " + DirName)
+	// ErrNoBeginning says that neither a snapshot nor the log has the first records.
+	// A broker does not start over such a directory.
+	ErrNoBeginning = errors.New("no snapshot covers the records before the first segment")
+)
+
+// Read reads the metadata in a log directory. It fails if any of it is missing or
+// damaged, because the lost record may be the one that changed a setting. An
+// unfinished batch at the end is no damage: the broker may be running, or was killed.
+func Read(fsys vfs.FS, logDir string) (*Metadata, error) {
+	f, err := list(fsys, filepath.Join(logDir, DirName))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, ErrNone
+	}
+	var m *Metadata
+	if err == nil {
+		m, err = f.read()
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read %s: %w", DirName, err)
+	}
+	if identity, err := checkpoint.ReadMetaProperties(fsys, filepath.Join(logDir, layout.MetaPropertiesName)); err == nil {
+		m.NodeID = identity.NodeID
+	}
+	return m, nil
+}
+
+// files are those of a metadata log, each kind by rising offset.
+type files struct {
+	fsys                vfs.FS
+	dir                 string
+	snapshots, segments []layout.File
+	reached             int64 // the log once ended here, as a producer snapshot shows
+}
+
+func list(fsys vfs.FS, dir string) (files, error) {
+	found := files{fsys: fsys, dir: dir}
+	entries, err := fsys.ReadDir(dir)
+	for _, e := range entries {
+		switch f, ok := layout.ParseFile(e.Name()); {
+		case !ok || f.State != layout.Live:
+		case f.Kind == layout.KRaftCheckpoint:
+			found.snapshots = append(found.snapshots, f)
+		case f.Kind == layout.Log:
+			found.segments = append(found.segments, f)
+		case f.Kind == layout.Snapshot:
+			found.reached = f.Base
+		}
+	}
+	return found, err
+}
+
+// read starts from the newest snapshot that works, or from none.
+func (f files) read() (*Metadata, error) {
+	var first error
+	for _, snapshot := range slices.Backward(append([]layout.File{{}}, f.snapshots...)) {
+		f.reached = max(f.reached, snapshot.Base)
+		m, err := f.readFrom(snapshot)
+		if err == nil {
+			return m, nil
+		}
+		if first == nil {
+			first = err
+		}
+	}
+	return nil, first
+}
+
+func (f files) readFrom(snapshot layout.File) (*Metadata, error) {
+	r := newReplay()
+	defer r.it.Close()
+	if snapshot.Name != "" {
+		if err := f.walk(snapshot.Name, r.snapshotPart); err != nil {
+			return nil, err
+		}
+		if !r.footer {
+			return nil, fmt.Errorf("%s: the end of the snapshot is missing", snapshot.Name)
+		}
+	}
+	r.End = snapshot.Base
+	if len(f.segments) > 0 && f.segments[0].Base > r.End {
+		return nil, fmt.Errorf("%w, %s", ErrNoBeginning, f.segments[0].Name)
+	}
+	for i, s := range f.segments {
+		if i+1 < len(f.segments) && f.segments[i+1].Base <= snapshot.Base {
+			continue
+		}
+		if err := f.walk(s.Name, r.logPart); err != nil {
+			return nil, err
+		}
+		f.reached = max(f.reached, s.Base)
+	}
+	if r.damage != nil {
+		return nil, fmt.Errorf("the log is damaged at offset %d: %w", r.End, r.damage)
+	}
+	if r.End < f.reached {
+		return nil, fmt.Errorf("offsets %d to %d are missing", r.End, f.reached-1)
+	}
+	return r.Metadata, nil
+}
+
+func (f files) walk(name string, visit func(*segment.Walker) error) error {
+	file, err := f.fsys.OpenFile(filepath.Join(f.dir, name), os.O_RDONLY, 0)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	info, err := file.Stat()
+	if err != nil {
+		return err
+	}
+	var w segment.Walker
+	for w.Reset(file, 0, 0, info.Size()); w.Next(); {
+		if err := visit(&w); err != nil {
+			return fmt.Errorf("%s: position %d: %w", name, w.Part().Position, err)
+		}
+	}
+	return w.Err()
+}
+
+func (r *replay) snapshotPart(w *segment.Walker) error {
+	if part := w.Part(); part.Kind != segment.Whole {
+		return part.Err
+	}
+	return r.batch(w, 0)
+}
+
+// logPart tolerates damage that lies wholly below the snapshot. The next good batch
+// shows whether it does.
+func (r *replay) logPart(w *segment.Walker) error {
+	part := w.Part()
+	switch {
+	case part.Kind == segment.Torn, part.Kind == segment.Zeros:
+		return nil
+	case part.Kind != segment.Whole:
+		r.damage = part.Err
+		return nil
+	case part.Summary.BaseOffset > r.End:
+		return fmt.Errorf("offsets %d to %d are missing or damaged", r.End, part.Summary.BaseOffset-1)
+	}
+	r.damage = nil
+	if part.Summary.LastOffset < r.End {
+		return nil
+	}
+	from := r.End
+	r.End = part.Summary.LastOffset + 1
+	return r.batch(w, from)
+}
+
+// batch applies the records of the walker's batch from an offset on.
+func (r *replay) batch(w *segment.Walker, from int64) error {
+	b, err := w.Batch()
+	if err != nil {
+		return err
+	}
+	for rec, err := range b.Records(&r.it) {
+		switch {
+		case err != nil:
+			return err
+		case b.IsControl():
+			kind, _, _ := record.ParseControl(rec.Key)
+			r.footer = kind == record.SnapshotFooter
+		case rec.Offset >= from:
+			if err := r.record(rec.Value); err != nil {
+				return fmt.Errorf("record %d: %w", rec.Offset, err)
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,113 @@
+// Package brokerdir gives tests the directories in testdata/broker and changes their
+// metadata, as a controller would.
+package brokerdir
+
+import (
+	"archive/tar"
+	"compress/gzip"
+	"encoding/binary"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"runtime"
+
+	"github.com/seglog/seglog/internal/brokermeta"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/record"
+)
+
+// Clean names the undamaged directory.
+const Clean = "broker-directory-clean-stop"
+
+// Path returns the path of a file in testdata/broker.
+func Path(name string) string {
+	_, source, _, _ := runtime.Caller(0)
+	return filepath.Join(filepath.Dir(source), "../../../testdata/broker", name)
+}
+
+// Unpack writes the named directory to dir.
+func Unpack(name, dir string) error {
+	f, err := os.Open(Path(name + ".tar.gz"))
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	plain, err := gzip.NewReader(f)
+	if err != nil {
+		return err
+	}
+	for archive := tar.NewReader(plain); ; {
+		h, err := archive.Next()
+		if err == io.EOF {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		if h.Typeflag != tar.TypeReg {
+			continue
+		}
+		path := filepath.Join(dir, h.Name)
+		data, err := io.ReadAll(archive)
+		if err := errors.Join(err, os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, data, 0o644)); err != nil {
+			return err
+		}
+	}
+}
+
+// A Change makes the value of a metadata record.
+type Change func(*brokermeta.Metadata) []byte
+
+// Apply appends changes to the metadata log of dir.
+func Apply(dir string, changes ...Change) error {
+	m, err := brokermeta.Read(vfs.OS, dir)
+	if err != nil {
+		return err
+	}
+	b := record.NewBuilder(record.BuilderOptions{BaseOffset: m.End, LeaderEpoch: 1})
+	for _, change := range changes {
+		if err := b.Append(record.Record{Timestamp: 1, Value: change(m)}); err != nil {
+			return err
+		}
+	}
+	batch, err := b.Build()
+	if err != nil {
+		return err
+	}
+	f, err := os.OpenFile(filepath.Join(dir, brokermeta.DirName, layout.LogName(0)), os.O_WRONLY|os.O_APPEND, 0)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(batch)
+	return errors.Join(err, f.Close())
+}
+
+// Raw is a record with the given bytes.
+func Raw(value ...byte) Change { return func(*brokermeta.Metadata) []byte { return value } }
+
+// SetTopic sets a setting of a topic.
+func SetTopic(topic, key, value string) Change { return setting(2, topic, key, value) }
+
+// SetBroker sets a setting of a node, or of all nodes if node is "".
+func SetBroker(node, key, value string) Change { return setting(4, node, key, value) }
+
+func setting(resource byte, texts ...string) Change {
+	value := []byte{1, 4, 0, resource}
+	for _, s := range texts {
+		value = append(binary.AppendUvarint(value, uint64(len(s)+1)), s...)
+	}
+	return Raw(append(value, 0)...)
+}
+
+// Replicas assigns partition 0 of a topic to nodes.
+func Replicas(topic string, nodes ...int32) Change {
+	return func(m *brokermeta.Metadata) []byte {
+		value := append([]byte{1, 5, 0, 0, 0, 0, 0}, m.Topics[topic].ID[:]...)
+		value = append(value, 1, 2, byte(1+4*len(nodes)), byte(1+len(nodes)))
+		for _, n := range nodes {
+			value = binary.BigEndian.AppendUint32(value, uint32(n))
+		}
+		return value
+	}
+}
