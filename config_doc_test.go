@@ -12,12 +12,12 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var updateConfig = flag.Bool("update.config", false, "write the tables of docs/config.md anew")
+var updateConfig = flag.Bool("update.config", false, "write the tables of docs/configuration.md anew")
 
 // The page lists every setting that is known, and why those that do nothing do nothing.
 // go test -run ThePageOfSettings -update.config
 func TestThePageOfSettingsIsComplete(t *testing.T) {
-	const path = "docs/config.md"
+	const path = "docs/configuration.md"
 	page, err := os.ReadFile(path)
 	require.NoError(t, err)
 	want := string(page)

@@ -3,9 +3,9 @@ package main
 import (
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
+	"github.com/seglog/seglog/cmd/logtool/internal/cli"
 	"github.com/stretchr/testify/require"
 )
 
@@ -18,12 +18,10 @@ func TestRegeneratingChangesNothing(t *testing.T) {
 		require.NoError(t, err, "run: go run ./cmd/logtool/internal/gendocs")
 		require.Equal(t, string(text), string(have), "%s is out of date; run: go run ./cmd/logtool/internal/gendocs", name)
 	}
-	for _, dir := range []string{"cli", "man"} {
-		entries, err := os.ReadDir(filepath.Join(docs, dir))
-		require.NoError(t, err)
-		for _, e := range entries {
-			require.Contains(t, want, dir+"/"+e.Name(), "no command has this page; remove it")
-		}
+	entries, err := os.ReadDir(filepath.Join(docs, "man"))
+	require.NoError(t, err)
+	for _, e := range entries {
+		require.Contains(t, want, "man/"+e.Name(), "no command has this page; remove it")
 	}
 }
 
@@ -34,10 +32,8 @@ func TestManualEscapesWhatTheFormatterWouldTake(t *testing.T) {
 }
 
 func TestEveryCommandHasExamplesAndStatuses(t *testing.T) {
-	for name, text := range pages() {
-		if strings.HasPrefix(name, "cli/") {
-			require.Contains(t, string(text), "## Examples", name)
-			require.Contains(t, string(text), "## Exit status", name)
-		}
+	for todo := documented(cli.NewRoot(cli.System())); len(todo) > 0; todo = append(todo[1:], documented(todo[0])...) {
+		require.NotEmpty(t, todo[0].Example, todo[0].CommandPath())
+		require.NotEmpty(t, todo[0].Annotations[cli.ExitStatusKey], todo[0].CommandPath())
 	}
 }

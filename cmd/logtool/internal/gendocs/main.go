@@ -1,5 +1,5 @@
 // Command gendocs writes the reference of logtool from the commands themselves:
-// Markdown to docs/cli and manual pages to docs/man. Run it at the top of the
+// Markdown to docs/logtool.md and manual pages to docs/man. Run it at the top of the
 // repository whenever a command or flag has changed:
 //
 //	go run ./cmd/logtool/internal/gendocs
@@ -41,14 +41,14 @@ func write(dir string) error {
 
 // pages returns all pages by their path below docs.
 func pages() map[string][]byte {
-	pages := map[string][]byte{}
-	addPages(pages, cli.NewRoot(cli.System()))
+	root := cli.NewRoot(cli.System())
+	pages := map[string][]byte{"logtool.md": markdown(root)}
+	addPages(pages, root)
 	return pages
 }
 
-// addPages adds those of a command and of all below it.
+// addPages adds the manual pages of a command and of all below it.
 func addPages(pages map[string][]byte, cmd *cobra.Command) {
-	pages["cli/"+pageName(cmd)+".md"] = markdown(cmd)
 	pages["man/"+pageName(cmd)+".1"] = manual(cmd)
 	for _, sub := range documented(cmd) {
 		addPages(pages, sub)
