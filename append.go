@@ -572,9 +572,6 @@ func (l *Log) writeLocked(w write) error {
 	}
 	l.bytes.Add(int64(len(w.Bytes)))
 	l.markUnsyncedLocked(active)
-	if size, err := active.Size(); err == nil {
-		l.prepareSpareLocked(size)
-	}
 	l.applyLocked(w.producers, w.LastOffset+1)
 	l.end.Store(w.LastOffset + 1)
 	l.arrivals.announce()

@@ -159,10 +159,6 @@ func (l *Log) park(flush bool) {
 	if l.append.closed || l.append.failed != nil || len(l.append.unsynced) > 0 || l.append.unnamed {
 		return
 	}
-	if spare := l.append.spare; spare != nil {
-		l.append.spare = nil
-		spare.Discard() // what stays of it is swept away by the next open
-	}
 	// The next append meets a failure again, if it lasts.
 	active.Park()
 }

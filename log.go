@@ -73,8 +73,6 @@ type Log struct {
 		syncing   []*segment.Segment // taken by the one who syncs; memory for the next round
 		unnamed   bool               // the name of a segment may not be on disk
 		sealed    []*segment.Segment // whose indexes may not be trimmed and on disk
-		spare     *segment.Spare     // the next segment's files, or nil
-		preparing bool               // a spare is being made, or was in vain
 		jitter    int64              // ms taken off segment.ms for the active segment
 		lastStamp int64              // last append time given out
 		producers *producerstate.Manager
@@ -257,10 +255,6 @@ func (l *Log) closeLocked() error {
 		err := l.inPlace() // what follows goes by names
 		errs = append(errs, err)
 		failed = err != nil
-	}
-	if l.append.spare != nil {
-		errs = append(errs, l.append.spare.Discard())
-		l.append.spare = nil
 	}
 	active := l.set.Load().active
 	size, err := active.Size()

@@ -245,42 +245,12 @@ func trimmed(s *segment.Segment) error {
 	return nil
 }
 
-// nextSegmentLocked takes the spare, if there is one. Making the files here
-// instead is for rolls that nobody saw coming.
+// nextSegmentLocked makes the files of the next segment.
 func (l *Log) nextSegmentLocked(base int64) (*segment.Segment, error) {
 	if err := l.inPlace(); err != nil {
 		return nil, err
 	}
-	if spare := l.append.spare; spare != nil {
-		l.append.spare = nil
-		if s, err := spare.Adopt(base); err == nil || errors.Is(err, segment.ErrAppendNotUndone) {
-			return s, err
-		}
-		// Where open files cannot be renamed a spare is of no use.
-	}
 	return segment.Create(l.dir, base, l.segmentOptions())
-}
-
-// prepareSpareLocked has the next segment's files made in the background once
-// the active one is three quarters full.
-func (l *Log) prepareSpareLocked(size int64) {
-	if size < l.settings().SegmentBytes/4*3 || l.append.spare != nil || l.append.preparing {
-		return
-	}
-	l.append.preparing = true
-	l.background.Go(func() {
-		var spare *segment.Spare
-		err := l.inPlace()
-		if err == nil {
-			spare, err = segment.Prepare(l.dir, l.segmentOptions())
-		}
-		l.append.Lock()
-		defer l.append.Unlock()
-		// Without a spare, for whatever reason, a roll makes its own files,
-		// and has the error. It is not tried again before.
-		l.append.preparing = err != nil
-		l.append.spare = spare
-	})
 }
 
 // createSegment makes an empty segment whose directory entry is durable.

@@ -135,11 +135,11 @@ func (s *Segment) Newest() TimestampOffset {
 // reader and for no disk, so that it can be done under the append lock; Trim
 // does the rest.
 func (s *Segment) Seal() error {
-	if !s.writable.Load() {
+	if !s.is(active) {
 		return nil
 	}
 	if s.open.parked { // with its closing entry
-		s.writable.Store(false)
+		s.become(sealed)
 		return nil
 	}
 	_ = s.completeIndexes() // if they stay short, the next open of the log rebuilds them
@@ -152,7 +152,7 @@ func (s *Segment) Seal() error {
 	if err != nil {
 		return fmt.Errorf("seal segment %d: %w", s.base, err)
 	}
-	s.writable.Store(false)
+	s.become(sealed)
 	return nil
 }
 
@@ -178,7 +178,7 @@ func (s *Segment) Trim() error {
 	defer s.Release()
 	s.trimming.Lock()
 	defer s.trimming.Unlock()
-	if s.writable.Load() || s.trimmed {
+	if !s.is(sealed) {
 		return nil
 	}
 	if err := s.trimLog(); err != nil {
@@ -194,7 +194,7 @@ func (s *Segment) Trim() error {
 	if err != nil {
 		return fmt.Errorf("trim indexes of segment %d: %w", s.base, err)
 	}
-	s.trimmed = true
+	s.become(trimmed)
 	return nil
 }
 
@@ -246,8 +246,7 @@ func (s *Segment) activateLocked() error {
 // startWriting is called with open held exclusively, or before anyone else has
 // the segment.
 func (s *Segment) startWriting() {
-	s.writable.Store(true)
-	s.trimmed = false
+	s.become(active)
 	s.open.parked = false
 }
 
@@ -266,7 +265,6 @@ func (s *Segment) openForWritingLocked() error {
 		return err
 	}
 	s.open.log = f
-	s.open.list, s.open.listed = nil, false // it is to be added to
 	if s.open.index, err = index.Open(s.indexPath(), s.base, s.indexOptions()); err == nil {
 		s.open.time, err = timeindex.Open(s.timeIndexPath(), s.base, s.timeIndexOptions())
 	}
@@ -349,7 +347,7 @@ func (s *Segment) heal() error {
 		err = s.activateLocked()
 	}
 	if err != nil {
-		s.writable.Store(false)
+		s.become(sealed)
 		return fmt.Errorf("%w: %w", ErrAppendNotUndone, err)
 	}
 	return nil
@@ -360,10 +358,10 @@ func (s *Segment) heal() error {
 func (s *Segment) Reactivate() error {
 	s.open.Lock()
 	defer s.open.Unlock()
-	if s.open.retired {
+	if s.is(retired) {
 		return ErrRetired
 	}
-	if s.writable.Load() {
+	if s.is(active) {
 		return nil
 	}
 	if s.open.isOpen {

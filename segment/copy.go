@@ -31,13 +31,21 @@ const (
 	callChunk = 8 << 20
 )
 
+// source says where the buffer of a Scanner is from.
+type source uint8
+
+const (
+	fromFile   source = iota // a read call
+	fromWindow               // the mapped file, by copyWindow
+	fromAhead                // the mapped file, by copyAhead; only Held uses it
+)
+
 // copying is how a Scanner stands with copies.
 type copying struct {
-	copied   bool  // the buffer is from the mapped file, and for Held alone
+	source   source
 	calls    int64 // what lies below is read by calls
 	resident int64 // what lies below was in memory lately
-	viewed   bool  // the buffer is from the mapped file, by copyWindow
-	uncopied int64 // what lies below is not to be copied by it
+	uncopied int64 // what lies below is not to be copied by copyWindow
 
 	address uintptr // of the mapped file; only ever to prefetch from
 	asked   int64   // what lies below was copied or asked for
@@ -50,7 +58,7 @@ type copying struct {
 // waits. Of a batch that is compressed much more may be decoded than it has.
 func (c *Scanner) Ahead(decoded int) {
 	to := min(c.pos+min(int64(decoded), c.size)+copyChunk, c.askable)
-	if c.copied && to > c.asked {
+	if c.source == fromAhead && to > c.asked {
 		prefetch.Bytes(c.address+uintptr(c.asked), int(to-c.asked))
 		c.asked = to
 	}
@@ -62,7 +70,7 @@ func (c *Scanner) Ahead(decoded int) {
 func (c *Scanner) copyAhead() bool {
 	to := c.pos + copyChunk
 	if c.pos < c.calls || to > c.end || c.seg.opts.Places == nil || !vfs.KnowsResident ||
-		!c.bound.Sealed && !c.seg.writable.Load() || c.seg.memory.failed.Load() {
+		!c.bound.Sealed && !c.seg.is(active) || c.seg.memory.failed.Load() {
 		return false
 	}
 	memory := c.seg.mappedTo(to)
@@ -76,15 +84,21 @@ func (c *Scanner) copyAhead() bool {
 			return false
 		}
 	}
-	if cap(c.buf) < copyChunk {
-		c.buf = make([]byte, copyChunk)
-	}
-	c.buf, c.start = c.buf[:copyChunk], c.pos
 	c.address, c.asked, c.askable = addressOf(memory), to, min(c.end, int64(len(memory)))
-	if c.copied = c.seg.copyMapped(c.buf, memory[c.pos:to]); !c.copied {
-		c.Forget()
+	return c.fill(memory[c.pos:to], fromAhead)
+}
+
+// fill makes the buffer a copy of mapped memory, which begins at the present position.
+func (c *Scanner) fill(memory []byte, from source) bool {
+	if cap(c.buf) < len(memory) {
+		c.buf = make([]byte, max(len(memory), seekChunk))
 	}
-	return c.copied
+	c.buf, c.start, c.source = c.buf[:len(memory)], c.pos, from
+	if !c.seg.copyMapped(c.buf, memory) {
+		c.Forget()
+		return false
+	}
+	return true
 }
 
 // leastCopied is how much copyWindow copies at least: the headers of some small batches.
@@ -98,24 +112,16 @@ func (c *Scanner) copyWindow(n int64) bool {
 		return false
 	}
 	to := min(c.pos+max(n, leastCopied), c.end, int64(len(memory)))
-	if int64(cap(c.buf)) < to-c.pos {
-		c.buf = make([]byte, max(to-c.pos, seekChunk))
-	}
-	c.buf, c.start, c.copied, c.viewed = c.buf[:to-c.pos], c.pos, false, true
-	if !c.seg.copyMapped(c.buf, memory[c.pos:to]) {
-		c.Forget()
-		return false
-	}
-	return true
+	return c.fill(memory[c.pos:to], fromWindow)
 }
 
 // mayBeCut is for who has found damage. It reports whether copyWindow has copied that, and
 // has it read again by a call, which knows where the file ends now.
 func (c *Scanner) mayBeCut() bool {
-	if !c.viewed {
+	if c.source != fromWindow {
 		return false
 	}
-	c.uncopied, c.viewed = c.pos+callChunk, false
+	c.uncopied = c.pos + callChunk
 	c.Forget()
 	return true
 }

@@ -57,7 +57,7 @@ func (f *copied) read(c *Scanner) (log []byte, fromCopies int, err error) {
 		if err != nil {
 			return log, fromCopies, err
 		}
-		if c.copied {
+		if c.source == fromAhead {
 			fromCopies += b.Size()
 		}
 		log = append(log, b.Bytes()...)
@@ -94,7 +94,7 @@ func TestAScanAsksAheadForAChunk(t *testing.T) {
 			break
 		}
 		before := c.asked
-		if c.Ahead(10); c.copied {
+		if c.Ahead(10); c.source == fromAhead {
 			require.Equal(t, max(before, min(c.pos+10+copyChunk, int64(len(f.log)))), c.asked)
 			c.Ahead(1 << 30)
 			require.Equal(t, min(c.pos+int64(b.Size())+copyChunk, int64(len(f.log))), c.asked)
@@ -121,7 +121,7 @@ func TestALookUpMapsNothing(t *testing.T) {
 func TestNothingIsCopiedWhereThatIsNotWanted(t *testing.T) {
 	for name, change := range map[string]func(f *copied, c *Scanner){
 		"no mappings":                 func(f *copied, c *Scanner) { f.s.opts.Places = nil },
-		"written by another process":  func(f *copied, c *Scanner) { f.s.writable.Store(false); c.Bound(Unbounded) },
+		"written by another process":  func(f *copied, c *Scanner) { f.s.become(sealed); c.Bound(Unbounded) },
 		"the memory failed before":    func(f *copied, c *Scanner) { f.s.memory.failed.Store(true) },
 		"something was not in memory": func(f *copied, c *Scanner) { c.calls = int64(len(f.log)) },
 	} {

@@ -3,6 +3,7 @@ package segment
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"strings"
 )
@@ -74,4 +75,17 @@ func (s *Segment) corrupt(pos, length int64, first, last int64, err error) error
 		File: s.Name(), BaseOffset: s.base, Position: pos, Length: length,
 		FirstOffset: first, LastOffset: last, Err: err,
 	}
+}
+
+// CutShort makes a *CorruptionError of the error of a read that came upon the end of
+// the file too early: someone has cut it. The segment must be acquired.
+func (s *Segment) CutShort(err error) error {
+	if !errors.Is(err, io.ErrUnexpectedEOF) && !errors.Is(err, io.EOF) {
+		return err
+	}
+	fi, serr := s.open.log.Stat()
+	if serr != nil {
+		return err
+	}
+	return s.corrupt(fi.Size(), max(0, s.size.Load()-fi.Size()), -1, -1, err)
 }

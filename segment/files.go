@@ -27,9 +27,8 @@ func (s *Segment) Acquire() error {
 			s.touch()
 			return nil
 		}
-		retired := s.open.retired
 		s.open.RUnlock()
-		if retired {
+		if s.is(retired) {
 			return ErrRetired
 		}
 		if err := s.openForReading(); err != nil {
@@ -51,7 +50,7 @@ func (s *Segment) Release() { s.open.RUnlock() }
 func (s *Segment) openForReading() error {
 	s.open.Lock()
 	defer s.open.Unlock()
-	if s.open.isOpen || s.open.retired {
+	if s.open.isOpen || s.is(retired) {
 		return nil
 	}
 	return s.openFilesLocked(false)
@@ -158,9 +157,7 @@ func (s *Segment) CloseIdle() error {
 		return nil
 	}
 	defer s.open.Unlock()
-	s.trimming.Lock()
-	defer s.trimming.Unlock()
-	if !s.open.isOpen || !s.open.parked && (s.writable.Load() || !s.trimmed) {
+	if !s.open.isOpen || !s.open.parked && !s.is(trimmed) {
 		return nil
 	}
 	return s.closeFilesLocked()
@@ -192,8 +189,7 @@ func (s *Segment) Changed() (bool, error) {
 func (s *Segment) Unindex() error {
 	s.open.Lock()
 	defer s.open.Unlock()
-	s.writable.Store(false)
-	s.trimmed = true
+	s.become(trimmed)
 	err := errors.Join(s.closeFilesLocked(), removeIfThere(s.opts.FS, s.indexPath()), removeIfThere(s.opts.FS, s.timeIndexPath()))
 	if err != nil {
 		return fmt.Errorf("remove indexes of segment %d: %w", s.base, err)
@@ -210,15 +206,15 @@ func (s *Segment) Retire() error {
 }
 
 func (s *Segment) retireLocked() error {
-	if s.open.retired {
+	if s.is(retired) {
 		return nil
 	}
-	s.open.retired = true
+	wasActive := mode(s.mode.Swap(int32(retired))) == active
 	if !s.open.isOpen {
 		return nil
 	}
 	var err error
-	if s.writable.Load() && !s.open.parked {
+	if wasActive && !s.open.parked {
 		err = s.closingEntry()
 		if errors.Is(err, index.ErrFault) {
 			err = nil // closing removes that index
@@ -274,7 +270,7 @@ func (s *Segment) RenameIndexes(suffix string) error {
 func (s *Segment) rename(held *atomic.Pointer[string], suffix string, paths ...func() string) error {
 	s.open.Lock()
 	defer s.open.Unlock()
-	if s.open.retired {
+	if s.is(retired) {
 		return ErrRetired
 	}
 	if s.open.isOpen {
@@ -423,4 +419,25 @@ type View struct {
 // not keep what it returns beyond that.
 func (s *Segment) View() View {
 	return View{Log: s.open.log, Size: s.size.Load(), Index: s.open.index, Time: s.open.time}
+}
+
+// removeFiles removes what there is of a segment that has not come to be. What stays
+// would hide the records of the segment before it: then the error matches
+// ErrAppendNotUndone.
+func (s *Segment) removeFiles() error {
+	var errs []error
+	for _, path := range s.Paths() {
+		errs = append(errs, removeIfThere(s.opts.FS, path))
+	}
+	if err := errors.Join(errs...); err != nil {
+		return fmt.Errorf("%w: %w", ErrAppendNotUndone, err)
+	}
+	return nil
+}
+
+func removeIfThere(fsys vfs.FS, path string) error {
+	if err := fsys.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
 }

@@ -227,27 +227,10 @@ func (s *Segment) LargestTimestamp(c *Scanner) (TimestampOffset, error) {
 // it: nothing newer, but if the index lost entries at its end, which leaves one that
 // looks whole. In a segment whose timestamps rise that is a look at its last batches.
 func (s *Segment) newestBehind(c *Scanner, newest *TimestampOffset) error {
-	err := s.SeekOffset(c, newest.Offset)
-	for {
-		var h record.Summary
-		if err == nil {
-			h, err = c.Header()
-		}
-		switch {
-		case err == nil:
-			newest.raise(h.MaxTimestamp, h.LastOffset)
-			c.Advance()
-		case errors.Is(err, io.EOF):
-			return nil
-		case errors.Is(err, ErrCorrupt):
-			err = c.SkipDamage() // for readers to find
-			if errors.Is(err, ErrCorrupt) {
-				return nil
-			}
-		default:
-			return err
-		}
+	if err := s.SeekOffset(c, newest.Offset); err != nil && err != io.EOF && !errors.Is(err, ErrCorrupt) {
+		return err
 	}
+	return c.eachGood(func(h record.Summary) { newest.raise(h.MaxTimestamp, h.LastOffset) })
 }
 
 // LastOffset is the last offset of the last batch, one below the base if there is none.
@@ -260,23 +243,8 @@ func (s *Segment) LastOffset(c *Scanner) (int64, error) {
 		c.Reset(s, 0, size) // the index may have led astray
 	}
 	last := s.base - 1
-	for {
-		h, err := c.Header()
-		switch {
-		case err == nil:
-			last = h.LastOffset
-			c.Advance()
-			continue
-		case errors.Is(err, ErrCorrupt):
-			if err = c.SkipDamage(); err == nil {
-				continue
-			}
-		}
-		if errors.Is(err, io.EOF) {
-			return last, nil
-		}
-		return last, err
-	}
+	err := c.eachGood(func(h record.Summary) { last = h.LastOffset })
+	return last, err
 }
 
 // KnownNewest is what LargestTimestamp returns, if that is in memory; then the segment
@@ -307,17 +275,13 @@ func (s *Segment) setNewest(t TimestampOffset) {
 // scanNewest raises newest by the batches from pos on.
 func (s *Segment) scanNewest(c *Scanner, pos int64, newest *TimestampOffset) error {
 	c.Reset(s, pos, s.size.Load())
-	for {
-		h, err := c.Header()
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
+	for h, err := range c.All() {
 		if err != nil {
 			return err
 		}
 		newest.raise(h.MaxTimestamp, h.LastOffset)
-		c.Advance()
 	}
+	return nil
 }
 
 func (t *TimestampOffset) raise(timestamp, offset int64) {

@@ -21,7 +21,7 @@ func (s *Segment) Park() error {
 		return nil
 	}
 	defer s.open.Unlock()
-	if !s.open.isOpen || !s.writable.Load() {
+	if !s.open.isOpen || !s.is(active) {
 		return nil
 	}
 	if s.open.parked { // and was read since
@@ -37,7 +37,10 @@ func (s *Segment) Park() error {
 	if err != nil {
 		return fmt.Errorf("park segment %d: %w", s.base, err)
 	}
-	s.open.parked, s.open.none = true, !s.open.unlisted && !s.open.txn.Exists()
+	s.open.parked = true
+	if s.open.aborted.usesFile() && !s.open.txn.Exists() {
+		s.open.aborted = listEmpty
+	}
 	if err := s.closeFilesLocked(); err != nil { // closing an index trims it
 		return fmt.Errorf("park segment %d: %w", s.base, err)
 	}
@@ -77,6 +80,9 @@ func (s *Segment) wakeLocked() error {
 		return errors.Join(fmt.Errorf("%w: %w", ErrAppendNotUndone, err), s.closeFilesLocked())
 	}
 	s.open.parked = false
+	if s.open.aborted == listEmpty {
+		s.open.aborted = listOnDisk
+	}
 	return nil
 }
 
@@ -101,12 +107,12 @@ func (s *Segment) checkAsLeft() error {
 func (s *Segment) trimParked() (parked bool, err error) {
 	s.open.RLock()
 	defer s.open.RUnlock()
-	if !s.open.parked || s.open.retired {
+	if !s.open.parked || s.is(retired) {
 		return false, nil
 	}
 	s.trimming.Lock()
 	defer s.trimming.Unlock()
-	if s.writable.Load() || s.trimmed {
+	if !s.is(sealed) {
 		return true, nil
 	}
 	offsets := func() error { return s.syncFile(s.indexPath()) }
@@ -114,7 +120,7 @@ func (s *Segment) trimParked() (parked bool, err error) {
 	if err := errors.Join(s.syncIndexes(offsets, times), s.syncParkedList()); err != nil {
 		return true, fmt.Errorf("trim indexes of segment %d: %w", s.base, err)
 	}
-	s.trimmed = true
+	s.become(trimmed)
 	return true, nil
 }
 

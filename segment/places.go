@@ -557,7 +557,7 @@ func (s *Segment) mappedTo(end int64) []byte {
 		return *b
 	}
 	length := s.size.Load()
-	if s.writable.Load() {
+	if s.is(active) {
 		// With room for what comes. A system that does not allow it does not let a
 		// file be cut that is mapped either, as a failed append may have to be.
 		length = min(max(2*length, 64<<10), MaxBytes)

@@ -29,7 +29,7 @@ func placed(t *testing.T, p *Places, n, batch int64) *Segment {
 }
 
 // boundOf is the bound of a segment that nothing is known of but whether it is sealed.
-func boundOf(s *Segment) Bound { return Bound{Upper: math.MaxInt64, Sealed: !s.writable.Load()} }
+func boundOf(s *Segment) Bound { return Bound{Upper: math.MaxInt64, Sealed: !s.is(active)} }
 
 // lookAt asks for the record at offset as a log does.
 func lookAt(t *testing.T, s *Segment, offset int64) (found, unknown bool) {

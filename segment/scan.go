@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
@@ -60,7 +61,7 @@ func (c *Scanner) Reset(s *Segment, pos, end int64) {
 func (c *Scanner) Forget() {
 	c.buf = c.buf[:0]
 	c.start = c.pos
-	c.copied, c.seen, c.walking = false, false, false
+	c.source, c.seen, c.walking = fromFile, false, false
 }
 
 // Extend moves the end further, after more was written; or back, if the segment was
@@ -136,28 +137,45 @@ func (c *Scanner) header() (record.Summary, error) {
 	return h, nil
 }
 
-// Headers calls visit for every batch of the segment, in order, stepping over what
-// cannot be one. The segment must be acquired.
+// All yields the headers from the present batch on. It yields damage as an error, and goes on
+// after it; any other error is the last. The loop may call Checked for the present batch.
+func (c *Scanner) All() iter.Seq2[record.Summary, error] {
+	return func(yield func(record.Summary, error) bool) {
+		for {
+			h, err := c.Header()
+			if err == io.EOF || !yield(h, err) || err != nil && !errors.Is(err, ErrCorrupt) {
+				return
+			}
+			if c.seen {
+				c.Advance()
+			} else if err := c.SkipDamage(); err != nil {
+				if err != io.EOF {
+					yield(record.Summary{}, err)
+				}
+				return
+			}
+		}
+	}
+}
+
+// eachGood calls visit for the headers from the present batch on, and leaves damage to readers.
+func (c *Scanner) eachGood(visit func(record.Summary)) error {
+	for h, err := range c.All() {
+		if err == nil {
+			visit(h)
+		} else if !errors.Is(err, ErrCorrupt) {
+			return err
+		}
+	}
+	return nil
+}
+
+// Headers calls visit for every batch of the segment, in order, and steps over damage. The
+// segment must be acquired.
 func (s *Segment) Headers(visit func(record.Summary)) error {
 	var c Scanner
 	c.Reset(s, 0, s.size.Load())
-	for {
-		h, err := c.Header()
-		switch {
-		case err == nil:
-			visit(h)
-			c.Advance()
-			continue
-		case errors.Is(err, ErrCorrupt):
-			if err = c.SkipDamage(); err == nil {
-				continue
-			}
-		}
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		return err
-	}
+	return c.eachGood(visit)
 }
 
 // Batch returns the whole present batch. Its checksum is not verified.
@@ -254,7 +272,7 @@ func (c *Scanner) damage(length, first, last int64, err error) error {
 // claims.
 func (c *Scanner) window(n int64) ([]byte, error) {
 	off := c.pos - c.start
-	if off >= 0 && off+n <= int64(len(c.buf)) && !c.copied {
+	if off >= 0 && off+n <= int64(len(c.buf)) && c.source != fromAhead {
 		return c.buf[off : off+n], nil
 	}
 	if c.copyWindow(n) {
@@ -267,7 +285,7 @@ func (c *Scanner) window(n int64) ([]byte, error) {
 	c.buf = c.buf[:want]
 	c.chunk = min(2*c.chunk, scanChunk)
 	got, err := vfs.ReadFull(c.seg.open.log, c.buf, c.pos)
-	c.buf, c.start, c.copied, c.viewed = c.buf[:got], c.pos, false, false
+	c.buf, c.start, c.source = c.buf[:got], c.pos, fromFile
 	if int64(got) >= n {
 		return c.buf[:n], nil
 	}

@@ -102,16 +102,12 @@ type Segment struct {
 	open struct {
 		sync.RWMutex
 		files
-		isOpen  bool
-		retired bool
-		seen    sight // the log when its end was found
-		parked  bool  // writable, but at most open for reading; changed by the writer only
-		none    bool  // while parked: no transaction was aborted, and there is no list
+		isOpen bool
+		seen   sight // the log when its end was found
+		parked bool  // writable, but at most open for reading; changed by the writer only
 
-		// list, if listed, takes the place of a lost list of aborted transactions
-		// where none can be written.
-		list   []AbortedTxn
-		listed bool
+		aborted listPlace
+		list    []AbortedTxn // with listInMemory
 	}
 
 	// newest is the largest timestamp in the segment and the last offset of
@@ -134,11 +130,10 @@ type Segment struct {
 
 	memory logMemory // changed by readers, released with open held exclusively
 
-	writable    atomic.Bool // Append is allowed; set by the writer
-	trimming    sync.Mutex  // guards trimmed; held while files are trimmed
-	trimmed     bool        // the files are as they stay, on disk too
-	cutUnsynced bool        // the log was cut to its end, which may not be on disk; guarded by open, shared with trimming
-	used        atomic.Bool // acquired or appended to since the last CloseIdle or Park
+	mode        atomic.Int32 // a mode; see is and become
+	trimming    sync.Mutex   // held while files are trimmed
+	cutUnsynced bool         // the log was cut to its end, which may not be on disk; guarded by open, shared with trimming
+	used        atomic.Bool  // acquired or appended to since the last CloseIdle or Park
 
 	listDoubted     bool  // see syncAborted; guarded by trimming
 	indexesUnsynced error // see syncIndexes; guarded by trimming
@@ -149,6 +144,25 @@ type Segment struct {
 	nextOffset  int64     // last offset + 1, when writable
 	anchor      int64     // max timestamp of the first batch, -1 unknown: the start of segment.ms
 	created     time.Time // when this process created or opened it
+}
+
+// mode is where a segment is in its life.
+type mode int32
+
+const (
+	trimmed mode = iota // sealed, and its files are on disk as they stay
+	active              // it takes appends
+	sealed              // it takes no appends, and waits for Trim
+	retired             // closed for good
+)
+
+func (s *Segment) is(m mode) bool { return mode(s.mode.Load()) == m }
+
+// become changes the mode, unless the segment is retired.
+func (s *Segment) become(m mode) {
+	if old := s.mode.Load(); mode(old) != retired {
+		s.mode.CompareAndSwap(old, int32(m))
+	}
 }
 
 // sight is what a file was like when it was looked at.
@@ -165,7 +179,6 @@ type files struct {
 	txn    *txnindex.Index
 
 	lostOffset int64 // see indexedPastEnd
-	unlisted   bool  // txn is missing, damaged or not to be trusted
 }
 
 // Open returns the segment of the given base offset in dir. No file is touched
@@ -175,7 +188,7 @@ func Open(dir string, base int64, opts Options) *Segment {
 	if opts.Suffix != "" { // written once, in large pieces
 		opts.AheadBytes = 0
 	}
-	s := &Segment{base: base, dir: dir, opts: opts, anchor: -1, created: time.Now(), trimmed: true}
+	s := &Segment{base: base, dir: dir, opts: opts, anchor: -1, created: time.Now()}
 	s.logSuffix.Store(&opts.Suffix)
 	s.indexSuffix.Store(&opts.Suffix)
 	s.size.Store(-1)
@@ -191,7 +204,7 @@ func OpenAbsent(dir string, base int64, opts Options) *Segment {
 	s.size.Store(0)
 	s.nextOffset = base
 	s.newest.known = true
-	s.open.listed = true // that there are no aborted transactions
+	s.open.aborted = listInMemory // that there are no aborted transactions
 	return s
 }
 
@@ -229,7 +242,7 @@ func Create(dir string, base int64, opts Options) (*Segment, error) {
 // startEmpty makes a segment whose files are open and empty writable.
 func (s *Segment) startEmpty() {
 	s.setOpen(true)
-	s.open.unlisted = false
+	s.open.aborted = listOnDisk
 	s.size.Store(0)
 	s.newest.known = true
 	s.startWriting()
@@ -315,3 +328,19 @@ func (s *Segment) RollAnchor() int64 { return s.anchor }
 func (s *Segment) IndexesFull() bool {
 	return s.open.index.Full() || s.open.time.Full()
 }
+
+// Spare is a segment whose base offset is not known yet. It has no files: making them ahead
+// saves a roll nothing. Use Create.
+type Spare struct {
+	dir  string
+	opts Options
+}
+
+// Prepare returns a spare segment for dir.
+func Prepare(dir string, opts Options) (*Spare, error) { return &Spare{dir, opts}, nil }
+
+// Adopt creates the segment; see Create.
+func (p *Spare) Adopt(base int64) (*Segment, error) { return Create(p.dir, base, p.opts) }
+
+// Discard gives up the spare.
+func (p *Spare) Discard() error { return nil }

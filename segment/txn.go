@@ -21,6 +21,19 @@ var ErrUnlisted = errors.New("list of aborted transactions is lost")
 // without a list, or with one that cannot be right, the owner of the log finds out
 // once, and has it written down. Nobody else ever asks.
 
+// listPlace says where the list of aborted transactions is.
+type listPlace uint8
+
+const (
+	listOnDisk   listPlace = iota
+	listEmpty              // the segment is parked, has no file for it, and needs none
+	listInMemory           // it was lost, and the new one cannot be written
+	listLost               // missing, damaged or not to be trusted
+)
+
+// usesFile reports whether the file is the list, and has to be kept up to date.
+func (p listPlace) usesFile() bool { return p <= listEmpty }
+
 // KeepAborted is for a segment of a log with transactions, before it is trimmed: that
 // it has no aborted ones is then written down, too.
 func (s *Segment) KeepAborted() { s.keepAborted.Store(true) }
@@ -32,7 +45,7 @@ func (s *Segment) DistrustAborted() { s.distrusted = true }
 // NoneAborted says of a writable segment without a list that nothing is lost.
 func (s *Segment) NoneAborted() {
 	if !s.open.txn.Exists() {
-		s.open.unlisted = false
+		s.open.aborted = listOnDisk
 	}
 }
 
@@ -40,7 +53,7 @@ func (s *Segment) NoneAborted() {
 // yet: until a marker can be read nobody looks for its transaction. After an error
 // none is noted. Nothing is noted in a list that is lost: it is made from the log.
 func (s *Segment) appendAborted(txns []AbortedTxn) error {
-	if s.open.unlisted {
+	if !s.open.aborted.usesFile() {
 		return nil
 	}
 	for i, t := range txns {
@@ -52,7 +65,7 @@ func (s *Segment) appendAborted(txns []AbortedTxn) error {
 }
 
 func (s *Segment) takeBackAborted(txns []AbortedTxn) error {
-	if len(txns) == 0 || s.open.unlisted {
+	if len(txns) == 0 || !s.open.aborted.usesFile() {
 		return nil
 	}
 	if err := s.open.txn.TruncateTo(txns[0].LastOffset); err != nil {
@@ -63,7 +76,7 @@ func (s *Segment) takeBackAborted(txns []AbortedTxn) error {
 
 // truncateAborted follows a truncation of the log.
 func (s *Segment) truncateAborted(offset int64) error {
-	if s.open.unlisted {
+	if !s.open.aborted.usesFile() {
 		return nil
 	}
 	return s.open.txn.TruncateTo(offset)
@@ -73,14 +86,14 @@ func (s *Segment) truncateAborted(offset int64) error {
 // of RecoverOptions for a marker that it sees. If there is no room for it the list is
 // lost.
 func (s *Segment) NoteAborted(t AbortedTxn) error {
-	if s.open.unlisted {
+	if !s.open.aborted.usesFile() {
 		return nil
 	}
 	err := s.open.txn.Append(t)
 	if !vfs.IsNoSpace(err) {
 		return err
 	}
-	s.open.unlisted = true
+	s.open.aborted = listLost
 	// A part of a list would pass for a whole one.
 	return errors.Join(s.open.txn.Close(), removeIfThere(s.opts.FS, s.txnIndexPath()))
 }
@@ -90,7 +103,7 @@ func (s *Segment) NoteAborted(t AbortedTxn) error {
 // segments behind may list more. The segment must be acquired. ErrUnlisted if the list
 // is lost.
 func (s *Segment) Aborted(dst []AbortedTxn, from, upper int64) (txns []AbortedTxn, complete bool, err error) {
-	if s.open.listed {
+	if s.open.aborted == listInMemory {
 		for _, t := range s.open.list {
 			if t.LastOffset >= from && t.FirstOffset < upper {
 				dst = append(dst, t)
@@ -101,7 +114,7 @@ func (s *Segment) Aborted(dst []AbortedTxn, from, upper int64) (txns []AbortedTx
 		}
 		return dst, false, nil
 	}
-	if s.open.unlisted {
+	if !s.open.aborted.usesFile() {
 		return dst, false, ErrUnlisted
 	}
 	txns, complete, err = s.open.txn.Collect(dst, from, upper)
@@ -114,7 +127,7 @@ func (s *Segment) Aborted(dst []AbortedTxn, from, upper int64) (txns []AbortedTx
 // Unlisted reports whether the list is lost. The segment must be acquired.
 func (s *Segment) Unlisted() bool {
 	_, _, err := s.Aborted(nil, 0, 0)
-	return !s.open.listed && (errors.Is(err, ErrUnlisted) || s.open.txn.Check() != nil)
+	return s.open.aborted != listInMemory && (errors.Is(err, ErrUnlisted) || s.open.txn.Check() != nil)
 }
 
 // ListAborted makes txns the list of the segment. It is written down, unless the
@@ -123,28 +136,28 @@ func (s *Segment) Unlisted() bool {
 func (s *Segment) ListAborted(txns []AbortedTxn) error {
 	s.open.Lock()
 	defer s.open.Unlock()
-	if s.open.retired || !s.open.isOpen {
+	if s.is(retired) || !s.open.isOpen {
 		return nil // whoever asks next finds out
 	}
 	if s.opts.ReadOnly {
-		s.open.list, s.open.listed = txns, true
+		s.open.list, s.open.aborted = txns, listInMemory
 		return nil
 	}
 	var data []byte
 	for _, t := range txns {
 		data = txnindex.AppendEntry(data, t)
 	}
-	s.open.unlisted = true
+	s.open.aborted = listLost
 	err := s.open.txn.Close() // not every system lets an open file be replaced
 	if err == nil {
 		err = vfs.WriteFileAtomic(s.opts.FS, s.txnIndexPath(), data)
 	}
-	if vfs.IsNoSpace(err) && !s.writable.Load() {
-		s.open.list, s.open.listed = txns, true
+	if vfs.IsNoSpace(err) && !s.is(active) {
+		s.open.list, s.open.aborted = txns, listInMemory
 		return nil
 	}
 	if err == nil {
-		err = s.openTxnIndex(s.writable.Load())
+		err = s.openTxnIndex(s.is(active))
 	}
 	if err != nil {
 		return fmt.Errorf("list the aborted transactions of segment %d: %w", s.base, err)
@@ -158,7 +171,7 @@ func (s *Segment) ForgetAborted() error { return removeIfThere(s.opts.FS, s.txnI
 // syncAborted makes the list durable. Once that has failed nobody knows what of it is
 // on disk, even if a later sync succeeds: then it goes, and is made from the log.
 func (s *Segment) syncAborted() error {
-	if s.open.unlisted {
+	if !s.open.aborted.usesFile() {
 		return nil
 	}
 	if s.listDoubted {
@@ -205,14 +218,16 @@ func (s *Segment) openTxnIndex(writable bool) error {
 	if s.open.txn, err = open(s.txnIndexPath(), s.base, txnindex.Options{FS: s.opts.FS}); err != nil {
 		return err
 	}
-	none := s.open.parked && s.open.none
-	s.open.unlisted = !s.open.txn.Exists() && !none || s.distrusted
-	if !s.open.unlisted && s.open.txn.Exists() {
-		err := s.open.txn.Check()
-		s.open.unlisted = errors.Is(err, txnindex.ErrCorrupt)
-		if err != nil && !s.open.unlisted {
+	switch was, exists := s.open.aborted, s.open.txn.Exists(); {
+	case was == listInMemory && !writable, was == listEmpty && s.open.parked && !exists:
+	case !exists, s.distrusted:
+		s.open.aborted = listLost
+	default:
+		s.open.aborted = listOnDisk
+		if err := s.open.txn.Check(); !errors.Is(err, txnindex.ErrCorrupt) {
 			return err
 		}
+		s.open.aborted = listLost
 	}
 	return nil
 }
@@ -220,7 +235,6 @@ func (s *Segment) openTxnIndex(writable bool) error {
 // beginAborted begins an empty list, for a segment that is empty or about to be read
 // from its start.
 func (s *Segment) beginAborted() error {
-	s.open.unlisted = false
-	s.open.list, s.open.listed = nil, false
+	s.open.aborted = listOnDisk
 	return s.open.txn.Reset()
 }

@@ -1,0 +1,187 @@
+package segment
+
+import (
+	"errors"
+	"fmt"
+	"os"
+
+	"github.com/seglog/seglog/index"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/record"
+	"github.com/seglog/seglog/timeindex"
+)
+
+// ReindexOptions are choices for Reindex.
+type ReindexOptions struct {
+	// DryRun counts entries and writes nothing.
+	DryRun bool
+	// OverflowBelow is the base offset of the segment behind, if an old broker may
+	// have written this one: a batch below it whose offset does not fit is then good,
+	// and ends the call with ErrOffsetOverflow. Otherwise, and with 0, it is damage.
+	OverflowBelow int64
+	// Visit, if not nil, sees every good batch. Its error ends the call, and the
+	// indexes stay as they are.
+	Visit func(pos int64, b record.Batch) error
+}
+
+// Reindex makes both indexes anew from the log of a segment that is not open,
+// and leaves it sealed and not open. Damage in the log is stepped over, not cut;
+// Reason in the result is the first.
+func (s *Segment) Reindex(o ReindexOptions) (Recovery, error) {
+	s.open.Lock()
+	defer s.open.Unlock()
+	f, err := s.opts.FS.OpenFile(s.LogPath(), os.O_RDONLY, 0)
+	if err != nil {
+		return Recovery{}, fmt.Errorf("reindex segment %d: %w", s.base, err)
+	}
+	s.open.log = f
+	fi, err := f.Stat()
+	var r Recovery
+	if err == nil {
+		s.size.Store(fi.Size())
+		emptied := fi.Size() == 0 && s.hasEntries()
+		p := replay{s: s, visit: o.Visit, overflowBelow: min(o.OverflowBelow, s.base+MaxSpan)}
+		if o.DryRun {
+			err = p.count()
+			s.newest.known = false // the time index that stays has the last word
+		} else {
+			err = p.rebuild(true, true)
+		}
+		r = p.out
+		r.Emptied = emptied
+	}
+	if err := errors.Join(err, s.closeFilesLocked()); err != nil {
+		return r, fmt.Errorf("reindex segment %d: %w", s.base, err)
+	}
+	return r, nil
+}
+
+// CutZeros ends the file of a segment that is not open at end, behind which Reindex has
+// found nothing but zeros, durably.
+func (s *Segment) CutZeros(end int64) error {
+	s.open.Lock()
+	defer s.open.Unlock()
+	f, err := s.opts.FS.OpenFile(s.LogPath(), os.O_RDWR, 0)
+	if err == nil {
+		err = errors.Join(f.Truncate(end), f.Sync(), f.Close())
+	}
+	if err != nil {
+		return fmt.Errorf("cut segment %d: %w", s.base, err)
+	}
+	s.size.Store(end)
+	return nil
+}
+
+// hasEntries reports whether the index that is there leads into a log that has bytes.
+func (s *Segment) hasEntries() bool {
+	ix, err := index.OpenReadOnly(s.indexPath(), s.base, s.indexOptions())
+	if usable(ix, err, true) == nil {
+		return false
+	}
+	defer ix.Close()
+	return ix.Len() > 0
+}
+
+// rebuild writes new index files and puts them in place when they are complete
+// and durable: an index of which a crash left a part would pass for a whole one.
+// Damage in the log is stepped over: what lies behind it is found through the
+// index all the same.
+func (p *replay) rebuild(offsets, times bool) error {
+	s := p.s
+	var err error
+	if offsets {
+		s.open.index, err = index.Create(s.indexPath()+layout.TempSuffix, s.base, s.indexOptions())
+		p.offsets = s.open.index
+	}
+	if err == nil && times {
+		s.open.time, err = timeindex.Create(s.timeIndexPath()+layout.TempSuffix, s.base, s.timeIndexOptions())
+		p.times = s.open.time
+	}
+	if err == nil {
+		err = p.run(s.size.Load())
+	}
+	if s.open.index != nil {
+		err = errors.Join(err, s.open.index.Trim(), s.open.index.Sync(), s.open.index.Close())
+	}
+	if s.open.time != nil {
+		err = errors.Join(err, s.open.time.Trim(), s.open.time.Sync(), s.open.time.Close())
+	}
+	s.open.index, s.open.time = nil, nil
+	if err == nil && offsets {
+		err = s.opts.FS.Rename(s.indexPath()+layout.TempSuffix, s.indexPath())
+	}
+	if err == nil && times {
+		err = s.opts.FS.Rename(s.timeIndexPath()+layout.TempSuffix, s.timeIndexPath())
+	}
+	if err == nil {
+		return s.opts.FS.SyncDir(s.dir)
+	}
+	// As far as they can be removed; what stays, the next open sweeps away.
+	_ = removeIfThere(s.opts.FS, s.indexPath()+layout.TempSuffix)
+	_ = removeIfThere(s.opts.FS, s.timeIndexPath()+layout.TempSuffix)
+	return err
+}
+
+// count is rebuild without the files.
+func (p *replay) count() error {
+	limit := p.s.opts.IndexMaxBytes
+	if limit == 0 {
+		limit = defaultIndexMaxBytes
+	}
+	p.offsets = &countedOffsets{max: limit / indexEntrySize}
+	p.times = &countedTimes{max: limit / timeIndexEntrySize, last: -1}
+	return p.run(p.s.size.Load())
+}
+
+// Of the indexes, in bytes. These values are written to disk and never change,
+// but for the last.
+const (
+	indexEntrySize       = 8
+	timeIndexEntrySize   = 12
+	defaultIndexMaxBytes = 10 << 20
+)
+
+// offsetEntries and timeEntries are what a replay needs of an index.
+type (
+	offsetEntries interface {
+		Append(offset, position int64) error
+		Len() int
+	}
+	timeEntries interface {
+		MaybeAppend(timestamp, offset int64, closing bool) error
+		Len() int
+	}
+)
+
+// countedOffsets counts the entries that an index of its size would take.
+type countedOffsets struct{ n, max int }
+
+func (c *countedOffsets) Len() int { return c.n }
+
+func (c *countedOffsets) Append(_, _ int64) error {
+	if c.n == c.max {
+		return index.ErrFull
+	}
+	c.n++
+	return nil
+}
+
+// countedTimes is the same for a time index, whose last slot is for the closing
+// entry.
+type countedTimes struct {
+	n, max int
+	last   int64
+}
+
+func (c *countedTimes) Len() int { return c.n }
+
+func (c *countedTimes) MaybeAppend(timestamp, _ int64, closing bool) error {
+	if !closing && c.n >= c.max-1 {
+		return timeindex.ErrFull
+	}
+	if timestamp > c.last {
+		c.n++
+		c.last = timestamp
+	}
+	return nil
+}

@@ -1,0 +1,239 @@
+package segment
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/seglog/seglog/index"
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/record"
+	"github.com/seglog/seglog/timeindex"
+)
+
+// replay walks the good batches of a log from the start and feeds the indexes
+// that are to be rebuilt.
+type replay struct {
+	s        *Segment
+	offsets  offsetEntries                         // nil: this index is not rebuilt
+	times    timeEntries                           // nil: likewise
+	recovery *RecoverOptions                       // nil: step over damage instead of stopping there
+	visit    func(pos int64, b record.Batch) error // of ReindexOptions
+
+	overflowBelow int64 // see ReindexOptions
+
+	until int64 // enough was read when the next offset is this one or above; 0: never
+
+	out         Recovery
+	newest      TimestampOffset
+	lastIndexed int64
+	walk        Walker
+	load        func() (record.Batch, error) // the present batch
+}
+
+func (p *replay) run(end int64) error {
+	s := p.s
+	p.load = p.walk.Batch
+	s.nextOffset, s.anchor, s.sinceIndex = s.base, -1, 0
+	p.newest = TimestampOffset{-1, s.base}
+	p.out.Bytes = end
+	p.walk.Reset(s.open.log, s.base, 0, end)
+	for p.walk.Next() {
+		part := p.walk.Part()
+		bad, err := p.fault(part)
+		if err != nil {
+			return err
+		}
+		if bad == nil {
+			if err := p.take(part); err != nil {
+				return err
+			}
+			if p.until > 0 && s.nextOffset >= p.until {
+				break
+			}
+			continue
+		}
+		if p.out.Reason == nil {
+			p.out.Reason = bad
+			p.out.Bytes = part.Position
+			p.out.Zeros = part.Kind == Zeros
+		}
+		if p.recovery != nil {
+			if err := p.stop(part, bad); err != nil {
+				return err
+			}
+			break
+		}
+	}
+	if err := p.s.CutShort(p.walk.Err()); err != nil {
+		return err
+	}
+	p.out.Cut = end - p.out.Bytes
+	s.setNewest(p.newest)
+	return p.finish()
+}
+
+// finish adds the closing entry and counts what there is.
+func (p *replay) finish() error {
+	if p.offsets != nil {
+		p.out.IndexEntries = p.offsets.Len()
+	}
+	if p.times == nil {
+		return nil
+	}
+	if p.newest.Timestamp >= 0 && !p.out.NoRoom {
+		if err := p.room(p.times.MaybeAppend(p.newest.Timestamp, p.newest.Offset, true)); err != nil {
+			return err
+		}
+	}
+	p.out.TimeIndexEntries = p.times.Len()
+	return nil
+}
+
+// fault tells what is wrong with a part of the log, nil for a good batch. The
+// error is one that ends the replay.
+func (p *replay) fault(part Part) (bad, err error) {
+	s, h := p.s, part.Summary
+	switch {
+	case part.Kind != Whole:
+		first, last := int64(-1), int64(-1)
+		if part.Kind == Damaged {
+			first, last = h.BaseOffset, h.LastOffset
+		}
+		return s.corrupt(part.Position, part.Size, first, last, part.Err), nil
+	case h.LastOffset < s.nextOffset || h.LastOffset < h.BaseOffset:
+		return s.corrupt(part.Position, part.Size, h.BaseOffset, h.LastOffset,
+			fmt.Errorf("last offset %d, want %d or more", h.LastOffset, s.nextOffset)), nil
+	case s.Fits(h.LastOffset):
+		first, err := p.walk.firstOffset(s.nextOffset)
+		if err != nil {
+			return nil, err
+		}
+		return s.moved(&p.walk, part, first, s.nextOffset)
+	}
+	// Base offsets are not under the checksum. One that does not fit is
+	// damage if the batches behind it go on below; else an old broker let the
+	// segment grow beyond 32 bits.
+	damage := s.corrupt(part.Position, part.Size, h.BaseOffset, h.LastOffset, errors.New(ErrOffsetOverflow.Error()))
+	if h.LastOffset >= p.overflowBelow {
+		return damage, nil
+	}
+	if next, ok, err := p.walk.batchAt(part.Position + part.Size); err != nil || ok && next.LastOffset < h.LastOffset {
+		return damage, err
+	}
+	return nil, s.corrupt(part.Position, part.Size, h.BaseOffset, h.LastOffset, ErrOffsetOverflow)
+}
+
+// moved checks a batch that begins at first, where offset want is due. No checksum covers
+// the base offset. A batch that begins below want overlaps the one before. One that leaves
+// a gap was moved up, if the next batch goes on inside that gap or inside the batch.
+func (s *Segment) moved(w *Walker, part Part, first, want int64) (bad, err error) {
+	h := part.Summary
+	if first == want {
+		return nil, nil
+	}
+	if first < want {
+		return s.corrupt(part.Position, part.Size, first, h.LastOffset, fmt.Errorf("base offset %d, want %d or more", first, want)), nil
+	}
+	next, ok, err := w.batchAt(part.Position + part.Size)
+	if err != nil || !ok || next.BaseOffset < want || next.BaseOffset > h.LastOffset {
+		return nil, err
+	}
+	return s.corrupt(part.Position, part.Size, h.BaseOffset, h.LastOffset,
+		fmt.Errorf("base offset %d, and the next batch begins at %d", h.BaseOffset, next.BaseOffset)), nil
+}
+
+// firstOffset is the offset of the first record of the present batch. An old-format wrapper
+// must be decompressed to tell; the result is otherwise if that fails.
+func (w *Walker) firstOffset(otherwise int64) (int64, error) {
+	if h := w.part.Summary; h.Magic == record.MagicV2 {
+		return h.BaseOffset, nil
+	}
+	b, err := w.Batch()
+	if err != nil {
+		return 0, err
+	}
+	if first, err := b.FirstOffset(nil); err == nil {
+		return first, nil
+	}
+	return otherwise, nil
+}
+
+// stop looks whether good batches are among what is to be cut, and refuses to
+// cut bytes that were durable.
+func (p *replay) stop(part Part, bad error) error {
+	if p.s.nextOffset >= p.recovery.Durable {
+		part = p.walk.EndBegun()
+	}
+	kind := part.Kind
+	p.out.Reach = part.Reach(p.s.nextOffset)
+	p.out.Stranded = kind == Whole // with an offset that cannot be
+	for !p.out.Stranded && p.walk.Next() {
+		p.out.Stranded = p.walk.Part().Kind == Whole
+	}
+	missing := (kind == Torn || kind == Zeros) && !p.out.Stranded
+	if p.s.nextOffset < p.recovery.Durable && !missing {
+		return bad
+	}
+	return nil
+}
+
+func (p *replay) take(part Part) error {
+	s, h := p.s, part.Summary
+	if part.Position == 0 {
+		s.anchor = h.MaxTimestamp
+	}
+	p.newest.raise(h.MaxTimestamp, h.LastOffset)
+	if part.Position-p.lastIndexed > s.opts.IndexIntervalBytes {
+		if err := p.index(h.LastOffset, part.Position); err != nil {
+			return err
+		}
+		p.lastIndexed = part.Position
+	}
+	s.nextOffset = h.LastOffset + 1
+	if p.recovery != nil && s.nextOffset <= p.recovery.Durable {
+		p.out.Unsure = part.Position + part.Size
+	}
+	p.out.Batches++
+	if p.recovery != nil && p.recovery.Visit != nil {
+		return p.recovery.Visit(h, p.load)
+	}
+	if p.visit == nil {
+		return nil
+	}
+	b, err := p.walk.Batch()
+	if err != nil {
+		return err
+	}
+	return p.visit(part.Position, b)
+}
+
+// index adds an entry to each index. There may be more of them than when the log
+// was written: sets were indexed once then, and the settings may have changed. A
+// full index takes no more, and look-ups scan from its last entry.
+func (p *replay) index(lastOffset, pos int64) error {
+	if p.out.NoRoom {
+		return nil
+	}
+	if p.offsets != nil {
+		if err := p.room(p.offsets.Append(lastOffset, pos)); err != nil && !errors.Is(err, index.ErrFull) {
+			return err
+		}
+	}
+	if p.times != nil && p.newest.Timestamp >= 0 {
+		err := p.room(p.times.MaybeAppend(p.newest.Timestamp, p.newest.Offset, false))
+		if !errors.Is(err, timeindex.ErrFull) {
+			return err
+		}
+	}
+	return nil
+}
+
+// room takes note of a full disk, on which a log is recovered all the same: without
+// being opened nothing can be removed from it.
+func (p *replay) room(err error) error {
+	if p.recovery == nil || !vfs.IsNoSpace(err) {
+		return err
+	}
+	p.out.NoRoom = true
+	return nil
+}

@@ -1,0 +1,170 @@
+package segment
+
+import (
+	"bytes"
+	"encoding/binary"
+	"math"
+
+	"github.com/seglog/seglog/record"
+)
+
+// resume returns the position of the next good batch behind a frame that is no
+// good, or the end. What the frame says about its size may be right.
+func (w *Walker) resume() (int64, error) {
+	if w.end-w.pos >= record.MinFrame {
+		b, err := w.peek(w.pos)
+		if err != nil {
+			return 0, err
+		}
+		if f, bad := record.ParseFrame(b[:]); bad == nil && int64(f.Size) <= w.end-w.pos-record.MinFrame {
+			_, ok, err := w.batchAt(w.pos + int64(f.Size))
+			if ok || err != nil {
+				return w.pos + int64(f.Size), err
+			}
+		}
+	}
+	return w.search(w.pos + 1)
+}
+
+// MaxSpan is how far above its base a segment's offsets can lie and still be read. A segment
+// spans 31 bits, but brokers before 1.1 made some that span more.
+const MaxSpan int64 = 1 << 33
+
+// plausible reports whether a batch of this segment could start at offset.
+func (w *Walker) plausible(offset int64) bool {
+	return offset >= w.base && offset-w.base < MaxSpan
+}
+
+// lookAhead is how far behind a batch a search looks for the next one to see
+// whether both can be batches of the log.
+const lookAhead = 1 << 20
+
+// search returns the position of the next good batch from pos on, or the end if
+// there is none. Bytes are searched once.
+func (w *Walker) search(pos int64) (int64, error) {
+	if pos >= w.barren && pos <= w.found {
+		return w.found, nil
+	}
+	for from := pos; ; {
+		at, s, err := w.valid(from, w.end)
+		if err != nil {
+			return w.end, err
+		}
+		ok := at == w.end
+		if !ok {
+			ok, err = w.followed(at+int64(s.Size), s.LastOffset)
+		}
+		if !ok && err == nil {
+			ok, err = w.between(at, s)
+		}
+		if err != nil {
+			return at, err
+		}
+		if ok {
+			w.barren, w.found = pos, at
+			return at, nil
+		}
+		from = at + 1
+	}
+}
+
+// between reports whether the offsets of the batch at pos, behind which there is
+// damage, lie between those of the good batches before and behind it.
+func (w *Walker) between(pos int64, s record.Summary) (bool, error) {
+	if s.BaseOffset <= w.last {
+		return false, nil
+	}
+	end := pos + int64(s.Size)
+	limit := min(end+lookAhead, w.end)
+	next, behind, err := w.valid(end, limit)
+	w.budget -= next - end
+	return next == limit || behind.BaseOffset > s.LastOffset, err
+}
+
+// valid returns the position of the first batch with a matching checksum in
+// [pos, limit), or limit if there is none.
+func (w *Walker) valid(pos, limit int64) (int64, record.Summary, error) {
+	for ; pos < limit && w.end-pos >= record.MinFrame; pos++ {
+		chunk, err := w.ahead(pos, record.MinFrame)
+		if err != nil {
+			return 0, record.Summary{}, err
+		}
+		// Walk the chunk without a call for each byte.
+		skip := int64(candidate(chunk))
+		if skip < 0 {
+			pos += int64(len(chunk)) - record.MinFrame
+			continue
+		}
+		if pos += skip; pos >= limit {
+			break
+		}
+		if !w.afford(0) {
+			break // so many beginnings of batches are no accident
+		}
+		s, ok, err := w.batchAt(pos)
+		if ok || err != nil {
+			return pos, s, err
+		}
+	}
+	return limit, record.Summary{}, nil
+}
+
+// candidate returns where in b the first 17 bytes are that look like those of a
+// batch, or -1. It is what a search spends its time in.
+func candidate(b []byte) int {
+	const (
+		sizeAt  = 8
+		magicAt = record.MinFrame - 1
+	)
+	for i := 0; i+record.MinFrame <= len(b); i++ {
+		frame := b[i : i+record.MinFrame]
+		if frame[magicAt] > byte(record.MagicV2) || frame[0] > math.MaxInt8 {
+			continue
+		}
+		if size := binary.BigEndian.Uint32(frame[sizeAt:]); size >= leastSize && size <= math.MaxInt32 {
+			return i
+		}
+	}
+	return -1
+}
+
+// leastSize is what the size field of the smallest message of magic 0 says.
+const leastSize = 14
+
+// batchAt reports whether a batch with a matching checksum starts at pos.
+func (w *Walker) batchAt(pos int64) (record.Summary, bool, error) {
+	left := w.end - pos
+	head, err := w.read(pos, min(left, record.HeaderSize))
+	if err != nil {
+		return record.Summary{}, false, err
+	}
+	s, bad := record.Summarize(head)
+	if bad != nil || int64(s.Size) > left || s.LastOffset < s.BaseOffset || !w.plausible(s.BaseOffset) {
+		return s, false, nil
+	}
+	if w.budget <= 0 {
+		w.afford(seekChunk) // it may be far away
+		if ok, err := w.followed(pos+int64(s.Size), s.LastOffset); !ok || err != nil {
+			return s, false, err
+		}
+	}
+	w.afford(int64(s.Size))
+	bad, err = w.checksum(pos, s)
+	return s, bad == nil, err
+}
+
+// allZeros reports whether nothing but zeros follows pos.
+func (w *Walker) allZeros(pos int64) (bool, error) {
+	for pos < w.end {
+		chunk, err := w.ahead(pos, 1)
+		if err != nil {
+			return false, err
+		}
+		// There may be much of it: each byte is compared with its neighbour, many at once.
+		if chunk[0] != 0 || !bytes.Equal(chunk[1:], chunk[:len(chunk)-1]) {
+			return false, nil
+		}
+		pos += int64(len(chunk))
+	}
+	return true, nil
+}

@@ -1,0 +1,244 @@
+package segment
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/seglog/seglog/record"
+)
+
+// findEndLocked finds the end of a log whose tail can be trusted: from the
+// last index entry on, headers are read. One that is out of order is for readers to
+// find: only the last one matters here.
+func (s *Segment) findEndLocked() error {
+	var c Scanner
+	size := s.size.Load()
+	newest, timed := s.lastTimeEntry()
+	s.nextOffset, s.anchor, s.sinceIndex = s.base, -1, 0
+	c.Reset(s, 0, size)
+	if h, err := c.header(); err == nil {
+		s.anchor = h.MaxTimestamp
+	} else if !errors.Is(err, io.EOF) {
+		return err
+	}
+	var from int64
+	if e, ok := s.open.index.Last(); ok {
+		from = e.Position
+		if from >= size {
+			return s.corrupt(size, 0, -1, -1, fmt.Errorf("the index has an entry at position %d, behind the end", from))
+		}
+	}
+	// The time index may know less than the offset index: its last entry says
+	// nothing of what lies behind it.
+	if timed {
+		from = min(from, s.floor(newest.Offset).Position)
+	} else {
+		from = 0
+	}
+	c.Reset(s, from, size)
+	for {
+		h, err := c.header()
+		if errors.Is(err, io.EOF) {
+			break
+		}
+		if err != nil {
+			return err
+		}
+		s.nextOffset = h.LastOffset + 1
+		newest.raise(h.MaxTimestamp, h.LastOffset)
+		c.Advance()
+	}
+	s.setNewest(newest)
+	return nil
+}
+
+// positionLocked is where the first batch with a last offset at or above
+// offset starts, or the size of the log.
+func (s *Segment) positionLocked(offset int64) (int64, error) {
+	var c Scanner
+	err := s.SeekOffset(&c, offset)
+	if errors.Is(err, io.EOF) {
+		return s.size.Load(), nil
+	}
+	return c.pos, err
+}
+
+// BoundTail limits a read-only segment, the last of its log, to the whole and
+// valid batches that are there now: a writer may be in the middle of the next
+// one, and behind an unclean stop there may be anything. Called again it takes
+// in what was appended since. It reports what lies behind the end.
+//
+// Damage that sound batches follow belongs to the log, which goes on to the last of
+// them: nobody may say that it ends before. So does damage at the end of what lies
+// below durable, the offset up to which everything was on disk.
+func (s *Segment) BoundTail(durable int64) (Recovery, error) {
+	s.open.Lock()
+	defer s.open.Unlock()
+	first := !s.open.isOpen
+	if first {
+		if err := s.openFilesLocked(false); err != nil {
+			return Recovery{}, err
+		}
+	}
+	fi, err := s.open.log.Stat()
+	if err != nil {
+		return Recovery{}, err
+	}
+	s.open.seen = sight{fi.Size(), fi.ModTime()}
+	from := s.size.Load()
+	if first {
+		s.size.Store(fi.Size()) // for the bounds check of the index
+		s.nextOffset = s.base
+		from = s.trustedPosition()
+	}
+	t := tail{s: s, durable: durable, nextOffset: s.nextOffset, newest: s.Newest()}
+	found := t
+	if err := found.walk(from, fi.Size()); err != nil {
+		return found.out, err
+	}
+	if found.out.Damage != nil {
+		// It may be the seam between what a truncation has taken away meanwhile and
+		// what was appended then.
+		found = t
+		if err := found.walk(from, fi.Size()); err != nil {
+			return found.out, err
+		}
+	}
+	found.out.Cut = fi.Size() - found.out.Bytes
+	s.nextOffset = found.nextOffset
+	s.size.Store(found.out.Bytes)
+	if first {
+		if err := s.newestBelow(from, &found.newest); err != nil {
+			return found.out, err
+		}
+	}
+	s.setNewest(found.newest)
+	return found.out, nil
+}
+
+// tail finds the end of a log that may be being written to.
+type tail struct {
+	s          *Segment
+	durable    int64
+	nextOffset int64
+	newest     TimestampOffset
+	out        Recovery
+
+	// Where the sound batches stopped, if out.Reason is not nil: the end of the damage from
+	// there on, and a batch that is being written, or nil.
+	end   int64
+	begun *half
+}
+
+func (t *tail) walk(pos, end int64) error {
+	var w Walker
+	w.Reset(t.s.open.log, t.s.base, pos, end)
+	t.out.Bytes = pos
+	for w.Next() {
+		part := w.Part()
+		if bad, err := t.fault(&w, part); err != nil {
+			return err
+		} else if bad != nil {
+			if err := t.stop(&w, part, bad); err != nil {
+				return t.s.CutShort(err)
+			}
+			continue
+		}
+		if ok, err := t.resume(&w, part); err != nil {
+			return t.s.CutShort(err)
+		} else if !ok {
+			continue
+		}
+		t.newest.raise(part.Summary.MaxTimestamp, part.Summary.LastOffset)
+		t.nextOffset = part.Summary.LastOffset + 1
+		t.out.Batches++
+		t.out.Bytes = part.Position + part.Size
+	}
+	if t.out.Reason != nil && t.nextOffset < t.durable && t.end > 0 {
+		t.out.Damage = cmp.Or(t.out.Damage, t.out.Reason)
+		t.out.Reason, t.out.Bytes, t.nextOffset = nil, t.end, t.durable
+	}
+	return t.s.CutShort(w.Err())
+}
+
+// fault tells what is wrong with a part; nil for a sound batch.
+func (t *tail) fault(w *Walker, part Part) (bad, err error) {
+	s, h := t.s, part.Summary
+	switch {
+	case part.Kind == Damaged:
+		return s.corrupt(part.Position, part.Size, h.BaseOffset, h.LastOffset, part.Err), nil
+	case part.Kind != Whole:
+		return s.corrupt(part.Position, part.Size, -1, -1, part.Err), nil
+	case h.LastOffset < t.nextOffset:
+		return s.corrupt(part.Position, part.Size, h.BaseOffset, h.LastOffset,
+			fmt.Errorf("last offset %d, want %d or more", h.LastOffset, t.nextOffset)), nil
+	}
+	return s.moved(w, part, h.BaseOffset, t.nextOffset)
+}
+
+// stop notes bytes that are no sound batch.
+func (t *tail) stop(w *Walker, part Part, bad error) (err error) {
+	if t.out.Reason == nil {
+		t.out.Reason, t.end = bad, 0
+		t.out.Zeros = part.Kind == Zeros
+		t.begun, err = w.begun()
+	}
+	if part.Kind != Torn && part.Kind != Zeros && !errors.Is(part.Err, record.ErrShort) {
+		t.end = part.Position + part.Size
+	}
+	return err
+}
+
+// resume goes on at a sound batch behind what was bad, and reports false if that is a
+// batch that is being written: in what is there of its records may lie batches, too,
+// but they are not the log's.
+func (t *tail) resume(w *Walker, next Part) (bool, error) {
+	if t.out.Reason != nil && t.begun != nil && t.nextOffset >= t.durable {
+		if in, err := w.holds(t.begun, next.Position); in || err != nil {
+			return false, err
+		}
+	}
+	t.out.Damage = cmp.Or(t.out.Damage, t.out.Reason)
+	t.out.Reason = nil
+	return true, nil
+}
+
+// newestBelow raises newest by the batches before position from: the last entry of
+// the time index stands for what lies before it, the rest is scanned.
+func (s *Segment) newestBelow(from int64, newest *TimestampOffset) error {
+	var unknown int64 // the time index says nothing of what lies here and behind
+	if last, ok := s.lastTimeEntry(); ok && last.Offset < s.nextOffset {
+		newest.raise(last.Timestamp, last.Offset)
+		unknown = s.floor(last.Offset).Position
+	} else if ok { // it speaks of batches that are not there
+		s.open.time.Close()
+		s.open.time = nil
+	}
+	if unknown >= from {
+		return nil
+	}
+	var c Scanner
+	if err := s.scanNewest(&c, unknown, newest); err != nil && !errors.Is(err, ErrCorrupt) {
+		return err
+	}
+	return nil
+}
+
+// trustedPosition is the position of the last index entry if a sound batch
+// starts there, else 0.
+func (s *Segment) trustedPosition() int64 {
+	if s.open.index == nil {
+		return 0
+	}
+	for i := s.open.index.Len() - 1; i >= 0; i-- {
+		e := s.open.index.At(i)
+		var c Scanner
+		c.Reset(s, e.Position, s.size.Load())
+		if b, err := c.Checked(); err == nil && b.BaseOffset() <= e.Offset && b.BaseOffset() >= s.base {
+			return e.Position
+		}
+	}
+	return 0
+}
