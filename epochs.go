@@ -264,3 +264,13 @@ func (l *Log) beginEpoch(end int64) error {
 	_, err := l.epochs.Assign(l.append.epoch, end)
 	return err
 }
+
+// LeaderEpochAt returns the leader epoch of the record at offset, or -1 if it is unknown.
+func (l *Log) LeaderEpochAt(offset int64) int32 {
+	l.append.Lock()
+	defer l.append.Unlock()
+	if epoch, ok := l.epochs.EpochForOffset(offset); ok {
+		return epoch
+	}
+	return -1
+}

@@ -12,6 +12,8 @@ type arrivals struct {
 	waiting atomic.Int64
 	mu      sync.Mutex
 	ch      chan struct{} // closed by the next announcement; guarded by mu
+	// watchers get a signal at every announcement; guarded by mu.
+	watchers map[chan<- struct{}]struct{}
 }
 
 // enlist returns a channel that the next announcement closes. The caller
@@ -38,7 +40,37 @@ func (a *arrivals) announce() {
 		close(a.ch)
 		a.ch = nil
 	}
+	for w := range a.watchers {
+		select {
+		case w <- struct{}{}:
+		default:
+		}
+	}
 }
+
+// watch adds a watcher, or removes it.
+func (a *arrivals) watch(w chan<- struct{}, on bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.watchers == nil {
+		a.watchers = map[chan<- struct{}]struct{}{}
+	}
+	before := len(a.watchers)
+	if on {
+		a.watchers[w] = struct{}{}
+	} else {
+		delete(a.watchers, w)
+	}
+	a.waiting.Add(int64(len(a.watchers) - before))
+}
+
+// Notify sends to ch whenever the log may have more to read, was truncated or was closed,
+// until StopNotify. It never blocks, so give ch a buffer of one. One goroutine can wait
+// for many logs this way.
+func (l *Log) Notify(ch chan<- struct{}) { l.arrivals.watch(ch, true) }
+
+// StopNotify undoes Notify.
+func (l *Log) StopNotify(ch chan<- struct{}) { l.arrivals.watch(ch, false) }
 
 // Wait returns once a record with the given offset was appended, at once if
 // it was before. It ends with ctx's error, or ErrClosed. Truncation does not end

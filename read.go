@@ -332,7 +332,15 @@ type ReadOptions struct {
 	// is returned then, but ReadResult.Needed. By default a read returns at least
 	// one batch, so that a large one cannot block a reader for ever.
 	HardLimit bool
+	// SectionBytes, if above 0, lets Read return batches of at least this total size as
+	// ReadResult.Section, without copying them. Systems without sendfile ignore it.
+	SectionBytes int
 }
+
+// Section is a range of a segment file. WriteTo sends it to a socket with sendfile, and
+// Len is its size. It stays readable when retention or compaction removes the segment,
+// and delays neither. It does not survive a truncation. Close it exactly once.
+type Section = vfs.Section
 
 // ReadResult is what Read found.
 type ReadResult struct {
@@ -340,6 +348,9 @@ type ReadResult struct {
 	// The first one may begin below the offset asked for. The caller owns them;
 	// they lie in ReadOptions.Buffer if that was large enough.
 	Batches []byte
+	// Section takes the place of Batches if its Len is above 0. See
+	// ReadOptions.SectionBytes.
+	Section Section
 	// NextOffset is where to read on.
 	NextOffset int64
 	// Aborted are, with ReadCommitted, the aborted transactions that have records
@@ -449,6 +460,11 @@ func (l *Log) readOnce(r *reader, offset int64, maxBytes int, opts *ReadOptions)
 	if l.limit(b) < res.NextOffset || l.generation.Load() != generation {
 		return res, errStale
 	}
+	if opts.SectionBytes > 0 && length >= opts.SectionBytes {
+		if res.Section = vfs.OpenSection(s.View().Log, from, length); res.Section.Len() > 0 {
+			return res, nil
+		}
+	}
 	res.Batches = sized(opts.Buffer, length)
 	_, err = vfs.ReadFull(s.View().Log, res.Batches, from)
 	return res, s.CutShort(err)
@@ -482,7 +498,7 @@ func (r *reader) extent(maxBytes int, limit int64, hard bool, res *ReadResult) (
 		length += h.Size
 		res.NextOffset = h.LastOffset + 1
 		r.transactional = r.transactional || h.Transactional
-		r.scan.Advance()
+		r.scan.Skip()
 	}
 }
 

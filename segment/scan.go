@@ -294,3 +294,13 @@ func (c *Scanner) window(n int64) ([]byte, error) {
 	}
 	return nil, fmt.Errorf("read %s at position %d: %w", c.seg.Name(), c.pos, err)
 }
+
+// Skip is Advance for a caller who wants only headers. After a large batch it reads no
+// further than the next header, since a call costs less than a copy of the records.
+func (c *Scanner) Skip() {
+	large := c.size >= seekChunk/2
+	c.Advance()
+	if large {
+		c.chunk, c.calls = 2*record.HeaderSize, c.pos+scanChunk
+	}
+}

@@ -1,0 +1,16 @@
+//go:build !linux && !darwin && !freebsd
+
+package vfs
+
+import (
+	"io"
+)
+
+// OpenSection returns an empty section: this system has no sendfile.
+func OpenSection(File, int64, int) Section { return Section{} }
+
+// Close does nothing.
+func (Section) Close() error { return nil }
+
+// WriteTo writes nothing.
+func (Section) WriteTo(io.Writer) (int64, error) { return 0, nil }

@@ -1,0 +1,124 @@
+//go:build linux || darwin || freebsd
+
+package vfs
+
+import (
+	"io"
+	"os"
+	"sync"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// OpenSection returns a section of f. It is empty if f is not a file of the operating
+// system, or the process has no descriptor left. f must stay open during the call.
+func OpenSection(f File, offset int64, length int) Section {
+	file, ok := f.(*osFile)
+	if !ok || length == 0 {
+		return Section{}
+	}
+	fd, err := unix.FcntlInt(file.Fd(), unix.F_DUPFD_CLOEXEC, 0)
+	if err != nil {
+		return Section{}
+	}
+	return Section{fd, offset, length}
+}
+
+// Close releases the descriptor.
+func (s Section) Close() error {
+	if s.length == 0 {
+		return nil
+	}
+	return unix.Close(s.fd)
+}
+
+// WriteTo writes the section to w, with sendfile if w is a socket. If the file has become
+// too short, the error is io.ErrUnexpectedEOF.
+func (s Section) WriteTo(w io.Writer) (int64, error) {
+	t := transfers.Get().(*transfer)
+	defer transfers.Put(t)
+	t.left, t.err = s, nil
+	err := t.send(w)
+	if err == nil && t.left.length > 0 {
+		_, err = io.Copy(w, t)
+	}
+	return int64(s.length - t.left.length), err
+}
+
+// transfer is pooled with its callback, which would cost an allocation each time.
+type transfer struct {
+	left     Section
+	err      error
+	writable func(socket uintptr) (done bool)
+}
+
+var transfers = sync.Pool{New: func() any {
+	t := new(transfer)
+	t.writable = t.sendfile
+	return t
+}}
+
+// send leaves the bytes unsent, without an error, where sendfile does not work.
+func (t *transfer) send(w io.Writer) error {
+	conn, ok := w.(syscall.Conn)
+	if !ok {
+		return nil
+	}
+	raw, err := conn.SyscallConn()
+	if err != nil {
+		return err
+	}
+	if err := raw.Write(t.writable); err != nil {
+		return err
+	}
+	return t.err
+}
+
+func (t *transfer) sendfile(socket uintptr) (done bool) {
+	for t.left.length > 0 {
+		offset := t.left.offset // only Linux moves it
+		n, err := unix.Sendfile(int(socket), t.left.fd, &offset, t.left.length)
+		t.advance(n) // BSD reports progress together with EAGAIN
+		switch err {
+		case nil:
+			if n == 0 {
+				t.err = io.ErrUnexpectedEOF
+				return true
+			}
+		case unix.EINTR:
+		case unix.EAGAIN:
+			return false
+		case unix.EINVAL, unix.ENOSYS, unix.ENOTSUP, unix.ENOTSOCK:
+			return true
+		default:
+			t.err = os.NewSyscallError("sendfile", err)
+			return true
+		}
+	}
+	return true
+}
+
+func (t *transfer) advance(n int) {
+	if n > 0 {
+		t.left.offset += int64(n)
+		t.left.length -= n
+	}
+}
+
+func (t *transfer) Read(b []byte) (int, error) {
+	if t.left.length == 0 {
+		return 0, io.EOF
+	}
+	n, err := unix.Pread(t.left.fd, b[:min(len(b), t.left.length)], t.left.offset)
+	switch {
+	case err == unix.EINTR:
+		return 0, nil
+	case err != nil:
+		return 0, os.NewSyscallError("pread", err)
+	case n == 0 && len(b) > 0:
+		return 0, io.ErrUnexpectedEOF
+	}
+	t.advance(n)
+	return n, nil
+}
