@@ -45,8 +45,8 @@
 //	header count      varint
 //	per header        key length varint, key, value length varint, value
 //
-// The two formats before it, magic 0 and 1, are read but not written; legacy.go
-// has their tables.
+// The two formats before it, magic 0 and 1, are read. Only compaction writes them, with
+// [LegacyBuilder].
 //
 // [Batch] is a view of the bytes of one batch. [Iterator] walks the records in
 // it, [Builder] makes one. All three work on memory: this package reads no

@@ -31,7 +31,7 @@ func (r *Run) markdown(w io.Writer, lines []Line) {
 	p("## Summary\n")
 	p("Medians. \"seglog / best peer\" is how many times better seglog is: above 1 it wins, **below 1 it loses**.")
 	p("The last two columns leave out peers that lost acknowledged records when they were killed in this run%s.", r.lost())
-	p("A second setting of a store has its place in each row further down, and is nobody's best peer.\n")
+	p("A second setting of a store is only in the [single rows](rows.md), and never counts as the best peer.\n")
 	p("| work | unit | seglog | best peer | | seglog / best peer | best that lost nothing | seglog / that |")
 	p("| --- | --- | ---: | --- | ---: | ---: | --- | ---: |")
 	group := ""
@@ -62,14 +62,19 @@ func (r *Run) markdown(w io.Writer, lines []Line) {
 		}
 		p("| %s | %s | %s |", title, s.Version, escape(s.How))
 	}
+}
 
-	p("\n## All rows\n")
+// rowsPage shows every store in every row.
+func (r *Run) rowsPage(w io.Writer, lines []Line) {
+	p := func(format string, args ...any) { fmt.Fprintf(w, format+"\n", args...) }
+	p("# All rows\n")
+	p("Written by `bench/peers`. These are the details of the [results](results.md).\n")
 	p("Best first; MAD is the median distance from the median. In the pictures bars are medians, and the thin lines go from the least to the most.")
-	group = ""
+	group := ""
 	for _, l := range lines {
 		if l.Group != group {
 			group = l.Group
-			p("\n### %s", group)
+			p("\n## %s", group)
 		}
 		r.section(w, l)
 	}
@@ -81,7 +86,7 @@ func (r *Run) section(w io.Writer, l Line) {
 	if l.Higher {
 		better = "more is better"
 	}
-	p("\n#### %s\n", l.Title)
+	p("\n### %s\n", l.Title)
 	p("![%s](%s.svg)\n", l.Title, l.ID)
 	p("| store | median, %s (%s) | min | max | MAD | x best peer | |", l.Unit, better)
 	p("| --- | ---: | ---: | ---: | ---: | ---: | --- |")

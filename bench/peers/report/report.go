@@ -200,7 +200,7 @@ func (r *Run) cell(row Row, s Store) (Cell, bool) {
 	return cell, found
 }
 
-// Write writes the report into a directory: results.json, results.md and a picture for
+// Write writes the report into a directory: results.json, results.md, rows.md and a picture for
 // each row.
 func (r *Run) Write(dir string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
@@ -228,8 +228,12 @@ func (r *Run) Write(dir string) error {
 	if err := os.WriteFile(filepath.Join(dir, "results.json"), append(content, '\n'), 0o644); err != nil {
 		return err
 	}
-	var text strings.Builder
+	var text, rows strings.Builder
 	r.markdown(&text, lines)
+	r.rowsPage(&rows, lines)
+	if err := os.WriteFile(filepath.Join(dir, "rows.md"), []byte(rows.String()), 0o644); err != nil {
+		return err
+	}
 	return os.WriteFile(filepath.Join(dir, "results.md"), []byte(text.String()), 0o644)
 }
 

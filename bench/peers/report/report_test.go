@@ -179,7 +179,7 @@ func TestAReportIsTheSameForTheSameRun(t *testing.T) {
 	names, err := filepath.Glob(filepath.Join(first, "*"))
 	require.NoError(t, err)
 	require.NotContains(t, names, filepath.Join(first, "old-row.svg"))
-	require.Len(t, names, 2+len(example().Lines()))
+	require.Len(t, names, 3+len(example().Lines()))
 	for _, name := range names {
 		want, err := os.ReadFile(name)
 		require.NoError(t, err)
@@ -194,7 +194,9 @@ func TestTheReportShowsWhatIsLostAsPlainlyAsWhatIsWon(t *testing.T) {
 	require.NoError(t, example().Write(dir))
 	content, err := os.ReadFile(filepath.Join(dir, "results.md"))
 	require.NoError(t, err)
-	text := string(content)
+	rows, err := os.ReadFile(filepath.Join(dir, "rows.md"))
+	require.NoError(t, err)
+	text := string(content) + string(rows)
 	for _, want := range []string{
 		"| append 1, no sync | krec/s | 310 | quick | 400 | **0.78** | safe | 3.10 |",
 		"killed in this run (quick up to 12,300)",

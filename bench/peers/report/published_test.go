@@ -1,0 +1,78 @@
+package report
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+var update = flag.Bool("update", false, "write the published pages and the README's figures from results.json")
+
+// headlines are the rows that the README shows: a row's id, and its title there.
+var headlines = [][2]string{
+	{"append-1", "append, no sync"},
+	{"sync-1", "append and sync, 1 writer"},
+	{"sync-16", "append and sync, 16 writers"},
+	{"get-100-1", "find a record by offset"},
+	{"scan-100", "read in order"},
+	{"open-clean", "open after a clean close"},
+	{"open-killed", "open after a kill"},
+	{"commit-16", "commit consumer offsets, 16 at once"},
+}
+
+func TestPublishedFiguresAreThoseMeasured(t *testing.T) {
+	const docs, readme = "../../../docs/benchmarks", "../../../README.md"
+	run, err := Read(filepath.Join(docs, "results.json"))
+	require.NoError(t, err)
+	read := func(path ...string) string {
+		text, err := os.ReadFile(filepath.Join(path...))
+		require.NoError(t, err)
+		return string(text)
+	}
+	dir := t.TempDir()
+	require.NoError(t, run.Write(dir))
+	rows := regexp.MustCompile(`(best other store \|\n.*\n)(?:\|.*\n)+`)
+	require.Regexp(t, rows, read(readme))
+	for path, want := range map[string]string{
+		docs + "/results.md": read(dir, "results.md"),
+		docs + "/rows.md":    read(dir, "rows.md"),
+		readme:               rows.ReplaceAllString(read(readme), "${1}"+headlineRows(t, run)),
+	} {
+		if *update {
+			require.NoError(t, os.WriteFile(path, []byte(want), 0o644))
+		}
+		require.Equal(t, want, read(path), "run: go test ./report -update")
+	}
+}
+
+// headlineRows rounds to two digits, which is more than two runs have in common.
+func headlineRows(t *testing.T, run *Run) (rows string) {
+	for _, h := range headlines {
+		l := lineOf(t, run, h[0])
+		scale, unit := 1.0, l.Unit
+		switch unit {
+		case "krec/s":
+			scale, unit = 1000, "records/s"
+		case "rec/s":
+			unit = "records/s"
+		case "ns":
+			scale, unit = 0.001, "µs"
+		}
+		round := func(c *Cell) string {
+			var v float64
+			_, err := fmt.Sscan(fmt.Sprintf("%.1e", c.Summary.Median*scale), &v)
+			require.NoError(t, err)
+			if v < 1000 {
+				return fmt.Sprint(v)
+			}
+			return number(v)
+		}
+		rows += fmt.Sprintf("| %s | %s %s | %s (%s) |\n", h[1], round(l.Ours), unit, round(l.Best), name(l.Best))
+	}
+	return rows
+}
