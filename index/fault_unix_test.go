@@ -3,82 +3,14 @@
 package index_test
 
 import (
-	"io/fs"
 	"os"
-	"os/exec"
-	"regexp"
-	"strings"
 	"testing"
 
 	"github.com/seglog/seglog/index"
+	"github.com/seglog/seglog/internal/testkit/mappedtest"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/stretchr/testify/require"
-	"golang.org/x/sys/unix"
 )
-
-// childEnv marks the process that inChild starts.
-const childEnv = "INDEX_TEST_CHILD"
-
-// inChild runs the rest of the test that calls it in a process of its own, since
-// a fault that nobody catches ends the process.
-func inChild(t *testing.T, rest func(t *testing.T)) {
-	t.Helper()
-	if os.Getenv(childEnv) != "" {
-		rest(t)
-		return
-	}
-	name := "^" + strings.ReplaceAll(regexp.QuoteMeta(t.Name()), "/", "$/^") + "$"
-	child := exec.Command(os.Args[0], "-test.run", name, "-test.v", "-test.timeout", "1m")
-	// A process under the race detector sleeps for a second before it ends.
-	child.Env = append(os.Environ(), childEnv+"=1", "GORACE=atexit_sleep_ms=0")
-	output, err := child.CombinedOutput()
-	require.NoError(t, err, "%s", output)
-	require.Contains(t, string(output), "--- PASS: "+t.Name())
-}
-
-// mapFS hands out the memory of its mappings.
-type mapFS struct {
-	vfs.FS
-	mapped func(memory []byte)
-}
-
-type mapFile struct {
-	vfs.File
-	fs mapFS
-}
-
-func (f mapFS) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
-	file, err := f.FS.OpenFile(name, flag, perm)
-	if err != nil {
-		return nil, err
-	}
-	return mapFile{file, f}, nil
-}
-
-func (f mapFile) Map(length int, writable bool) (vfs.Mapping, error) {
-	m, err := f.File.Map(length, writable)
-	if err == nil {
-		f.fs.mapped(m.Bytes())
-	}
-	return m, err
-}
-
-// Ways to lose the memory of an index, and to get it back.
-var faults = []struct {
-	name       string
-	lose, mend func(path string, memory []byte) error
-}{
-	{
-		"file cut by someone else", // SIGBUS
-		func(path string, _ []byte) error { return os.Truncate(path, 0) },
-		func(path string, _ []byte) error { return os.Truncate(path, 1<<20) },
-	},
-	{
-		"memory that cannot be read", // SIGSEGV
-		func(_ string, memory []byte) error { return unix.Mprotect(memory, unix.PROT_NONE) },
-		func(_ string, memory []byte) error { return unix.Mprotect(memory, unix.PROT_READ) },
-	},
-}
 
 // requireFault wants err to be a fault of the index at path.
 func requireFault(t *testing.T, path string, err error) {
@@ -112,7 +44,7 @@ func requireEmpty(t *testing.T, x *index.Index, path string) {
 }
 
 func TestFaultIsAnErrorOfTheCallOrNoAnswer(t *testing.T) {
-	for _, fault := range faults {
+	for _, fault := range mappedtest.Faults {
 		for _, row := range []struct {
 			name string
 			call func(x *index.Index) error // nil for a look-up
@@ -127,66 +59,25 @@ func TestFaultIsAnErrorOfTheCallOrNoAnswer(t *testing.T) {
 			{"Reset", (*index.Index).Reset},
 			{"Check", (*index.Index).Check},
 		} {
-			t.Run(row.name+", "+fault.name, func(t *testing.T) {
-				inChild(t, func(t *testing.T) {
+			t.Run(row.name+", "+fault.Name, func(t *testing.T) {
+				mappedtest.InChild(t, func(t *testing.T) {
 					var memory []byte
-					x, path := newIndex(t, 45, index.Options{FS: mapFS{vfs.OS, func(m []byte) { memory = m }}})
+					x, path := newIndex(t, 45, index.Options{FS: mappedtest.MapFS{FS: vfs.OS, Mapped: func(m []byte) { memory = m }}})
 					for i := range int64(3000) { // more than a page of any system
 						require.NoError(t, x.Append(46+i, i))
 					}
-					require.NoError(t, fault.lose(path, memory))
+					require.NoError(t, fault.Lose(path, memory))
 					if err := row.call(x); err != nil {
 						requireFault(t, path, err)
 					}
 					require.True(t, x.Faulted())
-					require.NoError(t, fault.mend(path, memory))
+					require.NoError(t, fault.Mend(path, memory))
 					requireEmpty(t, x, path)
 					require.NoError(t, x.Close())
 				})
 			})
 		}
 	}
-}
-
-func TestFaultWhileOpening(t *testing.T) {
-	for _, fault := range faults {
-		t.Run(fault.name, func(t *testing.T) {
-			inChild(t, func(t *testing.T) {
-				x, path := newIndex(t, 45, index.Options{})
-				appendAll(t, x, index.Entry{Offset: 46}, index.Entry{Offset: 47, Position: 1})
-				require.NoError(t, x.Close())
-				o := index.Options{FS: mapFS{vfs.OS, func(m []byte) { require.NoError(t, fault.lose(path, m)) }}}
-
-				x, err := index.OpenReadOnly(path, 45, o)
-				require.NoError(t, err, "nothing is read yet")
-				requireFault(t, path, x.Check())
-				require.Equal(t, index.Entry{Offset: 45}, x.Lookup(47))
-				require.NoError(t, x.Close())
-
-				require.NoError(t, os.WriteFile(path, unhex(t, "0: 00000001 00000000 00000002 00000001"), 0o644))
-				_, err = index.Open(path, 45, o)
-				requireFault(t, path, err)
-			})
-		})
-	}
-}
-
-// The process can go on with what it has: it opens the file anew, or makes it
-// anew.
-func TestIndexIsSoundAgainOnceRebuilt(t *testing.T) {
-	inChild(t, func(t *testing.T) {
-		x, path := newIndex(t, 45, index.Options{})
-		appendAll(t, x, index.Entry{Offset: 46}, index.Entry{Offset: 47, Position: 1})
-		require.NoError(t, os.Truncate(path, 0))
-		requireFault(t, path, x.Reserve())
-		require.NoError(t, x.Close())
-		x, err := index.Create(path, 45, index.Options{})
-		require.NoError(t, err)
-		require.False(t, x.Faulted())
-		appendAll(t, x, index.Entry{Offset: 46}, index.Entry{Offset: 47, Position: 1})
-		require.Equal(t, index.Entry{Offset: 47, Position: 1}, x.Lookup(50))
-		require.NoError(t, x.Close())
-	})
 }
 
 // Inside the last page of a file nothing faults: behind its end there are zeros.

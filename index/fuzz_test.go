@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/seglog/seglog/index"
+	"github.com/seglog/seglog/internal/testkit/mappedtest"
 	"github.com/stretchr/testify/require"
 )
 
@@ -24,7 +25,7 @@ func seeds(f *testing.F) {
 		"0: 00000009 00001000 ffffffff 00002000",
 		"0: 7fffffff 7fffffff 80000000 80000000",
 	} {
-		f.Add(unhex(f, text))
+		f.Add(mappedtest.Unhex(f, text))
 	}
 }
 

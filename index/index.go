@@ -3,12 +3,7 @@
 //
 // An index is sparse: it holds one entry for every few kilobytes of log. An
 // entry pairs the last offset of what was appended at once, usually a batch,
-// with the position where that starts:
-//
-//	+------------------------+------------------+
-//	| offset - base (i32 BE) | position (i32 BE)|
-//	+------------------------+------------------+
-//	0                        4                  8
+// with the position where that starts. docs/format/offset-index.md has the bytes.
 //
 // The file is <base offset, 20 digits>.index and holds nothing but entries,
 // offsets strictly increasing. It has no checksum; it can always be rebuilt
@@ -119,14 +114,8 @@ func OpenReadOnly(path string, base int64, o Options) (*Index, error) {
 	return open(mapped.OpenReadOnly, path, base, o)
 }
 
-type openFunc func(string, mapped.Layout, mapped.Options) (*mapped.Table, error)
-
-func open(table openFunc, path string, base int64, o Options) (*Index, error) {
-	if base < 0 {
-		return nil, fmt.Errorf("open %s: negative base offset %d", path, base)
-	}
-	layout := mapped.Layout{EntrySize: entrySize, Key: offsetField, Broken: broken}
-	t, err := table(path, layout, mapped.Options{FS: o.FS, MaxBytes: o.MaxBytes})
+func open(how mapped.Opener, path string, base int64, o Options) (*Index, error) {
+	t, err := how.Index(path, base, mapped.Layout{EntrySize: entrySize, Key: offsetField, Broken: broken}, mapped.Options{FS: o.FS, MaxBytes: o.MaxBytes})
 	if err != nil {
 		return nil, err
 	}

@@ -1,20 +1,17 @@
 package index_test
 
 import (
-	"encoding/hex"
-	"errors"
-	"io/fs"
 	"math"
 	"os"
 	"path/filepath"
 	"slices"
 	"sort"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 
 	"github.com/seglog/seglog/index"
+	"github.com/seglog/seglog/internal/testkit/mappedtest"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/stretchr/testify/require"
 )
@@ -52,20 +49,6 @@ func entriesOf(x *index.Index) []index.Entry {
 	return all
 }
 
-// unhex turns annotated bytes, one field a line, into bytes.
-func unhex(t testing.TB, text string) []byte {
-	t.Helper()
-	var digits strings.Builder
-	for line := range strings.Lines(text) {
-		line, _, _ = strings.Cut(line, "#")
-		_, field, _ := strings.Cut(line, ":")
-		digits.WriteString(strings.ReplaceAll(strings.TrimSpace(field), " ", ""))
-	}
-	b, err := hex.DecodeString(digits.String())
-	require.NoError(t, err)
-	return b
-}
-
 func TestFileFormatIsKafkas(t *testing.T) {
 	const golden = `
 		00-04: 00 00 00 09   # relative offset 9, base offset 41000
@@ -81,7 +64,7 @@ func TestFileFormatIsKafkas(t *testing.T) {
 	require.NoError(t, x.Close())
 	got, err := os.ReadFile(path)
 	require.NoError(t, err)
-	require.Equal(t, unhex(t, golden), got)
+	require.Equal(t, mappedtest.Unhex(t, golden), got)
 
 	x, err = index.OpenReadOnly(path, 41000, index.Options{})
 	require.NoError(t, err)
@@ -308,7 +291,7 @@ func TestDamagedIndexIsReported_K024(t *testing.T) { // row 75
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "0.index")
-			file := unhex(t, row.file)
+			file := mappedtest.Unhex(t, row.file)
 			require.NoError(t, os.WriteFile(path, file, 0o644))
 			want := &index.CorruptError{File: path, Entry: row.entry, Rule: row.rule}
 			var corrupt *index.CorruptError
@@ -339,7 +322,7 @@ func TestDamagedIndexIsReported_K024(t *testing.T) { // row 75
 
 func TestLookupInADamagedIndexFallsBackToTheBeginning(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "0.index")
-	require.NoError(t, os.WriteFile(path, unhex(t, "0: ffffff00 00000009  00000005 ffffffff"), 0o644))
+	require.NoError(t, os.WriteFile(path, mappedtest.Unhex(t, "0: ffffff00 00000009  00000005 ffffffff"), 0o644))
 	x, err := index.OpenReadOnly(path, 70, index.Options{})
 	require.NoError(t, err)
 	require.Equal(t, index.Entry{Offset: 70}, x.Lookup(71))
@@ -380,7 +363,7 @@ func TestWarmSectionAgreesWithPlainBinarySearch(t *testing.T) { // rows 65 and 7
 }
 
 func TestZeroTailIsNotEntries_K022(t *testing.T) {
-	good := unhex(t, "0: 00000009 00001000  00000013 00002000  0000001d 00003000")
+	good := mappedtest.Unhex(t, "0: 00000009 00001000  00000013 00002000  0000001d 00003000")
 	path := filepath.Join(t.TempDir(), "0.index")
 	require.NoError(t, os.WriteFile(path, append(slices.Clone(good), make([]byte, 10485760-24)...), 0o644))
 
@@ -400,24 +383,7 @@ func TestZeroTailIsNotEntries_K022(t *testing.T) {
 	require.NoError(t, x.Close())
 	got, err := os.ReadFile(path)
 	require.NoError(t, err)
-	require.Equal(t, append(good, unhex(t, "0: 00000027 00004000")...), got)
-}
-
-func TestZeroByteFileIsAnEmptyIndex_K025(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "0.index")
-	require.NoError(t, os.WriteFile(path, nil, 0o644))
-	for _, open := range []func(string, int64, index.Options) (*index.Index, error){index.OpenReadOnly, index.Open, index.Create} {
-		x, err := open(path, 7, index.Options{})
-		require.NoError(t, err)
-		require.NoError(t, x.Check())
-		require.Equal(t, index.Entry{Offset: 7}, x.Lookup(100))
-		require.NoError(t, x.Close())
-	}
-	for _, open := range []func(string, int64, index.Options) (*index.Index, error){index.OpenReadOnly, index.Open} {
-		_, err := open(path+"missing", 7, index.Options{})
-		require.ErrorIs(t, err, fs.ErrNotExist)
-		require.NoFileExists(t, path+"missing")
-	}
+	require.Equal(t, append(good, mappedtest.Unhex(t, "0: 00000027 00004000")...), got)
 }
 
 func TestTruncatedIndexRegainsItsCapacity_K028(t *testing.T) {
@@ -464,33 +430,6 @@ func TestTinyIndexFillsWithoutPanic_K031(t *testing.T) {
 	}
 }
 
-// fullFS is a disk without space left.
-type fullFS struct{ vfs.FS }
-
-var errNoSpace = errors.New("no space left on device")
-
-func (f fullFS) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
-	file, err := f.FS.OpenFile(name, flag, perm)
-	if err != nil {
-		return nil, err
-	}
-	return fullFile{file}, nil
-}
-
-type fullFile struct{ vfs.File }
-
-func (fullFile) Preallocate(int64) error            { return errNoSpace }
-func (fullFile) WriteAt([]byte, int64) (int, error) { return 0, errNoSpace }
-
-func TestFullDiskIsAnOrdinaryError_K104(t *testing.T) {
-	x, _ := newIndex(t, 0, index.Options{FS: fullFS{vfs.OS}})
-	require.ErrorIs(t, x.Reserve(), errNoSpace)
-	require.ErrorIs(t, x.Append(1, 0), errNoSpace)
-	require.Zero(t, x.Len())
-	require.Equal(t, index.Entry{}, x.Lookup(5))
-	require.NoError(t, x.Close())
-}
-
 func TestRebuildWritesWhatAppendWrites_K030(t *testing.T) {
 	entries := []index.Entry{{1009, 4100}, {1019, 8300}, {1500, 12_500}}
 	x, appended := newIndex(t, 1000, index.Options{})
@@ -516,7 +455,7 @@ func TestRebuildWritesWhatAppendWrites_K030(t *testing.T) {
 func TestRebuildLeavesTheOldFileWhenItFails(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "0.index")
-	old := unhex(t, "0: 00000009 00001000")
+	old := mappedtest.Unhex(t, "0: 00000009 00001000")
 	require.NoError(t, os.WriteFile(path, old, 0o644))
 	for _, row := range []struct {
 		name    string
@@ -526,7 +465,7 @@ func TestRebuildLeavesTheOldFileWhenItFails(t *testing.T) {
 	}{
 		{"out of order", []index.Entry{{5, 0}, {5, 1}}, nil, index.ErrOrder},
 		{"overflow", []index.Entry{{math.MaxInt32 + 1, 0}}, nil, index.ErrOverflow},
-		{"full disk", []index.Entry{{5, 0}}, fullFS{vfs.OS}, errNoSpace},
+		{"full disk", []index.Entry{{5, 0}}, mappedtest.FullFS{FS: vfs.OS}, mappedtest.ErrNoSpace},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			err := index.Rebuild(path, 0, slices.Values(row.entries), index.Options{FS: row.fs})
@@ -598,7 +537,7 @@ func TestReadersRunBesideOneWriter_K029(t *testing.T) {
 
 	got, err := os.ReadFile(path)
 	require.NoError(t, err)
-	require.Equal(t, unhex(t, "0: 00000001 00000008 00000002 00000010"), got)
+	require.Equal(t, mappedtest.Unhex(t, "0: 00000001 00000008 00000002 00000010"), got)
 }
 
 func TestHotPathsDoNotAllocate(t *testing.T) {

@@ -5,41 +5,19 @@ package segment_test
 import (
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"regexp"
-	"strings"
 	"syscall"
 	"testing"
 
 	"github.com/seglog/seglog/index"
 	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/testkit/mappedtest"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/internal/vfs/crashfs"
 	"github.com/seglog/seglog/internal/vfs/faultfs"
 	"github.com/seglog/seglog/segment"
 	"github.com/stretchr/testify/require"
 )
-
-// childEnv marks the process that inChild starts.
-const childEnv = "SEGMENT_TEST_CHILD"
-
-// inChild runs the rest of the test that calls it in a process of its own, since
-// a fault that nobody catches ends the process.
-func inChild(t *testing.T, rest func(t *testing.T)) {
-	t.Helper()
-	if os.Getenv(childEnv) != "" {
-		rest(t)
-		return
-	}
-	name := "^" + strings.ReplaceAll(regexp.QuoteMeta(t.Name()), "/", "$/^") + "$"
-	child := exec.Command(os.Args[0], "-test.run", name, "-test.v", "-test.timeout", "1m")
-	// A process under the race detector sleeps for a second before it ends.
-	child.Env = append(os.Environ(), childEnv+"=1", "GORACE=atexit_sleep_ms=0")
-	output, err := child.CombinedOutput()
-	require.NoError(t, err, "%s", output)
-	require.Contains(t, string(output), "--- PASS: "+t.Name())
-}
 
 // indexFiles are the mapped files of a segment.
 var indexFiles = []struct {
@@ -59,7 +37,7 @@ var indexFiles = []struct {
 func TestFaultOfAnIndexLeavesTheLogInItsState(t *testing.T) {
 	for _, cut := range indexFiles {
 		t.Run(cut.name, func(t *testing.T) {
-			inChild(t, func(t *testing.T) {
+			mappedtest.InChild(t, func(t *testing.T) {
 				s := create(t, 100, segment.Options{IndexIntervalBytes: 1})
 				put(t, s, 10, span(100, 149)...)
 				require.NoError(t, os.Truncate(cut.path(s), 0))
@@ -89,7 +67,7 @@ func TestFaultOfAnIndexLeavesTheLogInItsState(t *testing.T) {
 func TestFaultOfASealedIndexIsReadAround(t *testing.T) {
 	for _, cut := range indexFiles {
 		t.Run(cut.name, func(t *testing.T) {
-			inChild(t, func(t *testing.T) {
+			mappedtest.InChild(t, func(t *testing.T) {
 				s := create(t, 100, segment.Options{IndexIntervalBytes: 1})
 				put(t, s, 10, span(100, 149)...)
 				require.NoError(t, s.Seal())
@@ -135,7 +113,7 @@ func (m unwritableMemory) Unmap() error  { return syscall.Munmap(m) }
 
 // Where memory cannot be written a call tells why, or it can.
 func TestMemoryThatCannotBeWrittenIsLeftToACall(t *testing.T) {
-	inChild(t, func(t *testing.T) {
+	mappedtest.InChild(t, func(t *testing.T) {
 		disk := faultfs.New(crashfs.New(crashfs.Options{}))
 		s, err := segment.Create(".", 0, options(segment.Options{FS: unwritable{disk}, AheadBytes: 64 << 10}))
 		require.NoError(t, err)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/seglog/seglog/internal/testkit/mappedtest"
 	"github.com/seglog/seglog/timeindex"
 	"github.com/stretchr/testify/require"
 )
@@ -24,7 +25,7 @@ func seeds(f *testing.F) {
 		"0: 0000000000000009 00000001 0000000000000004 ffffffff",
 		"0: 7fffffffffffffff 7fffffff 8000000000000000 80000000",
 	} {
-		f.Add(unhex(f, text))
+		f.Add(mappedtest.Unhex(f, text))
 	}
 }
 

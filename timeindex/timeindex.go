@@ -4,12 +4,7 @@
 // A time index is sparse. An entry (T, O) says that in this segment every record
 // up to offset O has a timestamp of at most T. T is the largest timestamp seen
 // when the entry was made, in milliseconds since 1970; O is the last offset of
-// the first batch that carried it:
-//
-//	+--------------------+------------------------+
-//	| timestamp (i64 BE) | offset - base (i32 BE) |
-//	+--------------------+------------------------+
-//	0                    8                       12
+// the first batch that carried it. docs/format/time-index.md has the bytes.
 //
 // The file is <base offset, 20 digits>.timeindex and holds nothing but entries,
 // timestamps strictly increasing and offsets with them. It has no checksum; it
@@ -122,14 +117,8 @@ func OpenReadOnly(path string, base int64, o Options) (*Index, error) {
 	return open(mapped.OpenReadOnly, path, base, o)
 }
 
-type openFunc func(string, mapped.Layout, mapped.Options) (*mapped.Table, error)
-
-func open(table openFunc, path string, base int64, o Options) (*Index, error) {
-	if base < 0 {
-		return nil, fmt.Errorf("open %s: negative base offset %d", path, base)
-	}
-	layout := mapped.Layout{EntrySize: entrySize, Key: timestampField, Broken: broken}
-	t, err := table(path, layout, mapped.Options{FS: o.FS, MaxBytes: o.MaxBytes})
+func open(how mapped.Opener, path string, base int64, o Options) (*Index, error) {
+	t, err := how.Index(path, base, mapped.Layout{EntrySize: entrySize, Key: timestampField, Broken: broken}, mapped.Options{FS: o.FS, MaxBytes: o.MaxBytes})
 	if err != nil {
 		return nil, err
 	}

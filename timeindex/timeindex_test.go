@@ -1,19 +1,16 @@
 package timeindex_test
 
 import (
-	"encoding/hex"
-	"errors"
-	"io/fs"
 	"math"
 	"os"
 	"path/filepath"
 	"slices"
 	"sort"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 
+	"github.com/seglog/seglog/internal/testkit/mappedtest"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/timeindex"
 	"github.com/stretchr/testify/require"
@@ -52,20 +49,6 @@ func entriesOf(x *timeindex.Index) []timeindex.Entry {
 	return all
 }
 
-// unhex turns annotated bytes, one field a line, into bytes.
-func unhex(t testing.TB, text string) []byte {
-	t.Helper()
-	var digits strings.Builder
-	for line := range strings.Lines(text) {
-		line, _, _ = strings.Cut(line, "#")
-		_, field, _ := strings.Cut(line, ":")
-		digits.WriteString(strings.ReplaceAll(strings.TrimSpace(field), " ", ""))
-	}
-	b, err := hex.DecodeString(digits.String())
-	require.NoError(t, err)
-	return b
-}
-
 func TestFileFormatIsKafkas(t *testing.T) {
 	const golden = `
 		00-08: 00 00 00 00 00 00 00 00   # timestamp 0, 1970
@@ -81,7 +64,7 @@ func TestFileFormatIsKafkas(t *testing.T) {
 	require.NoError(t, x.Close())
 	got, err := os.ReadFile(path)
 	require.NoError(t, err)
-	require.Equal(t, unhex(t, golden), got)
+	require.Equal(t, mappedtest.Unhex(t, golden), got)
 
 	x, err = timeindex.OpenReadOnly(path, 41000, timeindex.Options{})
 	require.NoError(t, err)
@@ -96,7 +79,7 @@ func TestEntryIsTimestampThenRelativeOffset(t *testing.T) { // row 87
 	require.NoError(t, x.Close())
 	got, err := os.ReadFile(path)
 	require.NoError(t, err)
-	require.Equal(t, unhex(t, "0: 0000000000000001 00000001"), got)
+	require.Equal(t, mappedtest.Unhex(t, "0: 0000000000000001 00000001"), got)
 }
 
 func TestEmptyIndexSendsEveryLookupToTheBase(t *testing.T) { // row 78
@@ -297,7 +280,7 @@ func TestDamagedIndexIsReported_K024(t *testing.T) { // row 86
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "0.timeindex")
-			file := unhex(t, row.file)
+			file := mappedtest.Unhex(t, row.file)
 			require.NoError(t, os.WriteFile(path, file, 0o644))
 			want := &timeindex.CorruptError{File: path, Entry: row.entry, Rule: row.rule}
 			var corrupt *timeindex.CorruptError
@@ -328,7 +311,7 @@ func TestDamagedIndexIsReported_K024(t *testing.T) { // row 86
 
 func TestLookupInADamagedIndexFallsBackToTheBeginning(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "0.timeindex")
-	require.NoError(t, os.WriteFile(path, unhex(t, "0: fffffffffffffff0 00000009  0000000000000005 ffffffff"), 0o644))
+	require.NoError(t, os.WriteFile(path, mappedtest.Unhex(t, "0: fffffffffffffff0 00000009  0000000000000005 ffffffff"), 0o644))
 	x, err := timeindex.OpenReadOnly(path, 70, timeindex.Options{})
 	require.NoError(t, err)
 	none := timeindex.Entry{Timestamp: -1, Offset: 70}
@@ -338,7 +321,7 @@ func TestLookupInADamagedIndexFallsBackToTheBeginning(t *testing.T) {
 }
 
 func TestZeroTailIsNotTheNewestTime_K022(t *testing.T) {
-	good := unhex(t, "0: 0000019b76daa800 00000009  0000019b76daa801 00000013  0000019b76daa802 0000001d")
+	good := mappedtest.Unhex(t, "0: 0000019b76daa800 00000009  0000019b76daa801 00000013  0000019b76daa802 0000001d")
 	path := filepath.Join(t.TempDir(), "0.timeindex")
 	require.NoError(t, os.WriteFile(path, append(slices.Clone(good), make([]byte, 10485756-36)...), 0o644))
 	newest := timeindex.Entry{Timestamp: 1767225600002, Offset: 29}
@@ -361,23 +344,6 @@ func TestZeroTailIsNotTheNewestTime_K022(t *testing.T) {
 	got, err := os.ReadFile(path)
 	require.NoError(t, err)
 	require.Equal(t, good, got, "trimmed")
-}
-
-func TestZeroByteFileIsAnEmptyIndex_K025(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "0.timeindex")
-	require.NoError(t, os.WriteFile(path, nil, 0o644))
-	for _, open := range []func(string, int64, timeindex.Options) (*timeindex.Index, error){timeindex.OpenReadOnly, timeindex.Open, timeindex.Create} {
-		x, err := open(path, 7, timeindex.Options{})
-		require.NoError(t, err)
-		require.NoError(t, x.Check())
-		require.Equal(t, timeindex.Entry{Timestamp: -1, Offset: 7}, x.Lookup(100))
-		require.NoError(t, x.Close())
-	}
-	for _, open := range []func(string, int64, timeindex.Options) (*timeindex.Index, error){timeindex.OpenReadOnly, timeindex.Open} {
-		_, err := open(path+"missing", 7, timeindex.Options{})
-		require.ErrorIs(t, err, fs.ErrNotExist)
-		require.NoFileExists(t, path+"missing")
-	}
 }
 
 func TestTruncatedIndexRegainsItsCapacity_K028(t *testing.T) {
@@ -432,32 +398,6 @@ func TestReadOnlyIndexRefusesChanges(t *testing.T) {
 	require.ErrorContains(t, err, "negative base offset")
 }
 
-// fullFS is a disk without space left.
-type fullFS struct{ vfs.FS }
-
-var errNoSpace = errors.New("no space left on device")
-
-func (f fullFS) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
-	file, err := f.FS.OpenFile(name, flag, perm)
-	if err != nil {
-		return nil, err
-	}
-	return fullFile{file}, nil
-}
-
-type fullFile struct{ vfs.File }
-
-func (fullFile) Preallocate(int64) error            { return errNoSpace }
-func (fullFile) WriteAt([]byte, int64) (int, error) { return 0, errNoSpace }
-
-func TestFullDiskIsAnOrdinaryError_K104(t *testing.T) {
-	x, _ := newIndex(t, 0, timeindex.Options{FS: fullFS{vfs.OS}})
-	require.ErrorIs(t, x.Reserve(), errNoSpace)
-	require.ErrorIs(t, x.MaybeAppend(1, 0, false), errNoSpace)
-	require.Zero(t, x.Len())
-	require.NoError(t, x.Close())
-}
-
 func TestRebuildWritesWhatAppendWrites_K030(t *testing.T) {
 	entries := []timeindex.Entry{{-1, 1000}, {5, 1009}, {5, 1019}, {80, 1500}, {80, 1600}}
 	x, appended := newIndex(t, 1000, timeindex.Options{})
@@ -478,7 +418,7 @@ func TestRebuildWritesWhatAppendWrites_K030(t *testing.T) {
 func TestRebuildLeavesTheOldFileWhenItFails(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "0.timeindex")
-	old := unhex(t, "0: 0000000000000001 00000001")
+	old := mappedtest.Unhex(t, "0: 0000000000000001 00000001")
 	require.NoError(t, os.WriteFile(path, old, 0o644))
 	for _, row := range []struct {
 		name    string
@@ -488,7 +428,7 @@ func TestRebuildLeavesTheOldFileWhenItFails(t *testing.T) {
 	}{
 		{"out of order", []timeindex.Entry{{5, 5}, {4, 6}}, nil, timeindex.ErrOrder},
 		{"overflow", []timeindex.Entry{{5, math.MaxInt32 + 1}}, nil, timeindex.ErrOverflow},
-		{"full disk", []timeindex.Entry{{5, 0}}, fullFS{vfs.OS}, errNoSpace},
+		{"full disk", []timeindex.Entry{{5, 0}}, mappedtest.FullFS{FS: vfs.OS}, mappedtest.ErrNoSpace},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			err := timeindex.Rebuild(path, 0, slices.Values(row.entries), timeindex.Options{FS: row.fs})
@@ -571,7 +511,7 @@ func TestReadersRunBesideOneWriter_K029(t *testing.T) {
 
 	got, err := os.ReadFile(path)
 	require.NoError(t, err)
-	require.Equal(t, unhex(t, "0: 00000002 00000001 00000001"), got)
+	require.Equal(t, mappedtest.Unhex(t, "0: 00000002 00000001 00000001"), got)
 }
 
 func TestHotPathsDoNotAllocate(t *testing.T) {

@@ -269,12 +269,6 @@ func SegmentFileName(kind Kind, offset int64, state State) string {
 	return padded(offset, offsetDigits) + kind.Suffix() + state.Suffix()
 }
 
-// KRaftCheckpointName returns the name of the snapshot of a KRaft metadata log
-// that covers every offset below end, the last of them written in epoch.
-func KRaftCheckpointName(end int64, epoch int32) string {
-	return padded(end, offsetDigits) + "-" + padded(int64(epoch), epochDigits) + kraftSuffix
-}
-
 // File is a parsed file name.
 type File struct {
 	Kind  Kind

@@ -1,6 +1,7 @@
 package layout
 
 import (
+	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -19,7 +20,6 @@ func TestNamesArePaddedToTwentyDigits(t *testing.T) {
 	require.Equal(t, "00000000000000000042.log.deleted", SegmentFileName(Log, 42, Deleted))
 	require.Equal(t, "00000000000000000042.timeindex.cleaned", SegmentFileName(TimeIndex, 42, Cleaned))
 	require.Equal(t, "00000000000000000042.txnindex.swap", SegmentFileName(TxnIndex, 42, Swap))
-	require.Equal(t, "00000000000000000042-0000000007.checkpoint", KRaftCheckpointName(42, 7))
 }
 
 func TestNamesSortByOffset(t *testing.T) {
@@ -202,7 +202,7 @@ func FuzzParseFile(f *testing.F) {
 		case got.Kind.Segment():
 			require.Equal(t, name, SegmentFileName(got.Kind, got.Base, got.State))
 		case got.Kind == KRaftCheckpoint && got.State != Temp: // a temporary name has a random part
-			require.Equal(t, name, KRaftCheckpointName(got.Base, got.Epoch)+got.State.Suffix())
+			require.Equal(t, name, fmt.Sprintf("%020d-%010d.checkpoint", got.Base, got.Epoch)+got.State.Suffix())
 		case ok && got.State == Temp:
 			require.True(t, strings.HasSuffix(name, TempSuffix) || strings.HasSuffix(name, kraftPartSuffix))
 		}

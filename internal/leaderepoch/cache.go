@@ -209,13 +209,6 @@ func (c *Cache) EpochForOffset(offset int64) (int32, bool) {
 	return c.mu.entries[n-1].Epoch, true
 }
 
-// Previous returns the entry of the largest epoch below epoch, if there is one.
-func (c *Cache) Previous(epoch int32) (Entry, bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.atLocked(c.firstLocked(func(e Entry) bool { return e.Epoch >= epoch }) - 1)
-}
-
 // Next returns the entry of the smallest epoch above epoch, if there is one.
 func (c *Cache) Next(epoch int32) (Entry, bool) {
 	c.mu.Lock()

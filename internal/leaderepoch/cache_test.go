@@ -156,15 +156,9 @@ func TestTruncateFromStartKeepsTheEpochThatCoversIt(t *testing.T) {
 
 func TestNeighboursOfAnEpoch(t *testing.T) {
 	c := assigned(t, Entry{2, 10}, Entry{4, 15}, Entry{10, 20})
-	previous := func(epoch int32) Entry { e, _ := c.Previous(epoch); return e }
 	next := func(epoch int32) Entry { e, _ := c.Next(epoch); return e }
 	none := Entry{NoEpoch, NoOffset}
 
-	require.Equal(t, Entry{4, 15}, previous(10))
-	require.Equal(t, Entry{10, 20}, previous(11))
-	require.Equal(t, Entry{2, 10}, previous(3))
-	require.Equal(t, none, previous(2))
-	require.Equal(t, none, previous(-1<<31))
 	require.Equal(t, Entry{2, 10}, next(-1))
 	require.Equal(t, Entry{4, 15}, next(2))
 	require.Equal(t, Entry{10, 20}, next(5))
@@ -175,7 +169,6 @@ func TestNeighboursOfAnEpoch(t *testing.T) {
 	latest, ok := c.Latest()
 	require.True(t, ok)
 	require.Equal(t, Entry{4, 15}, latest)
-	require.Equal(t, Entry{2, 10}, previous(latest.Epoch))
 
 	c = assigned(t, Entry{0, 0}, Entry{1, 100}, Entry{2, 200})
 	require.Equal(t, Entry{0, 0}, next(-1))

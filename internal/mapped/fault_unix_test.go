@@ -4,36 +4,14 @@ package mapped
 
 import (
 	"os"
-	"os/exec"
-	"regexp"
-	"strings"
 	"sync"
 	"testing"
 
+	"github.com/seglog/seglog/internal/testkit/mappedtest"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 )
-
-// childEnv marks the process that inChild starts.
-const childEnv = "MAPPED_TEST_CHILD"
-
-// inChild runs the rest of the test that calls it in a process of its own, since
-// a fault that nobody catches ends the process and a limit stays with it.
-func inChild(t *testing.T, rest func(t *testing.T)) {
-	t.Helper()
-	if os.Getenv(childEnv) != "" {
-		rest(t)
-		return
-	}
-	name := "^" + strings.ReplaceAll(regexp.QuoteMeta(t.Name()), "/", "$/^") + "$"
-	child := exec.Command(os.Args[0], "-test.run", name, "-test.v", "-test.timeout", "1m")
-	// A process under the race detector sleeps for a second before it ends.
-	child.Env = append(os.Environ(), childEnv+"=1", "GORACE=atexit_sleep_ms=0")
-	output, err := child.CombinedOutput()
-	require.NoError(t, err, "%s", output)
-	require.Contains(t, string(output), "--- PASS: "+t.Name())
-}
 
 // faultEntries fill more than one page of any system.
 const faultEntries = 3000
@@ -107,7 +85,7 @@ func TestFaultIsAnErrorOfTheCall(t *testing.T) {
 			{"Check", (*Table).Check},
 		} {
 			t.Run(row.name+", "+fault.name, func(t *testing.T) {
-				inChild(t, func(t *testing.T) {
+				mappedtest.InChild(t, func(t *testing.T) {
 					table, path := filled(t, faultEntries, Options{})
 					fault.lose(t, table)
 					first := requireFault(t, table, row.call(table))
@@ -125,7 +103,7 @@ func TestFaultIsAnErrorOfTheCall(t *testing.T) {
 func TestFaultOfATableOpenedForReading(t *testing.T) {
 	for _, fault := range faults {
 		t.Run(fault.name, func(t *testing.T) {
-			inChild(t, func(t *testing.T) {
+			mappedtest.InChild(t, func(t *testing.T) {
 				table, path := filled(t, faultEntries, Options{})
 				require.NoError(t, table.Close())
 				table, err := OpenReadOnly(path, layout, Options{})
@@ -151,7 +129,7 @@ func TestFaultWhileOpeningForWriting(t *testing.T) {
 		{"memory that cannot be read", func(t *testing.T, _ string, memory []byte) { protect(t, memory, unix.PROT_NONE) }},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			inChild(t, func(t *testing.T) {
+			mappedtest.InChild(t, func(t *testing.T) {
 				table, path := filled(t, faultEntries, Options{})
 				require.NoError(t, table.Close())
 				hooks := &hookFS{FS: vfs.OS, mapFile: func(f vfs.File, length int, writable bool) (vfs.Mapping, error) {
@@ -171,7 +149,7 @@ func TestFaultWhileOpeningForWriting(t *testing.T) {
 
 // What is left of a file that was cut can be read until someone asks for more.
 func TestFaultNamesThePageThatIsGone(t *testing.T) {
-	inChild(t, func(t *testing.T) {
+	mappedtest.InChild(t, func(t *testing.T) {
 		table, path := filled(t, faultEntries, Options{})
 		page := os.Getpagesize()
 		require.NoError(t, os.Truncate(path, int64(page)))
@@ -185,7 +163,7 @@ func TestFaultNamesThePageThatIsGone(t *testing.T) {
 }
 
 func TestFaultInTheMiddleOfAnEntryAddsNone(t *testing.T) {
-	inChild(t, func(t *testing.T) {
+	mappedtest.InChild(t, func(t *testing.T) {
 		page := os.Getpagesize()
 		count := page / layout.EntrySize
 		require.NotZero(t, page%layout.EntrySize, "the next entry lies in two pages")
@@ -235,7 +213,7 @@ func TestFirstEntryMayBeZeroForReserve(t *testing.T) {
 
 // One of many finds the fault first; each gets the same.
 func TestFaultMeetsReadersAndTheWriterAtOnce(t *testing.T) {
-	inChild(t, func(t *testing.T) {
+	mappedtest.InChild(t, func(t *testing.T) {
 		table, path := filled(t, faultEntries, Options{})
 		require.NoError(t, os.Truncate(path, 0))
 		errs := make([]error, 9)
@@ -258,7 +236,7 @@ func TestFaultMeetsReadersAndTheWriterAtOnce(t *testing.T) {
 // A fault inside a call that was made while another panic is on its way, by a
 // deferred function, is the call's all the same.
 func TestFaultDuringAPanic(t *testing.T) {
-	inChild(t, func(t *testing.T) {
+	mappedtest.InChild(t, func(t *testing.T) {
 		table, path := filled(t, faultEntries, Options{})
 		require.NoError(t, os.Truncate(path, 0))
 		var err error

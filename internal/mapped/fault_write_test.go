@@ -5,6 +5,7 @@ package mapped
 import (
 	"testing"
 
+	"github.com/seglog/seglog/internal/testkit/mappedtest"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 )
@@ -16,7 +17,7 @@ import (
 // Not under the race detector, which writes from C code. Faults there end the
 // process whatever is asked for.
 func TestPageThatCanOnlyBeReadFailsReserve(t *testing.T) {
-	inChild(t, func(t *testing.T) {
+	mappedtest.InChild(t, func(t *testing.T) {
 		table, _ := filled(t, 10, Options{})
 		protect(t, table.bytes, unix.PROT_READ)
 		requireFilled(t, table, 10)

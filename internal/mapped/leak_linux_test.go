@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/seglog/seglog/internal/testkit/mappedtest"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/stretchr/testify/require"
 )
@@ -110,7 +111,7 @@ func TestFailuresHoldNothing_K106(t *testing.T) {
 }
 
 func TestFaultedTablesHoldNothingOnceClosed_K106(t *testing.T) {
-	inChild(t, func(t *testing.T) {
+	mappedtest.InChild(t, func(t *testing.T) {
 		for range 100 {
 			table, path := filled(t, 3, Options{})
 			require.NoError(t, os.Truncate(path, 0))

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/seglog/seglog/internal/testkit/mappedtest"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 )
@@ -24,7 +25,7 @@ func unlimited(limit *unix.Rlimit) { limit.Cur = limit.Max }
 // A limit on file size stops a file as a full disk does, in the same system
 // calls, and needs no disk.
 func TestFileThatCannotGrowIsAnErrorOfAppend_K104(t *testing.T) {
-	inChild(t, func(t *testing.T) {
+	mappedtest.InChild(t, func(t *testing.T) {
 		table, path := filled(t, 0, Options{})
 		limitFiles(t, func(limit *unix.Rlimit) { limit.Cur = 40_000 })
 		var err error
@@ -58,7 +59,7 @@ func TestFileThatCannotGrowIsAnErrorOfAppend_K104(t *testing.T) {
 }
 
 func TestNewFileWithoutAnyRoom_K104(t *testing.T) {
-	inChild(t, func(t *testing.T) {
+	mappedtest.InChild(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "table")
 		limitFiles(t, func(limit *unix.Rlimit) { limit.Cur = 0 })
 		table, err := Create(path, layout, Options{})

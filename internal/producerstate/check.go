@@ -24,7 +24,7 @@ type Verdict struct {
 // known, because it is new or was silent for long, may begin anywhere: its first
 // batches may be gone. Kafka answers UNKNOWN_PRODUCER_ID no more (KIP-360). In two
 // cases nothing can be gone and it must begin at 0: in a log that has never held a
-// record (KAFKA-15591, see Options.LooseStart), and in transactions of version 2
+// record (KAFKA-15591), and in transactions of version 2
 // (KAFKA-18202).
 //
 // A marker must not come from an older producer epoch, nor from an older
@@ -82,7 +82,7 @@ func (m *Manager) checkStart(b *Batch, origin Origin) error {
 	if origin != Client || b.marker() || b.BaseSequence == 0 {
 		return nil
 	}
-	if m.end == 0 && !m.opts.LooseStart || b.Transactional && b.TransactionVersion >= 2 {
+	if m.end == 0 || b.Transactional && b.TransactionVersion >= 2 {
 		return b.refused(ErrOutOfOrderSequence, int64(b.BaseSequence), 0)
 	}
 	return nil

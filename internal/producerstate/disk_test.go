@@ -132,7 +132,7 @@ func TestTruncationNeedsItsSnapshotsGone(t *testing.T) {
 			require.True(t, b.IsEmpty())
 			list, err := List(b.fs, benchDir)
 			require.NoError(t, err)
-			require.ElementsMatch(t, list, b.Snapshots())
+			require.ElementsMatch(t, list, b.snapshots)
 		}
 	}
 }
@@ -169,10 +169,8 @@ func TestReadOnlyTouchesNoFile(t *testing.T) {
 	taken, err := m.Take(2, true)
 	require.NoError(t, err)
 	require.False(t, taken)
-	found, err := m.MarkSnapshotDeleted(1)
-	require.NoError(t, err)
-	require.False(t, found)
-	require.Empty(t, m.Snapshots())
+	require.NoError(t, m.DeleteSnapshots(1))
+	require.Empty(t, m.snapshots)
 	require.NoError(t, m.TruncateFullyAndStartAt(0))
 	require.Equal(t, before, b.fs.Ops())
 }

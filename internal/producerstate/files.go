@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
 
 	"github.com/seglog/seglog/internal/layout"
@@ -30,29 +29,6 @@ func ReadFile(fsys vfs.FS, path string) ([]Entry, error) {
 		corrupt.File = path
 	}
 	return entries, err
-}
-
-// WriteFile makes entries the content of the file path, by way of path.tmp, so
-// that a failure leaves the old file intact. With sync the content is durable on
-// return. Without, a power loss may leave a file that does not parse; that suits
-// a roll, where the file is synced later, together with the segment.
-//
-// Kafka writes over an old file of that name without cutting it, and loses both
-// if the old one was longer.
-func WriteFile(fsys vfs.FS, path string, entries []Entry, sync bool) error {
-	data := Append(make([]byte, 0, headerSize+len(entries)*entrySize), entries)
-	if sync {
-		return vfs.WriteFileAtomic(fsys, path, data)
-	}
-	temp := path + layout.TempSuffix
-	err := writeTemp(fsys, temp, data, false)
-	if err == nil {
-		err = fsys.Rename(temp, path)
-	}
-	if err != nil {
-		_ = fsys.Remove(temp) // what stays is known as a leftover by its name
-	}
-	return err
 }
 
 // writeTemp writes a file that nobody reads before it is renamed.
@@ -104,16 +80,4 @@ func Stray(snapshots, bases []int64) []int64 {
 		stray = stray[:latest]
 	}
 	return stray
-}
-
-// MarkDeleted renames the snapshot at offset to its .deleted name, to be removed
-// later. It reports whether there was one. The owner syncs the directory.
-func MarkDeleted(fsys vfs.FS, dir string, offset int64) (found bool, err error) {
-	err = fsys.Rename(
-		filepath.Join(dir, layout.SnapshotName(offset)),
-		filepath.Join(dir, layout.SegmentFileName(layout.Snapshot, offset, layout.Deleted)))
-	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil
-	}
-	return err == nil, err
 }

@@ -81,7 +81,7 @@ func TestRecordsOfABrokerMakeTheSnapshotsOfABroker(t *testing.T) {
 	for _, dir := range brokerPartitions(t) {
 		probe, err := New(dir, Options{ReadOnly: true})
 		require.NoError(t, err)
-		snapshots := probe.Snapshots()
+		snapshots := slices.Clone(probe.snapshots)
 		batches := brokerBatches(t, dir)
 		if len(batches) == 0 || batches[0].BaseOffset == 0 {
 			snapshots = append([]int64{0}, snapshots...)

@@ -24,12 +24,6 @@ type Options struct {
 	// MaxTransactionTimeout is transaction.max.timeout.ms, in milliseconds. 0 means
 	// 15 minutes. It is used by HasLateTransaction only.
 	MaxTransactionTimeout int64
-
-	// LooseStart lets a producer begin at any sequence in a log that has never
-	// held a record, as Kafka did before 4.5. Two batches that were sent one after
-	// the other and arrive the other way round, with a new log in between, then
-	// cost the first one.
-	LooseStart bool
 }
 
 const (

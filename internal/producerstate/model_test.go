@@ -491,11 +491,6 @@ func (x *modelTest) deleteSnapshot(t *rapid.T) {
 		return
 	}
 	at := rapid.SampledFrom(slices.Sorted(maps.Keys(x.snapshots))).Draw(t, "snapshot")
-	if rapid.Bool().Draw(t, "all before") {
-		require.NoError(t, x.m.DeleteSnapshotsBefore(at))
-		maps.DeleteFunc(x.snapshots, func(o int64, _ *modelSnapshot) bool { return o < at })
-		return
-	}
 	require.NoError(t, x.m.DeleteSnapshots(at))
 	delete(x.snapshots, at)
 }
@@ -523,7 +518,7 @@ func (x *modelTest) compare(t *rapid.T) {
 		require.Equal(t, want, first)
 	}
 	require.Equal(t, len(x.producers) == 0 && len(x.completed) == 0, x.m.IsEmpty())
-	require.ElementsMatch(t, slices.Collect(maps.Keys(x.snapshots)), x.m.Snapshots())
+	require.ElementsMatch(t, slices.Collect(maps.Keys(x.snapshots)), x.m.snapshots)
 	onDisk, err := List(x.fs, benchDir)
 	require.NoError(t, err)
 	for _, at := range onDisk {

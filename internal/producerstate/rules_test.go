@@ -126,7 +126,7 @@ func (b *bench) duplicates(batch Batch, base, last, timestamp int64) {
 // dump is all that can be seen of a Manager.
 func (b *bench) dump() string {
 	var text strings.Builder
-	fmt.Fprintln(&text, b.End(), b.LastStableOffset(math.MaxInt64), b.Len(), b.Snapshots())
+	fmt.Fprintln(&text, b.End(), b.LastStableOffset(math.MaxInt64), b.Len(), b.snapshots)
 	for _, p := range b.all {
 		fmt.Fprintln(&text, p.entry(), p.txnStart, p.batches[:p.known])
 	}
@@ -312,7 +312,7 @@ func TestKafkasRules(t *testing.T) {
 				b.take(i + 1)
 			}
 			b.reload(1, 3)
-			require.Equal(b, []int64{2, 3}, b.Snapshots())
+			require.Equal(b, []int64{2, 3}, b.snapshots)
 		}},
 		{"row 137: an open transaction comes back", func(b *bench) {
 			b.appends(txn(data(1, 0, 0, 0, 0)), txn(data(1, 0, 1, 1, 1)))
@@ -345,7 +345,7 @@ func TestKafkasRules(t *testing.T) {
 			b.take(2)
 			b.reopen()
 			require.Equal(b, Reload{From: 0}, b.reload(0, 1))
-			require.Empty(b, b.Snapshots())
+			require.Empty(b, b.snapshots)
 			require.Zero(b, b.Len())
 			b.Advance(1)
 			b.appends(data(1, 0, 2, 2, 2))
@@ -363,9 +363,9 @@ func TestKafkasRules(t *testing.T) {
 			b.take(2)
 			b.appends(data(1, 0, 2, 2, 2))
 			b.take(3)
-			require.NoError(b, b.DeleteSnapshotsBefore(3))
+			require.NoError(b, b.DeleteSnapshots(2))
 			b.onDisk(3)
-			require.NoError(b, b.DeleteSnapshotsBefore(4))
+			require.NoError(b, b.DeleteSnapshots(3))
 			b.onDisk()
 		}},
 		{"row 143: nothing is left of a log that starts over", func(b *bench) {
@@ -542,23 +542,18 @@ func TestKafkasRules(t *testing.T) {
 			require.NoError(b, b.RemoveStraySnapshots([]int64{42}))
 			b.onDisk(42)
 		}},
-		{"row 155: a snapshot is marked as deleted", func(b *bench) {
+		{"row 155: a snapshot is deleted, at once and not after a delay as in Kafka", func(b *bench) {
 			b.snapshotsAt(5)
-			found, err := b.MarkSnapshotDeleted(5)
-			require.NoError(b, err)
-			require.True(b, found)
-			require.Empty(b, b.Snapshots())
-			_, err = b.fs.Stat(b.path(5) + layout.DeletedSuffix)
-			require.NoError(b, err)
+			require.NoError(b, b.DeleteSnapshots(5))
+			require.Empty(b, b.snapshots)
+			b.onDisk()
 		}},
 		{"row 155: or is not there", func(b *bench) {
 			b.snapshotsAt(5)
 			require.NoError(b, b.fs.Remove(b.path(5)))
 			for range 2 {
-				found, err := b.MarkSnapshotDeleted(5)
-				require.NoError(b, err)
-				require.False(b, found)
-				require.Empty(b, b.Snapshots())
+				require.NoError(b, b.DeleteSnapshots(5))
+				require.Empty(b, b.snapshots)
 			}
 		}},
 		{"row 158: the last stable offset of a completed transaction", func(b *bench) {
@@ -704,13 +699,13 @@ func (b *bench) onDisk(want ...int64) {
 	got, err := List(b.fs, benchDir)
 	require.NoError(b, err)
 	require.ElementsMatch(b, want, got)
-	require.ElementsMatch(b, want, b.Snapshots())
+	require.ElementsMatch(b, want, b.snapshots)
 }
 
 func (b *bench) snapshotsAt(offsets ...int64) {
 	b.Helper()
 	for _, offset := range offsets {
-		require.NoError(b, WriteFile(b.fs, b.path(offset), nil, true))
+		require.NoError(b, writeSnapshot(b.fs, b.path(offset), nil, true))
 	}
 	b.reopen()
 }
@@ -814,11 +809,6 @@ func TestFirstSequenceInALogThatNeverHeldARecord_K068(t *testing.T) {
 	b.refuses(data(1, 0, 17, 0, 4), ErrOutOfOrderSequence, 17, 0) // 0 to 16 are on their way
 	b.appends(data(1, 0, 0, 0, 16), data(1, 0, 17, 17, 21))
 	b.appends(data(2, 0, 17, 22, 22)) // whose first batches may be gone
-
-	loose, err := New(benchDir, Options{FS: b.fs, LooseStart: true})
-	require.NoError(t, err)
-	_, err = loose.Check(data(1, 0, 17, 0, 4), Client)
-	require.NoError(t, err)
 }
 
 func TestHangingTransactionIsNamed_K069(t *testing.T) {
@@ -992,7 +982,7 @@ func TestClientsWriteRecordsOnly(t *testing.T) {
 // Kafka makes entries without an epoch of control batches that were emptied.
 func TestProducerWithoutAnEpochBeginsAnywhere(t *testing.T) {
 	b := newBench(t)
-	require.NoError(t, WriteFile(b.fs, b.path(5), []Entry{{1, -1, -1, -1, 0, 1000, -1, -1}}, true))
+	require.NoError(t, writeSnapshot(b.fs, b.path(5), []Entry{{1, -1, -1, -1, 0, 1000, -1, -1}}, true))
 	b.reopen()
 	b.reload(0, 5)
 	b.appends(data(1, 3, 9, 5, 5))

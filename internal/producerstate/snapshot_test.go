@@ -182,13 +182,13 @@ func TestFirstSequenceWraps(t *testing.T) {
 	require.True(t, golden.HasOpenTxn())
 }
 
-func TestWriteFileReplacesALongerSnapshot(t *testing.T) {
+func TestWritingReplacesALongerSnapshot(t *testing.T) {
 	for _, sync := range []bool{true, false} {
 		path := filepath.Join(t.TempDir(), "00000000000000000003.snapshot")
 		_, err := ReadFile(vfs.OS, path)
 		require.ErrorIs(t, err, fs.ErrNotExist)
-		require.NoError(t, WriteFile(vfs.OS, path, []Entry{golden, golden}, sync))
-		require.NoError(t, WriteFile(vfs.OS, path, []Entry{golden}, sync))
+		require.NoError(t, writeSnapshot(vfs.OS, path, []Entry{golden, golden}, sync))
+		require.NoError(t, writeSnapshot(vfs.OS, path, []Entry{golden}, sync))
 		entries, err := ReadFile(vfs.OS, path)
 		require.NoError(t, err)
 		require.Equal(t, []Entry{golden}, entries)
@@ -232,21 +232,21 @@ func (f faultFile) Sync() error {
 	return f.File.Sync()
 }
 
-func TestWriteFileSyncsWhenAsked(t *testing.T) {
+func TestWritingSyncsWhenAsked(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "00000000000000000003.snapshot")
 	faults := &faultFS{FS: vfs.OS}
-	require.NoError(t, WriteFile(faults, path, nil, false))
+	require.NoError(t, writeSnapshot(faults, path, nil, false))
 	require.Zero(t, faults.syncs)
-	require.NoError(t, WriteFile(faults, path, nil, true))
+	require.NoError(t, writeSnapshot(faults, path, nil, true))
 	require.Equal(t, 1, faults.syncs)
 }
 
-func TestWriteFileKeepsTheOldSnapshotWhenItFails(t *testing.T) {
+func TestWritingKeepsTheOldSnapshotWhenItFails(t *testing.T) {
 	for _, sync := range []bool{true, false} {
 		for _, faults := range []*faultFS{{FS: vfs.OS, full: true}, {FS: vfs.OS, noRename: true}} {
 			path := filepath.Join(t.TempDir(), "00000000000000000003.snapshot")
-			require.NoError(t, WriteFile(vfs.OS, path, []Entry{golden}, sync))
-			require.Error(t, WriteFile(faults, path, []Entry{golden, golden}, sync))
+			require.NoError(t, writeSnapshot(vfs.OS, path, []Entry{golden}, sync))
+			require.Error(t, writeSnapshot(faults, path, []Entry{golden, golden}, sync))
 			entries, err := ReadFile(vfs.OS, path)
 			require.NoError(t, err)
 			require.Equal(t, []Entry{golden}, entries)
@@ -293,27 +293,6 @@ func TestStrayKeepsSegmentsAndTheLogEnd(t *testing.T) {
 	}
 }
 
-func TestMarkDeletedRenames(t *testing.T) {
-	dir := t.TempDir()
-	require.NoError(t, WriteFile(vfs.OS, filepath.Join(dir, layout.SnapshotName(5)), nil, false))
-	found, err := MarkDeleted(vfs.OS, dir, 5)
-	require.NoError(t, err)
-	require.True(t, found)
-	require.FileExists(t, filepath.Join(dir, "00000000000000000005.snapshot.deleted"))
-	offsets, err := List(vfs.OS, dir)
-	require.NoError(t, err)
-	require.Empty(t, offsets)
-
-	found, err = MarkDeleted(vfs.OS, dir, 5)
-	require.NoError(t, err)
-	require.False(t, found)
-
-	require.NoError(t, WriteFile(vfs.OS, filepath.Join(dir, layout.SnapshotName(6)), nil, false))
-	found, err = MarkDeleted(&faultFS{FS: vfs.OS, noRename: true}, dir, 6)
-	require.ErrorIs(t, err, syscall.EIO)
-	require.False(t, found)
-}
-
 // FuzzParse: never panics; makes no more entries than the bytes hold; what parses
 // re-encodes to the same bytes. The bytes are also tried with a matching
 // checksum, or nothing would get past it.
@@ -343,4 +322,14 @@ func check(t *testing.T, data []byte) {
 	for _, e := range entries {
 		e.FirstSequence()
 	}
+}
+
+// writeSnapshot writes entries the way a Manager writes its own.
+func writeSnapshot(fsys vfs.FS, path string, entries []Entry, sync bool) error {
+	s := &Snapshot{fs: fsys, path: path, data: Append(nil, entries)}
+	if err := s.Write(sync); err != nil {
+		return err
+	}
+	_, err := (&Manager{opts: Options{FS: fsys}}).Publish(s)
+	return err
 }

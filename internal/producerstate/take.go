@@ -119,9 +119,6 @@ func (m *Manager) Take(offset int64, sync bool) (taken bool, err error) {
 	return taken, err
 }
 
-// Snapshots returns the offsets of the snapshots, growing. The caller owns them.
-func (m *Manager) Snapshots() []int64 { return slices.Clone(m.snapshots) }
-
 // HasSnapshot reports whether there is a snapshot at offset.
 func (m *Manager) HasSnapshot(offset int64) bool {
 	_, found := slices.BinarySearch(m.snapshots, offset)
@@ -144,34 +141,11 @@ func (m *Manager) RemoveStraySnapshots(bases []int64) error {
 	return m.removeDurably(func(offset int64) bool { return slices.Contains(stray, offset) })
 }
 
-// DeleteSnapshotsBefore removes the snapshots below offset. Should a power loss
-// bring one back, it says nothing wrong, and goes when the log is opened.
-func (m *Manager) DeleteSnapshotsBefore(offset int64) error {
-	return m.removeSnapshots(func(o int64) bool { return o < offset })
-}
-
 // DeleteSnapshots removes those of the given snapshots that there are, such as the
 // one at the base offset of a segment that retention removes. For segments that
 // are truncated away there is TruncateAndReload.
 func (m *Manager) DeleteSnapshots(offsets ...int64) error {
 	return m.removeSnapshots(func(o int64) bool { return slices.Contains(offsets, o) })
-}
-
-// MarkSnapshotDeleted gives the snapshot at offset its .deleted name, to be removed
-// later, and forgets it. It reports whether there was such a file. The owner syncs
-// the directory.
-func (m *Manager) MarkSnapshotDeleted(offset int64) (found bool, err error) {
-	at, known := slices.BinarySearch(m.snapshots, offset)
-	if !known {
-		return false, nil
-	}
-	if !m.opts.ReadOnly {
-		if found, err = MarkDeleted(m.opts.FS, m.dir, offset); err != nil {
-			return false, err
-		}
-	}
-	m.snapshots = slices.Delete(m.snapshots, at, at+1)
-	return found, nil
 }
 
 // removeDurably is removeSnapshots, and no power loss brings them back. A file that

@@ -34,7 +34,7 @@ type Options struct {
 
 // An Index is the transaction index of one segment.
 //
-// One goroutine may write (Append, Sync, Rename) while any number read (All,
+// One goroutine may write (Append, Sync) while any number read (All,
 // Collect, Len). Readers take no lock and see an entry whole or not at all.
 // TruncateTo, Reset and Close take away what readers read, so they need them
 // gone, and Check must not run beside Append.
@@ -42,10 +42,7 @@ type Index struct {
 	fs       vfs.FS
 	base     int64
 	readOnly bool
-
-	// name is the path of the file; the writer sets it, errors of readers
-	// mention it.
-	name atomic.Pointer[string]
+	path     string
 
 	// These belong to the writer.
 	exists  bool // there is a file
@@ -86,7 +83,7 @@ func OpenReadOnly(path string, base int64, o Options) (*Index, error) {
 
 func open(path string, base int64, o Options, flag int) (*Index, error) {
 	x := &Index{fs: o.FS, base: base, readOnly: flag == os.O_RDONLY, last: -1}
-	x.name.Store(&path)
+	x.path = path
 	if x.fs == nil {
 		x.fs = vfs.OS
 	}
@@ -111,8 +108,6 @@ func open(path string, base int64, o Options, flag int) (*Index, error) {
 	x.file = file
 	return x, nil
 }
-
-func (x *Index) path() string { return *x.name.Load() }
 
 // Base returns the base offset of the segment.
 func (x *Index) Base() int64 { return x.base }
@@ -151,7 +146,7 @@ func (x *Index) Append(e Entry) error {
 		return err
 	}
 	if e.LastOffset <= last {
-		return fmt.Errorf("append to %s: last offset %d after %d: %w", x.path(), e.LastOffset, last, ErrOrder)
+		return fmt.Errorf("append to %s: last offset %d after %d: %w", x.path, e.LastOffset, last, ErrOrder)
 	}
 	if err := x.create(); err != nil {
 		return err
@@ -177,7 +172,7 @@ func (x *Index) create() error {
 	}
 	// There was none when the index was opened: one that appeared since is not
 	// ours to write over.
-	file, err := x.fs.OpenFile(x.path(), os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o644)
+	file, err := x.fs.OpenFile(x.path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o644)
 	if err != nil {
 		return err
 	}
@@ -284,7 +279,7 @@ func (x *Index) Check() error {
 			return err
 		}
 		if rule := e.brokenRule(x.base, previous); rule != "" {
-			return &CorruptError{File: x.path(), Entry: n, Rule: rule}
+			return &CorruptError{File: x.path, Entry: n, Rule: rule}
 		}
 		previous = e.LastOffset
 		n++
@@ -297,7 +292,7 @@ func (x *Index) Check() error {
 		return err
 	}
 	if rest := info.Size() - int64(n)*EntrySize; rest%EntrySize != 0 {
-		return &CorruptError{File: x.path(), Entry: n, Rule: fmt.Sprintf("%d bytes at the end, an entry has %d", rest, EntrySize)}
+		return &CorruptError{File: x.path, Entry: n, Rule: fmt.Sprintf("%d bytes at the end, an entry has %d", rest, EntrySize)}
 	}
 	return nil
 }
@@ -315,26 +310,11 @@ func (x *Index) Sync() error {
 		return err
 	}
 	if x.unnamed {
-		if err := x.fs.SyncDir(filepath.Dir(x.path())); err != nil {
+		if err := x.fs.SyncDir(filepath.Dir(x.path)); err != nil {
 			return err
 		}
 		x.unnamed = false
 	}
-	return nil
-}
-
-// Rename gives the file another name, and the index too if there is no file yet.
-// The new name is durable when the owner has synced the directory.
-func (x *Index) Rename(path string) error {
-	if err := x.writable(); err != nil {
-		return err
-	}
-	if x.file != nil {
-		if err := x.fs.Rename(x.path(), path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-	}
-	x.name.Store(&path)
 	return nil
 }
 
@@ -417,7 +397,7 @@ func (x *Index) entry(chunk *[chunkEntries * EntrySize]byte, n int64) (Entry, er
 func (x *Index) read(buf []byte, n int64) error {
 	_, err := vfs.ReadFull(x.file, buf, n*EntrySize)
 	if err == io.EOF || err == io.ErrUnexpectedEOF {
-		return fmt.Errorf("read %s: entry %d: %w", x.path(), n, io.ErrUnexpectedEOF)
+		return fmt.Errorf("read %s: entry %d: %w", x.path, n, io.ErrUnexpectedEOF)
 	}
 	return err
 }
@@ -429,7 +409,7 @@ func (x *Index) in(n int64, err error) error {
 	}
 	var corrupt *CorruptError
 	if errors.As(err, &corrupt) {
-		corrupt.File, corrupt.Entry = x.path(), int(n)
+		corrupt.File, corrupt.Entry = x.path, int(n)
 	}
 	return err
 }

@@ -145,25 +145,6 @@ func TestTruncateToRemovesWhatEndsThere(t *testing.T) {
 	require.Equal(t, []Entry{{9, 0, 1, 2}}, all(t, reopened(t, path, 0)))
 }
 
-func TestRenamedIndexGoesOnInTheRenamedFile(t *testing.T) {
-	x, path := opened(t, 0, four[0])
-	renamed := path + ".swap"
-	require.NoError(t, x.Rename(renamed))
-	require.NoError(t, x.Append(four[1]))
-	require.NoError(t, x.Close())
-	require.NoFileExists(t, path)
-	require.Equal(t, four[:2], all(t, reopened(t, renamed, 0)))
-}
-
-func TestIndexWithoutFileIsRenamedToo(t *testing.T) {
-	x, path := opened(t, 0)
-	renamed := path + ".swap"
-	require.NoError(t, x.Rename(renamed))
-	require.NoError(t, x.Append(four[0]))
-	require.NoFileExists(t, path)
-	require.FileExists(t, renamed)
-}
-
 func TestOpenReadOnlyChangesNothing(t *testing.T) {
 	x, path := opened(t, 0, four[:2]...)
 	require.NoError(t, os.Chmod(path, 0o444))
@@ -173,7 +154,7 @@ func TestOpenReadOnlyChangesNothing(t *testing.T) {
 	require.Equal(t, four[:2], all(t, readOnly))
 	require.NoError(t, readOnly.Check())
 	for _, err := range []error{
-		readOnly.Append(four[3]), readOnly.TruncateTo(0), readOnly.Reset(), readOnly.Sync(), readOnly.Rename(path + "2"),
+		readOnly.Append(four[3]), readOnly.TruncateTo(0), readOnly.Reset(), readOnly.Sync(),
 	} {
 		require.ErrorIs(t, err, ErrReadOnly)
 	}
@@ -422,7 +403,7 @@ func TestFileThatShrinksIsAnErrorNotZeros(t *testing.T) {
 // entry.
 func TestReadersSeeWholeEntriesWhileTheWriterAppends(t *testing.T) {
 	const entries = 2000
-	x, path := opened(t, 0)
+	x, _ := opened(t, 0)
 	var done atomic.Bool
 	errs := make(chan error)
 	for range 4 {
@@ -436,9 +417,6 @@ func TestReadersSeeWholeEntriesWhileTheWriterAppends(t *testing.T) {
 	}
 	for n := range int64(entries) {
 		require.NoError(t, x.Append(Entry{n, n, n + 1, n}))
-		if n == entries/2 {
-			require.NoError(t, x.Rename(path+".swap"))
-		}
 	}
 	done.Store(true)
 	for range 4 {
