@@ -41,6 +41,17 @@ type AppendOptions struct {
 	// CoordinatorEpoch is that of the coordinator that ends a transaction: one that
 	// has been replaced is refused.
 	CoordinatorEpoch int32
+	// If makes the append conditional; see EndsAt and KeyAt. If the condition does not
+	// hold, the error is a *ConflictError. AppendReplicated and transaction markers take none.
+	If Condition
+}
+
+// unconditional refuses a condition where none is checked.
+func (o *AppendOptions) unconditional() error {
+	if o == nil || o.If == (Condition{}) {
+		return nil
+	}
+	return &OptionError{Field: "If", Value: "set", Want: "none for replicated batches and transaction markers"}
 }
 
 func (o *AppendOptions) producer() *Producer {
@@ -94,7 +105,8 @@ var encoders = sync.Pool{New: func() any { return new(encoder) }}
 // was opened again.
 //
 // A batch larger than MaxMessageBytes, or with Compression one whose records take more
-// than record.DefaultMaxDecompressed before it, is refused with a *SizeError.
+// than MaxDecompressedBytes before it, is refused with a *SizeError. A log that has reached
+// MaxBytes returns ErrFull; AppendContext waits instead.
 //
 // A Timestamp of 0 is replaced by the present time; record.NoTimestamp stays.
 // Offset is ignored. The slices are not kept.
@@ -103,6 +115,20 @@ var encoders = sync.Pool{New: func() any { return new(encoder) }}
 // and only in its turn: otherwise the error is a *ProducerError. Records that the
 // log's options do not allow give a *RecordsError.
 func (l *Log) Append(records []Record, opts *AppendOptions) (AppendResult, error) {
+	return l.appendRecords(context.Background(), false, records, opts)
+}
+
+// AppendContext is Append that waits for room in a log that has reached Options.MaxBytes.
+// ctx ends that wait and the look-up of a KeyAt condition; nothing is appended then. It
+// does not interrupt a write or a sync.
+func (l *Log) AppendContext(ctx context.Context, records []Record, opts *AppendOptions) (AppendResult, error) {
+	if ctx.Err() != nil {
+		return AppendResult{}, fmt.Errorf("append: %w", context.Cause(ctx))
+	}
+	return l.appendRecords(ctx, true, records, opts)
+}
+
+func (l *Log) appendRecords(ctx context.Context, wait bool, records []Record, opts *AppendOptions) (AppendResult, error) {
 	if l.opts.ReadOnly { // whatever else is wrong with the records
 		return AppendResult{}, fmt.Errorf("append: %w", ErrReadOnly)
 	}
@@ -112,7 +138,7 @@ func (l *Log) Append(records []Record, opts *AppendOptions) (AppendResult, error
 	if err != nil {
 		return AppendResult{}, fmt.Errorf("append: %w", err)
 	}
-	at, err := l.appendAssigned(batch, producerstate.Client, opts)
+	at, err := l.appendAdmitted(ctx, wait, batch, opts)
 	if err != nil {
 		return at, fmt.Errorf("append: %w", err)
 	}
@@ -136,9 +162,16 @@ func (t Ticket) Durable(ctx context.Context) error {
 // reaches Options.FlushMessages or FlushBytes, which waits for a sync. The
 // ticket's Durable waits for the disk; many appends can be in flight, and share
 // syncs.
-func (l *Log) AppendAsync(records []Record) (Ticket, error) {
-	never := SyncNever
-	at, err := l.Append(records, &AppendOptions{Sync: &never})
+func (l *Log) AppendAsync(records []Record) (Ticket, error) { return l.AppendAsyncWith(records, nil) }
+
+// AppendAsyncWith is AppendAsync with options. It ignores AppendOptions.Sync.
+func (l *Log) AppendAsyncWith(records []Record, opts *AppendOptions) (Ticket, error) {
+	never, o := SyncNever, AppendOptions{}
+	if opts != nil {
+		o = *opts
+	}
+	o.Sync = &never
+	at, err := l.Append(records, &o)
 	return Ticket{at, l}, err
 }
 
@@ -163,6 +196,9 @@ func (l *Log) clock(o *Options, records []Record) int64 {
 func (l *Log) encode(b *encoder, records []Record, p *Producer) (record.Batch, error) {
 	settings := l.settings()
 	rules := settings.rules(l.clock(settings, records))
+	if err := settings.recordsFit(records, rules.now); err != nil {
+		return record.Batch{}, err
+	}
 	o := record.BuilderOptions{
 		Codec:         settings.Compression,
 		Level:         settings.CompressionLevel,
@@ -181,13 +217,12 @@ func (l *Log) encode(b *encoder, records []Record, p *Producer) (record.Batch, e
 		if r.Timestamp == 0 {
 			r.Timestamp = rules.now
 		}
+		if err := settings.recordFits(o.Codec, &r); err != nil {
+			return record.Batch{}, err
+		}
 		rules.check(i, &r)
 		if err := b.Append(r); err != nil {
 			return record.Batch{}, invalid(err)
-		}
-		// However small it is when compressed, it must not be refused by readers.
-		if n := b.RecordsSize(); n > record.DefaultMaxDecompressed && settings.Compression != record.None {
-			return record.Batch{}, &SizeError{ErrMessageTooLarge, n, record.DefaultMaxDecompressed}
 		}
 	}
 	if err := rules.err(); err != nil {
@@ -203,7 +238,7 @@ func (l *Log) encode(b *encoder, records []Record, p *Producer) (record.Batch, e
 // AppendBatch writes one batch (magic 2) that was encoded before, compressed or
 // not, and assigns its offsets. The batch is checked first: its checksum, its
 // record count, and that its records decode, to no more than
-// record.DefaultMaxDecompressed, and have the offset deltas 0, 1, 2 and so on. As on a broker, the base offset and the leader epoch are stamped,
+// Options.MaxDecompressedBytes, and have the offset deltas 0, 1, 2 and so on. As on a broker, the base offset and the leader epoch are stamped,
 // and the header's timestamp type and largest timestamp are set to what this log
 // wants: b is changed in place, and not kept.
 func (l *Log) AppendBatch(b []byte, opts *AppendOptions) (AppendResult, error) {
@@ -220,7 +255,7 @@ func (l *Log) AppendBatch(b []byte, opts *AppendOptions) (AppendResult, error) {
 	if err != nil {
 		return AppendResult{}, fmt.Errorf("append batch: %w", invalid(err))
 	}
-	at, err := l.appendAssigned(batch, producerstate.Client, opts)
+	at, err := l.appendAdmitted(context.Background(), false, batch, opts)
 	if err != nil {
 		return at, fmt.Errorf("append batch: %w", err)
 	}
@@ -271,6 +306,9 @@ func (o *Options) validateRecords(b record.Batch, it *record.Iterator) (int64, e
 		if r.Offset != b.BaseOffset()+int64(i) {
 			return newest, fmt.Errorf("record %d has offset delta %d", i, r.Offset-b.BaseOffset())
 		}
+		if err := o.recordFits(b.Codec(), r); err != nil {
+			return newest, err
+		}
 		rules.check(i, r)
 		newest = max(newest, r.Timestamp)
 	}
@@ -283,30 +321,12 @@ func (o *Options) validateRecords(b record.Batch, it *record.Iterator) (int64, e
 // fits reports a batch that is larger than the log takes.
 func (l *Log) fits(b record.Batch) error {
 	if limit := l.settings().MaxMessageBytes; b.Size() > limit {
-		return &SizeError{ErrMessageTooLarge, b.Size(), limit}
+		return tooLarge(int64(b.Size()), int64(limit), "MaxMessageBytes")
 	}
 	return nil
 }
 
-// appendAssigned writes one batch at the end of the log, or finds that it is there.
-func (l *Log) appendAssigned(b record.Batch, origin producerstate.Origin, opts *AppendOptions) (AppendResult, error) {
-	if err := l.fits(b); err != nil {
-		return AppendResult{}, err
-	}
-	l.append.Lock()
-	at, err := l.appendAssignedLocked(b, origin, opts)
-	l.append.Unlock()
-	if err != nil && l.freedSpaceFor(err) {
-		return l.appendAssigned(b, origin, opts)
-	}
-	if err != nil {
-		return AppendResult{}, err
-	}
-	l.tellReplicaChanged()
-	return at, l.finishAppend(at.LastOffset, opts)
-}
-
-func (l *Log) appendAssignedLocked(b record.Batch, origin producerstate.Origin, opts *AppendOptions) (AppendResult, error) {
+func (l *Log) appendAssignedLocked(b record.Batch, opts *AppendOptions) (AppendResult, error) {
 	if err := opts.check(); err != nil {
 		return AppendResult{}, err
 	}
@@ -327,6 +347,10 @@ func (l *Log) appendAssignedLocked(b record.Batch, origin producerstate.Origin, 
 		MaxTimestamp: b.MaxTimestamp(), OffsetOfMaxTimestamp: b.LastOffset(),
 	}}
 	if b.HasProducerID() {
+		origin := producerstate.Client
+		if b.IsControl() {
+			origin = producerstate.Coordinator
+		}
 		d, verdict, err := l.checkProducerLocked(b, origin)
 		if err != nil {
 			return AppendResult{}, err
@@ -336,6 +360,9 @@ func (l *Log) appendAssignedLocked(b record.Batch, origin producerstate.Origin, 
 		}
 		l.append.one[0] = d
 		w.producers = l.append.one[:]
+	}
+	if err := l.admitLocked(b, opts); err != nil {
+		return AppendResult{}, err
 	}
 	if err := l.assignEpochLocked(l.append.epoch, base); err != nil {
 		return AppendResult{}, named(err)
@@ -391,7 +418,7 @@ func (l *Log) AppendReplicated(b []byte, opts *AppendOptions) (AppendResult, err
 }
 
 func (l *Log) appendReplicated(b []byte, opts *AppendOptions) (AppendResult, error) {
-	if err := opts.check(); err != nil {
+	if err := errors.Join(opts.check(), opts.unconditional()); err != nil {
 		return AppendResult{}, err
 	}
 	w, err := l.analyze(b)
@@ -531,7 +558,7 @@ func (l *Log) writeLocked(w write) error {
 		return fmt.Errorf("%w: no offsets are left behind %d", ErrUnexpectedOffset, w.first)
 	}
 	if limit := l.settings().SegmentBytes; int64(len(w.Bytes)) > limit {
-		return &SizeError{ErrSetTooLarge, len(w.Bytes), int(limit)}
+		return fmt.Errorf("%w (Options.SegmentBytes)", &SizeError{ErrSetTooLarge, len(w.Bytes), int(limit)})
 	}
 	if w.LastOffset-w.first > math.MaxInt32 {
 		return fmt.Errorf("%w: %w: offsets %d to %d", ErrUnexpectedOffset, segment.ErrOffsetOverflow, w.first, w.LastOffset)
@@ -574,7 +601,10 @@ func (l *Log) writeLocked(w write) error {
 	l.markUnsyncedLocked(active)
 	l.applyLocked(w.producers, w.LastOffset+1)
 	l.end.Store(w.LastOffset + 1)
-	l.arrivals.announce()
+	if watches := &l.admission.watches; watches.Any() {
+		watches.Note(w.Bytes, &l.append.control)
+	}
+	l.advanced()
 	return nil
 }
 

@@ -308,3 +308,19 @@ func (l *Log) latestHorizon(ctx context.Context) (latest int64, err error) {
 	}
 	return latest, nil
 }
+
+// sealForCleaning seals the active segment if compaction waits for that. It leaves errors to
+// the cleaner and the next append, which meet them too.
+func (l *Log) sealForCleaning(now time.Time) {
+	choice, err := l.choose(now, false)
+	if err != nil {
+		return
+	}
+	active, err := l.extentOf(l.set.Load().active, true)
+	l.cleaning.Lock()
+	stuck := l.cleaning.paused > 0 || l.cleaning.uncleanable != nil
+	l.cleaning.Unlock()
+	if err == nil && !stuck && choice.WaitsFor(active, l.settings().compactionPolicy(), now.UnixMilli()) {
+		_, _ = l.Roll()
+	}
+}

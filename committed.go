@@ -68,7 +68,7 @@ func (l *Log) SetHighWatermark(offset int64) (int64, error) {
 	if l.append.hasProducers {
 		l.publishStableLocked(offset)
 	}
-	l.arrivals.announce()
+	l.advanced()
 	return offset, nil
 }
 

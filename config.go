@@ -125,7 +125,7 @@ func topicProperties() map[string]property {
 			setDefault(&s.RetentionBytes, 1)
 		}),
 		"retention.ms": millis(-1, func(s *topicSettings, d time.Duration) {
-			s.RetentionTime = d
+			s.RetentionTime, s.retentionUnset = d, false
 			setDefault(&s.RetentionTime, time.Millisecond)
 		}),
 		"cleanup.policy":       {apply: cleanupPolicy},
@@ -170,7 +170,7 @@ func topicProperties() map[string]property {
 		"preallocate":                         inert(property{apply: boolean}, "Options.AheadBytes makes room for a log that is being written to, in steps"),
 
 		"errors.deadletterqueue.group.enable": inert(property{apply: boolean}, "share groups are not served"),
-		"max.decompressed.message.bytes":      inert(whole(1, math.MaxInt32, nil), "a batch may decompress to record.DefaultMaxDecompressed"),
+		"max.decompressed.message.bytes":      whole(1, math.MaxInt32, func(s *topicSettings, n int64) { s.MaxDecompressedRecordBytes = int(n) }),
 
 		"unclean.leader.election.enable":          inert(property{apply: boolean}, inertReplication),
 		"min.insync.replicas":                     inert(whole(1, math.MaxInt32, nil), inertReplication),

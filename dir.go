@@ -113,6 +113,7 @@ type partition struct {
 	highWatermark int64 // -1 if there is none
 	brokerClosed  bool  // whoever wrote last has closed everything properly; guarded by mu
 
+	warned    bool      // of the default retention; guarded by maintenance
 	lastFlush time.Time // guarded by maintenance
 	survey    *survey   // of the log while it is not open; guarded by mu
 }
@@ -473,6 +474,18 @@ func (d *Dir) CreatePartition(topic string, n int32, opts *CreateOptions) (*Log,
 	return l, nil
 }
 
+// EnsurePartition returns the log of a partition, and creates it if there is none.
+func (d *Dir) EnsurePartition(topic string, n int32) (*Log, error) {
+	l, err := d.Partition(topic, n)
+	if errors.Is(err, ErrNoPartition) {
+		l, err = d.CreatePartition(topic, n, nil)
+	}
+	if errors.Is(err, ErrPartitionExists) { // another goroutine was faster
+		return d.Partition(topic, n)
+	}
+	return l, err
+}
+
 func (d *Dir) create(tp topicPartition, opts *CreateOptions) (*Log, error) {
 	if _, err := (layout.Dir{Topic: tp.topic, Partition: tp.partition}).Name(); err != nil {
 		return nil, err
@@ -641,17 +654,21 @@ func (d *Dir) all() []*partition {
 // directory free. If everything went well, and every log is known to be sound, it is
 // marked as cleanly shut down, and neither a broker nor a Dir looks for damage when it
 // opens it. Close again waits for the first one and returns what that has returned.
+//
+// Unless ManualMaintenance is set, Close first applies the retention that is due. It also
+// spends up to 5 seconds compacting logs of up to 256 MiB that were appended to and are due.
 func (d *Dir) Close() error {
 	d.ending.Do(func() { d.ending.err = d.closeOnce() })
 	return d.ending.err
 }
 
 func (d *Dir) closeOnce() error {
+	d.stop(ErrClosed)
+	d.background.Wait()
+	d.finishMaintenance()
 	d.mu.Lock()
 	d.mu.closed = true
 	d.mu.Unlock()
-	d.stop(ErrClosed)
-	d.background.Wait()
 	d.working.Wait()
 	errs := d.closeLogs()
 	if d.opts.ReadOnly {

@@ -42,8 +42,9 @@ func (d *Dir) tellCleaner(l *Log, r CompactResult, err error) {
 // it compacted.
 func (d *Dir) keepClean() {
 	for wait := d.opts.InitialTaskDelay; sleep(d.running, wait) == nil; {
+		seal := wait > 0
 		wait = 0
-		if l, err := d.cleanWorst(d.running); l == nil && err == nil {
+		if l, err := d.cleanWorst(d.running, seal); l == nil && err == nil {
 			d.cleaner.release()
 			wait = d.opts.CleanerBackoff
 		}
@@ -54,6 +55,9 @@ func (d *Dir) keepClean() {
 // on its own, unless DirOptions.ManualCleaning is set. One that cannot be compacted is
 // set aside, which CleanerStats and DirEvents tell, and costs the others nothing. The
 // error is that of ctx, or ErrClosed.
+//
+// An active segment is sealed first if it makes its log due: by the dirty ratio once it has
+// 64 KiB, and by MaxCompactionLag at any size.
 //
 // A log that is not open is opened only if its files say that it may be due. The cost of
 // finding nothing to do is that of listing the directories of compacted logs that are not
@@ -69,8 +73,8 @@ func (d *Dir) Clean(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(d.running, func() { cancel(ErrClosed) })()
-	for {
-		if l, err := d.cleanWorst(ctx); err != nil {
+	for seal := true; ; seal = false {
+		if l, err := d.cleanWorst(ctx, seal); err != nil {
 			return fmt.Errorf("clean: %w", err)
 		} else if l == nil {
 			return nil
@@ -89,8 +93,9 @@ func (d *Dir) CleanerStats() CleanerStats {
 	return s
 }
 
-// cleanWorst compacts one log; nil if none is due.
-func (d *Dir) cleanWorst(ctx context.Context) (*Log, error) {
+// cleanWorst compacts one log; nil if none is due. Only the first call of a round seals, or
+// a busy writer would keep the round from ending.
+func (d *Dir) cleanWorst(ctx context.Context, seal bool) (*Log, error) {
 	var logs []*Log
 	now := time.Now()
 	for _, p := range d.all() {
@@ -110,11 +115,39 @@ func (d *Dir) cleanWorst(ctx context.Context) (*Log, error) {
 				continue // it was set aside, which was told
 			}
 		}
+		if seal {
+			l.sealForCleaning(now)
+		}
 		logs = append(logs, l)
 	}
 	l, err := d.cleaner.CleanWorst(ctx, logs)
 	d.boundOpen(true)
 	return l, err
+}
+
+// These bound the compaction that Close does.
+const (
+	closeCleaningTime  = 5 * time.Second
+	closeCleaningBytes = 256 << 20
+)
+
+// cleanBriefly compacts the small logs that this Dir has appended to, if they are due.
+func (d *Dir) cleanBriefly() {
+	if d.opts.ManualCleaning || d.opts.Cleaner.BytesPerSecond > 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), closeCleaningTime)
+	defer cancel()
+	for _, p := range d.all() {
+		l := p.log.Load()
+		if l == nil || l.bytes.Load() == 0 || !l.settings().CleanupPolicy.Compacts() {
+			continue
+		}
+		if size, err := l.Size(); err == nil && size <= closeCleaningBytes && ctx.Err() == nil {
+			l.sealForCleaning(time.Now())
+			_, _ = d.cleaner.CleanWorst(ctx, []*Log{l}) // the error is the timeout
+		}
+	}
 }
 
 // survey is what the files of a log that is not open tell of what there is to compact.
@@ -124,6 +157,7 @@ type survey struct {
 	timed      bool // it knows when dirty segments were written
 	bounds     compaction.Bounds
 	firstDirty int64
+	active     compaction.Extent
 }
 
 // mayBeDue looks at the files of a log that is not open, without changing any, whether it
@@ -144,7 +178,8 @@ func (p *partition) mayBeDue(now time.Time) bool {
 	}
 	s := p.survey
 	policy := opts.compactionPolicy()
-	return s.unsure || compaction.Choose(s.bounds, s.firstDirty, policy, now.UnixMilli()).Due(policy)
+	choice := compaction.Choose(s.bounds, s.firstDirty, policy, now.UnixMilli())
+	return s.unsure || choice.Due(policy) || choice.WaitsFor(s.active, policy, now.UnixMilli())
 }
 
 // look makes the survey. Where the log ends and what is stable it cannot tell, and takes
@@ -175,7 +210,7 @@ func (p *partition) look(opts *Options) *survey {
 	slices.SortFunc(all, func(a, b compaction.Extent) int { return int(min(max(a.Base-b.Base, -1), 1)) })
 	sealed, active := all[:len(all)-1], all[len(all)-1].Base
 	start := max(all[0].Base, p.logStart())
-	s := &survey{firstDirty: p.dir.checkpoints.firstDirty(p), bounds: compaction.Bounds{
+	s := &survey{active: all[len(all)-1], firstDirty: p.dir.checkpoints.firstDirty(p), bounds: compaction.Bounds{
 		Start: start, End: math.MaxInt64, LastStable: math.MaxInt64, ActiveBase: active, Sealed: sealed,
 	}}
 	if s.firstDirty == 0 {
@@ -211,7 +246,9 @@ func (p *partition) withTimes(s *survey) error {
 			return err
 		}
 	}
-	return nil
+	var err error
+	s.active, err = p.timesOf(s.active)
+	return err
 }
 
 func (p *partition) timesOf(e compaction.Extent) (compaction.Extent, error) {

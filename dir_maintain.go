@@ -251,6 +251,7 @@ func (d *Dir) retain(ctx context.Context, p *partition) error {
 			return nil
 		}
 	}
+	d.warnOfDefaultRetention(p, l)
 	_, err := l.ApplyRetention(ctx)
 	l.boundOpen()
 	if errors.Is(err, ErrFailed) || errors.Is(err, ErrClosed) {
@@ -260,6 +261,34 @@ func (d *Dir) retain(ctx context.Context, p *partition) error {
 		return fmt.Errorf("partition %s: %w", p.topicPartition, err)
 	}
 	return nil
+}
+
+func (d *Dir) warnOfDefaultRetention(p *partition, l *Log) {
+	o := l.settings()
+	if p.warned || !o.retentionUnset || o.RetentionTime < 0 || !o.CleanupPolicy.Deletes() || !l.nearsRetentionTime() {
+		return
+	}
+	p.warned = true
+	d.logger().Warn("deleting records older than 7 days, which is the default; set RetentionTime to change that", "topic", p.topic, "partition", p.partition)
+	if f := d.opts.Events.DefaultRetention; f != nil {
+		f(p.topic, p.partition)
+	}
+}
+
+// finishMaintenance is for Close: a process that lives for a second never reaches the first
+// round of maintenance. Failures go to the events, as at any other time.
+func (d *Dir) finishMaintenance() {
+	if d.opts.ReadOnly || d.opts.ManualMaintenance {
+		return
+	}
+	ctx := context.Background()
+	for _, p := range d.all() {
+		_ = d.inTurn("retention", func() error { return d.retain(ctx, p) })
+	}
+	d.cleanBriefly()
+	for at := d.maintenance.nextRemoval(); !at.IsZero() && !at.After(time.Now()); at = d.maintenance.nextRemoval() {
+		_ = d.inTurn("removal", func() error { return d.removeNext(ctx, time.Now()) })
+	}
 }
 
 // mayHaveExpired looks at the files of a log that is not open, without changing any,

@@ -13,7 +13,7 @@ import (
 
 // DirOptions are the settings of a Dir. The zero value is useful: every field left
 // at zero means Kafka's default for the broker setting it is named after, if there
-// is one.
+// is one. That deletes records after 7 days; applications start from AppDirOptions.
 type DirOptions struct {
 	// Log are the settings of every topic that Topics does not name.
 	//
@@ -118,6 +118,10 @@ type DirEvents struct {
 	// MaintenanceFailed is called when a part of maintenance fails. It is tried
 	// again at its next turn.
 	MaintenanceFailed func(cause error)
+	// DefaultRetention is called before the Dir first deletes records of a partition because
+	// they are older than 7 days, if nobody has set a RetentionTime. To keep them, call
+	// AlterTopic or SetTopicOptions before you return. Logger gets a warning too.
+	DefaultRetention func(topic string, partition int32)
 	// UnknownRetention is called once, by OpenDir, with the topics of a broker's directory
 	// for which neither DirOptions nor the broker's metadata gives a retention. No
 	// retention is applied to them.

@@ -244,6 +244,9 @@ func (o *Options) properties() map[string]string {
 		"max.compaction.lag.ms":     millisOrNever(o.MaxCompactionLag),
 		"min.cleanable.dirty.ratio": strconv.FormatFloat(max(0, o.MinCleanableDirtyRatio), 'g', -1, 64),
 	}
+	if o.MaxDecompressedRecordBytes > 0 {
+		props["max.decompressed.message.bytes"] = strconv.Itoa(o.MaxDecompressedRecordBytes)
+	}
 	if o.RetentionTime >= 0 {
 		props["retention.ms"] = millisOf(o.RetentionTime)
 	}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
+
+	"github.com/seglog/seglog/internal/waiting"
 )
 
 // arrivals wakes those who wait for the log to change. An announcement while
@@ -14,6 +16,8 @@ type arrivals struct {
 	ch      chan struct{} // closed by the next announcement; guarded by mu
 	// watchers get a signal at every announcement; guarded by mu.
 	watchers map[chan<- struct{}]struct{}
+
+	offsets waiting.Offsets[bound]
 }
 
 // enlist returns a channel that the next announcement closes. The caller
@@ -30,7 +34,20 @@ func (a *arrivals) enlist() <-chan struct{} {
 
 func (a *arrivals) resign() { a.waiting.Add(-1) }
 
+// announce wakes all waiters, whatever offset they wait for.
 func (a *arrivals) announce() {
+	a.offsets.WakeAll()
+	a.ring()
+}
+
+// advanced is announce when a limit has risen and nothing else has changed. Waiters for
+// offsets that are still ahead sleep on.
+func (l *Log) advanced() {
+	l.arrivals.offsets.Wake(l.limit)
+	l.arrivals.ring()
+}
+
+func (a *arrivals) ring() {
 	if a.waiting.Load() == 0 {
 		return
 	}
@@ -84,7 +101,7 @@ func (l *Log) Wait(ctx context.Context, offset int64) error {
 // above it also returns when the log was truncated since, and says so.
 func (l *Log) waitFor(ctx context.Context, offset, generation int64, b bound) (truncated bool, err error) {
 	for {
-		changed := l.arrivals.enlist()
+		w := l.arrivals.offsets.Add(b, offset)
 		switch {
 		case l.closed.Load():
 			err = ErrClosed
@@ -93,14 +110,14 @@ func (l *Log) waitFor(ctx context.Context, offset, generation int64, b bound) (t
 		case l.limit(b) > offset:
 		default:
 			select {
-			case <-changed:
-				l.arrivals.resign()
+			case <-w.C:
+				l.arrivals.offsets.Remove(w)
 				continue
 			case <-ctx.Done():
 				err = context.Cause(ctx)
 			}
 		}
-		l.arrivals.resign()
+		l.arrivals.offsets.Remove(w)
 		return truncated, err
 	}
 }

@@ -1,8 +1,8 @@
 package seglog
 
 import (
+	"container/list"
 	"fmt"
-	"slices"
 	"sync"
 
 	"github.com/seglog/seglog/segment"
@@ -12,8 +12,9 @@ import (
 // limit. It is made by Log.Hold, lives in memory, and may be used by one goroutine
 // at a time.
 type Hold struct {
-	log  *Log
-	info HoldInfo // guarded by log.holds
+	log   *Log
+	info  HoldInfo // guarded by log.holds
+	place *list.Element
 }
 
 // HoldInfo describes a hold.
@@ -30,7 +31,15 @@ type HoldInfo struct {
 // holds are those of a log.
 type holds struct {
 	sync.Mutex
-	list []*Hold
+	list  list.List // of *Hold, oldest first
+	moved arrivals  // wakes a writer that waits for room
+}
+
+// all yields the holds. The lock is held.
+func (h *holds) all(yield func(*HoldInfo) bool) {
+	for e := h.list.Front(); e != nil && yield(&e.Value.(*Hold).info); {
+		e = e.Next()
+	}
 }
 
 // Hold keeps ApplyRetention from removing segments with records at or above offset,
@@ -40,6 +49,9 @@ type holds struct {
 // segments go as if there were no hold, and its owner finds it lost. The name is for
 // people, and need not be the only one of its kind.
 //
+// With Options.MaxBytes, appends remove what all holds have passed. Holds are not stored, so
+// after a restart make all of them before you append. The offset may be FromStart.
+//
 // DeleteBefore, truncation and compaction are not kept from anything. An offset
 // outside of the log gives an *OffsetError.
 func (l *Log) Hold(name string, offset, maxBytes int64) (*Hold, error) {
@@ -48,13 +60,15 @@ func (l *Log) Hold(name string, offset, maxBytes int64) (*Hold, error) {
 	}
 	l.maintain.Lock() // no retention is under way: what is there now stays
 	defer l.maintain.Unlock()
+	offset = l.orStart(offset)
 	if err := l.check(offset); err != nil {
 		return nil, fmt.Errorf("hold %q: %w", name, err)
 	}
 	h := &Hold{log: l, info: HoldInfo{Name: name, Offset: offset, MaxBytes: maxBytes}}
 	l.holds.Lock()
 	defer l.holds.Unlock()
-	l.holds.list = append(l.holds.list, h)
+	h.place = l.holds.list.PushBack(h)
+	l.holds.moved.announce()
 	return h, nil
 }
 
@@ -63,13 +77,15 @@ func (h *Hold) Advance(offset int64) {
 	h.log.holds.Lock()
 	defer h.log.holds.Unlock()
 	h.info.Offset = max(h.info.Offset, offset)
+	h.log.holds.moved.announce()
 }
 
 // Release gives everything free. Again it does nothing.
 func (h *Hold) Release() {
 	h.log.holds.Lock()
 	defer h.log.holds.Unlock()
-	h.log.holds.list = slices.DeleteFunc(h.log.holds.list, func(other *Hold) bool { return other == h })
+	h.log.holds.list.Remove(h.place)
+	h.log.holds.moved.announce()
 }
 
 // Info describes the hold now.
@@ -83,9 +99,9 @@ func (h *Hold) Info() HoldInfo {
 func (l *Log) Holds() []HoldInfo {
 	l.holds.Lock()
 	defer l.holds.Unlock()
-	infos := make([]HoldInfo, len(l.holds.list))
-	for i, h := range l.holds.list {
-		infos[i] = h.info
+	infos := make([]HoldInfo, 0, l.holds.list.Len())
+	for info := range l.holds.all {
+		infos = append(infos, *info)
 	}
 	return infos
 }
@@ -112,16 +128,30 @@ func (l *Log) unlessHeld(remaining int64, decide decider) decider {
 func (l *Log) held(upper, bytes int64) bool {
 	l.holds.Lock()
 	defer l.holds.Unlock()
-	return slices.ContainsFunc(l.holds.list, func(h *Hold) bool {
-		return h.info.Offset < upper && (h.info.MaxBytes == 0 || bytes <= h.info.MaxBytes)
-	})
+	return l.holds.keepLocked(upper, bytes)
+}
+
+// passed reports whether there are holds, and none keeps such a segment.
+func (h *holds) passed(upper, bytes int64) bool {
+	h.Lock()
+	defer h.Unlock()
+	return h.list.Len() > 0 && !h.keepLocked(upper, bytes)
+}
+
+func (h *holds) keepLocked(upper, bytes int64) bool {
+	for info := range h.all {
+		if info.Offset < upper && (info.MaxBytes == 0 || bytes <= info.MaxBytes) {
+			return true
+		}
+	}
+	return false
 }
 
 // lose tells the holds from which something below start was taken.
 func (h *holds) lose(start int64) {
 	h.Lock()
 	defer h.Unlock()
-	for _, hold := range h.list {
-		hold.info.Lost = hold.info.Lost || hold.info.Offset < start
+	for info := range h.all {
+		info.Lost = info.Lost || info.Offset < start
 	}
 }

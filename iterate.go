@@ -12,6 +12,17 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
+// FromStart stands for the log start in Records, Batches, Read and Hold. Use it instead of
+// 0, which is out of range once old records have been removed.
+const FromStart int64 = -1 << 62 // far from anything that arithmetic on offsets gives
+
+func (l *Log) orStart(offset int64) int64 {
+	if offset == FromStart {
+		return l.Offsets().Start
+	}
+	return offset
+}
+
 // IterOptions are choices for Records and Batches. nil means none.
 type IterOptions struct {
 	// Follow waits at the log end for more, until the context ends. Without
@@ -35,7 +46,7 @@ type IterOptions struct {
 	Control bool
 }
 
-// Records yields the records from the given offset on, in order. Offsets that
+// Records yields the records from the given offset on, or FromStart, in order. Offsets that
 // no record has are stepped over, control records are left out. A record is
 // valid until the next one is asked for; Record.Clone makes a copy to keep.
 //
@@ -181,6 +192,7 @@ type walk struct {
 	from, to   int64 // to is exclusive
 	generation int64
 	started    bool
+	atStart    bool        // FromStart, and nothing was yielded yet
 	aimed      bool        // scan is at the present batch, or where the next will be
 	sealed     bool        // the present segment is
 	boundIn    *segmentSet // in which it was
@@ -225,6 +237,11 @@ func (w *walk) start() error {
 	if w.opts.To > 0 {
 		w.to = min(w.to, w.opts.To)
 	}
+	if w.atStart = w.from == FromStart; w.atStart {
+		if w.from = w.log.orStart(w.from); !w.log.closed.Load() {
+			return nil
+		}
+	}
 	return w.log.check(w.from)
 }
 
@@ -262,7 +279,10 @@ func (w *walk) next() bool {
 		err := w.look(waited)
 		switch {
 		case err == nil:
+			w.atStart = false
 			return beginsBelow(w.batch, w.to)
+		case w.atStart && errors.Is(err, ErrOffsetOutOfRange):
+			w.from, w.aimed = w.log.orStart(FromStart), false
 		case errors.Is(err, io.EOF), errors.Is(err, errHeld):
 			if !w.opts.Follow {
 				return false

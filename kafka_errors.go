@@ -48,6 +48,7 @@ var kafkaErrors = []struct {
 	{ErrReadOnly, kafkaStorageError},
 	{ErrLocked, kafkaStorageError},
 	{ErrNoSpace, kafkaStorageError},
+	{ErrFull, kafkaStorageError},
 	{ErrOutOfOrderSequence, kafkaOutOfOrderSequence},
 	{ErrInvalidProducerEpoch, kafkaInvalidProducerEpoch},
 	{ErrInvalidTxnState, kafkaInvalidTxnState},

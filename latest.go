@@ -23,10 +23,8 @@ import (
 // files of the segments are still the same, and refreshes the log if not. What was
 // appended since such a log was refreshed is not known to it.
 //
-// The log has no index of keys. It is read backwards, a segment at a time and each from
-// front to back, down to the segment that has the key: a key that was written lately
-// is found in the active segment, one that is not there costs reading the whole log.
-// Memory is that of one record. See KeyTable for who asks often.
+// With Options.KeyIndex it reads one batch. Without the index it reads the log backwards, a
+// segment at a time, so a missing key costs reading the whole log.
 func (l *Log) LatestByKey(ctx context.Context, key []byte) (Record, bool, error) {
 	r, found, err := l.latestByKey(ctx, key)
 	if err != nil {
@@ -37,7 +35,7 @@ func (l *Log) LatestByKey(ctx context.Context, key []byte) (Record, bool, error)
 
 func (l *Log) latestByKey(ctx context.Context, key []byte) (last Record, found bool, err error) {
 	err = l.steadily(ctx, func() error {
-		last, found, err = l.latestBelow(ctx, key, l.limit(bound{isolation: ReadCommitted}))
+		last, found, err = l.lastOfKey(ctx, key, 0, l.lastStable(), ReadCommitted)
 		return err
 	})
 	return last, found, err
@@ -159,40 +157,6 @@ func (l *Log) segmentFiles() ([]segmentFile, error) {
 	}
 	slices.SortFunc(all, func(a, b segmentFile) int { return cmp.Compare(a.name, b.name) })
 	return all, nil
-}
-
-// latestBelow looks for the last record with key below upper.
-func (l *Log) latestBelow(ctx context.Context, key []byte, upper int64) (last Record, found bool, err error) {
-	for set, to := l.set.Load(), upper; to > l.start.Load(); {
-		s := set.floor(to - 1)
-		if s == nil {
-			break
-		}
-		from := max(s.Base(), l.start.Load())
-		last, found, err = l.latestWithin(ctx, key, from, to)
-		if errors.Is(err, ErrOffsetOutOfRange) && l.start.Load() > from {
-			continue // retention came in between: what is left of the segment
-		}
-		if err != nil || found {
-			return last, found, err
-		}
-		to = from
-	}
-	return Record{}, false, nil
-}
-
-func (l *Log) latestWithin(ctx context.Context, key []byte, from, to int64) (last Record, found bool, err error) {
-	var buf []byte
-	for r, err := range l.Records(ctx, from, &IterOptions{To: to, Isolation: ReadCommitted}) {
-		if err != nil {
-			return Record{}, false, err
-		}
-		if r.Key != nil && bytes.Equal(r.Key, key) {
-			last, buf = r.CloneInto(buf)
-			found = true
-		}
-	}
-	return last, found, nil
 }
 
 // A KeyTable remembers where the last record of each key is, so that looking one up

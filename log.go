@@ -150,6 +150,9 @@ type Log struct {
 	pointBytes   int64        // durableBytes when the recovery point was last to follow; under sync
 	pointOwed    atomic.Bool  // it was to, and could not for a roll that was being flushed
 
+	keys      keys
+	admission admission
+
 	holds      holds // its lock is taken last
 	arrivals   arrivals
 	background sync.WaitGroup // flushing after a roll and at intervals

@@ -86,6 +86,9 @@ func openOwned(dir string, opts Options, owner *partition) (*Log, error) {
 	if l.append.tail.segment != nil {
 		l.background.Go(l.makeTailDurable)
 	}
+	if opts.KeyIndex {
+		l.background.Go(l.keepKeyIndex)
+	}
 	if opts.FlushInterval > 0 && owner == nil {
 		l.background.Go(func() { l.flushEvery(opts.FlushInterval) })
 	}

@@ -39,6 +39,26 @@ type Options struct {
 	// MaxMessageBytes is max.message.bytes: the largest batch Append and
 	// AppendBatch take, as stored, with its header. 0 means 1048588.
 	MaxMessageBytes int
+	// MaxDecompressedBytes limits the size of a compressed batch once it is decompressed.
+	// Appends refuse a larger batch, and reads return record.ErrTooLarge for one.
+	// Default, and the most: 256 MiB.
+	MaxDecompressedBytes int64
+	// MaxDecompressedRecordBytes is max.decompressed.message.bytes: Append and AppendBatch
+	// refuse a compressed batch that has a larger record. Default: no limit.
+	MaxDecompressedRecordBytes int
+	// MaxBytes limits the size of the log, as Size counts it. Default: no limit.
+	//
+	// At the limit an append removes the oldest segments that every Hold has passed. If
+	// that is not enough, Append returns ErrFull and AppendContext waits. A log without
+	// holds, or one that is only compacted, removes nothing for this limit. Transaction
+	// markers and replicated batches are always accepted. Segments are sealed at an eighth
+	// of the limit, and FileDeleteDelay defaults to none.
+	MaxBytes int64
+	// KeyIndex keeps an index of keys beside the log, for RecordsByKey, LatestByKey and
+	// KeyAt. A background goroutine builds it. It takes 8 to 10 bytes of disk and up to 2 bytes
+	// of memory per record, and up to 4 MiB of memory for the newest records. You may delete
+	// its files at any time; they are rebuilt. A change applies when the log is next opened.
+	KeyIndex bool
 	// Compression is compression.type for the batches Append encodes. The
 	// zero value is record.None.
 	Compression record.Codec
@@ -77,10 +97,9 @@ type Options struct {
 	// segments while the rest is still at least so large. 0 means unlimited,
 	// as Kafka's -1; -1 is the same.
 	RetentionBytes int64
-	// RetentionTime is retention.ms: ApplyRetention removes segments whose
-	// largest timestamp is older. Kafka's default is 7 days; a log removes
-	// nothing unless ApplyRetention is called, and there 0 means 7 days. A
-	// negative value means forever.
+	// RetentionTime is retention.ms. Segments whose newest record is older are deleted: by
+	// a Dir on its own, by a lone Log when you call ApplyRetention. Default: 7 days.
+	// Forever, or any negative value, keeps all records.
 	RetentionTime time.Duration
 	// RetentionCapsTime has ApplyRetention take a segment with a timestamp in the future
 	// to be as old as its file, by RetentionTime. Otherwise, and with Kafka, it stays
@@ -169,7 +188,50 @@ type Options struct {
 	// FS is where the files live. nil means the file system of the operating
 	// system. It is a seam for tests: package logtest has a file system that
 	// loses power and one that fails.
-	FS vfs.FS
+	FS FS
+
+	retentionUnset bool // RetentionTime was 0; see DirEvents.DefaultRetention
+}
+
+// FS is a file system; see Options.FS. To write one, embed the result of OSFS and
+// replace some methods: OpenFile, Stat, ReadDir, MkdirAll, Rename, Remove, SyncDir, Lock,
+// SetModTime and FreeSpace.
+type FS = vfs.FS
+
+// File is an open file of an FS. Its methods are ReadAt, WriteAt, Close, Name, Stat,
+// Truncate, Sync, Preallocate and Map.
+type File = vfs.File
+
+// Mapping is the result of File.Map. Its methods are Bytes, Flush and Unmap.
+type Mapping = vfs.Mapping
+
+// LockMode says whether FS.Lock takes an exclusive or a shared lock.
+type LockMode = vfs.LockMode
+
+// The modes of FS.Lock.
+const (
+	LockExclusive = vfs.Exclusive
+	LockShared    = vfs.Shared
+)
+
+// OSFS returns the file system of the operating system.
+func OSFS() FS { return vfs.OS }
+
+// Forever as Options.RetentionTime keeps records regardless of their age.
+const Forever time.Duration = -1
+
+// AppOptions returns the settings that suit a log inside an application. Unlike Kafka's
+// defaults, which the zero Options have, they keep records for ever. Segments of 16 MiB
+// let compaction, DeleteBefore and Backup work on small logs.
+func AppOptions() Options {
+	return Options{RetentionTime: Forever, SegmentBytes: 16 << 20, FileDeleteDelay: -1}
+}
+
+// AppDirOptions returns the settings that suit a Dir inside an application: AppOptions for
+// every topic, and maintenance that starts after a second. Entries of Topics inherit
+// nothing, so start each from AppOptions too.
+func AppDirOptions() DirOptions {
+	return DirOptions{Log: AppOptions(), Topics: map[string]Options{}, InitialTaskDelay: time.Second}
 }
 
 // SyncPolicy says what is on disk when an append returns.
@@ -231,6 +293,7 @@ func (o Options) resolve() (Options, error) {
 	setDefault(&o.MaxMessageBytes, defaultMaxMessageBytes)
 	setDefault(&o.MaxOpenSegments, defaultMaxOpenSegments)
 	setDefault(&o.LookupBytes, defaultLookupBytes)
+	o.retentionUnset = o.RetentionTime == 0 || o.retentionUnset && o.RetentionTime == defaultRetentionTime
 	setDefault(&o.RetentionTime, defaultRetentionTime)
 	setDefault(&o.RetentionBytes, -1)
 	setDefault(&o.TimestampBeforeMax, noTimeLimit)
@@ -244,6 +307,10 @@ func (o Options) resolve() (Options, error) {
 			*limit = noTimeLimit
 		}
 	}
+	setDefault(&o.MaxDecompressedBytes, record.DefaultMaxDecompressed)
+	if o.MaxBytes > 0 {
+		setDefault(&o.FileDeleteDelay, -1)
+	}
 	setDefault(&o.FileDeleteDelay, defaultFileDeleteDelay)
 	if o.FS == nil {
 		o.FS = vfs.OS
@@ -255,6 +322,9 @@ func (o Options) resolve() (Options, error) {
 		inRange("SegmentIndexBytes", o.SegmentIndexBytes, minIndexBytes, math.MaxInt32),
 		inRange("IndexIntervalBytes", o.IndexIntervalBytes, 1, math.MaxInt32),
 		inRange("MaxMessageBytes", o.MaxMessageBytes, record.HeaderSize, math.MaxInt32),
+		inRange("MaxDecompressedBytes", o.MaxDecompressedBytes, 1, record.DefaultMaxDecompressed),
+		inRange("MaxDecompressedRecordBytes", o.MaxDecompressedRecordBytes, 0, math.MaxInt32),
+		inRange("MaxBytes", o.MaxBytes, 0, math.MaxInt64),
 		inRange("Compression", o.Compression, record.None, record.Zstd),
 		levelFits(o.Compression, o.CompressionLevel),
 		inRange("TimestampType", o.TimestampType, record.CreateTime, record.LogAppendTime),

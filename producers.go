@@ -1,6 +1,7 @@
 package seglog
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -120,7 +121,7 @@ func (l *Log) EndTransaction(p Producer, result TransactionResult, opts *AppendO
 	marker, err := l.endMarker(p.ID, p.Epoch, result, opts.coordinatorEpoch())
 	var at AppendResult
 	if err == nil {
-		at, err = l.appendAssigned(marker, producerstate.Coordinator, opts)
+		at, err = l.appendAdmitted(context.Background(), false, marker, opts)
 	}
 	if err != nil {
 		return at, fmt.Errorf("%s transaction of producer %d: %w", result, p.ID, err)
@@ -187,7 +188,7 @@ func (l *Log) abortTransactionLocked(producerID int64, opts *AppendOptions) (App
 	if err != nil {
 		return AppendResult{}, err
 	}
-	return l.appendAssignedLocked(marker, producerstate.Coordinator, opts)
+	return l.appendAssignedLocked(marker, opts)
 }
 
 // ExpireProducers forgets the producers that have not written for

@@ -379,7 +379,7 @@ func (l *Log) Read(offset int64, maxBytes int, opts *ReadOptions) (ReadResult, e
 	}
 	r := readers.Get().(*reader)
 	defer readers.Put(r)
-	res, err := l.read(r, offset, maxBytes, opts)
+	res, err := l.read(r, l.orStart(offset), maxBytes, opts)
 	if err != nil {
 		return ReadResult{}, fmt.Errorf("read at offset %d: %w", offset, l.tellDamaged(err))
 	}

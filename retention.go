@@ -227,6 +227,23 @@ func inExcess(excess int64) decider {
 	}
 }
 
+// nearsRetentionTime reports whether ApplyRetention is about to remove a segment by its age.
+func (l *Log) nearsRetentionTime() bool {
+	l.maintain.Lock()
+	defer l.maintain.Unlock()
+	o := l.settings()
+	isOld := l.olderThan(o.RetentionTime-time.Minute, new(RetentionResult))
+	for s := range l.set.Load().from(l.start.Load()) {
+		if old, _ := isOld(s, nil); old && s.End() != 0 { // ApplyRetention reports the error
+			return true
+		}
+		if o.RetentionBytes < 0 { // then this segment stays, and all after it
+			break
+		}
+	}
+	return false
+}
+
 // olderThan notes in res what holds a segment in the future.
 func (l *Log) olderThan(limit time.Duration, res *RetentionResult) decider {
 	now := time.Now().UnixMilli()
@@ -417,7 +434,8 @@ func (l *Log) emptyAndRollLocked(active *segment.Segment) error {
 	return nil
 }
 
-// Size is the number of bytes in the .log files.
+// Size is the number of bytes in the segments of the log. DiskUsage also counts indexes, and
+// the files that a Dir has marked for removal.
 func (l *Log) Size() (int64, error) {
 	if l.closed.Load() {
 		return 0, fmt.Errorf("size: %w", ErrClosed)

@@ -3,7 +3,11 @@ package seglog
 import (
 	"errors"
 	"fmt"
+	"io/fs"
+	"path/filepath"
 
+	"github.com/seglog/seglog/internal/keyindex"
+	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/segment"
 )
 
@@ -78,6 +82,48 @@ func (l *Log) describe(s *segment.Segment) (SegmentInfo, error) {
 		info.LastOffset, err = s.LastOffset(&c)
 	}
 	return info, err
+}
+
+// DiskUsage is the size of all files of a log, in bytes.
+type DiskUsage struct {
+	// Total is the sum of the other fields.
+	Total int64
+	// Records is the size of the .log files, with the space reserved after the last record.
+	Records int64
+	// Removed is the size of removed segments that wait for Options.FileDeleteDelay.
+	Removed int64
+	// KeyIndex is the size of the key index, and Other that of all remaining files.
+	KeyIndex, Other int64
+}
+
+// DiskUsage lists the log's directory. Unlike Size, it includes indexes and the files
+// that are marked for removal.
+func (l *Log) DiskUsage() (u DiskUsage, err error) {
+	entries, err := l.opts.FS.ReadDir(l.dir)
+	if err != nil {
+		return u, fmt.Errorf("disk usage: %w", err)
+	}
+	for _, e := range entries {
+		info, err := l.opts.FS.Stat(filepath.Join(l.dir, e.Name()))
+		if errors.Is(err, fs.ErrNotExist) || e.IsDir() {
+			continue
+		}
+		if err != nil {
+			return u, fmt.Errorf("disk usage: %w", err)
+		}
+		u.Total += info.Size()
+		switch f, _ := layout.ParseFile(e.Name()); {
+		case f.State == layout.Deleted, f.Kind.Segment() && f.Base < l.set.Load().first().Base():
+			u.Removed += info.Size()
+		case f.Kind == layout.Log && f.State == layout.Live:
+			u.Records += info.Size()
+		case keyindex.IsFile(e.Name()):
+			u.KeyIndex += info.Size()
+		default:
+			u.Other += info.Size()
+		}
+	}
+	return u, nil
 }
 
 // Stats are figures of a log at one moment.

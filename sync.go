@@ -186,7 +186,7 @@ func (l *Log) syncTaken(work unsynced) error {
 	}
 	l.durable.Store(work.end)
 	l.durableBytes.Store(work.bytes)
-	l.arrivals.announce()
+	l.advanced()
 	if work.bytes-l.pointBytes >= min(maxPointInterval, l.settings().SegmentBytes/4) {
 		l.pointBytes = work.bytes
 		l.startMovingPoint()
@@ -301,7 +301,9 @@ func (l *Log) WaitDurable(ctx context.Context, offset int64) error {
 		return l.syncTo(offset)
 	}
 	for requested, generation := int64(-1), l.generation.Load(); ; {
-		changed := l.arrivals.enlist()
+		// First wait until the records are appended, then until they are synced.
+		appended := offset <= l.end.Load()
+		w := l.arrivals.offsets.Add(bound{isolation: ReadLogEnd, durable: appended}, offset-1)
 		if now := l.generation.Load(); now != generation { // what was requested may have been cut before
 			requested, generation = -1, now
 		}
@@ -311,16 +313,20 @@ func (l *Log) WaitDurable(ctx context.Context, offset int64) error {
 			requested = min(offset, end)
 			l.requestSync(requested)
 		}
+		if err == errNotYet && appended != (offset <= end) {
+			l.arrivals.offsets.Remove(w)
+			continue
+		}
 		if err == errNotYet {
 			select {
-			case <-changed:
-				l.arrivals.resign()
+			case <-w.C:
+				l.arrivals.offsets.Remove(w)
 				continue
 			case <-ctx.Done():
 				err = context.Cause(ctx)
 			}
 		}
-		l.arrivals.resign()
+		l.arrivals.offsets.Remove(w)
 		return err
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
@@ -26,7 +27,8 @@ const (
 // OffsetForTime returns the first record, by offset, whose timestamp is at or
 // above timestamp (milliseconds since the epoch). found is false when there is
 // none, which is not an error. Records without a timestamp are never found;
-// timestamps need not be in order.
+// timestamps need not be in order. As on a broker, the answer may be a transaction marker:
+// Records can start there, but Get has no record. RecordForTime skips markers.
 //
 // The special timestamps ask for the bounds of the log (found is true, the
 // Timestamp returned is -1) and for the record with the largest timestamp.
@@ -36,11 +38,43 @@ const (
 // interval and one batch, or, where timestamps rise and places are remembered (see
 // Options.LookupBytes), of a bisection.
 func (l *Log) OffsetForTime(timestamp int64) (at TimestampOffset, found bool, err error) {
+	return l.searchTime(timestamp, true)
+}
+
+// RecordForTime returns the first record whose timestamp is at or above timestamp, or with
+// MaxTimestamp the first that has the largest. It skips transaction markers. The caller owns
+// the record.
+func (l *Log) RecordForTime(timestamp int64) (rec Record, found bool, err error) {
+	if timestamp < 0 && timestamp != MaxTimestamp {
+		return rec, false, fmt.Errorf("record for time: %w", &OptionError{
+			Field: "timestamp", Value: fmt.Sprint(timestamp), Want: "0 or above, or MaxTimestamp"})
+	}
+	for tried := NoOffset; ; {
+		at, found, err := l.searchTime(timestamp, false)
+		if err != nil || !found {
+			return Record{}, false, err
+		}
+		rec, err = l.Get(at.Offset)
+		removed := errors.Is(err, ErrNoRecord) || errors.Is(err, ErrOffsetOutOfRange)
+		if !removed || at.Offset == tried {
+			return rec, err == nil, err
+		}
+		tried = at.Offset
+	}
+}
+
+// timeSearch is one look-up by time.
+type timeSearch struct {
+	*reader
+	markers bool // count as records
+}
+
+func (l *Log) searchTime(timestamp int64, markers bool) (at TimestampOffset, found bool, err error) {
 	if l.closed.Load() {
 		return at, false, fmt.Errorf("offset for time: %w", ErrClosed)
 	}
-	r := readers.Get().(*reader)
-	defer readers.Put(r)
+	r := timeSearch{readers.Get().(*reader), markers}
+	defer readers.Put(r.reader)
 	switch {
 	case timestamp == LatestTimestamp:
 		return TimestampOffset{Timestamp: -1, Offset: l.end.Load()}, true, nil
@@ -65,7 +99,7 @@ func (l *Log) OffsetForTime(timestamp int64) (at TimestampOffset, found bool, er
 // publishedAt looks a timestamp up and sees to it that the answer lies below
 // the log end. One beyond it was written a moment ago and is about to be
 // published, or was just truncated; both are done under the append lock.
-func (l *Log) publishedAt(r *reader, timestamp int64) (at TimestampOffset, found bool, err error) {
+func (l *Log) publishedAt(r timeSearch, timestamp int64) (at TimestampOffset, found bool, err error) {
 	for {
 		generation := l.generation.Load()
 		if timestamp == MaxTimestamp {
@@ -91,7 +125,7 @@ func (l *Log) publishedAt(r *reader, timestamp int64) (at TimestampOffset, found
 // firstAt asks the segments in order. Kafka asks only the first whose largest
 // timestamp reaches the target; we go on when that one holds its newest record
 // below the log start.
-func (l *Log) firstAt(r *reader, timestamp int64) (TimestampOffset, bool, error) {
+func (l *Log) firstAt(r timeSearch, timestamp int64) (TimestampOffset, bool, error) {
 	start := l.start.Load()
 	set := l.set.Load()
 	for s := range set.from(start) {
@@ -112,7 +146,7 @@ func (l *Log) firstAt(r *reader, timestamp int64) (TimestampOffset, bool, error)
 	return TimestampOffset{}, false, nil
 }
 
-func (l *Log) firstInSegment(r *reader, s *segment.Segment, timestamp, start int64, b segment.Bound) (TimestampOffset, bool, error) {
+func (l *Log) firstInSegment(r timeSearch, s *segment.Segment, timestamp, start int64, b segment.Bound) (TimestampOffset, bool, error) {
 	var none TimestampOffset
 	if err := l.acquire(s); err != nil {
 		return none, false, err
@@ -143,7 +177,7 @@ func (l *Log) firstInSegment(r *reader, s *segment.Segment, timestamp, start int
 
 // placedAt is the answer if it is among records whose places are known, or can be found
 // out now. Whatever stands in the way, the search in the files says what is wrong.
-func (r *reader) placedAt(s *segment.Segment, timestamp, start int64, b segment.Bound) (at TimestampOffset, found bool) {
+func (r timeSearch) placedAt(s *segment.Segment, timestamp, start int64, b segment.Bound) (at TimestampOffset, found bool) {
 	for last := int64(-1); ; {
 		at, found, unknown := s.TimeAt(&r.it, timestamp, start)
 		if found || unknown <= last { // it was to be remembered, and is not
@@ -154,10 +188,10 @@ func (r *reader) placedAt(s *segment.Segment, timestamp, start int64, b segment.
 	}
 }
 
-// firstInBatch looks in the present batch. Control records count, as in Kafka.
-func (r *reader) firstInBatch(timestamp, start int64) (TimestampOffset, bool, error) {
+// firstInBatch looks in the present batch.
+func (r timeSearch) firstInBatch(timestamp, start int64) (TimestampOffset, bool, error) {
 	b, err := r.scan.Checked()
-	if err != nil {
+	if err != nil || b.IsControl() && !r.markers {
 		return TimestampOffset{}, false, err
 	}
 	if err := r.it.Reset(b); err != nil {
@@ -178,7 +212,7 @@ func (r *reader) firstInBatch(timestamp, start int64) (TimestampOffset, bool, er
 // equals, and in it the first record that carries it. What lies below the log
 // start does not count, so the segment that holds the log start is asked again if
 // its newest record is not to be had.
-func (l *Log) maxTimestamp(r *reader) (TimestampOffset, bool, error) {
+func (l *Log) maxTimestamp(r timeSearch) (TimestampOffset, bool, error) {
 	set := l.set.Load()
 	start := l.start.Load()
 	at, found, err := l.newestOf(r, set, start)
@@ -191,15 +225,16 @@ func (l *Log) maxTimestamp(r *reader) (TimestampOffset, bool, error) {
 	return l.maxTimestamp(r)
 }
 
-func (l *Log) newestOf(r *reader, set *segmentSet, start int64) (TimestampOffset, bool, error) {
+func (l *Log) newestOf(r timeSearch, set *segmentSet, start int64) (TimestampOffset, bool, error) {
 	var newest *segment.Segment
 	largest := int64(-1)
-	for s := range set.from(start) {
-		at, err := l.largestFrom(r, s, start, l.boundOf(set, s))
+	// Newest first: as a rule the older segments then need no closer look.
+	for _, s := range slices.Backward(slices.Collect(set.from(start))) {
+		at, err := l.largestFrom(r, s, start, largest, l.boundOf(set, s))
 		if err != nil {
 			return TimestampOffset{}, false, err
 		}
-		if at > largest {
+		if at >= max(0, largest) {
 			newest, largest = s, at
 		}
 	}
@@ -209,14 +244,15 @@ func (l *Log) newestOf(r *reader, set *segmentSet, start int64) (TimestampOffset
 	return l.firstInSegment(r, newest, largest, start, l.boundOf(set, newest))
 }
 
-// largestFrom is the largest timestamp of the records of s at or above start.
-func (l *Log) largestFrom(r *reader, s *segment.Segment, start int64, behind segment.Bound) (int64, error) {
+// largestFrom is the largest timestamp of the records of s at or above start. If that is
+// below least, it may return any value below least.
+func (l *Log) largestFrom(r timeSearch, s *segment.Segment, start, least int64, behind segment.Bound) (int64, error) {
 	if err := l.acquire(s); err != nil {
 		return -1, err
 	}
 	defer s.Release()
 	at, err := s.LargestTimestamp(&r.scan)
-	if err != nil || at.Offset >= start && s.Base() >= start || at.Timestamp < 0 {
+	if err != nil || at.Timestamp < max(0, least) || at.Offset >= start && s.Base() >= start && !r.skips(s, at.Offset, behind) {
 		return at.Timestamp, err
 	}
 	largest := int64(-1)
@@ -225,7 +261,7 @@ func (l *Log) largestFrom(r *reader, s *segment.Segment, start int64, behind seg
 		if b, err = r.scan.Checked(); err != nil {
 			break
 		}
-		if b.MaxTimestamp() <= largest {
+		if b.MaxTimestamp() <= largest || b.IsControl() && !r.markers {
 			continue
 		}
 		if err = r.it.Reset(b); err != nil {
@@ -242,4 +278,14 @@ func (l *Log) largestFrom(r *reader, s *segment.Segment, start int64, behind seg
 		err = nil
 	}
 	return largest, err
+}
+
+// skips reports whether the batch at offset is a marker that does not count. The search
+// that follows reports any damage.
+func (r timeSearch) skips(s *segment.Segment, offset int64, behind segment.Bound) bool {
+	if r.markers || s.SeekBelow(&r.scan, offset, behind) != nil {
+		return false
+	}
+	b, err := r.scan.Checked()
+	return err == nil && b.IsControl()
 }

@@ -137,6 +137,20 @@ func (c Choice) Due(p Policy) bool {
 	return c.CleanableBytes > 0 && c.FirstDirty < c.FirstUncleanable && (c.Overdue > 0 || c.Ratio() > p.MinDirtyRatio)
 }
 
+// minSealBytes keeps a tiny log from being sealed and rewritten after every few appends.
+const minSealBytes = 64 << 10
+
+// WaitsFor reports whether the log would be due once its active segment is sealed, and no
+// earlier segment holds cleaning back.
+func (c Choice) WaitsFor(active Extent, p Policy, now int64) bool {
+	if active.Size == 0 || c.FirstUncleanable < active.Base || p.MinLag > 0 && active.First > now-p.MinLag.Milliseconds() {
+		return false
+	}
+	c.CleanableBytes += active.Size
+	return active.Size >= minSealBytes && c.Ratio() > p.MinDirtyRatio ||
+		p.MaxLag > 0 && active.First > 0 && active.First < now-p.MaxLag.Milliseconds()
+}
+
 // Dirtiest returns which of the choices that are due has the largest ratio, the first
 // among equals; -1 if none is due. As in Kafka, one that is overdue has no precedence.
 func Dirtiest(choices []Choice, policy func(i int) Policy) int {

@@ -204,7 +204,7 @@ func (c *Consumer) send(ctx context.Context, r *commit) (refused, error) {
 	if len(req.Offsets) == 0 {
 		return failed, nil
 	}
-	err = c.opts.Coordinator.Commit(ctx, req)
+	err = c.explain(c.opts.Coordinator.Commit(ctx, req))
 	var some *offsetslog.PartitionsError
 	if err != nil && !errors.As(err, &some) {
 		c.noteGroupError(err, member)

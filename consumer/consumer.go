@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/offsetslog"
 )
 
@@ -19,6 +21,10 @@ import (
 type Consumer struct {
 	dir  *seglog.Dir
 	opts Options
+
+	local    localStore    // the coordinator, if it is in this process
+	readOnly bool          // another process writes dir
+	caller   atomic.Uint64 // see callOut
 
 	// life ends with Close, and background counts what runs until then.
 	life       context.Context
@@ -32,7 +38,8 @@ type Consumer struct {
 	lastPoll atomic.Int64 // nanoseconds since began, or polling
 	began    time.Time
 
-	errorDue bool // an error was held back for records, and comes next; of who holds turn
+	refreshAt time.Time // of a read-only Dir; guarded by turn
+	errorDue  bool      // an error was held back for records, and comes next; of who holds turn
 
 	mu struct {
 		sync.Mutex
@@ -48,6 +55,8 @@ type Consumer struct {
 		autoCommit time.Time    // when the next is due
 		locateAt   time.Time    // when to ask again for committed offsets
 		group      membership
+
+		releaseOffsets func() // see holdOffsetsLocked
 	}
 }
 
@@ -88,6 +97,8 @@ func New(dir *seglog.Dir, opts Options) (*Consumer, error) {
 		dir: dir, opts: opts, began: time.Now(),
 		turn: make(chan struct{}, 1), sending: make(chan struct{}, 1), wake: make(chan struct{}, 1),
 	}
+	c.local, _ = opts.Coordinator.(localStore)
+	c.readOnly = dir != nil && dir.TopicOptions("").ReadOnly
 	c.life, c.end = context.WithCancel(context.Background())
 	c.mu.autoCommit = c.began.Add(opts.AutoCommitInterval)
 	c.mu.assigned = map[offsetslog.TopicPartition]*partition{}
@@ -105,10 +116,14 @@ func (c *Consumer) wakeUp() {
 
 // Subscribe makes the consumer a member of its group, which assigns it partitions of
 // these topics within Poll. It replaces an earlier subscription. A topic need not be
-// there yet: see Options.TopicRefresh.
+// there yet: see Options.TopicRefresh. A name that no topic can have is refused with
+// offsetslog.ErrInvalidTopic.
 func (c *Consumer) Subscribe(topics ...string) error {
 	if len(topics) == 0 {
 		return &seglog.OptionError{Field: "topics", Value: "none", Want: "at least one; Unsubscribe ends a subscription"}
+	}
+	if err := checkTopics(topics); err != nil {
+		return err
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -127,11 +142,33 @@ func (c *Consumer) Subscribe(topics ...string) error {
 	return nil
 }
 
+// maxSubscription bounds the names that one member subscribes to. The subscriptions of all
+// members are stored in one record.
+const maxSubscription = 512 << 10
+
+func checkTopics(topics []string) error {
+	size := 0
+	for _, topic := range topics {
+		if layout.CheckTopic(topic) != nil {
+			return fmt.Errorf("%w: %w", offsetslog.ErrInvalidTopic, &seglog.OptionError{
+				Field: "topic", Value: fmt.Sprintf("%.40q (%d bytes)", topic, len(topic)),
+				Want: "1 to 249 ASCII letters, digits, dots, dashes and underscores"})
+		}
+		size += 2 + len(topic)
+	}
+	if size > maxSubscription {
+		return &seglog.OptionError{Field: "topics", Value: fmt.Sprintf("%d bytes of names", size),
+			Want: fmt.Sprintf("at most %d; use several groups, or Assign", maxSubscription)}
+	}
+	return nil
+}
+
 // Assign gives the consumer these partitions, and no others, without the help of a group;
 // nothing keeps another from reading them, too. Those it had before go on where they
 // are, and those that go are committed first, unless Options.ManualCommit is set; a failure
 // of that is told to Events.CommitFailed. The error is ErrMode, ErrClosed or that of ctx,
-// and then nothing has changed.
+// and then nothing has changed. The commits of the group do not expire while the consumer
+// has partitions.
 func (c *Consumer) Assign(ctx context.Context, partitions ...offsetslog.TopicPartition) error {
 	going := map[*partition]bool{}
 	c.mu.Lock()
@@ -143,10 +180,11 @@ func (c *Consumer) Assign(ctx context.Context, partitions ...offsetslog.TopicPar
 		c.mu.Unlock()
 		return ErrMode
 	}
-	for tp, p := range c.mu.assigned {
-		if !slices.Contains(partitions, tp) {
-			going[p] = true
-		}
+	for _, p := range c.mu.assigned {
+		going[p] = true
+	}
+	for _, tp := range partitions {
+		delete(going, c.mu.assigned[tp])
 	}
 	c.mu.Unlock()
 	c.commitFailed(c.commitGoing(ctx, going))
@@ -156,9 +194,8 @@ func (c *Consumer) Assign(ctx context.Context, partitions ...offsetslog.TopicPar
 	defer c.give(c.sending)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for p := range going {
-		c.dropLocked(p)
-	}
+	c.dropLocked(going)
+	c.holdOffsetsLocked(len(partitions) > 0 && !c.mu.closed)
 	for _, tp := range partitions {
 		c.addLocked(tp)
 	}
@@ -190,18 +227,20 @@ func (c *Consumer) addLocked(tp offsetslog.TopicPartition) {
 	c.mu.locateAt = time.Time{}
 }
 
-// dropLocked ends an assignment. Who calls it holds sending, so that no commit of it
-// is under way.
-func (c *Consumer) dropLocked(p *partition) {
-	if c.mu.assigned[p.TopicPartition] != p {
-		return
-	}
-	delete(c.mu.assigned, p.TopicPartition)
-	c.mu.order = slices.DeleteFunc(c.mu.order, func(o *partition) bool { return o == p })
-	c.mu.retired = append(c.mu.retired, &p.reader)
-	p.seeks++
-	if p.safe != nil {
-		p.safe.Reset(0)
+// dropLocked ends assignments. The caller holds sending, so that no commit of them is
+// under way.
+func (c *Consumer) dropLocked(going map[*partition]bool) {
+	c.mu.order = slices.DeleteFunc(c.mu.order, func(p *partition) bool { return going[p] })
+	for p := range going {
+		if c.mu.assigned[p.TopicPartition] != p {
+			continue
+		}
+		delete(c.mu.assigned, p.TopicPartition)
+		c.mu.retired = append(c.mu.retired, &p.reader)
+		p.seeks++
+		if p.safe != nil {
+			p.safe.Reset(0)
+		}
 	}
 }
 
@@ -220,6 +259,9 @@ func (c *Consumer) give(turn chan struct{}) { <-turn }
 // Unsubscribe gives up all partitions, after a commit unless Options.ManualCommit is
 // set, and leaves the group. It waits for a Poll under way to end; see Poll.
 func (c *Consumer) Unsubscribe(ctx context.Context) error {
+	if c.within() {
+		return errWithin
+	}
 	if err := c.take(ctx, c.turn); err != nil {
 		return err
 	}
@@ -239,14 +281,20 @@ func (c *Consumer) Unsubscribe(ctx context.Context) error {
 
 // Close commits what was consumed, unless Options.ManualCommit is set, tells the
 // Listener, and leaves the group, unless it is a static member. A Poll that waits ends
-// with ErrClosed. It must not be called within Poll, from a Listener or the loop of
-// Records. The error is that of the commit: everything is closed all the same. Close
-// again does nothing.
+// with ErrClosed. The error is that of the commit: everything is closed all the same.
+// Close again does nothing.
+//
+// Called from a Listener or within the loop of Records, it returns ErrConcurrent and closes
+// nothing. From another goroutine it waits for them.
 func (c *Consumer) Close() error {
 	c.mu.Lock()
 	if c.mu.closed {
 		c.mu.Unlock()
 		return nil
+	}
+	if c.within() {
+		c.mu.Unlock()
+		return errWithin
 	}
 	c.mu.closed = true
 	c.mu.Unlock()
@@ -388,5 +436,6 @@ func (c *Consumer) wait(ctx context.Context, d time.Duration) error {
 // is refused for a rebalance is not the same afterwards.
 func retriable(err error) bool {
 	var e offsetslog.Error
-	return errors.As(err, &e) && e.Retriable() && e != offsetslog.ErrRebalancing
+	return errors.As(err, &e) && e.Retriable() && e != offsetslog.ErrRebalancing &&
+		!errors.Is(err, ErrStoreClosed) && !errors.Is(err, seglog.ErrClosed)
 }

@@ -1,12 +1,13 @@
 // Package consumer reads the partitions of a seglog.Dir as a Kafka consumer reads those of
 // a broker: alone or in a group, and committing how far it has come.
 //
-//	c, err := consumer.New(dir, consumer.Options{Group: "billing", Coordinator: store, OffsetReset: consumer.Earliest})
+//	c, err := consumer.New(dir, consumer.AppOptions("billing", store))
 //	err = c.Subscribe("orders")
 //	for rec, err := range c.Records(ctx) { ... }
 //	err = c.Close()
 //
-// The coordinator is an offsetslog.Store in the same process, mostly in the same Dir.
+// The coordinator is an offsetslog.Store in the same process, mostly in the same Dir. Queue
+// adds retries and dead letters.
 //
 // # What is committed
 //

@@ -12,6 +12,8 @@ import (
 var (
 	// ErrClosed: the consumer was closed.
 	ErrClosed = errors.New("consumer is closed")
+	// ErrStoreClosed: the offsetslog.Store was closed before the consumer.
+	ErrStoreClosed = errors.New("the store of the group is closed; close consumers before their store")
 	// ErrConcurrent: another Poll, or the loop of Records, is under way.
 	ErrConcurrent = errors.New("another poll is under way")
 	// ErrNoGroup: it takes a group, and the consumer has none.

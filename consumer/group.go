@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 	"time"
 
@@ -176,6 +177,7 @@ func (c *Consumer) adopt(partitions []offsetslog.TopicPartition) {
 	}
 	c.mu.Unlock()
 	if f := c.opts.Listener.Assigned; f != nil {
+		defer c.callOut()()
 		f(sorted(slices.Values(partitions)))
 	}
 }
@@ -202,6 +204,7 @@ func (c *Consumer) giveUp(ctx context.Context) error {
 		lost = c.mu.group.lost // as the commit may have told
 		c.mu.Unlock()
 	}
+	defer c.callOut()()
 	l, all := c.opts.Listener, c.Assignment()
 	switch {
 	case !subscribed:
@@ -213,9 +216,7 @@ func (c *Consumer) giveUp(ctx context.Context) error {
 	err = errors.Join(err, c.drain(ctx)) // what a listener, too, has committed without waiting
 	c.sending <- struct{}{}
 	c.mu.Lock()
-	for p := range going {
-		c.dropLocked(p)
-	}
+	c.dropLocked(going)
 	c.mu.Unlock()
 	c.give(c.sending)
 	c.closeRetired()
@@ -240,6 +241,7 @@ func (c *Consumer) join(ctx context.Context) {
 func (c *Consumer) tryJoin(ctx context.Context) error {
 	for {
 		r, partitions, err := c.joinOnce(ctx)
+		err = c.explain(err)
 		c.mu.Lock()
 		g := &c.mu.group
 		switch {
@@ -252,7 +254,7 @@ func (c *Consumer) tryJoin(ctx context.Context) error {
 			g.member = stranger
 		case errors.Is(err, offsetslog.ErrIllegalGeneration), errors.Is(err, offsetslog.ErrRebalancing):
 			g.member.Generation = -1
-		case !retriable(err):
+		case !retriable(err), storageFault(err):
 			c.mu.Unlock()
 			return err
 		}
@@ -266,6 +268,14 @@ func (c *Consumer) tryJoin(ctx context.Context) error {
 	}
 }
 
+// storageFault reports whether the coordinator's log is the cause of err. Retrying in silence
+// would hide what only an operator can mend.
+func storageFault(err error) bool {
+	var file *fs.PathError
+	return errors.As(err, &file) || errors.Is(err, seglog.ErrNoSpace) || errors.Is(err, seglog.ErrFull) ||
+		errors.Is(err, seglog.ErrFailed) || errors.Is(err, seglog.ErrCorrupt) || errors.Is(err, seglog.ErrReadOnly)
+}
+
 // joinOnce is JoinGroup and SyncGroup, with the work of a leader between them.
 func (c *Consumer) joinOnce(ctx context.Context) (r offsetslog.JoinResult, partitions []offsetslog.TopicPartition, err error) {
 	c.mu.Lock()
@@ -274,6 +284,9 @@ func (c *Consumer) joinOnce(ctx context.Context) (r offsetslog.JoinResult, parti
 	req := offsetslog.JoinRequest{
 		Group: c.opts.Group, MemberID: id, InstanceID: c.opts.InstanceID, ClientID: c.opts.ClientID,
 		SessionTimeout: c.opts.SessionTimeout, RebalanceTimeout: c.opts.MaxPollInterval,
+	}
+	if c.local != nil {
+		req.ClientHost = offsetslog.InProcess
 	}
 	subscription := offsetslog.Subscription{Topics: topics, Generation: -1}.AppendTo(nil)
 	for _, a := range c.opts.Assignors {
@@ -289,6 +302,11 @@ func (c *Consumer) joinOnce(ctx context.Context) (r offsetslog.JoinResult, parti
 	var counts map[string]int32
 	if r.IsLeader() {
 		all := partitionCounts(c.dir)
+		// A member whose subscription cannot be read gets nothing, and the others go on.
+		r.Members = slices.DeleteFunc(r.Members, func(m offsetslog.JoinedMember) bool {
+			_, err := offsetslog.ParseSubscription(m.Metadata)
+			return err != nil
+		})
 		if !r.SkipAssignment {
 			if sync.Assignments, err = r.Assign(c.assignor(r.Protocol), all); err != nil {
 				return r, nil, err
@@ -329,7 +347,7 @@ func countsOfGroup(members []offsetslog.JoinedMember, all map[string]int32) map[
 	for _, m := range members {
 		s, err := offsetslog.ParseSubscription(m.Metadata)
 		if err != nil {
-			continue // Assign has said so
+			continue // it gets no partitions
 		}
 		for _, topic := range s.Topics {
 			counts[topic] = all[topic]
@@ -410,6 +428,7 @@ func (c *Consumer) leave(ctx context.Context) error {
 	m := g.member
 	g.silenceLocked()
 	*g = membership{member: stranger}
+	c.holdOffsetsLocked(false)
 	c.mu.Unlock()
 	if m.ID != "" && m.InstanceID == "" {
 		_ = c.opts.Coordinator.LeaveGroup(ctx, c.opts.Group, m)

@@ -142,6 +142,9 @@ type Options struct {
 	// TopicRefresh is metadata.max.age.ms: how often the leader of a group looks for new
 	// partitions. 0 means 5 minutes.
 	TopicRefresh time.Duration
+	// RefreshInterval is how often a consumer of a read-only Dir looks for new records.
+	// Default: 100 milliseconds.
+	RefreshInterval time.Duration
 	// Assignors is partition.assignment.strategy, the best first. nil means range and
 	// round-robin.
 	Assignors []Assignor
@@ -176,6 +179,7 @@ func (o Options) complete() (Options, error) {
 		{&o.SessionTimeout, "SessionTimeout", 45 * time.Second},
 		{&o.HeartbeatInterval, "HeartbeatInterval", 3 * time.Second},
 		{&o.RetryBackoff, "RetryBackoff", 100 * time.Millisecond},
+		{&o.RefreshInterval, "RefreshInterval", 100 * time.Millisecond},
 		{&o.APITimeout, "APITimeout", time.Minute},
 		{&o.TopicRefresh, "TopicRefresh", 5 * time.Minute},
 	} {

@@ -104,7 +104,7 @@ type Record struct {
 func (r *Record) Complete() error { return r.complete(r.Offset) }
 
 // Records yields the records that Poll would return, one by one, without end: it waits
-// for more until ctx ends. The loop must not call Poll or Close; CommitSync in it commits
+// for more until ctx ends. In the loop, Poll and Close return ErrConcurrent; CommitSync commits
 // up to the present record, which is not among them. A record counts as done when the
 // next one is asked for. Who leaves the loop at a record will get it again, unless
 // Options.MaxInFlight is set: then it counts as delivered, and has to be completed.
@@ -118,6 +118,7 @@ func (c *Consumer) Records(ctx context.Context) iter.Seq2[Record, error] {
 			return
 		}
 		defer c.exit()
+		defer c.callOut()()
 		for {
 			fetched, err := c.poll(ctx)
 			for i := 0; i < len(fetched) && err == nil; i++ {
@@ -202,6 +203,9 @@ func (c *Consumer) poll(ctx context.Context) ([]fetched, error) {
 	defer c.touch()
 	for {
 		if err := c.mayPoll(ctx); err != nil {
+			return nil, err
+		}
+		if err := c.refreshDue(); err != nil {
 			return nil, err
 		}
 		if err := c.updateGroup(ctx); err != nil {
@@ -413,6 +417,9 @@ func (c *Consumer) dueLocked() time.Duration {
 	}
 	if !c.opts.ManualCommit && len(c.mu.assigned) > 0 {
 		sooner(c.mu.autoCommit)
+	}
+	if c.readOnly {
+		sooner(c.refreshAt)
 	}
 	if c.mu.group.counts != nil {
 		sooner(c.mu.group.refreshAt)

@@ -99,7 +99,7 @@ func (c *Consumer) Committed(ctx context.Context, partitions ...offsetslog.Topic
 		for _, f := range fetched {
 			err = errors.Join(err, f.Err)
 		}
-		if err == nil || !retriable(err) {
+		if !retriable(err) || storageFault(err) {
 			return fetched, err
 		}
 		if err := c.wait(ctx, c.opts.RetryBackoff); err != nil {
@@ -109,7 +109,8 @@ func (c *Consumer) Committed(ctx context.Context, partitions ...offsetslog.Topic
 }
 
 func (c *Consumer) fetch(ctx context.Context, partitions []offsetslog.TopicPartition) ([]offsetslog.Fetched, error) {
-	return c.opts.Coordinator.Fetch(ctx, offsetslog.FetchRequest{Group: c.opts.Group, Partitions: partitions, RequireStable: true})
+	fetched, err := c.opts.Coordinator.Fetch(ctx, offsetslog.FetchRequest{Group: c.opts.Group, Partitions: partitions, RequireStable: true})
+	return fetched, c.explain(err)
 }
 
 // Lag is how many offsets lie between the position of a partition, or the start of its log
@@ -168,7 +169,7 @@ func (c *Consumer) locate(ctx context.Context, only ...offsetslog.TopicPartition
 
 // later notes when to try again, if there is any use in it.
 func (c *Consumer) later(err error) error {
-	if !retriable(err) {
+	if !retriable(err) || storageFault(err) {
 		return err
 	}
 	c.mu.Lock()

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"slices"
 	"sync"
 	"time"
 )
@@ -189,8 +188,7 @@ func (s *SafePosition) register(g Generation, offsets []int64, next int64) (<-ch
 // again; an *UnknownOffsetError, that it was never registered, as far as that is still
 // known: below the position everything counts as finished.
 //
-// It costs a binary search among the records in flight; the position moves over each
-// record once.
+// It takes constant time if the offsets have no gaps, and logarithmic time at worst.
 func (s *SafePosition) Complete(g Generation, offset int64) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -200,7 +198,8 @@ func (s *SafePosition) Complete(g Generation, offset int64) error {
 	if offset >= s.mu.start && offset < s.positionLocked() {
 		return nil
 	}
-	i, found := slices.BinarySearch(s.mu.offsets[s.mu.head:], offset)
+	offsets := s.mu.offsets[s.mu.head:]
+	i, found := find(len(offsets), func(i int) int64 { return offsets[i] }, offset)
 	if !found {
 		return &UnknownOffsetError{offset}
 	}
@@ -209,6 +208,34 @@ func (s *SafePosition) Complete(g Generation, offset int64) error {
 		s.advanceLocked()
 	}
 	return nil
+}
+
+// find searches n rising offsets. It guesses the place from the values, because each step of
+// a bisection misses the cache when millions are in flight. Every third step bisects, which
+// bounds the cost where gaps are uneven.
+func find(n int, at func(int) int64, offset int64) (int, bool) {
+	for low, high, step := 0, n-1, 1; low <= high; step++ {
+		first, last := at(low), at(high)
+		if offset < first || offset > last {
+			break
+		}
+		if last-first == int64(high-low) {
+			return low + int(offset-first), true
+		}
+		i := low + (high-low)/2
+		if step%3 != 0 {
+			i = low + int(float64(uint64(offset-first))/float64(uint64(last-first))*float64(high-low))
+		}
+		switch found := at(i); {
+		case found == offset:
+			return i, true
+		case found < offset:
+			low = i + 1
+		default:
+			high = i - 1
+		}
+	}
+	return 0, false
 }
 
 // advanceLocked moves head to the oldest record that is not finished.

@@ -26,6 +26,7 @@ type Expired struct {
 // One with an expire timestamp expires then, and none while a transaction that has not
 // ended has committed one there. Of a group that is rebalancing nothing expires, nor of
 // one of another protocol type than consumers that has members. A share group never expires.
+// Nor does a group under HoldOffsets.
 // (ClassicGroup.offsetExpirationCondition, OffsetMetadataManager.cleanupExpiredOffsets)
 func (s *Store) Expire(ctx context.Context) (Expired, error) {
 	var all Expired
@@ -95,7 +96,7 @@ func (p *partition) findExpired(e *encoder, ids []string, now int64) Expired {
 
 func (p *partition) findExpiredLocked(e *encoder, ids []string, now int64) (n Expired) {
 	for _, id := range ids {
-		if g := p.mu.groups[id]; g != nil {
+		if g := p.mu.groups[id]; g != nil && p.mu.held[id] == 0 {
 			n.add(g.expire(e, now, p.store.opts.Retention))
 		}
 	}

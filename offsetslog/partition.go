@@ -37,6 +37,7 @@ type partition struct {
 		damaged     int
 		problems    []error
 		closed      bool
+		held        map[string]int // see HoldOffsets
 	}
 }
 
@@ -52,7 +53,7 @@ type change struct {
 
 func newPartition(s *Store, n int32, exists bool) *partition {
 	p := &partition{store: s, n: n, sequences: map[int64]sequence{}}
-	p.mu.state = newState()
+	p.mu.state, p.mu.held = newState(), map[string]int{}
 	p.loaded.Store(!exists && !s.opts.Elsewhere) // nothing to load
 	return p
 }

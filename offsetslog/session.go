@@ -47,6 +47,7 @@ func (p *partition) beginSession(g *group, m *member) {
 func (p *partition) beginSessionsLocked() {
 	for _, g := range p.mu.groups {
 		if g.classic != nil {
+			p.dropInProcess(g)
 			for _, m := range g.classic.members {
 				p.beginSession(g, m)
 			}

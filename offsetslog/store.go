@@ -133,7 +133,8 @@ func Configure(opts seglog.DirOptions) seglog.DirOptions {
 	topic := opts.Log
 	topic.CleanupPolicy = seglog.CleanupCompact
 	topic.SegmentBytes = 100 << 20
-	topic.Compression = 0
+	topic.Compression, topic.CompressionLevel = 0, 0
+	topic.MaxBytes, topic.KeyIndex = 0, false
 	topics := make(map[string]seglog.Options, len(opts.Topics)+1)
 	for name, o := range opts.Topics {
 		topics[name] = o

@@ -174,7 +174,7 @@ func (b *Builder) AppendAt(offset int64, r Record) error {
 	offsetDelta, timestampDelta := int32(offset-b.opts.BaseOffset), r.Timestamp-base
 
 	body := sizeBody(offsetDelta, timestampDelta, &r)
-	if int64(len(b.buf))+body > maxBatch {
+	if int64(len(b.buf))+body > MaxBatchBytes {
 		return b.recordFault(ErrTooLarge, "length", fmt.Sprint(body))
 	}
 	b.buf = appendRecord(slices.Grow(b.buf, int(body)+maxVarint), int32(body), offsetDelta, timestampDelta, &r)
@@ -185,9 +185,9 @@ func (b *Builder) AppendAt(offset int64, r Record) error {
 	return nil
 }
 
-// maxBatch is the largest batch there can be, less room for the overhead of a
+// MaxBatchBytes is the largest batch there can be, less room for the overhead of a
 // codec that cannot compress it.
-const maxBatch = math.MaxInt32 - LogOverhead - 1<<24
+const MaxBatchBytes = math.MaxInt32 - LogOverhead - 1<<24
 
 // appendRecord encodes r, whose body takes size bytes, in one pass. dst has
 // room, so none of the appends moves it.

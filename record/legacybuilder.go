@@ -48,7 +48,7 @@ func (l *LegacyBuilder) AppendAt(offset int64, r Record) error {
 	switch {
 	case l.count > 0 && offset <= l.last:
 		return l.fault(ErrInvalid, "offset", fmt.Sprintf("%d is not above %d", offset, l.last))
-	case int64(len(l.inner))+int64(len(r.Key))+int64(len(r.Value)) > maxBatch:
+	case int64(len(l.inner))+int64(len(r.Key))+int64(len(r.Value)) > MaxBatchBytes:
 		return l.fault(ErrTooLarge, "length", fmt.Sprint(len(r.Key)+len(r.Value)))
 	}
 	if l.count == 0 {

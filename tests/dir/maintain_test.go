@@ -284,7 +284,9 @@ func TestAPartitionThatCouldNotBeOpenedIsMaintainedLater(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				disk := logtest.NewDisk(logtest.DiskOptions{})
 				opts.FS = disk.FS()
-				d := testkit.OpenDir(t, "logs", opts)
+				manual := opts
+				manual.ManualMaintenance = true // or Close does the work
+				d := testkit.OpenDir(t, "logs", manual)
 				l := testkit.Create(t, d, "topic", 0)
 				for range 5 {
 					testkit.AppendEach(t, l, keyed(aged(3, 2*time.Hour))...)

@@ -1,0 +1,340 @@
+package seglog
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"sync"
+	"time"
+
+	"github.com/seglog/seglog/internal/keyindex"
+	"github.com/seglog/seglog/record"
+	"github.com/seglog/seglog/segment"
+)
+
+// This file decides whether an append may happen now: its condition must hold, and the
+// log must have room.
+
+var (
+	// ErrConflict means that AppendOptions.If does not hold. Nothing was appended. See
+	// ConflictError.
+	ErrConflict = errors.New("conflict")
+	// ErrFull means that the log has reached Options.MaxBytes. Nothing was appended.
+	ErrFull = errors.New("log is full")
+)
+
+// NoOffset is the offset of the last record of a key that has none.
+const NoOffset int64 = -1
+
+// A Condition must hold for an append to happen; see AppendOptions.If. The check and
+// the append are one atomic step. The zero value always holds.
+type Condition struct {
+	onEnd, onKey bool
+	key          string
+	offset       int64
+}
+
+// EndsAt holds if the log end is offset, so that the first new record gets that offset.
+func EndsAt(offset int64) Condition { return Condition{onEnd: true, offset: offset} }
+
+// KeyAt holds if the last record with key is at offset. With NoOffset it holds if the log
+// has no record with key. Tombstones count. So do all records from the oldest open
+// transaction on; aborted records before it do not.
+//
+// Set Options.KeyIndex, or each check reads the log back to the key's last record.
+func KeyAt(key []byte, offset int64) Condition {
+	return Condition{onKey: true, key: string(key), offset: offset}
+}
+
+// ConflictError says what a Condition found. It matches ErrConflict.
+type ConflictError struct {
+	// Key is that of KeyAt, or nil for EndsAt.
+	Key []byte
+	// Expected is the offset of the condition. Actual is the log end, or the offset of
+	// the key's last record, or NoOffset.
+	Expected, Actual int64
+}
+
+func (e *ConflictError) Error() string {
+	switch {
+	case e.Key == nil:
+		return fmt.Sprintf("%v: the log ends at offset %d, expected %d", ErrConflict, e.Actual, e.Expected)
+	case e.Actual == NoOffset:
+		return fmt.Sprintf("%v: key %.64q has no record, expected one at offset %d", ErrConflict, e.Key, e.Expected)
+	case e.Expected == NoOffset:
+		return fmt.Sprintf("%v: key %.64q has a record at offset %d, expected none", ErrConflict, e.Key, e.Actual)
+	}
+	return fmt.Sprintf("%v: the last record of key %.64q is at offset %d, expected %d", ErrConflict, e.Key, e.Actual, e.Expected)
+}
+
+// Unwrap returns ErrConflict.
+func (e *ConflictError) Unwrap() error { return ErrConflict }
+
+// admission is what a log needs to admit appends.
+type admission struct {
+	// These belong to the check that is atomic with an append, so the append lock guards them.
+	watches     keyindex.Watches
+	lookedUp    *keyLookup  // for the append under way
+	counted     *segmentSet // the set that sealedBytes is about
+	sealedBytes int64
+
+	// queue lets one writer at a time wait for room, so that a reader's step wakes one.
+	queue     chan struct{}
+	makeQueue sync.Once
+}
+
+// keyLookup is the last offset of a key, and what tells whether it still is.
+type keyLookup struct {
+	offset, generation, changes int64
+	watch                       *keyindex.Watch
+}
+
+// appendAdmitted writes a batch at the log end, or finds that it is there. It
+// waits for room only if wait is set.
+func (l *Log) appendAdmitted(ctx context.Context, wait bool, b record.Batch, opts *AppendOptions) (at AppendResult, err error) {
+	if err := l.fits(b); err != nil {
+		return at, err
+	}
+	for {
+		if opts != nil && opts.If.onKey {
+			at, err = l.appendIfKey(ctx, b, opts)
+		} else {
+			l.append.Lock()
+			at, err = l.appendAssignedLocked(b, opts)
+			l.append.Unlock()
+		}
+		switch {
+		case err == nil:
+			l.tellReplicaChanged()
+			return at, l.finishAppend(at.LastOffset, opts)
+		case errors.Is(err, errStale), errors.Is(err, ErrTruncated): // look the key up again
+			err = nil
+		case l.freedSpaceFor(err):
+			err = nil
+		case errors.Is(err, ErrFull) && wait:
+			err = l.WaitForRoom(ctx, b.Size())
+		case errors.Is(err, ErrFull):
+			err = l.makeRoom(ctx, b.Size())
+		}
+		if err != nil {
+			return AppendResult{}, err
+		}
+	}
+}
+
+// appendIfKey looks the key up while other appends go on, and watches what they write.
+func (l *Log) appendIfKey(ctx context.Context, b record.Batch, opts *AppendOptions) (AppendResult, error) {
+	a, key := &l.admission, []byte(opts.If.key)
+	l.append.Lock()
+	watch, stable, end := a.watches.Add(opts.If.key), l.lastStable(), l.end.Load()
+	k := keyLookup{NoOffset, l.generation.Load(), watch.Changes, watch}
+	l.append.Unlock()
+
+	last, found, err := l.lastOfKey(ctx, key, stable, end, ReadLogEnd)
+	if err == nil && !found {
+		last, found, err = l.lastOfKey(ctx, key, 0, stable, ReadCommitted)
+	}
+	if found {
+		k.offset = last.Offset
+	}
+
+	l.append.Lock()
+	defer l.append.Unlock()
+	a.watches.Remove(watch)
+	if err != nil {
+		return AppendResult{}, err
+	}
+	a.lookedUp = &k
+	return l.appendAssignedLocked(b, opts)
+}
+
+// admitLocked refuses a batch whose condition fails or that has no room.
+func (l *Log) admitLocked(b record.Batch, opts *AppendOptions) error {
+	if b.IsControl() { // readers may need the marker before they can make room
+		return opts.unconditional()
+	}
+	if opts != nil {
+		if err := l.meetsLocked(&opts.If); err != nil {
+			return err
+		}
+	}
+	limit := l.settings().MaxBytes
+	if limit == 0 {
+		return nil
+	}
+	if _, err := l.roomLocked(b.Size()); err != nil {
+		return err
+	}
+	if l.set.Load().active.End() > limit/8 { // room is freed a segment at a time
+		return l.rollLocked(l.end.Load())
+	}
+	return nil
+}
+
+func (l *Log) meetsLocked(c *Condition) error {
+	if end := l.end.Load(); c.onEnd && end != c.offset {
+		return &ConflictError{Expected: c.offset, Actual: end}
+	}
+	if !c.onKey {
+		return nil
+	}
+	k := l.admission.lookedUp
+	changed := k.watch.Changes != k.changes
+	if changed {
+		k.offset = k.watch.Last
+	}
+	if k.generation != l.generation.Load() || changed && k.offset < 0 {
+		return errStale
+	}
+	if k.offset != c.offset {
+		return &ConflictError{Key: []byte(c.key), Expected: c.offset, Actual: k.offset}
+	}
+	return nil
+}
+
+// tooLarge refuses a batch and names the option that sets the limit.
+func tooLarge(size, limit int64, option string) error {
+	return fmt.Errorf("%w (Options.%s)", &SizeError{ErrMessageTooLarge, int(min(size, math.MaxInt)), int(limit)}, option)
+}
+
+// recordsFit refuses records that are too large, before any of them is copied.
+func (o *Options) recordsFit(records []Record, now int64) error {
+	size, limit, option := int64(record.HeaderSize), int64(o.MaxMessageBytes), "MaxMessageBytes"
+	if o.Compression != record.None {
+		size, limit, option = 0, o.MaxDecompressedBytes, "MaxDecompressedBytes"
+	}
+	limit = min(limit, record.MaxBatchBytes)
+	most := size // cheaper than the exact size
+	for i := range records {
+		r := &records[i]
+		most += int64(len(r.Key)) + int64(len(r.Value)) + maxRecordOverhead
+		for _, h := range r.Headers {
+			most += int64(len(h.Key)) + int64(len(h.Value)) + maxRecordOverhead
+		}
+	}
+	if most <= limit {
+		return nil
+	}
+	for i, r := range records {
+		size += int64(uint(record.RecordSize(r, int32(i), cmp.Or(r.Timestamp, now)-cmp.Or(records[0].Timestamp, now))))
+	}
+	if size > limit {
+		return tooLarge(size, limit, option)
+	}
+	return nil
+}
+
+func (o *Options) recordFits(codec record.Codec, r *Record) error {
+	if codec == record.None {
+		return nil
+	}
+	return o.compressedRecordFits(r)
+}
+
+func (o *Options) compressedRecordFits(r *Record) error {
+	if limit := o.MaxDecompressedRecordBytes; limit > 0 && record.RecordSize(*r, 0, 0) > limit {
+		return tooLarge(int64(record.RecordSize(*r, 0, 0)), int64(limit), "MaxDecompressedRecordBytes")
+	}
+	return nil
+}
+
+// maxRecordOverhead is the most that the lengths, deltas and attributes of a record take.
+const maxRecordOverhead = 36
+
+// roomLocked returns the size of the log, and ErrFull if n more bytes exceed MaxBytes.
+func (l *Log) roomLocked(n int) (size int64, err error) {
+	a, set, limit := &l.admission, l.set.Load(), l.settings().MaxBytes
+	if a.counted != set {
+		if size, err = l.size(); err != nil {
+			return 0, err
+		}
+		a.counted, a.sealedBytes = set, size-set.active.End()
+	}
+	switch size = a.sealedBytes + set.active.End(); {
+	case limit == 0 || int64(n) <= limit-size:
+		return size, nil
+	case int64(n) > limit:
+		return size, tooLarge(int64(n), limit, "MaxBytes")
+	}
+	return size, fmt.Errorf("%w: it has %d bytes, the batch %d, and Options.MaxBytes is %d; advance every Hold or call DeleteBefore", ErrFull, size, n, limit)
+}
+
+// makeRoom removes segments that all holds have passed, until n more bytes fit.
+func (l *Log) makeRoom(ctx context.Context, n int) error {
+	for progress := true; ; {
+		l.append.Lock()
+		size, set, err := int64(0), l.set.Load(), l.writableLocked()
+		if err == nil {
+			size, err = l.roomLocked(n)
+		}
+		l.append.Unlock()
+		if !errors.Is(err, ErrFull) || !progress || !l.settings().CleanupPolicy.Deletes() ||
+			!l.holds.passed(l.upperOf(set.after(set.first().Base())), size) {
+			return err
+		}
+		removed, err := l.removePassed(ctx, n)
+		l.tellRemoved(removed)
+		if err != nil {
+			return named(err)
+		}
+		progress = l.set.Load() != set
+	}
+}
+
+func (l *Log) removePassed(ctx context.Context, n int) (RetentionResult, error) {
+	l.maintain.Lock()
+	defer l.maintain.Unlock()
+	size, err := l.size()
+	if err := errors.Join(err, l.mayMaintain()); err != nil {
+		return RetentionResult{}, err
+	}
+	removed, err := l.detachLeading(ctx, func(s, next *segment.Segment) (bool, error) {
+		goes := size+int64(n) > l.settings().MaxBytes && l.holds.passed(l.upperOf(next), size)
+		bytes, err := s.Size()
+		size -= bytes
+		return goes, err
+	})
+	if removed.Start = l.start.Load(); removed.Segments > 0 {
+		l.holds.lose(l.set.Load().first().Base())
+	}
+	return removed, errors.Join(err, l.finishRemoval())
+}
+
+// roomCheckInterval is how soon a waiting writer notices a compaction or a new limit.
+const roomCheckInterval = 250 * time.Millisecond
+
+// WaitForRoom returns when a batch of so many bytes fits below Options.MaxBytes. It
+// reserves nothing. If ctx ends first, the error matches both ErrFull and that of ctx.
+// AppendContext calls it for you.
+func (l *Log) WaitForRoom(ctx context.Context, bytes int) error {
+	a := &l.admission
+	a.makeQueue.Do(func() { a.queue = make(chan struct{}, 1) })
+	err := l.makeRoom(ctx, bytes)
+	if !errors.Is(err, ErrFull) {
+		return err
+	}
+	select {
+	case a.queue <- struct{}{}:
+		defer func() { <-a.queue }()
+	case <-ctx.Done():
+	}
+	for ctx.Err() == nil && errors.Is(err, ErrFull) {
+		changed, moved := l.arrivals.enlist(), l.holds.moved.enlist()
+		if err = l.makeRoom(context.WithoutCancel(ctx), bytes); errors.Is(err, ErrFull) {
+			select {
+			case <-changed:
+			case <-moved:
+			case <-time.After(roomCheckInterval):
+			case <-ctx.Done():
+			}
+		}
+		l.arrivals.resign()
+		l.holds.moved.resign()
+	}
+	if errors.Is(err, ErrFull) {
+		return fmt.Errorf("%w: %w", context.Cause(ctx), err)
+	}
+	return err
+}

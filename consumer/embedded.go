@@ -1,0 +1,77 @@
+package consumer
+
+import (
+	"errors"
+	"fmt"
+	"runtime"
+	"time"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/offsetslog"
+)
+
+// AppOptions returns the settings that suit a consumer inside an application. Unlike
+// Kafka's defaults, a new group starts at the earliest record, aborted records are left
+// out, and new partitions and members are noticed within a second.
+func AppOptions(group string, store Coordinator) Options {
+	return Options{
+		Group: group, Coordinator: store, OffsetReset: Earliest, Isolation: seglog.ReadCommitted,
+		TopicRefresh: time.Second, HeartbeatInterval: time.Second / 2,
+	}
+}
+
+// localStore is a Coordinator in this process: an *offsetslog.Store, or a type that embeds one.
+type localStore interface {
+	HoldOffsets(group string) (release func())
+	Closed() bool
+}
+
+// holdOffsetsLocked keeps the commits of a consumer that is no member from expiring.
+func (c *Consumer) holdOffsetsLocked(hold bool) {
+	switch release := c.mu.releaseOffsets; {
+	case hold && release == nil && c.local != nil:
+		c.mu.releaseOffsets = c.local.HoldOffsets(c.opts.Group)
+	case !hold && release != nil:
+		release()
+		c.mu.releaseOffsets = nil
+	}
+}
+
+// explain marks an error of the coordinator as final if its store is closed.
+func (c *Consumer) explain(err error) error {
+	if errors.Is(err, offsetslog.ErrNotAvailable) && c.local != nil && c.local.Closed() {
+		return fmt.Errorf("%w: %w", ErrStoreClosed, err)
+	}
+	return err
+}
+
+var errWithin = fmt.Errorf("%w: leave the loop of Records, or the Listener, before you call Close or Unsubscribe", ErrConcurrent)
+
+// callOut notes that this goroutine is about to run the user's code while it holds turn.
+func (c *Consumer) callOut() (done func()) {
+	before := c.caller.Swap(goroutineID())
+	return func() { c.caller.Store(before) }
+}
+
+// within reports whether waiting for turn would wait for the calling goroutine itself. Any
+// other goroutine may wait, and only the id tells the two apart.
+func (c *Consumer) within() bool {
+	caller := c.caller.Load()
+	return caller != 0 && caller == goroutineID()
+}
+
+// goroutineID returns 0 if the runtime's traces change their form.
+func goroutineID() (id uint64) {
+	var trace [40]byte
+	_, _ = fmt.Sscanf(string(trace[:runtime.Stack(trace[:], false)]), "goroutine %d", &id)
+	return id
+}
+
+// refreshDue looks for what the writer of a read-only Dir has done. The caller holds turn.
+func (c *Consumer) refreshDue() error {
+	if !c.readOnly || time.Now().Before(c.refreshAt) {
+		return nil
+	}
+	defer func() { c.refreshAt = time.Now().Add(c.opts.RefreshInterval) }()
+	return c.dir.Refresh()
+}

@@ -1,0 +1,246 @@
+package consumer
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/offsetslog"
+)
+
+// Queue works through a topic as a work queue. A job that fails is retried after a delay,
+// without holding up the others. After the last attempt it goes to DeadLetterTopic.
+//
+// Retries wait on disk, in the topics "<Topic>.<Group>.retry.<n>", so attempts and delays
+// survive a restart. Each job runs at least once: a crash repeats the attempts that were
+// not committed yet, and does not count them.
+type Queue struct {
+	// Topic holds the jobs. Append a record to add one.
+	Topic string
+	// Group names the progress of this queue. Each group gets every job.
+	Group string
+	// Delays has one entry for each retry. With none, the first failure is final.
+	Delays []time.Duration
+	// Workers is how many jobs run at a time. Default: 1.
+	Workers int
+	// MaxInFlight is how many jobs of a partition may start after its oldest unfinished one.
+	// They are held in memory. Default: 256, or twice Workers if that is more.
+	MaxInFlight int
+}
+
+// Job is one attempt at a record. Partition, offset and timestamp are those of the original
+// record in every attempt.
+type Job struct {
+	offsetslog.TopicPartition
+	seglog.Record
+	// Attempt counts from 1.
+	Attempt int
+}
+
+// ErrPermanent, wrapped in the error of a job, sends it to the dead letters without a retry.
+var ErrPermanent = errors.New("permanent failure")
+
+// DeadLetterTopic returns "<Topic>.<Group>.dead". Its partition 0 gets the jobs that were
+// given up, with their key, value and headers, plus HeaderError and the headers beside it.
+func (q Queue) DeadLetterTopic() string { return q.Topic + "." + q.Group + ".dead" }
+
+// Run calls work for each job until ctx ends. It then waits for the running jobs, commits,
+// and returns nil. An error or a panic of work fails the attempt, unless ctx has ended.
+//
+// Run returns an error if it cannot read a job or store an outcome; the next Run goes on
+// there. A second Run of the same queue at the same time returns ErrConcurrent.
+func (q Queue) Run(ctx context.Context, dir *seglog.Dir, store Coordinator, work func(context.Context, Job) error) error {
+	r := &queueRun{Queue: q, dir: dir, work: work, ready: make(chan task), finished: make(chan struct{}, 1)}
+	if err := r.run(ctx, store); err != nil {
+		return fmt.Errorf("queue %.249s: %w", q.Topic, err)
+	}
+	return nil
+}
+
+const (
+	maxRetries = 100 // each takes a partition
+	maxWorkers = 1 << 16
+	// queueUpkeep is how often a queue looks for new partitions and deletes finished retries.
+	queueUpkeep = 5 * time.Second
+)
+
+func (r *queueRun) complete() error {
+	refuse := func(field string, value any, want string) error {
+		return &seglog.OptionError{Field: field, Value: fmt.Sprintf("%.100s", fmt.Sprint(value)), Want: want}
+	}
+	switch {
+	case r.work == nil:
+		return refuse("work", nil, "a function")
+	case r.Group == "":
+		return ErrNoGroup
+	case len(r.Delays) > maxRetries || len(r.Delays) > 0 && slices.Min(r.Delays) < 0:
+		return refuse("Delays", r.Delays, fmt.Sprintf("at most %d, none negative", maxRetries))
+	case r.Workers < 0 || r.Workers > maxWorkers:
+		return refuse("Workers", r.Workers, fmt.Sprintf("0 to %d", maxWorkers))
+	case r.MaxInFlight < 0 || r.MaxInFlight > 2*maxWorkers:
+		return refuse("MaxInFlight", r.MaxInFlight, fmt.Sprintf("0 to %d", 2*maxWorkers))
+	case partitionCounts(r.dir)[r.Topic] == 0:
+		return fmt.Errorf("%w: create the topic first", seglog.ErrNoPartition)
+	}
+	r.Workers, r.MaxInFlight = max(1, r.Workers), cmp.Or(r.MaxInFlight, max(256, 2*r.Workers))
+	return nil
+}
+
+// runningQueues has a key for each Run under way. Two would both do every job.
+var runningQueues sync.Map
+
+// queueRun is one call of Run. One goroutine polls, one per partition waits until its next
+// job is due, the workers take what is due, and one goroutine commits.
+type queueRun struct {
+	Queue
+	dir      *seglog.Dir
+	work     func(context.Context, Job) error
+	consumer *Consumer
+	ready    chan task
+	finished chan struct{} // there is something to commit
+	resizing sync.Mutex    // held while the options of a topic are changed
+	running  sync.WaitGroup
+}
+
+// task is a job, and the record in Topic or in a retry topic that it came from.
+type task struct {
+	Job
+	due    time.Time
+	from   *delivery
+	offset int64
+}
+
+func (r *queueRun) run(outer context.Context, store Coordinator) (err error) {
+	if err := r.complete(); err != nil {
+		return err
+	}
+	key := [2]any{r.dir, r.DeadLetterTopic()}
+	if _, taken := runningQueues.LoadOrStore(key, nil); taken {
+		return fmt.Errorf("%w: the queue is running already; raise Workers instead", ErrConcurrent)
+	}
+	defer runningQueues.Delete(key)
+	opts := AppOptions(r.Group, store)
+	opts.MaxInFlight, opts.AutoCommitInterval = r.MaxInFlight, time.Hour
+	if r.consumer, err = New(r.dir, opts); err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, r.consumer.Close()) }()
+	if err := r.prepareTopics(); err != nil {
+		return err
+	}
+	ctx, stop := context.WithCancelCause(outer)
+	for range r.Workers {
+		r.running.Go(func() { stop(r.serve(ctx)) })
+	}
+	r.running.Go(func() { stop(r.keepUp(ctx)) })
+	stop(r.poll(ctx))
+	r.running.Wait()
+	if cause := context.Cause(ctx); !errors.Is(cause, context.Cause(outer)) && !errors.Is(cause, outer.Err()) {
+		return cause
+	}
+	return nil
+}
+
+func (r *queueRun) poll(ctx context.Context) error {
+	lanes := map[offsetslog.TopicPartition]chan task{}
+	for {
+		batches, err := r.consumer.Poll(ctx)
+		if err != nil {
+			return err
+		}
+		for _, b := range batches {
+			lane := lanes[b.TopicPartition]
+			if lane == nil {
+				lane = make(chan task, r.MaxInFlight)
+				lanes[b.TopicPartition] = lane
+				r.running.Go(func() { r.release(ctx, lane) })
+			}
+			for _, rec := range b.Records {
+				select {
+				case lane <- r.taskOf(&b, rec):
+				case <-ctx.Done():
+				}
+			}
+		}
+	}
+}
+
+// release passes on the jobs of a partition when they are due. They all have the same
+// delay, so the first is due first.
+func (r *queueRun) release(ctx context.Context, lane <-chan task) {
+	for {
+		select {
+		case t := <-lane:
+			if wait := time.Until(t.due); wait > 0 && r.consumer.wait(ctx, wait) != nil {
+				return
+			}
+			select {
+			case r.ready <- t:
+			case <-ctx.Done():
+			}
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (r *queueRun) serve(ctx context.Context) error {
+	for {
+		var t task
+		select {
+		case t = <-r.ready:
+		case <-ctx.Done():
+		}
+		if ctx.Err() != nil {
+			return nil
+		}
+		if failure := r.attempt(ctx, t.Job); failure != nil {
+			if ctx.Err() != nil {
+				return nil
+			}
+			if err := r.putBack(t.Job, failure); err != nil {
+				return err
+			}
+		}
+		if err := t.from.complete(t.offset); err != nil && !errors.Is(err, ErrStale) {
+			return err
+		}
+		select {
+		case r.finished <- struct{}{}:
+		default:
+		}
+	}
+}
+
+func (r *queueRun) attempt(ctx context.Context, job Job) (err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("panic: %v", p)
+		}
+	}()
+	job.Record = job.Clone() // a retry gets the record as it was
+	return r.work(ctx, job)
+}
+
+// keepUp commits as fast as the disk allows, so that a crash repeats little.
+func (r *queueRun) keepUp(ctx context.Context) error {
+	tick := time.NewTicker(queueUpkeep)
+	defer tick.Stop()
+	err := r.upkeep(ctx)
+	for err == nil || errors.Is(err, ErrStale) {
+		select {
+		case <-r.finished:
+			err = r.consumer.CommitSync(ctx, nil)
+		case <-tick.C:
+			err = r.upkeep(ctx)
+		case <-ctx.Done():
+			return nil
+		}
+	}
+	return err
+}

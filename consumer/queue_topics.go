@@ -1,0 +1,161 @@
+package consumer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/offsetslog"
+	"github.com/seglog/seglog/record"
+)
+
+// The headers that a Queue adds to a retry or a dead letter. Numbers are decimal text.
+const (
+	HeaderError     = headerPrefix + "error"     // why the last attempt failed; at most 2,000 characters
+	HeaderAttempts  = headerPrefix + "attempts"  // how many attempts failed
+	HeaderTopic     = headerPrefix + "topic"     // of the original record
+	HeaderPartition = headerPrefix + "partition" // of the original record
+	HeaderOffset    = headerPrefix + "offset"    // of the original record
+	HeaderTimestamp = headerPrefix + "timestamp" // of the original record
+
+	headerDue     = headerPrefix + "due" // of a retry, in milliseconds since the epoch
+	headerVersion = headerPrefix + "version"
+	headerPrefix  = "seglog.queue."
+)
+
+func (q Queue) retryPrefix() string { return q.Topic + "." + q.Group + ".retry." }
+
+// partitions lists those of Topic and of the retry topics. The latter include what a run with
+// more Delays has left.
+func (r *queueRun) partitions() (jobs, retries []offsetslog.TopicPartition) {
+	for _, p := range r.dir.Partitions() {
+		tp := offsetslog.TopicPartition{Topic: p.Topic, Partition: p.Partition}
+		if n, ok := strings.CutPrefix(p.Topic, r.retryPrefix()); ok && strings.Trim(n, "0123456789") == "" {
+			retries = append(retries, tp)
+		} else if p.Topic == r.Topic {
+			jobs = append(jobs, tp)
+		}
+	}
+	return jobs, retries
+}
+
+func (r *queueRun) prepareTopics() error {
+	topics := []string{r.DeadLetterTopic()}
+	for n := range r.Delays {
+		topics = append(topics, r.retryPrefix()+strconv.Itoa(n+1))
+	}
+	_, retries := r.partitions()
+	for _, tp := range retries {
+		topics = append(topics, tp.Topic)
+	}
+	for _, topic := range topics {
+		if _, err := r.logFor(topic, 0); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// logFor returns the log of a retry or dead-letter topic, set up so that it loses no job and
+// takes a batch of so many bytes. A job that just fitted its topic grows by the headers.
+func (r *queueRun) logFor(topic string, bytes int) (*seglog.Log, error) {
+	r.resizing.Lock()
+	defer r.resizing.Unlock()
+	o := r.dir.TopicOptions(topic)
+	if bytes == 0 || int64(bytes) > min(int64(o.MaxMessageBytes), o.SegmentBytes) {
+		if topic != r.DeadLetterTopic() || o.CleanupPolicy.Compacts() {
+			o.CleanupPolicy = seglog.CleanupNone
+		}
+		o.MaxBytes, o.Compression, o.CompressionLevel, o.Sync = 0, record.None, 0, seglog.SyncAlways
+		o.MaxMessageBytes = max(o.MaxMessageBytes, bytes)
+		o.SegmentBytes = max(min(o.SegmentBytes, seglog.AppOptions().SegmentBytes), int64(o.MaxMessageBytes))
+		if err := r.dir.SetTopicOptions(topic, o); err != nil {
+			return nil, err
+		}
+	}
+	return r.dir.EnsurePartition(topic, 0)
+}
+
+// upkeep takes on new partitions and deletes the retries that are committed.
+func (r *queueRun) upkeep(ctx context.Context) error {
+	jobs, retries := r.partitions()
+	if err := r.consumer.Assign(ctx, append(jobs, retries...)...); err != nil || len(retries) == 0 {
+		return err
+	}
+	committed, err := r.consumer.Committed(ctx, retries...)
+	if err != nil {
+		return err
+	}
+	for _, c := range committed {
+		log, err := r.dir.Partition(c.Topic, c.Partition)
+		if err == nil && c.Offset > log.Offsets().Start {
+			err = log.DeleteBefore(c.Offset)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// putBack stores a failed job for its next attempt, or as a dead letter. It is on disk before
+// the failed attempt is committed.
+func (r *queueRun) putBack(job Job, failure error) error {
+	rec := seglog.Record{Key: job.Key, Value: job.Value, Headers: slices.Clip(job.Headers)}
+	add := func(key string, value any) {
+		rec.Headers = append(rec.Headers, seglog.Header{Key: key, Value: fmt.Append(nil, value)})
+	}
+	add(HeaderError, fmt.Sprintf("%.2000v", failure))
+	add(HeaderAttempts, job.Attempt)
+	add(HeaderTopic, job.Topic)
+	add(HeaderPartition, job.Partition)
+	add(HeaderOffset, job.Offset)
+	add(HeaderTimestamp, job.Timestamp)
+	add(headerVersion, 1)
+	topic := r.DeadLetterTopic()
+	if job.Attempt <= len(r.Delays) && !errors.Is(failure, ErrPermanent) {
+		topic = r.retryPrefix() + strconv.Itoa(job.Attempt)
+		add(headerDue, time.Now().Add(r.Delays[job.Attempt-1]).Add(time.Millisecond-1).UnixMilli())
+	}
+	records := []seglog.Record{rec}
+	log, err := r.logFor(topic, record.SizeUpperBound(records))
+	if err == nil {
+		_, err = log.Append(records, nil)
+	}
+	return err
+}
+
+// taskOf undoes putBack. A dead letter that is appended to Topic again starts afresh.
+func (r *queueRun) taskOf(b *Batch, rec seglog.Record) task {
+	t := task{Job: Job{b.TopicPartition, rec, 1}, from: &b.delivery, offset: rec.Offset}
+	t.Topic, t.Headers = r.Topic, nil
+	for _, h := range rec.Headers {
+		if !strings.HasPrefix(h.Key, headerPrefix) {
+			t.Headers = append(t.Headers, h)
+			continue
+		}
+		n, err := strconv.ParseInt(string(h.Value), 10, 64)
+		if err != nil || b.Topic == r.Topic {
+			continue
+		}
+		switch h.Key {
+		case HeaderAttempts:
+			t.Attempt = int(min(max(n, 0), math.MaxInt16)) + 1
+		case HeaderPartition:
+			t.Partition = int32(n)
+		case HeaderOffset:
+			t.Offset = n
+		case HeaderTimestamp:
+			t.Timestamp = n
+		case headerDue:
+			t.due = time.UnixMilli(n)
+		}
+	}
+	return t
+}

@@ -1,0 +1,107 @@
+package keyindex
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/seglog/seglog/internal/vfs"
+)
+
+const suffix = ".keyindex"
+
+// IsFile reports whether a file in a log's directory belongs to its key index.
+func IsFile(name string) bool {
+	digits, ok := strings.CutSuffix(name, suffix)
+	return ok && len(digits) == 20 && strings.Trim(digits, "0123456789") == ""
+}
+
+// load reads the runs on disk and removes the files that it cannot use.
+func (x *Index) load() error {
+	entries, err := x.fs.ReadDir(x.dir)
+	if err != nil {
+		return err
+	}
+	end := int64(0)
+	for _, e := range entries {
+		if !IsFile(e.Name()) {
+			continue
+		}
+		r, err := x.loadRun(e.Name())
+		if err != nil || r.name() != e.Name() || r.From < end {
+			x.remove(e.Name())
+			continue
+		}
+		x.runs, end = append(x.runs, r), r.To
+	}
+	x.loaded = true
+	return nil
+}
+
+func (x *Index) loadRun(name string) (*run, error) {
+	f, err := x.fs.OpenFile(filepath.Join(x.dir, name), os.O_RDONLY, 0)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return readRun(f)
+}
+
+// read visits the entries in the blocks [from, to) of a sealed run.
+func (x *Index) read(r *run, from, to int, visit func(entry)) error {
+	if r.image != nil {
+		return r.readBlocks(bytes.NewReader(r.image), x.buf[:], from, to, visit)
+	}
+	f, err := x.fs.OpenFile(filepath.Join(x.dir, r.name()), os.O_RDONLY, 0)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	return r.readBlocks(f, x.buf[:], from, to, visit)
+}
+
+// reopen reports whether a run is open, after loading a sealed one back into memory.
+// Without it every restart would leave one more small file.
+func (x *Index) reopen(r *run) bool {
+	if r.open != nil {
+		return true
+	}
+	t := new(table)
+	if x.read(r, 0, len(r.blocks), func(e entry) { t.entries = append(t.entries, e) }) != nil {
+		return false
+	}
+	r.open, r.image = t, nil
+	return true
+}
+
+// save writes the sealed runs that are only in memory. A run that cannot be written
+// stays there until the next call. Nothing is synced: checksums find a torn file.
+func (x *Index) save() {
+	for _, r := range x.runs {
+		if r.image == nil {
+			continue
+		}
+		if !x.log.Writable() {
+			return
+		}
+		f, err := x.fs.OpenFile(filepath.Join(x.dir, r.name()), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)
+		if err != nil {
+			return
+		}
+		_, err = vfs.WriteFull(f, r.image, 0)
+		if errors.Join(err, f.Close()) != nil {
+			x.remove(r.name())
+			return
+		}
+		r.image = nil
+	}
+}
+
+// remove ignores errors: the next load rejects the file again.
+func (x *Index) remove(name string) {
+	if x.log.Writable() {
+		_ = x.fs.Remove(filepath.Join(x.dir, name))
+	}
+}

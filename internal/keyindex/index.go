@@ -1,0 +1,259 @@
+// Package keyindex maps the keys of a log to the offsets that may have them.
+//
+// The index reads the log like any other reader, so appends do no work for it. It
+// consists of runs, one file each, that cover consecutive ranges of offsets. A run
+// that is missing, damaged or does not match the log is built again.
+//
+// An answer may name too many offsets, never too few: the caller compares keys.
+package keyindex
+
+import (
+	"context"
+	"iter"
+	"slices"
+	"sort"
+
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/record"
+)
+
+// Log is what an Index needs of its log. The Index makes one call at a time.
+type Log interface {
+	// Look describes the log now.
+	Look() View
+	// Records yields all records in [from, to), committed or not.
+	Records(ctx context.Context, from, to int64) iter.Seq2[record.Record, error]
+	// Mark identifies the first batch that ends at or after offset; it is zero if
+	// there is none. It fails if the log was truncated since the last Look.
+	Mark(offset int64) (Mark, error)
+	// Writable reports whether files may be changed.
+	Writable() bool
+}
+
+// View is the state of a log, and what happened to it since the last look.
+type View struct {
+	Start, End int64
+	// Cut is the lowest offset that was truncated, or math.MaxInt64.
+	Cut int64
+	// Rewritten is true if segments may have been replaced.
+	Rewritten bool
+}
+
+// Mark identifies a stored batch. It changes when the batch is replaced, or moved by
+// compaction.
+type Mark struct {
+	Segment, Position int64
+	CRC, Size         uint32
+}
+
+// Index is the key index of one log. It is safe for concurrent use.
+type Index struct {
+	fs  vfs.FS
+	dir string
+	log Log
+
+	turn    chan struct{} // a lock for the rest; waiting for it can be cancelled
+	runs    []*run        // by offset, without overlap; only the last may be open
+	loaded  bool
+	checked bool // the marks of the runs were compared with the log
+	buf     [blockEntries * entrySize]byte
+}
+
+// New returns the index whose files lie in dir. It reads nothing yet.
+func New(fsys vfs.FS, dir string, log Log) *Index {
+	return &Index{fs: fsys, dir: dir, log: log, turn: make(chan struct{}, 1)}
+}
+
+func (x *Index) lock(ctx context.Context) error {
+	select {
+	case x.turn <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+func (x *Index) unlock() { <-x.turn }
+
+// Update makes the index cover the whole log.
+func (x *Index) Update(ctx context.Context) error {
+	if err := x.lock(ctx); err != nil {
+		return err
+	}
+	defer x.unlock()
+	return x.update(ctx)
+}
+
+// Flush writes the open run. It does not read the log, which may be closing.
+func (x *Index) Flush() {
+	x.turn <- struct{}{}
+	defer x.unlock()
+	if _, err := x.look(); err != nil {
+		return
+	}
+	for _, r := range x.runs {
+		if r.open != nil && r.Mark != (Mark{}) {
+			r.seal()
+		}
+	}
+	x.save()
+}
+
+// look drops the runs that truncation and retention have outdated.
+func (x *Index) look() (View, error) {
+	if !x.loaded {
+		if err := x.load(); err != nil {
+			return View{}, err
+		}
+	}
+	v := x.log.Look()
+	x.checked = x.checked && !v.Rewritten
+	x.drop(func(r *run) bool { return r.To <= max(v.Start, r.From) || r.To > min(v.End, v.Cut) })
+	return v, nil
+}
+
+func (x *Index) drop(outdated func(*run) bool) {
+	x.runs = slices.DeleteFunc(x.runs, func(r *run) bool {
+		if !outdated(r) {
+			return false
+		}
+		x.remove(r.name())
+		return true
+	})
+}
+
+// check drops the runs whose last batch is not where it was.
+func (x *Index) check() (err error) {
+	x.drop(func(r *run) bool {
+		var mark Mark
+		if err == nil {
+			mark, err = x.log.Mark(r.To - 1)
+		}
+		return err == nil && (mark != r.Mark || mark == Mark{})
+	})
+	x.checked = err == nil
+	return err
+}
+
+func (x *Index) update(ctx context.Context) error {
+	v, err := x.look()
+	if err == nil && !x.checked {
+		err = x.check()
+	}
+	for i, at := 0, v.Start; err == nil && at < v.End; i++ {
+		to := v.End
+		if i < len(x.runs) {
+			to = x.runs[i].From
+		}
+		if at < to {
+			i, err = x.fill(ctx, i, at, to)
+		}
+		at = x.runs[i].To
+	}
+	return err
+}
+
+// fill indexes as much of [from, to), the gap before run i, as one run takes. It
+// returns the position of that run.
+func (x *Index) fill(ctx context.Context, i int, from, to int64) (int, error) {
+	if i > 0 && x.runs[i-1].takes(from) && x.reopen(x.runs[i-1]) {
+		i--
+	} else {
+		x.runs = slices.Insert(x.runs, i, newRun(from))
+	}
+	r := x.runs[i]
+	r.Mark = Mark{}
+	for rec, err := range x.log.Records(ctx, from, to) {
+		if err != nil {
+			return i, err
+		}
+		if !r.takes(rec.Offset) {
+			to = rec.Offset
+			break
+		}
+		if rec.Key != nil {
+			r.add(rec.Key, rec.Offset)
+		}
+		r.To, r.Bytes = rec.Offset+1, r.Bytes+int64(len(rec.Key)+len(rec.Value))
+	}
+	r.To = to
+	var err error
+	if r.Mark, err = x.log.Mark(to - 1); err == nil && (!r.takes(to) || i < len(x.runs)-1) {
+		r.seal()
+		x.save()
+	}
+	return i, err
+}
+
+// Query asks for the offsets of a key in [From, To).
+type Query struct {
+	Key         []byte
+	From, To    int64
+	NewestFirst bool
+	// Enough, if above 0, lets a search for the newest stop at that many offsets.
+	Enough int
+}
+
+// Find updates the index and returns the first offsets that may answer q, in its
+// order. The caller asks again for the range after them, until there are none.
+func (x *Index) Find(ctx context.Context, q Query) (offsets []int64, err error) {
+	if err := x.lock(ctx); err != nil {
+		return nil, err
+	}
+	defer x.unlock()
+	for failed := map[int64]bool{}; ; {
+		if err := x.update(ctx); err != nil {
+			return nil, err
+		}
+		offsets, bad, err := x.search(q)
+		if err == nil || failed[bad.From] { // even the new file cannot be read
+			return offsets, err
+		}
+		failed[bad.From] = true
+		x.drop(func(r *run) bool { return r == bad })
+	}
+}
+
+// search returns the offsets of the first run that has any, or the run that failed.
+func (x *Index) search(q Query) ([]int64, *run, error) {
+	runs := x.runs[sort.Search(len(x.runs), func(i int) bool { return x.runs[i].To > q.From }):]
+	runs = runs[:sort.Search(len(runs), func(i int) bool { return runs[i].From >= q.To })]
+	hash := checksum(q.Key)
+	for i, r := range runs {
+		if q.NewestFirst {
+			r = runs[len(runs)-1-i]
+		}
+		if r.open == nil && !r.filter.mayHave(hash) {
+			continue
+		}
+		if offsets, err := x.searchRun(r, hash, q); err != nil || len(offsets) > 0 {
+			return offsets, r, err
+		}
+	}
+	return nil, nil, nil
+}
+
+func (x *Index) searchRun(r *run, hash uint32, q Query) (offsets []int64, err error) {
+	more := func() bool { return !q.NewestFirst || q.Enough == 0 || len(offsets) < q.Enough }
+	take := func(e entry) {
+		if offset := r.Base + int64(uint32(e)); e.hash() == hash && q.From <= offset && offset < q.To {
+			offsets = append(offsets, offset)
+		}
+	}
+	if r.open != nil {
+		r.open.backwards(hash, func(e entry) bool {
+			take(e)
+			return more() && r.Base+int64(uint32(e)) > q.From
+		})
+	} else {
+		for from, to := r.blocksOf(hash); from < to && err == nil && more(); to-- {
+			n := len(offsets)
+			err = x.read(r, to-1, to, take)
+			slices.Reverse(offsets[n:])
+		}
+	}
+	if !q.NewestFirst {
+		slices.Reverse(offsets)
+	}
+	return offsets, err
+}

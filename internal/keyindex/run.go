@@ -1,0 +1,154 @@
+package keyindex
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"math"
+	"slices"
+	"sort"
+
+	"github.com/seglog/seglog/internal/vfs"
+)
+
+// The file format is described in docs/format/key-index.md.
+const (
+	magic        = 0x534c4b49 // "SLKI"
+	version      = 1
+	entrySize    = 8
+	blockEntries = 512
+
+	// A run ends at either limit. They bound the memory of the open run, and how
+	// much of the log is read again after a crash.
+	runEntries = 1 << 17
+	runBytes   = 64 << 20
+)
+
+var (
+	be         = binary.BigEndian
+	castagnoli = crc32.MakeTable(crc32.Castagnoli)
+	errDamaged = errors.New("key index file is damaged")
+)
+
+func checksum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
+
+// An entry is the hash of a key in the upper half and an offset, relative to
+// header.Base, in the lower half.
+type entry uint64
+
+func (e entry) hash() uint32 { return uint32(e >> 32) }
+
+type header struct {
+	Magic, Version uint32
+	From, To       int64 // the run covers the offsets [From, To)
+	Base           int64
+	Bytes          int64 // of the keys and values covered
+	Mark           Mark  // of the batch at To-1
+	Entries, Words uint32
+}
+
+type block struct{ FirstHash, CRC uint32 }
+
+// A run indexes a range of offsets. An open run takes entries in memory. A sealed
+// one has them sorted in a file.
+type run struct {
+	header
+	open   *table
+	filter filter
+	blocks []block
+	image  []byte // the file, as long as it is not written
+}
+
+func newRun(from int64) *run {
+	return &run{header: header{Magic: magic, Version: version, From: from, To: from}, open: new(table)}
+}
+
+func (r *run) name() string { return fmt.Sprintf("%020d%s", r.From, suffix) }
+
+// takes reports whether the record at offset fits the run.
+func (r *run) takes(offset int64) bool {
+	return r.Entries < runEntries && r.Bytes < runBytes && (r.Entries == 0 || offset-r.Base <= math.MaxUint32)
+}
+
+func (r *run) add(key []byte, offset int64) {
+	if r.Entries == 0 {
+		r.Base = offset
+	}
+	r.Entries++
+	r.open.entries = append(r.open.entries, entry(checksum(key))<<32|entry(offset-r.Base))
+}
+
+// entriesAt is the position of the first entry in the file.
+func (r *run) entriesAt() int {
+	return binary.Size(r.header) + 8*len(r.filter) + 8*len(r.blocks) + 4
+}
+
+func blocksFor(entries uint32) []block {
+	return make([]block, (entries+blockEntries-1)/blockEntries)
+}
+
+// seal turns an open run into the image of its file.
+func (r *run) seal() {
+	entries := r.open.sorted()
+	r.open, r.filter, r.blocks = nil, newFilter(entries), blocksFor(r.Entries)
+	r.Words = uint32(len(r.filter))
+	r.image = make([]byte, r.entriesAt(), r.entriesAt()+entrySize*len(entries))
+	for i := range r.blocks {
+		part, at := entries[i*blockEntries:min(len(entries), (i+1)*blockEntries)], len(r.image)
+		for _, e := range part {
+			r.image = be.AppendUint64(r.image, uint64(e))
+		}
+		r.blocks[i] = block{part[0].hash(), checksum(r.image[at:])}
+	}
+	head := r.image[:0]
+	for _, part := range []any{r.header, []uint64(r.filter), r.blocks} {
+		head, _ = binary.Append(head, be, part) // fails only for types without a fixed size
+	}
+	be.PutUint32(r.image[len(head):], checksum(head))
+}
+
+// readRun reads all of a file except its entries.
+func readRun(f io.ReaderAt) (*run, error) {
+	r, sum := new(run), crc32.New(castagnoli)
+	in := io.TeeReader(io.NewSectionReader(f, 0, math.MaxInt64), sum)
+	if err := binary.Read(in, be, &r.header); err != nil {
+		return nil, err
+	}
+	if r.Magic != magic || r.Version != version || r.From < 0 || r.To <= r.From ||
+		r.Entries > runEntries || r.Words == 0 || r.Words > r.Entries+1 {
+		return nil, errDamaged
+	}
+	r.filter, r.blocks = make(filter, r.Words), blocksFor(r.Entries)
+	err := errors.Join(binary.Read(in, be, []uint64(r.filter)), binary.Read(in, be, r.blocks))
+	want, got := sum.Sum32(), uint32(0)
+	if err != nil || binary.Read(in, be, &got) != nil || got != want {
+		return nil, errDamaged
+	}
+	return r, nil
+}
+
+// blocksOf returns the range of blocks that may hold a hash.
+func (r *run) blocksOf(hash uint32) (from, to int) {
+	from = sort.Search(len(r.blocks), func(i int) bool { return r.blocks[i].FirstHash >= hash })
+	to = sort.Search(len(r.blocks), func(i int) bool { return r.blocks[i].FirstHash > hash })
+	return max(0, from-1), to
+}
+
+// readBlocks visits the entries of the blocks [from, to).
+func (r *run) readBlocks(f io.ReaderAt, buf []byte, from, to int, visit func(entry)) error {
+	for i := from; i < to; i++ {
+		b := buf[:entrySize*min(blockEntries, int(r.Entries)-i*blockEntries)]
+		if _, err := vfs.ReadFull(f, b, int64(r.entriesAt()+i*blockEntries*entrySize)); err != nil {
+			return err
+		}
+		if checksum(b) != r.blocks[i].CRC {
+			return errDamaged
+		}
+		for e := range slices.Chunk(b, entrySize) {
+			visit(entry(be.Uint64(e)))
+		}
+	}
+	return nil
+}

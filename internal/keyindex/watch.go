@@ -1,0 +1,74 @@
+package keyindex
+
+import "github.com/seglog/seglog/record"
+
+// Watches notes where certain keys are appended. A conditional append looks its key up
+// without blocking other appends, and learns here what it missed meanwhile. The caller
+// serializes all use. The zero value watches nothing.
+type Watches struct {
+	byKey map[string]*Watch
+}
+
+// Watch is the state of one watched key.
+type Watch struct {
+	// Changes counts the records seen, and Last is the offset of the newest. Last is -1
+	// after a batch that could not be decoded.
+	Changes, Last int64
+
+	key   string
+	users int
+}
+
+// Any reports whether a key is watched.
+func (ws *Watches) Any() bool { return len(ws.byKey) > 0 }
+
+// Add watches a key until Remove.
+func (ws *Watches) Add(key string) *Watch {
+	w := ws.byKey[key]
+	if w == nil {
+		if ws.byKey == nil {
+			ws.byKey = map[string]*Watch{}
+		}
+		w = &Watch{key: key}
+		ws.byKey[key] = w
+	}
+	w.users++
+	return w
+}
+
+// Remove undoes one Add.
+func (ws *Watches) Remove(w *Watch) {
+	if w.users--; w.users == 0 {
+		delete(ws.byKey, w.key)
+	}
+}
+
+// Note takes in batches that were appended.
+func (ws *Watches) Note(batches []byte, it *record.Iterator) {
+	for len(batches) > 0 {
+		b, err := record.Parse(batches)
+		if err == nil && !b.IsControl() {
+			err = ws.note(b, it)
+		}
+		if err != nil {
+			for _, w := range ws.byKey {
+				w.Changes, w.Last = w.Changes+1, -1
+			}
+			return
+		}
+		batches = batches[b.Size():]
+	}
+}
+
+func (ws *Watches) note(b record.Batch, it *record.Iterator) error {
+	if err := it.Reset(b); err != nil {
+		return err
+	}
+	for it.Next() {
+		r := it.Record()
+		if w := ws.byKey[string(r.Key)]; w != nil && r.Key != nil {
+			w.Changes, w.Last = w.Changes+1, r.Offset
+		}
+	}
+	return it.Err()
+}
