@@ -161,7 +161,7 @@ func openDir(path string, opts DirOptions) (*Dir, error) {
 		if err := d.startReadOnly(); err != nil {
 			return nil, err
 		}
-		return d, d.adoptBrokerSettings(given)
+		return d, d.adoptSettings(given)
 	}
 	if err := makeDirectory(opts.FS, d.path); err != nil {
 		return nil, err
@@ -215,7 +215,7 @@ func (d *Dir) start(given Options) error {
 	if err := d.loadDeletions(); err != nil {
 		return err
 	}
-	if err := d.adoptBrokerSettings(given); err != nil {
+	if err := d.adoptSettings(given); err != nil {
 		return err
 	}
 	d.startMaintenance()

@@ -18,6 +18,7 @@ import (
 type topics struct {
 	sync.Mutex
 	configs sync.Map // of topicConfig by topic, once there was need for one
+	stored  storedTopics
 }
 
 // topicConfig is what a topic is set to. All its logs look at live, so that a change
@@ -76,7 +77,7 @@ func (d *Dir) TopicProperties(topic string) map[string]string {
 // The logs of the topic, open or not, go by the change from the next append and the
 // next round of maintenance on, all of them at once. What was said to a segment when it
 // was begun, index.interval.bytes and segment.index.bytes, counts for the next one. It
-// is remembered until Close: for longer, put it into DirOptions.Topics.
+// is remembered until Close: for longer, use StoreTopicSettings.
 func (d *Dir) AlterTopic(topic string, set map[string]string, unset ...string) error {
 	d.topics.Lock()
 	defer d.topics.Unlock()

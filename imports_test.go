@@ -38,13 +38,19 @@ var floors = map[string][]string{
 	"segment":                {"record", "index", "timeindex", "internal/crc32c", "internal/mapped", "internal/prefetch", "internal/vfs", "internal/layout", "internal/txnindex"},
 	"internal/brokermeta":    {"record", "segment", "internal/checkpoint", "internal/layout", "internal/vfs"},
 	"compaction":             {"record", "segment", "internal/txnindex", "internal/layout", "internal/vfs"},
-	"": {"internal/keyindex", "internal/backup", "internal/waiting",
+	"internal/topicfile":     {"internal/brokermeta", "internal/vfs"},
+	"": {"internal/topicfile", "internal/keyindex", "internal/backup", "internal/waiting",
 		"internal/deletions", "segment", "record", "index", "timeindex", "internal/vfs", "internal/layout", "internal/checkpoint",
 		"internal/txnindex", "internal/producerstate", "internal/leaderepoch", "internal/brokermeta", "compaction"},
 	"offsetslog": {"", "record", "internal/wire"},
 	"txn":        {"", "offsetslog", "record", "internal/vfs", "internal/wire"},
 	"consumer":   {"", "offsetslog", "record", "txn", "internal/layout"},
 	"logtest":    {"", "internal/vfs", "internal/vfs/crashfs", "internal/vfs/faultfs"},
+
+	"server/internal/shape":   {},
+	"server/internal/catalog": {"", "internal/checkpoint", "internal/layout", "internal/vfs"},
+	"server":                  {"", "offsetslog", "record", "txn", "internal/layout", "server/internal/catalog", "server/internal/shape"},
+	"server/servertest":       {"", "offsetslog", "server"},
 }
 
 const module = "github.com/seglog/seglog"
@@ -82,7 +88,9 @@ func TestImportsPointDown(t *testing.T) {
 			if i == module {
 				require.Contains(t, allowed, "", "%q imports the root", name)
 			}
-			require.NotContains(t, notInTheLibrary, i, "%q imports %q", name, i)
+			if name != "server/servertest" || i != "testing" {
+				require.NotContains(t, notInTheLibrary, i, "%q imports %q", name, i)
+			}
 			if name != "internal/vfs" {
 				require.NotContains(t, doors, i, "%q imports %q", name, i)
 			}

@@ -21,6 +21,9 @@ type JoinRequest struct {
 	Group string
 	// MemberID is "" for a new member.
 	MemberID string
+	// NewMemberID is the id that a new member gets, if a server has told it one (KIP-394).
+	// The default, and the fallback if the id is taken, is a random one.
+	NewMemberID string
 	// InstanceID makes a static member, who keeps its assignment when it comes back
 	// within the session timeout (KIP-345).
 	InstanceID string
@@ -124,7 +127,7 @@ func (r *JoinRequest) complete(opts Options) error {
 	if r.ProtocolType == "" {
 		r.ProtocolType = ConsumerProtocol
 	}
-	long := max(len(r.MemberID), len(r.InstanceID)+40, len(r.ClientID)+40, len(r.ClientHost), len(r.ProtocolType))
+	long := max(len(r.MemberID), len(r.NewMemberID), len(r.InstanceID)+40, len(r.ClientID)+40, len(r.ClientHost), len(r.ProtocolType))
 	protocols := make([]Protocol, len(r.Protocols))
 	for i, p := range r.Protocols {
 		protocols[i] = Protocol{p.Name, bytes.Clone(p.Metadata)}
@@ -177,6 +180,9 @@ func (p *partition) join(r *JoinRequest) (*member, chan joinReply, error) {
 		return p.comeBack(g, old, r)
 	}
 	m := &member{id: newMemberID(r), instanceID: r.InstanceID, clientID: r.ClientID, clientHost: r.ClientHost}
+	if r.NewMemberID != "" && c.members[r.NewMemberID] == nil {
+		m.id = r.NewMemberID
+	}
 	if len(c.members) == 0 {
 		c.protocolType = r.ProtocolType
 	}

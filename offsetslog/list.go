@@ -99,6 +99,8 @@ type MemberDescription struct {
 	// can be decoded.
 	Topics     []string
 	Partitions []TopicPartition
+	// Metadata and Assignment are the same as the member and the leader encoded them.
+	Metadata, Assignment []byte
 }
 
 // DescribeGroup describes a group. ErrGroupNotFound says that there is none.
@@ -131,6 +133,7 @@ func (s *Store) DescribeGroup(ctx context.Context, group string) (GroupDescripti
 
 func (m *member) description(protocol string) MemberDescription {
 	d := MemberDescription{ID: m.id, InstanceID: m.instanceID, ClientID: m.clientID, ClientHost: m.clientHost}
+	d.Metadata, d.Assignment = slices.Clone(m.metadata(protocol)), slices.Clone(m.assignment)
 	d.Topics, _ = subscribedTopics(m.metadata(protocol)) // as far as it goes
 	if a, err := ParseAssignment(m.assignment); err == nil {
 		d.Partitions = a.Partitions

@@ -12,6 +12,8 @@ type SyncRequest struct {
 	// Assignments are those of all members, by their ids, from the leader. See
 	// JoinResult.Assign.
 	Assignments map[string][]byte
+	// ProtocolType and Protocol, if set, must be those of the group.
+	ProtocolType, Protocol string
 }
 
 // SyncGroup returns what the leader has assigned to a member. It waits until the leader
@@ -48,6 +50,9 @@ func (p *partition) sync(r *SyncRequest) (wait chan syncReply, finish func(conte
 		return nil, nil, err
 	}
 	c := g.classic
+	if r.ProtocolType != "" && r.ProtocolType != c.protocolType || r.Protocol != "" && r.Protocol != orEmpty(c.protocol) {
+		return nil, nil, ErrInconsistentProtocol
+	}
 	m := c.members[r.Member.ID]
 	wait = make(chan syncReply, 1)
 	switch c.state {

@@ -35,6 +35,7 @@ func commands() []func(*App) *cobra.Command {
 		newCompactCommand,
 		newTrimCommand,
 		newOffsetsCommand,
+		newServeCommand,
 		newBenchCommand,
 		newDemoCommand,
 		newCompletionCommand,

@@ -1,0 +1,147 @@
+package cli
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/server"
+)
+
+const (
+	defaultListen = "127.0.0.1:9092"
+	networkFlag   = "allow-unauthenticated-network"
+	// stopPatience is below the ten seconds after which a container is killed.
+	stopPatience = 5 * time.Second
+)
+
+type serve struct {
+	app                    *App
+	listen, advertise, set []string
+	config                 string
+	sync                   *enumFlag
+	network                bool
+}
+
+func newServeCommand(app *App) *cobra.Command {
+	s := serve{app: app, sync: newEnum("always", "always", "never")}
+	cmd := &cobra.Command{
+		Use:   "serve [DIR]",
+		Short: "serve a log directory to Kafka clients",
+		Long: `Serve a log directory to Kafka clients, as a cluster of one broker.
+
+DIR is created if it is missing. It can be the directory of a stopped Kafka broker.
+Without DIR and without log.dirs, the data goes to a temporary directory that is
+removed when the server stops. Ctrl-C or SIGTERM stops the server cleanly.
+
+After its first request, a client connects to the advertised address. Set it if
+clients come through a port mapping. Give --advertise once for each --listen, in
+the same order.
+
+The server logs to stderr. -v adds every request.`,
+		Example: "  logtool serve data\n  logtool serve data --listen 127.0.0.1:19092 --set num.partitions=6\n" +
+			"  logtool serve --config server.properties",
+		GroupID:           groupOther,
+		Args:              cobra.MaximumNArgs(1),
+		ValidArgsFunction: completeDirs,
+		Annotations:       exitStatus("0 stopped cleanly, 1 could not start or stop."),
+		RunE:              func(cmd *cobra.Command, args []string) error { return s.run(cmd.Context(), args) },
+	}
+	flags := cmd.Flags()
+	flags.StringSliceVar(&s.listen, "listen", nil, "listen on `HOST:PORT` (default "+defaultListen+")")
+	flags.StringSliceVar(&s.advertise, "advertise", nil, "send a listener's clients to `HOST:PORT`")
+	flags.StringVar(&s.config, "config", "", "read Kafka's broker settings from `FILE`")
+	flags.StringArrayVar(&s.set, "set", nil, "a broker setting as `KEY=VALUE`; wins over --config")
+	addEnumFlag(cmd, flags, s.sync, "sync", "", "whether acks=all waits for the disk")
+	flags.BoolVar(&s.network, networkFlag, false, "listen beyond loopback, open to everybody")
+	return cmd
+}
+
+func (s *serve) run(ctx context.Context, args []string) (err error) {
+	config, err := s.configure(args)
+	if err != nil {
+		return err
+	}
+	var sockets []net.Listener
+	for _, l := range config.Listeners {
+		socket, err := s.bind(l.Address)
+		if err != nil {
+			return err
+		}
+		defer socket.Close()
+		sockets = append(sockets, socket)
+	}
+	if config.Path == "" {
+		if config.Path, err = os.MkdirTemp("", "seglog-"); err != nil {
+			return err
+		}
+		defer os.RemoveAll(config.Path)
+		s.app.Warnf("no DIR given: the data is removed when the server stops")
+	}
+	dir, err := seglog.OpenDir(config.Path, config.Dir)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, dir.Close()) }()
+	srv, err := server.New(dir, config.Server)
+	if err != nil {
+		return err
+	}
+	ended := make(chan error, len(sockets))
+	for i, socket := range sockets {
+		go func() { ended <- srv.ServeListener(socket, config.Listeners[i].ListenerOptions) }()
+	}
+	s.announce(dir.Path(), sockets, config.Listeners)
+	select {
+	case <-ctx.Done():
+	case err = <-ended:
+	}
+	patience, cancel := context.WithTimeout(context.Background(), stopPatience)
+	defer cancel()
+	return errors.Join(err, srv.Shutdown(patience))
+}
+
+// bind checks the address before it listens.
+func (s *serve) bind(address string) (net.Listener, error) {
+	tcp, err := net.ResolveTCPAddr("tcp", address)
+	if err != nil {
+		return nil, UsageErrorf("cannot listen on %q, want HOST:PORT: %v", address, err)
+	}
+	if !tcp.IP.IsLoopback() && !s.network {
+		return nil, Hint(UsageErrorf("cannot listen on %s: %v", address, server.ErrNotLoopback),
+			fmt.Sprintf("--listen 127.0.0.1:%d, or --%s if you trust the whole network", tcp.Port, networkFlag))
+	}
+	socket, err := net.ListenTCP("tcp", tcp)
+	if err != nil {
+		return nil, Hint(err, "another address with --listen; port 0 takes a free one")
+	}
+	return socket, nil
+}
+
+// announce prints a line for each listener. Clients can connect from then on.
+func (s *serve) announce(path string, sockets []net.Listener, listeners []server.Listener) {
+	out := s.app.Out
+	for i, socket := range sockets {
+		switch advertised := listeners[i].Advertise; {
+		case out.format == "json":
+			json.NewEncoder(out).Encode(map[string]string{"dir": path, "listen": socket.Addr().String(), "advertise": advertised})
+		case advertised != "":
+			fmt.Fprintf(out, "serving %s on %s, advertised as %s\n", visibleLines(path), socket.Addr(), advertised)
+		default:
+			fmt.Fprintf(out, "serving %s on %s\n", visibleLines(path), socket.Addr())
+		}
+	}
+	out.Flush()
+	first := *sockets[0].Addr().(*net.TCPAddr)
+	if first.IP.IsUnspecified() {
+		first.IP = net.IPv4(127, 0, 0, 1)
+	}
+	s.app.suggest(fmt.Sprintf("echo hello | kcat -b %s -t greetings -P && kcat -b %[1]s -t greetings -C -e", &first))
+}

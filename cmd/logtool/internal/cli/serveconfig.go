@@ -1,0 +1,147 @@
+package cli
+
+import (
+	"bytes"
+	"fmt"
+	"log/slog"
+	"os"
+	"slices"
+	"strings"
+	"unicode/utf16"
+	"unicode/utf8"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/server"
+)
+
+// configure puts the flags on top of the file of settings.
+func (s *serve) configure(args []string) (server.Config, error) {
+	props, err := s.properties()
+	if err != nil {
+		return server.Config{}, err
+	}
+	if len(args) > 0 {
+		if args[0] == "" {
+			return server.Config{}, UsageErrorf("DIR is empty; leave it out to get a temporary directory")
+		}
+		delete(props, "log.dirs")
+	}
+	if len(s.listen) > 0 {
+		delete(props, "listeners")
+		delete(props, "advertised.listeners")
+	}
+	config, err := server.ConfigFromProperties(props)
+	if err != nil {
+		return config, UsageErrorf("%v", err)
+	}
+	if err := s.tellIgnored(config.Ignored); err != nil {
+		return config, err
+	}
+	if len(args) > 0 {
+		config.Path = args[0]
+	}
+	if s.sync.value == "never" {
+		config.Server.Sync = seglog.SyncNever
+	}
+	config.Server.AllowUnauthenticatedNetwork = s.network
+	config.Server.Logger, config.Dir.Logger = s.logger(slog.LevelInfo), s.logger(slog.LevelWarn)
+	config.Listeners, err = s.listeners(config.Listeners)
+	return config, err
+}
+
+func (s *serve) properties() (map[string]string, error) {
+	props := map[string]string{}
+	if s.config != "" {
+		text, err := os.ReadFile(s.config)
+		if err != nil {
+			return nil, err
+		}
+		if bytes.IndexByte(text, 0) >= 0 {
+			return nil, UsageErrorf("%s is UTF-16 or not text; save it as UTF-8", s.config)
+		}
+		if props, err = checkpoint.ParseProperties(escapedForJava(text)); err != nil {
+			return nil, UsageErrorf("%s: %v", s.config, err)
+		}
+	}
+	for _, setting := range s.set {
+		key, value, ok := strings.Cut(setting, "=")
+		if !ok {
+			return nil, UsageErrorf("--set %q, want KEY=VALUE", setting)
+		}
+		props[key] = value
+	}
+	return props, nil
+}
+
+// tellIgnored refuses an unknown key of --set. A broker's file has many that do not apply.
+func (s *serve) tellIgnored(ignored []seglog.UnknownPropertyError) error {
+	var keys []string
+	for _, e := range ignored {
+		switch {
+		case slices.ContainsFunc(s.set, func(setting string) bool { return strings.HasPrefix(setting, e.Key+"=") }):
+			return UsageErrorf("--set: %v", &e)
+		case len(e.Near) > 0:
+			s.app.Warnf("%s: ignoring %v", s.config, &e)
+		default:
+			keys = append(keys, e.Key)
+		}
+	}
+	if len(keys) > 0 {
+		s.app.Warnf("%s: these settings have no effect here: %s", s.config, strings.Join(keys, ", "))
+	}
+	return nil
+}
+
+func (s *serve) listeners(all []server.Listener) ([]server.Listener, error) {
+	for i, l := range all {
+		// Kafka's sample file says PLAINTEXT://:9092.
+		if strings.HasPrefix(l.Address, ":") && !s.network {
+			all[i].Address = "127.0.0.1" + l.Address
+			s.app.Warnf("listening on %s only; --%s opens %s to the network", all[i].Address, networkFlag, l.Address)
+		}
+	}
+	for _, address := range s.listen {
+		all = append(all, server.Listener{Address: strings.TrimPrefix(address, "PLAINTEXT://")})
+	}
+	if len(all) == 0 {
+		all = []server.Listener{{Address: defaultListen}}
+	}
+	if len(s.advertise) > 0 && len(s.advertise) != len(all) {
+		return nil, UsageErrorf("give one --advertise for each listener: got %d for %d", len(s.advertise), len(all))
+	}
+	for i, address := range s.advertise {
+		all[i].Advertise = strings.TrimPrefix(address, "PLAINTEXT://")
+	}
+	for _, l := range all {
+		if err := l.Check(); err != nil {
+			return nil, UsageErrorf("%v", err)
+		}
+	}
+	return all, nil
+}
+
+func (s *serve) logger(level slog.Level) *slog.Logger {
+	switch {
+	case s.app.verbose:
+		level = slog.LevelDebug
+	case s.app.quiet:
+		level = slog.LevelError
+	}
+	return slog.New(slog.NewTextHandler(s.app.Stderr, &slog.HandlerOptions{Level: level}))
+}
+
+// escapedForJava lets a file be UTF-8, as editors save it. Java's format is ISO-8859-1.
+func escapedForJava(text []byte) (escaped []byte) {
+	if !utf8.Valid(text) {
+		return text
+	}
+	for _, unit := range utf16.Encode([]rune(strings.TrimPrefix(string(text), "\ufeff"))) {
+		if unit < utf8.RuneSelf {
+			escaped = append(escaped, byte(unit))
+		} else {
+			escaped = fmt.Appendf(escaped, `\u%04x`, unit)
+		}
+	}
+	return escaped
+}

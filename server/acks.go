@@ -1,0 +1,119 @@
+package server
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/seglog/seglog"
+)
+
+const (
+	// maxUnacknowledged is how many produces of a connection can wait for the disk.
+	maxUnacknowledged = 64
+	// parallelSyncs is how many partitions of one produce are synced at a time.
+	parallelSyncs = 16
+)
+
+// acks answers a connection's produces in order, once they are on disk. The connection
+// appends the next ones meanwhile, so they share a sync with each other and with those of
+// all other connections.
+type acks struct {
+	queue   chan *ack // nil until the first produce that waits
+	pending sync.WaitGroup
+}
+
+// ack is a produce and its response.
+type ack struct {
+	header header
+	req    kmsg.ProduceRequest
+	resp   kmsg.ProduceResponse
+	writes []write
+}
+
+// write is a batch that must be on disk before the response goes out.
+type write struct {
+	log    *seglog.Log
+	end    int64
+	result *kmsg.ProduceResponseTopicPartition
+}
+
+var ackPool = sync.Pool{New: func() any { return new(ack) }}
+
+func newAck(h header) *ack {
+	a := ackPool.Get().(*ack)
+	a.header, a.resp.Version, a.req = h, h.version, kmsg.ProduceRequest{Topics: a.req.Topics}
+	return a
+}
+
+func (a *ack) free() {
+	clear(a.writes)
+	a.writes = a.writes[:0]
+	ackPool.Put(a)
+}
+
+// acknowledge takes a over.
+func (c *conn) acknowledge(a *ack) error {
+	if len(a.writes) == 0 {
+		defer a.free()
+		c.acks.wait()
+		return c.respond(a.header, &a.resp)
+	}
+	if c.acks.queue == nil {
+		c.acks.queue = make(chan *ack, maxUnacknowledged)
+		go c.sendAcks()
+	}
+	c.acks.pending.Add(1)
+	c.acks.queue <- a
+	return nil
+}
+
+func (c *conn) sendAcks() {
+	for a := range c.acks.queue {
+		c.syncAll(a.writes)
+		if err := c.respond(a.header, &a.resp); err != nil {
+			c.logClosing(err)
+			c.abort()
+		}
+		a.free()
+		c.acks.pending.Done()
+	}
+}
+
+func (s *Server) syncAll(writes []write) {
+	writes = slices.DeleteFunc(writes, func(w write) bool { return w.log.Offsets().Durable >= w.end })
+	if len(writes) <= 1 {
+		s.syncEach(writes)
+		return
+	}
+	var syncs sync.WaitGroup
+	for share := range slices.Chunk(writes, (len(writes)+parallelSyncs-1)/parallelSyncs) {
+		syncs.Go(func() { s.syncEach(share) })
+	}
+	syncs.Wait()
+}
+
+func (s *Server) syncEach(writes []write) {
+	for _, w := range writes {
+		if err := syncTo(w.log, w.end); err != nil {
+			s.refuseBatch(w.result, err)
+		}
+	}
+}
+
+// syncTo returns when the records below end that the log has are on disk.
+func syncTo(log *seglog.Log, end int64) error {
+	return log.WaitDurable(context.Background(), min(end, log.Offsets().End))
+}
+
+// wait returns when all produces are answered, and the socket is free for another response.
+func (a *acks) wait() { a.pending.Wait() }
+
+func (a *acks) close() {
+	if a.queue != nil {
+		close(a.queue)
+		a.wait()
+	}
+}

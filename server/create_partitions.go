@@ -1,0 +1,37 @@
+package server
+
+import (
+	"cmp"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+func (c *conn) createPartitions(req *kmsg.CreatePartitionsRequest, resp *kmsg.CreatePartitionsResponse) {
+	for _, in := range req.Topics {
+		out := kmsg.CreatePartitionsResponseTopic{Topic: in.Topic}
+		out.ErrorCode, out.ErrorMessage = c.explain(c.extendTopic(in, req.ValidateOnly))
+		resp.Topics = append(resp.Topics, out)
+	}
+}
+
+func (c *conn) extendTopic(in kmsg.CreatePartitionsRequestTopic, dryRun bool) error {
+	t, err := c.topicNamed(in.Topic)
+	if err := cmp.Or(err, refuseInternal(in.Topic), checkPartitionCount(in.Count)); err != nil {
+		return err
+	}
+	switch added := int(in.Count - t.Partitions); {
+	case added <= 0:
+		return refuse(invalidPartitions, "topic %q already has %d partitions, and can only get more", t.Name, t.Partitions)
+	case len(in.Assignment) > 0 && len(in.Assignment) != added:
+		return refuse(invalidReplicaAssignment, "%d assignments for %d new partitions", len(in.Assignment), added)
+	}
+	for _, a := range in.Assignment {
+		if err := c.checkReplicas(a.Replicas); err != nil {
+			return err
+		}
+	}
+	if dryRun {
+		return nil
+	}
+	return c.topics.Extend(t, in.Count)
+}

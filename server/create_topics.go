@@ -1,0 +1,80 @@
+package server
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// useDefault stands for the number of partitions or replicas that the server chooses.
+const useDefault = -1
+
+func (c *conn) createTopics(req *kmsg.CreateTopicsRequest, resp *kmsg.CreateTopicsResponse) {
+	named := map[string]int{}
+	for _, in := range req.Topics {
+		named[in.Topic]++
+	}
+	for _, in := range req.Topics {
+		out := kmsg.NewCreateTopicsResponseTopic()
+		err := c.ctx.Err()
+		if named[in.Topic] > 1 {
+			err = refuse(invalidRequest, "the request names topic %q twice", in.Topic)
+		}
+		if err == nil {
+			err = c.createRequested(in, req.ValidateOnly, &out)
+		}
+		out.Topic = in.Topic
+		out.ErrorCode, out.ErrorMessage = c.explain(err)
+		resp.Topics = append(resp.Topics, out)
+	}
+}
+
+func (c *conn) createRequested(in kmsg.CreateTopicsRequestTopic, dryRun bool, out *kmsg.CreateTopicsResponseTopic) error {
+	partitions, err := c.requestedPartitions(in)
+	if err != nil && c.topics.Named(in.Topic) == nil { // "exists" comes first, as with Kafka
+		return err
+	}
+	settings := map[string]string{}
+	for _, s := range in.Configs {
+		if s.Value == nil {
+			return refuse(invalidConfig, "%s has no value", s.Name)
+		}
+		settings[s.Name] = *s.Value
+	}
+	t, err := c.createTopic(in.Topic, partitions, settings, dryRun)
+	if err != nil {
+		return err
+	}
+	out.TopicID, out.NumPartitions, out.ReplicationFactor = t.ID, t.Partitions, 1
+	for _, s := range c.topicConfigs(in.Topic, settings) {
+		out.Configs = append(out.Configs, kmsg.CreateTopicsResponseTopicConfig{Name: s.Name, Value: s.Value, Source: int8(s.Source)})
+	}
+	return nil
+}
+
+func (c *conn) requestedPartitions(in kmsg.CreateTopicsRequestTopic) (int32, error) {
+	switch {
+	case len(in.ReplicaAssignment) > 0:
+		return c.assignedPartitions(in)
+	case in.ReplicationFactor != 1 && in.ReplicationFactor != useDefault:
+		return 0, refuse(invalidReplicationFactor, "replication factor %d, but this server is a single broker: use 1 or -1", in.ReplicationFactor)
+	case in.NumPartitions == useDefault:
+		return c.opts.Partitions, nil
+	}
+	return in.NumPartitions, nil
+}
+
+func (c *conn) assignedPartitions(in kmsg.CreateTopicsRequestTopic) (int32, error) {
+	if in.NumPartitions != useDefault || in.ReplicationFactor != useDefault {
+		return 0, refuse(invalidRequest, "with a replica assignment, partitions and replication factor must be -1")
+	}
+	seen := make([]bool, len(in.ReplicaAssignment))
+	for _, a := range in.ReplicaAssignment {
+		if a.Partition < 0 || int(a.Partition) >= len(seen) || seen[a.Partition] {
+			return 0, refuse(invalidReplicaAssignment, "the assignment must name the partitions 0 to %d, each once", len(seen)-1)
+		}
+		seen[a.Partition] = true
+		if err := c.checkReplicas(a.Replicas); err != nil {
+			return 0, err
+		}
+	}
+	return int32(len(seen)), nil
+}

@@ -1,0 +1,43 @@
+package server
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/seglog/seglog/offsetslog"
+)
+
+func (c *conn) describeGroups(req *kmsg.DescribeGroupsRequest, resp *kmsg.DescribeGroupsResponse) {
+	seen := map[string]bool{}
+	for _, group := range req.Groups {
+		if seen[group] {
+			continue
+		}
+		seen[group] = true
+		out := kmsg.DescribeGroupsResponseGroup{
+			Group: group, State: offsetslog.Dead.String(),
+			AuthorizedOperations: operations(req.IncludeAuthorizedOperations, groupOperations),
+		}
+		switch d, err := c.groups.DescribeGroup(c.ctx, group); {
+		case err == nil:
+			describeGroup(d, &out)
+		case req.Version >= 6 || !errors.Is(err, offsetslog.ErrGroupNotFound): // older versions only say Dead
+			out.ErrorCode, out.ErrorMessage = c.explain(fmt.Errorf("group %q: %w", group, err))
+		}
+		resp.Groups = append(resp.Groups, out)
+	}
+}
+
+// describeGroup shows the protocol and the assignments only while they hold.
+func describeGroup(d offsetslog.GroupDescription, out *kmsg.DescribeGroupsResponseGroup) {
+	out.State, out.ProtocolType = d.State.String(), d.ProtocolType
+	for _, m := range d.Members {
+		shown := kmsg.DescribeGroupsResponseGroupMember{MemberID: m.ID, InstanceID: orNull(m.InstanceID), ClientID: m.ClientID, ClientHost: m.ClientHost}
+		if d.State == offsetslog.Stable {
+			out.Protocol, shown.ProtocolMetadata, shown.MemberAssignment = d.Protocol, m.Metadata, m.Assignment
+		}
+		out.Members = append(out.Members, shown)
+	}
+}

@@ -1,0 +1,119 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"strings"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/offsetslog"
+)
+
+// Kafka's error codes (Errors.java), as far as the server raises them itself.
+const (
+	unknownServerError       int16 = -1
+	corruptMessage           int16 = 2
+	unknownTopicOrPartition  int16 = 3
+	leaderNotAvailable       int16 = 5
+	notLeaderOrFollower      int16 = 6
+	coordinatorNotAvailable  int16 = 15
+	invalidTopic             int16 = 17
+	invalidRequiredAcks      int16 = 21
+	unsupportedVersion       int16 = 35
+	topicAlreadyExists       int16 = 36
+	invalidPartitions        int16 = 37
+	invalidReplicationFactor int16 = 38
+	invalidReplicaAssignment int16 = 39
+	invalidConfig            int16 = 40
+	invalidRequest           int16 = 42
+	policyViolation          int16 = 44
+	invalidTxnState          int16 = 48
+	securityDisabled         int16 = 54
+	kafkaStorageError        int16 = 56
+	fetchSessionIDNotFound   int16 = 70
+	invalidFetchSessionEpoch int16 = 71
+	topicDeletionDisabled    int16 = 73
+	unsupportedCompression   int16 = 76
+	memberIDRequired         int16 = 79
+	unknownTopicID           int16 = 100
+	fetchSessionTopicIDError int16 = 106
+	mismatchedEndpointType   int16 = 114
+)
+
+// refusal is an error with the code that the client gets.
+type refusal struct {
+	code    int16
+	message string
+}
+
+func (r *refusal) Error() string { return r.message }
+
+func refuse(code int16, format string, args ...any) error {
+	return &refusal{code, fmt.Sprintf(format, args...)}
+}
+
+var errUnknownTopicID = refuse(unknownTopicID, "no topic has this id")
+
+// code translates an error for the client. It logs those that are the server's fault.
+func (s *Server) code(err error) int16 {
+	if err == nil {
+		return 0
+	}
+	var refused *refusal
+	var file *fs.PathError
+	code := offsetslog.KafkaErrorOf(err).Code
+	switch {
+	case errors.As(err, &refused):
+		return refused.code
+	case errors.Is(err, context.Canceled):
+		return coordinatorNotAvailable
+	case code == kafkaStorageError && errors.Is(err, seglog.ErrClosed):
+		return notLeaderOrFollower // the topic is being deleted
+	case code == unknownServerError && errors.Is(err, seglog.ErrOption):
+		return invalidConfig
+	case code == unknownServerError && errors.As(err, &file):
+		code = kafkaStorageError
+	}
+	if code == unknownServerError || code == kafkaStorageError || code == int16(offsetslog.ErrNotCoordinator) ||
+		code == corruptMessage && !errors.Is(err, seglog.ErrInvalidBatch) {
+		s.log.Error("a request failed", "cause", err)
+	}
+	return code
+}
+
+// maxMessage keeps a message that quotes the client's input within a string of the protocol.
+const maxMessage = 2000
+
+// explain is code for responses that also carry a message.
+func (s *Server) explain(err error) (int16, *string) {
+	if err == nil {
+		return 0, nil
+	}
+	message := err.Error()
+	message = strings.ToValidUTF8(message[:min(len(message), maxMessage)], "?")
+	return s.code(err), &message
+}
+
+// injected returns the error that Options.Faults asked for, or nil.
+func (c *conn) injected() error {
+	if code := c.header.fault.ErrorCode; code != 0 {
+		return refuse(code, "a fault injected by the test")
+	}
+	return nil
+}
+
+// byPartition splits an error of the store into that of the whole request and those of
+// single partitions.
+func byPartition(err error) (map[offsetslog.TopicPartition]error, error) {
+	var some *offsetslog.PartitionsError
+	if !errors.As(err, &some) {
+		return nil, err
+	}
+	errs := map[offsetslog.TopicPartition]error{}
+	for _, p := range some.Partitions {
+		errs[p.TopicPartition] = p.Err
+	}
+	return errs, nil
+}

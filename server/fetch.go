@@ -1,0 +1,213 @@
+package server
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/server/internal/catalog"
+)
+
+const (
+	// sectionBytes is the size from which sendfile beats a copy.
+	sectionBytes = 32 << 10
+	// maxSections bounds the descriptors that one response holds. The rest is copied.
+	maxSections = 64
+	// longWait is the wait from which it pays to watch whether the client hangs up.
+	longWait = 10 * time.Second
+)
+
+// fetcher is what a connection keeps from one fetch to the next.
+type fetcher struct {
+	req     kmsg.FetchRequest
+	session fetchSession
+	single  []fetchPartition // of a fetch outside the session
+	changed chan struct{}
+	timer   *time.Timer
+	watched []*seglog.Log
+}
+
+// fetchPartition is a partition that a client reads.
+type fetchPartition struct {
+	fetchKey
+	offset   int64
+	epoch    int32
+	maxBytes int32
+	told     bounds // in the session's last response
+	fetched
+}
+
+// fetchKey has the topic's name or, from version 13, its id.
+type fetchKey struct {
+	fetchTopic
+	partition int32
+}
+
+type fetchTopic struct {
+	name string
+	id   [16]byte
+}
+
+type bounds struct{ start, stable, high int64 }
+
+var noBounds = bounds{-1, -1, -1}
+
+// fetched is what a partition has for the response.
+type fetched struct {
+	bounds
+	log      *seglog.Log
+	code     int16
+	aborted  []seglog.AbortedTransaction
+	section  seglog.Section
+	from, to int  // where the batches lie in the copy buffer, without a section
+	more     bool // the log has records that did not fit
+	splice   int  // where the section belongs in the response
+}
+
+func (f *fetched) size() int { return f.section.Len() + f.to - f.from }
+
+func release(parts []fetchPartition) {
+	for i := range parts {
+		parts[i].section.Close()
+		parts[i].fetched = fetched{}
+	}
+}
+
+func (c *conn) fetch(body []byte) error {
+	f := &c.fetcher
+	f.req = kmsg.FetchRequest{Topics: f.req.Topics[:0]}
+	if err := c.decode(&f.req, body); err != nil {
+		return err
+	}
+	r := c.planFetch()
+	defer release(r.parts)
+	copied := buffers.Get().(*buffer)
+	defer copied.free()
+	if r.code == 0 && !c.readAll(r.parts, copied) && f.req.MaxWaitMillis > 0 && len(r.parts) > 0 {
+		c.awaitRecords(r.parts, copied)
+	}
+	err := c.sendFetch(r, copied.b)
+	if r.sessionID != 0 {
+		f.session.sent()
+	}
+	return err
+}
+
+// awaitRecords reads again whenever a log changes, until there is enough or time is up.
+func (c *conn) awaitRecords(parts []fetchPartition, copied *buffer) {
+	f := &c.fetcher
+	wait := min(time.Duration(f.req.MaxWaitMillis)*time.Millisecond, c.opts.IdleTimeout)
+	if wait > longWait {
+		defer c.watchPeer()()
+	}
+	f.watch(parts, wait)
+	defer f.unwatch()
+	for !c.readAll(parts, copied) {
+		select {
+		case <-f.changed:
+		case <-f.timer.C:
+			return
+		case <-c.ctx.Done():
+			return
+		}
+	}
+}
+
+func (f *fetcher) watch(parts []fetchPartition, wait time.Duration) {
+	if f.timer == nil {
+		f.timer, f.changed = time.NewTimer(wait), make(chan struct{}, 1)
+	}
+	f.timer.Reset(wait)
+	for i := range parts {
+		parts[i].log.Notify(f.changed)
+		f.watched = append(f.watched, parts[i].log)
+	}
+}
+
+func (f *fetcher) unwatch() {
+	f.timer.Stop()
+	for _, log := range f.watched {
+		log.StopNotify(f.changed)
+	}
+	clear(f.watched)
+	f.watched = f.watched[:0]
+}
+
+// readAll reads every partition, and reports whether the response should go out now.
+func (c *conn) readAll(parts []fetchPartition, copied *buffer) (ready bool) {
+	req := &c.fetcher.req
+	release(parts)
+	copied.b = copied.b[:0]
+	opts := seglog.ReadOptions{Isolation: isolation(req.IsolationLevel), SectionBytes: sectionBytes}
+	limit, total, sections := int(max(0, min(req.MaxBytes, c.opts.MaxFetchBytes))), 0, 0
+	refused := cmp.Or(refuseReplica(max(req.ReplicaID, req.ReplicaState.ID)), c.injected())
+	var t *catalog.Topic
+	var missing error
+	for i := range parts {
+		p := &parts[i]
+		if i == 0 || p.fetchTopic != parts[i-1].fetchTopic {
+			t, missing = c.topic(p.name, p.id, req.Version >= 13)
+		}
+		err := cmp.Or(refused, missing)
+		if err == nil {
+			p.log, err = c.partition(t, p.partition, p.epoch)
+		}
+		if err == nil {
+			opts.HardLimit = total > 0 // the first batch goes out whatever its size (KIP-74)
+			err = p.read(min(int(p.maxBytes), limit-total), &opts, copied)
+		}
+		if err != nil {
+			p.code, p.bounds = c.code(err), noBounds
+		}
+		if p.section.Len() > 0 {
+			if sections++; sections == maxSections {
+				opts.SectionBytes = 0
+			}
+		}
+		total += p.size()
+		ready = ready || err != nil || p.more
+	}
+	return ready || total >= int(req.MinBytes)
+}
+
+func (p *fetchPartition) read(maxBytes int, opts *seglog.ReadOptions, copied *buffer) error {
+	end := visibleEnd(p.log, opts.Isolation)
+	opts.Buffer = copied.b[len(copied.b):]
+	res, err := p.log.Read(p.offset, maxBytes, opts)
+	if err != nil {
+		return err
+	}
+	p.from = len(copied.b)
+	copied.b = append(copied.b, res.Batches...) // copies nothing if they fitted
+	p.to, p.section, p.aborted = len(copied.b), res.Section, res.Aborted
+	p.more = p.size() > 0 && res.NextOffset < end
+	// After the read and in this order, so that no bound lies below what it bounds.
+	p.bounds = bounds{res.Start, visibleEnd(p.log, seglog.ReadCommitted), p.log.HighWatermark()}
+	return nil
+}
+
+func isolation(level int8) seglog.Isolation {
+	if level == 1 {
+		return seglog.ReadCommitted
+	}
+	return seglog.ReadUncommitted
+}
+
+// visibleEnd is the offset at which a consumer's reading ends.
+func visibleEnd(log *seglog.Log, level seglog.Isolation) int64 {
+	if level == seglog.ReadCommitted {
+		stable, _ := log.LastStableOffset() // only a read-only log can fail
+		return stable
+	}
+	return log.HighWatermark()
+}
+
+// refuseReplica turns away brokers that want to follow. Consumers have negative ids.
+func refuseReplica(id int32) error {
+	if id >= 0 {
+		return refuse(notLeaderOrFollower, "broker %d is not a replica", id)
+	}
+	return nil
+}

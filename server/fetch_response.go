@@ -1,0 +1,154 @@
+package server
+
+import (
+	"encoding/binary"
+	"net"
+)
+
+// fetchResponse is the one response that kmsg does not encode: it wants all records in
+// memory, and here they go from the file to the socket.
+type fetchResponse struct {
+	code      int16
+	sessionID int32
+	parts     []fetchPartition
+}
+
+// isNews reports whether the response has to name the partition.
+func (p *fetchPartition) isNews() bool { return p.code != 0 || p.size() > 0 || p.bounds != p.told }
+
+func (c *conn) sendFetch(r fetchResponse, copied []byte) error {
+	if err := c.beginWrite(c.header); err != nil {
+		return err
+	}
+	buf := buffers.Get().(*buffer)
+	defer buf.free()
+	e := fetchEncoder{version: c.header.version, copied: copied, committed: c.fetcher.req.IsolationLevel == 1}
+	e.b = c.header.appendResponse(buf.b, e.flexible())
+	e.response(r)
+	buf.b = e.b
+	binary.BigEndian.PutUint32(e.b, uint32(len(e.b)-sizeBytes+e.spliced))
+	sent := 0
+	for i := range r.parts {
+		p := &r.parts[i]
+		if p.section.Len() == 0 {
+			continue
+		}
+		if _, err := c.socket.Write(e.b[sent:p.splice]); err != nil {
+			return err
+		}
+		if _, err := p.section.WriteTo(c.socket); err != nil {
+			return &net.OpError{Op: "write", Net: "tcp", Err: err}
+		}
+		sent = p.splice
+	}
+	if sent == len(e.b) {
+		return nil
+	}
+	_, err := c.socket.Write(e.b[sent:])
+	return err
+}
+
+type fetchEncoder struct {
+	b         []byte
+	version   int16
+	committed bool
+	copied    []byte
+	spliced   int // bytes that are in sections, not in b
+}
+
+func (e *fetchEncoder) response(r fetchResponse) {
+	e.int32(0) // throttle time
+	if e.version >= 7 {
+		e.int16(r.code)
+		e.int32(r.sessionID)
+	}
+	topics := 0
+	eachTopic(r.parts, func([]fetchPartition, int) { topics++ })
+	e.length(topics)
+	eachTopic(r.parts, e.topic)
+	e.tags()
+}
+
+// eachTopic calls do for each run of partitions of one topic that has news.
+func eachTopic(parts []fetchPartition, do func(run []fetchPartition, news int)) {
+	for len(parts) > 0 {
+		n, news := 0, 0
+		for ; n < len(parts) && parts[n].fetchTopic == parts[0].fetchTopic; n++ {
+			if parts[n].isNews() {
+				news++
+			}
+		}
+		if news > 0 {
+			do(parts[:n], news)
+		}
+		parts = parts[n:]
+	}
+}
+
+func (e *fetchEncoder) topic(run []fetchPartition, news int) {
+	switch t := &run[0].fetchTopic; {
+	case e.version >= 13:
+		e.b = append(e.b, t.id[:]...)
+	case e.flexible():
+		e.length(len(t.name))
+		e.b = append(e.b, t.name...)
+	default:
+		e.int16(int16(len(t.name)))
+		e.b = append(e.b, t.name...)
+	}
+	e.length(news)
+	for i := range run {
+		if run[i].isNews() {
+			e.partition(&run[i])
+		}
+	}
+	e.tags()
+}
+
+func (e *fetchEncoder) partition(p *fetchPartition) {
+	e.int32(p.partition)
+	e.int16(p.code)
+	e.int64(p.high)
+	e.int64(p.stable)
+	if e.version >= 5 {
+		e.int64(p.start)
+	}
+	if e.committed {
+		e.length(len(p.aborted))
+	} else {
+		e.length(-1)
+	}
+	for _, t := range p.aborted {
+		e.int64(t.ProducerID)
+		e.int64(t.FirstOffset)
+		e.tags()
+	}
+	if e.version >= 11 {
+		e.int32(-1) // no preferred replica
+	}
+	e.length(p.size()) // never null: librdkafka and sarama take that for a broken response
+	e.b = append(e.b, e.copied[p.from:p.to]...)
+	p.splice = len(e.b)
+	e.spliced += p.section.Len()
+	e.tags()
+}
+
+func (e *fetchEncoder) flexible() bool { return e.version >= 12 }
+func (e *fetchEncoder) int16(v int16)  { e.b = binary.BigEndian.AppendUint16(e.b, uint16(v)) }
+func (e *fetchEncoder) int32(v int32)  { e.b = binary.BigEndian.AppendUint32(e.b, uint32(v)) }
+func (e *fetchEncoder) int64(v int64)  { e.b = binary.BigEndian.AppendUint64(e.b, uint64(v)) }
+
+// length writes the length of an array or of bytes. -1 is null.
+func (e *fetchEncoder) length(n int) {
+	if e.flexible() {
+		e.b = binary.AppendUvarint(e.b, uint64(n+1))
+	} else {
+		e.int32(int32(n))
+	}
+}
+
+func (e *fetchEncoder) tags() {
+	if e.flexible() {
+		e.b = append(e.b, 0)
+	}
+}

@@ -1,0 +1,121 @@
+package server
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+const (
+	sizeBytes   = 4
+	headerBytes = 8 // key, version, correlation id
+)
+
+// header is what a response needs to know of its request.
+type header struct {
+	key         kmsg.Key
+	version     int16
+	correlation uint32
+	fault       Fault
+}
+
+func (h header) String() string {
+	return fmt.Sprintf("%s (key %d) version %d", h.key.Name(), h.key, h.version)
+}
+
+// appendResponse begins a response. The caller fills in the size.
+func (h header) appendResponse(b []byte, tags bool) []byte {
+	b = binary.BigEndian.AppendUint32(append(b, 0, 0, 0, 0), h.correlation)
+	if tags {
+		b = append(b, 0)
+	}
+	return b
+}
+
+// readHeader refuses what it can before the body arrives, and returns the size of the rest.
+func (c *conn) readHeader() (int, error) {
+	b, err := c.in.Peek(sizeBytes)
+	if err != nil {
+		return 0, err
+	}
+	size := int32(binary.BigEndian.Uint32(b))
+	if size < headerBytes || size > c.opts.MaxRequestBytes {
+		return 0, badSize(b, c.opts.MaxRequestBytes)
+	}
+	if b, err = c.in.Peek(sizeBytes + headerBytes); err != nil {
+		return 0, fmt.Errorf("a request of %d bytes ends in its header: %v", size, err)
+	}
+	h := header{
+		key:         kmsg.Key(binary.BigEndian.Uint16(b[4:])),
+		version:     int16(binary.BigEndian.Uint16(b[6:])),
+		correlation: binary.BigEndian.Uint32(b[8:]),
+	}
+	switch r := c.requests[h.key]; {
+	case r == nil:
+		return 0, fmt.Errorf("%v is not served", h)
+	case !r.serves(h.version) && h.key != kmsg.ApiVersions:
+		return 0, fmt.Errorf("%v is not served, only versions %d to %d", h, r.min, r.max)
+	}
+	c.header = h
+	_, err = c.in.Discard(len(b))
+	return int(size) - headerBytes, err
+}
+
+func badSize(b []byte, limit int32) error {
+	switch start := string(b); {
+	case strings.HasPrefix(start, "\x16\x03"):
+		return errors.New("the client speaks TLS, and this listener is PLAINTEXT")
+	case slices.Contains([]string{"GET ", "POST", "PUT ", "HEAD", "PRI "}, start):
+		return errors.New("the client speaks HTTP, not Kafka's protocol")
+	}
+	return fmt.Errorf("a request claims %d bytes, want %d to %d (socket.request.max.bytes)", int32(binary.BigEndian.Uint32(b)), headerBytes, limit)
+}
+
+// readClientID returns what follows the client id.
+func (c *conn) readClientID(b []byte) ([]byte, error) {
+	if len(b) < 2 {
+		return nil, errors.New("no client id")
+	}
+	end := 2 + max(0, int(int16(binary.BigEndian.Uint16(b))))
+	if end > len(b) {
+		return nil, errors.New("the client id is longer than the request")
+	}
+	if c.clientID != string(b[2:end]) {
+		c.clientID = string(b[2:end])
+	}
+	return b[end:], nil
+}
+
+// buffer is pooled, so that an idle connection holds no memory for requests.
+type buffer struct{ b []byte }
+
+var buffers = sync.Pool{New: func() any { return new(buffer) }}
+
+const maxPooled = 8 << 20
+
+func (buf *buffer) free() {
+	if buf.b = buf.b[:0]; cap(buf.b) <= maxPooled {
+		buffers.Put(buf)
+	}
+}
+
+// fill reads size bytes. The buffer grows with the bytes that arrive, not with the claim.
+func (buf *buffer) fill(r io.Reader, size int) error {
+	for len(buf.b) < size {
+		have := len(buf.b)
+		if have == cap(buf.b) {
+			buf.b = slices.Grow(buf.b, min(size-have, max(have, 4<<10)))
+		}
+		n, err := io.ReadFull(r, buf.b[have:min(size, cap(buf.b))])
+		if buf.b = buf.b[:have+n]; err != nil {
+			return err
+		}
+	}
+	return nil
+}

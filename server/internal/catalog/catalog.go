@@ -1,0 +1,152 @@
+// Package catalog shows the partitions of a Dir as Kafka's topics: each with an id and a
+// number of partitions, created and deleted as a whole.
+package catalog
+
+import (
+	"cmp"
+	"crypto/rand"
+	"crypto/sha256"
+	"errors"
+	"sync"
+	"sync/atomic"
+
+	"github.com/seglog/seglog"
+)
+
+// Topic describes a topic at one moment. It never changes.
+type Topic struct {
+	Name       string
+	ID         [16]byte
+	Partitions int32
+
+	serial int64 // of its last partition
+}
+
+// Catalog is safe for concurrent use. The Dir stays the truth: the program that owns it
+// may create and delete partitions beside the server.
+type Catalog struct {
+	dir *seglog.Dir
+
+	changing sync.Mutex // held while a topic is created, extended, configured or deleted
+	state    state      // guarded by changing
+
+	scanning sync.Mutex
+	hidden   string // the topic that is half made or half deleted; guarded by scanning
+	view     atomic.Pointer[view]
+}
+
+type view struct {
+	sorted []*Topic
+	byName map[string]*Topic
+	byID   map[[16]byte]*Topic
+}
+
+// Open lists the topics, and removes one that a crash left half made or half deleted.
+func Open(dir *seglog.Dir) (*Catalog, error) {
+	c := &Catalog{dir: dir}
+	if err := c.load(); err != nil {
+		return nil, err
+	}
+	if err := c.removeUnfinished(); err != nil {
+		return nil, err
+	}
+	c.scan()
+	return c, nil
+}
+
+// All returns the topics, sorted by name.
+func (c *Catalog) All() []*Topic { return c.scan().sorted }
+
+// Named returns a topic, or nil.
+func (c *Catalog) Named(name string) *Topic {
+	t := c.view.Load().byName[name]
+	if t == nil && c.serial(name, 0) == 0 || t != nil && c.current(t) {
+		return t
+	}
+	return c.scan().byName[name]
+}
+
+// WithID returns a topic, or nil.
+func (c *Catalog) WithID(id [16]byte) *Topic {
+	if t := c.view.Load().byID[id]; t == nil || c.current(t) {
+		return t
+	}
+	return c.scan().byID[id]
+}
+
+func (c *Catalog) current(t *Topic) bool {
+	return c.serial(t.Name, t.Partitions-1) == t.serial && c.serial(t.Name, t.Partitions) == 0
+}
+
+func (c *Catalog) serial(name string, n int32) int64 { return c.dir.Incarnation(name, n).Serial }
+
+func (c *Catalog) scan() *view {
+	c.scanning.Lock()
+	defer c.scanning.Unlock()
+	v := &view{byName: map[string]*Topic{}, byID: map[[16]byte]*Topic{}}
+	for _, p := range c.dir.Partitions() {
+		in := c.dir.Incarnation(p.Topic, p.Partition)
+		if p.Topic == c.hidden || p.Partition >= MaxPartitions || in.Serial == 0 {
+			continue
+		}
+		t := v.byName[p.Topic]
+		if t == nil {
+			t = &Topic{Name: p.Topic}
+			v.byName[t.Name], v.sorted = t, append(v.sorted, t)
+		}
+		t.ID, t.Partitions, t.serial = cmp.Or(t.ID, in.TopicID), p.Partition+1, in.Serial
+	}
+	for _, t := range v.sorted {
+		// Clients need ids. A program need not store one, and a copied directory has
+		// the id of its original.
+		if t.ID == [16]byte{} || v.byID[t.ID] != nil {
+			sum := sha256.Sum256([]byte(t.Name))
+			t.ID = [16]byte(sum[:])
+		}
+		v.byID[t.ID] = t
+	}
+	c.view.Store(v)
+	return v
+}
+
+func (c *Catalog) hide(name string) {
+	c.scanning.Lock()
+	c.hidden = name
+	c.scanning.Unlock()
+	c.scan()
+}
+
+// Log returns a partition of t, which may be nil. The error is seglog.ErrNoPartition if
+// there is none.
+func (c *Catalog) Log(t *Topic, n int32) (*seglog.Log, error) {
+	if t == nil || n < 0 || n >= t.Partitions {
+		return nil, seglog.ErrNoPartition
+	}
+	log, err := c.dir.Partition(t.Name, n)
+	if err != nil && c.Unused(t, n) {
+		id := c.dir.Incarnation(t.Name, t.Partitions-1).TopicID
+		log, err = c.dir.CreatePartition(t.Name, n, &seglog.CreateOptions{TopicID: id})
+		if errors.Is(err, seglog.ErrPartitionExists) {
+			return c.dir.Partition(t.Name, n)
+		}
+	}
+	if c.serial(t.Name, t.Partitions-1) != t.serial {
+		return nil, seglog.ErrNoPartition // the log may belong to a new topic of this name
+	}
+	return log, err
+}
+
+// Unused reports a partition of an internal topic that its coordinator has not yet made.
+func (c *Catalog) Unused(t *Topic, n int32) bool { return Internal(t.Name) && c.serial(t.Name, n) == 0 }
+
+// Internal reports whether only a coordinator may write to the topic.
+func Internal(name string) bool {
+	return name == "__consumer_offsets" || name == "__transaction_state" || name == "__share_group_state"
+}
+
+// NewID returns a random id. Like Kafka's, its text never begins with a dash.
+func NewID() (id [16]byte) {
+	rand.Read(id[:])
+	id[0] &= 0x7f
+	return id
+}

@@ -1,0 +1,145 @@
+package catalog
+
+import (
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/checkpoint"
+)
+
+// MaxPartitions is the most partitions that a topic can have.
+const MaxPartitions = 10_000
+
+// Create makes a topic. After an error or a crash, nothing of it is left. The error is
+// seglog.ErrPartitionExists if the name is taken.
+func (c *Catalog) Create(name string, partitions int32, settings map[string]string) (*Topic, error) {
+	c.changing.Lock()
+	defer c.changing.Unlock()
+	if err := c.removeUnfinished(); err != nil {
+		return nil, err
+	}
+	if t := c.scan().byName[name]; t != nil {
+		return t, seglog.ErrPartitionExists
+	}
+	if err := c.mark(unfinished{Topic: name}); err != nil {
+		return nil, err
+	}
+	t := &Topic{Name: name, ID: NewID(), Partitions: partitions}
+	err := c.store(name, settings)
+	if err == nil {
+		err = c.addPartitions(t, 0, partitions)
+	}
+	if err == nil {
+		err = c.mark(unfinished{})
+	}
+	if err != nil {
+		return nil, errors.Join(err, c.removeUnfinished())
+	}
+	t.serial = c.serial(name, partitions-1)
+	return t, nil
+}
+
+// store also writes down a compaction that is only the server's default. A program that
+// opens the directory without that default would otherwise delete old keys.
+func (c *Catalog) store(name string, settings map[string]string) error {
+	const key = "cleanup.policy"
+	o, err := c.dir.CheckTopicSettings(name, settings)
+	if err != nil {
+		return err
+	}
+	if _, given := settings[key]; !given && o.CleanupPolicy.Compacts() {
+		pinned := map[string]string{key: o.CleanupPolicy.String()}
+		maps.Copy(pinned, settings)
+		if _, err := c.dir.CheckTopicSettings(name, pinned); err == nil {
+			settings = pinned
+		}
+	}
+	return c.dir.StoreTopicSettings(name, settings)
+}
+
+func (c *Catalog) addPartitions(t *Topic, from, to int32) error {
+	for n := from; n < to; n++ {
+		if _, err := c.dir.CreatePartition(t.Name, n, &seglog.CreateOptions{TopicID: t.ID}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// change runs do on the present state of t, unless t was deleted meanwhile.
+func (c *Catalog) change(t *Topic, do func(now *Topic) error) error {
+	c.changing.Lock()
+	defer c.changing.Unlock()
+	now := c.WithID(t.ID)
+	if now == nil {
+		return seglog.ErrNoPartition
+	}
+	return do(now)
+}
+
+// Extend adds partitions until t has the given number.
+func (c *Catalog) Extend(t *Topic, partitions int32) error {
+	return c.change(t, func(now *Topic) error { return c.addPartitions(now, now.Partitions, partitions) })
+}
+
+// Configure lets edit change the topic's own settings. It stores them unless dryRun is set.
+func (c *Catalog) Configure(t *Topic, dryRun bool, edit func(settings map[string]string) error) error {
+	return c.change(t, func(*Topic) error {
+		settings := c.dir.TopicSettings(t.Name)
+		if err := edit(settings); err != nil {
+			return err
+		}
+		if dryRun {
+			_, err := c.dir.CheckTopicSettings(t.Name, settings)
+			return err
+		}
+		return c.store(t.Name, settings)
+	})
+}
+
+// Delete removes a topic with its settings and committed offsets. After a crash, the next
+// Open removes the rest.
+func (c *Catalog) Delete(t *Topic) error {
+	return c.change(t, func(*Topic) error {
+		if err := c.removeUnfinished(); err != nil {
+			return err
+		}
+		if err := c.mark(unfinished{t.Name, checkpoint.UUID(t.ID).String()}); err != nil {
+			return err
+		}
+		return c.removeUnfinished()
+	})
+}
+
+func (c *Catalog) removeUnfinished() error {
+	u := c.state.Unfinished
+	if u.Topic == "" {
+		return nil
+	}
+	left := slices.DeleteFunc(c.dir.Partitions(), func(p seglog.PartitionInfo) bool { return p.Topic != u.Topic })
+	afterCrash := c.view.Load() == nil
+	if afterCrash && slices.ContainsFunc(left, c.usedSinceCrash) {
+		return c.mark(unfinished{})
+	}
+	for _, p := range slices.Backward(left) {
+		if err := c.dir.DeletePartition(p.Topic, p.Partition); err != nil {
+			return err
+		}
+	}
+	if err := c.dir.StoreTopicSettings(u.Topic, nil); err != nil {
+		return err
+	}
+	return c.mark(unfinished{})
+}
+
+// usedSinceCrash reports a partition of the unfinished topic with records that no client
+// asked to delete. Another program may have opened the directory before this start.
+func (c *Catalog) usedSinceCrash(p seglog.PartitionInfo) bool {
+	if checkpoint.UUID(c.dir.Incarnation(p.Topic, p.Partition).TopicID).String() == c.state.Unfinished.ID {
+		return false
+	}
+	log, err := c.dir.Partition(p.Topic, p.Partition)
+	return err != nil || log.Offsets().End > 0
+}

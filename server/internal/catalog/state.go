@@ -1,0 +1,102 @@
+package catalog
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/vfs"
+)
+
+const (
+	stateFile    = "seglog.server"
+	stateVersion = 1
+)
+
+// state is what a server remembers beside the logs.
+type state struct {
+	Version   int    `json:"version"`
+	ClusterID string `json:"cluster_id"`
+	// OffsetsPartitions cannot be told from the directory while some are unused.
+	OffsetsPartitions int32 `json:"offsets_partitions,omitempty"`
+	// Unfinished is the topic that is being created or deleted.
+	Unfinished unfinished `json:"unfinished,omitzero"`
+}
+
+type unfinished struct {
+	Topic string `json:"topic"`
+	// ID is the id of a topic that is being deleted.
+	ID string `json:"id,omitempty"`
+}
+
+func (c *Catalog) fs() vfs.FS { return c.dir.TopicOptions("").FS }
+
+func (c *Catalog) load() error {
+	path := filepath.Join(c.dir.Path(), stateFile)
+	b, err := vfs.ReadFile(c.fs(), path, 1<<16)
+	if errors.Is(err, fs.ErrNotExist) {
+		c.state = state{Version: stateVersion, ClusterID: checkpoint.UUID(NewID()).String()}
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if err := json.Unmarshal(b, &c.state); err != nil {
+		return fmt.Errorf("%w: %s: %w; remove the file to start with a new cluster id", seglog.ErrCorrupt, path, err)
+	}
+	if c.state.Version != stateVersion {
+		return fmt.Errorf("%s has version %d, and this seglog reads version %d", path, c.state.Version, stateVersion)
+	}
+	return nil
+}
+
+func (c *Catalog) save(next state) error {
+	if next == c.state {
+		return nil
+	}
+	b, err := json.Marshal(next)
+	if err == nil {
+		err = vfs.WriteFileAtomic(c.fs(), filepath.Join(c.dir.Path(), stateFile), append(b, '\n'))
+	}
+	if err == nil {
+		c.state = next
+	}
+	return err
+}
+
+// mark notes the unfinished topic on disk and hides it from clients.
+func (c *Catalog) mark(u unfinished) error {
+	next := c.state
+	next.Unfinished = u
+	if err := c.save(next); err != nil {
+		return err
+	}
+	c.hide(u.Topic)
+	return nil
+}
+
+// Identity returns the ids in a broker's meta.properties. Without that file the cluster
+// id is the directory's own, and the node is the given one. Call it before serving.
+func (c *Catalog) Identity(node int32) (clusterID string, nodeID int32) {
+	m, err := checkpoint.ReadMetaProperties(c.fs(), filepath.Join(c.dir.Path(), layout.MetaPropertiesName))
+	if err != nil || m.ClusterID == "" || m.NodeID < 0 {
+		return c.state.ClusterID, node
+	}
+	return m.ClusterID, m.NodeID
+}
+
+// OffsetsPartitions returns what SetOffsetsPartitions stored, or 0. Call it before serving.
+func (c *Catalog) OffsetsPartitions() int32 { return c.state.OffsetsPartitions }
+
+// SetOffsetsPartitions stores the number of partitions of __consumer_offsets, and with it
+// the cluster id. Call it before serving.
+func (c *Catalog) SetOffsetsPartitions(n int32) error {
+	next := c.state
+	next.OffsetsPartitions = n
+	return c.save(next)
+}

@@ -1,0 +1,67 @@
+package server
+
+import (
+	"cmp"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/seglog/seglog/server/internal/catalog"
+)
+
+func (c *conn) metadata(req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) {
+	c.referrals.sent(c)
+	resp.Brokers = []kmsg.MetadataResponseBroker{{NodeID: c.nodeID, Host: c.advertised.host, Port: c.advertised.port}}
+	resp.ClusterID, resp.ControllerID = &c.clusterID, c.nodeID
+	resp.AuthorizedOperations = operations(req.IncludeClusterAuthorizedOperations, clusterOperations)
+	if req.Topics == nil || req.Version == 0 && len(req.Topics) == 0 {
+		for _, t := range c.topics.All() {
+			resp.Topics = append(resp.Topics, c.describeTopic(req, t))
+		}
+	}
+	seen := map[string]bool{}
+	for _, asked := range req.Topics {
+		switch t, err := c.findOrCreate(req, asked); {
+		case t == nil:
+			missing := kmsg.NewMetadataResponseTopic()
+			missing.Topic, missing.TopicID, missing.ErrorCode = asked.Topic, asked.TopicID, c.code(err)
+			resp.Topics = append(resp.Topics, missing)
+		case !seen[t.Name]:
+			seen[t.Name] = true
+			resp.Topics = append(resp.Topics, c.describeTopic(req, t))
+		}
+	}
+}
+
+func (c *conn) findOrCreate(req *kmsg.MetadataRequest, asked kmsg.MetadataRequestTopic) (*catalog.Topic, error) {
+	name, byID := orEmpty(asked.Topic), asked.TopicID != [16]byte{}
+	t, err := c.topic(name, asked.TopicID, byID)
+	switch {
+	case err == nil || byID:
+		return t, err
+	case c.opts.NoAutoCreate || req.Version >= 4 && !req.AllowAutoTopicCreation || catalog.Internal(name) || c.ctx.Err() != nil:
+		return nil, cmp.Or(checkTopicName(name), err)
+	}
+	return c.createTopic(name, c.opts.Partitions, nil, false)
+}
+
+func (c *conn) describeTopic(req *kmsg.MetadataRequest, t *catalog.Topic) kmsg.MetadataResponseTopic {
+	out := kmsg.MetadataResponseTopic{
+		Topic: &t.Name, TopicID: t.ID, IsInternal: catalog.Internal(t.Name),
+		AuthorizedOperations: operations(req.IncludeTopicAuthorizedOperations, topicOperations),
+		Partitions:           make([]kmsg.MetadataResponseTopicPartition, t.Partitions),
+	}
+	self := []int32{c.nodeID}
+	for n := range t.Partitions {
+		p := &out.Partitions[n]
+		p.Partition, p.Leader, p.Replicas, p.ISR = n, c.nodeID, self, self
+		if c.topics.Unused(t, n) {
+			continue
+		}
+		if log, err := c.topics.Log(t, n); err == nil {
+			p.LeaderEpoch = log.LeaderEpoch()
+		} else {
+			p.ErrorCode, p.Leader, p.LeaderEpoch, p.ISR, p.OfflineReplicas = leaderNotAvailable, -1, noEpoch, nil, self
+		}
+	}
+	return out
+}

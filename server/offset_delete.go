@@ -1,0 +1,32 @@
+package server
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/seglog/seglog/offsetslog"
+)
+
+func (c *conn) offsetDelete(req *kmsg.OffsetDeleteRequest, resp *kmsg.OffsetDeleteResponse) {
+	var partitions []offsetslog.TopicPartition
+	var codes []*int16
+	for _, in := range req.Topics {
+		t := c.topics.Named(in.Topic)
+		results := make([]kmsg.OffsetDeleteResponseTopicPartition, len(in.Partitions))
+		for i, p := range in.Partitions {
+			results[i].Partition, results[i].ErrorCode = p.Partition, unknownTopicOrPartition
+			if t != nil && p.Partition >= 0 && p.Partition < t.Partitions {
+				partitions = append(partitions, offsetslog.TopicPartition{Topic: in.Topic, Partition: p.Partition})
+				codes = append(codes, &results[i].ErrorCode)
+			}
+		}
+		resp.Topics = append(resp.Topics, kmsg.OffsetDeleteResponseTopic{Topic: in.Topic, Partitions: results})
+	}
+	refused, err := byPartition(c.groups.DeleteOffsets(c.ctx, req.Group, partitions))
+	if err != nil {
+		resp.ErrorCode, resp.Topics = c.code(err), nil
+		return
+	}
+	for i, code := range codes {
+		*code = c.code(refused[partitions[i]])
+	}
+}

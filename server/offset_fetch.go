@@ -1,0 +1,96 @@
+package server
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/seglog/seglog/offsetslog"
+)
+
+func (c *conn) offsetFetch(req *kmsg.OffsetFetchRequest, resp *kmsg.OffsetFetchResponse) {
+	if req.Version >= 8 {
+		seen := map[string]bool{}
+		for _, g := range req.Groups {
+			if !seen[g.Group] {
+				seen[g.Group] = true
+				resp.Groups = append(resp.Groups, c.groupOffsets(req, g.Group, g.Topics))
+			}
+		}
+		return
+	}
+	var topics []kmsg.OffsetFetchRequestGroupTopic // nil means all
+	if req.Topics != nil {
+		topics = make([]kmsg.OffsetFetchRequestGroupTopic, len(req.Topics))
+	}
+	for i, t := range req.Topics {
+		topics[i].Topic, topics[i].Partitions = t.Topic, t.Partitions
+	}
+	g := c.groupOffsets(req, req.Group, topics)
+	resp.ErrorCode = g.ErrorCode
+	for _, t := range g.Topics {
+		out := kmsg.OffsetFetchResponseTopic{Topic: t.Topic}
+		for _, p := range t.Partitions {
+			out.Partitions = append(out.Partitions, kmsg.OffsetFetchResponseTopicPartition(p))
+		}
+		resp.Topics = append(resp.Topics, out)
+	}
+}
+
+func (c *conn) groupOffsets(req *kmsg.OffsetFetchRequest, group string, topics []kmsg.OffsetFetchRequestGroupTopic) kmsg.OffsetFetchResponseGroup {
+	r := offsetslog.FetchRequest{Group: group, RequireStable: req.RequireStable}
+	if topics == nil {
+		return c.allOffsets(r, req.Version >= 10)
+	}
+	g := kmsg.OffsetFetchResponseGroup{Group: group}
+	r.Partitions = []offsetslog.TopicPartition{}
+	var results []*kmsg.OffsetFetchResponseGroupTopicPartition // of r.Partitions
+	for _, in := range topics {
+		out := kmsg.OffsetFetchResponseGroupTopic{Topic: in.Topic, TopicID: in.TopicID}
+		out.Partitions = make([]kmsg.OffsetFetchResponseGroupTopicPartition, len(in.Partitions))
+		if t := c.topics.WithID(in.TopicID); t != nil {
+			out.Topic = t.Name
+		}
+		for i, n := range in.Partitions {
+			out.Partitions[i] = kmsg.OffsetFetchResponseGroupTopicPartition{Partition: n, Offset: -1, LeaderEpoch: noEpoch, Metadata: new(string)}
+			if req.Version >= 10 && out.Topic == "" {
+				out.Partitions[i].ErrorCode = unknownTopicID
+				continue
+			}
+			results = append(results, &out.Partitions[i])
+			r.Partitions = append(r.Partitions, offsetslog.TopicPartition{Topic: out.Topic, Partition: n})
+		}
+		g.Topics = append(g.Topics, out)
+	}
+	committed, err := c.groups.Fetch(c.ctx, r)
+	g.ErrorCode = c.code(err)
+	for i, result := range results {
+		if result.ErrorCode = g.ErrorCode; err == nil { // version 1 has no error for the group
+			*result = c.committedOffset(committed[i])
+		}
+	}
+	return g
+}
+
+func (c *conn) allOffsets(r offsetslog.FetchRequest, byID bool) kmsg.OffsetFetchResponseGroup {
+	committed, err := c.groups.Fetch(c.ctx, r)
+	g := kmsg.OffsetFetchResponseGroup{Group: r.Group, ErrorCode: c.code(err)}
+	for _, f := range committed {
+		if n := len(g.Topics); n == 0 || g.Topics[n-1].Topic != f.Topic {
+			out := kmsg.OffsetFetchResponseGroupTopic{Topic: f.Topic}
+			if t := c.topics.Named(f.Topic); t != nil {
+				out.TopicID = t.ID
+			} else if byID {
+				continue
+			}
+			g.Topics = append(g.Topics, out)
+		}
+		last := &g.Topics[len(g.Topics)-1]
+		last.Partitions = append(last.Partitions, c.committedOffset(f))
+	}
+	return g
+}
+
+func (c *conn) committedOffset(f offsetslog.Fetched) kmsg.OffsetFetchResponseGroupTopicPartition {
+	return kmsg.OffsetFetchResponseGroupTopicPartition{
+		Partition: f.Partition, Offset: f.Offset, LeaderEpoch: f.LeaderEpoch, Metadata: &f.Metadata, ErrorCode: c.code(f.Err),
+	}
+}

@@ -1,0 +1,25 @@
+package server
+
+import (
+	"cmp"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+func (c *conn) offsetForLeaderEpoch(req *kmsg.OffsetForLeaderEpochRequest, resp *kmsg.OffsetForLeaderEpochResponse) {
+	for _, in := range req.Topics {
+		t := c.topics.Named(in.Topic)
+		out := kmsg.OffsetForLeaderEpochResponseTopic{Topic: in.Topic}
+		for _, p := range in.Partitions {
+			result := kmsg.NewOffsetForLeaderEpochResponseTopicPartition()
+			log, err := c.partition(t, p.Partition, p.CurrentLeaderEpoch)
+			if err = cmp.Or(refuseReplica(req.ReplicaID), err); err == nil {
+				end := log.EndOffsetForEpoch(p.LeaderEpoch)
+				result.LeaderEpoch, result.EndOffset = end.Epoch, end.EndOffset
+			}
+			result.Partition, result.ErrorCode = p.Partition, c.code(err)
+			out.Partitions = append(out.Partitions, result)
+		}
+		resp.Topics = append(resp.Topics, out)
+	}
+}

@@ -1,0 +1,93 @@
+package server
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/offsetslog"
+	"github.com/seglog/seglog/server/internal/catalog"
+)
+
+// Options are the settings of a Server. The zero value is useful. The settings of topics
+// and of maintenance are those of the Dir.
+type Options struct {
+	// Sync says what a produce with acks=all and an offset commit wait for. With
+	// seglog.SyncAlways, the default, the records are on disk. With seglog.SyncNever the
+	// operating system has them, as with Kafka: a power loss can take them.
+	Sync seglog.SyncPolicy
+	// Partitions is num.partitions: what a new topic gets unless the client says. Default: 1.
+	Partitions int32
+	// NoAutoCreate is auto.create.topics.enable=false.
+	NoAutoCreate bool
+	// NoDeleteTopics is delete.topic.enable=false.
+	NoDeleteTopics bool
+	// NodeID is node.id. A broker's meta.properties in the directory wins. Default: 1.
+	NodeID int32
+	// Groups are the settings of consumer groups. A new group waits for more members only
+	// if you set InitialRebalanceDelay. The server sets Sync and TopicID.
+	Groups offsetslog.Options
+
+	// MaxRequestBytes is socket.request.max.bytes. Default: 100 MiB.
+	MaxRequestBytes int32
+	// MaxFetchBytes is fetch.max.bytes. Default: 55 MiB.
+	MaxFetchBytes int32
+	// IdleTimeout is connections.max.idle.ms: the time that a client has to send its next
+	// request, or to read a response. Default: 10 minutes.
+	IdleTimeout time.Duration
+	// AllowUnauthenticatedNetwork lets Serve use a listener beyond loopback. Everybody who
+	// reaches it can read, write and delete everything.
+	AllowUnauthenticatedNetwork bool
+
+	// Logger gets refused connections, storage errors and changes of topics. At the debug
+	// level it gets every request. Default: no logging.
+	Logger *slog.Logger
+	// Faults, if set, is asked before each request how to misbehave. It is called from
+	// many goroutines. Package servertest builds on it.
+	Faults func(request kmsg.Key) Fault
+}
+
+// Fault makes one request go wrong, to test a client. The zero value is no fault.
+type Fault struct {
+	// Delay passes before the server handles the request.
+	Delay time.Duration
+	// ErrorCode refuses every partition of a Produce, Fetch or OffsetCommit.
+	ErrorCode int16
+	// DropResponse handles the request, and then closes the connection without a response.
+	DropResponse bool
+}
+
+// maxFetchBytes leaves room in the 31 bits of a response's size.
+const maxFetchBytes = 1 << 30
+
+func (o Options) withDefaults() (Options, error) {
+	o.Partitions = cmp.Or(o.Partitions, 1)
+	o.NodeID = cmp.Or(o.NodeID, 1)
+	o.MaxRequestBytes = cmp.Or(o.MaxRequestBytes, 100<<20)
+	o.MaxFetchBytes = min(cmp.Or(o.MaxFetchBytes, 55<<20), maxFetchBytes)
+	o.IdleTimeout = cmp.Or(o.IdleTimeout, 10*time.Minute)
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	o.Groups.InitialRebalanceDelay = cmp.Or(o.Groups.InitialRebalanceDelay, -1)
+	o.Groups.Sync = o.Sync
+	return o, errors.Join(
+		inRange("Sync", o.Sync, seglog.SyncAlways, seglog.SyncNever),
+		inRange("Partitions", o.Partitions, 1, catalog.MaxPartitions),
+		inRange("NodeID", o.NodeID, 1, math.MaxInt32),
+		inRange("MaxRequestBytes", o.MaxRequestBytes, 1, math.MaxInt32),
+		inRange("MaxFetchBytes", o.MaxFetchBytes, 1, maxFetchBytes),
+		inRange("IdleTimeout", o.IdleTimeout, time.Millisecond, math.MaxInt64),
+	)
+}
+
+func inRange[T cmp.Ordered](field string, v, low, high T) error {
+	if v < low || v > high {
+		return &seglog.OptionError{Field: field, Value: fmt.Sprint(v), Want: fmt.Sprintf("%v to %v", low, high)}
+	}
+	return nil
+}

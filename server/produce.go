@@ -1,0 +1,120 @@
+package server
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/record"
+	"github.com/seglog/seglog/server/internal/catalog"
+)
+
+const acksAll = -1
+
+var (
+	syncNever = seglog.SyncNever
+	// unsynced leaves the wait for the disk to acks.
+	unsynced = &seglog.AppendOptions{Sync: &syncNever}
+)
+
+func (c *conn) produce(body []byte) error {
+	a := newAck(c.header)
+	req := &a.req
+	if err := c.decode(req, body); err != nil {
+		return err
+	}
+	refused := cmp.Or(checkProduce(req), c.injected())
+	var failed error
+	a.resp.Topics = resized(a.resp.Topics, len(req.Topics))
+	for i, in := range req.Topics {
+		out := &a.resp.Topics[i]
+		out.Topic, out.TopicID, out.Partitions = in.Topic, in.TopicID, resized(out.Partitions, len(in.Partitions))
+		t, missing := c.topic(in.Topic, in.TopicID, req.Version >= 13)
+		for j, p := range in.Partitions {
+			result := &out.Partitions[j]
+			*result = kmsg.NewProduceResponseTopicPartition()
+			result.Partition = p.Partition
+			err := cmp.Or(refused, missing)
+			if err == nil {
+				err = c.appendBatch(a, t, p.Records, result)
+			}
+			if err != nil {
+				failed = err
+				c.refuseBatch(result, err)
+			}
+		}
+	}
+	clear(req.Topics) // they point into the request's buffer
+	if req.Acks != 0 {
+		return c.acknowledge(a)
+	}
+	a.free()
+	if failed != nil { // only a closed connection can tell this client
+		return fmt.Errorf("a produce with acks=0 failed: %w", failed)
+	}
+	return nil
+}
+
+func checkProduce(req *kmsg.ProduceRequest) error {
+	switch {
+	case req.Version < 3:
+		return refuse(unsupportedVersion, "Produce version %d is too old, want 3 or above", req.Version)
+	case req.Acks < acksAll || req.Acks > 1:
+		return refuse(invalidRequiredAcks, "acks is %d, want -1, 0 or 1", req.Acks)
+	}
+	return nil
+}
+
+func (c *conn) appendBatch(a *ack, t *catalog.Topic, records []byte, result *kmsg.ProduceResponseTopicPartition) error {
+	if err := refuseInternal(t.Name); err != nil {
+		return err
+	}
+	log, err := c.topics.Log(t, result.Partition)
+	if err != nil {
+		return err
+	}
+	result.LogStartOffset = log.Offsets().Start
+	batch, err := record.Parse(records)
+	switch {
+	case err != nil:
+		return fmt.Errorf("%w: %w", seglog.ErrInvalidBatch, err)
+	case batch.Codec() == record.Zstd && a.req.Version < 7:
+		return refuse(unsupportedCompression, "zstd needs Produce version 7 or above")
+	case batch.IsTransactional():
+		return refuse(invalidTxnState, "this server has no transactions")
+	}
+	at, err := log.AppendBatch(records, unsynced)
+	if err != nil {
+		return err
+	}
+	result.BaseOffset = at.BaseOffset
+	if batch.TimestampType() == record.LogAppendTime {
+		result.LogAppendTime = at.Timestamp
+	}
+	// A duplicate waits, too: its first copy may not be on disk yet.
+	if a.req.Acks == acksAll && c.opts.Sync == seglog.SyncAlways {
+		a.writes = append(a.writes, write{log, at.LastOffset + 1, result})
+	}
+	return nil
+}
+
+func (s *Server) refuseBatch(result *kmsg.ProduceResponseTopicPartition, err error) {
+	result.BaseOffset = -1
+	result.ErrorCode, result.ErrorMessage = s.explain(err)
+	var bad *seglog.RecordsError
+	if !errors.As(err, &bad) {
+		return
+	}
+	for _, r := range bad.Records {
+		result.ErrorRecords = append(result.ErrorRecords, kmsg.ProduceResponseTopicPartitionErrorRecord{
+			RelativeOffset: int32(r.Index), ErrorMessage: orNull(r.Err.Error()),
+		})
+	}
+}
+
+// resized returns n elements, and reuses those that s had.
+func resized[T any](s []T, n int) []T { return slices.Grow(s[:0], n)[:n] }

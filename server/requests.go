@@ -1,0 +1,134 @@
+package server
+
+import (
+	"fmt"
+	"log/slog"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/seglog/seglog/server/internal/shape"
+)
+
+// requests lists what the server answers. ApiVersions tells clients exactly this.
+func requests() map[kmsg.Key]*request {
+	return map[kmsg.Key]*request{
+		// Versions 0 to 2 are refused. Older librdkafka compresses only if they are listed.
+		kmsg.Produce:              {min: 0, max: 13, handle: (*conn).produce},
+		kmsg.Fetch:                {min: 4, max: 18, handle: (*conn).fetch},
+		kmsg.ListOffsets:          answer(1, 11, (*conn).listOffsets),
+		kmsg.OffsetForLeaderEpoch: answer(2, 4, (*conn).offsetForLeaderEpoch),
+		kmsg.InitProducerID:       answer(0, 5, (*conn).initProducerID),
+
+		kmsg.ApiVersions:     answer(0, 4, (*conn).apiVersions),
+		kmsg.Metadata:        answer(0, 13, (*conn).metadata),
+		kmsg.DescribeCluster: answer(0, 2, (*conn).describeCluster),
+		kmsg.FindCoordinator: answer(0, 6, (*conn).findCoordinator),
+
+		kmsg.JoinGroup:      answer(0, 9, (*conn).joinGroup),
+		kmsg.SyncGroup:      answer(0, 5, (*conn).syncGroup),
+		kmsg.Heartbeat:      answer(0, 4, (*conn).heartbeat),
+		kmsg.LeaveGroup:     answer(0, 5, (*conn).leaveGroup),
+		kmsg.OffsetCommit:   answer(2, 10, (*conn).offsetCommit),
+		kmsg.OffsetFetch:    answer(1, 10, (*conn).offsetFetch),
+		kmsg.OffsetDelete:   answer(0, 0, (*conn).offsetDelete),
+		kmsg.ListGroups:     answer(0, 5, (*conn).listGroups),
+		kmsg.DescribeGroups: answer(0, 6, (*conn).describeGroups),
+		kmsg.DeleteGroups:   answer(0, 3, (*conn).deleteGroups),
+
+		kmsg.CreateTopics:            answer(2, 7, (*conn).createTopics),
+		kmsg.DeleteTopics:            answer(1, 6, (*conn).deleteTopics),
+		kmsg.CreatePartitions:        answer(0, 3, (*conn).createPartitions),
+		kmsg.DeleteRecords:           answer(0, 2, (*conn).deleteRecords),
+		kmsg.DescribeConfigs:         answer(1, 4, (*conn).describeConfigs),
+		kmsg.AlterConfigs:            answer(0, 2, (*conn).alterConfigs),
+		kmsg.IncrementalAlterConfigs: answer(0, 1, (*conn).incrementalAlterConfigs),
+		kmsg.DescribeLogDirs:         answer(1, 5, (*conn).describeLogDirs),
+		kmsg.DescribeProducers:       answer(0, 0, (*conn).describeProducers),
+		kmsg.DescribeACLs:            answer(1, 3, (*conn).describeACLs),
+	}
+}
+
+// request is one kind of request.
+type request struct {
+	min, max int16
+	// handle decodes the body and responds. It must not keep the bytes.
+	handle func(c *conn, body []byte) error
+	shapes sync.Map // *shape.Shape by version
+}
+
+// answer makes a request of a function that fills in the response.
+func answer[Req kmsg.Request, Resp kmsg.Response](minVersion, maxVersion int16, fill func(*conn, Req, Resp)) *request {
+	return &request{min: minVersion, max: maxVersion, handle: func(c *conn, body []byte) error {
+		req := c.header.key.Request()
+		if err := c.decode(req, body); err != nil {
+			return err
+		}
+		resp := req.ResponseKind()
+		fill(c, req.(Req), resp.(Resp))
+		return c.respond(c.header, resp)
+	}}
+}
+
+func (r *request) serves(version int16) bool { return r.min <= version && version <= r.max }
+
+func (r *request) shapeOf(h header) *shape.Shape {
+	s, ok := r.shapes.Load(h.version)
+	if !ok {
+		s, _ = r.shapes.LoadOrStore(h.version, shape.Of(h.key.Int16(), h.version))
+	}
+	return s.(*shape.Shape)
+}
+
+// dispatch is the one door that every request passes.
+func (c *conn) dispatch(b []byte) error {
+	h := &c.header
+	if h.key != kmsg.Produce {
+		c.acks.wait()
+	}
+	r := c.requests[h.key]
+	if !r.serves(h.version) {
+		return c.respond(*h, c.unsupportedAPIVersions())
+	}
+	b, err := c.readClientID(b)
+	if err == nil {
+		b, err = r.shapeOf(*h).Check(b)
+	}
+	if err != nil {
+		return fmt.Errorf("malformed %v: %w", *h, err)
+	}
+	if c.log.Enabled(c.ctx, slog.LevelDebug) {
+		c.log.Debug("request", "kind", h.key.Name(), "version", h.version, "peer", c.socket.RemoteAddr().String(), "client", c.clientID)
+	}
+	if !c.arrived {
+		c.referrals.heard(c, h.key)
+	}
+	if c.opts.Faults != nil {
+		if h.fault = c.opts.Faults(h.key); h.fault.Delay > 0 {
+			sleep(c.ctx, h.fault.Delay)
+		}
+	}
+	return r.handle(c, b)
+}
+
+func (c *conn) decode(req kmsg.Request, body []byte) error {
+	req.SetVersion(c.header.version)
+	if err := req.ReadFrom(body); err != nil {
+		return fmt.Errorf("malformed %v: a field is null or cut short", c.header)
+	}
+	return nil
+}
+
+func orEmpty(s *string) string {
+	if s == nil {
+		return ""
+	}
+	return *s
+}
+
+func orNull(s string) *string {
+	if s == "" {
+		return nil
+	}
+	return &s
+}

@@ -1,0 +1,168 @@
+// Package server serves a seglog.Dir over Kafka's protocol, as a cluster of one broker.
+//
+//	srv, err := server.New(dir, server.Options{})
+//	...
+//	go srv.Serve(listener)
+//	...
+//	srv.Shutdown(ctx)
+//	dir.Close()
+//
+// The program can go on using the Dir while it is served. Package servertest starts a
+// broker for a test. docs/server.md says what differs from Kafka.
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/offsetslog"
+	"github.com/seglog/seglog/server/internal/catalog"
+	"github.com/seglog/seglog/txn"
+)
+
+// ErrServerClosed is what Serve returns after Shutdown.
+var ErrServerClosed = errors.New("server closed")
+
+// Server is a Kafka broker over a Dir. Its methods may be called from any goroutine.
+type Server struct {
+	dir       *seglog.Dir
+	opts      Options
+	log       *slog.Logger
+	clusterID string
+	nodeID    int32
+	requests  map[kmsg.Key]*request
+
+	topics      *catalog.Catalog
+	groups      *offsetslog.Store
+	producerIDs *txn.ProducerIDs
+	memberIDs   memberIDs
+	referrals   referrals
+	sessionIDs  atomic.Int32
+
+	running context.Context // ends with Shutdown
+	stop    context.CancelFunc
+	serving sync.WaitGroup // listeners and connections
+
+	mu    sync.Mutex
+	conns map[*conn]struct{}
+}
+
+// New prepares a server and loads the consumer groups. It opens the Dir's
+// offsetslog.Store: use Groups instead of opening another. Close the Dir after Shutdown.
+func New(dir *seglog.Dir, opts Options) (*Server, error) {
+	opts, err := opts.withDefaults()
+	s := &Server{dir: dir, opts: opts, log: opts.Logger, requests: requests(), conns: map[*conn]struct{}{}}
+	if err == nil {
+		err = s.open()
+	}
+	if err != nil {
+		return nil, fmt.Errorf("serve %s: %w", dir.Path(), err)
+	}
+	s.running, s.stop = context.WithCancel(context.Background())
+	return s, nil
+}
+
+func (s *Server) open() (err error) {
+	if s.producerIDs, err = txn.OpenProducerIDs(s.dir); err != nil {
+		return err
+	}
+	if s.topics, err = catalog.Open(s.dir); err != nil {
+		return err
+	}
+	s.clusterID, s.nodeID = s.topics.Identity(s.opts.NodeID)
+	if err := s.openGroups(); err != nil {
+		return err
+	}
+	s.topics.All() // takes in the internal topics
+	return nil
+}
+
+func (s *Server) openGroups() (err error) {
+	if s.dir.TopicOptions(offsetslog.Topic).CleanupPolicy != seglog.CleanupCompact {
+		settings := map[string]string{"cleanup.policy": "compact", "segment.bytes": "104857600", "compression.type": "producer"}
+		if err := s.dir.StoreTopicSettings(offsetslog.Topic, settings); err != nil {
+			return err
+		}
+	}
+	opts := s.opts.Groups
+	opts.TopicID = catalog.NewID()
+	if t := s.topics.Named(offsetslog.Topic); t != nil {
+		opts.TopicID = t.ID
+		if t.Partitions == s.topics.OffsetsPartitions() {
+			opts.Partitions = t.Partitions
+		}
+	}
+	if s.groups, err = offsetslog.Open(s.dir, opts); err != nil {
+		return err
+	}
+	// Some clients give up on COORDINATOR_LOAD_IN_PROGRESS, so nothing is loaded later.
+	if err := s.groups.Load(context.Background()); err != nil {
+		s.log.Error("some consumer groups are unavailable", "cause", err)
+	}
+	if err := s.topics.SetOffsetsPartitions(s.groups.Partitions()); err != nil {
+		return errors.Join(err, s.groups.Close())
+	}
+	return nil
+}
+
+// Groups returns the store of consumer groups. Consumers in this process can share groups
+// with clients through it. Shutdown closes it.
+func (s *Server) Groups() *offsetslog.Store { return s.groups }
+
+// CloseConnections cuts off all clients. They can connect again.
+func (s *Server) CloseConnections() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for c := range s.conns {
+		c.abort()
+	}
+}
+
+// Shutdown closes the listeners, answers the requests that have begun, and closes the
+// connections. Waiting fetches and joins return at once. If ctx ends first, Shutdown cuts
+// the connections and returns ctx's error. Either way the server is done with the Dir.
+func (s *Server) Shutdown(ctx context.Context) error {
+	s.mu.Lock()
+	s.stop()
+	for c := range s.conns {
+		c.interrupt()
+	}
+	s.mu.Unlock()
+	inTime := context.AfterFunc(ctx, s.CloseConnections)
+	s.serving.Wait()
+	var err error
+	if !inTime() {
+		err = ctx.Err()
+	}
+	s.referrals.close()
+	return errors.Join(err, s.groups.Close())
+}
+
+// begin makes Shutdown wait for a connection or, if c is nil, a listener. It returns false
+// after Shutdown.
+func (s *Server) begin(c *conn) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.running.Err() != nil {
+		return false
+	}
+	if c != nil {
+		s.conns[c] = struct{}{}
+	}
+	s.serving.Add(1)
+	return true
+}
+
+func (s *Server) end(c *conn) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.conns, c)
+	s.serving.Done()
+}

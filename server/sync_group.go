@@ -1,0 +1,23 @@
+package server
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/seglog/seglog/offsetslog"
+)
+
+func (c *conn) syncGroup(req *kmsg.SyncGroupRequest, resp *kmsg.SyncGroupResponse) {
+	r := offsetslog.SyncRequest{
+		Group: req.Group, Member: member(req.MemberID, req.InstanceID, req.Generation),
+		ProtocolType: orEmpty(req.ProtocolType), Protocol: orEmpty(req.Protocol),
+		Assignments: make(map[string][]byte, len(req.GroupAssignment)),
+	}
+	for _, a := range req.GroupAssignment {
+		r.Assignments[a.MemberID] = a.MemberAssignment
+	}
+	defer c.watchPeer()()
+	assignment, err := c.groups.SyncGroup(c.ctx, r)
+	if resp.ErrorCode = c.code(err); err == nil {
+		resp.MemberAssignment, resp.ProtocolType, resp.Protocol = assignment, req.ProtocolType, req.Protocol
+	}
+}

@@ -1,0 +1,120 @@
+package server
+
+import (
+	"cmp"
+	"errors"
+	"strings"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/server/internal/catalog"
+)
+
+// topic finds a topic by id if the request's version has ids, and by name otherwise.
+func (s *Server) topic(name string, id [16]byte, byID bool) (*catalog.Topic, error) {
+	if !byID {
+		return s.topicNamed(name)
+	}
+	if t := s.topics.WithID(id); t != nil {
+		return t, nil
+	}
+	return nil, errUnknownTopicID
+}
+
+func (s *Server) topicNamed(name string) (*catalog.Topic, error) {
+	if t := s.topics.Named(name); t != nil {
+		return t, nil
+	}
+	return nil, refuse(unknownTopicOrPartition, "topic %q does not exist", name)
+}
+
+// noEpoch is the leader epoch of a client that wants no check.
+const noEpoch = -1
+
+// partition returns a log of t, which may be nil, if the client's leader epoch is current.
+func (s *Server) partition(t *catalog.Topic, n, epoch int32) (*seglog.Log, error) {
+	log, err := s.topics.Log(t, n)
+	if err != nil || epoch < 0 {
+		return log, err
+	}
+	switch current := log.LeaderEpoch(); {
+	case epoch < current:
+		return nil, seglog.ErrFencedLeaderEpoch
+	case epoch > current:
+		return nil, seglog.ErrUnknownLeaderEpoch
+	}
+	return log, nil
+}
+
+// refuseInternal keeps clients from changing the coordinators' topics.
+func refuseInternal(name string) error {
+	if catalog.Internal(name) || name == "__cluster_metadata" {
+		return refuse(invalidTopic, "%s is an internal topic, which only the server changes", name)
+	}
+	return nil
+}
+
+func checkTopicName(name string) error {
+	if err := layout.CheckTopic(name); err != nil {
+		return refuse(invalidTopic, "%v", err)
+	}
+	return nil
+}
+
+func checkPartitionCount(n int32) error {
+	if n < 1 || n > catalog.MaxPartitions {
+		return refuse(invalidPartitions, "%d partitions, want 1 to %d", n, catalog.MaxPartitions)
+	}
+	return nil
+}
+
+func (s *Server) checkReplicas(replicas []int32) error {
+	if len(replicas) != 1 || replicas[0] != s.nodeID {
+		return refuse(invalidReplicaAssignment, "replicas %v, but broker %d is the only one", replicas, s.nodeID)
+	}
+	return nil
+}
+
+// CreateTopic creates a topic, as a client's request does. The settings have Kafka's names,
+// and may be nil.
+func (s *Server) CreateTopic(name string, partitions int32, settings map[string]string) error {
+	_, err := s.createTopic(name, partitions, settings, false)
+	return err
+}
+
+// createTopic returns the existing topic together with the error that it exists.
+func (s *Server) createTopic(name string, partitions int32, settings map[string]string, dryRun bool) (*catalog.Topic, error) {
+	exists := refuse(topicAlreadyExists, "Topic '%s' already exists.", name) // scripts match Kafka's words
+	if t := s.topics.Named(name); t != nil {
+		return t, exists
+	}
+	_, err := s.dir.CheckTopicSettings(name, settings)
+	if err := cmp.Or(checkTopicName(name), refuseInternal(name), checkPartitionCount(partitions), s.checkCollision(name), err); err != nil {
+		return nil, err
+	}
+	if dryRun {
+		return &catalog.Topic{Name: name, Partitions: partitions}, nil
+	}
+	t, err := s.topics.Create(name, partitions, settings)
+	if errors.Is(err, seglog.ErrPartitionExists) {
+		return t, exists
+	}
+	if err == nil {
+		s.log.Info("created a topic", "topic", name, "partitions", partitions)
+	}
+	return t, err
+}
+
+// checkCollision refuses a pair of names that could not move to Kafka together.
+func (s *Server) checkCollision(name string) error {
+	if !strings.ContainsAny(name, "._") {
+		return nil
+	}
+	plain := strings.ReplaceAll(name, ".", "_")
+	for _, other := range s.dir.Topics() {
+		if other != name && strings.ReplaceAll(other, ".", "_") == plain {
+			return refuse(invalidTopic, "topic %q collides with %q: Kafka treats '.' and '_' alike", name, other)
+		}
+	}
+	return nil
+}
