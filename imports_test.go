@@ -43,7 +43,7 @@ var floors = map[string][]string{
 		"internal/deletions", "segment", "record", "index", "timeindex", "internal/vfs", "internal/layout", "internal/checkpoint",
 		"internal/txnindex", "internal/producerstate", "internal/leaderepoch", "internal/brokermeta", "compaction"},
 	"offsetslog": {"", "record", "internal/wire"},
-	"txn":        {"", "offsetslog", "record", "internal/vfs", "internal/wire"},
+	"txn":        {"", "internal/brokermeta", "internal/checkpoint", "internal/layout", "offsetslog", "record", "internal/vfs", "internal/wire"},
 	"consumer":   {"", "offsetslog", "record", "txn", "internal/layout"},
 	"logtest":    {"", "internal/vfs", "internal/vfs/crashfs", "internal/vfs/faultfs"},
 

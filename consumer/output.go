@@ -1,0 +1,84 @@
+package consumer
+
+import (
+	"context"
+	"sync"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/offsetslog"
+	"github.com/seglog/seglog/txn"
+)
+
+// Output collects what a Work function writes. ExactlyOnce opens the transaction only when
+// the function has returned, so slow work holds up no reader.
+type Output struct {
+	dir *seglog.Dir
+
+	mu         sync.Mutex
+	partitions []offsetslog.TopicPartition
+	records    map[offsetslog.TopicPartition][]seglog.Record
+	room       []byte
+}
+
+// Append adds copies of records for an existing partition. You may call it from several
+// goroutines, until the Work function returns.
+func (o *Output) Append(topic string, partition int32, records ...seglog.Record) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.records == nil {
+		o.records = map[offsetslog.TopicPartition][]seglog.Record{}
+	}
+	tp := offsetslog.TopicPartition{Topic: topic, Partition: partition}
+	for i := range records {
+		if len(o.records[tp]) == 0 {
+			o.partitions = append(o.partitions, tp)
+		}
+		var r seglog.Record
+		r, o.room = keep(&records[i], o.room)
+		o.records[tp] = append(o.records[tp], r)
+	}
+}
+
+// Records returns what was appended for a partition. With it you can test a Work function
+// on a zero Output. The records are valid until the function's next run.
+func (o *Output) Records(topic string, partition int32) []seglog.Record {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.records[offsetslog.TopicPartition{Topic: topic, Partition: partition}]
+}
+
+func (o *Output) reset() {
+	o.partitions, o.room = o.partitions[:0], o.room[:0]
+	clear(o.records)
+}
+
+func (o *Output) writeTo(ctx context.Context, tx *txn.Tx) error {
+	for _, tp := range o.partitions {
+		topic := o.dir.TopicOptions(tp.Topic)
+		limit := min(int64(topic.MaxMessageBytes), topic.SegmentBytes)
+		for rest := o.records[tp]; len(rest) > 0; {
+			n := fitting(rest, limit)
+			if _, err := tx.Append(ctx, tp.Topic, tp.Partition, rest[:n]...); err != nil {
+				return err
+			}
+			rest = rest[n:]
+		}
+	}
+	return nil
+}
+
+// fitting counts the leading records that surely fit a batch of limit bytes, at least one.
+func fitting(records []seglog.Record, limit int64) int {
+	const perBatch, perRecord, perHeader = 128, 36, 10 // framing at its largest
+	limit -= perBatch + limit/5                        // a codec may expand its input
+	for i, r := range records {
+		limit -= int64(perRecord + len(r.Key) + len(r.Value))
+		for _, h := range r.Headers {
+			limit -= int64(perHeader + len(h.Key) + len(h.Value))
+		}
+		if limit < 0 {
+			return max(i, 1)
+		}
+	}
+	return len(records)
+}

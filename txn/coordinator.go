@@ -1,0 +1,274 @@
+package txn
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+	"unicode/utf8"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/offsetslog"
+)
+
+// Coordinator runs the transactions of a Dir. A Dir must have only one. You may call its
+// methods from any goroutine. A context can stop a call before it begins; a call that has
+// begun waits for the disk.
+type Coordinator struct {
+	dir     *seglog.Dir
+	store   *offsetslog.Store // nil in AbortStored
+	opts    Options
+	logger  *slog.Logger
+	ids     *ProducerIDs
+	state   *stateLog
+	cluster cluster
+
+	// Lock order: alarms.turn, entry.mu, then mu or the locks of the state log, the store
+	// and the logs.
+	mu      sync.RWMutex
+	entries map[string]*entry
+
+	alarms                       alarms
+	committed, aborted, timedOut atomic.Int64
+
+	closed     atomic.Bool
+	close      func() error
+	stop       context.CancelFunc
+	background sync.WaitGroup
+}
+
+// entry is one transactional id. Its lock is held for the whole of a request, so that no
+// record slips in between a decision and its markers.
+type entry struct {
+	mu sync.Mutex
+	// Metadata is the last record appended to log. It counts once log is on disk up to end.
+	Metadata
+	log *seglog.Log
+	end int64
+
+	// written holds what must be on disk before the next step: the records of an ongoing
+	// transaction, or the markers of a prepared one.
+	written positions
+	// marked holds the partitions that got their marker in a round that failed elsewhere.
+	marked map[TopicPartition]bool
+	// renewed is the session that asked for the present epoch. It may ask again.
+	renewed Session
+	alarmed bool
+	removed bool
+	buf     []byte
+}
+
+// Open loads the transactions of a Dir that was opened with the settings of Configure.
+// store is the Dir's store of offsets.
+//
+// Open finishes the transactions that have a decision. It aborts those that have timed out,
+// and those that a Producer of an earlier process left open. Kafka clients may continue
+// theirs. A transaction that cannot be finished yet does not fail Open: see Events.Failed.
+//
+// Close the Coordinator first, then the store, then the Dir.
+func Open(dir *seglog.Dir, store *offsetslog.Store, opts Options) (*Coordinator, error) {
+	if store == nil {
+		return nil, &seglog.OptionError{Field: "store", Value: "nil", Want: "the result of offsetslog.Open"}
+	}
+	c, err := load(dir, store, opts)
+	if err != nil {
+		return nil, fmt.Errorf("open transactions: %w", err)
+	}
+	ctx, stop := context.WithCancel(context.Background())
+	c.stop, c.close = stop, sync.OnceValue(c.closeOnce)
+	c.report(errors.Join(c.problems()...))
+	c.report(errors.Join(c.each(c.abortLocal), c.Maintain(ctx)))
+	if c.opts.CheckInterval > 0 {
+		c.background.Go(func() { c.maintainOnTheClock(ctx) })
+	}
+	return c, nil
+}
+
+func load(dir *seglog.Dir, store *offsetslog.Store, opts Options) (*Coordinator, error) {
+	opts, err := opts.withDefaults()
+	if err != nil {
+		return nil, err
+	}
+	ids, err := OpenProducerIDs(dir)
+	if err != nil {
+		return nil, err
+	}
+	topic := dir.TopicOptions(Topic)
+	if p := topic.CleanupPolicy; !p.Compacts() || p.Deletes() {
+		return nil, &seglog.OptionError{Field: "CleanupPolicy of " + Topic, Value: p.String(), Want: "compact: open the Dir with txn.Configure"}
+	}
+	cluster := clusterOf(dir)
+	state, loaded := loadStateLog(dir, cluster, opts)
+	c := &Coordinator{
+		dir: dir, store: store, opts: opts, ids: ids, state: state, cluster: cluster, entries: map[string]*entry{},
+		logger: cmp.Or(topic.Logger, slog.New(slog.DiscardHandler)),
+	}
+	for _, m := range loaded {
+		// A killed process may have left its last records unsynced.
+		log := state.logs[state.partitionFor(m.ID)]
+		c.entries[m.ID] = &entry{Metadata: m, log: log, end: log.Offsets().End}
+	}
+	return c, nil
+}
+
+// Dir returns the directory that Open was given.
+func (c *Coordinator) Dir() *seglog.Dir { return c.dir }
+
+// Store returns the store of offsets that Open was given.
+func (c *Coordinator) Store() *offsetslog.Store { return c.store }
+
+// ProducerIDs returns the source of ids for producers without transactions.
+func (c *Coordinator) ProducerIDs() *ProducerIDs { return c.ids }
+
+// Close waits for running calls and aborts the open transactions of Producers. Those of
+// Kafka clients stay open. A second Close returns the result of the first.
+func (c *Coordinator) Close() error { return c.close() }
+
+func (c *Coordinator) closeOnce() error {
+	c.stop()
+	c.background.Wait()
+	c.closed.Store(true)
+	return errors.Join(c.each(c.abortLocal), c.state.ends().sync())
+}
+
+func (c *Coordinator) abortLocal(e *entry) error {
+	if !e.local || e.State != Ongoing {
+		return nil
+	}
+	return c.fence(e)
+}
+
+// each calls do with every id locked in turn. It goes on when one fails.
+func (c *Coordinator) each(do func(*entry) error) error {
+	c.mu.RLock()
+	entries := slices.Collect(maps.Values(c.entries))
+	c.mu.RUnlock()
+	var errs []error
+	for _, e := range entries {
+		e.mu.Lock()
+		if e.exists() && !e.removed {
+			if err := do(e); err != nil {
+				errs = append(errs, fmt.Errorf("transactional id %q: %w", e.ID, err))
+			}
+		}
+		e.mu.Unlock()
+	}
+	slices.SortFunc(errs, compareErrors)
+	return errors.Join(errs...)
+}
+
+func compareErrors(a, b error) int { return cmp.Compare(a.Error(), b.Error()) }
+
+// lock returns the locked entry of an id. Without create, an unknown id is ErrNotFound.
+func (c *Coordinator) lock(id string, create bool) (*entry, error) {
+	if id == "" || len(id) > math.MaxInt16 || !utf8.ValidString(id) {
+		return nil, ErrInvalidID
+	}
+	if err := c.state.broken[c.state.partitionFor(id)]; err != nil {
+		return nil, unavailable(err)
+	}
+	for !c.closed.Load() {
+		e := c.find(id, create)
+		if e == nil {
+			return nil, ErrNotFound
+		}
+		e.mu.Lock()
+		switch {
+		case e.removed || c.closed.Load():
+			e.mu.Unlock()
+		case !create && !e.exists():
+			e.mu.Unlock()
+			return nil, ErrNotFound
+		default:
+			return e, nil
+		}
+	}
+	return nil, errClosed
+}
+
+func (c *Coordinator) find(id string, create bool) *entry {
+	c.mu.RLock()
+	e := c.entries[id]
+	c.mu.RUnlock()
+	if e != nil || !create {
+		return e
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if e = c.entries[id]; e == nil {
+		e = &entry{Metadata: newMetadata(strings.Clone(id))} // id may point into a request
+		c.entries[e.ID] = e
+	}
+	return e
+}
+
+func (c *Coordinator) remove(e *entry) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	e.removed = true
+	delete(c.entries, e.ID)
+}
+
+// append makes next the state of e, or writes a tombstone if next is Dead. It does not sync.
+func (c *Coordinator) append(e *entry, next Metadata) (err error) {
+	if e.log == nil {
+		if e.log, err = c.state.logFor(e.ID); err != nil {
+			return unavailable(err)
+		}
+	}
+	next.Updated = time.Now().UnixMilli()
+	e.buf = appendKey(e.buf[:0], e.ID)
+	r := seglog.Record{Timestamp: next.Updated, Key: e.buf}
+	if next.State != Dead {
+		e.buf = next.appendValue(e.buf)
+		r.Value = e.buf[len(r.Key):]
+	}
+	if _, err := e.log.Append([]seglog.Record{r}, &seglog.AppendOptions{Sync: &never}); err != nil {
+		return unavailable(err)
+	}
+	e.Metadata, e.renewed = next, Session{}
+	return nil
+}
+
+// write is append, and waits for the disk. If only the wait fails, the state has changed
+// and the next request waits again.
+func (c *Coordinator) write(e *entry, next Metadata) error {
+	if err := c.append(e, next); err != nil {
+		return err
+	}
+	e.end = e.log.Offsets().End
+	return c.settle(e)
+}
+
+func (c *Coordinator) settle(e *entry) error {
+	if e.end == 0 || c.opts.Sync == seglog.SyncNever {
+		return nil
+	}
+	if err := syncTo(e.log, e.end); err != nil {
+		return unavailable(err)
+	}
+	e.end = 0
+	return nil
+}
+
+func (e *entry) wrote(log *seglog.Log, end int64) {
+	if e.written == nil {
+		e.written = positions{}
+	}
+	e.written[log] = max(e.written[log], end)
+}
+
+func (c *Coordinator) syncWritten(e *entry) error {
+	if c.opts.Sync == seglog.SyncNever {
+		return nil
+	}
+	return e.written.sync()
+}

@@ -1,0 +1,59 @@
+package txn
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/seglog/seglog"
+)
+
+// never is the sync policy of every append here. The coordinator syncs between the steps.
+var never = seglog.SyncNever
+
+// maxSyncs bounds the threads that one transaction keeps waiting for the disk.
+const maxSyncs = 32
+
+// positions holds an end offset for each of some logs.
+type positions map[*seglog.Log]int64
+
+// sync returns when all logs are on disk up to their positions. It syncs them side by side.
+func (p positions) sync() error {
+	if len(p) == 1 {
+		for log, end := range p {
+			return syncTo(log, end)
+		}
+	}
+	var (
+		wg    sync.WaitGroup
+		mu    sync.Mutex
+		all   error
+		slots = make(chan struct{}, maxSyncs)
+	)
+	for log, end := range p {
+		if log.Offsets().Durable >= end {
+			continue
+		}
+		slots <- struct{}{}
+		wg.Go(func() {
+			err := syncTo(log, end)
+			<-slots
+			mu.Lock()
+			defer mu.Unlock()
+			all = errors.Join(all, err)
+		})
+	}
+	wg.Wait()
+	return all
+}
+
+func syncTo(log *seglog.Log, end int64) error {
+	switch at := log.Offsets(); {
+	case at.Durable >= end:
+		return nil
+	case at.End < end:
+		return fmt.Errorf("%s: %w", log.Dir(), seglog.ErrTruncated)
+	}
+	return log.WaitDurable(context.Background(), end)
+}

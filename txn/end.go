@@ -1,0 +1,163 @@
+package txn
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/offsetslog"
+)
+
+// End answers EndTxn, and returns the session for the next transaction. It succeeds once
+// the decision is on disk, and again if the request is repeated. Markers that cannot be
+// written yet are left to Maintain; until then the id's requests get ErrConcurrent.
+func (c *Coordinator) End(ctx context.Context, s Session, result seglog.TransactionResult) (Session, error) {
+	if result != seglog.Commit && result != seglog.Abort {
+		return s, fmt.Errorf("%w: %v", ErrInvalidState, result)
+	}
+	e, err := c.enter(ctx, s.ID, false)
+	if err != nil {
+		return s, err
+	}
+	defer e.mu.Unlock()
+	repeated := s.V2 && e.endedFor(s) || !s.V2 && e.heldBy(s) && e.State != Ongoing
+	switch {
+	case repeated && e.State == completeState(result):
+		return s.of(e.Metadata), nil
+	case repeated && s.V2 && e.State == CompleteAbort:
+		return s, lateError{ErrInvalidState}
+	case !repeated && !e.heldBy(s):
+		return s, e.check(s)
+	case repeated, e.State != Ongoing && result == seglog.Commit:
+		return s, fmt.Errorf("%w: %s in state %s", ErrInvalidState, result, e.State)
+	}
+	if err := c.decide(e, result, s.version()); err != nil {
+		return s, err
+	}
+	next := s.of(e.completed())
+	_ = c.finish(e) // the decision stands; Maintain tries again and reports
+	return next, nil
+}
+
+// fence aborts a transaction without its producer. The raised epoch keeps the producer
+// from committing the rest as a transaction of its own.
+func (c *Coordinator) fence(e *entry) error {
+	if err := c.decide(e, seglog.Abort, 2); err != nil {
+		return err
+	}
+	return c.finish(e)
+}
+
+// decide is the first phase.
+func (c *Coordinator) decide(e *entry, result seglog.TransactionResult, version int16) (err error) {
+	next := e.Metadata
+	next.State, next.version, next.local = PrepareAbort, version, false
+	if !e.State.undecided() { // V2 may abort a transaction that wrote nothing
+		next.Partitions, next.Started = nil, time.Now().UnixMilli()
+	}
+	if result == seglog.Commit {
+		if err := c.syncWritten(e); err != nil {
+			return fmt.Errorf("%w: %w", ErrNotDurable, err)
+		}
+		next.State = PrepareCommit
+	}
+	if version >= 2 {
+		if next.Epoch = min(e.Epoch, lastEpoch) + 1; next.Epoch > lastEpoch {
+			if next.nextID, err = c.ids.Next(); err != nil {
+				return unavailable(err)
+			}
+		}
+	}
+	return c.write(e, next)
+}
+
+// finish is the second phase. Without a decision it only waits for the id's last record.
+func (c *Coordinator) finish(e *entry) error {
+	if e.State == PrepareEpochFence {
+		return c.fence(e)
+	}
+	if err := c.settle(e); err != nil || !e.State.prepared() {
+		return err
+	}
+	if err := c.writeMarkers(e); err != nil {
+		return fmt.Errorf("%w: %w", ErrConcurrent, err)
+	}
+	// No sync: if the end is lost, the markers are repeated. They cannot hit the next
+	// transaction, because its first step syncs this log.
+	if err := c.append(e, e.completed()); err != nil {
+		return err
+	}
+	clear(e.marked)
+	if e.State == CompleteCommit {
+		c.committed.Add(1)
+	} else {
+		c.aborted.Add(1)
+	}
+	return nil
+}
+
+// writeMarkers ends the transaction in each partition. One that fails holds up no other.
+// The offsets come last, so that a consumer that takes over finds the output ended.
+func (c *Coordinator) writeMarkers(e *entry) (failed error) {
+	if e.marked == nil {
+		e.marked = map[TopicPartition]bool{}
+	}
+	clear(e.written)
+	defer func() { clear(e.written) }()
+	// A broker's coordinator epoch is the leader epoch of the id's partition.
+	m := Marker{ProducerID: e.ProducerID, Epoch: e.Epoch, Result: e.result(), CoordinatorEpoch: max(e.log.LeaderEpoch(), 0)}
+	for _, offsets := range [...]bool{false, true} {
+		for _, tp := range e.Partitions {
+			if offsets != (tp.Topic == offsetslog.Topic) || e.marked[tp] {
+				continue
+			}
+			err := c.mark(e, tp, m)
+			if e.marked[tp] = err == nil; err != nil {
+				failed = errors.Join(failed, fmt.Errorf("marker for %s: %w", tp, err))
+			}
+		}
+	}
+	if err := c.syncWritten(e); err != nil {
+		clear(e.marked)
+		return errors.Join(failed, err)
+	}
+	return failed
+}
+
+func (c *Coordinator) mark(e *entry, tp TopicPartition, m Marker) error {
+	log, err := c.dir.Partition(tp.Topic, tp.Partition)
+	if errors.Is(err, seglog.ErrNoPartition) {
+		if c.cluster.elsewhere(tp) || c.cluster.blind && m.ProducerID < firstID {
+			return errElsewhere
+		}
+		return nil // deleted, with its part of the transaction
+	}
+	if err != nil {
+		return err
+	}
+	err = c.appendMarker(log, tp, m)
+	if errors.Is(err, seglog.ErrCoordinatorFenced) { // by a broker that had the directory before
+		known, _ := producerIn(log, m.ProducerID)
+		m.CoordinatorEpoch = known.CoordinatorEpoch
+		err = c.appendMarker(log, tp, m)
+	}
+	if errors.Is(err, seglog.ErrInvalidProducerEpoch) {
+		return nil // the partition is past this transaction
+	}
+	if err == nil {
+		e.wrote(log, log.Offsets().End)
+	}
+	return err
+}
+
+func (c *Coordinator) appendMarker(log *seglog.Log, tp TopicPartition, m Marker) error {
+	if tp.Topic == offsetslog.Topic && c.store != nil {
+		producer := offsetslog.Producer{ID: m.ProducerID, Epoch: m.Epoch}
+		return c.store.EndTransactionIn(context.Background(), tp.Partition, producer, m.Result, m.CoordinatorEpoch)
+	}
+	opts := seglog.AppendOptions{Sync: &never, CoordinatorEpoch: m.CoordinatorEpoch}
+	_, err := log.EndTransaction(seglog.Producer{ID: m.ProducerID, Epoch: m.Epoch}, m.Result, &opts)
+	return err
+}

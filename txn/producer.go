@@ -1,0 +1,194 @@
+package txn
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/offsetslog"
+	"github.com/seglog/seglog/record"
+)
+
+// Producer holds a transactional id and runs one transaction at a time. It needs no Close.
+// Its methods and those of its Tx are safe for concurrent use. Their errors are of the
+// types *RetryError, *AbortError and *FatalError.
+type Producer struct {
+	c       *Coordinator
+	timeout time.Duration
+
+	mu      sync.Mutex // also guards the fields of each Tx
+	session Session
+	open    *Tx
+	// sequences counts from 0 in each transaction, because each has an epoch of its own.
+	sequences map[TopicPartition]int32
+}
+
+// Init returns the producer for a transactional id. It fences the producer that held the
+// id, and aborts that one's open transaction. Give each worker an id that survives restarts.
+//
+// The coordinator aborts a transaction that is still open timeout after its first write.
+// 0 means one minute.
+func (c *Coordinator) Init(ctx context.Context, id string, timeout time.Duration) (*Producer, error) {
+	if timeout == 0 {
+		timeout = min(time.Minute, c.opts.MaxTimeout)
+	}
+	s, err := c.InitProducerID(ctx, Session{ID: id, ProducerID: -1, Epoch: -1, V2: true, local: true}, timeout)
+	if err != nil {
+		return nil, advise(err)
+	}
+	return &Producer{c: c, timeout: timeout, session: s, sequences: map[TopicPartition]int32{}}, nil
+}
+
+// Identity returns the producer id and epoch. Each transaction raises the epoch. When the
+// epochs run out, the producer id changes.
+func (p *Producer) Identity() (producerID int64, epoch int16) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.session.ProducerID, p.session.Epoch
+}
+
+// Tx is a transaction. End it with Commit or Abort. After a failed write it can only abort.
+type Tx struct {
+	p       *Producer
+	started bool  // the coordinator may know of it
+	sealed  bool  // Commit or Abort was tried
+	failed  error // why it cannot commit
+}
+
+var (
+	errStillOpen = &FatalError{fmt.Errorf("%w: commit or abort the open transaction first", ErrInvalidState)}
+	errEnded     = &FatalError{fmt.Errorf("%w: the transaction has ended", ErrInvalidState)}
+)
+
+// Begin starts a transaction. A transaction without writes does not touch the disk.
+func (p *Producer) Begin(ctx context.Context) (*Tx, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.open != nil {
+		return nil, errStillOpen
+	}
+	if err := p.confirm(ctx); err != nil {
+		return nil, advise(err)
+	}
+	clear(p.sequences)
+	p.open = &Tx{p: p}
+	return p.open, nil
+}
+
+// confirm checks that the producer holds its id. It takes the id again if it has expired.
+func (p *Producer) confirm(ctx context.Context) error {
+	err := p.c.as(ctx, p.session, func(*entry) error { return nil })
+	if errors.Is(err, ErrUnknownProducer) {
+		p.session, err = p.c.InitProducerID(ctx, p.session, p.timeout)
+	}
+	return err
+}
+
+// write runs one write of the transaction. Any failure rules the commit out.
+func (t *Tx) write(do func(*Producer) error) error {
+	t.p.mu.Lock()
+	defer t.p.mu.Unlock()
+	switch {
+	case t.sealed:
+		return errEnded
+	case t.failed != nil:
+		return t.failed
+	}
+	t.started = true
+	if err := do(t.p); isFatal(err) && !errors.Is(err, ErrNotFound) {
+		t.failed = &FatalError{err}
+	} else if err != nil {
+		t.failed = &AbortError{err}
+	}
+	return t.failed
+}
+
+// Include announces the partitions and groups that the transaction will write to. It is
+// optional and costs one sync. Without it, the first write to each of them costs one.
+func (t *Tx) Include(ctx context.Context, partitions []TopicPartition, groups ...string) error {
+	if len(partitions)+len(groups) == 0 {
+		return nil
+	}
+	return t.write(func(p *Producer) error { return p.c.include(ctx, p.session, partitions, groups) })
+}
+
+// Append writes records to an existing partition as one batch. It does not keep them.
+func (t *Tx) Append(ctx context.Context, topic string, partition int32, records ...seglog.Record) (at seglog.AppendResult, err error) {
+	tp := TopicPartition{Topic: topic, Partition: partition}
+	err = t.write(func(p *Producer) (err error) {
+		who := seglog.Producer{ID: p.session.ProducerID, Epoch: p.session.Epoch, Sequence: p.sequences[tp], Transactional: true}
+		at, err = p.c.Produce(ctx, p.session, tp, who.Sequence, func(log *seglog.Log) (seglog.AppendResult, error) {
+			return log.Append(records, &seglog.AppendOptions{Sync: &never, Producer: &who})
+		})
+		p.sequences[tp] = record.IncrementSequence(who.Sequence, int32(len(records)))
+		return err
+	})
+	return at, err
+}
+
+// SendOffsets commits offsets of a group with the transaction. Pass the member that read
+// the records (consumer.Consumer.Member): if it has lost its partitions since, you get an
+// *AbortError. Pass nil if you assign partitions by hand.
+func (t *Tx) SendOffsets(ctx context.Context, group string, member *offsetslog.Member, offsets ...offsetslog.Commit) error {
+	return t.write(func(p *Producer) error {
+		for {
+			err := p.c.CommitOffsets(ctx, p.session, group, member, offsets)
+			if !errors.Is(err, offsetslog.ErrLoading) {
+				return err
+			}
+			_ = p.c.store.Load(ctx) // waits for the other loader; the next try has the error
+		}
+	})
+}
+
+// Commit makes all records and offsets of the transaction count. When it returns nil, that
+// is on disk. After an *AbortError nothing counts. After the other errors the outcome is
+// not known yet, but it is the same in every partition.
+func (t *Tx) Commit(ctx context.Context) error {
+	p := t.p
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch {
+	case p.open != t:
+		return errEnded
+	case t.failed != nil:
+		return t.failed
+	}
+	t.sealed = true
+	var err error
+	if t.started {
+		p.session, err = p.c.End(ctx, p.session, seglog.Commit)
+	} else {
+		err = p.confirm(ctx)
+	}
+	if err == nil {
+		p.open = nil
+	}
+	return advise(err)
+}
+
+// Abort discards the transaction, even if ctx has ended. After a successful Commit or Abort
+// it does nothing, so you can defer it.
+func (t *Tx) Abort(ctx context.Context) error {
+	p := t.p
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.open != t {
+		return nil
+	}
+	t.sealed, t.failed = true, errEnded
+	var err error
+	if t.started {
+		p.session, err = p.c.End(context.WithoutCancel(ctx), p.session, seglog.Abort)
+	}
+	if errors.Is(err, ErrNotFound) { // the id has expired, so nothing is open
+		err = nil
+	}
+	if err == nil || errors.Is(err, ErrFenced) { // Begin then names the real cause
+		p.open = nil
+	}
+	return advise(err)
+}
