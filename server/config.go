@@ -13,6 +13,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/server/internal/catalog"
+	"github.com/seglog/seglog/txn"
 )
 
 // Config is what a server.properties file of Kafka says.
@@ -50,6 +51,7 @@ func ConfigFromProperties(props map[string]string) (Config, error) {
 		p.refuse("authorizer.class.name", class, "none: this server has no ACLs")
 	}
 	c.Server, c.Listeners = p.serverOptions(), p.listeners()
+	c.Dir.Log.TransactionMaxTimeout = c.Server.Transactions.MaxTimeout
 	for _, key := range slices.Sorted(maps.Keys(p.left)) {
 		var unknown *seglog.UnknownPropertyError
 		if _, err := seglog.DirOptionsFromProperties(c.Dir, map[string]string{key: p.left[key]}); errors.As(err, &unknown) {
@@ -78,6 +80,12 @@ func (p *properties) serverOptions() Options {
 		MaxRequestBytes: int32(p.number("socket.request.max.bytes", 1, most)),
 		MaxFetchBytes:   int32(p.number("fetch.max.bytes", 1, most)),
 		IdleTimeout:     millis(neverIfNegative(p.number("connections.max.idle.ms", -1, math.MaxInt64))),
+		Transactions: txn.Options{
+			Partitions:    int32(p.number("transaction.state.log.num.partitions", 1, catalog.MaxPartitions)),
+			MaxTimeout:    millis(p.number("transaction.max.timeout.ms", 1, most)),
+			IDExpiration:  millis(p.number("transactional.id.expiration.ms", 1, most)),
+			CheckInterval: millis(p.number("transaction.abort.timed.out.transaction.cleanup.interval.ms", 1, most)),
+		},
 		Groups: offsetslog.Options{
 			Partitions:             int32(p.number("offsets.topic.num.partitions", 1, catalog.MaxPartitions)),
 			MaxMetadata:            int(p.number("offset.metadata.max.bytes", 1, math.MaxInt16)),

@@ -9,6 +9,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/offsetslog"
+	"github.com/seglog/seglog/txn"
 )
 
 // Kafka's error codes (Errors.java), as far as the server raises them itself.
@@ -20,6 +21,7 @@ const (
 	notLeaderOrFollower      int16 = 6
 	coordinatorNotAvailable  int16 = 15
 	invalidTopic             int16 = 17
+	notEnoughReplicas        int16 = 19
 	invalidRequiredAcks      int16 = 21
 	unsupportedVersion       int16 = 35
 	topicAlreadyExists       int16 = 36
@@ -29,17 +31,24 @@ const (
 	invalidConfig            int16 = 40
 	invalidRequest           int16 = 42
 	policyViolation          int16 = 44
+	invalidProducerEpoch     int16 = 47
 	invalidTxnState          int16 = 48
+	concurrentTransactions   int16 = 51
+	txnIDAuthorization       int16 = 53
 	securityDisabled         int16 = 54
+	operationNotAttempted    int16 = 55
 	kafkaStorageError        int16 = 56
 	fetchSessionIDNotFound   int16 = 70
 	invalidFetchSessionEpoch int16 = 71
 	topicDeletionDisabled    int16 = 73
 	unsupportedCompression   int16 = 76
 	memberIDRequired         int16 = 79
+	producerFenced           int16 = 90
 	unknownTopicID           int16 = 100
 	fetchSessionTopicIDError int16 = 106
 	mismatchedEndpointType   int16 = 114
+	transactionAbortable     int16 = 120
+	invalidRegularExpression int16 = 128
 )
 
 // refusal is an error with the code that the client gets.
@@ -63,7 +72,7 @@ func (s *Server) code(err error) int16 {
 	}
 	var refused *refusal
 	var file *fs.PathError
-	code := offsetslog.KafkaErrorOf(err).Code
+	code := txn.KafkaErrorOf(err).Code
 	switch {
 	case errors.As(err, &refused):
 		return refused.code
@@ -77,7 +86,7 @@ func (s *Server) code(err error) int16 {
 		code = kafkaStorageError
 	}
 	if code == unknownServerError || code == kafkaStorageError || code == int16(offsetslog.ErrNotCoordinator) ||
-		code == corruptMessage && !errors.Is(err, seglog.ErrInvalidBatch) {
+		errors.Is(err, txn.ErrNotAvailable) || code == corruptMessage && !errors.Is(err, seglog.ErrInvalidBatch) {
 		s.log.Error("a request failed", "cause", err)
 	}
 	return code

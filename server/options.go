@@ -13,6 +13,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/server/internal/catalog"
+	"github.com/seglog/seglog/txn"
 )
 
 // Options are the settings of a Server. The zero value is useful. The settings of topics
@@ -33,6 +34,8 @@ type Options struct {
 	// Groups are the settings of consumer groups. A new group waits for more members only
 	// if you set InitialRebalanceDelay. The server sets Sync and TopicID.
 	Groups offsetslog.Options
+	// Transactions are the settings of transactions. The server sets Sync and TopicID.
+	Transactions txn.Options
 
 	// MaxRequestBytes is socket.request.max.bytes. Default: 100 MiB.
 	MaxRequestBytes int32

@@ -28,6 +28,9 @@ func (c *conn) produce(body []byte) error {
 		return err
 	}
 	refused := cmp.Or(checkProduce(req), c.injected())
+	if refused == nil {
+		c.includePartitions(req)
+	}
 	var failed error
 	a.resp.Topics = resized(a.resp.Topics, len(req.Topics))
 	for i, in := range req.Topics {
@@ -84,10 +87,13 @@ func (c *conn) appendBatch(a *ack, t *catalog.Topic, records []byte, result *kms
 		return fmt.Errorf("%w: %w", seglog.ErrInvalidBatch, err)
 	case batch.Codec() == record.Zstd && a.req.Version < 7:
 		return refuse(unsupportedCompression, "zstd needs Produce version 7 or above")
-	case batch.IsTransactional():
-		return refuse(invalidTxnState, "this server has no transactions")
 	}
-	at, err := log.AppendBatch(records, unsynced)
+	var at seglog.AppendResult
+	if batch.IsTransactional() {
+		at, err = c.appendInTransaction(&a.req, t.Name, result.Partition, batch, records)
+	} else {
+		at, err = log.AppendBatch(records, unsynced)
+	}
 	if err != nil {
 		return err
 	}

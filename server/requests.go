@@ -36,6 +36,15 @@ func requests() map[kmsg.Key]*request {
 		kmsg.DescribeGroups: answer(0, 6, (*conn).describeGroups),
 		kmsg.DeleteGroups:   answer(0, 3, (*conn).deleteGroups),
 
+		// From version 4 on, AddPartitionsToTxn is for brokers only.
+		kmsg.AddPartitionsToTxn:   answer(0, 3, (*conn).addPartitionsToTxn),
+		kmsg.AddOffsetsToTxn:      answer(0, 4, (*conn).addOffsetsToTxn),
+		kmsg.TxnOffsetCommit:      answer(0, 6, (*conn).txnOffsetCommit),
+		kmsg.EndTxn:               answer(0, 5, (*conn).endTxn),
+		kmsg.WriteTxnMarkers:      answer(0, 2, (*conn).writeTxnMarkers),
+		kmsg.DescribeTransactions: answer(0, 0, (*conn).describeTransactions),
+		kmsg.ListTransactions:     answer(0, 2, (*conn).listTransactions),
+
 		kmsg.CreateTopics:            answer(2, 7, (*conn).createTopics),
 		kmsg.DeleteTopics:            answer(1, 6, (*conn).deleteTopics),
 		kmsg.CreatePartitions:        answer(0, 3, (*conn).createPartitions),

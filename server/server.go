@@ -39,12 +39,12 @@ type Server struct {
 	nodeID    int32
 	requests  map[kmsg.Key]*request
 
-	topics      *catalog.Catalog
-	groups      *offsetslog.Store
-	producerIDs *txn.ProducerIDs
-	memberIDs   memberIDs
-	referrals   referrals
-	sessionIDs  atomic.Int32
+	topics       *catalog.Catalog
+	groups       *offsetslog.Store
+	transactions *txn.Coordinator
+	memberIDs    memberIDs
+	referrals    referrals
+	sessionIDs   atomic.Int32
 
 	running context.Context // ends with Shutdown
 	stop    context.CancelFunc
@@ -55,7 +55,8 @@ type Server struct {
 }
 
 // New prepares a server and loads the consumer groups. It opens the Dir's
-// offsetslog.Store: use Groups instead of opening another. Close the Dir after Shutdown.
+// offsetslog.Store and txn.Coordinator: use Groups and Transactions instead of opening
+// others. Close the Dir after Shutdown.
 func New(dir *seglog.Dir, opts Options) (*Server, error) {
 	opts, err := opts.withDefaults()
 	s := &Server{dir: dir, opts: opts, log: opts.Logger, requests: requests(), conns: map[*conn]struct{}{}}
@@ -70,8 +71,8 @@ func New(dir *seglog.Dir, opts Options) (*Server, error) {
 }
 
 func (s *Server) open() (err error) {
-	if s.producerIDs, err = txn.OpenProducerIDs(s.dir); err != nil {
-		return err
+	if s.dir.TopicOptions(txn.Topic).ReadOnly {
+		return seglog.ErrReadOnly
 	}
 	if s.topics, err = catalog.Open(s.dir); err != nil {
 		return err
@@ -80,16 +81,24 @@ func (s *Server) open() (err error) {
 	if err := s.openGroups(); err != nil {
 		return err
 	}
+	if err := s.openTransactions(); err != nil {
+		return errors.Join(err, s.groups.Close())
+	}
 	s.topics.All() // takes in the internal topics
 	return nil
 }
 
+// compact gives a coordinator's topic Kafka's settings, unless it is compacted already.
+func (s *Server) compact(topic string) error {
+	if s.dir.TopicOptions(topic).CleanupPolicy == seglog.CleanupCompact {
+		return nil
+	}
+	return s.dir.StoreTopicSettings(topic, map[string]string{"cleanup.policy": "compact", "segment.bytes": "104857600", "compression.type": "producer"})
+}
+
 func (s *Server) openGroups() (err error) {
-	if s.dir.TopicOptions(offsetslog.Topic).CleanupPolicy != seglog.CleanupCompact {
-		settings := map[string]string{"cleanup.policy": "compact", "segment.bytes": "104857600", "compression.type": "producer"}
-		if err := s.dir.StoreTopicSettings(offsetslog.Topic, settings); err != nil {
-			return err
-		}
+	if err := s.compact(offsetslog.Topic); err != nil {
+		return err
 	}
 	opts := s.opts.Groups
 	opts.TopicID = catalog.NewID()
@@ -142,7 +151,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 		err = ctx.Err()
 	}
 	s.referrals.close()
-	return errors.Join(err, s.groups.Close())
+	return errors.Join(err, s.transactions.Close(), s.groups.Close())
 }
 
 // begin makes Shutdown wait for a connection or, if c is nil, a listener. It returns false

@@ -75,6 +75,9 @@ func (c *Coordinator) WriteMarker(ctx context.Context, tp TopicPartition, m Mark
 	if c.closed.Load() {
 		return errClosed
 	}
+	if tp.Topic == Topic {
+		return ErrInternalTopic
+	}
 	log, err := c.dir.Partition(tp.Topic, tp.Partition)
 	if err != nil {
 		return err

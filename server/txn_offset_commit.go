@@ -1,0 +1,42 @@
+package server
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/seglog/seglog/offsetslog"
+	"github.com/seglog/seglog/txn"
+)
+
+func (c *conn) txnOffsetCommit(req *kmsg.TxnOffsetCommitRequest, resp *kmsg.TxnOffsetCommitResponse) {
+	var offsets []offsetslog.Commit
+	var codes []*int16 // of offsets
+	for _, in := range req.Topics {
+		t, missing := c.topic(in.Topic, in.TopicID, req.Version >= 6)
+		results := make([]kmsg.TxnOffsetCommitResponseTopicPartition, len(in.Partitions))
+		for i, p := range in.Partitions {
+			err := missing
+			if err == nil {
+				err = c.prepareCommit(t, p.Partition, p.Offset)
+			}
+			if results[i].Partition, results[i].ErrorCode = p.Partition, c.code(err); err != nil {
+				continue
+			}
+			codes = append(codes, &results[i].ErrorCode)
+			offsets = append(offsets, offsetslog.Commit{
+				TopicPartition: offsetslog.TopicPartition{Topic: t.Name, Partition: p.Partition},
+				Offset:         p.Offset, LeaderEpoch: p.LeaderEpoch, Metadata: orEmpty(p.Metadata),
+			})
+		}
+		resp.Topics = append(resp.Topics, kmsg.TxnOffsetCommitResponseTopic{Topic: in.Topic, TopicID: in.TopicID, Partitions: results})
+	}
+	s := txn.Session{ID: req.TransactionalID, ProducerID: req.ProducerID, Epoch: req.ProducerEpoch, V2: req.Version >= 5}
+	who := member(req.MemberID, req.InstanceID, req.Generation)
+	refused, err := byPartition(c.transactions.CommitOffsets(context.Background(), s, req.Group, &who, offsets))
+	all := c.txnCode(err)
+	for i, code := range codes {
+		*code = cmp.Or(all, c.code(refused[offsets[i].TopicPartition]))
+	}
+}
