@@ -174,9 +174,9 @@ func (c *compressor) appendZstd(dst, src []byte, level int) ([]byte, error) {
 // zstd library grows its output once more, by a quarter, for the block of a
 // frame made to exceed the limit with which it does.
 type decompressor struct {
-	gzip *gzip.Reader
-	src  bytes.Reader // what gzip reads
-	zstd *zstd.Decoder
+	gzip             *gzip.Reader
+	src              bytes.Reader // what gzip and zstdStream read
+	zstd, zstdStream *zstd.Decoder
 }
 
 // errTooLarge is what the decoders of the codecs return instead of more than
@@ -202,6 +202,9 @@ func (d *decompressor) decode(buf, src []byte, codec Codec, magic int8, limit in
 func (d *decompressor) close() {
 	if d.zstd != nil {
 		d.zstd.Close()
+	}
+	if d.zstdStream != nil {
+		d.zstdStream.Close()
 	}
 	*d = decompressor{}
 }

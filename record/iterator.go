@@ -3,6 +3,7 @@ package record
 import (
 	"errors"
 	"fmt"
+	"io"
 	"math"
 	"unsafe"
 )
@@ -24,6 +25,10 @@ type DecodeOptions struct {
 	// the limit and a few MiB, or, with a zstd frame made for the purpose, about
 	// twice as much for a moment.
 	MaxDecompressed int64
+	// KeepBudget keeps an Iterator's part of DecompressionBudget until Release, Close or the
+	// next Reset, instead of only while it decompresses. Until then the caller must not wait
+	// for another reader.
+	KeepBudget bool
 }
 
 func (o DecodeOptions) limit() int {
@@ -36,8 +41,8 @@ func (o DecodeOptions) limit() int {
 
 // Iterator decodes the records of a batch, one by one and in order. It serves
 // any number of batches, one after the other, and keeps its buffers for the
-// next, as large as the largest batch has made them. After the first few it
-// allocates nothing.
+// next. After the first few it allocates nothing. A batch that decompresses to more
+// than 4 MiB is the exception: it is decompressed piece by piece into new memory.
 //
 //	for it.Next() {
 //		use(it.Record())
@@ -70,6 +75,12 @@ type Iterator struct {
 	slots [2]slot // of the records with even and odd indexes
 	entry []byte  // the whole of the legacy message that was decoded last
 	err   error
+
+	large    bool      // the batch decompresses to more than wholeBytes
+	borrowed int       // of the shared budget
+	stream   io.Reader // not nil if data is a window of the records
+	size     int       // of all records in stream
+	unread   int       // of them, after data
 }
 
 // slot is room for a record. There are two so that one can be decoded before the one
@@ -95,6 +106,7 @@ func NewIterator(opts DecodeOptions) *Iterator {
 // can have, and ErrInvalid otherwise, also when the codec finds its data
 // damaged.
 func (it *Iterator) Reset(b Batch) error {
+	it.Release()
 	it.batch, it.err = b, nil
 	it.data, it.pos, it.index, it.count = nil, 0, 0, 0
 	it.entry = nil
@@ -128,8 +140,8 @@ func (it *Iterator) resetV2() error {
 			return err
 		}
 	}
-	if count == 0 && len(data) > 0 {
-		return b.fault(ErrInvalid, "record count", fmt.Sprintf("0 leaves %d bytes", len(data)), nil)
+	if count == 0 && len(data)+it.unread > 0 {
+		return b.fault(ErrInvalid, "record count", fmt.Sprintf("0 leaves %d bytes", len(data)+it.unread), nil)
 	}
 	it.data, it.count = data, int(count)
 	return nil
@@ -143,10 +155,14 @@ func (it *Iterator) decompress(codec Codec, src []byte) ([]byte, error) {
 	limit := it.opts.limit()
 	buf := it.buf
 	it.buf = nil // so that it can go before a larger one comes
-	out, err := it.decoder.decode(buf, src, codec, it.batch.Magic(), limit)
+	out, err := it.decoder.decode(buf, src, codec, it.batch.Magic(), min(limit, wholeBytes))
+	if err == nil {
+		it.buf = out
+	} else if limit > wholeBytes && errors.Is(err, errTooLarge) {
+		out, err = it.decodeLarge(codec, src, limit)
+	}
 	switch {
 	case err == nil:
-		it.buf = out
 		return out, nil
 	case errors.Is(err, errTooLarge):
 		return nil, it.batch.fault(ErrTooLarge, "records", fmt.Sprintf("decompress from %s to more than %d bytes", codec, limit), nil)
@@ -209,6 +225,7 @@ func (b Batch) Origin() Origin {
 // the first one, and Position tells its size, counted from HeaderSize. The rest of the batch is not
 // looked at, nor needs to be there. It is for batches of magic 2 that are not compressed.
 func (it *Iterator) ResetWithin(data []byte, o Origin) {
+	it.Release()
 	it.batch, it.err = nowhere, nil
 	it.data, it.pos, it.index, it.count = data, 0, 0, math.MaxInt32
 	it.entry = nil
@@ -256,8 +273,13 @@ func (it *Iterator) slot() *slot { return &it.slots[it.index&1] }
 func (it *Iterator) Err() error { return it.err }
 
 // Rewind starts again on the records of the batch of the last Reset, which must have
-// succeeded, and so must the iteration so far. Nothing is decompressed again.
-func (it *Iterator) Rewind() { it.pos, it.index, it.entry = 0, 0, nil }
+// succeeded, and so must the iteration so far. Only a batch above 4 MiB is decompressed again.
+func (it *Iterator) Rewind() {
+	it.pos, it.index, it.entry = 0, 0, nil
+	if it.stream != nil {
+		it.rewindStream()
+	}
+}
 
 // SkipTo is Next until a record has an offset of at least the given one, without
 // decoding the ones before. They are skipped by their length, and a damaged one
@@ -271,6 +293,9 @@ func (it *Iterator) SkipTo(offset int64) bool {
 			}
 		}
 		return false
+	}
+	if it.stream != nil {
+		return it.skipStream(offset)
 	}
 	for it.index < it.count {
 		at, end := it.peek()
@@ -293,6 +318,7 @@ func (it *Iterator) Peek() (offset int64, ok bool) {
 	if it.index == it.count {
 		return 0, false
 	}
+	it.want(maxRecordHead, nil)
 	offset, end := it.peek()
 	return offset, end >= 0
 }
@@ -305,11 +331,11 @@ func (it *Iterator) peek() (offset int64, end int) {
 		return it.baseOffset + int64(be.Uint64(it.data[it.pos:])), it.pos + LogOverhead + size
 	}
 	length, p := varint(it.data, it.pos)
-	if p < 0 || length < 1 || int(length) > len(it.data)-p {
+	if p < 0 || length < 1 || int(length) > len(it.data)-p+it.unread {
 		return 0, -1
 	}
 	end = p + int(length)
-	b := it.data[:end]
+	b := it.data[:min(end, len(it.data))]
 	if _, p = varlong(b, p+1); p < 0 {
 		return 0, -1
 	}
@@ -323,13 +349,13 @@ func (it *Iterator) peek() (offset int64, end int) {
 // complete reports whether, if all records have been read, all bytes have. It
 // fails the iteration otherwise.
 func (it *Iterator) complete() bool {
-	return it.index < it.count || it.pos == len(it.data) || it.failLeft()
+	return it.index < it.count || it.pos == len(it.data)+it.unread || it.failLeft()
 }
 
 // failLeft is apart so that complete is inlined.
 func (it *Iterator) failLeft() bool {
 	it.index-- // it is the last record that this is noticed at
-	return it.fail("record count", fmt.Sprintf("%d leaves %d bytes", it.count, len(it.data)-it.pos))
+	return it.fail("record count", fmt.Sprintf("%d leaves %d bytes", it.count, len(it.data)+it.unread-it.pos))
 }
 
 // fail ends the iteration with a fault of the record at index.
@@ -362,6 +388,9 @@ func notWithin(length int32, left int) string {
 }
 
 func (it *Iterator) nextV2() bool {
+	if it.stream != nil {
+		it.wantRecord()
+	}
 	data := it.data
 	length, p := varint(data, it.pos)
 	if p < 0 || length < 0 || int(length) > len(data)-p {
@@ -483,6 +512,7 @@ func (it *Iterator) decodeHeaders(b []byte, p int, count int32) int {
 // from compressed batches is no longer valid. It can be used again after
 // Reset, which starts from nothing.
 func (it *Iterator) Close() {
+	it.repay()
 	it.decoder.close()
 	*it = Iterator{opts: it.opts}
 }

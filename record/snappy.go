@@ -63,8 +63,12 @@ func appendSnappy(dst, src []byte) []byte {
 	return dst
 }
 
+func isFramedSnappy(src []byte) bool {
+	return len(src) >= snappyHeaderSize && string(src[:len(snappyMagic)]) == snappyMagic
+}
+
 func decodeSnappy(buf, src []byte, limit int) ([]byte, error) {
-	if len(src) < snappyHeaderSize || string(src[:len(snappyMagic)]) != snappyMagic {
+	if !isFramedSnappy(src) {
 		size, err := snappySize(src, limit)
 		if err != nil {
 			return nil, err
@@ -109,7 +113,7 @@ func decodeSnappy(buf, src []byte, limit int) ([]byte, error) {
 func nextSnappyBlock(src []byte) (block, rest []byte, err error) {
 	for len(src) >= 4 {
 		if string(src[:4]) == snappyMagic[:4] {
-			if len(src) < snappyHeaderSize || string(src[:len(snappyMagic)]) != snappyMagic {
+			if !isFramedSnappy(src) {
 				return nil, nil, errSnappyHeader
 			}
 			if version := int32(be.Uint32(src[8:])); version < 1 {

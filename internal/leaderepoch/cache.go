@@ -46,7 +46,8 @@ type Entry struct {
 type Cache struct {
 	mu struct {
 		sync.Mutex
-		// entries grow strictly in both fields.
+		// entries grow strictly in both fields. No element is ever overwritten, so a slice of
+		// them is a snapshot.
 		entries []Entry
 		// version counts the changes of entries.
 		version uint64
@@ -60,6 +61,7 @@ type Cache struct {
 	flush struct {
 		sync.Mutex
 		version uint64 // of what the file holds
+		encoder encoder
 	}
 }
 
@@ -100,7 +102,10 @@ func (c *Cache) Assign(epoch int32, startOffset int64) (changed bool, err error)
 	for n > 0 && (c.mu.entries[n-1].Epoch >= epoch || c.mu.entries[n-1].StartOffset >= startOffset) {
 		n--
 	}
-	c.mu.entries = append(c.mu.entries[:n], Entry{epoch, startOffset})
+	if n < len(c.mu.entries) {
+		c.mu.entries = c.mu.entries[:n:n]
+	}
+	c.mu.entries = append(c.mu.entries, Entry{epoch, startOffset})
 	c.changedLocked()
 	return true, nil
 }
@@ -113,6 +118,13 @@ func (c *Cache) changedLocked() {
 		latest = &e
 	}
 	c.latest.Store(latest)
+}
+
+// Snapshot is Entries without the copy. The caller must not change the result.
+func (c *Cache) Snapshot() []Entry {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Clip(c.mu.entries)
 }
 
 // Restore makes entries, as Entries has returned them, the content again, for an owner
@@ -138,7 +150,7 @@ func (c *Cache) TruncateFromEnd(endOffset int64) (changed bool) {
 		return false
 	}
 	n = c.firstLocked(func(e Entry) bool { return e.StartOffset >= endOffset })
-	c.mu.entries = c.mu.entries[:n]
+	c.mu.entries = c.mu.entries[:n:n]
 	c.changedLocked()
 	return true
 }
@@ -153,7 +165,7 @@ func (c *Cache) TruncateFromStart(startOffset int64) (changed bool) {
 	if n == 0 || n == 1 && c.mu.entries[0].StartOffset == startOffset {
 		return false
 	}
-	c.mu.entries = slices.Delete(c.mu.entries, 0, n-1)
+	c.mu.entries = slices.Clone(c.mu.entries[n-1:])
 	c.mu.entries[0].StartOffset = startOffset
 	c.changedLocked()
 	return true
@@ -263,7 +275,7 @@ func (c *Cache) Flush(fsys vfs.FS, path string) error {
 		c.mu.Unlock()
 		return nil
 	}
-	data := Append(nil, c.mu.entries)
+	data := c.flush.encoder.encode(c.mu.entries)
 	c.mu.Unlock()
 	if err := vfs.WriteFileAtomic(fsys, path, data); err != nil {
 		return err

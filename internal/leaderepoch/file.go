@@ -55,3 +55,26 @@ func ReadFile(fsys vfs.FS, path string) ([]Entry, error) {
 	entries, err := Parse(data)
 	return entries, checkpoint.In(path, err)
 }
+
+// encoder is Append for a list that mostly grows at its end. It formats only the new entries.
+type encoder struct {
+	done []Entry
+	buf  []byte // headRoom bytes, then the lines of done
+}
+
+const headRoom = 24 // for the lines of version and count
+
+// encode returns the file, valid until the next call. entries is a snapshot of a Cache.
+func (e *encoder) encode(entries []Entry) []byte {
+	if len(e.done) == 0 || len(entries) < len(e.done) || &entries[0] != &e.done[0] {
+		e.done, e.buf = nil, append(e.buf[:0], make([]byte, headRoom)...)
+	}
+	for _, entry := range entries[len(e.done):] {
+		e.buf = append(appendEntry(e.buf, entry), '\n')
+	}
+	e.done = entries
+	head := "0\n" + strconv.Itoa(len(entries)) + "\n"
+	file := e.buf[headRoom-len(head):]
+	copy(file, head)
+	return file
+}
