@@ -10,6 +10,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/offsetslog"
+	"github.com/seglog/seglog/record"
 )
 
 // Batch is what one Poll has read of one partition.
@@ -296,6 +297,7 @@ func (c *Consumer) read(f *fetched, most int) error {
 	if r.log != log {
 		r.close()
 		r.log, r.isolation = log, c.opts.Isolation
+		r.it.SetOptions(record.DecodeOptions{MaxDecompressed: c.dir.TopicOptions(p.Topic).MaxDecompressedBytes})
 	}
 	r.seek(f.from)
 	if p.safe != nil {

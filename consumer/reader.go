@@ -48,6 +48,7 @@ func (r *reader) close() {
 	if r.stop != nil {
 		r.stop()
 	}
+	r.it.Release()
 	r.next, r.stop, r.have, r.ready = nil, nil, false, false
 }
 

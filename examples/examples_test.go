@@ -3,8 +3,6 @@ package examples
 
 import (
 	"os"
-	"os/exec"
-	"path/filepath"
 	"regexp"
 	"testing"
 
@@ -13,18 +11,10 @@ import (
 
 // secondRun builds a program, starts it twice in one directory, and returns what the second
 // run has printed.
-func secondRun(t *testing.T, program string) string {
-	binary := filepath.Join(t.TempDir(), "program.exe")
-	out, err := exec.Command("go", "build", "-o", binary, "./"+program).CombinedOutput()
-	require.NoError(t, err, string(out))
-	dir := t.TempDir()
-	for range 2 {
-		cmd := exec.Command(binary)
-		cmd.Dir = dir
-		out, err = cmd.CombinedOutput()
-		require.NoError(t, err, string(out))
-	}
-	return string(out)
+func secondRun(t *testing.T, name string) string {
+	p := build(t, name)
+	p.finish("")
+	return p.finish("")
 }
 
 func TestTheFirstProgramPrintsWhatThePageSays(t *testing.T) {

@@ -163,6 +163,9 @@ func (p *partition) join(r *JoinRequest) (*member, chan joinReply, error) {
 		}()
 	}
 	c := g.classic
+	if err := c.hasRoomFor(r, p.store.dir.TopicOptions(Topic).MaxMessageBytes); err != nil {
+		return nil, nil, err
+	}
 	switch {
 	case g.modern != nil, !c.supports(r.ProtocolType, r.Protocols):
 		return nil, nil, ErrInconsistentProtocol
@@ -194,6 +197,27 @@ func (p *partition) join(r *JoinRequest) (*member, chan joinReply, error) {
 	p.beginSession(g, m)
 	p.rebalance(g)
 	return m, wait, nil
+}
+
+// hasRoomFor refuses a member whose metadata would not fit the record of the group. That
+// record could not be written, and no member would get an assignment.
+func (c *classic) hasRoomFor(r *JoinRequest, limit int) error {
+	size := func(protocols []Protocol) (n int) {
+		for _, p := range protocols {
+			n = max(n, len(p.Metadata))
+		}
+		return n
+	}
+	total := size(r.Protocols) + 2*(len(r.ClientID)+len(r.InstanceID))
+	for _, m := range c.members {
+		if m.id != r.MemberID && (r.InstanceID == "" || m.instanceID != r.InstanceID) {
+			total += size(m.protocols) + len(m.id) + len(m.clientID) + len(m.instanceID)
+		}
+	}
+	if total > limit {
+		return fmt.Errorf("%w: the members' subscriptions would take %d bytes, and MaxMessageBytes of %s is %d", ErrGroupFull, total, Topic, limit)
+	}
+	return nil
 }
 
 // newMemberID is ClassicGroup.generateMemberId.

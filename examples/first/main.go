@@ -16,7 +16,7 @@ func main() {
 }
 
 func run() error {
-	orders, err := seglog.Open("orders-0", seglog.Options{})
+	orders, err := seglog.Open("orders-0", seglog.AppOptions())
 	if err != nil {
 		return err
 	}
@@ -32,7 +32,7 @@ func run() error {
 	}
 	fmt.Printf("stored %s at offset %d\n", rec.Key, rec.Offset)
 
-	for rec, err := range orders.Records(context.Background(), orders.Offsets().Start, nil) {
+	for rec, err := range orders.Records(context.Background(), seglog.FromStart, nil) {
 		if err != nil {
 			return err
 		}

@@ -21,22 +21,18 @@ func main() {
 }
 
 func run() error {
-	settings := seglog.DirOptions{Log: seglog.Options{RetentionTime: -1}} // keep all records
-	dir, err := seglog.OpenDir("data", offsetslog.Configure(settings))
+	dir, err := seglog.OpenDir("data", offsetslog.Configure(seglog.AppDirOptions()))
 	if err != nil {
 		return err
 	}
 	defer dir.Close()
-	groups, err := offsetslog.Open(dir, offsetslog.Options{InitialRebalanceDelay: -1})
+	groups, err := offsetslog.Open(dir, offsetslog.AppOptions())
 	if err != nil {
 		return err
 	}
 	defer groups.Close()
 
-	orders, err := dir.CreatePartition("orders", 0, nil)
-	if errors.Is(err, seglog.ErrPartitionExists) {
-		orders, err = dir.Partition("orders", 0)
-	}
+	orders, err := dir.EnsurePartition("orders", 0)
 	if err != nil {
 		return err
 	}
@@ -44,11 +40,7 @@ func run() error {
 		return err
 	}
 
-	c, err := consumer.New(dir, consumer.Options{
-		Group:       "billing",
-		Coordinator: groups,
-		OffsetReset: consumer.Earliest, // a new group reads what is there
-	})
+	c, err := consumer.New(dir, consumer.AppOptions("billing", groups))
 	if err != nil {
 		return err
 	}

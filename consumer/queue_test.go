@@ -1,0 +1,107 @@
+package consumer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog"
+)
+
+func (h *house) runQueue(q Queue, d time.Duration, work func(context.Context, Job) error) {
+	limited, cancel := context.WithTimeout(ctx, d)
+	defer cancel()
+	require.NoError(h.t, q.Run(limited, h.dir, h.store, work))
+}
+
+func (h *house) deadLetters(q Queue) (letters []map[string]string) {
+	for r, err := range h.log(tp{Topic: q.DeadLetterTopic()}).Records(ctx, seglog.FromStart, nil) {
+		require.NoError(h.t, err)
+		letter := map[string]string{"value": string(r.Value)}
+		for _, header := range r.Headers {
+			letter[header.Key] = string(header.Value)
+		}
+		letters = append(letters, letter)
+	}
+	return letters
+}
+
+func TestRetriesKeepTheirTimesAcrossAKill(t *testing.T) {
+	turned(t, func(t *testing.T, h *house) {
+		h.write(orders, "bad", "good")
+		q, began := Queue{Topic: "orders", Group: "g", Delays: []time.Duration{time.Second, time.Minute}}, time.Now()
+		var seen []string
+		work := func(_ context.Context, j Job) error {
+			seen = append(seen, fmt.Sprintf("%v %s #%d at %d", time.Since(began), j.Value, j.Attempt, j.Offset))
+			if clear(j.Value); j.Offset == 0 {
+				return fmt.Errorf("échec %d", j.Attempt)
+			}
+			return nil
+		}
+		next := make(chan *house, 1)
+		time.AfterFunc(9*time.Second, func() { next <- h.killed() })
+		h.runQueue(q, 11*time.Second, work)
+		h = <-next
+		q.Delays = nil // the waiting retry is not forgotten
+		h.runQueue(q, 2*time.Minute, work)
+		require.Equal(t, []string{"0s bad #1 at 0", "0s good #1 at 1", "1s bad #2 at 0", "1m1s bad #3 at 0"}, seen)
+		require.Equal(t, []map[string]string{{
+			"value": "bad", HeaderError: "échec 3", HeaderAttempts: "3", HeaderTopic: "orders",
+			HeaderPartition: "0", HeaderOffset: "0", HeaderTimestamp: "1", headerVersion: "1",
+		}}, h.deadLetters(q))
+		require.EqualValues(t, 1, h.log(tp{Topic: "orders.g.retry.2"}).Offsets().Start, "finished retries are deleted")
+	})
+}
+
+func TestAQueueSurvivesItsJobs(t *testing.T) {
+	turned(t, func(t *testing.T, h *house) {
+		h.write(orders, strings.Repeat("x", 1<<19-40))
+		h.write(orders, "panics", "hangs")
+		q := Queue{Topic: "orders", Group: "g", Delays: []time.Duration{0}, Workers: 2}
+		work := func(ctx context.Context, j Job) error {
+			switch j.Offset {
+			case 0:
+				return fmt.Errorf("%w: %s", ErrPermanent, j.Value)
+			case 1:
+				time.Sleep(time.Second) // orders the dead letters
+				panic("oops")
+			}
+			<-ctx.Done()
+			return ctx.Err()
+		}
+		second := make(chan error, 1)
+		time.AfterFunc(time.Second, func() { second <- q.Run(ctx, h.dir, h.store, work) })
+		h.runQueue(q, 9*time.Second, work)
+		require.ErrorIs(t, <-second, ErrConcurrent)
+		dead := h.deadLetters(q)
+		require.Len(t, dead, 2)
+		require.Equal(t, []string{"1", "2", "panic: oops"}, []string{dead[0][HeaderAttempts], dead[1][HeaderAttempts], dead[1][HeaderError]})
+		require.Len(t, dead[0][HeaderError], 2000)
+		require.EqualValues(t, 2, h.committed(orders), "the interrupted job comes again")
+		require.ErrorIs(t, Queue{Topic: "typo", Group: "g"}.Run(ctx, h.dir, h.store, work), seglog.ErrNoPartition)
+	})
+}
+
+func TestWaitingRetriesHoldUpNoJob(t *testing.T) {
+	turned(t, func(t *testing.T, h *house) {
+		h.writeN(orders, 0, 50)
+		time.AfterFunc(time.Second, func() { h.write(tp{Topic: "orders", Partition: 1}, "in a new partition") })
+		q, attempts := Queue{Topic: "orders", Group: "g", Delays: []time.Duration{time.Minute}, Workers: 3, MaxInFlight: 4}, map[int]int{}
+		var mu sync.Mutex
+		for _, want := range []map[int]int{{1: 51}, {1: 51, 2: 51}} {
+			h.runQueue(q, 40*time.Second, func(_ context.Context, j Job) error {
+				mu.Lock()
+				defer mu.Unlock()
+				attempts[j.Attempt]++
+				return errors.New("no")
+			})
+			require.Equal(t, want, attempts)
+		}
+	})
+}

@@ -1,0 +1,101 @@
+// Command workqueue queues each line of its input as a job, and works until Ctrl-C. A job
+// that starts with "flaky" fails once. One that starts with "bad" becomes a dead letter.
+//
+//	printf 'mail ada\nflaky export\nbad address\n' | go run ./examples/workqueue
+package main
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"log"
+	"os"
+	"os/signal"
+	"time"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/consumer"
+	"github.com/seglog/seglog/offsetslog"
+)
+
+func main() {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	defer stop()
+	if err := run(ctx); err != nil {
+		log.Fatal(err)
+	}
+}
+
+func run(ctx context.Context) error {
+	dir, err := seglog.OpenDir("workqueue-data", offsetslog.Configure(seglog.AppDirOptions()))
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	groups, err := offsetslog.Open(dir, offsetslog.AppOptions())
+	if err != nil {
+		return err
+	}
+	defer groups.Close()
+	jobs, err := dir.EnsurePartition("jobs", 0)
+	if err != nil {
+		return err
+	}
+	check := func(err error) {
+		if err != nil && ctx.Err() == nil {
+			log.Fatal(err) // as safe as a kill
+		}
+	}
+
+	queue := consumer.Queue{
+		Topic: "jobs", Group: "workers", Workers: 4,
+		Delays: []time.Duration{100 * time.Millisecond, 300 * time.Millisecond},
+	}
+	go func() { check(enqueue(jobs)) }()
+	go func() { check(showDeadLetters(ctx, dir, queue.DeadLetterTopic())) }()
+	return queue.Run(ctx, dir, groups, work)
+}
+
+// work may see a job again after a crash.
+func work(_ context.Context, job consumer.Job) error {
+	switch {
+	case bytes.HasPrefix(job.Value, []byte("bad")):
+		return errors.New("it never works")
+	case bytes.HasPrefix(job.Value, []byte("flaky")) && job.Attempt == 1:
+		return errors.New("not yet")
+	}
+	fmt.Printf("done %s: attempt %d\n", job.Value, job.Attempt)
+	return nil
+}
+
+func enqueue(jobs *seglog.Log) error {
+	lines := bufio.NewScanner(os.Stdin)
+	for lines.Scan() {
+		if _, err := jobs.Append([]seglog.Record{{Value: lines.Bytes()}}, nil); err != nil {
+			return err
+		}
+		fmt.Println("queued", lines.Text())
+	}
+	return lines.Err()
+}
+
+// showDeadLetters prints those of earlier runs too.
+func showDeadLetters(ctx context.Context, dir *seglog.Dir, topic string) error {
+	dead, err := dir.EnsurePartition(topic, 0)
+	if err != nil {
+		return err
+	}
+	for rec, err := range dead.Records(ctx, seglog.FromStart, &seglog.IterOptions{Follow: true}) {
+		if err != nil {
+			return err
+		}
+		for _, h := range rec.Headers {
+			if h.Key == consumer.HeaderError {
+				fmt.Printf("dead %s: %s\n", rec.Value, h.Value)
+			}
+		}
+	}
+	return nil
+}
