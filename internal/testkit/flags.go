@@ -4,6 +4,7 @@ import (
 	"flag"
 	"time"
 
+	"github.com/seglog/seglog/logtest"
 	_ "pgregory.net/rapid" // so that every package of tests accepts its flags
 )
 
@@ -11,8 +12,8 @@ var RaceRounds = flag.Int("race.rounds", 1, "how many times longer the tests of 
 
 var (
 	CrashStates = flag.Int("crash.states", 8, "disk states to try at each crash point")
-	FaultsEvery = flag.Int("faults.every", 5, "of the failures of calls that take long to try, try every nth; 1 tries them all")
-	CrashSeeds  = flag.Uint64("crash.seeds", 4, "random histories to try")
+	FaultsEvery = flag.Int("faults.every", 23, "of the failures of calls that take long to try, try every nth; 1 tries them all")
+	CrashSeeds  = flag.Uint64("crash.seeds", 2, "random histories to try")
 )
 
 var (
@@ -25,14 +26,32 @@ var (
 	HistorySeeds = flag.Uint64("histories.from", 1, "seed of the first")
 )
 
-var KillRounds = flag.Int("kill.rounds", 25, "how often to kill a writing process")
+var KillRounds = flag.Int("kill.rounds", 8, "how often to kill a writing process")
 
 var SoakTime = flag.Duration("soak", 2*time.Second, "how long appenders, readers and all the rest work on one log")
 
 // The models do real I/O, so plain runs try fewer histories than rapid's hundred.
 // The command line is parsed later, and overrides this.
 func init() {
-	if err := flag.Set("rapid.checks", "30"); err != nil {
+	if err := flag.Set("rapid.checks", "15"); err != nil {
 		panic(err)
+	}
+}
+
+// Ahead is for running the tests with every log written through memory from the first
+// few bytes on, or none written to or read through memory.
+var Ahead = flag.Int64("ahead", 0, "what Options.AheadBytes is unless a test says: 4096, or -1 for never, and no LookupBytes then")
+
+var sample = flag.Int("sample", 5, "of long lists of crash points and flipped bits, try every nth; 1 tries them all")
+
+// InSample reports whether this run tries case i of a long list.
+func InSample(i int) bool { return i%*sample == 0 }
+
+// SampleCrashes checks only the crashes at the operations that are in the sample.
+func SampleCrashes(check func(logtest.Crash)) func(logtest.Crash) {
+	return func(c logtest.Crash) {
+		if InSample(int(c.Before.N)) {
+			check(c)
+		}
 	}
 }

@@ -2,7 +2,6 @@ package testkit
 
 import (
 	"context"
-	"flag"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -43,10 +42,6 @@ func OpenSized(t TB, dir string, opts seglog.Options) *seglog.Log {
 	opts.AheadBytes = -1
 	return OpenLog(t, dir, opts)
 }
-
-// Ahead is for running the tests with every log written through memory from the first
-// few bytes on, or none written to or read through memory.
-var Ahead = flag.Int64("ahead", 0, "what Options.AheadBytes is unless a test says: 4096, or -1 for never, and no LookupBytes then")
 
 // Reopen closes l and opens its directory again.
 func Reopen(t TB, l *seglog.Log, opts seglog.Options) *seglog.Log {

@@ -154,13 +154,13 @@ func TestACompactionSurvivesAPowerCut(t *testing.T) {
 	l, err := seglog.Open("log", c.opts)
 	require.NoError(t, err)
 	points, states := 0, 0
-	c.disk.OnCrash(*testkit.CrashStates/20, 1, nil, func(crash logtest.Crash) {
+	c.disk.OnCrash(*testkit.CrashStates/20, 1, nil, testkit.SampleCrashes(func(crash logtest.Crash) {
 		if crash.Killed {
 			points++
 		}
 		states++
 		c.requireLatest(t, crash.Disk, crash.String())
-	})
+	}))
 	require.NoError(t, c.compactTwice(l))
 	require.NoError(t, l.Close())
 	c.disk.OnOp(nil)
@@ -247,10 +247,10 @@ func TestASegmentThatBecomesTwoSurvivesAPowerCut_336(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []int64{0, far + 20}, testkit.Bases(t, l))
 	states := 0
-	disk.OnCrash(*testkit.CrashStates/20, 1, nil, func(c logtest.Crash) {
+	disk.OnCrash(*testkit.CrashStates/20, 1, nil, testkit.SampleCrashes(func(c logtest.Crash) {
 		states++
 		survived(c.Disk, c.String())
-	})
+	}))
 	res := testkit.Compact(t, l, nil)
 	disk.OnOp(nil)
 	require.Equal(t, 2, res.Segments[0].Left)

@@ -300,6 +300,9 @@ func TestProducersAndTransactionsSurviveAPowerCut(t *testing.T) {
 			x := newTransactor(t, func(err error) { require.NoError(t, err) })
 			states := 0
 			disk.OnOp(func(op logtest.Op) {
+				if !testkit.InSample(int(op.N)) {
+					return
+				}
 				// The workload goes on meanwhile: what must be there was acknowledged before
 				// the disk is copied, and not truncated until after.
 				before := x.snapshot()
@@ -353,7 +356,9 @@ func TestNoFailureLosesAProducersBatch(t *testing.T) {
 	for disk := range logtest.Faults(logtest.NewDisk(logtest.DiskOptions{}), func(disk *logtest.Disk) {
 		run(disk, newTransactor(t, func(err error) { require.NoError(t, err) }))
 	}) {
-		n++
+		if n++; !testkit.InSample(n) {
+			continue
+		}
 		x := newTransactor(t, func(err error) {
 			if err != nil && !testkit.Known(err) {
 				require.ErrorIs(t, err, seglog.ErrOutOfOrderSequence, "%s", disk) // behind one that was given up

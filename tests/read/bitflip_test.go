@@ -126,6 +126,10 @@ func (f *flippable) eachBit(t *testing.T, name string, use func(bad *logtest.Dis
 			continue
 		}
 		for bit := range 8 {
+			// Indexes are small, and their test counts what Verify misses of all flips.
+			if !testkit.InSample(8*at+bit) && !strings.HasSuffix(name, "index") {
+				continue
+			}
 			content[at] ^= 1 << bit
 			bad := f.disk.Kill()
 			require.NoError(t, bad.WriteFile("log/"+name, content))

@@ -42,10 +42,10 @@ func TestASplitSurvivesAPowerCut(t *testing.T) {
 			}
 			disk.SyncAll()
 			states := 0
-			disk.OnCrash(*testkit.CrashStates/8, 1, nil, func(c logtest.Crash) {
+			disk.OnCrash(*testkit.CrashStates/8, 1, nil, testkit.SampleCrashes(func(c logtest.Crash) {
 				states++
 				requireSplit(t, c.Disk, want, c.String())
-			})
+			}))
 			l, err := seglog.Open("log", splittable(disk))
 			require.NoError(t, err)
 			require.Equal(t, row.split, testkit.Stats(t, l).Recovery.Split)

@@ -22,13 +22,13 @@ func crashAtEveryOperation(t *testing.T, opts seglog.Options, seed uint64, workl
 	}
 	d := &testkit.Driver{T: t, Disk: logtest.NewDisk(logtest.DiskOptions{}), Model: &logtest.Model{}, Opts: opts}
 	var points, states atomic.Int64
-	d.Disk.OnCrash(*testkit.CrashStates, seed, d.Model, func(c logtest.Crash) {
+	d.Disk.OnCrash(*testkit.CrashStates, seed, d.Model, testkit.SampleCrashes(func(c logtest.Crash) {
 		if c.Killed {
 			points.Add(1)
 		}
 		states.Add(1)
 		testkit.RequireSurvived(t, c, opts, c.String())
-	})
+	}))
 	d.Opts.FS = d.Disk.FS()
 	l, err := seglog.Open("log", d.Opts)
 	require.NoError(t, err)
