@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/keyindex"
+	"github.com/seglog/seglog/internal/segmentset"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
@@ -76,8 +77,8 @@ func (e *ConflictError) Unwrap() error { return ErrConflict }
 type admission struct {
 	// These belong to the check that is atomic with an append, so the append lock guards them.
 	watches     keyindex.Watches
-	lookedUp    *keyLookup  // for the append under way
-	counted     *segmentSet // the set that sealedBytes is about
+	lookedUp    *keyLookup      // for the append under way
+	counted     *segmentset.Set // the set that sealedBytes is about
 	sealedBytes int64
 
 	// queue lets one writer at a time wait for room, so that a reader's step wakes one.
@@ -167,7 +168,7 @@ func (l *Log) admitLocked(b record.Batch, opts *AppendOptions) error {
 	if _, err := l.roomLocked(b.Size()); err != nil {
 		return err
 	}
-	if l.set.Load().active.End() > limit/8 { // room is freed a segment at a time
+	if l.set.Load().Active.End() > limit/8 { // room is freed a segment at a time
 		return l.rollLocked(l.end.Load())
 	}
 	return nil
@@ -250,9 +251,9 @@ func (l *Log) roomLocked(n int) (size int64, err error) {
 		if size, err = l.size(); err != nil {
 			return 0, err
 		}
-		a.counted, a.sealedBytes = set, size-set.active.End()
+		a.counted, a.sealedBytes = set, size-set.Active.End()
 	}
-	switch size = a.sealedBytes + set.active.End(); {
+	switch size = a.sealedBytes + set.Active.End(); {
 	case limit == 0 || int64(n) <= limit-size:
 		return size, nil
 	case int64(n) > limit:
@@ -271,13 +272,13 @@ func (l *Log) makeRoom(ctx context.Context, n int) error {
 		}
 		l.append.Unlock()
 		if !errors.Is(err, ErrFull) || !progress || !l.settings().CleanupPolicy.Deletes() ||
-			!l.holds.passed(l.upperOf(set.after(set.first().Base())), size) {
+			!l.holds.passed(l.upperOf(set.After(set.First().Base())), size) {
 			return err
 		}
 		removed, err := l.removePassed(ctx, n)
 		l.tellRemoved(removed)
 		if err != nil {
-			return named(err)
+			return err
 		}
 		progress = l.set.Load() != set
 	}
@@ -297,7 +298,7 @@ func (l *Log) removePassed(ctx context.Context, n int) (RetentionResult, error) 
 		return goes, err
 	})
 	if removed.Start = l.start.Load(); removed.Segments > 0 {
-		l.holds.lose(l.set.Load().first().Base())
+		l.holds.lose(l.set.Load().First().Base())
 	}
 	return removed, errors.Join(err, l.finishRemoval())
 }
@@ -321,7 +322,7 @@ func (l *Log) WaitForRoom(ctx context.Context, bytes int) error {
 	case <-ctx.Done():
 	}
 	for ctx.Err() == nil && errors.Is(err, ErrFull) {
-		changed, moved := l.arrivals.enlist(), l.holds.moved.enlist()
+		changed, moved := l.arrivals.Subscribe(), l.holds.moved.Subscribe()
 		if err = l.makeRoom(context.WithoutCancel(ctx), bytes); errors.Is(err, ErrFull) {
 			select {
 			case <-changed:
@@ -330,8 +331,8 @@ func (l *Log) WaitForRoom(ctx context.Context, bytes int) error {
 			case <-ctx.Done():
 			}
 		}
-		l.arrivals.resign()
-		l.holds.moved.resign()
+		l.arrivals.Unsubscribe()
+		l.holds.moved.Unsubscribe()
 	}
 	if errors.Is(err, ErrFull) {
 		return fmt.Errorf("%w: %w", context.Cause(ctx), err)

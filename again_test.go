@@ -22,10 +22,10 @@ func TestAFileThatIsShorterThanItWasIsLookedAtAgainSomeTimes(t *testing.T) {
 	defer ro.Close()
 
 	met := func(cause error) (times int) {
-		d := ro.newDoubt()
+		d := ro.newAttempt()
 		damage := &CorruptionError{File: "00000000000000000000.log", Position: 10, Err: cause}
 		for ; times <= 2*maxRefreshes; times++ {
-			more, err := ro.again(&d, damage)
+			more, err := ro.shouldRetry(&d, damage)
 			if !more {
 				require.ErrorIs(t, err, ErrCorrupt)
 				return times

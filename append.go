@@ -365,7 +365,7 @@ func (l *Log) appendAssignedLocked(b record.Batch, opts *AppendOptions) (AppendR
 		return AppendResult{}, err
 	}
 	if err := l.assignEpochLocked(l.append.epoch, base); err != nil {
-		return AppendResult{}, named(err)
+		return AppendResult{}, err
 	}
 	if err := l.noteFull(l.writeLocked(w)); err != nil {
 		return AppendResult{}, err
@@ -395,7 +395,7 @@ func (l *Log) waits(opts *AppendOptions) bool {
 
 // finishAppend waits for durability, if it is to be waited for.
 func (l *Log) finishAppend(lastOffset int64, opts *AppendOptions) error {
-	l.boundOpen() // the append may have opened the active segment, or a new one
+	l.closeExcessFiles() // the append may have opened the active segment, or a new one
 	if opts.sync(l.settings().Sync) == SyncNever && !l.syncDue(lastOffset) {
 		return nil
 	}
@@ -456,7 +456,7 @@ func (l *Log) writeReplicatedLocked(w write) error {
 		for _, e := range w.epochs {
 			if err := l.assignReplicatedEpochLocked(e); err != nil {
 				l.takeBackEpochsLocked(before, epoch)
-				return named(err)
+				return err
 			}
 		}
 		if err := l.noteFull(l.writeLocked(w)); err != nil {
@@ -507,7 +507,7 @@ func (l *Log) analyze(b []byte) (write, error) {
 		if pos == 0 {
 			w.first = batch.BaseOffset()
 		}
-		w.take(batch, it)
+		w.addBatch(batch, it)
 		pos += batch.Size()
 	}
 	return w, nil
@@ -530,7 +530,7 @@ func readable(b record.Batch, it *record.Iterator) error {
 	return it.Err()
 }
 
-func (w *write) take(b record.Batch, it *record.Iterator) {
+func (w *write) addBatch(b record.Batch, it *record.Iterator) {
 	w.LastOffset = b.LastOffset()
 	if ts := b.MaxTimestamp(); ts > w.MaxTimestamp {
 		w.MaxTimestamp, w.OffsetOfMaxTimestamp = ts, b.LastOffset()
@@ -568,7 +568,7 @@ func (l *Log) writeLocked(w write) error {
 			return err
 		}
 	}
-	if err := l.settleStateLocked(); err != nil {
+	if err := l.writePendingStateLocked(); err != nil {
 		return err
 	}
 	if err := l.wakeLocked(); err != nil {
@@ -580,17 +580,17 @@ func (l *Log) writeLocked(w write) error {
 	if len(w.producers) > 0 {
 		w.Aborted = abortedIn(l.append.producers, w.producers)
 	}
-	active := l.set.Load().active
+	active := l.set.Load().Active
 	if err := active.Append(w.Set); err != nil {
 		if active.Base() > l.end.Load() { // made for this set, behind a gap
 			err = errors.Join(err, l.withdrawLocked())
 		}
 		if errors.Is(err, segment.ErrAppendNotUndone) {
 			l.failLocked(err)
-			return fmt.Errorf("%w: %w", ErrFailed, named(err))
+			return fmt.Errorf("%w: %w", ErrFailed, err)
 		}
 		l.append.undone = true
-		return named(err)
+		return err
 	}
 	if active.Base() > l.end.Load() { // it stays, and what was known of producers is what lies below
 		if l.captureProducersLocked(active.Base()) {
@@ -606,12 +606,4 @@ func (l *Log) writeLocked(w write) error {
 	}
 	l.advanced()
 	return nil
-}
-
-func (l *Log) markUnsyncedLocked(s *segment.Segment) {
-	n := len(l.append.unsynced)
-	if n > 0 && l.append.unsynced[n-1] == s {
-		return
-	}
-	l.append.unsynced = append(l.append.unsynced, s)
 }

@@ -49,7 +49,7 @@ func backupResult(m backup.Manifest) BackupResult {
 // Appends and reads go on. Retention, truncation, compaction and Close wait while the
 // newest segments are copied. The log must be open for writing.
 func (l *Log) Backup(ctx context.Context, target string) (BackupResult, error) {
-	run := backupRun{fs: l.opts.FS, source: l.dir, readOnly: l.opts.ReadOnly}
+	run := backupRun{fs: l.opts.FS, source: l.files.Path, readOnly: l.opts.ReadOnly}
 	run.list = func() ([]*Log, func() bool, error) {
 		return []*Log{l}, func() bool { return true }, l.mayMaintain()
 	}
@@ -99,7 +99,7 @@ func (b *backupRun) to(ctx context.Context, target string) (BackupResult, error)
 		err = errors.Join(err, b.writer.Close())
 	}
 	if err != nil {
-		return BackupResult{}, fmt.Errorf("backup to %s: %w", target, named(err))
+		return BackupResult{}, fmt.Errorf("backup to %s: %w", target, err)
 	}
 	res := backupResult(m)
 	res.Copied = b.writer.Copied
@@ -117,7 +117,7 @@ func (b *backupRun) begin(target string) error {
 	if rel, err := filepath.Rel(b.source, target); err == nil && filepath.IsLocal(rel) {
 		return &OptionError{Field: "target", Value: target, Want: "a directory outside of " + b.source}
 	}
-	if err = makeDirectory(b.fs, target); err == nil {
+	if err = vfs.MakeDirectory(b.fs, target); err == nil {
 		b.writer, err = backup.Begin(b.fs, b.source, target)
 	}
 	return err
@@ -139,7 +139,7 @@ func (b *backupRun) attempt(ctx context.Context) (m backup.Manifest, err error) 
 	cuts, err := b.cut(logs, complete)
 	for i, l := range logs {
 		if err == nil {
-			err = errors.Join(b.writer.AddLog(ctx, cuts[i]), l.inPlace())
+			err = errors.Join(b.writer.AddLog(ctx, cuts[i]), l.files.CheckPath())
 		}
 		l.maintain.Unlock()
 	}
@@ -173,9 +173,9 @@ func (b *backupRun) cut(logs []*Log, complete func() bool) (cuts []backup.Cut, e
 		if err := l.writableLocked(); errors.Is(err, ErrClosed) {
 			return nil, errStale
 		} else if err != nil {
-			return nil, fmt.Errorf("%s: %w", l.dir, err)
+			return nil, fmt.Errorf("%s: %w", l.files.Path, err)
 		}
-		at, state, base := l.Offsets(), l.stateNow(), l.set.Load().active.Base()
+		at, state, base := l.Offsets(), l.files.StateNow(), l.set.Load().Active.Base()
 		state.LogStartOffset, state.RecoveryPoint, state.DurableEnd = at.Start, base, base
 		state.Producers, state.Clean, state.Sequence = state.Producers || l.append.hasProducers, nil, 0
 		cuts = append(cuts, backup.Cut{
@@ -191,15 +191,15 @@ func (b *backupRun) cut(logs []*Log, complete func() bool) (cuts []backup.Cut, e
 
 func (b *backupRun) pathOf(l *Log) string {
 	if b.whole {
-		return filepath.Base(l.dir)
+		return filepath.Base(l.files.Path)
 	}
 	return "."
 }
 
 func (b *backupRun) segments(l *Log) (files []backup.Source) {
 	set := l.set.Load()
-	for s := range set.ascending() {
-		files = append(files, backup.Source{Path: path.Join(b.pathOf(l), s.Name()), Size: s.End(), Sealed: s != set.active})
+	for s := range set.Ascending() {
+		files = append(files, backup.Source{Path: path.Join(b.pathOf(l), s.Name()), Size: s.End(), Sealed: s != set.Active})
 	}
 	return files
 }
@@ -221,7 +221,7 @@ func Restore(ctx context.Context, from, target string, opts *RestoreOptions) (Ba
 	}
 	m, err := restore(ctx, fsys, from, target)
 	if err != nil {
-		return BackupResult{}, fmt.Errorf("restore %s to %s: %w", from, target, named(err))
+		return BackupResult{}, fmt.Errorf("restore %s to %s: %w", from, target, err)
 	}
 	res := backupResult(m)
 	res.Copied = res.Bytes
@@ -244,7 +244,7 @@ func restore(ctx context.Context, fsys FS, from, target string) (m backup.Manife
 		return m, err
 	}
 	work := filepath.Clean(target) + ".seglog-restoring"
-	if err := errors.Join(removeTree(fsys, work), makeDirectory(fsys, work)); err != nil {
+	if err := errors.Join(vfs.RemoveTree(fsys, work), vfs.MakeDirectory(fsys, work)); err != nil {
 		return m, err
 	}
 	if m, err = backup.Extract(ctx, fsys, from, work); err == nil {
@@ -254,7 +254,7 @@ func restore(ctx context.Context, fsys FS, from, target string) (m backup.Manife
 		err = fsys.Rename(work, target)
 	}
 	if err != nil {
-		return m, errors.Join(err, removeTree(fsys, work))
+		return m, errors.Join(err, vfs.RemoveTree(fsys, work))
 	}
 	return m, fsys.SyncDir(filepath.Dir(work))
 }

@@ -36,9 +36,9 @@ type Cleaner struct {
 	// retry is after what time a log that was set aside has another try, unless it is
 	// damaged. 0 means never.
 	retry time.Duration
-	// told is called when a log was compacted or, with an error, set aside. It may be
+	// report is called when a log was compacted or, with an error, set aside. It may be
 	// nil.
-	told func(*Log, CompactResult, error)
+	report func(*Log, CompactResult, error)
 
 	mu    sync.Mutex
 	aside map[*Log]putAside
@@ -169,7 +169,7 @@ func (c *Cleaner) isAside(l *Log, now time.Time) bool {
 	return is && (c.retry == 0 || errors.Is(aside.err, ErrCorrupt) || now.Sub(aside.at) < c.retry)
 }
 
-// setAside tells of it once, however often it is tried again.
+// SetAside tells of it once, however often it is tried again.
 func (c *Cleaner) setAside(l *Log, err error) {
 	c.mu.Lock()
 	before, again := c.aside[l]
@@ -180,8 +180,8 @@ func (c *Cleaner) setAside(l *Log, err error) {
 		return
 	}
 	l.logger().Error("log is set aside from compaction", "cause", err)
-	if c.told != nil {
-		c.told(l, CompactResult{}, err)
+	if c.report != nil {
+		c.report(l, CompactResult{}, err)
 	}
 }
 
@@ -201,8 +201,8 @@ func (c *Cleaner) count(l *Log, r CompactResult) {
 	c.stats.Cleaned, c.stats.LastRun = time.Now(), r.Elapsed
 	c.stats.MapFill = r.MapFill
 	c.mu.Unlock()
-	if c.told != nil {
-		c.told(l, r, nil)
+	if c.report != nil {
+		c.report(l, r, nil)
 	}
 }
 
@@ -235,7 +235,7 @@ func (c *Cleaner) Stats() CleanerStats {
 	s.Uncleanable = map[string]error{}
 	for l, aside := range c.aside {
 		if aside.stands(l) {
-			s.Uncleanable[l.dir] = aside.err
+			s.Uncleanable[l.files.Path] = aside.err
 		}
 	}
 	return s
@@ -286,7 +286,7 @@ func (l *Log) expiredHorizon(ctx context.Context, now time.Time) int64 {
 // latestHorizon reads the clean part. A batch keeps its horizon after its tombstones have gone,
 // so the records decide.
 func (l *Log) latestHorizon(ctx context.Context) (latest int64, err error) {
-	start, clean := l.start.Load(), l.stateNow().FirstDirty
+	start, clean := l.start.Load(), l.files.StateNow().FirstDirty
 	if clean <= start {
 		return 0, nil
 	}
@@ -316,7 +316,7 @@ func (l *Log) sealForCleaning(now time.Time) {
 	if err != nil {
 		return
 	}
-	active, err := l.extentOf(l.set.Load().active, true)
+	active, err := l.extentOf(l.set.Load().Active, true)
 	l.cleaning.Lock()
 	stuck := l.cleaning.paused > 0 || l.cleaning.uncleanable != nil
 	l.cleaning.Unlock()

@@ -1,13 +1,12 @@
 package seglog
 
 import (
+	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
-	"time"
 
-	"github.com/seglog/seglog/internal/producerstate"
+	"github.com/seglog/seglog/internal/segmentset"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
@@ -39,15 +38,6 @@ func (i Isolation) String() string {
 		return "log_end"
 	}
 	return fmt.Sprintf("Isolation(%d)", int8(i))
-}
-
-// HighWatermark is the offset below which records are on enough replicas to be
-// kept. It is the log end, unless Options.Replicated is set.
-func (l *Log) HighWatermark() int64 {
-	if !l.opts.Replicated {
-		return l.end.Load()
-	}
-	return min(l.watermark.Load(), l.end.Load())
 }
 
 // SetHighWatermark moves the high watermark of a log with Options.Replicated to
@@ -98,34 +88,6 @@ func (l *Log) stableLocked() (int64, error) {
 	return l.lastStable(), nil
 }
 
-func (l *Log) lastStable() int64 {
-	// In this order: the first unstable offset is published before the records that
-	// it is about, so that of what lies below this high watermark it tells all.
-	watermark := l.HighWatermark()
-	return min(watermark, max(l.unstable.Load(), l.start.Load()))
-}
-
-// bound is what limits a reader besides the log end.
-type bound struct {
-	isolation Isolation
-	durable   bool
-}
-
-// limit is the offset at which reading ends.
-func (l *Log) limit(b bound) int64 {
-	end := int64(math.MaxInt64)
-	if b.durable {
-		end = l.durable.Load()
-	}
-	switch b.isolation {
-	case ReadCommitted:
-		return min(end, l.lastStable())
-	case ReadLogEnd:
-		return min(end, l.end.Load())
-	}
-	return min(end, l.HighWatermark())
-}
-
 // aborted knows the aborted transactions in a range of offsets.
 type aborted struct {
 	from, to int64 // complete for what lies in [from, to)
@@ -159,7 +121,7 @@ func (a *aborted) knows(b record.Batch) bool {
 // collectAborted finds the aborted transactions with records in [from, to), which
 // must lie below the last stable offset. Segment s of the set holds from, and is
 // acquired.
-func (l *Log) collectAborted(a *aborted, set *segmentSet, s *segment.Segment, from, to int64) error {
+func (l *Log) collectAborted(a *aborted, set *segmentset.Set, s *segment.Segment, from, to int64) error {
 	*a = aborted{from: from, to: to, found: a.found[:0], spans: a.spans}
 	clear(a.spans)
 	var err error
@@ -179,10 +141,10 @@ func (l *Log) collectAborted(a *aborted, set *segmentSet, s *segment.Segment, fr
 // abortedBetween searches the lists of the segments from s on, as far as need be
 // (UnifiedLog.collectAbortedTransactions). s is acquired, and stays so. If another
 // was removed from the set meanwhile the error matches segment.ErrRetired.
-func (l *Log) abortedBetween(dst []segment.AbortedTxn, set *segmentSet, s *segment.Segment, from, to int64) ([]segment.AbortedTxn, error) {
+func (l *Log) abortedBetween(dst []segment.AbortedTxn, set *segmentset.Set, s *segment.Segment, from, to int64) ([]segment.AbortedTxn, error) {
 	dst, complete, err := s.Aborted(dst, from, to)
 	for err == nil && !complete {
-		if s = set.after(s.Base()); s == nil {
+		if s = set.After(s.Base()); s == nil {
 			return dst, nil
 		}
 		if err = l.acquireHere(s); err == nil {
@@ -206,7 +168,7 @@ func (e *unlistedError) Error() string { return e.s.Name() + ": " + segment.ErrU
 // truncated or refreshed meanwhile, a segment was taken out of the set that it went by,
 // which may be nil, or a list of aborted transactions is lost. Any other error is
 // returned. Nothing is acquired.
-func (l *Log) lookAgain(err error, set *segmentSet) error {
+func (l *Log) lookAgain(err error, set *segmentset.Set) error {
 	var lost *unlistedError
 	switch {
 	case errors.Is(err, errStale):
@@ -223,93 +185,40 @@ func (l *Log) lookAgain(err error, set *segmentSet) error {
 	return err
 }
 
-// listAborted makes the list of aborted transactions of a segment from the log, if it
-// is lost: from the newest snapshot below on, or from the log start. That costs as
-// much as reading that much of the log, once. No segment is acquired by the caller.
-func (l *Log) listAborted(s *segment.Segment) error {
-	err := l.listAbortedAlone(s)
-	if errors.Is(err, errGone) {
-		return l.Refresh()
-	}
+// Notify sends to ch whenever the log may have more to read, was truncated or was closed,
+// until StopNotify. It never blocks, so give ch a buffer of one. One goroutine can wait
+// for many logs this way.
+func (l *Log) Notify(ch chan<- struct{}) { l.arrivals.Watch(ch, true) }
+
+// StopNotify undoes Notify.
+func (l *Log) StopNotify(ch chan<- struct{}) { l.arrivals.Watch(ch, false) }
+
+// Wait returns once a record with the given offset was appended, at once if
+// it was before. It ends with ctx's error, or ErrClosed. Truncation does not end
+// it: the offset is waited for until it is given out again.
+func (l *Log) Wait(ctx context.Context, offset int64) error {
+	_, err := l.waitFor(ctx, offset, -1, readLimit{isolation: ReadLogEnd})
 	return err
 }
 
-func (l *Log) listAbortedAlone(s *segment.Segment) error {
-	l.maintain.Lock() // keeps away truncation, retention and Refresh
-	defer l.maintain.Unlock()
-	set := l.set.Load()
-	if l.closed.Load() || set.floor(s.Base()) != s {
-		return nil // who asked looks again
+// waitFor waits until the limit lies above offset. With a generation of 0 or
+// above it also returns when the log was truncated since, and says so.
+func (l *Log) waitFor(ctx context.Context, offset, generation int64, b readLimit) (truncated bool, err error) {
+	for {
+		w := l.arrivals.offsets.Add(b, offset)
+		switch {
+		case l.closed.Load():
+			err = ErrClosed
+		case generation >= 0 && l.generation.Load() != generation:
+			truncated = true
+		case l.limit(b) > offset:
+		default:
+			if err := l.arrivals.offsets.Sleep(ctx, w); err != nil {
+				return false, err
+			}
+			continue
+		}
+		l.arrivals.offsets.Remove(w)
+		return truncated, err
 	}
-	if s == set.active && !l.opts.ReadOnly { // and appends, for which a full one never waits
-		l.append.Lock()
-		defer l.append.Unlock()
-	}
-	if err := l.acquireHere(s); err != nil {
-		return err
-	}
-	unlisted := s.Unlisted()
-	s.Release()
-	if !unlisted {
-		return nil
-	}
-	txns, err := l.findAborted(set, s)
-	if err != nil {
-		return err
-	}
-	if err := l.acquireHere(s); err != nil { // findAborted may have had it closed
-		return err
-	}
-	s.Release()
-	l.logger().Info("made a list of aborted transactions", "segment", s.Name(), "transactions", len(txns))
-	return s.ListAborted(txns)
-}
-
-// findAborted finds the transactions that are aborted by markers in a segment.
-func (l *Log) findAborted(set *segmentSet, s *segment.Segment) ([]segment.AbortedTxn, error) {
-	segments, base, upper := set.slice(), s.Base(), l.upperOf(set.after(s.Base()))
-	m, err := l.producersAt(segments, base)
-	if err != nil {
-		return nil, err
-	}
-	var txns []segment.AbortedTxn
-	err = l.replay(segments, base, upper, func(b producerstate.Batch) {
-		txns = append(txns, abortedIn(m, []producerstate.Batch{b})...)
-		m.Apply(b)
-	})
-	return txns, err
-}
-
-// producersAt is what was known of producers at the base of one of the segments of the
-// log: from the newest snapshot that is not above, and from the log behind it.
-func (l *Log) producersAt(segments []*segment.Segment, base int64) (*producerstate.Manager, error) {
-	m, err := producerstate.New(l.dir, producerstate.Options{
-		FS: l.opts.FS, ReadOnly: true, ProducerIDExpiration: l.opts.ProducerIDExpiration.Milliseconds(),
-	})
-	if err != nil {
-		return nil, err
-	}
-	r, err := m.TruncateAndReload(below(segments, base), base, time.Now().UnixMilli())
-	if err != nil {
-		return nil, err
-	}
-	if err := l.replay(segments, r.From, base, m.Apply); err != nil {
-		return nil, err
-	}
-	m.Advance(base)
-	return m, nil
-}
-
-// checkProducerLocked judges a batch that is to be written at its offsets. append
-// is held.
-func (l *Log) checkProducerLocked(b record.Batch, origin producerstate.Origin) (producerstate.Batch, producerstate.Verdict, error) {
-	d, err := producerstate.Describe(b, &l.append.control)
-	if err != nil {
-		return d, producerstate.Verdict{}, invalid(err)
-	}
-	verdict, err := l.append.producers.Check(d, origin)
-	if errors.Is(err, producerstate.ErrInvalidRecord) {
-		err = invalid(err)
-	}
-	return d, verdict, err
 }

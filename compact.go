@@ -1,18 +1,13 @@
 package seglog
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
-	"path/filepath"
-	"slices"
 	"time"
 
 	"github.com/seglog/seglog/compaction"
 	"github.com/seglog/seglog/internal/checkpoint"
-	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
@@ -125,118 +120,10 @@ func (l *Log) Compact(ctx context.Context, opts *CompactOptions) (CompactResult,
 	return run.compact(ctx)
 }
 
-func (c *compactRun) compact(ctx context.Context) (CompactResult, error) {
-	began := time.Now()
-	if c.opts.Now.IsZero() {
-		c.opts.Now = began
-	}
-	err := c.do(ctx)
-	c.res.Elapsed = time.Since(began)
-	c.log.tellCompacted(c.res, c.opts.DryRun, err)
-	if err != nil {
-		return c.res, fmt.Errorf("compact: %w", c.log.tellDamaged(named(err)))
-	}
-	return c.res, nil
-}
-
 var (
 	errTruncatedMeanwhile = fmt.Errorf("%w: the log was truncated", ErrCompactionAborted)
 	errRemovedMeanwhile   = fmt.Errorf("%w: records were removed", ErrCompactionAborted)
 )
-
-// compactRun is one call of Compact.
-type compactRun struct {
-	log     *Log
-	opts    CompactOptions
-	cleaner *compaction.Cleaner
-	res     CompactResult
-
-	generation int64 // of the log, when the segments of the present pass were taken
-}
-
-func (c *compactRun) tellProgress(p compaction.Progress) {
-	c.opts.Progress(CompactProgress{Pass: c.res.Passes, Rewriting: p.Rewriting, Done: p.Done, Total: p.Total})
-}
-
-// do goes on pass by pass up to the offset that was the last that could be cleaned
-// when it began.
-func (c *compactRun) do(ctx context.Context) error {
-	l := c.log
-	if policy := l.settings().CleanupPolicy; !policy.Compacts() {
-		return &OptionError{Field: "CleanupPolicy", Value: policy.String(), Want: "compact or compact,delete"}
-	}
-	ctx, end, err := l.beginCompaction(ctx)
-	if err != nil {
-		return err
-	}
-	defer end()
-	if !c.opts.DryRun {
-		if err := l.readyToCompact(); err != nil {
-			return err
-		}
-	}
-	for d, again := l.newDoubt(), maxRefreshes; ; again-- {
-		err := c.passes(ctx)
-		if err != nil && l.opts.ReadOnly && again > 0 {
-			if err = c.beginAnew(&d, err); err == nil {
-				continue
-			}
-		}
-		if err == nil && c.opts.DryRun {
-			return nil
-		}
-		return l.notClean(ctx, err)
-	}
-}
-
-// beginAnew forgets what a dry run of a read-only log has done so far, if err comes of
-// another process that has changed the log meanwhile, by compacting it perhaps.
-func (c *compactRun) beginAnew(d *doubt, err error) error {
-	more, err := c.log.again(d, err)
-	if !more && !errors.Is(err, errRemovedMeanwhile) {
-		err = c.log.lookAgain(gone(err), nil)
-	} else {
-		err = nil
-	}
-	if err == nil {
-		c.res = CompactResult{}
-	}
-	return err
-}
-
-func (c *compactRun) passes(ctx context.Context) error {
-	l := c.log
-	target, expired := int64(-1), int64(0)
-	for {
-		d, err := c.round(c.res.Passes == 0 && c.opts.Full)
-		if err == nil && c.res.Passes == 0 && d.FirstDirty >= d.FirstUncleanable {
-			if expired = l.expiredHorizon(ctx, c.opts.Now); expired > 0 {
-				d, err = c.round(true)
-			}
-		}
-		if err != nil {
-			return err
-		}
-		if d.Reset && !c.opts.DryRun {
-			l.tellCleaned()
-		}
-		if target < 0 {
-			target = d.FirstUncleanable
-		}
-		d.FirstUncleanable = min(d.FirstUncleanable, target)
-		c.res.FirstDirty = d.FirstDirty
-		if d.FirstDirty >= d.FirstUncleanable {
-			if c.res.Passes > 0 {
-				l.noteCleaned(c.opts.Now, expired)
-			}
-			return nil
-		}
-		c.res.Passes++
-		if err := c.pass(ctx, d); err != nil || c.opts.DryRun {
-			return err
-		}
-	}
-}
 
 // beginCompaction waits for its turn. The context that it returns ends when the
 // compaction is to be aborted.
@@ -271,16 +158,6 @@ func (l *Log) beginCompaction(ctx context.Context) (context.Context, func(), err
 	return ctx, end, nil
 }
 
-// abortCompaction has a compaction end that is under way, within a batch, without
-// waiting for it. Who holds maintain knows that it changes nothing any more.
-func (l *Log) abortCompaction(cause error) {
-	l.cleaning.Lock()
-	defer l.cleaning.Unlock()
-	if l.cleaning.abort != nil {
-		l.cleaning.abort(cause)
-	}
-}
-
 // PauseCompaction ends a compaction under way with ErrCompactionPaused, waits until it
 // has, and has later ones fail with it, until ResumeCompaction was called as often.
 func (l *Log) PauseCompaction() {
@@ -313,7 +190,7 @@ func (l *Log) notClean(ctx context.Context, err error) error {
 	}
 	l.cleaning.Lock()
 	defer l.cleaning.Unlock()
-	l.cleaning.uncleanable = named(err)
+	l.cleaning.uncleanable = err
 	if err == nil {
 		l.cleaning.succeeded++
 	}
@@ -328,7 +205,7 @@ func (l *Log) readyToCompact() error {
 	if err := l.mayMaintain(); err != nil {
 		return err
 	}
-	found, err := l.list()
+	found, err := l.files.List()
 	if err != nil {
 		return err
 	}
@@ -346,31 +223,6 @@ func (l *Log) readyToCompact() error {
 	return l.mayMaintain()
 }
 
-// round is the part of the log that may be cleaned now.
-func (c *compactRun) round(full bool) (compaction.Choice, error) {
-	l := c.log
-	l.maintain.Lock()
-	defer l.maintain.Unlock()
-	c.generation = l.generation.Load()
-	d, err := l.chooseLocked(c.opts.Now, !c.opts.DryRun)
-	if err != nil {
-		return d, err
-	}
-	if d.Reset && !c.opts.DryRun {
-		if err := l.resetFirstDirtyLocked(d.FirstDirty); err != nil {
-			return d, err
-		}
-	}
-	if full {
-		d.FirstDirty = l.start.Load()
-	}
-	if !c.opts.DryRun && d.FirstDirty < d.FirstUncleanable {
-		// Before the first segment is replaced: a crash may come before FirstDirty moves.
-		err = l.changeState(func(st *checkpoint.State) { st.KnownGaps = max(st.KnownGaps, d.FirstUncleanable) })
-	}
-	return d, err
-}
-
 // resetFirstDirtyLocked puts the log start in the place of a first dirty offset that
 // lies outside of the log: truncation by others or damage has cut it short, or its start
 // has risen, which is nothing to warn of if retention is to raise it
@@ -380,9 +232,9 @@ func (l *Log) resetFirstDirtyLocked(start int64) error {
 		return err
 	}
 	if !l.settings().CleanupPolicy.Deletes() {
-		l.logger().Warn("first dirty offset is outside of the log, it is reset", "was", l.stateNow().FirstDirty, "start", start)
+		l.logger().Warn("first dirty offset is outside of the log, it is reset", "was", l.files.StateNow().FirstDirty, "start", start)
 	}
-	return l.changeState(func(st *checkpoint.State) { st.FirstDirty = start })
+	return l.files.ChangeState(func(st *checkpoint.State) { st.FirstDirty = start })
 }
 
 // chooseLocked finds out what may be cleaned, or what may right now: below the recovery
@@ -393,12 +245,12 @@ func (l *Log) chooseLocked(now time.Time, ready bool) (compaction.Choice, error)
 	if err != nil {
 		return compaction.Choice{}, err
 	}
-	l.state.Lock()
-	firstDirty, point := l.state.FirstDirty, l.state.RecoveryPoint
-	l.state.Unlock()
+	l.files.State.Lock()
+	firstDirty, point := l.files.State.FirstDirty, l.files.State.RecoveryPoint
+	l.files.State.Unlock()
 	set := l.set.Load()
 	b := compaction.Bounds{
-		Start: l.start.Load(), End: l.end.Load(), ActiveBase: set.active.Base(),
+		Start: l.start.Load(), End: l.end.Load(), ActiveBase: set.Active.Base(),
 		LastStable: stable,
 	}
 	if ready {
@@ -407,11 +259,11 @@ func (l *Log) chooseLocked(now time.Time, ready bool) (compaction.Choice, error)
 	if firstDirty == 0 {
 		firstDirty = b.Start // it was never compacted
 	}
-	for s := range set.ascending() {
-		if s == set.active {
+	for s := range set.Ascending() {
+		if s == set.Active {
 			break
 		}
-		e, err := l.extentOf(s, l.upperOf(set.after(s.Base())) > firstDirty)
+		e, err := l.extentOf(s, l.upperOf(set.After(s.Base())) > firstDirty)
 		if err != nil {
 			return compaction.Choice{}, err
 		}
@@ -460,324 +312,6 @@ func withTimes(e compaction.Extent, s *segment.Segment) (compaction.Extent, erro
 	return e, nil
 }
 
-// pass cleans once, and notes how far.
-func (c *compactRun) pass(ctx context.Context, d compaction.Choice) error {
-	l, o := c.log, c.log.settings()
-	set := l.set.Load()
-	r := compaction.Round{
-		Start: l.start.Load(), Dir: l.dir, Segment: l.segmentOptions(), Next: set.active.Base(),
-		FirstDirty: d.FirstDirty, FirstUncleanable: d.FirstUncleanable,
-		SegmentBytes: o.SegmentBytes, IndexBytes: int64(o.SegmentIndexBytes),
-		DeleteRetention: max(0, o.DeleteRetention), Now: c.opts.Now,
-		Acquire: l.acquireHere,
-	}
-	for s := range set.ascending() {
-		if s != set.active {
-			r.Sources = append(r.Sources, s)
-		}
-	}
-	var err error
-	if r.Producers, err = l.lastRecords(); err != nil {
-		return err
-	}
-	if r.Transactions = r.Producers != nil; r.Transactions {
-		if r.Aborted, err = l.allAborted(set, d.FirstUncleanable); err != nil {
-			return err
-		}
-	}
-	res, err := c.cleaner.Clean(ctx, r, func(g compaction.Group) error { return c.swap(ctx, g) })
-	c.add(res)
-	if err != nil || c.opts.DryRun {
-		return err
-	}
-	if err := c.advance(ctx, res.End); err != nil {
-		return err
-	}
-	l.tellCleaned()
-	return nil
-}
-
-func (c *compactRun) add(res compaction.Result) {
-	t := &c.res
-	t.FirstDirty = res.End
-	t.Read, t.Kept = sum(t.Read, res.Read), sum(t.Kept, res.Kept)
-	t.Superseded += res.Superseded
-	t.Expired += res.Expired
-	t.Aborted += res.Aborted
-	t.Keyless += res.Keyless
-	t.Markers += res.Markers
-	t.Keys = max(t.Keys, res.Keys)
-	if res.Slots > 0 {
-		t.MapFill = max(t.MapFill, float64(res.Keys)/float64(res.Slots))
-	}
-}
-
-// advance notes that the log is clean below offset.
-func (c *compactRun) advance(ctx context.Context, offset int64) error {
-	l := c.log
-	l.maintain.Lock()
-	defer l.maintain.Unlock()
-	if err := c.mayChange(ctx); err != nil {
-		return err
-	}
-	return l.changeState(func(st *checkpoint.State) { st.FirstDirty = offset })
-}
-
-// mayChange: nothing has been truncated or removed since the segments of this pass
-// were taken. maintain is held.
-func (c *compactRun) mayChange(ctx context.Context) error {
-	if err := context.Cause(ctx); err != nil {
-		return err
-	}
-	if c.generation != c.log.generation.Load() {
-		return errTruncatedMeanwhile
-	}
-	return c.log.mayMaintain()
-}
-
-// lastRecords returns what tells the last records of active producers; nil if there
-// are no producers.
-func (l *Log) lastRecords() (func() map[int64]compaction.LastRecord, error) {
-	l.append.Lock()
-	defer l.append.Unlock()
-	if err := l.knowProducersLocked(); err != nil {
-		return nil, err
-	}
-	if !l.append.hasProducers && l.append.producers.IsEmpty() {
-		return nil, nil
-	}
-	return func() map[int64]compaction.LastRecord {
-		l.append.Lock()
-		defer l.append.Unlock()
-		last := make(map[int64]compaction.LastRecord, l.append.producers.Len())
-		for e := range l.append.producers.Producers() {
-			last[e.ProducerID] = compaction.LastRecord{Offset: e.LastOffset, Epoch: e.ProducerEpoch}
-		}
-		return last
-	}, nil
-}
-
-// allAborted are the aborted transactions that began below upper. Their markers may lie
-// above, up to the active segment. A list that is lost is made anew.
-func (l *Log) allAborted(set *segmentSet, upper int64) ([]segment.AbortedTxn, error) {
-	for {
-		all, err := l.listedAborted(set, upper)
-		var lost *unlistedError
-		if !errors.As(err, &lost) {
-			return all, err
-		}
-		if err := l.listAborted(lost.s); err != nil {
-			return nil, err
-		}
-		if l.set.Load().floor(lost.s.Base()) != lost.s {
-			return nil, errRemovedMeanwhile
-		}
-	}
-}
-
-func (l *Log) listedAborted(set *segmentSet, upper int64) ([]segment.AbortedTxn, error) {
-	first := set.first()
-	if err := l.acquire(first); err != nil {
-		return nil, err
-	}
-	defer first.Release()
-	return l.abortedBetween(nil, set, first, 0, upper)
-}
-
-// swap puts what was cleaned in the place of what it was cleaned from.
-func (c *compactRun) swap(ctx context.Context, g compaction.Group) error {
-	l := c.log
-	if len(g.Bases) > 0 {
-		if err := c.swapLocked(ctx, g); err != nil {
-			return err
-		}
-	}
-	left := max(1, len(g.Bases))
-	c.res.Segments = append(c.res.Segments, CompactedSegments{
-		BaseOffset: g.Sources[0].Base(), NextOffset: g.Next, Segments: len(g.Sources), Left: left, Before: g.Before, After: g.After,
-	})
-	l.logger().Debug("compacted segments", "base", g.Sources[0].Base(), "next", g.Next, "segments", len(g.Sources), "bytes", g.Before.Bytes, "left", g.After.Bytes)
-	return nil
-}
-
-// swapLocked takes maintain, so that nobody truncates or removes meanwhile. Up to the
-// commit it can be undone. After it the files are those of the new segments, whatever
-// happens, and if the rest fails the next open does it: until then nothing more may be
-// written.
-func (c *compactRun) swapLocked(ctx context.Context, g compaction.Group) error {
-	l := c.log
-	l.maintain.Lock()
-	defer l.maintain.Unlock()
-	err := c.mayChange(ctx)
-	if err == nil && !l.hasSealed(g.Sources) {
-		err = errRemovedMeanwhile
-	}
-	if err == nil {
-		err = l.commitSwap(g.Bases)
-	}
-	if errors.Is(err, ErrMoved) {
-		return err // what there is to undo is elsewhere
-	}
-	if err != nil {
-		return errors.Join(err, l.undoSwap())
-	}
-	if err := l.finishSwap(g); err != nil {
-		l.append.Lock()
-		defer l.append.Unlock()
-		l.failLocked(err)
-		return fmt.Errorf("%w: %w", ErrFailed, named(err))
-	}
-	return nil
-}
-
-// hasSealed reports whether the log still has these very segments.
-func (l *Log) hasSealed(segments []*segment.Segment) bool {
-	set := l.set.Load()
-	for _, s := range segments {
-		if s == set.active || set.floor(s.Base()) != s {
-			return false
-		}
-	}
-	return true
-}
-
-// undoSwap removes what commitSwap has left when it failed.
-func (l *Log) undoSwap() error {
-	found, err := l.list()
-	if err == nil {
-		err = l.dropUnswapped(found)
-	}
-	if err == nil {
-		return nil
-	}
-	// The next open may find that the swap counts.
-	l.append.Lock()
-	defer l.append.Unlock()
-	l.failLocked(err)
-	return fmt.Errorf("%w: %w", ErrFailed, named(err))
-}
-
-// dropUnswapped removes .cleaned and .swap files that do not count, in an order that
-// leaves no part of them that would: as long as the first log is a .cleaned one none
-// does.
-func (l *Log) dropUnswapped(found listing) error {
-	remove := func(files []layout.File) error {
-		for _, f := range files {
-			if err := l.opts.FS.Remove(filepath.Join(l.dir, f.Name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-				return err
-			}
-		}
-		return l.opts.FS.SyncDir(l.dir)
-	}
-	if len(found.swap) > 0 {
-		first := slices.MinFunc(found.swap, func(a, b layout.File) int { return cmp.Compare(a.Base, b.Base) }).Base
-		if err := errors.Join(l.renameSegment(first, layout.Swap, layout.Cleaned, layout.Log), l.opts.FS.SyncDir(l.dir)); err != nil {
-			return err
-		}
-		again, err := l.list()
-		if err != nil {
-			return err
-		}
-		if err := remove(again.swap); err != nil {
-			return err
-		}
-		found.cleaned = again.cleaned
-	}
-	if len(found.cleaned) == 0 {
-		return nil
-	}
-	return remove(found.cleaned)
-}
-
-// finishSwap has readers go on in the new segments before the old ones are taken away.
-// The new ones get their last names while they are read.
-func (l *Log) finishSwap(g compaction.Group) error {
-	fresh, err := l.openSwapped(g.Bases)
-	if err != nil {
-		return err
-	}
-	l.publishSwap(g.Sources, fresh)
-	for _, s := range g.Sources {
-		err = errors.Join(err, s.Retire())
-	}
-	var marked []string
-	for _, s := range g.Sources {
-		if err == nil {
-			var paths []string
-			paths, err = s.RenameDeleted()
-			marked = append(marked, paths...)
-		}
-	}
-	if err != nil {
-		return err
-	}
-	if err := l.opts.FS.SyncDir(l.dir); err != nil {
-		return err
-	}
-	// In the order of replace, for its reasons.
-	for _, s := range fresh {
-		if err := errors.Join(s.RenameLog(""), l.opts.FS.SyncDir(l.dir)); err != nil {
-			return err
-		}
-	}
-	for _, s := range fresh {
-		if err := s.RenameIndexes(""); err != nil {
-			return err
-		}
-	}
-	if err := l.opts.FS.SyncDir(l.dir); err != nil {
-		return err
-	}
-	return errors.Join(l.removeMarked(marked), l.dropSnapshots(g))
-}
-
-// openSwapped opens the segments that are about to be published, so that whatever they
-// say of themselves does not depend on what their files are called.
-func (l *Log) openSwapped(bases []int64) (fresh []*segment.Segment, err error) {
-	for _, base := range bases {
-		o := l.segmentOptions()
-		o.Suffix = layout.SwapSuffix
-		s := segment.Open(l.dir, base, o)
-		fresh = append(fresh, s)
-		if err = s.Acquire(); err != nil {
-			break
-		}
-		s.Release()
-	}
-	if err != nil {
-		for _, s := range fresh {
-			err = errors.Join(err, s.Retire())
-		}
-	}
-	return fresh, err
-}
-
-// publishSwap publishes the set with the new segments in the place of the old.
-func (l *Log) publishSwap(old, fresh []*segment.Segment) {
-	l.append.Lock()
-	defer l.append.Unlock()
-	all := l.set.Load().slice()
-	at := slices.Index(all, old[0])
-	l.set.Store(newSegmentSet(slices.Replace(all, at, at+len(old), fresh...)))
-	l.swaps.Add(1)
-}
-
-// dropSnapshots removes the producer snapshots of segments that are no more.
-func (l *Log) dropSnapshots(g compaction.Group) error {
-	var gone []int64
-	for _, s := range g.Sources {
-		if !slices.Contains(g.Bases, s.Base()) {
-			gone = append(gone, s.Base())
-		}
-	}
-	if len(gone) == 0 {
-		return nil
-	}
-	l.append.Lock()
-	defer l.append.Unlock()
-	return l.append.producers.DeleteSnapshots(gone...)
-}
-
 // Dirtiness is what there is to compact in a log.
 type Dirtiness struct {
 	// Below FirstDirty the log is clean; from FirstUncleanable on, a segment's base
@@ -817,7 +351,7 @@ func (l *Log) choose(now time.Time, reset bool) (compaction.Choice, error) {
 		err = l.resetFirstDirtyLocked(choice.FirstDirty)
 	}
 	if l.opts.ReadOnly {
-		err = gone(err)
+		err = asChangedByOthers(err)
 	}
 	return choice, err
 }

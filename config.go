@@ -40,7 +40,7 @@ func (e *UnknownPropertyError) Unwrap() []error { return []error{ErrUnknownPrope
 
 // OptionsFromProperties returns base with the topic settings of Kafka in props, under
 // the names and with the values Kafka has for them (LogConfig.java). Every setting of
-// Kafka 4 is known: docs/config.md says of each what it does here, or why it does
+// Kafka 4 is known: docs/configuration.md says of each what it does here, or why it does
 // nothing. A key that is not one is an *UnknownPropertyError; a value that Kafka would
 // refuse, or that asks for what is not there, an *OptionError with the key as its field.
 // All that is wrong is in the one error.

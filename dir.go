@@ -2,16 +2,12 @@ package seglog
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
-	"math"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -20,6 +16,7 @@ import (
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/deletions"
 	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/logfiles"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/segment"
 )
@@ -77,52 +74,6 @@ type Dir struct {
 	working    sync.WaitGroup // calls that Close waits for; see begin
 }
 
-type topicPartition struct {
-	topic     string
-	partition int32
-}
-
-func (tp topicPartition) compare(other topicPartition) int {
-	if c := strings.Compare(tp.topic, other.topic); c != 0 {
-		return c
-	}
-	return int(int64(tp.partition) - int64(other.partition))
-}
-
-func (tp topicPartition) String() string { return fmt.Sprintf("%s-%d", tp.topic, tp.partition) }
-
-// partition is a live partition of a Dir, opened or not.
-type partition struct {
-	topicPartition
-	dir  *Dir
-	path string
-
-	serial  int64
-	topicID atomic.Pointer[[16]byte] // nil until partition.metadata was read
-
-	mu   sync.Mutex          // held while the log is opened, closed or deleted
-	log  atomic.Pointer[Log] // the last one opened; written under mu
-	gone bool                // deleted, or never came to be; guarded by mu
-
-	// setAside is why the log cannot be opened; written under mu.
-	setAside atomic.Pointer[setAside]
-
-	// What the checkpoints said when the Dir was opened. Once the log was opened it
-	// knows better, and these are no longer looked at.
-	given         checkpoint.State
-	highWatermark int64 // -1 if there is none
-	brokerClosed  bool  // whoever wrote last has closed everything properly; guarded by mu
-
-	warned    bool      // of the default retention; guarded by maintenance
-	lastFlush time.Time // guarded by maintenance
-	survey    *survey   // of the log while it is not open; guarded by mu
-}
-
-type setAside struct {
-	err error
-	at  time.Time
-}
-
 // OpenDir opens a log directory, which is created if need be. It must not be open
 // elsewhere, in a Kafka broker or another Dir, nor may any log in it be: ErrLocked;
 // see DirOptions.ReadOnly for one that is.
@@ -136,7 +87,7 @@ type setAside struct {
 func OpenDir(path string, opts DirOptions) (*Dir, error) {
 	d, err := openDir(path, opts)
 	if err != nil {
-		return nil, fmt.Errorf("open log directory %s: %w", path, named(err))
+		return nil, fmt.Errorf("open log directory %s: %w", path, err)
 	}
 	return d, nil
 }
@@ -163,7 +114,7 @@ func openDir(path string, opts DirOptions) (*Dir, error) {
 		}
 		return d, d.adoptSettings(given)
 	}
-	if err := makeDirectory(opts.FS, d.path); err != nil {
+	if err := vfs.MakeDirectory(opts.FS, d.path); err != nil {
 		return nil, err
 	}
 	if err := d.checkDirectory(); err != nil {
@@ -203,7 +154,7 @@ func (d *Dir) start(given Options) error {
 	if err := d.readCleanMarker(); err != nil {
 		return err
 	}
-	if err := removeCleanMarker(d.opts.FS, d.path); err != nil {
+	if err := logfiles.RemoveCleanMarker(d.opts.FS, d.path); err != nil {
 		return err
 	}
 	if err := d.readCheckpoints(); err != nil {
@@ -287,13 +238,13 @@ func (d *Dir) list() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, e := range entries {
-		d.takeLocked(e)
+		d.addEntryLocked(e)
 	}
 	return nil
 }
 
-// takeLocked takes in what is in the directory. checkpoints and mu are held.
-func (d *Dir) takeLocked(e fs.DirEntry) {
+// addEntryLocked takes in what is in the directory. checkpoints and mu are held.
+func (d *Dir) addEntryLocked(e fs.DirEntry) {
 	if layout.ReservedDir(e.Name()) || !vfs.IsDir(d.opts.FS, d.path, e) {
 		return
 	}
@@ -321,64 +272,8 @@ func (d *Dir) takeLocked(e fs.DirEntry) {
 	d.mu.others = append(d.mu.others, info)
 }
 
-func (d *Dir) newPartition(tp topicPartition) *partition {
-	return &partition{
-		topicPartition: tp, dir: d, path: d.file(tp.String()), serial: d.serial.Add(1),
-		given: checkpoint.State{RecoveryPoint: math.MaxInt64}, highWatermark: -1,
-	}
-}
-
 // Path is the path of the directory, an absolute one.
 func (d *Dir) Path() string { return d.path }
-
-// Partition returns the log of a partition. The first call opens it, and recovers it
-// if need be; later ones return the same log. It stays usable when its files were
-// closed because it was idle. ErrNoPartition says that there is none.
-//
-// A partition whose log is damaged is set aside: its error is returned, by this call
-// and all others, until the Dir was opened again. Other errors are those of a try,
-// and the next call tries again, as maintenance does after five minutes. A log in the
-// failed state is returned as it is; once it was closed, which its user may do, the next
-// call opens and recovers it.
-func (d *Dir) Partition(topic string, n int32) (*Log, error) {
-	p, err := d.partition(topicPartition{topic, n})
-	if err == nil {
-		var l *Log
-		if l, err = p.open(); err == nil {
-			return l, nil
-		}
-	}
-	return nil, fmt.Errorf("partition %s-%d: %w", topic, n, named(err))
-}
-
-func (d *Dir) partition(tp topicPartition) (*partition, error) {
-	d.mu.RLock()
-	defer d.mu.RUnlock()
-	if d.mu.closed {
-		return nil, ErrClosed
-	}
-	if p := d.mu.partitions[tp]; p != nil {
-		return p, nil
-	}
-	return nil, ErrNoPartition
-}
-
-// open returns the log, opened if it is not.
-func (p *partition) open() (*Log, error) {
-	if l := p.log.Load(); l != nil && !l.closed.Load() {
-		return l, nil
-	}
-	if err := p.dir.begin(); err != nil {
-		return nil, err
-	}
-	defer p.dir.working.Done()
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.gone {
-		return nil, ErrNoPartition
-	}
-	return p.openLocked(p.dir.TopicOptions(p.topic))
-}
 
 // begin refuses a call after Close, and has Close wait until it calls working.Done.
 func (d *Dir) begin() error {
@@ -391,89 +286,6 @@ func (d *Dir) begin() error {
 	return nil
 }
 
-func (p *partition) openLocked(opts Options) (*Log, error) {
-	if l := p.log.Load(); l != nil && !l.closed.Load() {
-		return l, nil
-	}
-	if aside := p.setAside.Load(); aside != nil && isDamage(aside.err) && !opts.ReadOnly {
-		return nil, aside.err
-	}
-	p.survey = nil
-	l, err := openOwned(p.path, opts, p)
-	p.brokerClosed = false // from now on its own state file tells
-	if err != nil {
-		p.put(err)
-		return nil, err
-	}
-	if before, known := highWatermark(p); known && opts.Replicated && !opts.ReadOnly {
-		l.SetHighWatermark(min(before, l.end.Load())) // as a broker finds it in its checkpoint
-	}
-	p.setAside.Store(nil)
-	p.log.Store(l)
-	p.dir.boundOpen(true)
-	p.dir.maintenance.flushMayBeDue(l.settings().FlushInterval)
-	return l, nil
-}
-
-// put sets the partition aside.
-func (p *partition) put(cause error) {
-	before := p.setAside.Swap(&setAside{cause, time.Now()})
-	if before != nil && before.err.Error() == cause.Error() {
-		return // told already
-	}
-	p.dir.logger().Error("partition set aside", "topic", p.topic, "partition", p.partition, "cause", cause)
-	if f := p.dir.opts.Events.SetAside; f != nil {
-		f(p.topic, p.partition, cause)
-	}
-}
-
-// leftAlone reports whether the partition was set aside, and maintenance is not to open it
-// yet.
-func (p *partition) leftAlone(now time.Time) bool {
-	aside := p.setAside.Load()
-	return aside != nil && (isDamage(aside.err) || now.Sub(aside.at) < retryAside)
-}
-
-// isDamage reports whether an open that failed would fail again.
-func isDamage(err error) bool {
-	return errors.Is(err, ErrCorrupt) || errors.Is(err, ErrNotALog)
-}
-
-// checkAlone looks whether someone else has the partition: a log that was opened alone,
-// before its directory became one of a Dir.
-func (p *partition) checkAlone() error {
-	name := filepath.Join(p.path, layout.LockFileName)
-	held, err := vfs.LockHeld(p.dir.opts.FS, name)
-	if held {
-		return &vfs.LockError{Name: name}
-	}
-	return err
-}
-
-// closeLog is Close of a log by its user. The next Partition opens it again.
-func (p *partition) closeLog(l *Log) error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return l.close()
-}
-
-// CreateOptions are choices for CreatePartition. nil means none.
-type CreateOptions struct {
-	// TopicID is written to partition.metadata, if it is not zero. A broker in KRaft
-	// mode wants one, the same in all partitions of a topic.
-	TopicID [16]byte
-}
-
-// CreatePartition makes a new, empty partition and opens it. ErrPartitionExists says
-// that there is one. When it returns the partition is on disk.
-func (d *Dir) CreatePartition(topic string, n int32, opts *CreateOptions) (*Log, error) {
-	l, err := d.create(topicPartition{topic, n}, opts)
-	if err != nil {
-		return nil, fmt.Errorf("create partition %s-%d: %w", topic, n, named(err))
-	}
-	return l, nil
-}
-
 // EnsurePartition returns the log of a partition, and creates it if there is none.
 func (d *Dir) EnsurePartition(topic string, n int32) (*Log, error) {
 	l, err := d.Partition(topic, n)
@@ -484,150 +296,6 @@ func (d *Dir) EnsurePartition(topic string, n int32) (*Log, error) {
 		return d.Partition(topic, n)
 	}
 	return l, err
-}
-
-func (d *Dir) create(tp topicPartition, opts *CreateOptions) (*Log, error) {
-	if _, err := (layout.Dir{Topic: tp.topic, Partition: tp.partition}).Name(); err != nil {
-		return nil, err
-	}
-	if d.opts.ReadOnly {
-		return nil, ErrReadOnly
-	}
-	if layout.ReservedDir(tp.String()) {
-		return nil, fmt.Errorf("%w: the name is Kafka's own", ErrPartitionExists)
-	}
-	if err := d.begin(); err != nil {
-		return nil, err
-	}
-	defer d.working.Done()
-	p := d.newPartition(tp)
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if err := d.add(p); err != nil {
-		return nil, err
-	}
-	l, err := p.createLocked(opts)
-	if err == nil {
-		return l, nil
-	}
-	if _, serr := d.opts.FS.Stat(p.path); errors.Is(serr, fs.ErrNotExist) || errors.Is(err, ErrPartitionExists) {
-		p.gone = true
-		d.drop(p)
-	} else {
-		p.put(err) // a part of it is there: Partition may still make it whole
-	}
-	return nil, err
-}
-
-// add makes p known, so that nobody else creates it.
-func (d *Dir) add(p *partition) error {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.mu.partitions[p.topicPartition] != nil {
-		return ErrPartitionExists
-	}
-	d.mu.partitions[p.topicPartition] = p
-	d.mu.sorted = nil
-	return nil
-}
-
-func (d *Dir) drop(p *partition) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	delete(d.mu.partitions, p.topicPartition)
-	d.mu.sorted = nil
-}
-
-func (p *partition) createLocked(opts *CreateOptions) (*Log, error) {
-	fsys := p.dir.opts.FS
-	if _, err := fsys.Stat(p.path); err == nil {
-		return nil, fmt.Errorf("%w: directory %s", ErrPartitionExists, p.path)
-	} else if !errors.Is(err, fs.ErrNotExist) {
-		return nil, err
-	}
-	// What a checkpoint still says of an earlier partition of that name would be
-	// taken for this one's, after a crash.
-	if err := p.dir.forget(p.topicPartition); err != nil {
-		return nil, err
-	}
-	if err := p.beginIncarnation(opts); err != nil {
-		return nil, err
-	}
-	err := makeDirectory(fsys, p.path)
-	if err == nil && opts != nil && opts.TopicID != [16]byte{} {
-		m := checkpoint.PartitionMetadata{TopicID: opts.TopicID}
-		err = checkpoint.WritePartitionMetadata(fsys, filepath.Join(p.path, layout.PartitionMetadataName), m)
-	}
-	var l *Log
-	if err == nil {
-		l, err = openOwned(p.path, p.dir.TopicOptions(p.topic), p)
-	}
-	if err != nil {
-		return nil, errors.Join(err, removeTree(fsys, p.path))
-	}
-	p.log.Store(l)
-	p.dir.boundOpen(true)
-	p.dir.maintenance.flushMayBeDue(l.settings().FlushInterval)
-	return l, nil
-}
-
-// DeletePartition deletes a partition, as Kafka does: its log is closed and its
-// directory renamed, and maintenance removes it after the file.delete.delay.ms of the
-// directory's default settings. A partition that was set aside can be deleted too.
-// The offsets that groups have committed to it in this directory are removed.
-func (d *Dir) DeletePartition(topic string, n int32) error {
-	p, err := d.partition(topicPartition{topic, n})
-	if err == nil {
-		err = p.delete()
-	}
-	if err != nil {
-		return fmt.Errorf("delete partition %s-%d: %w", topic, n, named(err))
-	}
-	return nil
-}
-
-func (p *partition) delete() error {
-	d := p.dir
-	if d.opts.ReadOnly {
-		return ErrReadOnly
-	}
-	if err := d.begin(); err != nil {
-		return err
-	}
-	defer d.working.Done()
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.gone {
-		return ErrNoPartition
-	}
-	if l := p.log.Load(); l != nil {
-		l.close() // what it could not write is about to go
-	}
-	var id [16]byte
-	rand.Read(id[:])
-	name, err := layout.Dir{Topic: p.topic, Partition: p.partition, State: layout.Deleted, ID: hex.EncodeToString(id[:])}.Name()
-	if err != nil {
-		return err
-	}
-	undo, err := p.noteDeletion()
-	if err != nil {
-		return err
-	}
-	if err := d.opts.FS.Rename(p.path, d.file(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		undo()
-		return err
-	}
-	p.gone = true
-	err = d.opts.FS.SyncDir(d.path)
-	d.told(forgetOffsets, d.deletions.Deleted(p.key()))
-	d.drop(p)
-	d.mu.Lock()
-	d.mu.doubtful = d.mu.doubtful || err != nil
-	d.mu.others = append(d.mu.others, PartitionInfo{Topic: p.topic, Partition: p.partition, Name: name, State: PartitionDeleted})
-	d.mu.Unlock()
-	d.removeDirLater(d.opts.Log.FileDeleteDelay, d.file(name))
-	// Kafka rewrites the checkpoints now too.
-	return errors.Join(err, d.forget(p.topicPartition))
 }
 
 // all are the live partitions, by topic and number. The slice is not to be changed.
@@ -683,7 +351,7 @@ func (d *Dir) closeOnce() error {
 
 func (d *Dir) closed(errs []error) error {
 	if err := errors.Join(errs...); err != nil {
-		return fmt.Errorf("close log directory %s: %w", d.path, named(err))
+		return fmt.Errorf("close log directory %s: %w", d.path, err)
 	}
 	return nil
 }
@@ -720,14 +388,6 @@ func (d *Dir) isSound() bool {
 	return true
 }
 
-// closedWell reports whether the log was closed and has its mark, and a broker would find
-// its producers.
-func (l *Log) closedWell() bool {
-	l.state.Lock()
-	defer l.state.Unlock()
-	return l.closed.Load() && l.state.Clean != nil && !l.undescribed
-}
-
 // inParallel calls do for 0 to n-1, a few at a time, and returns when all have
 // returned.
 func inParallel(limit, n int, do func(i int)) {
@@ -741,30 +401,4 @@ func inParallel(limit, n int, do func(i int)) {
 		})
 	}
 	wg.Wait()
-}
-
-// removeTree removes a directory and what is in it.
-func removeTree(fsys vfs.FS, path string) error {
-	entries, err := fsys.ReadDir(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	for _, e := range entries {
-		inner := filepath.Join(path, e.Name())
-		if e.IsDir() {
-			err = removeTree(fsys, inner)
-		} else {
-			err = fsys.Remove(inner)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	if err := fsys.Remove(path); err != nil {
-		return err
-	}
-	return fsys.SyncDir(filepath.Dir(path))
 }

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"io/fs"
 	"math"
-	"os"
 	"slices"
 	"sync"
 
@@ -18,15 +17,15 @@ import (
 // goes by, and what is known of a log that a broker has written. So that the two do not
 // contradict each other:
 //
-//   - a log that no broker has loaded since (see markUntouched) goes by its own state,
+//   - a log that no broker has loaded since (see MarkNoBrokerSince) goes by its own state,
 //     which is written when it changes, and not by checkpoints of a minute ago;
 //   - otherwise it takes from a checkpoint only what makes it more careful, the lower
-//     recovery point and the higher start (see readState), unless a broker wrote last
+//     recovery point and the higher start (see ReadState), unless a broker wrote last
 //     and says where the log ends (see openAsBrokerLeft);
 //   - up to where such a log was compacted is what the checkpoint says if the directory
 //     was shut down properly, and else the lower of the two (see firstDirty);
 //   - a truncation lowers the checkpoints before it cuts anything, but for the start, which
-//     it lowers behind the cut, also one of a log that was opened alone (see lowerLines);
+//     it lowers behind the cut, also one of a log that was opened alone (see LowerLines);
 //   - the lines of a partition that is deleted go before one of its name is created.
 //
 // Lines of partitions that are not here are dropped when a file is written, as Kafka
@@ -72,7 +71,7 @@ func (d *Dir) readCheckpoints() error {
 		switch {
 		case errors.Is(err, fs.ErrNotExist) && d.opts.ReadOnly:
 		case errors.Is(err, fs.ErrNotExist):
-			if err := makeEmpty(d.opts.FS, path); err != nil {
+			if err := vfs.MakeEmpty(d.opts.FS, path); err != nil {
 				return err
 			}
 			made = true
@@ -99,14 +98,6 @@ func (c *checkpoints) files() []*offsetsFile {
 	return []*offsetsFile{&c.recovery, &c.start, &c.high, &c.cleaned}
 }
 
-func makeEmpty(fsys vfs.FS, path string) error {
-	f, err := fsys.OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o644)
-	if err != nil {
-		return err
-	}
-	return f.Close()
-}
-
 // tell gives a partition what the checkpoints say of it. The lock is held.
 func (c *checkpoints) tell(p *partition) {
 	if offset, ok := c.recovery.find(p.topicPartition); ok {
@@ -126,9 +117,9 @@ func recoveryPoint(p *partition) (int64, bool) {
 	if l == nil {
 		return p.given.RecoveryPoint, p.given.RecoveryPoint < math.MaxInt64
 	}
-	l.state.Lock()
-	defer l.state.Unlock()
-	return l.state.RecoveryPoint, true
+	l.files.State.Lock()
+	defer l.files.State.Unlock()
+	return l.files.State.RecoveryPoint, true
 }
 
 // logStart lists, as Kafka does, only logs that start above the base offset of their
@@ -138,9 +129,9 @@ func logStart(p *partition) (int64, bool) {
 	if l == nil {
 		return p.given.LogStartOffset, p.given.LogStartOffset > 0
 	}
-	l.state.Lock()
-	defer l.state.Unlock()
-	return l.state.LogStartOffset, l.state.LogStartOffset > l.set.Load().first().Base()
+	l.files.State.Lock()
+	defer l.files.State.Unlock()
+	return l.files.State.LogStartOffset, l.files.State.LogStartOffset > l.set.Load().First().Base()
 }
 
 func highWatermark(p *partition) (int64, bool) {
@@ -187,18 +178,18 @@ func (d *Dir) writeLocked(f *offsetsFile, of values) error {
 	// what either says of a partition is on disk.
 	if err := checkpoint.WriteOffsets(d.opts.FS, d.file(f.name), lines); err != nil {
 		f.set(append(slices.Clone(f.lines), lines...), false)
-		return named(err)
+		return err
 	}
 	f.set(lines, true)
 	return nil
 }
 
-// cleanedTo is up to where a log was compacted. A log that never was has no line; one
+// CleanedTo is up to where a log was compacted. A log that never was has no line; one
 // that begins anew keeps its line, as in Kafka. The lock is held.
 func (c *checkpoints) cleanedTo(p *partition) (int64, bool) {
 	offset, listed := c.cleaned.find(p.topicPartition)
 	if l := p.log.Load(); l != nil {
-		offset = l.stateNow().FirstDirty
+		offset = l.files.StateNow().FirstDirty
 	}
 	return offset, listed || offset > 0
 }
@@ -223,16 +214,6 @@ func (d *Dir) writeCheckpoints() error {
 }
 
 func (d *Dir) writeCleaned() error { return d.write(&d.checkpoints.cleaned, d.checkpoints.cleanedTo) }
-
-// tellCleaned has the checkpoint on disk follow a log that was compacted, as Kafka does
-// after each round (LogCleanerManager.doneCleaning). That it cannot costs a log nothing
-// but to be cleaned again: what is on disk is lower.
-func (l *Log) tellCleaned() {
-	if l.owner != nil {
-		d := l.owner.dir
-		_ = d.told("cleaner checkpoint", d.writeCleaned())
-	}
-}
 
 // forget drops every line of a partition that is not here, durably.
 func (d *Dir) forget(tp topicPartition) error {

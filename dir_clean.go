@@ -10,6 +10,7 @@ import (
 
 	"github.com/seglog/seglog/compaction"
 	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/segment"
 )
 
@@ -22,12 +23,12 @@ func (d *Dir) newCleaner() (*Cleaner, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.retry, c.told = retryAside, d.tellCleaner
+	c.retry, c.report = retryAside, d.tellCleaner
 	return c, nil
 }
 
 func (d *Dir) tellCleaner(l *Log, r CompactResult, err error) {
-	p, e := l.owner, &d.opts.Events
+	p, e := l.owner.(*partition), &d.opts.Events
 	switch {
 	case err != nil && e.Uncleanable != nil:
 		e.Uncleanable(p.topic, p.partition, err)
@@ -41,7 +42,7 @@ func (d *Dir) tellCleaner(l *Log, r CompactResult, err error) {
 // the first round of retention, so that who opens a directory for a moment does not have
 // it compacted.
 func (d *Dir) keepClean() {
-	for wait := d.opts.InitialTaskDelay; sleep(d.running, wait) == nil; {
+	for wait := d.opts.InitialTaskDelay; waiting.Sleep(d.running, wait) == nil; {
 		seal := wait > 0
 		wait = 0
 		if l, err := d.cleanWorst(d.running, seal); l == nil && err == nil {
@@ -121,7 +122,7 @@ func (d *Dir) cleanWorst(ctx context.Context, seal bool) (*Log, error) {
 		logs = append(logs, l)
 	}
 	l, err := d.cleaner.CleanWorst(ctx, logs)
-	d.boundOpen(true)
+	d.closeExcessFiles(true)
 	return l, err
 }
 
@@ -225,7 +226,7 @@ func (p *partition) look(opts *Options) *survey {
 
 func (p *partition) logStart() int64 {
 	if l := p.log.Load(); l != nil {
-		return l.stateNow().LogStartOffset
+		return l.files.StateNow().LogStartOffset
 	}
 	return p.given.LogStartOffset
 }

@@ -56,7 +56,7 @@ func (d *Dir) KeepOffsets(forget func(topic string, partition int32, until int64
 		return func() {}
 	}
 	release, err := d.deletions.Attach(forget)
-	d.told(forgetOffsets, err)
+	d.report(forgetOffsets, err)
 	return release
 }
 

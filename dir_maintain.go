@@ -14,6 +14,7 @@ import (
 
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/segment"
 )
 
@@ -134,15 +135,15 @@ func (m *maintenance) next() (first *task, at time.Time) {
 func (d *Dir) inTurn(what string, do func() error) error {
 	d.maintenance.turn.Lock()
 	defer d.maintenance.turn.Unlock()
-	return d.told(what, do())
+	return d.report(what, do())
 }
 
-// told passes on what a part of maintenance met.
-func (d *Dir) told(what string, err error) error {
+// report passes on what a part of maintenance met.
+func (d *Dir) report(what string, err error) error {
 	if err == nil || errors.Is(err, ErrClosed) {
 		return nil
 	}
-	err = fmt.Errorf("%s: %w", what, named(err))
+	err = fmt.Errorf("%s: %w", what, err)
 	d.logger().Error("maintenance", "cause", err)
 	if f := d.opts.Events.MaintenanceFailed; f != nil {
 		f(err)
@@ -185,7 +186,7 @@ func (d *Dir) Maintain(ctx context.Context) error {
 		if !due {
 			break
 		}
-		if err := sleep(ctx, at.Sub(now)); err != nil {
+		if err := waiting.Sleep(ctx, at.Sub(now)); err != nil {
 			errs = append(errs, err)
 			break
 		}
@@ -195,20 +196,6 @@ func (d *Dir) Maintain(ctx context.Context) error {
 		return fmt.Errorf("maintain: %w", err)
 	}
 	return nil
-}
-
-func sleep(ctx context.Context, wait time.Duration) error {
-	if wait <= 0 {
-		return context.Cause(ctx)
-	}
-	timer := time.NewTimer(wait)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
 }
 
 // retention is the task that applies retention to one log after the other.
@@ -253,7 +240,7 @@ func (d *Dir) retain(ctx context.Context, p *partition) error {
 	}
 	d.warnOfDefaultRetention(p, l)
 	_, err := l.ApplyRetention(ctx)
-	l.boundOpen()
+	l.closeExcessFiles()
 	if errors.Is(err, ErrFailed) || errors.Is(err, ErrClosed) {
 		return nil
 	}
@@ -361,12 +348,12 @@ func (m *maintenance) flushMayBeDue(interval time.Duration) {
 	}
 	m.mu.Unlock()
 	if earlier {
-		m.look()
+		m.wake()
 	}
 }
 
-// look has the goroutine that maintains look again what is due.
-func (m *maintenance) look() {
+// wake has the goroutine that maintains look again what is due.
+func (m *maintenance) wake() {
 	select {
 	case m.kick <- struct{}{}:
 	default:
@@ -433,7 +420,7 @@ func (m *maintenance) remove(list ...removal) {
 	m.removal = append(m.removal, list...)
 	slices.SortStableFunc(m.removal, func(a, b removal) int { return a.at.Compare(b.at) })
 	m.mu.Unlock()
-	m.look()
+	m.wake()
 }
 
 func (m *maintenance) toRemove() int {
@@ -559,10 +546,6 @@ func (d *Dir) expireProducers() error {
 	return errors.Join(errs...)
 }
 
-// transactionCheckInterval is how often logs are looked at for transactions that
-// nobody ends.
-const transactionCheckInterval = time.Minute
-
 // watchTransactions has every log that is open tell of a late transaction. Nobody
 // waits for the end of one in a log that is not.
 func (d *Dir) watchTransactions() error {
@@ -593,7 +576,7 @@ func (d *Dir) removeAllNow() (some bool) {
 			continue
 		}
 		if r.dir {
-			some = removeTree(d.opts.FS, r.path) == nil || some
+			some = vfs.RemoveTree(d.opts.FS, r.path) == nil || some
 		} else {
 			some = d.opts.FS.Remove(r.path) == nil || some
 		}

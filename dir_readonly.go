@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/logfiles"
 )
 
 // startReadOnly reads what is there and changes nothing. A missing checkpoint says
@@ -62,7 +63,7 @@ func (d *Dir) Refresh() error {
 			continue
 		}
 		if err := l.Refresh(); err != nil && !errors.Is(err, ErrClosed) {
-			errs = append(errs, fmt.Errorf("partition %s: %w", p.topicPartition, named(err)))
+			errs = append(errs, fmt.Errorf("partition %s: %w", p.topicPartition, err))
 		}
 	}
 	if err := errors.Join(errs...); err != nil {
@@ -85,7 +86,7 @@ func (d *Dir) listAgain() ([]*partition, error) {
 	before := d.mu.partitions
 	d.mu.partitions, d.mu.others, d.mu.sorted = map[topicPartition]*partition{}, nil, nil
 	for _, e := range entries {
-		d.takeLocked(e)
+		d.addEntryLocked(e)
 	}
 	var gone []*partition
 	for tp, p := range before {
@@ -109,9 +110,9 @@ func (p *partition) forget() error {
 	return nil
 }
 
-// checkpointState is what the checkpoints say of the partition: when the Dir was
+// CheckpointState is what the checkpoints say of the partition: when the Dir was
 // opened, which has them to itself, or at this moment.
-func (p *partition) checkpointState() checkpoint.State {
+func (p *partition) CheckpointState() checkpoint.State {
 	c := &p.dir.checkpoints
 	if !p.dir.opts.ReadOnly {
 		state := p.given
@@ -121,7 +122,7 @@ func (p *partition) checkpointState() checkpoint.State {
 	}
 	c.Lock()
 	defer c.Unlock()
-	state := checkpoint.State{RecoveryPoint: unknownOffset}
+	state := checkpoint.State{RecoveryPoint: logfiles.UnknownOffset}
 	for _, f := range []*offsetsFile{&c.recovery, &c.start, &c.cleaned} {
 		f.readAgain(p.dir)
 	}
@@ -129,7 +130,7 @@ func (p *partition) checkpointState() checkpoint.State {
 		state.RecoveryPoint = offset
 	}
 	state.LogStartOffset, _ = c.start.find(p.topicPartition)
-	if state != (checkpoint.State{RecoveryPoint: unknownOffset}) {
+	if state != (checkpoint.State{RecoveryPoint: logfiles.UnknownOffset}) {
 		state.FirstDirty, _ = c.cleaned.find(p.topicPartition)
 	}
 	return state

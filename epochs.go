@@ -45,7 +45,7 @@ func (l *Log) SetLeaderEpoch(epoch int32) error {
 		err = l.assignEpochLocked(epoch, l.end.Load())
 	}
 	if err != nil {
-		return fmt.Errorf("leader epoch %d: %w", epoch, named(err))
+		return fmt.Errorf("leader epoch %d: %w", epoch, err)
 	}
 	return nil
 }
@@ -125,7 +125,9 @@ func (l *Log) saveEpochsLocked() error {
 	return err
 }
 
-func (l *Log) epochPath() string { return filepath.Join(l.dir, layout.LeaderEpochCheckpointName) }
+func (l *Log) epochPath() string {
+	return filepath.Join(l.files.Path, layout.LeaderEpochCheckpointName)
+}
 
 // epochsOf are the epochs of a set of batches, and where each begins.
 type epochsOf []leaderepoch.Entry
@@ -159,7 +161,7 @@ func (l *Log) readEpochs() error {
 	}
 	l.append.epochsLost = lost
 	if damaged {
-		return l.putAside(l.epochPath())
+		return l.files.PutAside(l.epochPath())
 	}
 	return nil
 }
@@ -170,7 +172,7 @@ func (l *Log) collectEpochs(segments []*segment.Segment) error {
 		return nil
 	}
 	for _, s := range segments {
-		if err := l.acquire(s); err != nil {
+		if err := l.acquireHere(s); err != nil {
 			return err
 		}
 		err := s.Headers(func(h record.Summary) { l.noteEpoch(h.LeaderEpoch, h.BaseOffset, h.LastOffset) })
@@ -186,7 +188,7 @@ func (l *Log) collectEpochs(segments []*segment.Segment) error {
 // start, whose file is still there, is not: a log of which all was deleted forgets its
 // epochs, and what was written then may be of a lower one.
 func (l *Log) noteEpoch(epoch int32, first, last int64) {
-	if last >= l.state.LogStartOffset {
+	if last >= l.files.State.LogStartOffset {
 		l.epochsFound.Add(epoch, first)
 	}
 }

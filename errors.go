@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/seglog/seglog/fault"
 	"github.com/seglog/seglog/internal/producerstate"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
@@ -14,7 +15,7 @@ import (
 var (
 	// ErrOffsetOutOfRange: the offset is below the log start or above the log
 	// end. See OffsetError. Kafka: OFFSET_OUT_OF_RANGE (1).
-	ErrOffsetOutOfRange = errors.New("offset out of range")
+	ErrOffsetOutOfRange = fault.ErrOffsetOutOfRange
 	// ErrNoRecord: the offset lies inside the log, but no record has it: it
 	// was compacted away, or belongs to a transaction marker. See GapError.
 	ErrNoRecord = errors.New("no record at this offset")
@@ -35,14 +36,14 @@ var (
 	// half-written. Opening, reading, DeleteBefore and ApplyRetention work, and appends
 	// do again when there is room. Only a log start within a segment, which DeleteBefore
 	// writes down, takes room, unless there is some after whole segments were removed.
-	ErrNoSpace = errors.New("no space")
+	ErrNoSpace = vfs.ErrNoSpace
 	// ErrLocked: another process, or another Log in this one, has the
 	// directory open for writing.
 	ErrLocked = vfs.ErrLocked
 	// ErrMoved: the directory of an open log was moved, or its lock file removed, and
 	// its path leads elsewhere now, perhaps to another log. Nothing was written there.
 	// Close the log, and open it where it is.
-	ErrMoved = errors.New("the log is not at its path any more")
+	ErrMoved = fault.ErrMoved
 	// ErrMessageTooLarge: a batch is larger than MaxMessageBytes, or its records
 	// are larger, before compression, than readers take. Kafka: MESSAGE_TOO_LARGE
 	// (10).
@@ -89,7 +90,7 @@ var (
 	// ErrCompactionPaused: see Log.PauseCompaction.
 	ErrCompactionPaused = errors.New("compaction is paused")
 	// ErrNotALog: the directory holds no segment and none may be made.
-	ErrNotALog = errors.New("not a log directory")
+	ErrNotALog = fault.ErrNotALog
 	// ErrNoPartition: the log directory has no such partition.
 	ErrNoPartition = errors.New("no such partition")
 	// ErrPartitionExists: the log directory has that partition already.
@@ -99,7 +100,7 @@ var (
 	// ErrOverlap: two segments claim the same offsets.
 	ErrOverlap = errors.New("segments overlap")
 	// ErrOption: a field of an options struct is out of its range.
-	ErrOption = errors.New("invalid option")
+	ErrOption = fault.ErrOption
 )
 
 // CorruptionError says where stored bytes are not what they must be. It
@@ -109,20 +110,6 @@ type CorruptionError = segment.CorruptionError
 // SegmentExistsError is a file where a new segment was to be made. It was left alone. It
 // matches fs.ErrExist.
 type SegmentExistsError = segment.ExistsError
-
-// OffsetError is an offset outside of what the log holds. It matches
-// ErrOffsetOutOfRange.
-type OffsetError struct {
-	Offset     int64 // what was asked for
-	Start, End int64 // the log holds [Start, End)
-}
-
-func (e *OffsetError) Error() string {
-	return fmt.Sprintf("offset %d is outside [%d, %d)", e.Offset, e.Start, e.End)
-}
-
-// Unwrap returns ErrOffsetOutOfRange.
-func (e *OffsetError) Unwrap() error { return ErrOffsetOutOfRange }
 
 // GapError is an offset inside the log that no record has. It matches
 // ErrNoRecord.
@@ -267,26 +254,6 @@ func (e *MissingEndError) Error() string {
 // Unwrap returns ErrCorrupt.
 func (e *MissingEndError) Unwrap() error { return ErrCorrupt }
 
-// OptionError is an option out of its range. It matches ErrOption.
-type OptionError struct {
-	Field, Value, Want string
-}
-
-func (e *OptionError) Error() string {
-	return fmt.Sprintf("option %s is %s, want %s", e.Field, e.Value, e.Want)
-}
-
-// Unwrap returns ErrOption.
-func (e *OptionError) Unwrap() error { return ErrOption }
-
-// named puts the name of its category to an error of the file system.
-func named(err error) error {
-	if err != nil && vfs.IsNoSpace(err) && !errors.Is(err, ErrNoSpace) {
-		return fmt.Errorf("%w: %w", ErrNoSpace, err)
-	}
-	return err
-}
-
 // invalid marks a refused batch, keeping the codec's own account of it.
 func invalid(err error) error {
 	if errors.Is(err, ErrInvalidBatch) {
@@ -300,3 +267,93 @@ type (
 	Record = record.Record
 	Header = record.Header
 )
+
+// OffsetError is an offset outside of what the log holds. It matches
+// ErrOffsetOutOfRange.
+//
+// [fault.OffsetError] describes its fields: Offset, Start, End.
+type OffsetError = fault.OffsetError
+
+// OptionError is an option out of its range. It matches ErrOption.
+//
+// [fault.OptionError] describes its fields: Field, Value, Want.
+type OptionError = fault.OptionError
+
+// KafkaError is an error of Kafka's protocol, as a broker answers with it.
+type KafkaError struct {
+	Code int16
+	Name string
+	// Retriable: the same request may succeed later.
+	Retriable bool
+}
+
+// These values are part of Kafka's protocol and never change (Errors.java).
+var (
+	kafkaUnknown                 = KafkaError{-1, "UNKNOWN_SERVER_ERROR", false}
+	kafkaNone                    = KafkaError{0, "NONE", false}
+	kafkaOffsetOutOfRange        = KafkaError{1, "OFFSET_OUT_OF_RANGE", false}
+	kafkaCorruptMessage          = KafkaError{2, "CORRUPT_MESSAGE", true}
+	kafkaMessageTooLarge         = KafkaError{10, "MESSAGE_TOO_LARGE", false}
+	kafkaRecordListTooLarge      = KafkaError{18, "RECORD_LIST_TOO_LARGE", false}
+	kafkaUnknownTopicOrPartition = KafkaError{3, "UNKNOWN_TOPIC_OR_PARTITION", true}
+	kafkaTopicAlreadyExists      = KafkaError{36, "TOPIC_ALREADY_EXISTS", false}
+	kafkaInvalidConfig           = KafkaError{40, "INVALID_CONFIG", false}
+	kafkaInvalidTimestamp        = KafkaError{32, "INVALID_TIMESTAMP", false}
+	kafkaOutOfOrderSequence      = KafkaError{45, "OUT_OF_ORDER_SEQUENCE_NUMBER", false}
+	kafkaInvalidProducerEpoch    = KafkaError{47, "INVALID_PRODUCER_EPOCH", false}
+	kafkaInvalidTxnState         = KafkaError{48, "INVALID_TXN_STATE", false}
+	kafkaCoordinatorFenced       = KafkaError{52, "TRANSACTION_COORDINATOR_FENCED", false}
+	kafkaStorageError            = KafkaError{56, "KAFKA_STORAGE_ERROR", true}
+	kafkaFencedLeaderEpoch       = KafkaError{74, "FENCED_LEADER_EPOCH", true}
+	kafkaUnknownLeaderEpoch      = KafkaError{75, "UNKNOWN_LEADER_EPOCH", true}
+	kafkaInvalidRecord           = KafkaError{87, "INVALID_RECORD", false}
+)
+
+// kafkaErrors are looked through from the top: what is more particular comes first,
+// and so does what failed of what was refused.
+var kafkaErrors = []struct {
+	err   error
+	kafka KafkaError
+}{
+	{ErrFailed, kafkaStorageError},
+	{ErrClosed, kafkaStorageError},
+	{ErrReadOnly, kafkaStorageError},
+	{ErrLocked, kafkaStorageError},
+	{ErrNoSpace, kafkaStorageError},
+	{ErrFull, kafkaStorageError},
+	{ErrOutOfOrderSequence, kafkaOutOfOrderSequence},
+	{ErrInvalidProducerEpoch, kafkaInvalidProducerEpoch},
+	{ErrInvalidTxnState, kafkaInvalidTxnState},
+	{ErrNoTransaction, kafkaInvalidTxnState},
+	{ErrCoordinatorFenced, kafkaCoordinatorFenced},
+	{ErrFencedLeaderEpoch, kafkaFencedLeaderEpoch},
+	{ErrUnknownLeaderEpoch, kafkaUnknownLeaderEpoch},
+	{ErrMessageTooLarge, kafkaMessageTooLarge},
+	{ErrSetTooLarge, kafkaRecordListTooLarge},
+	{ErrInvalidTimestamp, kafkaInvalidTimestamp},
+	{ErrOffsetOutOfRange, kafkaOffsetOutOfRange},
+	{ErrNoRecord, kafkaOffsetOutOfRange},
+	{ErrNoPartition, kafkaUnknownTopicOrPartition},
+	{ErrPartitionExists, kafkaTopicAlreadyExists},
+	{ErrUnknownProperty, kafkaInvalidConfig},
+	{producerstate.ErrInvalidRecord, kafkaInvalidRecord},
+	{record.ErrCorrupt, kafkaCorruptMessage},
+	{ErrInvalidBatch, kafkaInvalidRecord},
+	// A broker answers a reader that meets damage so, and the reader asks again.
+	{ErrCorrupt, kafkaCorruptMessage},
+}
+
+// KafkaErrorOf returns what a Kafka broker would answer for an error of this package:
+// NONE for nil, and UNKNOWN_SERVER_ERROR for one that no request leads to, or that is
+// not ours.
+func KafkaErrorOf(err error) KafkaError {
+	if err == nil {
+		return kafkaNone
+	}
+	for _, e := range kafkaErrors {
+		if errors.Is(err, e.err) {
+			return e.kafka
+		}
+	}
+	return kafkaUnknown
+}

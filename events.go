@@ -3,9 +3,15 @@ package seglog
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
+	"path/filepath"
 	"slices"
 	"time"
+
+	"github.com/seglog/seglog/internal/brokermeta"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/segment"
 )
 
 // Events are functions a log calls when something happens that its operator may
@@ -47,7 +53,7 @@ type Events struct {
 
 func (l *Log) logger() *slog.Logger {
 	if l.opts.Logger != nil {
-		return l.opts.Logger.With("log", l.dir)
+		return l.opts.Logger.With("log", l.files.Path)
 	}
 	return slog.New(slog.DiscardHandler)
 }
@@ -104,10 +110,10 @@ func (l *Log) tellRemoved(r RetentionResult) {
 // tellHeld tells, once, of a timestamp in the future that holds up retention. maintain
 // is held.
 func (l *Log) tellHeld(by *TimestampOffset) {
-	if by == nil || *by == l.heldBy {
+	if by == nil || *by == l.blockedBy {
 		return
 	}
-	l.heldBy = *by
+	l.blockedBy = *by
 	l.logger().Warn("old segments are held by a time in the future", "offset", by.Offset, "until", time.UnixMilli(by.Timestamp).UTC())
 }
 
@@ -134,67 +140,6 @@ func (l *Log) tellFailed(cause error) {
 	}
 }
 
-// warnOfLateTransactionLocked looks at the oldest transaction. append is held.
-func (l *Log) warnOfLateTransactionLocked() {
-	if _, unstable := l.append.producers.FirstUnstableOffset(); !unstable {
-		return // as after most appends, which need not look at the clock
-	}
-	if l.append.closed || !l.append.producers.HasLateTransaction(time.Now().UnixMilli()) {
-		return
-	}
-	for t := range l.append.producers.OpenTransactions() {
-		if l.append.late != t.FirstOffset {
-			l.append.late = t.FirstOffset
-			l.background.Go(func() { l.tellLate(transactionOf(t)) })
-		}
-		return
-	}
-}
-
-func (l *Log) tellLate(t Transaction) {
-	l.logger().Warn("transaction is not being ended", "producer", t.ProducerID, "epoch", t.ProducerEpoch, "first_offset", t.FirstOffset)
-	if f := l.opts.Events.LateTransaction; f != nil {
-		f(t)
-	}
-	if l.owner == nil {
-		return
-	}
-	if f := l.owner.dir.opts.Events.LateTransaction; f != nil {
-		f(l.owner.topic, l.owner.partition, t)
-	}
-}
-
-// watchForLateTransactions is for a log that has no Dir to look for them.
-func (l *Log) watchForLateTransactions() {
-	ticker := time.NewTicker(transactionCheckInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ticker.C:
-			l.watchTransactions()
-		case <-l.stop:
-			return
-		}
-	}
-}
-
-// watchTransactions tells of a late transaction that nobody's appends bring to light.
-func (l *Log) watchTransactions() {
-	l.append.Lock()
-	defer l.append.Unlock()
-	if l.append.producers != nil {
-		l.warnOfLateTransactionLocked()
-	}
-}
-
-// hasLateTransaction reports whether readers of committed records wait for a
-// transaction that nobody is going to end.
-func (l *Log) hasLateTransaction() bool {
-	l.append.Lock()
-	defer l.append.Unlock()
-	return l.append.producers != nil && l.append.producers.HasLateTransaction(time.Now().UnixMilli())
-}
-
 // tellDamaged passes err on, and tells of it if it is damage.
 func (l *Log) tellDamaged(err error) error {
 	var damage *CorruptionError
@@ -207,4 +152,97 @@ func (l *Log) tellDamaged(err error) error {
 		}
 	}
 	return err
+}
+
+// Recovery is what Open found in the directory and did about it.
+type Recovery struct {
+	// Clean: the log was closed properly and nothing was changed since.
+	Clean bool
+	// StateLost is true if both copies of the state file were damaged or, of a log
+	// that seglog had open for writing before, gone: a log start inside of the first
+	// segment is forgotten, and records that were deleted there are back; in a Dir those
+	// that were deleted since it wrote its checkpoints. Of a log that a broker wrote
+	// last, or whose lock file is gone too, nobody knows whether there was one.
+	StateLost bool
+	// Scanned counts the segments whose every batch was checked.
+	Scanned int
+	// Cut lists what was removed from segment files, because a crash left it
+	// incomplete.
+	Cut []Cut
+	// Split lists the base offsets of segments that were split, because an
+	// old broker had put more into them than their indexes can address.
+	Split []int64
+	// Damaged lists what was found wrong and left as it is: in sealed segments, and in
+	// the last one of a read-only log, where sound batches follow it.
+	Damaged []error
+	// Missing lists offsets between two segments that are lost with the segment that
+	// held them: an index is all that is left of it, which is kept to tell, or its log
+	// was emptied. Only what meets the eye at opening is there; Verify finds the rest,
+	// and Repair accepts the loss.
+	Missing []OffsetRange
+	// SetAside lists files that hold what was cut and may be worth a look: good
+	// batches behind the damage, in a file named after the log, the position and
+	// their hash, and, with ".cut" appended to their names, the files of segments
+	// behind it and a damaged file of leader epochs. They never take the place of
+	// earlier ones.
+	SetAside []string
+	// Removed lists leftovers that were deleted: ".deleted" and ".cleaned"
+	// files, temporary files, indexes without a log unless they tell of what is
+	// Missing, what a ".swap" set replaced, and the segments of a log that ended below its
+	// log start (see Restarted).
+	Removed []string
+	// Swapped lists the files that a ".swap" set put in place.
+	Swapped []string
+	// Restarted is true when a log whose segments are gone was begun anew at
+	// the highest offset known from its state file.
+	Restarted bool
+}
+
+// Cut is a piece that was cut off a segment file.
+type Cut struct {
+	File     string
+	Position int64 // where the cut was made
+	Bytes    int64 // how much was removed
+	// Zeros: nothing but zeros was. A log that was not closed ends in some that way, see
+	// Options.AheadBytes, and has lost nothing then that was durable.
+	Zeros  bool
+	Reason error // why the bytes at Position are not a batch
+}
+
+func (c Cut) String() string {
+	if c.Zeros {
+		return fmt.Sprintf("%s: %d zero bytes cut at position %d", c.File, c.Bytes, c.Position)
+	}
+	return fmt.Sprintf("%s: %d bytes cut at position %d: %v", c.File, c.Bytes, c.Position, c.Reason)
+}
+
+// OffsetRange is the offsets from First on, up to but without Next.
+//
+// [segment.OffsetRange] describes its fields: First, Next.
+type OffsetRange = segment.OffsetRange
+
+// tellReplicaChanged warns, once, that a log was written to whose partition has replicas
+// on other brokers.
+func (l *Log) tellReplicaChanged() {
+	if l.replicasTold.Load() || l.replicasTold.Swap(true) {
+		return
+	}
+	var others []int32
+	event := l.opts.Events.ReplicaChanged
+	switch {
+	case l.owner != nil:
+		others = l.owner.replicaChanged()
+	case event != nil || l.opts.Logger != nil: // reading the metadata takes time
+		if name, err := layout.ParseDir(filepath.Base(l.files.Path)); err == nil {
+			metadata, _ := brokermeta.Read(l.opts.FS, filepath.Dir(l.files.Path)) // nil names no replicas
+			others = metadata.OtherReplicas(name.Topic, name.Partition)
+		}
+	}
+	if len(others) == 0 {
+		return
+	}
+	l.logger().Warn("only one replica was changed: copy it to the others before any of them starts", "other_nodes", others)
+	if event != nil {
+		event(others)
+	}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/segment"
 )
 
@@ -31,8 +32,8 @@ type HoldInfo struct {
 // holds are those of a log.
 type holds struct {
 	sync.Mutex
-	list  list.List // of *Hold, oldest first
-	moved arrivals  // wakes a writer that waits for room
+	list  list.List      // of *Hold, oldest first
+	moved waiting.Signal // wakes a writer that waits for room
 }
 
 // all yields the holds. The lock is held.
@@ -68,7 +69,7 @@ func (l *Log) Hold(name string, offset, maxBytes int64) (*Hold, error) {
 	l.holds.Lock()
 	defer l.holds.Unlock()
 	h.place = l.holds.list.PushBack(h)
-	l.holds.moved.announce()
+	l.holds.moved.Ring()
 	return h, nil
 }
 
@@ -77,7 +78,7 @@ func (h *Hold) Advance(offset int64) {
 	h.log.holds.Lock()
 	defer h.log.holds.Unlock()
 	h.info.Offset = max(h.info.Offset, offset)
-	h.log.holds.moved.announce()
+	h.log.holds.moved.Ring()
 }
 
 // Release gives everything free. Again it does nothing.
@@ -85,7 +86,7 @@ func (h *Hold) Release() {
 	h.log.holds.Lock()
 	defer h.log.holds.Unlock()
 	h.log.holds.list.Remove(h.place)
-	h.log.holds.moved.announce()
+	h.log.holds.moved.Ring()
 }
 
 // Info describes the hold now.
@@ -115,7 +116,7 @@ func (l *Log) unlessHeld(remaining int64, decide decider) decider {
 			return false, err
 		}
 		old, err := decide(s, next)
-		if err != nil || !old || l.held(l.upperOf(next), remaining) {
+		if err != nil || !old || l.keptByHold(l.upperOf(next), remaining) {
 			return false, err
 		}
 		remaining -= size
@@ -123,9 +124,9 @@ func (l *Log) unlessHeld(remaining int64, decide decider) decider {
 	}
 }
 
-// held reports whether a hold keeps a segment that ends below upper and has, with all
+// keptByHold reports whether a hold keeps a segment that ends below upper and has, with all
 // behind it, so many bytes.
-func (l *Log) held(upper, bytes int64) bool {
+func (l *Log) keptByHold(upper, bytes int64) bool {
 	l.holds.Lock()
 	defer l.holds.Unlock()
 	return l.holds.keepLocked(upper, bytes)

@@ -8,6 +8,7 @@ import (
 	"iter"
 	"sync"
 
+	"github.com/seglog/seglog/internal/segmentset"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
@@ -15,13 +16,6 @@ import (
 // FromStart stands for the log start in Records, Batches, Read and Hold. Use it instead of
 // 0, which is out of range once old records have been removed.
 const FromStart int64 = -1 << 62 // far from anything that arithmetic on offsets gives
-
-func (l *Log) orStart(offset int64) int64 {
-	if offset == FromStart {
-		return l.Offsets().Start
-	}
-	return offset
-}
 
 // IterOptions are choices for Records and Batches. nil means none.
 type IterOptions struct {
@@ -192,11 +186,11 @@ type walk struct {
 	from, to   int64 // to is exclusive
 	generation int64
 	started    bool
-	atStart    bool        // FromStart, and nothing was yielded yet
-	aimed      bool        // scan is at the present batch, or where the next will be
-	sealed     bool        // the present segment is
-	boundIn    *segmentSet // in which it was
-	resting    bool        // nothing is left to read: wait before the next look
+	atStart    bool            // FromStart, and nothing was yielded yet
+	aimed      bool            // scan is at the present batch, or where the next will be
+	sealed     bool            // the present segment is
+	boundIn    *segmentset.Set // in which it was
+	resting    bool            // nothing is left to read: wait before the next look
 
 	scan     segment.Scanner
 	batch    record.Batch // the present one, if have
@@ -204,9 +198,9 @@ type walk struct {
 	position int64 // of batch
 	err      error // in place of a batch
 	aborted  aborted
-	set      *segmentSet // that aborted was last collected from
-	failed   error       // the next err
-	doubt    doubt       // see Log.again
+	set      *segmentset.Set // that aborted was last collected from
+	failed   error           // the next err
+	doubt    attempt         // see Log.again
 }
 
 func (l *Log) walk(ctx context.Context, from int64, opts *IterOptions) *walk {
@@ -276,14 +270,14 @@ func (w *walk) next() bool {
 			w.err = context.Cause(w.ctx)
 			return true
 		}
-		err := w.look(waited)
+		err := w.loadOrWait(waited)
 		switch {
 		case err == nil:
 			w.atStart = false
 			return beginsBelow(w.batch, w.to)
 		case w.atStart && errors.Is(err, ErrOffsetOutOfRange):
 			w.from, w.aimed = w.log.orStart(FromStart), false
-		case errors.Is(err, io.EOF), errors.Is(err, errHeld):
+		case errors.Is(err, io.EOF), errors.Is(err, errNotVisible):
 			if !w.opts.Follow {
 				return false
 			}
@@ -299,21 +293,23 @@ func (w *walk) next() bool {
 	return false
 }
 
-func (w *walk) reach() bound { return bound{isolation: w.opts.Isolation, durable: w.opts.Durable} }
+func (w *walk) reach() readLimit {
+	return readLimit{isolation: w.opts.Isolation, durable: w.opts.Durable}
+}
 
 func (w *walk) limit() int64 { return w.log.limit(w.reach()) }
 
-// look loads the next batch. Who has waited for one, and does not find it, returns when the log
+// loadOrWait loads the next batch. Who has waited for one, and does not find it, returns when the log
 // has changed: the limit may lie above from with nothing to be read there, inside a batch or
 // behind a gap.
-func (w *walk) look(waited bool) error {
+func (w *walk) loadOrWait(waited bool) error {
 	if !waited {
 		return w.load()
 	}
-	changed := w.log.arrivals.enlist()
-	defer w.log.arrivals.resign()
+	changed := w.log.arrivals.Subscribe()
+	defer w.log.arrivals.Unsubscribe()
 	err := w.load()
-	if !w.log.closed.Load() && (errors.Is(err, io.EOF) || errors.Is(err, errHeld)) {
+	if !w.log.closed.Load() && (errors.Is(err, io.EOF) || errors.Is(err, errNotVisible)) {
 		select {
 		case <-changed:
 		case <-w.ctx.Done():
@@ -368,13 +364,13 @@ func (w *walk) load() error {
 		switch {
 		case err == nil:
 			return nil
-		case errors.Is(err, io.EOF) && (!w.aimed || w.scan.Segment() == w.log.set.Load().active):
+		case errors.Is(err, io.EOF) && (!w.aimed || w.scan.Segment() == w.log.set.Load().Active):
 			return err // at the log end
 		case errors.Is(err, io.EOF):
 			w.leaveSegment()
 			continue
 		}
-		more, err := w.log.again(&w.doubt, err)
+		more, err := w.log.shouldRetry(&w.doubt, err)
 		if !more {
 			err = w.log.lookAgain(err, w.set)
 		}
@@ -393,8 +389,8 @@ func (w *walk) leaveSegment() {
 		return // more was appended before it was sealed
 	}
 	set := w.log.set.Load()
-	next := set.after(w.scan.Segment().Base())
-	if next == nil || set.replaced(w.scan.Segment()) || w.log.overtaken(w.from) != nil {
+	next := set.After(w.scan.Segment().Base())
+	if next == nil || set.Replaced(w.scan.Segment()) || w.log.overtaken(w.from) != nil {
 		return // what comes next may have been removed, and then loadAnew says so
 	}
 	w.from = max(w.from, next.Base())
@@ -402,8 +398,8 @@ func (w *walk) leaveSegment() {
 
 var (
 	errStale = errors.New("log was truncated meanwhile")
-	// errHeld: there are more records, which this reader does not get yet.
-	errHeld = errors.New("not yet for this reader")
+	// errNotVisible: there are more records, which this reader does not get yet.
+	errNotVisible = errors.New("not yet for this reader")
 )
 
 // loadHere goes on in the segment of the batch before.
@@ -413,7 +409,7 @@ func (w *walk) loadHere() error {
 		return err
 	}
 	defer s.Release()
-	if s.Base() < w.log.set.Load().first().Base() {
+	if s.Base() < w.log.set.Load().First().Base() {
 		return errStale // it was removed, but for its files, perhaps
 	}
 	if w.log.generation.Load() != w.generation {
@@ -422,13 +418,13 @@ func (w *walk) loadHere() error {
 	}
 	w.scan.Extend(s.View().Size)
 	if !w.sealed {
-		w.bound(w.log.set.Load(), s)
+		w.limitScan(w.log.set.Load(), s)
 	}
-	return w.take()
+	return w.takeBatch()
 }
 
-// bound tells the scan what lies behind s.
-func (w *walk) bound(set *segmentSet, s *segment.Segment) {
+// limitScan tells the scan what lies behind s.
+func (w *walk) limitScan(set *segmentset.Set, s *segment.Segment) {
 	b := w.log.boundOf(set, s)
 	w.scan.Bound(b)
 	w.sealed, w.boundIn = b.Sealed, set
@@ -467,20 +463,20 @@ func (w *walk) loadAnew() error {
 		return err
 	}
 	w.aimed = true
-	w.bound(w.log.set.Load(), w.scan.Segment())
-	return w.take()
+	w.limitScan(w.log.set.Load(), w.scan.Segment())
+	return w.takeBatch()
 }
 
-// take reads the present batch, stepping over any that lie wholly below from:
+// takeBatch reads the present batch, stepping over any that lie wholly below from:
 // an offset is never served twice, whatever the files say.
-func (w *walk) take() error {
+func (w *walk) takeBatch() error {
 	for {
 		b, err := w.scan.Checked()
 		if err != nil {
 			return err
 		}
 		if b.LastOffset() >= w.limit() {
-			return errHeld
+			return errNotVisible
 		}
 		if b.LastOffset() >= w.from {
 			leftOut, err := w.leftOut(b)
@@ -508,7 +504,7 @@ func (w *walk) leftOut(b record.Batch) (bool, error) {
 			return false, err
 		}
 		if !w.aborted.knows(b) {
-			return false, errHeld // a truncation has opened its transaction again
+			return false, errNotVisible // a truncation has opened its transaction again
 		}
 	}
 	return w.aborted.holds(b), nil
@@ -525,7 +521,7 @@ func (w *walk) collectAborted(from int64) error {
 	to := l.lastStable()
 	w.set = l.set.Load()
 	to = min(to, l.lastStable(), l.boundOf(w.set, s).Upper)
-	if w.set.floor(s.Base()) != s {
+	if w.set.Floor(s.Base()) != s {
 		return errStale
 	}
 	err := l.collectAborted(&w.aborted, w.set, s, from, to)
@@ -551,7 +547,7 @@ func (w *walk) stepOver() bool {
 	}
 	w.aimed, w.have = false, false
 	set := w.log.set.Load()
-	s := set.floor(damage.BaseOffset)
+	s := set.Floor(damage.BaseOffset)
 	if s == nil || s.Base() != damage.BaseOffset || w.scan.Segment() != s {
 		return true // gone meanwhile: seek again
 	}
@@ -563,7 +559,7 @@ func (w *walk) stepOver() bool {
 		w.failed = fmt.Errorf("records: %w", err)
 		return true
 	}
-	switch next := set.after(s.Base()); {
+	switch next := set.After(s.Base()); {
 	case next != nil:
 		w.from = max(w.from, next.Base())
 	case w.opts.Follow: // it is damaged up to the end: wait for what comes behind
@@ -575,7 +571,7 @@ func (w *walk) stepOver() bool {
 }
 
 // aimBehind aims at the first sound batch of s behind the damage at pos.
-func (w *walk) aimBehind(s *segment.Segment, set *segmentSet, pos int64) error {
+func (w *walk) aimBehind(s *segment.Segment, set *segmentset.Set, pos int64) error {
 	if err := w.log.acquire(s); err != nil {
 		return err
 	}
@@ -584,7 +580,7 @@ func (w *walk) aimBehind(s *segment.Segment, set *segmentSet, pos int64) error {
 		w.scan.Reset(s, pos, s.View().Size)
 	}
 	w.scan.Extend(s.View().Size)
-	w.bound(set, s)
+	w.limitScan(set, s)
 	if err := w.scan.SkipDamage(); err != nil {
 		return err
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/keyindex"
+	"github.com/seglog/seglog/internal/segmentset"
 )
 
 // KeyOptions are choices for RecordsByKey. nil means none.
@@ -118,12 +119,12 @@ func (l *Log) offsetsOfKey(ctx context.Context, q keyindex.Query) (offsets []int
 	for err == nil && len(offsets) == 0 && max(q.From, l.start.Load()) < q.To { // a segment at a time
 		set, from, to := l.set.Load(), q.From, q.To
 		if q.NewestFirst {
-			if s := set.floor(to - 1); s != nil {
+			if s := set.Floor(to - 1); s != nil {
 				from = max(from, s.Base())
 			}
 			q.To = from
 		} else {
-			if s := set.after(from); s != nil {
+			if s := set.After(from); s != nil {
 				to = min(to, s.Base())
 			}
 			q.From = to
@@ -163,7 +164,7 @@ type keys struct {
 }
 
 func (l *Log) keyIndex() *keyindex.Index {
-	l.keys.once.Do(func() { l.keys.index = keyindex.New(l.opts.FS, l.dir, &indexedLog{log: l}) })
+	l.keys.once.Do(func() { l.keys.index = keyindex.New(l.opts.FS, l.files.Path, &indexedLog{log: l}) })
 	return l.keys.index
 }
 
@@ -193,7 +194,7 @@ func (l *Log) keepKeyIndex() {
 type indexedLog struct {
 	log               *Log
 	generation, swaps int64
-	set               *segmentSet
+	set               *segmentset.Set
 }
 
 func (x *indexedLog) Look() keyindex.View {
@@ -230,4 +231,4 @@ func (x *indexedLog) Mark(offset int64) (mark keyindex.Mark, err error) {
 	return mark, err
 }
 
-func (x *indexedLog) Writable() bool { return !x.log.opts.ReadOnly && x.log.inPlace() == nil }
+func (x *indexedLog) Writable() bool { return !x.log.opts.ReadOnly && x.log.files.CheckPath() == nil }

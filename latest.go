@@ -12,6 +12,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/seglog/seglog/internal/logfiles"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
@@ -34,25 +35,25 @@ func (l *Log) LatestByKey(ctx context.Context, key []byte) (Record, bool, error)
 }
 
 func (l *Log) latestByKey(ctx context.Context, key []byte) (last Record, found bool, err error) {
-	err = l.steadily(ctx, func() error {
+	err = l.onOneFileSet(ctx, func() error {
 		last, found, err = l.lastOfKey(ctx, key, 0, l.lastStable(), ReadCommitted)
 		return err
 	})
 	return last, found, err
 }
 
-// steadily has read look at the log, up to what is its limit then, and look again if
+// onOneFileSet has read look at the log, up to what is its limit then, and look again if
 // cleaned segments have taken the place of others since before it asked for that: what
 // it has found may have been superseded, and what supersedes it been compacted away for
 // something above the limit, before it was looked for.
-func (l *Log) steadily(ctx context.Context, read func() error) error {
+func (l *Log) onOneFileSet(ctx context.Context, read func() error) error {
 	for {
-		before, err := l.beSteady()
+		before, err := l.refreshIfChanged()
 		if err != nil {
 			return err
 		}
 		err = read()
-		after, serr := l.steady()
+		after, serr := l.currentFileSet()
 		if serr != nil {
 			return serr
 		}
@@ -65,10 +66,10 @@ func (l *Log) steadily(ctx context.Context, read func() error) error {
 	}
 }
 
-// steady is by what a log is known to have no other records than before, but for those
+// fileSet is by what a log is known to have no other records than before, but for those
 // that were appended. A log knows what it does itself. Of a read-only one that is in the
 // hands of another process the files tell.
-type steady struct {
+type fileSet struct {
 	swaps, generation, start int64
 	files                    []segmentFile // by name
 }
@@ -79,7 +80,7 @@ type segmentFile struct {
 	end  int64 // of its batches, or -1 if the log has not read it
 }
 
-func (l *Log) steady() (now steady, err error) {
+func (l *Log) currentFileSet() (now fileSet, err error) {
 	if l.opts.ReadOnly {
 		now.files, err = l.segmentFiles()
 	}
@@ -87,19 +88,19 @@ func (l *Log) steady() (now steady, err error) {
 	return now, err
 }
 
-// beSteady is steady before a log is read. A read-only one is refreshed if its files are
+// refreshIfChanged is steady before a log is read. A read-only one is refreshed if its files are
 // not those of the last time: what it has open may be older.
-func (l *Log) beSteady() (steady, error) {
-	now, err := l.steady()
+func (l *Log) refreshIfChanged() (fileSet, error) {
+	now, err := l.currentFileSet()
 	if !l.opts.ReadOnly || err != nil {
 		return now, err
 	}
-	if before := l.steadied.Load(); before == nil || !now.same(before) {
+	if before := l.lastFileSet.Load(); before == nil || !now.same(before) {
 		if err := l.Refresh(); err != nil {
 			return now, err
 		}
 		now.generation, now.start = l.generation.Load(), l.start.Load()
-		l.steadied.Store(&now)
+		l.lastFileSet.Store(&now)
 	}
 	_, err = l.LastStableOffset() // it finds out now
 	return now, err
@@ -108,7 +109,7 @@ func (l *Log) beSteady() (steady, error) {
 // same reports whether s is still as before. The last segment of before may have grown,
 // and others been begun behind it; and what is cut off a sealed one may be room that was
 // made ahead.
-func (s *steady) same(before *steady) bool {
+func (s *fileSet) same(before *fileSet) bool {
 	if s.swaps != before.swaps || s.generation != before.generation || s.start != before.start || len(s.files) < len(before.files) {
 		return false
 	}
@@ -133,16 +134,16 @@ func (s *steady) same(before *steady) bool {
 // segmentFiles are the log files of a directory, and those that are about to take the
 // place of others.
 func (l *Log) segmentFiles() ([]segmentFile, error) {
-	found, err := l.list()
+	found, err := l.files.List()
 	if err != nil {
 		return nil, err
 	}
 	var all []segmentFile
-	for _, f := range append(found.live, found.swap...) {
-		if !isLog(f) {
+	for _, f := range append(found.Live, found.Swap...) {
+		if !logfiles.IsLog(f) {
 			continue
 		}
-		info, err := l.opts.FS.Stat(filepath.Join(l.dir, f.Name))
+		info, err := l.opts.FS.Stat(filepath.Join(l.files.Path, f.Name))
 		if errors.Is(err, fs.ErrNotExist) {
 			continue // it was removed, or renamed, this moment
 		}
@@ -150,7 +151,7 @@ func (l *Log) segmentFiles() ([]segmentFile, error) {
 			return nil, err
 		}
 		end := int64(-1)
-		if s := l.set.Load().floor(f.Base); s != nil && s.Base() == f.Base {
+		if s := l.set.Load().Floor(f.Base); s != nil && s.Base() == f.Base {
 			end = s.End()
 		}
 		all = append(all, segmentFile{f.Name, info, end})
@@ -225,16 +226,16 @@ func (k *KeyTable) Latest(ctx context.Context, key []byte) (Record, bool, error)
 // follow takes in what was appended since. After a truncation it begins anew.
 func (k *KeyTable) follow(ctx context.Context) error {
 	l := k.log
-	return l.steadily(ctx, func() error {
+	return l.onOneFileSet(ctx, func() error {
 		if generation := l.generation.Load(); generation != k.generation {
 			clear(k.offsets)
 			k.generation, k.next, k.full = generation, 0, false
 		}
-		return k.take(ctx, max(k.next, l.start.Load()), l.limit(bound{isolation: ReadCommitted}))
+		return k.addRecords(ctx, max(k.next, l.start.Load()), l.limit(readLimit{isolation: ReadCommitted}))
 	})
 }
 
-func (k *KeyTable) take(ctx context.Context, from, to int64) error {
+func (k *KeyTable) addRecords(ctx context.Context, from, to int64) error {
 	if from >= to {
 		return nil
 	}

@@ -7,6 +7,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/seglog/seglog/internal/logfiles"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
@@ -263,8 +264,6 @@ func (p SyncPolicy) String() string {
 const (
 	defaultSegmentBytes       = 1 << 30
 	defaultSegmentAge         = 7 * 24 * time.Hour
-	defaultIndexBytes         = 10 << 20
-	defaultIndexIntervalBytes = 4096
 	defaultMaxMessageBytes    = 1<<20 + 12
 	defaultMaxOpenSegments    = 1024
 	defaultLookupBytes        = 48 << 20
@@ -288,8 +287,8 @@ const (
 func (o Options) resolve() (Options, error) {
 	setDefault(&o.SegmentBytes, defaultSegmentBytes)
 	setDefault(&o.SegmentAge, defaultSegmentAge)
-	setDefault(&o.SegmentIndexBytes, defaultIndexBytes)
-	setDefault(&o.IndexIntervalBytes, defaultIndexIntervalBytes)
+	setDefault(&o.SegmentIndexBytes, logfiles.DefaultIndexBytes)
+	setDefault(&o.IndexIntervalBytes, logfiles.DefaultIndexIntervalBytes)
 	setDefault(&o.MaxMessageBytes, defaultMaxMessageBytes)
 	setDefault(&o.MaxOpenSegments, defaultMaxOpenSegments)
 	setDefault(&o.LookupBytes, defaultLookupBytes)

@@ -1,16 +1,16 @@
 package seglog
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"math"
-	"slices"
 	"time"
 
+	"github.com/seglog/seglog/internal/logfiles"
 	"github.com/seglog/seglog/internal/producerstate"
+	"github.com/seglog/seglog/internal/segmentset"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
@@ -34,38 +34,12 @@ type Producer struct {
 	Transactional bool
 }
 
-// TransactionResult is how a transaction ends.
-type TransactionResult int8
-
 const (
 	// Abort has readers of committed records leave out what the transaction wrote.
 	Abort TransactionResult = iota
 	// Commit shows it to them.
 	Commit
 )
-
-func (r TransactionResult) String() string {
-	switch r {
-	case Abort:
-		return "abort"
-	case Commit:
-		return "commit"
-	}
-	return fmt.Sprintf("TransactionResult(%d)", int8(r))
-}
-
-// ProducerInfo is what a log knows of a producer. Offsets and sequences are -1
-// where there are none; timestamps are in milliseconds since the epoch.
-type ProducerInfo struct {
-	ID               int64
-	Epoch            int16
-	LastSequence     int32
-	LastOffset       int64 // of its last record with data in this epoch
-	LastTimestamp    int64
-	CoordinatorEpoch int32
-	// TransactionStart is the first offset of its open transaction.
-	TransactionStart int64
-}
 
 // Transaction is a transaction that has not ended.
 type Transaction struct {
@@ -77,118 +51,8 @@ type Transaction struct {
 	Started, LastWrite int64
 }
 
-// Producers returns what is known of the producers of the log, by id. One that
-// has not written for Options.ProducerIDExpiration is forgotten.
-func (l *Log) Producers() ([]ProducerInfo, error) {
-	if err := l.lockProducers(); err != nil {
-		return nil, fmt.Errorf("producers: %w", err)
-	}
-	defer l.append.Unlock()
-	infos := make([]ProducerInfo, 0, l.append.producers.Len())
-	for e := range l.append.producers.Producers() {
-		infos = append(infos, ProducerInfo{
-			ID: e.ProducerID, Epoch: e.ProducerEpoch, LastSequence: e.LastSequence, LastOffset: e.LastOffset,
-			LastTimestamp: e.Timestamp, CoordinatorEpoch: e.CoordinatorEpoch, TransactionStart: e.CurrentTxnFirstOffset,
-		})
-	}
-	slices.SortFunc(infos, func(a, b ProducerInfo) int { return int(max(-1, min(1, a.ID-b.ID))) })
-	return infos, nil
-}
-
-// Transactions returns the open transactions, the oldest first: it is what readers
-// of committed records wait for.
-func (l *Log) Transactions() ([]Transaction, error) {
-	if err := l.lockProducers(); err != nil {
-		return nil, fmt.Errorf("transactions: %w", err)
-	}
-	defer l.append.Unlock()
-	var open []Transaction
-	for t := range l.append.producers.OpenTransactions() {
-		open = append(open, transactionOf(t))
-	}
-	return open, nil
-}
-
 func transactionOf(t producerstate.OpenTxn) Transaction {
 	return Transaction{t.ProducerID, t.ProducerEpoch, t.FirstOffset, t.StartTimestamp, t.LastTimestamp}
-}
-
-// EndTransaction ends the open transaction of a producer, by its ID and Epoch, and
-// returns where the marker is. If none is open the marker is written all the same,
-// as on a broker. It is refused if the producer was fenced by a newer epoch, or if
-// a coordinator of a newer epoch has written before.
-func (l *Log) EndTransaction(p Producer, result TransactionResult, opts *AppendOptions) (AppendResult, error) {
-	marker, err := l.endMarker(p.ID, p.Epoch, result, opts.coordinatorEpoch())
-	var at AppendResult
-	if err == nil {
-		at, err = l.appendAdmitted(context.Background(), false, marker, opts)
-	}
-	if err != nil {
-		return at, fmt.Errorf("%s transaction of producer %d: %w", result, p.ID, err)
-	}
-	return at, nil
-}
-
-// endMarker is a batch that ends a transaction. It has the time of the append like any
-// other batch (LogValidator.assignOffsetsNonCompressed).
-func (l *Log) endMarker(id int64, epoch int16, result TransactionResult, coordinatorEpoch int32) (record.Batch, error) {
-	m := record.EndTxnMarker{CoordinatorEpoch: coordinatorEpoch}
-	switch result {
-	case Abort:
-		m.Type = record.Abort
-	case Commit:
-		m.Type = record.Commit
-	default:
-		return record.Batch{}, invalid(fmt.Errorf("a transaction ends with %d or %d", Abort, Commit))
-	}
-	if id < 0 || epoch < 0 || coordinatorEpoch < 0 {
-		return record.Batch{}, invalid(fmt.Errorf("producer %d, epoch %d, coordinator epoch %d: want 0 or above", id, epoch, coordinatorEpoch))
-	}
-	bytes, err := record.AppendEndTxnMarker(nil, record.EndTxnBatch{
-		Timestamp: time.Now().UnixMilli(), ProducerID: id, ProducerEpoch: epoch, Marker: m,
-	})
-	if err != nil {
-		return record.Batch{}, invalid(err)
-	}
-	b, err := record.Parse(bytes)
-	if err == nil && l.settings().TimestampType == record.LogAppendTime {
-		err = b.SetMaxTimestamp(record.LogAppendTime, b.MaxTimestamp())
-	}
-	return b, err
-}
-
-// AbortTransaction aborts the open transaction of a producer that is not coming
-// back, which holds up every reader of committed records: "hanging" in Kafka's
-// words. Be sure that nobody will end it. Without an open transaction it is
-// ErrNoTransaction.
-func (l *Log) AbortTransaction(producerID int64, opts *AppendOptions) (AppendResult, error) {
-	l.append.Lock()
-	at, err := l.abortTransactionLocked(producerID, opts)
-	l.append.Unlock()
-	if err == nil {
-		err = l.finishAppend(at.LastOffset, opts)
-	}
-	if err != nil {
-		return AppendResult{}, fmt.Errorf("abort transaction of producer %d: %w", producerID, err)
-	}
-	return at, nil
-}
-
-// abortTransactionLocked speaks for the coordinator that wrote last, if opts name no
-// newer one.
-func (l *Log) abortTransactionLocked(producerID int64, opts *AppendOptions) (AppendResult, error) {
-	if err := l.writableLocked(); err != nil {
-		return AppendResult{}, err
-	}
-	known, found := l.append.producers.Producer(producerID)
-	if !found || !known.HasOpenTxn() {
-		return AppendResult{}, ErrNoTransaction
-	}
-	marker, err := l.endMarker(producerID, known.ProducerEpoch, Abort, max(opts.coordinatorEpoch(), known.CoordinatorEpoch))
-	if err != nil {
-		return AppendResult{}, err
-	}
-	return l.appendAssignedLocked(marker, opts)
 }
 
 // ExpireProducers forgets the producers that have not written for
@@ -265,10 +129,10 @@ func abortedIn(m *producerstate.Manager, set []producerstate.Batch) []segment.Ab
 
 func (l *Log) newProducers() error {
 	var entries []fs.DirEntry
-	if l.listed != nil {
-		entries = l.listed.all
+	if l.files.Listed != nil {
+		entries = l.files.Listed.All
 	}
-	m, err := producerstate.New(l.dir, producerstate.Options{
+	m, err := producerstate.New(l.files.Path, producerstate.Options{
 		FS: l.opts.FS, ReadOnly: l.opts.ReadOnly, Entries: entries,
 		ProducerIDExpiration:  l.opts.ProducerIDExpiration.Milliseconds(),
 		MaxTransactionTimeout: l.opts.TransactionMaxTimeout.Milliseconds(),
@@ -281,10 +145,10 @@ func (l *Log) newProducers() error {
 // to this log, unless there are snapshots. Kafka assumes as much of any log without
 // snapshots after a clean stop (UnifiedLog.rebuildProducerState).
 func (l *Log) noProducers() bool {
-	if l.ours {
-		return !l.stateNow().Producers
+	if l.files.HasOwnState {
+		return !l.files.StateNow().Producers
 	}
-	return l.brokerClosed()
+	return l.files.BrokerClosed()
 }
 
 // reloadProducers makes the producer state that of the log below offset: from the
@@ -309,7 +173,7 @@ func (l *Log) reloadProducers(segments []*segment.Segment, offset int64, none bo
 	m.Advance(offset)
 	_, open := m.FirstUnstableOffset()
 	l.append.transactional = l.append.transactional || open
-	l.append.hasProducers = l.append.hasProducers || l.ours && l.stateNow().Producers || !m.IsEmpty() || snapshot
+	l.append.hasProducers = l.append.hasProducers || l.files.HasOwnState && l.files.StateNow().Producers || !m.IsEmpty() || snapshot
 	return err
 }
 
@@ -367,7 +231,7 @@ func (l *Log) recovered(s *segment.Segment, h record.Summary, load func() (recor
 
 // forgetProducers is for a log that is emptied and goes on at offset.
 func (l *Log) forgetProducers(offset int64) error {
-	if err := l.inPlace(); err != nil {
+	if err := l.files.CheckPath(); err != nil {
 		return err
 	}
 	if l.append.producers == nil {
@@ -438,24 +302,6 @@ func described(b record.Batch, it *record.Iterator) producerstate.Batch {
 	return d
 }
 
-// lockProducers takes the append lock once it is known who the producers are.
-func (l *Log) lockProducers() error {
-	for again := maxRefreshes; ; again-- {
-		l.append.Lock()
-		err := l.knowProducersLocked()
-		if err == nil {
-			return nil
-		}
-		l.append.Unlock()
-		if !errors.Is(err, errGone) || again == 0 {
-			return err
-		}
-		if err := l.Refresh(); err != nil {
-			return err
-		}
-	}
-}
-
 // knowProducersLocked has a read-only log find out about producers, which it does
 // not before someone asks. append is held.
 func (l *Log) knowProducersLocked() error {
@@ -471,9 +317,9 @@ func (l *Log) knowProducersLocked() error {
 	set, end := l.set.Load(), l.end.Load()
 	// That nobody ever wrote is known of what lies below the recovery point.
 	from := l.untrusted(set, end)
-	err := l.reloadProducers(set.slice(), from, l.noProducers())
+	err := l.reloadProducers(set.Slice(), from, l.noProducers())
 	if err == nil && from < end {
-		err = l.replay(set.slice(), from, end, l.append.producers.Apply)
+		err = l.replay(set.Slice(), from, end, l.append.producers.Apply)
 	}
 	if err != nil {
 		l.append.producers = nil
@@ -486,14 +332,110 @@ func (l *Log) knowProducersLocked() error {
 
 // untrusted is where the segments of a read-only log begin that recovery would look
 // at, or the log end if it was closed.
-func (l *Log) untrusted(set *segmentSet, end int64) int64 {
-	if l.shut {
+func (l *Log) untrusted(set *segmentset.Set, end int64) int64 {
+	if l.wasClosed {
 		return end
 	}
-	if l.state.RecoveryPoint < unknownOffset {
-		if s := set.floor(l.state.RecoveryPoint); s != nil {
+	if l.files.State.RecoveryPoint < logfiles.UnknownOffset {
+		if s := set.Floor(l.files.State.RecoveryPoint); s != nil {
 			return s.Base()
 		}
 	}
-	return set.first().Base()
+	return set.First().Base()
+}
+
+// warnOfLateTransactionLocked looks at the oldest transaction. append is held.
+func (l *Log) warnOfLateTransactionLocked() {
+	if _, unstable := l.append.producers.FirstUnstableOffset(); !unstable {
+		return // as after most appends, which need not look at the clock
+	}
+	if l.append.closed || !l.append.producers.HasLateTransaction(time.Now().UnixMilli()) {
+		return
+	}
+	for t := range l.append.producers.OpenTransactions() {
+		if l.append.late != t.FirstOffset {
+			l.append.late = t.FirstOffset
+			l.background.Go(func() { l.tellLate(transactionOf(t)) })
+		}
+		return
+	}
+}
+
+func (l *Log) tellLate(t Transaction) {
+	l.logger().Warn("transaction is not being ended", "producer", t.ProducerID, "epoch", t.ProducerEpoch, "first_offset", t.FirstOffset)
+	if f := l.opts.Events.LateTransaction; f != nil {
+		f(t)
+	}
+	if l.owner != nil {
+		l.owner.reportLate(t)
+	}
+}
+
+// transactionCheckInterval is how often logs are looked at for transactions that
+// nobody ends.
+const transactionCheckInterval = time.Minute
+
+// watchForLateTransactions is for a log that has no Dir to look for them.
+func (l *Log) watchForLateTransactions() {
+	ticker := time.NewTicker(transactionCheckInterval)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ticker.C:
+			l.watchTransactions()
+		case <-l.stop:
+			return
+		}
+	}
+}
+
+// watchTransactions tells of a late transaction that nobody's appends bring to light.
+func (l *Log) watchTransactions() {
+	l.append.Lock()
+	defer l.append.Unlock()
+	if l.append.producers != nil {
+		l.warnOfLateTransactionLocked()
+	}
+}
+
+// hasLateTransaction reports whether readers of committed records wait for a
+// transaction that nobody is going to end.
+func (l *Log) hasLateTransaction() bool {
+	l.append.Lock()
+	defer l.append.Unlock()
+	return l.append.producers != nil && l.append.producers.HasLateTransaction(time.Now().UnixMilli())
+}
+
+// checkProducerLocked judges a batch that is to be written at its offsets. append
+// is held.
+func (l *Log) checkProducerLocked(b record.Batch, origin producerstate.Origin) (producerstate.Batch, producerstate.Verdict, error) {
+	d, err := producerstate.Describe(b, &l.append.control)
+	if err != nil {
+		return d, producerstate.Verdict{}, invalid(err)
+	}
+	verdict, err := l.append.producers.Check(d, origin)
+	if errors.Is(err, producerstate.ErrInvalidRecord) {
+		err = invalid(err)
+	}
+	return d, verdict, err
+}
+
+// producersAt is what was known of producers at the base of one of the segments of the
+// log: from the newest snapshot that is not above, and from the log behind it.
+func (l *Log) producersAt(segments []*segment.Segment, base int64) (*producerstate.Manager, error) {
+	m, err := producerstate.New(l.files.Path, producerstate.Options{
+		FS: l.opts.FS, ReadOnly: true, ProducerIDExpiration: l.opts.ProducerIDExpiration.Milliseconds(),
+	})
+	if err != nil {
+		return nil, err
+	}
+	r, err := m.TruncateAndReload(below(segments, base), base, time.Now().UnixMilli())
+	if err != nil {
+		return nil, err
+	}
+	if err := l.replay(segments, r.From, base, m.Apply); err != nil {
+		return nil, err
+	}
+	m.Advance(base)
+	return m, nil
 }

@@ -6,6 +6,7 @@ import (
 	"io"
 	"sync"
 
+	"github.com/seglog/seglog/internal/segmentset"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
@@ -16,25 +17,14 @@ type reader struct {
 	scan segment.Scanner
 	it   record.Iterator
 
-	set           *segmentSet // that aborted transactions were looked for in
-	transactional bool        // some batch that extent has seen is of a transaction
+	set           *segmentset.Set // that aborted transactions were looked for in
+	transactional bool            // some batch that extent has seen is of a transaction
 }
 
 var (
 	readers   = sync.Pool{New: func() any { return new(reader) }}
 	iterators = sync.Pool{New: func() any { return new(record.Iterator) }}
 )
-
-// check refuses offsets outside [start, end], and reading a closed log.
-func (l *Log) check(offset int64) error {
-	if l.closed.Load() {
-		return ErrClosed
-	}
-	if at := l.Offsets(); offset < at.Start || offset > at.End {
-		return &OffsetError{Offset: offset, Start: at.Start, End: at.End}
-	}
-	return nil
-}
 
 // seek aims c at the first batch whose last offset is at or above offset, and
 // leaves its segment acquired: the caller releases c.Segment(). io.EOF when there
@@ -43,11 +33,11 @@ func (l *Log) seek(c *segment.Scanner, offset int64) error {
 	var passed *segment.Segment // it held nothing at or above offset
 	for {
 		set := l.set.Load()
-		s := set.floor(offset)
-		if passed != nil && !set.replaced(passed) {
-			s = set.after(passed.Base())
+		s := set.Floor(offset)
+		if passed != nil && !set.Replaced(passed) {
+			s = set.After(passed.Base())
 		} else if s == nil {
-			s = set.first()
+			s = set.First()
 		}
 		if s == nil {
 			return io.EOF
@@ -73,7 +63,7 @@ func (l *Log) seek(c *segment.Scanner, offset int64) error {
 			return err
 		}
 		switch {
-		case set.after(s.Base()) != nil:
+		case set.After(s.Base()) != nil:
 			passed = s
 		case l.set.Load() == set:
 			return io.EOF
@@ -82,8 +72,8 @@ func (l *Log) seek(c *segment.Scanner, offset int64) error {
 }
 
 // boundOf is what lies behind the offsets of s in set.
-func (l *Log) boundOf(set *segmentSet, s *segment.Segment) segment.Bound {
-	if next := set.after(s.Base()); next != nil {
+func (l *Log) boundOf(set *segmentset.Set, s *segment.Segment) segment.Bound {
+	if next := set.After(s.Base()); next != nil {
 		return segment.Bound{Upper: next.Base(), Sealed: true}
 	}
 	return segment.Bound{Upper: l.end.Load()}
@@ -116,7 +106,7 @@ func (l *Log) checkFound(c *segment.Scanner, offset int64, found error) error {
 // changed returns once the set of segments is no longer the given one, in which
 // a segment was found retired. Whoever removes a segment has published the set
 // without it before, or holds the append lock until he does.
-func (l *Log) changed(set *segmentSet) error {
+func (l *Log) changed(set *segmentset.Set) error {
 	if l.closed.Load() {
 		return ErrClosed
 	}
@@ -129,7 +119,7 @@ func (l *Log) changed(set *segmentSet) error {
 	case l.set.Load() != set:
 		return nil
 	case l.append.failed != nil:
-		return fmt.Errorf("%w: %w", ErrFailed, named(l.append.failed))
+		return fmt.Errorf("%w: %w", ErrFailed, l.append.failed)
 	}
 	return ErrClosed
 }
@@ -154,7 +144,7 @@ func (l *Log) Get(offset int64) (Record, error) {
 func (l *Log) GetBuffer(offset int64, buf []byte) (Record, []byte, error) {
 	r := readers.Get().(*reader)
 	defer readers.Put(r)
-	d := l.newDoubt()
+	d := l.newAttempt()
 	rec, buf, err := l.get(r, offset, buf)
 	if err != nil {
 		rec, buf, err = l.getAgain(r, offset, buf, d, err)
@@ -166,9 +156,9 @@ func (l *Log) GetBuffer(offset int64, buf []byte) (Record, []byte, error) {
 }
 
 // getAgain is get after an error that may be about a log that has changed meanwhile.
-func (l *Log) getAgain(r *reader, offset int64, buf []byte, d doubt, err error) (rec Record, _ []byte, _ error) {
+func (l *Log) getAgain(r *reader, offset int64, buf []byte, d attempt, err error) (rec Record, _ []byte, _ error) {
 	for more := true; more && err != nil; {
-		if more, err = l.again(&d, err); more {
+		if more, err = l.shouldRetry(&d, err); more {
 			rec, buf, err = l.get(r, offset, buf)
 		}
 	}
@@ -211,9 +201,9 @@ func (l *Log) get(r *reader, offset int64, buf []byte) (Record, []byte, error) {
 		}
 		// No more records in this segment, whatever damaged headers in it claim.
 		set := l.set.Load()
-		behind := set.after(s.Base())
+		behind := set.After(s.Base())
 		switch {
-		case set.replaced(s):
+		case set.Replaced(s):
 			from = next // what is behind it may be in the same segment now
 		case behind == nil:
 			return Record{}, buf, l.gap(offset, at.End)
@@ -227,7 +217,7 @@ func (l *Log) get(r *reader, offset int64, buf []byte) (Record, []byte, error) {
 // stands in the way, get finds out what is wrong.
 func (l *Log) getPlaced(r *reader, offset int64, buf []byte) (rec Record, _ []byte, found bool) {
 	set := l.set.Load()
-	s := set.floor(offset)
+	s := set.Floor(offset)
 	if s == nil || l.acquire(s) != nil {
 		return rec, buf, false
 	}
@@ -395,13 +385,13 @@ func (l *Log) read(r *reader, offset int64, maxBytes int, opts *ReadOptions) (Re
 			return ReadResult{}, err
 		}
 	}
-	for d := l.newDoubt(); ; {
+	for d := l.newAttempt(); ; {
 		r.set = nil
 		res, err := l.readOnce(r, offset, maxBytes, opts)
 		if err == nil {
 			return res, nil
 		}
-		more, err := l.again(&d, err)
+		more, err := l.shouldRetry(&d, err)
 		if !more {
 			err = l.lookAgain(err, r.set)
 		}
@@ -420,7 +410,7 @@ func (l *Log) read(r *reader, offset int64, maxBytes int, opts *ReadOptions) (Re
 func (l *Log) readOnce(r *reader, offset int64, maxBytes int, opts *ReadOptions) (ReadResult, error) {
 	generation := l.generation.Load()
 	// The limit before the end: it may only be the lower of the two.
-	b := bound{isolation: opts.Isolation, durable: opts.Durable}
+	b := readLimit{isolation: opts.Isolation, durable: opts.Durable}
 	limit := l.limit(b)
 	res := ReadResult{NextOffset: offset, Offsets: l.Offsets()}
 	if offset == res.End {
@@ -445,7 +435,7 @@ func (l *Log) readOnce(r *reader, offset int64, maxBytes int, opts *ReadOptions)
 	}
 	if opts.Isolation == ReadCommitted && r.transactional {
 		r.set = l.set.Load()
-		if r.set.floor(s.Base()) != s {
+		if r.set.Floor(s.Base()) != s {
 			return res, errStale
 		}
 		txns, err := l.abortedBetween(nil, r.set, s, offset, res.NextOffset)

@@ -2,7 +2,6 @@ package seglog
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
 	"slices"
 
@@ -16,24 +15,24 @@ import (
 // a file system gives back the space of a file extent by extent. DeleteBefore leaves the
 // last two to removeBehind. Whoever needs them done calls finishRemoval.
 
-// oweRemoval notes segments that were taken out of the set, behind those that were before.
+// queueRemoval notes segments that were taken out of the set, behind those that were before.
 // maintain is held.
-func (l *Log) oweRemoval(gone []*segment.Segment) {
+func (l *Log) queueRemoval(gone []*segment.Segment) {
 	l.removal.Lock()
 	defer l.removal.Unlock()
 	l.removal.segments = append(l.removal.segments, gone...)
 }
 
-// mostOwed is how many segments earlier calls may have left to removeBehind: their files
+// maxPendingRemovals is how many segments earlier calls may have left to removeBehind: their files
 // are open, and whoever deletes faster than a disk does is to wait for it.
-const mostOwed = 16
+const maxPendingRemovals = 16
 
 // removalIsUrgent reports whether someone may be waiting for room, or is to be told what
 // stands in the way of it, or there is too much to be removed already.
 func (l *Log) removalIsUrgent() bool {
 	l.removal.Lock()
 	defer l.removal.Unlock()
-	return l.full.Swap(false) || l.removal.failed || len(l.removal.segments) > mostOwed
+	return l.full.Swap(false) || l.removal.failed || len(l.removal.segments) > maxPendingRemovals
 }
 
 // startRemoval has finishRemoval called. One that has not begun yet does it for all
@@ -57,9 +56,9 @@ func (l *Log) removeBehind() {
 	switch {
 	case err == nil:
 	case l.owner != nil:
-		_ = l.owner.dir.told("removal", fmt.Errorf("partition %s: %w", l.owner.topicPartition, err))
+		l.owner.reportFailure("removal", err)
 	default:
-		l.logger().Error("files of removed segments are still there", "cause", named(err))
+		l.logger().Error("files of removed segments are still there", "cause", err)
 	}
 }
 
@@ -87,7 +86,7 @@ func (l *Log) finishRemoval() error {
 // takeOffDisk removes the files of segments that are out of the set, and those that were
 // marked before. removing is held.
 func (l *Log) takeOffDisk(gone []*segment.Segment) error {
-	start := l.set.Load().first().Base()
+	start := l.set.Load().First().Base()
 	snapshot := l.writeSnapshots(start)
 	err := l.syncGone(gone)
 	if err == nil {
@@ -99,7 +98,7 @@ func (l *Log) takeOffDisk(gone []*segment.Segment) error {
 		for _, s := range gone {
 			err = errors.Join(err, s.Retire())
 		}
-		err = errors.Join(err, l.changeState(func(st *checkpoint.State) { st.LogStartOffset = max(st.LogStartOffset, start) }))
+		err = errors.Join(err, l.files.ChangeState(func(st *checkpoint.State) { st.LogStartOffset = max(st.LogStartOffset, start) }))
 	}
 	err = errors.Join(err, l.removeAllMarked())
 	if snapshot != nil && err == nil { // there may be room now
@@ -148,7 +147,7 @@ func (l *Log) unsyncedOf(gone []*segment.Segment) (work unsynced) {
 // not come back. removing is held.
 func (l *Log) mark(gone []*segment.Segment) error {
 	for _, s := range gone {
-		if err := l.inPlace(); err != nil { // it goes by names
+		if err := l.files.CheckPath(); err != nil { // it goes by names
 			return err
 		}
 		marked, err := s.MarkDeleted()
@@ -156,7 +155,7 @@ func (l *Log) mark(gone []*segment.Segment) error {
 			return err
 		}
 		if l.owner != nil {
-			l.owner.dir.removeLater(l.settings().FileDeleteDelay, marked...)
+			l.owner.removeLater(l.settings().FileDeleteDelay, marked...)
 		} else {
 			l.marked = append(l.marked, marked...)
 		}
@@ -177,7 +176,7 @@ func (l *Log) removeAllMarked() error {
 	if len(l.marked) == 0 {
 		return nil
 	}
-	if err := l.inPlace(); err != nil {
+	if err := l.files.CheckPath(); err != nil {
 		return err
 	}
 	var first error
@@ -198,7 +197,7 @@ func (l *Log) removeAllMarked() error {
 // for file.delete.delay.ms and go at a bounded rate.
 func (l *Log) removeMarked(paths []string) error {
 	if l.owner != nil {
-		l.owner.dir.removeLater(l.settings().FileDeleteDelay, paths...)
+		l.owner.removeLater(l.settings().FileDeleteDelay, paths...)
 		return nil
 	}
 	for _, p := range paths {

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"time"
 
+	"github.com/seglog/seglog/internal/segmentset"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/segment"
 )
@@ -43,7 +44,7 @@ func (l *Log) DeleteBefore(offset int64) error {
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("delete before offset %d: %w", offset, named(err))
+		return fmt.Errorf("delete before offset %d: %w", offset, err)
 	}
 	return nil
 }
@@ -52,7 +53,7 @@ func (l *Log) DeleteBefore(offset int64) error {
 // full disk, and reports whether there was anything. The caller holds no lock.
 func (l *Log) freeSpace() bool {
 	if l.owner != nil {
-		return l.owner.dir.freeSpace()
+		return l.owner.freeSpace()
 	}
 	return l.removeUnreadable()
 }
@@ -116,7 +117,7 @@ func (l *Log) deleteBefore(offset int64) (removed RetentionResult, err error) {
 	}
 	if full && rerr == nil {
 		err = l.syncAndMoveStart(offset)
-		if errors.Is(err, ErrNoSpace) && l.set.Load().first().Base() == offset {
+		if errors.Is(err, ErrNoSpace) && l.set.Load().First().Base() == offset {
 			err = nil
 		}
 	}
@@ -140,7 +141,7 @@ func (l *Log) mayMaintain() error {
 	if err := l.writableLocked(); err != nil {
 		return err
 	}
-	return l.inPlace()
+	return l.files.CheckPath()
 }
 
 // RetentionResult says what ApplyRetention removed.
@@ -172,7 +173,7 @@ func (l *Log) ApplyRetention(ctx context.Context) (RetentionResult, error) {
 	res.Start = l.start.Load()
 	l.tellRemoved(res)
 	if err != nil {
-		return res, fmt.Errorf("apply retention: %w", named(err))
+		return res, fmt.Errorf("apply retention: %w", err)
 	}
 	return res, nil
 }
@@ -187,7 +188,7 @@ func (l *Log) applyRetention(ctx context.Context, res *RetentionResult) error {
 	if err := l.mayMaintain(); err != nil {
 		return err
 	}
-	l.warnOfSnapshot(l.writeSnapshots(l.set.Load().first().Base())) // one that an earlier call could not write
+	l.warnOfSnapshot(l.writeSnapshots(l.set.Load().First().Base())) // one that an earlier call could not write
 	if err := l.retain(ctx, l.belowStart, res); err != nil {
 		return err
 	}
@@ -233,7 +234,7 @@ func (l *Log) nearsRetentionTime() bool {
 	defer l.maintain.Unlock()
 	o := l.settings()
 	isOld := l.olderThan(o.RetentionTime-time.Minute, new(RetentionResult))
-	for s := range l.set.Load().from(l.start.Load()) {
+	for s := range l.set.Load().From(l.start.Load()) {
 		if old, _ := isOld(s, nil); old && s.End() != 0 { // ApplyRetention reports the error
 			return true
 		}
@@ -274,9 +275,9 @@ func (l *Log) retainUnlessHeld(ctx context.Context, decide decider, res *Retenti
 	if err != nil {
 		return err
 	}
-	before := l.set.Load().first()
+	before := l.set.Load().First()
 	err = l.retain(ctx, l.unlessHeld(total, decide), res)
-	if first := l.set.Load().first(); first != before {
+	if first := l.set.Load().First(); first != before {
 		l.holds.lose(first.Base())
 	}
 	return err
@@ -325,11 +326,11 @@ func (l *Log) detachLeading(ctx context.Context, decide decider) (RetentionResul
 	var gone []*segment.Segment
 	var sizes []int64
 	set := l.set.Load()
-	for s := range set.ascending() {
+	for s := range set.Ascending() {
 		if err := context.Cause(ctx); err != nil {
 			return RetentionResult{}, err
 		}
-		next := set.after(s.Base())
+		next := set.After(s.Base())
 		size, err := s.Size()
 		if err != nil {
 			return RetentionResult{}, err
@@ -364,12 +365,12 @@ func (l *Log) detachLeading(ctx context.Context, decide decider) (RetentionResul
 func (l *Log) detachOldest(gone []*segment.Segment, activeSize int64) (int, error) {
 	// If all go the one that is begun in their place has its snapshot before they are
 	// removed, see there.
-	if stays := l.set.Load().after(gone[len(gone)-1].Base()); stays != nil {
+	if stays := l.set.Load().After(gone[len(gone)-1].Base()); stays != nil {
 		l.warnOfSnapshot(l.secureProducers(stays.Base()))
 	}
 	n, err := l.publishWithout(gone, activeSize)
 	if n > 0 {
-		l.oweRemoval(gone[:n])
+		l.queueRemoval(gone[:n])
 		l.raiseStart(l.start.Load())
 	}
 	return n, err
@@ -394,29 +395,29 @@ func (l *Log) publishWithout(gone []*segment.Segment, activeSize int64) (int, er
 	}
 	n := len(gone)
 	var err error
-	if last := gone[n-1]; last == l.set.Load().active {
+	if last := gone[n-1]; last == l.set.Load().Active {
 		var size int64
 		if size, err = last.Size(); err == nil && size == activeSize {
 			err = l.rollLocked(l.end.Load())
-			if vfs.IsNoSpace(err) && n == 1 && l.append.failed == nil && l.stateNow().LogStartOffset == l.end.Load() {
+			if vfs.IsNoSpace(err) && n == 1 && l.append.failed == nil && l.files.StateNow().LogStartOffset == l.end.Load() {
 				err = l.emptyAndRollLocked(last)
 			}
 			if err == nil { // nothing else may tell where the log ends
-				err = l.opts.FS.SyncDir(l.dir)
+				err = l.opts.FS.SyncDir(l.files.Path)
 			}
 		}
-		if err != nil || last == l.set.Load().active {
+		if err != nil || last == l.set.Load().Active {
 			n--
 		}
 	}
 	if n == 0 {
 		return 0, err
 	}
-	rest := l.set.Load().slice()[n:]
+	rest := l.set.Load().Slice()[n:]
 	// The start first: who finds an offset gone from the set must find it gone, and
 	// not step over to what is left.
 	l.start.Store(max(l.start.Load(), rest[0].Base()))
-	l.set.Store(newSegmentSet(rest))
+	l.set.Store(segmentset.New(rest))
 	return n, err
 }
 
@@ -446,7 +447,7 @@ func (l *Log) Size() (int64, error) {
 func (l *Log) size() (int64, error) {
 	var total int64
 	set := l.set.Load()
-	for s := range set.ascending() {
+	for s := range set.Ascending() {
 		n, err := s.Size()
 		if errors.Is(err, fs.ErrNotExist) && l.set.Load() != set {
 			return l.size() // removed meanwhile

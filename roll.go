@@ -10,6 +10,7 @@ import (
 
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/producerstate"
+	"github.com/seglog/seglog/internal/segmentset"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/segment"
 )
@@ -26,13 +27,13 @@ func (l *Log) Roll() (int64, error) {
 	if err := l.rollLocked(l.end.Load()); err != nil {
 		return 0, fmt.Errorf("roll: %w", err)
 	}
-	return l.set.Load().active.Base(), nil
+	return l.set.Load().Active.Base(), nil
 }
 
 // maybeRollLocked rolls before a set is written if the active segment is full
 // in one of Kafka's ways (LogSegment.shouldRoll).
 func (l *Log) maybeRollLocked(set segment.Set, first int64) error {
-	active := l.set.Load().active
+	active := l.set.Load().Active
 	size, err := active.Size()
 	if err != nil {
 		return err
@@ -74,7 +75,7 @@ func (o *Options) segmentAge() time.Duration {
 // that name.
 func (l *Log) rollLocked(base int64) error {
 	set := l.set.Load()
-	old := set.active
+	old := set.Active
 	size, err := old.Size()
 	if err != nil {
 		return err
@@ -82,7 +83,7 @@ func (l *Log) rollLocked(base int64) error {
 	if size == 0 && base == old.Base() {
 		return nil
 	}
-	if err := l.settleStateLocked(); err != nil {
+	if err := l.writePendingStateLocked(); err != nil {
 		return err
 	}
 	if err := l.syncUndoneLocked(old); err != nil {
@@ -100,7 +101,7 @@ func (l *Log) rollLocked(base int64) error {
 		return l.cannotRollLocked(err)
 	}
 	if err != nil {
-		return named(err)
+		return err
 	}
 	if err := old.Seal(); err != nil {
 		return l.cannotRollLocked(errors.Join(err, next.Discard()))
@@ -121,7 +122,7 @@ func (l *Log) syncUndoneLocked(active *segment.Segment) error {
 	}
 	if err := l.syncFiles(unsynced{segments: []*segment.Segment{active}}); err != nil {
 		l.failLocked(err)
-		return fmt.Errorf("%w: %w", ErrFailed, named(err))
+		return fmt.Errorf("%w: %w", ErrFailed, err)
 	}
 	l.append.undone = false
 	return nil
@@ -135,7 +136,7 @@ func (l *Log) captureProducersLocked(base int64) bool {
 	}
 	s := l.append.producers.Capture(base)
 	if s != nil {
-		l.oweSnapshotLocked(s)
+		l.queueSnapshotLocked(s)
 	}
 	return s != nil
 }
@@ -143,7 +144,7 @@ func (l *Log) captureProducersLocked(base int64) bool {
 // activateLocked publishes a new active segment.
 func (l *Log) activateLocked(next *segment.Segment) {
 	l.append.unnamed = true
-	l.set.Store(l.set.Load().with(next))
+	l.set.Store(l.set.Load().With(next))
 	l.drawJitterLocked()
 }
 
@@ -152,10 +153,10 @@ func (l *Log) activateLocked(next *segment.Segment) {
 // else only the next open knows what is on disk.
 func (l *Log) cannotRollLocked(err error) error {
 	if vfs.IsNoSpace(err) && !errors.Is(err, segment.ErrAppendNotUndone) {
-		return named(err)
+		return err
 	}
 	l.failLocked(err)
-	return fmt.Errorf("%w: %w", ErrFailed, named(err))
+	return fmt.Errorf("%w: %w", ErrFailed, err)
 }
 
 // rollBehindGapLocked begins a segment above the end of the old one. Everything
@@ -180,15 +181,15 @@ func (l *Log) rollBehindGapLocked(old *segment.Segment, base int64) error {
 	}
 	if err != nil {
 		l.failLocked(err)
-		return fmt.Errorf("%w: %w", ErrFailed, named(err))
+		return fmt.Errorf("%w: %w", ErrFailed, err)
 	}
 	next, err := l.nextSegmentLocked(base)
 	if err == nil {
 		// The name before the recovery point, which would promise what is not there.
-		err = l.opts.FS.SyncDir(l.dir)
+		err = l.opts.FS.SyncDir(l.files.Path)
 	}
 	if err == nil {
-		err = l.changeState(func(st *checkpoint.State) {
+		err = l.files.ChangeState(func(st *checkpoint.State) {
 			st.RecoveryPoint = max(st.RecoveryPoint, base)
 			st.KnownGaps = max(st.KnownGaps, base)
 			st.Producers = st.Producers || l.append.hasProducers
@@ -205,9 +206,9 @@ func (l *Log) rollBehindGapLocked(old *segment.Segment, base int64) error {
 // could not be written: the next append goes to the log end, which lies below the
 // new segment.
 func (l *Log) withdrawLocked() error {
-	all := l.set.Load().slice()
+	all := l.set.Load().Slice()
 	n := len(all) - 1
-	l.set.Store(newSegmentSet(all[:n]))
+	l.set.Store(segmentset.New(all[:n]))
 	return l.unrollLocked(all[n-1], all[n])
 }
 
@@ -217,13 +218,13 @@ func (l *Log) withdrawLocked() error {
 func (l *Log) unrollLocked(old, next *segment.Segment) error {
 	end := l.end.Load()
 	lower := func(st *checkpoint.State) { st.RecoveryPoint = min(st.RecoveryPoint, end) }
-	err := l.changeState(lower)
+	err := l.files.ChangeState(lower)
 	full := vfs.IsNoSpace(err)
 	if next != nil && (err == nil || full) {
 		err = next.Remove()
 	}
 	if full && err == nil {
-		err = l.changeState(lower) // there is room now
+		err = l.files.ChangeState(lower) // there is room now
 	}
 	if err == nil {
 		err = l.reactivate(old)
@@ -247,19 +248,19 @@ func trimmed(s *segment.Segment) error {
 
 // nextSegmentLocked makes the files of the next segment.
 func (l *Log) nextSegmentLocked(base int64) (*segment.Segment, error) {
-	if err := l.inPlace(); err != nil {
+	if err := l.files.CheckPath(); err != nil {
 		return nil, err
 	}
-	return segment.Create(l.dir, base, l.segmentOptions())
+	return segment.Create(l.files.Path, base, l.segmentOptions())
 }
 
 // createSegment makes an empty segment whose directory entry is durable.
 func (l *Log) createSegment(base int64) (*segment.Segment, error) {
-	s, err := segment.Create(l.dir, base, l.segmentOptions())
+	s, err := segment.Create(l.files.Path, base, l.segmentOptions())
 	if err != nil {
 		return nil, err
 	}
-	if err := l.opts.FS.SyncDir(l.dir); err != nil {
+	if err := l.opts.FS.SyncDir(l.files.Path); err != nil {
 		return nil, errors.Join(fmt.Errorf("create segment %d: %w", base, err), s.Retire())
 	}
 	return s, nil
@@ -282,7 +283,7 @@ func (l *Log) flushSealed() {
 	if l.sealedTold.Swap(base) != base {
 		l.tellSealed(base)
 	}
-	if l.pointOwed.CompareAndSwap(true, false) {
+	if l.pointPending.CompareAndSwap(true, false) {
 		l.movePointIntoActive()
 	}
 	l.append.Lock()
@@ -320,7 +321,7 @@ func (l *Log) flushSealedOnce() (base int64, done bool, err error) {
 	l.append.Lock()
 	generation := l.generation.Load()
 	sealed := slices.Clone(l.append.sealed)
-	base = l.set.Load().active.Base()
+	base = l.set.Load().Active.Base()
 	producers := l.append.hasProducers
 	l.append.Unlock()
 	for _, s := range sealed {
@@ -375,7 +376,7 @@ func (l *Log) writeSnapshots(upTo int64) error {
 	l.snapshotting.Lock()
 	defer l.snapshotting.Unlock()
 	if l.snapshotsUnnamed {
-		err := l.opts.FS.SyncDir(l.dir)
+		err := l.opts.FS.SyncDir(l.files.Path)
 		l.snapshotsUnnamed = err != nil
 		errs = append(errs, err)
 	}
@@ -406,13 +407,13 @@ func (l *Log) writeSnapshot(after, upTo int64) (at int64, more bool, err error) 
 	}
 	l.snapshotsUnnamed = l.snapshotsUnnamed || published
 	if err != nil && l.append.producers.Current(s) {
-		l.oweSnapshotLocked(s)
+		l.queueSnapshotLocked(s)
 	}
 	return s.Offset(), true, err
 }
 
-// oweSnapshotLocked has a snapshot written by the next flush. append is held.
-func (l *Log) oweSnapshotLocked(s *producerstate.Snapshot) {
+// queueSnapshotLocked has a snapshot written by the next flush. append is held.
+func (l *Log) queueSnapshotLocked(s *producerstate.Snapshot) {
 	at, found := slices.BinarySearchFunc(l.append.snapshots, s.Offset(), func(o *producerstate.Snapshot, offset int64) int {
 		return cmp.Compare(o.Offset(), offset)
 	})
@@ -433,13 +434,13 @@ func (l *Log) secureProducers(base int64) error {
 	missing := l.append.hasProducers && !owed && !l.append.producers.HasSnapshot(base)
 	l.append.Unlock()
 	if missing {
-		m, err := l.producersAt(l.set.Load().slice(), base)
+		m, err := l.producersAt(l.set.Load().Slice(), base)
 		if err != nil {
 			return err
 		}
 		l.append.Lock()
 		if s := l.append.producers.CaptureOf(m); s != nil {
-			l.oweSnapshotLocked(s)
+			l.queueSnapshotLocked(s)
 		}
 		l.append.Unlock()
 	}
@@ -447,8 +448,8 @@ func (l *Log) secureProducers(base int64) error {
 }
 
 func (l *Log) moveRecoveryPoint(base int64, producers bool) error {
-	return l.changeState(func(st *checkpoint.State) {
-		if s := l.set.Load().floor(base); s != nil && s.Base() == base {
+	return l.files.ChangeState(func(st *checkpoint.State) {
+		if s := l.set.Load().Floor(base); s != nil && s.Base() == base {
 			durable := l.durable.Load()
 			st.RecoveryPoint = max(st.RecoveryPoint, min(base, durable))
 			st.Producers = st.Producers || producers
@@ -463,4 +464,21 @@ func (l *Log) drawJitterLocked() {
 	if bound := l.settings().SegmentJitter.Milliseconds(); bound > 0 {
 		l.append.jitter = rand.Int64N(bound)
 	}
+}
+
+// reactivate makes a sealed segment the one that is appended to. It is no longer one
+// that waits to be trimmed: a flush would find it writable, take it for done, and not
+// come back when it is sealed again.
+func (l *Log) reactivate(s *segment.Segment) error {
+	l.append.sealed = slices.DeleteFunc(l.append.sealed, func(other *segment.Segment) bool { return other == s })
+	l.drawJitterLocked()
+	return s.Reactivate()
+}
+
+func (l *Log) markUnsyncedLocked(s *segment.Segment) {
+	n := len(l.append.unsynced)
+	if n > 0 && l.append.unsynced[n-1] == s {
+		return
+	}
+	l.append.unsynced = append(l.append.unsynced, s)
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"slices"
 
 	"github.com/seglog/seglog/internal/keyindex"
 	"github.com/seglog/seglog/internal/layout"
@@ -39,7 +40,7 @@ func (l *Log) Segments() ([]SegmentInfo, error) {
 	var infos []SegmentInfo
 	set := l.set.Load()
 	end := l.end.Load()
-	for s := range set.ascending() {
+	for s := range set.Ascending() {
 		info, err := l.describe(s)
 		if errors.Is(err, segment.ErrRetired) {
 			if err = l.changed(set); err == nil {
@@ -49,7 +50,7 @@ func (l *Log) Segments() ([]SegmentInfo, error) {
 		if err != nil {
 			return nil, fmt.Errorf("segment %d: %w", s.Base(), err)
 		}
-		info.Active = s == set.active
+		info.Active = s == set.Active
 		info.NextOffset = end
 		if info.Active {
 			info.LastOffset = max(end, s.Base()) - 1
@@ -99,12 +100,12 @@ type DiskUsage struct {
 // DiskUsage lists the log's directory. Unlike Size, it includes indexes and the files
 // that are marked for removal.
 func (l *Log) DiskUsage() (u DiskUsage, err error) {
-	entries, err := l.opts.FS.ReadDir(l.dir)
+	entries, err := l.opts.FS.ReadDir(l.files.Path)
 	if err != nil {
 		return u, fmt.Errorf("disk usage: %w", err)
 	}
 	for _, e := range entries {
-		info, err := l.opts.FS.Stat(filepath.Join(l.dir, e.Name()))
+		info, err := l.opts.FS.Stat(filepath.Join(l.files.Path, e.Name()))
 		if errors.Is(err, fs.ErrNotExist) || e.IsDir() {
 			continue
 		}
@@ -113,7 +114,7 @@ func (l *Log) DiskUsage() (u DiskUsage, err error) {
 		}
 		u.Total += info.Size()
 		switch f, _ := layout.ParseFile(e.Name()); {
-		case f.State == layout.Deleted, f.Kind.Segment() && f.Base < l.set.Load().first().Base():
+		case f.State == layout.Deleted, f.Kind.Segment() && f.Base < l.set.Load().First().Base():
 			u.Removed += info.Size()
 		case f.Kind == layout.Log && f.State == layout.Live:
 			u.Records += info.Size()
@@ -158,7 +159,7 @@ func (l *Log) Stats() (Stats, error) {
 	}
 	s := Stats{
 		Offsets:  l.Offsets(),
-		Segments: l.set.Load().len(),
+		Segments: l.set.Load().Len(),
 		Size:     size,
 		Failed:   l.append.failed,
 		Recovery: l.recovery,
@@ -175,64 +176,65 @@ func (l *Log) Stats() (Stats, error) {
 	return s, nil
 }
 
-// Recovery is what Open found in the directory and did about it.
-type Recovery struct {
-	// Clean: the log was closed properly and nothing was changed since.
-	Clean bool
-	// StateLost is true if both copies of the state file were damaged or, of a log
-	// that seglog had open for writing before, gone: a log start inside of the first
-	// segment is forgotten, and records that were deleted there are back; in a Dir those
-	// that were deleted since it wrote its checkpoints. Of a log that a broker wrote
-	// last, or whose lock file is gone too, nobody knows whether there was one.
-	StateLost bool
-	// Scanned counts the segments whose every batch was checked.
-	Scanned int
-	// Cut lists what was removed from segment files, because a crash left it
-	// incomplete.
-	Cut []Cut
-	// Split lists the base offsets of segments that were split, because an
-	// old broker had put more into them than their indexes can address.
-	Split []int64
-	// Damaged lists what was found wrong and left as it is: in sealed segments, and in
-	// the last one of a read-only log, where sound batches follow it.
-	Damaged []error
-	// Missing lists offsets between two segments that are lost with the segment that
-	// held them: an index is all that is left of it, which is kept to tell, or its log
-	// was emptied. Only what meets the eye at opening is there; Verify finds the rest,
-	// and Repair accepts the loss.
-	Missing []OffsetRange
-	// SetAside lists files that hold what was cut and may be worth a look: good
-	// batches behind the damage, in a file named after the log, the position and
-	// their hash, and, with ".cut" appended to their names, the files of segments
-	// behind it and a damaged file of leader epochs. They never take the place of
-	// earlier ones.
-	SetAside []string
-	// Removed lists leftovers that were deleted: ".deleted" and ".cleaned"
-	// files, temporary files, indexes without a log unless they tell of what is
-	// Missing, what a ".swap" set replaced, and the segments of a log that ended below its
-	// log start (see Restarted).
-	Removed []string
-	// Swapped lists the files that a ".swap" set put in place.
-	Swapped []string
-	// Restarted is true when a log whose segments are gone was begun anew at
-	// the highest offset known from its state file.
-	Restarted bool
+// ProducerInfo is what a log knows of a producer. Offsets and sequences are -1
+// where there are none; timestamps are in milliseconds since the epoch.
+type ProducerInfo struct {
+	ID               int64
+	Epoch            int16
+	LastSequence     int32
+	LastOffset       int64 // of its last record with data in this epoch
+	LastTimestamp    int64
+	CoordinatorEpoch int32
+	// TransactionStart is the first offset of its open transaction.
+	TransactionStart int64
 }
 
-// Cut is a piece that was cut off a segment file.
-type Cut struct {
-	File     string
-	Position int64 // where the cut was made
-	Bytes    int64 // how much was removed
-	// Zeros: nothing but zeros was. A log that was not closed ends in some that way, see
-	// Options.AheadBytes, and has lost nothing then that was durable.
-	Zeros  bool
-	Reason error // why the bytes at Position are not a batch
-}
-
-func (c Cut) String() string {
-	if c.Zeros {
-		return fmt.Sprintf("%s: %d zero bytes cut at position %d", c.File, c.Bytes, c.Position)
+// Producers returns what is known of the producers of the log, by id. One that
+// has not written for Options.ProducerIDExpiration is forgotten.
+func (l *Log) Producers() ([]ProducerInfo, error) {
+	if err := l.lockProducers(); err != nil {
+		return nil, fmt.Errorf("producers: %w", err)
 	}
-	return fmt.Sprintf("%s: %d bytes cut at position %d: %v", c.File, c.Bytes, c.Position, c.Reason)
+	defer l.append.Unlock()
+	infos := make([]ProducerInfo, 0, l.append.producers.Len())
+	for e := range l.append.producers.Producers() {
+		infos = append(infos, ProducerInfo{
+			ID: e.ProducerID, Epoch: e.ProducerEpoch, LastSequence: e.LastSequence, LastOffset: e.LastOffset,
+			LastTimestamp: e.Timestamp, CoordinatorEpoch: e.CoordinatorEpoch, TransactionStart: e.CurrentTxnFirstOffset,
+		})
+	}
+	slices.SortFunc(infos, func(a, b ProducerInfo) int { return int(max(-1, min(1, a.ID-b.ID))) })
+	return infos, nil
+}
+
+// Transactions returns the open transactions, the oldest first: it is what readers
+// of committed records wait for.
+func (l *Log) Transactions() ([]Transaction, error) {
+	if err := l.lockProducers(); err != nil {
+		return nil, fmt.Errorf("transactions: %w", err)
+	}
+	defer l.append.Unlock()
+	var open []Transaction
+	for t := range l.append.producers.OpenTransactions() {
+		open = append(open, transactionOf(t))
+	}
+	return open, nil
+}
+
+// lockProducers takes the append lock once it is known who the producers are.
+func (l *Log) lockProducers() error {
+	for again := maxRefreshes; ; again-- {
+		l.append.Lock()
+		err := l.knowProducersLocked()
+		if err == nil {
+			return nil
+		}
+		l.append.Unlock()
+		if !errors.Is(err, errGone) || again == 0 {
+			return err
+		}
+		if err := l.Refresh(); err != nil {
+			return err
+		}
+	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"runtime"
 	"time"
 
 	"github.com/seglog/seglog/internal/checkpoint"
@@ -41,7 +42,7 @@ func (l *Log) syncUndone() error {
 	if l.append.failed != nil || l.append.ended {
 		return nil
 	}
-	return l.syncUndoneLocked(l.set.Load().active)
+	return l.syncUndoneLocked(l.set.Load().Active)
 }
 
 // syncTo returns once everything below offset is on disk: group commit, see syncers.
@@ -49,17 +50,17 @@ func (l *Log) syncTo(offset int64) error {
 	if l.durable.Load() >= offset {
 		return nil
 	}
-	company, lead := l.syncers.lead(&l.durable, offset)
+	waiters, lead := l.syncers.Lead(&l.durable, offset)
 	if !lead {
 		return nil
 	}
-	defer l.syncers.follow()
+	defer l.syncers.Done()
 	l.sync.Lock()
 	defer l.sync.Unlock()
 	if l.durable.Load() >= offset {
 		return nil
 	}
-	l.gather(company)
+	l.yieldToAppenders(waiters)
 	work, err := l.takeWork()
 	if err != nil {
 		return err
@@ -76,7 +77,7 @@ func (l *Log) takeWork() (unsynced, error) {
 		return unsynced{}, err
 	}
 	if err := l.append.failed; err != nil {
-		return unsynced{}, fmt.Errorf("%w: %w", ErrFailed, named(err))
+		return unsynced{}, fmt.Errorf("%w: %w", ErrFailed, err)
 	}
 	if l.append.ended { // and has synced what it could
 		return unsynced{}, ErrClosed
@@ -153,7 +154,7 @@ func (l *Log) tailWrittenLocked(err error) error {
 	if err != nil && !vfs.IsNoSpace(err) {
 		l.failLocked(err)
 		l.arrivals.announce()
-		return fmt.Errorf("%w: %w", ErrFailed, named(err))
+		return fmt.Errorf("%w: %w", ErrFailed, err)
 	}
 	if err != nil {
 		l.append.unwritten = append(l.append.unwritten, tail)
@@ -171,7 +172,7 @@ func (l *Log) writeAgainLocked() error {
 		u := l.append.unwritten[0]
 		err := u.segment.WriteAgain(u.from)
 		if err != nil && !errors.Is(err, segment.ErrRetired) && !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("write again what the disk may not have: %w", named(err))
+			return fmt.Errorf("write again what the disk may not have: %w", err)
 		}
 		l.append.unwritten = l.append.unwritten[1:]
 	}
@@ -182,7 +183,7 @@ func (l *Log) writeAgainLocked() error {
 func (l *Log) syncTaken(work unsynced) error {
 	if err := l.syncFiles(work); err != nil {
 		l.fail(err)
-		return fmt.Errorf("%w: %w", ErrFailed, named(err))
+		return fmt.Errorf("%w: %w", ErrFailed, err)
 	}
 	l.durable.Store(work.end)
 	l.durableBytes.Store(work.bytes)
@@ -219,17 +220,17 @@ func (l *Log) movePointIntoActive() {
 	defer l.maintain.Unlock()
 	l.append.Lock()
 	l.append.moveAwaited = false
-	sealed, active := len(l.append.sealed), l.set.Load().active
+	sealed, active := len(l.append.sealed), l.set.Load().Active
 	point, failed, producers := l.durable.Load()-1, l.append.failed != nil, l.append.hasProducers
 	l.append.Unlock()
 	if sealed > 0 {
-		l.pointOwed.Store(true) // not before the roll is done with: see flushSealed
+		l.pointPending.Store(true) // not before the roll is done with: see flushSealed
 		return
 	}
 	if failed || point <= active.Base() {
 		return // a roll moves it, or nobody knows what is on disk
 	}
-	_ = l.changeState(func(st *checkpoint.State) {
+	_ = l.files.ChangeState(func(st *checkpoint.State) {
 		st.RecoveryPoint = max(st.RecoveryPoint, point)
 		st.Producers = st.Producers || producers
 		st.DurableEnd = max(st.DurableEnd, point)
@@ -239,7 +240,7 @@ func (l *Log) movePointIntoActive() {
 // syncLocked is syncTo(end) for one who holds sync and append.
 func (l *Log) syncLocked() error {
 	if err := l.append.failed; err != nil {
-		return fmt.Errorf("%w: %w", ErrFailed, named(err))
+		return fmt.Errorf("%w: %w", ErrFailed, err)
 	}
 	if err := errors.Join(l.writeTailLocked(), l.writeAgainLocked()); err != nil {
 		return err
@@ -247,7 +248,7 @@ func (l *Log) syncLocked() error {
 	work := l.takeUnsyncedLocked()
 	if err := l.syncFiles(work); err != nil {
 		l.failLocked(err)
-		return fmt.Errorf("%w: %w", ErrFailed, named(err))
+		return fmt.Errorf("%w: %w", ErrFailed, err)
 	}
 	l.durable.Store(work.end)
 	return nil
@@ -303,7 +304,7 @@ func (l *Log) WaitDurable(ctx context.Context, offset int64) error {
 	for requested, generation := int64(-1), l.generation.Load(); ; {
 		// First wait until the records are appended, then until they are synced.
 		appended := offset <= l.end.Load()
-		w := l.arrivals.offsets.Add(bound{isolation: ReadLogEnd, durable: appended}, offset-1)
+		w := l.arrivals.offsets.Add(readLimit{isolation: ReadLogEnd, durable: appended}, offset-1)
 		if now := l.generation.Load(); now != generation { // what was requested may have been cut before
 			requested, generation = -1, now
 		}
@@ -318,13 +319,10 @@ func (l *Log) WaitDurable(ctx context.Context, offset int64) error {
 			continue
 		}
 		if err == errNotYet {
-			select {
-			case <-w.C:
-				l.arrivals.offsets.Remove(w)
-				continue
-			case <-ctx.Done():
-				err = context.Cause(ctx)
+			if err := l.arrivals.offsets.Sleep(ctx, w); err != nil {
+				return err
 			}
+			continue
 		}
 		l.arrivals.offsets.Remove(w)
 		return err
@@ -341,7 +339,7 @@ func (l *Log) durableOrWhyNot(offset int64) error {
 	defer l.append.Unlock()
 	switch {
 	case l.append.failed != nil:
-		return fmt.Errorf("%w: %w", ErrFailed, named(l.append.failed))
+		return fmt.Errorf("%w: %w", ErrFailed, l.append.failed)
 	case l.append.closed:
 		return ErrClosed
 	}
@@ -369,7 +367,110 @@ func (l *Log) syncFiles(work unsynced) error {
 		}
 	}
 	if work.unnamed {
-		return l.opts.FS.SyncDir(l.dir)
+		return l.opts.FS.SyncDir(l.files.Path)
 	}
 	return nil
+}
+
+// yieldToAppenders lets those append first who were served by the last sync, and are about to
+// run: without it every other sync would be for the one record of who runs first.
+// It is not waiting for them, only being the last in the queue for a processor.
+func (l *Log) yieldToAppenders(waiters int) {
+	end, idle := l.end.Load(), 0
+	for ; waiters > 0 && idle < 3; waiters-- {
+		runtime.Gosched()
+		if now := l.end.Load(); now == end {
+			idle++
+		} else {
+			end, idle = now, 0
+		}
+	}
+}
+
+// closeExcessFiles sees to it that not too many segments stay open, after one more was
+// opened. In a Dir all logs share one limit. No lock of the log is held, nor a
+// segment.
+//
+// Sealed segments cannot be closed before they are flushed, and a writer may seal them faster
+// than that: it waits for them here when they are more than an eighth of the limit.
+func (l *Log) closeExcessFiles() {
+	if l.owner != nil {
+		l.owner.closeExcessFiles(true)
+		return
+	}
+	limit := l.opts.MaxOpenSegments
+	if l.opened.Load() <= int64(limit) {
+		return
+	}
+	l.closeIdle()
+	l.append.Lock()
+	behind := len(l.append.sealed) > limit/8
+	l.append.Unlock()
+	if !behind || l.opened.Load() <= int64(limit) {
+		return
+	}
+	if _, err := l.flushAllSealed(); err == nil { // else the next append says so
+		for range 2 { // the first time says only that they are not in use
+			l.closeIdle()
+		}
+	}
+}
+
+// park closes the files of segments that were not used since it last came by. The
+// active one must be synced before: that is done if flush is set, and else it stays
+// open. Without flush park waits for nobody, and so may be called with any lock held.
+func (l *Log) park(flush bool) {
+	set := l.set.Load()
+	for s := range set.Ascending() {
+		if s != set.Active || l.opts.ReadOnly {
+			s.CloseIdle() // an error closing a file that was only read costs nothing
+		}
+	}
+	if l.opts.ReadOnly || !l.sync.TryLock() {
+		return
+	}
+	defer l.sync.Unlock()
+	if flush && !l.flushIdle() {
+		return
+	}
+	if !l.append.TryLock() {
+		return
+	}
+	defer l.append.Unlock()
+	active := l.set.Load().Active
+	if l.append.closed || l.append.failed != nil || len(l.append.unsynced) > 0 || l.append.unnamed {
+		return
+	}
+	// The next append meets a failure again, if it lasts.
+	active.Park()
+}
+
+// flushIdle syncs what there is, and reports whether that went well. sync is held.
+func (l *Log) flushIdle() bool {
+	if !l.append.TryLock() {
+		return false
+	}
+	idle := l.append.failed == nil && l.append.tail.segment == nil && len(l.append.unwritten) == 0
+	var work unsynced
+	if idle {
+		work = l.takeUnsyncedLocked()
+	}
+	l.append.Unlock()
+	return idle && l.syncTaken(work) == nil
+}
+
+// writePendingStateLocked writes what an open has left: that the log is open, and on a full disk
+// what there was no room for. It comes before every write to the log: until then the files
+// on disk may say that the log was closed as it is. append is held.
+func (l *Log) writePendingStateLocked() error {
+	if err := l.writeAgainLocked(); err != nil {
+		return err
+	}
+	if !l.files.State.Pending.Load() {
+		return nil
+	}
+	if err := l.files.ChangeState(func(*checkpoint.State) {}); err != nil {
+		return err
+	}
+	return l.files.MarkNoBrokerSince()
 }

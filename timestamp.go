@@ -6,6 +6,7 @@ import (
 	"io"
 	"slices"
 
+	"github.com/seglog/seglog/internal/segmentset"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
@@ -84,11 +85,11 @@ func (l *Log) searchTime(timestamp int64, markers bool) (at TimestampOffset, fou
 		return at, false, fmt.Errorf("offset for time: %w", &OptionError{
 			Field: "timestamp", Value: fmt.Sprint(timestamp), Want: "0 or above, or -1, -2 or -3"})
 	}
-	for d, more := l.newDoubt(), true; more; {
+	for d, more := l.newAttempt(), true; more; {
 		if at, found, err = l.publishedAt(r, timestamp); err == nil {
 			break
 		}
-		more, err = l.again(&d, err)
+		more, err = l.shouldRetry(&d, err)
 	}
 	if err != nil {
 		return TimestampOffset{}, false, fmt.Errorf("offset for time %d: %w", timestamp, l.tellDamaged(err))
@@ -128,7 +129,7 @@ func (l *Log) publishedAt(r timeSearch, timestamp int64) (at TimestampOffset, fo
 func (l *Log) firstAt(r timeSearch, timestamp int64) (TimestampOffset, bool, error) {
 	start := l.start.Load()
 	set := l.set.Load()
-	for s := range set.from(start) {
+	for s := range set.From(start) {
 		if newest, known := s.KnownNewest(); known && newest.Timestamp < timestamp {
 			continue
 		}
@@ -225,11 +226,11 @@ func (l *Log) maxTimestamp(r timeSearch) (TimestampOffset, bool, error) {
 	return l.maxTimestamp(r)
 }
 
-func (l *Log) newestOf(r timeSearch, set *segmentSet, start int64) (TimestampOffset, bool, error) {
+func (l *Log) newestOf(r timeSearch, set *segmentset.Set, start int64) (TimestampOffset, bool, error) {
 	var newest *segment.Segment
 	largest := int64(-1)
 	// Newest first: as a rule the older segments then need no closer look.
-	for _, s := range slices.Backward(slices.Collect(set.from(start))) {
+	for _, s := range slices.Backward(slices.Collect(set.From(start))) {
 		at, err := l.largestFrom(r, s, start, largest, l.boundOf(set, s))
 		if err != nil {
 			return TimestampOffset{}, false, err

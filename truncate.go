@@ -3,11 +3,11 @@ package seglog
 import (
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/segmentset"
 	"github.com/seglog/seglog/segment"
 )
 
@@ -41,7 +41,7 @@ func (l *Log) truncateTo(offset int64, force bool) error {
 		err = l.forgetEmptyEpochsLocked()
 	case l.opts.Replicated && !force && offset < l.HighWatermark():
 		return fmt.Errorf("truncate to offset %d: %w: it is at %d", offset, ErrCommitted, l.HighWatermark())
-	case offset < set.first().Base():
+	case offset < set.First().Base():
 		err = l.restartLocked(offset)
 	default:
 		err = l.truncateLocked(set, offset)
@@ -109,24 +109,24 @@ func (l *Log) lockForTruncation() (unlock func(), err error) {
 // next open can sort out.
 func (l *Log) failedLocked(cause error) error {
 	l.failLocked(cause)
-	return fmt.Errorf("%w: %w", ErrFailed, named(cause))
+	return fmt.Errorf("%w: %w", ErrFailed, cause)
 }
 
 // truncateLocked cuts inside the log. Segments go from the last one down, so
 // that a crash half-way leaves a log without holes.
-func (l *Log) truncateLocked(set *segmentSet, offset int64) error {
+func (l *Log) truncateLocked(set *segmentset.Set, offset int64) error {
 	// Of the tail all is there still. What is appended after the cut will be elsewhere.
 	if err := l.writeTailLocked(); err != nil {
 		return err
 	}
-	all := set.slice()
+	all := set.Slice()
 	keep := slices.IndexFunc(all, func(s *segment.Segment) bool { return s.Base() > offset })
 	if keep < 0 {
 		keep = len(all)
 	}
 	last := all[keep-1]
 	l.lowerDurable(offset)
-	err := l.changeState(func(st *checkpoint.State) {
+	err := l.files.ChangeState(func(st *checkpoint.State) {
 		// One short of the end, for the reason of movePointIntoActive.
 		st.RecoveryPoint = min(st.RecoveryPoint, max(last.Base(), offset-1))
 		st.FirstDirty = min(st.FirstDirty, offset)
@@ -210,7 +210,7 @@ func (l *Log) truncateProducers(segments []*segment.Segment, offset int64) error
 // not promise more than what will be there.
 func (l *Log) lowerCheckpoints(offset int64) error {
 	if l.owner == nil {
-		return l.lowerLines(offset, layout.RecoveryPointName, layout.CleanerOffsetName)
+		return l.files.LowerLines(offset, layout.RecoveryPointName, layout.CleanerOffsetName)
 	}
 	return l.owner.lowerCheckpoints(offset)
 }
@@ -219,13 +219,13 @@ func (l *Log) lowerCheckpoints(offset int64) error {
 // deleted below the start would be back if a crash came in between. The other way round
 // the log ends below its start, and begins anew there.
 func (l *Log) lowerStart(offset int64) error {
-	if l.stateNow().LogStartOffset > offset {
-		if err := l.changeState(func(st *checkpoint.State) { st.LogStartOffset = offset }); err != nil {
+	if l.files.StateNow().LogStartOffset > offset {
+		if err := l.files.ChangeState(func(st *checkpoint.State) { st.LogStartOffset = offset }); err != nil {
 			return err
 		}
 	}
 	if l.owner == nil {
-		return l.lowerLines(offset, layout.LogStartName)
+		return l.files.LowerLines(offset, layout.LogStartName)
 	}
 	return l.owner.lowerStart(offset)
 }
@@ -242,7 +242,7 @@ func (l *Log) lowerDurable(offset int64) { l.durable.Store(min(l.durable.Load(),
 // publishTruncated tells readers, before the files change, that what they find
 // from now on ends at offset, and that all from lowest on is not what it was.
 func (l *Log) publishTruncated(keep []*segment.Segment, offset, lowest int64) {
-	l.set.Store(newSegmentSet(keep))
+	l.set.Store(segmentset.New(keep))
 	l.watermark.Store(min(l.watermark.Load(), offset))
 	l.end.Store(offset)
 	l.lowerDurable(offset)
@@ -255,18 +255,9 @@ func (l *Log) publishTruncated(keep []*segment.Segment, offset, lowest int64) {
 	})
 }
 
-// reactivate makes a sealed segment the one that is appended to. It is no longer one
-// that waits to be trimmed: a flush would find it writable, take it for done, and not
-// come back when it is sealed again.
-func (l *Log) reactivate(s *segment.Segment) error {
-	l.append.sealed = slices.DeleteFunc(l.append.sealed, func(other *segment.Segment) bool { return other == s })
-	l.drawJitterLocked()
-	return s.Reactivate()
-}
-
 // restartLocked makes the log empty, starting at offset.
 func (l *Log) restartLocked(offset int64) error {
-	old := l.set.Load().slice()
+	old := l.set.Load().Slice()
 	// A crash may leave them, and the new start: below it nothing is taken for what a crash
 	// has kept from the disk.
 	if min(offset, l.end.Load()) > l.durable.Load() {
@@ -281,7 +272,7 @@ func (l *Log) restartLocked(offset int64) error {
 	// file alone knows where the log starts.
 	err := l.forgetProducers(offset)
 	if err == nil {
-		err = l.changeState(func(st *checkpoint.State) {
+		err = l.files.ChangeState(func(st *checkpoint.State) {
 			st.LogStartOffset = max(st.LogStartOffset, offset)
 			st.RecoveryPoint, st.Producers = offset, false
 			st.FirstDirty, st.KnownGaps = 0, 0
@@ -334,7 +325,7 @@ func (l *Log) publishRemains(old []*segment.Segment, offset int64) {
 	var left []*segment.Segment
 	end := l.end.Load()
 	for _, s := range old {
-		s = segment.Open(l.dir, s.Base(), o)
+		s = segment.Open(l.files.Path, s.Base(), o)
 		if _, err := s.Size(); err != nil {
 			end = s.Base()
 			break
@@ -342,7 +333,7 @@ func (l *Log) publishRemains(old []*segment.Segment, offset int64) {
 		left = append(left, s)
 	}
 	if len(left) == 0 {
-		l.publishEmpty(segment.OpenAbsent(l.dir, offset, o))
+		l.publishEmpty(segment.OpenAbsent(l.files.Path, offset, o))
 		return
 	}
 	if len(left) < len(old) { // markers that aborted a transaction may be gone
@@ -351,64 +342,9 @@ func (l *Log) publishRemains(old []*segment.Segment, offset int64) {
 	l.publishTruncated(left, end, end)
 }
 
-// truncations is the lowest offset that was taken away in each generation, for
-// iterations that were elsewhere meanwhile. Generations and offsets rise: a cut
-// further down makes those before it above it of no interest. Never changed once
-// published.
-type truncations []truncation
-
-type truncation struct{ generation, offset int64 }
-
-// maxTruncations bounds the memory of truncations. Beyond it the oldest two are
-// one: an iteration that missed so many may be told that it was truncated though
-// it was not.
-const maxTruncations = 64
-
-func (t truncations) with(generation, offset int64) truncations {
-	n := len(t)
-	for n > 0 && t[n-1].offset >= offset {
-		n--
-	}
-	next := append(slices.Clone(t[:n]), truncation{generation, offset})
-	if len(next) > maxTruncations {
-		next[1].offset = next[0].offset
-		next = next[1:]
-	}
-	return next
-}
-
-// since is the lowest offset that was taken away after the given generation.
-func (t truncations) since(generation int64) int64 {
-	for _, c := range t {
-		if c.generation > generation {
-			return c.offset
-		}
-	}
-	return math.MaxInt64
-}
-
-// nextGeneration tells iterations that all from lowest on is gone. append is held.
-func (l *Log) nextGeneration(lowest int64) {
-	var t truncations
-	if p := l.cuts.Load(); p != nil {
-		t = *p
-	}
-	t = t.with(l.generation.Load()+1, lowest)
-	l.cuts.Store(&t) // before the generation that it explains
-	l.generation.Add(1)
-}
-
-// truncatedSince is the lowest offset that was taken away after the given generation.
-func (l *Log) truncatedSince(generation int64) int64 {
-	if p := l.cuts.Load(); p != nil {
-		return p.since(generation)
-	}
-	return math.MaxInt64
-}
-
 // moveStart sets the log start offset, on disk first. maintain is held.
 func (l *Log) moveStart(offset int64) error {
-	if err := l.changeState(func(st *checkpoint.State) { st.LogStartOffset = offset }); err != nil {
+	if err := l.files.ChangeState(func(st *checkpoint.State) { st.LogStartOffset = offset }); err != nil {
 		return err
 	}
 	l.start.Store(offset)

@@ -3,6 +3,8 @@ package compaction
 import (
 	"context"
 	"time"
+
+	"github.com/seglog/seglog/internal/waiting"
 )
 
 // pace holds a reader and writer to a number of bytes a second, so that it does not
@@ -35,12 +37,5 @@ func (p *pace) take(ctx context.Context, n int) error {
 	if wait < nap {
 		return context.Cause(ctx)
 	}
-	timer := time.NewTimer(wait)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
+	return waiting.Sleep(ctx, wait)
 }

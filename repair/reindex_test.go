@@ -4,15 +4,13 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
-	"strconv"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/logfiles"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/testkit/specimen"
 	"github.com/seglog/seglog/internal/vfs"
@@ -98,19 +96,11 @@ func TestReindexKeepsToTheSegmentsItIsTold(t *testing.T) {
 	require.ErrorIs(t, err, seglog.ErrOption)
 }
 
-func segmentBases(t testing.TB, disk vfs.FS, dir string) (bases []int64) {
+func segmentBases(t testing.TB, disk vfs.FS, dir string) []int64 {
 	t.Helper()
-	entries, err := disk.ReadDir(dir)
+	found, err := logfiles.New(disk, dir, true).ListSegments()
 	require.NoError(t, err)
-	for _, e := range entries {
-		if digits, ok := strings.CutSuffix(e.Name(), ".log"); ok {
-			base, err := strconv.ParseInt(digits, 10, 64)
-			require.NoError(t, err)
-			bases = append(bases, base)
-		}
-	}
-	slices.Sort(bases)
-	return bases
+	return found.Bases
 }
 
 // Whatever a broker's log holds, indexes made from it agree with it, and those of

@@ -52,7 +52,7 @@ func (f *osFile) MapAhead(from, to int64) (Mapping, error) {
 		return nil, &fs.PathError{Op: "map", Path: f.Name(), Err: fs.ErrInvalid}
 	}
 	if err := allocateMapped(f.File, from, to); err != nil {
-		return nil, &fs.PathError{Op: "preallocate", Path: f.Name(), Err: err}
+		return nil, &fs.PathError{Op: "preallocate", Path: f.Name(), Err: MarkNoSpace(err)}
 	}
 	skip := from % int64(os.Getpagesize())
 	memory, err := mmap.MapRegion(f.File, int(to-from+skip), mmap.RDWR, 0, from-skip)
@@ -67,7 +67,7 @@ func (f *osFile) cannotMap(err error) error {
 	if outOfMappings(err) {
 		err = fmt.Errorf("%w (too many mappings? see vm.max_map_count)", err)
 	}
-	return &fs.PathError{Op: "map", Path: f.Name(), Err: err}
+	return &fs.PathError{Op: "map", Path: f.Name(), Err: MarkNoSpace(err)}
 }
 
 type osMapping struct {
@@ -91,10 +91,10 @@ func (m *osMapping) Flush() error {
 	// msync is an fdatasync of the file on Linux, and FlushFileBuffers is part
 	// of it on Windows. On macOS it stops at the drive's cache.
 	if err := m.memory.Flush(); err != nil {
-		return &fs.PathError{Op: "flush mapping", Path: m.file.Name(), Err: err}
+		return &fs.PathError{Op: "flush mapping", Path: m.file.Name(), Err: MarkNoSpace(err)}
 	}
 	if runtime.GOOS == "darwin" {
-		return syncFile(m.file)
+		return MarkNoSpace(syncFile(m.file))
 	}
 	return nil
 }

@@ -18,7 +18,7 @@ var _ FS = OS
 func (osFS) OpenFile(name string, flag int, perm fs.FileMode) (File, error) {
 	f, err := openFile(name, flag, perm)
 	if err != nil {
-		return nil, err
+		return nil, MarkNoSpace(err)
 	}
 	return &osFile{f}, nil
 }
@@ -26,12 +26,14 @@ func (osFS) OpenFile(name string, flag int, perm fs.FileMode) (File, error) {
 func (osFS) Stat(name string) (fs.FileInfo, error)        { return os.Stat(name) }
 func (osFS) ReadDir(name string) ([]fs.DirEntry, error)   { return os.ReadDir(name) }
 func (osFS) MkdirAll(name string, perm fs.FileMode) error { return mkdirAll(name, perm) }
-func (osFS) Rename(oldname, newname string) error         { return os.Rename(oldname, newname) }
-func (osFS) Remove(name string) error                     { return os.Remove(name) }
-func (osFS) SyncDir(name string) error                    { return syncDir(name) }
+func (osFS) Rename(oldname, newname string) error         { return MarkNoSpace(os.Rename(oldname, newname)) }
+func (osFS) Remove(name string) error                     { return MarkNoSpace(os.Remove(name)) }
+func (osFS) SyncDir(name string) error                    { return MarkNoSpace(syncDir(name)) }
 
 // SetModTime leaves the time of the last access as it is.
-func (osFS) SetModTime(name string, t time.Time) error { return os.Chtimes(name, time.Time{}, t) }
+func (osFS) SetModTime(name string, t time.Time) error {
+	return MarkNoSpace(os.Chtimes(name, time.Time{}, t))
+}
 
 func (osFS) FreeSpace(dir string) (int64, error) {
 	free, err := freeSpace(dir)
@@ -49,7 +51,7 @@ func (osFS) Lock(name string, mode LockMode) (io.Closer, error) {
 	for range lockAttempts {
 		f, err := openLock(name, mode)
 		if err != nil {
-			return nil, err
+			return nil, MarkNoSpace(err)
 		}
 		if err := lockFile(f, mode); err != nil {
 			return nil, errors.Join(err, f.Close())
@@ -96,17 +98,24 @@ func sameFile(f *os.File, name string) bool {
 }
 
 // osFile is an *os.File with our own idea of Sync and Truncate. Embedding
-// brings ReadAt, WriteAt, Close, Name and Stat.
+// brings ReadAt, Name and Stat.
 type osFile struct{ *os.File }
 
-func (f *osFile) Sync() error { return syncFile(f.File) }
+func (f *osFile) WriteAt(b []byte, off int64) (int, error) {
+	n, err := f.File.WriteAt(b, off)
+	return n, MarkNoSpace(err)
+}
+
+func (f *osFile) Close() error { return MarkNoSpace(f.File.Close()) }
+
+func (f *osFile) Sync() error { return MarkNoSpace(syncFile(f.File)) }
 
 func (f *osFile) Truncate(size int64) error {
 	err := f.File.Truncate(size)
 	if refusedWhileMapped(err) {
 		return &fs.PathError{Op: "truncate", Path: f.Name(), Err: errors.Join(ErrMapped, err)}
 	}
-	return err
+	return MarkNoSpace(err)
 }
 
 func (f *osFile) Preallocate(size int64) error {
@@ -126,7 +135,7 @@ func (f *osFile) Preallocate(size int64) error {
 		return nil
 	}
 	// A full disk can stop an allocation half way, with some blocks taken.
-	return errors.Join(&fs.PathError{Op: "preallocate", Path: f.Name(), Err: err}, f.File.Truncate(old))
+	return errors.Join(&fs.PathError{Op: "preallocate", Path: f.Name(), Err: MarkNoSpace(err)}, f.File.Truncate(old))
 }
 
 // control runs call with f's descriptor, which stays open meanwhile even if f

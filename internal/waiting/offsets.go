@@ -2,6 +2,7 @@ package waiting
 
 import (
 	"container/heap"
+	"context"
 	"sync"
 	"sync/atomic"
 )
@@ -109,4 +110,15 @@ func (q *queue) Pop() any {
 	(*q)[last], w.queue = nil, nil
 	*q = (*q)[:last]
 	return w
+}
+
+// Sleep waits until w is woken, and removes it. If ctx ends first it returns the cause.
+func (o *Offsets[L]) Sleep(ctx context.Context, w *Waiter) error {
+	defer o.Remove(w)
+	select {
+	case <-w.C:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
 }

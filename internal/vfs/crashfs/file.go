@@ -99,7 +99,7 @@ func (f *file) WriteAt(b []byte, off int64) (int, error) {
 		f.fs.writeLocked(op, f.node, bytes.Clone(b[:op.Size]))
 	}
 	if op.Size < size {
-		return int(op.Size), f.fail("write", syscall.ENOSPC)
+		return int(op.Size), f.fail("write", vfs.MarkNoSpace(syscall.ENOSPC))
 	}
 	return len(b), nil
 }
@@ -190,7 +190,7 @@ func (f *FS) preallocateLocked(op Op, n *node) error {
 	case op.Size > maxFile:
 		return syscall.EFBIG
 	case !f.roomLocked(n.content.holes(0, op.Size) * pageSize):
-		return syscall.ENOSPC
+		return vfs.MarkNoSpace(syscall.ENOSPC)
 	}
 	c := &change{Op: op, node: n, before: n.content.size}
 	n.growRegions(op.Size)

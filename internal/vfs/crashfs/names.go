@@ -155,7 +155,7 @@ func (f *FS) createLocked(op Op, at entry, mode fs.FileMode) (*node, error) {
 		return nil, syscall.EEXIST
 	}
 	if !f.roomLocked(nodeBytes) {
-		return nil, syscall.ENOSPC
+		return nil, vfs.MarkNoSpace(syscall.ENOSPC)
 	}
 	f.mu.used += nodeBytes
 	n := &node{mode: mode, modified: f.options.Now(), linked: true}

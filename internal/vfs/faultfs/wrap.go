@@ -10,7 +10,9 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-func pathError(op, name string, err error) error { return &fs.PathError{Op: op, Path: name, Err: err} }
+func pathError(op, name string, err error) error {
+	return &fs.PathError{Op: op, Path: name, Err: vfs.MarkNoSpace(err)}
+}
 
 // OpenFile implements vfs.FS.
 func (f *FS) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
@@ -56,7 +58,7 @@ func (f *FS) MkdirAll(name string, perm fs.FileMode) error {
 // Rename implements vfs.FS.
 func (f *FS) Rename(oldname, newname string) error {
 	if o := f.call(Call{Kind: Rename, Name: oldname, NewName: newname}); o.err != nil {
-		return &os.LinkError{Op: "rename", Old: oldname, New: newname, Err: o.err}
+		return &os.LinkError{Op: "rename", Old: oldname, New: newname, Err: vfs.MarkNoSpace(o.err)}
 	}
 	return f.inner.Rename(oldname, newname)
 }

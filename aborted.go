@@ -1,0 +1,79 @@
+package seglog
+
+import (
+	"errors"
+
+	"github.com/seglog/seglog/internal/producerstate"
+	"github.com/seglog/seglog/internal/segmentset"
+	"github.com/seglog/seglog/segment"
+)
+
+// listUnlisted makes the lists of aborted transactions that were not to be trusted. A
+// lost one is else made when a reader asks; but a broker that gets the log takes it for
+// an empty one.
+func (l *Log) listUnlisted() error {
+	for _, s := range l.unlisted {
+		if err := l.listAborted(s); err != nil {
+			return err
+		}
+	}
+	l.unlisted = nil
+	return nil
+}
+
+// listAborted makes the list of aborted transactions of a segment from the log, if it
+// is lost: from the newest snapshot below on, or from the log start. That costs as
+// much as reading that much of the log, once. No segment is acquired by the caller.
+func (l *Log) listAborted(s *segment.Segment) error {
+	err := l.listAbortedAlone(s)
+	if errors.Is(err, errGone) {
+		return l.Refresh()
+	}
+	return err
+}
+
+func (l *Log) listAbortedAlone(s *segment.Segment) error {
+	l.maintain.Lock() // keeps away truncation, retention and Refresh
+	defer l.maintain.Unlock()
+	set := l.set.Load()
+	if l.closed.Load() || set.Floor(s.Base()) != s {
+		return nil // who asked looks again
+	}
+	if s == set.Active && !l.opts.ReadOnly { // and appends, for which a full one never waits
+		l.append.Lock()
+		defer l.append.Unlock()
+	}
+	if err := l.acquireHere(s); err != nil {
+		return err
+	}
+	unlisted := s.Unlisted()
+	s.Release()
+	if !unlisted {
+		return nil
+	}
+	txns, err := l.findAborted(set, s)
+	if err != nil {
+		return err
+	}
+	if err := l.acquireHere(s); err != nil { // findAborted may have had it closed
+		return err
+	}
+	s.Release()
+	l.logger().Info("made a list of aborted transactions", "segment", s.Name(), "transactions", len(txns))
+	return s.ListAborted(txns)
+}
+
+// findAborted finds the transactions that are aborted by markers in a segment.
+func (l *Log) findAborted(set *segmentset.Set, s *segment.Segment) ([]segment.AbortedTxn, error) {
+	segments, base, upper := set.Slice(), s.Base(), l.upperOf(set.After(s.Base()))
+	m, err := l.producersAt(segments, base)
+	if err != nil {
+		return nil, err
+	}
+	var txns []segment.AbortedTxn
+	err = l.replay(segments, base, upper, func(b producerstate.Batch) {
+		txns = append(txns, abortedIn(m, []producerstate.Batch{b})...)
+		m.Apply(b)
+	})
+	return txns, err
+}

@@ -1,0 +1,330 @@
+package seglog
+
+import (
+	"crypto/rand"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/vfs"
+)
+
+type topicPartition struct {
+	topic     string
+	partition int32
+}
+
+func (tp topicPartition) compare(other topicPartition) int {
+	if c := strings.Compare(tp.topic, other.topic); c != 0 {
+		return c
+	}
+	return int(int64(tp.partition) - int64(other.partition))
+}
+
+func (tp topicPartition) String() string { return fmt.Sprintf("%s-%d", tp.topic, tp.partition) }
+
+// partition is a live partition of a Dir, opened or not.
+type partition struct {
+	topicPartition
+	dir  *Dir
+	path string
+
+	serial  int64
+	topicID atomic.Pointer[[16]byte] // nil until partition.metadata was read
+
+	mu   sync.Mutex          // held while the log is opened, closed or deleted
+	log  atomic.Pointer[Log] // the last one opened; written under mu
+	gone bool                // deleted, or never came to be; guarded by mu
+
+	// SetAside is why the log cannot be opened; written under mu.
+	setAside atomic.Pointer[setAside]
+
+	// What the checkpoints said when the Dir was opened. Once the log was opened it
+	// knows better, and these are no longer looked at.
+	given         checkpoint.State
+	highWatermark int64 // -1 if there is none
+	brokerClosed  bool  // whoever wrote last has closed everything properly; guarded by mu
+
+	warned    bool      // of the default retention; guarded by maintenance
+	lastFlush time.Time // guarded by maintenance
+	survey    *survey   // of the log while it is not open; guarded by mu
+}
+
+type setAside struct {
+	err error
+	at  time.Time
+}
+
+func (d *Dir) newPartition(tp topicPartition) *partition {
+	return &partition{
+		topicPartition: tp, dir: d, path: d.file(tp.String()), serial: d.serial.Add(1),
+		given: checkpoint.State{RecoveryPoint: math.MaxInt64}, highWatermark: -1,
+	}
+}
+
+// Partition returns the log of a partition. The first call opens it, and recovers it
+// if need be; later ones return the same log. It stays usable when its files were
+// closed because it was idle. ErrNoPartition says that there is none.
+//
+// A partition whose log is damaged is set aside: its error is returned, by this call
+// and all others, until the Dir was opened again. Other errors are those of a try,
+// and the next call tries again, as maintenance does after five minutes. A log in the
+// failed state is returned as it is; once it was closed, which its user may do, the next
+// call opens and recovers it.
+func (d *Dir) Partition(topic string, n int32) (*Log, error) {
+	p, err := d.partition(topicPartition{topic, n})
+	if err == nil {
+		var l *Log
+		if l, err = p.open(); err == nil {
+			return l, nil
+		}
+	}
+	return nil, fmt.Errorf("partition %s-%d: %w", topic, n, err)
+}
+
+func (d *Dir) partition(tp topicPartition) (*partition, error) {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	if d.mu.closed {
+		return nil, ErrClosed
+	}
+	if p := d.mu.partitions[tp]; p != nil {
+		return p, nil
+	}
+	return nil, ErrNoPartition
+}
+
+// open returns the log, opened if it is not.
+func (p *partition) open() (*Log, error) {
+	if l := p.log.Load(); l != nil && !l.closed.Load() {
+		return l, nil
+	}
+	if err := p.dir.begin(); err != nil {
+		return nil, err
+	}
+	defer p.dir.working.Done()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.gone {
+		return nil, ErrNoPartition
+	}
+	return p.openLocked(p.dir.TopicOptions(p.topic))
+}
+
+func (p *partition) openLocked(opts Options) (*Log, error) {
+	if l := p.log.Load(); l != nil && !l.closed.Load() {
+		return l, nil
+	}
+	if aside := p.setAside.Load(); aside != nil && isDamage(aside.err) && !opts.ReadOnly {
+		return nil, aside.err
+	}
+	p.survey = nil
+	l, err := p.openLog(opts)
+	p.brokerClosed = false // from now on its own state file tells
+	if err != nil {
+		p.put(err)
+		return nil, err
+	}
+	if before, known := highWatermark(p); known && opts.Replicated && !opts.ReadOnly {
+		l.SetHighWatermark(min(before, l.end.Load())) // as a broker finds it in its checkpoint
+	}
+	p.setAside.Store(nil)
+	p.log.Store(l)
+	p.dir.closeExcessFiles(true)
+	p.dir.maintenance.flushMayBeDue(l.settings().FlushInterval)
+	return l, nil
+}
+
+// put sets the partition aside.
+func (p *partition) put(cause error) {
+	before := p.setAside.Swap(&setAside{cause, time.Now()})
+	if before != nil && before.err.Error() == cause.Error() {
+		return // told already
+	}
+	p.dir.logger().Error("partition set aside", "topic", p.topic, "partition", p.partition, "cause", cause)
+	if f := p.dir.opts.Events.SetAside; f != nil {
+		f(p.topic, p.partition, cause)
+	}
+}
+
+// leftAlone reports whether the partition was set aside, and maintenance is not to open it
+// yet.
+func (p *partition) leftAlone(now time.Time) bool {
+	aside := p.setAside.Load()
+	return aside != nil && (isDamage(aside.err) || now.Sub(aside.at) < retryAside)
+}
+
+// isDamage reports whether an open that failed would fail again.
+func isDamage(err error) bool {
+	return errors.Is(err, ErrCorrupt) || errors.Is(err, ErrNotALog)
+}
+
+// CreateOptions are choices for CreatePartition. nil means none.
+type CreateOptions struct {
+	// TopicID is written to partition.metadata, if it is not zero. A broker in KRaft
+	// mode wants one, the same in all partitions of a topic.
+	TopicID [16]byte
+}
+
+// CreatePartition makes a new, empty partition and opens it. ErrPartitionExists says
+// that there is one. When it returns the partition is on disk.
+func (d *Dir) CreatePartition(topic string, n int32, opts *CreateOptions) (*Log, error) {
+	l, err := d.create(topicPartition{topic, n}, opts)
+	if err != nil {
+		return nil, fmt.Errorf("create partition %s-%d: %w", topic, n, err)
+	}
+	return l, nil
+}
+
+func (d *Dir) create(tp topicPartition, opts *CreateOptions) (*Log, error) {
+	if _, err := (layout.Dir{Topic: tp.topic, Partition: tp.partition}).Name(); err != nil {
+		return nil, err
+	}
+	if d.opts.ReadOnly {
+		return nil, ErrReadOnly
+	}
+	if layout.ReservedDir(tp.String()) {
+		return nil, fmt.Errorf("%w: the name is Kafka's own", ErrPartitionExists)
+	}
+	if err := d.begin(); err != nil {
+		return nil, err
+	}
+	defer d.working.Done()
+	p := d.newPartition(tp)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if err := d.add(p); err != nil {
+		return nil, err
+	}
+	l, err := p.createLocked(opts)
+	if err == nil {
+		return l, nil
+	}
+	if _, serr := d.opts.FS.Stat(p.path); errors.Is(serr, fs.ErrNotExist) || errors.Is(err, ErrPartitionExists) {
+		p.gone = true
+		d.drop(p)
+	} else {
+		p.put(err) // a part of it is there: Partition may still make it whole
+	}
+	return nil, err
+}
+
+// add makes p known, so that nobody else creates it.
+func (d *Dir) add(p *partition) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.mu.partitions[p.topicPartition] != nil {
+		return ErrPartitionExists
+	}
+	d.mu.partitions[p.topicPartition] = p
+	d.mu.sorted = nil
+	return nil
+}
+
+func (d *Dir) drop(p *partition) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	delete(d.mu.partitions, p.topicPartition)
+	d.mu.sorted = nil
+}
+
+func (p *partition) createLocked(opts *CreateOptions) (*Log, error) {
+	fsys := p.dir.opts.FS
+	if _, err := fsys.Stat(p.path); err == nil {
+		return nil, fmt.Errorf("%w: directory %s", ErrPartitionExists, p.path)
+	} else if !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	// What a checkpoint still says of an earlier partition of that name would be
+	// taken for this one's, after a crash.
+	if err := p.dir.forget(p.topicPartition); err != nil {
+		return nil, err
+	}
+	if err := p.beginIncarnation(opts); err != nil {
+		return nil, err
+	}
+	err := vfs.MakeDirectory(fsys, p.path)
+	if err == nil && opts != nil && opts.TopicID != [16]byte{} {
+		m := checkpoint.PartitionMetadata{TopicID: opts.TopicID}
+		err = checkpoint.WritePartitionMetadata(fsys, filepath.Join(p.path, layout.PartitionMetadataName), m)
+	}
+	var l *Log
+	if err == nil {
+		l, err = p.openLog(p.dir.TopicOptions(p.topic))
+	}
+	if err != nil {
+		return nil, errors.Join(err, vfs.RemoveTree(fsys, p.path))
+	}
+	p.log.Store(l)
+	p.dir.closeExcessFiles(true)
+	p.dir.maintenance.flushMayBeDue(l.settings().FlushInterval)
+	return l, nil
+}
+
+// DeletePartition deletes a partition, as Kafka does: its log is closed and its
+// directory renamed, and maintenance removes it after the file.delete.delay.ms of the
+// directory's default settings. A partition that was set aside can be deleted too.
+// The offsets that groups have committed to it in this directory are removed.
+func (d *Dir) DeletePartition(topic string, n int32) error {
+	p, err := d.partition(topicPartition{topic, n})
+	if err == nil {
+		err = p.delete()
+	}
+	if err != nil {
+		return fmt.Errorf("delete partition %s-%d: %w", topic, n, err)
+	}
+	return nil
+}
+
+func (p *partition) delete() error {
+	d := p.dir
+	if d.opts.ReadOnly {
+		return ErrReadOnly
+	}
+	if err := d.begin(); err != nil {
+		return err
+	}
+	defer d.working.Done()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.gone {
+		return ErrNoPartition
+	}
+	if l := p.log.Load(); l != nil {
+		l.close() // what it could not write is about to go
+	}
+	var id [16]byte
+	rand.Read(id[:])
+	name, err := layout.Dir{Topic: p.topic, Partition: p.partition, State: layout.Deleted, ID: hex.EncodeToString(id[:])}.Name()
+	if err != nil {
+		return err
+	}
+	undo, err := p.noteDeletion()
+	if err != nil {
+		return err
+	}
+	if err := d.opts.FS.Rename(p.path, d.file(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		undo()
+		return err
+	}
+	p.gone = true
+	err = d.opts.FS.SyncDir(d.path)
+	d.report(forgetOffsets, d.deletions.Deleted(p.key()))
+	d.drop(p)
+	d.mu.Lock()
+	d.mu.doubtful = d.mu.doubtful || err != nil
+	d.mu.others = append(d.mu.others, PartitionInfo{Topic: p.topic, Partition: p.partition, Name: name, State: PartitionDeleted})
+	d.mu.Unlock()
+	d.removeDirLater(d.opts.Log.FileDeleteDelay, d.file(name))
+	// Kafka rewrites the checkpoints now too.
+	return errors.Join(err, d.forget(p.topicPartition))
+}

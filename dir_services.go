@@ -1,0 +1,104 @@
+package seglog
+
+import (
+	"fmt"
+	"io"
+	"time"
+)
+
+// openLog opens the partition's log, with the partition as its dirServices.
+func (p *partition) openLog(opts Options) (*Log, error) {
+	l := newLog(p.path, opts)
+	l.owner, l.files.Host = p, p
+	l.opened.all, l.places = &p.dir.open, p.dir.places
+	l.live = &p.dir.config(p.topic).live
+	return l.open()
+}
+
+func (p *partition) LogDirectory() string            { return p.dir.path }
+func (p *partition) DirectoryLock() io.Closer        { return p.dir.lock }
+func (p *partition) BrokerClosed() bool              { return p.brokerClosed }
+func (p *partition) closeExcessFiles(wait bool) bool { return p.dir.closeExcessFiles(wait) }
+func (p *partition) freeSpace() bool                 { return p.dir.freeSpace() }
+
+func (p *partition) removeLater(delay time.Duration, paths ...string) {
+	p.dir.removeLater(delay, paths...)
+}
+
+func (p *partition) compacted() {
+	_ = p.dir.report("cleaner checkpoint", p.dir.writeCleaned())
+}
+
+func (p *partition) reportFailure(what string, err error) {
+	_ = p.dir.report(what, fmt.Errorf("partition %s: %w", p.topicPartition, err))
+}
+
+func (p *partition) reportLate(t Transaction) {
+	if f := p.dir.opts.Events.LateTransaction; f != nil {
+		f(p.topic, p.partition, t)
+	}
+}
+
+// closeLog is Close of a log by its user. The next Partition opens it again.
+func (p *partition) closeLog(l *Log) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return l.close()
+}
+
+// closeExcessFiles closes segments of logs that were not used for longest, if too many are
+// open, and reports whether it should be called again with wait. Then it syncs logs to
+// close them, and waits for another who is at it if there are far too many: no segment
+// is acquired, and no lock of a log held, since whoever syncs may wait for either. Without
+// wait it waits for nobody.
+//
+// What was used is known by a bit for each segment that reading sets and closeExcessFiles
+// clears, as a clock's hand does in a page cache: reading takes no lock for it.
+func (d *Dir) closeExcessFiles(wait bool) (tooMany bool) {
+	limit := int64(d.opts.MaxOpenSegments)
+	open := d.open.Load()
+	if open <= limit {
+		return false
+	}
+	if open > limit+limit/8 && wait {
+		d.reclaiming.Lock()
+	} else if !d.reclaiming.TryLock() {
+		return open > limit+limit/8
+	}
+	defer d.reclaiming.Unlock()
+	d.reclaimLocked(limit-limit/8, wait)
+	return d.open.Load() > limit
+}
+
+// reclaimLocked closes until no more than target are open. The first round over the
+// logs closes what was not used since the last time, the second what is not in use, the
+// third, if there may be one, syncs what is not synced to close that.
+func (d *Dir) reclaimLocked(target int64, flush bool) {
+	all := d.all()
+	rounds := 2
+	if flush {
+		rounds = 3
+	}
+	for round := range rounds {
+		for range all {
+			if d.open.Load() <= target {
+				return
+			}
+			d.hand = (d.hand + 1) % len(all)
+			if l := all[d.hand].log.Load(); l != nil && l.opened.Load() > 0 {
+				l.park(round == 2)
+			}
+		}
+	}
+}
+
+// freeSpace removes at once what nobody can read any more, whatever the delay and the rate of
+// removals say. It reports whether there was anything.
+func (d *Dir) freeSpace() (some bool) {
+	for _, p := range d.all() {
+		if l := p.log.Load(); l != nil {
+			some = l.removeUnreadable() || some
+		}
+	}
+	return d.removeAllNow() || some
+}

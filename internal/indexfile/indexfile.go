@@ -1,0 +1,110 @@
+// Package indexfile reads the entries of an index as they are in the file, without mapping it.
+package indexfile
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+
+	"github.com/seglog/seglog/internal/vfs"
+)
+
+// Sizes of index entries. These values are written to disk and never change.
+const (
+	OffsetEntrySize = 8
+	TimeEntrySize   = 12
+)
+
+// Reader reads the entries of an index one after the other. It does not map
+// the file and does not share the code that look-ups use: the check of an index
+// must neither die with a writer's truncation nor repeat what it is to find. The
+// number of entries is fixed when it is opened.
+type Reader struct {
+	File    vfs.File // nil: there is none
+	Name    string
+	Size    int   // of an entry
+	Length  int64 // of the file
+	Count   int64 // of entries, without padding
+	Padding int64 // of zero entries at the end
+
+	buf   []byte
+	first int64 // number of the entry at buf[0]
+}
+
+// Open opens the file if it is there. Zeros at its end are padding if padded is
+// set; a lone entry of zeros is an entry, see package mapped.
+func (e *Reader) Open(fsys vfs.FS, path, name string, size int, padded bool) error {
+	f, err := fsys.OpenFile(path, os.O_RDONLY, 0)
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, vfs.ErrNotRegular) { // the directory listing tells of it
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	info, err := f.Stat()
+	if err == nil && !info.Mode().IsRegular() {
+		return f.Close() // likewise
+	}
+	if err != nil {
+		return errors.Join(err, f.Close())
+	}
+	*e = Reader{File: f, Name: name, Size: size, Length: info.Size(), Count: info.Size() / int64(size)}
+	if !padded || e.Count < 2 {
+		return nil
+	}
+	slots := e.Count
+	if e.Count, err = e.used(); err != nil {
+		return errors.Join(err, e.Close())
+	}
+	e.Padding = slots - e.Count
+	return nil
+}
+
+const EntryChunk = 24 << 10 // a multiple of every entry size but txnindex's
+
+// used returns how many entries there are up to the last that is not zero.
+func (e *Reader) used() (int64, error) {
+	buf := make([]byte, EntryChunk)
+	for end := e.Count * int64(e.Size); end > 0; end -= int64(len(buf)) {
+		buf = buf[:min(int64(len(buf)), end)]
+		n, err := vfs.ReadFull(e.File, buf, end-int64(len(buf)))
+		if err != nil && !IsEOF(err) {
+			return 0, err
+		}
+		clear(buf[n:]) // a writer cut the padding off meanwhile
+		for i := len(buf) - 1; i >= 0; i-- {
+			if buf[i] != 0 {
+				return (end-int64(len(buf))+int64(i))/int64(e.Size) + 1, nil
+			}
+		}
+	}
+	return 0, nil
+}
+
+// At returns the bytes of entry i, valid until the next call.
+func (e *Reader) At(i int64) ([]byte, error) {
+	off := (i - e.first) * int64(e.Size)
+	if off < 0 || off+int64(e.Size) > int64(len(e.buf)) {
+		if e.buf == nil {
+			e.buf = make([]byte, EntryChunk/e.Size*e.Size)
+		}
+		left := (e.Count - i) * int64(e.Size)
+		e.buf = e.buf[:min(int64(cap(e.buf)), left)]
+		if _, err := vfs.ReadFull(e.File, e.buf, i*int64(e.Size)); err != nil {
+			return nil, fmt.Errorf("read %s: %w", e.Name, err)
+		}
+		e.first, off = i, 0
+	}
+	return e.buf[off : off+int64(e.Size)], nil
+}
+
+func (e *Reader) Close() error {
+	if e.File == nil {
+		return nil
+	}
+	return e.File.Close()
+}
+
+func IsEOF(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) }

@@ -1,0 +1,109 @@
+// Package logfiles looks after the directory of one log: who has locked it, what its state
+// files say, and what a crash has left in it. Opening, verify and repair share it.
+package logfiles
+
+import (
+	"errors"
+	"io"
+	"io/fs"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+
+	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/segment"
+)
+
+// Dir is the directory of one log. Once the log is open, only its State may change.
+type Dir struct {
+	FS       vfs.FS
+	Path     string
+	readOnly bool
+	Host     Host // nil for a log that was opened alone
+	// SegmentOptions returns the options that its segments are opened with.
+	SegmentOptions func() segment.Options
+	Findings       Findings
+
+	// State is what the state files hold. Its lock is the last in lock order.
+	State struct {
+		sync.Mutex
+		checkpoint.State
+		files checkpoint.StateFiles
+		// AllowFullDisk is set while the log is opened: a disk without room for a change
+		// does not keep it shut. The files are then behind what is in memory, which
+		// is owed to them before anything else is written. DeferWrite is set while a log is
+		// opened that nobody else had meanwhile: what its files say is not written again,
+		// and that it is open now is owed, too.
+		AllowFullDisk, DeferWrite bool
+		Pending                   atomic.Bool
+	}
+
+	HadLockFile bool // a seglog had the directory open before
+	HasOwnState bool // a state file is ours and whole
+	// noBrokerSince: in a log directory, and no broker had it since a seglog has.
+	noBrokerSince bool
+	// WroteLast: the state file is ours, and no broker can have written to the log since.
+	WroteLast bool
+	// GapsBelow: somebody has synced what lies below it, us, or a broker in whose log
+	// directory it is. There offsets that are missing between segments were compacted
+	// away, and are not what a crash has taken. It is not below the recovery point,
+	// for which the one who has seen less counts.
+	GapsBelow int64
+
+	locks          []io.Closer
+	own            io.Closer   // the one of them that is for this directory alone; nil in a Dir
+	dirInfo        fs.FileInfo // of the directory, in a Dir
+	logDirectories []string    // the log directories it lies in, locked by it: not that of its Dir
+	markerRemoved  bool        // the one around its path was marked as cleanly shut down
+	Listed         *dirEntries // while the log is opened, and the directory is as it was
+}
+
+// Host is the open log directory that owns a log.
+type Host interface {
+	// LogDirectory is its path, and DirectoryLock the lock that it holds for all its logs.
+	LogDirectory() string
+	DirectoryLock() io.Closer
+	// CheckpointState is what its checkpoints say of the log.
+	CheckpointState() checkpoint.State
+	// BrokerClosed reports whether the last writer shut it down cleanly.
+	BrokerClosed() bool
+}
+
+// Findings are what opening found among the files, and did to them. The fields are
+// those of seglog.Recovery.
+type Findings struct {
+	StateLost                  bool
+	Missing                    []segment.OffsetRange
+	Split                      []int64
+	Removed, Swapped, SetAside []string
+}
+
+// Kafka's defaults for the indexes of a segment.
+const (
+	DefaultIndexBytes         = 10 << 20
+	DefaultIndexIntervalBytes = 4096
+)
+
+// New returns the directory at path. It reads and changes nothing.
+func New(fsys vfs.FS, path string, readOnly bool) *Dir {
+	d := &Dir{FS: fsys, Path: path, readOnly: readOnly}
+	d.State.files = checkpoint.StateFiles{FS: fsys, Dir: path}
+	d.SegmentOptions = func() segment.Options { return segment.Options{FS: fsys, ReadOnly: readOnly} }
+	return d
+}
+
+// CopyKnowledge takes over what other has read of the same directory, but not its locks.
+func (d *Dir) CopyKnowledge(other *Dir) {
+	d.Host, d.Listed, d.State.State = other.Host, other.Listed, other.State.State
+	d.HasOwnState, d.noBrokerSince, d.WroteLast, d.GapsBelow = other.HasOwnState, other.noBrokerSince, other.WroteLast, other.GapsBelow
+}
+
+// has reports whether the directory has a file.
+func (d *Dir) has(name string) (bool, error) {
+	_, err := d.FS.Stat(filepath.Join(d.Path, name))
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	return err == nil, err
+}

@@ -1,0 +1,367 @@
+package logfiles
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/segment"
+)
+
+// Segments is what a partition directory holds, after leftovers of a crash
+// were judged.
+type Segments struct {
+	Bases   []int64 // of the segments, ascending
+	Suffix  map[int64]string
+	Orphans []layout.File // index files whose log is gone, without a sign of why
+	Begun   int64         // what WithoutBegun has left out of bases, or 0
+}
+
+// WithoutBegun leaves out the last segment if a roll has made its files and then failed; see
+// DropLeftovers. Where nobody can tell it stays.
+func (d Segments) WithoutBegun(fsys vfs.FS, path string) Segments {
+	n := len(d.Bases)
+	if n < 2 {
+		return d
+	}
+	files := New(fsys, path, true)
+	state, err := files.State.files.Read()
+	if err != nil {
+		state.Clean = nil
+	}
+	var last []*segment.Segment
+	for _, base := range d.Bases[n-2:] {
+		o := files.SegmentOptions()
+		o.Suffix = d.Suffix[base]
+		last = append(last, segment.Open(path, base, o))
+	}
+	if left, err := files.DropLeftovers(last, state.Clean); err == nil && len(left) == 1 {
+		d.Begun, d.Bases = d.Bases[n-1], d.Bases[:n-1]
+	}
+	return d
+}
+
+// neighbours returns the bases of the segments below and above an offset that is none.
+func (d *Segments) neighbours(offset int64) (below, above int64, between bool) {
+	i, _ := slices.BinarySearch(d.Bases, offset)
+	if i == 0 || i == len(d.Bases) {
+		return 0, 0, false
+	}
+	return d.Bases[i-1], d.Bases[i], true
+}
+
+// Verdict is what to do with the files of a directory. Kafka's LogLoader.java
+// decides the same way: leftovers are judged as a set, never file by file.
+type Verdict struct {
+	Remove []layout.File // leftovers, and what a swap replaces
+	rename []layout.File // swap files that count
+	keep   []layout.File // live files that stay
+}
+
+// decide judges a listing. covered tells the offsets [from, to) that the given
+// swap logs hold.
+//
+// A .cleaned file is never complete, and its presence means that the renames
+// from .cleaned to .swap, done from the last segment down, had not ended: then a
+// .swap at or above it belongs to the same unfinished round. Otherwise the .swap
+// files are the round's whole outcome and replace what they cover.
+func decide(found Listing, covered func(swap []layout.File) (from, to int64, err error)) (Verdict, error) {
+	var v Verdict
+	v.Remove = append(v.Remove, found.deleted...)
+	v.Remove = append(v.Remove, found.Cleaned...)
+	v.Remove = append(v.Remove, found.temp...)
+	unfinished := int64(-1)
+	for _, f := range found.Cleaned {
+		if unfinished < 0 || f.Base < unfinished {
+			unfinished = f.Base
+		}
+	}
+	for _, f := range found.Swap {
+		if unfinished >= 0 && f.Base >= unfinished {
+			v.Remove = append(v.Remove, f)
+		} else {
+			v.rename = append(v.rename, f)
+		}
+	}
+	var from, to int64
+	if slices.ContainsFunc(v.rename, IsLog) {
+		var err error
+		if from, to, err = covered(v.rename); err != nil {
+			return v, err
+		}
+	}
+	if from == to {
+		v.keep = found.Live
+		return v, nil
+	}
+	for _, f := range found.Live {
+		if f.Base >= from && f.Base < to {
+			v.Remove = append(v.Remove, f)
+		} else {
+			v.keep = append(v.keep, f)
+		}
+	}
+	return v, nil
+}
+
+func IsLog(f layout.File) bool { return f.Kind == layout.Log }
+
+// covered is the range of offsets of the swap logs. One without a batch replaces
+// its own base all the same.
+func (d *Dir) covered(swap []layout.File) (from, to int64, err error) {
+	from, to = int64(1<<63-1), 0
+	for _, f := range swap {
+		if !IsLog(f) {
+			continue
+		}
+		o := d.SegmentOptions()
+		o.ReadOnly, o.Suffix = true, layout.SwapSuffix
+		next, err := endOf(segment.Open(d.Path, f.Base, o))
+		if err != nil {
+			return 0, 0, err
+		}
+		from, to = min(from, f.Base), max(to, next, f.Base+1)
+	}
+	return from, to, nil
+}
+
+// endOf is the last offset of a segment + 1, read from its headers.
+func endOf(s *segment.Segment) (int64, error) {
+	defer s.Retire()
+	if err := s.Acquire(); err != nil {
+		return 0, err
+	}
+	defer s.Release()
+	var c segment.Scanner
+	c.Reset(s, 0, s.View().Size)
+	next := s.Base()
+	for {
+		h, err := c.Header()
+		if errors.Is(err, io.EOF) {
+			return next, nil
+		}
+		if err != nil {
+			return 0, err
+		}
+		next = h.LastOffset + 1
+		c.Advance()
+	}
+}
+
+// CleanUpAfterCrash carries the verdict out and returns the segments that remain.
+func (d *Dir) CleanUpAfterCrash() (Segments, error) {
+	v, err := d.Plan()
+	if err != nil {
+		return Segments{}, err
+	}
+	dir := v.Segments()
+	lost, err := d.findMissing(&dir)
+	if err != nil {
+		return Segments{}, err
+	}
+	for _, f := range orphans(v) {
+		if !slices.Contains(lost, f) {
+			v.Remove = append(v.Remove, f)
+		}
+	}
+	// Without the .cleaned files beside it a .swap that does not count would, and
+	// without its .swap a replaced file would: the order must be that on the disk.
+	if len(v.Remove)+len(v.rename) > 0 {
+		d.DropListing()
+		if err := d.RemoveCleanMarker(); err != nil {
+			return Segments{}, err
+		}
+	}
+	if err := d.RemoveFiles(v.Remove, isSwap); err != nil {
+		return Segments{}, err
+	}
+	if err := d.RemoveFiles(v.Remove, func(f layout.File) bool { return !isSwap(f) }); err != nil {
+		return Segments{}, err
+	}
+	return dir, d.putInPlace(v.rename)
+}
+
+func isSwap(f layout.File) bool { return f.State == layout.Swap }
+
+// RemoveFiles durably removes those of files that are meant.
+func (d *Dir) RemoveFiles(files []layout.File, meant func(layout.File) bool) error {
+	removed := len(d.Findings.Removed)
+	for _, f := range files {
+		if !meant(f) {
+			continue
+		}
+		if err := d.FS.Remove(filepath.Join(d.Path, f.Name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		d.Findings.Removed = append(d.Findings.Removed, f.Name)
+	}
+	if len(d.Findings.Removed) == removed {
+		return nil
+	}
+	return d.FS.SyncDir(d.Path)
+}
+
+// ListSegments judges without touching anything: swap files that count are read
+// under the names they have.
+func (d *Dir) ListSegments() (Segments, error) {
+	v, err := d.Plan()
+	if err != nil {
+		return Segments{}, err
+	}
+	dir := v.Segments()
+	_, err = d.findMissing(&dir)
+	return dir, err
+}
+
+// findMissing notes which offsets are gone with a segment of which an index is left,
+// and returns such indexes. What lies below the log start was not lost, nor was what
+// is known to be a gap. It costs nothing unless there is an index without a log.
+func (d *Dir) findMissing(dir *Segments) (lost []layout.File, err error) {
+	d.Findings.Missing = nil
+	for _, f := range dir.Orphans {
+		below, above, between := dir.neighbours(f.Base)
+		if !between || above <= max(d.State.LogStartOffset, d.State.KnownGaps) {
+			continue
+		}
+		o := d.SegmentOptions()
+		o.ReadOnly, o.Suffix, o.Open = true, dir.Suffix[below], nil
+		end, err := endOf(segment.Open(d.Path, below, o))
+		if errors.Is(err, segment.ErrCorrupt) {
+			lost = append(lost, f) // what was in either of them, nobody can tell
+			continue
+		}
+		if err != nil {
+			return nil, fmt.Errorf("judge leftovers: %w", err)
+		}
+		if f.Base < end {
+			continue // the segment below has its offsets: compaction has put them there
+		}
+		lost = append(lost, f)
+		d.NoteMissing(segment.OffsetRange{First: end, Next: above})
+	}
+	return lost, nil
+}
+
+// NoteMissing adds offsets to those that are known to be lost.
+func (d *Dir) NoteMissing(r segment.OffsetRange) {
+	at, found := slices.BinarySearchFunc(d.Findings.Missing, r.First, func(m segment.OffsetRange, first int64) int { return cmp.Compare(m.First, first) })
+	if !found {
+		d.Findings.Missing = slices.Insert(d.Findings.Missing, at, r)
+	}
+}
+
+// Segments lists the segments that are left when the verdict is carried out.
+func (v Verdict) Segments() Segments {
+	d := Segments{Suffix: map[int64]string{}}
+	for _, f := range v.keep {
+		if IsLog(f) {
+			d.Bases = append(d.Bases, f.Base)
+		}
+	}
+	for _, f := range v.rename {
+		if IsLog(f) {
+			d.Bases = append(d.Bases, f.Base)
+			d.Suffix[f.Base] = layout.SwapSuffix
+		}
+	}
+	slices.Sort(d.Bases)
+	// Of a segment that was being removed, the log has the name of one.
+	for _, f := range orphans(v) {
+		if !slices.ContainsFunc(v.Remove, func(gone layout.File) bool { return IsLog(gone) && gone.Base == f.Base }) {
+			d.Orphans = append(d.Orphans, f)
+		}
+	}
+	return d
+}
+
+// orphans are index files whose log is gone.
+func orphans(v Verdict) []layout.File {
+	logs := make(map[int64]bool, len(v.keep)/3) // of three files one is a log
+	for _, files := range [][]layout.File{v.keep, v.rename} {
+		for _, f := range files {
+			if IsLog(f) {
+				logs[f.Base] = true
+			}
+		}
+	}
+	var gone []layout.File
+	for _, f := range v.keep {
+		switch f.Kind {
+		case layout.OffsetIndex, layout.TimeIndex, layout.TxnIndex:
+			if !logs[f.Base] {
+				gone = append(gone, f)
+			}
+		}
+	}
+	return gone
+}
+
+// Plan lists the files and decides which of them count. It changes nothing.
+func (d *Dir) Plan() (Verdict, error) {
+	found, err := d.List()
+	if err != nil {
+		return Verdict{}, err
+	}
+	v, err := decide(found, d.covered)
+	if err != nil {
+		return Verdict{}, fmt.Errorf("judge leftovers: %w", err)
+	}
+	return v, nil
+}
+
+// PlanDespiteDamage is Plan for a log that may be damaged: a swap log that cannot be read to
+// its end counts as a leftover, and replaces nothing.
+func (d *Dir) PlanDespiteDamage() (Verdict, error) {
+	found, err := d.List()
+	if err != nil {
+		return Verdict{}, err
+	}
+	v, err := decide(found, d.covered)
+	if err != nil {
+		return Verdict{keep: found.Live, Remove: append(v.Remove, v.rename...)}, nil
+	}
+	return v, nil
+}
+
+// DropLeftovers leaves out empty segments at the end that begin below the end of
+// the one before: a roll made their files and then failed, and the log went on
+// where it was. clean is the mark of its last close, or nil.
+func (d *Dir) DropLeftovers(segments []*segment.Segment, clean *checkpoint.CleanMark) ([]*segment.Segment, error) {
+	for len(segments) > 1 {
+		last := segments[len(segments)-1]
+		if size, err := last.Size(); err != nil || size > 0 {
+			return segments, err
+		}
+		if clean != nil && clean.Segment == last.Base() {
+			return segments, nil // the log was closed with it: something is wrong with the one before
+		}
+		before := segments[len(segments)-2]
+		o := d.SegmentOptions()
+		o.ReadOnly, o.Open, o.Suffix = true, nil, strings.TrimPrefix(before.Name(), layout.LogName(before.Base()))
+		before = segment.Open(d.Path, before.Base(), o)
+		_, err := before.BoundTail(0)
+		if err := errors.Join(err, before.Retire()); err != nil {
+			return nil, err
+		}
+		if before.NextOffset() <= last.Base() {
+			return segments, nil
+		}
+		segments = segments[:len(segments)-1]
+		if d.readOnly {
+			continue
+		}
+		if err := last.Remove(); err != nil {
+			return nil, err
+		}
+		d.Findings.Removed = append(d.Findings.Removed, last.Name())
+	}
+	return segments, nil
+}

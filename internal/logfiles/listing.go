@@ -1,0 +1,96 @@
+package logfiles
+
+import (
+	"fmt"
+	"io/fs"
+	"path/filepath"
+
+	"github.com/seglog/seglog/fault"
+	"github.com/seglog/seglog/internal/layout"
+)
+
+// Listing is the files of a partition directory that are ours, by state.
+type Listing struct {
+	Live, deleted, Cleaned, Swap, temp []layout.File
+}
+
+// dirEntries are those of a log's directory, and which of them are ours once that has been
+// asked for.
+type dirEntries struct {
+	All  []fs.DirEntry
+	ours *Listing
+}
+
+// CacheListing reads the directory once for all calls up to DropListing. With thousands of
+// segments each reading takes milliseconds.
+func (d *Dir) CacheListing() error {
+	entries, err := d.FS.ReadDir(d.Path)
+	if err == nil {
+		d.Listed = &dirEntries{All: entries}
+	}
+	return err
+}
+
+// DropListing comes before a change to the directory.
+func (d *Dir) DropListing() { d.Listed = nil }
+
+// List must not have what it returns changed.
+func (d *Dir) List() (Listing, error) {
+	if d.Listed == nil {
+		entries, err := d.FS.ReadDir(d.Path)
+		return d.listOf(entries), err
+	}
+	if d.Listed.ours == nil {
+		found := d.listOf(d.Listed.All)
+		d.Listed.ours = &found
+	}
+	return *d.Listed.ours, nil
+}
+
+func (d *Dir) listOf(entries []fs.DirEntry) (found Listing) {
+	for _, e := range entries {
+		f, ok := layout.ParseFile(e.Name())
+		if !ok || !d.IsFile(e) {
+			continue // not ours: never read, moved or deleted
+		}
+		switch f.State {
+		case layout.Live:
+			if f.Kind.Segment() {
+				found.Live = append(found.Live, f)
+			}
+		case layout.Deleted:
+			found.deleted = append(found.deleted, f)
+		case layout.Cleaned:
+			found.Cleaned = append(found.Cleaned, f)
+		case layout.Swap:
+			found.Swap = append(found.Swap, f)
+		case layout.Temp:
+			found.temp = append(found.temp, f)
+		}
+	}
+	return found
+}
+
+// IsFile reports whether an entry is a file, or a link to one: an operator may
+// have moved a segment to another disk.
+func (d *Dir) IsFile(e fs.DirEntry) bool {
+	if e.Type()&fs.ModeSymlink == 0 {
+		return e.Type().IsRegular()
+	}
+	fi, err := d.FS.Stat(filepath.Join(d.Path, e.Name()))
+	return err == nil && fi.Mode().IsRegular()
+}
+
+// NotALog is the error of a directory without segments. If it holds partitions
+// it says so, since that is the likely mistake.
+func NotALog(entries []fs.DirEntry) error {
+	for _, e := range entries {
+		if _, err := layout.ParseDir(e.Name()); e.IsDir() && err == nil && !layout.ReservedDir(e.Name()) {
+			return fmt.Errorf("%w: it holds directories of logs, such as %s", fault.ErrNotALog, e.Name())
+		}
+		if f, ok := layout.ParseFile(e.Name()); ok && f.Kind.Segment() {
+			return fmt.Errorf("%w: it holds %s and no .log file", fault.ErrNotALog, f.Name)
+		}
+	}
+	return fault.ErrNotALog
+}

@@ -1,0 +1,16 @@
+package producerstate
+
+import (
+	"github.com/seglog/seglog/record"
+)
+
+// EndMarker returns the end marker in a control batch, if it has one: compaction
+// may have left the batch empty.
+func EndMarker(b record.Batch, it *record.Iterator) (m record.EndTxnMarker, offset int64, ok bool) {
+	if it.Reset(b) != nil || !it.Next() {
+		return m, 0, false
+	}
+	r := it.Record()
+	m, err := record.ParseEndTxnMarker(r.Key, r.Value)
+	return m, r.Offset, err == nil
+}

@@ -1,0 +1,57 @@
+package segmentset
+
+import (
+	"math"
+	"slices"
+	"testing"
+
+	"github.com/seglog/seglog/segment"
+	"github.com/stretchr/testify/require"
+	"pgregory.net/rapid"
+)
+
+// A set that has grown roll by roll answers as a plain slice of its segments does, and those
+// that it was made from stay what they were.
+func TestASetOfSegmentsAnswersAsASliceDoes(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		next := rapid.Int64Range(0, 10).Draw(t, "first")
+		another := func() *segment.Segment {
+			s := segment.Open("", next, segment.Options{})
+			next += rapid.Int64Range(1, 3).Draw(t, "offsets")
+			return s
+		}
+		all := []*segment.Segment{another()}
+		for range rapid.IntRange(0, 3).Draw(t, "more") {
+			all = append(all, another())
+		}
+		set := New(all)
+		for range rapid.IntRange(0, 2*maxNewest+5).Draw(t, "rolls") {
+			before, n := set, len(all)
+			all = append(all, another())
+			set = before.With(all[n])
+			require.Equal(t, n, before.Len())
+			require.Same(t, all[n-1], before.Active)
+		}
+		require.Equal(t, len(all), set.Len())
+		require.Same(t, all[len(all)-1], set.Active)
+		require.Same(t, all[0], set.First())
+		require.True(t, slices.Equal(all, set.Slice()))
+
+		for _, offset := range []int64{math.MinInt64, rapid.Int64Range(0, next).Draw(t, "offset"), math.MaxInt64} {
+			at := len(all) - 1
+			for at >= 0 && all[at].Base() > offset {
+				at--
+			}
+			var floor, after *segment.Segment
+			if at >= 0 {
+				floor = all[at]
+			}
+			if at+1 < len(all) {
+				after = all[at+1]
+			}
+			require.Same(t, floor, set.Floor(offset))
+			require.Same(t, after, set.After(offset))
+			require.True(t, slices.Equal(all[max(at, 0):], slices.Collect(set.From(offset))))
+		}
+	})
+}

@@ -1,0 +1,67 @@
+package vfs
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+)
+
+// MakeDirectory makes the directory and, durably, its name and those of the
+// directories above that had to be made for it.
+func MakeDirectory(fsys FS, path string) error {
+	var made []string // whose parents must be synced
+	for dir := filepath.Clean(path); ; dir = filepath.Dir(dir) {
+		_, err := fsys.Stat(dir)
+		if err == nil || dir == filepath.Dir(dir) {
+			break
+		}
+		if !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		made = append(made, dir)
+	}
+	if err := fsys.MkdirAll(path, 0o755); err != nil {
+		return err
+	}
+	for _, dir := range made {
+		if err := fsys.SyncDir(filepath.Dir(dir)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func MakeEmpty(fsys FS, path string) error {
+	f, err := fsys.OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o644)
+	if err != nil {
+		return err
+	}
+	return f.Close()
+}
+
+// RemoveTree removes a directory and what is in it.
+func RemoveTree(fsys FS, path string) error {
+	entries, err := fsys.ReadDir(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	for _, e := range entries {
+		inner := filepath.Join(path, e.Name())
+		if e.IsDir() {
+			err = RemoveTree(fsys, inner)
+		} else {
+			err = fsys.Remove(inner)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if err := fsys.Remove(path); err != nil {
+		return err
+	}
+	return fsys.SyncDir(filepath.Dir(path))
+}

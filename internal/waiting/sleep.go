@@ -1,0 +1,21 @@
+package waiting
+
+import (
+	"context"
+	"time"
+)
+
+// Sleep waits for a time, or until ctx ends: then it returns the cause.
+func Sleep(ctx context.Context, wait time.Duration) error {
+	if wait <= 0 {
+		return context.Cause(ctx)
+	}
+	timer := time.NewTimer(wait)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}

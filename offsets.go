@@ -1,0 +1,140 @@
+package seglog
+
+import (
+	"math"
+	"slices"
+)
+
+// Offsets are the bounds of a log at one moment.
+type Offsets struct {
+	// Start is the log start offset, the first that can be read. It may lie
+	// inside a segment, even inside a batch.
+	Start int64
+	// Durable: every record below it is on disk. A read-only log does not know what its
+	// writer has synced, and has its end here.
+	Durable int64
+	// End is the log end offset, the one the next record gets.
+	End int64
+}
+
+// Offsets returns the bounds of the log. Taken one after the other, they are
+// consistent in that Start <= Durable <= End.
+func (l *Log) Offsets() Offsets {
+	// End is read last and start first: both grow in between, if anything.
+	start := l.start.Load()
+	durable := l.durable.Load()
+	end := l.end.Load()
+	start = min(start, end)
+	// What lies below the start is gone, on disk or not.
+	return Offsets{Start: start, Durable: max(start, min(durable, end)), End: end}
+}
+
+// HighWatermark is the offset below which records are on enough replicas to be
+// kept. It is the log end, unless Options.Replicated is set.
+func (l *Log) HighWatermark() int64 {
+	if !l.opts.Replicated {
+		return l.end.Load()
+	}
+	return min(l.watermark.Load(), l.end.Load())
+}
+
+// truncations is the lowest offset that was taken away in each generation, for
+// iterations that were elsewhere meanwhile. Generations and offsets rise: a cut
+// further down makes those before it above it of no interest. Never changed once
+// published.
+type truncations []truncation
+
+type truncation struct{ generation, offset int64 }
+
+// maxTruncations bounds the memory of truncations. Beyond it the oldest two are
+// one: an iteration that missed so many may be told that it was truncated though
+// it was not.
+const maxTruncations = 64
+
+func (t truncations) with(generation, offset int64) truncations {
+	n := len(t)
+	for n > 0 && t[n-1].offset >= offset {
+		n--
+	}
+	next := append(slices.Clone(t[:n]), truncation{generation, offset})
+	if len(next) > maxTruncations {
+		next[1].offset = next[0].offset
+		next = next[1:]
+	}
+	return next
+}
+
+// since is the lowest offset that was taken away after the given generation.
+func (t truncations) since(generation int64) int64 {
+	for _, c := range t {
+		if c.generation > generation {
+			return c.offset
+		}
+	}
+	return math.MaxInt64
+}
+
+// nextGeneration tells iterations that all from lowest on is gone. append is held.
+func (l *Log) nextGeneration(lowest int64) {
+	var t truncations
+	if p := l.cuts.Load(); p != nil {
+		t = *p
+	}
+	t = t.with(l.generation.Load()+1, lowest)
+	l.cuts.Store(&t) // before the generation that it explains
+	l.generation.Add(1)
+}
+
+// truncatedSince is the lowest offset that was taken away after the given generation.
+func (l *Log) truncatedSince(generation int64) int64 {
+	if p := l.cuts.Load(); p != nil {
+		return p.since(generation)
+	}
+	return math.MaxInt64
+}
+
+// readLimit is what limits a reader besides the log end.
+type readLimit struct {
+	isolation Isolation
+	durable   bool
+}
+
+// limit is the offset at which reading ends.
+func (l *Log) limit(b readLimit) int64 {
+	end := int64(math.MaxInt64)
+	if b.durable {
+		end = l.durable.Load()
+	}
+	switch b.isolation {
+	case ReadCommitted:
+		return min(end, l.lastStable())
+	case ReadLogEnd:
+		return min(end, l.end.Load())
+	}
+	return min(end, l.HighWatermark())
+}
+
+func (l *Log) lastStable() int64 {
+	// In this order: the first unstable offset is published before the records that
+	// it is about, so that of what lies below this high watermark it tells all.
+	watermark := l.HighWatermark()
+	return min(watermark, max(l.unstable.Load(), l.start.Load()))
+}
+
+// check refuses offsets outside [start, end], and reading a closed log.
+func (l *Log) check(offset int64) error {
+	if l.closed.Load() {
+		return ErrClosed
+	}
+	if at := l.Offsets(); offset < at.Start || offset > at.End {
+		return &OffsetError{Offset: offset, Start: at.Start, End: at.End}
+	}
+	return nil
+}
+
+func (l *Log) orStart(offset int64) int64 {
+	if offset == FromStart {
+		return l.Offsets().Start
+	}
+	return offset
+}

@@ -1,0 +1,261 @@
+package seglog
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+
+	"github.com/seglog/seglog/internal/logfiles"
+	"github.com/seglog/seglog/internal/segmentset"
+	"github.com/seglog/seglog/segment"
+)
+
+// Refresh looks again for what another process has appended, rolled, removed
+// or truncated, in a log that was opened with Options.ReadOnly. Iterations that
+// follow go on.
+//
+// That it was truncated is told by its end, if that is lower than before, or by a leader
+// epoch that has begun below, as in a log that others replicate. If as much was appended
+// again in the same epoch before Refresh was called nothing tells, and an iteration beyond
+// the cut goes on where it was.
+func (l *Log) Refresh() error {
+	if !l.opts.ReadOnly {
+		return fmt.Errorf("refresh: %w", &OptionError{Field: "ReadOnly", Value: "false", Want: "true"})
+	}
+	l.maintain.Lock()
+	defer l.maintain.Unlock()
+	if l.closed.Load() {
+		return fmt.Errorf("refresh: %w", ErrClosed)
+	}
+	if err := l.refresh(); err != nil {
+		return fmt.Errorf("refresh %s: %w", l.files.Path, err)
+	}
+	return nil
+}
+
+func (l *Log) refresh() error {
+	before := l.end.Load()
+	old := l.set.Load()
+	fresh, err := l.openAnew()
+	if err != nil {
+		return err
+	}
+	l.append.Lock()
+	defer l.append.Unlock()
+	if l.append.producers != nil && fresh.append.producers == nil { // someone has just asked
+		if err := fresh.knowProducersLocked(); err != nil {
+			return errors.Join(err, fresh.retireAll())
+		}
+	}
+	cut := l.cutBefore(fresh)
+	l.append.producers, l.append.epoch, l.epochs = fresh.append.producers, fresh.append.epoch, fresh.epochs
+	l.recovery, l.wasClosed = fresh.recovery, fresh.wasClosed
+	l.files.HasOwnState = fresh.files.HasOwnState
+	l.files.State.Lock()
+	l.files.State.State = fresh.files.State.State
+	l.files.State.Unlock()
+	l.set.Store(fresh.set.Load())
+	l.start.Store(fresh.start.Load())
+	l.unstable.Store(fresh.unstable.Load()) // before the end, as with an append
+	l.watermark.Store(fresh.watermark.Load())
+	l.end.Store(fresh.end.Load())
+	l.durable.Store(fresh.durable.Load())
+	if cut < before {
+		l.nextGeneration(cut)
+	}
+	l.arrivals.announce()
+	var errs []error
+	for s := range old.Ascending() {
+		errs = append(errs, s.Retire())
+	}
+	return errors.Join(errs...)
+}
+
+// cutBefore is the offset to which another process has truncated a read-only log before it
+// was opened anew, as far as can be told: one at or above the end that the log had if it was
+// not. append is held.
+func (l *Log) cutBefore(fresh *Log) int64 {
+	end := fresh.end.Load()
+	if latest, ok := l.epochs.Latest(); ok {
+		if next, ok := fresh.epochs.Next(latest.Epoch); ok { // it begins where the log ended then
+			return min(end, next.StartOffset)
+		}
+	}
+	return end
+}
+
+// openAnew opens a read-only log as it is now.
+func (l *Log) openAnew() (*Log, error) {
+	l.append.Lock()
+	producers := l.append.producers != nil
+	l.append.Unlock()
+	return l.openAgain(producers)
+}
+
+// openAgain opens a read-only log of the same directory, and knows its producers if
+// asked to. A writer in another process may remove and truncate files meanwhile: then
+// it looks anew.
+func (l *Log) openAgain(producers bool) (*Log, error) {
+	for again := maxRefreshes; ; again-- {
+		fresh := newLog(l.files.Path, l.opts)
+		fresh.opened, fresh.places = l.opened, l.places
+		fresh.owner, fresh.files.Host, fresh.live = l.owner, l.owner, l.live
+		err := fresh.openReadOnly()
+		if err == nil && producers {
+			err = fresh.knowProducersLocked()
+		}
+		if err == nil {
+			fresh.addFileFindings()
+			return fresh, nil
+		}
+		err = errors.Join(err, fresh.retireAll())
+		if !errors.Is(err, errGone) || again == 0 {
+			return nil, err
+		}
+	}
+}
+
+// retireAll closes the segments of a log that is given up.
+func (l *Log) retireAll() error {
+	var errs []error
+	if set := l.set.Load(); set != nil {
+		for s := range set.Ascending() {
+			errs = append(errs, s.Retire())
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// openReadOnly opens what is there without changing it.
+func (l *Log) openReadOnly() error {
+	fi, err := l.opts.FS.Stat(l.files.Path)
+	if err != nil {
+		return err
+	}
+	if !fi.IsDir() {
+		return &fs.PathError{Op: "open", Path: l.files.Path, Err: errors.New("not a directory")}
+	}
+	if err := l.files.NoteLockFile(); err != nil {
+		return err
+	}
+	if err := l.files.ReadState(); err != nil {
+		return err
+	}
+	segments, err := l.listedSegments()
+	if err != nil {
+		return asChangedByOthers(err)
+	}
+	if len(segments) == 0 {
+		return l.openEmpty()
+	}
+	l.set.Store(segmentset.New(segments))
+	return asChangedByOthers(l.findEnd())
+}
+
+// openEmpty is for a read-only log of which there are no segments. A writer that
+// truncates all of a log has removed them before it makes a new one (see restartLocked),
+// or was ended there: its state file, if not the one from before, says where the log
+// starts, and it is empty. Without one nobody says that there is a log.
+func (l *Log) openEmpty() error {
+	if err := l.files.ReadState(); err != nil {
+		return err
+	}
+	if !l.files.HasOwnState {
+		return ErrNotALog
+	}
+	base, err := l.files.NextBase()
+	if err != nil {
+		return asChangedByOthers(err)
+	}
+	s := segment.OpenAbsent(l.files.Path, base, l.segmentOptions())
+	l.set.Store(segmentset.New([]*segment.Segment{s}))
+	if err := l.readEpochs(); err != nil {
+		return err
+	}
+	l.wasClosed = l.files.BrokerClosed()
+	l.recovery.Restarted = base > l.files.State.LogStartOffset // what lay between is lost
+	l.start.Store(base)
+	l.watermark.Store(base)
+	l.end.Store(base)
+	l.durable.Store(base)
+	return l.settleEpochs(base, base)
+}
+
+// listedSegments is the segments there are, of a read-only log.
+func (l *Log) listedSegments() ([]*segment.Segment, error) {
+	dir, err := l.files.ListSegments()
+	if err != nil {
+		return nil, err
+	}
+	segments := make([]*segment.Segment, len(dir.Bases))
+	for i, base := range dir.Bases {
+		o := l.segmentOptions()
+		o.Suffix = dir.Suffix[base]
+		segments[i] = segment.Open(l.files.Path, base, o)
+	}
+	return l.files.DropLeftovers(segments, l.files.State.Clean)
+}
+
+// findEnd finds the end of a read-only log.
+func (l *Log) findEnd() error {
+	set := l.set.Load()
+	l.wasClosed = l.closedCleanly(set.Active, l.files.State.Clean) || l.files.BrokerClosed()
+	if !l.wasClosed {
+		l.distrustAborted(set)
+	}
+	r, err := set.Active.BoundTail(l.onDisk(set.Active))
+	if err != nil {
+		return err
+	}
+	if l.wasClosed && !l.stillClosed(r.Bytes+r.Cut) {
+		return errGone
+	}
+	room := r.Zeros && r.Damage == nil // for what a writer appends next
+	l.recovery.Clean = r.Damage == nil && (r.Cut == 0 || room)
+	l.recovery.Cut, l.recovery.Damaged = nil, nil
+	if r.Damage != nil {
+		l.recovery.Damaged = []error{r.Damage}
+	}
+	if r.Cut > 0 && !room {
+		l.recovery.Cut = []Cut{{File: set.Active.Name(), Position: r.Bytes, Bytes: r.Cut, Reason: r.Reason}}
+	}
+	start := max(l.files.State.LogStartOffset, set.First().Base())
+	end := max(set.Active.NextOffset(), start)
+	l.start.Store(start)
+	l.watermark.Store(end)
+	l.nothingLost(end)
+	l.end.Store(end)
+	l.durable.Store(end)
+	// An epoch is on disk before its records: now all that were found are of one that is listed.
+	if err := l.readEpochs(); err != nil {
+		return err
+	}
+	return l.settleEpochs(start, end)
+}
+
+// stillClosed reports whether a log that was closed when its state was read is so now that
+// size bytes of its last segment were: a writer may have come in between, and the state
+// says nothing of what it has written.
+func (l *Log) stillClosed(size int64) bool {
+	clean := l.files.State.Clean
+	return clean != nil && clean.Size == size || l.files.BrokerClosed()
+}
+
+// onDisk is an offset below which everything was on disk.
+func (l *Log) onDisk(active *segment.Segment) int64 {
+	switch {
+	case l.closedCleanly(active, l.files.State.Clean):
+		return l.files.State.Clean.EndOffset
+	case l.files.State.RecoveryPoint < logfiles.UnknownOffset:
+		return l.files.State.RecoveryPoint
+	}
+	return 0
+}
+
+// distrustAborted is for a read-only log that is still being written to, or was not
+// closed: what recovery would make anew is not to be trusted.
+func (l *Log) distrustAborted(set *segmentset.Set) {
+	for s := range set.From(l.untrusted(set, l.end.Load())) {
+		s.DistrustAborted()
+	}
+}

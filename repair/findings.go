@@ -1,0 +1,332 @@
+package repair
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"math"
+	"path/filepath"
+	"slices"
+
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/logfiles"
+	"github.com/seglog/seglog/record"
+	"github.com/seglog/seglog/segment"
+	"github.com/seglog/seglog/verify"
+)
+
+// findings are what Verify finds in a log, sorted by what can be done about it.
+type findings struct {
+	ctx  context.Context
+	log  *closedLog
+	dir  logfiles.Segments
+	mine bool // the lock
+	jobs int
+	tell func(done, total int64) // may be nil
+
+	// meant limits what is looked at to the segments [first, end) of dir, their logs
+	// and indexes. Without an end it is all of the directory.
+	meant struct{ first, end int }
+
+	sizes       []int64 // of the logs; what is written later is not looked at
+	done, total int64   // bytes read, and to be read
+	writer      bool    // someone else is writing
+	damage      int     // problems that Verify calls so
+	goodBatches int64   // by Verify's count
+
+	bad      map[int64][]badRange // of logs, by base offset, in order
+	stale    map[int64]bool       // base offsets of segments whose indexes are to be made anew
+	aside    []string             // files to be put aside
+	noEpochs bool                 // the leader epochs cannot be read
+	left     []verify.Problem
+	gaps     []segment.OffsetRange // between segments, of what was lost with one
+	overlap  []int64               // base offsets of segments that have offsets of the next
+
+	// Where segments overlap, which batches count: those of segment i from floors[i] on,
+	// and those below limits[i]. By default that is its base, and the base of the next.
+	floors, limits map[int]int64
+}
+
+// badRange is bytes of a log that are no good batch.
+type badRange struct {
+	pos, end     int64 // end is pos if it is not known where the batch ends
+	kind, reason string
+	problem      verify.Problem
+}
+
+// checkLog checks the directory. The caller will read the logs a second time.
+func (f *findings) checkLog() error {
+	f.bad, f.stale = map[int64][]badRange{}, map[int64]bool{}
+	part := verify.Part{Dir: f.log.Path, Locked: f.mine, Segments: f.dir, First: f.meant.first, End: f.meant.end}
+	if f.meant.end == 0 {
+		f.meant.end = len(f.dir.Bases)
+	}
+	f.sizes = make([]int64, len(f.dir.Bases))
+	var bytes int64
+	for i := f.meant.first; i < f.meant.end; i++ {
+		info, err := f.log.FS.Stat(f.path(i))
+		if err != nil {
+			return err
+		}
+		f.sizes[i] = info.Size()
+		bytes += info.Size()
+	}
+	f.total = 2 * bytes
+	opts := verify.VerifyOptions{Jobs: f.jobs, FS: f.log.FS, OnProblem: f.sort}
+	if f.tell != nil {
+		opts.Progress = func(done, _ int64) { f.tell(min(done, bytes), f.total) }
+	}
+	report, writer, err := part.Verify(f.ctx, opts)
+	if err != nil {
+		return err
+	}
+	f.done, f.writer, f.damage, f.goodBatches = bytes, writer, report.Damage, f.goodBatches+report.Batches
+	for i := f.meant.first; i < f.meant.end; i++ {
+		if err := f.sortBadRanges(i); err != nil {
+			return err
+		}
+	}
+	return f.resolve()
+}
+
+// resolve decides which batches count where segments overlap: those of the segment
+// that has more offsets there, so that a file which has no business in the log, or a
+// single base offset that is wrong, hides nothing. If they have as many the later
+// segment is named after them.
+func (f *findings) resolve() error {
+	f.floors, f.limits = map[int]int64{}, map[int]int64{}
+	for _, base := range f.overlap {
+		i, _ := slices.BinarySearch(f.dir.Bases, base)
+		if i >= f.meant.end-1 {
+			continue
+		}
+		var mine []segment.OffsetRange
+		end := f.floor(i)
+		if err := f.goodRanges(i, func(r segment.OffsetRange) { mine, end = append(mine, r), max(end, r.Next) }); err != nil {
+			return err
+		}
+		// All that begin below the end of this one.
+		last, first := i, int64(math.MaxInt64)
+		offsets := int64(0)
+		for last+1 < f.meant.end && f.dir.Bases[last+1] < end {
+			last++
+			err := f.goodRanges(last, func(r segment.OffsetRange) {
+				first = min(first, r.First)
+				if r.First < end {
+					offsets += r.Next - r.First
+				}
+			})
+			if err != nil {
+				return err
+			}
+		}
+		for _, r := range mine {
+			if r.Next > first {
+				offsets -= r.Next - r.First
+			}
+		}
+		if first < end && offsets >= 0 {
+			f.limits[i] = first
+			continue
+		}
+		f.limits[i] = f.baseAt(last + 1)
+		for j := i + 1; j <= last; j++ {
+			f.floors[j] = max(f.floors[j], end)
+		}
+	}
+	return nil
+}
+
+// goodRanges visits the offsets of each good batch of segment i, looked at alone.
+func (f *findings) goodRanges(i int, visit func(segment.OffsetRange)) error {
+	s := &batchFilter{f: f, i: i, next: f.floor(i), limit: math.MaxInt64, good: func(b record.Batch, first int64) error {
+		visit(segment.OffsetRange{First: first, Next: b.LastOffset() + 1})
+		return nil
+	}}
+	return s.eachGoodBatch()
+}
+
+// floor is the lowest offset that counts in segment i, limit is above the highest.
+func (f *findings) floor(i int) int64 { return max(f.floors[i], f.dir.Bases[i]) }
+
+func (f *findings) limit(i int) int64 {
+	if limit, known := f.limits[i]; known {
+		return limit
+	}
+	return f.baseAt(i + 1)
+}
+
+// baseAt is the base offset of segment i, and behind the last one above all offsets.
+func (f *findings) baseAt(i int) int64 {
+	if i < len(f.dir.Bases) {
+		return f.dir.Bases[i]
+	}
+	return math.MaxInt64
+}
+
+// shadowed reports whether the offsets at which segment i begins are in an earlier one.
+func (f *findings) shadowed(i int) bool { return f.floors[i] > f.dir.Bases[i] }
+
+// sort decides what is to be done about a problem.
+func (f *findings) sort(p verify.Problem) {
+	file, _ := layout.ParseFile(p.File)
+	switch {
+	case p.Kind == "missing_end": // found again when the batches are read
+	case p.Kind == "segment_gap" && p.Severity == verify.Damage:
+		i, _ := slices.BinarySearch(f.dir.Bases, p.Offset+1)
+		f.gaps = append(f.gaps, segment.OffsetRange{First: p.Offset, Next: f.dir.Bases[i]})
+	case p.Severity == verify.Note, p.Kind == "orphan": // opening the log for writing sees to orphans
+	case file.Kind == layout.Log && f.inLog(file.Base, p):
+	case file.Kind == layout.OffsetIndex, file.Kind == layout.TimeIndex:
+		f.stale[file.Base] = true
+	case file.Kind == layout.TxnIndex: // compared with the log later
+	case file.Kind == layout.Snapshot, file.Kind == layout.SeglogState, file.Kind == layout.LeaderEpochCheckpoint:
+		f.noEpochs = f.noEpochs || file.Kind == layout.LeaderEpochCheckpoint
+		if !slices.Contains(f.aside, p.File) {
+			f.aside = append(f.aside, p.File)
+		}
+	default:
+		f.leave(p)
+	}
+}
+
+// maxLeft is how many problems RepairReport.Left keeps.
+const maxLeft = 1000
+
+func (f *findings) leave(p verify.Problem) {
+	if len(f.left) < maxLeft {
+		f.left = append(f.left, p)
+	}
+}
+
+// inLog takes in a problem of a log. It returns false if nothing can be done
+// about it.
+func (f *findings) inLog(base int64, p verify.Problem) bool {
+	switch p.Kind {
+	case "segment_overlap": // found again when the batches are read
+		f.overlap = append(f.overlap, base)
+		return true
+	case "bad_codec", "too_large": // for us; the bytes are what was written
+		return false
+	}
+	if p.Length == 0 && p.Kind != "offset_order" {
+		return false
+	}
+	if p.Length == 0 {
+		f.goodBatches-- // it was counted for one
+	}
+	f.bad[base] = append(f.bad[base], badRange{pos: p.Position, end: p.Position + p.Length, kind: p.Kind, reason: p.Detail, problem: p})
+	return true
+}
+
+// sortBadRanges puts the ranges of a segment in order, and finds where those end that
+// Verify has not measured.
+func (f *findings) sortBadRanges(i int) error {
+	base := f.dir.Bases[i]
+	all, err := f.reorder(i, f.bad[base])
+	if len(all) == 0 || err != nil {
+		f.bad[base] = all
+		return err
+	}
+	log, err := f.open(i)
+	if err != nil {
+		return err
+	}
+	defer log.Close()
+	slices.SortStableFunc(all, func(a, b badRange) int { return cmp.Compare(a.pos, b.pos) })
+	var apart []badRange
+	before := int64(0)
+	for _, s := range all {
+		if s.end == s.pos {
+			if s.end, err = endOfBatch(log, s.pos); err != nil {
+				return err
+			}
+		}
+		s.end = min(s.end, f.sizes[i])
+		if s.pos = max(s.pos, before); s.pos < s.end {
+			apart = append(apart, s)
+			before = s.end
+		}
+	}
+	f.bad[base] = apart
+	return nil
+}
+
+// reorder asks those who read a log which of its batches contradict each other, once
+// Verify has found that some do: it blames one of two, and readers neither where nobody
+// can say which is wrong. What they do not get is not kept.
+func (f *findings) reorder(i int, all []badRange) ([]badRange, error) {
+	inOrder := func(s badRange) bool { return s.kind != "offset_order" }
+	if !slices.ContainsFunc(all, func(s badRange) bool { return !inOrder(s) }) {
+		return all, nil
+	}
+	var kept []badRange
+	for _, s := range all {
+		if inOrder(s) {
+			kept = append(kept, s)
+		} else {
+			f.goodBatches++
+		}
+	}
+	err := f.misread(i, func(e *segment.CorruptionError) {
+		if slices.ContainsFunc(kept, func(s badRange) bool { return s.pos <= e.Position && e.Position < max(s.end, s.pos+1) }) {
+			return
+		}
+		f.goodBatches--
+		kept = append(kept, badRange{
+			pos: e.Position, end: e.Position + e.Length, kind: "offset_order", reason: e.Err.Error(),
+			problem: verify.Problem{Severity: verify.Damage, Kind: "offset_order", File: e.File, Position: e.Position, Offset: e.FirstOffset, Entry: -1, Length: e.Length, Detail: e.Err.Error()},
+		})
+	})
+	return kept, err
+}
+
+// misread visits the damage that a reader of segment i is told of.
+func (f *findings) misread(i int, visit func(*segment.CorruptionError)) error {
+	base := f.dir.Bases[i]
+	o := f.log.SegmentOptions()
+	o.ReadOnly, o.Open, o.Places, o.Suffix = true, nil, nil, f.dir.Suffix[base]
+	s := segment.Open(f.log.Path, base, o)
+	if err := s.Acquire(); err != nil {
+		return err
+	}
+	var c segment.Scanner
+	c.Reset(s, 0, f.sizes[i])
+	if !slices.Contains(f.overlap, base) {
+		c.Bound(segment.Bound{Upper: f.baseAt(i + 1), Sealed: !f.last(i)})
+	}
+	var err error
+	for err == nil {
+		_, err = c.Checked()
+		var damage *segment.CorruptionError
+		if errors.As(err, &damage) {
+			visit(damage)
+			err = c.SkipDamage()
+		} else if err == nil {
+			c.Advance()
+		}
+	}
+	s.Release()
+	if errors.Is(err, io.EOF) {
+		err = nil
+	}
+	return errors.Join(err, s.Retire())
+}
+
+// name is that of the log of segment i, and path its path.
+func (f *findings) name(i int) string {
+	base := f.dir.Bases[i]
+	return layout.LogName(base) + f.dir.Suffix[base]
+}
+
+func (f *findings) path(i int) string { return filepath.Join(f.log.Path, f.name(i)) }
+
+func (f *findings) last(i int) bool { return i == len(f.dir.Bases)-1 }
+
+// advanced counts bytes for whoever watches.
+func (f *findings) advanced(n int64) {
+	if f.done += n; f.tell != nil {
+		f.tell(min(f.done, f.total), f.total)
+	}
+}

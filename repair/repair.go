@@ -1,0 +1,280 @@
+// Package repair makes a damaged log usable: in place, by a copy, or by new indexes.
+// Programs use it through package seglog, whose names for it are stable.
+package repair
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"io"
+	"path/filepath"
+
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/leaderepoch"
+	"github.com/seglog/seglog/internal/logfiles"
+	"github.com/seglog/seglog/internal/txnindex"
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/record"
+	"github.com/seglog/seglog/segment"
+	"github.com/seglog/seglog/verify"
+)
+
+// RepairOptions are choices for Repair. The zero value changes nothing.
+type RepairOptions struct {
+	// Apply makes the repairs. Without it Repair tells what it would do, and
+	// writes nothing.
+	Apply bool
+	// IndexIntervalBytes is for the indexes that are made anew; see
+	// Options.IndexIntervalBytes.
+	IndexIntervalBytes int
+	// Jobs is how many segments are checked at the same time; see VerifyOptions.
+	Jobs int
+	// Progress is told every now and then how many of all bytes to be read have
+	// been read; one call at a time.
+	Progress func(done, total int64)
+
+	// FS is where the files live; see Options.FS.
+	FS vfs.FS
+}
+
+// RepairReport is what Repair did, or would do.
+type RepairReport struct {
+	// Applied is true if something was changed.
+	Applied bool
+	// Removed is what is taken out of logs, in order.
+	Removed []DamagedRange
+	// Rebuilt names the derived files that are made anew: indexes, transaction
+	// indexes, and the leader epochs.
+	Rebuilt []string
+	// SetAside names the small files that are damaged and not made anew. They are
+	// renamed: ".cut" is appended.
+	SetAside []string
+	// Missing is the offsets at the end that were on disk and are gone without a
+	// trace; none if First is Next. The log goes on behind them.
+	Missing segment.OffsetRange
+	// Gaps is the offsets that were lost with a segment from the middle of the log. That
+	// they are missing is no damage any more afterwards.
+	Gaps []segment.OffsetRange
+	// Left is what else is wrong and stays: the first thousand things.
+	Left []verify.Problem
+	// Damage is how many of the problems that were found Verify calls so. Without any,
+	// what is to be done costs no record, and opening the log for writing does it too.
+	Damage int
+	// Batches and Records count what is in the log after the repair, and End is
+	// its log end offset.
+	Batches, Records, End int64
+}
+
+// Needed reports whether there is anything to repair.
+func (r *RepairReport) Needed() bool {
+	return len(r.Removed)+len(r.Rebuilt)+len(r.SetAside)+len(r.Gaps) > 0 || r.Missing.First < r.Missing.Next
+}
+
+// DamagedRange is a stretch of a .log file without a good batch, from one good
+// batch to the next, or to the beginning or the end of the file.
+type DamagedRange struct {
+	File             string // name, without its directory
+	Position, Length int64  // in bytes
+	// FirstOffset to LastOffset are the offsets between the good batches before
+	// and behind: what was lost, if anything was. LastOffset is below FirstOffset
+	// if there is no room between them, and -1 at the end of the log, where nobody
+	// knows.
+	FirstOffset, LastOffset int64
+	// Kind is that of a Problem, and Reason says in words what is wrong.
+	Kind, Reason string
+	// SHA256 is the hash of the bytes, in hex, and SavedAs names the file that
+	// keeps them. Only Repair sets them, and not for bytes that are all zero.
+	SHA256, SavedAs string
+}
+
+// String is the range on one line:
+//
+//	00000000000000041022.log: position 786432, 16388 bytes, offsets 41496 to 41505: crc mismatch
+func (r DamagedRange) String() string {
+	return fmt.Sprintf("%s: position %d, %d bytes, %s: %s", r.File, r.Position, r.Length, r.Offsets(), r.Reason)
+}
+
+// Offsets is FirstOffset and LastOffset in words.
+func (r DamagedRange) Offsets() string {
+	switch {
+	case r.LastOffset < 0:
+		return fmt.Sprintf("offsets from %d on", r.FirstOffset)
+	case !r.mayHoldRecords():
+		return "no offsets"
+	case r.LastOffset == r.FirstOffset:
+		return fmt.Sprintf("offset %d", r.FirstOffset)
+	}
+	return fmt.Sprintf("offsets %d to %d", r.FirstOffset, r.LastOffset)
+}
+
+func (r DamagedRange) mayHoldRecords() bool { return r.LastOffset < 0 || r.LastOffset >= r.FirstOffset }
+
+// Repair takes damage out of a log, in place.
+// [github.com/seglog/seglog.Repair] has the details.
+func Repair(ctx context.Context, dir string, opts RepairOptions) (RepairReport, error) {
+	r := &repairing{opts: opts}
+	if err := r.run(ctx, dir); err != nil {
+		return r.report, fmt.Errorf("repair %s: %w", dir, err)
+	}
+	return r.report, nil
+}
+
+// repairing is one call of Repair.
+type repairing struct {
+	findings
+	opts   RepairOptions
+	report RepairReport
+
+	segments []outline
+	epochs   leaderepoch.Collector // by the batches
+}
+
+// outline is what is to be made of a segment.
+type outline struct {
+	ranges    []DamagedRange // to be taken out
+	next      int64          // offset behind the last good batch
+	aborted   []txnindex.Entry
+	rewritten bool // it is written again: without the ranges, and split where offsets do not fit
+	reindexed bool // the indexes are made anew
+	retried   bool // the transaction index is
+}
+
+func (r *repairing) run(ctx context.Context, dir string) error {
+	l, err := newForRepair(dir, r.opts.FS, r.opts.IndexIntervalBytes)
+	if err != nil {
+		return err
+	}
+	defer l.Unlock()
+	found, err := l.lockAndList(r.opts.Apply)
+	if err != nil {
+		return err
+	}
+	r.findings = findings{ctx: ctx, log: l, dir: found, mine: r.opts.Apply, jobs: r.opts.Jobs, tell: r.opts.Progress}
+	if err := r.checkLog(); err != nil {
+		return err
+	}
+	if err := r.readable(); err != nil {
+		return err
+	}
+	if err := r.plan(); err != nil {
+		return err
+	}
+	if !r.opts.Apply || !r.report.Needed() {
+		return nil
+	}
+	if err := r.apply(); err != nil {
+		return err
+	}
+	r.report.Applied = true
+	return nil
+}
+
+// readable refuses a log that the file system could not read to its end: behind
+// there may be anything, and it cannot be kept.
+func (r *repairing) readable() error {
+	for _, ranges := range r.bad {
+		for _, s := range ranges {
+			if s.kind == "read_error" {
+				return fmt.Errorf("%v: what cannot be read cannot be kept, and so not be removed", s.problem)
+			}
+		}
+	}
+	return nil
+}
+
+// plan reads the good batches of the log and decides what is to be done.
+func (r *repairing) plan() (err error) {
+	l := r.log
+	txns, err := newAbortedTxns(l.FS, l.Path, r.dir.Bases[0])
+	if err != nil {
+		return err
+	}
+	defer txns.it.Close()
+	for i, base := range r.dir.Bases {
+		if err := txns.begin(l.FS, filepath.Join(l.Path, layout.TxnIndexName(base)+r.dir.Suffix[base])); err != nil {
+			return err
+		}
+		out, err := r.outline(i, txns)
+		if err != nil {
+			return err
+		}
+		out.aborted, out.retried = txns.entries, txns.changed()
+		out.reindexed = out.rewritten || r.stale[base]
+		r.segments = append(r.segments, out)
+		r.announce(base, out)
+	}
+	r.report.SetAside = r.aside
+	if r.noEpochs {
+		r.report.Rebuilt = append(r.report.Rebuilt, layout.LeaderEpochCheckpointName)
+	}
+	r.report.Left, r.report.Gaps, r.report.Damage = r.left, r.gaps, r.damage
+	r.report.End = r.end()
+	return nil
+}
+
+// outline reads segment i.
+func (r *repairing) outline(i int, txns *abortedTxns) (outline, error) {
+	var out outline
+	log, err := r.open(i)
+	if err != nil {
+		return out, err
+	}
+	defer log.Close()
+	var it record.Iterator
+	defer it.Close()
+	s, err := r.eachGoodBatch(i, func(b record.Batch, _ int64) error {
+		r.report.Batches++
+		r.report.Records += countRecords(b, &it)
+		txns.batch(b)
+		r.epochs.Add(b.LeaderEpoch(), b.BaseOffset())
+		return nil
+	}, func(d DamagedRange) error {
+		if d.Kind != "zero_tail" {
+			sum, err := hashOf(log, d.Position, d.Length)
+			if err != nil {
+				return err
+			}
+			d.SHA256 = sum
+			d.SavedAs = layout.CutName(d.File, d.Position, sum)
+		}
+		out.ranges = append(out.ranges, d)
+		return nil
+	})
+	out.next, out.rewritten = s.next, s.split || len(out.ranges) > 0
+	return out, err
+}
+
+func (r *repairing) announce(base int64, out outline) {
+	r.report.Removed = append(r.report.Removed, out.ranges...)
+	if out.reindexed {
+		r.report.Rebuilt = append(r.report.Rebuilt, layout.OffsetIndexName(base), layout.TimeIndexName(base))
+	}
+	if out.retried {
+		r.report.Rebuilt = append(r.report.Rebuilt, layout.TxnIndexName(base))
+	}
+}
+
+// end is the log end offset after the repair. If the end of the log is taken out, or
+// is missing, it is not below what was durable before.
+func (r *repairing) end() int64 {
+	last, state := r.segments[len(r.segments)-1], &r.log.State
+	if len(last.ranges) > 0 && state.RecoveryPoint < logfiles.UnknownOffset {
+		return max(last.next, state.RecoveryPoint)
+	}
+	if want := state.DurableEnd; last.next < want && state.LogStartOffset < want {
+		r.report.Missing = segment.OffsetRange{First: last.next, Next: want}
+		return want
+	}
+	return last.next
+}
+
+// hashOf is the SHA-256 of bytes of a file, in hex.
+func hashOf(f io.ReaderAt, pos, length int64) (string, error) {
+	h := sha256.New()
+	n, err := io.Copy(h, io.NewSectionReader(f, pos, length))
+	if err == nil && n != length {
+		err = io.ErrUnexpectedEOF
+	}
+	return hex.EncodeToString(h.Sum(nil)), err
+}

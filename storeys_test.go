@@ -1,0 +1,91 @@
+package seglog_test
+
+import (
+	"go/ast"
+	"go/importer"
+	"go/parser"
+	"go/token"
+	"go/types"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// storeys orders the source files of this package, from the lowest up. A function may call
+// functions of its own storey and of those below. A name also stands for the files that
+// have it as a prefix: "dir" for dir.go and dir_list.go.
+var storeys = []struct{ name, files string }{
+	{"state", "log offsets events handles options validate config errors"},
+	{"producers", "producers epochs"},
+	{"syncing and rolling", "sync roll"},
+	{"removing", "retention removal truncate hold"},
+	{"recovering", "recover refresh aborted"},
+	{"reading", "read iterate timestamp committed latest keys acquire stats"},
+	{"appending", "append admit transact"},
+	{"compacting", "compact cleaner"},
+	{"opening and closing", "open close"},
+	{"many logs", "dir"},
+	{"tools", "inspect backup doc"},
+}
+
+func storeyOf(t *testing.T, file string) int {
+	for i, storey := range storeys {
+		for name := range strings.FieldsSeq(storey.files) {
+			if file == name+".go" || strings.HasPrefix(file, name+"_") {
+				return i
+			}
+		}
+	}
+	t.Fatalf("%s has no storey: add it to storeys, and to docs/architecture.md", file)
+	return 0
+}
+
+func TestCallsPointDown(t *testing.T) {
+	fset := token.NewFileSet()
+	pkg, uses := typeCheck(t, fset)
+	calls := 0
+	for id, used := range uses {
+		if _, isFunc := used.(*types.Func); !isFunc || used.Pkg() != pkg {
+			continue
+		}
+		calls++
+		caller, callee := fset.Position(id.Pos()), fset.Position(used.Pos()).Filename
+		if from, to := storeyOf(t, caller.Filename), storeyOf(t, callee); from < to {
+			t.Errorf("%s (%s) calls %s in %s (%s)", caller, storeys[from].name, id.Name, callee, storeys[to].name)
+		}
+	}
+	require.Greater(t, calls, 500)
+}
+
+// typeCheck reads the sources of this package, and what it imports from the compiler's output.
+func typeCheck(t *testing.T, fset *token.FileSet) (*types.Package, map[*ast.Ident]types.Object) {
+	out, err := exec.Command("go", "list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}", ".").Output()
+	require.NoError(t, err)
+	compiled := map[string]string{}
+	for line := range strings.Lines(string(out)) {
+		path, file, _ := strings.Cut(strings.TrimSpace(line), " ")
+		compiled[path] = file
+	}
+	names, err := filepath.Glob("*.go")
+	require.NoError(t, err)
+	var files []*ast.File
+	for _, name := range names {
+		if !strings.HasSuffix(name, "_test.go") {
+			file, err := parser.ParseFile(fset, name, nil, 0)
+			require.NoError(t, err)
+			files = append(files, file)
+		}
+	}
+	config := types.Config{Importer: importer.ForCompiler(fset, "gc", func(path string) (io.ReadCloser, error) {
+		return os.Open(compiled[path])
+	})}
+	info := types.Info{Uses: map[*ast.Ident]types.Object{}}
+	pkg, err := config.Check(module, fset, files, &info)
+	require.NoError(t, err)
+	return pkg, info.Uses
+}

@@ -1,0 +1,100 @@
+package seglog
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/seglog/seglog/record"
+)
+
+// TransactionResult is how a transaction ends.
+type TransactionResult int8
+
+func (r TransactionResult) String() string {
+	switch r {
+	case Abort:
+		return "abort"
+	case Commit:
+		return "commit"
+	}
+	return fmt.Sprintf("TransactionResult(%d)", int8(r))
+}
+
+// EndTransaction ends the open transaction of a producer, by its ID and Epoch, and
+// returns where the marker is. If none is open the marker is written all the same,
+// as on a broker. It is refused if the producer was fenced by a newer epoch, or if
+// a coordinator of a newer epoch has written before.
+func (l *Log) EndTransaction(p Producer, result TransactionResult, opts *AppendOptions) (AppendResult, error) {
+	marker, err := l.endMarker(p.ID, p.Epoch, result, opts.coordinatorEpoch())
+	var at AppendResult
+	if err == nil {
+		at, err = l.appendAdmitted(context.Background(), false, marker, opts)
+	}
+	if err != nil {
+		return at, fmt.Errorf("%s transaction of producer %d: %w", result, p.ID, err)
+	}
+	return at, nil
+}
+
+// EndMarker is a batch that ends a transaction. It has the time of the append like any
+// other batch (LogValidator.assignOffsetsNonCompressed).
+func (l *Log) endMarker(id int64, epoch int16, result TransactionResult, coordinatorEpoch int32) (record.Batch, error) {
+	m := record.EndTxnMarker{CoordinatorEpoch: coordinatorEpoch}
+	switch result {
+	case Abort:
+		m.Type = record.Abort
+	case Commit:
+		m.Type = record.Commit
+	default:
+		return record.Batch{}, invalid(fmt.Errorf("a transaction ends with %d or %d", Abort, Commit))
+	}
+	if id < 0 || epoch < 0 || coordinatorEpoch < 0 {
+		return record.Batch{}, invalid(fmt.Errorf("producer %d, epoch %d, coordinator epoch %d: want 0 or above", id, epoch, coordinatorEpoch))
+	}
+	bytes, err := record.AppendEndTxnMarker(nil, record.EndTxnBatch{
+		Timestamp: time.Now().UnixMilli(), ProducerID: id, ProducerEpoch: epoch, Marker: m,
+	})
+	if err != nil {
+		return record.Batch{}, invalid(err)
+	}
+	b, err := record.Parse(bytes)
+	if err == nil && l.settings().TimestampType == record.LogAppendTime {
+		err = b.SetMaxTimestamp(record.LogAppendTime, b.MaxTimestamp())
+	}
+	return b, err
+}
+
+// AbortTransaction aborts the open transaction of a producer that is not coming
+// back, which holds up every reader of committed records: "hanging" in Kafka's
+// words. Be sure that nobody will end it. Without an open transaction it is
+// ErrNoTransaction.
+func (l *Log) AbortTransaction(producerID int64, opts *AppendOptions) (AppendResult, error) {
+	l.append.Lock()
+	at, err := l.abortTransactionLocked(producerID, opts)
+	l.append.Unlock()
+	if err == nil {
+		err = l.finishAppend(at.LastOffset, opts)
+	}
+	if err != nil {
+		return AppendResult{}, fmt.Errorf("abort transaction of producer %d: %w", producerID, err)
+	}
+	return at, nil
+}
+
+// abortTransactionLocked speaks for the coordinator that wrote last, if opts name no
+// newer one.
+func (l *Log) abortTransactionLocked(producerID int64, opts *AppendOptions) (AppendResult, error) {
+	if err := l.writableLocked(); err != nil {
+		return AppendResult{}, err
+	}
+	known, found := l.append.producers.Producer(producerID)
+	if !found || !known.HasOpenTxn() {
+		return AppendResult{}, ErrNoTransaction
+	}
+	marker, err := l.endMarker(producerID, known.ProducerEpoch, Abort, max(opts.coordinatorEpoch(), known.CoordinatorEpoch))
+	if err != nil {
+		return AppendResult{}, err
+	}
+	return l.appendAssignedLocked(marker, opts)
+}

@@ -1,0 +1,254 @@
+package verify
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math"
+
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/record"
+)
+
+// batch checks a batch whose checksum holds.
+func (s *segmentCheck) batch(b record.Batch, pos int64) error {
+	flaw, err := s.checkBatch(b, pos)
+	if err != nil {
+		return err
+	}
+	if flaw != nil {
+		if err := s.tell(layout.Log, *flaw); err != nil {
+			return err
+		}
+		if flaw.Kind == "bad_codec" || flaw.Kind == "too_large" {
+			// It is a batch all the same: an index may lead to it.
+			if err := s.offsets.batch(pos, b.BaseOffset(), b); err != nil {
+				return err
+			}
+		}
+		return s.passOver(s.walker.Part())
+	}
+	if err := s.order(b, pos); err != nil {
+		return err
+	}
+	if err := s.epochs.batch(s, b, pos); err != nil {
+		return err
+	}
+	s.batches++
+	s.lastPos = pos
+	return nil
+}
+
+// checkBatch checks a batch whose checksum holds, apart from where it stands. It
+// returns what makes the batch unusable, if anything does.
+func (s *segmentCheck) checkBatch(b record.Batch, pos int64) (*Problem, error) {
+	first, last := b.BaseOffset(), b.LastOffset()
+	flaw := Problem{
+		Severity: Damage, File: s.name, Position: pos, Offset: first, Entry: -1, Length: int64(b.Size()),
+	}
+	switch {
+	case last < first:
+		flaw.Kind, flaw.Detail = "bad_header", fmt.Sprintf("the last offset %d is below the first", last)
+		return &flaw, nil
+	case first < s.base || last-s.base > math.MaxInt32:
+		flaw.Kind = "offset_range"
+		flaw.Detail = fmt.Sprintf("offsets %d to %d do not fit a segment that begins at %d", first, last, s.base)
+		return &flaw, nil
+	case int64(b.Count()) > last-first+1:
+		flaw.Kind, flaw.Detail = "bad_header", fmt.Sprintf("%d records do not fit offsets %d to %d", b.Count(), first, last)
+		return &flaw, nil
+	}
+	s.present = decoded{first: first}
+	if s.v.opts.Quick {
+		s.records += max(int64(b.Count()), 0)
+		return nil, nil
+	}
+	d, err := decodeAll(b, &s.it)
+	if err != nil {
+		flaw.Kind, flaw.Detail = "bad_record", reason(err)
+		switch {
+		case errors.Is(err, record.ErrTooLarge):
+			flaw.Kind = "too_large"
+		case errors.Is(err, record.ErrUnsupported):
+			flaw.Kind = "bad_codec"
+		}
+		return &flaw, nil
+	}
+	s.present = d
+	s.records += d.count
+	if d.newest > b.MaxTimestamp() {
+		return nil, s.report(Warning, "max_timestamp", pos, first, 0,
+			"a record has timestamp %d, the batch says %d is the largest: look-ups by time may miss it", d.newest, b.MaxTimestamp())
+	}
+	return nil, nil
+}
+
+// order checks that the batch at pos begins above the one before, and enters it
+// into what is known of the segment.
+func (s *segmentCheck) order(b record.Batch, pos int64) error {
+	first, last := s.present.first, b.LastOffset()
+	begins := first // for the index: where the batch begins if all is well
+	if s.v.opts.Quick && b.Magic() < record.MagicV2 {
+		begins = min(first, s.next) // a wrapper's header tells where it ends
+	}
+	if first >= s.next {
+		s.thinned = s.thinned || first > s.next || b.Count() >= 0 && int64(b.Count()) <= last-first
+		s.before, s.next, s.span = s.next, last+1, last+1-first
+		return s.enter(b, pos, begins)
+	}
+	blameLast, err := s.blameLast(b, pos)
+	switch {
+	case err != nil:
+		return err
+	case blameLast:
+		err := s.report(Damage, "offset_order", s.lastPos, s.next-1, 0,
+			"the batch ends at offset %d, and the one behind it begins at %d", s.next-1, first)
+		if err != nil {
+			return err
+		}
+		s.suspect(s.before)
+		s.next, s.span = last+1, last+1-first
+	default:
+		err := s.report(Damage, "offset_order", pos, first, 0,
+			"the batch begins at offset %d, and the one before it ends at %d", first, s.next-1)
+		if err != nil {
+			return err
+		}
+		s.suspect(s.next)
+		begins = s.next
+	}
+	return s.enter(b, pos, begins)
+}
+
+// blameLast decides, of two batches that contradict each other, whether the
+// first is to blame: it is if it would fit between its neighbours, or if the third
+// one contradicts it too.
+func (s *segmentCheck) blameLast(b record.Batch, pos int64) (bool, error) {
+	var third [8]byte
+	pos += int64(b.Size())
+	switch {
+	case s.batches == 0 || s.present.first < s.before:
+		return false, nil
+	case s.before+s.span == s.present.first:
+		return true, nil
+	case s.end-pos < record.MinFrame:
+		return false, nil
+	}
+	if _, err := vfs.ReadFull(s.log, third[:], pos); err != nil {
+		return false, err
+	}
+	offset := int64(binary.BigEndian.Uint64(third[:]))
+	return offset < s.next && offset > b.LastOffset(), nil
+}
+
+// epochCheck compares the leader epochs of batches, which no checksum covers: they
+// never fall.
+type epochCheck struct {
+	first, last, before epochAt // of the segment, and the one before the last
+}
+
+type epochAt struct {
+	epoch  int32
+	known  bool
+	pos    int64
+	offset int64
+}
+
+func (e *epochCheck) batch(s *segmentCheck, b record.Batch, pos int64) error {
+	at := epochAt{b.LeaderEpoch(), true, pos, b.BaseOffset()}
+	switch {
+	case b.Magic() < record.MagicV2 || at.epoch == record.NoLeaderEpoch:
+		return nil
+	case at.epoch < 0:
+		return s.report(Warning, "epoch_order", pos, at.offset, 0, "leader epoch %d makes no sense", at.epoch)
+	case !e.first.known:
+		e.first = at
+	case at.epoch < e.last.epoch && e.before.known && at.epoch < e.before.epoch:
+		return s.report(Warning, "epoch_order", pos, at.offset, 0, "leader epoch %d follows %d", at.epoch, e.last.epoch)
+	case at.epoch < e.last.epoch:
+		err := s.report(Warning, "epoch_order", e.last.pos, e.last.offset, 0, "leader epoch %d, and the batch behind it has %d", e.last.epoch, at.epoch)
+		if err != nil {
+			return err
+		}
+		if e.last == e.first {
+			e.first = at
+		}
+		e.last = at
+		return nil
+	}
+	e.before, e.last = e.last, at
+	return nil
+}
+
+// damageKind names what is wrong with a frame or a checksum.
+func damageKind(err error) string {
+	var r *record.Error
+	if !errors.As(err, &r) {
+		return "bad_size"
+	}
+	switch r.Field {
+	case "crc":
+		return "crc_mismatch"
+	case "magic":
+		return "bad_magic"
+	}
+	return "bad_size"
+}
+
+// reason is an error without the place it is about, which the problem has.
+func reason(err error) string {
+	var r *record.Error
+	if !errors.As(err, &r) {
+		return err.Error()
+	}
+	text := r.Field
+	if r.Record >= 0 {
+		text = fmt.Sprintf("record %d: %s", r.Record, text)
+	}
+	if r.Detail != "" {
+		text += " " + r.Detail
+	}
+	if r.Err != nil {
+		text += ": " + r.Err.Error()
+	}
+	return text
+}
+
+// decoded is what the records of a batch are, seen together.
+type decoded struct {
+	first  int64 // offset of the first record of a legacy batch, else the base offset
+	count  int64
+	newest int64 // largest timestamp
+}
+
+// decodeAll decodes every record. Besides what the iterator finds, offsets must
+// rise within those of the batch.
+func decodeAll(b record.Batch, it *record.Iterator) (decoded, error) {
+	d := decoded{first: b.BaseOffset(), newest: record.NoTimestamp}
+	if b.Magic() < record.MagicV2 {
+		// The messages in a wrapper have checksums of their own.
+		if err := b.Verify(it); err != nil {
+			return d, err
+		}
+	}
+	if err := it.Reset(b); err != nil {
+		return d, err
+	}
+	last := b.BaseOffset() - 1
+	for it.Next() {
+		r := it.Record()
+		if b.Magic() >= record.MagicV2 && (r.Offset <= last || r.Offset > b.LastOffset()) {
+			return d, &record.Error{
+				Kind: record.ErrInvalid, BaseOffset: b.BaseOffset(), Record: int(d.count), Field: "offset",
+				Detail: fmt.Sprintf("%d is not in [%d, %d]", r.Offset, last+1, b.LastOffset()),
+			}
+		}
+		if last = r.Offset; d.count == 0 && b.Magic() < record.MagicV2 {
+			d.first = r.Offset
+		}
+		d.count++
+		d.newest = max(d.newest, r.Timestamp)
+	}
+	return d, it.Err()
+}

@@ -1,0 +1,323 @@
+package verify
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"math"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/seglog/seglog/fault"
+	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/leaderepoch"
+	"github.com/seglog/seglog/internal/logfiles"
+	"github.com/seglog/seglog/internal/producerstate"
+)
+
+// directory checks the log in v.dir.
+func (v *verification) directory() error {
+	entries, err := v.opts.FS.ReadDir(v.dir)
+	if err != nil {
+		return err
+	}
+	verdict, err := v.files().PlanDespiteDamage()
+	if err != nil {
+		return err
+	}
+	found := verdict.Segments()
+	if len(found.Bases) == 0 {
+		return logfiles.NotALog(entries)
+	}
+	found = found.WithoutBegun(v.opts.FS, v.dir)
+	v.writer = !v.mine && v.files().LockedElsewhere()
+	v.History, v.orphans = v.files().ReadHistory(), found.Orphans
+	jobs := make([]*segmentCheck, len(found.Bases))
+	for i, base := range found.Bases {
+		jobs[i] = v.newSegmentCheck(base, found.Suffix[base])
+		jobs[i].last = i == len(jobs)-1
+		jobs[i].live = jobs[i].last && v.writer
+		jobs[i].left = v.Left && (jobs[i].last || found.Bases[i+1] > v.Closed)
+	}
+	if err := v.measure(jobs); err != nil {
+		return err
+	}
+	v.tail = jobs[len(jobs)-1]
+	if err := v.segments(jobs); err != nil {
+		return err
+	}
+	return v.others(entries, verdict, found)
+}
+
+// measure adds up what there is to read, for those who watch.
+func (v *verification) measure(jobs []*segmentCheck) error {
+	if v.opts.Progress == nil {
+		return nil
+	}
+	for _, job := range jobs {
+		info, err := v.opts.FS.Stat(filepath.Join(v.dir, job.name))
+		switch {
+		case err == nil:
+			v.progress.total += info.Size()
+		case !errors.Is(err, fs.ErrNotExist):
+			return err
+		}
+	}
+	return nil
+}
+
+// others checks the files that are no part of a segment, and tells of those that
+// have no business here.
+func (v *verification) others(entries []fs.DirEntry, verdict logfiles.Verdict, found logfiles.Segments) error {
+	dead := map[string]bool{}
+	for _, f := range verdict.Remove {
+		dead[f.Name] = true
+	}
+	for _, e := range entries {
+		f, ours := layout.ParseFile(e.Name())
+		_, cut := layout.CutOf(e.Name())
+		var err error
+		switch {
+		case !ours && strings.HasPrefix(e.Name(), "."), e.IsDir() && e.Name() == "lost+found":
+		case !ours && cut && e.Type().IsRegular():
+			err = v.about(Note, "set_aside", e.Name(), "what a recovery or a repair took out of the log and kept: left alone")
+		case !ours:
+			err = v.about(Note, "foreign_name", e.Name(), "not the name of a file of a log: left alone")
+		case !e.Type().IsRegular() && !v.files().IsFile(e):
+			err = v.irregular(e)
+		case dead[f.Name] && f.State == layout.Live:
+			err = v.about(Note, "leftover", f.Name, "a swap file replaces it when the log is next opened for writing")
+		case dead[f.Name]:
+			err = v.about(Note, "leftover", f.Name, "removed when the log is next opened for writing")
+		case f.State == layout.Live:
+			err = v.other(f, found)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// irregular is for what has the name of a file and is none.
+func (v *verification) irregular(e fs.DirEntry) error {
+	severity := Note
+	if !e.IsDir() {
+		severity = Warning // it is where a file should be
+	}
+	return v.about(severity, "foreign_name", e.Name(), "not a regular file: left alone")
+}
+
+// other checks a file that is in use.
+func (v *verification) other(f layout.File, found logfiles.Segments) error {
+	if found.Begun > 0 && f.Base == found.Begun && f.Kind != layout.Snapshot {
+		return v.about(Note, "leftover", f.Name, "of a roll that failed: removed when the log is next opened for writing")
+	}
+	switch f.Kind {
+	case layout.OffsetIndex, layout.TimeIndex, layout.TxnIndex:
+		switch {
+		case slices.Contains(v.telling, f.Base):
+			return v.about(Warning, "orphan", f.Name, "the log of that name is lost")
+		case !slices.Contains(found.Bases, f.Base):
+			return v.about(Warning, "orphan", f.Name, "there is no log of that name: removed when the log is next opened for writing")
+		}
+		return nil
+	case layout.Log, layout.LockFile:
+		return nil
+	}
+	return v.small(f)
+}
+
+// small checks a file that is read as a whole.
+func (v *verification) small(f layout.File) error {
+	path := filepath.Join(v.dir, f.Name)
+	var err error
+	switch f.Kind {
+	case layout.Snapshot:
+		return v.snapshot(f, path)
+	case layout.LeaderEpochCheckpoint:
+		return v.epochs(f, path)
+	case layout.PartitionMetadata:
+		_, err = checkpoint.ReadPartitionMetadata(v.opts.FS, path)
+	case layout.SeglogState:
+		return v.state(f, path)
+	case layout.MetaProperties:
+		_, err = checkpoint.ReadMetaProperties(v.opts.FS, path)
+	case layout.RecoveryPoint, layout.LogStart, layout.HighWatermark, layout.CleanerOffset:
+		return v.offsetCheckpoint(f, path)
+	}
+	return v.parsed(f, err)
+}
+
+// parsed turns the error of reading a checkpoint into a problem, if it is one.
+func (v *verification) parsed(f layout.File, err error) error {
+	var corrupt *checkpoint.CorruptError
+	switch {
+	case err == nil:
+	case errors.As(err, &corrupt):
+		return v.checkpointBad(f, corrupt)
+	case errors.Is(err, fs.ErrNotExist) && v.writer: // replaced or removed since it was listed
+	default:
+		v.errs = append(v.errs, err)
+	}
+	return nil
+}
+
+func (v *verification) checkpointBad(f layout.File, e *checkpoint.CorruptError) error {
+	where := ""
+	if e.Line > 0 {
+		where = fmt.Sprintf("line %d: ", e.Line)
+	}
+	return v.about(Damage, "checkpoint_bad", f.Name, "%swant %s, found %s", where, e.Expected, e.Found)
+}
+
+// state checks one of the two state files, and compares the first that is whole with
+// where the log ends.
+func (v *verification) state(f layout.File, path string) error {
+	state, err := checkpoint.ReadState(v.opts.FS, path)
+	if err == nil { // the other copy may be newer
+		files := checkpoint.StateFiles{FS: v.opts.FS, Dir: v.dir}
+		state, err = files.Read()
+	}
+	tail := v.tail
+	if err != nil || tail == nil || v.ended || tail.unreadable > 0 && tail.reach == 0 || tail.err != nil {
+		return v.parsed(f, err)
+	}
+	v.ended = true
+	if v.damaged[tail.base] || tail.torn { // but its log is sound up to there
+		return v.missing(state)
+	}
+	if mark := state.Clean; mark != nil && mark.Segment == tail.base && mark.Size == tail.bytes && mark.EndOffset != tail.next {
+		// The base offset of the last batch is contradicted by nothing else.
+		return v.found(tail.base, Problem{
+			Severity: Damage, Kind: "end_offset", File: tail.name, Position: tail.lastPos, Offset: tail.next - 1, Entry: -1,
+			Detail: fmt.Sprintf("the log ends at offset %d, and was closed at %d: the base offset of a batch is wrong", tail.next, mark.EndOffset),
+		})
+	}
+	return v.missing(state)
+}
+
+// missing compares the end of the log with what was durable. A single torn batch there
+// was told of, and a writer may truncate meanwhile.
+func (v *verification) missing(state checkpoint.State) error {
+	tail := v.tail
+	want := state.DurableEnd
+	if !v.files().Untouched() {
+		want = min(want, v.files().BrokerState().RecoveryPoint)
+	}
+	if v.writer || max(tail.next, tail.reach) >= want || state.LogStartOffset >= want {
+		return nil
+	}
+	return v.found(tail.base, Problem{
+		Severity: Damage, Kind: "missing_end", File: tail.name, Position: -1, Offset: tail.next, Entry: -1,
+		Detail: fmt.Sprintf("the log ends at offset %d, but was on disk up to %d: a segment is gone, or the end of this one", tail.next, want),
+	})
+}
+
+func (v *verification) offsetCheckpoint(f layout.File, path string) error {
+	_, problems, err := checkpoint.ReadOffsets(v.opts.FS, path)
+	for _, p := range problems {
+		if err := v.checkpointBad(f, p); err != nil {
+			return err
+		}
+	}
+	return v.parsed(f, err)
+}
+
+// epochs checks that the epochs and where they begin rise together.
+func (v *verification) epochs(f layout.File, path string) error {
+	entries, err := leaderepoch.ReadFile(v.opts.FS, path)
+	if err != nil {
+		return v.parsed(f, err)
+	}
+	for i := 1; i < len(entries); i++ {
+		last, e := entries[i-1], entries[i]
+		if e.Epoch <= last.Epoch || e.StartOffset < last.StartOffset {
+			return v.about(Damage, "checkpoint_bad", f.Name, "epoch %d from offset %d on does not follow epoch %d from %d on",
+				e.Epoch, e.StartOffset, last.Epoch, last.StartOffset)
+		}
+	}
+	return nil
+}
+
+// snapshot checks a producer snapshot. What it says must lie below its offset.
+func (v *verification) snapshot(f layout.File, path string) error {
+	entries, err := producerstate.ReadFile(v.opts.FS, path)
+	var corrupt *producerstate.CorruptError
+	if errors.As(err, &corrupt) {
+		kind := "snapshot_bad"
+		if strings.Contains(corrupt.Rule, "crc") {
+			kind = "snapshot_crc"
+		}
+		return v.found(-1, Problem{
+			Severity: Damage, Kind: kind, File: f.Name, Position: int64(corrupt.Position), Offset: -1, Entry: -1, Detail: corrupt.Rule,
+		})
+	}
+	if err != nil {
+		return v.parsed(f, err)
+	}
+	for i, e := range entries {
+		if e.LastOffset < f.Base && e.CurrentTxnFirstOffset < f.Base {
+			continue
+		}
+		err := v.found(-1, Problem{
+			Severity: Damage, Kind: "snapshot_bad", File: f.Name, Position: -1, Offset: max(e.LastOffset, e.CurrentTxnFirstOffset), Entry: i,
+			Detail: fmt.Sprintf("producer %d is at offset %d, which is not below that of the snapshot", e.ProducerID, max(e.LastOffset, e.CurrentTxnFirstOffset)),
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// file checks one file of v.dir.
+func (v *verification) file(name string) error {
+	f, ok := layout.ParseFile(name)
+	if !ok {
+		return fmt.Errorf("%w: %s is not the name of a file of a log", fault.ErrNotALog, name)
+	}
+	v.writer = f.State == layout.Live && v.files().LockedElsewhere()
+	switch f.Kind {
+	case layout.Log, layout.OffsetIndex, layout.TimeIndex, layout.TxnIndex:
+		return v.segmentFile(f)
+	}
+	return v.small(f)
+}
+
+// segmentFile checks one file of a segment: the log alone, or an index against
+// the log beside it.
+func (v *verification) segmentFile(f layout.File) error {
+	job := v.newSegmentCheck(f.Base, f.State.Suffix())
+	job.only = f.Kind
+	job.last = v.lastLog() <= f.Base
+	job.live, job.left = job.last && v.writer, job.last && v.files().ReadHistory().Left
+	if _, err := v.opts.FS.Stat(filepath.Join(v.dir, job.name)); errors.Is(err, fs.ErrNotExist) {
+		job.alone = true
+	}
+	if err := v.measure([]*segmentCheck{job}); err != nil {
+		return err
+	}
+	if err := v.segments([]*segmentCheck{job}); err != nil || !job.alone {
+		return err
+	}
+	return v.about(Warning, "not_checked", f.Name,
+		"%s is not beside it: length and order were checked, but not whether the entries match the log", job.name)
+}
+
+// lastLog is the largest base offset of a log in the directory.
+func (v *verification) lastLog() int64 {
+	entries, err := v.opts.FS.ReadDir(v.dir)
+	if err != nil {
+		return math.MaxInt64 // a directory that may be passed through but not listed
+	}
+	last := int64(-1)
+	for _, e := range entries {
+		if f, ok := layout.ParseFile(e.Name()); ok && f.Kind == layout.Log && f.State == layout.Live && e.Type().IsRegular() {
+			last = max(last, f.Base)
+		}
+	}
+	return last
+}

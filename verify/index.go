@@ -1,0 +1,362 @@
+package verify
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/seglog/seglog/internal/indexfile"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/txnindex"
+	"github.com/seglog/seglog/record"
+)
+
+// openIndexes opens the files that are there.
+func (s *segmentCheck) openIndexes() error {
+	open := func(e *indexfile.Reader, kind layout.Kind, size int, padded bool) error {
+		name := layout.SegmentFileName(kind, s.base, layout.Live) + s.suffix
+		return e.Open(s.v.opts.FS, s.path(name), name, size, padded)
+	}
+	s.offsets, s.times, s.txns = newIndexCheck(s), newTimeIndexCheck(s), newTxnCheck(s)
+	err := errors.Join(
+		open(&s.offsets.Reader, layout.OffsetIndex, indexfile.OffsetEntrySize, true),
+		open(&s.times.Reader, layout.TimeIndex, indexfile.TimeEntrySize, true),
+		open(&s.txns.Reader, layout.TxnIndex, txnindex.EntrySize, false),
+	)
+	for _, start := range []func() error{s.offsets.begin, s.times.begin, s.txns.begin} {
+		if err == nil {
+			err = start()
+		}
+	}
+	if err != nil {
+		s.closeIndexes()
+	}
+	return err
+}
+
+func (s *segmentCheck) closeIndexes() {
+	// They were only read: closing them cannot lose anything.
+	_, _, _ = s.offsets.Close(), s.times.Close(), s.txns.Close()
+	s.times.again.Close()
+	s.txns.it.Close()
+}
+
+// readIndexes goes through the indexes without a log to compare them with.
+func (s *segmentCheck) readIndexes() error {
+	for _, x := range []interface {
+		ended() bool
+		advance() error
+	}{&s.offsets, &s.times, &s.txns} {
+		for !x.ended() {
+			if err := x.advance(); err != nil {
+				return err
+			}
+		}
+	}
+	return errors.Join(s.offsets.more(), s.times.more(), s.txns.more())
+}
+
+func (e *entries) ended() bool { return !e.have }
+
+func (s *segmentCheck) finishIndexes() error {
+	if err := s.offsets.finish(); err != nil {
+		return err
+	}
+	return s.times.finish()
+}
+
+// entries is what the checks of the three kinds of index have in common.
+type entries struct {
+	indexfile.Reader
+	s    *segmentCheck
+	of   layout.Kind
+	kind string // what names of problems begin with
+
+	parse func(b []byte) pair
+	words string // a format for a pair
+
+	// entry is the present one, if have; next is the number of the one behind.
+	entry pair
+	have  bool
+	next  int64
+
+	// last is the last entry that was handed out, and lastNumber its number;
+	// before is the one before it. They are there from sound = 1 and 2 on.
+	last, before pair
+	lastNumber   int64
+	sound        int64
+
+	alike map[string]int
+}
+
+// pair is an entry of an index: what it is sorted by, and what that leads to,
+// which rises as well. Both are absolute. A negative number makes no sense.
+type pair struct{ key, value int64 }
+
+func (p pair) follows(last pair) bool { return p.key > last.key && p.value >= last.value }
+
+// begin checks the file as a whole and moves to the first entry.
+func (e *entries) begin() error {
+	if e.File == nil {
+		return nil
+	}
+	if err := e.form(); err != nil {
+		return err
+	}
+	return e.advance()
+}
+
+// advance moves to the next entry that makes sense and is in order, and tells of
+// those that are not.
+func (e *entries) advance() error {
+	for e.have = false; e.next < e.Count && !e.have; e.next++ {
+		p, err := e.read(e.next)
+		if err == nil {
+			err = e.admit(p)
+		}
+		if indexfile.IsEOF(err) && e.s.v.writer {
+			e.Count = e.next // cut off meanwhile
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (e *entries) read(i int64) (pair, error) {
+	b, err := e.At(i)
+	if err != nil {
+		return pair{}, err
+	}
+	return e.parse(b), nil
+}
+
+// admit makes p, whose number is next, the present entry if it may be. Of two
+// entries that contradict each other the first is to blame if it contradicts the
+// third one too.
+func (e *entries) admit(p pair) error {
+	if e.s.live && e.next == e.Count-1 && e.sound > 0 && !(e.sensible(p) && p.follows(e.last)) {
+		return nil // it is being written, a word at a time
+	}
+	switch {
+	case !e.sensible(p):
+		return e.bad(Damage, "entry", e.next, -1, e.words+": makes no sense", p.key, p.value)
+	case e.sound == 0 || p.follows(e.last):
+		e.before = e.last
+	default:
+		blameLast := e.sound == 1 || p.follows(e.before)
+		if blameLast && e.next+1 < e.Count {
+			third, err := e.read(e.next + 1)
+			if err != nil {
+				return err
+			}
+			blameLast = !third.follows(e.last)
+		} else {
+			blameLast = false
+		}
+		if !blameLast {
+			return e.bad(Damage, "order", e.next, e.about(p), e.words+": not above entry %d, "+e.words,
+				p.key, p.value, e.lastNumber, e.last.key, e.last.value)
+		}
+		err := e.bad(Damage, "order", e.lastNumber, e.about(e.last), e.words+": not below entry %d, "+e.words,
+			e.last.key, e.last.value, e.next, p.key, p.value)
+		if err != nil {
+			return err
+		}
+	}
+	e.entry, e.have = p, true
+	e.last, e.lastNumber = p, e.next
+	e.sound++
+	return nil
+}
+
+// about is the offset that an entry is about.
+func (e *entries) about(p pair) int64 {
+	if e.of == layout.TimeIndex {
+		return p.value
+	}
+	return p.key
+}
+
+func (e *entries) sensible(p pair) bool {
+	if e.of == layout.TimeIndex {
+		return p.key >= 0 && p.value >= e.s.base
+	}
+	return p.key >= e.s.base && p.value >= 0
+}
+
+// maxAlike is how many problems of one kind an index file gets told one by one.
+// An index of another log would otherwise fill pages.
+const maxAlike = 100
+
+// bad tells of entry i, which is about the given offset.
+func (e *entries) bad(severity Severity, kind string, i, offset int64, detail string, args ...any) error {
+	if e.alike == nil {
+		e.alike = map[string]int{}
+	}
+	if e.alike[kind]++; e.alike[kind] > maxAlike {
+		return nil
+	}
+	return e.s.tell(e.of, Problem{
+		Severity: severity, Kind: e.kind + "_" + kind, File: e.Name,
+		Position: i * int64(e.Size), Offset: offset, Entry: int(i), Detail: fmt.Sprintf(detail, args...),
+	})
+}
+
+// whole tells of the file as a whole.
+func (e *entries) whole(severity Severity, kind, detail string, args ...any) error {
+	return e.s.tell(e.of, Problem{
+		Severity: severity, Kind: e.kind + "_" + kind, File: e.fileName(),
+		Position: -1, Offset: -1, Entry: -1, Detail: fmt.Sprintf(detail, args...),
+	})
+}
+
+func (e *entries) fileName() string {
+	return layout.SegmentFileName(e.of, e.s.base, layout.Live) + e.s.suffix
+}
+
+// form checks what can be said of the file without reading entries.
+func (e *entries) form() error {
+	if rest := e.Length % int64(e.Size); e.File != nil && rest != 0 {
+		err := e.whole(Damage, "odd_length", "length %d is not a multiple of %d", e.Length, e.Size)
+		if err != nil {
+			return err
+		}
+	}
+	if e.Padding == 0 {
+		return nil
+	}
+	severity := Warning
+	if e.s.last {
+		severity = Note
+	}
+	return e.whole(severity, "padding", "%s behind %s", count(e.Padding, "zero entry", "zero entries"), count(e.Count, "entry", "entries"))
+}
+
+// more says how many problems were not told one by one.
+func (e *entries) more() error {
+	for _, kind := range slices.Sorted(maps.Keys(e.alike)) {
+		n := e.alike[kind]
+		if n <= maxAlike {
+			continue
+		}
+		if err := e.whole(Damage, kind, "%s more like these", count(int64(n-maxAlike), "entry", "entries")); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func count(n int64, one, many string) string {
+	if n == 1 {
+		return "1 " + one
+	}
+	return fmt.Sprintf("%d %s", n, many)
+}
+
+// behind is the severity of an entry about what lies behind the end of the log,
+// and whether to speak of it. A crash may have kept the entry and lost the batch.
+func (e *entries) behind() (severity Severity, tell bool) {
+	if e.s.last && e.s.torn {
+		return Warning, !e.s.live
+	}
+	return Damage, !e.s.live
+}
+
+// indexCheck compares an offset index with the log.
+type indexCheck struct{ entries }
+
+func newIndexCheck(s *segmentCheck) indexCheck {
+	return indexCheck{entries{
+		s: s, of: layout.OffsetIndex, kind: "index", words: "offset %d at position %d",
+		parse: func(b []byte) pair {
+			return pair{s.base + int64(int32(binary.BigEndian.Uint32(b))), int64(int32(binary.BigEndian.Uint32(b[4:])))}
+		},
+	}}
+}
+
+// batch compares the entries up to a good batch that begins at offset begins.
+func (x *indexCheck) batch(pos, begins int64, b record.Batch) error {
+	for x.have && x.entry.value <= pos {
+		var err error
+		switch {
+		case x.entry.value < pos:
+			err = x.bad(Damage, "position", x.next-1, x.entry.key, "position %d does not start a batch", x.entry.value)
+		case begins > x.entry.key:
+			err = x.bad(Damage, "position", x.next-1, x.entry.key, "offset %d is below the batch at position %d, which begins at %d",
+				x.entry.key, pos, begins)
+		}
+		if err != nil {
+			return err
+		}
+		if err := x.advance(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// hole compares the entries up to the end of bytes that are no good batch.
+func (x *indexCheck) hole(pos, end int64) error {
+	for x.have && x.entry.value < end {
+		severity, tell := Damage, true
+		if end == x.s.end {
+			severity, tell = x.behind()
+		}
+		if x.entry.value < pos {
+			severity, tell = Damage, true
+		}
+		if tell {
+			err := x.bad(severity, "position", x.next-1, x.entry.key, "position %d does not start a readable batch", x.entry.value)
+			if err != nil {
+				return err
+			}
+		}
+		if err := x.advance(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// finish compares the rest with the end of the log.
+func (x *indexCheck) finish() error {
+	if x.File == nil {
+		if x.s.bytes == 0 {
+			return nil
+		}
+		return x.whole(Warning, "missing", "there is none for a log of %d bytes: look-ups read it from the start", x.s.bytes)
+	}
+	severity, tell := x.behind()
+	for x.have {
+		if tell {
+			err := x.bad(severity, "position", x.next-1, x.entry.key, "position %d is behind the log, which ends at %d", x.entry.value, x.s.end)
+			if err != nil {
+				return err
+			}
+		}
+		if err := x.advance(); err != nil {
+			return err
+		}
+	}
+	if tell && x.sound > 0 && x.last.key >= x.s.next && (x.s.unreadable == 0 || x.s.torn) {
+		err := x.bad(severity, "offset", x.lastNumber, x.last.key, "offset %d is behind the segment, which ends at %d", x.last.key, x.s.next-1)
+		if err != nil {
+			return err
+		}
+	}
+	// The default interval: below it there need not be an entry.
+	if x.Count == 0 && x.s.lastPos > defaultIndexInterval && !x.s.live {
+		err := x.whole(Warning, "empty", "no entries for a log of %d bytes: look-ups read it from the start", x.s.bytes)
+		if err != nil {
+			return err
+		}
+	}
+	return x.more()
+}
+
+const defaultIndexInterval = 4096

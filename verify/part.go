@@ -1,0 +1,47 @@
+package verify
+
+import (
+	"context"
+	"errors"
+
+	"github.com/seglog/seglog/internal/logfiles"
+)
+
+// Part names what package repair wants checked. Other callers use Verify.
+type Part struct {
+	Dir    string // an absolute path
+	Locked bool   // the caller has the lock, so nobody else writes
+	// Only the segments [First, End) of Segments are checked, with their indexes. An End of 0
+	// means the whole directory.
+	Segments   logfiles.Segments
+	First, End int
+}
+
+// Verify checks the part, and also reports whether a writer has the log open.
+func (p Part) Verify(ctx context.Context, opts VerifyOptions) (report VerifyReport, writer bool, err error) {
+	v, err := newVerification(ctx, opts)
+	if err != nil {
+		return report, false, err
+	}
+	v.dir, v.mine = p.Dir, p.Locked
+	if p.End == 0 {
+		err = v.directory()
+	} else {
+		err = v.part(p)
+	}
+	return v.report, v.writer, errors.Join(err, errors.Join(v.errs...))
+}
+
+func (v *verification) part(p Part) error {
+	v.writer = !v.mine && v.files().LockedElsewhere()
+	v.History, v.orphans = v.files().ReadHistory(), p.Segments.Orphans
+	var jobs []*segmentCheck
+	for i := p.First; i < p.End; i++ {
+		base := p.Segments.Bases[i]
+		job := v.newSegmentCheck(base, p.Segments.Suffix[base])
+		job.last = i == len(p.Segments.Bases)-1
+		job.live, job.left = job.last && v.writer, job.last && v.Left
+		jobs = append(jobs, job)
+	}
+	return errors.Join(v.measure(jobs), v.segments(jobs))
+}

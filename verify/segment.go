@@ -1,0 +1,431 @@
+package verify
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/seglog/seglog/internal/indexfile"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/record"
+	"github.com/seglog/seglog/segment"
+)
+
+// segmentCheck is the check of one segment: a walk over its log, with the
+// entries of its indexes alongside, so that each file is read once and in order.
+type segmentCheck struct {
+	v      *verification
+	ctx    context.Context
+	base   int64
+	suffix string      // of the files' names, "" or ".swap"
+	name   string      // of the log
+	last   bool        // the segment that is appended to
+	live   bool        // it is last, and a writer is at work
+	left   bool        // its writer has not closed the log, and need not have cut it to its end
+	only   layout.Kind // if not Unknown, problems of other files are not told
+	alone  bool        // there is no log, just the index that only says
+
+	doubts     []Problem // damage that is to be found again before it is told
+	confirming bool      // nothing is told
+
+	// problems is closed when the rest has its final values.
+	problems chan Problem
+
+	// What was found, for those who see more than one segment.
+	batches, records  int64
+	bytes, unreadable int64
+	next              int64 // offset behind the last batch; base if there is none
+	lastPos           int64 // position of the last batch
+	damagedFrom       int64 // first offset that may be unreadable, -1 if none
+	thinned           bool  // offsets are missing inside: compaction has been here
+	gone              bool  // removed before it could be opened
+	txns              txnCheck
+	err               error // the file system's, or the context's
+
+	// The walk.
+	walker  segment.Walker
+	it      record.Iterator
+	log     vfs.File
+	end     int64 // of the log, fixed when it was opened
+	before  int64 // what next was before the last batch
+	span    int64 // how many offsets the last batch takes
+	newest  int64 // largest timestamp so far
+	torn    bool  // the log ends in what is no batch
+	reach   int64 // then, unless 0: segment.Part.Reach
+	epochs  epochCheck
+	unsaid  int64 // bytes read since progress was told
+	present decoded
+	offsets indexCheck
+	times   timeIndexCheck
+}
+
+// problemsAhead is how many problems a segment may find before it is its turn
+// to tell them.
+const problemsAhead = 256
+
+func (v *verification) newSegmentCheck(base int64, suffix string) *segmentCheck {
+	return &segmentCheck{
+		v: v, base: base, suffix: suffix, name: layout.LogName(base) + suffix,
+		problems: make(chan Problem, problemsAhead),
+		next:     base, before: base, damagedFrom: -1, newest: record.NoTimestamp,
+	}
+}
+
+// run does the check.
+func (s *segmentCheck) run(ctx context.Context) {
+	defer close(s.problems)
+	s.ctx = ctx
+	s.attempt()
+	if err := s.confirm(); s.err == nil {
+		s.err = err
+	}
+}
+
+// confirm tells of the damage that was found beside a writer, if it is found once
+// more: the writer may have been about to change what was read, a word at a time.
+func (s *segmentCheck) confirm() error {
+	if len(s.doubts) == 0 {
+		return nil
+	}
+	again := s.v.newSegmentCheck(s.base, s.suffix)
+	again.last, again.live, again.left, again.only, again.alone = s.last, s.live, s.left, s.only, s.alone
+	again.ctx, again.confirming = s.ctx, true
+	again.attempt()
+	if again.err != nil {
+		return again.err
+	}
+	for _, p := range s.doubts {
+		same := func(q Problem) bool {
+			return q.Kind == p.Kind && q.File == p.File && q.Position == p.Position && q.Entry == p.Entry
+		}
+		if !slices.ContainsFunc(again.doubts, same) {
+			continue
+		}
+		if err := s.send(p); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// attempt looks at the files once.
+func (s *segmentCheck) attempt() {
+	// Indexes first: a writer appends to the log before it adds an entry, so
+	// no entry seen now is about what is not in the log when it is opened.
+	if s.err = s.openIndexes(); s.err != nil {
+		return
+	}
+	defer s.closeIndexes()
+	if s.alone {
+		s.err = s.readIndexes()
+		return
+	}
+	if s.err = s.open(); s.err != nil {
+		// A writer may have removed it since the directory was listed.
+		if s.gone = errors.Is(s.err, fs.ErrNotExist); s.gone && s.v.writer {
+			s.err = nil
+		}
+		return
+	}
+	s.err = s.check()
+	s.v.read(s.unsaid)
+	if err := s.log.Close(); s.err == nil {
+		s.err = err
+	}
+	s.it.Close()
+}
+
+func (s *segmentCheck) open() error {
+	f, err := s.v.opts.FS.OpenFile(s.path(s.name), os.O_RDONLY, 0)
+	if err != nil {
+		return err
+	}
+	info, err := f.Stat()
+	if err != nil {
+		return errors.Join(err, f.Close())
+	}
+	s.log, s.bytes, s.end = f, info.Size(), info.Size()
+	return nil
+}
+
+func (s *segmentCheck) check() error {
+	if s.end > segment.MaxBytes {
+		err := s.report(Damage, "log_size", -1, -1, 0, "%d bytes, more than the %d a position can tell", s.end, int64(segment.MaxBytes))
+		if err != nil {
+			return err
+		}
+	}
+	if err := s.walk(); err != nil {
+		return err
+	}
+	if err := s.finishIndexes(); err != nil {
+		return err
+	}
+	return s.txns.finish()
+}
+
+// walk goes through the log from its beginning to its end.
+func (s *segmentCheck) walk() error {
+	s.walker.SkipChecksums = s.v.opts.Quick
+	s.walker.Reset(s.log, s.base, 0, s.end)
+	pos := int64(0)
+	for s.walker.Next() {
+		if err := context.Cause(s.ctx); err != nil {
+			return err
+		}
+		part := s.walker.Part()
+		if err := s.part(part); err != nil {
+			return err
+		}
+		pos += part.Size
+		s.advanced(part.Size)
+	}
+	err := s.walker.Err()
+	var refused *fs.PathError
+	switch {
+	case errors.Is(err, io.ErrUnexpectedEOF):
+		return s.shortened(pos, err)
+	case errors.As(err, &refused):
+		return s.unreadableFrom(pos, refused)
+	}
+	return err
+}
+
+func (s *segmentCheck) part(part segment.Part) error {
+	if part.Kind == segment.Whole {
+		b, err := s.walker.Batch()
+		if err != nil {
+			return err
+		}
+		return s.batch(b, part.Position)
+	}
+	if s.last && s.left && s.next >= s.v.Closed {
+		part = s.walker.EndBegun()
+	}
+	unfinished, err := s.unfinished(part)
+	if err != nil {
+		return err
+	}
+	if unfinished {
+		s.torn = true
+		part.Size = s.end - part.Position
+		s.walker.Reset(s.log, s.base, s.end, s.end)
+		what := "are being written"
+		if part.Kind == segment.Zeros {
+			what = "are room for what is written next"
+			if !s.last {
+				what = "are room that is about to be cut off"
+			}
+		}
+		err = s.report(Note, "in_progress", part.Position, s.next, part.Size, "the last %d bytes %s", part.Size, what)
+	} else {
+		p := s.damage(part)
+		if err := s.crashed(part, &p); err != nil {
+			return err
+		}
+		err = s.tell(layout.Log, p)
+	}
+	if err != nil {
+		return err
+	}
+	return s.passOver(part)
+}
+
+// unfinished reports whether a writer may be about to write the part: it is the
+// last thing in the log, or only room that was made lies behind it.
+func (s *segmentCheck) unfinished(part segment.Part) (bool, error) {
+	if part.Kind == segment.Zeros && s.v.writer {
+		return true, nil // of a sealed one it is cut off in a moment
+	}
+	if !s.live {
+		return false, nil
+	}
+	return s.zeros(part.Position+part.Size, s.end)
+}
+
+// crashed makes a warning of damage that is the last thing in a log that was not closed, behind
+// what is known to be on disk: an append that a crash has interrupted, which the next open cuts.
+func (s *segmentCheck) crashed(part segment.Part, p *Problem) error {
+	if p.Severity != Damage || part.Kind != segment.Damaged && part.Kind != segment.Unreadable ||
+		!s.last || !s.left || s.next < s.v.Closed {
+		return nil
+	}
+	half, err := s.halfWritten(part)
+	if half && err == nil {
+		half, err = s.zeros(part.Position+part.Size, s.end)
+	}
+	if half {
+		s.torn, s.reach = true, part.Reach(s.next)
+		p.Severity, p.Kind, p.Offset = Warning, "torn_tail", s.next
+		p.Detail = fmt.Sprintf("torn tail of %d bytes: %s", part.Size, reason(part.Err))
+	}
+	return err
+}
+
+// halfWritten tells a set that was being written from one with a wrong bit: its last page is not
+// there, where a call was interrupted.
+func (s *segmentCheck) halfWritten(part segment.Part) (bool, error) {
+	const page = 4 << 10
+	end := part.Position + part.Size
+	last := (end - 1) &^ (page - 1)
+	if last <= part.Position {
+		return false, nil
+	}
+	return s.zeros(last, end)
+}
+
+// zeros reports whether there is nothing else from one position to another.
+func (s *segmentCheck) zeros(from, to int64) (bool, error) {
+	buf := make([]byte, indexfile.EntryChunk)
+	for pos := from; pos < to; pos += int64(len(buf)) {
+		buf = buf[:min(int64(len(buf)), to-pos)]
+		if _, err := vfs.ReadFull(s.log, buf, pos); err != nil {
+			return false, err
+		}
+		for _, b := range buf {
+			if b != 0 {
+				return false, nil
+			}
+		}
+	}
+	return true, nil
+}
+
+// damage describes bytes that are no good batch.
+func (s *segmentCheck) damage(part segment.Part) Problem {
+	p := Problem{
+		Severity: Damage, Kind: damageKind(part.Err), File: s.name,
+		Position: part.Position, Offset: s.next, Entry: -1, Length: part.Size, Detail: reason(part.Err),
+	}
+	end := part.Position + part.Size
+	switch {
+	case part.Kind == segment.Damaged:
+		if h := part.Summary; h.BaseOffset >= s.before && h.LastOffset >= h.BaseOffset && h.LastOffset-s.base <= math.MaxInt32 {
+			p.Offset = h.BaseOffset
+		}
+	case part.Kind == segment.Zeros:
+		s.torn, s.reach = true, part.Reach(s.next)
+		p.Kind, p.Detail = "zero_tail", fmt.Sprintf("%d zero bytes at position %d", part.Size, part.Position)
+		if s.left {
+			p.Severity = Warning
+			p.Detail += ", room that was made ahead, unless a crash has left them"
+		}
+	case part.Kind == segment.Torn:
+		s.torn, s.reach = true, part.Reach(s.next)
+		p.Kind = "torn_tail"
+		p.Detail = fmt.Sprintf("torn tail of %d bytes: %s", part.Size, strings.TrimSuffix(p.Detail, ": "+record.ErrShort.Error()))
+		if s.last {
+			p.Severity = Warning
+		}
+	case end == s.end:
+		s.torn = true
+		p.Detail += fmt.Sprintf("; %d bytes up to the end unread", part.Size)
+	default:
+		p.Detail += fmt.Sprintf("; %d bytes unread, the next good batch is at position %d", part.Size, end)
+	}
+	return p
+}
+
+// shortened ends the walk when the file became shorter since it was opened.
+// Only a writer may do that.
+func (s *segmentCheck) shortened(pos int64, err error) error {
+	if !s.v.writer {
+		return err
+	}
+	s.torn = true
+	return s.report(Note, "in_progress", pos, s.next, 0, "the log was cut while it was read")
+}
+
+// advanced counts bytes for whoever watches.
+func (s *segmentCheck) advanced(n int64) {
+	const tellEvery = 1 << 20
+	if s.confirming {
+		return
+	}
+	if s.unsaid += n; s.unsaid >= tellEvery {
+		s.v.read(s.unsaid)
+		s.unsaid = 0
+	}
+}
+
+// report passes a problem of the log on. It fails when nobody listens any more.
+func (s *segmentCheck) report(sev Severity, kind string, pos, offset, length int64, detail string, args ...any) error {
+	return s.tell(layout.Log, Problem{
+		Severity: sev, Kind: kind, File: s.name, Position: pos, Offset: offset, Entry: -1, Length: length,
+		Detail: fmt.Sprintf(detail, args...),
+	})
+}
+
+func (s *segmentCheck) tell(of layout.Kind, p Problem) error {
+	if s.only != layout.Unknown && s.only != of {
+		return nil
+	}
+	switch {
+	case p.Severity == Damage && s.v.writer:
+		s.doubts = append(s.doubts, p)
+		return nil
+	case s.confirming:
+		return nil
+	}
+	return s.send(p)
+}
+
+func (s *segmentCheck) send(p Problem) error {
+	select {
+	case s.problems <- p:
+		return nil
+	case <-s.ctx.Done():
+		return context.Cause(s.ctx)
+	}
+}
+
+// enter compares a good batch with the indexes.
+func (s *segmentCheck) enter(b record.Batch, pos, begins int64) error {
+	if err := s.offsets.batch(pos, begins, b); err != nil {
+		return err
+	}
+	if err := s.times.batch(b, s.newest); err != nil {
+		return err
+	}
+	s.newest = max(s.newest, b.MaxTimestamp())
+	return s.txns.batch(b)
+}
+
+// suspect notes that records from offset on may not be where they belong.
+func (s *segmentCheck) suspect(offset int64) {
+	if s.damagedFrom < 0 || offset < s.damagedFrom {
+		s.damagedFrom = offset
+	}
+	s.txns.unsure = true
+}
+
+// passOver enters bytes without a good batch into what is known.
+func (s *segmentCheck) passOver(part segment.Part) error {
+	s.unreadable += part.Size
+	if !(s.torn && s.last) && !(part.Kind == segment.Zeros && s.left) {
+		s.suspect(s.next)
+	}
+	return s.offsets.hole(part.Position, part.Position+part.Size)
+}
+
+// unreadableFrom ends the walk where the file system could not read on.
+func (s *segmentCheck) unreadableFrom(pos int64, cause error) error {
+	rest := s.end - pos
+	s.unreadable += rest
+	s.suspect(s.next)
+	if err := s.report(Damage, "read_error", pos, s.next, rest, "%v; %d bytes up to the end unread", cause, rest); err != nil {
+		return err
+	}
+	s.torn = true
+	return s.offsets.hole(pos, s.end)
+}
+
+func (s *segmentCheck) path(name string) string { return filepath.Join(s.v.dir, name) }

@@ -1,0 +1,111 @@
+package verify
+
+import (
+	"encoding/binary"
+
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/record"
+)
+
+// timeIndexCheck compares a time index with the log: no record up to the offset
+// of an entry may be later than its timestamp.
+type timeIndexCheck struct {
+	entries
+	again record.Iterator
+}
+
+func newTimeIndexCheck(s *segmentCheck) timeIndexCheck {
+	return timeIndexCheck{entries: entries{
+		s: s, of: layout.TimeIndex, kind: "timeindex", words: "timestamp %d at offset %d",
+		parse: func(b []byte) pair {
+			return pair{int64(binary.BigEndian.Uint64(b)), s.base + int64(int32(binary.BigEndian.Uint32(b[8:])))}
+		},
+	}}
+}
+
+// batch compares the entries up to those about records in b. newest is the
+// largest timestamp before b.
+func (x *timeIndexCheck) batch(b record.Batch, newest int64) error {
+	for x.have && x.entry.value < b.LastOffset() {
+		within := newest
+		if x.entry.value >= b.BaseOffset() && b.MaxTimestamp() > x.entry.key && !x.s.v.opts.Quick {
+			// An entry about a record in the middle, as brokers before 4.0
+			// made them.
+			within = max(within, x.newestUpTo(b, x.entry.value))
+		}
+		if err := x.compare(within); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// newestUpTo is the largest timestamp of the records up to offset in a batch
+// that has been decoded before.
+func (x *timeIndexCheck) newestUpTo(b record.Batch, offset int64) int64 {
+	newest := record.NoTimestamp
+	for r, err := range b.Records(&x.again) {
+		if err != nil || r.Offset > offset {
+			break
+		}
+		newest = max(newest, r.Timestamp)
+	}
+	return newest
+}
+
+// compare compares the present entry with the largest timestamp up to its
+// offset, and advances.
+func (x *timeIndexCheck) compare(newest int64) error {
+	if newest > x.entry.key {
+		err := x.bad(Damage, "timestamp", x.next-1, x.entry.value, "a record up to offset %d has timestamp %d, above the entry's %d",
+			x.entry.value, newest, x.entry.key)
+		if err != nil {
+			return err
+		}
+	}
+	return x.advance()
+}
+
+func (x *timeIndexCheck) finish() error {
+	if x.File == nil {
+		if x.s.newest < 0 {
+			return nil // records without timestamps need none
+		}
+		return x.whole(Warning, "missing", "there is none for a log of %d bytes: look-ups by time read it from the start", x.s.bytes)
+	}
+	for x.have {
+		if err := x.compare(x.s.newest); err != nil {
+			return err
+		}
+	}
+	if x.s.live {
+		return x.more()
+	}
+	if err := x.largest(); err != nil {
+		return err
+	}
+	return x.more()
+}
+
+// largest checks the last entry, which stands for the whole segment when a
+// segment is looked for by time, and once it is sealed for its age.
+func (x *timeIndexCheck) largest() error {
+	severity, _ := x.behind()
+	if x.s.left { // it was sealed and not flushed yet: the next open makes its indexes anew
+		severity = Warning
+	}
+	switch {
+	case x.sound == 0:
+		if x.s.newest < 0 || x.s.last && x.s.lastPos <= defaultIndexInterval {
+			return nil
+		}
+		return x.whole(Warning, "empty", "no entries, though the largest timestamp is %d", x.s.newest)
+	case x.s.unreadable > 0 && !x.s.torn:
+		return nil // what cannot be read may have been later
+	case x.last.value >= x.s.next:
+		return x.bad(severity, "offset", x.lastNumber, x.last.value, "offset %d is behind the segment, which ends at %d", x.last.value, x.s.next-1)
+	case x.last.key > x.s.newest, x.last.key < x.s.newest && !x.s.last:
+		return x.bad(severity, "largest", x.lastNumber, x.last.value, "the last entry has timestamp %d, the largest in the log is %d", x.last.key, x.s.newest)
+	}
+	return nil
+}

@@ -1,0 +1,375 @@
+// Package verify says what is wrong with a log, and changes nothing. Programs use it
+// through package seglog, whose names for it are stable.
+package verify
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"runtime"
+	"sync"
+
+	"github.com/seglog/seglog/fault"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/logfiles"
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/segment"
+)
+
+// VerifyOptions are choices for Verify. The zero value checks everything.
+type VerifyOptions struct {
+	// Quick checks headers, their order, and indexes. It leaves out checksums
+	// and records, and what is only seen in records: timestamps above that of
+	// their batch, and transaction markers.
+	Quick bool
+	// Jobs is how many segments are checked at the same time, each with memory
+	// for its largest batch. 0 means one for each processor.
+	Jobs int
+	// FailFast ends the check at the first problem that is Damage.
+	FailFast bool
+	// OnProblem is called with each problem soon after it was found, segment
+	// after segment, by the goroutine that called Verify.
+	OnProblem func(Problem)
+	// Progress is told every now and then how many of all bytes in .log files
+	// have been checked; one call at a time, but by other goroutines.
+	Progress func(done, total int64)
+
+	// FS is where the files live; see Options.FS.
+	FS vfs.FS
+}
+
+// maxProblems is how many problems a report keeps.
+const maxProblems = 1000
+
+// VerifyReport is what Verify did and found.
+type VerifyReport struct {
+	Segments        int
+	DamagedSegments int   // with a problem that is Damage, in whichever of their files
+	Batches         int64 // good ones
+	Records         int64 // in good batches; what legacy wrappers hold does not count if Quick
+	Bytes           int64 // of the .log files
+	Unreadable      int64 // of them, those that are in no good batch
+	// ReadableBelow: every record below that offset can be read, from the
+	// first segment on. Without damage it is the log end.
+	ReadableBelow int64
+	// Damage, Warnings and Notes count problems by severity.
+	Damage, Warnings, Notes int
+	// Problems are the first thousand. VerifyOptions.OnProblem gets all.
+	Problems []Problem
+	// Stopped is true if FailFast or an error ended the check early.
+	Stopped bool
+}
+
+// Verify checks a log, or one file of it, and changes nothing.
+// [github.com/seglog/seglog.Verify] has the details.
+func Verify(ctx context.Context, path string, opts VerifyOptions) (VerifyReport, error) {
+	v, err := newVerification(ctx, opts)
+	if err != nil {
+		return VerifyReport{}, fmt.Errorf("verify %s: %w", path, err)
+	}
+	if err := v.run(path); err != nil {
+		v.report.Stopped = ctx.Err() != nil
+		return v.report, fmt.Errorf("verify %s: %w", path, err)
+	}
+	return v.report, nil
+}
+
+// verification is one call of Verify.
+type verification struct {
+	opts   VerifyOptions
+	ctx    context.Context
+	dir    string
+	report VerifyReport
+	errs   []error // of files that could not be checked
+
+	mine   bool // the caller has the lock: nobody else writes
+	writer bool // someone has the directory open for writing
+
+	logfiles.History               // of the log, which explains gaps
+	orphans          []layout.File // index files whose log is gone
+	telling          []int64       // bases of those that tell of a lost segment
+
+	tail    *segmentCheck  // of the last segment, when a directory is checked
+	ended   bool           // tail was compared with a state file
+	damaged map[int64]bool // base offsets of damaged segments
+	broken  bool           // ReadableBelow is where the first damage is, and final
+
+	progress struct {
+		sync.Mutex
+		done, total int64
+	}
+}
+
+func newVerification(ctx context.Context, opts VerifyOptions) (*verification, error) {
+	if opts.Jobs < 0 {
+		return nil, &fault.OptionError{Field: "Jobs", Value: fmt.Sprint(opts.Jobs), Want: "0 or more"}
+	}
+	if opts.Jobs == 0 {
+		opts.Jobs = runtime.GOMAXPROCS(0)
+	}
+	if opts.FS == nil {
+		opts.FS = vfs.OS
+	}
+	return &verification{opts: opts, ctx: ctx, damaged: map[int64]bool{}}, nil
+}
+
+// errFailFast ends a check that is to end at the first damage.
+var errFailFast = errors.New("first problem found")
+
+func (v *verification) run(path string) error {
+	path, err := vfs.Abs(v.opts.FS, path)
+	if err != nil {
+		return err
+	}
+	info, err := v.opts.FS.Stat(path)
+	if err != nil {
+		return err
+	}
+	if info.IsDir() {
+		v.dir = logfiles.Located(v.opts.FS, path)
+		err = v.directory()
+	} else {
+		v.dir = logfiles.Located(v.opts.FS, filepath.Dir(path))
+		err = v.file(filepath.Base(path))
+	}
+	if errors.Is(err, errFailFast) {
+		v.report.Stopped = true
+		err = nil
+	}
+	v.report.DamagedSegments = len(v.damaged)
+	if err != nil {
+		return err
+	}
+	return errors.Join(v.errs...)
+}
+
+// found takes in a problem. base is that of the segment it is about, -1 if none.
+func (v *verification) found(base int64, p Problem) error {
+	r := &v.report
+	switch p.Severity {
+	case Damage:
+		r.Damage++
+		if base >= 0 {
+			v.damaged[base] = true
+		}
+	case Warning:
+		r.Warnings++
+	default:
+		r.Notes++
+	}
+	if len(r.Problems) < maxProblems {
+		r.Problems = append(r.Problems, p)
+	}
+	if v.opts.OnProblem != nil {
+		v.opts.OnProblem(p)
+	}
+	if p.Severity == Damage && v.opts.FailFast {
+		return errFailFast
+	}
+	return nil
+}
+
+// about is found for a problem of a whole file.
+func (v *verification) about(severity Severity, kind, file, detail string, args ...any) error {
+	return v.found(-1, Problem{
+		Severity: severity, Kind: kind, File: file,
+		Position: -1, Offset: -1, Entry: -1, Detail: fmt.Sprintf(detail, args...),
+	})
+}
+
+// read adds to what has been checked.
+func (v *verification) read(bytes int64) {
+	if v.opts.Progress == nil {
+		return
+	}
+	v.progress.Lock()
+	defer v.progress.Unlock()
+	v.progress.done += bytes
+	v.opts.Progress(v.progress.done, max(v.progress.done, v.progress.total))
+}
+
+// segments checks the segments, several at a time, and takes in what was found
+// in their order. A segment whose turn has not come waits when it has found more
+// than its channel holds; those before it never wait for it.
+func (v *verification) segments(jobs []*segmentCheck) error {
+	ctx, cancel := context.WithCancel(v.ctx)
+	var workers sync.WaitGroup
+	defer workers.Wait()
+	defer cancel()
+	queue := make(chan *segmentCheck)
+	for range min(v.opts.Jobs, len(jobs)) {
+		workers.Go(func() {
+			for job := range queue {
+				job.run(ctx)
+			}
+		})
+	}
+	go func() {
+		defer close(queue)
+		for _, job := range jobs {
+			select {
+			case queue <- job:
+			case <-ctx.Done():
+				return
+			}
+		}
+	}()
+	var before *segmentCheck
+	txns := newOpenTxns()
+	for _, job := range jobs {
+		if err := v.takeProblems(job); err != nil {
+			return err
+		}
+		switch {
+		case job.alone:
+			continue
+		case job.gone:
+			before = nil
+			continue
+		case job.err != nil: // nothing is known from here on
+			before, txns.unsure = nil, true
+			v.readableUpTo(job.base, true)
+			continue
+		}
+		if err := v.join(before, job, txns); err != nil {
+			return err
+		}
+		before = job
+	}
+	return nil
+}
+
+// takeProblems receives what a segment's check finds, until it is done.
+func (v *verification) takeProblems(job *segmentCheck) error {
+	for {
+		select {
+		case p, more := <-job.problems:
+			if !more {
+				return v.count(job)
+			}
+			if err := v.found(job.base, p); err != nil {
+				return err
+			}
+		case <-v.ctx.Done():
+			return context.Cause(v.ctx)
+		}
+	}
+}
+
+// count adds the figures of a checked segment to the report.
+func (v *verification) count(job *segmentCheck) error {
+	if job.err != nil {
+		if v.ctx.Err() != nil {
+			return context.Cause(v.ctx)
+		}
+		v.errs = append(v.errs, job.err)
+	}
+	if job.gone || job.alone {
+		return nil
+	}
+	r := &v.report
+	r.Segments++
+	r.Batches += job.batches
+	r.Records += job.records
+	r.Bytes += job.bytes
+	r.Unreadable += job.unreadable
+	return nil
+}
+
+// join checks what two neighbouring segments have to do with each other, and
+// what a transaction has that began in an earlier one.
+func (v *verification) join(before, job *segmentCheck, txns *openTxns) error {
+	for _, p := range txns.enter(job) {
+		if job.only != layout.Unknown && job.only != layout.TxnIndex {
+			break
+		}
+		if err := v.found(job.base, p); err != nil {
+			return err
+		}
+	}
+	if err := v.gap(before, job); err != nil {
+		return err
+	}
+	if job.damagedFrom >= 0 {
+		v.readableUpTo(job.damagedFrom, true)
+	} else {
+		v.readableUpTo(job.next, false)
+	}
+	if before == nil {
+		return nil
+	}
+	if last, first := before.epochs.last, job.epochs.first; last.known && first.known && first.epoch < last.epoch {
+		err := v.found(before.base, Problem{
+			Severity: Warning, Kind: "epoch_order", File: before.name, Position: last.pos, Offset: last.offset, Entry: -1,
+			Detail: fmt.Sprintf("leader epoch %d, and the next segment begins with %d", last.epoch, first.epoch),
+		})
+		if err != nil {
+			return err
+		}
+	}
+	if before.next > job.base {
+		return v.found(before.base, Problem{
+			Severity: Damage, Kind: "segment_overlap", File: before.name, Position: before.lastPos, Offset: before.next - 1, Entry: -1,
+			Detail: fmt.Sprintf("the segment ends at offset %d, and the next one begins at %d", before.next-1, job.base),
+		})
+	}
+	return nil
+}
+
+// gap looks why offsets are missing between two segments, if there are.
+func (v *verification) gap(before, job *segmentCheck) error {
+	if before == nil || before.next >= job.base || before.damagedFrom >= 0 {
+		return nil
+	}
+	if v.writer {
+		v.History = v.files().ReadHistory() // compaction may have begun since
+	}
+	missing := segment.OffsetRange{First: before.next, Next: job.base}
+	p := Problem{Severity: Warning, Kind: "segment_gap", File: before.name, Position: -1, Offset: before.next, Entry: -1}
+	why := v.loss(before, missing)
+	switch {
+	case why != "":
+		p.Severity = Damage
+		v.readableUpTo(before.next, true)
+	case before.thinned || job.base <= v.CleanedTo:
+		return nil
+	default:
+		why = "compacted away, or lost"
+	}
+	p.Detail = fmt.Sprintf("%v are missing before the next segment: %s", missing, why)
+	return v.found(before.base, p)
+}
+
+// loss says how it is known that offsets behind a segment were lost, if it is. What
+// is below the log start was removed.
+func (v *verification) loss(before *segmentCheck, missing segment.OffsetRange) string {
+	if missing.Next <= v.Explained {
+		return ""
+	}
+	for _, f := range v.orphans {
+		if f.Base >= missing.First && f.Base < missing.Next && !v.writer {
+			v.telling = append(v.telling, f.Base)
+			return fmt.Sprintf("they were in a segment of which %s is left", f.Name)
+		}
+	}
+	switch {
+	case missing.Next <= v.CleanedTo:
+		return ""
+	case before.bytes == 0 && before.offsets.Count+before.times.Count > 0 && !v.writer:
+		return "the log is empty, but its indexes are not"
+	case !before.thinned && missing.Next <= v.Closed:
+		return "the log was never compacted there, so a segment is lost"
+	}
+	return ""
+}
+
+// readableUpTo moves ReadableBelow, until it has come to where something cannot
+// be read.
+func (v *verification) readableUpTo(offset int64, final bool) {
+	if !v.broken {
+		v.report.ReadableBelow, v.broken = offset, final
+	}
+}
+
+func (v *verification) files() *logfiles.Dir { return logfiles.New(v.opts.FS, v.dir, true) }
