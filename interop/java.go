@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync"
 	"testing"
@@ -27,7 +28,7 @@ const (
 // sources, if any, that are compiled against them.
 type javaProject struct {
 	pom     string   // path of the pom, relative to this package
-	sources []string // relative to this package
+	sources []string // patterns, relative to this package
 
 	once      sync.Once
 	classpath string
@@ -36,7 +37,7 @@ type javaProject struct {
 
 var kafka = &javaProject{
 	pom:     "pom.xml",
-	sources: []string{"java/RunEach.java", "java/ConsumeAll.java"},
+	sources: []string{"java/*.java"},
 }
 
 // legacy has the record classes of a Kafka that wrote message formats 0 and 1.
@@ -70,14 +71,14 @@ func (p *javaProject) prepare() (string, error) {
 			return "", fmt.Errorf("the interop suite needs %s: %w", tool, err)
 		}
 	}
+	if err := p.locate(); err != nil {
+		return "", err
+	}
 	sum, err := p.fingerprint()
 	if err != nil {
 		return "", err
 	}
-	target, err := filepath.Abs(filepath.Join("target", sum))
-	if err != nil {
-		return "", err
-	}
+	target := Path("target", sum)
 	jars, classes := filepath.Join(target, "jars"), filepath.Join(target, "classes")
 	classpath := strings.Join([]string{classes, filepath.Join(jars, "*")}, string(os.PathListSeparator))
 
@@ -102,6 +103,26 @@ func (p *javaProject) prepare() (string, error) {
 		}
 	}
 	return classpath, os.WriteFile(marker, nil, 0o644)
+}
+
+// locate makes the paths absolute, since the tests of sub-packages run in other folders.
+func (p *javaProject) locate() error {
+	patterns := p.sources
+	p.pom, p.sources = Path(p.pom), nil
+	for _, pattern := range patterns {
+		names, err := filepath.Glob(Path(pattern))
+		if err != nil {
+			return err
+		}
+		p.sources = append(p.sources, names...)
+	}
+	return nil
+}
+
+// Path returns the absolute path of a file of this module.
+func Path(elem ...string) string {
+	_, file, _, _ := runtime.Caller(0)
+	return filepath.Join(filepath.Dir(file), filepath.Join(elem...))
 }
 
 func (p *javaProject) fingerprint() (string, error) {
@@ -191,10 +212,7 @@ func runEach(tb testing.TB, runs []toolRun) []RunResult {
 }
 
 func javaArgs(classpath, heap, mainClass string, args ...string) []string {
-	log4j, err := filepath.Abs("java/log4j2.properties")
-	if err != nil {
-		panic(err) // the working directory is gone
-	}
+	log4j := Path("java", "log4j2.properties")
 	return append([]string{
 		"-Xmx" + heap,
 		// Short runs: the cheap compiler and collector start fastest.

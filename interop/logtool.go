@@ -24,7 +24,7 @@ func BuildLogtool(tb testing.TB) *Logtool {
 	tb.Helper()
 	path := filepath.Join(tb.TempDir(), "logtool.exe") // the ending does no harm elsewhere
 	cmd := exec.CommandContext(tb.Context(), "go", "build", "-o", path, "./cmd/logtool")
-	cmd.Dir = ".."
+	cmd.Dir = Path("..")
 	out, err := cmd.CombinedOutput()
 	require.NoError(tb, err, "%s", out)
 	return &Logtool{tb: tb, path: path}
