@@ -1,11 +1,14 @@
 package offsetslog
 
 import (
-	"encoding/csv"
+	"bufio"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
+	"strings"
 )
 
 // GroupOffset is a line of a file of offsets.
@@ -22,52 +25,141 @@ func WriteCSV(w io.Writer, offsets []GroupOffset) error {
 	for _, o := range offsets {
 		groups = groups || o.Group != offsets[0].Group
 	}
-	out := csv.NewWriter(w)
+	out := bufio.NewWriter(w)
 	for _, o := range offsets {
-		line := []string{o.Group, o.Topic, strconv.Itoa(int(o.Partition)), strconv.FormatInt(o.Offset, 10)}
-		if !groups {
-			line = line[1:]
+		if groups {
+			out.WriteString(csvField(o.Group) + ",")
 		}
-		if err := out.Write(line); err != nil {
-			return err
-		}
+		fmt.Fprintf(out, "%s,%d,%d\n", csvField(o.Topic), o.Partition, o.Offset)
 	}
-	out.Flush()
-	return out.Error()
+	return out.Flush()
 }
 
-// ReadCSV reads what WriteCSV, or Kafka's tool, has written. Lines that name no group
-// are about the given one.
+// csvField also quotes spaces at either end, which ReadCSV would drop.
+func csvField(s string) string {
+	if s == strings.TrimSpace(s) && !strings.ContainsAny(s, ",;\t\"\r\n\ufeff") {
+		return s
+	}
+	return `"` + strings.ReplaceAll(s, `"`, `""`) + `"`
+}
+
+// The limits of a file of offsets. A line holds the longest names that can be stored.
+const (
+	maxCSVBytes   = 128 << 20
+	maxCSVLine    = 256 << 10
+	maxCSVOffsets = 2_000_000
+)
+
+// ReadCSV reads what WriteCSV, Kafka's tool or a spreadsheet has written. Lines that name
+// no group are about the given one.
+//
+// Fields may be parted by commas, semicolons or tabs. The text may be UTF-8, UTF-16 with a
+// byte order mark, or Latin-1. Empty rows and spaces outside of quotes are dropped. A title
+// line may name the columns in any order. It refuses a line above 256 KiB, a file above
+// 128 MiB, and more than two million offsets.
 func ReadCSV(r io.Reader, group string) ([]GroupOffset, error) {
-	in := csv.NewReader(r)
-	in.FieldsPerRecord = -1
-	var offsets []GroupOffset
+	text, err := readText(r)
+	if err != nil {
+		return nil, fmt.Errorf("offsets: %w", err)
+	}
+	in := newCSVReader(text, delimiterOf(text))
+	sheet := sheet{group: group}
 	for {
+		from := in.InputOffset()
 		fields, err := in.Read()
 		if errors.Is(err, io.EOF) {
-			return offsets, nil
+			return sheet.offsets, sheet.end()
 		}
 		if err != nil {
 			return nil, fmt.Errorf("offsets: %w", err)
 		}
-		line, _ := in.FieldPos(0)
-		o := GroupOffset{Group: group}
-		switch len(fields) {
-		case 3:
-		case 4:
-			o.Group, fields = fields[0], fields[1:]
-		default:
-			return nil, fmt.Errorf("offsets: line %d: %d fields; 3 or 4 are wanted", line, len(fields))
+		if err := sheet.add(tidy(fields, text[from:in.InputOffset()])); err != nil {
+			line, _ := in.FieldPos(0)
+			return nil, fmt.Errorf("offsets: line %d: %w", line, err)
 		}
-		partition, err := strconv.ParseInt(fields[1], 10, 32)
-		if err != nil || partition < 0 {
-			return nil, fmt.Errorf("offsets: line %d: %q is no partition", line, fields[1])
-		}
-		offset, err := strconv.ParseInt(fields[2], 10, 64)
-		if err != nil || offset < 0 {
-			return nil, fmt.Errorf("offsets: line %d: %q is no offset", line, fields[2])
-		}
-		o.TopicPartition, o.Offset = TopicPartition{fields[0], int32(partition)}, offset
-		offsets = append(offsets, o)
 	}
+}
+
+// sheet collects the rows of a file.
+type sheet struct {
+	group   string
+	columns []int // of group (if any), topic, partition and offset, by the title line
+	caption bool  // a line of one field was skipped
+	offsets []GroupOffset
+}
+
+func (s *sheet) add(fields []string) error {
+	if len(fields) == 0 || len(s.offsets) == 0 && s.columns == nil && s.title(fields) {
+		return nil
+	}
+	if s.columns != nil {
+		if want := slices.Max(s.columns) + 1; len(fields) < want {
+			return fmt.Errorf("%d fields; by the title line %d are wanted", len(fields), want)
+		}
+		row := fields
+		fields = nil
+		for _, column := range s.columns {
+			fields = append(fields, row[column])
+		}
+	}
+	o := GroupOffset{Group: s.group}
+	switch len(fields) {
+	case 3:
+	case 4:
+		o.Group, fields = cmp.Or(fields[0], s.group), fields[1:]
+	default:
+		return fmt.Errorf("%d fields; 3 or 4 are wanted", len(fields))
+	}
+	partition, err := strconv.ParseInt(strings.TrimSpace(fields[1]), 10, 32)
+	if err != nil || partition < 0 {
+		return fmt.Errorf("%.40q is no partition", fields[1])
+	}
+	offset, err := strconv.ParseInt(strings.TrimSpace(fields[2]), 10, 64)
+	if err != nil || offset < 0 {
+		return fmt.Errorf("%.40q is no offset", fields[2])
+	}
+	if len(s.offsets) == maxCSVOffsets {
+		return fmt.Errorf("more than %d offsets: split the file", maxCSVOffsets)
+	}
+	o.TopicPartition, o.Offset = TopicPartition{fields[0], int32(partition)}, offset
+	s.offsets = append(s.offsets, o)
+	return nil
+}
+
+// title reports whether a row before the first offset is a caption or names the columns.
+func (s *sheet) title(fields []string) bool {
+	if len(fields) == 1 && strings.Count(fields[0], ",")+strings.Count(fields[0], ";") < 2 {
+		s.caption = true
+		return true
+	}
+	if strings.ContainsAny(strings.Join(fields, ""), "0123456789") {
+		return false
+	}
+	column := func(names ...string) int {
+		for _, name := range names {
+			if i := slices.IndexFunc(fields, func(f string) bool { return strings.EqualFold(separators.Replace(f), name) }); i >= 0 {
+				return i
+			}
+		}
+		return -1
+	}
+	columns := []int{column("group", "groupid", "consumergroup"), column("topic", "topicname"),
+		column("partition", "partitionid"), column("newoffset", "offset", "currentoffset")}
+	if columns[0] < 0 && (len(fields) != 4 || slices.Contains(columns, 0)) {
+		columns = columns[1:]
+	}
+	if slices.Min(columns) >= 0 {
+		s.columns = columns
+		return true
+	}
+	return len(fields) == 3 || len(fields) == 4 // titles in another language: the usual order counts
+}
+
+var separators = strings.NewReplacer(" ", "", "-", "", "_", "", ".", "")
+
+func (s *sheet) end() error {
+	if s.caption && len(s.offsets) == 0 {
+		return errors.New("offsets: no line has 3 or 4 fields parted by commas, semicolons or tabs")
+	}
+	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/vfs"
@@ -77,6 +78,10 @@ type App struct {
 	quiet, verbose, bytes, noHeader bool
 	color                           *enumFlag
 
+	broker  brokerConfig
+	logDirs map[string]*logDir // by real path; nil where there is none
+	warned  map[string]bool
+
 	usageHint string // what to try after a usage error
 	ran       bool   // a command began: errors are not about its usage any more
 }
@@ -88,6 +93,11 @@ func (app *App) begin(cmd *cobra.Command) {
 	app.Out.color = app.useColor()
 	app.Out.header = !app.noHeader
 	app.Out.bytes = app.bytes
+	cmd.Flags().Visit(func(f *pflag.Flag) {
+		if v, ok := f.Value.(*offsetValue); ok && v.base == atTime {
+			app.tellTime(v.text[1:], v.n)
+		}
+	})
 }
 
 // useColor follows no-color.org. A console of Windows shows escape sequences
@@ -110,6 +120,21 @@ func (app *App) Warnf(format string, args ...any) {
 	}
 }
 
+// warnOnce is Warnf for what holds for many partitions alike.
+func (app *App) warnOnce(format string, args ...any) {
+	if text := fmt.Sprintf(format, args...); !app.warned[text] {
+		app.warned[text] = true
+		app.Warnf("%s", text)
+	}
+}
+
+// tellTime shows how a time was read, unless its text leaves no doubt.
+func (app *App) tellTime(text string, ms int64) {
+	if _, err := time.Parse(time.RFC3339, text); err != nil && !app.quiet && (len(text) < 13 || text != fmt.Sprint(ms)) {
+		app.sayf("%q is %s (UTC)", text, timeTextSeconds(ms))
+	}
+}
+
 // Verbosef tells what is being done, on stderr, with -v only.
 func (app *App) Verbosef(format string, args ...any) {
 	if app.verbose {
@@ -127,7 +152,7 @@ func (app *App) suggest(try string) {
 // sayf writes one line to stderr, behind the results that came before it: on a
 // terminal both are seen in the order in which they were written.
 func (app *App) sayf(format string, args ...any) {
-	fmt.Fprintf(app.stderrAfterOut(), "logtool: "+format+"\n", args...)
+	fmt.Fprintf(app.stderrAfterOut(), "logtool: %s\n", shortened(fmt.Sprintf(format, args...)))
 }
 
 // stderrAfterOut is stderr for lines of text that follow what was written to Out. They
@@ -155,7 +180,7 @@ func (app *App) OpenLog(dir string) (*seglog.Log, error) {
 	if !info.IsDir() {
 		return nil, Hint(fmt.Errorf("%s is a file, not the directory of a log", dir), "logtool dump "+dir)
 	}
-	log, err := seglog.Open(dir, seglog.Options{ReadOnly: true})
+	log, err := seglog.Open(dir, seglog.Options{ReadOnly: true, LookupBytes: -1})
 	if errors.Is(err, seglog.ErrNotALog) {
 		return nil, Hint(fmt.Errorf("%s: %w", dir, err), "name the directory of one partition, the one that holds the .log files")
 	}
@@ -177,7 +202,7 @@ func (app *App) confirm(ctx context.Context, question, otherwise string) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	select {
-	case line := <-readLines(ctx, app.Stdin):
+	case line := <-readLines(ctx, app.Stdin, 1<<10):
 		if answer := strings.ToLower(strings.TrimSpace(string(line.text))); answer == "y" || answer == "yes" {
 			return nil
 		}

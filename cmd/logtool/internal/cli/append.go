@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -24,9 +25,10 @@ const (
 
 func newAppendCommand(app *App) *cobra.Command {
 	opts := appendOptions{
-		app:   app,
-		input: newEnum("lines", "lines", "json"),
-		codec: newEnum("none", "none", "gzip", "snappy", "lz4", "zstd"),
+		app:     app,
+		maxLine: defaultMaxLine,
+		input:   newEnum("lines", "lines", "json"),
+		codec:   newEnum("none", "none", "gzip", "snappy", "lz4", "zstd"),
 	}
 	cmd := &cobra.Command{
 		Use:   "append DIR",
@@ -45,7 +47,7 @@ on stderr. Good batches that lie behind damage are not: see repair, or --set-asi
 		GroupID:           groupChange,
 		Args:              oneArg("DIR"),
 		ValidArgsFunction: completeDirs,
-		Annotations: exitStatus("0 done, 1 could not write, 2 usage or bad input, 3 the log has damage that must be seen to\n" +
+		Annotations: exitStatus("0 done, 1 could not write or refused, 2 usage or bad input, 3 the log has damage that must be seen to\n" +
 			"first, 5 locked by another process."),
 		RunE: func(cmd *cobra.Command, args []string) error { return opts.run(cmd, args[0]) },
 	}
@@ -57,6 +59,10 @@ on stderr. Good batches that lie behind damage are not: see repair, or --set-asi
 	flags.BoolVar(&opts.create, "create", false, "begin a new log if there is none")
 	flags.BoolVar(&opts.setAside, "set-aside", false, "end the log at damage that a crash has left; .cut files keep what is good behind it")
 	flags.BoolVar(&opts.sync, "sync", false, "wait for the disk after each batch, not only at the end")
+	flags.Var((*sizeFlag)(&opts.maxLine), "max-line", "refuse a longer line of input")
+	opts.addConfirmFlags(cmd, yesAnyway)
+	opts.addForceFlag(cmd)
+	opts.addReplicasFlag(cmd)
 	return cmd
 }
 
@@ -67,6 +73,8 @@ type appendOptions struct {
 	batch        int
 	create, sync bool
 	setAside     bool
+	maxLine      int64
+	guard
 }
 
 func (o *appendOptions) run(cmd *cobra.Command, dir string) error {
@@ -84,6 +92,11 @@ func (o *appendOptions) run(cmd *cobra.Command, dir string) error {
 	if err != nil {
 		return err
 	}
+	if !o.create {
+		if dir, err = o.app.onePath(dir); err != nil {
+			return err
+		}
+	}
 	log, err := o.open(dir)
 	if err != nil {
 		return err
@@ -97,7 +110,7 @@ func (o *appendOptions) run(cmd *cobra.Command, dir string) error {
 		log: log, max: o.batch,
 		builder: record.NewBuilder(record.BuilderOptions{Codec: codec}), codec: codec,
 	}
-	failed := a.all(cmd.Context(), readLines(cmd.Context(), o.app.Stdin), parse)
+	failed := a.all(cmd.Context(), readLines(cmd.Context(), o.app.Stdin, o.maxLine), parse)
 	err = errors.Join(failed, log.Close())
 	if told := o.tell(a); err == nil {
 		err = told
@@ -106,18 +119,24 @@ func (o *appendOptions) run(cmd *cobra.Command, dir string) error {
 }
 
 // open opens the log for writing, if it is there or may be made.
-func (o *appendOptions) open(dir string) (*seglog.Log, error) {
-	if !o.create {
-		// Opening for writing makes what is missing, so look first.
-		log, err := o.app.OpenLog(dir)
-		if err != nil && !errors.Is(err, seglog.ErrCorrupt) {
-			return nil, Hint(err, "logtool append "+dir+" --create, which begins a new log")
-		}
-		if err == nil {
-			if err := log.Close(); err != nil {
-				return nil, err
-			}
-		}
+func (o *appendOptions) open(dir string) (batchSink, error) {
+	if err := o.check(dir); err != nil {
+		return nil, err
+	}
+	// Opening for writing makes what is missing, so look first.
+	var dry rehearsal
+	log, err := o.app.OpenLog(dir)
+	switch missing := errors.Is(err, fs.ErrNotExist) || errors.Is(err, seglog.ErrNotALog); {
+	case err == nil:
+		dry.end = log.Offsets().End
+		log.Close()
+	case missing && !o.create:
+		return nil, Hint(err, "logtool append "+dir+" --create, which begins a new log")
+	case !missing && (o.dryRun || !errors.Is(err, seglog.ErrCorrupt)):
+		return nil, err
+	}
+	if o.dryRun {
+		return &dry, nil
 	}
 	policy := seglog.SyncNever // Close syncs
 	if o.sync {
@@ -133,10 +152,16 @@ func (o *appendOptions) tell(a *appender) error {
 	out := o.app.Out
 	if out.JSON() {
 		obj := out.Object("appended").Int("records", a.records)
+		if o.dryRun {
+			obj.Bool("dry_run", true)
+		}
 		if a.records == 0 {
 			return out.Emit(obj.Null("first_offset").Null("next_offset"))
 		}
 		return out.Emit(obj.Int("first_offset", a.first).Int("next_offset", a.next))
+	}
+	if o.dryRun {
+		return out.Linef("would append %s at offsets [%d, %d) (dry run)", plural(a.records, "record", "records"), a.first, a.next)
 	}
 	if a.records == 0 {
 		return out.Linef("appended no records")
@@ -146,7 +171,7 @@ func (o *appendOptions) tell(a *appender) error {
 
 // appender makes batches of records and appends them.
 type appender struct {
-	log     *seglog.Log
+	log     batchSink
 	max     int // records in a batch
 	codec   record.Codec
 	builder *record.Builder
@@ -168,8 +193,13 @@ func (a *appender) all(ctx context.Context, lines <-chan inputLine, parse func([
 			switch {
 			case !more:
 				return a.flush()
+			case errors.Is(line.err, errLongLine):
+				return errors.Join(a.flush(), Hint(UsageErrorf("line %d: %v", number, line.err), "a larger --max-line, if this is one record"))
 			case line.err != nil:
 				return errors.Join(a.flush(), fmt.Errorf("read stdin: %w", line.err))
+			}
+			if line.taken != nil {
+				close(line.taken)
 			}
 			r, err := parse(line.text)
 			if err == nil {
@@ -239,27 +269,40 @@ func (a *appender) flush() error {
 type inputLine struct {
 	text []byte
 	err  error
+	// taken is set for a long line. No more is read until it is closed.
+	taken chan struct{}
 }
 
 // readLines reads lines on its own, so that whoever waits for one can be
 // interrupted. The read that is then under way is left to the end of the process.
-func readLines(ctx context.Context, r io.Reader) <-chan inputLine {
+func readLines(ctx context.Context, r io.Reader, maxLine int64) <-chan inputLine {
 	lines := make(chan inputLine, 256)
 	go func() {
 		defer close(lines)
-		in := newLineReader(r)
+		in := newLineReader(r, maxLine)
 		for {
 			text, err := in.next()
 			if errors.Is(err, io.EOF) {
 				return
 			}
+			line := inputLine{text: text, err: err}
+			if len(text) > lineBuffer {
+				line.taken = make(chan struct{})
+			}
 			select {
-			case lines <- inputLine{text, err}:
+			case lines <- line:
 			case <-ctx.Done():
 				return
 			}
 			if err != nil {
 				return
+			}
+			if line.taken != nil {
+				select {
+				case <-line.taken:
+				case <-ctx.Done():
+					return
+				}
 			}
 		}
 	}()

@@ -1,15 +1,15 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"math"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/record"
 )
 
 // followEvery is how often a followed log is looked at again. The writer is
@@ -23,15 +23,23 @@ func newCatCommand(app *App) *cobra.Command {
 		value: newEnum("auto", "auto", "text", "hex", "base64"),
 	}
 	cmd := &cobra.Command{
-		Use:   "cat DIR",
+		Use:   "cat PATH...",
 		Short: "records, formatted",
-		Long: `Print the records of a log, by default each value on a line.
+		Long: `Print the records of logs, by default each value on a line. Records of aborted
+transactions begin with [aborted]. With several topics, or in a search through several
+partitions, each line also has partition, offset, time and key. Internal topics are
+read only if they are named.
+
+--from @A --to @B gives all records from time A up to but without B, also where times
+are out of order. --from @A alone gives all that follows the first record at or after A.
 
 A format string says what is printed of a record, with nothing added to it:
 
   %o  offset           %k  key      %K  its length, -1 for null
   %T  time, RFC 3339   %v  value    %V  its length, -1 for null
   %h  headers          %p  position of its batch in the .log file
+  %t  topic            %P  partition
+  %a  "[aborted] " for a record of an aborted transaction
   %%  a percent sign   \n \t \r \0 \\
 
 Braces choose a form: %k{hex}, %v{base64}, %v{text}, %T{unixms}. Without them text
@@ -43,199 +51,217 @@ Records in a damaged batch are left out and told about on stderr, and the exit
 status is 3.`,
 		Example: "  logtool cat orders-0 --from -10\n" +
 			`  logtool cat orders-0 --from @-1h --follow --format '%o %T %k %v\n'` + "\n" +
+			"  logtool cat /var/lib/kafka/data --key user-42 --last\n" +
 			"  logtool cat orders-0 -o json | jq .key",
 		GroupID:           groupInspect,
-		Args:              oneArg("DIR"),
+		Args:              someArgs("DIR"),
 		ValidArgsFunction: completeDirs,
-		Annotations:       exitStatus("0 done, 1 could not read, 2 usage, 3 damage met, 4 no such offset."),
-		RunE:              func(cmd *cobra.Command, args []string) error { return opts.run(cmd, args[0]) },
+		Annotations:       exitStatus("0 done, 1 could not read or decode, 2 usage, 3 damage met, 4 no such offset or topic, or no\nrecord matches the search."),
+		RunE:              func(cmd *cobra.Command, args []string) error { return opts.run(cmd, args) },
 	}
 	opts.span.AddFlags(cmd, app.Now)
 	flags := cmd.Flags()
 	flags.Int64VarP(&opts.limit, "limit", "n", 0, "at most `N` records")
-	flags.StringVar(&opts.format, "format", `%v\n`, "what is printed of each record, see above")
+	flags.StringVar(&opts.format, "format", `%a%v\n`, "what is printed of each record, see above")
 	flags.BoolVarP(&opts.follow, "follow", "f", false, "wait for more records at the end, also of another process")
 	flags.BoolVar(&opts.control, "control", false, "include control records, such as transaction markers")
 	addEnumFlag(cmd, flags, opts.key, "key-encoding", "", "how %k shows keys")
 	addEnumFlag(cmd, flags, opts.value, "value-encoding", "", "how %v shows values")
+	flags.BoolVar(&opts.committed, "committed", false, "leave out aborted records, and stop at an open transaction")
+	flags.BoolVarP(&opts.reverse, "reverse", "r", false, "newest first; several partitions are merged by time")
+	flags.BoolVar(&opts.last, "last", false, "only the last matching record of each partition, for each --key")
+	cmd.MarkFlagsMutuallyExclusive("follow", "reverse", "last")
+	addTopicFlag(cmd, &opts.topics)
+	opts.filter.addFlags(cmd)
 	allowOutput(cmd, "raw")
 	return cmd
 }
 
 type catOptions struct {
-	app             *App
-	span            Range
-	limit           int64
-	format          string
-	follow, control bool
-	key, value      *enumFlag
+	app                      *App
+	span                     Range
+	topics                   []string
+	filter                   recordFilter
+	limit                    int64
+	format                   string
+	follow, control          bool
+	committed, reverse, last bool
+	key, value               *enumFlag
 }
 
-func (o *catOptions) run(cmd *cobra.Command, dir string) error {
-	format, err := parseFormat(o.format, o.key.value, o.value.value)
-	if err != nil {
-		return UsageErrorf("--format: %v", err)
-	}
+// placedFormat is the default where records come from several places, as with grep.
+const placedFormat = `%t-%P %o %T %k %a%v\n`
+
+// reverseBytes is the memory for reading backwards, of all logs together.
+const reverseBytes = 16 << 20
+
+func (o *catOptions) check(cmd *cobra.Command) error {
 	if cmd.Flags().Changed("limit") && o.limit < 1 {
 		return UsageErrorf("--limit %d: want 1 or more", o.limit)
 	}
-	if o.app.Out.JSON() || o.app.Out.Raw() {
-		for _, flag := range []string{"format", "key-encoding", "value-encoding"} {
-			if cmd.Flags().Changed(flag) {
-				return UsageErrorf("--%s is about text: it does not go with -o %s", flag, cmd.Flag("output").Value)
-			}
+	for _, flag := range []string{"format", "key-encoding", "value-encoding"} {
+		if cmd.Flags().Changed(flag) && (o.app.Out.JSON() || o.app.Out.Raw()) {
+			return UsageErrorf("--%s is about text: it does not go with -o %s", flag, cmd.Flag("output").Value)
 		}
 	}
-	log, err := o.app.OpenLog(dir)
+	return o.filter.prepare(cmd.Context())
+}
+
+func (o *catOptions) run(cmd *cobra.Command, args []string) (err error) {
+	c := &catter{catOptions: o}
+	defer c.it.Close()
+	if c.text, err = parseFormat(o.format, o.key.value, o.value.value); err != nil {
+		return UsageErrorf("--format: %v", err)
+	}
+	if err := o.check(cmd); err != nil {
+		return err
+	}
+	s, err := o.app.selectLogs(args, o.topics)
 	if err != nil {
 		return err
 	}
-	defer log.Close()
-	c := &catter{catOptions: o, log: log, places: places{dir: dir, log: log, fs: o.app.FS}}
-	defer c.places.close()
-	if !o.app.Out.JSON() && !o.app.Out.Raw() {
-		c.text = &format
+	c.selection = s
+	s.logs = slices.DeleteFunc(s.logs, func(t target) bool { return t.swept && t.internal() && len(o.topics) == 0 })
+	mixed := slices.ContainsFunc(s.logs, func(t target) bool { return t.Topic != s.logs[0].Topic })
+	if !cmd.Flags().Changed("format") && len(s.logs) > 1 && (mixed || o.last || o.filter.searches()) {
+		c.text, _ = parseFormat(placedFormat, o.key.value, o.value.value)
 	}
-	if c.left = o.limit; c.left == 0 {
-		c.left = math.MaxInt64
+	if err := c.read(cmd.Context()); err != nil && !errors.Is(err, errEnough) {
+		return err
 	}
-	return c.run(cmd.Context())
+	return c.result()
 }
 
 // catter is one run of cat.
 type catter struct {
 	*catOptions
-	log    *seglog.Log
-	text   *recordFormat // nil: JSON or raw
-	places places
-	next   int64 // offset to go on at
-	left   int64 // how many records may still be printed
-	damage error
-	line   []byte
+	selection *selection
+	text      recordFormat
 
-	missing []seglog.OffsetRange // lost from the middle of the log
+	printed, unmarked int64
+	damage, misfit    error
+
+	it      record.Iterator
+	present hit
+	line    []byte
 }
 
-func (c *catter) run(ctx context.Context) error {
-	from, to, err := c.span.Resolve(c.log)
-	if err != nil {
+func (c *catter) result() error {
+	if c.unmarked > 0 {
+		c.app.Warnf("%s of aborted transactions: %%a marks them, --committed leaves them out", plural(c.unmarked, "record is", "records are"))
+	}
+	switch err := cmp.Or(c.selection.unread(), c.misfit); {
+	case err != nil:
 		return err
+	case c.damage != nil:
+		return Told(ErrDamage)
+	case c.printed == 0 && c.filter.searches():
+		return NotFoundf("no record matches")
 	}
-	c.next = from
-	if c.follow && !c.span.To.IsSet() {
-		to = math.MaxInt64
-	} else if c.follow {
-		if to, _, err = c.span.To.Resolve(c.log); err != nil {
-			return err
-		}
-	}
-	for {
-		if err := c.print(ctx, min(to, c.log.Offsets().End)); err != nil {
-			return err
-		}
-		if !c.follow || c.left == 0 || c.next >= to {
-			return Told(c.damage)
-		}
-		if err := c.wait(ctx); err != nil {
-			return err
-		}
-	}
-}
-
-// print prints the records from next on, up to but without the offset to.
-func (c *catter) print(ctx context.Context, to int64) error {
-	if c.next >= to || c.left == 0 {
-		return nil
-	}
-	stats, err := c.log.Stats()
-	if err != nil {
-		return err
-	}
-	c.missing = stats.Recovery.Missing
-	opts := seglog.IterOptions{To: to, SkipDamaged: true, Control: c.control}
-	for r, err := range c.log.Records(ctx, c.next, &opts) {
-		var damaged *seglog.CorruptionError
-		switch {
-		case errors.As(err, &damaged):
-			// Said at once and in its place: a reader of the results
-			// should know where they have a hole.
-			c.app.sayf("%v", err)
-			c.damage = ErrDamage
-			continue
-		case err != nil:
-			return err
-		}
-		c.pass(r.Offset)
-		if err := c.record(&r); err != nil {
-			return err
-		}
-		c.next = r.Offset + 1
-		if c.left--; c.left == 0 {
-			return nil
-		}
-	}
-	c.pass(to)
-	c.next = to
 	return nil
 }
 
-// pass tells of what is missing between the last record and the next.
-func (c *catter) pass(next int64) {
-	for _, m := range c.missing {
-		if m.First >= c.next && m.First < next {
-			c.app.sayf("%v are missing: the segment that held them is lost", m)
-			c.damage = ErrDamage
+// read goes through the logs one by one, unless it has to follow or merge them.
+func (c *catter) read(ctx context.Context) error {
+	var together []*source
+	for _, t := range c.selection.logs {
+		s, err := c.openSource(t)
+		switch {
+		case err != nil:
+		case c.follow || c.reverse:
+			defer s.close()
+			together = append(together, s)
+		case c.last:
+			err = s.printLast(ctx)
+			s.close()
+		default:
+			err = s.forward(ctx)
+			s.close()
 		}
+		if errors.Is(err, errEnough) || c.selection.settle(ctx, t, err) != nil {
+			return cmp.Or(err, interrupted(ctx))
+		}
+	}
+	if c.reverse {
+		return c.newestFirst(ctx, together)
+	}
+	return c.followAll(ctx, together)
+}
+
+// printLast prints the last wanted record of a log, or that of each --key.
+func (s *source) printLast(ctx context.Context) error {
+	keys := s.filter.keys
+	defer func() { s.filter.keys = keys }()
+	s.filter.keys = slices.Clone(keys)
+	for {
+		h, err := s.newest(ctx, reverseBytes)
+		if h == nil {
+			return err
+		}
+		found := string(h.Key)
+		s.filter.keys = slices.DeleteFunc(s.filter.keys, func(key string) bool { return key == found })
+		if err := s.print(h); err != nil || len(s.filter.keys) == 0 {
+			return err
+		}
+		s.held = slices.DeleteFunc(s.held, func(h hit) bool { return string(h.Key) == found })
 	}
 }
 
-func (c *catter) record(r *seglog.Record) error {
-	out := c.app.Out
-	switch {
-	case out.JSON():
-		return out.Emit(out.Object("record").Record(r))
-	case out.Raw():
-		_, err := out.Write(r.Value)
-		return err
+// newestFirst prints each log backwards, and merges them by time.
+func (c *catter) newestFirst(ctx context.Context, sources []*source) error {
+	type head struct {
+		*hit
+		of *source
 	}
-	position := int64(-1)
-	if c.text.position {
-		var err error
-		if position, err = c.places.position(r.Offset); err != nil {
+	var heads []head // by rising time
+	advance := func(s *source) error {
+		h, err := s.newest(ctx, reverseBytes/len(sources))
+		if h != nil {
+			i, _ := slices.BinarySearchFunc(heads, h.Timestamp, func(other head, t int64) int { return cmp.Compare(other.Timestamp, t) })
+			heads = slices.Insert(heads, i, head{h, s})
+		}
+		return c.selection.settle(ctx, s.target, err)
+	}
+	for _, s := range sources {
+		if err := advance(s); err != nil {
 			return err
 		}
 	}
-	c.line = c.text.append(c.line[:0], r, position)
-	_, err := out.Write(c.line)
-	return err
+	for len(heads) > 0 {
+		h := heads[len(heads)-1]
+		if err := h.of.print(h.hit); err != nil {
+			return err
+		}
+		heads, h.of.held = heads[:len(heads)-1], h.of.held[:len(h.of.held)-1]
+		if err := advance(h.of); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
-// wait returns when the log has more, having written what there was.
-func (c *catter) wait(ctx context.Context) error {
-	if err := c.app.Out.Flush(); err != nil {
-		return err
-	}
-	timer := time.NewTimer(0)
-	defer timer.Stop()
+// followAll prints what the logs have, again and again, until each has reached --to.
+func (c *catter) followAll(ctx context.Context, sources []*source) error {
 	for {
-		timer.Reset(followEvery)
+		for _, s := range sources {
+			if err := s.forward(ctx); err != nil {
+				return err
+			}
+		}
+		now := c.app.Now().UnixMilli()
+		sources = slices.DeleteFunc(sources, func(s *source) bool { return s.next >= s.to || s.late || s.until <= now })
+		if err := c.app.Out.Flush(); err != nil || len(sources) == 0 {
+			return err
+		}
 		select {
-		case <-timer.C:
+		case <-time.After(followEvery):
 		case <-ctx.Done():
 			return interrupted(ctx)
 		}
-		if err := c.log.Refresh(); err != nil {
-			return err
-		}
-		switch at := c.log.Offsets(); {
-		case at.End < c.next:
-			return fmt.Errorf("the log was cut back to offset %d, below %d where this was: %w", at.End, c.next, seglog.ErrTruncated)
-		case at.Start > c.next:
-			c.app.Warnf("offsets %d to %d were deleted before they could be shown", c.next, at.Start-1)
-			c.next = at.Start
-			return nil
-		case at.End > c.next:
-			return nil
+		for _, s := range sources {
+			if err := s.refresh(); err != nil {
+				return err
+			}
 		}
 	}
 }

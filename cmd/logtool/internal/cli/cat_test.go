@@ -39,8 +39,8 @@ func TestFormatsPrintWhatTheySay(t *testing.T) {
 	} {
 		f, err := parseFormat(tt.format, "auto", "auto")
 		require.NoError(t, err, tt.format)
-		require.Equal(t, tt.full, string(f.append(nil, &full, 99)), tt.format)
-		require.Equal(t, tt.empty, string(f.append(nil, &empty, 99)), tt.format)
+		require.Equal(t, tt.full, string(f.append(nil, &full, recordPlace{position: 99})), tt.format)
+		require.Equal(t, tt.empty, string(f.append(nil, &empty, recordPlace{position: 99})), tt.format)
 	}
 	for _, bad := range []string{`%`, `%z`, `%o{hex}`, `%k{`, `%k{utf8}`, `%T{hex}`, `\`, `\q`} {
 		_, err := parseFormat(bad, "auto", "auto")
@@ -53,7 +53,7 @@ func TestPrintingARecordDoesNotAllocate(t *testing.T) {
 	require.NoError(t, err)
 	r := record.Record{Key: []byte("key"), Value: []byte("value")}
 	var line []byte
-	require.Zero(t, testing.AllocsPerRun(100, func() { line = f.append(line[:0], &r, 0) }))
+	require.Zero(t, testing.AllocsPerRun(100, func() { line = f.append(line[:0], &r, recordPlace{}) }))
 }
 
 // FuzzFormat: any format is refused or prints any record without a panic.
@@ -66,7 +66,7 @@ func FuzzFormat(f *testing.F) {
 			return
 		}
 		r := record.Record{Key: key, Value: value, Headers: []record.Header{{Key: string(key), Value: value}}}
-		parsed.append(nil, &r, 0)
+		parsed.append(nil, &r, recordPlace{})
 	})
 }
 

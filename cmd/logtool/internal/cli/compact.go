@@ -1,11 +1,11 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -17,7 +17,7 @@ import (
 func newCompactCommand(app *App) *cobra.Command {
 	opts := compactOptions{app: app}
 	cmd := &cobra.Command{
-		Use:   "compact DIR",
+		Use:   "compact PATH...",
 		Short: "run compaction now",
 		Long: `Keep the last record of each key, as Kafka's log cleaner does, in all segments but the
 active one. Offsets do not change. Records without a key go.
@@ -26,9 +26,9 @@ A tombstone, a record without a value, is kept for --delete-retention from the f
 time that compaction comes upon it. It goes the next time after that: --full has the
 whole log gone through again, though nothing is dirty.
 
-Of a log directory the partitions of the topics named by --topic are compacted, and its
-checkpoint follows, so that a broker goes on from there. Nothing else in it is: which
-topics are to be compacted is not known to it, and the others would lose records.
+In a log directory, name the topics with --topic. The cleaner's checkpoint follows, so a
+broker goes on from there. A broker's topic that is not a compacted one is refused
+without --force. The topic's own settings replace the defaults below.
 
 Nothing is lost when it is interrupted. It takes 24 bytes of memory for each different
 key in the dirty part of the log; with less than that it goes through the log more than
@@ -36,11 +36,11 @@ once.`,
 		Example: "  logtool compact orders-0 --dry-run\n  logtool compact orders-0 --delete-retention 36h\n" +
 			"  logtool compact /var/lib/kafka/data --topic users",
 		GroupID:           groupChange,
-		Args:              oneArg("DIR"),
+		Args:              someArgs("DIR"),
 		ValidArgsFunction: completeDirs,
-		Annotations: exitStatus("0 done, 1 could not write, 2 usage, 3 damage keeps a log from being compacted, 4 there is no\n" +
+		Annotations: exitStatus("0 done, 1 could not write or refused, 2 usage, 3 damage keeps a log from being compacted, 4 there is no\n" +
 			"such topic, 5 locked by another process."),
-		RunE: func(cmd *cobra.Command, args []string) error { return opts.run(cmd.Context(), args[0]) },
+		RunE: func(cmd *cobra.Command, args []string) error { return opts.run(cmd.Context(), args) },
 	}
 	flags := cmd.Flags()
 	flags.Var((*ageFlag)(&opts.minLag), "min-lag", "leave records alone that are younger, such as 90m or 7d")
@@ -49,8 +49,9 @@ once.`,
 	flags.Var((*sizeFlag)(&opts.segmentBytes), "segment-bytes", "the size up to which segments are merged (default 1GiB)")
 	flags.Var((*sizeFlag)(&opts.rate), "max-rate", "read and write no more than this each second, together")
 	flags.BoolVar(&opts.full, "full", false, "go through what is clean already, too")
-	flags.StringArrayVar(&opts.topics, "topic", nil, "of a log directory, a topic to compact; may be given more than once")
-	flags.BoolVar(&opts.dryRun, "dry-run", false, "tell what would be left, and change nothing")
+	addTopicFlag(cmd, &opts.topics)
+	opts.addConfirmFlags(cmd, yesAnyway)
+	opts.addForceFlag(cmd)
 	for _, name := range []string{"min-lag", "delete-retention", "map-bytes", "segment-bytes", "max-rate"} {
 		completeFlag(cmd, name)
 	}
@@ -61,121 +62,72 @@ type compactOptions struct {
 	app                          *App
 	minLag, deleteRetention      time.Duration
 	mapBytes, segmentBytes, rate int64
-	full, dryRun                 bool
+	full                         bool
 	topics                       []string
+	guard
+
+	opened map[*logDir]*seglog.Dir
 }
 
-func (o *compactOptions) run(ctx context.Context, dir string) error {
-	if roof, ok, err := findLogDir(o.app, dir); err == nil && ok {
-		return o.all(ctx, roof)
+func (o *compactOptions) run(ctx context.Context, args []string) error {
+	s, err := o.app.selectToDelete(args, o.topics)
+	switch {
+	case errors.Is(err, ErrNotFound) && len(args) == 1 && o.app.targetAt(args[0]).Topic != "":
+		return UsageErrorf("--topic is about a log directory, and %s is none", args[0])
+	case err != nil:
+		return err
+	case len(s.dirs) > 0 && len(o.topics) == 0:
+		return UsageErrorf("%s is a log directory: name the topics to compact with --topic", s)
 	}
-	if len(o.topics) > 0 {
-		return UsageErrorf("--topic is about a log directory, and %s is none", dir)
+	if err := o.allow(s.logs, o.checkCompacted); err != nil {
+		return err
 	}
-	log, err := o.open(dir)
+	o.opened = map[*logDir]*seglog.Dir{}
+	err = s.visit(ctx, func(t target) error { return o.one(ctx, s, t) })
+	for _, d := range o.opened {
+		err = errors.Join(err, d.Close())
+	}
+	return cmp.Or(err, s.failure("could not be compacted"))
+}
+
+// one compacts a log and tells of it.
+func (o *compactOptions) one(ctx context.Context, s *selection, t target) error {
+	if err := o.checkEnd(t); err != nil {
+		return err
+	}
+	log, err := o.open(s, t)
 	if err != nil {
 		return err
 	}
-	res, err := o.compact(ctx, log, dir)
-	if err := errors.Join(err, log.Close()); err != nil {
-		return err
+	res, err := o.compact(ctx, log, t.path)
+	if err = errors.Join(err, log.Close()); err == nil && !o.dryRun && t.swept {
+		err = o.removeMarked(t.path)
 	}
-	return o.tell(res, "")
-}
-
-// all compacts partitions of a log directory. One that is damaged costs the others
-// nothing.
-func (o *compactOptions) all(ctx context.Context, roof *logDir) error {
-	chosen, err := o.choose(roof)
 	if err != nil {
 		return err
 	}
-	open, shut := o.openReadOnly(roof), func() error { return nil }
-	if !o.dryRun {
-		if open, shut, err = o.openAll(roof.path); err != nil {
-			return err
+	return o.tell(res, s.label(t))
+}
+
+// openInDir opens a log through its log directory, which keeps the cleaner's checkpoint.
+func (o *compactOptions) openInDir(s *selection, t target) (*seglog.Log, error) {
+	if o.opened[t.home] == nil {
+		opts := seglog.DirOptions{ManualMaintenance: true, Topics: map[string]seglog.Options{}}
+		for _, t := range s.logs {
+			opts.Topics[t.Topic] = o.options(t)
 		}
-	}
-	damaged := 0
-	for _, p := range chosen {
-		if err = o.one(ctx, roof.dir(p), func() (*seglog.Log, error) { return open(p) }); isDamage(err) {
-			damaged++
-			o.app.sayf("%v", err)
-			err = nil
-		}
+		o.app.Verbosef("opening %s for writing", t.home.path)
+		d, err := seglog.OpenDir(t.home.path, opts)
 		if err != nil {
-			break
+			return nil, err
 		}
+		o.opened[t.home] = d
 	}
-	if err := errors.Join(err, shut()); err != nil {
-		return err
-	}
-	if damaged > 0 {
-		return Hint(Damagef("%s could not be compacted", plural(int64(damaged), "partition", "partitions")), "logtool verify "+roof.path)
-	}
-	return nil
-}
-
-func (o *compactOptions) choose(roof *logDir) (chosen []layout.Dir, err error) {
-	if len(o.topics) == 0 {
-		return nil, UsageErrorf("%s is a log directory: name the topics to compact with --topic", roof.path)
-	}
-	for _, topic := range o.topics {
-		found := false
-		for _, p := range roof.partitions {
-			if p.Topic == topic {
-				found = true
-				if !slices.Contains(chosen, p) {
-					chosen = append(chosen, p)
-				}
-			}
-		}
-		if !found {
-			return nil, NotFoundf("there is no topic %q in %s", topic, roof.path)
-		}
-	}
-	return chosen, nil
-}
-
-// openAll opens the log directory for writing, as its owner.
-func (o *compactOptions) openAll(path string) (open func(layout.Dir) (*seglog.Log, error), shut func() error, err error) {
-	opts := seglog.DirOptions{ManualMaintenance: true, Topics: map[string]seglog.Options{}}
-	for _, topic := range o.topics {
-		opts.Topics[topic] = o.options()
-	}
-	o.app.Verbosef("opening %s for writing", path)
-	d, err := seglog.OpenDir(path, opts)
+	log, err := o.opened[t.home].Partition(t.Topic, t.Partition)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	open = func(p layout.Dir) (*seglog.Log, error) {
-		log, err := d.Partition(p.Topic, p.Partition)
-		if err == nil {
-			err = o.app.tellRecovery(filepath.Join(path, fmt.Sprintf("%s-%d", p.Topic, p.Partition)), log)
-		}
-		return log, err
-	}
-	return open, d.Close, nil
-}
-
-func (o *compactOptions) openReadOnly(roof *logDir) func(layout.Dir) (*seglog.Log, error) {
-	return func(p layout.Dir) (*seglog.Log, error) { return seglog.Open(roof.dir(p), o.options()) }
-}
-
-// one compacts a partition and tells of it.
-func (o *compactOptions) one(ctx context.Context, dir string, open func() (*seglog.Log, error)) error {
-	log, err := open()
-	if err != nil {
-		return err
-	}
-	res, err := o.compact(ctx, log, dir)
-	if err = errors.Join(err, log.Close()); err == nil && !o.dryRun {
-		err = o.removeMarked(dir)
-	}
-	if err != nil {
-		return fmt.Errorf("%s: %w", dir, err)
-	}
-	return o.tell(res, filepath.Base(dir))
+	return log, o.app.tellRecovery(t.path, log)
 }
 
 // removeMarked removes the files that were replaced. A Dir does so after a while, which
@@ -212,9 +164,12 @@ func (o *compactOptions) compact(ctx context.Context, log *seglog.Log, dir strin
 }
 
 // open opens the log for writing, or to see what would be done.
-func (o *compactOptions) open(dir string) (*seglog.Log, error) {
+func (o *compactOptions) open(s *selection, t target) (*seglog.Log, error) {
+	if t.swept && !o.dryRun {
+		return o.openInDir(s, t)
+	}
 	// What there is must be a log: one is not made here.
-	log, err := o.app.OpenLog(dir)
+	log, err := o.app.OpenLog(t.path)
 	if err != nil {
 		return nil, err
 	}
@@ -222,15 +177,18 @@ func (o *compactOptions) open(dir string) (*seglog.Log, error) {
 		return nil, err
 	}
 	if o.dryRun {
-		return seglog.Open(dir, o.options())
+		return seglog.Open(t.path, o.options(t))
 	}
-	return o.app.OpenToWrite(dir, o.options())
+	return o.app.OpenToWrite(t.path, o.options(t))
 }
 
-func (o *compactOptions) options() seglog.Options {
+func (o *compactOptions) options(t target) seglog.Options {
+	topic := t.settings()
 	return seglog.Options{
 		ReadOnly: o.dryRun, RefuseCut: true, CleanupPolicy: seglog.CleanupCompact,
-		MinCompactionLag: o.minLag, DeleteRetention: o.deleteRetention, SegmentBytes: o.segmentBytes,
+		MinCompactionLag: cmp.Or(o.minLag, topic.MinCompactionLag),
+		DeleteRetention:  cmp.Or(o.deleteRetention, topic.DeleteRetention),
+		SegmentBytes:     cmp.Or(o.segmentBytes, topic.SegmentBytes),
 	}
 }
 
@@ -238,16 +196,12 @@ func (o *compactOptions) options() seglog.Options {
 // directory it is about.
 func (o *compactOptions) tell(r seglog.CompactResult, partition string) error {
 	out := o.app.Out
-	if partition != "" && !out.JSON() {
-		if err := out.Linef("%s", partition); err != nil {
-			return err
-		}
-	}
+	o.app.heading(partition)
 	if err := o.tellSegments(r, partition); err != nil {
 		return err
 	}
 	if out.JSON() {
-		return out.Emit(o.object("compacted", partition).Int("segments", o.segments(r)).Int("passes", int64(r.Passes)).
+		return out.Emit(o.app.object("compacted", partition).Int("segments", o.segments(r)).Int("passes", int64(r.Passes)).
 			Int("records_read", r.Read.Records).Int("records_kept", r.Kept.Records).
 			Int("bytes_read", r.Read.Bytes).Int("bytes_kept", r.Kept.Bytes).
 			Int("superseded", r.Superseded).Int("tombstones", r.Expired).Int("aborted", r.Aborted).
@@ -285,14 +239,6 @@ func (o *compactOptions) segments(r seglog.CompactResult) (n int64) {
 	return n
 }
 
-func (o *compactOptions) object(kind, partition string) *Object {
-	obj := o.app.Out.Object(kind)
-	if partition != "" {
-		obj.String("partition", partition)
-	}
-	return obj
-}
-
 // tellSegments lists what became of the segments.
 func (o *compactOptions) tellSegments(r seglog.CompactResult, partition string) error {
 	out := o.app.Out
@@ -300,7 +246,7 @@ func (o *compactOptions) tellSegments(r seglog.CompactResult, partition string) 
 	for _, s := range r.Segments {
 		var err error
 		if out.JSON() {
-			err = out.Emit(o.object("compacted_segments", partition).Int("base_offset", s.BaseOffset).Int("next_offset", s.NextOffset).
+			err = out.Emit(o.app.object("compacted_segments", partition).Int("base_offset", s.BaseOffset).Int("next_offset", s.NextOffset).
 				Int("segments", int64(s.Segments)).Int("segments_left", int64(s.Left)).
 				Int("records_before", s.Before.Records).Int("records_after", s.After.Records).
 				Int("size_before", s.Before.Bytes).Int("size_after", s.After.Bytes))

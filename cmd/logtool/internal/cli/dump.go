@@ -54,6 +54,10 @@ is not damage.`,
 		Annotations: exitStatus("0 nothing wrong was met, 1 could not read, 2 usage, 3 damage was met,\n" +
 			"4 there is no such offset."),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			args, err := app.expandAll(args)
+			if err != nil {
+				return err
+			}
 			if err := opts.check(app, cmd); err != nil {
 				return err
 			}

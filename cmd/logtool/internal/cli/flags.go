@@ -7,9 +7,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 )
 
 // enumFlag is a flag with a fixed list of values.
@@ -84,4 +87,69 @@ func addLimitFlag(cmd *cobra.Command, n *int64, what string) {
 func completeFlag(cmd *cobra.Command, name string, values ...string) {
 	// It fails for a flag that does not exist or completes already.
 	_ = cmd.RegisterFlagCompletionFunc(name, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp))
+}
+
+// valuesHelp is what the help of the tool says about times and sizes.
+const valuesHelp = `A TIME is '2026-12-23 10:00', 23/12/2026, 'yesterday 10:00', '1h ago', -7d, RFC 3339, or
+seconds or milliseconds since 1970. Without a zone it is UTC. An AGE is 90m, 1.5d or
+'2 weeks'. A SIZE is 500MB (powers of 1000), or 10GiB or 0.5g (powers of 1024).`
+
+// ageFlag is a duration that may be in days.
+type ageFlag time.Duration
+
+func (f *ageFlag) String() string {
+	if *f == 0 {
+		return ""
+	}
+	return time.Duration(*f).String()
+}
+
+func (f *ageFlag) Type() string { return "AGE" }
+
+func (f *ageFlag) Set(s string) error {
+	d, err := typed.Age(s)
+	*f = ageFlag(d)
+	return err
+}
+
+// sizeFlag is a number of bytes, with or without a unit.
+type sizeFlag int64
+
+func (f *sizeFlag) String() string {
+	if *f == 0 {
+		return ""
+	}
+	return strconv.FormatInt(int64(*f), 10)
+}
+
+func (f *sizeFlag) Type() string { return "SIZE" }
+
+func (f *sizeFlag) Set(s string) error {
+	n, err := typed.Size(s)
+	*f = sizeFlag(n)
+	return err
+}
+
+// sinceFlag is an age that may also be given as a time in the past.
+type sinceFlag struct {
+	*ageFlag
+	app *App
+}
+
+func (f sinceFlag) Set(s string) error {
+	notAnAge := f.ageFlag.Set(s)
+	if notAnAge == nil {
+		return nil
+	}
+	now := f.app.Now()
+	at, err := typed.Time(strings.TrimPrefix(s, "@"), now)
+	switch {
+	case err != nil && strings.ContainsAny(s, "/:"):
+		return err
+	case err != nil || at.Year() <= 1970 || now.Sub(at) < time.Millisecond: // "7" lacks its unit
+		return notAnAge
+	}
+	f.app.tellTime(s, at.UnixMilli())
+	*f.ageFlag = ageFlag(now.Sub(at))
+	return nil
 }

@@ -10,21 +10,22 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/record"
 )
 
-// recordFormat prints records as a format string says:
-//
-//	%o  offset                %k  key      %K  its length, -1 for null
-//	%T  time, RFC 3339        %v  value    %V  its length, -1 for null
-//	%h  headers, k=v,k=v      %p  position of its batch in the .log file
-//	%%  a percent sign        \n \t \r \0 \\  as in C
-//
-// Braces behind a verb choose another form: %k{hex}, %v{base64}, %v{text},
-// %T{unixms}. A null key or value is <null>.
+// recordFormat prints records as a format string says; see the help of cat.
 type recordFormat struct {
 	parts    []formatPart
 	position bool // some part needs the position
+	marks    bool // some part shows that a record was aborted
+}
+
+// recordPlace is what a record does not say of itself.
+type recordPlace struct {
+	layout.Dir
+	position int64
+	aborted  bool
 }
 
 type formatPart struct {
@@ -35,7 +36,7 @@ type formatPart struct {
 
 // forms are what braces may hold, by verb.
 var forms = map[byte][]string{
-	'o': nil, 'K': nil, 'V': nil, 'h': nil, 'p': nil,
+	'o': nil, 'K': nil, 'V': nil, 'h': nil, 'p': nil, 't': nil, 'P': nil, 'a': nil,
 	'T': {"unixms"},
 	'k': {"auto", "text", "hex", "base64"},
 	'v': {"auto", "text", "hex", "base64"},
@@ -86,7 +87,7 @@ func (f *recordFormat) verb(s, key, value string) (rest string, err error) {
 	part := formatPart{verb: s[0]}
 	allowed, known := forms[part.verb]
 	if !known {
-		return "", fmt.Errorf("unknown verb %%%c; there are %%o %%T %%k %%v %%K %%V %%h %%p %%%%", s[0])
+		return "", fmt.Errorf("unknown verb %%%c; there are %%o %%T %%k %%v %%K %%V %%h %%p %%t %%P %%a %%%%", s[0])
 	}
 	rest = s[1:]
 	if strings.HasPrefix(rest, "{") {
@@ -103,6 +104,7 @@ func (f *recordFormat) verb(s, key, value string) (rest string, err error) {
 	case part.verb == 'v':
 		part.form = value
 	}
+	f.marks = f.marks || part.verb == 'a'
 	f.position = f.position || part.verb == 'p'
 	f.parts = append(f.parts, part)
 	return rest, nil
@@ -151,7 +153,7 @@ func unescape(s string) (string, error) {
 }
 
 // append appends the record as the format says.
-func (f *recordFormat) append(dst []byte, r *record.Record, position int64) []byte {
+func (f *recordFormat) append(dst []byte, r *record.Record, at recordPlace) []byte {
 	for _, p := range f.parts {
 		switch p.verb {
 		case 0:
@@ -159,7 +161,15 @@ func (f *recordFormat) append(dst []byte, r *record.Record, position int64) []by
 		case 'o':
 			dst = strconv.AppendInt(dst, r.Offset, 10)
 		case 'p':
-			dst = strconv.AppendInt(dst, position, 10)
+			dst = strconv.AppendInt(dst, at.position, 10)
+		case 't':
+			dst = append(dst, at.Topic...)
+		case 'P':
+			dst = strconv.AppendInt(dst, int64(at.Partition), 10)
+		case 'a':
+			if at.aborted {
+				dst = append(dst, "[aborted] "...)
+			}
 		case 'T':
 			if p.form == "unixms" {
 				dst = strconv.AppendInt(dst, r.Timestamp, 10)

@@ -53,7 +53,7 @@ func writeHelp(w io.Writer, cmd *cobra.Command) {
 		fmt.Fprintf(w, "\nFlags:\n%s", flags.FlagUsages())
 	}
 	if cmd.HasParent() {
-		fmt.Fprint(w, "\nGlobal flags: -o/--output, -q/--quiet, -v/--verbose, --color, --bytes, --no-header\n")
+		fmt.Fprint(w, "\nGlobal flags: -o/--output, -q/--quiet, -v/--verbose, --color, --bytes, --no-header, --metadata-dir\n")
 	} else {
 		fmt.Fprintf(w, "\nGlobal flags:\n%s", cmd.PersistentFlags().FlagUsages())
 		fmt.Fprintf(w, "\n%s COMMAND --help tells more.\n", cmd.Name())

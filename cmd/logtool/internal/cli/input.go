@@ -14,22 +14,43 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// lineReader reads lines of any length.
-type lineReader struct{ r *bufio.Reader }
+const (
+	defaultMaxLine = 128 << 20
+	lineBuffer     = 64 << 10
+	byteOrderMark  = "\ufeff"
+)
 
-func newLineReader(r io.Reader) lineReader { return lineReader{bufio.NewReaderSize(r, 64<<10)} }
+var errLongLine = errors.New("the line is too long")
+
+// lineReader reads lines up to a length.
+type lineReader struct {
+	r   *bufio.Reader
+	max int64
+}
+
+func newLineReader(r io.Reader, maxLine int64) lineReader {
+	return lineReader{bufio.NewReaderSize(r, lineBuffer), maxLine}
+}
 
 // next returns a line without its newline, in memory of its own. A last line
 // needs none.
 func (l lineReader) next() ([]byte, error) {
-	text, err := l.r.ReadBytes('\n')
-	if errors.Is(err, io.EOF) && len(text) > 0 {
-		return text, nil
+	var pieces [][]byte
+	for size := int64(0); ; {
+		piece, err := l.r.ReadSlice('\n')
+		piece = bytes.TrimSuffix(piece, []byte("\n"))
+		size += int64(len(piece))
+		switch {
+		case size > l.max:
+			return nil, fmt.Errorf("%w: the limit is %s", errLongLine, sizeText(l.max))
+		case errors.Is(err, bufio.ErrBufferFull):
+			pieces = append(pieces, bytes.Clone(piece))
+		case err == nil, errors.Is(err, io.EOF) && size > 0:
+			return bytes.Join(append(pieces, piece), nil), nil
+		default:
+			return nil, err
+		}
 	}
-	if err != nil {
-		return nil, err
-	}
-	return text[:len(text)-1], nil
 }
 
 // lineParser makes records of lines.
@@ -63,32 +84,58 @@ func (p *lineParser) json(text []byte) (record.Record, error) {
 		KeyBase64   []byte          `json:"key_base64"`
 		Value       *string         `json:"value"`
 		ValueBase64 []byte          `json:"value_base64"`
-		Headers     []struct {
-			Key         *string `json:"key"`
-			KeyBase64   []byte  `json:"key_base64"`
-			Value       *string `json:"value"`
-			ValueBase64 []byte  `json:"value_base64"`
-		} `json:"headers"`
+		Headers     jsonHeaders     `json:"headers"`
+
+		// What cat adds to a record.
+		Topic, Partition, Aborted, Decoded json.RawMessage
 	}
+	text = bytes.TrimPrefix(text, []byte(byteOrderMark))
 	if err := unmarshalObject(text, &in); err != nil {
 		return record.Record{}, fmt.Errorf("not a JSON object of a record: %w", err)
 	}
 	if in.Type != nil && *in.Type != "record" {
-		return record.Record{}, fmt.Errorf("type %q, want record", *in.Type)
+		return record.Record{}, fmt.Errorf("type %.60q, want record", *in.Type)
 	}
 	timestamp, err := jsonTime(in.Time)
 	if err != nil {
 		return record.Record{}, err
 	}
 	r := record.Record{Timestamp: timestamp, Key: jsonBytes(in.Key, in.KeyBase64), Value: jsonBytes(in.Value, in.ValueBase64)}
-	for i, h := range in.Headers {
-		key := jsonBytes(h.Key, h.KeyBase64)
-		if key == nil {
-			return record.Record{}, fmt.Errorf("header %d has no key", i)
-		}
-		r.Headers = append(r.Headers, record.Header{Key: string(key), Value: jsonBytes(h.Value, h.ValueBase64)})
-	}
+	r.Headers = in.Headers
 	return r, nil
+}
+
+// maxHeaders bounds memory: a header takes several times the bytes of its text.
+const maxHeaders = 1 << 20
+
+type jsonHeaders []record.Header
+
+func (all *jsonHeaders) UnmarshalJSON(text []byte) error {
+	in := json.NewDecoder(bytes.NewReader(text))
+	in.DisallowUnknownFields()
+	if first, _ := in.Token(); first != nil && first != json.Delim('[') {
+		return errors.New("headers: want a list")
+	}
+	for in.More() {
+		var h struct {
+			Key         *string `json:"key"`
+			KeyBase64   []byte  `json:"key_base64"`
+			Value       *string `json:"value"`
+			ValueBase64 []byte  `json:"value_base64"`
+		}
+		if err := in.Decode(&h); err != nil {
+			return err
+		}
+		key := jsonBytes(h.Key, h.KeyBase64)
+		switch {
+		case key == nil:
+			return fmt.Errorf("header %d has no key", len(*all))
+		case len(*all) == maxHeaders:
+			return fmt.Errorf("more than %d headers", maxHeaders)
+		}
+		*all = append(*all, record.Header{Key: string(key), Value: jsonBytes(h.Value, h.ValueBase64)})
+	}
+	return nil
 }
 
 // unmarshalObject is json.Unmarshal of an object whose keys are all known.
@@ -142,5 +189,5 @@ func jsonTime(raw json.RawMessage) (int64, error) {
 			return t.UnixMilli(), nil
 		}
 	}
-	return 0, fmt.Errorf("time %s: want RFC 3339, milliseconds since 1970, or null", raw)
+	return 0, fmt.Errorf("time %.60s: want RFC 3339, milliseconds since 1970, or null", raw)
 }

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"encoding/base64"
+	"encoding/json"
 	"io"
 	"strconv"
 	"time"
@@ -49,6 +50,25 @@ func (o *Object) Int(name string, v int64) *Object {
 func (o *Object) Bool(name string, v bool) *Object {
 	o.key(name)
 	o.b = strconv.AppendBool(o.b, v)
+	return o
+}
+
+// Flag adds a key only if it is true.
+func (o *Object) Flag(name string, v bool) *Object {
+	if v {
+		o.Bool(name, v)
+	}
+	return o
+}
+
+// Value adds what encoding/json makes of v, or null if it cannot encode it.
+func (o *Object) Value(name string, v any) *Object {
+	encoded, err := json.Marshal(v)
+	if err != nil {
+		return o.Null(name)
+	}
+	o.key(name)
+	o.b = append(o.b, encoded...)
 	return o
 }
 

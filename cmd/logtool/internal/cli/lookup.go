@@ -35,7 +35,7 @@ batches read from there on, and the record.`,
 		RunE:              func(cmd *cobra.Command, args []string) error { return opts.run(cmd.Context(), args[0]) },
 	}
 	cmd.Flags().Var(newOffsetFlag(&opts.offset, app.Now), "offset", "the `OFFSET` to find: N, start, or -N from the end")
-	cmd.Flags().StringVar(&opts.time, "time", "", "the first record at or after `TIME`: RFC 3339, a date, milliseconds, or -2h")
+	cmd.Flags().StringVar(&opts.time, "time", "", "the first record at or after `TIME`, such as 'yesterday 10:00' or -2h")
 	return cmd
 }
 
@@ -46,16 +46,20 @@ type lookupOptions struct {
 }
 
 func (o *lookupOptions) run(ctx context.Context, dir string) error {
+	dir, err := o.app.onePath(dir)
+	if err != nil {
+		return err
+	}
 	var timestamp int64
 	byTime := o.time != ""
 	if byTime == o.offset.IsSet() {
 		return UsageErrorf("want either --offset or --time")
 	}
 	if byTime {
-		var err error
 		if timestamp, err = parseTime(o.time, o.app.Now()); err != nil {
 			return UsageErrorf("--time %s: %v", o.time, err)
 		}
+		o.app.tellTime(o.time, timestamp)
 	}
 	for again := maxLooks; ; again-- {
 		err := o.look(ctx, dir, byTime, timestamp)

@@ -15,14 +15,15 @@ import (
 )
 
 type lsOptions struct {
-	span Range
-	all  bool
+	span   Range
+	all    bool
+	topics []string
 }
 
 func newLsCommand(app *App) *cobra.Command {
 	var opts lsOptions
 	cmd := &cobra.Command{
-		Use:   "ls DIR",
+		Use:   "ls PATH...",
 		Short: "segments, one per line, or the partitions of a log directory",
 		Long: `List the segments of a log, or the partitions of a log directory. Nothing is written,
 and a writer or a broker may be at work.
@@ -37,24 +38,32 @@ compact.`,
   logtool ls /var/lib/kafka/data
   logtool ls orders-0 -o json | jq -s 'map(.size) | add'`,
 		GroupID:           groupInspect,
-		Args:              oneArg("DIR"),
+		Args:              someArgs("DIR"),
 		ValidArgsFunction: completeDirs,
 		Annotations: exitStatus("0 done, 1 could not read, 2 usage, 3 a log has damage at its end, or cannot be read\n" +
 			"for it, 4 there is no such offset."),
-		RunE: func(cmd *cobra.Command, args []string) error { return opts.run(app, args[0]) },
+		RunE: func(cmd *cobra.Command, args []string) error { return opts.run(app, args) },
 	}
+	addTopicFlag(cmd, &opts.topics)
 	opts.span.AddFlags(cmd, app.Now)
 	cmd.Flags().BoolVar(&opts.all, "all", false, "other files too: leftovers, checkpoints, foreign ones; of a log directory, other directories")
 	return cmd
 }
 
-func (o *lsOptions) run(app *App, dir string) error {
-	if roof, ok, err := findLogDir(app, dir); err == nil && ok {
-		if o.span.IsSet() {
-			return UsageErrorf("--from and --to are about one partition, and %s is a log directory", dir)
-		}
-		return roof.list(o.all)
+func (o *lsOptions) run(app *App, args []string) error {
+	s, err := app.selectWhole(args, o.topics)
+	switch {
+	case err != nil:
+		return err
+	case s.single:
+		return o.segments(app, s.logs[0].path)
+	case o.span.IsSet():
+		return UsageErrorf("--from and --to are about one partition, and %s is a log directory or names several", s)
 	}
+	return s.list(o.all)
+}
+
+func (o *lsOptions) segments(app *App, dir string) error {
 	log, err := app.OpenLog(dir)
 	if err != nil {
 		return err

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 )
 
 // OffsetFlag is a place in a log as it is written on the command line:
@@ -70,6 +71,11 @@ func parseOffset(s string, now time.Time) (OffsetFlag, error) {
 		return OffsetFlag{text: s, base: atTime, n: ms}, err
 	}
 	n, err := strconv.ParseInt(s, 10, 64)
+	if errors.Is(err, strconv.ErrSyntax) && s == strings.TrimSpace(s) { // only a number needs its @
+		if ms, err := parseTime(s, now); err == nil || strings.ContainsAny(s, "/:") {
+			return OffsetFlag{text: "@" + s, base: atTime, n: ms}, err
+		}
+	}
 	if err != nil || strings.HasPrefix(s, "+") || n == math.MinInt64 {
 		return OffsetFlag{}, errors.New(offsetSyntax)
 	}
@@ -79,21 +85,10 @@ func parseOffset(s string, now time.Time) (OffsetFlag, error) {
 	return OffsetFlag{text: s, base: absolute, n: n}, nil
 }
 
-// parseTime reads a time: RFC 3339, a date (its first moment, UTC), milliseconds
-// since 1970, or how long ago, such as -2h.
+// parseTime reads a time as milliseconds since 1970.
 func parseTime(s string, now time.Time) (int64, error) {
-	if ms, err := strconv.ParseUint(s, 10, 63); err == nil {
-		return int64(ms), nil
-	}
-	for _, layout := range []string{time.RFC3339, time.DateOnly} {
-		if t, err := time.Parse(layout, s); err == nil {
-			return t.UnixMilli(), nil
-		}
-	}
-	if d, err := time.ParseDuration(s); err == nil && strings.HasPrefix(s, "-") {
-		return now.Add(d).UnixMilli(), nil
-	}
-	return 0, errors.New("want a time: RFC 3339, a date, milliseconds since 1970, or how long ago, such as -2h")
+	t, err := typed.Time(s, now)
+	return t.UnixMilli(), err
 }
 
 // IsSet reports whether the flag was given.

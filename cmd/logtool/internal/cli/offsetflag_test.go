@@ -64,7 +64,7 @@ func TestOffsetsAreWrittenInManyWays(t *testing.T) {
 
 func TestOffsetsThatAreNoneAreRefused(t *testing.T) {
 	for _, text := range []string{"", "x", "begin", "1.5", "+1", "--1", "0x10", "1e3", " 1", "9223372036854775808",
-		"-9223372036854775808", "@", "@yesterday", "@2h", "@2026-13-01", "@-2", "@+5"} {
+		"-9223372036854775808", "@", "@soon", "@2h", "@2026-13-01", "@-2", "@+5"} {
 		_, err := parseOffset(text, time.Now())
 		require.Error(t, err, "%q", text)
 	}

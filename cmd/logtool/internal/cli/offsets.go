@@ -14,7 +14,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/offsetslog"
 )
 
@@ -33,11 +32,12 @@ A broker that has stopped has no consumers: groups that had members when it did 
 shown as empty, and may be changed. Consumers that are still there join again when it
 is back, and begin at the offsets they find then.
 
-A directory of one broker of several, or one of several of a broker, has only some of
-the partitions, and the groups of the others are not there: commands that go through
-all groups say how many partitions are missing. From those that are there it cannot be
-seen how many there are. 50 is taken, as is Kafka's default, unless the groups that are
-there say otherwise, or --partitions N. A number that cannot be right is noticed.`,
+Name all directories of a broker at once, as /disk1,/disk2 or by its server.properties.
+Groups on other brokers are left out, with a warning. The number of partitions of
+__consumer_offsets comes from --partitions or the broker's metadata. Without both it is
+Kafka's default of 50, unless the groups that are here contradict that.
+
+A change to a partition that has other replicas needs --all-replicas-stopped.`,
 		Example:     "  logtool offsets list /var/lib/kafka\n  logtool offsets reset /var/lib/kafka --group billing --to-earliest",
 		GroupID:     groupOffsets,
 		Args:        noCommand,
@@ -63,6 +63,7 @@ const (
 type offsetsFlags struct {
 	app        *App
 	partitions int64
+	guard
 }
 
 func (f *offsetsFlags) add(cmd *cobra.Command) {
@@ -78,12 +79,17 @@ type offsetsDir struct {
 	logs *lookLogs   // of a look
 	dir  *seglog.Dir // of a change
 	offsetsPlace
+
+	spellings map[string]string // see tellNew
 }
 
 // offsetsPlace is what is found in a log directory before its offsets are opened.
 type offsetsPlace struct {
 	// partitions are those in the directory, of all topics.
 	partitions []offsetslog.TopicPartition
+	targets    map[offsetslog.TopicPartition]target
+	dirs       []*logDir
+	certain    bool // count comes from the user or the metadata
 	broker     bool // it is a broker's, which has other partitions elsewhere
 	count      int32
 	are        int32 // partitions of __consumer_offsets
@@ -103,28 +109,38 @@ func (p *offsetsPlace) missing() int32 {
 // place looks at a directory. Of those of brokers it takes the usual number of partitions
 // if some below the last one are not there; the store looks whether that fits.
 func (f *offsetsFlags) place(path string) (p offsetsPlace, err error) {
-	d, isDir, err := findLogDir(f.app, path)
+	s, err := f.app.selectLogs([]string{path}, nil)
 	if err != nil {
 		return p, err
 	}
-	if !isDir {
+	if len(s.dirs) == 0 {
+		if _, err := f.app.FS.ReadDir(path); errors.Is(err, fs.ErrPermission) {
+			return p, err
+		}
 		return p, Hint(fmt.Errorf("%s is not a log directory", path), "name the directory that has a folder for each partition, such as __consumer_offsets-0")
 	}
+	p = offsetsPlace{dirs: s.dirs, broker: s.dirs[0].isBrokers(), targets: map[offsetslog.TopicPartition]target{}}
 	last := int32(-1)
-	for _, dir := range d.partitions {
-		p.partitions = append(p.partitions, offsetslog.TopicPartition{Topic: dir.Topic, Partition: dir.Partition})
-		if dir.Topic == offsetslog.Topic {
+	for _, t := range s.logs {
+		tp := offsetslog.TopicPartition{Topic: t.Topic, Partition: t.Partition}
+		if other, twice := p.targets[tp]; twice {
+			return p, fmt.Errorf("%s and %s are the same partition: name the directories of one broker", other.path, t.path)
+		}
+		p.partitions, p.targets[tp] = append(p.partitions, tp), t
+		if t.Topic == offsetslog.Topic {
 			p.are++
-			last = max(last, dir.Partition)
+			last = max(last, t.Partition)
 		}
 	}
-	_, err = f.app.FS.Stat(filepath.Join(path, layout.MetaPropertiesName))
-	p.broker = err == nil
+	cluster, _ := s.dirs[0].cluster()
+	topic := cluster.Topic(offsetslog.Topic)
 	switch {
 	case f.partitions > int64(1<<31-1):
 		return p, UsageErrorf("--partitions %d: too many", f.partitions)
 	case f.partitions > 0:
-		p.count = int32(f.partitions)
+		p.count, p.certain = int32(f.partitions), true
+	case topic != nil && len(topic.Partitions) > int(last):
+		p.count, p.certain = int32(len(topic.Partitions)), true
 	default: // a number that no topic has is refused by the store
 		p.count = int32(min(int64(last)+1, math.MaxInt32))
 		if p.broker && p.are < p.count {
@@ -154,9 +170,9 @@ func (f *offsetsFlags) look(ctx context.Context, path string) (*offsetsDir, erro
 }
 
 func (f *offsetsFlags) openToLook(path string, p offsetsPlace) (d *offsetsDir, err error) {
-	d = &offsetsDir{app: f.app, path: path, offsetsPlace: p, logs: &lookLogs{app: f.app, path: path, open: map[string]*seglog.Log{}}}
+	d = &offsetsDir{app: f.app, path: path, offsetsPlace: p, logs: &lookLogs{app: f.app, targets: p.targets, open: map[offsetslog.TopicPartition]lookedLog{}}}
 	d.Store, err = offsetslog.OpenReadOnly(d.logs, p.count, offsetslog.Options{
-		Partitions: p.count, Elsewhere: p.broker, MembersGone: !dirHeldByWriter(f.app.FS, path),
+		Partitions: p.count, Elsewhere: p.broker, MembersGone: !dirHeldByWriter(f.app.FS, p.dirs[0].path),
 	})
 	return d, err
 }
@@ -166,7 +182,7 @@ func (f *offsetsFlags) openToLook(path string, p offsetsPlace) (d *offsetsDir, e
 // groups that fit do not speak for 25; only one that does not fit the usual number speaks
 // against that.
 func (f *offsetsFlags) settle(ctx context.Context, path string, p *offsetsPlace) error {
-	if !p.broker || f.partitions > 0 || p.are == 0 || p.count >= usualPartitions {
+	if !p.broker || p.certain || p.are == 0 || p.count >= usualPartitions {
 		return nil
 	}
 	d, err := f.openToLook(path, *p)
@@ -215,7 +231,7 @@ func (f *offsetsFlags) change(ctx context.Context, path string) (*offsetsDir, er
 	if err != nil {
 		return nil, errors.Join(err, d.dir.Close())
 	}
-	if p.broker && f.partitions == 0 {
+	if p.broker && !p.certain {
 		if err := d.vouch(ctx, p.count); err != nil {
 			return nil, d.close(err)
 		}
@@ -300,37 +316,48 @@ func (d *offsetsDir) tellRecoveries() error {
 
 // lookLogs opens the logs of a directory for reading, when they are asked for.
 type lookLogs struct {
-	app  *App
-	path string
-	open map[string]*seglog.Log
+	app     *App
+	targets map[offsetslog.TopicPartition]target
+	open    map[offsetslog.TopicPartition]lookedLog
 }
 
-// Partition implements offsetslog.Logs. Topics come from what somebody has stored: one
-// that cannot be the name of a folder has none.
+// lookedLog keeps a failure too, since thousands of offsets may ask for one log.
+type lookedLog struct {
+	log *seglog.Log
+	err error
+}
+
+// Partition implements offsetslog.Logs. The listing answers for a missing partition.
 func (l *lookLogs) Partition(topic string, n int32) (*seglog.Log, error) {
-	name, err := layout.Dir{Topic: topic, Partition: n}.Name()
-	if err != nil {
+	tp := offsetslog.TopicPartition{Topic: topic, Partition: n}
+	t, here := l.targets[tp]
+	if !here {
 		return nil, seglog.ErrNoPartition
 	}
-	if log := l.open[name]; log != nil {
-		return log, nil
+	found, tried := l.open[tp]
+	if !tried {
+		found.log, found.err = l.app.openTarget(t)
+		l.open[tp] = found
 	}
-	log, err := seglog.Open(filepath.Join(l.path, name), seglog.Options{ReadOnly: true})
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, seglog.ErrNoPartition
-	}
-	if err == nil {
-		l.open[name] = log
-	}
-	return log, err
+	return found.log, found.err
 }
 
 func (l *lookLogs) close() error {
 	var errs []error
-	for _, log := range l.open {
-		errs = append(errs, log.Close())
+	for _, found := range l.open {
+		if found.err == nil {
+			errs = append(errs, found.log.Close())
+		}
 	}
 	return errors.Join(errs...)
+}
+
+// log returns the log that offsets are about.
+func (d *offsetsDir) log(tp offsetslog.TopicPartition) (*seglog.Log, error) {
+	if d.dir != nil {
+		return d.dir.Partition(tp.Topic, tp.Partition)
+	}
+	return d.logs.Partition(tp.Topic, tp.Partition)
 }
 
 // empty takes the members out of a group that is about to be changed: whoever had the

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/offsetslog"
 )
 
@@ -69,12 +70,12 @@ func TestDurationsOfResets(t *testing.T) {
 		"P2DT3H4M5.5S": 51*time.Hour + 4*time.Minute + 5*time.Second + 500*time.Millisecond,
 		"pt1m":         time.Minute, "-PT1H": -time.Hour, "PT-1H": -time.Hour, "PT-0.5S": -500 * time.Millisecond, "P-1DT1H": -23 * time.Hour,
 	} {
-		got, err := parseDuration(s)
+		got, err := typed.Duration(s)
 		require.NoError(t, err, s)
 		require.Equal(t, want, got, s)
 	}
 	for _, s := range []string{"", "P", "PT", "P1", "1", "P1H", "PT1D", "P1DT", "PT1.5H", "P1Y", "P999999999999D", "PT1.1234567890S"} {
-		_, err := parseDuration(s)
+		_, err := typed.Duration(s)
 		require.Error(t, err, s)
 	}
 }
@@ -92,7 +93,7 @@ func TestTimesOfResets(t *testing.T) {
 		"2026-09-01":                    "2026-09-01T00:00:00Z",
 		"-2h":                           "2026-09-01T22:00:00Z",
 	} {
-		ms, err := parseDatetime(s, now)
+		ms, err := parseTime(s, now)
 		require.NoError(t, err, s)
 		require.Equal(t, want, time.UnixMilli(ms).UTC().Format(time.RFC3339Nano), s)
 	}

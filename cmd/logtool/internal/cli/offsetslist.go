@@ -3,9 +3,12 @@ package cli
 import (
 	"context"
 	"errors"
+	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/record"
 )
@@ -75,6 +78,7 @@ func endTable(out *Output, table *Table, rows int, unread error) error {
 func newOffsetsListCommand(app *App) *cobra.Command {
 	flags := offsetsFlags{app: app}
 	var groups []string
+	var behind bool
 	var limit int64
 	cmd := &cobra.Command{
 		Use:   "list DIR",
@@ -95,16 +99,17 @@ auto.offset.reset says.`,
 			if err != nil {
 				return err
 			}
-			return d.close(d.list(cmd.Context(), groups, limit))
+			return d.close(d.list(cmd.Context(), groups, limit, behind))
 		},
 	}
 	flags.add(cmd)
 	addGroupFlag(cmd, &groups, "only those of this `GROUP`; may be repeated")
+	cmd.Flags().BoolVar(&behind, "behind", false, "only offsets with a lag, each with the time of its oldest unread record")
 	addLimitFlag(cmd, &limit, "offsets")
 	return cmd
 }
 
-func (d *offsetsDir) list(ctx context.Context, wanted []string, limit int64) error {
+func (d *offsetsDir) list(ctx context.Context, wanted []string, limit int64, behind bool) error {
 	groups, unread := d.find(ctx, wanted)
 	out := d.app.Out
 	table := out.Table(Left("GROUP"), Left("TOPIC"), Right("PARTITION"), Right("OFFSET"), Right("NEXT"), Right("LAG"), Left("COMMITTED"))
@@ -114,15 +119,13 @@ func (d *offsetsDir) list(ctx context.Context, wanted []string, limit int64) err
 			return err
 		}
 		for _, l := range lags {
+			if behind && l.Lag <= 0 {
+				continue
+			}
 			if limit--; limit < 0 {
 				break
 			}
-			if out.JSON() {
-				err = out.Emit(lagObject(out, g.Group, l))
-			} else {
-				err = table.Row(escaped(g.Group), escaped(l.Topic), l.Partition, l.Offset, orDash(l.End), orDash(l.Lag), timeTextSeconds(l.CommitTimestamp), lagRemark(l))
-			}
-			if err != nil {
+			if err := d.lagRow(ctx, table, g.Group, l, behind); err != nil {
 				return err
 			}
 		}
@@ -131,6 +134,33 @@ func (d *offsetsDir) list(ctx context.Context, wanted []string, limit int64) err
 		}
 	}
 	return endTable(out, table, len(groups), unread)
+}
+
+func (d *offsetsDir) lagRow(ctx context.Context, table *Table, group string, l offsetslog.Lag, behind bool) error {
+	out, remark := d.app.Out, lagRemark(l)
+	switch {
+	case out.JSON() && behind:
+		return out.Emit(lagObject(out, group, l).Time("behind_since", d.behindSince(ctx, l)))
+	case out.JSON():
+		return out.Emit(lagObject(out, group, l))
+	case behind:
+		if since := d.behindSince(ctx, l); since != record.NoTimestamp {
+			remark = strings.TrimSpace(fmt.Sprintf("behind since %s (%s) %s", timeTextSeconds(since), ageText(d.app.Now().UnixMilli(), since), remark))
+		}
+	}
+	return table.Row(escaped(group), escaped(l.Topic), l.Partition, l.Offset, orDash(l.End), orDash(l.Lag), timeTextSeconds(l.CommitTimestamp), remark)
+}
+
+// behindSince is the time of the first record that a group has not read, if there is one.
+func (d *offsetsDir) behindSince(ctx context.Context, l offsetslog.Lag) int64 {
+	if log, err := d.log(l.TopicPartition); err == nil && l.Lag > 0 {
+		for r, err := range log.Records(ctx, max(l.Offset, l.Start), &seglog.IterOptions{SkipDamaged: true}) {
+			if err == nil {
+				return r.Timestamp
+			}
+		}
+	}
+	return record.NoTimestamp
 }
 
 // lagRemark says what is wrong with an offset.

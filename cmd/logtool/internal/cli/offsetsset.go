@@ -35,14 +35,14 @@ not hold is committed as it is; reset does not do that.`,
 			if err != nil {
 				return err
 			}
-			d, err := opts.change(cmd.Context(), args[0])
+			d, err := opts.open(cmd.Context(), args[0], args[1:2], args[2:3])
 			if err != nil {
 				return err
 			}
 			return d.close(opts.set(cmd.Context(), d, args[1], tp))
 		},
 	}
-	opts.add(cmd)
+	opts.addChangeFlags(cmd, yesAnyway)
 	cmd.Flags().Var(newOffsetFlag(&opts.offset, app.Now), "offset", "the next one to be read: start, end, N, -N from the end, or @TIME")
 	cmd.Flags().StringVar(&opts.metadata, "metadata", "", "what to remember with it")
 	cmd.Flags().Int32Var(&opts.leaderEpoch, "leader-epoch", -1, "that of the record before; -1 is not known")
@@ -60,12 +60,14 @@ func (o *offsetsSetOptions) set(ctx context.Context, d *offsetsDir, group string
 	if err != nil {
 		return err
 	}
-	if err := d.empty(ctx, group); err != nil {
-		return err
+	isNew := d.tellNew(ctx, group)
+	if !o.dryRun {
+		err = o.write(ctx, d, group, func(d *offsetsDir) error {
+			return d.Commit(ctx, offsetslog.CommitRequest{Group: group, Offsets: []offsetslog.Commit{{
+				TopicPartition: tp, Offset: offset, LeaderEpoch: o.leaderEpoch, Metadata: o.metadata, TopicID: before[0].TopicID,
+			}}})
+		})
 	}
-	err = d.Commit(ctx, offsetslog.CommitRequest{Group: group, Offsets: []offsetslog.Commit{{
-		TopicPartition: tp, Offset: offset, LeaderEpoch: o.leaderEpoch, Metadata: o.metadata, TopicID: before[0].TopicID,
-	}}})
 	if err != nil {
 		return err
 	}
@@ -73,14 +75,18 @@ func (o *offsetsSetOptions) set(ctx context.Context, d *offsetsDir, group string
 	if out.JSON() {
 		obj := out.Object("committed").Text("group", group).Text("topic", tp.Topic).Int("partition", int64(tp.Partition))
 		optionalInt(obj, "old_offset", before[0].Offset)
-		return out.Emit(obj.Int("offset", offset))
+		return out.Emit(obj.Int("offset", offset).Flag("new_group", isNew).Flag("dry_run", o.dryRun))
 	}
-	return out.Linef("group %s, %s: %s -> %d", escaped(group), escaped(tp.String()), orDash(before[0].Offset), offset)
+	remark := ""
+	if o.dryRun {
+		remark = " (dry run)"
+	}
+	return out.Linef("group %s, %s: %s -> %d%s", escaped(group), escaped(tp.String()), orDash(before[0].Offset), offset, remark)
 }
 
 // resolve finds the offset in the log, and looks whether that holds it.
 func (o *offsetsSetOptions) resolve(d *offsetsDir, tp offsetslog.TopicPartition) (int64, error) {
-	log, err := d.dir.Partition(tp.Topic, tp.Partition)
+	log, err := d.log(tp)
 	if err != nil {
 		if o.offset.base != absolute || o.offset.n < 0 {
 			return 0, err
@@ -105,7 +111,6 @@ func (o *offsetsSetOptions) resolve(d *offsetsDir, tp offsetslog.TopicPartition)
 
 type offsetsDeleteOptions struct {
 	offsetsFlags
-	dryRun, yes bool
 }
 
 func newOffsetsDeleteCommand(app *App) *cobra.Command {
@@ -125,9 +130,7 @@ A person is asked first; a script says --yes.`,
 			return opts.run(cmd.Context(), args)
 		},
 	}
-	opts.add(cmd)
-	cmd.Flags().BoolVar(&opts.dryRun, "dry-run", false, "tell what would be deleted, and delete nothing")
-	cmd.Flags().BoolVar(&opts.yes, "yes", false, "do not ask")
+	opts.addChangeFlags(cmd, yesAsks)
 	return cmd
 }
 
@@ -146,18 +149,11 @@ func (o *offsetsDeleteOptions) run(ctx context.Context, args []string) error {
 		}
 		meant = func(tp offsetslog.TopicPartition) bool { return tp == one }
 	}
-	d, err := o.open(ctx, args[0])
+	d, err := o.open(ctx, args[0], args[1:2], []string{})
 	if err != nil {
 		return err
 	}
 	return d.close(o.delete(ctx, d, args[1], meant, len(args) == 2))
-}
-
-func (o *offsetsDeleteOptions) open(ctx context.Context, path string) (*offsetsDir, error) {
-	if o.dryRun {
-		return o.look(ctx, path)
-	}
-	return o.change(ctx, path)
 }
 
 func (o *offsetsDeleteOptions) delete(ctx context.Context, d *offsetsDir, group string, meant func(offsetslog.TopicPartition) bool, all bool) error {
@@ -193,14 +189,12 @@ func (o *offsetsDeleteOptions) delete(ctx context.Context, d *offsetsDir, group 
 			return err
 		}
 	}
-	if err := d.empty(ctx, group); err != nil {
-		return err
-	}
-	if all {
-		err = d.DeleteGroup(ctx, group)
-	} else {
-		err = d.DeleteOffsets(ctx, group, tps)
-	}
+	err = o.write(ctx, d, group, func(d *offsetsDir) error {
+		if all {
+			return d.DeleteGroup(ctx, group)
+		}
+		return d.DeleteOffsets(ctx, group, tps)
+	})
 	if err != nil {
 		return err
 	}

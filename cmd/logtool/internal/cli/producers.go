@@ -123,7 +123,7 @@ type transactionsOptions struct {
 	app   *App
 	limit int
 	abort int64
-	yes   bool
+	guard
 }
 
 func newTransactionsCommand(app *App) *cobra.Command {
@@ -162,7 +162,8 @@ who reads committed ones only. A broker that has the log open must do it itself.
 	}
 	addLimit(cmd, &opts.limit, "transactions")
 	cmd.Flags().Int64Var(&opts.abort, "abort", -1, "abort the open transaction of this producer id")
-	cmd.Flags().BoolVar(&opts.yes, "yes", false, "really abort")
+	opts.addConfirmFlags(cmd, "really abort")
+	opts.addReplicasFlag(cmd)
 	return cmd
 }
 
@@ -250,6 +251,16 @@ func ageText(now, then int64) string {
 }
 
 func (o *transactionsOptions) end(dir string) error {
+	dir, err := o.app.onePath(dir)
+	if err == nil {
+		err = o.allow([]target{o.app.targetAt(dir)}, o.checkReplicas, o.checkEnd)
+	}
+	if err != nil {
+		return err
+	}
+	if o.dryRun {
+		return o.list(dir)
+	}
 	if !o.yes {
 		return UsageErrorf("--abort hides the records of a transaction for ever from readers of committed records: say --yes")
 	}

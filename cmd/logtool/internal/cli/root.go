@@ -56,6 +56,7 @@ const (
 // and returns the exit status. All results have been written when it returns.
 func Run(ctx context.Context, env Env, args []string) int {
 	app := newApp(env)
+	defer app.closeLogDirs()
 	root := newRoot(app)
 	root.SetArgs(args)
 	cmd, err := root.ExecuteContextC(ctx)
@@ -83,6 +84,9 @@ func newApp(env Env) *App {
 		Env:   env,
 		Out:   newOutput(env.Stdout),
 		color: newEnum("auto", "auto", "always", "never"),
+
+		logDirs: map[string]*logDir{},
+		warned:  map[string]bool{},
 	}
 	app.Out.lineFlush = env.StdoutTerminal
 	return app
@@ -92,17 +96,25 @@ func newApp(env Env) *App {
 func NewRoot(env Env) *cobra.Command { return newRoot(newApp(env)) }
 
 func newRoot(app *App) *cobra.Command {
+	var version bool
 	root := &cobra.Command{
-		Use:           "logtool",
-		Short:         "Look into commit logs and check them, those of a Kafka broker too",
-		Example:       "  logtool demo\n  logtool ls orders-0",
-		Args:          noCommand,
-		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+		Use:     "logtool",
+		Short:   "Look into commit logs and check them, those of a Kafka broker too",
+		Long:    "Look into commit logs and check them, those of a Kafka broker too.\n\n" + pathsHelp + "\n\n" + valuesHelp,
+		Example: "  logtool demo\n  logtool ls orders-0",
+		Args:    noCommand,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if version {
+				return app.printVersion()
+			}
+			return cmd.Help()
+		},
 		SilenceUsage:  true,
 		SilenceErrors: true,
 		// There is one of our own.
 		CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},
 	}
+	root.Flags().BoolVar(&version, "version", false, "the version of this program")
 	root.SetIn(app.Stdin)
 	root.SetOut(app.Out)
 	root.SetErr(app.Stderr)
@@ -138,6 +150,7 @@ func (app *App) addGlobalFlags(root *cobra.Command) {
 	addEnumFlag(root, flags, app.color, "color", "", "colours")
 	flags.BoolVarP(&app.quiet, "quiet", "q", false, "results only: no progress, no warnings")
 	flags.BoolVarP(&app.verbose, "verbose", "v", false, "tell what is being opened")
+	flags.StringVar(&app.broker.metadataDir, "metadata-dir", "", "the `DIR` with the broker's __cluster_metadata-0, if that is another")
 	flags.BoolVar(&app.bytes, "bytes", false, "sizes in bytes")
 	flags.BoolVar(&app.noHeader, "no-header", false, "tables without their first line")
 }

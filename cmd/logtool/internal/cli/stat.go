@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -13,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/profile"
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/leaderepoch"
@@ -20,43 +22,60 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-type statOptions struct{ scan bool }
+type statOptions struct {
+	scan   bool
+	topics []string
+}
 
 func newStatCommand(app *App) *cobra.Command {
 	var opts statOptions
 	cmd := &cobra.Command{
-		Use:   "stat DIR",
+		Use:   "stat PATH...",
 		Short: "the whole log in ten lines",
 		Long: `Tell the figures of a log, or of a log directory. The header of every batch of a log
 is read. Nothing is written, and a writer or a broker may be at work.
 
-With --scan the records are counted one by one and checksums verified: the only
-way to know how many records are in compressed batches of the formats before
-Kafka 0.11. Of a log directory it reads every log.`,
+--scan reads every record and verifies checksums. It adds histograms of sizes, what the
+codecs save, the number of distinct keys (an estimate, typically within 1%), the heaviest
+keys, and how many times are out of order. Only --scan counts the records in compressed
+batches of the formats before Kafka 0.11.`,
 		Example: `  logtool stat orders-0
   logtool stat orders-0 --scan -o json`,
 		GroupID:           groupInspect,
-		Args:              oneArg("DIR"),
+		Args:              someArgs("DIR"),
 		ValidArgsFunction: completeDirs,
 		Annotations:       exitStatus("0 nothing wrong was met, 1 could not read, 2 usage, 3 damage was met."),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if roof, ok, err := findLogDir(app, args[0]); err == nil && ok {
-				return roof.stat(cmd.Context(), opts.scan)
+			s, err := app.selectWhole(args, opts.topics)
+			if err != nil {
+				return err
 			}
-			return opts.run(cmd.Context(), app, args[0])
+			if s.single {
+				return opts.run(cmd.Context(), app, s.logs[0])
+			}
+			f, err := s.survey(cmd.Context(), opts.scan, false)
+			if err == nil {
+				err = s.tellFigures(f)
+			}
+			return cmp.Or(err, s.unread())
 		},
 	}
-	cmd.Flags().BoolVar(&opts.scan, "scan", false, "count records one by one and verify checksums")
+	cmd.Flags().BoolVar(&opts.scan, "scan", false, "read every record: checksums, histograms, codecs, keys, order of times")
+	addTopicFlag(cmd, &opts.topics)
 	return cmd
 }
 
-func (o *statOptions) run(ctx context.Context, app *App, dir string) error {
+func (o *statOptions) run(ctx context.Context, app *App, t target) error {
+	dir := t.path
 	log, err := app.OpenLog(dir)
 	if err != nil {
 		return err
 	}
 	defer log.Close()
-	s := newFigures(app, dir, o.scan)
+	s := newFigures(app, dir, nil)
+	if o.scan {
+		s.profile = profile.New(t.Topic, false)
+	}
 	segments, err := s.read(ctx, log)
 	if err != nil {
 		return err
@@ -78,10 +97,10 @@ func (o *statOptions) run(ctx context.Context, app *App, dir string) error {
 
 // figures is what stat tells.
 type figures struct {
-	app  *App
-	dir  string
-	scan bool
-	it   record.Iterator
+	app     *App
+	dir     string
+	profile *profile.Profile // nil unless every record is read
+	it      record.Iterator
 
 	stats            seglog.Stats
 	records, control int64
@@ -100,8 +119,8 @@ type figures struct {
 	hasLeaderEpochs bool
 }
 
-func newFigures(app *App, dir string, scan bool) *figures {
-	return &figures{app: app, dir: dir, scan: scan, first: record.NoTimestamp, last: record.NoTimestamp}
+func newFigures(app *App, dir string, p *profile.Profile) *figures {
+	return &figures{app: app, dir: dir, profile: p, first: record.NoTimestamp, last: record.NoTimestamp}
 }
 
 // read takes in what the segments of a log hold.
@@ -136,7 +155,8 @@ func (s *figures) damaged() error {
 func (s *figures) count(ctx context.Context, segments []seglog.SegmentInfo) error {
 	progress := s.app.Progress("reading " + s.dir)
 	defer progress.Clear()
-	w := segment.Walker{SkipChecksums: !s.scan}
+	w := segment.Walker{SkipChecksums: s.profile == nil}
+	defer s.it.Close()
 	done := int64(0)
 	for _, info := range segments {
 		path := logPath(s.app.FS, s.dir, info)
@@ -196,7 +216,7 @@ func (s *figures) part(w *segment.Walker) error {
 	s.magics[p.Summary.Magic]++
 	attributes := attributesOf(head, p.Summary.Magic)
 	s.codecs[attributes.Codec()&7]++
-	if s.first == record.NoTimestamp || s.scan {
+	if s.first == record.NoTimestamp || s.profile != nil {
 		return s.decode(w)
 	}
 	s.countHeader(head, p.Summary.Magic, attributes)
@@ -234,6 +254,7 @@ func (s *figures) decode(w *segment.Walker) error {
 	if err != nil {
 		return err
 	}
+	profiled := s.profile != nil && !b.IsControl()
 	err = s.it.Reset(b)
 	for err == nil && s.it.Next() {
 		if s.first == record.NoTimestamp {
@@ -244,6 +265,12 @@ func (s *figures) decode(w *segment.Walker) error {
 		} else {
 			s.records++
 		}
+		if profiled {
+			s.profile.Record(b, s.it.Record())
+		}
+	}
+	if profiled {
+		s.profile.EndBatch(b)
 	}
 	if err != nil || s.it.Err() != nil {
 		s.damage++
@@ -259,29 +286,10 @@ func (s *figures) surroundings(active seglog.SegmentInfo) {
 	if epochs, err := leaderepoch.ReadFile(s.app.FS, filepath.Join(s.dir, layout.LeaderEpochCheckpointName)); err == nil && len(epochs) > 0 {
 		s.leaderEpoch, s.hasLeaderEpochs = int64(epochs[len(epochs)-1].Epoch), true
 	}
-	s.dirtiness.FirstDirty, s.cleaned = s.brokerOffset(layout.CleanerOffsetName)
+	if t := s.app.targetAt(s.dir); t.home != nil {
+		s.dirtiness.FirstDirty, s.cleaned = t.home.checkpointed(layout.CleanerOffsetName, t.Dir)
+	}
 	s.close = s.lastClose(active)
-}
-
-// brokerOffset is what a checkpoint of the log directory says of this partition.
-func (s *figures) brokerOffset(name string) (int64, bool) {
-	absolute, err := filepath.Abs(s.dir)
-	if err != nil {
-		return 0, false
-	}
-	dir, err := layout.ParseDir(filepath.Base(absolute))
-	if err != nil {
-		return 0, false
-	}
-	// Good lines of a damaged file count.
-	entries, _, _ := checkpoint.ReadOffsets(s.app.FS, filepath.Join(filepath.Dir(absolute), name))
-	offset, found := int64(0), false
-	for _, e := range entries {
-		if e.Topic == dir.Topic && e.Partition == dir.Partition {
-			offset, found = e.Offset, true
-		}
-	}
-	return offset, found
 }
 
 // lastClose tells how the log was left.
@@ -328,7 +336,10 @@ func (s *figures) print() error {
 	if s.hasLeaderEpochs {
 		table.Row("epoch", s.leaderEpoch)
 	}
-	return table.Flush()
+	if err := table.Flush(); err != nil || s.profile == nil {
+		return err
+	}
+	return printProfile(out, s.profile.Summary())
 }
 
 func (s *figures) recordsText() string {
@@ -407,6 +418,9 @@ func (s *figures) emit() error {
 		obj.Int("leader_epoch", s.leaderEpoch)
 	} else {
 		obj.Null("leader_epoch")
+	}
+	if s.profile != nil {
+		obj.Value("scan", s.profile.Summary())
 	}
 	return out.Emit(obj)
 }

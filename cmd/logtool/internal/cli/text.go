@@ -120,3 +120,12 @@ func escape(s, except string) string {
 	}
 	return b.String()
 }
+
+// shortened leaves out the middle of a long message, which can only be quoted input.
+func shortened(message string) string {
+	const end = 700
+	if len(message) <= 3*end {
+		return message
+	}
+	return strings.ToValidUTF8(message[:end]+" ... "+message[len(message)-end:], "")
+}

@@ -1,12 +1,11 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -18,7 +17,7 @@ import (
 func newTrimCommand(app *App) *cobra.Command {
 	opts := trimOptions{app: app}
 	cmd := &cobra.Command{
-		Use:   "trim DIR",
+		Use:   "trim PATH...",
 		Short: "delete old segments",
 		Long: `Delete the oldest segments of a log, and with --before, hide the records below an offset.
 
@@ -27,65 +26,134 @@ deletes segments whose newest record is older, --keep-size as many as leave that
 at least: the rules of Kafka's retention.ms and retention.bytes, which stop at the
 first segment that has to stay.
 
-A person is asked first; a script says --yes.`,
-		Example:           "  logtool trim orders-0 --before 41022 --dry-run\n  logtool trim orders-0 --older-than 7d --yes",
+--free deletes the oldest segments of a whole log directory until that much is freed. It
+takes only topics with the policy delete, and never internal ones. If they hold less,
+it deletes nothing. The other limits need --topic in a log directory.
+
+Internal topics are refused without --force. A person is asked first; a script says --yes.`,
+		Example:           "  logtool trim orders-0 --before 41022 --dry-run\n  logtool trim orders-0 --older-than 7d --yes\n  logtool trim /var/lib/kafka/data --free 20GB",
 		GroupID:           groupChange,
-		Args:              oneArg("DIR"),
+		Args:              someArgs("DIR"),
 		ValidArgsFunction: completeDirs,
-		Annotations: exitStatus("0 done, 1 could not write, or not confirmed, 2 usage, 3 the log has damage that must be seen to\n" +
+		Annotations: exitStatus("0 done, 1 could not write, refused or not confirmed, 2 usage, 3 the log has damage that must be seen to\n" +
 			"first, 4 no such offset, 5 locked by another process."),
-		RunE: func(cmd *cobra.Command, args []string) error { return opts.run(cmd.Context(), args[0]) },
+		RunE: func(cmd *cobra.Command, args []string) error { return opts.run(cmd.Context(), args) },
 	}
 	flags := cmd.Flags()
 	flags.Var(newOffsetFlag(&opts.before, app.Now), "before", "records below it go: start, end, N, -N from the end, or @TIME")
-	flags.Var((*ageFlag)(&opts.olderThan), "older-than", "segments go whose records all are older, such as 36h or 7d")
+	flags.Var(sinceFlag{(*ageFlag)(&opts.olderThan), app}, "older-than", "segments go whose records all are older, such as 36h, 7d or a TIME")
 	flags.Var((*sizeFlag)(&opts.keepSize), "keep-size", "the oldest segments go while so much is left, such as 10GiB")
-	flags.BoolVar(&opts.dryRun, "dry-run", false, "tell what would be deleted, and delete nothing")
-	flags.BoolVar(&opts.yes, "yes", false, "do not ask")
-	cmd.MarkFlagsMutuallyExclusive("before", "older-than", "keep-size")
-	cmd.MarkFlagsOneRequired("before", "older-than", "keep-size")
-	for _, name := range []string{"before", "older-than", "keep-size"} {
+	flags.Var((*sizeFlag)(&opts.free), "free", "the oldest segments of all topics go until so much is freed, such as 20GB")
+	addTopicFlag(cmd, &opts.topics)
+	opts.addConfirmFlags(cmd, yesAsks)
+	opts.addForceFlag(cmd)
+	cmd.MarkFlagsMutuallyExclusive("before", "older-than", "keep-size", "free")
+	cmd.MarkFlagsOneRequired("before", "older-than", "keep-size", "free")
+	for _, name := range []string{"before", "older-than", "keep-size", "free"} {
 		completeFlag(cmd, name)
 	}
 	return cmd
 }
 
 type trimOptions struct {
-	app         *App
-	before      OffsetFlag
-	olderThan   time.Duration // 0: not given
-	keepSize    int64         // likewise
-	dryRun, yes bool
+	app       *App
+	before    OffsetFlag
+	olderThan time.Duration // 0: not given
+	keepSize  int64         // likewise
+	free      int64
+	topics    []string
+	guard
 }
 
-func (o *trimOptions) run(ctx context.Context, dir string) error {
-	if !o.dryRun && !o.yes && !o.app.StdinTerminal {
-		return UsageErrorf("nobody can be asked: say --yes to delete, or --dry-run to see what")
-	}
-	plan, err := o.plan(dir)
+func (o *trimOptions) run(ctx context.Context, args []string) error {
+	s, err := o.app.selectToDelete(args, o.topics)
 	if err != nil {
 		return err
 	}
-	if o.dryRun {
-		return o.tell(plan)
+	plans, err := o.planAll(ctx, s)
+	if err != nil {
+		return err
 	}
-	if !o.yes && plan.changes {
-		if err := o.ask(ctx, plan); err != nil {
+	if err := o.ask(ctx, plans); err != nil {
+		return err
+	}
+	var total trimmed
+	for _, plan := range plans {
+		done := plan
+		if !o.dryRun {
+			done, err = o.trim(ctx, plan)
+		}
+		if err == nil {
+			total.segments = append(total.segments, done.segments...)
+			err = o.tell(done, s.label(plan.target))
+		}
+		if err = s.settle(ctx, plan.target, err); err != nil {
 			return err
 		}
 	}
-	done, err := o.trim(ctx, dir, plan)
-	if err != nil {
-		return err
+	if !s.single {
+		err = o.tellTotal(total)
 	}
-	return o.tell(done)
+	return cmp.Or(err, s.failure("could not be trimmed"))
+}
+
+func (o *trimOptions) planAll(ctx context.Context, s *selection) (plans []trimmed, err error) {
+	if o.free > 0 {
+		if err := o.allow(s.logs); err != nil {
+			return nil, err
+		}
+		return o.planFree(ctx, s)
+	}
+	if len(s.dirs) > 0 && len(o.topics) == 0 {
+		return nil, Hint(fmt.Errorf("%s is a log directory", s), "name the topics with --topic, or use --free")
+	}
+	if err := o.allow(s.logs, o.checkInternal, o.checkEnd); err != nil {
+		return nil, err
+	}
+	err = s.each(ctx, func(t target, log *seglog.Log) error {
+		plan, err := o.plan(t, log)
+		if err == nil && (s.single || plan.changes || len(plan.segments) > 0) {
+			plans = append(plans, plan)
+			o.warnOfCompacted(plan, log)
+		}
+		return err
+	})
+	return plans, err
+}
+
+// warnOfCompacted speaks despite -q: old records of such a topic are current values.
+func (o *trimOptions) warnOfCompacted(plan trimmed, log *seglog.Log) {
+	settings := plan.settings()
+	compacted := settings.CleanupPolicy.Compacts()
+	if d, err := log.Dirtiness(); err == nil && !settings.policyKnown {
+		compacted = d.FirstDirty > log.Offsets().Start
+	}
+	switch {
+	case !compacted || !plan.changes:
+	case plan.start == plan.end:
+		o.app.sayf("warning: %s is compacted, and this would empty it: every key loses its current value", plan.name())
+	default:
+		o.app.sayf("warning: %s is compacted: keys last written below offset %d lose their current value", plan.name(), plan.start)
+	}
+}
+
+func (o *trimOptions) tellTotal(total trimmed) error {
+	out, n := o.app.Out, int64(len(total.segments))
+	switch {
+	case out.JSON():
+		return out.Emit(out.Object("trim_summary").Int("segments", n).Int("bytes", total.bytes()).Bool("dry_run", o.dryRun))
+	case o.dryRun:
+		return out.Linef("would free %s in %s (dry run)", out.Size(total.bytes()), plural(n, "segment", "segments"))
+	}
+	return out.Linef("freed %s in %s", out.Size(total.bytes()), plural(n, "segment", "segments"))
 }
 
 // trimmed is what is deleted, and where the log starts then.
 type trimmed struct {
-	segments []seglog.SegmentInfo
-	start    int64
-	changes  bool // the start moves
+	target
+	segments   []seglog.SegmentInfo
+	start, end int64
+	changes    bool // the start moves
 }
 
 func (t trimmed) bytes() (n int64) {
@@ -97,12 +165,7 @@ func (t trimmed) bytes() (n int64) {
 
 // plan finds out what is to be deleted, changing nothing. The library decides
 // again when it does it.
-func (o *trimOptions) plan(dir string) (trimmed, error) {
-	log, err := o.app.OpenLog(dir)
-	if err != nil {
-		return trimmed{}, err
-	}
-	defer log.Close()
+func (o *trimOptions) plan(t target, log *seglog.Log) (trimmed, error) {
 	all, err := log.Segments()
 	if err != nil {
 		return trimmed{}, err
@@ -137,7 +200,7 @@ func (o *trimOptions) plan(dir string) (trimmed, error) {
 	case n > 0:
 		start = max(start, all[n].BaseOffset)
 	}
-	return trimmed{all[:n], start, start != bounds.Start}, nil
+	return trimmed{t, all[:n], start, bounds.End, start != bounds.Start}, nil
 }
 
 // retention counts the segments that are too old or too much.
@@ -152,7 +215,7 @@ func (o *trimOptions) retention(log *seglog.Log, all []seglog.SegmentInfo) (int,
 		case failed != nil || next == nil && s.Size == 0:
 			return false
 		case o.olderThan > 0:
-			at, err := o.newest(log.Dir(), s)
+			at, err := o.app.segmentTime(log.Dir(), s)
 			failed = err
 			return err == nil && o.app.Now().UnixMilli()-at > o.olderThan.Milliseconds()
 		case o.keepSize > 0:
@@ -179,12 +242,12 @@ func (o *trimOptions) warnOfFuture(log *seglog.Log, s seglog.SegmentInfo) error 
 	return nil
 }
 
-// newest is the time that the age of a segment counts from.
-func (o *trimOptions) newest(dir string, s seglog.SegmentInfo) (int64, error) {
+// segmentTime is the time that the age of a segment counts from.
+func (app *App) segmentTime(dir string, s seglog.SegmentInfo) (int64, error) {
 	if s.MaxTimestamp >= 0 {
 		return s.MaxTimestamp, nil
 	}
-	info, err := o.app.FS.Stat(logPath(o.app.FS, dir, s))
+	info, err := app.FS.Stat(logPath(app.FS, dir, s))
 	if err != nil {
 		return 0, err
 	}
@@ -205,14 +268,33 @@ func leading(all []seglog.SegmentInfo, goes func(s seglog.SegmentInfo, next *seg
 	return len(all)
 }
 
-// ask asks the person at the terminal.
-func (o *trimOptions) ask(ctx context.Context, plan trimmed) error {
-	return o.app.confirm(ctx, fmt.Sprintf("delete %s, %s, and every record below offset %d?",
-		plural(int64(len(plan.segments)), "segment", "segments"), o.app.Out.Size(plan.bytes()), plan.start), "nothing was deleted")
+// ask asks the person at the terminal, unless a flag has answered.
+func (o *trimOptions) ask(ctx context.Context, plans []trimmed) error {
+	switch {
+	case o.dryRun || o.yes:
+		return nil
+	case !o.app.StdinTerminal:
+		return UsageErrorf("nobody can be asked: say --yes to delete, or --dry-run to see what")
+	}
+	var lines []string
+	for _, plan := range plans {
+		line := fmt.Sprintf("%s, %s, and every record below offset %d",
+			plural(int64(len(plan.segments)), "segment", "segments"), o.app.Out.Size(plan.bytes()), plan.start)
+		if plan.swept || len(plans) > 1 {
+			line += " of " + plan.name()
+		}
+		if plan.changes {
+			lines = append(lines, line)
+		}
+	}
+	if len(lines) == 0 {
+		return nil
+	}
+	return o.app.confirm(ctx, "delete "+strings.Join(lines, ",\n       ")+"?", "nothing was deleted")
 }
 
 // trim does it, and returns what was done.
-func (o *trimOptions) trim(ctx context.Context, dir string, plan trimmed) (trimmed, error) {
+func (o *trimOptions) trim(ctx context.Context, plan trimmed) (trimmed, error) {
 	opts := seglog.Options{RetentionTime: -1, RetentionBytes: -1, RefuseCut: true}
 	if o.olderThan > 0 {
 		opts.RetentionTime = o.olderThan
@@ -220,18 +302,22 @@ func (o *trimOptions) trim(ctx context.Context, dir string, plan trimmed) (trimm
 	if o.keepSize > 0 {
 		opts.RetentionBytes = o.keepSize
 	}
-	log, err := o.app.OpenToWrite(dir, opts)
+	log, err := o.app.OpenToWrite(plan.path, opts)
 	if err != nil {
 		return trimmed{}, err
 	}
 	before, err := log.Segments()
-	if err == nil && o.before.IsSet() {
+	switch {
+	case err != nil:
+	case o.free > 0:
+		err = deleteSegments(log, plan)
+	case o.before.IsSet():
 		err = log.DeleteBefore(plan.start)
-	} else if err == nil {
+	default:
 		_, err = log.ApplyRetention(ctx)
 	}
 	after, failed := log.Segments()
-	done := trimmed{start: log.Offsets().Start}
+	done := trimmed{target: plan.target, start: log.Offsets().Start}
 	if err := errors.Join(err, failed, log.Close()); err != nil {
 		return done, err
 	}
@@ -243,7 +329,8 @@ func (o *trimOptions) trim(ctx context.Context, dir string, plan trimmed) (trimm
 	return done, nil
 }
 
-func (o *trimOptions) tell(t trimmed) error {
+func (o *trimOptions) tell(t trimmed, partition string) error {
+	o.app.heading(partition)
 	out := o.app.Out
 	deleted, is := "deleted", "is now"
 	if o.dryRun {
@@ -253,7 +340,7 @@ func (o *trimOptions) tell(t trimmed) error {
 		records := s.LastOffset + 1 - s.BaseOffset
 		var err error
 		if out.JSON() {
-			err = out.Emit(out.Object("deleted_segment").Int("base_offset", s.BaseOffset).Int("next_offset", s.NextOffset).
+			err = out.Emit(o.app.object("deleted_segment", partition).Int("base_offset", s.BaseOffset).Int("next_offset", s.NextOffset).
 				Int("records", records).Int("size", s.Size))
 		} else {
 			err = out.Linef("%s %020d (%s, %s)", deleted, s.BaseOffset, plural(records, "record", "records"), out.Size(s.Size))
@@ -263,7 +350,7 @@ func (o *trimOptions) tell(t trimmed) error {
 		}
 	}
 	if out.JSON() {
-		return out.Emit(out.Object("trimmed").Int("segments", int64(len(t.segments))).Int("bytes", t.bytes()).
+		return out.Emit(o.app.object("trimmed", partition).Int("segments", int64(len(t.segments))).Int("bytes", t.bytes()).
 			Int("start_offset", t.start).Bool("dry_run", o.dryRun))
 	}
 	if len(t.segments) == 0 {
@@ -275,57 +362,4 @@ func (o *trimOptions) tell(t trimmed) error {
 		return out.Linef("start offset %s %d (dry run)", is, t.start)
 	}
 	return out.Linef("start offset %s %d", is, t.start)
-}
-
-// ageFlag is a duration that may be in days.
-type ageFlag time.Duration
-
-func (f *ageFlag) String() string {
-	if *f == 0 {
-		return ""
-	}
-	return time.Duration(*f).String()
-}
-
-func (f *ageFlag) Type() string { return "AGE" }
-
-func (f *ageFlag) Set(s string) error {
-	d, err := time.ParseDuration(s)
-	if days, found := strings.CutSuffix(s, "d"); found {
-		var n int64
-		n, err = strconv.ParseInt(days, 10, 64)
-		if err == nil && n > int64(math.MaxInt64/(24*time.Hour)) {
-			err = strconv.ErrRange
-		}
-		d = time.Duration(n) * 24 * time.Hour
-	}
-	if err != nil || d < time.Millisecond {
-		return errors.New("want how old, such as 90m, 36h or 7d")
-	}
-	*f = ageFlag(d)
-	return nil
-}
-
-// sizeFlag is a number of bytes, with or without a unit.
-type sizeFlag int64
-
-func (f *sizeFlag) String() string {
-	if *f == 0 {
-		return ""
-	}
-	return strconv.FormatInt(int64(*f), 10)
-}
-
-func (f *sizeFlag) Type() string { return "SIZE" }
-
-func (f *sizeFlag) Set(s string) error {
-	digits := strings.TrimRight(s, "KMGTiB")
-	shift := map[string]uint{"": 0, "B": 0, "KiB": 10, "MiB": 20, "GiB": 30, "TiB": 40, "K": 10, "M": 20, "G": 30, "T": 40}
-	by, known := shift[s[len(digits):]]
-	n, err := strconv.ParseInt(digits, 10, 64)
-	if err != nil || !known || n < 1 || n > math.MaxInt64>>by {
-		return errors.New("want a size of 1 or more, such as 500000, 64MiB or 10GiB")
-	}
-	*f = sizeFlag(n << by)
-	return nil
 }

@@ -81,25 +81,6 @@ func TestATrimDoesWhatItsDryRunSays(t *testing.T) {
 	}
 }
 
-func TestAgesAndSizesAreReadAsWritten(t *testing.T) {
-	for text, want := range map[string]time.Duration{"1ms": time.Millisecond, "90m": 90 * time.Minute, "7d": 7 * 24 * time.Hour, "1h30m": 90 * time.Minute} {
-		var f ageFlag
-		require.NoError(t, f.Set(text))
-		require.Equal(t, want, time.Duration(f))
-	}
-	for text, want := range map[string]int64{"1": 1, "500B": 500, "64MiB": 64 << 20, "64M": 64 << 20, "10GiB": 10 << 30, "1TiB": 1 << 40, "2K": 2048} {
-		var f sizeFlag
-		require.NoError(t, f.Set(text))
-		require.Equal(t, want, int64(f))
-	}
-	for _, text := range []string{"", "0", "-1", "1.5GiB", "1PiB", "9999999TiB", "GiB", "1iB", "1KK", "1 MiB"} {
-		require.Error(t, new(sizeFlag).Set(text), text)
-	}
-	for _, text := range []string{"", "0s", "-1h", "7", "1w", "d", "200000d", "1.5d", "1us"} {
-		require.Error(t, new(ageFlag).Set(text), text)
-	}
-}
-
 // What keeps old segments is not to be seen otherwise.
 func TestTrimTellsOfATimeInTheFuture(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "orders-0")

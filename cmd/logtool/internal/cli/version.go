@@ -14,18 +14,20 @@ func newVersionCommand(app *App) *cobra.Command {
 		GroupID:     groupOther,
 		Args:        noArgs,
 		Annotations: exitStatus("0 done, 2 usage."),
-		RunE: func(*cobra.Command, []string) error {
-			v := buildVersion(debug.ReadBuildInfo())
-			if app.Out.JSON() {
-				return app.Out.Emit(app.Out.Object("version").
-					String("version", v.version).String("revision", v.revision).String("go", v.goVersion))
-			}
-			if err := app.Out.Linef("logtool %s (%s, %s)", v.version, v.revision, v.goVersion); err != nil {
-				return err
-			}
-			return app.Out.Linef("reads   %s", readable)
-		},
+		RunE:        func(*cobra.Command, []string) error { return app.printVersion() },
 	}
+}
+
+func (app *App) printVersion() error {
+	v := buildVersion(debug.ReadBuildInfo())
+	if app.Out.JSON() {
+		return app.Out.Emit(app.Out.Object("version").
+			String("version", v.version).String("revision", v.revision).String("go", v.goVersion))
+	}
+	if err := app.Out.Linef("logtool %s (%s, %s)", v.version, v.revision, v.goVersion); err != nil {
+		return err
+	}
+	return app.Out.Linef("reads   %s", readable)
 }
 
 // readable is what this version can read, in one line.

@@ -1,0 +1,197 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/seglog/seglog/cmd/logtool/internal/profile"
+	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/layout"
+)
+
+// logSums are figures of several logs together.
+type logSums struct {
+	partitions, segments int
+	size, offsets        int64
+	compacted            int
+	clean, dirty         int64 // bytes of those that were compacted
+
+	records int64 // counted one by one, if scan is set
+	scan    *profile.Summary
+}
+
+func (sum *logSums) add(one partitionFigures, records int64) {
+	sum.partitions++
+	sum.segments += one.Segments
+	sum.size += one.Size
+	sum.offsets += one.End - one.Start
+	sum.records += records
+	if one.compacted {
+		sum.compacted++
+		sum.clean += one.CleanBytes
+		sum.dirty += one.DirtyBytes
+	}
+}
+
+// dirFigures is what stat and report tell of a selection.
+type dirFigures struct {
+	logSums
+	topics      map[string]*logSums
+	others      int
+	identity    checkpoint.MetaProperties
+	hasIdentity bool
+	close       string
+}
+
+// byTopic yields the logs of each topic. They are sorted by it.
+func (s *selection) byTopic(yield func(string, []target) bool) {
+	for rest := s.logs; len(rest) > 0; {
+		n := 1
+		for n < len(rest) && rest[n].Topic == rest[0].Topic {
+			n++
+		}
+		if !yield(rest[0].Topic, rest[:n]) {
+			return
+		}
+		rest = rest[n:]
+	}
+}
+
+// survey adds up all logs. With scan it reads their records, one topic at a time so that
+// only one profile takes memory.
+func (s *selection) survey(ctx context.Context, scan, values bool) (dirFigures, error) {
+	f := dirFigures{topics: map[string]*logSums{}}
+	all := profile.New("", values)
+	progress := s.app.Progress("reading")
+	defer progress.Clear()
+	for topic, logs := range s.byTopic {
+		sum := new(logSums)
+		var p *profile.Profile
+		if f.topics[topic] = sum; scan {
+			p = profile.New(topic, values)
+		}
+		for _, t := range logs {
+			progress.Update(f.size, 0)
+			one, records, err := s.surveyLog(ctx, t, p)
+			if err := interrupted(ctx); err != nil {
+				return f, err
+			}
+			if err != nil {
+				if progress.Clear(); s.cannotRead(t, err) == layout.Deleted.String() {
+					continue
+				}
+			}
+			sum.add(one, records)
+			f.add(one, records)
+		}
+		if scan {
+			sum.scan = p.Summary()
+			all.Merge(p)
+		}
+	}
+	if scan {
+		f.scan = all.Summary()
+	}
+	s.surroundings(&f)
+	return f, nil
+}
+
+// surveyLog returns what it could read of a log. Damage that it meets is its error.
+func (s *selection) surveyLog(ctx context.Context, t target, p *profile.Profile) (one partitionFigures, records int64, err error) {
+	log, err := s.app.openTarget(t)
+	if err != nil {
+		return one, 0, err
+	}
+	defer log.Close()
+	if one, err = figuresOf(log); p == nil {
+		return one, 0, err
+	}
+	p.BeginLog()
+	counted := newFigures(s.app, t.path, p)
+	_, unread := counted.read(ctx, log)
+	return one, counted.records, cmp.Or(err, unread, counted.damaged())
+}
+
+// homes are the log directories that were named, or hold a log that was.
+func (s *selection) homes() []*logDir {
+	homes := slices.Clone(s.dirs)
+	for _, t := range s.logs {
+		if t.home != nil && !slices.Contains(homes, t.home) {
+			homes = append(homes, t.home)
+		}
+	}
+	return homes
+}
+
+func (s *selection) surroundings(f *dirFigures) {
+	var closes []string
+	for _, d := range s.homes() {
+		if id, err := d.identity(); err == nil {
+			f.identity, f.hasIdentity = id, true
+		}
+		f.others += len(d.others)
+		switch {
+		case dirHeldByWriter(d.app.FS, d.path):
+			closes = append(closes, "open: a writer or a broker is at work")
+		case d.has(layout.CleanShutdownName):
+			closes = append(closes, "clean")
+		default:
+			closes = append(closes, "not clean, or its logs were opened one by one since")
+		}
+	}
+	f.close = cmp.Or(strings.Join(once(closes), "; "), "unknown")
+}
+
+func (s *selection) tellFigures(f dirFigures) error {
+	out := s.app.Out
+	if out.JSON() {
+		obj := out.Object("log_directory").Text("directory", strings.Join(s.args, " ")).Int("topics", int64(len(f.topics))).
+			Int("partitions", int64(f.partitions)).Int("damaged_partitions", int64(s.damaged)).Int("unreadable_partitions", int64(s.unreadable)).
+			Int("other_directories", int64(f.others)).Int("segments", int64(f.segments)).
+			Int("offsets", f.offsets).Int("size", f.size).
+			Int("compacted_partitions", int64(f.compacted)).Int("clean_size", f.clean).Int("dirty_size", f.dirty).
+			Text("last_close", f.close)
+		if f.scan != nil {
+			obj.Int("records", f.records)
+		}
+		if f.hasIdentity {
+			obj.String("cluster_id", f.identity.ClusterID).Int("node_id", int64(f.identity.NodeID))
+		} else {
+			obj.Null("cluster_id").Null("node_id")
+		}
+		if f.scan != nil {
+			obj.Value("scan", f.scan)
+		}
+		return out.Emit(obj)
+	}
+	table := out.Table(Left(""), Left("")).Plain()
+	table.Row("directory", escaped(strings.Join(s.args, " ")))
+	table.Row("partitions", fmt.Sprintf("%s of %s", commas(int64(f.partitions)), plural(int64(len(f.topics)), "topic", "topics")))
+	if s.damaged > 0 {
+		table.Row("damaged", Styled(Bad, commas(int64(s.damaged))))
+	}
+	if s.unreadable > 0 {
+		table.Row("unreadable", Styled(Bad, commas(int64(s.unreadable))))
+	}
+	if f.others > 0 {
+		table.Row("others", fmt.Sprintf("%s: deleted, future, stray or unknown", commas(int64(f.others))))
+	}
+	table.Row("segments", commas(int64(f.segments)))
+	table.Row("offsets", commas(f.offsets))
+	if f.scan != nil {
+		table.Row("records", commas(f.records))
+	}
+	table.Row("log size", out.Size(f.size))
+	if f.compacted > 0 {
+		table.Row("compacted", fmt.Sprintf("%s, %s clean, %s dirty", plural(int64(f.compacted), "partition", "partitions"), out.Size(f.clean), out.Size(f.dirty)))
+	}
+	if f.hasIdentity {
+		table.Row("cluster", f.identity.ClusterID)
+		table.Row("node", f.identity.NodeID)
+	}
+	table.Row("last close", f.close)
+	return cmp.Or(table.Flush(), printProfile(out, f.scan))
+}
