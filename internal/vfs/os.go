@@ -16,7 +16,7 @@ type osFS struct{}
 var _ FS = OS
 
 func (osFS) OpenFile(name string, flag int, perm fs.FileMode) (File, error) {
-	f, err := openFile(name, flag, perm)
+	f, err := withDescriptor(func() (*os.File, error) { return openFile(name, flag, perm) })
 	if err != nil {
 		return nil, MarkNoSpace(err)
 	}
@@ -24,11 +24,18 @@ func (osFS) OpenFile(name string, flag int, perm fs.FileMode) (File, error) {
 }
 
 func (osFS) Stat(name string) (fs.FileInfo, error)        { return os.Stat(name) }
-func (osFS) ReadDir(name string) ([]fs.DirEntry, error)   { return os.ReadDir(name) }
 func (osFS) MkdirAll(name string, perm fs.FileMode) error { return mkdirAll(name, perm) }
 func (osFS) Rename(oldname, newname string) error         { return MarkNoSpace(os.Rename(oldname, newname)) }
 func (osFS) Remove(name string) error                     { return MarkNoSpace(os.Remove(name)) }
-func (osFS) SyncDir(name string) error                    { return MarkNoSpace(syncDir(name)) }
+
+func (osFS) ReadDir(name string) ([]fs.DirEntry, error) {
+	return withDescriptor(func() ([]fs.DirEntry, error) { return os.ReadDir(name) })
+}
+
+func (osFS) SyncDir(name string) error {
+	_, err := withDescriptor(func() (any, error) { return nil, syncDir(name) })
+	return MarkNoSpace(err)
+}
 
 // SetModTime leaves the time of the last access as it is.
 func (osFS) SetModTime(name string, t time.Time) error {
@@ -49,7 +56,7 @@ const lockAttempts = 16
 
 func (osFS) Lock(name string, mode LockMode) (io.Closer, error) {
 	for range lockAttempts {
-		f, err := openLock(name, mode)
+		f, err := withDescriptor(func() (*os.File, error) { return openLock(name, mode) })
 		if err != nil {
 			return nil, MarkNoSpace(err)
 		}

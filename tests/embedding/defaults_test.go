@@ -49,11 +49,14 @@ func TestRecordForTimeNamesNoMarker(t *testing.T) {
 
 func TestCloseAppliesRetentionAndWarnsOfTheDefault(t *testing.T) {
 	path, opts := t.TempDir(), seglog.AppDirOptions()
-	starts := map[string]int64{"default": 1, "rescued": 0, "chosen": 1, "preset": 0}
+	starts := map[string]int64{"default": 1, "rescued": 0, "chosen": 1, "preset": 0, "brief": 1}
 	d := testkit.OpenDir(t, path, opts)
 	for topic := range starts {
 		testkit.AppendEach(t, testkit.Create(t, d, topic, 0), testkit.One(time.Now().Add(-8*testkit.Day).UnixMilli(), "old"))
 	}
+	require.NoError(t, d.Close())
+
+	d = testkit.OpenDir(t, path, seglog.DirOptions{InitialTaskDelay: time.Hour, Topics: map[string]seglog.Options{"brief": {RetentionTime: time.Hour}, "default": opts.Log, "rescued": opts.Log, "chosen": opts.Log, "preset": opts.Log}})
 	require.NoError(t, d.Close())
 
 	var warned []string
@@ -65,6 +68,7 @@ func TestCloseAppliesRetentionAndWarnsOfTheDefault(t *testing.T) {
 			}
 		}},
 	})
+	require.NoError(t, d.Maintain(t.Context()))
 	require.NoError(t, d.Close())
 	require.Equal(t, []string{"default", "rescued"}, warned)
 	d = testkit.OpenDir(t, path, opts)

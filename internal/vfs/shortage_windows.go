@@ -1,0 +1,8 @@
+package vfs
+
+import "os"
+
+// FileLimit returns how many files the process may have open.
+func FileLimit() int { return 1<<24 - headroom }
+
+func nearLimit(*os.File) bool { return false }
