@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/seglog/seglog/internal/properties"
 	"github.com/seglog/seglog/record"
 )
 
@@ -25,7 +26,7 @@ type UnknownPropertyError struct {
 }
 
 func unknownTopicProperty(key string) error {
-	return &UnknownPropertyError{Key: key, Near: similar(key, maps.Keys(topicProperties()))}
+	return &UnknownPropertyError{Key: key, Near: properties.Similar(key, maps.Keys(topicProperties()))}
 }
 
 func (e *UnknownPropertyError) Error() string {
@@ -57,10 +58,10 @@ func OptionsFromProperties(base Options, props map[string]string) (Options, erro
 	for _, key := range slices.Sorted(maps.Keys(props)) {
 		p, ok := known[key]
 		if !ok {
-			errs = append(errs, &UnknownPropertyError{Key: key, Near: similar(key, maps.Keys(known))})
+			errs = append(errs, &UnknownPropertyError{Key: key, Near: properties.Similar(key, maps.Keys(known))})
 			continue
 		}
-		if want, ok := p.apply(&s, strings.TrimSpace(props[key])); !ok {
+		if want, ok := p.Apply(&s, strings.TrimSpace(props[key])); !ok {
 			errs = append(errs, &OptionError{Field: key, Value: strconv.Quote(props[key]), Want: want})
 		}
 	}
@@ -102,138 +103,96 @@ func (s *topicSettings) options(base Options) Options {
 	return o
 }
 
-// property is a setting of a topic. apply returns what it wants when it refuses a value.
-type property struct {
-	apply func(s *topicSettings, value string) (want string, ok bool)
-	// inert says why it has no effect; "" if it has one.
-	inert string
-}
+// property is a setting of a topic.
+type property = properties.Property[topicSettings]
 
 // topicProperties are all settings of a topic that LogConfig.java defines.
 func topicProperties() map[string]property {
-	return map[string]property{
-		"segment.bytes":        whole(14, math.MaxInt32, func(s *topicSettings, n int64) { s.SegmentBytes = n }),
-		"segment.ms":           millis(1, func(s *topicSettings, d time.Duration) { s.SegmentAge = d }),
-		"segment.jitter.ms":    millis(0, func(s *topicSettings, d time.Duration) { s.SegmentJitter = d }),
-		"segment.index.bytes":  whole(4, math.MaxInt32, func(s *topicSettings, n int64) { s.SegmentIndexBytes = int(max(n, minIndexBytes)) }),
-		"index.interval.bytes": whole(0, math.MaxInt32, func(s *topicSettings, n int64) { s.IndexIntervalBytes = int(max(n, 1)) }),
-		"max.message.bytes":    whole(0, math.MaxInt32, func(s *topicSettings, n int64) { s.MaxMessageBytes = int(max(n, record.HeaderSize)) }),
+	return properties.Join(segmentProperties(), cleanupProperties(), flushProperties(), batchProperties(), properties.InertOfTopics[topicSettings]())
+}
 
-		"retention.bytes": whole(math.MinInt64, math.MaxInt64, func(s *topicSettings, n int64) {
+func segmentProperties() map[string]property {
+	return map[string]property{
+		"segment.bytes":        properties.Whole(14, math.MaxInt32, func(s *topicSettings, n int64) { s.SegmentBytes = n }),
+		"segment.ms":           properties.Millis(1, func(s *topicSettings, d time.Duration) { s.SegmentAge = d }),
+		"segment.jitter.ms":    properties.Millis(0, func(s *topicSettings, d time.Duration) { s.SegmentJitter = d }),
+		"segment.index.bytes":  properties.Whole(4, math.MaxInt32, func(s *topicSettings, n int64) { s.SegmentIndexBytes = int(max(n, minIndexBytes)) }),
+		"index.interval.bytes": properties.Whole(0, math.MaxInt32, func(s *topicSettings, n int64) { s.IndexIntervalBytes = int(max(n, 1)) }),
+		"max.message.bytes":    properties.Whole(0, math.MaxInt32, func(s *topicSettings, n int64) { s.MaxMessageBytes = int(max(n, record.HeaderSize)) }),
+	}
+}
+
+func cleanupProperties() map[string]property {
+	return map[string]property{
+		"retention.bytes": properties.Whole(math.MinInt64, math.MaxInt64, func(s *topicSettings, n int64) {
 			// 0 is the default of Options. The least there is keeps the newest segment.
 			s.RetentionBytes = max(n, -1)
 			setDefault(&s.RetentionBytes, 1)
 		}),
-		"retention.ms": millis(-1, func(s *topicSettings, d time.Duration) {
+		"retention.ms": properties.Millis(-1, func(s *topicSettings, d time.Duration) {
 			s.RetentionTime, s.retentionUnset = d, false
 			setDefault(&s.RetentionTime, time.Millisecond)
 		}),
-		"cleanup.policy":       {apply: cleanupPolicy},
-		"file.delete.delay.ms": millis(0, func(s *topicSettings, d time.Duration) { s.FileDeleteDelay = d; setDefault(&s.FileDeleteDelay, -1) }),
+		"cleanup.policy":       {Apply: cleanupPolicy},
+		"file.delete.delay.ms": properties.Millis(0, func(s *topicSettings, d time.Duration) { s.FileDeleteDelay = d; setDefault(&s.FileDeleteDelay, -1) }),
 
-		"flush.messages": whole(1, math.MaxInt64, func(s *topicSettings, n int64) {
+		"delete.retention.ms": properties.Millis(0, func(s *topicSettings, d time.Duration) { s.DeleteRetention = d; setDefault(&s.DeleteRetention, -1) }),
+		"min.compaction.lag.ms": properties.Whole(0, math.MaxInt64, func(s *topicSettings, n int64) {
+			s.minLag, s.MinCompactionLag = n, properties.Duration(n)
+		}),
+		"max.compaction.lag.ms": properties.Whole(1, math.MaxInt64, func(s *topicSettings, n int64) {
+			s.maxLag, s.MaxCompactionLag = n, properties.Duration(n)
+			if n == math.MaxInt64 {
+				s.MaxCompactionLag = 0
+			}
+		}),
+		"min.cleanable.dirty.ratio": {Apply: ratio},
+	}
+}
+
+func flushProperties() map[string]property {
+	return map[string]property{
+		"flush.messages": properties.Whole(1, math.MaxInt64, func(s *topicSettings, n int64) {
 			s.FlushMessages = n
 			if n == math.MaxInt64 {
 				s.FlushMessages = 0
 			}
 		}),
-		"flush.ms": millis(0, func(s *topicSettings, d time.Duration) {
+		"flush.ms": properties.Millis(0, func(s *topicSettings, d time.Duration) {
 			s.FlushInterval = max(d, time.Millisecond)
 			if d == math.MaxInt64 {
 				s.FlushInterval = 0
 			}
 		}),
+	}
+}
 
-		"compression.type":       {apply: compressionType},
+func batchProperties() map[string]property {
+	return map[string]property{
+		"compression.type":       {Apply: compressionType},
 		"compression.gzip.level": level(record.Gzip, -1, func(n int64) bool { return n == -1 || n >= 1 && n <= 9 }, "-1 or 1 to 9"),
 		"compression.lz4.level":  level(record.LZ4, 9, func(n int64) bool { return n >= 1 && n <= 17 }, "1 to 17"),
 		"compression.zstd.level": level(record.Zstd, 3, func(n int64) bool { return n >= -131072 && n <= 22 }, "-131072 to 22"),
-		"message.timestamp.type": {apply: timestampType},
-
-		"delete.retention.ms": millis(0, func(s *topicSettings, d time.Duration) { s.DeleteRetention = d; setDefault(&s.DeleteRetention, -1) }),
-		"min.compaction.lag.ms": whole(0, math.MaxInt64, func(s *topicSettings, n int64) {
-			s.minLag, s.MinCompactionLag = n, durationOf(n)
-		}),
-		"max.compaction.lag.ms": whole(1, math.MaxInt64, func(s *topicSettings, n int64) {
-			s.maxLag, s.MaxCompactionLag = n, durationOf(n)
-			if n == math.MaxInt64 {
-				s.MaxCompactionLag = 0
-			}
-		}),
-		"min.cleanable.dirty.ratio": {apply: ratio},
+		"message.timestamp.type": {Apply: timestampType},
 
 		"message.timestamp.before.max.ms":     timestampLimit(func(s *topicSettings, d *time.Duration) { s.before = d }),
 		"message.timestamp.after.max.ms":      timestampLimit(func(s *topicSettings, d *time.Duration) { s.after = d }),
 		"message.timestamp.difference.max.ms": timestampLimit(func(s *topicSettings, d *time.Duration) { s.difference = d }),
-		"message.format.version":              inert(property{apply: anything}, "batches are stored in the format of version 2, as since Kafka 3.0"),
-		"message.downconversion.enable":       inert(property{apply: boolean}, "no old consumers are served"),
-		"preallocate":                         inert(property{apply: boolean}, "Options.AheadBytes makes room for a log that is being written to, in steps"),
-
-		"errors.deadletterqueue.group.enable": inert(property{apply: boolean}, "share groups are not served"),
-		"max.decompressed.message.bytes":      whole(1, math.MaxInt32, func(s *topicSettings, n int64) { s.MaxDecompressedRecordBytes = int(n) }),
-
-		"unclean.leader.election.enable":          inert(property{apply: boolean}, inertReplication),
-		"min.insync.replicas":                     inert(whole(1, math.MaxInt32, nil), inertReplication),
-		"leader.replication.throttled.replicas":   inert(property{apply: anything}, inertReplication),
-		"follower.replication.throttled.replicas": inert(property{apply: anything}, inertReplication),
-
-		"remote.storage.enable":        inert(property{apply: noRemoteStorage}, inertRemote),
-		"remote.log.copy.disable":      inert(property{apply: boolean}, inertRemote),
-		"remote.log.delete.on.disable": inert(property{apply: boolean}, inertRemote),
-		"local.retention.ms":           inert(whole(-2, math.MaxInt64, nil), inertRemote),
-		"remote.copy.lag.ms":           inert(whole(-1, math.MaxInt64, nil), inertRemote),
-		"remote.copy.lag.bytes":        inert(whole(-1, math.MaxInt64, nil), inertRemote),
-		"local.retention.bytes":        inert(whole(-2, math.MaxInt64, nil), inertRemote),
+		"max.decompressed.message.bytes":      properties.Whole(1, math.MaxInt32, func(s *topicSettings, n int64) { s.MaxDecompressedRecordBytes = int(n) }),
 	}
-}
-
-const (
-	inertReplication = "nothing is replicated here"
-	inertRemote      = "there is no remote storage: all that is kept is local, and retention.ms and retention.bytes rule it"
-)
-
-func inert(p property, why string) property {
-	p.inert = why
-	return p
-}
-
-// whole is a number.
-func whole(low, high int64, set func(*topicSettings, int64)) property {
-	return property{apply: func(s *topicSettings, value string) (string, bool) {
-		n, err := strconv.ParseInt(value, 10, 64)
-		if err != nil || n < low || n > high {
-			return fmt.Sprintf("%d to %d", low, high), false
-		}
-		if set != nil {
-			set(s, n)
-		}
-		return "", true
-	}}
-}
-
-// millis is a time in milliseconds; what a Duration cannot hold is its largest value.
-func millis(low int64, set func(*topicSettings, time.Duration)) property {
-	return whole(low, math.MaxInt64, func(s *topicSettings, n int64) { set(s, durationOf(n)) })
-}
-
-func durationOf(ms int64) time.Duration {
-	if ms > math.MaxInt64/int64(time.Millisecond) {
-		return math.MaxInt64
-	}
-	return time.Duration(ms) * time.Millisecond
 }
 
 // timestampLimit is a largest difference; 0, which is the default of Options, is the
 // least there is.
 func timestampLimit(set func(*topicSettings, *time.Duration)) property {
-	return millis(0, func(s *topicSettings, d time.Duration) {
+	return properties.Millis(0, func(s *topicSettings, d time.Duration) {
 		setDefault(&d, 1)
 		set(s, &d)
 	})
 }
 
 func level(c record.Codec, standard int64, valid func(int64) bool, want string) property {
-	return property{apply: func(s *topicSettings, value string) (string, bool) {
+	return property{Apply: func(s *topicSettings, value string) (string, bool) {
 		n, err := strconv.ParseInt(value, 10, 32)
 		if err != nil || !valid(n) {
 			return want, false
@@ -308,78 +267,4 @@ func ratio(s *topicSettings, value string) (string, bool) {
 	s.MinCleanableDirtyRatio = f
 	setDefault(&s.MinCleanableDirtyRatio, -1) // 0 is the default of Options
 	return "", true
-}
-
-func boolean(_ *topicSettings, value string) (string, bool) {
-	return "true or false", strings.EqualFold(value, "true") || strings.EqualFold(value, "false")
-}
-
-// noRemoteStorage refuses true: a log of which a part lies elsewhere begins before its
-// first segment, and that is not kept.
-func noRemoteStorage(_ *topicSettings, value string) (string, bool) {
-	return "false: there is no remote storage", strings.EqualFold(value, "false")
-}
-
-func anything(*topicSettings, string) (string, bool) { return "", true }
-
-// similar are up to three of the keys that a mistyped one may be meant for: few edits
-// away, or with the same words in another order.
-func similar(key string, keys func(yield func(string) bool)) []string {
-	type candidate struct {
-		key      string
-		distance int
-	}
-	var near []candidate
-	for k := range keys {
-		d := edits(strings.ToLower(key), k)
-		if words(key) == words(k) {
-			d = 0
-		}
-		if d <= max(2, len(k)/4) {
-			near = append(near, candidate{k, d})
-		}
-	}
-	slices.SortFunc(near, func(a, b candidate) int {
-		return cmp.Or(cmp.Compare(a.distance, b.distance), strings.Compare(a.key, b.key))
-	})
-	var names []string
-	for _, c := range near[:min(3, len(near))] {
-		names = append(names, c.key)
-	}
-	return names
-}
-
-// words are the words of a key in one order, whatever stands between them.
-func words(key string) string {
-	parts := strings.FieldsFunc(strings.ToLower(key), func(r rune) bool { return r == '.' || r == '_' || r == '-' })
-	slices.Sort(parts)
-	return strings.Join(parts, ".")
-}
-
-// maxKey bounds the work for a key that is not one.
-const maxKey = 100
-
-// edits counts the characters to insert, remove or replace to make b of a
-// (Levenshtein).
-func edits(a, b string) int {
-	if len(a) > maxKey {
-		return math.MaxInt
-	}
-	row := make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := range len(a) {
-		before := row[0]
-		row[0] = i + 1
-		for j := range len(b) {
-			cost := before
-			if a[i] != b[j] {
-				cost++
-			}
-			before = row[j+1]
-			row[j+1] = min(cost, row[j]+1, row[j+1]+1)
-		}
-	}
-	return row[len(b)]
 }

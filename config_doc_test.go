@@ -25,12 +25,12 @@ func TestThePageOfSettingsIsComplete(t *testing.T) {
 	known := topicProperties()
 	fmt.Fprint(&topics, "| setting | effect |\n| --- | --- |\n")
 	for _, key := range slices.Sorted(maps.Keys(known)) {
-		fmt.Fprintf(&topics, "| `%s` | %s |\n", key, effect(known[key].inert, ""))
+		fmt.Fprintf(&topics, "| `%s` | %s |\n", key, effect(known[key].Inert, ""))
 	}
 	fmt.Fprint(&dirs, "| setting | effect |\n| --- | --- |\n")
 	brokers := dirProperties()
 	for _, key := range slices.Sorted(maps.Keys(brokers)) {
-		fmt.Fprintf(&dirs, "| `%s` | %s |\n", key, effect(brokers[key].inert, brokers[key].topic))
+		fmt.Fprintf(&dirs, "| `%s` | %s |\n", key, effect(brokers[key].Inert, brokers[key].Topic))
 	}
 	want = between(t, want, "topics", topics.String())
 	want = between(t, want, "directory", dirs.String())

@@ -104,6 +104,7 @@ func openDir(path string, opts DirOptions) (*Dir, error) {
 	d := &Dir{path: path, opts: opts, places: segment.NewPlaces(opts.LookupBytes), brokerEpoch: -1}
 	d.mu.partitions = map[topicPartition]*partition{}
 	d.deletions = deletions.New(opts.FS, path)
+	d.initMaintenance()
 	if d.cleaner, err = d.newCleaner(); err != nil {
 		return nil, err
 	}
@@ -262,7 +263,7 @@ func (d *Dir) addEntryLocked(e fs.DirEntry) {
 	case name.State == layout.Deleted:
 		info.State = PartitionDeleted
 		if !d.opts.ReadOnly {
-			d.removeDirLater(0, d.file(e.Name()))
+			d.maintenance.removals.AddDir(0, d.file(e.Name()))
 		}
 	case name.State == layout.Future:
 		info.State = PartitionFuture

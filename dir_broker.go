@@ -105,7 +105,7 @@ func (d *Dir) contradictedTopics(settings map[string]map[string]string, callerSa
 			continue
 		}
 		own, err := checkpoint.ReadPartitionMetadata(d.opts.FS, filepath.Join(p.path, layout.PartitionMetadataName))
-		cleanedTo, _ := d.checkpoints.cleaned.find(p.topicPartition)
+		cleanedTo, _ := d.checkpoints.cleaned.Find(p.topic, p.partition)
 		_, hasPolicy := settings[p.topic]["cleanup.policy"]
 		if err == nil && own.TopicID != t.ID || !hasPolicy && !callerSays && cleanedTo > 0 {
 			found[p.topic] = true
@@ -129,12 +129,12 @@ func topicDefaults(broker map[string]string) map[string]string {
 	defaults, ranks := map[string]string{}, map[string]int{}
 	for key, value := range broker {
 		p := known[key]
-		if rank, twice := ranks[p.topic]; p.topic == "" || twice && rank < p.rank {
+		if rank, twice := ranks[p.Topic]; p.Topic == "" || twice && rank < p.Rank {
 			continue
 		}
 		value = strings.TrimSpace(value)
-		if _, ok := p.apply(new(DirOptions), value); ok {
-			defaults[p.topic], ranks[p.topic] = p.translate(value), p.rank
+		if _, ok := p.Apply(new(DirOptions), value); ok {
+			defaults[p.Topic], ranks[p.Topic] = p.Translate(value), p.Rank
 		}
 	}
 	return defaults
@@ -151,10 +151,10 @@ func optionsOfBroker(base Options, props map[string]string) (o Options, kept map
 	for key, value := range props {
 		p, ok := known[key]
 		if ok {
-			_, ok = p.apply(new(topicSettings), strings.TrimSpace(value))
+			_, ok = p.Apply(new(topicSettings), strings.TrimSpace(value))
 			safe = safe && ok
 		}
-		if ok && p.inert == "" {
+		if ok && p.Inert == "" {
 			usable[key] = value
 		} else {
 			kept[key] = value

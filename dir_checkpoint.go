@@ -4,7 +4,6 @@ import (
 	"errors"
 	"io/fs"
 	"math"
-	"slices"
 	"sync"
 
 	"github.com/seglog/seglog/internal/checkpoint"
@@ -32,29 +31,7 @@ import (
 // does; those of partitions that were not opened, or cannot be, stay as they are.
 type checkpoints struct {
 	sync.Mutex
-	recovery, start, high, cleaned offsetsFile
-}
-
-// offsetsFile is a checkpoint as it is on disk.
-type offsetsFile struct {
-	name  string
-	lines []checkpoint.OffsetEntry
-	at    map[topicPartition]int64 // of lines; of several a broker takes the last
-	known bool                     // lines are what the file holds, and nothing else
-	read  stamp                    // of the file when a read-only Dir has read it last
-}
-
-func (f *offsetsFile) set(lines []checkpoint.OffsetEntry, known bool) {
-	f.lines, f.known = lines, known
-	f.at = make(map[topicPartition]int64, len(lines))
-	for _, e := range lines {
-		f.at[topicPartition{e.Topic, e.Partition}] = e.Offset
-	}
-}
-
-func (f *offsetsFile) find(tp topicPartition) (int64, bool) {
-	offset, ok := f.at[tp]
-	return offset, ok
+	recovery, start, high, cleaned checkpoint.OffsetsFile
 }
 
 // readCheckpoints reads all four. A damaged one says what can still be read of it, and
@@ -62,16 +39,16 @@ func (f *offsetsFile) find(tp topicPartition) (int64, bool) {
 // that is opened alone knows a log directory.
 func (d *Dir) readCheckpoints() error {
 	c := &d.checkpoints
-	c.recovery.name, c.start.name = layout.RecoveryPointName, layout.LogStartName
-	c.high.name, c.cleaned.name = layout.HighWatermarkName, layout.CleanerOffsetName
+	c.recovery.Path, c.start.Path = d.file(layout.RecoveryPointName), d.file(layout.LogStartName)
+	c.high.Path, c.cleaned.Path = d.file(layout.HighWatermarkName), d.file(layout.CleanerOffsetName)
 	made := false
 	for _, f := range c.files() {
-		path := d.file(f.name)
-		lines, problems, err := checkpoint.ReadOffsets(d.opts.FS, path)
+		f.FS = d.opts.FS
+		problems, err := f.Read()
 		switch {
 		case errors.Is(err, fs.ErrNotExist) && d.opts.ReadOnly:
 		case errors.Is(err, fs.ErrNotExist):
-			if err := vfs.MakeEmpty(d.opts.FS, path); err != nil {
+			if err := vfs.MakeEmpty(f.FS, f.Path); err != nil {
 				return err
 			}
 			made = true
@@ -80,10 +57,7 @@ func (d *Dir) readCheckpoints() error {
 		case err != nil:
 			d.findings = append(d.findings, err)
 		}
-		for _, problem := range problems {
-			d.findings = append(d.findings, problem)
-		}
-		f.set(lines, len(problems) == 0 && (err == nil || errors.Is(err, fs.ErrNotExist)))
+		d.findings = append(d.findings, problems...)
 	}
 	for _, err := range d.findings {
 		d.logger().Warn("damaged file in the log directory", "cause", err)
@@ -94,19 +68,19 @@ func (d *Dir) readCheckpoints() error {
 	return nil
 }
 
-func (c *checkpoints) files() []*offsetsFile {
-	return []*offsetsFile{&c.recovery, &c.start, &c.high, &c.cleaned}
+func (c *checkpoints) files() []*checkpoint.OffsetsFile {
+	return []*checkpoint.OffsetsFile{&c.recovery, &c.start, &c.high, &c.cleaned}
 }
 
 // tell gives a partition what the checkpoints say of it. The lock is held.
 func (c *checkpoints) tell(p *partition) {
-	if offset, ok := c.recovery.find(p.topicPartition); ok {
+	if offset, ok := c.recovery.Find(p.topic, p.partition); ok {
 		p.given.RecoveryPoint = offset
 	}
-	if offset, ok := c.high.find(p.topicPartition); ok {
+	if offset, ok := c.high.Find(p.topic, p.partition); ok {
 		p.highWatermark = offset
 	}
-	p.given.LogStartOffset, _ = c.start.find(p.topicPartition)
+	p.given.LogStartOffset, _ = c.start.Find(p.topic, p.partition)
 }
 
 // values are what a checkpoint says of the partitions here.
@@ -142,52 +116,27 @@ func highWatermark(p *partition) (int64, bool) {
 	return l.HighWatermark(), true
 }
 
-// write puts the checkpoint on disk, unless it says that already. Lines stay in the
-// order of the file; new ones follow by topic and number.
-func (d *Dir) write(f *offsetsFile, of values) error {
+// write puts the checkpoint on disk, unless it says that already.
+func (d *Dir) write(f *checkpoint.OffsetsFile, of values) error {
 	d.checkpoints.Lock()
 	defer d.checkpoints.Unlock()
 	return d.writeLocked(f, of)
 }
 
-func (d *Dir) writeLocked(f *offsetsFile, of values) error {
-	all := d.all()
-	want := make(map[topicPartition]int64, len(all))
-	for _, p := range all {
+func (d *Dir) writeLocked(f *checkpoint.OffsetsFile, of values) error {
+	var entries []checkpoint.OffsetEntry
+	for _, p := range d.all() {
 		if offset, listed := of(p); listed {
-			want[p.topicPartition] = offset
+			entries = append(entries, checkpoint.OffsetEntry{Topic: p.topic, Partition: p.partition, Offset: offset})
 		}
 	}
-	lines := make([]checkpoint.OffsetEntry, 0, len(want))
-	add := func(tp topicPartition) {
-		if offset, ok := want[tp]; ok {
-			lines = append(lines, checkpoint.OffsetEntry{Topic: tp.topic, Partition: tp.partition, Offset: offset})
-			delete(want, tp)
-		}
-	}
-	for _, e := range f.lines {
-		add(topicPartition{e.Topic, e.Partition})
-	}
-	for _, p := range all {
-		add(p.topicPartition)
-	}
-	if f.known && slices.Equal(lines, f.lines) {
-		return nil
-	}
-	// If this fails the file is the old or the new one: it is written again, and
-	// what either says of a partition is on disk.
-	if err := checkpoint.WriteOffsets(d.opts.FS, d.file(f.name), lines); err != nil {
-		f.set(append(slices.Clone(f.lines), lines...), false)
-		return err
-	}
-	f.set(lines, true)
-	return nil
+	return f.Write(entries)
 }
 
 // CleanedTo is up to where a log was compacted. A log that never was has no line; one
 // that begins anew keeps its line, as in Kafka. The lock is held.
 func (c *checkpoints) cleanedTo(p *partition) (int64, bool) {
-	offset, listed := c.cleaned.find(p.topicPartition)
+	offset, listed := c.cleaned.Find(p.topic, p.partition)
 	if l := p.log.Load(); l != nil {
 		offset = l.files.StateNow().FirstDirty
 	}
@@ -198,7 +147,7 @@ func (c *checkpoints) cleanedTo(p *partition) (int64, bool) {
 func (c *checkpoints) firstDirty(p *partition) int64 {
 	c.Lock()
 	defer c.Unlock()
-	offset, _ := c.cleaned.find(p.topicPartition)
+	offset, _ := c.cleaned.Find(p.topic, p.partition)
 	return offset
 }
 
@@ -230,10 +179,10 @@ func (d *Dir) forget(tp topicPartition) error {
 	}
 	var errs []error
 	for _, w := range []struct {
-		file *offsetsFile
+		file *checkpoint.OffsetsFile
 		of   values
 	}{{&c.recovery, recoveryPoint}, {&c.start, logStart}, {&c.high, highWatermark}, {&c.cleaned, c.cleanedTo}} {
-		if _, listed := w.file.find(tp); listed || !w.file.known {
+		if _, listed := w.file.Find(tp.topic, tp.partition); listed || !w.file.Known() {
 			errs = append(errs, d.writeLocked(w.file, absent(w.of)))
 		}
 	}
@@ -258,8 +207,8 @@ func (p *partition) lowerStart(offset int64) error {
 	return p.lowerLocked(&c.start, logStart, offset)
 }
 
-func (p *partition) lowerLocked(f *offsetsFile, of values, offset int64) error {
-	if at, listed := f.find(p.topicPartition); f.known && (!listed || at <= offset) {
+func (p *partition) lowerLocked(f *checkpoint.OffsetsFile, of values, offset int64) error {
+	if at, listed := f.Find(p.topic, p.partition); f.Known() && (!listed || at <= offset) {
 		return nil
 	}
 	return p.dir.writeLocked(f, of)

@@ -3,15 +3,10 @@ package seglog
 import (
 	"context"
 	"fmt"
-	"math"
 	"path/filepath"
-	"slices"
 	"time"
 
-	"github.com/seglog/seglog/compaction"
-	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/waiting"
-	"github.com/seglog/seglog/segment"
 )
 
 // retryAside is how long a log that could not be opened or compacted is left alone, unless
@@ -60,9 +55,7 @@ func (d *Dir) keepClean() {
 // An active segment is sealed first if it makes its log due: by the dirty ratio once it has
 // 64 KiB, and by MaxCompactionLag at any size.
 //
-// A log that is not open is opened only if its files say that it may be due. The cost of
-// finding nothing to do is that of listing the directories of compacted logs that are not
-// open, once for each, and of Dirtiness for those that are.
+// Clean opens every compacted log that is not open yet.
 func (d *Dir) Clean(ctx context.Context) error {
 	if d.opts.ReadOnly {
 		return fmt.Errorf("clean: %w", ErrReadOnly)
@@ -106,15 +99,9 @@ func (d *Dir) cleanWorst(ctx context.Context, seal bool) (*Log, error) {
 		if !d.TopicOptions(p.topic).CleanupPolicy.Compacts() {
 			continue
 		}
-		l := p.log.Load()
-		if l == nil || l.closed.Load() {
-			if p.leftAlone(now) || !p.mayBeDue(now) {
-				continue
-			}
-			var err error
-			if l, err = p.open(); err != nil {
-				continue // it was set aside, which was told
-			}
+		l := p.openForMaintenance()
+		if l == nil {
+			continue
 		}
 		if seal {
 			l.sealForCleaning(now)
@@ -149,115 +136,4 @@ func (d *Dir) cleanBriefly() {
 			_, _ = d.cleaner.CleanWorst(ctx, []*Log{l}) // the error is the timeout
 		}
 	}
-}
-
-// survey is what the files of a log that is not open tell of what there is to compact.
-// Nobody changes them while it is not, so that one look is enough.
-type survey struct {
-	unsure     bool // only opening it tells
-	timed      bool // it knows when dirty segments were written
-	bounds     compaction.Bounds
-	firstDirty int64
-	active     compaction.Extent
-}
-
-// mayBeDue looks at the files of a log that is not open, without changing any, whether it
-// is due for compaction. In doubt it is. Opening thousands of logs to find that nothing
-// is to be done would write to each of them. One that somebody is about to open is left
-// for the next time.
-func (p *partition) mayBeDue(now time.Time) bool {
-	if !p.mu.TryLock() {
-		return false
-	}
-	defer p.mu.Unlock()
-	if l := p.log.Load(); p.gone || l != nil && !l.closed.Load() {
-		return false
-	}
-	opts := p.dir.TopicOptions(p.topic)
-	if p.survey == nil || opts.hasCompactionLag() && !p.survey.timed {
-		p.survey = p.look(&opts)
-	}
-	s := p.survey
-	policy := opts.compactionPolicy()
-	choice := compaction.Choose(s.bounds, s.firstDirty, policy, now.UnixMilli())
-	return s.unsure || choice.Due(policy) || choice.WaitsFor(s.active, policy, now.UnixMilli())
-}
-
-// look makes the survey. Where the log ends and what is stable it cannot tell, and takes
-// everything below the active segment for it.
-func (p *partition) look(opts *Options) *survey {
-	entries, err := opts.FS.ReadDir(p.path)
-	if err != nil {
-		return &survey{unsure: true}
-	}
-	var all []compaction.Extent
-	for _, e := range entries {
-		f, ok := layout.ParseFile(e.Name())
-		if ok && f.State != layout.Live && f.State != layout.Deleted {
-			return &survey{unsure: true} // of a swap, which may count or not
-		}
-		if !ok || f.Kind != layout.Log || f.State != layout.Live {
-			continue
-		}
-		info, err := e.Info()
-		if err != nil {
-			return &survey{unsure: true}
-		}
-		all = append(all, compaction.Extent{Base: f.Base, Size: info.Size()})
-	}
-	if len(all) == 0 {
-		return &survey{timed: true}
-	}
-	slices.SortFunc(all, func(a, b compaction.Extent) int { return int(min(max(a.Base-b.Base, -1), 1)) })
-	sealed, active := all[:len(all)-1], all[len(all)-1].Base
-	start := max(all[0].Base, p.logStart())
-	s := &survey{active: all[len(all)-1], firstDirty: p.dir.checkpoints.firstDirty(p), bounds: compaction.Bounds{
-		Start: start, End: math.MaxInt64, LastStable: math.MaxInt64, ActiveBase: active, Sealed: sealed,
-	}}
-	if s.firstDirty == 0 {
-		s.firstDirty = start
-	}
-	s.unsure = s.firstDirty > active // perhaps above the end
-	if opts.hasCompactionLag() && !s.unsure {
-		s.unsure, s.timed = p.withTimes(s) != nil, true
-	}
-	return s
-}
-
-func (p *partition) logStart() int64 {
-	if l := p.log.Load(); l != nil {
-		return l.files.StateNow().LogStartOffset
-	}
-	return p.given.LogStartOffset
-}
-
-// withTimes adds when the dirty segments were written.
-func (p *partition) withTimes(s *survey) error {
-	sealed := s.bounds.Sealed
-	for i := range sealed {
-		next := s.bounds.ActiveBase
-		if i+1 < len(sealed) {
-			next = sealed[i+1].Base
-		}
-		if next <= s.firstDirty {
-			continue
-		}
-		var err error
-		if sealed[i], err = p.timesOf(sealed[i]); err != nil {
-			return err
-		}
-	}
-	var err error
-	s.active, err = p.timesOf(s.active)
-	return err
-}
-
-func (p *partition) timesOf(e compaction.Extent) (compaction.Extent, error) {
-	s := segment.Open(p.path, e.Base, segment.Options{FS: p.dir.opts.FS, ReadOnly: true})
-	defer s.Retire()
-	if err := s.Acquire(); err != nil {
-		return e, err
-	}
-	defer s.Release()
-	return withTimes(e, s)
 }

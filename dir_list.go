@@ -121,7 +121,7 @@ func (d *Dir) Stats() DirStats {
 	all := d.all()
 	st := DirStats{
 		Partitions: len(all), OpenSegments: int(d.open.Load()), Clean: d.wasClean,
-		Findings: slices.Clone(d.findings), ToRemove: d.maintenance.toRemove(),
+		Findings: slices.Clone(d.findings), ToRemove: d.maintenance.removals.Len(),
 	}
 	for _, p := range all {
 		if l := p.log.Load(); l != nil && !l.closed.Load() {

@@ -56,7 +56,6 @@ type partition struct {
 
 	warned    bool      // of the default retention; guarded by maintenance
 	lastFlush time.Time // guarded by maintenance
-	survey    *survey   // of the log while it is not open; guarded by mu
 }
 
 type setAside struct {
@@ -127,7 +126,6 @@ func (p *partition) openLocked(opts Options) (*Log, error) {
 	if aside := p.setAside.Load(); aside != nil && isDamage(aside.err) && !opts.ReadOnly {
 		return nil, aside.err
 	}
-	p.survey = nil
 	l, err := p.openLog(opts)
 	p.brokerClosed = false // from now on its own state file tells
 	if err != nil {
@@ -156,11 +154,14 @@ func (p *partition) put(cause error) {
 	}
 }
 
-// leftAlone reports whether the partition was set aside, and maintenance is not to open it
-// yet.
-func (p *partition) leftAlone(now time.Time) bool {
-	aside := p.setAside.Load()
-	return aside != nil && (isDamage(aside.err) || now.Sub(aside.at) < retryAside)
+// openForMaintenance returns the log, or nil if it cannot be opened. A partition that was set
+// aside has been reported, and is tried again only after a while, unless it is damaged.
+func (p *partition) openForMaintenance() *Log {
+	if aside := p.setAside.Load(); aside != nil && (isDamage(aside.err) || time.Since(aside.at) < retryAside) {
+		return nil
+	}
+	l, _ := p.open()
+	return l
 }
 
 // isDamage reports whether an open that failed would fail again.
@@ -324,7 +325,7 @@ func (p *partition) delete() error {
 	d.mu.doubtful = d.mu.doubtful || err != nil
 	d.mu.others = append(d.mu.others, PartitionInfo{Topic: p.topic, Partition: p.partition, Name: name, State: PartitionDeleted})
 	d.mu.Unlock()
-	d.removeDirLater(d.opts.Log.FileDeleteDelay, d.file(name))
+	d.maintenance.removals.AddDir(d.opts.Log.FileDeleteDelay, d.file(name))
 	// Kafka rewrites the checkpoints now too.
 	return errors.Join(err, d.forget(p.topicPartition))
 }

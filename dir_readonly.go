@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"time"
 
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/logfiles"
@@ -123,37 +122,15 @@ func (p *partition) CheckpointState() checkpoint.State {
 	c.Lock()
 	defer c.Unlock()
 	state := checkpoint.State{RecoveryPoint: logfiles.UnknownOffset}
-	for _, f := range []*offsetsFile{&c.recovery, &c.start, &c.cleaned} {
-		f.readAgain(p.dir)
+	for _, f := range []*checkpoint.OffsetsFile{&c.recovery, &c.start, &c.cleaned} {
+		f.ReadAgain()
 	}
-	if offset, ok := c.recovery.find(p.topicPartition); ok {
+	if offset, ok := c.recovery.Find(p.topic, p.partition); ok {
 		state.RecoveryPoint = offset
 	}
-	state.LogStartOffset, _ = c.start.find(p.topicPartition)
+	state.LogStartOffset, _ = c.start.Find(p.topic, p.partition)
 	if state != (checkpoint.State{RecoveryPoint: logfiles.UnknownOffset}) {
-		state.FirstDirty, _ = c.cleaned.find(p.topicPartition)
+		state.FirstDirty, _ = c.cleaned.Find(p.topic, p.partition)
 	}
 	return state
-}
-
-// stamp is by what a file is known not to have been replaced.
-type stamp struct {
-	modified time.Time
-	size     int64
-}
-
-// readAgain reads the checkpoint if it was replaced. One that cannot be read says
-// nothing.
-func (f *offsetsFile) readAgain(d *Dir) {
-	path := d.file(f.name)
-	var now stamp
-	if fi, err := d.opts.FS.Stat(path); err == nil {
-		now = stamp{fi.ModTime(), fi.Size()}
-	}
-	if now == f.read && !now.modified.IsZero() {
-		return
-	}
-	lines, _, _ := checkpoint.ReadOffsets(d.opts.FS, path) // good lines of a bad file count
-	f.set(lines, false)
-	f.read = now
 }

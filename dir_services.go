@@ -22,7 +22,7 @@ func (p *partition) closeExcessFiles(wait bool) bool { return p.dir.closeExcessF
 func (p *partition) freeSpace() bool                 { return p.dir.freeSpace() }
 
 func (p *partition) removeLater(delay time.Duration, paths ...string) {
-	p.dir.removeLater(delay, paths...)
+	p.dir.maintenance.removals.AddFiles(delay, paths...)
 }
 
 func (p *partition) compacted() {
@@ -100,5 +100,5 @@ func (d *Dir) freeSpace() (some bool) {
 			some = l.removeUnreadable() || some
 		}
 	}
-	return d.removeAllNow() || some
+	return d.maintenance.removals.RemoveAllNow() || some
 }

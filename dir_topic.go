@@ -4,12 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"strconv"
 	"sync"
 	"sync/atomic"
-	"time"
 
+	"github.com/seglog/seglog/internal/properties"
 	"github.com/seglog/seglog/record"
 )
 
@@ -217,8 +216,8 @@ func (o *Options) properties() map[string]string {
 	number := func(n int64) string { return strconv.FormatInt(n, 10) }
 	props := map[string]string{
 		"segment.bytes":        number(o.SegmentBytes),
-		"segment.ms":           millisOf(o.SegmentAge),
-		"segment.jitter.ms":    millisOf(o.SegmentJitter),
+		"segment.ms":           properties.FormatMillis(o.SegmentAge),
+		"segment.jitter.ms":    properties.FormatMillis(o.SegmentJitter),
 		"segment.index.bytes":  number(int64(o.SegmentIndexBytes)),
 		"index.interval.bytes": number(int64(o.IndexIntervalBytes)),
 		"max.message.bytes":    number(int64(o.MaxMessageBytes)),
@@ -226,10 +225,10 @@ func (o *Options) properties() map[string]string {
 		"retention.bytes":      number(o.RetentionBytes),
 		"retention.ms":         "-1",
 		"cleanup.policy":       o.CleanupPolicy.String(),
-		"file.delete.delay.ms": millisOf(o.FileDeleteDelay),
+		"file.delete.delay.ms": properties.FormatMillis(o.FileDeleteDelay),
 
-		"flush.messages": numberOrNever(o.FlushMessages),
-		"flush.ms":       millisOrNever(o.FlushInterval),
+		"flush.messages": properties.NumberOrNever(o.FlushMessages),
+		"flush.ms":       properties.MillisOrNever(o.FlushInterval),
 
 		"compression.type":       "producer",
 		"compression.gzip.level": "-1",
@@ -237,19 +236,19 @@ func (o *Options) properties() map[string]string {
 		"compression.zstd.level": "3",
 
 		"message.timestamp.type":          o.TimestampType.String(),
-		"message.timestamp.before.max.ms": millisOf(o.TimestampBeforeMax),
-		"message.timestamp.after.max.ms":  millisOf(o.TimestampAfterMax),
+		"message.timestamp.before.max.ms": properties.FormatMillis(o.TimestampBeforeMax),
+		"message.timestamp.after.max.ms":  properties.FormatMillis(o.TimestampAfterMax),
 
-		"delete.retention.ms":       millisOf(o.DeleteRetention),
-		"min.compaction.lag.ms":     millisOf(o.MinCompactionLag),
-		"max.compaction.lag.ms":     millisOrNever(o.MaxCompactionLag),
+		"delete.retention.ms":       properties.FormatMillis(o.DeleteRetention),
+		"min.compaction.lag.ms":     properties.FormatMillis(o.MinCompactionLag),
+		"max.compaction.lag.ms":     properties.MillisOrNever(o.MaxCompactionLag),
 		"min.cleanable.dirty.ratio": strconv.FormatFloat(max(0, o.MinCleanableDirtyRatio), 'g', -1, 64),
 	}
 	if o.MaxDecompressedRecordBytes > 0 {
 		props["max.decompressed.message.bytes"] = strconv.Itoa(o.MaxDecompressedRecordBytes)
 	}
 	if o.RetentionTime >= 0 {
-		props["retention.ms"] = millisOf(o.RetentionTime)
+		props["retention.ms"] = properties.FormatMillis(o.RetentionTime)
 	}
 	if o.CleanupPolicy == CleanupNone {
 		props["cleanup.policy"] = ""
@@ -261,26 +260,4 @@ func (o *Options) properties() map[string]string {
 		}
 	}
 	return props
-}
-
-// millisOf is a time in milliseconds; one below 0 is Kafka's 0 where 0 means a default.
-func millisOf(d time.Duration) string {
-	if d == math.MaxInt64 {
-		return strconv.FormatInt(math.MaxInt64, 10)
-	}
-	return strconv.FormatInt(max(0, d).Milliseconds(), 10)
-}
-
-func millisOrNever(d time.Duration) string {
-	if d == 0 {
-		d = math.MaxInt64
-	}
-	return millisOf(d)
-}
-
-func numberOrNever(n int64) string {
-	if n == 0 {
-		n = math.MaxInt64
-	}
-	return strconv.FormatInt(n, 10)
 }

@@ -285,6 +285,11 @@ const (
 
 // resolve puts defaults in place of zeros and refuses what cannot work.
 func (o Options) resolve() (Options, error) {
+	o = o.withDefaults()
+	return o, o.check()
+}
+
+func (o Options) withDefaults() Options {
 	setDefault(&o.SegmentBytes, defaultSegmentBytes)
 	setDefault(&o.SegmentAge, defaultSegmentAge)
 	setDefault(&o.SegmentIndexBytes, logfiles.DefaultIndexBytes)
@@ -314,7 +319,11 @@ func (o Options) resolve() (Options, error) {
 	if o.FS == nil {
 		o.FS = vfs.OS
 	}
-	return o, errors.Join(
+	return o
+}
+
+func (o *Options) check() error {
+	return errors.Join(
 		inRange("SegmentBytes", o.SegmentBytes, minSegmentBytes, segment.MaxBytes),
 		inRange("SegmentAge", o.SegmentAge, time.Millisecond, math.MaxInt64),
 		inRange("SegmentJitter", o.SegmentJitter, 0, max(o.SegmentAge, 0)), // of an age that is refused it says nothing

@@ -98,16 +98,7 @@ func (r *recovering) run(ctx context.Context, dir, newDir string) error {
 	if err != nil {
 		return err
 	}
-	l, err := newForRepair(dir, r.opts.FS, 0)
-	if err != nil {
-		return err
-	}
-	found, err := l.listReadable()
-	if err != nil {
-		return err
-	}
-	r.findings = findings{ctx: ctx, log: l, dir: found, jobs: r.opts.Jobs, tell: r.opts.Progress}
-	if err := r.bounds(); err != nil {
+	if err := r.openSource(ctx, dir); err != nil {
 		return err
 	}
 	if r.out, err = newForRepair(newDir, r.opts.FS, r.opts.IndexIntervalBytes); err != nil {
@@ -117,22 +108,42 @@ func (r *recovering) run(ctx context.Context, dir, newDir string) error {
 	if err != nil {
 		return err
 	}
+	if err = r.writeOutput(); err != nil {
+		r.clear(made)
+	}
+	return err
+}
+
+// openSource finds the segments and offsets to be copied.
+func (r *recovering) openSource(ctx context.Context, dir string) error {
+	l, err := newForRepair(dir, r.opts.FS, 0)
+	if err != nil {
+		return err
+	}
+	found, err := l.listReadable()
+	if err != nil {
+		return err
+	}
+	r.findings = findings{ctx: ctx, log: l, dir: found, jobs: r.opts.Jobs, tell: r.opts.Progress}
+	return r.bounds()
+}
+
+// writeOutput creates and locks the new directory, and copies into it.
+func (r *recovering) writeOutput() error {
+	if err := vfs.MakeDirectory(r.out.FS, r.out.Path); err != nil {
+		return err
+	}
+	defer r.out.Unlock()
+	if err := r.out.Lock(); err != nil {
+		return err
+	}
+	if err := r.out.RemoveCleanMarker(); err != nil {
+		return err
+	}
 	r.writer.log = r.out
-	if err = vfs.MakeDirectory(r.out.FS, r.out.Path); err == nil {
-		err = r.out.Lock()
-	}
-	if err == nil {
-		err = r.out.RemoveCleanMarker()
-	}
-	if err == nil {
-		err = r.copy()
-	}
+	err := r.copy()
 	if err != nil {
 		r.writer.discard()
-	}
-	r.out.Unlock()
-	if err != nil {
-		r.clear(made)
 	}
 	return err
 }

@@ -10,7 +10,7 @@ func IsNoSpace(err error) bool {
 			return true
 		}
 	}
-	return false
+	return errors.Is(err, ErrNoSpace)
 }
 
 // ErrNoSpace matches the errors of a full disk or quota on every system.

@@ -32,7 +32,6 @@ func TestTheTombstonesOfAnIdleLogGoOnce(t *testing.T) {
 				if reopen {
 					require.NoError(t, d.Close())
 					d = testkit.OpenDir(t, d.Path(), opts)
-					testkit.Partition(t, d, "users", 0)
 				}
 				before := d.CleanerStats().Runs
 				require.NoError(t, d.Clean(t.Context()))

@@ -1,0 +1,70 @@
+package properties
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"strings"
+)
+
+// Similar are up to three of the keys that a mistyped one may be meant for: few edits
+// away, or with the same words in another order.
+func Similar(key string, keys func(yield func(string) bool)) []string {
+	type candidate struct {
+		key      string
+		distance int
+	}
+	var near []candidate
+	for k := range keys {
+		d := edits(strings.ToLower(key), k)
+		if words(key) == words(k) {
+			d = 0
+		}
+		if d <= max(2, len(k)/4) {
+			near = append(near, candidate{k, d})
+		}
+	}
+	slices.SortFunc(near, func(a, b candidate) int {
+		return cmp.Or(cmp.Compare(a.distance, b.distance), strings.Compare(a.key, b.key))
+	})
+	var names []string
+	for _, c := range near[:min(3, len(near))] {
+		names = append(names, c.key)
+	}
+	return names
+}
+
+// words are the words of a key in one order, whatever stands between them.
+func words(key string) string {
+	parts := strings.FieldsFunc(strings.ToLower(key), func(r rune) bool { return r == '.' || r == '_' || r == '-' })
+	slices.Sort(parts)
+	return strings.Join(parts, ".")
+}
+
+// maxKey bounds the work for a key that is not one.
+const maxKey = 100
+
+// edits counts the characters to insert, remove or replace to make b of a
+// (Levenshtein).
+func edits(a, b string) int {
+	if len(a) > maxKey {
+		return math.MaxInt
+	}
+	row := make([]int, len(b)+1)
+	for j := range row {
+		row[j] = j
+	}
+	for i := range len(a) {
+		before := row[0]
+		row[0] = i + 1
+		for j := range len(b) {
+			cost := before
+			if a[i] != b[j] {
+				cost++
+			}
+			before = row[j+1]
+			row[j+1] = min(cost, row[j]+1, row[j+1]+1)
+		}
+	}
+	return row[len(b)]
+}
