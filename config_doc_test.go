@@ -1,10 +1,12 @@
 package seglog
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"maps"
 	"os"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -14,40 +16,56 @@ import (
 
 var updateConfig = flag.Bool("update.config", false, "write the tables of docs/configuration.md anew")
 
-// The page lists every setting that is known, and why those that do nothing do nothing.
-// go test -run ThePageOfSettings -update.config
+// The page names every field and every setting. Its last two tables come from the code:
+// go test . -run ThePageOfSettings -update.config
 func TestThePageOfSettingsIsComplete(t *testing.T) {
 	const path = "docs/configuration.md"
 	page, err := os.ReadFile(path)
 	require.NoError(t, err)
-	want := string(page)
-	var topics, dirs strings.Builder
-	known := topicProperties()
-	fmt.Fprint(&topics, "| setting | effect |\n| --- | --- |\n")
-	for _, key := range slices.Sorted(maps.Keys(known)) {
-		fmt.Fprintf(&topics, "| `%s` | %s |\n", key, effect(known[key].Inert, ""))
+	topics, brokers := topicProperties(), dirProperties()
+	inert, defaults := map[string][]string{}, map[string][]string{}
+	for _, key := range slices.Sorted(maps.Keys(topics)) {
+		if why := topics[key].Inert; why != "" {
+			inert[why] = append(inert[why], key)
+		}
 	}
-	fmt.Fprint(&dirs, "| setting | effect |\n| --- | --- |\n")
-	brokers := dirProperties()
-	for _, key := range slices.Sorted(maps.Keys(brokers)) {
-		fmt.Fprintf(&dirs, "| `%s` | %s |\n", key, effect(brokers[key].Inert, brokers[key].Topic))
+	byRank := func(a, b string) int { return cmp.Or(brokers[a].Rank-brokers[b].Rank, cmp.Compare(a, b)) }
+	for _, key := range slices.SortedFunc(maps.Keys(brokers), byRank) {
+		p := brokers[key]
+		switch why := cmp.Or(p.Inert, topics[p.Topic].Inert); {
+		case why != "" && key != p.Topic:
+			inert[why] = append(inert[why], key)
+		case why == "" && p.Topic != "":
+			defaults["`"+p.Topic+"`"] = append(defaults["`"+p.Topic+"`"], key)
+		}
 	}
-	want = between(t, want, "topics", topics.String())
-	want = between(t, want, "directory", dirs.String())
+	want := between(t, string(page), "defaults", table("topic setting | broker settings", defaults))
+	want = between(t, want, "inert", table("reason | settings", inert))
 	if *updateConfig {
-		require.NoError(t, os.WriteFile(path, []byte(want), 0o644))
+		page = []byte(want)
+		require.NoError(t, os.WriteFile(path, page, 0o644))
 	}
 	require.Equal(t, want, string(page))
+
+	names := slices.AppendSeq(slices.Collect(maps.Keys(topics)), maps.Keys(brokers))
+	for _, options := range []any{Options{}, DirOptions{}} {
+		for _, field := range reflect.VisibleFields(reflect.TypeOf(options)) {
+			if field.IsExported() {
+				names = append(names, field.Name)
+			}
+		}
+	}
+	for _, name := range names {
+		require.True(t, strings.Contains(want, "`"+name+"`") || strings.Contains(want, "`"+name+"."), "%s has no row for %s", path, name)
+	}
 }
 
-func effect(inert, topic string) string {
-	switch {
-	case inert != "":
-		return "none: " + inert
-	case topic != "":
-		return "the default of `" + topic + "`"
+func table(heading string, rows map[string][]string) string {
+	text := "| " + heading + " |\n| --- | --- |\n"
+	for _, key := range slices.Sorted(maps.Keys(rows)) {
+		text += fmt.Sprintf("| %s | `%s` |\n", key, strings.Join(rows[key], "`, `"))
 	}
-	return "applied"
+	return text
 }
 
 func between(t *testing.T, page, name, table string) string {

@@ -21,20 +21,25 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// Dir is a log directory: the partitions of many topics under one roof, in the
-// layout of a Kafka broker's. Its methods may be called from any goroutine.
+// Dir is a log directory: the partitions of many topics, laid out as a Kafka broker's.
+// It opens its logs on demand, limits their open files, maintains them and closes them.
+// All methods may be called from any goroutine.
 //
-// A Dir owns its logs: it opens them when they are first asked for, keeps the number
-// of open files in bounds, maintains them, and closes them when it is closed.
-//
-// Lock order: maintenance.turn, topics, partition.mu, a log's own locks, checkpoints,
-// mu. The cleaner's turn comes before a log's locks, too; it and the others of before are
-// never held by one. Who holds reclaiming may wait for a lock of a log or a segment, and who
-// waits for it holds neither.
+//   - Get a log: [Dir.EnsurePartition], [Dir.Partition], [Dir.CreatePartition], [Dir.Load].
+//   - List: [Dir.Topics], [Dir.Partitions], [Dir.Leftovers], [Dir.Refresh].
+//   - Read settings: [Dir.TopicOptions], [Dir.TopicProperties], [Dir.TopicSettings].
+//   - Change settings: [Dir.AlterTopic] and [Dir.SetTopicOptions] until Close,
+//     [Dir.StoreTopicSettings] for good.
+//   - Make smaller: [Dir.DeletePartition], [Dir.Maintain], [Dir.Clean].
+//   - Operate: [Dir.Stats], [Dir.CleanerStats], [Dir.Backup], [Dir.Close].
 type Dir struct {
 	path string
 	opts DirOptions // resolved
 
+	// Lock order: a step of maintenance, topics, partition.mu, a log's own locks, checkpoints,
+	// mu. The cleaner's turn also comes before a log's locks, and is never held together with
+	// the first three. The holder of reclaiming may wait for a lock of a log or a segment, so
+	// hold neither when you wait for it.
 	mu struct {
 		sync.RWMutex
 		partitions map[topicPartition]*partition

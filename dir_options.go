@@ -20,9 +20,8 @@ type DirOptions struct {
 	// In a broker's directory the broker's metadata overrides them, and RetentionTime
 	// has no default: see DirEvents.UnknownRetention.
 	Log Options
-	// Topics are the settings of single topics, complete ones: what is zero there
-	// means its default, not what Log says. See OptionsFromProperties for settings
-	// that change a few of Log.
+	// Topics are the settings of single topics, which inherit nothing from Log.
+	// To change a few settings, start from a copy of Log, or use OptionsFromProperties.
 	Topics map[string]Options
 	// MetadataDir is metadata.log.dir: the directory that holds __cluster_metadata-0,
 	// for a broker that has several. It is only read. "" means this directory.
@@ -32,50 +31,49 @@ type DirOptions struct {
 	// open. One that is sealed costs a descriptor and two mappings; the active one
 	// of a log that is in use, three descriptors. Those that were not used for
 	// longest, active ones too, are closed, and opened again when they are used.
-	// 0 means 1024.
+	// Default: 1024.
 	MaxOpenSegments int
 	// LookupBytes is that of Options, for all logs together.
 	LookupBytes int64
 	// RecoveryThreads is num.recovery.threads.per.data.dir: how many logs are
-	// opened or closed at a time. 0 means 2.
+	// opened or closed at a time. Default: 2.
 	RecoveryThreads int
 
 	// RetentionCheckInterval is log.retention.check.interval.ms: the time between
-	// two rounds of ApplyRetention over all logs. 0 means 5 minutes.
+	// two rounds of ApplyRetention over all logs. Default: 5 minutes.
 	RetentionCheckInterval time.Duration
 	// InitialTaskDelay is log.initial.task.delay.ms: the time from OpenDir to the
-	// first of these rounds, and to the first look for logs to compact. 0 means 30
+	// first of these rounds, and to the first look for logs to compact. Default: 30
 	// seconds.
 	InitialTaskDelay time.Duration
-	// RecoveryCheckpointInterval is log.flush.offset.checkpoint.interval.ms. 0 means
+	// RecoveryCheckpointInterval is log.flush.offset.checkpoint.interval.ms. Default:
 	// a minute.
 	RecoveryCheckpointInterval time.Duration
-	// StartCheckpointInterval is log.flush.start.offset.checkpoint.interval.ms. 0
-	// means a minute.
+	// StartCheckpointInterval is log.flush.start.offset.checkpoint.interval.ms.
+	// Default: a minute.
 	StartCheckpointInterval time.Duration
 	// HighWatermarkCheckpointInterval is
-	// replica.high.watermark.checkpoint.interval.ms. 0 means 5 seconds.
+	// replica.high.watermark.checkpoint.interval.ms. Default: 5 seconds.
 	HighWatermarkCheckpointInterval time.Duration
 	// ProducerExpirationCheckInterval is producer.id.expiration.check.interval.ms: the
-	// time between two rounds of ExpireProducers over the logs that are open. 0 means
+	// time between two rounds of ExpireProducers over the logs that are open. Default:
 	// 10 minutes.
 	ProducerExpirationCheckInterval time.Duration
 	// Cleaner is how much memory and disk the compaction of all logs may take. A Dir
 	// compacts those whose Options.CleanupPolicy says so, one at a time, when
 	// MinCleanableDirtyRatio or MaxCompactionLag says that it is time.
 	Cleaner CleanerOptions
-	// CleanerBackoff is log.cleaner.backoff.ms: when none was due, the time until they
-	// are looked through again. 0 means 15 seconds.
+	// CleanerBackoff is log.cleaner.backoff.ms: the pause after the cleaner has found no log
+	// to compact. Default: 15 seconds.
 	CleanerBackoff time.Duration
 	// ManualCleaning is log.cleaner.enable=false: a log is compacted only when Clean, or
 	// Log.Compact, is called.
 	ManualCleaning bool
-	// RemovalBytesPerSecond bounds how fast files of removed segments and
-	// partitions go off the disk, which is not free of work for a disk. 0 means as
-	// fast as it can.
+	// RemovalBytesPerSecond limits how fast the files of deleted segments and
+	// partitions are removed. Default: no limit.
 	RemovalBytesPerSecond int64
-	// ManualMaintenance: nothing of the above happens but when Maintain, or Clean, is
-	// called. Nor is Options.FlushInterval kept: logs are synced when Maintain is called.
+	// ManualMaintenance turns all background work off, Options.FlushInterval included.
+	// You call Maintain or Clean instead.
 	ManualMaintenance bool
 
 	// ReadOnly opens an existing directory without taking its lock or changing a byte,
@@ -108,7 +106,7 @@ type DirOptions struct {
 type DirEvents struct {
 	// SetAside is called when a partition cannot be opened.
 	SetAside func(topic string, partition int32, cause error)
-	// Cleaned is called when a log was compacted, Log.Compact called by others apart.
+	// Cleaned is called when the Dir has compacted a log.
 	Cleaned func(topic string, partition int32, result CompactResult)
 	// Uncleanable is called when a log cannot be compacted. It is tried again after a few
 	// minutes, or if it is damaged when it has been opened again.

@@ -13,40 +13,35 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// Options are the settings of a log. The zero value is useful: every field
-// left at zero means Kafka's default for the topic setting it is named after.
-// A duration field drops the ".ms" of Kafka's name.
+// Options are the settings of a log. A field at zero means its default, which is Kafka's
+// wherever a comment names a setting of Kafka. [AppOptions] suits most applications better.
 type Options struct {
-	// SegmentBytes is segment.bytes: the size at which the active segment
-	// is sealed and a new one begun. 14 to 2147483647; 0 means 1073741824.
+	// Sync says when appends reach the disk. Default: SyncAlways, before Append returns.
+	Sync SyncPolicy
+	// SegmentBytes is segment.bytes: the size at which the active segment is sealed.
+	// Retention and compaction work on whole segments. Default: 1 GiB. Range: 14 to
+	// 2147483647.
 	SegmentBytes int64
-	// SegmentAge is segment.ms: the age at which the active segment is
-	// sealed at the next append. It is measured in record time, from the largest
-	// timestamp of the segment's first batch, or on the clock while records
-	// carry no timestamp. 0 means 7 days.
-	SegmentAge time.Duration
-	// SegmentJitter is segment.jitter.ms: up to so much is taken off
-	// SegmentAge at random for each segment, so that many logs do not roll at
-	// once. 0 means none.
-	SegmentJitter time.Duration
-	// SegmentIndexBytes is segment.index.bytes: the size at which an index
-	// counts as full, which seals the segment. Unlike Kafka's, an index file
-	// is not made that large at once but grows. 0 means 10485760.
-	SegmentIndexBytes int
-	// IndexIntervalBytes is index.interval.bytes: an index entry is added
-	// when more than so many bytes were appended since the last one. Kafka's 0
-	// (an entry for every batch) is written 1 here. 0 means 4096.
-	IndexIntervalBytes int
-	// MaxMessageBytes is max.message.bytes: the largest batch Append and
-	// AppendBatch take, as stored, with its header. 0 means 1048588.
-	MaxMessageBytes int
-	// MaxDecompressedBytes limits the size of a compressed batch once it is decompressed.
-	// Appends refuse a larger batch, and reads return record.ErrTooLarge for one.
-	// Default, and the most: 256 MiB.
-	MaxDecompressedBytes int64
-	// MaxDecompressedRecordBytes is max.decompressed.message.bytes: Append and AppendBatch
-	// refuse a compressed batch that has a larger record. Default: no limit.
-	MaxDecompressedRecordBytes int
+	// RetentionBytes is retention.bytes. Retention deletes the oldest segments as long as
+	// the rest keeps this size. Default, and -1: no limit.
+	RetentionBytes int64
+	// RetentionTime is retention.ms. Segments whose newest record is older are deleted: by
+	// a Dir on its own, by a lone Log when you call ApplyRetention. Default: 7 days.
+	// Forever, or any negative value, keeps all records.
+	RetentionTime time.Duration
+	// CleanupPolicy is cleanup.policy: delete old segments, compact by key, or both.
+	// Default: CleanupDelete.
+	CleanupPolicy CleanupPolicy
+	// Compression is compression.type, for the batches that Append encodes. Default:
+	// record.None.
+	Compression record.Codec
+	// ReadOnly opens an existing log without a lock, and changes nothing. Another process
+	// may write meanwhile. You see what was there at Open, or at the last Refresh.
+	ReadOnly bool
+	// Logger gets the events as text. Default: nothing is logged.
+	Logger *slog.Logger
+	// Events are called when something happens to the log.
+	Events Events
 	// MaxBytes limits the size of the log, as Size counts it. Default: no limit.
 	//
 	// At the limit an append removes the oldest segments that every Hold has passed. If
@@ -60,135 +55,111 @@ type Options struct {
 	// of memory per record, and up to 4 MiB of memory for the newest records. You may delete
 	// its files at any time; they are rebuilt. A change applies when the log is next opened.
 	KeyIndex bool
-	// Compression is compression.type for the batches Append encodes. The
-	// zero value is record.None.
-	Compression record.Codec
-	// CompressionLevel is compression.gzip.level, .lz4.level or .zstd.level.
-	// 0 means the codec's default.
+
+	// FlushMessages is flush.messages, for appends that do not wait for the disk. The append
+	// that reaches this many unsynced records waits for a sync. Default: no limit.
+	FlushMessages int64
+	// FlushBytes is FlushMessages in bytes. Kafka has no such setting.
+	FlushBytes int64
+	// FlushInterval is flush.ms: the longest time between syncs in the background. Default:
+	// no such syncs.
+	FlushInterval time.Duration
+
+	// SegmentAge is segment.ms. The first append after this age seals the active segment.
+	// Age goes by the records' timestamps, from the segment's first batch on, or by the
+	// clock if they have none. Default: 7 days.
+	SegmentAge time.Duration
+	// SegmentJitter is segment.jitter.ms. Each segment takes a random part of it off
+	// SegmentAge, so that many logs do not roll at once. Default: none.
+	SegmentJitter time.Duration
+	// SegmentIndexBytes is segment.index.bytes. An index that grows to this size seals its
+	// segment. Default: 10 MiB.
+	SegmentIndexBytes int
+	// IndexIntervalBytes is index.interval.bytes: the bytes of log between two index
+	// entries. Default: 4096. 1 gives every batch an entry.
+	IndexIntervalBytes int
+
+	// MaxMessageBytes is max.message.bytes: the largest batch that Append and AppendBatch
+	// accept, as stored. Default: 1 MiB and 12 bytes.
+	MaxMessageBytes int
+	// MaxDecompressedBytes limits the size of a compressed batch once it is decompressed.
+	// Appends refuse a larger batch, and reads return record.ErrTooLarge for one.
+	// Default, and the most: 256 MiB.
+	MaxDecompressedBytes int64
+	// MaxDecompressedRecordBytes is max.decompressed.message.bytes: Append and AppendBatch
+	// refuse a compressed batch that has a larger record. Default: no limit.
+	MaxDecompressedRecordBytes int
+	// CompressionLevel is compression.gzip.level, .lz4.level or .zstd.level. Default: the
+	// codec's own.
 	CompressionLevel int
-	// TimestampType is message.timestamp.type. The zero value is
-	// record.CreateTime.
+	// TimestampType is message.timestamp.type. Default: record.CreateTime.
 	TimestampType record.TimestampType
-	// TimestampBeforeMax is message.timestamp.before.max.ms, and
-	// TimestampAfterMax message.timestamp.after.max.ms: Append and AppendBatch
-	// refuse a record whose timestamp is further in the past, or in the future. 0
-	// means Kafka's defaults: any time in the past, and an hour. A negative value
-	// means no limit. They do not count with record.LogAppendTime.
+	// TimestampBeforeMax and TimestampAfterMax are message.timestamp.before.max.ms and
+	// message.timestamp.after.max.ms. With CreateTime, Append and AppendBatch refuse a
+	// timestamp further in the past or the future. Defaults: no limit, and an hour.
+	// Negative: no limit.
 	TimestampBeforeMax, TimestampAfterMax time.Duration
-	// CleanupPolicy is cleanup.policy. The zero value is CleanupDelete.
-	CleanupPolicy CleanupPolicy
-	// LeaderEpoch is the least epoch that Append and AppendBatch stamp batches
-	// with; the latest in the log, if that is higher, or SetLeaderEpoch take its
-	// place. A lone log may leave it 0.
-	LeaderEpoch int32
-	// Replicated is for a log that is one of several replicas: the high watermark
-	// is moved by SetHighWatermark and bounds what is read, removed and truncated.
-	// Otherwise it follows the log end.
-	Replicated bool
-	// ProducerIDExpiration is producer.id.expiration.ms: how long a producer is
-	// remembered that does not write, by the timestamps of its records. One that writes
-	// records of long ago, or without timestamps, may be forgotten at once. 0 means a day.
-	ProducerIDExpiration time.Duration
-	// TransactionMaxTimeout is transaction.max.timeout.ms: a transaction that has
-	// been silent for five minutes longer is told to Events.LateTransaction. 0
-	// means 15 minutes.
-	TransactionMaxTimeout time.Duration
 
-	// RetentionBytes is retention.bytes: ApplyRetention removes the oldest
-	// segments while the rest is still at least so large. 0 means unlimited,
-	// as Kafka's -1; -1 is the same.
-	RetentionBytes int64
-	// RetentionTime is retention.ms. Segments whose newest record is older are deleted: by
-	// a Dir on its own, by a lone Log when you call ApplyRetention. Default: 7 days.
-	// Forever, or any negative value, keeps all records.
-	RetentionTime time.Duration
-	// RetentionCapsTime has ApplyRetention take a segment with a timestamp in the future
-	// to be as old as its file, by RetentionTime. Otherwise, and with Kafka, it stays
-	// until that time has passed, and with it all that is newer.
+	// RetentionCapsTime makes retention use the file's time for a segment with a timestamp
+	// in the future. By default that segment and all newer ones stay, as in Kafka.
 	RetentionCapsTime bool
-
-	// FileDeleteDelay is file.delete.delay.ms: how long the files of removed
-	// segments stay in a Dir, marked ".deleted", for readers in other processes. A
-	// log that was opened alone does not keep them. 0 means a minute, a negative value
-	// not at all.
+	// FileDeleteDelay is file.delete.delay.ms: how long a Dir keeps the files of deleted
+	// segments for readers in other processes. A lone Log does not keep them. Default: a
+	// minute. Negative: no delay.
 	FileDeleteDelay time.Duration
-
-	// MinCleanableDirtyRatio is min.cleanable.dirty.ratio: a compacted log is due for
-	// cleaning when its dirty part has a larger share of what can be cleaned. 0 means
-	// 0.5; a negative value means Kafka's 0, any at all.
+	// MinCleanableDirtyRatio is min.cleanable.dirty.ratio. Compaction is due when the
+	// uncompacted part of a log exceeds this share. Default: 0.5. Negative: any share.
 	MinCleanableDirtyRatio float64
-	// MinCompactionLag is min.compaction.lag.ms: how long a record stays in a
-	// compacted log at least, by the largest timestamp of its segment. 0 means none. It
-	// may not exceed MaxCompactionLag.
+	// MinCompactionLag is min.compaction.lag.ms. Compaction skips segments with a younger
+	// record. Default: none. It must not exceed MaxCompactionLag.
 	MinCompactionLag time.Duration
-	// MaxCompactionLag is max.compaction.lag.ms: when its oldest dirty record is older
-	// a compacted log is due whatever the ratio. Its segments are sealed at that age, if
-	// SegmentAge is higher. 0 means no limit.
+	// MaxCompactionLag is max.compaction.lag.ms. Compaction is due when an uncompacted
+	// record is older, whatever the ratio. The next append, or the cleaner of a Dir, seals
+	// an active segment of that age. Default: no limit.
 	MaxCompactionLag time.Duration
-	// DeleteRetention is delete.retention.ms: how long a tombstone, and the marker of a
-	// transaction of which nothing else is left, stays after compaction has come upon
-	// it. 0 means a day; a negative value means Kafka's 0, until the next time.
+	// DeleteRetention is delete.retention.ms: how long a tombstone, or the marker of an
+	// emptied transaction, stays after compaction first sees it. Default: a day. Negative:
+	// until the next compaction.
 	DeleteRetention time.Duration
 
-	// Sync says when appended batches are made durable. The zero value is
-	// SyncAlways. Kafka relies on replication and would by default never sync.
-	Sync SyncPolicy
-	// FlushMessages is flush.messages, for appends that do not wait for
-	// durability: one that leaves so many records unsynced waits for a sync.
-	// A power loss then takes fewer records than that. 0 means no such limit,
-	// as Kafka's default of 9223372036854775807.
-	FlushMessages int64
-	// FlushBytes is the same in bytes; Kafka has no such setting.
-	FlushBytes int64
-	// FlushInterval is flush.ms: what was appended is synced in the
-	// background at least so often. 0 means not at all.
-	FlushInterval time.Duration
-	// MaxOpenSegments is how many segments keep their files open: one
-	// descriptor and two mappings each, and a mapping more where AheadBytes is at work; two
-	// descriptors more for one that was begun since the log was opened. In a Dir that of
-	// DirOptions counts. Beyond it those that are not used are closed, and opened again when
-	// they are. A writer that fills segments faster than they reach the disk waits for that
-	// then, if an eighth of the limit has not. 0 means 1024.
-	MaxOpenSegments int
-	// LookupBytes is how much memory may be used to remember where records are, two to
-	// six bytes for each that lies near one that Get or OffsetForTime was asked for, and at
-	// most 64 GiB. When it is full what was not looked at lately is forgotten. The files of
-	// segments in which records are looked up, and of those that are scanned, are mapped. A
-	// negative value means none of both: all reading is done by calls. In a Dir that of
-	// DirOptions counts. 0 means 48 MiB, which is enough for nine million records, more than
-	// a segment of the default size has where they take 150 bytes. It is taken as records are
-	// looked up, and Go's garbage collector may let as much again go by.
-	LookupBytes int64
-	// AheadBytes is how much room, at most, is made at once ahead of the end of a log:
-	// the active segment's file is extended by zeros, with their blocks, and appends
-	// store into it through a mapping, which costs a fraction of a system call each. A
-	// log that is seldom written to has none, and it is cut off when the segment is
-	// sealed and when its file is closed; after a crash the file may end in so many
-	// zeros, which the next Open cuts. Where memory is not as safe as a call (see
-	// docs/architecture.md) there is no such room either. 0 means 4 MiB, but at most an
-	// eighth of SegmentBytes. Less than 4096, and a negative value, mean never.
-	AheadBytes int64
-	// StartOffset is the offset of the first record of a log that has none
-	// yet. It has no effect on an existing log.
+	// ProducerIDExpiration is producer.id.expiration.ms: how long the log remembers an idle
+	// producer. It goes by the records' timestamps, so a producer of old records may be
+	// forgotten at once. Default: a day.
+	ProducerIDExpiration time.Duration
+	// TransactionMaxTimeout is transaction.max.timeout.ms. Events.LateTransaction reports a
+	// transaction that is silent for five minutes longer. Default: 15 minutes.
+	TransactionMaxTimeout time.Duration
+	// Replicated makes the log one of several replicas. You move its high watermark with
+	// SetHighWatermark, and that limits reading, deleting and truncating. By default the
+	// high watermark is the log end.
+	Replicated bool
+	// LeaderEpoch is the lowest epoch that appends put on batches. A higher one in the log,
+	// or from SetLeaderEpoch, replaces it. Only replicas need it.
+	LeaderEpoch int32
+	// StartOffset is the offset of the first record of a new log.
 	StartOffset int64
-	// RefuseCut has Open refuse, with a *CorruptionError, a log that a crash has left
-	// with good batches behind damage, and change nothing. Without it the log ends at
-	// the damage, if nobody was promised what lies behind, and Recovery.SetAside says
-	// where that is kept. Open then reads twice what was not known to be on disk.
+	// RefuseCut makes Open fail with a *CorruptionError, and change nothing, if recovery
+	// would cut off good batches that follow damage. By default Open cuts unsynced ones and
+	// keeps them aside: see Recovery.SetAside.
 	RefuseCut bool
-	// ReadOnly opens an existing directory without taking its lock or
-	// changing a byte, beside a live writer if need be. The end is found once,
-	// at Open, and again at each Refresh.
-	ReadOnly bool
 
-	// Events are told what happens to the log.
-	Events Events
-	// Logger gets the same as text. nil means that nothing is logged.
-	Logger *slog.Logger
+	// MaxOpenSegments limits how many segments keep their files open. Each takes one to
+	// three descriptors, and two or three mappings. The others are opened on demand. A
+	// writer waits if it fills segments much faster than they are synced. Default: 1024. A
+	// Dir uses its own limit.
+	MaxOpenSegments int
+	// LookupBytes limits the memory that speeds up Get and OffsetForTime. It is taken on
+	// demand. Default: 48 MiB, enough for nine million records; the most is 64 GiB. Negative
+	// turns this and mapped reading off. A Dir uses its own limit.
+	LookupBytes int64
+	// AheadBytes lets seglog extend the active file by up to this many zeros, so that
+	// appends need no system call. A roll, Close, or Open after a crash removes them. Only
+	// some file systems on Linux allow it. Default: 4 MiB, and at most an eighth of
+	// SegmentBytes. Negative, or below 4096, turns it off.
+	AheadBytes int64
 
-	// FS is where the files live. nil means the file system of the operating
-	// system. It is a seam for tests: package logtest has a file system that
-	// loses power and one that fails.
+	// FS is the file system. Default: that of the operating system. Package logtest has one
+	// that fails and loses power.
 	FS FS
 
 	retentionUnset bool // RetentionTime was 0; see DirEvents.DefaultRetention
@@ -196,7 +167,7 @@ type Options struct {
 
 // FS is a file system; see Options.FS. To write one, embed the result of OSFS and
 // replace some methods: OpenFile, Stat, ReadDir, MkdirAll, Rename, Remove, SyncDir, Lock,
-// SetModTime and FreeSpace.
+// SetModTime and FreeSpace. Your error for a full disk should wrap [ErrNoSpace].
 type FS = vfs.FS
 
 // File is an open file of an FS. Its methods are ReadAt, WriteAt, Close, Name, Stat,
@@ -246,8 +217,8 @@ const (
 	// or one of FlushMessages, FlushBytes and FlushInterval makes it so. A
 	// crash of the process loses nothing, since the batch was handed to the
 	// operating system; a power loss may take every batch since the last sync,
-	// from one of them to the end, but never one before. So it is with what an open
-	// finds behind the recovery point.
+	// from one of them to the end, but never one before. The same holds for unsynced
+	// records that Open finds after a crash.
 	SyncNever
 )
 

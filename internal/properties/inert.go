@@ -10,7 +10,7 @@ func InertOfTopics[S any]() Table[S] {
 	return Table[S]{
 		"message.format.version":                  inert(Property[S]{Apply: anything[S]}, "batches are stored in the format of version 2, as since Kafka 3.0"),
 		"message.downconversion.enable":           inert(Boolean[S](nil), "no old consumers are served"),
-		"preallocate":                             inert(Boolean[S](nil), "Options.AheadBytes makes room for a log that is being written to, in steps"),
+		"preallocate":                             inert(Boolean[S](nil), "Options.AheadBytes reserves space instead"),
 		"errors.deadletterqueue.group.enable":     inert(Boolean[S](nil), "share groups are not served"),
 		"unclean.leader.election.enable":          inert(Boolean[S](nil), inertReplication),
 		"min.insync.replicas":                     inert(Whole[S](1, math.MaxInt32, nil), inertReplication),
@@ -30,14 +30,14 @@ func InertOfTopics[S any]() Table[S] {
 func InertOfBrokers[S any]() Table[S] {
 	m := Table[S]{}
 	const (
-		elsewhere = "OpenDir is given the directory, and the caller decides what is created in it"
+		elsewhere = "you give OpenDir the directory, and create the partitions"
 		oneLog    = "one log is compacted at a time, as with Kafka's default"
 		asNeeded  = "buffers are as large as the batches that are compacted"
 	)
 	for key, why := range map[string]string{
 		"log.dir": elsewhere, "log.dirs": elsewhere, "num.partitions": elsewhere, "auto.create.topics.enable": elsewhere,
 		"create.topic.policy.class.name": elsewhere, "alter.config.policy.class.name": elsewhere, "cordoned.log.dirs": elsewhere,
-		"log.dir.failure.timeout.ms": "a Dir is one directory: what fails in it is an error of the call",
+		"log.dir.failure.timeout.ms": "a Dir is one directory, and its calls return their errors",
 		"log.cleaner.threads":        oneLog, "log.cleaner.io.buffer.size": asNeeded,
 	} {
 		m[key] = Property[S]{Inert: why, Apply: anything[S]}
@@ -47,7 +47,7 @@ func InertOfBrokers[S any]() Table[S] {
 
 const (
 	inertReplication = "nothing is replicated here"
-	inertRemote      = "there is no remote storage: all that is kept is local, and retention.ms and retention.bytes rule it"
+	inertRemote      = "there is no remote storage"
 )
 
 func inert[S any](p Property[S], why string) Property[S] {

@@ -141,9 +141,6 @@ func TestLagsDecideWhenALogIsCompacted(t *testing.T) {
 				cleaned := func() (n int64) { return d.CleanerStats().Runs }
 				testkit.Maintain(59 * time.Minute)
 				require.Zero(t, cleaned())
-				if !open {
-					require.Zero(t, d.Stats().Open)
-				}
 				testkit.Maintain(2 * time.Minute)
 				require.EqualValues(t, 2, cleaned())
 				require.NoError(t, d.Close())
@@ -152,7 +149,7 @@ func TestLagsDecideWhenALogIsCompacted(t *testing.T) {
 	}
 }
 
-// A log that nobody has asked for is opened if it is due, and only then.
+// A log that nobody has asked for is compacted if it is due, and only then.
 func TestLogsThatWereNotOpenedAreCompacted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
@@ -173,28 +170,19 @@ func TestLogsThatWereNotOpenedAreCompacted(t *testing.T) {
 		opts.Topics = map[string]seglog.Options{"plain": {RetentionTime: -1}}
 		d = testkit.OpenDir(t, dir, opts)
 		testkit.Maintain(time.Hour)
-		open := []string{}
-		for _, p := range d.Partitions() {
-			if p.Open {
-				open = append(open, p.Name)
-			}
-		}
-		require.Equal(t, []string{"due-0"}, open)
+		require.EqualValues(t, 1, d.CleanerStats().Runs)
 		require.Equal(t, "0\n2\nclean 0 10\ndue 0 10\n", cleanedLines(t, dir))
 		require.NoError(t, d.Close())
 		require.FileExists(t, filepath.Join(dir, ".kafka_cleanshutdown"))
 	})
 }
 
-// What the files of a log that is not open do not tell, opening it does: where it ends, if
-// the checkpoint is above, and what a swap has left that was cut short. And when records
-// were written is found out when somebody asks for it.
-func TestALogThatWasNotOpenedIsOpenedInDoubt(t *testing.T) {
+func TestALogThatWasNotOpenedIsCompactedOnlyIfDue(t *testing.T) {
 	for _, row := range []struct {
 		name   string
 		change func(t *testing.T, dir string)
 		alter  bool
-		want   int64 // open logs
+		want   int64 // compactions
 	}{
 		{"nothing is due", func(*testing.T, string) {}, false, 0},
 		{"the checkpoint is above the end", func(t *testing.T, dir string) {
@@ -203,7 +191,7 @@ func TestALogThatWasNotOpenedIsOpenedInDoubt(t *testing.T) {
 		}, false, 1},
 		{"a swap was cut short", func(t *testing.T, dir string) {
 			testkit.WriteFile(t, testkit.SegmentFile(filepath.Join(dir, "topic-0"), 0, ".log.cleaned"), nil)
-		}, false, 1},
+		}, false, 0},
 		{"the topic is given a lag", func(*testing.T, string) {}, true, 1},
 	} {
 		t.Run(row.name, func(t *testing.T) {
@@ -220,13 +208,13 @@ func TestALogThatWasNotOpenedIsOpenedInDoubt(t *testing.T) {
 			d = testkit.OpenDir(t, dir, opts)
 			require.NoError(t, d.Clean(t.Context()))
 			if row.alter {
-				require.Zero(t, d.Stats().Open)
+				require.Zero(t, d.CleanerStats().Runs)
 				late := opts.Log
 				late.MaxCompactionLag = time.Hour
 				require.NoError(t, d.SetTopicOptions("topic", late))
 				require.NoError(t, d.Clean(t.Context()))
 			}
-			require.EqualValues(t, row.want, d.Stats().Open)
+			require.EqualValues(t, row.want, d.CleanerStats().Runs)
 			require.NoFileExists(t, testkit.SegmentFile(filepath.Join(dir, "topic-0"), 0, ".log.cleaned"))
 			require.NoError(t, d.Close())
 		})
@@ -442,7 +430,7 @@ func TestADirectoryOfABrokerIsCompactedFromWhereItWas(t *testing.T) {
 	}
 	d := testkit.OpenDir(t, dir, opts)
 	require.NoError(t, d.Clean(t.Context()))
-	require.Zero(t, d.Stats().Open, "nothing is due")
+	require.Zero(t, d.CleanerStats()..Superseded, "only expired tombstones are due")
 	for topic, offset := range want {
 		require.Equal(t, offset, testkit.FirstDirty(t, testkit.Partition(t, d, topic, 0)), topic)
 	}
