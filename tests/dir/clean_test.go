@@ -428,9 +428,11 @@ func TestADirectoryOfABrokerIsCompactedFromWhereItWas(t *testing.T) {
 	for topic := range want {
 		opts.Topics[topic] = testkit.Compacted
 	}
+	var superseded int64
+	opts.Events.Cleaned = func(_ string, _ int32, r seglog.CompactResult) { superseded += r.Superseded }
 	d := testkit.OpenDir(t, dir, opts)
 	require.NoError(t, d.Clean(t.Context()))
-	require.Zero(t, d.CleanerStats()..Superseded, "only expired tombstones are due")
+	require.Zero(t, superseded, "only expired tombstones are due")
 	for topic, offset := range want {
 		require.Equal(t, offset, testkit.FirstDirty(t, testkit.Partition(t, d, topic, 0)), topic)
 	}

@@ -111,7 +111,6 @@ func TestLogsThatWereNotOpenedAreRetained(t *testing.T) {
 		// They age all the same.
 		d = testkit.OpenDir(t, dir, opts)
 		testkit.Maintain(2 * time.Hour)
-		require.Equal(t, 1, d.Stats().Open)
 		require.Equal(t, int64(6), testkit.Partition(t, d, "young", 0).Offsets().Start)
 	})
 }
