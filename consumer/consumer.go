@@ -166,10 +166,15 @@ func checkTopics(topics []string) error {
 // Assign gives the consumer these partitions, and no others, without the help of a group;
 // nothing keeps another from reading them, too. Those it had before go on where they
 // are, and those that go are committed first, unless Options.ManualCommit is set; a failure
-// of that is told to Events.CommitFailed. The error is ErrMode, ErrClosed or that of ctx,
-// and then nothing has changed. The commits of the group do not expire while the consumer
-// has partitions.
+// of that is told to Events.CommitFailed. The error is ErrMode, ErrClosed, that of ctx or
+// offsetslog.ErrInvalidTopic, and then nothing has changed. The commits of the group do not
+// expire while the consumer has partitions.
 func (c *Consumer) Assign(ctx context.Context, partitions ...offsetslog.TopicPartition) error {
+	for _, tp := range partitions {
+		if len(tp.Topic) > 249 {
+			return checkTopics([]string{tp.Topic})
+		}
+	}
 	going := map[*partition]bool{}
 	c.mu.Lock()
 	switch {

@@ -35,7 +35,7 @@ type OptionError struct {
 }
 
 func (e *OptionError) Error() string {
-	return fmt.Sprintf("option %s is %s, want %s", e.Field, e.Value, e.Want)
+	return fmt.Sprintf("option %.300s is %.500s, want %s", e.Field, e.Value, e.Want)
 }
 
 // Unwrap returns ErrOption.

@@ -128,7 +128,14 @@ func (e Error) name() string {
 
 // Error is Kafka's name in small letters.
 func (e Error) Error() string {
-	return strings.ToLower(strings.ReplaceAll(e.name(), "_", " "))
+	return strings.ToLower(strings.ReplaceAll(e.name(), "_", " ")) + limits[e]
+}
+
+// limits name the limit behind an error.
+var limits = map[Error]string{
+	ErrMetadataTooLarge: " (Options.MaxMetadata)",
+	ErrInvalidTopic:     " (a name has 1 to 249 characters)",
+	ErrInvalidGroupID:   " (a name has 1 to 32767 bytes)",
 }
 
 // Retriable reports whether the same request may succeed later.

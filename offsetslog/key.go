@@ -100,7 +100,8 @@ type TopicPartition struct {
 }
 
 func (tp TopicPartition) String() string {
-	return tp.Topic + "-" + strconv.Itoa(int(tp.Partition))
+	const most = 300 // more than any valid name; messages do not repeat megabytes
+	return tp.Topic[:min(len(tp.Topic), most)] + "-" + strconv.Itoa(int(tp.Partition))
 }
 
 // ParseKey decodes a key. Of a type that is not Known it decodes nothing but the

@@ -57,7 +57,7 @@ func (t *abortedTxns) begin(fsys vfs.FS, path string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, file.Close()) }()
-	t.sound = file.Length%txnindex.EntrySize == 0
+	t.sound = !file.TooLong && file.Length%txnindex.EntrySize == 0
 	for i := range file.Count {
 		b, err := file.At(i)
 		if err != nil {

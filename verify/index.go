@@ -221,6 +221,9 @@ func (e *entries) fileName() string {
 
 // form checks what can be said of the file without reading entries.
 func (e *entries) form() error {
+	if e.TooLong {
+		return e.whole(Damage, "too_long", "%d bytes are more than its log can fill; reindex rebuilds it", e.Length)
+	}
 	if rest := e.Length % int64(e.Size); e.File != nil && rest != 0 {
 		err := e.whole(Damage, "odd_length", "length %d is not a multiple of %d", e.Length, e.Size)
 		if err != nil {

@@ -36,7 +36,8 @@ func (w *Writer) AddLog(ctx context.Context, c Cut) error {
 	}
 	w.next.Logs = append(w.next.Logs, c.Log)
 	return w.addFiles(ctx, c.Path, func(f layout.File) bool {
-		return f.Kind == layout.Snapshot && f.Base <= c.End || f.Kind == layout.LeaderEpochCheckpoint || f.Kind == layout.PartitionMetadata
+		return f.Kind == layout.Snapshot && f.Base <= c.End || f.Kind == layout.LeaderEpochCheckpoint ||
+			f.Kind == layout.PartitionMetadata || f.Name == checkpoint.GapsName
 	})
 }
 

@@ -6,8 +6,12 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"os"
+	"path/filepath"
+	"slices"
 
+	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
@@ -28,6 +32,8 @@ type Reader struct {
 	Length  int64 // of the file
 	Count   int64 // of entries, without padding
 	Padding int64 // of zero entries at the end
+	// TooLong is true if the file has more than its log could fill. Count leaves the rest out.
+	TooLong bool
 
 	buf   []byte
 	first int64 // number of the entry at buf[0]
@@ -51,15 +57,33 @@ func (e *Reader) Open(fsys vfs.FS, path, name string, size int, padded bool) err
 		return errors.Join(err, f.Close())
 	}
 	*e = Reader{File: f, Name: name, Size: size, Length: info.Size(), Count: info.Size() / int64(size)}
+	slots := e.Count
+	if most := mostBytes(fsys, path, padded) / int64(size); slots > most {
+		last, err := e.At(slots - 1)
+		e.Count, e.TooLong = most, !padded || err == nil && slices.Max(last) != 0
+	}
 	if !padded || e.Count < 2 {
 		return nil
 	}
-	slots := e.Count
 	if e.Count, err = e.used(); err != nil {
 		return errors.Join(err, e.Close())
 	}
 	e.Padding = slots - e.Count
 	return nil
+}
+
+// mostBytes is how much of an index is worth reading: an entry is smaller than the batch that
+// it stands for. Files of usual sizes are read whole, so that reports can name their entries.
+func mostBytes(fsys vfs.FS, path string, padded bool) int64 {
+	f, ok := layout.ParseFile(filepath.Base(path))
+	log, err := fsys.Stat(filepath.Join(filepath.Dir(path), layout.SegmentFileName(layout.Log, f.Base, f.State)))
+	switch {
+	case !ok || err != nil:
+		return math.MaxInt64
+	case padded:
+		return max(log.Size(), 10<<20) // Kafka's segment.index.bytes
+	}
+	return max(log.Size(), 64<<10)
 }
 
 const EntryChunk = 24 << 10 // a multiple of every entry size but txnindex's

@@ -31,7 +31,7 @@ type NameError struct {
 	Rule Rule
 }
 
-func (e *NameError) Error() string { return fmt.Sprintf("name %q: %s", e.Name, string(e.Rule)) }
+func (e *NameError) Error() string { return fmt.Sprintf("name %.300q: %s", e.Name, string(e.Rule)) }
 
 // Unwrap returns ErrName.
 func (e *NameError) Unwrap() error { return ErrName }
