@@ -128,14 +128,13 @@ func (e Error) name() string {
 
 // Error is Kafka's name in small letters.
 func (e Error) Error() string {
-	return strings.ToLower(strings.ReplaceAll(e.name(), "_", " ")) + limits[e]
+	return strings.ToLower(strings.ReplaceAll(e.name(), "_", " "))
 }
 
 // limits name the limit behind an error.
 var limits = map[Error]string{
 	ErrMetadataTooLarge: " (Options.MaxMetadata)",
 	ErrInvalidTopic:     " (a name has 1 to 249 characters)",
-	ErrInvalidGroupID:   " (a name has 1 to 32767 bytes)",
 }
 
 // Retriable reports whether the same request may succeed later.
@@ -197,6 +196,9 @@ func (e *PartitionsError) Error() string {
 			b.WriteString("; ")
 		}
 		fmt.Fprintf(&b, "%s: %s", p.TopicPartition, p.Err)
+		if code, ok := p.Err.(Error); ok {
+			b.WriteString(limits[code])
+		}
 	}
 	return b.String()
 }

@@ -363,7 +363,7 @@ func (s *Store) Stats() Stats {
 // the group, loaded.
 func (s *Store) group(ctx context.Context, op Operation, group string) (*partition, error) {
 	if len(group) > maxString {
-		return nil, ErrInvalidGroupID
+		return nil, fmt.Errorf("%w: %d bytes, the limit is %d", ErrInvalidGroupID, len(group), maxString)
 	}
 	if s.dir == nil && op != Describe {
 		return nil, errReadOnly

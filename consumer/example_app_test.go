@@ -1,0 +1,72 @@
+package consumer_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/consumer"
+	"github.com/seglog/seglog/offsetslog"
+)
+
+func try[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+// mailroom makes a Dir with one job, in a new directory home.
+func mailroom() (home string, dir *seglog.Dir, groups *offsetslog.Store, remove func()) {
+	home = try(os.MkdirTemp("", "example"))
+	dir = try(seglog.OpenDir(filepath.Join(home, "data"), offsetslog.Configure(seglog.AppDirOptions())))
+	groups = try(offsetslog.Open(dir, offsetslog.AppOptions()))
+	try(try(dir.EnsurePartition("jobs", 0)).Append([]seglog.Record{{Value: []byte("hello")}}, nil))
+	return home, dir, groups, func() { try(0, errors.Join(groups.Close(), dir.Close(), os.RemoveAll(home))) }
+}
+
+func ExampleQueue() {
+	_, dir, groups, remove := mailroom()
+	defer remove()
+	ctx, stop := context.WithCancel(context.Background())
+	defer stop()
+	send := func(_ context.Context, mail []byte) error {
+		defer stop()
+		_, err := fmt.Printf("sent %s\n", mail)
+		return err
+	}
+
+	queue := consumer.Queue{
+		Topic: "jobs", Group: "mailer", Workers: 4,
+		Delays: []time.Duration{time.Second, time.Minute, time.Hour}, // three retries
+	}
+	err := queue.Run(ctx, dir, groups, func(ctx context.Context, job consumer.Job) error {
+		return send(ctx, job.Value)
+	})
+	fmt.Println(err)
+	// Output:
+	// sent hello
+	// <nil>
+}
+
+// A second process reads the writer's files, and commits to a directory of its own.
+func Example_anotherProcess() {
+	home, _, _, remove := mailroom()
+	defer remove()
+	writersPath, ownPath := filepath.Join(home, "data"), filepath.Join(home, "reports")
+
+	// try panics on an error.
+	source := try(seglog.OpenDir(writersPath, seglog.DirOptions{ReadOnly: true}))
+	own := try(seglog.OpenDir(ownPath, offsetslog.Configure(seglog.AppDirOptions())))
+	groups := try(offsetslog.Open(own, offsetslog.AppOptions()))
+	c := try(consumer.New(source, consumer.AppOptions("reports", groups)))
+
+	try(0, c.Subscribe("jobs"))
+	fmt.Printf("%s\n", try(c.Poll(context.Background()))[0].Records[0].Value)
+	try(0, errors.Join(c.Close(), groups.Close(), own.Close(), source.Close()))
+	// Output: hello
+}
