@@ -31,9 +31,9 @@ func unknownTopicProperty(key string) error {
 
 func (e *UnknownPropertyError) Error() string {
 	if len(e.Near) == 0 {
-		return fmt.Sprintf("%v %q", ErrUnknownProperty, e.Key)
+		return fmt.Sprintf("%v %.300q", ErrUnknownProperty, e.Key)
 	}
-	return fmt.Sprintf("%v %q, did you mean %s?", ErrUnknownProperty, e.Key, strings.Join(e.Near, " or "))
+	return fmt.Sprintf("%v %.300q, did you mean %s?", ErrUnknownProperty, e.Key, strings.Join(e.Near, " or "))
 }
 
 // Unwrap returns ErrUnknownProperty and ErrOption.

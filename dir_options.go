@@ -149,7 +149,7 @@ const (
 )
 
 func (o DirOptions) resolve() (DirOptions, error) {
-	setDefault(&o.MaxOpenSegments, defaultMaxOpenSegments)
+	setDefault(&o.MaxOpenSegments, defaultMaxOpenSegments())
 	setDefault(&o.LookupBytes, defaultLookupBytes)
 	setDefault(&o.RecoveryThreads, defaultRecoveryThreads)
 	setDefault(&o.RetentionCheckInterval, defaultRetentionCheckInterval)

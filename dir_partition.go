@@ -87,7 +87,7 @@ func (d *Dir) Partition(topic string, n int32) (*Log, error) {
 			return l, nil
 		}
 	}
-	return nil, fmt.Errorf("partition %s-%d: %w", topic, n, err)
+	return nil, fmt.Errorf("partition %.300s-%d: %w", topic, n, err)
 }
 
 func (d *Dir) partition(tp topicPartition) (*partition, error) {
@@ -181,7 +181,7 @@ type CreateOptions struct {
 func (d *Dir) CreatePartition(topic string, n int32, opts *CreateOptions) (*Log, error) {
 	l, err := d.create(topicPartition{topic, n}, opts)
 	if err != nil {
-		return nil, fmt.Errorf("create partition %s-%d: %w", topic, n, err)
+		return nil, fmt.Errorf("create partition %.300s-%d: %w", topic, n, err)
 	}
 	return l, nil
 }
@@ -281,7 +281,7 @@ func (d *Dir) DeletePartition(topic string, n int32) error {
 		err = p.delete()
 	}
 	if err != nil {
-		return fmt.Errorf("delete partition %s-%d: %w", topic, n, err)
+		return fmt.Errorf("delete partition %.300s-%d: %w", topic, n, err)
 	}
 	return nil
 }

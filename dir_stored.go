@@ -117,7 +117,7 @@ func (d *Dir) checkSettings(topic string, settings map[string]string) (o Options
 // A topic in DirOptions.Topics ignores stored settings and takes no new ones.
 func (d *Dir) StoreTopicSettings(topic string, settings map[string]string) error {
 	if err := d.storeSettings(topic, settings); err != nil {
-		return fmt.Errorf("store settings of topic %s: %w", topic, err)
+		return fmt.Errorf("store settings of topic %.300s: %w", topic, err)
 	}
 	return nil
 }

@@ -85,7 +85,7 @@ func (d *Dir) AlterTopic(topic string, set map[string]string, unset ...string) e
 		err = d.alter(topic, set, unset)
 	}
 	if err != nil {
-		return fmt.Errorf("alter topic %s: %w", topic, err)
+		return fmt.Errorf("alter topic %.300s: %w", topic, err)
 	}
 	return nil
 }
@@ -158,7 +158,7 @@ func (d *Dir) SetTopicOptions(topic string, o Options) error {
 		err = d.set(topic, o)
 	}
 	if err != nil {
-		return fmt.Errorf("set options of topic %s: %w", topic, err)
+		return fmt.Errorf("set options of topic %.300s: %w", topic, err)
 	}
 	return nil
 }

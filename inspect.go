@@ -71,6 +71,7 @@ type VerifyReport = verify.VerifyReport
 //	segment_overlap      two segments have the same offsets
 //	segment_gap          offsets are missing between two segments (Warning if compaction or a broker may have left them out)
 //	*_odd_length         the length is no whole number of entries
+//	*_too_long           the file is longer than its log can fill
 //	*_order *_entry      entries do not rise; an entry makes no sense by itself
 //	*_offset             an entry is about offsets that the segment does not hold
 //	index_position       an entry leads to where no good batch starts

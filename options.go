@@ -236,7 +236,6 @@ const (
 	defaultSegmentBytes       = 1 << 30
 	defaultSegmentAge         = 7 * 24 * time.Hour
 	defaultMaxMessageBytes    = 1<<20 + 12
-	defaultMaxOpenSegments    = 1024
 	defaultLookupBytes        = 48 << 20
 	maxLookupBytes            = 64 << 30 // up to a sixteenth is for a table of them
 	defaultAheadBytes         = 4 << 20
@@ -266,7 +265,7 @@ func (o Options) withDefaults() Options {
 	setDefault(&o.SegmentIndexBytes, logfiles.DefaultIndexBytes)
 	setDefault(&o.IndexIntervalBytes, logfiles.DefaultIndexIntervalBytes)
 	setDefault(&o.MaxMessageBytes, defaultMaxMessageBytes)
-	setDefault(&o.MaxOpenSegments, defaultMaxOpenSegments)
+	setDefault(&o.MaxOpenSegments, defaultMaxOpenSegments())
 	setDefault(&o.LookupBytes, defaultLookupBytes)
 	o.retentionUnset = o.RetentionTime == 0 || o.retentionUnset && o.RetentionTime == defaultRetentionTime
 	setDefault(&o.RetentionTime, defaultRetentionTime)
@@ -338,6 +337,10 @@ func (o *Options) aheadBytes() int64 {
 	}
 	return ahead
 }
+
+// defaultMaxOpenSegments leaves half of the process's descriptors to the program: a segment
+// takes up to four.
+func defaultMaxOpenSegments() int { return min(1024, max(2, vfs.FileLimit()/8)) }
 
 func ratioFits(ratio float64) error {
 	if ratio <= 1 { // and a number

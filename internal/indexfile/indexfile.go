@@ -10,8 +10,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
-	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
@@ -75,10 +75,11 @@ func (e *Reader) Open(fsys vfs.FS, path, name string, size int, padded bool) err
 // mostBytes is how much of an index is worth reading: an entry is smaller than the batch that
 // it stands for. Files of usual sizes are read whole, so that reports can name their entries.
 func mostBytes(fsys vfs.FS, path string, padded bool) int64 {
-	f, ok := layout.ParseFile(filepath.Base(path))
-	log, err := fsys.Stat(filepath.Join(filepath.Dir(path), layout.SegmentFileName(layout.Log, f.Base, f.State)))
+	name := strings.Split(filepath.Base(path), ".") // base offset, kind, and perhaps "swap"
+	name[min(1, len(name)-1)] = "log"
+	log, err := fsys.Stat(filepath.Join(filepath.Dir(path), strings.Join(name, ".")))
 	switch {
-	case !ok || err != nil:
+	case err != nil:
 		return math.MaxInt64
 	case padded:
 		return max(log.Size(), 10<<20) // Kafka's segment.index.bytes
