@@ -39,15 +39,12 @@ func (e *UnknownPropertyError) Error() string {
 // Unwrap returns ErrUnknownProperty and ErrOption.
 func (e *UnknownPropertyError) Unwrap() []error { return []error{ErrUnknownProperty, ErrOption} }
 
-// OptionsFromProperties returns base with the topic settings of Kafka in props, under
-// the names and with the values Kafka has for them (LogConfig.java). Every setting of
-// Kafka 4 is known: docs/configuration.md says of each what it does here, or why it does
-// nothing. A key that is not one is an *UnknownPropertyError; a value that Kafka would
-// refuse, or that asks for what is not there, an *OptionError with the key as its field.
-// All that is wrong is in the one error.
+// OptionsFromProperties returns base with the topic settings in props, which has Kafka's
+// names and values. docs/configuration.md lists them. flush.messages and flush.ms never
+// weaken base.Sync.
 //
-// Values that mean "never" or "no limit" in Kafka, -1 and 9223372036854775807, are
-// translated. Nothing weakens base.Sync: flush.messages and flush.ms only add to it.
+// An unknown key is an *UnknownPropertyError. A value that Kafka refuses or seglog cannot
+// follow is an *OptionError with the key as its field. The error joins all of them.
 func OptionsFromProperties(base Options, props map[string]string) (Options, error) {
 	s := topicSettings{Options: base, minLag: base.MinCompactionLag.Milliseconds(), maxLag: math.MaxInt64}
 	if base.MaxCompactionLag > 0 {

@@ -79,16 +79,13 @@ type Dir struct {
 	working    sync.WaitGroup // calls that Close waits for; see begin
 }
 
-// OpenDir opens a log directory, which is created if need be. It must not be open
-// elsewhere, in a Kafka broker or another Dir, nor may any log in it be: ErrLocked;
-// see DirOptions.ReadOnly for one that is.
-// A broker that is not running leaves a directory that can be opened in place, and
-// finds it in order again after Close.
+// OpenDir opens a log directory, and creates it if needed. It may be that of a stopped
+// Kafka broker, which can use it again after Close. ErrLocked means that a broker, another
+// Dir or a Log is writing there; DirOptions.ReadOnly opens it anyway.
 //
-// Partitions are listed, and not opened yet; so this takes no longer for large logs.
-// If the directory was not closed properly the logs are recovered in the background,
-// and when they are asked for. One that cannot be opened is set aside with its error
-// and costs no other.
+// OpenDir only lists the partitions, so the size of the logs does not matter. After a crash
+// it recovers them in the background, or on first use. A log that cannot be opened is set
+// aside, and the others work.
 func OpenDir(path string, opts DirOptions) (*Dir, error) {
 	d, err := openDir(path, opts)
 	if err != nil {

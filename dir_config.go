@@ -12,12 +12,10 @@ import (
 	"github.com/seglog/seglog/internal/properties"
 )
 
-// DirOptionsFromProperties returns base with the settings of Kafka's broker for its log
-// directories in props: those of maintenance and loading, and the defaults of topics
-// under the names that they have there ("log.retention.hours"; if there are several
-// names for one thing the one with the finer unit counts, as on a broker). It refuses
-// what OptionsFromProperties refuses; a broker's other settings, such as its listeners,
-// are unknown to it.
+// DirOptionsFromProperties returns base with a broker's settings for log directories, and
+// for the defaults of topics, such as "log.retention.hours". Of several names for one
+// setting, the finest unit counts. The errors are those of [OptionsFromProperties]. Other
+// settings of a broker, such as its listeners, are unknown keys.
 func DirOptionsFromProperties(base DirOptions, props map[string]string) (DirOptions, error) {
 	o := base
 	known := dirProperties()

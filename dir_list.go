@@ -147,9 +147,9 @@ type LoadProgress struct {
 	Err       error
 }
 
-// Load opens all partitions, RecoveryThreads at a time. One that cannot be opened is set
-// aside and does not end it; only ctx, or Close, does. progress, if not nil, is called
-// after each, never twice at a time.
+// Load opens all partitions, RecoveryThreads at a time. It sets aside those that fail, and
+// stops only for ctx or Close. It calls progress after each, one call at a time. progress
+// may be nil.
 func (d *Dir) Load(ctx context.Context, progress func(LoadProgress)) error {
 	all := d.all()
 	var mu sync.Mutex

@@ -68,12 +68,10 @@ func (d *Dir) report(what string, err error) error {
 	return err
 }
 
-// Maintain does one round of everything that a Dir does on its own: it compacts the logs
-// that are due, as Clean does, unless ManualCleaning is set, applies retention to every
-// log, flushes those whose flush.ms has passed, writes the checkpoints and removes the
-// files whose time has come, waiting for the budget. It is for those who set
-// ManualMaintenance; else it does the same ahead of time. What fails does not keep the
-// rest from being done; the errors are joined.
+// Maintain does one round of all background work, for use with ManualMaintenance. It
+// compacts unless ManualCleaning is set, applies retention, syncs logs whose FlushInterval
+// has passed, writes checkpoints and removes the files that are due. It opens every log. It
+// continues after an error, and returns all errors joined.
 func (d *Dir) Maintain(ctx context.Context) error {
 	if d.opts.ReadOnly {
 		return fmt.Errorf("maintain: %w", ErrReadOnly)

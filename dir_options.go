@@ -99,10 +99,9 @@ type DirOptions struct {
 	FS vfs.FS
 }
 
-// DirEvents are functions a Dir calls when something happens that its operator may
-// want to know. Any may be nil. They may be called from several goroutines at a time,
-// and while the Dir is in the middle of something: they must neither close nor maintain
-// it, nor ask for the partition they are told of or delete it.
+// DirEvents are callbacks for what an operator may want to know. Any may be nil. They may
+// run concurrently, and the Dir waits for them. So they must not close or maintain the Dir,
+// and must not ask for or delete the partition that they report.
 type DirEvents struct {
 	// SetAside is called when a partition cannot be opened.
 	SetAside func(topic string, partition int32, cause error)

@@ -70,15 +70,12 @@ func (d *Dir) newPartition(tp topicPartition) *partition {
 	}
 }
 
-// Partition returns the log of a partition. The first call opens it, and recovers it
-// if need be; later ones return the same log. It stays usable when its files were
-// closed because it was idle. ErrNoPartition says that there is none.
+// Partition returns the log of a partition, or ErrNoPartition. The first call opens it, and
+// later calls return the same log. You can keep it until the Dir is closed.
 //
-// A partition whose log is damaged is set aside: its error is returned, by this call
-// and all others, until the Dir was opened again. Other errors are those of a try,
-// and the next call tries again, as maintenance does after five minutes. A log in the
-// failed state is returned as it is; once it was closed, which its user may do, the next
-// call opens and recovers it.
+// A damaged log is set aside: every call returns its error until you open the Dir again.
+// After any other error the next call tries again. To recover a log that returns ErrFailed,
+// close it and call Partition again.
 func (d *Dir) Partition(topic string, n int32) (*Log, error) {
 	p, err := d.partition(topicPartition{topic, n})
 	if err == nil {

@@ -68,15 +68,12 @@ func (d *Dir) TopicProperties(topic string) map[string]string {
 	return props
 }
 
-// AlterTopic changes settings of a topic while the Dir is open, under Kafka's names, as
-// "kafka-configs --alter" does: those in set to the values there, those in unset to
-// what DirOptions.Log has. All of it is done or, if the error is not nil, nothing: see
-// OptionsFromProperties for what is refused.
+// AlterTopic changes a topic's settings by Kafka's names, until Close. Use
+// StoreTopicSettings to keep them. The keys in unset go back to DirOptions.Log. After an
+// error nothing has changed; see [OptionsFromProperties].
 //
-// The logs of the topic, open or not, go by the change from the next append and the
-// next round of maintenance on, all of them at once. What was said to a segment when it
-// was begun, index.interval.bytes and segment.index.bytes, counts for the next one. It
-// is remembered until Close: for longer, use StoreTopicSettings.
+// All logs of the topic follow the change from the next append and the next round of
+// maintenance. index.interval.bytes and segment.index.bytes apply from the next segment.
 func (d *Dir) AlterTopic(topic string, set map[string]string, unset ...string) error {
 	d.topics.Lock()
 	defer d.topics.Unlock()
@@ -144,12 +141,10 @@ func (d *Dir) alter(topic string, set map[string]string, unset []string) error {
 	return nil
 }
 
-// SetTopicOptions replaces the settings of a topic while the Dir is open, complete ones
-// as in DirOptions.Topics; what AlterTopic was given before is forgotten. The rest is
-// as with AlterTopic. What a log is given once, when it is opened, cannot be changed:
-// LeaderEpoch, Replicated, ProducerIDExpiration, TransactionMaxTimeout, StartOffset,
-// MaxOpenSegments and LookupBytes must be what they are, which TopicOptions tells, and
-// Events and Logger stay what they are whatever o says.
+// SetTopicOptions is AlterTopic with complete Options. It replaces earlier changes. Start
+// from TopicOptions, because these fields cannot change: LeaderEpoch, Replicated,
+// ProducerIDExpiration, TransactionMaxTimeout, StartOffset, MaxOpenSegments and
+// LookupBytes. It ignores Events and Logger.
 func (d *Dir) SetTopicOptions(topic string, o Options) error {
 	d.topics.Lock()
 	defer d.topics.Unlock()

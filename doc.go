@@ -20,22 +20,18 @@
 //
 // Append returns when its batch is on disk, unless [Options.Sync] says
 // otherwise. A batch is stored whole or not at all, across errors and crashes.
-// After a failed sync the log refuses writes until it is opened again, since
-// what the kernel dropped cannot be written by trying once more; reading goes on.
+// After a failed sync the log can be read, but refuses writes until you open it again.
+// Do not move the directory of an open log: see [ErrMoved].
 //
-// A log stays where it was opened, whatever becomes of the working directory. Do not
-// move its directory while it is open. If it is, and its path leads to another log,
-// nothing is written there: rolling, removing and closing give ErrMoved. Readers that
-// have to open a file may find the other's, though.
+// # Retention
+//
+// By default a Dir deletes records after 7 days, as Kafka does. [AppDirOptions] keeps
+// them for ever. A Log that you open alone applies no retention by itself.
 //
 // # Concurrency
 //
-// All methods of a Log may be called from any goroutine. Appends are ordered by
-// one lock, under which nothing is encoded, checksummed or synced. Readers take
-// no lock of the log: they hold the segment they read for the length of one read,
-// so retention and truncation never pull a file from under them. Lock order:
-// maintain, removing, sync, append, then a segment's own. Those of a Dir are in its
-// comment.
+// All methods of Log and Dir may be called from any goroutine. Reading is safe during
+// retention, compaction and truncation.
 //
 // # Bytes
 //

@@ -9,26 +9,18 @@ import (
 	"github.com/seglog/seglog/verify"
 )
 
-// Verify checks the log in a directory, or one file of it: every checksum, that
-// every record decodes, that offsets rise in a batch, from batch to batch and
-// from segment to segment, every index entry against the log, and the small
-// files beside them. What is found is in the report and is no error; an error
-// says why something could not be checked, and the report is then about the
-// rest. ErrNotALog says that there is nothing to check.
+// Verify checks the log in a directory, or one file of it: checksums, records, the order of
+// offsets, every index entry, and the small files. Damage goes into the report. An error
+// means that something could not be checked; the report then covers the rest. ErrNotALog
+// means that there is nothing to check.
 //
-// Nothing is written and no lock is taken, so a writer may be at work. The end of
-// each file is fixed when it is opened. A batch that is incomplete at the end of
-// the last segment is being written if a writer has the lock (in_progress), and
-// was left by a crash otherwise (torn_tail); opening the log for writing cuts it.
+// Verify writes nothing and takes no lock, so a writer may be running. It checks each file
+// up to the size it had when Verify opened it. An incomplete last batch is in_progress if a
+// writer has the lock, and otherwise a torn_tail, which Open cuts.
 //
-// After damage the check goes on with the next batch whose checksum holds, so
-// one bad batch does not hide others. What lies between is counted in
-// Problem.Length. An index entry is right if it leads to the start of a batch
-// that begins at or below the entry's offset: both an index that names last
-// offsets and one that names first offsets are, and so is one entry for several
-// batches. Offsets that compaction removed are not missing.
-//
-// A single index file is checked against the log beside it, if there is one.
+// After damage Verify continues at the next good batch. Offsets that compaction removed are
+// not missing. An index entry is right if it leads to a batch that begins at or below its
+// offset. A single index file is compared with the log beside it, if there is one.
 func Verify(ctx context.Context, path string, opts VerifyOptions) (VerifyReport, error) {
 	report, err := verify.Verify(ctx, path, opts)
 	if err != nil {
@@ -110,43 +102,27 @@ const (
 	Damage Severity = verify.Damage
 )
 
-// Repair takes what Verify calls damage out of a log, in place, and makes the
-// files that follow from the log agree with it. Unless RepairOptions.Apply is
-// set it only says what it would do. Good batches stay as they are, at their
-// offsets; what is taken out leaves a gap. Recover, which copies what is good to
-// another directory and touches nothing, should be thought of first.
+// Repair takes damage out of a log, in place. Without RepairOptions.Apply it only reports
+// what it would do. Good batches keep their offsets, and removed ones leave a gap. Consider
+// [Recover] first, which changes nothing. ErrLocked means that the log is open for writing,
+// also in a dry run.
 //
-// Before a log is changed the bytes to go are kept beside it, in files that
-// neither seglog nor Kafka looks at. Each is named after the log, the position and
-// the first 16 digits of the hash of the bytes:
+// Repair first saves the bytes that it removes, under the segment's name, their position
+// and their hash:
 //
 //	00000000000000041022.log.786432.9f2c11d051a07be3.cut
 //
-// Then the segment is written anew without them and put in place in one step, as
-// compaction does it: a crash leaves the old or the new one, and repairing again
-// goes on from there. That takes as much room on the disk as the segment. The log
-// end does not go below what was durable: offsets that were given out are not
-// given out again. So a log that Open refuses because its end is missing is opened
-// afterwards, with a gap.
+// It then rewrites the segment, which needs as much free space as the segment has bytes.
+// After a crash you have the old segment or the new one: run Repair again. The log end
+// never falls below what was synced, so no offset is given out twice.
 //
-// A segment whose offsets span more than 31 bits is split, as Open splits it.
+// Repair also splits a segment whose offsets span more than 31 bits, rebuilds wrong indexes
+// and unreadable leader epochs, and renames damaged snapshots and state files.
 //
-// Indexes are made anew where they disagree with their log. So are transaction
-// indexes, from the markers in the log, but an old entry that agrees with them is
-// kept: compaction may have removed what it is about. Leader epochs that cannot be
-// read come from the batches. Damaged producer snapshots and a damaged seglog.state
-// are renamed: a broker goes on from the snapshot before, and a log of which the
-// state is not known is checked when it is opened.
-//
-// A log that the disk cannot read is left alone, since what cannot be read cannot
-// be kept; copy it with Recover. RepairReport.Left is what stays otherwise: batches that cannot be read for their codec or
-// size, which is our limit and no damage; gaps; and a
-// damaged partition.metadata, though a broker takes a log directory with such a file
-// offline (PartitionMetadataFile.read). Without the file it would take the log for one
-// that is no longer wanted and put the whole directory aside
-// (LogManager.isStrayKraftReplica): write the topic's id there, which the cluster knows.
-//
-// ErrLocked means that the log is open elsewhere, for a dry run too.
+// It refuses a log that the disk cannot read: copy that with Recover. RepairReport.Left
+// lists what else stays: gaps, batches with an unknown codec or over the size limit, and a
+// damaged partition.metadata. Write the topic's id into that file yourself. A broker takes
+// the directory offline if the file is damaged, and drops the log if it is missing.
 func Repair(ctx context.Context, dir string, opts RepairOptions) (RepairReport, error) {
 	return repair.Repair(ctx, dir, opts)
 }
@@ -170,23 +146,20 @@ type RepairReport = repair.RepairReport
 // LastOffset, Kind, Reason, SHA256, SavedAs.
 type DamagedRange = repair.DamagedRange
 
-// Recover copies what can be read of the log in dir to a new log in another
-// directory, which must be empty or not exist. In a log directory it must have the name of
-// a partition: a broker does not start where there is another. The source is never written to
-// and no lock of it is taken: it may be on a disk that is read-only, or beside a
-// writer, of which it sees the whole batches that were there at the beginning.
+// Recover copies the good batches of the log in dir to a new log. newDir must be empty or
+// missing. Inside a log directory it needs a partition's name, or no broker would start
+// there.
 //
-// Batches are copied byte for byte, with their offsets, to segments of the same
-// base offsets with fresh indexes. The log start offset, leader epochs, the topic id
-// and producer snapshots go with them as far as they are good; transaction
-// indexes are made as Repair makes them. What is not copied is what Verify calls
-// damage; batches that only we cannot read, because of their codec or size, are.
+// Recover neither writes to the source nor locks it. Beside a running writer it copies the
+// batches that were complete at the start. For a range of offsets it reads only their
+// segments.
 //
-// Of a part of a log, only the segments that it lies in are read.
+// Batches are copied byte for byte, also those with an unknown codec or over the size
+// limit. The log start, leader epochs, topic id and producer snapshots are copied where
+// they are good. Indexes are rebuilt.
 //
-// When it returns without an error the new log is durable, complete and closed,
-// and Verify finds no damage in it but such batches. Otherwise nothing of it is
-// left; after a crash there may be, and Open finds no records there.
+// On success the new log is on disk and closed. After an error it is removed. After a crash
+// files may be left, in which Open finds no records.
 func Recover(ctx context.Context, dir, newDir string, opts RecoverOptions) (RecoverReport, error) {
 	return repair.Recover(ctx, dir, newDir, opts)
 }
@@ -204,14 +177,12 @@ type RecoverOptions = repair.RecoverOptions
 // End, Kept, LeftOut, Stopped, Behind.
 type RecoverReport = repair.RecoverReport
 
-// Reindex makes the indexes of a log anew from what it holds: offset and time
-// indexes just as a broker makes them when it recovers a segment, and transaction
-// indexes, where they disagree with the log, as Repair does. Each is put in place in
-// one step, when it is complete and durable, so it may be interrupted. A log must
-// not be open for writing elsewhere, which is ErrLocked, for a dry run too.
+// Reindex rebuilds the offset and time indexes of a log as a broker's recovery does, and
+// the transaction indexes that disagree with it. Each file is replaced in one step, so you
+// may interrupt it. ErrLocked means that the log is open for writing, also in a dry run.
 //
-// There is no need to call it before opening a log, which rebuilds indexes that
-// are missing or contradict themselves. It is for those that contradict the log.
+// Open rebuilds indexes that are missing or malformed. You need Reindex only for indexes
+// that look sound and contradict the log.
 func Reindex(ctx context.Context, dir string, opts ReindexOptions) (ReindexReport, error) {
 	return repair.Reindex(ctx, dir, opts)
 }

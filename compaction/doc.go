@@ -16,16 +16,14 @@
 //     kept: its offsets, sequence numbers, epochs and codec. A batch that loses
 //     nothing is copied byte for byte.
 //
-// When a tombstone, a record without a value, may go, and a transaction's marker, is
-// said by a time in its batch, the delete horizon (KIP-534): the round that finds it
-// with nothing left to delete sets it, and a round after it removes the record.
+// Tombstones, which are records without a value, and transaction markers go in two steps
+// (KIP-534). One round writes a delete horizon into their batch. A round after that time
+// removes them.
 //
 // The rules are those of Kafka's LogCleaner.scala, LogCleanerManager.scala and
 // MemoryRecords.filterTo. The decisions are pure functions (choose.go, group.go,
 // retain.go, transactions.go); rewrite.go and round.go carry them out. New segments
-// are written under .cleaned names, which recovery throws away. To put them in the
-// place of the old ones is for the owner of the log, as is all else that is about a
-// log: this package knows segments only.
+// are written under .cleaned names, which recovery throws away. The caller swaps them in.
 //
 // This is a supporting package of seglog: its API may change between minor versions.
 package compaction

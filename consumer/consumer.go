@@ -19,6 +19,9 @@ import (
 // Consumer reads partitions of a Dir, alone or as a member of a group. Poll and Records
 // are for one goroutine at a time; all other methods may be called from any.
 type Consumer struct {
+	// Lock order: turn, sending, mu, then that of a SafePosition. Under mu, call no method of
+	// a log or of the coordinator, and of the Dir only Partitions.
+
 	dir  *seglog.Dir
 	opts Options
 

@@ -11,8 +11,8 @@
 //
 // # What is committed
 //
-// The position: the offset of the next record to be read, which lies behind all that
-// delivers nothing, such as transaction markers. It is committed when all below it is done:
+// A consumer commits its position: the offset of the next record to read, after any
+// transaction markers. It commits when everything below is done:
 //
 //   - automatically, at the Poll after the one that has returned the records, every
 //     Options.AutoCommitInterval, when partitions are given up, and by Close;
@@ -26,24 +26,15 @@
 // # What is promised
 //
 // A record is delivered at least once: a crash, or a rebalance, between the work and the
-// commit has it delivered again. Dedup recognizes it by an id. Who writes results to a
-// database has them take effect once by writing the position with them:
-// examples/sqlconsumer. Who writes them to a Dir commits the position within the same
-// transaction: Consumer.Member, and offsetslog.Store.CommitTransactional.
+// commit has it delivered again. Dedup recognizes it by an id. For results that take effect
+// once, store the position with them: in a database as examples/sqlconsumer does, or in a
+// Dir with [ExactlyOnce].
 //
-// # Differences from Kafka's consumer
-//
-// Groups rebalance eagerly: all partitions are given up before a rebalance, also with
-// assignors that would not need it. There are no topic patterns and no groups of the
-// protocol of KIP-848. A commit names partitions that are assigned, and no others.
-// auto.offset.reset knows no by_duration. A log that was cut below the position in the same
-// leader epoch, while nobody read it, counts as out of range.
+// docs/kafka-differences.md lists where this differs from Kafka's consumer.
 //
 // # Concurrency
 //
 // Poll and Records are for one goroutine at a time; they call the Listener. All other
 // methods may be called from any, also while a Poll waits. Heartbeats and asynchronous
-// commits are sent by goroutines of the consumer, which end with Close. Lock order:
-// turn, sending, mu, and behind them that of a SafePosition. Under mu no method of a log
-// or of the coordinator is called, and of the Dir only Partitions.
+// commits are sent by goroutines of the consumer, which end with Close.
 package consumer

@@ -21,18 +21,16 @@
 //		}
 //	})
 //
-// A [Model] is what the program was told of its log: what it appended, what of it
-// is durable, what it removed. From that it follows what a disk must hold after a
-// crash and what else it may hold; Crash.Check compares.
+// A [Model] records what your program has appended, synced and removed. Crash.Check
+// compares a recovered log with it.
 //
 // [Disk.Fail] and its like make the nth call of a kind fail, and [Faults] goes
 // through every call of a workload and every way it can fail. Disk.Open, Mapped and
 // Locked tell what a failure has left behind.
 //
-// Nothing here needs package testing. What is checked comes back as an error, and
-// String of what was checked says how to get the same disk again.
+// Nothing here needs package testing. Checks return errors, and the String of a Crash or
+// a Disk says how to get the same disk again.
 //
-// A log maps its indexes to memory, which here costs real memory for all of their
-// largest size. Tests that open many logs are fast with Options.SegmentIndexBytes of
-// some kilobytes.
+// Set Options.SegmentIndexBytes to a few kilobytes in tests: the disk in memory allocates
+// every index at full size.
 package logtest

@@ -22,8 +22,8 @@ func newOffsetsGroupsCommand(app *App) *cobra.Command {
 		Long: `List the groups that have committed offsets, or had members.
 
 STATE is what the log says while a broker is at work. When it has stopped nobody is a
-member of any group, so all are Empty. Of groups of types other than Classic it is not
-told more than whether they are.`,
+member of any group, so all are Empty. For newer group types STATE only shows whether
+the group has members.`,
 		Example:           "  logtool offsets groups /var/lib/kafka\n  logtool offsets groups /var/lib/kafka -o json | jq -r .group",
 		Args:              args("DIR"),
 		ValidArgsFunction: completeDirs,
