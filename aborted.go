@@ -1,42 +1,18 @@
 package seglog
 
 import (
-	"errors"
-
 	"github.com/seglog/seglog/internal/producerstate"
 	"github.com/seglog/seglog/internal/segmentset"
 	"github.com/seglog/seglog/segment"
 )
 
-// listUnlisted makes the lists of aborted transactions that were not to be trusted. A
-// lost one is else made when a reader asks; but a broker that gets the log takes it for
-// an empty one.
-func (l *Log) listUnlisted() error {
-	for _, s := range l.unlisted {
-		if err := l.listAborted(s); err != nil {
-			return err
-		}
-	}
-	l.unlisted = nil
-	return nil
-}
-
-// listAborted makes the list of aborted transactions of a segment from the log, if it
-// is lost: from the newest snapshot below on, or from the log start. That costs as
-// much as reading that much of the log, once. No segment is acquired by the caller.
+// listAborted rebuilds a lost list of aborted transactions. It reads the log from the newest
+// snapshot below the segment. The caller has no segment acquired.
 func (l *Log) listAborted(s *segment.Segment) error {
-	err := l.listAbortedAlone(s)
-	if errors.Is(err, errGone) {
-		return l.Refresh()
-	}
-	return err
-}
-
-func (l *Log) listAbortedAlone(s *segment.Segment) error {
 	l.maintain.Lock() // keeps away truncation, retention and Refresh
 	defer l.maintain.Unlock()
-	set := l.set.Load()
-	if l.closed.Load() || set.Floor(s.Base()) != s {
+	set := l.set()
+	if l.closed() || set.Floor(s.Base()) != s {
 		return nil // who asked looks again
 	}
 	if s == set.Active && !l.opts.ReadOnly { // and appends, for which a full one never waits

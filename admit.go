@@ -130,7 +130,7 @@ func (l *Log) appendIfKey(ctx context.Context, b record.Batch, opts *AppendOptio
 	a, key := &l.admission, []byte(opts.If.key)
 	l.append.Lock()
 	watch, stable, end := a.watches.Add(opts.If.key), l.lastStable(), l.end.Load()
-	k := keyLookup{NoOffset, l.generation.Load(), watch.Changes, watch}
+	k := keyLookup{NoOffset, l.generation(), watch.Changes, watch}
 	l.append.Unlock()
 
 	last, found, err := l.lastOfKey(ctx, key, stable, end, ReadLogEnd)
@@ -168,7 +168,7 @@ func (l *Log) admitLocked(b record.Batch, opts *AppendOptions) error {
 	if _, err := l.roomLocked(b.Size()); err != nil {
 		return err
 	}
-	if l.set.Load().Active.End() > limit/8 { // room is freed a segment at a time
+	if l.set().Active.End() > limit/8 { // room is freed a segment at a time
 		return l.rollLocked(l.end.Load())
 	}
 	return nil
@@ -186,7 +186,7 @@ func (l *Log) meetsLocked(c *Condition) error {
 	if changed {
 		k.offset = k.watch.Last
 	}
-	if k.generation != l.generation.Load() || changed && k.offset < 0 {
+	if k.generation != l.generation() || changed && k.offset < 0 {
 		return errStale
 	}
 	if k.offset != c.offset {
@@ -246,7 +246,7 @@ const maxRecordOverhead = 36
 
 // roomLocked returns the size of the log, and ErrFull if n more bytes exceed MaxBytes.
 func (l *Log) roomLocked(n int) (size int64, err error) {
-	a, set, limit := &l.admission, l.set.Load(), l.settings().MaxBytes
+	a, set, limit := &l.admission, l.set(), l.settings().MaxBytes
 	if a.counted != set {
 		if size, err = l.size(); err != nil {
 			return 0, err
@@ -266,7 +266,7 @@ func (l *Log) roomLocked(n int) (size int64, err error) {
 func (l *Log) makeRoom(ctx context.Context, n int) error {
 	for progress := true; ; {
 		l.append.Lock()
-		size, set, err := int64(0), l.set.Load(), l.writableLocked()
+		size, set, err := int64(0), l.set(), l.writableLocked()
 		if err == nil {
 			size, err = l.roomLocked(n)
 		}
@@ -280,7 +280,7 @@ func (l *Log) makeRoom(ctx context.Context, n int) error {
 		if err != nil {
 			return err
 		}
-		progress = l.set.Load() != set
+		progress = l.set() != set
 	}
 }
 
@@ -297,8 +297,8 @@ func (l *Log) removePassed(ctx context.Context, n int) (RetentionResult, error) 
 		size -= bytes
 		return goes, err
 	})
-	if removed.Start = l.start.Load(); removed.Segments > 0 {
-		l.holds.lose(l.set.Load().First().Base())
+	if removed.Start = l.logStart(); removed.Segments > 0 {
+		l.holds.lose(l.set().First().Base())
 	}
 	return removed, errors.Join(err, l.finishRemoval())
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/seglog/seglog/internal/producerstate"
@@ -13,6 +14,23 @@ import (
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
+
+// appending is the writing end of a log. Its lock also guards producers, epochs, admission
+// and removal.
+type appending struct {
+	sync.Mutex
+	failed    error // first cause; once set, writing is refused
+	pending   pending
+	unsynced  []*segment.Segment // may hold bytes that are not on disk
+	syncing   []*segment.Segment // taken by the running sync; memory for the next round
+	sealed    []*segment.Segment // their indexes may not be trimmed and on disk
+	tail      unwritten          // recovered, and not promised before writeTail and a sync
+	unwritten []unwritten        // tails that a full disk had no room for; see writeAgainLocked
+	jitter    int64              // ms taken off segment.ms for the active segment
+	lastStamp int64              // last append time given out
+	lastClock atomic.Int64       // see clock
+	bytes     atomic.Int64       // appended since the open
+}
 
 // AppendResult says where appended records are.
 type AppendResult struct {
@@ -179,7 +197,7 @@ func (l *Log) AppendAsyncWith(records []Record, opts *AppendOptions) (Ticket, er
 // small batch: so it is the time of the last reading if no record is younger than that,
 // and none wants to be told.
 func (l *Log) clock(o *Options, records []Record) int64 {
-	last := l.lastClock.Load()
+	last := l.append.lastClock.Load()
 	known := o.TimestampType == record.CreateTime && o.TimestampBeforeMax == noTimeLimit
 	for i := 0; known && i < len(records); i++ {
 		at := records[i].Timestamp
@@ -189,7 +207,7 @@ func (l *Log) clock(o *Options, records []Record) int64 {
 		return last
 	}
 	now := time.Now().UnixMilli()
-	l.lastClock.Store(now)
+	l.append.lastClock.Store(now)
 	return now
 }
 
@@ -338,7 +356,7 @@ func (l *Log) appendAssignedLocked(b record.Batch, opts *AppendOptions) (AppendR
 	}
 	base := l.end.Load()
 	b.SetBaseOffset(base)
-	b.SetLeaderEpoch(l.append.epoch)
+	b.SetLeaderEpoch(l.epochs.current)
 	if err := l.stampLocked(b); err != nil {
 		return AppendResult{}, err
 	}
@@ -358,13 +376,13 @@ func (l *Log) appendAssignedLocked(b record.Batch, opts *AppendOptions) (AppendR
 		if verdict.Duplicate {
 			return AppendResult{verdict.BaseOffset, verdict.LastOffset, verdict.Timestamp, true}, nil
 		}
-		l.append.one[0] = d
-		w.producers = l.append.one[:]
+		l.producers.one[0] = d
+		w.producers = l.producers.one[:]
 	}
 	if err := l.admitLocked(b, opts); err != nil {
 		return AppendResult{}, err
 	}
-	if err := l.assignEpochLocked(l.append.epoch, base); err != nil {
+	if err := l.assignEpochLocked(l.epochs.current, base); err != nil {
 		return AppendResult{}, err
 	}
 	if err := l.noteFull(l.writeLocked(w)); err != nil {
@@ -449,7 +467,7 @@ func (l *Log) writeReplicatedLocked(w write) error {
 		return err
 	}
 	if !l.knowsEpochsLocked(w.epochs) {
-		before, epoch := l.epochs.Entries(), l.append.epoch
+		before, epoch := l.epochs.Entries(), l.epochs.current
 		// One that was begun, and nothing written in it, does not count against what the
 		// leader has.
 		l.epochs.TruncateFromEnd(l.end.Load())
@@ -545,25 +563,46 @@ func (w *write) addBatch(b record.Batch, it *record.Iterator) {
 // make some makes it at once.
 func (l *Log) noteFull(err error) error {
 	if err != nil && vfs.IsNoSpace(err) {
-		l.full.Store(true)
+		l.removal.diskFull.Store(true)
 	}
 	return err
 }
 
-// writeLocked rolls if need be and writes the set. append is held, and the log is
-// writable.
+// writeLocked rolls if need be and writes the set. The log must be writable.
 func (l *Log) writeLocked(w write) error {
-	if w.LastOffset < w.first || w.LastOffset == math.MaxInt64 {
-		// The log end, which lies behind the last offset, must be one too.
+	if err := w.fits(l.settings().SegmentBytes); err != nil {
+		return err
+	}
+	if err := l.readyLocked(&w); err != nil {
+		return err
+	}
+	if len(w.producers) > 0 {
+		w.Aborted = abortedIn(l.producers.Manager, w.producers)
+	}
+	active := l.set().Active
+	if err := active.Append(w.Set); err != nil {
+		return l.notWrittenLocked(active, err)
+	}
+	l.writtenLocked(active, &w)
+	return nil
+}
+
+// fits refuses a set that no segment can hold.
+func (w *write) fits(segmentBytes int64) error {
+	switch {
+	case w.LastOffset < w.first || w.LastOffset == math.MaxInt64: // the log end must be an offset too
 		return fmt.Errorf("%w: no offsets are left behind %d", ErrUnexpectedOffset, w.first)
-	}
-	if limit := l.settings().SegmentBytes; int64(len(w.Bytes)) > limit {
-		return fmt.Errorf("%w (Options.SegmentBytes)", &SizeError{ErrSetTooLarge, len(w.Bytes), int(limit)})
-	}
-	if w.LastOffset-w.first > math.MaxInt32 {
+	case int64(len(w.Bytes)) > segmentBytes:
+		return fmt.Errorf("%w (Options.SegmentBytes)", &SizeError{ErrSetTooLarge, len(w.Bytes), int(segmentBytes)})
+	case w.LastOffset-w.first > math.MaxInt32:
 		return fmt.Errorf("%w: %w: offsets %d to %d", ErrUnexpectedOffset, segment.ErrOffsetOverflow, w.first, w.LastOffset)
 	}
-	if w.waits { // a full disk is to be known of before the records are there
+	return nil
+}
+
+// readyLocked does all that has to come before a write.
+func (l *Log) readyLocked(w *write) error {
+	if w.waits { // a full disk must show before the records are in the log
 		if err := l.writeTailLocked(); err != nil {
 			return err
 		}
@@ -574,36 +613,32 @@ func (l *Log) writeLocked(w write) error {
 	if err := l.wakeLocked(); err != nil {
 		return err
 	}
-	if err := l.maybeRollLocked(w.Set, w.first); err != nil {
-		return err
+	return l.maybeRollLocked(w.Set, w.first)
+}
+
+// notWrittenLocked follows a write that has failed.
+func (l *Log) notWrittenLocked(active *segment.Segment, err error) error {
+	if active.Base() > l.end.Load() { // made for this set, after a gap
+		err = errors.Join(err, l.withdrawLocked())
 	}
-	if len(w.producers) > 0 {
-		w.Aborted = abortedIn(l.append.producers, w.producers)
+	if errors.Is(err, segment.ErrAppendNotUndone) {
+		return l.failLocked(err)
 	}
-	active := l.set.Load().Active
-	if err := active.Append(w.Set); err != nil {
-		if active.Base() > l.end.Load() { // made for this set, behind a gap
-			err = errors.Join(err, l.withdrawLocked())
-		}
-		if errors.Is(err, segment.ErrAppendNotUndone) {
-			l.failLocked(err)
-			return fmt.Errorf("%w: %w", ErrFailed, err)
-		}
-		l.append.undone = true
-		return err
+	l.append.pending.set(pendingUndo, true)
+	return err
+}
+
+// writtenLocked accounts for a written set, and shows it to readers.
+func (l *Log) writtenLocked(active *segment.Segment, w *write) {
+	if active.Base() > l.end.Load() && l.captureProducersLocked(active.Base()) { // the segment after a gap stays
+		l.startFlush()
 	}
-	if active.Base() > l.end.Load() { // it stays, and what was known of producers is what lies below
-		if l.captureProducersLocked(active.Base()) {
-			l.startFlushingLocked()
-		}
-	}
-	l.bytes.Add(int64(len(w.Bytes)))
+	l.append.bytes.Add(int64(len(w.Bytes)))
 	l.markUnsyncedLocked(active)
 	l.applyLocked(w.producers, w.LastOffset+1)
 	l.end.Store(w.LastOffset + 1)
 	if watches := &l.admission.watches; watches.Any() {
-		watches.Note(w.Bytes, &l.append.control)
+		watches.Note(w.Bytes, &l.producers.control)
 	}
 	l.advanced()
-	return nil
 }

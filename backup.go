@@ -175,9 +175,9 @@ func (b *backupRun) cut(logs []*Log, complete func() bool) (cuts []backup.Cut, e
 		} else if err != nil {
 			return nil, fmt.Errorf("%s: %w", l.files.Path, err)
 		}
-		at, state, base := l.Offsets(), l.files.StateNow(), l.set.Load().Active.Base()
+		at, state, base := l.Offsets(), l.files.StateNow(), l.set().Active.Base()
 		state.LogStartOffset, state.RecoveryPoint, state.DurableEnd = at.Start, base, base
-		state.Producers, state.Clean, state.Sequence = state.Producers || l.append.hasProducers, nil, 0
+		state.Producers, state.Clean, state.Sequence = state.Producers || l.producers.any, nil, 0
 		cuts = append(cuts, backup.Cut{
 			Log:           backup.Log{Path: b.pathOf(l), Start: at.Start, End: at.End},
 			HighWatermark: l.HighWatermark(), Segments: b.segments(l), State: state,
@@ -197,7 +197,7 @@ func (b *backupRun) pathOf(l *Log) string {
 }
 
 func (b *backupRun) segments(l *Log) (files []backup.Source) {
-	set := l.set.Load()
+	set := l.set()
 	for s := range set.Ascending() {
 		files = append(files, backup.Source{Path: path.Join(b.pathOf(l), s.Name()), Size: s.End(), Sealed: s != set.Active})
 	}

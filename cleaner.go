@@ -53,7 +53,7 @@ type putAside struct {
 
 // stands reports whether l is still set aside. A compaction that has worked since takes it
 // back in, and a log that is opened again is another Log.
-func (a putAside) stands(l *Log) bool { return !l.closed.Load() && l.compactions() == a.succeeded }
+func (a putAside) stands(l *Log) bool { return !l.closed() && l.compactions() == a.succeeded }
 
 func (l *Log) compactions() int64 {
 	l.cleaning.Lock()
@@ -140,18 +140,18 @@ func (c *Cleaner) worst(ctx context.Context, logs []*Log, passed map[*Log]bool) 
 	var ratio, dirtiest float64
 	var overdue time.Duration
 	for _, l := range logs {
-		if passed[l] || l.opts.ReadOnly || l.closed.Load() || !l.settings().CleanupPolicy.Compacts() || c.isAside(l, now) {
+		if passed[l] || l.opts.ReadOnly || l.closed() || !l.settings().CleanupPolicy.Compacts() || c.isAside(l, now) {
 			continue
 		}
 		d, err := l.dirtiness(ctx, now, true)
 		if err != nil {
-			if !l.closed.Load() {
+			if !l.closed() {
 				c.setAside(l, err)
 			}
 			continue
 		}
 		dirtiest, overdue = max(dirtiest, d.Ratio), max(overdue, d.Overdue)
-		busy := d.Paused || len(l.compacting) > 0
+		busy := d.Paused || len(l.cleaning.turn) > 0
 		if d.Due && !busy && (worst == nil || d.Ratio > ratio) {
 			worst, ratio = l, d.Ratio
 		}
@@ -286,7 +286,7 @@ func (l *Log) expiredHorizon(ctx context.Context, now time.Time) int64 {
 // latestHorizon reads the clean part. A batch keeps its horizon after its tombstones have gone,
 // so the records decide.
 func (l *Log) latestHorizon(ctx context.Context) (latest int64, err error) {
-	start, clean := l.start.Load(), l.files.StateNow().FirstDirty
+	start, clean := l.logStart(), l.files.StateNow().FirstDirty
 	if clean <= start {
 		return 0, nil
 	}
@@ -316,7 +316,7 @@ func (l *Log) sealForCleaning(now time.Time) {
 	if err != nil {
 		return
 	}
-	active, err := l.extentOf(l.set.Load().Active, true)
+	active, err := l.extentOf(l.set().Active, true)
 	l.cleaning.Lock()
 	stuck := l.cleaning.paused > 0 || l.cleaning.uncleanable != nil
 	l.cleaning.Unlock()

@@ -6,6 +6,7 @@ import (
 
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/segment"
 )
 
 // Close writes what is needed to open the log quickly the next time, syncs
@@ -21,90 +22,94 @@ func (l *Log) Close() error {
 }
 
 func (l *Log) close() error {
-	l.ending.Do(func() { l.ending.err = l.closeOnce() })
-	return l.ending.err
+	l.life.close.Do(func() { l.life.closeErr = l.closeOnce() })
+	return l.life.closeErr
 }
 
 func (l *Log) closeOnce() error {
 	l.append.Lock()
-	l.append.closed = true
+	l.life.Lock()
+	l.life.stage.Store(stageClosing)
+	l.life.Unlock()
 	l.append.Unlock()
-	l.closed.Store(true)
-	close(l.stop)
+	close(l.life.stop)
 	l.arrivals.announce()
 	l.abortCompaction(ErrClosed) // one that background work has begun, too
-	l.background.Wait()          // nothing new starts now
-	l.compacting <- struct{}{}
+	l.life.background.Wait()     // nothing new starts now
+	l.cleaning.turn <- struct{}{}
 
 	l.maintain.Lock()
 	defer l.maintain.Unlock()
 	left := l.finishRemoval()
+	l.chores.turn.Lock()
+	defer l.chores.turn.Unlock()
 	l.sync.Lock()
 	defer l.sync.Unlock()
 	l.append.Lock()
 	defer l.append.Unlock()
-	if err := errors.Join(left, l.closeLocked()); err != nil {
+	if err := errors.Join(left, l.closeLocked(), l.files.Unlock()); err != nil {
 		return fmt.Errorf("close log %s: %w", l.files.Path, err)
 	}
 	return nil
 }
 
 func (l *Log) closeLocked() error {
-	var errs []error
-	failed := l.append.failed != nil
-	l.append.ended = true
-	if !l.opts.ReadOnly {
-		errs = append(errs, l.syncLocked())
+	l.life.stage.Store(stageEnded)
+	if l.opts.ReadOnly || l.append.failed != nil { // recovery looks at what a failed log has left
+		return errors.Join(l.failureLocked(), l.retireAll())
 	}
-	if !l.opts.ReadOnly && l.append.failed == nil {
-		errs = append(errs, l.syncUndoneLocked(l.set.Load().Active))
+	active := l.set().Active
+	err := l.syncLocked()
+	if l.append.failed == nil {
+		err = errors.Join(err, l.syncUndoneLocked(active))
 	}
-	if !l.opts.ReadOnly && !failed {
-		err := l.files.CheckPath() // what follows goes by names
-		errs = append(errs, err)
-		failed = err != nil
+	if moved := l.files.CheckPath(); moved != nil { // what follows goes by names
+		return errors.Join(err, moved, l.retireAll())
 	}
-	active := l.set.Load().Active
-	size, err := active.Size()
-	errs = append(errs, err)
-	if !l.opts.ReadOnly && !failed { // recovery looks at what a failed log has not trimmed
-		if l.append.transactional {
-			active.KeepAborted()
-		}
-		errs = append(errs, active.Seal())
-		for _, s := range append(l.append.sealed, active) {
-			errs = append(errs, trimmed(s))
-		}
+	if err := errors.Join(err, l.sealAllLocked(active), l.retireAll(), l.keepProducersLocked(), l.saveEpochsLocked()); err != nil {
+		return err
 	}
-	for s := range l.set.Load().Ascending() {
-		errs = append(errs, s.Retire())
+	return l.markCleanLocked(active)
+}
+
+func (l *Log) sealAllLocked(active *segment.Segment) error {
+	if l.producers.transactional {
+		active.KeepAborted()
 	}
-	if !l.opts.ReadOnly && !failed && l.append.hasProducers {
-		// On a full disk there is none: the next open reads more of the log. A broker
-		// does not look for producers if there is none at all.
-		_, err := l.append.producers.Take(l.end.Load(), true)
-		_, found := l.append.producers.LatestSnapshot()
-		l.closedWithoutSnapshot = !found
-		if !vfs.IsNoSpace(err) {
-			errs = append(errs, err)
-		}
+	err := active.Seal()
+	for _, s := range append(l.append.sealed, active) {
+		err = errors.Join(err, trimmed(s))
 	}
-	if !l.opts.ReadOnly && !failed {
-		errs = append(errs, l.saveEpochsLocked())
+	return err
+}
+
+// keepProducersLocked writes the last snapshot. On a full disk there is none, and the next open
+// reads more of the log. A broker does not look for producers in a clean log without any.
+func (l *Log) keepProducersLocked() error {
+	if !l.producers.any {
+		return nil
 	}
-	err = errors.Join(errs...)
-	if !l.opts.ReadOnly && !failed && err == nil {
-		end := l.end.Load()
-		err = l.files.ChangeState(func(st *checkpoint.State) {
-			st.RecoveryPoint, st.DurableEnd = end, end
-			st.Producers = st.Producers || l.append.hasProducers
-			st.Clean = &checkpoint.CleanMark{EndOffset: end, Segment: active.Base(), Size: size}
-		})
-		if err == nil {
-			err = l.files.SyncState()
-		}
+	_, err := l.producers.Take(l.end.Load(), true)
+	_, found := l.producers.LatestSnapshot()
+	l.producers.closedWithoutSnapshot = !found
+	if vfs.IsNoSpace(err) {
+		return nil
 	}
-	return errors.Join(err, l.files.Unlock())
+	return err
+}
+
+// markCleanLocked tells the next open that it need not read the log.
+func (l *Log) markCleanLocked(active *segment.Segment) error {
+	end := l.end.Load()
+	err := l.files.ChangeState(func(st *checkpoint.State) {
+		st.RecoveryPoint, st.DurableEnd = end, end
+		st.Producers = st.Producers || l.producers.any
+		st.Clean = &checkpoint.CleanMark{EndOffset: end, Segment: active.Base(), Size: active.End()}
+	})
+	if err != nil {
+		return err
+	}
+	return l.files.SyncState()
 }
 
 // closedWell reports whether the log was closed and has its mark, and a broker would find
@@ -112,5 +117,5 @@ func (l *Log) closeLocked() error {
 func (l *Log) closedWell() bool {
 	l.files.State.Lock()
 	defer l.files.State.Unlock()
-	return l.closed.Load() && l.files.State.Clean != nil && !l.closedWithoutSnapshot
+	return l.closed() && l.files.State.Clean != nil && !l.producers.closedWithoutSnapshot
 }

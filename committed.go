@@ -53,9 +53,9 @@ func (l *Log) SetHighWatermark(offset int64) (int64, error) {
 	if err := l.writableLocked(); err != nil {
 		return l.HighWatermark(), fmt.Errorf("set high watermark: %w", err)
 	}
-	offset = max(l.start.Load(), min(offset, l.end.Load()))
+	offset = max(l.logStart(), min(offset, l.end.Load()))
 	l.watermark.Store(offset)
-	if l.append.hasProducers {
+	if l.producers.any {
 		l.publishStableLocked(offset)
 	}
 	l.advanced()
@@ -75,9 +75,8 @@ func (l *Log) LastStableOffset() (int64, error) {
 	return l.lastStable(), nil
 }
 
-// stableLocked is LastStableOffset for one who holds maintain, which Refresh takes: a
-// read-only log that is to be looked at anew before is errGone.
-func (l *Log) stableLocked() (int64, error) {
+// stableAsIs is LastStableOffset for one who holds maintain, which Refresh takes.
+func (l *Log) stableAsIs() (int64, error) {
 	if l.opts.ReadOnly {
 		l.append.Lock()
 		defer l.append.Unlock()
@@ -164,27 +163,6 @@ type unlistedError struct{ s *segment.Segment }
 
 func (e *unlistedError) Error() string { return e.s.Name() + ": " + segment.ErrUnlisted.Error() }
 
-// lookAgain does what a reader needs that has to look again: because the log was
-// truncated or refreshed meanwhile, a segment was taken out of the set that it went by,
-// which may be nil, or a list of aborted transactions is lost. Any other error is
-// returned. Nothing is acquired.
-func (l *Log) lookAgain(err error, set *segmentset.Set) error {
-	var lost *unlistedError
-	switch {
-	case errors.Is(err, errStale):
-		return nil
-	case errors.Is(err, segment.ErrRetired) && set != nil:
-		return l.changed(set)
-	case errors.Is(err, segment.ErrRetired):
-		return nil
-	case errors.Is(err, errGone):
-		return l.Refresh()
-	case errors.As(err, &lost):
-		return l.listAborted(lost.s)
-	}
-	return err
-}
-
 // Notify sends to ch whenever the log may have more to read, was truncated or was closed,
 // until StopNotify. It never blocks, so give ch a buffer of one. One goroutine can wait
 // for many logs this way.
@@ -207,9 +185,9 @@ func (l *Log) waitFor(ctx context.Context, offset, generation int64, b readLimit
 	for {
 		w := l.arrivals.offsets.Add(b, offset)
 		switch {
-		case l.closed.Load():
+		case l.closed():
 			err = ErrClosed
-		case generation >= 0 && l.generation.Load() != generation:
+		case generation >= 0 && l.generation() != generation:
 			truncated = true
 		case l.limit(b) > offset:
 		default:

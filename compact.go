@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/seglog/seglog/compaction"
@@ -11,6 +12,18 @@ import (
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
+
+// cleaning lets one compaction run at a time, and others end or pause it.
+type cleaning struct {
+	turn chan struct{} // has room for one; Close keeps it
+
+	sync.Mutex
+	abort       context.CancelCauseFunc // nil if none runs
+	paused      int                     // pauses without a resume
+	uncleanable error                   // why the last one failed
+	succeeded   int64                   // how many have worked
+	tombstones  tombstones
+}
 
 // CompactOptions are choices for Compact. nil means none.
 type CompactOptions struct {
@@ -129,8 +142,8 @@ var (
 // compaction is to be aborted.
 func (l *Log) beginCompaction(ctx context.Context) (context.Context, func(), error) {
 	select {
-	case l.compacting <- struct{}{}:
-	case <-l.stop:
+	case l.cleaning.turn <- struct{}{}:
+	case <-l.life.stop:
 		return nil, nil, ErrClosed
 	case <-ctx.Done():
 		return nil, nil, context.Cause(ctx)
@@ -141,14 +154,14 @@ func (l *Log) beginCompaction(ctx context.Context) (context.Context, func(), err
 		l.cleaning.abort = nil
 		l.cleaning.Unlock()
 		cancel(nil)
-		<-l.compacting
+		<-l.cleaning.turn
 	}
 	l.cleaning.Lock()
 	paused := l.cleaning.paused > 0
 	l.cleaning.abort = cancel
 	l.cleaning.Unlock()
 	switch {
-	case l.closed.Load(): // and Close may not have seen us
+	case l.closed(): // and Close may not have seen us
 		end()
 		return nil, nil, ErrClosed
 	case paused:
@@ -166,9 +179,9 @@ func (l *Log) PauseCompaction() {
 	l.cleaning.Unlock()
 	l.abortCompaction(ErrCompactionPaused)
 	select {
-	case l.compacting <- struct{}{}:
-		<-l.compacting
-	case <-l.stop:
+	case l.cleaning.turn <- struct{}{}:
+		<-l.cleaning.turn
+	case <-l.life.stop:
 	}
 }
 
@@ -212,22 +225,18 @@ func (l *Log) readyToCompact() error {
 	if err := l.dropUnswapped(found); err != nil {
 		return err
 	}
-	base, err := l.flushAllSealed() // what could not be is not cleaned
-	if err == nil && base != l.sealedTold.Load() {
-		l.append.Lock()
-		if !l.append.closed { // to tell of it: not here, where who is told cannot compact
-			l.startFlushingLocked()
-		}
-		l.append.Unlock()
+	base, err := l.flushSealed() // what could not be is not cleaned
+	if err == nil && base != l.told.sealed.Load() {
+		l.startFlush() // for the event, which must not run here: it may compact
 	}
 	return l.mayMaintain()
 }
 
-// resetFirstDirtyLocked puts the log start in the place of a first dirty offset that
+// resetFirstDirty puts the log start in the place of a first dirty offset that
 // lies outside of the log: truncation by others or damage has cut it short, or its start
 // has risen, which is nothing to warn of if retention is to raise it
 // (LogCleanerManager.cleanableOffsets). maintain is held.
-func (l *Log) resetFirstDirtyLocked(start int64) error {
+func (l *Log) resetFirstDirty(start int64) error {
 	if err := l.mayMaintain(); err != nil {
 		return err
 	}
@@ -237,20 +246,19 @@ func (l *Log) resetFirstDirtyLocked(start int64) error {
 	return l.files.ChangeState(func(st *checkpoint.State) { st.FirstDirty = start })
 }
 
-// chooseLocked finds out what may be cleaned, or what may right now: below the recovery
-// point, see readyToCompact. maintain is held: a read-only log that is to be looked at
-// anew before is errGone.
-func (l *Log) chooseLocked(now time.Time, ready bool) (compaction.Choice, error) {
-	stable, err := l.stableLocked()
+// chooseMaintained finds out what may be cleaned, or what may right now: below the recovery
+// point, see readyToCompact. maintain is held.
+func (l *Log) chooseMaintained(now time.Time, ready bool) (compaction.Choice, error) {
+	stable, err := l.stableAsIs()
 	if err != nil {
 		return compaction.Choice{}, err
 	}
 	l.files.State.Lock()
 	firstDirty, point := l.files.State.FirstDirty, l.files.State.RecoveryPoint
 	l.files.State.Unlock()
-	set := l.set.Load()
+	set := l.set()
 	b := compaction.Bounds{
-		Start: l.start.Load(), End: l.end.Load(), ActiveBase: set.Active.Base(),
+		Start: l.logStart(), End: l.end.Load(), ActiveBase: set.Active.Base(),
 		LastStable: stable,
 	}
 	if ready {
@@ -341,17 +349,13 @@ func (l *Log) Dirtiness() (Dirtiness, error) {
 	return l.dirtiness(context.Background(), time.Now(), false)
 }
 
-// choose finds out what may be cleaned. It is errGone if another process has changed a
-// read-only log.
+// choose finds out what may be cleaned.
 func (l *Log) choose(now time.Time, reset bool) (compaction.Choice, error) {
 	l.maintain.Lock()
 	defer l.maintain.Unlock()
-	choice, err := l.chooseLocked(now, false)
+	choice, err := l.chooseMaintained(now, false)
 	if err == nil && reset && choice.Reset {
-		err = l.resetFirstDirtyLocked(choice.FirstDirty)
-	}
-	if l.opts.ReadOnly {
-		err = asChangedByOthers(err)
+		err = l.resetFirstDirty(choice.FirstDirty)
 	}
 	return choice, err
 }
@@ -359,12 +363,11 @@ func (l *Log) choose(now time.Time, reset bool) (compaction.Choice, error) {
 // dirtiness is Dirtiness at a given time. With reset set a first dirty offset outside of
 // the log is put right on disk.
 func (l *Log) dirtiness(ctx context.Context, now time.Time, reset bool) (Dirtiness, error) {
-	choice, err := l.choose(now, reset)
-	for again := maxRefreshes; errors.Is(err, errGone) && again > 0; again-- {
-		if err = l.Refresh(); err == nil {
-			choice, err = l.choose(now, reset)
-		}
-	}
+	var choice compaction.Choice
+	err := l.retrying(func() (err error) {
+		choice, err = l.choose(now, reset)
+		return err
+	})
 	if err != nil {
 		return Dirtiness{}, fmt.Errorf("dirtiness: %w", err)
 	}

@@ -57,33 +57,25 @@ func (c *compactRun) do(ctx context.Context) error {
 			return err
 		}
 	}
-	for d, again := l.newAttempt(), maxRefreshes; ; again-- {
-		err := c.passes(ctx)
-		if err != nil && l.opts.ReadOnly && again > 0 {
-			if err = c.beginAnew(&d, err); err == nil {
-				continue
-			}
-		}
-		if err == nil && c.opts.DryRun {
-			return nil
-		}
-		return l.notClean(ctx, err)
+	if err = c.passesOnOneView(ctx); err == nil && c.opts.DryRun {
+		return nil
 	}
+	return l.notClean(ctx, err)
 }
 
-// beginAnew forgets what a dry run of a read-only log has done so far, if err comes of
-// another process that has changed the log meanwhile, by compacting it perhaps.
-func (c *compactRun) beginAnew(d *attempt, err error) error {
-	more, err := c.log.shouldRetry(d, err)
-	if !more && !errors.Is(err, errRemovedMeanwhile) {
-		err = c.log.lookAgain(asChangedByOthers(err), nil)
-	} else {
-		err = nil
+// passesOnOneView begins a dry run again if another process has changed the log under it.
+func (c *compactRun) passesOnOneView(ctx context.Context) error {
+	if !c.log.opts.ReadOnly {
+		return c.passes(ctx)
 	}
-	if err == nil {
+	return c.log.retrying(func() error {
 		c.res = CompactResult{}
-	}
-	return err
+		err := c.passes(ctx)
+		if errors.Is(err, errRemovedMeanwhile) {
+			return errStale
+		}
+		return err
+	})
 }
 
 func (c *compactRun) passes(ctx context.Context) error {
@@ -125,18 +117,18 @@ func (c *compactRun) round(full bool) (compaction.Choice, error) {
 	l := c.log
 	l.maintain.Lock()
 	defer l.maintain.Unlock()
-	c.generation = l.generation.Load()
-	d, err := l.chooseLocked(c.opts.Now, !c.opts.DryRun)
+	c.generation = l.generation()
+	d, err := l.chooseMaintained(c.opts.Now, !c.opts.DryRun)
 	if err != nil {
 		return d, err
 	}
 	if d.Reset && !c.opts.DryRun {
-		if err := l.resetFirstDirtyLocked(d.FirstDirty); err != nil {
+		if err := l.resetFirstDirty(d.FirstDirty); err != nil {
 			return d, err
 		}
 	}
 	if full {
-		d.FirstDirty = l.start.Load()
+		d.FirstDirty = l.logStart()
 	}
 	if !c.opts.DryRun && d.FirstDirty < d.FirstUncleanable {
 		// Before the first segment is replaced: a crash may come before FirstDirty moves.
@@ -148,9 +140,9 @@ func (c *compactRun) round(full bool) (compaction.Choice, error) {
 // pass cleans once, and notes how far.
 func (c *compactRun) pass(ctx context.Context, d compaction.Choice) error {
 	l, o := c.log, c.log.settings()
-	set := l.set.Load()
+	set := l.set()
 	r := compaction.Round{
-		Start: l.start.Load(), Dir: l.files.Path, Segment: l.segmentOptions(), Next: set.Active.Base(),
+		Start: l.logStart(), Dir: l.files.Path, Segment: l.segmentOptions(), Next: set.Active.Base(),
 		FirstDirty: d.FirstDirty, FirstUncleanable: d.FirstUncleanable,
 		SegmentBytes: o.SegmentBytes, IndexBytes: int64(o.SegmentIndexBytes),
 		DeleteRetention: max(0, o.DeleteRetention), Now: c.opts.Now,
@@ -214,7 +206,7 @@ func (c *compactRun) mayChange(ctx context.Context) error {
 	if err := context.Cause(ctx); err != nil {
 		return err
 	}
-	if c.generation != c.log.generation.Load() {
+	if c.generation != c.log.generation() {
 		return errTruncatedMeanwhile
 	}
 	return c.log.mayMaintain()
@@ -228,14 +220,14 @@ func (l *Log) lastRecords() (func() map[int64]compaction.LastRecord, error) {
 	if err := l.knowProducersLocked(); err != nil {
 		return nil, err
 	}
-	if !l.append.hasProducers && l.append.producers.IsEmpty() {
+	if !l.producers.any && l.producers.IsEmpty() {
 		return nil, nil
 	}
 	return func() map[int64]compaction.LastRecord {
 		l.append.Lock()
 		defer l.append.Unlock()
-		last := make(map[int64]compaction.LastRecord, l.append.producers.Len())
-		for e := range l.append.producers.Producers() {
+		last := make(map[int64]compaction.LastRecord, l.producers.Len())
+		for e := range l.producers.Producers() {
 			last[e.ProducerID] = compaction.LastRecord{Offset: e.LastOffset, Epoch: e.ProducerEpoch}
 		}
 		return last
@@ -254,7 +246,7 @@ func (l *Log) allAborted(set *segmentset.Set, upper int64) ([]segment.AbortedTxn
 		if err := l.listAborted(lost.s); err != nil {
 			return nil, err
 		}
-		if l.set.Load().Floor(lost.s.Base()) != lost.s {
+		if l.set().Floor(lost.s.Base()) != lost.s {
 			return nil, errRemovedMeanwhile
 		}
 	}

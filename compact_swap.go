@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"path/filepath"
 	"slices"
@@ -20,7 +19,7 @@ import (
 func (c *compactRun) swap(ctx context.Context, g compaction.Group) error {
 	l := c.log
 	if len(g.Bases) > 0 {
-		if err := c.swapLocked(ctx, g); err != nil {
+		if err := c.commitSwap(ctx, g); err != nil {
 			return err
 		}
 	}
@@ -32,11 +31,11 @@ func (c *compactRun) swap(ctx context.Context, g compaction.Group) error {
 	return nil
 }
 
-// swapLocked takes maintain, so that nobody truncates or removes meanwhile. Up to the
+// commitSwap takes maintain, so that nobody truncates or removes meanwhile. Up to the
 // commit it can be undone. After it the files are those of the new segments, whatever
 // happens, and if the rest fails the next open does it: until then nothing more may be
 // written.
-func (c *compactRun) swapLocked(ctx context.Context, g compaction.Group) error {
+func (c *compactRun) commitSwap(ctx context.Context, g compaction.Group) error {
 	l := c.log
 	l.maintain.Lock()
 	defer l.maintain.Unlock()
@@ -54,17 +53,14 @@ func (c *compactRun) swapLocked(ctx context.Context, g compaction.Group) error {
 		return errors.Join(err, l.undoSwap())
 	}
 	if err := l.finishSwap(g); err != nil {
-		l.append.Lock()
-		defer l.append.Unlock()
-		l.failLocked(err)
-		return fmt.Errorf("%w: %w", ErrFailed, err)
+		return l.fail(err)
 	}
 	return nil
 }
 
 // hasSealed reports whether the log still has these very segments.
 func (l *Log) hasSealed(segments []*segment.Segment) bool {
-	set := l.set.Load()
+	set := l.set()
 	for _, s := range segments {
 		if s == set.Active || set.Floor(s.Base()) != s {
 			return false
@@ -83,10 +79,7 @@ func (l *Log) undoSwap() error {
 		return nil
 	}
 	// The next open may find that the swap counts.
-	l.append.Lock()
-	defer l.append.Unlock()
-	l.failLocked(err)
-	return fmt.Errorf("%w: %w", ErrFailed, err)
+	return l.fail(err)
 }
 
 // dropUnswapped removes .cleaned and .swap files that do not count, in an order that
@@ -160,7 +153,7 @@ func (l *Log) finishSwap(g compaction.Group) error {
 	if err := l.opts.FS.SyncDir(l.files.Path); err != nil {
 		return err
 	}
-	return errors.Join(l.removeMarked(marked), l.dropSnapshots(g))
+	return errors.Join(l.removeFiles(marked), l.dropSnapshots(g))
 }
 
 // openSwapped opens the segments that are about to be published, so that whatever they
@@ -188,10 +181,10 @@ func (l *Log) openSwapped(bases []int64) (fresh []*segment.Segment, err error) {
 func (l *Log) publishSwap(old, fresh []*segment.Segment) {
 	l.append.Lock()
 	defer l.append.Unlock()
-	all := l.set.Load().Slice()
+	all := l.set().Slice()
 	at := slices.Index(all, old[0])
-	l.set.Store(segmentset.New(slices.Replace(all, at, at+len(old), fresh...)))
-	l.swaps.Add(1)
+	set := segmentset.New(slices.Replace(all, at, at+len(old), fresh...))
+	l.publish(func(v *view) { v.set, v.swaps = set, v.swaps+1 })
 }
 
 // dropSnapshots removes the producer snapshots of segments that are no more.
@@ -207,5 +200,5 @@ func (l *Log) dropSnapshots(g compaction.Group) error {
 	}
 	l.append.Lock()
 	defer l.append.Unlock()
-	return l.append.producers.DeleteSnapshots(gone...)
+	return l.producers.DeleteSnapshots(gone...)
 }

@@ -105,7 +105,7 @@ func logStart(p *partition) (int64, bool) {
 	}
 	l.files.State.Lock()
 	defer l.files.State.Unlock()
-	return l.files.State.LogStartOffset, l.files.State.LogStartOffset > l.set.Load().First().Base()
+	return l.files.State.LogStartOffset, l.files.State.LogStartOffset > l.set().First().Base()
 }
 
 func highWatermark(p *partition) (int64, bool) {

@@ -128,7 +128,7 @@ func (d *Dir) cleanBriefly() {
 	defer cancel()
 	for _, p := range d.all() {
 		l := p.log.Load()
-		if l == nil || l.bytes.Load() == 0 || !l.settings().CleanupPolicy.Compacts() {
+		if l == nil || l.append.bytes.Load() == 0 || !l.settings().CleanupPolicy.Compacts() {
 			continue
 		}
 		if size, err := l.Size(); err == nil && size <= closeCleaningBytes && ctx.Err() == nil {

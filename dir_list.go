@@ -68,7 +68,7 @@ func (d *Dir) Partitions() []PartitionInfo {
 	for i, p := range all {
 		info := PartitionInfo{Topic: p.topic, Partition: p.partition, Name: p.topicPartition.String()}
 		l := p.log.Load()
-		info.Open = l != nil && !l.closed.Load()
+		info.Open = l != nil && !l.closed()
 		if aside := p.setAside.Load(); aside != nil {
 			info.State, info.Err = PartitionSetAside, aside.err
 		}
@@ -124,7 +124,7 @@ func (d *Dir) Stats() DirStats {
 		Findings: slices.Clone(d.findings), ToRemove: d.maintenance.removals.Len(),
 	}
 	for _, p := range all {
-		if l := p.log.Load(); l != nil && !l.closed.Load() {
+		if l := p.log.Load(); l != nil && !l.closed() {
 			st.Open++
 			if l.hasLateTransaction() {
 				st.LateTransactions++

@@ -206,7 +206,7 @@ func (d *Dir) flushDue(_ context.Context, now time.Time) error {
 	d.maintenance.flush.Clear()
 	for _, p := range d.all() {
 		l := p.log.Load()
-		if l == nil || l.closed.Load() {
+		if l == nil || l.closed() {
 			continue
 		}
 		interval := l.settings().FlushInterval

@@ -101,7 +101,7 @@ func (d *Dir) partition(tp topicPartition) (*partition, error) {
 
 // open returns the log, opened if it is not.
 func (p *partition) open() (*Log, error) {
-	if l := p.log.Load(); l != nil && !l.closed.Load() {
+	if l := p.log.Load(); l != nil && !l.closed() {
 		return l, nil
 	}
 	if err := p.dir.begin(); err != nil {
@@ -117,7 +117,7 @@ func (p *partition) open() (*Log, error) {
 }
 
 func (p *partition) openLocked(opts Options) (*Log, error) {
-	if l := p.log.Load(); l != nil && !l.closed.Load() {
+	if l := p.log.Load(); l != nil && !l.closed() {
 		return l, nil
 	}
 	if aside := p.setAside.Load(); aside != nil && isDamage(aside.err) && !opts.ReadOnly {

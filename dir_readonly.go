@@ -58,7 +58,7 @@ func (d *Dir) Refresh() error {
 		p.setAside.Store(nil) // it may be whole by now
 		p.topicID.Store(nil)
 		l := p.log.Load()
-		if l == nil || l.closed.Load() {
+		if l == nil || l.closed() {
 			continue
 		}
 		if err := l.Refresh(); err != nil && !errors.Is(err, ErrClosed) {

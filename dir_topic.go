@@ -192,7 +192,7 @@ func (d *Dir) apply(topic string, c *topicConfig, next Options) {
 	before := c.live.Swap(&next)
 	for _, p := range d.all() {
 		l := p.log.Load()
-		if p.topic != topic || l == nil || l.closed.Load() {
+		if p.topic != topic || l == nil || l.closed() {
 			continue
 		}
 		if before.CleanupPolicy.Compacts() && !next.CleanupPolicy.Compacts() {

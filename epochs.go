@@ -14,6 +14,16 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
+// leaderEpochs are the epochs of a log and where they begin. The append lock guards the fields.
+type leaderEpochs struct {
+	*leaderepoch.Cache
+	current int32 // batches are stamped with it
+
+	// While the log is opened: the file is lost, and what the batches say.
+	lost  bool
+	found leaderepoch.Collector
+}
+
 // EpochEnd is where the records of a leader epoch end.
 type EpochEnd struct {
 	// Epoch is the largest epoch of the log that is not above the one asked for;
@@ -28,7 +38,7 @@ type EpochEnd struct {
 func (l *Log) LeaderEpoch() int32 {
 	l.append.Lock()
 	defer l.append.Unlock()
-	return l.append.epoch
+	return l.epochs.current
 }
 
 // SetLeaderEpoch begins a leader epoch at the log end: batches are stamped with it
@@ -54,7 +64,7 @@ func (l *Log) SetLeaderEpoch(epoch int32) error {
 // can cut off what it has beyond that (KIP-101, KIP-279; OffsetsForLeaderEpoch).
 func (l *Log) EndOffsetForEpoch(epoch int32) EpochEnd {
 	l.append.Lock()
-	epochs := l.epochs
+	epochs := l.epochs.Cache
 	l.append.Unlock()
 	e, offset := epochs.EndOffsetFor(epoch, l.end.Load())
 	return EpochEnd{e, offset}
@@ -63,12 +73,12 @@ func (l *Log) EndOffsetForEpoch(epoch int32) EpochEnd {
 // fenceLocked compares the epoch that someone believes to be the present one.
 func (l *Log) fenceLocked(epoch *int32, newer bool) error {
 	switch {
-	case epoch == nil || *epoch == l.append.epoch:
+	case epoch == nil || *epoch == l.epochs.current:
 		return nil
-	case *epoch < l.append.epoch:
-		return &EpochError{Err: ErrFencedLeaderEpoch, Epoch: *epoch, Current: l.append.epoch}
+	case *epoch < l.epochs.current:
+		return &EpochError{Err: ErrFencedLeaderEpoch, Epoch: *epoch, Current: l.epochs.current}
 	case !newer:
-		return &EpochError{Err: ErrUnknownLeaderEpoch, Epoch: *epoch, Current: l.append.epoch}
+		return &EpochError{Err: ErrUnknownLeaderEpoch, Epoch: *epoch, Current: l.epochs.current}
 	}
 	return nil
 }
@@ -77,20 +87,20 @@ func (l *Log) fenceLocked(epoch *int32, newer bool) error {
 // before any of them is written: a follower's truncation rests on it. It costs
 // nothing if that is known, as it is for all but the first batch of an epoch.
 func (l *Log) assignEpochLocked(epoch int32, offset int64) error {
-	if latest, ok := l.epochs.Latest(); ok && latest.Epoch == epoch && latest.StartOffset <= offset && !l.append.epochsUnsaved {
+	if latest, ok := l.epochs.Latest(); ok && latest.Epoch == epoch && latest.StartOffset <= offset && !l.append.pending.has(pendingEpochs) {
 		return nil
 	}
 	before := l.epochs.Entries()
 	if _, err := l.epochs.Assign(epoch, offset); err != nil {
 		return err
 	}
-	l.append.epochsUnsaved = true
+	l.append.pending.set(pendingEpochs, true)
 	if err := l.epochs.Flush(l.opts.FS, l.epochPath()); err != nil {
 		l.epochs.Restore(before) // the present epoch is the one before still
 		return err
 	}
-	l.append.epochsUnsaved = false
-	l.append.epoch = max(epoch, l.append.epoch)
+	l.append.pending.set(pendingEpochs, false)
+	l.epochs.current = max(epoch, l.epochs.current)
 	return nil
 }
 
@@ -100,25 +110,25 @@ func (l *Log) knowsEpochsLocked(epochs epochsOf) bool {
 		return true
 	}
 	latest, ok := l.epochs.Latest()
-	return ok && len(epochs) == 1 && latest.Epoch == epochs[0].Epoch && latest.StartOffset < l.end.Load() && !l.append.epochsUnsaved
+	return ok && len(epochs) == 1 && latest.Epoch == epochs[0].Epoch && latest.StartOffset < l.end.Load() && !l.append.pending.has(pendingEpochs)
 }
 
 // takeBackEpochsLocked is for a set that could not be written.
 func (l *Log) takeBackEpochsLocked(before []leaderepoch.Entry, epoch int32) {
 	l.epochs.Restore(before)
-	l.append.epoch = epoch
-	l.append.epochsUnsaved = l.epochs.Flush(l.opts.FS, l.epochPath()) != nil
+	l.epochs.current = epoch
+	l.append.pending.set(pendingEpochs, l.epochs.Flush(l.opts.FS, l.epochPath()) != nil)
 }
 
 // saveEpochsLocked puts changed epochs on disk, on a full one later: the next append
-// tries again. append is held.
+// tries again.
 func (l *Log) saveEpochsLocked() error {
-	l.append.epochsUnsaved = l.append.epochsUnsaved || l.epochs.Dirty()
-	if !l.append.epochsUnsaved {
+	l.append.pending.set(pendingEpochs, l.append.pending.has(pendingEpochs) || l.epochs.Dirty())
+	if !l.append.pending.has(pendingEpochs) {
 		return nil
 	}
 	err := l.epochs.Flush(l.opts.FS, l.epochPath())
-	l.append.epochsUnsaved = err != nil
+	l.append.pending.set(pendingEpochs, err != nil)
 	if vfs.IsNoSpace(err) {
 		return nil
 	}
@@ -150,16 +160,16 @@ func (l *Log) readEpochs() error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) && !damaged {
 		return err
 	}
-	if l.epochs, err = leaderepoch.New(entries); err != nil {
+	if l.epochs.Cache, err = leaderepoch.New(entries); err != nil {
 		lost, damaged = true, true
-		if l.epochs, err = leaderepoch.New(nil); err != nil {
+		if l.epochs.Cache, err = leaderepoch.New(nil); err != nil {
 			return err
 		}
 	}
 	if l.opts.ReadOnly {
 		return nil
 	}
-	l.append.epochsLost = lost
+	l.epochs.lost = lost
 	if damaged {
 		return l.files.PutAside(l.epochPath())
 	}
@@ -168,9 +178,10 @@ func (l *Log) readEpochs() error {
 
 // collectEpochs finds lost epochs in the headers of the batches.
 func (l *Log) collectEpochs(segments []*segment.Segment) error {
-	if !l.append.epochsLost {
+	if !l.epochs.lost {
 		return nil
 	}
+	l.epochs.found = leaderepoch.Collector{}
 	for _, s := range segments {
 		if err := l.acquireHere(s); err != nil {
 			return err
@@ -189,24 +200,24 @@ func (l *Log) collectEpochs(segments []*segment.Segment) error {
 // epochs, and what was written then may be of a lower one.
 func (l *Log) noteEpoch(epoch int32, first, last int64) {
 	if last >= l.files.State.LogStartOffset {
-		l.epochsFound.Add(epoch, first)
+		l.epochs.found.Add(epoch, first)
 	}
 }
 
 // assignFoundEpochs adds the epochs that the batches have and the file does not list.
 func (l *Log) assignFoundEpochs() {
-	for _, e := range l.epochsFound.Entries() {
+	for _, e := range l.epochs.found.Entries() {
 		if latest, ok := l.epochs.Latest(); !ok || e.Epoch > latest.Epoch {
 			l.epochs.Assign(e.Epoch, e.StartOffset) // neither is negative
 		}
 	}
-	l.epochsFound = leaderepoch.Collector{}
+	l.epochs.found = leaderepoch.Collector{}
 }
 
 // followEpochsLocked makes a replica's epoch the latest that its log still has, as an open
 // would.
 func (l *Log) followEpochsLocked() {
-	l.append.epoch = l.opts.LeaderEpoch
+	l.epochs.current = l.opts.LeaderEpoch
 	l.raiseEpoch()
 }
 
@@ -216,11 +227,11 @@ func (l *Log) assignReplicatedEpochLocked(e leaderepoch.Entry) error {
 	latest, _ := l.epochs.Latest()
 	if above, ok := l.epochs.Next(e.Epoch); ok && above == latest {
 		l.epochs.TruncateFromEnd(latest.StartOffset)
-		l.append.epochsUnsaved = true
+		l.append.pending.set(pendingEpochs, true)
 		if _, some := l.epochs.Latest(); !some {
 			e.StartOffset = latest.StartOffset
 		}
-		if l.append.epoch == latest.Epoch {
+		if l.epochs.current == latest.Epoch {
 			l.followEpochsLocked()
 		}
 	}
@@ -230,7 +241,7 @@ func (l *Log) assignReplicatedEpochLocked(e leaderepoch.Entry) error {
 // settleEpochs fits the epochs to the log once its bounds are known, and begins the
 // one that Options ask for. On a full disk that is done by the first append.
 func (l *Log) settleEpochs(start, end int64) error {
-	l.append.epoch = max(l.append.epoch, l.opts.LeaderEpoch)
+	l.epochs.current = max(l.epochs.current, l.opts.LeaderEpoch)
 	if !l.opts.Replicated {
 		l.raiseEpoch()
 	}
@@ -250,7 +261,7 @@ func (l *Log) settleEpochs(start, end int64) error {
 // raiseEpoch makes the present epoch the latest that is listed.
 func (l *Log) raiseEpoch() {
 	if latest, ok := l.epochs.Latest(); ok {
-		l.append.epoch = max(l.append.epoch, latest.Epoch)
+		l.epochs.current = max(l.epochs.current, latest.Epoch)
 	}
 }
 
@@ -263,7 +274,7 @@ func (l *Log) beginEpoch(end int64) error {
 		l.followEpochsLocked()
 		return nil
 	}
-	_, err := l.epochs.Assign(l.append.epoch, end)
+	_, err := l.epochs.Assign(l.epochs.current, end)
 	return err
 }
 

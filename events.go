@@ -7,6 +7,8 @@ import (
 	"log/slog"
 	"path/filepath"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/seglog/seglog/internal/brokermeta"
@@ -51,6 +53,13 @@ type Events struct {
 	ReplicaChanged func(otherNodes []int32)
 }
 
+// toldEvents keeps a log from reporting one thing twice.
+type toldEvents struct {
+	damage   sync.Mutex   // held while Events.Damaged runs
+	replicas atomic.Bool  // see tellReplicaChanged
+	sealed   atomic.Int64 // the last argument of Events.Sealed, or the active segment at the open
+}
+
 func (l *Log) logger() *slog.Logger {
 	if l.opts.Logger != nil {
 		return l.opts.Logger.With("log", l.files.Path)
@@ -65,7 +74,7 @@ func (l *Log) tellOpened() {
 	if lost || len(r.SetAside)+len(r.Damaged)+len(r.Missing) > 0 || r.Restarted || r.StateLost {
 		level = slog.LevelWarn
 	}
-	attrs := []any{"clean", r.Clean, "scanned_segments", r.Scanned, "start", l.start.Load(), "end", l.end.Load()}
+	attrs := []any{"clean", r.Clean, "scanned_segments", r.Scanned, "start", l.logStart(), "end", l.end.Load()}
 	for _, c := range r.Cut {
 		attrs = append(attrs, "cut", c.String())
 	}
@@ -110,10 +119,10 @@ func (l *Log) tellRemoved(r RetentionResult) {
 // tellHeld tells, once, of a timestamp in the future that holds up retention. maintain
 // is held.
 func (l *Log) tellHeld(by *TimestampOffset) {
-	if by == nil || *by == l.blockedBy {
+	if by == nil || *by == l.maintain.blockedBy {
 		return
 	}
-	l.blockedBy = *by
+	l.maintain.blockedBy = *by
 	l.logger().Warn("old segments are held by a time in the future", "offset", by.Offset, "until", time.UnixMilli(by.Timestamp).UTC())
 }
 
@@ -146,8 +155,8 @@ func (l *Log) tellDamaged(err error) error {
 	if errors.As(err, &damage) {
 		l.logger().Warn("damage in the log", "cause", damage)
 		// TryLock: a function that reads may meet the same damage.
-		if f := l.opts.Events.Damaged; f != nil && l.telling.TryLock() {
-			defer l.telling.Unlock()
+		if f := l.opts.Events.Damaged; f != nil && l.told.damage.TryLock() {
+			defer l.told.damage.Unlock()
 			f(damage)
 		}
 	}
@@ -224,7 +233,7 @@ type OffsetRange = segment.OffsetRange
 // tellReplicaChanged warns, once, that a log was written to whose partition has replicas
 // on other brokers.
 func (l *Log) tellReplicaChanged() {
-	if l.replicasTold.Load() || l.replicasTold.Swap(true) {
+	if l.told.replicas.Load() || l.told.replicas.Swap(true) {
 		return
 	}
 	var others []int32

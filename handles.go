@@ -2,9 +2,7 @@ package seglog
 
 import (
 	"errors"
-	"fmt"
-	"io"
-	"io/fs"
+	"sync"
 	"sync/atomic"
 
 	"github.com/seglog/seglog/segment"
@@ -14,7 +12,8 @@ import (
 // of all logs of a Dir.
 type openFiles struct {
 	atomic.Int64
-	all *atomic.Int64 // nil for a log that is not in a Dir
+	closing sync.Mutex    // held by the one who closes idle segments
+	all     *atomic.Int64 // nil for a log that is not in a Dir
 }
 
 // Add implements segment.Counter.
@@ -49,40 +48,18 @@ func (l *Log) tryCloseExcessFiles() (tooMany bool) {
 }
 
 // wakeLocked opens the active segment again, if it was closed because it was idle.
-// append is held.
 func (l *Log) wakeLocked() error {
-	err := l.set.Load().Active.Wake()
+	err := l.set().Active.Wake()
 	if errors.Is(err, segment.ErrAppendNotUndone) {
-		l.failLocked(err)
-		return fmt.Errorf("%w: %w", ErrFailed, err)
+		return l.failLocked(err)
 	}
 	return err
 }
 
-// errGone: a file of a read-only log is gone. The log is to be refreshed.
-var errGone = errors.New("the log has changed")
-
-// asChangedByOthers says that a read-only log is to be looked at anew, if err is of a file that
-// another process has removed or cut.
-func asChangedByOthers(err error) error {
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return fmt.Errorf("%w: %w", errGone, err)
-	}
-	return err
-}
-
-// maxRefreshes is how often a read-only log is looked at anew before it is told that
-// a file is missing: the writer may be removing segments all the time.
-const maxRefreshes = 10
-
-// acquireHere is acquire for one who has acquired another segment, or holds a lock of
-// the log: it does not wait for room, and a read-only log is not refreshed in between, but
-// errGone returned.
+// acquireHere is acquire for a caller who has another segment acquired, or holds a lock of the
+// log. It does not wait for other files to be closed.
 func (l *Log) acquireHere(s *segment.Segment) error {
 	err := s.Acquire()
-	if l.opts.ReadOnly && errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("%w: %w", errGone, err)
-	}
 	if err == nil && !l.opts.ReadOnly {
 		l.tryCloseExcessFiles()
 	}
@@ -93,11 +70,11 @@ func (l *Log) acquireHere(s *segment.Segment) error {
 // eighth of the limit is free, if more are open than may be. It waits for no reader.
 func (l *Log) closeIdle() {
 	limit := int64(l.opts.MaxOpenSegments)
-	if l.opened.Load() <= limit || !l.closing.TryLock() {
+	if l.opened.Load() <= limit || !l.opened.closing.TryLock() {
 		return
 	}
-	defer l.closing.Unlock()
-	for s := range l.set.Load().Ascending() {
+	defer l.opened.closing.Unlock()
+	for s := range l.set().Ascending() {
 		if l.opened.Load() <= limit-limit/8 {
 			return
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"iter"
 	"sync"
 
@@ -185,23 +186,29 @@ type walk struct {
 
 	from, to   int64 // to is exclusive
 	generation int64
-	started    bool
+	phase      phase
 	atStart    bool            // FromStart, and nothing was yielded yet
-	aimed      bool            // scan is at the present batch, or where the next will be
 	sealed     bool            // the present segment is
 	boundIn    *segmentset.Set // in which it was
-	resting    bool            // nothing is left to read: wait before the next look
 
 	scan     segment.Scanner
-	batch    record.Batch // the present one, if have
-	have     bool
-	position int64 // of batch
-	err      error // in place of a batch
+	batch    record.Batch // the present one, if loaded
+	position int64        // of batch
+	err      error        // in place of a batch
 	aborted  aborted
-	set      *segmentset.Set // that aborted was last collected from
-	failed   error           // the next err
-	doubt    attempt         // see Log.again
 }
+
+// phase is where a walk stands between two calls.
+type phase uint8
+
+const (
+	unstarted phase = iota
+	failing         // err is still to be yielded
+	resting         // nothing is left to read: wait before the next look
+	seeking         // the next batch has to be found by its offset
+	aimed           // scan is where the next batch is, or will be
+	loaded          // scan is at batch
+)
 
 func (l *Log) walk(ctx context.Context, from int64, opts *IterOptions) *walk {
 	w := walks.Get().(*walk)
@@ -214,7 +221,6 @@ var walks = sync.Pool{New: func() any { return new(walk) }}
 
 // start fixes the bounds when the iteration begins, not when it was made.
 func (w *walk) start() error {
-	w.started = true
 	if w.opts.To < 0 {
 		return &OptionError{Field: "To", Value: fmt.Sprint(w.opts.To), Want: "0 or above"}
 	}
@@ -223,7 +229,7 @@ func (w *walk) start() error {
 			return err
 		}
 	}
-	w.generation = w.log.generation.Load()
+	w.generation = w.log.generation()
 	w.to = int64(1<<63 - 1)
 	if !w.opts.Follow {
 		w.to = w.limit()
@@ -232,7 +238,7 @@ func (w *walk) start() error {
 		w.to = min(w.to, w.opts.To)
 	}
 	if w.atStart = w.from == FromStart; w.atStart {
-		if w.from = w.log.orStart(w.from); !w.log.closed.Load() {
+		if w.from = w.log.orStart(w.from); !w.log.closed() {
 			return nil
 		}
 	}
@@ -240,57 +246,62 @@ func (w *walk) start() error {
 }
 
 // next moves to the next batch, or to an error. It reports false at the end.
-func (w *walk) next() bool {
+func (w *walk) next() (more bool) {
+	if w.phase == failing {
+		w.phase = seeking
+		return true
+	}
 	if w.err != nil && !w.recoverable() {
 		return false
 	}
-	w.err, w.failed = w.failed, nil
-	if w.err != nil {
-		return true
+	if w.err = w.leavePhase(); w.err == nil {
+		more, w.err = w.step()
 	}
-	if !w.started {
-		if err := w.start(); err != nil {
-			w.err = fmt.Errorf("records: %w", err)
-			return true
-		}
-	} else if w.have {
-		w.from = w.batch.LastOffset() + 1
+	return more || w.err != nil
+}
+
+// leavePhase gets the walk ready to load a batch.
+func (w *walk) leavePhase() error {
+	switch w.phase {
+	case loaded:
+		w.from, w.phase = w.batch.LastOffset()+1, aimed
 		w.scan.Advance()
-	}
-	w.have = false
-	if w.resting {
-		w.resting = false
-		if w.err = w.await(); w.err != nil {
-			return true
+	case resting:
+		w.phase = seeking
+		return w.await()
+	case unstarted:
+		w.phase = seeking
+		if err := w.start(); err != nil {
+			return fmt.Errorf("records: %w", err)
 		}
 	}
-	waited := false
-	for w.from < w.to {
+	return nil
+}
+
+// step loads the next batch, and waits for one if the walk follows the log.
+func (w *walk) step() (more bool, err error) {
+	for waited := false; w.from < w.to; {
 		if w.ctx.Err() != nil {
-			w.err = context.Cause(w.ctx)
-			return true
+			return false, context.Cause(w.ctx)
 		}
-		err := w.loadOrWait(waited)
-		switch {
+		switch err := w.loadOrWait(waited); {
 		case err == nil:
 			w.atStart = false
-			return beginsBelow(w.batch, w.to)
+			return beginsBelow(w.batch, w.to), nil
 		case w.atStart && errors.Is(err, ErrOffsetOutOfRange):
-			w.from, w.aimed = w.log.orStart(FromStart), false
-		case errors.Is(err, io.EOF), errors.Is(err, errNotVisible):
-			if !w.opts.Follow {
-				return false
-			}
-			if w.err = w.await(); w.err != nil {
-				return true
+			w.from, w.phase = w.log.orStart(FromStart), seeking
+		case !errors.Is(err, io.EOF) && !errors.Is(err, errNotVisible):
+			return false, fmt.Errorf("records: %w", w.log.tellDamaged(err))
+		case !w.opts.Follow:
+			return false, nil
+		default:
+			if err := w.await(); err != nil {
+				return false, err
 			}
 			waited = true
-		default:
-			w.err = fmt.Errorf("records: %w", w.log.tellDamaged(err))
-			return true
 		}
 	}
-	return false
+	return false, nil
 }
 
 func (w *walk) reach() readLimit {
@@ -309,7 +320,7 @@ func (w *walk) loadOrWait(waited bool) error {
 	changed := w.log.arrivals.Subscribe()
 	defer w.log.arrivals.Unsubscribe()
 	err := w.load()
-	if !w.log.closed.Load() && (errors.Is(err, io.EOF) || errors.Is(err, errNotVisible)) {
+	if !w.log.closed() && (errors.Is(err, io.EOF) || errors.Is(err, errNotVisible)) {
 		select {
 		case <-changed:
 		case <-w.ctx.Done():
@@ -335,9 +346,9 @@ func (w *walk) await() error {
 
 // noticeTruncation takes the new generation if what was read is still there.
 func (w *walk) noticeTruncation() error {
-	generation := w.log.generation.Load()
-	to := w.log.truncatedSince(w.generation)
-	w.generation, w.aimed = generation, false
+	v := w.log.view.Load()
+	to := v.cuts.since(w.generation)
+	w.generation, w.phase = v.generation, seeking
 	w.aborted.to = w.aborted.from // what it knows may be about other records
 	if w.from > to {
 		return &TruncationError{Offset: w.from, TruncatedTo: to, End: w.log.end.Load()}
@@ -350,45 +361,42 @@ func (w *walk) noticeTruncation() error {
 
 // load reads the batch that holds w.from, or the next one there is.
 func (w *walk) load() error {
-	w.doubt.generation = w.generation
+	if w.phase == aimed && w.loadHeld() {
+		return nil
+	}
+	a := attempt{set: w.boundIn, generation: w.generation}
 	for {
 		var err error
-		if w.aimed {
-			if w.loadHeld() {
-				return nil
-			}
+		if w.phase == aimed {
 			err = w.loadHere()
 		} else {
+			a.set = w.log.set()
 			err = w.loadAnew()
 		}
 		switch {
 		case err == nil:
 			return nil
-		case errors.Is(err, io.EOF) && (!w.aimed || w.scan.Segment() == w.log.set.Load().Active):
+		case !errors.Is(err, io.EOF):
+			if err := w.log.retry(&a, err); err != nil {
+				return err
+			}
+			w.phase = seeking
+		case w.phase != aimed || w.scan.Segment() == w.log.set().Active:
 			return err // at the log end
-		case errors.Is(err, io.EOF):
+		default:
 			w.leaveSegment()
-			continue
 		}
-		more, err := w.log.shouldRetry(&w.doubt, err)
-		if !more {
-			err = w.log.lookAgain(err, w.set)
-		}
-		if err != nil {
-			return err
-		}
-		w.aimed = false
 	}
 }
 
 // leaveSegment goes on to the next segment, all of this one having been read.
 // Seeking the next offset in here again could meet damage that was stepped over.
 func (w *walk) leaveSegment() {
-	w.aimed = false
+	w.phase = seeking
 	if w.scan.Behind() {
 		return // more was appended before it was sealed
 	}
-	set := w.log.set.Load()
+	set := w.log.set()
 	next := set.After(w.scan.Segment().Base())
 	if next == nil || set.Replaced(w.scan.Segment()) || w.log.overtaken(w.from) != nil {
 		return // what comes next may have been removed, and then loadAnew says so
@@ -397,7 +405,6 @@ func (w *walk) leaveSegment() {
 }
 
 var (
-	errStale = errors.New("log was truncated meanwhile")
 	// errNotVisible: there are more records, which this reader does not get yet.
 	errNotVisible = errors.New("not yet for this reader")
 )
@@ -405,20 +412,22 @@ var (
 // loadHere goes on in the segment of the batch before.
 func (w *walk) loadHere() error {
 	s := w.scan.Segment()
-	if err := w.log.acquire(s); err != nil {
+	if err := w.log.acquire(s); errors.Is(err, segment.ErrRetired) {
+		return errStale
+	} else if err != nil {
 		return err
 	}
 	defer s.Release()
-	if s.Base() < w.log.set.Load().First().Base() {
+	if s.Base() < w.log.set().First().Base() {
 		return errStale // it was removed, but for its files, perhaps
 	}
-	if w.log.generation.Load() != w.generation {
+	if w.log.generation() != w.generation {
 		w.scan.Forget()
 		return errStale
 	}
 	w.scan.Extend(s.View().Size)
 	if !w.sealed {
-		w.limitScan(w.log.set.Load(), s)
+		w.limitScan(w.log.set(), s)
 	}
 	return w.takeBatch()
 }
@@ -434,20 +443,20 @@ func (w *walk) limitScan(set *segmentset.Set, s *segment.Segment) {
 // log since but appends, and no transaction can leave it out. It reports false for any
 // other.
 func (w *walk) loadHeld() bool {
-	if w.opts.Isolation == ReadCommitted || w.log.closed.Load() || w.log.generation.Load() != w.generation || w.log.set.Load() != w.boundIn {
+	if v := w.log.view.Load(); w.opts.Isolation == ReadCommitted || w.log.closed() || v.generation != w.generation || v.set != w.boundIn {
 		return false
 	}
 	b, ok := w.scan.Held()
 	if !ok || b.BaseOffset() < w.from || b.LastOffset() >= w.limit() {
 		return false
 	}
-	w.batch, w.position, w.have = b, w.scan.Position(), true
+	w.batch, w.position, w.phase = b, w.scan.Position(), loaded
 	return true
 }
 
 // loadAnew finds the segment by offset.
 func (w *walk) loadAnew() error {
-	if w.log.generation.Load() != w.generation {
+	if w.log.generation() != w.generation {
 		if err := w.noticeTruncation(); err != nil {
 			return err
 		}
@@ -462,8 +471,8 @@ func (w *walk) loadAnew() error {
 	if err := w.log.overtaken(w.from); err != nil {
 		return err
 	}
-	w.aimed = true
-	w.limitScan(w.log.set.Load(), w.scan.Segment())
+	w.phase = aimed
+	w.limitScan(w.log.set(), w.scan.Segment())
 	return w.takeBatch()
 }
 
@@ -484,7 +493,7 @@ func (w *walk) takeBatch() error {
 				return err
 			}
 			if !leftOut {
-				w.batch, w.position, w.have = b, w.scan.Position(), true
+				w.batch, w.position, w.phase = b, w.scan.Position(), loaded
 				return nil
 			}
 			w.from = b.LastOffset() + 1
@@ -511,21 +520,18 @@ func (w *walk) leftOut(b record.Batch) (bool, error) {
 }
 
 // collectAborted finds the aborted transactions from an offset of the present segment
-// on. The order matters. A truncation lowers the first unstable offset before it takes
-// segments out of the set, and the generation changes before their files do: what is
-// found is complete up to the lower of what is stable before the set is looked at and
-// after, if it is of one generation. A refresh changes the set before it raises
-// anything: a segment that is not of the set may not know of what is stable by now.
+// on. A truncation lowers the stable offset before it publishes a view, and a refresh raises it
+// afterwards. So the lower of the two readings holds for the segments that are seen between them.
 func (w *walk) collectAborted(from int64) error {
 	l, s := w.log, w.scan.Segment()
 	to := l.lastStable()
-	w.set = l.set.Load()
-	to = min(to, l.lastStable(), l.boundOf(w.set, s).Upper)
-	if w.set.Floor(s.Base()) != s {
+	set := l.set()
+	to = min(to, l.lastStable(), l.boundOf(set, s).Upper)
+	if set.Floor(s.Base()) != s {
 		return errStale
 	}
-	err := l.collectAborted(&w.aborted, w.set, s, from, to)
-	if err == nil && l.generation.Load() != w.generation {
+	err := l.collectAborted(&w.aborted, set, s, from, to)
+	if err == nil && l.generation() != w.generation {
 		w.aborted.to = from
 		return errStale
 	}
@@ -545,25 +551,25 @@ func (w *walk) stepOver() bool {
 	if !w.recoverable() || !errors.As(w.err, &damage) {
 		return false
 	}
-	w.aimed, w.have = false, false
-	set := w.log.set.Load()
+	w.phase = seeking
+	set := w.log.set()
 	s := set.Floor(damage.BaseOffset)
 	if s == nil || s.Base() != damage.BaseOffset || w.scan.Segment() != s {
 		return true // gone meanwhile: seek again
 	}
 	end := w.limit()
 	switch err := w.aimBehind(s, set, damage.Position); {
-	case err == nil, errors.Is(err, segment.ErrRetired):
+	case err == nil, errors.Is(err, segment.ErrRetired), w.log.opts.ReadOnly && errors.Is(err, fs.ErrNotExist):
 		return true
 	case !errors.Is(err, io.EOF) && !errors.Is(err, ErrCorrupt): // all of it is damaged
-		w.failed = fmt.Errorf("records: %w", err)
+		w.phase, w.err = failing, fmt.Errorf("records: %w", err)
 		return true
 	}
 	switch next := set.After(s.Base()); {
 	case next != nil:
 		w.from = max(w.from, next.Base())
 	case w.opts.Follow: // it is damaged up to the end: wait for what comes behind
-		w.from, w.resting = max(w.from, end), true
+		w.from, w.phase = max(w.from, end), resting
 	default:
 		return false
 	}
@@ -584,6 +590,6 @@ func (w *walk) aimBehind(s *segment.Segment, set *segmentset.Set, pos int64) err
 	if err := w.scan.SkipDamage(); err != nil {
 		return err
 	}
-	w.aimed = true
+	w.phase = aimed
 	return nil
 }

@@ -64,7 +64,7 @@ const nearOffsets = 64
 
 // searchKey passes on the records that answer q while yield returns true.
 func (l *Log) searchKey(ctx context.Context, q keyindex.Query, isolation Isolation, yield func(Record) bool) error {
-	generation, to := l.generation.Load(), q.To
+	generation, to := l.generation(), q.To
 	for q.Enough = 1; ; q.Enough = 0 { // most callers want only the newest
 		offsets, err := l.offsetsOfKey(ctx, q)
 		if err != nil || len(offsets) == 0 {
@@ -107,7 +107,7 @@ func (l *Log) unlessTruncated(generation, to int64, err error) error {
 
 // offsetsOfKey returns the next offsets that may answer q, or none at the end.
 func (l *Log) offsetsOfKey(ctx context.Context, q keyindex.Query) (offsets []int64, err error) {
-	if l.closed.Load() {
+	if l.closed() {
 		return nil, ErrClosed
 	}
 	for l.opts.KeyIndex && q.From < q.To {
@@ -116,8 +116,8 @@ func (l *Log) offsetsOfKey(ctx context.Context, q keyindex.Query) (offsets []int
 			return offsets, err
 		}
 	}
-	for err == nil && len(offsets) == 0 && max(q.From, l.start.Load()) < q.To { // a segment at a time
-		set, from, to := l.set.Load(), q.From, q.To
+	for err == nil && len(offsets) == 0 && max(q.From, l.logStart()) < q.To { // a segment at a time
+		set, from, to := l.set(), q.From, q.To
 		if q.NewestFirst {
 			if s := set.Floor(to - 1); s != nil {
 				from = max(from, s.Base())
@@ -139,11 +139,11 @@ func (l *Log) offsetsOfKey(ctx context.Context, q keyindex.Query) (offsets []int
 
 // scanKey visits the records of a key in what retention has left of [from, to).
 func (l *Log) scanKey(ctx context.Context, key []byte, from, to int64, isolation Isolation, visit func(Record)) error {
-	if from = max(from, l.start.Load()); from >= to {
+	if from = max(from, l.logStart()); from >= to {
 		return nil
 	}
 	for r, err := range l.Records(ctx, from, &IterOptions{To: to, Isolation: isolation}) {
-		if errors.Is(err, ErrOffsetOutOfRange) && l.start.Load() > from {
+		if errors.Is(err, ErrOffsetOutOfRange) && l.logStart() > from {
 			return l.scanKey(ctx, key, from, to, isolation, visit)
 		}
 		if err != nil {
@@ -184,7 +184,7 @@ func (l *Log) keepKeyIndex() {
 		}
 		select {
 		case <-time.After(wait):
-		case <-l.stop:
+		case <-l.life.stop:
 			return
 		}
 	}
@@ -199,7 +199,8 @@ type indexedLog struct {
 
 func (x *indexedLog) Look() keyindex.View {
 	l, before := x.log, *x
-	x.generation, x.swaps, x.set = l.generation.Load(), l.swaps.Load(), l.set.Load()
+	v := l.view.Load()
+	x.generation, x.swaps, x.set = v.generation, v.swaps, v.set
 	at := l.Offsets()
 	return keyindex.View{
 		Start: at.Start, End: at.End, Cut: l.truncatedSince(before.generation),
@@ -214,7 +215,7 @@ func (x *indexedLog) Records(ctx context.Context, from, to int64) iter.Seq2[Reco
 func (x *indexedLog) Mark(offset int64) (mark keyindex.Mark, err error) {
 	r := readers.Get().(*reader)
 	defer readers.Put(r)
-	if err = x.log.seek(&r.scan, offset); err == nil {
+	if err = x.log.retrying(func() error { return x.log.seek(&r.scan, offset) }); err == nil {
 		s := r.scan.Segment()
 		defer s.Release()
 		b, failed := r.scan.Checked()
@@ -223,7 +224,7 @@ func (x *indexedLog) Mark(offset int64) (mark keyindex.Mark, err error) {
 		}
 	}
 	switch {
-	case x.log.generation.Load() != x.generation:
+	case x.log.generation() != x.generation:
 		return keyindex.Mark{}, ErrTruncated
 	case errors.Is(err, io.EOF):
 		return mark, nil

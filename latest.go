@@ -2,18 +2,11 @@ package seglog
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"hash/maphash"
-	"io/fs"
-	"path/filepath"
-	"slices"
 	"sync"
-
-	"github.com/seglog/seglog/internal/logfiles"
-	"github.com/seglog/seglog/internal/vfs"
 )
 
 // LatestByKey returns the last committed record with the given key, and whether there
@@ -48,7 +41,10 @@ func (l *Log) latestByKey(ctx context.Context, key []byte) (last Record, found b
 // something above the limit, before it was looked for.
 func (l *Log) onOneFileSet(ctx context.Context, read func() error) error {
 	for {
-		before, err := l.refreshIfChanged()
+		before, err := l.refreshIfChanged(-1)
+		if err == nil {
+			_, err = l.LastStableOffset() // a read-only log finds out now
+		}
 		if err != nil {
 			return err
 		}
@@ -64,100 +60,6 @@ func (l *Log) onOneFileSet(ctx context.Context, read func() error) error {
 			return cause
 		}
 	}
-}
-
-// fileSet is by what a log is known to have no other records than before, but for those
-// that were appended. A log knows what it does itself. Of a read-only one that is in the
-// hands of another process the files tell.
-type fileSet struct {
-	swaps, generation, start int64
-	files                    []segmentFile // by name
-}
-
-type segmentFile struct {
-	name string
-	info fs.FileInfo
-	end  int64 // of its batches, or -1 if the log has not read it
-}
-
-func (l *Log) currentFileSet() (now fileSet, err error) {
-	if l.opts.ReadOnly {
-		now.files, err = l.segmentFiles()
-	}
-	now.swaps, now.generation, now.start = l.swaps.Load(), l.generation.Load(), l.start.Load()
-	return now, err
-}
-
-// refreshIfChanged is steady before a log is read. A read-only one is refreshed if its files are
-// not those of the last time: what it has open may be older.
-func (l *Log) refreshIfChanged() (fileSet, error) {
-	now, err := l.currentFileSet()
-	if !l.opts.ReadOnly || err != nil {
-		return now, err
-	}
-	if before := l.lastFileSet.Load(); before == nil || !now.same(before) {
-		if err := l.Refresh(); err != nil {
-			return now, err
-		}
-		now.generation, now.start = l.generation.Load(), l.start.Load()
-		l.lastFileSet.Store(&now)
-	}
-	_, err = l.LastStableOffset() // it finds out now
-	return now, err
-}
-
-// same reports whether s is still as before. The last segment of before may have grown,
-// and others been begun behind it; and what is cut off a sealed one may be room that was
-// made ahead.
-func (s *fileSet) same(before *fileSet) bool {
-	if s.swaps != before.swaps || s.generation != before.generation || s.start != before.start || len(s.files) < len(before.files) {
-		return false
-	}
-	for i, was := range before.files {
-		is := s.files[i]
-		if is.name != was.name || !vfs.SameFile(is.info, was.info) {
-			return false
-		}
-		size, last := is.info.Size(), i+1 == len(before.files)
-		switch {
-		case size < was.info.Size():
-			if is.end < 0 || size < is.end {
-				return false
-			}
-		case !last && (size > was.info.Size() || !is.info.ModTime().Equal(was.info.ModTime())):
-			return false
-		}
-	}
-	return true
-}
-
-// segmentFiles are the log files of a directory, and those that are about to take the
-// place of others.
-func (l *Log) segmentFiles() ([]segmentFile, error) {
-	found, err := l.files.List()
-	if err != nil {
-		return nil, err
-	}
-	var all []segmentFile
-	for _, f := range append(found.Live, found.Swap...) {
-		if !logfiles.IsLog(f) {
-			continue
-		}
-		info, err := l.opts.FS.Stat(filepath.Join(l.files.Path, f.Name))
-		if errors.Is(err, fs.ErrNotExist) {
-			continue // it was removed, or renamed, this moment
-		}
-		if err != nil {
-			return nil, err
-		}
-		end := int64(-1)
-		if s := l.set.Load().Floor(f.Base); s != nil && s.Base() == f.Base {
-			end = s.End()
-		}
-		all = append(all, segmentFile{f.Name, info, end})
-	}
-	slices.SortFunc(all, func(a, b segmentFile) int { return cmp.Compare(a.name, b.name) })
-	return all, nil
 }
 
 // A KeyTable remembers where the last record of each key is, so that looking one up
@@ -227,11 +129,11 @@ func (k *KeyTable) Latest(ctx context.Context, key []byte) (Record, bool, error)
 func (k *KeyTable) follow(ctx context.Context) error {
 	l := k.log
 	return l.onOneFileSet(ctx, func() error {
-		if generation := l.generation.Load(); generation != k.generation {
+		if generation := l.generation(); generation != k.generation {
 			clear(k.offsets)
 			k.generation, k.next, k.full = generation, 0, false
 		}
-		return k.addRecords(ctx, max(k.next, l.start.Load()), l.limit(readLimit{isolation: ReadCommitted}))
+		return k.addRecords(ctx, max(k.next, l.logStart()), l.limit(readLimit{isolation: ReadCommitted}))
 	})
 }
 

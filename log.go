@@ -1,173 +1,92 @@
 package seglog
 
 import (
-	"context"
 	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/seglog/seglog/internal/leaderepoch"
 	"github.com/seglog/seglog/internal/logfiles"
-	"github.com/seglog/seglog/internal/producerstate"
-	"github.com/seglog/seglog/internal/segmentset"
 	"github.com/seglog/seglog/internal/waiting"
-	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
 
 // Log is one partition: an ordered sequence of records, each with an offset.
 // Its methods may be called from any goroutine.
 type Log struct {
+	// Lock order: keys, cleaning.turn, maintain, chores.turn, sync, append. Every other lock
+	// comes last, and is held for no call. A name that ends in Locked means that the caller
+	// holds append.
+
 	files *logfiles.Dir
-	opts  Options // resolved; what cannot change. See settings
-	// live is what opts are now, of all logs of one topic in a Dir; else nil.
-	live *atomic.Pointer[Options]
+	owner dirServices              // nil for a log that was opened alone
+	opts  Options                  // as at the open; see settings
+	live  *atomic.Pointer[Options] // in a Dir: the current options of the topic
 
-	// What readers see. The three offsets only ever grow, but for
-	// truncation, which sets them back and counts up generation.
-	// Invariant: start <= end, durable <= end.
-	set        atomic.Pointer[segmentset.Set]
-	start      atomic.Int64 // log start offset: the first readable
-	durable    atomic.Int64 // all below it is on disk
-	end        atomic.Int64 // log end offset: the next to be given out
-	watermark  atomic.Int64 // high watermark, if Options.Replicated
-	unstable   atomic.Int64 // first unstable offset, or noTransaction
-	generation atomic.Int64
-	cuts       atomic.Pointer[truncations] // what each generation took away
+	// Each part is declared in the file that owns it.
+	visible                // offsets.go
+	life      life         // log.go
+	arrivals  arrivals     // log.go
+	append    appending    // append.go
+	admission admission    // admit.go
+	producers producers    // producers.go
+	epochs    leaderEpochs // epochs.go
+	sync      syncing      // sync.go
+	chores    chores       // sync_chores.go
+	maintain  maintaining  // retention.go
+	removal   removalQueue // removal.go
+	holds     holds        // hold.go
+	cleaning  cleaning     // compact.go
+	keys      keys         // keys.go
+	opened    *openFiles   // handles.go
+	told      toldEvents   // events.go
 
-	// compacting has room for the one who compacts. It comes before maintain in lock
-	// order, and Close keeps it.
-	compacting chan struct{}
+	places   *segment.Places
+	recovery Recovery // guarded by append once the log is open
+}
 
-	// cleaning guards what others may do to a compaction under way. Its lock is the
-	// last in lock order.
-	cleaning struct {
-		sync.Mutex
-		abort       context.CancelCauseFunc // nil if there is none
-		paused      int                     // how often, without a resume
-		uncleanable error                   // why the last one failed
-		succeeded   int64                   // how many have
-		tombstones  tombstones
+// life is the way of a log from open to closed, and the goroutines that Close waits for.
+type life struct {
+	sync.Mutex               // no goroutine starts while the stage changes
+	stage      atomic.Int32  // changed with append held too
+	stop       chan struct{} // closed with stageClosing
+	background sync.WaitGroup
+	close      sync.Once
+	closeErr   error
+}
+
+const (
+	stageOpen    int32 = iota
+	stageClosing       // calls are refused; work in the background still ends
+	stageEnded         // Close has the files
+)
+
+func (l *Log) closed() bool { return l.life.stage.Load() != stageOpen }
+func (l *Log) ended() bool  { return l.life.stage.Load() == stageEnded }
+
+// start runs work in a goroutine that Close waits for. After Close has begun it does nothing.
+func (l *Log) start(work func()) {
+	l.life.Lock()
+	defer l.life.Unlock()
+	if !l.closed() {
+		l.life.background.Go(work)
 	}
-	swaps atomic.Int64 // how often cleaned segments have taken the place of others
-	// lastFileSet is what the files of a read-only log were when it was last refreshed for
-	// a look-up by key; see refreshIfChanged.
-	lastFileSet atomic.Pointer[fileSet]
+}
 
-	// maintain is held by whoever removes segments or moves the log start,
-	// so that there is one at a time. It comes before sync in lock order.
-	maintain  sync.Mutex
-	blockedBy TimestampOffset // by which retention was told to be held; under maintain
+// pending is a set of changes that are not known to be on disk.
+type pending uint8
 
-	// sync is held by the one who syncs, for all others of the syncers, and to keep
-	// syncs away. It comes before append in lock order.
-	sync    sync.Mutex
-	syncers waiting.SyncGroup
+const (
+	pendingNames  pending = 1 << iota // a segment was created or removed
+	pendingUndo                       // an append to the active segment was taken back
+	pendingEpochs                     // the leader epochs have changed
+)
 
-	// append guards writing.
-	append struct {
-		sync.Mutex
-		unsynced  []*segment.Segment // may hold bytes that are not on disk
-		syncing   []*segment.Segment // taken by the one who syncs; memory for the next round
-		unnamed   bool               // the name of a segment may not be on disk
-		sealed    []*segment.Segment // whose indexes may not be trimmed and on disk
-		jitter    int64              // ms taken off segment.ms for the active segment
-		lastStamp int64              // last append time given out
-		producers *producerstate.Manager
-		control   record.Iterator           // for control records that are appended
-		one       [1]producerstate.Batch    // memory for what is appended
-		snapshots []*producerstate.Snapshot // to be written by the next flush
-		late      int64                     // the transaction that was warned of, or -1
-		epoch     int32                     // leader epoch that batches are stamped with
-		failed    error                     // first cause; once set, writing is refused
-		// hasProducers: some producer with an id has written to this log.
-		hasProducers bool
-		// transactional: some batch of a transaction was met. Lists of aborted ones are
-		// kept from now on, though there may be none.
-		transactional bool
-		// epochsUnsaved: the leader epochs are not all on disk. epochsLost: they
-		// have to be found in the log.
-		epochsUnsaved, epochsLost bool
-		// undone: an append to the active segment was taken back, and its file not
-		// synced since.
-		undone bool
-		// tail is what recovery found at the end of the log, and the disk may not have.
-		// Nothing of it is promised until it was written again and synced; see writeTail.
-		// Appends do not wait for that: a power cut may take of it what it will, and what
-		// was appended since goes with it, as with any end that was not synced.
-		tail unwritten
-		// unwritten is such a tail, or an earlier one, that there was no room for; see
-		// writeAgainLocked.
-		unwritten []unwritten
-		// flushAwaited: a flushSealed was started that has not begun. moveAwaited: a
-		// movePointIntoActive.
-		flushAwaited, moveAwaited bool
-		closed                    bool
-		// ended: Close, for which no background work is left, has come to the files.
-		ended bool
-	}
+func (p pending) has(what pending) bool { return p&what != 0 }
 
-	// epochs are the leader epochs and where they begin. It has a lock of its own.
-	epochs *leaderepoch.Cache
-	// epochsFound are those of the batches that the open has read.
-	epochsFound leaderepoch.Collector
-
-	// removing is held by the one who takes off the disk what is out of the set. It
-	// comes between maintain and sync in lock order, and guards marked: files that have
-	// their .deleted names and are still to be removed.
-	removing sync.Mutex
-	marked   []string
-
-	// removal is what is out of the set and has not got .deleted names. Its lock is the
-	// last in lock order.
-	removal struct {
-		sync.Mutex
-		segments []*segment.Segment // from the oldest on
-		awaited  bool               // a removeBehind was started that has not begun
-		failed   bool               // the last attempt has
-	}
-	full atomic.Bool // an append found no room since DeleteBefore was last called
-
-	lastClock    atomic.Int64 // see clock
-	bytes        atomic.Int64 // appended by this Log; written under append
-	durableBytes atomic.Int64 // of them, on disk; written under sync
-	pointBytes   int64        // durableBytes when the recovery point was last to follow; under sync
-	pointPending atomic.Bool  // it was to, and could not for a roll that was being flushed
-
-	keys      keys
-	admission admission
-
-	holds      holds // its lock is taken last
-	arrivals   arrivals
-	background sync.WaitGroup // flushing after a roll and at intervals
-	stop       chan struct{}  // closed by Close
-
-	owner   dirServices // in a Dir; nil for a log that was opened alone
-	places  *segment.Places
-	opened  *openFiles // segments whose files are open
-	closing sync.Mutex // held by the one who closes idle segments
-	telling sync.Mutex // held while Events.Damaged is called
-
-	replicasTold atomic.Bool // see tellReplicaChanged
-	// sealedTold is what Events.Sealed was called with, or the base offset of the active
-	// segment at the beginning.
-	sealedTold atomic.Int64
-	flushing   sync.Mutex // held by the one who flushes sealed segments; before sync
-	// snapshotting is held by the one who writes a producer snapshot; before append. It
-	// guards snapshotsUnnamed: the names of some that were written may not be on disk.
-	snapshotting          sync.Mutex
-	snapshotsUnnamed      bool
-	closedWithoutSnapshot bool // closed without any snapshot, though it has producers
-
-	unlisted  []*segment.Segment // while it is opened; see listUnlisted
-	wasClosed bool               // of a read-only log: it was closed when it was opened
-	recovery  Recovery           // guarded by append once the log is open
-	closed    atomic.Bool
-	// ending is of Close; err is what it has returned.
-	ending struct {
-		sync.Once
-		err error
+func (p *pending) set(what pending, on bool) {
+	if *p &^= what; on {
+		*p |= what
 	}
 }
 
@@ -183,36 +102,39 @@ func (l *Log) settings() *Options {
 // Dir is the path of the log's directory, an absolute one.
 func (l *Log) Dir() string { return l.files.Path }
 
-// writableLocked says why nothing may be written, if so. append is held.
+// writableLocked says why nothing may be written, if so.
 func (l *Log) writableLocked() error {
 	switch {
-	case l.append.closed:
+	case l.closed():
 		return ErrClosed
 	case l.opts.ReadOnly:
 		return ErrReadOnly
-	case l.append.failed != nil:
-		return fmt.Errorf("%w: %w", ErrFailed, l.append.failed)
 	}
-	return nil
+	return l.failureLocked()
 }
 
-// fail puts the log in the failed state: see ErrFailed.
-func (l *Log) fail(cause error) {
+func (l *Log) failLocked(cause error) error {
+	if l.append.failed == nil {
+		l.append.failed = cause
+		l.start(func() { l.tellFailed(cause) })
+		l.arrivals.announce()
+	}
+	return fmt.Errorf("%w: %w", ErrFailed, cause)
+}
+
+// failureLocked is the error of a log in the failed state, or nil.
+func (l *Log) failureLocked() error {
+	if l.append.failed == nil {
+		return nil
+	}
+	return fmt.Errorf("%w: %w", ErrFailed, l.append.failed)
+}
+
+// fail puts the log in the failed state, and returns the error for the caller: see ErrFailed.
+func (l *Log) fail(cause error) error {
 	l.append.Lock()
 	defer l.append.Unlock()
-	l.failLocked(cause)
-	l.arrivals.announce()
-}
-
-// failLocked is fail for one who holds append, and tells those who wait himself.
-func (l *Log) failLocked(cause error) {
-	if l.append.failed != nil {
-		return
-	}
-	l.append.failed = cause
-	if !l.append.closed {
-		l.background.Go(func() { l.tellFailed(cause) })
-	}
+	return l.failLocked(cause)
 }
 
 // arrivals wakes those who wait for the log: for any change, or for an offset.
@@ -255,11 +177,12 @@ type dirServices interface {
 
 // newLog is a log that is not open yet. opts are resolved.
 func newLog(dir string, opts Options) *Log {
-	l := &Log{files: logfiles.New(opts.FS, dir, opts.ReadOnly), opts: opts, opened: new(openFiles), places: segment.NewPlaces(opts.LookupBytes), stop: make(chan struct{})}
+	l := &Log{files: logfiles.New(opts.FS, dir, opts.ReadOnly), opts: opts, opened: new(openFiles), places: segment.NewPlaces(opts.LookupBytes)}
 	l.files.SegmentOptions = l.segmentOptions
+	l.view.Store(new(view))
 	l.unstable.Store(noTransaction)
-	l.append.late = -1
-	l.compacting = make(chan struct{}, 1)
+	l.producers.late = -1
+	l.life.stop, l.cleaning.turn = make(chan struct{}), make(chan struct{}, 1)
 	return l
 }
 

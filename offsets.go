@@ -3,7 +3,60 @@ package seglog
 import (
 	"math"
 	"slices"
+	"sync/atomic"
+
+	"github.com/seglog/seglog/internal/segmentset"
+	"github.com/seglog/seglog/segment"
 )
+
+// visible is what readers see of a log, without a lock. The offsets only grow, except in a
+// truncation.
+type visible struct {
+	view      atomic.Pointer[view]
+	end       atomic.Int64 // log end offset: the next to be given out
+	durable   atomic.Int64 // all below it is on disk
+	watermark atomic.Int64 // high watermark, if Options.Replicated
+	unstable  atomic.Int64 // first unstable offset, or noTransaction
+
+	lastFileSet atomic.Pointer[fileSet] // of a read-only log; see refreshIfChanged
+}
+
+// view is the part that an append leaves alone. A published view never changes, so its fields
+// always belong together.
+type view struct {
+	set        *segmentset.Set
+	start      int64       // log start offset
+	swaps      int64       // counts the compactions' swaps
+	generation int64       // counts truncations
+	cuts       truncations // what each generation took away
+}
+
+func (l *Log) set() *segmentset.Set { return l.view.Load().set }
+func (l *Log) logStart() int64      { return l.view.Load().start }
+func (l *Log) generation() int64    { return l.view.Load().generation }
+
+// publish shows readers a changed view. change may run more than once.
+func (l *Log) publish(change func(*view)) {
+	for {
+		old := l.view.Load()
+		next := *old
+		if change(&next); l.view.CompareAndSwap(old, &next) {
+			return
+		}
+	}
+}
+
+func (l *Log) publishSegments(all []*segment.Segment) {
+	l.publish(func(v *view) { v.set = segmentset.New(all) })
+}
+
+// publishBounds sets the offsets of a log that has no readers yet.
+func (l *Log) publishBounds(at Offsets, watermark int64) {
+	l.publish(func(v *view) { v.start = at.Start })
+	l.watermark.Store(watermark)
+	l.durable.Store(at.Durable)
+	l.end.Store(at.End)
+}
 
 // Offsets are the bounds of a log at one moment.
 type Offsets struct {
@@ -21,7 +74,7 @@ type Offsets struct {
 // consistent in that Start <= Durable <= End.
 func (l *Log) Offsets() Offsets {
 	// End is read last and start first: both grow in between, if anything.
-	start := l.start.Load()
+	start := l.logStart()
 	durable := l.durable.Load()
 	end := l.end.Load()
 	start = min(start, end)
@@ -74,24 +127,14 @@ func (t truncations) since(generation int64) int64 {
 	return math.MaxInt64
 }
 
-// nextGeneration tells iterations that all from lowest on is gone. append is held.
-func (l *Log) nextGeneration(lowest int64) {
-	var t truncations
-	if p := l.cuts.Load(); p != nil {
-		t = *p
-	}
-	t = t.with(l.generation.Load()+1, lowest)
-	l.cuts.Store(&t) // before the generation that it explains
-	l.generation.Add(1)
+// truncate begins a generation in which all from lowest on is gone.
+func (v *view) truncate(lowest int64) {
+	v.generation++
+	v.cuts = v.cuts.with(v.generation, lowest)
 }
 
 // truncatedSince is the lowest offset that was taken away after the given generation.
-func (l *Log) truncatedSince(generation int64) int64 {
-	if p := l.cuts.Load(); p != nil {
-		return p.since(generation)
-	}
-	return math.MaxInt64
-}
+func (l *Log) truncatedSince(generation int64) int64 { return l.view.Load().cuts.since(generation) }
 
 // readLimit is what limits a reader besides the log end.
 type readLimit struct {
@@ -118,12 +161,12 @@ func (l *Log) lastStable() int64 {
 	// In this order: the first unstable offset is published before the records that
 	// it is about, so that of what lies below this high watermark it tells all.
 	watermark := l.HighWatermark()
-	return min(watermark, max(l.unstable.Load(), l.start.Load()))
+	return min(watermark, max(l.unstable.Load(), l.logStart()))
 }
 
 // check refuses offsets outside [start, end], and reading a closed log.
 func (l *Log) check(offset int64) error {
-	if l.closed.Load() {
+	if l.closed() {
 		return ErrClosed
 	}
 	if at := l.Offsets(); offset < at.Start || offset > at.End {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/logfiles"
-	"github.com/seglog/seglog/internal/segmentset"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/segment"
 )
@@ -61,108 +60,111 @@ func (l *Log) open() (*Log, error) {
 	if l.opts.ReadOnly {
 		return l.openAgain(false)
 	}
-	if err := l.files.Claim(func() error { return l.checkBeforeChange(false) }); err != nil {
-		l.files.Unlock()
-		return nil, err
+	o := opening{Log: l}
+	err := l.files.Claim(o.plan)
+	if err == nil {
+		err = o.apply()
 	}
-	err := l.openWritable()
 	if err == nil {
 		err = l.files.MarkNoBrokerSince()
 	}
 	if err != nil {
-		l.abandon()
-		return nil, err
+		return nil, errors.Join(err, l.retireAll(), l.files.Unlock())
 	}
-	l.sealedTold.Store(l.set.Load().Active.Base())
+	l.told.sealed.Store(l.set().Active.Base())
 	l.addFileFindings()
 	l.tellOpened()
 	if l.append.tail.segment != nil {
-		l.background.Go(l.makeTailDurable)
+		l.start(l.makeTailDurable)
 	}
 	if l.opts.KeyIndex {
-		l.background.Go(l.keepKeyIndex)
+		l.start(l.keepKeyIndex)
 	}
 	if l.opts.FlushInterval > 0 && l.owner == nil {
-		l.background.Go(func() { l.flushEvery(l.opts.FlushInterval) })
+		l.start(func() { l.flushEvery(l.opts.FlushInterval) })
 	}
 	if l.owner == nil && (l.opts.Events.LateTransaction != nil || l.opts.Logger != nil) {
-		l.background.Go(l.watchForLateTransactions)
+		l.start(l.watchForLateTransactions)
 	}
 	return l, nil
 }
 
-// abandon gives up an open that failed half-way.
-func (l *Log) abandon() {
-	if set := l.set.Load(); set != nil {
-		for s := range set.Ascending() {
-			s.Retire()
-		}
-	}
-	l.files.Unlock()
+// opening is a log that is being opened for writing.
+type opening struct {
+	*Log
+	found     logfiles.Segments
+	clean     *checkpoint.CleanMark // of the last close, or nil
+	toRecover *recoveryPlan         // nil for a log that is new, or was closed cleanly
 }
 
-func (l *Log) openWritable() error {
-	if err := l.files.ReadState(); err != nil {
+// plan reads the log, and refuses it if it must. It changes nothing.
+func (o *opening) plan() (err error) {
+	// Reading a directory of thousands of segments takes milliseconds, so it is done once.
+	if err := errors.Join(o.files.ReadState(), o.files.CacheListing()); err != nil {
 		return err
 	}
-	if err := l.files.CacheListing(); err != nil {
+	o.clean, o.toRecover = o.files.State.Clean, nil
+	if o.found, err = o.listSegments(); err != nil || len(o.found.Bases) == 0 {
 		return err
 	}
-	defer l.files.DropListing()
-	if l.files.HadLockFile {
-		if err := l.checkBeforeChange(false); err != nil {
-			return err
-		}
+	segments := o.files.Open(o.found)
+	if !o.closedCleanly(segments[len(segments)-1], o.clean) && (o.owner == nil || !o.owner.BrokerClosed()) {
+		o.toRecover, err = o.planRecovery(segments)
 	}
-	if err := l.files.RemoveCleanMarker(); err != nil {
+	return err
+}
+
+// apply makes the log ready for appends.
+func (o *opening) apply() (err error) {
+	defer func() { o.files.State.Mode, o.files.Listed = logfiles.WriteNow, nil }()
+	if err := o.forgetCleanClose(); err != nil {
 		return err
 	}
-	l.files.State.AllowFullDisk = true
-	defer func() { l.files.State.AllowFullDisk = false }()
-	// The mark of a clean close goes off the disk before a log changes: recovery comes
-	// behind that, and so does the first write (see writePendingStateLocked). Until then, and as
-	// long as a disk is full, the log is as it was closed.
-	l.files.State.DeferWrite = !l.files.Foreign()
-	defer func() { l.files.State.DeferWrite = false }()
-	clean := l.files.State.Clean
-	if l.files.HasOwnState {
-		if err := l.files.ChangeState(func(st *checkpoint.State) { st.Clean = nil }); err != nil {
-			return err
-		}
-	}
-	dir, err := l.files.CleanUpAfterCrash()
-	if err != nil {
+	if _, err := o.files.CleanUpAfterCrash(); err != nil {
 		return err
 	}
-	if len(dir.Bases) == 0 {
-		return l.createFirstSegment()
+	if len(o.found.Bases) == 0 {
+		return o.createFirstSegment()
 	}
-	segments := make([]*segment.Segment, len(dir.Bases))
-	for i, base := range dir.Bases {
-		segments[i] = segment.Open(l.files.Path, base, l.segmentOptions())
+	if err = o.openSegments(); err == nil && o.toRecover == nil {
+		err = o.openClosedTail()
 	}
-	if segments, err = l.files.DropLeftovers(segments, clean); err != nil {
+	var unlisted []*segment.Segment
+	if err == nil && o.toRecover != nil {
+		unlisted, err = o.recover(o.toRecover)
+	}
+	if err == nil {
+		err = o.publishRecovered()
+	}
+	// A reader would have a lost list rebuilt, but a broker takes it for an empty one.
+	for i := 0; err == nil && i < len(unlisted); i++ {
+		err = o.listAborted(unlisted[i])
+	}
+	return err
+}
+
+// forgetCleanClose takes the marks of a clean close away before the log changes. Our own may stay
+// on disk until a recovery or the first write.
+func (o *opening) forgetCleanClose() error {
+	o.files.State.Mode = logfiles.DeferWrite
+	if o.files.Foreign() {
+		o.files.State.Mode = logfiles.AllowFullDisk
+	}
+	if err := o.files.RemoveCleanMarker(); err != nil || !o.files.HasOwnState() {
 		return err
 	}
-	l.set.Store(segmentset.New(segments))
-	if err := l.newProducers(); err != nil {
+	return o.files.ChangeState(func(st *checkpoint.State) { st.Clean = nil })
+}
+
+// openSegments publishes the segments, which have their last names now, and reads the small
+// files beside them.
+func (o *opening) openSegments() error {
+	o.publishSegments(o.files.Open(logfiles.Segments{Bases: o.found.Bases}))
+	if err := errors.Join(o.files.RemoveBegun(o.found), o.newProducers()); err != nil {
 		return err
 	}
-	l.files.DropListing()
-	if err := l.append.producers.RemoveStraySnapshots(dir.Bases); err != nil {
-		return err
-	}
-	if err := l.readEpochs(); err != nil {
-		return err
-	}
-	foreign := l.files.Foreign()
-	if err := l.openTail(segments, clean); err != nil {
-		return err
-	}
-	if err := l.publishRecovered(foreign); err != nil {
-		return err
-	}
-	return l.listUnlisted()
+	o.files.DropListing()
+	return errors.Join(o.producers.RemoveStraySnapshots(o.found.Bases), o.readEpochs())
 }
 
 // createFirstSegment makes the first segment, of a log that is new or has lost all of them; see
@@ -185,7 +187,7 @@ func (l *Log) createFirstSegment() error {
 	if err := l.opts.FS.SyncDir(filepath.Dir(l.files.Path)); err != nil && !errors.Is(err, fs.ErrPermission) {
 		return errors.Join(err, s.Retire())
 	}
-	l.set.Store(segmentset.New([]*segment.Segment{s}))
+	l.publishSegments([]*segment.Segment{s})
 	if err := l.forgetProducers(base); err != nil {
 		return err
 	}
@@ -204,90 +206,59 @@ func (l *Log) createFirstSegment() error {
 	if err := l.settleEpochs(base, base); err != nil {
 		return err
 	}
-	l.start.Store(base)
-	l.watermark.Store(base)
-	l.durable.Store(base)
-	l.end.Store(base)
+	l.publishBounds(Offsets{base, base, base}, base)
 	l.drawJitterLocked()
 	return nil
 }
 
-// openTail makes the last segment the active one, recovering what needs it.
-func (l *Log) openTail(segments []*segment.Segment, clean *checkpoint.CleanMark) error {
-	active := segments[len(segments)-1]
-	if l.owner != nil && !l.closedCleanly(active, clean) && l.owner.BrokerClosed() {
-		if done, err := l.openAsBrokerLeft(segments); done || err != nil {
-			return err
-		}
-		if err := l.checkBeforeChange(true); err != nil {
-			return err
-		}
-		segments[len(segments)-1] = segment.Open(l.files.Path, active.Base(), l.segmentOptions())
-		l.set.Store(segmentset.New(segments))
-		return l.recover(segments)
+// openClosedTail activates the last segment of a log that seglog or a broker has closed. If the
+// segment is not as they left it, it plans a recovery.
+func (o *opening) openClosedTail() error {
+	segments, active := o.set().Slice(), o.set().Active
+	ours, end := o.closedCleanly(active, o.clean), int64(-1)
+	if ours {
+		end = o.clean.EndOffset
+	} else if o.owner != nil {
+		end = o.owner.CheckpointState().RecoveryPoint
 	}
-	if l.closedCleanly(active, clean) {
-		err := active.Activate()
-		switch {
-		case err == nil && active.NextOffset() == clean.EndOffset:
-			l.recovery.Clean = true
-			if err := l.collectEpochs(segments); err != nil {
-				return err
-			}
-			if err := l.reloadProducers(segments, clean.EndOffset, l.noProducers()); err != nil {
-				return err
-			}
-			if !l.append.hasProducers {
-				active.NoneAborted()
-			}
-			return nil
-		case err == nil:
-			return l.refuseEnd(active, clean)
-		case !errors.Is(err, ErrCorrupt) && !vfs.IsNoSpace(err): // an index, for which there is no room
-			return err
-		}
-		if err := l.checkBeforeChange(true); err != nil {
-			return errors.Join(err, l.files.ChangeState(func(st *checkpoint.State) { st.Clean = clean }))
-		}
-	}
-	return l.recover(segments)
-}
-
-// openAsBrokerLeft is for a log that a broker has written last, which was then shut
-// down: its checkpoint says where the log ends. It reports false, and gives the
-// segment up, for one that ends elsewhere.
-func (l *Log) openAsBrokerLeft(segments []*segment.Segment) (bool, error) {
-	active, end := segments[len(segments)-1], l.owner.CheckpointState().RecoveryPoint
 	err := active.Activate()
-	if err == nil && active.NextOffset() == end {
-		l.recovery.Clean = true
-		if err := l.collectEpochs(segments); err != nil {
-			return false, err
+	switch {
+	case err == nil && active.NextOffset() == end:
+		o.recovery.Clean = true
+		err = errors.Join(o.collectEpochs(segments), o.reloadProducers(segments, end, !ours || o.noProducers()))
+		if ours && !o.producers.any {
+			active.NoneAborted()
 		}
-		return true, l.reloadProducers(segments, end, true)
+		return err
+	case err == nil && ours:
+		err = endsElsewhere(active, o.clean)
+	case err == nil, errors.Is(err, ErrCorrupt), vfs.IsNoSpace(err): // no space for an index
+		segments[len(segments)-1] = segment.Open(o.files.Path, active.Base(), o.segmentOptions())
+		o.publishSegments(segments)
+		if err = active.Retire(); err == nil {
+			o.toRecover, err = o.planRecovery(segments)
+		}
 	}
-	if errors.Is(err, ErrCorrupt) || vfs.IsNoSpace(err) {
-		err = nil
+	if err != nil && ours { // only the mark tells the next open what is wrong
+		return errors.Join(err, o.files.ChangeState(func(st *checkpoint.State) { st.Clean = o.clean }))
 	}
-	return false, errors.Join(err, active.Retire())
+	return err
 }
 
-// refuseEnd is for a log that ends, in as many bytes, at another offset than when it
-// was closed: base offsets are not under a checksum, and one has changed. The mark
-// stays, since it alone tells.
-func (l *Log) refuseEnd(active *segment.Segment, clean *checkpoint.CleanMark) error {
-	err := &CorruptionError{
+// endsElsewhere is the damage of a log that has the size of its close, and another end. No
+// checksum covers base offsets, and one has changed.
+func endsElsewhere(active *segment.Segment, clean *checkpoint.CleanMark) error {
+	return &CorruptionError{
 		File: active.Name(), BaseOffset: active.Base(), Position: clean.Size, FirstOffset: -1, LastOffset: -1,
 		Err: fmt.Errorf("the log ends at offset %d, and was closed at %d: the base offset of a batch is wrong", active.NextOffset(), clean.EndOffset),
 	}
-	return errors.Join(err, l.files.ChangeState(func(st *checkpoint.State) { st.Clean = clean }))
 }
 
 // publishRecovered makes what was found durable, unless that is left to makeTailDurable, and sets the
-// offsets. foreign says that someone else may have written to the log last.
-func (l *Log) publishRecovered(foreign bool) error {
+// offsets.
+func (l *Log) publishRecovered() error {
 	l.assignFoundEpochs()
-	set := l.set.Load()
+	set := l.set()
 	end := set.Active.NextOffset()
 	point, durable := l.onDiskOf(set.Active)
 	if err := l.syncRecovered(set.Active); err != nil {
@@ -304,12 +275,9 @@ func (l *Log) publishRecovered(foreign bool) error {
 		}
 		return l.restartLocked(start)
 	}
-	l.append.producers.Advance(end)
-	l.append.producers.OnLogStart(start)
-	l.start.Store(start)
-	l.watermark.Store(start)
-	l.end.Store(end)
-	l.durable.Store(max(start, durable))
+	l.producers.Advance(end)
+	l.producers.OnLogStart(start)
+	l.publishBounds(Offsets{start, max(start, durable), end}, start)
 	l.notWritten()
 	l.publishStableLocked(l.HighWatermark())
 	l.drawJitterLocked()
@@ -318,11 +286,11 @@ func (l *Log) publishRecovered(foreign bool) error {
 	}
 	return l.files.ChangeState(func(st *checkpoint.State) {
 		st.LogStartOffset = start
-		st.Producers = st.Producers || l.append.hasProducers
+		st.Producers = st.Producers || l.producers.any
 		if len(l.append.unwritten) == 0 {
 			st.RecoveryPoint, st.DurableEnd = point, point
 		}
-		if foreign {
+		if l.files.Foreign() {
 			st.KnownGaps = l.unexplained(end)
 		}
 	})
@@ -355,8 +323,7 @@ func (l *Log) onDiskOf(active *segment.Segment) (point, durable int64) {
 	case l.append.tail.segment != nil:
 		return max(known, base), max(known, base)
 	}
-	// The point stays short of the end, for the reason of movePointIntoActive.
-	return max(known, base, end-1), end
+	return max(known, recoveryPointIn(active, end)), end
 }
 
 // unexplained is up to where gaps between segments are taken for the work of whoever

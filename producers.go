@@ -16,6 +16,18 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
+// producers is what a log knows of producers with an id. The append lock guards it.
+type producers struct {
+	*producerstate.Manager      // nil in a read-only log until someone asks
+	any                    bool // one has written to this log
+	transactional          bool // so segments keep a list of aborted transactions, even an empty one
+	closedWithoutSnapshot  bool
+	snapshots              []*producerstate.Snapshot // for the next flush to write
+	late                   int64                     // first offset of the transaction that was warned of, or -1
+	control                record.Iterator           // memory for an append
+	one                    [1]producerstate.Batch    // memory for an append
+}
+
 // Producer says who writes a batch, so that one that is sent twice is stored once
 // (KIP-98). A producer counts its records: each batch begins at the sequence
 // number behind that of the last record before it. It may have five batches in
@@ -66,7 +78,7 @@ func (l *Log) ExpireProducers() (int, error) {
 			l.append.Unlock()
 			return expired, fmt.Errorf("expire producers: %w", err)
 		}
-		n, done := l.append.producers.RemoveExpired(time.Now().UnixMilli(), 1000)
+		n, done := l.producers.RemoveExpired(time.Now().UnixMilli(), 1000)
 		l.append.Unlock()
 		expired += n
 		if done {
@@ -79,14 +91,14 @@ func (l *Log) ExpireProducers() (int, error) {
 // transactions, and publishes what readers of committed records may see. append is
 // held. It comes before the log end is moved behind the set, to end.
 func (l *Log) applyLocked(set []producerstate.Batch, end int64) {
-	m := l.append.producers
+	m := l.producers.Manager
 	for _, b := range set {
 		m.Apply(b)
-		l.append.hasProducers = l.append.hasProducers || b.ProducerID >= 0
-		l.append.transactional = l.append.transactional || b.Transactional
+		l.producers.any = l.producers.any || b.ProducerID >= 0
+		l.producers.transactional = l.producers.transactional || b.Transactional
 	}
 	m.Advance(end)
-	if !l.append.hasProducers {
+	if !l.producers.any {
 		return
 	}
 	watermark := end
@@ -100,15 +112,15 @@ func (l *Log) applyLocked(set []producerstate.Batch, end int64) {
 const noTransaction = math.MaxInt64
 
 // publishStableLocked tells readers where the first transaction begins that has not
-// ended below the high watermark. append is held.
+// ended below the high watermark.
 func (l *Log) publishStableLocked(watermark int64) {
-	l.append.producers.OnHighWatermark(watermark)
+	l.producers.OnHighWatermark(watermark)
 	l.unstable.Store(l.firstUnstableLocked())
 	l.warnOfLateTransactionLocked()
 }
 
 func (l *Log) firstUnstableLocked() int64 {
-	if first, ok := l.append.producers.FirstUnstableOffset(); ok {
+	if first, ok := l.producers.FirstUnstableOffset(); ok {
 		return first
 	}
 	return noTransaction
@@ -137,7 +149,7 @@ func (l *Log) newProducers() error {
 		ProducerIDExpiration:  l.opts.ProducerIDExpiration.Milliseconds(),
 		MaxTransactionTimeout: l.opts.TransactionMaxTimeout.Milliseconds(),
 	})
-	l.append.producers = m
+	l.producers.Manager = m
 	return err
 }
 
@@ -145,7 +157,7 @@ func (l *Log) newProducers() error {
 // to this log, unless there are snapshots. Kafka assumes as much of any log without
 // snapshots after a clean stop (UnifiedLog.rebuildProducerState).
 func (l *Log) noProducers() bool {
-	if l.files.HasOwnState {
+	if l.files.HasOwnState() {
 		return !l.files.StateNow().Producers
 	}
 	return l.files.BrokerClosed()
@@ -155,7 +167,7 @@ func (l *Log) noProducers() bool {
 // newest snapshot that holds, and from the log behind it. segments are those of the
 // log. With none, and without a snapshot, it is not searched.
 func (l *Log) reloadProducers(segments []*segment.Segment, offset int64, none bool) error {
-	m := l.append.producers
+	m := l.producers.Manager
 	r, err := m.TruncateAndReload(below(segments, offset), offset, time.Now().UnixMilli())
 	if err != nil {
 		return err
@@ -167,13 +179,13 @@ func (l *Log) reloadProducers(segments []*segment.Segment, offset int64, none bo
 	if r.From < offset && (snapshot || len(r.Damaged) > 0 || !none) {
 		err = l.replay(segments, r.From, offset, func(b producerstate.Batch) {
 			m.Apply(b)
-			l.append.transactional = l.append.transactional || b.Transactional
+			l.producers.transactional = l.producers.transactional || b.Transactional
 		})
 	}
 	m.Advance(offset)
 	_, open := m.FirstUnstableOffset()
-	l.append.transactional = l.append.transactional || open
-	l.append.hasProducers = l.append.hasProducers || l.files.HasOwnState && l.files.StateNow().Producers || !m.IsEmpty() || snapshot
+	l.producers.transactional = l.producers.transactional || open
+	l.producers.any = l.producers.any || l.files.HasOwnState() && l.files.StateNow().Producers || !m.IsEmpty() || snapshot
 	return err
 }
 
@@ -188,14 +200,14 @@ func below(segments []*segment.Segment, offset int64) int64 {
 // reloadForRecovery makes the producer state that of the base of segment i, which is
 // about to be recovered; first was the first to be.
 func (l *Log) reloadForRecovery(segments []*segment.Segment, i, first int) error {
-	m, base := l.append.producers, segments[i].Base()
+	m, base := l.producers.Manager, segments[i].Base()
 	if i > first {
 		m.Advance(max(m.End(), base)) // over a gap; what lies before is in it
 	}
 	if err := l.reloadProducers(segments, base, i == first && l.noProducers()); err != nil {
 		return err
 	}
-	if !l.append.hasProducers {
+	if !l.producers.any {
 		return nil
 	}
 	_, err := m.Take(base, false) // it need not be made again the next time
@@ -205,42 +217,18 @@ func (l *Log) reloadForRecovery(segments []*segment.Segment, i, first int) error
 	return err
 }
 
-// recovered takes in a batch of a segment that is being recovered.
-func (l *Log) recovered(s *segment.Segment, h record.Summary, load func() (record.Batch, error), it *record.Iterator) error {
-	l.noteEpoch(h.LeaderEpoch, h.BaseOffset, h.LastOffset)
-	m := l.append.producers
-	if h.ProducerID <= record.NoProducerID {
-		m.Advance(h.LastOffset + 1)
-		return nil
-	}
-	b, err := load()
-	if err != nil {
-		return err
-	}
-	d := described(b, it)
-	for _, t := range abortedIn(m, []producerstate.Batch{d}) {
-		if err := s.NoteAborted(t); err != nil {
-			return err
-		}
-	}
-	m.Apply(d)
-	l.append.hasProducers = true
-	l.append.transactional = l.append.transactional || d.Transactional
-	return nil
-}
-
 // forgetProducers is for a log that is emptied and goes on at offset.
 func (l *Log) forgetProducers(offset int64) error {
 	if err := l.files.CheckPath(); err != nil {
 		return err
 	}
-	if l.append.producers == nil {
+	if l.producers.Manager == nil {
 		if err := l.newProducers(); err != nil {
 			return err
 		}
 	}
-	l.append.snapshots, l.append.hasProducers, l.append.transactional = nil, false, false
-	return l.append.producers.TruncateFullyAndStartAt(offset)
+	l.producers.snapshots, l.producers.any, l.producers.transactional = nil, false, false
+	return l.producers.TruncateFullyAndStartAt(offset)
 }
 
 // replay passes on the batches of producers that end between two offsets. Damage is
@@ -267,29 +255,24 @@ func (l *Log) replaySegment(s *segment.Segment, from, to int64, apply func(produ
 	defer s.Release()
 	var c segment.Scanner
 	var it record.Iterator
-	err := s.SeekOffset(&c, from)
-	for {
-		var h record.Summary
-		if err == nil {
-			h, err = c.Header()
-		}
-		var b record.Batch
-		if err == nil && h.ProducerID >= 0 && h.LastOffset >= from && h.LastOffset < to {
-			b, err = c.Checked()
-		}
-		switch {
-		case errors.Is(err, io.EOF), err == nil && h.LastOffset >= to:
-			return nil
-		case errors.Is(err, ErrCorrupt):
-			err = c.SkipDamage()
-			continue
-		case err != nil:
-			return err
-		case b.Size() > 0:
-			apply(described(b, &it))
-		}
-		c.Advance()
+	if err := s.SeekOffset(&c, from); err != nil && err != io.EOF && !errors.Is(err, ErrCorrupt) {
+		return err
 	}
+	for h, err := range c.All() {
+		if err == nil && h.LastOffset >= to {
+			break
+		}
+		if err == nil && h.ProducerID >= 0 && h.LastOffset >= from {
+			var b record.Batch
+			if b, err = c.Checked(); err == nil {
+				apply(described(b, &it))
+			}
+		}
+		if err != nil && !errors.Is(err, ErrCorrupt) {
+			return err
+		}
+	}
+	return nil
 }
 
 // described is what the producer state needs to know of a batch that is in the
@@ -303,29 +286,29 @@ func described(b record.Batch, it *record.Iterator) producerstate.Batch {
 }
 
 // knowProducersLocked has a read-only log find out about producers, which it does
-// not before someone asks. append is held.
+// not before someone asks.
 func (l *Log) knowProducersLocked() error {
-	if l.closed.Load() {
+	if l.closed() {
 		return ErrClosed
 	}
-	if !l.opts.ReadOnly || l.append.producers != nil {
+	if !l.opts.ReadOnly || l.producers.Manager != nil {
 		return nil
 	}
 	if err := l.newProducers(); err != nil {
 		return err
 	}
-	set, end := l.set.Load(), l.end.Load()
+	set, end := l.set(), l.end.Load()
 	// That nobody ever wrote is known of what lies below the recovery point.
 	from := l.untrusted(set, end)
 	err := l.reloadProducers(set.Slice(), from, l.noProducers())
 	if err == nil && from < end {
-		err = l.replay(set.Slice(), from, end, l.append.producers.Apply)
+		err = l.replay(set.Slice(), from, end, l.producers.Apply)
 	}
 	if err != nil {
-		l.append.producers = nil
+		l.producers.Manager = nil
 		return err
 	}
-	l.append.producers.Advance(end)
+	l.producers.Advance(end)
 	l.publishStableLocked(end)
 	return nil
 }
@@ -333,7 +316,7 @@ func (l *Log) knowProducersLocked() error {
 // untrusted is where the segments of a read-only log begin that recovery would look
 // at, or the log end if it was closed.
 func (l *Log) untrusted(set *segmentset.Set, end int64) int64 {
-	if l.wasClosed {
+	if l.files.Before.Closed {
 		return end
 	}
 	if l.files.State.RecoveryPoint < logfiles.UnknownOffset {
@@ -344,18 +327,18 @@ func (l *Log) untrusted(set *segmentset.Set, end int64) int64 {
 	return set.First().Base()
 }
 
-// warnOfLateTransactionLocked looks at the oldest transaction. append is held.
+// warnOfLateTransactionLocked looks at the oldest transaction.
 func (l *Log) warnOfLateTransactionLocked() {
-	if _, unstable := l.append.producers.FirstUnstableOffset(); !unstable {
+	if _, unstable := l.producers.FirstUnstableOffset(); !unstable {
 		return // as after most appends, which need not look at the clock
 	}
-	if l.append.closed || !l.append.producers.HasLateTransaction(time.Now().UnixMilli()) {
+	if l.closed() || !l.producers.HasLateTransaction(time.Now().UnixMilli()) {
 		return
 	}
-	for t := range l.append.producers.OpenTransactions() {
-		if l.append.late != t.FirstOffset {
-			l.append.late = t.FirstOffset
-			l.background.Go(func() { l.tellLate(transactionOf(t)) })
+	for t := range l.producers.OpenTransactions() {
+		if l.producers.late != t.FirstOffset {
+			l.producers.late = t.FirstOffset
+			l.start(func() { l.tellLate(transactionOf(t)) })
 		}
 		return
 	}
@@ -383,7 +366,7 @@ func (l *Log) watchForLateTransactions() {
 		select {
 		case <-ticker.C:
 			l.watchTransactions()
-		case <-l.stop:
+		case <-l.life.stop:
 			return
 		}
 	}
@@ -393,7 +376,7 @@ func (l *Log) watchForLateTransactions() {
 func (l *Log) watchTransactions() {
 	l.append.Lock()
 	defer l.append.Unlock()
-	if l.append.producers != nil {
+	if l.producers.Manager != nil {
 		l.warnOfLateTransactionLocked()
 	}
 }
@@ -403,17 +386,17 @@ func (l *Log) watchTransactions() {
 func (l *Log) hasLateTransaction() bool {
 	l.append.Lock()
 	defer l.append.Unlock()
-	return l.append.producers != nil && l.append.producers.HasLateTransaction(time.Now().UnixMilli())
+	return l.producers.Manager != nil && l.producers.HasLateTransaction(time.Now().UnixMilli())
 }
 
 // checkProducerLocked judges a batch that is to be written at its offsets. append
 // is held.
 func (l *Log) checkProducerLocked(b record.Batch, origin producerstate.Origin) (producerstate.Batch, producerstate.Verdict, error) {
-	d, err := producerstate.Describe(b, &l.append.control)
+	d, err := producerstate.Describe(b, &l.producers.control)
 	if err != nil {
 		return d, producerstate.Verdict{}, invalid(err)
 	}
-	verdict, err := l.append.producers.Check(d, origin)
+	verdict, err := l.producers.Check(d, origin)
 	if errors.Is(err, producerstate.ErrInvalidRecord) {
 		err = invalid(err)
 	}

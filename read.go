@@ -17,8 +17,7 @@ type reader struct {
 	scan segment.Scanner
 	it   record.Iterator
 
-	set           *segmentset.Set // that aborted transactions were looked for in
-	transactional bool            // some batch that extent has seen is of a transaction
+	transactional bool // some batch that extent has seen is of a transaction
 }
 
 var (
@@ -26,13 +25,25 @@ var (
 	iterators = sync.Pool{New: func() any { return new(record.Iterator) }}
 )
 
+// acquire is s.Acquire, and sees to it that not too many segments stay open.
+func (l *Log) acquire(s *segment.Segment) error {
+	err := s.Acquire()
+	if err == nil && l.tryCloseExcessFiles() {
+		// Wait for room, and not with a segment in hand.
+		s.Release()
+		l.closeExcessFiles()
+		return s.Acquire()
+	}
+	return err
+}
+
 // seek aims c at the first batch whose last offset is at or above offset, and
 // leaves its segment acquired: the caller releases c.Segment(). io.EOF when there
 // is none.
 func (l *Log) seek(c *segment.Scanner, offset int64) error {
 	var passed *segment.Segment // it held nothing at or above offset
 	for {
-		set := l.set.Load()
+		set := l.set()
 		s := set.Floor(offset)
 		if passed != nil && !set.Replaced(passed) {
 			s = set.After(passed.Base())
@@ -43,13 +54,7 @@ func (l *Log) seek(c *segment.Scanner, offset int64) error {
 			return io.EOF
 		}
 		if err := l.acquire(s); err != nil {
-			if errors.Is(err, segment.ErrRetired) {
-				err = l.changed(set)
-			}
-			if err != nil {
-				return err
-			}
-			continue
+			return err
 		}
 		err := s.SeekBelow(c, offset, l.boundOf(set, s))
 		if err == nil || errors.Is(err, io.EOF) {
@@ -65,7 +70,7 @@ func (l *Log) seek(c *segment.Scanner, offset int64) error {
 		switch {
 		case set.After(s.Base()) != nil:
 			passed = s
-		case l.set.Load() == set:
+		case l.set() == set:
 			return io.EOF
 		} // else it was rolled, and more may have been appended to it before
 	}
@@ -103,27 +108,6 @@ func (l *Log) checkFound(c *segment.Scanner, offset int64, found error) error {
 	return found
 }
 
-// changed returns once the set of segments is no longer the given one, in which
-// a segment was found retired. Whoever removes a segment has published the set
-// without it before, or holds the append lock until he does.
-func (l *Log) changed(set *segmentset.Set) error {
-	if l.closed.Load() {
-		return ErrClosed
-	}
-	if l.set.Load() != set {
-		return nil
-	}
-	l.append.Lock()
-	defer l.append.Unlock()
-	switch {
-	case l.set.Load() != set:
-		return nil
-	case l.append.failed != nil:
-		return fmt.Errorf("%w: %w", ErrFailed, l.append.failed)
-	}
-	return ErrClosed
-}
-
 // Get returns the record at offset. The caller owns it.
 //
 // An offset outside of the log gives an *OffsetError; the log end is outside
@@ -146,23 +130,16 @@ func (l *Log) GetBuffer(offset int64, buf []byte) (Record, []byte, error) {
 	defer readers.Put(r)
 	d := l.newAttempt()
 	rec, buf, err := l.get(r, offset, buf)
-	if err != nil {
-		rec, buf, err = l.getAgain(r, offset, buf, d, err)
+	for err != nil {
+		if err = l.retry(&d, err); err != nil {
+			break
+		}
+		rec, buf, err = l.get(r, offset, buf)
 	}
 	if err != nil {
 		return Record{}, buf, fmt.Errorf("get offset %d: %w", offset, l.tellDamaged(err))
 	}
 	return rec, buf, nil
-}
-
-// getAgain is get after an error that may be about a log that has changed meanwhile.
-func (l *Log) getAgain(r *reader, offset int64, buf []byte, d attempt, err error) (rec Record, _ []byte, _ error) {
-	for more := true; more && err != nil; {
-		if more, err = l.shouldRetry(&d, err); more {
-			rec, buf, err = l.get(r, offset, buf)
-		}
-	}
-	return rec, buf, err
 }
 
 func (l *Log) get(r *reader, offset int64, buf []byte) (Record, []byte, error) {
@@ -200,7 +177,7 @@ func (l *Log) get(r *reader, offset int64, buf []byte) (Record, []byte, error) {
 			return Record{}, buf, err
 		}
 		// No more records in this segment, whatever damaged headers in it claim.
-		set := l.set.Load()
+		set := l.set()
 		behind := set.After(s.Base())
 		switch {
 		case set.Replaced(s):
@@ -216,7 +193,7 @@ func (l *Log) get(r *reader, offset int64, buf []byte) (Record, []byte, error) {
 // getPlaced is get for a record whose place is known, or is found out now. Whatever
 // stands in the way, get finds out what is wrong.
 func (l *Log) getPlaced(r *reader, offset int64, buf []byte) (rec Record, _ []byte, found bool) {
-	set := l.set.Load()
+	set := l.set()
 	s := set.Floor(offset)
 	if s == nil || l.acquire(s) != nil {
 		return rec, buf, false
@@ -376,39 +353,26 @@ func (l *Log) Read(offset int64, maxBytes int, opts *ReadOptions) (ReadResult, e
 	return res, nil
 }
 
-func (l *Log) read(r *reader, offset int64, maxBytes int, opts *ReadOptions) (ReadResult, error) {
-	if err := l.check(offset); err != nil {
-		return ReadResult{}, err
-	}
+func (l *Log) read(r *reader, offset int64, maxBytes int, opts *ReadOptions) (res ReadResult, err error) {
 	if opts.Isolation == ReadCommitted {
 		if _, err := l.LastStableOffset(); err != nil { // a read-only log finds out now
-			return ReadResult{}, err
-		}
-	}
-	for d := l.newAttempt(); ; {
-		r.set = nil
-		res, err := l.readOnce(r, offset, maxBytes, opts)
-		if err == nil {
-			return res, nil
-		}
-		more, err := l.shouldRetry(&d, err)
-		if !more {
-			err = l.lookAgain(err, r.set)
-		}
-		if err != nil {
-			return res, err
-		}
-		if err := l.check(offset); err != nil {
 			return res, err
 		}
 	}
+	err = l.retrying(func() (err error) {
+		if err = l.check(offset); err == nil {
+			res, err = l.readOnce(r, offset, maxBytes, opts)
+		}
+		return err
+	})
+	return res, err
 }
 
 // readOnce is one attempt. errStale means that the log was truncated meanwhile, and
 // what was found may not be for this reader; segment.ErrRetired that a segment was
 // taken out of the set.
 func (l *Log) readOnce(r *reader, offset int64, maxBytes int, opts *ReadOptions) (ReadResult, error) {
-	generation := l.generation.Load()
+	generation := l.generation()
 	// The limit before the end: it may only be the lower of the two.
 	b := readLimit{isolation: opts.Isolation, durable: opts.Durable}
 	limit := l.limit(b)
@@ -434,11 +398,11 @@ func (l *Log) readOnce(r *reader, offset int64, maxBytes int, opts *ReadOptions)
 		return res, err
 	}
 	if opts.Isolation == ReadCommitted && r.transactional {
-		r.set = l.set.Load()
-		if r.set.Floor(s.Base()) != s {
+		set := l.set()
+		if set.Floor(s.Base()) != s {
 			return res, errStale
 		}
-		txns, err := l.abortedBetween(nil, r.set, s, offset, res.NextOffset)
+		txns, err := l.abortedBetween(nil, set, s, offset, res.NextOffset)
 		if err != nil {
 			return res, err
 		}
@@ -447,7 +411,7 @@ func (l *Log) readOnce(r *reader, offset int64, maxBytes int, opts *ReadOptions)
 		}
 	}
 	// In this order, for the reasons of walk.collectAborted.
-	if l.limit(b) < res.NextOffset || l.generation.Load() != generation {
+	if l.limit(b) < res.NextOffset || l.generation() != generation {
 		return res, errStale
 	}
 	if opts.SectionBytes > 0 && length >= opts.SectionBytes {

@@ -1,101 +1,203 @@
 package seglog
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/leaderepoch"
 	"github.com/seglog/seglog/internal/logfiles"
-	"github.com/seglog/seglog/internal/segmentset"
+	"github.com/seglog/seglog/internal/producerstate"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
 
-// recover scans the segments from the one that holds the recovery point on.
-// The first damage ends the log: what lies behind was never promised. If nobody
-// knows the recovery point everything is scanned, but only the last segment cut,
-// since sealed segments are synced behind each roll.
-func (l *Log) recover(segments []*segment.Segment) error {
-	if l.files.State.Pending.Load() {
-		quiet := l.files.State.DeferWrite
-		l.files.State.DeferWrite = false
-		if err := l.files.ChangeState(func(*checkpoint.State) {}); err != nil {
-			return err
-		}
-		l.files.State.DeferWrite = quiet
-	}
+// Recovery reads first, and changes afterwards. planRecovery checks the segments from the
+// recovery point on, and refuses what a crash cannot have left. Only then applyRecovery cuts a
+// torn tail, sets later segments aside and writes indexes.
+
+// recoveryPlan is what recovery has read.
+type recoveryPlan struct {
+	options  segment.RecoverOptions
+	first    int           // the segment that holds the recovery point
+	segments []segmentPlan // from first on; the log ends with the last of them
+	overflow bool          // the segment after them has to be split before it can be read
+	kept     int           // batches of producers in all of them
+}
+
+type segmentPlan struct {
+	*segment.Plan
+	producers []producerstate.Batch
+	tooMany   bool // to keep: they are read again
+}
+
+// maxPlannedBatches bounds the memory that a plan takes for batches of producers.
+const maxPlannedBatches = 1 << 18
+
+// planRecovery reads the segments up to the first damage, which ends the log: what lies after
+// it was never promised. Without a recovery point only the last segment may be cut, since each
+// roll syncs the sealed ones.
+func (l *Log) planRecovery(segments []*segment.Segment) (*recoveryPlan, error) {
 	first, known := l.firstToRecover(segments)
-	if !known {
-		var err error
-		if segments, err = l.reindex(segments); err != nil {
-			return err
-		}
-		if err := l.overlapped(segments); err != nil {
-			return err
-		}
-		first = len(segments) - 1 // of what they are now
+	p := &recoveryPlan{first: first, options: segment.RecoverOptions{MayOverflow: !l.files.HasOwnState()}}
+	if known {
+		p.options.Durable, p.options.Resize = l.files.OnDiskBelow(), l.files.HasOwnState()
 	}
-	if err := l.collectEpochs(segments[:first]); err != nil {
+	l.epochs.found = leaderepoch.Collector{}
+	for i := first; ; i++ {
+		found, err := l.planSegment(p, segments[i])
+		if p.overflow = errors.Is(err, segment.ErrOffsetOverflow); p.overflow {
+			return p, nil
+		}
+		if err != nil {
+			return nil, err
+		}
+		p.segments = append(p.segments, found)
+		if ends, err := l.endsWith(segments, i, found.Recovery); ends || err != nil {
+			return p, err
+		}
+	}
+}
+
+func (l *Log) planSegment(p *recoveryPlan, s *segment.Segment) (found segmentPlan, err error) {
+	var it record.Iterator
+	o := p.options
+	o.Visit = func(h record.Summary, load func() (record.Batch, error)) error {
+		l.noteEpoch(h.LeaderEpoch, h.BaseOffset, h.LastOffset)
+		if h.ProducerID <= record.NoProducerID {
+			return nil
+		}
+		if p.kept++; p.kept > maxPlannedBatches {
+			found.producers, found.tooMany = nil, true
+			return nil
+		}
+		b, err := load()
+		if err == nil {
+			found.producers = append(found.producers, described(b, &it))
+		}
 		return err
 	}
-	var it record.Iterator
-	for i := first; i < len(segments); i++ {
-		s := segments[i]
-		if err := l.reloadForRecovery(segments, i, first); err != nil {
-			return err
-		}
-		if !l.files.WroteLast && i+1 < len(segments) { // the gap will not end the log
-			if _, err := l.noteLostEnd(segments, i); err != nil {
-				return err
+	found.Plan, err = s.Plan(o)
+	return found, err
+}
+
+// endsWith reports whether the log ends with segment i, which was read with the result r.
+// seglog leaves no gap after the recovery point (see rollBehindGapLocked), so there a gap is
+// a lost tail. A broker does leave gaps, as a cleaner or as a follower.
+func (l *Log) endsWith(segments []*segment.Segment, i int, r segment.Recovery) (bool, error) {
+	s, later := segments[i], segments[i+1:]
+	if len(later) > 0 {
+		switch end, next := s.NextOffset(), later[0].Base(); {
+		case end > next:
+			return false, &OverlapError{Segment: s.Base(), LastOffset: end - 1, Next: next}
+		case end == next: // what is cut off was never part of the log
+			return false, nil
+		case l.files.Foreign() || next <= l.files.GapsBelow:
+			if r.Cut == 0 {
+				return false, nil
 			}
+			return true, l.refuseCut(s, r, later)
 		}
-		o := segment.RecoverOptions{MayOverflow: !l.files.HasOwnState, Resize: l.files.HasOwnState && known, Visit: func(h record.Summary, load func() (record.Batch, error)) error {
-			return l.recovered(s, h, load, &it)
-		}}
-		if known {
-			o.Durable = l.files.OnDiskBelow()
+	}
+	if err := l.reaches(s, r); err != nil || r.Cut == 0 && len(later) == 0 {
+		return true, err
+	}
+	return true, l.refuseCut(s, r, later)
+}
+
+// recover carries out a plan, and returns the sealed segments that need a new list of aborted
+// transactions.
+func (l *Log) recover(p *recoveryPlan) (unlisted []*segment.Segment, err error) {
+	if err := l.files.WritePending(); err != nil { // the mark of a clean close goes first
+		return nil, err
+	}
+	segments := l.set().Slice()
+	for p.overflow {
+		if segments, err = l.splitOne(segments, p.first+len(p.segments)); err == nil {
+			p, err = l.planRecovery(segments)
 		}
-		r, err := s.Recover(o)
-		if errors.Is(err, segment.ErrOffsetOverflow) {
-			if segments, err = l.splitOne(segments, i); err != nil {
-				return err
-			}
-			i--
-			continue
+		if err != nil {
+			return nil, err
+		}
+	}
+	if _, known := l.firstToRecover(segments); !known {
+		if segments, unlisted, err = l.reindex(segments); err != nil {
+			return nil, err
+		}
+		p.first = len(segments) - 1
+	}
+	if err := l.applyRecovery(p, segments); err != nil || p.first == 0 {
+		return unlisted, err
+	}
+	return unlisted, l.collectEpochs(l.set().Slice())
+}
+
+func (l *Log) applyRecovery(p *recoveryPlan, segments []*segment.Segment) error {
+	last := p.first + len(p.segments) - 1
+	for i := p.first; i <= last; i++ {
+		r, err := l.applyToSegment(p, segments, i)
+		if err == nil && i < last {
+			err = l.sealRecovered(segments[i], r.NoRoom)
+			closeUnused(segments[i])
 		}
 		if err != nil {
 			return err
 		}
-		l.recovery.Scanned++
-		if r.Cut > 0 {
-			l.recovery.Cut = append(l.recovery.Cut, cutOf(s, r))
-		}
-		if r.SetAside != "" {
-			l.files.Findings.SetAside = append(l.files.Findings.SetAside, r.SetAside)
-		}
-		if l.files.HasOwnState && known {
-			if err := l.writeRecovered(unwritten{s, r.Unsure, r.Bytes}, r.NotResized, i+1 == len(segments)); err != nil {
-				return err
-			}
-		}
-		var ends bool
-		if segments, ends, err = l.endsWith(segments, i, r); err != nil {
-			return err
-		}
-		if i+1 == len(segments) {
-			return nil
-		}
-		if ends {
-			return l.endAt(segments, i)
-		}
-		if err := l.sealRecovered(s, r.NoRoom); err != nil {
-			return err
-		}
-		closeUnused(s)
+	}
+	if last+1 < len(segments) {
+		return l.endAt(segments, last)
 	}
 	return nil
+}
+
+func (l *Log) applyToSegment(p *recoveryPlan, segments []*segment.Segment, i int) (r segment.Recovery, err error) {
+	s, plan, last := segments[i], p.segments[i-p.first], i+1 == len(segments)
+	err = l.reloadForRecovery(segments, i, p.first)
+	if err == nil && l.files.Foreign() && !last && plan.NextOffset < segments[i+1].Base() {
+		_, err = l.noteLostEnd(segments, i)
+	}
+	if err == nil {
+		r, err = s.Apply(plan.Plan, p.options)
+	}
+	if err != nil {
+		return r, err
+	}
+	l.recovery.Scanned++
+	if r.Cut > 0 {
+		l.recovery.Cut = append(l.recovery.Cut, cutOf(s, r))
+	}
+	if r.SetAside != "" {
+		l.files.Findings.SetAside = append(l.files.Findings.SetAside, r.SetAside)
+	}
+	if err := l.recoverProducers(s, plan); err != nil || !p.options.Resize {
+		return r, err
+	}
+	return r, l.writeRecovered(unwritten{s, r.Unsure, r.Bytes}, r.NotResized, last)
+}
+
+// recoverProducers takes in the producers' batches of a segment, and lists its aborted
+// transactions.
+func (l *Log) recoverProducers(s *segment.Segment, plan segmentPlan) (err error) {
+	m := &l.producers
+	var unlisted error
+	apply := func(b producerstate.Batch) {
+		for _, t := range abortedIn(m.Manager, []producerstate.Batch{b}) {
+			unlisted = cmp.Or(unlisted, s.NoteAborted(t))
+		}
+		m.Apply(b)
+		m.any, m.transactional = true, m.transactional || b.Transactional
+	}
+	for _, b := range plan.producers {
+		apply(b)
+	}
+	if plan.tooMany {
+		err = l.replaySegment(s, s.Base(), plan.NextOffset, apply)
+	}
+	m.Advance(plan.NextOffset)
+	return errors.Join(err, unlisted)
 }
 
 // closeUnused closes the files of a sealed segment for now, with nobody else at the log yet:
@@ -143,123 +245,6 @@ func (l *Log) firstToRecover(segments []*segment.Segment) (first int, known bool
 	return first, true
 }
 
-// checkBeforeChange refuses what recovery would refuse, before anything is changed. Unless it
-// is distrusted, what was closed properly is taken to be as it was.
-func (l *Log) checkBeforeChange(distrusted bool) error {
-	opts := l.opts
-	opts.ReadOnly = true
-	view := newLog(l.files.Path, opts)
-	view.owner = l.owner
-	view.files.CopyKnowledge(l.files)
-	segments, err := view.listedSegments()
-	if err != nil || len(segments) == 0 {
-		return err
-	}
-	active := segments[len(segments)-1]
-	trusted := l.closedCleanly(active, l.files.State.Clean) || l.owner != nil && l.owner.BrokerClosed()
-	if !trusted || distrusted {
-		err = view.examine(segments)
-	}
-	for _, s := range segments {
-		err = errors.Join(err, s.Retire())
-	}
-	return err
-}
-
-// examine is recover without its changes, as far as something may be refused: up to
-// what was on disk, or all of it with Options.RefuseCut.
-func (l *Log) examine(segments []*segment.Segment) error {
-	first, known := l.firstToRecover(segments)
-	o := segment.RecoverOptions{MayOverflow: !l.files.HasOwnState}
-	if known {
-		o.Durable = l.files.OnDiskBelow()
-	}
-	until := max(o.Durable, l.files.State.DurableEnd)
-	enough := until
-	if l.opts.RefuseCut {
-		enough = 0 // reads everything
-	}
-	for i := first; i < len(segments); i++ {
-		s := segments[i]
-		if s.Base() >= until && !l.opts.RefuseCut {
-			return nil
-		}
-		r, err := s.Examine(o, enough)
-		if errors.Is(err, segment.ErrOffsetOverflow) {
-			return nil // it is split then, and looked at again
-		}
-		if err != nil {
-			return err
-		}
-		var ends bool
-		if segments, ends, err = l.endsWith(segments, i, r); err != nil {
-			return err
-		}
-		if ends {
-			return l.refuseCut(s, r, segments[i+1:])
-		}
-	}
-	return nil
-}
-
-// endsWith looks at what lies behind segment i, which was read with the result r, and
-// reports whether the log ends there, whatever is behind. The segments are returned
-// without those that are not of the log.
-func (l *Log) endsWith(segments []*segment.Segment, i int, r segment.Recovery) ([]*segment.Segment, bool, error) {
-	segments, err := l.dropHidden(segments, i)
-	if err != nil {
-		return nil, false, err
-	}
-	lost, err := l.lostBehind(segments, i)
-	if err == nil && (lost || i+1 == len(segments)) {
-		err = l.reaches(segments[i], r)
-	}
-	return segments, lost || r.Cut > 0 && !joined(segments, i), err
-}
-
-// dropHidden leaves out empty segments behind segment i, which was read, that begin below
-// its end: a roll made their files and then failed, the log went on where it was, and a
-// crash has brought them back.
-func (l *Log) dropHidden(segments []*segment.Segment, i int) ([]*segment.Segment, error) {
-	for i+1 < len(segments) && segments[i+1].Base() < segments[i].NextOffset() {
-		hidden := segments[i+1]
-		if size, err := hidden.Size(); err != nil || size > 0 {
-			return segments, err
-		}
-		segments = slices.Delete(slices.Clone(segments), i+1, i+2)
-		if l.opts.ReadOnly {
-			continue
-		}
-		if err := hidden.Remove(); err != nil {
-			return nil, err
-		}
-		l.files.Findings.Removed = append(l.files.Findings.Removed, hidden.Name())
-		l.set.Store(segmentset.New(segments))
-	}
-	return segments, nil
-}
-
-// lostBehind reports whether offsets are missing between segment i, which was read, and
-// the next one. seglog leaves no gap after the recovery point (see rollBehindGapLocked), but
-// a broker does, as a cleaner or as a follower. Segments that overlap are an error.
-func (l *Log) lostBehind(segments []*segment.Segment, i int) (bool, error) {
-	if i+1 == len(segments) {
-		return false, nil
-	}
-	end, next := segments[i].NextOffset(), segments[i+1].Base()
-	if end > next {
-		return false, &OverlapError{Segment: segments[i].Base(), LastOffset: end - 1, Next: next}
-	}
-	return l.files.WroteLast && next > l.files.GapsBelow && end < next, nil
-}
-
-// joined reports whether the good batches of segment i end where the next segment
-// begins. What is cut off behind them was no part of the log then: it rolled there, and
-// a crash has kept the file from being cut.
-func joined(segments []*segment.Segment, i int) bool {
-	return i+1 < len(segments) && segments[i].NextOffset() == segments[i+1].Base()
-}
-
 // refuseCut refuses to end the log with s, for what r says or because offsets are
 // missing behind it, if that would cut off good batches and is asked for.
 func (l *Log) refuseCut(s *segment.Segment, r segment.Recovery, behind []*segment.Segment) error {
@@ -292,7 +277,7 @@ func (l *Log) sealRecovered(s *segment.Segment, noRoom bool) error {
 	if err := s.Sync(); err != nil {
 		return err
 	}
-	if l.append.transactional {
+	if l.producers.transactional {
 		s.KeepAborted()
 	}
 	if !noRoom {
@@ -328,7 +313,7 @@ func (l *Log) endAt(segments []*segment.Segment, i int) error {
 			return err
 		}
 	}
-	l.set.Store(segmentset.New(segments[:i+1]))
+	l.publishSegments(segments[:i+1])
 	return l.opts.FS.SyncDir(l.files.Path)
 }
 
@@ -345,7 +330,7 @@ func (l *Log) closedCleanly(active *segment.Segment, clean *checkpoint.CleanMark
 // nothingLost: an empty log has no start to forget, and one whose first opening a
 // crash has ended looks so.
 func (l *Log) nothingLost(end int64) {
-	if end == l.set.Load().First().Base() {
+	if end == l.set().First().Base() {
 		l.files.Findings.StateLost = false
 	}
 }

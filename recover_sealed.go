@@ -5,61 +5,58 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/seglog/seglog/internal/segmentset"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
 
-// reindex scans sealed segments of which nobody says that they were synced, and
-// makes their indexes anew. Damage in them is left where it is, and what does not
-// fit one segment is split. It returns what the segments are then.
-func (l *Log) reindex(segments []*segment.Segment) ([]*segment.Segment, error) {
+// reindex scans the sealed segments of a log without a recovery point, and rebuilds their
+// indexes. It leaves damage where it is, and splits what does not fit one segment. It returns
+// all segments, and those that hold transaction markers.
+func (l *Log) reindex(segments []*segment.Segment) (_, unlisted []*segment.Segment, _ error) {
 	for i := 0; i < len(segments)-1; i++ {
-		markers := false
-		visit := func(_ int64, b record.Batch) error {
-			markers = markers || b.IsControl() && b.IsTransactional()
-			return nil
-		}
-		lost, err := l.noteLostEnd(segments, i)
-		if err != nil {
-			return nil, err
-		}
-		// Indexes that prove a loss stay, so that readers are told.
-		r, err := segments[i].Reindex(segment.ReindexOptions{DryRun: lost, OverflowBelow: segments[i+1].Base(), Visit: visit})
+		markers, err := l.reindexSegment(segments, i)
 		if errors.Is(err, segment.ErrOffsetOverflow) {
-			if segments, err = l.splitOne(segments, i); err != nil {
-				return nil, err
-			}
+			segments, err = l.splitOne(segments, i)
 			i-- // the first part is still to be scanned
-			continue
-		}
-		if vfs.IsNoSpace(err) { // for new ones, and nobody vouches for the old
-			if err = segments[i].Unindex(); err == nil {
-				r, err = segments[i].Reindex(segment.ReindexOptions{DryRun: true, Visit: visit})
-			}
+		} else if markers {
+			unlisted = append(unlisted, segments[i])
 		}
 		if err != nil {
-			return nil, err
-		}
-		if err := segments[i].ForgetAborted(); err != nil {
-			return nil, err
-		}
-		if markers {
-			l.unlisted = append(l.unlisted, segments[i])
-		}
-		l.recovery.Scanned++
-		switch {
-		case r.Zeros && joined(segments, i): // room of a process that was killed after a roll
-			if err := segments[i].CutZeros(r.Bytes); err != nil {
-				return nil, err
-			}
-			l.recovery.Cut = append(l.recovery.Cut, cutOf(segments[i], r))
-		case r.Reason != nil:
-			l.recovery.Damaged = append(l.recovery.Damaged, r.Reason)
+			return nil, nil, err
 		}
 	}
-	return segments, nil
+	return segments, unlisted, l.overlapped(segments)
+}
+
+func (l *Log) reindexSegment(segments []*segment.Segment, i int) (markers bool, err error) {
+	s, upper := segments[i], segments[i+1].Base()
+	o := segment.ReindexOptions{OverflowBelow: upper, Visit: func(_ int64, b record.Batch) error {
+		markers = markers || b.IsControl() && b.IsTransactional()
+		return nil
+	}}
+	// Indexes that prove a loss stay, so that readers are told.
+	if o.DryRun, err = l.noteLostEnd(segments, i); err != nil {
+		return false, err
+	}
+	r, err := s.Reindex(o)
+	if vfs.IsNoSpace(err) { // for new ones, and nobody vouches for the old
+		if err = s.Unindex(); err == nil {
+			r, err = s.Reindex(segment.ReindexOptions{DryRun: true, Visit: o.Visit})
+		}
+	}
+	if err != nil {
+		return false, err
+	}
+	l.recovery.Scanned++
+	switch {
+	case r.Zeros && s.NextOffset() == upper: // room of a process that was killed after a roll
+		err = s.CutZeros(r.Bytes)
+		l.recovery.Cut = append(l.recovery.Cut, cutOf(s, r))
+	case r.Reason != nil:
+		l.recovery.Damaged = append(l.recovery.Damaged, r.Reason)
+	}
+	return markers, errors.Join(err, s.ForgetAborted())
 }
 
 // splitOne splits segment i, whose offsets do not fit, and returns what the segments
@@ -77,7 +74,7 @@ func (l *Log) splitOne(segments []*segment.Segment, i int) ([]*segment.Segment, 
 		parts[j] = segment.Open(l.files.Path, base, l.segmentOptions())
 	}
 	segments = slices.Replace(slices.Clone(segments), i, i+1, parts...)
-	l.set.Store(segmentset.New(segments))
+	l.publishSegments(segments)
 	// A part begins with its first batch, wherever the one before ends. The state is
 	// written when all is well: see publishRecovered.
 	l.files.State.Lock()

@@ -24,7 +24,7 @@ func (l *Log) Refresh() error {
 	}
 	l.maintain.Lock()
 	defer l.maintain.Unlock()
-	if l.closed.Load() {
+	if l.closed() {
 		return fmt.Errorf("refresh: %w", ErrClosed)
 	}
 	if err := l.refresh(); err != nil {
@@ -35,34 +35,35 @@ func (l *Log) Refresh() error {
 
 func (l *Log) refresh() error {
 	before := l.end.Load()
-	old := l.set.Load()
+	old := l.set()
 	fresh, err := l.openAnew()
 	if err != nil {
 		return err
 	}
 	l.append.Lock()
 	defer l.append.Unlock()
-	if l.append.producers != nil && fresh.append.producers == nil { // someone has just asked
+	if l.producers.Manager != nil && fresh.producers.Manager == nil { // someone has just asked
 		if err := fresh.knowProducersLocked(); err != nil {
 			return errors.Join(err, fresh.retireAll())
 		}
 	}
 	cut := l.cutBefore(fresh)
-	l.append.producers, l.append.epoch, l.epochs = fresh.append.producers, fresh.append.epoch, fresh.epochs
-	l.recovery, l.wasClosed = fresh.recovery, fresh.wasClosed
-	l.files.HasOwnState = fresh.files.HasOwnState
+	l.producers.Manager, l.epochs = fresh.producers.Manager, fresh.epochs
+	l.recovery, l.files.Before = fresh.recovery, fresh.files.Before
 	l.files.State.Lock()
 	l.files.State.State = fresh.files.State.State
 	l.files.State.Unlock()
-	l.set.Store(fresh.set.Load())
-	l.start.Store(fresh.start.Load())
+	l.end.Store(min(before, fresh.end.Load()))
+	l.publish(func(v *view) {
+		v.set, v.start = fresh.set(), fresh.logStart()
+		if cut < before {
+			v.truncate(cut)
+		}
+	})
 	l.unstable.Store(fresh.unstable.Load()) // before the end, as with an append
 	l.watermark.Store(fresh.watermark.Load())
 	l.end.Store(fresh.end.Load())
 	l.durable.Store(fresh.durable.Load())
-	if cut < before {
-		l.nextGeneration(cut)
-	}
 	l.arrivals.announce()
 	var errs []error
 	for s := range old.Ascending() {
@@ -87,7 +88,7 @@ func (l *Log) cutBefore(fresh *Log) int64 {
 // openAnew opens a read-only log as it is now.
 func (l *Log) openAnew() (*Log, error) {
 	l.append.Lock()
-	producers := l.append.producers != nil
+	producers := l.producers.Manager != nil
 	l.append.Unlock()
 	return l.openAgain(producers)
 }
@@ -96,7 +97,7 @@ func (l *Log) openAnew() (*Log, error) {
 // asked to. A writer in another process may remove and truncate files meanwhile: then
 // it looks anew.
 func (l *Log) openAgain(producers bool) (*Log, error) {
-	for again := maxRefreshes; ; again-- {
+	for again := maxRetries; ; again-- {
 		fresh := newLog(l.files.Path, l.opts)
 		fresh.opened, fresh.places = l.opened, l.places
 		fresh.owner, fresh.files.Host, fresh.live = l.owner, l.owner, l.live
@@ -109,7 +110,7 @@ func (l *Log) openAgain(producers bool) (*Log, error) {
 			return fresh, nil
 		}
 		err = errors.Join(err, fresh.retireAll())
-		if !errors.Is(err, errGone) || again == 0 {
+		if !errors.Is(err, errStale) && !fileWentAway(err) || again == 0 {
 			return nil, err
 		}
 	}
@@ -118,7 +119,7 @@ func (l *Log) openAgain(producers bool) (*Log, error) {
 // retireAll closes the segments of a log that is given up.
 func (l *Log) retireAll() error {
 	var errs []error
-	if set := l.set.Load(); set != nil {
+	if set := l.set(); set != nil {
 		for s := range set.Ascending() {
 			errs = append(errs, s.Retire())
 		}
@@ -141,15 +142,15 @@ func (l *Log) openReadOnly() error {
 	if err := l.files.ReadState(); err != nil {
 		return err
 	}
-	segments, err := l.listedSegments()
+	found, err := l.listSegments()
 	if err != nil {
-		return asChangedByOthers(err)
+		return err
 	}
-	if len(segments) == 0 {
+	if len(found.Bases) == 0 {
 		return l.openEmpty()
 	}
-	l.set.Store(segmentset.New(segments))
-	return asChangedByOthers(l.findEnd())
+	l.publishSegments(l.files.Open(found))
+	return l.findEnd()
 }
 
 // openEmpty is for a read-only log of which there are no segments. A writer that
@@ -160,55 +161,46 @@ func (l *Log) openEmpty() error {
 	if err := l.files.ReadState(); err != nil {
 		return err
 	}
-	if !l.files.HasOwnState {
+	if !l.files.HasOwnState() {
 		return ErrNotALog
 	}
 	base, err := l.files.NextBase()
 	if err != nil {
-		return asChangedByOthers(err)
+		return err
 	}
 	s := segment.OpenAbsent(l.files.Path, base, l.segmentOptions())
-	l.set.Store(segmentset.New([]*segment.Segment{s}))
+	l.publishSegments([]*segment.Segment{s})
 	if err := l.readEpochs(); err != nil {
 		return err
 	}
-	l.wasClosed = l.files.BrokerClosed()
+	l.files.Before.Closed = l.files.BrokerClosed()
 	l.recovery.Restarted = base > l.files.State.LogStartOffset // what lay between is lost
-	l.start.Store(base)
-	l.watermark.Store(base)
-	l.end.Store(base)
-	l.durable.Store(base)
+	l.publishBounds(Offsets{base, base, base}, base)
 	return l.settleEpochs(base, base)
 }
 
-// listedSegments is the segments there are, of a read-only log.
-func (l *Log) listedSegments() ([]*segment.Segment, error) {
-	dir, err := l.files.ListSegments()
+// listSegments returns the segments that count, under the names that they have now.
+func (l *Log) listSegments() (logfiles.Segments, error) {
+	found, err := l.files.ListSegments()
 	if err != nil {
-		return nil, err
+		return found, err
 	}
-	segments := make([]*segment.Segment, len(dir.Bases))
-	for i, base := range dir.Bases {
-		o := l.segmentOptions()
-		o.Suffix = dir.Suffix[base]
-		segments[i] = segment.Open(l.files.Path, base, o)
-	}
-	return l.files.DropLeftovers(segments, l.files.State.Clean)
+	return l.files.WithoutBegun(found)
 }
 
 // findEnd finds the end of a read-only log.
 func (l *Log) findEnd() error {
-	set := l.set.Load()
-	l.wasClosed = l.closedCleanly(set.Active, l.files.State.Clean) || l.files.BrokerClosed()
-	if !l.wasClosed {
+	set := l.set()
+	l.files.Before.Closed = l.closedCleanly(set.Active, l.files.State.Clean) || l.files.BrokerClosed()
+	if !l.files.Before.Closed {
 		l.distrustAborted(set)
 	}
 	r, err := set.Active.BoundTail(l.onDisk(set.Active))
 	if err != nil {
 		return err
 	}
-	if l.wasClosed && !l.stillClosed(r.Bytes+r.Cut) {
-		return errGone
+	if l.files.Before.Closed && !l.stillClosed(r.Bytes+r.Cut) {
+		return errStale
 	}
 	room := r.Zeros && r.Damage == nil // for what a writer appends next
 	l.recovery.Clean = r.Damage == nil && (r.Cut == 0 || room)
@@ -221,11 +213,8 @@ func (l *Log) findEnd() error {
 	}
 	start := max(l.files.State.LogStartOffset, set.First().Base())
 	end := max(set.Active.NextOffset(), start)
-	l.start.Store(start)
-	l.watermark.Store(end)
+	l.publishBounds(Offsets{start, end, end}, end)
 	l.nothingLost(end)
-	l.end.Store(end)
-	l.durable.Store(end)
 	// An epoch is on disk before its records: now all that were found are of one that is listed.
 	if err := l.readEpochs(); err != nil {
 		return err

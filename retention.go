@@ -5,12 +5,19 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"sync"
 	"time"
 
 	"github.com/seglog/seglog/internal/segmentset"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/segment"
 )
+
+// maintaining is held by whoever takes segments out of the log or moves the log start.
+type maintaining struct {
+	sync.Mutex
+	blockedBy TimestampOffset // the future timestamp that was last reported
+}
 
 // DeleteBefore moves the log start to offset: what lies below can no longer be
 // read, and segments that lie below completely are no longer of the log, but for the one that
@@ -34,7 +41,7 @@ import (
 //
 // Kafka calls this DeleteRecords.
 func (l *Log) DeleteBefore(offset int64) error {
-	full := l.full.Load()
+	full := l.removal.diskFull.Load()
 	removed, err := l.deleteBefore(offset)
 	l.tellRemoved(removed)
 	if full || vfs.IsNoSpace(err) {
@@ -65,19 +72,19 @@ func (l *Log) freedSpaceFor(err error) bool {
 
 // removeUnreadable removes the segments below the log start, the active one too.
 func (l *Log) removeUnreadable() bool {
-	l.removal.Lock()
+	l.append.Lock()
 	owed := len(l.removal.segments) > 0
-	l.removal.Unlock()
+	l.append.Unlock()
 	var removed RetentionResult
 	l.maintain.Lock()
 	err := l.mayMaintain()
 	if err == nil {
 		removed, err = l.removeLeading(context.Background(), func(_, next *segment.Segment) (bool, error) {
-			return l.upperOf(next) <= l.start.Load(), nil
+			return l.upperOf(next) <= l.logStart(), nil
 		})
 	}
 	l.maintain.Unlock()
-	removed.Start = l.start.Load()
+	removed.Start = l.logStart()
 	l.tellRemoved(removed)
 	return err == nil && (owed || removed.Segments > 0) // the next removal meets a failure again, and reports it
 }
@@ -95,9 +102,9 @@ func (l *Log) deleteBefore(offset int64) (removed RetentionResult, err error) {
 		at.End = l.HighWatermark()
 		return removed, &OffsetError{Offset: offset, Start: at.Start, End: at.End}
 	}
-	if offset <= l.start.Load() { // what a crash has kept from being removed goes, too
+	if offset <= l.logStart() { // what a crash has kept from being removed goes, too
 		removed, err = l.removeLeading(context.Background(), l.belowStart)
-		removed.Start = l.start.Load()
+		removed.Start = l.logStart()
 		return removed, err
 	}
 	l.abortCompaction(errRemovedMeanwhile)
@@ -117,11 +124,11 @@ func (l *Log) deleteBefore(offset int64) (removed RetentionResult, err error) {
 	}
 	if full && rerr == nil {
 		err = l.syncAndMoveStart(offset)
-		if errors.Is(err, ErrNoSpace) && l.set.Load().First().Base() == offset {
+		if errors.Is(err, ErrNoSpace) && l.set().First().Base() == offset {
 			err = nil
 		}
 	}
-	removed.Start = l.start.Load()
+	removed.Start = l.logStart()
 	return removed, errors.Join(rerr, err)
 }
 
@@ -170,7 +177,7 @@ type RetentionResult struct {
 func (l *Log) ApplyRetention(ctx context.Context) (RetentionResult, error) {
 	var res RetentionResult
 	err := l.applyRetention(ctx, &res)
-	res.Start = l.start.Load()
+	res.Start = l.logStart()
 	l.tellRemoved(res)
 	if err != nil {
 		return res, fmt.Errorf("apply retention: %w", err)
@@ -188,7 +195,6 @@ func (l *Log) applyRetention(ctx context.Context, res *RetentionResult) error {
 	if err := l.mayMaintain(); err != nil {
 		return err
 	}
-	l.warnOfSnapshot(l.writeSnapshots(l.set.Load().First().Base())) // one that an earlier call could not write
 	if err := l.retain(ctx, l.belowStart, res); err != nil {
 		return err
 	}
@@ -234,7 +240,7 @@ func (l *Log) nearsRetentionTime() bool {
 	defer l.maintain.Unlock()
 	o := l.settings()
 	isOld := l.olderThan(o.RetentionTime-time.Minute, new(RetentionResult))
-	for s := range l.set.Load().From(l.start.Load()) {
+	for s := range l.set().From(l.logStart()) {
 		if old, _ := isOld(s, nil); old && s.End() != 0 { // ApplyRetention reports the error
 			return true
 		}
@@ -275,9 +281,9 @@ func (l *Log) retainUnlessHeld(ctx context.Context, decide decider, res *Retenti
 	if err != nil {
 		return err
 	}
-	before := l.set.Load().First()
+	before := l.set().First()
 	err = l.retain(ctx, l.unlessHeld(total, decide), res)
-	if first := l.set.Load().First(); first != before {
+	if first := l.set().First(); first != before {
 		l.holds.lose(first.Base())
 	}
 	return err
@@ -285,7 +291,7 @@ func (l *Log) retainUnlessHeld(ctx context.Context, decide decider, res *Retenti
 
 // belowStart is the first of Kafka's three reasons to remove a segment.
 func (l *Log) belowStart(_, next *segment.Segment) (bool, error) {
-	return next != nil && next.Base() <= l.start.Load(), nil
+	return next != nil && next.Base() <= l.logStart(), nil
 }
 
 // ageOf is the time the segment counts from, and the offset that has it.
@@ -325,7 +331,7 @@ func (l *Log) removeLeading(ctx context.Context, decide decider) (RetentionResul
 func (l *Log) detachLeading(ctx context.Context, decide decider) (RetentionResult, error) {
 	var gone []*segment.Segment
 	var sizes []int64
-	set := l.set.Load()
+	set := l.set()
 	for s := range set.Ascending() {
 		if err := context.Cause(ctx); err != nil {
 			return RetentionResult{}, err
@@ -365,13 +371,12 @@ func (l *Log) detachLeading(ctx context.Context, decide decider) (RetentionResul
 func (l *Log) detachOldest(gone []*segment.Segment, activeSize int64) (int, error) {
 	// If all go the one that is begun in their place has its snapshot before they are
 	// removed, see there.
-	if stays := l.set.Load().After(gone[len(gone)-1].Base()); stays != nil {
+	if stays := l.set().After(gone[len(gone)-1].Base()); stays != nil {
 		l.warnOfSnapshot(l.secureProducers(stays.Base()))
 	}
 	n, err := l.publishWithout(gone, activeSize)
 	if n > 0 {
-		l.queueRemoval(gone[:n])
-		l.raiseStart(l.start.Load())
+		l.raiseStart(l.logStart())
 	}
 	return n, err
 }
@@ -395,7 +400,7 @@ func (l *Log) publishWithout(gone []*segment.Segment, activeSize int64) (int, er
 	}
 	n := len(gone)
 	var err error
-	if last := gone[n-1]; last == l.set.Load().Active {
+	if last := gone[n-1]; last == l.set().Active {
 		var size int64
 		if size, err = last.Size(); err == nil && size == activeSize {
 			err = l.rollLocked(l.end.Load())
@@ -406,18 +411,16 @@ func (l *Log) publishWithout(gone []*segment.Segment, activeSize int64) (int, er
 				err = l.opts.FS.SyncDir(l.files.Path)
 			}
 		}
-		if err != nil || last == l.set.Load().Active {
+		if err != nil || last == l.set().Active {
 			n--
 		}
 	}
 	if n == 0 {
 		return 0, err
 	}
-	rest := l.set.Load().Slice()[n:]
-	// The start first: who finds an offset gone from the set must find it gone, and
-	// not step over to what is left.
-	l.start.Store(max(l.start.Load(), rest[0].Base()))
-	l.set.Store(segmentset.New(rest))
+	rest := l.set().Slice()[n:]
+	l.publish(func(v *view) { v.set, v.start = segmentset.New(rest), max(v.start, rest[0].Base()) })
+	l.removal.segments = append(l.removal.segments, gone[:n]...)
 	return n, err
 }
 
@@ -429,7 +432,7 @@ func (l *Log) emptyAndRollLocked(active *segment.Segment) error {
 		err = l.rollLocked(l.end.Load())
 	}
 	if err != nil {
-		return l.failedLocked(err)
+		return l.failLocked(err)
 	}
 	l.captureProducersLocked(l.end.Load())
 	return nil
@@ -438,7 +441,7 @@ func (l *Log) emptyAndRollLocked(active *segment.Segment) error {
 // Size is the number of bytes in the segments of the log. DiskUsage also counts indexes, and
 // the files that a Dir has marked for removal.
 func (l *Log) Size() (int64, error) {
-	if l.closed.Load() {
+	if l.closed() {
 		return 0, fmt.Errorf("size: %w", ErrClosed)
 	}
 	return l.size()
@@ -446,10 +449,10 @@ func (l *Log) Size() (int64, error) {
 
 func (l *Log) size() (int64, error) {
 	var total int64
-	set := l.set.Load()
+	set := l.set()
 	for s := range set.Ascending() {
 		n, err := s.Size()
-		if errors.Is(err, fs.ErrNotExist) && l.set.Load() != set {
+		if errors.Is(err, fs.ErrNotExist) && l.set() != set {
 			return l.size() // removed meanwhile
 		}
 		if err != nil {

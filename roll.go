@@ -10,7 +10,6 @@ import (
 
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/producerstate"
-	"github.com/seglog/seglog/internal/segmentset"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/segment"
 )
@@ -27,13 +26,13 @@ func (l *Log) Roll() (int64, error) {
 	if err := l.rollLocked(l.end.Load()); err != nil {
 		return 0, fmt.Errorf("roll: %w", err)
 	}
-	return l.set.Load().Active.Base(), nil
+	return l.set().Active.Base(), nil
 }
 
 // maybeRollLocked rolls before a set is written if the active segment is full
 // in one of Kafka's ways (LogSegment.shouldRoll).
 func (l *Log) maybeRollLocked(set segment.Set, first int64) error {
-	active := l.set.Load().Active
+	active := l.set().Active
 	size, err := active.Size()
 	if err != nil {
 		return err
@@ -74,7 +73,7 @@ func (o *Options) segmentAge() time.Duration {
 // held. An empty active segment of the same base is kept: there would be two of
 // that name.
 func (l *Log) rollLocked(base int64) error {
-	set := l.set.Load()
+	set := l.set()
 	old := set.Active
 	size, err := old.Size()
 	if err != nil {
@@ -89,13 +88,13 @@ func (l *Log) rollLocked(base int64) error {
 	if err := l.syncUndoneLocked(old); err != nil {
 		return err
 	}
-	if l.append.transactional {
+	if l.producers.transactional {
 		old.KeepAborted()
 	}
 	if base != old.NextOffset() {
 		return l.rollBehindGapLocked(old, base)
 	}
-	l.append.unnamed = true // whatever becomes of it: that it is gone has to be on disk, too
+	l.append.pending.set(pendingNames, true) // whatever becomes of it: that it is gone has to be on disk, too
 	next, err := l.nextSegmentLocked(base)
 	if errors.Is(err, segment.ErrAppendNotUndone) {
 		return l.cannotRollLocked(err)
@@ -109,7 +108,7 @@ func (l *Log) rollLocked(base int64) error {
 	l.append.sealed = append(l.append.sealed, old)
 	l.activateLocked(next)
 	l.captureProducersLocked(base)
-	l.startFlushingLocked()
+	l.startFlush()
 	return nil
 }
 
@@ -117,24 +116,23 @@ func (l *Log) rollLocked(base int64) error {
 // taken back: of what that wrote, nothing must be there after a power cut that spares the
 // new segment. In the same segment the next sync sees to that.
 func (l *Log) syncUndoneLocked(active *segment.Segment) error {
-	if !l.append.undone {
+	if !l.append.pending.has(pendingUndo) {
 		return nil
 	}
 	if err := l.syncFiles(unsynced{segments: []*segment.Segment{active}}); err != nil {
-		l.failLocked(err)
-		return fmt.Errorf("%w: %w", ErrFailed, err)
+		return l.failLocked(err)
 	}
-	l.append.undone = false
+	l.append.pending.set(pendingUndo, false)
 	return nil
 }
 
 // captureProducersLocked copies the producer state, which is that below base, for a
 // snapshot that the next flush writes, and reports whether there is one to be written.
 func (l *Log) captureProducersLocked(base int64) bool {
-	if !l.append.hasProducers {
+	if !l.producers.any {
 		return false
 	}
-	s := l.append.producers.Capture(base)
+	s := l.producers.Capture(base)
 	if s != nil {
 		l.queueSnapshotLocked(s)
 	}
@@ -143,8 +141,8 @@ func (l *Log) captureProducersLocked(base int64) bool {
 
 // activateLocked publishes a new active segment.
 func (l *Log) activateLocked(next *segment.Segment) {
-	l.append.unnamed = true
-	l.set.Store(l.set.Load().With(next))
+	l.append.pending.set(pendingNames, true)
+	l.publish(func(v *view) { v.set = v.set.With(next) })
 	l.drawJitterLocked()
 }
 
@@ -155,8 +153,7 @@ func (l *Log) cannotRollLocked(err error) error {
 	if vfs.IsNoSpace(err) && !errors.Is(err, segment.ErrAppendNotUndone) {
 		return err
 	}
-	l.failLocked(err)
-	return fmt.Errorf("%w: %w", ErrFailed, err)
+	return l.failLocked(err)
 }
 
 // rollBehindGapLocked begins a segment above the end of the old one. Everything
@@ -180,8 +177,7 @@ func (l *Log) rollBehindGapLocked(old *segment.Segment, base int64) error {
 		err = l.syncFiles(unsynced{segments: slices.Concat(l.append.unsynced, l.append.syncing), unnamed: true})
 	}
 	if err != nil {
-		l.failLocked(err)
-		return fmt.Errorf("%w: %w", ErrFailed, err)
+		return l.failLocked(err)
 	}
 	next, err := l.nextSegmentLocked(base)
 	if err == nil {
@@ -192,7 +188,7 @@ func (l *Log) rollBehindGapLocked(old *segment.Segment, base int64) error {
 		err = l.files.ChangeState(func(st *checkpoint.State) {
 			st.RecoveryPoint = max(st.RecoveryPoint, base)
 			st.KnownGaps = max(st.KnownGaps, base)
-			st.Producers = st.Producers || l.append.hasProducers
+			st.Producers = st.Producers || l.producers.any
 		})
 	}
 	if err != nil {
@@ -206,9 +202,9 @@ func (l *Log) rollBehindGapLocked(old *segment.Segment, base int64) error {
 // could not be written: the next append goes to the log end, which lies below the
 // new segment.
 func (l *Log) withdrawLocked() error {
-	all := l.set.Load().Slice()
+	all := l.set().Slice()
 	n := len(all) - 1
-	l.set.Store(segmentset.New(all[:n]))
+	l.publishSegments(all[:n])
 	return l.unrollLocked(all[n-1], all[n])
 }
 
@@ -266,94 +262,6 @@ func (l *Log) createSegment(base int64) (*segment.Segment, error) {
 	return s, nil
 }
 
-// flushSealed follows a roll: it trims the indexes of sealed segments, makes
-// everything below the active one durable and moves the recovery point there, so
-// that an open after a crash does not scan it again. The append that rolled does
-// not wait for it. A failed sync is kept by syncTo. The rest may fail: what was
-// not trimmed is by the next flush or by Close, and a recovery point left behind
-// only means more to scan.
-//
-// A truncation meanwhile may have opened a segment again, which was written to and
-// sealed once more: then all of it is done again.
-func (l *Log) flushSealed() {
-	base, err := l.flushAllSealed()
-	if err != nil {
-		return
-	}
-	if l.sealedTold.Swap(base) != base {
-		l.tellSealed(base)
-	}
-	if l.pointPending.CompareAndSwap(true, false) {
-		l.movePointIntoActive()
-	}
-	l.append.Lock()
-	producers := l.append.hasProducers
-	l.append.Unlock()
-	if producers {
-		l.ExpireProducers()
-	}
-}
-
-// flushAllSealed returns the base offset of the segment behind what it has flushed.
-func (l *Log) flushAllSealed() (base int64, err error) {
-	l.flushing.Lock() // the recovery point must not pass what another still trims
-	defer l.flushing.Unlock()
-	l.append.Lock()
-	l.append.flushAwaited = false // for what is sealed from now on
-	l.append.Unlock()
-	for done := false; !done && err == nil; {
-		base, done, err = l.flushSealedOnce()
-	}
-	return base, err
-}
-
-// startFlushingLocked has flushSealed called. One that has not begun yet does it for all
-// rolls until then: they may come faster than a disk can sync. append is held.
-func (l *Log) startFlushingLocked() {
-	if !l.append.flushAwaited {
-		l.append.flushAwaited = true
-		l.background.Go(l.flushSealed)
-	}
-}
-
-// flushSealedOnce is one attempt; done is false if the log was truncated meanwhile.
-func (l *Log) flushSealedOnce() (base int64, done bool, err error) {
-	l.append.Lock()
-	generation := l.generation.Load()
-	sealed := slices.Clone(l.append.sealed)
-	base = l.set.Load().Active.Base()
-	producers := l.append.hasProducers
-	l.append.Unlock()
-	for _, s := range sealed {
-		err := trimmed(s)
-		if errors.Is(err, segment.ErrSyncFailed) { // of records, too, that nobody has synced yet
-			l.fail(err)
-		}
-		if err != nil {
-			return base, false, err
-		}
-	}
-	if err := l.syncTo(min(base, l.end.Load())); err != nil {
-		return base, false, err
-	}
-	if err := l.writeSnapshots(base); err != nil {
-		return base, false, err
-	}
-	l.maintain.Lock() // keeps truncation away
-	defer l.maintain.Unlock()
-	l.append.Lock()
-	same := l.generation.Load() == generation
-	if same {
-		l.append.sealed = slices.DeleteFunc(l.append.sealed, func(s *segment.Segment) bool { return slices.Contains(sealed, s) })
-	}
-	l.append.Unlock()
-	if !same {
-		return base, false, nil
-	}
-	_ = l.moveRecoveryPoint(base, producers) // left behind it only means more to scan
-	return base, true, nil
-}
-
 // warnOfSnapshot reports a producer snapshot that could not be written. The next flush tries
 // again. Retention goes on meanwhile, or the disk would fill up.
 func (l *Log) warnOfSnapshot(err error) {
@@ -362,63 +270,13 @@ func (l *Log) warnOfSnapshot(err error) {
 	}
 }
 
-// writeSnapshots writes the producer snapshots that rolls up to a base offset have
-// captured, and returns when they are on disk, their names too. Later ones, which may
-// come as fast as they can be written, are left to the flush of their rolls. What cannot
-// be written is tried again the next time, and keeps no other from it.
-func (l *Log) writeSnapshots(upTo int64) error {
-	var errs []error
-	for after, more := int64(-1), true; more; {
-		var err error
-		after, more, err = l.writeSnapshot(after, upTo)
-		errs = append(errs, err)
-	}
-	l.snapshotting.Lock()
-	defer l.snapshotting.Unlock()
-	if l.snapshotsUnnamed {
-		err := l.opts.FS.SyncDir(l.files.Path)
-		l.snapshotsUnnamed = err != nil
-		errs = append(errs, err)
-	}
-	return errors.Join(errs...)
-}
-
-// writeSnapshot writes the first of them that lies above an offset, and returns where
-// that is and whether there was one. Nobody waits longer for the lock than for one file:
-// who needs few is not held up by who writes many.
-func (l *Log) writeSnapshot(after, upTo int64) (at int64, more bool, err error) {
-	l.snapshotting.Lock()
-	defer l.snapshotting.Unlock()
-	l.append.Lock()
-	i := slices.IndexFunc(l.append.snapshots, func(s *producerstate.Snapshot) bool { return s.Offset() > after })
-	if i < 0 || l.append.snapshots[i].Offset() > upTo {
-		l.append.Unlock()
-		return after, false, nil
-	}
-	s := l.append.snapshots[i]
-	l.append.snapshots = slices.Delete(l.append.snapshots, i, i+1)
-	l.append.Unlock()
-	err = s.Write(true)
-	l.append.Lock()
-	defer l.append.Unlock()
-	published := false
-	if err == nil {
-		published, err = l.append.producers.Publish(s)
-	}
-	l.snapshotsUnnamed = l.snapshotsUnnamed || published
-	if err != nil && l.append.producers.Current(s) {
-		l.queueSnapshotLocked(s)
-	}
-	return s.Offset(), true, err
-}
-
-// queueSnapshotLocked has a snapshot written by the next flush. append is held.
+// queueSnapshotLocked has a snapshot written by the next flush.
 func (l *Log) queueSnapshotLocked(s *producerstate.Snapshot) {
-	at, found := slices.BinarySearchFunc(l.append.snapshots, s.Offset(), func(o *producerstate.Snapshot, offset int64) int {
+	at, found := slices.BinarySearchFunc(l.producers.snapshots, s.Offset(), func(o *producerstate.Snapshot, offset int64) int {
 		return cmp.Compare(o.Offset(), offset)
 	})
 	if !found {
-		l.append.snapshots = slices.Insert(l.append.snapshots, at, s)
+		l.producers.snapshots = slices.Insert(l.producers.snapshots, at, s)
 	}
 }
 
@@ -429,35 +287,22 @@ func (l *Log) queueSnapshotLocked(s *producerstate.Snapshot) {
 func (l *Log) secureProducers(base int64) error {
 	l.append.Lock()
 	// Those below are of no use any more.
-	l.append.snapshots = slices.DeleteFunc(l.append.snapshots, func(s *producerstate.Snapshot) bool { return s.Offset() < base })
-	owed := len(l.append.snapshots) > 0 && l.append.snapshots[0].Offset() == base
-	missing := l.append.hasProducers && !owed && !l.append.producers.HasSnapshot(base)
+	l.producers.snapshots = slices.DeleteFunc(l.producers.snapshots, func(s *producerstate.Snapshot) bool { return s.Offset() < base })
+	owed := len(l.producers.snapshots) > 0 && l.producers.snapshots[0].Offset() == base
+	missing := l.producers.any && !owed && !l.producers.HasSnapshot(base)
 	l.append.Unlock()
 	if missing {
-		m, err := l.producersAt(l.set.Load().Slice(), base)
+		m, err := l.producersAt(l.set().Slice(), base)
 		if err != nil {
 			return err
 		}
 		l.append.Lock()
-		if s := l.append.producers.CaptureOf(m); s != nil {
+		if s := l.producers.CaptureOf(m); s != nil {
 			l.queueSnapshotLocked(s)
 		}
 		l.append.Unlock()
 	}
-	return l.writeSnapshots(base)
-}
-
-func (l *Log) moveRecoveryPoint(base int64, producers bool) error {
-	return l.files.ChangeState(func(st *checkpoint.State) {
-		if s := l.set.Load().Floor(base); s != nil && s.Base() == base {
-			durable := l.durable.Load()
-			st.RecoveryPoint = max(st.RecoveryPoint, min(base, durable))
-			st.Producers = st.Producers || producers
-			if durable >= base { // or a truncation is under way, to below it
-				st.DurableEnd = max(st.DurableEnd, base)
-			}
-		}
-	})
+	return nil
 }
 
 func (l *Log) drawJitterLocked() {

@@ -33,20 +33,23 @@ type SegmentInfo struct {
 }
 
 // Segments describes the segments from the oldest on. It opens each of them.
-func (l *Log) Segments() ([]SegmentInfo, error) {
-	if l.closed.Load() {
+func (l *Log) Segments() (infos []SegmentInfo, err error) {
+	err = l.retrying(func() (err error) {
+		infos, err = l.describeAll()
+		return err
+	})
+	return infos, err
+}
+
+func (l *Log) describeAll() ([]SegmentInfo, error) {
+	if l.closed() {
 		return nil, fmt.Errorf("segments: %w", ErrClosed)
 	}
 	var infos []SegmentInfo
-	set := l.set.Load()
+	set := l.set()
 	end := l.end.Load()
 	for s := range set.Ascending() {
 		info, err := l.describe(s)
-		if errors.Is(err, segment.ErrRetired) {
-			if err = l.changed(set); err == nil {
-				return l.Segments()
-			}
-		}
 		if err != nil {
 			return nil, fmt.Errorf("segment %d: %w", s.Base(), err)
 		}
@@ -114,7 +117,7 @@ func (l *Log) DiskUsage() (u DiskUsage, err error) {
 		}
 		u.Total += info.Size()
 		switch f, _ := layout.ParseFile(e.Name()); {
-		case f.State == layout.Deleted, f.Kind.Segment() && f.Base < l.set.Load().First().Base():
+		case f.State == layout.Deleted, f.Kind.Segment() && f.Base < l.set().First().Base():
 			u.Removed += info.Size()
 		case f.Kind == layout.Log && f.State == layout.Live:
 			u.Records += info.Size()
@@ -148,7 +151,7 @@ type Stats struct {
 
 // Stats returns figures of the log.
 func (l *Log) Stats() (Stats, error) {
-	if l.closed.Load() {
+	if l.closed() {
 		return Stats{}, fmt.Errorf("stats: %w", ErrClosed)
 	}
 	size, err := l.size()
@@ -159,13 +162,13 @@ func (l *Log) Stats() (Stats, error) {
 	}
 	s := Stats{
 		Offsets:  l.Offsets(),
-		Segments: l.set.Load().Len(),
+		Segments: l.set().Len(),
 		Size:     size,
 		Failed:   l.append.failed,
 		Recovery: l.recovery,
 	}
 	s.HighWatermark, s.LastStable = l.HighWatermark(), l.lastStable()
-	if m := l.append.producers; m != nil {
+	if m := l.producers.Manager; m != nil {
 		s.Producers = m.Len()
 		for t := range m.OpenTransactions() {
 			oldest := transactionOf(t)
@@ -196,8 +199,8 @@ func (l *Log) Producers() ([]ProducerInfo, error) {
 		return nil, fmt.Errorf("producers: %w", err)
 	}
 	defer l.append.Unlock()
-	infos := make([]ProducerInfo, 0, l.append.producers.Len())
-	for e := range l.append.producers.Producers() {
+	infos := make([]ProducerInfo, 0, l.producers.Len())
+	for e := range l.producers.Producers() {
 		infos = append(infos, ProducerInfo{
 			ID: e.ProducerID, Epoch: e.ProducerEpoch, LastSequence: e.LastSequence, LastOffset: e.LastOffset,
 			LastTimestamp: e.Timestamp, CoordinatorEpoch: e.CoordinatorEpoch, TransactionStart: e.CurrentTxnFirstOffset,
@@ -215,7 +218,7 @@ func (l *Log) Transactions() ([]Transaction, error) {
 	}
 	defer l.append.Unlock()
 	var open []Transaction
-	for t := range l.append.producers.OpenTransactions() {
+	for t := range l.producers.OpenTransactions() {
 		open = append(open, transactionOf(t))
 	}
 	return open, nil
@@ -223,18 +226,12 @@ func (l *Log) Transactions() ([]Transaction, error) {
 
 // lockProducers takes the append lock once it is known who the producers are.
 func (l *Log) lockProducers() error {
-	for again := maxRefreshes; ; again-- {
+	return l.retrying(func() error {
 		l.append.Lock()
 		err := l.knowProducersLocked()
-		if err == nil {
-			return nil
+		if err != nil {
+			l.append.Unlock()
 		}
-		l.append.Unlock()
-		if !errors.Is(err, errGone) || again == 0 {
-			return err
-		}
-		if err := l.Refresh(); err != nil {
-			return err
-		}
-	}
+		return err
+	})
 }

@@ -25,7 +25,7 @@ var storeys = []struct{ name, files string }{
 	{"syncing and rolling", "sync roll"},
 	{"removing", "retention removal truncate hold"},
 	{"recovering", "recover refresh aborted"},
-	{"reading", "read iterate timestamp committed latest keys acquire stats"},
+	{"reading", "read iterate timestamp committed latest keys stats"},
 	{"appending", "append admit transact"},
 	{"compacting", "compact cleaner"},
 	{"opening and closing", "open close"},

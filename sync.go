@@ -6,12 +6,23 @@ import (
 	"fmt"
 	"io/fs"
 	"runtime"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/segment"
 )
+
+// syncing is held by the one who syncs for the whole group, and to keep syncs away.
+type syncing struct {
+	sync.Mutex
+	group        waiting.SyncGroup
+	durableBytes atomic.Int64 // how many of appending.bytes are on disk
+	pointBytes   int64        // durableBytes when the recovery point was last asked to follow
+}
 
 // Sync makes every record appended so far durable. Calls that wait at the same
 // time share one sync. When that fails the log is in the failed state: see
@@ -21,7 +32,7 @@ func (l *Log) Sync() error {
 	if l.opts.ReadOnly {
 		return fmt.Errorf("sync: %w", ErrReadOnly)
 	}
-	if l.closed.Load() {
+	if l.closed() {
 		return fmt.Errorf("sync: %w", ErrClosed)
 	}
 	err := l.syncTo(l.end.Load())
@@ -39,10 +50,10 @@ func (l *Log) Sync() error {
 func (l *Log) syncUndone() error {
 	l.append.Lock()
 	defer l.append.Unlock()
-	if l.append.failed != nil || l.append.ended {
+	if l.append.failed != nil || l.ended() {
 		return nil
 	}
-	return l.syncUndoneLocked(l.set.Load().Active)
+	return l.syncUndoneLocked(l.set().Active)
 }
 
 // syncTo returns once everything below offset is on disk: group commit, see syncers.
@@ -50,11 +61,11 @@ func (l *Log) syncTo(offset int64) error {
 	if l.durable.Load() >= offset {
 		return nil
 	}
-	waiters, lead := l.syncers.Lead(&l.durable, offset)
+	waiters, lead := l.sync.group.Lead(&l.durable, offset)
 	if !lead {
 		return nil
 	}
-	defer l.syncers.Done()
+	defer l.sync.group.Done()
 	l.sync.Lock()
 	defer l.sync.Unlock()
 	if l.durable.Load() >= offset {
@@ -76,10 +87,10 @@ func (l *Log) takeWork() (unsynced, error) {
 	if err = l.tailWrittenLocked(err); err != nil {
 		return unsynced{}, err
 	}
-	if err := l.append.failed; err != nil {
-		return unsynced{}, fmt.Errorf("%w: %w", ErrFailed, err)
+	if err := l.failureLocked(); err != nil {
+		return unsynced{}, err
 	}
-	if l.append.ended { // and has synced what it could
+	if l.ended() { // and has synced what it could
 		return unsynced{}, ErrClosed
 	}
 	if err := l.writeAgainLocked(); err != nil {
@@ -102,7 +113,7 @@ func (l *Log) notWritten() {
 	}
 	if tail := l.append.tail.segment; tail != nil {
 		l.markUnsyncedLocked(tail)
-		l.append.unnamed = true
+		l.append.pending.set(pendingNames, true)
 	}
 }
 
@@ -110,7 +121,7 @@ func (l *Log) notWritten() {
 // and synced, and the recovery point moved there. Who syncs before has done it.
 func (l *Log) makeTailDurable() {
 	if l.syncTo(l.end.Load()) == nil { // a failure is kept, and the next append has it
-		l.movePointIntoActive()
+		l.startMovingPoint()
 	}
 }
 
@@ -145,16 +156,14 @@ func (u unwritten) write() error {
 }
 
 // tailWrittenLocked takes note that the tail was written, or why not: if the disk is full
-// it is tried again, see writeAgainLocked. append is held.
+// it is tried again, see writeAgainLocked.
 func (l *Log) tailWrittenLocked(err error) error {
 	tail := l.append.tail
 	if tail.segment == nil || l.append.failed != nil {
 		return nil
 	}
 	if err != nil && !vfs.IsNoSpace(err) {
-		l.failLocked(err)
-		l.arrivals.announce()
-		return fmt.Errorf("%w: %w", ErrFailed, err)
+		return l.failLocked(err)
 	}
 	if err != nil {
 		l.append.unwritten = append(l.append.unwritten, tail)
@@ -166,7 +175,7 @@ func (l *Log) tailWrittenLocked(err error) error {
 
 // writeAgainLocked does what there was no room for on a full disk. Until there is room
 // nothing of it is promised, and nothing more appended, but for what was before it was
-// known that the disk is full. append is held.
+// known that the disk is full.
 func (l *Log) writeAgainLocked() error {
 	for len(l.append.unwritten) > 0 {
 		u := l.append.unwritten[0]
@@ -182,14 +191,13 @@ func (l *Log) writeAgainLocked() error {
 // syncTaken syncs what was taken. sync is held.
 func (l *Log) syncTaken(work unsynced) error {
 	if err := l.syncFiles(work); err != nil {
-		l.fail(err)
-		return fmt.Errorf("%w: %w", ErrFailed, err)
+		return l.fail(err)
 	}
 	l.durable.Store(work.end)
-	l.durableBytes.Store(work.bytes)
+	l.sync.durableBytes.Store(work.bytes)
 	l.advanced()
-	if work.bytes-l.pointBytes >= min(maxPointInterval, l.settings().SegmentBytes/4) {
-		l.pointBytes = work.bytes
+	if work.bytes-l.sync.pointBytes >= min(maxPointInterval, l.settings().SegmentBytes/4) {
+		l.sync.pointBytes = work.bytes
 		l.startMovingPoint()
 	}
 	return nil
@@ -198,57 +206,17 @@ func (l *Log) syncTaken(work unsynced) error {
 // maxPointInterval is how many bytes may be synced before the recovery point follows.
 const maxPointInterval = 64 << 20
 
-// startMovingPoint has the recovery point moved without waiting for it. A roll and
-// Close do so, too, but a segment of 1 GiB takes its time to fill, and meanwhile
-// nobody would know that its beginning is durable: damage there would be taken for
-// what a crash leaves, and the loss of the whole file for none.
-func (l *Log) startMovingPoint() {
-	l.append.Lock()
-	defer l.append.Unlock()
-	if !l.append.closed && !l.append.moveAwaited {
-		l.append.moveAwaited = true
-		l.background.Go(l.movePointIntoActive)
-	}
-}
-
-// movePointIntoActive moves the recovery point to the last durable record, if that is
-// in the active segment. It stays one short of the durable end: should a roll begin the
-// next segment there meanwhile, the point must not pass the old one before that is
-// trimmed. If it fails the next one does it, or a roll.
-func (l *Log) movePointIntoActive() {
-	l.maintain.Lock() // keeps truncation away
-	defer l.maintain.Unlock()
-	l.append.Lock()
-	l.append.moveAwaited = false
-	sealed, active := len(l.append.sealed), l.set.Load().Active
-	point, failed, producers := l.durable.Load()-1, l.append.failed != nil, l.append.hasProducers
-	l.append.Unlock()
-	if sealed > 0 {
-		l.pointPending.Store(true) // not before the roll is done with: see flushSealed
-		return
-	}
-	if failed || point <= active.Base() {
-		return // a roll moves it, or nobody knows what is on disk
-	}
-	_ = l.files.ChangeState(func(st *checkpoint.State) {
-		st.RecoveryPoint = max(st.RecoveryPoint, point)
-		st.Producers = st.Producers || producers
-		st.DurableEnd = max(st.DurableEnd, point)
-	})
-}
-
 // syncLocked is syncTo(end) for one who holds sync and append.
 func (l *Log) syncLocked() error {
-	if err := l.append.failed; err != nil {
-		return fmt.Errorf("%w: %w", ErrFailed, err)
+	if err := l.failureLocked(); err != nil {
+		return err
 	}
 	if err := errors.Join(l.writeTailLocked(), l.writeAgainLocked()); err != nil {
 		return err
 	}
 	work := l.takeUnsyncedLocked()
 	if err := l.syncFiles(work); err != nil {
-		l.failLocked(err)
-		return fmt.Errorf("%w: %w", ErrFailed, err)
+		return l.failLocked(err)
 	}
 	l.durable.Store(work.end)
 	return nil
@@ -263,9 +231,9 @@ type unsynced struct {
 }
 
 func (l *Log) takeUnsyncedLocked() unsynced {
-	work := unsynced{segments: l.append.unsynced, unnamed: l.append.unnamed, end: l.end.Load(), bytes: l.bytes.Load()}
+	work := unsynced{segments: l.append.unsynced, unnamed: l.append.pending.has(pendingNames), end: l.end.Load(), bytes: l.append.bytes.Load()}
 	l.append.unsynced, l.append.syncing = l.append.syncing[:0], l.append.unsynced
-	l.append.unnamed = false
+	l.append.pending.set(pendingNames, false)
 	return work
 }
 
@@ -275,7 +243,7 @@ func (l *Log) takeUnsyncedLocked() unsynced {
 func (l *Log) syncDue(lastOffset int64) bool {
 	o := l.settings()
 	return o.FlushMessages > 0 && lastOffset+1-l.durable.Load() >= o.FlushMessages ||
-		o.FlushBytes > 0 && l.bytes.Load()-l.durableBytes.Load() >= o.FlushBytes
+		o.FlushBytes > 0 && l.append.bytes.Load()-l.sync.durableBytes.Load() >= o.FlushBytes
 }
 
 // flushEvery syncs in the background, at most once in each interval.
@@ -286,7 +254,7 @@ func (l *Log) flushEvery(interval time.Duration) {
 		select {
 		case <-ticker.C:
 			l.syncTo(l.end.Load()) // a failure is kept, and the next append has it
-		case <-l.stop:
+		case <-l.life.stop:
 			return
 		}
 	}
@@ -301,11 +269,11 @@ func (l *Log) WaitDurable(ctx context.Context, offset int64) error {
 	if ctx.Done() == nil && offset <= l.end.Load() {
 		return l.syncTo(offset)
 	}
-	for requested, generation := int64(-1), l.generation.Load(); ; {
+	for requested, generation := int64(-1), l.generation(); ; {
 		// First wait until the records are appended, then until they are synced.
 		appended := offset <= l.end.Load()
 		w := l.arrivals.offsets.Add(readLimit{isolation: ReadLogEnd, durable: appended}, offset-1)
-		if now := l.generation.Load(); now != generation { // what was requested may have been cut before
+		if now := l.generation(); now != generation { // what was requested may have been cut before
 			requested, generation = -1, now
 		}
 		end := l.end.Load()
@@ -339,8 +307,8 @@ func (l *Log) durableOrWhyNot(offset int64) error {
 	defer l.append.Unlock()
 	switch {
 	case l.append.failed != nil:
-		return fmt.Errorf("%w: %w", ErrFailed, l.append.failed)
-	case l.append.closed:
+		return l.failureLocked()
+	case l.closed():
 		return ErrClosed
 	}
 	if err := l.writeAgainLocked(); err != nil {
@@ -351,10 +319,8 @@ func (l *Log) durableOrWhyNot(offset int64) error {
 
 // requestSync has everything below offset synced without waiting for it.
 func (l *Log) requestSync(offset int64) {
-	l.append.Lock()
-	defer l.append.Unlock()
-	if !l.append.closed && l.durable.Load() < offset {
-		l.background.Go(func() { l.syncTo(offset) })
+	if l.durable.Load() < offset {
+		l.start(func() { l.syncTo(offset) })
 	}
 }
 
@@ -409,7 +375,7 @@ func (l *Log) closeExcessFiles() {
 	if !behind || l.opened.Load() <= int64(limit) {
 		return
 	}
-	if _, err := l.flushAllSealed(); err == nil { // else the next append says so
+	if _, err := l.flushSealed(); err == nil { // else the next append says so
 		for range 2 { // the first time says only that they are not in use
 			l.closeIdle()
 		}
@@ -420,7 +386,7 @@ func (l *Log) closeExcessFiles() {
 // active one must be synced before: that is done if flush is set, and else it stays
 // open. Without flush park waits for nobody, and so may be called with any lock held.
 func (l *Log) park(flush bool) {
-	set := l.set.Load()
+	set := l.set()
 	for s := range set.Ascending() {
 		if s != set.Active || l.opts.ReadOnly {
 			s.CloseIdle() // an error closing a file that was only read costs nothing
@@ -437,8 +403,8 @@ func (l *Log) park(flush bool) {
 		return
 	}
 	defer l.append.Unlock()
-	active := l.set.Load().Active
-	if l.append.closed || l.append.failed != nil || len(l.append.unsynced) > 0 || l.append.unnamed {
+	active := l.set().Active
+	if l.closed() || l.append.failed != nil || len(l.append.unsynced) > 0 || l.append.pending.has(pendingNames) {
 		return
 	}
 	// The next append meets a failure again, if it lasts.
@@ -461,7 +427,7 @@ func (l *Log) flushIdle() bool {
 
 // writePendingStateLocked writes what an open has left: that the log is open, and on a full disk
 // what there was no room for. It comes before every write to the log: until then the files
-// on disk may say that the log was closed as it is. append is held.
+// on disk may say that the log was closed as it is.
 func (l *Log) writePendingStateLocked() error {
 	if err := l.writeAgainLocked(); err != nil {
 		return err

@@ -6,7 +6,6 @@ import (
 	"io"
 	"slices"
 
-	"github.com/seglog/seglog/internal/segmentset"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
@@ -71,7 +70,7 @@ type timeSearch struct {
 }
 
 func (l *Log) searchTime(timestamp int64, markers bool) (at TimestampOffset, found bool, err error) {
-	if l.closed.Load() {
+	if l.closed() {
 		return at, false, fmt.Errorf("offset for time: %w", ErrClosed)
 	}
 	r := timeSearch{readers.Get().(*reader), markers}
@@ -80,17 +79,15 @@ func (l *Log) searchTime(timestamp int64, markers bool) (at TimestampOffset, fou
 	case timestamp == LatestTimestamp:
 		return TimestampOffset{Timestamp: -1, Offset: l.end.Load()}, true, nil
 	case timestamp == EarliestTimestamp:
-		return TimestampOffset{Timestamp: -1, Offset: l.start.Load()}, true, nil
+		return TimestampOffset{Timestamp: -1, Offset: l.logStart()}, true, nil
 	case timestamp < 0 && timestamp != MaxTimestamp:
 		return at, false, fmt.Errorf("offset for time: %w", &OptionError{
 			Field: "timestamp", Value: fmt.Sprint(timestamp), Want: "0 or above, or -1, -2 or -3"})
 	}
-	for d, more := l.newAttempt(), true; more; {
-		if at, found, err = l.publishedAt(r, timestamp); err == nil {
-			break
-		}
-		more, err = l.shouldRetry(&d, err)
-	}
+	err = l.retrying(func() (err error) {
+		at, found, err = l.publishedAt(r, timestamp)
+		return err
+	})
 	if err != nil {
 		return TimestampOffset{}, false, fmt.Errorf("offset for time %d: %w", timestamp, l.tellDamaged(err))
 	}
@@ -102,7 +99,7 @@ func (l *Log) searchTime(timestamp int64, markers bool) (at TimestampOffset, fou
 // published, or was just truncated; both are done under the append lock.
 func (l *Log) publishedAt(r timeSearch, timestamp int64) (at TimestampOffset, found bool, err error) {
 	for {
-		generation := l.generation.Load()
+		generation := l.generation()
 		if timestamp == MaxTimestamp {
 			at, found, err = l.maxTimestamp(r)
 		} else {
@@ -117,7 +114,7 @@ func (l *Log) publishedAt(r timeSearch, timestamp int64) (at TimestampOffset, fo
 		if at.Offset < end {
 			return at, true, nil
 		}
-		if l.generation.Load() == generation {
+		if l.generation() == generation {
 			return TimestampOffset{}, false, nil // the files claim more than the log
 		}
 	}
@@ -127,19 +124,13 @@ func (l *Log) publishedAt(r timeSearch, timestamp int64) (at TimestampOffset, fo
 // timestamp reaches the target; we go on when that one holds its newest record
 // below the log start.
 func (l *Log) firstAt(r timeSearch, timestamp int64) (TimestampOffset, bool, error) {
-	start := l.start.Load()
-	set := l.set.Load()
+	start := l.logStart()
+	set := l.set()
 	for s := range set.From(start) {
 		if newest, known := s.KnownNewest(); known && newest.Timestamp < timestamp {
 			continue
 		}
 		at, found, err := l.firstInSegment(r, s, timestamp, start, l.boundOf(set, s))
-		if errors.Is(err, segment.ErrRetired) {
-			if err := l.changed(set); err != nil {
-				return at, false, err
-			}
-			return l.firstAt(r, timestamp)
-		}
 		if err != nil || found {
 			return at, found, err
 		}
@@ -214,19 +205,8 @@ func (r timeSearch) firstInBatch(timestamp, start int64) (TimestampOffset, bool,
 // start does not count, so the segment that holds the log start is asked again if
 // its newest record is not to be had.
 func (l *Log) maxTimestamp(r timeSearch) (TimestampOffset, bool, error) {
-	set := l.set.Load()
-	start := l.start.Load()
-	at, found, err := l.newestOf(r, set, start)
-	if !errors.Is(err, segment.ErrRetired) {
-		return at, found, err
-	}
-	if err := l.changed(set); err != nil {
-		return at, false, err
-	}
-	return l.maxTimestamp(r)
-}
-
-func (l *Log) newestOf(r timeSearch, set *segmentset.Set, start int64) (TimestampOffset, bool, error) {
+	v := l.view.Load()
+	set, start := v.set, v.start
 	var newest *segment.Segment
 	largest := int64(-1)
 	// Newest first: as a rule the older segments then need no closer look.

@@ -88,7 +88,7 @@ func (l *Log) abortTransactionLocked(producerID int64, opts *AppendOptions) (App
 	if err := l.writableLocked(); err != nil {
 		return AppendResult{}, err
 	}
-	known, found := l.append.producers.Producer(producerID)
+	known, found := l.producers.Producer(producerID)
 	if !found || !known.HasOpenTxn() {
 		return AppendResult{}, ErrNoTransaction
 	}

@@ -36,7 +36,7 @@ func (l *Log) truncateTo(offset int64, force bool) error {
 		return fmt.Errorf("truncate to offset %d: %w", offset, err)
 	}
 	defer unlock()
-	switch set := l.set.Load(); {
+	switch set := l.set(); {
 	case offset >= l.end.Load():
 		err = l.forgetEmptyEpochsLocked()
 	case l.opts.Replicated && !force && offset < l.HighWatermark():
@@ -47,7 +47,7 @@ func (l *Log) truncateTo(offset int64, force bool) error {
 		err = l.truncateLocked(set, offset)
 	}
 	if err != nil {
-		err = l.failedLocked(err)
+		err = l.failLocked(err)
 		return fmt.Errorf("truncate to offset %d: %w", offset, err)
 	}
 	return nil
@@ -77,7 +77,7 @@ func (l *Log) TruncateFullyAndStartAt(offset int64) error {
 	}
 	defer unlock()
 	if err := l.restartLocked(offset); err != nil {
-		return fmt.Errorf("truncate fully and start at offset %d: %w", offset, l.failedLocked(err))
+		return fmt.Errorf("truncate fully and start at offset %d: %w", offset, l.failLocked(err))
 	}
 	return nil
 }
@@ -91,11 +91,13 @@ func (l *Log) lockForTruncation() (unlock func(), err error) {
 		}
 	}
 	l.abortCompaction(errTruncatedMeanwhile)
+	l.chores.turn.Lock()
 	l.sync.Lock()
 	l.append.Lock()
 	unlock = func() {
 		l.append.Unlock()
 		l.sync.Unlock()
+		l.chores.turn.Unlock()
 		l.maintain.Unlock()
 	}
 	if err := l.writableLocked(); err != nil {
@@ -105,40 +107,17 @@ func (l *Log) lockForTruncation() (unlock func(), err error) {
 	return unlock, nil
 }
 
-// failedLocked: a truncation that stops half-way leaves files that only the
-// next open can sort out.
-func (l *Log) failedLocked(cause error) error {
-	l.failLocked(cause)
-	return fmt.Errorf("%w: %w", ErrFailed, cause)
-}
-
 // truncateLocked cuts inside the log. Segments go from the last one down, so
 // that a crash half-way leaves a log without holes.
 func (l *Log) truncateLocked(set *segmentset.Set, offset int64) error {
-	// Of the tail all is there still. What is appended after the cut will be elsewhere.
+	// Now, while the whole tail is still where recovery found it.
 	if err := l.writeTailLocked(); err != nil {
 		return err
 	}
 	all := set.Slice()
-	keep := slices.IndexFunc(all, func(s *segment.Segment) bool { return s.Base() > offset })
-	if keep < 0 {
-		keep = len(all)
-	}
+	keep := slices.Index(all, set.Floor(offset)) + 1
 	last := all[keep-1]
-	l.lowerDurable(offset)
-	err := l.files.ChangeState(func(st *checkpoint.State) {
-		// One short of the end, for the reason of movePointIntoActive.
-		st.RecoveryPoint = min(st.RecoveryPoint, max(last.Base(), offset-1))
-		st.FirstDirty = min(st.FirstDirty, offset)
-		st.KnownGaps = min(st.KnownGaps, offset)
-		// A batch that holds offset in its middle goes completely: how far the log
-		// reaches then is not known yet, but it has this segment.
-		st.DurableEnd = min(st.DurableEnd, last.Base())
-	})
-	if err == nil {
-		err = l.lowerCheckpoints(offset)
-	}
-	if err != nil {
+	if err := l.lowerState(last, offset); err != nil {
 		return err
 	}
 	if err := l.truncateProducers(all[:keep], offset); err != nil {
@@ -147,10 +126,38 @@ func (l *Log) truncateLocked(set *segmentset.Set, offset int64) error {
 	l.lowerUnstable(min(offset, l.firstUnstableLocked()))
 	l.publishTruncated(all[:keep], offset, offset)
 	l.publishStableLocked(l.HighWatermark())
-	if err := removeBackwards(all[keep:]); err != nil {
+	if err := l.cutFiles(last, all[keep:], offset); err != nil {
 		return err
 	}
-	if keep < len(all) {
+	if last.NextOffset() < offset {
+		return l.keepGapLocked(offset)
+	}
+	return nil
+}
+
+// lowerState takes back what the state and the checkpoints promise above offset, which lies
+// in the segment last.
+func (l *Log) lowerState(last *segment.Segment, offset int64) error {
+	l.lowerDurable(offset)
+	err := l.files.ChangeState(func(st *checkpoint.State) {
+		st.RecoveryPoint = min(st.RecoveryPoint, recoveryPointIn(last, offset))
+		st.FirstDirty = min(st.FirstDirty, offset)
+		st.KnownGaps = min(st.KnownGaps, offset)
+		// A batch that holds offset in its middle goes completely, so only the segment is certain.
+		st.DurableEnd = min(st.DurableEnd, last.Base())
+	})
+	if err != nil {
+		return err
+	}
+	return l.lowerCheckpoints(offset)
+}
+
+// cutFiles removes the later segments, and cuts last at offset.
+func (l *Log) cutFiles(last *segment.Segment, later []*segment.Segment, offset int64) error {
+	if err := removeBackwards(later); err != nil {
+		return err
+	}
+	if len(later) > 0 {
 		if err := l.reactivate(last); err != nil {
 			return err
 		}
@@ -158,23 +165,18 @@ func (l *Log) truncateLocked(set *segmentset.Set, offset int64) error {
 	if err := last.TruncateTo(offset); err != nil {
 		return err
 	}
-	// A reader may have taken the new generation and still have aimed at bytes
-	// that are gone now: none of its positions holds any more.
-	l.generation.Add(1)
-	if err := l.lowerStart(offset); err != nil {
-		return err
+	// A reader may have taken the new generation and then aimed at bytes that are gone now.
+	l.publish(func(v *view) { v.generation++ })
+	return l.lowerStart(offset)
+}
+
+// keepGapLocked rolls at offset: only the name of the next segment records a gap at the end.
+func (l *Log) keepGapLocked(offset int64) error {
+	err := l.rollLocked(offset)
+	if err == nil && l.captureProducersLocked(offset) {
+		l.startFlush()
 	}
-	if last.NextOffset() < offset {
-		// A gap at the end is nowhere on disk but in the name of the segment
-		// behind it.
-		if err := l.rollLocked(offset); err != nil {
-			return err
-		}
-		if l.captureProducersLocked(offset) {
-			l.background.Go(l.flushSealed)
-		}
-	}
-	return nil
+	return err
 }
 
 // removeBackwards removes segments from the last one on, and closes those that a failure
@@ -195,8 +197,8 @@ func removeBackwards(segments []*segment.Segment) error {
 // below offset, and removes the snapshots above it. That nobody with a producer id
 // ever wrote is known of an open log.
 func (l *Log) truncateProducers(segments []*segment.Segment, offset int64) error {
-	l.append.snapshots = nil
-	if err := l.reloadProducers(segments, offset, !l.append.hasProducers); err != nil {
+	l.producers.snapshots = nil
+	if err := l.reloadProducers(segments, offset, !l.producers.any); err != nil {
 		return err
 	}
 	l.epochs.TruncateFromEnd(offset)
@@ -235,20 +237,19 @@ func (l *Log) lowerStart(offset int64) error {
 // committed records from now on. It is raised when they know where the log ends.
 func (l *Log) lowerUnstable(offset int64) { l.unstable.Store(min(l.unstable.Load(), offset)) }
 
-// lowerDurable comes before the recovery point is lowered, so that a flush that
-// has just ended cannot raise it again to what is about to go.
 func (l *Log) lowerDurable(offset int64) { l.durable.Store(min(l.durable.Load(), offset)) }
 
 // publishTruncated tells readers, before the files change, that what they find
 // from now on ends at offset, and that all from lowest on is not what it was.
 func (l *Log) publishTruncated(keep []*segment.Segment, offset, lowest int64) {
-	l.set.Store(segmentset.New(keep))
 	l.watermark.Store(min(l.watermark.Load(), offset))
 	l.end.Store(offset)
 	l.lowerDurable(offset)
-	l.start.Store(min(l.start.Load(), offset))
-	l.nextGeneration(lowest)
-	l.sealedTold.Store(-1)
+	l.publish(func(v *view) {
+		v.set, v.start = segmentset.New(keep), max(keep[0].Base(), min(v.start, offset))
+		v.truncate(lowest)
+	})
+	l.told.sealed.Store(-1)
 	l.arrivals.announce()
 	l.append.unsynced = slices.DeleteFunc(l.append.unsynced, func(s *segment.Segment) bool {
 		return !slices.Contains(keep, s)
@@ -257,7 +258,7 @@ func (l *Log) publishTruncated(keep []*segment.Segment, offset, lowest int64) {
 
 // restartLocked makes the log empty, starting at offset.
 func (l *Log) restartLocked(offset int64) error {
-	old := l.set.Load().Slice()
+	old := l.set().Slice()
 	// A crash may leave them, and the new start: below it nothing is taken for what a crash
 	// has kept from the disk.
 	if min(offset, l.end.Load()) > l.durable.Load() {
@@ -310,9 +311,8 @@ func (l *Log) replaceAll(old []*segment.Segment, offset int64) (*segment.Segment
 // publishEmpty shows readers a log that has nothing but the empty segment s.
 func (l *Log) publishEmpty(s *segment.Segment) {
 	offset := s.Base()
-	l.publishTruncated([]*segment.Segment{s}, offset, min(offset, l.start.Load()))
+	l.publishTruncated([]*segment.Segment{s}, offset, min(offset, l.logStart()))
 	l.unstable.Store(noTransaction)
-	l.start.Store(offset)
 	l.watermark.Store(offset)
 	l.durable.Store(offset)
 }
@@ -337,7 +337,7 @@ func (l *Log) publishRemains(old []*segment.Segment, offset int64) {
 		return
 	}
 	if len(left) < len(old) { // markers that aborted a transaction may be gone
-		l.lowerUnstable(l.start.Load())
+		l.lowerUnstable(l.logStart())
 	}
 	l.publishTruncated(left, end, end)
 }
@@ -347,7 +347,7 @@ func (l *Log) moveStart(offset int64) error {
 	if err := l.files.ChangeState(func(st *checkpoint.State) { st.LogStartOffset = offset }); err != nil {
 		return err
 	}
-	l.start.Store(offset)
+	l.publish(func(v *view) { v.start = offset })
 	l.raiseStart(offset)
 	return nil
 }
@@ -357,7 +357,7 @@ func (l *Log) raiseStart(offset int64) {
 	l.arrivals.announce()
 	l.append.Lock()
 	defer l.append.Unlock()
-	l.append.producers.OnLogStart(offset)
+	l.producers.OnLogStart(offset)
 	// A list that begins too early says nothing wrong: it is saved when it changes.
 	l.epochs.TruncateFromStart(offset)
 }

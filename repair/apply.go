@@ -72,7 +72,7 @@ func (r *repairing) secure() error {
 	return l.ChangeState(func(st *checkpoint.State) {
 		st.RecoveryPoint, st.Clean = r.report.End, nil
 		rewritten := slices.ContainsFunc(r.segments, func(o outline) bool { return o.rewritten })
-		if !l.WroteLast || r.report.End > last.next || rewritten || len(r.report.Gaps) > 0 {
+		if l.Foreign() || r.report.End > last.next || rewritten || len(r.report.Gaps) > 0 {
 			st.KnownGaps = r.report.End
 		}
 	})
@@ -93,7 +93,7 @@ func (r *repairing) syncLog(i int) error {
 	if err != nil {
 		return err
 	}
-	if l := r.log; l.HasOwnState && r.baseAt(i+1) > l.State.RecoveryPoint {
+	if l := r.log; l.HasOwnState() && r.baseAt(i+1) > l.State.RecoveryPoint {
 		var info fs.FileInfo
 		if info, err = f.Stat(); err == nil {
 			err = segment.WriteAgain(f, 0, info.Size())

@@ -73,13 +73,13 @@ func (l *closedLog) lockAndList(change bool) (logfiles.Segments, error) {
 		return found, err
 	}
 	found.Suffix = nil // what was a .swap has its last name now
-	if found = found.WithoutBegun(l.FS, l.Path); found.Begun == 0 {
+	if found = found.WithoutBegun(l.FS, l.Path); len(found.Begun) == 0 {
 		return found, nil
 	}
 	if err := l.RemoveCleanMarker(); err != nil {
 		return found, err
 	}
-	return found, segment.Open(l.Path, found.Begun, l.SegmentOptions()).Remove()
+	return found, l.RemoveBegun(found)
 }
 
 // listReadable is the segments that there are to read.

@@ -172,7 +172,7 @@ func (s *batchFilter) rising(bad badRange) (bool, error) {
 		return last < s.limit, s.walk.Err()
 	}
 	// A repair that was interrupted has left its state, with the recovery point at the end.
-	believed := !s.f.log.HasOwnState || last < s.f.log.State.RecoveryPoint
+	believed := !s.f.log.HasOwnState() || last < s.f.log.State.RecoveryPoint
 	return believed && last-base < segment.MaxSpan, s.walk.Err()
 }
 

@@ -252,7 +252,7 @@ func (r *recovering) copy() (err error) {
 // log had, and what was left out, or where a segment was parted.
 func (r *recovering) knownGaps() int64 {
 	parted := func(base int64) bool { return !slices.Contains(r.dir.Bases, base) }
-	if !r.log.WroteLast || len(r.report.LeftOut) > 0 || slices.ContainsFunc(r.writer.bases, parted) {
+	if r.log.Foreign() || len(r.report.LeftOut) > 0 || slices.ContainsFunc(r.writer.bases, parted) {
 		return r.report.End
 	}
 	return min(max(r.log.ReadHistory().CleanedTo, r.log.State.KnownGaps), r.report.End)

@@ -166,7 +166,7 @@ func (s *Segment) indexesShort(toWrite bool) (offsets, times bool) {
 	if s.SeekOffset(&c, max(s.base, last.Offset)) != nil {
 		return false, false
 	}
-	full := s.open.index.Len() >= cmp.Or(s.opts.IndexMaxBytes, defaultIndexMaxBytes)/indexEntrySize
+	full := s.open.index.Len() >= s.maxIndexEntries()
 	newest, timed := s.lastTimeEntry()
 	for from := c.pos; ; c.Advance() {
 		b, err := c.Checked()
@@ -203,4 +203,8 @@ func (s *Segment) completeIndexes() error {
 	})
 	s.indexesOwed = err != nil || failed != nil
 	return errors.Join(err, failed)
+}
+
+func (s *Segment) maxIndexEntries() int {
+	return cmp.Or(s.opts.IndexMaxBytes, defaultIndexMaxBytes) / indexEntrySize
 }

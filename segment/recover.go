@@ -79,51 +79,109 @@ type RecoverOptions struct {
 //
 // What was found is not made durable: that takes Rewrite and a Sync, beside which the
 // segment can be read and appended to. But a cut is, unless it was of zeros only.
-func (s *Segment) Recover(o RecoverOptions) (Recovery, error) {
+func (s *Segment) Recover(o RecoverOptions) (Recovery, error) { return s.Apply(nil, o) }
+
+// A Plan is what a recovery has read of a segment, before anything is changed.
+type Plan struct {
+	Recovery
+	// NextOffset is the offset after the last good batch.
+	NextOffset int64
+
+	entries []plannedEntry
+	newest  TimestampOffset
+	anchor  int64
+}
+
+// plannedEntry is one entry for each index.
+type plannedEntry struct {
+	lastOffset, position int64
+	newest               TimestampOffset
+}
+
+// Plan is the half of Recover that reads, and may refuse. The segment must not be open, and
+// is not afterwards. A plan takes 32 bytes of memory for each index entry.
+func (s *Segment) Plan(o RecoverOptions) (*Plan, error) { return s.planUntil(o, 0) }
+
+func (s *Segment) planUntil(o RecoverOptions, until int64) (*Plan, error) {
 	s.open.Lock()
 	defer s.open.Unlock()
-	r, err := s.recoverLocked(o)
+	plan, err := new(Plan), s.openLogLocked(os.O_RDONLY)
+	if err == nil {
+		plan, err = s.planLocked(o, until)
+	}
+	if err := errors.Join(err, s.closeFilesLocked()); err != nil {
+		return plan, fmt.Errorf("recover segment %d: %w", s.base, err)
+	}
+	return plan, nil
+}
+
+func (s *Segment) planLocked(o RecoverOptions, until int64) (*Plan, error) {
+	p := replay{s: s, recovery: &o, until: until}
+	if o.MayOverflow {
+		p.overflowBelow = s.base + MaxSpan
+	}
+	err := p.run(s.size.Load())
+	return &Plan{p.out, s.nextOffset, p.planned, p.newest, s.anchor}, err
+}
+
+// Apply is the half of Recover that cuts the file and writes the indexes. The plan must be of
+// the same file, under whatever name; with nil Apply makes one.
+func (s *Segment) Apply(plan *Plan, o RecoverOptions) (r Recovery, err error) {
+	s.open.Lock()
+	defer s.open.Unlock()
+	if err = s.openForRecoveryLocked(); err == nil && plan == nil {
+		plan, err = s.planLocked(o, 0)
+		r = plan.Recovery
+	}
+	if err == nil {
+		r, err = s.writeIndexesLocked(plan, &o)
+	}
+	if err == nil {
+		err = s.cutLocked(&r, o)
+	}
 	if err != nil {
 		return r, errors.Join(fmt.Errorf("recover segment %d: %w", s.base, err), s.closeFilesLocked())
 	}
+	s.nextOffset, s.anchor, s.sinceIndex, s.indexesOwed = plan.NextOffset, plan.anchor, 0, r.NoRoom
+	s.setNewest(plan.newest)
 	s.startWriting()
-	s.indexesOwed = r.NoRoom
 	s.setOpen(true)
 	return r, nil
 }
 
-func (s *Segment) recoverLocked(o RecoverOptions) (Recovery, error) {
-	if err := s.closeFilesLocked(); err != nil { // someone may have read it
-		return Recovery{}, err
-	}
-	if err := s.openForRecoveryLocked(); err != nil {
-		return Recovery{}, err
-	}
-	end := s.size.Load()
-	p := replay{s: s, offsets: s.open.index, times: s.open.time, recovery: &o}
-	if o.MayOverflow {
-		p.overflowBelow = s.base + MaxSpan
-	}
-	if err := p.run(end); err != nil {
-		return p.out, err
-	}
-	s.size.Store(p.out.Bytes)
-	if p.out.Cut == 0 {
-		return p.out, s.resize(&p.out, o)
-	}
-	if p.out.Stranded {
-		if err := s.setAside(&p.out, end); err != nil {
+func (s *Segment) writeIndexesLocked(plan *Plan, o *RecoverOptions) (Recovery, error) {
+	p := replay{s: s, offsets: s.open.index, times: s.open.time, recovery: o, out: plan.Recovery}
+	for _, e := range plan.entries {
+		p.newest = e.newest
+		if err := p.index(e.lastOffset, e.position); err != nil {
 			return p.out, err
 		}
 	}
-	err := s.open.log.Truncate(p.out.Bytes)
-	if err != nil || p.out.Zeros {
-		// Zeros that come back are behind what is appended, and end the log there.
-		return p.out, err
+	p.newest = plan.newest
+	err := p.finish()
+	return p.out, err
+}
+
+// cutLocked ends the file after the last good batch.
+func (s *Segment) cutLocked(r *Recovery, o RecoverOptions) error {
+	end := s.size.Load()
+	if end != r.Bytes+r.Cut {
+		return fmt.Errorf("the file has %d bytes, and had %d when it was read", end, r.Bytes+r.Cut)
 	}
-	// Cut and sync before anything is appended: what comes next must not
-	// end up behind bytes that a second recovery stops at.
-	return p.out, s.syncLog()
+	s.size.Store(r.Bytes)
+	if r.Cut == 0 {
+		return s.resize(r, o)
+	}
+	if r.Stranded {
+		if err := s.setAside(r, end); err != nil {
+			return err
+		}
+	}
+	if err := s.open.log.Truncate(r.Bytes); err != nil || r.Zeros {
+		return err // zeros that come back lie after what is appended, and end the log there
+	}
+	// The next append must not end up after bytes that a second recovery stops at.
+	return s.syncLog()
 }
 
 // resize does what RecoverOptions.Resize asks for, or notes that a full disk has no room
@@ -216,8 +274,12 @@ func (s *Segment) WriteAgain(from int64) error {
 	return errors.Join(WriteAgain(f, from, s.size.Load()), f.Close())
 }
 
-func (s *Segment) openForRecoveryLocked() error {
-	f, err := s.opts.FS.OpenFile(s.LogPath(), os.O_RDWR, 0)
+// openLogLocked opens the log file alone, and takes its size.
+func (s *Segment) openLogLocked(flag int) error {
+	if err := s.closeFilesLocked(); err != nil { // someone may have read it
+		return err
+	}
+	f, err := s.opts.FS.OpenFile(s.LogPath(), flag, 0)
 	if err != nil {
 		return err
 	}
@@ -230,6 +292,13 @@ func (s *Segment) openForRecoveryLocked() error {
 		return s.corrupt(0, fi.Size(), -1, -1, fmt.Errorf("file has %d bytes, more than the %d a segment can have", fi.Size(), int64(MaxBytes)))
 	}
 	s.size.Store(fi.Size())
+	return nil
+}
+
+func (s *Segment) openForRecoveryLocked() error {
+	if err := s.openLogLocked(os.O_RDWR); err != nil {
+		return err
+	}
 	if err := s.createIndexes(); err != nil {
 		return err
 	}
@@ -305,23 +374,6 @@ func eachChunk(f vfs.File, pos, end int64, do func(b []byte, pos int64) error) e
 // 0. The segment must not be open, and is not afterwards; NextOffset then tells how
 // far the good batches go that were read.
 func (s *Segment) Examine(o RecoverOptions, until int64) (Recovery, error) {
-	s.open.Lock()
-	defer s.open.Unlock()
-	f, err := s.opts.FS.OpenFile(s.LogPath(), os.O_RDONLY, 0)
-	if err != nil {
-		return Recovery{}, fmt.Errorf("recover segment %d: %w", s.base, err)
-	}
-	s.open.log = f
-	p := replay{s: s, recovery: &o, until: until}
-	if o.MayOverflow {
-		p.overflowBelow = s.base + MaxSpan
-	}
-	fi, err := f.Stat()
-	if err == nil {
-		err = p.run(fi.Size())
-	}
-	if err := errors.Join(err, s.closeFilesLocked()); err != nil {
-		return p.out, fmt.Errorf("recover segment %d: %w", s.base, err)
-	}
-	return p.out, nil
+	plan, err := s.planUntil(o, until)
+	return plan.Recovery, err
 }

@@ -26,6 +26,7 @@ type replay struct {
 	out         Recovery
 	newest      TimestampOffset
 	lastIndexed int64
+	planned     []plannedEntry // of a recovery
 	walk        Walker
 	load        func() (record.Batch, error) // the present batch
 }
@@ -184,6 +185,9 @@ func (p *replay) take(part Part) error {
 	}
 	p.newest.raise(h.MaxTimestamp, h.LastOffset)
 	if part.Position-p.lastIndexed > s.opts.IndexIntervalBytes {
+		if p.recovery != nil && len(p.planned) < s.maxIndexEntries() {
+			p.planned = append(p.planned, plannedEntry{h.LastOffset, part.Position, p.newest})
+		}
 		if err := p.index(h.LastOffset, part.Position); err != nil {
 			return err
 		}

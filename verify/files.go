@@ -112,7 +112,7 @@ func (v *verification) irregular(e fs.DirEntry) error {
 
 // other checks a file that is in use.
 func (v *verification) other(f layout.File, found logfiles.Segments) error {
-	if found.Begun > 0 && f.Base == found.Begun && f.Kind != layout.Snapshot {
+	if slices.Contains(found.Begun, f.Base) && f.Kind != layout.Snapshot {
 		return v.about(Note, "leftover", f.Name, "of a roll that failed: removed when the log is next opened for writing")
 	}
 	switch f.Kind {

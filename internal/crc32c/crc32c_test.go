@@ -12,6 +12,9 @@ import (
 // TestSumsAreThoseOfTheStandardLibrary takes each length up to some rounds of each loop, at
 // each distance from a whole cache line.
 func TestSumsAreThoseOfTheStandardLibrary(t *testing.T) {
+	if !canFold() {
+		t.Log("NOT TESTED: this processor has no AVX-512, so the standard library is compared with itself")
+	}
 	b := make([]byte, 3000)
 	for i := range b {
 		b[i] = byte(rand.Uint32())

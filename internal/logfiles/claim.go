@@ -13,27 +13,29 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// Claim makes the directory, if need be, and takes it. Where it may not be
-// taken none is made. If seglog has never had it, check may refuse it first.
-func (d *Dir) Claim(check func() error) error {
+// Claim makes the directory if need be, and locks it. It calls plan, which reads the log and may
+// refuse it. A directory that is refused gets no lock file.
+func (d *Dir) Claim(plan func() error) error {
 	if err := d.lockParent(); err != nil {
 		return err
 	}
 	if err := vfs.MakeDirectory(d.FS, d.Path); err != nil {
 		return err
 	}
-	if err := d.NoteLockFile(); err != nil {
+	if err := errors.Join(d.NoteLockFile(), d.checkDirectory()); err != nil {
 		return err
 	}
-	if err := d.checkDirectory(); err != nil {
-		return err
-	}
-	if !d.HadLockFile { // nor may a lock file be left in what is refused
-		if err := errors.Join(d.ReadState(), check()); err != nil {
+	if !d.HadLockFile {
+		// A writer that comes meanwhile leaves a lock file, and makes this plan worthless.
+		err := errors.Join(plan(), d.NoteLockFile())
+		if err != nil && !d.HadLockFile {
 			return err
 		}
 	}
-	return d.lockOwn()
+	if err := d.lockOwn(); err != nil || !d.HadLockFile {
+		return err
+	}
+	return plan()
 }
 
 // NoteLockFile notes whether a seglog has had the directory open for writing before: it

@@ -30,21 +30,14 @@ type Dir struct {
 		sync.Mutex
 		checkpoint.State
 		files checkpoint.StateFiles
-		// AllowFullDisk is set while the log is opened: a disk without room for a change
-		// does not keep it shut. The files are then behind what is in memory, which
-		// is owed to them before anything else is written. DeferWrite is set while a log is
-		// opened that nobody else had meanwhile: what its files say is not written again,
-		// and that it is open now is owed, too.
-		AllowFullDisk, DeferWrite bool
-		Pending                   atomic.Bool
+		Mode  WriteMode
+		// Pending: the files are behind, and must be written before the log is.
+		Pending atomic.Bool
 	}
 
-	HadLockFile bool // a seglog had the directory open before
-	HasOwnState bool // a state file is ours and whole
-	// noBrokerSince: in a log directory, and no broker had it since a seglog has.
-	noBrokerSince bool
-	// WroteLast: the state file is ours, and no broker can have written to the log since.
-	WroteLast bool
+	HadLockFile   bool // a seglog had the directory open before
+	Before        Before
+	noBrokerSince bool // the file of MarkNoBrokerSince is there
 	// GapsBelow: somebody has synced what lies below it, us, or a broker in whose log
 	// directory it is. There offsets that are missing between segments were compacted
 	// away, and are not what a crash has taken. It is not below the recovery point,
@@ -58,6 +51,36 @@ type Dir struct {
 	markerRemoved  bool        // the one around its path was marked as cleanly shut down
 	Listed         *dirEntries // while the log is opened, and the directory is as it was
 }
+
+// Before is what an open finds out about the last writer of a log.
+type Before struct {
+	by     writer
+	Closed bool // of a read-only log: the writer has closed it
+}
+
+type writer uint8
+
+const (
+	byUnknown writer = iota // there is no state file of ours
+	byBroker                // there is one, but a broker may have written since
+	bySeglog
+)
+
+// HasOwnState reports whether a state file is ours and whole.
+func (d *Dir) HasOwnState() bool { return d.Before.by != byUnknown }
+
+// Foreign reports whether someone else may have written to the log last.
+func (d *Dir) Foreign() bool { return d.Before.by != bySeglog }
+
+// WriteMode says when ChangeState may leave the files Pending. Only an open does.
+type WriteMode uint8
+
+// The modes. Each allows what the one before it does.
+const (
+	WriteNow      WriteMode = iota
+	AllowFullDisk           // a log must open on a full disk
+	DeferWrite              // a log that is only read stays marked as cleanly closed
+)
 
 // Host is the open log directory that owns a log.
 type Host interface {
@@ -91,12 +114,6 @@ func New(fsys vfs.FS, path string, readOnly bool) *Dir {
 	d.State.files = checkpoint.StateFiles{FS: fsys, Dir: path}
 	d.SegmentOptions = func() segment.Options { return segment.Options{FS: fsys, ReadOnly: readOnly} }
 	return d
-}
-
-// CopyKnowledge takes over what other has read of the same directory, but not its locks.
-func (d *Dir) CopyKnowledge(other *Dir) {
-	d.Host, d.Listed, d.State.State = other.Host, other.Listed, other.State.State
-	d.HasOwnState, d.noBrokerSince, d.WroteLast, d.GapsBelow = other.HasOwnState, other.noBrokerSince, other.WroteLast, other.GapsBelow
 }
 
 // has reports whether the directory has a file.

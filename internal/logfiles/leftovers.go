@@ -4,13 +4,10 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"path/filepath"
 	"slices"
-	"strings"
 
-	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/segment"
@@ -22,31 +19,73 @@ type Segments struct {
 	Bases   []int64 // of the segments, ascending
 	Suffix  map[int64]string
 	Orphans []layout.File // index files whose log is gone, without a sign of why
-	Begun   int64         // what WithoutBegun has left out of bases, or 0
+	Begun   []int64       // what WithoutBegun has left out of Bases
 }
 
-// WithoutBegun leaves out the last segment if a roll has made its files and then failed; see
-// DropLeftovers. Where nobody can tell it stays.
-func (d Segments) WithoutBegun(fsys vfs.FS, path string) Segments {
-	n := len(d.Bases)
-	if n < 2 {
-		return d
+// WithoutBegun is Dir.WithoutBegun for a caller who has not read the state. Where nobody can
+// tell, a segment stays.
+func (s Segments) WithoutBegun(fsys vfs.FS, path string) Segments {
+	d := New(fsys, path, true)
+	if d.ReadState() == nil {
+		if left, err := d.WithoutBegun(s); err == nil {
+			return left
+		}
 	}
-	files := New(fsys, path, true)
-	state, err := files.State.files.Read()
-	if err != nil {
-		state.Clean = nil
+	return s
+}
+
+// WithoutBegun leaves out empty segments that begin below the end of the one before. A roll
+// made their files and failed, the log went on where it was, and a crash brought them back.
+func (d *Dir) WithoutBegun(s Segments) (Segments, error) {
+	for i := 1; i < len(s.Bases); i++ {
+		base, clean := s.Bases[i], d.State.Clean
+		if base <= d.State.RecoveryPoint && i+1 < len(s.Bases) || clean != nil && clean.Segment == base {
+			continue // the log has gone on in it
+		}
+		if size, err := d.look(s, i).Size(); err != nil {
+			return s, err
+		} else if size > 0 {
+			continue
+		}
+		before := d.look(s, i-1)
+		_, err := before.BoundTail(0)
+		if err := errors.Join(err, before.Retire()); err != nil {
+			return s, err
+		}
+		if before.NextOffset() > base {
+			s.Begun, s.Bases = append(s.Begun, base), slices.Delete(slices.Clone(s.Bases), i, i+1)
+			i--
+		}
 	}
-	var last []*segment.Segment
-	for _, base := range d.Bases[n-2:] {
-		o := files.SegmentOptions()
-		o.Suffix = d.Suffix[base]
-		last = append(last, segment.Open(path, base, o))
+	return s, nil
+}
+
+// look returns segment i for a short look that changes nothing.
+func (d *Dir) look(s Segments, i int) *segment.Segment {
+	o := d.SegmentOptions()
+	o.ReadOnly, o.Open, o.Suffix = true, nil, s.Suffix[s.Bases[i]]
+	return segment.Open(d.Path, s.Bases[i], o)
+}
+
+// RemoveBegun removes what WithoutBegun has left out.
+func (d *Dir) RemoveBegun(s Segments) error {
+	for _, base := range s.Begun {
+		if err := segment.Open(d.Path, base, d.SegmentOptions()).Remove(); err != nil {
+			return err
+		}
+		d.Findings.Removed = append(d.Findings.Removed, layout.LogName(base))
 	}
-	if left, err := files.DropLeftovers(last, state.Clean); err == nil && len(left) == 1 {
-		d.Begun, d.Bases = d.Bases[n-1], d.Bases[:n-1]
+	return nil
+}
+
+// Open returns the segments, with their files still closed.
+func (d *Dir) Open(s Segments) []*segment.Segment {
+	all, o := make([]*segment.Segment, len(s.Bases)), d.SegmentOptions()
+	for i, base := range s.Bases {
+		o.Suffix = s.Suffix[base]
+		all[i] = segment.Open(d.Path, base, o)
 	}
-	return d
+	return all
 }
 
 // neighbours returns the bases of the segments below and above an offset that is none.
@@ -143,17 +182,13 @@ func endOf(s *segment.Segment) (int64, error) {
 	var c segment.Scanner
 	c.Reset(s, 0, s.View().Size)
 	next := s.Base()
-	for {
-		h, err := c.Header()
-		if errors.Is(err, io.EOF) {
-			return next, nil
-		}
+	for h, err := range c.All() {
 		if err != nil {
 			return 0, err
 		}
 		next = h.LastOffset + 1
-		c.Advance()
 	}
+	return next, nil
 }
 
 // CleanUpAfterCrash carries the verdict out and returns the segments that remain.
@@ -329,39 +364,4 @@ func (d *Dir) PlanDespiteDamage() (Verdict, error) {
 		return Verdict{keep: found.Live, Remove: append(v.Remove, v.rename...)}, nil
 	}
 	return v, nil
-}
-
-// DropLeftovers leaves out empty segments at the end that begin below the end of
-// the one before: a roll made their files and then failed, and the log went on
-// where it was. clean is the mark of its last close, or nil.
-func (d *Dir) DropLeftovers(segments []*segment.Segment, clean *checkpoint.CleanMark) ([]*segment.Segment, error) {
-	for len(segments) > 1 {
-		last := segments[len(segments)-1]
-		if size, err := last.Size(); err != nil || size > 0 {
-			return segments, err
-		}
-		if clean != nil && clean.Segment == last.Base() {
-			return segments, nil // the log was closed with it: something is wrong with the one before
-		}
-		before := segments[len(segments)-2]
-		o := d.SegmentOptions()
-		o.ReadOnly, o.Open, o.Suffix = true, nil, strings.TrimPrefix(before.Name(), layout.LogName(before.Base()))
-		before = segment.Open(d.Path, before.Base(), o)
-		_, err := before.BoundTail(0)
-		if err := errors.Join(err, before.Retire()); err != nil {
-			return nil, err
-		}
-		if before.NextOffset() <= last.Base() {
-			return segments, nil
-		}
-		segments = segments[:len(segments)-1]
-		if d.readOnly {
-			continue
-		}
-		if err := last.Remove(); err != nil {
-			return nil, err
-		}
-		d.Findings.Removed = append(d.Findings.Removed, last.Name())
-	}
-	return segments, nil
 }

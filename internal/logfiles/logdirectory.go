@@ -66,7 +66,7 @@ func (d *Dir) inLogDirectory() bool {
 // It comes after the state files, which have taken in what a broker has left. On a full
 // disk there is none, and the next open is as careful as this one was.
 func (d *Dir) MarkNoBrokerSince() error {
-	if d.noBrokerSince || d.State.Pending.Load() || !d.inLogDirectory() {
+	if d.noBrokerSince || d.Foreign() && d.State.Pending.Load() || !d.inLogDirectory() {
 		return nil
 	}
 	err := vfs.MakeEmpty(d.FS, filepath.Join(d.Path, layout.UntouchedName))
@@ -79,9 +79,6 @@ func (d *Dir) MarkNoBrokerSince() error {
 	d.noBrokerSince = err == nil
 	return err
 }
-
-// Foreign reports whether someone else may have written to the log last.
-func (d *Dir) Foreign() bool { return !d.HasOwnState || !d.noBrokerSince && d.inLogDirectory() }
 
 // BrokerClosed reports whether this is a partition of a broker that was shut
 // down properly.

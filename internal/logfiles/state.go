@@ -30,8 +30,10 @@ func (d *Dir) ReadState() (err error) {
 		broker = d.BrokerState()
 	}
 	switch {
+	case err == nil && (d.noBrokerSince || !d.brokerMayHaveWritten(broker)):
+		d.Before.by = bySeglog
 	case err == nil:
-		d.HasOwnState = true
+		d.Before.by = byBroker
 	case errors.Is(err, checkpoint.ErrCorrupt):
 		d.Findings.StateLost = true
 	case errors.Is(err, fs.ErrNotExist):
@@ -39,10 +41,9 @@ func (d *Dir) ReadState() (err error) {
 	default:
 		return err
 	}
-	if !d.HasOwnState {
+	if !d.HasOwnState() {
 		state = checkpoint.State{RecoveryPoint: UnknownOffset}
 	}
-	d.WroteLast = d.HasOwnState && (d.noBrokerSince || !d.brokerMayHaveWritten(broker))
 	d.GapsBelow = broker.FirstDirty
 	for _, point := range []int64{state.RecoveryPoint, broker.RecoveryPoint} {
 		if point < UnknownOffset {
@@ -77,7 +78,7 @@ func (d *Dir) firstDirty(ours, broker checkpoint.State) int64 {
 	switch {
 	case broker == checkpoint.State{RecoveryPoint: UnknownOffset}:
 		return ours.FirstDirty
-	case !d.HasOwnState, d.BrokerClosed():
+	case !d.HasOwnState(), d.BrokerClosed():
 		return broker.FirstDirty
 	}
 	return min(ours.FirstDirty, broker.FirstDirty)
@@ -130,7 +131,7 @@ func (d *Dir) ChangeState(change func(*checkpoint.State)) error {
 	defer d.State.Unlock()
 	next := d.State.State
 	change(&next)
-	if d.State.DeferWrite {
+	if d.State.Mode == DeferWrite {
 		if same, closed := d.State.files.Says(next); same || closed {
 			d.State.State = next
 			d.State.Pending.Store(closed)
@@ -138,13 +139,23 @@ func (d *Dir) ChangeState(change func(*checkpoint.State)) error {
 		}
 	}
 	err := d.State.files.Write(next)
-	owed := d.State.AllowFullDisk && vfs.IsNoSpace(err)
+	owed := d.State.Mode != WriteNow && vfs.IsNoSpace(err)
 	if err != nil && !owed {
 		return err
 	}
 	d.State.State = next
 	d.State.Pending.Store(owed)
 	return nil
+}
+
+// WritePending writes a state that an open has deferred.
+func (d *Dir) WritePending() error {
+	if !d.State.Pending.Load() {
+		return nil
+	}
+	defer func(mode WriteMode) { d.State.Mode = mode }(d.State.Mode)
+	d.State.Mode = AllowFullDisk
+	return d.ChangeState(func(*checkpoint.State) {})
 }
 
 // SyncState makes both copies of the state durable.

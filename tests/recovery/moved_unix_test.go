@@ -58,11 +58,12 @@ func TestAMovedLogWritesNothingIntoTheOneThatTookItsPlace(t *testing.T) {
 func TestNothingIsRemovedWhereALogWas(t *testing.T) {
 	place := t.TempDir()
 	at := filepath.Join(place, "log")
-	// Where all files of the first segment have been renamed.
-	g := testkit.NewGate(vfs.OS, logtest.Rename, "*000.txnindex")
+	// Where all files of the first segment have been removed.
+	g := testkit.NewGate(vfs.OS, logtest.Remove, "*000.txnindex")
 	defer g.Open()
-	l := testkit.OpenLog(t, at, seglog.Options{FS: g})
+	l := testkit.OpenLog(t, at, seglog.Options{})
 	testkit.FiveSegments(t, l)
+	l = testkit.Reopen(t, l, seglog.Options{FS: g})
 	require.NoError(t, l.DeleteBefore(30))
 	<-g.Reached
 	require.NoError(t, os.Rename(at, filepath.Join(place, "old")))

@@ -34,70 +34,66 @@ func onDisk(t *testing.T, disk *logtest.Disk) []string {
 // What is deleted is gone at once, for whoever asks, though the disk is slow to give its
 // room back: the files are still there when DeleteBefore has returned.
 func TestWhatIsDeletedIsGoneBeforeItsFilesAre(t *testing.T) {
-	for _, kind := range []logtest.Kind{logtest.Rename, logtest.Remove} {
-		t.Run("it is slow to "+string(kind), func(t *testing.T) {
-			testkit.RequireNoLeak(t)
-			disk := logtest.NewDisk(logtest.DiskOptions{})
-			g := testkit.NewGate(disk.FS(), kind, "*.log*")
-			defer g.Open()
-			var removed []seglog.RetentionResult
-			l := testkit.OpenLog(t, "log", seglog.Options{FS: g, IndexIntervalBytes: 1, Events: seglog.Events{
-				Removed: func(r seglog.RetentionResult) { removed = append(removed, r) }}})
-			testkit.FiveSegments(t, l)
-			was := testkit.Stats(t, l)
-			next, stop := iter.Pull2(l.Records(t.Context(), 13, nil))
-			defer stop()
-			r, err, _ := next()
-			require.NoError(t, err)
-			require.EqualValues(t, 13, r.Offset)
-			raw, stopRaw := iter.Pull2(l.Batches(t.Context(), 5, &seglog.IterOptions{Isolation: seglog.ReadCommitted}))
-			defer stopRaw()
-			_, err, _ = raw()
-			require.NoError(t, err)
-			before := testkit.Segments(t, l)
+	testkit.RequireNoLeak(t)
+	disk := logtest.NewDisk(logtest.DiskOptions{})
+	g := testkit.NewGate(disk.FS(), logtest.Remove, "*.log*")
+	defer g.Open()
+	var removed []seglog.RetentionResult
+	l := testkit.OpenLog(t, "log", seglog.Options{FS: g, IndexIntervalBytes: 1, Events: seglog.Events{
+		Removed: func(r seglog.RetentionResult) { removed = append(removed, r) }}})
+	testkit.FiveSegments(t, l)
+	was := testkit.Stats(t, l)
+	next, stop := iter.Pull2(l.Records(t.Context(), 13, nil))
+	defer stop()
+	r, err, _ := next()
+	require.NoError(t, err)
+	require.EqualValues(t, 13, r.Offset)
+	raw, stopRaw := iter.Pull2(l.Batches(t.Context(), 5, &seglog.IterOptions{Isolation: seglog.ReadCommitted}))
+	defer stopRaw()
+	_, err, _ = raw()
+	require.NoError(t, err)
+	before := testkit.Segments(t, l)
 
-			require.NoError(t, l.DeleteBefore(35))
-			<-g.Reached
-			require.Len(t, onDisk(t, disk), 5)
-			require.Equal(t, seglog.Offsets{Start: 35, Durable: 50, End: 50}, l.Offsets())
-			for _, offset := range []int64{0, 5, 13, 14, 29, 30, 34} {
-				_, err := l.Get(offset)
-				requireOutside(t, err, offset)
-				_, err = l.Read(offset, 1<<20, nil)
-				requireOutside(t, err, offset)
-				for _, err := range l.Records(t.Context(), offset, nil) {
-					requireOutside(t, err, offset)
-				}
-			}
-			_, err, _ = next()
-			requireOutside(t, err, 14)
-			_, err, _ = raw()
-			requireOutside(t, err, 6)
-			require.Equal(t, testkit.Span(35, 49), testkit.OffsetsOf(testkit.ReadAll(t, l, 35)))
-			require.EqualValues(t, 35, testkit.OffsetForTime(t, l, 0))
-
-			gone := before[0].Size + before[1].Size + before[2].Size
-			require.Equal(t, []seglog.RetentionResult{{Segments: 3, Bytes: gone, Start: 35}}, removed)
-			now := testkit.Stats(t, l)
-			require.Equal(t, was.Size-gone, now.Size)
-			require.Equal(t, 2, now.Segments)
-			require.Equal(t, []int64{30, 40}, testkit.Bases(t, l))
-
-			// Nor does it come back, whatever happens now.
-			for state := range disk.States(20, 1) {
-				again := testkit.OpenLog(t, "log", seglog.Options{FS: state.FS()})
-				require.NoError(t, again.Sync())
-				require.Equal(t, seglog.Offsets{Start: 35, Durable: 50, End: 50}, again.Offsets(), "%s", state)
-				require.Equal(t, testkit.Span(35, 49), testkit.OffsetsOf(testkit.ReadAll(t, again, 35)))
-				testkit.CloseLog(t, again)
-			}
-
-			g.Open()
-			testkit.CloseLog(t, l)
-			require.Equal(t, []string{"30", "40"}, onDisk(t, disk), "after Close no file is left")
-			require.Zero(t, disk.Open()+disk.Mapped()+disk.Locked())
-		})
+	require.NoError(t, l.DeleteBefore(35))
+	<-g.Reached
+	require.Len(t, onDisk(t, disk), 5)
+	require.Equal(t, seglog.Offsets{Start: 35, Durable: 50, End: 50}, l.Offsets())
+	for _, offset := range []int64{0, 5, 13, 14, 29, 30, 34} {
+		_, err := l.Get(offset)
+		requireOutside(t, err, offset)
+		_, err = l.Read(offset, 1<<20, nil)
+		requireOutside(t, err, offset)
+		for _, err := range l.Records(t.Context(), offset, nil) {
+			requireOutside(t, err, offset)
+		}
 	}
+	_, err, _ = next()
+	requireOutside(t, err, 14)
+	_, err, _ = raw()
+	requireOutside(t, err, 6)
+	require.Equal(t, testkit.Span(35, 49), testkit.OffsetsOf(testkit.ReadAll(t, l, 35)))
+	require.EqualValues(t, 35, testkit.OffsetForTime(t, l, 0))
+
+	gone := before[0].Size + before[1].Size + before[2].Size
+	require.Equal(t, []seglog.RetentionResult{{Segments: 3, Bytes: gone, Start: 35}}, removed)
+	now := testkit.Stats(t, l)
+	require.Equal(t, was.Size-gone, now.Size)
+	require.Equal(t, 2, now.Segments)
+	require.Equal(t, []int64{30, 40}, testkit.Bases(t, l))
+
+	// Nor does it come back, whatever happens now.
+	for state := range disk.States(20, 1) {
+		again := testkit.OpenLog(t, "log", seglog.Options{FS: state.FS()})
+		require.NoError(t, again.Sync())
+		require.Equal(t, seglog.Offsets{Start: 35, Durable: 50, End: 50}, again.Offsets(), "%s", state)
+		require.Equal(t, testkit.Span(35, 49), testkit.OffsetsOf(testkit.ReadAll(t, again, 35)))
+		testkit.CloseLog(t, again)
+	}
+
+	g.Open()
+	testkit.CloseLog(t, l)
+	require.Equal(t, []string{"30", "40"}, onDisk(t, disk), "after Close no file is left")
+	require.Zero(t, disk.Open()+disk.Mapped()+disk.Locked())
 }
 
 func requireOutside(t *testing.T, err error, offset int64) {
@@ -121,7 +117,7 @@ func TestALogGoesOnWhileFilesAreRemoved(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			testkit.RequireNoLeak(t)
 			disk := logtest.NewDisk(logtest.DiskOptions{})
-			g := testkit.NewGate(disk.FS(), logtest.Remove, "*.log.deleted")
+			g := testkit.NewGate(disk.FS(), logtest.Remove, "*.log")
 			defer g.Open()
 			l := testkit.OpenLog(t, "log", seglog.Options{FS: g, RetentionTime: -1})
 			testkit.FiveSegments(t, l)
@@ -132,7 +128,7 @@ func TestALogGoesOnWhileFilesAreRemoved(t *testing.T) {
 			testkit.Roll(t, l)
 			require.NoError(t, l.Sync())
 			require.Equal(t, testkit.Span(20, 52), testkit.OffsetsOf(testkit.ReadAll(t, l, 20)))
-			require.Equal(t, []string{"0.deleted", "10", "20", "30", "40", "53"}, onDisk(t, disk))
+			require.Equal(t, []string{"0", "10", "20", "30", "40", "53"}, onDisk(t, disk))
 
 			done := make(chan error, 1)
 			go func() { done <- wait(l) }()
@@ -174,23 +170,19 @@ func TestADeletionDoesNotWaitForReaders(t *testing.T) {
 	require.Equal(t, []string{"30", "40"}, onDisk(t, disk))
 }
 
-// A crash may find the files with their own names, with .deleted ones, or gone.
+// A crash may find the files still there.
 func TestARemovalThatACrashCutShortDoesNotComeBack(t *testing.T) {
 	for _, row := range []struct {
-		name        string
-		kind        logtest.Kind
-		file        string
-		found, open []string // on disk, when it crashes and when it was opened again
+		name  string
+		file  string
+		found []string // on disk, when it crashes and when it was opened again
 	}{
-		{"before the first was renamed", logtest.Rename, "*000.log", []string{"0", "10", "20", "30", "40"}, []string{"0", "10", "20", "30", "40"}},
-		{"before the index of the first was renamed", logtest.Rename, "*000.index", []string{"0.deleted", "10", "20", "30", "40"}, []string{"10", "20", "30", "40"}},
-		{"before the second was renamed", logtest.Rename, "*010.log", []string{"0.deleted", "10", "20", "30", "40"}, []string{"10", "20", "30", "40"}},
-		{"before the first was removed", logtest.Remove, "*000.log.deleted", []string{"0.deleted", "10.deleted", "20.deleted", "30", "40"}, []string{"30", "40"}},
-		{"before the second was removed", logtest.Remove, "*010.log.deleted", []string{"10.deleted", "20.deleted", "30", "40"}, []string{"30", "40"}},
+		{"before the first was removed", "*000.log", []string{"0", "10", "20", "30", "40"}},
+		{"before the second was removed", "*010.log", []string{"10", "20", "30", "40"}},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			disk := logtest.NewDisk(logtest.DiskOptions{})
-			g := testkit.NewGate(disk.FS(), row.kind, row.file)
+			g := testkit.NewGate(disk.FS(), logtest.Remove, row.file)
 			defer g.Open()
 			l := testkit.OpenLog(t, "log", seglog.Options{FS: g})
 			testkit.FiveSegments(t, l)
@@ -202,7 +194,7 @@ func TestARemovalThatACrashCutShortDoesNotComeBack(t *testing.T) {
 			testkit.CloseLog(t, l)
 
 			again := testkit.OpenLog(t, "log", seglog.Options{FS: killed.FS()})
-			require.Equal(t, row.open, onDisk(t, killed))
+			require.Equal(t, row.found, onDisk(t, killed))
 			require.NoError(t, again.Sync())
 			require.Equal(t, seglog.Offsets{Start: 35, Durable: 50, End: 50}, again.Offsets())
 			_, err := again.Get(34)
@@ -221,19 +213,19 @@ func TestARemovalThatACrashCutShortDoesNotComeBack(t *testing.T) {
 // What keeps files on the disk is told at once, given to the next caller whom it concerns,
 // and loses nothing.
 func TestARemovalThatFailsBehindTheCallerIsReported(t *testing.T) {
-	for _, kind := range []logtest.Kind{logtest.Rename, logtest.Remove, logtest.SyncDir} {
+	for _, kind := range []logtest.Kind{logtest.Remove, logtest.SyncDir} {
 		t.Run(string(kind), func(t *testing.T) {
 			testkit.RequireNoLeak(t)
 			disk := logtest.NewDisk(logtest.DiskOptions{})
 			told := make(chan string, 10)
 			logger := slog.New(slog.NewTextHandler(lines(told), &slog.HandlerOptions{Level: slog.LevelError}))
-			g := testkit.NewGate(disk.FS(), logtest.Rename, "*000.log")
+			g := testkit.NewGate(disk.FS(), logtest.Remove, "*000.log")
 			defer g.Open()
 			l := testkit.OpenLog(t, "log", seglog.Options{FS: g, Logger: logger})
 			testkit.FiveSegments(t, l)
 			require.NoError(t, l.DeleteBefore(20))
 			<-g.Reached
-			name := map[logtest.Kind]string{logtest.Rename: "*.index", logtest.Remove: "*.index.deleted", logtest.SyncDir: "log"}[kind]
+			name := map[logtest.Kind]string{logtest.Remove: "*.index", logtest.SyncDir: "log"}[kind]
 			disk.Fail(logtest.Calls{Kind: kind, Name: name}, syscall.EIO)
 			g.Open()
 			text := <-told
@@ -256,7 +248,7 @@ func TestARemovalThatFailsBehindTheCallerIsReported(t *testing.T) {
 			testkit.CloseLog(t, l)
 			names, err := disk.ReadDir("log")
 			require.NoError(t, err)
-			require.NotContains(t, strings.Join(names, " "), ".deleted")
+			require.NotContains(t, strings.Join(names, " "), "000.index")
 
 			again := testkit.OpenLog(t, "log", seglog.Options{FS: killed.FS()})
 			require.NoError(t, again.Sync())
@@ -275,22 +267,23 @@ func (l lines) Write(p []byte) (int, error) {
 }
 
 // Close tries again, too, and says so if it was in vain. The log is closed all the same,
-// and the next open sweeps up.
+// and the next removal sweeps up.
 func TestCloseTellsOfFilesThatItCouldNotRemove(t *testing.T) {
 	testkit.RequireNoLeak(t)
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	l := testkit.OpenLog(t, "log", seglog.Options{FS: disk.FS()})
 	testkit.FiveSegments(t, l)
-	disk.Fail(logtest.Calls{Kind: logtest.Remove, Name: "*.log.deleted"}, syscall.EIO)
+	disk.Fail(logtest.Calls{Kind: logtest.Remove, Name: "*.log"}, syscall.EIO)
 	require.NoError(t, l.DeleteBefore(20))
 	require.ErrorIs(t, l.Close(), syscall.EIO)
 	require.ErrorIs(t, l.Close(), syscall.EIO, "again says it again")
-	require.Equal(t, []string{"0.deleted", "10.deleted", "20", "30", "40"}, onDisk(t, disk))
+	require.Equal(t, []string{"0", "10", "20", "30", "40"}, onDisk(t, disk))
 	require.Zero(t, disk.Open()+disk.Mapped()+disk.Locked())
 	disk.Heal()
 	l = testkit.OpenLog(t, "log", seglog.Options{FS: disk.FS()})
 	require.True(t, testkit.Stats(t, l).Recovery.Clean)
 	require.Equal(t, seglog.Offsets{Start: 20, Durable: 50, End: 50}, l.Offsets())
+	require.NoError(t, l.DeleteBefore(20))
 	require.Equal(t, []string{"20", "30", "40"}, onDisk(t, disk))
 	testkit.CloseLog(t, l)
 }
@@ -341,7 +334,7 @@ func TestADirRemovesWhatWasDeletedInItsTime(t *testing.T) {
 func TestWhoDeletesFasterThanTheDiskWaitsForIt(t *testing.T) {
 	testkit.RequireNoLeak(t)
 	disk := logtest.NewDisk(logtest.DiskOptions{})
-	g := testkit.NewGate(disk.FS(), logtest.Rename, "*.log*")
+	g := testkit.NewGate(disk.FS(), logtest.Remove, "*.log*")
 	defer g.Open()
 	l := testkit.OpenLog(t, "log", seglog.Options{FS: g, Sync: seglog.SyncNever})
 	const left = 17 // by calls that do not wait
@@ -369,7 +362,7 @@ func TestWhoDeletesFasterThanTheDiskWaitsForIt(t *testing.T) {
 // brings back of that.
 func TestAnAppendBesideRetentionSurvivesAPowerCut(t *testing.T) {
 	disk := logtest.NewDisk(logtest.DiskOptions{})
-	g := testkit.NewGate(disk.FS(), logtest.Rename, "*000.log")
+	g := testkit.NewGate(disk.FS(), logtest.Remove, "*000.log")
 	defer g.Open()
 	l := testkit.OpenLog(t, "log", seglog.Options{FS: g, AheadBytes: -1, RetentionTime: time.Millisecond})
 	disk.Fail(logtest.Calls{Kind: logtest.Flush, Onwards: true}, syscall.EIO) // what the roll leaves to do stays undone
