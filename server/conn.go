@@ -102,8 +102,8 @@ func (c *conn) interrupt() {
 }
 
 func (c *conn) abort() {
+	c.socket.Close() // first, so that a request which stops waiting cannot respond
 	c.cancel()
-	c.socket.Close()
 }
 
 // watchPeer ends c.ctx if the client hangs up before stop is called. It is for requests

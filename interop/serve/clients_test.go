@@ -1,0 +1,111 @@
+package serve_test
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog/interop"
+)
+
+// TestClients has each library produce, consume in a group, rebalance, commit, and resume
+// after a restart of the server.
+func TestClients(t *testing.T) {
+	t.Parallel()
+	python, goClients := installPython(t), interop.Path("target", "clients.exe")
+	mustRun(t, exec.Command("go", "build", "-o", goClients, "./clients"))
+	oldJava := interop.BuildJava(t, "serve/clients/pom.xml", "java/GroupClient.java")
+	for library, program := range map[string][]string{
+		"librdkafka": python, "kafka-python": python, "aiokafka": python,
+		"sarama": {goClients}, "kafka-go": {goClients},
+		"java":     interop.JavaCommand(t, interop.Classpath(t), "GroupClient").Args,
+		"java-2.1": interop.JavaCommand(t, oldJava, "GroupClient").Args,
+	} {
+		t.Run(library, func(t *testing.T) {
+			t.Parallel()
+			groupLife(t, slices.Concat(program, []string{library}))
+		})
+	}
+}
+
+func mustRun(t *testing.T, cmd *exec.Cmd) {
+	t.Helper()
+	out, err := cmd.CombinedOutput()
+	require.NoError(t, err, "%s\n%s", cmd, out)
+}
+
+func installPython(t *testing.T) []string {
+	const requirements = "clients/requirements.txt"
+	target := interop.Path("target", fmt.Sprintf("python-%.4x", sha256.Sum256([]byte(readFile(t, requirements)))))
+	if _, err := os.Stat(target); err != nil {
+		mustRun(t, exec.Command("python3", "-m", "pip", "install", "--quiet", "--upgrade", "--target", target+".new", "-r", requirements))
+		require.NoError(t, os.Rename(target+".new", target))
+	}
+	return []string{"env", "PYTHONPATH=" + target, "python3", "clients/client.py"}
+}
+
+func groupLife(t *testing.T, program []string) {
+	const topic = "orders"
+	s := interop.StartServer(t, "")
+	c := at(t, s.Addr)
+	c.create(topic, 4)
+	start := func(values ...string) *interop.Process {
+		return interop.StartProcess(t, exec.CommandContext(limited(t), program[0], slices.Concat(program[1:], []string{s.Addr, topic}, values)...))
+	}
+	awaitCommit := func(p *interop.Process, n int) {
+		p.Await(fmt.Sprint(n, " records are committed"), func() bool { return c.committed(topic) == n })
+	}
+
+	require.Zero(t, start(numbers(0, 100)...).Wait())
+	first := start()
+	awaitCommit(first, 100)
+
+	second := start()
+	second.Await("two members share the partitions", func() bool { return slices.Equal(c.shares(topic), []int{2, 2}) })
+	c.produce(topic, 4, numbers(100, 200)...)
+	awaitCommit(second, 200)
+	require.Len(t, printed(second), 50)
+
+	first.Stop()
+	second.Await("one member has all partitions", func() bool { return slices.Equal(c.shares(topic), []int{4}) })
+	c.produce(topic, 4, numbers(200, 300)...)
+	awaitCommit(second, 300)
+	second.Stop()
+	require.ElementsMatch(t, numbers(0, 300), append(printed(first), printed(second)...))
+
+	s.Stop()
+	s.Start()
+	c.produce(topic, 4, numbers(300, 400)...)
+	third := start()
+	awaitCommit(third, 400)
+	third.Stop()
+	require.ElementsMatch(t, numbers(300, 400), printed(third))
+	s.Stop()
+}
+
+// shares counts the partitions of each member of a stable group.
+func (c cluster) shares(group string) (counts []int) {
+	groups, err := c.admin.DescribeGroups(limited(c.t), group)
+	require.NoError(c.t, err)
+	for _, m := range groups[group].Members {
+		if assigned, ok := m.Assigned.AsConsumer(); ok && len(assigned.Topics) == 1 {
+			counts = append(counts, len(assigned.Topics[0].Partitions))
+		}
+	}
+	return counts
+}
+
+func printed(p *interop.Process) (values []string) {
+	for line := range strings.Lines(p.Output()) {
+		if value, ok := strings.CutPrefix(line, "record "); ok {
+			values = append(values, strings.TrimSpace(value))
+		}
+	}
+	return values
+}

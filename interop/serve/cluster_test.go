@@ -1,0 +1,146 @@
+package serve_test
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/seglog/seglog/interop"
+)
+
+// manual runs the commands of docs/cluster.md as they stand there.
+type manual struct {
+	t   *testing.T
+	dir string
+	env []string
+}
+
+// openManual puts logtool and Kafka's scripts on the path, and sets the page's variables.
+func openManual(t *testing.T, variables ...string) manual {
+	bin, err := os.MkdirTemp(filepath.Dir(interop.LogtoolPath(t)), "bin")
+	require.NoError(t, err)
+	t.Cleanup(func() { os.RemoveAll(bin) })
+	java := func(class string) []string {
+		return interop.JavaCommand(t, interop.Classpath(t), "org.apache.kafka."+class).Args
+	}
+	for name, program := range map[string][]string{
+		"logtool":                  {interop.LogtoolPath(t)},
+		"kafka-topics.sh":          java("tools.TopicCommand"),
+		"kafka-consumer-groups.sh": java("tools.consumer.group.ConsumerGroupCommand"),
+		"connect-mirror-maker.sh":  java("connect.mirror.MirrorMaker"),
+	} {
+		script := "#!/bin/sh\nexec '" + strings.Join(program, "' '") + "' \"$@\"\n"
+		require.NoError(t, os.WriteFile(filepath.Join(bin, name), []byte(script), 0o755))
+	}
+	return manual{t, t.TempDir(), slices.Concat(os.Environ(), variables, []string{"PATH=" + bin + ":" + os.Getenv("PATH")})}
+}
+
+// command is the code block after the comment <!-- run: NAME -->.
+func (m manual) command(name, prefix string) *exec.Cmd {
+	block := regexp.MustCompile("(?s)<!-- run: " + name + " -->\n```sh\n(.*?)```").FindStringSubmatch(readFile(m.t, "../../docs/cluster.md"))
+	require.NotNil(m.t, block, "docs/cluster.md has no step %s", name)
+	cmd := exec.Command("bash", "-euc", prefix+block[1])
+	cmd.Dir, cmd.Env = m.dir, m.env
+	return cmd
+}
+
+func (m manual) run(name string) { mustRun(m.t, m.command(name, "")) }
+
+func (m manual) start(name string) *interop.Process {
+	return interop.StartProcess(m.t, m.command(name, "exec "))
+}
+
+func TestMirrorMaker(t *testing.T) {
+	t.Parallel()
+	first, broker, last := interop.StartServer(t, ""), interop.StartKafka(t, interop.BrokerOptions{}), interop.StartServer(t, "")
+	from := at(t, first.Addr)
+	from.create("orders", 3, "cleanup.policy=compact")
+	from.produce("orders", 3, numbers(0, 300)...)
+	read := 0
+	for _, to := range []cluster{at(t, broker.Addr), at(t, last.Addr)} {
+		m := openManual(t, "FROM="+from.addr, "TO="+to.addr)
+		m.run("mirror-settings")
+		mirror := m.start("mirror")
+		n := from.size("orders")
+		mirror.Await("the old records are copied", func() bool { return to.size("orders") == n })
+		from.produce("orders", 3, numbers(n, n+30)...)
+		n += 30
+		from.expect("orders", numbers(read, n), kgo.ConsumerGroup("billing"))
+		mirror.Await("the group is copied", func() bool { return to.committed("billing") == n })
+		m.run("mirror-check")
+		mirror.Kill()
+		to.expect("orders", numbers(0, n))
+		require.Equal(t, "compact", to.setting("orders", "cleanup.policy"))
+		from, read = to, n
+	}
+	from.produce("orders", 3, "next")
+	from.expect("orders", []string{"next"}, kgo.ConsumerGroup("billing"))
+	first.Stop()
+	last.Stop()
+}
+
+// TestHandOver serves a stopped broker's directory and gives it back. Then it brings in a
+// topic that was created there meanwhile, and one from a directory of seglog's own.
+func TestHandOver(t *testing.T) {
+	t.Parallel()
+	home := t.TempDir()
+	broker := interop.StartKafka(t, interop.BrokerOptions{Dir: home, Config: map[string]string{"offsets.topic.num.partitions": "3"}})
+	halfRead(at(t, broker.Addr), "known")
+	broker.Stop()
+
+	inside := openManual(t, "KAFKA="+broker.Addr, "KAFKA_DIR="+broker.LogDir, "DIR="+broker.LogDir, "TOPIC=inside", "GROUP=inside")
+	served := inside.start("serve")
+	served.Await("the server starts", func() bool { return strings.Contains(served.Output(), "serving") })
+	c := at(t, broker.Addr)
+	require.Equal(t, "compact", c.setting("known", "cleanup.policy"))
+	c.expect("known", numbers(30, 60), kgo.ConsumerGroup("known"))
+	c.produce("known", 3, numbers(60, 90)...)
+	halfRead(c, "inside")
+	require.Zero(t, served.Stop())
+
+	own := interop.StartServer(t, "")
+	halfRead(at(t, own.Addr), "own")
+	own.Stop()
+	outside := openManual(t, "KAFKA="+broker.Addr, "KAFKA_DIR="+broker.LogDir, "DIR="+own.LogDir, "TOPIC=own", "GROUP=own")
+	step := func(name string) { inside.run(name); outside.run(name) }
+
+	before := len(readFile(t, filepath.Join(home, "kafka.out")))
+	step("take-out")
+	broker.Start()
+	c = at(t, broker.Addr)
+	c.expect("known", numbers(0, 90))
+	c.expect("known", numbers(60, 90), kgo.ConsumerGroup("known"))
+	step("create")
+	broker.Stop()
+	step("put-in")
+	broker.Start()
+	step("offsets")
+	c = at(t, broker.Addr)
+	for _, topic := range []string{"inside", "own"} {
+		c.produce(topic, 3, numbers(60, 90)...)
+		c.expect(topic, numbers(0, 90))
+		c.expect(topic, numbers(30, 90), kgo.ConsumerGroup(topic))
+	}
+	for line := range strings.Lines(readFile(t, filepath.Join(home, "kafka.out"))[before:]) {
+		assert.Regexp(t, everyRestart, line, "the broker complains")
+	}
+}
+
+// everyRestart matches the warnings of a broker that restarts over its own files.
+var everyRestart = regexp.MustCompile(`WARN (QuorumController|NetworkClient) `)
+
+// halfRead makes a topic of 60 records, of which a group of the same name has read 30.
+func halfRead(c cluster, topic string) {
+	c.create(topic, 3, "cleanup.policy=compact")
+	c.produce(topic, 3, numbers(0, 30)...)
+	c.expect(topic, numbers(0, 30), kgo.ConsumerGroup(topic))
+	c.produce(topic, 3, numbers(30, 60)...)
+}

@@ -1,0 +1,46 @@
+package serve_test
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog/interop"
+)
+
+// TestFranzSuite runs franz-go's own tests, except those of transactions, which
+// ../exactlyonce runs, and of share groups. franz-passes.txt lists the tests that must
+// pass rather than skip. Only add to it.
+func TestFranzSuite(t *testing.T) {
+	s := interop.StartServer(t, "")
+	suite := interop.StartFranzSuite(t, s.Addr, interop.Size(50_000, 500_000), "-test.skip=^TestTxnEtl$|^TestShare")
+	requirePasses(t, suite, strings.Fields(readFile(t, "franz-passes.txt"))...)
+	s.Stop()
+}
+
+// TestFranzGroupsAcrossAKill kills the server in the middle of franz-go's chain of groups.
+func TestFranzGroupsAcrossAKill(t *testing.T) {
+	if interop.Size(0, 1) == 0 {
+		t.Skip("part of .ci/long")
+	}
+	const records = 500_000
+	s := interop.StartServer(t, "")
+	c := at(t, s.Addr)
+	suite := interop.StartFranzSuite(t, s.Addr, records, "-test.run=^TestGroupETL$")
+	suite.Await("the groups are at work", func() bool { return c.size() > 3*records })
+	s.Kill()
+	s.Start()
+	requirePasses(t, suite, "TestGroupETL/range", "TestGroupETL/cooperative-sticky", "TestGroupETL/cooperative-sticky/static")
+	s.Stop()
+}
+
+func requirePasses(t *testing.T, suite *interop.Process, names ...string) {
+	status, output := suite.Wait(), suite.Output()
+	require.Zero(t, status, strings.Join(regexp.MustCompile(`.*(--- FAIL|_test.go:\d+: ).*`).FindAllString(output, 60), "\n"))
+	for _, name := range names {
+		assert.True(t, strings.Contains(output, "--- PASS: "+name+" ("), "%s did not pass", name)
+	}
+}
