@@ -20,6 +20,7 @@ type Process struct {
 	cmd    *exec.Cmd
 	output string // path
 	exited chan struct{}
+	quiet  bool // its output would not explain a failure
 }
 
 // StartProcess starts cmd. If the test fails, it shows the end of the output.
@@ -37,7 +38,7 @@ func StartProcess(tb testing.TB, cmd *exec.Cmd) *Process {
 	}()
 	tb.Cleanup(func() {
 		p.Kill()
-		if text := p.Output(); tb.Failed() {
+		if text := p.Output(); tb.Failed() && !p.quiet {
 			tb.Logf("%s printed:\n%s", filepath.Base(cmd.Path), text[max(0, len(text)-4000):])
 		}
 	})
@@ -129,3 +130,6 @@ func (p *Process) Kill() {
 	_ = p.cmd.Process.Kill() // it may have ended
 	<-p.exited
 }
+
+// Pid is the id of the process.
+func (p *Process) Pid() int { return p.cmd.Process.Pid }

@@ -50,6 +50,9 @@ var servingLine = regexp.MustCompile(`(?m)^serving .* on ([\d.:]+).*\n`)
 // Start starts the server again after Stop or Kill, and waits until it serves.
 func (s *Server) Start() {
 	s.tb.Helper()
+	if s.Process != nil {
+		s.quiet = !strings.Contains(s.Output(), "level=")
+	}
 	args := append([]string{"serve", s.LogDir, "--listen", s.Addr}, s.flags...)
 	Await(s.tb, "the port is free", func() bool { // a client's socket can have it for a moment
 		s.Process = StartProcess(s.tb, exec.Command(LogtoolPath(s.tb), args...))

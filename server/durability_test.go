@@ -144,3 +144,21 @@ func TestATopicIsWholeOrGoneAfterACrash(t *testing.T) {
 	}
 	is(t, map[string]bool{"false false map[]": true, "true true map[retention.ms:-1]": true}, outcomes)
 }
+
+func TestAFullDisk(t *testing.T) {
+	disk := logtest.NewDisk(logtest.DiskOptions{})
+	b, c := startOn(t, disk.FS(), seglog.SyncAlways)
+	b.CreateTopic("hog", 2, "retention.ms=-1")
+	c.produce("t", 0, batch("a"))
+	disk.SetCapacity(1)
+	is(t, 56, c.produce("t", 0, batch(large)).ErrorCode)
+	is(t, 56, ask(c, createRequest("x", 1, 1)).Topics[0].ErrorCode)
+	require.NotEmpty(t, c.fetch(fetchRequest(0)).RecordBatches)
+	is(t, 0, c.deleteTopic("hog"))
+	require.NotContains(t, b.Dir().Topics(), "hog")
+
+	disk.SetCapacity(1 << 30)
+	is(t, 1, c.produce("t", 0, batch("b")).BaseOffset)
+	b.CreateTopic("hog", 1)
+	require.Empty(t, b.Dir().TopicSettings("hog"))
+}

@@ -15,8 +15,8 @@ const (
 	sectionBytes = 32 << 10
 	// maxSections bounds the descriptors that one response holds. The rest is copied.
 	maxSections = 64
-	// longWait is the wait from which it pays to watch whether the client hangs up.
-	longWait = 10 * time.Second
+	// longWait is the wait after which it pays to watch whether the client hangs up.
+	longWait = time.Second
 )
 
 // fetcher is what a connection keeps from one fetch to the next.
@@ -99,27 +99,33 @@ func (c *conn) fetch(body []byte) error {
 func (c *conn) awaitRecords(parts []fetchPartition, copied *buffer) {
 	f := &c.fetcher
 	wait := min(time.Duration(f.req.MaxWaitMillis)*time.Millisecond, c.opts.IdleTimeout)
-	if wait > longWait {
-		defer c.watchPeer()()
-	}
-	f.watch(parts, wait)
+	f.watch(parts)
 	defer f.unwatch()
+	if !c.readWithin(min(wait, longWait), parts, copied) && wait > longWait {
+		defer c.watchPeer()()
+		c.readWithin(wait-longWait, parts, copied)
+	}
+}
+
+func (c *conn) readWithin(wait time.Duration, parts []fetchPartition, copied *buffer) (done bool) {
+	f := &c.fetcher
+	f.timer.Reset(wait)
 	for !c.readAll(parts, copied) {
 		select {
 		case <-f.changed:
 		case <-f.timer.C:
-			return
+			return false
 		case <-c.ctx.Done():
-			return
+			return true
 		}
 	}
+	return true
 }
 
-func (f *fetcher) watch(parts []fetchPartition, wait time.Duration) {
+func (f *fetcher) watch(parts []fetchPartition) {
 	if f.timer == nil {
-		f.timer, f.changed = time.NewTimer(wait), make(chan struct{}, 1)
+		f.timer, f.changed = time.NewTimer(longWait), make(chan struct{}, 1)
 	}
-	f.timer.Reset(wait)
 	for i := range parts {
 		parts[i].log.Notify(f.changed)
 		f.watched = append(f.watched, parts[i].log)

@@ -2,6 +2,7 @@ package server_test
 
 import (
 	"bytes"
+	"context"
 	"net"
 	"testing"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/server"
 	"github.com/seglog/seglog/server/servertest"
 )
@@ -110,4 +112,13 @@ func TestFaultsOnDemand(t *testing.T) {
 	eventually(t, func() bool { return b.Requests(kmsg.ApiVersions) == 1 })
 	b.CloseConnections()
 	c.requireClosed()
+}
+
+func TestTheExampleStopsWithItsContext(t *testing.T) {
+	dir, err := seglog.OpenDir(t.TempDir(), offsetslog.Configure(seglog.DirOptions{}))
+	require.NoError(t, err)
+	ctx, stop := context.WithCancel(t.Context())
+	stop()
+	require.ErrorIs(t, serve(ctx, dir, "127.0.0.1:0"), server.ErrServerClosed)
+	require.NoError(t, dir.Close())
 }

@@ -13,7 +13,11 @@ import (
 	"github.com/seglog/seglog/server/internal/catalog"
 )
 
-const acksAll = -1
+const (
+	acksAll = -1
+	// maxRecordErrors keeps the answer to a compressed batch of bad records small.
+	maxRecordErrors = 1000
+)
 
 var (
 	syncNever = seglog.SyncNever
@@ -115,7 +119,7 @@ func (s *Server) refuseBatch(result *kmsg.ProduceResponseTopicPartition, err err
 	if !errors.As(err, &bad) {
 		return
 	}
-	for _, r := range bad.Records {
+	for _, r := range bad.Records[:min(len(bad.Records), maxRecordErrors)] {
 		result.ErrorRecords = append(result.ErrorRecords, kmsg.ProduceResponseTopicPartitionErrorRecord{
 			RelativeOffset: int32(r.Index), ErrorMessage: orNull(r.Err.Error()),
 		})

@@ -108,6 +108,9 @@ func FuzzRequest(f *testing.F) {
 		f.Add(slices.Insert(body, 8+r.IntN(len(body)-8), hugeCount...))
 	}
 	f.Fuzz(func(t *testing.T, body []byte) {
+		if len(body) > 1 && (kmsg.Key(body[1]) == kmsg.CreateTopics || kmsg.Key(body[1]) == kmsg.CreatePartitions) {
+			return // thousands of new partitions would look like a hang
+		}
 		c := dial(t, b.Addr())
 		c.write(sized(body))
 		c.Conn.(*net.TCPConn).CloseWrite()

@@ -88,12 +88,18 @@ func (s *Server) open() (err error) {
 	return nil
 }
 
-// compact gives a coordinator's topic Kafka's settings, unless it is compacted already.
+// compact stores Kafka's settings for a coordinator's topic, so that every later open
+// keeps it. A program can set the topic in DirOptions.Topics instead.
 func (s *Server) compact(topic string) error {
-	if s.dir.TopicOptions(topic).CleanupPolicy == seglog.CleanupCompact {
+	compacted := s.dir.TopicOptions(topic).CleanupPolicy == seglog.CleanupCompact
+	if compacted && s.dir.TopicSettings(topic)["cleanup.policy"] != "" {
 		return nil
 	}
-	return s.dir.StoreTopicSettings(topic, map[string]string{"cleanup.policy": "compact", "segment.bytes": "104857600", "compression.type": "producer"})
+	err := s.dir.StoreTopicSettings(topic, map[string]string{"cleanup.policy": "compact", "segment.bytes": "104857600", "compression.type": "producer"})
+	if compacted && errors.Is(err, seglog.ErrOption) {
+		return nil
+	}
+	return err
 }
 
 func (s *Server) openGroups() (err error) {

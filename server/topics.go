@@ -25,7 +25,7 @@ func (s *Server) topicNamed(name string) (*catalog.Topic, error) {
 	if t := s.topics.Named(name); t != nil {
 		return t, nil
 	}
-	return nil, refuse(unknownTopicOrPartition, "topic %q does not exist", name)
+	return nil, refuse(unknownTopicOrPartition, "topic %.249q does not exist", name)
 }
 
 // noEpoch is the leader epoch of a client that wants no check.

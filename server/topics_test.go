@@ -171,14 +171,14 @@ func TestAPlainOpenKeepsCompactedTopics(t *testing.T) {
 
 func TestTheLaterOfBrokerAndServerSetsATopic(t *testing.T) {
 	path := t.TempDir()
-	require.NoError(t, brokerdir.Unpack("BROKERDIR", path))
-	require.NoError(t, brokerdir.Apply(path, brokerdir.SetTopic("orders", "of.a.newer.kafka", "1")))
+	require.NoError(t, brokerdir.Unpack(brokerdir.Clean, path))
+	require.NoError(t, brokerdir.Apply(path, brokerdir.SetTopic("events", "of.a.newer.kafka", "1")))
 	b := servertest.New(t, servertest.WithDir(path))
-	is(t, 0, dial(t, b.Addr()).alter("orders", kmsg.IncrementalAlterConfigOpSet, "segment.ms", "7"))
+	is(t, 0, dial(t, b.Addr()).alter("events", kmsg.IncrementalAlterConfigOpSet, "segment.ms", "7"))
 	b.Restart()
-	is(t, 7*time.Millisecond, b.Dir().TopicOptions("orders").SegmentAge)
-	is(t, "1", b.Dir().TopicSettings("orders")["of.a.newer.kafka"])
-	require.NoError(t, brokerdir.Apply(path, brokerdir.SetTopic("orders", "segment.ms", "8")))
+	is(t, 7*time.Millisecond, b.Dir().TopicOptions("events").SegmentAge)
+	is(t, "1", b.Dir().TopicSettings("events")["of.a.newer.kafka"])
+	require.NoError(t, brokerdir.Apply(path, brokerdir.SetTopic("events", "segment.ms", "8")))
 	b.Restart()
-	is(t, 8*time.Millisecond, b.Dir().TopicOptions("orders").SegmentAge)
+	is(t, 8*time.Millisecond, b.Dir().TopicOptions("events").SegmentAge)
 }

@@ -64,7 +64,8 @@ func TestMirrorMaker(t *testing.T) {
 	from := at(t, first.Addr)
 	from.create("orders", 3, "cleanup.policy=compact")
 	from.produce("orders", 3, numbers(0, 300)...)
-	read := 0
+	read := 300
+	from.expect("orders", numbers(0, read), kgo.ConsumerGroup("billing"))
 	for _, to := range []cluster{at(t, broker.Addr), at(t, last.Addr)} {
 		m := openManual(t, "FROM="+from.addr, "TO="+to.addr)
 		m.run("mirror-settings")

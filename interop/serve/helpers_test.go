@@ -44,7 +44,7 @@ type cluster struct {
 }
 
 func at(t *testing.T, addr string) cluster {
-	client := connect(t, addr)
+	client := connect(t, addr, kgo.ProducerBatchCompression(kgo.GzipCompression())) // every client has gzip
 	return cluster{t, addr, client, kadm.NewClient(client)}
 }
 
@@ -87,7 +87,9 @@ func (c cluster) consume(topic string, n int, opts ...kgo.Opt) (records []*kgo.R
 		require.NoError(c.t, fetches.Err(), "after %d of %d records of %s", len(records), n, topic)
 		records = append(records, fetches.Records()...)
 	}
-	require.NoError(c.t, client.CommitUncommittedOffsets(ctx))
+	if client.OptValue(kgo.ConsumerGroup) != "" {
+		require.NoError(c.t, client.CommitUncommittedOffsets(ctx))
+	}
 	return records
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/vfs"
 )
 
 // MaxPartitions is the most partitions that a topic can have.
@@ -103,14 +104,35 @@ func (c *Catalog) Configure(t *Topic, dryRun bool, edit func(settings map[string
 // Open removes the rest.
 func (c *Catalog) Delete(t *Topic) error {
 	return c.change(t, func(*Topic) error {
-		if err := c.removeUnfinished(); err != nil {
-			return err
+		err := c.removeUnfinished()
+		if err == nil {
+			err = c.mark(unfinished{t.Name, checkpoint.UUID(t.ID).String()})
 		}
-		if err := c.mark(unfinished{t.Name, checkpoint.UUID(t.ID).String()}); err != nil {
+		if vfs.IsNoSpace(err) {
+			// Deleting is how an operator makes room, so it goes on without the note.
+			// The next Create of this name replaces the stored settings.
+			return c.deletePartitions(t.Name)
+		}
+		if err != nil {
 			return err
 		}
 		return c.removeUnfinished()
 	})
+}
+
+func (c *Catalog) partitionsOf(topic string) []seglog.PartitionInfo {
+	return slices.DeleteFunc(c.dir.Partitions(), func(p seglog.PartitionInfo) bool { return p.Topic != topic })
+}
+
+// deletePartitions begins with the last, so that what is left has no hole.
+func (c *Catalog) deletePartitions(topic string) error {
+	for _, p := range slices.Backward(c.partitionsOf(topic)) {
+		err := c.dir.DeletePartition(topic, p.Partition)
+		if gone := c.serial(topic, p.Partition) == 0; err != nil && !(gone && vfs.IsNoSpace(err)) {
+			return err
+		}
+	}
+	return nil
 }
 
 func (c *Catalog) removeUnfinished() error {
@@ -118,15 +140,12 @@ func (c *Catalog) removeUnfinished() error {
 	if u.Topic == "" {
 		return nil
 	}
-	left := slices.DeleteFunc(c.dir.Partitions(), func(p seglog.PartitionInfo) bool { return p.Topic != u.Topic })
 	afterCrash := c.view.Load() == nil
-	if afterCrash && slices.ContainsFunc(left, c.usedSinceCrash) {
+	if afterCrash && slices.ContainsFunc(c.partitionsOf(u.Topic), c.usedSinceCrash) {
 		return c.mark(unfinished{})
 	}
-	for _, p := range slices.Backward(left) {
-		if err := c.dir.DeletePartition(p.Topic, p.Partition); err != nil {
-			return err
-		}
+	if err := c.deletePartitions(u.Topic); err != nil {
+		return err
 	}
 	if err := c.dir.StoreTopicSettings(u.Topic, nil); err != nil {
 		return err

@@ -1,0 +1,106 @@
+//go:build linux
+
+// Package brokers measures "logtool serve" beside Apache Kafka, through the same client.
+// docs/benchmarks/server.md has the method and the figures.
+package brokers
+
+import (
+	"crypto/rand"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"golang.org/x/sys/unix"
+
+	"github.com/seglog/seglog/interop"
+)
+
+// broker is a running server.
+type broker struct {
+	*interop.Process
+	t       *testing.T
+	addr    string
+	started time.Time
+	// settings are those of the topics that are measured.
+	settings map[string]*string
+}
+
+func freeAddress(t *testing.T) string {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	defer l.Close()
+	return l.Addr().String()
+}
+
+func launch(t *testing.T, addr string, cmd *exec.Cmd) *broker {
+	b := &broker{t: t, addr: addr, started: time.Now()}
+	b.Process = interop.StartProcess(t, cmd)
+	b.Await("the port is open", func() bool {
+		conn, err := net.Dial("tcp", addr)
+		return err == nil && conn.Close() == nil
+	})
+	return b
+}
+
+func startSeglog(t *testing.T, policy string) *broker {
+	addr := freeAddress(t)
+	return launch(t, addr, exec.Command(interop.LogtoolPath(t), "serve", t.TempDir(), "--listen", addr, "--sync", policy))
+}
+
+// startKafka sets only what a single node needs. The JVM's flags are those of
+// kafka-server-start.sh.
+func startKafka(t *testing.T) *broker {
+	addr, controller, file := freeAddress(t), freeAddress(t), filepath.Join(t.TempDir(), "server.properties")
+	require.NoError(t, os.WriteFile(file, []byte(strings.Join([]string{
+		"process.roles=broker,controller", "node.id=1", "controller.quorum.voters=1@" + controller, "controller.listener.names=CONTROLLER",
+		"listeners=PLAINTEXT://" + addr + ",CONTROLLER://" + controller, "log.dirs=" + t.TempDir(),
+		"offsets.topic.replication.factor=1", "transaction.state.log.replication.factor=1", "transaction.state.log.min.isr=1",
+	}, "\n")), 0o644))
+	require.Zero(t, interop.RunJava(t, "", "kafka.tools.StorageTool", "format", "-t", "c2VnbG9nLWludGVyb3AtMQ", "-c", file).Exit)
+	return launch(t, addr, exec.Command("java", "-Xms1g", "-Xmx1g", "-server", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20",
+		"-XX:InitiatingHeapOccupancyPercent=35", "-XX:+ExplicitGCInvokesConcurrent", "-XX:MaxInlineLevel=15", "-Djava.awt.headless=true",
+		"-Dlog4j2.configurationFile="+interop.Path("java", "log4j2.properties"), "-cp", interop.Classpath(t), "kafka.Kafka", file))
+}
+
+func (b *broker) connect(opts ...kgo.Opt) *kgo.Client {
+	client, err := kgo.NewClient(append([]kgo.Opt{
+		kgo.SeedBrokers(b.addr), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.UnknownTopicRetries(-1),
+		kgo.MetadataMinAge(10 * time.Millisecond), kgo.RetryBackoffFn(func(int) time.Duration { return 10 * time.Millisecond }),
+	}, opts...)...)
+	require.NoError(b.t, err)
+	return client
+}
+
+func (b *broker) newTopic(partitions int32) string {
+	client, name := b.connect(), rand.Text()
+	defer client.Close()
+	_, err := kadm.NewClient(client).CreateTopic(b.t.Context(), partitions, 1, b.settings, name)
+	require.NoError(b.t, err)
+	return name
+}
+
+// cpu is the time that all threads of the server have run.
+func (b *broker) cpu() time.Duration {
+	var used unix.Timespec
+	clock := int32(^b.Pid()<<3 | 2) // what clock_getcpuclockid returns
+	require.NoError(b.t, unix.ClockGettime(clock, &used))
+	return time.Duration(used.Nano())
+}
+
+// memory is a line of the process's status, in MiB.
+func (b *broker) memory(key string) (mib float64) {
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", b.Pid()))
+	require.NoError(b.t, err)
+	_, rest, _ := strings.Cut(string(status), key+":")
+	_, err = fmt.Sscan(rest, &mib)
+	require.NoError(b.t, err)
+	return mib / 1024
+}

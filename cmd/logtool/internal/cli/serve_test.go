@@ -1,0 +1,69 @@
+package cli
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// serveOnce starts the server and stops it at once.
+func serveOnce(t *testing.T, args ...string) result {
+	ctx, stop := context.WithCancel(t.Context())
+	stop()
+	var stdout, stderr bytes.Buffer
+	env := System()
+	env.Stdout, env.Stderr = &stdout, &stderr
+	status := Run(ctx, env, append([]string{"serve"}, args...))
+	return result{stdout.String(), stderr.String(), status}
+}
+
+func TestServeReadsABrokersFile(t *testing.T) {
+	data, file := filepath.Join(t.TempDir(), "größe"), filepath.Join(t.TempDir(), "server.properties")
+	text := "\ufefflog.dirs=" + filepath.ToSlash(data) + "\r\n# a comment\r\nlisteners = A://:0,\\\r\n  B://127.0.0.1:0\r\n" +
+		"advertised.listeners=B://kafka:9092\r\nprocess.roles=broker\r\nlog.retention.hour=1\r\n"
+	require.NoError(t, os.WriteFile(file, []byte(text), 0o644))
+	got := serveOnce(t, "--config", file)
+	require.Zero(t, got.status, got.stderr)
+	require.Regexp(t, `^serving .*größe on 127.0.0.1:\d+\nserving .* advertised as kafka:9092\n$`, got.stdout)
+	require.Regexp(t, `(?s)did you mean log.retention.hours.*no effect here: process.roles.*try: .*kcat -b 127.0.0.1:`, got.stderr)
+	require.FileExists(t, filepath.Join(data, ".kafka_cleanshutdown"))
+	verified := run(t, "verify", data)
+	require.Zero(t, verified.status)
+	require.NotContains(t, verified.stdout+verified.stderr, "seglog.")
+}
+
+func TestServeWithoutADirectoryLeavesNothing(t *testing.T) {
+	var said struct{ Dir string }
+	require.NoError(t, json.Unmarshal([]byte(serveOnce(t, "--listen", "127.0.0.1:0", "-o", "json").stdout), &said))
+	require.NotEmpty(t, said.Dir)
+	require.NoDirExists(t, said.Dir)
+}
+
+func TestServeRefusesBeforeItWrites(t *testing.T) {
+	taken, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	defer taken.Close()
+	data := filepath.Join(t.TempDir(), "data")
+	for flags, reason := range map[string]string{
+		"--listen 0.0.0.0:0":                "--allow-unauthenticated-network",
+		"--listen 9092":                     "want HOST:PORT",
+		"--listen " + taken.Addr().String(): "another address",
+		"--advertise kafka":                 "host:port",
+		"--advertise a:1 --advertise b:2":   "got 2 for 1",
+		"--set num.partition=2":             "did you mean num.partitions",
+		"--set log.retention.ms=soon":       "log.retention.ms",
+		"--config missing.properties":       "missing.properties",
+	} {
+		got := serveOnce(t, append(strings.Fields(flags), "--listen", "127.0.0.1:0", data)...)
+		require.NotZero(t, got.status, flags)
+		require.Contains(t, got.stderr, reason)
+		require.NoDirExists(t, data)
+	}
+}
