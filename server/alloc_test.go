@@ -26,6 +26,6 @@ func TestAllocationsOfARequest(t *testing.T) {
 			}
 		})
 	}
-	assert.LessOrEqual(t, allocations(fetchRequest(0, 0)), 2.0) // in kmsg and net
+	assert.LessOrEqual(t, allocations(fetchRequest(0, 0)), 2.0)                      // in kmsg and net
 	assert.LessOrEqual(t, allocations(produceRequest("t", 1, batch("a", "b"))), 3.0) // in kmsg
 }
