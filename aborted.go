@@ -1,6 +1,8 @@
 package seglog
 
 import (
+	"errors"
+
 	"github.com/seglog/seglog/internal/producerstate"
 	"github.com/seglog/seglog/internal/segmentset"
 	"github.com/seglog/seglog/segment"
@@ -27,6 +29,25 @@ func (l *Log) listAborted(s *segment.Segment) error {
 	if !unlisted {
 		return nil
 	}
+	return l.rebuildAborted(set, s)
+}
+
+// listActiveLocked gives the active segment its list before an abort is appended. Our own
+// readers would rebuild it, but a broker takes a missing list for an empty one.
+func (l *Log) listActiveLocked() error {
+	for {
+		set := l.set()
+		if _, _, err := set.Active.Aborted(nil, 0, 0); !errors.Is(err, segment.ErrUnlisted) {
+			return err
+		}
+		// Without the maintenance lock, an older segment may go while it is read.
+		if err := l.rebuildAborted(set, set.Active); err == nil || l.set() == set {
+			return err
+		}
+	}
+}
+
+func (l *Log) rebuildAborted(set *segmentset.Set, s *segment.Segment) error {
 	txns, err := l.findAborted(set, s)
 	if err != nil {
 		return err

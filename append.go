@@ -579,6 +579,11 @@ func (l *Log) writeLocked(w write) error {
 	if len(w.producers) > 0 {
 		w.Aborted = abortedIn(l.producers.Manager, w.producers)
 	}
+	if len(w.Aborted) > 0 {
+		if err := l.listActiveLocked(); err != nil {
+			return err
+		}
+	}
 	active := l.set().Active
 	if err := active.Append(w.Set); err != nil {
 		return l.notWrittenLocked(active, err)
