@@ -169,17 +169,14 @@ type Ticket struct {
 	log *Log
 }
 
-// Durable returns once the records are on disk, or with the reason why it is
-// not known that they are; see Log.WaitDurable.
+// Durable waits until the records are on disk. Its errors are those of [Log.WaitDurable].
 func (t Ticket) Durable(ctx context.Context) error {
 	return t.log.WaitDurable(ctx, t.LastOffset+1)
 }
 
-// AppendAsync is Append without the wait: whatever the sync policy, it returns
-// when the batch has its offsets and was handed to the operating system, but for one that
-// reaches Options.FlushMessages or FlushBytes, which waits for a sync. The
-// ticket's Durable waits for the disk; many appends can be in flight, and share
-// syncs.
+// AppendAsync is Append without the wait for the disk, under any sync policy. The ticket's
+// Durable method waits, and many tickets share a sync. Only an append that reaches
+// Options.FlushMessages or FlushBytes waits itself.
 func (l *Log) AppendAsync(records []Record) (Ticket, error) { return l.AppendAsyncWith(records, nil) }
 
 // AppendAsyncWith is AppendAsync with options. It ignores AppendOptions.Sync.

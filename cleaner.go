@@ -25,10 +25,9 @@ type CleanerOptions struct {
 	LoadFactor float64
 }
 
-// A Cleaner compacts many logs, one at a time and the dirtiest first, with one piece of
-// memory. It is for whoever owns the logs, who calls CleanWorst over and over; Kafka
-// waits for 15 seconds when there was nothing to do. A Dir has one for its own logs. It
-// is safe for concurrent use.
+// Cleaner compacts many logs with one piece of memory, the dirtiest first. Call CleanWorst
+// in a loop, and pause when it finds nothing. A Dir has its own Cleaner. It is safe for
+// concurrent use.
 type Cleaner struct {
 	working chan struct{} // has room for the one who compacts
 	cleaner *compaction.Cleaner
@@ -72,8 +71,7 @@ type CleanerStats struct {
 	Looked, Cleaned time.Time
 	LastRun         time.Duration
 	// DirtiestRatio is the largest share of a dirty part when the logs were last looked
-	// through, and MostOverdue the longest that Options.MaxCompactionLag was exceeded. Logs
-	// of a Dir that are not open and not due do not count.
+	// through, and MostOverdue the longest that Options.MaxCompactionLag was exceeded.
 	DirtiestRatio float64
 	MostOverdue   time.Duration
 	// MapFill is the share of the memory for keys that was used last.
@@ -92,12 +90,10 @@ func NewCleaner(o CleanerOptions) (*Cleaner, error) {
 	return &Cleaner{working: make(chan struct{}, 1), cleaner: c, aside: map[*Log]putAside{}}, nil
 }
 
-// CleanWorst compacts the log among the given ones that is due and the dirtiest, and
-// returns it; nil if none is due. A log that cannot be compacted is set aside, until
-// Retry, and the next is tried in its place: one that is damaged does not keep the
-// others dirty. The error is that of ctx. Logs that are not compacted, are closed or
-// paused or are being compacted by others are passed over, and so is one whose
-// compaction was aborted.
+// CleanWorst compacts the dirtiest of the logs that are due, and returns it, or nil if none
+// is due. If a log fails, CleanWorst sets it aside until Retry and tries the next. It skips
+// logs that are closed, paused, being compacted or not meant to be, and one whose
+// compaction is aborted. The only error is that of ctx.
 func (c *Cleaner) CleanWorst(ctx context.Context, logs []*Log) (*Log, error) {
 	select {
 	case c.working <- struct{}{}:

@@ -9,11 +9,11 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// Close writes what is needed to open the log quickly the next time, syncs
-// it, and gives the directory free. Appends and reads under way end first, and files
-// that DeleteBefore has left are removed; iterations and waits end with ErrClosed. Without
-// an error every record is on disk. A log that has failed is closed with ErrFailed. Close
-// again waits for the first one and returns what that has returned.
+// Close syncs the log and releases its directory. If it returns nil, every record is on
+// disk and the next Open needs no recovery. A failed log returns ErrFailed.
+//
+// Close waits for running appends, reads and removals. Iterations and waits end with
+// ErrClosed. Later calls return the result of the first.
 func (l *Log) Close() error {
 	if l.owner != nil {
 		return l.owner.closeLog(l)

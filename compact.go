@@ -95,28 +95,22 @@ type CompactedSegments struct {
 	Before, After  Volume
 }
 
-// Compact keeps the last record of each key, and of the others nothing, in the part of
-// the log that may be cleaned: what is below the active segment, the last stable
-// offset, and records younger than Options.MinCompactionLag. Offsets do not change;
-// reading steps over those that are gone. Tombstones, records without a value, go when
-// Options.DeleteRetention has passed since compaction first came upon them. The rules
-// are Kafka's. Options.CleanupPolicy must say that the log is compacted.
+// Compact keeps only the last record of each key, by Kafka's rules. Options.CleanupPolicy
+// must include compaction. A Dir compacts its logs on its own; call Compact for a log that
+// you opened alone. It runs however little there is to do: ask Dirtiness first.
 //
-// Appends and reads go on meanwhile. Truncation and DeleteBefore do not wait for it
-// either, but end it with ErrCompactionAborted, and retention does so if it removes
-// anything. Cancelled, it ends with ctx's error within a batch. Whatever ends it, a
-// crash included, no record is lost, and what is gone does not come back: each segment
-// is either the old or the new one.
+// It leaves out the active segment, records from the last stable offset on, and records
+// younger than Options.MinCompactionLag. Offsets do not change. A tombstone, a record
+// without a value, stays for Options.DeleteRetention after compaction first sees it. A
+// later truncation does not bring removed records back.
 //
-// The cost is that of reading the dirty part once, and then the log up to its end once,
-// and of writing what is left; CompactOptions has limits for memory and speed. A
-// *CorruptionError leaves the segment it is about, and those behind it, as they were.
+// Appends and reads continue meanwhile, and a second Compact waits. A truncation,
+// DeleteBefore, or retention that removes something ends it with ErrCompactionAborted. The
+// end of ctx stops it within a batch. After any error or crash, each segment is the old one
+// or the new one. A *CorruptionError leaves that segment and later ones unchanged.
 //
-// What later records have superseded is gone for good: to truncate below them does not
-// bring it back.
-//
-// Compact does not ask how dirty the log is; Dirtiness tells. Nothing calls it on its
-// own. Another call waits for the one before.
+// Compact reads the dirty part twice and the clean part once, and writes what is left.
+// CompactOptions limits memory and speed.
 func (l *Log) Compact(ctx context.Context, opts *CompactOptions) (CompactResult, error) {
 	if opts == nil {
 		opts = &CompactOptions{}
@@ -171,8 +165,8 @@ func (l *Log) beginCompaction(ctx context.Context) (context.Context, func(), err
 	return ctx, end, nil
 }
 
-// PauseCompaction ends a compaction under way with ErrCompactionPaused, waits until it
-// has, and has later ones fail with it, until ResumeCompaction was called as often.
+// PauseCompaction stops a running compaction and waits for it. That one and later ones
+// return ErrCompactionPaused, until each pause has had its ResumeCompaction.
 func (l *Log) PauseCompaction() {
 	l.cleaning.Lock()
 	l.cleaning.paused++

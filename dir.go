@@ -321,12 +321,12 @@ func (d *Dir) all() []*partition {
 	return d.mu.sorted
 }
 
-// Close ends maintenance, closes all logs, writes the checkpoints and gives the
-// directory free. If everything went well, and every log is known to be sound, it is
-// marked as cleanly shut down, and neither a broker nor a Dir looks for damage when it
-// opens it. Close again waits for the first one and returns what that has returned.
+// Close stops maintenance, closes all logs, writes the checkpoints and releases the
+// directory. If all logs are sound it marks the shutdown as clean, so the next broker or Dir
+// needs no recovery. Later calls return the result of the first.
 //
-// Unless ManualMaintenance is set, Close first applies the retention that is due. It also
+// Unless ManualMaintenance is set, Close first applies the retention that you have set, and
+// opens the logs for that. It never applies the default of 7 days. It also
 // spends up to 5 seconds compacting logs of up to 256 MiB that were appended to and are due.
 func (d *Dir) Close() error {
 	d.ending.Do(func() { d.ending.err = d.closeOnce() })

@@ -34,8 +34,8 @@ var (
 	ErrFailed = errors.New("log failed, open it again to write")
 	// ErrNoSpace: the disk, or the user's quota of it, is full. Nothing was
 	// half-written. Opening, reading, DeleteBefore and ApplyRetention work, and appends
-	// do again when there is room. Only a log start within a segment, which DeleteBefore
-	// writes down, takes room, unless there is some after whole segments were removed.
+	// do again when there is room. DeleteBefore may need a little free space if the new
+	// start lies inside a segment.
 	ErrNoSpace = vfs.ErrNoSpace
 	// ErrLocked: another process, or another Log in this one, has the
 	// directory open for writing.
@@ -237,10 +237,9 @@ func (e *OverlapError) Error() string {
 // Unwrap returns ErrOverlap and ErrCorrupt.
 func (e *OverlapError) Unwrap() []error { return []error{ErrOverlap, ErrCorrupt} }
 
-// MissingEndError is a log that ends below an offset up to which it was on disk: its
-// last segment is gone, or the end of it. Open refuses to give the offsets out again.
-// Repair accepts the loss and has the log go on at Want; Recover copies what is there;
-// opening with Options.ReadOnly reads it. It matches ErrCorrupt.
+// MissingEndError means that synced records are missing at the end of a log. Open refuses
+// to give their offsets out again. You can read the rest with Options.ReadOnly, copy it
+// with Recover, or let Repair continue the log at Want. It matches ErrCorrupt.
 type MissingEndError struct {
 	File string // the last segment there is
 	End  int64  // where it ends: the first offset that is missing

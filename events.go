@@ -16,14 +16,9 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// Events are functions a log calls when something happens that its operator may
-// want to know. Any may be nil. They may be called from several goroutines at a
-// time, block for a while without holding up appends, and use the log; but they
-// must not close it.
-//
-// Those of a log in a Dir are called while the Dir is in the middle of something, as
-// DirEvents are: opening the log, closing it, or maintenance. They must neither close nor
-// maintain the Dir, nor ask it for the partition or delete it, which would wait for them.
+// Events are callbacks for what an operator may want to know. Any may be nil. They may run
+// concurrently. They may block for a while without holding up appends, and may use the log,
+// but must not close it. In a Dir the rules of [DirEvents] apply too.
 type Events struct {
 	// Opened is called at the end of Open with what was found and done; for a read-only log,
 	// which does nothing, Stats has it.
@@ -202,7 +197,7 @@ type Recovery struct {
 	Removed []string
 	// Swapped lists the files that a ".swap" set put in place.
 	Swapped []string
-	// Restarted is true when a log whose segments are gone was begun anew at
+	// Restarted is true when a log whose segments are gone was begun again at
 	// the highest offset known from its state file.
 	Restarted bool
 }

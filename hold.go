@@ -9,9 +9,8 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// Hold keeps retention from removing what its owner has still to read, up to a
-// limit. It is made by Log.Hold, lives in memory, and may be used by one goroutine
-// at a time.
+// Hold keeps retention away from records that you have still to read. [Log.Hold] makes one.
+// It lives in memory, and is for one goroutine at a time.
 type Hold struct {
 	log   *Log
 	info  HoldInfo // guarded by log.holds
@@ -43,18 +42,16 @@ func (h *holds) all(yield func(*HoldInfo) bool) {
 	}
 }
 
-// Hold keeps ApplyRetention from removing segments with records at or above offset,
-// as RetentionTime and RetentionBytes would have it, until it is advanced or released:
-// a reader that is behind finds what it has not read. maxBytes bounds what it may keep,
-// counted from the segment in question to the log end; 0 means any amount. Beyond that
-// segments go as if there were no hold, and its owner finds it lost. The name is for
-// people, and need not be the only one of its kind.
+// Hold keeps retention away from the records at or above offset, until you advance or
+// release the hold. The offset may be FromStart; one outside the log is an *OffsetError.
+// The name is for people, and need not be unique.
 //
-// With Options.MaxBytes, appends remove what all holds have passed. Holds are not stored, so
-// after a restart make all of them before you append. The offset may be FromStart.
+// maxBytes limits what the hold keeps, counted up to the log end. 0 means no limit. Beyond
+// it, retention removes segments and marks the hold as lost. DeleteBefore, truncation and
+// compaction ignore holds.
 //
-// DeleteBefore, truncation and compaction are not kept from anything. An offset
-// outside of the log gives an *OffsetError.
+// With Options.MaxBytes, appends remove what all holds have passed. Holds are not stored,
+// so after a restart make all of them before you append.
 func (l *Log) Hold(name string, offset, maxBytes int64) (*Hold, error) {
 	if maxBytes < 0 {
 		return nil, fmt.Errorf("hold %q: %w", name, &OptionError{Field: "maxBytes", Value: fmt.Sprint(maxBytes), Want: "0 or above"})

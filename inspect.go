@@ -68,7 +68,7 @@ type VerifyReport = verify.VerifyReport
 //	*_offset             an entry is about offsets that the segment does not hold
 //	index_position       an entry leads to where no good batch starts
 //	timeindex_timestamp  a record below the entry's offset is later than its timestamp
-//	timeindex_largest    the last entry is not the largest timestamp (Warning if the next open makes the index anew)
+//	timeindex_largest    the last entry is not the largest timestamp (Warning if the next open rebuilds the index)
 //	*_padding            zeros behind the entries (Note in the last segment, else Warning)
 //	*_empty *_missing    no entries, no file (Warning)
 //	txnindex_missing     no file, though transactions were aborted (Damage)
@@ -187,7 +187,7 @@ func Reindex(ctx context.Context, dir string, opts ReindexOptions) (ReindexRepor
 	return repair.Reindex(ctx, dir, opts)
 }
 
-// ReindexOptions are choices for Reindex. The zero value makes all indexes anew.
+// ReindexOptions are choices for Reindex. The zero value rebuilds all indexes.
 //
 // [repair.ReindexOptions] describes its fields: Only, DryRun, IndexIntervalBytes,
 // Progress, FS.
@@ -198,7 +198,7 @@ type ReindexOptions = repair.ReindexOptions
 // [repair.ReindexReport] describes its fields: Segments.
 type ReindexReport = repair.ReindexReport
 
-// ReindexedSegment is a segment whose indexes were made anew.
+// ReindexedSegment is a segment whose indexes were rebuilt.
 //
 // [repair.ReindexedSegment] describes its fields: BaseOffset, File, Index, TimeIndex,
 // TxnIndex, Damage.

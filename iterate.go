@@ -41,17 +41,18 @@ type IterOptions struct {
 	Control bool
 }
 
-// Records yields the records from the given offset on, or FromStart, in order. Offsets that
-// no record has are stepped over, control records are left out. A record is
-// valid until the next one is asked for; Record.Clone makes a copy to keep.
+// Records yields the records from an offset on, or FromStart, in order. It skips gaps and
+// control records. A record is valid until the next step; keep it with Record.Clone.
 //
-// An error ends the iteration, but for damage with SkipDamaged: an *OffsetError
-// when from is outside of the log (its end is inside, and yields nothing), a
-// *CorruptionError, ErrTruncated when the log was truncated below the place the
-// iteration had reached, ErrClosed, or the context's error.
+// An error ends the iteration, except damage with SkipDamaged:
 //
-// The iteration may go on for as long as it likes and holds nothing meanwhile:
-// when retention overtakes it, it ends with an *OffsetError.
+//   - *OffsetError: from is outside the log, or retention has overtaken you. The log end
+//     itself is valid.
+//   - *CorruptionError: a batch is damaged.
+//   - ErrTruncated: records that you have read were truncated away.
+//   - ErrClosed, or the error of ctx.
+//
+// An iteration holds no lock between steps, so it may take any time.
 func (l *Log) Records(ctx context.Context, from int64, opts *IterOptions) iter.Seq2[Record, error] {
 	if opts == nil {
 		opts = &IterOptions{}

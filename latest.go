@@ -9,13 +9,12 @@ import (
 	"sync"
 )
 
-// LatestByKey returns the last committed record with the given key, and whether there
-// is one; a tombstone, with a null value, is one. The caller owns it. Records of
-// aborted transactions do not count, nor does what lies beyond the last stable offset.
-// The answer was right at some time during the call, whatever else goes on: also in a
-// read-only log beside a process that compacts it, where each call looks whether the
-// files of the segments are still the same, and refreshes the log if not. What was
-// appended since such a log was refreshed is not known to it.
+// LatestByKey returns the last committed record with a key, which may be a tombstone. You
+// own the record. Aborted records and those from the last stable offset on do not count.
+// The answer was true at some moment of the call.
+//
+// A read-only log refreshes itself if another process has replaced segments. It sees new
+// appends only after a refresh.
 //
 // With Options.KeyIndex it reads one batch. Without the index it reads the log backwards, a
 // segment at a time, so a missing key costs reading the whole log.
@@ -62,16 +61,13 @@ func (l *Log) onOneFileSet(ctx context.Context, read func() error) error {
 	}
 }
 
-// A KeyTable remembers where the last record of each key is, so that looking one up
-// costs no more than Log.Get, and in a read-only log a look at each segment's file. It
-// reads the log once when it is first asked, and from
-// then on what was appended since it was asked last. It is safe for concurrent use;
-// one look-up is done at a time.
+// KeyTable remembers where the last record of each key is, so a look-up costs about one
+// Log.Get. A read-only log also checks each segment's file. The first look-up reads the
+// whole log, and later ones read what is new. It is safe for concurrent use, and does one
+// look-up at a time.
 //
-// Of a key it keeps a hash of 16 bytes and an offset, about 60 bytes in all. Those that
-// came first have room; of a key that has none it knows only that it may be there, and
-// looks for it as Log.LatestByKey does. No answer depends on the hash alone: the key of
-// the record is compared.
+// A key takes about 60 bytes. When the table is full, it searches for further keys as
+// Log.LatestByKey does. It always compares the record's key, not only a hash.
 type KeyTable struct {
 	log   *Log
 	limit int

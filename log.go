@@ -11,8 +11,22 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// Log is one partition: an ordered sequence of records, each with an offset.
-// Its methods may be called from any goroutine.
+// Log is one partition: an ordered sequence of records, each with an offset. All methods
+// may be called from any goroutine.
+//
+//   - Write: [Log.Append], [Log.AppendContext], [Log.AppendAsync], [Log.AppendBatch],
+//     [Log.Sync], [Log.WaitDurable], [Log.Close].
+//   - Read: [Log.Get], [Log.Records], [Log.Batches], [Log.Read], [Log.Wait], [Log.Notify],
+//     [Log.Refresh].
+//   - Find: [Log.RecordForTime], [Log.OffsetForTime], [Log.LatestByKey],
+//     [Log.RecordsByKey].
+//   - Make smaller: [Log.DeleteBefore], [Log.ApplyRetention], [Log.Hold], [Log.Compact],
+//     [Log.Roll], [Log.TruncateTo].
+//   - Transactions: [Log.EndTransaction], [Log.AbortTransaction], [Log.LastStableOffset].
+//   - Replicate and copy: [Log.AppendReplicated], [Log.SetHighWatermark],
+//     [Log.SetLeaderEpoch], [Log.EndOffsetForEpoch], [Log.Backup].
+//   - Look inside: [Log.Offsets], [Log.Stats], [Log.Size], [Log.Segments], [Log.Producers],
+//     [Log.Transactions].
 type Log struct {
 	// Lock order: keys, cleaning.turn, maintain, chores.turn, sync, append. Every other lock
 	// comes last, and is held for no call. A name that ends in Locked means that the caller

@@ -12,30 +12,23 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// Open opens the log in a directory, which is created if need be. Its name
-// does not matter here; Kafka wants "<topic>-<partition>". A relative path is that
-// from the working directory as it is now, whatever becomes of that later.
+// Open opens the log in dir, and creates it if needed. Any name works; Kafka wants
+// "<topic>-<partition>". A relative path is resolved once.
 //
-// A log that was not closed is recovered first: what a crash left behind of
-// swaps and removals is judged, every batch behind the recovery point is checked,
-// the tail is cut behind the last good one, and indexes are rebuilt. What was
-// done is in Stats. The time this takes does not depend on the size of the log,
-// but on what was written since the last roll or close: to read that once.
+// If the log was not closed, Open recovers it. It finishes or undoes interrupted changes,
+// checks what was written since the last roll or close, cuts a torn tail and rebuilds
+// indexes. It does not read the whole log. Stats reports what it did. A log opens on a full
+// disk.
 //
-// What is found behind the recovery point is read and appended to at once, but it is not
-// promised yet: the process before may have been killed before it synced, or after a sync
-// had failed. It is written again and synced in the background, at the latest by the first
-// call that waits for durability; Offsets says how far that is, and WaitDurable waits for
-// it. Who tells others on opening what the log has, as a replica that votes does, must. A
-// log of a Dir is synced when it was opened. If it fails the log is in the failed state: see
-// ErrFailed.
+// Unsynced records that Open finds can be read at once. It syncs them in the background; if
+// that fails, writes return ErrFailed. Call WaitDurable before you report the log's end to
+// another replica. A Dir syncs them before it returns the log.
 //
-// Damage to what was known to be on disk is not what a crash leaves behind: it is
-// refused with a *CorruptionError or a *MissingEndError, and the log stays as it is.
-// Repair and Recover are the ways on. A full disk does not keep a log shut.
+// If synced records are damaged or missing, Open changes nothing and returns a
+// *CorruptionError or a *MissingEndError. Use [Recover] or [Repair] then.
 //
-// One Log at a time may have the directory open for writing: ErrLocked says that
-// another has, or that the directory belongs to a running Kafka broker.
+// ErrLocked means that another Log, a Dir or a Kafka broker has the directory open for
+// writing.
 func Open(dir string, opts Options) (*Log, error) {
 	l, err := open(dir, opts)
 	if err != nil {

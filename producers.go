@@ -28,10 +28,9 @@ type producers struct {
 	one                    [1]producerstate.Batch    // memory for an append
 }
 
-// Producer says who writes a batch, so that one that is sent twice is stored once
-// (KIP-98). A producer counts its records: each batch begins at the sequence
-// number behind that of the last record before it. It may have five batches in
-// flight; who is not sure whether one arrived sends it again.
+// Producer identifies the writer of a batch, so that a batch sent twice is stored once
+// (KIP-98). A producer numbers its records in sequence, and may have five batches in
+// flight. If you do not know whether one arrived, send it again.
 type Producer struct {
 	// ID is given to a producer by whoever coordinates producers; 0 or above.
 	ID int64
@@ -67,10 +66,9 @@ func transactionOf(t producerstate.OpenTxn) Transaction {
 	return Transaction{t.ProducerID, t.ProducerEpoch, t.FirstOffset, t.StartTimestamp, t.LastTimestamp}
 }
 
-// ExpireProducers forgets the producers that have not written for
-// Options.ProducerIDExpiration and have no transaction open, and returns how many
-// there were. A log does so by itself behind each roll. It looks at the clock, and
-// holds up appends for no more than a moment at a time.
+// ExpireProducers forgets producers that have no open transaction and have been idle for
+// Options.ProducerIDExpiration. It returns their number. A log does this itself after each
+// roll. It blocks appends only briefly.
 func (l *Log) ExpireProducers() (int, error) {
 	for expired := 0; ; {
 		l.append.Lock()

@@ -121,10 +121,9 @@ func (l *Log) Get(offset int64) (Record, error) {
 	return rec, err
 }
 
-// GetBuffer is Get for a caller who brings the memory: key, value and header
-// values of the record are placed in buf, from its start, if it is large enough,
-// and in a larger new one if not. The buffer is returned, to be used again when
-// the record is no longer needed.
+// GetBuffer is Get with your memory. It puts the key, the value and the header values into
+// buf, or into a larger buffer, and returns the one it used. Pass that again when you no
+// longer need the record.
 func (l *Log) GetBuffer(offset int64, buf []byte) (Record, []byte, error) {
 	r := readers.Get().(*reader)
 	defer readers.Put(r)

@@ -40,6 +40,9 @@ const maxPlannedBatches = 1 << 18
 // planRecovery reads the segments up to the first damage, which ends the log: what lies after
 // it was never promised. Without a recovery point only the last segment may be cut, since each
 // roll syncs the sealed ones.
+//
+// It also runs if the machine has not restarted, since someone may have changed the files. One
+// goroutine is enough: the speed of memory is the limit.
 func (l *Log) planRecovery(segments []*segment.Segment) (*recoveryPlan, error) {
 	first, known := l.firstToRecover(segments)
 	p := &recoveryPlan{first: first, options: segment.RecoverOptions{MayOverflow: !l.files.HasOwnState()}}

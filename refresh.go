@@ -10,14 +10,12 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// Refresh looks again for what another process has appended, rolled, removed
-// or truncated, in a log that was opened with Options.ReadOnly. Iterations that
-// follow go on.
+// Refresh shows a read-only log what another process has appended, removed or truncated.
+// Following iterations continue.
 //
-// That it was truncated is told by its end, if that is lower than before, or by a leader
-// epoch that has begun below, as in a log that others replicate. If as much was appended
-// again in the same epoch before Refresh was called nothing tells, and an iteration beyond
-// the cut goes on where it was.
+// Refresh recognizes a truncation by a lower log end or a new leader epoch. It misses one
+// if the writer has appended as much again in the same epoch. An iteration then continues
+// in the new records.
 func (l *Log) Refresh() error {
 	if !l.opts.ReadOnly {
 		return fmt.Errorf("refresh: %w", &OptionError{Field: "ReadOnly", Value: "false", Want: "true"})

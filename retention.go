@@ -19,27 +19,19 @@ type maintaining struct {
 	blockedBy TimestampOffset // the future timestamp that was last reported
 }
 
-// DeleteBefore moves the log start to offset: what lies below can no longer be
-// read, and segments that lie below completely are no longer of the log, but for the one that
-// is appended to: Roll first to be rid of that as well. An offset above the
-// log end, or below 0, gives an *OffsetError. What lies below offset is synced first, so
-// that the log never ends below its start after a crash.
+// DeleteBefore moves the log start to offset, as Kafka's DeleteRecords does. Records below
+// it can no longer be read. An offset below 0 or above the log end is an *OffsetError.
 //
-// When it returns the new log start is on disk, in the log's own state. The files are
-// removed behind the caller's back: they get .deleted names first, which the next open
-// sweeps away should there be a crash, and then their room is free. Readers in other
-// processes may find them until then. What a crash leaves under its old name stays
-// below the log start, and goes with the next call. The room is free, and an error says
-// what stands in the way, when ApplyRetention, Close, a truncation, or DeleteBefore of
-// an offset at or below the log start, which changes nothing else, returns. If the disk
-// is full, or files of earlier calls could not be removed or are many, this call waits,
-// too. In a Dir the room is free after Options.FileDeleteDelay. On a full disk
-// everything below the log start is freed at once, the active segment too.
+// It returns when the new start is on disk. That costs a sync of the records below offset
+// and one of the state, however much you delete.
 //
-// It costs a sync of what lies below offset and is not on disk yet, and one of the
-// state, however much is deleted.
+// Segments wholly below the start are removed shortly after, in a Dir after
+// Options.FileDeleteDelay. The active segment stays, unless you call Roll first. If the
+// disk is full, everything below the start is freed at once. DeleteBefore also waits for
+// the removal if earlier ones have failed or piled up.
 //
-// Kafka calls this DeleteRecords.
+// To wait for the removal and get its error, call DeleteBefore again with the same offset.
+// ApplyRetention, a truncation and Close wait for it too.
 func (l *Log) DeleteBefore(offset int64) error {
 	full := l.removal.diskFull.Load()
 	removed, err := l.deleteBefore(offset)
@@ -164,16 +156,15 @@ type RetentionResult struct {
 	HeldBy *TimestampOffset
 }
 
-// ApplyRetention removes the segments that RetentionBytes, RetentionTime and
-// the log start offset no longer cover, the first two unless CleanupPolicy is
-// CleanupCompact, from the oldest on, stopping at the first
-// that must stay. If all of them go a new, empty segment is begun; the log end
-// does not change. A segment counts as old as its newest record, or as its file
-// where records carry no timestamp: one record in the future keeps it, and all
-// behind it, which RetentionResult.HeldBy tells. What a Hold keeps stays.
+// ApplyRetention removes segments below the log start. If CleanupPolicy deletes, it also
+// removes those beyond RetentionTime and RetentionBytes. It begins with the oldest, and
+// stops at the first that must stay or that a Hold keeps. The log end never changes.
 //
-// A Dir calls it every 5 minutes, as Kafka does; for a log that was opened alone
-// nothing does.
+// A segment is as old as its newest record, or as its file if records have no timestamps.
+// One timestamp in the future keeps its segment and all later ones: see
+// RetentionResult.HeldBy.
+//
+// A Dir calls it every 5 minutes. Call it yourself for a log that you opened alone.
 func (l *Log) ApplyRetention(ctx context.Context) (RetentionResult, error) {
 	var res RetentionResult
 	err := l.applyRetention(ctx, &res)

@@ -89,3 +89,11 @@ func typeCheck(t *testing.T, fset *token.FileSet) (*types.Package, map[*ast.Iden
 	require.NoError(t, err)
 	return pkg, info.Uses
 }
+
+func TestTheManualListsTheStoreys(t *testing.T) {
+	rows := ""
+	for _, storey := range storeys {
+		rows = "| " + storey.name + " | `" + strings.ReplaceAll(storey.files, " ", "`, `") + "` |\n" + rows
+	}
+	require.True(t, strings.Contains(manualPages(t)["docs/architecture.md"], rows), "docs/architecture.md lacks:\n%s", rows)
+}

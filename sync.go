@@ -24,10 +24,9 @@ type syncing struct {
 	pointBytes   int64        // durableBytes when the recovery point was last asked to follow
 }
 
-// Sync makes every record appended so far durable. Calls that wait at the same
-// time share one sync. When that fails the log is in the failed state: see
-// ErrFailed. ErrNoSpace, which may come behind an open on a full disk, is no such failure: make
-// room and call it again.
+// Sync puts every record appended so far on disk. Concurrent calls share one sync. After a
+// failed sync the log refuses writes: see ErrFailed. If the error is only ErrNoSpace, after
+// an Open on a full disk, make space and call Sync again.
 func (l *Log) Sync() error {
 	if l.opts.ReadOnly {
 		return fmt.Errorf("sync: %w", ErrReadOnly)

@@ -65,10 +65,9 @@ func (l *Log) endMarker(id int64, epoch int16, result TransactionResult, coordin
 	return b, err
 }
 
-// AbortTransaction aborts the open transaction of a producer that is not coming
-// back, which holds up every reader of committed records: "hanging" in Kafka's
-// words. Be sure that nobody will end it. Without an open transaction it is
-// ErrNoTransaction.
+// AbortTransaction aborts a hanging transaction: one that blocks readers of committed
+// records and that nobody is going to end. Be sure of that first. It returns
+// ErrNoTransaction if the producer has none open.
 func (l *Log) AbortTransaction(producerID int64, opts *AppendOptions) (AppendResult, error) {
 	l.append.Lock()
 	at, err := l.abortTransactionLocked(producerID, opts)

@@ -11,7 +11,7 @@
 //  1. The dirty part is read, and for each key the offset of its last record put in
 //     a KeyMap of bounded size. If the map gets full the round ends there, be it in the
 //     middle of a segment, and the next one goes on behind it.
-//  2. Every segment below that end is read and written anew without the records that
+//  2. Every segment below that end is read and written again without the records that
 //     the map has a later offset for. Small segments become one. What a batch is, is
 //     kept: its offsets, sequence numbers, epochs and codec. A batch that loses
 //     nothing is copied byte for byte.
@@ -25,5 +25,5 @@
 // retain.go, transactions.go); rewrite.go and round.go carry them out. New segments
 // are written under .cleaned names, which recovery throws away. The caller swaps them in.
 //
-// This is a supporting package of seglog: its API may change between minor versions.
+// This is a supporting package: most programs need only package seglog.
 package compaction

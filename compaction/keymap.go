@@ -11,7 +11,7 @@ import (
 // addressing, that keeps a 16-byte hash of each key and not the key.
 //
 // Two keys with the same hash would be taken for one, and one of them lost. The hash
-// is made of two 64-bit ones of hash/maphash with seeds of their own, drawn anew for
+// is made of two 64-bit ones of hash/maphash with seeds of their own, drawn again for
 // each map and by Clear, so that nobody can look for such keys, and a pair that met once does not
 // meet again. Of n keys the chance that any two meet is below n*n/2^129: with the five
 // million keys of a map of 128 MiB it is 4 in 10^26. Kafka compares no keys either;

@@ -154,7 +154,7 @@ func (d *Dedup) load() error {
 	return nil
 }
 
-// Position is what Done was told last, -1 if nothing: where to go on for who commits no
+// Position is what Done was told last, -1 if nothing: where to go on for a caller that commits no
 // offsets, or has lost them. Everything below it was dealt with.
 func (d *Dedup) Position() int64 {
 	d.mu.Lock()

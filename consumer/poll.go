@@ -22,7 +22,7 @@ type Batch struct {
 	// is known, beyond whatever lies between. It is what to commit when all of them are
 	// done.
 	Next int64
-	// LeaderEpoch is that of the last record, for who keeps the position elsewhere: see
+	// LeaderEpoch is that of the last record, for a caller that keeps the position elsewhere: see
 	// SeekToEpoch. -1 if it is not known.
 	LeaderEpoch int32
 
@@ -107,7 +107,7 @@ func (r *Record) Complete() error { return r.complete(r.Offset) }
 // Records yields the records that Poll would return, one by one, without end: it waits
 // for more until ctx ends. In the loop, Poll and Close return ErrConcurrent; CommitSync commits
 // up to the present record, which is not among them. A record counts as done when the
-// next one is asked for. Who leaves the loop at a record will get it again, unless
+// next one is asked for. A caller that leaves the loop at a record will get it again, unless
 // Options.MaxInFlight is set: then it counts as delivered, and has to be completed.
 //
 // An error, of those of Poll, ends the iteration. What comes behind it is read by calling

@@ -11,7 +11,7 @@ import (
 
 var (
 	// ErrStale: what it is about belongs to an assignment that has ended. The
-	// partition was revoked or assigned anew, or its position was set.
+	// partition was revoked or assigned again, or its position was set.
 	ErrStale = errors.New("assignment has ended")
 	// ErrUnknownOffset: no such record was registered. See UnknownOffsetError.
 	ErrUnknownOffset = errors.New("offset was not registered")
@@ -104,7 +104,7 @@ func NewSafePosition(position int64, maxInFlight int) *SafePosition {
 	return s
 }
 
-// Reset begins anew at a position, which may be lower: after a seek, or when the
+// Reset begins again at a position, which may be lower: after a seek, or when the
 // partition was revoked or assigned. What is in flight is forgotten, and completions of
 // it are refused from now on.
 func (s *SafePosition) Reset(position int64) Generation {

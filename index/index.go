@@ -1,5 +1,5 @@
 // Package index maps record offsets to positions in one segment's .log file. It
-// is a supporting package: its API may change with the segment's needs.
+// is a supporting package: most programs need only package seglog.
 //
 // An index is sparse: it holds one entry for every few kilobytes of log. An
 // entry pairs the last offset of what was appended at once, usually a batch,

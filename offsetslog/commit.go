@@ -31,7 +31,7 @@ type Commit struct {
 // CommitRequest says which offsets are committed for which group, and by whom.
 type CommitRequest struct {
 	Group string
-	// Member is nil for who is no member of the group: an operator, or a consumer that
+	// Member is nil for a caller that is no member of the group: an operator, or a consumer that
 	// was given its partitions by hand. That is allowed while the group has no members.
 	Member  *Member
 	Offsets []Commit
@@ -46,7 +46,7 @@ type CommitRequest struct {
 // Commit commits offsets, and returns when they are on disk and Fetch shows them, or as
 // Options.Sync says. One may be lower than what was committed before.
 //
-// It is checked who commits, as in Kafka: an error other than a *PartitionsError says
+// It checks the member, as in Kafka: an error other than a *PartitionsError says
 // that nothing was committed; an ErrNotCoordinator or the error of ctx, that it is not
 // known. A *PartitionsError lists offsets that were refused by themselves
 // (ErrMetadataTooLarge, ErrInvalidTopic, ErrInvalidRequest, ErrUnknownTopicID): all others

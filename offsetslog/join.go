@@ -52,7 +52,7 @@ type JoinResult struct {
 	// Members are all of the group if this is the leader.
 	Members []JoinedMember
 	// SkipAssignment: the leader is a static member that came back, and nothing is to
-	// be assigned anew (KIP-814).
+	// be assigned again (KIP-814).
 	SkipAssignment bool
 }
 

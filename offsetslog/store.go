@@ -27,7 +27,7 @@ type Options struct {
 	// given.
 	Elsewhere bool
 	// MembersGone is for OpenReadOnly: groups are shown without the members that were
-	// written down, for who knows that the broker which wrote them has stopped. In a
+	// written down, for a caller that knows that the broker which wrote them has stopped. In a
 	// Store that may write, RemoveMembers takes them out.
 	MembersGone bool
 	// TopicID is that of the topic, for partitions that are made. A broker in KRaft
@@ -285,7 +285,7 @@ func OpenReadOnly(logs Logs, partitions int32, opts Options) (*Store, error) {
 
 var errReadOnly = fmt.Errorf("%w: %w", ErrNotCoordinator, seglog.ErrReadOnly)
 
-// Close ends what the Store does on its own. Who waits in JoinGroup or SyncGroup gets
+// Close ends what the Store does on its own. A caller that waits in JoinGroup or SyncGroup gets
 // ErrNotAvailable, and so do later calls. Nothing needs to be written for a quick start,
 // but what Options.Sync has left unsynced is synced. Close again waits for the first one
 // and returns what that has returned.

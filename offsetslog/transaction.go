@@ -105,7 +105,7 @@ func (p *partition) sequence(log *seglog.Log, producer Producer) (int32, error) 
 // a later one was committed meanwhile, or are dropped. Other groups of the partition are
 // part of the transaction, too. That is the only way to end one: of a marker that somebody
 // appends to the log itself, as Log.AbortTransaction does, a Store learns when it is opened
-// again. The coordinator's epoch is that of who coordinates transactions; 0 for a lone one.
+// again. The coordinator's epoch is that of the transaction coordinator; 0 for a lone one.
 // Errors are those of seglog.Log.EndTransaction.
 func (s *Store) EndTransaction(ctx context.Context, group string, producer Producer, result seglog.TransactionResult, coordinatorEpoch int32) error {
 	p, err := s.group(ctx, Read, group)

@@ -171,7 +171,7 @@ func (it *Iterator) decompress(codec Codec, src []byte) ([]byte, error) {
 }
 
 // CheckSize returns ErrTooLarge if the records of b decompress to more than the limit
-// allows, for one who is about to store b and wants it to be readable. Whether they
+// allows, for a caller that is about to store b and wants it to be readable. Whether they
 // decompress at all is not asked. Batches are mostly too small for that, or made of
 // too few blocks, and decompressed only when they are not. It is a Reset otherwise.
 func (it *Iterator) CheckSize(b Batch) error {
@@ -220,7 +220,7 @@ func (b Batch) Origin() Origin {
 	return Origin{b.BaseOffset(), b.BaseTimestamp(), false}
 }
 
-// ResetWithin is Reset for one who knows where in a batch a record begins, as Position has told,
+// ResetWithin is Reset for a caller that knows where in a batch a record begins, as Position has told,
 // and has kept the batch's origin, and from the record on some of its bytes, or all: Next decodes
 // the first one, and Position tells its size, counted from HeaderSize. The rest of the batch is not
 // looked at, nor needs to be there. It is for batches of magic 2 that are not compressed.

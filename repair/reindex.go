@@ -19,7 +19,7 @@ import (
 	"github.com/seglog/seglog/timeindex"
 )
 
-// ReindexOptions are choices for Reindex. The zero value makes all indexes anew.
+// ReindexOptions are choices for Reindex. The zero value rebuilds all indexes.
 type ReindexOptions struct {
 	// Only names segments by their base offsets. Without any, all are meant.
 	Only []int64
@@ -41,7 +41,7 @@ type ReindexReport struct {
 	Segments []ReindexedSegment
 }
 
-// ReindexedSegment is a segment whose indexes were made anew.
+// ReindexedSegment is a segment whose indexes were rebuilt.
 type ReindexedSegment struct {
 	BaseOffset int64
 	File       string // name of the log

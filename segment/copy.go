@@ -52,9 +52,9 @@ type copying struct {
 	askable int64   // and what lies below is mapped
 }
 
-// Ahead is for one who has decoded so much of the present batch: as much is asked for
+// Ahead is for a caller that has decoded so much of the present batch: as much is asked for
 // behind what has been copied, so that the next copy finds it in a cache. A scan then
-// waits for memory while it decodes. Who calls it too seldom asks for too much at once, and
+// waits for memory while it decodes. A caller that calls it too seldom asks for too much at once, and
 // waits. Of a batch that is compressed much more may be decoded than it has.
 func (c *Scanner) Ahead(decoded int) {
 	to := min(c.pos+min(int64(decoded), c.size)+copyChunk, c.askable)

@@ -150,7 +150,7 @@ func (s *Segment) setOpen(is bool) {
 }
 
 // CloseIdle closes the files of a sealed or parked segment that nobody has acquired
-// since the last call, and does not wait for one who has. The next Acquire opens
+// since the last call, and does not wait for a caller that has. The next Acquire opens
 // them again.
 func (s *Segment) CloseIdle() error {
 	if s.used.Swap(false) || !s.open.TryLock() {
@@ -184,7 +184,7 @@ func (s *Segment) Changed() (bool, error) {
 }
 
 // Unindex closes the files and removes both indexes, which are not complete or not
-// to be trusted. The next Acquire makes them anew, or does without while the disk is
+// to be trusted. The next Acquire rebuilds them, or does without while the disk is
 // full. Nobody else may use the segment meanwhile.
 func (s *Segment) Unindex() error {
 	s.open.Lock()
@@ -322,7 +322,7 @@ func (s *Segment) MarkDeleted() (marked []string, err error) {
 	return marked, nil
 }
 
-// RenameDeleted is MarkDeleted for one who removes several segments, and syncs the
+// RenameDeleted is MarkDeleted for a caller that removes several segments, and syncs the
 // directory when all have been renamed.
 func (s *Segment) RenameDeleted() (marked []string, err error) {
 	if err := s.Retire(); err != nil {
@@ -352,7 +352,7 @@ func (s *Segment) Paths() []string {
 }
 
 // Sync makes the log durable. Indexes are not synced here: those of a segment
-// behind the recovery point are made anew after a crash, and Trim syncs those of
+// behind the recovery point are rebuilt after a crash, and Trim syncs those of
 // one that is sealed.
 func (s *Segment) Sync() error {
 	if err := s.Acquire(); err != nil {

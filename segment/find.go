@@ -22,7 +22,7 @@ func (s *Segment) SeekOffset(c *Scanner, offset int64) error {
 	return s.SeekBelow(c, offset, Unbounded)
 }
 
-// SeekBelow is SeekOffset for one who knows what lies behind the segment.
+// SeekBelow is SeekOffset for a caller that knows what lies behind the segment.
 func (s *Segment) SeekBelow(c *Scanner, offset int64, b Bound) error {
 	end := s.size.Load()
 	entry := s.floor(offset)

@@ -205,7 +205,7 @@ func (c *Scanner) walker() *Walker {
 	return c.walk
 }
 
-// CheckPassed makes sure of the batch before the present place, for one who did not
+// CheckPassed makes sure of the batch before the present place, for a caller that did not
 // find an offset: if its header lies about its last offset it may have held it. A
 // *CorruptionError about it leaves the scanner there.
 func (c *Scanner) CheckPassed() error {

@@ -15,7 +15,7 @@ import (
 // the segment knows of its end stays in memory. Like Append, it is the writer's.
 //
 // Everything must be synced: a write that the disk refuses later is only reported
-// to who has the file open.
+// to the process that has the file open.
 func (s *Segment) Park() error {
 	if s.used.Swap(false) || !s.open.TryLock() {
 		return nil
@@ -48,7 +48,7 @@ func (s *Segment) Park() error {
 }
 
 // Wake opens the files of a parked segment for writing. It is the writer's, who
-// calls it before he asks whether the segment is full. If it fails the segment
+// calls it before asking whether the segment is full. If it fails the segment
 // stays parked and it may be tried again, unless the error matches
 // ErrAppendNotUndone: then the files are not as they were left.
 func (s *Segment) Wake() error {

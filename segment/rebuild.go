@@ -24,7 +24,7 @@ type ReindexOptions struct {
 	Visit func(pos int64, b record.Batch) error
 }
 
-// Reindex makes both indexes anew from the log of a segment that is not open,
+// Reindex rebuilds both indexes from the log of a segment that is not open,
 // and leaves it sealed and not open. Damage in the log is stepped over, not cut;
 // Reason in the result is the first.
 func (s *Segment) Reindex(o ReindexOptions) (Recovery, error) {

@@ -11,13 +11,12 @@
 //
 // A segment has one writer and any number of readers. The writer is whoever
 // holds the append lock of the log that owns the segment; Append, Seal,
-// TruncateTo, Recover and Sync are his. A reader calls Acquire before and
+// TruncateTo, Recover and Sync are for it alone. A reader calls Acquire before and
 // Release after each use; Acquire opens the files on first use, and fails with
 // ErrRetired once the segment was closed or removed, upon which the reader looks
 // the segment up again in the log's present set.
 //
-// This is a supporting package of seglog: its API may change between minor
-// versions.
+// This is a supporting package: most programs need only package seglog.
 package segment
 
 import (
@@ -79,7 +78,7 @@ type TimestampOffset struct {
 	Offset    int64
 }
 
-// Segment is one segment. See the package comment for who may call what.
+// Segment is one segment. See the package comment for a caller that may call what.
 type Segment struct {
 	base int64
 	dir  string
@@ -183,7 +182,7 @@ type files struct {
 
 // Open returns the segment of the given base offset in dir. No file is touched
 // before the first Acquire, so the cost of opening a log does not grow with
-// the number of its segments. A relative dir is looked up anew each time.
+// the number of its segments. A relative dir is looked up again each time.
 func Open(dir string, base int64, opts Options) *Segment {
 	if opts.Suffix != "" { // written once, in large pieces
 		opts.AheadBytes = 0

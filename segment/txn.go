@@ -82,7 +82,7 @@ func (s *Segment) truncateAborted(offset int64) error {
 	return s.open.txn.TruncateTo(offset)
 }
 
-// NoteAborted is for recovery, which makes the list anew: it is called by the Visit
+// NoteAborted is for recovery, which rebuilds the list: it is called by the Visit
 // of RecoverOptions for a marker that it sees. If there is no room for it the list is
 // lost.
 func (s *Segment) NoteAborted(t AbortedTxn) error {

@@ -133,7 +133,9 @@ func (w *logWriter) advance(f vfs.File, pos, end, ahead int64) (bool, error) {
 }
 
 // Of the room, pages are made for so much at once; for the larger piece where at least
-// muchUnsynced is written between two syncs.
+// muchUnsynced is written between two syncs. Larger pieces slow single appends down, because
+// a fault then dirties a whole huge page. A second goroutine for the zeros gains nothing: the
+// pages would be in the other processor's cache.
 const (
 	warmPiece    = 64 << 10
 	largePiece   = 256 << 10

@@ -1,5 +1,5 @@
 // Package timeindex maps timestamps to record offsets in one segment. It is a
-// supporting package: its API may change with the segment's needs.
+// supporting package: most programs need only package seglog.
 //
 // A time index is sparse. An entry (T, O) says that in this segment every record
 // up to offset O has a timestamp of at most T. T is the largest timestamp seen
