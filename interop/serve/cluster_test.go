@@ -131,6 +131,7 @@ func TestHandOver(t *testing.T) {
 		c.expect(topic, numbers(30, 90), kgo.ConsumerGroup(topic))
 	}
 	for line := range strings.Lines(readFile(t, filepath.Join(home, "kafka.out"))[before:]) {
+		t.Log(line)
 		assert.Regexp(t, everyRestart, line, "the broker complains")
 	}
 }

@@ -23,6 +23,7 @@ const (
 )
 
 type serve struct {
+	guard
 	app                    *App
 	listen, advertise, set []string
 	config                 string
@@ -51,7 +52,7 @@ The server logs to stderr. -v adds every request.`,
 		GroupID:           groupOther,
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: completeDirs,
-		Annotations:       exitStatus("0 stopped cleanly, 1 could not start or stop."),
+		Annotations:       exitStatus("0 stopped cleanly, 1 could not start or stop, 2 usage, 3 a log has lost its end."),
 		RunE:              func(cmd *cobra.Command, args []string) error { return s.run(cmd.Context(), args) },
 	}
 	flags := cmd.Flags()
@@ -61,11 +62,16 @@ The server logs to stderr. -v adds every request.`,
 	flags.StringArrayVar(&s.set, "set", nil, "a broker setting as `KEY=VALUE`; wins over --config")
 	addEnumFlag(cmd, flags, s.sync, "sync", "", "whether acks=all waits for the disk")
 	flags.BoolVar(&s.network, networkFlag, false, "listen beyond loopback, open to everybody")
+	s.addForceFlag(cmd)
+	s.addReplicasFlag(cmd)
 	return cmd
 }
 
 func (s *serve) run(ctx context.Context, args []string) (err error) {
 	config, err := s.configure(args)
+	if err == nil {
+		err = s.protect(&config)
+	}
 	if err != nil {
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"net"
 	"os"
 	"path/filepath"
@@ -11,6 +12,10 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit/brokerdir"
+	"github.com/seglog/seglog/server/servertest"
 )
 
 // serveOnce starts the server and stops it at once.
@@ -66,4 +71,37 @@ func TestServeRefusesBeforeItWrites(t *testing.T) {
 		require.Contains(t, got.stderr, reason)
 		require.NoDirExists(t, data)
 	}
+}
+
+func TestServeRefusesAPartOfACluster(t *testing.T) {
+	data := t.TempDir()
+	serve := func(flags ...string) result { return serveOnce(t, append(flags, data, "--listen", "127.0.0.1:0")...) }
+	require.NoError(t, brokerdir.Unpack(brokerdir.Clean, data))
+	require.Zero(t, serve().status)
+	require.NoError(t, brokerdir.Apply(data, brokerdir.Replicas("events", 1, 2)))
+	require.Contains(t, serve().stderr, "has other replicas")
+	require.Zero(t, serve("--all-replicas-stopped").status)
+	require.NoError(t, os.RemoveAll(filepath.Join(data, "__consumer_offsets-0")))
+	require.Contains(t, serve("--all-replicas-stopped").stderr, "__consumer_offsets-0 is not in")
+}
+
+func TestServeKeepsTheRecordsOfAProgram(t *testing.T) {
+	data := t.TempDir()
+	dir, err := seglog.OpenDir(data, seglog.AppDirOptions())
+	require.NoError(t, err)
+	_, err = dir.CreatePartition("orders", 0, nil)
+	require.NoError(t, errors.Join(err, dir.Close()))
+	for range 2 {
+		require.Contains(t, serveOnce(t, data, "--listen", "127.0.0.1:0").stderr, "do not expire")
+	}
+	require.NotContains(t, serveOnce(t, data, "--listen", "127.0.0.1:0", "--set", "log.retention.hours=1").stderr, "do not expire")
+}
+
+func TestCommandsKnowTheStoredSettings(t *testing.T) {
+	data := t.TempDir()
+	t.Run("served", func(t *testing.T) {
+		servertest.Start(t, servertest.WithDir(data), servertest.WithTopic("orders", 1), servertest.WithTopic("users", 1, "cleanup.policy=compact"))
+	})
+	require.Contains(t, run(t, "compact", filepath.Join(data, "orders-0"), "--yes").stderr, "not a compacted topic")
+	require.Zero(t, run(t, "compact", filepath.Join(data, "users-0"), "--yes").status)
 }

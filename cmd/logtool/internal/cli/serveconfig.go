@@ -2,8 +2,10 @@ package cli
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"log/slog"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -11,7 +13,9 @@ import (
 	"unicode/utf8"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/brokermeta"
 	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/server"
 )
 
@@ -144,4 +148,67 @@ func escapedForJava(text []byte) (escaped []byte) {
 		}
 	}
 	return escaped
+}
+
+// protect looks at a directory that has data, before the server changes anything in it.
+func (s *serve) protect(config *server.Config) error {
+	s.app.broker.metadataDir = cmp.Or(s.app.broker.metadataDir, config.Dir.MetadataDir)
+	config.Dir.MetadataDir = ""
+	home := s.app.logDirAt(config.Path)
+	if config.Path == "" || home == nil {
+		return nil
+	}
+	if err := home.open(); err != nil {
+		return err
+	}
+	if !home.isBrokers() {
+		s.keepProgramsRecords(home, &config.Dir.Log)
+		return nil
+	}
+	config.Dir.MetadataDir = home.metadataDir()
+	var logs []target
+	for _, p := range home.partitions {
+		logs = append(logs, home.target(p))
+	}
+	return cmp.Or(s.allow(logs, s.checkReplicas, s.checkEnd), s.checkWhole(home))
+}
+
+// keepProgramsRecords drops the default retention if a program has made a topic. Its
+// retention is in that program's code, and may be for ever. A server's topics have ids.
+func (s *serve) keepProgramsRecords(home *logDir, defaults *seglog.Options) {
+	for _, p := range home.partitions {
+		servers := home.logs.Incarnation(p.Topic, p.Partition).TopicID != [16]byte{}
+		if defaults.RetentionTime == 0 && !servers && !brokermeta.IsInternal(p.Topic) {
+			defaults.RetentionTime = -1
+			s.app.Warnf("another program made the topic %s, so records do not expire by default; see --set log.retention.hours=168", p.Topic)
+		}
+	}
+}
+
+// checkWhole refuses a topic with partitions on other disks or brokers. Clients would see
+// too few, and send keys to the wrong ones. A topic may be missing as a whole, unless a
+// coordinator would make it a second time.
+func (s *serve) checkWhole(home *logDir) error {
+	cluster, _ := home.cluster()
+	if cluster == nil {
+		return nil
+	}
+	for _, name := range slices.Sorted(maps.Keys(cluster.Topics)) {
+		topic, needed := cluster.Topics[name], brokermeta.IsInternal(name)
+		var missing []int32
+		for n := range topic.Partitions {
+			found := home.logs.Incarnation(name, n)
+			if needed = needed || found.TopicID == topic.ID; found.Serial == 0 {
+				missing = append(missing, n)
+			}
+		}
+		if !needed || len(missing) == 0 {
+			continue
+		}
+		t := home.target(layout.Dir{Topic: name, Partition: slices.Min(missing)})
+		if err := s.unlessForced(t, fmt.Sprintf("%s is not in %s: bring all partitions of the topic there", t.name(), home.path)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
