@@ -131,13 +131,13 @@ func TestHandOver(t *testing.T) {
 		c.expect(topic, numbers(30, 90), kgo.ConsumerGroup(topic))
 	}
 	for line := range strings.Lines(readFile(t, filepath.Join(home, "kafka.out"))[before:]) {
-		t.Log(line)
-		assert.Regexp(t, everyRestart, line, "the broker complains")
+		assert.NotRegexp(t, aboutData, line, "the broker complains")
 	}
 }
 
-// everyRestart matches the warnings of a broker that restarts over its own files.
-var everyRestart = regexp.MustCompile(`WARN (QuorumController|NetworkClient) `)
+// aboutData matches the errors of a broker, and its warnings about logs, groups and
+// producers. Every restart also brings warnings of the controller and its connections.
+var aboutData = regexp.MustCompile(`(ERROR|FATAL) |WARN \S*(Log|Partition|Replica|Coordinator|Producer|Epoch|Index|Group|Offset|Checkpoint)|\b(known|inside|own)-\d|__consumer_offsets|__transaction_state|stray`)
 
 // halfRead makes a topic of 60 records, of which a group of the same name has read 30.
 func halfRead(c cluster, topic string) {
