@@ -20,7 +20,7 @@ import (
 //     which is written when it changes, and not by checkpoints of a minute ago;
 //   - otherwise it takes from a checkpoint only what makes it more careful, the lower
 //     recovery point and the higher start (see ReadState), unless a broker wrote last
-//     and says where the log ends (see openAsBrokerLeft);
+//     and says where the log ends (see open.go);
 //   - up to where such a log was compacted is what the checkpoint says if the directory
 //     was shut down properly, and else the lower of the two (see firstDirty);
 //   - a truncation lowers the checkpoints before it cuts anything, but for the start, which

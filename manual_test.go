@@ -50,7 +50,7 @@ func TestGoCodeOfTheManualIsCodeThatRuns(t *testing.T) {
 	require.GreaterOrEqual(t, blocks, 3)
 }
 
-var notInAnchors = regexp.MustCompile("[^\\p{L}\\p{N} _-]")
+var notInAnchors = regexp.MustCompile(`[^\p{L}\p{N} _-]`)
 
 // anchors are the ends of links that lead to the headings of a page, as GitHub makes them.
 func anchors(text string) map[string]bool {

@@ -39,7 +39,7 @@ type batchFilter struct {
 // errChanged is a log that was not the same when it was read again.
 var errChanged = errors.New("the log changed while it was read")
 
-// eachGoodBatch sends the log of segment i through a sieve.
+// eachGoodBatch sends the log of segment i through a batchFilter.
 func (f *findings) eachGoodBatch(i int, good func(record.Batch, int64) error, bad func(DamagedRange) error) (*batchFilter, error) {
 	s := &batchFilter{f: f, i: i, good: good, bad: bad, floor: f.floor(i), next: f.floor(i), limit: f.limit(i)}
 	return s, s.eachGoodBatch()

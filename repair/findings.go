@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"io"
 	"math"
 	"path/filepath"
 	"slices"
@@ -283,7 +282,7 @@ func (f *findings) reorder(i int, all []badRange) ([]badRange, error) {
 }
 
 // misread visits the damage that a reader of segment i is told of.
-func (f *findings) misread(i int, visit func(*segment.CorruptionError)) error {
+func (f *findings) misread(i int, visit func(*segment.CorruptionError)) (err error) {
 	base := f.dir.Bases[i]
 	o := f.log.SegmentOptions()
 	o.ReadOnly, o.Open, o.Places, o.Suffix = true, nil, nil, f.dir.Suffix[base]
@@ -291,27 +290,25 @@ func (f *findings) misread(i int, visit func(*segment.CorruptionError)) error {
 	if err := s.Acquire(); err != nil {
 		return err
 	}
+	defer func() { err = errors.Join(err, s.Retire()) }()
+	defer s.Release()
 	var c segment.Scanner
 	c.Reset(s, 0, f.sizes[i])
 	if !slices.Contains(f.overlap, base) {
 		c.Bound(segment.Bound{Upper: f.baseAt(i + 1), Sealed: !f.last(i)})
 	}
-	var err error
-	for err == nil {
-		_, err = c.Checked()
+	for _, err := range c.All() {
+		if err == nil {
+			_, err = c.Checked()
+		}
 		var damage *segment.CorruptionError
 		if errors.As(err, &damage) {
 			visit(damage)
-			err = c.SkipDamage()
-		} else if err == nil {
-			c.Advance()
+		} else if err != nil {
+			return err
 		}
 	}
-	s.Release()
-	if errors.Is(err, io.EOF) {
-		err = nil
-	}
-	return errors.Join(err, s.Retire())
+	return nil
 }
 
 // name is that of the log of segment i, and path its path.

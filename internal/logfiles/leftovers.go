@@ -89,12 +89,12 @@ func (d *Dir) Open(s Segments) []*segment.Segment {
 }
 
 // neighbours returns the bases of the segments below and above an offset that is none.
-func (d *Segments) neighbours(offset int64) (below, above int64, between bool) {
-	i, _ := slices.BinarySearch(d.Bases, offset)
-	if i == 0 || i == len(d.Bases) {
+func (s *Segments) neighbours(offset int64) (below, above int64, between bool) {
+	i, _ := slices.BinarySearch(s.Bases, offset)
+	if i == 0 || i == len(s.Bases) {
 		return 0, 0, false
 	}
-	return d.Bases[i-1], d.Bases[i], true
+	return s.Bases[i-1], s.Bases[i], true
 }
 
 // Verdict is what to do with the files of a directory. Kafka's LogLoader.java

@@ -52,7 +52,7 @@ func FirstDirty(t TB, l *seglog.Log) int64 {
 	return d.FirstDirty
 }
 
-// at each turn of the clock everything that is due has happened.
+// Maintain moves the clock of a synctest bubble, and waits until all that is due has happened.
 func Maintain(d time.Duration) {
 	time.Sleep(d) // in a bubble, where it takes no time
 	synctest.Wait()

@@ -17,7 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// known: every failure says what it is, for a program and for a person. Background
+// Known reports whether a failure has a category that programs can test for. Background
 // work makes the order of calls differ from run to run, so that now and then a
 // read meets what was meant for a write.
 func Known(err error) bool {

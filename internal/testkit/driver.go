@@ -91,7 +91,7 @@ func (d *Driver) Truncate(offset int64) {
 	done(nil)
 }
 
-// DeleteBefore: the new log start is on disk when it returns.
+// DeleteBefore checks that the new log start is on disk when it returns.
 func (d *Driver) DeleteBefore(offset int64) {
 	done := d.Model.Deleting(offset)
 	require.NoError(d.T, d.Log.DeleteBefore(offset))

@@ -77,7 +77,7 @@ func SealedAndActive(t testing.TB, start int64) string {
 	return dir
 }
 
-// RequireTwenty looks up all that sealedAndActive has written.
+// RequireTwenty looks up all that SealedAndActive has written.
 func RequireTwenty(t testing.TB, l *seglog.Log, start int64) {
 	t.Helper()
 	require.Equal(t, Span(0, 19), OffsetsOf(ReadAll(t, l, 0)))

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A history is words: pN:a,b is data of producer N, tN:a,b of a transaction of his, rN:a,b
+// TxnHistory writes a log from words: pN:a,b is data of producer N, tN:a,b of a transaction of his, rN:a,b
 // the same as a coordinator writes it, with sequences from 0 each time, d:a,b of nobody;
 // "a-" is a tombstone. commit:N and abort:N are markers, | is a roll. "clean" rolls and
 // compacts everything, "sealed" without the roll, and "twice" sets horizons and comes

@@ -16,7 +16,7 @@ import (
 type Producer struct {
 	T     TB
 	Log   *seglog.Log
-	Id    int64
+	ID    int64
 	Epoch int16
 	Seq   int32
 	Txn   bool
@@ -33,12 +33,12 @@ func (w *Producer) Send(n int) seglog.AppendResult {
 }
 
 func (w *Producer) Try(n int, seq int32) (seglog.AppendResult, error) {
-	return w.Log.Append(Recent(n), &seglog.AppendOptions{Producer: &seglog.Producer{ID: w.Id, Epoch: w.Epoch, Sequence: seq, Transactional: w.Txn}})
+	return w.Log.Append(Recent(n), &seglog.AppendOptions{Producer: &seglog.Producer{ID: w.ID, Epoch: w.Epoch, Sequence: seq, Transactional: w.Txn}})
 }
 
 func (w *Producer) End(result seglog.TransactionResult) seglog.AppendResult {
 	w.T.Helper()
-	at, err := w.Log.EndTransaction(seglog.Producer{ID: w.Id, Epoch: w.Epoch}, result, nil)
+	at, err := w.Log.EndTransaction(seglog.Producer{ID: w.ID, Epoch: w.Epoch}, result, nil)
 	require.NoError(w.T, err)
 	return at
 }

@@ -358,7 +358,7 @@ func TestADirIsNotMarkedCleanIfABrokerWouldForgetProducers(t *testing.T) {
 		d := testkit.OpenDir(t, "logs", o)
 		l, err := d.CreatePartition("a", 0, nil)
 		require.NoError(t, err)
-		(&testkit.Producer{T: t, Log: l, Id: 7, Txn: true}).Send(3)
+		(&testkit.Producer{T: t, Log: l, ID: 7, Txn: true}).Send(3)
 		use(l)
 		require.NoError(t, d.Close())
 		_, err = disk.FS().Stat("logs/.kafka_cleanshutdown")

@@ -95,7 +95,7 @@ func TestMarkersAreNotCompressed(t *testing.T) {
 	o := testkit.Quick
 	o.Compression = record.Gzip
 	l := testkit.OpenLog(t, t.TempDir(), o)
-	w := &testkit.Producer{T: t, Log: l, Id: 1, Txn: true}
+	w := &testkit.Producer{T: t, Log: l, ID: 1, Txn: true}
 	w.Send(1)
 	w.End(seglog.Commit)
 	all := testkit.BatchesOf(t, l.Dir(), 0)

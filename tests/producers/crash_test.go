@@ -384,7 +384,7 @@ func TestDeletingItsRecordsDoesNotForgetAProducer(t *testing.T) {
 		opts.FS = disk.FS()
 		l, err := seglog.Open("log", opts)
 		require.NoError(t, err)
-		p := &testkit.Producer{T: t, Log: l, Id: 7}
+		p := &testkit.Producer{T: t, Log: l, ID: 7}
 		p.Send(3)
 		if i%2 == 0 {
 			testkit.Roll(t, l)
@@ -444,7 +444,7 @@ func TestASnapshotThatCouldNotBeWrittenIsMadeUpFor(t *testing.T) {
 					opts := testkit.Small
 					opts.FS = disk.FS()
 					l := testkit.OpenLog(t, "log", opts)
-					w := &testkit.Producer{T: t, Log: l, Id: 7, Txn: true}
+					w := &testkit.Producer{T: t, Log: l, ID: 7, Txn: true}
 					w.Send(3)
 					disk.Fail(logtest.Calls{Kind: kind, Name: "*.snapshot*", Nth: 1}, errno)
 					testkit.Roll(t, l)
@@ -471,7 +471,7 @@ func TestTheRecoveryPointWaitsForTheSnapshots(t *testing.T) {
 	opts := testkit.Small
 	opts.FS = disk.FS()
 	l := testkit.OpenLog(t, "log", opts)
-	w := &testkit.Producer{T: t, Log: l, Id: 7}
+	w := &testkit.Producer{T: t, Log: l, ID: 7}
 	point := func() int64 {
 		state, err := (&checkpoint.StateFiles{FS: disk.FS(), Dir: "log"}).Read()
 		require.NoError(t, err)
@@ -503,10 +503,10 @@ func TestProducersOfRemovedSegmentsAreWrittenDown(t *testing.T) {
 		opts := testkit.Small
 		opts.FS, opts.RetentionTime = disk.FS(), time.Millisecond
 		l := testkit.OpenLog(t, "log", opts)
-		w := &testkit.Producer{T: t, Log: l, Id: 7}
+		w := &testkit.Producer{T: t, Log: l, ID: 7}
 		old := func() {
 			records := []seglog.Record{{Timestamp: time.Now().Add(-time.Hour).UnixMilli()}}
-			_, err := l.Append(records, &seglog.AppendOptions{Producer: &seglog.Producer{ID: w.Id, Sequence: w.Seq}})
+			_, err := l.Append(records, &seglog.AppendOptions{Producer: &seglog.Producer{ID: w.ID, Sequence: w.Seq}})
 			require.NoError(t, err)
 			w.Seq++
 		}

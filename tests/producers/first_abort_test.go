@@ -25,7 +25,7 @@ func TestAbortIsListedInASegmentThatHadNoList(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
-			p := testkit.Producer{T: t, Log: testkit.OpenLog(t, dir, testkit.Quick), Id: 7, Txn: true}
+			p := testkit.Producer{T: t, Log: testkit.OpenLog(t, dir, testkit.Quick), ID: 7, Txn: true}
 			p.Send(1)
 			p.End(seglog.Abort)
 			p.Send(1)

@@ -48,7 +48,7 @@ func abortedOf(t testkit.TB, dir string, base int64) []txnindex.Entry {
 // last five of its producer.
 func TestABatchThatIsSentAgainIsStoredOnce(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
-	w := &testkit.Producer{T: t, Log: l, Id: 1}
+	w := &testkit.Producer{T: t, Log: l, ID: 1}
 	var sent []seglog.AppendResult
 	for range 6 {
 		sent = append(sent, w.Send(1))
@@ -89,13 +89,13 @@ func TestABatchThatIsSentAgainIsStoredOnce(t *testing.T) {
 func TestSequencesWrap(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
 	testkit.Plain(t, l, 1) // in a log that never held a record a producer begins at 0
-	w := &testkit.Producer{T: t, Log: l, Id: 1, Seq: math.MaxInt32}
+	w := &testkit.Producer{T: t, Log: l, ID: 1, Seq: math.MaxInt32}
 	w.Send(1)
 	_, err := w.Try(1, 1)
 	require.ErrorIs(t, err, seglog.ErrOutOfOrderSequence)
 	require.Equal(t, int32(0), w.Seq)
 	w.Send(1)
-	w.Id, w.Seq = 2, math.MaxInt32-1
+	w.ID, w.Seq = 2, math.MaxInt32-1
 	w.Send(4)
 	require.Equal(t, int32(2), w.Seq)
 	w.Send(1)
@@ -108,9 +108,9 @@ func TestSequencesWrap(t *testing.T) {
 // 212, 241, 240: who was replaced writes no more: a producer, and a coordinator.
 func TestWhoWasReplacedIsFenced(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
-	old := &testkit.Producer{T: t, Log: l, Id: 1, Txn: true}
+	old := &testkit.Producer{T: t, Log: l, ID: 1, Txn: true}
 	old.Send(1)
-	fresh := &testkit.Producer{T: t, Log: l, Id: 1, Epoch: 1, Txn: true}
+	fresh := &testkit.Producer{T: t, Log: l, ID: 1, Epoch: 1, Txn: true}
 	_, err := fresh.Try(1, 1)
 	require.ErrorIs(t, err, seglog.ErrOutOfOrderSequence, "a new epoch begins at 0")
 	fresh.Send(1)
@@ -133,7 +133,7 @@ func TestWhoWasReplacedIsFenced(t *testing.T) {
 // 132, 293, 291, and what AppendBatch finds in a batch.
 func TestABatchThatItsProducerMayNotWriteIsRefused(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
-	w := &testkit.Producer{T: t, Log: l, Id: 1, Txn: true}
+	w := &testkit.Producer{T: t, Log: l, ID: 1, Txn: true}
 	w.Send(1)
 	w.Txn = false
 	_, err := w.Try(1, 1)
@@ -221,7 +221,7 @@ func TestATransactionHoldsUpReadersUntilItsMarkerIsReplicated(t *testing.T) {
 	o := testkit.Quick
 	o.Replicated = true
 	l := testkit.OpenLog(t, t.TempDir(), o)
-	w := &testkit.Producer{T: t, Log: l, Id: 1, Txn: true}
+	w := &testkit.Producer{T: t, Log: l, ID: 1, Txn: true}
 	require.Zero(t, l.HighWatermark())
 	w.Send(3)
 	testkit.Plain(t, l, 1)
@@ -256,7 +256,7 @@ func TestATruncationDoesNotDecideAboveTheHighWatermark(t *testing.T) {
 	o := testkit.Quick
 	o.Replicated = true
 	l := testkit.OpenLog(t, t.TempDir(), o)
-	w := &testkit.Producer{T: t, Log: l, Id: 1, Txn: true}
+	w := &testkit.Producer{T: t, Log: l, ID: 1, Txn: true}
 	w.Send(2)
 	w.End(seglog.Abort)
 	testkit.Plain(t, l, 2)
@@ -276,7 +276,7 @@ func TestATruncationDoesNotDecideAboveTheHighWatermark(t *testing.T) {
 // made again.
 func TestAbortedTransactionsAreListed(t *testing.T) {
 	build := func(l *seglog.Log) {
-		one, two, three, four := &testkit.Producer{T: t, Log: l, Id: 1, Txn: true}, &testkit.Producer{T: t, Log: l, Id: 2, Txn: true}, &testkit.Producer{T: t, Log: l, Id: 3, Txn: true}, &testkit.Producer{T: t, Log: l, Id: 4, Txn: true}
+		one, two, three, four := &testkit.Producer{T: t, Log: l, ID: 1, Txn: true}, &testkit.Producer{T: t, Log: l, ID: 2, Txn: true}, &testkit.Producer{T: t, Log: l, ID: 3, Txn: true}, &testkit.Producer{T: t, Log: l, ID: 4, Txn: true}
 		one.Send(5)             // 0
 		testkit.Plain(t, l, 3)  // 5
 		two.Send(6)             // 8
@@ -318,7 +318,7 @@ func TestAbortedTransactionsAreListed(t *testing.T) {
 func TestAbortedTransactionsAreLeftOutAcrossSegments(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
 	testkit.Plain(t, l, 1)
-	one, two := &testkit.Producer{T: t, Log: l, Id: 1, Txn: true}, &testkit.Producer{T: t, Log: l, Id: 2, Txn: true}
+	one, two := &testkit.Producer{T: t, Log: l, ID: 1, Txn: true}, &testkit.Producer{T: t, Log: l, ID: 2, Txn: true}
 	one.Send(1) // 1
 	one.End(seglog.Commit)
 	testkit.Roll(t, l)
@@ -359,7 +359,7 @@ func TestAReaderThatWaitsInASealedSegmentMissesNothing(t *testing.T) {
 			require.NoError(t, l.Sync())
 			_, err := l.SetHighWatermark(1)
 			require.NoError(t, err)
-			w := &testkit.Producer{T: t, Log: l, Id: 1, Txn: true}
+			w := &testkit.Producer{T: t, Log: l, ID: 1, Txn: true}
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			opts.Follow = true
@@ -399,7 +399,7 @@ func TestAReaderThatWaitsInASealedSegmentMissesNothing(t *testing.T) {
 // 232, 233: snapshots come with segments, and go with them.
 func TestSnapshotsFollowTheSegments(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
-	w := &testkit.Producer{T: t, Log: l, Id: 1}
+	w := &testkit.Producer{T: t, Log: l, ID: 1}
 	for base := int64(1); base <= 3; base++ {
 		w.Send(1)
 		testkit.Roll(t, l)
@@ -425,7 +425,7 @@ func TestSnapshotsFollowTheSegments(t *testing.T) {
 // of both is lost, and wherever the recovery point is.
 func TestRecoveryMakesSnapshotsAndListsAnew(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
-	one, two := &testkit.Producer{T: t, Log: l, Id: 1, Txn: true}, &testkit.Producer{T: t, Log: l, Id: 2, Txn: true}
+	one, two := &testkit.Producer{T: t, Log: l, ID: 1, Txn: true}, &testkit.Producer{T: t, Log: l, ID: 2, Txn: true}
 	for base := int64(0); base < 30; base += 5 {
 		one.Send(2)
 		two.Send(1)
@@ -483,7 +483,7 @@ func TestRecoveryMakesSnapshotsAndListsAnew(t *testing.T) {
 // 185, 186: snapshots that belong to no segment, nor to the log end, go.
 func TestStraySnapshotsGoAtOpen(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
-	w := &testkit.Producer{T: t, Log: l, Id: 1}
+	w := &testkit.Producer{T: t, Log: l, ID: 1}
 	for base := int64(1); base <= 2; base++ {
 		w.Send(1)
 		testkit.Roll(t, l)
@@ -525,7 +525,7 @@ func TestASnapshotThatIsNoGoodIsNotUsed(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
-			w := &testkit.Producer{T: t, Log: l, Id: 1, Txn: true}
+			w := &testkit.Producer{T: t, Log: l, ID: 1, Txn: true}
 			w.Send(1)
 			testkit.Roll(t, l)
 			testkit.WaitForRecoveryPoint(t, l, 1)
@@ -552,7 +552,7 @@ func TestASnapshotThatIsNoGoodIsNotUsed(t *testing.T) {
 func TestLostSnapshotsAreMadeUpForByTheLog(t *testing.T) {
 	for _, state := range []bool{true, false} {
 		l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
-		w := &testkit.Producer{T: t, Log: l, Id: 1, Txn: true}
+		w := &testkit.Producer{T: t, Log: l, ID: 1, Txn: true}
 		w.Send(1)
 		testkit.Roll(t, l)
 		testkit.WaitForRecoveryPoint(t, l, 1)
@@ -579,7 +579,7 @@ func TestLostSnapshotsAreMadeUpForByTheLog(t *testing.T) {
 // 187, 188, K068: what is known of a producer outlives its records.
 func TestAProducerOutlivesItsRecords(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
-	one, two := &testkit.Producer{T: t, Log: l, Id: 1}, &testkit.Producer{T: t, Log: l, Id: 2}
+	one, two := &testkit.Producer{T: t, Log: l, ID: 1}, &testkit.Producer{T: t, Log: l, ID: 2}
 	one.Send(1)
 	two.Send(1)
 	require.NoError(t, l.DeleteBefore(1)) // within the segment
@@ -604,14 +604,14 @@ func TestAProducerOutlivesItsRecords(t *testing.T) {
 	one.Seq = 20
 	_, err = one.Try(1, 20)
 	require.ErrorIs(t, err, seglog.ErrOutOfOrderSequence, "the log still has some of its records")
-	one.Id = 3
+	one.ID = 3
 	one.Send(1) // nothing is known of it: it may begin anywhere
 }
 
 // 242, 247: transactions and the log start.
 func TestALogStartBeyondATransaction(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
-	w := &testkit.Producer{T: t, Log: l, Id: 1, Txn: true}
+	w := &testkit.Producer{T: t, Log: l, ID: 1, Txn: true}
 	w.Send(1)
 	testkit.Plain(t, l, 7)
 	require.NoError(t, l.DeleteBefore(5))
@@ -640,7 +640,7 @@ func TestAHangingTransactionCanBeFoundAndAborted(t *testing.T) {
 	then := time.Now().Add(-6 * time.Minute).UnixMilli()
 	_, err := l.Append([]seglog.Record{{Timestamp: then}}, &seglog.AppendOptions{Producer: &seglog.Producer{ID: 9, Epoch: 3, Transactional: true}})
 	require.NoError(t, err)
-	other := &testkit.Producer{T: t, Log: l, Id: 1, Txn: true}
+	other := &testkit.Producer{T: t, Log: l, ID: 1, Txn: true}
 	for range 5 {
 		other.Send(1)
 		other.End(seglog.Commit)
@@ -677,7 +677,7 @@ func TestMarkersHaveTheTypeOfTimeOfTheLog(t *testing.T) {
 		o := testkit.Quick
 		o.TimestampType = want
 		l := testkit.OpenLog(t, t.TempDir(), o)
-		w := &testkit.Producer{T: t, Log: l, Id: 1, Txn: true}
+		w := &testkit.Producer{T: t, Log: l, ID: 1, Txn: true}
 		w.Send(1)
 		w.End(seglog.Commit)
 		w.Send(1)
@@ -719,7 +719,7 @@ func TestALogAloneTellsOfATransactionThatNobodyEnds(t *testing.T) {
 func TestMarkersWithoutDataLeaveNoList(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
 	for range 500 {
-		w := &testkit.Producer{T: t, Log: l, Id: 3}
+		w := &testkit.Producer{T: t, Log: l, ID: 3}
 		w.End(seglog.Abort)
 		w.End(seglog.Commit)
 	}
@@ -769,7 +769,7 @@ func TestALostListOfAbortedTransactionsIsMadeAgain(t *testing.T) {
 	}
 	build := func(t *testing.T) (*seglog.Log, []int64) {
 		l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
-		one, two := &testkit.Producer{T: t, Log: l, Id: 1, Txn: true}, &testkit.Producer{T: t, Log: l, Id: 2, Txn: true}
+		one, two := &testkit.Producer{T: t, Log: l, ID: 1, Txn: true}, &testkit.Producer{T: t, Log: l, ID: 2, Txn: true}
 		testkit.Plain(t, l, 1)
 		one.Send(2)
 		two.Send(1)
@@ -811,7 +811,7 @@ func TestALostListOfAbortedTransactionsIsMadeAgain(t *testing.T) {
 	}
 	t.Run("that of the active segment", func(t *testing.T) {
 		l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
-		w := &testkit.Producer{T: t, Log: l, Id: 1, Txn: true}
+		w := &testkit.Producer{T: t, Log: l, ID: 1, Txn: true}
 		w.Send(1)
 		w.End(seglog.Abort)
 		testkit.CloseLog(t, l)
@@ -840,7 +840,7 @@ func TestALostListOfAbortedTransactionsIsMadeAgain(t *testing.T) {
 	})
 	t.Run("a log without transactions has none", func(t *testing.T) {
 		l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
-		w := &testkit.Producer{T: t, Log: l, Id: 1}
+		w := &testkit.Producer{T: t, Log: l, ID: 1}
 		for range 3 {
 			w.Send(1)
 			testkit.Plain(t, l, 1)
@@ -857,7 +857,7 @@ func TestALostListOfAbortedTransactionsIsMadeAgain(t *testing.T) {
 // 243: if an aborted transaction cannot be listed, nothing was appended.
 func TestAnAbortThatCannotBeListedIsNotAppended(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
-	w := &testkit.Producer{T: t, Log: l, Id: 1, Txn: true}
+	w := &testkit.Producer{T: t, Log: l, ID: 1, Txn: true}
 	w.Send(10)
 	path := testkit.SegmentFile(l.Dir(), 0, ".txnindex")
 	require.NoError(t, os.Mkdir(path, 0o755))
@@ -900,7 +900,7 @@ func TestAFollowerTakesWhatItsLeaderHas(t *testing.T) {
 // K073, K008, 153: control batches that are none of ours, or empty.
 func TestOtherControlBatchesChangeNothing(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
-	w := &testkit.Producer{T: t, Log: l, Id: 5, Txn: true}
+	w := &testkit.Producer{T: t, Log: l, ID: 5, Txn: true}
 	w.Send(1)
 	base := int64(1)
 	for _, kind := range []int16{2, 3, 4, 5, 6, 99} {
@@ -942,7 +942,7 @@ func TestProducersThatAreSilentAreForgotten(t *testing.T) {
 		_, err := l.Append([]seglog.Record{{Timestamp: long}}, &seglog.AppendOptions{Producer: &seglog.Producer{ID: id, Transactional: id == 7}})
 		require.NoError(t, err)
 	}
-	w := &testkit.Producer{T: t, Log: l, Id: 5000}
+	w := &testkit.Producer{T: t, Log: l, ID: 5000}
 	w.Send(1)
 	n, err := l.ExpireProducers()
 	require.NoError(t, err)
@@ -950,7 +950,7 @@ func TestProducersThatAreSilentAreForgotten(t *testing.T) {
 	producers, err := l.Producers()
 	require.NoError(t, err)
 	require.Len(t, producers, 2)
-	w.Id, w.Seq = 3, 40
+	w.ID, w.Seq = 3, 40
 	w.Send(1) // 147: it may begin anywhere
 }
 
@@ -1174,7 +1174,7 @@ func TestRetentionStopsAtTheHighWatermark(t *testing.T) {
 // besides the log.
 func TestAReadOnlyLogShowsNothingUncommitted(t *testing.T) {
 	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
-	w := &testkit.Producer{T: t, Log: l, Id: 1, Txn: true}
+	w := &testkit.Producer{T: t, Log: l, ID: 1, Txn: true}
 	o := testkit.Quick
 	o.ReadOnly = true
 	ro := testkit.OpenLog(t, l.Dir(), o)

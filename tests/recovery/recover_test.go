@@ -591,7 +591,7 @@ func TestOneBadIndexDoesNotMakeOpeningReadTheWholeLog(t *testing.T) {
 	opts := testkit.Dense
 	opts.SegmentIndexBytes = 1000
 	l := testkit.OpenLog(t, filepath.Join(t.TempDir(), "orders-0"), opts)
-	w := &testkit.Producer{T: t, Log: l, Id: 1}
+	w := &testkit.Producer{T: t, Log: l, ID: 1}
 	for base := int64(0); base < 200; base += 10 {
 		w.Send(1)
 		for _, r := range testkit.Many(9, 1001+base) {

@@ -950,7 +950,7 @@ func TestTheRecoveryPointWaitsForAllThatItStandsFor(t *testing.T) {
 				o.FS = disk.FS()
 				l, err := seglog.Open("log", o)
 				require.NoError(t, err)
-				w := &testkit.Producer{T: t, Log: l, Id: 1, Txn: true}
+				w := &testkit.Producer{T: t, Log: l, ID: 1, Txn: true}
 				for range 8 {
 					w.Send(1)
 				}
