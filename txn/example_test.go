@@ -33,10 +33,10 @@ func Example() {
 	check(err)
 	defer os.RemoveAll(path)
 
-	dir, err := seglog.OpenDir(path, txn.Configure(seglog.DirOptions{}))
+	dir, err := seglog.OpenDir(path, txn.Configure(seglog.AppDirOptions()))
 	check(err)
 	defer dir.Close()
-	store, err := offsetslog.Open(dir, offsetslog.Options{})
+	store, err := offsetslog.Open(dir, offsetslog.AppOptions())
 	check(err)
 	defer store.Close()
 	coordinator, err := txn.Open(dir, store, txn.Options{})
@@ -45,7 +45,7 @@ func Example() {
 
 	var accounts [2]*seglog.Log
 	for n := range accounts {
-		accounts[n], err = dir.CreatePartition("accounts", int32(n), nil)
+		accounts[n], err = dir.EnsurePartition("accounts", int32(n))
 		check(err)
 	}
 	producer, err := coordinator.Init(ctx, "teller-1", time.Minute)

@@ -57,12 +57,13 @@ func startSeglog(t *testing.T, policy string) *broker {
 
 // startKafka sets only what a single node needs. The JVM's flags are those of
 // kafka-server-start.sh.
-func startKafka(t *testing.T) *broker {
+func startKafka(t *testing.T, settings ...string) *broker {
 	addr, controller, file := freeAddress(t), freeAddress(t), filepath.Join(t.TempDir(), "server.properties")
 	require.NoError(t, os.WriteFile(file, []byte(strings.Join([]string{
 		"process.roles=broker,controller", "node.id=1", "controller.quorum.voters=1@" + controller, "controller.listener.names=CONTROLLER",
 		"listeners=PLAINTEXT://" + addr + ",CONTROLLER://" + controller, "log.dirs=" + t.TempDir(),
 		"offsets.topic.replication.factor=1", "transaction.state.log.replication.factor=1", "transaction.state.log.min.isr=1",
+		strings.Join(settings, "\n"),
 	}, "\n")), 0o644))
 	require.Zero(t, interop.RunJava(t, "", "kafka.tools.StorageTool", "format", "-t", "c2VnbG9nLWludGVyb3AtMQ", "-c", file).Exit)
 	return launch(t, addr, exec.Command("java", "-Xms1g", "-Xmx1g", "-server", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20",
