@@ -11,6 +11,7 @@ import (
 
 	"github.com/seglog/seglog/internal/keyindex"
 	"github.com/seglog/seglog/internal/segmentset"
+	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
@@ -98,7 +99,7 @@ func (l *Log) appendAdmitted(ctx context.Context, wait bool, b record.Batch, opt
 	if err := l.fits(b); err != nil {
 		return at, err
 	}
-	for {
+	for relieved := false; ; {
 		if opts != nil && opts.If.onKey {
 			at, err = l.appendIfKey(ctx, b, opts)
 		} else {
@@ -112,6 +113,9 @@ func (l *Log) appendAdmitted(ctx context.Context, wait bool, b record.Batch, opt
 			return at, l.finishAppend(at.LastOffset, opts)
 		case errors.Is(err, errStale), errors.Is(err, ErrTruncated): // look the key up again
 			err = nil
+		case vfs.IsShortage(err) && !relieved && !errors.Is(err, ErrFailed):
+			vfs.Relieve()
+			err, relieved = nil, true
 		case l.freedSpaceFor(err):
 			err = nil
 		case errors.Is(err, ErrFull) && wait:
@@ -284,11 +288,12 @@ func (l *Log) makeRoom(ctx context.Context, n int) error {
 	}
 }
 
+// removePassed leaves the files to the background, but first waits for those of the last call.
 func (l *Log) removePassed(ctx context.Context, n int) (RetentionResult, error) {
 	l.maintain.Lock()
 	defer l.maintain.Unlock()
 	size, err := l.size()
-	if err := errors.Join(err, l.mayMaintain()); err != nil {
+	if err := errors.Join(err, l.mayMaintain(), l.finishRemoval()); err != nil {
 		return RetentionResult{}, err
 	}
 	removed, err := l.detachLeading(ctx, func(s, next *segment.Segment) (bool, error) {
@@ -300,7 +305,8 @@ func (l *Log) removePassed(ctx context.Context, n int) (RetentionResult, error) 
 	if removed.Start = l.logStart(); removed.Segments > 0 {
 		l.holds.lose(l.set().First().Base())
 	}
-	return removed, errors.Join(err, l.finishRemoval())
+	l.startRemoval()
+	return removed, err
 }
 
 // roomCheckInterval is how soon a waiting writer notices a compaction or a new limit.

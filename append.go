@@ -267,6 +267,9 @@ func (l *Log) AppendBatch(b []byte, opts *AppendOptions) (AppendResult, error) {
 		}
 		err = l.validate(batch)
 	}
+	if errors.Is(err, record.ErrTooLarge) {
+		err = fmt.Errorf("%w: %w", ErrMessageTooLarge, err)
+	}
 	if err != nil {
 		return AppendResult{}, fmt.Errorf("append batch: %w", invalid(err))
 	}
@@ -290,8 +293,8 @@ func (l *Log) validate(b record.Batch) error {
 	case b.HasProducerID() && b.BaseSequence() < 0:
 		return fmt.Errorf("producer %d with base sequence %d", b.ProducerID(), b.BaseSequence())
 	}
-	it := iterators.Get().(*record.Iterator)
-	defer iterators.Put(it)
+	it := l.iterator(true)
+	defer putIterator(it)
 	if err := b.Verify(it); err != nil {
 		return err
 	}
@@ -421,7 +424,7 @@ func (l *Log) finishAppend(lastOffset int64, opts *AppendOptions) error {
 // for followers and restores. They must follow each other and begin at or above
 // the log end; a gap is kept. All of them are written, as one set, or none. A
 // partial batch at the end of b is an error, unlike on a Kafka follower, and so is
-// one whose records decompress to more than record.DefaultMaxDecompressed, which
+// one whose records decompress to more than MaxDecompressedBytes, which
 // nothing here would read (record.ErrTooLarge). Records are not looked at otherwise,
 // and what batches say of producers and transactions is taken as it is.
 func (l *Log) AppendReplicated(b []byte, opts *AppendOptions) (AppendResult, error) {
@@ -464,7 +467,7 @@ func (l *Log) writeReplicatedLocked(w write) error {
 		return err
 	}
 	if !l.knowsEpochsLocked(w.epochs) {
-		before, epoch := l.epochs.Entries(), l.epochs.current
+		before, epoch := l.epochs.Snapshot(), l.epochs.current
 		// One that was begun, and nothing written in it, does not count against what the
 		// leader has.
 		l.epochs.TruncateFromEnd(l.end.Load())
@@ -499,8 +502,8 @@ func (l *Log) analyze(b []byte) (write, error) {
 	if len(b) == 0 {
 		return w, invalid(record.ErrEmpty)
 	}
-	it := iterators.Get().(*record.Iterator)
-	defer iterators.Put(it)
+	it := l.iterator(true)
+	defer putIterator(it)
 	for pos := 0; pos < len(b); {
 		batch, err := record.Parse(b[pos:])
 		if err == nil {

@@ -146,8 +146,11 @@ func (d *Dir) retain(ctx context.Context, p *partition) error {
 	if l == nil {
 		return nil
 	}
-	d.warnOfDefaultRetention(p, l)
-	_, err := l.ApplyRetention(ctx)
+	closing := d.running.Err() != nil // opening old data for a moment must not delete it
+	if !closing {
+		d.warnOfDefaultRetention(p, l)
+	}
+	_, err := l.applyLimits(ctx, !closing)
 	l.closeExcessFiles()
 	if errors.Is(err, ErrFailed) || errors.Is(err, ErrClosed) {
 		return nil
@@ -179,10 +182,7 @@ func (d *Dir) finishMaintenance() {
 	ctx := context.Background()
 	for _, p := range d.all() {
 		o := d.TopicOptions(p.topic)
-		if o.retentionUnset { // opening old data for a moment must not delete it
-			continue
-		}
-		limited := o.CleanupPolicy.Deletes() && (o.RetentionTime >= 0 || o.RetentionBytes >= 0)
+		limited := o.CleanupPolicy.Deletes() && (o.RetentionTime >= 0 && !o.retentionUnset || o.RetentionBytes >= 0)
 		if limited || p.log.Load() != nil { // no log is opened for nothing
 			_ = d.maintenance.Do("retention", func() error { return d.retain(ctx, p) })
 		}

@@ -31,7 +31,7 @@ type DirOptions struct {
 	// open. One that is sealed costs a descriptor and two mappings; the active one
 	// of a log that is in use, three descriptors. Those that were not used for
 	// longest, active ones too, are closed, and opened again when they are used.
-	// Default: 1024.
+	// Default: an eighth of the files that the process may open, at most 1024.
 	MaxOpenSegments int
 	// LookupBytes is that of Options, for all logs together.
 	LookupBytes int64

@@ -90,7 +90,7 @@ func (l *Log) assignEpochLocked(epoch int32, offset int64) error {
 	if latest, ok := l.epochs.Latest(); ok && latest.Epoch == epoch && latest.StartOffset <= offset && !l.append.pending.has(pendingEpochs) {
 		return nil
 	}
-	before := l.epochs.Entries()
+	before := l.epochs.Snapshot()
 	if _, err := l.epochs.Assign(epoch, offset); err != nil {
 		return err
 	}

@@ -41,7 +41,7 @@ var floors = map[string][]string{
 	"internal/indexfile":     {"internal/vfs"},
 	"internal/segmentset":    {"segment"},
 	"internal/logfiles":      {"fault", "record", "segment", "internal/checkpoint", "internal/layout", "internal/producerstate", "internal/vfs"},
-	"verify": {"fault", "record", "segment", "internal/checkpoint", "internal/indexfile", "internal/layout", "internal/leaderepoch",
+	"verify": {"fault", "internal/keyindex", "record", "segment", "internal/checkpoint", "internal/indexfile", "internal/layout", "internal/leaderepoch",
 		"internal/logfiles", "internal/producerstate", "internal/txnindex", "internal/vfs"},
 	"repair": {"verify", "fault", "record", "segment", "index", "timeindex", "internal/checkpoint", "internal/indexfile", "internal/layout",
 		"internal/leaderepoch", "internal/logfiles", "internal/producerstate", "internal/txnindex", "internal/vfs"},
@@ -86,7 +86,7 @@ func TestImportsPointDown(t *testing.T) {
 		}
 		require.NoError(t, err)
 		name := strings.TrimPrefix(strings.TrimPrefix(p.ImportPath, module), "/")
-		if strings.HasPrefix(name, "cmd/") || strings.HasPrefix(name, "internal/vfs/") || strings.HasPrefix(name, "examples") || name == "bench" ||
+		if strings.HasPrefix(name, "cmd/") || strings.HasPrefix(name, "internal/vfs/") || strings.HasPrefix(name, "examples") || strings.HasPrefix(name, "bench") ||
 			strings.HasPrefix(name, "internal/testkit") || len(p.GoFiles) == 0 {
 			continue
 		}

@@ -58,8 +58,8 @@ func (l *Log) Records(ctx context.Context, from int64, opts *IterOptions) iter.S
 		opts = &IterOptions{}
 	}
 	return func(yield func(Record, error) bool) {
-		it := iterators.Get().(*record.Iterator)
-		defer iterators.Put(it)
+		it := l.iterator(false)
+		defer putIterator(it)
 		w := l.walk(ctx, from, opts)
 		defer walks.Put(w)
 		for w.next() {

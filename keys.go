@@ -177,10 +177,15 @@ func (l *Log) keepKeyIndex() {
 	index := l.keyIndex()
 	defer index.Flush()
 	for {
-		wait := keyIndexInterval
-		// A look-up that meets the same error returns it to its caller.
-		if err := index.Update(context.Background()); errors.Is(err, ErrCorrupt) {
+		wait, began, end := keyIndexInterval, time.Now(), l.end.Load()
+		switch done, err := index.Step(context.Background()); {
+		case errors.Is(err, ErrCorrupt): // a look-up meets any error again, and returns it
 			wait = time.Hour
+		case done || err != nil:
+		case l.end.Load() == end:
+			wait = 0
+		default: // appends come first: take a fifth of a core beside them
+			wait = 4 * time.Since(began)
 		}
 		select {
 		case <-time.After(wait):

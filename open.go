@@ -49,12 +49,18 @@ func open(dir string, opts Options) (*Log, error) {
 }
 
 // open opens the files of a log that newLog has made.
-func (l *Log) open() (*Log, error) {
+func (l *Log) open() (opened *Log, err error) {
+	vfs.Relieve()
+	defer func() {
+		if err == nil {
+			vfs.OnShortage(opened, (*Log).giveUpFiles)
+		}
+	}()
 	if l.opts.ReadOnly {
 		return l.openAgain(false)
 	}
 	o := opening{Log: l}
-	err := l.files.Claim(o.plan)
+	err = l.files.Claim(o.plan)
 	if err == nil {
 		err = o.apply()
 	}

@@ -145,7 +145,8 @@ type Options struct {
 
 	// MaxOpenSegments limits how many segments keep their files open. Each takes one to
 	// three descriptors, and two or three mappings. The others are opened on demand. A
-	// writer waits if it fills segments much faster than they are synced. Default: 1024. A
+	// writer waits if it fills segments much faster than they are synced. Default: an
+	// eighth of the files that the process may open, at most 1024. A
 	// Dir uses its own limit.
 	MaxOpenSegments int
 	// LookupBytes limits the memory that speeds up Get and OffsetForTime. It is taken on

@@ -152,6 +152,8 @@ func (l *Log) get(r *reader, offset int64, buf []byte) (Record, []byte, error) {
 	if rec, buf, ok := l.getPlaced(r, offset, buf); ok {
 		return rec, buf, nil
 	}
+	// The budget covers the copy too. It is returned before another segment is waited for.
+	r.it.SetOptions(l.decodeOptions(true))
 	for from := offset; ; {
 		err := l.seek(&r.scan, from)
 		if errors.Is(err, io.EOF) {
@@ -162,16 +164,19 @@ func (l *Log) get(r *reader, offset int64, buf []byte) (Record, []byte, error) {
 		}
 		s := r.scan.Segment()
 		rec, next, err := r.recordFrom(offset)
-		if err == nil && rec.Offset == offset {
-			var own Record
-			own, buf = rec.CloneInto(buf)
-			s.Release()
-			return own, buf, nil
+		var own Record
+		if err == nil {
+			if own.Offset = rec.Offset; own.Offset == offset {
+				own, buf = r.it.Take(buf)
+			}
 		}
+		r.it.Release()
 		s.Release()
 		switch {
+		case err == nil && own.Offset == offset:
+			return own, buf, nil
 		case err == nil:
-			return Record{}, buf, l.gap(offset, min(rec.Offset, at.End))
+			return Record{}, buf, l.gap(offset, min(own.Offset, at.End))
 		case !errors.Is(err, io.EOF):
 			return Record{}, buf, err
 		}
@@ -460,4 +465,20 @@ func sized(buf []byte, n int) []byte {
 		return buf[:n]
 	}
 	return make([]byte, n)
+}
+
+func (l *Log) decodeOptions(keepBudget bool) record.DecodeOptions {
+	return record.DecodeOptions{MaxDecompressed: l.settings().MaxDecompressedBytes, KeepBudget: keepBudget}
+}
+
+// iterator returns a pooled iterator with the limits of this log, for putIterator.
+func (l *Log) iterator(keepBudget bool) *record.Iterator {
+	it := iterators.Get().(*record.Iterator)
+	it.SetOptions(l.decodeOptions(keepBudget))
+	return it
+}
+
+func putIterator(it *record.Iterator) {
+	it.Release()
+	iterators.Put(it)
 }

@@ -166,8 +166,13 @@ type RetentionResult struct {
 //
 // A Dir calls it every 5 minutes. Call it yourself for a log that you opened alone.
 func (l *Log) ApplyRetention(ctx context.Context) (RetentionResult, error) {
+	return l.applyLimits(ctx, true)
+}
+
+// applyLimits is ApplyRetention, with or without the 7 days that nobody has set.
+func (l *Log) applyLimits(ctx context.Context, defaultTime bool) (RetentionResult, error) {
 	var res RetentionResult
-	err := l.applyRetention(ctx, &res)
+	err := l.applyRetention(ctx, defaultTime, &res)
 	res.Start = l.logStart()
 	l.tellRemoved(res)
 	if err != nil {
@@ -180,7 +185,7 @@ func (l *Log) ApplyRetention(ctx context.Context) (RetentionResult, error) {
 // (UnifiedLog.deleteOldSegments). Time comes last, since what the others take
 // away may have stood before segments that are too old; so a second run finds
 // nothing more.
-func (l *Log) applyRetention(ctx context.Context, res *RetentionResult) error {
+func (l *Log) applyRetention(ctx context.Context, defaultTime bool, res *RetentionResult) error {
 	l.maintain.Lock()
 	defer l.maintain.Unlock()
 	if err := l.mayMaintain(); err != nil {
@@ -202,7 +207,7 @@ func (l *Log) applyRetention(ctx context.Context, res *RetentionResult) error {
 			return err
 		}
 	}
-	if o.RetentionTime < 0 {
+	if o.RetentionTime < 0 || o.retentionUnset && !defaultTime {
 		return nil
 	}
 	err := l.retainUnlessHeld(ctx, l.olderThan(o.RetentionTime, res), res)

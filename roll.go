@@ -181,6 +181,9 @@ func (l *Log) rollBehindGapLocked(old *segment.Segment, base int64) error {
 	}
 	next, err := l.nextSegmentLocked(base)
 	if err == nil {
+		err = checkpoint.AddGap(l.opts.FS, l.files.Path, l.logStart(), checkpoint.Gap{From: old.NextOffset(), To: base})
+	}
+	if err == nil {
 		// The name before the recovery point, which would promise what is not there.
 		err = l.opts.FS.SyncDir(l.files.Path)
 	}

@@ -359,6 +359,7 @@ func (l *Log) yieldToAppenders(waiters int) {
 // Sealed segments cannot be closed before they are flushed, and a writer may seal them faster
 // than that: it waits for them here when they are more than an eighth of the limit.
 func (l *Log) closeExcessFiles() {
+	vfs.Relieve()
 	if l.owner != nil {
 		l.owner.closeExcessFiles(true)
 		return
@@ -438,4 +439,30 @@ func (l *Log) writePendingStateLocked() error {
 		return err
 	}
 	return l.files.MarkNoBrokerSince()
+}
+
+// giveUpFiles closes all files that are not in use, because the process is short of descriptors.
+func (l *Log) giveUpFiles(flush bool) {
+	if l.closed() || l.opened.Load() == 0 {
+		return
+	}
+	if flush && !vfs.HasDescriptor() { // syncing names takes one, and the log would fail without
+		l.append.Lock()
+		flush = !l.append.pending.has(pendingNames) && len(l.append.sealed) == 0
+		l.append.Unlock()
+	}
+	if flush && !l.opts.ReadOnly {
+		done := make(chan struct{})
+		l.start(func() { // so that Close waits for it
+			defer close(done)
+			_, _ = l.flushSealed() // the next append reports a failure
+		})
+		select {
+		case <-done:
+		case <-l.life.stop:
+			return
+		}
+	}
+	l.park(false) // the first pass only marks them as idle
+	l.park(flush)
 }

@@ -75,6 +75,8 @@ func (l *Log) searchTime(timestamp int64, markers bool) (at TimestampOffset, fou
 	}
 	r := timeSearch{readers.Get().(*reader), markers}
 	defer readers.Put(r.reader)
+	r.it.SetOptions(l.decodeOptions(false))
+	defer r.it.Release()
 	switch {
 	case timestamp == LatestTimestamp:
 		return TimestampOffset{Timestamp: -1, Offset: l.end.Load()}, true, nil

@@ -165,7 +165,7 @@ func (it *Iterator) decompress(codec Codec, src []byte) ([]byte, error) {
 	case err == nil:
 		return out, nil
 	case errors.Is(err, errTooLarge):
-		return nil, it.batch.fault(ErrTooLarge, "records", fmt.Sprintf("decompress from %s to more than %d bytes", codec, limit), nil)
+		return nil, it.batch.fault(ErrTooLarge, "records", fmt.Sprintf("decompress from %s to more than %d bytes (MaxDecompressedBytes)", codec, limit), nil)
 	}
 	return nil, it.batch.fault(ErrInvalid, "records", fmt.Sprintf("do not decompress from %s", codec), err)
 }

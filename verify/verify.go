@@ -332,7 +332,7 @@ func (v *verification) gap(before, job *segmentCheck) error {
 	case why != "":
 		p.Severity = Damage
 		v.readableUpTo(before.next, true)
-	case before.thinned || job.base <= v.CleanedTo:
+	case before.thinned || job.base <= v.CleanedTo || v.LeftOut(before.next, job.base):
 		return nil
 	default:
 		why = "compacted away, or lost"

@@ -38,9 +38,12 @@ func ReadGaps(fsys vfs.FS, dir string) []Gap {
 	return all
 }
 
-// AddGap notes a gap at the end of a log that starts at start.
+// AddGap notes a gap at the end of a log that starts at start. A full disk is no error.
 func AddGap(fsys vfs.FS, dir string, start int64, gap Gap) error {
 	all := slices.DeleteFunc(ReadGaps(fsys, dir), func(g Gap) bool { return g.To <= start || g.To > gap.From })
 	all = append(all[max(0, len(all)+1-maxGaps):], gap)
-	return vfs.WriteFileAtomic(fsys, filepath.Join(dir, GapsName), gaps().Encode(nil, all))
+	if err := vfs.WriteFileAtomic(fsys, filepath.Join(dir, GapsName), gaps().Encode(nil, all)); !vfs.IsNoSpace(err) {
+		return err
+	}
+	return nil
 }

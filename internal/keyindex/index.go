@@ -10,6 +10,7 @@ package keyindex
 import (
 	"context"
 	"iter"
+	"math"
 	"slices"
 	"sort"
 
@@ -75,13 +76,13 @@ func (x *Index) lock(ctx context.Context) error {
 
 func (x *Index) unlock() { <-x.turn }
 
-// Update makes the index cover the whole log.
-func (x *Index) Update(ctx context.Context) error {
+// Step indexes up to one run, and reports whether the index now covers the log.
+func (x *Index) Step(ctx context.Context) (done bool, err error) {
 	if err := x.lock(ctx); err != nil {
-		return err
+		return false, err
 	}
 	defer x.unlock()
-	return x.update(ctx)
+	return x.update(ctx, 1)
 }
 
 // Flush writes the open run. It does not read the log, which may be closing.
@@ -135,7 +136,8 @@ func (x *Index) check() (err error) {
 	return err
 }
 
-func (x *Index) update(ctx context.Context) error {
+// update fills up to so many runs.
+func (x *Index) update(ctx context.Context, runs int) (done bool, err error) {
 	v, err := x.look()
 	if err == nil && !x.checked {
 		err = x.check()
@@ -146,11 +148,14 @@ func (x *Index) update(ctx context.Context) error {
 			to = x.runs[i].From
 		}
 		if at < to {
+			if runs--; runs < 0 {
+				return false, nil
+			}
 			i, err = x.fill(ctx, i, at, to)
 		}
 		at = x.runs[i].To
 	}
-	return err
+	return err == nil, err
 }
 
 // fill indexes as much of [from, to), the gap before run i, as one run takes. It
@@ -202,7 +207,7 @@ func (x *Index) Find(ctx context.Context, q Query) (offsets []int64, err error) 
 	}
 	defer x.unlock()
 	for failed := map[int64]bool{}; ; {
-		if err := x.update(ctx); err != nil {
+		if _, err := x.update(ctx, math.MaxInt); err != nil {
 			return nil, err
 		}
 		offsets, bad, err := x.search(q)

@@ -2,6 +2,7 @@ package logfiles
 
 import (
 	"path/filepath"
+	"slices"
 
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/layout"
@@ -21,6 +22,13 @@ type History struct {
 	// Left: the log is ours, and was not closed. Then its end may be room that was made
 	// ahead (Options.AheadBytes).
 	Left bool
+
+	gaps []checkpoint.Gap
+}
+
+// LeftOut reports whether the log has skipped exactly the offsets [from, to) on purpose.
+func (h History) LeftOut(from, to int64) bool {
+	return slices.Contains(h.gaps, checkpoint.Gap{From: from, To: to})
 }
 
 // ReadHistory reads the state files and the checkpoint of the cleaner.
@@ -31,6 +39,7 @@ func (d *Dir) ReadHistory() History {
 		state.RecoveryPoint = 0 // a broker may have begun it anew since
 	}
 	return History{
+		gaps:      checkpoint.ReadGaps(d.FS, d.Path),
 		CleanedTo: max(state.FirstDirty, d.cleanedByBroker()),
 		Explained: max(state.KnownGaps, state.LogStartOffset),
 		Closed:    state.RecoveryPoint,

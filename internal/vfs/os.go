@@ -32,9 +32,14 @@ func (osFS) ReadDir(name string) ([]fs.DirEntry, error) {
 	return withDescriptor(func() ([]fs.DirEntry, error) { return os.ReadDir(name) })
 }
 
+// SyncDir waits longer for a descriptor than other calls, because a failed sync fails its log.
 func (osFS) SyncDir(name string) error {
-	_, err := withDescriptor(func() (any, error) { return nil, syncDir(name) })
-	return MarkNoSpace(err)
+	for began := time.Now(); ; {
+		_, err := withDescriptor(func() (any, error) { return nil, syncDir(name) })
+		if !IsShortage(err) || time.Since(began) > 10*time.Second {
+			return MarkNoSpace(err)
+		}
+	}
 }
 
 // SetModTime leaves the time of the last access as it is.

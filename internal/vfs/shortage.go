@@ -51,6 +51,15 @@ func closeIdle(flush bool) {
 	}
 }
 
+// HasDescriptor reports whether a file could be opened now.
+func HasDescriptor() bool {
+	f, err := os.Open(os.DevNull)
+	if err == nil {
+		_ = f.Close() // nothing was written
+	}
+	return !IsShortage(err)
+}
+
 // IsShortage reports whether err says that the process or the system has no descriptor left.
 func IsShortage(err error) bool {
 	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)

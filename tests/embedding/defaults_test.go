@@ -49,14 +49,17 @@ func TestRecordForTimeNamesNoMarker(t *testing.T) {
 
 func TestCloseAppliesRetentionAndWarnsOfTheDefault(t *testing.T) {
 	path, opts := t.TempDir(), seglog.AppDirOptions()
-	starts := map[string]int64{"default": 1, "rescued": 0, "chosen": 1, "preset": 0, "brief": 1}
+	starts := map[string]int64{"default": 1, "rescued": 0, "chosen": 1, "preset": 0, "brief": 1, "small": 1}
 	d := testkit.OpenDir(t, path, opts)
 	for topic := range starts {
 		testkit.AppendEach(t, testkit.Create(t, d, topic, 0), testkit.One(time.Now().Add(-8*testkit.Day).UnixMilli(), "old"))
 	}
+	small := testkit.Partition(t, d, "small", 0)
+	testkit.Roll(t, small)
+	ok(t)(small.Append(filler, nil))
 	require.NoError(t, d.Close())
 
-	d = testkit.OpenDir(t, path, seglog.DirOptions{InitialTaskDelay: time.Hour, Topics: map[string]seglog.Options{"brief": {RetentionTime: time.Hour}, "default": opts.Log, "rescued": opts.Log, "chosen": opts.Log, "preset": opts.Log}})
+	d = testkit.OpenDir(t, path, seglog.DirOptions{InitialTaskDelay: time.Hour, Topics: map[string]seglog.Options{"brief": {RetentionTime: time.Hour}, "small": {RetentionBytes: 1}}})
 	require.NoError(t, d.Close())
 
 	var warned []string
@@ -102,4 +105,32 @@ func TestADirSealsWhatCleaningWaitsFor(t *testing.T) {
 func findings(t *testing.T, fsys seglog.FS, dir string) (all []seglog.Problem) {
 	ok(t)(seglog.Verify(t.Context(), dir, seglog.VerifyOptions{FS: fsys, OnProblem: func(f seglog.Problem) { all = append(all, f) }}))
 	return all
+}
+
+func TestVerifyAcceptsATruncatedLog(t *testing.T) {
+	for to := range int64(14) {
+		for _, more := range []int{0, 3} {
+			opts := inMemory()
+			opts.SegmentBytes, opts.IndexIntervalBytes = 200, 1
+			l := testkit.OpenLog(t, "log", opts)
+			for i := range int64(6) {
+				ok(t)(l.Append(testkit.Many(2, 1000+i), nil))
+			}
+			for _, step := range []func() error{
+				func() error { return l.TruncateTo(to) },
+				func() error { return l.DeleteBefore(to / 2) },
+				func() error { return l.TruncateFullyAndStartAt(2 * to) },
+			} {
+				require.NoError(t, step())
+				for range more {
+					ok(t)(l.Append(testkit.Many(2, 2000), nil))
+				}
+				require.NoError(t, l.Close())
+				for _, f := range findings(t, opts.FS, "log") {
+					t.Errorf("truncated to %d, %d more: %v", to, more, f)
+				}
+				l = testkit.OpenLog(t, "log", opts)
+			}
+		}
+	}
 }

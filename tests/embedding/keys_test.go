@@ -162,6 +162,9 @@ func TestKeyIndexSavesReadingAndIsDisposable(t *testing.T) {
 		require.Empty(t, byKey(t, l, "", nil), "a null key is not an empty one")
 		require.Less(t, read.Load(), testkit.Stats(t, l).Size/10, name)
 	}
+	for _, p := range findings(t, opts.FS, l.Dir()) {
+		require.NotContains(t, p.File, ".keyindex")
+	}
 	opts.ReadOnly = true
 	reader := testkit.OpenLog(t, l.Dir(), opts)
 	require.Equal(t, want, byKey(t, reader, "70077", nil))

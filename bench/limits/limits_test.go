@@ -1,0 +1,17 @@
+package main
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestNothingGrowsFasterThanItsInput(t *testing.T) {
+	for _, r := range rows() {
+		t.Run(r.name, func(t *testing.T) {
+			var one, ten cost
+			require.NotPanics(t, func() { one, ten = r.try(r.small, 1), r.try(10*r.small, 1) })
+			require.NoError(t, r.judge(one, ten))
+		})
+	}
+}
