@@ -1,6 +1,7 @@
 package seglog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -295,11 +296,16 @@ func (l *Log) validate(b record.Batch) error {
 	}
 	it := l.iterator(true)
 	defer putIterator(it)
-	if err := b.Verify(it); err != nil {
+	if err := b.Check(); err != nil {
 		return err
 	}
 	settings := l.settings()
 	newest, err := settings.validateRecords(b, it)
+	// Verify decodes the batch a second time. It runs only to name what is wrong, or
+	// for a base offset that could overflow.
+	if base := b.BaseOffset(); err != nil || base < 0 || base > math.MaxInt64/2 {
+		err = cmp.Or(b.Verify(it), err)
+	}
 	if err != nil {
 		return err
 	}

@@ -127,3 +127,15 @@ func TestCommitAndFetchOffsets(t *testing.T) {
 	b.CreateTopic("t", 1)
 	is(t, nothing, c.committed())
 }
+
+// As with Kafka, a generation is stored only with its assignments.
+func TestARestartWithinARebalanceRepeatsIt(t *testing.T) {
+	b, c := start(t)
+	join := c.named()
+	ask(c, syncRequest(ask(c, join)))
+	unfinished := ask(c, join)
+	b.Restart()
+	c = dial(t, b.Addr())
+	is(t, 22, ask(c, syncRequest(unfinished)).ErrorCode)
+	is(t, "all", string(ask(c, syncRequest(ask(c, join))).MemberAssignment))
+}

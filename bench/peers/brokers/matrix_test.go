@@ -1,0 +1,187 @@
+//go:build linux
+
+package brokers
+
+import (
+	"context"
+	"encoding/binary"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"golang.org/x/sys/unix"
+)
+
+var (
+	floodBytes = flag.Int("bytes", 60<<20, "bytes of values in a flood of the matrix")
+	paced      = flag.Int("paced", 3000, "records whose latency a row of the matrix measures")
+)
+
+// pacedRate is in records a second, of all clients together.
+const pacedRate = 2000
+
+// load is a row of the matrix.
+type load struct {
+	size, clients int
+	codec         string
+}
+
+func loads() (all []load) {
+	for _, size := range []int{100, 1024} {
+		for _, codec := range []string{"plain", "lz4"} {
+			for _, clients := range []int{1, 16, 256} {
+				all = append(all, load{size, clients, codec})
+			}
+		}
+	}
+	return all
+}
+
+// TestMatrix prints two tables in Markdown. Each cell is seglog / Kafka.
+func TestMatrix(t *testing.T) {
+	kafka := startKafka(t)
+	for _, policy := range []string{"never", "always"} {
+		t.Run(policy, func(t *testing.T) {
+			ours, theirs := startSeglog(t, policy), *kafka
+			theirs.t = t
+			for _, l := range []load{{100, 1, "plain"}, {100, 16, "lz4"}, {1024, 16, "plain"}} {
+				for range *warmups / 2 {
+					theirs.carry(l) // lets the JVM compile
+				}
+				theirs.roundTrips(*trips)
+			}
+			if policy == "always" {
+				theirs.settings = map[string]*string{"flush.messages": kadm.StringPtr("1")}
+			}
+			fmt.Println("| value | clients | produce, 1000/s | consume, 1000/s | CPU ms per million | p50, µs | p99, µs | p99.9, µs |")
+			fmt.Println("| --- |" + strings.Repeat(" ---: |", 7))
+			for _, l := range loads() {
+				a, b := ours.carry(l), theirs.carry(l)
+				fmt.Printf("| %d B %s | %d |", l.size, l.codec, l.clients)
+				for i := range a {
+					fmt.Printf(" %.0f / %.0f |", a[i], b[i])
+				}
+				fmt.Println()
+			}
+			fmt.Printf("\nPeak resident memory: %.0f / %.0f MiB.\n\n", ours.memory("VmHWM"), theirs.memory("VmHWM"))
+		})
+	}
+}
+
+// text is where values are cut from. It has words that repeat, and numbers that do not.
+var text = func() (b []byte) {
+	for r := rand.New(rand.NewPCG(1, 1)); len(b) < 4<<20; {
+		b = fmt.Appendf(b, `{"order":%d,"customer":"%x","status":"created"}`, r.Uint32(), r.Uint64())
+	}
+	return b
+}()
+
+// crowd is the clients of a load. The first 16 also read one partition each.
+type crowd struct {
+	*broker
+	load
+	topic            string
+	writers, readers []*kgo.Client
+}
+
+func (b *broker) carry(l load) []float64 {
+	partitions := min(l.clients, 16)
+	c := crowd{broker: b, load: l, topic: b.newTopic(int32(partitions))}
+	codec := map[string]kgo.CompressionCodec{"plain": kgo.NoCompression(), "lz4": kgo.Lz4Compression()}[l.codec]
+	for range l.clients {
+		client := b.connect(kgo.ProducerBatchCompression(codec), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+			kgo.ProducerLinger(0), kgo.MaxBufferedRecords((4<<20)/l.size/l.clients), kgo.DisableClientMetrics())
+		defer client.Close()
+		c.writers = append(c.writers, client)
+	}
+	c.readers = c.writers[:partitions]
+	c.flood(1) // connects
+	unix.Sync()
+
+	each := max(1, *floodBytes/l.size/l.clients)
+	thousands, cpu, start := float64(each*l.clients)/1000, b.cpu(), time.Now()
+	c.flood(each)
+	written := time.Now()
+	for n, client := range c.readers {
+		client.AddConsumePartitions(map[string]map[int32]kgo.Offset{c.topic: {int32(n): kgo.NewOffset().At(0)}})
+	}
+	c.read(each+1, func(*kgo.Record) {})
+	figures := []float64{thousands / written.Sub(start).Seconds(), thousands / time.Since(written).Seconds(), (b.cpu() - cpu).Seconds() * 1e6 / thousands}
+	unix.Sync()
+	runtime.GC()
+	times := c.latencies()
+	return append(figures, times[len(times)/2], times[len(times)*99/100], times[len(times)*999/1000])
+}
+
+func (c *crowd) send(writer, i int, key []byte) {
+	r := &kgo.Record{Topic: c.topic, Partition: int32(writer % len(c.readers)), Key: key, Value: text[i*c.size%(len(text)-c.size):][:c.size]}
+	c.writers[writer].Produce(context.Background(), r, func(_ *kgo.Record, err error) {
+		if err != nil {
+			panic(err) // the readers would wait for ever
+		}
+	})
+}
+
+// flood has each writer send n records as fast as it can.
+func (c *crowd) flood(n int) {
+	var all sync.WaitGroup
+	for w, client := range c.writers {
+		all.Go(func() {
+			for i := range n {
+				c.send(w, i, nil)
+			}
+			assert.NoError(c.t, client.Flush(c.t.Context()))
+		})
+	}
+	all.Wait()
+}
+
+// read waits for n records of each writer.
+func (c *crowd) read(n int, see func(*kgo.Record)) {
+	var all sync.WaitGroup
+	for _, client := range c.readers {
+		all.Go(func() {
+			for left := n * len(c.writers) / len(c.readers); left > 0; {
+				fetches := client.PollFetches(c.t.Context())
+				if !assert.NoError(c.t, fetches.Err()) {
+					return
+				}
+				fetches.EachRecord(see)
+				left -= fetches.NumRecords()
+			}
+		})
+	}
+	all.Wait()
+}
+
+// latencies sends at a fixed rate, however slowly the server answers. It returns the
+// sorted microseconds from each send to its read.
+func (c *crowd) latencies() []float64 {
+	each := (*paced + c.clients - 1) / c.clients
+	times, start := make([]float64, each*c.clients), time.Now()
+	var seen atomic.Int64
+	var sender sync.WaitGroup
+	sender.Go(func() {
+		for i := range times {
+			time.Sleep(time.Until(start.Add(time.Duration(i) * time.Second / pacedRate)))
+			c.send(i%c.clients, i, binary.BigEndian.AppendUint64(nil, uint64(time.Since(start))))
+		}
+	})
+	c.read(each, func(r *kgo.Record) {
+		times[seen.Add(1)-1] = float64((time.Since(start) - time.Duration(binary.BigEndian.Uint64(r.Key))).Microseconds())
+	})
+	sender.Wait()
+	c.flood(0) // waits for the last acknowledgements
+	slices.Sort(times)
+	return times
+}
