@@ -41,7 +41,7 @@ var floors = map[string][]string{
 	"internal/indexfile":     {"internal/vfs"},
 	"internal/segmentset":    {"segment"},
 	"internal/logfiles":      {"fault", "record", "segment", "internal/checkpoint", "internal/layout", "internal/producerstate", "internal/vfs"},
-	"verify": {"fault", "internal/keyindex", "record", "segment", "internal/checkpoint", "internal/indexfile", "internal/layout", "internal/leaderepoch",
+	"verify": {"internal/brokermeta", "fault", "internal/keyindex", "record", "segment", "internal/checkpoint", "internal/indexfile", "internal/layout", "internal/leaderepoch",
 		"internal/logfiles", "internal/producerstate", "internal/txnindex", "internal/vfs"},
 	"repair": {"verify", "fault", "record", "segment", "index", "timeindex", "internal/checkpoint", "internal/indexfile", "internal/layout",
 		"internal/leaderepoch", "internal/logfiles", "internal/producerstate", "internal/txnindex", "internal/vfs"},

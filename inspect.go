@@ -60,6 +60,7 @@ type VerifyReport = verify.VerifyReport
 //	in_progress          the last batch is being written, or room made for the next (Note)
 //	end_offset           the log ends at another offset than when it was closed
 //	missing_end          the log ends below an offset up to which it was on disk
+//	missing_start        a broker's first segments are gone, and it has not removed them
 //	segment_overlap      two segments have the same offsets
 //	segment_gap          offsets are missing between two segments (Warning if compaction or a broker may have left them out)
 //	*_odd_length         the length is no whole number of entries

@@ -137,6 +137,9 @@ func (r *repairing) rewrite(i int) error {
 		})
 	}
 	if err == nil {
+		err = out.addFiller(add)
+	}
+	if err == nil {
 		err = w.end()
 	}
 	if err != nil {

@@ -56,7 +56,7 @@ func (s *batchFilter) eachGoodBatch() error {
 }
 
 func (f *findings) open(i int) (vfs.File, error) {
-	return f.log.FS.OpenFile(f.path(i), os.O_RDONLY, 0)
+	return f.view.OpenFile(f.path(i), os.O_RDONLY, 0)
 }
 
 func (s *batchFilter) run() error {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/logfiles"
+	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 	"github.com/seglog/seglog/verify"
@@ -27,6 +28,10 @@ type findings struct {
 	// meant limits what is looked at to the segments [first, end) of dir, their logs
 	// and indexes. Without an end it is all of the directory.
 	meant struct{ first, end int }
+
+	view       vfs.FS                   // for reading logs: with the lengths in mended
+	mended     map[string][]MendedBatch // by file name
+	endMissing bool
 
 	sizes       []int64 // of the logs; what is written later is not looked at
 	done, total int64   // bytes read, and to be read
@@ -54,8 +59,8 @@ type badRange struct {
 	problem      verify.Problem
 }
 
-// checkLog checks the directory. The caller will read the logs a second time.
-func (f *findings) checkLog() error {
+// checkOnce checks the directory. The caller will read the logs a second time.
+func (f *findings) checkOnce() error {
 	f.bad, f.stale = map[int64][]badRange{}, map[int64]bool{}
 	part := verify.Part{Dir: f.log.Path, Locked: f.mine, Segments: f.dir, First: f.meant.first, End: f.meant.end}
 	if f.meant.end == 0 {
@@ -72,7 +77,7 @@ func (f *findings) checkLog() error {
 		bytes += info.Size()
 	}
 	f.total = 2 * bytes
-	opts := verify.VerifyOptions{Jobs: f.jobs, FS: f.log.FS, OnProblem: f.sort}
+	opts := verify.VerifyOptions{Jobs: f.jobs, FS: f.view, OnProblem: f.sort}
 	if f.tell != nil {
 		opts.Progress = func(done, _ int64) { f.tell(min(done, bytes), f.total) }
 	}
@@ -171,7 +176,8 @@ func (f *findings) shadowed(i int) bool { return f.floors[i] > f.dir.Bases[i] }
 func (f *findings) sort(p verify.Problem) {
 	file, _ := layout.ParseFile(p.File)
 	switch {
-	case p.Kind == "missing_end": // found again when the batches are read
+	case p.Kind == "missing_end":
+		f.endMissing = true
 	case p.Kind == "segment_gap" && p.Severity == verify.Damage:
 		i, _ := slices.BinarySearch(f.dir.Bases, p.Offset+1)
 		f.gaps = append(f.gaps, segment.OffsetRange{First: p.Offset, Next: f.dir.Bases[i]})
@@ -285,6 +291,7 @@ func (f *findings) reorder(i int, all []badRange) ([]badRange, error) {
 func (f *findings) misread(i int, visit func(*segment.CorruptionError)) (err error) {
 	base := f.dir.Bases[i]
 	o := f.log.SegmentOptions()
+	o.FS = f.view
 	o.ReadOnly, o.Open, o.Places, o.Suffix = true, nil, nil, f.dir.Suffix[base]
 	s := segment.Open(f.log.Path, base, o)
 	if err := s.Acquire(); err != nil {

@@ -28,6 +28,8 @@ type RecoverOptions struct {
 	// Without it the copy ends where records may be missing for the first time,
 	// as a log does that a broker recovers.
 	SkipBadBatches bool
+	// DryRun reports what would be copied, and writes nothing.
+	DryRun bool
 	// From and To limit the copy to the batches that hold an offset in [From, To).
 	// From below the log start offset means that, and a To of 0 the log end.
 	From, To int64
@@ -107,6 +109,9 @@ func (r *recovering) run(ctx context.Context, dir, newDir string) error {
 	made, err := r.emptyOutput(dir)
 	if err != nil {
 		return err
+	}
+	if r.opts.DryRun {
+		return r.copy()
 	}
 	if err = r.writeOutput(); err != nil {
 		r.clear(made)
@@ -237,7 +242,9 @@ func (r *recovering) copy() (err error) {
 	if err := r.writer.end(); err != nil {
 		return err
 	}
-	r.summarize()
+	if r.summarize(); r.opts.DryRun {
+		return nil
+	}
 	if err := r.smallFiles(); err != nil {
 		return err
 	}
@@ -265,7 +272,7 @@ func (r *recovering) nothing() error {
 		return &fault.OffsetError{Offset: r.opts.From, Start: r.dir.Bases[0], End: r.next}
 	}
 	r.writer.discard()
-	r.writer = segmentWriter{log: r.out}
+	r.writer = segmentWriter{log: r.writer.log}
 	return r.writer.begin(r.from, 0)
 }
 

@@ -104,7 +104,9 @@ func TestRecoverStopsAtTheFirstBadBatchOrSkipsIt(t *testing.T) {
 		kind   string
 	}{
 		{"a flipped bit", func(p int64) func([]byte) []byte { return specimen.Flip(p+70, 3) }, "crc_mismatch"},
-		{"a length beyond the file", func(p int64) func([]byte) []byte { return specimen.Put(p+8, 0x7f, 0xff, 0xff, 0xff) }, "bad_size"},
+		{"a length beyond the file and a wrong checksum", func(p int64) func([]byte) []byte {
+			return specimen.Put(p+8, 0x7f, 0xff, 0xff, 0xff, 0, 0, 0, 0, 2, 1, 2, 3, 4)
+		}, "bad_size"},
 		{"zeros", func(p int64) func([]byte) []byte { return specimen.Put(p, make([]byte, 40)...) }, "bad_size"},
 		{"an offset of another segment", func(p int64) func([]byte) []byte { return specimen.Put(p, 1) }, "offset_range"},
 		{"an offset too high", func(p int64) func([]byte) []byte { return specimen.Put(p+6, 3) }, "offset_order"},

@@ -56,6 +56,11 @@ type RepairReport struct {
 	// Gaps is the offsets that were lost with a segment from the middle of the log. That
 	// they are missing is no damage any more afterwards.
 	Gaps []segment.OffsetRange
+	// Mended are the batches that are kept with their length corrected.
+	Mended []MendedBatch
+	// Filled is the offsets of the empty batch that stands for a lost end, so that consumers
+	// reach the log end; none if First is Next.
+	Filled segment.OffsetRange
 	// Left is what else is wrong and stays: the first thousand things.
 	Left []verify.Problem
 	// Damage is how many of the problems that were found Verify calls so. Without any,
@@ -113,7 +118,7 @@ func (r DamagedRange) mayHoldRecords() bool { return r.LastOffset < 0 || r.LastO
 // Repair takes damage out of a log, in place.
 // [github.com/seglog/seglog.Repair] has the details.
 func Repair(ctx context.Context, dir string, opts RepairOptions) (RepairReport, error) {
-	r := &repairing{opts: opts}
+	r := &repairing{opts: opts, lastTime: record.NoTimestamp}
 	if err := r.run(ctx, dir); err != nil {
 		return r.report, fmt.Errorf("repair %s: %w", dir, err)
 	}
@@ -128,12 +133,14 @@ type repairing struct {
 
 	segments []outline
 	epochs   leaderepoch.Collector // by the batches
+	lastTime int64                 // of the last good batch
 }
 
 // outline is what is to be made of a segment.
 type outline struct {
 	ranges    []DamagedRange // to be taken out
 	next      int64          // offset behind the last good batch
+	filler    []byte         // an empty batch to be added, or nil
 	aborted   []txnindex.Entry
 	rewritten bool // it is written again: without the ranges, and split where offsets do not fit
 	reindexed bool // the indexes are made anew
@@ -200,16 +207,19 @@ func (r *repairing) plan() (err error) {
 			return err
 		}
 		out.aborted, out.retried = txns.entries, txns.changed()
-		out.reindexed = out.rewritten || r.stale[base]
 		r.segments = append(r.segments, out)
-		r.announce(base, out)
+	}
+	r.report.End = r.end()
+	r.planFiller()
+	for i, base := range r.dir.Bases {
+		r.segments[i].reindexed = r.segments[i].rewritten || r.stale[base]
+		r.announce(base, r.segments[i])
 	}
 	r.report.SetAside = r.aside
 	if r.noEpochs {
 		r.report.Rebuilt = append(r.report.Rebuilt, layout.LeaderEpochCheckpointName)
 	}
 	r.report.Left, r.report.Gaps, r.report.Damage = r.left, r.gaps, r.damage
-	r.report.End = r.end()
 	return nil
 }
 
@@ -227,6 +237,7 @@ func (r *repairing) outline(i int, txns *abortedTxns) (outline, error) {
 		r.report.Batches++
 		r.report.Records += countRecords(b, &it)
 		txns.batch(b)
+		r.lastTime = b.MaxTimestamp()
 		r.epochs.Add(b.LeaderEpoch(), b.BaseOffset())
 		return nil
 	}, func(d DamagedRange) error {
@@ -241,7 +252,9 @@ func (r *repairing) outline(i int, txns *abortedTxns) (outline, error) {
 		out.ranges = append(out.ranges, d)
 		return nil
 	})
-	out.next, out.rewritten = s.next, s.split || len(out.ranges) > 0
+	mended := r.mended[r.name(i)]
+	r.report.Mended = append(r.report.Mended, mended...)
+	out.next, out.rewritten = s.next, s.split || len(out.ranges)+len(mended) > 0
 	return out, err
 }
 
@@ -259,12 +272,16 @@ func (r *repairing) announce(base int64, out outline) {
 // is missing, it is not below what was durable before.
 func (r *repairing) end() int64 {
 	last, state := r.segments[len(r.segments)-1], &r.log.State
-	if len(last.ranges) > 0 && state.RecoveryPoint < logfiles.UnknownOffset {
-		return max(last.next, state.RecoveryPoint)
+	durable := state.DurableEnd
+	if broker := r.log.BrokerState().RecoveryPoint; broker < logfiles.UnknownOffset && !r.log.Untouched() && (r.endMissing || len(last.ranges) > 0) {
+		durable = broker // a state file of ours may be older
 	}
-	if want := state.DurableEnd; last.next < want && state.LogStartOffset < want {
-		r.report.Missing = segment.OffsetRange{First: last.next, Next: want}
-		return want
+	if len(last.ranges) > 0 && state.RecoveryPoint < logfiles.UnknownOffset {
+		return max(last.next, state.RecoveryPoint, durable)
+	}
+	if last.next < durable && state.LogStartOffset < durable {
+		r.report.Missing = segment.OffsetRange{First: last.next, Next: durable}
+		return durable
 	}
 	return last.next
 }

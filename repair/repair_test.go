@@ -436,7 +436,14 @@ func TestRepairOfASegmentWithoutAGoodBatch(t *testing.T) {
 		require.Len(t, r.Removed, 1)
 		require.Equal(t, base, r.Removed[0].FirstOffset)
 		delete(clean, base)
-		require.Equal(t, clean, batchesIn(t, v.Dir))
+		left := batchesIn(t, v.Dir)
+		if n == -1 { // an empty batch stands for the lost end
+			require.Equal(t, seglog.OffsetRange{First: base, Next: 60}, r.Filled)
+			require.Len(t, left[base], 1)
+			require.Len(t, left[base][0], record.HeaderSize)
+			delete(left, base)
+		}
+		require.Equal(t, clean, left)
 		specimen.NoDamage(t, v.Dir)
 		l, err := seglog.Open(v.Dir, seglog.Options{})
 		require.NoError(t, err)

@@ -15,7 +15,7 @@ import (
 // segments with fresh indexes. Their files are durable and named .cleaned until
 // logfiles.Dir.Replace puts them in place.
 type segmentWriter struct {
-	log     *closedLog
+	log     *closedLog // nil for a dry run, which only notes the bases
 	out     *segment.Segment
 	bytes   int64            // at most in it
 	bases   []int64          // of the segments so far
@@ -26,6 +26,10 @@ type segmentWriter struct {
 func (w *segmentWriter) begin(base, bytes int64) error {
 	if err := w.end(); err != nil {
 		return err
+	}
+	if w.log == nil {
+		w.bases = append(w.bases, base)
+		return nil
 	}
 	w.bytes = bytes
 	o := w.log.repairOptions(bytes)
@@ -39,6 +43,9 @@ func (w *segmentWriter) begin(base, bytes int64) error {
 // add adds a batch whose first record has offset first, in a segment of its own
 // if it does not fit the present one.
 func (w *segmentWriter) add(b record.Batch, first int64) error {
+	if w.log == nil {
+		return nil
+	}
 	size, err := w.out.Size()
 	if err != nil {
 		return err
@@ -77,6 +84,9 @@ func (w *segmentWriter) end() error {
 
 // discard removes what was written, as far as it can be.
 func (w *segmentWriter) discard() {
+	if w.log == nil {
+		return
+	}
 	if w.out != nil {
 		_ = w.out.Retire()
 	}

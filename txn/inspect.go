@@ -70,6 +70,12 @@ type OpenTransaction struct {
 // them with __transaction_state. It changes nothing, and also works on a read-only Dir
 // beside a broker. If a log cannot be read, it returns what it found with the error.
 func FindOpen(ctx context.Context, dir *seglog.Dir, partitions ...TopicPartition) ([]OpenTransaction, error) {
+	return FindOpenAmong(ctx, dir, nil, partitions...)
+}
+
+// FindOpenAmong is FindOpen for a broker with several log directories. The others may hold
+// its metadata and parts of __transaction_state.
+func FindOpenAmong(ctx context.Context, dir *seglog.Dir, others []*seglog.Dir, partitions ...TopicPartition) ([]OpenTransaction, error) {
 	if len(partitions) == 0 {
 		for _, p := range dir.Partitions() {
 			partitions = append(partitions, TopicPartition{Topic: p.Topic, Partition: p.Partition})
@@ -88,7 +94,7 @@ func FindOpen(ctx context.Context, dir *seglog.Dir, partitions ...TopicPartition
 		}
 	}
 	if len(open) > 0 {
-		errs = append(errs, classify(ctx, dir, open))
+		errs = append(errs, classify(ctx, append([]*seglog.Dir{dir}, others...), open))
 	}
 	// One that looks hanging may have ended while the states were read.
 	return slices.DeleteFunc(open, func(o OpenTransaction) bool {
@@ -100,17 +106,25 @@ func FindOpen(ctx context.Context, dir *seglog.Dir, partitions ...TopicPartition
 	}), errors.Join(errs...)
 }
 
-func classify(ctx context.Context, dir *seglog.Dir, open []OpenTransaction) error {
-	var refreshed error
-	if dir.TopicOptions(Topic).ReadOnly { // the topic may have gained a partition
-		refreshed = dir.Refresh()
+func classify(ctx context.Context, dirs []*seglog.Dir, open []OpenTransaction) error {
+	var refreshed, err error
+	var here []int32
+	owners, cluster := map[int64]Metadata{}, clusterOf(dirs[0])
+	for i, dir := range dirs {
+		if dir.TopicOptions(Topic).ReadOnly { // the topic may have gained a partition
+			refreshed = errors.Join(refreshed, dir.Refresh())
+		}
+		ids, unread := Read(ctx, dir)
+		for _, m := range ids {
+			owners[m.ProducerID] = m
+		}
+		here, err = append(here, statePartitions(dir)...), errors.Join(err, unread)
+		if i > 0 && cluster.metadata == nil {
+			if other := clusterOf(dir); other.metadata != nil || other.blind {
+				cluster = other
+			}
+		}
 	}
-	ids, err := Read(ctx, dir)
-	owners := map[int64]Metadata{}
-	for _, m := range ids {
-		owners[m.ProducerID] = m
-	}
-	here, cluster := statePartitions(dir), clusterOf(dir)
 	complete := err == nil && !cluster.blind && len(cluster.missingState(here)) == 0 && (len(here) > 0 || cluster.metadata != nil)
 	for i := range open {
 		o := &open[i]

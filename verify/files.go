@@ -35,6 +35,7 @@ func (v *verification) directory() error {
 	found = found.WithoutBegun(v.opts.FS, v.dir)
 	v.writer = !v.mine && v.files().LockedElsewhere()
 	v.History, v.orphans = v.files().ReadHistory(), found.Orphans
+	v.broker = v.readBrokerFacts()
 	jobs := make([]*segmentCheck, len(found.Bases))
 	for i, base := range found.Bases {
 		jobs[i] = v.newSegmentCheck(base, found.Suffix[base])
@@ -49,7 +50,13 @@ func (v *verification) directory() error {
 	if err := v.segments(jobs); err != nil {
 		return err
 	}
-	return v.others(entries, verdict, found)
+	if err := v.others(entries, verdict, found); err != nil {
+		return err
+	}
+	if err := v.brokersStart(found.Bases[0]); err != nil {
+		return err
+	}
+	return v.brokersEnd()
 }
 
 // measure adds up what there is to read, for those who watch.
@@ -212,6 +219,7 @@ func (v *verification) missing(state checkpoint.State) error {
 	if v.writer || max(tail.next, tail.reach) >= want || state.LogStartOffset >= want {
 		return nil
 	}
+	v.endMissing = true
 	return v.found(tail.base, Problem{
 		Severity: Damage, Kind: "missing_end", File: tail.name, Position: -1, Offset: tail.next, Entry: -1,
 		Detail: fmt.Sprintf("the log ends at offset %d, but was on disk up to %d: a segment is gone, or the end of this one", tail.next, want),

@@ -35,6 +35,7 @@ func (p Part) Verify(ctx context.Context, opts VerifyOptions) (report VerifyRepo
 func (v *verification) part(p Part) error {
 	v.writer = !v.mine && v.files().LockedElsewhere()
 	v.History, v.orphans = v.files().ReadHistory(), p.Segments.Orphans
+	v.broker = v.readBrokerFacts()
 	var jobs []*segmentCheck
 	for i := p.First; i < p.End; i++ {
 		base := p.Segments.Bases[i]

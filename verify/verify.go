@@ -90,6 +90,9 @@ type verification struct {
 	orphans          []layout.File // index files whose log is gone
 	telling          []int64       // bases of those that tell of a lost segment
 
+	broker     brokerFacts
+	endMissing bool // was told
+
 	tail    *segmentCheck  // of the last segment, when a directory is checked
 	ended   bool           // tail was compared with a state file
 	damaged map[int64]bool // base offsets of damaged segments
@@ -360,6 +363,8 @@ func (v *verification) loss(before *segmentCheck, missing segment.OffsetRange) s
 		return "the log is empty, but its indexes are not"
 	case !before.thinned && missing.Next <= v.Closed:
 		return "the log was never compacted there, so a segment is lost"
+	case !before.thinned && missing.Next <= v.broker.flushed && missing.Next > v.broker.start && v.broker.dense():
+		return "the topic was never compacted, so they are lost"
 	}
 	return ""
 }

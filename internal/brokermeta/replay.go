@@ -10,6 +10,7 @@ import (
 
 // The types of metadata records that matter here. Others are skipped.
 const (
+	registerBrokerRecord   = 0
 	topicRecord            = 2
 	partitionRecord        = 3
 	configRecord           = 4
@@ -35,7 +36,7 @@ type replay struct {
 
 func newReplay() *replay {
 	return &replay{Metadata: &Metadata{
-		NodeID: checkpoint.NoNodeID, Topics: map[string]*Topic{},
+		NodeID: checkpoint.NoNodeID, Topics: map[string]*Topic{}, Nodes: map[int32]bool{},
 		byID: map[checkpoint.UUID]*Topic{}, brokers: map[string]map[string]string{},
 	}}
 }
@@ -68,6 +69,8 @@ func (r *replay) record(value []byte) error {
 
 func (m *Metadata) apply(kind, version uint64, d *decoder) {
 	switch kind {
+	case registerBrokerRecord:
+		m.Nodes[d.int32()] = true
 	case topicRecord:
 		name, _ := d.text()
 		t := &Topic{Name: name, ID: d.uuid(), Partitions: map[int32]*Partition{}, Settings: map[string]string{}}

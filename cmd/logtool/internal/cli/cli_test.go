@@ -33,7 +33,7 @@ func TestMain(m *testing.M) {
 	testscript.Main(m, map[string]func(){
 		"logtool": func() {
 			ctx, stop := WithSignals(context.Background())
-			status := Run(ctx, System(), os.Args[1:])
+			status := Run(ctx, scriptEnv(), os.Args[1:])
 			stop()
 			if name := os.Getenv(statusFile); name != "" {
 				if err := os.WriteFile(name, []byte(strconv.Itoa(status)), 0o666); err != nil {
@@ -56,7 +56,14 @@ func TestScript(t *testing.T) {
 		RequireExplicitExec: true,
 		RequireUniqueNames:  true,
 		UpdateScripts:       *update,
+		Condition: func(name string) (bool, error) {
+			if name != "root" {
+				return false, fmt.Errorf("unknown condition %q", name)
+			}
+			return os.Geteuid() == 0, nil
+		},
 		Setup: func(env *testscript.Env) error {
+			env.Setenv("GORACE", "atexit_sleep_ms=0")
 			env.Setenv("KAFKA", kafka)
 			env.Setenv(statusFile, filepath.Join(env.WorkDir, ".status"))
 			env.Setenv("NO_COLOR", "")
@@ -76,6 +83,9 @@ func TestScript(t *testing.T) {
 			"remember":  scriptRemember,
 			"unchanged": scriptUnchanged,
 			"protect":   scriptProtect,
+			"unpack":    scriptUnpack,
+			"metadata":  scriptMetadata,
+			"hang":      scriptHang,
 			"pick":      scriptPick,
 		},
 	})

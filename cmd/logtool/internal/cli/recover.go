@@ -1,16 +1,19 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/vfs"
 )
 
 func newRecoverCommand(app *App) *cobra.Command {
@@ -34,11 +37,12 @@ the broker does not start otherwise.`,
 		Args:              oneArg("DIR"),
 		ValidArgsFunction: completeDirs,
 		Annotations: exitStatus("0 done, and the new log has no damage, 1 could not read or write, 2 usage, 3 the new\n" +
-			"log has damage, 4 no such offset."),
+			"log has damage, or damage has left no record, 4 no such offset, or no record to copy."),
 		RunE: func(cmd *cobra.Command, args []string) error { return opts.run(cmd.Context(), args[0]) },
 	}
 	cmd.Flags().StringVar(&opts.output, "output-dir", "", "the new `DIR`, empty or not there yet")
 	cmd.Flags().BoolVar(&opts.skip, "skip-bad-batches", false, "go on behind a bad batch, leaving a gap in the offsets")
+	opts.addConfirmFlags(cmd, yesAnyway)
 	opts.span.AddFlags(cmd, app.Now)
 	_ = cmd.MarkFlagRequired("output-dir") // it exists
 	_ = cmd.MarkFlagDirname("output-dir")
@@ -50,9 +54,14 @@ type recoverOptions struct {
 	output string
 	skip   bool
 	span   Range
+	guard
 }
 
 func (o *recoverOptions) run(ctx context.Context, dir string) error {
+	dir, err := o.app.onePath(dir)
+	if err != nil {
+		return err
+	}
 	from, to, err := o.bounds(dir)
 	if err != nil {
 		return err
@@ -60,7 +69,7 @@ func (o *recoverOptions) run(ctx context.Context, dir string) error {
 	o.app.Verbosef("copying %s to %s", dir, o.output)
 	progress := o.app.Progress("copying")
 	report, err := seglog.Recover(ctx, dir, o.output, seglog.RecoverOptions{
-		SkipBadBatches: o.skip, From: from, To: to, Progress: progress.Update,
+		SkipBadBatches: o.skip, From: from, To: to, DryRun: o.dryRun, Progress: progress.Update,
 	})
 	progress.Clear()
 	switch {
@@ -71,7 +80,7 @@ func (o *recoverOptions) run(ctx context.Context, dir string) error {
 	case err != nil:
 		return notALogHint(err)
 	}
-	checked, err := seglog.Verify(ctx, o.output, seglog.VerifyOptions{})
+	checked, err := o.finish(ctx, dir)
 	if err != nil {
 		return err
 	}
@@ -81,7 +90,38 @@ func (o *recoverOptions) run(ctx context.Context, dir string) error {
 	if checked.Damage > 0 {
 		return Hint(Damagef("the new log has %s", plural(int64(checked.Damage), "problem", "problems")), "logtool verify "+o.output)
 	}
-	return nil
+	switch {
+	case report.Records > 0:
+		return nil
+	case len(report.LeftOut) > 0:
+		return Damagef("no record could be kept")
+	}
+	return NotFoundf("there is no record to copy")
+}
+
+// finish checks the copy. Root gives it to the owner of the source, whose place it is
+// meant to take, unless the directory around it has given it an owner already.
+func (o *recoverOptions) finish(ctx context.Context, source string) (seglog.VerifyReport, error) {
+	if o.dryRun {
+		return seglog.VerifyReport{}, nil
+	}
+	owner := func(path string) (uid, gid int) {
+		if info, err := o.app.FS.Stat(path); err == nil {
+			uid, gid, _ = vfs.Owner(info)
+		}
+		return uid, gid
+	}
+	uid, gid := owner(source)
+	if present, _ := owner(o.output); os.Geteuid() == 0 && present == 0 && uid+gid != 0 {
+		entries, err := o.app.FS.ReadDir(o.output)
+		for _, e := range entries {
+			err = cmp.Or(err, os.Lchown(filepath.Join(o.output, e.Name()), uid, gid))
+		}
+		if err = cmp.Or(err, os.Chown(o.output, uid, gid)); err != nil {
+			o.app.Warnf("the copy still belongs to root: %v", err)
+		}
+	}
+	return seglog.Verify(ctx, o.output, seglog.VerifyOptions{})
 }
 
 // bounds is what the flags ask for. Only what is not a plain offset needs the log.
@@ -119,6 +159,9 @@ func (o *recoverOptions) tell(r seglog.RecoverReport, checked seglog.VerifyRepor
 		}
 		table.Row("left out", Styled(Bad, d.String()))
 	}
+	if o.dryRun {
+		table.Row("dry run", "nothing was written")
+	}
 	return table.Flush()
 }
 
@@ -154,7 +197,7 @@ func (o *recoverOptions) emit(r seglog.RecoverReport, checked seglog.VerifyRepor
 			obj.Element(func() { obj.Int("from", k.First).Int("to", k.Next) })
 		}
 	})
-	return out.Emit(obj.Bool("stopped", r.Stopped).Int("batches_behind", r.Behind).Int("problems", int64(checked.Damage)))
+	return out.Emit(obj.Bool("stopped", r.Stopped).Int("batches_behind", r.Behind).Int("problems", int64(checked.Damage)).Flag("dry_run", o.dryRun))
 }
 
 // addRange adds the fields of a stretch of damage.

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,7 +14,7 @@ import (
 func newReindexCommand(app *App) *cobra.Command {
 	opts := reindexOptions{app: app}
 	cmd := &cobra.Command{
-		Use:   "reindex DIR",
+		Use:   "reindex PATH...",
 		Short: "rebuild .index and .timeindex from .log",
 		Long: `Make the indexes of a log anew from what its .log files hold, as a broker does when
 it recovers a segment. Each is put in place when it is complete, so that this may be
@@ -24,26 +25,45 @@ Opening a log for writing does this by itself for indexes that are missing or
 contradict themselves.`,
 		Example:           "  logtool reindex orders-0\n  logtool reindex orders-0 --only 41022 --dry-run",
 		GroupID:           groupCheck,
-		Args:              oneArg("DIR"),
+		Args:              someArgs("DIR"),
 		ValidArgsFunction: completeDirs,
 		Annotations: exitStatus("0 done, 1 could not write, 2 usage, 3 done but a log has damage, 4 no such segment,\n" +
 			"5 locked by another process."),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return opts.run(cmd.Context(), args[0], cmd.Flags().Changed("only"))
+			return opts.run(cmd.Context(), args, cmd.Flags().Changed("only"))
 		},
 	}
 	cmd.Flags().Int64Var(&opts.only, "only", 0, "only the segment with this `BASE` offset")
-	cmd.Flags().BoolVar(&opts.dryRun, "dry-run", false, "tell what would be done, and write nothing")
+	opts.addConfirmFlags(cmd, yesAnyway)
+	addTopicFlag(cmd, &opts.topics)
 	return cmd
 }
 
 type reindexOptions struct {
 	app    *App
 	only   int64
-	dryRun bool
+	topics []string
+	guard
+
+	partition string // that results are about, if there are several
 }
 
-func (o *reindexOptions) run(ctx context.Context, dir string, one bool) error {
+func (o *reindexOptions) run(ctx context.Context, args []string, one bool) error {
+	s, err := o.app.selectWhole(args, o.topics)
+	if err == nil {
+		err = o.allow(s.logs)
+	}
+	if err != nil {
+		return err
+	}
+	err = s.visit(ctx, func(t target) error {
+		o.partition = s.label(t)
+		return o.reindex(ctx, t.path, one)
+	})
+	return cmp.Or(err, s.failure("could not be fully reindexed"))
+}
+
+func (o *reindexOptions) reindex(ctx context.Context, dir string, one bool) error {
 	o.app.Verbosef("reindexing %s", dir)
 	progress := o.app.Progress("reindexing")
 	opts := seglog.ReindexOptions{DryRun: o.dryRun, Progress: progress.Update}
@@ -77,6 +97,7 @@ func (o *reindexOptions) tell(r seglog.ReindexReport) error {
 	if out.JSON() {
 		return o.emit(r)
 	}
+	o.app.heading(o.partition)
 	transactions := false
 	for _, s := range r.Segments {
 		transactions = transactions || s.TxnIndex.Before >= 0 || s.TxnIndex.After >= 0
@@ -122,7 +143,7 @@ func changeText(c seglog.EntryCounts) string {
 func (o *reindexOptions) emit(r seglog.ReindexReport) error {
 	out := o.app.Out
 	for _, s := range r.Segments {
-		obj := out.Object("reindexed").Int("base_offset", s.BaseOffset).String("file", s.File)
+		obj := o.app.object("reindexed", o.partition).Int("base_offset", s.BaseOffset).String("file", s.File)
 		count := func(name string, c seglog.EntryCounts) {
 			for _, n := range []struct {
 				name  string
@@ -147,5 +168,5 @@ func (o *reindexOptions) emit(r seglog.ReindexReport) error {
 			return err
 		}
 	}
-	return out.Emit(out.Object("summary").Int("segments", int64(len(r.Segments))).Bool("dry_run", o.dryRun))
+	return out.Emit(o.app.object("summary", o.partition).Int("segments", int64(len(r.Segments))).Bool("dry_run", o.dryRun))
 }

@@ -1,51 +1,117 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/typed"
+	"github.com/seglog/seglog/internal/brokermeta"
 )
 
 func newRepairCommand(app *App) *cobra.Command {
 	opts := repairOptions{app: app}
 	cmd := &cobra.Command{
-		Use:   "repair DIR",
+		Use:   "repair PATH...",
 		Short: "take damage out of a log in place",
-		Long: `Tell what it takes to make a log sound in place, and do it if --apply is given.
+		Long: `Tell what it takes to make a log sound in place, and do it if --yes is given.
 Prefer recover, which copies what is good elsewhere and touches nothing.
 
 Good batches stay as they are. The bytes that go are kept beside the log, in files
 that are named after it, their position and their hash, and end in .cut. Indexes that
-disagree with the log are made anew. It may be interrupted, and done again.`,
-		Example:           "  logtool repair orders-0\n  logtool repair orders-0 --apply",
+disagree with the log are made anew. It may be interrupted, and done again.
+
+A batch with only a wrong length is kept. An empty batch takes the place of a lost end,
+so that consumers reach the end of the log.`,
+		Example:           "  logtool repair orders-0\n  logtool repair /var/lib/kafka/data --topic orders --yes",
 		GroupID:           groupCheck,
-		Args:              oneArg("DIR"),
+		Args:              someArgs("DIR"),
 		ValidArgsFunction: completeDirs,
 		Annotations: exitStatus("0 sound, or made so, 1 could not read or write, 2 usage, 3 damage was found and is still\n" +
-			"there, 5 locked by another process."),
-		RunE: func(cmd *cobra.Command, args []string) error { return opts.run(cmd.Context(), args[0]) },
+			"there, or no record is left, 4 no such topic, 5 locked by another process."),
+		RunE: func(cmd *cobra.Command, args []string) error { return opts.run(cmd.Context(), args) },
 	}
-	cmd.Flags().BoolVar(&opts.apply, "apply", false, "do it")
+	cmd.Flags().BoolVar(&opts.apply, "apply", false, "the same as --yes")
+	opts.addConfirmFlags(cmd, yesActs)
+	opts.addForceFlag(cmd)
+	addTopicFlag(cmd, &opts.topics)
 	return cmd
 }
 
 type repairOptions struct {
-	app   *App
-	apply bool
+	app    *App
+	apply  bool
+	topics []string
+	guard
+
+	partition string // that results are about, if there are several
 }
 
-func (o *repairOptions) run(ctx context.Context, dir string) error {
-	progress := o.app.Progress("checking")
-	r, err := seglog.Repair(ctx, dir, seglog.RepairOptions{Apply: o.apply, Progress: progress.Update})
-	progress.Clear()
-	if err != nil {
-		return notALogHint(err)
+func (o *repairOptions) run(ctx context.Context, args []string) error {
+	o.apply = (o.apply || o.yes) && !o.dryRun
+	o.dryRun = !o.apply
+	s, err := o.app.selectWhole(args, o.topics)
+	if err == nil {
+		err = o.allow(s.logs)
 	}
-	if err := o.tell(r); err != nil {
+	if err != nil {
 		return err
+	}
+	sound := int64(0)
+	err = s.visit(ctx, func(t target) error {
+		r, err := o.repair(ctx, t, !s.single)
+		if err != nil {
+			return notALogHint(err)
+		}
+		if o.partition = s.label(t); !s.single && !r.Needed() && r.Damage == 0 && !o.app.Out.JSON() {
+			sound++
+			return nil
+		}
+		if err := o.tell(r); err != nil {
+			return err
+		}
+		return o.result(t, r)
+	})
+	if sound > 0 {
+		o.app.Out.Linef("nothing to repair in %s", plural(sound, "partition", "partitions"))
+	}
+	return cmp.Or(err, s.failure("still damaged, or left without records"))
+}
+
+// repair repairs a log or plans it. With lookFirst a sound log is not even locked.
+func (o *repairOptions) repair(ctx context.Context, t target, lookFirst bool) (seglog.RepairReport, error) {
+	progress := o.app.Progress("checking " + t.name())
+	defer progress.Clear()
+	metadata := t.Topic == brokermeta.MetadataTopic
+	if lookFirst || metadata || o.dryRun {
+		plan, err := seglog.Repair(ctx, t.path, seglog.RepairOptions{Progress: progress.Update})
+		if err == nil && metadata && losesRecords(plan) {
+			err = o.checkInternal(t)
+		}
+		if err != nil || o.dryRun || !plan.Needed() {
+			return plan, err
+		}
+	}
+	return seglog.Repair(ctx, t.path, seglog.RepairOptions{Apply: true, Progress: progress.Update})
+}
+
+func losesRecords(r seglog.RepairReport) bool {
+	return len(r.Gaps) > 0 || r.Missing.First < r.Missing.Next || r.Filled.First < r.Filled.Next ||
+		slices.ContainsFunc(r.Removed, func(d seglog.DamagedRange) bool { return d.Kind != "zero_tail" || r.Damage > 0 })
+}
+
+// result is the exit status for one log.
+func (o *repairOptions) result(t target, r seglog.RepairReport) error {
+	dir := typed.ShellWord(t.path)
+	if others := t.otherReplicas(); len(others) > 0 && losesRecords(r) {
+		o.app.Warnf("%s may still have the lost records of %s: if so, move this replica out and let the broker fetch it again", nodesText(others), t.name())
+	}
+	if r.Records == 0 && losesRecords(r) {
+		return Hint(Damagef("the repair %s no record at all", o.word("has left", "would leave")), "a backup or another replica")
 	}
 	if r.Needed() && !o.apply && r.Damage == 0 {
 		o.app.suggest("logtool repair " + dir + " --apply")
@@ -67,6 +133,10 @@ func (o *repairOptions) tell(r seglog.RepairReport) error {
 	if out.JSON() {
 		return o.emit(r)
 	}
+	o.app.heading(o.partition)
+	for _, m := range r.Mended {
+		out.Linef("%s: position %d: only the length is wrong; the batch %s", m.File, m.Position, o.word("is kept", "would be kept"))
+	}
 	for _, d := range r.Removed {
 		if err := out.Linef("%s", out.Paint(Bad, d.String())); err != nil {
 			return err
@@ -86,6 +156,9 @@ func (o *repairOptions) tell(r seglog.RepairReport) error {
 		if err := out.Linef("%s", out.Paint(Bad, fmt.Sprintf("%v are lost with the segment that held them; the gap %s", m, o.word("is no damage any more", "would be accepted")))); err != nil {
 			return err
 		}
+	}
+	if r.Filled.First < r.Filled.Next {
+		out.Linef("an empty batch %s for %v, so that consumers reach the end", o.word("stands", "would stand"), r.Filled)
 	}
 	for _, name := range r.Rebuilt {
 		if err := out.Linef("%s %s", o.word("made anew", "to be made anew"), name); err != nil {
@@ -129,7 +202,7 @@ func (o *repairOptions) summary(r seglog.RepairReport) error {
 func (o *repairOptions) emit(r seglog.RepairReport) error {
 	out := o.app.Out
 	for _, d := range r.Removed {
-		obj := addRange(out.Object("removed"), d)
+		obj := addRange(o.app.object("removed", o.partition), d)
 		if d.SavedAs == "" {
 			obj.Null("sha256").Null("saved_as")
 		} else {
@@ -140,30 +213,36 @@ func (o *repairOptions) emit(r seglog.RepairReport) error {
 		}
 	}
 	if m := r.Missing; m.First < m.Next {
-		if err := out.Emit(out.Object("missing").Int("first_offset", m.First).Int("last_offset", m.Next-1)); err != nil {
+		if err := out.Emit(o.app.object("missing", o.partition).Int("first_offset", m.First).Int("last_offset", m.Next-1)); err != nil {
 			return err
 		}
 	}
 	for _, m := range r.Gaps {
-		if err := out.Emit(out.Object("gap").Int("first_offset", m.First).Int("last_offset", m.Next-1)); err != nil {
+		if err := out.Emit(o.app.object("gap", o.partition).Int("first_offset", m.First).Int("last_offset", m.Next-1)); err != nil {
 			return err
 		}
+	}
+	for _, m := range r.Mended {
+		out.Emit(o.app.object("mended", o.partition).Text("file", m.File).Int("position", m.Position).Int("size", m.Size))
+	}
+	if m := r.Filled; m.First < m.Next {
+		out.Emit(o.app.object("filled", o.partition).Int("first_offset", m.First).Int("last_offset", m.Next-1))
 	}
 	for _, group := range []struct {
 		kind  string
 		names []string
 	}{{"rebuilt", r.Rebuilt}, {"set_aside", r.SetAside}} {
 		for _, name := range group.names {
-			if err := out.Emit(out.Object(group.kind).Text("file", name)); err != nil {
+			if err := out.Emit(o.app.object(group.kind, o.partition).Text("file", name)); err != nil {
 				return err
 			}
 		}
 	}
 	for _, p := range r.Left {
-		if err := out.Emit(addProblem(out.Object("left"), p)); err != nil {
+		if err := out.Emit(addProblem(o.app.object("left", o.partition), p)); err != nil {
 			return err
 		}
 	}
-	return out.Emit(out.Object("repaired").Bool("applied", r.Applied).Bool("dry_run", !o.apply).
+	return out.Emit(o.app.object("repaired", o.partition).Bool("applied", r.Applied).Bool("dry_run", !o.apply).
 		Int("removed", int64(len(r.Removed))).Int("batches", r.Batches).Int("records", r.Records).Int("end_offset", r.End))
 }

@@ -22,6 +22,8 @@ func commands() []func(*App) *cobra.Command {
 	return []func(*App) *cobra.Command{
 		newLsCommand,
 		newStatCommand,
+		newTopCommand,
+		newReportCommand,
 		newDumpCommand,
 		newCatCommand,
 		newLookupCommand,

@@ -128,6 +128,11 @@ func (o *transactionsOptions) find(ctx context.Context, path string) (open []tra
 	if err != nil {
 		return nil, false, err
 	}
+	open, err = s.openTransactions(ctx)
+	return open, !s.single, err
+}
+
+func (s *selection) openTransactions(ctx context.Context) (open []transactionOf, err error) {
 	homes := map[*logDir][]txn.TopicPartition{}
 	err = s.each(ctx, func(t target, log *seglog.Log) error {
 		all, err := log.Transactions()
@@ -140,19 +145,25 @@ func (o *transactionsOptions) find(ctx context.Context, path string) (open []tra
 		return err
 	})
 	for home, partitions := range homes {
-		if err := home.classifyTransactions(ctx, partitions, open); err != nil {
-			o.app.Warnf("cannot tell which transactions hang: %v", err)
+		if err := home.classifyTransactions(ctx, s.dirs, partitions, open); err != nil {
+			s.app.Warnf("cannot tell which transactions hang: %v", err)
 		}
 	}
-	return open, !s.single, cmp.Or(err, s.unread())
+	return open, cmp.Or(err, s.unread())
 }
 
 // classifyTransactions fills in the id and status of those that are in this directory.
-func (d *logDir) classifyTransactions(ctx context.Context, partitions []txn.TopicPartition, open []transactionOf) error {
+func (d *logDir) classifyTransactions(ctx context.Context, named []*logDir, partitions []txn.TopicPartition, open []transactionOf) error {
 	if err := d.open(); err != nil {
 		return err
 	}
-	known, err := txn.FindOpen(ctx, d.logs, partitions...)
+	var others []*seglog.Dir
+	for _, other := range named {
+		if other != d && other.open() == nil {
+			others = append(others, other.logs)
+		}
+	}
+	known, err := txn.FindOpenAmong(ctx, d.logs, others, partitions...)
 	for i, t := range open {
 		j := slices.IndexFunc(known, func(k txn.OpenTransaction) bool {
 			return k.Topic == t.log.Topic && k.Partition == t.log.Partition && k.FirstOffset == t.FirstOffset

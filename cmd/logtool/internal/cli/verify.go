@@ -14,16 +14,21 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/health"
 	"github.com/seglog/seglog/internal/layout"
 )
 
 func newVerifyCommand(app *App) *cobra.Command {
 	opts := verifyOptions{app: app}
 	cmd := &cobra.Command{
-		Use:   "verify DIR|FILE",
+		Use:   "verify PATH...",
 		Short: "every checksum, every index entry",
 		Long: `Check every checksum and index entry of a log, of one file, or of all logs of a log
 directory. Nothing is written.
+
+For log directories it answers whether records are missing and whether the broker will
+start, and prints the commands that mend what it finds. It compares the logs with the
+checkpoints and the metadata, and checks meta.properties, names and owners.
 
 Findings are damage, a warning for what costs no record and is repaired when the
 log is next opened for writing, or a note. Only damage makes the exit status 3.
@@ -31,14 +36,15 @@ After a bad batch the check goes on with the next good one. A log may be checked
 while it is written to: what is still being written at its end is then no fault.`,
 		Example:           "  logtool verify orders-0\n  logtool verify /var/lib/kafka/data\n  logtool verify orders-0/00000000000000041022.index -o json",
 		GroupID:           groupCheck,
-		Args:              oneArg("DIR or FILE"),
+		Args:              someArgs("DIR or FILE"),
 		ValidArgsFunction: completePath,
-		Annotations:       exitStatus("0 no damage, 1 could not check, 2 usage, 3 damage found."),
-		RunE:              func(cmd *cobra.Command, args []string) error { return opts.run(cmd.Context(), args[0]) },
+		Annotations:       exitStatus("0 no damage, 1 could not check, 2 usage, 3 damage found, 4 no such topic."),
+		RunE:              func(cmd *cobra.Command, args []string) error { return opts.run(cmd.Context(), args) },
 	}
 	cmd.Flags().BoolVar(&opts.quick, "quick", false, "headers and indexes only: no checksums, no records")
 	cmd.Flags().IntVarP(&opts.jobs, "jobs", "j", 0, "segments checked at once (default: number of CPUs)")
 	cmd.Flags().BoolVar(&opts.failFast, "fail-fast", false, "stop at the first damage")
+	addTopicFlag(cmd, &opts.topics)
 	return cmd
 }
 
@@ -50,17 +56,26 @@ type verifyOptions struct {
 	// was begun: many small ones take their time too.
 	place string
 	began time.Time
+
+	topics     []string
+	padded     int64 // index files
+	lastPadded health.Finding
 }
 
-func (o *verifyOptions) run(ctx context.Context, path string) error {
+func (o *verifyOptions) run(ctx context.Context, args []string) error {
 	if o.jobs < 0 {
 		return UsageErrorf("--jobs %d: want 0 or more", o.jobs)
 	}
-	if roof, ok, err := findLogDir(o.app, path); err == nil && ok {
-		return o.all(ctx, roof)
+	s, err := o.app.selectLogs(args, o.topics)
+	if err != nil {
+		return err
 	}
-	o.app.Verbosef("checking %s", path)
-	report, err := o.check(ctx, path, "")
+	if !s.single {
+		return o.all(ctx, s)
+	}
+	path := cmp.Or(s.logs[0].file, s.logs[0].path)
+	report, err := o.check(ctx, path, func(p seglog.Problem) error { return o.problem(health.Finding{Problem: p}, false) })
+	o.tellPadding()
 	switch {
 	case errors.Is(err, errWriting):
 		return err
@@ -84,12 +99,12 @@ func (o *verifyOptions) run(ctx context.Context, path string) error {
 // errWriting is an error of printing.
 var errWriting = errors.New("write results")
 
-// check checks a log or a file of one, and prints what it finds. partition, if not
-// empty, is printed with it.
-func (o *verifyOptions) check(ctx context.Context, path, partition string) (seglog.VerifyReport, error) {
+// check checks a log or a file of one, and passes on what it finds.
+func (o *verifyOptions) check(ctx context.Context, path string, found func(seglog.Problem) error) (seglog.VerifyReport, error) {
+	o.app.Verbosef("checking %s", path)
 	var written error
 	var mu sync.Mutex // progress is told by other goroutines than problems are
-	progress := o.app.Progress(strings.TrimSpace("checking " + partition + o.place))
+	progress := o.app.Progress("checking" + o.place)
 	if !o.began.IsZero() {
 		progress.began = o.began
 	}
@@ -99,7 +114,7 @@ func (o *verifyOptions) check(ctx context.Context, path, partition string) (segl
 			mu.Lock()
 			defer mu.Unlock()
 			progress.Clear()
-			written = errors.Join(written, o.problem(p, partition))
+			written = errors.Join(written, found(p))
 		},
 		Progress: func(done, total int64) {
 			mu.Lock()
@@ -114,101 +129,51 @@ func (o *verifyOptions) check(ctx context.Context, path, partition string) (segl
 	return report, err
 }
 
-// all checks every partition of a log directory. One that cannot be checked costs
-// the others nothing.
-func (o *verifyOptions) all(ctx context.Context, d *logDir) error {
-	var sum dirReport
-	o.began = o.app.Now()
-	logs := slices.Concat(d.metadata, d.partitions)
-	for i, p := range logs {
-		name := filepath.Base(d.dir(p))
-		o.place = fmt.Sprintf(" (%d of %d)", i+1, len(logs))
-		o.app.Verbosef("checking %s", d.dir(p))
-		r, err := o.check(ctx, d.dir(p), name)
-		if errors.Is(err, errWriting) || errors.Is(err, context.Canceled) {
-			return err
-		}
-		if err != nil {
-			sum.failed++
-			o.app.sayf("%s: %v", name, err)
-		}
-		sum.add(r)
-		if o.failFast && r.Damage > 0 {
-			break
-		}
-	}
-	if err := o.tell(sum); err != nil {
-		return err
-	}
-	switch {
-	case sum.damaged > 0:
-		return Told(ErrDamage)
-	case sum.failed > 0:
-		return fmt.Errorf("%s could not be checked", plural(int64(sum.failed), "partition", "partitions"))
-	}
-	return nil
-}
-
-// dirReport is what was found in a whole log directory.
-type dirReport struct {
-	partitions, damaged, failed       int
-	segments, batches, records, bytes int64
-	problems, warnings, notes         int64
-}
-
-func (s *dirReport) add(r seglog.VerifyReport) {
-	s.partitions++
-	if r.Damage > 0 {
-		s.damaged++
-	}
-	s.segments += int64(r.Segments)
-	s.batches += r.Batches
-	s.records += r.Records
-	s.bytes += r.Bytes
-	s.problems += int64(r.Damage)
-	s.warnings += int64(r.Warnings)
-	s.notes += int64(r.Notes)
-}
-
-func (o *verifyOptions) tell(s dirReport) error {
+// problem prints one finding. Notes about padding wait for tellPadding.
+func (o *verifyOptions) problem(f health.Finding, withDir bool) error {
 	out := o.app.Out
+	if !withDir {
+		f.Dir = ""
+	}
 	if out.JSON() {
-		return out.Emit(out.Object("directory_summary").Int("partitions", int64(s.partitions)).
-			Int("damaged_partitions", int64(s.damaged)).Int("unchecked_partitions", int64(s.failed)).
-			Int("segments", s.segments).Int("batches", s.batches).Int("records", s.records).Int("bytes", s.bytes).
-			Int("problems", s.problems).Int("warnings", s.warnings).Int("notes", s.notes))
+		obj := addProblem(out.Object("problem"), f.Problem)
+		for _, field := range [][2]string{{"partition", f.Partition}, {"directory", f.Dir}, {"fix", f.Fix}} {
+			if field[1] != "" {
+				obj.Text(field[0], field[1])
+			}
+		}
+		return out.Emit(obj.Flag("stops_broker", f.Stops))
 	}
-	err := out.Linef("checked %s, %s, %s, %s", plural(int64(s.partitions), "partition", "partitions"),
-		plural(s.segments, "segment", "segments"), plural(s.batches, "batch", "batches"), plural(s.records, "record", "records"))
-	if err != nil {
-		return err
+	if f.Severity == seglog.Note && strings.HasSuffix(f.Kind, "_padding") {
+		o.padded, o.lastPadded = o.padded+1, f
+		return nil
 	}
-	if s.problems > 0 {
-		return out.Linef("%s in %d of %s", plural(s.problems, "problem", "problems"), s.damaged, plural(int64(s.partitions), "partition", "partitions"))
-	}
-	verdict := out.Paint(Good, "ok")
-	if s.warnings > 0 {
-		verdict += painted(", " + plural(s.warnings, "warning", "warnings"))
-	}
-	return out.Linef("%s", verdict)
+	return o.line(f)
 }
 
-// problem prints one finding.
-func (o *verifyOptions) problem(p seglog.Problem, partition string) error {
-	out := o.app.Out
-	if !out.JSON() {
-		text, style := p.Text(), Bad
-		if p.Severity != seglog.Damage {
-			text, style = p.Severity.String()+": "+text, Dim
-		}
-		// The files of a segment line up, save for the longest names.
-		return out.Linef("%-27s %s", filepath.Join(partition, p.File)+":", out.Paint(style, text))
+func (o *verifyOptions) line(f health.Finding) error {
+	text, style := f.Text(), Bad
+	if f.Severity != seglog.Damage {
+		text, style = f.Severity.String()+": "+text, Dim
 	}
-	obj := addProblem(out.Object("problem"), p)
-	if partition != "" {
-		obj.String("partition", partition)
+	// The files of a segment line up, save for the longest names.
+	return o.app.Out.Linef("%-27s %s", filepath.Join(f.Dir, f.Partition, f.File)+":", o.app.Out.Paint(style, text))
+}
+
+func (o *verifyOptions) tellPadding() {
+	if o.padded == 1 {
+		o.line(o.lastPadded)
+	} else if o.padded > 1 {
+		o.app.Out.Linef("note: %s index files end in padding, as a running or killed writer leaves them", commas(o.padded))
 	}
-	return out.Emit(obj)
+}
+
+func (o *verifyOptions) tellOK(warnings int64) error {
+	verdict := o.app.Out.Paint(Good, "ok")
+	if warnings > 0 {
+		verdict += painted(", " + plural(warnings, "warning", "warnings"))
+	}
+	return o.app.Out.Linef("%s", verdict)
 }
 
 // addProblem adds the fields of a finding.
@@ -230,6 +195,7 @@ func addProblem(obj *Object, p seglog.Problem) *Object {
 // summary prints what was checked. Without damage, and if all could be checked,
 // that is ok.
 func (o *verifyOptions) summary(path string, r seglog.VerifyReport, complete bool) error {
+	partly := slices.ContainsFunc(r.Problems, func(p seglog.Problem) bool { return p.Kind == "not_checked" })
 	out := o.app.Out
 	if out.JSON() {
 		return out.Emit(out.Object("summary").
@@ -237,7 +203,7 @@ func (o *verifyOptions) summary(path string, r seglog.VerifyReport, complete boo
 			Int("batches", r.Batches).Int("records", r.Records).
 			Int("bytes", r.Bytes).Int("unreadable_bytes", r.Unreadable).
 			Int("problems", int64(r.Damage)).Int("warnings", int64(r.Warnings)).Int("notes", int64(r.Notes)).
-			Int("readable_below", r.ReadableBelow).Bool("complete", complete && !r.Stopped))
+			Int("readable_below", r.ReadableBelow).Bool("complete", complete && !r.Stopped && !partly))
 	}
 	if r.Damage > 0 {
 		return out.Linef("%s", damageSummary(r))
@@ -250,11 +216,10 @@ func (o *verifyOptions) summary(path string, r seglog.VerifyReport, complete boo
 	if err := out.Linef("checked %s", what); err != nil {
 		return err
 	}
-	verdict := out.Paint(Good, "ok")
-	if r.Warnings > 0 {
-		verdict += painted(", " + plural(int64(r.Warnings), "warning", "warnings"))
+	if partly {
+		return out.Linef("not checked: whether it matches its log")
 	}
-	return out.Linef("%s", verdict)
+	return o.tellOK(int64(r.Warnings))
 }
 
 func damageSummary(r seglog.VerifyReport) string {

@@ -16,7 +16,7 @@ func loadAvro(text []byte) (Decoder, error) {
 	if json.Unmarshal(text, &registry) == nil && registry.Schema != "" {
 		text = []byte(registry.Schema)
 	}
-	codec, err := goavro.NewCodec(string(text))
+	codec, err := goavro.NewCodecWithOptions(string(text), &goavro.CodecOption{EnableDecimalBinarySpecCompliantEncoding: true})
 	if err != nil {
 		return nil, err
 	}

@@ -1,0 +1,134 @@
+// Package health checks what a log directory holds besides its logs, and says what a
+// finding means to an operator: whether records are missing, whether the broker starts,
+// and what mends it. interop/operator compares these verdicts with a real broker.
+package health
+
+import (
+	"fmt"
+	"path/filepath"
+	"strings"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/typed"
+	"github.com/seglog/seglog/internal/brokermeta"
+	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/leaderepoch"
+	"github.com/seglog/seglog/internal/vfs"
+)
+
+// Finding is a problem with its consequences.
+type Finding struct {
+	seglog.Problem
+	Dir       string // the log directory
+	Partition string // "" for a file of the log directory itself
+	// Stops says that the broker does not start, or takes the whole directory offline.
+	Stops bool
+	// Lost says that records are gone or cannot be read.
+	Lost bool
+	// Fix is a command, or advice where no command helps. It may be "".
+	Fix string
+}
+
+// OfLog returns what a problem in the log at path means.
+func OfLog(p seglog.Problem, path string, cluster *brokermeta.Metadata) Finding {
+	f := Finding{Problem: p, Dir: filepath.Dir(path), Partition: filepath.Base(path)}
+	file, _ := layout.ParseFile(p.File)
+	damage := p.Severity == seglog.Damage
+	switch {
+	case p.Severity == seglog.Note, p.Kind == "orphan", p.Kind == "bad_codec", p.Kind == "too_large":
+	case file.Kind == layout.OffsetIndex, file.Kind == layout.TimeIndex, file.Kind == layout.TxnIndex:
+		f.Fix = "logtool reindex " + typed.ShellWord(path)
+	case !damage:
+	case file.Kind == layout.PartitionMetadata:
+		f.Stops, f.Fix = true, writeTopicID(path, cluster)
+	case file.Kind == layout.Log && f.Partition == brokermeta.DirName:
+		f.Lost, f.Fix = true, restoreMetadata
+	default:
+		f.Lost = file.Kind == layout.Log || p.Kind == "missing_start"
+		f.Stops = file.Kind == layout.LeaderEpochCheckpoint && !parsesAsEpochs(filepath.Join(path, p.File))
+		f.Fix = "logtool repair " + typed.ShellWord(path) + " --yes"
+	}
+	return f
+}
+
+const restoreMetadata = "restore " + brokermeta.DirName + " from a backup or from another controller"
+
+// parsesAsEpochs tells a file that a broker cannot read from one whose entries it corrects.
+func parsesAsEpochs(path string) bool {
+	_, err := leaderepoch.ReadFile(vfs.OS, path)
+	return err == nil
+}
+
+func writeTopicID(path string, cluster *brokermeta.Metadata) string {
+	id := "ID_FROM_KAFKA_TOPICS_DESCRIBE"
+	if name, _ := layout.ParseDir(filepath.Base(path)); cluster.Topic(name.Topic) != nil {
+		id = cluster.Topic(name.Topic).ID.String()
+	}
+	return fmt.Sprintf(`printf 'version: 0\ntopic_id: %s' > %s`, id, typed.ShellWord(filepath.Join(path, layout.PartitionMetadataName)))
+}
+
+// Directory is a log directory to check.
+type Directory struct {
+	Path    string
+	Broker  bool // it is a broker's
+	Running bool // partitions may come and go meanwhile
+	// Cluster is the broker's metadata, wherever it lies, or nil with the reason.
+	Cluster    *brokermeta.Metadata
+	ClusterErr error
+}
+
+// Check checks the log directories of one broker. properties is its server.properties, or nil.
+func Check(fsys vfs.FS, dirs []Directory, properties map[string]string) ([]Finding, error) {
+	b := &broker{fsys: fsys, properties: properties, partitions: map[layout.Dir]string{}}
+	checks := make([]check, len(dirs))
+	for i, d := range dirs {
+		checks[i] = check{broker: b, Directory: d}
+		if err := checks[i].contents(); err != nil {
+			return b.found, err
+		}
+	}
+	for _, c := range checks { // a partition may have moved to another of the directories
+		c.absentPartitions()
+	}
+	return b.found, nil
+}
+
+// broker is what the checks of all directories share.
+type broker struct {
+	fsys       vfs.FS
+	properties map[string]string
+	partitions map[layout.Dir]string // their paths
+	identities []checkpoint.MetaProperties
+	found      []Finding
+}
+
+// check is the check of one directory.
+type check struct {
+	*broker
+	Directory
+	id      checkpoint.MetaProperties
+	flushed map[layout.Dir]int64 // by the recovery checkpoint
+}
+
+func (c *check) path(name string) string { return filepath.Join(c.Path, name) }
+func (c *check) word(name string) string { return typed.ShellWord(c.path(name)) }
+
+// add notes a finding about a file or directory. The result is valid until the next one.
+func (c *check) add(severity seglog.Severity, kind, name, fix, detail string) *Finding {
+	partition, file := filepath.Split(name)
+	c.found = append(c.found, Finding{Dir: c.Path, Partition: strings.TrimRight(partition, `/\`), Fix: fix, Problem: seglog.Problem{
+		Severity: severity, Kind: kind, File: file, Position: -1, Offset: -1, Entry: -1, Detail: detail,
+	}})
+	return &c.found[len(c.found)-1]
+}
+
+func (c *check) stops(kind, name, fix, detail string) {
+	c.add(seglog.Damage, kind, name, fix, detail).Stops = true
+}
+func (c *check) lost(kind, name, fix, detail string) {
+	c.add(seglog.Damage, kind, name, fix, detail).Lost = true
+}
+
+// moveOut is the command that takes something out of the broker's sight.
+func (c *check) moveOut(name string) string { return "mv " + c.word(name) + " " + c.word("..") + "/" }

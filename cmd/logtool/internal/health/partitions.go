@@ -1,0 +1,131 @@
+package health
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/brokermeta"
+	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/layout"
+)
+
+func (c *check) subdirectory(name string) {
+	p, err := layout.ParseDir(name)
+	switch {
+	case name == brokermeta.DirName:
+		c.metadataLog()
+		c.files(name)
+	case layout.ReservedDir(name):
+	case err != nil && c.Broker:
+		c.stops("foreign_directory", name, c.moveOut(name), "this directory is not named TOPIC-NUMBER")
+	case err != nil:
+	case p.State == layout.Stray:
+		c.add(seglog.Warning, "stray_partition", name, "", "the broker has set it aside, and does not serve its records")
+	case p.State == layout.Live:
+		c.partition(p, name)
+	}
+}
+
+func (c *check) partition(p layout.Dir, name string) {
+	if other, twice := c.partitions[p]; twice && c.Broker {
+		c.stops("duplicate_partition", name, "compare both with logtool stat, and move the older one out", "the same partition is also at "+other)
+	}
+	c.partitions[p] = c.path(name)
+	if c.Running {
+		return
+	}
+	if !c.files(name) && c.flushed[p] > 0 {
+		c.lost("segments_missing", name, restorePartition, fmt.Sprintf("it has no segment, and the checkpoint says that it reached offset %d", c.flushed[p]))
+	}
+	if c.Cluster == nil {
+		return
+	}
+	const stray = ": the broker will rename it to -stray and not serve its records"
+	own, err := checkpoint.ReadPartitionMetadata(c.fsys, filepath.Join(c.path(name), layout.PartitionMetadataName))
+	switch topic := c.Cluster.Topic(p.Topic); {
+	case topic == nil || topic.Partitions[p.Partition] == nil:
+		c.add(seglog.Warning, "unknown_partition", name, "", "the metadata does not know it"+stray)
+	case errors.Is(err, fs.ErrNotExist):
+		c.add(seglog.Damage, "topic_id_missing", name, writeTopicID(c.path(name), c.Cluster), "it has no "+layout.PartitionMetadataName+stray)
+	case err == nil && own.TopicID != topic.ID:
+		c.add(seglog.Warning, "topic_id_mismatch", name, writeTopicID(c.path(name), c.Cluster)+"  # only if its records belong to this topic",
+			fmt.Sprintf("its topic id is %s, and the metadata says %s%s", own.TopicID, topic.ID, stray))
+	}
+}
+
+// files checks the names and owners in a partition, and reports whether it may have segments.
+func (c *check) files(partition string) (segments bool) {
+	entries, err := c.fsys.ReadDir(c.path(partition))
+	usable := c.access(partition, true)
+	for _, e := range entries {
+		name := filepath.Join(partition, e.Name())
+		f, ours := layout.ParseFile(e.Name())
+		segments = segments || f.Kind == layout.Log
+		switch {
+		case ours && f.State == layout.Live && f.Kind.Segment():
+			usable = usable && c.access(name, f.Kind != layout.Snapshot) // one finding is enough
+		case !ours && c.Broker && !e.IsDir() && lacksOffset(e.Name()):
+			c.stops("foreign_segment", name, c.moveOut(name), "it is named like a file of a segment, but not after an offset")
+		}
+	}
+	return segments || err != nil
+}
+
+// lacksOffset reports whether a broker takes a file for part of a segment and then fails
+// to read an offset from its name.
+func lacksOffset(name string) bool {
+	number, _, _ := strings.Cut(name, ".")
+	_, err := strconv.ParseInt(number, 10, 64)
+	return err != nil && slices.Contains([]string{".log", ".index", ".timeindex", ".txnindex", ".snapshot"}, filepath.Ext(name))
+}
+
+const restorePartition = "restore the partition from a backup, or let the broker fetch it from another replica"
+
+// assigned returns the directory in which the metadata has a node's replica, or zero.
+func (c *check) assigned(p layout.Dir, node int32) checkpoint.UUID {
+	if topic := c.Cluster.Topic(p.Topic); topic != nil && topic.Partitions[p.Partition] != nil {
+		state := topic.Partitions[p.Partition]
+		if i := slices.Index(state.Replicas, node); i >= 0 && i < len(state.Directories) {
+			return state.Directories[i]
+		}
+	}
+	return checkpoint.UUID{}
+}
+
+// absentPartitions finds partitions that the checkpoint or the metadata has here.
+func (c *check) absentPartitions() {
+	if c.Running {
+		return
+	}
+	_, err := c.fsys.Stat(c.path(layout.CleanShutdownName))
+	stopped := err == nil
+	reasons := map[layout.Dir]string{}
+	if c.Cluster != nil && stopped && !c.id.DirectoryID.IsZero() {
+		for name, topic := range c.Cluster.Topics {
+			for n := range topic.Partitions {
+				if p := (layout.Dir{Topic: name, Partition: n}); c.assigned(p, c.id.NodeID) == c.id.DirectoryID {
+					reasons[p] = "the metadata has it in this directory"
+				}
+			}
+		}
+	}
+	for p, end := range c.flushed {
+		// After a crash the checkpoint may still have a partition that was deleted.
+		if end > 0 && (stopped || c.assigned(p, c.id.NodeID) == c.id.DirectoryID && !c.id.DirectoryID.IsZero()) {
+			reasons[p] = fmt.Sprintf("the checkpoint says that it reached offset %d", end)
+		}
+	}
+	first := len(c.found)
+	for p, reason := range reasons {
+		if _, present := c.partitions[p]; !present {
+			c.lost("partition_missing", fmt.Sprintf("%s-%d", p.Topic, p.Partition), restorePartition, "the partition is missing: "+reason)
+		}
+	}
+	slices.SortFunc(c.found[first:], func(a, b Finding) int { return strings.Compare(a.File, b.File) })
+}

@@ -1,0 +1,118 @@
+package operator
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/brokerdir"
+	"github.com/seglog/seglog/interop"
+)
+
+func unpacked(t *testing.T, state string) *node {
+	n := newNode(t, nil)
+	require.NoError(t, brokerdir.Unpack(state, n.data))
+	n.own()
+	return n
+}
+
+// mend runs the commands that verify prints.
+func (n *node) mend() {
+	output, _ := n.try("logtool verify data")
+	for line := range strings.Lines(output) {
+		if fix, ok := strings.CutPrefix(line, "try: "); ok {
+			n.shell(strings.ReplaceAll(fix, "CLUSTER_ID", clusterID))
+		}
+	}
+	require.Contains(n.t, n.shell("logtool verify data"), "the broker will start")
+}
+
+func TestABrokerServesWhatLogtoolHasMended(t *testing.T) {
+	t.Parallel()
+	for state, want := range map[string][]int64{
+		brokerdir.Clean:                      testkit.Span(0, 39),
+		"meta-properties-missing":            testkit.Span(0, 39),
+		"middle-segment-lost":                slices.Concat(testkit.Span(0, 9), testkit.Span(20, 39)),
+		"last-segment-lost-after-clean-stop": testkit.Span(0, 29),
+		"last-batch-cut-after-clean-stop":    testkit.Span(0, 34),
+		"last-batch-flipped-byte":            testkit.Span(0, 34),
+	} {
+		t.Run(state, func(t *testing.T) {
+			t.Parallel()
+			n := unpacked(t, state)
+			output, status := n.try("logtool verify data")
+			require.Equal(t, state != brokerdir.Clean, status == 3, output)
+			n.mend()
+			n.shell(`logtool reindex data; logtool offsets reset data --group billing --topic events --to-offset 7 --yes
+				echo x | logtool append data/mixed-times`)
+
+			n.start("events", "mixed-times")
+			require.Equal(t, map[string][]int64{"events": want, "mixed-times": testkit.Span(0, 6)}, n.consume("events", "mixed-times"))
+			require.EqualValues(t, 7, n.committed("billing", "events"))
+			next := kgo.StringRecord("new")
+			n.produce("events", next)
+			require.EqualValues(t, 40, next.Offset, "no offset is given out twice")
+		})
+	}
+}
+
+// No answer is written down here: the broker gives it.
+func TestVerifyKnowsWhetherTheBrokerStarts(t *testing.T) {
+	t.Parallel()
+	cases := [][2]string{
+		{"no meta.properties", "rm meta.properties"},
+		{"a foreign directory", "mkdir lost+found"},
+
+		{"an empty meta.properties", ": > meta.properties"},
+		{"another node", "sed -i s/node.id=1/node.id=2/ meta.properties"},
+		{"a copy of a partition", "cp -a events-0 events-0.bak"},
+		{"a hidden directory", "mkdir .snapshots"},
+		{"a foreign file", "echo x > notes.txt; echo x > events-0/notes.txt"},
+		{"a foreign log", "echo x > events-0/dump.log"},
+		{"a foreign index", "echo x > events-0/old.index"},
+		{"recovery checkpoint", "echo x > recovery-point-offset-checkpoint"},
+		{"start checkpoint", "echo x > log-start-offset-checkpoint"},
+		{"replication checkpoint", "echo x > replication-offset-checkpoint"},
+		{"cleaner checkpoint", "echo x > cleaner-offset-checkpoint"},
+		{"no checkpoints", "rm *-checkpoint"},
+		{"leader epochs", "echo x > events-0/leader-epoch-checkpoint"},
+		{"partition.metadata", "echo x > events-0/partition.metadata"},
+		{"no partition.metadata", "rm events-0/partition.metadata"},
+		{"no partition", "rm -r events-0"},
+		{"no indexes", "rm events-0/*index"},
+		{"a producer snapshot", "echo x > events-0/00000000000000000040.snapshot"},
+		{"quorum-state", "echo x > __cluster_metadata-0/quorum-state"},
+		{"bootstrap.checkpoint", "truncate -s 200 bootstrap.checkpoint"},
+		{"no bootstrap.checkpoint", "rm bootstrap.checkpoint"},
+		{"no quorum-state", "rm __cluster_metadata-0/quorum-state"},
+		{"trimmed metadata", "cd __cluster_metadata-0; rm 0*; touch 00000000000000000072.log; chmod 666 *.log"},
+		{"a lock of the tool's user", "touch .lock"},
+		{"a segment of the tool's user", "chown $(id -u) events-0/*30.log"},
+	}
+	for _, c := range cases[:interop.Size(2, len(cases))] {
+		t.Run(c[0], func(t *testing.T) {
+			t.Parallel()
+			n := unpacked(t, brokerdir.Clean)
+			n.shell("cd data; " + c[1])
+			verdict, _ := n.try("logtool verify data")
+			n.launch()
+			want := "the broker will not start"
+			if n.serves("events", "payments") && n.staysUp() {
+				want = "the broker will start"
+			}
+			require.Contains(t, verdict, want)
+		})
+	}
+}
+
+// staysUp gives the cleaner, which starts last, time to read its checkpoint. Nothing tells
+// when it has.
+func (n *node) staysUp() bool {
+	time.Sleep(3 * time.Second)
+	return !n.process.Exited()
+}

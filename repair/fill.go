@@ -1,0 +1,47 @@
+package repair
+
+import (
+	"math"
+	"slices"
+
+	"github.com/seglog/seglog/record"
+	"github.com/seglog/seglog/segment"
+)
+
+// planFiller closes the gap between the last batch and the log end with an empty batch, as
+// Kafka's cleaner does. Without it a consumer stands before the gap, with a lag, until
+// something new is written.
+func (r *repairing) planFiller() {
+	end, state := r.report.End, &r.log.State
+	i, _ := slices.BinarySearch(r.dir.Bases, end)
+	if i == 0 || r.segments[i-1].next >= end || end <= state.LogStartOffset {
+		return
+	}
+	out := &r.segments[i-1]
+	if end <= state.FirstDirty && !out.rewritten {
+		return // compaction has left it so
+	}
+	first := max(out.next, end-math.MaxInt32)
+	header := record.BatchHeader{
+		BaseOffset: first, LastOffsetDelta: int32(end - 1 - first), MaxTimestamp: r.lastTime,
+		LeaderEpoch: record.NoLeaderEpoch, ProducerID: record.NoProducerID, ProducerEpoch: -1, BaseSequence: -1,
+	}
+	if epochs := r.epochs.Entries(); len(epochs) > 0 {
+		header.LeaderEpoch = epochs[len(epochs)-1].Epoch
+	}
+	out.filler, out.rewritten = record.AppendEmptyBatch(nil, header), true
+	r.report.Filled = segment.OffsetRange{First: first, Next: end}
+	r.report.Batches++
+}
+
+// addFiller passes on the segment's empty batch, if it gets one.
+func (o *outline) addFiller(add func(record.Batch, int64) error) error {
+	if o.filler == nil {
+		return nil
+	}
+	b, err := record.Parse(o.filler)
+	if err != nil {
+		return err
+	}
+	return add(b, b.BaseOffset())
+}

@@ -1,0 +1,182 @@
+package repair
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"encoding/binary"
+	"hash/crc32"
+	"io"
+	"io/fs"
+	"math"
+	"path/filepath"
+	"slices"
+
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/record"
+)
+
+// MendedBatch is a batch whose length field was wrong. No checksum covers that field, and
+// the batch's checksum proves that the rest is whole.
+type MendedBatch struct {
+	File           string // name, without its directory
+	Position, Size int64  // in bytes
+}
+
+// Places in a batch of any format.
+const (
+	lengthPos = 8
+	lengthEnd = 12
+	magicPos  = 16
+)
+
+// checkLog checks the directory. If batches have only a wrong length, it checks again as
+// if their lengths were right, and all later reading sees them so.
+func (f *findings) checkLog() error {
+	f.view = f.log.FS
+	again := *f
+	if err := f.checkOnce(); err != nil {
+		return err
+	}
+	again.mended = map[string][]MendedBatch{}
+	for i := f.meant.first; i < f.meant.end; i++ {
+		found, err := f.wrongLengths(i)
+		if err != nil {
+			return err
+		}
+		if len(found) > 0 {
+			again.mended[f.name(i)] = found
+		}
+	}
+	if len(again.mended) == 0 {
+		return nil
+	}
+	again.view, again.tell = mendedFS{f.log.FS, again.mended}, nil
+	err := again.checkOnce()
+	again.damage, again.tell = max(f.damage, again.damage+len(again.mended)), f.tell
+	*f = again
+	return err
+}
+
+func (f *findings) wrongLengths(i int) (found []MendedBatch, err error) {
+	ranges := f.bad[f.dir.Bases[i]]
+	if len(ranges) == 0 {
+		return nil, nil
+	}
+	log, err := f.open(i)
+	if err != nil {
+		return nil, err
+	}
+	defer log.Close()
+	pos := int64(0)
+	for n, bad := range ranges {
+		if !slices.Contains([]string{"crc_mismatch", "bad_size", "bad_magic", "torn_tail"}, bad.kind) {
+			continue
+		}
+		end := bad.end // a length that is too small leaves the rest as damage of its own
+		if n+1 < len(ranges) && ranges[n+1].pos == end && ranges[n+1].kind != "read_error" {
+			end = ranges[n+1].end
+		}
+		for pos = max(pos, bad.pos); pos < bad.end && f.ctx.Err() == nil; {
+			size, stated, err := provenSize(io.NewSectionReader(log, pos, min(end-pos, math.MaxInt32)))
+			if err != nil {
+				return nil, err
+			}
+			if size == 0 {
+				break
+			}
+			if size != stated {
+				found = append(found, MendedBatch{f.name(i), pos, size})
+			}
+			pos += size
+		}
+	}
+	return found, context.Cause(f.ctx)
+}
+
+// provenSize returns the size at which the batch at the start of data has its checksum
+// and decodes, or 0, and the size that it states.
+func provenSize(data *io.SectionReader) (size, stated int64, err error) {
+	in := bufio.NewReader(data)
+	head, err := in.Peek(magicPos + 5)
+	if err != nil || head[magicPos] > byte(record.MagicV2) {
+		return 0, 0, unlessEOF(err)
+	}
+	stated = lengthEnd + int64(binary.BigEndian.Uint32(head[lengthPos:]))
+	table, sumPos := crc32.IEEETable, lengthEnd
+	if head[magicPos] == byte(record.MagicV2) {
+		table, sumPos = crc32.MakeTable(crc32.Castagnoli), magicPos+1
+	}
+	want, sum := ^binary.BigEndian.Uint32(head[sumPos:]), ^uint32(0)
+	in.Discard(sumPos + 4)
+	// A checksum matches by chance once in four gigabytes. More often is no chance.
+	for size, tries := int64(sumPos+5), 3; tries > 0; size++ {
+		b, err := in.ReadByte()
+		if err != nil {
+			return 0, 0, unlessEOF(err)
+		}
+		if sum = table[byte(sum)^b] ^ sum>>8; sum != want {
+			continue
+		}
+		if whole, err := decodes(data, size); whole || err != nil {
+			return size, stated, err
+		}
+		tries--
+	}
+	return 0, 0, nil
+}
+
+func unlessEOF(err error) error {
+	if err == io.EOF {
+		return nil
+	}
+	return err
+}
+
+func decodes(data io.ReaderAt, size int64) (bool, error) {
+	whole := make([]byte, size)
+	if _, err := vfs.ReadFull(data, whole, 0); err != nil {
+		return false, err
+	}
+	binary.BigEndian.PutUint32(whole[lengthPos:], uint32(size-lengthEnd))
+	var it record.Iterator
+	defer it.Close()
+	b, err := record.Parse(whole)
+	return err == nil && b.Verify(&it) == nil, nil
+}
+
+// mendedFS shows the logs of one directory with the right lengths in them.
+type mendedFS struct {
+	vfs.FS
+	mended map[string][]MendedBatch
+}
+
+func (m mendedFS) LockHeld(name string) (bool, error) { return vfs.LockHeld(m.FS, name) }
+func (m mendedFS) Resolve(name string) string         { return vfs.Resolve(m.FS, name) }
+
+func (m mendedFS) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
+	f, err := m.FS.OpenFile(name, flag, perm)
+	if batches := m.mended[filepath.Base(name)]; err == nil && batches != nil {
+		return mendedFile{f, batches}, nil
+	}
+	return f, err
+}
+
+type mendedFile struct {
+	vfs.File
+	batches []MendedBatch
+}
+
+func (f mendedFile) ReadAt(p []byte, from int64) (int, error) {
+	n, err := f.File.ReadAt(p, from)
+	i, _ := slices.BinarySearchFunc(f.batches, from, func(b MendedBatch, from int64) int { return cmp.Compare(b.Position+lengthEnd, from) })
+	for _, b := range f.batches[i:] {
+		at := b.Position + lengthPos - from
+		if at >= int64(n) {
+			break
+		}
+		length := binary.BigEndian.AppendUint32(nil, uint32(b.Size-lengthEnd))
+		copy(p[max(at, 0):n], length[max(-at, 0):])
+	}
+	return n, err
+}
