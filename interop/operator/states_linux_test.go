@@ -49,10 +49,10 @@ func TestABrokerServesWhatLogtoolHasMended(t *testing.T) {
 			require.Equal(t, state != brokerdir.Clean, status == 3, output)
 			n.mend()
 			n.shell(`logtool reindex data; logtool offsets reset data --group billing --topic events --to-offset 7 --yes
-				echo x | logtool append data/mixed-times`)
+				logtool trim data --free 1 --yes; echo x | logtool append data/mixed-times`)
 
 			n.start("events", "mixed-times")
-			require.Equal(t, map[string][]int64{"events": want, "mixed-times": testkit.Span(0, 6)}, n.consume("events", "mixed-times"))
+			require.Equal(t, map[string][]int64{"events": want, "mixed-times": {6}}, n.consume("events", "mixed-times"))
 			require.EqualValues(t, 7, n.committed("billing", "events"))
 			next := kgo.StringRecord("new")
 			n.produce("events", next)

@@ -5,6 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -12,6 +15,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/logfiles"
 	"github.com/seglog/seglog/record"
 )
 
@@ -78,11 +83,20 @@ func (o *trimOptions) run(ctx context.Context, args []string) error {
 	if err := o.ask(ctx, plans); err != nil {
 		return err
 	}
+	if err := o.makeRoom(plans); err != nil {
+		return err
+	}
 	var total trimmed
 	for _, plan := range plans {
 		done := plan
 		if !o.dryRun {
 			done, err = o.trim(ctx, plan)
+		}
+		if plan.removed {
+			if done = plan; errors.Is(err, seglog.ErrNoSpace) && !o.before.IsSet() {
+				o.app.warnOnce("the disk is still full: free more before you start a writer")
+				err = nil
+			}
 		}
 		if err == nil {
 			total.segments = append(total.segments, done.segments...)
@@ -122,15 +136,19 @@ func (o *trimOptions) planAll(ctx context.Context, s *selection) (plans []trimme
 	return plans, err
 }
 
+// isCompacted goes by the log's own past where its policy is unknown.
+func isCompacted(t target, log *seglog.Log) bool {
+	if settings := t.settings(); settings.policyKnown {
+		return settings.CleanupPolicy.Compacts()
+	}
+	d, err := log.Dirtiness()
+	return err == nil && d.FirstDirty > log.Offsets().Start
+}
+
 // warnOfCompacted speaks despite -q: old records of such a topic are current values.
 func (o *trimOptions) warnOfCompacted(plan trimmed, log *seglog.Log) {
-	settings := plan.settings()
-	compacted := settings.CleanupPolicy.Compacts()
-	if d, err := log.Dirtiness(); err == nil && !settings.policyKnown {
-		compacted = d.FirstDirty > log.Offsets().Start
-	}
 	switch {
-	case !compacted || !plan.changes:
+	case !plan.changes || !isCompacted(plan.target, log):
 	case plan.start == plan.end:
 		o.app.sayf("warning: %s is compacted, and this would empty it: every key loses its current value", plan.name())
 	default:
@@ -155,6 +173,7 @@ type trimmed struct {
 	segments   []seglog.SegmentInfo
 	start, end int64
 	changes    bool // the start moves
+	removed    bool // by makeRoom
 }
 
 func (t trimmed) bytes() (n int64) {
@@ -201,7 +220,7 @@ func (o *trimOptions) plan(t target, log *seglog.Log) (trimmed, error) {
 	case n > 0:
 		start = max(start, all[n].BaseOffset)
 	}
-	return trimmed{t, all[:n], start, bounds.End, start != bounds.Start}, nil
+	return trimmed{t, all[:n], start, bounds.End, start != bounds.Start, false}, nil
 }
 
 // retention counts the segments that are too old or too much.
@@ -380,6 +399,9 @@ func (o *trimOptions) planFree(ctx context.Context, s *selection) ([]trimmed, er
 		if err != nil {
 			return err
 		}
+		if isCompacted(t, log) {
+			return nil
+		}
 		plans = append(plans, trimmed{target: t, end: log.Offsets().End})
 		newest := int64(0)
 		for _, segment := range segments {
@@ -438,11 +460,80 @@ func (o *trimOptions) mayFree(t target) bool {
 
 // deleteSegments frees sealed segments first, since a new segment needs a little space.
 func deleteSegments(log *seglog.Log, plan trimmed) error {
-	if err := log.DeleteBefore(plan.start); err != nil || !plan.segments[len(plan.segments)-1].Active {
+	if err := log.DeleteBefore(plan.start); err != nil || plan.removed || !plan.segments[len(plan.segments)-1].Active {
 		return err
 	}
 	if _, err := log.Roll(); err != nil {
 		return err
 	}
 	return log.DeleteBefore(plan.start)
+}
+
+// roomToOpen is enough for the state files and indexes that opening a log writes.
+const roomToOpen = 1 << 20
+
+// makeRoom removes planned segments without opening their logs, where a disk is too full
+// for that.
+func (o *trimOptions) makeRoom(plans []trimmed) error {
+	for i, plan := range plans {
+		if free, err := o.app.FS.FreeSpace(plan.path); o.dryRun || len(plan.segments) == 0 || err != nil || free >= roomToOpen {
+			continue
+		}
+		if err := o.removeFiles(plan); err != nil {
+			return err
+		}
+		plans[i].removed = true
+	}
+	return nil
+}
+
+// removeFiles needs no free block. The name of the next segment keeps the log's offsets,
+// so that file is durable first, and segments go from the oldest on.
+func (o *trimOptions) removeFiles(plan trimmed) error {
+	fsys := o.app.FS
+	path, err := filepath.Abs(plan.path)
+	if err != nil {
+		return err
+	}
+	files := logfiles.New(fsys, logfiles.Located(fsys, path), false)
+	defer files.Unlock()
+	if err := files.Lock(); err != nil {
+		return err
+	}
+	if err := o.stillAsPlanned(plan); err != nil {
+		return err
+	}
+	if err := files.RemoveCleanMarker(); err != nil {
+		return err
+	}
+	next, err := fsys.OpenFile(filepath.Join(path, layout.LogName(plan.segments[len(plan.segments)-1].NextOffset)), os.O_RDWR|os.O_CREATE, 0o644)
+	if err == nil {
+		err = errors.Join(next.Close(), fsys.SyncDir(path))
+	}
+	for _, s := range plan.segments {
+		for _, kind := range []layout.Kind{layout.Log, layout.OffsetIndex, layout.TimeIndex, layout.TxnIndex} {
+			if err != nil {
+				return err
+			}
+			if err = fsys.Remove(filepath.Join(path, layout.SegmentFileName(kind, s.BaseOffset, layout.Live))); errors.Is(err, fs.ErrNotExist) {
+				err = nil
+			}
+		}
+		err = cmp.Or(err, fsys.SyncDir(path))
+	}
+	return err
+}
+
+// stillAsPlanned looks again under the lock: a writer may have run while the person was asked.
+func (o *trimOptions) stillAsPlanned(plan trimmed) error {
+	log, err := o.app.OpenLog(plan.path)
+	if err != nil {
+		return err
+	}
+	defer log.Close()
+	now, err := log.Segments()
+	if err == nil && !slices.Equal(now[:min(len(now), len(plan.segments))], plan.segments) {
+		return fmt.Errorf("%s has changed meanwhile: run the command again", plan.path)
+	}
+	return err
 }

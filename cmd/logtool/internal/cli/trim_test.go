@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/vfs"
 )
 
 // trimmable writes a log of a record a minute up to now, in segments of ten.
@@ -108,4 +109,32 @@ func TestTrimTellsOfATimeInTheFuture(t *testing.T) {
 		require.Equal(t, fmt.Sprintf("logtool: warning: 00000000000000000010 stays, and all behind it: held by a future time at offset 15, %d-01-02T03:04:05Z\n", now.Year()+10), r.stderr)
 	}
 	require.Empty(t, runIn(t, Env{Now: time.Now}, "trim", dir, "--keep-size", "1", "--dry-run").stderr)
+}
+
+// fullDisk says that it has no space, and notes what the tool removes by itself.
+type fullDisk struct {
+	vfs.FS
+	removed *[]string
+}
+
+func (fullDisk) FreeSpace(string) (int64, error) { return 0, nil }
+
+func (d fullDisk) Remove(name string) error {
+	*d.removed = append(*d.removed, filepath.Base(name))
+	return d.FS.Remove(name)
+}
+
+func TestTrimOnAFullDiskRemovesBeforeItOpens(t *testing.T) {
+	for _, limit := range [][]string{{"--free", "1"}, {"--free", "3900"}, {"--older-than", "1s"}, {"--before", "25"}, {"--keep-size", "2000"}} {
+		var removed []string
+		var results []result
+		for _, fsys := range []vfs.FS{vfs.OS, fullDisk{vfs.OS, &removed}} {
+			dir := trimmable(t)
+			r := runIn(t, Env{FS: fsys, Now: time.Now}, append([]string{"trim", dir, "--yes"}, limit...)...)
+			require.Zero(t, r.status, r.stderr)
+			results = append(results, r, run(t, "verify", dir), run(t, "cat", dir), runIn(t, Env{Stdin: strings.NewReader("x")}, "append", dir))
+		}
+		require.Equal(t, results[:4], results[4:], "%v", limit)
+		require.Contains(t, removed, "00000000000000000000.log")
+	}
 }

@@ -69,7 +69,11 @@ func (r *dirReport) take(f health.Finding) {
 	}
 	r.damaged.addIf(f.Severity == seglog.Damage && f.Partition != "", filepath.Join(f.Dir, f.Partition))
 	r.lost.addIf(f.Lost, cmp.Or(f.Partition, f.File))
-	r.stops.addIf(f.Stops, filepath.Join(f.Dir, f.Partition, f.File))
+	cause := filepath.Join(f.Dir, f.Partition, f.File)
+	if f.Kind == "disk_full" {
+		cause = "the full disk of " + cause
+	}
+	r.stops.addIf(f.Stops, cause)
 	r.fixes.addIf(f.Fix != "", f.Fix)
 }
 
