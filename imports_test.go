@@ -58,10 +58,16 @@ var floors = map[string][]string{
 	"consumer":   {"", "offsetslog", "record", "txn", "internal/layout"},
 	"logtest":    {"", "internal/vfs", "internal/vfs/crashfs", "internal/vfs/faultfs"},
 
+	"server/access":           {"internal/vfs"},
+	"server/internal/auth":    {"server/access"},
+	"server/internal/admin":   {"server/access", "server/internal/auth"},
+	"server/internal/certs":   {"internal/vfs"},
+	"server/internal/limit":   {},
 	"server/internal/shape":   {},
 	"server/internal/catalog": {"", "internal/checkpoint", "internal/layout", "internal/vfs"},
-	"server":                  {"", "offsetslog", "record", "txn", "internal/layout", "server/internal/catalog", "server/internal/shape"},
-	"server/servertest":       {"", "offsetslog", "server"},
+	"server": {"", "offsetslog", "record", "txn", "internal/layout", "server/internal/catalog", "server/internal/shape",
+		"internal/vfs", "server/access", "server/internal/admin", "server/internal/auth", "server/internal/certs", "server/internal/limit"},
+	"server/servertest": {"", "offsetslog", "server"},
 }
 
 const module = "github.com/seglog/seglog"

@@ -10,12 +10,8 @@ import (
 	"github.com/seglog/seglog"
 )
 
-const (
-	// maxUnacknowledged is how many produces of a connection can wait for the disk.
-	maxUnacknowledged = 64
-	// parallelSyncs is how many partitions of one produce are synced at a time.
-	parallelSyncs = 16
-)
+// parallelSyncs is how many partitions of one produce are synced at a time.
+const parallelSyncs = 16
 
 // acks answers a connection's produces in order, once they are on disk. The connection
 // appends the next ones meanwhile, so they share a sync with each other and with those of
@@ -62,11 +58,14 @@ func (c *conn) acknowledge(a *ack) error {
 		return c.respond(a.header, &a.resp)
 	}
 	if c.acks.queue == nil {
-		c.acks.queue = make(chan *ack, maxUnacknowledged)
+		c.acks.queue = make(chan *ack, max(0, c.opts.Limits.InFlight-2)) // each of the two goroutines holds one more
 		go c.sendAcks()
 	}
 	c.acks.pending.Add(1)
-	c.acks.queue <- a
+	c.acks.queue <- a // the connection reads no further while this waits
+	if c.opts.Limits.InFlight == 1 {
+		c.acks.wait()
+	}
 	return nil
 }
 

@@ -13,12 +13,13 @@ import (
 func (c *conn) addPartitionsToTxn(req *kmsg.AddPartitionsToTxnRequest, resp *kmsg.AddPartitionsToTxnResponse) {
 	var partitions []txn.TopicPartition
 	var codes []*int16 // of partitions
-	var code int16
+	denied := c.may.TxnID(req.TransactionalID)
+	code := c.code(denied)
 	for _, in := range req.Topics {
 		results := make([]kmsg.AddPartitionsToTxnResponseTopicPartition, len(in.Partitions))
 		for i, n := range in.Partitions {
 			tp := txn.TopicPartition{Topic: in.Topic, Partition: n}
-			err := cmp.Or(refuseInternal(in.Topic), c.transactions.CheckPartition(tp))
+			err := cmp.Or(denied, c.may.Topic(in.Topic), refuseInternal(in.Topic), c.transactions.CheckPartition(tp))
 			if results[i].Partition, results[i].ErrorCode = n, c.code(err); err != nil {
 				code = operationNotAttempted
 				continue

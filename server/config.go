@@ -26,6 +26,8 @@ type Config struct {
 	// Ignored are the keys that have no effect here, sorted: those about replication,
 	// controllers and threads, and unknown ones. Near names what a typo may have meant.
 	Ignored []seglog.UnknownPropertyError
+
+	tls tlsSettings
 }
 
 // Listener is an entry of listeners, with its entry of advertised.listeners.
@@ -36,7 +38,8 @@ type Listener struct {
 }
 
 // ConfigFromProperties reads a broker's settings under Kafka's keys. It refuses wrong
-// values, and settings that ask for a security which the server cannot give.
+// values, and settings that ask for a security which the server cannot give. It opens the
+// users file that seglog.users.file names.
 func ConfigFromProperties(props map[string]string) (Config, error) {
 	var c Config
 	p := properties{left: map[string]string{}}
@@ -47,10 +50,8 @@ func ConfigFromProperties(props map[string]string) (Config, error) {
 	if strings.Contains(c.Path, ",") {
 		p.refuse("log.dirs", c.Path, "one directory")
 	}
-	if class := p.take("authorizer.class.name"); class != "" {
-		p.refuse("authorizer.class.name", class, "none: this server has no ACLs")
-	}
-	c.Server, c.Listeners = p.serverOptions(), p.listeners()
+	c.tls = p.tls("", tlsSettings{})
+	c.Server, c.Listeners = p.serverOptions(), p.listeners(c.tls)
 	c.Dir.Log.TransactionMaxTimeout = c.Server.Transactions.MaxTimeout
 	for _, key := range slices.Sorted(maps.Keys(p.left)) {
 		var unknown *seglog.UnknownPropertyError
@@ -80,7 +81,10 @@ func (p *properties) serverOptions() Options {
 		MaxRequestBytes: int32(p.number("socket.request.max.bytes", 1, most)),
 		MaxFetchBytes:   int32(p.number("fetch.max.bytes", 1, most)),
 		IdleTimeout:     millis(neverIfNegative(p.number("connections.max.idle.ms", -1, math.MaxInt64))),
+		Limits:          p.limits(),
+		Security:        p.security(),
 		Transactions: txn.Options{
+			MaxIDs:        int(p.number("seglog.max.transactional.ids", 1, most)),
 			Partitions:    int32(p.number("transaction.state.log.num.partitions", 1, catalog.MaxPartitions)),
 			MaxTimeout:    millis(p.number("transaction.max.timeout.ms", 1, most)),
 			IDExpiration:  millis(p.number("transactional.id.expiration.ms", 1, most)),
@@ -107,7 +111,7 @@ func neverIfNegative(ms int64) int64 {
 }
 
 // listeners leaves out those of the controller.
-func (p *properties) listeners() (all []Listener) {
+func (p *properties) listeners(tls tlsSettings) (all []Listener) {
 	controllers := listItems(strings.ToUpper(p.take("controller.listener.names")))
 	protocols := map[string]string{"SSL": "SSL", "SASL_SSL": "SASL_SSL", "SASL_PLAINTEXT": "SASL_PLAINTEXT"}
 	for _, item := range listItems(strings.ToUpper(p.take("listener.security.protocol.map"))) {
@@ -125,10 +129,12 @@ func (p *properties) listeners() (all []Listener) {
 		}
 	}
 	for _, name := range names {
-		if protocol := protocols[name]; protocol != "" && protocol != "PLAINTEXT" {
-			p.refuse("listeners", name+"://"+addresses[name], "PLAINTEXT: this server has no "+protocol)
+		opts, err := p.tls("listener.name."+strings.ToLower(name)+".", tls).listener(cmp.Or(protocols[name], "PLAINTEXT"))
+		if err != nil {
+			p.errs = append(p.errs, fmt.Errorf("listeners: %s: %w", name, err))
 		}
-		all = append(all, Listener{addresses[name], ListenerOptions{Advertise: advertised[name]}})
+		opts.Advertise = advertised[name]
+		all = append(all, Listener{addresses[name], opts})
 	}
 	return all
 }

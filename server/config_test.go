@@ -27,7 +27,8 @@ func TestConfigFromProperties(t *testing.T) {
 	is(t, []seglog.UnknownPropertyError{{Key: "num.io.threads"}}, config.Ignored)
 
 	for key, value := range map[string]string{
-		"listeners": "SASL_SSL://:9092", "advertised.listeners": "OTHER://a:1", "log.dirs": "a,b", "num.partitions": "0",
+		"listeners": "SASL_SSL://:9092", "ssl.keystore.type": "JKS", "super.users": "admin", "sasl.enabled.mechanisms": "GSSAPI",
+		"ssl.principal.mapping.rules": "RULE:^CN=(.*)$/$1/", "max.connections": "0", "advertised.listeners": "OTHER://a:1", "log.dirs": "a,b", "num.partitions": "0",
 		"delete.topic.enable": "no", "log.retention.hours": "week", "authorizer.class.name": "Acls",
 	} {
 		_, err := server.ConfigFromProperties(map[string]string{key: value})

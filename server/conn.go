@@ -4,17 +4,22 @@ import (
 	"bufio"
 	"cmp"
 	"context"
+	"crypto/tls"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"net"
+	"net/netip"
 	"os"
 	"runtime/debug"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/seglog/seglog/server/access"
+	"github.com/seglog/seglog/server/internal/auth"
+	"github.com/seglog/seglog/server/internal/limit"
 )
 
 // shutdownGrace is how long a client has to read its last response.
@@ -24,7 +29,9 @@ const shutdownGrace = 2 * time.Second
 // Only the acknowledgements of produces run beside it: see acks.
 type conn struct {
 	*Server
+	endpoint   *endpoint
 	socket     net.Conn
+	raw        net.Conn // socket without its TLS
 	in         *bufio.Reader
 	ctx        context.Context // ends with the connection, or at Shutdown
 	cancel     context.CancelFunc
@@ -32,19 +39,34 @@ type conn struct {
 	advertised address
 	arrived    bool // the client is known to reach the advertised address
 
-	clientID string
-	header   header // of the request being handled
+	may       *auth.Session
+	loginBy   time.Time
+	bareLogin bool // after SaslHandshake version 0
+	refused   bool // the login failed
+
+	clientID      string
+	header        header      // of the request being handled
+	size, entries int         // of that request
+	lease         limit.Lease // its memory
+	kept          limit.Lease // the memory of the fetch session
 
 	acks    acks
 	fetcher fetcher
 }
 
-func newConn(s *Server, socket net.Conn, advertised address) *conn {
+func newConn(s *Server, socket net.Conn, e *endpoint, ip netip.Addr) *conn {
+	raw, advertised := socket, e.advertised
+	if e.TLS != nil {
+		socket = tls.Server(raw, e.TLS)
+	}
 	local, _ := parseAddress(socket.LocalAddr().String())
 	peer, _ := parseAddress(socket.RemoteAddr().String())
-	c := &conn{Server: s, socket: socket, in: bufio.NewReader(socket), peerHost: peer.host}
+	c := &conn{Server: s, endpoint: e, socket: socket, raw: raw, in: bufio.NewReader(socket), peerHost: peer.host}
 	c.advertised = address{cmp.Or(advertised.host, local.host), cmp.Or(advertised.port, local.port)}
 	c.arrived = c.advertised == local && net.ParseIP(local.host).IsLoopback()
+	c.may = auth.NewSession((*auth.Config)(&s.opts.Security), ip, e.SASL, c.denied)
+	c.loginBy = time.Now().Add(s.opts.Limits.LoginTimeout)
+	c.lease, c.kept = s.usage.memory.Lease(), s.usage.sessions.Lease()
 	c.ctx, c.cancel = context.WithCancel(s.running)
 	return c
 }
@@ -52,47 +74,78 @@ func newConn(s *Server, socket net.Conn, advertised address) *conn {
 func (c *conn) serve() {
 	defer c.end(c)
 	defer c.abort()
+	defer c.hangUp()
+	defer c.kept.Release()
 	defer c.acks.close()
 	defer func() {
 		if cause := recover(); cause != nil {
 			c.log.Error("closing a connection after a panic", "peer", c.socket.RemoteAddr().String(), "reason", cause, "stack", string(debug.Stack()))
 		}
 	}()
-	for {
-		if err := c.next(); err != nil {
-			c.logClosing(err)
-			return
-		}
+	err := c.handshake()
+	for err == nil {
+		err = c.next()
 	}
+	if c.may.Pending() && errors.Is(err, os.ErrDeadlineExceeded) {
+		err = errSlowLogin
+	}
+	c.logClosing(err)
 }
 
 // next reads and handles one request. An error closes the connection.
-func (c *conn) next() error {
-	c.socket.SetReadDeadline(time.Now().Add(c.opts.IdleTimeout))
-	if err := c.ctx.Err(); err != nil { // after the deadline, which may have undone interrupt
+func (c *conn) next() (err error) {
+	if err := c.beginRead(c.opts.IdleTimeout); err != nil {
 		return err
 	}
-	size, err := c.readHeader()
-	if err != nil {
+	if c.bareLogin && c.may.Pending() {
+		c.socket.SetWriteDeadline(time.Now().Add(shutdownGrace))
+		return c.bareLoginStep()
+	}
+	if c.size, err = c.readHeader(); err != nil {
 		return err
 	}
-	buf := buffers.Get().(*buffer)
+	if err := c.may.Begin(c.header.key); err != nil {
+		return err
+	}
+	if err := c.awaitQuota(); err != nil {
+		return err
+	}
+	defer c.lease.Release()
+	buf := requestBuffer(c.size, &c.lease)
 	defer buf.free()
-	if err := buf.fill(c.in, size); err != nil {
-		return fmt.Errorf("%v ends after %d of %d bytes: %v", c.header, len(buf.b), size, err)
+	if err := c.readBody(buf); err != nil {
+		return fmt.Errorf("%v ends after %d of %d bytes: %v", c.header, len(buf.b), c.size, err)
 	}
-	return c.dispatch(buf.b)
+	if err = c.dispatch(buf.b); c.entries > manyEntries {
+		c.acks.wait() // the lease covers the response, too
+	}
+	return cmp.Or(err, c.may.Ended())
+}
+
+// beginRead gives the client its time to send. A login has one deadline for all its steps.
+func (c *conn) beginRead(timeout time.Duration) error {
+	if c.may.Pending() {
+		c.socket.SetReadDeadline(c.loginBy)
+	} else {
+		c.socket.SetReadDeadline(time.Now().Add(timeout))
+	}
+	return c.ctx.Err() // after the deadline, which may have undone interrupt
 }
 
 // logClosing keeps the ordinary ends of a connection at the debug level.
 func (c *conn) logClosing(reason error) {
-	level := slog.LevelWarn
+	const message = "closing a connection"
+	args := []any{"peer", c.socket.RemoteAddr().String(), "reason", reason}
+	if user := c.may.User(); user != access.Anonymous {
+		args = append(args, "user", user)
+	}
 	var network *net.OpError
 	if c.ctx.Err() != nil || reason == io.EOF || reason == errDropped ||
 		errors.As(reason, &network) && (network.Op == "read" || !network.Timeout()) {
-		level = slog.LevelDebug
+		c.log.Debug(message, args...)
+	} else {
+		c.warn(&c.usage.closings, message, args...)
 	}
-	c.log.Log(c.ctx, level, "closing a connection", "peer", c.socket.RemoteAddr().String(), "reason", reason)
 }
 
 // interrupt ends the wait for the next request.
@@ -102,13 +155,14 @@ func (c *conn) interrupt() {
 }
 
 func (c *conn) abort() {
-	c.socket.Close() // first, so that a request which stops waiting cannot respond
+	c.raw.Close() // first, so that a request which stops waiting cannot respond
 	c.cancel()
 }
 
 // watchPeer ends c.ctx if the client hangs up before stop is called. It is for requests
 // that can wait long.
 func (c *conn) watchPeer() (stop func()) {
+	_ = c.beginRead(c.opts.IdleTimeout) // the caller watches c.ctx
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -130,7 +184,11 @@ func (c *conn) beginWrite(h header) error {
 	if h.fault.DropResponse {
 		return errDropped
 	}
-	c.socket.SetWriteDeadline(time.Now().Add(c.opts.IdleTimeout))
+	if c.may.Pending() {
+		c.socket.SetWriteDeadline(c.loginBy)
+	} else {
+		c.socket.SetWriteDeadline(time.Now().Add(c.opts.Limits.TransferTimeout))
+	}
 	if c.ctx.Err() != nil {
 		c.interrupt()
 	}
@@ -141,11 +199,16 @@ func (c *conn) respond(h header, resp kmsg.Response) error {
 	if err := c.beginWrite(h); err != nil {
 		return err
 	}
-	buf := buffers.Get().(*buffer)
+	lease := c.usage.memory.Lease()
+	defer lease.Release()
+	buf := borrow(&responses, &lease)
 	defer buf.free()
 	// A client reads the error of ApiVersions before it knows the version (KIP-511).
 	buf.b = resp.AppendTo(h.appendResponse(buf.b, resp.IsFlexible() && h.key != kmsg.ApiVersions))
 	binary.BigEndian.PutUint32(buf.b, uint32(len(buf.b)-sizeBytes))
+	if err := buf.hold(&lease); err != nil {
+		return err
+	}
 	_, err := c.socket.Write(buf.b)
 	return err
 }

@@ -31,7 +31,7 @@ func (c *conn) extendTopic(in kmsg.CreatePartitionsRequestTopic, dryRun bool) er
 		}
 	}
 	if dryRun {
-		return nil
+		return c.topics.Room(0, in.Count-t.Partitions)
 	}
 	return c.topics.Extend(t, in.Count)
 }

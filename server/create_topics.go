@@ -1,11 +1,16 @@
 package server
 
 import (
+	"cmp"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // useDefault stands for the number of partitions or replicas that the server chooses.
 const useDefault = -1
+
+// maxCreations bounds the response, which lists all settings of each topic.
+const maxCreations = 10_000
 
 func (c *conn) createTopics(req *kmsg.CreateTopicsRequest, resp *kmsg.CreateTopicsResponse) {
 	named := map[string]int{}
@@ -14,7 +19,10 @@ func (c *conn) createTopics(req *kmsg.CreateTopicsRequest, resp *kmsg.CreateTopi
 	}
 	for _, in := range req.Topics {
 		out := kmsg.NewCreateTopicsResponseTopic()
-		err := c.ctx.Err()
+		err := cmp.Or(c.ctx.Err(), c.may.CreateTopic(in.Topic))
+		if len(req.Topics) > maxCreations {
+			err = refuse(policyViolation, "more than %d topics in one request", maxCreations)
+		}
 		if named[in.Topic] > 1 {
 			err = refuse(invalidRequest, "the request names topic %q twice", in.Topic)
 		}
@@ -44,6 +52,10 @@ func (c *conn) createRequested(in kmsg.CreateTopicsRequestTopic, dryRun bool, ou
 		return err
 	}
 	out.TopicID, out.NumPartitions, out.ReplicationFactor = t.ID, t.Partitions, 1
+	if !c.may.Allows(kmsg.ACLOperationDescribeConfigs, kmsg.ACLResourceTypeTopic, in.Topic) {
+		out.ConfigErrorCode = topicAuthorization
+		return nil
+	}
 	for _, s := range c.topicConfigs(in.Topic, settings) {
 		out.Configs = append(out.Configs, kmsg.CreateTopicsResponseTopicConfig{Name: s.Name, Value: s.Value, Source: int8(s.Source)})
 	}

@@ -7,7 +7,11 @@ import (
 func (c *conn) deleteGroups(req *kmsg.DeleteGroupsRequest, resp *kmsg.DeleteGroupsResponse) {
 	for _, group := range req.Groups {
 		out := kmsg.DeleteGroupsResponseGroup{Group: group}
-		out.ErrorCode, out.ErrorMessage = c.explain(c.groups.DeleteGroup(c.ctx, group))
+		err := c.may.Group(group)
+		if err == nil {
+			err = c.groups.DeleteGroup(c.ctx, group)
+		}
+		out.ErrorCode, out.ErrorMessage = c.explain(err)
 		resp.Groups = append(resp.Groups, out)
 	}
 }

@@ -20,8 +20,9 @@ func (c *conn) deleteRecords(req *kmsg.DeleteRecordsRequest, resp *kmsg.DeleteRe
 }
 
 func (c *conn) deleteBefore(topic string, n int32, offset int64) (start int64, err error) {
-	log, err := c.topics.Log(c.topics.Named(topic), n)
-	if err := cmp.Or(refuseInternal(topic), err); err != nil {
+	t, missing := c.topicNamed(topic)
+	log, err := c.topics.Log(t, n)
+	if err := cmp.Or(missing, refuseInternal(topic), err); err != nil {
 		return -1, err
 	}
 	if c.dir.TopicOptions(topic).CleanupPolicy == seglog.CleanupCompact {

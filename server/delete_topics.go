@@ -33,6 +33,6 @@ func (c *conn) deleteTopic(in kmsg.DeleteTopicsRequestTopic, out *kmsg.DeleteTop
 	if err := c.topics.Delete(t); err != nil {
 		return err
 	}
-	c.log.Info("deleted a topic", "topic", t.Name, "client", c.clientID)
+	c.log.Info("deleted a topic", "topic", t.Name, "client", c.clientID, "user", c.may.User())
 	return nil
 }

@@ -37,6 +37,9 @@ func (c *conn) describeConfigs(req *kmsg.DescribeConfigsRequest, resp *kmsg.Desc
 }
 
 func (c *conn) configsOf(kind kmsg.ConfigResourceType, name string) ([]configEntry, error) {
+	if err := c.may.Settings(kind, name); err != nil {
+		return nil, err
+	}
 	switch {
 	case kind == kmsg.ConfigResourceTypeTopic:
 		if _, err := c.topicNamed(name); err != nil {
@@ -73,8 +76,8 @@ func (c *conn) brokerSettings() map[string]string {
 	settings := map[string]string{}
 	for key, value := range map[string]any{
 		"node.id": c.nodeID, "broker.id": c.nodeID, "log.dirs": c.dir.Path(),
-		"listeners":            "PLAINTEXT://" + c.socket.LocalAddr().String(),
-		"advertised.listeners": "PLAINTEXT://" + c.advertised.String(),
+		"listeners":            c.endpoint.Protocol() + "://" + c.socket.LocalAddr().String(),
+		"advertised.listeners": c.endpoint.Protocol() + "://" + c.advertised.String(),
 		"num.partitions":       c.opts.Partitions, "default.replication.factor": 1, "min.insync.replicas": 1,
 		"auto.create.topics.enable": !c.opts.NoAutoCreate, "delete.topic.enable": !c.opts.NoDeleteTopics,
 		"socket.request.max.bytes": c.opts.MaxRequestBytes, "fetch.max.bytes": c.opts.MaxFetchBytes,

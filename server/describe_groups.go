@@ -16,9 +16,13 @@ func (c *conn) describeGroups(req *kmsg.DescribeGroupsRequest, resp *kmsg.Descri
 			continue
 		}
 		seen[group] = true
+		if err := c.may.Group(group); err != nil {
+			resp.Groups = append(resp.Groups, kmsg.DescribeGroupsResponseGroup{Group: group, ErrorCode: c.code(err)})
+			continue
+		}
 		out := kmsg.DescribeGroupsResponseGroup{
 			Group: group, State: offsetslog.Dead.String(),
-			AuthorizedOperations: operations(req.IncludeAuthorizedOperations, groupOperations),
+			AuthorizedOperations: c.may.Operations(req.IncludeAuthorizedOperations, kmsg.ACLResourceTypeGroup, group),
 		}
 		switch d, err := c.groups.DescribeGroup(c.ctx, group); {
 		case err == nil:

@@ -1,23 +1,29 @@
 package server
 
 import (
+	"cmp"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/seglog/seglog"
 )
 
 func (c *conn) describeProducers(req *kmsg.DescribeProducersRequest, resp *kmsg.DescribeProducersResponse) {
+	seen := once[*seglog.Log]{}
 	for _, in := range req.Topics {
-		t := c.topics.Named(in.Topic)
+		t, missing := c.topicNamed(in.Topic)
 		out := kmsg.DescribeProducersResponseTopic{Topic: in.Topic}
 		for _, n := range in.Partitions {
 			var producers []seglog.ProducerInfo
 			log, err := c.topics.Log(t, n)
 			if err == nil {
+				if seen.repeats(log) {
+					continue
+				}
 				producers, err = log.Producers()
 			}
 			result := kmsg.DescribeProducersResponseTopicPartition{Partition: n}
-			result.ErrorCode, result.ErrorMessage = c.explain(err)
+			result.ErrorCode, result.ErrorMessage = c.explain(cmp.Or(missing, err))
 			for _, p := range producers {
 				result.ActiveProducers = append(result.ActiveProducers, kmsg.DescribeProducersResponseTopicPartitionActiveProducer{
 					ProducerID: p.ID, ProducerEpoch: int32(p.Epoch), LastSequence: p.LastSequence, LastTimestamp: p.LastTimestamp,

@@ -3,12 +3,13 @@ package server
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"strings"
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/offsetslog"
+	"github.com/seglog/seglog/server/internal/auth"
+	"github.com/seglog/seglog/server/internal/catalog"
 	"github.com/seglog/seglog/txn"
 )
 
@@ -23,6 +24,7 @@ const (
 	invalidTopic             int16 = 17
 	notEnoughReplicas        int16 = 19
 	invalidRequiredAcks      int16 = 21
+	topicAuthorization       int16 = 29
 	unsupportedVersion       int16 = 35
 	topicAlreadyExists       int16 = 36
 	invalidPartitions        int16 = 37
@@ -35,7 +37,6 @@ const (
 	invalidTxnState          int16 = 48
 	concurrentTransactions   int16 = 51
 	txnIDAuthorization       int16 = 53
-	securityDisabled         int16 = 54
 	operationNotAttempted    int16 = 55
 	kafkaStorageError        int16 = 56
 	fetchSessionIDNotFound   int16 = 70
@@ -51,17 +52,8 @@ const (
 	invalidRegularExpression int16 = 128
 )
 
-// refusal is an error with the code that the client gets.
-type refusal struct {
-	code    int16
-	message string
-}
-
-func (r *refusal) Error() string { return r.message }
-
-func refuse(code int16, format string, args ...any) error {
-	return &refusal{code, fmt.Sprintf(format, args...)}
-}
+// refuse returns an error with the code that the client gets.
+func refuse(code int16, format string, args ...any) error { return auth.Refuse(code, format, args...) }
 
 var errUnknownTopicID = refuse(unknownTopicID, "no topic has this id")
 
@@ -70,12 +62,14 @@ func (s *Server) code(err error) int16 {
 	if err == nil {
 		return 0
 	}
-	var refused *refusal
+	var refused *auth.Error
 	var file *fs.PathError
 	code := txn.KafkaErrorOf(err).Code
 	switch {
 	case errors.As(err, &refused):
-		return refused.code
+		return refused.Code
+	case errors.Is(err, catalog.ErrLimit):
+		return policyViolation
 	case errors.Is(err, context.Canceled):
 		return coordinatorNotAvailable
 	case code == kafkaStorageError && errors.Is(err, seglog.ErrClosed):

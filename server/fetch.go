@@ -82,11 +82,15 @@ func (c *conn) fetch(body []byte) error {
 		return err
 	}
 	r := c.planFetch()
+	defer c.trimFetcher()
 	defer release(r.parts)
-	copied := buffers.Get().(*buffer)
+	copied := borrow(&responses, &c.lease)
 	defer copied.free()
 	if r.code == 0 && !c.readAll(r.parts, copied) && f.req.MaxWaitMillis > 0 && len(r.parts) > 0 {
 		c.awaitRecords(r.parts, copied)
+	}
+	if err := cmp.Or(copied.hold(&c.lease), c.chargeFetch(&r)); err != nil {
+		return err
 	}
 	err := c.sendFetch(r, copied.b)
 	if r.sessionID != 0 {
@@ -147,7 +151,7 @@ func (c *conn) readAll(parts []fetchPartition, copied *buffer) (ready bool) {
 	release(parts)
 	copied.b = copied.b[:0]
 	opts := seglog.ReadOptions{Isolation: isolation(req.IsolationLevel), SectionBytes: sectionBytes}
-	limit, total, sections := int(max(0, min(req.MaxBytes, c.opts.MaxFetchBytes))), 0, 0
+	limit, total, sections := int(max(0, min(req.MaxBytes, c.fetchLimit()))), 0, 0
 	refused := cmp.Or(refuseReplica(max(req.ReplicaID, req.ReplicaState.ID)), c.injected())
 	var t *catalog.Topic
 	var missing error
@@ -175,7 +179,7 @@ func (c *conn) readAll(parts []fetchPartition, copied *buffer) (ready bool) {
 		total += p.size()
 		ready = ready || err != nil || p.more
 	}
-	return ready || total >= int(req.MinBytes)
+	return copied.hold(&c.lease) != nil || ready || total >= int(req.MinBytes)
 }
 
 func (p *fetchPartition) read(maxBytes int, opts *seglog.ReadOptions, copied *buffer) error {

@@ -10,6 +10,7 @@ import (
 type fetchResponse struct {
 	code      int16
 	sessionID int32
+	throttle  int32 // milliseconds
 	parts     []fetchPartition
 }
 
@@ -20,12 +21,15 @@ func (c *conn) sendFetch(r fetchResponse, copied []byte) error {
 	if err := c.beginWrite(c.header); err != nil {
 		return err
 	}
-	buf := buffers.Get().(*buffer)
+	buf := borrow(&responses, &c.lease)
 	defer buf.free()
 	e := fetchEncoder{version: c.header.version, copied: copied, committed: c.fetcher.req.IsolationLevel == 1}
 	e.b = c.header.appendResponse(buf.b, e.flexible())
 	e.response(r)
 	buf.b = e.b
+	if err := buf.hold(&c.lease); err != nil {
+		return err
+	}
 	binary.BigEndian.PutUint32(e.b, uint32(len(e.b)-sizeBytes+e.spliced))
 	sent := 0
 	for i := range r.parts {
@@ -57,7 +61,7 @@ type fetchEncoder struct {
 }
 
 func (e *fetchEncoder) response(r fetchResponse) {
-	e.int32(0) // throttle time
+	e.int32(r.throttle)
 	if e.version >= 7 {
 		e.int16(r.code)
 		e.int32(r.sessionID)

@@ -5,16 +5,30 @@ import (
 )
 
 func (c *conn) findCoordinator(req *kmsg.FindCoordinatorRequest, resp *kmsg.FindCoordinatorResponse) {
-	const group, transaction = 0, 1
 	c.referrals.sent(c)
-	resp.NodeID, resp.Host, resp.Port = c.nodeID, c.advertised.host, c.advertised.port
-	if req.CoordinatorType != group && req.CoordinatorType != transaction {
-		resp.NodeID, resp.Host, resp.Port = -1, "", -1
-		resp.ErrorCode, resp.ErrorMessage = c.explain(refuse(invalidRequest, "this server has no coordinator of type %d", req.CoordinatorType))
+	if req.Version < 4 {
+		one := c.coordinator(req.CoordinatorType, req.CoordinatorKey)
+		resp.NodeID, resp.Host, resp.Port, resp.ErrorCode, resp.ErrorMessage = one.NodeID, one.Host, one.Port, one.ErrorCode, one.ErrorMessage
 	}
 	for _, key := range req.CoordinatorKeys {
-		resp.Coordinators = append(resp.Coordinators, kmsg.FindCoordinatorResponseCoordinator{
-			Key: key, NodeID: resp.NodeID, Host: resp.Host, Port: resp.Port, ErrorCode: resp.ErrorCode, ErrorMessage: resp.ErrorMessage,
-		})
+		resp.Coordinators = append(resp.Coordinators, c.coordinator(req.CoordinatorType, key))
 	}
+}
+
+func (c *conn) coordinator(kind int8, key string) kmsg.FindCoordinatorResponseCoordinator {
+	const group, transaction = 0, 1
+	var err error
+	switch kind {
+	case group:
+		err = c.may.Group(key)
+	case transaction:
+		err = c.may.TxnID(key)
+	default:
+		err = refuse(invalidRequest, "this server has no coordinator of type %d", kind)
+	}
+	out := kmsg.FindCoordinatorResponseCoordinator{Key: key, NodeID: -1, Port: -1}
+	if out.ErrorCode, out.ErrorMessage = c.explain(err); err == nil {
+		out.NodeID, out.Host, out.Port = c.nodeID, c.advertised.host, c.advertised.port
+	}
+	return out
 }

@@ -10,6 +10,8 @@ import (
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/seglog/seglog/server/internal/limit"
 )
 
 const (
@@ -47,6 +49,9 @@ func (c *conn) readHeader() (int, error) {
 	size := int32(binary.BigEndian.Uint32(b))
 	if size < headerBytes || size > c.opts.MaxRequestBytes {
 		return 0, badSize(b, c.opts.MaxRequestBytes)
+	}
+	if size > maxLoginBytes && c.may.Pending() {
+		return 0, fmt.Errorf("a request of %d bytes without a login, and this listener wants SASL", size)
 	}
 	if b, err = c.in.Peek(sizeBytes + headerBytes); err != nil {
 		return 0, fmt.Errorf("a request of %d bytes ends in its header: %v", size, err)
@@ -93,26 +98,69 @@ func (c *conn) readClientID(b []byte) ([]byte, error) {
 }
 
 // buffer is pooled, so that an idle connection holds no memory for requests.
-type buffer struct{ b []byte }
+type buffer struct {
+	b       []byte
+	pool    *sync.Pool
+	counted int // how much of b a lease covers
+}
 
-var buffers = sync.Pool{New: func() any { return new(buffer) }}
+// The pools are apart, so that a small request which waits long holds no large buffer.
+var smallRequests, largeRequests, responses sync.Pool
 
-const maxPooled = 8 << 20
+const (
+	smallRequest = 8 << 10
+	maxPooled    = 8 << 20
+)
+
+func requestBuffer(size int, lease *limit.Lease) *buffer {
+	if size <= smallRequest {
+		return borrow(&smallRequests, lease)
+	}
+	return borrow(&largeRequests, lease)
+}
+
+// borrow returns a used buffer or, when memory is short, an empty one.
+func borrow(pool *sync.Pool, lease *limit.Lease) *buffer {
+	buf, _ := pool.Get().(*buffer)
+	if buf == nil || !lease.Borrow(cap(buf.b)) {
+		return &buffer{pool: pool}
+	}
+	buf.counted = cap(buf.b)
+	return buf
+}
+
+// hold counts what a response has added to the buffer.
+func (buf *buffer) hold(lease *limit.Lease) error {
+	err := lease.Hold(cap(buf.b) - buf.counted)
+	if err == nil {
+		buf.counted = cap(buf.b)
+	}
+	return err
+}
 
 func (buf *buffer) free() {
 	if buf.b = buf.b[:0]; cap(buf.b) <= maxPooled {
-		buffers.Put(buf)
+		buf.pool.Put(buf)
 	}
 }
 
-// fill reads size bytes. The buffer grows with the bytes that arrive, not with the claim.
-func (buf *buffer) fill(r io.Reader, size int) error {
-	for len(buf.b) < size {
+// readBody grows the buffer with the bytes that arrive, not with the claim.
+func (c *conn) readBody(buf *buffer) error {
+	if c.size > c.in.Buffered() {
+		if err := c.beginRead(c.opts.Limits.TransferTimeout); err != nil {
+			return err
+		}
+	}
+	for len(buf.b) < c.size {
 		have := len(buf.b)
 		if have == cap(buf.b) {
-			buf.b = slices.Grow(buf.b, min(size-have, max(have, 4<<10)))
+			more := max(min(c.size-have, have), 4<<10)
+			if err := c.lease.Take(c.ctx, more); err != nil {
+				return err
+			}
+			buf.b = append(make([]byte, 0, have+more), buf.b...)
 		}
-		n, err := io.ReadFull(r, buf.b[have:min(size, cap(buf.b))])
+		n, err := io.ReadFull(c.in, buf.b[have:min(c.size, cap(buf.b))])
 		if buf.b = buf.b[:have+n]; err != nil {
 			return err
 		}

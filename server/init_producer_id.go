@@ -10,8 +10,9 @@ import (
 
 func (c *conn) initProducerID(req *kmsg.InitProducerIDRequest, resp *kmsg.InitProducerIDResponse) {
 	var s txn.Session
-	var err error
+	err := c.may.ProducerID(req.TransactionalID)
 	switch {
+	case err != nil:
 	case req.TransactionalID == nil:
 		s.ProducerID, err = c.transactions.ProducerIDs().Next()
 	case (req.ProducerID < 0) != (req.ProducerEpoch < 0):

@@ -11,7 +11,7 @@ func (c *conn) listGroups(req *kmsg.ListGroupsRequest, resp *kmsg.ListGroupsResp
 	groups, err := c.groups.Groups(c.ctx)
 	resp.ErrorCode = c.code(err)
 	for _, g := range groups {
-		if passes(req.StatesFilter, g.State.String()) && passes(req.TypesFilter, g.Type.String()) {
+		if c.may.SeesGroup(g.Group) && passes(req.StatesFilter, g.State.String()) && passes(req.TypesFilter, g.Type.String()) {
 			resp.Groups = append(resp.Groups, kmsg.ListGroupsResponseGroup{
 				Group: g.Group, ProtocolType: g.ProtocolType, GroupState: g.State.String(), GroupType: strings.ToLower(g.Type.String()),
 			})

@@ -1,6 +1,8 @@
 package server
 
 import (
+	"cmp"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/seglog/seglog"
@@ -15,7 +17,7 @@ const (
 
 func (c *conn) listOffsets(req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffsetsResponse) {
 	for _, in := range req.Topics {
-		t := c.topics.Named(in.Topic)
+		t, missing := c.topicNamed(in.Topic)
 		out := kmsg.ListOffsetsResponseTopic{Topic: in.Topic}
 		for _, p := range in.Partitions {
 			result := kmsg.NewListOffsetsResponseTopicPartition()
@@ -23,7 +25,7 @@ func (c *conn) listOffsets(req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffsetsR
 			if err == nil {
 				err = listOffset(log, p.Timestamp, isolation(req.IsolationLevel), &result)
 			}
-			result.Partition, result.ErrorCode = p.Partition, c.code(err)
+			result.Partition, result.ErrorCode = p.Partition, c.code(cmp.Or(missing, err))
 			out.Partitions = append(out.Partitions, result)
 		}
 		resp.Topics = append(resp.Topics, out)

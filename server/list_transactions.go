@@ -12,6 +12,11 @@ import (
 )
 
 func (c *conn) listTransactions(req *kmsg.ListTransactionsRequest, resp *kmsg.ListTransactionsResponse) {
+	const maxPattern = 4096
+	if len(orEmpty(req.TransactionalIDPattern)) > maxPattern {
+		resp.ErrorCode = invalidRegularExpression
+		return
+	}
 	pattern, err := regexp.Compile("^(?:" + cmp.Or(orEmpty(req.TransactionalIDPattern), "(?s).*") + ")$")
 	if err != nil {
 		resp.ErrorCode = invalidRegularExpression
@@ -25,7 +30,7 @@ func (c *conn) listTransactions(req *kmsg.ListTransactionsRequest, resp *kmsg.Li
 	now := time.Now().UnixMilli()
 	for _, m := range c.transactions.List() {
 		oldEnough := req.DurationFilterMillis < 0 || now-m.Started > req.DurationFilterMillis
-		if oldEnough && inFilter(req.StateFilters, m.State.String()) && inFilter(req.ProducerIDFilters, m.ProducerID) && pattern.MatchString(m.ID) {
+		if c.may.SeesTxnID(m.ID) && oldEnough && inFilter(req.StateFilters, m.State.String()) && inFilter(req.ProducerIDFilters, m.ProducerID) && pattern.MatchString(m.ID) {
 			resp.TransactionStates = append(resp.TransactionStates, kmsg.ListTransactionsResponseTransactionState{
 				TransactionalID: m.ID, ProducerID: m.ProducerID, TransactionState: m.State.String(),
 			})

@@ -5,41 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"strconv"
 	"sync"
 	"time"
-
-	"github.com/seglog/seglog"
 )
-
-// ErrNotLoopback says that a listener needs Options.AllowUnauthenticatedNetwork.
-var ErrNotLoopback = errors.New("the server has no passwords or TLS, so it listens only on loopback")
-
-// ListenerOptions are the settings of one listener.
-type ListenerOptions struct {
-	// Advertise is the host:port that this listener's clients are sent to after their
-	// first request. Default: the local address of the client's connection, which is right
-	// unless a port mapping or proxy lies between. An empty host or port 0 takes that part
-	// from the default.
-	Advertise string
-}
-
-// Check reports whether ServeListener would take the options.
-func (o ListenerOptions) Check() error {
-	_, err := o.advertised()
-	return err
-}
-
-func (o ListenerOptions) advertised() (address, error) {
-	if o.Advertise == "" {
-		return address{}, nil
-	}
-	a, ok := parseAddress(o.Advertise)
-	if !ok || net.ParseIP(a.host).IsUnspecified() {
-		return a, &seglog.OptionError{Field: "Advertise", Value: strconv.Quote(o.Advertise), Want: "a host:port that clients can connect to"}
-	}
-	return a, nil
-}
 
 type address struct {
 	host string
@@ -67,12 +37,9 @@ func (s *Server) ServeListener(l net.Listener, opts ListenerOptions) error {
 	defer s.end(nil)
 	closeListener := sync.OnceFunc(func() { l.Close() })
 	defer closeListener()
-	advertised, err := opts.advertised()
+	e, err := opts.endpoint(l.Addr(), s.opts)
 	if err != nil {
-		return err
-	}
-	if tcp, ok := l.Addr().(*net.TCPAddr); ok && !tcp.IP.IsLoopback() && !s.opts.AllowUnauthenticatedNetwork {
-		return fmt.Errorf("serve on %s: %w", tcp, ErrNotLoopback)
+		return fmt.Errorf("serve on %s: %w", l.Addr(), err)
 	}
 	defer context.AfterFunc(s.running, closeListener)()
 	for {
@@ -80,12 +47,26 @@ func (s *Server) ServeListener(l net.Listener, opts ListenerOptions) error {
 		if err != nil {
 			return err
 		}
-		if c := newConn(s, socket, advertised); s.begin(c) {
-			go c.serve()
-		} else {
-			c.abort()
-		}
+		s.admit(socket, e)
 	}
+}
+
+func (s *Server) admit(socket net.Conn, e *endpoint) {
+	peer, _ := netip.ParseAddrPort(socket.RemoteAddr().String())
+	if err := s.usage.connections.Add(peer.Addr()); err != nil {
+		s.warn(&s.usage.closings, "refusing a connection", "peer", socket.RemoteAddr().String(), "reason", err)
+		socket.Close()
+		return
+	}
+	c := newConn(s, socket, e, peer.Addr())
+	if !s.begin(c) {
+		c.abort()
+		return
+	}
+	go func() {
+		defer s.usage.connections.Remove(peer.Addr())
+		c.serve()
+	}()
 }
 
 // accept outlasts a shortage of descriptors.

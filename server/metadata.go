@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/seglog/seglog/server/access"
 	"github.com/seglog/seglog/server/internal/catalog"
 )
 
@@ -12,10 +13,12 @@ func (c *conn) metadata(req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) 
 	c.referrals.sent(c)
 	resp.Brokers = []kmsg.MetadataResponseBroker{{NodeID: c.nodeID, Host: c.advertised.host, Port: c.advertised.port}}
 	resp.ClusterID, resp.ControllerID = &c.clusterID, c.nodeID
-	resp.AuthorizedOperations = operations(req.IncludeClusterAuthorizedOperations, clusterOperations)
+	resp.AuthorizedOperations = c.may.Operations(req.IncludeClusterAuthorizedOperations, kmsg.ACLResourceTypeCluster, access.Cluster)
 	if req.Topics == nil || req.Version == 0 && len(req.Topics) == 0 {
 		for _, t := range c.topics.All() {
-			resp.Topics = append(resp.Topics, c.describeTopic(req, t))
+			if c.may.SeesTopic(t.Name) {
+				resp.Topics = append(resp.Topics, c.describeTopic(req, t))
+			}
 		}
 	}
 	seen := map[string]bool{}
@@ -36,10 +39,13 @@ func (c *conn) findOrCreate(req *kmsg.MetadataRequest, asked kmsg.MetadataReques
 	name, byID := orEmpty(asked.Topic), asked.TopicID != [16]byte{}
 	t, err := c.topic(name, asked.TopicID, byID)
 	switch {
-	case err == nil || byID:
+	case err == nil || byID || c.code(err) == topicAuthorization:
 		return t, err
 	case c.opts.NoAutoCreate || req.Version >= 4 && !req.AllowAutoTopicCreation || catalog.Internal(name) || c.ctx.Err() != nil:
 		return nil, cmp.Or(checkTopicName(name), err)
+	}
+	if err := c.may.CreateTopic(name); err != nil {
+		return nil, err
 	}
 	return c.createTopic(name, c.opts.Partitions, nil, false)
 }
@@ -47,7 +53,7 @@ func (c *conn) findOrCreate(req *kmsg.MetadataRequest, asked kmsg.MetadataReques
 func (c *conn) describeTopic(req *kmsg.MetadataRequest, t *catalog.Topic) kmsg.MetadataResponseTopic {
 	out := kmsg.MetadataResponseTopic{
 		Topic: &t.Name, TopicID: t.ID, IsInternal: catalog.Internal(t.Name),
-		AuthorizedOperations: operations(req.IncludeTopicAuthorizedOperations, topicOperations),
+		AuthorizedOperations: c.may.Operations(req.IncludeTopicAuthorizedOperations, kmsg.ACLResourceTypeTopic, t.Name),
 		Partitions:           make([]kmsg.MetadataResponseTopicPartition, t.Partitions),
 	}
 	self := []int32{c.nodeID}
@@ -64,4 +70,15 @@ func (c *conn) describeTopic(req *kmsg.MetadataRequest, t *catalog.Topic) kmsg.M
 		}
 	}
 	return out
+}
+
+func (c *conn) describeCluster(req *kmsg.DescribeClusterRequest, resp *kmsg.DescribeClusterResponse) {
+	const brokers = 1
+	if req.EndpointType != brokers {
+		resp.ErrorCode, resp.ErrorMessage = c.explain(refuse(mismatchedEndpointType, "this is a broker, not a controller"))
+		return
+	}
+	resp.ClusterID, resp.ControllerID = c.clusterID, c.nodeID
+	resp.Brokers = []kmsg.DescribeClusterResponseBroker{{NodeID: c.nodeID, Host: c.advertised.host, Port: c.advertised.port}}
+	resp.ClusterAuthorizedOperations = c.may.Operations(req.IncludeClusterAuthorizedOperations, kmsg.ACLResourceTypeCluster, access.Cluster)
 }

@@ -16,12 +16,13 @@ import (
 func (c *conn) offsetCommit(req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse) {
 	who := member(req.MemberID, req.InstanceID, req.Generation)
 	r := offsetslog.CommitRequest{Group: req.Group, Member: &who, Version: req.Version, Retention: millis(req.RetentionTimeMillis)}
+	denied := c.may.Group(req.Group)
 	var codes []*int16 // of r.Offsets
 	for _, in := range req.Topics {
 		t, missing := c.topic(in.Topic, in.TopicID, req.Version >= 10)
 		results := make([]kmsg.OffsetCommitResponseTopicPartition, len(in.Partitions))
 		for i, p := range in.Partitions {
-			err := cmp.Or(c.injected(), missing)
+			err := cmp.Or(denied, c.injected(), missing)
 			if err == nil {
 				err = c.prepareCommit(t, p.Partition, p.Offset)
 			}
@@ -35,6 +36,9 @@ func (c *conn) offsetCommit(req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetComm
 			})
 		}
 		resp.Topics = append(resp.Topics, kmsg.OffsetCommitResponseTopic{Topic: in.Topic, TopicID: in.TopicID, Partitions: results})
+	}
+	if len(codes) == 0 {
+		return
 	}
 	// A commit that has begun is finished, also during Shutdown.
 	refused, err := byPartition(c.groups.Commit(context.Background(), r))

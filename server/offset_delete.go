@@ -1,6 +1,8 @@
 package server
 
 import (
+	"cmp"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/seglog/seglog/offsetslog"
@@ -10,10 +12,10 @@ func (c *conn) offsetDelete(req *kmsg.OffsetDeleteRequest, resp *kmsg.OffsetDele
 	var partitions []offsetslog.TopicPartition
 	var codes []*int16
 	for _, in := range req.Topics {
-		t := c.topics.Named(in.Topic)
+		t, missing := c.topicNamed(in.Topic)
 		results := make([]kmsg.OffsetDeleteResponseTopicPartition, len(in.Partitions))
 		for i, p := range in.Partitions {
-			results[i].Partition, results[i].ErrorCode = p.Partition, unknownTopicOrPartition
+			results[i].Partition, results[i].ErrorCode = p.Partition, cmp.Or(c.code(missing), unknownTopicOrPartition)
 			if t != nil && p.Partition >= 0 && p.Partition < t.Partitions {
 				partitions = append(partitions, offsetslog.TopicPartition{Topic: in.Topic, Partition: p.Partition})
 				codes = append(codes, &results[i].ErrorCode)

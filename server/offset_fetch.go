@@ -1,6 +1,8 @@
 package server
 
 import (
+	"cmp"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/seglog/seglog/offsetslog"
@@ -37,26 +39,31 @@ func (c *conn) offsetFetch(req *kmsg.OffsetFetchRequest, resp *kmsg.OffsetFetchR
 
 func (c *conn) groupOffsets(req *kmsg.OffsetFetchRequest, group string, topics []kmsg.OffsetFetchRequestGroupTopic) kmsg.OffsetFetchResponseGroup {
 	r := offsetslog.FetchRequest{Group: group, RequireStable: req.RequireStable}
+	denied := c.may.Group(group)
+	if denied != nil && (req.Version > 1 || topics == nil) {
+		return kmsg.OffsetFetchResponseGroup{Group: group, ErrorCode: c.code(denied)}
+	}
 	if topics == nil {
 		return c.allOffsets(r, req.Version >= 10)
 	}
 	g := kmsg.OffsetFetchResponseGroup{Group: group}
 	r.Partitions = []offsetslog.TopicPartition{}
 	var results []*kmsg.OffsetFetchResponseGroupTopicPartition // of r.Partitions
+	seen := once[offsetslog.TopicPartition]{}
 	for _, in := range topics {
+		name, err := c.committedTopic(in, req.Version >= 10)
+		code := c.code(cmp.Or(denied, err))
 		out := kmsg.OffsetFetchResponseGroupTopic{Topic: in.Topic, TopicID: in.TopicID}
-		out.Partitions = make([]kmsg.OffsetFetchResponseGroupTopicPartition, len(in.Partitions))
-		if t := c.topics.WithID(in.TopicID); t != nil {
-			out.Topic = t.Name
-		}
-		for i, n := range in.Partitions {
-			out.Partitions[i] = kmsg.OffsetFetchResponseGroupTopicPartition{Partition: n, Offset: -1, LeaderEpoch: noEpoch, Metadata: new(string)}
-			if req.Version >= 10 && out.Topic == "" {
-				out.Partitions[i].ErrorCode = unknownTopicID
+		out.Partitions = make([]kmsg.OffsetFetchResponseGroupTopicPartition, 0, len(in.Partitions))
+		for _, n := range in.Partitions {
+			tp := offsetslog.TopicPartition{Topic: name, Partition: n}
+			if code == 0 && seen.repeats(tp) {
 				continue
 			}
-			results = append(results, &out.Partitions[i])
-			r.Partitions = append(r.Partitions, offsetslog.TopicPartition{Topic: out.Topic, Partition: n})
+			out.Partitions = append(out.Partitions, kmsg.OffsetFetchResponseGroupTopicPartition{Partition: n, Offset: -1, LeaderEpoch: noEpoch, Metadata: new(string), ErrorCode: code})
+			if code == 0 {
+				results, r.Partitions = append(results, &out.Partitions[len(out.Partitions)-1]), append(r.Partitions, tp)
+			}
 		}
 		g.Topics = append(g.Topics, out)
 	}
@@ -70,10 +77,25 @@ func (c *conn) groupOffsets(req *kmsg.OffsetFetchRequest, group string, topics [
 	return g
 }
 
+// committedTopic also takes the name of a topic that does not exist.
+func (c *conn) committedTopic(in kmsg.OffsetFetchRequestGroupTopic, byID bool) (string, error) {
+	if !byID {
+		return in.Topic, c.may.Topic(in.Topic)
+	}
+	t, err := c.topic("", in.TopicID, true)
+	if err != nil {
+		return "", err
+	}
+	return t.Name, nil
+}
+
 func (c *conn) allOffsets(r offsetslog.FetchRequest, byID bool) kmsg.OffsetFetchResponseGroup {
 	committed, err := c.groups.Fetch(c.ctx, r)
 	g := kmsg.OffsetFetchResponseGroup{Group: r.Group, ErrorCode: c.code(err)}
 	for _, f := range committed {
+		if !c.may.SeesTopic(f.Topic) {
+			continue
+		}
 		if n := len(g.Topics); n == 0 || g.Topics[n-1].Topic != f.Topic {
 			out := kmsg.OffsetFetchResponseGroupTopic{Topic: f.Topic}
 			if t := c.topics.Named(f.Topic); t != nil {

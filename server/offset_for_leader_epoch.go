@@ -8,12 +8,12 @@ import (
 
 func (c *conn) offsetForLeaderEpoch(req *kmsg.OffsetForLeaderEpochRequest, resp *kmsg.OffsetForLeaderEpochResponse) {
 	for _, in := range req.Topics {
-		t := c.topics.Named(in.Topic)
+		t, missing := c.topicNamed(in.Topic)
 		out := kmsg.OffsetForLeaderEpochResponseTopic{Topic: in.Topic}
 		for _, p := range in.Partitions {
 			result := kmsg.NewOffsetForLeaderEpochResponseTopicPartition()
 			log, err := c.partition(t, p.Partition, p.CurrentLeaderEpoch)
-			if err = cmp.Or(refuseReplica(req.ReplicaID), err); err == nil {
+			if err = cmp.Or(refuseReplica(req.ReplicaID), missing, err); err == nil {
 				end := log.EndOffsetForEpoch(p.LeaderEpoch)
 				result.LeaderEpoch, result.EndOffset = end.Epoch, end.EndOffset
 			}

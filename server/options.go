@@ -42,11 +42,19 @@ type Options struct {
 	// MaxFetchBytes is fetch.max.bytes. Default: 55 MiB.
 	MaxFetchBytes int32
 	// IdleTimeout is connections.max.idle.ms: the time that a client has to send its next
-	// request, or to read a response. Default: 10 minutes.
+	// request. Default: 10 minutes.
 	IdleTimeout time.Duration
-	// AllowUnauthenticatedNetwork lets Serve use a listener beyond loopback. Everybody who
-	// reaches it can read, write and delete everything.
+	// Limits has the other limits. The server also has defaults for Groups.MaxGroups
+	// (10,000), Groups.MaxGroupSize (1,000) and Transactions.MaxIDs (100,000).
+	Limits Limits
+
+	// Security has the users and their rights.
+	Security Security
+	// AllowUnauthenticatedNetwork allows any listener beyond loopback. Without
+	// Security.Users, everybody who reaches it can read, write and delete everything.
 	AllowUnauthenticatedNetwork bool
+	// AllowUnencryptedNetwork allows a listener beyond loopback with SASL but no TLS.
+	AllowUnencryptedNetwork bool
 
 	// Logger gets refused connections, storage errors and changes of topics. At the debug
 	// level it gets every request. Default: no logging.
@@ -78,7 +86,11 @@ func (o Options) withDefaults() (Options, error) {
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	o.Groups.InitialRebalanceDelay = cmp.Or(o.Groups.InitialRebalanceDelay, -1)
 	o.Groups.Sync = o.Sync
+	o.Groups.MaxGroupSize = cmp.Or(o.Groups.MaxGroupSize, 1000)
+	o.Transactions.MaxIDs = cmp.Or(o.Transactions.MaxIDs, 100_000)
+	err := errors.Join(o.Limits.fillDefaults(), o.Security.fillDefaults())
 	return o, errors.Join(
+		err,
 		inRange("Sync", o.Sync, seglog.SyncAlways, seglog.SyncNever),
 		inRange("Partitions", o.Partitions, 1, catalog.MaxPartitions),
 		inRange("NodeID", o.NodeID, 1, math.MaxInt32),

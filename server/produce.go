@@ -32,10 +32,14 @@ func (c *conn) produce(body []byte) error {
 		return err
 	}
 	refused := cmp.Or(checkProduce(req), c.injected())
+	if refused == nil && req.TransactionID != nil {
+		refused = c.may.TxnID(*req.TransactionID)
+	}
 	if refused == nil {
 		c.includePartitions(req)
 	}
 	var failed error
+	a.resp.ThrottleMillis = c.throttle(c.size)
 	a.resp.Topics = resized(a.resp.Topics, len(req.Topics))
 	for i, in := range req.Topics {
 		out := &a.resp.Topics[i]

@@ -47,7 +47,7 @@ func (r *referrals) sent(c *conn) {
 // heard notes a request. Clients send some kinds to the bootstrap address, too.
 func (r *referrals) heard(c *conn, key kmsg.Key) {
 	switch key {
-	case kmsg.ApiVersions, kmsg.Metadata, kmsg.FindCoordinator, kmsg.InitProducerID, kmsg.DescribeCluster:
+	case kmsg.ApiVersions, kmsg.Metadata, kmsg.FindCoordinator, kmsg.InitProducerID, kmsg.DescribeCluster, kmsg.SASLHandshake, kmsg.SASLAuthenticate:
 		return
 	}
 	c.arrived = true

@@ -7,10 +7,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/seglog/seglog/server/internal/admin"
 	"github.com/seglog/seglog/server/internal/shape"
 )
 
-// requests lists what the server answers. ApiVersions tells clients exactly this.
+// requests lists what the server answers. ApiVersions tells clients exactly this. Each
+// request also needs a rule in package auth.
 func requests() map[kmsg.Key]*request {
 	return map[kmsg.Key]*request{
 		// Versions 0 to 2 are refused. Older librdkafka compresses only if they are listed.
@@ -54,7 +56,16 @@ func requests() map[kmsg.Key]*request {
 		kmsg.IncrementalAlterConfigs: answer(0, 1, (*conn).incrementalAlterConfigs),
 		kmsg.DescribeLogDirs:         answer(1, 5, (*conn).describeLogDirs),
 		kmsg.DescribeProducers:       answer(0, 0, (*conn).describeProducers),
-		kmsg.DescribeACLs:            answer(1, 3, (*conn).describeACLs),
+
+		kmsg.SASLHandshake:                answer(0, 1, (*conn).saslHandshake),
+		kmsg.SASLAuthenticate:             answer(0, 2, (*conn).saslAuthenticate),
+		kmsg.DescribeACLs:                 administer(1, 3, admin.Call.DescribeACLs),
+		kmsg.CreateACLs:                   administer(1, 3, admin.Call.CreateACLs),
+		kmsg.DeleteACLs:                   administer(1, 3, admin.Call.DeleteACLs),
+		kmsg.DescribeUserSCRAMCredentials: administer(0, 0, admin.Call.DescribeCredentials),
+		kmsg.AlterUserSCRAMCredentials:    administer(0, 0, admin.Call.AlterCredentials),
+		kmsg.DescribeClientQuotas:         administer(0, 1, admin.Call.DescribeQuotas),
+		kmsg.AlterClientQuotas:            administer(0, 1, admin.Call.AlterQuotas),
 	}
 }
 
@@ -74,7 +85,9 @@ func answer[Req kmsg.Request, Resp kmsg.Response](minVersion, maxVersion int16, 
 			return err
 		}
 		resp := req.ResponseKind()
-		fill(c, req.(Req), resp.(Resp))
+		if c.may.Admit(req, resp) {
+			fill(c, req.(Req), resp.(Resp))
+		}
 		return c.respond(c.header, resp)
 	}}
 }
@@ -101,11 +114,19 @@ func (c *conn) dispatch(b []byte) error {
 	}
 	b, err := c.readClientID(b)
 	if err == nil {
-		b, err = r.shapeOf(*h).Check(b)
+		b, c.entries, err = r.shapeOf(*h).Check(b)
 	}
 	if err != nil {
 		return fmt.Errorf("malformed %v: %w", *h, err)
 	}
+	if !c.may.Pending() { // clients without a login must not use up the others' memory
+		if err := c.lease.Take(c.ctx, c.entries*entryBytes); err != nil {
+			return err
+		}
+	} else if c.entries*entryBytes > maxLoginBytes {
+		return fmt.Errorf("malformed %v: %d tags", *h, c.entries)
+	}
+	c.lease.Complete()
 	if c.log.Enabled(c.ctx, slog.LevelDebug) {
 		c.log.Debug("request", "kind", h.key.Name(), "version", h.version, "peer", c.socket.RemoteAddr().String(), "client", c.clientID)
 	}

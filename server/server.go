@@ -44,6 +44,7 @@ type Server struct {
 	transactions *txn.Coordinator
 	memberIDs    memberIDs
 	referrals    referrals
+	usage        *usage
 	sessionIDs   atomic.Int32
 
 	running context.Context // ends with Shutdown
@@ -66,7 +67,11 @@ func New(dir *seglog.Dir, opts Options) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("serve %s: %w", dir.Path(), err)
 	}
+	s.usage = newUsage(opts.Limits)
 	s.running, s.stop = context.WithCancel(context.Background())
+	if opts.Security.Users != nil {
+		s.serving.Go(s.followUsers)
+	}
 	return s, nil
 }
 
@@ -77,6 +82,7 @@ func (s *Server) open() (err error) {
 	if s.topics, err = catalog.Open(s.dir); err != nil {
 		return err
 	}
+	s.topics.TopicLimit, s.topics.PartitionLimit = s.opts.Limits.Topics, s.opts.Limits.Partitions
 	s.clusterID, s.nodeID = s.topics.Identity(s.opts.NodeID)
 	if err := s.openGroups(); err != nil {
 		return err

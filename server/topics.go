@@ -11,18 +11,27 @@ import (
 )
 
 // topic finds a topic by id if the request's version has ids, and by name otherwise.
-func (s *Server) topic(name string, id [16]byte, byID bool) (*catalog.Topic, error) {
+// It checks the right that the present request needs.
+func (c *conn) topic(name string, id [16]byte, byID bool) (*catalog.Topic, error) {
 	if !byID {
-		return s.topicNamed(name)
+		return c.topicNamed(name)
 	}
-	if t := s.topics.WithID(id); t != nil {
-		return t, nil
+	t := c.topics.WithID(id)
+	if t == nil {
+		return nil, errUnknownTopicID
 	}
-	return nil, errUnknownTopicID
+	if err := c.may.HiddenTopic(t.Name); err != nil {
+		return nil, err
+	}
+	return t, nil
 }
 
-func (s *Server) topicNamed(name string) (*catalog.Topic, error) {
-	if t := s.topics.Named(name); t != nil {
+// topicNamed checks the right first, so that a refusal does not tell whether the topic exists.
+func (c *conn) topicNamed(name string) (*catalog.Topic, error) {
+	if err := c.may.Topic(name); err != nil {
+		return nil, err
+	}
+	if t := c.topics.Named(name); t != nil {
 		return t, nil
 	}
 	return nil, refuse(unknownTopicOrPartition, "topic %.249q does not exist", name)
@@ -93,7 +102,7 @@ func (s *Server) createTopic(name string, partitions int32, settings map[string]
 		return nil, err
 	}
 	if dryRun {
-		return &catalog.Topic{Name: name, Partitions: partitions}, nil
+		return &catalog.Topic{Name: name, Partitions: partitions}, s.topics.Room(1, partitions)
 	}
 	t, err := s.topics.Create(name, partitions, settings)
 	if errors.Is(err, seglog.ErrPartitionExists) {

@@ -11,13 +11,14 @@ import (
 )
 
 func (c *conn) txnOffsetCommit(req *kmsg.TxnOffsetCommitRequest, resp *kmsg.TxnOffsetCommitResponse) {
+	denied := cmp.Or(c.may.TxnID(req.TransactionalID), c.may.Group(req.Group))
 	var offsets []offsetslog.Commit
 	var codes []*int16 // of offsets
 	for _, in := range req.Topics {
 		t, missing := c.topic(in.Topic, in.TopicID, req.Version >= 6)
 		results := make([]kmsg.TxnOffsetCommitResponseTopicPartition, len(in.Partitions))
 		for i, p := range in.Partitions {
-			err := missing
+			err := cmp.Or(denied, missing)
 			if err == nil {
 				err = c.prepareCommit(t, p.Partition, p.Offset)
 			}
@@ -32,6 +33,9 @@ func (c *conn) txnOffsetCommit(req *kmsg.TxnOffsetCommitRequest, resp *kmsg.TxnO
 		}
 		resp.Topics = append(resp.Topics, kmsg.TxnOffsetCommitResponseTopic{Topic: in.Topic, TopicID: in.TopicID, Partitions: results})
 	}
+	if len(codes) == 0 {
+		return
+	}
 	s := txn.Session{ID: req.TransactionalID, ProducerID: req.ProducerID, Epoch: req.ProducerEpoch, V2: req.Version >= 5}
 	who := member(req.MemberID, req.InstanceID, req.Generation)
 	refused, err := byPartition(c.transactions.CommitOffsets(context.Background(), s, req.Group, &who, offsets))
@@ -39,4 +43,9 @@ func (c *conn) txnOffsetCommit(req *kmsg.TxnOffsetCommitRequest, resp *kmsg.TxnO
 	for i, code := range codes {
 		*code = cmp.Or(all, c.code(refused[offsets[i].TopicPartition]))
 	}
+}
+
+func (c *conn) addOffsetsToTxn(req *kmsg.AddOffsetsToTxnRequest, resp *kmsg.AddOffsetsToTxnResponse) {
+	s := txn.Session{ID: req.TransactionalID, ProducerID: req.ProducerID, Epoch: req.ProducerEpoch}
+	resp.ErrorCode = c.txnCode(c.transactions.AddOffsets(context.Background(), s, req.Group))
 }

@@ -19,7 +19,10 @@ func (c *conn) writeTxnMarkers(req *kmsg.WriteTxnMarkersRequest, resp *kmsg.Writ
 		for _, t := range in.Topics {
 			results := make([]kmsg.WriteTxnMarkersResponseMarkerTopicPartition, len(t.Partitions))
 			for i, n := range t.Partitions {
-				err := c.transactions.WriteMarker(context.Background(), txn.TopicPartition{Topic: t.Topic, Partition: n}, m)
+				err := c.may.Cluster()
+				if err == nil {
+					err = c.transactions.WriteMarker(context.Background(), txn.TopicPartition{Topic: t.Topic, Partition: n}, m)
+				}
 				results[i].Partition, results[i].ErrorCode = n, c.code(err)
 			}
 			out.Topics = append(out.Topics, kmsg.WriteTxnMarkersResponseMarkerTopic{Topic: t.Topic, Partitions: results})

@@ -177,6 +177,9 @@ func (c *Coordinator) lock(id string, create bool) (*entry, error) {
 	}
 	for !c.closed.Load() {
 		e := c.find(id, create)
+		if e == nil && create {
+			return nil, ErrTooManyIDs
+		}
 		if e == nil {
 			return nil, ErrNotFound
 		}
@@ -203,7 +206,7 @@ func (c *Coordinator) find(id string, create bool) *entry {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if e = c.entries[id]; e == nil {
+	if e = c.entries[id]; e == nil && (c.opts.MaxIDs <= 0 || len(c.entries) < c.opts.MaxIDs) {
 		e = &entry{Metadata: newMetadata(strings.Clone(id))} // id may point into a request
 		c.entries[e.ID] = e
 	}

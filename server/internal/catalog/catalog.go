@@ -25,6 +25,9 @@ type Topic struct {
 // Catalog is safe for concurrent use. The Dir stays the truth: the program that owns it
 // may create and delete partitions beside the server.
 type Catalog struct {
+	// TopicLimit and PartitionLimit bound Create and Extend. Set them before serving.
+	TopicLimit, PartitionLimit int
+
 	dir *seglog.Dir
 
 	changing sync.Mutex // held while a topic is created, extended, configured or deleted

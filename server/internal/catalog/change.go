@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -13,6 +14,27 @@ import (
 // MaxPartitions is the most partitions that a topic can have.
 const MaxPartitions = 10_000
 
+// ErrLimit says that there is no room for more topics or partitions.
+var ErrLimit = errors.New("the server is limited")
+
+// Room reports whether so many topics and partitions can be added.
+func (c *Catalog) Room(topics int, partitions int32) error {
+	total := int(partitions)
+	adds := topics > 0
+	for _, t := range c.view.Load().sorted {
+		if !Internal(t.Name) {
+			topics, total = topics+1, total+int(t.Partitions)
+		}
+	}
+	switch {
+	case adds && topics > c.TopicLimit:
+		return fmt.Errorf("%w to %d topics (seglog.max.topics)", ErrLimit, c.TopicLimit)
+	case total > c.PartitionLimit:
+		return fmt.Errorf("%w to %d partitions (seglog.max.partitions)", ErrLimit, c.PartitionLimit)
+	}
+	return nil
+}
+
 // Create makes a topic. After an error or a crash, nothing of it is left. The error is
 // seglog.ErrPartitionExists if the name is taken.
 func (c *Catalog) Create(name string, partitions int32, settings map[string]string) (*Topic, error) {
@@ -23,6 +45,9 @@ func (c *Catalog) Create(name string, partitions int32, settings map[string]stri
 	}
 	if t := c.scan().byName[name]; t != nil {
 		return t, seglog.ErrPartitionExists
+	}
+	if err := c.Room(1, partitions); err != nil {
+		return nil, err
 	}
 	if err := c.mark(unfinished{Topic: name}); err != nil {
 		return nil, err
@@ -82,7 +107,13 @@ func (c *Catalog) change(t *Topic, do func(now *Topic) error) error {
 
 // Extend adds partitions until t has the given number.
 func (c *Catalog) Extend(t *Topic, partitions int32) error {
-	return c.change(t, func(now *Topic) error { return c.addPartitions(now, now.Partitions, partitions) })
+	return c.change(t, func(now *Topic) error {
+		c.scan()
+		if err := c.Room(0, partitions-now.Partitions); err != nil {
+			return err
+		}
+		return c.addPartitions(now, now.Partitions, partitions)
+	})
 }
 
 // Configure lets edit change the topic's own settings. It stores them unless dryRun is set.

@@ -110,6 +110,8 @@ func change(v reflect.Value) field {
 		return field{kind: array, size: 4}
 	case reflect.Bool:
 		v.SetBool(!v.Bool())
+	case reflect.Float64:
+		v.SetFloat(v.Float() + 1)
 	case reflect.Array:
 		v.Index(0).SetUint(1)
 	default:
@@ -119,8 +121,8 @@ func change(v reflect.Value) field {
 }
 
 // Check takes what follows the client id in a request. It returns the body, which is safe
-// to decode.
-func (s *Shape) Check(b []byte) (body []byte, err error) {
+// to decode, and the number of its entries.
+func (s *Shape) Check(b []byte) (body []byte, entries int, err error) {
 	w := walker{Shape: s, rest: b}
 	w.tags(false)
 	body = w.rest
@@ -128,7 +130,7 @@ func (s *Shape) Check(b []byte) (body []byte, err error) {
 		w.walk(&s.root.fields[i])
 	}
 	w.tags(s.fetch)
-	return body[:len(body)-len(w.rest)], w.err
+	return body[:len(body)-len(w.rest)], w.entries, w.err
 }
 
 type walker struct {

@@ -38,6 +38,7 @@ func commands() []func(*App) *cobra.Command {
 		newTrimCommand,
 		newOffsetsCommand,
 		newServeCommand,
+		newUsersCommand,
 		newBenchCommand,
 		newDemoCommand,
 		newCompletionCommand,

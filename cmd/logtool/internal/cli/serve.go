@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -16,8 +17,9 @@ import (
 )
 
 const (
-	defaultListen = "127.0.0.1:9092"
-	networkFlag   = "allow-unauthenticated-network"
+	defaultListen   = "127.0.0.1:9092"
+	networkFlag     = "allow-unauthenticated-network"
+	unencryptedFlag = "allow-unencrypted-network"
 	// stopPatience is below the ten seconds after which a container is killed.
 	stopPatience = 5 * time.Second
 )
@@ -28,7 +30,9 @@ type serve struct {
 	listen, advertise, set []string
 	config                 string
 	sync                   *enumFlag
-	network                bool
+	network, unencrypted   bool
+	users                  string
+	tls                    server.TLSFiles
 }
 
 func newServeCommand(app *App) *cobra.Command {
@@ -46,8 +50,13 @@ After its first request, a client connects to the advertised address. Set it if
 clients come through a port mapping. Give --advertise once for each --listen, in
 the same order.
 
+Beyond loopback, the server wants --tls-cert, and --users or --tls-client-ca. These
+apply to each --listen. A prefix chooses for one listener: PLAINTEXT://, SSL://,
+SASL_PLAINTEXT:// or SASL_SSL://. Changes to their files need no restart.
+
 The server logs to stderr. -v adds every request.`,
 		Example: "  logtool serve data\n  logtool serve data --listen 127.0.0.1:19092 --set num.partitions=6\n" +
+			"  logtool serve data --listen :9093 --users users.json --tls-cert cert.pem --tls-key key.pem\n" +
 			"  logtool serve --config server.properties",
 		GroupID:           groupOther,
 		Args:              cobra.MaximumNArgs(1),
@@ -62,6 +71,12 @@ The server logs to stderr. -v adds every request.`,
 	flags.StringArrayVar(&s.set, "set", nil, "a broker setting as `KEY=VALUE`; wins over --config")
 	addEnumFlag(cmd, flags, s.sync, "sync", "", "whether acks=all waits for the disk")
 	flags.BoolVar(&s.network, networkFlag, false, "listen beyond loopback, open to everybody")
+	flags.BoolVar(&s.unencrypted, unencryptedFlag, false, "listen beyond loopback with passwords but no TLS")
+	flags.StringVar(&s.users, "users", "", "passwords and rights from `FILE`; see logtool users")
+	flags.StringVar(&s.tls.Cert, "tls-cert", "", "the server's certificate and chain, a PEM `FILE`")
+	flags.StringVar(&s.tls.Key, "tls-key", "", "its private key, a PEM `FILE`")
+	flags.StringVar(&s.tls.ClientCA, "tls-client-ca", "", "demand client certificates signed by one in `FILE`")
+	cmd.PreRunE = refuseEmptySecurityFlags
 	s.addForceFlag(cmd)
 	s.addReplicasFlag(cmd)
 	return cmd
@@ -77,7 +92,7 @@ func (s *serve) run(ctx context.Context, args []string) (err error) {
 	}
 	var sockets []net.Listener
 	for _, l := range config.Listeners {
-		socket, err := s.bind(l.Address)
+		socket, err := s.bind(l, config.Server)
 		if err != nil {
 			return err
 		}
@@ -114,15 +129,31 @@ func (s *serve) run(ctx context.Context, args []string) (err error) {
 	return errors.Join(err, srv.Shutdown(patience))
 }
 
-// bind checks the address before it listens.
-func (s *serve) bind(address string) (net.Listener, error) {
-	tcp, err := net.ResolveTCPAddr("tcp", address)
-	if err != nil {
-		return nil, UsageErrorf("cannot listen on %q, want HOST:PORT: %v", address, err)
+// refuseEmptySecurityFlags keeps an unset shell variable from opening the server.
+func refuseEmptySecurityFlags(cmd *cobra.Command, _ []string) error {
+	for _, name := range []string{"users", "tls-cert", "tls-key", "tls-client-ca"} {
+		if f := cmd.Flag(name); f.Changed && strings.TrimSpace(f.Value.String()) == "" {
+			return UsageErrorf("--%s is empty, want a file", name)
+		}
 	}
-	if !tcp.IP.IsLoopback() && !s.network {
-		return nil, Hint(UsageErrorf("cannot listen on %s: %v", address, server.ErrNotLoopback),
-			fmt.Sprintf("--listen 127.0.0.1:%d, or --%s if you trust the whole network", tcp.Port, networkFlag))
+	return nil
+}
+
+// bind checks the listener before it listens.
+func (s *serve) bind(l server.Listener, opts server.Options) (net.Listener, error) {
+	tcp, err := net.ResolveTCPAddr("tcp", l.Address)
+	if err != nil {
+		return nil, UsageErrorf("cannot listen on %q, want HOST:PORT: %v", l.Address, err)
+	}
+	if err := l.Check(tcp, opts); err != nil {
+		refused := UsageErrorf("cannot listen on %s: %v", l.Address, err)
+		switch {
+		case errors.Is(err, server.ErrNotLoopback):
+			return nil, Hint(refused, fmt.Sprintf("--listen 127.0.0.1:%d, or --users with --tls-cert, or --%s if you trust the whole network", tcp.Port, networkFlag))
+		case errors.Is(err, server.ErrUnencrypted):
+			return nil, Hint(refused, "--tls-cert and --tls-key, or --"+unencryptedFlag)
+		}
+		return nil, refused
 	}
 	socket, err := net.ListenTCP("tcp", tcp)
 	if err != nil {
@@ -135,16 +166,23 @@ func (s *serve) bind(address string) (net.Listener, error) {
 func (s *serve) announce(path string, sockets []net.Listener, listeners []server.Listener) {
 	out := s.app.Out
 	for i, socket := range sockets {
+		where, protocol := socket.Addr().String(), listeners[i].Protocol()
+		if protocol != "PLAINTEXT" {
+			where += " with " + protocol
+		}
 		switch advertised := listeners[i].Advertise; {
 		case out.format == "json":
-			json.NewEncoder(out).Encode(map[string]string{"dir": path, "listen": socket.Addr().String(), "advertise": advertised})
+			json.NewEncoder(out).Encode(map[string]string{"dir": path, "listen": socket.Addr().String(), "advertise": advertised, "protocol": protocol})
 		case advertised != "":
-			fmt.Fprintf(out, "serving %s on %s, advertised as %s\n", visibleLines(path), socket.Addr(), advertised)
+			fmt.Fprintf(out, "serving %s on %s, advertised as %s\n", visibleLines(path), where, advertised)
 		default:
-			fmt.Fprintf(out, "serving %s on %s\n", visibleLines(path), socket.Addr())
+			fmt.Fprintf(out, "serving %s on %s\n", visibleLines(path), where)
 		}
 	}
 	out.Flush()
+	if listeners[0].Protocol() != "PLAINTEXT" {
+		return
+	}
 	first := *sockets[0].Addr().(*net.TCPAddr)
 	if first.IP.IsUnspecified() {
 		first.IP = net.IPv4(127, 0, 0, 1)

@@ -49,8 +49,9 @@ func (s *serve) configure(args []string) (server.Config, error) {
 		config.Server.Sync = seglog.SyncNever
 	}
 	config.Server.AllowUnauthenticatedNetwork = s.network
+	config.Server.AllowUnencryptedNetwork = s.unencrypted
 	config.Server.Logger, config.Dir.Logger = s.logger(slog.LevelInfo), s.logger(slog.LevelWarn)
-	config.Listeners, err = s.listeners(config.Listeners)
+	config.Listeners, err = s.listeners(config)
 	return config, err
 }
 
@@ -75,6 +76,16 @@ func (s *serve) properties() (map[string]string, error) {
 		}
 		props[key] = value
 	}
+	for key, path := range map[string]string{
+		"seglog.users.file": s.users, "ssl.keystore.location": s.tls.Cert, "seglog.ssl.key.location": s.tls.Key, "ssl.truststore.location": s.tls.ClientCA,
+	} {
+		if path != "" {
+			props[key] = path
+		}
+	}
+	if s.tls.ClientCA != "" && props["ssl.client.auth"] != "requested" {
+		props["ssl.client.auth"] = "required"
+	}
 	return props, nil
 }
 
@@ -97,30 +108,33 @@ func (s *serve) tellIgnored(ignored []seglog.UnknownPropertyError) error {
 	return nil
 }
 
-func (s *serve) listeners(all []server.Listener) ([]server.Listener, error) {
+func (s *serve) listeners(config server.Config) ([]server.Listener, error) {
+	all := config.Listeners
 	for i, l := range all {
 		// Kafka's sample file says PLAINTEXT://:9092.
-		if strings.HasPrefix(l.Address, ":") && !s.network {
+		if strings.HasPrefix(l.Address, ":") && l.Protocol() == "PLAINTEXT" && !s.network {
 			all[i].Address = "127.0.0.1" + l.Address
 			s.app.Warnf("listening on %s only; --%s opens %s to the network", all[i].Address, networkFlag, l.Address)
 		}
 	}
-	for _, address := range s.listen {
-		all = append(all, server.Listener{Address: strings.TrimPrefix(address, "PLAINTEXT://")})
+	if len(all)+len(s.listen) == 0 {
+		s.listen = []string{defaultListen}
 	}
-	if len(all) == 0 {
-		all = []server.Listener{{Address: defaultListen}}
+	for _, address := range s.listen {
+		l, err := config.Listener(address)
+		if err != nil {
+			return nil, UsageErrorf("cannot listen on %s: %v", address, err)
+		}
+		all = append(all, l)
 	}
 	if len(s.advertise) > 0 && len(s.advertise) != len(all) {
 		return nil, UsageErrorf("give one --advertise for each listener: got %d for %d", len(s.advertise), len(all))
 	}
 	for i, address := range s.advertise {
-		all[i].Advertise = strings.TrimPrefix(address, "PLAINTEXT://")
+		all[i].Advertise = strings.TrimPrefix(address, all[i].Protocol()+"://")
 	}
-	for _, l := range all {
-		if err := l.Check(); err != nil {
-			return nil, UsageErrorf("%v", err)
-		}
+	if s.tls != (server.TLSFiles{}) && !slices.ContainsFunc(all, func(l server.Listener) bool { return l.TLSFiles.Cert != "" }) {
+		return nil, UsageErrorf("the --tls flags need a listener with SSL or SASL_SSL")
 	}
 	return all, nil
 }

@@ -1,0 +1,48 @@
+// Package limit counts what the clients of a server use: connections, memory, bytes per
+// second and lines of the log.
+package limit
+
+import (
+	"fmt"
+	"net/netip"
+	"sync"
+)
+
+// Connections counts connections, in all and by address.
+type Connections struct {
+	Max, PerAddress int
+	// ExemptLocal frees loopback, and sockets without an IP address, from PerAddress.
+	ExemptLocal bool
+
+	mu     sync.Mutex
+	total  int
+	counts map[netip.Addr]int
+}
+
+// Add counts a connection, or names the limit that refuses it.
+func (c *Connections) Add(peer netip.Addr) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	exempt := c.ExemptLocal && (peer.IsLoopback() || !peer.IsValid())
+	switch {
+	case c.total >= c.Max:
+		return fmt.Errorf("the server has %d connections (max.connections)", c.total)
+	case c.counts[peer] >= c.PerAddress && !exempt:
+		return fmt.Errorf("the address has %d connections (max.connections.per.ip)", c.counts[peer])
+	case c.counts == nil:
+		c.counts = map[netip.Addr]int{}
+	}
+	c.total++
+	c.counts[peer]++
+	return nil
+}
+
+// Remove undoes Add.
+func (c *Connections) Remove(peer netip.Addr) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.total--
+	if c.counts[peer]--; c.counts[peer] == 0 {
+		delete(c.counts, peer)
+	}
+}
