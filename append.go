@@ -164,17 +164,6 @@ func (l *Log) appendRecords(ctx context.Context, wait bool, records []Record, op
 	return at, nil
 }
 
-// Ticket is an append that was ordered and written but may not be durable yet.
-type Ticket struct {
-	AppendResult
-	log *Log
-}
-
-// Durable waits until the records are on disk. Its errors are those of [Log.WaitDurable].
-func (t Ticket) Durable(ctx context.Context) error {
-	return t.log.WaitDurable(ctx, t.LastOffset+1)
-}
-
 // AppendAsync is Append without the wait for the disk, under any sync policy. The ticket's
 // Durable method waits, and many tickets share a sync. Only an append that reaches
 // Options.FlushMessages or FlushBytes waits itself.

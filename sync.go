@@ -466,3 +466,14 @@ func (l *Log) giveUpFiles(flush bool) {
 	l.park(false) // the first pass only marks them as idle
 	l.park(flush)
 }
+
+// Ticket is an append that was ordered and written but may not be durable yet.
+type Ticket struct {
+	AppendResult
+	log *Log
+}
+
+// Durable waits until the records are on disk. Its errors are those of [Log.WaitDurable].
+func (t Ticket) Durable(ctx context.Context) error {
+	return t.log.WaitDurable(ctx, t.LastOffset+1)
+}
