@@ -1,9 +1,7 @@
 package serve_test
 
 import (
-	"crypto/sha256"
 	"fmt"
-	"os"
 	"os/exec"
 	"slices"
 	"strings"
@@ -18,7 +16,7 @@ import (
 // after a restart of the server.
 func TestClients(t *testing.T) {
 	t.Parallel()
-	python, goClients := installPython(t), interop.Path("target", "clients.exe")
+	python, goClients := append(interop.Python(t, "clients/requirements.txt"), "clients/client.py"), interop.Path("target", "clients.exe")
 	mustRun(t, exec.Command("go", "build", "-o", goClients, "./clients"))
 	oldJava := interop.BuildJava(t, "serve/clients/pom.xml", "java/GroupClient.java")
 	for library, program := range map[string][]string{
@@ -38,16 +36,6 @@ func mustRun(t *testing.T, cmd *exec.Cmd) {
 	t.Helper()
 	out, err := cmd.CombinedOutput()
 	require.NoError(t, err, "%s\n%s", cmd, out)
-}
-
-func installPython(t *testing.T) []string {
-	const requirements = "clients/requirements.txt"
-	target := interop.Path("target", fmt.Sprintf("python-%.4x", sha256.Sum256([]byte(readFile(t, requirements)))))
-	if _, err := os.Stat(target); err != nil {
-		mustRun(t, exec.Command("python3", "-m", "pip", "install", "--quiet", "--upgrade", "--target", target+".new", "-r", requirements))
-		require.NoError(t, os.Rename(target+".new", target))
-	}
-	return []string{"env", "PYTHONPATH=" + target, "python3", "clients/client.py"}
 }
 
 func groupLife(t *testing.T, program []string) {
