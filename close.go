@@ -73,6 +73,9 @@ func (l *Log) closeLocked() error {
 }
 
 func (l *Log) sealAllLocked(active *segment.Segment) error {
+	if l.recovery.Clean && !l.files.Foreign() && l.files.State.Pending.Load() {
+		return nil // nothing was written since the last close, which has synced the indexes
+	}
 	if l.producers.transactional {
 		active.KeepAborted()
 	}

@@ -243,3 +243,17 @@ func TestNoMarkBesideAFailedLogThatMayComeBack(t *testing.T) {
 	_, err = disk.ReadFile("logs/.kafka_cleanshutdown")
 	require.ErrorIs(t, err, fs.ErrNotExist)
 }
+
+// Maintenance opens every log of a Dir, so closing one that was only read must be cheap.
+func TestClosingAnUnwrittenLogSyncsNoIndex(t *testing.T) {
+	disk := logtest.NewDisk(logtest.DiskOptions{})
+	opts := seglog.Options{FS: disk.FS(), SegmentIndexBytes: 1000}
+	l := testkit.OpenLog(t, "log", opts)
+	testkit.Plain(t, l, 3)
+	l = testkit.Reopen(t, l, opts)
+	disk.Fail(logtest.Calls{Kind: logtest.Flush}, syscall.EIO)
+	l = testkit.Reopen(t, l, opts)
+	require.True(t, testkit.Stats(t, l).Recovery.Clean)
+	testkit.Plain(t, l, 1)
+	require.ErrorIs(t, l.Close(), syscall.EIO)
+}
