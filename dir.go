@@ -134,7 +134,7 @@ func openDir(path string, opts DirOptions) (*Dir, error) {
 
 func (d *Dir) file(name string) string { return filepath.Join(d.path, name) }
 
-// checkDirectory refuses the directory of a partition.
+// checkDirectory refuses the directory of a partition, and a backup.
 func (d *Dir) checkDirectory() error {
 	entries, err := d.opts.FS.ReadDir(d.path)
 	if err != nil {
@@ -142,10 +142,10 @@ func (d *Dir) checkDirectory() error {
 	}
 	for _, e := range entries {
 		if f, ok := layout.ParseFile(e.Name()); ok && f.Kind == layout.Log && !e.IsDir() {
-			return fmt.Errorf("%w: it holds the segment %q, and is that of one partition", ErrNotALog, e.Name())
+			return fmt.Errorf("%w: it holds the segment %q, and is that of one partition; use Open, or move a stray segment's files away", ErrNotALog, e.Name())
 		}
 	}
-	return nil
+	return logfiles.RefuseBackup(entries)
 }
 
 // start reads what is there. The marker of a clean shutdown goes off the disk before

@@ -5,15 +5,15 @@
 // batches with two sparse indexes. What it writes, a Kafka broker and Kafka's
 // tools read; what they write, it reads.
 //
-//	log, err := seglog.Open("orders-0", seglog.Options{})
+//	log, err := seglog.Open("orders-0", seglog.AppOptions())
 //	at, err := log.Append([]seglog.Record{{Key: key, Value: value}}, nil)
 //	rec, err := log.Get(at.BaseOffset)
-//	for rec, err := range log.Records(ctx, 0, nil) { ... }
+//	for rec, err := range log.Records(ctx, seglog.FromStart, nil) { ... }
 //
 // A [Dir] is a log directory, as a broker has it: many partitions that share one lock,
 // one limit of open files, one goroutine that maintains and one that compacts them.
 //
-//	dir, err := seglog.OpenDir("kafka-logs", seglog.DirOptions{})
+//	dir, err := seglog.OpenDir("kafka-logs", seglog.AppDirOptions())
 //	log, err := dir.CreatePartition("orders", 0, nil) // and later dir.Partition("orders", 0)
 //
 // # Durability

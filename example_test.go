@@ -72,7 +72,7 @@ func ExampleLog_Records_follow() {
 			log.Append([]seglog.Record{{Value: []byte(word)}}, nil)
 		}
 	}()
-	for rec, err := range log.Records(ctx, 0, &seglog.IterOptions{Follow: true}) {
+	for rec, err := range log.Records(ctx, seglog.FromStart, &seglog.IterOptions{Follow: true}) {
 		if errors.Is(err, context.Canceled) {
 			break
 		}
@@ -198,7 +198,7 @@ func ExampleLog_EndTransaction() {
 			}
 		}
 		committed := &seglog.IterOptions{Isolation: seglog.ReadCommitted}
-		for rec, err := range log.Records(context.Background(), 0, committed) {
+		for rec, err := range log.Records(context.Background(), seglog.FromStart, committed) {
 			if err != nil {
 				return err
 			}

@@ -153,9 +153,7 @@ func checkTopics(topics []string) error {
 	size := 0
 	for _, topic := range topics {
 		if layout.CheckTopic(topic) != nil {
-			return fmt.Errorf("%w: %w", offsetslog.ErrInvalidTopic, &seglog.OptionError{
-				Field: "topic", Value: fmt.Sprintf("%.40q (%d bytes)", topic, len(topic)),
-				Want: "1 to 249 ASCII letters, digits, dots, dashes and underscores"})
+			return topicError(topic)
 		}
 		size += 2 + len(topic)
 	}

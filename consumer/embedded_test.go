@@ -175,3 +175,18 @@ func TestCompletingTakesFewStepsAtAnySize(t *testing.T) {
 		}
 	}
 }
+
+func TestASlowLoopCommitsWithinOnePoll(t *testing.T) {
+	turned(t, func(t *testing.T, h *house) {
+		h.writeN(orders, 0, 20)
+		c := h.subscribed(AppOptions("g", h.store), "orders")
+		defer c.Close()
+		for r, err := range c.Records(ctx) {
+			require.NoError(t, err)
+			if time.Sleep(time.Second); r.Offset == 12 {
+				break
+			}
+		}
+		require.EqualValues(t, 10, h.committed(orders))
+	})
+}

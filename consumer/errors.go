@@ -48,3 +48,12 @@ func (e *PartitionError) Error() string {
 
 // Unwrap returns Err.
 func (e *PartitionError) Unwrap() error { return e.Err }
+
+// topicError is a name that no topic can have.
+type topicError string
+
+func (e topicError) Error() string {
+	return fmt.Sprintf("invalid topic name %.40q (%d bytes): want 1 to 249 ASCII letters, digits, dots, dashes and underscores", string(e), len(e))
+}
+
+func (topicError) Unwrap() error { return offsetslog.ErrInvalidTopic }

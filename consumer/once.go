@@ -3,6 +3,7 @@ package consumer
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -24,7 +25,8 @@ type Processor struct {
 	// ID is the transactional id. Give each instance its own, and keep it across restarts.
 	// A second instance with the same ID stops the first.
 	ID string
-	// Group shares the partitions of Topics among its instances.
+	// Group shares the partitions of Topics among its instances. A topic that does not exist
+	// is waited for.
 	Group  string
 	Topics []string
 	// Timeout is the transaction's timeout. The time in Work does not count. Default: 1 minute.
@@ -49,6 +51,9 @@ type Processor struct {
 func ExactlyOnce(ctx context.Context, coordinator *txn.Coordinator, processor Processor, work Work) (err error) {
 	if processor.Group == "" {
 		return ErrNoGroup
+	}
+	if processor.ID == "" {
+		return &seglog.OptionError{Field: "Processor.ID", Value: "empty", Want: "a name that this instance keeps across restarts"}
 	}
 	if work == nil {
 		return &seglog.OptionError{Field: "work", Value: "nil", Want: "a function"}
@@ -204,7 +209,9 @@ func (l *loop) commit(ctx context.Context, tx *txn.Tx) error {
 		return err
 	}
 	finish := context.WithoutCancel(ctx) // work that is done is worth its commit
-	if err := tx.Include(finish, l.out.partitions, l.processor.Group); err != nil {
+	if err := tx.Include(finish, l.out.partitions, l.processor.Group); errors.Is(err, seglog.ErrNoPartition) {
+		return fmt.Errorf("%w; create it first, with Dir.EnsurePartition", err)
+	} else if err != nil {
 		return err
 	}
 	if err := l.out.writeTo(finish, tx); err != nil {

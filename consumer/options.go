@@ -158,6 +158,8 @@ func (o Options) complete() (Options, error) {
 		return o, &seglog.OptionError{Field: field, Value: fmt.Sprint(value), Want: want}
 	}
 	switch {
+	case o.Coordinator == (*offsetslog.Store)(nil), o.Group != "" && o.Coordinator == nil:
+		return refuse("Coordinator", "nil", "the result of offsetslog.Open, since there is a Group")
 	case (o.Group == "") != (o.Coordinator == nil):
 		return refuse("Group", o.Group, "a group and a Coordinator, or neither")
 	case o.Group == "" && o.InstanceID != "":

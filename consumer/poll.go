@@ -61,6 +61,8 @@ func (d *delivery) complete(offset int64) error {
 // behind them. Until the next Poll, or Close, the caller is at work on them: only then
 // they count as done for an automatic commit.
 //
+// Without partitions it waits too: for Subscribe or Assign, or for a topic to be created.
+//
 // It also does what its group asks for: it joins, gives partitions up and takes others,
 // and calls the Listener. A member has to call it again within Options.MaxPollInterval,
 // and by the end of ctx if nothing else is to be waited for; to join takes several calls
@@ -165,6 +167,7 @@ func (c *Consumer) yieldBatch(f fetched, yield func(Record, error) bool) (bool, 
 		case !tracked && !c.move(one):
 			return true, nil
 		}
+		c.maybeAutoCommit() // a slow loop may spend minutes on one poll
 	}
 	return true, nil
 }

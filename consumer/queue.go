@@ -20,7 +20,7 @@ import (
 // survive a restart. Each job runs at least once: a crash repeats the attempts that were
 // not committed yet, and does not count them.
 type Queue struct {
-	// Topic holds the jobs. Append a record to add one.
+	// Topic holds the jobs. Create it before Run, and append a record to add a job.
 	Topic string
 	// Group names the progress of this queue. Each group gets every job.
 	Group string
@@ -78,8 +78,10 @@ func (r *queueRun) complete() error {
 		return refuse("work", nil, "a function")
 	case r.Group == "":
 		return ErrNoGroup
-	case len(r.Delays) > maxRetries || len(r.Delays) > 0 && slices.Min(r.Delays) < 0:
-		return refuse("Delays", r.Delays, fmt.Sprintf("at most %d, none negative", maxRetries))
+	case len(r.Delays) > maxRetries:
+		return refuse("Delays", fmt.Sprint("a list of ", len(r.Delays)), fmt.Sprint("at most ", maxRetries))
+	case len(r.Delays) > 0 && slices.Min(r.Delays) < 0:
+		return refuse("Delays", slices.Min(r.Delays), "0 or above")
 	case r.Workers < 0 || r.Workers > maxWorkers:
 		return refuse("Workers", r.Workers, fmt.Sprintf("0 to %d", maxWorkers))
 	case r.MaxInFlight < 0 || r.MaxInFlight > 2*maxWorkers:

@@ -127,11 +127,11 @@ func TestCDCBufferSurvivesKills(t *testing.T) {
 			return n >= moment(round)
 		})
 	}
-	p.finish("")
+	p.finish("last\n") // an append removes what a kill has kept from being removed
 	data, err := os.ReadFile(filepath.Join(p.dir, "sink.txt"))
 	require.NoError(t, err)
 	sink := strings.Fields(string(data))
-	require.LessOrEqual(t, len(sink), len(acked)+*kills)
+	require.LessOrEqual(t, len(sink), len(acked)+*kills+1)
 	for offset, change := range acked {
 		require.Equal(t, change, sink[offset])
 	}

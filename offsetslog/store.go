@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+	"weak"
 
 	"github.com/seglog/seglog"
 )
@@ -147,7 +148,7 @@ func Configure(opts seglog.DirOptions) seglog.DirOptions {
 // Store keeps the offsets of consumer groups in a Dir, and coordinates groups of the
 // classic protocol. Its methods may be called from any goroutine.
 //
-// There must be one Store for a Dir.
+// A Dir has one Store at a time: a second Open returns seglog.ErrLocked.
 type Store struct {
 	logs       Logs
 	dir        *seglog.Dir // the same; nil if nothing may be changed
@@ -176,7 +177,11 @@ func Open(dir *seglog.Dir, opts Options) (*Store, error) {
 		return nil, fmt.Errorf("open offsets: %w", err)
 	}
 	s := &Store{logs: dir, dir: dir, opts: opts}
+	if _, taken := inUse.LoadOrStore(weak.Make(dir), nil); taken {
+		return nil, fmt.Errorf("open offsets: %w: the Dir has a Store already; share that one, or close it first", seglog.ErrLocked)
+	}
 	if err := s.open(); err != nil {
+		inUse.Delete(weak.Make(dir))
 		return nil, fmt.Errorf("open offsets: %w", err)
 	}
 	ctx, stop := context.WithCancel(context.Background())
@@ -189,6 +194,9 @@ func Open(dir *seglog.Dir, opts Options) (*Store, error) {
 	return s, nil
 }
 
+// inUse has a key for each Dir with an open Store. Two stores would undo each other's commits.
+var inUse sync.Map
+
 // defaultPartitions is offsets.topic.num.partitions.
 const defaultPartitions = 50
 
@@ -200,7 +208,7 @@ func (s *Store) open() error {
 		return fmt.Errorf("%w: see OpenReadOnly", seglog.ErrReadOnly)
 	}
 	if p := topic.CleanupPolicy; !p.Compacts() || p.Deletes() {
-		return &seglog.OptionError{Field: "CleanupPolicy of " + Topic, Value: p.String(), Want: seglog.CleanupCompact.String()}
+		return &seglog.OptionError{Field: "CleanupPolicy of " + Topic, Value: p.String(), Want: "compact: open the Dir with offsetslog.Configure"}
 	}
 	exists := map[int32]bool{}
 	last := int32(-1)
@@ -295,6 +303,7 @@ func (s *Store) Close() error {
 }
 
 func (s *Store) closeOnce() error {
+	defer inUse.Delete(weak.Make(s.dir))
 	s.stop()
 	s.closed.Store(true)
 	s.done.Wait()

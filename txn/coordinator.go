@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 	"unicode/utf8"
+	"weak"
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/offsetslog"
@@ -78,8 +79,12 @@ func Open(dir *seglog.Dir, store *offsetslog.Store, opts Options) (*Coordinator,
 	if store == nil {
 		return nil, &seglog.OptionError{Field: "store", Value: "nil", Want: "the result of offsetslog.Open"}
 	}
+	if _, taken := inUse.LoadOrStore(weak.Make(dir), nil); taken {
+		return nil, fmt.Errorf("open transactions: %w: the Dir has a Coordinator already; share that one, or close it first", seglog.ErrLocked)
+	}
 	c, err := load(dir, store, opts)
 	if err != nil {
+		inUse.Delete(weak.Make(dir))
 		return nil, fmt.Errorf("open transactions: %w", err)
 	}
 	ctx, stop := context.WithCancel(context.Background())
@@ -133,6 +138,7 @@ func (c *Coordinator) ProducerIDs() *ProducerIDs { return c.ids }
 func (c *Coordinator) Close() error { return c.close() }
 
 func (c *Coordinator) closeOnce() error {
+	defer inUse.Delete(weak.Make(c.Dir()))
 	c.stop()
 	c.background.Wait()
 	c.closed.Store(true)
@@ -275,3 +281,7 @@ func (c *Coordinator) syncWritten(e *entry) error {
 	}
 	return e.written.sync()
 }
+
+// inUse has a key for each Dir with an open Coordinator. A second one would abort the
+// transactions of the first.
+var inUse sync.Map

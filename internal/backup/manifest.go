@@ -15,12 +15,13 @@ import (
 	"strings"
 	"time"
 
+	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
 const (
-	manifestName = "seglog-backup.json"
-	lockName     = "seglog-backup.lock"
+	manifestName = layout.BackupManifestName
+	lockName     = layout.BackupLockName
 	objectsName  = "objects"
 	version      = 1
 	maxManifest  = 256 << 20 // about a million files

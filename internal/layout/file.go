@@ -452,3 +452,9 @@ func padded(n int64, digits int) string {
 	s := strconv.FormatInt(n, 10)
 	return strings.Repeat("0", max(0, digits-len(s))) + s
 }
+
+// The files that mark a directory as a backup.
+const (
+	BackupManifestName = "seglog-backup.json"
+	BackupLockName     = "seglog-backup.lock"
+)

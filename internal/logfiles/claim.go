@@ -57,6 +57,9 @@ func (d *Dir) checkDirectory() error {
 	if err != nil {
 		return err
 	}
+	if err := errors.Join(RefuseBackup(entries), refuseLogDirectory(entries)); err != nil {
+		return err
+	}
 	var foreign string
 	for _, e := range entries {
 		switch _, ours := layout.ParseFile(e.Name()); {
@@ -70,6 +73,32 @@ func (d *Dir) checkDirectory() error {
 		return fmt.Errorf("%w: it holds %q and no segment", fault.ErrNotALog, foreign)
 	}
 	return nil
+}
+
+// RefuseBackup returns an error if the entries are those of a backup.
+func RefuseBackup(entries []fs.DirEntry) error {
+	for _, e := range entries {
+		if e.Name() == layout.BackupManifestName || e.Name() == layout.BackupLockName {
+			return fmt.Errorf("%w: it is a backup; use Restore, and open the result", fault.ErrNotALog)
+		}
+	}
+	return nil
+}
+
+// refuseLogDirectory returns an error for a directory of partitions. One that has a segment is a
+// log, whatever else was copied into it.
+func refuseLogDirectory(entries []fs.DirEntry) (err error) {
+	for _, e := range entries {
+		f, _ := layout.ParseFile(e.Name())
+		_, notPartition := layout.ParseDir(e.Name())
+		switch {
+		case f.Kind == layout.Log:
+			return nil
+		case f.Kind == layout.MetaProperties, f.Kind == layout.RecoveryPoint, f.Kind == layout.CleanShutdown, e.IsDir() && notPartition == nil:
+			err = fmt.Errorf("%w: it holds %q and no segment; use OpenDir, or open one of its partitions", fault.ErrNotALog, e.Name())
+		}
+	}
+	return err
 }
 
 // Lock takes the directory for this Log. Whoever changes it calls RemoveCleanMarker first.

@@ -2,7 +2,6 @@ package properties
 
 import (
 	"cmp"
-	"math"
 	"slices"
 	"strings"
 )
@@ -10,6 +9,9 @@ import (
 // Similar are up to three of the keys that a mistyped one may be meant for: few edits
 // away, or with the same words in another order.
 func Similar(key string, keys func(yield func(string) bool)) []string {
+	if len(key) > maxKey {
+		return nil
+	}
 	type candidate struct {
 		key      string
 		distance int
@@ -47,9 +49,6 @@ const maxKey = 100
 // edits counts the characters to insert, remove or replace to make b of a
 // (Levenshtein).
 func edits(a, b string) int {
-	if len(a) > maxKey {
-		return math.MaxInt
-	}
 	row := make([]int, len(b)+1)
 	for j := range row {
 		row[j] = j
