@@ -116,7 +116,7 @@ func (s *sheet) add(fields []string) error {
 	}
 	offset, err := strconv.ParseInt(strings.TrimSpace(fields[2]), 10, 64)
 	if err != nil || offset < 0 {
-		return fmt.Errorf("%.40q is no offset", fields[2])
+		return fmt.Errorf("%.40q is no offset: want digits only", fields[2])
 	}
 	if len(s.offsets) == maxCSVOffsets {
 		return fmt.Errorf("more than %d offsets: split the file", maxCSVOffsets)

@@ -71,6 +71,7 @@ func (r *repairing) secure() error {
 	}
 	return l.ChangeState(func(st *checkpoint.State) {
 		st.RecoveryPoint, st.Clean = r.report.End, nil
+		st.Producers = st.Producers || len(r.report.Undecided) > 0 // no snapshot may be left to say so
 		rewritten := slices.ContainsFunc(r.segments, func(o outline) bool { return o.rewritten })
 		if l.Foreign() || r.report.End > last.next || rewritten || len(r.report.Gaps) > 0 {
 			st.KnownGaps = r.report.End
@@ -126,6 +127,7 @@ func (r *repairing) rewrite(i int) error {
 	} else {
 		err = w.begin(base, r.sizes[i])
 	}
+	add, addLastMarkers := withMarkers(out.markers, add)
 	if err == nil {
 		left := out.ranges
 		_, err = r.eachGoodBatch(i, add, func(d DamagedRange) error {
@@ -137,7 +139,7 @@ func (r *repairing) rewrite(i int) error {
 		})
 	}
 	if err == nil {
-		err = out.addFiller(add)
+		err = errors.Join(addLastMarkers(), out.addFiller(add))
 	}
 	if err == nil {
 		err = w.end()

@@ -251,7 +251,7 @@ func (r *recovering) copy() (err error) {
 	if err := r.out.Replace(r.writer.bases, func() error { return nil }); err != nil {
 		return err
 	}
-	r.out.State.State = checkpoint.State{LogStartOffset: r.report.Start, KnownGaps: r.knownGaps()}
+	r.out.State.State = checkpoint.State{LogStartOffset: r.report.Start, KnownGaps: r.knownGaps(), Producers: len(r.txns.open) > 0}
 	return r.out.markClosed(r.report.End)
 }
 
@@ -295,6 +295,9 @@ func (r *recovering) segments() error {
 			return err
 		}
 		s, err := r.eachGoodBatch(i, r.batch, r.leaveOut)
+		if err == nil {
+			err = r.txns.lostAborts(r.log.markerLimit(r.dir.Bases, i), r.batch)
+		}
 		r.next = s.next
 		r.writer.aborted = append(r.writer.aborted, r.txns.takeEntries()...)
 		if errors.Is(err, errStop) {
@@ -369,7 +372,7 @@ func (r *recovering) leaveOut(d DamagedRange) error {
 	r.parted = true
 	behind := r.goodBatches - r.seen
 	if r.opts.SkipBadBatches || behind <= 0 {
-		return nil
+		return r.txns.lostAborts(d.LastOffset+1, r.batch)
 	}
 	r.report.Stopped, r.report.Behind = true, behind
 	return errStop

@@ -219,6 +219,14 @@ func (r *reindexing) txnIndex(base int64, damaged bool) (EntryCounts, error) {
 	if _, err := r.log.FS.Stat(r.path(layout.TxnIndex, base)); errors.Is(err, fs.ErrNotExist) {
 		count.Before = -1
 	}
+	// Repair needs the entries of markers that were cut off.
+	err := r.txns.lostAborts(r.log.markerLimit(r.dir.Bases, slices.Index(r.dir.Bases, base)), func(record.Batch, int64) error {
+		damaged = true
+		return nil
+	})
+	if err != nil {
+		return count, err
+	}
 	if damaged || !r.txns.changed() {
 		count.After = count.Before
 		return count, nil

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"slices"
 
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/leaderepoch"
@@ -61,6 +62,11 @@ type RepairReport struct {
 	// Filled is the offsets of the empty batch that stands for a lost end, so that consumers
 	// reach the log end; none if First is Next.
 	Filled segment.OffsetRange
+	// Aborts are the offsets of lost ABORT markers that are rebuilt from the transaction index.
+	Aborts []int64
+	// Undecided are the producers with a transaction whose marker may be among what is lost.
+	// It ends with the producer's next marker, or stays open.
+	Undecided []int64
 	// Left is what else is wrong and stays: the first thousand things.
 	Left []verify.Problem
 	// Damage is how many of the problems that were found Verify calls so. Without any,
@@ -141,6 +147,7 @@ type outline struct {
 	ranges    []DamagedRange // to be taken out
 	next      int64          // offset behind the last good batch
 	filler    []byte         // an empty batch to be added, or nil
+	markers   []record.Batch // rebuilt
 	aborted   []txnindex.Entry
 	rewritten bool // it is written again: without the ranges, and split where offsets do not fit
 	reindexed bool // the indexes are made anew
@@ -210,7 +217,12 @@ func (r *repairing) plan() (err error) {
 		r.segments = append(r.segments, out)
 	}
 	r.report.End = r.end()
-	r.planFiller()
+	if r.planFiller(); r.report.Filled.First < r.report.Filled.Next {
+		r.doubt(txns)
+	}
+	if err := r.reopenUndecided(txns); err != nil {
+		return err
+	}
 	for i, base := range r.dir.Bases {
 		r.segments[i].reindexed = r.segments[i].rewritten || r.stale[base]
 		r.announce(base, r.segments[i])
@@ -233,14 +245,28 @@ func (r *repairing) outline(i int, txns *abortedTxns) (outline, error) {
 	defer log.Close()
 	var it record.Iterator
 	defer it.Close()
-	s, err := r.eachGoodBatch(i, func(b record.Batch, _ int64) error {
+	count := func(b record.Batch) {
 		r.report.Batches++
 		r.report.Records += countRecords(b, &it)
 		txns.batch(b)
 		r.lastTime = b.MaxTimestamp()
 		r.epochs.Add(b.LeaderEpoch(), b.BaseOffset())
+	}
+	restore := func(marker record.Batch, offset int64) error {
+		count(marker)
+		out.markers, r.report.Aborts = append(out.markers, marker), append(r.report.Aborts, offset)
+		return nil
+	}
+	s, err := r.eachGoodBatch(i, func(b record.Batch, _ int64) error {
+		count(b)
 		return nil
 	}, func(d DamagedRange) error {
+		if err := txns.lostAborts(d.LastOffset+1, restore); err != nil {
+			return err
+		}
+		if txns.next <= d.LastOffset {
+			r.doubt(txns)
+		}
 		if d.Kind != "zero_tail" {
 			sum, err := hashOf(log, d.Position, d.Length)
 			if err != nil {
@@ -252,9 +278,18 @@ func (r *repairing) outline(i int, txns *abortedTxns) (outline, error) {
 		out.ranges = append(out.ranges, d)
 		return nil
 	})
+	if err == nil {
+		err = txns.lostAborts(r.log.markerLimit(r.dir.Bases, i), restore)
+	}
+	if len(out.markers) > 0 {
+		s.next = max(s.next, txns.next)
+	}
+	if slices.ContainsFunc(r.gaps, func(gap segment.OffsetRange) bool { return gap.Next == r.baseAt(i+1) }) {
+		r.doubt(txns)
+	}
 	mended := r.mended[r.name(i)]
 	r.report.Mended = append(r.report.Mended, mended...)
-	out.next, out.rewritten = s.next, s.split || len(out.ranges)+len(mended) > 0
+	out.next, out.rewritten = s.next, s.split || len(out.ranges)+len(mended)+len(out.markers) > 0
 	return out, err
 }
 

@@ -26,6 +26,12 @@ type abortedTxns struct {
 	open  map[int64]int64 // producer to where its open transaction begins
 	ended map[int64]int64 // producer to its last marker
 
+	// What a marker is rebuilt from; see lostAborts.
+	epochs       map[int64]int16
+	coordinators map[int64]int32
+	last         record.Summary
+	next         int64
+
 	old      []txnindex.Entry         // what the segment's index says
 	byMarker map[int64]txnindex.Entry // the same, by its last offset
 	sound    bool                     // it says nothing else
@@ -35,7 +41,7 @@ type abortedTxns struct {
 // newAbortedTxns begins at a segment, of which a snapshot may know what was open
 // there. Without one, what began earlier begins with its first batch.
 func newAbortedTxns(fsys vfs.FS, dir string, base int64) (*abortedTxns, error) {
-	t := &abortedTxns{open: map[int64]int64{}, ended: map[int64]int64{}}
+	t := &abortedTxns{open: map[int64]int64{}, ended: map[int64]int64{}, epochs: map[int64]int16{}, coordinators: map[int64]int32{}}
 	producers, err := producerstate.ReadFile(fsys, filepath.Join(dir, layout.SnapshotName(base)))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, producerstate.ErrCorrupt) {
 		return nil, err
@@ -79,10 +85,12 @@ func (t *abortedTxns) changed() bool { return !t.sound || !slices.Equal(t.old, t
 
 // batch takes in the next batch of the log.
 func (t *abortedTxns) batch(b record.Batch) {
+	t.last, t.next = b.Summary(), b.NextOffset()
 	if !b.HasProducerID() || !b.IsTransactional() {
 		return
 	}
 	producer := b.ProducerID()
+	t.epochs[producer] = b.ProducerEpoch()
 	first, open := t.open[producer]
 	if !b.IsControl() {
 		if !open {
@@ -95,6 +103,7 @@ func (t *abortedTxns) batch(b record.Batch) {
 		return
 	}
 	delete(t.open, producer)
+	t.coordinators[producer] = marker.CoordinatorEpoch
 	before, known := t.ended[producer]
 	if !known {
 		before = -1

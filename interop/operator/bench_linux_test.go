@@ -48,7 +48,6 @@ func BenchmarkLogtool(b *testing.B) {
 			{"top", []string{tool, "top", data}},
 			{"kafka-batches", dump},
 			{"kafka-records", slices.Concat(dump, []string{"--deep-iteration", "--skip-record-metadata"})},
-			{"kafka-print", slices.Concat(dump, []string{"--print-data-log"})},
 		} {
 			b.Run(fmt.Sprintf("%dMiB/%s", mib, c.name), func(b *testing.B) { measure(b, c.args) })
 		}

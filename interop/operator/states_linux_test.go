@@ -47,13 +47,23 @@ func TestABrokerServesWhatLogtoolHasMended(t *testing.T) {
 			n := unpacked(t, state)
 			output, status := n.try("logtool verify data")
 			require.Equal(t, state != brokerdir.Clean, status == 3, output)
+			n.shell("truncate -s -1 data/payments-0/*.log") // the abort marker
 			n.mend()
 			n.shell(`logtool reindex data; logtool offsets reset data --group billing --topic events --to-offset 7 --yes
 				logtool trim data --free 1 --yes; echo x | logtool append data/mixed-times`)
 
-			n.start("events", "mixed-times")
+			n.start("events", "mixed-times", "payments")
 			require.Equal(t, map[string][]int64{"events": want, "mixed-times": {6}}, n.consume("events", "mixed-times"))
 			require.EqualValues(t, 7, n.committed("billing", "events"))
+			n.produce("payments", kgo.StringRecord("after"))
+			reader := n.client(kgo.FetchIsolationLevel(kgo.ReadCommitted()),
+				kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{"payments": {0: kgo.NewOffset().At(1)}}))
+			var committed []*kgo.Record
+			n.process.Await("a committed record", func() bool {
+				committed = reader.PollFetches(t.Context()).Records()
+				return len(committed) > 0
+			})
+			require.Equal(t, "after", string(committed[0].Value))
 			next := kgo.StringRecord("new")
 			n.produce("events", next)
 			require.EqualValues(t, 40, next.Offset, "no offset is given out twice")

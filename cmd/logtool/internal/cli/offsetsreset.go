@@ -134,6 +134,9 @@ func (o *offsetsResetOptions) target(cmd *cobra.Command) (offsetslog.Target, err
 			return offsetslog.Target{}, UsageErrorf("--to-datetime %q: %w", o.toDatetime, err)
 		}
 		o.app.tellTime(o.toDatetime, ms)
+		if ms > o.app.Now().UnixMilli() {
+			o.app.Warnf("%s is in the future: the group skips all records before it", timeTextSeconds(ms))
+		}
 		return offsetslog.ToTime(time.UnixMilli(ms)), nil
 	case o.byDuration != "":
 		d, err := typed.Duration(o.byDuration)
@@ -321,8 +324,8 @@ func (t *resetTable) end(err error) error {
 	if err := endTable(t.app.Out, t.table, t.rows, err); err != nil {
 		return err
 	}
-	if !t.flags.execute && !t.app.quiet {
-		t.app.sayf("nothing was changed (dry run); --execute does it")
+	if !t.flags.execute && !t.app.quiet && t.failed < max(t.rows, 1) {
+		t.app.sayf("nothing was changed (dry run); --yes does it")
 	}
 	if t.failed > 0 {
 		tell := NotFoundf

@@ -19,7 +19,7 @@ func newRepairCommand(app *App) *cobra.Command {
 		Use:   "repair PATH...",
 		Short: "take damage out of a log in place",
 		Long: `Tell what it takes to make a log sound in place, and do it if --yes is given.
-Prefer recover, which copies what is good elsewhere and touches nothing.
+To leave the log untouched, use recover, which copies what is good elsewhere.
 
 Good batches stay as they are. The bytes that go are kept beside the log, in files
 that are named after it, their position and their hash, and end in .cut. Indexes that
@@ -56,6 +56,9 @@ func (o *repairOptions) run(ctx context.Context, args []string) error {
 	o.dryRun = !o.apply
 	s, err := o.app.selectWhole(args, o.topics)
 	if err == nil {
+		if len(o.topics) == 0 {
+			s.logs = s.withMetadata()
+		}
 		err = o.allow(s.logs)
 	}
 	if err != nil {
@@ -79,7 +82,7 @@ func (o *repairOptions) run(ctx context.Context, args []string) error {
 	if sound > 0 {
 		o.app.Out.Linef("nothing to repair in %s", plural(sound, "partition", "partitions"))
 	}
-	return cmp.Or(err, s.failure("still damaged, or left without records"))
+	return cmp.Or(err, s.failure(o.word("not made whole", "in need of repair")))
 }
 
 // repair repairs a log or plans it. With lookFirst a sound log is not even locked.
@@ -110,15 +113,18 @@ func (o *repairOptions) result(t target, r seglog.RepairReport) error {
 	if others := t.otherReplicas(); len(others) > 0 && losesRecords(r) {
 		o.app.Warnf("%s may still have the lost records of %s: if so, move this replica out and let the broker fetch it again", nodesText(others), t.name())
 	}
+	for _, producer := range r.Undecided {
+		o.app.Warnf("%s: the marker of a transaction of producer %d may be lost; its next marker decides, or it stays open: see logtool transactions", t.name(), producer)
+	}
 	if r.Records == 0 && losesRecords(r) {
 		return Hint(Damagef("the repair %s no record at all", o.word("has left", "would leave")), "a backup or another replica")
 	}
 	if r.Needed() && !o.apply && r.Damage == 0 {
-		o.app.suggest("logtool repair " + dir + " --apply")
+		o.app.suggest("logtool repair " + dir + " --yes")
 		return nil
 	}
 	if r.Needed() && !o.apply {
-		return Hint(Damagef("nothing was changed"), "logtool recover "+dir+" --output-dir NEW, or logtool repair "+dir+" --apply")
+		return Hint(Damagef("nothing was changed"), "logtool recover "+dir+" --output-dir NEW, or logtool repair "+dir+" --yes")
 	}
 	for _, p := range r.Left {
 		if p.Severity == seglog.Damage {
@@ -156,6 +162,9 @@ func (o *repairOptions) tell(r seglog.RepairReport) error {
 		if err := out.Linef("%s", out.Paint(Bad, fmt.Sprintf("%v are lost with the segment that held them; the gap %s", m, o.word("is no damage any more", "would be accepted")))); err != nil {
 			return err
 		}
+	}
+	for _, offset := range r.Aborts {
+		out.Linef("the abort marker at offset %d %s from the transaction index", offset, o.word("is rebuilt", "would be rebuilt"))
 	}
 	if r.Filled.First < r.Filled.Next {
 		out.Linef("an empty batch %s for %v, so that consumers reach the end", o.word("stands", "would stand"), r.Filled)

@@ -9,6 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/brokermeta"
 	"github.com/seglog/seglog/internal/layout"
 )
 
@@ -101,6 +103,13 @@ func (o *topOptions) print(shown []*topicUse, use *diskUse) {
 		}
 	}
 	out.Linef("%s in all; %s written in the hour before %s; %s due now", out.Size(use.size), out.Size(lastHour), timeTextSeconds(use.until), out.Size(dueNow))
+	freeable := int64(0)
+	for _, u := range use.topics {
+		if u.settings.policyKnown && u.settings.CleanupPolicy == seglog.CleanupDelete && !brokermeta.IsInternal(u.name) {
+			freeable += u.size
+		}
+	}
+	out.Linef("trim --free can free at most %s, which is all of the topics with the policy delete", out.Size(freeable))
 	o.tellAssumed(shown)
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -12,6 +13,8 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/producerstate"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/txn"
 )
@@ -135,6 +138,7 @@ func (o *transactionsOptions) find(ctx context.Context, path string) (open []tra
 func (s *selection) openTransactions(ctx context.Context) (open []transactionOf, err error) {
 	homes := map[*logDir][]txn.TopicPartition{}
 	err = s.each(ctx, func(t target, log *seglog.Log) error {
+		s.app.warnOfLostSnapshots(t, log)
 		all, err := log.Transactions()
 		for _, one := range all {
 			open = append(open, transactionOf{log: t, Transaction: one, status: txn.Unknown})
@@ -294,7 +298,20 @@ func (o *transactionsOptions) review(ctx context.Context, dir string) error {
 			t.id, typed.ShellWord(t.log.home.path), typed.ShellWord(t.id))
 	}
 	if o.dryRun {
+		o.app.sayf("would abort this transaction (dry run):")
 		return o.print(false, open)
 	}
 	return nil
+}
+
+// warnOfLostSnapshots: after a clean stop, Kafka and seglog take a log without producer
+// snapshots to have no producers, and do not search it.
+func (app *App) warnOfLostSnapshots(t target, log *seglog.Log) {
+	if at := log.Offsets(); t.home == nil || at.Start == at.End || !t.home.has(layout.CleanShutdownName) || t.home.has(filepath.Join(t.name(), layout.SeglogStateName)) {
+		return
+	}
+	if snapshots, err := producerstate.List(app.FS, t.path); err == nil && (len(snapshots) == 0 || snapshots[0] > log.Offsets().End) {
+		app.warnOnce("%s has no producer snapshot, so neither logtool nor the broker sees its open transactions; to have both search for them: rm %s",
+			t.name(), typed.ShellWord(filepath.Join(t.home.path, layout.CleanShutdownName)))
+	}
 }

@@ -433,6 +433,11 @@ func (o *trimOptions) planFree(ctx context.Context, s *selection) ([]trimmed, er
 		p.segments, p.start, p.changes = append(p.segments, c.segment), c.segment.NextOffset, true
 		freed += c.segment.Size
 	}
+	for _, p := range plans {
+		if p.changes && p.start == p.end {
+			o.app.Warnf("this would empty %s", p.name())
+		}
+	}
 	if freed < o.free {
 		reason := fmt.Sprintf("only %s can be freed, by deleting every record of the topics with the policy delete", sizeText(freed))
 		err = o.refuse(o.app, reason, "a smaller --free; logtool top "+s.String()+" shows what takes the space")

@@ -25,6 +25,7 @@ type dirReport struct {
 	damaged, lost, stops, fixes orderedSet
 
 	broker, running bool
+	repaired        bool   // bytes were set aside earlier
 	doubt           string // why it is not sure that the broker starts
 }
 
@@ -64,6 +65,7 @@ func (r *dirReport) take(f health.Finding) {
 	if f.Kind == "segment_gap" && !f.Lost {
 		r.gaps++
 	}
+	r.repaired = r.repaired || f.Kind == "set_aside"
 	if f.Kind == "metadata_bad" {
 		r.doubt = "its metadata is damaged, and it may forget topics"
 	}
@@ -188,6 +190,8 @@ func (r *dirReport) missingText() string {
 		return "records are missing or damaged in " + r.lost.String()
 	case r.failed > 0:
 		return "records may be missing in what could not be checked"
+	case r.repaired:
+		return "no new loss; .cut files show an earlier repair"
 	case r.gaps > 0:
 		return "no new loss; " + plural(r.gaps, "gap", "gaps") + " in the offsets may come from compaction or an earlier repair"
 	}

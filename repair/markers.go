@@ -1,0 +1,104 @@
+package repair
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/logfiles"
+	"github.com/seglog/seglog/internal/producerstate"
+	"github.com/seglog/seglog/internal/txnindex"
+	"github.com/seglog/seglog/record"
+)
+
+// lostAborts rebuilds the ABORT markers that the old transaction index names between the
+// last batch and an offset. Without them aborted records would pass for committed ones.
+// take must pass each on to t.batch.
+func (t *abortedTxns) lostAborts(below int64, take func(record.Batch, int64) error) error {
+	if t.next >= below || len(t.open) == 0 {
+		return nil
+	}
+	from, _ := slices.BinarySearchFunc(t.old, t.next, func(e txnindex.Entry, next int64) int { return cmp.Compare(e.LastOffset, next) })
+	for _, e := range t.old[from:] {
+		if e.LastOffset >= below {
+			break
+		}
+		first, open := t.open[e.ProducerID]
+		epoch, seen := t.epochs[e.ProducerID]
+		if !open || !seen || e.FirstOffset > first || e.LastOffset < t.next {
+			continue
+		}
+		data, err := record.AppendEndTxnMarker(nil, record.EndTxnBatch{
+			Offset: e.LastOffset, LeaderEpoch: t.last.LeaderEpoch, Timestamp: t.last.MaxTimestamp, ProducerID: e.ProducerID, ProducerEpoch: epoch,
+			Marker: record.EndTxnMarker{Type: record.Abort, CoordinatorEpoch: t.coordinators[e.ProducerID]},
+		})
+		if err != nil {
+			return err
+		}
+		marker, err := record.Parse(data)
+		if err == nil {
+			err = take(marker, e.LastOffset)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// markerLimit is the offset below which segment i may have lost a marker at its end.
+func (l *closedLog) markerLimit(bases []int64, i int) int64 {
+	if i+1 < len(bases) {
+		return bases[i+1]
+	}
+	if point := l.BrokerState().RecoveryPoint; point < logfiles.UnknownOffset && !l.Untouched() {
+		return point
+	}
+	return l.State.DurableEnd
+}
+
+// withMarkers returns an add that first adds the rebuilt markers below its batch, and a
+// function that adds the rest.
+func withMarkers(markers []record.Batch, add func(record.Batch, int64) error) (func(record.Batch, int64) error, func() error) {
+	upTo := func(offset int64) (err error) {
+		for ; err == nil && len(markers) > 0 && markers[0].BaseOffset() < offset; markers = markers[1:] {
+			err = add(markers[0], markers[0].BaseOffset())
+		}
+		return err
+	}
+	return func(b record.Batch, first int64) error {
+		if err := upTo(first); err != nil {
+			return err
+		}
+		return add(b, first)
+	}, func() error { return upTo(math.MaxInt64) }
+}
+
+// doubt notes the transactions that are open where offsets were lost.
+func (r *repairing) doubt(txns *abortedTxns) {
+	for _, producer := range slices.Sorted(maps.Keys(txns.open)) {
+		if !slices.Contains(r.report.Undecided, producer) {
+			r.report.Undecided = append(r.report.Undecided, producer)
+		}
+	}
+}
+
+// reopenUndecided sets aside the snapshots by which a transaction has ended whose marker is
+// lost. It is then open, and its records do not pass for committed.
+func (r *repairing) reopenUndecided(txns *abortedTxns) error {
+	first := int64(math.MaxInt64)
+	for _, producer := range r.report.Undecided {
+		if offset, open := txns.open[producer]; open {
+			first = min(first, offset)
+		}
+	}
+	snapshots, err := producerstate.List(r.log.FS, r.log.Path)
+	for _, offset := range snapshots {
+		if name := layout.SnapshotName(offset); offset > first && !slices.Contains(r.aside, name) {
+			r.aside = append(r.aside, name)
+		}
+	}
+	return err
+}
