@@ -18,6 +18,8 @@ import (
 // floors lists, for each package of ours, the packages of ours it may import.
 // What is not listed here may not exist: a new package says where it stands.
 var floors = map[string][]string{
+	"offsetslog/internal/consumergroup": {"internal/wire"},
+
 	"internal/vfs":           {},
 	"internal/layout":        {},
 	"internal/wire":          {},
@@ -53,7 +55,7 @@ var floors = map[string][]string{
 		"internal/topicfile", "internal/keyindex", "internal/backup", "internal/waiting",
 		"internal/deletions", "segment", "record", "index", "timeindex", "internal/vfs", "internal/layout", "internal/checkpoint",
 		"internal/txnindex", "internal/producerstate", "internal/leaderepoch", "internal/brokermeta", "compaction"},
-	"offsetslog": {"", "record", "internal/wire"},
+	"offsetslog": {"", "record", "internal/wire", "offsetslog/internal/consumergroup"},
 	"txn":        {"", "internal/brokermeta", "internal/checkpoint", "internal/layout", "offsetslog", "record", "internal/vfs", "internal/wire"},
 	"consumer":   {"", "offsetslog", "record", "txn", "internal/layout"},
 	"logtest":    {"", "internal/vfs", "internal/vfs/crashfs", "internal/vfs/faultfs"},

@@ -55,7 +55,7 @@ type CommitRequest struct {
 // The offsets are one batch of the log, and a crash leaves all of them or none. Commits
 // that wait at the same time share one sync.
 func (s *Store) Commit(ctx context.Context, r CommitRequest) error {
-	p, err := s.group(ctx, Read, r.Group)
+	p, err := s.groupOrNew(ctx, r.Group)
 	if err != nil {
 		return err
 	}
@@ -87,7 +87,7 @@ func (p *partition) commit(r *CommitRequest, e *encoder) (last int64, err error)
 	p.order.Lock()
 	defer p.order.Unlock()
 	p.mu.Lock()
-	err = p.mayCommitLocked(r.Group, r.Member, r.Version, false)
+	err = p.mayCommitLocked(r, false)
 	p.mu.Unlock()
 	if err != nil || e.len() == 0 {
 		return -1, err
@@ -97,20 +97,23 @@ func (p *partition) commit(r *CommitRequest, e *encoder) (last int64, err error)
 
 // mayCommitLocked is validateOffsetCommit and validateTransactionalOffsetCommit of
 // OffsetMetadataManager. A plain commit also counts as the member's heartbeat.
-func (p *partition) mayCommitLocked(group string, m *Member, version int16, transactional bool) error {
+func (p *partition) mayCommitLocked(r *CommitRequest, transactional bool) error {
+	m := r.Member
 	if m == nil {
 		m = &nobody
 	}
-	g := p.mu.groups[group]
+	g := p.mu.groups[r.Group]
 	switch {
 	case p.mu.closed:
 		return ErrNotAvailable
 	case g == nil && m.Generation < 0:
 		return nil
-	case g == nil && (transactional || version > 0 && version < 9):
+	case g == nil && (transactional || r.Version > 0 && r.Version < 9):
 		return ErrIllegalGeneration
 	case g == nil:
 		return ErrGroupNotFound
+	case g.consumer() != nil && m.Generation >= 0:
+		return p.store.mayCommitAs(g.consumer(), r, transactional)
 	case g.modern != nil:
 		return g.modern.mayCommit(m, transactional)
 	case g.classic == nil:

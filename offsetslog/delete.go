@@ -41,14 +41,16 @@ func (g *group) deleteOffsets(e *encoder, partitions []TopicPartition) (refused 
 }
 
 // mayDelete is validateOffsetDelete or validateDeleteGroup of ClassicGroup, and of
-// ConsumerGroup. It also works on nil, a group that does not exist. Of a group of a
-// newer protocol it is not known which topics its members are subscribed to.
+// ConsumerGroup. It also works on nil, a group that does not exist. Of a group that
+// the Store does not coordinate it is not known which topics its members are subscribed to.
 func (g *group) mayDelete(onlyOffsets bool) error {
 	switch {
 	case g == nil:
 		return ErrGroupNotFound
 	case onlyOffsets && g.isShare():
 		return errShareGroup
+	case onlyOffsets && g.consumer() != nil:
+		return nil
 	case g.modern != nil && len(g.modern.members) > 0:
 		return ErrNonEmptyGroup
 	case g.classic == nil || g.classic.state == Empty:
@@ -65,6 +67,9 @@ func (g *group) mayDelete(onlyOffsets bool) error {
 // isSubscribed is ClassicGroup.isSubscribedToTopic. If it is not known which topics a
 // group of consumers is subscribed to, it may be any.
 func (g *group) isSubscribed(topic string) bool {
+	if c := g.consumer(); c != nil {
+		return c.Subscribed(topic)
+	}
 	if g.classic == nil {
 		return false
 	}

@@ -19,7 +19,8 @@
 //
 // A record without a value removes its key. A group with members also has a record of its
 // own. A Store reads what a broker wrote, and a broker reads what a Store wrote. A Store
-// keeps the records of consumer, share and streams groups, but does not coordinate them.
+// coordinates classic groups and, with Options.Topics, the consumer groups of KIP-848. It
+// only keeps the records of share and streams groups.
 //
 // # Promises
 //

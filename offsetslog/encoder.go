@@ -47,6 +47,14 @@ func (e *encoder) group(id string, v GroupValue) {
 	e.ends = append(e.ends, len(e.buf))
 }
 
+// record adds an encoded value, or a tombstone if that is nil.
+func (e *encoder) record(k Key, value []byte) {
+	if e.tombstone(k); value != nil {
+		e.buf = append(e.buf, value...)
+		e.ends[len(e.ends)-1] = len(e.buf)
+	}
+}
+
 // tombstone adds the removal of what has a key.
 func (e *encoder) tombstone(k Key) {
 	e.buf = k.Append(e.buf)

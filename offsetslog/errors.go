@@ -48,13 +48,16 @@ const (
 	ErrRebalancing Error = 27
 	// ErrGroupAuthorization: Options.Authorize has refused.
 	ErrGroupAuthorization Error = 30
+	// ErrUnsupportedVersion: the Store or the request cannot use the consumer protocol.
+	ErrUnsupportedVersion Error = 35
 	// ErrInvalidRequest: an offset or partition number below 0.
 	ErrInvalidRequest Error = 42
 	// ErrNonEmptyGroup: the group has members.
 	ErrNonEmptyGroup Error = 68
 	// ErrGroupNotFound: there is no such group.
 	ErrGroupNotFound Error = 69
-	// ErrGroupFull: the group has Options.MaxGroupSize members.
+	// ErrGroupFull: the group has Options.MaxGroupSize members, or is new and would
+	// exceed Options.MaxGroups.
 	ErrGroupFull Error = 81
 	// ErrFencedInstance: another member has taken over the instance id.
 	ErrFencedInstance Error = 82
@@ -65,9 +68,17 @@ const (
 	ErrUnstable Error = 88
 	// ErrUnknownTopicID: the commit names the id of an earlier topic of that name.
 	ErrUnknownTopicID Error = 100
+	// ErrFencedMemberEpoch: give up all partitions and join again.
+	ErrFencedMemberEpoch Error = 110
+	// ErrUnreleasedInstance: another member still has the instance id.
+	ErrUnreleasedInstance Error = 111
+	// ErrUnsupportedAssignor: the assignor is neither uniform nor range.
+	ErrUnsupportedAssignor Error = 112
 	// ErrStaleMemberEpoch: the member of a group of the new protocol has missed a
 	// change.
 	ErrStaleMemberEpoch Error = 113
+	// ErrInvalidPattern: the subscription is not a regular expression of RE2.
+	ErrInvalidPattern Error = 128
 )
 
 // name is Kafka's.
@@ -103,6 +114,8 @@ func (e Error) name() string {
 		return "REBALANCE_IN_PROGRESS"
 	case ErrGroupAuthorization:
 		return "GROUP_AUTHORIZATION_FAILED"
+	case ErrUnsupportedVersion:
+		return "UNSUPPORTED_VERSION"
 	case ErrInvalidRequest:
 		return "INVALID_REQUEST"
 	case ErrNonEmptyGroup:
@@ -119,8 +132,16 @@ func (e Error) name() string {
 		return "UNSTABLE_OFFSET_COMMIT"
 	case ErrUnknownTopicID:
 		return "UNKNOWN_TOPIC_ID"
+	case ErrFencedMemberEpoch:
+		return "FENCED_MEMBER_EPOCH"
+	case ErrUnreleasedInstance:
+		return "UNRELEASED_INSTANCE_ID"
+	case ErrUnsupportedAssignor:
+		return "UNSUPPORTED_ASSIGNOR"
 	case ErrStaleMemberEpoch:
 		return "STALE_MEMBER_EPOCH"
+	case ErrInvalidPattern:
+		return "INVALID_REGULAR_EXPRESSION"
 	default:
 		return fmt.Sprintf("KAFKA_ERROR_%d", int16(e))
 	}

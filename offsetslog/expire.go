@@ -132,6 +132,8 @@ func (g *group) expiryBase() func(Committed) int64 {
 	committed := func(c Committed) int64 { return c.CommitTimestamp }
 	c := g.classic
 	switch {
+	case g.consumer() != nil:
+		return committed
 	case g.modern != nil && len(g.modern.members) > 0:
 		return nil // it is not known which topics they are subscribed to
 	case c == nil || c.protocolType == "" && c.state == Empty:

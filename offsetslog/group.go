@@ -22,10 +22,14 @@ const (
 	Stable
 	// Dead is being removed.
 	Dead
+	// Assigning is a ConsumerGroup that has changed. The next heartbeat computes its targets.
+	Assigning
+	// Reconciling is a ConsumerGroup whose members are on the way to their targets.
+	Reconciling
 )
 
 func (s State) String() string {
-	return [...]string{"Empty", "PreparingRebalance", "CompletingRebalance", "Stable", "Dead"}[s]
+	return [...]string{"Empty", "PreparingRebalance", "CompletingRebalance", "Stable", "Dead", "Assigning", "Reconciling"}[s]
 }
 
 // classic is the membership of a group of the classic protocol. It is guarded by
@@ -45,6 +49,8 @@ type classic struct {
 	// known which.
 	subscribed map[string]struct{}
 
+	// leaderless: it was loaded with members, of which none knows that it leads.
+	leaderless bool
 	// newcomer: somebody has joined during the initial delay.
 	newcomer bool
 	// toSync are the members that have not asked for their assignment.
@@ -110,7 +116,7 @@ func loadedGroup(v GroupValue) *classic {
 		})
 	}
 	if len(c.members) > 0 {
-		c.state = Stable
+		c.state, c.leaderless = Stable, v.Leader == nil
 	}
 	c.learnSubscriptions()
 	return c

@@ -69,6 +69,7 @@ func (r JoinResult) IsLeader() bool { return r.ID == r.Leader }
 // waits for all others to join, or for the rebalance timeout, which excludes who has
 // not. Then SyncGroup has to be called, by the leader with the assignments. If ctx ends
 // a new member is forgotten. An empty consumer or streams group becomes a classic one.
+// In a consumer group with members, nobody waits or leads: see ConsumerHeartbeat.
 //
 // A member has to join again whenever Heartbeat, Commit or SyncGroup says
 // ErrRebalancing or ErrIllegalGeneration, and as a new one after ErrUnknownMember. No
@@ -82,7 +83,7 @@ func (s *Store) JoinGroup(ctx context.Context, r JoinRequest) (JoinResult, error
 	if err := r.complete(s.opts); err != nil {
 		return JoinResult{}, err
 	}
-	p, err := s.group(ctx, Read, r.Group)
+	p, err := s.groupOrNew(ctx, r.Group)
 	if err != nil {
 		return JoinResult{}, err
 	}
@@ -147,6 +148,10 @@ func (p *partition) join(r *JoinRequest) (*member, chan joinReply, error) {
 		return nil, nil, ErrNotAvailable
 	}
 	g := p.mu.groups[r.Group]
+	if g.consumer() != nil {
+		result, err := p.joinConsumer(g, r)
+		return nil, answered(result), err
+	}
 	if r.MemberID != "" && (g == nil || g.classic == nil) {
 		return nil, nil, ErrUnknownMember
 	}
@@ -197,6 +202,13 @@ func (p *partition) join(r *JoinRequest) (*member, chan joinReply, error) {
 	p.beginSession(g, m)
 	p.rebalance(g)
 	return m, wait, nil
+}
+
+// answered is for a join that need not wait.
+func answered(result JoinResult) chan joinReply {
+	wait := make(chan joinReply, 1)
+	wait <- joinReply{result: result}
+	return wait
 }
 
 // hasRoomFor refuses a member whose metadata would not fit the record of the group. That
@@ -261,9 +273,7 @@ func (p *partition) rejoin(g *group, r *JoinRequest) (*member, chan joinReply, e
 	same := m.matches(r.Protocols)
 	switch {
 	case c.state == CompletingRebalance && same, c.state == Stable && same && m.id != c.leader:
-		wait := make(chan joinReply, 1)
-		wait <- joinReply{result: c.joined(m)}
-		return m, wait, nil
+		return m, answered(c.joined(m)), nil
 	default:
 		wait := m.update(r)
 		p.rebalance(g)

@@ -66,6 +66,10 @@ func (t KeyType) isMember() bool {
 	return t == ConsumerGroupMemberKey || t == ShareGroupMemberKey || t == StreamsGroupMemberKey
 }
 
+func (t KeyType) ofConsumerGroup() bool {
+	return t >= ConsumerGroupKey && t <= ConsumerGroupCurrentAssignmentKey || t == ConsumerGroupRegexKey
+}
+
 func (t KeyType) isGroup() bool {
 	return t == ConsumerGroupKey || t == ShareGroupKey || t == StreamsGroupKey
 }

@@ -25,6 +25,8 @@ func (p *partition) leave(group string, m Member) error {
 	switch {
 	case p.mu.closed:
 		return ErrNotAvailable
+	case g.consumer() != nil:
+		return p.leaveConsumer(g, m)
 	case g == nil || g.classic == nil:
 		return ErrUnknownMember
 	}

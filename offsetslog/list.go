@@ -27,8 +27,8 @@ func (t GroupType) String() string {
 // GroupListing is a group in short.
 type GroupListing struct {
 	Group string
-	// State is Empty for a group that never had members. Of a group that is not a
-	// ClassicGroup it says no more than whether it has members.
+	// State is Empty for a group that never had members. Of a group that the Store does
+	// not coordinate it says no more than whether it has members.
 	State State
 	Type  GroupType
 	// ProtocolType is "consumer" for consumers, and "" for a group that never had
@@ -73,6 +73,8 @@ func (g *group) listing() GroupListing {
 
 func (g *group) state() State {
 	switch {
+	case g.consumer() != nil:
+		return consumerState(g.consumer())
 	case g.modern != nil && len(g.modern.members) > 0:
 		return Stable
 	case g.classic != nil:
@@ -89,10 +91,12 @@ type GroupDescription struct {
 	// Protocol is the assignor that was chosen, Leader the member that assigns.
 	Protocol, Leader string
 	Members          []MemberDescription
+	// TargetEpoch is the Generation for which the targets of a ConsumerGroup were computed.
+	TargetEpoch int32
 }
 
-// MemberDescription is a member of a group. Of groups of newer protocols only the id is
-// known.
+// MemberDescription is a member of a group. If the Store does not coordinate the group,
+// only the id is known.
 type MemberDescription struct {
 	ID, InstanceID, ClientID, ClientHost string
 	// Topics are those it is subscribed to, and Partitions those it has, as far as they
@@ -101,6 +105,13 @@ type MemberDescription struct {
 	Partitions []TopicPartition
 	// Metadata and Assignment are the same as the member and the leader encoded them.
 	Metadata, Assignment []byte
+
+	// The rest is set only in a ConsumerGroup. Target is what the member will have, and
+	// Classic says that it uses JoinGroup.
+	Epoch         int32
+	Rack, Pattern string
+	Target        []TopicPartition
+	Classic       bool
 }
 
 // DescribeGroup describes a group. ErrGroupNotFound says that there is none.
@@ -116,7 +127,9 @@ func (s *Store) DescribeGroup(ctx context.Context, group string) (GroupDescripti
 		return GroupDescription{}, ErrGroupNotFound
 	}
 	d := GroupDescription{GroupListing: g.listing()}
-	if g.modern != nil {
+	if c := g.consumer(); c != nil {
+		s.describeConsumer(c, &d)
+	} else if g.modern != nil {
 		for id := range g.modern.members {
 			d.Members = append(d.Members, MemberDescription{ID: id})
 		}

@@ -4,13 +4,20 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
+
+	"github.com/seglog/seglog/offsetslog/internal/consumergroup"
 )
 
 // modern is what we know of a group of a newer protocol (KIP-848, KIP-932, KIP-1071).
-// Their records are kept in the log and not interpreted further.
 type modern struct {
 	members map[string]int32    // epoch of each, -1 until it is known
 	keys    map[string]struct{} // of the records that are there
+
+	// consumer is set for a consumer group in a Store with Options.Topics. The records of
+	// other groups are kept and not interpreted further.
+	consumer *consumergroup.Group
+	timer    *time.Timer // removes the members of consumer that are overdue
 }
 
 // kind is told by the records that there are.

@@ -54,6 +54,7 @@ type change struct {
 func newPartition(s *Store, n int32, exists bool) *partition {
 	p := &partition{store: s, n: n, sequences: map[int64]sequence{}}
 	p.mu.state, p.mu.held = newState(), map[string]int{}
+	p.mu.assigns = s.opts.Topics != nil
 	p.loaded.Store(!exists && !s.opts.Elsewhere) // nothing to load
 	return p
 }
@@ -113,6 +114,7 @@ func (p *partition) load(ctx context.Context) error {
 		return err
 	}
 	l := loader{state: newState()}
+	l.state.assigns = p.store.opts.Topics != nil
 	if err := l.catchUp(ctx, log, p.store.dir == nil); err != nil {
 		return err
 	}

@@ -139,20 +139,28 @@ func (p *partition) expireSync(g *group) {
 // earlier generation, whose members are gone and will be found to be so. It returns the
 // last offset for settle.
 func (p *partition) writeGroup(g *group, assignments map[string][]byte) (last int64, err error) {
-	log, err := p.writable()
-	if err != nil {
-		return 0, err
-	}
 	e := newEncoder()
 	defer e.free()
 	e.group(g.id, g.classic.value(assignments))
+	err = p.appendMembership(g, e)
+	return g.written, err
+}
+
+// appendMembership appends records as one batch. They are not replayed: the caller changes
+// the group itself. Both locks must be held.
+func (p *partition) appendMembership(g *group, e *encoder) error {
+	log, err := p.writable()
+	if err != nil {
+		return err
+	}
 	at, err := log.Append(e.build(time.Now().UnixMilli()), &seglog.AppendOptions{Sync: &never})
 	if err != nil {
-		return 0, coordinatorError(err)
+		return coordinatorError(err)
 	}
 	p.mu.queue = append(p.mu.queue, change{base: at.BaseOffset, last: at.LastOffset})
 	if p.store.opts.Sync == seglog.SyncNever {
 		p.applyLocked(at.LastOffset)
 	}
-	return at.LastOffset, nil
+	g.written = at.LastOffset
+	return nil
 }

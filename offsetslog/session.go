@@ -12,12 +12,15 @@ func (s *Store) Heartbeat(ctx context.Context, group string, m Member) error {
 	if err != nil {
 		return err
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
+	p.lock()
+	defer p.unlock()
 	if p.mu.closed {
 		return ErrNotAvailable
 	}
 	g := p.mu.groups[group]
+	if g.consumer() != nil {
+		return p.heartbeatConsumer(g, m)
+	}
 	if err := g.mayAct(&m); err != nil {
 		return err
 	}
@@ -46,8 +49,14 @@ func (p *partition) beginSession(g *group, m *member) {
 // that they are there.
 func (p *partition) beginSessionsLocked() {
 	for _, g := range p.mu.groups {
+		if g.consumer() != nil {
+			p.resumeConsumer(g)
+		}
 		if g.classic != nil {
 			p.dropInProcess(g)
+			if g.classic.leaderless && g.classic.state == Stable {
+				p.prepareRebalance(g)
+			}
 			for _, m := range g.classic.members {
 				p.beginSession(g, m)
 			}
@@ -57,6 +66,7 @@ func (p *partition) beginSessionsLocked() {
 
 func (p *partition) endSessionsLocked() {
 	for _, g := range p.mu.groups {
+		g.modern.stopTimer()
 		if g.classic == nil {
 			continue
 		}

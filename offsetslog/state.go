@@ -1,6 +1,7 @@
 package offsetslog
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 
@@ -18,6 +19,8 @@ type state struct {
 	topics  map[string]string
 	offsets int // committed ones
 	skipped map[KeyType]int64
+	// assigns: the Store coordinates consumer groups, so their records are decoded.
+	assigns bool
 }
 
 func newState() *state {
@@ -41,6 +44,8 @@ type group struct {
 	// those of the newer protocols.
 	classic *classic
 	modern  *modern
+	// written is the offset of the last record that appendMembership wrote.
+	written int64
 }
 
 // entry is a committed offset and the offset of the record that says so.
@@ -61,6 +66,8 @@ func (s *state) replay(offset, producerID int64, key, value []byte) error {
 		return s.replayOffset(offset, producerID, k, value)
 	case k.kind == GroupKey:
 		return s.replayGroup(k, value)
+	case s.assigns && k.kind.ofConsumerGroup():
+		return cmp.Or(s.replayModern(k, key, value), s.replayConsumer(k, value))
 	case k.kind.Known():
 		s.skipped[k.kind]++
 		return s.replayModern(k, key, value)
@@ -237,6 +244,7 @@ func (s *state) forgetMembers() {
 		}
 		if g.modern != nil {
 			clear(g.modern.members)
+			g.modern.consumer = nil
 		}
 	}
 }

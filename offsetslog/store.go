@@ -60,6 +60,18 @@ type Options struct {
 	InitialRebalanceDelay time.Duration
 	// MaxGroupSize is group.max.size. 0 means 2147483647.
 	MaxGroupSize int
+	// MaxGroups refuses a join or commit that would add a group once the loaded partitions
+	// have so many. Concurrent requests can each add one more. Default: no limit.
+	MaxGroups int
+
+	// Topics lets the Store coordinate groups of KIP-848: see ConsumerHeartbeat. Without
+	// it, the Store leaves such groups alone while they have members.
+	Topics Topics
+	// ConsumerSessionTimeout is group.consumer.session.timeout.ms. Default: 45 seconds.
+	ConsumerSessionTimeout time.Duration
+	// ConsumerHeartbeatInterval is group.consumer.heartbeat.interval.ms. Default: 5 seconds,
+	// or a third of ConsumerSessionTimeout if that is less.
+	ConsumerHeartbeatInterval time.Duration
 
 	// Authorize, if not nil, is asked first about everything that is done to a group,
 	// and its error refuses it, as ErrGroupAuthorization. It may be called from several
@@ -96,6 +108,10 @@ func (o Options) withDefaults() (Options, error) {
 		return refuse("MaxMetadata", o.MaxMetadata, fmt.Sprintf("0 to %d", maxString))
 	case o.MaxGroupSize < 0:
 		return refuse("MaxGroupSize", o.MaxGroupSize, "0 or above")
+	case o.MaxGroups < 0:
+		return refuse("MaxGroups", o.MaxGroups, "0 or above")
+	case o.ConsumerSessionTimeout < 0 || o.ConsumerSessionTimeout > maxTimeout:
+		return refuse("ConsumerSessionTimeout", o.ConsumerSessionTimeout, fmt.Sprintf("0 to %v", maxTimeout))
 	case o.MinSessionTimeout < 0 || o.MinSessionTimeout > maxTimeout:
 		return refuse("MinSessionTimeout", o.MinSessionTimeout, fmt.Sprintf("0 to %v", maxTimeout))
 	case o.MaxSessionTimeout < 0 || o.MaxSessionTimeout > maxTimeout:
@@ -111,6 +127,11 @@ func (o Options) withDefaults() (Options, error) {
 	def(&o.MinSessionTimeout, 6*time.Second)
 	def(&o.MaxSessionTimeout, 30*time.Minute)
 	def(&o.InitialRebalanceDelay, 3*time.Second)
+	def(&o.ConsumerSessionTimeout, 45*time.Second)
+	def(&o.ConsumerHeartbeatInterval, min(5*time.Second, o.ConsumerSessionTimeout/3))
+	if o.ConsumerHeartbeatInterval < time.Millisecond || o.ConsumerHeartbeatInterval >= o.ConsumerSessionTimeout {
+		return refuse("ConsumerHeartbeatInterval", o.ConsumerHeartbeatInterval, fmt.Sprintf("at least 1ms, and less than ConsumerSessionTimeout, %v", o.ConsumerSessionTimeout))
+	}
 	if o.MinSessionTimeout > o.MaxSessionTimeout {
 		return refuse("MinSessionTimeout", o.MinSessionTimeout, fmt.Sprintf("no more than MaxSessionTimeout, %v", o.MaxSessionTimeout))
 	}
@@ -145,8 +166,8 @@ func Configure(opts seglog.DirOptions) seglog.DirOptions {
 	return opts
 }
 
-// Store keeps the offsets of consumer groups in a Dir, and coordinates groups of the
-// classic protocol. Its methods may be called from any goroutine.
+// Store keeps the offsets of consumer groups in a Dir, and coordinates their members.
+// Its methods may be called from any goroutine.
 //
 // A Dir has one Store at a time: a second Open returns seglog.ErrLocked.
 type Store struct {
@@ -387,4 +408,28 @@ func (s *Store) group(ctx context.Context, op Operation, group string) (*partiti
 		return nil, err
 	}
 	return p, nil
+}
+
+// groupOrNew is group for the requests that can add a group.
+func (s *Store) groupOrNew(ctx context.Context, group string) (*partition, error) {
+	p, err := s.group(ctx, Read, group)
+	if err != nil || s.opts.MaxGroups == 0 {
+		return p, err
+	}
+	p.mu.RLock()
+	exists := p.mu.groups[group] != nil
+	p.mu.RUnlock()
+	if !exists && s.countGroups() >= s.opts.MaxGroups {
+		return nil, fmt.Errorf("%w: there are already %d groups, which is the limit", ErrGroupFull, s.opts.MaxGroups)
+	}
+	return p, nil
+}
+
+func (s *Store) countGroups() (n int) {
+	for _, p := range s.partitions {
+		p.mu.RLock()
+		n += len(p.mu.groups)
+		p.mu.RUnlock()
+	}
+	return n
 }

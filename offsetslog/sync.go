@@ -46,6 +46,12 @@ func (p *partition) sync(r *SyncRequest) (wait chan syncReply, finish func(conte
 	if p.mu.closed {
 		return nil, nil, ErrNotAvailable
 	}
+	wait = make(chan syncReply, 1)
+	if g.consumer() != nil {
+		assignment, err := p.syncConsumer(g, r)
+		written := g.written
+		return wait, func(ctx context.Context) { wait <- syncReply{assignment, p.settle(ctx, written)} }, err
+	}
 	if err := g.mayAct(&r.Member); err != nil {
 		return nil, nil, err
 	}
@@ -54,7 +60,6 @@ func (p *partition) sync(r *SyncRequest) (wait chan syncReply, finish func(conte
 		return nil, nil, ErrInconsistentProtocol
 	}
 	m := c.members[r.Member.ID]
-	wait = make(chan syncReply, 1)
 	switch c.state {
 	case PreparingRebalance:
 		return nil, nil, ErrRebalancing

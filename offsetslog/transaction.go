@@ -43,7 +43,7 @@ func (s *Store) CommitTransactional(ctx context.Context, r TransactionalCommitRe
 	if r.Producer.ID < 0 || r.Producer.Epoch < 0 {
 		return fmt.Errorf("%w: producer %d, epoch %d", ErrInvalidRequest, r.Producer.ID, r.Producer.Epoch)
 	}
-	p, err := s.group(ctx, Read, r.Group)
+	p, err := s.groupOrNew(ctx, r.Group)
 	if err != nil {
 		return err
 	}
@@ -57,7 +57,7 @@ func (p *partition) commitTransactional(r *TransactionalCommitRequest, e *encode
 	p.order.Lock()
 	defer p.order.Unlock()
 	p.mu.RLock()
-	err = p.mayCommitLocked(r.Group, r.Member, 0, true)
+	err = p.mayCommitLocked(&CommitRequest{Group: r.Group, Member: r.Member, Offsets: r.Offsets}, true)
 	p.mu.RUnlock()
 	if err != nil || e.len() == 0 {
 		return -1, err

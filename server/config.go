@@ -99,6 +99,9 @@ func (p *properties) serverOptions() Options {
 			MinSessionTimeout:      millis(p.number("group.min.session.timeout.ms", 1, most)),
 			MaxSessionTimeout:      millis(p.number("group.max.session.timeout.ms", 1, most)),
 			InitialRebalanceDelay:  millis(p.number("group.initial.rebalance.delay.ms", 0, most)),
+
+			ConsumerSessionTimeout:    millis(p.number("group.consumer.session.timeout.ms", 3, most)),
+			ConsumerHeartbeatInterval: millis(p.number("group.consumer.heartbeat.interval.ms", 1, most)),
 		},
 	}
 }

@@ -32,7 +32,7 @@ type Options struct {
 	// NodeID is node.id. A broker's meta.properties in the directory wins. Default: 1.
 	NodeID int32
 	// Groups are the settings of consumer groups. A new group waits for more members only
-	// if you set InitialRebalanceDelay. The server sets Sync and TopicID.
+	// if you set InitialRebalanceDelay. The server sets Sync, TopicID and Topics.
 	Groups offsetslog.Options
 	// Transactions are the settings of transactions. The server sets Sync and TopicID.
 	Transactions txn.Options

@@ -38,6 +38,9 @@ func requests() map[kmsg.Key]*request {
 		kmsg.DescribeGroups: answer(0, 6, (*conn).describeGroups),
 		kmsg.DeleteGroups:   answer(0, 3, (*conn).deleteGroups),
 
+		kmsg.ConsumerGroupHeartbeat: answer(0, 1, (*conn).consumerGroupHeartbeat),
+		kmsg.ConsumerGroupDescribe:  answer(0, 1, (*conn).consumerGroupDescribe),
+
 		// From version 4 on, AddPartitionsToTxn is for brokers only.
 		kmsg.AddPartitionsToTxn:   answer(0, 3, (*conn).addPartitionsToTxn),
 		kmsg.AddOffsetsToTxn:      answer(0, 4, (*conn).addOffsetsToTxn),

@@ -113,7 +113,7 @@ func (s *Server) openGroups() (err error) {
 		return err
 	}
 	opts := s.opts.Groups
-	opts.TopicID = catalog.NewID()
+	opts.TopicID, opts.Topics = catalog.NewID(), s.topics
 	if t := s.topics.Named(offsetslog.Topic); t != nil {
 		opts.TopicID = t.ID
 		if t.Partitions == s.topics.OffsetsPartitions() {

@@ -16,10 +16,11 @@ import (
 
 func TestFranzGoSuite(t *testing.T) {
 	t.Parallel()
-	s := interop.StartServer(t, "")
+	s := interop.StartServer(t, "", "--set=group.consumer.heartbeat.interval.ms=200")
 	suite := interop.StartFranzSuite(t, s.Addr, interop.Size(10_000, 500_000), "-test.run=Txn|Transact")
 	require.Zero(t, suite.Wait())
 	require.Contains(t, suite.Output(), "--- PASS: TestTxnEtl/")
+	require.NotContains(t, suite.Output(), "--- SKIP: TestTxnEtl/")
 	t.Log(strings.Join(regexp.MustCompile(`--- .*`).FindAllString(suite.Output(), -1), "\n"))
 	s.Stop()
 }

@@ -1,5 +1,6 @@
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.Future;
@@ -18,7 +19,7 @@ public class GroupClient {
         if (args.length > 3) {
             produce(args[1], args[2], List.of(args).subList(3, args.length));
         } else {
-            consume(args[1], args[2]);
+            consume(args[1], args[2], args[0].endsWith("-848"));
         }
     }
 
@@ -31,14 +32,15 @@ public class GroupClient {
         }
     }
 
-    private static void consume(String addr, String topic) {
+    private static void consume(String addr, String topic, boolean consumerProtocol) {
         Semaphore closed = new Semaphore(0);
         Runtime.getRuntime().addShutdownHook(new Thread(() -> {
             stop = true;
             closed.acquireUninterruptibly();
         }));
-        Map<String, Object> settings = Map.of("bootstrap.servers", addr, "group.id", topic, "auto.offset.reset", "earliest",
-            "enable.auto.commit", false, "heartbeat.interval.ms", 200, "session.timeout.ms", 45000);
+        Map<String, Object> settings = new HashMap<>(Map.of("bootstrap.servers", addr, "group.id", topic, "auto.offset.reset", "earliest",
+            "enable.auto.commit", false));
+        settings.putAll(consumerProtocol ? Map.of("group.protocol", "consumer") : Map.of("heartbeat.interval.ms", 200, "session.timeout.ms", 45000));
         try (var consumer = new KafkaConsumer<>(settings, new StringDeserializer(), new StringDeserializer())) {
             consumer.subscribe(List.of(topic));
             while (!stop) {

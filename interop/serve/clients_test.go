@@ -20,7 +20,7 @@ func TestClients(t *testing.T) {
 	mustRun(t, exec.Command("go", "build", "-o", goClients, "./clients"))
 	oldJava := interop.BuildJava(t, "serve/clients/pom.xml", "java/GroupClient.java")
 	for library, program := range map[string][]string{
-		"librdkafka": python, "kafka-python": python, "aiokafka": python,
+		"librdkafka": python, "librdkafka-848": python, "kafka-python": python, "aiokafka": python,
 		"sarama": {goClients}, "kafka-go": {goClients},
 		"java":     interop.JavaCommand(t, interop.Classpath(t), "GroupClient").Args,
 		"java-2.1": interop.JavaCommand(t, oldJava, "GroupClient").Args,
@@ -40,7 +40,7 @@ func mustRun(t *testing.T, cmd *exec.Cmd) {
 
 func groupLife(t *testing.T, program []string) {
 	const topic = "orders"
-	s := interop.StartServer(t, "")
+	s := interop.StartServer(t, "", quickHeartbeats)
 	c := at(t, s.Addr)
 	c.create(topic, 4)
 	start := func(values ...string) *interop.Process {

@@ -17,7 +17,7 @@ import (
 // ../exactlyonce runs, and of share groups. franz-passes.txt lists the tests that must
 // pass rather than skip. Only add to it.
 func TestFranzSuite(t *testing.T) {
-	s := interop.StartServer(t, "")
+	s := interop.StartServer(t, "", quickHeartbeats)
 	suite := interop.StartFranzSuite(t, s.Addr, interop.Size(50_000, 500_000), "-test.skip=^TestTxnEtl$|^TestShare")
 	requirePasses(t, suite, strings.Fields(readFile(t, "franz-passes.txt"))...)
 	s.Stop()
@@ -55,6 +55,7 @@ func TestFranzGroupsAcrossAKill(t *testing.T) {
 func requirePasses(t *testing.T, suite *interop.Process, names ...string) {
 	status, output := suite.Wait(), suite.Output()
 	require.Zero(t, status, strings.Join(regexp.MustCompile(`.*(--- FAIL|_test.go:\d+: ).*`).FindAllString(output, 60), "\n"))
+	assert.False(t, strings.Contains(output, "skipping validation"), "a commit of KIP-848 was refused, so a test checked nothing")
 	for _, name := range names {
 		assert.True(t, strings.Contains(output, "--- PASS: "+name+" ("), "%s did not pass", name)
 	}

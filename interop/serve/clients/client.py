@@ -29,7 +29,10 @@ def librdkafka():
         assert errors == [None] * len(records), errors
         return
     settings = {key.replace("_", "."): value for key, value in group.items()}
-    consumer = Consumer(settings | {"partition.assignment.strategy": "cooperative-sticky"})
+    if library.endswith("-848"):  # the server sets the times
+        consumer = Consumer({key: value for key, value in settings.items() if not key.endswith(".ms")} | {"group.protocol": "consumer"})
+    else:
+        consumer = Consumer(settings | {"partition.assignment.strategy": "cooperative-sticky"})
     consumer.subscribe([topic])
     while not stop.is_set():
         messages = consumer.consume(100, 0.1)
@@ -76,4 +79,4 @@ async def aiokafka():
                 await consumer.commit()
 
 
-{"librdkafka": librdkafka, "kafka-python": kafka_python, "aiokafka": lambda: asyncio.run(aiokafka())}[library]()
+{"librdkafka": librdkafka, "kafka-python": kafka_python, "aiokafka": lambda: asyncio.run(aiokafka())}[library.removesuffix("-848")]()

@@ -51,6 +51,9 @@ var rules = map[kmsg.Key]rule{
 	kmsg.DescribeGroups: {group: describe},
 	kmsg.DeleteGroups:   {group: remove},
 
+	kmsg.ConsumerGroupHeartbeat: {group: read, topic: describe, whole: true},
+	kmsg.ConsumerGroupDescribe:  {group: describe, topic: describe},
+
 	kmsg.InitProducerID:       {txnID: write, cluster: idempotentWrite},
 	kmsg.AddPartitionsToTxn:   {txnID: write, topic: write},
 	kmsg.AddOffsetsToTxn:      {txnID: write, group: read, whole: true},

@@ -1,0 +1,202 @@
+package offsetslog
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/offsetslog/internal/consumergroup"
+)
+
+// consumer returns the state of a consumer group that this Store coordinates, or nil.
+// g may be nil.
+func (g *group) consumer() *consumergroup.Group {
+	if g == nil || g.modern == nil {
+		return nil
+	}
+	return g.modern.consumer
+}
+
+// replayConsumer follows replayModern, which has made or removed the group.
+func (s *state) replayConsumer(k keyView, value []byte) error {
+	g := s.groups[string(k.group)]
+	if g == nil || g.modern == nil || value == nil && g.consumer() == nil {
+		return nil
+	}
+	if g.modern.consumer == nil {
+		g.modern.consumer = consumergroup.New()
+	}
+	return g.consumer().Replay(consumergroup.Record{KeyType: int16(k.kind), Name: string(k.member), Value: value}, decodeError)
+}
+
+// changeConsumer applies change to a consumer group and appends the difference. After an
+// error the group is as it was. Both locks must be held.
+func (p *partition) changeConsumer(g *group, change func(*consumergroup.Group) error) error {
+	next := g.consumer().Clone()
+	if err := change(next); err != nil {
+		return err
+	}
+	e := newEncoder()
+	defer e.free()
+	if err := p.storeConsumer(g, e, g.consumer(), next); err != nil {
+		return err
+	}
+	p.maybeDowngrade(g)
+	return nil
+}
+
+// storeConsumer appends e and the difference as one batch, and makes next the group's state.
+func (p *partition) storeConsumer(g *group, e *encoder, old, next *consumergroup.Group) error {
+	for _, r := range next.Diff(old, time.Now()) {
+		e.record(Key{Type: KeyType(r.KeyType), Group: g.id, Member: r.Name, Regex: r.Name}, r.Value)
+	}
+	if e.len() > 0 {
+		if err := p.appendMembership(g, e); errors.Is(err, seglog.ErrMessageTooLarge) {
+			return fmt.Errorf("%w: the group's records exceed MaxMessageBytes of %s", ErrGroupFull, Topic)
+		} else if err != nil {
+			return err
+		}
+	}
+	for _, r := range e.records {
+		if k, _ := viewKey(r.Key); k.kind != GroupKey {
+			p.mu.replayModern(k, r.Key, r.Value) // our own records decode
+		}
+	}
+	g.modern.consumer = next
+	p.watchConsumer(g)
+	return nil
+}
+
+// expiryRetry is the pause after the removal of a member could not be written.
+const expiryRetry = time.Second
+
+// watchConsumer sets the group's timer to the first deadline of a member.
+func (p *partition) watchConsumer(g *group) {
+	watched := g.modern
+	watched.stopTimer()
+	next := watched.consumer.NextExpiry()
+	if next.IsZero() {
+		return
+	}
+	watched.timer = time.AfterFunc(time.Until(next), func() {
+		p.lock()
+		defer p.unlock()
+		if p.mu.closed || g.modern != watched {
+			return
+		}
+		err := p.changeConsumer(g, func(c *consumergroup.Group) error {
+			c.Expire(time.Now())
+			return nil
+		})
+		if err != nil {
+			watched.timer.Reset(expiryRetry)
+		}
+	})
+}
+
+// stopTimer also works on nil.
+func (g *modern) stopTimer() {
+	if g != nil && g.timer != nil {
+		g.timer.Stop()
+	}
+}
+
+// resumeConsumer starts the sessions of a loaded group.
+func (p *partition) resumeConsumer(g *group) {
+	for _, m := range g.consumer().Members {
+		p.store.renew(m)
+		if m.ClientHost == InProcess && m.InstanceID == "" {
+			m.SessionEnd = time.Now()
+		}
+		if m.State == consumergroup.Unrevoked {
+			m.Hurry(time.Now())
+		}
+	}
+	p.watchConsumer(g)
+}
+
+func (s *Store) renew(m *consumergroup.Member) {
+	timeout := s.opts.ConsumerSessionTimeout
+	if m.Classic != nil {
+		timeout = m.Classic.SessionTimeout
+	}
+	m.SessionEnd = time.Now().Add(timeout)
+}
+
+// editMember returns an existing member, ready for changes.
+func editMember(c *consumergroup.Group, who Member) (*consumergroup.Member, error) {
+	if err := checkMember(c, who); err != nil {
+		return nil, err
+	}
+	return c.Edit(who.ID), nil
+}
+
+func checkMember(c *consumergroup.Group, who Member) error {
+	switch m := c.Members[who.ID]; {
+	case m != nil && (who.InstanceID == "" || who.InstanceID == m.InstanceID):
+		return nil
+	case c.Static(who.InstanceID) != nil:
+		return ErrFencedInstance
+	}
+	return ErrUnknownMember
+}
+
+// admit returns the member for a client that joins, ready for changes.
+func (s *Store) admit(c *consumergroup.Group, who Member) (*consumergroup.Member, error) {
+	switch m := c.Members[who.ID]; {
+	case m != nil && m.InstanceID != who.InstanceID:
+		return nil, fmt.Errorf("%w: the member id is in use with another instance id", ErrInvalidRequest)
+	case m == nil && c.Static(who.InstanceID) == nil && len(c.Members) >= s.opts.MaxGroupSize:
+		return nil, fmt.Errorf("%w: the limit is %d members", ErrGroupFull, s.opts.MaxGroupSize)
+	}
+	return c.Admit(who.ID, who.InstanceID), nil
+}
+
+// mayCommitAs checks a commit that names a member of a consumer group. A commit can cross
+// the heartbeat that raises the epoch. So an older epoch is good for the partitions that
+// the member has held since then (KIP-1251).
+func (s *Store) mayCommitAs(c *consumergroup.Group, r *CommitRequest, transactional bool) error {
+	if err := checkMember(c, *r.Member); err != nil {
+		return err
+	}
+	m, epoch := c.Members[r.Member.ID], r.Member.Generation
+	lost := func(o Commit) bool { return !m.HeldSince(s.byID(o.TopicPartition), epoch) }
+	switch {
+	case m.Classic == nil && r.Version > 0 && r.Version < 9:
+		return ErrUnsupportedVersion
+	case epoch == m.Epoch, epoch < m.Epoch && !slices.ContainsFunc(r.Offsets, lost):
+		return nil
+	case transactional || m.Classic != nil:
+		return ErrIllegalGeneration
+	}
+	return ErrStaleMemberEpoch
+}
+
+func consumerState(c *consumergroup.Group) State {
+	switch {
+	case len(c.Members) == 0:
+		return Empty
+	case c.Epoch > c.TargetEpoch:
+		return Assigning
+	case !c.Reconciled():
+		return Reconciling
+	}
+	return Stable
+}
+
+func (s *Store) describeConsumer(c *consumergroup.Group, d *GroupDescription) {
+	d.Generation, d.TargetEpoch, d.Protocol = c.Epoch, c.TargetEpoch, c.Assignor()
+	for _, m := range c.Members {
+		partitions := append(s.byNames(m.Assigned), s.byNames(m.Revoking)...)
+		slices.SortFunc(partitions, comparePartitions)
+		d.Members = append(d.Members, MemberDescription{
+			ID: m.ID, InstanceID: m.InstanceID, ClientID: m.ClientID, ClientHost: m.ClientHost,
+			Topics: slices.Clone(m.Topics), Partitions: partitions,
+			Metadata:   Subscription{Topics: m.Topics, Generation: m.Epoch}.AppendTo(nil),
+			Assignment: Assignment{Partitions: partitions}.AppendTo(nil),
+			Epoch:      m.Epoch, Rack: m.Rack, Pattern: m.Pattern, Target: s.byNames(m.Target), Classic: m.Classic != nil,
+		})
+	}
+}

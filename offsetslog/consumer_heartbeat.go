@@ -1,0 +1,225 @@
+package offsetslog
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/seglog/seglog/offsetslog/internal/consumergroup"
+)
+
+// The epochs with which a heartbeat joins or leaves.
+const (
+	JoinEpoch  = 0
+	LeaveEpoch = -1
+	// StaticLeaveEpoch keeps a static member's partitions for it until its session ends.
+	StaticLeaveEpoch = consumergroup.Away
+)
+
+// ConsumerHeartbeatRequest is a heartbeat of the consumer protocol (KIP-848). After the
+// join, you can leave out what has not changed.
+type ConsumerHeartbeatRequest struct {
+	Group string
+	// Member.Generation is the epoch of the last result, or one that joins or leaves.
+	// A member that joins without an ID gets one.
+	Member Member
+	// ClientID, ClientHost and Rack are shown to operators.
+	ClientID, ClientHost, Rack string
+	// RebalanceTimeout is the time that the member has to give up partitions.
+	RebalanceTimeout time.Duration
+	// Topics and Pattern are the subscription. Pattern is a regular expression that
+	// matches whole names. nil means unchanged, and empty means none.
+	Topics  []string
+	Pattern *string
+	// Visible, if set, limits the topics that the member's pattern matches. Set it in
+	// every heartbeat. It must not call the Store.
+	Visible func(topic string) bool
+	// Assignor is "uniform" or "range". The group uses the one that most members name.
+	Assignor string
+	// Owned are the partitions that the member reads now. nil means unchanged.
+	Owned []TopicPartitions
+}
+
+// ConsumerHeartbeatResult answers a heartbeat.
+type ConsumerHeartbeatResult struct {
+	// Member is for the next heartbeat, and for commits.
+	Member Member
+	// Interval is the time until the next heartbeat.
+	Interval time.Duration
+	// Assignment is what the member may read. nil means unchanged. Stop reading all other
+	// partitions, and then report Owned.
+	Assignment []TopicPartitions
+}
+
+// waitingInterval is the longest heartbeat interval of a member that waits for partitions.
+// Nobody reads them between their release and its next heartbeat.
+const waitingInterval = 500 * time.Millisecond
+
+// ConsumerHeartbeat joins, stays in or leaves a group whose partitions the Store assigns.
+// It needs Options.Topics. It returns when the result is on disk, or as Options.Sync says.
+// After ErrFencedMemberEpoch or ErrUnknownMember, give up all partitions and join again.
+//
+// Members that use JoinGroup can be in the same group. The group is a ConsumerGroup while
+// it has a member that uses ConsumerHeartbeat.
+func (s *Store) ConsumerHeartbeat(ctx context.Context, r ConsumerHeartbeatRequest) (ConsumerHeartbeatResult, error) {
+	var result ConsumerHeartbeatResult
+	if s.opts.Topics == nil {
+		return result, fmt.Errorf("%w: the consumer protocol needs Options.Topics", ErrUnsupportedVersion)
+	}
+	if err := r.check(); err != nil {
+		return result, err
+	}
+	if r.Member.ID == "" {
+		r.Member.ID = rand.Text()
+	}
+	p, err := s.groupOrNew(ctx, r.Group)
+	if err != nil {
+		return result, err
+	}
+	written, err := p.consumerHeartbeat(&r, func(c *consumergroup.Group) (err error) {
+		result, err = s.answerHeartbeat(c, &r)
+		return err
+	})
+	if err == nil {
+		err = p.settle(ctx, written)
+	}
+	if err != nil {
+		return ConsumerHeartbeatResult{}, err
+	}
+	return result, nil
+}
+
+func (r *ConsumerHeartbeatRequest) check() error {
+	invalid := func(why string) error { return fmt.Errorf("%w: %s", ErrInvalidRequest, why) }
+	switch m := r.Member; {
+	case r.Group == "":
+		return invalid("the group id is empty")
+	case max(len(m.ID), len(m.InstanceID), len(r.ClientID), len(r.ClientHost), len(r.Rack), len(orEmpty(r.Pattern))) > maxString,
+		slices.ContainsFunc(r.Topics, func(t string) bool { return len(t) > maxString }):
+		return invalid("a name or pattern is longer than 32767 bytes")
+	case m.Generation < StaticLeaveEpoch:
+		return invalid("the member epoch is below -2")
+	case m.Generation != JoinEpoch && m.ID == "":
+		return invalid("the member id is empty")
+	case m.Generation == StaticLeaveEpoch && m.InstanceID == "":
+		return invalid("the member epoch -2 needs an instance id")
+	case m.Generation == JoinEpoch && (!r.full() || len(r.Owned) > 0):
+		return invalid("a join needs a rebalance timeout, a subscription and an empty list of owned partitions")
+	case r.Assignor != "" && r.Assignor != consumergroup.Uniform && r.Assignor != consumergroup.Range:
+		return fmt.Errorf("%w %.100q: use uniform or range", ErrUnsupportedAssignor, r.Assignor)
+	}
+	return nil
+}
+
+// full reports a request with all fields. A client sends one after any error.
+func (r *ConsumerHeartbeatRequest) full() bool {
+	return r.RebalanceTimeout > 0 && (r.Topics != nil || r.Pattern != nil) && r.Owned != nil
+}
+
+// consumerHeartbeat finds or makes the consumer group, and applies answer to it. It returns
+// the offset of the group's last record.
+func (p *partition) consumerHeartbeat(r *ConsumerHeartbeatRequest, answer func(*consumergroup.Group) error) (written int64, err error) {
+	p.lock()
+	defer p.unlock()
+	if p.mu.closed {
+		return 0, ErrNotAvailable
+	}
+	g := p.mu.group([]byte(r.Group))
+	defer p.mu.tidy(g)
+	switch {
+	case g.consumer() != nil:
+		err = p.changeConsumer(g, answer)
+	case g.modern != nil:
+		err = fmt.Errorf("%w: the name belongs to a %s group", ErrGroupNotFound, g.modern.kind())
+	case r.Member.Generation != JoinEpoch:
+		err = ErrUnknownMember
+	default:
+		err = p.upgrade(g, answer)
+	}
+	return g.written, err
+}
+
+func (s *Store) answerHeartbeat(c *consumergroup.Group, r *ConsumerHeartbeatRequest) (ConsumerHeartbeatResult, error) {
+	result := ConsumerHeartbeatResult{Member: r.Member}
+	epoch, owned := r.Member.Generation, setOf(r.Owned)
+	m, err := s.sender(c, r.Member)
+	if err != nil {
+		return result, err
+	}
+	switch {
+	case epoch == LeaveEpoch:
+		c.Remove(m.ID)
+		return result, nil
+	case epoch == StaticLeaveEpoch:
+		m.Epoch, m.State, m.Revoking, m.Due = epoch, consumergroup.Stable, nil, time.Time{}
+		return result, nil
+	case !m.AcceptsEpoch(epoch, owned):
+		return result, fmt.Errorf("%w: the member's epoch is %d, not %d", ErrFencedMemberEpoch, m.Epoch, epoch)
+	}
+	if err := s.updateMember(c, m, r); err != nil {
+		return result, err
+	}
+	before := m.Assigned
+	c.Refresh(m, s.lookup)
+	c.Reconcile(m, owned, time.Now())
+	result.Member.Generation, result.Interval = m.Epoch, s.opts.ConsumerHeartbeatInterval
+	if m.State == consumergroup.Unreleased {
+		result.Interval = min(result.Interval, waitingInterval)
+	}
+	if r.full() || epoch != m.Epoch || !maps.Equal(before, m.Assigned) {
+		result.Assignment = []TopicPartitions{}
+		for _, t := range m.Assigned.ByTopic() {
+			result.Assignment = append(result.Assignment, TopicPartitions(t))
+		}
+	}
+	return result, nil
+}
+
+// sender returns the member behind a heartbeat, ready for changes, and renews its session.
+func (s *Store) sender(c *consumergroup.Group, who Member) (m *consumergroup.Member, err error) {
+	holder := c.Static(who.InstanceID)
+	switch {
+	case who.Generation != JoinEpoch:
+		if m, err = editMember(c, who); err == nil && m.Classic != nil {
+			err = ErrUnknownMember
+		}
+	case holder != nil && holder.ID != who.ID && holder.Classic == nil && holder.Epoch != StaticLeaveEpoch:
+		err = fmt.Errorf("%w: member %s has it until it leaves or its session ends", ErrUnreleasedInstance, holder.ID)
+	default:
+		m, err = s.admit(c, who)
+	}
+	if err == nil {
+		m.Classic = nil
+		s.renew(m)
+	}
+	return m, err
+}
+
+func (s *Store) updateMember(c *consumergroup.Group, m *consumergroup.Member, r *ConsumerHeartbeatRequest) error {
+	joins := r.Member.Generation == JoinEpoch
+	m.ClientID, m.ClientHost, m.Rack = cmp.Or(r.ClientID, m.ClientID), cmp.Or(r.ClientHost, m.ClientHost), cmp.Or(r.Rack, m.Rack)
+	if r.RebalanceTimeout > 0 {
+		m.RebalanceTimeout = min(r.RebalanceTimeout, maxTimeout)
+	}
+	if (joins || r.Assignor != "") && r.Assignor != m.Assignor {
+		m.Assignor = r.Assignor
+		c.Outdate()
+	}
+	if joins || r.Topics != nil {
+		c.Subscribe(m, r.Topics)
+	}
+	if joins || r.Pattern != nil {
+		c.SubscribePattern(m, orEmpty(r.Pattern))
+	}
+	if m.Pattern == "" {
+		return nil
+	}
+	if err := c.Match(m, s.opts.Topics.Names(), r.Visible); err != nil {
+		return fmt.Errorf("%w: %w", ErrInvalidPattern, err)
+	}
+	return nil
+}

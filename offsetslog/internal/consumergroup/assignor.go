@@ -1,0 +1,161 @@
+package consumergroup
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+)
+
+// The assignors, by Kafka's names.
+const (
+	// Uniform evens out the number of partitions per member, and moves few of them.
+	Uniform = "uniform"
+	// Range gives a member the same partition numbers of topics that are equally large.
+	Range = "range"
+)
+
+// Assignor returns the assignor that most members ask for. The default is Uniform.
+func (g *Group) Assignor() string {
+	votes := map[string]int{}
+	for _, m := range g.Members {
+		votes[m.Assignor]++
+	}
+	if votes[Range] > votes[Uniform] {
+		return Range
+	}
+	return Uniform
+}
+
+// share is what one member gets.
+type share struct {
+	*Member
+	held map[*offer][]int32
+	load int
+}
+
+// offer is a topic with its subscribers.
+type offer struct {
+	Topic
+	takers []*share
+}
+
+func (s *share) give(o *offer, n int32) {
+	s.held[o] = append(s.held[o], n)
+	s.load++
+}
+
+func (s *share) takeBack(o *offer) int32 {
+	held := s.held[o]
+	if s.held[o] = held[:len(held)-1]; len(held) == 1 {
+		delete(s.held, o)
+	}
+	s.load--
+	return held[len(held)-1]
+}
+
+func byLoad(a, b *share) int { return cmp.Compare(a.load, b.load) }
+
+// assign returns each member's target. Given its own result, it changes nothing.
+func (g *Group) assign() map[string]Set {
+	shares, offers := g.offers()
+	if g.Assignor() == Range {
+		assignRanges(offers)
+	} else {
+		keepOrDeal(shares, offers)
+		for level(shares) {
+		}
+	}
+	targets := make(map[string]Set, len(shares))
+	for _, s := range shares {
+		targets[s.ID] = make(Set, s.load)
+		for o, held := range s.held {
+			for _, n := range held {
+				targets[s.ID][Partition{o.ID, n}] = 0
+			}
+		}
+	}
+	return targets
+}
+
+// offers puts the topics with the fewest subscribers first, because they leave least choice.
+func (g *Group) offers() (shares []*share, offers []*offer) {
+	byName := map[string]*offer{}
+	for _, m := range g.Sorted() {
+		s := &share{Member: m, held: map[*offer][]int32{}}
+		shares = append(shares, s)
+		for _, name := range g.subscription(m) {
+			if byName[name] == nil {
+				byName[name] = &offer{Topic: g.topics[name]}
+			}
+			byName[name].takers = append(byName[name].takers, s)
+		}
+	}
+	return shares, slices.SortedFunc(maps.Values(byName), func(a, b *offer) int {
+		return cmp.Or(cmp.Compare(len(a.takers), len(b.takers)), cmp.Compare(a.Name, b.Name))
+	})
+}
+
+func assignRanges(offers []*offer) {
+	for _, o := range offers {
+		for n := range o.Partitions {
+			o.takers[int64(n)*int64(len(o.takers))/int64(o.Partitions)].give(o, n)
+		}
+	}
+}
+
+// keepOrDeal leaves partitions where they are. Each of the rest goes to the subscriber
+// that has least.
+func keepOrDeal(shares []*share, offers []*offer) {
+	owners := map[Partition]*share{}
+	for _, s := range shares {
+		for p := range s.Target {
+			owners[p] = s
+		}
+	}
+	rest := map[*offer][]int32{}
+	for _, o := range offers {
+		for n := range o.Partitions {
+			if s := owners[Partition{o.ID, n}]; s != nil && (s.held[o] != nil || slices.Contains(o.takers, s)) {
+				s.give(o, n)
+			} else {
+				rest[o] = append(rest[o], n)
+			}
+		}
+	}
+	for _, o := range offers {
+		for _, n := range rest[o] {
+			slices.MinFunc(o.takers, byLoad).give(o, n)
+		}
+	}
+}
+
+// level moves partitions from the fullest members to those that have at least two fewer.
+// It reports whether it moved any, because a move can make another one possible.
+func level(shares []*share) (moved bool) {
+	for donors := slices.Clone(shares); len(donors) > 0; {
+		from := slices.MaxFunc(donors, byLoad)
+		if o, to := from.bestMove(); to != nil {
+			to.give(o, from.takeBack(o))
+			moved = true
+		} else {
+			donors = slices.DeleteFunc(donors, func(s *share) bool { return s == from })
+		}
+	}
+	return moved
+}
+
+// bestMove finds the emptiest member that can take a partition of s. Among topics it
+// prefers the one of which s has most, so that a busy topic is spread too.
+func (s *share) bestMove() (best *offer, to *share) {
+	most := 0
+	for o, held := range s.held {
+		taker := slices.MinFunc(o.takers, byLoad)
+		if taker.load+2 > s.load {
+			continue
+		}
+		if to == nil || cmp.Or(byLoad(taker, to), most-len(held), cmp.Compare(o.Name, best.Name)) < 0 {
+			best, to, most = o, taker, len(held)
+		}
+	}
+	return best, to
+}

@@ -1,0 +1,141 @@
+package consumergroup
+
+import (
+	"regexp"
+	"time"
+)
+
+// State says how far a member is from its target. The numbers are stored (MemberState.java).
+type State int8
+
+// The states of a member.
+const (
+	Stable     State = iota // it has the target of its epoch
+	Unrevoked               // it must give up partitions
+	Unreleased              // it waits for partitions that others hold
+)
+
+// Away is the epoch of a static member that has left and will be back.
+const Away = -2
+
+// Member is a member of a Group.
+type Member struct {
+	ID, InstanceID, Rack, ClientID, ClientHost string
+
+	Topics           []string // sorted
+	Pattern          string
+	Assignor         string
+	RebalanceTimeout time.Duration
+	Classic          *Classic // nil unless it uses JoinGroup and SyncGroup
+
+	Epoch, PreviousEpoch       int32
+	State                      State
+	Target, Assigned, Revoking Set
+
+	// The member is removed at SessionEnd. It is also removed at Due, if that is set: by
+	// then it must have revoked, joined or synced. Neither is stored.
+	SessionEnd, Due time.Time
+
+	compiled *regexp.Regexp // nil until Match
+	matched  []string
+}
+
+// Classic is what a member of the classic protocol said when it joined.
+type Classic struct {
+	SessionTimeout time.Duration
+	Protocols      []Protocol
+}
+
+// Protocol is an assignor that a classic member knows, with its encoded subscription.
+type Protocol struct {
+	Name     string
+	Metadata []byte
+}
+
+func (m *Member) deadline() time.Time {
+	if !m.Due.IsZero() && m.Due.Before(m.SessionEnd) {
+		return m.Due
+	}
+	return m.SessionEnd
+}
+
+// Hurry starts the member's rebalance timeout, unless it runs already.
+func (m *Member) Hurry(now time.Time) {
+	if m.Due.IsZero() {
+		m.Due = now.Add(m.RebalanceTimeout)
+	}
+}
+
+// AcceptsEpoch reports whether a heartbeat may carry the epoch. The previous epoch means
+// that a response was lost. That is harmless if the client owns only what is still its own.
+func (m *Member) AcceptsEpoch(epoch int32, owned Set) bool {
+	return epoch == m.Epoch || epoch < m.Epoch && epoch == m.PreviousEpoch && owned != nil && owned.Within(m.Assigned)
+}
+
+// HeldSince reports whether the member has held p from the epoch until now.
+func (m *Member) HeldSince(p Partition, epoch int32) bool {
+	since, ok := m.Assigned[p]
+	if !ok {
+		since, ok = m.Revoking[p]
+	}
+	return ok && since <= epoch
+}
+
+// Reconcile moves an edited member a step toward its target. owned is what the client
+// says that it has, or nil if it did not say. A member first gives up what it must. Only
+// then does its epoch rise, and it gets the partitions that nobody else holds.
+// (CurrentAssignmentBuilder)
+func (g *Group) Reconcile(m *Member, owned Set, now time.Time) {
+	if m.State == Stable && m.Epoch == g.TargetEpoch || mayOwn(owned, m.Revoking) {
+		return
+	}
+	m.Assigned, m.Revoking = m.Assigned.split(m.Target)
+	m.Due = time.Time{}
+	if m.Epoch > 0 && mayOwn(owned, m.Revoking) {
+		m.State = Unrevoked
+		m.Hurry(now)
+		return
+	}
+	if m.Epoch != g.TargetEpoch {
+		m.PreviousEpoch, m.Epoch = m.Epoch, g.TargetEpoch
+	}
+	m.State, m.Revoking = Stable, nil
+	for p := range g.freeFor(m) {
+		m.Assigned[p] = m.Epoch
+	}
+	if len(m.Assigned) < len(m.Target) {
+		m.State = Unreleased
+	}
+}
+
+func mayOwn(owned, some Set) bool {
+	for p := range some {
+		if owned == nil || owned.Has(p) {
+			return true
+		}
+	}
+	return false
+}
+
+// freeFor returns the partitions of m's target that nobody holds.
+func (g *Group) freeFor(m *Member) Set {
+	_, free := m.Target.split(m.Assigned)
+	for _, other := range g.Members {
+		if len(free) == 0 {
+			break
+		}
+		for p := range other.Assigned {
+			delete(free, p)
+		}
+		for p := range other.Revoking {
+			delete(free, p)
+		}
+	}
+	return free
+}
+
+// MustRejoin reports whether a classic member has a step to take. It can do so only in a join.
+func (g *Group) MustRejoin(m *Member) bool {
+	return m.Epoch != g.Epoch || m.State == Unrevoked ||
+		m.State != Stable && len(m.Assigned)+len(g.freeFor(m)) == len(m.Target)
+}

@@ -1,0 +1,72 @@
+package consumergroup
+
+import (
+	"bytes"
+	"maps"
+	"slices"
+	"time"
+)
+
+// The key types of __consumer_offsets that store a group.
+const (
+	groupKey       = 3
+	memberKey      = 5
+	targetEpochKey = 6
+	targetKey      = 7
+	currentKey     = 8
+	patternKey     = 16
+)
+
+// Record is a record of __consumer_offsets, without the group's name.
+type Record struct {
+	KeyType int16
+	Name    string // a member id, a pattern, or empty
+	Value   []byte // nil removes the key
+}
+
+// Diff returns the records that turn old into g. Removals come first, in the order that a
+// broker insists on, so that a partition never has two owners while the log is replayed.
+func (g *Group) Diff(old *Group, now time.Time) (records []Record) {
+	for id := range old.Members {
+		if g.Members[id] == nil {
+			records = append(records, Record{currentKey, id, nil}, Record{targetKey, id, nil}, Record{memberKey, id, nil})
+		}
+	}
+	if g.Epoch != old.Epoch {
+		records = append(records, Record{groupKey, "", epochValue(g.Epoch)})
+	}
+	for id, m := range g.Members {
+		if m != old.Members[id] {
+			records = m.diff(records, old.Members[id])
+		}
+	}
+	for pattern := range old.patterns {
+		if _, ok := g.patterns[pattern]; !ok {
+			records = append(records, Record{patternKey, pattern, nil})
+		}
+	}
+	for pattern, topics := range g.patterns {
+		if before, ok := old.patterns[pattern]; !ok || !slices.Equal(before, topics) {
+			records = append(records, Record{patternKey, pattern, patternValue(topics, now)})
+		}
+	}
+	if g.TargetEpoch != old.TargetEpoch {
+		records = append(records, Record{targetEpochKey, "", epochValue(g.TargetEpoch)})
+	}
+	return records
+}
+
+// diff adds the member's records that differ from those of old, which may be nil.
+func (m *Member) diff(records []Record, old *Member) []Record {
+	if value := m.memberValue(); old == nil || !bytes.Equal(value, old.memberValue()) {
+		records = append(records, Record{memberKey, m.ID, value})
+	}
+	if old == nil || !maps.Equal(m.Target, old.Target) {
+		records = append(records, Record{targetKey, m.ID, m.targetValue()})
+	}
+	if old == nil || m.Epoch != old.Epoch || m.PreviousEpoch != old.PreviousEpoch || m.State != old.State ||
+		!maps.Equal(m.Assigned, old.Assigned) || !maps.Equal(m.Revoking, old.Revoking) {
+		records = append(records, Record{currentKey, m.ID, m.currentValue()})
+	}
+	return records
+}

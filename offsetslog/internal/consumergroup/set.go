@@ -1,0 +1,68 @@
+package consumergroup
+
+import (
+	"bytes"
+	"cmp"
+	"maps"
+	"slices"
+)
+
+// Partition names a partition by the id of its topic.
+type Partition struct {
+	Topic [16]byte
+	N     int32
+}
+
+// Set is a set of partitions. For partitions that a member holds, the value is the epoch
+// at which it got them (KIP-1251). Elsewhere it is 0.
+type Set map[Partition]int32
+
+// Has reports whether p is in the set.
+func (s Set) Has(p Partition) bool {
+	_, ok := s[p]
+	return ok
+}
+
+// Within reports whether other has every partition of s.
+func (s Set) Within(other Set) bool {
+	for p := range s {
+		if !other.Has(p) {
+			return false
+		}
+	}
+	return true
+}
+
+// split returns the partitions that other has, and those that it lacks.
+func (s Set) split(other Set) (in, out Set) {
+	in, out = Set{}, Set{}
+	for p, epoch := range s {
+		if other.Has(p) {
+			in[p] = epoch
+		} else {
+			out[p] = epoch
+		}
+	}
+	return in, out
+}
+
+// TopicPartitions are some partitions of one topic.
+type TopicPartitions struct {
+	TopicID    [16]byte
+	Partitions []int32
+}
+
+// ByTopic lists the partitions in order.
+func (s Set) ByTopic() (topics []TopicPartitions) {
+	sorted := slices.SortedFunc(maps.Keys(s), func(a, b Partition) int {
+		return cmp.Or(bytes.Compare(a.Topic[:], b.Topic[:]), cmp.Compare(a.N, b.N))
+	})
+	for i, p := range sorted {
+		if i == 0 || p.Topic != sorted[i-1].Topic {
+			topics = append(topics, TopicPartitions{TopicID: p.Topic})
+		}
+		last := &topics[len(topics)-1]
+		last.Partitions = append(last.Partitions, p.N)
+	}
+	return topics
+}

@@ -1,0 +1,116 @@
+package consumergroup
+
+import (
+	"maps"
+	"regexp"
+	"slices"
+)
+
+// Subscribe sets the topics that an edited member names.
+func (g *Group) Subscribe(m *Member, topics []string) {
+	if topics = union(topics); !slices.Equal(topics, m.Topics) {
+		m.Topics = topics
+		g.Outdate()
+	}
+}
+
+// SubscribePattern sets the regular expression of an edited member. Call Match afterwards.
+func (g *Group) SubscribePattern(m *Member, pattern string) {
+	if pattern != m.Pattern {
+		m.Pattern, m.compiled, m.matched = pattern, nil, nil
+		g.Outdate()
+	}
+}
+
+// Match finds the topics whose whole name matches an edited member's pattern. Each member
+// has its own matches, because two members may be allowed to see different topics.
+func (g *Group) Match(m *Member, topics []string, visible func(string) bool) (err error) {
+	before := g.matches(m)
+	if m.compiled == nil {
+		if m.compiled, err = regexp.Compile(m.Pattern); err != nil {
+			return err
+		}
+		m.compiled.Longest()
+	}
+	m.matched = nil
+	for _, name := range topics {
+		if m.compiled.FindString(name) == name && (visible == nil || visible(name)) {
+			m.matched = append(m.matched, name)
+		}
+	}
+	if slices.Sort(m.matched); !slices.Equal(before, m.matched) {
+		g.Outdate()
+	}
+	return nil
+}
+
+// matches falls back to the stored matches until a loaded member sends a heartbeat.
+func (g *Group) matches(m *Member) []string {
+	if m.compiled == nil {
+		return g.patterns[m.Pattern]
+	}
+	return m.matched
+}
+
+func (g *Group) subscription(m *Member) []string {
+	if m.Pattern == "" {
+		return m.Topics
+	}
+	return union(m.Topics, g.matches(m))
+}
+
+// Subscribed reports whether any member is subscribed to the topic.
+func (g *Group) Subscribed(topic string) bool {
+	for _, m := range g.Members {
+		if slices.Contains(m.Topics, topic) || slices.Contains(g.matches(m), topic) {
+			return true
+		}
+	}
+	return false
+}
+
+// Refresh computes new targets if the group or a topic of the edited member has changed.
+// Each member thus watches its own topics.
+func (g *Group) Refresh(edited *Member, lookup func(name string) Topic) {
+	changed := func(name string) bool { return g.topics[name] != lookup(name) }
+	if g.topics != nil && g.Epoch == g.TargetEpoch && !slices.ContainsFunc(g.subscription(edited), changed) {
+		return
+	}
+	g.survey(lookup)
+	for id, target := range g.assign() {
+		m := g.Members[id]
+		if m.Target != nil && maps.Equal(m.Target, target) {
+			continue
+		}
+		if m != edited {
+			m = g.Edit(id)
+		}
+		m.Target = target
+		g.Outdate()
+	}
+	g.Epoch = max(g.Epoch, g.TargetEpoch)
+	g.TargetEpoch = g.Epoch
+}
+
+// survey notes the topics and patterns of all members.
+func (g *Group) survey(lookup func(name string) Topic) {
+	topics, patterns := map[string]Topic{}, map[string][]string{}
+	for _, m := range g.Members {
+		if m.Pattern != "" {
+			patterns[m.Pattern] = union(patterns[m.Pattern], g.matches(m))
+		}
+		for _, name := range g.subscription(m) {
+			if _, ok := topics[name]; !ok {
+				topics[name] = lookup(name)
+			}
+		}
+	}
+	g.topics, g.patterns = topics, patterns
+}
+
+// union returns a sorted copy without duplicates.
+func union(lists ...[]string) []string {
+	all := slices.Concat(lists...)
+	slices.Sort(all)
+	return slices.Compact(all)
+}
