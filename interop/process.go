@@ -30,7 +30,10 @@ func StartProcess(tb testing.TB, cmd *exec.Cmd) *Process {
 	out, err := os.Create(p.output)
 	require.NoError(tb, err)
 	defer out.Close()
-	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = out, out, endWithParent()
+	cmd.Stdout, cmd.Stderr = out, out
+	if cmd.SysProcAttr == nil {
+		cmd.SysProcAttr = endWithParent()
+	}
 	require.NoError(tb, cmd.Start())
 	go func() {
 		_ = cmd.Wait() // Wait has the status

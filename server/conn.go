@@ -116,6 +116,7 @@ func (c *conn) next() (err error) {
 	if err := c.readBody(buf); err != nil {
 		return fmt.Errorf("%v ends after %d of %d bytes: %v", c.header, len(buf.b), c.size, err)
 	}
+	c.observeRequest()
 	if err = c.dispatch(buf.b); c.entries > manyEntries {
 		c.acks.wait() // the lease covers the response, too
 	}
@@ -209,6 +210,7 @@ func (c *conn) respond(h header, resp kmsg.Response) error {
 	if err := buf.hold(&lease); err != nil {
 		return err
 	}
+	c.observeResponse(h, len(buf.b))
 	_, err := c.socket.Write(buf.b)
 	return err
 }

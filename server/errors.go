@@ -57,11 +57,20 @@ func refuse(code int16, format string, args ...any) error { return auth.Refuse(c
 
 var errUnknownTopicID = refuse(unknownTopicID, "no topic has this id")
 
-// code translates an error for the client. It logs those that are the server's fault.
+// code translates an error for the client.
 func (s *Server) code(err error) int16 {
 	if err == nil {
 		return 0
 	}
+	code := s.translate(err)
+	if o := s.opts.Observer; o != nil {
+		o.Refusal(code)
+	}
+	return code
+}
+
+// translate also logs the errors that are the server's fault.
+func (s *Server) translate(err error) int16 {
 	var refused *auth.Error
 	var file *fs.PathError
 	code := txn.KafkaErrorOf(err).Code

@@ -31,6 +31,7 @@ func (c *conn) sendFetch(r fetchResponse, copied []byte) error {
 		return err
 	}
 	binary.BigEndian.PutUint32(e.b, uint32(len(e.b)-sizeBytes+e.spliced))
+	c.observeResponse(c.header, len(e.b)+e.spliced)
 	sent := 0
 	for i := range r.parts {
 		p := &r.parts[i]

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -25,6 +26,7 @@ type header struct {
 	version     int16
 	correlation uint32
 	fault       Fault
+	arrival     time.Time // set only for an Observer
 }
 
 func (h header) String() string {

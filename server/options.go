@@ -59,6 +59,8 @@ type Options struct {
 	// Logger gets refused connections, storage errors and changes of topics. At the debug
 	// level it gets every request. Default: no logging.
 	Logger *slog.Logger
+	// Observer, if set, gets the events for metrics.
+	Observer Observer
 	// Faults, if set, is asked before each request how to misbehave. It is called from
 	// many goroutines. Package servertest builds on it.
 	Faults func(request kmsg.Key) Fault

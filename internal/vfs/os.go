@@ -20,7 +20,7 @@ func (osFS) OpenFile(name string, flag int, perm fs.FileMode) (File, error) {
 	if err != nil {
 		return nil, MarkNoSpace(err)
 	}
-	return &osFile{f}, nil
+	return &osFile{File: f}, nil
 }
 
 func (osFS) Stat(name string) (fs.FileInfo, error)        { return os.Stat(name) }
@@ -111,7 +111,10 @@ func sameFile(f *os.File, name string) bool {
 
 // osFile is an *os.File with our own idea of Sync and Truncate. Embedding
 // brings ReadAt, Name and Stat.
-type osFile struct{ *os.File }
+type osFile struct {
+	*os.File
+	timed *timedOS // or nil
+}
 
 func (f *osFile) WriteAt(b []byte, off int64) (int, error) {
 	n, err := f.File.WriteAt(b, off)
@@ -120,7 +123,12 @@ func (f *osFile) WriteAt(b []byte, off int64) (int, error) {
 
 func (f *osFile) Close() error { return MarkNoSpace(f.File.Close()) }
 
-func (f *osFile) Sync() error { return MarkNoSpace(syncFile(f.File)) }
+func (f *osFile) Sync() error {
+	if f.timed != nil {
+		defer f.timed.report(time.Now())
+	}
+	return MarkNoSpace(syncFile(f.File))
+}
 
 func (f *osFile) Truncate(size int64) error {
 	err := f.File.Truncate(size)

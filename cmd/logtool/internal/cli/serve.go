@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/monitor"
 	"github.com/seglog/seglog/server"
 )
 
@@ -20,6 +21,7 @@ const (
 	defaultListen   = "127.0.0.1:9092"
 	networkFlag     = "allow-unauthenticated-network"
 	unencryptedFlag = "allow-unencrypted-network"
+	metricsFlag     = "allow-unauthenticated-metrics"
 	// stopPatience is below the ten seconds after which a container is killed.
 	stopPatience = 5 * time.Second
 )
@@ -29,14 +31,16 @@ type serve struct {
 	app                    *App
 	listen, advertise, set []string
 	config                 string
-	sync                   *enumFlag
+	sync, logFormat        *enumFlag
 	network, unencrypted   bool
 	users                  string
 	tls                    server.TLSFiles
+	metrics                string
+	openMetrics            bool
 }
 
 func newServeCommand(app *App) *cobra.Command {
-	s := serve{app: app, sync: newEnum("always", "always", "never")}
+	s := serve{app: app, sync: newEnum("always", "always", "never"), logFormat: newEnum("text", "text", "json")}
 	cmd := &cobra.Command{
 		Use:   "serve [DIR]",
 		Short: "serve a log directory to Kafka clients",
@@ -76,6 +80,9 @@ The server logs to stderr. -v adds every request.`,
 	flags.StringVar(&s.tls.Cert, "tls-cert", "", "the server's certificate and chain, a PEM `FILE`")
 	flags.StringVar(&s.tls.Key, "tls-key", "", "its private key, a PEM `FILE`")
 	flags.StringVar(&s.tls.ClientCA, "tls-client-ca", "", "demand client certificates signed by one in `FILE`")
+	flags.StringVar(&s.metrics, "metrics", "", "serve /metrics and /healthz on `HOST:PORT`")
+	flags.BoolVar(&s.openMetrics, metricsFlag, false, "allow --metrics beyond loopback")
+	addEnumFlag(cmd, flags, s.logFormat, "log-format", "", "the form of the log on stderr")
 	cmd.PreRunE = refuseEmptySecurityFlags
 	s.addForceFlag(cmd)
 	s.addReplicasFlag(cmd)
@@ -83,6 +90,9 @@ The server logs to stderr. -v adds every request.`,
 }
 
 func (s *serve) run(ctx context.Context, args []string) (err error) {
+	if s.logFormat.value == "json" {
+		s.app.Stderr = monitor.JSONLog{To: s.app.Stderr}
+	}
 	config, err := s.configure(args)
 	if err == nil {
 		err = s.protect(&config)
@@ -99,6 +109,11 @@ func (s *serve) run(ctx context.Context, args []string) (err error) {
 		defer socket.Close()
 		sockets = append(sockets, socket)
 	}
+	watcher, err := s.startMonitor(&config)
+	if err != nil {
+		return err
+	}
+	defer watcher.Close()
 	if config.Path == "" {
 		if config.Path, err = os.MkdirTemp("", "seglog-"); err != nil {
 			return err
@@ -106,6 +121,11 @@ func (s *serve) run(ctx context.Context, args []string) (err error) {
 		defer os.RemoveAll(config.Path)
 		s.app.Warnf("no DIR given: the data is removed when the server stops")
 	}
+	return s.serve(ctx, config, sockets, watcher)
+}
+
+// serve opens the directory and serves it until ctx ends.
+func (s *serve) serve(ctx context.Context, config server.Config, sockets []net.Listener, watcher *monitor.Monitor) (err error) {
 	dir, err := seglog.OpenDir(config.Path, config.Dir)
 	if err != nil {
 		return err
@@ -119,11 +139,16 @@ func (s *serve) run(ctx context.Context, args []string) (err error) {
 	for i, socket := range sockets {
 		go func() { ended <- srv.ServeListener(socket, config.Listeners[i].ListenerOptions) }()
 	}
+	watcher.Serving(dir, srv)
 	s.announce(dir.Path(), sockets, config.Listeners)
+	if err := monitor.NotifyReady(); err != nil {
+		s.app.Warnf("cannot tell systemd that the server is ready: %v", err)
+	}
 	select {
 	case <-ctx.Done():
 	case err = <-ended:
 	}
+	watcher.Stopping()
 	patience, cancel := context.WithTimeout(context.Background(), stopPatience)
 	defer cancel()
 	return errors.Join(err, srv.Shutdown(patience))
@@ -162,6 +187,27 @@ func (s *serve) bind(l server.Listener, opts server.Options) (net.Listener, erro
 	return socket, nil
 }
 
+// startMonitor returns nil without --metrics. It replaces s.metrics with the bound address.
+func (s *serve) startMonitor(config *server.Config) (*monitor.Monitor, error) {
+	if s.metrics == "" {
+		return nil, nil
+	}
+	tcp, err := net.ResolveTCPAddr("tcp", s.metrics)
+	if err != nil {
+		return nil, UsageErrorf("--metrics is %q, want HOST:PORT: %v", s.metrics, err)
+	}
+	if !tcp.IP.IsLoopback() && !s.openMetrics {
+		return nil, Hint(UsageErrorf("--metrics %s would show the names of topics and groups to the network", s.metrics),
+			fmt.Sprintf("--metrics 127.0.0.1:%d, or --%s", tcp.Port, metricsFlag))
+	}
+	socket, err := net.ListenTCP("tcp", tcp)
+	if err != nil {
+		return nil, Hint(err, "another address with --metrics; port 0 takes a free one")
+	}
+	s.metrics = socket.Addr().String()
+	return monitor.Start(socket, config), nil
+}
+
 // announce prints a line for each listener. Clients can connect from then on.
 func (s *serve) announce(path string, sockets []net.Listener, listeners []server.Listener) {
 	out := s.app.Out
@@ -172,12 +218,15 @@ func (s *serve) announce(path string, sockets []net.Listener, listeners []server
 		}
 		switch advertised := listeners[i].Advertise; {
 		case out.format == "json":
-			json.NewEncoder(out).Encode(map[string]string{"dir": path, "listen": socket.Addr().String(), "advertise": advertised, "protocol": protocol})
+			json.NewEncoder(out).Encode(map[string]string{"dir": path, "listen": socket.Addr().String(), "advertise": advertised, "protocol": protocol, "metrics": s.metrics})
 		case advertised != "":
 			fmt.Fprintf(out, "serving %s on %s, advertised as %s\n", visibleLines(path), where, advertised)
 		default:
 			fmt.Fprintf(out, "serving %s on %s\n", visibleLines(path), where)
 		}
+	}
+	if s.metrics != "" && out.format != "json" {
+		fmt.Fprintf(out, "metrics on http://%s/metrics\n", s.metrics)
 	}
 	out.Flush()
 	if listeners[0].Protocol() != "PLAINTEXT" {

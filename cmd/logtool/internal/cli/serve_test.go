@@ -60,6 +60,8 @@ func TestServeRefusesBeforeItWrites(t *testing.T) {
 		"--listen 0.0.0.0:0":                "--allow-unauthenticated-network",
 		"--listen 9092":                     "want HOST:PORT",
 		"--listen " + taken.Addr().String(): "another address",
+		"--metrics :0":                      "--allow-unauthenticated-metrics",
+		"--metrics 9404":                    "want HOST:PORT",
 		"--advertise kafka":                 "host:port",
 		"--advertise a:1 --advertise b:2":   "got 2 for 1",
 		"--set num.partition=2":             "did you mean num.partitions",
@@ -104,4 +106,17 @@ func TestCommandsKnowTheStoredSettings(t *testing.T) {
 	})
 	require.Contains(t, run(t, "compact", filepath.Join(data, "orders-0"), "--yes").stderr, "not a compacted topic")
 	require.Zero(t, run(t, "compact", filepath.Join(data, "users-0"), "--yes").status)
+}
+
+func TestServeLogsOnlyJSON(t *testing.T) {
+	for flag, level := range map[string]string{"-v": "WARN", "--set=num.partition=2": "ERROR"} {
+		var levels []string
+		for line := range strings.Lines(serveOnce(t, flag, "--listen", "127.0.0.1:0", "--log-format", "json").stderr) {
+			var record struct{ Level, Msg string }
+			require.NoError(t, json.Unmarshal([]byte(line), &record), line)
+			require.NotContains(t, record.Msg, "level")
+			levels = append(levels, record.Level)
+		}
+		require.Contains(t, levels, level)
+	}
 }

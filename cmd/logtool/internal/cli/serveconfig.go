@@ -13,6 +13,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/monitor"
 	"github.com/seglog/seglog/internal/brokermeta"
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/layout"
@@ -145,6 +146,9 @@ func (s *serve) logger(level slog.Level) *slog.Logger {
 		level = slog.LevelDebug
 	case s.app.quiet:
 		level = slog.LevelError
+	}
+	if log, ok := s.app.Stderr.(monitor.JSONLog); ok {
+		return log.Logger(level)
 	}
 	return slog.New(slog.NewTextHandler(s.app.Stderr, &slog.HandlerOptions{Level: level}))
 }

@@ -1,0 +1,29 @@
+package monitor
+
+import (
+	"io"
+	"log/slog"
+	"strings"
+)
+
+// JSONLog takes the place of stderr, so that every line there is JSON. It turns logtool's
+// own warnings and errors into records like those of the server.
+type JSONLog struct{ To io.Writer }
+
+// Logger returns a logger that writes to the same stream.
+func (j JSONLog) Logger(level slog.Level) *slog.Logger {
+	return slog.New(slog.NewJSONHandler(j.To, &slog.HandlerOptions{Level: level}))
+}
+
+// Write takes one whole message.
+func (j JSONLog) Write(b []byte) (int, error) {
+	log, text := j.Logger(slog.LevelInfo), strings.TrimSpace(string(b))
+	if warning, ok := strings.CutPrefix(text, "logtool: warning: "); ok {
+		log.Warn(warning)
+	} else if failure, ok := strings.CutPrefix(text, "logtool: "); ok {
+		log.Error(failure)
+	} else if text != "" {
+		log.Info(text)
+	}
+	return len(b), nil
+}

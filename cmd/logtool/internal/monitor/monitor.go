@@ -1,0 +1,132 @@
+// Package monitor shows a running server to an operator's tools: metrics for Prometheus,
+// health over HTTP, logs as JSON, and readiness for systemd.
+package monitor
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/server"
+)
+
+// Monitor serves /metrics, /healthz and /livez. A nil Monitor does nothing.
+type Monitor struct {
+	http    http.Server
+	watched atomic.Pointer[watched] // nil while the server starts or stops
+}
+
+type watched struct {
+	dir *seglog.Dir
+	srv *server.Server
+}
+
+// Start serves on l until Close, and sets the hooks in config. Call it before the Dir is
+// opened, so that a probe gets an answer during a long recovery.
+func Start(l net.Listener, config *server.Config) *Monitor {
+	m, registry := &Monitor{}, prometheus.NewRegistry()
+	registry.MustRegister(m, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	traffic := newTraffic(registry)
+	config.Server.Observer, config.Dir.FS = traffic, vfs.TimedOS(traffic.synced)
+
+	logger := slog.NewLogLogger(config.Server.Logger.Handler(), slog.LevelWarn)
+	mux := http.NewServeMux()
+	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{
+		ErrorLog: logger, ErrorHandling: promhttp.ContinueOnError, MaxRequestsInFlight: 4,
+	}))
+	mux.HandleFunc("GET /healthz", m.health)
+	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
+	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
+		http.Error(w, "not found: GET /metrics, /healthz or /livez", http.StatusNotFound)
+	})
+	m.http = http.Server{
+		Handler: mux, ErrorLog: logger, ConnState: limitConnections(),
+		ReadTimeout: 10 * time.Second, WriteTimeout: time.Minute, MaxHeaderBytes: 16 << 10,
+	}
+	go func() {
+		if err := m.http.Serve(l); !errors.Is(err, http.ErrServerClosed) {
+			logger.Print("the metrics address has stopped: ", err)
+		}
+	}()
+	return m
+}
+
+// maxConnections keeps this address from using up the descriptors that the logs need.
+const maxConnections = 64
+
+func limitConnections() func(net.Conn, http.ConnState) {
+	var open atomic.Int32
+	return func(c net.Conn, state http.ConnState) {
+		if state == http.StateClosed {
+			open.Add(-1)
+		} else if state == http.StateNew && open.Add(1) > maxConnections {
+			c.Close()
+		}
+	}
+}
+
+// Serving says that the server takes requests.
+func (m *Monitor) Serving(dir *seglog.Dir, srv *server.Server) {
+	if m != nil {
+		m.watched.Store(&watched{dir, srv})
+	}
+}
+
+// Stopping says that the server takes no more requests.
+func (m *Monitor) Stopping() {
+	if m != nil {
+		m.watched.Store(nil)
+	}
+}
+
+// Close closes the listener and its connections.
+func (m *Monitor) Close() {
+	if m != nil {
+		m.http.Close()
+	}
+}
+
+func (m *Monitor) health(w http.ResponseWriter, _ *http.Request) {
+	err := errors.New("the server is starting or stopping")
+	if s := m.watched.Load(); s != nil {
+		err = errors.Join(append(s.failedPartitions(), s.srv.Transactions().Stats().Problems...)...)
+	}
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusServiceUnavailable)
+		return
+	}
+	fmt.Fprintln(w, "ok")
+}
+
+// failedPartitions has an error for each partition that could not be opened, or that
+// refuses writes after an I/O error. It opens none.
+func (s *watched) failedPartitions() (errs []error) {
+	for _, p := range s.dir.Partitions() {
+		if p.Err == nil && p.Open {
+			stats, _ := s.stats(p) // an error means that it was just deleted
+			p.Err = stats.Failed
+		}
+		if p.Err != nil {
+			errs = append(errs, fmt.Errorf("%s: %w", p.Name, p.Err))
+		}
+	}
+	return errs
+}
+
+func (s *watched) stats(p seglog.PartitionInfo) (seglog.Stats, error) {
+	log, err := s.dir.Partition(p.Topic, p.Partition)
+	if err != nil {
+		return seglog.Stats{}, err
+	}
+	return log.Stats()
+}

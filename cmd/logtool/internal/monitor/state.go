@@ -1,0 +1,107 @@
+package monitor
+
+import (
+	"context"
+	"strconv"
+	"time"
+	"unicode/utf8"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/seglog/seglog/internal/vfs"
+)
+
+// These metrics are read at each scrape, so a deleted topic or group leaves no series behind.
+var (
+	connections   = describe("seglog_connections", "Open client connections.")
+	requestMemory = describe("seglog_request_memory_bytes", "Memory that requests and responses hold.")
+	diskFree      = describe("seglog_disk_free_bytes", "Free space on the disk of the log directory.")
+	failed        = describe("seglog_failed_partitions", "Partitions that could not be opened or that refuse writes.")
+	uncleanable   = describe("seglog_uncleanable_partitions", "Partitions whose compaction has failed.")
+	logSize       = describe("seglog_log_size_bytes", "Bytes in a partition's .log files.", "topic", "partition")
+	logEnd        = describe("seglog_log_end_offset", "The offset of a partition's next record.", "topic", "partition")
+	groupMembers  = describe("seglog_group_members", "Members of a group.", "group")
+	groupLag      = describe("seglog_group_lag", "Offsets between a group's commits and the ends of a topic's partitions.", "group", "topic")
+	openCount     = describe("seglog_open_transactions", "Open transactions.")
+	oldestOpen    = describe("seglog_oldest_open_transaction_seconds", "Age of the oldest open transaction, or 0.")
+	stalled       = describe("seglog_stalled_partitions", "Partitions in which a transaction has long held up read_committed consumers.")
+	endedByResult = describe("seglog_transactions_total", "Transactions that have ended.", "result")
+)
+
+func describe(name, help string, labels ...string) *prometheus.Desc {
+	return prometheus.NewDesc(name, help, labels, nil)
+}
+
+type scrape chan<- prometheus.Metric
+
+// gauge quotes a label that is not UTF-8. A client can give a group such a name.
+func (out scrape) gauge(desc *prometheus.Desc, value float64, labels ...string) {
+	for i, label := range labels {
+		if !utf8.ValidString(label) {
+			labels[i] = strconv.Quote(label)
+		}
+	}
+	out <- prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, value, labels...)
+}
+
+// Describe announces nothing, which a prometheus.Collector may do.
+func (m *Monitor) Describe(chan<- *prometheus.Desc) {}
+
+// Collect reads the server's state.
+func (m *Monitor) Collect(metrics chan<- prometheus.Metric) {
+	if s, out := m.watched.Load(), scrape(metrics); s != nil {
+		out.gauge(connections, float64(s.srv.Connections()))
+		out.gauge(requestMemory, float64(s.srv.RequestMemory()))
+		s.collectLogs(out)
+		s.collectGroups(out)
+		s.collectTransactions(out)
+	}
+}
+
+func (s *watched) collectLogs(out scrape) {
+	for _, p := range s.dir.Partitions() {
+		if p.Err != nil {
+			continue
+		}
+		if stats, err := s.stats(p); err == nil {
+			n := strconv.Itoa(int(p.Partition))
+			out.gauge(logSize, float64(stats.Size), p.Topic, n)
+			out.gauge(logEnd, float64(stats.End), p.Topic, n)
+		}
+	}
+	out.gauge(failed, float64(len(s.failedPartitions())))
+	out.gauge(uncleanable, float64(len(s.dir.CleanerStats().Uncleanable)))
+	if free, err := vfs.OS.FreeSpace(s.dir.Path()); err == nil {
+		out.gauge(diskFree, float64(free))
+	}
+}
+
+// collectGroups leaves out the groups that could not be loaded. The server has logged why.
+func (s *watched) collectGroups(out scrape) {
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	defer cancel()
+	groups, _ := s.srv.Groups().Groups(ctx)
+	for _, g := range groups {
+		out.gauge(groupMembers, float64(g.MemberCount), g.Group)
+		lags, _ := s.srv.Groups().Lags(ctx, g.Group)
+		byTopic := map[string]int64{}
+		for _, l := range lags {
+			if l.Lag >= 0 {
+				byTopic[l.Topic] += l.Lag
+			}
+		}
+		for topic, lag := range byTopic {
+			out.gauge(groupLag, float64(lag), g.Group, topic)
+		}
+	}
+}
+
+func (s *watched) collectTransactions(out scrape) {
+	stats := s.srv.Transactions().Stats()
+	out.gauge(openCount, float64(stats.Open))
+	out.gauge(oldestOpen, stats.OldestOpen.Seconds())
+	out.gauge(stalled, float64(stats.Stalled))
+	for result, n := range map[string]int64{"committed": stats.Committed, "aborted": stats.Aborted} {
+		out <- prometheus.MustNewConstMetric(endedByResult, prometheus.CounterValue, float64(n), result)
+	}
+}

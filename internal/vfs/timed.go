@@ -1,0 +1,30 @@
+package vfs
+
+import (
+	"io/fs"
+	"time"
+)
+
+// TimedOS is OS, and reports how long each sync takes. A wrapper outside this package
+// would lose sendfile and the optional methods.
+func TimedOS(synced func(took time.Duration)) FS { return &timedOS{synced: synced} }
+
+type timedOS struct {
+	osFS
+	synced func(time.Duration)
+}
+
+func (t *timedOS) OpenFile(name string, flag int, perm fs.FileMode) (File, error) {
+	f, err := t.osFS.OpenFile(name, flag, perm)
+	if err == nil {
+		f.(*osFile).timed = t
+	}
+	return f, err
+}
+
+func (t *timedOS) SyncDir(name string) error {
+	defer t.report(time.Now())
+	return t.osFS.SyncDir(name)
+}
+
+func (t *timedOS) report(began time.Time) { t.synced(time.Since(began)) }

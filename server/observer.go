@@ -1,0 +1,39 @@
+package server
+
+import (
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Observer gets the events from which you can make metrics. The server calls it from many
+// goroutines, and clients wait for it.
+type Observer interface {
+	// Request reports a request that has been read.
+	Request(kind kmsg.Key, bytes int)
+	// Response reports a response that is ready to be sent, and the time since Request.
+	// A produce with acks=0 has none.
+	Response(kind kmsg.Key, bytes int, took time.Duration)
+	// Refusal reports Kafka's error code for a request, or for a part of one.
+	Refusal(code int16)
+}
+
+// Connections counts the open connections.
+func (s *Server) Connections() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.conns)
+}
+
+func (c *conn) observeRequest() {
+	if o := c.opts.Observer; o != nil {
+		c.header.arrival = time.Now()
+		o.Request(c.header.key, sizeBytes+headerBytes+c.size)
+	}
+}
+
+func (s *Server) observeResponse(h header, bytes int) {
+	if o := s.opts.Observer; o != nil {
+		o.Response(h.key, bytes, time.Since(h.arrival))
+	}
+}
