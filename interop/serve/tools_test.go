@@ -15,12 +15,13 @@ func TestKafkaTools(t *testing.T) {
 	t.Parallel()
 	s := interop.StartServer(t, "")
 	k := kafkaTools{t, interop.StartTools(t), s.Addr}
-	k.says("ClientCompatibilityTest --topic compat --num-cluster-nodes 1 --offsets-for-times-supported true --cluster-id-supported true "+
-		"--expect-record-too-large-exception false --create-topics-supported true --describe-acls-supported true "+
-		"--describe-configs-supported true --idempotent-producer-supported true", "SUCCESS")
 	k.topicsAndConfigs()
 	k.consoleAndGroups()
 	k.verifiableAndPerf()
+	// It gives itself ten seconds in all, so it runs when the JVM has loaded the classes.
+	k.says("ClientCompatibilityTest --topic compat --num-cluster-nodes 1 --offsets-for-times-supported true --cluster-id-supported true "+
+		"--expect-record-too-large-exception false --create-topics-supported true --describe-acls-supported true "+
+		"--describe-configs-supported true --idempotent-producer-supported true", "SUCCESS")
 	k.says("TopicCommand --delete --topic orders")
 	require.NotContains(t, k.says("TopicCommand --list", "perf"), "orders")
 	s.Stop()

@@ -17,14 +17,15 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sys/unix"
 )
 
 var (
-	floodBytes = flag.Int("bytes", 60<<20, "bytes of values in a flood of the matrix")
-	paced      = flag.Int("paced", 3000, "records whose latency a row of the matrix measures")
+	floodBytes = flag.Int("bytes", 40<<20, "bytes of values in a flood of the matrix")
+	paced      = flag.Int("paced", 2000, "records whose latency a row of the matrix measures")
 )
 
 // pacedRate is in records a second, of all clients together.
@@ -50,32 +51,38 @@ func loads() (all []load) {
 // TestMatrix prints two tables in Markdown. Each cell is seglog / Kafka.
 func TestMatrix(t *testing.T) {
 	kafka := startKafka(t)
-	for _, policy := range []string{"never", "always"} {
-		t.Run(policy, func(t *testing.T) {
-			ours, theirs := startSeglog(t, policy), *kafka
-			theirs.t = t
-			for _, l := range []load{{100, 1, "plain"}, {100, 16, "lz4"}, {1024, 16, "plain"}} {
-				for range *warmups / 2 {
-					theirs.carry(l) // lets the JVM compile
-				}
-				theirs.roundTrips(*trips)
-			}
-			if policy == "always" {
-				theirs.settings = map[string]*string{"flush.messages": kadm.StringPtr("1")}
-			}
-			fmt.Println("| value | clients | produce, 1000/s | consume, 1000/s | CPU ms per million | p50, µs | p99, µs | p99.9, µs |")
-			fmt.Println("| --- |" + strings.Repeat(" ---: |", 7))
-			for _, l := range loads() {
-				a, b := ours.carry(l), theirs.carry(l)
-				fmt.Printf("| %d B %s | %d |", l.size, l.codec, l.clients)
-				for i := range a {
-					fmt.Printf(" %.0f / %.0f |", a[i], b[i])
-				}
-				fmt.Println()
-			}
-			fmt.Printf("\nPeak resident memory: %.0f / %.0f MiB.\n\n", ours.memory("VmHWM"), theirs.memory("VmHWM"))
-		})
+	kafka.firstRecord("Kafka")
+	for range *warmups {
+		kafka.carry(load{100, 1, "plain"})
+		kafka.carry(load{100, 16, "lz4"})
 	}
+	for _, policy := range []string{"never", "always"} {
+		ours := startSeglog(t, policy)
+		ours.firstRecord("seglog --sync " + policy)
+		ours.carry(load{100, 1, "plain"})
+		fmt.Println("| value | clients | produce, 1000/s | consume, 1000/s | CPU ms per million | p50, µs | p99, µs | p99.9, µs |")
+		fmt.Println("| --- |" + strings.Repeat(" ---: |", 7))
+		for _, l := range loads() {
+			a, b := ours.carry(l), kafka.carry(l)
+			fmt.Printf("| %d B %s | %d |", l.size, l.codec, l.clients)
+			for i := range a {
+				fmt.Printf(" %.0f / %.0f |", a[i], b[i])
+			}
+			fmt.Println()
+		}
+		fmt.Printf("\nPeak resident memory: %.0f / %.0f MiB.\n\n", ours.memory("VmHWM"), kafka.memory("VmHWM"))
+		ours.Kill()
+		kafka.settings = map[string]*string{"flush.messages": kadm.StringPtr("1")}
+	}
+}
+
+func (b *broker) firstRecord(name string) {
+	topic := b.newTopic(1)
+	client := b.connect(kgo.ConsumeTopics(topic), kgo.ProducerLinger(0))
+	defer client.Close()
+	require.NoError(b.t, client.ProduceSync(b.t.Context(), &kgo.Record{Topic: topic, Value: value}).FirstErr())
+	require.Equal(b.t, 1, client.PollFetches(b.t.Context()).NumRecords())
+	fmt.Printf("%s: first record read after %d ms, with %.0f MiB resident.\n\n", name, time.Since(b.started).Milliseconds(), b.memory("VmRSS"))
 }
 
 // text is where values are cut from. It has words that repeat, and numbers that do not.
