@@ -342,6 +342,15 @@ func (l *lookLogs) Partition(topic string, n int32) (*seglog.Log, error) {
 	return found.log, found.err
 }
 
+// Incarnation lets the store hide the offsets of an earlier topic of the same name.
+func (l *lookLogs) Incarnation(topic string, n int32) seglog.Incarnation {
+	home := l.targets[offsetslog.TopicPartition{Topic: topic, Partition: n}].home
+	if home == nil || home.open() != nil {
+		return seglog.Incarnation{}
+	}
+	return home.logs.Incarnation(topic, n)
+}
+
 func (l *lookLogs) close() error {
 	var errs []error
 	for _, found := range l.open {
