@@ -93,6 +93,7 @@ func (p *properties) serverOptions() Options {
 		Groups: offsetslog.Options{
 			Partitions:             int32(p.number("offsets.topic.num.partitions", 1, catalog.MaxPartitions)),
 			MaxMetadata:            int(p.number("offset.metadata.max.bytes", 1, math.MaxInt16)),
+			MaxGroups:              int(p.number("seglog.max.groups", 1, most)),
 			MaxGroupSize:           int(p.number("group.max.size", 1, most)),
 			Retention:              millis(60_000 * p.number("offsets.retention.minutes", 1, most)),
 			RetentionCheckInterval: millis(p.number("offsets.retention.check.interval.ms", 1, math.MaxInt64)),

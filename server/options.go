@@ -88,6 +88,7 @@ func (o Options) withDefaults() (Options, error) {
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	o.Groups.InitialRebalanceDelay = cmp.Or(o.Groups.InitialRebalanceDelay, -1)
 	o.Groups.Sync = o.Sync
+	o.Groups.MaxGroups = cmp.Or(o.Groups.MaxGroups, 10_000)
 	o.Groups.MaxGroupSize = cmp.Or(o.Groups.MaxGroupSize, 1000)
 	o.Transactions.MaxIDs = cmp.Or(o.Transactions.MaxIDs, 100_000)
 	err := errors.Join(o.Limits.fillDefaults(), o.Security.fillDefaults())

@@ -1,0 +1,265 @@
+package security_test
+
+import (
+	"fmt"
+	"io"
+	"math"
+	"math/rand/v2"
+	"net"
+	"os"
+	"runtime"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/record"
+	"github.com/seglog/seglog/server"
+	"github.com/seglog/seglog/server/access"
+)
+
+// footprint is what the process holds. files is 0 on systems without /proc.
+type footprint struct{ heap, stacks, goroutines, files int }
+
+func measure() footprint {
+	runtime.GC()
+	runtime.GC() // empties the pools
+	var m runtime.MemStats
+	runtime.ReadMemStats(&m)
+	files, _ := os.ReadDir("/proc/self/fd")
+	return footprint{int(m.HeapAlloc), int(m.StackInuse), runtime.NumGoroutine(), len(files)}
+}
+
+func (f footprint) within(base, slack footprint) bool {
+	return f.heap <= base.heap+slack.heap && f.goroutines <= base.goroutines+slack.goroutines && f.files <= base.files+slack.files
+}
+
+// settles waits until the server has let go of what its clients left.
+func settles(t *testing.T, base, slack footprint) {
+	now := measure()
+	for pause := 10 * time.Millisecond; !now.within(base, slack); pause, now = 2*pause, measure() {
+		require.Less(t, pause, time.Minute, "before %+v, after %+v", base, now)
+		time.Sleep(pause)
+	}
+	t.Logf("before %+v, after %+v", base, now)
+}
+
+// scale picks a size for plain tests, for the CI step, or for its long form.
+func scale(plain, step, long int) int {
+	if os.Getenv("SEGLOG_LOAD") == "" {
+		return plain
+	}
+	return size(step, long)
+}
+
+func TestManyConnections(t *testing.T) {
+	idle, busy, rounds := scale(50, 5000, 5000), scale(10, 200, 200), size(10, 200)
+	b := start(t, server.Options{Limits: server.Limits{Connections: 10_000, LoginTimeout: time.Hour}})
+	b.trustAnonymous()
+	open, guarded := b.listen(server.ListenerOptions{}), b.listen(sasl)
+	first := dial(t, open)
+	defer first.Close()
+	is(t, 0, first.produce(900_000))
+	base := measure()
+
+	clients := make([]*client, idle)
+	for i := range clients {
+		clients[i] = dial(t, open)
+		require.True(t, clients[i].served())
+	}
+	held := measure()
+	t.Logf("%d idle connections: %+v", idle, held)
+	require.Less(t, (held.heap-base.heap)/idle, 12<<10)
+
+	waits := fetch(1)
+	waits.MinBytes, waits.MaxWaitMillis = math.MaxInt32, math.MaxInt32
+	for range busy / 10 { // clients that never read, stop halfway, or wait
+		for _, sent := range [][]byte{slices.Repeat(frame(fetch(0)), 50), frame(produce(900_000))[:100_000], frame(waits)} {
+			clients = append(clients, dial(t, open))
+			clients[len(clients)-1].Write(sent)
+		}
+	}
+	var all sync.WaitGroup
+	for range busy {
+		c := dial(t, guarded).as("admin")
+		clients = append(clients, c)
+		all.Go(func() {
+			for range rounds {
+				req := produce(100)
+				req.Acks = -1
+				offset := ask(c, req).Topics[0].Partitions[0].BaseOffset
+				assert.NotEmpty(t, ask(c, fetch(offset)).Topics[0].Partitions[0].RecordBatches)
+			}
+		})
+	}
+	all.Wait()
+	is(t, 1+busy*rounds, b.end())
+	for i, c := range clients {
+		require.True(t, i >= idle || c.served())
+		c.Conn.(*net.TCPConn).SetLinger(0) // vanishes with a reset
+		c.Close()
+	}
+	clear(clients)
+	settles(t, base, footprint{heap: 1<<20 + idle<<10, goroutines: 2, files: 2}) // the runtime keeps ended goroutines
+}
+
+// mutate damages a request, but keeps its key and version.
+func mutate(r *rand.Rand, b []byte) []byte {
+	b = slices.Clone(b)
+	for range 1 + r.IntN(2) {
+		at := 8 + r.IntN(len(b)-8)
+		edge := [][]byte{{0}, {1}, {0xff, 0xff, 0xff, 0xff}, {0x7f, 0xff, 0xff, 0xff}, {0xff, 0xff, 0xff, 0xff, 0x07}}[r.IntN(5)]
+		switch r.IntN(8) {
+		case 0:
+			b = b[:at+1]
+		case 1:
+			b = slices.Insert(b, at, edge...)
+		case 2, 3:
+			copy(b[at:], edge)
+		default:
+			b[at] ^= 1 << r.IntN(8)
+		}
+	}
+	return b
+}
+
+func (b *broker) seeds(c *client) (requests, logins [][]byte) {
+	for _, served := range ask(c, &kmsg.ApiVersionsRequest{}).ApiKeys {
+		key := kmsg.Key(served.ApiKey)
+		for version := served.MinVersion; version <= served.MaxVersion; version++ {
+			for _, n := range append([]need{{with: fields{"SessionTimeoutMillis": 6000, "ProtocolType": "consumer"}}}, needs[key]...) {
+				requests = append(requests, frame(b.request(key, version, n.with))[4:])
+			}
+		}
+	}
+	for _, message := range []string{"\x00admin\x00wrong", "n,a=admin,n=admin,r=nonce", "c=biws,r=nonce,p=AAAA"} {
+		logins = append(logins, frame(&kmsg.SASLAuthenticateRequest{Version: 2, SASLAuthBytes: []byte(message)})[4:], []byte(message))
+	}
+	return requests, logins
+}
+
+// beginLogin leaves a connection at a random step before the end of a login.
+func (c *client) beginLogin(r *rand.Rand) *client {
+	switch r.IntN(5) {
+	case 0:
+		c.handshake(access.Plain)
+	case 1:
+		c.handshake(access.ScramSHA512)
+	case 2:
+		c.handshake(access.ScramSHA256)
+		c.step("n,,n=admin,r=nonce")
+	case 3:
+		c.must(&kmsg.SASLHandshakeRequest{Mechanism: "SCRAM-SHA-256"})
+	}
+	return c
+}
+
+// survives reports whether the server answered. A produce with acks=0 ends by the idle timeout.
+func (c *client) survives(request []byte) bool {
+	c.SetDeadline(time.Now().Add(time.Hour))
+	c.Write(sized(request))
+	_, err := c.readSized()
+	require.True(c.t, err == nil || err == io.EOF || kmsg.Key(request[1]) == kmsg.JoinGroup, "%v after %x", err, request) // a join chooses its own wait
+	return err == nil
+}
+
+func TestDamagedRequests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		opts := server.Options{Sync: seglog.SyncNever, IdleTimeout: 5 * time.Second, NoDeleteTopics: true, Limits: server.Limits{RequestMemory: 4 << 20, Partitions: 4}}
+		opts.Groups.MaxGroups, opts.Groups.MaxGroupSize, opts.Transactions.MaxIDs = 10, 5, 10
+		b, r := start(t, opts), rand.New(rand.NewPCG(25, 1))
+		b.trustAnonymous()
+		guarded, open := b.pipes(sasl), b.pipes(server.ListenerOptions{})
+		b.furnish(open.dial())
+		requests, logins := b.seeds(open.dial())
+		pick := func(from [][]byte) []byte { return mutate(r, from[r.IntN(len(from))]) }
+		var base footprint
+		var before, after runtime.MemStats
+		for round := range scale(3, 60, 1500) {
+			runtime.ReadMemStats(&before)
+			b.change(func(p *access.Policy) {
+				p.ACLs, p.Quotas, p.Users["alice"] = nil, nil, access.User{Credentials: credentials()}
+			})
+			for _, user := range []string{"alice", "admin"} {
+				for c := guarded.dial().as(user); c.survives(pick(requests)); {
+				}
+			}
+			for range 20 {
+				c := guarded.dial().beginLogin(r)
+				c.survives(pick([][][]byte{requests, logins}[r.IntN(2)]))
+				require.False(t, c.served(), "a damaged login got in")
+			}
+			for range 200 { // with all rights, and without the cost of a login
+				c := open.dial()
+				c.survives(pick(requests))
+				c.Close()
+			}
+			runtime.ReadMemStats(&after)
+			require.Less(t, after.TotalAlloc-before.TotalAlloc, uint64(64<<20), "round %d", round)
+			if b.logged(); round == 1 {
+				pass(time.Hour) // ends the timers of the pipes
+				base = measure()
+			}
+		}
+		pass(time.Hour)
+		settles(t, base, footprint{heap: 2 << 20, goroutines: 4, files: 16})
+	})
+}
+
+// hour is the work of an application that never uses a name twice, and cleans up only its topic.
+func (b *broker) hour(l *pipes, n int) {
+	user := fmt.Sprint("user-", n)
+	b.change(func(p *access.Policy) {
+		p.Remove(fmt.Sprint("user-", n-1))
+		p.Users[user], p.Quotas[user] = access.User{Admin: true, Credentials: credentials()}, access.Quota{Produce: 1e6, Fetch: 1e6}
+	})
+	l.peer = fmt.Sprintf("127.1.%d.%d", n/256, n%256)
+	l.dial()
+	c := l.dial().as(user)
+	is(b.t, 0, c.create(user, 1))
+	for i := range scale(2, 20, 100) {
+		name, req, read := fmt.Sprint(user, "-", i), produce(0), fetch(b.end())
+		id := ask(c, &kmsg.InitProducerIDRequest{}).ProducerID
+		req.Topics[0].Partitions[0].Records = batch(record.BuilderOptions{Producer: &record.Producer{ID: id}}, make([]byte, 1000))
+		is(b.t, 0, ask(c, req).Topics[0].Partitions[0].ErrorCode)
+		read.SessionEpoch = 0
+		require.NotEmpty(b.t, ask(c, read).Topics[0].Partitions[0].RecordBatches)
+		modern := b.request(kmsg.ConsumerGroupHeartbeat, 1, modernJoin).(*kmsg.ConsumerGroupHeartbeatRequest)
+		modern.Group = name + "-848"
+		is(b.t, []int16{0, 0, 0, 0}, []int16{c.commit(name), c.join(name), c.begin(name), ask(c, modern).ErrorCode})
+	}
+	is(b.t, 0, ask(c, &kmsg.DeleteTopicsRequest{Version: 5, TopicNames: []string{user}}).Topics[0].ErrorCode)
+	pass(time.Hour)
+	require.NotContains(b.t, b.logged(), "level=ERROR")
+}
+
+// Everything expires after some hours, so the server must be as large after a week as after two days.
+func TestAWeekOfWork(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		day := scale(4, 24, 24) // hours
+		keep := time.Duration(day) * time.Hour / 4
+		opts := server.Options{Sync: seglog.SyncNever}
+		opts.Groups.Retention, opts.Transactions.IDExpiration, opts.Transactions.CheckInterval = keep, keep, time.Minute
+		b := startOn(t, seglog.DirOptions{
+			HighWatermarkCheckpointInterval: 10 * time.Minute, CleanerBackoff: 10 * time.Minute,
+			Log: seglog.Options{RetentionTime: keep, SegmentAge: time.Hour / 2, ProducerIDExpiration: keep, DeleteRetention: keep},
+		}, opts)
+		l := b.pipes(sasl)
+		var base footprint
+		for n := range 7 * day {
+			if b.hour(l, n); (n+1)%day == 0 {
+				t.Logf("after %d hours: %+v", n+1, measure())
+			}
+			if n+1 == 2*day {
+				base = measure()
+			}
+		}
+		settles(t, base, footprint{heap: size(256, 512) << 10, files: 4})
+	})
+}
