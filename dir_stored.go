@@ -149,5 +149,21 @@ func (d *Dir) storeSettings(topic string, settings map[string]string) error {
 	c := d.config(topic)
 	c.base, c.given, c.kept = o, nil, kept
 	d.apply(topic, c, o)
+	if defaults := d.opts.of(topic); len(settings)+len(kept) == 0 && maps.Equal(o.properties(), defaults.properties()) {
+		d.forgetUnused(topic)
+	}
 	return nil
+}
+
+// forgetUnused drops the entry of a topic without partitions, so that deleted topics leave
+// nothing in memory. A new partition is listed before its log asks for the entry.
+func (d *Dir) forgetUnused(topic string) {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	for tp := range d.mu.partitions {
+		if tp.topic == topic {
+			return
+		}
+	}
+	d.topics.configs.Delete(topic)
 }

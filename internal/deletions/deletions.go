@@ -55,10 +55,14 @@ type List struct {
 
 	mu     sync.Mutex
 	forget *Forget
-	// absent holds the partitions that were deleted since New and not created again. A
-	// slow consumer may still commit to them. Creating reads it without mu.
+	// absent has the time of deletion for the partitions that were deleted lately and not
+	// created again. A slow consumer may still commit to them. Creating reads it without mu.
 	absent sync.Map
+	swept  time.Time
 }
+
+// lateCommits is how long a deleted partition is remembered at least.
+const lateCommits = time.Hour
 
 // New returns the list of a log directory. It is empty until Load.
 func New(fsys vfs.FS, dir string) *List {
@@ -122,11 +126,25 @@ func (l *List) Deleted(p Partition) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.absent.Store(p, true)
+	l.absent.Store(p, time.Now())
 	if l.forget == nil {
 		return nil
 	}
+	l.sweep()
 	return l.settle(p, math.MaxInt64)
+}
+
+// sweep removes the late commits of old deletions, and then forgets those.
+func (l *List) sweep() {
+	if time.Since(l.swept) < lateCommits/60 {
+		return
+	}
+	l.swept = time.Now()
+	for p, at := range l.absent.Range {
+		if time.Since(at.(time.Time)) > lateCommits && l.settle(p.(Partition), math.MaxInt64) == nil {
+			l.absent.Delete(p)
+		}
+	}
 }
 
 // Creating makes sure that the offsets of an earlier p do not count for the new one.

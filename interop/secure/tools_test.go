@@ -5,9 +5,12 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/seglog/seglog/interop"
 )
@@ -21,6 +24,23 @@ sasl.mechanism=SCRAM-SHA-512
 sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username=%q password=%q;
 `, s.ca.Path, user, password), 0o600))
 	return []string{"--bootstrap-server", s.addrs["SASL_TLS"], "--command-config", path}
+}
+
+type throttled struct{ atomic.Int64 }
+
+func (t *throttled) OnBrokerThrottle(_ kgo.BrokerMetadata, pause time.Duration, _ bool) {
+	t.Store(int64(pause))
+}
+
+// requireThrottle fetches ten seconds' worth of the default quota.
+func (s *server) requireThrottle() {
+	ctx, pause := limited(s.t), new(throttled)
+	require.NoError(s.t, franz{}.with(ctx, s.attempt("SASL", "PLAIN"), func(client *kgo.Client) error {
+		require.NoError(s.t, client.ProduceSync(ctx, &kgo.Record{Topic: topic, Value: make([]byte, 20_480)}).FirstErr())
+		return client.PollFetches(ctx).Err()
+	}, kgo.WithHooks(pause), kgo.ProducerBatchCompression(kgo.NoCompression()),
+		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().At(1)}})))
+	require.InDelta(s.t, 9, time.Duration(pause.Load()).Seconds(), 0.1)
 }
 
 func TestKafkaConfigsAndKafkaACLs(t *testing.T) {
@@ -66,6 +86,8 @@ func TestKafkaConfigsAndKafkaACLs(t *testing.T) {
 	}
 	require.Contains(t, run(configs, "--describe"+billing), "iterations=8192")
 	require.Regexp(t, `billing +set +1024/s +2048/s .*read topic ord\*`, s.logtool("users", "list", s.users, "--bytes"))
+
+	s.requireThrottle()
 
 	refused("admin", configs, "--alter --add-config request_percentage=10"+billing, "want producer_byte_rate")
 	refused("shop", configs, "--alter --delete-config SCRAM-SHA-256"+billing, "ClusterAuthorizationException")

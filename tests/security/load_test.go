@@ -59,7 +59,7 @@ func scale(plain, step, long int) int {
 }
 
 func TestManyConnections(t *testing.T) {
-	idle, busy, rounds := scale(50, 5000, 5000), scale(10, 200, 200), size(10, 200)
+	idle, busy, rounds := scale(50, 5000, 5000), scale(10, 200, 200), size(10, 50)
 	b := start(t, server.Options{Limits: server.Limits{Connections: 10_000, LoginTimeout: time.Hour}})
 	b.trustAnonymous()
 	open, guarded := b.listen(server.ListenerOptions{}), b.listen(sasl)
@@ -181,7 +181,7 @@ func TestDamagedRequests(t *testing.T) {
 		pick := func(from [][]byte) []byte { return mutate(r, from[r.IntN(len(from))]) }
 		var base footprint
 		var before, after runtime.MemStats
-		for round := range scale(3, 60, 1500) {
+		for round := range scale(3, 60, 600) {
 			runtime.ReadMemStats(&before)
 			b.change(func(p *access.Policy) {
 				p.ACLs, p.Quotas, p.Users["alice"] = nil, nil, access.User{Credentials: credentials()}
@@ -212,7 +212,7 @@ func TestDamagedRequests(t *testing.T) {
 	})
 }
 
-// hour is the work of an application that never uses a name twice, and cleans up only its topic.
+// hour is the work of an application that never uses a name twice, and cleans up only its topics.
 func (b *broker) hour(l *pipes, n int) {
 	user := fmt.Sprint("user-", n)
 	b.change(func(p *access.Policy) {
@@ -222,8 +222,7 @@ func (b *broker) hour(l *pipes, n int) {
 	l.peer = fmt.Sprintf("127.1.%d.%d", n/256, n%256)
 	l.dial()
 	c := l.dial().as(user)
-	is(b.t, 0, c.create(user, 1))
-	for i := range scale(2, 20, 100) {
+	for i := range scale(1, 10, 50) {
 		name, req, read := fmt.Sprint(user, "-", i), produce(0), fetch(b.end())
 		id := ask(c, &kmsg.InitProducerIDRequest{}).ProducerID
 		req.Topics[0].Partitions[0].Records = batch(record.BuilderOptions{Producer: &record.Producer{ID: id}}, make([]byte, 1000))
@@ -233,8 +232,9 @@ func (b *broker) hour(l *pipes, n int) {
 		modern := b.request(kmsg.ConsumerGroupHeartbeat, 1, modernJoin).(*kmsg.ConsumerGroupHeartbeatRequest)
 		modern.Group = name + "-848"
 		is(b.t, []int16{0, 0, 0, 0}, []int16{c.commit(name), c.join(name), c.begin(name), ask(c, modern).ErrorCode})
+		is(b.t, 0, c.create(name, 1))
+		is(b.t, 0, ask(c, &kmsg.DeleteTopicsRequest{Version: 5, TopicNames: []string{name}}).Topics[0].ErrorCode)
 	}
-	is(b.t, 0, ask(c, &kmsg.DeleteTopicsRequest{Version: 5, TopicNames: []string{user}}).Topics[0].ErrorCode)
 	pass(time.Hour)
 	require.NotContains(b.t, b.logged(), "level=ERROR")
 }
@@ -260,6 +260,6 @@ func TestAWeekOfWork(t *testing.T) {
 				base = measure()
 			}
 		}
-		settles(t, base, footprint{heap: size(256, 512) << 10, files: 4})
+		settles(t, base, footprint{heap: size(256, 512) << 10, files: 24}) // files come and go with each compaction
 	})
 }

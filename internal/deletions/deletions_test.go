@@ -1,0 +1,29 @@
+package deletions
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog/internal/vfs"
+)
+
+func TestAnOldDeletionIsSettledAgainAndForgotten(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, settled := New(vfs.OS, t.TempDir()), ""
+		_, err := l.Attach(func(topic string, _ int32, _ int64) error { settled += topic; return nil })
+		require.NoError(t, err)
+		for _, topic := range []string{"a", "b", "c"} {
+			time.Sleep(40 * time.Minute)
+			_, err := l.Deleting(Partition{Topic: topic})
+			require.NoError(t, err)
+			require.NoError(t, l.Deleted(Partition{Topic: topic}))
+		}
+		require.Equal(t, "abac", settled)
+		require.NoError(t, l.Creating(Partition{Topic: "a"}))
+		require.NoError(t, l.Creating(Partition{Topic: "b"}))
+		require.Equal(t, "abacb", settled)
+	})
+}
