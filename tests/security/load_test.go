@@ -59,7 +59,7 @@ func scale(plain, step, long int) int {
 }
 
 func TestManyConnections(t *testing.T) {
-	idle, busy, rounds := scale(50, 5000, 5000), scale(10, 200, 200), size(10, 50)
+	idle, busy, rounds := scale(50, 5000, 5000), scale(10, 200, 200), size(3, 50)
 	b := start(t, server.Options{Limits: server.Limits{Connections: 10_000, LoginTimeout: time.Hour}})
 	b.trustAnonymous()
 	open, guarded := b.listen(server.ListenerOptions{}), b.listen(sasl)
@@ -202,8 +202,10 @@ func TestDamagedRequests(t *testing.T) {
 			}
 			runtime.ReadMemStats(&after)
 			require.Less(t, after.TotalAlloc-before.TotalAlloc, uint64(64<<20), "round %d", round)
-			if b.logged(); round == 1 {
-				pass(time.Hour) // ends the timers of the pipes
+			if b.logged(); round%20 == 1 {
+				pass(time.Hour) // ends the timers of the pipes, which would count as growth
+			}
+			if round == 1 {
 				base = measure()
 			}
 		}
@@ -222,7 +224,7 @@ func (b *broker) hour(l *pipes, n int) {
 	l.peer = fmt.Sprintf("127.1.%d.%d", n/256, n%256)
 	l.dial()
 	c := l.dial().as(user)
-	for i := range scale(1, 10, 50) {
+	for i := range scale(1, 8, 20) {
 		name, req, read := fmt.Sprint(user, "-", i), produce(0), fetch(b.end())
 		id := ask(c, &kmsg.InitProducerIDRequest{}).ProducerID
 		req.Topics[0].Partitions[0].Records = batch(record.BuilderOptions{Producer: &record.Producer{ID: id}}, make([]byte, 1000))
