@@ -18,7 +18,7 @@ func TestUsers(t *testing.T) {
 	users := func(status int, stdin, line string) string {
 		t.Helper()
 		env, words := System(), strings.Fields(line)
-		env.Stdin = strings.NewReader(stdin)
+		env.Stdin, env.Stdout, env.Stderr = strings.NewReader(stdin), nil, nil
 		got := runIn(t, env, append([]string{"users", words[0], path}, words[1:]...)...)
 		require.EqualValues(t, status, got.status, got.stderr)
 		return got.stdout
