@@ -178,7 +178,11 @@ func newUsersQuota(app *App) *cobra.Command {
 	produce := cmd.Flags().String("produce", "", "the user may write `SIZE` per second")
 	fetch := cmd.Flags().String("fetch", "", "the user may read `SIZE` per second")
 	set := func(rate *float64, flag, text string) error {
-		if text == "" {
+		switch text {
+		case "":
+			return nil
+		case "0":
+			*rate = 0
 			return nil
 		}
 		n, err := typed.Size(strings.TrimSuffix(text, "/s"))
