@@ -24,6 +24,9 @@ type row struct {
 	slowReason string // why time may grow faster than the input
 }
 
+// square begins the reason of a row whose work, and so its allocation, is known to be quadratic.
+const square = "quadratic: "
+
 // A trial is one run of a row.
 type trial struct {
 	dir     string
@@ -71,6 +74,9 @@ func (r row) judge(one, ten cost) error {
 		if r.flat {
 			return n * 3 / 2
 		}
+		if strings.HasPrefix(r.slowReason, square) {
+			return n * 150
+		}
 		return n * 15
 	}
 	if ten.bytes > most(one.bytes)+noise || ten.steps > most(one.steps) {
@@ -86,7 +92,7 @@ func main() {
 	status := 0
 	fmt.Println("| input | n | ms at n | at 10 n | growth | MB allocated at n | at 10 n | reason |")
 	fmt.Println("| --- | ---: | ---: | ---: | ---: | ---: | ---: | --- |")
-	for _, r := range rows() {
+	for _, r := range append(rows(), logtoolRows()...) {
 		if !strings.Contains(r.name, *only) {
 			continue
 		}

@@ -47,7 +47,7 @@ func rows() []row {
 	for _, suffix := range []string{".txnindex", ".index", ".timeindex"} {
 		all = append(all, row{"verify and mend a `" + suffix + "` of n MiB", 100, 100, true, func(t *trial, n int) { hugeIndex(t, n, suffix) }, ""})
 	}
-	return append(all, descriptorRows()...)
+	return slices.Concat(all, descriptorRows(), stateRows(), serverRows())
 }
 
 func (t *trial) open(opts seglog.Options) *seglog.Log {
