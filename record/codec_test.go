@@ -519,7 +519,7 @@ func TestLimitIsOnWhatIsThereAfterDecompression(t *testing.T) {
 		require.NoError(t, err, codec)
 		_, err = decode(b, DecodeOptions{MaxDecompressed: int64(recs) - 1})
 		require.ErrorIs(t, err, ErrTooLarge, codec)
-		require.EqualError(t, err, fmt.Sprintf("offset 0: records decompress from %s to more than %d bytes", codec, recs-1))
+		require.EqualError(t, err, fmt.Sprintf("offset 0: records decompress from %s to more than %d bytes (MaxDecompressedBytes)", codec, recs-1))
 
 		// One iterator, whatever its buffer has grown to.
 		it := NewIterator(DecodeOptions{MaxDecompressed: int64(recs) - 1})

@@ -82,7 +82,9 @@ func (f *findings) wrongLengths(i int) (found []MendedBatch, err error) {
 			if err != nil {
 				return nil, err
 			}
-			if size == 0 {
+			// An append stores the length last. Without it the append never happened, as for Open.
+			unfinished := stated == lengthEnd && bad.kind == "torn_tail" && !f.log.Foreign() && f.log.State.Clean == nil
+			if size == 0 || unfinished {
 				break
 			}
 			if size != stated {
