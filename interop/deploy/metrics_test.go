@@ -141,6 +141,7 @@ func TestMetricsAgreeWithTheClients(t *testing.T) {
 const dashboardFile = "deploy/grafana-dashboard.json"
 
 func TestDashboardFitsGrafanasSchema(t *testing.T) {
+	//lint:ignore SA1019 The file has the classic schema, which every version of Grafana imports.
 	var d dashboard.Dashboard
 	text := read(t, dashboardFile)
 	require.Empty(t, d.UnmarshalJSONStrict([]byte(text))) // success is an empty list of errors
