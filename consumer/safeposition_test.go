@@ -108,7 +108,7 @@ func TestSafePositionRefusesBatchesOutOfOrder(t *testing.T) {
 
 // The position behind a record of the largest offset would be the smallest of all.
 func TestSafePositionEndsAtTheLargestOffset(t *testing.T) {
-	const largest = math.MaxInt64
+	const largest int64 = math.MaxInt64
 	for _, next := range []int64{largest, math.MinInt64, 0, 5} {
 		s := NewSafePosition(largest-2, 0)
 		g := s.Generation()
