@@ -62,6 +62,7 @@ type VerifyReport = verify.VerifyReport
 //	missing_end          the log ends below an offset up to which it was on disk
 //	missing_start        a broker's first segments are gone, and it has not removed them
 //	segment_overlap      two segments have the same offsets
+//	empty_batch          offsets without records, where no compaction is known (Note)
 //	segment_gap          offsets are missing between two segments (Warning if compaction or a broker may have left them out)
 //	*_odd_length         the length is no whole number of entries
 //	*_too_long           the file is longer than its log can fill

@@ -62,7 +62,7 @@ func (r *dirReport) take(f health.Finding) {
 	default:
 		r.notes++
 	}
-	if f.Kind == "segment_gap" && !f.Lost {
+	if f.Kind == "segment_gap" && !f.Lost || f.Kind == "empty_batch" {
 		r.gaps++
 	}
 	r.repaired = r.repaired || f.Kind == "set_aside"
