@@ -75,3 +75,9 @@ func (c *Consumer) refreshDue() error {
 	defer func() { c.refreshAt = time.Now().Add(c.opts.RefreshInterval) }()
 	return c.dir.Refresh()
 }
+
+// beingCreated reports whether err is about a partition whose writer, in another process, has made
+// the directory and no segment yet. The consumer looks again after the next refresh.
+func (c *Consumer) beingCreated(err error) bool {
+	return c.readOnly && errors.Is(err, seglog.ErrNotALog)
+}

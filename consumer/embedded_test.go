@@ -190,3 +190,28 @@ func TestASlowLoopCommitsWithinOnePoll(t *testing.T) {
 		require.EqualValues(t, 10, h.committed(orders))
 	})
 }
+
+func TestAConsumerWaitsForAPartitionThatAnotherProcessIsCreating(t *testing.T) {
+	turned(t, func(t *testing.T, h *house) {
+		require.NoError(t, h.disk.FS().MkdirAll("other/orders-0", 0o755))
+		source, err := seglog.OpenDir("other", seglog.DirOptions{FS: h.disk.FS(), ReadOnly: true})
+		require.NoError(t, err)
+		defer source.Close()
+		c, err := New(source, AppOptions("g", h.store))
+		require.NoError(t, err)
+		defer c.Close()
+		require.NoError(t, c.Subscribe("orders"))
+		limited, cancel := context.WithTimeout(ctx, 5*time.Second)
+		defer cancel()
+		_, err = c.Poll(limited)
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+
+		l, err := seglog.Open("other/orders-0", seglog.Options{FS: h.disk.FS(), SegmentIndexBytes: 1000})
+		require.NoError(t, err)
+		defer l.Close()
+		_, err = l.Append([]seglog.Record{{Value: []byte("a")}}, nil)
+		require.NoError(t, err)
+		_, got := firstPoll(t, c)
+		require.Equal(t, "a", string(got[0].Records[0].Value))
+	})
+}

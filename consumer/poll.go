@@ -289,6 +289,10 @@ func (c *Consumer) readable(p *partition) (f fetched, ok bool) {
 func (c *Consumer) read(f *fetched, most int) error {
 	p := f.p
 	log, err := c.dir.Partition(p.Topic, p.Partition)
+	if c.beingCreated(err) {
+		f.to = f.from
+		return nil
+	}
 	if err != nil {
 		return &PartitionError{p.TopicPartition, f.from.position, err}
 	}
