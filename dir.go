@@ -43,7 +43,9 @@ type Dir struct {
 	mu struct {
 		sync.RWMutex
 		partitions map[topicPartition]*partition
-		sorted     []*partition // of partitions; nil after a change
+		sorted     []*partition   // of partitions; nil after a change
+		perTopic   map[string]int // counts partitions
+		revision   int64
 		others     []PartitionInfo
 		closed     bool
 		// doubtful: a partition was deleted, and it is not known that this is on disk.
@@ -104,7 +106,7 @@ func openDir(path string, opts DirOptions) (*Dir, error) {
 		return nil, err
 	}
 	d := &Dir{path: path, opts: opts, places: segment.NewPlaces(opts.LookupBytes), brokerEpoch: -1}
-	d.mu.partitions = map[topicPartition]*partition{}
+	d.mu.partitions, d.mu.perTopic = map[topicPartition]*partition{}, map[string]int{}
 	d.deletions = deletions.New(opts.FS, path)
 	d.initMaintenance()
 	if d.cleaner, err = d.newCleaner(); err != nil {
@@ -261,6 +263,7 @@ func (d *Dir) addEntryLocked(e fs.DirEntry) {
 		d.checkpoints.tell(p)
 		p.brokerClosed = d.wasClean
 		d.mu.partitions[p.topicPartition] = p
+		d.countLocked(p.topic, 1)
 		return
 	case name.State == layout.Deleted:
 		info.State = PartitionDeleted

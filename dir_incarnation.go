@@ -90,12 +90,10 @@ func (p *partition) noteDeletion() (undo func(), err error) {
 	return p.dir.deletions.Deleting(p.key())
 }
 
-// beginIncarnation comes before the partition's directory is made.
-func (p *partition) beginIncarnation(opts *CreateOptions) error {
-	var id [16]byte
-	if opts != nil {
-		id = opts.TopicID
-	}
-	p.topicID.Store(&id)
-	return p.dir.deletions.Creating(p.key())
+// Revision rises by one for each partition that is added or removed, and by more at a
+// Refresh. While it stays the same, you need not list the partitions again.
+func (d *Dir) Revision() int64 {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	return d.mu.revision
 }

@@ -1,6 +1,7 @@
 package seglog
 
 import (
+	"cmp"
 	"crypto/rand"
 	"encoding/hex"
 	"errors"
@@ -197,7 +198,8 @@ func (d *Dir) create(tp topicPartition, opts *CreateOptions) (*Log, error) {
 		return nil, err
 	}
 	defer d.working.Done()
-	p := d.newPartition(tp)
+	p, id := d.newPartition(tp), cmp.Or(opts, &CreateOptions{}).TopicID
+	p.topicID.Store(&id) // before anyone can list p
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if err := d.add(p); err != nil {
@@ -224,7 +226,7 @@ func (d *Dir) add(p *partition) error {
 		return ErrPartitionExists
 	}
 	d.mu.partitions[p.topicPartition] = p
-	d.mu.sorted = nil
+	d.countLocked(p.topic, 1)
 	return nil
 }
 
@@ -232,7 +234,21 @@ func (d *Dir) drop(p *partition) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	delete(d.mu.partitions, p.topicPartition)
+	d.countLocked(p.topic, -1)
+}
+
+func (d *Dir) countLocked(topic string, added int) {
+	if d.mu.perTopic[topic] += added; d.mu.perTopic[topic] == 0 {
+		delete(d.mu.perTopic, topic)
+	}
 	d.mu.sorted = nil
+	d.mu.revision++
+}
+
+func (d *Dir) hasTopic(topic string) bool {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	return d.mu.perTopic[topic] > 0
 }
 
 func (p *partition) createLocked(opts *CreateOptions) (*Log, error) {
@@ -247,7 +263,7 @@ func (p *partition) createLocked(opts *CreateOptions) (*Log, error) {
 	if err := p.dir.forget(p.topicPartition); err != nil {
 		return nil, err
 	}
-	if err := p.beginIncarnation(opts); err != nil {
+	if err := p.dir.deletions.Creating(p.key()); err != nil {
 		return nil, err
 	}
 	err := vfs.MakeDirectory(fsys, p.path)

@@ -83,6 +83,8 @@ func (d *Dir) listAgain() ([]*partition, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	before := d.mu.partitions
+	clear(d.mu.perTopic)
+	d.mu.revision++
 	d.mu.partitions, d.mu.others, d.mu.sorted = map[topicPartition]*partition{}, nil, nil
 	for _, e := range entries {
 		d.addEntryLocked(e)

@@ -160,10 +160,7 @@ func (d *Dir) storeSettings(topic string, settings map[string]string) error {
 func (d *Dir) forgetUnused(topic string) {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
-	for tp := range d.mu.partitions {
-		if tp.topic == topic {
-			return
-		}
+	if d.mu.perTopic[topic] == 0 {
+		d.topics.configs.Delete(topic)
 	}
-	d.topics.configs.Delete(topic)
 }

@@ -190,6 +190,10 @@ func stays[T comparable](field string, is, want T) error {
 // apply makes next the settings of the topic. topics is held.
 func (d *Dir) apply(topic string, c *topicConfig, next Options) {
 	before := c.live.Swap(&next)
+	d.logger().Info("settings changed", "topic", topic)
+	if !d.hasTopic(topic) {
+		return
+	}
 	for _, p := range d.all() {
 		l := p.log.Load()
 		if p.topic != topic || l == nil || l.closed() {
@@ -200,7 +204,6 @@ func (d *Dir) apply(topic string, c *topicConfig, next Options) {
 		}
 		d.maintenance.flushMayBeDue(next.FlushInterval)
 	}
-	d.logger().Info("settings changed", "topic", topic)
 }
 
 var errPolicyChanged = fmt.Errorf("%w: the topic is not compacted any more", ErrCompactionAborted)

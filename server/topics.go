@@ -3,7 +3,6 @@ package server
 import (
 	"cmp"
 	"errors"
-	"strings"
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/layout"
@@ -116,14 +115,8 @@ func (s *Server) createTopic(name string, partitions int32, settings map[string]
 
 // checkCollision refuses a pair of names that could not move to Kafka together.
 func (s *Server) checkCollision(name string) error {
-	if !strings.ContainsAny(name, "._") {
-		return nil
-	}
-	plain := strings.ReplaceAll(name, ".", "_")
-	for _, other := range s.dir.Topics() {
-		if other != name && strings.ReplaceAll(other, ".", "_") == plain {
-			return refuse(invalidTopic, "topic %q collides with %q: Kafka treats '.' and '_' alike", name, other)
-		}
+	if other := s.topics.Twin(name); other != "" {
+		return refuse(invalidTopic, "topic %q collides with %q: Kafka treats '.' and '_' alike", name, other)
 	}
 	return nil
 }

@@ -5,7 +5,6 @@ package catalog
 import (
 	"cmp"
 	"crypto/rand"
-	"crypto/sha256"
 	"errors"
 	"sync"
 	"sync/atomic"
@@ -35,18 +34,16 @@ type Catalog struct {
 
 	scanning sync.Mutex
 	hidden   string // the topic that is half made or half deleted; guarded by scanning
+	revision int64  // of the Dir that view shows; guarded by scanning
 	view     atomic.Pointer[view]
 }
 
-type view struct {
-	sorted []*Topic
-	byName map[string]*Topic
-	byID   map[[16]byte]*Topic
-}
+// outdated is a revision that no Dir has.
+const outdated = -1
 
 // Open lists the topics, and removes one that a crash left half made or half deleted.
 func Open(dir *seglog.Dir) (*Catalog, error) {
-	c := &Catalog{dir: dir}
+	c := &Catalog{dir: dir, revision: outdated}
 	if err := c.load(); err != nil {
 		return nil, err
 	}
@@ -58,23 +55,23 @@ func Open(dir *seglog.Dir) (*Catalog, error) {
 }
 
 // All returns the topics, sorted by name.
-func (c *Catalog) All() []*Topic { return c.scan().sorted }
+func (c *Catalog) All() []*Topic { return c.scan().all() }
 
 // Named returns a topic, or nil.
 func (c *Catalog) Named(name string) *Topic {
-	t := c.view.Load().byName[name]
+	t := c.view.Load().named(name)
 	if t == nil && c.serial(name, 0) == 0 || t != nil && c.current(t) {
 		return t
 	}
-	return c.scan().byName[name]
+	return c.scan().named(name)
 }
 
 // WithID returns a topic, or nil.
 func (c *Catalog) WithID(id [16]byte) *Topic {
-	if t := c.view.Load().byID[id]; t == nil || c.current(t) {
+	if t := c.view.Load().withID(id); t == nil || c.current(t) {
 		return t
 	}
-	return c.scan().byID[id]
+	return c.scan().withID(id)
 }
 
 func (c *Catalog) current(t *Topic) bool {
@@ -83,38 +80,61 @@ func (c *Catalog) current(t *Topic) bool {
 
 func (c *Catalog) serial(name string, n int32) int64 { return c.dir.Incarnation(name, n).Serial }
 
+// Twin returns another topic whose name differs only in '.' and '_', or "".
+func (c *Catalog) Twin(name string) string {
+	c.changing.Lock() // a half made topic would cause a scan
+	defer c.changing.Unlock()
+	return c.scan().twin(name)
+}
+
+// scan lists the Dir's partitions again if they have changed.
 func (c *Catalog) scan() *view {
 	c.scanning.Lock()
 	defer c.scanning.Unlock()
-	v := &view{byName: map[string]*Topic{}, byID: map[[16]byte]*Topic{}}
+	if now := c.dir.Revision(); now != c.revision {
+		c.revision = now
+		c.view.Store(newView(c.list()))
+	}
+	return c.view.Load()
+}
+
+func (c *Catalog) list() (topics []*Topic) {
+	var t *Topic
 	for _, p := range c.dir.Partitions() {
 		in := c.dir.Incarnation(p.Topic, p.Partition)
 		if p.Topic == c.hidden || p.Partition >= MaxPartitions || in.Serial == 0 {
 			continue
 		}
-		t := v.byName[p.Topic]
-		if t == nil {
+		if t == nil || t.Name != p.Topic {
 			t = &Topic{Name: p.Topic}
-			v.byName[t.Name], v.sorted = t, append(v.sorted, t)
+			topics = append(topics, t)
 		}
 		t.ID, t.Partitions, t.serial = cmp.Or(t.ID, in.TopicID), p.Partition+1, in.Serial
 	}
-	for _, t := range v.sorted {
-		// Clients need ids. A program need not store one, and a copied directory has
-		// the id of its original.
-		if t.ID == [16]byte{} || v.byID[t.ID] != nil {
-			sum := sha256.Sum256([]byte(t.Name))
-			t.ID = [16]byte(sum[:])
-		}
-		v.byID[t.ID] = t
-	}
-	c.view.Store(v)
-	return v
+	return topics
 }
 
+// hide hides a topic from clients, and shows the one that was hidden before.
 func (c *Catalog) hide(name string) {
 	c.scanning.Lock()
+	if v := c.view.Load(); c.hidden != "" || v != nil && v.named(name) != nil {
+		c.revision = outdated
+	}
 	c.hidden = name
+	c.scanning.Unlock()
+	c.scan()
+}
+
+// show adds the hidden topic t to the view that Create began with. It lists all partitions
+// only if somebody else has changed or listed them meanwhile.
+func (c *Catalog) show(t *Topic, began *view) {
+	c.scanning.Lock()
+	c.hidden = ""
+	if c.revision += int64(t.Partitions); c.view.Load() == began && c.revision == c.dir.Revision() {
+		began.add(t)
+	} else {
+		c.revision = outdated
+	}
 	c.scanning.Unlock()
 	c.scan()
 }

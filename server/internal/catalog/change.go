@@ -19,17 +19,11 @@ var ErrLimit = errors.New("the server is limited")
 
 // Room reports whether so many topics and partitions can be added.
 func (c *Catalog) Room(topics int, partitions int32) error {
-	total := int(partitions)
-	adds := topics > 0
-	for _, t := range c.view.Load().sorted {
-		if !Internal(t.Name) {
-			topics, total = topics+1, total+int(t.Partitions)
-		}
-	}
+	haveTopics, havePartitions := c.scan().size()
 	switch {
-	case adds && topics > c.TopicLimit:
+	case topics > 0 && haveTopics+topics > c.TopicLimit:
 		return fmt.Errorf("%w to %d topics (seglog.max.topics)", ErrLimit, c.TopicLimit)
-	case total > c.PartitionLimit:
+	case havePartitions+int(partitions) > c.PartitionLimit:
 		return fmt.Errorf("%w to %d partitions (seglog.max.partitions)", ErrLimit, c.PartitionLimit)
 	}
 	return nil
@@ -43,7 +37,8 @@ func (c *Catalog) Create(name string, partitions int32, settings map[string]stri
 	if err := c.removeUnfinished(); err != nil {
 		return nil, err
 	}
-	if t := c.scan().byName[name]; t != nil {
+	began := c.scan()
+	if t := began.named(name); t != nil {
 		return t, seglog.ErrPartitionExists
 	}
 	if err := c.Room(1, partitions); err != nil {
@@ -58,12 +53,13 @@ func (c *Catalog) Create(name string, partitions int32, settings map[string]stri
 		err = c.addPartitions(t, 0, partitions)
 	}
 	if err == nil {
-		err = c.mark(unfinished{})
+		err = c.note(unfinished{})
 	}
 	if err != nil {
 		return nil, errors.Join(err, c.removeUnfinished())
 	}
 	t.serial = c.serial(name, partitions-1)
+	c.show(t, began)
 	return t, nil
 }
 
@@ -108,7 +104,6 @@ func (c *Catalog) change(t *Topic, do func(now *Topic) error) error {
 // Extend adds partitions until t has the given number.
 func (c *Catalog) Extend(t *Topic, partitions int32) error {
 	return c.change(t, func(now *Topic) error {
-		c.scan()
 		if err := c.Room(0, partitions-now.Partitions); err != nil {
 			return err
 		}

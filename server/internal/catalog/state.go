@@ -69,15 +69,20 @@ func (c *Catalog) save(next state) error {
 	return err
 }
 
-// mark notes the unfinished topic on disk and hides it from clients.
-func (c *Catalog) mark(u unfinished) error {
+// note writes the unfinished topic to disk.
+func (c *Catalog) note(u unfinished) error {
 	next := c.state
 	next.Unfinished = u
-	if err := c.save(next); err != nil {
-		return err
+	return c.save(next)
+}
+
+// mark notes the unfinished topic and hides it from clients.
+func (c *Catalog) mark(u unfinished) error {
+	err := c.note(u)
+	if err == nil {
+		c.hide(u.Topic)
 	}
-	c.hide(u.Topic)
-	return nil
+	return err
 }
 
 // Identity returns the ids in a broker's meta.properties. Without that file the cluster

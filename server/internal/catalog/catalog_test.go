@@ -1,0 +1,38 @@
+package catalog
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog"
+)
+
+func TestOnlyChangesBesideTheCatalogCauseAScan(t *testing.T) {
+	dir, err := seglog.OpenDir(t.TempDir(), seglog.DirOptions{})
+	require.NoError(t, err)
+	defer dir.Close()
+	c, err := Open(dir)
+	require.NoError(t, err)
+	c.TopicLimit, c.PartitionLimit = 4, 100
+	scans := map[*view]bool{c.scan(): true}
+	for n := range int32(3) {
+		made, err := c.Create(fmt.Sprint("t.", 3-n), n+1, nil)
+		require.NoError(t, err)
+		require.Equal(t, made, c.WithID(made.ID))
+		require.Equal(t, c.list(), c.All())
+		scans[c.scan()] = true
+	}
+	require.Len(t, scans, 1)
+	require.Equal(t, "t.2", c.Twin("t_2"))
+
+	_, err = dir.CreatePartition("by.hand", 0, nil)
+	require.NoError(t, err)
+	_, err = c.Create("fifth", 1, nil)
+	require.ErrorIs(t, err, ErrLimit)
+	require.NoError(t, dir.DeletePartition("t.3", 0))
+	require.NoError(t, c.Delete(c.Named("t.2")))
+	require.Equal(t, []string{"by.hand", "t.1"}, c.Names())
+	require.Empty(t, c.Twin("t_2"))
+}
