@@ -63,6 +63,9 @@ type AppendOptions struct {
 	// If makes the append conditional; see EndsAt and KeyAt. If the condition does not
 	// hold, the error is a *ConflictError. AppendReplicated and transaction markers take none.
 	If Condition
+	// MaxProducers, if above 0, refuses a new idempotent producer with ErrTooManyProducers
+	// when the log knows so many. The log first forgets those idle for 15 minutes.
+	MaxProducers int
 }
 
 // unconditional refuses a condition where none is checked.
@@ -365,6 +368,9 @@ func (l *Log) appendAssignedLocked(b record.Batch, opts *AppendOptions) (AppendR
 			origin = producerstate.Coordinator
 		}
 		d, verdict, err := l.checkProducerLocked(b, origin)
+		if err == nil && opts != nil {
+			err = l.producers.MakeRoom(d, opts.MaxProducers)
+		}
 		if err != nil {
 			return AppendResult{}, err
 		}

@@ -69,6 +69,8 @@ var (
 	// ErrCoordinatorFenced: a newer transaction coordinator has taken over. See
 	// ProducerError. Kafka: TRANSACTION_COORDINATOR_FENCED (52).
 	ErrCoordinatorFenced = producerstate.ErrCoordinatorFenced
+	// ErrTooManyProducers: see AppendOptions.MaxProducers. Kafka: POLICY_VIOLATION (44).
+	ErrTooManyProducers = producerstate.ErrTooManyProducers
 	// ErrNoTransaction: the producer has no transaction open.
 	ErrNoTransaction = errors.New("no transaction is open")
 	// ErrFencedLeaderEpoch: a newer leader has taken over. See EpochError. Kafka:
@@ -158,7 +160,7 @@ func (e *AppendOffsetError) Unwrap() error { return ErrUnexpectedOffset }
 
 // ProducerError says why a batch of a producer is refused: who it was, what it
 // said and what was expected. It matches its Reason, one of ErrOutOfOrderSequence,
-// ErrInvalidProducerEpoch, ErrInvalidTxnState and ErrCoordinatorFenced.
+// ErrInvalidProducerEpoch, ErrInvalidTxnState, ErrCoordinatorFenced and ErrTooManyProducers.
 type ProducerError = producerstate.Error
 
 // EpochError is a leader epoch other than the present one. It matches Err.
@@ -298,6 +300,7 @@ var (
 	kafkaTopicAlreadyExists      = KafkaError{36, "TOPIC_ALREADY_EXISTS", false}
 	kafkaInvalidConfig           = KafkaError{40, "INVALID_CONFIG", false}
 	kafkaInvalidTimestamp        = KafkaError{32, "INVALID_TIMESTAMP", false}
+	kafkaPolicyViolation         = KafkaError{44, "POLICY_VIOLATION", false}
 	kafkaOutOfOrderSequence      = KafkaError{45, "OUT_OF_ORDER_SEQUENCE_NUMBER", false}
 	kafkaInvalidProducerEpoch    = KafkaError{47, "INVALID_PRODUCER_EPOCH", false}
 	kafkaInvalidTxnState         = KafkaError{48, "INVALID_TXN_STATE", false}
@@ -325,6 +328,7 @@ var kafkaErrors = []struct {
 	{ErrInvalidTxnState, kafkaInvalidTxnState},
 	{ErrNoTransaction, kafkaInvalidTxnState},
 	{ErrCoordinatorFenced, kafkaCoordinatorFenced},
+	{ErrTooManyProducers, kafkaPolicyViolation},
 	{ErrFencedLeaderEpoch, kafkaFencedLeaderEpoch},
 	{ErrUnknownLeaderEpoch, kafkaUnknownLeaderEpoch},
 	{ErrMessageTooLarge, kafkaMessageTooLarge},

@@ -10,8 +10,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/seglog/seglog"
 	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog"
 )
 
 // Every category of errors has the code that a broker answers with, or none on
@@ -34,6 +35,7 @@ func TestEveryErrorHasItsKafkaCode(t *testing.T) {
 		"ErrInvalidTxnState":      {seglog.ErrInvalidTxnState, 48, "INVALID_TXN_STATE", false},
 		"ErrNoTransaction":        {seglog.ErrNoTransaction, 48, "INVALID_TXN_STATE", false},
 		"ErrCoordinatorFenced":    {seglog.ErrCoordinatorFenced, 52, "TRANSACTION_COORDINATOR_FENCED", false},
+		"ErrTooManyProducers":     {seglog.ErrTooManyProducers, 44, "POLICY_VIOLATION", false},
 		"ErrClosed":               {seglog.ErrClosed, 56, "KAFKA_STORAGE_ERROR", true},
 		"ErrReadOnly":             {seglog.ErrReadOnly, 56, "KAFKA_STORAGE_ERROR", true},
 		"ErrFailed":               {seglog.ErrFailed, 56, "KAFKA_STORAGE_ERROR", true},

@@ -21,6 +21,7 @@ func (p *properties) limits() Limits {
 		TransferTimeout:       millis(p.number("seglog.transfer.timeout.ms", 1, most)),
 		Topics:                int(p.number("seglog.max.topics", 1, most)),
 		Partitions:            int(p.number("seglog.max.partitions", 1, most)),
+		Producers:             int(p.number("seglog.max.producers", 1, most)),
 	}
 }
 

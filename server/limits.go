@@ -35,6 +35,8 @@ type Limits struct {
 	TransferTimeout time.Duration
 	// Topics and Partitions count all but the internal topics. Defaults: 10,000 and 20,000.
 	Topics, Partitions int
+	// Producers is how many idempotent producers a partition remembers. Default: 100,000.
+	Producers int
 }
 
 func (l *Limits) fillDefaults() error {
@@ -44,6 +46,7 @@ func (l *Limits) fillDefaults() error {
 	l.LoginTimeout = cmp.Or(l.LoginTimeout, 10*time.Second)
 	l.TransferTimeout = cmp.Or(l.TransferTimeout, time.Minute)
 	l.Topics, l.Partitions = cmp.Or(l.Topics, 10_000), cmp.Or(l.Partitions, 20_000)
+	l.Producers = cmp.Or(l.Producers, 100_000)
 	return errors.Join(
 		inRange("Connections", l.Connections, 1, math.MaxInt),
 		inRange("ConnectionsPerAddress", l.ConnectionsPerAddress, 0, math.MaxInt),
@@ -53,6 +56,7 @@ func (l *Limits) fillDefaults() error {
 		inRange("TransferTimeout", l.TransferTimeout, time.Millisecond, math.MaxInt64),
 		inRange("Topics", l.Topics, 1, math.MaxInt),
 		inRange("Partitions", l.Partitions, 1, math.MaxInt),
+		inRange("Producers", l.Producers, 1, math.MaxInt),
 	)
 }
 

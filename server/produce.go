@@ -100,7 +100,7 @@ func (c *conn) appendBatch(a *ack, t *catalog.Topic, records []byte, result *kms
 	if batch.IsTransactional() {
 		at, err = c.appendInTransaction(&a.req, t.Name, result.Partition, batch, records)
 	} else {
-		at, err = log.AppendBatch(records, unsynced)
+		at, err = log.AppendBatch(records, &seglog.AppendOptions{Sync: &syncNever, MaxProducers: c.opts.Limits.Producers})
 	}
 	if err != nil {
 		return err

@@ -18,6 +18,8 @@ var (
 	ErrInvalidTxnState = errors.New("a transaction is open")
 	// ErrCoordinatorFenced: another transaction coordinator has taken over.
 	ErrCoordinatorFenced = errors.New("transaction coordinator is fenced")
+	// ErrTooManyProducers: the log has no room for a new producer.
+	ErrTooManyProducers = errors.New("too many producers")
 	// ErrInvalidRecord: the batch is none that a client may write.
 	ErrInvalidRecord = errors.New("clients may not write such a batch")
 )
@@ -32,8 +34,8 @@ type Error struct {
 
 	// Got and Expected are, by Reason: the base sequence and the one that is due;
 	// the producer epoch and the least that is valid; -1 and the first offset of
-	// the open transaction; the coordinator epoch and the least that is valid; -1
-	// and -1.
+	// the open transaction; the coordinator epoch and the least that is valid; the number
+	// of producers and its limit; -1 and -1.
 	Got, Expected int64
 }
 
@@ -48,6 +50,8 @@ func (e *Error) Error() string {
 		return fmt.Sprintf("%s, from offset %d on, and the batch is not part of it", what, e.Expected)
 	case ErrCoordinatorFenced:
 		return fmt.Sprintf("%s: coordinator epoch %d, want %d or above", what, e.Got, e.Expected)
+	case ErrTooManyProducers:
+		return fmt.Sprintf("%s: the limit for a partition is %d within 15 minutes (MaxProducers, seglog.max.producers); reuse producers", what, e.Expected)
 	}
 	return what
 }
@@ -57,7 +61,7 @@ func (e *Error) Unwrap() error { return e.Reason }
 
 // KafkaError returns the code that a broker would answer with (Errors.java):
 // OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH, INVALID_TXN_STATE,
-// TRANSACTION_COORDINATOR_FENCED or INVALID_RECORD. None of them is retriable.
+// TRANSACTION_COORDINATOR_FENCED, POLICY_VIOLATION or INVALID_RECORD. None of them is retriable.
 func (e *Error) KafkaError() int16 {
 	switch e.Reason {
 	case ErrOutOfOrderSequence:
@@ -68,6 +72,8 @@ func (e *Error) KafkaError() int16 {
 		return 48
 	case ErrCoordinatorFenced:
 		return 52
+	case ErrTooManyProducers:
+		return 44
 	case ErrInvalidRecord:
 		return 87
 	}

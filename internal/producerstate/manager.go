@@ -43,6 +43,7 @@ type Manager struct {
 	producers map[int64]*producer
 	all       []*producer // in no order
 	swept     int         // all[swept:] was looked at in this pass of RemoveExpired
+	searched  int64       // the second in which MakeRoom last looked for idle producers
 
 	oldest, newest *producer // the list of open transactions, by first offset
 	unreplicated   completed

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/server"
 	"github.com/seglog/seglog/server/access"
 )
@@ -66,6 +67,25 @@ func TestLimitsOfTopicsGroupsAndTransactions(t *testing.T) {
 		is(t, []int16{0, 81}, []int16{c.join("a"), c.join("a")})
 		is(t, []int16{0, 81, 81, 0}, []int16{c.commit("b"), c.commit("c"), c.join("c"), c.commit("b")})
 		is(t, []int16{0, 44, 0}, []int16{c.begin("a"), c.begin("b"), c.begin("a")})
+	})
+}
+
+func TestLimitOfProducers(t *testing.T) {
+	limited(t, "seglog.max.producers=2", func(t *testing.T, b *broker, l *pipes) {
+		send := func(id int64, sequence int32) kmsg.ProduceResponseTopicPartition {
+			req := produce(0)
+			req.Topics[0].Partitions[0].Records = batch(record.BuilderOptions{Producer: &record.Producer{ID: id, BaseSequence: sequence}}, nil)
+			return ask(l.dial(), req).Topics[0].Partitions[0]
+		}
+		is(t, []int16{0, 0, 44}, []int16{send(1, 0).ErrorCode, send(2, 0).ErrorCode, send(3, 0).ErrorCode})
+		pass(14 * time.Minute)
+		require.Contains(t, *send(3, 0).ErrorMessage, "seglog.max.producers")
+		is(t, 2, send(2, 1).BaseOffset)
+		pass(time.Minute) // producer 1 is idle now
+		is(t, []int16{0, 44}, []int16{send(3, 0).ErrorCode, send(4, 0).ErrorCode})
+		is(t, 2, send(2, 1).BaseOffset) // still known as a duplicate
+		is(t, 0, l.dial().produce(1))
+		is(t, 5, b.end())
 	})
 }
 
