@@ -151,12 +151,13 @@ type Options struct {
 	MaxOpenSegments int
 	// LookupBytes limits the memory that speeds up Get and OffsetForTime. It is taken on
 	// demand. Default: 48 MiB, enough for nine million records; the most is 64 GiB. Negative
-	// turns this and mapped reading off. A Dir uses its own limit.
+	// turns this and mapped reading off, as they always are on Windows and with 32 bits. A Dir
+	// uses its own limit.
 	LookupBytes int64
 	// AheadBytes lets seglog extend the active file by up to this many zeros, so that
 	// appends need no system call. A roll, Close, or Open after a crash removes them. Only
-	// some file systems on Linux allow it. Default: 4 MiB, and at most an eighth of
-	// SegmentBytes. Negative, or below 4096, turns it off.
+	// ext4, xfs and tmpfs on Linux allow it; on Windows and macOS it is off. Default: 4 MiB, and
+	// at most an eighth of SegmentBytes. Negative, or below 4096, turns it off.
 	AheadBytes int64
 
 	// FS is the file system. Default: that of the operating system. Package logtest has one

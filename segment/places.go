@@ -75,7 +75,7 @@ const (
 
 // NewPlaces returns memory of so many bytes; nil, which remembers nothing, for none.
 func NewPlaces(bytes int64) *Places {
-	if bytes <= 0 || strconv.IntSize < 64 { // address space is scarce with 32 bits
+	if bytes <= 0 || strconv.IntSize < 64 || !vfs.MapsFiles { // address space is scarce with 32 bits
 		return nil
 	}
 	return &Places{budget: bytes}

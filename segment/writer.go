@@ -226,7 +226,10 @@ func (w *logWriter) store(f vfs.File, b []byte, at int) (err error) {
 		copy(to[header:], b[header:next])
 		i = next
 	}
-	atomic.AddUint32(&w.fence, 1) // a processor that sees what follows sees what was before
+	// A processor that sees a length must see its batch. On ARMv8.0 later stores may
+	// overtake an atomic add, but not an atomic load after it.
+	atomic.AddUint32(&w.fence, 1)
+	atomic.LoadUint32(&w.fence)
 	for i := 0; i < len(b); i = behind(b, i) {
 		binary.BigEndian.PutUint32(to[i+lengthAt:], binary.BigEndian.Uint32(b[i+lengthAt:]))
 	}

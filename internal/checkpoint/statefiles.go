@@ -166,7 +166,7 @@ func (f *StateFiles) overwrite(data []byte, sequence int64) (done bool, err erro
 		}
 		defer func() { err = errors.Join(err, file.Close()) }()
 		info, cannot := file.Stat()
-		if cannot != nil || info.Size() != int64(len(data)) || vfs.Links(info) > 1 {
+		if cannot != nil || info.Size() != int64(len(data)) || vfs.Links(file, info) > 1 {
 			return false, nil
 		}
 		files[i] = file

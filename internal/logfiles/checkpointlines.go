@@ -68,9 +68,9 @@ func (d *Dir) lowerLine(path string, dir layout.Dir, offset int64) error {
 // lockCheckpoints waits for those who have the lock, which is as long as it takes to
 // write a small file.
 func (d *Dir) lockCheckpoints(root string) (io.Closer, error) {
-	for left := 5 * time.Second; ; left -= time.Millisecond {
+	for began := time.Now(); ; {
 		lock, err := d.FS.Lock(filepath.Join(root, layout.CheckpointLockName), vfs.Exclusive)
-		if !errors.Is(err, vfs.ErrLocked) || left <= 0 {
+		if !errors.Is(err, vfs.ErrLocked) || time.Since(began) > 5*time.Second {
 			return lock, err
 		}
 		time.Sleep(time.Millisecond)

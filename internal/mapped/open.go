@@ -115,17 +115,29 @@ func (t *Table) openForWriting(maxSlots int) error {
 	return nil
 }
 
-// checkFile is checkEnds before there is a writable mapping, which on Windows
-// would change the file.
+// checkFile is checkEnds before there is a writable mapping, which may extend the file.
 func (t *Table) checkFile() error {
 	if err := t.mapFile(t.Len(), false); err != nil {
 		return err
 	}
+	if t.mapping == nil {
+		return t.checkEnds()
+	}
 	return errors.Join(t.checkEnds(), t.mapping.Unmap())
 }
 
+// mapFile makes the entries readable, by a mapping or else by a copy.
 func (t *Table) mapFile(slots int, writable bool) error {
+	if t.copied.Load() != nil {
+		return nil
+	}
+	if !vfs.MapsFiles {
+		return t.readCopy()
+	}
 	mapping, err := t.file.Map(slots*t.layout.EntrySize, writable)
+	if errors.Is(err, errors.ErrUnsupported) {
+		return t.readCopy()
+	}
 	if err != nil {
 		return err
 	}

@@ -16,9 +16,10 @@
 // nothing moves under a reader, but lets the file follow in steps, from 16 KiB
 // doubling up to 1 MiB, each with its blocks really allocated before an entry
 // is written to it. Small logs stay small, and a full disk is an error of
-// Append; it is never a fault on a page the disk has no block for. On Windows
-// the length of a mapped file is fixed: there the file gets its full length
-// when it is opened for writing, and trimming waits for Close.
+// Append; it is never a fault on a page the disk has no block for.
+//
+// On Windows, and on a file system without mappings, a table keeps a copy of its
+// entries in ordinary memory and writes each change to the file. The file is the same.
 //
 // Trim, when a segment is sealed, and Close cut the file down to its entries.
 // Both leave alone a file that is as long as it should be: opening and closing
@@ -127,6 +128,9 @@ type Table struct {
 	partial  int      // bytes behind the last whole slot, found by opening
 	closed   bool
 
+	// copied holds the entries of a table that has no mapping; see copied.go.
+	copied atomic.Pointer[[]byte]
+
 	// length is the length of the file. All of it has blocks.
 	// Invariant: count * EntrySize <= length.
 	length int64
@@ -170,7 +174,7 @@ func (t *Table) Append(words ...uint32) error {
 	}
 	count := int(t.count.Load())
 	err := t.guarded(func() {
-		slot := t.bytes[count*t.layout.EntrySize:]
+		slot := t.memory()[count*t.layout.EntrySize:]
 		// The key goes first. A reader in another process, which has only the
 		// zeros to go by, then sees an unfinished entry as one that points to
 		// the beginning of the segment, and that is never wrong.
@@ -178,6 +182,9 @@ func (t *Table) Append(words ...uint32) error {
 			storeWord(slot[i*wordSize:], word)
 		}
 	})
+	if err == nil {
+		err = t.writeThrough(count, count+1)
+	}
 	if err != nil {
 		return err
 	}
@@ -185,12 +192,13 @@ func (t *Table) Append(words ...uint32) error {
 	return nil
 }
 
-// Reserve makes room for one more entry, so that the Append that follows does
-// not fail: the file has the blocks, and the memory can be written.
+// Reserve makes room for one more entry, so that only a failing disk can stop the
+// next Append: the file has the blocks, and the memory can be written.
 func (t *Table) Reserve() error {
 	if err := t.extend(); err != nil {
 		return err
 	}
+	t.growCopy()
 	return t.probe()
 }
 
@@ -256,15 +264,18 @@ func (t *Table) TruncateTo(count int) error {
 	}
 	t.count.Store(int64(count))
 	t.cuts.Add(1)
-	size := t.layout.EntrySize
+	size, memory := t.layout.EntrySize, t.memory()
 	err := t.guarded(func() {
 		for at := count * size; at < old*size; at += wordSize {
 			// A zero in a damaged file may be a hole, where storing takes a block.
-			if loadWord(t.bytes[at:]) != 0 {
-				storeWord(t.bytes[at:], 0)
+			if loadWord(memory[at:]) != 0 {
+				storeWord(memory[at:], 0)
 			}
 		}
 	})
+	if err == nil {
+		err = t.writeThrough(count, old)
+	}
 	if err != nil {
 		return err
 	}
@@ -334,6 +345,9 @@ func (t *Table) Sync() error {
 		}
 		return err
 	}
+	if t.mapping == nil {
+		return t.file.Sync()
+	}
 	return t.mapping.Flush()
 }
 
@@ -363,6 +377,7 @@ func (t *Table) close(trim bool) error {
 	}
 	t.count.Store(0)
 	t.limit.Store(0)
+	t.copied.Store(nil)
 	return errors.Join(errs[:]...)
 }
 

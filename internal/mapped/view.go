@@ -62,7 +62,8 @@ func (t *Table) Read(f func(View)) (err error) {
 }
 
 func (t *Table) view() View {
-	return View{Len: t.Len(), bytes: t.bytes, size: t.layout.EntrySize}
+	count := t.Len() // first: a copy grows before the count does
+	return View{Len: count, bytes: t.memory(), size: t.layout.EntrySize}
 }
 
 // Int returns a field of the entry in slot.

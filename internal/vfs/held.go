@@ -52,7 +52,7 @@ func (l heldLock) Named() (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	found, err := os.Stat(l.Name())
+	found, err := stat(l.Name())
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}

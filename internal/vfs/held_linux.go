@@ -13,3 +13,5 @@ func lockHeld(f *os.File) (bool, error) {
 	}
 	return lock.Type != unix.F_UNLCK, nil
 }
+
+func takeLock(f *os.File, mode LockMode) error { return lockFile(f, mode) }

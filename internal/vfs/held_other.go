@@ -5,12 +5,27 @@ package vfs
 import (
 	"errors"
 	"os"
+	"time"
 )
 
 func lockHeld(f *os.File) (bool, error) {
-	err := lockFile(f, Shared) // closing f releases it
+	err := lockFile(f, Shared)
 	if errors.Is(err, ErrLocked) {
 		return true, nil
 	}
-	return false, err
+	if err != nil {
+		return false, err
+	}
+	return false, unlockFile(f) // Windows releases the lock of a closed file when it likes
+}
+
+// takeLock tries for a fifth of a second. The holder may be only a reader in lockHeld, or
+// on Windows a process that has just died.
+func takeLock(f *os.File, mode LockMode) error {
+	err := lockFile(f, mode)
+	for pause := time.Millisecond; errors.Is(err, ErrLocked) && pause < 20*time.Millisecond; pause += time.Millisecond {
+		time.Sleep(pause)
+		err = lockFile(f, mode)
+	}
+	return err
 }

@@ -7,8 +7,8 @@ import (
 	"syscall"
 )
 
-// Links returns how many names a file has; 1 where the system does not tell.
-func Links(info fs.FileInfo) uint64 {
+// Links returns how many names an open file has, or 1 if the system does not tell.
+func Links(_ File, info fs.FileInfo) uint64 {
 	if s, ok := info.Sys().(*syscall.Stat_t); ok {
 		return uint64(s.Nlink)
 	}

@@ -10,6 +10,10 @@ import (
 	"github.com/edsrzf/mmap-go"
 )
 
+// MapsFiles says whether seglog maps files on this system. On Windows nobody can cut,
+// replace or remove a mapped file, so a reader in one process would stop the writer in another.
+const MapsFiles = runtime.GOOS != "windows"
+
 // Map implements File.
 func (f *osFile) Map(length int, writable bool) (Mapping, error) {
 	switch {

@@ -23,13 +23,13 @@ func (osFS) OpenFile(name string, flag int, perm fs.FileMode) (File, error) {
 	return &osFile{File: f}, nil
 }
 
-func (osFS) Stat(name string) (fs.FileInfo, error)        { return os.Stat(name) }
+func (osFS) Stat(name string) (fs.FileInfo, error)        { return stat(name) }
 func (osFS) MkdirAll(name string, perm fs.FileMode) error { return mkdirAll(name, perm) }
-func (osFS) Rename(oldname, newname string) error         { return MarkNoSpace(os.Rename(oldname, newname)) }
-func (osFS) Remove(name string) error                     { return MarkNoSpace(os.Remove(name)) }
+func (osFS) Rename(oldname, newname string) error         { return MarkNoSpace(rename(oldname, newname)) }
+func (osFS) Remove(name string) error                     { return MarkNoSpace(remove(name)) }
 
 func (osFS) ReadDir(name string) ([]fs.DirEntry, error) {
-	return withDescriptor(func() ([]fs.DirEntry, error) { return os.ReadDir(name) })
+	return withDescriptor(func() ([]fs.DirEntry, error) { return readDir(name) })
 }
 
 // SyncDir waits longer for a descriptor than other calls, because a failed sync fails its log.
@@ -65,7 +65,7 @@ func (osFS) Lock(name string, mode LockMode) (io.Closer, error) {
 		if err != nil {
 			return nil, MarkNoSpace(err)
 		}
-		if err := lockFile(f, mode); err != nil {
+		if err := takeLock(f, mode); err != nil {
 			return nil, errors.Join(err, f.Close())
 		}
 		// A Kafka broker removes its lock file when it stops. If that happened
@@ -105,7 +105,7 @@ func sameFile(f *os.File, name string) bool {
 	if err != nil {
 		return false
 	}
-	named, err := os.Stat(name)
+	named, err := stat(name)
 	return err == nil && os.SameFile(opened, named)
 }
 
@@ -117,7 +117,7 @@ type osFile struct {
 }
 
 func (f *osFile) WriteAt(b []byte, off int64) (int, error) {
-	n, err := f.File.WriteAt(b, off)
+	n, err := writeAt(f.File, b, off)
 	return n, MarkNoSpace(err)
 }
 
@@ -131,7 +131,7 @@ func (f *osFile) Sync() error {
 }
 
 func (f *osFile) Truncate(size int64) error {
-	err := f.File.Truncate(size)
+	err := truncate(f.File, size)
 	if refusedWhileMapped(err) {
 		return &fs.PathError{Op: "truncate", Path: f.Name(), Err: errors.Join(ErrMapped, err)}
 	}

@@ -24,6 +24,14 @@ func openFile(name string, flag int, perm fs.FileMode) (*os.File, error) {
 	return os.OpenFile(name, flag, perm)
 }
 
+func stat(name string) (fs.FileInfo, error)      { return os.Stat(name) }
+func readDir(name string) ([]fs.DirEntry, error) { return os.ReadDir(name) }
+func rename(oldname, newname string) error       { return os.Rename(oldname, newname) }
+func remove(name string) error                   { return os.Remove(name) }
+func truncate(f *os.File, size int64) error      { return f.Truncate(size) }
+
+func writeAt(f *os.File, b []byte, off int64) (int, error) { return f.WriteAt(b, off) }
+
 func syncDir(name string) error {
 	dir, err := os.Open(name)
 	if err != nil {

@@ -4,20 +4,32 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"syscall"
 
 	"golang.org/x/sys/windows"
 )
 
+const shareAll = windows.FILE_SHARE_READ | windows.FILE_SHARE_WRITE | windows.FILE_SHARE_DELETE
+
 // openFile differs from os.OpenFile in one flag: FILE_SHARE_DELETE, with which
 // an open segment can be renamed and removed, as on unix.
 func openFile(name string, flag int, perm fs.FileMode) (*os.File, error) {
-	handle, err := createFile(name, flag, perm)
+	var handle windows.Handle
+	err := whileBusy(func() (err error) {
+		handle, err = createFile(name, flag, perm)
+		if err == windows.ERROR_ACCESS_DENIED {
+			if info, cannot := os.Stat(name); cannot == nil && info.IsDir() {
+				return syscall.EISDIR
+			}
+		}
+		return err
+	})
 	if err != nil {
 		return nil, &fs.PathError{Op: "open", Path: name, Err: err}
 	}
 	f := os.NewFile(uintptr(handle), name)
 	if flag&os.O_TRUNC != 0 {
-		if err := f.Truncate(0); err != nil {
+		if err := truncate(f, 0); err != nil {
 			return nil, errors.Join(err, f.Close())
 		}
 	}
@@ -53,11 +65,28 @@ func createFile(name string, flag int, perm fs.FileMode) (windows.Handle, error)
 	if flag&os.O_CREATE != 0 && perm&0o200 == 0 {
 		attributes = attributes&^windows.FILE_ATTRIBUTE_NORMAL | windows.FILE_ATTRIBUTE_READONLY
 	}
-	const share = windows.FILE_SHARE_READ | windows.FILE_SHARE_WRITE | windows.FILE_SHARE_DELETE
-	return windows.CreateFile(path, access, share, nil, disposition, attributes, 0)
+	return windows.CreateFile(path, access, shareAll, nil, disposition, attributes, 0)
 }
 
-func syncDir(string) error { return nil }
+// openExisting opens a file or a directory without getting in anyone's way.
+func openExisting(name string, access uint32) (windows.Handle, error) {
+	path, err := windows.UTF16PtrFromString(name)
+	if err != nil {
+		return 0, err
+	}
+	return windows.CreateFile(path, access, shareAll, nil, windows.OPEN_EXISTING, windows.FILE_FLAG_BACKUP_SEMANTICS, 0)
+}
+
+// truncate waits for a mapping to end: virus scanners map what they read.
+func truncate(f *os.File, size int64) error {
+	if err := f.Truncate(size); !refusedWhileMapped(err) {
+		return err
+	}
+	return whileBusy(func() error { return f.Truncate(size) })
+}
+
+// allocate has Preallocate write zeros, which takes the space on every file system.
+func allocate(*os.File, int64, int64) error { return errors.ErrUnsupported }
 
 func freeSpace(dir string) (int64, error) {
 	path, err := windows.UTF16PtrFromString(dir)

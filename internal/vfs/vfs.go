@@ -46,12 +46,11 @@ type FS interface {
 	Remove(name string) error
 
 	// SyncDir makes earlier creations, renames and removals in the directory
-	// name durable. Windows has no such call and journals names itself; there
-	// it does nothing and succeeds.
+	// name durable. On Windows it does nothing if the file system has no such call.
 	SyncDir(name string) error
 
-	// Lock creates the file name if it is missing and locks all of it, without
-	// waiting. It fails with a *LockError if the lock is held elsewhere, by
+	// Lock creates the file name if it is missing and locks all of it, waiting
+	// a moment at most. It fails with a *LockError if the lock is held elsewhere, by
 	// another process or by this one. Close on the result releases the lock;
 	// so does the end of the process, however it comes. The file stays.
 	//
@@ -110,6 +109,8 @@ type File interface {
 	//
 	// Touching a page the disk cannot deliver, or cannot take, kills the
 	// process. Write only where Preallocate has been.
+	//
+	// A file system without mappings returns errors.ErrUnsupported.
 	Map(length int, writable bool) (Mapping, error)
 }
 

@@ -1,0 +1,61 @@
+package vfs
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"golang.org/x/sys/windows"
+)
+
+// stat asks through a handle. os.Stat leaves the file's identity to be looked up by name
+// when os.SameFile needs it, so a file would be the same as the one that has replaced it.
+func stat(name string) (fs.FileInfo, error) {
+	handle, err := openExisting(name, windows.FILE_READ_ATTRIBUTES)
+	if err != nil {
+		return os.Stat(name) // it has other ways, and the usual errors
+	}
+	f := os.NewFile(uintptr(handle), name)
+	defer f.Close()
+	return f.Stat()
+}
+
+func readDir(name string) ([]fs.DirEntry, error) {
+	var entries []fs.DirEntry
+	err := whileBusy(func() (err error) {
+		entries, err = os.ReadDir(name)
+		return err
+	})
+	for i, e := range entries {
+		if e.Type().IsRegular() {
+			entries[i] = freshEntry{e, name}
+		}
+	}
+	return entries, err
+}
+
+// freshEntry asks the file for its size. The size in an NTFS directory lags behind
+// while a writer has the file open.
+type freshEntry struct {
+	fs.DirEntry
+	dir string
+}
+
+func (e freshEntry) Info() (fs.FileInfo, error) { return stat(filepath.Join(e.dir, e.Name())) }
+
+// Links returns how many names an open file has, or 1 if the system does not tell.
+func Links(f File, info fs.FileInfo) uint64 {
+	if !os.SameFile(info, info) {
+		return 1 // not a file of the operating system
+	}
+	handle, err := openExisting(f.Name(), windows.FILE_READ_ATTRIBUTES) // f may be a wrapper
+	if err != nil {
+		return 1
+	}
+	defer windows.CloseHandle(handle)
+	var about windows.ByHandleFileInformation
+	if windows.GetFileInformationByHandle(handle, &about) != nil {
+		return 1
+	}
+	return uint64(about.NumberOfLinks)
+}
