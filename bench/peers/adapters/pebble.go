@@ -17,7 +17,7 @@ var pebbleSpec = work.Spec{
 	Name: "pebble", Module: "github.com/cockroachdb/pebble/v2",
 	How: "memtables of 64 MiB, a block cache of 1 GiB, which holds the logs that are read, L0CompactionThreshold 2 and L0StopWritesThreshold 1000, up to 3 compactions at once, " +
 		"blocks of 32 KiB, Bloom filters, the newest format, as pebble's own benchmark sets it up; Sync or NoSync per append; one batch per append, offsets are the keys",
-	Open: openPebble, OpenKeys: openPebbleKeys, OpenOffsets: openPebbleOffsets,
+	Open: openPebble, OpenKeys: openPebbleKeys, OpenOffsets: openPebbleOffsets, OpenPartitions: openPebblePartitions,
 	Lacks: map[string]string{"follow": "cannot wait for a record"},
 	Notes: map[string]string{"fill": "its write-ahead logs are allocated ahead, and kept to be used again", "time": bisected,
 		"append":  "NoSync acknowledges before the data is written to a file: a kill loses it",

@@ -19,6 +19,9 @@ var seglogSpec = work.Spec{
 	Open:        func(dir string, o work.Options) (work.Log, error) { return openSeglog(dir, o, seglog.Options{}) },
 	OpenKeys:    func(dir string) (work.KeyStore, error) { return openSeglogKeys(dir, seglog.Options{}) },
 	OpenOffsets: func(dir string, _ int) (work.OffsetStore, error) { return openSeglogOffsets(dir, seglog.DirOptions{}) },
+	OpenPartitions: func(dir string, partitions, _ int) (work.PartitionStore, error) {
+		return openSeglogPartitions(dir, partitions, seglog.DirOptions{})
+	},
 }
 
 // The mode that reads and writes log files by system calls alone: less memory is shared

@@ -22,7 +22,7 @@ import (
 type Request struct {
 	// Op is "append", "latency", "fill", "write", "verify", "get", "time", "scan",
 	// "open", "drop", "clean", "survivors" or "version". There is no answer to "write",
-	// which goes on until the driver is killed.
+	// which goes on until the driver is killed. "get-and-hold" leaves the log open for the next "get".
 	Op string `json:"op"`
 	// Dir is the partition's directory, <topic>-<partition>. It is made if it is not
 	// there; append, latency, fill and write begin a log.

@@ -11,6 +11,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/seglog/seglog/bench/peers/work"
 )
 
 // jobWarmup is for how long a job is warmed up before it is timed: a JVM compiles what
@@ -51,6 +53,7 @@ var cannot = map[string]string{
 	"follow":          "a log tells nobody of an append: fetches that wait are the broker's",
 	"fill-keys":       "the cleaner is measured by itself, on files of ours",
 	"compact":         "the cleaner is measured by itself, on files of ours",
+	"sync-partitions": "not measured with partitions",
 	"commit":          "committed offsets are the broker's group coordinator's",
 }
 
@@ -91,12 +94,14 @@ func (c *Classes) figures(ctx context.Context, j job) (figures map[string]float6
 	var res Result
 	kind, _, _ := strings.Cut(j.Work, "-")
 	switch {
-	case j.Work == "open-killed":
+	case strings.HasPrefix(j.Work, "open-killed"):
 		return c.killed(ctx, d, j)
 	case kind == "drop":
 		return dropped(d, j)
 	case kind == "append" || kind == "sync":
 		res, err = d.Append(j.request("append"))
+	case kind == "cold":
+		res, err = coldGets(d, j)
 	case kind == "latency":
 		res, err = d.Append(j.request(kind))
 	case kind == "fill":
@@ -137,7 +142,7 @@ func (j job) named(kind string, res Result) (map[string]float64, error) {
 		f["rec/s"], f["bytes/rec"] = res.RecordsPerSecond, float64(size)/float64(j.Records)
 	case "latency":
 		f["p50"], f["p99"], f["p99.9"], f["count"] = float64(res.P50Ns), float64(res.P99Ns), float64(res.P999Ns), float64(res.Ops)
-	case "get":
+	case "get", "cold":
 		f["ops"], f["ops/s"], f["ns/op"] = float64(res.Ops), res.RecordsPerSecond, res.NsPerOp*float64(max(1, j.Goroutines))
 	case "time":
 		f["ns/op"] = res.NsPerOp
@@ -203,4 +208,18 @@ func dropped(d *Driver, j job) (map[string]float64, error) {
 		"ms": float64(res.VisibleNs) / 1e6, "freed": res.FreedPercent,
 		"anon": float64(res.AnonBytes), "rss": float64(res.PeakRSSBytes),
 	}, err
+}
+
+// coldGets warms the JVM up with gets, empties the page cache while the log stays open, and times other gets.
+func coldGets(d *Driver, j job) (Result, error) {
+	warm, timed := j.request("get-and-hold"), j.request("get")
+	warm.Seed, timed.Warmup = -1-j.Seed, 0
+	if err := work.Evict(j.Dir); err != nil {
+		return Result{}, err
+	}
+	_, err := d.Do(warm)
+	if err := errors.Join(err, work.Evict(j.Dir)); err != nil {
+		return Result{}, err
+	}
+	return d.Do(timed)
 }

@@ -59,7 +59,7 @@ func Rows() []Row {
 	for _, id := range []string{"append-1", "append-100", "append-1-1k", "append-100-1k"} {
 		add(appending, id, "rec/s", "krec/s", 1e3, true, "")
 	}
-	for _, id := range []string{"sync-1", "sync-16"} {
+	for _, id := range []string{"sync-1", "sync-16", "sync-partitions-16", "sync-partitions-256"} {
 		add(appending, id, "rec/s", "rec/s", 1, true, "")
 	}
 	for _, id := range []string{"latency", "latency-cleaner", "follow"} {
@@ -124,6 +124,13 @@ func Rows() []Row {
 			continue
 		}
 		switch {
+		case w.Cold:
+			add(growing, w.ID, "ns/op", "us", 1e3, false, "")
+			add(growing, w.ID, "reads", "x", 1, false, "in reads of the disk")
+			for _, size := range []string{"batch", "page"} {
+				add(growing, w.ID, size+" ns", "us", 1e3, false, "floor of one read of a "+size)
+				rows[len(rows)-1].NoBest = true
+			}
 		case strings.HasPrefix(w.ID, "fill-"):
 			add(growing, w.ID, "rec/s", "krec/s", 1e3, true, "")
 		case strings.HasPrefix(w.ID, "get-"), strings.HasPrefix(w.ID, "time-"):

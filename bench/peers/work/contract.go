@@ -131,6 +131,8 @@ type Spec struct {
 	// OpenKeys and OpenOffsets are nil where that is not what the store is for.
 	OpenKeys    func(dir string) (KeyStore, error)
 	OpenOffsets func(dir string, writers int) (OffsetStore, error)
+	// OpenPartitions is nil for a store that is not measured with many logs.
+	OpenPartitions func(dir string, partitions, writers int) (PartitionStore, error)
 	// Lacks has the reasons why a workload is not for this store, by a prefix of its ID.
 	Lacks map[string]string
 	// Notes has what must be known of a figure, by a prefix of the workload's ID.

@@ -43,6 +43,10 @@ type Params struct {
 	Value int `json:"value,omitempty"`
 	// Goroutines is how many do it at once.
 	Goroutines int `json:"goroutines,omitempty"`
+	// Partitions is how many logs the goroutines append to.
+	Partitions int `json:"partitions,omitempty"`
+	// Cold: the log is not in the page cache.
+	Cold bool `json:"cold,omitempty"`
 	// Sync: each append waits for the disk.
 	Sync bool `json:"sync,omitempty"`
 	// SegmentBytes and Exactly are those of Options.
@@ -130,10 +134,18 @@ func run(job Job, specs []Spec) (map[string]float64, error) {
 	if w.Segments && !spec.Segments {
 		return nil, lacking("has no segments")
 	}
-	if spec.Run != nil {
-		return spec.Run(job)
+	figures, err := spec.do(w, job)
+	if err == nil && job.Cold {
+		err = addDiskFloor(job, figures)
 	}
-	t := &task{Job: job, spec: spec, figures: map[string]float64{}, random: rand.New(rand.NewPCG(job.Seed, 1)),
+	return figures, err
+}
+
+func (s Spec) do(w Work, job Job) (map[string]float64, error) {
+	if s.Run != nil {
+		return s.Run(job)
+	}
+	t := &task{Job: job, spec: s, figures: map[string]float64{}, random: rand.New(rand.NewPCG(job.Seed, 1)),
 		source: NewSource(max(16, job.Value))}
 	t.memory = watchMemory()
 	if err := w.run(t); err != nil {

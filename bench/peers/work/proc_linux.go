@@ -3,11 +3,14 @@ package work
 import (
 	"bufio"
 	"bytes"
+	"errors"
 	"os"
 	"strconv"
 	"strings"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // status returns a field of /proc/self/status that is in kB, in bytes.
@@ -56,4 +59,17 @@ func onDisk(info os.FileInfo) int64 {
 		return s.Blocks * 512
 	}
 	return info.Size()
+}
+
+// openCold opens a file without read-ahead, and drops it from the page cache.
+func openCold(path string) (*os.File, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	fd := int(f.Fd())
+	if err := errors.Join(f.Sync(), unix.Fadvise(fd, 0, 0, unix.FADV_DONTNEED), unix.Fadvise(fd, 0, 0, unix.FADV_RANDOM)); err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return f, nil
 }

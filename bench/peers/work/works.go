@@ -23,6 +23,8 @@ type Work struct {
 const (
 	smallValue = 128
 	largeValue = 1 << 10
+	// bytesPerRecord is what a small record takes in a batch of 100.
+	bytesPerRecord = 154
 	// segmented is the size of segments in logs that are cut in half: there have to be
 	// some.
 	segmented = 64 << 20
@@ -54,6 +56,10 @@ func (all *works) waits() {
 	}
 	for _, n := range []int{1, 16} {
 		all.add("", Params{Goroutines: n}, commits, fmt.Sprintf("commit-%d", n), fmt.Sprintf("commit offsets, %d at once", n))
+	}
+	for _, n := range []int{16, 256} {
+		all.add("", Params{Batch: 1, Value: smallValue, Goroutines: n, Partitions: 64, Sync: true}, partitioned,
+			fmt.Sprintf("sync-partitions-%d", n), fmt.Sprintf("append 1 and sync, 64 partitions, %d at once", n))
 	}
 }
 
@@ -113,7 +119,6 @@ func (all *works) reads() {
 // numbers of segments.
 func growth() []Work {
 	var all []Work
-	const bytesPerRecord = 154
 	add := func(name, words string, bytes, segmentBytes int64, segments bool) {
 		p := Params{Batch: 100, Value: smallValue, Records: bytes / bytesPerRecord, SegmentBytes: segmentBytes, Exactly: true, Goroutines: 1}
 		for _, w := range []Work{
@@ -122,10 +127,14 @@ func growth() []Work {
 			{ID: "scan-" + name, Title: "scan, " + words, run: scan},
 			{ID: "time-" + name, Title: "look-up by time, " + words, run: times},
 			{ID: "open-" + name, Title: "open after a clean close, " + words, run: openClean},
+			{ID: "cold-" + name, Title: "get by offset, cold cache, " + words, run: coldGets},
 			{ID: "drop-" + name, Title: "drop the first half, " + words, run: drop},
 		} {
 			w.Log, w.Params, w.Segments, w.Growth = name, p, segments, true
-			all = append(all, w)
+			// The gets themselves would warm a smaller log.
+			if w.Cold = w.ID == "cold-"+name; !w.Cold || bytes >= 16<<30 {
+				all = append(all, w)
+			}
 		}
 	}
 	for _, gib := range []int64{1, 4, 16} {
@@ -134,7 +143,8 @@ func growth() []Work {
 	for _, n := range []int64{10, 100, 5000} {
 		add(fmt.Sprintf("%dsegments", n), fmt.Sprintf("1 GiB in %d segments", n), 1<<30, 1<<30/n, true)
 	}
-	return all
+	return append(all, Work{ID: "open-killed-900mib", Title: "open after SIGKILL, 900 MiB in one segment", Growth: true,
+		Params: Params{Batch: 100, Value: smallValue, TailBytes: 900 << 20}, run: openKilled})
 }
 
 func workOf(id string) (Work, error) {

@@ -52,6 +52,7 @@ public final class Driver {
             case "write" -> log.write(r);
             case "verify" -> log.verify(r);
             case "get" -> log.get(r);
+            case "get-and-hold" -> log.getAndHold(r);
             case "time" -> log.time(r);
             case "scan" -> log.scan(r);
             case "open" -> log.open(r);

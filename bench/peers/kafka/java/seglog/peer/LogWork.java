@@ -33,6 +33,7 @@ final class LogWork {
     private static final long VERIFY_AT_MOST = 200_000;
 
     private final Store store;
+    private UnifiedLog held; // see getAndHold
 
     LogWork(Store store) {
         this.store = store;
@@ -167,15 +168,26 @@ final class LogWork {
 
     /** Reads records at random offsets, with the batch's checksum, which a consumer checks by default. */
     Map<String, Object> get(Request r) throws Exception {
-        try (UnifiedLog log = store.open(r.dir(), Store.settings(r))) {
-            long end = log.logEndOffset();
-            Box.Timed t = Box.run(r, 16, thread -> {
-                SplittableRandom random = new SplittableRandom(r.seed() + thread);
-                Reader reader = new Reader(log);
-                return () -> reader.get(random.nextLong(end));
-            });
-            return Driver.timed(t.ops(), t.seconds(), 1, "end", end);
+        try (UnifiedLog log = held != null ? held : store.open(r.dir(), Store.settings(r))) {
+            held = null;
+            return get(r, log);
         }
+    }
+
+    /** Does gets, and leaves the log open for the next get. */
+    Map<String, Object> getAndHold(Request r) throws Exception {
+        held = store.open(r.dir(), Store.settings(r));
+        return get(r, held);
+    }
+
+    private static Map<String, Object> get(Request r, UnifiedLog log) throws Exception {
+        long end = log.logEndOffset();
+        Box.Timed t = Box.run(r, 16, thread -> {
+            SplittableRandom random = new SplittableRandom(r.seed() + thread);
+            Reader reader = new Reader(log);
+            return () -> reader.get(random.nextLong(end));
+        });
+        return Driver.timed(t.ops(), t.seconds(), 1, "end", end);
     }
 
     /** Looks up the first record at or after random times. */
