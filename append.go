@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/seglog/seglog/internal/journal"
 	"github.com/seglog/seglog/internal/producerstate"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
@@ -418,7 +419,7 @@ func (l *Log) finishAppend(lastOffset int64, opts *AppendOptions) error {
 	if opts.sync(l.settings().Sync) == SyncNever && !l.syncDue(lastOffset) {
 		return nil
 	}
-	return l.syncTo(lastOffset + 1)
+	return l.commit(lastOffset + 1)
 }
 
 // AppendReplicated writes batches that keep their offsets and leader epochs,
@@ -631,6 +632,7 @@ func (l *Log) notWrittenLocked(active *segment.Segment, err error) error {
 		return l.failLocked(err)
 	}
 	l.append.pending.set(pendingUndo, true)
+	l.sync.journal.Interrupt()
 	return err
 }
 
@@ -639,10 +641,13 @@ func (l *Log) writtenLocked(active *segment.Segment, w *write) {
 	if active.Base() > l.end.Load() && l.captureProducersLocked(active.Base()) { // the segment after a gap stays
 		l.startFlush()
 	}
-	l.append.bytes.Add(int64(len(w.Bytes)))
 	l.markUnsyncedLocked(active)
 	l.applyLocked(w.producers, w.LastOffset+1)
-	l.end.Store(w.LastOffset + 1)
+	before := l.end.Swap(w.LastOffset + 1)
+	l.append.bytes.Add(int64(len(w.Bytes))) // after the end; see commit
+	if stream := l.sync.journal; stream != nil {
+		stream.Add(journal.Write{Segment: active.Base(), Position: active.End() - int64(len(w.Bytes)), Bytes: w.Bytes, From: before, To: w.LastOffset + 1})
+	}
 	if watches := &l.admission.watches; watches.Any() {
 		watches.Note(w.Bytes, &l.producers.control)
 	}

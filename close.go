@@ -55,6 +55,7 @@ func (l *Log) closeOnce() error {
 
 func (l *Log) closeLocked() error {
 	l.life.stage.Store(stageEnded)
+	l.sync.journal.Close()
 	if l.opts.ReadOnly || l.append.failed != nil { // recovery looks at what a failed log has left
 		return errors.Join(l.failureLocked(), l.retireAll())
 	}
@@ -65,6 +66,9 @@ func (l *Log) closeLocked() error {
 	}
 	if moved := l.files.CheckPath(); moved != nil { // what follows goes by names
 		return errors.Join(err, moved, l.retireAll())
+	}
+	if err == nil {
+		err = l.sync.journal.Reset()
 	}
 	if err := errors.Join(err, l.sealAllLocked(active), l.retireAll(), l.keepProducersLocked(), l.saveEpochsLocked()); err != nil {
 		return err

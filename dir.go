@@ -15,6 +15,7 @@ import (
 	"github.com/seglog/seglog/internal/brokermeta"
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/deletions"
+	"github.com/seglog/seglog/internal/journal"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/logfiles"
 	"github.com/seglog/seglog/internal/vfs"
@@ -61,6 +62,7 @@ type Dir struct {
 	maintenance maintenance
 	cleaner     *Cleaner
 	topics      topics
+	journal     *journal.Journal // nil without DirOptions.Journal
 	deletions   *deletions.List
 	serial      atomic.Int64 // of the newest partition
 
@@ -160,6 +162,9 @@ func (d *Dir) start(given Options) error {
 		return err
 	}
 	if err := logfiles.RemoveCleanMarker(d.opts.FS, d.path); err != nil {
+		return err
+	}
+	if err := d.startJournal(); err != nil {
 		return err
 	}
 	if err := d.readCheckpoints(); err != nil {
@@ -348,7 +353,7 @@ func (d *Dir) closeOnce() error {
 	if d.opts.ReadOnly {
 		return d.closed(errs)
 	}
-	errs = append(errs, d.writeCheckpoints())
+	errs = append(errs, d.journal.Close(), d.writeCheckpoints())
 	if errors.Join(errs...) == nil && d.isSound() {
 		errs = append(errs, checkpoint.WriteCleanShutdown(d.opts.FS, d.file(layout.CleanShutdownName), d.brokerEpoch))
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/journal"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
@@ -26,6 +27,14 @@ type DirOptions struct {
 	// MetadataDir is metadata.log.dir: the directory that holds __cluster_metadata-0,
 	// for a broker that has several. It is only read. "" means this directory.
 	MetadataDir string
+
+	// Journal makes synced appends to all partitions share one sync, offset commits and
+	// transaction ends too. Set it if many partitions get small appends at once. After a crash,
+	// a Kafka broker refuses the directory until OpenDir or "logtool replay" has run.
+	Journal bool
+	// JournalBytes is the most that the journal takes on disk, from 1 KiB to 256 MiB. The
+	// partitions are synced each time that half of it is full. Default: 32 MiB.
+	JournalBytes int64
 
 	// MaxOpenSegments is how many segments of all logs together keep their files
 	// open. One that is sealed costs a descriptor and two mappings; the active one
@@ -137,6 +146,7 @@ type Identity struct {
 }
 
 const (
+	defaultJournalBytes            = 32 << 20
 	defaultRecoveryThreads         = 2
 	maxRecoveryThreads             = 1 << 16
 	defaultRetentionCheckInterval  = 5 * time.Minute
@@ -149,6 +159,7 @@ const (
 
 func (o DirOptions) resolve() (DirOptions, error) {
 	setDefault(&o.MaxOpenSegments, defaultMaxOpenSegments())
+	setDefault(&o.JournalBytes, defaultJournalBytes)
 	setDefault(&o.LookupBytes, defaultLookupBytes)
 	setDefault(&o.RecoveryThreads, defaultRecoveryThreads)
 	setDefault(&o.RetentionCheckInterval, defaultRetentionCheckInterval)
@@ -163,6 +174,7 @@ func (o DirOptions) resolve() (DirOptions, error) {
 	}
 	errs := []error{
 		inRange("MaxOpenSegments", o.MaxOpenSegments, 1, math.MaxInt32),
+		inRange("JournalBytes", o.JournalBytes, journal.MinBytes, journal.MaxBytes),
 		inRange("LookupBytes", o.LookupBytes, math.MinInt64, maxLookupBytes),
 		inRange("RecoveryThreads", o.RecoveryThreads, 1, maxRecoveryThreads),
 		inRange("RetentionCheckInterval", o.RetentionCheckInterval, time.Millisecond, math.MaxInt64),

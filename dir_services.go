@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"io"
 	"time"
+
+	"github.com/seglog/seglog/internal/journal"
 )
 
 // openLog opens the partition's log, with the partition as its dirServices.
@@ -12,6 +14,7 @@ func (p *partition) openLog(opts Options) (*Log, error) {
 	l.owner, l.files.Host = p, p
 	l.opened.all, l.places = &p.dir.open, p.dir.places
 	l.live = &p.dir.config(p.topic).live
+	l.sync.journal = p.dir.journal.Stream(p.path, func() error { return l.syncTo(l.end.Load()) })
 	return l.open()
 }
 
@@ -101,4 +104,21 @@ func (d *Dir) freeSpace() (some bool) {
 		}
 	}
 	return d.maintenance.removals.RemoveAllNow() || some
+}
+
+// startJournal replays the journal that a crash has left, whatever the options say now. A log that
+// fails here tries again when it is opened.
+func (d *Dir) startJournal() error {
+	logs, err := journal.Replay(d.opts.FS, d.path, false)
+	for _, l := range logs {
+		if l.Overtaken && l.Writes > 0 {
+			d.findings = append(d.findings, fmt.Errorf("%s has lost %d appends: a broker loaded it without the journal", l.Dir, l.Writes))
+		} else if l.Writes > 0 && l.Err == nil {
+			d.logger().Info("put back records from the journal", "log", l.Dir, "appends", l.Writes, "bytes", l.Bytes)
+		}
+	}
+	if d.opts.Journal {
+		d.journal = journal.New(d.opts.FS, d.path, d.opts.JournalBytes, func(err error) { _ = d.report("journal", err) })
+	}
+	return err
 }

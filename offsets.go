@@ -14,7 +14,7 @@ import (
 type visible struct {
 	view      atomic.Pointer[view]
 	end       atomic.Int64 // log end offset: the next to be given out
-	durable   atomic.Int64 // all below it is on disk
+	durable   atomic.Int64 // all below it is on disk in the log's own files
 	watermark atomic.Int64 // high watermark, if Options.Replicated
 	unstable  atomic.Int64 // first unstable offset, or noTransaction
 
@@ -34,6 +34,9 @@ type view struct {
 func (l *Log) set() *segmentset.Set { return l.view.Load().set }
 func (l *Log) logStart() int64      { return l.view.Load().start }
 func (l *Log) generation() int64    { return l.view.Load().generation }
+
+// promised is the offset below which a power cut takes nothing.
+func (l *Log) promised() int64 { return max(l.durable.Load(), l.sync.journal.Safe()) }
 
 // publish shows readers a changed view. change may run more than once.
 func (l *Log) publish(change func(*view)) {
@@ -75,7 +78,7 @@ type Offsets struct {
 func (l *Log) Offsets() Offsets {
 	// End is read last and start first: both grow in between, if anything.
 	start := l.logStart()
-	durable := l.durable.Load()
+	durable := l.promised()
 	end := l.end.Load()
 	start = min(start, end)
 	// What lies below the start is gone, on disk or not.
@@ -146,7 +149,7 @@ type readLimit struct {
 func (l *Log) limit(b readLimit) int64 {
 	end := int64(math.MaxInt64)
 	if b.durable {
-		end = l.durable.Load()
+		end = l.promised()
 	}
 	switch b.isolation {
 	case ReadCommitted:

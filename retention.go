@@ -423,7 +423,10 @@ func (l *Log) publishWithout(gone []*segment.Segment, activeSize int64) (int, er
 // emptyAndRollLocked is for a disk so full that it takes no empty file. The state on disk says
 // that the log starts after its only segment, so a crash in between loses no offset.
 func (l *Log) emptyAndRollLocked(active *segment.Segment) error {
-	err := active.TruncateTo(active.Base())
+	err := l.sync.journal.Reset()
+	if err == nil {
+		err = active.TruncateTo(active.Base())
+	}
 	if err == nil {
 		err = l.rollLocked(l.end.Load())
 	}

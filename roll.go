@@ -176,6 +176,9 @@ func (l *Log) rollBehindGapLocked(old *segment.Segment, base int64) error {
 		// Someone may be syncing some of these right now; twice does no harm.
 		err = l.syncFiles(unsynced{segments: slices.Concat(l.append.unsynced, l.append.syncing), unnamed: true})
 	}
+	if err == nil {
+		err = l.sync.journal.Release(base)
+	}
 	if err != nil {
 		return l.failLocked(err)
 	}

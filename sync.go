@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/journal"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/segment"
@@ -20,8 +20,10 @@ import (
 type syncing struct {
 	sync.Mutex
 	group        waiting.SyncGroup
-	durableBytes atomic.Int64 // how many of appending.bytes are on disk
-	pointBytes   int64        // durableBytes when the recovery point was last asked to follow
+	journal      *journal.Stream // nil without DirOptions.Journal
+	journalBytes atomic.Int64    // how many of appending.bytes the journal has made safe
+	durableBytes atomic.Int64    // how many of appending.bytes are on disk
+	pointBytes   int64           // durableBytes when the recovery point was last asked to follow
 }
 
 // Sync puts every record appended so far on disk. Concurrent calls share one sync. After a
@@ -34,7 +36,7 @@ func (l *Log) Sync() error {
 	if l.closed() {
 		return fmt.Errorf("sync: %w", ErrClosed)
 	}
-	err := l.syncTo(l.end.Load())
+	err := l.commit(l.end.Load())
 	if err == nil {
 		err = l.syncUndone()
 	}
@@ -55,7 +57,39 @@ func (l *Log) syncUndone() error {
 	return l.syncUndoneLocked(l.set().Active)
 }
 
-// syncTo returns once everything below offset is on disk: group commit, see syncers.
+// commit returns once everything below offset is on disk, in the journal or in the log's files.
+func (l *Log) commit(offset int64) error {
+	stream, bytes, end := l.sync.journal, l.append.bytes.Load(), l.end.Load()
+	switch {
+	case stream == nil:
+		return l.syncTo(offset)
+	case l.promised() >= offset:
+		return nil
+	case stream.Commit(&l.durable, offset):
+		if stream.Safe() >= end {
+			l.sync.journalBytes.Store(bytes)
+		}
+		l.advanced()
+		return nil
+	}
+	err := l.syncTo(offset)
+	if err == nil {
+		stream.Follow(l.set().Active.Base(), l.files.CheckPath)
+	}
+	return err
+}
+
+// leaveJournalLocked comes before a cut, which a replay would undo. sync is held too.
+func (l *Log) leaveJournalLocked() error {
+	if l.sync.journal.Tagged() {
+		if err := l.syncLocked(); err != nil {
+			return err
+		}
+	}
+	return l.sync.journal.Reset()
+}
+
+// syncTo returns once the log's own files have everything below offset on disk. Callers share a sync.
 func (l *Log) syncTo(offset int64) error {
 	if l.durable.Load() >= offset {
 		return nil
@@ -70,7 +104,7 @@ func (l *Log) syncTo(offset int64) error {
 	if l.durable.Load() >= offset {
 		return nil
 	}
-	l.yieldToAppenders(waiters)
+	waiting.YieldTo(waiters, &l.end)
 	work, err := l.takeWork()
 	if err != nil {
 		return err
@@ -241,8 +275,8 @@ func (l *Log) takeUnsyncedLocked() unsynced {
 // like bound what a power loss can take.
 func (l *Log) syncDue(lastOffset int64) bool {
 	o := l.settings()
-	return o.FlushMessages > 0 && lastOffset+1-l.durable.Load() >= o.FlushMessages ||
-		o.FlushBytes > 0 && l.append.bytes.Load()-l.sync.durableBytes.Load() >= o.FlushBytes
+	return o.FlushMessages > 0 && lastOffset+1-l.promised() >= o.FlushMessages ||
+		o.FlushBytes > 0 && l.append.bytes.Load()-max(l.sync.durableBytes.Load(), l.sync.journalBytes.Load()) >= o.FlushBytes
 }
 
 // flushEvery syncs in the background, at most once in each interval.
@@ -266,7 +300,7 @@ func (l *Log) flushEvery(interval time.Duration) {
 // Waiting for an offset above the log end waits for it to be appended.
 func (l *Log) WaitDurable(ctx context.Context, offset int64) error {
 	if ctx.Done() == nil && offset <= l.end.Load() {
-		return l.syncTo(offset)
+		return l.commit(offset)
 	}
 	for requested, generation := int64(-1), l.generation(); ; {
 		// First wait until the records are appended, then until they are synced.
@@ -299,7 +333,7 @@ func (l *Log) WaitDurable(ctx context.Context, offset int64) error {
 var errNotYet = errors.New("not yet durable")
 
 func (l *Log) durableOrWhyNot(offset int64) error {
-	if l.durable.Load() >= offset {
+	if l.promised() >= offset {
 		return nil
 	}
 	l.append.Lock()
@@ -318,8 +352,8 @@ func (l *Log) durableOrWhyNot(offset int64) error {
 
 // requestSync has everything below offset synced without waiting for it.
 func (l *Log) requestSync(offset int64) {
-	if l.durable.Load() < offset {
-		l.start(func() { l.syncTo(offset) })
+	if l.promised() < offset {
+		l.start(func() { l.commit(offset) })
 	}
 }
 
@@ -335,21 +369,6 @@ func (l *Log) syncFiles(work unsynced) error {
 		return l.opts.FS.SyncDir(l.files.Path)
 	}
 	return nil
-}
-
-// yieldToAppenders lets those append first who were served by the last sync, and are about to
-// run: without it every other sync would be for the one record of who runs first.
-// It is not waiting for them, only being the last in the queue for a processor.
-func (l *Log) yieldToAppenders(waiters int) {
-	end, idle := l.end.Load(), 0
-	for ; waiters > 0 && idle < 3; waiters-- {
-		runtime.Gosched()
-		if now := l.end.Load(); now == end {
-			idle++
-		} else {
-			end, idle = now, 0
-		}
-	}
 }
 
 // closeExcessFiles sees to it that not too many segments stay open, after one more was

@@ -91,7 +91,7 @@ func (l *Log) flushSealed() (base int64, err error) {
 	if err := l.syncTo(min(base, l.end.Load())); err != nil {
 		return base, err
 	}
-	if err := l.writeSnapshots(base); err != nil {
+	if err := errors.Join(l.sync.journal.Release(base), l.writeSnapshots(base)); err != nil {
 		return base, err
 	}
 	l.append.Lock()

@@ -111,7 +111,7 @@ func (l *Log) lockForTruncation() (unlock func(), err error) {
 // that a crash half-way leaves a log without holes.
 func (l *Log) truncateLocked(set *segmentset.Set, offset int64) error {
 	// Now, while the whole tail is still where recovery found it.
-	if err := l.writeTailLocked(); err != nil {
+	if err := errors.Join(l.writeTailLocked(), l.leaveJournalLocked()); err != nil {
 		return err
 	}
 	all := set.Slice()
@@ -258,6 +258,9 @@ func (l *Log) publishTruncated(keep []*segment.Segment, offset, lowest int64) {
 
 // restartLocked makes the log empty, starting at offset.
 func (l *Log) restartLocked(offset int64) error {
+	if err := l.leaveJournalLocked(); err != nil {
+		return err
+	}
 	old := l.set().Slice()
 	// A crash may leave them, and the new start: below it nothing is taken for what a crash
 	// has kept from the disk.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/seglog/seglog/fault"
 	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/journal"
 	"github.com/seglog/seglog/internal/keyindex"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/leaderepoch"
@@ -90,6 +91,9 @@ func (v *verification) others(entries []fs.DirEntry, verdict logfiles.Verdict, f
 		switch {
 		case !ours && strings.HasPrefix(e.Name(), "."), e.IsDir() && e.Name() == "lost+found":
 		case keyindex.IsFile(e.Name()), e.Name() == checkpoint.GapsName: // a damaged one costs no record
+		case journal.IsTag(e.Name()) && v.writer:
+		case journal.IsTag(e.Name()):
+			err = v.about(Warning, "journal_pending", e.Name(), "the newest records may be only in the journal of the log directory: run logtool replay there")
 		case !ours && cut && e.Type().IsRegular():
 			err = v.about(Note, "set_aside", e.Name(), "what a recovery or a repair took out of the log and kept: left alone")
 		case !ours:

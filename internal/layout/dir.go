@@ -165,12 +165,14 @@ func (d Dir) brokenRule() Rule {
 	return ""
 }
 
-// ReservedDir reports whether a directory inside a log directory holds
-// something else than the data of a topic, whatever ParseDir says about its
-// name: the log of the KRaft controller, or indexes cached from remote storage.
-// Kafka's LogManager skips them.
+// JournalDirName is the directory of a log directory's journal. A broker refuses to start beside
+// a directory that is no partition, and prints its name. So it cannot miss the journal's records.
+const JournalDirName = "seglog.journal.run_logtool_replay"
+
+// ReservedDir reports whether a directory inside a log directory is no partition, whatever
+// ParseDir says: the log of the KRaft controller, indexes from remote storage, or our journal.
 func ReservedDir(name string) bool {
-	return name == "__cluster_metadata-0" || name == "remote-log-index-cache"
+	return name == "__cluster_metadata-0" || name == "remote-log-index-cache" || name == JournalDirName
 }
 
 // CheckTopic returns a *NameError unless Kafka would create a topic of this

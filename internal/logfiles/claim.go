@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/seglog/seglog/fault"
+	"github.com/seglog/seglog/internal/journal"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/vfs"
 )
@@ -24,6 +25,12 @@ func (d *Dir) Claim(plan func() error) error {
 	}
 	if err := errors.Join(d.NoteLockFile(), d.checkDirectory()); err != nil {
 		return err
+	}
+	if slices.ContainsFunc(d.journalRoots(), func(root string) bool { return journal.Exists(d.FS, root) }) {
+		if err := d.lockAndReplay(); err != nil { // the plan must see what the journal has
+			return err
+		}
+		return plan()
 	}
 	if !d.HadLockFile {
 		// A writer that comes meanwhile leaves a lock file, and makes this plan worthless.
@@ -106,7 +113,26 @@ func (d *Dir) Lock() error {
 	if err := d.lockParent(); err != nil {
 		return err
 	}
-	return d.lockOwn()
+	return d.lockAndReplay()
+}
+
+// lockAndReplay puts back what a power cut or a failed sync has left only in a journal.
+func (d *Dir) lockAndReplay() error {
+	err := d.lockOwn()
+	for _, root := range d.journalRoots() {
+		if err == nil {
+			err = journal.ReplayOne(d.FS, root, d.Path)
+		}
+	}
+	return err
+}
+
+// journalRoots returns the log directories whose journal may have records of this log.
+func (d *Dir) journalRoots() []string {
+	if d.Host != nil {
+		return []string{d.Host.LogDirectory()}
+	}
+	return d.logDirectories
 }
 
 // lockParent is for a directory that lies in a log directory, that of a Kafka broker or

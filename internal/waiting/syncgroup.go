@@ -1,6 +1,7 @@
 package waiting
 
 import (
+	"runtime"
 	"sync"
 	"sync/atomic"
 )
@@ -41,4 +42,19 @@ func (s *SyncGroup) Done() {
 	defer s.Unlock()
 	s.leading, s.waiters = false, s.waiting
 	s.served.Broadcast()
+}
+
+// YieldTo lets the waiters that the last sync has served append again, for as long as progress
+// moves. Without it every other sync would serve one record. It only gives up the processor,
+// and waits for nobody.
+func YieldTo(waiters int, progress *atomic.Int64) {
+	seen, idle := progress.Load(), 0
+	for ; waiters > 0 && idle < 3; waiters-- {
+		runtime.Gosched()
+		if now := progress.Load(); now == seen {
+			idle++
+		} else {
+			seen, idle = now, 0
+		}
+	}
 }

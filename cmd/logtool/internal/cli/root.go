@@ -33,6 +33,7 @@ func commands() []func(*App) *cobra.Command {
 		newReindexCommand,
 		newRecoverCommand,
 		newRepairCommand,
+		newReplayCommand,
 		newAppendCommand,
 		newCompactCommand,
 		newTrimCommand,

@@ -15,12 +15,18 @@ import (
 	"github.com/seglog/seglog/internal/layout"
 )
 
+const journalPending = "a crash has left this journal, and it may have records that the partitions lack"
+
 func (c *check) subdirectory(name string) {
 	p, err := layout.ParseDir(name)
 	switch {
 	case name == brokermeta.DirName:
 		c.metadataLog()
 		c.files(name)
+	case name == layout.JournalDirName && !c.Running && c.Broker:
+		c.stops("journal_pending", name, "logtool replay "+c.word("."), journalPending)
+	case name == layout.JournalDirName && !c.Running:
+		c.add(seglog.Warning, "journal_pending", name, "logtool replay "+c.word("."), journalPending)
 	case layout.ReservedDir(name):
 	case err != nil && c.Broker:
 		c.stops("foreign_directory", name, c.moveOut(name), "this directory is not named TOPIC-NUMBER")

@@ -1,0 +1,93 @@
+package journal
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"sync"
+
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/vfs"
+)
+
+// maxGrowth is the most that the file grows ahead of its entries.
+const maxGrowth = 1 << 20
+
+// file is the journal on disk. Each open of a directory has its own, so one that could not be
+// replayed stays as it is.
+type file struct {
+	fsys  vfs.FS
+	root  string
+	limit int64
+
+	creating sync.Mutex
+	handle   vfs.File
+	size     int64
+}
+
+// create makes the file and its name durable, unless that is done.
+func (f *file) create() error {
+	f.creating.Lock()
+	defer f.creating.Unlock()
+	if f.handle != nil {
+		return nil
+	}
+	dir := filepath.Join(f.root, layout.JournalDirName)
+	if err := f.fsys.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
+	path := filepath.Join(dir, fmt.Sprintf("%s%016x%s", versionPrefix, rand.Uint64(), fileSuffix))
+	handle, err := f.fsys.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o644)
+	if err != nil {
+		return errors.Join(err, removeFiles(f.fsys, f.root))
+	}
+	if err := errors.Join(f.fsys.SyncDir(dir), f.fsys.SyncDir(f.root)); err != nil {
+		return errors.Join(err, handle.Close(), removeFiles(f.fsys, f.root, path))
+	}
+	f.handle = handle
+	return nil
+}
+
+var zeros [64 << 10]byte
+
+// write keeps written zeros ahead of the entries. A sync of blocks that exist already is much
+// faster, since the file system has no metadata to commit.
+func (f *file) write(b []byte, at int64) error {
+	if end := at + int64(len(b)); end > f.size {
+		for want := min(end+min(end, maxGrowth), f.limit); f.size < want; {
+			n, err := vfs.WriteFull(f.handle, zeros[:min(want-f.size, int64(len(zeros)))], f.size)
+			if f.size += int64(n); err != nil {
+				return err
+			}
+		}
+	}
+	_, err := vfs.WriteFull(f.handle, b, at)
+	return err
+}
+
+func (f *file) sync() error { return f.handle.Sync() }
+
+func (f *file) close(keep bool) error {
+	if f.handle == nil {
+		return nil
+	}
+	if err := f.handle.Close(); err != nil || keep {
+		return err
+	}
+	return removeFiles(f.fsys, f.root, f.handle.Name())
+}
+
+// removeFiles removes files of the journal, and its directory if no other such file is left.
+func removeFiles(fsys vfs.FS, root string, paths ...string) error {
+	for _, path := range paths {
+		if err := fsys.Remove(path); err != nil {
+			return err
+		}
+	}
+	if left, err := listFiles(fsys, root); err != nil || len(left) > 0 {
+		return err
+	}
+	return vfs.RemoveTree(fsys, filepath.Join(root, layout.JournalDirName))
+}

@@ -1,0 +1,180 @@
+package journal
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/vfs"
+)
+
+// Replayed says what a replay has done to one partition.
+type Replayed struct {
+	Dir string
+	// Writes counts the appends that the log had lost, and Bytes is their size.
+	Writes, Bytes int64
+	// Overtaken: a broker has loaded the log while the journal was out of its way. Nothing was
+	// put back, since the broker may have given the same offsets to other records.
+	Overtaken bool
+	Err       error
+
+	tags []tag
+}
+
+// Exists reports whether a log directory has a journal.
+func Exists(fsys vfs.FS, root string) bool {
+	_, err := fsys.Stat(filepath.Join(root, layout.JournalDirName))
+	return !errors.Is(err, fs.ErrNotExist)
+}
+
+// Replay puts back what the partitions of a log directory have lost, and removes the journal. A
+// partition that fails stops no other, and the journal stays for it. With dryRun it only counts.
+// The caller has locked the directory.
+func Replay(fsys vfs.FS, root string, dryRun bool) ([]Replayed, error) {
+	if !Exists(fsys, root) {
+		return nil, nil
+	}
+	entries, err := fsys.ReadDir(root)
+	if err != nil {
+		return nil, err
+	}
+	var logs []Replayed
+	for _, e := range entries {
+		if name, err := layout.ParseDir(e.Name()); err != nil || name.State != layout.Live || e.Type().IsRegular() {
+			continue
+		}
+		if log := findTags(fsys, filepath.Join(root, e.Name())); log.Err != nil || len(log.tags) > 0 {
+			logs = append(logs, log)
+		}
+	}
+	files, err := replay(fsys, root, logs, dryRun)
+	if err != nil || dryRun {
+		return logs, err
+	}
+	for _, log := range logs {
+		if log.Err != nil {
+			return logs, nil
+		}
+	}
+	return logs, removeFiles(fsys, root, files...)
+}
+
+// ReplayOne is Replay for the log in dir, which the caller has locked. The journal stays.
+func ReplayOne(fsys vfs.FS, root, dir string) error {
+	if !Exists(fsys, root) {
+		return nil
+	}
+	logs := []Replayed{findTags(fsys, dir)}
+	if len(logs[0].tags) == 0 {
+		return logs[0].Err
+	}
+	_, err := replay(fsys, root, logs, false)
+	return errors.Join(err, logs[0].Err)
+}
+
+func findTags(fsys vfs.FS, dir string) Replayed {
+	entries, err := fsys.ReadDir(dir)
+	log := Replayed{Dir: dir, Err: err, Overtaken: err == nil}
+	for _, e := range entries {
+		if t, ok := parseTag(e.Name()); ok {
+			log.tags = append(log.tags, t)
+		}
+		log.Overtaken = log.Overtaken && e.Name() != layout.UntouchedName
+	}
+	return log
+}
+
+func listFiles(fsys vfs.FS, root string) (paths []string, err error) {
+	dir := filepath.Join(root, layout.JournalDirName)
+	entries, err := fsys.ReadDir(dir)
+	for _, e := range entries {
+		if name := e.Name(); strings.HasPrefix(name, "v") && strings.HasSuffix(name, fileSuffix) {
+			paths = append(paths, filepath.Join(dir, name))
+		}
+	}
+	return paths, err
+}
+
+// replay applies one file of the journal at a time, and returns their paths.
+func replay(fsys vfs.FS, root string, logs []Replayed, dryRun bool) ([]string, error) {
+	files, err := listFiles(fsys, root)
+	if err != nil {
+		return nil, err
+	}
+	for _, path := range files {
+		found, err := readEntries(fsys, path, logs)
+		if err != nil {
+			return nil, fmt.Errorf("replay the journal: %w", err)
+		}
+		for i := range logs {
+			log := &logs[i]
+			for _, t := range log.tags {
+				if err := log.restore(fsys, t, found[t.id], dryRun || log.Overtaken); err != nil {
+					log.Err = fmt.Errorf("replay the journal: %w", err)
+				}
+			}
+		}
+	}
+	for i := range logs {
+		if log := &logs[i]; log.Err == nil && !dryRun {
+			log.Err = removeTags(fsys, log.Dir, log.tags)
+		}
+	}
+	return files, nil
+}
+
+func readEntries(fsys vfs.FS, path string, logs []Replayed) (map[uint64][]entry, error) {
+	if !strings.HasPrefix(filepath.Base(path), versionPrefix) {
+		return nil, fmt.Errorf("a newer seglog wrote %s; open the directory with that one: %w", path, errors.ErrUnsupported)
+	}
+	content, err := vfs.ReadFile(fsys, path, MaxBytes)
+	found := map[uint64][]entry{}
+	for _, log := range logs {
+		for _, t := range log.tags {
+			found[t.id] = nil
+		}
+	}
+	collect(content, found)
+	return found, err
+}
+
+// restore writes entries to their segment, and syncs it. It also writes those that seem to be
+// there: after a failed sync the system shows pages that the disk does not have.
+func (r *Replayed) restore(fsys vfs.FS, t tag, entries []entry, countOnly bool) (err error) {
+	if len(entries) == 0 {
+		return nil
+	}
+	mode := os.O_RDWR
+	if countOnly {
+		mode = os.O_RDONLY
+	}
+	f, err := fsys.OpenFile(filepath.Join(r.Dir, layout.LogName(t.segment)), mode, 0)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil // retention has removed it
+	} else if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, f.Close()) }()
+	present := make([]byte, maxUnawaited)
+	for _, e := range entries {
+		// What cannot be read counts as lost.
+		if n, _ := vfs.ReadFull(f, present[:len(e.data)], e.position); !bytes.Equal(present[:n], e.data) {
+			r.Writes, r.Bytes = r.Writes+1, r.Bytes+int64(len(e.data))
+		}
+		if countOnly {
+			continue
+		}
+		if _, err := vfs.WriteFull(f, e.data, e.position); err != nil {
+			return err
+		}
+	}
+	if countOnly {
+		return nil
+	}
+	return f.Sync()
+}

@@ -1,0 +1,230 @@
+package journal
+
+import (
+	"errors"
+	"io/fs"
+	"math"
+	"math/rand/v2"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/vfs"
+)
+
+// maxUnawaited is how much a log may add while nobody waits for it. To write more than that twice
+// costs more than a sync of the log.
+const maxUnawaited = 128 << 10
+
+// noRun is the end of a run that has no entries.
+const noRun = -1
+
+// Stream is one open log's use of the journal. A nil Stream is that of a log without a journal.
+type Stream struct {
+	journal *Journal
+	dir     string
+	syncLog func() error
+
+	safe    atomic.Int64
+	current atomic.Pointer[tag] // of the segment whose writes are copied
+
+	files  sync.Mutex // guards tags and closed, and comes before the journal's lock
+	tags   []tag
+	closed bool
+
+	// The journal's lock guards the rest. The run is the offsets [from, to), of which the
+	// journal has every write. It helps once the log's own files are synced up to from.
+	from, to  int64
+	group     int64 // that has the last entry
+	voided    int64 // counts the runs that were given up
+	unawaited int
+	skipNext  bool
+}
+
+// Stream connects the log in dir. syncLog syncs all of that log's own files. A nil Journal
+// returns nil.
+func (j *Journal) Stream(dir string, syncLog func() error) *Stream {
+	if j == nil {
+		return nil
+	}
+	return &Stream{journal: j, dir: dir, syncLog: syncLog, to: noRun}
+}
+
+// Write is bytes that a log has written to a segment.
+type Write struct {
+	Segment  int64 // its base offset
+	Position int64
+	Bytes    []byte
+	From, To int64 // the log end before and after
+}
+
+// Add copies a write into the journal's memory, if that is worthwhile. The log calls it in the
+// order of its writes. s is not nil.
+func (s *Stream) Add(w Write) {
+	t, j := s.current.Load(), s.journal
+	if t == nil || t.segment != w.Segment {
+		return
+	}
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if s.skipNext || len(w.Bytes) > maxUnawaited-s.unawaited {
+		s.skipNext = false
+		return
+	}
+	g := &j.open
+	if int64(len(g.bytes)+headerSize+len(w.Bytes)) > min(maxGroupBytes, j.halfSize()) {
+		g.full = len(g.bytes) > 0
+		return
+	}
+	g.bytes = appendEntry(g.bytes, t.id, w.Position, w.Bytes)
+	if s.group != g.number {
+		s.group, g.streams = g.number, append(g.streams, s)
+	}
+	if s.to != w.From {
+		s.from = w.From
+	}
+	s.to = w.To
+	s.unawaited += len(w.Bytes)
+	j.entries.Add(1)
+}
+
+// Interrupt has the next write wait for the log's own sync. The log calls it when it has taken
+// back a failed write, which no entry can express.
+func (s *Stream) Interrupt() {
+	if s != nil {
+		s.journal.mu.Lock()
+		defer s.journal.mu.Unlock()
+		s.skipNext = true
+	}
+}
+
+// Commit returns true once the journal's sync has made all below offset safe. synced is how far
+// the log's own files are on disk. After false the log has to sync them. s is not nil.
+func (s *Stream) Commit(synced *atomic.Int64, offset int64) bool {
+	j := s.journal
+	j.mu.Lock()
+	s.unawaited = 0
+	to, number, voided := s.to, s.group, s.voided
+	helps := s.from <= synced.Load() && offset <= to
+	if !helps {
+		if number = 0; j.open.full { // nobody else may come to make room
+			number = j.open.number
+		}
+	}
+	j.mu.Unlock()
+
+	j.await(number)
+
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if !helps || s.voided != voided {
+		return false
+	}
+	s.safe.Store(max(s.safe.Load(), to))
+	return true
+}
+
+// Safe returns the offset below which Commit has promised everything.
+func (s *Stream) Safe() int64 {
+	if s == nil {
+		return 0
+	}
+	return s.safe.Load()
+}
+
+// voidLocked ends the run, and sends those who wait for it to the log's own sync.
+func (s *Stream) voidLocked() {
+	s.to = noRun
+	s.voided++
+}
+
+// Follow has the writes to a segment copied from now on. If that fails they are not, and the
+// log goes on syncing its own files. checkPath fails if the log's directory was moved. s is not nil.
+func (s *Stream) Follow(segment int64, checkPath func() error) {
+	follows := func() bool { t := s.current.Load(); return t != nil && t.segment == segment }
+	if follows() || s.journal.stopped.Load() || !s.files.TryLock() {
+		return
+	}
+	defer s.files.Unlock()
+	fsys := s.journal.fsys
+	if s.closed || follows() || checkPath() != nil || s.journal.file.create() != nil {
+		return
+	}
+	if _, err := fsys.Stat(filepath.Join(s.dir, layout.UntouchedName)); err != nil {
+		return // Replay would think that a broker has been here
+	}
+	t := tag{segment: segment, id: rand.Uint64()}
+	if vfs.MakeEmpty(fsys, t.path(s.dir)) != nil || fsys.SyncDir(s.dir) != nil {
+		_ = fsys.Remove(t.path(s.dir)) // one that stays has no entries, and the next open removes it
+		return
+	}
+	s.tags = append(s.tags, t)
+	s.current.Store(&t)
+}
+
+// Tagged reports whether a replay could write to the log.
+func (s *Stream) Tagged() bool {
+	if s == nil {
+		return false
+	}
+	s.files.Lock()
+	defer s.files.Unlock()
+	return len(s.tags) > 0
+}
+
+// Release makes the entries of the segments below a base offset void. The log has synced those
+// segments, and may change them afterwards.
+func (s *Stream) Release(below int64) error {
+	if s == nil {
+		return nil
+	}
+	s.files.Lock()
+	defer s.files.Unlock()
+	if t := s.current.Load(); t != nil && t.segment < below {
+		s.current.Store(nil)
+	}
+	gone := slices.DeleteFunc(slices.Clone(s.tags), func(t tag) bool { return t.segment >= below })
+	if err := removeTags(s.journal.fsys, s.dir, gone); err != nil {
+		return err
+	}
+	s.tags = slices.DeleteFunc(s.tags, func(t tag) bool { return t.segment < below })
+	return nil
+}
+
+// Reset is Release of all segments, for a log that is synced and whose end may come down. No
+// write runs beside it.
+func (s *Stream) Reset() error {
+	if s == nil {
+		return nil
+	}
+	s.journal.mu.Lock()
+	s.voidLocked()
+	s.safe.Store(0)
+	s.journal.mu.Unlock()
+	return s.Release(math.MaxInt64)
+}
+
+// Close ends all promises and new tags. The tags that exist stay, until Reset or a replay.
+func (s *Stream) Close() {
+	if s == nil {
+		return
+	}
+	s.files.Lock()
+	defer s.files.Unlock()
+	s.closed = true
+	s.journal.mu.Lock()
+	defer s.journal.mu.Unlock()
+	s.voidLocked()
+}
+
+// hasTagOnDisk turns false when a failed log is opened again or deleted.
+func (s *Stream) hasTagOnDisk() bool {
+	s.files.Lock()
+	defer s.files.Unlock()
+	return slices.ContainsFunc(s.tags, func(t tag) bool {
+		_, err := s.journal.fsys.Stat(t.path(s.dir))
+		return !errors.Is(err, fs.ErrNotExist)
+	})
+}
