@@ -3,7 +3,8 @@ package consumer
 import (
 	"errors"
 	"fmt"
-	"runtime"
+	"runtime/debug"
+	"strings"
 	"time"
 
 	"github.com/seglog/seglog"
@@ -60,10 +61,14 @@ func (c *Consumer) within() bool {
 	return caller != 0 && caller == goroutineID()
 }
 
-// goroutineID returns 0 if the runtime's traces change their form.
+// goroutineID returns 0 if the runtime's traces change their form. A coroutine of iter.Pull
+// counts as the goroutine that has made it, since the two never run at once.
 func goroutineID() (id uint64) {
-	var trace [40]byte
-	_, _ = fmt.Sscanf(string(trace[:runtime.Stack(trace[:], false)]), "goroutine %d", &id)
+	trace := string(debug.Stack())
+	if _, creator, pulled := strings.Cut(trace, "\ncreated by iter.Pull"); pulled {
+		_, trace, _ = strings.Cut(creator, " in ")
+	}
+	_, _ = fmt.Sscanf(trace, "goroutine %d", &id)
 	return id
 }
 

@@ -3,6 +3,7 @@ package consumer
 import (
 	"context"
 	"fmt"
+	"iter"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -213,5 +214,18 @@ func TestAConsumerWaitsForAPartitionThatAnotherProcessIsCreating(t *testing.T) {
 		require.NoError(t, err)
 		_, got := firstPoll(t, c)
 		require.Equal(t, "a", string(got[0].Records[0].Value))
+	})
+}
+
+func TestCloseBetweenPulledRecordsIsAnError(t *testing.T) {
+	turned(t, func(t *testing.T, h *house) {
+		h.writeN(orders, 0, 2)
+		c := h.subscribed(AppOptions("g", h.store), "orders")
+		next, stop := iter.Pull2(c.Records(ctx))
+		_, err, _ := next()
+		require.NoError(t, err)
+		require.ErrorIs(t, c.Close(), ErrConcurrent)
+		stop()
+		require.NoError(t, c.Close())
 	})
 }
