@@ -111,6 +111,9 @@ func TestADirectoryGoesToSeglogAndBack(t *testing.T) {
 		broker.Stop()
 		r.seglog(true)
 		r.seglog(true) // and once more: what it left is as clean for itself
+		if round == 1 {
+			r.powerCutWithAJournal("plain")
+		}
 		broker.Start()
 		r.kafka()
 		if round == 0 {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/logtest"
 )
 
@@ -115,12 +117,37 @@ func requireWhole(t *testing.T, disk *logtest.Disk, fates map[string]fate, what 
 	}
 }
 
+func withJournal(o *seglog.DirOptions) { o.Journal = true }
+
+func TestATransactionSyncsOnlyTheJournal(t *testing.T) {
+	n := newNode(t, manual, withJournal)
+	p := n.producer("p")
+	commit := func() {
+		tx := n.begin(p, "x", outputs...)
+		require.NoError(t, tx.SendOffsets(ctx, "x", nil, at(7)))
+		require.NoError(t, tx.Commit(ctx))
+	}
+	commit()
+	synced := map[string]bool{}
+	n.disk.OnOp(func(op logtest.Op) {
+		if op.Kind == logtest.Sync {
+			synced[filepath.Ext(op.Name)] = true
+		}
+	})
+	commit()
+	n.disk.OnOp(nil)
+	require.Equal(t, map[string]bool{".journal": true}, synced)
+}
+
 func TestTransactionsAreWholeAfterEveryCrash(t *testing.T) {
-	states := 3
+	requireWholeAfterEveryCrash(t, newNode(t, manual), 3)
+	requireWholeAfterEveryCrash(t, newNode(t, manual, withJournal), 1)
+}
+
+func requireWholeAfterEveryCrash(t *testing.T, n *node, states int) {
 	if long {
 		states = 40
 	}
-	n := newNode(t, manual)
 	p := threeProducers(n)
 	l := ledger{fates: map[string]fate{}}
 	var checks []func()

@@ -31,9 +31,13 @@ type node struct {
 	disk *logtest.Disk
 }
 
-func openNode(t require.TestingT, disk *logtest.Disk, opts Options) *node {
+func openNode(t require.TestingT, disk *logtest.Disk, opts Options, changes ...func(*seglog.DirOptions)) *node {
 	logs := seglog.Options{SegmentIndexBytes: 1 << 10, AheadBytes: -1, Sync: seglog.SyncNever}
-	dir, err := seglog.OpenDir("data", Configure(seglog.DirOptions{FS: disk.FS(), ManualMaintenance: true, Log: logs}))
+	dirOpts := Configure(seglog.DirOptions{FS: disk.FS(), ManualMaintenance: true, Log: logs})
+	for _, change := range changes {
+		change(&dirOpts)
+	}
+	dir, err := seglog.OpenDir("data", dirOpts)
 	require.NoError(t, err)
 	store, err := offsetslog.Open(dir, offsetslog.Options{Partitions: 1, RetentionCheckInterval: -1, Sync: seglog.SyncNever})
 	require.NoError(t, err)
@@ -45,8 +49,8 @@ func openNode(t require.TestingT, disk *logtest.Disk, opts Options) *node {
 func newNode(t interface {
 	require.TestingT
 	Cleanup(func())
-}, opts Options) *node {
-	n := openNode(t, logtest.NewDisk(logtest.DiskOptions{}), opts)
+}, opts Options, changes ...func(*seglog.DirOptions)) *node {
+	n := openNode(t, logtest.NewDisk(logtest.DiskOptions{}), opts, changes...)
 	t.Cleanup(n.shut)
 	for _, tp := range outputs {
 		_, err := n.dir.CreatePartition(tp.Topic, tp.Partition, nil)

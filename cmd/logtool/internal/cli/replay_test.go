@@ -1,0 +1,46 @@
+package cli
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit"
+)
+
+func TestReplayPutsBackWhatAPowerCutTook(t *testing.T) {
+	want := func(status int, text string, args ...string) {
+		t.Helper()
+		got := run(t, args...)
+		require.Equal(t, status, got.status, "%v", got)
+		require.Contains(t, got.stdout+got.stderr, text)
+	}
+	live, cut := t.TempDir(), t.TempDir()
+	d := testkit.OpenDir(t, live, seglog.DirOptions{Journal: true, ManualMaintenance: true, Log: seglog.Options{SegmentIndexBytes: 1024}})
+	l := testkit.Create(t, d, "orders", 0)
+	testkit.AppendEach(t, l, testkit.Recent(1)...)
+	synced := testkit.Segments(t, l)[0].Size
+	testkit.AppendEach(t, l, testkit.Recent(3)...)
+	want(5, "locked", "replay", live)
+	require.NotContains(t, run(t, "verify", live).stdout, "journal")
+
+	entries, err := os.ReadDir(live)
+	require.NoError(t, err)
+	for _, e := range entries {
+		if e.IsDir() {
+			require.NoError(t, os.CopyFS(filepath.Join(cut, e.Name()), os.DirFS(filepath.Join(live, e.Name()))))
+		}
+	}
+	orders := filepath.Join(cut, "orders-0")
+	require.NoError(t, os.Truncate(testkit.SegmentFile(orders, 0, ".log"), synced))
+	want(0, "logtool replay", "verify", cut)
+	want(0, "logtool replay", "verify", orders)
+	want(1, "not a log directory", "replay", orders)
+	want(0, "would put back 3 appends", "replay", cut, "--dry-run")
+	want(0, `"partition":"orders-0","appends":3`, "replay", cut, "-o", "json")
+	want(0, "there is no journal", "replay", cut)
+	require.Len(t, testkit.ReadAll(t, testkit.OpenLog(t, orders, seglog.Options{ReadOnly: true}), 0), 4)
+}

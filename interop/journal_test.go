@@ -1,0 +1,48 @@
+package interop
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/layout"
+)
+
+// powerCutWithAJournal leaves the stopped broker's directory as a power cut can: only the journal
+// has the newest records of a topic. The broker must refuse it until logtool replay has run.
+func (r *roundTrip) powerCutWithAJournal(topic string) {
+	t, dir := r.t, r.broker.LogDir
+	d, err := seglog.OpenDir(dir, seglog.DirOptions{Journal: true, ManualMaintenance: true})
+	require.NoError(t, err)
+	l, err := d.Partition(topic, 0)
+	require.NoError(t, err)
+	var synced seglog.SegmentInfo
+	for i := range 10 {
+		_, err := l.Append([]seglog.Record{{Timestamp: firstTime + r.clock, Value: []byte(r.next(topic, "the journal"))}}, nil)
+		require.NoError(t, err)
+		if i == 0 {
+			segments, err := l.Segments()
+			require.NoError(t, err)
+			synced = segments[len(segments)-1]
+		}
+	}
+	require.NoError(t, os.CopyFS(dir+".cut", os.DirFS(dir)))
+	require.NoError(t, d.Close())
+	require.NoError(t, os.RemoveAll(dir))
+	require.NoError(t, os.Rename(dir+".cut", dir))
+	require.NoError(t, os.Truncate(filepath.Join(dir, topic+"-0", layout.LogName(synced.BaseOffset)), synced.Size+20))
+
+	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
+	defer cancel()
+	out, err := exec.CommandContext(ctx, "java", javaArgs(Classpath(t), "512m", "kafka.Kafka", r.broker.properties)...).CombinedOutput()
+	require.EqualError(t, err, "exit status 1", "%s", out)
+	require.Contains(t, string(out), layout.JournalDirName+"' is not in the form of topic-partition")
+
+	replayed := BuildLogtool(t).Run(dir, "replay", ".")
+	require.Zero(t, replayed.Exit, replayed.Stderr)
+	require.Contains(t, replayed.Stdout, "put back 9 appends")
+}
