@@ -16,7 +16,7 @@ var badgerSpec = work.Spec{
 	How: "default options without the logger, without conflict detection, since no key is written twice by two, and without compression and a cache of blocks, " +
 		"as its documentation has it for values that do not compress; SyncWrites where " +
 		"appends wait for the disk; one transaction per append, offsets are the keys",
-	Open: openBadger, OpenKeys: openBadgerKeys, OpenOffsets: openBadgerOffsets,
+	Open: openBadger, OpenZstd: openBadgerZstd, OpenKeys: openBadgerKeys, OpenOffsets: openBadgerOffsets,
 	Lacks: map[string]string{"follow": "Subscribe tells of changes from some moment on, there is no position to go on from"},
 	Notes: map[string]string{"time": bisected, "get": "does not check blocks by default", "scan": "does not check blocks by default", "drop": "a tombstone for each record, and then Flatten",
 		"compact": "keeps no log: Flatten, which does nothing where it finds one level"},
@@ -33,7 +33,10 @@ type badgerLog struct {
 }
 
 func openBadger(dir string, o work.Options) (work.Log, error) {
-	db, err := openBadgerDB(dir, o.Sync)
+	return badgerAsLog(openBadgerDB(dir, o.Sync))
+}
+
+func badgerAsLog(db *badger.DB, err error) (work.Log, error) {
 	if err != nil {
 		return nil, err
 	}

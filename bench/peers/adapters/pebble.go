@@ -17,15 +17,16 @@ var pebbleSpec = work.Spec{
 	Name: "pebble", Module: "github.com/cockroachdb/pebble/v2",
 	How: "memtables of 64 MiB, a block cache of 1 GiB, which holds the logs that are read, L0CompactionThreshold 2 and L0StopWritesThreshold 1000, up to 3 compactions at once, " +
 		"blocks of 32 KiB, Bloom filters, the newest format, as pebble's own benchmark sets it up; Sync or NoSync per append; one batch per append, offsets are the keys",
-	Open: openPebble, OpenKeys: openPebbleKeys, OpenOffsets: openPebbleOffsets, OpenPartitions: openPebblePartitions,
+	Open: openPebble, OpenZstd: openPebbleZstd, OpenKeys: openPebbleKeys, OpenOffsets: openPebbleOffsets, OpenPartitions: openPebblePartitions,
 	Lacks: map[string]string{"follow": "cannot wait for a record"},
 	Notes: map[string]string{"fill": "its write-ahead logs are allocated ahead, and kept to be used again", "time": bisected,
-		"append":  "NoSync acknowledges before the data is written to a file: a kill loses it",
+		"append": "NoSync acknowledges before the data is written to a file: a kill loses it",
+		"packed": "after a manual compaction; it compresses with Snappy by default", "packed-zstd": "after a manual compaction; scans its cache of decompressed blocks",
 		"drop":    "DeleteRange, synced, and then a compaction of that range",
 		"compact": "keeps no log: its manual compaction of the whole key range"},
 }
 
-func openPebbleDB(dir string) (*pebble.DB, error) {
+func openPebbleDB(dir string, changes ...func(*pebble.Options)) (*pebble.DB, error) {
 	o := &pebble.Options{
 		CacheSize: 1 << 30, MemTableSize: 64 << 20, MemTableStopWritesThreshold: 4,
 		L0CompactionThreshold: 2, L0StopWritesThreshold: 1000, LBaseMaxBytes: 64 << 20,
@@ -37,6 +38,9 @@ func openPebbleDB(dir string) (*pebble.DB, error) {
 		l.BlockSize, l.IndexBlockSize, l.FilterPolicy = 32<<10, 256<<10, bloom.FilterPolicy(10)
 	}
 	o.Levels[len(o.Levels)-1].FilterPolicy = pebble.NoFilterPolicy
+	for _, change := range changes {
+		change(o)
+	}
 	return pebble.Open(dir, o)
 }
 
@@ -55,8 +59,10 @@ type pebbleLog struct {
 	dropped int64
 }
 
-func openPebble(dir string, o work.Options) (work.Log, error) {
-	db, err := openPebbleDB(dir)
+func openPebble(dir string, o work.Options) (work.Log, error) { return openPebbleWith(dir, o) }
+
+func openPebbleWith(dir string, o work.Options, changes ...func(*pebble.Options)) (work.Log, error) {
+	db, err := openPebbleDB(dir, changes...)
 	if err != nil {
 		return nil, err
 	}

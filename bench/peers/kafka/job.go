@@ -49,6 +49,8 @@ type jobResult struct {
 // cannot is why there is no such workload for Kafka's classes, by the beginning of its
 // name.
 var cannot = map[string]string{
+	"append-1-linger": "its producer joins appends, not its log: see append 100",
+	"packed":          "never joins batches: see the log of batches of 1",
 	"latency-cleaner": "the cleaner is measured by itself, against ours",
 	"follow":          "a log tells nobody of an append: fetches that wait are the broker's",
 	"fill-keys":       "the cleaner is measured by itself, on files of ours",

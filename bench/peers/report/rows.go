@@ -56,7 +56,7 @@ func Rows() []Row {
 		}
 		rows = append(rows, Row{ID: id, Group: group, Title: title, Unit: unit, Work: workID, Figure: figure, PerUnit: perUnit, Higher: higher})
 	}
-	for _, id := range []string{"append-1", "append-100", "append-1-1k", "append-100-1k"} {
+	for _, id := range []string{"append-1", "append-1-linger", "append-100", "append-1-1k", "append-100-1k"} {
 		add(appending, id, "rec/s", "krec/s", 1e3, true, "")
 	}
 	for _, id := range []string{"sync-1", "sync-16", "sync-partitions-16", "sync-partitions-256"} {
@@ -77,6 +77,9 @@ func Rows() []Row {
 			Unit: "x", Work: "get-" + log + "-2", Figure: "ops/s", Over: "get-" + log + "-1", PerUnit: 1, Higher: true, NoBest: true})
 		add(reading, "time-"+log, "ns/op", "ns", 1, false, "")
 		add(reading, "scan-"+log, "rec/s", "krec/s", 1e3, true, "")
+	}
+	for _, id := range []string{"packed", "packed-zstd"} {
+		add(reading, id, "rec/s", "krec/s", 1e3, true, "scan")
 	}
 	for _, d := range work.Duels() {
 		if d.Entries > 0 {
@@ -116,7 +119,7 @@ func Rows() []Row {
 	}
 	rows = append(rows, Row{ID: "anon", Group: resources, Title: "peak anonymous memory of all workloads but compaction and growth",
 		Unit: "MiB", Figure: "anon", PerUnit: mib, MostOf: notCompaction})
-	for _, id := range []string{"fill-100", "fill-1"} {
+	for _, id := range []string{"fill-100", "fill-1", "packed", "packed-zstd"} {
 		add(resources, id, "bytes/rec", "B/rec", 1, false, "disk per record")
 	}
 	for _, w := range work.Works() {

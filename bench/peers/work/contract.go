@@ -128,6 +128,8 @@ type Spec struct {
 	Segments bool
 	// Open opens a log in an empty directory, or one that Open has made.
 	Open func(dir string, o Options) (Log, error)
+	// OpenZstd is Open for a store that compresses with zstd, or nil.
+	OpenZstd func(dir string, o Options) (Log, error)
 	// OpenKeys and OpenOffsets are nil where that is not what the store is for.
 	OpenKeys    func(dir string) (KeyStore, error)
 	OpenOffsets func(dir string, writers int) (OffsetStore, error)

@@ -37,6 +37,7 @@ func Works() []Work {
 	var all works
 	all.waits()
 	all.appends()
+	all.dense()
 	all.keyed()
 	all.reads()
 	return append(all, growth()...)

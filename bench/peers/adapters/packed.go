@@ -1,0 +1,39 @@
+package adapters
+
+import (
+	"context"
+	"math"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/sstable"
+	"github.com/dgraph-io/badger/v4"
+	"github.com/dgraph-io/badger/v4/options"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/record"
+
+	"github.com/seglog/seglog/bench/peers/work"
+)
+
+// This file has what stores offer to make a log of small records dense.
+
+func openSeglogZstd(dir string, o work.Options) (work.Log, error) {
+	return openSeglog(dir, o, seglog.Options{Compression: record.Zstd})
+}
+
+func openPebbleZstd(dir string, o work.Options) (work.Log, error) {
+	return openPebbleWith(dir, o, func(p *pebble.Options) {
+		p.ApplyCompressionSettings(func() pebble.DBCompressionSettings {
+			return pebble.UniformDBCompressionSettings(sstable.ZstdCompression)
+		})
+	})
+}
+
+func (l *pebbleLog) Pack() error {
+	return l.DB.Compact(context.Background(), offsetKey(0), offsetKey(math.MaxInt64), true)
+}
+
+func openBadgerZstd(dir string, o work.Options) (work.Log, error) {
+	return badgerAsLog(badger.Open(badger.DefaultOptions(dir).WithLogger(nil).WithDetectConflicts(false).
+		WithCompression(options.ZSTD).WithSyncWrites(o.Sync)))
+}
