@@ -27,7 +27,7 @@ func (p *partition) joinConsumer(g *group, r *JoinRequest) (result JoinResult, e
 		if !slices.ContainsFunc(r.Protocols, func(p Protocol) bool { return knownToAll(c, p.Name) }) {
 			return ErrInconsistentProtocol // the group could not become a classic one again
 		}
-		c.Refresh(m, s.lookup)
+		c.Refresh(m, s.lookup, time.Now())
 		c.Reconcile(m, owned, time.Now())
 		if m.State != consumergroup.Unrevoked {
 			m.Due = time.Now().Add(m.RebalanceTimeout) // to sync
@@ -104,7 +104,7 @@ func (p *partition) syncConsumer(g *group, r *SyncRequest) (assignment []byte, e
 	err = p.asClassic(g, r.Member, func(c *consumergroup.Group, m *consumergroup.Member) {
 		switch {
 		case m.State == consumergroup.Unrevoked: // its time to revoke keeps running
-		case m.Epoch != c.Epoch:
+		case m.Epoch != c.TargetEpoch:
 			answer = ErrRebalancing
 		default:
 			m.Due = time.Time{}
@@ -117,7 +117,7 @@ func (p *partition) syncConsumer(g *group, r *SyncRequest) (assignment []byte, e
 func (p *partition) heartbeatConsumer(g *group, who Member) error {
 	var answer error
 	err := p.asClassic(g, who, func(c *consumergroup.Group, m *consumergroup.Member) {
-		if c.Refresh(m, p.store.lookup); c.MustRejoin(m) {
+		if c.Refresh(m, p.store.lookup, time.Now()); c.MustRejoin(m) {
 			m.Hurry(time.Now())
 			answer = ErrRebalancing
 		}

@@ -34,22 +34,24 @@ func (s *state) replayConsumer(k keyView, value []byte) error {
 // changeConsumer applies change to a consumer group and appends the difference. After an
 // error the group is as it was. Both locks must be held.
 func (p *partition) changeConsumer(g *group, change func(*consumergroup.Group) error) error {
-	next := g.consumer().Clone()
-	if err := change(next); err != nil {
+	c := g.consumer()
+	c.Begin()
+	defer c.Rollback()
+	if err := change(c); err != nil {
 		return err
 	}
 	e := newEncoder()
 	defer e.free()
-	if err := p.storeConsumer(g, e, g.consumer(), next); err != nil {
+	if err := p.storeConsumer(g, e, c); err != nil {
 		return err
 	}
 	p.maybeDowngrade(g)
 	return nil
 }
 
-// storeConsumer appends e and the difference as one batch, and makes next the group's state.
-func (p *partition) storeConsumer(g *group, e *encoder, old, next *consumergroup.Group) error {
-	for _, r := range next.Diff(old, time.Now()) {
+// storeConsumer appends e and the change of next as one batch, and makes next the group's state.
+func (p *partition) storeConsumer(g *group, e *encoder, next *consumergroup.Group) error {
+	for _, r := range next.Records(time.Now()) {
 		e.record(Key{Type: KeyType(r.KeyType), Group: g.id, Member: r.Name, Regex: r.Name}, r.Value)
 	}
 	if e.len() > 0 {
@@ -65,41 +67,48 @@ func (p *partition) storeConsumer(g *group, e *encoder, old, next *consumergroup
 		}
 	}
 	g.modern.consumer = next
-	p.watchConsumer(g)
+	for _, id := range next.Commit() {
+		p.watchMember(g, id)
+	}
 	return nil
 }
 
 // expiryRetry is the pause after the removal of a member could not be written.
 const expiryRetry = time.Second
 
-// watchConsumer sets the group's timer to the first deadline of a member.
-func (p *partition) watchConsumer(g *group) {
+// watchMember sets a member's timer to its deadline, or drops the timer of one that is gone.
+func (p *partition) watchMember(g *group, id string) {
 	watched := g.modern
-	watched.stopTimer()
-	next := watched.consumer.NextExpiry()
-	if next.IsZero() {
+	if timer := watched.timers[id]; timer != nil {
+		timer.Stop()
+		delete(watched.timers, id)
+	}
+	m := watched.consumer.Members[id]
+	if m == nil {
 		return
 	}
-	watched.timer = time.AfterFunc(time.Until(next), func() {
+	if watched.timers == nil {
+		watched.timers = map[string]*time.Timer{}
+	}
+	watched.timers[id] = time.AfterFunc(time.Until(m.Deadline()), func() {
 		p.lock()
 		defer p.unlock()
-		if p.mu.closed || g.modern != watched {
-			return
+		if p.mu.closed || g.modern != watched || watched.consumer.Members[id] != m {
+			return // an edit makes a new Member, with a new timer
 		}
-		err := p.changeConsumer(g, func(c *consumergroup.Group) error {
-			c.Expire(time.Now())
-			return nil
-		})
-		if err != nil {
-			watched.timer.Reset(expiryRetry)
+		if p.leaveConsumer(g, Member{ID: id}) != nil {
+			watched.timers[id].Reset(expiryRetry)
 		}
 	})
 }
 
-// stopTimer also works on nil.
-func (g *modern) stopTimer() {
-	if g != nil && g.timer != nil {
-		g.timer.Stop()
+// stopTimers also works on nil.
+func (g *modern) stopTimers() {
+	if g == nil {
+		return
+	}
+	for _, timer := range g.timers {
+		timer.Stop()
 	}
 }
 
@@ -113,8 +122,9 @@ func (p *partition) resumeConsumer(g *group) {
 		if m.State == consumergroup.Unrevoked {
 			m.Hurry(time.Now())
 		}
+		p.watchMember(g, m.ID)
 	}
-	p.watchConsumer(g)
+	g.consumer().Index()
 }
 
 func (s *Store) renew(m *consumergroup.Member) {

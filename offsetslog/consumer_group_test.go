@@ -279,40 +279,46 @@ func TestAnUpgradeAnswersAWaitingJoin(t *testing.T) {
 // Store restarts. No partition ever has two readers, and at the end each has one.
 func TestRandomHistoriesOfAConsumerGroup(t *testing.T) {
 	for seed := range uint64(12) {
-		random, topics := rand.New(rand.NewPCG(seed, 0)), sizes{"a": 1, "b": 4, "c": 7}
-		h, names := newHouse(t, assigning(topics)), []string{"a", "b", "c"}
-		members := []*beater{h.beater("all", names...)}
-		members[0].Assignor = []string{"uniform", "range"}[seed%2]
-		members[0].beat()
-		for step := range 200 {
-			i := random.IntN(len(members))
-			switch b, die := members[i], random.IntN(30); {
-			case die < 2:
-				members = append(members, h.beater(fmt.Sprint(step), names[random.IntN(3):]...))
-				members[len(members)-1].beat()
-			case die == 2 && i > 0:
-				b.leave(LeaveEpoch)
-				members = slices.Delete(members, i, i+1)
-			case die == 3 && i > 0:
-				b.Topics = names[:1+random.IntN(3)]
-			case die == 4:
-				topics[names[random.IntN(3)]]++
-			case die == 5:
-				h.restartsTheSame()
-			case die < 9:
-				require.NoError(t, b.send())
-				fallthrough
-			default:
-				b.beat()
-			}
-			countRead(t, members)
-		}
-		for _, b := range slices.Repeat(members, 4) {
+		topics := sizes{"a": 1, "b": 4, "c": 7}
+		turned(t, assigning(topics), func(t *testing.T, h *house) { randomHistory(t, h, topics, seed) })
+	}
+}
+
+func randomHistory(t *testing.T, h *house, topics sizes, seed uint64) {
+	random, names := rand.New(rand.NewPCG(seed, 0)), []string{"a", "b", "c"}
+	members := []*beater{h.beater("all", names...)}
+	members[0].Assignor = []string{"uniform", "range"}[seed%2]
+	members[0].beat()
+	for step := range 200 {
+		i := random.IntN(len(members))
+		switch b, die := members[i], random.IntN(30); {
+		case die < 2, seed%3 == 0 && step < 20: // large groups put off their assignments
+			members = append(members, h.beater(fmt.Sprint(step), names[random.IntN(3):]...))
+			members[len(members)-1].beat()
+		case die == 2 && i > 0:
+			b.leave(LeaveEpoch)
+			members = slices.Delete(members, i, i+1)
+		case die == 3 && i > 0:
+			b.Topics = names[:1+random.IntN(3)]
+		case die == 4:
+			topics[names[random.IntN(3)]]++
+		case die == 5:
+			h.restartsTheSame()
+		case die < 9:
+			require.NoError(t, b.send())
+			fallthrough
+		default:
 			b.beat()
 		}
-		require.Equal(t, Stable, h.described().State)
-		require.EqualValues(t, topics["a"]+topics["b"]+topics["c"], countRead(t, members))
+		countRead(t, members)
+		sleep(100 * time.Millisecond)
 	}
+	for _, b := range slices.Repeat(members, 5) {
+		sleep(100 * time.Millisecond)
+		b.beat()
+	}
+	require.Equal(t, Stable, h.described().State)
+	require.EqualValues(t, topics["a"]+topics["b"]+topics["c"], countRead(t, members))
 }
 
 func countRead(t *testing.T, members []*beater) int {

@@ -164,10 +164,10 @@ func (s *Store) answerHeartbeat(c *consumergroup.Group, r *ConsumerHeartbeatRequ
 		return result, err
 	}
 	before := m.Assigned
-	c.Refresh(m, s.lookup)
+	c.Refresh(m, s.lookup, time.Now())
 	c.Reconcile(m, owned, time.Now())
 	result.Member.Generation, result.Interval = m.Epoch, s.opts.ConsumerHeartbeatInterval
-	if m.State == consumergroup.Unreleased {
+	if m.State == consumergroup.Unreleased || c.Epoch > c.TargetEpoch {
 		result.Interval = min(result.Interval, waitingInterval)
 	}
 	if r.full() || epoch != m.Epoch || !maps.Equal(before, m.Assigned) {

@@ -13,6 +13,7 @@ func (p *partition) upgrade(g *group, join func(*consumergroup.Group) error) err
 	e := newEncoder()
 	defer e.free()
 	old, next := g.classic, consumergroup.New()
+	next.Begin()
 	if old != nil {
 		if err := p.store.adopt(next, old); err != nil {
 			return fmt.Errorf("%w: the classic group cannot change its protocol while it has members: %v", ErrGroupNotFound, err)
@@ -22,7 +23,7 @@ func (p *partition) upgrade(g *group, join func(*consumergroup.Group) error) err
 	if err := join(next); err != nil {
 		return err
 	}
-	if err := p.storeConsumer(g, e, consumergroup.New(), next); err != nil || old == nil {
+	if err := p.storeConsumer(g, e, next); err != nil || old == nil {
 		return err
 	}
 	g.classic = nil
@@ -70,6 +71,7 @@ func (s *Store) adopt(c *consumergroup.Group, old *classic) error {
 	for p, m := range owners {
 		m.Assigned[p], m.Target[p] = old.generation, 0
 	}
+	c.Index()
 	return nil
 }
 
@@ -100,7 +102,7 @@ func (p *partition) maybeDowngrade(g *group) {
 	if p.appendMembership(g, e) != nil {
 		return
 	}
-	g.modern.stopTimer()
+	g.modern.stopTimers()
 	g.modern, g.classic = nil, c
 	for _, m := range c.members {
 		p.beginSession(g, m)

@@ -45,6 +45,7 @@ type classic struct {
 	generation     int32
 	members        map[string]*member
 	static         map[string]string // member ids by instance id
+	totals         totals
 	// subscribed are the topics that any member is subscribed to; nil if it is not
 	// known which.
 	subscribed map[string]struct{}
@@ -61,12 +62,52 @@ type classic struct {
 	phases int
 }
 
+// totals are sums over the members, so that a join need not visit the others.
+type totals struct {
+	joining int            // members that wait in JoinGroup
+	bytes   int            // see member.size
+	knowing map[string]int // members by protocol
+}
+
+// count adds the member to the totals of its group, or takes it out if sign is -1.
+func (m *member) count(sign int) {
+	t := m.totals
+	if t == nil {
+		return
+	}
+	if t.bytes += sign * m.size(); m.join != nil {
+		t.joining += sign
+	}
+	names := map[string]bool{} // a client can repeat one
+	for _, p := range m.protocols {
+		names[p.Name] = true
+	}
+	for name := range names {
+		if t.knowing[name] += sign; t.knowing[name] == 0 {
+			delete(t.knowing, name)
+		}
+	}
+}
+
+// size is about what the member takes in the record of its group.
+func (m *member) size() int {
+	return largestMetadata(m.protocols) + len(m.id) + len(m.clientID) + len(m.instanceID)
+}
+
+func largestMetadata(protocols []Protocol) (n int) {
+	for _, p := range protocols {
+		n = max(n, len(p.Metadata))
+	}
+	return n
+}
+
 // member is one of a classic group.
 type member struct {
 	id, instanceID, clientID, clientHost string
 	sessionTimeout, rebalanceTimeout     time.Duration
 	protocols                            []Protocol
 	assignment                           []byte
+	totals                               *totals // nil until a group adds it
 
 	// join and sync are not nil while the member waits there. They take one reply.
 	join chan joinReply
@@ -88,7 +129,7 @@ type syncReply struct {
 
 func newClassic() *classic {
 	return &classic{
-		stateTimestamp: time.Now().UnixMilli(), before: Dead,
+		stateTimestamp: time.Now().UnixMilli(), before: Dead, totals: totals{knowing: map[string]int{}},
 		members: map[string]*member{}, static: map[string]string{}, toSync: map[string]struct{}{},
 	}
 }
@@ -165,7 +206,11 @@ func (c *classic) add(m *member) {
 	if c.leader == "" {
 		c.leader = m.id
 	}
-	c.members[m.id] = m
+	if twin := c.members[m.id]; twin != nil { // a stored record can repeat a member
+		twin.count(-1)
+	}
+	c.members[m.id], m.totals = m, &c.totals
+	m.count(1)
 	if m.instanceID != "" {
 		c.static[m.instanceID] = m.id
 	}
@@ -176,6 +221,8 @@ func (c *classic) remove(m *member, why error) {
 	m.reply(JoinResult{}, why)
 	m.replySync(nil, why)
 	m.endSession()
+	m.count(-1)
+	m.totals = nil
 	delete(c.members, m.id)
 	delete(c.toSync, m.id)
 	if m.instanceID != "" && c.static[m.instanceID] == m.id {
@@ -189,23 +236,7 @@ func (c *classic) remove(m *member, why error) {
 	}
 }
 
-func (c *classic) allJoined() bool {
-	for _, m := range c.members {
-		if m.join == nil {
-			return false
-		}
-	}
-	return true
-}
-
-func (c *classic) awaitingJoin() (n int) {
-	for _, m := range c.members {
-		if m.join != nil {
-			n++
-		}
-	}
-	return n
-}
+func (c *classic) allJoined() bool { return c.totals.joining == len(c.members) }
 
 // rebalanceTimeout is the longest of all members.
 func (c *classic) rebalanceTimeout() (d time.Duration) {
@@ -225,14 +256,7 @@ func (c *classic) supports(protocolType string, protocols []Protocol) bool {
 }
 
 // common reports whether all members have a protocol.
-func (c *classic) common(protocol string) bool {
-	for _, m := range c.members {
-		if !slices.ContainsFunc(m.protocols, func(p Protocol) bool { return p.Name == protocol }) {
-			return false
-		}
-	}
-	return true
-}
+func (c *classic) common(protocol string) bool { return c.totals.knowing[protocol] == len(c.members) }
 
 // choose returns the protocol that most members like best of those that all have. Of
 // several it is the first by name. (ClassicGroup.selectProtocol)
@@ -317,6 +341,7 @@ func (m *member) reply(r JoinResult, err error) {
 	if m.join != nil {
 		m.join <- joinReply{r, err}
 		m.join = nil
+		m.totals.joining--
 	}
 }
 

@@ -2,6 +2,7 @@ package offsetslog
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"fmt"
@@ -214,17 +215,9 @@ func answered(result JoinResult) chan joinReply {
 // hasRoomFor refuses a member whose metadata would not fit the record of the group. That
 // record could not be written, and no member would get an assignment.
 func (c *classic) hasRoomFor(r *JoinRequest, limit int) error {
-	size := func(protocols []Protocol) (n int) {
-		for _, p := range protocols {
-			n = max(n, len(p.Metadata))
-		}
-		return n
-	}
-	total := size(r.Protocols) + 2*(len(r.ClientID)+len(r.InstanceID))
-	for _, m := range c.members {
-		if m.id != r.MemberID && (r.InstanceID == "" || m.instanceID != r.InstanceID) {
-			total += size(m.protocols) + len(m.id) + len(m.clientID) + len(m.instanceID)
-		}
+	total := c.totals.bytes + largestMetadata(r.Protocols) + 2*(len(r.ClientID)+len(r.InstanceID))
+	if replaced := cmp.Or(c.members[r.MemberID], c.members[c.static[r.InstanceID]]); replaced != nil {
+		total -= replaced.size()
 	}
 	if total > limit {
 		return fmt.Errorf("%w: the members' subscriptions would take %d bytes, and MaxMessageBytes of %s is %d", ErrGroupFull, total, Topic, limit)
@@ -243,9 +236,11 @@ func newMemberID(r *JoinRequest) string {
 // update takes what a member says, who waits from now on.
 func (m *member) update(r *JoinRequest) chan joinReply {
 	m.reply(JoinResult{}, ErrRebalancing) // to an earlier call, which nobody waits for
+	m.count(-1)
 	m.protocols, m.sessionTimeout, m.rebalanceTimeout = r.Protocols, r.SessionTimeout, r.RebalanceTimeout
 	wait := make(chan joinReply, 1)
 	m.join = wait
+	m.count(1)
 	return wait
 }
 
@@ -254,7 +249,7 @@ func (c *classic) accepts(id string, most int) bool {
 	m := c.members[id]
 	switch c.state {
 	case PreparingRebalance:
-		return m != nil && m.join != nil || c.awaitingJoin() < most
+		return m != nil && m.join != nil || c.totals.joining < most
 	case CompletingRebalance, Stable:
 		return m != nil || len(c.members) < most
 	default:
@@ -346,7 +341,7 @@ func (p *partition) giveUp(id string, m *member, wait chan joinReply, isNew bool
 	if g == nil || g.classic == nil || g.classic.members[m.id] != m || m.join != wait {
 		return reply, false
 	}
-	m.join = nil
+	m.reply(JoinResult{}, context.Canceled) // nobody reads it
 	m.heard()
 	if isNew && m.instanceID == "" {
 		p.removeMember(g, m, ErrUnknownMember)

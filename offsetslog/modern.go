@@ -17,11 +17,14 @@ type modern struct {
 	// consumer is set for a consumer group in a Store with Options.Topics. The records of
 	// other groups are kept and not interpreted further.
 	consumer *consumergroup.Group
-	timer    *time.Timer // removes the members of consumer that are overdue
+	timers   map[string]*time.Timer // each removes a member of consumer when it is overdue
 }
 
 // kind is told by the records that there are.
 func (g *modern) kind() GroupType {
+	if len(g.timers) > 0 {
+		return ConsumerGroup
+	}
 	for key := range g.keys {
 		switch k, _ := viewKey([]byte(key)); {
 		case k.kind >= StreamsGroupKey:

@@ -2,6 +2,7 @@ package offsetslog
 
 import (
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/seglog/seglog"
@@ -83,7 +84,7 @@ func (p *partition) maybeCompleteJoin(g *group) {
 func (p *partition) completeJoin(g *group) {
 	c := g.classic
 	c.endPhase()
-	for _, m := range c.sorted() {
+	for _, m := range slices.Backward(c.sorted()) { // the first one succeeds a removed leader
 		if m.join == nil && m.instanceID == "" {
 			c.remove(m, ErrUnknownMember)
 		}

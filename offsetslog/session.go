@@ -66,7 +66,7 @@ func (p *partition) beginSessionsLocked() {
 
 func (p *partition) endSessionsLocked() {
 	for _, g := range p.mu.groups {
-		g.modern.stopTimer()
+		g.modern.stopTimers()
 		if g.classic == nil {
 			continue
 		}

@@ -2,6 +2,7 @@ package consumergroup
 
 import (
 	"cmp"
+	"encoding/binary"
 	"maps"
 	"slices"
 )
@@ -29,19 +30,24 @@ func (g *Group) Assignor() string {
 // share is what one member gets.
 type share struct {
 	*Member
-	held map[*offer][]int32
-	load int
+	held     map[*offer][]int32
+	load     int
+	place    int  // in Group.Sorted
+	spent    bool // it has nothing to give in this pass of level
+	rankings []*ranking
 }
 
 // offer is a topic with its subscribers.
 type offer struct {
 	Topic
-	takers []*share
+	takers   []*share
+	emptiest *ranking // of takers
 }
 
 func (s *share) give(o *offer, n int32) {
 	s.held[o] = append(s.held[o], n)
 	s.load++
+	s.rerank()
 }
 
 func (s *share) takeBack(o *offer) int32 {
@@ -50,6 +56,7 @@ func (s *share) takeBack(o *offer) int32 {
 		delete(s.held, o)
 	}
 	s.load--
+	s.rerank()
 	return held[len(held)-1]
 }
 
@@ -61,8 +68,9 @@ func (g *Group) assign() map[string]Set {
 	if g.Assignor() == Range {
 		assignRanges(offers)
 	} else {
+		rankTakers(offers)
 		keepOrDeal(shares, offers)
-		for level(shares) {
+		for fullest := newRanking(shares, donorKey); level(shares, fullest); {
 		}
 	}
 	targets := make(map[string]Set, len(shares))
@@ -81,7 +89,7 @@ func (g *Group) assign() map[string]Set {
 func (g *Group) offers() (shares []*share, offers []*offer) {
 	byName := map[string]*offer{}
 	for _, m := range g.Sorted() {
-		s := &share{Member: m, held: map[*offer][]int32{}}
+		s := &share{Member: m, held: map[*offer][]int32{}, place: len(shares)}
 		shares = append(shares, s)
 		for _, name := range g.subscription(m) {
 			if byName[name] == nil {
@@ -103,6 +111,21 @@ func assignRanges(offers []*offer) {
 	}
 }
 
+// rankTakers lets topics with the same subscribers share a ranking. Most groups need one.
+func rankTakers(offers []*offer) {
+	rankings := map[string]*ranking{}
+	for _, o := range offers {
+		var places []byte
+		for _, s := range o.takers {
+			places = binary.AppendUvarint(places, uint64(s.place))
+		}
+		if o.emptiest = rankings[string(places)]; o.emptiest == nil {
+			o.emptiest = newRanking(o.takers, func(s *share) int { return s.load })
+			rankings[string(places)] = o.emptiest
+		}
+	}
+}
+
 // keepOrDeal leaves partitions where they are. Each of the rest goes to the subscriber
 // that has least.
 func keepOrDeal(shares []*share, offers []*offer) {
@@ -115,7 +138,7 @@ func keepOrDeal(shares []*share, offers []*offer) {
 	rest := map[*offer][]int32{}
 	for _, o := range offers {
 		for n := range o.Partitions {
-			if s := owners[Partition{o.ID, n}]; s != nil && (s.held[o] != nil || slices.Contains(o.takers, s)) {
+			if s := owners[Partition{o.ID, n}]; s != nil && o.emptiest.has(s) {
 				s.give(o, n)
 			} else {
 				rest[o] = append(rest[o], n)
@@ -124,22 +147,34 @@ func keepOrDeal(shares []*share, offers []*offer) {
 	}
 	for _, o := range offers {
 		for _, n := range rest[o] {
-			slices.MinFunc(o.takers, byLoad).give(o, n)
+			o.emptiest.first().give(o, n)
 		}
 	}
 }
 
+// donorKey ranks the fullest member first, and spent ones last.
+func donorKey(s *share) int {
+	if s.spent {
+		return 1
+	}
+	return -s.load
+}
+
 // level moves partitions from the fullest members to those that have at least two fewer.
 // It reports whether it moved any, because a move can make another one possible.
-func level(shares []*share) (moved bool) {
-	for donors := slices.Clone(shares); len(donors) > 0; {
-		from := slices.MaxFunc(donors, byLoad)
+func level(shares []*share, fullest *ranking) (moved bool) {
+	for from := fullest.first(); !from.spent; from = fullest.first() {
 		if o, to := from.bestMove(); to != nil {
 			to.give(o, from.takeBack(o))
 			moved = true
 		} else {
-			donors = slices.DeleteFunc(donors, func(s *share) bool { return s == from })
+			from.spent = true
+			from.rerank()
 		}
+	}
+	for _, s := range shares {
+		s.spent = false
+		s.rerank()
 	}
 	return moved
 }
@@ -149,7 +184,7 @@ func level(shares []*share) (moved bool) {
 func (s *share) bestMove() (best *offer, to *share) {
 	most := 0
 	for o, held := range s.held {
-		taker := slices.MinFunc(o.takers, byLoad)
+		taker := o.emptiest.first()
 		if taker.load+2 > s.load {
 			continue
 		}

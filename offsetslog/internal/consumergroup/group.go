@@ -2,8 +2,8 @@
 // assignment, each member's way there, and the records that store it. It has no locks,
 // timers or I/O.
 //
-// To change a group, change a Clone and append the records of Diff. If the append fails,
-// the original is still right.
+// To change a group, call Begin, change it, and append its Records. Then call Commit or, if
+// the append failed, Rollback. These cost only as much as the members that changed.
 package consumergroup
 
 import (
@@ -25,21 +25,24 @@ type Group struct {
 	// Epoch rises when the members, their subscriptions or their topics change.
 	// TargetEpoch is the epoch for which the members' targets were computed.
 	Epoch, TargetEpoch int32
-	// Members are shared between clones. Change one only through Edit.
+	// Members change only through Edit.
 	Members map[string]*Member
 
-	patterns map[string][]string // the topics that each regular expression matches
-	topics   map[string]Topic    // what the targets were computed from; not stored
+	patterns    map[string][]string // the topics that each regular expression matches
+	topics      map[string]Topic    // what the targets were computed from; not stored
+	assigned    time.Time           // when they were computed; not stored
+	assignments int                 // how often; not stored
+
+	before *Group             // during a change: the fields at Begin
+	edited map[string]*Member // during a change: the changed members as they were, nil for new ones
+	// The indexes give member ids. They follow at Commit, so check a hit against Members.
+	instances map[string]string
+	holders   map[Partition]string
 }
 
 // New returns a group without members.
-func New() *Group { return &Group{Members: map[string]*Member{}, patterns: map[string][]string{}} }
-
-// Clone returns a group that can be changed without changing g.
-func (g *Group) Clone() *Group {
-	c := *g
-	c.Members, c.patterns = maps.Clone(g.Members), maps.Clone(g.patterns)
-	return &c
+func New() *Group {
+	return &Group{Members: map[string]*Member{}, patterns: map[string][]string{}, instances: map[string]string{}, holders: map[Partition]string{}}
 }
 
 // Edit returns the group's own copy of a member, which it adds if needed. You may replace
@@ -49,7 +52,7 @@ func (g *Group) Edit(id string) *Member {
 	if old := g.Members[id]; old != nil {
 		*m = *old
 	}
-	g.Members[id] = m
+	g.set(id, m)
 	return m
 }
 
@@ -58,8 +61,8 @@ func (g *Group) Edit(id string) *Member {
 func (g *Group) Admit(id, instanceID string) *Member {
 	old := g.Static(instanceID)
 	if old != nil {
-		delete(g.Members, old.ID)
-		g.Members[id] = old
+		g.set(old.ID, nil)
+		g.set(id, old)
 	} else if g.Members[id] == nil {
 		g.Outdate()
 	}
@@ -70,15 +73,11 @@ func (g *Group) Admit(id, instanceID string) *Member {
 
 // Remove takes a member out and frees its partitions.
 func (g *Group) Remove(id string) {
-	pattern := g.Members[id].Pattern
-	delete(g.Members, id)
+	g.set(id, nil)
 	g.Outdate()
-	for _, m := range g.Members {
-		if m.Pattern == pattern {
-			return
-		}
+	if len(g.Members) == 0 { // otherwise the next Refresh drops the member's pattern
+		g.patterns = map[string][]string{}
 	}
-	delete(g.patterns, pattern)
 }
 
 // Outdate makes the next Refresh compute new targets.
@@ -86,13 +85,8 @@ func (g *Group) Outdate() { g.Epoch = max(g.Epoch, g.TargetEpoch+1) }
 
 // Static returns the member with an instance id, or nil.
 func (g *Group) Static(instanceID string) *Member {
-	if instanceID == "" {
-		return nil
-	}
-	for _, m := range g.Members {
-		if m.InstanceID == instanceID {
-			return m
-		}
+	if id, ok := g.instances[instanceID]; ok {
+		return g.Members[id]
 	}
 	return nil
 }
@@ -112,23 +106,4 @@ func (g *Group) Reconciled() bool {
 		}
 	}
 	return true
-}
-
-// Expire removes the members whose deadline has passed.
-func (g *Group) Expire(now time.Time) {
-	for id, m := range g.Members {
-		if !now.Before(m.deadline()) {
-			g.Remove(id)
-		}
-	}
-}
-
-// NextExpiry is when Expire will remove a member. It is zero for an empty group.
-func (g *Group) NextExpiry() (next time.Time) {
-	for _, m := range g.Members {
-		if d := m.deadline(); next.IsZero() || d.Before(next) {
-			next = d
-		}
-	}
-	return next
 }

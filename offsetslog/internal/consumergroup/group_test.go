@@ -3,6 +3,7 @@ package consumergroup
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"testing"
 	"time"
 
@@ -14,16 +15,16 @@ func join(g *Group, assignor string, topics ...string) *Member {
 	m := g.Admit(fmt.Sprint(len(g.Members)), "")
 	m.Assignor = assignor
 	g.Subscribe(m, topics)
-	g.Refresh(m, func(name string) Topic { return Topic{name, [16]byte{name[0]}, 12} })
+	g.Refresh(m, func(name string) Topic { return Topic{name, [16]byte{name[0]}, 12} }, g.assigned.Add(assignmentInterval))
 	return m
 }
 
 func TestUniformMovesPartitionsOnlyToTheNewMember(t *testing.T) {
 	g := New()
 	for n := 1; n <= 40; n++ {
-		before := g.Clone()
+		before := maps.Clone(g.Members)
 		require.Len(t, join(g, "", "a", "b", "c").Target, 36/n)
-		for id, old := range before.Members {
+		for id, old := range before {
 			require.True(t, g.Members[id].Target.Within(old.Target))
 			require.Contains(t, []int{36 / n, 36/n + 1}, len(g.Members[id].Target))
 		}
@@ -47,22 +48,54 @@ func TestRangeKeepsEqualNumbersTogether(t *testing.T) {
 	require.Equal(t, []TopicPartitions{{[16]byte{'a'}, last}, {[16]byte{'b'}, last}}, join(g, Range, "a", "b").Target.ByTopic())
 }
 
+func TestJoinsCostTheSameInALargeGroup(t *testing.T) {
+	for _, n := range []int{100, 1000} {
+		g, now, edits := New(), time.Unix(1, 0), 0
+		lookup := func(name string) Topic { return Topic{name, [16]byte{1}, int32(2 * n)} }
+		beat := func(m *Member) {
+			g.Subscribe(m, []string{"a"})
+			g.Refresh(m, lookup, now)
+			g.Reconcile(m, m.Assigned, now)
+			edits += len(g.Commit())
+		}
+		for i := range n {
+			g.Begin()
+			beat(g.Admit(fmt.Sprint(i), ""))
+		}
+		now = now.Add(assignmentInterval)
+		for i := range 3 * n { // to learn the target, to revoke, and to take over
+			g.Begin()
+			beat(g.Edit(fmt.Sprint(i % n)))
+		}
+		require.True(t, g.Reconciled())
+		require.Len(t, g.holders, 2*n)
+		for _, m := range g.Members {
+			require.Len(t, m.Assigned, 2)
+		}
+		require.Equal(t, smallGroup+1, g.assignments)
+		require.Less(t, edits, 5*n+smallGroup*smallGroup)
+	}
+}
+
 func FuzzReplay(f *testing.F) {
 	g := New()
+	g.Begin()
 	m := join(g, Range, "a")
 	m.Classic = &Classic{time.Second, []Protocol{{"range", []byte{1}}}}
 	g.Reconcile(m, Set{}, time.Time{})
-	for _, r := range g.Diff(New(), time.Time{}) {
+	for _, r := range g.Records(time.Time{}) {
 		f.Add(r.KeyType, r.Value)
 		f.Add(r.KeyType, r.Value[:len(r.Value)/2])
 	}
 	fault := func(_, field string, _ int, _ string) error { return errors.New(field) }
 	f.Fuzz(func(t *testing.T, keyType int16, value []byte) {
 		first, second := New(), New()
+		first.Begin()
 		first.Replay(Record{keyType, "m", value}, fault)
-		for _, r := range first.Diff(second, time.Time{}) {
+		for _, r := range first.Records(time.Time{}) {
 			require.NoError(t, second.Replay(r, fault))
 		}
-		require.Empty(t, second.Diff(first, time.Time{}))
+		second.before, second.edited = first, first.Members
+		require.Empty(t, second.Records(time.Time{}))
 	})
 }

@@ -52,7 +52,8 @@ type Protocol struct {
 	Metadata []byte
 }
 
-func (m *Member) deadline() time.Time {
+// Deadline is when the member is to be removed.
+func (m *Member) Deadline() time.Time {
 	if !m.Due.IsZero() && m.Due.Before(m.SessionEnd) {
 		return m.Due
 	}
@@ -120,14 +121,8 @@ func mayOwn(owned, some Set) bool {
 // freeFor returns the partitions of m's target that nobody holds.
 func (g *Group) freeFor(m *Member) Set {
 	_, free := m.Target.split(m.Assigned)
-	for _, other := range g.Members {
-		if len(free) == 0 {
-			break
-		}
-		for p := range other.Assigned {
-			delete(free, p)
-		}
-		for p := range other.Revoking {
+	for p := range free {
+		if other := g.Members[g.holders[p]]; other != nil && (other.Assigned.Has(p) || other.Revoking.Has(p)) {
 			delete(free, p)
 		}
 	}
@@ -136,6 +131,6 @@ func (g *Group) freeFor(m *Member) Set {
 
 // MustRejoin reports whether a classic member has a step to take. It can do so only in a join.
 func (g *Group) MustRejoin(m *Member) bool {
-	return m.Epoch != g.Epoch || m.State == Unrevoked ||
+	return m.Epoch != g.TargetEpoch || m.State == Unrevoked ||
 		m.State != Stable && len(m.Assigned)+len(g.freeFor(m)) == len(m.Target)
 }

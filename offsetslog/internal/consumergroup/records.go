@@ -24,34 +24,41 @@ type Record struct {
 	Value   []byte // nil removes the key
 }
 
-// Diff returns the records that turn old into g. Removals come first, in the order that a
-// broker insists on, so that a partition never has two owners while the log is replayed.
-func (g *Group) Diff(old *Group, now time.Time) (records []Record) {
-	for id := range old.Members {
-		if g.Members[id] == nil {
+// Records returns what stores the change. Removals come first, in the order that a broker
+// insists on, so that a partition never has two owners while the log is replayed.
+func (g *Group) Records(now time.Time) (records []Record) {
+	for id, old := range g.edited {
+		if old != nil && g.Members[id] == nil {
 			records = append(records, Record{currentKey, id, nil}, Record{targetKey, id, nil}, Record{memberKey, id, nil})
 		}
 	}
-	if g.Epoch != old.Epoch {
+	if g.Epoch != g.before.Epoch {
 		records = append(records, Record{groupKey, "", epochValue(g.Epoch)})
 	}
-	for id, m := range g.Members {
-		if m != old.Members[id] {
-			records = m.diff(records, old.Members[id])
+	for id, old := range g.edited {
+		if m := g.Members[id]; m != nil {
+			records = m.diff(records, old)
 		}
 	}
-	for pattern := range old.patterns {
+	if g.assignments != g.before.assignments || len(g.Members) == 0 {
+		records = g.diffPatterns(records, now)
+	}
+	if g.TargetEpoch != g.before.TargetEpoch {
+		records = append(records, Record{targetEpochKey, "", epochValue(g.TargetEpoch)})
+	}
+	return records
+}
+
+func (g *Group) diffPatterns(records []Record, now time.Time) []Record {
+	for pattern := range g.before.patterns {
 		if _, ok := g.patterns[pattern]; !ok {
 			records = append(records, Record{patternKey, pattern, nil})
 		}
 	}
 	for pattern, topics := range g.patterns {
-		if before, ok := old.patterns[pattern]; !ok || !slices.Equal(before, topics) {
+		if before, ok := g.before.patterns[pattern]; !ok || !slices.Equal(before, topics) {
 			records = append(records, Record{patternKey, pattern, patternValue(topics, now)})
 		}
-	}
-	if g.TargetEpoch != old.TargetEpoch {
-		records = append(records, Record{targetEpochKey, "", epochValue(g.TargetEpoch)})
 	}
 	return records
 }

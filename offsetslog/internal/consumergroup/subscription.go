@@ -4,6 +4,7 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"time"
 )
 
 // Subscribe sets the topics that an edited member names.
@@ -69,13 +70,26 @@ func (g *Group) Subscribed(topic string) bool {
 	return false
 }
 
+// A group above smallGroup members gets new targets once in assignmentInterval, as every
+// group does in Kafka. Otherwise n joins would cost n assignments of n members.
+const (
+	smallGroup         = 16
+	assignmentInterval = time.Second
+)
+
 // Refresh computes new targets if the group or a topic of the edited member has changed.
-// Each member thus watches its own topics.
-func (g *Group) Refresh(edited *Member, lookup func(name string) Topic) {
+// Each member thus watches its own topics. A large group keeps its targets until they
+// are assignmentInterval old.
+func (g *Group) Refresh(edited *Member, lookup func(name string) Topic, now time.Time) {
 	changed := func(name string) bool { return g.topics[name] != lookup(name) }
 	if g.topics != nil && g.Epoch == g.TargetEpoch && !slices.ContainsFunc(g.subscription(edited), changed) {
 		return
 	}
+	if len(g.Members) > smallGroup && now.Sub(g.assigned) < assignmentInterval {
+		return
+	}
+	g.assigned = now
+	g.assignments++
 	g.survey(lookup)
 	for id, target := range g.assign() {
 		m := g.Members[id]
