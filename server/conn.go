@@ -114,6 +114,9 @@ func (c *conn) next() (err error) {
 	buf := requestBuffer(c.size, &c.lease)
 	defer buf.free()
 	if err := c.readBody(buf); err != nil {
+		if errors.Is(err, os.ErrDeadlineExceeded) && !c.may.Pending() {
+			err = errSlowTransfer
+		}
 		return fmt.Errorf("%v ends after %d of %d bytes: %v", c.header, len(buf.b), c.size, err)
 	}
 	c.observeRequest()
@@ -144,9 +147,12 @@ func (c *conn) logClosing(reason error) {
 	if c.ctx.Err() != nil || reason == io.EOF || reason == errDropped ||
 		errors.As(reason, &network) && (network.Op == "read" || !network.Timeout()) {
 		c.log.Debug(message, args...)
-	} else {
-		c.warn(&c.usage.closings, message, args...)
+		return
 	}
+	if network != nil && !c.may.Pending() { // a response timed out
+		args = append(args, "limit", "seglog.transfer.timeout.ms")
+	}
+	c.warn(&c.usage.closings, message, args...)
 }
 
 // interrupt ends the wait for the next request.
@@ -177,6 +183,8 @@ func (c *conn) watchPeer() (stop func()) {
 		<-done
 	}
 }
+
+var errSlowTransfer = errors.New("the client is too slow (seglog.transfer.timeout.ms)")
 
 var errDropped = errors.New("the response was dropped by Options.Faults")
 

@@ -1,6 +1,8 @@
 package server
 
 import (
+	"slices"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -10,6 +12,7 @@ func (c *conn) findCoordinator(req *kmsg.FindCoordinatorRequest, resp *kmsg.Find
 		one := c.coordinator(req.CoordinatorType, req.CoordinatorKey)
 		resp.NodeID, resp.Host, resp.Port, resp.ErrorCode, resp.ErrorMessage = one.NodeID, one.Host, one.Port, one.ErrorCode, one.ErrorMessage
 	}
+	resp.Coordinators = slices.Grow(resp.Coordinators, len(req.CoordinatorKeys))
 	for _, key := range req.CoordinatorKeys {
 		resp.Coordinators = append(resp.Coordinators, c.coordinator(req.CoordinatorType, key))
 	}

@@ -20,11 +20,22 @@ func serverRows() []row {
 	return []row{
 		{"server: n connections", 3, 100, false, connections, ""},
 		{"server: refused, a request of n MiB", 101, 101, true, requestSize, ""},
-		{"server: n entries in a request", 100, 20_000, false, entries, ""},
-		{"server: n topics", 1, 50, false, topics, square + "each new topic lists all partitions again"},
+		{"server: n entries in a request", 100, 20_000, false, entries, "the larger request outgrows the processor's cache, and starts the garbage collector"},
+		{"server: n topics", 4, 50, false, topics, ""},
 		{"server: n partitions", 1, 50, false, topicPartitions, ""},
 		{"server: n groups", 3, 1000, false, groups, ""},
-		{"server: n members of a group", 2, 100, false, members, square + "each join computes the assignment of all members"},
+		{"server: n members of a group", 30, 100, false, members, ""},
+		{"server: n members of a classic group", 3, 100, false, classicMembers, ""},
+		{"server: n idempotent producers", 10, 2000, false, idempotentProducers, ""},
+		{"server: n connections of one address", 3, 100, false, connectionsOfAddress, ""},
+		{"server: n logins time out", 2, 100, false, slowLogins, ""},
+		{"server: n idle connections time out", 2, 100, false, idleConnections, ""},
+		{"server: n half-sent requests time out", 2, 100, false, slowTransfers, ""},
+		{"server: n produces at once, 4 in flight", 5, 2000, false, inFlight, ""},
+		{"server: n requests of 100 KB at once, memory for 10", 3, 50, false, requestMemory, ""},
+		{"server: n fetch sessions, memory for a few", 5, 50, false, fetchSessions, ""},
+		{"server: n batches of 100 KB, two in a fetch", 4, 200, false, fetchSize, ""},
+		{"server: n KB through a quota of 500 KB/s", 2, 50, false, quota, ""},
 		{"server: n transactional ids", 3, 1000, false, transactionalIDs, ""},
 	}
 }
@@ -41,10 +52,13 @@ type broker struct {
 func (t *trial) serve(o server.Options) *broker {
 	l := must(net.Listen("tcp", "127.0.0.1:0"))
 	b := &broker{address: l.Addr().String(), warnings: make(chan error, 1)}
-	o.Sync, o.Logger = seglog.SyncNever, slog.New(slog.NewTextHandler(b, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	if o.Limits.InFlight == 0 { // only produces that wait for the disk stay in flight
+		o.Sync = seglog.SyncNever
+	}
+	o.Logger = slog.New(slog.NewTextHandler(b, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	b.dir = must(seglog.OpenDir(t.dir, must(server.ConfigFromProperties(nil)).Dir))
 	b.Server = must(server.New(b.dir, o))
-	go b.Serve(l)
+	go b.ServeListener(l, server.ListenerOptions{SASL: o.Limits.LoginTimeout > 0})
 	return b
 }
 
@@ -82,16 +96,21 @@ func (b *broker) closes(c net.Conn, limit string) {
 	refused(err, limit)
 }
 
-func send(c net.Conn, r kmsg.Request) {
-	must(c.Write(kmsg.NewRequestFormatter().AppendRequest(nil, r, 1)))
-}
+func framed(r kmsg.Request) []byte { return kmsg.NewRequestFormatter().AppendRequest(nil, r, 1) }
+
+func send(c net.Conn, r kmsg.Request) { must(c.Write(framed(r))) }
 
 func ask(c net.Conn, r kmsg.Request) kmsg.Response {
 	send(c, r)
+	return receive(c, r)
+}
+
+func receive(c net.Conn, r kmsg.Request) kmsg.Response {
 	var size uint32
 	check(binary.Read(c, binary.BigEndian, &size))
-	body, response := must(io.ReadAll(io.LimitReader(c, int64(size))))[4:], r.ResponseKind()
-	if r.IsFlexible() {
+	body, response := make([]byte, size), r.ResponseKind()
+	must(io.ReadFull(c, body))
+	if body = body[4:]; r.IsFlexible() {
 		body = body[1:]
 	}
 	check(response.ReadFrom(body))
@@ -116,14 +135,22 @@ func codeError(code int16) error {
 }
 
 func connections(t *trial, n int) {
-	b := t.serve(server.Options{Limits: server.Limits{Connections: n}})
+	t.connect(n, server.Limits{Connections: n}, "max.connections")
+}
+
+func connectionsOfAddress(t *trial, n int) {
+	t.connect(n, server.Limits{ConnectionsPerAddress: n}, "max.connections.per.ip")
+}
+
+func (t *trial) connect(n int, limits server.Limits, name string) {
+	b := t.serve(server.Options{Limits: limits})
 	defer b.stop()
 	t.measure(func() {
 		for range n {
 			ask(b.dial(), &kmsg.ApiVersionsRequest{})
 		}
 	})
-	b.closes(b.dial(), "max.connections")
+	b.closes(b.dial(), name)
 }
 
 func requestSize(t *trial, n int) {
@@ -169,10 +196,30 @@ func groups(t *trial, n int) {
 }
 
 func members(t *trial, n int) {
-	b := t.serve(server.Options{Groups: offsetslog.Options{MaxGroupSize: n}})
+	b := t.serve(server.Options{Groups: offsetslog.Options{MaxGroupSize: n, ConsumerSessionTimeout: time.Hour}})
 	defer b.stop()
+	check(b.CreateTopic("t", 8, nil))
 	c := b.dial()
 	t.fill(n, "code 81", func(name string) error { return join(c, "g", name) })
+}
+
+// classicMembers measures one rebalance. The founder holds it open until the group is full.
+func classicMembers(t *trial, n int) {
+	b := t.serve(server.Options{Groups: offsetslog.Options{MaxGroupSize: n}})
+	defer b.stop()
+	r := &kmsg.JoinGroupRequest{Version: 2, Group: "g", SessionTimeoutMillis: 600_000, ProtocolType: "any", Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "any"}}}
+	founder := ask(b.dial(), r).(*kmsg.JoinGroupResponse).MemberID
+	t.together(b, n+1, func(c net.Conn) {
+		joined := ask(c, r).(*kmsg.JoinGroupResponse)
+		if err := codeError(joined.ErrorCode); err != nil {
+			refused(err, "code 81")
+			check(codeError(ask(c, &kmsg.LeaveGroupRequest{Group: "g", MemberID: founder}).(*kmsg.LeaveGroupResponse).ErrorCode))
+			return
+		}
+		check(codeError(ask(c, &kmsg.SyncGroupRequest{Group: "g", MemberID: joined.MemberID, Generation: joined.Generation}).(*kmsg.SyncGroupResponse).ErrorCode))
+	})
+	d := must(b.Groups().DescribeGroup(ctx, "g"))
+	expect(d.State == offsetslog.Stable && len(d.Members) == n, "a stable, full group")
 }
 
 func join(c net.Conn, group, member string) error {
