@@ -55,6 +55,13 @@ func startSeglog(t *testing.T, policy string) *broker {
 	return launch(t, addr, exec.Command(interop.LogtoolPath(t), "serve", t.TempDir(), "--listen", addr, "--sync", policy))
 }
 
+func startBare(t *testing.T, policy string) *broker {
+	addr, program := freeAddress(t), interop.Path("target", "bare.exe")
+	out, err := exec.Command("go", "build", "-o", program, "./bare").CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	return launch(t, addr, exec.Command(program, t.TempDir(), addr, policy))
+}
+
 // startKafka sets only what a single node needs. The JVM's flags are those of
 // kafka-server-start.sh.
 func startKafka(t *testing.T, settings ...string) *broker {

@@ -48,32 +48,68 @@ func loads() (all []load) {
 	return all
 }
 
-// TestMatrix prints two tables in Markdown. Each cell is seglog / Kafka.
+// TestMatrix prints a table in Markdown for each sync policy. A cell has the medians of
+// seglog / Kafka.
 func TestMatrix(t *testing.T) {
 	kafka := startKafka(t)
 	kafka.firstRecord("Kafka")
-	for range *warmups {
-		kafka.carry(load{100, 1, "plain"})
-		kafka.carry(load{100, 16, "lz4"})
-	}
 	for _, policy := range []string{"never", "always"} {
-		ours := startSeglog(t, policy)
-		ours.firstRecord("seglog --sync " + policy)
-		ours.carry(load{100, 1, "plain"})
-		fmt.Println("| value | clients | produce, 1000/s | consume, 1000/s | CPU ms per million | p50, µs | p99, µs | p99.9, µs |")
-		fmt.Println("| --- |" + strings.Repeat(" ---: |", 7))
-		for _, l := range loads() {
-			a, b := ours.carry(l), kafka.carry(l)
-			fmt.Printf("| %d B %s | %d |", l.size, l.codec, l.clients)
-			for i := range a {
-				fmt.Printf(" %.0f / %.0f |", a[i], b[i])
+		t.Run(policy, func(t *testing.T) {
+			if policy == "always" {
+				kafka.settings = map[string]*string{"flush.messages": kadm.StringPtr("1")}
 			}
-			fmt.Println()
-		}
-		fmt.Printf("\nPeak resident memory: %.0f / %.0f MiB.\n\n", ours.memory("VmHWM"), kafka.memory("VmHWM"))
-		ours.Kill()
-		kafka.settings = map[string]*string{"flush.messages": kadm.StringPtr("1")}
+			for range *warmups {
+				kafka.carry(load{100, 1, "plain"}, *paced)
+				kafka.carry(load{100, 16, "lz4"}, *paced)
+			}
+			ours := startSeglog(t, policy)
+			ours.firstRecord("seglog --sync " + policy)
+			compare(ours, kafka, startBare(t, policy))
+			fmt.Printf("\nPeak resident memory: %.0f / %.0f MiB.\n\n", ours.memory("VmHWM"), kafka.memory("VmHWM"))
+		})
 	}
+}
+
+// The figures of a load. The latencies follow.
+const (
+	produceRate = iota
+	consumeRate
+	cpuTime
+)
+
+// compare runs all loads in each round, so that a slow minute spoils no median.
+func compare(ours, kafka, bare *broker) {
+	a, b, floor := samples{}, samples{}, samples{}
+	for range *rounds {
+		for _, l := range loads() {
+			a[l], b[l] = append(a[l], ours.carry(l, *paced)), append(b[l], kafka.carry(l, *paced))
+			floor[l] = append(floor[l], bare.carry(l, 0))
+		}
+	}
+	fmt.Println("| value | clients | produce, 1000/s | consume, 1000/s | CPU ms per million | Kafka ÷ seglog | floor | p50, µs | p99, µs | p99.9, µs |")
+	fmt.Println("| --- |" + strings.Repeat(" ---: |", 9))
+	for _, l := range loads() {
+		fmt.Printf("| %d B %s | %d |", l.size, l.codec, l.clients)
+		for i := range a[l][0] {
+			fmt.Printf(" %.0f / %.0f |", a.median(l, i), b.median(l, i))
+			if i == cpuTime {
+				fmt.Printf(" %.2f | %.0f |", b.median(l, i)/a.median(l, i), floor.median(l, i))
+			}
+		}
+		fmt.Println()
+	}
+}
+
+// samples has the figures of each round.
+type samples map[load][][]float64
+
+func (s samples) median(l load, figure int) float64 {
+	var all []float64
+	for _, round := range s[l] {
+		all = append(all, round[figure])
+	}
+	slices.Sort(all)
+	return all[len(all)/2]
 }
 
 func (b *broker) firstRecord(name string) {
@@ -101,7 +137,7 @@ type crowd struct {
 	writers, readers []*kgo.Client
 }
 
-func (b *broker) carry(l load) []float64 {
+func (b *broker) carry(l load, paced int) []float64 {
 	partitions := min(l.clients, 16)
 	c := crowd{broker: b, load: l, topic: b.newTopic(int32(partitions))}
 	codec := map[string]kgo.CompressionCodec{"plain": kgo.NoCompression(), "lz4": kgo.Lz4Compression()}[l.codec]
@@ -123,10 +159,17 @@ func (b *broker) carry(l load) []float64 {
 		client.AddConsumePartitions(map[string]map[int32]kgo.Offset{c.topic: {int32(n): kgo.NewOffset().At(0)}})
 	}
 	c.read(each+1, func(*kgo.Record) {})
-	figures := []float64{thousands / written.Sub(start).Seconds(), thousands / time.Since(written).Seconds(), (b.cpu() - cpu).Seconds() * 1e6 / thousands}
+	figures := []float64{
+		produceRate: thousands / written.Sub(start).Seconds(),
+		consumeRate: thousands / time.Since(written).Seconds(),
+		cpuTime:     (b.cpu() - cpu).Seconds() * 1e6 / thousands,
+	}
 	unix.Sync()
 	runtime.GC()
-	times := c.latencies()
+	if paced == 0 {
+		return figures
+	}
+	times := c.latencies(paced)
 	return append(figures, times[len(times)/2], times[len(times)*99/100], times[len(times)*999/1000])
 }
 
@@ -173,8 +216,8 @@ func (c *crowd) read(n int, see func(*kgo.Record)) {
 
 // latencies sends at a fixed rate, however slowly the server answers. It returns the
 // sorted microseconds from each send to its read.
-func (c *crowd) latencies() []float64 {
-	each := (*paced + c.clients - 1) / c.clients
+func (c *crowd) latencies(paced int) []float64 {
+	each := (paced + c.clients - 1) / c.clients
 	times, start := make([]float64, each*c.clients), time.Now()
 	var seen atomic.Int64
 	var sender sync.WaitGroup
