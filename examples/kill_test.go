@@ -30,6 +30,10 @@ func build(t *testing.T, name string) program {
 	require.NoError(t, err)
 	require.Less(t, bytes.Count(source, []byte("\n")), 150)
 	p := program{t, filepath.Join(t.TempDir(), "program.exe"), t.TempDir()}
+	if built := os.Getenv("SEGLOG_EXAMPLES"); built != "" { // an emulated system has no compiler
+		p.binary = filepath.Join(built, name+".exe")
+		return p
+	}
 	out, err := exec.Command("go", "build", "-ldflags=-s -w", "-o", p.binary, "./"+name).CombinedOutput()
 	require.NoError(t, err, string(out))
 	return p

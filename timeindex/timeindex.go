@@ -292,7 +292,6 @@ func (x *Index) Reset() error { return x.table.Reset() }
 
 // Trim cuts the file to its entries, as is done when a segment is sealed. After
 // it the index is full. A file that is as long as it should be is not touched.
-// On Windows the file keeps its length until Close.
 func (x *Index) Trim() error { return x.table.Trim() }
 
 // Grow makes a trimmed index usable up to MaxBytes again.

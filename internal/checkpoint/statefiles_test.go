@@ -7,7 +7,6 @@ import (
 	"math"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"syscall"
 	"testing"
@@ -134,9 +133,6 @@ func TestAStateThatCannotBeWrittenInPlaceIsMadeAnew(t *testing.T) {
 
 // A copy of the directory that is made of links keeps the state that it was made with.
 func TestALinkedCopyOfAStateIsNotWrittenOver(t *testing.T) {
-	if runtime.GOOS == "windows" {
-		return // nobody tells of links
-	}
 	files := StateFiles{FS: vfs.OS, Dir: t.TempDir()}
 	require.NoError(t, files.Write(State{RecoveryPoint: 1}))
 	linked := t.TempDir()

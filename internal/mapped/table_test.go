@@ -8,7 +8,6 @@ import (
 	"math"
 	"os"
 	"path/filepath"
-	"runtime"
 	"sort"
 	"sync"
 	"sync/atomic"
@@ -142,9 +141,7 @@ func TestTrimAndCloseCutTheFileToItsEntries(t *testing.T) {
 	require.Equal(t, 5, table.Cap())
 	require.ErrorIs(t, table.Append(6, 0, 6), ErrFull)
 	requireFilled(t, table, 5)
-	if runtime.GOOS != "windows" {
-		require.EqualValues(t, 60, fileLength(path))
-	}
+	require.EqualValues(t, 60, fileLength(path))
 
 	require.NoError(t, table.Grow())
 	require.Equal(t, 100, table.Cap())
@@ -170,9 +167,6 @@ func TestUnchangedFilesAreNotTouched_K063(t *testing.T) {
 	require.NoError(t, os.Chtimes(path, old, old))
 
 	hooks := &hookFS{FS: vfs.OS, truncate: func(int64) error { panic("truncated to its own length") }}
-	if runtime.GOOS == "windows" {
-		hooks.truncate = nil // mapping extends the file, so closing has to cut it
-	}
 	for _, open := range []func(string, Layout, Options) (*Table, error){OpenReadOnly, Open} {
 		table, err := open(path, layout, Options{FS: hooks})
 		require.NoError(t, err)
@@ -184,11 +178,9 @@ func TestUnchangedFilesAreNotTouched_K063(t *testing.T) {
 			require.NoError(t, table.Sync())
 		}
 		require.NoError(t, table.Close())
-		if runtime.GOOS != "windows" {
-			info, err := os.Stat(path)
-			require.NoError(t, err)
-			require.Equal(t, old, info.ModTime())
-		}
+		info, err := os.Stat(path)
+		require.NoError(t, err)
+		require.Equal(t, old, info.ModTime())
 	}
 }
 

@@ -141,11 +141,12 @@ func TestLockExcludesOtherProcessesUntilTheyEnd_K112(t *testing.T) {
 
 func TestLockNoticesThatItsFileWasRemoved(t *testing.T) {
 	name := filepath.Join(t.TempDir(), ".lock")
-	old, err := os.Create(name)
+	old, err := openLock(name, Exclusive)
 	require.NoError(t, err)
 	defer old.Close()
 	require.True(t, sameFile(old, name))
-	require.NoError(t, os.Remove(name))
+	require.NoError(t, os.Rename(name, name+".old")) // on Windows an open file may keep its name
+	require.NoError(t, os.Remove(name+".old"))
 	require.False(t, sameFile(old, name), "removed")
 	require.NoError(t, os.WriteFile(name, nil, 0o644))
 	require.False(t, sameFile(old, name), "replaced")

@@ -3,6 +3,7 @@
 package vfs
 
 import (
+	"errors"
 	"io"
 	"os"
 	"sync"
@@ -79,7 +80,12 @@ func (t *transfer) sendfile(socket uintptr) (done bool) {
 	for t.left.length > 0 {
 		offset := t.left.offset // only Linux moves it
 		n, err := unix.Sendfile(int(socket), t.left.fd, &offset, t.left.length)
-		t.advance(n) // BSD reports progress together with EAGAIN
+		if errors.Is(err, errors.ErrUnsupported) { // ENOTSUP and EOPNOTSUPP differ on macOS
+			return true
+		}
+		if err == nil || err == unix.EAGAIN || err == unix.EINTR {
+			t.advance(n) // BSD reports progress together with these errors
+		}
 		switch err {
 		case nil:
 			if n == 0 {
@@ -89,7 +95,7 @@ func (t *transfer) sendfile(socket uintptr) (done bool) {
 		case unix.EINTR:
 		case unix.EAGAIN:
 			return false
-		case unix.EINVAL, unix.ENOSYS, unix.ENOTSUP, unix.ENOTSOCK:
+		case unix.EINVAL, unix.ENOTSOCK:
 			return true
 		default:
 			t.err = os.NewSyscallError("sendfile", err)

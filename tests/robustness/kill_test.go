@@ -62,14 +62,19 @@ func TestKillingTheWriterLosesNothingAcknowledged(t *testing.T) {
 		pipe, err := child.StdoutPipe()
 		require.NoError(t, err)
 		require.NoError(t, child.Start())
-		kill := time.AfterFunc(time.Duration(5+rand.IntN(60))*time.Millisecond, func() { child.Process.Kill() })
+		// The time runs from the first append, because a slow system takes longer than it to start.
+		kill, before := time.AfterFunc(5*time.Minute, func() { child.Process.Kill() }), acknowledged
 		for lines := bufio.NewScanner(pipe); lines.Scan(); {
 			offset, err := strconv.ParseInt(lines.Text(), 10, 64)
 			require.NoError(t, err, "the child says %q", lines.Text())
+			if acknowledged == before {
+				kill.Reset(rand.N(50 * time.Millisecond))
+			}
 			acknowledged = offset
 		}
 		child.Wait() // killed
-		kill.Stop()
+		require.False(t, kill.Stop(), "round %d: the child ended by itself", round)
+		require.Greater(t, acknowledged, before, "round %d: the child appended nothing", round)
 
 		l, err := seglog.Open(dir, seglog.Options{SegmentBytes: 8000})
 		require.NoError(t, err, "round %d", round)

@@ -45,6 +45,17 @@ func TestMain(m *testing.M) {
 	})
 }
 
+// useEmulator has scripts start the tool through the launcher that .ci/systems/exec names.
+func useEmulator(t *testing.T, env *testscript.Env) error {
+	launcher := os.Getenv("SEGLOG_EMULATED")
+	if launcher == "" {
+		return nil
+	}
+	bin := t.TempDir()
+	env.Setenv("PATH", bin+string(filepath.ListSeparator)+env.Getenv("PATH"))
+	return os.Symlink(launcher, filepath.Join(bin, "logtool"))
+}
+
 // TestScript runs testdata/script/*.txtar. A script runs the tool as a process
 // of its own; besides testscript's commands it has those below. $KAFKA is the
 // folder of the directories that a real Kafka has written.
@@ -68,7 +79,7 @@ func TestScript(t *testing.T) {
 			env.Setenv(statusFile, filepath.Join(env.WorkDir, ".status"))
 			env.Setenv("NO_COLOR", "")
 			env.Setenv("TERM", "xterm")
-			return nil
+			return useEmulator(t, env)
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			"status":    scriptStatus,
