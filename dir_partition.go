@@ -220,10 +220,21 @@ func (d *Dir) create(tp topicPartition, opts *CreateOptions) (*Log, error) {
 
 // add makes p known, so that nobody else creates it.
 func (d *Dir) add(p *partition) error {
+	if !filepath.IsLocal(p.String()) { // such as aux.events-0
+		return &layout.NameError{Name: p.topic, Rule: layout.RuleTopicDevice}
+	}
+	ignoresCase := vfs.IgnoresCase(d.opts.FS, d.file(layout.LockFileName))
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.mu.partitions[p.topicPartition] != nil {
 		return ErrPartitionExists
+	}
+	if ignoresCase {
+		for other := range d.mu.partitions {
+			if other.topic != p.topic && strings.EqualFold(other.topic, p.topic) {
+				return &layout.NameError{Name: p.topic, Rule: layout.RuleTopicCase}
+			}
+		}
 	}
 	d.mu.partitions[p.topicPartition] = p
 	d.countLocked(p.topic, 1)

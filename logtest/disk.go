@@ -25,7 +25,7 @@ type DiskOptions struct {
 	// what is written.
 	Capacity int64
 	// WindowsLike refuses to rename and remove files that are open, and to
-	// truncate those that are mapped.
+	// truncate those that are mapped. A log on it maps no index, as on Windows.
 	WindowsLike bool
 }
 

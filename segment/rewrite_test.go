@@ -60,7 +60,7 @@ func TestRewriteWritesWhatIsThereOverItself(t *testing.T) {
 			}
 			pos := at[from]
 			for _, c := range calls[opened:] {
-				if c.Kind == faultfs.Write {
+				if c.Kind == faultfs.Write && c.Name == s.LogPath() {
 					require.Equal(t, pos, c.Off)
 					pos += c.Size
 				}

@@ -107,6 +107,9 @@ func (s *Server) createTopic(name string, partitions int32, settings map[string]
 	if errors.Is(err, seglog.ErrPartitionExists) {
 		return t, exists
 	}
+	if errors.Is(err, layout.ErrName) { // only this file system refuses it
+		return nil, refuse(invalidTopic, "%v", err)
+	}
 	if err == nil {
 		s.log.Info("created a topic", "topic", name, "partitions", partitions)
 	}

@@ -45,6 +45,8 @@ const (
 	RuleTopicDots       Rule = "a topic is not called . or .."
 	RuleTopicLength     Rule = "a topic has at most 249 characters"
 	RuleTopicCharacters Rule = "a topic has only ASCII letters, digits, dots, underscores and dashes"
+	RuleTopicCase       Rule = "another topic differs only in case, and this file system cannot tell them apart"
+	RuleTopicDevice     Rule = "Windows keeps this name for a device"
 	RuleDash            Rule = "a dash parts topic and partition"
 	RulePartition       Rule = "a partition is a plain decimal number from 0 to 2147483647"
 	RuleMark            Rule = "a marked directory is called topic-partition.id-mark"

@@ -131,7 +131,7 @@ func (t *Table) mapFile(slots int, writable bool) error {
 	if t.copied.Load() != nil {
 		return nil
 	}
-	if !vfs.MapsFiles {
+	if !t.mappable {
 		return t.readCopy()
 	}
 	mapping, err := t.file.Map(slots*t.layout.EntrySize, writable)
@@ -156,7 +156,7 @@ func (t *Table) findEnd() error {
 	if err != nil {
 		return err
 	}
-	t.length = info.Size()
+	t.length, t.mappable = info.Size(), vfs.ShouldMap(info)
 	if t.length > math.MaxInt32 {
 		return t.corrupt(-1, fmt.Sprintf("length %d is more than an index can have", t.length))
 	}

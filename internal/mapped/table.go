@@ -126,6 +126,7 @@ type Table struct {
 	capacity int      // slots the mapping has room for
 	padding  int      // zero slots found by opening
 	partial  int      // bytes behind the last whole slot, found by opening
+	mappable bool
 	closed   bool
 
 	// copied holds the entries of a table that has no mapping; see copied.go.

@@ -61,4 +61,7 @@ func (l heldLock) Named() (bool, error) {
 
 // SameFile reports whether two answers of Stat are about one file or directory. What a
 // file system that cannot tell says, as those in memory, is taken to be.
-func SameFile(a, b fs.FileInfo) bool { return os.SameFile(a, b) || !os.SameFile(a, a) }
+func SameFile(a, b fs.FileInfo) bool { return os.SameFile(a, b) || !isReal(a) }
+
+// isReal reports whether the operating system has given info.
+func isReal(info fs.FileInfo) bool { return os.SameFile(info, info) }

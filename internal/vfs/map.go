@@ -14,6 +14,15 @@ import (
 // replace or remove a mapped file, so a reader in one process would stop the writer in another.
 const MapsFiles = runtime.GOOS != "windows"
 
+// ShouldMap is MapsFiles for one file, given what File.Stat says. A simulated disk answers
+// for itself, and so behaves alike on every system.
+func ShouldMap(info fs.FileInfo) bool {
+	if _, ok := info.(interface{ WindowsLike() }); ok {
+		return false
+	}
+	return MapsFiles || !isReal(info)
+}
+
 // Map implements File.
 func (f *osFile) Map(length int, writable bool) (Mapping, error) {
 	switch {

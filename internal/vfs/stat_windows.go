@@ -45,8 +45,8 @@ func (e freshEntry) Info() (fs.FileInfo, error) { return stat(filepath.Join(e.di
 
 // Links returns how many names an open file has, or 1 if the system does not tell.
 func Links(f File, info fs.FileInfo) uint64 {
-	if !os.SameFile(info, info) {
-		return 1 // not a file of the operating system
+	if !isReal(info) {
+		return 1
 	}
 	handle, err := openExisting(f.Name(), windows.FILE_READ_ATTRIBUTES) // f may be a wrapper
 	if err != nil {

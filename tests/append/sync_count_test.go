@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io/fs"
-	"path"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -38,7 +38,7 @@ func (o *overlaps) Abs(name string) (string, error) { return vfs.Abs(o.FS, name)
 
 func (o *overlaps) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
 	f, err := o.FS.OpenFile(name, flag, perm)
-	if err != nil || path.Base(name) != o.name {
+	if err != nil || filepath.Base(name) != o.name {
 		return f, err
 	}
 	return overlappedFile{f, o}, nil

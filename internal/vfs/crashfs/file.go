@@ -46,8 +46,17 @@ func (f *file) Stat() (fs.FileInfo, error) {
 	if err := f.openLocked("stat"); err != nil {
 		return nil, err
 	}
-	return f.node.info(filepath.Base(f.name)), nil
+	info := f.node.info(filepath.Base(f.name))
+	if f.fs.options.WindowsLike {
+		return windowsInfo{info}, nil
+	}
+	return info, nil
 }
+
+// windowsInfo has vfs.ShouldMap say no.
+type windowsInfo struct{ fs.FileInfo }
+
+func (windowsInfo) WindowsLike() {}
 
 // ReadAt implements io.ReaderAt.
 func (f *file) ReadAt(b []byte, off int64) (int, error) {
