@@ -217,3 +217,11 @@ func TestAJournalOfANewerVersionIsRefused(t *testing.T) {
 	require.ErrorContains(t, err, "a newer seglog")
 	require.Equal(t, journalDir+"/v2-0.journal", journalFile(t, cut))
 }
+
+func TestTheLogSyncsItselfAfterAWriteWasTakenBack(t *testing.T) {
+	disk, d := journaled(t, "a")
+	disk.FailAfter(logtest.Calls{Kind: logtest.Write, Name: "*.log", Nth: 1}, 30, syscall.EIO)
+	d.append("a", 1)
+	require.ErrorIs(t, errors.Join(d.errs...), syscall.EIO)
+	require.Equal(t, []string{".log", ".journal"}, syncsDuring(disk, func() { d.append("a", 2) }))
+}
