@@ -5,18 +5,23 @@ import (
 	"errors"
 	"io/fs"
 	"slices"
+	"sync"
 	"sync/atomic"
 
 	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/producerstate"
 	"github.com/seglog/seglog/segment"
 )
 
 // removalQueue holds the segments that have left the log and are still on disk. Removing a
-// large file takes long, so DeleteBefore leaves that to a chore. The append lock guards it.
+// large file takes long, so DeleteBefore leaves that to a goroutine. The append lock guards it.
 type removalQueue struct {
 	segments []*segment.Segment // oldest first
 	failed   bool               // the last attempt did
 	diskFull atomic.Bool        // an append has found no space since the last DeleteBefore
+
+	turn  sync.Mutex  // held while files go; comes before chores.turn
+	asked atomic.Bool // a goroutine is about to take the turn
 }
 
 // maxPendingRemovals is how many segments may wait. Their files are open, so a caller who
@@ -32,7 +37,10 @@ func (l *Log) removalIsUrgent() bool {
 
 // startRemoval has finishRemoval called. If that fails, the next removal or Close tries again.
 func (l *Log) startRemoval() {
-	l.ask(choreRemoval, func() {
+	if l.removal.asked.Swap(true) {
+		return
+	}
+	l.start(func() {
 		if err := l.finishRemoval(); err != nil && l.owner != nil {
 			l.owner.reportFailure("removal", err)
 		} else if err != nil {
@@ -41,25 +49,33 @@ func (l *Log) startRemoval() {
 	})
 }
 
-// queuedForRemoval returns the queue, the offset that it ends at, and whether there is anything
-// to do. The producer snapshot at that offset is all that is left of the segments.
-func (l *Log) queuedForRemoval() (gone []*segment.Segment, start int64, due bool) {
+// queuedForRemoval returns the queue, the offset that it ends at, and whether the producer snapshot
+// there is unwritten. That snapshot is all that is left of the segments.
+func (l *Log) queuedForRemoval() (gone []*segment.Segment, start int64, owed bool) {
 	l.append.Lock()
 	defer l.append.Unlock()
 	gone, start = slices.Clone(l.removal.segments), l.set().First().Base()
-	return gone, start, len(gone) > 0 || len(l.producers.snapshots) > 0 && l.producers.snapshots[0].Offset() == start
+	owed = slices.ContainsFunc(l.producers.snapshots, func(s *producerstate.Snapshot) bool { return s.Offset() == start })
+	return gone, start, owed
 }
 
 // finishRemoval takes the queued segments off the disk; a Dir gets them with .deleted names.
 // It waits for readers that are in one of them.
 func (l *Log) finishRemoval() error {
-	if _, _, due := l.queuedForRemoval(); !due {
+	l.removal.turn.Lock()
+	defer l.removal.turn.Unlock()
+	l.removal.asked.Store(false)
+	gone, start, owed := l.queuedForRemoval()
+	if len(gone) == 0 && !owed {
 		return nil
 	}
-	l.chores.turn.Lock()
-	defer l.chores.turn.Unlock()
-	gone, start, _ := l.queuedForRemoval()
-	snapshot := l.writeSnapshots(start)
+	// Segments that are flushed go beside the flush of later ones, which may take long.
+	var snapshot error
+	if owed || l.files.StateNow().RecoveryPoint < start || l.chores.snapshotsUnnamed.Load() {
+		l.chores.turn.Lock()
+		defer l.chores.turn.Unlock()
+		snapshot = l.writeSnapshots(start)
+	}
 	err := l.takeOffDisk(gone, start)
 	if err != nil { // what stays is closed, and must not come back
 		for _, s := range gone {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/producerstate"
@@ -15,7 +16,7 @@ import (
 type chores struct {
 	// turn is held during a chore, and by a truncation, which would undo what one has found.
 	turn             sync.Mutex
-	snapshotsUnnamed bool // their names may not be on disk; guarded by turn
+	snapshotsUnnamed atomic.Bool // their names may not be on disk; changed in a turn
 
 	sync.Mutex
 	due     [choreKinds]func()
@@ -26,7 +27,6 @@ type chores struct {
 const (
 	choreFlush = iota
 	choreRecoveryPoint
-	choreRemoval
 	choreKinds
 )
 
@@ -146,11 +146,11 @@ func (l *Log) writeSnapshots(upTo int64) (err error) {
 			err = errors.Join(err, l.writeSnapshot(s))
 		}
 	}
-	if !l.chores.snapshotsUnnamed {
+	if !l.chores.snapshotsUnnamed.Load() {
 		return err
 	}
 	unnamed := l.opts.FS.SyncDir(l.files.Path)
-	l.chores.snapshotsUnnamed = unnamed != nil
+	l.chores.snapshotsUnnamed.Store(unnamed != nil)
 	return errors.Join(err, unnamed)
 }
 
@@ -163,7 +163,7 @@ func (l *Log) writeSnapshot(s *producerstate.Snapshot) error {
 	if _, err := l.producers.Publish(s); err != nil {
 		return err
 	}
-	l.chores.snapshotsUnnamed = true
+	l.chores.snapshotsUnnamed.Store(true)
 	l.producers.snapshots = slices.DeleteFunc(l.producers.snapshots, func(other *producerstate.Snapshot) bool { return other == s })
 	return nil
 }

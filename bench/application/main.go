@@ -36,12 +36,12 @@ var variants = []struct {
 }
 
 // result has the columns of the table.
-type result [4]float64
+type result [5]float64
 
 func main() {
 	flag.Parse()
-	fmt.Println("| records per append | options | ns per record | first look-up, ms | later look-ups, µs | index, bytes per record |")
-	fmt.Println("| ---: | --- | ---: | ---: | ---: | ---: |")
+	fmt.Println("| records per append | options | ns per record | with the last sync | first look-up, ms | later look-ups, µs | index, bytes per record |")
+	fmt.Println("| ---: | --- | ---: | ---: | ---: | ---: | ---: |")
 	for _, batch := range []int{1, 100} {
 		results := make([][]result, len(variants))
 		for range max(1, *rounds) {
@@ -53,7 +53,7 @@ func main() {
 		}
 		for i, v := range variants {
 			r := median(results[i])
-			fmt.Printf("| %d | %s | %.0f | %.0f | %.0f | %.1f |\n", batch, v.name, r[0], r[1], r[2], r[3])
+			fmt.Printf("| %d | %s | %.0f | %.0f | %.0f | %.0f | %.1f |\n", batch, v.name, r[0], r[4], r[1], r[2], r[3])
 		}
 	}
 }
@@ -91,6 +91,8 @@ func round(opts seglog.Options, size int, keep int64) (r result) {
 		}
 	}
 	r[0] = float64(time.Since(began)) / float64(*records)
+	must(0, l.Sync())
+	r[4] = float64(time.Since(began)) / float64(*records)
 	r[1] = lookUp(l, 1) * 1e3
 	r[2] = r[1] * 1e3 // without an index every look-up is the same scan
 	if opts.KeyIndex {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"iter"
 	"log/slog"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/logtest"
 )
 
@@ -390,4 +392,18 @@ func TestAnAppendBesideRetentionSurvivesAPowerCut(t *testing.T) {
 	g.Open()
 	require.NoError(t, <-removed)
 	require.NoError(t, l.Close())
+}
+
+func TestARemovalDoesNotWaitForTheFlushOfLaterSegments(t *testing.T) {
+	gate := testkit.NewGate(vfs.OS, logtest.Sync, "00000000000000000001.log")
+	defer gate.Open()
+	l := testkit.OpenLog(t, t.TempDir(), seglog.Options{FS: gate, Sync: seglog.SyncNever, SegmentIndexBytes: 1024})
+	testkit.Plain(t, l, 1)
+	testkit.Roll(t, l)
+	testkit.WaitForRecoveryPoint(t, l, 1)
+	testkit.Plain(t, l, 1)
+	testkit.Roll(t, l)
+	<-gate.Reached
+	require.NoError(t, l.DeleteBefore(1))
+	testkit.Eventually(t, func() bool { return !slices.Contains(testkit.Names(t, l.Dir()), "00000000000000000000.log") })
 }
