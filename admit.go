@@ -276,7 +276,7 @@ func (l *Log) makeRoom(ctx context.Context, n int) error {
 		}
 		l.append.Unlock()
 		if !errors.Is(err, ErrFull) || !progress || !l.settings().CleanupPolicy.Deletes() ||
-			!l.holds.passed(l.upperOf(set.After(set.First().Base())), size) {
+			!l.holds.Passed(l.upperOf(set.After(set.First().Base())), size) {
 			return err
 		}
 		removed, err := l.removePassed(ctx, n)
@@ -297,13 +297,13 @@ func (l *Log) removePassed(ctx context.Context, n int) (RetentionResult, error) 
 		return RetentionResult{}, err
 	}
 	removed, err := l.detachLeading(ctx, func(s, next *segment.Segment) (bool, error) {
-		goes := size+int64(n) > l.settings().MaxBytes && l.holds.passed(l.upperOf(next), size)
+		goes := size+int64(n) > l.settings().MaxBytes && l.holds.Passed(l.upperOf(next), size)
 		bytes, err := s.Size()
 		size -= bytes
 		return goes, err
 	})
 	if removed.Start = l.logStart(); removed.Segments > 0 {
-		l.holds.lose(l.set().First().Base())
+		l.holds.Lose(l.set().First().Base())
 	}
 	l.startRemoval()
 	return removed, err
@@ -328,7 +328,7 @@ func (l *Log) WaitForRoom(ctx context.Context, bytes int) error {
 	case <-ctx.Done():
 	}
 	for ctx.Err() == nil && errors.Is(err, ErrFull) {
-		changed, moved := l.arrivals.Subscribe(), l.holds.moved.Subscribe()
+		changed, moved := l.arrivals.Subscribe(), l.holds.Moved.Subscribe()
 		if err = l.makeRoom(context.WithoutCancel(ctx), bytes); errors.Is(err, ErrFull) {
 			select {
 			case <-changed:
@@ -338,7 +338,7 @@ func (l *Log) WaitForRoom(ctx context.Context, bytes int) error {
 			}
 		}
 		l.arrivals.Unsubscribe()
-		l.holds.moved.Unsubscribe()
+		l.holds.Moved.Unsubscribe()
 	}
 	if errors.Is(err, ErrFull) {
 		return fmt.Errorf("%w: %w", context.Cause(ctx), err)

@@ -11,7 +11,9 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/journal"
+	"github.com/seglog/seglog/internal/leaderepoch"
 	"github.com/seglog/seglog/internal/producerstate"
+	"github.com/seglog/seglog/internal/replay"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
@@ -355,7 +357,7 @@ func (l *Log) appendAssignedLocked(b record.Batch, opts *AppendOptions) (AppendR
 	}
 	base := l.end.Load()
 	b.SetBaseOffset(base)
-	b.SetLeaderEpoch(l.epochs.current)
+	b.SetLeaderEpoch(l.epochs.Current())
 	if err := l.stampLocked(b); err != nil {
 		return AppendResult{}, err
 	}
@@ -384,7 +386,7 @@ func (l *Log) appendAssignedLocked(b record.Batch, opts *AppendOptions) (AppendR
 	if err := l.admitLocked(b, opts); err != nil {
 		return AppendResult{}, err
 	}
-	if err := l.assignEpochLocked(l.epochs.current, base); err != nil {
+	if err := l.epochs.Begin(l.epochs.Current(), base); err != nil {
 		return AppendResult{}, err
 	}
 	if err := l.noteFull(l.writeLocked(w)); err != nil {
@@ -468,24 +470,7 @@ func (l *Log) writeReplicatedLocked(w write) error {
 	if err := l.writableLocked(); err != nil {
 		return err
 	}
-	if !l.knowsEpochsLocked(w.epochs) {
-		before, epoch := l.epochs.Snapshot(), l.epochs.current
-		// One that was begun, and nothing written in it, does not count against what the
-		// leader has.
-		l.epochs.TruncateFromEnd(l.end.Load())
-		for _, e := range w.epochs {
-			if err := l.assignReplicatedEpochLocked(e); err != nil {
-				l.takeBackEpochsLocked(before, epoch)
-				return err
-			}
-		}
-		if err := l.noteFull(l.writeLocked(w)); err != nil {
-			l.takeBackEpochsLocked(before, epoch)
-			return err
-		}
-		return nil
-	}
-	return l.noteFull(l.writeLocked(w))
+	return l.epochs.Replicate(w.epochs, l.end.Load(), func() error { return l.noteFull(l.writeLocked(w)) })
 }
 
 // write is a set of batches to be written, and what it says.
@@ -494,7 +479,7 @@ type write struct {
 	first     int64                 // offset
 	waits     bool                  // somebody does until it is durable, or may
 	producers []producerstate.Batch // those of its batches that have a producer id
-	epochs    epochsOf              // of a replicated set
+	epochs    leaderepoch.Starts    // of a replicated set
 }
 
 // analyze checks a set of batches as Kafka does for a follower
@@ -556,9 +541,9 @@ func (w *write) addBatch(b record.Batch, it *record.Iterator) {
 		w.MaxTimestamp, w.OffsetOfMaxTimestamp = ts, b.LastOffset()
 	}
 	if b.HasProducerID() {
-		w.producers = append(w.producers, described(b, it))
+		w.producers = append(w.producers, replay.Describe(b, it))
 	}
-	w.epochs = w.epochs.with(b)
+	w.epochs = w.epochs.With(b.LeaderEpoch(), b.BaseOffset())
 }
 
 // noteFull passes on why an append failed. If that is for want of room, who is asked to
@@ -579,7 +564,7 @@ func (l *Log) writeLocked(w write) error {
 		return err
 	}
 	if len(w.producers) > 0 {
-		w.Aborted = abortedIn(l.producers.Manager, w.producers)
+		w.Aborted = replay.AbortedIn(l.producers.Manager, w.producers)
 	}
 	if len(w.Aborted) > 0 {
 		if err := l.listActiveLocked(); err != nil {

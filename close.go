@@ -70,7 +70,7 @@ func (l *Log) closeLocked() error {
 	if err == nil {
 		err = l.sync.journal.Reset()
 	}
-	if err := errors.Join(err, l.sealAllLocked(active), l.retireAll(), l.keepProducersLocked(), l.saveEpochsLocked()); err != nil {
+	if err := errors.Join(err, l.sealAllLocked(active), l.retireAll(), l.keepProducersLocked(), l.epochs.Save()); err != nil {
 		return err
 	}
 	return l.markCleanLocked(active)

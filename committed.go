@@ -2,12 +2,10 @@ package seglog
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"slices"
 
+	"github.com/seglog/seglog/internal/replay"
 	"github.com/seglog/seglog/internal/segmentset"
-	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
 
@@ -87,82 +85,6 @@ func (l *Log) stableAsIs() (int64, error) {
 	return l.lastStable(), nil
 }
 
-// aborted knows the aborted transactions in a range of offsets.
-type aborted struct {
-	from, to int64 // complete for what lies in [from, to)
-	found    []segment.AbortedTxn
-	// spans are, by producer, the offsets of its aborted transactions, growing.
-	spans map[int64][]span
-}
-
-type span struct{ first, last int64 }
-
-// holds reports whether the batch belongs to an aborted transaction.
-func (a *aborted) holds(b record.Batch) bool {
-	spans := a.spans[b.ProducerID()]
-	i, found := slices.BinarySearchFunc(spans, b.BaseOffset(), func(s span, offset int64) int {
-		switch {
-		case s.last < offset:
-			return -1
-		case s.first > offset:
-			return 1
-		}
-		return 0
-	})
-	return found && b.LastOffset() <= spans[i].last
-}
-
-// knows reports whether holds can tell of the batch.
-func (a *aborted) knows(b record.Batch) bool {
-	return a.from <= b.BaseOffset() && b.LastOffset() < a.to
-}
-
-// collectAborted finds the aborted transactions with records in [from, to), which
-// must lie below the last stable offset. Segment s of the set holds from, and is
-// acquired.
-func (l *Log) collectAborted(a *aborted, set *segmentset.Set, s *segment.Segment, from, to int64) error {
-	*a = aborted{from: from, to: to, found: a.found[:0], spans: a.spans}
-	clear(a.spans)
-	var err error
-	if a.found, err = l.abortedBetween(a.found, set, s, from, to); err != nil {
-		a.to = from
-		return err
-	}
-	if len(a.found) > 0 && a.spans == nil {
-		a.spans = map[int64][]span{}
-	}
-	for _, t := range a.found {
-		a.spans[t.ProducerID] = append(a.spans[t.ProducerID], span{t.FirstOffset, t.LastOffset})
-	}
-	return nil
-}
-
-// abortedBetween searches the lists of the segments from s on, as far as need be
-// (UnifiedLog.collectAbortedTransactions). s is acquired, and stays so. If another
-// was removed from the set meanwhile the error matches segment.ErrRetired.
-func (l *Log) abortedBetween(dst []segment.AbortedTxn, set *segmentset.Set, s *segment.Segment, from, to int64) ([]segment.AbortedTxn, error) {
-	dst, complete, err := s.Aborted(dst, from, to)
-	for err == nil && !complete {
-		if s = set.After(s.Base()); s == nil {
-			return dst, nil
-		}
-		if err = l.acquireHere(s); err == nil {
-			dst, complete, err = s.Aborted(dst, from, to)
-			s.Release()
-		}
-	}
-	if errors.Is(err, segment.ErrUnlisted) {
-		err = &unlistedError{s}
-	}
-	return dst, err
-}
-
-// unlistedError asks for the list of aborted transactions of a segment to be made,
-// once nothing is acquired any more.
-type unlistedError struct{ s *segment.Segment }
-
-func (e *unlistedError) Error() string { return e.s.Name() + ": " + segment.ErrUnlisted.Error() }
-
 // Notify sends to ch whenever the log may have more to read, was truncated or was closed,
 // until StopNotify. It never blocks, so give ch a buffer of one. One goroutine can wait
 // for many logs this way.
@@ -199,4 +121,18 @@ func (l *Log) waitFor(ctx context.Context, offset, generation int64, b readLimit
 		l.arrivals.offsets.Remove(w)
 		return truncated, err
 	}
+}
+
+// abortedBetween is replay.Listed for compaction.
+func (l *Log) abortedBetween(dst []segment.AbortedTxn, set *segmentset.Set, s *segment.Segment, from, to int64) ([]segment.AbortedTxn, error) {
+	dst, err := replay.Listed(dst, set, s, from, to, l.acquireHere)
+	if lost, ok := err.(*replay.UnlistedError); ok {
+		err = &unlistedError{lost, lost.Segment}
+	}
+	return dst, err
+}
+
+type unlistedError struct {
+	error
+	s *segment.Segment
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/seglog/seglog/internal/properties"
 	"github.com/stretchr/testify/require"
 )
 
@@ -22,7 +23,7 @@ func TestThePageOfSettingsIsComplete(t *testing.T) {
 	const path = "docs/configuration.md"
 	page, err := os.ReadFile(path)
 	require.NoError(t, err)
-	topics, brokers := topicProperties(), dirProperties()
+	topics, brokers := properties.OfTopics(), dirProperties()
 	inert, defaults := map[string][]string{}, map[string][]string{}
 	for _, key := range slices.Sorted(maps.Keys(topics)) {
 		if why := topics[key].Inert; why != "" {

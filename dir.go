@@ -18,6 +18,7 @@ import (
 	"github.com/seglog/seglog/internal/journal"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/logfiles"
+	"github.com/seglog/seglog/internal/topicconfig"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/segment"
 )
@@ -61,7 +62,7 @@ type Dir struct {
 	checkpoints checkpoints
 	maintenance maintenance
 	cleaner     *Cleaner
-	topics      topics
+	topics      *topicconfig.Set[Options]
 	journal     *journal.Journal // nil without DirOptions.Journal
 	deletions   *deletions.List
 	serial      atomic.Int64 // of the newest partition

@@ -219,14 +219,6 @@ func (o DirOptions) ofLog(l Options) (Options, error) {
 	return l, errors.Join(err, rerr)
 }
 
-// of are the settings of a topic.
-func (o *DirOptions) of(topic string) Options {
-	if settings, ok := o.Topics[topic]; ok {
-		return settings
-	}
-	return o.Log
-}
-
 func (i Identity) properties() checkpoint.MetaProperties {
 	id, _ := checkpoint.ParseUUID(i.DirectoryID)
 	return checkpoint.MetaProperties{Version: 1, ClusterID: i.ClusterID, NodeID: i.NodeID, DirectoryID: id}

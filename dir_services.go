@@ -13,7 +13,7 @@ func (p *partition) openLog(opts Options) (*Log, error) {
 	l := newLog(p.path, opts)
 	l.owner, l.files.Host = p, p
 	l.opened.all, l.places = &p.dir.open, p.dir.places
-	l.live = &p.dir.config(p.topic).live
+	l.live = p.dir.topics.Live(p.topic)
 	l.sync.journal = p.dir.journal.Stream(p.path, func() error { return l.syncTo(l.end.Load()) })
 	return l.open()
 }
@@ -121,4 +121,14 @@ func (d *Dir) startJournal() error {
 		d.journal = journal.New(d.opts.FS, d.path, d.opts.JournalBytes, func(err error) { _ = d.report("journal", err) })
 	}
 	return err
+}
+
+// replicaChanged raises the Dir's event if the partition has other replicas, and
+// returns their nodes.
+func (p *partition) replicaChanged() []int32 {
+	others := p.dir.metadata.OtherReplicas(p.topic, p.partition)
+	if f := p.dir.opts.Events.ReplicaChanged; f != nil && len(others) > 0 {
+		f(p.topic, p.partition, others)
+	}
+	return others
 }

@@ -1,72 +1,24 @@
 package seglog
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
-	"maps"
-	"strconv"
-	"sync"
-	"sync/atomic"
+	"io/fs"
 
-	"github.com/seglog/seglog/internal/properties"
-	"github.com/seglog/seglog/record"
+	"github.com/seglog/seglog/internal/brokermeta"
+	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/topicconfig"
 )
 
-// topics are the settings of the topics of a Dir. Its lock is held by the one who
-// changes some.
-type topics struct {
-	sync.Mutex
-	configs sync.Map // of topicConfig by topic, once there was need for one
-	stored  storedTopics
-}
+// TopicOptions returns the settings for the logs of a topic. The topic need not exist.
+func (d *Dir) TopicOptions(topic string) Options { return d.topics.Options(topic) }
 
-// topicConfig is what a topic is set to. All its logs look at live, so that a change
-// reaches them in one step.
-type topicConfig struct {
-	live atomic.Pointer[Options] // resolved; never changed once it is here
-
-	// Guarded by topics.
-	base  Options           // what SetTopicOptions was given, or DirOptions
-	given map[string]string // by AlterTopic, on top of base
-	kept  map[string]string // of a broker's metadata, without a field in Options
-}
-
-// config returns the settings of a topic, for a log of it.
-func (d *Dir) config(topic string) *topicConfig {
-	if c, ok := d.topics.configs.Load(topic); ok {
-		return c.(*topicConfig)
-	}
-	now := d.opts.of(topic)
-	fresh := &topicConfig{base: now}
-	fresh.live.Store(&now)
-	c, _ := d.topics.configs.LoadOrStore(topic, fresh)
-	return c.(*topicConfig)
-}
-
-// TopicOptions returns the settings of the logs of a topic, be there any or not.
-func (d *Dir) TopicOptions(topic string) Options {
-	if c, ok := d.topics.configs.Load(topic); ok {
-		return *c.(*topicConfig).live.Load()
-	}
-	return d.opts.of(topic)
-}
-
-// TopicProperties returns the settings of a topic under the names and with the values
-// that Kafka has for them, as "kafka-configs --describe --all" does: those that are
-// applied here, and what AlterTopic or a broker's metadata says of the others.
-func (d *Dir) TopicProperties(topic string) map[string]string {
-	d.topics.Lock()
-	defer d.topics.Unlock()
-	options := d.TopicOptions(topic)
-	props := options.properties()
-	if c, ok := d.topics.configs.Load(topic); ok {
-		applied := maps.Clone(props)
-		maps.Copy(props, c.(*topicConfig).kept)
-		maps.Copy(props, c.(*topicConfig).given)
-		maps.Copy(props, applied)
-	}
-	return props
-}
+// TopicProperties returns all settings of a topic with Kafka's names and values, as
+// "kafka-configs --describe --all" does. It includes settings without effect, if AlterTopic
+// or a broker has set them.
+func (d *Dir) TopicProperties(topic string) map[string]string { return d.topics.All(topic) }
 
 // AlterTopic changes a topic's settings by Kafka's names, until Close. Use
 // StoreTopicSettings to keep them. The keys in unset go back to DirOptions.Log. After an
@@ -75,69 +27,20 @@ func (d *Dir) TopicProperties(topic string) map[string]string {
 // All logs of the topic follow the change from the next append and the next round of
 // maintenance. index.interval.bytes and segment.index.bytes apply from the next segment.
 func (d *Dir) AlterTopic(topic string, set map[string]string, unset ...string) error {
-	d.topics.Lock()
-	defer d.topics.Unlock()
-	err := d.mayAlter()
+	return d.changeTopic("alter", topic, func() error { return d.topics.Alter(topic, set, unset) })
+}
+
+func (d *Dir) changeTopic(verb, topic string, change func() error) error {
+	err := d.begin()
 	if err == nil {
-		err = d.alter(topic, set, unset)
+		defer d.working.Done()
+		if err = ErrReadOnly; !d.opts.ReadOnly {
+			err = change()
+		}
 	}
 	if err != nil {
-		return fmt.Errorf("alter topic %.300s: %w", topic, err)
+		return fmt.Errorf("%s topic %.300s: %w", verb, topic, err)
 	}
-	return nil
-}
-
-func (d *Dir) mayAlter() error {
-	d.mu.RLock()
-	defer d.mu.RUnlock()
-	switch {
-	case d.mu.closed:
-		return ErrClosed
-	case d.opts.ReadOnly:
-		return ErrReadOnly
-	}
-	return nil
-}
-
-// alter does the work of AlterTopic. topics is held.
-func (d *Dir) alter(topic string, set map[string]string, unset []string) error {
-	known := topicProperties()
-	standard := d.opts.Log.properties()
-	c := d.config(topic)
-	given := maps.Clone(c.given)
-	if given == nil {
-		given = map[string]string{}
-	}
-	var errs []error
-	for _, key := range unset {
-		_, kept := c.kept[key]
-		if _, ok := known[key]; !ok && !kept {
-			errs = append(errs, unknownTopicProperty(key))
-		}
-		if _, both := set[key]; both {
-			errs = append(errs, &OptionError{Field: key, Value: "set and unset", Want: "one of the two"})
-		}
-		delete(given, key)
-		if value, ok := standard[key]; ok && c.base.properties()[key] != value {
-			given[key] = value // SetTopicOptions or DirOptions.Topics has another
-		}
-	}
-	maps.Copy(given, set)
-	next, err := OptionsFromProperties(c.base, given)
-	errs = append(errs, err)
-	if err == nil {
-		next.FS = nil // which is that of the directory
-		next, err = d.opts.ofLog(next)
-		errs = append(errs, err)
-	}
-	if err := errors.Join(errs...); err != nil {
-		return err
-	}
-	c.given = given
-	for _, key := range unset {
-		delete(c.kept, key)
-	}
-	d.apply(topic, c, next)
 	return nil
 }
 
@@ -146,16 +49,7 @@ func (d *Dir) alter(topic string, set map[string]string, unset []string) error {
 // ProducerIDExpiration, TransactionMaxTimeout, StartOffset, MaxOpenSegments and
 // LookupBytes. It ignores Events and Logger.
 func (d *Dir) SetTopicOptions(topic string, o Options) error {
-	d.topics.Lock()
-	defer d.topics.Unlock()
-	err := d.mayAlter()
-	if err == nil {
-		err = d.set(topic, o)
-	}
-	if err != nil {
-		return fmt.Errorf("set options of topic %.300s: %w", topic, err)
-	}
-	return nil
+	return d.changeTopic("set options of", topic, func() error { return d.set(topic, o) })
 }
 
 func (d *Dir) set(topic string, o Options) error {
@@ -173,9 +67,7 @@ func (d *Dir) set(topic string, o Options) error {
 	); err != nil {
 		return err
 	}
-	c := d.config(topic)
-	c.base, c.given = next, nil
-	d.apply(topic, c, next)
+	d.topics.Replace(topic, next)
 	return nil
 }
 
@@ -187,9 +79,105 @@ func stays[T comparable](field string, is, want T) error {
 	return &OptionError{Field: field, Value: fmt.Sprint(want), Want: fmt.Sprintf("%v: it does not change while the directory is open", is)}
 }
 
-// apply makes next the settings of the topic. topics is held.
-func (d *Dir) apply(topic string, c *topicConfig, next Options) {
-	before := c.live.Swap(&next)
+// TopicSettings returns the settings that the directory stores for a topic, without
+// defaults: those of StoreTopicSettings, or else those in a broker's metadata. The caller
+// owns the map, which is never nil.
+func (d *Dir) TopicSettings(topic string) map[string]string { return d.topics.Own(topic) }
+
+// CheckTopicSettings returns the options that StoreTopicSettings would give a topic, or
+// the reason why it would refuse. It changes nothing.
+func (d *Dir) CheckTopicSettings(topic string, settings map[string]string) (Options, error) {
+	return d.topics.Check(topic, settings)
+}
+
+// StoreTopicSettings replaces a topic's own settings, under Kafka's names, and writes them
+// to the directory. They apply at once, in place of any AlterTopic, and to every later
+// OpenDir. DirOptions.Log fills in the rest. nil removes them.
+//
+// They replace the topic's settings in a broker's metadata until the broker changes those.
+// A topic in DirOptions.Topics ignores stored settings and takes no new ones.
+func (d *Dir) StoreTopicSettings(topic string, settings map[string]string) error {
+	return d.changeTopic("store settings of", topic, func() error { return d.topics.Store(topic, settings) })
+}
+
+// isBrokers reports whether a Kafka broker has formatted or used the directory.
+func (d *Dir) isBrokers() bool {
+	if d.opts.MetadataDir != "" || d.brokerEpoch >= 0 || brokermeta.HadBroker(d.opts.FS, d.path) {
+		return true
+	}
+	found, err := checkpoint.ReadMetaProperties(d.opts.FS, d.file(layout.MetaPropertiesName))
+	if errors.Is(err, fs.ErrNotExist) {
+		return false
+	}
+	return d.opts.Identity == nil || found != d.opts.Identity.properties()
+}
+
+// adoptSettings applies what the directory says about its topics, before any maintenance.
+// given is DirOptions.Log before defaults were filled in.
+func (d *Dir) adoptSettings(given Options) error {
+	if !d.isBrokers() {
+		d.topics = topicconfig.New(d.opts.FS, d.path, topicOwner{d}, d.opts.Log, d.opts.Topics)
+	} else if err := d.adoptBrokerSettings(given); err != nil {
+		return err
+	}
+	err := d.topics.Load()
+	if err != nil && d.opts.ReadOnly {
+		d.findings = append(d.findings, err)
+		return nil
+	}
+	return err
+}
+
+func (d *Dir) adoptBrokerSettings(given Options) (err error) {
+	defaults := d.opts.Log
+	// The broker's server.properties is out of reach, so Kafka's seven days would be a guess.
+	defaults.RetentionTime = cmp.Or(given.RetentionTime, Forever)
+	hasRetention := given.RetentionTime != 0 || given.RetentionBytes != 0 || given.CleanupPolicy != CleanupDelete
+	switch d.metadata, err = brokermeta.Read(d.opts.FS, cmp.Or(d.opts.MetadataDir, d.path)); {
+	case err == nil:
+	case !errors.Is(err, brokermeta.ErrNone):
+		// The unreadable part may say of any topic that it is to be kept.
+		d.findings = append(d.findings, err)
+		defaults.CleanupPolicy, hasRetention = CleanupNone, false
+	case d.opts.MetadataDir != "":
+		return &OptionError{Field: "MetadataDir", Value: d.opts.MetadataDir, Want: "a directory that holds " + brokermeta.DirName}
+	}
+	var here []topicconfig.Partition
+	for _, p := range d.all() {
+		here = append(here, topicconfig.Partition{Topic: p.topic, Path: p.path, Compacted: d.checkpoints.firstDirty(p) > 0})
+	}
+	d.topics = topicconfig.New(d.opts.FS, d.path, topicOwner{d}, defaults, d.opts.Topics)
+	unknown := d.topics.AdoptBroker(d.metadata, here, hasRetention)
+	if len(unknown) > 0 && !d.opts.ReadOnly {
+		d.logger().Warn("the broker's retention for these topics is unknown, so none is applied", "topics", unknown)
+	}
+	if f := d.opts.Events.UnknownRetention; f != nil && len(unknown) > 0 {
+		f(unknown)
+	}
+	return nil
+}
+
+// topicOwner implements topicconfig.Owner.
+type topicOwner struct{ *Dir }
+
+func (topicOwner) With(base Options, settings map[string]string) (Options, error) {
+	o, err := OptionsFromProperties(base, settings)
+	if err != nil {
+		return o, err
+	}
+	return o.resolve()
+}
+
+func (topicOwner) Format(o Options) map[string]string { return o.topicFields().Format() }
+
+func (topicOwner) KeepingAll(o Options) Options {
+	o.CleanupPolicy = CleanupNone
+	return o
+}
+
+var errPolicyChanged = fmt.Errorf("%w: the topic is not compacted any more", ErrCompactionAborted)
+
+func (d topicOwner) Changed(topic string, before, now *Options) {
 	d.logger().Info("settings changed", "topic", topic)
 	if !d.hasTopic(topic) {
 		return
@@ -199,63 +187,18 @@ func (d *Dir) apply(topic string, c *topicConfig, next Options) {
 		if p.topic != topic || l == nil || l.closed() {
 			continue
 		}
-		if before.CleanupPolicy.Compacts() && !next.CleanupPolicy.Compacts() {
+		if before.CleanupPolicy.Compacts() && !now.CleanupPolicy.Compacts() {
 			l.abortCompaction(errPolicyChanged) // as LogManager.updateTopicConfig
 		}
-		d.maintenance.flushMayBeDue(next.FlushInterval)
+		d.maintenance.flushMayBeDue(now.FlushInterval)
 	}
 }
 
-var errPolicyChanged = fmt.Errorf("%w: the topic is not compacted any more", ErrCompactionAborted)
-
-// properties are the settings of a topic, as OptionsFromProperties would take them:
-// what that makes of them is o. o is resolved.
-func (o *Options) properties() map[string]string {
-	number := func(n int64) string { return strconv.FormatInt(n, 10) }
-	props := map[string]string{
-		"segment.bytes":        number(o.SegmentBytes),
-		"segment.ms":           properties.FormatMillis(o.SegmentAge),
-		"segment.jitter.ms":    properties.FormatMillis(o.SegmentJitter),
-		"segment.index.bytes":  number(int64(o.SegmentIndexBytes)),
-		"index.interval.bytes": number(int64(o.IndexIntervalBytes)),
-		"max.message.bytes":    number(int64(o.MaxMessageBytes)),
-
-		"retention.bytes":      number(o.RetentionBytes),
-		"retention.ms":         "-1",
-		"cleanup.policy":       o.CleanupPolicy.String(),
-		"file.delete.delay.ms": properties.FormatMillis(o.FileDeleteDelay),
-
-		"flush.messages": properties.NumberOrNever(o.FlushMessages),
-		"flush.ms":       properties.MillisOrNever(o.FlushInterval),
-
-		"compression.type":       "producer",
-		"compression.gzip.level": "-1",
-		"compression.lz4.level":  "9",
-		"compression.zstd.level": "3",
-
-		"message.timestamp.type":          o.TimestampType.String(),
-		"message.timestamp.before.max.ms": properties.FormatMillis(o.TimestampBeforeMax),
-		"message.timestamp.after.max.ms":  properties.FormatMillis(o.TimestampAfterMax),
-
-		"delete.retention.ms":       properties.FormatMillis(o.DeleteRetention),
-		"min.compaction.lag.ms":     properties.FormatMillis(o.MinCompactionLag),
-		"max.compaction.lag.ms":     properties.MillisOrNever(o.MaxCompactionLag),
-		"min.cleanable.dirty.ratio": strconv.FormatFloat(max(0, o.MinCleanableDirtyRatio), 'g', -1, 64),
+// IfUnused relies on a new partition being listed before its log asks for the settings.
+func (d topicOwner) IfUnused(topic string, forget func()) {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	if d.mu.perTopic[topic] == 0 {
+		forget()
 	}
-	if o.MaxDecompressedRecordBytes > 0 {
-		props["max.decompressed.message.bytes"] = strconv.Itoa(o.MaxDecompressedRecordBytes)
-	}
-	if o.RetentionTime >= 0 {
-		props["retention.ms"] = properties.FormatMillis(o.RetentionTime)
-	}
-	if o.CleanupPolicy == CleanupNone {
-		props["cleanup.policy"] = ""
-	}
-	if o.Compression != record.None {
-		props["compression.type"] = o.Compression.String()
-		if level := "compression." + o.Compression.String() + ".level"; o.CompressionLevel != 0 && props[level] != "" {
-			props[level] = number(int64(o.CompressionLevel))
-		}
-	}
-	return props
 }

@@ -9,6 +9,8 @@ import (
 	"iter"
 	"sync"
 
+	"github.com/seglog/seglog/internal/lookup"
+	"github.com/seglog/seglog/internal/replay"
 	"github.com/seglog/seglog/internal/segmentset"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
@@ -82,13 +84,13 @@ func (w *walk) yieldRecords(it *record.Iterator, yield func(Record, error) bool)
 	}
 	err := it.Reset(b)
 	if err == nil {
-		err = above(b, it, w.scan.Before())
+		err = lookup.Above(b, it, w.scan.Before())
 	}
 	next, last := w.from, b.LastOffset()
 	for ok := err == nil && it.SkipTo(w.from); ok; {
 		r := *it.Record()
 		if r.Offset < next || r.Offset > last {
-			if err = inOrder(b, r.Offset, next); err != nil {
+			if err = lookup.InOrder(b, r.Offset, next); err != nil {
 				break
 			}
 		}
@@ -110,47 +112,8 @@ func (w *walk) yieldRecords(it *record.Iterator, yield func(Record, error) bool)
 	if err == nil {
 		return true
 	}
-	err = w.log.tellDamaged(damagedBatch(w.scan.Segment(), w.position, b, err))
+	err = w.log.tellDamaged(lookup.Damaged(w.scan.Segment(), w.position, b, err))
 	return yield(Record{}, fmt.Errorf("records: %w", err)) && w.opts.SkipDamaged
-}
-
-// inOrder makes sure of what a checksum does not: that offsets rise, and stay
-// within those of their batch. A legacy wrapper may say wrong where it ends.
-func inOrder(b record.Batch, offset, want int64) error {
-	if offset >= want && (offset <= b.LastOffset() || b.Magic() < record.MagicV2) {
-		return nil
-	}
-	return fmt.Errorf("record at offset %d, want %d to %d: %w", offset, want, b.LastOffset(), record.ErrInvalid)
-}
-
-// above makes sure of a legacy wrapper that its records do not begin before the end
-// of the batch before. It says only where they end, and is not under a checksum.
-func above(b record.Batch, it *record.Iterator, before int64) error {
-	if b.Magic() == record.MagicV2 {
-		return nil
-	}
-	return legacyAbove(it, before)
-}
-
-// legacyAbove is apart so that above is inlined.
-func legacyAbove(it *record.Iterator, before int64) error {
-	if first, ok := it.Peek(); ok && first <= before {
-		return fmt.Errorf("record at offset %d, want one above %d: %w", first, before, record.ErrInvalid)
-	}
-	return nil
-}
-
-// beginsBelow reports whether b has records below offset. A legacy wrapper, which
-// says only where it ends, is decompressed for it; one that cannot be has.
-func beginsBelow(b record.Batch, offset int64) bool {
-	if b.BaseOffset() < offset {
-		return true
-	}
-	if b.Magic() == record.MagicV2 {
-		return false
-	}
-	first, err := b.FirstOffset(nil)
-	return err != nil || first < offset
 }
 
 // Batches yields the batches as they are stored, from the one that holds the
@@ -196,7 +159,7 @@ type walk struct {
 	batch    record.Batch // the present one, if loaded
 	position int64        // of batch
 	err      error        // in place of a batch
-	aborted  aborted
+	aborted  replay.Aborted
 }
 
 // phase is where a walk stands between two calls.
@@ -213,7 +176,8 @@ const (
 
 func (l *Log) walk(ctx context.Context, from int64, opts *IterOptions) *walk {
 	w := walks.Get().(*walk)
-	*w = walk{log: l, ctx: ctx, opts: opts, from: from, scan: w.scan, aborted: aborted{found: w.aborted.found, spans: w.aborted.spans}}
+	*w = walk{log: l, ctx: ctx, opts: opts, from: from, scan: w.scan, aborted: w.aborted}
+	w.aborted.Forget()
 	return w
 }
 
@@ -288,7 +252,7 @@ func (w *walk) step() (more bool, err error) {
 		switch err := w.loadOrWait(waited); {
 		case err == nil:
 			w.atStart = false
-			return beginsBelow(w.batch, w.to), nil
+			return lookup.BeginsBelow(w.batch, w.to), nil
 		case w.atStart && errors.Is(err, ErrOffsetOutOfRange):
 			w.from, w.phase = w.log.orStart(FromStart), seeking
 		case !errors.Is(err, io.EOF) && !errors.Is(err, errNotVisible):
@@ -350,7 +314,7 @@ func (w *walk) noticeTruncation() error {
 	v := w.log.view.Load()
 	to := v.cuts.since(w.generation)
 	w.generation, w.phase = v.generation, seeking
-	w.aborted.to = w.aborted.from // what it knows may be about other records
+	w.aborted.Forget() // what it knows may be about other records
 	if w.from > to {
 		return &TruncationError{Offset: w.from, TruncatedTo: to, End: w.log.end.Load()}
 	}
@@ -509,15 +473,15 @@ func (w *walk) leftOut(b record.Batch) (bool, error) {
 	if w.opts.Isolation != ReadCommitted || !b.IsTransactional() || b.IsControl() {
 		return false, nil
 	}
-	if !w.aborted.knows(b) {
+	if !w.aborted.Knows(b) {
 		if err := w.collectAborted(b.BaseOffset()); err != nil {
 			return false, err
 		}
-		if !w.aborted.knows(b) {
+		if !w.aborted.Knows(b) {
 			return false, errNotVisible // a truncation has opened its transaction again
 		}
 	}
-	return w.aborted.holds(b), nil
+	return w.aborted.Holds(b), nil
 }
 
 // collectAborted finds the aborted transactions from an offset of the present segment
@@ -531,9 +495,9 @@ func (w *walk) collectAborted(from int64) error {
 	if set.Floor(s.Base()) != s {
 		return errStale
 	}
-	err := l.collectAborted(&w.aborted, set, s, from, to)
+	err := w.aborted.Collect(set, s, from, to, l.acquireHere)
 	if err == nil && l.generation() != w.generation {
-		w.aborted.to = from
+		w.aborted.Forget()
 		return errStale
 	}
 	return err

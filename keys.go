@@ -7,11 +7,10 @@ import (
 	"fmt"
 	"io"
 	"iter"
-	"slices"
 	"sync"
-	"time"
 
 	"github.com/seglog/seglog/internal/keyindex"
+	"github.com/seglog/seglog/internal/lookup"
 	"github.com/seglog/seglog/internal/segmentset"
 )
 
@@ -58,102 +57,44 @@ func (l *Log) lastOfKey(ctx context.Context, key []byte, from, to int64, isolati
 	return last, found, err
 }
 
-// nearOffsets is the widest range that is read in one go. Records of a key often share a
-// batch, which is then checked and decompressed once.
-const nearOffsets = 64
-
 // searchKey passes on the records that answer q while yield returns true.
 func (l *Log) searchKey(ctx context.Context, q keyindex.Query, isolation Isolation, yield func(Record) bool) error {
-	generation, to := l.generation(), q.To
-	for q.Enough = 1; ; q.Enough = 0 { // most callers want only the newest
-		offsets, err := l.offsetsOfKey(ctx, q)
-		if err != nil || len(offsets) == 0 {
-			return l.unlessTruncated(generation, to, err)
-		}
-		for len(offsets) > 0 {
-			n := 1
-			for n < len(offsets) && max(offsets[n]-offsets[0], offsets[0]-offsets[n]) < nearOffsets {
-				n++
-			}
-			low, high := min(offsets[0], offsets[n-1]), max(offsets[0], offsets[n-1])+1
-			offsets = offsets[n:]
-			var found []Record
-			err := l.scanKey(ctx, q.Key, low, high, isolation, func(r Record) { found = append(found, r.Clone()) })
-			if err := l.unlessTruncated(generation, to, err); err != nil {
-				return err
-			}
-			if q.NewestFirst {
-				q.To = low
-				slices.Reverse(found)
-			} else {
-				q.From = high
-			}
-			for _, r := range found {
-				if !yield(r) {
-					return nil
-				}
-			}
-		}
+	s := keyindex.Search{Log: searchedLog{l, l.generation(), q.To}, Committed: isolation == ReadCommitted}
+	if l.opts.KeyIndex {
+		s.Index = l.keyIndex()
 	}
+	return s.Run(ctx, q, yield)
 }
 
-// unlessTruncated returns err, unless offsets below to were cut since a generation.
-func (l *Log) unlessTruncated(generation, to int64, err error) error {
-	if cut := l.truncatedSince(generation); cut < to {
-		return &TruncationError{Offset: to, TruncatedTo: cut, End: l.end.Load()}
-	}
-	return err
+// searchedLog implements keyindex.Reader for one search, which ends at the offset to.
+type searchedLog struct {
+	log            *Log
+	generation, to int64
 }
 
-// offsetsOfKey returns the next offsets that may answer q, or none at the end.
-func (l *Log) offsetsOfKey(ctx context.Context, q keyindex.Query) (offsets []int64, err error) {
-	if l.closed() {
-		return nil, ErrClosed
+func (s searchedLog) Start() int64                          { return s.log.logStart() }
+func (s searchedLog) Segment(offset int64) (from, to int64) { return s.log.set().Around(offset) }
+func (s searchedLog) Changed(err error) bool                { return recordsWentAway(err) }
+
+func (s searchedLog) Records(ctx context.Context, from, to int64, committed bool) iter.Seq2[Record, error] {
+	if committed {
+		return s.log.Records(ctx, from, &IterOptions{To: to, Isolation: ReadCommitted})
 	}
-	for l.opts.KeyIndex && q.From < q.To {
-		offsets, err = l.keyIndex().Find(ctx, q)
-		if !errors.Is(err, ErrOffsetOutOfRange) && !errors.Is(err, ErrTruncated) { // else the log changed under the index
-			return offsets, err
-		}
-	}
-	for err == nil && len(offsets) == 0 && max(q.From, l.logStart()) < q.To { // a segment at a time
-		set, from, to := l.set(), q.From, q.To
-		if q.NewestFirst {
-			if s := set.Floor(to - 1); s != nil {
-				from = max(from, s.Base())
-			}
-			q.To = from
-		} else {
-			if s := set.After(from); s != nil {
-				to = min(to, s.Base())
-			}
-			q.From = to
-		}
-		err = l.scanKey(ctx, q.Key, from, to, ReadLogEnd, func(r Record) { offsets = append(offsets, r.Offset) })
-	}
-	if q.NewestFirst {
-		slices.Reverse(offsets)
-	}
-	return offsets, err
+	return s.log.Records(ctx, from, &IterOptions{To: to, Isolation: ReadLogEnd})
 }
 
-// scanKey visits the records of a key in what retention has left of [from, to).
-func (l *Log) scanKey(ctx context.Context, key []byte, from, to int64, isolation Isolation, visit func(Record)) error {
-	if from = max(from, l.logStart()); from >= to {
-		return nil
+func (s searchedLog) Err() error {
+	if s.log.closed() {
+		return ErrClosed
 	}
-	for r, err := range l.Records(ctx, from, &IterOptions{To: to, Isolation: isolation}) {
-		if errors.Is(err, ErrOffsetOutOfRange) && l.logStart() > from {
-			return l.scanKey(ctx, key, from, to, isolation, visit)
-		}
-		if err != nil {
-			return err
-		}
-		if from = r.Offset + 1; r.Key != nil && bytes.Equal(r.Key, key) {
-			visit(r)
-		}
+	if cut := s.log.truncatedSince(s.generation); cut < s.to {
+		return &TruncationError{Offset: s.to, TruncatedTo: cut, End: s.log.end.Load()}
 	}
 	return nil
+}
+
+func recordsWentAway(err error) bool {
+	return errors.Is(err, ErrOffsetOutOfRange) || errors.Is(err, ErrTruncated)
 }
 
 // keys is the key index of a log, made on first use. The index has its own lock, which
@@ -168,32 +109,8 @@ func (l *Log) keyIndex() *keyindex.Index {
 	return l.keys.index
 }
 
-// keyIndexInterval is how often the index catches up. Appends do not wake the indexer,
-// which would cost them time.
-const keyIndexInterval = 250 * time.Millisecond
-
 // keepKeyIndex runs until the log is closed.
-func (l *Log) keepKeyIndex() {
-	index := l.keyIndex()
-	defer index.Flush()
-	for {
-		wait, began, end := keyIndexInterval, time.Now(), l.end.Load()
-		switch done, err := index.Step(context.Background()); {
-		case errors.Is(err, ErrCorrupt): // a look-up meets any error again, and returns it
-			wait = time.Hour
-		case done || err != nil:
-		case l.end.Load() == end:
-			wait = 0
-		default: // appends come first: take a fifth of a core beside them
-			wait = 4 * time.Since(began)
-		}
-		select {
-		case <-time.After(wait):
-		case <-l.life.stop:
-			return
-		}
-	}
-}
+func (l *Log) keepKeyIndex() { l.keyIndex().Follow(l.life.stop, l.end.Load) }
 
 // indexedLog implements keyindex.Log. Its other fields are those of the last Look.
 type indexedLog struct {
@@ -218,14 +135,14 @@ func (x *indexedLog) Records(ctx context.Context, from, to int64) iter.Seq2[Reco
 }
 
 func (x *indexedLog) Mark(offset int64) (mark keyindex.Mark, err error) {
-	r := readers.Get().(*reader)
-	defer readers.Put(r)
-	if err = x.log.retrying(func() error { return x.log.seek(&r.scan, offset) }); err == nil {
-		s := r.scan.Segment()
+	r := lookup.Get()
+	defer r.Put()
+	if err = x.log.retrying(func() error { return x.log.seek(&r.Scan, offset) }); err == nil {
+		s := r.Scan.Segment()
 		defer s.Release()
-		b, failed := r.scan.Checked()
+		b, failed := r.Scan.Checked()
 		if err = failed; err == nil {
-			mark = keyindex.Mark{Segment: s.Base(), Position: r.scan.Position(), CRC: b.CRC(), Size: uint32(b.Size())}
+			mark = keyindex.Mark{Segment: s.Base(), Position: r.Scan.Position(), CRC: b.CRC(), Size: uint32(b.Size())}
 		}
 	}
 	switch {
@@ -238,3 +155,122 @@ func (x *indexedLog) Mark(offset int64) (mark keyindex.Mark, err error) {
 }
 
 func (x *indexedLog) Writable() bool { return !x.log.opts.ReadOnly && x.log.files.CheckPath() == nil }
+
+// LatestByKey returns the last committed record with a key, which may be a tombstone. You
+// own the record. Aborted records and those from the last stable offset on do not count.
+// The answer was true at some moment of the call.
+//
+// A read-only log refreshes itself if another process has replaced segments. It sees new
+// appends only after a refresh.
+//
+// With Options.KeyIndex it reads one batch. Without the index it reads the log backwards, a
+// segment at a time, so a missing key costs reading the whole log.
+func (l *Log) LatestByKey(ctx context.Context, key []byte) (last Record, found bool, err error) {
+	err = l.onOneFileSet(ctx, func() error {
+		last, found, err = l.lastOfKey(ctx, key, 0, l.lastStable(), ReadCommitted)
+		return err
+	})
+	if err != nil {
+		return Record{}, false, fmt.Errorf("latest by key: %w", err)
+	}
+	return last, found, nil
+}
+
+// onOneFileSet calls read again if segments were replaced or removed meanwhile. Compaction may
+// have dropped the newest record of a key in favour of one beyond the range that read
+// searched.
+func (l *Log) onOneFileSet(ctx context.Context, read func() error) error {
+	for {
+		before, err := l.refreshIfChanged(-1)
+		if err == nil {
+			_, err = l.LastStableOffset() // a read-only log finds out now
+		}
+		if err != nil {
+			return err
+		}
+		err = read()
+		after, serr := l.currentFileSet()
+		if serr != nil {
+			return serr
+		}
+		if after.same(&before) || err != nil && !recordsWentAway(err) {
+			return err
+		}
+		if cause := context.Cause(ctx); cause != nil {
+			return cause
+		}
+	}
+}
+
+// KeyTable remembers where the last record of each key is, so a look-up costs about one
+// Log.Get. A read-only log also checks each segment's file. The first look-up reads the
+// whole log, and later ones read what is new. It is safe for concurrent use, and does one
+// look-up at a time.
+//
+// A key takes about 60 bytes. When the table is full, it searches for further keys as
+// Log.LatestByKey does. It always compares the record's key, not only a hash.
+type KeyTable struct {
+	log *Log
+
+	mu         sync.Mutex
+	newest     *keyindex.Newest
+	next       int64 // the table covers the offsets below it
+	generation int64 // of the log, when the table read them
+}
+
+// NewKeyTable returns a table for the keys of a log. It grows to about budget bytes.
+func NewKeyTable(l *Log, budget int64) *KeyTable {
+	return &KeyTable{log: l, newest: keyindex.NewNewest(budget)}
+}
+
+// Latest is Log.LatestByKey. The first call reads the whole log.
+func (k *KeyTable) Latest(ctx context.Context, key []byte) (Record, bool, error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if err := k.follow(ctx); err != nil {
+		return Record{}, false, fmt.Errorf("latest by key: %w", err)
+	}
+	offset, known := k.newest.Find(key)
+	if !known && k.newest.Complete() {
+		return Record{}, false, nil
+	}
+	if known {
+		r, err := k.log.Get(offset)
+		if err == nil && r.Key != nil && bytes.Equal(r.Key, key) {
+			return r, true, nil
+		}
+		if err != nil && !errors.Is(err, ErrNoRecord) && !errors.Is(err, ErrOffsetOutOfRange) {
+			return Record{}, false, fmt.Errorf("latest by key: %w", err)
+		}
+	}
+	// The key had no room, two keys share a hash, or the record was just removed.
+	r, found, err := k.log.LatestByKey(ctx, key)
+	if err == nil && !found && k.newest.Complete() {
+		k.newest.Remove(key)
+	}
+	return r, found, err
+}
+
+// follow adds the records that are new. After a truncation it starts over.
+func (k *KeyTable) follow(ctx context.Context) error {
+	l := k.log
+	return l.onOneFileSet(ctx, func() error {
+		if generation := l.generation(); generation != k.generation {
+			k.newest.Clear()
+			k.generation, k.next = generation, 0
+		}
+		from, to := max(k.next, l.logStart()), l.lastStable()
+		if from >= to {
+			return nil
+		}
+		for r, err := range l.Records(ctx, from, &IterOptions{To: to, Isolation: ReadCommitted}) {
+			if err != nil {
+				return err
+			}
+			k.newest.Add(r.Key, r.Offset)
+			k.next = r.Offset + 1
+		}
+		k.next = max(k.next, to)
+		return nil
+	})
+}

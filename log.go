@@ -6,7 +6,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/seglog/seglog/internal/leaderepoch"
 	"github.com/seglog/seglog/internal/logfiles"
+	"github.com/seglog/seglog/internal/retention"
 	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/segment"
 )
@@ -38,22 +40,22 @@ type Log struct {
 	live  *atomic.Pointer[Options] // in a Dir: the current options of the topic
 
 	// Each part is declared in the file that owns it.
-	visible                // offsets.go
-	life      life         // log.go
-	arrivals  arrivals     // log.go
-	append    appending    // append.go
-	admission admission    // admit.go
-	producers producers    // producers.go
-	epochs    leaderEpochs // epochs.go
-	sync      syncing      // sync.go
-	chores    chores       // sync_chores.go
-	maintain  maintaining  // retention.go
-	removal   removalQueue // removal.go
-	holds     holds        // hold.go
-	cleaning  cleaning     // compact.go
-	keys      keys         // keys.go
-	opened    *openFiles   // handles.go
-	told      toldEvents   // events.go
+	visible                       // offsets.go
+	life      life                // log.go
+	arrivals  arrivals            // log.go
+	append    appending           // append.go
+	admission admission           // admit.go
+	producers producers           // producers.go
+	epochs    leaderepoch.History // epochs.go
+	sync      syncing             // sync.go
+	chores    chores              // sync_chores.go
+	maintain  maintaining         // retention.go
+	removal   removalQueue        // removal.go
+	holds     retention.Holds     // hold.go
+	cleaning  cleaning            // compact.go
+	keys      keys                // keys.go
+	opened    *openFiles          // handles.go
+	told      toldEvents          // events.go
 
 	places   *segment.Places
 	recovery Recovery // guarded by append once the log is open
@@ -91,9 +93,8 @@ func (l *Log) start(work func()) {
 type pending uint8
 
 const (
-	pendingNames  pending = 1 << iota // a segment was created or removed
-	pendingUndo                       // an append to the active segment was taken back
-	pendingEpochs                     // the leader epochs have changed
+	pendingNames pending = 1 << iota // a segment was created or removed
+	pendingUndo                      // an append to the active segment was taken back
 )
 
 func (p pending) has(what pending) bool { return p&what != 0 }

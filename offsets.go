@@ -184,3 +184,11 @@ func (l *Log) orStart(offset int64) int64 {
 	}
 	return offset
 }
+
+// upperOf is the offset that a segment ends below, given the one behind it or nil.
+func (l *Log) upperOf(next *segment.Segment) int64 {
+	if next == nil {
+		return l.end.Load()
+	}
+	return next.Base()
+}

@@ -202,7 +202,7 @@ func (l *Log) createFirstSegment() error {
 		return err
 	}
 	l.epochs.Clear()
-	if err := l.settleEpochs(base, base); err != nil {
+	if err := l.epochs.Settle(base, base); err != nil {
 		return err
 	}
 	l.publishBounds(Offsets{base, base, base}, base)
@@ -256,7 +256,7 @@ func endsElsewhere(active *segment.Segment, clean *checkpoint.CleanMark) error {
 // publishRecovered makes what was found durable, unless that is left to makeTailDurable, and sets the
 // offsets.
 func (l *Log) publishRecovered() error {
-	l.assignFoundEpochs()
+	l.epochs.AddFound()
 	set := l.set()
 	end := set.Active.NextOffset()
 	point, durable := l.onDiskOf(set.Active)
@@ -280,7 +280,7 @@ func (l *Log) publishRecovered() error {
 	l.notWritten()
 	l.publishStableLocked(l.HighWatermark())
 	l.drawJitterLocked()
-	if err := l.settleEpochs(start, end); err != nil {
+	if err := l.epochs.Settle(start, end); err != nil {
 		return err
 	}
 	return l.files.ChangeState(func(st *checkpoint.State) {

@@ -3,13 +3,13 @@ package seglog
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"math"
 	"time"
 
 	"github.com/seglog/seglog/internal/logfiles"
 	"github.com/seglog/seglog/internal/producerstate"
+	"github.com/seglog/seglog/internal/replay"
 	"github.com/seglog/seglog/internal/segmentset"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
@@ -124,19 +124,6 @@ func (l *Log) firstUnstableLocked() int64 {
 	return noTransaction
 }
 
-// abortedIn returns the transactions that are aborted by markers in a set.
-func abortedIn(m *producerstate.Manager, set []producerstate.Batch) []segment.AbortedTxn {
-	var aborted []segment.AbortedTxn
-	for _, t := range m.Completes(set) {
-		if t.Aborted {
-			aborted = append(aborted, segment.AbortedTxn{
-				ProducerID: t.ProducerID, FirstOffset: t.FirstOffset, LastOffset: t.LastOffset, LastStableOffset: t.LastStableOffset,
-			})
-		}
-	}
-	return aborted
-}
-
 func (l *Log) newProducers() error {
 	var entries []fs.DirEntry
 	if l.files.Listed != nil {
@@ -161,38 +148,30 @@ func (l *Log) noProducers() bool {
 	return l.files.BrokerClosed()
 }
 
-// reloadProducers makes the producer state that of the log below offset: from the
-// newest snapshot that holds, and from the log behind it. segments are those of the
-// log. With none, and without a snapshot, it is not searched.
+// reloadProducers makes the producer state that of the log below offset. See replay.Log.Reload.
 func (l *Log) reloadProducers(segments []*segment.Segment, offset int64, none bool) error {
-	m := l.producers.Manager
-	r, err := m.TruncateAndReload(below(segments, offset), offset, time.Now().UnixMilli())
-	if err != nil {
-		return err
-	}
-	for _, damaged := range r.Damaged {
-		l.recovery.Damaged = append(l.recovery.Damaged, damaged)
-	}
-	_, snapshot := m.LatestSnapshot()
-	if r.From < offset && (snapshot || len(r.Damaged) > 0 || !none) {
-		err = l.replay(segments, r.From, offset, func(b producerstate.Batch) {
-			m.Apply(b)
-			l.producers.transactional = l.producers.transactional || b.Transactional
-		})
-	}
-	m.Advance(offset)
-	_, open := m.FirstUnstableOffset()
-	l.producers.transactional = l.producers.transactional || open
-	l.producers.any = l.producers.any || l.files.HasOwnState() && l.files.StateNow().Producers || !m.IsEmpty() || snapshot
+	p := &l.producers
+	damaged, transactional, err := l.replay(segments).Reload(p.Manager, offset, none)
+	l.recovery.Damaged = append(l.recovery.Damaged, damaged...)
+	_, snapshot := p.LatestSnapshot()
+	p.transactional = p.transactional || transactional
+	p.any = p.any || l.files.HasOwnState() && l.files.StateNow().Producers || !p.IsEmpty() || snapshot
 	return err
 }
 
-// below is an offset that the snapshots lie above that a log of these segments may use
-// for its state at offset. What lies below the log start in the first segment is still
-// there, and counts; and the snapshot at its base is all that is left of producers
-// whose records are gone. Kafka does without that one.
-func below(segments []*segment.Segment, offset int64) int64 {
-	return max(0, min(segments[0].Base(), offset)-1)
+func (l *Log) replay(segments []*segment.Segment) replay.Log {
+	return replay.Log{Segments: segments, Acquire: l.acquireHere}
+}
+
+// producersAt returns a separate copy of the producer state at the base of a segment.
+func (l *Log) producersAt(segments []*segment.Segment, base int64) (*producerstate.Manager, error) {
+	m, err := producerstate.New(l.files.Path, producerstate.Options{
+		FS: l.opts.FS, ReadOnly: true, ProducerIDExpiration: l.opts.ProducerIDExpiration.Milliseconds(),
+	})
+	if err == nil {
+		_, _, err = l.replay(segments).Reload(m, base, false)
+	}
+	return m, err
 }
 
 // reloadForRecovery makes the producer state that of the base of segment i, which is
@@ -229,60 +208,6 @@ func (l *Log) forgetProducers(offset int64) error {
 	return l.producers.TruncateFullyAndStartAt(offset)
 }
 
-// replay passes on the batches of producers that end between two offsets. Damage is
-// stepped over: reading it says so.
-func (l *Log) replay(segments []*segment.Segment, from, to int64, apply func(producerstate.Batch)) error {
-	for i, s := range segments {
-		if s.Base() >= to {
-			return nil
-		}
-		if i+1 < len(segments) && segments[i+1].Base() <= from {
-			continue
-		}
-		if err := l.replaySegment(s, from, to, apply); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (l *Log) replaySegment(s *segment.Segment, from, to int64, apply func(producerstate.Batch)) error {
-	if err := l.acquireHere(s); err != nil {
-		return err
-	}
-	defer s.Release()
-	var c segment.Scanner
-	var it record.Iterator
-	if err := s.SeekOffset(&c, from); err != nil && err != io.EOF && !errors.Is(err, ErrCorrupt) {
-		return err
-	}
-	for h, err := range c.All() {
-		if err == nil && h.LastOffset >= to {
-			break
-		}
-		if err == nil && h.ProducerID >= 0 && h.LastOffset >= from {
-			var b record.Batch
-			if b, err = c.Checked(); err == nil {
-				apply(described(b, &it))
-			}
-		}
-		if err != nil && !errors.Is(err, ErrCorrupt) {
-			return err
-		}
-	}
-	return nil
-}
-
-// described is what the producer state needs to know of a batch that is in the
-// log. A control record that nobody can read changes nothing.
-func described(b record.Batch, it *record.Iterator) producerstate.Batch {
-	d, err := producerstate.Describe(b, it)
-	if err != nil {
-		d.Kind = producerstate.Neutral
-	}
-	return d
-}
-
 // knowProducersLocked has a read-only log find out about producers, which it does
 // not before someone asks.
 func (l *Log) knowProducersLocked() error {
@@ -300,7 +225,7 @@ func (l *Log) knowProducersLocked() error {
 	from := l.untrusted(set, end)
 	err := l.reloadProducers(set.Slice(), from, l.noProducers())
 	if err == nil && from < end {
-		err = l.replay(set.Slice(), from, end, l.producers.Apply)
+		err = l.replay(set.Slice()).Run(from, end, l.producers.Apply)
 	}
 	if err != nil {
 		l.producers.Manager = nil
@@ -401,22 +326,59 @@ func (l *Log) checkProducerLocked(b record.Batch, origin producerstate.Origin) (
 	return d, verdict, err
 }
 
-// producersAt is what was known of producers at the base of one of the segments of the
-// log: from the newest snapshot that is not above, and from the log behind it.
-func (l *Log) producersAt(segments []*segment.Segment, base int64) (*producerstate.Manager, error) {
-	m, err := producerstate.New(l.files.Path, producerstate.Options{
-		FS: l.opts.FS, ReadOnly: true, ProducerIDExpiration: l.opts.ProducerIDExpiration.Milliseconds(),
-	})
+// listAborted rebuilds a lost list of aborted transactions. It reads the log from the newest
+// snapshot below the segment. The caller has no segment acquired.
+func (l *Log) listAborted(s *segment.Segment) error {
+	l.maintain.Lock() // keeps away truncation, retention and Refresh
+	defer l.maintain.Unlock()
+	set := l.set()
+	if l.closed() || set.Floor(s.Base()) != s {
+		return nil // the caller tries again
+	}
+	if s == set.Active && !l.opts.ReadOnly { // only the active segment needs appends to wait
+		l.append.Lock()
+		defer l.append.Unlock()
+	}
+	if err := l.acquireHere(s); err != nil {
+		return err
+	}
+	unlisted := s.Unlisted()
+	s.Release()
+	if !unlisted {
+		return nil
+	}
+	return l.rebuildAborted(set, s)
+}
+
+// listActiveLocked gives the active segment its list before an abort is appended. Our own
+// readers would rebuild it, but a broker takes a missing list for an empty one.
+func (l *Log) listActiveLocked() error {
+	for {
+		set := l.set()
+		if _, _, err := set.Active.Aborted(nil, 0, 0); !errors.Is(err, segment.ErrUnlisted) {
+			return err
+		}
+		// Without the maintenance lock, an older segment may go while it is read.
+		if err := l.rebuildAborted(set, set.Active); err == nil || l.set() == set {
+			return err
+		}
+	}
+}
+
+func (l *Log) rebuildAborted(set *segmentset.Set, s *segment.Segment) error {
+	segments := set.Slice()
+	m, err := l.producersAt(segments, s.Base())
 	if err != nil {
-		return nil, err
+		return err
 	}
-	r, err := m.TruncateAndReload(below(segments, base), base, time.Now().UnixMilli())
+	txns, err := l.replay(segments).FindAborted(m, s.Base(), l.upperOf(set.After(s.Base())))
 	if err != nil {
-		return nil, err
+		return err
 	}
-	if err := l.replay(segments, r.From, base, m.Apply); err != nil {
-		return nil, err
+	if err := l.acquireHere(s); err != nil { // reading may have closed it
+		return err
 	}
-	m.Advance(base)
-	return m, nil
+	s.Release()
+	l.logger().Info("made a list of aborted transactions", "segment", s.Name(), "transactions", len(txns))
+	return s.ListAborted(txns)
 }

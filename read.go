@@ -6,24 +6,15 @@ import (
 	"io"
 	"sync"
 
+	"github.com/seglog/seglog/internal/lookup"
+	"github.com/seglog/seglog/internal/replay"
 	"github.com/seglog/seglog/internal/segmentset"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
 
-// reader is what one look-up needs; pooled, so that look-ups do not allocate.
-type reader struct {
-	scan segment.Scanner
-	it   record.Iterator
-
-	transactional bool // some batch that extent has seen is of a transaction
-}
-
-var (
-	readers   = sync.Pool{New: func() any { return new(reader) }}
-	iterators = sync.Pool{New: func() any { return new(record.Iterator) }}
-)
+var iterators = sync.Pool{New: func() any { return new(record.Iterator) }}
 
 // acquire is s.Acquire, and sees to it that not too many segments stay open.
 func (l *Log) acquire(s *segment.Segment) error {
@@ -125,8 +116,8 @@ func (l *Log) Get(offset int64) (Record, error) {
 // buf, or into a larger buffer, and returns the one it used. Pass that again when you no
 // longer need the record.
 func (l *Log) GetBuffer(offset int64, buf []byte) (Record, []byte, error) {
-	r := readers.Get().(*reader)
-	defer readers.Put(r)
+	r := lookup.Get()
+	defer r.Put()
 	d := l.newAttempt()
 	rec, buf, err := l.get(r, offset, buf)
 	for err != nil {
@@ -141,7 +132,7 @@ func (l *Log) GetBuffer(offset int64, buf []byte) (Record, []byte, error) {
 	return rec, buf, nil
 }
 
-func (l *Log) get(r *reader, offset int64, buf []byte) (Record, []byte, error) {
+func (l *Log) get(r *lookup.Reader, offset int64, buf []byte) (Record, []byte, error) {
 	if err := l.check(offset); err != nil {
 		return Record{}, buf, err
 	}
@@ -153,24 +144,24 @@ func (l *Log) get(r *reader, offset int64, buf []byte) (Record, []byte, error) {
 		return rec, buf, nil
 	}
 	// The budget covers the copy too. It is returned before another segment is waited for.
-	r.it.SetOptions(l.decodeOptions(true))
+	r.Records.SetOptions(l.decodeOptions(true))
 	for from := offset; ; {
-		err := l.seek(&r.scan, from)
+		err := l.seek(&r.Scan, from)
 		if errors.Is(err, io.EOF) {
 			return Record{}, buf, l.gap(offset, at.End)
 		}
 		if err != nil {
 			return Record{}, buf, err
 		}
-		s := r.scan.Segment()
-		rec, next, err := r.recordFrom(offset)
+		s := r.Scan.Segment()
+		rec, next, err := r.RecordFrom(offset)
 		var own Record
 		if err == nil {
 			if own.Offset = rec.Offset; own.Offset == offset {
-				own, buf = r.it.Take(buf)
+				own, buf = r.Records.Take(buf)
 			}
 		}
-		r.it.Release()
+		r.Records.Release()
 		s.Release()
 		switch {
 		case err == nil && own.Offset == offset:
@@ -196,16 +187,16 @@ func (l *Log) get(r *reader, offset int64, buf []byte) (Record, []byte, error) {
 
 // getPlaced is get for a record whose place is known, or is found out now. Whatever
 // stands in the way, get finds out what is wrong.
-func (l *Log) getPlaced(r *reader, offset int64, buf []byte) (rec Record, _ []byte, found bool) {
+func (l *Log) getPlaced(r *lookup.Reader, offset int64, buf []byte) (rec Record, _ []byte, found bool) {
 	set := l.set()
 	s := set.Floor(offset)
 	if s == nil || l.acquire(s) != nil {
 		return rec, buf, false
 	}
 	defer s.Release()
-	rec, buf, found, unknown := s.RecordAt(&r.it, offset, buf)
-	if unknown && s.Remember(&r.scan, &r.it, offset, l.boundOf(set, s)) {
-		rec, buf, found, _ = s.RecordAt(&r.it, offset, buf)
+	rec, buf, found, unknown := s.RecordAt(&r.Records, offset, buf)
+	if unknown && s.Remember(&r.Scan, &r.Records, offset, l.boundOf(set, s)) {
+		rec, buf, found, _ = s.RecordAt(&r.Records, offset, buf)
 	}
 	return rec, buf, found
 }
@@ -226,68 +217,6 @@ func (l *Log) overtaken(offset int64) error {
 		return &OffsetError{Offset: offset, Start: at.Start, End: at.End}
 	}
 	return nil
-}
-
-// recordFrom decodes the batches from the present one on, up to the first record at
-// or above offset. Control records do not count. io.EOF if the segment has none, and
-// next is where to go on then.
-func (r *reader) recordFrom(offset int64) (rec *Record, next int64, err error) {
-	for next = offset; ; {
-		b, err := r.scan.Checked()
-		if err == nil {
-			rec, err = r.recordIn(b, offset)
-		}
-		switch {
-		case errors.Is(err, ErrCorrupt):
-			// The header of the damaged batch may claim offsets of others.
-			if err := r.scan.Segment().SeekBehind(&r.scan, next, err); err != nil {
-				return nil, next, err
-			}
-			continue
-		case rec != nil || err != nil:
-			return rec, next, err
-		}
-		next = b.LastOffset() + 1
-		r.scan.Advance()
-	}
-}
-
-// recordIn decodes the present batch up to the first record at or above offset; nil
-// if it has none that counts.
-func (r *reader) recordIn(b record.Batch, offset int64) (*Record, error) {
-	if b.IsControl() || b.Count() == 0 {
-		return nil, nil
-	}
-	err := r.it.Reset(b)
-	if err == nil {
-		err = above(b, &r.it, r.scan.Before())
-	}
-	if err != nil {
-		return nil, r.damaged(b, err)
-	}
-	if r.it.SkipTo(offset) {
-		rec := r.it.Record()
-		if err := inOrder(b, rec.Offset, offset); err != nil {
-			return nil, r.damaged(b, err)
-		}
-		return rec, nil
-	}
-	if err := r.it.Err(); err != nil {
-		return nil, r.damaged(b, err)
-	}
-	return nil, nil
-}
-
-// damaged puts the place of batch b to an error of its decoding.
-func (r *reader) damaged(b record.Batch, err error) error {
-	return damagedBatch(r.scan.Segment(), r.scan.Position(), b, err)
-}
-
-func damagedBatch(s *segment.Segment, pos int64, b record.Batch, err error) error {
-	return &CorruptionError{
-		File: s.Name(), BaseOffset: s.Base(), Position: pos, Length: int64(b.Size()),
-		FirstOffset: b.BaseOffset(), LastOffset: b.LastOffset(), Err: err,
-	}
 }
 
 // ReadOptions are choices for Read. nil means none.
@@ -348,8 +277,8 @@ func (l *Log) Read(offset int64, maxBytes int, opts *ReadOptions) (ReadResult, e
 	if opts == nil {
 		opts = &ReadOptions{}
 	}
-	r := readers.Get().(*reader)
-	defer readers.Put(r)
+	r := lookup.Get()
+	defer r.Put()
 	res, err := l.read(r, l.orStart(offset), maxBytes, opts)
 	if err != nil {
 		return ReadResult{}, fmt.Errorf("read at offset %d: %w", offset, l.tellDamaged(err))
@@ -357,7 +286,7 @@ func (l *Log) Read(offset int64, maxBytes int, opts *ReadOptions) (ReadResult, e
 	return res, nil
 }
 
-func (l *Log) read(r *reader, offset int64, maxBytes int, opts *ReadOptions) (res ReadResult, err error) {
+func (l *Log) read(r *lookup.Reader, offset int64, maxBytes int, opts *ReadOptions) (res ReadResult, err error) {
 	if opts.Isolation == ReadCommitted {
 		if _, err := l.LastStableOffset(); err != nil { // a read-only log finds out now
 			return res, err
@@ -375,7 +304,7 @@ func (l *Log) read(r *reader, offset int64, maxBytes int, opts *ReadOptions) (re
 // readOnce is one attempt. errStale means that the log was truncated meanwhile, and
 // what was found may not be for this reader; segment.ErrRetired that a segment was
 // taken out of the set.
-func (l *Log) readOnce(r *reader, offset int64, maxBytes int, opts *ReadOptions) (ReadResult, error) {
+func (l *Log) readOnce(r *lookup.Reader, offset int64, maxBytes int, opts *ReadOptions) (ReadResult, error) {
 	generation := l.generation()
 	// The limit before the end: it may only be the lower of the two.
 	b := readLimit{isolation: opts.Isolation, durable: opts.Durable}
@@ -384,29 +313,30 @@ func (l *Log) readOnce(r *reader, offset int64, maxBytes int, opts *ReadOptions)
 	if offset == res.End {
 		return res, nil
 	}
-	err := l.seek(&r.scan, offset)
+	err := l.seek(&r.Scan, offset)
 	if errors.Is(err, io.EOF) {
 		return res, nil
 	}
 	if err != nil {
 		return res, err
 	}
-	s := r.scan.Segment()
+	s := r.Scan.Segment()
 	defer s.Release()
 	if err := l.overtaken(offset); err != nil {
 		return res, err
 	}
-	from := r.scan.Position()
-	length, err := r.extent(maxBytes, limit, opts.HardLimit, &res)
-	if err != nil || length == 0 {
+	from := r.Scan.Position()
+	e, err := r.Measure(maxBytes, limit, opts.HardLimit)
+	if res.Needed = e.Needed; err != nil || e.Bytes == 0 {
 		return res, err
 	}
-	if opts.Isolation == ReadCommitted && r.transactional {
+	res.NextOffset = e.Next
+	if opts.Isolation == ReadCommitted && e.Transactional {
 		set := l.set()
 		if set.Floor(s.Base()) != s {
 			return res, errStale
 		}
-		txns, err := l.abortedBetween(nil, set, s, offset, res.NextOffset)
+		txns, err := replay.Listed(nil, set, s, offset, res.NextOffset, l.acquireHere)
 		if err != nil {
 			return res, err
 		}
@@ -418,46 +348,14 @@ func (l *Log) readOnce(r *reader, offset int64, maxBytes int, opts *ReadOptions)
 	if l.limit(b) < res.NextOffset || l.generation() != generation {
 		return res, errStale
 	}
-	if opts.SectionBytes > 0 && length >= opts.SectionBytes {
-		if res.Section = vfs.OpenSection(s.View().Log, from, length); res.Section.Len() > 0 {
+	if opts.SectionBytes > 0 && e.Bytes >= opts.SectionBytes {
+		if res.Section = vfs.OpenSection(s.View().Log, from, e.Bytes); res.Section.Len() > 0 {
 			return res, nil
 		}
 	}
-	res.Batches = sized(opts.Buffer, length)
+	res.Batches = sized(opts.Buffer, e.Bytes)
 	_, err = vfs.ReadFull(s.View().Log, res.Batches, from)
 	return res, s.CutShort(err)
-}
-
-// extent counts the bytes of the batches that fit, from the present one on,
-// and notes in res where they end.
-func (r *reader) extent(maxBytes int, limit int64, hard bool, res *ReadResult) (int, error) {
-	length := 0
-	r.transactional = false
-	for {
-		h, err := r.scan.Header()
-		if errors.Is(err, io.EOF) {
-			return length, nil
-		}
-		if err != nil {
-			if length > 0 {
-				return length, nil // the next read will run into it
-			}
-			return 0, err
-		}
-		if h.LastOffset >= limit {
-			return length, nil // appended since, or not yet for this reader
-		}
-		if length+h.Size > maxBytes && (length > 0 || hard) {
-			if length == 0 {
-				res.Needed = h.Size
-			}
-			return length, nil
-		}
-		length += h.Size
-		res.NextOffset = h.LastOffset + 1
-		r.transactional = r.transactional || h.Transactional
-		r.scan.Skip()
-	}
 }
 
 func sized(buf []byte, n int) []byte {

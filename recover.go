@@ -10,6 +10,7 @@ import (
 	"github.com/seglog/seglog/internal/leaderepoch"
 	"github.com/seglog/seglog/internal/logfiles"
 	"github.com/seglog/seglog/internal/producerstate"
+	"github.com/seglog/seglog/internal/replay"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
@@ -49,7 +50,7 @@ func (l *Log) planRecovery(segments []*segment.Segment) (*recoveryPlan, error) {
 	if known {
 		p.options.Durable, p.options.Resize = l.files.OnDiskBelow(), l.files.HasOwnState()
 	}
-	l.epochs.found = leaderepoch.Collector{}
+	l.epochs.Found = leaderepoch.Collector{}
 	for i := first; ; i++ {
 		found, err := l.planSegment(p, segments[i])
 		if p.overflow = errors.Is(err, segment.ErrOffsetOverflow); p.overflow {
@@ -79,7 +80,7 @@ func (l *Log) planSegment(p *recoveryPlan, s *segment.Segment) (found segmentPla
 		}
 		b, err := load()
 		if err == nil {
-			found.producers = append(found.producers, described(b, &it))
+			found.producers = append(found.producers, replay.Describe(b, &it))
 		}
 		return err
 	}
@@ -187,7 +188,7 @@ func (l *Log) recoverProducers(s *segment.Segment, plan segmentPlan) (err error)
 	m := &l.producers
 	var unlisted error
 	apply := func(b producerstate.Batch) {
-		for _, t := range abortedIn(m.Manager, []producerstate.Batch{b}) {
+		for _, t := range replay.AbortedIn(m.Manager, []producerstate.Batch{b}) {
 			unlisted = cmp.Or(unlisted, s.NoteAborted(t))
 		}
 		m.Apply(b)
@@ -197,7 +198,7 @@ func (l *Log) recoverProducers(s *segment.Segment, plan segmentPlan) (err error)
 		apply(b)
 	}
 	if plan.tooMany {
-		err = l.replaySegment(s, s.Base(), plan.NextOffset, apply)
+		err = l.replay([]*segment.Segment{s}).Run(s.Base(), plan.NextOffset, apply)
 	}
 	m.Advance(plan.NextOffset)
 	return errors.Join(err, unlisted)

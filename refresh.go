@@ -174,7 +174,7 @@ func (l *Log) openEmpty() error {
 	l.files.Before.Closed = l.files.BrokerClosed()
 	l.recovery.Restarted = base > l.files.State.LogStartOffset // what lay between is lost
 	l.publishBounds(Offsets{base, base, base}, base)
-	return l.settleEpochs(base, base)
+	return l.epochs.Settle(base, base)
 }
 
 // listSegments returns the segments that count, under the names that they have now.
@@ -217,7 +217,7 @@ func (l *Log) findEnd() error {
 	if err := l.readEpochs(); err != nil {
 		return err
 	}
-	return l.settleEpochs(start, end)
+	return l.epochs.Settle(start, end)
 }
 
 // stillClosed reports whether a log that was closed when its state was read is so now that

@@ -6,12 +6,10 @@ import (
 	"io"
 	"io/fs"
 	"math"
-	"path/filepath"
-	"slices"
 
 	"github.com/seglog/seglog/internal/logfiles"
+	"github.com/seglog/seglog/internal/replay"
 	"github.com/seglog/seglog/internal/segmentset"
-	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/segment"
 )
 
@@ -53,9 +51,9 @@ func (l *Log) retrying(read func() error) error {
 // retry returns nil if the read is to be tried again, and else the error to report. The caller
 // holds no lock and no segment.
 func (l *Log) retry(a *attempt, err error) error {
-	var lost *unlistedError
+	var lost *replay.UnlistedError
 	if errors.As(err, &lost) {
-		err = l.listAborted(lost.s)
+		err = l.listAborted(lost.Segment)
 	}
 	switch damaged := errors.Is(err, ErrCorrupt); {
 	case errors.Is(err, errStale):
@@ -112,81 +110,24 @@ func (l *Log) refreshAfter(a *attempt, cause error) error {
 	return nil
 }
 
-// fileSet is by what a log is known to have no other records than before, but for those
-// that were appended. A log knows what it does itself. Of a read-only one that is in the
-// hands of another process the files tell.
+// fileSet changes whenever records are removed or replaced. A writer counts such changes itself.
+// A read-only log has to look at the files.
 type fileSet struct {
 	swaps, generation, start int64
-	files                    []segmentFile // by name
-}
-
-type segmentFile struct {
-	name string
-	base int64
-	info fs.FileInfo
-	end  int64 // of its batches, or -1 if the log has not read it
+	files                    logfiles.Stamps
 }
 
 func (l *Log) currentFileSet() (now fileSet, err error) {
 	if l.opts.ReadOnly {
-		now.files, err = l.segmentFiles()
+		now.files, err = l.files.Stamps(l.set())
 	}
 	now.swaps, now.generation, now.start = l.view.Load().swaps, l.generation(), l.logStart()
 	return now, err
 }
 
-// same reports whether s is still as before. The last segment of before may have grown,
-// and others been begun behind it; and what is cut off a sealed one may be room that was
-// made ahead.
+// same reports whether the log has only grown since before.
 func (s *fileSet) same(before *fileSet) bool {
-	if s.swaps != before.swaps || s.generation != before.generation || s.start != before.start || len(s.files) < len(before.files) {
-		return false
-	}
-	for i, was := range before.files {
-		is := s.files[i]
-		if is.name != was.name || !vfs.SameFile(is.info, was.info) {
-			return false
-		}
-		size, last := is.info.Size(), i+1 == len(before.files)
-		switch {
-		case size < was.info.Size():
-			if is.end < 0 || size < is.end {
-				return false
-			}
-		case !last && (size > was.info.Size() || !is.info.ModTime().Equal(was.info.ModTime())):
-			return false
-		}
-	}
-	return true
-}
-
-// segmentFiles are the log files of a directory, and those that are about to take the
-// place of others.
-func (l *Log) segmentFiles() ([]segmentFile, error) {
-	found, err := l.files.List()
-	if err != nil {
-		return nil, err
-	}
-	var all []segmentFile
-	for _, f := range append(found.Live, found.Swap...) {
-		if !logfiles.IsLog(f) {
-			continue
-		}
-		info, err := l.opts.FS.Stat(filepath.Join(l.files.Path, f.Name))
-		if errors.Is(err, fs.ErrNotExist) {
-			continue // it was removed, or renamed, this moment
-		}
-		if err != nil {
-			return nil, err
-		}
-		end := int64(-1)
-		if s := l.set().Floor(f.Base); s != nil && s.Base() == f.Base {
-			end = s.End()
-		}
-		all = append(all, segmentFile{f.Name, f.Base, info, end})
-	}
-	slices.SortFunc(all, func(a, b segmentFile) int { return cmp.Compare(a.name, b.name) })
-	return all, nil
+	return s.swaps == before.swaps && s.generation == before.generation && s.start == before.start && s.files.Extends(before.files)
 }
 
 // refreshIfChanged refreshes a read-only log if its files are not those of the last look.
@@ -196,7 +137,7 @@ func (l *Log) refreshIfChanged(concerns int64) (fileSet, error) {
 	if !l.opts.ReadOnly || err != nil {
 		return now, err
 	}
-	if before := l.lastFileSet.Load(); before != nil && now.same(before) && !now.grewAt(concerns, before) {
+	if before := l.lastFileSet.Load(); before != nil && now.same(before) && !now.files.GrewAt(concerns, before.files) {
 		return now, nil
 	}
 	if err := l.Refresh(); err != nil {
@@ -205,18 +146,4 @@ func (l *Log) refreshIfChanged(concerns int64) (fileSet, error) {
 	now.generation, now.start = l.generation(), l.logStart()
 	l.lastFileSet.Store(&now)
 	return now, nil
-}
-
-// grewAt reports whether a segment at or below base is new or was written to. A truncation with
-// appends after it looks like that.
-func (s *fileSet) grewAt(base int64, before *fileSet) bool {
-	for i := max(0, len(before.files)-1); i < len(s.files) && s.files[i].base <= base; i++ {
-		if i == len(before.files) {
-			return true
-		}
-		if is, was := s.files[i].info, before.files[i].info; is.Size() != was.Size() || !is.ModTime().Equal(was.ModTime()) {
-			return true
-		}
-	}
-	return false
 }

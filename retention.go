@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/seglog/seglog/internal/retention"
 	"github.com/seglog/seglog/internal/segmentset"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/segment"
@@ -203,31 +204,18 @@ func (l *Log) applyRetention(ctx context.Context, defaultTime bool, res *Retenti
 		if err != nil {
 			return err
 		}
-		if err := l.retainUnlessHeld(ctx, inExcess(total-o.RetentionBytes), res); err != nil {
+		if err := l.retainUnlessHeld(ctx, retention.InExcess(total-o.RetentionBytes), res); err != nil {
 			return err
 		}
 	}
 	if o.RetentionTime < 0 || o.retentionUnset && !defaultTime {
 		return nil
 	}
-	err := l.retainUnlessHeld(ctx, l.olderThan(o.RetentionTime, res), res)
+	age := l.olderThan(o.RetentionTime)
+	err := l.retainUnlessHeld(ctx, age.Expired, res)
+	res.HeldBy = age.HeldBy
 	l.tellHeld(res.HeldBy)
 	return err
-}
-
-// decider decides whether a segment goes; next is the one behind it, or nil.
-type decider func(s, next *segment.Segment) (bool, error)
-
-// inExcess removes segments as long as all of each is in excess.
-func inExcess(excess int64) decider {
-	return func(s, _ *segment.Segment) (bool, error) {
-		size, err := s.Size()
-		if err != nil || excess-size < 0 {
-			return false, err
-		}
-		excess -= size
-		return true, nil
-	}
 }
 
 // nearsRetentionTime reports whether ApplyRetention is about to remove a segment by its age.
@@ -235,7 +223,7 @@ func (l *Log) nearsRetentionTime() bool {
 	l.maintain.Lock()
 	defer l.maintain.Unlock()
 	o := l.settings()
-	isOld := l.olderThan(o.RetentionTime-time.Minute, new(RetentionResult))
+	isOld := l.olderThan(o.RetentionTime - time.Minute).Expired
 	for s := range l.set().From(l.logStart()) {
 		if old, _ := isOld(s, nil); old && s.End() != 0 { // ApplyRetention reports the error
 			return true
@@ -247,40 +235,27 @@ func (l *Log) nearsRetentionTime() bool {
 	return false
 }
 
-// olderThan notes in res what holds a segment in the future.
-func (l *Log) olderThan(limit time.Duration, res *RetentionResult) decider {
-	now := time.Now().UnixMilli()
-	return func(s, _ *segment.Segment) (bool, error) {
-		newest, err := l.ageOf(s)
-		if err == nil && newest.Timestamp > now && l.settings().RetentionCapsTime {
-			newest.Timestamp, err = s.ModTime()
-		}
-		if err != nil || now-newest.Timestamp > limit.Milliseconds() {
-			return err == nil, err
-		}
-		if newest.Timestamp > now+defaultTimestampAfterMax.Milliseconds() {
-			res.HeldBy = &newest
-		}
-		return false, nil
-	}
+// olderThan is the rule of retention by time. Its user holds maintain.
+func (l *Log) olderThan(limit time.Duration) *retention.Age {
+	return &retention.Age{Now: time.Now().UnixMilli(), Limit: limit, CapsTime: l.settings().RetentionCapsTime, Acquire: l.acquireHere}
 }
 
-func (l *Log) retain(ctx context.Context, decide decider, res *RetentionResult) error {
+func (l *Log) retain(ctx context.Context, decide retention.Rule, res *RetentionResult) error {
 	removed, err := l.removeLeading(ctx, decide)
 	res.Segments += removed.Segments
 	res.Bytes += removed.Bytes
 	return err
 }
 
-func (l *Log) retainUnlessHeld(ctx context.Context, decide decider, res *RetentionResult) error {
+func (l *Log) retainUnlessHeld(ctx context.Context, decide retention.Rule, res *RetentionResult) error {
 	total, err := l.size()
 	if err != nil {
 		return err
 	}
 	before := l.set().First()
-	err = l.retain(ctx, l.unlessHeld(total, decide), res)
+	err = l.retain(ctx, l.holds.Restrict(decide, total, l.upperOf), res)
 	if first := l.set().First(); first != before {
-		l.holds.lose(first.Base())
+		l.holds.Lose(first.Base())
 	}
 	return err
 }
@@ -290,31 +265,9 @@ func (l *Log) belowStart(_, next *segment.Segment) (bool, error) {
 	return next != nil && next.Base() <= l.logStart(), nil
 }
 
-// ageOf is the time the segment counts from, and the offset that has it.
-func (l *Log) ageOf(s *segment.Segment) (TimestampOffset, error) {
-	newest, known := s.KnownNewest()
-	if !known {
-		if err := l.acquireHere(s); err != nil { // maintain is held
-			return TimestampOffset{}, err
-		}
-		var c segment.Scanner
-		var err error
-		newest, err = s.LargestTimestamp(&c)
-		s.Release()
-		if err != nil {
-			return TimestampOffset{}, err
-		}
-	}
-	var err error
-	if newest.Timestamp < 0 {
-		newest.Timestamp, err = s.ModTime()
-	}
-	return newest, err
-}
-
 // removeLeading removes segments from the oldest on while decide says so, and returns
 // when they are off the disk. maintain is held.
-func (l *Log) removeLeading(ctx context.Context, decide decider) (RetentionResult, error) {
+func (l *Log) removeLeading(ctx context.Context, decide retention.Rule) (RetentionResult, error) {
 	if err := l.finishRemoval(); err != nil {
 		return RetentionResult{}, err
 	}
@@ -324,34 +277,14 @@ func (l *Log) removeLeading(ctx context.Context, decide decider) (RetentionResul
 
 // detachLeading takes segments out of the log, from the oldest on while decide says so,
 // and leaves their files to finishRemoval. maintain is held.
-func (l *Log) detachLeading(ctx context.Context, decide decider) (RetentionResult, error) {
-	var gone []*segment.Segment
-	var sizes []int64
-	set := l.set()
-	for s := range set.Ascending() {
-		if err := context.Cause(ctx); err != nil {
-			return RetentionResult{}, err
-		}
-		next := set.After(s.Base())
-		size, err := s.Size()
-		if err != nil {
-			return RetentionResult{}, err
-		}
-		if next == nil && size == 0 {
-			break // the empty active segment stays
-		}
+func (l *Log) detachLeading(ctx context.Context, decide retention.Rule) (RetentionResult, error) {
+	gone, sizes, err := retention.Choose(ctx, l.set(), func(s, next *segment.Segment) (bool, error) {
 		if l.opts.Replicated && l.upperOf(next) > l.HighWatermark() {
-			break // it holds what other replicas may not have yet
+			return false, nil // other replicas may still need its records
 		}
-		if old, err := decide(s, next); err != nil {
-			return RetentionResult{}, err
-		} else if !old {
-			break
-		}
-		gone, sizes = append(gone, s), append(sizes, size)
-	}
+		return decide(s, next)
+	})
 	var res RetentionResult
-	var err error
 	if len(gone) > 0 {
 		l.abortCompaction(errRemovedMeanwhile)
 		res.Segments, err = l.detachOldest(gone, sizes[len(sizes)-1])
@@ -375,14 +308,6 @@ func (l *Log) detachOldest(gone []*segment.Segment, activeSize int64) (int, erro
 		l.raiseStart(l.logStart())
 	}
 	return n, err
-}
-
-// upperOf is the offset that a segment ends below, given the one behind it or nil.
-func (l *Log) upperOf(next *segment.Segment) int64 {
-	if next == nil {
-		return l.end.Load()
-	}
-	return next.Base()
 }
 
 // publishWithout publishes the set without the given segments and returns how many

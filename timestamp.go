@@ -3,10 +3,9 @@ package seglog
 import (
 	"errors"
 	"fmt"
-	"io"
-	"slices"
 
-	"github.com/seglog/seglog/record"
+	"github.com/seglog/seglog/internal/lookup"
+	"github.com/seglog/seglog/internal/segmentset"
 	"github.com/seglog/seglog/segment"
 )
 
@@ -63,20 +62,14 @@ func (l *Log) RecordForTime(timestamp int64) (rec Record, found bool, err error)
 	}
 }
 
-// timeSearch is one look-up by time.
-type timeSearch struct {
-	*reader
-	markers bool // count as records
-}
-
 func (l *Log) searchTime(timestamp int64, markers bool) (at TimestampOffset, found bool, err error) {
 	if l.closed() {
 		return at, false, fmt.Errorf("offset for time: %w", ErrClosed)
 	}
-	r := timeSearch{readers.Get().(*reader), markers}
-	defer readers.Put(r.reader)
-	r.it.SetOptions(l.decodeOptions(false))
-	defer r.it.Release()
+	r := lookup.TimeSearch{Reader: lookup.Get(), Log: readSegments{l}, Markers: markers}
+	defer r.Put()
+	r.Records.SetOptions(l.decodeOptions(false))
+	defer r.Records.Release()
 	switch {
 	case timestamp == LatestTimestamp:
 		return TimestampOffset{Timestamp: -1, Offset: l.end.Load()}, true, nil
@@ -99,13 +92,13 @@ func (l *Log) searchTime(timestamp int64, markers bool) (at TimestampOffset, fou
 // publishedAt looks a timestamp up and sees to it that the answer lies below
 // the log end. One beyond it was written a moment ago and is about to be
 // published, or was just truncated; both are done under the append lock.
-func (l *Log) publishedAt(r timeSearch, timestamp int64) (at TimestampOffset, found bool, err error) {
+func (l *Log) publishedAt(r lookup.TimeSearch, timestamp int64) (at TimestampOffset, found bool, err error) {
 	for {
-		generation := l.generation()
+		v := l.view.Load()
 		if timestamp == MaxTimestamp {
-			at, found, err = l.maxTimestamp(r)
+			at, found, err = r.Newest(v.set, v.start)
 		} else {
-			at, found, err = l.firstAt(r, timestamp)
+			at, found, err = r.First(v.set, v.start, timestamp)
 		}
 		if err != nil || !found || at.Offset < l.end.Load() {
 			return at, found, err
@@ -116,159 +109,17 @@ func (l *Log) publishedAt(r timeSearch, timestamp int64) (at TimestampOffset, fo
 		if at.Offset < end {
 			return at, true, nil
 		}
-		if l.generation() == generation {
+		if l.generation() == v.generation {
 			return TimestampOffset{}, false, nil // the files claim more than the log
 		}
 	}
 }
 
-// firstAt asks the segments in order. Kafka asks only the first whose largest
-// timestamp reaches the target; we go on when that one holds its newest record
-// below the log start.
-func (l *Log) firstAt(r timeSearch, timestamp int64) (TimestampOffset, bool, error) {
-	start := l.logStart()
-	set := l.set()
-	for s := range set.From(start) {
-		if newest, known := s.KnownNewest(); known && newest.Timestamp < timestamp {
-			continue
-		}
-		at, found, err := l.firstInSegment(r, s, timestamp, start, l.boundOf(set, s))
-		if err != nil || found {
-			return at, found, err
-		}
-	}
-	return TimestampOffset{}, false, nil
-}
+// readSegments implements lookup.Log.
+type readSegments struct{ *Log }
 
-func (l *Log) firstInSegment(r timeSearch, s *segment.Segment, timestamp, start int64, b segment.Bound) (TimestampOffset, bool, error) {
-	var none TimestampOffset
-	if err := l.acquire(s); err != nil {
-		return none, false, err
-	}
-	defer s.Release()
-	largest, err := s.LargestTimestamp(&r.scan)
-	if err != nil || largest.Timestamp < timestamp {
-		return none, false, err
-	}
-	if at, found := r.placedAt(s, timestamp, start, b); found {
-		return at, true, nil
-	}
-	err = s.SeekTime(&r.scan, timestamp, start, b)
-	for err == nil {
-		var at TimestampOffset
-		var found bool
-		if at, found, err = r.firstInBatch(timestamp, start); found || err != nil {
-			return at, found, err
-		}
-		r.scan.Advance()
-		err = r.scan.SkipOlder(timestamp)
-	}
-	if errors.Is(err, io.EOF) {
-		err = nil
-	}
-	return none, false, err
-}
+func (l readSegments) Acquire(s *segment.Segment) error { return l.acquire(s) }
 
-// placedAt is the answer if it is among records whose places are known, or can be found
-// out now. Whatever stands in the way, the search in the files says what is wrong.
-func (r timeSearch) placedAt(s *segment.Segment, timestamp, start int64, b segment.Bound) (at TimestampOffset, found bool) {
-	for last := int64(-1); ; {
-		at, found, unknown := s.TimeAt(&r.it, timestamp, start)
-		if found || unknown <= last { // it was to be remembered, and is not
-			return at, found
-		}
-		s.Remember(&r.scan, &r.it, unknown, b)
-		last = unknown
-	}
-}
-
-// firstInBatch looks in the present batch.
-func (r timeSearch) firstInBatch(timestamp, start int64) (TimestampOffset, bool, error) {
-	b, err := r.scan.Checked()
-	if err != nil || b.IsControl() && !r.markers {
-		return TimestampOffset{}, false, err
-	}
-	if err := r.it.Reset(b); err != nil {
-		return TimestampOffset{}, false, r.damaged(b, err)
-	}
-	for r.it.Next() {
-		if rec := r.it.Record(); rec.Timestamp >= timestamp && rec.Offset >= start {
-			return TimestampOffset{Timestamp: rec.Timestamp, Offset: rec.Offset}, true, nil
-		}
-	}
-	if err := r.it.Err(); err != nil {
-		return TimestampOffset{}, false, r.damaged(b, err)
-	}
-	return TimestampOffset{}, false, nil
-}
-
-// maxTimestamp finds the segment with the largest timestamp, the first among
-// equals, and in it the first record that carries it. What lies below the log
-// start does not count, so the segment that holds the log start is asked again if
-// its newest record is not to be had.
-func (l *Log) maxTimestamp(r timeSearch) (TimestampOffset, bool, error) {
-	v := l.view.Load()
-	set, start := v.set, v.start
-	var newest *segment.Segment
-	largest := int64(-1)
-	// Newest first: as a rule the older segments then need no closer look.
-	for _, s := range slices.Backward(slices.Collect(set.From(start))) {
-		at, err := l.largestFrom(r, s, start, largest, l.boundOf(set, s))
-		if err != nil {
-			return TimestampOffset{}, false, err
-		}
-		if at >= max(0, largest) {
-			newest, largest = s, at
-		}
-	}
-	if newest == nil {
-		return TimestampOffset{}, false, nil
-	}
-	return l.firstInSegment(r, newest, largest, start, l.boundOf(set, newest))
-}
-
-// largestFrom is the largest timestamp of the records of s at or above start. If that is
-// below least, it may return any value below least.
-func (l *Log) largestFrom(r timeSearch, s *segment.Segment, start, least int64, behind segment.Bound) (int64, error) {
-	if err := l.acquire(s); err != nil {
-		return -1, err
-	}
-	defer s.Release()
-	at, err := s.LargestTimestamp(&r.scan)
-	if err != nil || at.Timestamp < max(0, least) || at.Offset >= start && s.Base() >= start && !r.skips(s, at.Offset, behind) {
-		return at.Timestamp, err
-	}
-	largest := int64(-1)
-	for err = s.SeekBelow(&r.scan, start, behind); err == nil; r.scan.Advance() {
-		var b record.Batch
-		if b, err = r.scan.Checked(); err != nil {
-			break
-		}
-		if b.MaxTimestamp() <= largest || b.IsControl() && !r.markers {
-			continue
-		}
-		if err = r.it.Reset(b); err != nil {
-			return -1, r.damaged(b, err)
-		}
-		for ok := r.it.SkipTo(start); ok; ok = r.it.Next() {
-			largest = max(largest, r.it.Record().Timestamp)
-		}
-		if err = r.it.Err(); err != nil {
-			return -1, r.damaged(b, err)
-		}
-	}
-	if errors.Is(err, io.EOF) {
-		err = nil
-	}
-	return largest, err
-}
-
-// skips reports whether the batch at offset is a marker that does not count. The search
-// that follows reports any damage.
-func (r timeSearch) skips(s *segment.Segment, offset int64, behind segment.Bound) bool {
-	if r.markers || s.SeekBelow(&r.scan, offset, behind) != nil {
-		return false
-	}
-	b, err := r.scan.Checked()
-	return err == nil && b.IsControl()
+func (l readSegments) Bound(set *segmentset.Set, s *segment.Segment) segment.Bound {
+	return l.boundOf(set, s)
 }

@@ -60,9 +60,7 @@ func (l *Log) forgetEmptyEpochsLocked() error {
 	if !l.opts.Replicated {
 		return nil
 	}
-	l.epochs.TruncateFromEnd(l.end.Load())
-	l.followEpochsLocked()
-	return l.saveEpochsLocked()
+	return l.epochs.Truncate(l.end.Load())
 }
 
 // TruncateFullyAndStartAt removes every record; the log is then empty and
@@ -201,11 +199,7 @@ func (l *Log) truncateProducers(segments []*segment.Segment, offset int64) error
 	if err := l.reloadProducers(segments, offset, !l.producers.any); err != nil {
 		return err
 	}
-	l.epochs.TruncateFromEnd(offset)
-	if err := l.beginEpoch(offset); err != nil {
-		return err
-	}
-	return l.saveEpochsLocked()
+	return l.epochs.Truncate(offset)
 }
 
 // lowerCheckpoints comes before anything is cut: the checkpoints of a log directory must
@@ -297,7 +291,7 @@ func (l *Log) restartLocked(offset int64) error {
 	l.publishEmpty(fresh)
 	l.drawJitterLocked()
 	l.epochs.Clear()
-	return l.settleEpochs(offset, offset)
+	return l.epochs.Settle(offset, offset)
 }
 
 // replaceAll removes the old segments, and creates an empty one at offset.

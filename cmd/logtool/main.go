@@ -7,10 +7,11 @@ import (
 	"os"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/cli"
+	"github.com/seglog/seglog/cmd/logtool/internal/interrupt"
 )
 
 func main() {
-	ctx, stop := cli.WithSignals(context.Background())
+	ctx, stop := interrupt.WithSignals(context.Background())
 	status := cli.Run(ctx, cli.System(), os.Args[1:])
 	stop()
 	os.Exit(status)

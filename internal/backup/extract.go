@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"time"
@@ -52,4 +53,37 @@ func (c copier) extract(ctx context.Context, f File, object, to string) error {
 	}
 	// Retention goes by this time if records have no timestamps.
 	return c.fs.SetModTime(to, time.Unix(0, f.Modified))
+}
+
+// Restore extracts a backup beside target, lets finish complete the logs, and renames the result.
+func Restore(ctx context.Context, fsys vfs.FS, from, target string,
+	finish func(ctx context.Context, fsys vfs.FS, dir string, logs []Log) error) (m Manifest, err error) {
+	if target, err = vfs.Abs(fsys, target); err != nil {
+		return m, err
+	}
+	target = vfs.Resolve(fsys, target)
+	entries, err := fsys.ReadDir(target)
+	if len(entries) > 0 {
+		return m, fmt.Errorf("%w: the target holds %q; restore to a new directory", fs.ErrExist, entries[0].Name())
+	}
+	if err == nil {
+		err = fsys.Remove(target)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return m, err
+	}
+	work := filepath.Clean(target) + ".seglog-restoring"
+	if err := errors.Join(vfs.RemoveTree(fsys, work), vfs.MakeDirectory(fsys, work)); err != nil {
+		return m, err
+	}
+	if m, err = Extract(ctx, fsys, from, work); err == nil {
+		err = finish(ctx, fsys, work, m.Logs)
+	}
+	if err == nil {
+		err = fsys.Rename(work, target)
+	}
+	if err != nil {
+		return m, errors.Join(err, vfs.RemoveTree(fsys, work))
+	}
+	return m, fsys.SyncDir(filepath.Dir(work))
 }

@@ -9,13 +9,16 @@ package keyindex
 
 import (
 	"context"
+	"errors"
 	"iter"
 	"math"
 	"slices"
 	"sort"
+	"time"
 
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
+	"github.com/seglog/seglog/segment"
 )
 
 // Log is what an Index needs of its log. The Index makes one call at a time.
@@ -261,4 +264,30 @@ func (x *Index) searchRun(r *run, hash uint32, q Query) (offsets []int64, err er
 		slices.Reverse(offsets)
 	}
 	return offsets, err
+}
+
+// followInterval is how often the index catches up. Appends do not wake the indexer, which
+// would cost them time.
+const followInterval = 250 * time.Millisecond
+
+// Follow keeps the index up to date until stop is closed. logEnd returns the log end offset.
+func (x *Index) Follow(stop <-chan struct{}, logEnd func() int64) {
+	defer x.Flush()
+	for {
+		wait, began, end := followInterval, time.Now(), logEnd()
+		switch done, err := x.Step(context.Background()); {
+		case errors.Is(err, segment.ErrCorrupt): // a look-up meets any error again, and returns it
+			wait = time.Hour
+		case done || err != nil:
+		case logEnd() == end:
+			wait = 0
+		default: // appends come first: take a fifth of a core beside them
+			wait = 4 * time.Since(began)
+		}
+		select {
+		case <-time.After(wait):
+		case <-stop:
+			return
+		}
+	}
 }

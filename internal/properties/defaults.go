@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"strconv"
+	"strings"
 )
 
 // TopicDefaults are the settings of a broker that give topics their defaults.
@@ -94,4 +95,22 @@ func retentionTime[S any](rank int, unit, high int64) Property[S] {
 		return "", true
 	}
 	return p
+}
+
+// DefaultsIn translates the valid settings of a broker to the topic settings whose defaults
+// they are. names says which of the broker's settings gave each value.
+func DefaultsIn(broker map[string]string) (defaults, names map[string]string) {
+	known := TopicDefaults[struct{}]()
+	defaults, names = map[string]string{}, map[string]string{}
+	for key, value := range broker {
+		p, ok := known[key]
+		if before, twice := names[p.Topic]; !ok || twice && known[before].Rank < p.Rank {
+			continue
+		}
+		value = strings.TrimSpace(value)
+		if _, ok := p.Apply(&struct{}{}, value); ok {
+			defaults[p.Topic], names[p.Topic] = p.Translate(value), key
+		}
+	}
+	return defaults, names
 }

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// InertOfTopics are the settings of a topic that are checked and have no effect.
-func InertOfTopics[S any]() Table[S] {
+// inertOfTopics are the settings of a topic that are checked and have no effect.
+func inertOfTopics[S any]() Table[S] {
 	return Table[S]{
 		"message.format.version":                  inert(Property[S]{Apply: anything[S]}, "batches are stored in the format of version 2, as since Kafka 3.0"),
 		"message.downconversion.enable":           inert(Boolean[S](nil), "no old consumers are served"),

@@ -50,8 +50,8 @@ func Whole[S any](low, high int64, set func(*S, int64)) Property[S] {
 	}}
 }
 
-// Millis is a time in milliseconds.
-func Millis[S any](low int64, set func(*S, time.Duration)) Property[S] {
+// millis is a time in milliseconds.
+func millis[S any](low int64, set func(*S, time.Duration)) Property[S] {
 	return Whole(low, math.MaxInt64, func(s *S, n int64) { set(s, Duration(n)) })
 }
 
@@ -89,24 +89,24 @@ func Duration(ms int64) time.Duration {
 	return time.Duration(ms) * time.Millisecond
 }
 
-// FormatMillis is a time in milliseconds; one below 0 is Kafka's 0 where 0 means a default.
-func FormatMillis(d time.Duration) string {
+// formatMillis is a time in milliseconds; one below 0 is Kafka's 0 where 0 means a default.
+func formatMillis(d time.Duration) string {
 	if d == math.MaxInt64 {
 		return strconv.FormatInt(math.MaxInt64, 10)
 	}
 	return strconv.FormatInt(max(0, d).Milliseconds(), 10)
 }
 
-// MillisOrNever formats a time, and 0 as Kafka's value for never.
-func MillisOrNever(d time.Duration) string {
+// millisOrNever formats a time, and 0 as Kafka's value for never.
+func millisOrNever(d time.Duration) string {
 	if d == 0 {
 		d = math.MaxInt64
 	}
-	return FormatMillis(d)
+	return formatMillis(d)
 }
 
-// NumberOrNever formats a number, and 0 as Kafka's value for never.
-func NumberOrNever(n int64) string {
+// numberOrNever formats a number, and 0 as Kafka's value for never.
+func numberOrNever(n int64) string {
 	if n == 0 {
 		n = math.MaxInt64
 	}

@@ -172,3 +172,15 @@ func (s *Set) Slice() []*segment.Segment {
 	}
 	return all
 }
+
+// Around returns the base offsets at or below offset and above it. Where there is no such
+// segment, it returns 0 and math.MaxInt64.
+func (s *Set) Around(offset int64) (from, to int64) {
+	if floor := s.Floor(offset); floor != nil {
+		from = floor.Base()
+	}
+	if next := s.After(offset); next != nil {
+		return from, next.Base()
+	}
+	return from, math.MaxInt64
+}

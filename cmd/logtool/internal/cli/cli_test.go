@@ -20,6 +20,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/interrupt"
 	"github.com/seglog/seglog/record"
 )
 
@@ -32,7 +33,7 @@ const statusFile = "LOGTOOL_STATUS_FILE"
 func TestMain(m *testing.M) {
 	testscript.Main(m, map[string]func(){
 		"logtool": func() {
-			ctx, stop := WithSignals(context.Background())
+			ctx, stop := interrupt.WithSignals(context.Background())
 			status := Run(ctx, scriptEnv(), os.Args[1:])
 			stop()
 			if name := os.Getenv(statusFile); name != "" {

@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/interrupt"
 	"github.com/seglog/seglog/internal/brokermeta"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/vfs"
@@ -165,7 +166,7 @@ func (s *selection) settle(ctx context.Context, t target, err error) error {
 	if err == nil || ctx.Err() != nil {
 		return interrupted(ctx)
 	}
-	if s.single || closedPipe(err) || errors.Is(err, seglog.ErrLocked) || errors.Is(err, seglog.ErrOption) || errors.Is(err, errUsage) {
+	if s.single || interrupt.ClosedPipe(err) || errors.Is(err, seglog.ErrLocked) || errors.Is(err, seglog.ErrOption) || errors.Is(err, errUsage) {
 		return err
 	}
 	s.cannotRead(t, err)

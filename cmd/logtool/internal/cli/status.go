@@ -6,6 +6,7 @@ import (
 	"io/fs"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/interrupt"
 	"github.com/seglog/seglog/index"
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/producerstate"
@@ -48,13 +49,13 @@ var (
 
 // status turns how a run ended into the exit status.
 func status(err error) int {
-	var sig signalError
+	var sig interrupt.Error
 	var badIndex *index.CorruptError // of both kinds of index
 	switch {
-	case err == nil, closedPipe(err):
+	case err == nil, interrupt.ClosedPipe(err):
 		return statusOK
 	case errors.As(err, &sig):
-		return statusSignalled + int(sig.signal)
+		return statusSignalled + int(sig.Signal)
 	case errors.Is(err, errUsage):
 		return statusUsage
 	case errors.Is(err, seglog.ErrLocked):
@@ -127,8 +128,8 @@ func (e *hinted) Unwrap() error { return e.error }
 // report says on stderr why a run did not do what it should, and what to do.
 func (app *App) report(err error) {
 	var silent *told
-	var sig signalError
-	if err == nil || closedPipe(err) || errors.As(err, &silent) || errors.As(err, &sig) {
+	var sig interrupt.Error
+	if err == nil || interrupt.ClosedPipe(err) || errors.As(err, &silent) || errors.As(err, &sig) {
 		return
 	}
 	app.sayf("%v", err)

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/interrupt"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 )
@@ -38,8 +39,8 @@ func TestStatusTellsKindsOfFailureApart(t *testing.T) {
 		{"a gap", wrap(&seglog.GapError{}), 4},
 		{"not found", NotFoundf("x"), 4},
 		{"locked", wrap(&vfs.LockError{Name: "x/.lock", PID: 7}), 5},
-		{"interrupted", wrap(signalError{syscall.SIGINT}), 130},
-		{"terminated", signalError{syscall.SIGTERM}, 143},
+		{"interrupted", wrap(interrupt.Error{Signal: syscall.SIGINT}), 130},
+		{"terminated", interrupt.Error{Signal: syscall.SIGTERM}, 143},
 		{"hint", Hint(wrap(&seglog.OffsetError{}), "x"), 4},
 	} {
 		t.Run(tt.name, func(t *testing.T) { require.Equal(t, tt.want, status(tt.err)) })
@@ -57,7 +58,7 @@ func TestErrorsAreOneLineAndWhatToDo(t *testing.T) {
 		{"plain", errors.New("x: disk"), "logtool: x: disk\n"},
 		{"hint", Hint(errors.New("x: disk"), "logtool y"), "logtool: x: disk\ntry: logtool y\n"},
 		{"told", Told(errors.New("x")), ""},
-		{"interrupted", signalError{syscall.SIGINT}, ""},
+		{"interrupted", interrupt.Error{Signal: syscall.SIGINT}, ""},
 		{"locked", &vfs.LockError{Name: "x/.lock", PID: 7}, "logtool: x/.lock: locked by process 7\n" +
 			"try: stop that process first; ls, stat, dump, cat, lookup and verify need no lock\n"},
 		{"usage", UsageErrorf("bad flag"), "logtool: bad flag\ntry: logtool ls --help\n"},
@@ -76,7 +77,7 @@ func TestInterruptedRunSaysNothingAndTellsTheSignal(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "orders-0")
 	writeLog(t, dir, 100)
 	ctx, cancel := context.WithCancelCause(t.Context())
-	cancel(signalError{syscall.SIGINT})
+	cancel(interrupt.Error{Signal: syscall.SIGINT})
 	var stdout, stderr bytes.Buffer
 	env := System()
 	env.Stdout, env.Stderr = &stdout, &stderr
@@ -103,7 +104,7 @@ func TestFailedWriteIsAnError(t *testing.T) {
 }
 
 func TestFirstSignalEndsTheContext(t *testing.T) {
-	ctx, stop := WithSignals(t.Context())
+	ctx, stop := interrupt.WithSignals(t.Context())
 	defer stop()
 	require.NoError(t, ctx.Err())
 	require.NoError(t, interrupted(ctx))

@@ -1,4 +1,4 @@
-package cli
+package interrupt
 
 import (
 	"errors"
@@ -6,7 +6,7 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// closedPipe reports whether a write failed because nobody reads any more.
-func closedPipe(err error) bool {
+// ClosedPipe reports whether a write failed because nobody reads any more.
+func ClosedPipe(err error) bool {
 	return errors.Is(err, windows.ERROR_BROKEN_PIPE) || errors.Is(err, windows.ERROR_NO_DATA)
 }

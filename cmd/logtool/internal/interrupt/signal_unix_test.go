@@ -1,6 +1,6 @@
 //go:build unix
 
-package cli
+package interrupt
 
 import (
 	"context"
@@ -21,5 +21,5 @@ func TestTheEndOfTheTerminalEndsACommandUnlessStartedToOutliveIt(t *testing.T) {
 		return
 	}
 	<-ctx.Done()
-	require.Equal(t, signalError{syscall.SIGHUP}, context.Cause(ctx))
+	require.Equal(t, Error{Signal: syscall.SIGHUP}, context.Cause(ctx))
 }

@@ -1,0 +1,47 @@
+// Package interrupt tells a command that it should end early: by a signal, or by a closed pipe.
+package interrupt
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/signal"
+	"syscall"
+)
+
+// Error is the cause of a context that a signal has ended.
+type Error struct{ Signal syscall.Signal }
+
+func (e Error) Error() string { return fmt.Sprintf("ended by signal: %v", e.Signal) }
+
+// Unwrap makes the cause of the end match the error most callers look for.
+func (e Error) Unwrap() error { return context.Canceled }
+
+// WithSignals returns a context that ends at the first SIGINT, SIGTERM or, except under nohup,
+// SIGHUP. A second signal ends the process at once. stop releases the signals.
+//
+// A write to a closed pipe then returns an error and does not kill the process, so commands
+// can clean up.
+func WithSignals(parent context.Context) (ctx context.Context, stop func()) {
+	signal.Ignore(syscall.SIGPIPE)
+	ctx, cancel := context.WithCancelCause(parent)
+	caught := make(chan os.Signal, 1)
+	signal.Notify(caught, os.Interrupt, syscall.SIGTERM)
+	if !signal.Ignored(syscall.SIGHUP) { // as nohup has it
+		signal.Notify(caught, syscall.SIGHUP)
+	}
+	go func() {
+		select {
+		case sig := <-caught:
+			signal.Stop(caught)
+			if s, ok := sig.(syscall.Signal); ok {
+				cancel(Error{Signal: s})
+			}
+		case <-ctx.Done():
+		}
+	}()
+	return ctx, func() {
+		signal.Stop(caught)
+		cancel(nil)
+	}
+}

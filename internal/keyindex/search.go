@@ -1,0 +1,119 @@
+package keyindex
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"iter"
+	"slices"
+
+	"github.com/seglog/seglog/record"
+)
+
+// Search finds the records of a key, with an Index or without.
+type Search struct {
+	Log   Reader
+	Index *Index // may be nil
+	// Committed leaves out aborted transactions.
+	Committed bool
+}
+
+// Reader is what a Search needs of its log.
+type Reader interface {
+	// Start returns the log start offset.
+	Start() int64
+	// Segment returns the offsets [from, to) of the segment that holds offset.
+	Segment(offset int64) (from, to int64)
+	// Records yields the records in [from, to).
+	Records(ctx context.Context, from, to int64, committed bool) iter.Seq2[record.Record, error]
+	// Changed reports whether err comes from retention or a truncation.
+	Changed(err error) bool
+	// Err returns why the search must end: the log was closed, or the range truncated.
+	Err() error
+}
+
+// nearOffsets is the widest range that is read in one go. Records of a key often share a
+// batch, which is then checked and decompressed once.
+const nearOffsets = 64
+
+// Run passes on the records that answer q while yield returns true. yield owns them.
+func (s Search) Run(ctx context.Context, q Query, yield func(record.Record) bool) error {
+	for q.Enough = 1; ; q.Enough = 0 { // most callers want only the newest
+		offsets, err := s.offsets(ctx, q)
+		if err != nil || len(offsets) == 0 {
+			return cmp.Or(s.Log.Err(), err)
+		}
+		for len(offsets) > 0 {
+			n := 1
+			for n < len(offsets) && max(offsets[n]-offsets[0], offsets[0]-offsets[n]) < nearOffsets {
+				n++
+			}
+			low, high := min(offsets[0], offsets[n-1]), max(offsets[0], offsets[n-1])+1
+			offsets = offsets[n:]
+			var found []record.Record
+			err := s.scan(ctx, q.Key, low, high, s.Committed, func(r record.Record) { found = append(found, r.Clone()) })
+			if err := cmp.Or(s.Log.Err(), err); err != nil {
+				return err
+			}
+			if q.NewestFirst {
+				q.To = low
+				slices.Reverse(found)
+			} else {
+				q.From = high
+			}
+			for _, r := range found {
+				if !yield(r) {
+					return nil
+				}
+			}
+		}
+	}
+}
+
+// offsets returns the next offsets that may answer q, or none at the end.
+func (s Search) offsets(ctx context.Context, q Query) (offsets []int64, err error) {
+	if err := s.Log.Err(); err != nil {
+		return nil, err
+	}
+	for s.Index != nil && q.From < q.To {
+		if offsets, err = s.Index.Find(ctx, q); !s.Log.Changed(err) {
+			return offsets, err
+		}
+	}
+	for err == nil && len(offsets) == 0 && max(q.From, s.Log.Start()) < q.To { // a segment at a time
+		from, to := q.From, q.To
+		if q.NewestFirst {
+			base, _ := s.Log.Segment(to - 1)
+			from = max(from, base)
+			q.To = from
+		} else {
+			_, next := s.Log.Segment(from)
+			to = min(to, next)
+			q.From = to
+		}
+		err = s.scan(ctx, q.Key, from, to, false, func(r record.Record) { offsets = append(offsets, r.Offset) })
+	}
+	if q.NewestFirst {
+		slices.Reverse(offsets)
+	}
+	return offsets, err
+}
+
+// scan visits the records of a key in what retention has left of [from, to).
+func (s Search) scan(ctx context.Context, key []byte, from, to int64, committed bool, visit func(record.Record)) error {
+	if from = max(from, s.Log.Start()); from >= to {
+		return nil
+	}
+	for r, err := range s.Log.Records(ctx, from, to, committed) {
+		if err != nil && s.Log.Changed(err) && s.Log.Start() > from {
+			return s.scan(ctx, key, from, to, committed, visit)
+		}
+		if err != nil {
+			return err
+		}
+		if from = r.Offset + 1; r.Key != nil && bytes.Equal(r.Key, key) {
+			visit(r)
+		}
+	}
+	return nil
+}

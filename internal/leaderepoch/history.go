@@ -1,0 +1,190 @@
+package leaderepoch
+
+import (
+	"errors"
+	"io/fs"
+
+	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/vfs"
+)
+
+// History keeps the epochs of an open log in step with its batches and its file. Apart from
+// the methods of Cache, it is not safe for concurrent use.
+type History struct {
+	FS         vfs.FS
+	Path       string // of the file
+	ReadOnly   bool
+	Replicated bool
+	Least      int32 // the lowest epoch for new batches
+
+	*Cache // nil before Read
+	// Found has the epochs of the batches that opening has read.
+	Found Collector
+
+	current int32
+	lost    bool
+	unsaved bool // the next append must write the file first
+}
+
+// Current returns the epoch that new batches get.
+func (h *History) Current() int32 { return h.current }
+
+// Lost reports whether Read found no epochs. Found must then get those of all batches.
+func (h *History) Lost() bool { return h.lost }
+
+// Read reads the file. A writer passes a damaged one to setAside.
+func (h *History) Read(setAside func(path string) error) error {
+	entries, err := ReadFile(h.FS, h.Path)
+	damaged := errors.Is(err, checkpoint.ErrCorrupt)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) && !damaged {
+		return err
+	}
+	if h.Cache, err = New(entries); err != nil {
+		h.Cache, damaged = new(Cache), true
+	}
+	if h.ReadOnly {
+		return nil
+	}
+	if h.lost = damaged || len(entries) == 0; damaged { // a crash may leave a broker's file empty
+		return setAside(h.Path)
+	}
+	return nil
+}
+
+// AddFound adds the epochs in Found that the file lacks.
+func (h *History) AddFound() {
+	for _, e := range h.Found.Entries() {
+		if latest, ok := h.Latest(); !ok || e.Epoch > latest.Epoch {
+			h.Assign(e.Epoch, e.StartOffset) // neither is negative
+		}
+	}
+	h.Found = Collector{}
+}
+
+// Settle fits the epochs to the bounds of a log that was opened or emptied.
+func (h *History) Settle(start, end int64) error {
+	h.current = max(h.current, h.Least)
+	if !h.Replicated {
+		h.raise()
+	}
+	// In this order an empty log has no epochs, whether they were read or found.
+	h.TruncateFromStart(start)
+	h.TruncateFromEnd(end)
+	if h.raise(); h.ReadOnly {
+		return nil
+	}
+	return h.Truncate(end)
+}
+
+// Truncate drops the epochs from end on, and saves the rest.
+//
+// A log without replicas continues its current epoch there. A replica falls back to the last
+// epoch of which it has records: the leader's answer about any other would not tell it what to
+// cut off (KIP-101).
+func (h *History) Truncate(end int64) error {
+	h.TruncateFromEnd(end)
+	if h.Replicated {
+		h.fallBack()
+	} else if _, err := h.Assign(h.current, end); err != nil {
+		return err
+	}
+	return h.Save()
+}
+
+func (h *History) raise() {
+	if latest, ok := h.Latest(); ok {
+		h.current = max(h.current, latest.Epoch)
+	}
+}
+
+func (h *History) fallBack() {
+	h.current = h.Least
+	h.raise()
+}
+
+// Save writes changed epochs. On a full disk it leaves that to the next append.
+func (h *History) Save() error {
+	if err := h.write(); !vfs.IsNoSpace(err) {
+		return err
+	}
+	return nil
+}
+
+func (h *History) write() error {
+	err := h.Flush(h.FS, h.Path)
+	h.unsaved = err != nil
+	return err
+}
+
+// Begin notes that the records from offset on belong to epoch. That is on disk before any of
+// them, since a follower's truncation rests on it. For a known epoch it costs nothing.
+func (h *History) Begin(epoch int32, offset int64) error {
+	if h.knows(epoch, offset) {
+		return nil
+	}
+	before := h.Snapshot()
+	if _, err := h.Assign(epoch, offset); err != nil {
+		return err
+	}
+	if err := h.write(); err != nil {
+		h.Restore(before)
+		return err
+	}
+	h.current = max(epoch, h.current)
+	return nil
+}
+
+func (h *History) knows(epoch int32, offset int64) bool {
+	latest, ok := h.Latest()
+	return ok && latest.Epoch == epoch && latest.StartOffset <= offset && !h.unsaved
+}
+
+// Starts lists where each epoch begins in a set of batches.
+type Starts []Entry
+
+// With adds the next batch.
+func (s Starts) With(epoch int32, offset int64) Starts {
+	if epoch >= 0 && (len(s) == 0 || epoch != s[len(s)-1].Epoch) {
+		return append(s, Entry{epoch, offset})
+	}
+	return s
+}
+
+// Replicate begins the epochs of a leader's batches, and calls write to append them at end.
+// After an error the epochs are as before.
+func (h *History) Replicate(starts Starts, end int64, write func() error) (err error) {
+	if len(starts) == 0 || len(starts) == 1 && h.knows(starts[0].Epoch, end-1) {
+		return write()
+	}
+	before, current := h.Snapshot(), h.current
+	h.TruncateFromEnd(end) // an epoch without records does not count against the leader's
+	for i := 0; err == nil && i < len(starts); i++ {
+		err = h.beginReplicated(starts[i])
+	}
+	if err == nil {
+		err = write()
+	}
+	if err != nil {
+		h.Restore(before)
+		h.current = current
+		_ = h.write() // the next append tries again
+	}
+	return err
+}
+
+// beginReplicated forgets the latest epoch if e continues the one before it. The latest then
+// came from a damaged header.
+func (h *History) beginReplicated(e Entry) error {
+	latest, _ := h.Latest()
+	if above, ok := h.Next(e.Epoch); ok && above == latest {
+		h.TruncateFromEnd(latest.StartOffset)
+		h.unsaved = true
+		if _, some := h.Latest(); !some {
+			e.StartOffset = latest.StartOffset
+		}
+		if h.current == latest.Epoch {
+			h.fallBack()
+		}
+	}
+	return h.Begin(e.Epoch, e.StartOffset)
+}

@@ -1,0 +1,156 @@
+// Package lookup finds records in segments, by offset or by time, and checks what no checksum
+// covers.
+package lookup
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+
+	"github.com/seglog/seglog/record"
+	"github.com/seglog/seglog/segment"
+)
+
+// Reader is the memory of one look-up.
+type Reader struct {
+	Scan    segment.Scanner
+	Records record.Iterator
+}
+
+var readers = sync.Pool{New: func() any { return new(Reader) }}
+
+// Get returns a pooled Reader, so that look-ups do not allocate.
+func Get() *Reader { return readers.Get().(*Reader) }
+
+// Put returns the Reader to the pool.
+func (r *Reader) Put() { readers.Put(r) }
+
+// RecordFrom returns the first data record at or above offset, from the current batch on. If
+// the segment has none, it returns io.EOF and the offset to continue at.
+func (r *Reader) RecordFrom(offset int64) (rec *record.Record, next int64, err error) {
+	for next = offset; ; {
+		b, err := r.Scan.Checked()
+		if err == nil {
+			rec, err = r.recordIn(b, offset)
+		}
+		switch {
+		case errors.Is(err, segment.ErrCorrupt):
+			// The header of the damaged batch may claim offsets of others.
+			if err := r.Scan.Segment().SeekBehind(&r.Scan, next, err); err != nil {
+				return nil, next, err
+			}
+			continue
+		case rec != nil || err != nil:
+			return rec, next, err
+		}
+		next = b.LastOffset() + 1
+		r.Scan.Advance()
+	}
+}
+
+// recordIn is RecordFrom for one batch. It returns nil if that has no such record.
+func (r *Reader) recordIn(b record.Batch, offset int64) (*record.Record, error) {
+	if b.IsControl() || b.Count() == 0 {
+		return nil, nil
+	}
+	err := r.Records.Reset(b)
+	if err == nil {
+		err = Above(b, &r.Records, r.Scan.Before())
+	}
+	if err != nil {
+		return nil, r.damaged(b, err)
+	}
+	if r.Records.SkipTo(offset) {
+		rec := r.Records.Record()
+		if err := InOrder(b, rec.Offset, offset); err != nil {
+			return nil, r.damaged(b, err)
+		}
+		return rec, nil
+	}
+	if err := r.Records.Err(); err != nil {
+		return nil, r.damaged(b, err)
+	}
+	return nil, nil
+}
+
+// damaged is Damaged for the current batch.
+func (r *Reader) damaged(b record.Batch, err error) error {
+	return Damaged(r.Scan.Segment(), r.Scan.Position(), b, err)
+}
+
+// Damaged adds the place of a batch to the error of decoding it.
+func Damaged(s *segment.Segment, pos int64, b record.Batch, err error) error {
+	return &segment.CorruptionError{
+		File: s.Name(), BaseOffset: s.Base(), Position: pos, Length: int64(b.Size()),
+		FirstOffset: b.BaseOffset(), LastOffset: b.LastOffset(), Err: err,
+	}
+}
+
+// InOrder checks that the offsets of records rise, and stay within their batch. A legacy
+// wrapper may name a wrong last offset.
+func InOrder(b record.Batch, offset, want int64) error {
+	if offset >= want && (offset <= b.LastOffset() || b.Magic() < record.MagicV2) {
+		return nil
+	}
+	return fmt.Errorf("record at offset %d, want %d to %d: %w", offset, want, b.LastOffset(), record.ErrInvalid)
+}
+
+// Above checks that a legacy wrapper's records begin after the previous batch. The wrapper
+// names only its last offset, and no checksum covers that.
+func Above(b record.Batch, it *record.Iterator, before int64) error {
+	if b.Magic() == record.MagicV2 {
+		return nil
+	}
+	return legacyAbove(it, before)
+}
+
+// legacyAbove is separate so that Above is inlined.
+func legacyAbove(it *record.Iterator, before int64) error {
+	if first, ok := it.Peek(); ok && first <= before {
+		return fmt.Errorf("record at offset %d, want one above %d: %w", first, before, record.ErrInvalid)
+	}
+	return nil
+}
+
+// BeginsBelow reports whether b has records below offset. It decompresses a legacy wrapper for
+// that, and reports true if it cannot.
+func BeginsBelow(b record.Batch, offset int64) bool {
+	if b.BaseOffset() < offset {
+		return true
+	}
+	if b.Magic() == record.MagicV2 {
+		return false
+	}
+	first, err := b.FirstOffset(nil)
+	return err != nil || first < offset
+}
+
+// Extent is a run of whole batches.
+type Extent struct {
+	Bytes         int
+	Next          int64 // the offset after them, if there are any
+	Transactional bool  // one of them belongs to a transaction
+	Needed        int   // the size of a first batch that was too large
+}
+
+// Measure takes the batches from the current one on that end below limit and fit maxBytes.
+// Unless hard is set, the first batch may be larger.
+func (r *Reader) Measure(maxBytes int, limit int64, hard bool) (e Extent, err error) {
+	for {
+		switch h, err := r.Scan.Header(); {
+		case err != nil && e.Bytes == 0 && !errors.Is(err, io.EOF):
+			return e, err
+		case err != nil, h.LastOffset >= limit: // the next read reports the error
+			return e, nil
+		case int64(e.Bytes)+int64(h.Size) > int64(maxBytes) && (e.Bytes > 0 || hard):
+			if e.Bytes == 0 {
+				e.Needed = h.Size
+			}
+			return e, nil
+		default:
+			e.Bytes, e.Next, e.Transactional = e.Bytes+h.Size, h.LastOffset+1, e.Transactional || h.Transactional
+			r.Scan.Skip()
+		}
+	}
+}

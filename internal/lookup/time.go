@@ -1,0 +1,169 @@
+package lookup
+
+import (
+	"errors"
+	"io"
+	"slices"
+
+	"github.com/seglog/seglog/internal/segmentset"
+	"github.com/seglog/seglog/record"
+	"github.com/seglog/seglog/segment"
+)
+
+// Log gives access to the segments of a log.
+type Log interface {
+	// Acquire is Segment.Acquire, within the log's limit of open files.
+	Acquire(*segment.Segment) error
+	// Bound says below which offset a segment of the set ends.
+	Bound(*segmentset.Set, *segment.Segment) segment.Bound
+}
+
+// TimeSearch is one look-up by time. It ignores the records below start, the log start offset.
+type TimeSearch struct {
+	*Reader
+	Log     Log
+	Markers bool // transaction markers count as records
+}
+
+// First finds the first record at or after timestamp. Kafka asks only the first segment whose
+// largest timestamp reaches it. First continues if that record lies below the log start.
+func (r TimeSearch) First(set *segmentset.Set, start, timestamp int64) (segment.TimestampOffset, bool, error) {
+	for s := range set.From(start) {
+		if newest, known := s.KnownNewest(); known && newest.Timestamp < timestamp {
+			continue
+		}
+		at, found, err := r.firstInSegment(s, timestamp, start, r.Log.Bound(set, s))
+		if err != nil || found {
+			return at, found, err
+		}
+	}
+	return segment.TimestampOffset{}, false, nil
+}
+
+func (r TimeSearch) firstInSegment(s *segment.Segment, timestamp, start int64, b segment.Bound) (segment.TimestampOffset, bool, error) {
+	var none segment.TimestampOffset
+	if err := r.Log.Acquire(s); err != nil {
+		return none, false, err
+	}
+	defer s.Release()
+	largest, err := s.LargestTimestamp(&r.Scan)
+	if err != nil || largest.Timestamp < timestamp {
+		return none, false, err
+	}
+	if at, found := r.placedAt(s, timestamp, start, b); found {
+		return at, true, nil
+	}
+	err = s.SeekTime(&r.Scan, timestamp, start, b)
+	for err == nil {
+		var at segment.TimestampOffset
+		var found bool
+		if at, found, err = r.firstInBatch(timestamp, start); found || err != nil {
+			return at, found, err
+		}
+		r.Scan.Advance()
+		err = r.Scan.SkipOlder(timestamp)
+	}
+	if errors.Is(err, io.EOF) {
+		err = nil
+	}
+	return none, false, err
+}
+
+// placedAt answers from the remembered positions of records. It ignores errors, which the
+// search in the files then reports.
+func (r TimeSearch) placedAt(s *segment.Segment, timestamp, start int64, b segment.Bound) (at segment.TimestampOffset, found bool) {
+	for last := int64(-1); ; {
+		at, found, unknown := s.TimeAt(&r.Records, timestamp, start)
+		if found || unknown <= last { // it was to be remembered, and is not
+			return at, found
+		}
+		s.Remember(&r.Scan, &r.Records, unknown, b)
+		last = unknown
+	}
+}
+
+// firstInBatch looks in the present batch.
+func (r TimeSearch) firstInBatch(timestamp, start int64) (segment.TimestampOffset, bool, error) {
+	b, err := r.Scan.Checked()
+	if err != nil || b.IsControl() && !r.Markers {
+		return segment.TimestampOffset{}, false, err
+	}
+	if err := r.Records.Reset(b); err != nil {
+		return segment.TimestampOffset{}, false, r.damaged(b, err)
+	}
+	for r.Records.Next() {
+		if rec := r.Records.Record(); rec.Timestamp >= timestamp && rec.Offset >= start {
+			return segment.TimestampOffset{Timestamp: rec.Timestamp, Offset: rec.Offset}, true, nil
+		}
+	}
+	if err := r.Records.Err(); err != nil {
+		return segment.TimestampOffset{}, false, r.damaged(b, err)
+	}
+	return segment.TimestampOffset{}, false, nil
+}
+
+// Newest finds the first record with the largest timestamp.
+func (r TimeSearch) Newest(set *segmentset.Set, start int64) (segment.TimestampOffset, bool, error) {
+	var newest *segment.Segment
+	largest := int64(-1)
+	// Newest first: as a rule the older segments then need no closer look.
+	for _, s := range slices.Backward(slices.Collect(set.From(start))) {
+		at, err := r.largestFrom(s, start, largest, r.Log.Bound(set, s))
+		if err != nil {
+			return segment.TimestampOffset{}, false, err
+		}
+		if at >= max(0, largest) {
+			newest, largest = s, at
+		}
+	}
+	if newest == nil {
+		return segment.TimestampOffset{}, false, nil
+	}
+	return r.firstInSegment(newest, largest, start, r.Log.Bound(set, newest))
+}
+
+// largestFrom is the largest timestamp of the records of s at or above start. If that is
+// below least, it may return any value below least.
+func (r TimeSearch) largestFrom(s *segment.Segment, start, least int64, behind segment.Bound) (int64, error) {
+	if err := r.Log.Acquire(s); err != nil {
+		return -1, err
+	}
+	defer s.Release()
+	at, err := s.LargestTimestamp(&r.Scan)
+	if err != nil || at.Timestamp < max(0, least) || at.Offset >= start && s.Base() >= start && !r.skips(s, at.Offset, behind) {
+		return at.Timestamp, err
+	}
+	largest := int64(-1)
+	for err = s.SeekBelow(&r.Scan, start, behind); err == nil; r.Scan.Advance() {
+		var b record.Batch
+		if b, err = r.Scan.Checked(); err != nil {
+			break
+		}
+		if b.MaxTimestamp() <= largest || b.IsControl() && !r.Markers {
+			continue
+		}
+		if err = r.Records.Reset(b); err != nil {
+			return -1, r.damaged(b, err)
+		}
+		for ok := r.Records.SkipTo(start); ok; ok = r.Records.Next() {
+			largest = max(largest, r.Records.Record().Timestamp)
+		}
+		if err = r.Records.Err(); err != nil {
+			return -1, r.damaged(b, err)
+		}
+	}
+	if errors.Is(err, io.EOF) {
+		err = nil
+	}
+	return largest, err
+}
+
+// skips reports whether the batch at offset is a marker that does not count. The search
+// that follows reports any damage.
+func (r TimeSearch) skips(s *segment.Segment, offset int64, behind segment.Bound) bool {
+	if r.Markers || s.SeekBelow(&r.Scan, offset, behind) != nil {
+		return false
+	}
+	b, err := r.Scan.Checked()
+	return err == nil && b.IsControl()
+}

@@ -1,0 +1,80 @@
+package replay
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+
+	"github.com/seglog/seglog/internal/segmentset"
+	"github.com/seglog/seglog/record"
+	"github.com/seglog/seglog/segment"
+)
+
+// Aborted tells a reader which batches in a range of offsets belong to aborted transactions.
+// The zero value knows no range.
+type Aborted struct {
+	from, to int64
+	found    []segment.AbortedTxn
+	spans    map[int64][]span // by producer, in rising order
+}
+
+type span struct{ first, last int64 }
+
+// Knows reports whether the batch lies in the range.
+func (a *Aborted) Knows(b record.Batch) bool {
+	return a.from <= b.BaseOffset() && b.LastOffset() < a.to
+}
+
+// Forget empties the range, and keeps the memory.
+func (a *Aborted) Forget() { a.to = a.from }
+
+// Holds reports whether a batch in the range belongs to an aborted transaction.
+func (a *Aborted) Holds(b record.Batch) bool {
+	spans := a.spans[b.ProducerID()]
+	i, _ := slices.BinarySearchFunc(spans, b.BaseOffset(), func(s span, offset int64) int { return cmp.Compare(s.last, offset) })
+	return i < len(spans) && spans[i].first <= b.BaseOffset() && b.LastOffset() <= spans[i].last
+}
+
+// Collect makes [from, to) the range, which must lie below the last stable offset. The
+// arguments are those of Listed.
+func (a *Aborted) Collect(set *segmentset.Set, s *segment.Segment, from, to int64, acquire func(*segment.Segment) error) (err error) {
+	a.Forget()
+	clear(a.spans)
+	if a.found, err = Listed(a.found[:0], set, s, from, to, acquire); err != nil {
+		return err
+	}
+	if len(a.found) > 0 && a.spans == nil {
+		a.spans = map[int64][]span{}
+	}
+	for _, t := range a.found {
+		a.spans[t.ProducerID] = append(a.spans[t.ProducerID], span{t.FirstOffset, t.LastOffset})
+	}
+	a.from, a.to = from, to
+	return nil
+}
+
+// Listed appends the aborted transactions with records in [from, to), as the transaction
+// indexes list them (UnifiedLog.collectAbortedTransactions). s holds from, and the caller has
+// acquired it. If a later segment has left the log, the error matches segment.ErrRetired.
+func Listed(dst []segment.AbortedTxn, set *segmentset.Set, s *segment.Segment, from, to int64, acquire func(*segment.Segment) error) ([]segment.AbortedTxn, error) {
+	dst, complete, err := s.Aborted(dst, from, to)
+	for err == nil && !complete {
+		if s = set.After(s.Base()); s == nil {
+			return dst, nil
+		}
+		if err = acquire(s); err == nil {
+			dst, complete, err = s.Aborted(dst, from, to)
+			s.Release()
+		}
+	}
+	if errors.Is(err, segment.ErrUnlisted) {
+		err = &UnlistedError{s}
+	}
+	return dst, err
+}
+
+// UnlistedError names a segment whose transaction index must be rebuilt. The reader does that
+// when it has released all segments.
+type UnlistedError struct{ Segment *segment.Segment }
+
+func (e *UnlistedError) Error() string { return e.Segment.Name() + ": " + segment.ErrUnlisted.Error() }

@@ -1,0 +1,115 @@
+package retention
+
+import (
+	"container/list"
+	"sync"
+
+	"github.com/seglog/seglog/internal/waiting"
+	"github.com/seglog/seglog/segment"
+)
+
+// Holds are the offsets that readers of a log still need. They are safe for concurrent use.
+type Holds struct {
+	// Moved rings when a hold is added, advanced or released.
+	Moved waiting.Signal
+
+	mu   sync.Mutex
+	list list.List // of *Info, oldest first
+}
+
+// Info has the fields of seglog.HoldInfo.
+type Info struct {
+	Name     string
+	Offset   int64
+	MaxBytes int64
+	Lost     bool
+}
+
+// Hold is one of the Holds.
+type Hold struct {
+	holds *Holds
+	place *list.Element
+}
+
+// Add makes a hold.
+func (h *Holds) Add(info Info) Hold {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	defer h.Moved.Ring()
+	return Hold{h, h.list.PushBack(&info)}
+}
+
+// Advance raises the hold's offset.
+func (h Hold) Advance(offset int64) {
+	h.holds.mu.Lock()
+	defer h.holds.mu.Unlock()
+	info := h.place.Value.(*Info)
+	info.Offset = max(info.Offset, offset)
+	h.holds.Moved.Ring()
+}
+
+// Release ends the hold.
+func (h Hold) Release() {
+	h.holds.mu.Lock()
+	defer h.holds.mu.Unlock()
+	h.holds.list.Remove(h.place)
+	h.holds.Moved.Ring()
+}
+
+// Info describes the hold, also after Release.
+func (h Hold) Info() Info {
+	h.holds.mu.Lock()
+	defer h.holds.mu.Unlock()
+	return *h.place.Value.(*Info)
+}
+
+// All yields the holds, oldest first. It holds the lock meanwhile.
+func (h *Holds) All(yield func(*Info) bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for e := h.list.Front(); e != nil && yield(e.Value.(*Info)); {
+		e = e.Next()
+	}
+}
+
+// keep reports whether a hold keeps the segment that ends below upper, and whether there are
+// holds at all. bytes is the size of the log from that segment on.
+func (h *Holds) keep(upper, bytes int64) (kept, some bool) {
+	for info := range h.All {
+		if some = true; info.Offset < upper && (info.MaxBytes == 0 || bytes <= info.MaxBytes) {
+			return true, true
+		}
+	}
+	return false, some
+}
+
+// Passed reports whether there are holds, and none keeps the segment that ends below upper.
+// bytes is the size of the log from that segment on.
+func (h *Holds) Passed(upper, bytes int64) bool {
+	kept, some := h.keep(upper, bytes)
+	return some && !kept
+}
+
+// Restrict returns a rule that also keeps what is held. bytes is the size of the log, and upper
+// returns the offset at which the segment before next ends.
+func (h *Holds) Restrict(rule Rule, bytes int64, upper func(next *segment.Segment) int64) Rule {
+	return func(s, next *segment.Segment) (bool, error) {
+		size, err := s.Size()
+		if err != nil {
+			return false, err
+		}
+		if goes, err := rule(s, next); err != nil || !goes {
+			return false, err
+		}
+		kept, _ := h.keep(upper(next), bytes)
+		bytes -= size
+		return !kept, nil
+	}
+}
+
+// Lose marks the holds below the new log start as lost.
+func (h *Holds) Lose(start int64) {
+	for info := range h.All {
+		info.Lost = info.Lost || info.Offset < start
+	}
+}

@@ -1,0 +1,116 @@
+package topicconfig
+
+import (
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/seglog/seglog/internal/brokermeta"
+	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/properties"
+)
+
+const policy = "cleanup.policy"
+
+// Partition is a partition that lies in a broker's directory.
+type Partition struct {
+	Topic, Path string
+	Compacted   bool // says the cleaner's checkpoint
+}
+
+// AdoptBroker gives the topics the settings that a broker had for them. metadata may be nil.
+// hasRetention says that the program has chosen a retention or policy for the directory.
+// It returns the topics, sorted, whose retention nobody knows.
+func (s *Set[O]) AdoptBroker(metadata *brokermeta.Metadata, here []Partition, hasRetention bool) (unknown []string) {
+	s.metadata = metadata
+	settings := s.brokerSettings()
+	present, doubtful := map[string]bool{}, map[string]bool{}
+	for _, p := range here {
+		if settings[p.Topic] == nil {
+			settings[p.Topic] = Settings{}
+		}
+		_, hasPolicy := settings[p.Topic][policy]
+		present[p.Topic] = true
+		doubtful[p.Topic] = doubtful[p.Topic] || s.contradicts(p, hasPolicy || hasRetention)
+	}
+	for topic, props := range settings {
+		if _, fixed := s.fixed[topic]; fixed {
+			continue
+		}
+		o, kept, safe := s.lenient(props)
+		if safe = safe && !doubtful[topic]; !safe {
+			o = s.owner.KeepingAll(o)
+		}
+		s.adopted[topic] = o
+		s.config(topic).kept = kept
+		if known := safe && (hasRetention || saysRetention(props)); present[topic] && !known {
+			unknown = append(unknown, topic)
+		}
+	}
+	slices.Sort(unknown)
+	return unknown
+}
+
+func (s *Set[O]) brokerDefaults() (defaults Settings) {
+	if s.metadata != nil {
+		defaults, _ = properties.DefaultsIn(s.metadata.BrokerSettings())
+	}
+	return defaults
+}
+
+// brokerSettings returns the settings of Kafka's internal topics, and of those in the metadata.
+func (s *Set[O]) brokerSettings() map[string]Settings {
+	settings, defaults := brokermeta.InternalTopics(), s.brokerDefaults()
+	if s.metadata != nil {
+		for name, t := range s.metadata.Topics {
+			settings[name] = merged(defaults, settings[name], t.Settings)
+		}
+	}
+	return settings
+}
+
+// contradicts reports whether a partition shows that the metadata is not the whole truth: it
+// has the id of another topic of that name, or the broker has compacted it by a default in its
+// server.properties.
+func (s *Set[O]) contradicts(p Partition, policyKnown bool) bool {
+	t := s.metadata.Topic(p.Topic)
+	if t == nil || brokermeta.IsInternal(p.Topic) {
+		return false
+	}
+	own, err := checkpoint.ReadPartitionMetadata(s.fs, filepath.Join(p.Path, layout.PartitionMetadataName))
+	return err == nil && own.TopicID != t.ID || p.Compacted && !policyKnown
+}
+
+// saysRetention reports whether valid settings say what is to be removed.
+func saysRetention(props Settings) bool {
+	_, byTime := props["retention.ms"]
+	_, bySize := props["retention.bytes"]
+	policies, hasPolicy := props[policy]
+	return byTime || bySize || hasPolicy && !strings.Contains(policies, "delete")
+}
+
+// lenient applies settings that a newer Kafka may have written, and refuses nothing. kept are
+// those that O cannot hold. safe is false if a known setting has a value that seglog cannot
+// follow, such as remote.storage.enable=true: removing records could then be wrong.
+func (s *Set[O]) lenient(props Settings) (o O, kept Settings, safe bool) {
+	usable := Settings{}
+	kept, safe = Settings{}, true
+	for key, value := range props {
+		p, ok := properties.OfTopics()[key]
+		if ok {
+			_, ok = p.Apply(new(properties.Topic), strings.TrimSpace(value))
+			safe = safe && ok
+		}
+		if ok && p.Inert == "" {
+			usable[key] = value
+		} else {
+			kept[key] = value
+		}
+	}
+	o, err := s.owner.With(s.defaults, usable)
+	if err != nil {
+		return s.defaults, kept, false
+	}
+	return o, kept, safe
+}
