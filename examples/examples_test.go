@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"testing"
 
+	_ "github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/stretchr/testify/require"
 )
 

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/seglog/seglog/index"
+	_ "github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 )

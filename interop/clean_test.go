@@ -44,6 +44,7 @@ func cleanset() []cleaned {
 // left: batch by batch and record by record. Then once more on top of what the broker
 // has left. Only what follows from the time of cleaning may differ: delete horizons.
 func TestWeCleanAsKafkaDoes(t *testing.T) {
+	t.Parallel()
 	off := map[string]string{"log.cleaner.enable": "false"}
 	broker := StartKafka(t, BrokerOptions{Config: off})
 	for round := range 3 {

@@ -97,6 +97,7 @@ func (r *roundTrip) seglog(clean bool) {
 // log directory in place, appends to its logs and removes records, and lets the broker
 // go on with what is there.
 func TestADirectoryGoesToSeglogAndBack(t *testing.T) {
+	t.Parallel()
 	broker := StartKafka(t, BrokerOptions{})
 	r := &roundTrip{t: t, broker: broker, client: broker.NewClient(), start: map[string]int64{},
 		values: map[string][]string{"plain": nil, "trimmed": nil, "idle": nil}}

@@ -16,6 +16,7 @@ import (
 // those the client had got; our tool must find no fault, and say of every file
 // what Kafka's says.
 func TestKafkaWritesWeRead(t *testing.T) {
+	t.Parallel()
 	broker := StartKafka(t, BrokerOptions{})
 	captures := produce(broker, liveScale, dataset())
 	broker.Stop()
@@ -86,6 +87,7 @@ func compareRebuilt(t *testing.T, dir string, want *Capture) int {
 // a client gets: after the start, after a kill, and after the broker has
 // appended to them. In the end seglog opens what the broker left.
 func TestWeWriteKafkaReads(t *testing.T) {
+	t.Parallel()
 	logs := writeLogs(t, t.TempDir(), liveScale)
 	requireDumpToolContent(t, logs)
 

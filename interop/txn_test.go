@@ -168,6 +168,7 @@ func (d *txnDriver) batch(p *Producer) {
 // clean stop and after a kill. Then we write to its log, in turn as an idempotent and
 // as a transactional producer, and the broker must go on from there.
 func TestTransactionsAreAsTheBrokerSawThem(t *testing.T) {
+	t.Parallel()
 	broker := StartKafka(t, BrokerOptions{})
 	client := broker.NewClient()
 	const topic = "random-txn"
@@ -324,6 +325,7 @@ func requireNoComplaint(t *testing.T, broker *Broker, from int) {
 // log, snapshots, lists of aborted transactions and leader epochs, is cut with it. Else
 // it would take a transaction for open that is gone, and no reader would get beyond.
 func TestATruncatedLogForgetsTheTransactionsThatWereCutOff(t *testing.T) {
+	t.Parallel()
 	broker := StartKafka(t, BrokerOptions{})
 	client := broker.NewClient()
 	const topic = "cut"

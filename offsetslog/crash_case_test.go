@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/logtest"
 )
 
@@ -215,7 +216,7 @@ func TestNoFailureLosesAnAcknowledgedCommit(t *testing.T) {
 	empty := logtest.NewDisk(logtest.DiskOptions{})
 	n := 0
 	for disk := range logtest.Faults(empty, func(disk *logtest.Disk) { (&driver{told: newTold()}).work(disk) }) {
-		if n++; n%7 != 0 {
+		if n++; n%effort.Size(37, 7) != 0 {
 			continue
 		}
 		d := &driver{told: newTold()}

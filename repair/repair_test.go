@@ -20,6 +20,7 @@ import (
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/testkit/specimen"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/internal/vfs/crashfs"
@@ -193,6 +194,9 @@ func TestRepairOfEveryFlippedBit(t *testing.T) {
 	const victim = 1
 	for at := starts[victim]; at < starts[victim+1]; at++ {
 		for bit := range 8 {
+			if !effort.Tries(8*int(at) + bit) {
+				continue
+			}
 			files[specimen.FirstLog] = string(specimen.Flip(at, bit)(slices.Clone(clean)))
 			disk := inMemory(t, files)
 			mend(t, disk)
@@ -605,7 +609,7 @@ func TestRepairSurvivesEveryFailingCall(t *testing.T) {
 	}
 	calls := faultfs.Record(damaged.Kill(), func(f *faultfs.FS) { require.NoError(t, repair(f)) })
 	faults, failed := 0, 0
-	for fault := range faultfs.Faults(calls) {
+	for fault := range effort.Some(faultfs.Faults(calls)) {
 		faults++
 		disk := damaged.Kill()
 		f := faultfs.New(disk)
@@ -624,7 +628,7 @@ func TestRepairSurvivesEveryFailingCall(t *testing.T) {
 		requireRepaired(t, disk, fault.String())
 	}
 	t.Logf("%d faults, of which %d failed the repair", faults, failed)
-	require.Greater(t, failed, 100)
+	require.Greater(t, failed, effort.Share(100))
 }
 
 func TestRecoverSurvivesEveryFailingCall(t *testing.T) {
@@ -636,7 +640,7 @@ func TestRecoverSurvivesEveryFailingCall(t *testing.T) {
 	before := allBytes(t, sound)
 	calls := faultfs.Record(sound.Kill(), func(f *faultfs.FS) { _, _ = recover(f) })
 	failed := 0
-	for fault := range faultfs.Faults(calls) {
+	for fault := range effort.Some(faultfs.Faults(calls)) {
 		disk := sound.Kill()
 		f := faultfs.New(disk)
 		fault.Arm(f)
@@ -660,7 +664,7 @@ func TestRecoverSurvivesEveryFailingCall(t *testing.T) {
 		require.NoError(t, err, fault)
 		require.EqualValues(t, 20, r.Records)
 	}
-	require.Greater(t, failed, 100)
+	require.Greater(t, failed, effort.Share(100))
 }
 
 // However a repair is interrupted, nothing half-made stays.
@@ -727,6 +731,9 @@ func TestAPowerCutDuringRepairLosesNothing(t *testing.T) {
 	require.Len(t, lost, 3)
 	points, states := 0, 0
 	disk.OnOp(func(op crashfs.Op) {
+		if !effort.Tries(int(op.N)) {
+			return
+		}
 		points++
 		for state := range disk.States(24, uint64(op.N)) {
 			states++
@@ -748,7 +755,7 @@ func TestAPowerCutDuringRepairLosesNothing(t *testing.T) {
 		requireRepaired(t, state.FS(), "after Repair has returned")
 	}
 	t.Logf("%d crash points, %d disk states", points, states)
-	require.Greater(t, states, 500)
+	require.Greater(t, states, effort.Share(500))
 }
 
 // K101: a log that was repaired half-way can be opened as well, and loses no good
@@ -758,6 +765,9 @@ func TestALogWhoseRepairWasCutShortCanBeOpened(t *testing.T) {
 	disk := damagedDisk(t)
 	states := 0
 	disk.OnOp(func(op crashfs.Op) {
+		if !effort.Tries(int(op.N)) {
+			return
+		}
 		for state := range disk.States(10, uint64(op.N)) {
 			states++
 			what := fmt.Sprintf("crash before %s, %s", op, state)
@@ -776,7 +786,7 @@ func TestALogWhoseRepairWasCutShortCanBeOpened(t *testing.T) {
 	_, err := seglog.Repair(t.Context(), "log", seglog.RepairOptions{FS: disk, Apply: true, IndexIntervalBytes: 1, Jobs: 1})
 	require.NoError(t, err)
 	disk.OnOp(nil)
-	require.Greater(t, states, 200)
+	require.Greater(t, states, effort.Share(200))
 }
 
 // What a repair found is on disk when it returns, though a crash had left it in

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/server"
 	"github.com/seglog/seglog/server/servertest"
 )
@@ -48,7 +49,7 @@ func TestClientsBesideATopicThatComesAndGoes(t *testing.T) {
 				}
 			})
 		}
-		for range 15 {
+		for range effort.Size(5, 15) {
 			first := logOf(t, b.Dir())
 			eventually(t, func() bool { return first.Offsets().End > 4 })
 			is(t, 0, c.deleteTopic("t"))

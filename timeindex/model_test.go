@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	_ "github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/timeindex"
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"

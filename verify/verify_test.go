@@ -21,6 +21,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/testkit/specimen"
 	"github.com/seglog/seglog/record"
 )
@@ -95,6 +96,9 @@ func TestVerifyFindsEveryFlippedBitOfALog(t *testing.T) {
 	const victim = 2
 	for at := starts[victim]; at < starts[victim+1]; at++ {
 		for bit := range 8 {
+			if !effort.Tries(8*int(at) + bit) {
+				continue
+			}
 			v.Write(specimen.FirstLog, specimen.Flip(at, bit)(bytes.Clone(clean)))
 			r := v.Verify(seglog.VerifyOptions{})
 			field := at - starts[victim]

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/testkit/mappedtest"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/stretchr/testify/require"
@@ -34,7 +35,7 @@ func requireHeld(t *testing.T, dir string, mappings, files int) {
 func TestTablesThatEndHoldNothing_K106(t *testing.T) {
 	dir := t.TempDir()
 	path, o := filepath.Join(dir, "table"), Options{MaxBytes: 4096}
-	for i := range 5000 {
+	for i := range effort.Size(200, 5000) {
 		table, err := Create(path, layout, o)
 		require.NoError(t, err)
 		fill(t, table, 3)

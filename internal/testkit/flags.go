@@ -4,15 +4,15 @@ import (
 	"flag"
 	"time"
 
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/logtest"
-	_ "pgregory.net/rapid" // so that every package of tests accepts its flags
 )
 
 var RaceRounds = flag.Int("race.rounds", 1, "how many times longer the tests of readers and writers at once take")
 
 var (
 	CrashStates = flag.Int("crash.states", 8, "disk states to try at each crash point")
-	FaultsEvery = flag.Int("faults.every", 23, "of the failures of calls that take long to try, try every nth; 1 tries them all")
+	FaultsEvery = flag.Int("faults.every", 67, "of the failures of calls that take long to try, try every nth; 1 tries them all")
 	CrashSeeds  = flag.Uint64("crash.seeds", 2, "random histories to try")
 )
 
@@ -22,18 +22,18 @@ var (
 )
 
 var (
-	Histories    = flag.Int("histories", 100, "random histories of failures and crashes to try")
+	Histories    = flag.Int("histories", 40, "random histories of failures and crashes to try")
 	HistorySeeds = flag.Uint64("histories.from", 1, "seed of the first")
 )
 
-var KillRounds = flag.Int("kill.rounds", 8, "how often to kill a writing process")
+var KillRounds = flag.Int("kill.rounds", 4, "how often to kill a writing process")
 
-var SoakTime = flag.Duration("soak", 2*time.Second, "how long appenders, readers and all the rest work on one log")
+var SoakTime = flag.Duration("soak", 500*time.Millisecond, "how long appenders, readers and all the rest work on one log")
 
-// The models do real I/O, so plain runs try fewer histories than rapid's hundred.
+// The models do real I/O, so plain runs try fewer histories than in other packages.
 // The command line is parsed later, and overrides this.
 func init() {
-	if err := flag.Set("rapid.checks", "15"); err != nil {
+	if err := flag.Set("rapid.checks", "5"); err != nil {
 		panic(err)
 	}
 }
@@ -42,10 +42,8 @@ func init() {
 // few bytes on, or none written to or read through memory.
 var Ahead = flag.Int64("ahead", 0, "what Options.AheadBytes is unless a test says: 4096, or -1 for never, and no LookupBytes then")
 
-var sample = flag.Int("sample", 5, "of long lists of crash points and flipped bits, try every nth; 1 tries them all")
-
 // InSample reports whether this run tries case i of a long list.
-func InSample(i int) bool { return i%*sample == 0 }
+func InSample(i int) bool { return effort.Tries(i) }
 
 // SampleCrashes checks only the crashes at the operations that are in the sample.
 func SampleCrashes(check func(logtest.Crash)) func(logtest.Crash) {

@@ -18,6 +18,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/logtest"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
@@ -270,7 +271,7 @@ func TestARandomCopyOfALogThatIsWrittenToIsAPrefix(t *testing.T) {
 		require.NoError(t, err)
 	}
 	require.NoError(t, model.Check(context.Background(), l.Log))
-	for state := range disk.States(100, 3) {
+	for state := range disk.States(effort.Size(10, 100), 3) {
 		testkit.RequireSurvived(t, logtest.Crash{Disk: state, Claims: model.Claims()}, testkit.Roomy, state.String())
 	}
 }

@@ -154,7 +154,7 @@ func TestACompactionSurvivesAPowerCut(t *testing.T) {
 	l, err := seglog.Open("log", c.opts)
 	require.NoError(t, err)
 	points, states := 0, 0
-	c.disk.OnCrash(*testkit.CrashStates/20, 1, nil, testkit.SampleCrashes(func(crash logtest.Crash) {
+	c.disk.OnCrash(max(1, *testkit.CrashStates/20), 1, nil, testkit.SampleCrashes(func(crash logtest.Crash) {
 		if crash.Killed {
 			points++
 		}
@@ -247,7 +247,7 @@ func TestASegmentThatBecomesTwoSurvivesAPowerCut_336(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []int64{0, far + 20}, testkit.Bases(t, l))
 	states := 0
-	disk.OnCrash(*testkit.CrashStates/20, 1, nil, testkit.SampleCrashes(func(c logtest.Crash) {
+	disk.OnCrash(max(1, *testkit.CrashStates/20), 1, nil, testkit.SampleCrashes(func(c logtest.Crash) {
 		states++
 		survived(c.Disk, c.String())
 	}))

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -40,6 +41,7 @@ func TestAppendsAndReadsGoOnBesideACompaction(t *testing.T) {
 					return
 				default:
 				}
+				runtime.Gosched() // or each system call of the writer waits for a reader's time slice
 				if err := read(random); err != nil {
 					t.Errorf("%v", err)
 					return

@@ -11,6 +11,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/logtest"
 )
 
@@ -171,10 +172,13 @@ func TestADirsCompactionSurvivesAPowerCut(t *testing.T) {
 	disk.OnOp(func(op logtest.Op) {
 		one.Lock()
 		defer one.Unlock()
+		if !effort.Tries(int(op.N)) {
+			return
+		}
 		told := d.copy()
 		points++
 		told.requireSurvived(t, disk.Kill(), fmt.Sprintf("killed before %s", op))
-		for state := range disk.States(*testkit.CrashStates/6, uint64(op.N)) {
+		for state := range disk.States(max(1, *testkit.CrashStates/6), uint64(op.N)) {
 			states++
 			told.requireSurvived(t, state, fmt.Sprintf("crash before %s, %s", op, state))
 		}

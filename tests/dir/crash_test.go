@@ -13,6 +13,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/logtest"
 )
 
@@ -286,10 +287,13 @@ func TestADirSurvivesACrashAtEveryOperation(t *testing.T) {
 	disk.OnOp(func(op logtest.Op) {
 		one.Lock()
 		defer one.Unlock()
+		if !effort.Tries(int(op.N)) {
+			return
+		}
 		told := d.claims.copy()
 		points.Add(1)
 		requireDirSurvived(t, disk.Kill(), told, fmt.Sprintf("killed before %s", op))
-		for state := range disk.States(*testkit.CrashStates/10, uint64(op.N)) {
+		for state := range disk.States(max(1, *testkit.CrashStates/10), uint64(op.N)) {
 			states.Add(1)
 			requireDirSurvived(t, state, told, fmt.Sprintf("crash before %s, %s", op, state))
 		}

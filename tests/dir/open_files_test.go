@@ -16,6 +16,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/logtest"
 )
@@ -67,7 +68,7 @@ func TestOpenFilesAreBoundedAcrossAllLogs(t *testing.T) {
 				requireBounded()
 			}
 			random := rand.New(rand.NewPCG(1, 2))
-			for range 600 {
+			for range effort.Size(150, 600) {
 				i := random.IntN(logs)
 				l := testkit.Partition(t, d, "topic", int32(i))
 				testkit.AppendEach(t, l, testkit.One(int64(want[i]+1), fmt.Sprint("value ", want[i])))
@@ -311,7 +312,7 @@ func TestManyUsersOfADirAtATime(t *testing.T) {
 				for _, unexpected := range []error{seglog.ErrCorrupt, seglog.ErrFailed, seglog.ErrLocked} {
 					require.NotErrorIs(t, err, unexpected)
 				}
-				if i > 300 {
+				if i > effort.Size(80, 300) {
 					return
 				}
 			}

@@ -261,7 +261,7 @@ func TestTheCleanMarkerGoesBeforeAnyLogIsTouched(t *testing.T) {
 			}
 			closed := files(disk)
 			marked, unmarked := 0, 0
-			disk.OnCrash(*testkit.CrashStates/4, 1, nil, func(c logtest.Crash) {
+			disk.OnCrash(max(1, *testkit.CrashStates/4), 1, nil, func(c logtest.Crash) {
 				if _, err := c.Disk.ReadFile(marker); err == nil {
 					marked++
 					require.Equal(t, closed, files(c.Disk), "%s", c)

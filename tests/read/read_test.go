@@ -13,6 +13,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/record"
 	"github.com/stretchr/testify/require"
 )
@@ -479,12 +480,14 @@ func TestRecordsThatDoNotDecodeCostOneBatch(t *testing.T) {
 	}
 }
 
-// Bad input: a decompression bomb. 260 MiB of zeros in one batch, which is more
+// Bad input: a decompression bomb. At full size, 260 MiB of zeros in one batch, which is more
 // than the codec's default limit.
 func TestADecompressionBombIsRefused(t *testing.T) {
 	t.Parallel()
 	b := record.NewBuilder(record.BuilderOptions{Codec: record.Zstd})
-	zeros := make([]byte, 52<<20)
+	opts := testkit.Quick
+	opts.MaxDecompressedBytes = effort.Size[int64](4<<20, 0)
+	zeros := make([]byte, effort.Size(1<<20, 52<<20))
 	for range 5 {
 		require.NoError(t, b.Append(seglog.Record{Timestamp: 1, Value: zeros}))
 	}
@@ -493,7 +496,7 @@ func TestADecompressionBombIsRefused(t *testing.T) {
 	require.Less(t, len(bomb), 1<<20)
 	dir := t.TempDir()
 	testkit.WriteLog(t, dir, 0, bomb, testkit.PlainBatch(t, 5, 6))
-	l := testkit.OpenLog(t, dir, testkit.Quick)
+	l := testkit.OpenLog(t, dir, opts)
 	_, err = l.Get(3)
 	require.ErrorIs(t, err, record.ErrTooLarge)
 	require.ErrorIs(t, err, seglog.ErrCorrupt)
@@ -502,13 +505,14 @@ func TestADecompressionBombIsRefused(t *testing.T) {
 	require.Len(t, damage, 1)
 
 	// Nobody is told that it was appended.
-	l = testkit.OpenLog(t, t.TempDir(), seglog.Options{Compression: record.Zstd, Sync: seglog.SyncNever})
+	opts.Compression = record.Zstd
+	l = testkit.OpenLog(t, t.TempDir(), opts)
 	records := []seglog.Record{{Value: zeros}, {Value: zeros}, {Value: zeros}, {Value: zeros}, {Value: zeros}}
 	_, err = l.Append(records, nil)
 	var size *seglog.SizeError
 	require.ErrorAs(t, err, &size)
 	require.ErrorIs(t, err, seglog.ErrMessageTooLarge)
-	require.Equal(t, record.DefaultMaxDecompressed, size.Limit)
+	require.Equal(t, effort.Size(4<<20, record.DefaultMaxDecompressed), size.Limit)
 	require.Greater(t, size.Size, size.Limit)
 	_, err = l.AppendBatch(bytes.Clone(bomb), nil)
 	require.ErrorIs(t, err, seglog.ErrInvalidBatch)

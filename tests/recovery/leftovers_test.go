@@ -232,7 +232,7 @@ func TestLeftoversOfACrashAreJudgedAsASet(t *testing.T) {
 			// Opened for writing, cut short anywhere, and opened again.
 			broken := disk.Kill()
 			states := 0
-			broken.OnCrash(*testkit.CrashStates/8, 1, nil, testkit.SampleCrashes(func(c logtest.Crash) {
+			broken.OnCrash(max(1, *testkit.CrashStates/8), 1, nil, testkit.SampleCrashes(func(c logtest.Crash) {
 				states++
 				requireSettled(t, c.Disk, row.want, c.String())
 			}))

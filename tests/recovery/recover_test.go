@@ -14,6 +14,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/logtest"
 	"github.com/seglog/seglog/record"
@@ -343,6 +344,9 @@ func TestHeadersThatLieAreErrorsAndCostNoMemory(t *testing.T) {
 // is found all the same, a smaller change of it cannot be.
 func TestAFlippedBitAnywhereLeavesTheOtherBatchesReadable(t *testing.T) {
 	for byteAt := range record.HeaderSize {
+		if !effort.Tries(byteAt) {
+			continue
+		}
 		bad := testkit.PlainBatch(t, 3, 5)
 		bad[byteAt] ^= 0x40
 		covered := byteAt >= 8 && byteAt < 12 || byteAt >= 16

@@ -42,7 +42,7 @@ func TestASplitSurvivesAPowerCut(t *testing.T) {
 			}
 			disk.SyncAll()
 			states := 0
-			disk.OnCrash(*testkit.CrashStates/8, 1, nil, testkit.SampleCrashes(func(c logtest.Crash) {
+			disk.OnCrash(max(1, *testkit.CrashStates/8), 1, nil, testkit.SampleCrashes(func(c logtest.Crash) {
 				states++
 				requireSplit(t, c.Disk, want, c.String())
 			}))

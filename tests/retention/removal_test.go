@@ -85,7 +85,7 @@ func TestWhatIsDeletedIsGoneBeforeItsFilesAre(t *testing.T) {
 
 	// Nor does it come back, whatever happens now.
 	for state := range disk.States(20, 1) {
-		again := testkit.OpenLog(t, "log", seglog.Options{FS: state.FS()})
+		again := testkit.OpenLog(t, "log", seglog.Options{FS: state.FS(), SegmentIndexBytes: 4096})
 		require.NoError(t, again.Sync())
 		require.Equal(t, seglog.Offsets{Start: 35, Durable: 50, End: 50}, again.Offsets(), "%s", state)
 		require.Equal(t, testkit.Span(35, 49), testkit.OffsetsOf(testkit.ReadAll(t, again, 35)))
@@ -121,7 +121,7 @@ func TestALogGoesOnWhileFilesAreRemoved(t *testing.T) {
 			disk := logtest.NewDisk(logtest.DiskOptions{})
 			g := testkit.NewGate(disk.FS(), logtest.Remove, "*.log")
 			defer g.Open()
-			l := testkit.OpenLog(t, "log", seglog.Options{FS: g, RetentionTime: -1})
+			l := testkit.OpenLog(t, "log", seglog.Options{FS: g, RetentionTime: -1, SegmentIndexBytes: 4096})
 			testkit.FiveSegments(t, l)
 			require.NoError(t, l.DeleteBefore(10))
 			<-g.Reached
@@ -366,7 +366,7 @@ func TestAnAppendBesideRetentionSurvivesAPowerCut(t *testing.T) {
 	disk := logtest.NewDisk(logtest.DiskOptions{})
 	g := testkit.NewGate(disk.FS(), logtest.Remove, "*000.log")
 	defer g.Open()
-	l := testkit.OpenLog(t, "log", seglog.Options{FS: g, AheadBytes: -1, RetentionTime: time.Millisecond})
+	l := testkit.OpenLog(t, "log", seglog.Options{FS: g, AheadBytes: -1, RetentionTime: time.Millisecond, SegmentIndexBytes: 4096})
 	disk.Fail(logtest.Calls{Kind: logtest.Flush, Onwards: true}, syscall.EIO) // what the roll leaves to do stays undone
 	never := seglog.SyncNever
 	_, err := l.Append([]seglog.Record{{Timestamp: 1, Value: testkit.Noise(9000)}}, &seglog.AppendOptions{Sync: &never})
@@ -381,7 +381,7 @@ func TestAnAppendBesideRetentionSurvivesAPowerCut(t *testing.T) {
 	at, err := l.Append([]seglog.Record{{Timestamp: time.Now().UnixMilli(), Value: []byte("recent")}}, nil)
 	require.NoError(t, err)
 	for state := range disk.States(50, 1) {
-		again, err := seglog.Open("log", seglog.Options{FS: state.FS()})
+		again, err := seglog.Open("log", seglog.Options{FS: state.FS(), SegmentIndexBytes: 4096})
 		require.NoError(t, err)
 		r, err := again.Get(at.BaseOffset)
 		require.NoError(t, err)

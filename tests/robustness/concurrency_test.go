@@ -15,6 +15,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 	"github.com/stretchr/testify/require"
@@ -116,7 +117,7 @@ func TestRollsReadsAndRetentionDoNotBlockEachOther(t *testing.T) {
 		_, err := l.ApplyRetention(context.Background())
 		return err
 	})
-	for range 2000 * *testkit.RaceRounds {
+	for range effort.Size(600, 2000) * *testkit.RaceRounds {
 		_, err := testkit.AppendStamped(l, 3)
 		require.NoError(t, err)
 	}
@@ -216,7 +217,8 @@ func TestAWriterReadersFollowersRetentionAndTruncationTogether(t *testing.T) {
 	})
 	until(t, &others, &done, l.Sync)
 	random := rand.New(rand.NewPCG(7, 7))
-	for i := range 600 {
+	steps := effort.Size(120, 600)
+	for i := range steps {
 		switch {
 		case i%25 == 24: // the writer's own, so that it knows the end
 			at := l.Offsets()
@@ -224,7 +226,7 @@ func TestAWriterReadersFollowersRetentionAndTruncationTogether(t *testing.T) {
 		case i%40 == 39:
 			_, err := l.Roll()
 			require.NoError(t, err)
-		case i%500 == 499:
+		case i == steps*5/6:
 			at := l.Offsets()
 			require.NoError(t, l.DeleteBefore(at.Start+(at.End-at.Start)/2))
 		default:

@@ -20,6 +20,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/logtest"
 	"github.com/seglog/seglog/record"
@@ -160,7 +161,7 @@ func everyFault(t *testing.T, opts seglog.Options) {
 // The new start is on disk before the old records go. Those that nobody has synced are
 // then below it, and what a power cut makes of them is no damage.
 func TestALogThatWasToBeginAnewOpensWhateverIsLeft(t *testing.T) {
-	for _, opts := range testkit.BothWays(seglog.Options{Sync: seglog.SyncNever}) {
+	for _, opts := range testkit.BothWays(seglog.Options{Sync: seglog.SyncNever, SegmentIndexBytes: 4096}) {
 		disk := logtest.NewDisk(logtest.DiskOptions{})
 		opts.FS = disk.FS()
 		l, err := seglog.Open("log", opts)
@@ -175,7 +176,7 @@ func TestALogThatWasToBeginAnewOpensWhateverIsLeft(t *testing.T) {
 		require.ErrorIs(t, l.Close(), seglog.ErrFailed)
 		disk.Heal()
 		states := 0
-		for state := range disk.States(100, 1) {
+		for state := range disk.States(effort.Size(10, 100), 1) {
 			opts.FS = state.FS()
 			l, err := seglog.Open("log", opts)
 			require.NoError(t, err, "%s", state)
@@ -344,7 +345,7 @@ func TestAFullDiskDoesNotKeepALogShut(t *testing.T) {
 // And if that open has no room to write it again it promises nothing of it, until it has.
 func TestWhatCouldNotBeWrittenAgainIsNotPromised(t *testing.T) {
 	disk := logtest.NewDisk(logtest.DiskOptions{})
-	opts := seglog.Options{FS: disk.FS()}
+	opts := seglog.Options{FS: disk.FS(), SegmentIndexBytes: 4096}
 	l, err := seglog.Open("log", opts)
 	require.NoError(t, err)
 	testkit.AppendEach(t, l, testkit.Many(5, 0)...)
@@ -403,7 +404,7 @@ func TestATruncationThatWasNotSyncedIsMadeAgainByTheNextOpen(t *testing.T) {
 	for _, to := range []int64{0, 5} {
 		for _, more := range []int{0, 3} {
 			disk := logtest.NewDisk(logtest.DiskOptions{})
-			opts := seglog.Options{FS: disk.FS()}
+			opts := seglog.Options{FS: disk.FS(), SegmentIndexBytes: 4096}
 			l, err := seglog.Open("log", opts)
 			require.NoError(t, err)
 			testkit.AppendEach(t, l, testkit.Many(10, 0)...)
@@ -438,7 +439,7 @@ func TestARemovalThatFailsIsMadeUpFor(t *testing.T) {
 	}
 	build := func(t *testing.T) (*logtest.Disk, *seglog.Log, seglog.Options) {
 		disk := logtest.NewDisk(logtest.DiskOptions{})
-		opts := seglog.Options{RetentionBytes: 1, RetentionTime: -1, FS: disk.FS()}
+		opts := seglog.Options{RetentionBytes: 1, RetentionTime: -1, FS: disk.FS(), SegmentIndexBytes: 4096}
 		l, err := seglog.Open("log", opts)
 		require.NoError(t, err)
 		for o := range int64(7) {

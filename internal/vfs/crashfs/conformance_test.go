@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"testing"
 
+	_ "github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"

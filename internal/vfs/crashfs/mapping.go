@@ -1,6 +1,7 @@
 package crashfs
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"io/fs"
@@ -225,6 +226,9 @@ func requireUntouched(memory []byte) {
 
 //go:norace
 func equalMemory(a, b []byte) bool {
+	if !raceDetector {
+		return bytes.Equal(a, b)
+	}
 	i := 0
 	for ; i+8 <= len(a); i += 8 {
 		if binary.NativeEndian.Uint64(a[i:]) != binary.NativeEndian.Uint64(b[i:]) {

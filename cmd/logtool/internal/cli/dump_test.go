@@ -22,6 +22,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 )
@@ -462,7 +463,7 @@ func TestDumpBesideAWriterFindsNoDamage(t *testing.T) {
 	require.NoError(t, err)
 	defer f.Close()
 	offset := int64(100)
-	for range 20 {
+	for range effort.Size(2, 20) {
 		batch := encode(t, record.BuilderOptions{BaseOffset: offset}, record.Record{Timestamp: 1, Value: make([]byte, 200)})
 		offset++
 		for len(batch) > 0 {
@@ -505,7 +506,9 @@ func TestDumpReadsWhatKafkaWrote(t *testing.T) {
 		if _, known := layout.ParseFile(e.Name()); !known {
 			return nil
 		}
-		n++
+		if n++; !effort.Tries(n) {
+			return nil
+		}
 		for _, args := range [][]string{{"dump", path}, {"dump", path, "-o", "json"}} {
 			r := run(t, args...)
 			if damaged := strings.Contains(path, "flipped") || strings.Contains(path, "garbage"); r.status != 3 || !damaged {

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit/effort"
 )
 
 const kafkaRoot = "../../../../testdata/kafka/4.3.1"
@@ -65,7 +66,7 @@ func TestLookupFindsWhatTheLibraryFinds(t *testing.T) {
 		log, err := seglog.Open(dir, seglog.Options{ReadOnly: true})
 		require.NoError(t, err)
 		bounds := log.Offsets()
-		step := max((bounds.End-bounds.Start)/40, 1) // all of the small logs
+		step := max((bounds.End-bounds.Start)/effort.Size[int64](5, 40), 1)
 		for offset := bounds.Start; offset < bounds.End; offset += step {
 			what := fmt.Sprintf("%s offset %d", filepath.Base(dir), offset)
 			l, r := lookUp(t, dir, "--offset", strconv.FormatInt(offset, 10))
@@ -99,7 +100,7 @@ func TestLookupByTimeFindsWhatTheLibraryFinds(t *testing.T) {
 		times := map[int64]bool{0: true}
 		for r, err := range log.Records(t.Context(), log.Offsets().Start, nil) {
 			require.NoError(t, err)
-			if r.Timestamp > 0 && len(times) < 60 {
+			if r.Timestamp > 0 && len(times) < effort.Size(6, 60) {
 				times[r.Timestamp-1], times[r.Timestamp], times[r.Timestamp+1] = true, true, true
 			}
 		}
