@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/server"
 )
 
@@ -100,6 +101,7 @@ func sized(b []byte) []byte { return append(binary.BigEndian.AppendUint32(nil, u
 var hugeCount = []byte{0xff, 0xff, 0xff, 0xff, 0x07}
 
 func FuzzRequest(f *testing.F) {
+	testkit.CapMemory(f)
 	var log journal
 	b, c := start(f, log.option(), option(func(o *server.Options) { o.NoAutoCreate = true }))
 	r := rand.New(rand.NewPCG(2, 2))

@@ -20,7 +20,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/seglog/seglog"
-	_ "github.com/seglog/seglog/internal/testkit" // CI passes its flags to all of tests/
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/server"
 	"github.com/seglog/seglog/server/access"

@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/server"
 	"github.com/seglog/seglog/server/access"
@@ -170,6 +171,7 @@ func (c *client) survives(request []byte) bool {
 }
 
 func TestDamagedRequests(t *testing.T) {
+	testkit.CapMemory(t)
 	synctest.Test(t, func(t *testing.T) {
 		opts := server.Options{Sync: seglog.SyncNever, IdleTimeout: 5 * time.Second, NoDeleteTopics: true, Limits: server.Limits{RequestMemory: 4 << 20, Partitions: 4}}
 		opts.Groups.MaxGroups, opts.Groups.MaxGroupSize, opts.Transactions.MaxIDs = 10, 5, 10
