@@ -1,0 +1,105 @@
+package record
+
+import "math"
+
+// Skimmed is what Skim finds out about all records of a batch.
+type Skimmed struct {
+	// Oldest and Newest are the extremes of the timestamps.
+	Oldest, Newest int64
+	// Keyless says that some record has no key.
+	Keyless bool
+}
+
+// Skim checks the records of the last Reset faster than Next, because it hands none out. If
+// it returns true, all records decode and have the offset deltas 0, 1, 2 and so on. false is
+// no verdict: it also gives up on unusual batches, so ask Next then. It does not move the Iterator.
+func (it *Iterator) Skim() (s Skimmed, ok bool) {
+	base := it.baseTimestamp
+	if it.count == 0 || it.err != nil || it.stream != nil || it.batch.legacy() || it.hasAppendTime || base < 0 || base > math.MaxInt64/2 {
+		return s, false
+	}
+	data, oldest, newest, keys := it.data, int32(math.MaxInt32), int32(math.MinInt32), uint32(0)
+	for i := range uint32(it.count) {
+		timestamp, key, end := skimShort(data, i)
+		if end == 0 {
+			if timestamp, key, end = it.skimAny(data, i); end == 0 {
+				return s, false
+			}
+		}
+		data, oldest, newest, keys = data[end:], min(oldest, zigzag(timestamp)), max(newest, zigzag(timestamp)), keys|key
+	}
+	return Skimmed{base + int64(oldest), base + int64(newest), keys&1 != 0}, len(data) == 0
+}
+
+// skimShort is skimAny for a record without headers whose numbers take two bytes at most.
+func skimShort(b []byte, index uint32) (timestamp, key uint32, end int) {
+	if len(b) < shortHead {
+		return 0, 0, 0
+	}
+	head := (*[shortHead]byte)(b)
+	length, p := pair(head, 0)
+	end = int(p) + int(length>>1)
+	timestamp, p = pair(head, p+1)
+	offset, p := pair(head, p)
+	key, p = pair(head, p)
+	at := past(int(p), key)
+	if end > len(b) || at > len(b)-shortHead {
+		return 0, 0, 0
+	}
+	value, p := pair((*[shortHead]byte)(b[at:]), 0)
+	if length|timestamp|offset|key|value >= 1<<14 || length&1 != 0 || offset != index<<1 || past(at+int(p), value)+1 != end || b[end-1] != 0 {
+		return 0, 0, 0
+	}
+	return timestamp, key, end
+}
+
+// skimAny checks the record that b begins with. It returns its timestamp delta and key
+// length, both zigzag encoded, and its end. An end of 0 gives up.
+func (it *Iterator) skimAny(b []byte, index uint32) (timestamp, key uint32, end int) {
+	length, p := small(b, 0)
+	end = p + int(length>>1)
+	timestamp, p = small(b, p+1) // after the attributes
+	offset, p := small(b, p)
+	key, p = small(b, p)
+	value, p := small(b, past(p, key))
+	if p = past(p, value); length&1 != 0 || offset != index<<1 || p < 0 || p >= end || end > len(b) || !it.skimHeaders(b[p:end]) {
+		return 0, 0, 0
+	}
+	return timestamp, key, end
+}
+
+// skimHeaders reports whether b is a count and exactly so many headers.
+func (it *Iterator) skimHeaders(b []byte) bool {
+	count, p := small(b, 0)
+	if count&1 != 0 || int64(count>>1)*sizeOfHeader > int64(it.opts.limit()) {
+		return false
+	}
+	for range count >> 1 {
+		key, q := small(b, p)
+		value, q := small(b, past(q, key))
+		if p = past(q, value); key&1 != 0 || p < 0 {
+			return false
+		}
+	}
+	return p == len(b)
+}
+
+// small reads a number of up to four bytes at b[p], still zigzag encoded. If it cannot, next
+// is so far below zero that all following reads fail too. So one check serves a whole record.
+func small(b []byte, p int) (u uint32, next int) {
+	for shift := uint(0); shift < 28 && uint(p) < uint(len(b)); shift, p = shift+7, p+1 {
+		c := uint32(b[p])
+		if u |= c & 0x7f << shift; c < 0x80 {
+			return u, p + 1
+		}
+	}
+	return 0, math.MinInt32
+}
+
+// past is the position after a field at p with a zigzag encoded length. An odd one means null.
+func past(p int, length uint32) int {
+	if length&1 != 0 {
+		return p
+	}
+	return p + int(length>>1)
+}
