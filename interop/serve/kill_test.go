@@ -6,6 +6,8 @@ import (
 	"math"
 	"math/rand/v2"
 	"os/exec"
+	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -31,7 +33,16 @@ var impatient = []kgo.Opt{
 // TestKills sends SIGKILL 200 times under idempotent producers and a committing group.
 func TestKills(t *testing.T) {
 	t.Parallel()
-	s := interop.StartServer(t, "")
+	kills(t, 200)
+}
+
+func TestKillsWithAJournal(t *testing.T) {
+	t.Parallel()
+	kills(t, interop.Size(10, 200), "--journal")
+}
+
+func kills(t *testing.T, times int, flags ...string) {
+	s := interop.StartServer(t, "", flags...)
 	at(t, s.Addr).create(killTopic, killPartitions, "segment.bytes=200000")
 	w := &workload{t: t, acked: map[string]int64{}}
 	ctx, stop := context.WithCancel(t.Context())
@@ -45,11 +56,14 @@ func TestKills(t *testing.T) {
 	reader := connect(t, s.Addr, append(impatient, kgo.ConsumerGroup(killGroup), kgo.ConsumeTopics(killTopic), kgo.DisableAutoCommit())...)
 	workers.Go(func() { w.consume(ctx, reader) })
 
-	for range 200 {
+	for range times {
 		acks, commits := w.acks.Load(), w.commits.Load()
 		s.Await("new acks and commits", func() bool { return w.acks.Load() > acks && w.commits.Load() > commits })
 		time.Sleep(rand.N(5 * time.Millisecond)) // varies the moment of the kill
 		s.Kill()
+		if slices.Contains(flags, "--journal") {
+			require.DirExists(t, filepath.Join(s.LogDir, "seglog.journal.run_logtool_replay"))
+		}
 		w.checkCommits(s.LogDir)
 		s.Start()
 	}

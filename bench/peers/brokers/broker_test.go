@@ -50,9 +50,9 @@ func launch(t *testing.T, addr string, cmd *exec.Cmd) *broker {
 	return b
 }
 
-func startSeglog(t *testing.T, policy string) *broker {
+func startSeglog(t *testing.T, policy string, flags ...string) *broker {
 	addr := freeAddress(t)
-	return launch(t, addr, exec.Command(interop.LogtoolPath(t), "serve", t.TempDir(), "--listen", addr, "--sync", policy))
+	return launch(t, addr, exec.Command(interop.LogtoolPath(t), append([]string{"serve", t.TempDir(), "--listen", addr, "--sync", policy}, flags...)...))
 }
 
 func startBare(t *testing.T, policy string) *broker {

@@ -70,6 +70,20 @@ func TestMatrix(t *testing.T) {
 	}
 }
 
+// TestJournal prints what --journal changes. A cell has the medians without / with it.
+func TestJournal(t *testing.T) {
+	without, with := startSeglog(t, "always"), startSeglog(t, "always", "--journal")
+	a, b := samples{}, samples{}
+	fmt.Println("| value | clients | produce, 1000/s | CPU ms per million |\n| --- | ---: | ---: | ---: |")
+	for _, l := range []load{{100, 16, "plain"}, {100, 256, "plain"}, {100, 256, "lz4"}} {
+		for range *rounds {
+			a[l], b[l] = append(a[l], without.carry(l, 0)), append(b[l], with.carry(l, 0))
+		}
+		fmt.Printf("| %d B %s | %d | %.0f / %.0f | %.0f / %.0f |\n", l.size, l.codec, l.clients,
+			a.median(l, produceRate), b.median(l, produceRate), a.median(l, cpuTime), b.median(l, cpuTime))
+	}
+}
+
 // The figures of a load. The latencies follow.
 const (
 	produceRate = iota

@@ -32,6 +32,7 @@ type serve struct {
 	listen, advertise, set []string
 	config                 string
 	sync, logFormat        *enumFlag
+	journal                bool
 	network, unencrypted   bool
 	users                  string
 	tls                    server.TLSFiles
@@ -74,6 +75,7 @@ The server logs to stderr. -v adds every request.`,
 	flags.StringVar(&s.config, "config", "", "read Kafka's broker settings from `FILE`")
 	flags.StringArrayVar(&s.set, "set", nil, "a broker setting as `KEY=VALUE`; wins over --config")
 	addEnumFlag(cmd, flags, s.sync, "sync", "", "whether acks=all waits for the disk")
+	flags.BoolVar(&s.journal, "journal", false, "let all partitions share one sync")
 	flags.BoolVar(&s.network, networkFlag, false, "listen beyond loopback, open to everybody")
 	flags.BoolVar(&s.unencrypted, unencryptedFlag, false, "listen beyond loopback with passwords but no TLS")
 	flags.StringVar(&s.users, "users", "", "passwords and rights from `FILE`; see logtool users")
