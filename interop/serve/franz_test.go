@@ -13,27 +13,30 @@ import (
 	"github.com/seglog/seglog/interop"
 )
 
+const notHere = "-test.skip=^TestTxnEtl$|^TestShare"
+
 // TestFranzSuite runs franz-go's own tests, except those of transactions, which
 // ../exactlyonce runs, and of share groups. franz-passes.txt lists the tests that must
 // pass rather than skip. Only add to it.
 func TestFranzSuite(t *testing.T) {
 	s := interop.StartServer(t, "", quickHeartbeats)
-	suite := interop.StartFranzSuite(t, s.Addr, interop.Size(50_000, 500_000), "-test.skip=^TestTxnEtl$|^TestShare")
+	suite := interop.StartFranzSuite(t, s.Addr, interop.Size(50_000, 500_000), notHere)
 	requirePasses(t, suite, strings.Fields(readFile(t, "franz-passes.txt"))...)
 	s.Stop()
 }
 
-// TestFranzGroupsAcrossAKill kills the server in the middle of franz-go's chain of groups.
-// That test fails on any error of a join, even a refused connection, although its client
-// recovers. So it is paused during the restart. TestKills has clients that keep running.
-func TestFranzGroupsAcrossAKill(t *testing.T) {
+// TestFranzSuiteAcrossAKill kills the server in the middle of the suite. The suite fails on
+// any error of a join, although its client recovers. So it is paused during the restart, and
+// the kill falls between rebalances: see TestAKillForgetsAnUnfinishedGeneration. TestKills
+// has clients that keep running.
+func TestFranzSuiteAcrossAKill(t *testing.T) {
 	if interop.Size(0, 1) == 0 {
 		t.Skip("part of .ci/long")
 	}
 	const records = 500_000
-	s := interop.StartServer(t, "")
+	s := interop.StartServer(t, "", quickHeartbeats)
 	c := at(t, s.Addr)
-	suite := interop.StartFranzSuite(t, s.Addr, records, "-test.run=^TestGroupETL$")
+	suite := interop.StartFranzSuite(t, s.Addr, records, notHere)
 	suite.Await("the groups are at work", func() bool { return c.size() > 3*records })
 	signal := func(name string) { mustRun(t, exec.Command("sh", "-c", fmt.Sprint("kill -", name, " ", suite.Pid()))) }
 	suite.Await("a moment between rebalances", func() bool {
@@ -46,9 +49,10 @@ func TestFranzGroupsAcrossAKill(t *testing.T) {
 		}
 		s.Kill()
 		s.Start()
+		t.Logf("killed at %d records, after %d tests", c.size(), strings.Count(suite.Output(), "--- PASS"))
 		return true
 	})
-	requirePasses(t, suite, "TestGroupETL/range", "TestGroupETL/cooperative-sticky", "TestGroupETL/cooperative-sticky/static")
+	requirePasses(t, suite, strings.Fields(readFile(t, "franz-passes.txt"))...)
 	s.Stop()
 }
 
