@@ -12,6 +12,7 @@ import (
 
 	"github.com/seglog/seglog/internal/journal"
 	"github.com/seglog/seglog/internal/leaderepoch"
+	"github.com/seglog/seglog/internal/linger"
 	"github.com/seglog/seglog/internal/producerstate"
 	"github.com/seglog/seglog/internal/replay"
 	"github.com/seglog/seglog/internal/vfs"
@@ -34,6 +35,7 @@ type appending struct {
 	lastStamp int64              // last append time given out
 	lastClock atomic.Int64       // see clock
 	bytes     atomic.Int64       // appended since the open
+	later     linger.Queue       // has its own lock, which comes first
 }
 
 // AppendResult says where appended records are.
@@ -157,6 +159,7 @@ func (l *Log) appendRecords(ctx context.Context, wait bool, records []Record, op
 	if l.opts.ReadOnly { // whatever else is wrong with the records
 		return AppendResult{}, fmt.Errorf("append: %w", ErrReadOnly)
 	}
+	l.append.later.Push()
 	b := encoders.Get().(*encoder)
 	defer encoders.Put(b)
 	batch, err := l.encode(b, records, opts.producer())
@@ -269,6 +272,7 @@ func (l *Log) AppendBatch(b []byte, opts *AppendOptions) (AppendResult, error) {
 	if err != nil {
 		return AppendResult{}, fmt.Errorf("append batch: %w", invalid(err))
 	}
+	l.append.later.Push()
 	at, err := l.appendAdmitted(context.Background(), false, batch, opts)
 	if err != nil {
 		return at, fmt.Errorf("append batch: %w", err)
@@ -448,6 +452,7 @@ func (l *Log) appendReplicated(b []byte, opts *AppendOptions) (AppendResult, err
 		return AppendResult{}, err
 	}
 	w.waits = l.waits(opts)
+	l.append.later.Push()
 	l.append.Lock()
 	if err = l.fenceLocked(opts.leaderEpoch(), true); err == nil {
 		err = l.writeReplicatedLocked(w)
@@ -516,23 +521,6 @@ func (l *Log) analyze(b []byte) (write, error) {
 		pos += batch.Size()
 	}
 	return w, nil
-}
-
-// readable refuses a batch whose records could not be read, as far as that costs no
-// decompression: those that are not compressed must rise in offset.
-func readable(b record.Batch, it *record.Iterator) error {
-	if b.Codec() != record.None {
-		return it.CheckSize(b)
-	}
-	if err := it.Reset(b); err != nil {
-		return err
-	}
-	for last := b.BaseOffset() - 1; it.Next(); last = it.Record().Offset {
-		if offset := it.Record().Offset; offset <= last || offset > b.LastOffset() {
-			return fmt.Errorf("%w: record of offset %d, want %d to %d", ErrUnexpectedOffset, offset, last+1, b.LastOffset())
-		}
-	}
-	return it.Err()
 }
 
 func (w *write) addBatch(b record.Batch, it *record.Iterator) {

@@ -5,12 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"sync"
 	"time"
 
 	"github.com/seglog/seglog/compaction"
-	"github.com/seglog/seglog/record"
 )
 
 // CleanerOptions are the settings of a Cleaner.
@@ -52,13 +50,7 @@ type putAside struct {
 
 // stands reports whether l is still set aside. A compaction that has worked since takes it
 // back in, and a log that is opened again is another Log.
-func (a putAside) stands(l *Log) bool { return !l.closed() && l.compactions() == a.succeeded }
-
-func (l *Log) compactions() int64 {
-	l.cleaning.Lock()
-	defer l.cleaning.Unlock()
-	return l.cleaning.succeeded
-}
+func (a putAside) stands(l *Log) bool { return !l.closed() && l.rewriter.Compactions() == a.succeeded }
 
 // CleanerStats are figures of a Cleaner since it was made.
 type CleanerStats struct {
@@ -110,8 +102,7 @@ func (c *Cleaner) CleanWorst(ctx context.Context, logs []*Log) (*Log, error) {
 		if l == nil {
 			return nil, nil
 		}
-		run := compactRun{log: l, cleaner: c.cleaner}
-		res, err := run.compact(ctx)
+		res, err := l.compact(ctx, c.cleaner, CompactOptions{})
 		switch cause := context.Cause(ctx); {
 		case err == nil && res.Passes > 0:
 			c.count(l, res)
@@ -139,7 +130,7 @@ func (c *Cleaner) worst(ctx context.Context, logs []*Log, passed map[*Log]bool) 
 		if passed[l] || l.opts.ReadOnly || l.closed() || !l.settings().CleanupPolicy.Compacts() || c.isAside(l, now) {
 			continue
 		}
-		d, err := l.dirtiness(ctx, now, true)
+		d, err := l.rewriter.Dirtiness(ctx, now, true)
 		if err != nil {
 			if !l.closed() {
 				c.setAside(l, err)
@@ -147,7 +138,7 @@ func (c *Cleaner) worst(ctx context.Context, logs []*Log, passed map[*Log]bool) 
 			continue
 		}
 		dirtiest, overdue = max(dirtiest, d.Ratio), max(overdue, d.Overdue)
-		busy := d.Paused || len(l.cleaning.turn) > 0
+		busy := d.Paused || l.rewriter.Busy()
 		if d.Due && !busy && (worst == nil || d.Ratio > ratio) {
 			worst, ratio = l, d.Ratio
 		}
@@ -169,7 +160,7 @@ func (c *Cleaner) isAside(l *Log, now time.Time) bool {
 func (c *Cleaner) setAside(l *Log, err error) {
 	c.mu.Lock()
 	before, again := c.aside[l]
-	c.aside[l] = putAside{err: err, at: time.Now(), succeeded: l.compactions()}
+	c.aside[l] = putAside{err: err, at: time.Now(), succeeded: l.rewriter.Compactions()}
 	c.stats.Failed++
 	c.mu.Unlock()
 	if again && before.err.Error() == err.Error() {
@@ -192,18 +183,14 @@ func (c *Cleaner) count(l *Log, r CompactResult) {
 	c.mu.Lock()
 	delete(c.aside, l)
 	c.stats.Runs++
-	c.stats.Read = sum(c.stats.Read, r.Read)
-	c.stats.Kept = sum(c.stats.Kept, r.Kept)
+	c.stats.Read = c.stats.Read.Plus(r.Read)
+	c.stats.Kept = c.stats.Kept.Plus(r.Kept)
 	c.stats.Cleaned, c.stats.LastRun = time.Now(), r.Elapsed
 	c.stats.MapFill = r.MapFill
 	c.mu.Unlock()
 	if c.report != nil {
 		c.report(l, r, nil)
 	}
-}
-
-func sum(a, b Volume) Volume {
-	return Volume{Records: a.Records + b.Records, Batches: a.Batches + b.Batches, Bytes: a.Bytes + b.Bytes}
 }
 
 // release gives back the memory for keys, unless it is in use.
@@ -235,88 +222,4 @@ func (c *Cleaner) Stats() CleanerStats {
 		}
 	}
 	return s
-}
-
-// tombstones is what a log knows of the tombstones and transaction markers in its clean part.
-// A log that is not written to never gets dirty, so their expiry must make it due. Times are
-// in milliseconds since the epoch.
-type tombstones struct {
-	lookAt  int64 // when to read the log for horizon
-	horizon int64 // the latest delete horizon; 0 for none
-	swept   int64 // the horizon that the log was last cleaned for
-}
-
-// noteCleaned follows a compaction, which may have set new horizons. A log that is compacted
-// again before they expire is never read for them.
-func (l *Log) noteCleaned(now time.Time, swept int64) {
-	l.cleaning.Lock()
-	defer l.cleaning.Unlock()
-	t := &l.cleaning.tombstones
-	*t = tombstones{lookAt: now.Add(max(0, l.settings().DeleteRetention)).UnixMilli(), swept: max(t.swept, swept)}
-}
-
-// expiredHorizon returns the latest delete horizon of the log, if it has passed and the log was
-// not cleaned for it yet; else 0.
-func (l *Log) expiredHorizon(ctx context.Context, now time.Time) int64 {
-	l.cleaning.Lock()
-	t := l.cleaning.tombstones
-	l.cleaning.Unlock()
-	if !l.opts.ReadOnly && now.UnixMilli() >= t.lookAt {
-		horizon, err := l.latestHorizon(ctx)
-		if err != nil && !errors.Is(err, ErrCorrupt) {
-			return 0 // the next call looks again
-		}
-		l.cleaning.Lock()
-		if l.cleaning.tombstones == t {
-			l.cleaning.tombstones = tombstones{lookAt: math.MaxInt64, horizon: horizon, swept: t.swept}
-		}
-		t = l.cleaning.tombstones
-		l.cleaning.Unlock()
-	}
-	if t.horizon <= t.swept || t.horizon > now.UnixMilli() {
-		return 0
-	}
-	return t.horizon
-}
-
-// latestHorizon reads the clean part. A batch keeps its horizon after its tombstones have gone,
-// so the records decide.
-func (l *Log) latestHorizon(ctx context.Context) (latest int64, err error) {
-	start, clean := l.logStart(), l.files.StateNow().FirstDirty
-	if clean <= start {
-		return 0, nil
-	}
-	var it record.Iterator
-	defer it.Close()
-	for b, err := range l.Batches(ctx, start, &IterOptions{To: clean, Isolation: ReadLogEnd}) {
-		if err != nil {
-			return latest, err
-		}
-		horizon, ok := b.DeleteHorizon()
-		if !ok || horizon <= latest || it.Reset(b) != nil {
-			continue
-		}
-		for horizon > latest && it.Next() {
-			if b.IsControl() || it.Record().Value == nil {
-				latest = horizon
-			}
-		}
-	}
-	return latest, nil
-}
-
-// sealForCleaning seals the active segment if compaction waits for that. It leaves errors to
-// the cleaner and the next append, which meet them too.
-func (l *Log) sealForCleaning(now time.Time) {
-	choice, err := l.choose(now, false)
-	if err != nil {
-		return
-	}
-	active, err := l.extentOf(l.set().Active, true)
-	l.cleaning.Lock()
-	stuck := l.cleaning.paused > 0 || l.cleaning.uncleanable != nil
-	l.cleaning.Unlock()
-	if err == nil && !stuck && choice.WaitsFor(active, l.settings().compactionPolicy(), now.UnixMilli()) {
-		_, _ = l.Roll()
-	}
 }

@@ -22,7 +22,7 @@ func (l *Log) Close() error {
 }
 
 func (l *Log) close() error {
-	l.life.close.Do(func() { l.life.closeErr = l.closeOnce() })
+	l.life.close.Do(func() { l.life.closeErr = errors.Join(l.append.later.Close(ErrClosed), l.closeOnce()) })
 	return l.life.closeErr
 }
 
@@ -34,9 +34,8 @@ func (l *Log) closeOnce() error {
 	l.append.Unlock()
 	close(l.life.stop)
 	l.arrivals.announce()
-	l.abortCompaction(ErrClosed) // one that background work has begun, too
-	l.life.background.Wait()     // nothing new starts now
-	l.cleaning.turn <- struct{}{}
+	l.rewriter.Close(ErrClosed)
+	l.life.background.Wait() // nothing new starts now
 
 	l.maintain.Lock()
 	defer l.maintain.Unlock()

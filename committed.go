@@ -3,10 +3,6 @@ package seglog
 import (
 	"context"
 	"fmt"
-
-	"github.com/seglog/seglog/internal/replay"
-	"github.com/seglog/seglog/internal/segmentset"
-	"github.com/seglog/seglog/segment"
 )
 
 // Isolation says how far a reader may go, and which records it gets.
@@ -121,18 +117,4 @@ func (l *Log) waitFor(ctx context.Context, offset, generation int64, b readLimit
 		l.arrivals.offsets.Remove(w)
 		return truncated, err
 	}
-}
-
-// abortedBetween is replay.Listed for compaction.
-func (l *Log) abortedBetween(dst []segment.AbortedTxn, set *segmentset.Set, s *segment.Segment, from, to int64) ([]segment.AbortedTxn, error) {
-	dst, err := replay.Listed(dst, set, s, from, to, l.acquireHere)
-	if lost, ok := err.(*replay.UnlistedError); ok {
-		err = &unlistedError{lost, lost.Segment}
-	}
-	return dst, err
-}
-
-type unlistedError struct {
-	error
-	s *segment.Segment
 }

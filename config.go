@@ -68,7 +68,7 @@ func (o *Options) topicFields() *properties.Topic {
 		Policy: o.CleanupPolicy.String(), DirtyRatio: &o.MinCleanableDirtyRatio, DeleteRetention: &o.DeleteRetention,
 		MinCompactionLag: &o.MinCompactionLag, MaxCompactionLag: &o.MaxCompactionLag,
 		MaxMessageBytes: &o.MaxMessageBytes, MaxRecordBytes: &o.MaxDecompressedRecordBytes,
-		Compression: &o.Compression, CompressionLevel: &o.CompressionLevel,
+		Compression: &o.Compression, CompressionLevel: &o.CompressionLevel, Pack: &o.Pack,
 		TimestampType: &o.TimestampType, TimestampBeforeMax: &o.TimestampBeforeMax, TimestampAfterMax: &o.TimestampAfterMax,
 	}
 }

@@ -44,6 +44,7 @@ func (d *Dir) keepClean() {
 			d.cleaner.release()
 			wait = d.opts.CleanerBackoff
 		}
+		d.packDue(d.running)
 	}
 }
 
@@ -55,7 +56,7 @@ func (d *Dir) keepClean() {
 // An active segment is sealed first if it makes its log due: by the dirty ratio once it has
 // 64 KiB, and by MaxCompactionLag at any size.
 //
-// Clean opens every compacted log that is not open yet.
+// Then Clean packs the logs that have Options.Pack. It opens every log of both kinds.
 func (d *Dir) Clean(ctx context.Context) error {
 	if d.opts.ReadOnly {
 		return fmt.Errorf("clean: %w", ErrReadOnly)
@@ -71,7 +72,8 @@ func (d *Dir) Clean(ctx context.Context) error {
 		if l, err := d.cleanWorst(ctx, seal); err != nil {
 			return fmt.Errorf("clean: %w", err)
 		} else if l == nil {
-			return nil
+			d.packDue(ctx)
+			return context.Cause(ctx)
 		}
 	}
 }
@@ -104,13 +106,26 @@ func (d *Dir) cleanWorst(ctx context.Context, seal bool) (*Log, error) {
 			continue
 		}
 		if seal {
-			l.sealForCleaning(now)
+			l.rewriter.SealIfDue(now)
 		}
 		logs = append(logs, l)
 	}
 	l, err := d.cleaner.CleanWorst(ctx, logs)
 	d.closeExcessFiles(true)
 	return l, err
+}
+
+// packDue packs what is new in the logs that ask for it.
+func (d *Dir) packDue(ctx context.Context) {
+	for _, p := range d.all() {
+		if ctx.Err() != nil || !d.TopicOptions(p.topic).Pack {
+			continue
+		}
+		if l := p.openForMaintenance(); l != nil {
+			_ = d.report("packing", l.packDue(ctx, d.opts.Cleaner.BytesPerSecond))
+			d.closeExcessFiles(true)
+		}
+	}
 }
 
 // These bound the compaction that Close does.
@@ -132,7 +147,7 @@ func (d *Dir) cleanBriefly() {
 			continue
 		}
 		if size, err := l.Size(); err == nil && size <= closeCleaningBytes && ctx.Err() == nil {
-			l.sealForCleaning(time.Now())
+			l.rewriter.SealIfDue(time.Now())
 			_, _ = d.cleaner.CleanWorst(ctx, []*Log{l}) // the error is the timeout
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/seglog/seglog/fault"
 	"github.com/seglog/seglog/internal/producerstate"
+	"github.com/seglog/seglog/internal/rewrite"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
@@ -88,9 +89,9 @@ var (
 	// ErrCompactionAborted: while it was being compacted the log was truncated, records
 	// were removed from its beginning, or its topic is no longer one that is compacted.
 	// What was done so far stays; call Compact again.
-	ErrCompactionAborted = errors.New("compaction was aborted")
+	ErrCompactionAborted = rewrite.ErrAborted
 	// ErrCompactionPaused: see Log.PauseCompaction.
-	ErrCompactionPaused = errors.New("compaction is paused")
+	ErrCompactionPaused = rewrite.ErrPaused
 	// ErrNotALog: the directory holds no segment and none may be made.
 	ErrNotALog = fault.ErrNotALog
 	// ErrNoPartition: the log directory has no such partition.

@@ -33,6 +33,8 @@ type Events struct {
 	// Compacted is called after Compact has replaced segments, with its result so far if
 	// it failed.
 	Compacted func(CompactResult)
+	// Packed is called after Pack, or packing in the background, has replaced segments.
+	Packed func(PackResult)
 	// LateTransaction is called once for a transaction that has been silent for
 	// five minutes longer than Options.TransactionMaxTimeout, within a minute. Nobody is
 	// going to end it; see Log.AbortTransaction.

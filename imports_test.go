@@ -59,11 +59,14 @@ var floors = map[string][]string{
 	"": {"internal/journal", "internal/properties", "internal/upkeep", "verify", "repair", "fault", "internal/logfiles", "internal/segmentset",
 		"internal/topicconfig", "internal/keyindex", "internal/backup", "internal/retention", "internal/lookup", "internal/replay", "internal/waiting",
 		"internal/deletions", "segment", "record", "index", "timeindex", "internal/vfs", "internal/layout", "internal/checkpoint",
-		"internal/txnindex", "internal/producerstate", "internal/leaderepoch", "internal/brokermeta", "compaction"},
+		"internal/txnindex", "internal/producerstate", "internal/leaderepoch", "internal/brokermeta", "compaction", "internal/rewrite", "internal/linger"},
 	"offsetslog": {"", "record", "internal/wire", "offsetslog/internal/consumergroup"},
 	"txn":        {"", "internal/brokermeta", "internal/checkpoint", "internal/layout", "offsetslog", "record", "internal/vfs", "internal/wire"},
 	"consumer":   {"", "offsetslog", "record", "txn", "internal/layout"},
 	"logtest":    {"", "internal/vfs", "internal/vfs/crashfs", "internal/vfs/faultfs"},
+
+	"internal/linger":  {"record", "internal/vfs"},
+	"internal/rewrite": {"compaction", "fault", "record", "segment", "internal/checkpoint", "internal/layout", "internal/logfiles", "internal/segmentset"},
 
 	"server/access":           {"internal/vfs"},
 	"server/internal/auth":    {"server/access"},

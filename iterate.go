@@ -9,6 +9,7 @@ import (
 	"iter"
 	"sync"
 
+	"github.com/seglog/seglog/compaction"
 	"github.com/seglog/seglog/internal/lookup"
 	"github.com/seglog/seglog/internal/replay"
 	"github.com/seglog/seglog/internal/segmentset"
@@ -119,7 +120,8 @@ func (w *walk) yieldRecords(it *record.Iterator, yield func(Record, error) bool)
 // Batches yields the batches as they are stored, from the one that holds the
 // given offset on; the first may begin below it. Their checksums are verified. A
 // batch is valid until the next one is asked for. Everything else is as with
-// Records; control batches are included.
+// Records; control batches are included. If Pack joins a batch that you have read with
+// later ones, you get a batch of only the later records.
 func (l *Log) Batches(ctx context.Context, from int64, opts *IterOptions) iter.Seq2[record.Batch, error] {
 	if opts == nil {
 		opts = &IterOptions{}
@@ -127,14 +129,18 @@ func (l *Log) Batches(ctx context.Context, from int64, opts *IterOptions) iter.S
 	return func(yield func(record.Batch, error) bool) {
 		w := l.walk(ctx, from, opts)
 		defer walks.Put(w)
-		for w.next() {
+		for first := true; w.next(); first = false {
 			if w.err != nil {
 				if !yield(record.Batch{}, w.err) || !w.stepOver() {
 					return
 				}
 				continue
 			}
-			if !yield(w.batch, nil) {
+			b, err := w.batch, error(nil)
+			if !first && b.BaseOffset() < w.from && b.Magic() == record.MagicV2 { // packed meanwhile
+				b, err = compaction.Slice(b, w.from, b.NextOffset())
+			}
+			if !yield(b, err) || err != nil {
 				return
 			}
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/seglog/seglog/internal/leaderepoch"
 	"github.com/seglog/seglog/internal/logfiles"
 	"github.com/seglog/seglog/internal/retention"
+	"github.com/seglog/seglog/internal/rewrite"
 	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/segment"
 )
@@ -17,20 +18,20 @@ import (
 // may be called from any goroutine.
 //
 //   - Write: [Log.Append], [Log.AppendContext], [Log.AppendAsync], [Log.AppendBatch],
-//     [Log.Sync], [Log.WaitDurable], [Log.Close].
+//     [Log.AppendLater], [Log.Sync], [Log.WaitDurable], [Log.Close].
 //   - Read: [Log.Get], [Log.Records], [Log.Batches], [Log.Read], [Log.Wait], [Log.Notify],
 //     [Log.Refresh].
 //   - Find: [Log.RecordForTime], [Log.OffsetForTime], [Log.LatestByKey],
 //     [Log.RecordsByKey].
 //   - Make smaller: [Log.DeleteBefore], [Log.ApplyRetention], [Log.Hold], [Log.Compact],
-//     [Log.Roll], [Log.TruncateTo].
+//     [Log.Pack], [Log.Roll], [Log.TruncateTo].
 //   - Transactions: [Log.EndTransaction], [Log.AbortTransaction], [Log.LastStableOffset].
 //   - Replicate and copy: [Log.AppendReplicated], [Log.SetHighWatermark],
 //     [Log.SetLeaderEpoch], [Log.EndOffsetForEpoch], [Log.Backup].
 //   - Look inside: [Log.Offsets], [Log.Stats], [Log.Size], [Log.Segments], [Log.Producers],
 //     [Log.Transactions].
 type Log struct {
-	// Lock order: keys, cleaning.turn, maintain, chores.turn, sync, append. Every other lock
+	// Lock order: keys, rewriter, maintain, chores.turn, sync, append. Every other lock
 	// comes last, and is held for no call. A name that ends in Locked means that the caller
 	// holds append.
 
@@ -52,11 +53,11 @@ type Log struct {
 	maintain  maintaining         // retention.go
 	removal   removalQueue        // removal.go
 	holds     retention.Holds     // hold.go
-	cleaning  cleaning            // compact.go
 	keys      keys                // keys.go
 	opened    *openFiles          // handles.go
 	told      toldEvents          // events.go
 
+	rewriter *rewrite.Rewriter
 	places   *segment.Places
 	recovery Recovery // guarded by append once the log is open
 }
@@ -195,18 +196,12 @@ func newLog(dir string, opts Options) *Log {
 	l := &Log{files: logfiles.New(opts.FS, dir, opts.ReadOnly), opts: opts, opened: new(openFiles), places: segment.NewPlaces(opts.LookupBytes)}
 	l.files.SegmentOptions = l.segmentOptions
 	l.view.Store(new(view))
+	l.append.later.Log = lingering{l}
 	l.unstable.Store(noTransaction)
 	l.producers.late = -1
-	l.life.stop, l.cleaning.turn = make(chan struct{}), make(chan struct{}, 1)
+	l.life.stop, l.rewriter = make(chan struct{}), rewrite.New(rewritten{l}, l.files)
 	return l
 }
 
-// abortCompaction has a compaction end that is under way, within a batch, without
-// waiting for it. Who holds maintain knows that it changes nothing any more.
-func (l *Log) abortCompaction(cause error) {
-	l.cleaning.Lock()
-	defer l.cleaning.Unlock()
-	if l.cleaning.abort != nil {
-		l.cleaning.abort(cause)
-	}
-}
+// abortCompaction ends a running compaction, and does not wait for it.
+func (l *Log) abortCompaction(cause error) { l.rewriter.Abort(cause) }

@@ -79,6 +79,9 @@ func (l *Log) open() (opened *Log, err error) {
 	if l.opts.KeyIndex {
 		l.start(l.keepKeyIndex)
 	}
+	if l.opts.Pack && l.owner == nil {
+		l.start(l.keepPacked)
+	}
 	if l.opts.FlushInterval > 0 && l.owner == nil {
 		l.start(func() { l.flushEvery(l.opts.FlushInterval) })
 	}

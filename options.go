@@ -55,6 +55,16 @@ type Options struct {
 	// of memory per record, and up to 4 MiB of memory for the newest records. You may delete
 	// its files at any time; they are rebuilt. A change applies when the log is next opened.
 	KeyIndex bool
+	// Pack runs [Log.Pack] in the background on each sealed segment. In a Dir the cleaner does
+	// that. The topic setting is seglog.pack. Default: off.
+	Pack bool
+	// PackCompression is the codec of packed batches. Default: Compression, and without that
+	// the codec that the batches had.
+	PackCompression record.Codec
+	// Linger and LingerBytes are the longest wait and the largest batch of [Log.AppendLater],
+	// like linger.ms and batch.size of Kafka's producer. Defaults: 5 ms and 16 KiB.
+	Linger      time.Duration
+	LingerBytes int
 
 	// FlushMessages is flush.messages, for appends that do not wait for the disk. The append
 	// that reaches this many unsynced records waits for a sync. Default: no limit.
@@ -306,6 +316,10 @@ func (o *Options) check() error {
 		inRange("MaxDecompressedRecordBytes", o.MaxDecompressedRecordBytes, 0, math.MaxInt32),
 		inRange("MaxBytes", o.MaxBytes, 0, math.MaxInt64),
 		inRange("Compression", o.Compression, record.None, record.Zstd),
+		inRange("PackCompression", o.PackCompression, record.None, record.Zstd),
+		packFits(o.Pack, o.Replicated),
+		inRange("Linger", o.Linger, 0, math.MaxInt64),
+		inRange("LingerBytes", o.LingerBytes, 0, math.MaxInt32),
 		levelFits(o.Compression, o.CompressionLevel),
 		inRange("TimestampType", o.TimestampType, record.CreateTime, record.LogAppendTime),
 		inRange("CleanupPolicy", o.CleanupPolicy, CleanupDelete, CleanupNone),

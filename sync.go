@@ -36,9 +36,10 @@ func (l *Log) Sync() error {
 	if l.closed() {
 		return fmt.Errorf("sync: %w", ErrClosed)
 	}
+	lost := l.append.later.Drain()
 	err := l.commit(l.end.Load())
 	if err == nil {
-		err = l.syncUndone()
+		err = errors.Join(l.syncUndone(), lost)
 	}
 	if err != nil {
 		return fmt.Errorf("sync: %w", err)

@@ -14,7 +14,8 @@ import (
 // TruncateTo removes every record at or above offset; the next record gets
 // offset. A batch that holds offset in its middle is removed completely, which
 // leaves a gap below offset. At or above the log end nothing is removed. Below the
-// first segment the log becomes empty and starts at offset.
+// first segment the log becomes empty and starts at offset. In a part that Pack has
+// rewritten, the batch is split instead, which needs disk space for a copy of its segment.
 //
 // When it returns the cut is on disk. Iterations beyond offset end with
 // ErrTruncated; those below go on and do not see the old records.
@@ -31,7 +32,7 @@ func (l *Log) truncateTo(offset int64, force bool) error {
 	if offset < 0 {
 		return fmt.Errorf("truncate: %w", &OptionError{Field: "offset", Value: fmt.Sprint(offset), Want: "0 or above"})
 	}
-	unlock, err := l.lockForTruncation()
+	unlock, err := l.rewriter.LockToCut(offset, l.lockForTruncation)
 	if err != nil {
 		return fmt.Errorf("truncate to offset %d: %w", offset, err)
 	}
@@ -81,6 +82,7 @@ func (l *Log) TruncateFullyAndStartAt(offset int64) error {
 }
 
 func (l *Log) lockForTruncation() (unlock func(), err error) {
+	l.append.later.Push()
 	l.maintain.Lock()
 	if err := l.mayMaintain(); err == nil { // the log may go on where their offsets are
 		if err := l.finishRemoval(); err != nil {
@@ -93,6 +95,9 @@ func (l *Log) lockForTruncation() (unlock func(), err error) {
 	l.sync.Lock()
 	l.append.Lock()
 	unlock = func() {
+		if l.writableLocked() == nil {
+			l.rewriter.Truncated(l.end.Load())
+		}
 		l.append.Unlock()
 		l.sync.Unlock()
 		l.chores.turn.Unlock()

@@ -1,6 +1,7 @@
 package seglog
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 
@@ -90,4 +91,34 @@ func (r *rules) err() error {
 		return nil
 	}
 	return &RecordsError{r.broken}
+}
+
+// joinedBytes is the most that the records of a batch may take if the log itself joins them.
+func (o *Options) joinedBytes() int {
+	stored := min(int64(o.MaxMessageBytes), o.SegmentBytes, 16<<20) - record.HeaderSize
+	return int(min(stored, o.MaxDecompressedBytes, int64(cmp.Or(o.MaxDecompressedRecordBytes, math.MaxInt32))))
+}
+
+func packFits(pack, replicated bool) error {
+	if pack && replicated {
+		return &OptionError{Field: "Replicated", Value: "true", Want: "false in a log that is packed: all replicas must have the same batches"}
+	}
+	return nil
+}
+
+// readable refuses a batch whose records could not be read, as far as that costs no
+// decompression: those that are not compressed must rise in offset.
+func readable(b record.Batch, it *record.Iterator) error {
+	if b.Codec() != record.None {
+		return it.CheckSize(b)
+	}
+	if err := it.Reset(b); err != nil {
+		return err
+	}
+	for last := b.BaseOffset() - 1; it.Next(); last = it.Record().Offset {
+		if offset := it.Record().Offset; offset <= last || offset > b.LastOffset() {
+			return fmt.Errorf("%w: record of offset %d, want %d to %d", ErrUnexpectedOffset, offset, last+1, b.LastOffset())
+		}
+	}
+	return it.Err()
 }

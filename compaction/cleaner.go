@@ -99,6 +99,12 @@ func (v *Volume) add(o Volume) {
 	v.Bytes += o.Bytes
 }
 
+// Plus returns the sum of two volumes.
+func (v Volume) Plus(o Volume) Volume {
+	v.add(o)
+	return v
+}
+
 // Result is what a round did, or would.
 type Result struct {
 	// End is the offset below which the log is clean now: the next FirstDirty. It is

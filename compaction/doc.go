@@ -22,8 +22,10 @@
 //
 // The rules are those of Kafka's LogCleaner.scala, LogCleanerManager.scala and
 // MemoryRecords.filterTo. The decisions are pure functions (choose.go, group.go,
-// retain.go, transactions.go); rewrite.go and round.go carry them out. New segments
+// retain.go, transactions.go); rewrite.go and write.go carry them out. New segments
 // are written under .cleaned names, which recovery throws away. The caller swaps them in.
+//
+// A [Packer] writes segments in the same way, but keeps every record and joins small batches.
 //
 // This is a supporting package: most programs need only package seglog.
 package compaction

@@ -179,14 +179,7 @@ func emptied(b record.Batch) record.BatchHeader {
 // rebuild encodes the records of b that are kept, in a batch that is otherwise what it
 // was. With stamp it gets a delete horizon.
 func (r *rewriter) rebuild(b record.Batch, stamp bool, o *outcome) error {
-	opts := record.BuilderOptions{
-		BaseOffset: b.BaseOffset(), LeaderEpoch: b.LeaderEpoch(), Codec: b.Codec(),
-		TimestampType: b.TimestampType(), LogAppendTime: b.MaxTimestamp(),
-		Transactional: b.IsTransactional(), Control: b.IsControl(),
-		// Also of a batch without a producer: some clients number it all the same.
-		Producer: &record.Producer{ID: b.ProducerID(), Epoch: b.ProducerEpoch(), BaseSequence: b.BaseSequence()},
-	}
-	opts.DeleteHorizon, opts.HasDeleteHorizon = b.DeleteHorizon()
+	opts := optionsOf(b, new(record.Producer))
 	if stamp {
 		opts.DeleteHorizon, opts.HasDeleteHorizon = r.now+r.retention, true
 	}

@@ -20,6 +20,8 @@ const (
 	keyProducers      = "producers"
 	keyFirstDirty     = "first-dirty-offset"
 	keyKnownGaps      = "known-gaps-offset"
+	keyJoined         = "joined-offset"
+	keyPacked         = "packed-offset"
 	keySequence       = "sequence"
 	keyPadding        = "padding"
 
@@ -40,12 +42,14 @@ const (
 // never trusted:
 //
 //	0
-//	11
+//	13
 //	log-start-offset 0
 //	recovery-point 41022
 //	producers 1                     only if there ever were any
 //	first-dirty-offset 0            only if the log was compacted
 //	known-gaps-offset 0             only if there may be gaps between segments
+//	joined-offset 0                 only if the log was packed
+//	packed-offset 0                 only if it is packed in the background
 //	durable-end-offset 41022
 //	clean-end-offset 41022
 //	clean-segment 0
@@ -80,6 +84,9 @@ type State struct {
 	// replicated batches have left them out. 0 if there is no such gap: then one that is
 	// found is a lost segment.
 	KnownGaps int64
+	// Joined is the offset below which packing may have joined batches. Below Packed, packing
+	// in the background has nothing left to do.
+	Joined, Packed int64
 	// Clean is set by a clean close, nil otherwise.
 	Clean *CleanMark
 
@@ -142,7 +149,7 @@ func ParseState(data []byte) (State, error) {
 
 func knownStateKey(key string) bool {
 	switch key {
-	case keyLogStartOffset, keyRecoveryPoint, keyProducers, keyFirstDirty, keyKnownGaps, keyDurableEnd, keyCleanEndOffset, keyCleanSegment, keyCleanSize, keySequence:
+	case keyLogStartOffset, keyRecoveryPoint, keyProducers, keyFirstDirty, keyKnownGaps, keyJoined, keyPacked, keyDurableEnd, keyCleanEndOffset, keyCleanSegment, keyCleanSize, keySequence:
 		return true
 	}
 	return false
@@ -166,6 +173,8 @@ func stateOf(values map[string]int64) (State, error) {
 		DurableEnd:     values[keyDurableEnd],
 		FirstDirty:     values[keyFirstDirty],
 		KnownGaps:      values[keyKnownGaps],
+		Joined:         values[keyJoined],
+		Packed:         values[keyPacked],
 		Sequence:       values[keySequence],
 	}
 	end, hasEnd := values[keyCleanEndOffset]
@@ -214,6 +223,12 @@ func AppendState(dst []byte, s State) []byte {
 	}
 	if s.KnownGaps != 0 {
 		lines = append(lines, stateLine{keyKnownGaps, number(s.KnownGaps)})
+	}
+	if s.Joined != 0 {
+		lines = append(lines, stateLine{keyJoined, number(s.Joined)})
+	}
+	if s.Packed != 0 {
+		lines = append(lines, stateLine{keyPacked, number(s.Packed)})
 	}
 	if s.DurableEnd != 0 {
 		lines = append(lines, stateLine{keyDurableEnd, number(s.DurableEnd)})

@@ -58,6 +58,8 @@ func (d *Dir) ReadState() (err error) {
 		Clean:          state.Clean,
 		FirstDirty:     d.firstDirty(state, broker),
 		KnownGaps:      state.KnownGaps,
+		Joined:         state.Joined,
+		Packed:         state.Packed,
 	}
 	return nil
 }

@@ -39,6 +39,7 @@ var sameValue = map[string]string{
 	"log.remote.copy.lag.ms":                  "remote.copy.lag.ms",
 	"log.remote.copy.lag.bytes":               "remote.copy.lag.bytes",
 	"max.decompressed.message.bytes":          "max.decompressed.message.bytes",
+	"seglog.pack":                             "seglog.pack",
 	"message.max.bytes":                       "max.message.bytes",
 	"log.segment.delete.delay.ms":             "file.delete.delay.ms",
 	"log.cleanup.policy":                      "cleanup.policy",

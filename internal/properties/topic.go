@@ -22,6 +22,7 @@ type Topic struct {
 	SegmentBytes, RetentionBytes, FlushMessages       *int64
 	SegmentIndexBytes, IndexIntervalBytes             *int
 	MaxMessageBytes, MaxRecordBytes, CompressionLevel *int
+	Pack                                              *bool
 
 	SegmentAge, SegmentJitter, FlushInterval        *time.Duration
 	RetentionTime, FileDeleteDelay, DeleteRetention *time.Duration
@@ -120,6 +121,7 @@ func ofBatches() Table[Topic] {
 		"max.message.bytes":              Whole(0, math.MaxInt32, func(t *Topic, n int64) { store(t.MaxMessageBytes, int(max(n, record.HeaderSize))) }),
 		"max.decompressed.message.bytes": Whole(1, math.MaxInt32, func(t *Topic, n int64) { store(t.MaxRecordBytes, int(n)) }),
 
+		"seglog.pack":            Boolean(func(t *Topic, on bool) { store(t.Pack, on) }),
 		"compression.type":       {Apply: compressionType},
 		"compression.gzip.level": level(record.Gzip, -1, 1, 9, "-1 or 1 to 9"),
 		"compression.lz4.level":  level(record.LZ4, 9, 1, 17, "1 to 17"),
@@ -229,6 +231,9 @@ func (t *Topic) Format() map[string]string {
 		"min.compaction.lag.ms":     formatMillis(*t.MinCompactionLag),
 		"max.compaction.lag.ms":     millisOrNever(*t.MaxCompactionLag),
 		"min.cleanable.dirty.ratio": strconv.FormatFloat(max(0, *t.DirtyRatio), 'g', -1, 64),
+	}
+	if *t.Pack { // tools that copy settings to Kafka must not see it otherwise
+		props["seglog.pack"] = "true"
 	}
 	if *t.MaxRecordBytes > 0 {
 		props["max.decompressed.message.bytes"] = strconv.Itoa(*t.MaxRecordBytes)

@@ -70,14 +70,9 @@ type compactOptions struct {
 }
 
 func (o *compactOptions) run(ctx context.Context, args []string) error {
-	s, err := o.app.selectToDelete(args, o.topics)
-	switch {
-	case errors.Is(err, ErrNotFound) && len(args) == 1 && o.app.targetAt(args[0]).Topic != "":
-		return UsageErrorf("--topic is about a log directory, and %s is none", args[0])
-	case err != nil:
+	s, err := o.app.selectToRewrite(args, o.topics, "compact")
+	if err != nil {
 		return err
-	case len(s.dirs) > 0 && len(o.topics) == 0:
-		return UsageErrorf("%s is a log directory: name the topics to compact with --topic", s)
 	}
 	if err := o.allow(s.logs, o.checkCompacted); err != nil {
 		return err
@@ -88,6 +83,20 @@ func (o *compactOptions) run(ctx context.Context, args []string) error {
 		err = errors.Join(err, d.Close())
 	}
 	return cmp.Or(err, s.failure("could not be compacted"))
+}
+
+// selectToRewrite wants the topics of a log directory to be named.
+func (app *App) selectToRewrite(args, topics []string, verb string) (*selection, error) {
+	s, err := app.selectToDelete(args, topics)
+	switch {
+	case errors.Is(err, ErrNotFound) && len(args) == 1 && app.targetAt(args[0]).Topic != "":
+		return nil, UsageErrorf("--topic is about a log directory, and %s is none", args[0])
+	case err != nil:
+		return nil, err
+	case len(s.dirs) > 0 && len(topics) == 0:
+		return nil, UsageErrorf("%s is a log directory: name the topics to %s with --topic", s, verb)
+	}
+	return s, nil
 }
 
 // one compacts a log and tells of it.
@@ -168,18 +177,22 @@ func (o *compactOptions) open(s *selection, t target) (*seglog.Log, error) {
 	if t.swept && !o.dryRun {
 		return o.openInDir(s, t)
 	}
-	// What there is must be a log: one is not made here.
-	log, err := o.app.OpenLog(t.path)
+	return o.app.openExisting(t.path, o.options(t))
+}
+
+// openExisting opens a log, and never makes one.
+func (app *App) openExisting(path string, opts seglog.Options) (*seglog.Log, error) {
+	log, err := app.OpenLog(path)
 	if err != nil {
 		return nil, err
 	}
 	if err := log.Close(); err != nil {
 		return nil, err
 	}
-	if o.dryRun {
-		return seglog.Open(t.path, o.options(t))
+	if opts.ReadOnly {
+		return seglog.Open(path, opts)
 	}
-	return o.app.OpenToWrite(t.path, o.options(t))
+	return app.OpenToWrite(path, opts)
 }
 
 func (o *compactOptions) options(t target) seglog.Options {

@@ -36,6 +36,7 @@ func commands() []func(*App) *cobra.Command {
 		newReplayCommand,
 		newAppendCommand,
 		newCompactCommand,
+		newPackCommand,
 		newTrimCommand,
 		newOffsetsCommand,
 		newServeCommand,

@@ -1,0 +1,135 @@
+package seglog
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/seglog/seglog/internal/linger"
+	"github.com/seglog/seglog/record"
+)
+
+// AppendLater checks and copies records, and appends them within Options.Linger, in one batch
+// with those of other calls. That makes small appends nearly as cheap as large ones. Until
+// then readers do not see them, and a crash of the process loses them. Other appends, Flush,
+// Sync and Close write them first.
+//
+// If their batch cannot be written, Pending.Wait returns the error. So do AppendLater, Sync
+// and Close, until Flush has returned it.
+func (l *Log) AppendLater(records []Record) (Pending, error) {
+	o := l.settings()
+	now := l.clock(o, records)
+	p, err := Pending{log: l, count: len(records)}, o.checkRecords(records, now)
+	if err == nil {
+		p.batch, p.index, err = l.append.later.Add(records, now)
+	}
+	if err != nil {
+		return Pending{}, fmt.Errorf("append later: %w", err)
+	}
+	return p, nil
+}
+
+// Flush writes the records of AppendLater now, as durably as Options.Sync says. It returns an
+// error if any were lost since the last Flush.
+func (l *Log) Flush() error {
+	if err := l.append.later.Flush(); err != nil {
+		return fmt.Errorf("flush: %w", err)
+	}
+	return nil
+}
+
+// Pending stands for the records of one AppendLater. You need not wait for it.
+type Pending struct {
+	log          *Log
+	batch        *linger.Batch
+	index, count int
+}
+
+// Wait returns the offsets of the records once they are as durable as Options.Sync says. If
+// ctx ends first, they are still appended.
+func (p Pending) Wait(ctx context.Context) (at AppendResult, err error) {
+	if p.batch == nil {
+		return at, errors.New("append later: nothing is pending")
+	}
+	if err := p.batch.Wait(ctx); err != nil {
+		return at, fmt.Errorf("append later: %w", err)
+	}
+	base := p.batch.BaseOffset + int64(p.index)
+	at = AppendResult{BaseOffset: base, LastOffset: base + int64(p.count) - 1, Timestamp: p.batch.Timestamp}
+	if p.log.settings().Sync == SyncAlways && p.log.durable.Load() <= at.LastOffset {
+		err = p.log.WaitDurable(ctx, at.LastOffset+1)
+	}
+	return at, err
+}
+
+// lingering implements linger.Log.
+type lingering struct{ *Log }
+
+func (l lingering) Settings() (linger.Settings, error) {
+	o := l.settings()
+	// Half, since a codec can make records larger.
+	most := min(int64(o.joinedBytes()/2), cmp.Or(o.MaxBytes, math.MaxInt64)/8)
+	l.append.Lock()
+	defer l.append.Unlock()
+	return linger.Settings{
+		Linger: cmp.Or(o.Linger, 5*time.Millisecond), Bytes: min(cmp.Or(o.LingerBytes, 16<<10), int(most)),
+		Batch: record.BuilderOptions{Codec: o.Compression, Level: o.CompressionLevel, TimestampType: o.TimestampType},
+	}, l.writableLocked()
+}
+
+func (l lingering) Write(b record.Batch) error {
+	err := l.fits(b)
+	if err == nil && b.TimestampType() == record.LogAppendTime {
+		err = b.SetMaxTimestamp(record.LogAppendTime, time.Now().UnixMilli())
+	}
+	if err != nil {
+		return err
+	}
+	l.append.Lock()
+	defer l.append.Unlock()
+	_, err = l.appendAssignedLocked(b, nil)
+	return err
+}
+
+func (l lingering) MakeRoom(cause error, bytes int) error {
+	if errors.Is(cause, ErrFull) {
+		return l.makeRoom(context.Background(), bytes)
+	} else if l.freedSpaceFor(cause) {
+		return nil
+	}
+	return cause
+}
+
+func (l lingering) Finish(lastOffset int64, sync bool) error {
+	l.tellReplicaChanged()
+	policy := SyncNever
+	if sync {
+		policy = l.settings().Sync
+	}
+	return l.finishAppend(min(lastOffset, l.end.Load()-1), &AppendOptions{Sync: &policy})
+}
+
+// checkRecords refuses all that encode would, so that one caller cannot spoil the batch of others.
+func (o *Options) checkRecords(records []Record, now int64) error {
+	if len(records) == 0 {
+		return invalid(record.ErrEmpty)
+	}
+	if err := o.recordsFit(records, now); err != nil {
+		return err
+	}
+	rules := o.rules(now)
+	for i := range records {
+		r := &records[i]
+		if !rules.timed && r.Timestamp < record.NoTimestamp {
+			return invalid(fmt.Errorf("record %d: %w: %d", i, ErrInvalidTimestamp, r.Timestamp))
+		}
+		if err := o.recordFits(o.Compression, r); err != nil {
+			return err
+		}
+		rules.check(i, &Record{Key: r.Key, Timestamp: cmp.Or(r.Timestamp, now)})
+	}
+	return rules.err()
+}

@@ -1,0 +1,143 @@
+package seglog
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"iter"
+	"log/slog"
+	"slices"
+
+	"github.com/seglog/seglog/compaction"
+	"github.com/seglog/seglog/internal/replay"
+	"github.com/seglog/seglog/internal/rewrite"
+	"github.com/seglog/seglog/internal/segmentset"
+	"github.com/seglog/seglog/record"
+	"github.com/seglog/seglog/segment"
+)
+
+// rewritten implements rewrite.Log.
+type rewritten struct{ *Log }
+
+func (l rewritten) Lock()                            { l.maintain.Lock() }
+func (l rewritten) Unlock()                          { l.maintain.Unlock() }
+func (l rewritten) Logger() *slog.Logger             { return l.logger() }
+func (l rewritten) Stable() (int64, error)           { return l.stableAsIs() }
+func (l rewritten) Writable() error                  { return l.mayMaintain() }
+func (l rewritten) Acquire(s *segment.Segment) error { return l.acquireHere(s) }
+func (l rewritten) Fail(cause error) error           { return l.fail(cause) }
+
+func (l rewritten) Look() rewrite.View {
+	return rewrite.View{Generation: l.generation(), Set: l.set(), Start: l.logStart(), End: l.end.Load()}
+}
+
+func (l rewritten) Settings() rewrite.Settings {
+	o := l.settings()
+	return rewrite.Settings{
+		Policy:   compaction.Policy{MinDirtyRatio: max(0, o.MinCleanableDirtyRatio), MinLag: o.MinCompactionLag, MaxLag: o.MaxCompactionLag},
+		ReadOnly: l.opts.ReadOnly, Deletes: o.CleanupPolicy.Deletes(), DeleteRetention: max(0, o.DeleteRetention),
+		SegmentBytes: o.SegmentBytes, IndexBytes: int64(o.SegmentIndexBytes),
+	}
+}
+
+func (l rewritten) Stored(ctx context.Context, from, to int64) iter.Seq2[record.Batch, error] {
+	return l.Batches(ctx, from, &IterOptions{To: to, Isolation: ReadLogEnd})
+}
+
+func (l rewritten) Retrying(read func() error) error {
+	return l.retrying(func() error {
+		if err := read(); !errors.Is(err, rewrite.ErrRemoved) {
+			return err
+		}
+		return errStale
+	})
+}
+
+func (l rewritten) FlushSealed() {
+	if base, err := l.flushSealed(); err == nil && base != l.told.sealed.Load() {
+		l.startFlush() // for the event, which must not run here: it may compact
+	}
+}
+
+func (l rewritten) LastRecords() (func() map[int64]compaction.LastRecord, error) {
+	l.append.Lock()
+	defer l.append.Unlock()
+	if err := l.knowProducersLocked(); err != nil {
+		return nil, err
+	}
+	if !l.producers.any && l.producers.IsEmpty() {
+		return nil, nil
+	}
+	return func() map[int64]compaction.LastRecord {
+		l.append.Lock()
+		defer l.append.Unlock()
+		last := make(map[int64]compaction.LastRecord, l.producers.Len())
+		for e := range l.producers.Producers() {
+			last[e.ProducerID] = compaction.LastRecord{Offset: e.LastOffset, Epoch: e.ProducerEpoch}
+		}
+		return last
+	}, nil
+}
+
+// Aborted rebuilds a list that is lost.
+func (l rewritten) Aborted(set *segmentset.Set, from *segment.Segment, upper int64) ([]segment.AbortedTxn, error) {
+	for {
+		if err := l.acquire(from); err != nil {
+			return nil, err
+		}
+		all, err := replay.Listed(nil, set, from, 0, upper, l.acquireHere)
+		from.Release()
+		var lost *replay.UnlistedError
+		if !errors.As(err, &lost) {
+			return all, err
+		}
+		if err := l.listAborted(lost.Segment); err != nil {
+			return nil, err
+		}
+		if l.set().Floor(lost.Segment.Base()) != lost.Segment {
+			return nil, errRemovedMeanwhile
+		}
+	}
+}
+
+func (l rewritten) Publish(old, fresh []*segment.Segment) {
+	l.append.Lock()
+	defer l.append.Unlock()
+	all := l.set().Slice()
+	at := slices.Index(all, old[0])
+	set := segmentset.New(slices.Replace(all, at, at+len(old), fresh...))
+	l.publish(func(v *view) { v.set, v.swaps = set, v.swaps+1 })
+}
+
+func (l rewritten) Dispose(paths []string, snapshots []int64) error {
+	err := l.removeFiles(paths)
+	if len(snapshots) == 0 {
+		return err
+	}
+	l.append.Lock()
+	defer l.append.Unlock()
+	return errors.Join(err, l.producers.DeleteSnapshots(snapshots...))
+}
+
+// Cleaned updates the checkpoint of the Dir. If that fails, the log is only cleaned again.
+func (l rewritten) Cleaned() {
+	if l.owner != nil {
+		l.owner.compacted()
+	}
+}
+
+func (l rewritten) Packing(codec record.Codec) (compaction.Packing, error) {
+	o := l.settings()
+	p := compaction.Packing{Codec: cmp.Or(codec, o.PackCompression, o.Compression), MaxBytes: o.joinedBytes(), KeepFirst: o.CleanupPolicy.Compacts()}
+	if p.Codec == o.Compression {
+		p.Level = o.CompressionLevel
+	}
+	_, _ = l.ExpireProducers() // an idle log has not done so; if it fails, more batches stay
+	l.append.Lock()
+	defer l.append.Unlock()
+	err := l.knowProducersLocked()
+	if err == nil {
+		p.Resendable = l.producers.Resendable()
+	}
+	return p, err
+}

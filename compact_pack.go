@@ -1,0 +1,110 @@
+package seglog
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/seglog/seglog/internal/rewrite"
+	"github.com/seglog/seglog/record"
+)
+
+// PackOptions are choices for Pack. nil means none.
+type PackOptions struct {
+	// DryRun works out the result and changes nothing. A read-only log can do nothing else.
+	DryRun bool
+	// Active seals the active segment first, so that it is packed too.
+	Active bool
+	// Compression is the codec of the new batches. Default: Options.PackCompression.
+	Compression record.Codec
+	// BatchBytes is the size of a new batch before compression. Larger ones compress better,
+	// and make a Get slower. Default: 16 KiB. Options.MaxMessageBytes limits it.
+	BatchBytes int
+	// BytesPerSecond limits what is read and written, together. Default: no limit.
+	BytesPerSecond int64
+	// Progress, if not nil, is told now and then how many bytes of the log are done. It must not
+	// truncate, compact or close the log.
+	Progress func(done, total int64)
+}
+
+// PackResult says what Pack has done or, in a dry run, would do.
+type PackResult struct {
+	// Before and After cover all segments that were looked at, changed or not.
+	Before, After Volume
+	// Segments are those that were rewritten.
+	Segments []PackedSegment
+	// WaitingBytes is the size of the small batches that stay because their producers may
+	// send them again.
+	WaitingBytes int64
+	// NextOffset is where packing has stopped: at the active segment, or at the segment in
+	// which an open transaction begins.
+	NextOffset int64
+	Elapsed    time.Duration
+}
+
+// PackedSegment is a segment that was rewritten.
+type PackedSegment struct {
+	// NextOffset is the base offset of the next segment.
+	BaseOffset, NextOffset int64
+	Before, After          Volume
+}
+
+// Pack rewrites the small batches of sealed segments as large ones, which take less disk and
+// are read faster. Every record keeps its offset, time, key, value, headers and leader epoch.
+// Batches that a producer may send again stay as they are, and so do segments from the first
+// open transaction on. Each call reads the whole log; Options.Pack reads each segment once.
+//
+// Pack takes turns with Compact, runs beside appends and reads as that does, and ends with
+// the same errors. It skips a damaged segment, packs the rest, and returns the damage.
+// It refuses a log with Options.Replicated: followers need the batches of their leader.
+func (l *Log) Pack(ctx context.Context, opts *PackOptions) (PackResult, error) {
+	if err := packFits(true, l.opts.Replicated); err != nil {
+		return PackResult{}, fmt.Errorf("pack: %w", err)
+	}
+	opts = cmp.Or(opts, &PackOptions{})
+	res, err := l.rewriter.Pack(ctx, rewrite.PackOptions(*opts))
+	return l.tellPacked(res, opts.DryRun, err)
+}
+
+func (l *Log) tellPacked(done rewrite.PackResult, dryRun bool, err error) (PackResult, error) {
+	r := PackResult{Before: done.Before, After: done.After, WaitingBytes: done.WaitingBytes, NextOffset: done.NextOffset, Elapsed: done.Elapsed}
+	for _, s := range done.Segments {
+		r.Segments = append(r.Segments, PackedSegment(s))
+	}
+	if !dryRun && len(r.Segments) > 0 {
+		l.tellReplicaChanged()
+		l.logger().Info("packed", "segments", len(r.Segments), "bytes", r.Before.Bytes, "left", r.After.Bytes, "elapsed", r.Elapsed)
+		if f := l.opts.Events.Packed; f != nil {
+			f(r)
+		}
+	}
+	if err != nil {
+		return r, fmt.Errorf("pack %s: %w", l.files.Path, l.tellDamaged(err))
+	}
+	return r, nil
+}
+
+func (l *Log) packDue(ctx context.Context, bytesPerSecond int64) error {
+	res, err := l.rewriter.PackDue(ctx, bytesPerSecond, l.opts.ProducerIDExpiration/4)
+	if errors.Is(err, ErrClosed) || errors.Is(err, ErrFailed) { // a failed log has said so
+		err = nil
+	}
+	_, err = l.tellPacked(res, false, err)
+	return err
+}
+
+// keepPacked is for a log without a Dir. It polls, so that appends need not wake it.
+func (l *Log) keepPacked() {
+	for {
+		if err := l.packDue(context.Background(), 0); err != nil {
+			l.logger().Error("packing has failed", "cause", err)
+		}
+		select {
+		case <-time.After(500 * time.Millisecond):
+		case <-l.life.stop:
+			return
+		}
+	}
+}

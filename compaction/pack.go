@@ -1,0 +1,194 @@
+package compaction
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"slices"
+
+	"github.com/seglog/seglog/record"
+	"github.com/seglog/seglog/segment"
+)
+
+// A Packer rewrites segments with the same records in other batches. It takes one segment at
+// a time, so retention removes the same records as before. It is not safe for concurrent use.
+type Packer struct {
+	// Round has the segments. Its Aborted must be in the order of their markers.
+	Round Round
+	Packing
+	// DryRun counts, and writes nothing.
+	DryRun bool
+	// BytesPerSecond limits what is read and written, together. 0 means no limit.
+	BytesPerSecond int64
+	// Progress, if not nil, is told now and then how many bytes of a segment are rewritten.
+	Progress func(done int64)
+
+	pace   pace
+	joiner joiner
+}
+
+var errWorthIt = errors.New("enough would change")
+
+// Pack joins the small batches of Round.Sources[i], if more than least bytes would take part.
+// The group's After equals its Before if the segment stays as it is. waiting is the size
+// of the small batches that stay for their producers. Damage is a *segment.CorruptionError.
+func (p *Packer) Pack(ctx context.Context, i int, least int64) (g Group, waiting int64, err error) {
+	// A first look writes nothing, and ends as soon as the answer is known.
+	changing := int64(0)
+	err = p.eachRun(ctx, i, func(r *run) error {
+		g.Before.add(r.Volume)
+		if r.changes && p.joiner.join(r) != nil {
+			changing += r.Bytes
+		}
+		if changing > least {
+			return errWorthIt
+		}
+		return nil
+	})
+	if g.After = g.Before; errors.Is(err, errWorthIt) {
+		g, err = p.rewrite(i, func(out *packed) error {
+			return p.eachRun(ctx, i, func(r *run) error { return p.write(ctx, r, out) })
+		})
+	}
+	return g, p.joiner.waiting, err
+}
+
+func (p *Packer) write(ctx context.Context, r *run, out *packed) error {
+	bytes, before := r.bytes, out.Before.Bytes
+	if r.changes {
+		if joined := p.joiner.join(r); joined != nil {
+			bytes = joined
+		}
+	}
+	if out.Before.add(r.Volume); p.Progress != nil && out.Before.Bytes/progressBytes > before/progressBytes {
+		p.Progress(out.Before.Bytes)
+	}
+	if err := out.put(bytes); err != nil {
+		return err
+	}
+	return p.pace.take(ctx, len(bytes))
+}
+
+// Split rewrites Round.Sources[i] so that no batch has offsets on both sides of offset.
+func (p *Packer) Split(ctx context.Context, i int, offset int64) (Group, error) {
+	return p.rewrite(i, func(out *packed) error {
+		return p.eachBatch(ctx, i, func(b record.Batch) error {
+			if b.BaseOffset() >= offset || b.LastOffset() < offset {
+				return out.put(b.Bytes())
+			}
+			low, lowErr := Slice(b, b.BaseOffset(), offset)
+			high, highErr := Slice(b, offset, b.NextOffset())
+			if err := cmp.Or(lowErr, highErr); err != nil {
+				return asUnreadable(err)
+			}
+			return out.put(slices.Concat(low.Bytes(), high.Bytes()))
+		})
+	})
+}
+
+func (p *Packer) source(i int) (s source, err error) {
+	r := &p.Round
+	s = source{seg: r.Sources[i], base: r.Sources[i].Base(), next: r.Next}
+	if i+1 < len(r.Sources) {
+		s.next = r.Sources[i+1].Base()
+	}
+	s.size, err = s.seg.Size()
+	return s, err
+}
+
+func (p *Packer) eachRun(ctx context.Context, i int, do func(*run) error) error {
+	j := &p.joiner
+	defer j.it.Close()
+	j.Packing, j.round, j.done = p.Packing, &p.Round, do
+	j.run, j.begun, j.waiting = run{bytes: j.run.bytes[:0]}, false, 0
+	if err := p.eachBatch(ctx, i, j.add); err != nil {
+		return err
+	}
+	return j.flush()
+}
+
+// unreadable marks an error that lies in the present batch.
+type unreadable struct{ error }
+
+func asUnreadable(err error) error {
+	if err == nil {
+		return nil
+	}
+	return unreadable{err}
+}
+
+func (p *Packer) eachBatch(ctx context.Context, i int, do func(record.Batch) error) error {
+	s, err := p.source(i)
+	if err != nil {
+		return err
+	}
+	if p.pace.bytesPerSecond = p.BytesPerSecond; p.Round.Acquire == nil {
+		p.Round.Acquire = (*segment.Segment).Acquire
+	}
+	var scan segment.Scanner
+	b, err := p.Round.seek(&scan, s, s.base)
+	for ; err == nil; b, err = p.Round.next(&scan, s) {
+		err := do(b)
+		if bad, ok := err.(unreadable); ok {
+			return damaged(s.seg, &scan, b, bad.error)
+		}
+		// A dry run may read the active segment, which grows meanwhile.
+		if err = cmp.Or(err, p.pace.take(ctx, b.Size())); err != nil || p.DryRun && b.NextOffset() == p.Round.Next {
+			return err
+		}
+		scan.Advance()
+	}
+	if errors.Is(err, io.EOF) {
+		return nil
+	}
+	return err
+}
+
+// packed is a segment that is being written.
+type packed struct {
+	Group
+	writer  writer
+	aborted []segment.AbortedTxn // whose markers are still to come
+}
+
+// rewrite makes a .cleaned segment of what fill puts in it. An error leaves no file.
+func (p *Packer) rewrite(i int, fill func(*packed) error) (Group, error) {
+	s, err := p.source(i)
+	if err != nil {
+		return Group{}, err
+	}
+	from, _ := slices.BinarySearchFunc(p.Round.Aborted, s.base, func(a segment.AbortedTxn, base int64) int { return cmp.Compare(a.LastOffset, base) })
+	out := packed{
+		Group:   Group{Sources: []*segment.Segment{s.seg}, Next: s.next},
+		writer:  writer{round: &p.Round, sources: []source{s}, dry: p.DryRun, most: segment.MaxBytes},
+		aborted: p.Round.Aborted[from:],
+	}
+	if err = out.writer.begin(s.base); err == nil {
+		err = fill(&out)
+	}
+	if err != nil {
+		return Group{}, errors.Join(err, out.writer.discard())
+	}
+	out.Bases, err = out.writer.finish()
+	return out.Group, err
+}
+
+// put writes whole batches.
+func (out *packed) put(batches []byte) error {
+	for len(batches) > 0 {
+		b, err := record.Parse(batches)
+		if err == nil {
+			err = out.writer.add(outcome{bytes: b.Bytes(), first: b.BaseOffset(), last: b.LastOffset(), maxTimestamp: b.MaxTimestamp()})
+		}
+		if err != nil {
+			return err
+		}
+		for ; len(out.aborted) > 0 && out.aborted[0].LastOffset <= b.LastOffset(); out.aborted = out.aborted[1:] {
+			out.writer.set.Aborted = append(out.writer.set.Aborted, out.aborted[0])
+		}
+		out.After.add(Volume{int64(max(0, b.Count())), 1, int64(b.Size())})
+		batches = batches[b.Size():]
+	}
+	return nil
+}

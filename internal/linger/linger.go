@@ -1,0 +1,233 @@
+// Package linger joins small appends into one batch, as Kafka's producer does. A batch is
+// written when it is full, or when its records have waited long enough.
+package linger
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/record"
+)
+
+// Log is what a Queue needs of the log that it writes to.
+type Log interface {
+	// Settings are asked for once for each batch.
+	Settings() (Settings, error)
+	// Write appends the batch and sets its offsets. The queue's lock is held, so it must not
+	// call the user's code. It is not held for the methods below.
+	Write(record.Batch) error
+	// MakeRoom returns nil if a Write that has failed is worth another try.
+	MakeRoom(cause error, bytes int) error
+	// Finish follows a write. With sync, it waits for the disk if the log's policy says so.
+	Finish(lastOffset int64, sync bool) error
+}
+
+// Settings say when a batch is written, and how it is encoded.
+type Settings struct {
+	Linger time.Duration
+	Bytes  int
+	Batch  record.BuilderOptions
+}
+
+// Batch is the fate of the records that were joined. Its fields are set when Wait returns nil.
+type Batch struct {
+	BaseOffset, Timestamp int64
+
+	done chan struct{}
+	err  error
+}
+
+// Wait returns when the batch is written, or why it is not.
+func (b *Batch) Wait(ctx context.Context) error {
+	select {
+	case <-b.done:
+		return b.err
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// Queue holds the records that wait. Set Log before the first use.
+type Queue struct {
+	Log Log
+
+	open atomic.Pointer[Batch] // the batch that takes records, or nil; set under mu
+	last atomic.Int64          // the end of what was written
+
+	mu       sync.Mutex
+	settings Settings // of the open batch
+	builder  *record.Builder
+	timer    *time.Timer    // nil if none runs
+	timers   sync.WaitGroup // for Close
+	lost     error          // why a batch was lost, until Flush has said so
+	closed   error
+}
+
+// builders lets thousands of idle logs do without a buffer and a compressor each.
+var builders = sync.Pool{New: func() any { return new(record.Builder) }}
+
+// Add copies valid records into one batch, and returns it and the index of the first in it.
+// A timestamp of 0 becomes now. After an error none of them is appended.
+func (q *Queue) Add(records []record.Record, now int64) (*Batch, int, error) {
+	size := record.SizeUpperBound(records)
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for q.open.Load() != nil && size > q.settings.Bytes-q.builder.RecordsSize() {
+		q.writeLocked()
+	}
+	if q.open.Load() == nil {
+		if err := q.beginLocked(); err != nil {
+			return nil, 0, err
+		}
+	}
+	b, index := q.open.Load(), q.builder.Len()
+	for _, r := range records {
+		r.Timestamp = cmp.Or(r.Timestamp, now)
+		if err := q.builder.Append(r); err != nil {
+			q.endLocked(err)
+			return nil, 0, err
+		}
+	}
+	if size > q.settings.Bytes { // the records are alone, and their caller can be told
+		if q.writeLocked(); b.err != nil {
+			q.lost = nil
+			return nil, 0, b.err
+		}
+	}
+	return b, index, nil
+}
+
+func (q *Queue) beginLocked() (err error) {
+	if q.closed != nil {
+		return q.closed
+	}
+	if q.lost != nil { // later records would hide the hole
+		return fmt.Errorf("%w; call Flush to go on", q.lost)
+	}
+	if q.settings, err = q.Log.Settings(); err != nil {
+		return err
+	}
+	q.builder = builders.Get().(*record.Builder)
+	q.builder.Reset(q.settings.Batch)
+	q.open.Store(&Batch{done: make(chan struct{})})
+	if q.timer == nil { // one that runs for an earlier batch is early enough for this one
+		q.timers.Add(1)
+		q.timer = time.AfterFunc(q.settings.Linger, q.expire)
+	}
+	return nil
+}
+
+func (q *Queue) expire() {
+	defer q.timers.Done()
+	q.mu.Lock()
+	q.timer = nil
+	q.writeLocked()
+	q.mu.Unlock()
+	_ = q.sync() // a failed sync fails the log, and every later call says so
+}
+
+func (q *Queue) sync() error {
+	if end := q.last.Load(); end > 0 {
+		return q.Log.Finish(end-1, true)
+	}
+	return nil
+}
+
+// writeLocked ends the open batch. It releases the lock in between, so another may be open
+// when it returns.
+func (q *Queue) writeLocked() {
+	relieved := false
+	for b := q.open.Load(); b != nil && b == q.open.Load(); {
+		var batch record.Batch
+		bytes, err := q.builder.Build()
+		if err == nil {
+			batch, err = record.Parse(bytes)
+		}
+		if err == nil {
+			err = q.Log.Write(batch)
+		}
+		if err == nil {
+			last := batch.LastOffset()
+			b.BaseOffset, b.Timestamp = batch.BaseOffset(), batch.MaxTimestamp()
+			q.last.Store(last + 1)
+			q.endLocked(nil)
+			q.unlocked(func() { _ = q.Log.Finish(last, false) }) // as in expire
+			return
+		}
+		if vfs.IsShortage(err) && !relieved { // of descriptors
+			q.unlocked(vfs.Relieve)
+			relieved = true
+			continue
+		}
+		q.unlocked(func() { err = q.Log.MakeRoom(err, len(bytes)) })
+		if err != nil && b == q.open.Load() {
+			q.endLocked(err)
+		}
+	}
+}
+
+func (q *Queue) unlocked(do func()) {
+	q.mu.Unlock()
+	defer q.mu.Lock()
+	do()
+}
+
+func (q *Queue) endLocked(err error) {
+	if err != nil {
+		q.lost = fmt.Errorf("the last %d records of AppendLater were not written: %w", q.builder.Len(), err)
+	}
+	builders.Put(q.builder)
+	b := q.open.Swap(nil)
+	q.builder, b.err = nil, err
+	close(b.done)
+}
+
+// Push writes the records that wait, so that they come before another append. A failure is
+// kept for Flush.
+func (q *Queue) Push() {
+	if q.open.Load() != nil {
+		q.push()
+	}
+}
+
+// push is apart so that Push is inlined.
+func (q *Queue) push() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.writeLocked()
+}
+
+// Drain writes the records that wait, and reports those that were lost since the last Flush.
+func (q *Queue) Drain() error {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.writeLocked()
+	return q.lost
+}
+
+// Flush is Drain, after which Add works again. It waits for the disk if the policy says so.
+func (q *Queue) Flush() error {
+	q.mu.Lock()
+	q.writeLocked()
+	err := cmp.Or(q.closed, q.lost)
+	q.lost = nil
+	q.mu.Unlock()
+	return cmp.Or(err, q.sync())
+}
+
+// Close is the last Drain. Add and Flush return cause from now on.
+func (q *Queue) Close(cause error) error {
+	defer q.timers.Wait()
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.closed = cause; q.timer != nil && q.timer.Stop() {
+		q.timers.Done()
+	}
+	q.writeLocked()
+	return q.lost
+}

@@ -1,0 +1,96 @@
+package rewrite
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/segment"
+)
+
+const (
+	// The background rewrites a segment only if more than one byte in worthwhileShare would
+	// be in a new batch.
+	worthwhileShare = 16
+	// retryAfter is the pause after a failure, such as a full disk.
+	retryAfter = time.Minute
+)
+
+// backlog is what packing in the background has still to do. The state file keeps only the
+// lowest offset of it.
+type backlog struct {
+	sync.Mutex // held for a whole run, so it comes before the turn
+	now        time.Time
+	patience   time.Duration
+
+	era     [2]int64            // truncations and compactions, which outdate the rest
+	next    int64               // segments from this base offset on were not looked at
+	waiting map[int64]time.Time // when to look again, by base offset
+	retryAt time.Time
+}
+
+func (b *backlog) has(base int64) bool {
+	at, waits := b.waiting[base]
+	return base >= b.next || waits && !b.now.Before(at)
+}
+
+// first is the lowest offset that is due.
+func (b *backlog) first() int64 {
+	first := b.next
+	for base := range b.waiting {
+		if b.has(base) {
+			first = min(first, base)
+		}
+	}
+	return first
+}
+
+// settled is the offset below which nothing is left to do.
+func (b *backlog) settled() int64 {
+	offset := b.next
+	for base := range b.waiting {
+		offset = min(offset, base)
+	}
+	return offset
+}
+
+func (b *backlog) looked(base int64, waits bool) {
+	b.next = max(b.next, base+1)
+	if delete(b.waiting, base); waits {
+		b.waiting[base] = b.now.Add(b.patience)
+	}
+}
+
+// PackDue is Pack for the background: it looks at each segment once. It returns to a segment
+// after patience, if producers have kept much of it from being packed. With nothing to do,
+// it reads nothing.
+func (w *Rewriter) PackDue(ctx context.Context, bytesPerSecond int64, patience time.Duration) (PackResult, error) {
+	b := &w.backlog
+	b.Lock()
+	defer b.Unlock()
+	p := packRun{Rewriter: w, due: b, opts: PackOptions{BytesPerSecond: bytesPerSecond}}
+	v, upper, err := w.packable(PackOptions{DryRun: true}) // the run flushes
+	if era := [2]int64{v.Generation, w.Compactions()}; b.waiting == nil || b.era != era {
+		b.era, b.next, b.waiting = era, w.files.StateNow().Packed, map[int64]time.Time{}
+	}
+	b.now, b.patience = time.Now(), patience
+	maps.DeleteFunc(b.waiting, func(base int64, _ time.Time) bool { return base < v.Set.First().Base() })
+	if err != nil || max(b.first(), v.Start) >= upper || b.now.Before(b.retryAt) {
+		return p.res, err
+	}
+	res, err := p.do(ctx)
+	switch {
+	case ctx.Err() != nil, errors.Is(err, ErrAborted), errors.Is(err, ErrPaused):
+		return res, nil // the next call goes on
+	case err != nil && !errors.Is(err, segment.ErrCorrupt):
+		b.retryAt = b.now.Add(retryAfter)
+		return res, err
+	}
+	b.next = max(b.next, res.NextOffset)
+	// If this fails, the next open looks at more segments.
+	_ = w.note(ctx, v.Generation, func(st *checkpoint.State) { st.Packed = b.settled() })
+	return res, err
+}

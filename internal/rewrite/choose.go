@@ -1,0 +1,147 @@
+package rewrite
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/seglog/seglog/compaction"
+	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/record"
+	"github.com/seglog/seglog/segment"
+)
+
+// resetFirstDirty puts the log start in the place of a first dirty offset that
+// lies outside of the log: truncation by others or damage has cut it short, or its start
+// has risen, which is nothing to warn of if retention is to raise it
+// (LogCleanerManager.cleanableOffsets). The log is locked.
+func (w *Rewriter) resetFirstDirty(start int64) error {
+	if err := w.log.Writable(); err != nil {
+		return err
+	}
+	if !w.log.Settings().Deletes {
+		w.log.Logger().Warn("first dirty offset is outside of the log, it is reset", "was", w.files.StateNow().FirstDirty, "start", start)
+	}
+	return w.files.ChangeState(func(st *checkpoint.State) { st.FirstDirty = start })
+}
+
+// chooseLocked finds out what may be cleaned, or what may right now: below the recovery
+// point, see prepare. The log is locked.
+func (w *Rewriter) chooseLocked(now time.Time, ready bool) (compaction.Choice, error) {
+	stable, err := w.log.Stable()
+	if err != nil {
+		return compaction.Choice{}, err
+	}
+	w.files.State.Lock()
+	firstDirty, point := w.files.State.FirstDirty, w.files.State.RecoveryPoint
+	w.files.State.Unlock()
+	v := w.log.Look()
+	set := v.Set
+	b := compaction.Bounds{
+		Start: v.Start, End: v.End, ActiveBase: set.Active.Base(),
+		LastStable: stable,
+	}
+	if ready {
+		b.LastStable = min(stable, point)
+	}
+	if firstDirty == 0 {
+		firstDirty = b.Start // it was never compacted
+	}
+	for s := range set.Ascending() {
+		if s == set.Active {
+			break
+		}
+		e, err := w.extentOf(s, set.After(s.Base()).Base() > firstDirty)
+		if err != nil {
+			return compaction.Choice{}, err
+		}
+		b.Sealed = append(b.Sealed, e)
+	}
+	return compaction.Choose(b, firstDirty, w.log.Settings().Policy, now.UnixMilli()), nil
+}
+
+// extentOf is what choosing wants to know of a segment; of a dirty one it may be when
+// its records were written.
+func (w *Rewriter) extentOf(s *segment.Segment, dirty bool) (compaction.Extent, error) {
+	size, err := s.Size()
+	e := compaction.Extent{Base: s.Base(), Size: size, Largest: record.NoTimestamp, First: record.NoTimestamp}
+	if o := w.log.Settings(); err != nil || !dirty || o.MinLag <= 0 && o.MaxLag <= 0 {
+		return e, err
+	}
+	if err := w.log.Acquire(s); err != nil {
+		return e, err
+	}
+	defer s.Release()
+	return withTimes(e, s)
+}
+
+// withTimes adds when the records of a segment, which is acquired, were written.
+func withTimes(e compaction.Extent, s *segment.Segment) (compaction.Extent, error) {
+	var c segment.Scanner
+	newest, err := s.LargestTimestamp(&c)
+	if err != nil {
+		return e, err
+	}
+	if e.Largest = newest.Timestamp; e.Largest < 0 { // as for retention (LogSegment.largestTimestamp)
+		if e.Largest, err = s.ModTime(); err != nil {
+			return e, err
+		}
+	}
+	c.Reset(s, 0, e.Size)
+	if h, err := c.Header(); err == nil {
+		e.First = h.MaxTimestamp
+	}
+	return e, nil
+}
+
+// choose finds out what may be cleaned.
+func (w *Rewriter) choose(now time.Time, reset bool) (compaction.Choice, error) {
+	w.log.Lock()
+	defer w.log.Unlock()
+	choice, err := w.chooseLocked(now, false)
+	if err == nil && reset && choice.Reset {
+		err = w.resetFirstDirty(choice.FirstDirty)
+	}
+	return choice, err
+}
+
+// Dirtiness says what there is to compact at a given time. With reset set a first dirty offset outside of
+// the log is put right on disk.
+func (w *Rewriter) Dirtiness(ctx context.Context, now time.Time, reset bool) (Dirtiness, error) {
+	var choice compaction.Choice
+	err := w.log.Retrying(func() (err error) {
+		choice, err = w.choose(now, reset)
+		return err
+	})
+	if err != nil {
+		return Dirtiness{}, fmt.Errorf("dirtiness: %w", err)
+	}
+	if reset && choice.Reset {
+		w.log.Cleaned()
+	}
+	due := choice.Due(w.log.Settings().Policy) || w.expiredHorizon(ctx, now) > 0
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return Dirtiness{
+		FirstDirty: choice.FirstDirty, FirstUncleanable: choice.FirstUncleanable,
+		CleanBytes: choice.CleanBytes, DirtyBytes: choice.CleanableBytes,
+		Ratio: choice.Ratio(), Overdue: choice.Overdue, Due: due,
+		Uncleanable: w.uncleanable, Paused: w.paused > 0,
+	}, nil
+}
+
+// SealIfDue seals the active segment if compaction waits for that. It leaves errors to
+// the cleaner and the next append, which meet them too.
+func (w *Rewriter) SealIfDue(now time.Time) {
+	choice, err := w.choose(now, false)
+	if err != nil {
+		return
+	}
+	active, err := w.extentOf(w.log.Look().Set.Active, true)
+	w.mu.Lock()
+	stuck := w.paused > 0 || w.uncleanable != nil
+	w.mu.Unlock()
+	if err == nil && !stuck && choice.WaitsFor(active, w.log.Settings().Policy, now.UnixMilli()) {
+		_, _ = w.log.Roll()
+	}
+}

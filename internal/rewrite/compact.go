@@ -1,0 +1,176 @@
+package rewrite
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/seglog/seglog/compaction"
+	"github.com/seglog/seglog/fault"
+	"github.com/seglog/seglog/internal/checkpoint"
+)
+
+// compactRun is one compaction.
+type compactRun struct {
+	*Rewriter
+	opts    CompactOptions
+	cleaner *compaction.Cleaner
+	res     CompactResult
+
+	generation int64 // of the log, when the segments of the present pass were taken
+}
+
+// Compact cleans the log with the given cleaner, or with one of its own if that is nil.
+func (w *Rewriter) Compact(ctx context.Context, cleaner *compaction.Cleaner, opts CompactOptions) (CompactResult, error) {
+	c, began := compactRun{Rewriter: w, opts: opts, cleaner: cleaner}, time.Now()
+	if opts.Now.IsZero() {
+		c.opts.Now = began
+	}
+	if cleaner == nil {
+		var err error
+		c.cleaner, err = compaction.New(compaction.Options{MapBytes: opts.MapBytes, BytesPerSecond: opts.BytesPerSecond, DryRun: opts.DryRun, Progress: c.tellProgress})
+		if err != nil {
+			return c.res, fmt.Errorf("%w: %w", fault.ErrOption, err)
+		}
+	}
+	err := w.run(ctx, opts.DryRun, func(ctx context.Context) error {
+		err := w.onOneView(func() error {
+			c.res = CompactResult{}
+			return c.passes(ctx)
+		})
+		// A dry run that works, and a run that is called off, say nothing about the log.
+		if err == nil && !opts.DryRun || err != nil && ctx.Err() == nil && !errors.Is(err, ErrAborted) {
+			w.remember(err)
+		}
+		return err
+	})
+	c.res.Elapsed = time.Since(began)
+	return c.res, err
+}
+
+func (w *Rewriter) remember(outcome error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.uncleanable = outcome; outcome == nil {
+		w.succeeded++
+	}
+}
+
+// Compactions counts those that have worked.
+func (w *Rewriter) Compactions() int64 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.succeeded
+}
+
+func (c *compactRun) tellProgress(p compaction.Progress) {
+	if c.opts.Progress != nil {
+		c.opts.Progress(CompactProgress{Pass: c.res.Passes, Rewriting: p.Rewriting, Done: p.Done, Total: p.Total})
+	}
+}
+
+// passes cleans up to the last offset that was cleanable when it began.
+func (c *compactRun) passes(ctx context.Context) error {
+	target, expired := int64(-1), int64(0)
+	for {
+		d, err := c.round(c.res.Passes == 0 && c.opts.Full)
+		if err == nil && c.res.Passes == 0 && d.FirstDirty >= d.FirstUncleanable {
+			if expired = c.expiredHorizon(ctx, c.opts.Now); expired > 0 {
+				d, err = c.round(true)
+			}
+		}
+		if err != nil {
+			return err
+		}
+		if d.Reset && !c.opts.DryRun {
+			c.log.Cleaned()
+		}
+		if target < 0 {
+			target = d.FirstUncleanable
+		}
+		d.FirstUncleanable = min(d.FirstUncleanable, target)
+		c.res.FirstDirty = d.FirstDirty
+		if d.FirstDirty >= d.FirstUncleanable {
+			if c.res.Passes > 0 {
+				c.noteCleaned(c.opts.Now, expired)
+			}
+			return nil
+		}
+		c.res.Passes++
+		if err := c.pass(ctx, d); err != nil || c.opts.DryRun {
+			return err
+		}
+	}
+}
+
+// round is the part of the log that may be cleaned now.
+func (c *compactRun) round(full bool) (compaction.Choice, error) {
+	c.log.Lock()
+	defer c.log.Unlock()
+	c.generation = c.log.Look().Generation
+	d, err := c.chooseLocked(c.opts.Now, !c.opts.DryRun)
+	if err != nil {
+		return d, err
+	}
+	if d.Reset && !c.opts.DryRun {
+		if err := c.resetFirstDirty(d.FirstDirty); err != nil {
+			return d, err
+		}
+	}
+	if full {
+		d.FirstDirty = c.log.Look().Start
+	}
+	if !c.opts.DryRun && d.FirstDirty < d.FirstUncleanable {
+		// Before the first segment is replaced: a crash may come before FirstDirty moves.
+		err = c.files.ChangeState(func(st *checkpoint.State) { st.KnownGaps = max(st.KnownGaps, d.FirstUncleanable) })
+	}
+	return d, err
+}
+
+// pass cleans once, and notes how far.
+func (c *compactRun) pass(ctx context.Context, d compaction.Choice) error {
+	v := c.log.Look()
+	r, err := c.newRound(v, 0, min(d.FirstUncleanable, v.Set.Active.Base()))
+	if err != nil {
+		return err
+	}
+	r.FirstDirty, r.FirstUncleanable, r.Now = d.FirstDirty, d.FirstUncleanable, c.opts.Now
+	res, err := c.cleaner.Clean(ctx, r, func(g compaction.Group) error { return c.replace(ctx, g) })
+	c.add(res)
+	if err != nil || c.opts.DryRun {
+		return err
+	}
+	// Compaction has made batches small again, so packing starts over.
+	if err := c.note(ctx, c.generation, func(st *checkpoint.State) { st.FirstDirty, st.Packed = res.End, 0 }); err != nil {
+		return err
+	}
+	c.log.Cleaned()
+	return nil
+}
+
+func (c *compactRun) replace(ctx context.Context, g compaction.Group) error {
+	if err := c.swap(ctx, c.generation, g, nil); err != nil {
+		return err
+	}
+	c.res.Segments = append(c.res.Segments, CompactedSegments{
+		BaseOffset: g.Sources[0].Base(), NextOffset: g.Next, Segments: len(g.Sources), Left: max(1, len(g.Bases)), Before: g.Before, After: g.After,
+	})
+	c.log.Logger().Debug("compacted segments", "base", g.Sources[0].Base(), "next", g.Next, "segments", len(g.Sources), "bytes", g.Before.Bytes, "left", g.After.Bytes)
+	return nil
+}
+
+func (c *compactRun) add(res compaction.Result) {
+	t := &c.res
+	t.FirstDirty = res.End
+	t.Read, t.Kept = t.Read.Plus(res.Read), t.Kept.Plus(res.Kept)
+	t.Superseded += res.Superseded
+	t.Expired += res.Expired
+	t.Aborted += res.Aborted
+	t.Keyless += res.Keyless
+	t.Markers += res.Markers
+	t.Keys = max(t.Keys, res.Keys)
+	if res.Slots > 0 {
+		t.MapFill = max(t.MapFill, float64(res.Keys)/float64(res.Slots))
+	}
+}

@@ -1,0 +1,68 @@
+package rewrite
+
+import (
+	"time"
+
+	"github.com/seglog/seglog/compaction"
+	"github.com/seglog/seglog/record"
+)
+
+// Package seglog has types of the same names, and explains their fields.
+type (
+	CompactOptions struct {
+		DryRun         bool
+		Full           bool
+		MapBytes       int64
+		BytesPerSecond int64
+		Progress       func(CompactProgress)
+		Now            time.Time
+	}
+	CompactProgress struct {
+		Pass        int
+		Rewriting   bool
+		Done, Total int64
+	}
+	CompactResult struct {
+		Passes                                         int
+		FirstDirty                                     int64
+		Read, Kept                                     compaction.Volume
+		Superseded, Expired, Aborted, Keyless, Markers int64
+		Keys                                           int
+		MapFill                                        float64
+		Segments                                       []CompactedSegments
+		Elapsed                                        time.Duration
+	}
+	CompactedSegments struct {
+		BaseOffset, NextOffset int64
+		Segments, Left         int
+		Before, After          compaction.Volume
+	}
+	Dirtiness struct {
+		FirstDirty, FirstUncleanable int64
+		CleanBytes, DirtyBytes       int64
+		Ratio                        float64
+		Overdue                      time.Duration
+		Due                          bool
+		Uncleanable                  error
+		Paused                       bool
+	}
+	PackOptions struct {
+		DryRun         bool
+		Active         bool
+		Compression    record.Codec
+		BatchBytes     int
+		BytesPerSecond int64
+		Progress       func(done, total int64)
+	}
+	PackResult struct {
+		Before, After compaction.Volume
+		Segments      []PackedSegment
+		WaitingBytes  int64
+		NextOffset    int64
+		Elapsed       time.Duration
+	}
+	PackedSegment struct {
+		BaseOffset, NextOffset int64
+		Before, After          compaction.Volume
+	}
+)

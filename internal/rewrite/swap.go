@@ -1,0 +1,216 @@
+package rewrite
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io/fs"
+	"path/filepath"
+	"slices"
+
+	"github.com/seglog/seglog/compaction"
+	"github.com/seglog/seglog/fault"
+	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/logfiles"
+	"github.com/seglog/seglog/segment"
+)
+
+// prepare does two things that a swap needs. It removes .cleaned files of an earlier swap,
+// which recovery would take for part of the next. And it flushes the sealed segments: above
+// the recovery point, recovery takes a gap at the end of a segment for a lost tail.
+func (w *Rewriter) prepare() error {
+	if err := w.log.Writable(); err != nil {
+		return err
+	}
+	found, err := w.files.List()
+	if err != nil {
+		return err
+	}
+	if err := w.dropUnswapped(found); err != nil {
+		return err
+	}
+	w.log.FlushSealed()
+	return w.log.Writable()
+}
+
+// mayChange checks that nothing was truncated or removed since a run took its segments, in
+// that generation. The log is locked.
+func (w *Rewriter) mayChange(ctx context.Context, generation int64) error {
+	if err := context.Cause(ctx); err != nil {
+		return err
+	}
+	if generation != w.log.Look().Generation {
+		return ErrTruncated
+	}
+	return w.log.Writable()
+}
+
+// note changes the state file, if the run may still change the log.
+func (w *Rewriter) note(ctx context.Context, generation int64, change func(*checkpoint.State)) error {
+	w.log.Lock()
+	defer w.log.Unlock()
+	if err := w.mayChange(ctx, generation); err != nil {
+		return err
+	}
+	return w.files.ChangeState(change)
+}
+
+// swap puts the new segments of a group, if it has any, in place of its sources. A failure
+// before the commit is undone. One after it fails the log, and the next open ends the swap.
+// first, if not nil, changes the state file before the commit.
+func (w *Rewriter) swap(ctx context.Context, generation int64, g compaction.Group, first func(*checkpoint.State)) error {
+	if len(g.Bases) == 0 {
+		return nil
+	}
+	w.log.Lock()
+	defer w.log.Unlock()
+	err := w.mayChange(ctx, generation)
+	if err == nil && !w.hasSealed(g.Sources) {
+		err = ErrRemoved
+	}
+	if err == nil && first != nil {
+		err = w.files.ChangeState(first)
+	}
+	if err == nil {
+		err = w.files.CommitSwap(g.Bases)
+	}
+	if errors.Is(err, fault.ErrMoved) {
+		return err // the files have moved with the directory
+	}
+	if err != nil {
+		return errors.Join(err, w.undoSwap())
+	}
+	if err := w.finishSwap(g); err != nil {
+		return w.log.Fail(err)
+	}
+	return nil
+}
+
+// hasSealed reports whether the log still has these very segments.
+func (w *Rewriter) hasSealed(segments []*segment.Segment) bool {
+	set := w.log.Look().Set
+	for _, s := range segments {
+		if s == set.Active || set.Floor(s.Base()) != s {
+			return false
+		}
+	}
+	return true
+}
+
+// undoSwap removes what CommitSwap has left when it failed.
+func (w *Rewriter) undoSwap() error {
+	found, err := w.files.List()
+	if err == nil {
+		err = w.dropUnswapped(found)
+	}
+	if err == nil {
+		return nil
+	}
+	// The next open may find that the swap counts.
+	return w.log.Fail(err)
+}
+
+// dropUnswapped removes .cleaned and .swap files of an unfinished swap. It first renames the
+// lowest log back to .cleaned, so that recovery ignores what a crash leaves of the others.
+func (w *Rewriter) dropUnswapped(found logfiles.Listing) error {
+	remove := func(files []layout.File) error {
+		for _, f := range files {
+			if err := w.files.FS.Remove(filepath.Join(w.files.Path, f.Name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				return err
+			}
+		}
+		return w.files.FS.SyncDir(w.files.Path)
+	}
+	if len(found.Swap) > 0 {
+		first := slices.MinFunc(found.Swap, func(a, b layout.File) int { return cmp.Compare(a.Base, b.Base) }).Base
+		if err := errors.Join(w.files.RenameSegment(first, layout.Swap, layout.Cleaned, layout.Log), w.files.FS.SyncDir(w.files.Path)); err != nil {
+			return err
+		}
+		again, err := w.files.List()
+		if err != nil {
+			return err
+		}
+		if err := remove(again.Swap); err != nil {
+			return err
+		}
+		found.Cleaned = again.Cleaned
+	}
+	if len(found.Cleaned) == 0 {
+		return nil
+	}
+	return remove(found.Cleaned)
+}
+
+// finishSwap has readers go on in the new segments before the old ones are taken away.
+// The new ones get their last names while they are read.
+func (w *Rewriter) finishSwap(g compaction.Group) error {
+	fresh, err := w.openSwapped(g.Bases)
+	if err != nil {
+		return err
+	}
+	w.log.Publish(g.Sources, fresh)
+	for _, s := range g.Sources {
+		err = errors.Join(err, s.Retire())
+	}
+	var marked []string
+	for _, s := range g.Sources {
+		if err == nil {
+			var paths []string
+			paths, err = s.RenameDeleted()
+			marked = append(marked, paths...)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	if err := w.files.FS.SyncDir(w.files.Path); err != nil {
+		return err
+	}
+	// logfiles.Dir.Replace explains the order.
+	for _, s := range fresh {
+		if err := errors.Join(s.RenameLog(""), w.files.FS.SyncDir(w.files.Path)); err != nil {
+			return err
+		}
+	}
+	for _, s := range fresh {
+		if err := s.RenameIndexes(""); err != nil {
+			return err
+		}
+	}
+	if err := w.files.FS.SyncDir(w.files.Path); err != nil {
+		return err
+	}
+	return w.log.Dispose(marked, merged(g))
+}
+
+// openSwapped opens the segments that are about to be published, so that whatever they
+// say of themselves does not depend on what their files are called.
+func (w *Rewriter) openSwapped(bases []int64) (fresh []*segment.Segment, err error) {
+	for _, base := range bases {
+		o := w.files.SegmentOptions()
+		o.Suffix = layout.SwapSuffix
+		s := segment.Open(w.files.Path, base, o)
+		fresh = append(fresh, s)
+		if err = s.Acquire(); err != nil {
+			break
+		}
+		s.Release()
+	}
+	if err != nil {
+		for _, s := range fresh {
+			err = errors.Join(err, s.Retire())
+		}
+	}
+	return fresh, err
+}
+
+// merged returns the base offsets that no segment has after the swap.
+func merged(g compaction.Group) (gone []int64) {
+	for _, s := range g.Sources {
+		if !slices.Contains(g.Bases, s.Base()) {
+			gone = append(gone, s.Base())
+		}
+	}
+	return gone
+}
