@@ -63,7 +63,7 @@ func TestOffsetsDoNotExpireUnderAnAssignedConsumer(t *testing.T) {
 		firstPoll(t, c)
 		require.NoError(t, c.CommitSync(ctx, nil))
 		for _, want := range []int64{1, -1} {
-			time.Sleep(8 * 24 * time.Hour)
+			time.Sleep(8 * 24 * time.Hour) // on the test's own clock
 			_, err := h.store.Expire(ctx)
 			require.NoError(t, err)
 			require.Equal(t, want, h.committed(orders))
@@ -184,7 +184,7 @@ func TestASlowLoopCommitsWithinOnePoll(t *testing.T) {
 		defer c.Close()
 		for r, err := range c.Records(ctx) {
 			require.NoError(t, err)
-			if time.Sleep(time.Second); r.Offset == 12 {
+			if time.Sleep(time.Second); r.Offset == 12 { // on the test's own clock
 				break
 			}
 		}

@@ -103,10 +103,10 @@ func TestExactlyOnceThroughTrouble(t *testing.T) {
 func TestExactlyOnceWithAZombie(t *testing.T) {
 	for id, want := range map[string]error{"zombie": txn.ErrFenced, "other": context.DeadlineExceeded} {
 		inPlant(t, func(t *testing.T, p plant) {
-			zombie := p.start("zombie", func(*Output) error { time.Sleep(40 * time.Second); return nil })
-			time.Sleep(time.Second)
+			zombie := p.start("zombie", func(*Output) error { time.Sleep(40 * time.Second); return nil }) // on the test's own clock
+			time.Sleep(time.Second)                                                                       // on the test's own clock
 			next := p.start(id, nil)
-			if time.Sleep(time.Second); id == "zombie" {
+			if time.Sleep(time.Second); id == "zombie" { // on the test's own clock
 				require.Equal(t, sixOrders, p.output(), "a successor waits for no session")
 			}
 			require.ErrorIs(t, <-zombie, want)
@@ -119,7 +119,7 @@ func TestExactlyOnceWithAZombie(t *testing.T) {
 func TestIdleInstanceNoticesItsFencing(t *testing.T) {
 	inPlant(t, func(t *testing.T, p plant) {
 		idle := p.start("a", nil)
-		time.Sleep(time.Second)
+		time.Sleep(time.Second) // on the test's own clock
 		_, err := p.coordinator.Init(t.Context(), "a", 0)
 		require.NoError(t, err)
 		require.ErrorIs(t, <-idle, txn.ErrFenced)

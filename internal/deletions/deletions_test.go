@@ -16,7 +16,7 @@ func TestAnOldDeletionIsSettledAgainAndForgotten(t *testing.T) {
 		_, err := l.Attach(func(topic string, _ int32, _ int64) error { settled += topic; return nil })
 		require.NoError(t, err)
 		for _, topic := range []string{"a", "b", "c"} {
-			time.Sleep(40 * time.Minute)
+			time.Sleep(40 * time.Minute) // on the test's own clock
 			_, err := l.Deleting(Partition{Topic: topic})
 			require.NoError(t, err)
 			require.NoError(t, l.Deleted(Partition{Topic: topic}))

@@ -123,6 +123,6 @@ func TestVerifyKnowsWhetherTheBrokerStarts(t *testing.T) {
 // staysUp gives the cleaner, which starts last, time to read its checkpoint. Nothing tells
 // when it has.
 func (n *node) staysUp() bool {
-	time.Sleep(3 * time.Second)
+	time.Sleep(3 * time.Second) // nothing signals that a broker is not going to stop
 	return !n.process.Exited()
 }

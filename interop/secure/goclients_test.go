@@ -19,7 +19,7 @@ type goClient interface {
 }
 
 func (a attempt) repeat(ctx context.Context, send func() error) error {
-	for ; a.forever && ctx.Err() == nil; time.Sleep(50 * time.Millisecond) {
+	for ; a.forever && ctx.Err() == nil; time.Sleep(50 * time.Millisecond) { // paces the client
 		_ = send() // a stalled machine can miss the end of a login
 	}
 	return send()

@@ -62,7 +62,7 @@ func TestFlushIntervalSyncsInTheBackground(t *testing.T) {
 		_, err = l.Append(single("x"), nil)
 		require.NoError(t, err)
 		require.EqualValues(t, 0, l.Offsets().Durable)
-		time.Sleep(time.Second)
+		time.Sleep(time.Second) // on the test's own clock
 		synctest.Wait()
 		require.EqualValues(t, 1, l.Offsets().Durable)
 	})

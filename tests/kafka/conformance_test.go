@@ -330,7 +330,7 @@ func TestSegmentsRollByAge(t *testing.T) {
 				l, err := seglog.Open(dir, opts)
 				require.NoError(t, err)
 				for i, s := range tt.steps {
-					time.Sleep(s.sleep)
+					time.Sleep(s.sleep) // on the test's own clock
 					_, err := l.Append([]seglog.Record{testkit.One(s.timestamp, "r")}, nil)
 					require.NoError(t, err)
 					require.Len(t, testkit.Bases(t, l), s.segments, "step %d", i)

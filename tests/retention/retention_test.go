@@ -389,11 +389,11 @@ func TestASegmentGoesAMillisecondAfterItsTime(t *testing.T) {
 		_, err := l.Roll()
 		require.NoError(t, err)
 		testkit.AppendEach(t, l, testkit.One(time.Now().Add(2*keep).UnixMilli(), "new"))
-		time.Sleep(keep)
+		time.Sleep(keep) // on the test's own clock
 		res, err := l.ApplyRetention(t.Context())
 		require.NoError(t, err)
 		require.Zero(t, res.Segments)
-		time.Sleep(time.Millisecond)
+		time.Sleep(time.Millisecond) // on the test's own clock
 		res, err = l.ApplyRetention(t.Context())
 		require.NoError(t, err)
 		require.Equal(t, 1, res.Segments)

@@ -47,7 +47,7 @@ func is(t testing.TB, want, got any) {
 
 // pass turns the clock, and lets the server do what is due.
 func pass(d time.Duration) {
-	time.Sleep(d)
+	time.Sleep(d) // on the test's own clock
 	synctest.Wait()
 }
 

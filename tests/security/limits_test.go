@@ -152,7 +152,7 @@ func TestRequestsShareTheirMemory(t *testing.T) {
 				c := l.dial()
 				for part := range slices.Chunk(whole, large/4) {
 					c.Write(part)
-					time.Sleep(time.Millisecond)
+					time.Sleep(time.Millisecond) // the server reads each part alone
 					assert.Less(t, b.RequestMemory(), int64(budget+large))
 				}
 				_, err := c.receive(req)

@@ -46,7 +46,7 @@ func settles(t *testing.T, base, slack footprint) {
 	now := measure()
 	for pause := 10 * time.Millisecond; !now.within(base, slack); pause, now = 2*pause, measure() {
 		require.Less(t, pause, time.Minute, "before %+v, after %+v", base, now)
-		time.Sleep(pause)
+		time.Sleep(pause) // closed connections are freed in the background
 	}
 	t.Logf("before %+v, after %+v", base, now)
 }

@@ -237,7 +237,7 @@ func (c *crowd) latencies(paced int) []float64 {
 	var sender sync.WaitGroup
 	sender.Go(func() {
 		for i := range times {
-			time.Sleep(time.Until(start.Add(time.Duration(i) * time.Second / pacedRate)))
+			time.Sleep(time.Until(start.Add(time.Duration(i) * time.Second / pacedRate))) // keeps the pace
 			c.send(i%c.clients, i, binary.BigEndian.AppendUint64(nil, uint64(time.Since(start))))
 		}
 	})
