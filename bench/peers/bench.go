@@ -4,6 +4,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -40,8 +41,15 @@ type flags struct {
 	dir, out string
 	from     string
 	profile  string
+	before   string
+	near     float64
+	within   time.Duration
 	list     bool
 	command  string // that asks for the same
+
+	// Of one job:
+	program string // "" is this one
+	cold    bool
 }
 
 func parse(args []string) (flags, error) {
@@ -60,6 +68,9 @@ func parse(args []string) (flags, error) {
 	set.StringVar(&f.out, "out", "", "directory for results.md, results.json and the pictures; none are written if empty")
 	set.StringVar(&f.from, "from", "", "a results.json of an earlier run to report, in place of a run")
 	set.StringVar(&f.profile, "profile", "", "directory for a CPU profile of each process; the rates suffer a little")
+	set.StringVar(&f.before, "before", "", "an earlier build of this program: its seglog takes turns with ours, and the rows that differ are listed")
+	set.Float64Var(&f.near, "near", 0, "repeat a peer only where it is within this factor of the best peer; 0 repeats all")
+	set.DurationVar(&f.within, "within", 0, "stop repeating after this time, and report what there is; the first repetition always ends")
 	set.BoolVar(&f.list, "list", false, "list stores and workloads")
 	if err := set.Parse(args); err != nil {
 		return f, err
@@ -73,6 +84,12 @@ func parse(args []string) (flags, error) {
 	})
 	if set.NArg() > 0 || f.reps < 1 || f.box <= 0 || !(f.scale > 0 && f.scale <= mostScale) {
 		return f, fmt.Errorf("bench takes flags only; repetitions, box and scale are above 0, and scale no more than %d", mostScale)
+	}
+	if f.near != 0 && !(f.near >= 1) {
+		return f, errors.New("-near is 0, or 1 and above")
+	}
+	if _, err := exec.LookPath(f.before); err != nil && f.before != "" {
+		return f, fmt.Errorf("-before: %w", err)
 	}
 	if f.from != "" && f.stores+f.works != "" {
 		return f, errors.New("-from shows a run as it was, all its stores and workloads")
@@ -131,6 +148,7 @@ func bench(args []string) error {
 		return err
 	}
 	r.Text(os.Stdout)
+	r.Changes(os.Stdout)
 	if f.out != "" {
 		if err := r.Write(f.out); err != nil {
 			return err
@@ -160,6 +178,10 @@ func (f flags) run(ctx context.Context) (*report.Run, error) {
 	if err != nil {
 		return nil, err
 	}
+	if f.before != "" {
+		specs = append(specs, work.Spec{Name: report.Before, Of: report.Ours, How: "as seglog, in an earlier build",
+			Version: func() string { return filepath.Base(f.before) }})
+	}
 	works, err := f.selectWorks()
 	if err != nil {
 		return nil, err
@@ -177,23 +199,21 @@ func (f flags) run(ctx context.Context) (*report.Run, error) {
 	begin := usage()
 	r := &report.Run{
 		Machine:  machine(dir),
-		Settings: report.Settings{Command: f.command, Reps: f.reps, Box: f.box, Scale: f.scale, Warm: f.warm},
+		Settings: report.Settings{Command: f.command, Reps: f.reps, Box: f.box, Scale: f.scale, Warm: f.warm, Fewer: f.near > 0 || f.within > 0},
 	}
 	for _, s := range specs {
 		r.Stores = append(r.Stores, report.Store{Name: s.Name, Of: s.Of, Module: s.Module, Version: versionOf(s), How: s.How, Notes: s.Notes})
 	}
-	for rep := range f.reps {
-		results, err := f.repetition(ctx, specs, works, dir, rep)
+	if r.Results, err = f.duels(ctx, specs, dir); err != nil {
+		return nil, err
+	}
+	for rep := 0; rep < f.reps && !f.late(r, rep); rep++ {
+		results, err := f.repetition(ctx, r, specs, works, dir, rep)
 		if err != nil {
 			return nil, err
 		}
 		r.Results = append(r.Results, results...)
 	}
-	results, err := f.duels(ctx, specs, dir)
-	if err != nil {
-		return nil, err
-	}
-	r.Results = append(r.Results, results...)
 	r.Machine.Took = time.Since(r.Machine.Date)
 	r.Machine.Stolen, r.Machine.Others = usage().since(begin)
 	return r, nil
@@ -238,31 +258,33 @@ func (f flags) selectWorks() ([]work.Work, error) {
 		return nil, err
 	}
 	wanted := func(w work.Work) bool { return pattern.MatchString(w.ID) && (f.growth || !w.Growth) }
-	var works []work.Work
-	all := work.Works()
-	for _, w := range all {
-		needed := func(other work.Work) bool { return w.Makes && other.Log == w.Log && wanted(other) }
-		if wanted(w) || slices.ContainsFunc(all, needed) {
-			works = append(works, w)
-		}
-	}
+	works := withTheirLogs(work.Works(), wanted)
 	if len(works) == 0 && !slices.ContainsFunc(work.Duels(), func(d work.Duel) bool { return pattern.MatchString(d.ID) }) {
 		return nil, fmt.Errorf("no workload matches %q; -list has all", f.works)
 	}
 	return works, nil
 }
 
+// late reports whether the time of -within is over.
+func (f flags) late(r *report.Run, rep int) bool {
+	return rep > 0 && f.within > 0 && time.Since(r.Machine.Date) > f.within
+}
+
 // repetition has each store do all once, and goes from store to store with each group of workloads,
 // in another order each time.
-func (f flags) repetition(ctx context.Context, specs []work.Spec, works []work.Work, dir string, rep int) ([]work.Result, error) {
+func (f flags) repetition(ctx context.Context, r *report.Run, specs []work.Spec, works []work.Work, dir string, rep int) ([]work.Result, error) {
 	all, err := f.store(ctx, filepath.Join(dir, work.Floors), work.Floors, []work.Work{{ID: work.Floors}}, rep)
 	if err != nil {
 		return nil, err
 	}
+	again := f.again(r)
 	for i, group := range grouped(works) {
 		for _, at := range rand.New(rand.NewPCG(uint64(rep), uint64(i))).Perm(len(specs)) {
-			name := specs[at].Name
-			results, err := f.store(ctx, filepath.Join(dir, strings.ReplaceAll(name, "/", "-")), name, group, rep)
+			if f.late(r, rep) {
+				return all, nil
+			}
+			name, due := specs[at].Name, withTheirLogs(group, func(w work.Work) bool { return again(specs[at], w) })
+			results, err := f.store(ctx, filepath.Join(dir, strings.ReplaceAll(name, "/", "-")), name, due, rep)
 			if err != nil {
 				return nil, err
 			}
@@ -286,7 +308,7 @@ func grouped(works []work.Work) [][]work.Work {
 	return groups
 }
 
-// store runs workloads of one store once. Its directory is gone afterwards.
+// store runs workloads of one store once. Only logs that are kept stay in its directory.
 func (f flags) store(ctx context.Context, dir, store string, works []work.Work, rep int) ([]work.Result, error) {
 	var results []work.Result
 	without := map[string]work.Result{} // logs that could not be made
@@ -294,6 +316,11 @@ func (f flags) store(ctx context.Context, dir, store string, works []work.Work, 
 		root := filepath.Join(dir, "own")
 		if w.Log != "" {
 			root = filepath.Join(dir, w.Log)
+		}
+		// seglog makes its log anew each time, since the way of writing affects its reads.
+		kept := works[0].Kept && !strings.HasPrefix(store, report.Ours)
+		if _, err := os.Stat(root); err == nil && kept && w.Makes {
+			continue
 		}
 		job := work.Job{
 			Store: store, Work: w.ID, Dir: filepath.Join(root, "log-0"), Seed: uint64(rep) + 1, BoxNs: f.box.Nanoseconds(),
@@ -303,7 +330,9 @@ func (f flags) store(ctx context.Context, dir, store string, works []work.Work, 
 		if bad && w.Log != "" {
 			res.Work = w.ID
 		} else {
+			began := time.Now()
 			res = f.child(ctx, job)
+			res.Store, res.Took = store, time.Since(began).Round(time.Millisecond)
 		}
 		if err := ctx.Err(); err != nil {
 			return nil, errors.Join(err, os.RemoveAll(dir))
@@ -315,13 +344,13 @@ func (f flags) store(ctx context.Context, dir, store string, works []work.Work, 
 			without[w.Log] = res
 		}
 		last := w.Log == "" || !slices.ContainsFunc(works[i+1:], func(later work.Work) bool { return later.Log == w.Log })
-		if last {
+		if last && (!kept || len(without) > 0) {
 			if err := os.RemoveAll(root); err != nil {
 				return nil, err
 			}
 		}
 	}
-	return results, os.RemoveAll(dir)
+	return results, nil
 }
 
 // child has another process do a job.
@@ -335,6 +364,12 @@ func (f flags) child(ctx context.Context, job work.Job) work.Result {
 		}
 		job.Profile = filepath.Join(f.profile, fmt.Sprintf("%s-%s-%d.pprof", strings.ReplaceAll(job.Store, "/", "-"), job.Work, job.Seed))
 	}
+	if reason := work.Lacks(job, adapters.All()); reason != "" {
+		return work.Result{Store: job.Store, Work: job.Work, Skipped: reason}
+	}
+	if f.cold = job.Cold; job.Store == report.Before {
+		f.program, job.Store = f.before, report.Ours
+	}
 	text, err := json.Marshal(job)
 	if err != nil {
 		return failed(err)
@@ -347,6 +382,9 @@ func (f flags) child(ctx context.Context, job work.Job) work.Result {
 	if err := json.Unmarshal(line, &res); err != nil {
 		return failed(fmt.Errorf("%q is no result: %w", tail(string(line)), err))
 	}
+	if f.program != "" && strings.HasPrefix(res.Error, "no workload") {
+		res.Error, res.Skipped = "", "the workload is newer than this build"
+	}
 	return res
 }
 
@@ -356,7 +394,12 @@ func (f flags) process(ctx context.Context, dir string, args ...string) ([]byte,
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, err
 	}
-	if err := errors.Join(read(dir), settle(dir, f.warm)); err != nil {
+	if !f.cold {
+		if err := read(dir); err != nil {
+			return nil, err
+		}
+	}
+	if err := settle(dir, f.warm); err != nil {
 		return nil, err
 	}
 	self, err := os.Executable()
@@ -366,7 +409,7 @@ func (f flags) process(ctx context.Context, dir string, args ...string) ([]byte,
 	ctx, cancel := context.WithTimeout(ctx, f.limit)
 	defer cancel()
 	var out, stderr bytes.Buffer
-	child := exec.CommandContext(ctx, self, args...)
+	child := exec.CommandContext(ctx, cmp.Or(f.program, self), args...)
 	child.Env = append(os.Environ(), work.ChildEnv+"=1")
 	child.Stdout, child.Stderr = &out, &stderr
 	// Processes that it has started hold on to its output.
@@ -420,7 +463,7 @@ func progress(res work.Result) {
 	case res.Skipped != "":
 		text = "-: " + res.Skipped
 	}
-	fmt.Fprintf(os.Stderr, "%d %-20s %-20s %s\n", res.Rep+1, res.Store, res.Work, text)
+	fmt.Fprintf(os.Stderr, "%d %-20s %-20s %5.1fs %s\n", res.Rep+1, res.Store, res.Work, res.Took.Seconds(), text)
 }
 
 func versionOf(s work.Spec) string {

@@ -40,6 +40,7 @@ func TestARunHasAResultOfEveryStoreWorkloadAndRepetition(t *testing.T) {
 	for _, id := range []string{"append-100", "fill-100", "get-100-1", "open-killed", "fill-keys-100k", "compact-100k"} {
 		want["seglog "+id], want["bbolt "+id] = 2, 2
 	}
+	want["bbolt fill-keys-100k"], want["bbolt compact-100k"] = 1, 1 // it cannot, and is not asked again
 	require.Equal(t, want, count)
 	require.NotEmpty(t, r.Stores[1].Version)
 	require.Equal(t, 2, r.Settings.Reps)
@@ -131,4 +132,18 @@ func TestEveryStoreSaysHowItIsSetUp(t *testing.T) {
 		require.NotEmpty(t, versionOf(s), s.Name)
 	}
 	require.True(t, names[report.Ours] && names[theirs])
+}
+
+func TestARunWithAnEarlierBuildAndTheJournal(t *testing.T) {
+	f := flags{reps: 2, box: time.Millisecond, scale: 0.001, limit: time.Minute, stores: "seglog,seglog, journal,bbolt",
+		works: "^(sync-partitions-16|scan-1)$", dir: t.TempDir(), before: os.Args[0], near: 1.3}
+	r, err := f.run(t.Context())
+	require.NoError(t, err)
+	require.Empty(t, r.Failures())
+	count := map[string]int{}
+	for _, res := range r.Results {
+		count[res.Store]++
+	}
+	// bbolt keeps the log that it scans.
+	require.Equal(t, map[string]int{"floors": 2, report.Ours: 6, report.Before: 6, "seglog, journal": 2, "bbolt": 5}, count)
 }

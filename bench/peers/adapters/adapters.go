@@ -15,7 +15,8 @@ import (
 // All are the stores, seglog first.
 func All() []work.Spec {
 	return []work.Spec{
-		seglogSpec, seglogCallsSpec, tidwallSpec, tidwallHeapSpec, raftWALSpec, bboltSpec, pebbleSpec, badgerSpec, etcdSpec, natsSpec,
+		seglogSpec, seglogCallsSpec, seglogJournalSpec,
+		tidwallSpec, tidwallHeapSpec, raftWALSpec, bboltSpec, pebbleSpec, badgerSpec, etcdSpec, natsSpec,
 		kafkaSpec,
 	}
 }

@@ -29,7 +29,7 @@ const few = 4000 // records
 
 func forEach(t *testing.T, f func(t *testing.T, spec work.Spec)) {
 	for _, spec := range All() {
-		if spec.Run != nil { // it is tested where its driver is
+		if spec.Open == nil { // Kafka is tested where its driver is, and the journal with the harness
 			continue
 		}
 		t.Run(spec.Name, func(t *testing.T) { f(t, spec) })

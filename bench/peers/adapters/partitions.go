@@ -13,6 +13,17 @@ import (
 	"github.com/seglog/seglog/bench/peers/work"
 )
 
+var seglogJournalSpec = work.Spec{
+	Name: "seglog, journal", Of: "seglog", Only: []string{"sync-partitions", "commit"},
+	How: "as seglog, with DirOptions.Journal: all partitions share one sync",
+	OpenOffsets: func(dir string, _ int) (work.OffsetStore, error) {
+		return openSeglogOffsets(dir, seglog.DirOptions{Journal: true})
+	},
+	OpenPartitions: func(dir string, partitions, _ int) (work.PartitionStore, error) {
+		return openSeglogPartitions(dir, partitions, seglog.DirOptions{Journal: true})
+	},
+}
+
 // seglogPartitions is one topic of a Dir.
 type seglogPartitions struct {
 	*seglog.Dir

@@ -26,6 +26,9 @@ func (r *Run) markdown(w io.Writer, lines []Line) {
 	p("| command | `%s` |", r.Settings.Command)
 	p("| repetitions | %d, rates of %v, scale %g, %d MiB of memory touched before each process |", r.Settings.Reps, r.Settings.Box,
 		r.Settings.Scale, r.Settings.Warm>>20)
+	if r.Settings.Fewer {
+		p("| fewer repetitions | for peers far from the best, or when the time was over; the [single rows](rows.md) say where |")
+	}
 	p("| quiet? | %s |\n", m.quiet())
 
 	p("## Summary\n")
@@ -42,6 +45,12 @@ func (r *Run) markdown(w io.Writer, lines []Line) {
 		}
 		p("| %s | %s | %s | %s | %s | %s | %s | %s |", l.Title, l.Unit, ours(l), name(l.Best), value(l.Best), lossMarked(l.Factor(l.Best)),
 			name(l.Safe), lossMarked(l.Factor(l.Safe)))
+		for _, c := range l.Cells {
+			if l.Ours = &c; c.Store.Name == Ours+", journal" && l.MostOf == nil {
+				p("| the same with `Journal` | %s | %s | %s | %s | %s | %s | %s |", l.Unit, ours(l), name(l.Best), value(l.Best),
+					lossMarked(l.Factor(l.Best)), name(l.Safe), lossMarked(l.Factor(l.Safe)))
+			}
+		}
 	}
 
 	p("\n## Floors\n")
@@ -105,8 +114,12 @@ func (r *Run) section(w io.Writer, l Line) {
 				factor = fmt.Sprintf("%.2f", f)
 			}
 		}
+		note := c.Store.note(l.Work)
+		if c.Summary.N < r.Settings.Reps && r.Settings.Fewer {
+			note = strings.TrimSpace(fmt.Sprintf("(%d of %d repetitions) %s", c.Summary.N, r.Settings.Reps, note))
+		}
 		p("| %s | %s | %s | %s | %s | %s | %s |", bold(c), number(c.Summary.Median), number(c.Summary.Min), number(c.Summary.Max),
-			number(c.Summary.MAD), factor, escape(c.Store.note(l.Work)))
+			number(c.Summary.MAD), factor, escape(note))
 	}
 }
 

@@ -53,6 +53,8 @@ type Settings struct {
 	Box     time.Duration `json:"box_ns"`
 	Scale   float64       `json:"scale"`
 	Warm    int64         `json:"warm_bytes"`
+	// Fewer: some figures have fewer repetitions than Reps.
+	Fewer bool `json:"fewer,omitempty"`
 }
 
 // Store is one column.
@@ -180,6 +182,9 @@ func (r *Run) cell(row Row, s Store) (Cell, bool) {
 	found := false
 	for rep := range r.Settings.Reps {
 		v, state, why := row.value(r.Results, s.Name, rep)
+		if row.MostOf != nil && r.Settings.Fewer && r.measured(s.Name, rep) < r.measured(s.Name, 0) {
+			continue // its largest figure may be missing
+		}
 		switch state {
 		case valueThere:
 			values = append(values, v)
@@ -198,6 +203,16 @@ func (r *Run) cell(row Row, s Store) (Cell, bool) {
 		cell.Summary, cell.Why = &summary, ""
 	}
 	return cell, found
+}
+
+// measured counts the workloads that gave figures for a store in one repetition.
+func (r *Run) measured(store string, rep int) (n int) {
+	for _, res := range r.Results {
+		if res.Store == store && res.Rep == rep && res.Figures != nil {
+			n++
+		}
+	}
+	return n
 }
 
 // Write writes the report into a directory: results.json, results.md, rows.md and a picture for

@@ -135,6 +135,8 @@ type Spec struct {
 	OpenOffsets func(dir string, writers int) (OffsetStore, error)
 	// OpenPartitions is nil for a store that is not measured with many logs.
 	OpenPartitions func(dir string, partitions, writers int) (PartitionStore, error)
+	// Only, if not empty, has the prefixes of the workloads that a second setting takes part in.
+	Only []string
 	// Lacks has the reasons why a workload is not for this store, by a prefix of its ID.
 	Lacks map[string]string
 	// Notes has what must be known of a figure, by a prefix of the workload's ID.

@@ -64,6 +64,8 @@ type Result struct {
 	Store string `json:"store"`
 	Work  string `json:"work"`
 	Rep   int    `json:"rep"`
+	// Took is the time of the whole job, with its warm-up and checks.
+	Took time.Duration `json:"took_ns,omitempty"`
 	// Figures are what was measured, by name. "anon" and "rss" are the most memory of
 	// the process, in bytes: without and with mapped files.
 	Figures map[string]float64 `json:"figures,omitempty"`
@@ -79,6 +81,12 @@ func (l lacking) Error() string { return string(l) }
 
 // Lacking is the error of a workload that a store cannot do, with the reason.
 func Lacking(reason string) error { return lacking(reason) }
+
+// Lacks returns why a store cannot do a job, if that is known without trying.
+func Lacks(job Job, specs []Spec) string {
+	spec, _ := find(job.Store, specs) // Run reports an unknown store
+	return longest(spec.Lacks, job.Work)
+}
 
 // Run does a job in this process.
 func Run(job Job, specs []Spec) Result {

@@ -10,6 +10,8 @@ type Work struct {
 	// Makes it to the last one that names it. "" is an empty directory of its own.
 	Log   string
 	Makes bool
+	// Kept: no row shows how fast this log is made, and nothing changes it. A peer makes it once in a run.
+	Kept bool
 	// Params are those of a run at full scale.
 	Params
 	// Segments: only for stores that have segments.
@@ -102,6 +104,7 @@ func (all *works) reads() {
 		p := Params{Batch: log.batch, Value: smallValue, Records: log.records, SegmentBytes: segmented}
 		words := fmt.Sprintf(", log of batches of %d", log.batch)
 		all.add(name, p, fill, "fill-"+name, "make the log"+words)
+		(*all)[len(*all)-1].Kept = log.batch == 1
 		for _, n := range []int{1, 2} {
 			q := p
 			q.Goroutines = n
