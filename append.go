@@ -564,6 +564,9 @@ func (l *Log) writeLocked(w write) error {
 		return l.notWrittenLocked(active, err)
 	}
 	l.writtenLocked(active, &w)
+	if l.files.Points.Due(len(w.Bytes)) {
+		l.savePointLocked()
+	}
 	return nil
 }
 

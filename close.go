@@ -86,6 +86,9 @@ func (l *Log) sealAllLocked(active *segment.Segment) error {
 	for _, s := range append(l.append.sealed, active) {
 		err = errors.Join(err, trimmed(s))
 	}
+	if err == nil { // for a crash soon after the next open
+		err = l.files.Points.Take(l.pointLocked())()
+	}
 	return err
 }
 

@@ -108,7 +108,7 @@ func openDir(path string, opts DirOptions) (*Dir, error) {
 	if path, err = vfs.Abs(opts.FS, filepath.Clean(path)); err != nil {
 		return nil, err
 	}
-	d := &Dir{path: path, opts: opts, places: segment.NewPlaces(opts.LookupBytes), brokerEpoch: -1}
+	d := &Dir{path: path, opts: opts, places: newPlaces(opts.LookupBytes, opts.MaxOpenSegments), brokerEpoch: -1}
 	d.mu.partitions, d.mu.perTopic = map[topicPartition]*partition{}, map[string]int{}
 	d.deletions = deletions.New(opts.FS, path)
 	d.initMaintenance()

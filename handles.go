@@ -24,6 +24,15 @@ func (o *openFiles) Add(delta int64) int64 {
 	return o.Int64.Add(delta)
 }
 
+// newPlaces lets idle segments keep their mappings, unless the user has asked for fewer open ones.
+func newPlaces(lookupBytes int64, maxOpen int) *segment.Places {
+	p := segment.NewPlaces(lookupBytes)
+	if p != nil && maxOpen >= defaultMaxOpenSegments() {
+		p.KeepMappings()
+	}
+	return p
+}
+
 func (l *Log) segmentOptions() segment.Options {
 	settings := l.settings()
 	return segment.Options{

@@ -132,6 +132,7 @@ func (l *Log) writableLocked() error {
 func (l *Log) failLocked(cause error) error {
 	if l.append.failed == nil {
 		l.append.failed = cause
+		_ = l.files.Points.Forget() // the page cache may differ from the disk now, so the next open checks all
 		l.start(func() { l.tellFailed(cause) })
 		l.arrivals.announce()
 	}
@@ -193,7 +194,7 @@ type dirServices interface {
 
 // newLog is a log that is not open yet. opts are resolved.
 func newLog(dir string, opts Options) *Log {
-	l := &Log{files: logfiles.New(opts.FS, dir, opts.ReadOnly), opts: opts, opened: new(openFiles), places: segment.NewPlaces(opts.LookupBytes)}
+	l := &Log{files: logfiles.New(opts.FS, dir, opts.ReadOnly), opts: opts, opened: new(openFiles), places: newPlaces(opts.LookupBytes, opts.MaxOpenSegments)}
 	l.files.SegmentOptions = l.segmentOptions
 	l.view.Store(new(view))
 	l.append.later.Log = lingering{l}

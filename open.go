@@ -8,6 +8,7 @@ import (
 
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/logfiles"
+	"github.com/seglog/seglog/internal/recovery"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/segment"
 )
@@ -16,7 +17,7 @@ import (
 // "<topic>-<partition>". A relative path is resolved once.
 //
 // If the log was not closed, Open recovers it. It finishes or undoes interrupted changes,
-// checks what was written since the last roll or close, cuts a torn tail and rebuilds
+// checks the records since the last resume point, cuts a torn tail and rebuilds
 // indexes. It does not read the whole log. Stats reports what it did. A log opens on a full
 // disk.
 //
@@ -24,7 +25,7 @@ import (
 // that fails, writes return ErrFailed. Call WaitDurable before you report the log's end to
 // another replica. A Dir syncs them before it returns the log.
 //
-// If synced records are damaged or missing, Open changes nothing and returns a
+// If it finds synced records damaged or missing, Open changes nothing and returns a
 // *CorruptionError or a *MissingEndError. Use [Recover] or [Repair] then.
 //
 // ErrLocked means that another Log, a Dir or a Kafka broker has the directory open for
@@ -62,7 +63,9 @@ func (l *Log) open() (opened *Log, err error) {
 	o := opening{Log: l}
 	err = l.files.Claim(o.plan)
 	if err == nil {
-		err = o.apply()
+		if err = o.apply(); err != nil && o.toRecover != nil { // a sync may have failed
+			err = errors.Join(err, l.files.Points.Forget())
+		}
 	}
 	if err == nil {
 		err = l.files.MarkNoBrokerSince()
@@ -71,6 +74,9 @@ func (l *Log) open() (opened *Log, err error) {
 		return nil, errors.Join(err, l.retireAll(), l.files.Unlock())
 	}
 	l.told.sealed.Store(l.set().Active.Base())
+	if o.toRecover != nil {
+		l.savePointLocked()
+	}
 	l.addFileFindings()
 	l.tellOpened()
 	if l.append.tail.segment != nil {
@@ -96,7 +102,7 @@ type opening struct {
 	*Log
 	found     logfiles.Segments
 	clean     *checkpoint.CleanMark // of the last close, or nil
-	toRecover *recoveryPlan         // nil for a log that is new, or was closed cleanly
+	toRecover *recovery.Plan        // nil for a log that is new, or was closed cleanly
 }
 
 // plan reads the log, and refuses it if it must. It changes nothing.
@@ -111,7 +117,7 @@ func (o *opening) plan() (err error) {
 	}
 	segments := o.files.Open(o.found)
 	if !o.closedCleanly(segments[len(segments)-1], o.clean) && (o.owner == nil || !o.owner.BrokerClosed()) {
-		o.toRecover, err = o.planRecovery(segments)
+		o.toRecover, err = o.recoverer().Plan(segments)
 	}
 	return err
 }
@@ -238,7 +244,7 @@ func (o *opening) openClosedTail() error {
 		segments[len(segments)-1] = segment.Open(o.files.Path, active.Base(), o.segmentOptions())
 		o.publishSegments(segments)
 		if err = active.Retire(); err == nil {
-			o.toRecover, err = o.planRecovery(segments)
+			o.toRecover, err = o.recoverer().Plan(segments)
 		}
 	}
 	if err != nil && ours { // only the mark tells the next open what is wrong

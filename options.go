@@ -158,6 +158,9 @@ type Options struct {
 	// writer waits if it fills segments much faster than they are synced. Default: an
 	// eighth of the files that the process may open, at most 1024. A
 	// Dir uses its own limit.
+	//
+	// Unless you lower it, up to 8,192 more segments in the process keep their mappings for
+	// look-ups, without a descriptor.
 	MaxOpenSegments int
 	// LookupBytes limits the memory that speeds up Get and OffsetForTime. It is taken on
 	// demand. Default: 48 MiB, enough for nine million records; the most is 64 GiB. Negative

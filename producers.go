@@ -10,6 +10,7 @@ import (
 	"github.com/seglog/seglog/internal/logfiles"
 	"github.com/seglog/seglog/internal/producerstate"
 	"github.com/seglog/seglog/internal/replay"
+	"github.com/seglog/seglog/internal/resume"
 	"github.com/seglog/seglog/internal/segmentset"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
@@ -380,5 +381,24 @@ func (l *Log) rebuildAborted(set *segmentset.Set, s *segment.Segment) error {
 	}
 	s.Release()
 	l.logger().Info("made a list of aborted transactions", "segment", s.Name(), "transactions", len(txns))
-	return s.ListAborted(txns)
+	if err = s.ListAborted(txns); err == nil && s == set.Active && !l.opts.ReadOnly {
+		l.savePointLocked() // the last one says that there is no list
+	}
+	return err
+}
+
+// savePointLocked lets a recovery after a kill start at the present end. A point must not pass
+// bytes that are still to be written again.
+func (l *Log) savePointLocked() {
+	if l.append.failed == nil && l.append.tail.segment == nil && len(l.append.unwritten) == 0 {
+		l.files.Points.Save(l.pointLocked())
+	}
+}
+
+func (l *Log) pointLocked() resume.Source {
+	p := &l.producers
+	return resume.Source{
+		Sealed: l.append.sealed, Active: l.set().Active, Producers: p.Manager, Snapshots: p.snapshots,
+		Flags: resume.Flags{Any: p.any, Transactional: p.transactional},
+	}
 }

@@ -32,6 +32,10 @@ func (l *Log) acquire(s *segment.Segment) error {
 // leaves its segment acquired: the caller releases c.Segment(). io.EOF when there
 // is none.
 func (l *Log) seek(c *segment.Scanner, offset int64) error {
+	return l.seekBy((*segment.Segment).SeekBelow, c, offset)
+}
+
+func (l *Log) seekBy(seek func(*segment.Segment, *segment.Scanner, int64, segment.Bound) error, c *segment.Scanner, offset int64) error {
 	var passed *segment.Segment // it held nothing at or above offset
 	for {
 		set := l.set()
@@ -47,7 +51,7 @@ func (l *Log) seek(c *segment.Scanner, offset int64) error {
 		if err := l.acquire(s); err != nil {
 			return err
 		}
-		err := s.SeekBelow(c, offset, l.boundOf(set, s))
+		err := seek(s, c, offset, l.boundOf(set, s))
 		if err == nil || errors.Is(err, io.EOF) {
 			err = l.checkFound(c, offset, err)
 		}
@@ -146,7 +150,7 @@ func (l *Log) get(r *lookup.Reader, offset int64, buf []byte) (Record, []byte, e
 	// The budget covers the copy too. It is returned before another segment is waited for.
 	r.Records.SetOptions(l.decodeOptions(true))
 	for from := offset; ; {
-		err := l.seek(&r.Scan, from)
+		err := l.seekBy((*segment.Segment).SeekBatch, &r.Scan, from)
 		if errors.Is(err, io.EOF) {
 			return Record{}, buf, l.gap(offset, at.End)
 		}
@@ -195,8 +199,8 @@ func (l *Log) getPlaced(r *lookup.Reader, offset int64, buf []byte) (rec Record,
 	}
 	defer s.Release()
 	rec, buf, found, unknown := s.RecordAt(&r.Records, offset, buf)
-	if unknown && s.Remember(&r.Scan, &r.Records, offset, l.boundOf(set, s)) {
-		rec, buf, found, _ = s.RecordAt(&r.Records, offset, buf)
+	if unknown {
+		return s.RememberRecord(&r.Scan, &r.Records, offset, l.boundOf(set, s), buf)
 	}
 	return rec, buf, found
 }

@@ -238,7 +238,7 @@ func (l *Log) syncTaken(work unsynced) error {
 }
 
 // maxPointInterval is how many bytes may be synced before the recovery point follows.
-const maxPointInterval = 64 << 20
+const maxPointInterval = 24 << 20
 
 // syncLocked is syncTo(end) for one who holds sync and append.
 func (l *Log) syncLocked() error {

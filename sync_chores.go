@@ -94,12 +94,13 @@ func (l *Log) flushSealed() (base int64, err error) {
 	if err := errors.Join(l.sync.journal.Release(base), l.writeSnapshots(base)); err != nil {
 		return base, err
 	}
-	l.append.Lock()
-	l.append.sealed = slices.Delete(l.append.sealed, 0, len(sealed))
-	l.append.Unlock()
 	if l.durable.Load() >= base { // else the roll was after a gap, and has moved the point
 		l.raiseRecoveryPoint(base)
 	}
+	// Last, since a resume point needs every segment from the recovery point on.
+	l.append.Lock()
+	l.append.sealed = slices.Delete(l.append.sealed, 0, len(sealed))
+	l.append.Unlock()
 	return base, nil
 }
 
@@ -111,9 +112,15 @@ func (l *Log) startMovingPoint() {
 		defer l.chores.turn.Unlock()
 		l.append.Lock()
 		active, durable := l.set().Active, l.durable.Load()
-		ready := len(l.append.sealed) == 0 && l.append.failed == nil // else a flush comes first
+		if len(l.append.sealed) > 0 || l.append.failed != nil { // a flush comes first
+			l.append.Unlock()
+			return
+		}
+		savePoint := l.files.Points.Take(l.pointLocked())
 		l.append.Unlock()
-		if point := recoveryPointIn(active, durable); ready && point > active.Base() {
+		if err := savePoint(); err != nil {
+			_ = l.fail(err) // the next append reports it
+		} else if point := recoveryPointIn(active, durable); point > active.Base() {
 			l.raiseRecoveryPoint(point)
 		}
 	})

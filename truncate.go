@@ -114,7 +114,7 @@ func (l *Log) lockForTruncation() (unlock func(), err error) {
 // that a crash half-way leaves a log without holes.
 func (l *Log) truncateLocked(set *segmentset.Set, offset int64) error {
 	// Now, while the whole tail is still where recovery found it.
-	if err := errors.Join(l.writeTailLocked(), l.leaveJournalLocked()); err != nil {
+	if err := errors.Join(l.writeTailLocked(), l.leaveJournalLocked(), l.files.Points.Forget()); err != nil {
 		return err
 	}
 	all := set.Slice()
@@ -135,6 +135,7 @@ func (l *Log) truncateLocked(set *segmentset.Set, offset int64) error {
 	if last.NextOffset() < offset {
 		return l.keepGapLocked(offset)
 	}
+	l.savePointLocked()
 	return nil
 }
 
@@ -257,7 +258,7 @@ func (l *Log) publishTruncated(keep []*segment.Segment, offset, lowest int64) {
 
 // restartLocked makes the log empty, starting at offset.
 func (l *Log) restartLocked(offset int64) error {
-	if err := l.leaveJournalLocked(); err != nil {
+	if err := errors.Join(l.leaveJournalLocked(), l.files.Points.Forget()); err != nil {
 		return err
 	}
 	old := l.set().Slice()

@@ -20,7 +20,7 @@ import (
 // apply makes the repairs. The order matters: whenever it is interrupted, the log
 // can be opened, and repaired again to the same result.
 func (r *repairing) apply() error {
-	if err := r.log.RemoveCleanMarker(); err != nil {
+	if err := errors.Join(r.log.RemoveCleanMarker(), r.log.Points.Forget()); err != nil {
 		return err
 	}
 	if err := errors.Join(r.smallFiles(), r.secure()); err != nil {

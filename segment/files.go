@@ -91,6 +91,7 @@ func (s *Segment) openFilesLocked(toWrite bool) error {
 		s.closeFilesLocked()
 		return err
 	}
+	s.open.onlyRead = true
 	s.setOpen(true)
 	return nil
 }
@@ -139,6 +140,10 @@ func (s *Segment) findRoomLocked(size int64) error {
 
 // setOpen notes whether the files are open. open is held exclusively.
 func (s *Segment) setOpen(is bool) {
+	if s.open.resting {
+		s.opts.Places.addResting(-1)
+		s.open.isOpen, s.open.resting = false, false
+	}
 	if s.opts.Open != nil && is != s.open.isOpen {
 		if is {
 			s.opts.Open.Add(1)
@@ -151,7 +156,7 @@ func (s *Segment) setOpen(is bool) {
 
 // CloseIdle closes the files of a sealed or parked segment that nobody has acquired
 // since the last call, and does not wait for a caller that has. The next Acquire opens
-// them again.
+// them again. A segment that has served look-ups may keep its mappings.
 func (s *Segment) CloseIdle() error {
 	if s.used.Swap(false) || !s.open.TryLock() {
 		return nil
@@ -160,7 +165,7 @@ func (s *Segment) CloseIdle() error {
 	if !s.open.isOpen || !s.open.parked && !s.is(trimmed) {
 		return nil
 	}
-	return s.closeFilesLocked()
+	return s.idleLocked()
 }
 
 // Changed reports whether the log file of a read-only segment is not what it was when

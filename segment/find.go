@@ -23,11 +23,15 @@ func (s *Segment) SeekOffset(c *Scanner, offset int64) error {
 }
 
 // SeekBelow is SeekOffset for a caller that knows what lies behind the segment.
-func (s *Segment) SeekBelow(c *Scanner, offset int64, b Bound) error {
+func (s *Segment) SeekBelow(c *Scanner, offset int64, b Bound) error { return s.seek(c, offset, b, 0) }
+
+// seek reads up to the position until at once, if that is not 0.
+func (s *Segment) seek(c *Scanner, offset int64, b Bound, until int64) error {
 	end := s.size.Load()
 	entry := s.floor(offset)
 	c.Reset(s, entry.Position, end)
 	c.Bound(b)
+	c.readUpTo(until)
 	if end == 0 && b.Sealed && s.open.index != nil && s.open.index.Len() > 0 {
 		// Compaction leaves no entries in the index of a segment that it has emptied.
 		return s.corrupt(0, 0, s.base, b.Upper-1, errEmptied)

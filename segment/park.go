@@ -25,7 +25,7 @@ func (s *Segment) Park() error {
 		return nil
 	}
 	if s.open.parked { // and was read since
-		return s.closeFilesLocked()
+		return s.idleLocked()
 	}
 	err := s.closingEntry()
 	if errors.Is(err, index.ErrFault) {

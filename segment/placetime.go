@@ -64,6 +64,7 @@ func (s *Segment) bisect(it *record.Iterator, v *interval, timestamp int64) (at 
 	if memory == nil {
 		return at, false
 	}
+	memory = memory[v.start:v.end]
 	defer s.memory.catch(debug.SetPanicOnFault(true), &ok)
 	ok = true
 	i := sort.Search(int(v.records), func(i int) bool {

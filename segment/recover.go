@@ -63,6 +63,9 @@ type RecoverOptions struct {
 	// batch whose offset does not fit is then good, and ends the recovery with
 	// ErrOffsetOverflow. Otherwise it is damage.
 	MayOverflow bool
+	// From, if not nil, is a mark that the segment Matches. What lies before it is not read,
+	// and keeps its index entries.
+	From *Mark
 	// Visit, if not nil, sees the header of every good batch, and all of it with load,
 	// valid until Visit returns. Its error ends the recovery.
 	Visit func(h record.Summary, load func() (record.Batch, error)) error
@@ -129,7 +132,7 @@ func (s *Segment) planLocked(o RecoverOptions, until int64) (*Plan, error) {
 func (s *Segment) Apply(plan *Plan, o RecoverOptions) (r Recovery, err error) {
 	s.open.Lock()
 	defer s.open.Unlock()
-	if err = s.openForRecoveryLocked(); err == nil && plan == nil {
+	if err = s.openForRecoveryLocked(o.From); err == nil && plan == nil {
 		plan, err = s.planLocked(o, 0)
 		r = plan.Recovery
 	}
@@ -295,9 +298,12 @@ func (s *Segment) openLogLocked(flag int) error {
 	return nil
 }
 
-func (s *Segment) openForRecoveryLocked() error {
+func (s *Segment) openForRecoveryLocked(from *Mark) error {
 	if err := s.openLogLocked(os.O_RDWR); err != nil {
 		return err
+	}
+	if from != nil {
+		return s.resumeIndexes(*from)
 	}
 	if err := s.createIndexes(); err != nil {
 		return err

@@ -34,10 +34,13 @@ type replay struct {
 func (p *replay) run(end int64) error {
 	s := p.s
 	p.load = p.walk.Batch
-	s.nextOffset, s.anchor, s.sinceIndex = s.base, -1, 0
+	s.nextOffset, s.anchor, s.sinceIndex, s.marked = s.base, -1, 0, nil
 	p.newest = TimestampOffset{-1, s.base}
 	p.out.Bytes = end
 	p.walk.Reset(s.open.log, s.base, 0, end)
+	if p.recovery != nil && p.recovery.From != nil {
+		p.startAt(p.recovery.From, end)
+	}
 	for p.walk.Next() {
 		part := p.walk.Part()
 		bad, err := p.fault(part)

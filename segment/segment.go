@@ -101,9 +101,10 @@ type Segment struct {
 	open struct {
 		sync.RWMutex
 		files
-		isOpen bool
-		seen   sight // the log when its end was found
-		parked bool  // writable, but at most open for reading; changed by the writer only
+		isOpen  bool
+		resting bool  // open, but without descriptors; see rest.go
+		seen    sight // the log when its end was found
+		parked  bool  // writable, but at most open for reading; changed by the writer only
 
 		aborted listPlace
 		list    []AbortedTxn // with listInMemory
@@ -129,6 +130,8 @@ type Segment struct {
 
 	memory logMemory // changed by readers, released with open held exclusively
 
+	noGuess atomic.Int32 // see aimAtIndexed
+
 	mode        atomic.Int32 // a mode; see is and become
 	trimming    sync.Mutex   // held while files are trimmed
 	cutUnsynced bool         // the log was cut to its end, which may not be on disk; guarded by open, shared with trimming
@@ -138,6 +141,7 @@ type Segment struct {
 	indexesUnsynced error // see syncIndexes; guarded by trimming
 
 	// The rest belongs to the writer.
+	marked      *Mark     // the last one, whose checksums the next goes on from; nil once a file was cut or rebuilt
 	indexesOwed bool      // see completeIndexes
 	sinceIndex  int64     // bytes since the last index entry
 	nextOffset  int64     // last offset + 1, when writable
@@ -177,6 +181,7 @@ type files struct {
 	time   *timeindex.Index // nil: likewise
 	txn    *txnindex.Index
 
+	onlyRead   bool  // no file is open for writing
 	lostOffset int64 // see indexedPastEnd
 }
 

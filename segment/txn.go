@@ -147,7 +147,7 @@ func (s *Segment) ListAborted(txns []AbortedTxn) error {
 	for _, t := range txns {
 		data = txnindex.AppendEntry(data, t)
 	}
-	s.open.aborted = listLost
+	s.open.aborted, s.marked = listLost, nil
 	err := s.open.txn.Close() // not every system lets an open file be replaced
 	if err == nil {
 		err = vfs.WriteFileAtomic(s.opts.FS, s.txnIndexPath(), data)
@@ -158,6 +158,9 @@ func (s *Segment) ListAborted(txns []AbortedTxn) error {
 	}
 	if err == nil {
 		err = s.openTxnIndex(s.is(active))
+	}
+	if err == nil && s.open.resting { // it must not keep the list's descriptor
+		err = s.closeFilesLocked()
 	}
 	if err != nil {
 		return fmt.Errorf("list the aborted transactions of segment %d: %w", s.base, err)

@@ -17,6 +17,7 @@ import (
 	"github.com/seglog/seglog/internal/leaderepoch"
 	"github.com/seglog/seglog/internal/logfiles"
 	"github.com/seglog/seglog/internal/producerstate"
+	"github.com/seglog/seglog/internal/resume"
 )
 
 // directory checks the log in v.dir.
@@ -90,7 +91,7 @@ func (v *verification) others(entries []fs.DirEntry, verdict logfiles.Verdict, f
 		var err error
 		switch {
 		case !ours && strings.HasPrefix(e.Name(), "."), e.IsDir() && e.Name() == "lost+found":
-		case keyindex.IsFile(e.Name()), e.Name() == checkpoint.GapsName: // a damaged one costs no record
+		case keyindex.IsFile(e.Name()), resume.IsFile(e.Name()), e.Name() == checkpoint.GapsName: // a damaged one costs no record
 		case journal.IsTag(e.Name()) && v.writer:
 		case journal.IsTag(e.Name()):
 			err = v.about(Warning, "journal_pending", e.Name(), "the newest records may be only in the journal of the log directory: run logtool replay there")

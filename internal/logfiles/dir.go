@@ -11,11 +11,12 @@ import (
 	"sync/atomic"
 
 	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/resume"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/segment"
 )
 
-// Dir is the directory of one log. Once the log is open, only its State may change.
+// Dir is the directory of one log. Once the log is open, only its State and Points may change.
 type Dir struct {
 	FS       vfs.FS
 	Path     string
@@ -24,6 +25,7 @@ type Dir struct {
 	// SegmentOptions returns the options that its segments are opened with.
 	SegmentOptions func() segment.Options
 	Findings       Findings
+	Points         resume.Files // the log guards them
 
 	// State is what the state files hold. Its lock is the last in lock order.
 	State struct {
@@ -111,6 +113,7 @@ const (
 // New returns the directory at path. It reads and changes nothing.
 func New(fsys vfs.FS, path string, readOnly bool) *Dir {
 	d := &Dir{FS: fsys, Path: path, readOnly: readOnly}
+	d.Points = resume.Files{FS: fsys, Dir: path, CheckPath: d.CheckPath}
 	d.State.files = checkpoint.StateFiles{FS: fsys, Dir: path}
 	d.SegmentOptions = func() segment.Options { return segment.Options{FS: fsys, ReadOnly: readOnly} }
 	return d

@@ -4,6 +4,7 @@ import (
 	"flag"
 	"time"
 
+	"github.com/seglog/seglog/internal/resume"
 	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/logtest"
 )
@@ -52,4 +53,8 @@ func SampleCrashes(check func(logtest.Crash)) func(logtest.Crash) {
 			check(c)
 		}
 	}
+}
+
+func init() {
+	flag.Int64Var(&resume.Interval, "resume.bytes", resume.Interval, "bytes between two resume points; with 300 the small logs of tests have some")
 }

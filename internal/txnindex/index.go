@@ -109,6 +109,14 @@ func open(path string, base int64, o Options, flag int) (*Index, error) {
 	return x, nil
 }
 
+// Detach frees the descriptor of a read-only index, which stays readable. No call may run beside it.
+func (x *Index) Detach() (err error) {
+	if x.file != nil {
+		x.file, err = vfs.Detach(x.fs, x.file)
+	}
+	return err
+}
+
 // Base returns the base offset of the segment.
 func (x *Index) Base() int64 { return x.base }
 

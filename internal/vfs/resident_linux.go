@@ -42,3 +42,10 @@ func Resident(b []byte) bool {
 	}
 	return true
 }
+
+// AdviseRandom has a fault in a mapping read one page, and not the half megabyte around it.
+func AdviseRandom(m Mapping) {
+	if m, ok := m.(*osMapping); ok {
+		_ = unix.Madvise(m.memory, unix.MADV_RANDOM) // it is only advice
+	}
+}

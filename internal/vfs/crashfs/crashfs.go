@@ -63,6 +63,7 @@ package crashfs
 import (
 	"errors"
 	"maps"
+	"math/rand/v2"
 	"sync"
 	"time"
 
@@ -94,6 +95,7 @@ type Options struct {
 // only directory it has at first.
 type FS struct {
 	options Options
+	boot    uint64     // a kill keeps it, a power loss does not
 	hooks   sync.Mutex // held while hook runs; before mu
 
 	mu struct {
@@ -127,7 +129,7 @@ func blank(o Options) *FS {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	f := &FS{options: o}
+	f := &FS{options: o, boot: rand.Uint64()}
 	f.mu.token = new(token)
 	f.mu.capacity = o.Capacity
 	return f
@@ -202,6 +204,7 @@ func (f *FS) Kill() *FS {
 	options := f.options
 	options.Capacity = f.mu.capacity
 	g := blank(options)
+	g.boot = f.boot
 	f.mu.token = new(token) // from here on the pages belong to neither
 
 	copies := map[*node]*node{}

@@ -82,7 +82,7 @@ func (f *FS) Stat(name string) (fs.FileInfo, error) {
 	if err != nil {
 		return nil, &fs.PathError{Op: "stat", Path: name, Err: err}
 	}
-	return n.info(filepath.Base(name)), nil
+	return bootInfo{n.info(filepath.Base(name)), f.boot}, nil
 }
 
 // ReadDir implements vfs.FS.

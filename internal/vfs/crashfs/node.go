@@ -1,6 +1,7 @@
 package crashfs
 
 import (
+	"fmt"
 	"io/fs"
 	"maps"
 	"slices"
@@ -265,3 +266,11 @@ func (f *FS) dropUnreachableLocked() {
 	}
 	f.mu.pending = slices.DeleteFunc(f.mu.pending, func(c *change) bool { return !c.isName() && !reached[c.node] })
 }
+
+// bootInfo answers vfs.CacheID.
+type bootInfo struct {
+	fs.FileInfo
+	boot uint64
+}
+
+func (i bootInfo) CacheID() string { return fmt.Sprintf("%016x", i.boot) }

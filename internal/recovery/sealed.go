@@ -1,4 +1,4 @@
-package seglog
+package recovery
 
 import (
 	"errors"
@@ -48,13 +48,13 @@ func (l *Log) reindexSegment(segments []*segment.Segment, i int) (markers bool, 
 	if err != nil {
 		return false, err
 	}
-	l.recovery.Scanned++
+	*l.Scanned++
 	switch {
 	case r.Zeros && s.NextOffset() == upper: // room of a process that was killed after a roll
 		err = s.CutZeros(r.Bytes)
-		l.recovery.Cut = append(l.recovery.Cut, cutOf(s, r))
+		l.NoteCut(s, r)
 	case r.Reason != nil:
-		l.recovery.Damaged = append(l.recovery.Damaged, r.Reason)
+		*l.Damaged = append(*l.Damaged, r.Reason)
 	}
 	return markers, errors.Join(err, s.ForgetAborted())
 }
@@ -62,7 +62,7 @@ func (l *Log) reindexSegment(segments []*segment.Segment, i int) (markers bool, 
 // splitOne splits segment i, whose offsets do not fit, and returns what the segments
 // are then.
 func (l *Log) splitOne(segments []*segment.Segment, i int) ([]*segment.Segment, error) {
-	bases, err := l.files.Split(segment.Open(l.files.Path, segments[i].Base(), l.segmentOptions()))
+	bases, err := l.Files.Split(segment.Open(l.Files.Path, segments[i].Base(), l.Files.SegmentOptions()))
 	if err != nil {
 		return nil, err
 	}
@@ -71,15 +71,15 @@ func (l *Log) splitOne(segments []*segment.Segment, i int) ([]*segment.Segment, 
 	}
 	parts := make([]*segment.Segment, len(bases))
 	for j, base := range bases {
-		parts[j] = segment.Open(l.files.Path, base, l.segmentOptions())
+		parts[j] = segment.Open(l.Files.Path, base, l.Files.SegmentOptions())
 	}
 	segments = slices.Replace(slices.Clone(segments), i, i+1, parts...)
-	l.publishSegments(segments)
+	l.Publish(segments)
 	// A part begins with its first batch, wherever the one before ends. The state is
-	// written when all is well: see publishRecovered.
-	l.files.State.Lock()
-	defer l.files.State.Unlock()
-	l.files.State.KnownGaps = max(l.files.State.KnownGaps, bases[len(bases)-1])
+	// written when all is well: the open does that.
+	l.Files.State.Lock()
+	defer l.Files.State.Unlock()
+	l.Files.State.KnownGaps = max(l.Files.State.KnownGaps, bases[len(bases)-1])
 	return segments, nil
 }
 
@@ -89,7 +89,7 @@ func (l *Log) noteLostEnd(segments []*segment.Segment, i int) (bool, error) {
 	upper := segments[i+1].Base()
 	first, lost, err := segments[i].LostEnd(upper)
 	if lost {
-		l.files.NoteMissing(OffsetRange{First: first, Next: upper})
+		l.Files.NoteMissing(segment.OffsetRange{First: first, Next: upper})
 	}
 	return lost, err
 }
@@ -109,12 +109,12 @@ func (l *Log) overlapped(segments []*segment.Segment) error {
 		case err != nil:
 			return err
 		case last >= active.Base():
-			return &OverlapError{Segment: s.Base(), LastOffset: last, Next: next.Base()}
+			return l.Overlap(s.Base(), last, next.Base())
 		case last >= next.Base():
-			damage = &OverlapError{Segment: s.Base(), LastOffset: last, Next: next.Base()}
+			damage = l.Overlap(s.Base(), last, next.Base())
 		}
 		if damage != nil {
-			l.recovery.Damaged = append(l.recovery.Damaged, damage)
+			*l.Damaged = append(*l.Damaged, damage)
 		}
 	}
 	return nil
@@ -136,7 +136,7 @@ func lastOf(s *segment.Segment, upper int64) (last int64, moved, err error) {
 			return
 		}
 		if above++; above == 1 && upper-below > h.LastOffset-h.BaseOffset+1 {
-			moved = &CorruptionError{
+			moved = &segment.CorruptionError{
 				File: s.Name(), BaseOffset: s.Base(), Position: s.View().Size - int64(h.Size), Length: int64(h.Size), // it is the last one
 				FirstOffset: h.BaseOffset, LastOffset: h.LastOffset,
 				Err: fmt.Errorf("offsets up to %d, want them below %d", h.LastOffset, upper),

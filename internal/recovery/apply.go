@@ -1,0 +1,126 @@
+package recovery
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+
+	"github.com/seglog/seglog/internal/producerstate"
+	"github.com/seglog/seglog/internal/replay"
+	"github.com/seglog/seglog/internal/resume"
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/segment"
+)
+
+// Prepare splits and indexes what others have left, and updates the plan. It returns the sealed
+// segments that need a new list of aborted transactions.
+func (l *Log) Prepare(p *Plan, segments []*segment.Segment) (unlisted []*segment.Segment, err error) {
+	if err := l.Files.WritePending(); err != nil { // the mark of a clean close goes first
+		return nil, err
+	}
+	for p.overflow {
+		if segments, err = l.splitOne(segments, p.First+len(p.Segments)); err != nil {
+			return nil, err
+		}
+		again, err := l.Plan(segments)
+		if err != nil {
+			return nil, err
+		}
+		*p = *again
+	}
+	if _, known := l.firstToRecover(segments); !known {
+		if segments, unlisted, err = l.reindex(segments); err != nil {
+			return nil, err
+		}
+		p.First = len(segments) - 1
+	}
+	if p.Point == nil { // the log may be cut below them
+		err = l.Files.Points.Forget()
+	}
+	return unlisted, err
+}
+
+// Apply cuts segment i and writes its indexes.
+func (l *Log) Apply(plan SegmentPlan, segments []*segment.Segment, i int) (r segment.Recovery, err error) {
+	if l.Files.Foreign() && i+1 < len(segments) && plan.NextOffset < segments[i+1].Base() {
+		if _, err = l.noteLostEnd(segments, i); err != nil {
+			return r, err
+		}
+	}
+	if r, err = segments[i].Apply(plan.Plan, plan.Options); err != nil {
+		return r, err
+	}
+	*l.Scanned++
+	if r.Cut > 0 {
+		l.NoteCut(segments[i], r)
+	}
+	if r.SetAside != "" {
+		l.Files.Findings.SetAside = append(l.Files.Findings.SetAside, r.SetAside)
+	}
+	return r, nil
+}
+
+// Producers applies the producers' batches to m, and lists the aborted transactions. log holds
+// the segment alone.
+func (p SegmentPlan) Producers(m *producerstate.Manager, log replay.Log) (found resume.Flags, err error) {
+	s := log.Segments[0]
+	var unlisted error
+	apply := func(b producerstate.Batch) {
+		for _, t := range replay.AbortedIn(m, []producerstate.Batch{b}) {
+			unlisted = cmp.Or(unlisted, s.NoteAborted(t))
+		}
+		m.Apply(b)
+		found.Any, found.Transactional = true, found.Transactional || b.Transactional
+	}
+	for _, b := range p.producers {
+		apply(b)
+	}
+	if p.tooMany {
+		err = log.Run(m.End(), p.NextOffset, apply)
+	}
+	m.Advance(p.NextOffset)
+	return found, errors.Join(err, unlisted)
+}
+
+// Seal makes a segment that is not the last one a sealed one, durably. If the
+// disk has no room for all of its indexes it goes without: part of an index would pass
+// for a whole one.
+func Seal(s *segment.Segment, noRoom, transactional bool) error {
+	defer closeUnused(s)
+	if err := s.Sync(); err != nil {
+		return err
+	}
+	if transactional {
+		s.KeepAborted()
+	}
+	if !noRoom {
+		err := errors.Join(s.Seal(), s.Trim())
+		if !vfs.IsNoSpace(err) || errors.Is(err, segment.ErrSyncFailed) {
+			return err
+		}
+	}
+	if err := s.SyncAborted(); !vfs.IsNoSpace(err) {
+		return errors.Join(err, s.Unindex())
+	}
+	return s.Unindex()
+}
+
+// EndAt makes segment i the last one. Those behind it are set aside, not
+// deleted: someone may want to look at them.
+func (l *Log) EndAt(segments []*segment.Segment, i int) error {
+	for _, s := range slices.Backward(segments[i+1:]) {
+		if err := l.Files.SetAside(s); err != nil {
+			return err
+		}
+	}
+	l.Publish(segments[:i+1])
+	return l.Files.FS.SyncDir(l.Files.Path)
+}
+
+// closeUnused closes the files of a sealed segment for now, with nobody else at the log yet:
+// a crash may have left thousands to recover.
+func closeUnused(s *segment.Segment) {
+	for range 2 { // the first time says only that it is not in use
+		s.CloseIdle() // an error closing what is on disk costs nothing
+	}
+}

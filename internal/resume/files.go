@@ -1,0 +1,197 @@
+package resume
+
+import (
+	"cmp"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/producerstate"
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/segment"
+)
+
+// Interval is how many bytes are appended between two points. Tests lower it.
+var Interval int64 = 8 << 20
+
+const (
+	// costFactor keeps the points of very many producers to a part of what is appended.
+	costFactor = 16
+	maxFile    = 256 << 20
+)
+
+// names are two files for unsynced points, written by turns, and one for a synced point. A broker
+// may change the log, and removes files with this ending when it loads it.
+var names = [...]string{
+	"seglog.resume.0" + layout.DeletedSuffix,
+	"seglog.resume.1" + layout.DeletedSuffix,
+	"seglog.resume.synced" + layout.DeletedSuffix,
+}
+
+const syncedFile = 2
+
+// IsFile reports whether name is that of a point.
+func IsFile(name string) bool { return slices.Contains(names[:], name) }
+
+// Files are the points of one log. The log's append lock guards them.
+type Files struct {
+	FS  vfs.FS
+	Dir string
+	// CheckPath fails if Dir no longer leads to the log.
+	CheckPath func() error
+
+	left  int64 // bytes until the next point
+	turn  int
+	cache *string
+}
+
+// Source is what a point is taken of.
+type Source struct {
+	Sealed    []*segment.Segment // not yet flushed
+	Active    *segment.Segment
+	Producers *producerstate.Manager
+	Snapshots []*producerstate.Snapshot // not yet written
+	Flags
+}
+
+func (f *Files) path(i int) string { return filepath.Join(f.Dir, names[i]) }
+
+func (f *Files) cacheID() string {
+	if f.cache == nil {
+		id := vfs.CacheID(f.FS, f.Dir)
+		f.cache = &id
+	}
+	return *f.cache
+}
+
+// Due counts appended bytes, and reports whether it is time for Save.
+func (f *Files) Due(appended int) bool {
+	f.left -= int64(appended)
+	return f.left <= 0
+}
+
+// Save writes a point that holds as long as the page cache lives. It syncs nothing. A failure
+// only makes the next recovery longer.
+func (f *Files) Save(of Source) {
+	size := of.Active.End()
+	for _, s := range of.Sealed {
+		size += s.End()
+	}
+	// An empty segment may be removed and made again, and no checksum would tell.
+	if f.left = Interval - size; f.left > 0 || of.Active.End() == 0 {
+		return
+	}
+	if f.left = Interval; f.cacheID() == "" {
+		return
+	}
+	marks, err := marksOf(append(slices.Clip(of.Sealed), of.Active))
+	if err != nil {
+		return
+	}
+	data := encode(f.cacheID(), marks, of)
+	f.left = max(Interval, costFactor*int64(len(data)))
+	if f.write(f.turn, data, false) == nil {
+		f.turn = 1 - f.turn
+	}
+}
+
+// marksOf leaves the last Interval bytes unsure: the process may die in a sync of them that fails.
+func marksOf(segments []*segment.Segment) (marks []segment.Mark, _ error) {
+	unsure := Interval
+	for i, s := range slices.Backward(segments) {
+		m, err := s.Mark(max(unsure, 0))
+		if errors.Is(err, segment.ErrRetired) && i < len(segments)-1 {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		marks, unsure = append(marks, m), unsure-m.Position
+	}
+	slices.Reverse(marks)
+	return marks, nil
+}
+
+// Take takes a point of the active segment that is to outlast a power cut. The function that it
+// returns syncs the segment and saves the point. It needs no append lock, but no truncation may
+// come between. Its only error is a failed sync of the log.
+func (f *Files) Take(of Source) (save func() error) {
+	nothing := func() error { return nil }
+	if of.Active.End() < Interval {
+		return nothing
+	}
+	m, err := of.Active.Mark(0)
+	if err != nil {
+		return nothing
+	}
+	m.Sealed = false // Close seals it, and the next open goes on in it
+	data := encode("", []segment.Mark{m}, of)
+	return func() error {
+		err := of.Active.SyncMarked()
+		if err == nil {
+			err = f.write(syncedFile, data, true)
+		}
+		if errors.Is(err, segment.ErrSyncFailed) {
+			return err
+		}
+		return nil
+	}
+}
+
+// write writes in place, since a rename would wait for the file system's journal.
+func (f *Files) write(i int, data []byte, sync bool) error {
+	if err := f.CheckPath(); err != nil {
+		return err
+	}
+	file, err := f.FS.OpenFile(f.path(i), os.O_WRONLY|os.O_CREATE, 0o644)
+	if err != nil {
+		return err
+	}
+	if _, err = vfs.WriteFull(file, data, 0); err == nil && sync {
+		err = errors.Join(file.Sync(), f.FS.SyncDir(f.Dir))
+	}
+	return errors.Join(err, file.Close())
+}
+
+// Find returns the latest point that holds for the segments that are to be recovered, or nil.
+// Its first mark is that of the first segment.
+func (f *Files) Find(segments []*segment.Segment) *Point {
+	var points []*Point
+	for i := range names {
+		data, _ := vfs.ReadFile(f.FS, f.path(i), maxFile) // an unreadable point is none
+		if p := decode(data); p != nil && (p.cache == "" || p.cache == f.cacheID()) {
+			points = append(points, p)
+		}
+	}
+	slices.SortFunc(points, func(a, b *Point) int { return cmp.Compare(b.Offset(), a.Offset()) })
+	for _, p := range points {
+		if p.fits(segments) {
+			return p
+		}
+	}
+	return nil
+}
+
+// Forget removes all points, durably. It comes before a change to what they describe.
+func (f *Files) Forget() (err error) {
+	f.left = 0
+	found := false
+	for i := range names {
+		if _, missing := f.FS.Stat(f.path(i)); errors.Is(missing, fs.ErrNotExist) {
+			continue
+		}
+		if moved := f.CheckPath(); moved != nil {
+			return moved
+		}
+		if failed := f.FS.Remove(f.path(i)); !errors.Is(failed, fs.ErrNotExist) {
+			found, err = true, errors.Join(err, failed)
+		}
+	}
+	if found {
+		err = errors.Join(err, f.FS.SyncDir(f.Dir))
+	}
+	return err
+}

@@ -1,0 +1,94 @@
+// Package resume lets a recovery start within a segment, so that its cost does not grow with the
+// segment. A writer saves a Point after every few megabytes. docs/format/resume-points.md has the
+// bytes, and says when a point is trusted.
+//
+// A point is only a short cut. Without one, recovery reads from the start of the segment.
+package resume
+
+import (
+	"encoding/binary"
+
+	"github.com/seglog/seglog/internal/crc32c"
+	"github.com/seglog/seglog/internal/producerstate"
+	"github.com/seglog/seglog/segment"
+)
+
+const version = 1
+
+// Flags say what a log knows of its producers, beyond their state.
+type Flags struct{ Any, Transactional bool }
+
+// header begins a file. The cache's name, the marks and the image of the producers follow.
+type header struct {
+	CRC           uint32 // of all that follows, up to Length
+	Version       uint16
+	Length, Marks uint32
+	CacheLength   uint16
+	Flags
+}
+
+// Point is the state of a log at one offset.
+type Point struct {
+	// Marks are those of the sealed segments that were not flushed, and last that of the active one.
+	Marks     []segment.Mark
+	Producers *producerstate.Image
+	Flags
+
+	cache string // see vfs.CacheID; "" if everything below the point is on disk
+}
+
+// Offset is the log end at the point.
+func (p *Point) Offset() int64 { return p.Marks[len(p.Marks)-1].NextOffset }
+
+// Mark returns mark i, or nil. A nil Point has none.
+func (p *Point) Mark(i int) *segment.Mark {
+	if p == nil || i >= len(p.Marks) {
+		return nil
+	}
+	return &p.Marks[i]
+}
+
+var be = binary.BigEndian
+
+func encode(cache string, marks []segment.Mark, of Source) []byte {
+	h := header{Version: version, Marks: uint32(len(marks)), CacheLength: uint16(len(cache)), Flags: of.Flags}
+	data := append(make([]byte, binary.Size(h), 512), cache...)
+	data, _ = binary.Append(data, be, marks) // these types have a fixed size, so nothing fails
+	data = of.Producers.AppendImage(data, of.Snapshots)
+	h.Length = uint32(len(data))
+	_, _ = binary.Encode(data, be, h)
+	be.PutUint32(data, crc32c.Sum(data[4:]))
+	return data
+}
+
+// decode returns nil for anything but a whole point of this version.
+func decode(data []byte) *Point {
+	var h header
+	n, err := binary.Decode(data, be, &h)
+	least := int64(n) + int64(h.CacheLength) + int64(h.Marks)*int64(binary.Size(segment.Mark{}))
+	if err != nil || h.Version != version || h.Marks == 0 || least > int64(h.Length) || int64(h.Length) > int64(len(data)) ||
+		crc32c.Sum(data[4:h.Length]) != h.CRC {
+		return nil
+	}
+	p := &Point{Marks: make([]segment.Mark, h.Marks), Flags: h.Flags, cache: string(data[n:][:h.CacheLength])}
+	if _, err := binary.Decode(data[n+len(p.cache):], be, p.Marks); err != nil {
+		return nil
+	}
+	if p.Producers, err = producerstate.ParseImage(data[least:h.Length]); err != nil {
+		return nil
+	}
+	return p
+}
+
+// fits drops the marks of segments before the first, and reports whether the others match.
+func (p *Point) fits(segments []*segment.Segment) bool {
+	for len(p.Marks) > 0 && p.Marks[0].Base < segments[0].Base() {
+		p.Marks = p.Marks[1:]
+	}
+	for i, m := range p.Marks {
+		if i >= len(segments) || i > 0 && p.Marks[i-1].NextOffset != m.Base || !segments[i].Matches(m) {
+			return false
+		}
+	}
+	return len(p.Marks) > 0
+}

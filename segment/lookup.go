@@ -1,0 +1,252 @@
+package segment
+
+import (
+	"math/rand/v2"
+	"runtime/debug"
+	"sync"
+	"unsafe"
+
+	"github.com/seglog/seglog/index"
+	"github.com/seglog/seglog/internal/crc32c"
+	"github.com/seglog/seglog/internal/prefetch"
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/record"
+)
+
+// RecordAt returns the record at offset if its place is known: a copy in buf, as by
+// record.Record.CloneInto. unknown says that Remember may find it out. The segment must be
+// acquired.
+func (s *Segment) RecordAt(it *record.Iterator, offset int64, buf []byte) (rec record.Record, _ []byte, found, unknown bool) {
+	p := s.opts.Places
+	if p == nil || s.open.index == nil || s.memory.failed.Load() {
+		return rec, buf, false, false
+	}
+	slot, first := s.open.index.SlotAbove(offset)
+	v := p.find(s.memory.owner.Load(), slot, offset-first)
+	if v == nil {
+		return rec, buf, false, true
+	}
+	i, ok := v.placeOf(offset)
+	if !ok {
+		return rec, buf, false, false
+	}
+	memory := s.mappedTo(int64(v.end))
+	if memory == nil || s.manyFaults(v, memory, i) {
+		return rec, buf, false, false
+	}
+	prefetch.Bytes(addressOf(memory)+uintptr(v.start+v.at(i)), likelyRecord)
+	rec, buf, found = s.copyAt(it, v, memory[v.start:v.end], i, buf)
+	return rec, buf, found, false
+}
+
+// placeOf returns where the table has an offset.
+func (v *interval) placeOf(offset int64) (int, bool) {
+	i := offset - v.first
+	return int(i), i >= 0 && i < int64(v.records) && v.at(int(i)) != 0
+}
+
+// manyFaults reports whether record i is large and not in memory. Through the mapping each of
+// its pages would be a read of the disk.
+func (s *Segment) manyFaults(v *interval, memory []byte, i int) bool {
+	if !vfs.KnowsResident || int64(v.end-v.start) <= smallPage*int64(v.records) {
+		return false
+	}
+	from := v.start + v.at(i)
+	return !s.memory.resident(memory[from:min(v.end, from+copyChunk)])
+}
+
+// RememberRecord is Remember and then RecordAt. It takes the record from the bytes that it has
+// just read, which saves a page fault.
+func (s *Segment) RememberRecord(c *Scanner, it *record.Iterator, offset int64, b Bound, buf []byte) (rec record.Record, _ []byte, found bool) {
+	v := s.remember(c, it, offset, b)
+	if v == nil {
+		return rec, buf, false
+	}
+	from, to := int64(v.start)-c.start, int64(v.end)-c.start
+	if i, ok := v.placeOf(offset); ok && from >= 0 && to <= int64(len(c.buf)) {
+		return s.copyAt(it, v, c.buf[from:to], i, buf)
+	}
+	rec, buf, found, _ = s.RecordAt(it, offset, buf)
+	return rec, buf, found
+}
+
+// likelyRecord is how much of a record is asked for before it is read: most records, or
+// the beginning.
+const likelyRecord = 128
+
+func addressOf(memory []byte) uintptr { return uintptr(unsafe.Pointer(unsafe.SliceData(memory))) }
+
+// copyAt copies the record at place i out of mapped memory, which may fail. Then it is not
+// touched again, and reading says what is wrong.
+func (s *Segment) copyAt(it *record.Iterator, v *interval, memory []byte, i int, buf []byte) (rec record.Record, _ []byte, ok bool) {
+	defer s.memory.catch(debug.SetPanicOnFault(true), &ok)
+	r := v.decode(it, memory, i, true)
+	if r == nil {
+		return rec, buf, false
+	}
+	rec, buf = r.CloneInto(buf)
+	return rec, buf, true
+}
+
+// decode returns the record at place i, nil if it is not there any more. It looks at
+// nothing but its bytes if others are in its batch, and at the batch if there are none.
+// memory holds the bytes of the interval.
+func (v *interval) decode(it *record.Iterator, memory []byte, i int, check bool) *record.Record {
+	place := v.at(i)
+	data := memory[place:]
+	if v.batches > 0 {
+		at, origin, crc := v.batchOf(place)
+		if check && v.shared && be.Uint32(memory[at+crcPosition:]) != crc {
+			return nil
+		}
+		it.ResetWithin(data, origin)
+	} else if b, err := record.Parse(memory[place-record.HeaderSize:]); err != nil || check && b.Check() != nil {
+		return nil
+	} else {
+		it.ResetWithin(data, b.Origin())
+	}
+	if !it.Next() || it.Record().Offset != v.first+int64(i) {
+		return nil
+	}
+	if check && v.batches > 0 && checkOf(data[:it.Position()-record.HeaderSize]) != v.check(i) {
+		return nil
+	}
+	return it.Record()
+}
+
+// checkOf is a small checksum of the bytes of a record.
+func checkOf(b []byte) uint16 { return uint16(crc32c.Sum(b)) }
+
+// Remember finds out where the records of the index interval are that offset is in.
+// b is what lies behind the segment. The segment must be acquired. It reports false if
+// nothing is remembered: where there is no room left that costs more than it is worth, and
+// is done for one call in crowdedOneOf. Of records that are asked for often that is soon
+// enough.
+func (s *Segment) Remember(c *Scanner, it *record.Iterator, offset int64, b Bound) bool {
+	return s.remember(c, it, offset, b) != nil
+}
+
+func (s *Segment) remember(c *Scanner, it *record.Iterator, offset int64, b Bound) *interval {
+	owner := s.memory.ownerOf(s.opts.Places)
+	if s.opts.Places.crowded.Load() && rand.Uint32()%crowdedOneOf != 0 {
+		return nil
+	}
+	size := s.size.Load()
+	slot, _ := s.open.index.SlotAbove(offset)
+	var from index.Entry
+	if slot > 0 {
+		from, _ = s.open.index.IfAt(slot - 1)
+	}
+	to, inside := s.open.index.IfAt(slot)
+	if !inside {
+		if !b.Sealed {
+			return nil // it is being added to, or was when b was made
+		}
+		to = index.Entry{Offset: b.Upper - 1, Position: size}
+	}
+	if to.Offset < offset || slot > 0 && from.Offset >= offset || inside && to.Position >= size || s.open.index.Faulted() {
+		return nil // the index was cut meanwhile, or is ahead of what is published
+	}
+	w := placeWalks.Get().(*placeWalk)
+	defer placeWalks.Put(w)
+	if !s.aimAtInterval(c, slot, b, size) || !w.walk(c, it, size, to) {
+		*w = placeWalk{places: w.places[:0], batches: w.batches[:0], checks: w.checks[:0]}
+	}
+	v := newInterval(owner, slot, s.opts.ReadOnly, w)
+	s.opts.Places.add(v)
+	return v
+}
+
+var placeWalks = sync.Pool{New: func() any { return new(placeWalk) }}
+
+// placeWalk finds the places of records; pooled.
+type placeWalk struct {
+	start, end, first int64
+	places            []uint32
+	batches           []walkedBatch
+	checks            []uint16
+	records           int
+	newest            int64
+	falls             bool // a timestamp does, or there is a control batch
+}
+
+// walkedBatch is a batch that has records, and where it is, counted from the start of its
+// interval.
+type walkedBatch struct {
+	at     uint32
+	origin record.Origin
+	crc    uint32
+}
+
+func (b walkedBatch) appendTo(table []byte, first int64) []byte {
+	if b.origin.AppendTime {
+		b.at |= placeAppended
+	}
+	table = le.AppendUint32(table, b.at)
+	table = le.AppendUint32(table, uint32(b.origin.BaseOffset-first))
+	table = le.AppendUint64(table, uint64(b.origin.Timestamp))
+	return le.AppendUint32(table, b.crc)
+}
+
+// walk reads the batches behind that of one index entry up to that of the next, and
+// reports whether they can be remembered.
+func (w *placeWalk) walk(c *Scanner, it *record.Iterator, size int64, to index.Entry) bool {
+	*w = placeWalk{places: w.places[:0], batches: w.batches[:0], checks: w.checks[:0]}
+	w.start = c.Position()
+	for c.Position() < size && c.last < to.Offset {
+		h, err := c.Header()
+		if err != nil {
+			return false
+		}
+		if h.BaseOffset > to.Offset {
+			break
+		}
+		batch, err := c.Checked()
+		if err != nil || h.Magic != record.MagicV2 || batch.Codec() != record.None || h.LastOffset > to.Offset {
+			return false
+		}
+		if batch.IsControl() {
+			w.falls = true // its timestamp counts, and nobody looks for its place
+		} else if !w.take(batch, it, c.Position()) {
+			return false
+		}
+		c.Advance()
+		w.end = c.Position()
+	}
+	return w.records > 0
+}
+
+// take notes where the records of a batch are.
+func (w *placeWalk) take(b record.Batch, it *record.Iterator, pos int64) bool {
+	if it.Reset(b) != nil {
+		return false
+	}
+	last := b.BaseOffset() - 1
+	before := w.records
+	for {
+		at := it.Position()
+		if !it.Next() {
+			return it.Err() == nil
+		}
+		offset := it.Record().Offset
+		if w.records == 0 {
+			w.first = offset
+		}
+		if w.records == before {
+			w.batches = append(w.batches, walkedBatch{uint32(pos - w.start), b.Origin(), b.CRC()})
+		}
+		i := offset - w.first
+		if offset <= last || offset > b.LastOffset() || i > mostInterval/2 {
+			return false
+		}
+		for int64(len(w.places)) < i {
+			w.places, w.checks = append(w.places, 0), append(w.checks, 0)
+		}
+		w.places = append(w.places, uint32(pos-w.start)+uint32(at))
+		w.checks = append(w.checks, checkOf(b.Bytes()[at:it.Position()]))
+		last = offset
+		w.falls = w.falls || w.records > 0 && it.Record().Timestamp < w.newest
+		w.newest = it.Record().Timestamp
+		w.records++
+	}
+}

@@ -1,0 +1,212 @@
+package segment
+
+import (
+	"errors"
+	"hash/crc32"
+	"io/fs"
+	"os"
+
+	"github.com/seglog/seglog/index"
+	"github.com/seglog/seglog/internal/txnindex"
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/timeindex"
+)
+
+// A Mark is what a recovery would know after reading a segment up to a position. With it, a
+// recovery can start there: see RecoverOptions.From. Its fields are written to disk in this order.
+type Mark struct {
+	Base, Position, NextOffset int64
+	Anchor                     int64 // see RollAnchor
+	Newest                     TimestampOffset
+	LastIndexed                int64 // position in the last entry of the offset index
+	// Unsure is where Recovery.Unsure begins at the earliest.
+	Unsure int64
+	// Ending covers the last bytes of the log below Position, and the others each file from its
+	// start. Aborted has the length -1 if the segment has no list.
+	Ending, Offsets, Times, Aborted Checksum
+	// Sealed says that nothing but unused room follows Position.
+	Sealed bool
+}
+
+// Checksum is the CRC-32C of some bytes.
+type Checksum struct {
+	Length int64
+	CRC    uint32
+}
+
+const endingBytes = 4 << 10
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// extend makes c cover length bytes of a file from start on. It reads only those that are new.
+func (c *Checksum) extend(fsys vfs.FS, path string, start, length int64) error {
+	if length < c.Length {
+		*c = Checksum{}
+	}
+	if length == c.Length {
+		return nil
+	}
+	f, err := fsys.OpenFile(path, os.O_RDONLY, 0)
+	if err != nil {
+		return err
+	}
+	return errors.Join(eachChunk(f, start+c.Length, start+length, func(b []byte, _ int64) error {
+		*c = Checksum{c.Length + int64(len(b)), crc32.Update(c.CRC, castagnoli, b)}
+		return nil
+	}), f.Close())
+}
+
+// sumFiles brings the checksums of m up to its position and to these lengths.
+func (s *Segment) sumFiles(m *Mark, offsets, times, aborted int64) error {
+	ending := min(m.Position, endingBytes)
+	m.Aborted.Length = max(m.Aborted.Length, 0)
+	err := errors.Join(
+		m.Ending.extend(s.opts.FS, s.LogPath(), m.Position-ending, ending),
+		m.Offsets.extend(s.opts.FS, s.indexPath(), 0, offsets),
+		m.Times.extend(s.opts.FS, s.timeIndexPath(), 0, times),
+		m.Aborted.extend(s.opts.FS, s.txnIndexPath(), 0, max(aborted, 0)))
+	if aborted < 0 {
+		m.Aborted.Length = -1
+	}
+	return err
+}
+
+var errNoMark = errors.New("the indexes are incomplete")
+
+// Mark describes the end of a segment that this process has written or recovered. Its last
+// unsure bytes are to be written again after a crash. Mark is the writer's, and syncs nothing.
+func (s *Segment) Mark(unsure int64) (Mark, error) {
+	if err := s.Acquire(); err != nil {
+		return Mark{}, err
+	}
+	defer s.Release()
+	offsets, times := s.open.index, s.open.time
+	if s.indexesOwed || offsets == nil || times == nil || offsets.Faulted() || times.Faulted() {
+		return Mark{}, errNoMark
+	}
+	if s.marked == nil {
+		s.marked = &Mark{Base: s.base}
+	}
+	m := s.marked
+	if size := s.size.Load(); size != m.Position {
+		m.Position, m.Ending = size, Checksum{}
+	}
+	last, _ := offsets.Last()
+	m.NextOffset, m.Anchor, m.Newest, m.LastIndexed, m.Sealed = s.nextOffset, s.anchor, s.Newest(), last.Position, !s.is(active)
+	if m.Unsure = 0; unsure < m.Position {
+		m.Unsure = m.Position
+		if e, ok := offsets.UpperBound(m.Position - unsure); ok {
+			m.Unsure = e.Position
+		}
+	}
+	aborted := int64(-1)
+	if s.open.aborted.usesFile() {
+		aborted = int64(s.open.txn.Len()) * txnindex.EntrySize
+	}
+	err := s.sumFiles(m, int64(offsets.Len())*indexEntrySize, int64(times.Len())*timeIndexEntrySize, aborted)
+	return *m, err
+}
+
+// SyncMarked makes the log and the indexes durable, and so every Mark taken before. It may run
+// beside Append.
+func (s *Segment) SyncMarked() error {
+	if err := s.Acquire(); err != nil {
+		return err
+	}
+	defer s.Release()
+	s.trimming.Lock()
+	defer s.trimming.Unlock()
+	if s.is(trimmed) || s.open.onlyRead { // a parked segment has a synced log, and Matches checks its indexes
+		return nil
+	}
+	if err := s.syncLog(); err != nil {
+		return err
+	}
+	if err := s.syncIndexes(s.open.index.Sync, s.open.time.Sync); err != nil {
+		return err
+	}
+	err := s.syncFile(s.txnIndexPath())
+	s.listDoubted = s.listDoubted || err != nil && !vfs.IsShortage(err)
+	return err
+}
+
+// Matches reports whether the files still begin as they did when m was taken. It reads the
+// indexes and one page of the log.
+func (s *Segment) Matches(m Mark) bool {
+	if m.Base != s.base || m.NextOffset < s.base || min(m.Unsure, m.Offsets.Length, m.Times.Length) < 0 || m.Unsure > m.Position {
+		return false
+	}
+	if m.Aborted.Length < 0 { // a list that was made since may lack its end
+		if _, err := s.opts.FS.Stat(s.txnIndexPath()); !errors.Is(err, fs.ErrNotExist) {
+			return false
+		}
+	}
+	if m.Sealed && !s.endsAt(m.Position) {
+		return false
+	}
+	now := m
+	now.Ending, now.Offsets, now.Times, now.Aborted = Checksum{}, Checksum{}, Checksum{}, Checksum{}
+	return s.sumFiles(&now, m.Offsets.Length, m.Times.Length, m.Aborted.Length) == nil && now == m
+}
+
+// endsAt reports whether no batch begins at a position.
+func (s *Segment) endsAt(position int64) bool {
+	f, err := s.opts.FS.OpenFile(s.LogPath(), os.O_RDONLY, 0)
+	if err != nil {
+		return false
+	}
+	defer f.Close() // nothing was written
+	info, err := f.Stat()
+	return err == nil && (info.Size() < position+lengthEnd || unused(f, position))
+}
+
+// startAt puts a replay where a mark was taken.
+func (p *replay) startAt(m *Mark, end int64) {
+	p.s.nextOffset, p.s.anchor = m.NextOffset, m.Anchor
+	p.newest, p.lastIndexed, p.out.Unsure = m.Newest, m.LastIndexed, m.Unsure
+	if m.NextOffset <= p.recovery.Durable {
+		p.out.Unsure = m.Position
+	}
+	if m.Sealed { // the unused room of many segments would add up
+		end = min(end, m.Position+endingBytes)
+	}
+	p.walk.Reset(p.s.open.log, p.s.base, m.Position, end)
+	p.walk.last = m.NextOffset - 1
+}
+
+// resumeIndexes opens the indexes for writing, with the entries that they had at a mark.
+func (s *Segment) resumeIndexes(m Mark) (err error) {
+	err = errors.Join(
+		s.cutIndex(s.indexPath(), os.O_CREATE, m.Offsets.Length),
+		s.cutIndex(s.timeIndexPath(), os.O_CREATE, m.Times.Length),
+		s.cutIndex(s.txnIndexPath(), 0, max(m.Aborted.Length, 0)))
+	if err == nil {
+		s.open.index, err = index.Open(s.indexPath(), s.base, s.indexOptions())
+	}
+	if err == nil {
+		s.open.time, err = timeindex.Open(s.timeIndexPath(), s.base, s.timeIndexOptions())
+	}
+	if err == nil {
+		err = s.openTxnIndex(true)
+	}
+	if m.Aborted.Length >= 0 {
+		s.open.aborted = listOnDisk
+	}
+	s.marked = &m
+	return err
+}
+
+// cutIndex keeps the first bytes of an index, and writes them again for the reason of Rewrite.
+func (s *Segment) cutIndex(path string, flag int, length int64) error {
+	f, err := s.opts.FS.OpenFile(path, os.O_RDWR|flag, 0o644)
+	if errors.Is(err, fs.ErrNotExist) && length == 0 {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if err = writeAgain(f, 0, length); vfs.IsNoSpace(err) { // a log must open on a full disk
+		err = nil
+	}
+	return errors.Join(err, f.Truncate(length), f.Close())
+}

@@ -1,0 +1,144 @@
+package read_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/txnindex"
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/internal/vfs/crashfs"
+	"github.com/seglog/seglog/internal/vfs/faultfs"
+	"github.com/seglog/seglog/record"
+	"github.com/seglog/seglog/segment"
+)
+
+func valueAt(offset int64) string { return fmt.Sprintf("%0140d", offset) }
+
+func appendValues(t *testing.T, l *seglog.Log, n int) {
+	records := make([]seglog.Record, n)
+	for i := range records {
+		records[i].Value = []byte(valueAt(l.Offsets().End + int64(i)))
+	}
+	_, err := l.Append(records, nil)
+	require.NoError(t, err)
+}
+
+func checkValue(t *testing.T, l *seglog.Log, offset int64) {
+	if r, err := l.Get(offset); err != nil || string(r.Value) != valueAt(offset) {
+		t.Errorf("offset %d: %q, %v", offset, r.Value, err)
+	}
+}
+
+func TestAGetReadsItsFileOnce(t *testing.T) {
+	for _, row := range []struct{ batch, mostBytes int }{{1, 9000}, {20, 13_000}, {100, 15_200}, {400, 60_200}} {
+		for _, lookup := range []int64{0, -1} {
+			t.Run(fmt.Sprint(row.batch, " records, LookupBytes ", lookup), func(t *testing.T) {
+				disk := faultfs.New(crashfs.New(crashfs.Options{}))
+				l := testkit.OpenLog(t, "log", seglog.Options{FS: disk, Sync: seglog.SyncNever, LookupBytes: lookup, AheadBytes: -1, SegmentIndexBytes: 4096})
+				for range 3200 / row.batch {
+					appendValues(t, l, row.batch)
+				}
+				var reads, bytes atomic.Int64
+				disk.Do(faultfs.Op(faultfs.Read, faultfs.Map), func(c faultfs.Call) error {
+					reads.Add(1)
+					bytes.Add(c.Size)
+					return nil
+				})
+				for offset := int64(800); offset < 3000; offset += 433 {
+					checkValue(t, l, offset)
+					require.EqualValues(t, 1, reads.Swap(0), "offset %d", offset)
+					require.LessOrEqual(t, bytes.Swap(0), int64(row.mostBytes))
+				}
+			})
+		}
+	}
+}
+
+func TestGetsAmongLargeAndSmallBatches(t *testing.T) {
+	for _, lookup := range []int64{0, 2000, -1} {
+		l := testkit.OpenLog(t, t.TempDir(), seglog.Options{Sync: seglog.SyncNever, LookupBytes: lookup, SegmentBytes: 200_000})
+		random := rand.New(rand.NewPCG(1, 1))
+		for range 80 {
+			appendValues(t, l, []int{1, 3, 70, 100}[random.IntN(4)])
+		}
+		for _, offset := range random.Perm(int(l.Offsets().End)) {
+			checkValue(t, l, int64(offset))
+		}
+	}
+}
+
+// manySegments are more than keep their files open by default.
+const manySegments = 1200
+
+// writeManySegments gives each segment two records. Every tenth has a list of aborted transactions.
+func writeManySegments(t *testing.T) string {
+	dir := t.TempDir()
+	for base := int64(0); base < 2*manySegments; base += 2 {
+		testkit.WriteLog(t, dir, base, testkit.BatchAt(t, record.BuilderOptions{BaseOffset: base},
+			testkit.At(base, 7, valueAt(base)), testkit.At(base+1, 7, valueAt(base+1))))
+		testkit.WriteIndex(t, dir, base)
+		testkit.WriteFile(t, testkit.SegmentFile(dir, base, ".timeindex"), []byte{7: 7, 11: 1})
+		if base%20 == 0 {
+			testkit.WriteFile(t, testkit.SegmentFile(dir, base, ".txnindex"), txnindex.AppendEntry(nil, txnindex.Entry{FirstOffset: base, LastOffset: base + 1}))
+		}
+	}
+	state := checkpoint.StateFiles{FS: vfs.OS, Dir: dir}
+	require.NoError(t, state.Write(checkpoint.State{RecoveryPoint: 2 * manySegments}))
+	return dir
+}
+
+func getAll(t *testing.T, l *seglog.Log) {
+	for offset := range int64(2*manySegments - 2) { // of the sealed segments
+		checkValue(t, l, offset)
+	}
+}
+
+func TestGetsInMoreSegmentsThanStayOpen(t *testing.T) {
+	dir, disk := writeManySegments(t), faultfs.New(vfs.OS)
+	maps := segment.NewPlaces(1) != nil // not on Windows, nor with 32 bits
+
+	t.Run("need no call, and no more descriptors", func(t *testing.T) {
+		for _, readOnly := range []bool{false, true} {
+			l := testkit.OpenLog(t, dir, seglog.Options{FS: disk, ReadOnly: readOnly, LookupBytes: 48 << 20})
+			getAll(t, l)
+			getAll(t, l)
+			calls := disk.Calls()
+			if getAll(t, l); maps {
+				require.Equal(t, calls, disk.Calls())
+				require.Less(t, disk.Open(), 1024+110)
+			}
+			require.Len(t, testkit.ReadAll(t, l, 0), 2*manySegments)
+			testkit.CloseLog(t, l)
+			require.Zero(t, disk.Open()+disk.Mapped())
+		}
+	})
+	t.Run("keep mappings by LookupBytes", func(t *testing.T) {
+		const resting = 50
+		l := testkit.OpenLog(t, dir, seglog.Options{FS: disk, LookupBytes: resting * 6 << 10})
+		var readers sync.WaitGroup
+		for range 3 {
+			readers.Go(func() { getAll(t, l) })
+		}
+		readers.Wait()
+		getAll(t, l)
+		require.LessOrEqual(t, disk.Mapped(), 3*(1030+resting))
+		testkit.CloseLog(t, l)
+	})
+	t.Run("notice a file that was cut", func(t *testing.T) {
+		l := testkit.OpenLog(t, dir, seglog.Options{})
+		getAll(t, l)
+		require.NoError(t, os.Truncate(testkit.SegmentFile(dir, 8, ".log"), 0))
+		_, err := l.Get(9)
+		require.ErrorIs(t, err, seglog.ErrCorrupt)
+		checkValue(t, l, 10)
+	})
+}
