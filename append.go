@@ -324,6 +324,11 @@ func (o *Options) validateRecords(b record.Batch, it *record.Iterator) (int64, e
 	if b.TimestampType() == record.LogAppendTime {
 		rules.stamped()
 	}
+	if b.Codec() == record.None || o.MaxDecompressedRecordBytes <= 0 {
+		if all, ok := it.Skim(); ok && rules.allow(all) {
+			return all.Newest, rules.err()
+		}
+	}
 	for i := 0; it.Next(); i++ {
 		r := it.Record()
 		if r.Offset != b.BaseOffset()+int64(i) {

@@ -65,6 +65,11 @@ func (o *Options) rules(now int64) rules {
 	return r
 }
 
+// allow reports that check would find nothing in any record.
+func (r *rules) allow(all record.Skimmed) bool {
+	return !(r.keyed && all.Keyless) && all.Oldest >= max(0, r.oldest) && all.Newest <= r.youngest
+}
+
 // check notes what is wrong with record i.
 func (r *rules) check(i int, rec *Record) {
 	switch {
