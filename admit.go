@@ -19,17 +19,6 @@ import (
 // This file decides whether an append may happen now: its condition must hold, and the
 // log must have room.
 
-var (
-	// ErrConflict means that AppendOptions.If does not hold. Nothing was appended. See
-	// ConflictError.
-	ErrConflict = errors.New("conflict")
-	// ErrFull means that the log has reached Options.MaxBytes. Nothing was appended.
-	ErrFull = errors.New("log is full")
-)
-
-// NoOffset is the offset of the last record of a key that has none.
-const NoOffset int64 = -1
-
 // A Condition must hold for an append to happen; see AppendOptions.If. The check and
 // the append are one atomic step. The zero value always holds.
 type Condition struct {

@@ -17,9 +17,8 @@ type CleanerOptions struct {
 	// log.cleaner.io.max.bytes.per.second, are those of CompactOptions, for all logs
 	// together.
 	MapBytes, BytesPerSecond int64
-	// LoadFactor is log.cleaner.io.buffer.load.factor: the share of the memory for keys
-	// that is used. More keys fit if it is higher, and are looked for longer. 0 means
-	// 0.9.
+	// LoadFactor is log.cleaner.io.buffer.load.factor: how full the map of keys may get. A
+	// fuller map holds more keys and is slower. Default: 0.9.
 	LoadFactor float64
 }
 

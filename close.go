@@ -76,7 +76,7 @@ func (l *Log) closeLocked() error {
 }
 
 func (l *Log) sealAllLocked(active *segment.Segment) error {
-	if l.recovery.Clean && !l.files.Foreign() && l.files.State.Pending.Load() {
+	if l.recovery.Clean && l.files.Unwritten() {
 		return nil // nothing was written since the last close, which has synced the indexes
 	}
 	if l.producers.transactional {
@@ -124,7 +124,6 @@ func (l *Log) markCleanLocked(active *segment.Segment) error {
 // closedWell reports whether the log was closed and has its mark, and a broker would find
 // its producers.
 func (l *Log) closedWell() bool {
-	l.files.State.Lock()
-	defer l.files.State.Unlock()
-	return l.closed() && l.files.State.Clean != nil && !l.producers.closedWithoutSnapshot
+	state := l.files.StateNow()
+	return l.closed() && state.Clean != nil && !l.producers.closedWithoutSnapshot
 }

@@ -5,35 +5,6 @@ import (
 	"fmt"
 )
 
-// Isolation says how far a reader may go, and which records it gets.
-type Isolation int8
-
-const (
-	// ReadUncommitted reads up to the high watermark, which is the log end unless
-	// Options.Replicated is set. Records of transactions are read as they come.
-	// Kafka: isolation.level=read_uncommitted.
-	ReadUncommitted Isolation = iota
-	// ReadCommitted reads up to the last stable offset, where the oldest open
-	// transaction begins, and leaves out the records of aborted transactions.
-	// Records that belong to no transaction wait behind it, too. Kafka:
-	// isolation.level=read_committed.
-	ReadCommitted
-	// ReadLogEnd reads all there is, as a follower does.
-	ReadLogEnd
-)
-
-func (i Isolation) String() string {
-	switch i {
-	case ReadUncommitted:
-		return "read_uncommitted"
-	case ReadCommitted:
-		return "read_committed"
-	case ReadLogEnd:
-		return "log_end"
-	}
-	return fmt.Sprintf("Isolation(%d)", int8(i))
-}
-
 // SetHighWatermark moves the high watermark of a log with Options.Replicated to
 // offset, or to the nearest one inside the log, and returns where it is then. It
 // wakes readers. It is not kept on disk: a log is opened with the high watermark at
@@ -89,9 +60,8 @@ func (l *Log) Notify(ch chan<- struct{}) { l.arrivals.Watch(ch, true) }
 // StopNotify undoes Notify.
 func (l *Log) StopNotify(ch chan<- struct{}) { l.arrivals.Watch(ch, false) }
 
-// Wait returns once a record with the given offset was appended, at once if
-// it was before. It ends with ctx's error, or ErrClosed. Truncation does not end
-// it: the offset is waited for until it is given out again.
+// Wait returns once the log end is above offset, or with ctx's error or ErrClosed. It keeps
+// waiting through a truncation.
 func (l *Log) Wait(ctx context.Context, offset int64) error {
 	_, err := l.waitFor(ctx, offset, -1, readLimit{isolation: ReadLogEnd})
 	return err

@@ -70,18 +70,15 @@ type CompactedSegments struct {
 	// BaseOffset is the base offset of the first, NextOffset that of the segment
 	// behind the last.
 	BaseOffset, NextOffset int64
-	// Segments is how many there were, and Left how many there are: one, unless
-	// offsets do not fit it. If the one there was stays as it is both are 1, and Before
-	// is After.
+	// Segments is their number before, and Left after: one, unless their offsets span more
+	// than 31 bits. For an unchanged segment both are 1, and Before equals After.
 	Segments, Left int
 	Before, After  Volume
 }
 
 // Dirtiness is what there is to compact in a log.
 type Dirtiness struct {
-	// Below FirstDirty the log is clean; from FirstUncleanable on, a segment's base
-	// offset, it cannot be cleaned yet. If FirstDirty is not below there is nothing to
-	// do.
+	// The offsets [FirstDirty, FirstUncleanable) wait for compaction. The range may be empty.
 	FirstDirty, FirstUncleanable int64
 	// CleanBytes and DirtyBytes are the sizes of the segments before and between the
 	// two. The one that FirstDirty lies in counts on both.
@@ -99,10 +96,8 @@ type Dirtiness struct {
 	Paused bool
 }
 
-// Volume is an amount of log: Records, Batches and Bytes.
+// Volume is an amount of log: Records, Batches and Bytes. See [compaction.Volume].
 type Volume = compaction.Volume
-
-var errTruncatedMeanwhile, errRemovedMeanwhile = rewrite.ErrTruncated, rewrite.ErrRemoved
 
 // Compact keeps only the last record of each key, by Kafka's rules. Options.CleanupPolicy
 // must include compaction. A Dir compacts its logs on its own; call Compact for a log that

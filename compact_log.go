@@ -95,7 +95,7 @@ func (l rewritten) Aborted(set *segmentset.Set, from *segment.Segment, upper int
 			return nil, err
 		}
 		if l.set().Floor(lost.Segment.Base()) != lost.Segment {
-			return nil, errRemovedMeanwhile
+			return nil, rewrite.ErrRemoved
 		}
 	}
 }

@@ -16,7 +16,7 @@ import (
 // goes by, and what is known of a log that a broker has written. So that the two do not
 // contradict each other:
 //
-//   - a log that no broker has loaded since (see MarkNoBrokerSince) goes by its own state,
+//   - a log that no broker has loaded since (see internal/logfiles) goes by its own state,
 //     which is written when it changes, and not by checkpoints of a minute ago;
 //   - otherwise it takes from a checkpoint only what makes it more careful, the lower
 //     recovery point and the higher start (see ReadState), unless a broker wrote last
@@ -34,9 +34,8 @@ type checkpoints struct {
 	recovery, start, high, cleaned checkpoint.OffsetsFile
 }
 
-// readCheckpoints reads all four. A damaged one says what can still be read of it, and
-// nothing of the rest. One that is missing is made, empty, as Kafka does: by it a log
-// that is opened alone knows a log directory.
+// readCheckpoints reads all four, and keeps the good lines of a damaged one. Like Kafka it
+// creates missing ones, by which a lone Log recognizes a log directory.
 func (d *Dir) readCheckpoints() error {
 	c := &d.checkpoints
 	c.recovery.Path, c.start.Path = d.file(layout.RecoveryPointName), d.file(layout.LogStartName)
@@ -91,9 +90,8 @@ func recoveryPoint(p *partition) (int64, bool) {
 	if l == nil {
 		return p.given.RecoveryPoint, p.given.RecoveryPoint < math.MaxInt64
 	}
-	l.files.State.Lock()
-	defer l.files.State.Unlock()
-	return l.files.State.RecoveryPoint, true
+	state := l.files.StateNow()
+	return state.RecoveryPoint, true
 }
 
 // logStart lists, as Kafka does, only logs that start above the base offset of their
@@ -103,9 +101,8 @@ func logStart(p *partition) (int64, bool) {
 	if l == nil {
 		return p.given.LogStartOffset, p.given.LogStartOffset > 0
 	}
-	l.files.State.Lock()
-	defer l.files.State.Unlock()
-	return l.files.State.LogStartOffset, l.files.State.LogStartOffset > l.set().First().Base()
+	state := l.files.StateNow()
+	return state.LogStartOffset, state.LogStartOffset > l.set().First().Base()
 }
 
 func highWatermark(p *partition) (int64, bool) {
@@ -133,8 +130,8 @@ func (d *Dir) writeLocked(f *checkpoint.OffsetsFile, of values) error {
 	return f.Write(entries)
 }
 
-// CleanedTo is up to where a log was compacted. A log that never was has no line; one
-// that begins anew keeps its line, as in Kafka. The lock is held.
+// cleanedTo returns how far a log is compacted. As in Kafka, a log gets a line at its first
+// compaction, and keeps it. The lock is held.
 func (c *checkpoints) cleanedTo(p *partition) (int64, bool) {
 	offset, listed := c.cleaned.Find(p.topic, p.partition)
 	if l := p.log.Load(); l != nil {
@@ -189,9 +186,8 @@ func (d *Dir) forget(tp topicPartition) error {
 	return errors.Join(errs...)
 }
 
-// lowerCheckpoints sees to it that no checkpoint on disk says more than offset of the
-// recovery point and the clean part of a log that is about to be truncated, whose state says
-// so already.
+// lowerCheckpoints comes before a truncation. It lowers the checkpoints of the recovery point
+// and the cleaner to offset. The log's own state is lowered already.
 func (p *partition) lowerCheckpoints(offset int64) error {
 	c := &p.dir.checkpoints
 	c.Lock()

@@ -12,7 +12,7 @@ import (
 type PartitionState int8
 
 const (
-	// PartitionLive can be had from Dir.Partition.
+	// PartitionLive is a partition that Dir.Partition returns.
 	PartitionLive PartitionState = iota
 	// PartitionSetAside was live, and could not be opened.
 	PartitionSetAside
@@ -47,8 +47,7 @@ func (s PartitionState) String() string {
 
 // PartitionInfo describes a directory inside a log directory.
 type PartitionInfo struct {
-	// Topic and Partition, as far as the name tells: the topic of one that is
-	// deleted or stray may be cut short.
+	// Topic and Partition come from the name. A deleted or stray topic may be cut short.
 	Topic     string
 	Partition int32
 	// Name is that of the directory.
@@ -77,8 +76,8 @@ func (d *Dir) Partitions() []PartitionInfo {
 	return infos
 }
 
-// Leftovers lists the other directories that OpenDir has found, and those of partitions
-// deleted since, by name. Deleted ones go in time; the rest is left alone.
+// Leftovers lists, by name, the directories that are no live partitions. Maintenance removes
+// those of deleted partitions, and leaves the others alone.
 func (d *Dir) Leftovers() []PartitionInfo {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
@@ -108,8 +107,8 @@ type DirStats struct {
 	OpenSegments int
 	// Clean: the directory was shut down properly before it was opened.
 	Clean bool
-	// Findings are what was wrong with the files of the directory itself: checkpoints
-	// and meta.properties. What a damaged line said is taken as unknown.
+	// Findings are problems with the directory's own files, such as checkpoints and
+	// meta.properties. Damaged lines are ignored.
 	Findings []error
 	// ToRemove is how many files of removed segments wait for their time, and how
 	// many directories of deleted partitions.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/journal"
+	"github.com/seglog/seglog/internal/properties"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
@@ -235,4 +236,81 @@ func identityFits(i *Identity) error {
 		return &OptionError{Field: "Identity", Value: fmt.Sprintf("%+v", *i), Want: "a node id from 0 and a cluster id of letters, digits, dots, dashes and underscores"}
 	}
 	return nil
+}
+
+// AppDirOptions returns the settings that suit a Dir inside an application: AppOptions for
+// every topic, and maintenance that starts after a second. Entries of Topics inherit
+// nothing, so start each from AppOptions too.
+func AppDirOptions() DirOptions {
+	return DirOptions{Log: AppOptions(), Topics: map[string]Options{}, InitialTaskDelay: time.Second}
+}
+
+// DirOptionsFromProperties returns base with a broker's settings for log directories, and
+// for the defaults of topics, such as "log.retention.hours". Of several names for one
+// setting, the finest unit counts. The errors are those of [OptionsFromProperties]. Other
+// settings of a broker, such as its listeners, are unknown keys.
+func DirOptionsFromProperties(base DirOptions, props map[string]string) (DirOptions, error) {
+	o := base
+	errs := applyProperties(dirProperties(), &o, props)
+	defaults, names := properties.DefaultsIn(props)
+	settings, err := OptionsFromProperties(o.Log, defaults)
+	if err := errors.Join(append(errs, brokerNames(err, names)...)...); err != nil {
+		return base, err
+	}
+	o.Log = settings
+	return o, nil
+}
+
+// brokerNames puts the names that the caller used in place of the topic's.
+func brokerNames(err error, names map[string]string) []error {
+	joined, ok := err.(interface{ Unwrap() []error })
+	if !ok {
+		return []error{err}
+	}
+	var errs []error
+	for _, err := range joined.Unwrap() {
+		var option *OptionError
+		if errors.As(err, &option) && names[option.Field] != "" {
+			option.Field = names[option.Field]
+		}
+		errs = append(errs, err)
+	}
+	return errs
+}
+
+// dirProperty is a setting of a broker.
+type dirProperty = properties.Property[DirOptions]
+
+// dirProperties are those of ServerLogConfigs.java and CleanerConfig.java, and of others
+// those that are about a log directory.
+func dirProperties() map[string]dirProperty {
+	return properties.Join(properties.TopicDefaults[DirOptions](), properties.InertOfBrokers[DirOptions](), map[string]dirProperty{
+		"log.retention.check.interval.ms":               interval(1, func(o *DirOptions) *time.Duration { return &o.RetentionCheckInterval }),
+		"log.initial.task.delay.ms":                     interval(0, func(o *DirOptions) *time.Duration { return &o.InitialTaskDelay }),
+		"log.flush.offset.checkpoint.interval.ms":       interval(0, func(o *DirOptions) *time.Duration { return &o.RecoveryCheckpointInterval }),
+		"log.flush.start.offset.checkpoint.interval.ms": interval(0, func(o *DirOptions) *time.Duration { return &o.StartCheckpointInterval }),
+		"replica.high.watermark.checkpoint.interval.ms": interval(1, func(o *DirOptions) *time.Duration { return &o.HighWatermarkCheckpointInterval }),
+		"producer.id.expiration.check.interval.ms":      interval(1, func(o *DirOptions) *time.Duration { return &o.ProducerExpirationCheckInterval }),
+		"producer.id.expiration.ms":                     properties.Whole(1, math.MaxInt32, func(o *DirOptions, n int64) { o.Log.ProducerIDExpiration = properties.Duration(n) }),
+		"transaction.max.timeout.ms":                    properties.Whole(1, math.MaxInt32, func(o *DirOptions, n int64) { o.Log.TransactionMaxTimeout = properties.Duration(n) }),
+		"log.cleaner.enable":                            properties.Boolean(func(o *DirOptions, on bool) { o.ManualCleaning = !on }),
+		"log.cleaner.backoff.ms":                        interval(0, func(o *DirOptions) *time.Duration { return &o.CleanerBackoff }),
+		"log.cleaner.dedupe.buffer.size":                properties.Whole(1, math.MaxInt64, func(o *DirOptions, n int64) { o.Cleaner.MapBytes = min(n, math.MaxInt32) }),
+		"log.cleaner.io.buffer.load.factor":             properties.Fraction(1, func(o *DirOptions, f float64) { o.Cleaner.LoadFactor = f }),
+		"log.cleaner.io.max.bytes.per.second":           properties.Fraction(math.MaxFloat64, cleanerSpeed),
+		"num.recovery.threads.per.data.dir":             properties.Whole(1, math.MaxInt32, func(o *DirOptions, n int64) { o.RecoveryThreads = int(min(n, maxRecoveryThreads)) }),
+	})
+}
+
+// cleanerSpeed takes a value beyond int64, which is Kafka's default, for no limit.
+func cleanerSpeed(o *DirOptions, bytesPerSecond float64) {
+	o.Cleaner.BytesPerSecond = 0
+	if bytesPerSecond < math.MaxInt64 {
+		o.Cleaner.BytesPerSecond = max(1, int64(bytesPerSecond))
+	}
+}
+
+// interval is a time between two turns. 0 is Kafka's way to say as often as it can.
+func interval(low int64, field func(*DirOptions) *time.Duration) dirProperty {
+	return properties.Whole(low, math.MaxInt64, func(o *DirOptions, n int64) { *field(o) = max(properties.Duration(n), time.Millisecond) })
 }

@@ -37,10 +37,9 @@ func (d *Dir) startReadOnly() error {
 	return d.loadDeletions()
 }
 
-// Refresh looks again what partitions there are, in a directory that was opened with
-// DirOptions.ReadOnly, and refreshes the logs that are open; see Log.Refresh. The logs
-// of partitions that are gone are closed. A log that cannot be refreshed stays as it
-// was, and does not keep the others from it; the errors are joined.
+// Refresh lists the partitions of a read-only Dir again, and calls Log.Refresh on its open
+// logs. It closes the logs of partitions that are gone. It continues after an error, and
+// returns all errors joined.
 func (d *Dir) Refresh() error {
 	if !d.opts.ReadOnly {
 		return fmt.Errorf("refresh: %w", &OptionError{Field: "ReadOnly", Value: "false", Want: "true"})

@@ -49,14 +49,12 @@ func (p *partition) closeLog(l *Log) error {
 	return l.close()
 }
 
-// closeExcessFiles closes segments of logs that were not used for longest, if too many are
-// open, and reports whether it should be called again with wait. Then it syncs logs to
-// close them, and waits for another who is at it if there are far too many: no segment
-// is acquired, and no lock of a log held, since whoever syncs may wait for either. Without
-// wait it waits for nobody.
+// closeExcessFiles closes idle segments if too many are open, and reports whether there still
+// are. With wait it may sync logs and wait for another caller, so hold no segment and no lock
+// of a log then.
 //
-// What was used is known by a bit for each segment that reading sets and closeExcessFiles
-// clears, as a clock's hand does in a page cache: reading takes no lock for it.
+// It uses the clock algorithm of page caches: a read sets a bit in its segment without a lock,
+// and this function clears it.
 func (d *Dir) closeExcessFiles(wait bool) (tooMany bool) {
 	limit := int64(d.opts.MaxOpenSegments)
 	open := d.open.Load()
@@ -73,9 +71,9 @@ func (d *Dir) closeExcessFiles(wait bool) (tooMany bool) {
 	return d.open.Load() > limit
 }
 
-// reclaimLocked closes until no more than target are open. The first round over the
-// logs closes what was not used since the last time, the second what is not in use, the
-// third, if there may be one, syncs what is not synced to close that.
+// reclaimLocked closes segments until target are open. The first round closes those unused
+// since the last call, and the second all that are idle. With flush, a third syncs and closes
+// the rest.
 func (d *Dir) reclaimLocked(target int64, flush bool) {
 	all := d.all()
 	rounds := 2

@@ -20,7 +20,7 @@ var (
 	// ErrNoRecord: the offset lies inside the log, but no record has it: it
 	// was compacted away, or belongs to a transaction marker. See GapError.
 	ErrNoRecord = errors.New("no record at this offset")
-	// ErrCorrupt: stored bytes are not what they must be. See CorruptionError.
+	// ErrCorrupt: stored bytes are damaged. See CorruptionError.
 	ErrCorrupt = segment.ErrCorrupt
 	// ErrTruncated ends an iteration that has read what was truncated away. See
 	// TruncationError.
@@ -52,8 +52,8 @@ var (
 	// ErrSetTooLarge: a set of batches does not fit one segment. Kafka:
 	// RECORD_LIST_TOO_LARGE (18).
 	ErrSetTooLarge = errors.New("batches larger than a segment")
-	// ErrInvalidBatch: a batch or record given to an append is not one that
-	// may be stored. Kafka: INVALID_RECORD (87), CORRUPT_MESSAGE (2).
+	// ErrInvalidBatch: an append was given a malformed or forbidden batch or record. Kafka:
+	// INVALID_RECORD (87), CORRUPT_MESSAGE (2).
 	ErrInvalidBatch = errors.New("invalid batch")
 	// ErrUnexpectedOffset: a replicated batch does not follow the log end, or
 	// the batches of a set do not follow each other. See AppendOffsetError.
@@ -98,20 +98,26 @@ var (
 	ErrNoPartition = errors.New("no such partition")
 	// ErrPartitionExists: the log directory has that partition already.
 	ErrPartitionExists = errors.New("partition exists")
-	// ErrIdentity: meta.properties says that the log directory is another's.
+	// ErrIdentity: meta.properties disagrees with DirOptions.Identity.
 	ErrIdentity = errors.New("log directory of another")
 	// ErrOverlap: two segments claim the same offsets.
 	ErrOverlap = errors.New("segments overlap")
+	// ErrConflict means that AppendOptions.If does not hold. Nothing was appended. See
+	// ConflictError.
+	ErrConflict = errors.New("conflict")
+	// ErrFull means that the log has reached Options.MaxBytes. Nothing was appended.
+	ErrFull = errors.New("log is full")
 	// ErrOption: a field of an options struct is out of its range.
 	ErrOption = fault.ErrOption
 )
 
-// CorruptionError says where stored bytes are not what they must be. It
-// matches ErrCorrupt.
+// CorruptionError reports damaged bytes. It matches ErrCorrupt, and its field Err, the cause.
+// File, BaseOffset, Position and Length name the segment and the bytes. FirstOffset and
+// LastOffset bound the affected records, or are -1. See [segment.CorruptionError].
 type CorruptionError = segment.CorruptionError
 
-// SegmentExistsError is a file where a new segment was to be made. It was left alone. It
-// matches fs.ErrExist.
+// SegmentExistsError reports a file, in its field Path, that has the name of a new segment.
+// The file is left alone. It matches fs.ErrExist.
 type SegmentExistsError = segment.ExistsError
 
 // GapError is an offset inside the log that no record has. It matches
@@ -132,8 +138,8 @@ func (e *GapError) Unwrap() error { return ErrNoRecord }
 // away. It matches ErrTruncated.
 type TruncationError struct {
 	Offset int64 // the next one the iteration would have read
-	// TruncatedTo is the lowest offset that was taken away meanwhile: what was
-	// read from there on is not in the log any more, and the place to go on at.
+	// TruncatedTo is the lowest offset that was cut. Discard what you have read from there on,
+	// and continue there.
 	TruncatedTo int64
 	End         int64 // the log end now, which others may have moved up again
 }
@@ -159,9 +165,10 @@ func (e *AppendOffsetError) Error() string {
 // Unwrap returns ErrUnexpectedOffset.
 func (e *AppendOffsetError) Unwrap() error { return ErrUnexpectedOffset }
 
-// ProducerError says why a batch of a producer is refused: who it was, what it
-// said and what was expected. It matches its Reason, one of ErrOutOfOrderSequence,
-// ErrInvalidProducerEpoch, ErrInvalidTxnState, ErrCoordinatorFenced and ErrTooManyProducers.
+// ProducerError says why a producer's batch is refused. It matches its field Reason:
+// ErrOutOfOrderSequence, ErrInvalidProducerEpoch, ErrInvalidTxnState, ErrCoordinatorFenced or
+// ErrTooManyProducers. ProducerID, ProducerEpoch and BaseOffset describe the batch. Got and
+// Expected are the sequences, epochs or numbers that disagree.
 type ProducerError = producerstate.Error
 
 // EpochError is a leader epoch other than the present one. It matches Err.
@@ -270,15 +277,12 @@ type (
 	Header = record.Header
 )
 
-// OffsetError is an offset outside of what the log holds. It matches
-// ErrOffsetOutOfRange.
-//
-// [fault.OffsetError] describes its fields: Offset, Start, End.
+// OffsetError says that the log holds the offsets [Start, End), and not the Offset that you
+// asked for. It matches ErrOffsetOutOfRange. See [fault.OffsetError].
 type OffsetError = fault.OffsetError
 
-// OptionError is an option out of its range. It matches ErrOption.
-//
-// [fault.OptionError] describes its fields: Field, Value, Want.
+// OptionError reports a bad option: the name of its Field, its Value, and in Want what is
+// allowed. It matches ErrOption. See [fault.OptionError].
 type OptionError = fault.OptionError
 
 // KafkaError is an error of Kafka's protocol, as a broker answers with it.
@@ -312,8 +316,8 @@ var (
 	kafkaInvalidRecord           = KafkaError{87, "INVALID_RECORD", false}
 )
 
-// kafkaErrors are looked through from the top: what is more particular comes first,
-// and so does what failed of what was refused.
+// kafkaErrors is searched from the top. Storage failures come first, and specific errors
+// before general ones.
 var kafkaErrors = []struct {
 	err   error
 	kafka KafkaError
@@ -347,9 +351,8 @@ var kafkaErrors = []struct {
 	{ErrCorrupt, kafkaCorruptMessage},
 }
 
-// KafkaErrorOf returns what a Kafka broker would answer for an error of this package:
-// NONE for nil, and UNKNOWN_SERVER_ERROR for one that no request leads to, or that is
-// not ours.
+// KafkaErrorOf returns what a Kafka broker would answer for an error of this package. It
+// returns NONE for nil, and UNKNOWN_SERVER_ERROR if Kafka has no code for the error.
 func KafkaErrorOf(err error) KafkaError {
 	if err == nil {
 		return kafkaNone

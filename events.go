@@ -20,15 +20,13 @@ import (
 // concurrently. They may block for a while without holding up appends, and may use the log,
 // but must not close it. In a Dir the rules of [DirEvents] apply too.
 type Events struct {
-	// Opened is called at the end of Open with what was found and done; for a read-only log,
-	// which does nothing, Stats has it.
+	// Opened is called at the end of Open. For a read-only log, use Stats.Recovery.
 	Opened func(Recovery)
-	// Sealed is called after a segment was sealed and everything below next,
-	// the base offset of the segment behind it, is on disk. Of several that are sealed
-	// in quick succession it is called for the last.
+	// Sealed is called when a sealed segment is on disk, with the next segment's base offset.
+	// Several quick rolls may share one call.
 	Sealed func(next int64)
-	// Removed is called after segments were removed by DeleteBefore, whose files may
-	// still be about to go, or ApplyRetention.
+	// Removed is called after DeleteBefore or retention has taken segments out of the log.
+	// Their files may still exist.
 	Removed func(RetentionResult)
 	// Compacted is called after Compact has replaced segments, with its result so far if
 	// it failed.
@@ -164,11 +162,10 @@ func (l *Log) tellDamaged(err error) error {
 type Recovery struct {
 	// Clean: the log was closed properly and nothing was changed since.
 	Clean bool
-	// StateLost is true if both copies of the state file were damaged or, of a log
-	// that seglog had open for writing before, gone: a log start inside of the first
-	// segment is forgotten, and records that were deleted there are back; in a Dir those
-	// that were deleted since it wrote its checkpoints. Of a log that a broker wrote
-	// last, or whose lock file is gone too, nobody knows whether there was one.
+	// StateLost is true if both state files were damaged or deleted. Records that DeleteBefore
+	// removed from the first segment may then be back; in a Dir, only those since its last
+	// checkpoint. The loss goes unnoticed if a broker wrote last, or the lock file is gone
+	// too.
 	StateLost bool
 	// Scanned counts the segments whose every batch was checked.
 	Scanned int
@@ -178,24 +175,18 @@ type Recovery struct {
 	// Split lists the base offsets of segments that were split, because an
 	// old broker had put more into them than their indexes can address.
 	Split []int64
-	// Damaged lists what was found wrong and left as it is: in sealed segments, and in
-	// the last one of a read-only log, where sound batches follow it.
+	// Damaged lists the damage that Open left in place: in sealed segments, and before good
+	// batches in the last segment of a read-only log.
 	Damaged []error
-	// Missing lists offsets between two segments that are lost with the segment that
-	// held them: an index is all that is left of it, which is kept to tell, or its log
-	// was emptied. Only what meets the eye at opening is there; Verify finds the rest,
-	// and Repair accepts the loss.
+	// Missing lists the offsets of lost segments. Open notices an emptied .log file, and an
+	// index without one. Verify finds the rest, and Repair accepts the loss.
 	Missing []OffsetRange
-	// SetAside lists files that hold what was cut and may be worth a look: good
-	// batches behind the damage, in a file named after the log, the position and
-	// their hash, and, with ".cut" appended to their names, the files of segments
-	// behind it and a damaged file of leader epochs. They never take the place of
-	// earlier ones.
+	// SetAside names the ".cut" files that Open made. They keep good batches and segments that
+	// followed damage, or a damaged file of leader epochs. None is ever overwritten.
 	SetAside []string
-	// Removed lists leftovers that were deleted: ".deleted" and ".cleaned"
-	// files, temporary files, indexes without a log unless they tell of what is
-	// Missing, what a ".swap" set replaced, and the segments of a log that ended below its
-	// log start (see Restarted).
+	// Removed names the leftovers that Open deleted: ".deleted", ".cleaned" and temporary
+	// files, needless indexes, segments that a ".swap" set replaced, and those of a Restarted
+	// log.
 	Removed []string
 	// Swapped lists the files that a ".swap" set put in place.
 	Swapped []string
@@ -209,8 +200,8 @@ type Cut struct {
 	File     string
 	Position int64 // where the cut was made
 	Bytes    int64 // how much was removed
-	// Zeros: nothing but zeros was. A log that was not closed ends in some that way, see
-	// Options.AheadBytes, and has lost nothing then that was durable.
+	// Zeros is true if only zeros were cut. That is normal after a crash, and loses no synced
+	// record. See Options.AheadBytes.
 	Zeros  bool
 	Reason error // why the bytes at Position are not a batch
 }
@@ -222,9 +213,7 @@ func (c Cut) String() string {
 	return fmt.Sprintf("%s: %d bytes cut at position %d: %v", c.File, c.Bytes, c.Position, c.Reason)
 }
 
-// OffsetRange is the offsets from First on, up to but without Next.
-//
-// [segment.OffsetRange] describes its fields: First, Next.
+// OffsetRange is the offsets [First, Next). See [segment.OffsetRange].
 type OffsetRange = segment.OffsetRange
 
 // tellReplicaChanged warns, once, that a log was written to whose partition has replicas

@@ -46,8 +46,8 @@ func (l *Log) segmentOptions() segment.Options {
 	}
 }
 
-// tryCloseExcessFiles is closeExcessFiles for one who has acquired a segment or holds a lock of the log. It
-// waits for nobody, and reports whether closeExcessFiles should be called without them.
+// tryCloseExcessFiles closes idle files without waiting, so the caller may hold a segment or a
+// lock. If it reports true, call closeExcessFiles after releasing them.
 func (l *Log) tryCloseExcessFiles() (tooMany bool) {
 	if l.owner != nil {
 		return l.owner.closeExcessFiles(false)

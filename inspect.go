@@ -29,20 +29,34 @@ func Verify(ctx context.Context, path string, opts VerifyOptions) (VerifyReport,
 	return withReadersLimit(ctx, path, opts.FS, report), nil
 }
 
-// VerifyOptions are choices for Verify. The zero value checks everything.
+// VerifyOptions are choices for Verify. The zero value checks everything. Its fields are
+// declared in [verify.VerifyOptions]:
 //
-// [verify.VerifyOptions] describes its fields: Quick, Jobs, FailFast, OnProblem, Progress,
-// FS.
+//   - Quick checks only batch headers and indexes, and skips checksums and records.
+//   - Jobs is how many segments are checked at once. Default: one for each processor.
+//   - FailFast stops at the first Damage.
+//   - OnProblem is called with each Problem, in order, by your goroutine.
+//   - Progress is called with the bytes done and their total, by other goroutines.
+//   - FS is the file system, as in Options.
 type VerifyOptions = verify.VerifyOptions
 
-// VerifyReport is what Verify did and found.
+// VerifyReport is what Verify found. Its fields are declared in [verify.VerifyReport]:
 //
-// [verify.VerifyReport] describes its fields: Segments, DamagedSegments, Batches, Records,
-// Bytes, Unreadable, ReadableBelow, Damage, Warnings, Notes, Problems, Stopped.
+//   - Damage, Warnings and Notes count the problems. Problems lists the first thousand.
+//   - ReadableBelow is the offset below which every record can be read.
+//   - Segments and Bytes count the .log files; DamagedSegments and Unreadable their bad part.
+//   - Batches and Records count the good ones.
+//   - Stopped is true if FailFast or an error ended the check early.
 type VerifyReport = verify.VerifyReport
 
-// Problem is one thing that Verify found. The kinds are words for programs and
-// do not change; those of indexes begin with index, timeindex or txnindex.
+// Problem is one thing that Verify found. Its fields are declared in [verify.Problem]:
+//
+//   - Severity and Kind are for programs. Detail says in words what is wrong.
+//   - File and Position name the byte. Position is -1 for the whole file.
+//   - Offset and Entry name the record and the index entry, or are -1.
+//   - Length is how many bytes of a .log file cannot be used.
+//
+// Kinds never change. Those of indexes begin with index, timeindex or txnindex.
 //
 //	crc_mismatch         the checksum of a batch does not hold
 //	bad_size bad_magic   what is there cannot be a batch, or claims too many bytes
@@ -85,14 +99,9 @@ type VerifyReport = verify.VerifyReport
 //	leftover             a file that waits to be removed or replaced (Note)
 //	set_aside            a .cut file, which keeps what was taken out of the log (Note)
 //	foreign_name         not a file of a log: left alone (Note, or Warning if it is a pipe or the like in its place)
-//
-// [verify.Problem] describes its fields: Severity, Kind, File, Position, Offset, Entry,
-// Length, Detail.
 type Problem = verify.Problem
 
-// Severity says how bad a problem is.
-//
-// See [verify.Severity].
+// Severity says how bad a problem is: [Note], [Warning] or [Damage].
 type Severity = verify.Severity
 
 const (
@@ -129,23 +138,34 @@ func Repair(ctx context.Context, dir string, opts RepairOptions) (RepairReport, 
 	return repair.Repair(ctx, dir, opts)
 }
 
-// RepairOptions are choices for Repair. The zero value changes nothing.
+// RepairOptions are choices for Repair. The zero value changes nothing. Its fields are
+// declared in [repair.RepairOptions]:
 //
-// [repair.RepairOptions] describes its fields: Apply, IndexIntervalBytes, Jobs, Progress,
-// FS.
+//   - Apply makes the repairs. Without it Repair only reports them.
+//   - IndexIntervalBytes is for rebuilt indexes, as in Options.
+//   - Jobs, Progress and FS are as in VerifyOptions.
 type RepairOptions = repair.RepairOptions
 
-// RepairReport is what Repair did, or would do.
+// RepairReport is what Repair did, or would do. Its fields are declared in
+// [repair.RepairReport]:
 //
-// [repair.RepairReport] describes its fields: Applied, Removed, Rebuilt, SetAside,
-// Missing, Gaps, Left, Damage, Batches, Records, End.
+//   - Applied is true if a file was changed. Damage counts the problems of that severity.
+//   - Removed lists each DamagedRange. Mended lists batches whose length was corrected.
+//   - Rebuilt and SetAside name the files that were rebuilt, or renamed to ".cut".
+//   - Missing and Gaps are the offsets lost at the end and with whole segments. Filled is the
+//     range of the empty batch that stands for a lost end.
+//   - Aborts are the offsets of rebuilt ABORT markers. Undecided are the producers whose
+//     marker may be lost.
+//   - Left lists the first thousand problems that stay.
+//   - Batches, Records and End describe the log afterwards.
 type RepairReport = repair.RepairReport
 
-// DamagedRange is a stretch of a .log file without a good batch, from one good
-// batch to the next, or to the beginning or the end of the file.
+// DamagedRange is a part of a .log file without a good batch. Its fields are declared in
+// [repair.DamagedRange]:
 //
-// [repair.DamagedRange] describes its fields: File, Position, Length, FirstOffset,
-// LastOffset, Kind, Reason, SHA256, SavedAs.
+//   - File, Position and Length name the bytes. Kind and Reason say what is wrong.
+//   - FirstOffset to LastOffset are the lost offsets. LastOffset is -1 at the end of the log.
+//   - SHA256 and SavedAs are the hash of the bytes, and the file in which Repair keeps them.
 type DamagedRange = repair.DamagedRange
 
 // Recover copies the good batches of the log in dir to a new log. newDir must be empty or
@@ -166,17 +186,20 @@ func Recover(ctx context.Context, dir, newDir string, opts RecoverOptions) (Reco
 	return repair.Recover(ctx, dir, newDir, opts)
 }
 
-// RecoverOptions are choices for Recover. The zero value copies everything up to
-// the first damage.
+// RecoverOptions are choices for Recover. The zero value copies everything up to the first
+// damage. Its fields are declared in [repair.RecoverOptions]:
 //
-// [repair.RecoverOptions] describes its fields: SkipBadBatches, From, To,
-// IndexIntervalBytes, Jobs, Progress, FS.
+//   - SkipBadBatches continues after damage, which leaves a gap in the offsets.
+//   - DryRun only reports.
+//   - From and To limit the copy to the batches with an offset in [From, To). Default: all.
+//   - IndexIntervalBytes, Jobs, Progress and FS are as in RepairOptions.
 type RecoverOptions = repair.RecoverOptions
 
-// RecoverReport is what Recover copied, and what it did not.
+// RecoverReport is what Recover copied. Its fields are declared in [repair.RecoverReport]:
 //
-// [repair.RecoverReport] describes its fields: Segments, Batches, Records, Bytes, Start,
-// End, Kept, LeftOut, Stopped, Behind.
+//   - Start, End, Segments, Batches, Records and Bytes describe the new log.
+//   - Kept lists each OffsetRange that was copied, and LeftOut each DamagedRange.
+//   - Stopped is true if the copy ended at damage. Behind counts the good batches after it.
 type RecoverReport = repair.RecoverReport
 
 // Reindex rebuilds the offset and time indexes of a log as a broker's recovery does, and
@@ -189,27 +212,28 @@ func Reindex(ctx context.Context, dir string, opts ReindexOptions) (ReindexRepor
 	return repair.Reindex(ctx, dir, opts)
 }
 
-// ReindexOptions are choices for Reindex. The zero value rebuilds all indexes.
+// ReindexOptions are choices for Reindex. The zero value rebuilds all indexes. Its fields are
+// declared in [repair.ReindexOptions]:
 //
-// [repair.ReindexOptions] describes its fields: Only, DryRun, IndexIntervalBytes,
-// Progress, FS.
+//   - Only selects segments by their base offsets.
+//   - DryRun only reports.
+//   - IndexIntervalBytes, Progress and FS are as in RepairOptions.
 type ReindexOptions = repair.ReindexOptions
 
-// ReindexReport is what Reindex did, or would do, segment after segment.
-//
-// [repair.ReindexReport] describes its fields: Segments.
+// ReindexReport is what Reindex did, or would do. Its field Segments lists each
+// [ReindexedSegment]. See [repair.ReindexReport].
 type ReindexReport = repair.ReindexReport
 
-// ReindexedSegment is a segment whose indexes were rebuilt.
+// ReindexedSegment is a segment whose indexes were rebuilt. Its fields are declared in
+// [repair.ReindexedSegment]:
 //
-// [repair.ReindexedSegment] describes its fields: BaseOffset, File, Index, TimeIndex,
-// TxnIndex, Damage.
+//   - BaseOffset and File name it. Index, TimeIndex and TxnIndex are EntryCounts.
+//   - Damage is the error of its first bad batch, or nil. A damaged segment keeps its
+//     transaction index.
 type ReindexedSegment = repair.ReindexedSegment
 
-// EntryCounts is how many entries an index had before and has afterwards. -1
-// means that there is no such file.
-//
-// [repair.EntryCounts] describes its fields: Before, After.
+// EntryCounts has the number of entries of an index in its fields Before and After. -1 means
+// that there is no such file. See [repair.EntryCounts].
 type EntryCounts = repair.EntryCounts
 
 // withReadersLimit corrects ReadableBelow for a log whose offsets overlap. Which of two

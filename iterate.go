@@ -17,10 +17,6 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// FromStart stands for the log start in Records, Batches, Read and Hold. Use it instead of
-// 0, which is out of range once old records have been removed.
-const FromStart int64 = -1 << 62 // far from anything that arithmetic on offsets gives
-
 // IterOptions are choices for Records and Batches. nil means none.
 type IterOptions struct {
 	// Follow waits at the log end for more, until the context ends. Without
@@ -32,13 +28,10 @@ type IterOptions struct {
 	// Isolation says how far to read, and whether records of aborted transactions
 	// are left out.
 	Isolation Isolation
-	// Durable leaves out what is not on disk yet: the durable offset takes
-	// the place of the log end. What was read so cannot be lost in a crash. A read-only
-	// log does not know what its writer has synced: there it changes nothing.
+	// Durable stops at the durable offset, so no crash can take what you have read. It has no
+	// effect on a read-only log.
 	Durable bool
-	// SkipDamaged goes on behind a batch that cannot be read. The damage is
-	// yielded as an error all the same, as a *CorruptionError, and then the
-	// iteration goes on instead of ending.
+	// SkipDamaged yields a *CorruptionError for a damaged batch, and then continues.
 	SkipDamaged bool
 	// Control includes control records (transaction markers).
 	Control bool
@@ -281,9 +274,9 @@ func (w *walk) reach() readLimit {
 
 func (w *walk) limit() int64 { return w.log.limit(w.reach()) }
 
-// loadOrWait loads the next batch. Who has waited for one, and does not find it, returns when the log
-// has changed: the limit may lie above from with nothing to be read there, inside a batch or
-// behind a gap.
+// loadOrWait loads the next batch. If a walk has already waited and still finds none, it
+// sleeps until the log changes. The limit may lie above from with nothing to read: inside a
+// batch, or after a gap.
 func (w *walk) loadOrWait(waited bool) error {
 	if !waited {
 		return w.load()
@@ -410,9 +403,8 @@ func (w *walk) limitScan(set *segmentset.Set, s *segment.Segment) {
 	w.sealed, w.boundIn = b.Sealed, set
 }
 
-// loadHeld is loadHere for a batch that was read ahead, if nothing has happened to the
-// log since but appends, and no transaction can leave it out. It reports false for any
-// other.
+// loadHeld is the fast path, for a batch that is already in the buffer. It reports false for
+// readers of committed records, and if the log has changed other than by appends.
 func (w *walk) loadHeld() bool {
 	if v := w.log.view.Load(); w.opts.Isolation == ReadCommitted || w.log.closed() || v.generation != w.generation || v.set != w.boundIn {
 		return false

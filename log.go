@@ -57,9 +57,10 @@ type Log struct {
 	opened    *openFiles          // handles.go
 	told      toldEvents          // events.go
 
-	rewriter *rewrite.Rewriter
-	places   *segment.Places
-	recovery Recovery // guarded by append once the log is open
+	rewriter     *rewrite.Rewriter
+	places       *segment.Places
+	recovery     Recovery // guarded by append once the log is open
+	writerClosed bool     // of a read-only log; guarded like recovery
 }
 
 // life is the way of a log from open to closed, and the goroutines that Close waits for.
@@ -106,8 +107,8 @@ func (p *pending) set(what pending, on bool) {
 	}
 }
 
-// settings are the options as they are now. Those of a topic in a Dir may be changed
-// while it is open: what belongs together is to be taken from one call.
+// settings returns the current options. A Dir may replace them at any time, so read related
+// fields from one call.
 func (l *Log) settings() *Options {
 	if l.live != nil {
 		return l.live.Load()
@@ -204,5 +205,6 @@ func newLog(dir string, opts Options) *Log {
 	return l
 }
 
-// abortCompaction ends a running compaction, and does not wait for it.
+// abortCompaction stops a running compaction, and does not wait for it. While the caller holds
+// maintain, the compaction changes no file.
 func (l *Log) abortCompaction(cause error) { l.rewriter.Abort(cause) }

@@ -1,6 +1,8 @@
 package seglog_test
 
 import (
+	"go/token"
+	"go/types"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -8,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -83,4 +86,27 @@ func TestLinksOfTheManualLeadSomewhere(t *testing.T) {
 		}
 	}
 	require.Greater(t, links, 50)
+}
+
+// "go doc" shows no fields for an alias, so its comment has to name them.
+func TestTheCommentOfAnAliasNamesItsFields(t *testing.T) {
+	pkg, _ := typeCheck(t, token.NewFileSet())
+	names, err := filepath.Glob("*.go")
+	require.NoError(t, err)
+	alias := regexp.MustCompile(`(?m)((?:^//.*\n)*)^type ([A-Z]\w*) = `)
+	checked := 0
+	for _, name := range names {
+		source, err := os.ReadFile(name)
+		require.NoError(t, err)
+		for _, m := range alias.FindAllStringSubmatch(string(source), -1) {
+			if s, ok := pkg.Scope().Lookup(m[2]).Type().Underlying().(*types.Struct); ok {
+				for field := range s.Fields() {
+					if checked++; field.Exported() {
+						assert.Regexp(t, `\b`+field.Name()+`\b`, m[1], m[2])
+					}
+				}
+			}
+		}
+	}
+	require.Greater(t, checked, 50)
 }

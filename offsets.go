@@ -1,6 +1,7 @@
 package seglog
 
 import (
+	"fmt"
 	"math"
 	"slices"
 	"sync/atomic"
@@ -73,8 +74,7 @@ type Offsets struct {
 	End int64
 }
 
-// Offsets returns the bounds of the log. Taken one after the other, they are
-// consistent in that Start <= Durable <= End.
+// Offsets returns the bounds of the log. Start <= Durable <= End always holds.
 func (l *Log) Offsets() Offsets {
 	// End is read last and start first: both grow in between, if anything.
 	start := l.logStart()
@@ -94,10 +94,9 @@ func (l *Log) HighWatermark() int64 {
 	return min(l.watermark.Load(), l.end.Load())
 }
 
-// truncations is the lowest offset that was taken away in each generation, for
-// iterations that were elsewhere meanwhile. Generations and offsets rise: a cut
-// further down makes those before it above it of no interest. Never changed once
-// published.
+// truncations lists the lowest offset that each generation has cut, for iterations that missed
+// it. Generations and offsets rise, since a deeper cut replaces earlier ones. A published list
+// never changes.
 type truncations []truncation
 
 type truncation struct{ generation, offset int64 }
@@ -191,4 +190,46 @@ func (l *Log) upperOf(next *segment.Segment) int64 {
 		return l.end.Load()
 	}
 	return next.Base()
+}
+
+// FromStart stands for the log start in Records, Batches, Read and Hold. Use it instead of
+// 0, which is out of range once old records have been removed.
+const FromStart int64 = -1 << 62 // far from anything that arithmetic on offsets gives
+
+// NoOffset is the offset of the last record of a key that has none.
+const NoOffset int64 = -1
+
+// noTransaction is the first unstable offset when every transaction has ended.
+const noTransaction = math.MaxInt64
+
+// TimestampOffset has a record's Timestamp, in milliseconds since the epoch, and its Offset.
+type TimestampOffset = segment.TimestampOffset
+
+// Isolation says how far a reader may go, and which records it gets.
+type Isolation int8
+
+const (
+	// ReadUncommitted reads up to the high watermark, which is the log end unless
+	// Options.Replicated is set. Records of transactions are read as they come.
+	// Kafka: isolation.level=read_uncommitted.
+	ReadUncommitted Isolation = iota
+	// ReadCommitted reads up to the last stable offset, where the oldest open
+	// transaction begins, and leaves out the records of aborted transactions.
+	// Records that belong to no transaction wait behind it, too. Kafka:
+	// isolation.level=read_committed.
+	ReadCommitted
+	// ReadLogEnd reads all there is, as a follower does.
+	ReadLogEnd
+)
+
+func (i Isolation) String() string {
+	switch i {
+	case ReadUncommitted:
+		return "read_uncommitted"
+	case ReadCommitted:
+		return "read_committed"
+	case ReadLogEnd:
+		return "log_end"
+	}
+	return fmt.Sprintf("Isolation(%d)", int8(i))
 }

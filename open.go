@@ -63,12 +63,9 @@ func (l *Log) open() (opened *Log, err error) {
 	o := opening{Log: l}
 	err = l.files.Claim(o.plan)
 	if err == nil {
-		if err = o.apply(); err != nil && o.toRecover != nil { // a sync may have failed
+		if err = l.files.Prepare(o.found, o.apply); err != nil && o.toRecover != nil { // a sync may have failed
 			err = errors.Join(err, l.files.Points.Forget())
 		}
-	}
-	if err == nil {
-		err = l.files.MarkNoBrokerSince()
 	}
 	if err != nil {
 		return nil, errors.Join(err, l.retireAll(), l.files.Unlock())
@@ -107,12 +104,8 @@ type opening struct {
 
 // plan reads the log, and refuses it if it must. It changes nothing.
 func (o *opening) plan() (err error) {
-	// Reading a directory of thousands of segments takes milliseconds, so it is done once.
-	if err := errors.Join(o.files.ReadState(), o.files.CacheListing()); err != nil {
-		return err
-	}
-	o.clean, o.toRecover = o.files.State.Clean, nil
-	if o.found, err = o.listSegments(); err != nil || len(o.found.Bases) == 0 {
+	o.found, err = o.files.Survey()
+	if o.clean, o.toRecover = o.files.State.Clean, nil; err != nil || len(o.found.Bases) == 0 {
 		return err
 	}
 	segments := o.files.Open(o.found)
@@ -123,18 +116,11 @@ func (o *opening) plan() (err error) {
 }
 
 // apply makes the log ready for appends.
-func (o *opening) apply() (err error) {
-	defer func() { o.files.State.Mode, o.files.Listed = logfiles.WriteNow, nil }()
-	if err := o.forgetCleanClose(); err != nil {
-		return err
-	}
-	if _, err := o.files.CleanUpAfterCrash(); err != nil {
-		return err
-	}
+func (o *opening) apply(entries []fs.DirEntry) (err error) {
 	if len(o.found.Bases) == 0 {
 		return o.createFirstSegment()
 	}
-	if err = o.openSegments(); err == nil && o.toRecover == nil {
+	if err = o.openSegments(entries); err == nil && o.toRecover == nil {
 		err = o.openClosedTail()
 	}
 	var unlisted []*segment.Segment
@@ -151,27 +137,13 @@ func (o *opening) apply() (err error) {
 	return err
 }
 
-// forgetCleanClose takes the marks of a clean close away before the log changes. Our own may stay
-// on disk until a recovery or the first write.
-func (o *opening) forgetCleanClose() error {
-	o.files.State.Mode = logfiles.DeferWrite
-	if o.files.Foreign() {
-		o.files.State.Mode = logfiles.AllowFullDisk
-	}
-	if err := o.files.RemoveCleanMarker(); err != nil || !o.files.HasOwnState() {
-		return err
-	}
-	return o.files.ChangeState(func(st *checkpoint.State) { st.Clean = nil })
-}
-
 // openSegments publishes the segments, which have their last names now, and reads the small
 // files beside them.
-func (o *opening) openSegments() error {
+func (o *opening) openSegments(entries []fs.DirEntry) error {
 	o.publishSegments(o.files.Open(logfiles.Segments{Bases: o.found.Bases}))
-	if err := errors.Join(o.files.RemoveBegun(o.found), o.newProducers()); err != nil {
+	if err := o.newProducers(entries); err != nil {
 		return err
 	}
-	o.files.DropListing()
 	return errors.Join(o.producers.RemoveStraySnapshots(o.found.Bases), o.readEpochs())
 }
 
@@ -334,8 +306,8 @@ func (l *Log) onDiskOf(active *segment.Segment) (point, durable int64) {
 	return max(known, recoveryPointIn(active, end)), end
 }
 
-// unexplained is up to where gaps between segments are taken for the work of whoever
-// had the log before: the log end, or the first that is known to be a loss.
+// unexplained returns the offset below which gaps count as the previous owner's work: the
+// first known loss, or the log end.
 func (l *Log) unexplained(end int64) int64 {
 	if missing := l.files.Findings.Missing; len(missing) > 0 {
 		return min(missing[0].First, end)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/logfiles"
+	"github.com/seglog/seglog/internal/properties"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
@@ -214,26 +215,17 @@ func AppOptions() Options {
 	return Options{RetentionTime: Forever, SegmentBytes: 16 << 20, FileDeleteDelay: -1}
 }
 
-// AppDirOptions returns the settings that suit a Dir inside an application: AppOptions for
-// every topic, and maintenance that starts after a second. Entries of Topics inherit
-// nothing, so start each from AppOptions too.
-func AppDirOptions() DirOptions {
-	return DirOptions{Log: AppOptions(), Topics: map[string]Options{}, InitialTaskDelay: time.Second}
-}
-
 // SyncPolicy says what is on disk when an append returns.
 type SyncPolicy int8
 
 const (
-	// SyncAlways: the batch, and all before it. Appends that wait at the
-	// same time share one sync.
+	// SyncAlways waits until the batch and all before it are on disk. Concurrent appends share
+	// one sync.
 	SyncAlways SyncPolicy = iota
-	// SyncNever: nothing is promised until Sync, WaitDurable or Close return,
-	// or one of FlushMessages, FlushBytes and FlushInterval makes it so. A
-	// crash of the process loses nothing, since the batch was handed to the
-	// operating system; a power loss may take every batch since the last sync,
-	// from one of them to the end, but never one before. The same holds for unsynced
-	// records that Open finds after a crash.
+	// SyncNever does not wait for the disk. Records are durable after Sync, WaitDurable,
+	// Close, or a sync by FlushMessages, FlushBytes or FlushInterval. A crash of the process
+	// loses nothing. A power loss may cut off any tail of the unsynced records, also of those
+	// that Open found after a crash.
 	SyncNever
 )
 
@@ -265,7 +257,6 @@ const (
 
 	leastAhead      = 4096
 	minSegmentBytes = 14
-	minIndexBytes   = 24 // two entries of the larger kind: one is reserved for sealing
 )
 
 // resolve puts defaults in place of zeros and refuses what cannot work.
@@ -312,7 +303,7 @@ func (o *Options) check() error {
 		inRange("SegmentBytes", o.SegmentBytes, minSegmentBytes, segment.MaxBytes),
 		inRange("SegmentAge", o.SegmentAge, time.Millisecond, math.MaxInt64),
 		inRange("SegmentJitter", o.SegmentJitter, 0, max(o.SegmentAge, 0)), // of an age that is refused it says nothing
-		inRange("SegmentIndexBytes", o.SegmentIndexBytes, minIndexBytes, math.MaxInt32),
+		inRange("SegmentIndexBytes", o.SegmentIndexBytes, properties.MinIndexBytes, math.MaxInt32),
 		inRange("IndexIntervalBytes", o.IndexIntervalBytes, 1, math.MaxInt32),
 		inRange("MaxMessageBytes", o.MaxMessageBytes, record.HeaderSize, math.MaxInt32),
 		inRange("MaxDecompressedBytes", o.MaxDecompressedBytes, 1, record.DefaultMaxDecompressed),

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"math"
 	"time"
 
 	"github.com/seglog/seglog/internal/logfiles"
@@ -33,7 +32,7 @@ type producers struct {
 // (KIP-98). A producer numbers its records in sequence, and may have five batches in
 // flight. If you do not know whether one arrived, send it again.
 type Producer struct {
-	// ID is given to a producer by whoever coordinates producers; 0 or above.
+	// ID is 0 or above. Give each writer its own.
 	ID int64
 	// Epoch tells apart the instances of one producer: a newer one, which begins
 	// at sequence 0 again, fences those before it. 0 or above.
@@ -45,13 +44,6 @@ type Producer struct {
 	// with its first such batch and ends with EndTransaction.
 	Transactional bool
 }
-
-const (
-	// Abort has readers of committed records leave out what the transaction wrote.
-	Abort TransactionResult = iota
-	// Commit shows it to them.
-	Commit
-)
 
 // Transaction is a transaction that has not ended.
 type Transaction struct {
@@ -107,9 +99,6 @@ func (l *Log) applyLocked(set []producerstate.Batch, end int64) {
 	l.publishStableLocked(watermark)
 }
 
-// noTransaction is the first unstable offset when every transaction has ended.
-const noTransaction = math.MaxInt64
-
 // publishStableLocked tells readers where the first transaction begins that has not
 // ended below the high watermark.
 func (l *Log) publishStableLocked(watermark int64) {
@@ -125,11 +114,8 @@ func (l *Log) firstUnstableLocked() int64 {
 	return noTransaction
 }
 
-func (l *Log) newProducers() error {
-	var entries []fs.DirEntry
-	if l.files.Listed != nil {
-		entries = l.files.Listed.All
-	}
+// newProducers starts with an empty state. entries are those of the directory, or nil.
+func (l *Log) newProducers(entries []fs.DirEntry) error {
 	m, err := producerstate.New(l.files.Path, producerstate.Options{
 		FS: l.opts.FS, ReadOnly: l.opts.ReadOnly, Entries: entries,
 		ProducerIDExpiration:  l.opts.ProducerIDExpiration.Milliseconds(),
@@ -201,7 +187,7 @@ func (l *Log) forgetProducers(offset int64) error {
 		return err
 	}
 	if l.producers.Manager == nil {
-		if err := l.newProducers(); err != nil {
+		if err := l.newProducers(nil); err != nil {
 			return err
 		}
 	}
@@ -209,8 +195,7 @@ func (l *Log) forgetProducers(offset int64) error {
 	return l.producers.TruncateFullyAndStartAt(offset)
 }
 
-// knowProducersLocked has a read-only log find out about producers, which it does
-// not before someone asks.
+// knowProducersLocked loads the producers of a read-only log on first use.
 func (l *Log) knowProducersLocked() error {
 	if l.closed() {
 		return ErrClosed
@@ -218,7 +203,7 @@ func (l *Log) knowProducersLocked() error {
 	if !l.opts.ReadOnly || l.producers.Manager != nil {
 		return nil
 	}
-	if err := l.newProducers(); err != nil {
+	if err := l.newProducers(nil); err != nil {
 		return err
 	}
 	set, end := l.set(), l.end.Load()
@@ -240,7 +225,7 @@ func (l *Log) knowProducersLocked() error {
 // untrusted is where the segments of a read-only log begin that recovery would look
 // at, or the log end if it was closed.
 func (l *Log) untrusted(set *segmentset.Set, end int64) int64 {
-	if l.files.Before.Closed {
+	if l.writerClosed {
 		return end
 	}
 	if l.files.State.RecoveryPoint < logfiles.UnknownOffset {

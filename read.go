@@ -79,10 +79,9 @@ func (l *Log) boundOf(set *segmentset.Set, s *segment.Segment) segment.Bound {
 	return segment.Bound{Upper: l.end.Load()}
 }
 
-// checkFound doubts that no batch holds the offset that was sought: the header of
-// the batch before where it should be may lie about its end. In the active segment a
-// batch at or above the log end was written but not published yet: io.EOF. found is
-// what seeking has returned.
+// checkFound checks the result of a seek that missed offset: a damaged header before it may
+// name a wrong last offset. A batch at or above the log end is not published yet, and counts
+// as io.EOF. found is the error of the seek.
 func (l *Log) checkFound(c *segment.Scanner, offset int64, found error) error {
 	if found == nil {
 		h, err := c.Header()
@@ -213,9 +212,8 @@ func (l *Log) gap(offset, next int64) error {
 	return &GapError{Offset: offset, Next: next}
 }
 
-// overtaken says whether retention has moved the log start beyond offset. What was
-// found after offset was sought is then not what follows it. The start moves before
-// the segments go, so it is asked afterwards.
+// overtaken returns an error if retention has passed offset. Call it after a seek: the start
+// moves before segments go, so a seek that skipped removed records is noticed.
 func (l *Log) overtaken(offset int64) error {
 	if at := l.Offsets(); offset < at.Start {
 		return &OffsetError{Offset: offset, Start: at.Start, End: at.End}
@@ -273,10 +271,9 @@ type AbortedTransaction struct {
 	FirstOffset int64
 }
 
-// Read returns the stored bytes of whole batches from the one that holds offset
-// on, or the next one there is, up to maxBytes. At the log end it returns
-// nothing; outside of the log an *OffsetError. Checksums are not verified: the
-// bytes are for someone who will, as a Kafka client does.
+// Read returns up to maxBytes of whole batches as they are stored. It begins with the batch
+// that holds offset, or the next one. At the log end it returns nothing, and outside the log
+// an *OffsetError. It does not verify checksums: the receiver does, as a Kafka client would.
 func (l *Log) Read(offset int64, maxBytes int, opts *ReadOptions) (ReadResult, error) {
 	if opts == nil {
 		opts = &ReadOptions{}

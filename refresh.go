@@ -3,7 +3,6 @@ package seglog
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 
 	"github.com/seglog/seglog/internal/logfiles"
 	"github.com/seglog/seglog/internal/segmentset"
@@ -47,10 +46,8 @@ func (l *Log) refresh() error {
 	}
 	cut := l.cutBefore(fresh)
 	l.producers.Manager, l.epochs = fresh.producers.Manager, fresh.epochs
-	l.recovery, l.files.Before = fresh.recovery, fresh.files.Before
-	l.files.State.Lock()
-	l.files.State.State = fresh.files.State.State
-	l.files.State.Unlock()
+	l.recovery, l.writerClosed = fresh.recovery, fresh.writerClosed
+	l.files.Adopt(fresh.files)
 	l.end.Store(min(before, fresh.end.Load()))
 	l.publish(func(v *view) {
 		v.set, v.start = fresh.set(), fresh.logStart()
@@ -70,9 +67,8 @@ func (l *Log) refresh() error {
 	return errors.Join(errs...)
 }
 
-// cutBefore is the offset to which another process has truncated a read-only log before it
-// was opened anew, as far as can be told: one at or above the end that the log had if it was
-// not. append is held.
+// cutBefore returns the offset to which the writer has truncated the log since the last
+// refresh, or one at or above the old end. append is held.
 func (l *Log) cutBefore(fresh *Log) int64 {
 	end := fresh.end.Load()
 	if latest, ok := l.epochs.Latest(); ok {
@@ -127,20 +123,7 @@ func (l *Log) retireAll() error {
 
 // openReadOnly opens what is there without changing it.
 func (l *Log) openReadOnly() error {
-	fi, err := l.opts.FS.Stat(l.files.Path)
-	if err != nil {
-		return err
-	}
-	if !fi.IsDir() {
-		return &fs.PathError{Op: "open", Path: l.files.Path, Err: errors.New("not a directory")}
-	}
-	if err := l.files.NoteLockFile(); err != nil {
-		return err
-	}
-	if err := l.files.ReadState(); err != nil {
-		return err
-	}
-	found, err := l.listSegments()
+	found, err := l.files.Survey()
 	if err != nil {
 		return err
 	}
@@ -151,10 +134,9 @@ func (l *Log) openReadOnly() error {
 	return l.findEnd()
 }
 
-// openEmpty is for a read-only log of which there are no segments. A writer that
-// truncates all of a log has removed them before it makes a new one (see restartLocked),
-// or was ended there: its state file, if not the one from before, says where the log
-// starts, and it is empty. Without one nobody says that there is a log.
+// openEmpty opens a read-only log without segments. A full truncation removes the old segments
+// before it creates one, and its state file names the new start. Without that file this is no
+// log.
 func (l *Log) openEmpty() error {
 	if err := l.files.ReadState(); err != nil {
 		return err
@@ -171,33 +153,24 @@ func (l *Log) openEmpty() error {
 	if err := l.readEpochs(); err != nil {
 		return err
 	}
-	l.files.Before.Closed = l.files.BrokerClosed()
+	l.writerClosed = l.files.BrokerClosed()
 	l.recovery.Restarted = base > l.files.State.LogStartOffset // what lay between is lost
 	l.publishBounds(Offsets{base, base, base}, base)
 	return l.epochs.Settle(base, base)
 }
 
-// listSegments returns the segments that count, under the names that they have now.
-func (l *Log) listSegments() (logfiles.Segments, error) {
-	found, err := l.files.ListSegments()
-	if err != nil {
-		return found, err
-	}
-	return l.files.WithoutBegun(found)
-}
-
 // findEnd finds the end of a read-only log.
 func (l *Log) findEnd() error {
 	set := l.set()
-	l.files.Before.Closed = l.closedCleanly(set.Active, l.files.State.Clean) || l.files.BrokerClosed()
-	if !l.files.Before.Closed {
+	l.writerClosed = l.closedCleanly(set.Active, l.files.State.Clean) || l.files.BrokerClosed()
+	if !l.writerClosed {
 		l.distrustAborted(set)
 	}
 	r, err := set.Active.BoundTail(l.onDisk(set.Active))
 	if err != nil {
 		return err
 	}
-	if l.files.Before.Closed && !l.stillClosed(r.Bytes+r.Cut) {
+	if l.writerClosed && !l.stillClosed(r.Bytes+r.Cut) {
 		return errStale
 	}
 	room := r.Zeros && r.Damage == nil // for what a writer appends next
@@ -220,9 +193,8 @@ func (l *Log) findEnd() error {
 	return l.epochs.Settle(start, end)
 }
 
-// stillClosed reports whether a log that was closed when its state was read is so now that
-// size bytes of its last segment were: a writer may have come in between, and the state
-// says nothing of what it has written.
+// stillClosed reports whether no writer has come between reading the state and reading size
+// bytes of the last segment.
 func (l *Log) stillClosed(size int64) bool {
 	clean := l.files.State.Clean
 	return clean != nil && clean.Size == size || l.files.BrokerClosed()
@@ -239,8 +211,7 @@ func (l *Log) onDisk(active *segment.Segment) int64 {
 	return 0
 }
 
-// distrustAborted is for a read-only log that is still being written to, or was not
-// closed: what recovery would make anew is not to be trusted.
+// distrustAborted makes a reader ignore the transaction indexes that recovery would rebuild.
 func (l *Log) distrustAborted(set *segmentset.Set) {
 	for s := range set.From(l.untrusted(set, l.end.Load())) {
 		s.DistrustAborted()

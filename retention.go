@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/retention"
+	"github.com/seglog/seglog/internal/rewrite"
 	"github.com/seglog/seglog/internal/segmentset"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/segment"
@@ -82,9 +83,8 @@ func (l *Log) removeUnreadable() bool {
 	return err == nil && (owed || removed.Segments > 0) // the next removal meets a failure again, and reports it
 }
 
-// deleteBefore puts the new start on disk and takes what lies below out of the log. On a
-// full disk it is the removal that makes room for the former; where a segment begins at
-// the new start its name tells, and no room is needed.
+// deleteBefore saves the new start and detaches the segments below it. On a full disk it
+// removes them first, to make room for the state. A start at a segment's base needs no state.
 func (l *Log) deleteBefore(offset int64) (removed RetentionResult, err error) {
 	l.maintain.Lock()
 	defer l.maintain.Unlock()
@@ -100,7 +100,7 @@ func (l *Log) deleteBefore(offset int64) (removed RetentionResult, err error) {
 		removed.Start = l.logStart()
 		return removed, err
 	}
-	l.abortCompaction(errRemovedMeanwhile)
+	l.abortCompaction(rewrite.ErrRemoved)
 	wait := l.removalIsUrgent()
 	err = l.syncAndMoveStart(offset)
 	full := errors.Is(err, ErrNoSpace)
@@ -125,8 +125,8 @@ func (l *Log) deleteBefore(offset int64) (removed RetentionResult, err error) {
 	return removed, errors.Join(rerr, err)
 }
 
-// syncAndMoveStart: a log that ends below its start after a crash begins anew, and what it
-// knows of producers is gone, so the start does not run ahead of the disk.
+// syncAndMoveStart syncs first. A log that ends below its start after a crash would begin
+// again, and forget its producers.
 func (l *Log) syncAndMoveStart(offset int64) error {
 	if err := l.syncTo(offset); err != nil {
 		return err
@@ -150,10 +150,8 @@ type RetentionResult struct {
 	Bytes    int64 // their size
 	// Start is the log start offset afterwards.
 	Start int64
-	// HeldBy is the newest timestamp of the segment at which removal by age ended, and
-	// the last offset of the batch that has it, if that time lies more than an hour
-	// ahead of the clock: the segment stays until then, and all behind it with it. Else
-	// nil. See Options.RetentionCapsTime.
+	// HeldBy is set if a timestamp more than an hour in the future has stopped retention. It
+	// has that timestamp, and the last offset of its batch. See Options.RetentionCapsTime.
 	HeldBy *TimestampOffset
 }
 
@@ -286,7 +284,7 @@ func (l *Log) detachLeading(ctx context.Context, decide retention.Rule) (Retenti
 	})
 	var res RetentionResult
 	if len(gone) > 0 {
-		l.abortCompaction(errRemovedMeanwhile)
+		l.abortCompaction(rewrite.ErrRemoved)
 		res.Segments, err = l.detachOldest(gone, sizes[len(sizes)-1])
 	}
 	for _, size := range sizes[:res.Segments] {

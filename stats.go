@@ -18,8 +18,7 @@ type SegmentInfo struct {
 	// offset of the segment behind, or the log end. Compaction may have left
 	// fewer records between the two than their difference.
 	BaseOffset, NextOffset int64
-	// LastOffset is that of the last batch, BaseOffset-1 if there is none: what lies
-	// between it and NextOffset is nowhere.
+	// LastOffset is that of the last batch, or BaseOffset-1 in an empty segment.
 	LastOffset int64
 	// Size is the length of the log in bytes.
 	Size int64
@@ -210,8 +209,8 @@ func (l *Log) Producers() ([]ProducerInfo, error) {
 	return infos, nil
 }
 
-// Transactions returns the open transactions, the oldest first: it is what readers
-// of committed records wait for.
+// Transactions returns the open transactions, oldest first. Readers of committed records wait
+// for the first.
 func (l *Log) Transactions() ([]Transaction, error) {
 	if err := l.lockProducers(); err != nil {
 		return nil, fmt.Errorf("transactions: %w", err)

@@ -16,8 +16,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// storeys orders the source files of this package, from the lowest up. A function may call
-// functions of its own storey and of those below. A name also stands for the files that
+// storeys orders the source files of this package, from the lowest up. A function may use the
+// functions, constants and variables of its own storey and of those below.
+// A name also stands for the files that
 // have it as a prefix: "dir" for dir.go and dir_list.go.
 var storeys = []struct{ name, files string }{
 	{"state", "log offsets events handles options validate config errors"},
@@ -50,13 +51,15 @@ func TestCallsPointDown(t *testing.T) {
 	pkg, uses := typeCheck(t, fset)
 	calls := 0
 	for id, used := range uses {
-		if _, isFunc := used.(*types.Func); !isFunc || used.Pkg() != pkg {
+		_, isFunc := used.(*types.Func)
+		_, isType := used.(*types.TypeName) // Log names its parts, and Events the results of all storeys
+		if used.Pkg() != pkg || isType || !isFunc && used.Parent() != pkg.Scope() {
 			continue
 		}
 		calls++
 		caller, callee := fset.Position(id.Pos()), fset.Position(used.Pos()).Filename
 		if from, to := storeyOf(t, caller.Filename), storeyOf(t, callee); from < to {
-			t.Errorf("%s (%s) calls %s in %s (%s)", caller, storeys[from].name, id.Name, callee, storeys[to].name)
+			t.Errorf("%s (%s) uses %s in %s (%s)", caller, storeys[from].name, id.Name, callee, storeys[to].name)
 		}
 	}
 	require.Greater(t, calls, 500)

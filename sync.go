@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/journal"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/internal/waiting"
@@ -452,13 +451,7 @@ func (l *Log) writePendingStateLocked() error {
 	if err := l.writeAgainLocked(); err != nil {
 		return err
 	}
-	if !l.files.State.Pending.Load() {
-		return nil
-	}
-	if err := l.files.ChangeState(func(*checkpoint.State) {}); err != nil {
-		return err
-	}
-	return l.files.MarkNoBrokerSince()
+	return l.files.BeforeWrite()
 }
 
 // giveUpFiles closes all files that are not in use, because the process is short of descriptors.

@@ -9,10 +9,6 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// TimestampOffset is a record's timestamp, in milliseconds since the epoch,
-// and its offset.
-type TimestampOffset = segment.TimestampOffset
-
 // Special timestamps for OffsetForTime, as in Kafka's ListOffsets request.
 const (
 	// LatestTimestamp asks for the log end offset.

@@ -11,6 +11,13 @@ import (
 // TransactionResult is how a transaction ends.
 type TransactionResult int8
 
+const (
+	// Abort hides the records of the transaction from readers of committed records.
+	Abort TransactionResult = iota
+	// Commit makes the records visible to them.
+	Commit
+)
+
 func (r TransactionResult) String() string {
 	switch r {
 	case Abort:

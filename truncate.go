@@ -7,6 +7,7 @@ import (
 
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/rewrite"
 	"github.com/seglog/seglog/internal/segmentset"
 	"github.com/seglog/seglog/segment"
 )
@@ -90,7 +91,7 @@ func (l *Log) lockForTruncation() (unlock func(), err error) {
 			return nil, err
 		}
 	}
-	l.abortCompaction(errTruncatedMeanwhile)
+	l.abortCompaction(rewrite.ErrTruncated)
 	l.chores.turn.Lock()
 	l.sync.Lock()
 	l.append.Lock()

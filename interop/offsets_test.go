@@ -315,7 +315,7 @@ func (d *groupsDriver) requireDumps(tool *Logtool) {
 // does, beside the broker and after it has stopped. Then we commit, reset and delete, and
 // the broker must serve that to its tool and to real consumers.
 func TestGroupsGoToSeglogAndBack(t *testing.T) {
-	t.Parallel()
+	// Not parallel: on a starved machine the sessions of its members expire.
 	broker := StartKafka(t, BrokerOptions{Config: map[string]string{
 		"offsets.topic.num.partitions": strconv.Itoa(offsetsPartitions), "offsets.retention.check.interval.ms": "300",
 	}})

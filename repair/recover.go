@@ -251,7 +251,7 @@ func (r *recovering) copy() (err error) {
 	if err := r.out.Replace(r.writer.bases, func() error { return nil }); err != nil {
 		return err
 	}
-	r.out.State.State = checkpoint.State{LogStartOffset: r.report.Start, KnownGaps: r.knownGaps(), Joined: min(r.log.State.Joined, r.report.End), Producers: len(r.txns.open) > 0}
+	r.out.State = checkpoint.State{LogStartOffset: r.report.Start, KnownGaps: r.knownGaps(), Joined: min(r.log.State.Joined, r.report.End), Producers: len(r.txns.open) > 0}
 	return r.out.markClosed(r.report.End)
 }
 

@@ -23,7 +23,7 @@ func (d *Dir) Claim(plan func() error) error {
 	if err := vfs.MakeDirectory(d.FS, d.Path); err != nil {
 		return err
 	}
-	if err := errors.Join(d.NoteLockFile(), d.checkDirectory()); err != nil {
+	if err := errors.Join(d.noteLockFile(), d.checkDirectory()); err != nil {
 		return err
 	}
 	if slices.ContainsFunc(d.journalRoots(), func(root string) bool { return journal.Exists(d.FS, root) }) {
@@ -32,25 +32,25 @@ func (d *Dir) Claim(plan func() error) error {
 		}
 		return plan()
 	}
-	if !d.HadLockFile {
+	if !d.hadLockFile {
 		// A writer that comes meanwhile leaves a lock file, and makes this plan worthless.
-		err := errors.Join(plan(), d.NoteLockFile())
-		if err != nil && !d.HadLockFile {
+		err := errors.Join(plan(), d.noteLockFile())
+		if err != nil && !d.hadLockFile {
 			return err
 		}
 	}
-	if err := d.lockOwn(); err != nil || !d.HadLockFile {
+	if err := d.lockOwn(); err != nil || !d.hadLockFile {
 		return err
 	}
 	return plan()
 }
 
-// NoteLockFile notes whether a seglog has had the directory open for writing before: it
+// noteLockFile notes whether a seglog has had the directory open for writing before: it
 // leaves its lock file there, and then there is a state file, too. A broker leaves
 // neither. In a Dir, where one lock is for all logs, the other mark tells; see
-// MarkNoBrokerSince.
-func (d *Dir) NoteLockFile() (err error) {
-	d.HadLockFile, err = d.has(layout.LockFileName)
+// markNoBrokerSince.
+func (d *Dir) noteLockFile() (err error) {
+	d.hadLockFile, err = d.has(layout.LockFileName)
 	return err
 }
 

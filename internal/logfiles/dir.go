@@ -1,5 +1,7 @@
 // Package logfiles looks after the directory of one log: who has locked it, what its state
 // files say, and what a crash has left in it. Opening, verify and repair share it.
+//
+// A writer opens a log with [Dir.Claim], [Dir.Survey] and [Dir.Prepare]. A reader needs only Survey.
 package logfiles
 
 import (
@@ -27,23 +29,18 @@ type Dir struct {
 	Findings       Findings
 	Points         resume.Files // the log guards them
 
-	// State is what the state files hold. Its lock is the last in lock order.
-	State struct {
-		sync.Mutex
-		checkpoint.State
-		files checkpoint.StateFiles
-		Mode  WriteMode
-		// Pending: the files are behind, and must be written before the log is.
-		Pending atomic.Bool
-	}
+	// State is what the state files hold. Once the log is open, use StateNow and ChangeState.
+	State      checkpoint.State
+	mu         sync.Mutex // guards State and stateFiles; the last in lock order
+	stateFiles checkpoint.StateFiles
+	mode       writeMode
+	pending    atomic.Bool // the files lag behind State, and must be written before the log
 
-	HadLockFile   bool // a seglog had the directory open before
-	Before        Before
-	noBrokerSince bool // the file of MarkNoBrokerSince is there
-	// GapsBelow: somebody has synced what lies below it, us, or a broker in whose log
-	// directory it is. There offsets that are missing between segments were compacted
-	// away, and are not what a crash has taken. It is not below the recovery point,
-	// for which the one who has seen less counts.
+	hadLockFile   bool // a seglog had the directory open before
+	lastWriter    writer
+	noBrokerSince bool // the file of markNoBrokerSince is there
+	// GapsBelow is the offset up to which seglog or a broker has synced the log. Gaps between
+	// segments below it come from compaction, not from a crash.
 	GapsBelow int64
 
 	locks          []io.Closer
@@ -51,13 +48,7 @@ type Dir struct {
 	dirInfo        fs.FileInfo // of the directory, in a Dir
 	logDirectories []string    // the log directories it lies in, locked by it: not that of its Dir
 	markerRemoved  bool        // the one around its path was marked as cleanly shut down
-	Listed         *dirEntries // while the log is opened, and the directory is as it was
-}
-
-// Before is what an open finds out about the last writer of a log.
-type Before struct {
-	by     writer
-	Closed bool // of a read-only log: the writer has closed it
+	listed         *dirEntries // while the log is opened, and the directory is as it was
 }
 
 type writer uint8
@@ -69,19 +60,19 @@ const (
 )
 
 // HasOwnState reports whether a state file is ours and whole.
-func (d *Dir) HasOwnState() bool { return d.Before.by != byUnknown }
+func (d *Dir) HasOwnState() bool { return d.lastWriter != byUnknown }
 
 // Foreign reports whether someone else may have written to the log last.
-func (d *Dir) Foreign() bool { return d.Before.by != bySeglog }
+func (d *Dir) Foreign() bool { return d.lastWriter != bySeglog }
 
-// WriteMode says when ChangeState may leave the files Pending. Only an open does.
-type WriteMode uint8
+// writeMode says when ChangeState may leave the files behind. Only an open does.
+type writeMode uint8
 
 // The modes. Each allows what the one before it does.
 const (
-	WriteNow      WriteMode = iota
-	AllowFullDisk           // a log must open on a full disk
-	DeferWrite              // a log that is only read stays marked as cleanly closed
+	writeNow      writeMode = iota
+	allowFullDisk           // a log must open on a full disk
+	deferWrite              // a log that is only read stays marked as cleanly closed
 )
 
 // Host is the open log directory that owns a log.
@@ -114,7 +105,7 @@ const (
 func New(fsys vfs.FS, path string, readOnly bool) *Dir {
 	d := &Dir{FS: fsys, Path: path, readOnly: readOnly}
 	d.Points = resume.Files{FS: fsys, Dir: path, CheckPath: d.CheckPath}
-	d.State.files = checkpoint.StateFiles{FS: fsys, Dir: path}
+	d.stateFiles = checkpoint.StateFiles{FS: fsys, Dir: path}
 	d.SegmentOptions = func() segment.Options { return segment.Options{FS: fsys, ReadOnly: readOnly} }
 	return d
 }

@@ -27,16 +27,16 @@ type Segments struct {
 func (s Segments) WithoutBegun(fsys vfs.FS, path string) Segments {
 	d := New(fsys, path, true)
 	if d.ReadState() == nil {
-		if left, err := d.WithoutBegun(s); err == nil {
+		if left, err := d.withoutBegun(s); err == nil {
 			return left
 		}
 	}
 	return s
 }
 
-// WithoutBegun leaves out empty segments that begin below the end of the one before. A roll
+// withoutBegun leaves out empty segments that begin below the end of the one before. A roll
 // made their files and failed, the log went on where it was, and a crash brought them back.
-func (d *Dir) WithoutBegun(s Segments) (Segments, error) {
+func (d *Dir) withoutBegun(s Segments) (Segments, error) {
 	for i := 1; i < len(s.Bases); i++ {
 		base, clean := s.Bases[i], d.State.Clean
 		if base <= d.State.RecoveryPoint && i+1 < len(s.Bases) || clean != nil && clean.Segment == base {
@@ -131,7 +131,7 @@ func decide(found Listing, covered func(swap []layout.File) (from, to int64, err
 		}
 	}
 	var from, to int64
-	if slices.ContainsFunc(v.rename, IsLog) {
+	if slices.ContainsFunc(v.rename, isLog) {
 		var err error
 		if from, to, err = covered(v.rename); err != nil {
 			return v, err
@@ -151,14 +151,14 @@ func decide(found Listing, covered func(swap []layout.File) (from, to int64, err
 	return v, nil
 }
 
-func IsLog(f layout.File) bool { return f.Kind == layout.Log }
+func isLog(f layout.File) bool { return f.Kind == layout.Log }
 
 // covered is the range of offsets of the swap logs. One without a batch replaces
 // its own base all the same.
 func (d *Dir) covered(swap []layout.File) (from, to int64, err error) {
 	from, to = int64(1<<63-1), 0
 	for _, f := range swap {
-		if !IsLog(f) {
+		if !isLog(f) {
 			continue
 		}
 		o := d.SegmentOptions()
@@ -210,7 +210,7 @@ func (d *Dir) CleanUpAfterCrash() (Segments, error) {
 	// Without the .cleaned files beside it a .swap that does not count would, and
 	// without its .swap a replaced file would: the order must be that on the disk.
 	if len(v.Remove)+len(v.rename) > 0 {
-		d.DropListing()
+		d.listed = nil
 		if err := d.RemoveCleanMarker(); err != nil {
 			return Segments{}, err
 		}
@@ -297,12 +297,12 @@ func (d *Dir) NoteMissing(r segment.OffsetRange) {
 func (v Verdict) Segments() Segments {
 	d := Segments{Suffix: map[int64]string{}}
 	for _, f := range v.keep {
-		if IsLog(f) {
+		if isLog(f) {
 			d.Bases = append(d.Bases, f.Base)
 		}
 	}
 	for _, f := range v.rename {
-		if IsLog(f) {
+		if isLog(f) {
 			d.Bases = append(d.Bases, f.Base)
 			d.Suffix[f.Base] = layout.SwapSuffix
 		}
@@ -310,7 +310,7 @@ func (v Verdict) Segments() Segments {
 	slices.Sort(d.Bases)
 	// Of a segment that was being removed, the log has the name of one.
 	for _, f := range orphans(v) {
-		if !slices.ContainsFunc(v.Remove, func(gone layout.File) bool { return IsLog(gone) && gone.Base == f.Base }) {
+		if !slices.ContainsFunc(v.Remove, func(gone layout.File) bool { return isLog(gone) && gone.Base == f.Base }) {
 			d.Orphans = append(d.Orphans, f)
 		}
 	}
@@ -322,7 +322,7 @@ func orphans(v Verdict) []layout.File {
 	logs := make(map[int64]bool, len(v.keep)/3) // of three files one is a log
 	for _, files := range [][]layout.File{v.keep, v.rename} {
 		for _, f := range files {
-			if IsLog(f) {
+			if isLog(f) {
 				logs[f.Base] = true
 			}
 		}

@@ -17,34 +17,21 @@ type Listing struct {
 // dirEntries are those of a log's directory, and which of them are ours once that has been
 // asked for.
 type dirEntries struct {
-	All  []fs.DirEntry
+	all  []fs.DirEntry
 	ours *Listing
 }
 
-// CacheListing reads the directory once for all calls up to DropListing. With thousands of
-// segments each reading takes milliseconds.
-func (d *Dir) CacheListing() error {
-	entries, err := d.FS.ReadDir(d.Path)
-	if err == nil {
-		d.Listed = &dirEntries{All: entries}
-	}
-	return err
-}
-
-// DropListing comes before a change to the directory.
-func (d *Dir) DropListing() { d.Listed = nil }
-
 // List must not have what it returns changed.
 func (d *Dir) List() (Listing, error) {
-	if d.Listed == nil {
+	if d.listed == nil {
 		entries, err := d.FS.ReadDir(d.Path)
 		return d.listOf(entries), err
 	}
-	if d.Listed.ours == nil {
-		found := d.listOf(d.Listed.All)
-		d.Listed.ours = &found
+	if d.listed.ours == nil {
+		found := d.listOf(d.listed.all)
+		d.listed.ours = &found
 	}
-	return *d.Listed.ours, nil
+	return *d.listed.ours, nil
 }
 
 func (d *Dir) listOf(entries []fs.DirEntry) (found Listing) {

@@ -55,7 +55,7 @@ func (d *Dir) inLogDirectory() bool {
 	return d.Host != nil || IsLogDirectory(d.FS, filepath.Dir(d.Path))
 }
 
-// MarkNoBrokerSince leaves the mark by which the next open knows that the state files are
+// markNoBrokerSince leaves the mark by which the next open knows that the state files are
 // the last word on this log. The checkpoints of a log directory are up to a minute
 // behind them; but where a broker has had the log meanwhile, which may have truncated
 // it and written to it again, they are what counts, and nothing else tells that it has.
@@ -65,8 +65,8 @@ func (d *Dir) inLogDirectory() bool {
 //
 // It comes after the state files, which have taken in what a broker has left. On a full
 // disk there is none, and the next open is as careful as this one was.
-func (d *Dir) MarkNoBrokerSince() error {
-	if d.noBrokerSince || d.Foreign() && d.State.Pending.Load() || !d.inLogDirectory() {
+func (d *Dir) markNoBrokerSince() error {
+	if d.noBrokerSince || d.Foreign() && d.pending.Load() || !d.inLogDirectory() {
 		return nil
 	}
 	err := vfs.MakeEmpty(d.FS, filepath.Join(d.Path, layout.UntouchedName))

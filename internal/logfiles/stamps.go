@@ -31,7 +31,7 @@ func (d *Dir) Stamps(set *segmentset.Set) (Stamps, error) {
 	}
 	var all Stamps
 	for _, f := range append(found.Live, found.Swap...) {
-		if !IsLog(f) {
+		if !isLog(f) {
 			continue
 		}
 		info, err := d.FS.Stat(filepath.Join(d.Path, f.Name))

@@ -24,20 +24,20 @@ func (d *Dir) ReadState() (err error) {
 	if d.noBrokerSince, err = d.has(layout.UntouchedName); err != nil {
 		return err
 	}
-	state, err := d.State.files.Read()
+	state, err := d.stateFiles.Read()
 	broker := checkpoint.State{RecoveryPoint: UnknownOffset}
 	if err != nil || !d.noBrokerSince {
 		broker = d.BrokerState()
 	}
 	switch {
 	case err == nil && (d.noBrokerSince || !d.brokerMayHaveWritten(broker)):
-		d.Before.by = bySeglog
+		d.lastWriter = bySeglog
 	case err == nil:
-		d.Before.by = byBroker
+		d.lastWriter = byBroker
 	case errors.Is(err, checkpoint.ErrCorrupt):
 		d.Findings.StateLost = true
 	case errors.Is(err, fs.ErrNotExist):
-		d.Findings.StateLost = d.noBrokerSince || d.HadLockFile && broker == (checkpoint.State{RecoveryPoint: UnknownOffset})
+		d.Findings.StateLost = d.noBrokerSince || d.hadLockFile && broker == (checkpoint.State{RecoveryPoint: UnknownOffset})
 	default:
 		return err
 	}
@@ -50,7 +50,7 @@ func (d *Dir) ReadState() (err error) {
 			d.GapsBelow = max(d.GapsBelow, point)
 		}
 	}
-	d.State.State = checkpoint.State{
+	d.State = checkpoint.State{
 		LogStartOffset: max(state.LogStartOffset, broker.LogStartOffset),
 		RecoveryPoint:  min(state.RecoveryPoint, broker.RecoveryPoint),
 		DurableEnd:     min(state.DurableEnd, broker.RecoveryPoint),
@@ -129,49 +129,49 @@ func (d *Dir) ChangeState(change func(*checkpoint.State)) error {
 	if err := d.CheckPath(); err != nil {
 		return err
 	}
-	d.State.Lock()
-	defer d.State.Unlock()
-	next := d.State.State
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	next := d.State
 	change(&next)
-	if d.State.Mode == DeferWrite {
-		if same, closed := d.State.files.Says(next); same || closed {
-			d.State.State = next
-			d.State.Pending.Store(closed)
+	if d.mode == deferWrite {
+		if same, closed := d.stateFiles.Says(next); same || closed {
+			d.State = next
+			d.pending.Store(closed)
 			return nil
 		}
 	}
-	err := d.State.files.Write(next)
-	owed := d.State.Mode != WriteNow && vfs.IsNoSpace(err)
+	err := d.stateFiles.Write(next)
+	owed := d.mode != writeNow && vfs.IsNoSpace(err)
 	if err != nil && !owed {
 		return err
 	}
-	d.State.State = next
-	d.State.Pending.Store(owed)
+	d.State = next
+	d.pending.Store(owed)
 	return nil
 }
 
 // WritePending writes a state that an open has deferred.
 func (d *Dir) WritePending() error {
-	if !d.State.Pending.Load() {
+	if !d.pending.Load() {
 		return nil
 	}
-	defer func(mode WriteMode) { d.State.Mode = mode }(d.State.Mode)
-	d.State.Mode = AllowFullDisk
+	defer func(mode writeMode) { d.mode = mode }(d.mode)
+	d.mode = allowFullDisk
 	return d.ChangeState(func(*checkpoint.State) {})
 }
 
 // SyncState makes both copies of the state durable.
 func (d *Dir) SyncState() error {
-	d.State.Lock()
-	defer d.State.Unlock()
-	return d.State.files.Sync()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.stateFiles.Sync()
 }
 
 // StateNow is the state as it is at this moment.
 func (d *Dir) StateNow() checkpoint.State {
-	d.State.Lock()
-	defer d.State.Unlock()
-	return d.State.State
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.State
 }
 
 // OnDiskBelow is the recovery point, or the log start if that is higher, which is moved

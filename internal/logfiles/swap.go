@@ -80,14 +80,14 @@ func (d *Dir) RenameSegment(base int64, from, to layout.State, kinds ...layout.K
 // its reasons.
 func (d *Dir) putInPlace(swap []layout.File) error {
 	for _, f := range swap {
-		if IsLog(f) {
+		if isLog(f) {
 			if err := errors.Join(d.unswap(f), d.FS.SyncDir(d.Path)); err != nil {
 				return err
 			}
 		}
 	}
 	for _, f := range swap {
-		if !IsLog(f) {
+		if !isLog(f) {
 			if err := d.unswap(f); err != nil {
 				return err
 			}

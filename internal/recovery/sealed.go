@@ -77,9 +77,7 @@ func (l *Log) splitOne(segments []*segment.Segment, i int) ([]*segment.Segment, 
 	l.Publish(segments)
 	// A part begins with its first batch, wherever the one before ends. The state is
 	// written when all is well: the open does that.
-	l.Files.State.Lock()
-	defer l.Files.State.Unlock()
-	l.Files.State.KnownGaps = max(l.Files.State.KnownGaps, bases[len(bases)-1])
+	l.Files.AcceptGapsBelow(bases[len(bases)-1])
 	return segments, nil
 }
 

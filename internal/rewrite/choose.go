@@ -32,9 +32,8 @@ func (w *Rewriter) chooseLocked(now time.Time, ready bool) (compaction.Choice, e
 	if err != nil {
 		return compaction.Choice{}, err
 	}
-	w.files.State.Lock()
-	firstDirty, point := w.files.State.FirstDirty, w.files.State.RecoveryPoint
-	w.files.State.Unlock()
+	state := w.files.StateNow()
+	firstDirty, point := state.FirstDirty, state.RecoveryPoint
 	v := w.log.Look()
 	set := v.Set
 	b := compaction.Bounds{
