@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -12,8 +13,11 @@ import (
 // when os.SameFile needs it, so a file would be the same as the one that has replaced it.
 func stat(name string) (fs.FileInfo, error) {
 	handle, err := openExisting(name, windows.FILE_READ_ATTRIBUTES)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, &fs.PathError{Op: "stat", Path: name, Err: err}
+	}
 	if err != nil {
-		return os.Stat(name) // it has other ways, and the usual errors
+		return os.Stat(name) // it has other ways
 	}
 	f := os.NewFile(uintptr(handle), name)
 	defer f.Close()

@@ -24,7 +24,7 @@ func (osFS) Resolve(name string) string {
 
 // IsDir reports whether an entry of the directory named dir is one, too, or a link to one.
 func IsDir(fsys FS, dir string, e fs.DirEntry) bool {
-	if e.Type()&fs.ModeSymlink == 0 {
+	if e.Type()&(fs.ModeSymlink|fs.ModeIrregular) == 0 { // a junction of Windows is irregular
 		return e.IsDir()
 	}
 	info, err := fsys.Stat(filepath.Join(dir, e.Name()))

@@ -1,5 +1,3 @@
-//go:build !windows
-
 package read_test
 
 import (

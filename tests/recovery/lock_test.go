@@ -156,3 +156,15 @@ func TestALogOfARunningBrokerIsRefused(t *testing.T) {
 	_ = testkit.OpenLog(t, dir, testkit.Quick)
 	_ = testkit.OpenLog(t, other, testkit.Quick)
 }
+
+// Without its lock anyone may open the log for writing.
+func TestALogWithoutItsLockFileNeitherRollsNorTruncates(t *testing.T) {
+	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
+	testkit.AppendEach(t, l, testkit.Many(3, 1)...)
+	require.NoError(t, os.Rename(filepath.Join(l.Dir(), ".lock"), filepath.Join(l.Dir(), "gone"))) // Wine keeps a removed name while it is open
+	before := testkit.Traces(t, l.Dir())
+	_, err := l.Roll()
+	require.ErrorIs(t, err, seglog.ErrMoved)
+	require.ErrorIs(t, l.TruncateFullyAndStartAt(70), seglog.ErrMoved)
+	testkit.RequireUntouched(t, l.Dir(), before)
+}

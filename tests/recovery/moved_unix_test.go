@@ -114,15 +114,3 @@ func TestPartitionsThatChangePlacesWriteNothingIntoEachOther(t *testing.T) {
 	require.Equal(t, int64(3), testkit.Partition(t, d, "a", 0).Offsets().End)
 	require.Equal(t, int64(4), testkit.Partition(t, d, "b", 0).Offsets().End)
 }
-
-// Without its lock anyone may open the log for writing.
-func TestALogWithoutItsLockFileNeitherRollsNorTruncates(t *testing.T) {
-	l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
-	testkit.AppendEach(t, l, testkit.Many(3, 1)...)
-	require.NoError(t, os.Remove(filepath.Join(l.Dir(), ".lock")))
-	before := testkit.Traces(t, l.Dir())
-	_, err := l.Roll()
-	require.ErrorIs(t, err, seglog.ErrMoved)
-	require.ErrorIs(t, l.TruncateFullyAndStartAt(70), seglog.ErrMoved)
-	testkit.RequireUntouched(t, l.Dir(), before)
-}
