@@ -145,8 +145,7 @@ func TestLockNoticesThatItsFileWasRemoved(t *testing.T) {
 	require.NoError(t, err)
 	defer old.Close()
 	require.True(t, sameFile(old, name))
-	require.NoError(t, os.Rename(name, name+".old")) // on Windows an open file may keep its name
-	require.NoError(t, os.Remove(name+".old"))
+	require.NoError(t, OS.Remove(name))
 	require.False(t, sameFile(old, name), "removed")
 	require.NoError(t, os.WriteFile(name, nil, 0o644))
 	require.False(t, sameFile(old, name), "replaced")

@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"golang.org/x/sys/windows"
 )
 
 // trashSuffix ends the name of a file that only waits to be removed.
@@ -54,6 +56,32 @@ func clearTrash(name string) bool {
 	return true
 }
 
-func remove(name string) error { return whileBusy(func() error { return os.Remove(name) }) }
+// remove first renames a file that someone has open. Without POSIX semantics it would keep
+// its name, and readers would take it for a part of the log.
+func remove(name string) error {
+	if !strings.HasSuffix(name, trashSuffix) && isOpen(name) {
+		switch err := rename(name, name+trashSuffix); {
+		case err == nil:
+			name += trashSuffix
+		case isBusy(err):
+			return err
+		}
+	}
+	return whileBusy(func() error { return os.Remove(name) })
+}
+
+// isOpen reports whether anyone reads or writes the file.
+func isOpen(name string) bool {
+	path, err := windows.UTF16PtrFromString(name)
+	if err != nil {
+		return false
+	}
+	const shareNothing = 0
+	handle, err := windows.CreateFile(path, windows.DELETE, shareNothing, nil, windows.OPEN_EXISTING, windows.FILE_FLAG_OPEN_REPARSE_POINT, 0)
+	if err == nil {
+		_ = windows.CloseHandle(handle) // nothing was written
+	}
+	return err == windows.ERROR_SHARING_VIOLATION
+}
 
 func mkdirAll(name string, perm fs.FileMode) error { return os.MkdirAll(name, perm) }

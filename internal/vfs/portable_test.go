@@ -58,8 +58,8 @@ func TestAReaderDoesNotKeepANameTaken(t *testing.T) {
 	for range 3 {
 		path := written(t, dir, "a")
 		readers = append(readers, reading(t, path))
-		require.NoError(t, OS.Rename(path, path+".deleted"))
-		require.NoError(t, OS.Remove(path+".deleted"))
+		require.NoError(t, OS.Remove(path))
+		require.NoFileExists(t, path)
 	}
 	for _, f := range readers {
 		b := make([]byte, 1)

@@ -34,6 +34,9 @@ func openMappings(t testing.TB, dir string) int {
 // descriptorsIn counts this process's descriptors of files in dir.
 func descriptorsIn(t testing.TB, dir string) int {
 	t.Helper()
+	if runtime.GOOS != "linux" { // Wine shows /proc too, very slowly
+		return 0
+	}
 	entries, err := os.ReadDir("/proc/self/fd")
 	if err != nil {
 		return 0

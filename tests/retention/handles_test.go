@@ -4,6 +4,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -87,6 +88,9 @@ func (h *openHook) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, 
 // openFiles counts this process's descriptors, where the system tells.
 func openFiles(t *testing.T) int {
 	t.Helper()
+	if runtime.GOOS != "linux" { // Wine shows /proc too, very slowly
+		return 0
+	}
 	entries, err := os.ReadDir("/proc/self/fd")
 	if err != nil {
 		return 0
