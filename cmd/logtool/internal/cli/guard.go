@@ -23,6 +23,7 @@ type guard struct {
 	dryRun, yes     bool
 	force           []string
 	replicasStopped bool
+	refused         bool // a real run would be
 }
 
 // What --yes means, by what the command does without it.
@@ -49,6 +50,7 @@ func (g *guard) addReplicasFlag(cmd *cobra.Command) {
 // refuse ends a real run. A dry run goes on with a warning.
 func (g *guard) refuse(app *App, reason, try string) error {
 	if g.dryRun {
+		g.refused = true
 		app.warnOnce("a real run would be refused: %s; try: %s", reason, try)
 		return nil
 	}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -245,4 +246,19 @@ func (d *offsetsDir) show(group string, l offsetslog.Lag) error {
 	table.Row("leader epoch", orDash(int64(l.LeaderEpoch)))
 	table.Row("metadata", quoted([]byte(l.Metadata), 0))
 	return table.Flush()
+}
+
+// warnOfUnread says what groups would miss if the logs began at these offsets.
+func (d *offsetsDir) warnOfUnread(ctx context.Context, starts map[offsetslog.TopicPartition]int64) error {
+	groups, unreadable := d.Groups(ctx)
+	for _, g := range groups {
+		lags, err := d.Lags(ctx, g.Group)
+		unreadable = cmp.Or(unreadable, err)
+		for _, l := range lags {
+			if from, to := max(l.Offset, l.Start), starts[l.TopicPartition]; l.Err == nil && from < to {
+				d.app.Warnf("group %q has not read offsets %d to %d of %s-%d, and would lose them", g.Group, from, to-1, l.Topic, l.Partition)
+			}
+		}
+	}
+	return unreadable
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/logfiles"
+	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/record"
 )
 
@@ -80,6 +81,7 @@ func (o *trimOptions) run(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
+	o.warnOfUnread(ctx, plans)
 	if err := o.ask(ctx, plans); err != nil {
 		return err
 	}
@@ -156,11 +158,34 @@ func (o *trimOptions) warnOfCompacted(plan trimmed, log *seglog.Log) {
 	}
 }
 
+// warnOfUnread names the groups that would lose records. It knows those whose offsets lie in
+// the same log directory.
+func (o *trimOptions) warnOfUnread(ctx context.Context, plans []trimmed) {
+	starts := map[*logDir]map[offsetslog.TopicPartition]int64{}
+	for _, p := range plans {
+		if p.home != nil && p.changes {
+			if starts[p.home] == nil {
+				starts[p.home] = map[offsetslog.TopicPartition]int64{}
+			}
+			starts[p.home][offsetslog.TopicPartition{Topic: p.Topic, Partition: p.Partition}] = p.start
+		}
+	}
+	for home, starts := range starts {
+		d, err := (&offsetsFlags{app: o.app}).look(ctx, home.path)
+		if err == nil {
+			err = errors.Join(d.warnOfUnread(ctx, starts), d.logs.close())
+		}
+		if err != nil {
+			o.app.Verbosef("cannot tell what is unread: %v", err)
+		}
+	}
+}
+
 func (o *trimOptions) tellTotal(total trimmed) error {
 	out, n := o.app.Out, int64(len(total.segments))
 	switch {
 	case out.JSON():
-		return out.Emit(out.Object("trim_summary").Int("segments", n).Int("bytes", total.bytes()).Bool("dry_run", o.dryRun))
+		return out.Emit(out.Object("trim_summary").Int("segments", n).Int("bytes", total.bytes()).Bool("dry_run", o.dryRun).Bool("refused", o.refused))
 	case o.dryRun:
 		return out.Linef("would free %s in %s (dry run)", out.Size(total.bytes()), plural(n, "segment", "segments"))
 	}
