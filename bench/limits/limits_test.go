@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	_ "github.com/seglog/seglog/internal/testkit/effort"
 )
 
 func TestNothingGrowsFasterThanItsInput(t *testing.T) {

@@ -18,6 +18,7 @@ var logtoolPath = flag.String("logtool", "", "the logtool to measure; by default
 func logtoolRows() []row {
 	return []row{
 		{name: "logtool: refused, endless zeros, `--max-line` n MiB", n: 12, run: endlessLine},
+		{name: "logtool: an error about a name of n bytes", n: 1 << 20, run: longMessage},
 		{name: "logtool: n JSON headers", n: 20_000, run: jsonHeaders},
 		{name: "logtool: a CSV file of n offsets, dry run", n: 2000, run: csvOffsets},
 		{name: "logtool: `offsets list`, n missing partitions", n: 1000, run: missingPartitions},
@@ -59,6 +60,14 @@ func endlessLine(t *trial, n int) {
 		refused(err, "--max-line")
 		_, err = run(zeros{}, "offsets", "import", t.dir, "-")
 		refused(err, "256 KiB")
+	})
+}
+
+func longMessage(t *trial, n int) {
+	run, line := t.logtool(), `{"`+strings.Repeat("x", n)+`":1}`
+	t.measure(func() {
+		out, err := run(strings.NewReader(line), "append", t.dir+"/t-0", "--create", "--input", "json")
+		expect(err != nil && len(out) < 2200, "a short message")
 	})
 }
 

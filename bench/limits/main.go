@@ -1,14 +1,19 @@
 // Command limits runs inputs for docs/limits.md at one size and at ten times that size, and
 // prints how time, allocation and counted steps grow. It fails if something grows more than
 // 1.5 times as fast as its input, unless the row gives a reason.
+//
+// Built with -cover -covermode=atomic, it counts the blocks of code that run, and ignores time.
 package main
 
 import (
+	"errors"
 	"flag"
 	"fmt"
 	"log"
 	"os"
+	"regexp"
 	"runtime"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -24,8 +29,8 @@ type row struct {
 	slowReason string // why time may grow faster than the input
 }
 
-// square begins the reason of a row whose work, and so its allocation, is known to be quadratic.
-const square = "quadratic: "
+// cache excuses the time of a row, and not the blocks of code that it runs.
+const cache = "the blocks grow with the input; each takes longer in more memory"
 
 // A trial is one run of a row.
 type trial struct {
@@ -35,8 +40,8 @@ type trial struct {
 }
 
 type cost struct {
-	time         time.Duration
-	bytes, steps int64
+	time                 time.Duration
+	bytes, steps, blocks int64
 }
 
 func (t *trial) measure(f func()) {
@@ -45,11 +50,15 @@ func (t *trial) measure(f func()) {
 	runtime.GC() // empties the pools
 	runtime.ReadMemStats(&before)
 	t.counter.Store(0)
+	counts := counting()
 	began := time.Now()
 	f()
 	t.time, t.steps = time.Since(began), t.counter.Load()
 	runtime.ReadMemStats(&after)
 	t.bytes = int64(after.TotalAlloc - before.TotalAlloc)
+	if counts {
+		t.blocks = blocksRun()
+	}
 }
 
 // try returns the fastest of some trials.
@@ -74,42 +83,78 @@ func (r row) judge(one, ten cost) error {
 		if r.flat {
 			return n * 3 / 2
 		}
-		if strings.HasPrefix(r.slowReason, square) {
-			return n * 150
-		}
 		return n * 15
 	}
 	if ten.bytes > most(one.bytes)+noise || ten.steps > most(one.steps) {
 		return fmt.Errorf("%s: %d bytes and %d steps grow to %d and %d", r.name, one.bytes, one.steps, ten.bytes, ten.steps)
 	}
+	if ten.blocks > 15*one.blocks && (r.slowReason == "" || r.slowReason == cache) {
+		return fmt.Errorf("%s: %d blocks of code grow to %d", r.name, one.blocks, ten.blocks)
+	}
 	return nil
 }
 
+var (
+	only       = flag.String("only", "", "run the rows whose name matches this regular expression")
+	trials     = flag.Int("trials", 3, "runs of each size; the fastest counts")
+	small      = flag.Bool("small", false, "count blocks at the sizes of the test")
+	blocksFile = flag.String("blocks", "", "the output of a run that has counted blocks, for the table")
+)
+
 func main() {
-	only := flag.String("only", "", "run the rows whose name contains this")
-	trials := flag.Int("trials", 3, "runs of each size; the fastest counts")
 	flag.Parse()
-	status := 0
-	fmt.Println("| input | n | ms at n | at 10 n | growth | MB allocated at n | at 10 n | reason |")
-	fmt.Println("| --- | ---: | ---: | ---: | ---: | ---: | ---: | --- |")
-	for _, r := range append(rows(), logtoolRows()...) {
-		if !strings.Contains(r.name, *only) {
-			continue
+	all, run := slices.Concat(rows(), slowRows()), row.count
+	if counting() {
+		provesCounting()
+	} else {
+		expect(!*small, "-small goes with go run -cover -covermode=atomic")
+		all, run = append(all, logtoolRows()...), row.time
+		fmt.Println("| input | n | ms at n | at 10 n | growth | of blocks | MB allocated at n | at 10 n | reason |")
+		fmt.Println("| --- | ---: | ---: | ---: | ---: | ---: | ---: | ---: | --- |")
+	}
+	var errs []error
+	wanted := must(regexp.Compile(*only))
+	for _, r := range all {
+		if *small {
+			r.n = r.small
 		}
-		one, ten := r.try(r.n, max(1, *trials)), r.try(10*r.n, max(1, *trials))
-		growth := ten.time.Seconds() / one.time.Seconds()
-		fmt.Printf("| %s | %d | %.2f | %.2f | %.1f | %.1f | %.1f | %s |\n", r.name, r.n,
-			one.time.Seconds()*1e3, ten.time.Seconds()*1e3, growth, float64(one.bytes)/1e6, float64(ten.bytes)/1e6, r.slowReason)
-		err := r.judge(one, ten)
-		if growth > 15 && r.slowReason == "" {
-			err = fmt.Errorf("%s: time grows %.0f times", r.name, growth)
-		}
-		if err != nil {
-			log.Print(err)
-			status = 1
+		if wanted.MatchString(r.name) && r.n > 0 {
+			errs = append(errs, run(r))
 		}
 	}
-	os.Exit(status)
+	expect(len(errs) > 0, "a row matches -only")
+	if err := errors.Join(errs...); err != nil {
+		log.Fatal(err)
+	}
+}
+
+func (r row) count() error {
+	one, ten := r.try(r.n, 1), r.try(10*r.n, 1)
+	fmt.Printf("%s\t%.1f\n", r.name, float64(ten.blocks)/float64(one.blocks))
+	return r.judge(one, ten)
+}
+
+// counted finds what count has printed.
+func (r row) counted() string {
+	if *blocksFile != "" {
+		for line := range strings.Lines(string(must(os.ReadFile(*blocksFile)))) {
+			if growth, ok := strings.CutPrefix(line, r.name+"\t"); ok {
+				return strings.TrimSpace(growth)
+			}
+		}
+	}
+	return ""
+}
+
+func (r row) time() error {
+	one, ten := r.try(r.n, max(1, *trials)), r.try(10*r.n, max(1, *trials))
+	growth := ten.time.Seconds() / one.time.Seconds()
+	fmt.Printf("| %s | %d | %.2f | %.2f | %.1f | %s | %.1f | %.1f | %s |\n", r.name, r.n,
+		one.time.Seconds()*1e3, ten.time.Seconds()*1e3, growth, r.counted(), float64(one.bytes)/1e6, float64(ten.bytes)/1e6, r.slowReason)
+	if growth > 15 && r.slowReason == "" {
+		return fmt.Errorf("%s: time grows %.0f times", r.name, growth)
+	}
+	return r.judge(one, ten)
 }
 
 func check(err error) {

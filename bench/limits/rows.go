@@ -26,7 +26,6 @@ var (
 )
 
 func rows() []row {
-	const cache = "the data outgrows the processor's cache; the steps do not grow"
 	all := []row{
 		{"refused: records of n MiB", 2, 200, true, oversized, ""},
 		{"refused: names and metadata of n bytes", 2 << 20, 2 << 20, false, longNames, ""},
@@ -47,7 +46,7 @@ func rows() []row {
 	for _, suffix := range []string{".txnindex", ".index", ".timeindex"} {
 		all = append(all, row{"verify and mend a `" + suffix + "` of n MiB", 100, 100, true, func(t *trial, n int) { hugeIndex(t, n, suffix) }, ""})
 	}
-	return slices.Concat(all, descriptorRows(), stateRows(), serverRows())
+	return slices.Concat(all, descriptorRows(), stateRows(), boundRows(), serverRows())
 }
 
 func (t *trial) open(opts seglog.Options) *seglog.Log {
@@ -142,6 +141,7 @@ func holds(t *trial, n int) {
 	for i := range all {
 		all[i] = must(l.Hold("", 0, 0))
 	}
+	slices.Reverse(all[n/2:]) // a search from either end would be long
 	t.measure(func() {
 		for _, h := range all[1:] {
 			h.Release()

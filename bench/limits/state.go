@@ -16,7 +16,10 @@ import (
 func stateRows() []row {
 	return []row{
 		{"n keys compacted, `MapBytes` for about half", 1000, 20_000, false, compactionKeys, ""},
-		{"n gets, `LookupBytes` of 256 KiB", 200, 10_000, false, positions, ""},
+		{"n gets, `LookupBytes` of 256 KiB", 200, 10_000, false, positions(256 << 10),
+			"n records fit the limit, and 10 n do not; the next two rows stay on one side of it"},
+		{"n gets, within `LookupBytes`", 200, 10_000, false, positions(0), cache},
+		{"n gets, far beyond `LookupBytes`", 200, 10_000, false, positions(8 << 10), ""},
 		{"a snapshot of n producers", 100, 5000, false, snapshot, ""},
 		{"a checkpoint of n partitions", 100, 100_000, false, checkpoints, ""},
 		{"refused: n timestamps", 100, 10_000, false, timestamps, ""},
@@ -40,8 +43,12 @@ func compactionKeys(t *trial, n int) {
 	})
 }
 
-func positions(t *trial, n int) {
-	l := t.open(seglog.Options{LookupBytes: 256 << 10})
+func positions(lookupBytes int64) func(*trial, int) {
+	return func(t *trial, n int) { gets(t, n, lookupBytes) }
+}
+
+func gets(t *trial, n int, lookupBytes int64) {
+	l := t.open(seglog.Options{LookupBytes: lookupBytes})
 	defer l.Close()
 	for range n {
 		must(l.Append(one, nil))

@@ -24,6 +24,7 @@ func smallDir(disk *logtest.Disk) seglog.DirOptions {
 // FuzzDirectory writes any bytes to any file of a log directory and its backup, or to a new one.
 // Everything may fail, but not panic, hang, take much memory or give a wrong answer by key.
 func FuzzDirectory(f *testing.F) {
+	testkit.CapMemory(f)
 	sound := logtest.NewDisk(logtest.DiskOptions{})
 	d := testkit.OpenDir(f, "data", smallDir(sound))
 	l, p := testkit.Create(f, d, "t", 0), seglog.Producer{ID: 1, Transactional: true}
@@ -75,6 +76,7 @@ func FuzzDirectory(f *testing.F) {
 
 // FuzzText feeds the parsers of what people type, and repeats the input to make it long.
 func FuzzText(f *testing.F) {
+	testkit.CapMemory(f)
 	for _, seed := range []string{"g,t,0,5\n", "\ufeffGROUP;TOPIC\r\n", "\"", "\x00", "log.retention.hours=1", "cleanup.policy=compact,"} {
 		f.Add(seed, uint16(1))
 		f.Add(seed, uint16(5000))
