@@ -21,10 +21,13 @@ import (
 // and Close, until Flush has returned it.
 func (l *Log) AppendLater(records []Record) (Pending, error) {
 	o := l.settings()
-	now := l.clock(o, records)
-	p, err := Pending{log: l, count: len(records)}, o.checkRecords(records, now)
+	now, size := l.clock(o, records), linger.Size(records)
+	p, err := Pending{log: l, count: len(records)}, error(nil)
+	if !o.plainlyValid(records, size, now) {
+		err = o.checkRecords(records, now)
+	}
 	if err == nil {
-		p.batch, p.index, err = l.append.later.Add(records, now)
+		p.batch, p.index, err = l.append.later.Add(records, size, now)
 	}
 	if err != nil {
 		return Pending{}, fmt.Errorf("append later: %w", err)
@@ -110,6 +113,16 @@ func (l lingering) Finish(lastOffset int64, sync bool) error {
 		policy = l.settings().Sync
 	}
 	return l.finishAppend(min(lastOffset, l.end.Load()-1), &AppendOptions{Sync: &policy})
+}
+
+// plainlyValid spares most records checkRecords, which takes as long as encoding them.
+func (o *Options) plainlyValid(records []Record, size, now int64) bool {
+	for i := range records {
+		if r := &records[i]; r.Timestamp < 0 || r.Timestamp > now || r.Key == nil && o.CleanupPolicy.Compacts() {
+			return false
+		}
+	}
+	return len(records) > 0 && o.TimestampBeforeMax == noTimeLimit && size <= int64(o.joinedBytes())
 }
 
 // checkRecords refuses all that encode would, so that one caller cannot spoil the batch of others.

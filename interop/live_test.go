@@ -136,6 +136,7 @@ func compareServed(t *testing.T, client *Client, logs []*written) int {
 		got := client.capture(topicSpec{name: w.topic})
 		require.Equal(t, w.want.Offsets, got.Offsets, "%s", w.topic)
 		requireRecords(t, w.want.Records, got.Records, w.topic)
+		requireRecords(t, w.want.Committed, got.Committed, w.topic)
 		for _, want := range w.want.Lookups {
 			offset, found := client.OffsetForTime(w.topic, want.Timestamp)
 			require.Equal(t, want, Lookup{want.Timestamp, offset, found}, "%s: offset for time", w.topic)

@@ -2,6 +2,7 @@ package interop
 
 import (
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -48,6 +49,10 @@ func writeset() []writeSpec {
 			name:  "ours-blocks-" + codec.String(),
 			opts:  seglog.Options{Compression: codec},
 			write: writeBlocks,
+		}, writeSpec{
+			name:  "ours-packed-" + codec.String(),
+			opts:  small(seglog.Options{PackCompression: codec, ProducerIDExpiration: math.MaxInt64}),
+			write: writePacked,
 		})
 	}
 	return append(specs,
@@ -84,6 +89,10 @@ func captureLog(t *testing.T, log *seglog.Log, topic string) *Capture {
 	for r, err := range log.Records(t.Context(), out.Offsets.Start, nil) {
 		require.NoError(t, err)
 		out.Records = append(out.Records, fromSeglog(r.Clone()))
+	}
+	for r, err := range log.Records(t.Context(), out.Offsets.Start, &seglog.IterOptions{Isolation: seglog.ReadCommitted}) {
+		require.NoError(t, err)
+		out.Committed = append(out.Committed, fromSeglog(r.Clone()))
 	}
 	at, found, err := log.OffsetForTime(seglog.MaxTimestamp)
 	require.NoError(t, err)
@@ -186,6 +195,33 @@ func writeReplicated(t *testing.T, log *seglog.Log, f *filler) {
 		require.NoError(t, err)
 		next = res.LastOffset + 1 + int64(i%3)
 	}
+}
+
+// writePacked packs single records: plain ones, of two producers by turns, and of
+// committed and aborted transactions.
+func writePacked(t *testing.T, log *seglog.Log, f *filler) {
+	producers := []*seglog.Producer{nil, {ID: 71}, {ID: 72}, {ID: 73, Transactional: true}}
+	for i := range 240 {
+		p := producers[[]int{0, 1 + i%2, 3}[i/10%3]]
+		_, err := log.Append([]seglog.Record{f.mixedRecord(i).toSeglog()}, &seglog.AppendOptions{Producer: p})
+		require.NoError(t, err)
+		if p != nil {
+			p.Sequence++
+		}
+		if i%30 == 29 {
+			_, err = log.EndTransaction(*p, seglog.TransactionResult(i/30%2), nil)
+			require.NoError(t, err)
+		}
+	}
+	// A marker has the present time, and a client cannot look it up.
+	_, err := log.Append([]seglog.Record{{Timestamp: time.Now().Add(time.Minute).UnixMilli()}}, nil)
+	require.NoError(t, err)
+	before := captureLog(t, log, "")
+	res, err := log.Pack(t.Context(), &seglog.PackOptions{Active: true})
+	require.NoError(t, err)
+	require.Less(t, res.After.Batches, res.Before.Batches/3)
+	require.Equal(t, before, captureLog(t, log, ""))
+	require.Len(t, before.Committed, len(before.Records)-40)
 }
 
 // writeTrimmed removes the oldest segments.

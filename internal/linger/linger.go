@@ -59,25 +59,40 @@ type Queue struct {
 	open atomic.Pointer[Batch] // the batch that takes records, or nil; set under mu
 	last atomic.Int64          // the end of what was written
 
-	mu       sync.Mutex
-	settings Settings // of the open batch
-	builder  *record.Builder
-	timer    *time.Timer    // nil if none runs
-	timers   sync.WaitGroup // for Close
-	lost     error          // why a batch was lost, until Flush has said so
-	closed   error
+	mu        sync.Mutex
+	settings  Settings // of the open batch
+	builder   *record.Builder
+	timer     *time.Timer    // nil if none runs
+	timers    sync.WaitGroup // for Close
+	lost      error          // why a batch was lost, until Flush has said so
+	lostBatch *Batch
+	closed    error
 }
 
 // builders lets thousands of idle logs do without a buffer and a compressor each.
 var builders = sync.Pool{New: func() any { return new(record.Builder) }}
 
+// Size is the most that records take as a batch. It is rougher and quicker than
+// record.SizeUpperBound.
+func Size(records []record.Record) int64 {
+	const overhead = 36 // lengths, deltas and attributes
+	size := int64(record.HeaderSize)
+	for i := range records {
+		r := &records[i]
+		size += int64(len(r.Key)) + int64(len(r.Value)) + overhead
+		for _, h := range r.Headers {
+			size += int64(len(h.Key)) + int64(len(h.Value)) + overhead
+		}
+	}
+	return size
+}
+
 // Add copies valid records into one batch, and returns it and the index of the first in it.
-// A timestamp of 0 becomes now. After an error none of them is appended.
-func (q *Queue) Add(records []record.Record, now int64) (*Batch, int, error) {
-	size := record.SizeUpperBound(records)
+// size is their Size. A timestamp of 0 becomes now. After an error none of them is appended.
+func (q *Queue) Add(records []record.Record, size, now int64) (*Batch, int, error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for q.open.Load() != nil && size > q.settings.Bytes-q.builder.RecordsSize() {
+	for q.open.Load() != nil && size > int64(q.settings.Bytes-q.builder.RecordsSize()) {
 		q.writeLocked()
 	}
 	if q.open.Load() == nil {
@@ -87,15 +102,19 @@ func (q *Queue) Add(records []record.Record, now int64) (*Batch, int, error) {
 	}
 	b, index := q.open.Load(), q.builder.Len()
 	for _, r := range records {
-		r.Timestamp = cmp.Or(r.Timestamp, now)
+		if r.Timestamp == 0 {
+			r.Timestamp = now
+		}
 		if err := q.builder.Append(r); err != nil {
 			q.endLocked(err)
 			return nil, 0, err
 		}
 	}
-	if size > q.settings.Bytes { // the records are alone, and their caller can be told
+	if size > int64(q.settings.Bytes) { // the records are alone, and their caller can be told
 		if q.writeLocked(); b.err != nil {
-			q.lost = nil
+			if q.lostBatch == b {
+				q.lost = nil
+			}
 			return nil, 0, b.err
 		}
 	}
@@ -180,6 +199,7 @@ func (q *Queue) unlocked(do func()) {
 func (q *Queue) endLocked(err error) {
 	if err != nil {
 		q.lost = fmt.Errorf("the last %d records of AppendLater were not written: %w", q.builder.Len(), err)
+		q.lostBatch = q.open.Load()
 	}
 	builders.Put(q.builder)
 	b := q.open.Swap(nil)

@@ -3,6 +3,7 @@ package packing_test
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -177,4 +178,20 @@ func Example() {
 	at, err := pending.Wait(ctx) // optional: the offset, once the record is as durable as Options.Sync says
 	fmt.Println(at.BaseOffset, err)
 	// Output: 1 <nil>
+}
+
+func BenchmarkARecord(b *testing.B) {
+	records := slices.Repeat([]seglog.Record{{Timestamp: 1, Key: make([]byte, 16), Value: make([]byte, 128)}}, 100)
+	b.Run("in a batch of 100", func(b *testing.B) {
+		l := testkit.OpenLog(b, b.TempDir(), testkit.Quick)
+		for range b.N / 100 {
+			must(l.Append(records, nil))
+		}
+	})
+	b.Run("that may wait", func(b *testing.B) {
+		l := testkit.OpenLog(b, b.TempDir(), testkit.Quick)
+		for range b.N {
+			must(l.AppendLater(records[:1]))
+		}
+	})
 }

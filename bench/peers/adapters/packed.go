@@ -18,7 +18,26 @@ import (
 // This file has what stores offer to make a log of small records dense.
 
 func openSeglogZstd(dir string, o work.Options) (work.Log, error) {
-	return openSeglog(dir, o, seglog.Options{Compression: record.Zstd})
+	return openSeglog(dir, o, seglog.Options{PackCompression: record.Zstd})
+}
+
+func (l *seglogLog) Pack() error {
+	_, err := l.Log.Pack(context.Background(), &seglog.PackOptions{Active: true})
+	return err
+}
+
+func (l *seglogLog) Lingering() work.Flusher { return seglogLingering{l} }
+
+type seglogLingering struct{ *seglogLog }
+
+func (l seglogLingering) Append(records []work.Record) (int64, error) {
+	l.list = l.list[:0]
+	for i := range records {
+		r := &records[i]
+		l.list = append(l.list, seglog.Record{Timestamp: r.Time, Key: r.Key, Value: r.Value})
+	}
+	_, err := l.AppendLater(l.list)
+	return -1, err
 }
 
 func openPebbleZstd(dir string, o work.Options) (work.Log, error) {

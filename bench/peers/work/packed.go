@@ -17,7 +17,7 @@ type Packer interface {
 type Lingerer interface {
 	// Lingering returns the log with an Append that may return before the records are
 	// written, and without their offset. Its Close writes what still waits.
-	Lingering() (Flusher, error)
+	Lingering() Flusher
 }
 
 // Flusher is a Log whose appends are all written when Flush returns.
@@ -43,10 +43,7 @@ func lingering(t *task) error {
 	}
 	flush := func() error { return nil }
 	if able, ok := l.(Lingerer); ok {
-		f, err := able.Lingering()
-		if err != nil {
-			return errors.Join(err, l.Close())
-		}
+		f := able.Lingering()
 		l, flush = f, f.Flush
 	}
 	start := time.Now()
@@ -65,7 +62,7 @@ func lingering(t *task) error {
 
 func packedZstd(t *task) error {
 	if t.spec.OpenZstd == nil {
-		return lacking("has no zstd")
+		return lacking("is not set up with zstd, or has none")
 	}
 	t.spec.Open = t.spec.OpenZstd
 	return packed(t)
@@ -76,7 +73,7 @@ func packedZstd(t *task) error {
 func packed(t *task) error {
 	t.source.useEvents()
 	batch := 100
-	if t.spec.Module == "" {
+	if t.spec.Module == "" { // ours
 		batch = t.Batch
 	}
 	err := t.reading(func(l Log) error {

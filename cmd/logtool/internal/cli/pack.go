@@ -22,7 +22,7 @@ func newPackCommand(app *App) *cobra.Command {
 topic's codec or with --codec. Every record stays, with its offset, time, key and
 headers. --dry-run shows what it would save, also beside a running writer.
 
-The last five batches of each producer stay as they are, and so do the segments from
+Batches that a producer may send again stay as they are, and so do the segments from
 an open transaction on. The active segment stays unless you say --active.
 
 In a log directory, name the topics with --topic. Kafka's internal topics and partitions
