@@ -55,15 +55,13 @@ type AppendResult struct {
 type AppendOptions struct {
 	// Sync overrides Options.Sync if not nil.
 	Sync *SyncPolicy
-	// Producer says who writes, for Append: see there. AppendBatch finds it in the
-	// batch.
+	// Producer makes Append idempotent or transactional. AppendBatch reads it from the batch.
 	Producer *Producer
-	// LeaderEpoch, if not nil, is the epoch that the writer takes for the present
-	// one: another is refused with an *EpochError. AppendReplicated refuses an older one
-	// only: a follower may hear of a newer one first by what it is sent.
+	// LeaderEpoch, if not nil, must be the log's current epoch, or the error is an
+	// *EpochError. AppendReplicated also accepts a newer one.
 	LeaderEpoch *int32
-	// CoordinatorEpoch is that of the coordinator that ends a transaction: one that
-	// has been replaced is refused.
+	// CoordinatorEpoch is for transaction markers. The log refuses an epoch older than the
+	// last one that it saw for the producer.
 	CoordinatorEpoch int32
 	// If makes the append conditional; see EndsAt and KeyAt. If the condition does not
 	// hold, the error is a *ConflictError. AppendReplicated and transaction markers take none.
@@ -249,12 +247,12 @@ func (l *Log) encode(b *encoder, records []Record, p *Producer) (record.Batch, e
 	return record.Parse(bytes)
 }
 
-// AppendBatch writes one batch (magic 2) that was encoded before, compressed or
-// not, and assigns its offsets. The batch is checked first: its checksum, its
-// record count, and that its records decode, to no more than
-// Options.MaxDecompressedBytes, and have the offset deltas 0, 1, 2 and so on. As on a broker, the base offset and the leader epoch are stamped,
-// and the header's timestamp type and largest timestamp are set to what this log
-// wants: b is changed in place, and not kept.
+// AppendBatch writes one encoded batch (magic 2), compressed or not, and assigns its offsets.
+// It first checks the checksum, the record count, and that the records decode within
+// Options.MaxDecompressedBytes and have the offset deltas 0, 1, 2 and so on.
+//
+// Like a broker, it sets the base offset, leader epoch, timestamp type and largest timestamp.
+// It changes b in place, and does not keep it.
 func (l *Log) AppendBatch(b []byte, opts *AppendOptions) (AppendResult, error) {
 	batch, err := record.Parse(b)
 	if err == nil && len(b) != batch.Size() {
@@ -433,13 +431,13 @@ func (l *Log) finishAppend(lastOffset int64, opts *AppendOptions) error {
 	return l.commit(lastOffset + 1)
 }
 
-// AppendReplicated writes batches that keep their offsets and leader epochs,
-// for followers and restores. They must follow each other and begin at or above
-// the log end; a gap is kept. All of them are written, as one set, or none. A
-// partial batch at the end of b is an error, unlike on a Kafka follower, and so is
-// one whose records decompress to more than MaxDecompressedBytes, which
-// nothing here would read (record.ErrTooLarge). Records are not looked at otherwise,
-// and what batches say of producers and transactions is taken as it is.
+// AppendReplicated writes batches with the offsets and leader epochs that they have, for
+// followers and restores. Their offsets must rise, from the log end or above. It writes all of
+// them or none.
+//
+// It refuses a partial batch at the end of b, unlike a Kafka follower, and a batch that
+// decompresses to more than MaxDecompressedBytes (record.ErrTooLarge). It checks nothing else
+// about records, sequences or transactions.
 func (l *Log) AppendReplicated(b []byte, opts *AppendOptions) (AppendResult, error) {
 	at, err := l.appendReplicated(b, opts)
 	if err != nil {

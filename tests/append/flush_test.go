@@ -3,6 +3,7 @@ package append_test
 import (
 	"runtime"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -45,8 +46,8 @@ func TestRollsThatComeFasterThanTheyAreFlushedShareOneFlush(t *testing.T) {
 	opts := testkit.Quick
 	stuck := make(chan struct{})
 	opts.FS = &testkit.SnapshotHook{FS: vfs.OS, Hook: func() { <-stuck }}
-	var last atomic.Int64
-	opts.Events.Sealed = func(next int64) { last.Store(next) }
+	var told sync.Map // events may overtake each other
+	opts.Events.Sealed = func(next int64) { told.Store(next, true) }
 	l := testkit.OpenLog(t, t.TempDir(), opts)
 	others := flushes() // of logs that tests of crashes have left as they were
 	for i := range int64(50) {
@@ -58,5 +59,6 @@ func TestRollsThatComeFasterThanTheyAreFlushedShareOneFlush(t *testing.T) {
 	require.LessOrEqual(t, flushes(), others+2, "one that is under way, and one that waits for it")
 	close(stuck)
 	testkit.CloseLog(t, l)
-	require.EqualValues(t, 50, last.Load(), "and all is told")
+	_, last := told.Load(int64(50))
+	require.True(t, last, "the last roll is reported")
 }

@@ -165,7 +165,7 @@ func TestPackingSurvivesAPowerCut(t *testing.T) {
 	h, want := crashable(t)
 	h.reopen()
 	var states atomic.Int64
-	h.disk.OnCrash(*testkit.CrashStates/20, 1, nil, testkit.SampleCrashes(func(c logtest.Crash) {
+	h.disk.OnCrash(max(1, *testkit.CrashStates/20), 1, nil, testkit.SampleCrashes(func(c logtest.Crash) {
 		states.Add(1)
 		requireSurvived(t, c.Disk, want, c.String())
 	}))
@@ -180,7 +180,7 @@ func TestACutInsideAPackedBatchSurvivesAPowerCut(t *testing.T) {
 	h.reopen()
 	offset := insideBatch(h.Log)
 	var states atomic.Int64
-	h.disk.OnCrash(*testkit.CrashStates/20, 1, nil, testkit.SampleCrashes(func(c logtest.Crash) {
+	h.disk.OnCrash(max(1, *testkit.CrashStates/20), 1, nil, testkit.SampleCrashes(func(c logtest.Crash) {
 		states.Add(1)
 		l := must(seglog.Open("log", options(c.Disk)))
 		defer l.Close()
