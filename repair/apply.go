@@ -154,7 +154,7 @@ func (r *repairing) rewrite(i int) error {
 // keep writes the bytes that are to go to files beside the log. Their names are
 // durable with those of the new segment, before it counts.
 func (r *repairing) keep(i int) error {
-	log, err := r.open(i)
+	log, err := r.openAsFound(i)
 	if err != nil {
 		return err
 	}

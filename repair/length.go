@@ -9,6 +9,7 @@ import (
 	"io"
 	"io/fs"
 	"math"
+	"os"
 	"path/filepath"
 	"slices"
 
@@ -181,4 +182,22 @@ func (f mendedFile) ReadAt(p []byte, from int64) (int, error) {
 		copy(p[max(at, 0):n], length[max(-at, 0):])
 	}
 	return n, err
+}
+
+// openAsFound opens a log without corrected lengths. What Repair takes out, it keeps unchanged.
+func (f *findings) openAsFound(i int) (vfs.File, error) {
+	return f.log.FS.OpenFile(f.path(i), os.O_RDONLY, 0)
+}
+
+// keptOf leaves out the batches that are removed for another fault, such as a wrong offset.
+func keptOf(mended []MendedBatch, removed []DamagedRange) (kept []MendedBatch) {
+	for _, b := range mended {
+		for len(removed) > 0 && removed[0].Position+removed[0].Length <= b.Position {
+			removed = removed[1:]
+		}
+		if len(removed) == 0 || b.Position < removed[0].Position {
+			kept = append(kept, b)
+		}
+	}
+	return kept
 }

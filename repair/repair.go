@@ -238,7 +238,7 @@ func (r *repairing) plan() (err error) {
 // outline reads segment i.
 func (r *repairing) outline(i int, txns *abortedTxns) (outline, error) {
 	var out outline
-	log, err := r.open(i)
+	log, err := r.openAsFound(i)
 	if err != nil {
 		return out, err
 	}
@@ -287,7 +287,7 @@ func (r *repairing) outline(i int, txns *abortedTxns) (outline, error) {
 	if slices.ContainsFunc(r.gaps, func(gap segment.OffsetRange) bool { return gap.Next == r.baseAt(i+1) }) {
 		r.doubt(txns)
 	}
-	mended := r.mended[r.name(i)]
+	mended := keptOf(r.mended[r.name(i)], out.ranges)
 	r.report.Mended = append(r.report.Mended, mended...)
 	out.next, out.rewritten = s.next, s.split || len(out.ranges)+len(mended)+len(out.markers) > 0
 	return out, err

@@ -887,3 +887,17 @@ func requireRepaired(t testing.TB, fsys vfs.FS, what string) {
 	require.NoError(t, err, what)
 	require.Equal(t, int64(damagedBatches), state.RecoveryPoint, what)
 }
+
+func TestABatchWithAWrongLengthAndOffsetIsSavedAsItWas(t *testing.T) {
+	files := specimen.Contents(t, specimen.New(t, 24, 2, 800).Dir, "*")
+	log := []byte(files[specimen.FirstLog])
+	clear(log[192:214]) // the end of one batch, and the offset and length of the next
+	files[specimen.FirstLog] = string(log)
+	disk := inMemory(t, files)
+	r := mend(t, disk)
+	require.Empty(t, r.Mended)
+	require.Len(t, r.Removed, 1)
+	saved, err := vfs.ReadFile(disk, filepath.Join("log", r.Removed[0].SavedAs), 1<<20)
+	require.NoError(t, err)
+	require.Equal(t, log[101:303], saved)
+}
