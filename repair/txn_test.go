@@ -1,13 +1,16 @@
-package repair
+package repair_test
 
 import (
+	"os"
 	"path/filepath"
 	"slices"
 	"testing"
+	"time"
 
+	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/txnindex"
-	"github.com/seglog/seglog/internal/vfs/crashfs"
 	"github.com/seglog/seglog/record"
 	"github.com/stretchr/testify/require"
 )
@@ -25,6 +28,12 @@ func TestOldEntriesOfATransactionIndexAreKeptIfTheLogAgrees(t *testing.T) {
 	}
 	entry := func(first, last, stable int64) txnindex.Entry {
 		return txnindex.Entry{ProducerID: producer, FirstOffset: first, LastOffset: last, LastStableOffset: stable}
+	}
+	encode := func(entries []txnindex.Entry) (b []byte) {
+		for _, e := range entries {
+			b = txnindex.AppendEntry(b, e)
+		}
+		return b
 	}
 	log := []record.Batch{data(10), marker(11, record.Commit), data(15), marker(16, record.Abort)}
 	made := entry(15, 16, 17)
@@ -46,17 +55,25 @@ func TestOldEntriesOfATransactionIndexAreKeptIfTheLogAgrees(t *testing.T) {
 		{"nothing left of it but an entry", log[3:], []txnindex.Entry{made}, []txnindex.Entry{made}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			disk := crashfs.New(crashfs.Options{})
-			require.NoError(t, disk.MkdirAll("log", 0o755))
-			require.NoError(t, writeWhole(disk, filepath.Join("log", layout.TxnIndexName(0)), encodeAborted(tt.old)))
-			txns, err := newAbortedTxns(disk, "log", 0)
-			require.NoError(t, err)
-			require.NoError(t, txns.begin(disk, filepath.Join("log", layout.TxnIndexName(0))))
+			dir := t.TempDir()
+			var log []byte
 			for _, b := range tt.log {
-				txns.batch(b)
+				log = append(log, b.Bytes()...)
 			}
-			require.Equal(t, !slices.Equal(tt.old, tt.want), txns.changed())
-			require.Equal(t, tt.want, txns.takeEntries())
+			testkit.WriteLog(t, dir, 0, log)
+			path := filepath.Join(dir, layout.TxnIndexName(0))
+			require.NoError(t, os.WriteFile(path, encode(tt.old), 0o644))
+			written := time.Unix(1e9, 0)
+			require.NoError(t, os.Chtimes(path, written, written))
+
+			_, err := seglog.Reindex(t.Context(), dir, seglog.ReindexOptions{})
+			require.NoError(t, err)
+			got, err := os.ReadFile(path)
+			require.NoError(t, err)
+			require.Equal(t, string(encode(tt.want)), string(got))
+			info, err := os.Stat(path)
+			require.NoError(t, err)
+			require.Equal(t, slices.Equal(tt.old, tt.want), info.ModTime().Equal(written), "only a wrong index is replaced")
 		})
 	}
 }

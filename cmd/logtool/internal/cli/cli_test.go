@@ -34,7 +34,7 @@ func TestMain(m *testing.M) {
 	testscript.Main(m, map[string]func(){
 		"logtool": func() {
 			ctx, stop := interrupt.WithSignals(context.Background())
-			status := Run(ctx, scriptEnv(), os.Args[1:])
+			status := Run(ctx, withScriptClock(System()), os.Args[1:])
 			stop()
 			if name := os.Getenv(statusFile); name != "" {
 				if err := os.WriteFile(name, []byte(strconv.Itoa(status)), 0o666); err != nil {
@@ -57,14 +57,14 @@ func useEmulator(t *testing.T, env *testscript.Env) error {
 	return os.Symlink(launcher, filepath.Join(bin, "logtool"))
 }
 
-// TestScript runs testdata/script/*.txtar. A script runs the tool as a process
-// of its own; besides testscript's commands it has those below. $KAFKA is the
+// TestScript runs testdata/script/*.txtar. See scriptDir for how they run
+// the tool. Besides testscript's commands they have those below. $KAFKA is the
 // folder of the directories that a real Kafka has written.
 func TestScript(t *testing.T) {
 	kafka, err := filepath.Abs("../../../../testdata/kafka")
 	require.NoError(t, err)
 	testscript.Run(t, testscript.Params{
-		Dir:                 "testdata/script",
+		Dir:                 scriptDir(t),
 		RequireExplicitExec: true,
 		RequireUniqueNames:  true,
 		UpdateScripts:       *update,
@@ -83,6 +83,7 @@ func TestScript(t *testing.T) {
 			return useEmulator(t, env)
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
+			"call":      scriptCall,
 			"status":    scriptStatus,
 			"flipbit":   scriptFlipbit,
 			"cut":       scriptCut,

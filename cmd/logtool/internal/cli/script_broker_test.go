@@ -43,10 +43,9 @@ func scriptHang(ts *testscript.TestScript, _ bool, args []string) {
 	awaitForks()
 }
 
-// scriptEnv is the world of a script's logtool. $NOW, if set, stops its clock.
-func scriptEnv() Env {
-	env := System()
-	if now, err := time.Parse(time.RFC3339, os.Getenv("NOW")); err == nil {
+// withScriptClock stops the clock of a script's logtool at $NOW, if that is set.
+func withScriptClock(env Env) Env {
+	if now, err := time.Parse(time.RFC3339, env.Getenv("NOW")); err == nil {
 		env.Now = func() time.Time { return now }
 	}
 	return env

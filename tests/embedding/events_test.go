@@ -1,4 +1,4 @@
-package seglog_test
+package embedding_test
 
 import (
 	"bytes"
