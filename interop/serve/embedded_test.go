@@ -24,22 +24,30 @@ import (
 // Together they must read every record once.
 func TestPackageConsumerInAMixedGroup(t *testing.T) {
 	t.Parallel()
-	b := servertest.New(t, servertest.WithTopic("orders", 6), servertest.WithOptions(func(o *server.Options, _ *seglog.DirOptions) {
+	b := servertest.New(t, servertest.WithTopic("orders", 18), servertest.WithOptions(func(o *server.Options, _ *seglog.DirOptions) {
 		o.Groups.ConsumerHeartbeatInterval = 100 * time.Millisecond
 	}))
 	g := &mixedGroup{cluster: at(t, b.Addr()), broker: b}
 	first := g.start(g.embedded)
-	g.works("classic", 6)
+	g.works("classic", 18)
 	remote := g.start(g.remote)
-	g.works("consumer", 3, 3)
+	g.works("consumer", 9, 9)
 	second := g.start(g.embedded)
-	g.works("consumer", 2, 2, 2)
+	g.works("consumer", 6, 6, 6)
+	var crowd []func()
+	for i := range 15 { // so large a group puts off its assignments
+		crowd = append(crowd, g.start([]func(context.Context){g.embedded, g.remote}[i%2]))
+	}
+	g.works("consumer", slices.Repeat([]int{1}, 18)...)
+	for _, stop := range crowd {
+		stop()
+	}
 	first()
-	g.works("consumer", 3, 3)
+	g.works("consumer", 9, 9)
 	remote()
-	g.works("classic", 6)
+	g.works("classic", 18)
 	second()
-	require.ElementsMatch(t, numbers(0, g.sent), g.read)
+	require.Equal(t, slices.Sorted(slices.Values(numbers(0, g.sent))), slices.Sorted(slices.Values(g.read)))
 }
 
 type mixedGroup struct {
@@ -63,8 +71,8 @@ func (g *mixedGroup) works(groupType string, shares ...int) {
 	interop.Await(g.t, fmt.Sprint("a ", groupType, " group has shares of ", shares), func() bool {
 		list := ask[*kmsg.ListGroupsResponse](g.cluster, &kmsg.ListGroupsRequest{TypesFilter: []string{groupType}, StatesFilter: []string{"Stable"}})
 		settled := len(list.Groups) == 1 && slices.Equal(g.shares("orders"), shares)
-		g.produce("orders", 6, numbers(g.sent, g.sent+6)...)
-		g.sent += 6
+		g.produce("orders", 18, numbers(g.sent, g.sent+18)...)
+		g.sent += 18
 		return settled
 	})
 	interop.Await(g.t, "the records are committed", func() bool { return g.committed("orders") == g.sent })
