@@ -28,9 +28,9 @@ var (
 func rows() []row {
 	all := []row{
 		{"refused: records of n MiB", 2, 200, true, oversized, ""},
-		{"refused: names and metadata of n bytes", 2 << 20, 2 << 20, false, longNames, ""},
+		{"refused: names and metadata of n bytes", 2 << 20, 2 << 20, false, longNames, cache},
 		{"n goroutines wait through n appends", 200, 10_000, false, waiters, cache},
-		{"n holds released", 1000, 10_000, false, holds, ""},
+		{"n holds released", 1000, 10_000, false, holds, cache},
 		{"n records completed at random", 10_000, 100_000, false, completions, cache},
 		{"n leader epochs", 60, 1000, false, epochs, "Kafka's format makes each epoch rewrite the whole file"},
 		{"n appends through `MaxBytes`", 1000, 50_000, false, bounded, ""},

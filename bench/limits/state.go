@@ -21,7 +21,7 @@ func stateRows() []row {
 		{"n gets, within `LookupBytes`", 200, 10_000, false, positions(0), cache},
 		{"n gets, far beyond `LookupBytes`", 200, 10_000, false, positions(8 << 10), ""},
 		{"a snapshot of n producers", 100, 5000, false, snapshot, ""},
-		{"a checkpoint of n partitions", 100, 100_000, false, checkpoints, ""},
+		{"a checkpoint of n partitions", 100, 100_000, false, checkpoints, cache},
 		{"refused: n timestamps", 100, 10_000, false, timestamps, ""},
 		{"a subscription to n topics", 20, 200, false, subscription, ""},
 		{"n records polled", 1000, 200_000, false, polls, ""},
