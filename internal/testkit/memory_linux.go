@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"runtime"
+	"runtime/debug"
 	"strings"
 	"syscall"
 	"testing"
@@ -18,11 +19,13 @@ import (
 // test, or at the start of a fuzz target: each worker runs that, too.
 func CapMemory(tb testing.TB) {
 	const room, stack = 256 << 20, 8 << 20
+	percent := debug.SetGCPercent(100) // package effort lets more garbage pile up
 	var before syscall.Rlimit
 	require.NoError(tb, syscall.Getrlimit(syscall.RLIMIT_DATA, &before))
 	limit := min(before.Cur, dataBytes(tb)+room+stack*uint64(runtime.NumCPU()+16))
 	require.NoError(tb, syscall.Setrlimit(syscall.RLIMIT_DATA, &syscall.Rlimit{Cur: limit, Max: before.Max}))
 	tb.Cleanup(func() {
+		debug.SetGCPercent(percent)
 		require.NoError(tb, syscall.Setrlimit(syscall.RLIMIT_DATA, &before))
 		// Go reserves addresses first, so Linux refuses only the mapping after the one that is too large.
 		require.LessOrEqual(tb, dataBytes(tb), limit, "out of memory")

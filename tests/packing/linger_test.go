@@ -33,7 +33,7 @@ func TestRecordsLingerForTheirTimeAndAreThenSynced(t *testing.T) {
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		second := must(h.AppendLater(append(one, one...)))
 		require.Zero(t, h.Offsets().End)
-		time.Sleep(time.Millisecond)
+		time.Sleep(time.Millisecond) // on the test's own clock
 		synctest.Wait()
 		require.Equal(t, seglog.Offsets{Durable: 3, End: 3}, h.Offsets())
 		require.Equal(t, seglog.AppendResult{BaseOffset: 1, LastOffset: 2, Timestamp: time.Now().UnixMilli()}, must(second.Wait(ctx)))

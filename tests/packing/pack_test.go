@@ -180,16 +180,16 @@ func TestALogPacksItselfAndReturnsForWhatHadToWait(t *testing.T) {
 		sendAs(h.Log, seglog.Producer{ID: 2})
 		must(h.Roll())
 		appendSingles(h.Log, 2)
-		time.Sleep(2 * time.Second)
+		time.Sleep(2 * time.Second) // on the test's own clock
 		require.Equal(t, "[4 1 1 1 1]", counts(h.Log))
 		h.reopen()
-		time.Sleep(2 * time.Minute)
+		time.Sleep(2 * time.Minute) // on the test's own clock
 		require.Equal(t, "[6 1 1]", counts(h.Log))
 		require.EqualValues(t, 2, events.Load())
 
 		h.disk.Fail(logtest.Calls{Kind: logtest.OpenFile, Name: "*00000.log"}, io.ErrNoProgress)
 		h.reopen()
-		time.Sleep(time.Minute)
+		time.Sleep(time.Minute) // on the test's own clock
 		require.Zero(t, h.disk.Failed(), "a packed segment is not read again")
 		_, err := h.Pack(ctx, nil)
 		require.ErrorIs(t, err, io.ErrNoProgress)
