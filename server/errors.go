@@ -20,6 +20,7 @@ const (
 	unknownTopicOrPartition  int16 = 3
 	leaderNotAvailable       int16 = 5
 	notLeaderOrFollower      int16 = 6
+	messageTooLarge          int16 = 10
 	coordinatorNotAvailable  int16 = 15
 	invalidTopic             int16 = 17
 	notEnoughReplicas        int16 = 19
@@ -63,6 +64,10 @@ func (s *Server) code(err error) int16 {
 		return 0
 	}
 	code := s.translate(err)
+	switch code {
+	case policyViolation, messageTooLarge, int16(offsetslog.ErrGroupFull): // many clients show only the code
+		s.warn(&s.usage.refusals, "a request met a limit", "reason", err)
+	}
 	if o := s.opts.Observer; o != nil {
 		o.Refusal(code)
 	}

@@ -78,6 +78,7 @@ type usage struct {
 	sessions          limit.Memory // what connections keep between fetches
 	produced, fetched limit.Rates
 	closings, denials limit.Lines
+	refusals          limit.Lines
 }
 
 func newUsage(l Limits) *usage {

@@ -67,6 +67,8 @@ func TestLimitsOfTopicsGroupsAndTransactions(t *testing.T) {
 		is(t, []int16{0, 81}, []int16{c.join("a"), c.join("a")})
 		is(t, []int16{0, 81, 81, 0}, []int16{c.commit("b"), c.commit("c"), c.join("c"), c.commit("b")})
 		is(t, []int16{0, 44, 0}, []int16{c.begin("a"), c.begin("b"), c.begin("a")})
+		is(t, 10, c.produce(2<<20))
+		require.Regexp(t, `(?s)seglog.max.partitions.*seglog.max.topics.*2 groups.*transactional ids.*MaxMessageBytes`, b.logged())
 	})
 }
 
