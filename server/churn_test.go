@@ -4,6 +4,7 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync"
 	"testing"
@@ -19,6 +20,9 @@ import (
 
 // openSegments counts this process's descriptors of files below dir. Only Linux tells.
 func openSegments(dir string) (n int) {
+	if runtime.GOOS != "linux" { // under Wine these would be the files of its server
+		return 0
+	}
 	links, _ := filepath.Glob("/proc/self/fd/*")
 	for _, link := range links {
 		if file, _ := os.Readlink(link); strings.HasPrefix(file, dir) {
