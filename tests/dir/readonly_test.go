@@ -166,7 +166,7 @@ func TestAReadOnlyDirIsRefreshedBesideItsLogs(t *testing.T) {
 			text += fmt.Sprintf("others %d 5\n", i)
 		}
 		testkit.WriteFile(t, path+".tmp", []byte(text))
-		require.NoError(t, os.Rename(path+".tmp", path))
+		require.NoError(t, seglog.OSFS().Rename(path+".tmp", path))
 	}
 	replace(0)
 	d := testkit.OpenDir(t, dir, readOnly)
