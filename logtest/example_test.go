@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/logtest"
@@ -89,7 +90,7 @@ func ExampleDisk_Fail() {
 	disk.Fail(logtest.Calls{Kind: logtest.Sync, Name: "*.log", Nth: 3}, errors.New("the disk is on fire"))
 	for range 4 {
 		at, err := log.Append([]seglog.Record{{Value: []byte("order")}}, nil)
-		fmt.Println(at.BaseOffset, err, errors.Is(err, seglog.ErrFailed))
+		fmt.Println(at.BaseOffset, filepath.ToSlash(fmt.Sprint(err)), errors.Is(err, seglog.ErrFailed))
 	}
 	_ = log.Close()
 	fmt.Println("files left open:", disk.Open())

@@ -33,7 +33,10 @@ func measure() footprint {
 	runtime.GC() // empties the pools
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
-	files, _ := os.ReadDir("/proc/self/fd")
+	var files []os.DirEntry
+	if runtime.GOOS == "linux" { // under Wine these would be the files of its server
+		files, _ = os.ReadDir("/proc/self/fd")
+	}
 	return footprint{int(m.HeapAlloc), int(m.StackInuse), runtime.NumGoroutine(), len(files)}
 }
 
