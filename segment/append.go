@@ -184,6 +184,9 @@ func (s *Segment) Trim() error {
 	if err := s.trimLog(); err != nil {
 		return fmt.Errorf("trim segment %d: %w", s.base, err)
 	}
+	if s.open.index == nil || s.open.time == nil {
+		return nil // a full disk kept it from being rebuilt; the next open of the files tries again
+	}
 	if s.open.index.Faulted() || s.open.time.Faulted() {
 		return nil // nothing to trim: closing removes it, and it is made anew
 	}
