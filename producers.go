@@ -174,7 +174,7 @@ func (l *Log) reloadForRecovery(segments []*segment.Segment, i, first int) error
 	if !l.producers.any {
 		return nil
 	}
-	_, err := m.Take(base, false) // it need not be made again the next time
+	_, err := m.Take(base, true) // synced, since the recovery point is about to pass it
 	if vfs.IsNoSpace(err) {
 		return nil
 	}

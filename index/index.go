@@ -74,6 +74,9 @@ type Options struct {
 	// MaxBytes bounds the file: Kafka's segment.index.bytes. 0 means 10 MiB,
 	// which is 1 310 720 entries.
 	MaxBytes int
+
+	// CopyBelow has OpenReadOnly copy a file of fewer bytes, instead of mapping it.
+	CopyBelow int
 }
 
 // Index is an open index. One goroutine at a time may change it: Append,
@@ -115,7 +118,7 @@ func OpenReadOnly(path string, base int64, o Options) (*Index, error) {
 }
 
 func open(how mapped.Opener, path string, base int64, o Options) (*Index, error) {
-	t, err := how.Index(path, base, mapped.Layout{EntrySize: entrySize, Key: offsetField, Broken: broken}, mapped.Options{FS: o.FS, MaxBytes: o.MaxBytes})
+	t, err := how.Index(path, base, mapped.Layout{EntrySize: entrySize, Key: offsetField, Broken: broken}, mapped.Options{FS: o.FS, MaxBytes: o.MaxBytes, CopyBelow: o.CopyBelow})
 	if err != nil {
 		return nil, err
 	}

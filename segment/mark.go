@@ -5,6 +5,7 @@ import (
 	"hash/crc32"
 	"io/fs"
 	"os"
+	"sync"
 
 	"github.com/seglog/seglog/index"
 	"github.com/seglog/seglog/internal/txnindex"
@@ -50,11 +51,18 @@ func (c *Checksum) extend(fsys vfs.FS, path string, start, length int64) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(eachChunk(f, start+c.Length, start+length, func(b []byte, _ int64) error {
-		*c = Checksum{c.Length + int64(len(b)), crc32.Update(c.CRC, castagnoli, b)}
-		return nil
-	}), f.Close())
+	buf := sumBuffers.Get().(*[seekChunk]byte)
+	defer sumBuffers.Put(buf)
+	for err == nil && c.Length < length {
+		b := buf[:min(seekChunk, length-c.Length)]
+		if _, err = vfs.ReadFull(f, b, start+c.Length); err == nil {
+			*c = Checksum{c.Length + int64(len(b)), crc32.Update(c.CRC, castagnoli, b)}
+		}
+	}
+	return errors.Join(err, f.Close())
 }
+
+var sumBuffers = sync.Pool{New: func() any { return new([seekChunk]byte) }}
 
 // sumFiles brings the checksums of m up to its position and to these lengths.
 func (s *Segment) sumFiles(m *Mark, offsets, times, aborted int64) error {

@@ -11,7 +11,7 @@ import (
 // segment that has served look-ups rests instead of closing. It gives up its descriptors, and
 // keeps its mappings and its places. A read that needs a descriptor opens one for that call.
 const (
-	// maxResting is for the whole process. Each takes three mappings, and Linux allows 65,530.
+	// maxResting is for the whole process. Each takes up to three mappings, and Linux allows 65,530.
 	maxResting = 8192
 	// budgetPerResting is how many bytes of Places entitle one segment to rest.
 	budgetPerResting = 6 << 10

@@ -270,12 +270,15 @@ func (s *Segment) createIndexes() error {
 	return nil
 }
 
+// smallIndex is the size below which a copy of an index is quicker to open and to search than a mapping.
+const smallIndex = 1 << 10
+
 func (s *Segment) indexOptions() index.Options {
-	return index.Options{FS: s.opts.FS, MaxBytes: s.opts.IndexMaxBytes}
+	return index.Options{FS: s.opts.FS, MaxBytes: s.opts.IndexMaxBytes, CopyBelow: smallIndex}
 }
 
 func (s *Segment) timeIndexOptions() timeindex.Options {
-	return timeindex.Options{FS: s.opts.FS, MaxBytes: s.opts.IndexMaxBytes}
+	return timeindex.Options{FS: s.opts.FS, MaxBytes: s.opts.IndexMaxBytes, CopyBelow: smallIndex}
 }
 
 // Base is the segment's base offset.

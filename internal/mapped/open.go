@@ -50,7 +50,7 @@ func open(path string, flag int, layout Layout, o Options) (*Table, error) {
 	}
 	t := &Table{path: path, layout: layout, file: file}
 	if flag == os.O_RDONLY {
-		err = t.openForReading()
+		err = t.openForReading(o.CopyBelow)
 	} else {
 		err = t.openForWriting(maxSlots)
 	}
@@ -71,10 +71,11 @@ func (o Options) slots(layout Layout) (int, error) {
 	return size / layout.EntrySize, nil
 }
 
-func (t *Table) openForReading() error {
+func (t *Table) openForReading(copyBelow int) error {
 	if err := t.findEnd(); err != nil {
 		return err
 	}
+	t.mappable = t.mappable && t.length >= int64(copyBelow)
 	// The file may be another process's, which cuts its zeros off at any time.
 	// So they are not mapped, only entries are.
 	if err := t.mapFile(t.Len(), false); err != nil {

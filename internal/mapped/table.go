@@ -108,6 +108,9 @@ type Options struct {
 	// MaxBytes bounds the file, rounded down to whole entries. 0 means
 	// DefaultMaxBytes.
 	MaxBytes int
+
+	// CopyBelow has OpenReadOnly copy a file of fewer bytes, instead of mapping it.
+	CopyBelow int
 }
 
 // Table is an open table.

@@ -130,7 +130,7 @@ func TestGetsInMoreSegmentsThanStayOpen(t *testing.T) {
 		}
 		readers.Wait()
 		getAll(t, l)
-		require.LessOrEqual(t, disk.Mapped(), 3*(1030+resting))
+		require.LessOrEqual(t, disk.Mapped(), 1030+resting) // the indexes are too small to be mapped
 		testkit.CloseLog(t, l)
 	})
 	t.Run("notice a file that was cut", func(t *testing.T) {

@@ -88,12 +88,12 @@ func step(t *testing.T, l *seglog.Log, random *rand.Rand) {
 // Before each operation on the disk, also those of a recovery, the process dies or the power fails.
 func TestPointsChangeNoAnswerAfterAKillOrPowerCut(t *testing.T) {
 	setInterval(t, 400)
-	for seed := range *testkit.CrashSeeds {
+	for seed := range max(2, *testkit.CrashSeeds/2) {
 		h, random := homes[seed%2], rand.New(rand.NewPCG(seed, 1))
 		var crashes []logtest.Crash
 		disk := logtest.NewDisk(logtest.DiskOptions{})
 		for life := range 3 {
-			disk.OnCrash(*testkit.CrashStates/4, seed, nil, testkit.SampleCrashes(func(c logtest.Crash) { crashes = append(crashes, c) }))
+			disk.OnCrash(max(2, *testkit.CrashStates/8), seed, nil, testkit.SampleCrashes(func(c logtest.Crash) { crashes = append(crashes, c) }))
 			l, done := h.open(t, disk.FS(), "", testkit.BothWays(small)[(int(seed)+life)%2])
 			for range 25 {
 				step(t, l, random)

@@ -71,7 +71,10 @@ func (t *task) warm(g Getter) error {
 	const step = 16
 	var r Record
 	reader := g.Reader()
-	begin := time.Now()
+	begin, limit := time.Now(), 4*t.box()
+	if t.Exactly && t.SegmentBytes > 0 { // thousands of segments take seconds to open
+		limit *= 4
+	}
 	for offset := int64(0); offset < t.Records; offset += step {
 		if err := reader.Get(offset, &r); err != nil {
 			return fmt.Errorf("get %d: %w", offset, err)
@@ -79,7 +82,7 @@ func (t *task) warm(g Getter) error {
 		if err := t.source.Check(&r, offset); err != nil {
 			return err
 		}
-		if offset%(64*step) == 0 && time.Since(begin) > 4*t.box() {
+		if offset%(64*step) == 0 && time.Since(begin) > limit {
 			break
 		}
 	}
