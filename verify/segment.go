@@ -316,7 +316,7 @@ func (s *segmentCheck) damage(part segment.Part) Problem {
 		p.Kind, p.Detail = "zero_tail", fmt.Sprintf("%d zero bytes at position %d", part.Size, part.Position)
 		if s.left {
 			p.Severity = Warning
-			p.Detail += ", room that was made ahead, unless a crash has left them"
+			p.Detail += ", room that was made ahead or that a crash has left; the next open cuts them"
 		}
 	case part.Kind == segment.Torn:
 		s.torn, s.reach = true, part.Reach(s.next)

@@ -1091,11 +1091,11 @@ func TestALogWorksWhereOpenFilesCannotBeMoved(t *testing.T) {
 // could not be opened can be tried again.
 func TestWithoutMappingsThereAreErrorsAndNothingIsLost(t *testing.T) {
 	disk := logtest.NewDisk(logtest.DiskOptions{})
-	opts := testkit.Small
+	opts := seglog.Options{SegmentBytes: 9000, SegmentIndexBytes: 4096, IndexIntervalBytes: 1} // smaller indexes are not mapped
 	opts.FS = disk.FS()
 	l, err := seglog.Open("log", opts)
 	require.NoError(t, err)
-	testkit.AppendEach(t, l, testkit.Many(100, 1000)...)
+	testkit.AppendEach(t, l, testkit.Many(300, 1000)...)
 	require.NoError(t, l.Close())
 	l, err = seglog.Open("log", opts)
 	require.NoError(t, err)
@@ -1107,7 +1107,7 @@ func TestWithoutMappingsThereAreErrorsAndNothingIsLost(t *testing.T) {
 	disk.Fail(logtest.Calls{Kind: logtest.Map}, syscall.ENOMEM)
 	failed := 0
 	for range 2 {
-		for o := range int64(100) {
+		for o := range int64(300) {
 			r, err := l.Get(o)
 			if err == nil {
 				require.Equal(t, 1000+o, r.Timestamp)
@@ -1119,8 +1119,8 @@ func TestWithoutMappingsThereAreErrorsAndNothingIsLost(t *testing.T) {
 		}
 	}
 	require.Positive(t, failed)
-	end := int64(100)
-	for range 60 { // until a segment is to be begun
+	end := int64(300)
+	for range 150 { // until a segment is to be begun
 		if _, err = l.Append(testkit.Many(1, 1000+end), nil); err != nil {
 			break
 		}
