@@ -81,3 +81,9 @@ func TestAProgramThatLooksAtAFileStopsNothing(t *testing.T) {
 		require.NoError(t, change(scanner.Name()), name)
 	}
 }
+
+func TestAFileIsNoMissingDirectory(t *testing.T) {
+	_, err := OS.ReadDir(written(t, t.TempDir(), "a"))
+	require.Error(t, err)
+	require.NotErrorIs(t, err, os.ErrNotExist)
+}

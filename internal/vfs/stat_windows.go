@@ -30,6 +30,12 @@ func readDir(name string) ([]fs.DirEntry, error) {
 		entries, err = os.ReadDir(name)
 		return err
 	})
+	// Windows says "not found" of a file too. Callers would take its name for free, and remove it.
+	if errors.Is(err, fs.ErrNotExist) {
+		if info, missing := stat(name); missing == nil && !info.IsDir() {
+			return nil, &fs.PathError{Op: "list", Path: name, Err: windows.ERROR_DIRECTORY}
+		}
+	}
 	for i, e := range entries {
 		if e.Type().IsRegular() {
 			entries[i] = freshEntry{e, name}

@@ -87,6 +87,7 @@ func Op(kinds ...Kind) Match { return Match{kinds: kinds} }
 // a slash it is compared with the last element of the name, else with all of it.
 // Of a rename either name will do. It panics if the pattern is malformed.
 func (m Match) Name(pattern string) Match {
+	pattern = filepath.ToSlash(pattern)
 	if _, err := path.Match(pattern, ""); err != nil {
 		panic(fmt.Sprintf("faultfs: pattern %q: %v", pattern, err))
 	}
