@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"syscall"
 )
 
 // ReadFull reads len(b) bytes at off into b, which the caller owns, and calls
@@ -60,6 +61,9 @@ func ReadFile(fsys FS, name string, limit int64) (_ []byte, err error) {
 	info, err := f.Stat()
 	if err != nil {
 		return nil, err
+	}
+	if info.IsDir() && isReal(info) { // on Windows it would pass for an empty file
+		return nil, &os.PathError{Op: "read", Path: name, Err: syscall.EISDIR}
 	}
 	if info.Size() > limit {
 		return nil, fmt.Errorf("read %s: %w: %d bytes, at most %d accepted", name, ErrTooLarge, info.Size(), limit)
