@@ -34,7 +34,7 @@ type DirOptions struct {
 	// a Kafka broker refuses the directory until OpenDir or "logtool replay" has run.
 	Journal bool
 	// JournalBytes is the most that the journal takes on disk, from 1 KiB to 256 MiB. The
-	// partitions are synced each time that half of it is full. Default: 32 MiB.
+	// partitions are synced each time that half of it is full. Default: 16 MiB.
 	JournalBytes int64
 
 	// MaxOpenSegments is how many segments of all logs together keep their files
@@ -147,7 +147,7 @@ type Identity struct {
 }
 
 const (
-	defaultJournalBytes            = 32 << 20
+	defaultJournalBytes            = 16 << 20
 	defaultRecoveryThreads         = 2
 	maxRecoveryThreads             = 1 << 16
 	defaultRetentionCheckInterval  = 5 * time.Minute

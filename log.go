@@ -31,7 +31,7 @@ import (
 //   - Look inside: [Log.Offsets], [Log.Stats], [Log.Size], [Log.Segments], [Log.Producers],
 //     [Log.Transactions].
 type Log struct {
-	// Lock order: keys, rewriter, maintain, chores.turn, sync, append. Every other lock
+	// Lock order: keys, rewriter, maintain, removal.turn, chores.turn, sync, append. Every other lock
 	// comes last, and is held for no call. A name that ends in Locked means that the caller
 	// holds append.
 
