@@ -16,6 +16,9 @@
 //	dir, err := seglog.OpenDir("kafka-logs", seglog.AppDirOptions())
 //	log, err := dir.CreatePartition("orders", 0, nil) // and later dir.Partition("orders", 0)
 //
+// Package [github.com/seglog/seglog/consumer] reads a Dir in groups, and goes on after a restart
+// where it has stopped.
+//
 // # Durability
 //
 // Append returns when its batch is on disk, unless [Options.Sync] says

@@ -1,6 +1,8 @@
 // Package consumer reads the partitions of a seglog.Dir as a Kafka consumer reads those of
 // a broker: alone or in a group, and committing how far it has come.
 //
+//	dir, err := seglog.OpenDir(path, offsetslog.Configure(seglog.AppDirOptions()))
+//	store, err := offsetslog.Open(dir, offsetslog.AppOptions())
 //	c, err := consumer.New(dir, consumer.AppOptions("billing", store))
 //	err = c.Subscribe("orders")
 //	for rec, err := range c.Records(ctx) { ... }

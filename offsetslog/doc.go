@@ -1,8 +1,8 @@
 // Package offsetslog stores the offsets of consumer groups and coordinates their members.
 // It keeps Kafka's topic __consumer_offsets in a seglog.Dir.
 //
-//	dir, err := seglog.OpenDir(path, offsetslog.Configure(seglog.DirOptions{}))
-//	store, err := offsetslog.Open(dir, offsetslog.Options{})
+//	dir, err := seglog.OpenDir(path, offsetslog.Configure(seglog.AppDirOptions()))
+//	store, err := offsetslog.Open(dir, offsetslog.AppOptions())
 //	err = store.Commit(ctx, offsetslog.CommitRequest{
 //		Group:   "billing",
 //		Offsets: []offsetslog.Commit{{TopicPartition: orders, Offset: 42, LeaderEpoch: -1}},
