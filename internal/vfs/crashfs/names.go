@@ -133,7 +133,7 @@ func (f *FS) mkdir(name string, perm fs.FileMode) error {
 	case !errors.Is(err, fs.ErrNotExist):
 		return err
 	}
-	op := f.begin(Op{Kind: Mkdir, Name: name})
+	op := f.begin(Op{Kind: Mkdir, Name: filepath.ToSlash(name)})
 	defer f.mu.Unlock()
 	at, err := f.entryLocked(name)
 	if err != nil {
