@@ -51,15 +51,13 @@ func TestAnOpenAfterSIGKILLReadsLessThan64MiB(t *testing.T) {
 				out, err := writer.CombinedOutput()
 				require.EqualError(t, err, "signal: killed", "%s", out)
 
-				fsys, journal := metered(vfs.OS, "*.journal")
-				fsys, bytes := metered(fsys, "*")
+				fsys, bytes := metered(vfs.OS, "*")
 				l, done := h.open(t, fsys, root, opts)
 				require.Equal(t, records, l.Offsets().End)
 				again, err := l.Append(value, asProducer(records-5))
 				require.NoError(t, err)
 				require.True(t, again.Duplicate)
 				done()
-				bytes.Add(-journal.Load()) // JournalBytes bounds that, for all logs together
 				t.Logf("read %.1f MiB", float64(bytes.Load())/(1<<20))
 				require.Less(t, bytes.Load(), int64(64<<20), "page cache %q", vfs.CacheID(vfs.OS, root))
 				requireVerified(t, vfs.OS, filepath.Join(root, logPath), "")

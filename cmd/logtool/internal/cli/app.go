@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"runtime"
 	"strings"
 	"time"
@@ -180,6 +181,7 @@ func (app *App) OpenLog(dir string) (*seglog.Log, error) {
 	if !info.IsDir() {
 		return nil, Hint(fmt.Errorf("%s is a file, not the directory of a log", dir), "logtool dump "+dir)
 	}
+	app.warnOfJournal(filepath.Join(dir, ".."))
 	log, err := seglog.Open(dir, seglog.Options{ReadOnly: true, LookupBytes: -1})
 	if errors.Is(err, seglog.ErrNotALog) {
 		return nil, Hint(fmt.Errorf("%s: %w", dir, err), "name the directory of one partition, the one that holds the .log files")

@@ -108,6 +108,7 @@ func (app *App) closeLogDirs() {
 // for all logs. Nothing is mapped: a scan would keep every page in the process.
 func (d *logDir) open() (err error) {
 	if d.logs == nil {
+		d.app.warnOfJournal(d.path)
 		opts := seglog.DirOptions{ReadOnly: true, LookupBytes: -1, MetadataDir: d.metadataDir(), Log: d.app.broker.defaults}
 		opts.Log.RetentionTime = cmp.Or(opts.Log.RetentionTime, kafkaRetention)
 		d.logs, err = seglog.OpenDir(d.path, opts)

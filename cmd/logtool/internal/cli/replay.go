@@ -96,3 +96,13 @@ func (o *replayOptions) tell(found bool, restored []journal.Replayed) error {
 	}
 	return cmp.Or(table.Flush(), out.Linef("%s %s that only the journal had", verb, plural(total, "append", "appends")))
 }
+
+// warnOfJournal is for commands that only read, and so replay nothing.
+func (app *App) warnOfJournal(dir string) {
+	if _, err := app.FS.Stat(filepath.Join(dir, layout.JournalDirName)); err != nil {
+		return
+	}
+	if running, _ := vfs.LockHeld(app.FS, filepath.Join(dir, layout.LockFileName)); !running {
+		app.Warnf("the newest records may be only in the journal: run logtool replay %s", dir)
+	}
+}

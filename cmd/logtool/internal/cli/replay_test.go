@@ -36,7 +36,9 @@ func TestReplayPutsBackWhatAPowerCutTook(t *testing.T) {
 	}
 	orders := filepath.Join(cut, "orders-0")
 	require.NoError(t, os.Truncate(testkit.SegmentFile(orders, 0, ".log"), synced))
-	want(0, "logtool replay", "verify", cut)
+	want(0, "run logtool replay first", "verify", cut)
+	want(0, "logtool replay", "cat", orders)
+	want(0, "logtool replay", "ls", cut)
 	want(0, "logtool replay", "verify", orders)
 	want(1, "not a log directory", "replay", orders)
 	want(0, "would put back 3 appends", "replay", cut, "--dry-run")

@@ -27,6 +27,7 @@ type dirReport struct {
 	broker, running bool
 	repaired        bool   // bytes were set aside earlier
 	doubt           string // why it is not sure that the broker starts
+	journal         bool   // one waits for a replay
 }
 
 // orderedSet keeps strings in the order in which they were first added.
@@ -65,6 +66,7 @@ func (r *dirReport) take(f health.Finding) {
 	if f.Kind == "segment_gap" && !f.Lost || f.Kind == "empty_batch" {
 		r.gaps++
 	}
+	r.journal = r.journal || f.Kind == "journal_pending"
 	r.repaired = r.repaired || f.Kind == "set_aside"
 	if f.Kind == "metadata_bad" {
 		r.doubt = "its metadata is damaged, and it may forget topics"
@@ -190,6 +192,8 @@ func (r *dirReport) missingText() string {
 		return "records are missing or damaged in " + r.lost.String()
 	case r.failed > 0:
 		return "records may be missing in what could not be checked"
+	case r.journal:
+		return "the newest records may be only in the journal: run logtool replay first"
 	case r.repaired:
 		return "no new loss; .cut files show an earlier repair"
 	case r.gaps > 0:
