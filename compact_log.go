@@ -6,7 +6,6 @@ import (
 	"errors"
 	"iter"
 	"log/slog"
-	"slices"
 
 	"github.com/seglog/seglog/compaction"
 	"github.com/seglog/seglog/internal/replay"
@@ -94,7 +93,7 @@ func (l rewritten) Aborted(set *segmentset.Set, from *segment.Segment, upper int
 		if err := l.listAborted(lost.Segment); err != nil {
 			return nil, err
 		}
-		if l.set().Floor(lost.Segment.Base()) != lost.Segment {
+		if !l.set().Has(lost.Segment) {
 			return nil, rewrite.ErrRemoved
 		}
 	}
@@ -103,10 +102,7 @@ func (l rewritten) Aborted(set *segmentset.Set, from *segment.Segment, upper int
 func (l rewritten) Publish(old, fresh []*segment.Segment) {
 	l.append.Lock()
 	defer l.append.Unlock()
-	all := l.set().Slice()
-	at := slices.Index(all, old[0])
-	set := segmentset.New(slices.Replace(all, at, at+len(old), fresh...))
-	l.publish(func(v *view) { v.set, v.swaps = set, v.swaps+1 })
+	l.publish(func(v *view) { v.set, v.swaps = v.set.Replace(old, fresh...), v.swaps+1 })
 }
 
 func (l rewritten) Dispose(paths []string, snapshots []int64) error {

@@ -15,6 +15,7 @@ import (
 	"github.com/seglog/seglog/internal/brokermeta"
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/deletions"
+	"github.com/seglog/seglog/internal/handles"
 	"github.com/seglog/seglog/internal/journal"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/logfiles"
@@ -40,13 +41,14 @@ type Dir struct {
 
 	// Lock order: a step of maintenance, topics, partition.mu, a log's own locks, checkpoints,
 	// mu. The cleaner's turn also comes before a log's locks, and is never held together with
-	// the first three. The holder of reclaiming may wait for a lock of a log or a segment, so
+	// the first three. The holder of open.Closing may wait for a lock of a log or a segment, so
 	// hold neither when you wait for it.
 	mu struct {
 		sync.RWMutex
 		partitions map[topicPartition]*partition
 		sorted     []*partition   // of partitions; nil after a change
 		perTopic   map[string]int // counts partitions
+		perFolded  map[string]int // the same, by the topic in lower case
 		revision   int64
 		others     []PartitionInfo
 		closed     bool
@@ -67,10 +69,8 @@ type Dir struct {
 	deletions   *deletions.List
 	serial      atomic.Int64 // of the newest partition
 
-	places     *segment.Places
-	open       atomic.Int64 // segments whose files are open, of all logs
-	reclaiming sync.Mutex   // held by the one who closes idle segments
-	hand       int          // where that one goes on, guarded by reclaiming
+	places *segment.Places
+	open   handles.Dir
 
 	lock        io.Closer
 	wasClean    bool  // the marker of a clean shutdown was there
@@ -109,7 +109,7 @@ func openDir(path string, opts DirOptions) (*Dir, error) {
 		return nil, err
 	}
 	d := &Dir{path: path, opts: opts, places: newPlaces(opts.LookupBytes, opts.MaxOpenSegments), brokerEpoch: -1}
-	d.mu.partitions, d.mu.perTopic = map[topicPartition]*partition{}, map[string]int{}
+	d.mu.partitions, d.mu.perTopic, d.mu.perFolded = map[topicPartition]*partition{}, map[string]int{}, map[string]int{}
 	d.deletions = deletions.New(opts.FS, path)
 	d.initMaintenance()
 	if d.cleaner, err = d.newCleaner(); err != nil {

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"io/fs"
 	"path/filepath"
-	"slices"
 
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/deletions"
@@ -83,8 +82,8 @@ func (d *Dir) loadDeletions() error {
 // noteDeletion comes before the partition is renamed, so that no crash leaves its
 // committed offsets behind. undo is for a rename that fails.
 func (p *partition) noteDeletion() (undo func(), err error) {
-	holdsOffsets := func(p *partition) bool { return p.topic == "__consumer_offsets" }
-	if holdsOffsets(p) || !slices.ContainsFunc(p.dir.all(), holdsOffsets) {
+	const offsetsTopic = "__consumer_offsets"
+	if p.topic == offsetsTopic || !p.dir.hasTopic(offsetsTopic) {
 		return func() {}, nil
 	}
 	return p.dir.deletions.Deleting(p.key())

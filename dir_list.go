@@ -119,7 +119,7 @@ type DirStats struct {
 func (d *Dir) Stats() DirStats {
 	all := d.all()
 	st := DirStats{
-		Partitions: len(all), OpenSegments: int(d.open.Load()), Clean: d.wasClean,
+		Partitions: len(all), OpenSegments: int(d.open.Count()), Clean: d.wasClean,
 		Findings: slices.Clone(d.findings), ToRemove: d.maintenance.removals.Len(),
 	}
 	for _, p := range all {

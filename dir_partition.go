@@ -229,12 +229,8 @@ func (d *Dir) add(p *partition) error {
 	if d.mu.partitions[p.topicPartition] != nil {
 		return ErrPartitionExists
 	}
-	if ignoresCase {
-		for other := range d.mu.partitions {
-			if other.topic != p.topic && strings.EqualFold(other.topic, p.topic) {
-				return &layout.NameError{Name: p.topic, Rule: layout.RuleTopicCase}
-			}
-		}
+	if ignoresCase && d.mu.perFolded[strings.ToLower(p.topic)] > d.mu.perTopic[p.topic] {
+		return &layout.NameError{Name: p.topic, Rule: layout.RuleTopicCase}
 	}
 	d.mu.partitions[p.topicPartition] = p
 	d.countLocked(p.topic, 1)
@@ -251,6 +247,10 @@ func (d *Dir) drop(p *partition) {
 func (d *Dir) countLocked(topic string, added int) {
 	if d.mu.perTopic[topic] += added; d.mu.perTopic[topic] == 0 {
 		delete(d.mu.perTopic, topic)
+	}
+	folded := strings.ToLower(topic)
+	if d.mu.perFolded[folded] += added; d.mu.perFolded[folded] == 0 {
+		delete(d.mu.perFolded, folded)
 	}
 	d.mu.sorted = nil
 	d.mu.revision++

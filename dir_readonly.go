@@ -83,6 +83,7 @@ func (d *Dir) listAgain() ([]*partition, error) {
 	defer d.mu.Unlock()
 	before := d.mu.partitions
 	clear(d.mu.perTopic)
+	clear(d.mu.perFolded)
 	d.mu.revision++
 	d.mu.partitions, d.mu.others, d.mu.sorted = map[topicPartition]*partition{}, nil, nil
 	for _, e := range entries {

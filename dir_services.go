@@ -12,7 +12,12 @@ import (
 func (p *partition) openLog(opts Options) (*Log, error) {
 	l := newLog(p.path, opts)
 	l.owner, l.files.Host = p, p
-	l.opened.all, l.places = &p.dir.open, p.dir.places
+	l.places = p.dir.places
+	l.opened.Join(&p.dir.open, func(flush bool) {
+		if l := p.log.Load(); l != nil { // none while it is first opened
+			l.park(flush)
+		}
+	})
 	l.live = p.dir.topics.Live(p.topic)
 	l.sync.journal = p.dir.journal.Stream(p.path, func() error { return l.syncTo(l.end.Load()) })
 	return l.open()
@@ -57,40 +62,18 @@ func (p *partition) closeLog(l *Log) error {
 // and this function clears it.
 func (d *Dir) closeExcessFiles(wait bool) (tooMany bool) {
 	limit := int64(d.opts.MaxOpenSegments)
-	open := d.open.Load()
+	open := d.open.Count()
 	if open <= limit {
 		return false
 	}
 	if open > limit+limit/8 && wait {
-		d.reclaiming.Lock()
-	} else if !d.reclaiming.TryLock() {
+		d.open.Closing.Lock()
+	} else if !d.open.Closing.TryLock() {
 		return open > limit+limit/8
 	}
-	defer d.reclaiming.Unlock()
-	d.reclaimLocked(limit-limit/8, wait)
-	return d.open.Load() > limit
-}
-
-// reclaimLocked closes segments until target are open. The first round closes those unused
-// since the last call, and the second all that are idle. With flush, a third syncs and closes
-// the rest.
-func (d *Dir) reclaimLocked(target int64, flush bool) {
-	all := d.all()
-	rounds := 2
-	if flush {
-		rounds = 3
-	}
-	for round := range rounds {
-		for range all {
-			if d.open.Load() <= target {
-				return
-			}
-			d.hand = (d.hand + 1) % len(all)
-			if l := all[d.hand].log.Load(); l != nil && l.opened.Load() > 0 {
-				l.park(round == 2)
-			}
-		}
-	}
+	defer d.open.Closing.Unlock()
+	d.open.Reclaim(limit-limit/8, wait)
+	return d.open.Count() > limit
 }
 
 // freeSpace removes at once what nobody can read any more, whatever the delay and the rate of

@@ -2,27 +2,9 @@ package seglog
 
 import (
 	"errors"
-	"sync"
-	"sync/atomic"
 
 	"github.com/seglog/seglog/segment"
 )
-
-// openFiles counts the segments of a log whose files are open and, with them, those
-// of all logs of a Dir.
-type openFiles struct {
-	atomic.Int64
-	closing sync.Mutex    // held by the one who closes idle segments
-	all     *atomic.Int64 // nil for a log that is not in a Dir
-}
-
-// Add implements segment.Counter.
-func (o *openFiles) Add(delta int64) int64 {
-	if o.all != nil {
-		o.all.Add(delta)
-	}
-	return o.Int64.Add(delta)
-}
 
 // newPlaces lets idle segments keep their mappings, unless the user has asked for fewer open ones.
 func newPlaces(lookupBytes int64, maxOpen int) *segment.Places {
@@ -79,14 +61,17 @@ func (l *Log) acquireHere(s *segment.Segment) error {
 // eighth of the limit is free, if more are open than may be. It waits for no reader.
 func (l *Log) closeIdle() {
 	limit := int64(l.opts.MaxOpenSegments)
-	if l.opened.Load() <= limit || !l.opened.closing.TryLock() {
+	if l.opened.Count() <= limit || !l.opened.Closing.TryLock() {
 		return
 	}
-	defer l.opened.closing.Unlock()
-	for s := range l.set().Ascending() {
-		if l.opened.Load() <= limit-limit/8 {
+	defer l.opened.Closing.Unlock()
+	set := l.set()
+	for s := range l.opened.Candidates() {
+		if l.opened.Count() <= limit-limit/8 {
 			return
 		}
-		s.CloseIdle() // an error closing a file that was only read costs nothing
+		if set.Has(s) {
+			s.CloseIdle() // an error closing a file that was only read costs nothing
+		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/seglog/seglog/internal/handles"
 	"github.com/seglog/seglog/internal/leaderepoch"
 	"github.com/seglog/seglog/internal/logfiles"
 	"github.com/seglog/seglog/internal/retention"
@@ -54,7 +55,7 @@ type Log struct {
 	removal   removalQueue        // removal.go
 	holds     retention.Holds     // hold.go
 	keys      keys                // keys.go
-	opened    *openFiles          // handles.go
+	opened    *handles.Log        // handles.go
 	told      toldEvents          // events.go
 
 	rewriter     *rewrite.Rewriter
@@ -195,7 +196,7 @@ type dirServices interface {
 
 // newLog is a log that is not open yet. opts are resolved.
 func newLog(dir string, opts Options) *Log {
-	l := &Log{files: logfiles.New(opts.FS, dir, opts.ReadOnly), opts: opts, opened: new(openFiles), places: newPlaces(opts.LookupBytes, opts.MaxOpenSegments)}
+	l := &Log{files: logfiles.New(opts.FS, dir, opts.ReadOnly), opts: opts, opened: new(handles.Log), places: newPlaces(opts.LookupBytes, opts.MaxOpenSegments)}
 	l.files.SegmentOptions = l.segmentOptions
 	l.view.Store(new(view))
 	l.append.later.Log = lingering{l}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/seglog/seglog/internal/retention"
 	"github.com/seglog/seglog/internal/rewrite"
-	"github.com/seglog/seglog/internal/segmentset"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/segment"
 )
@@ -337,8 +336,8 @@ func (l *Log) publishWithout(gone []*segment.Segment, activeSize int64) (int, er
 	if n == 0 {
 		return 0, err
 	}
-	rest := l.set().Slice()[n:]
-	l.publish(func(v *view) { v.set, v.start = segmentset.New(rest), max(v.start, rest[0].Base()) })
+	rest := l.set().Replace(gone[:n])
+	l.publish(func(v *view) { v.set, v.start = rest, max(v.start, rest.First().Base()) })
 	l.removal.segments = append(l.removal.segments, gone[:n]...)
 	return n, err
 }

@@ -384,14 +384,14 @@ func (l *Log) closeExcessFiles() {
 		return
 	}
 	limit := l.opts.MaxOpenSegments
-	if l.opened.Load() <= int64(limit) {
+	if l.opened.Count() <= int64(limit) {
 		return
 	}
 	l.closeIdle()
 	l.append.Lock()
 	behind := len(l.append.sealed) > limit/8
 	l.append.Unlock()
-	if !behind || l.opened.Load() <= int64(limit) {
+	if !behind || l.opened.Count() <= int64(limit) {
 		return
 	}
 	if _, err := l.flushSealed(); err == nil { // else the next append says so
@@ -406,8 +406,8 @@ func (l *Log) closeExcessFiles() {
 // open. Without flush park waits for nobody, and so may be called with any lock held.
 func (l *Log) park(flush bool) {
 	set := l.set()
-	for s := range set.Ascending() {
-		if s != set.Active || l.opts.ReadOnly {
+	for s := range l.opened.Candidates() {
+		if set.Has(s) && (s != set.Active || l.opts.ReadOnly) {
 			s.CloseIdle() // an error closing a file that was only read costs nothing
 		}
 	}
@@ -456,7 +456,7 @@ func (l *Log) writePendingStateLocked() error {
 
 // giveUpFiles closes all files that are not in use, because the process is short of descriptors.
 func (l *Log) giveUpFiles(flush bool) {
-	if l.closed() || l.opened.Load() == 0 {
+	if l.closed() || l.opened.Count() == 0 {
 		return
 	}
 	if flush && !vfs.HasDescriptor() { // syncing names takes one, and the log would fail without

@@ -152,6 +152,13 @@ func (s *Segment) setOpen(is bool) {
 		}
 	}
 	s.open.isOpen = is
+	s.trackLocked()
+}
+
+func (s *Segment) trackLocked() {
+	if t, ok := s.opts.Open.(Tracker); ok {
+		t.Track(s, s.open.isOpen && !s.open.resting, s.open.resting)
+	}
 }
 
 // CloseIdle closes the files of a sealed or parked segment that nobody has acquired

@@ -55,6 +55,7 @@ func (s *Segment) faulted() bool {
 func (s *Segment) restLocked() (err error) {
 	s.setOpen(false) // it no longer counts, but readers may use it
 	s.open.isOpen, s.open.resting = true, true
+	s.trackLocked()
 	s.open.log, err = vfs.Detach(s.opts.FS, s.open.log)
 	if err := errors.Join(err, s.open.txn.Detach()); err != nil {
 		return errors.Join(err, s.closeFilesLocked())

@@ -59,7 +59,7 @@ type Options struct {
 	AheadBytes int64
 	// Places, if not nil, remembers where records are.
 	Places *Places
-	// Open, if not nil, counts the segments whose files are open.
+	// Open, if not nil, counts the segments whose files are open. It may be a Tracker.
 	Open Counter
 	// Suffix is appended to every file name: ".swap" or ".cleaned" for a
 	// segment that is being put in place. Empty for a live segment.
@@ -69,6 +69,14 @@ type Options struct {
 // Counter is what *atomic.Int64 is: safe for concurrent use.
 type Counter interface {
 	Add(delta int64) int64
+}
+
+// Tracker is a Counter that also learns which segments CloseIdle may close.
+type Tracker interface {
+	Counter
+	// Track says whether s has its files open, or rests with only its mappings. It must not
+	// call s, which is locked.
+	Track(s *Segment, open, resting bool)
 }
 
 // TimestampOffset is a timestamp (milliseconds since the epoch, -1 for none)

@@ -29,9 +29,9 @@ func boundRows() []row {
 		{"n records through a full `SafePosition`", 1000, 50_000, false, fullPosition, ""},
 		{"refused: a queue with n retries", 101, 100_000, true, retries, ""},
 		{"a CSV file of n offsets", 500, 50_000, false, csvFile, ""},
-		{"gets in n segments, most without files or mappings", 5, 200, false, idleSegments, idleSearch},
+		{"gets in n segments, most without files or mappings", 5, 200, false, idleSegments, ""},
 		{"n single records packed", 500, 100_000, false, func(t *trial, n int) { packing(t, n, 0) }, ""},
-		{"n segments packed", 3, 100, false, func(t *trial, n int) { packing(t, 10*n, 700) }, listCopy},
+		{"n segments packed", 3, 100, false, func(t *trial, n int) { packing(t, 10*n, 700) }, ""},
 		{"n records through `LingerBytes`", 2000, 200_000, false, lingering, ""},
 		{"n synced appends through `JournalBytes`", 20, 10_000, false, journal, ""},
 	}

@@ -11,9 +11,8 @@ import (
 
 func descriptorRows() []row {
 	return []row{
-		{"n segments, `ulimit -n 64`", 12, 200, false, func(t *trial, n int) { fewFiles(t, n, segments) }, idleSearch},
-		{"n partitions, `ulimit -n 64`", 4, 100, false, func(t *trial, n int) { fewFiles(t, n, partitions) },
-			square + "beyond `MaxOpenSegments`, that search sorts all partitions again after each new one"},
+		{"n segments, `ulimit -n 64`", 12, 200, false, func(t *trial, n int) { fewFiles(t, n, segments) }, ""},
+		{"n partitions, `ulimit -n 64`", 4, 100, false, func(t *trial, n int) { fewFiles(t, n, partitions) }, ""},
 	}
 }
 

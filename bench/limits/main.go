@@ -32,14 +32,6 @@ type row struct {
 // cache excuses the time of a row, and not the blocks of code that it runs.
 const cache = "the blocks grow with the input; each takes longer in more memory"
 
-// square begins the reason of a row whose work is known to be quadratic.
-const square = "quadratic: "
-
-const idleSearch = square + "beyond `MaxOpenSegments`, the search for files to close passes the closed ones too"
-
-// listCopy is the only reason that excuses allocations.
-const listCopy = square + "each swap copies the list of segments"
-
 // A trial is one run of a row.
 type trial struct {
 	dir     string
@@ -90,9 +82,6 @@ func (r row) judge(one, ten cost) error {
 	most := func(n int64) int64 {
 		if r.flat {
 			return n * 3 / 2
-		}
-		if r.slowReason == listCopy {
-			return n * 150
 		}
 		return n * 15
 	}

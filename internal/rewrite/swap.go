@@ -91,7 +91,7 @@ func (w *Rewriter) swap(ctx context.Context, generation int64, g compaction.Grou
 func (w *Rewriter) hasSealed(segments []*segment.Segment) bool {
 	set := w.log.Look().Set
 	for _, s := range segments {
-		if s == set.Active || set.Floor(s.Base()) != s {
+		if s == set.Active || !set.Has(s) {
 			return false
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"iter"
 	"math"
 	"slices"
+	"sort"
 	"sync"
 
 	"github.com/huandu/skiplist"
@@ -16,14 +17,19 @@ import (
 // published: whoever adds or removes a segment publishes a new set. Readers
 // find the segment of an offset in O(log n) without a lock.
 type Set struct {
-	list *skiplist.SkipList // *offsetKey -> *segment.Segment, descending
-	// newest are those behind the list, in ascending order: a log of thousands of segments
-	// makes a list anew only at one roll in maxNewest.
-	newest []*segment.Segment
+	runs   []*run // ascending
+	len    int
 	Active *segment.Segment // the last one
 }
 
-const maxNewest = 64
+// A run is a skip list of neighbouring segments. Sets share the runs that a change leaves
+// alone, so a change costs about the same in a log of any length.
+type run struct {
+	base int64              // of its first segment
+	list *skiplist.SkipList // *offsetKey -> *segment.Segment, descending
+}
+
+const maxRun = 64
 
 // offsetKey is a skip list key. Keys are pointers because a pointer fits an
 // interface value without an allocation, which a look-up with a plain int64
@@ -46,20 +52,36 @@ func (byOffsetDescending) CalcScore(key any) float64 {
 
 // New takes segments in ascending order of base offset; there must
 // be at least one.
-func New(segments []*segment.Segment) *Set {
-	list := skiplist.New(byOffsetDescending{})
-	for _, s := range segments {
-		list.Set(&offsetKey{s.Base()}, s)
+func New(segments []*segment.Segment) *Set { return ofRuns(newRuns(segments), len(segments)) }
+
+func ofRuns(runs []*run, segments int) *Set {
+	return &Set{runs: runs, len: segments, Active: segmentOf(runs[len(runs)-1].list.Front())}
+}
+
+func newRuns(segments []*segment.Segment) (runs []*run) {
+	for chunk := range slices.Chunk(segments, maxRun) {
+		list := skiplist.New(byOffsetDescending{})
+		for _, s := range chunk {
+			list.Set(&offsetKey{s.Base()}, s)
+		}
+		runs = append(runs, &run{chunk[0].Base(), list})
 	}
-	return &Set{list: list, Active: segments[len(segments)-1]}
+	return runs
 }
 
 // With is the set with one more segment at its end.
 func (s *Set) With(next *segment.Segment) *Set {
-	if len(s.newest) == maxNewest {
-		return New(append(s.Slice(), next))
-	}
-	return &Set{list: s.list, newest: append(slices.Clip(s.newest), next), Active: next}
+	return s.Replace([]*segment.Segment{s.Active}, s.Active, next)
+}
+
+// Replace is the set with fresh in place of old, which are one or more neighbours in s. At least
+// one segment must remain.
+func (s *Set) Replace(old []*segment.Segment, fresh ...*segment.Segment) *Set {
+	from, to := s.runOf(old[0].Base()), s.runOf(old[len(old)-1].Base())+1
+	touched := (&Set{runs: s.runs[from:to]}).Slice()
+	at := slices.Index(touched, old[0])
+	changed := newRuns(slices.Replace(touched, at, at+len(old), fresh...))
+	return ofRuns(slices.Concat(s.runs[:from], changed, s.runs[to:]), s.len-len(old)+len(fresh))
 }
 
 var probes = sync.Pool{New: func() any { return new(offsetKey) }}
@@ -70,29 +92,21 @@ func (s *Set) Floor(offset int64) *segment.Segment {
 	if offset >= s.Active.Base() {
 		return s.Active
 	}
-	if i := s.amongNewest(offset); i >= 0 {
-		return s.newest[i]
-	}
-	return segmentOf(s.find(offset))
+	return segmentOf(s.runs[s.runOf(offset)].find(offset))
 }
 
-// amongNewest is the place of the floor in newest, or -1 if it is in the list, or nowhere.
-func (s *Set) amongNewest(offset int64) int {
-	if len(s.newest) == 0 || offset < s.newest[0].Base() {
-		return -1
-	}
-	i, found := slices.BinarySearchFunc(s.newest, offset, func(s *segment.Segment, offset int64) int { return cmp.Compare(s.Base(), offset) })
-	if !found {
-		i--
-	}
-	return i
+// Has reports whether this very segment is in the set.
+func (s *Set) Has(seg *segment.Segment) bool { return s.Floor(seg.Base()) == seg }
+
+// runOf is the place of the run that has the floor of offset, or 0 if there is no floor.
+func (s *Set) runOf(offset int64) int {
+	return sort.Search(len(s.runs)-1, func(i int) bool { return s.runs[i+1].base > offset })
 }
 
-// find looks in the list.
-func (s *Set) find(offset int64) *skiplist.Element {
+func (r *run) find(offset int64) *skiplist.Element {
 	probe := probes.Get().(*offsetKey)
 	probe.offset = offset
-	e := s.list.Find(probe)
+	e := r.list.Find(probe)
 	probes.Put(probe)
 	return e
 }
@@ -119,7 +133,7 @@ func (s *Set) Replaced(old *segment.Segment) bool {
 	return now != nil && now != old
 }
 
-func (s *Set) First() *segment.Segment { return segmentOf(s.list.Back()) }
+func (s *Set) First() *segment.Segment { return segmentOf(s.runs[0].list.Back()) }
 
 func segmentOf(e *skiplist.Element) *segment.Segment {
 	if e == nil {
@@ -128,7 +142,7 @@ func segmentOf(e *skiplist.Element) *segment.Segment {
 	return e.Value.(*segment.Segment)
 }
 
-func (s *Set) Len() int { return s.list.Len() + len(s.newest) }
+func (s *Set) Len() int { return s.len }
 
 // Ascending yields the segments from the oldest to the active one.
 func (s *Set) Ascending() iter.Seq[*segment.Segment] { return s.From(math.MinInt64) }
@@ -136,25 +150,19 @@ func (s *Set) Ascending() iter.Seq[*segment.Segment] { return s.From(math.MinInt
 // From yields the segment that holds offset, if any, and all behind it.
 func (s *Set) From(offset int64) iter.Seq[*segment.Segment] {
 	return func(yield func(*segment.Segment) bool) {
-		newest := s.newest
-		if i := s.amongNewest(offset); i >= 0 {
-			newest = newest[i:]
-		} else if !s.listFrom(offset, yield) {
-			return
-		}
-		for _, next := range newest {
-			if !yield(next) {
+		for _, r := range s.runs[s.runOf(offset):] {
+			if !r.from(offset, yield) {
 				return
 			}
 		}
 	}
 }
 
-// listFrom is from for those in the list, and reports whether yield wants more.
-func (s *Set) listFrom(offset int64, yield func(*segment.Segment) bool) bool {
-	e := s.find(offset)
-	if e == nil {
-		e = s.list.Back()
+// from is From within a run, and reports whether yield wants more.
+func (r *run) from(offset int64, yield func(*segment.Segment) bool) bool {
+	e := r.list.Back()
+	if offset > r.base {
+		e = r.find(offset)
 	}
 	// The list is descending: what follows in the log precedes in the list.
 	for ; e != nil; e = e.Prev() {

@@ -10,7 +10,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// A set that has grown roll by roll answers as a plain slice of its segments does, and those
+// A set that has grown, shrunk and been compacted answers as a plain slice of its segments does, and those
 // that it was made from stay what they were.
 func TestASetOfSegmentsAnswersAsASliceDoes(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
@@ -25,12 +25,15 @@ func TestASetOfSegmentsAnswersAsASliceDoes(t *testing.T) {
 			all = append(all, another())
 		}
 		set := New(all)
-		for range rapid.IntRange(0, 2*maxNewest+5).Draw(t, "rolls") {
+		for range rapid.IntRange(0, 4*maxRun+5).Draw(t, "rolls") {
 			before, n := set, len(all)
 			all = append(all, another())
 			set = before.With(all[n])
 			require.Equal(t, n, before.Len())
 			require.Same(t, all[n-1], before.Active)
+		}
+		for range rapid.IntRange(0, 4).Draw(t, "swaps") {
+			set, all = swapSome(t, set, all)
 		}
 		require.Equal(t, len(all), set.Len())
 		require.Same(t, all[len(all)-1], set.Active)
@@ -54,4 +57,22 @@ func TestASetOfSegmentsAnswersAsASliceDoes(t *testing.T) {
 			require.True(t, slices.Equal(all[max(at, 0):], slices.Collect(set.From(offset))))
 		}
 	})
+}
+
+// swapSome replaces neighbours by none, fewer or more segments, in the set and in its model.
+func swapSome(t *rapid.T, before *Set, all []*segment.Segment) (*Set, []*segment.Segment) {
+	if len(all) == 1 {
+		return before, all
+	}
+	from := rapid.IntRange(0, len(all)-2).Draw(t, "from")
+	to := rapid.IntRange(from+1, len(all)-1).Draw(t, "to")
+	var fresh []*segment.Segment
+	for i := range rapid.Int64Range(0, all[to].Base()-all[from].Base()).Draw(t, "fresh") {
+		fresh = append(fresh, segment.Open("", all[from].Base()+i, segment.Options{}))
+	}
+	after := before.Replace(all[from:to], fresh...)
+	require.True(t, slices.Equal(all, before.Slice()))
+	require.False(t, after.Has(all[from]))
+	require.True(t, after.Has(all[to]))
+	return after, slices.Concat(all[:from], fresh, all[to:])
 }
