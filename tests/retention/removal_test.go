@@ -223,8 +223,12 @@ func TestARemovalThatFailsBehindTheCallerIsReported(t *testing.T) {
 			logger := slog.New(slog.NewTextHandler(lines(told), &slog.HandlerOptions{Level: slog.LevelError}))
 			g := testkit.NewGate(disk.FS(), logtest.Remove, "*000.log")
 			defer g.Open()
-			l := testkit.OpenLog(t, "log", seglog.Options{FS: g, Logger: logger})
+			flushed := make(chan int64, 4)
+			events := seglog.Events{Sealed: func(next int64) { flushed <- next }}
+			l := testkit.OpenLog(t, "log", seglog.Options{FS: g, Logger: logger, Events: events})
 			testkit.FiveSegments(t, l)
+			for <-flushed != 40 { // removing unflushed segments syncs the log, and that failure would end it
+			}
 			require.NoError(t, l.DeleteBefore(20))
 			<-g.Reached
 			name := map[logtest.Kind]string{logtest.Remove: "*.index", logtest.SyncDir: "log"}[kind]
