@@ -40,6 +40,7 @@ func boundRows() []row {
 // slowRows have no small size, so the test leaves them out.
 func slowRows() []row {
 	return []row{
+		{name: "gets in n segments, past the 8,192 that keep their mappings", n: 1200, run: restingSegments},
 		{name: "refused: a CSV file of n MiB", n: 129, flat: true, run: func(t *trial, n int) { hugeCSV(t, int64(n)<<20, "128 MiB") }},
 		{name: "refused: a CSV file of 2 million and n offsets", n: 100_000, flat: true, run: func(t *trial, n int) {
 			hugeCSV(t, int64(2_000_000+n)*csvLine, "2000000 offsets")
@@ -172,6 +173,25 @@ func idleSegments(t *trial, n int) {
 			must(l.Get(i * 7919 % int64(n)))
 		}
 	})
+}
+
+func restingSegments(t *trial, n int) {
+	l := t.open(seglog.Options{SegmentBytes: 100})
+	for range n {
+		must(l.Append(one, nil))
+	}
+	check(l.Close())
+	l = t.open(seglog.Options{SegmentBytes: 100})
+	defer l.Close()
+	t.measure(func() {
+		for i := range int64(4 * n) {
+			must(l.Get(i / 4))
+		}
+	})
+	if mappings, err := os.ReadFile("/proc/self/maps"); err == nil { // only Linux lists them
+		logs := strings.Count(string(mappings), ".log\n")
+		expect(logs >= min(n-1, 8000) && logs <= 8192+1024, fmt.Sprint("mapped logs up to the limit, got ", logs))
+	}
 }
 
 func packing(t *trial, n int, segmentBytes int64) {
