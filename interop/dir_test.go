@@ -115,8 +115,7 @@ func TestADirectoryGoesToSeglogAndBack(t *testing.T) {
 		if round == 1 {
 			r.powerCutWithAJournal("plain")
 		}
-		broker.Start()
-		r.kafka()
+		r.startOverResumePoints("plain")
 		if round == 0 {
 			broker.Kill()
 			r.seglog(false)
