@@ -159,12 +159,12 @@ func (l *Log) appendRecords(ctx context.Context, wait bool, records []Record, op
 	}
 	l.append.later.Push()
 	b := encoders.Get().(*encoder)
-	defer encoders.Put(b)
+	var at AppendResult
 	batch, err := l.encode(b, records, opts.producer())
-	if err != nil {
-		return AppendResult{}, fmt.Errorf("append: %w", err)
+	if err == nil {
+		at, err = l.appendAdmitted(ctx, wait, batch, opts)
 	}
-	at, err := l.appendAdmitted(ctx, wait, batch, opts)
+	encoders.Put(b)
 	if err != nil {
 		return at, fmt.Errorf("append: %w", err)
 	}
@@ -178,14 +178,16 @@ func (l *Log) AppendAsync(records []Record) (Ticket, error) { return l.AppendAsy
 
 // AppendAsyncWith is AppendAsync with options. It ignores AppendOptions.Sync.
 func (l *Log) AppendAsyncWith(records []Record, opts *AppendOptions) (Ticket, error) {
-	never, o := SyncNever, AppendOptions{}
+	var o AppendOptions
 	if opts != nil {
 		o = *opts
 	}
-	o.Sync = &never
+	o.Sync = &syncNever
 	at, err := l.Append(records, &o)
 	return Ticket{at, l}, err
 }
+
+var syncNever = SyncNever // a local one would be allocated
 
 // clock is the present time in milliseconds. Reading it takes as long as the checksum of a
 // small batch: so it is the time of the last reading if no record is younger than that,
@@ -207,7 +209,8 @@ func (l *Log) clock(o *Options, records []Record) int64 {
 
 func (l *Log) encode(b *encoder, records []Record, p *Producer) (record.Batch, error) {
 	settings := l.settings()
-	rules := settings.rules(l.clock(settings, records))
+	var rules rules
+	rules.set(settings, l.clock(settings, records))
 	if err := settings.recordsFit(records, rules.now); err != nil {
 		return record.Batch{}, err
 	}
@@ -225,15 +228,15 @@ func (l *Log) encode(b *encoder, records []Record, p *Producer) (record.Batch, e
 	}
 	b.Reset(o)
 	for i := range records {
-		r := records[i]
+		r := &records[i]
 		if r.Timestamp == 0 {
-			r.Timestamp = rules.now
+			r = &Record{Timestamp: rules.now, Key: r.Key, Value: r.Value, Headers: r.Headers}
 		}
-		if err := settings.recordFits(o.Codec, &r); err != nil {
+		if err := settings.recordFits(o.Codec, r); err != nil {
 			return record.Batch{}, err
 		}
-		rules.check(i, &r)
-		if err := b.Append(r); err != nil {
+		rules.check(i, r)
+		if err := b.Append(*r); err != nil {
 			return record.Batch{}, invalid(err)
 		}
 	}
@@ -318,7 +321,8 @@ func (o *Options) validateRecords(b record.Batch, it *record.Iterator) (int64, e
 	if err := it.Reset(b); err != nil {
 		return newest, err
 	}
-	rules := o.rules(time.Now().UnixMilli())
+	var rules rules
+	rules.set(o, time.Now().UnixMilli())
 	if b.TimestampType() == record.LogAppendTime {
 		rules.stamped()
 	}
@@ -365,13 +369,15 @@ func (l *Log) appendAssignedLocked(b record.Batch, opts *AppendOptions) (AppendR
 	base := l.end.Load()
 	b.SetBaseOffset(base)
 	b.SetLeaderEpoch(l.epochs.Current())
-	if err := l.stampLocked(b); err != nil {
-		return AppendResult{}, err
+	if b.TimestampType() == record.LogAppendTime { // the setting may have changed since
+		if err := l.stampLocked(b); err != nil {
+			return AppendResult{}, err
+		}
 	}
-	w := write{first: base, waits: l.waits(opts), Set: segment.Set{
-		Bytes: b.Bytes(), LastOffset: b.LastOffset(),
-		MaxTimestamp: b.MaxTimestamp(), OffsetOfMaxTimestamp: b.LastOffset(),
-	}}
+	var w write // filled in place, since the copy of a literal shows in the time of small appends
+	w.first, w.waits, w.Bytes = base, l.waits(opts), b.Bytes()
+	w.LastOffset, w.MaxTimestamp = b.LastOffset(), b.MaxTimestamp()
+	w.OffsetOfMaxTimestamp = w.LastOffset
 	if b.HasProducerID() {
 		origin := producerstate.Client
 		if b.IsControl() {
@@ -390,25 +396,23 @@ func (l *Log) appendAssignedLocked(b record.Batch, opts *AppendOptions) (AppendR
 		l.producers.one[0] = d
 		w.producers = l.producers.one[:]
 	}
-	if err := l.admitLocked(b, opts); err != nil {
-		return AppendResult{}, err
+	if opts != nil || l.settings().MaxBytes != 0 {
+		if err := l.admitLocked(b, opts); err != nil {
+			return AppendResult{}, err
+		}
 	}
 	if err := l.epochs.Begin(l.epochs.Current(), base); err != nil {
 		return AppendResult{}, err
 	}
-	if err := l.noteFull(l.writeLocked(w)); err != nil {
-		return AppendResult{}, err
+	if err := l.writeLocked(&w); err != nil {
+		return AppendResult{}, l.noteFull(err)
 	}
-	return AppendResult{BaseOffset: base, LastOffset: b.LastOffset(), Timestamp: b.MaxTimestamp()}, nil
+	return AppendResult{BaseOffset: base, LastOffset: w.LastOffset, Timestamp: w.MaxTimestamp}, nil
 }
 
 // stampLocked keeps append times from going backwards, should two appends
-// have taken the time outside the lock in one order and come here in the other. The
-// batch tells whether it has one: the setting may have changed since.
+// have taken the time outside the lock in one order and come here in the other.
 func (l *Log) stampLocked(b record.Batch) error {
-	if b.TimestampType() != record.LogAppendTime {
-		return nil
-	}
 	if ts := b.MaxTimestamp(); ts > l.append.lastStamp {
 		l.append.lastStamp = ts
 		return nil
@@ -478,7 +482,7 @@ func (l *Log) writeReplicatedLocked(w write) error {
 	if err := l.writableLocked(); err != nil {
 		return err
 	}
-	return l.epochs.Replicate(w.epochs, l.end.Load(), func() error { return l.noteFull(l.writeLocked(w)) })
+	return l.epochs.Replicate(w.epochs, l.end.Load(), func() error { return l.noteFull(l.writeLocked(&w)) })
 }
 
 // write is a set of batches to be written, and what it says.
@@ -547,11 +551,11 @@ func (l *Log) noteFull(err error) error {
 }
 
 // writeLocked rolls if need be and writes the set. The log must be writable.
-func (l *Log) writeLocked(w write) error {
+func (l *Log) writeLocked(w *write) error {
 	if err := w.fits(l.settings().SegmentBytes); err != nil {
 		return err
 	}
-	if err := l.readyLocked(&w); err != nil {
+	if err := l.readyLocked(w); err != nil {
 		return err
 	}
 	if len(w.producers) > 0 {
@@ -566,7 +570,7 @@ func (l *Log) writeLocked(w write) error {
 	if err := active.Append(w.Set); err != nil {
 		return l.notWrittenLocked(active, err)
 	}
-	l.writtenLocked(active, &w)
+	l.writtenLocked(active, w)
 	if l.files.Points.Due(len(w.Bytes)) {
 		l.savePointLocked()
 	}
@@ -599,7 +603,7 @@ func (l *Log) readyLocked(w *write) error {
 	if err := l.wakeLocked(); err != nil {
 		return err
 	}
-	return l.maybeRollLocked(w.Set, w.first)
+	return l.maybeRollLocked(&w.Set, w.first)
 }
 
 // notWrittenLocked follows a write that has failed.

@@ -133,7 +133,8 @@ func (o *Options) checkRecords(records []Record, now int64) error {
 	if err := o.recordsFit(records, now); err != nil {
 		return err
 	}
-	rules := o.rules(now)
+	var rules rules
+	rules.set(o, now)
 	for i := range records {
 		r := &records[i]
 		if !rules.timed && r.Timestamp < record.NoTimestamp {

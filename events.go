@@ -219,7 +219,13 @@ type OffsetRange = segment.OffsetRange
 // tellReplicaChanged warns, once, that a log was written to whose partition has replicas
 // on other brokers.
 func (l *Log) tellReplicaChanged() {
-	if l.told.replicas.Load() || l.told.replicas.Swap(true) {
+	if !l.told.replicas.Load() {
+		l.tellReplicaChangedOnce()
+	}
+}
+
+func (l *Log) tellReplicaChangedOnce() {
+	if l.told.replicas.Swap(true) {
 		return
 	}
 	var others []int32

@@ -41,7 +41,7 @@ func (l *Log) tryCloseExcessFiles() (tooMany bool) {
 // wakeLocked opens the active segment again, if it was closed because it was idle.
 func (l *Log) wakeLocked() error {
 	err := l.set().Active.Wake()
-	if errors.Is(err, segment.ErrAppendNotUndone) {
+	if err != nil && errors.Is(err, segment.ErrAppendNotUndone) {
 		return l.failLocked(err)
 	}
 	return err

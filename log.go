@@ -127,8 +127,10 @@ func (l *Log) writableLocked() error {
 		return ErrClosed
 	case l.opts.ReadOnly:
 		return ErrReadOnly
+	case l.append.failed != nil:
+		return l.failureLocked()
 	}
-	return l.failureLocked()
+	return nil
 }
 
 func (l *Log) failLocked(cause error) error {

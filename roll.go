@@ -31,7 +31,7 @@ func (l *Log) Roll() (int64, error) {
 
 // maybeRollLocked rolls before a set is written if the active segment is full
 // in one of Kafka's ways (LogSegment.shouldRoll).
-func (l *Log) maybeRollLocked(set segment.Set, first int64) error {
+func (l *Log) maybeRollLocked(set *segment.Set, first int64) error {
 	active := l.set().Active
 	size, err := active.Size()
 	if err != nil {
@@ -53,7 +53,9 @@ func (l *Log) maybeRollLocked(set segment.Set, first int64) error {
 // without timestamps.
 func (l *Log) tooOldLocked(active *segment.Segment, incoming int64) bool {
 	limit := l.settings().segmentAge().Milliseconds()
-	limit -= l.append.jitter % max(1, limit)
+	if l.append.jitter != 0 { // spares most logs a division in each append
+		limit -= l.append.jitter % max(1, limit)
+	}
 	if anchor := active.RollAnchor(); anchor >= 0 {
 		return incoming-anchor > limit
 	}

@@ -448,8 +448,10 @@ func (l *Log) flushIdle() bool {
 // what there was no room for. It comes before every write to the log: until then the files
 // on disk may say that the log was closed as it is.
 func (l *Log) writePendingStateLocked() error {
-	if err := l.writeAgainLocked(); err != nil {
-		return err
+	if len(l.append.unwritten) > 0 {
+		if err := l.writeAgainLocked(); err != nil {
+			return err
+		}
 	}
 	return l.files.BeforeWrite()
 }

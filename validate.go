@@ -53,8 +53,8 @@ type rules struct {
 	broken           []RecordError
 }
 
-func (o *Options) rules(now int64) rules {
-	r := rules{keyed: o.CleanupPolicy.Compacts(), timed: o.TimestampType == record.CreateTime, now: now}
+func (r *rules) set(o *Options, now int64) {
+	r.keyed, r.timed, r.now = o.CleanupPolicy.Compacts(), o.TimestampType == record.CreateTime, now
 	r.oldest, r.youngest = math.MinInt64, math.MaxInt64
 	if limit := o.TimestampBeforeMax; limit != noTimeLimit {
 		r.oldest = r.now - limit.Milliseconds()
@@ -62,7 +62,6 @@ func (o *Options) rules(now int64) rules {
 	if limit := o.TimestampAfterMax; limit != noTimeLimit {
 		r.youngest = r.now + limit.Milliseconds()
 	}
-	return r
 }
 
 // allow reports that check would find nothing in any record.

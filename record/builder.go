@@ -85,7 +85,8 @@ func NewBuilder(opts BuilderOptions) *Builder {
 // Reset starts a new batch. What Build returned for the last one is no longer
 // valid.
 func (b *Builder) Reset(opts BuilderOptions) {
-	b.opts, b.opts.Producer = opts, nil
+	b.opts = opts
+	b.opts.Producer = nil
 	b.producer = Producer{ID: NoProducerID, Epoch: NoProducerEpoch, BaseSequence: NoSequence}
 	if opts.Producer != nil {
 		b.producer = *opts.Producer
@@ -101,7 +102,7 @@ func (b *Builder) Reset(opts BuilderOptions) {
 // check finds the first contradiction in the options. The rules are those of
 // Kafka's MemoryRecordsBuilder.java.
 func (b *Builder) check() error {
-	o, p := &b.opts, b.producer
+	o, p := &b.opts, &b.producer
 	switch {
 	case o.BaseOffset < 0:
 		return b.fault(ErrInvalid, "base offset", "is negative")
@@ -134,11 +135,13 @@ func (b *Builder) recordFault(kind error, field, detail string) error {
 }
 
 // Append adds r at the offset after the last one. See AppendAt.
-func (b *Builder) Append(r Record) error {
+func (b *Builder) Append(r Record) error { return b.appendNext(&r) }
+
+func (b *Builder) appendNext(r *Record) error {
 	if !b.started {
 		b.Reset(BuilderOptions{})
 	}
-	return b.AppendAt(b.lastOffset+1, r)
+	return b.appendAt(b.lastOffset+1, r)
 }
 
 // AppendAt adds r at the given offset, whatever r.Offset is. It copies all that
@@ -148,7 +151,9 @@ func (b *Builder) Append(r Record) error {
 // up. Breaking either rule is ErrInvalid. If the batch would outgrow the 31
 // bits of its size or of an offset relative to its base, that is ErrTooLarge.
 // After any of these the batch is as it was, and other records can be appended.
-func (b *Builder) AppendAt(offset int64, r Record) error {
+func (b *Builder) AppendAt(offset int64, r Record) error { return b.appendAt(offset, &r) }
+
+func (b *Builder) appendAt(offset int64, r *Record) error {
 	if !b.started {
 		b.Reset(BuilderOptions{})
 	}
@@ -173,11 +178,11 @@ func (b *Builder) AppendAt(offset int64, r Record) error {
 	}
 	offsetDelta, timestampDelta := int32(offset-b.opts.BaseOffset), r.Timestamp-base
 
-	body := sizeBody(offsetDelta, timestampDelta, &r)
+	body := sizeBody(offsetDelta, timestampDelta, r)
 	if int64(len(b.buf))+body > MaxBatchBytes {
 		return b.recordFault(ErrTooLarge, "length", fmt.Sprint(body))
 	}
-	b.buf = appendRecord(slices.Grow(b.buf, int(body)+maxVarint), int32(body), offsetDelta, timestampDelta, &r)
+	b.buf = appendRecord(b.buf, int32(body), offsetDelta, timestampDelta, r)
 	b.count++
 	b.lastOffset = offset
 	b.baseTimestamp = base
@@ -189,31 +194,33 @@ func (b *Builder) AppendAt(offset int64, r Record) error {
 // codec that cannot compress it.
 const MaxBatchBytes = math.MaxInt32 - LogOverhead - 1<<24
 
-// appendRecord encodes r, whose body takes size bytes, in one pass. dst has
-// room, so none of the appends moves it.
+// appendRecord encodes r, whose body takes size bytes, in one pass.
 func appendRecord(dst []byte, size, offsetDelta int32, timestampDelta int64, r *Record) []byte {
-	dst = appendVarint(dst, size)
-	dst = append(dst, 0) // attributes
-	dst = appendVarlong(dst, timestampDelta)
-	dst = appendVarint(dst, offsetDelta)
-	dst = appendBytes(dst, r.Key)
-	dst = appendBytes(dst, r.Value)
-	dst = appendVarint(dst, int32(len(r.Headers)))
+	dst = slices.Grow(dst, int(size)+maxVarint)
+	b := dst[:cap(dst)]
+	p := putVarlong(b, len(dst), int64(size))
+	b[p] = 0 // attributes
+	p = putVarlong(b, p+1, timestampDelta)
+	p = putVarlong(b, p, int64(offsetDelta))
+	p = putVarlong(b, p, lengthOf(r.Key))
+	p += copy(b[p:], r.Key)
+	p = putVarlong(b, p, lengthOf(r.Value))
+	p += copy(b[p:], r.Value)
+	dst = b[:putVarlong(b, p, int64(len(r.Headers)))]
 	for i := range r.Headers {
 		h := &r.Headers[i]
-		dst = appendVarint(dst, int32(len(h.Key)))
-		dst = append(dst, h.Key...)
-		dst = appendBytes(dst, h.Value)
+		dst = append(appendVarint(dst, int32(len(h.Key))), h.Key...)
+		dst = append(appendVarlong(dst, lengthOf(h.Value)), h.Value...)
 	}
 	return dst
 }
 
-func appendBytes(dst, b []byte) []byte {
+// lengthOf is -1 for null.
+func lengthOf(b []byte) int64 {
 	if b == nil {
-		return append(dst, 1) // -1
+		return -1
 	}
-	dst = appendVarint(dst, int32(len(b)))
-	return append(dst, b...)
+	return int64(len(b))
 }
 
 // sizeBody returns the size of a record without its length. It is exact if that
@@ -316,23 +323,17 @@ func (b *Builder) Build() ([]byte, error) {
 		}
 		b.packed = batch
 	}
-	putHeader(batch, b.header())
+	b.putHeader(batch)
 	return batch, nil
 }
 
-func (b *Builder) header() BatchHeader {
-	h := BatchHeader{
-		BaseOffset:      b.opts.BaseOffset,
-		LastOffsetDelta: int32(b.lastOffset - b.opts.BaseOffset),
-		LeaderEpoch:     b.opts.LeaderEpoch,
-		Attributes:      Attributes(b.opts.Codec) | Attributes(b.opts.TimestampType)<<3,
-		BaseTimestamp:   b.baseTimestamp,
-		MaxTimestamp:    b.maxTimestamp,
-		ProducerID:      b.producer.ID,
-		ProducerEpoch:   b.producer.Epoch,
-		BaseSequence:    b.producer.BaseSequence,
-		Count:           b.count,
-	}
+func (b *Builder) putHeader(batch []byte) {
+	var h BatchHeader // filled in place, since a literal would be copied
+	h.BaseOffset, h.LastOffsetDelta = b.opts.BaseOffset, int32(b.lastOffset-b.opts.BaseOffset)
+	h.LeaderEpoch, h.Count = b.opts.LeaderEpoch, b.count
+	h.Attributes = Attributes(b.opts.Codec) | Attributes(b.opts.TimestampType)<<3
+	h.BaseTimestamp, h.MaxTimestamp = b.baseTimestamp, b.maxTimestamp
+	h.ProducerID, h.ProducerEpoch, h.BaseSequence = b.producer.ID, b.producer.Epoch, b.producer.BaseSequence
 	if b.opts.TimestampType == LogAppendTime {
 		h.MaxTimestamp = b.opts.LogAppendTime
 	}
@@ -345,7 +346,7 @@ func (b *Builder) header() BatchHeader {
 	if b.opts.HasDeleteHorizon {
 		h.Attributes |= deleteHorizonBit
 	}
-	return h
+	putHeader(batch, &h)
 }
 
 // BatchHeader is the header of a batch of magic 2 without what follows from its
@@ -380,7 +381,7 @@ func (b Batch) Header() BatchHeader {
 }
 
 // putHeader writes the header of batch, whose records are in place.
-func putHeader(batch []byte, h BatchHeader) {
+func putHeader(batch []byte, h *BatchHeader) {
 	_ = batch[HeaderSize-1]
 	be.PutUint64(batch[baseOffsetPos:], uint64(h.BaseOffset))
 	be.PutUint32(batch[lengthPos:], uint32(len(batch)-LogOverhead))
@@ -407,6 +408,6 @@ func AppendEmptyBatch(dst []byte, h BatchHeader) []byte {
 	h.Count = 0
 	start := len(dst)
 	dst = slices.Grow(dst, HeaderSize)[:start+HeaderSize]
-	putHeader(dst[start:], h)
+	putHeader(dst[start:], &h)
 	return dst
 }

@@ -129,7 +129,7 @@ func AppendEndTxnMarker(dst []byte, e EndTxnBatch) ([]byte, error) {
 	start := len(dst)
 	dst = append(dst, make([]byte, HeaderSize)...)
 	dst = appendRecord(dst, int32(sizeBody(0, 0, &r)), 0, 0, &r)
-	putHeader(dst[start:], BatchHeader{
+	putHeader(dst[start:], &BatchHeader{
 		BaseOffset:    e.Offset,
 		LeaderEpoch:   e.LeaderEpoch,
 		Attributes:    transactionalBit | controlBit,

@@ -98,7 +98,8 @@ func checkKind(t *testing.T, err error, kinds ...error) {
 
 func checkHeader(t *testing.T, b Batch) {
 	again := append(make([]byte, HeaderSize), b.Bytes()[HeaderSize:]...)
-	putHeader(again, b.Header())
+	header := b.Header()
+	putHeader(again, &header)
 	require.Equal(t, b.Bytes(), again)
 }
 
@@ -118,7 +119,7 @@ func checkRecords(t *testing.T, b Batch, recs []Record) {
 			}
 			out = appendRecord(out, int32(sizeBody(offset, timestamp, r)), offset, timestamp, r)
 		}
-		putHeader(out, h)
+		putHeader(out, &h)
 		return Batch{out}
 	}
 	once := encode(recs)

@@ -58,7 +58,7 @@ func decode(b Batch, opts DecodeOptions) (recs []Record, err error) {
 // checksum, and otherwise as little in its header as can be.
 func rawBatch(count int32, codec Codec, records []byte) Batch {
 	b := append(make([]byte, HeaderSize), records...)
-	putHeader(b, BatchHeader{
+	putHeader(b, &BatchHeader{
 		BaseOffset: 100, LastOffsetDelta: max(0, count-1), LeaderEpoch: NoLeaderEpoch, Attributes: Attributes(codec),
 		BaseTimestamp: 1000, MaxTimestamp: 1000,
 		ProducerID: NoProducerID, ProducerEpoch: NoProducerEpoch, BaseSequence: NoSequence, Count: count,

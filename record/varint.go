@@ -93,6 +93,18 @@ func appendVarlong(dst []byte, v int64) []byte {
 	return append(dst, byte(u))
 }
 
+// putVarlong writes v at b[p:], which has room, and returns where it ends. A value of 32 bits
+// comes out as its varint.
+func putVarlong(b []byte, p int, v int64) int {
+	u := uint64(v<<1) ^ uint64(v>>63)
+	for ; u >= 0x80; u >>= 7 {
+		b[p] = byte(u) | 0x80
+		p++
+	}
+	b[p] = byte(u)
+	return p + 1
+}
+
 func sizeVarint(v int32) int {
 	return sizeUvarint(uint64(uint32(v<<1) ^ uint32(v>>31)))
 }
@@ -102,7 +114,11 @@ func sizeVarlong(v int64) int {
 }
 
 // sizeUvarint is ceil(bits/7) without the division: 9/64 is close enough to 1/7
-// for all of the 64 possible lengths.
+// for all of the 64 possible lengths. Most values are small, and counting bits is slow on
+// AMD's processors.
 func sizeUvarint(u uint64) int {
+	if u < 1<<14 {
+		return int(u+2<<14-1<<7) >> 14 // 1 below 128, and else 2
+	}
 	return (bits.Len64(u|1)*9 + 64) >> 6
 }

@@ -65,8 +65,10 @@ func (s *Segment) Append(set Set) error {
 	if err := s.open.writer.write(s.open.log, set.Bytes, pos, s.synced.Load(), s.opts.AheadBytes); err != nil {
 		return s.undoWrite(pos, s.logFault(err))
 	}
-	if err := s.appendAborted(set.Aborted); err != nil {
-		return s.undoWrite(pos, err)
+	if len(set.Aborted) > 0 {
+		if err := s.appendAborted(set.Aborted); err != nil {
+			return s.undoWrite(pos, err)
+		}
 	}
 	before := s.newest.TimestampOffset // which only the writer changes, as long as there is one
 	newest := before

@@ -55,6 +55,10 @@ func (s *Segment) Wake() error {
 	if !s.open.parked { // only the writer changes it
 		return nil
 	}
+	return s.wake()
+}
+
+func (s *Segment) wake() error {
 	s.open.Lock()
 	defer s.open.Unlock()
 	if err := s.wakeLocked(); err != nil {

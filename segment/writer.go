@@ -220,7 +220,7 @@ func (w *logWriter) store(f vfs.File, b []byte, at int) (err error) {
 	}
 	for i := 0; i < len(b); {
 		next := behind(b, i)
-		copy(to[i:], b[i:i+lengthAt])
+		*(*[lengthAt]byte)(to[i:]) = [lengthAt]byte(b[i:])
 		header := min(i+record.HeaderSize, next) // a large copy may end with its beginning
 		copy(to[i+lengthEnd:], b[i+lengthEnd:header])
 		copy(to[header:], b[header:next])

@@ -39,9 +39,14 @@ func OnShortage[T any](owner *T, closeIdle func(owner *T, flush bool)) {
 // holds no lock.
 func Relieve() {
 	if short.Load() {
-		closeIdle(true)
-		short.Store(false)
+		relieve()
 	}
+}
+
+// relieve is apart so that Relieve is inlined: every append calls it.
+func relieve() {
+	closeIdle(true)
+	short.Store(false)
 }
 
 func closeIdle(flush bool) {

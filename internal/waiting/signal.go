@@ -34,9 +34,12 @@ func (s *Signal) Unsubscribe() { s.waiting.Add(-1) }
 
 // Ring announces a change to all subscribers and watchers.
 func (s *Signal) Ring() {
-	if s.waiting.Load() == 0 {
-		return
+	if s.waiting.Load() != 0 {
+		s.ring()
 	}
+}
+
+func (s *Signal) ring() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.ch != nil {

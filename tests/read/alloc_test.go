@@ -168,3 +168,12 @@ func TestScanningCommittedRecordsAllocatesNothingPerRecord(t *testing.T) {
 	require.Equal(t, 1000, n)
 	require.LessOrEqual(t, perScan, 20.0, "for 2000 records and 10 aborted transactions")
 }
+
+func TestAppendAsyncAllocatesNothing(t *testing.T) {
+	l, records := allocLog(t, 1), []seglog.Record{{Value: []byte("without a timestamp")}}
+	require.Zero(t, testing.AllocsPerRun(1000, func() {
+		if _, err := l.AppendAsync(records); err != nil {
+			t.Fatal(err)
+		}
+	}))
+}
