@@ -38,19 +38,6 @@ type appending struct {
 	later     linger.Queue       // has its own lock, which comes first
 }
 
-// AppendResult says where appended records are.
-type AppendResult struct {
-	// BaseOffset is the offset of the first record, LastOffset of the last.
-	BaseOffset, LastOffset int64
-	// Timestamp is the largest timestamp of the batch; with
-	// record.LogAppendTime the time of the append. Milliseconds since the epoch,
-	// -1 if no record has one.
-	Timestamp int64
-	// Duplicate is true if the producer had sent the batch before: nothing was
-	// written, and the rest says where it is.
-	Duplicate bool
-}
-
 // AppendOptions are choices for one append. nil means none.
 type AppendOptions struct {
 	// Sync overrides Options.Sync if not nil.

@@ -40,42 +40,6 @@ type CompactProgress struct {
 	Done, Total int64
 }
 
-// CompactResult says what Compact has done or, in a dry run, would do.
-type CompactResult struct {
-	// Passes is how often the log was gone through: once, unless the keys of its dirty
-	// part did not fit the map.
-	Passes int
-	// FirstDirty is the offset below which the log is clean afterwards.
-	FirstDirty int64
-	// Read and Kept are what there was and what is left, of the segments that were
-	// cleaned. In more than one pass some are counted more than once.
-	Read, Kept Volume
-	// Superseded counts the records that are gone since a later one has their key,
-	// Expired tombstones whose time had come, Aborted records of aborted transactions,
-	// Keyless records without a key, which have no place in a compacted log, and Markers
-	// markers of transactions of which nothing was left.
-	Superseded, Expired, Aborted, Keyless, Markers int64
-	// Keys is the most keys that a pass had to know, and MapFill the share of the
-	// memory for them that it used.
-	Keys    int
-	MapFill float64
-	// Segments are the segments that were cleaned, in groups that became one.
-	Segments []CompactedSegments
-	// Elapsed is the time it took.
-	Elapsed time.Duration
-}
-
-// CompactedSegments are neighbouring segments that were cleaned together.
-type CompactedSegments struct {
-	// BaseOffset is the base offset of the first, NextOffset that of the segment
-	// behind the last.
-	BaseOffset, NextOffset int64
-	// Segments is their number before, and Left after: one, unless their offsets span more
-	// than 31 bits. For an unchanged segment both are 1, and Before equals After.
-	Segments, Left int
-	Before, After  Volume
-}
-
 // Dirtiness is what there is to compact in a log.
 type Dirtiness struct {
 	// The offsets [FirstDirty, FirstUncleanable) wait for compaction. The range may be empty.
@@ -95,9 +59,6 @@ type Dirtiness struct {
 	// Paused: see PauseCompaction.
 	Paused bool
 }
-
-// Volume is an amount of log: Records, Batches and Bytes. See [compaction.Volume].
-type Volume = compaction.Volume
 
 // Compact keeps only the last record of each key, by Kafka's rules. Options.CleanupPolicy
 // must include compaction. A Dir compacts its logs on its own; call Compact for a log that

@@ -29,28 +29,6 @@ type PackOptions struct {
 	Progress func(done, total int64)
 }
 
-// PackResult says what Pack has done or, in a dry run, would do.
-type PackResult struct {
-	// Before and After cover all segments that were looked at, changed or not.
-	Before, After Volume
-	// Segments are those that were rewritten.
-	Segments []PackedSegment
-	// WaitingBytes is the size of the small batches that stay because their producers may
-	// send them again.
-	WaitingBytes int64
-	// NextOffset is where packing has stopped: at the active segment, or at the segment in
-	// which an open transaction begins.
-	NextOffset int64
-	Elapsed    time.Duration
-}
-
-// PackedSegment is a segment that was rewritten.
-type PackedSegment struct {
-	// NextOffset is the base offset of the next segment.
-	BaseOffset, NextOffset int64
-	Before, After          Volume
-}
-
 // Pack rewrites the small batches of sealed segments as large ones, which take less disk and
 // are read faster. Every record keeps its offset, time, key, value, headers and leader epoch.
 // Batches that a producer may send again stay as they are, and so do segments from the first

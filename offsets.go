@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/seglog/seglog/internal/logfiles"
 	"github.com/seglog/seglog/internal/segmentset"
 	"github.com/seglog/seglog/segment"
 )
@@ -232,4 +233,11 @@ func (i Isolation) String() string {
 		return "log_end"
 	}
 	return fmt.Sprintf("Isolation(%d)", int8(i))
+}
+
+// fileSet changes whenever records are removed or replaced. A writer counts such changes itself.
+// A read-only log has to look at the files.
+type fileSet struct {
+	swaps, generation, start int64
+	files                    logfiles.Stamps
 }

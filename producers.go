@@ -45,16 +45,6 @@ type Producer struct {
 	Transactional bool
 }
 
-// Transaction is a transaction that has not ended.
-type Transaction struct {
-	ProducerID    int64
-	ProducerEpoch int16
-	FirstOffset   int64
-	// Started is the timestamp of its first batch, LastWrite that of its last, in
-	// milliseconds since the epoch; -1 where it is not known.
-	Started, LastWrite int64
-}
-
 func transactionOf(t producerstate.OpenTxn) Transaction {
 	return Transaction{t.ProducerID, t.ProducerEpoch, t.FirstOffset, t.StartTimestamp, t.LastTimestamp}
 }

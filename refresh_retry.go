@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"math"
 
-	"github.com/seglog/seglog/internal/logfiles"
 	"github.com/seglog/seglog/internal/replay"
 	"github.com/seglog/seglog/internal/segmentset"
 	"github.com/seglog/seglog/segment"
@@ -108,13 +107,6 @@ func (l *Log) refreshAfter(a *attempt, cause error) error {
 		a.retries++
 	}
 	return nil
-}
-
-// fileSet changes whenever records are removed or replaced. A writer counts such changes itself.
-// A read-only log has to look at the files.
-type fileSet struct {
-	swaps, generation, start int64
-	files                    logfiles.Stamps
 }
 
 func (l *Log) currentFileSet() (now fileSet, err error) {

@@ -143,17 +143,6 @@ func (l *Log) mayMaintain() error {
 	return l.files.CheckPath()
 }
 
-// RetentionResult says what ApplyRetention removed.
-type RetentionResult struct {
-	Segments int   // removed
-	Bytes    int64 // their size
-	// Start is the log start offset afterwards.
-	Start int64
-	// HeldBy is set if a timestamp more than an hour in the future has stopped retention. It
-	// has that timestamp, and the last offset of its batch. See Options.RetentionCapsTime.
-	HeldBy *TimestampOffset
-}
-
 // ApplyRetention removes segments below the log start. If CleanupPolicy deletes, it also
 // removes those beyond RetentionTime and RetentionBytes. It begins with the oldest, and
 // stops at the first that must stay or that a Hold keeps. The log end never changes.

@@ -17,11 +17,11 @@ import (
 )
 
 // storeys orders the source files of this package, from the lowest up. A function may use the
-// functions, constants and variables of its own storey and of those below.
+// functions, types, constants and variables of its own storey and of those below.
 // A name also stands for the files that
 // have it as a prefix: "dir" for dir.go and dir_list.go.
 var storeys = []struct{ name, files string }{
-	{"state", "log offsets events handles options validate config errors"},
+	{"state", "log offsets results events handles options validate config errors"},
 	{"producers", "producers epochs"},
 	{"syncing and rolling", "sync roll"},
 	{"removing", "retention removal truncate hold"},
@@ -52,8 +52,9 @@ func TestCallsPointDown(t *testing.T) {
 	calls := 0
 	for id, used := range uses {
 		_, isFunc := used.(*types.Func)
-		_, isType := used.(*types.TypeName) // Log names its parts, and Events the results of all storeys
-		if used.Pkg() != pkg || isType || !isFunc && used.Parent() != pkg.Scope() {
+		_, isType := used.(*types.TypeName)
+		isPart := isType && !used.Exported() && fset.Position(id.Pos()).Filename == "log.go" // of Log
+		if used.Pkg() != pkg || isPart || !isFunc && used.Parent() != pkg.Scope() {
 			continue
 		}
 		calls++
