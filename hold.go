@@ -44,7 +44,8 @@ func (l *Log) Hold(name string, offset, maxBytes int64) (*Hold, error) {
 	return &Hold{l.holds.Add(retention.Info{Name: name, Offset: offset, MaxBytes: maxBytes})}, nil
 }
 
-// Advance releases the records below offset. A hold never moves back.
+// Advance releases the records below offset, also those that are not yet appended. A hold never
+// moves back.
 func (h *Hold) Advance(offset int64) { h.hold.Advance(offset) }
 
 // Release ends the hold. A second call does nothing.

@@ -77,7 +77,7 @@ func (r *rules) check(i int, rec *Record) {
 	case r.timed && rec.Timestamp < 0 && rec.Timestamp != record.NoTimestamp: // as Kafka's MemoryRecordsBuilder.java
 		r.broken = append(r.broken, RecordError{i, fmt.Errorf("%w: %d, want 0 or above, or -1 for none", ErrInvalidTimestamp, rec.Timestamp)})
 	case r.timed && rec.Timestamp != record.NoTimestamp && (rec.Timestamp < r.oldest || rec.Timestamp > r.youngest):
-		r.broken = append(r.broken, RecordError{i, fmt.Errorf("%w: %d, want %d to %d (milliseconds since 1970; see TimestampBeforeMax and TimestampAfterMax)", ErrInvalidTimestamp, rec.Timestamp, r.oldest, r.youngest)})
+		r.broken = append(r.broken, RecordError{i, fmt.Errorf("%w: %d, want %d to %d (milliseconds since 1970; see TimestampBeforeMax and TimestampAfterMax)", ErrInvalidTimestamp, rec.Timestamp, max(0, r.oldest), r.youngest)})
 	}
 }
 

@@ -2,11 +2,13 @@ package journal
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/seglog/seglog/internal/layout"
@@ -18,6 +20,10 @@ type Replayed struct {
 	Dir string
 	// Writes counts the appends that the log had lost, and Bytes is their size.
 	Writes, Bytes int64
+	// Stranded counts those of them that follow an append which neither the log nor the journal
+	// has. Recovery ends the log there. A power cut can do that to appends that were never
+	// acknowledged, and damage to the journal to any.
+	Stranded int64
 	// Overtaken: a broker has loaded the log while the journal was out of its way. Nothing was
 	// put back, since the broker may have given the same offsets to other records.
 	Overtaken bool
@@ -160,11 +166,17 @@ func (r *Replayed) restore(fsys vfs.FS, t tag, entries []entry, countOnly bool) 
 		return err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
-	present := make([]byte, maxUnawaited)
+	slices.SortFunc(entries, func(a, b entry) int { return cmp.Compare(a.position, b.position) })
+	present, end, stranded := make([]byte, maxUnawaited), entries[0].position, false
 	for _, e := range entries {
+		stranded = stranded || e.position > end && nothingAt(f, end)
+		end = e.position + int64(len(e.data))
 		// What cannot be read counts as lost.
 		if n, _ := vfs.ReadFull(f, present[:len(e.data)], e.position); !bytes.Equal(present[:n], e.data) {
 			r.Writes, r.Bytes = r.Writes+1, r.Bytes+int64(len(e.data))
+			if stranded {
+				r.Stranded++
+			}
 		}
 		if countOnly {
 			continue
@@ -178,3 +190,13 @@ func (r *Replayed) restore(fsys vfs.FS, t tag, entries []entry, countOnly bool) 
 	}
 	return f.Sync()
 }
+
+// nothingAt reports whether a segment ends, or has zeros, where a batch should begin.
+func nothingAt(f vfs.File, position int64) bool {
+	var offsetAndLength [12]byte
+	_, err := vfs.ReadFull(f, offsetAndLength[:], position)
+	return err != nil || offsetAndLength == [12]byte{}
+}
+
+// StrandedCause explains Replayed.Stranded to users.
+const StrandedCause = "an earlier append is missing, so the log ends there; either they were never acknowledged, or the journal is damaged"

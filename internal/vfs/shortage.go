@@ -82,7 +82,7 @@ func withDescriptor[T any](call func() (T, error)) (T, error) {
 		v, err = call()
 	}
 	if IsShortage(err) {
-		return v, fmt.Errorf("%w (the process may open %d; raise ulimit -n or lower MaxOpenSegments)", err, FileLimit())
+		return v, fmt.Errorf("%w (the process may open %d; raise ulimit -n, lower MaxOpenSegments or use fewer logs at once)", err, FileLimit())
 	}
 	// The system gives out the lowest free number, so a high one means that few are left.
 	if f, ok := any(v).(*os.File); ok && err == nil && nearLimit(f) {

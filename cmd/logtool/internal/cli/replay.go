@@ -28,8 +28,8 @@ start a Kafka broker there, or copy a partition away. You can interrupt and repe
 		GroupID:           groupCheck,
 		Args:              oneArg("LOG_DIR"),
 		ValidArgsFunction: completeDirs,
-		Annotations: exitStatus("0 done, or there is no journal, 1 could not read or write, 2 usage, 3 records are lost,\n" +
-			"5 locked by another process."),
+		Annotations: exitStatus("0 done, or there is no journal, 1 could not read or write, 2 usage, 3 records are lost\n" +
+			"because a broker came first, 5 locked by another process."),
 		RunE: func(_ *cobra.Command, args []string) error { return opts.run(args[0]) },
 	}
 	opts.addConfirmFlags(cmd, yesAnyway)
@@ -66,6 +66,9 @@ func (o *replayOptions) run(dir string) error {
 			err = errors.Join(err, Damagef("%s has lost %s: a broker loaded it without the journal", l.Dir, plural(l.Writes, "append", "appends")))
 		case l.Writes > 0:
 			restored = append(restored, l)
+			if l.Stranded > 0 {
+				o.app.Warnf("%s cannot keep %s: %s", l.Dir, plural(l.Stranded, "append", "appends"), journal.StrandedCause)
+			}
 		}
 	}
 	return cmp.Or(o.tell(true, restored), err)

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bytes"
 	"os"
 	"path/filepath"
 	"testing"
@@ -36,6 +37,7 @@ func TestReplayPutsBackWhatAPowerCutTook(t *testing.T) {
 	}
 	orders := filepath.Join(cut, "orders-0")
 	require.NoError(t, os.Truncate(testkit.SegmentFile(orders, 0, ".log"), synced))
+	requireAHoleIsNamed(t, cut)
 	want(0, "run logtool replay first", "verify", cut)
 	want(0, "logtool replay", "cat", orders)
 	want(0, "logtool replay", "ls", cut)
@@ -45,4 +47,24 @@ func TestReplayPutsBackWhatAPowerCutTook(t *testing.T) {
 	want(0, `"partition":"orders-0","appends":3`, "replay", cut, "-o", "json")
 	want(0, "there is no journal", "replay", cut)
 	require.Len(t, testkit.ReadAll(t, testkit.OpenLog(t, orders, seglog.Options{ReadOnly: true}), 0), 4)
+}
+
+// requireAHoleIsNamed damages the second of three entries in a copy of the journal.
+func requireAHoleIsNamed(t *testing.T, sound string) {
+	require.Empty(t, run(t, "replay", sound, "--dry-run").stderr)
+	dir := t.TempDir()
+	require.NoError(t, os.CopyFS(dir, os.DirFS(sound)))
+	paths, err := filepath.Glob(filepath.Join(dir, "*", "*.journal"))
+	require.NoError(t, err)
+	b, err := os.ReadFile(paths[0])
+	require.NoError(t, err)
+	b[1+bytes.Index(b[1:], b[:4])]++ // its magic
+	require.NoError(t, os.WriteFile(paths[0], b, 0o644))
+
+	require.Contains(t, run(t, "replay", dir, "--dry-run").stderr, "orders-0 cannot keep 1 append:")
+	require.Contains(t, run(t, "replay", dir).stderr, "orders-0 cannot keep 1 append:")
+	require.Len(t, testkit.ReadAll(t, testkit.OpenLog(t, filepath.Join(dir, "orders-0"), seglog.Options{}), 0), 2)
+	saved, err := filepath.Glob(filepath.Join(dir, "orders-0", "*.cut*"))
+	require.NoError(t, err)
+	require.Len(t, saved, 1)
 }
