@@ -29,7 +29,7 @@ type maintaining struct {
 // Segments wholly below the start are removed shortly after, in a Dir after
 // Options.FileDeleteDelay. The active segment stays, unless you call Roll first. If the
 // disk is full, everything below the start is freed at once. DeleteBefore also waits for
-// the removal if earlier ones have failed or piled up.
+// the removal if earlier ones have failed or piled up, or still lack their producer snapshot.
 //
 // To wait for the removal and get its error, call DeleteBefore again with the same offset.
 // ApplyRetention, a truncation and Close wait for it too.
@@ -284,6 +284,10 @@ func (l *Log) detachLeading(ctx context.Context, decide retention.Rule) (Retenti
 // detachOldest takes the given segments, the oldest there are, out of the set, for
 // finishRemoval to take them off the disk. It returns how many it took.
 func (l *Log) detachOldest(gone []*segment.Segment, activeSize int64) (int, error) {
+	// An earlier removal needs its snapshot, and secureProducers would drop that.
+	if earlier, _, owed := l.queuedForRemoval(); owed && len(earlier) > 0 {
+		_ = l.finishRemoval() // what fails stays queued, and the next removal reports it
+	}
 	// If all go the one that is begun in their place has its snapshot before they are
 	// removed, see there.
 	if stays := l.set().After(gone[len(gone)-1].Base()); stays != nil {

@@ -405,6 +405,39 @@ func TestDeletingItsRecordsDoesNotForgetAProducer(t *testing.T) {
 	}
 }
 
+// The first removal still waits for its snapshot when a second one begins.
+func TestTwoRemovalsInARowDoNotForgetAProducer(t *testing.T) {
+	t.Parallel()
+	disk := logtest.NewDisk(logtest.DiskOptions{})
+	gate := testkit.NewGate(disk.FS(), logtest.Sync, "*.snapshot*")
+	opts := testkit.Small
+	opts.FS = gate
+	l := testkit.OpenLog(t, "log", opts)
+	for id := range int64(3) {
+		(&testkit.Producer{T: t, Log: l, ID: id}).Send(1)
+		testkit.Roll(t, l)
+		<-gate.Reached
+	}
+	disk.Fail(logtest.Calls{Kind: logtest.Truncate, Name: "*1.timeindex", Nth: 1}, syscall.EIO) // the next flush writes no snapshot
+	var killed []*logtest.Disk
+	disk.OnOp(func(logtest.Op) { killed = append(killed, disk.Kill()) })
+	require.NoError(t, l.DeleteBefore(2))
+	time.Sleep(5 * time.Millisecond) // nothing tells that the removal has begun to wait
+	time.AfterFunc(5*time.Millisecond, gate.Open)
+	require.NoError(t, l.DeleteBefore(3))
+	require.NoError(t, l.Close())
+	disk.OnOp(nil)
+
+	for _, d := range killed {
+		opts.FS = d.FS()
+		again := testkit.OpenLog(t, "log", opts)
+		known, err := again.Producers()
+		require.NoError(t, err)
+		require.Len(t, known, 3, "%s", d)
+		require.NoError(t, again.Close())
+	}
+}
+
 // A snapshot that could not be written when the log rolled is made up for before the
 // records that it speaks of are removed: in the same run of the program and in the next,
 // whether the log is closed or killed then.
