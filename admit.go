@@ -252,7 +252,7 @@ func (l *Log) roomLocked(n int) (size int64, err error) {
 	case int64(n) > limit:
 		return size, tooLarge(int64(n), limit, "MaxBytes")
 	}
-	return size, fmt.Errorf("%w: it has %d bytes, the batch %d, and Options.MaxBytes is %d; advance every Hold or call DeleteBefore", ErrFull, size, n, limit)
+	return size, fmt.Errorf("%w: it has %d bytes, the batch %d, and Options.MaxBytes is %d", ErrFull, size, n, limit)
 }
 
 // makeRoom removes segments that all holds have passed, until n more bytes fit.
@@ -264,9 +264,14 @@ func (l *Log) makeRoom(ctx context.Context, n int) error {
 			size, err = l.roomLocked(n)
 		}
 		l.append.Unlock()
-		if !errors.Is(err, ErrFull) || !progress || !l.settings().CleanupPolicy.Deletes() ||
-			!l.holds.Passed(l.upperOf(set.After(set.First().Base())), size) {
+		if !errors.Is(err, ErrFull) {
 			return err
+		}
+		switch upper := l.upperOf(set.After(set.First().Base())); {
+		case !l.settings().CleanupPolicy.Deletes():
+			return fmt.Errorf("%w; its CleanupPolicy deletes nothing, so call Compact or DeleteBefore", err)
+		case !progress || !l.holds.Passed(upper, size):
+			return fmt.Errorf("%w; %s", err, l.holds.Remedy(upper, size))
 		}
 		removed, err := l.removePassed(ctx, n)
 		l.tellRemoved(removed)
@@ -277,12 +282,16 @@ func (l *Log) makeRoom(ctx context.Context, n int) error {
 	}
 }
 
-// removePassed leaves the files to the background, but first waits for those of the last call.
+// removePassed leaves the files to the background. A removal takes two syncs however many
+// segments go, so it lets those of earlier calls pile up to half the limit before it waits.
 func (l *Log) removePassed(ctx context.Context, n int) (RetentionResult, error) {
 	l.maintain.Lock()
 	defer l.maintain.Unlock()
 	size, err := l.size()
-	if err := errors.Join(err, l.mayMaintain(), l.finishRemoval()); err != nil {
+	if err = errors.Join(err, l.mayMaintain()); err == nil && (l.removalIsUrgent() || l.queuedBytes() > l.settings().MaxBytes/2) {
+		err = l.finishRemoval()
+	}
+	if err != nil {
 		return RetentionResult{}, err
 	}
 	removed, err := l.detachLeading(ctx, func(s, next *segment.Segment) (bool, error) {

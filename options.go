@@ -49,7 +49,8 @@ type Options struct {
 	// that is not enough, Append returns ErrFull and AppendContext waits. A log without
 	// holds, or one that is only compacted, removes nothing for this limit. Transaction
 	// markers and replicated batches are always accepted. Segments are sealed at an eighth
-	// of the limit, and FileDeleteDelay defaults to none.
+	// of the limit, and FileDeleteDelay defaults to none. On a slow disk, removed segments
+	// can take about half the limit again until they are unlinked.
 	MaxBytes int64
 	// KeyIndex keeps an index of keys beside the log, for RecordsByKey, LatestByKey and
 	// KeyAt. A background goroutine builds it. It takes 8 to 10 bytes of disk and up to 2 bytes

@@ -28,11 +28,21 @@ type removalQueue struct {
 // deletes faster than the disk has to wait for it.
 const maxPendingRemovals = 16
 
-// removalIsUrgent reports whether DeleteBefore has to wait for the files to go.
+// removalIsUrgent reports whether whoever removes more has to wait for the files to go.
 func (l *Log) removalIsUrgent() bool {
 	l.append.Lock()
 	defer l.append.Unlock()
 	return l.removal.diskFull.Swap(false) || l.removal.failed || len(l.removal.segments) > maxPendingRemovals
+}
+
+// queuedBytes is the size of the segments that wait for their removal.
+func (l *Log) queuedBytes() (bytes int64) {
+	gone, _, _ := l.queuedForRemoval()
+	for _, s := range gone {
+		size, _ := s.Size() // 0 if it is gone by now
+		bytes += size
+	}
+	return bytes
 }
 
 // startRemoval has finishRemoval called. If that fails, the next removal or Close tries again.

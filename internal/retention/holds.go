@@ -2,6 +2,7 @@ package retention
 
 import (
 	"container/list"
+	"fmt"
 	"sync"
 
 	"github.com/seglog/seglog/internal/waiting"
@@ -72,22 +73,33 @@ func (h *Holds) All(yield func(*Info) bool) {
 	}
 }
 
-// keep reports whether a hold keeps the segment that ends below upper, and whether there are
+// keep returns a hold that keeps the segment that ends below upper, and whether there are
 // holds at all. bytes is the size of the log from that segment on.
-func (h *Holds) keep(upper, bytes int64) (kept, some bool) {
+func (h *Holds) keep(upper, bytes int64) (by Info, kept, some bool) {
 	for info := range h.All {
 		if some = true; info.Offset < upper && (info.MaxBytes == 0 || bytes <= info.MaxBytes) {
-			return true, true
+			return *info, true, true
 		}
 	}
-	return false, some
+	return by, false, some
 }
 
 // Passed reports whether there are holds, and none keeps the segment that ends below upper.
 // bytes is the size of the log from that segment on.
 func (h *Holds) Passed(upper, bytes int64) bool {
-	kept, some := h.keep(upper, bytes)
+	_, kept, some := h.keep(upper, bytes)
 	return some && !kept
+}
+
+// Remedy says what frees a segment that has not Passed.
+func (h *Holds) Remedy(upper, bytes int64) string {
+	switch by, kept, some := h.keep(upper, bytes); {
+	case kept:
+		return fmt.Sprintf("advance the hold %.64q from offset %d to %d, or call DeleteBefore", by.Name, by.Offset, upper)
+	case !some:
+		return "the log has no Hold, so call DeleteBefore"
+	}
+	return "call DeleteBefore"
 }
 
 // Restrict returns a rule that also keeps what is held. bytes is the size of the log, and upper
@@ -101,7 +113,7 @@ func (h *Holds) Restrict(rule Rule, bytes int64, upper func(next *segment.Segmen
 		if goes, err := rule(s, next); err != nil || !goes {
 			return false, err
 		}
-		kept, _ := h.keep(upper(next), bytes)
+		_, kept, _ := h.keep(upper(next), bytes)
 		bytes -= size
 		return !kept, nil
 	}

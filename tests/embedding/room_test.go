@@ -13,6 +13,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/logtest"
 )
 
 var filler = kv("k", strings.Repeat("v", 128)) // a batch of 199 bytes
@@ -36,13 +37,16 @@ func TestAFullLogFailsOrWaitsForItsSlowestReader(t *testing.T) {
 		l = testkit.Reopen(t, l, opts)
 		fill(t, l)
 		require.Equal(t, seglog.Offsets{Durable: 50, End: 50}, l.Offsets(), "without holds nothing is removed")
+		_, err := l.Append(filler, nil)
+		require.ErrorContains(t, err, "the log has no Hold")
 
 		slow, _ := l.Hold("slow", seglog.FromStart, 0)
 		ok(t)(l.Hold("fast", 50, 0))
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		_, err := l.AppendContext(ctx, filler, nil)
+		_, err = l.AppendContext(ctx, filler, nil)
 		require.ErrorIs(t, err, context.DeadlineExceeded)
+		require.ErrorContains(t, err, `advance the hold "slow" from offset 0 to 7`)
 		require.ErrorIs(t, err, seglog.ErrFull)
 		_, err = l.AppendContext(t.Context(), kv("k", strings.Repeat("v", 10_000)), nil)
 		require.ErrorIs(t, err, seglog.ErrMessageTooLarge, "it would wait for ever")
@@ -90,4 +94,28 @@ func TestWritersAndAReaderShareASmallLog(t *testing.T) {
 	}
 	wg.Wait()
 	require.LessOrEqual(t, testkit.Stats(t, l).Size, opts.MaxBytes)
+}
+
+func TestAppendsGoOnBesideASlowRemovalUpToHalfTheLimit(t *testing.T) {
+	opts := inMemory()
+	gate := testkit.NewGate(opts.FS, logtest.Remove, "*.log")
+	opts.FS, opts.MaxBytes = gate, 10_000
+	l := testkit.OpenLog(t, "log", opts)
+	defer gate.Open()
+	fill(t, l)
+	ok(t)(l.Hold("reader", 50, 0))
+	_, err := l.Append(filler, nil)
+	require.NoError(t, err)
+	<-gate.Reached
+
+	// A segment has 7 batches, and the fourth that waits passes half the limit.
+	for l.Offsets().End < 50+4*7 {
+		_, err := l.Append(filler, nil)
+		require.NoError(t, err)
+	}
+	done := make(chan error, 1)
+	go func() { _, err := l.Append(filler, nil); done <- err }()
+	require.Never(t, func() bool { return len(done) > 0 }, 50*time.Millisecond, 10*time.Millisecond)
+	gate.Open()
+	require.NoError(t, <-done)
 }
