@@ -159,7 +159,7 @@ func (s *Store) admit(c *consumergroup.Group, who Member) (*consumergroup.Member
 	case m != nil && m.InstanceID != who.InstanceID:
 		return nil, fmt.Errorf("%w: the member id is in use with another instance id", ErrInvalidRequest)
 	case m == nil && c.Static(who.InstanceID) == nil && len(c.Members) >= s.opts.MaxGroupSize:
-		return nil, fmt.Errorf("%w: the limit is %d members", ErrGroupFull, s.opts.MaxGroupSize)
+		return nil, fmt.Errorf("%w: the limit is %d members (Options.MaxGroupSize)", ErrGroupFull, s.opts.MaxGroupSize)
 	}
 	return c.Admit(who.ID, who.InstanceID), nil
 }

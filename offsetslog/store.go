@@ -420,7 +420,7 @@ func (s *Store) groupOrNew(ctx context.Context, group string) (*partition, error
 	exists := p.mu.groups[group] != nil
 	p.mu.RUnlock()
 	if !exists && s.countGroups() >= s.opts.MaxGroups {
-		return nil, fmt.Errorf("%w: there are already %d groups, which is the limit", ErrGroupFull, s.opts.MaxGroups)
+		return nil, fmt.Errorf("%w: group %.100q is new, and the limit is %d groups (Options.MaxGroups)", ErrGroupFull, group, s.opts.MaxGroups)
 	}
 	return p, nil
 }

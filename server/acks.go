@@ -97,7 +97,7 @@ func (s *Server) syncAll(writes []write) {
 func (s *Server) syncEach(writes []write) {
 	for _, w := range writes {
 		if err := syncTo(w.log, w.end); err != nil {
-			s.refuseBatch(w.result, err)
+			refuseBatch(w.result, s.code(err), err)
 		}
 	}
 }

@@ -23,6 +23,7 @@ const (
 	messageTooLarge          int16 = 10
 	coordinatorNotAvailable  int16 = 15
 	invalidTopic             int16 = 17
+	recordListTooLarge       int16 = 18
 	notEnoughReplicas        int16 = 19
 	invalidRequiredAcks      int16 = 21
 	topicAuthorization       int16 = 29
@@ -64,12 +65,19 @@ func (s *Server) code(err error) int16 {
 		return 0
 	}
 	code := s.translate(err)
-	switch code {
-	case policyViolation, messageTooLarge, int16(offsetslog.ErrGroupFull): // many clients show only the code
-		s.warn(&s.usage.refusals, "a request met a limit", "reason", err)
-	}
 	if o := s.opts.Observer; o != nil {
 		o.Refusal(code)
+	}
+	return code
+}
+
+// code also logs a limit that the present request has met, since many clients show only the code.
+func (c *conn) code(err error) int16 {
+	code := c.Server.code(err)
+	switch code {
+	case policyViolation, messageTooLarge, recordListTooLarge, int16(offsetslog.ErrGroupFull):
+		c.warn(&c.usage.refusals, "a request met a limit", "kind", c.header.key.Name(),
+			"peer", c.socket.RemoteAddr().String(), "user", c.may.User(), "reason", *messageOf(err))
 	}
 	return code
 }
@@ -103,15 +111,32 @@ func (s *Server) translate(err error) int16 {
 // maxMessage keeps a message that quotes the client's input within a string of the protocol.
 const maxMessage = 2000
 
-// explain is code for responses that also carry a message.
-func (s *Server) explain(err error) (int16, *string) {
+// asSettings names a limit as an operator sets it. The packages below name their Go options.
+var asSettings = strings.NewReplacer(
+	"(Options.MaxMessageBytes)", "(message.max.bytes, or the topic's max.message.bytes)",
+	"(Options.MaxDecompressedRecordBytes)", "(max.decompressed.message.bytes)",
+	"(Options.SegmentBytes)", "(log.segment.bytes, or the topic's segment.bytes)",
+	"(Options.MaxGroups)", "(seglog.max.groups)",
+	"(Options.MaxGroupSize)", "(group.max.size)",
+	"(Options.MaxIDs)", "(seglog.max.transactional.ids)",
+	"MaxMessageBytes of "+offsetslog.Topic, "max.message.bytes of "+offsetslog.Topic,
+)
+
+// messageOf is the text of an error for the client, or nil.
+func messageOf(err error) *string {
 	if err == nil {
-		return 0, nil
+		return nil
 	}
-	message := err.Error()
-	message = strings.ToValidUTF8(message[:min(len(message), maxMessage)], "?")
-	return s.code(err), &message
+	text := err.Error()
+	if err == offsetslog.ErrGroupFull { // a classic join gets the bare code
+		text += " (Options.MaxGroupSize)"
+	}
+	text = strings.ToValidUTF8(asSettings.Replace(text[:min(len(text), maxMessage)]), "?")
+	return &text
 }
+
+// explain is code for responses that also carry a message.
+func (c *conn) explain(err error) (int16, *string) { return c.code(err), messageOf(err) }
 
 // injected returns the error that Options.Faults asked for, or nil.
 func (c *conn) injected() error {

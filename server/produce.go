@@ -55,7 +55,7 @@ func (c *conn) produce(body []byte) error {
 			}
 			if err != nil {
 				failed = err
-				c.refuseBatch(result, err)
+				refuseBatch(result, c.code(err), err)
 			}
 		}
 	}
@@ -103,7 +103,7 @@ func (c *conn) appendBatch(a *ack, t *catalog.Topic, records []byte, result *kms
 		at, err = log.AppendBatch(records, &seglog.AppendOptions{Sync: &syncNever, MaxProducers: c.opts.Limits.Producers})
 	}
 	if err != nil {
-		return err
+		return fmt.Errorf("%s-%d: %w", t.Name, result.Partition, err)
 	}
 	result.BaseOffset = at.BaseOffset
 	if batch.TimestampType() == record.LogAppendTime {
@@ -116,9 +116,8 @@ func (c *conn) appendBatch(a *ack, t *catalog.Topic, records []byte, result *kms
 	return nil
 }
 
-func (s *Server) refuseBatch(result *kmsg.ProduceResponseTopicPartition, err error) {
-	result.BaseOffset = -1
-	result.ErrorCode, result.ErrorMessage = s.explain(err)
+func refuseBatch(result *kmsg.ProduceResponseTopicPartition, code int16, err error) {
+	result.BaseOffset, result.ErrorCode, result.ErrorMessage = -1, code, messageOf(err)
 	var bad *seglog.RecordsError
 	if !errors.As(err, &bad) {
 		return

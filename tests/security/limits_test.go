@@ -68,7 +68,10 @@ func TestLimitsOfTopicsGroupsAndTransactions(t *testing.T) {
 		is(t, []int16{0, 81, 81, 0}, []int16{c.commit("b"), c.commit("c"), c.join("c"), c.commit("b")})
 		is(t, []int16{0, 44, 0}, []int16{c.begin("a"), c.begin("b"), c.begin("a")})
 		is(t, 10, c.produce(2<<20))
-		require.Regexp(t, `(?s)seglog.max.partitions.*seglog.max.topics.*2 groups.*transactional ids.*MaxMessageBytes`, b.logged())
+		logged := b.logged()
+		require.Regexp(t, `(?s)seglog.max.partitions.*seglog.max.topics.*group.max.size.*2 groups \(seglog.max.groups.*seglog.max.transactional.ids`, logged)
+		require.Regexp(t, `kind=Produce peer=.* user=ANONYMOUS reason="the-topic-0: .*max.message.bytes`, logged)
+		require.NotContains(t, logged, "Options.", "an operator knows the settings, not the Go options")
 	})
 }
 
