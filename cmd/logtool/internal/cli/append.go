@@ -331,7 +331,11 @@ func (o *appendOptions) check(dir string) error {
 func (o *appendOptions) checkNew(t target) error {
 	home := o.app.logDirAt(filepath.Dir(filepath.Clean(t.path)))
 	switch {
-	case home == nil || !brokermeta.HadBroker(o.app.FS, home.path):
+	case home == nil:
+	case !brokermeta.HadBroker(o.app.FS, home.path):
+		if home.roof && t.home == nil {
+			o.app.Warnf("%s is not named TOPIC-NUMBER, so it is no partition of %s: nothing lists or serves it there", t.path, home.path)
+		}
 	case t.home == nil:
 		return o.refuse(o.app, "a broker does not start with a directory named "+filepath.Base(t.path), "a name of the form TOPIC-NUMBER")
 	default:

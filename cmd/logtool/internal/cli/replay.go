@@ -71,7 +71,13 @@ func (o *replayOptions) run(dir string) error {
 			}
 		}
 	}
-	return cmp.Or(o.tell(true, restored), err)
+	if told := o.tell(true, restored); told != nil || err != nil || o.app.Out.JSON() {
+		return cmp.Or(told, err)
+	}
+	if o.dryRun {
+		return o.app.Out.Linef("would remove the journal")
+	}
+	return o.app.Out.Linef("removed the journal")
 }
 
 func (o *replayOptions) tell(found bool, restored []journal.Replayed) error {

@@ -30,12 +30,22 @@ func (c *check) subdirectory(name string) {
 	case layout.ReservedDir(name):
 	case err != nil && c.Broker:
 		c.stops("foreign_directory", name, c.moveOut(name), "this directory is not named TOPIC-NUMBER")
+	case err != nil && c.holdsLog(name):
+		c.add(seglog.Warning, "foreign_directory", name, "", "this log is not named TOPIC-NUMBER, so it is neither checked nor served")
 	case err != nil:
 	case p.State == layout.Stray:
 		c.add(seglog.Warning, "stray_partition", name, "", "the broker has set it aside, and does not serve its records")
 	case p.State == layout.Live:
 		c.partition(p, name)
 	}
+}
+
+func (c *check) holdsLog(name string) bool {
+	entries, _ := c.fsys.ReadDir(c.path(name)) // others' directories may be closed to us
+	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
+		f, ours := layout.ParseFile(e.Name())
+		return ours && f.Kind == layout.Log
+	})
 }
 
 func (c *check) partition(p layout.Dir, name string) {
