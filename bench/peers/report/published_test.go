@@ -73,6 +73,11 @@ func headlineRows(t *testing.T, run *Run) (rows string) {
 			return number(v)
 		}
 		rows += fmt.Sprintf("| %s | %s %s | %s (%s) |\n", h[1], round(l.Ours), unit, round(l.Best), name(l.Best))
+		for _, c := range l.Cells {
+			if c.Store.Name == Ours+", journal" && c.Summary != nil {
+				rows += fmt.Sprintf("| the same with a [journal](docs/journal.md) | %s %s | %s (%s) |\n", round(&c), unit, round(l.Best), name(l.Best))
+			}
+		}
 	}
 	return rows
 }
