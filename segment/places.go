@@ -210,8 +210,9 @@ func (v *interval) size() int64 {
 	return n + n/16
 }
 
+// Owners and slots both count up. Multiples of √2 and of the golden ratio spread such numbers evenly.
 func (t *placeTable) ways(owner uint64, slot int) []atomic.Pointer[interval] {
-	h := (owner*0x9e3779b97f4a7c15 + uint64(slot)) * 0x9e3779b97f4a7c15 >> t.shift
+	h := (owner*0x6a09e667f3bcc909 + uint64(slot)*0x9e3779b97f4a7c15) >> t.shift
 	return t.slots[h*placeWays:][:placeWays]
 }
 

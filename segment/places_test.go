@@ -179,3 +179,18 @@ func TestTheTableOfPlacesGrowsWithWhatItHolds(t *testing.T) {
 	require.LessOrEqual(t, small.bytes, int64(10_000))
 	require.LessOrEqual(t, int64(len(small.table.Load().slots)), int64(10_000/leastInterval*2))
 }
+
+// With a poor hash, segments that were opened one after the other push each other out.
+func TestPlacesOfThousandsOfSegmentsAllFit(t *testing.T) {
+	for segments, intervals := range map[uint64]int32{12_000: 1, 5000: 14, 16: 4400} {
+		p := &Places{budget: 48 << 20}
+		for owner := range segments {
+			for slot := range intervals {
+				p.add(&interval{known: known{owner: owner + 1, slot: slot}})
+				if p.crowded.Load() {
+					t.Fatalf("no room for interval %d of segment %d of %d", slot, owner, segments)
+				}
+			}
+		}
+	}
+}
