@@ -296,9 +296,9 @@ func (c *Scanner) window(n int64) ([]byte, error) {
 }
 
 // Skip is Advance for a caller who wants only headers. After a large batch it reads no
-// further than the next header, since a call costs less than a copy of the records.
+// further than the next header. That takes two calls, which cost as much as a copy of some 20 KiB.
 func (c *Scanner) Skip() {
-	large := c.size >= seekChunk/2
+	large := c.size >= 24<<10
 	c.Advance()
 	if large {
 		c.chunk, c.calls = 2*record.HeaderSize, c.pos+scanChunk
