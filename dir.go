@@ -110,6 +110,7 @@ func openDir(path string, opts DirOptions) (*Dir, error) {
 	}
 	d := &Dir{path: path, opts: opts, places: newPlaces(opts.LookupBytes, opts.MaxOpenSegments), brokerEpoch: -1}
 	d.mu.partitions, d.mu.perTopic, d.mu.perFolded = map[topicPartition]*partition{}, map[string]int{}, map[string]int{}
+	vfs.OnShortage(d, func(d *Dir, flush bool) { d.open.GiveUp(flush) })
 	d.deletions = deletions.New(opts.FS, path)
 	d.initMaintenance()
 	if d.cleaner, err = d.newCleaner(); err != nil {

@@ -13,14 +13,19 @@ func (p *partition) openLog(opts Options) (*Log, error) {
 	l := newLog(p.path, opts)
 	l.owner, l.files.Host = p, p
 	l.places = p.dir.places
-	l.opened.Join(&p.dir.open, func(flush bool) {
-		if l := p.log.Load(); l != nil { // none while it is first opened
-			l.park(flush)
-		}
-	})
+	l.opened.Join(&p.dir.open, p.onLog((*Log).park), p.onLog((*Log).giveUpFiles))
 	l.live = p.dir.topics.Live(p.topic)
 	l.sync.journal = p.dir.journal.Stream(p.path, func() error { return l.syncTo(l.end.Load()) })
 	return l.open()
+}
+
+// onLog returns a function that closes files of the partition's present log.
+func (p *partition) onLog(closeFiles func(l *Log, flush bool)) func(flush bool) {
+	return func(flush bool) {
+		if l := p.log.Load(); l != nil { // none while it is first opened
+			closeFiles(l, flush)
+		}
+	}
 }
 
 func (p *partition) LogDirectory() string            { return p.dir.path }

@@ -53,7 +53,7 @@ func open(dir string, opts Options) (*Log, error) {
 func (l *Log) open() (opened *Log, err error) {
 	vfs.Relieve()
 	defer func() {
-		if err == nil {
+		if err == nil && l.owner == nil { // a Dir asks only those of its logs that have files open
 			vfs.OnShortage(opened, (*Log).giveUpFiles)
 		}
 	}()

@@ -38,6 +38,13 @@ func (d *Dir) Reclaim(target int64, flush bool) {
 	}
 }
 
+// GiveUp has all logs with open segments close what they can, because descriptors are short.
+func (d *Dir) GiveUp(flush bool) {
+	for _, l := range d.logs.all() {
+		l.giveUp(flush)
+	}
+}
+
 // Log tracks the segments of one log. It is a segment.Tracker. The zero value is ready.
 type Log struct {
 	Closing sync.Mutex // held by the one who closes idle segments
@@ -46,13 +53,13 @@ type Log struct {
 	count         atomic.Int64
 	open, resting clock[*segment.Segment]
 
-	dir  *Dir // nil for a log on its own
-	park func(flush bool)
+	dir          *Dir // nil for a log on its own
+	park, giveUp func(flush bool)
 }
 
-// Join makes the log count in d, which calls park to close its idle files. Call it before the
-// log opens a segment.
-func (l *Log) Join(d *Dir, park func(flush bool)) { l.dir, l.park = d, park }
+// Join makes the log count in d, which calls park to close its idle files, and giveUp to close
+// all that are not in use. Call it before the log opens a segment.
+func (l *Log) Join(d *Dir, park, giveUp func(flush bool)) { l.dir, l.park, l.giveUp = d, park, giveUp }
 
 // Count is the number of open segments.
 func (l *Log) Count() int64 { return l.count.Load() }

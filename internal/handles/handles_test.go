@@ -28,18 +28,20 @@ func TestCandidatesAreTheOpenSegmentsAndTheRestingInTurn(t *testing.T) {
 func TestReclaimVisitsOnlyLogsWithOpenFiles(t *testing.T) {
 	const unsynced = 97
 	var d Dir
-	var visited []int
+	var visited, asked []int
 	for i := range 100 {
 		l := new(Log)
 		l.Join(&d, func(flush bool) {
 			if visited = append(visited, i); flush || i != unsynced {
 				l.Add(-1)
 			}
-		})
+		}, func(bool) { asked = append(asked, i) })
 		if l.Add(1); i < unsynced {
 			l.Add(-1)
 		}
 	}
+	d.GiveUp(true)
+	require.Equal(t, []int{unsynced, 98, 99}, asked)
 	reclaim := func(target int64, flush bool) []int {
 		visited = nil
 		d.Reclaim(target, flush)
