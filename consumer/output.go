@@ -2,6 +2,7 @@ package consumer
 
 import (
 	"context"
+	"math"
 	"sync"
 
 	"github.com/seglog/seglog"
@@ -34,7 +35,7 @@ func (o *Output) Append(topic string, partition int32, records ...seglog.Record)
 			o.partitions = append(o.partitions, tp)
 		}
 		var r seglog.Record
-		r, o.room = keep(&records[i], o.room)
+		r, o.room = keep(&records[i], o.room, math.MaxInt)
 		o.records[tp] = append(o.records[tp], r)
 	}
 }

@@ -74,7 +74,7 @@ func (r *reader) read(most, bytes int) (records []seglog.Record, err error) {
 			records = slices.Grow(records, min(most-len(records), max(1, len(records), r.lately)))
 		}
 		var c seglog.Record
-		c, room = keep(rec, room)
+		c, room = keep(rec, room, most-len(records))
 		records = append(records, c)
 		bytes -= len(c.Key) + len(c.Value)
 		r.place = place{rec.Offset + 1, r.batch.LeaderEpoch()}
@@ -156,14 +156,15 @@ func end(log *seglog.Log, isolation seglog.Isolation) int64 {
 	return log.HighWatermark()
 }
 
-// keep copies a record into room, or a new one if that is full.
-func keep(rec *seglog.Record, room []byte) (c seglog.Record, rest []byte) {
+// keep copies a record into room. If that is full, the new room takes so many records like it,
+// or about 16 KiB.
+func keep(rec *seglog.Record, room []byte, records int) (c seglog.Record, rest []byte) {
 	size := len(rec.Key) + len(rec.Value)
 	for i := range rec.Headers {
 		size += len(rec.Headers[i].Value)
 	}
 	if size > cap(room)-len(room) || room == nil {
-		room = make([]byte, 0, max(size, 16<<10))
+		room = make([]byte, 0, size*min(records, 1+(16<<10)/max(size, 1)))
 	}
 	c, used := rec.CloneInto(room[len(room):len(room):cap(room)])
 	return c, room[:len(room)+len(used)]

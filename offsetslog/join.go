@@ -81,6 +81,11 @@ func (s *Store) JoinGroup(ctx context.Context, r JoinRequest) (JoinResult, error
 	if r.Group == "" {
 		return JoinResult{}, ErrInvalidGroupID
 	}
+	if s.dir != nil { // refuses what fits no group, before it is copied
+		if err := new(classic).hasRoomFor(&r, s.dir.TopicOptions(Topic).MaxMessageBytes); err != nil {
+			return JoinResult{}, err
+		}
+	}
 	if err := r.complete(s.opts); err != nil {
 		return JoinResult{}, err
 	}

@@ -25,7 +25,7 @@ func boundRows() []row {
 		{"refused: a batch of n KiB, above `SegmentBytes`", 10, 100, false, aboveSegment, ""},
 		{"not read: leader epochs and a backup's manifest of n MiB", 257, 257, true, hugeFiles, ""},
 		{"n readers of a batch of 5 MiB at once", 1, 8, false, manyReaders, ""},
-		{"refused: a member with n MiB of subscription", 2, 20, false, largeMember, cache},
+		{"refused: a member with n MiB of subscription", 2, 20, true, largeMember, ""},
 		{"n records through a full `SafePosition`", 1000, 50_000, false, fullPosition, ""},
 		{"refused: a queue with n retries", 101, 100_000, true, retries, ""},
 		{"a CSV file of n offsets", 500, 50_000, false, csvFile, ""},

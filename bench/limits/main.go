@@ -148,9 +148,10 @@ func (r row) counted() string {
 
 func (r row) time() error {
 	one, ten := r.try(r.n, max(1, *trials)), r.try(10*r.n, max(1, *trials))
-	// A slow moment of the machine passes, and a square stays.
+	// A slow moment of the machine passes, and a square stays. Both sizes are timed anew, since
+	// only the short run can fit into a lucky moment.
 	for again := 3; again > 0 && r.slowReason == "" && ten.time > 15*one.time; again-- {
-		one.time, ten.time = min(one.time, r.try(r.n, 1).time), min(ten.time, r.try(10*r.n, 1).time)
+		one.time, ten.time = r.try(r.n, 1).time, r.try(10*r.n, 1).time
 	}
 	growth := ten.time.Seconds() / one.time.Seconds()
 	fmt.Printf("| %s | %d | %.2f | %.2f | %.1f | %s | %.1f | %.1f | %s |\n", r.name, r.n,
