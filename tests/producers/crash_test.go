@@ -422,8 +422,8 @@ func TestTwoRemovalsInARowDoNotForgetAProducer(t *testing.T) {
 	var killed []*logtest.Disk
 	disk.OnOp(func(logtest.Op) { killed = append(killed, disk.Kill()) })
 	require.NoError(t, l.DeleteBefore(2))
-	time.Sleep(5 * time.Millisecond) // nothing tells that the removal has begun to wait
-	time.AfterFunc(5*time.Millisecond, gate.Open)
+	time.Sleep(5 * time.Millisecond)              // nothing tells that the removal has begun to wait
+	time.AfterFunc(5*time.Millisecond, gate.Open) // the next call waits for the gate, so it cannot open it
 	require.NoError(t, l.DeleteBefore(3))
 	require.NoError(t, l.Close())
 	disk.OnOp(nil)

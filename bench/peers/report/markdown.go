@@ -16,7 +16,7 @@ func (r *Run) markdown(w io.Writer, lines []Line) {
 	p("Written by `bench/peers`; how to read and repeat it is in [README.md](README.md).\n")
 	p("| | |")
 	p("| --- | --- |")
-	p("| date | %s, took %v |", m.Date.Format("2006-01-02 15:04 MST"), m.Took.Round(time.Second))
+	p("| took | %v |", m.Took.Round(time.Second))
 	p("| machine | %s |", m.line())
 	commit := m.Commit
 	if m.Changed {
