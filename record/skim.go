@@ -19,12 +19,16 @@ func (it *Iterator) Skim() (s Skimmed, ok bool) {
 		return s, false
 	}
 	data, oldest, newest, keys := it.data, int32(math.MaxInt32), int32(math.MinInt32), uint32(0)
-	for i := range uint32(it.count) {
+	for i, count := uint32(0), uint32(it.count); i < count; i++ {
 		timestamp, key, end := skimShort(data, i)
 		if end == 0 {
 			if timestamp, key, end = it.skimAny(data, i); end == 0 {
 				return s, false
 			}
+		}
+		if len(data)-end >= shortHead && le.Uint16(data) == le.Uint16(data[end:]) { // the next is as long
+			n := alike(data, end, min(count-1-i, 63-i%64))
+			data, i = data[int(n)*end:], i+n
 		}
 		data, oldest, newest, keys = data[end:], min(oldest, zigzag(timestamp)), max(newest, zigzag(timestamp)), keys|key
 	}
@@ -51,6 +55,30 @@ func skimShort(b []byte, index uint32) (timestamp, key uint32, end int) {
 		return 0, 0, 0
 	}
 	return timestamp, key, end
+}
+
+// alike counts the records after a sound one of size bytes that have its timestamp and its
+// lengths, the next offsets, and no headers. That takes three comparisons each. It stops at limit,
+// which must come before the second byte of the offset delta changes.
+func alike(b []byte, size int, limit uint32) (n uint32) {
+	_, p := small(b, 0)
+	_, offsetAt := small(b, p+1)
+	_, p = small(b, offsetAt)
+	key, keyAt := small(b, p)
+	lengthAt := past(keyAt, key)
+	value, valueAt := small(b, lengthAt)
+	if size < 8 || keyAt > 8 || past(valueAt, value) != size-1 {
+		return 0
+	}
+	// The length of the value is compared in the four bytes that end with it.
+	headMask, lengthMask := uint64(math.MaxUint64)>>(64-8*keyAt), uint32(math.MaxUint32)<<(32-8*(valueAt-lengthAt))
+	head, length, step := le.Uint64(b)&headMask, le.Uint32(b[valueAt-4:])&lengthMask, uint64(2)<<(8*offsetAt)
+	for b = b[size:]; n < limit && len(b) >= size; b, n = b[size:], n+1 {
+		if head += step; le.Uint64(b)&headMask != head || le.Uint32(b[valueAt-4:])&lengthMask != length || b[size-1] != 0 {
+			break
+		}
+	}
+	return n
 }
 
 // skimAny checks the record that b begins with. It returns its timestamp delta and key

@@ -41,13 +41,36 @@ func skimAgrees(t *testing.T, encoded []byte) bool {
 }
 
 func TestSkimAgreesWithNextWhateverByteChanges(t *testing.T) {
-	sound := skimmable(t,
-		Record{Timestamp: 100_000, Key: []byte{}, Value: make([]byte, 64)},
-		Record{Timestamp: 100_100, Key: []byte("short")},
-		Record{Timestamp: 5, Key: []byte("k"), Headers: []Header{{Key: "a"}, {Key: "", Value: []byte("b")}}},
-		Record{Timestamp: 9_000_000, Key: []byte{0}, Value: []byte{}})
+	alike := func(r Record) []byte { return skimmable(t, r, r, r, r) }
+	for _, sound := range [][]byte{
+		skimmable(t,
+			Record{Timestamp: 100_000, Key: []byte{}, Value: make([]byte, 64)},
+			Record{Timestamp: 100_100, Key: []byte("short")},
+			Record{Timestamp: 5, Key: []byte("k"), Headers: []Header{{Key: "a"}, {Key: "", Value: []byte("b")}}},
+			Record{Timestamp: 9_000_000, Key: []byte{0}, Value: []byte{}}),
+		alike(Record{}),
+		alike(Record{Key: []byte("key")}),
+		alike(Record{Value: make([]byte, 64)}),
+		alike(Record{Key: []byte("key"), Value: []byte("value")}),
+		alike(Record{Value: []byte("v"), Headers: []Header{{Key: "a", Value: []byte{}}}}),
+	} {
+		skimEachChange(t, sound, attributesPos, len(sound))
+	}
+}
+
+// The offset delta takes a second byte from 64 on, and a third from 8,192 on.
+func TestSkimAgreesWithNextWhereOffsetsGrowLonger(t *testing.T) {
+	records := slices.Repeat([]Record{{Value: []byte("abc")}}, 8200)
+	require.True(t, skimAgrees(t, skimmable(t, records...)))
+	for _, index := range []int{64, 128} {
+		from, to := len(skimmable(t, records[:index-1]...)), len(skimmable(t, records[:index+2]...))
+		skimEachChange(t, skimmable(t, records[:index+4]...), from, to)
+	}
+}
+
+func skimEachChange(t *testing.T, sound []byte, from, to int) {
 	require.True(t, skimAgrees(t, sound))
-	for at := attributesPos; at < len(sound); at++ {
+	for at := from; at < to; at++ {
 		changed := slices.Clone(sound)
 		for range 255 {
 			changed[at]++
@@ -58,13 +81,16 @@ func TestSkimAgreesWithNextWhateverByteChanges(t *testing.T) {
 
 func BenchmarkSkim(b *testing.B) {
 	var it Iterator
-	batch, _ := Parse(skimmable(b, slices.Repeat([]Record{{Timestamp: 1, Value: make([]byte, 100)}}, 1000)...))
-	require.NoError(b, it.Reset(batch))
-	b.Run("Skim", func(b *testing.B) {
-		for b.Loop() {
-			it.Skim()
-		}
-	})
+	usual, longer := Record{Timestamp: 1, Value: make([]byte, 100)}, Record{Timestamp: 1, Value: make([]byte, 101)}
+	for name, second := range map[string]Record{"SkimAlike": usual, "SkimUnlike": longer} {
+		batch, _ := Parse(skimmable(b, slices.Repeat([]Record{usual, second}, 500)...))
+		require.NoError(b, it.Reset(batch))
+		b.Run(name, func(b *testing.B) {
+			for b.Loop() {
+				it.Skim()
+			}
+		})
+	}
 	b.Run("Next", func(b *testing.B) {
 		for b.Loop() {
 			for it.Rewind(); it.Next(); {
