@@ -126,14 +126,21 @@ func (c *Scanner) mayBeCut() bool {
 	return true
 }
 
-// readFrame reads the frame at pos.
+// readFrame reads the frame at pos. If that takes a call, it reads the whole header.
 func (c *Scanner) readFrame(pos int64) error {
+	c.ahead = 0
 	memory := c.mapped(pos, record.MinFrame)
 	if memory != nil && c.seg.copyMapped(c.frame[:], memory[pos:pos+record.MinFrame]) {
 		return nil
 	}
-	_, err := vfs.ReadFull(c.seg.open.log, c.frame[:], pos)
-	return err
+	n, err := vfs.ReadFull(c.seg.open.log, c.frame[:min(record.HeaderSize, c.end-pos)], pos)
+	if n < record.MinFrame {
+		return err
+	}
+	if n == record.HeaderSize {
+		c.ahead = pos
+	}
+	return nil
 }
 
 // mapped returns the file as memory if the n bytes at pos may be copied from it.

@@ -83,7 +83,7 @@ func (c *Scanner) nextOffset() (int64, bool) {
 	if c.end-pos < record.MinFrame {
 		return math.MaxInt64, true
 	}
-	b := c.frame[:]
+	b := c.frame[:record.MinFrame]
 	if off := pos - c.start; off >= 0 && off+record.MinFrame <= int64(len(c.buf)) {
 		b = c.buf[off : off+record.MinFrame]
 	} else if c.readFrame(pos) != nil {

@@ -41,7 +41,8 @@ type Scanner struct {
 	buf   []byte
 	start int64 // position of buf[0] in the file
 	copying
-	frame [record.MinFrame]byte
+	frame [record.HeaderSize]byte // of the next batch
+	ahead int64                   // its position, if frame has its whole header; see Skip
 
 	walk    *Walker // behind damage; made when it is met
 	walking bool    // walk is on the bytes below end
@@ -61,7 +62,7 @@ func (c *Scanner) Reset(s *Segment, pos, end int64) {
 func (c *Scanner) Forget() {
 	c.buf = c.buf[:0]
 	c.start = c.pos
-	c.source, c.seen, c.walking = fromFile, false, false
+	c.source, c.seen, c.walking, c.ahead = fromFile, false, false, 0
 }
 
 // Extend moves the end further, after more was written; or back, if the segment was
@@ -296,11 +297,15 @@ func (c *Scanner) window(n int64) ([]byte, error) {
 }
 
 // Skip is Advance for a caller who wants only headers. After a large batch it reads no
-// further than the next header. That takes two calls, which cost as much as a copy of some 20 KiB.
+// further than the next header. That takes a call, which costs as much as a copy of some 10 KiB.
 func (c *Scanner) Skip() {
-	large := c.size >= 24<<10
+	large := c.size >= 10<<10
 	c.Advance()
-	if large {
-		c.chunk, c.calls = 2*record.HeaderSize, c.pos+scanChunk
+	if !large {
+		return
+	}
+	c.chunk, c.calls = 2*record.HeaderSize, c.pos+scanChunk
+	if c.ahead == c.pos { // the check of the order has read it
+		c.buf, c.start, c.source = append(c.buf[:0], c.frame[:]...), c.pos, fromFile
 	}
 }

@@ -1,9 +1,12 @@
 package read_test
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -61,6 +64,46 @@ func TestAGetReadsItsFileOnce(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestAReadTakesOneSmallCallForEachLargeBatch(t *testing.T) {
+	const batches, records = 50, 100
+	disk := faultfs.New(crashfs.New(crashfs.Options{}))
+	l := testkit.OpenLog(t, "log", seglog.Options{FS: disk, Sync: seglog.SyncNever})
+	for range batches {
+		appendValues(t, l, records)
+	}
+	var sizes []int64
+	disk.Do(faultfs.Op(faultfs.Read), func(c faultfs.Call) error {
+		sizes = append(sizes, c.Size)
+		return nil
+	})
+	res, err := l.Read(0, 1<<20, nil)
+	require.NoError(t, err)
+	require.EqualValues(t, batches*records, res.NextOffset)
+	// The first call has two headers, and the last one copies the batches.
+	require.Equal(t, slices.Repeat([]int64{record.HeaderSize}, batches-2), sizes[1:len(sizes)-1])
+}
+
+func TestAReadStopsAtAWrongOffsetAmongLargeBatches(t *testing.T) {
+	dir := t.TempDir()
+	l := testkit.OpenLog(t, dir, seglog.Options{Sync: seglog.SyncNever})
+	for range 10 {
+		appendValues(t, l, 100)
+	}
+	five, err := l.Read(0, 80_000, nil)
+	require.NoError(t, err)
+	require.EqualValues(t, 500, five.NextOffset)
+	f, err := vfs.OS.OpenFile(filepath.Join(dir, "00000000000000000000.log"), os.O_RDWR, 0)
+	require.NoError(t, err)
+	_, err = f.WriteAt([]byte{1}, int64(len(five.Batches))+5) // adds 65,536 to the base offset
+	require.NoError(t, errors.Join(err, f.Close()))
+
+	res, err := l.Read(0, 1<<20, nil)
+	require.NoError(t, err)
+	require.Equal(t, five.Batches, res.Batches)
+	_, err = l.Read(500, 1<<20, nil)
+	require.ErrorIs(t, err, seglog.ErrCorrupt)
 }
 
 func TestGetsAmongLargeAndSmallBatches(t *testing.T) {
