@@ -84,7 +84,9 @@ func (w *logWriter) write(f vfs.File, b []byte, pos, synced, ahead int64) error 
 	if room && end > w.warm {
 		w.warmUp(f, pos, end, end-synced, quiet(ahead))
 	}
-	if room && (len(b) < largeSet || end <= w.warm) {
+	// Each sync takes mapped pages back from all processors, and the next store faults again.
+	oftenSynced := synced > 0 && end-synced <= muchUnsynced
+	if room && (len(b) < largeSet || end <= w.warm && !oftenSynced) {
 		err := w.store(f, b, int(pos-w.start))
 		if err == nil || !errors.Is(err, errFault) {
 			return err
