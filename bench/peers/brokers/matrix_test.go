@@ -164,6 +164,7 @@ func (b *broker) carry(l load, paced int) []float64 {
 	c.readers = c.writers[:partitions]
 	c.flood(1) // connects
 	unix.Sync()
+	touchFreeMemory(b.t, 4**floodBytes)
 
 	each := max(1, *floodBytes/l.size/l.clients)
 	thousands, cpu, start := float64(each*l.clients)/1000, b.cpu(), time.Now()
@@ -185,6 +186,18 @@ func (b *broker) carry(l load, paced int) []float64 {
 	}
 	times := c.latencies(paced)
 	return append(figures, times[len(times)/2], times[len(times)*99/100], times[len(times)*999/1000])
+}
+
+// touchFreeMemory leaves n bytes of free memory that the host has backed. A virtual machine may
+// give free pages back to its host, and the broker that next needs them would pay for that.
+func touchFreeMemory(t *testing.T, n int) {
+	memory, err := unix.Mmap(-1, 0, n, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
+	require.NoError(t, err)
+	_ = unix.Madvise(memory, unix.MADV_HUGEPAGE) // small pages only take longer
+	for i := 0; i < n; i += 4 << 10 {
+		memory[i] = 1
+	}
+	require.NoError(t, unix.Munmap(memory))
 }
 
 func (c *crowd) send(writer, i int, key []byte) {
