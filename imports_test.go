@@ -106,7 +106,7 @@ func TestImportsPointDown(t *testing.T) {
 		require.NoError(t, err)
 		name := strings.TrimPrefix(strings.TrimPrefix(p.ImportPath, module), "/")
 		if strings.HasPrefix(name, "cmd/") || strings.HasPrefix(name, "internal/vfs/") || strings.HasPrefix(name, "examples") || strings.HasPrefix(name, "bench") ||
-			strings.HasPrefix(name, "internal/testkit") || len(p.GoFiles) == 0 {
+			strings.HasPrefix(name, "internal/testkit") || name == "internal/tuning" || len(p.GoFiles) == 0 {
 			continue
 		}
 		allowed, known := floors[name]

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strconv"
 	"strings"
 	"syscall"
@@ -76,6 +77,28 @@ func TestContainerFile(t *testing.T) {
 	info, err := os.Stat(root + "/data/orders-0")
 	require.NoError(t, err)
 	require.EqualValues(t, owner, info.Sys().(*syscall.Stat_t).Uid)
+}
+
+func TestServeTakesSpareProcessorsOnlyForSyncs(t *testing.T) {
+	serve := func(policy string, env ...string) (procs int, restarted bool) {
+		cmd := exec.Command(interop.LogtoolPath(t), "serve", t.TempDir(), "--listen", "127.0.0.1:0", "--metrics", "127.0.0.1:0", "--sync", policy)
+		cmd.Env = append([]string{}, env...)
+		p := interop.StartProcess(t, cmd)
+		procs, err := strconv.Atoi(find(t, `^go_sched_gomaxprocs_threads (\d+)`, get(t, "http://"+said(t, p, metricsLine)+"/metrics")))
+		require.NoError(t, err)
+		environment, err := os.ReadFile("/proc/" + strconv.Itoa(p.Pid()) + "/environ")
+		require.NoError(t, err)
+		useAndStop(t, p)
+		return procs, strings.Contains(string(environment), "SEGLOG_RESTARTED")
+	}
+	usual, restarted := serve("never")
+	require.True(t, restarted)
+	require.LessOrEqual(t, usual, max(2, runtime.NumCPU()))
+	procs, _ := serve("always")
+	require.Equal(t, max(18, usual), procs)
+	procs, restarted = serve("always", "GOMAXPROCS=3")
+	require.Equal(t, 3, procs)
+	require.False(t, restarted)
 }
 
 func useAndStop(t *testing.T, p *interop.Process) {

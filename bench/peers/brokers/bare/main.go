@@ -3,7 +3,8 @@
 // Command bare is the floor of the matrix: it does only the work that no broker can avoid.
 // It reads a batch from the socket, checks its CRC, decompresses it, writes it to a file, and
 // serves it with sendfile. It looks at no record, and has no index on disk, producer state,
-// limits or recovery. It understands only the clients of the matrix.
+// limits or recovery. It tunes its process as logtool does, and understands only the clients of
+// the matrix.
 //
 //	bare DIR ADDRESS never|always
 package main
@@ -18,6 +19,8 @@ import (
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/seglog/seglog/internal/tuning"
 )
 
 var (
@@ -29,7 +32,11 @@ var (
 )
 
 func main() {
-	for l := must(net.Listen("tcp", os.Args[2])); ; {
+	if tuning.Process(); os.Args[3] == "always" {
+		tuning.ForSyncs()
+	}
+	l := must(net.Listen("tcp", os.Args[2]))
+	for tuning.Listener(l.(*net.TCPListener)); ; {
 		go serve(must(l.Accept()))
 	}
 }

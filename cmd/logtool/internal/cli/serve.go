@@ -14,6 +14,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/monitor"
+	"github.com/seglog/seglog/internal/tuning"
 	"github.com/seglog/seglog/server"
 )
 
@@ -102,6 +103,9 @@ func (s *serve) run(ctx context.Context, args []string) (err error) {
 	if err != nil {
 		return err
 	}
+	if config.Server.Sync == seglog.SyncAlways {
+		tuning.ForSyncs()
+	}
 	var sockets []net.Listener
 	for _, l := range config.Listeners {
 		socket, err := s.bind(l, config.Server)
@@ -186,6 +190,7 @@ func (s *serve) bind(l server.Listener, opts server.Options) (net.Listener, erro
 	if err != nil {
 		return nil, Hint(err, "another address with --listen; port 0 takes a free one")
 	}
+	tuning.Listener(socket)
 	return socket, nil
 }
 

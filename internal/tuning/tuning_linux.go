@@ -1,0 +1,72 @@
+package tuning
+
+import (
+	"net"
+	"os"
+	"os/exec"
+	"runtime"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	// slack is how late the kernel may end a sleep. Go's monitor thread sleeps 20 µs at a time
+	// while a request is handled, and these wake-ups take a seventh of a server's CPU time.
+	slack = time.Millisecond
+	// syncProcs leaves Go two processors beside the 16 syncs that one produce can start.
+	syncProcs = 18
+	// restarted is in the environment after the restart.
+	restarted = "SEGLOG_RESTARTED"
+)
+
+// Process restarts the program in place with timer slack. Only a restart gives the slack to the
+// threads that Go has started already. Call it first in main.
+//
+// It returns after the restart, if that fails, or if the user has set GOMAXPROCS: with few
+// processors the slack would delay syncs.
+func Process() {
+	if os.Getenv(restarted) != "" || os.Getenv("GOMAXPROCS") != "" {
+		return
+	}
+	program, ok := self()
+	runtime.LockOSThread() // the slack belongs to a thread
+	defer runtime.UnlockOSThread()
+	if ok && unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(slack), 0, 0, 0) == nil {
+		// First, because Go reads the first of two entries, and there may be an empty one.
+		_ = syscall.Exec(program, os.Args, append([]string{restarted + "=1"}, os.Environ()...))
+		_ = unix.Prctl(unix.PR_SET_TIMERSLACK, 0, 0, 0, 0) // 0 restores it
+	}
+}
+
+// ForSyncs gives a restarted process spare processors. A sync keeps its processor until the
+// monitor thread takes it away, and the next sync would wait for that. Without syncs they
+// only cost wake-ups.
+func ForSyncs() {
+	if os.Getenv(restarted) != "" && runtime.GOMAXPROCS(0) < syncProcs {
+		runtime.GOMAXPROCS(syncProcs)
+	}
+}
+
+// self returns the program's file. It fails if a loader such as ld.so runs the program.
+func self() (string, bool) {
+	program, err := exec.LookPath(os.Args[0])
+	if err != nil {
+		return "", false
+	}
+	named, _ := os.Stat(program)
+	running, _ := os.Stat("/proc/self/exe")
+	return program, os.SameFile(named, running) // false if one is nil
+}
+
+// Listener gives the connections of a loopback listener the congestion control Reno. Loopback has
+// no congestion, and where BBR is the default, its timers are a third of the cost of a fetch.
+func Listener(l *net.TCPListener) {
+	if !l.Addr().(*net.TCPAddr).IP.IsLoopback() {
+		return
+	}
+	if raw, err := l.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) { _ = unix.SetsockoptString(int(fd), unix.IPPROTO_TCP, unix.TCP_CONGESTION, "reno") })
+	}
+}

@@ -1,0 +1,84 @@
+package tuning
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"runtime"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
+)
+
+// TestMain plays a server if the first argument asks for that. It prints the timer slack of a
+// second thread, its process id and its arguments.
+func TestMain(m *testing.M) {
+	if len(os.Args) < 2 || os.Args[1] != "serve" {
+		os.Exit(m.Run())
+	}
+	early := make(chan struct{})
+	slack := make(chan int)
+	go func() {
+		runtime.LockOSThread()
+		early <- struct{}{} // this thread is older than the call, as the monitor thread is
+		<-early
+		ns, _ := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0)
+		slack <- ns
+	}()
+	<-early
+	Process()
+	close(early)
+	fmt.Printf("%d %d %q", <-slack, os.Getpid(), os.Args[1:])
+}
+
+func TestProcessGivesSlackToOlderThreads(t *testing.T) {
+	usual, err := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0)
+	require.NoError(t, err)
+	program, err := os.Executable()
+	require.NoError(t, err)
+	raised := 1_000_000
+	if launcher := os.Getenv("SEGLOG_EMULATED"); launcher != "" { // an emulator is a loader, too
+		program, raised = launcher, usual
+	}
+	for name, row := range map[string]struct {
+		env, calledAs string
+		want          int
+	}{
+		"by default":               {"", program, raised},
+		"with an empty marker":     {restarted + "=", program, raised},
+		"not with GOMAXPROCS":      {"GOMAXPROCS=2", program, usual},
+		"not as another program":   {"", "/bin/sh", usual},
+		"not under a strange name": {"", "no-such-program", usual},
+	} {
+		t.Run(name, func(t *testing.T) {
+			cmd := exec.CommandContext(t.Context(), program, "serve", "a b", "")
+			cmd.Args[0], cmd.Env = row.calledAs, append([]string{}, strings.Fields(row.env)...)
+			out, err := cmd.Output()
+			require.NoError(t, err)
+			require.Equal(t, fmt.Sprintf(`%d %d ["serve" "a b" ""]`, row.want, cmd.Process.Pid), string(out))
+		})
+	}
+}
+
+func TestConnectionsOnLoopbackGetReno(t *testing.T) {
+	l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	require.NoError(t, err)
+	defer l.Close()
+	Listener(l)
+
+	client, err := net.Dial("tcp", l.Addr().String())
+	require.NoError(t, err)
+	defer client.Close()
+	accepted, err := l.AcceptTCP()
+	require.NoError(t, err)
+	defer accepted.Close()
+	file, err := accepted.File()
+	require.NoError(t, err)
+	defer file.Close()
+	name, err := unix.GetsockoptString(int(file.Fd()), unix.IPPROTO_TCP, unix.TCP_CONGESTION)
+	require.NoError(t, err)
+	require.Equal(t, "reno", strings.TrimRight(name, "\x00"))
+}
