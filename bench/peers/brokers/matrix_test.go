@@ -59,8 +59,12 @@ func TestMatrix(t *testing.T) {
 				kafka.settings = map[string]*string{"flush.messages": kadm.StringPtr("1")}
 			}
 			for range *warmups {
-				kafka.carry(load{100, 1, "plain"}, *paced)
-				kafka.carry(load{100, 16, "lz4"}, *paced)
+				for _, l := range []load{{100, 1, "plain"}, {100, 16, "lz4"}} {
+					c := kafka.gather(l)
+					c.throughput()
+					c.percentiles()
+					c.leave()
+				}
 			}
 			ours := startSeglog(t, policy)
 			ours.firstRecord("seglog --sync " + policy)
@@ -77,7 +81,7 @@ func TestJournal(t *testing.T) {
 	fmt.Println("| value | clients | produce, 1000/s | CPU ms per million |\n| --- | ---: | ---: | ---: |")
 	for _, l := range []load{{100, 16, "plain"}, {100, 256, "plain"}, {100, 256, "lz4"}} {
 		for range *rounds {
-			a[l], b[l] = append(a[l], without.carry(l, 0)), append(b[l], with.carry(l, 0))
+			a[l], b[l] = append(a[l], without.carry(l)), append(b[l], with.carry(l))
 		}
 		fmt.Printf("| %d B %s | %d | %.0f / %.0f | %.0f / %.0f |\n", l.size, l.codec, l.clients,
 			a.median(l, produceRate), b.median(l, produceRate), a.median(l, cpuTime), b.median(l, cpuTime))
@@ -94,10 +98,10 @@ const (
 // compare runs all loads in each round, so that a slow minute spoils no median.
 func compare(ours, kafka, bare *broker) {
 	a, b, floor := samples{}, samples{}, samples{}
-	for range *rounds {
+	for round := range *rounds {
 		for _, l := range loads() {
-			a[l], b[l] = append(a[l], ours.carry(l, *paced)), append(b[l], kafka.carry(l, *paced))
-			floor[l] = append(floor[l], bare.carry(l, 0))
+			figures := takeTurns(l, round, ours, kafka, bare)
+			a[l], b[l], floor[l] = append(a[l], figures[0]), append(b[l], figures[1]), append(floor[l], figures[2])
 		}
 	}
 	fmt.Println("| value | clients | produce, 1000/s | consume, 1000/s | CPU ms per million | Kafka ÷ seglog | floor | p50, µs | p99, µs | p99.9, µs |")
@@ -112,6 +116,24 @@ func compare(ours, kafka, bare *broker) {
 		}
 		fmt.Println()
 	}
+}
+
+// takeTurns floods the brokers, and then takes the latencies of all but the floor, which comes
+// last. Each round starts with another broker, because a flood slows the next one down.
+func takeTurns(l load, round int, brokers ...*broker) [][]float64 {
+	n := len(brokers)
+	crowds, figures := make([]*crowd, n), make([][]float64, n)
+	for turn := range n {
+		i := (round + turn) % n
+		crowds[i] = brokers[i].gather(l)
+		defer crowds[i].leave()
+		figures[i] = crowds[i].throughput()
+	}
+	for turn := range n - 1 {
+		i := (round + turn) % (n - 1)
+		figures[i] = append(figures[i], crowds[i].percentiles()...)
+	}
+	return figures
 }
 
 // samples has the figures of each round.
@@ -151,23 +173,39 @@ type crowd struct {
 	writers, readers []*kgo.Client
 }
 
-func (b *broker) carry(l load, paced int) []float64 {
+// carry measures one flood.
+func (b *broker) carry(l load) []float64 {
+	c := b.gather(l)
+	defer c.leave()
+	return c.throughput()
+}
+
+func (b *broker) gather(l load) *crowd {
 	partitions := min(l.clients, 16)
-	c := crowd{broker: b, load: l, topic: b.newTopic(int32(partitions))}
+	c := &crowd{broker: b, load: l, topic: b.newTopic(int32(partitions))}
 	codec := map[string]kgo.CompressionCodec{"plain": kgo.NoCompression(), "lz4": kgo.Lz4Compression()}[l.codec]
 	for range l.clients {
 		client := b.connect(kgo.ProducerBatchCompression(codec), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 			kgo.ProducerLinger(0), kgo.MaxBufferedRecords((4<<20)/l.size/l.clients), kgo.DisableClientMetrics())
-		defer client.Close()
 		c.writers = append(c.writers, client)
 	}
 	c.readers = c.writers[:partitions]
 	c.flood(1) // connects
-	unix.Sync()
-	touchFreeMemory(b.t, 4**floodBytes)
+	return c
+}
 
-	each := max(1, *floodBytes/l.size/l.clients)
-	thousands, cpu, start := float64(each*l.clients)/1000, b.cpu(), time.Now()
+func (c *crowd) leave() {
+	for _, client := range c.writers {
+		client.Close()
+	}
+}
+
+// throughput writes and reads a flood, and returns the figures up to cpuTime.
+func (c *crowd) throughput() []float64 {
+	unix.Sync()
+	touchFreeMemory(c.t, 4**floodBytes)
+	each := max(1, *floodBytes/c.size/c.clients)
+	thousands, cpu, start := float64(each*c.clients)/1000, c.cpu(), time.Now()
 	c.flood(each)
 	written := time.Now()
 	for n, client := range c.readers {
@@ -177,15 +215,17 @@ func (b *broker) carry(l load, paced int) []float64 {
 	figures := []float64{
 		produceRate: thousands / written.Sub(start).Seconds(),
 		consumeRate: thousands / time.Since(written).Seconds(),
-		cpuTime:     (b.cpu() - cpu).Seconds() * 1e6 / thousands,
+		cpuTime:     (c.cpu() - cpu).Seconds() * 1e6 / thousands,
 	}
 	unix.Sync()
 	runtime.GC()
-	if paced == 0 {
-		return figures
-	}
-	times := c.latencies(paced)
-	return append(figures, times[len(times)/2], times[len(times)*99/100], times[len(times)*999/1000])
+	return figures
+}
+
+// percentiles returns the p50, p99 and p99.9 of the latency. It must follow throughput.
+func (c *crowd) percentiles() []float64 {
+	times := c.latencies(*paced)
+	return []float64{times[len(times)/2], times[len(times)*99/100], times[len(times)*999/1000]}
 }
 
 // touchFreeMemory leaves n bytes of free memory that the host has backed. A virtual machine may
