@@ -61,7 +61,7 @@ func self() (string, bool) {
 }
 
 // Listener gives the connections of a loopback listener the congestion control Reno. Loopback has
-// no congestion, and where BBR is the default, its timers are a third of the cost of a fetch.
+// no congestion, and where BBR is the default, its timers take up to a third of a fetch.
 func Listener(l *net.TCPListener) {
 	if !l.Addr().(*net.TCPAddr).IP.IsLoopback() {
 		return
