@@ -297,9 +297,9 @@ func (c *Scanner) window(n int64) ([]byte, error) {
 }
 
 // Skip is Advance for a caller who wants only headers. After a large batch it reads no
-// further than the next header. That takes a call, which costs as much as a copy of some 10 KiB.
+// further than the next header. That takes a call, which costs as much as a copy of some 14 KiB.
 func (c *Scanner) Skip() {
-	large := c.size >= 10<<10
+	large := c.size >= 14<<10
 	c.Advance()
 	if !large {
 		return
