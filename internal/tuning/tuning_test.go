@@ -10,7 +10,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-	"golang.org/x/sys/unix"
+
+	"github.com/seglog/seglog/internal/testkit"
 )
 
 // TestMain plays a server if the first argument asks for that. It prints the timer slack of a
@@ -25,8 +26,7 @@ func TestMain(m *testing.M) {
 		runtime.LockOSThread()
 		early <- struct{}{} // this thread is older than the call, as the monitor thread is
 		<-early
-		ns, _ := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0)
-		slack <- ns
+		slack <- testkit.TimerSlack()
 	}()
 	<-early
 	Process()
@@ -35,11 +35,12 @@ func TestMain(m *testing.M) {
 }
 
 func TestProcessGivesSlackToOlderThreads(t *testing.T) {
-	usual, err := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0)
-	require.NoError(t, err)
 	program, err := os.Executable()
 	require.NoError(t, err)
-	raised := 1_000_000
+	usual, raised := testkit.TimerSlack(), 1_000_000
+	if runtime.GOOS != "linux" { // there the program just runs on
+		raised = usual
+	}
 	if launcher := os.Getenv("SEGLOG_EMULATED"); launcher != "" { // an emulator is a loader, too
 		program, raised = launcher, usual
 	}
@@ -48,7 +49,7 @@ func TestProcessGivesSlackToOlderThreads(t *testing.T) {
 		want          int
 	}{
 		"by default":               {"", program, raised},
-		"with an empty marker":     {restarted + "=", program, raised},
+		"with an empty marker":     {"SEGLOG_RESTARTED=", program, raised},
 		"not with GOMAXPROCS":      {"GOMAXPROCS=2", program, usual},
 		"not as another program":   {"", "/bin/sh", usual},
 		"not under a strange name": {"", "no-such-program", usual},
@@ -75,10 +76,7 @@ func TestConnectionsOnLoopbackGetReno(t *testing.T) {
 	accepted, err := l.AcceptTCP()
 	require.NoError(t, err)
 	defer accepted.Close()
-	file, err := accepted.File()
-	require.NoError(t, err)
-	defer file.Close()
-	name, err := unix.GetsockoptString(int(file.Fd()), unix.IPPROTO_TCP, unix.TCP_CONGESTION)
-	require.NoError(t, err)
-	require.Equal(t, "reno", strings.TrimRight(name, "\x00"))
+	if runtime.GOOS == "linux" { // elsewhere the listener only has to work
+		require.Equal(t, "reno", testkit.CongestionControl(t, accepted))
+	}
 }

@@ -1,0 +1,26 @@
+package testkit
+
+import (
+	"net"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
+)
+
+// TimerSlack returns the timer slack of the calling thread, in nanoseconds.
+func TimerSlack() int {
+	ns, _ := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0)
+	return ns
+}
+
+// CongestionControl returns the name of the connection's congestion control.
+func CongestionControl(tb testing.TB, c *net.TCPConn) string {
+	file, err := c.File()
+	require.NoError(tb, err)
+	defer file.Close()
+	name, err := unix.GetsockoptString(int(file.Fd()), unix.IPPROTO_TCP, unix.TCP_CONGESTION)
+	require.NoError(tb, err)
+	return strings.TrimRight(name, "\x00")
+}
