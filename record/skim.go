@@ -19,16 +19,19 @@ func (it *Iterator) Skim() (s Skimmed, ok bool) {
 		return s, false
 	}
 	data, oldest, newest, keys := it.data, int32(math.MaxInt32), int32(math.MinInt32), uint32(0)
-	for i, count := uint32(0), uint32(it.count); i < count; i++ {
+	for i, count, retry := uint32(0), uint32(it.count), uint32(0); i < count; i++ {
 		timestamp, key, end := skimShort(data, i)
 		if end == 0 {
 			if timestamp, key, end = it.skimAny(data, i); end == 0 {
 				return s, false
 			}
 		}
-		if len(data)-end >= shortHead && le.Uint16(data) == le.Uint16(data[end:]) { // the next is as long
+		if i >= retry {
 			n := alike(data, end, min(count-1-i, 63-i%64))
 			data, i = data[int(n)*end:], i+n
+			if n < leastAlike {
+				retry = i - i%64 + 64
+			}
 		}
 		data, oldest, newest, keys = data[end:], min(oldest, zigzag(timestamp)), max(newest, zigzag(timestamp)), keys|key
 	}
@@ -56,6 +59,10 @@ func skimShort(b []byte, index uint32) (timestamp, key uint32, end int) {
 	}
 	return timestamp, key, end
 }
+
+// leastAlike is the shortest run that pays for a call of alike. After a shorter one, Skim
+// tries again only at the next multiple of 64.
+const leastAlike = 4
 
 // alike counts the records after a sound one of size bytes that have its timestamp and its
 // lengths, the next offsets, and no headers. That takes three comparisons each. It stops at limit,

@@ -81,8 +81,12 @@ func skimEachChange(t *testing.T, sound []byte, from, to int) {
 
 func BenchmarkSkim(b *testing.B) {
 	var it Iterator
-	usual, longer := Record{Timestamp: 1, Value: make([]byte, 100)}, Record{Timestamp: 1, Value: make([]byte, 101)}
-	for name, second := range map[string]Record{"SkimAlike": usual, "SkimUnlike": longer} {
+	usual := Record{Timestamp: 1, Value: make([]byte, 100)}
+	for name, second := range map[string]Record{
+		"SkimAlike":      usual,
+		"SkimOtherSizes": {Timestamp: 1, Value: make([]byte, 101)},
+		"SkimOtherTimes": {Timestamp: 2, Value: usual.Value},
+	} {
 		batch, _ := Parse(skimmable(b, slices.Repeat([]Record{usual, second}, 500)...))
 		require.NoError(b, it.Reset(batch))
 		b.Run(name, func(b *testing.B) {

@@ -177,3 +177,32 @@ func TestPagesAreMadeAhead(t *testing.T) {
 		})
 	}
 }
+
+func TestLargeSetsGoByACallOnlyWhereTheyAreSynced(t *testing.T) {
+	for synced, want := range map[bool]int{false: 0, true: 10} {
+		fsys := faultfs.New(crashfs.New(crashfs.Options{}))
+		s, err := segment.Create(".", 0, options(segment.Options{FS: fsys, AheadBytes: 1 << 20}))
+		require.NoError(t, err)
+		const warmUp, largeRecords = 20, 500 // sets until there is room ahead; records of a set
+		var size, first int64
+		calls := 0
+		fsys.Do(faultfs.Op(faultfs.Write).Name("*.log"), func(c faultfs.Call) error {
+			if c.Size == size && first >= warmUp*largeRecords {
+				calls++
+			}
+			return nil
+		})
+		for ; first < (warmUp+10)*largeRecords; first += largeRecords {
+			next := set(t, 1, span(first, first+largeRecords-1)...)
+			size = int64(len(next.Bytes))
+			require.True(t, size >= 8<<10 && size <= 16<<10, "%d bytes: too small for a call, or too large for pages ahead", size)
+			require.NoError(t, s.Append(next))
+			if synced {
+				require.NoError(t, s.Sync())
+			}
+		}
+		require.Equal(t, want, calls, "synced: %v", synced)
+		require.Equal(t, span(0, first-1), found(t, s, 0))
+		require.NoError(t, s.Retire())
+	}
+}

@@ -2,7 +2,6 @@ package tuning
 
 import (
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"runtime"
@@ -61,22 +60,5 @@ func TestProcessGivesSlackToOlderThreads(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, fmt.Sprintf(`%d %d ["serve" "a b" ""]`, row.want, cmd.Process.Pid), string(out))
 		})
-	}
-}
-
-func TestConnectionsOnLoopbackGetReno(t *testing.T) {
-	l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
-	require.NoError(t, err)
-	defer l.Close()
-	Listener(l)
-
-	client, err := net.Dial("tcp", l.Addr().String())
-	require.NoError(t, err)
-	defer client.Close()
-	accepted, err := l.AcceptTCP()
-	require.NoError(t, err)
-	defer accepted.Close()
-	if runtime.GOOS == "linux" { // elsewhere the listener only has to work
-		require.Equal(t, "reno", testkit.CongestionControl(t, accepted))
 	}
 }

@@ -119,7 +119,7 @@ func compare(ours, kafka, bare *broker) {
 }
 
 // takeTurns floods the brokers, and then takes the latencies of all but the floor, which comes
-// last. Each round starts with another broker, because a flood slows the next one down.
+// last. Each round starts with another broker, so that none always follows a flood.
 func takeTurns(l load, round int, brokers ...*broker) [][]float64 {
 	n := len(brokers)
 	crowds, figures := make([]*crowd, n), make([][]float64, n)

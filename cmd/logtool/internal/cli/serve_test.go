@@ -8,13 +8,16 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/testkit/brokerdir"
+	"github.com/seglog/seglog/server"
 	"github.com/seglog/seglog/server/servertest"
 )
 
@@ -118,5 +121,20 @@ func TestServeLogsOnlyJSON(t *testing.T) {
 			levels = append(levels, record.Level)
 		}
 		require.Contains(t, levels, level)
+	}
+}
+
+func TestServeTunesItsLoopbackListener(t *testing.T) {
+	l, err := new(serve).bind(server.Listener{Address: "127.0.0.1:0"}, server.Options{})
+	require.NoError(t, err)
+	defer l.Close()
+	client, err := net.Dial("tcp", l.Addr().String())
+	require.NoError(t, err)
+	defer client.Close()
+	accepted, err := l.Accept()
+	require.NoError(t, err)
+	defer accepted.Close()
+	if runtime.GOOS == "linux" { // elsewhere the listener only has to work
+		require.Equal(t, "reno", testkit.CongestionControl(t, accepted.(*net.TCPConn)))
 	}
 }
