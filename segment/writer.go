@@ -54,11 +54,15 @@ type logWriter struct {
 
 // quiet is how much a segment takes by system calls, since its file was opened, before there
 // is any room ahead, of which there may be as much as ahead: a log that is seldom written to has
-// none. Then the room doubles, so that it is at most what was taken.
+// none. Then the room doubles, so that it is at most what was taken, or leastSets.
 func quiet(ahead int64) int64 { return min(warmPiece, ahead/16) }
 
 // leastAhead is a page: less is not worth a mapping.
 const leastAhead = 4 << 10
+
+// leastSets is for how many sets of the present size room is made. Each step takes several
+// calls and adds an extent to the file, and more extents make each sync write more.
+const leastSets = 16
 
 // largeSet is what a call is as fast for as memory without pages.
 const largeSet = 8 << 10
@@ -118,7 +122,7 @@ func (w *logWriter) advance(f vfs.File, pos, end, ahead int64) (bool, error) {
 	if err := w.whole(f, pos); err != nil {
 		return false, err
 	}
-	to := min(end+min(ahead, max(w.taken, leastAhead)), MaxBytes)
+	to := min(end+min(ahead, max(w.taken, leastSets*(end-pos), leastAhead)), MaxBytes)
 	m, err := vfs.MapAhead(f, pos, to)
 	switch {
 	case errors.Is(err, errors.ErrUnsupported):

@@ -206,3 +206,21 @@ func TestLargeSetsGoByACallOnlyWhereTheyAreSynced(t *testing.T) {
 		require.NoError(t, s.Retire())
 	}
 }
+
+func TestTheFirstRoomHoldsSixteenSetsOrAllThatIsAllowed(t *testing.T) {
+	for _, allowed := range []int64{1 << 20, 128 << 10} {
+		fsys := crashfs.New(crashfs.Options{})
+		s, err := segment.Create(".", 0, options(segment.Options{FS: fsys, AheadBytes: allowed}))
+		require.NoError(t, err)
+		const records = 1000 // of a set
+		var size int64
+		for first := int64(0); ahead(t, s, fsys) == 0; first += records {
+			require.Less(t, first, int64(10*records), "no room was made")
+			next := set(t, 1, span(first, first+records-1)...)
+			size = int64(len(next.Bytes))
+			require.NoError(t, s.Append(next))
+		}
+		require.Equal(t, min(16*size, allowed), ahead(t, s, fsys))
+		require.NoError(t, s.Retire())
+	}
+}
