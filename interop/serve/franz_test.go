@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -13,7 +14,10 @@ import (
 	"github.com/seglog/seglog/interop"
 )
 
-const notHere = "-test.skip=^TestTxnEtl$|^TestShare"
+// hangsInGC can hang when Go collects garbage: a finalizer closes its decoder during a call.
+const hangsInGC = "TestDecompressPools"
+
+const notHere = "-test.skip=^TestTxnEtl$|^TestShare|^" + hangsInGC + "$"
 
 // TestFranzSuite runs franz-go's own tests, except those of transactions, which
 // ../exactlyonce runs, and of share groups. franz-passes.txt lists the tests that must
@@ -21,7 +25,10 @@ const notHere = "-test.skip=^TestTxnEtl$|^TestShare"
 func TestFranzSuite(t *testing.T) {
 	s := interop.StartServer(t, "", quickHeartbeats)
 	suite := interop.StartFranzSuite(t, s.Addr, interop.Size(50_000, 500_000), notHere)
-	requirePasses(t, suite, strings.Fields(readFile(t, "franz-passes.txt"))...)
+	names := strings.Fields(readFile(t, "franz-passes.txt"))
+	requirePasses(t, suite, slices.DeleteFunc(names, func(name string) bool { return name == hangsInGC })...)
+	t.Setenv("GOGC", "off")
+	requirePasses(t, interop.StartFranzSuite(t, s.Addr, 1, "-test.run=^"+hangsInGC+"$"), hangsInGC)
 	s.Stop()
 }
 
