@@ -7,6 +7,7 @@ import (
 	"os"
 
 	"github.com/seglog/seglog/index"
+	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/timeindex"
 )
 
@@ -134,8 +135,8 @@ func (s *Segment) Newest() TimestampOffset {
 }
 
 // Seal ends writing: the time index gets its closing entry. It waits for no
-// reader and for no disk, so that it can be done under the append lock; Trim
-// does the rest.
+// reader, and for the disk only if that is full, so that it can be done under the
+// append lock; Trim does the rest.
 func (s *Segment) Seal() error {
 	if !s.is(active) {
 		return nil
@@ -162,6 +163,16 @@ func (s *Segment) closingEntry() error {
 	n := s.Newest()
 	if n.Timestamp < 0 {
 		return nil
+	}
+	err := s.open.time.MaybeAppend(n.Timestamp, n.Offset, true)
+	if !errors.Is(err, vfs.ErrNoSpace) {
+		return err
+	}
+	// The room ahead may have taken the last of the disk.
+	s.trimming.Lock()
+	defer s.trimming.Unlock()
+	if err := s.trimLog(); err != nil {
+		return err
 	}
 	return s.open.time.MaybeAppend(n.Timestamp, n.Offset, true)
 }

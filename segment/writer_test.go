@@ -224,3 +224,38 @@ func TestTheFirstRoomHoldsSixteenSetsOrAllThatIsAllowed(t *testing.T) {
 		require.NoError(t, s.Retire())
 	}
 }
+
+// The room may have taken the last of the disk before the time index got its first block.
+func TestRoomGivesWayToTheClosingEntry(t *testing.T) {
+	for name, end := range map[string]func(*segment.Segment) error{
+		"sealed": (*segment.Segment).Seal,
+		"parked": func(s *segment.Segment) error { return errors.Join(s.Park(), s.Park()) }, // it was in use
+	} {
+		t.Run(name, func(t *testing.T) {
+			fsys := faultfs.New(crashfs.New(crashfs.Options{}))
+			opts := options(segment.Options{FS: fsys, AheadBytes: 8192})
+			opts.IndexIntervalBytes = 1 << 20
+			s, err := segment.Create(".", 0, opts)
+			require.NoError(t, err)
+			for i := range int64(10) {
+				put(t, s, 1, span(10*i, 10*i+9)...)
+			}
+			require.NotZero(t, ahead(t, s, fsys))
+			full := true
+			fsys.Do(faultfs.Op(faultfs.Truncate).Name("*.log"), func(faultfs.Call) error { full = false; return nil })
+			fsys.Do(faultfs.Op(faultfs.Preallocate).Name("*.timeindex"), func(faultfs.Call) error {
+				if full {
+					return vfs.ErrNoSpace
+				}
+				return nil
+			})
+			require.NoError(t, end(s))
+			require.Zero(t, ahead(t, s, fsys))
+			require.Equal(t, span(0, 99), found(t, s, 0))
+			require.NoError(t, s.Retire())
+			entries, err := fsys.Stat("00000000000000000000.timeindex")
+			require.NoError(t, err)
+			require.NotZero(t, entries.Size())
+		})
+	}
+}
