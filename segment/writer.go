@@ -54,7 +54,7 @@ type logWriter struct {
 
 // quiet is how much a segment takes by system calls, since its file was opened, before there
 // is any room ahead, of which there may be as much as ahead: a log that is seldom written to has
-// none. Then the room doubles, so that it is at most what was taken, or leastSets.
+// none. Then the room is as large as all that was taken, but holds at least leastSets sets.
 func quiet(ahead int64) int64 { return min(warmPiece, ahead/16) }
 
 // leastAhead is a page: less is not worth a mapping.
