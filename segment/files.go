@@ -376,11 +376,11 @@ func (s *Segment) Sync() error {
 	if err := s.syncLog(); err != nil {
 		return err
 	}
-	if size == 0 {
+	// What was stored through a mapping is gone without an error if someone has cut the
+	// file inside its last page. Asking for the size or the last byte allocates nothing.
+	if length, _ := quickSize(s.open.log); length >= size {
 		return nil
 	}
-	// What was stored through a mapping is gone without an error if someone has cut the
-	// file inside its last page. Asking for the last byte allocates nothing.
 	b := oneByte.Get().(*[1]byte)
 	defer oneByte.Put(b)
 	_, err := vfs.ReadFull(s.open.log, b[:], size-1)

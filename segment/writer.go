@@ -55,6 +55,7 @@ type logWriter struct {
 // quiet is how much a segment takes by system calls, since its file was opened, before there
 // is any room ahead, of which there may be as much as ahead: a log that is seldom written to has
 // none. Then the room is as large as all that was taken, but holds at least leastSets sets.
+// A set that is so large by itself gets room at once, which saves the file an extent.
 func quiet(ahead int64) int64 { return min(warmPiece, ahead/16) }
 
 // leastAhead is a page: less is not worth a mapping.
@@ -78,7 +79,7 @@ func (w *logWriter) write(f vfs.File, b []byte, pos, synced, ahead int64) error 
 	}
 	end := pos + int64(len(b))
 	room := w.mapping != nil && end <= w.length
-	if !room && ahead > 0 && w.taken >= max(w.wait, quiet(ahead)) {
+	if !room && ahead > 0 && w.taken >= w.wait && max(w.taken, end-pos) >= quiet(ahead) {
 		var err error
 		if room, err = w.advance(f, pos, end, ahead); err != nil {
 			return err
@@ -104,13 +105,21 @@ func (w *logWriter) write(f vfs.File, b []byte, pos, synced, ahead int64) error 
 	}
 	w.last = -1
 	// A write behind the end of a file that was cut short would leave a hole, and say nothing.
-	if s, ok := f.(io.Seeker); ok { // Stat allocates
-		if size, err := s.Seek(0, io.SeekEnd); err == nil && size < pos {
-			return w.whole(f, pos)
-		}
+	if size, known := quickSize(f); known && size < pos {
+		return w.whole(f, pos)
 	}
 	_, err := vfs.WriteFull(f, b, pos)
 	return err
+}
+
+// quickSize returns the size of a file that can tell it without Stat, which allocates.
+func quickSize(f vfs.File) (size int64, known bool) {
+	s, ok := f.(io.Seeker)
+	if !ok {
+		return 0, false
+	}
+	size, err := s.Seek(0, io.SeekEnd)
+	return size, err == nil
 }
 
 // advance makes and maps room for [pos, end) and more, and reports whether it could. An

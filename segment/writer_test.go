@@ -225,6 +225,18 @@ func TestTheFirstRoomHoldsSixteenSetsOrAllThatIsAllowed(t *testing.T) {
 	}
 }
 
+func TestOnlyALargeFirstSetGetsRoom(t *testing.T) {
+	for records, want := range map[int64]bool{10: false, 1000: true} {
+		fsys := crashfs.New(crashfs.Options{})
+		s, err := segment.Create(".", 0, options(segment.Options{FS: fsys, AheadBytes: 64 << 10}))
+		require.NoError(t, err)
+		put(t, s, 1, span(0, records-1)...)
+		require.Equal(t, want, ahead(t, s, fsys) > 0, "%d records", records)
+		require.Equal(t, span(0, records-1), found(t, s, 0))
+		require.NoError(t, s.Retire())
+	}
+}
+
 // The room may have taken the last of the disk before the time index got its first block.
 func TestRoomGivesWayToTheClosingEntry(t *testing.T) {
 	for name, end := range map[string]func(*segment.Segment) error{
