@@ -24,3 +24,12 @@ func CongestionControl(tb testing.TB, c *net.TCPConn) string {
 	require.NoError(tb, err)
 	return strings.TrimRight(name, "\x00")
 }
+
+// ReceiveBuffer returns the size of the connection's receive buffer.
+func ReceiveBuffer(tb testing.TB, c *net.TCPConn) (size int) {
+	raw, err := c.SyscallConn()
+	require.NoError(tb, err)
+	require.NoError(tb, raw.Control(func(fd uintptr) { size, err = unix.GetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVBUF) }))
+	require.NoError(tb, err)
+	return size
+}

@@ -12,3 +12,6 @@ func TimerSlack() int { return 0 }
 
 // CongestionControl returns "": only Linux is asked.
 func CongestionControl(testing.TB, *net.TCPConn) string { return "" }
+
+// ReceiveBuffer returns 0: only Linux is asked.
+func ReceiveBuffer(testing.TB, *net.TCPConn) int { return 0 }

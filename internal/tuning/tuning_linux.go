@@ -17,6 +17,8 @@ const (
 	slack = time.Millisecond
 	// syncProcs leaves Go two processors beside the 16 syncs that one produce can start.
 	syncProcs = 18
+	// largeProduce is the largest request that Kafka's producers send by default.
+	largeProduce = 1 << 20
 	// restarted is in the environment after the restart.
 	restarted = "SEGLOG_RESTARTED"
 )
@@ -60,13 +62,35 @@ func self() (string, bool) {
 	return program, os.SameFile(named, running) // false if one is nil
 }
 
-// Listener gives the connections of a loopback listener the congestion control Reno. Loopback has
-// no congestion, and where BBR is the default, its timers take up to a third of a fetch.
-func Listener(l *net.TCPListener) {
+// Listener tunes the connections of a loopback listener. They get the congestion control Reno:
+// loopback has no congestion, and where BBR is the default, its timers take up to a third of a
+// fetch. They also start with a receive buffer that holds a large produce.
+func Listener(l *net.TCPListener) net.Listener {
 	if !l.Addr().(*net.TCPAddr).IP.IsLoopback() {
-		return
+		return l
 	}
-	if raw, err := l.SyscallConn(); err == nil {
-		_ = raw.Control(func(fd uintptr) { _ = unix.SetsockoptString(int(fd), unix.IPPROTO_TCP, unix.TCP_CONGESTION, "reno") })
+	control(l, func(fd int) { _ = unix.SetsockoptString(fd, unix.IPPROTO_TCP, unix.TCP_CONGESTION, "reno") })
+	return loopback{l}
+}
+
+type loopback struct{ *net.TCPListener }
+
+func (l loopback) Accept() (net.Conn, error) {
+	c, err := l.AcceptTCP()
+	if err != nil {
+		return nil, err
+	}
+	// The kernel enlarges the buffer to fit a low-water mark, and leaves it so. SO_RCVBUF
+	// would stop it from enlarging the buffer later, and most machines cap that near 200 KiB.
+	control(c, func(fd int) {
+		_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVLOWAT, largeProduce)
+		_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVLOWAT, 1)
+	})
+	return c, nil
+}
+
+func control(socket syscall.Conn, set func(fd int)) {
+	if raw, err := socket.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) { set(int(fd)) })
 	}
 }

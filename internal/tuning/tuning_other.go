@@ -10,5 +10,5 @@ func Process() {}
 // ForSyncs does nothing on this system.
 func ForSyncs() {}
 
-// Listener does nothing on this system.
-func Listener(*net.TCPListener) {}
+// Listener returns l on this system.
+func Listener(l *net.TCPListener) net.Listener { return l }

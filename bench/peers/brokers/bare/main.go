@@ -35,8 +35,8 @@ func main() {
 	if tuning.Process(); os.Args[3] == "always" {
 		tuning.ForSyncs()
 	}
-	l := must(net.Listen("tcp", os.Args[2]))
-	for tuning.Listener(l.(*net.TCPListener)); ; {
+	l := tuning.Listener(must(net.Listen("tcp", os.Args[2])).(*net.TCPListener))
+	for {
 		go serve(must(l.Accept()))
 	}
 }

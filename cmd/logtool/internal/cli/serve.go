@@ -190,8 +190,7 @@ func (s *serve) bind(l server.Listener, opts server.Options) (net.Listener, erro
 	if err != nil {
 		return nil, Hint(err, "another address with --listen; port 0 takes a free one")
 	}
-	tuning.Listener(socket)
-	return socket, nil
+	return tuning.Listener(socket), nil
 }
 
 // startMonitor returns nil without --metrics. It replaces s.metrics with the bound address.
