@@ -12,13 +12,14 @@ import (
 	"github.com/seglog/seglog"
 )
 
-// Topic describes a topic at one moment. It never changes.
+// Topic describes a topic at one moment. Its exported fields never change.
 type Topic struct {
 	Name       string
 	ID         [16]byte
 	Partitions int32
 
-	serial int64 // of its last partition
+	serial  int64        // of its last partition
+	checked atomic.Int64 // 1 + a revision of the Dir that had this topic; 0: none is known
 }
 
 // Catalog is safe for concurrent use. The Dir stays the truth: the program that owns it
@@ -74,8 +75,17 @@ func (c *Catalog) WithID(id [16]byte) *Topic {
 	return c.scan().withID(id)
 }
 
+// current reports whether the Dir has t as it is. It looks once for each revision.
 func (c *Catalog) current(t *Topic) bool {
-	return c.serial(t.Name, t.Partitions-1) == t.serial && c.serial(t.Name, t.Partitions) == 0
+	mark := c.dir.Revision() + 1
+	if t.checked.Load() == mark {
+		return true
+	}
+	if c.serial(t.Name, t.Partitions-1) != t.serial || c.serial(t.Name, t.Partitions) != 0 {
+		return false
+	}
+	t.checked.Store(mark)
+	return true
 }
 
 func (c *Catalog) serial(name string, n int32) int64 { return c.dir.Incarnation(name, n).Serial }
@@ -146,6 +156,9 @@ func (c *Catalog) Log(t *Topic, n int32) (*seglog.Log, error) {
 		return nil, seglog.ErrNoPartition
 	}
 	log, err := c.dir.Partition(t.Name, n)
+	if err == nil && c.current(t) {
+		return log, nil
+	}
 	if err != nil && c.Unused(t, n) {
 		id := c.dir.Incarnation(t.Name, t.Partitions-1).TopicID
 		log, err = c.dir.CreatePartition(t.Name, n, &seglog.CreateOptions{TopicID: id})

@@ -21,7 +21,7 @@ func TestOnlyChangesBesideTheCatalogCauseAScan(t *testing.T) {
 		made, err := c.Create(fmt.Sprint("t.", 3-n), n+1, nil)
 		require.NoError(t, err)
 		require.Equal(t, made, c.WithID(made.ID))
-		require.Equal(t, c.list(), c.All())
+		require.EqualExportedValues(t, c.list(), c.All())
 		scans[c.scan()] = true
 	}
 	require.Len(t, scans, 1)
@@ -35,4 +35,31 @@ func TestOnlyChangesBesideTheCatalogCauseAScan(t *testing.T) {
 	require.NoError(t, c.Delete(c.Named("t.2")))
 	require.Equal(t, []string{"by.hand", "t.1"}, c.Names())
 	require.Empty(t, c.Twin("t_2"))
+}
+
+func TestATopicThatWasLookedUpStillFollowsTheDir(t *testing.T) {
+	dir, err := seglog.OpenDir(t.TempDir(), seglog.DirOptions{})
+	require.NoError(t, err)
+	defer dir.Close()
+	c, err := Open(dir)
+	require.NoError(t, err)
+	c.TopicLimit, c.PartitionLimit = 4, 100
+	old, err := c.Create("orders", 1, nil)
+	require.NoError(t, err)
+	_, err = c.Log(old, 0)
+	require.NoError(t, err)
+
+	require.NoError(t, dir.DeletePartition("orders", 0))
+	_, err = dir.CreatePartition("orders", 0, nil)
+	require.NoError(t, err)
+	_, err = c.Log(old, 0)
+	require.ErrorIs(t, err, seglog.ErrNoPartition)
+	require.Nil(t, c.WithID(old.ID))
+
+	one := c.Named("orders")
+	_, err = dir.CreatePartition("orders", 1, nil)
+	require.NoError(t, err)
+	require.EqualValues(t, 2, c.Named("orders").Partitions)
+	_, err = c.Log(one, 0)
+	require.NoError(t, err, "a topic that has grown keeps its logs")
 }
