@@ -46,6 +46,7 @@ type conn struct {
 
 	clientID      string
 	header        header      // of the request being handled
+	kind          kind        // of that request
 	size, entries int         // of that request
 	lease         limit.Lease // its memory
 	kept          limit.Lease // the memory of the fetch session
@@ -213,7 +214,7 @@ func (c *conn) respond(h header, resp kmsg.Response) error {
 	buf := borrow(&responses, &lease)
 	defer buf.free()
 	// A client reads the error of ApiVersions before it knows the version (KIP-511).
-	buf.b = resp.AppendTo(h.appendResponse(buf.b, resp.IsFlexible() && h.key != kmsg.ApiVersions))
+	buf.b = appendBody(h.appendResponse(buf.b, resp.IsFlexible() && h.key != kmsg.ApiVersions), resp)
 	binary.BigEndian.PutUint32(buf.b, uint32(len(buf.b)-sizeBytes))
 	if err := buf.hold(&lease); err != nil {
 		return err

@@ -3,10 +3,12 @@ package server
 import (
 	"encoding/binary"
 	"net"
+
+	"github.com/seglog/seglog/internal/vfs"
 )
 
-// fetchResponse is the one response that kmsg does not encode: it wants all records in
-// memory, and here they go from the file to the socket.
+// fetchResponse is not encoded by kmsg, which wants all records in memory: here they go from
+// the file to the socket.
 type fetchResponse struct {
 	code      int16
 	sessionID int32
@@ -24,7 +26,8 @@ func (c *conn) sendFetch(r fetchResponse, copied []byte) error {
 	buf := borrow(&responses, &c.lease)
 	defer buf.free()
 	e := fetchEncoder{version: c.header.version, copied: copied, committed: c.fetcher.req.IsolationLevel == 1}
-	e.b = c.header.appendResponse(buf.b, e.flexible())
+	e.flexible = c.fetcher.req.IsFlexible()
+	e.b = c.header.appendResponse(buf.b, e.flexible)
 	e.response(r)
 	buf.b = e.b
 	if err := buf.hold(&c.lease); err != nil {
@@ -38,10 +41,7 @@ func (c *conn) sendFetch(r fetchResponse, copied []byte) error {
 		if p.section.Len() == 0 {
 			continue
 		}
-		if _, err := c.socket.Write(e.b[sent:p.splice]); err != nil {
-			return err
-		}
-		if _, err := p.section.WriteTo(c.socket); err != nil {
+		if _, err := vfs.WriteSection(c.socket, e.b[sent:p.splice], p.section); err != nil {
 			return &net.OpError{Op: "write", Net: "tcp", Err: err}
 		}
 		sent = p.splice
@@ -54,7 +54,7 @@ func (c *conn) sendFetch(r fetchResponse, copied []byte) error {
 }
 
 type fetchEncoder struct {
-	b         []byte
+	encoder
 	version   int16
 	committed bool
 	copied    []byte
@@ -91,16 +91,7 @@ func eachTopic(parts []fetchPartition, do func(run []fetchPartition, news int)) 
 }
 
 func (e *fetchEncoder) topic(run []fetchPartition, news int) {
-	switch t := &run[0].fetchTopic; {
-	case e.version >= 13:
-		e.b = append(e.b, t.id[:]...)
-	case e.flexible():
-		e.length(len(t.name))
-		e.b = append(e.b, t.name...)
-	default:
-		e.int16(int16(len(t.name)))
-		e.b = append(e.b, t.name...)
-	}
+	e.nameOrID(run[0].name, run[0].id, e.version >= 13)
 	e.length(news)
 	for i := range run {
 		if run[i].isNews() {
@@ -136,24 +127,4 @@ func (e *fetchEncoder) partition(p *fetchPartition) {
 	p.splice = len(e.b)
 	e.spliced += p.section.Len()
 	e.tags()
-}
-
-func (e *fetchEncoder) flexible() bool { return e.version >= 12 }
-func (e *fetchEncoder) int16(v int16)  { e.b = binary.BigEndian.AppendUint16(e.b, uint16(v)) }
-func (e *fetchEncoder) int32(v int32)  { e.b = binary.BigEndian.AppendUint32(e.b, uint32(v)) }
-func (e *fetchEncoder) int64(v int64)  { e.b = binary.BigEndian.AppendUint64(e.b, uint64(v)) }
-
-// length writes the length of an array or of bytes. -1 is null.
-func (e *fetchEncoder) length(n int) {
-	if e.flexible() {
-		e.b = binary.AppendUvarint(e.b, uint64(n+1))
-	} else {
-		e.int32(int32(n))
-	}
-}
-
-func (e *fetchEncoder) tags() {
-	if e.flexible() {
-		e.b = append(e.b, 0)
-	}
 }

@@ -63,7 +63,10 @@ func (c *conn) readHeader() (int, error) {
 		version:     int16(binary.BigEndian.Uint16(b[6:])),
 		correlation: binary.BigEndian.Uint32(b[8:]),
 	}
-	switch r := c.requests[h.key]; {
+	if c.kind.request == nil || h.key != c.header.key || h.version != c.header.version {
+		c.kind = kind{request: c.requests[h.key]}
+	}
+	switch r := c.kind.request; {
 	case r == nil:
 		return 0, fmt.Errorf("%v is not served", h)
 	case !r.serves(h.version) && h.key != kmsg.ApiVersions:

@@ -80,6 +80,13 @@ type request struct {
 	shapes sync.Map // *shape.Shape by version
 }
 
+// kind is what a key and version stand for. A connection keeps the last one, because most
+// send the same kind again and again.
+type kind struct {
+	*request
+	shape *shape.Shape // nil until it is needed
+}
+
 // answer makes a request of a function that fills in the response.
 func answer[Req kmsg.Request, Resp kmsg.Response](minVersion, maxVersion int16, fill func(*conn, Req, Resp)) *request {
 	return &request{min: minVersion, max: maxVersion, handle: func(c *conn, body []byte) error {
@@ -97,12 +104,15 @@ func answer[Req kmsg.Request, Resp kmsg.Response](minVersion, maxVersion int16, 
 
 func (r *request) serves(version int16) bool { return r.min <= version && version <= r.max }
 
-func (r *request) shapeOf(h header) *shape.Shape {
-	s, ok := r.shapes.Load(h.version)
-	if !ok {
-		s, _ = r.shapes.LoadOrStore(h.version, shape.Of(h.key.Int16(), h.version))
+func (k *kind) shapeOf(h header) *shape.Shape {
+	if k.shape == nil {
+		s, ok := k.shapes.Load(h.version)
+		if !ok {
+			s, _ = k.shapes.LoadOrStore(h.version, shape.Of(h.key.Int16(), h.version))
+		}
+		k.shape = s.(*shape.Shape)
 	}
-	return s.(*shape.Shape)
+	return k.shape
 }
 
 // dispatch is the one door that every request passes.
@@ -111,7 +121,7 @@ func (c *conn) dispatch(b []byte) error {
 	if h.key != kmsg.Produce {
 		c.acks.wait()
 	}
-	r := c.requests[h.key]
+	r := &c.kind
 	if !r.serves(h.version) {
 		return c.respond(*h, c.unsupportedAPIVersions())
 	}

@@ -14,3 +14,9 @@ func (Section) Close() error { return nil }
 
 // WriteTo writes nothing.
 func (Section) WriteTo(io.Writer) (int64, error) { return 0, nil }
+
+// WriteSection writes only head.
+func WriteSection(w io.Writer, head []byte, _ Section) (int64, error) {
+	_, err := w.Write(head)
+	return 0, err
+}

@@ -36,11 +36,18 @@ func (s Section) Close() error {
 
 // WriteTo writes the section to w, with sendfile if w is a socket. If the file has become
 // too short, the error is io.ErrUnexpectedEOF.
-func (s Section) WriteTo(w io.Writer) (int64, error) {
+func (s Section) WriteTo(w io.Writer) (int64, error) { return WriteSection(w, nil, s) }
+
+// WriteSection writes head and then the section, and counts the section's bytes. On Linux the
+// head needs no packet of its own.
+func WriteSection(w io.Writer, head []byte, s Section) (int64, error) {
 	t := transfers.Get().(*transfer)
 	defer transfers.Put(t)
-	t.left, t.err = s, nil
+	t.head, t.left, t.err = head, s, nil
 	err := t.send(w)
+	if head, t.head = t.head, nil; err == nil && len(head) > 0 {
+		_, err = w.Write(head)
+	}
 	if err == nil && t.left.length > 0 {
 		_, err = io.Copy(w, t)
 	}
@@ -49,6 +56,7 @@ func (s Section) WriteTo(w io.Writer) (int64, error) {
 
 // transfer is pooled with its callback, which would cost an allocation each time.
 type transfer struct {
+	head     []byte
 	left     Section
 	err      error
 	writable func(socket uintptr) (done bool)
@@ -56,7 +64,7 @@ type transfer struct {
 
 var transfers = sync.Pool{New: func() any {
 	t := new(transfer)
-	t.writable = t.sendfile
+	t.writable = t.sendAll
 	return t
 }}
 
@@ -74,6 +82,25 @@ func (t *transfer) send(w io.Writer) error {
 		return err
 	}
 	return t.err
+}
+
+func (t *transfer) sendAll(socket uintptr) (done bool) {
+	for len(t.head) > 0 && t.left.length > 0 {
+		n, err := unix.SendmsgN(int(socket), t.head, nil, nil, moreFollows)
+		switch err {
+		case nil:
+			t.head = t.head[n:]
+		case unix.EINTR:
+		case unix.EAGAIN:
+			return false
+		case unix.ENOTSOCK:
+			return true
+		default:
+			t.err = os.NewSyscallError("sendmsg", err)
+			return true
+		}
+	}
+	return t.sendfile(socket)
 }
 
 func (t *transfer) sendfile(socket uintptr) (done bool) {

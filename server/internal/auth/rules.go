@@ -27,7 +27,7 @@ type rule struct {
 
 // rules are Kafka's. A server with users refuses a request that is missing here.
 // tests/security checks every served request against its own list.
-var rules = map[kmsg.Key]rule{
+var rules = [kmsg.MaxKey + 1]rule{
 	kmsg.ApiVersions:      {free: true},
 	kmsg.SASLHandshake:    {free: true},
 	kmsg.SASLAuthenticate: {free: true},

@@ -82,7 +82,8 @@ func (s *Session) Certified(cert *x509.Certificate) error {
 
 func (s *Session) become(user string) { s.client.User, s.policy = user, nil }
 
-// Begin admits a request and selects its rule. An error must close the connection.
+// Begin admits a request of a kind that is served, and selects its rule.
+// An error must close the connection.
 func (s *Session) Begin(key kmsg.Key) error {
 	s.rule = rules[key]
 	switch {
