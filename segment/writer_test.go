@@ -2,6 +2,7 @@ package segment_test
 
 import (
 	"errors"
+	"os"
 	"testing"
 
 	"github.com/seglog/seglog/internal/vfs"
@@ -226,13 +227,29 @@ func TestTheFirstRoomHoldsSixteenSetsOrAllThatIsAllowed(t *testing.T) {
 }
 
 func TestOnlyALargeFirstSetGetsRoom(t *testing.T) {
-	for records, want := range map[int64]bool{10: false, 1000: true} {
+	for records, want := range map[int64]bool{1: false, 1000: true} {
 		fsys := crashfs.New(crashfs.Options{})
 		s, err := segment.Create(".", 0, options(segment.Options{FS: fsys, AheadBytes: 64 << 10}))
 		require.NoError(t, err)
-		put(t, s, 1, span(0, records-1)...)
+		require.NoError(t, s.Append(set(t, 1, span(0, records-1)...)))
 		require.Equal(t, want, ahead(t, s, fsys) > 0, "%d records", records)
 		require.Equal(t, span(0, records-1), found(t, s, 0))
+		require.NoError(t, s.Retire())
+	}
+}
+
+func TestASyncFindsThatTheFileWasCut(t *testing.T) {
+	// Only the first of these tells a size without Stat.
+	for _, fsys := range []vfs.FS{vfs.OS, faultfs.New(vfs.OS)} {
+		s, err := segment.Create(t.TempDir(), 0, options(segment.Options{FS: fsys}))
+		require.NoError(t, err)
+		put(t, s, 1, span(0, 9)...)
+		require.NoError(t, s.Sync())
+		put(t, s, 1, span(10, 19)...)
+		size, err := s.Size()
+		require.NoError(t, err)
+		require.NoError(t, os.Truncate(s.LogPath(), size-1))
+		require.ErrorIs(t, s.Sync(), segment.ErrCorrupt)
 		require.NoError(t, s.Retire())
 	}
 }
