@@ -119,7 +119,7 @@ func (c *Scanner) skipBelow(offset int64) error {
 		if h.LastOffset >= offset {
 			return nil
 		}
-		c.Advance()
+		c.pass()
 	}
 }
 

@@ -299,13 +299,18 @@ func (c *Scanner) window(n int64) ([]byte, error) {
 // Skip is Advance for a caller who wants only headers. After a large batch it reads no
 // further than the next header. That takes a call, which costs as much as a copy of some 14 KiB.
 func (c *Scanner) Skip() {
-	large := c.size >= 14<<10
-	c.Advance()
-	if !large {
-		return
+	if c.pass() {
+		c.chunk, c.calls = 2*record.HeaderSize, c.pos+scanChunk
 	}
-	c.chunk, c.calls = 2*record.HeaderSize, c.pos+scanChunk
-	if c.ahead == c.pos { // the check of the order has read it
+}
+
+// pass is Advance, and reports whether the batch was large. Then it keeps the next header
+// if the check of the order has read it.
+func (c *Scanner) pass() (large bool) {
+	large = c.size >= 14<<10
+	c.Advance()
+	if large && c.ahead == c.pos {
 		c.buf, c.start, c.source = append(c.buf[:0], c.frame[:]...), c.pos, fromFile
 	}
+	return large
 }
