@@ -26,6 +26,7 @@ import (
 var (
 	floodBytes = flag.Int("bytes", 40<<20, "bytes of values in a flood of the matrix")
 	paced      = flag.Int("paced", 2000, "records whose latency a row of the matrix measures")
+	rows       = flag.String("rows", "", "run only the rows of the matrix whose names begin like one of these, such as '100 B,1024 B lz4 16'")
 )
 
 // pacedRate is in records a second, of all clients together.
@@ -41,16 +42,26 @@ func loads() (all []load) {
 	for _, size := range []int{100, 1024} {
 		for _, codec := range []string{"plain", "lz4"} {
 			for _, clients := range []int{1, 16, 256} {
-				all = append(all, load{size, clients, codec})
+				if name := fmt.Sprintf("%d B %s %d ", size, codec, clients); chosen(name) {
+					all = append(all, load{size, clients, codec})
+				}
 			}
 		}
 	}
 	return all
 }
 
+// chosen compares whole words, so that 1 client is not 16.
+func chosen(row string) bool {
+	return *rows == "" || slices.ContainsFunc(strings.Split(*rows, ","), func(start string) bool {
+		return strings.HasPrefix(row, strings.TrimSpace(start)+" ")
+	})
+}
+
 // TestMatrix prints a table in Markdown for each sync policy. A cell has the medians of
 // seglog / Kafka.
 func TestMatrix(t *testing.T) {
+	require.NotEmpty(t, loads(), "no row begins with %q", *rows)
 	kafka := startKafka(t)
 	kafka.firstRecord("Kafka")
 	for _, policy := range []string{"never", "always"} {
