@@ -15,7 +15,7 @@ type encoder struct {
 // appendBody appends a response without its header.
 func appendBody(b []byte, resp kmsg.Response) []byte {
 	produced, ok := resp.(*kmsg.ProduceResponse)
-	if !ok || produced.Version < 10 {
+	if !ok || !produced.IsFlexible() {
 		return resp.AppendTo(b)
 	}
 	e := encoder{b: b, flexible: true}
@@ -23,7 +23,7 @@ func appendBody(b []byte, resp kmsg.Response) []byte {
 	return e.b
 }
 
-// produced writes version 10 and above, for which kmsg uses reflection on each partition.
+// produced writes the flexible versions, for which kmsg uses reflection on each partition.
 // It leaves out the tags, which name other brokers.
 func (e *encoder) produced(r *kmsg.ProduceResponse) {
 	e.length(len(r.Topics))

@@ -26,6 +26,16 @@ func TestProduceResponsesHaveTheBytesOfKmsg(t *testing.T) {
 	}
 }
 
+func TestAFlexibleProduceResponseAllocatesNothing(t *testing.T) {
+	b := make([]byte, 0, 1<<10)
+	resp := &kmsg.ProduceResponse{Topics: []kmsg.ProduceResponseTopic{{
+		Partitions: []kmsg.ProduceResponseTopicPartition{kmsg.NewProduceResponseTopicPartition()},
+	}}}
+	for resp.Version = 9; resp.Version <= requests()[kmsg.Produce].max; resp.Version++ {
+		require.Zero(t, testing.AllocsPerRun(10, func() { b = appendBody(b[:0], resp) }), "version %d", resp.Version)
+	}
+}
+
 func somePartition(r *rand.Rand) kmsg.ProduceResponseTopicPartition {
 	p := kmsg.NewProduceResponseTopicPartition()
 	p.Partition, p.ErrorCode, p.ErrorMessage = r.Int32(), int16(r.Int()), someText(r)

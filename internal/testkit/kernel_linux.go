@@ -25,11 +25,15 @@ func CongestionControl(tb testing.TB, c *net.TCPConn) string {
 	return strings.TrimRight(name, "\x00")
 }
 
-// ReceiveBuffer returns the size of the connection's receive buffer.
-func ReceiveBuffer(tb testing.TB, c *net.TCPConn) (size int) {
-	raw, err := c.SyscallConn()
+// ReceiveBuffer returns the size of the connection's receive buffer, and how many bytes in it
+// wake a reader.
+func ReceiveBuffer(tb testing.TB, c *net.TCPConn) (size, lowWater int) {
+	file, err := c.File()
 	require.NoError(tb, err)
-	require.NoError(tb, raw.Control(func(fd uintptr) { size, err = unix.GetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVBUF) }))
+	defer file.Close()
+	size, err = unix.GetsockoptInt(int(file.Fd()), unix.SOL_SOCKET, unix.SO_RCVBUF)
 	require.NoError(tb, err)
-	return size
+	lowWater, err = unix.GetsockoptInt(int(file.Fd()), unix.SOL_SOCKET, unix.SO_RCVLOWAT)
+	require.NoError(tb, err)
+	return size, lowWater
 }

@@ -13,5 +13,5 @@ func TimerSlack() int { return 0 }
 // CongestionControl returns "": only Linux is asked.
 func CongestionControl(testing.TB, *net.TCPConn) string { return "" }
 
-// ReceiveBuffer returns 0: only Linux is asked.
-func ReceiveBuffer(testing.TB, *net.TCPConn) int { return 0 }
+// ReceiveBuffer returns zeros: only Linux is asked.
+func ReceiveBuffer(testing.TB, *net.TCPConn) (size, lowWater int) { return 0, 0 }

@@ -23,6 +23,12 @@ func TestTheHeadGoesBeforeTheSection(t *testing.T) {
 	section := vfs.OpenSection(f, 3, 50_000) // empty on a system without sendfile
 	defer section.Close()
 
+	alone := throughSocket(t, func(w io.Writer) {
+		_, err := section.WriteTo(w)
+		assert.NoError(t, err)
+	})
+	require.Equal(t, content[3:][:section.Len()], alone)
+
 	large := bytes.Repeat([]byte("abc"), 4<<20) // more than a socket takes at once
 	for _, through := range []func(*testing.T, func(io.Writer)) []byte{throughSocket, throughFile, throughMemory} {
 		for _, head := range [][]byte{nil, []byte("head"), large} {

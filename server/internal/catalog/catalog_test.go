@@ -9,13 +9,18 @@ import (
 	"github.com/seglog/seglog"
 )
 
-func TestOnlyChangesBesideTheCatalogCauseAScan(t *testing.T) {
+func open(t *testing.T) (*Catalog, *seglog.Dir) {
 	dir, err := seglog.OpenDir(t.TempDir(), seglog.DirOptions{})
 	require.NoError(t, err)
-	defer dir.Close()
+	t.Cleanup(func() { dir.Close() })
 	c, err := Open(dir)
 	require.NoError(t, err)
 	c.TopicLimit, c.PartitionLimit = 4, 100
+	return c, dir
+}
+
+func TestOnlyChangesBesideTheCatalogCauseAScan(t *testing.T) {
+	c, dir := open(t)
 	scans := map[*view]bool{c.scan(): true}
 	for n := range int32(3) {
 		made, err := c.Create(fmt.Sprint("t.", 3-n), n+1, nil)
@@ -27,7 +32,7 @@ func TestOnlyChangesBesideTheCatalogCauseAScan(t *testing.T) {
 	require.Len(t, scans, 1)
 	require.Equal(t, "t.2", c.Twin("t_2"))
 
-	_, err = dir.CreatePartition("by.hand", 0, nil)
+	_, err := dir.CreatePartition("by.hand", 0, nil)
 	require.NoError(t, err)
 	_, err = c.Create("fifth", 1, nil)
 	require.ErrorIs(t, err, ErrLimit)
@@ -38,12 +43,7 @@ func TestOnlyChangesBesideTheCatalogCauseAScan(t *testing.T) {
 }
 
 func TestATopicThatWasLookedUpStillFollowsTheDir(t *testing.T) {
-	dir, err := seglog.OpenDir(t.TempDir(), seglog.DirOptions{})
-	require.NoError(t, err)
-	defer dir.Close()
-	c, err := Open(dir)
-	require.NoError(t, err)
-	c.TopicLimit, c.PartitionLimit = 4, 100
+	c, dir := open(t)
 	old, err := c.Create("orders", 1, nil)
 	require.NoError(t, err)
 	_, err = c.Log(old, 0)

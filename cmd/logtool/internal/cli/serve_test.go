@@ -11,7 +11,6 @@ import (
 	"runtime"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -135,12 +134,10 @@ func TestServeTunesItsLoopbackListener(t *testing.T) {
 	accepted, err := l.Accept()
 	require.NoError(t, err)
 	defer accepted.Close()
-	require.NoError(t, accepted.SetReadDeadline(time.Now().Add(time.Minute)))
-	go func() { _, _ = client.Write([]byte{7}) }()
-	_, err = accepted.Read(make([]byte, 1))
-	require.NoError(t, err, "a single byte must wake the reader")
 	if runtime.GOOS == "linux" { // elsewhere the listener only has to work
-		require.GreaterOrEqual(t, testkit.ReceiveBuffer(t, accepted.(*net.TCPConn)), 1<<20)
+		size, lowWater := testkit.ReceiveBuffer(t, accepted.(*net.TCPConn))
+		require.GreaterOrEqual(t, size, 1<<20)
+		require.Equal(t, 1, lowWater, "a small request must wake the reader")
 		require.Equal(t, "reno", testkit.CongestionControl(t, accepted.(*net.TCPConn)))
 	}
 }
