@@ -89,9 +89,7 @@ func (w *logWriter) write(f vfs.File, b []byte, pos, synced, ahead int64) error 
 	if room && end > w.warm {
 		w.warmUp(f, pos, end, end-synced, quiet(ahead))
 	}
-	// Each sync takes mapped pages back from all processors, and the next store faults again.
-	oftenSynced := synced > 0 && end-synced <= muchUnsynced
-	if room && (len(b) < largeSet || end <= w.warm && !oftenSynced) {
+	if room && w.storeIsFaster(pos, end, synced) {
 		err := w.store(f, b, int(pos-w.start))
 		if err == nil || !errors.Is(err, errFault) {
 			return err
@@ -110,6 +108,15 @@ func (w *logWriter) write(f vfs.File, b []byte, pos, synced, ahead int64) error 
 	}
 	_, err := vfs.WriteFull(f, b, pos)
 	return err
+}
+
+// storeIsFaster reports whether a set at [pos, end) costs less through the mapping than by a call.
+func (w *logWriter) storeIsFaster(pos, end, synced int64) bool {
+	// Each sync takes mapped pages back from all processors, and the next store faults again.
+	if synced > 0 && end-synced <= muchUnsynced {
+		return end-pos < smallPage
+	}
+	return end-pos < largeSet || end <= w.warm
 }
 
 // quickSize returns the size of a file that can tell it without Stat, which allocates.

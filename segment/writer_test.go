@@ -179,30 +179,40 @@ func TestPagesAreMadeAhead(t *testing.T) {
 	}
 }
 
-func TestLargeSetsGoByACallOnlyWhereTheyAreSynced(t *testing.T) {
-	for synced, want := range map[bool]int{false: 0, true: 10} {
+func TestSetsOfAPageGoByACallOnlyWhereTheyAreSynced(t *testing.T) {
+	for _, c := range []struct {
+		records, least, most int64 // of a set, and its bytes
+		synced               bool
+		calls                int
+	}{
+		{500, 8 << 10, 16 << 10, false, 0},
+		{500, 8 << 10, 16 << 10, true, 10},
+		{250, 4 << 10, 8<<10 - 1, false, 0},
+		{250, 4 << 10, 8<<10 - 1, true, 10},
+		{180, 2 << 10, 4<<10 - 1, true, 0},
+	} {
 		fsys := faultfs.New(crashfs.New(crashfs.Options{}))
 		s, err := segment.Create(".", 0, options(segment.Options{FS: fsys, AheadBytes: 1 << 20}))
 		require.NoError(t, err)
-		const warmUp, largeRecords = 20, 500 // sets until there is room ahead; records of a set
+		const warmUp = 40 // sets until there is room ahead
 		var size, first int64
 		calls := 0
-		fsys.Do(faultfs.Op(faultfs.Write).Name("*.log"), func(c faultfs.Call) error {
-			if c.Size == size && first >= warmUp*largeRecords {
+		fsys.Do(faultfs.Op(faultfs.Write).Name("*.log"), func(call faultfs.Call) error {
+			if call.Size == size && first >= warmUp*c.records {
 				calls++
 			}
 			return nil
 		})
-		for ; first < (warmUp+10)*largeRecords; first += largeRecords {
-			next := set(t, 1, span(first, first+largeRecords-1)...)
+		for ; first < (warmUp+10)*c.records; first += c.records {
+			next := set(t, 1, span(first, first+c.records-1)...)
 			size = int64(len(next.Bytes))
-			require.True(t, size >= 8<<10 && size <= 16<<10, "%d bytes: too small for a call, or too large for pages ahead", size)
+			require.True(t, size >= c.least && size <= c.most, "%d bytes in %+v", size, c)
 			require.NoError(t, s.Append(next))
-			if synced {
+			if c.synced {
 				require.NoError(t, s.Sync())
 			}
 		}
-		require.Equal(t, want, calls, "synced: %v", synced)
+		require.Equal(t, c.calls, calls, "%+v", c)
 		require.Equal(t, span(0, first-1), found(t, s, 0))
 		require.NoError(t, s.Retire())
 	}
