@@ -43,11 +43,14 @@ func freeAddress(t *testing.T) string {
 func launch(t *testing.T, addr string, cmd *exec.Cmd) *broker {
 	b := &broker{t: t, addr: addr, started: time.Now()}
 	b.Process = interop.StartProcess(t, cmd)
-	b.Await("the port is open", func() bool {
-		conn, err := net.Dial("tcp", addr)
-		return err == nil && conn.Close() == nil
-	})
-	return b
+	// Await pauses for up to 50 ms, which would count as part of the start.
+	for ; ; time.Sleep(time.Millisecond) {
+		if conn, err := net.Dial("tcp", addr); err == nil && conn.Close() == nil {
+			return b
+		}
+		require.False(t, b.Exited(), "the server has ended")
+		require.Less(t, time.Since(b.started), 2*time.Minute, "the port stays closed")
+	}
 }
 
 func startSeglog(t *testing.T, policy string, flags ...string) *broker {

@@ -62,10 +62,10 @@ func chosen(row string) bool {
 // seglog / Kafka.
 func TestMatrix(t *testing.T) {
 	require.NotEmpty(t, loads(), "no row begins with %q", *rows)
-	kafka := startKafka(t)
-	kafka.firstRecord("Kafka")
 	for _, policy := range []string{"never", "always"} {
 		t.Run(policy, func(t *testing.T) {
+			kafka := startKafka(t) // a new one, so that the partitions of the first table cost it nothing
+			printStarts("Kafka", 1, func() *broker { return kafka })
 			if policy == "always" {
 				kafka.settings = map[string]*string{"flush.messages": kadm.StringPtr("1")}
 			}
@@ -77,8 +77,14 @@ func TestMatrix(t *testing.T) {
 					c.leave()
 				}
 			}
-			ours := startSeglog(t, policy)
-			ours.firstRecord("seglog --sync " + policy)
+			var ours *broker
+			printStarts("seglog --sync "+policy, *rounds, func() *broker {
+				if ours != nil {
+					ours.Kill()
+				}
+				ours = startSeglog(t, policy)
+				return ours
+			})
 			compare(ours, kafka, startBare(t, policy))
 			fmt.Printf("\nPeak resident memory: %.0f / %.0f MiB.\n\n", ours.memory("VmHWM"), kafka.memory("VmHWM"))
 		})
@@ -159,13 +165,26 @@ func (s samples) median(l load, figure int) float64 {
 	return all[len(all)/2]
 }
 
-func (b *broker) firstRecord(name string) {
+// printStarts prints how soon n new servers hand out a record, and their memory then.
+func printStarts(name string, n int, start func() *broker) {
+	times, memory := make([]float64, n), make([]float64, n)
+	for i := range n {
+		b := start()
+		times[i], memory[i] = b.firstRecord(), b.memory("VmRSS")
+	}
+	slices.Sort(times)
+	slices.Sort(memory)
+	fmt.Printf("%s: first record read after %s ms, with %s MiB resident.\n\n", name, cell(times), cell(memory))
+}
+
+// firstRecord returns the milliseconds from the start until a client has read a record.
+func (b *broker) firstRecord() float64 {
 	topic := b.newTopic(1)
 	client := b.connect(kgo.ConsumeTopics(topic), kgo.ProducerLinger(0))
 	defer client.Close()
 	require.NoError(b.t, client.ProduceSync(b.t.Context(), &kgo.Record{Topic: topic, Value: value}).FirstErr())
 	require.Equal(b.t, 1, client.PollFetches(b.t.Context()).NumRecords())
-	fmt.Printf("%s: first record read after %d ms, with %.0f MiB resident.\n\n", name, time.Since(b.started).Milliseconds(), b.memory("VmRSS"))
+	return float64(time.Since(b.started).Milliseconds())
 }
 
 // text is where values are cut from. It has words that repeat, and numbers that do not.
