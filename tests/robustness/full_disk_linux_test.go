@@ -113,15 +113,7 @@ func TestADiskThatOthersFill(t *testing.T) {
 	ballast := filepath.Join(disk, "ballast")
 	for range 3 {
 		at := l.Offsets()
-		f, err := os.Create(ballast)
-		require.NoError(t, err)
-		for chunk := 64 << 10; chunk > 0; {
-			if _, err := f.Write(make([]byte, chunk)); err != nil {
-				require.ErrorIs(t, err, unix.ENOSPC)
-				chunk /= 2
-			}
-		}
-		require.NoError(t, f.Close())
+		takeAllSpace(t, ballast)
 		require.ErrorIs(t, fill(t, l), seglog.ErrNoSpace)
 		require.NoError(t, os.Remove(ballast))
 		require.GreaterOrEqual(t, l.Offsets().End, at.End)
@@ -130,4 +122,38 @@ func TestADiskThatOthersFill(t *testing.T) {
 	}
 	testkit.CloseLog(t, l)
 	testkit.RequireSound(t, l.Dir())
+}
+
+// A short segment has no time entry yet, and no reserved space that could give way to one.
+func TestAShortLogClosesOnADiskThatOthersFilled(t *testing.T) {
+	disk := smallDisk(t)
+	if disk == "" {
+		return
+	}
+	dir, ballast := filepath.Join(disk, "orders-0"), filepath.Join(disk, "ballast")
+	l := testkit.OpenLog(t, dir, seglog.Options{})
+	testkit.AppendEach(t, l, testkit.Many(3, 1)...)
+	takeAllSpace(t, ballast)
+	require.ErrorIs(t, l.Close(), seglog.ErrNoSpace)
+
+	l = testkit.OpenLog(t, dir, seglog.Options{})
+	require.Equal(t, testkit.Span(0, 2), testkit.OffsetsOf(testkit.ReadAll(t, l, 0)))
+	require.NoError(t, os.Remove(ballast))
+	testkit.AppendEach(t, l, testkit.Many(1, 1)...)
+	require.Equal(t, testkit.Span(0, 3), testkit.OffsetsOf(testkit.ReadAll(t, l, 0)))
+	testkit.CloseLog(t, l)
+	testkit.RequireSound(t, dir)
+}
+
+func takeAllSpace(t *testing.T, path string) {
+	t.Helper()
+	f, err := os.Create(path)
+	require.NoError(t, err)
+	for chunk := 64 << 10; chunk > 0; {
+		if _, err := f.Write(make([]byte, chunk)); err != nil {
+			require.ErrorIs(t, err, unix.ENOSPC)
+			chunk /= 2
+		}
+	}
+	require.NoError(t, f.Close())
 }
