@@ -16,7 +16,8 @@ import (
 //
 // Verify writes nothing and takes no lock, so a writer may be running. It checks each file
 // up to the size it had when Verify opened it. An incomplete last batch is in_progress if a
-// writer has the lock, and otherwise a torn_tail, which Open cuts.
+// writer has the lock, and otherwise a torn_tail, which Open cuts. A writer may start or stop
+// meanwhile. One that does both can go unseen, and its changes then look like faults: check again.
 //
 // After damage Verify continues at the next good batch. Offsets that compaction removed are
 // not missing. An index entry is right if it leads to a batch that begins at or below its

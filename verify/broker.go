@@ -26,7 +26,7 @@ type brokerFacts struct {
 
 func (v *verification) readBrokerFacts() brokerFacts {
 	files := v.files()
-	if v.writer || files.Untouched() {
+	if v.writer() || files.Untouched() {
 		return brokerFacts{}
 	}
 	state := files.BrokerState()

@@ -22,6 +22,7 @@ import (
 
 // directory checks the log in v.dir.
 func (v *verification) directory() error {
+	v.writer() // it may be gone before anything looks odd
 	entries, err := v.opts.FS.ReadDir(v.dir)
 	if err != nil {
 		return err
@@ -35,14 +36,12 @@ func (v *verification) directory() error {
 		return logfiles.NotALog(entries)
 	}
 	found = found.WithoutBegun(v.opts.FS, v.dir)
-	v.writer = !v.mine && v.files().LockedElsewhere()
 	v.History, v.orphans = v.files().ReadHistory(), found.Orphans
 	v.broker = v.readBrokerFacts()
 	jobs := make([]*segmentCheck, len(found.Bases))
 	for i, base := range found.Bases {
 		jobs[i] = v.newSegmentCheck(base, found.Suffix[base])
 		jobs[i].last = i == len(jobs)-1
-		jobs[i].live = jobs[i].last && v.writer
 		jobs[i].left = v.Left && (jobs[i].last || found.Bases[i+1] > v.Closed)
 	}
 	if err := v.measure(jobs); err != nil {
@@ -92,7 +91,7 @@ func (v *verification) others(entries []fs.DirEntry, verdict logfiles.Verdict, f
 		switch {
 		case !ours && strings.HasPrefix(e.Name(), "."), e.IsDir() && e.Name() == "lost+found":
 		case keyindex.IsFile(e.Name()), resume.IsFile(e.Name()), e.Name() == checkpoint.GapsName: // a damaged one costs no record
-		case journal.IsTag(e.Name()) && v.writer:
+		case journal.IsTag(e.Name()) && v.writer():
 		case journal.IsTag(e.Name()):
 			err = v.about(Warning, "journal_pending", e.Name(), "the newest records may be only in the journal of the log directory: run logtool replay there")
 		case !ours && cut && e.Type().IsRegular():
@@ -172,7 +171,7 @@ func (v *verification) parsed(f layout.File, err error) error {
 	case err == nil:
 	case errors.As(err, &corrupt):
 		return v.checkpointBad(f, corrupt)
-	case errors.Is(err, fs.ErrNotExist) && v.writer: // replaced or removed since it was listed
+	case errors.Is(err, fs.ErrNotExist) && v.writer(): // replaced or removed since it was listed
 	default:
 		v.errs = append(v.errs, err)
 	}
@@ -221,7 +220,7 @@ func (v *verification) missing(state checkpoint.State) error {
 	if !v.files().Untouched() {
 		want = min(want, v.files().BrokerState().RecoveryPoint)
 	}
-	if v.writer || max(tail.next, tail.reach) >= want || state.LogStartOffset >= want {
+	if max(tail.next, tail.reach) >= want || state.LogStartOffset >= want || v.writer() {
 		return nil
 	}
 	v.endMissing = true
@@ -294,7 +293,8 @@ func (v *verification) file(name string) error {
 	if !ok {
 		return fmt.Errorf("%w: %s is not the name of a file of a log", fault.ErrNotALog, name)
 	}
-	v.writer = f.State == layout.Live && v.files().LockedElsewhere()
+	v.still = f.State != layout.Live
+	v.writer() // as in directory
 	switch f.Kind {
 	case layout.Log, layout.OffsetIndex, layout.TimeIndex, layout.TxnIndex:
 		return v.segmentFile(f)
@@ -308,7 +308,7 @@ func (v *verification) segmentFile(f layout.File) error {
 	job := v.newSegmentCheck(f.Base, f.State.Suffix())
 	job.only = f.Kind
 	job.last = v.lastLog() <= f.Base
-	job.live, job.left = job.last && v.writer, job.last && v.files().ReadHistory().Left
+	job.left = job.last && v.files().ReadHistory().Left
 	if _, err := v.opts.FS.Stat(filepath.Join(v.dir, job.name)); errors.Is(err, fs.ErrNotExist) {
 		job.alone = true
 	}

@@ -116,7 +116,7 @@ func (e *entries) advance() error {
 		if err == nil {
 			err = e.admit(p)
 		}
-		if indexfile.IsEOF(err) && e.s.v.writer {
+		if indexfile.IsEOF(err) && e.s.v.writer() {
 			e.Count = e.next // cut off meanwhile
 			return nil
 		}
@@ -139,7 +139,7 @@ func (e *entries) read(i int64) (pair, error) {
 // entries that contradict each other the first is to blame if it contradicts the
 // third one too.
 func (e *entries) admit(p pair) error {
-	if e.s.live && e.next == e.Count-1 && e.sound > 0 && !(e.sensible(p) && p.follows(e.last)) {
+	if e.next == e.Count-1 && e.sound > 0 && !(e.sensible(p) && p.follows(e.last)) && e.s.live() {
 		return nil // it is being written, a word at a time
 	}
 	switch {
@@ -265,9 +265,9 @@ func count(n int64, one, many string) string {
 // and whether to speak of it. A crash may have kept the entry and lost the batch.
 func (e *entries) behind() (severity Severity, tell bool) {
 	if e.s.last && e.s.torn {
-		return Warning, !e.s.live
+		return Warning, !e.s.live()
 	}
-	return Damage, !e.s.live
+	return Damage, !e.s.live()
 }
 
 // indexCheck compares an offset index with the log.
@@ -353,7 +353,7 @@ func (x *indexCheck) finish() error {
 		}
 	}
 	// The default interval: below it there need not be an entry.
-	if x.Count == 0 && x.s.lastPos > defaultIndexInterval && !x.s.live {
+	if x.Count == 0 && x.s.lastPos > defaultIndexInterval && !x.s.live() {
 		err := x.whole(Warning, "empty", "no entries for a log of %d bytes: look-ups read it from the start", x.s.bytes)
 		if err != nil {
 			return err

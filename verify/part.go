@@ -23,17 +23,17 @@ func (p Part) Verify(ctx context.Context, opts VerifyOptions) (report VerifyRepo
 	if err != nil {
 		return report, false, err
 	}
-	v.dir, v.mine = p.Dir, p.Locked
+	v.dir, v.still = p.Dir, p.Locked
 	if p.End == 0 {
 		err = v.directory()
 	} else {
 		err = v.part(p)
 	}
-	return v.report, v.writer, errors.Join(err, errors.Join(v.errs...))
+	return v.report, v.writer(), errors.Join(err, errors.Join(v.errs...))
 }
 
 func (v *verification) part(p Part) error {
-	v.writer = !v.mine && v.files().LockedElsewhere()
+	v.writer() // as in directory
 	v.History, v.orphans = v.files().ReadHistory(), p.Segments.Orphans
 	v.broker = v.readBrokerFacts()
 	var jobs []*segmentCheck
@@ -41,7 +41,7 @@ func (v *verification) part(p Part) error {
 		base := p.Segments.Bases[i]
 		job := v.newSegmentCheck(base, p.Segments.Suffix[base])
 		job.last = i == len(p.Segments.Bases)-1
-		job.live, job.left = job.last && v.writer, job.last && v.Left
+		job.left = job.last && v.Left
 		jobs = append(jobs, job)
 	}
 	return errors.Join(v.measure(jobs), v.segments(jobs))

@@ -28,7 +28,6 @@ type segmentCheck struct {
 	suffix string      // of the files' names, "" or ".swap"
 	name   string      // of the log
 	last   bool        // the segment that is appended to
-	live   bool        // it is last, and a writer is at work
 	left   bool        // its writer has not closed the log, and need not have cut it to its end
 	only   layout.Kind // if not Unknown, problems of other files are not told
 	alone  bool        // there is no log, just the index that only says
@@ -79,6 +78,9 @@ func (v *verification) newSegmentCheck(base int64, suffix string) *segmentCheck 
 	}
 }
 
+// live reports whether a writer may be appending to the segment.
+func (s *segmentCheck) live() bool { return s.last && s.v.writer() }
+
 // run does the check.
 func (s *segmentCheck) run(ctx context.Context) {
 	defer close(s.problems)
@@ -96,7 +98,7 @@ func (s *segmentCheck) confirm() error {
 		return nil
 	}
 	again := s.v.newSegmentCheck(s.base, s.suffix)
-	again.last, again.live, again.left, again.only, again.alone = s.last, s.live, s.left, s.only, s.alone
+	again.last, again.left, again.only, again.alone = s.last, s.left, s.only, s.alone
 	again.ctx, again.confirming = s.ctx, true
 	again.attempt()
 	if again.err != nil {
@@ -130,7 +132,7 @@ func (s *segmentCheck) attempt() {
 	}
 	if s.err = s.open(); s.err != nil {
 		// A writer may have removed it since the directory was listed.
-		if s.gone = errors.Is(s.err, fs.ErrNotExist); s.gone && s.v.writer {
+		if s.gone = errors.Is(s.err, fs.ErrNotExist); s.gone && s.v.writer() {
 			s.err = nil
 		}
 		return
@@ -182,7 +184,9 @@ func (s *segmentCheck) walk() error {
 			return err
 		}
 		part := s.walker.Part()
-		if err := s.part(part); err != nil {
+		if err := s.part(part); indexfile.IsEOF(err) {
+			return s.shortened(pos, err)
+		} else if err != nil {
 			return err
 		}
 		pos += part.Size
@@ -242,10 +246,10 @@ func (s *segmentCheck) part(part segment.Part) error {
 // unfinished reports whether a writer may be about to write the part: it is the
 // last thing in the log, or only room that was made lies behind it.
 func (s *segmentCheck) unfinished(part segment.Part) (bool, error) {
-	if part.Kind == segment.Zeros && s.v.writer {
+	if part.Kind == segment.Zeros && s.v.writer() {
 		return true, nil // of a sealed one it is cut off in a moment
 	}
-	if !s.live {
+	if !s.live() {
 		return false, nil
 	}
 	return s.zeros(part.Position+part.Size, s.end)
@@ -337,7 +341,7 @@ func (s *segmentCheck) damage(part segment.Part) Problem {
 // shortened ends the walk when the file became shorter since it was opened.
 // Only a writer may do that.
 func (s *segmentCheck) shortened(pos int64, err error) error {
-	if !s.v.writer {
+	if !s.v.writer() {
 		return err
 	}
 	s.torn = true
@@ -369,7 +373,7 @@ func (s *segmentCheck) tell(of layout.Kind, p Problem) error {
 		return nil
 	}
 	switch {
-	case p.Severity == Damage && s.v.writer:
+	case p.Severity == Damage && s.v.writer():
 		s.doubts = append(s.doubts, p)
 		return nil
 	case s.confirming:

@@ -78,7 +78,7 @@ func (x *timeIndexCheck) finish() error {
 			return err
 		}
 	}
-	if x.s.live {
+	if x.s.live() {
 		return x.more()
 	}
 	if err := x.largest(); err != nil {

@@ -198,7 +198,7 @@ func (x *txnCheck) skipTo(offset int64) error {
 }
 
 func (x *txnCheck) finish() error {
-	if x.s.v.opts.Quick || x.s.live {
+	if x.s.v.opts.Quick || x.s.live() {
 		x.unsure = true // nothing is known of markers, or more may have come
 	}
 	if err := x.skipTo(math.MaxInt64); err != nil {

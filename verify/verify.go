@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"sync"
+	"sync/atomic"
 
 	"github.com/seglog/seglog/fault"
 	"github.com/seglog/seglog/internal/layout"
@@ -83,8 +84,8 @@ type verification struct {
 	report VerifyReport
 	errs   []error // of files that could not be checked
 
-	mine   bool // the caller has the lock: nobody else writes
-	writer bool // someone has the directory open for writing
+	still      bool        // no writer can change the files: the caller has the lock, or they are not in use
+	writerSeen atomic.Bool // see writer
 
 	logfiles.History               // of the log, which explains gaps
 	orphans          []layout.File // index files whose log is gone
@@ -325,7 +326,7 @@ func (v *verification) gap(before, job *segmentCheck) error {
 	if before == nil || before.next >= job.base || before.damagedFrom >= 0 {
 		return nil
 	}
-	if v.writer {
+	if v.writer() {
 		v.History = v.files().ReadHistory() // compaction may have begun since
 	}
 	missing := segment.OffsetRange{First: before.next, Next: job.base}
@@ -351,7 +352,7 @@ func (v *verification) loss(before *segmentCheck, missing segment.OffsetRange) s
 		return ""
 	}
 	for _, f := range v.orphans {
-		if f.Base >= missing.First && f.Base < missing.Next && !v.writer {
+		if f.Base >= missing.First && f.Base < missing.Next && !v.writer() {
 			v.telling = append(v.telling, f.Base)
 			return fmt.Sprintf("they were in a segment of which %s is left", f.Name)
 		}
@@ -359,7 +360,7 @@ func (v *verification) loss(before *segmentCheck, missing segment.OffsetRange) s
 	switch {
 	case missing.Next <= v.CleanedTo:
 		return ""
-	case before.bytes == 0 && before.offsets.Count+before.times.Count > 0 && !v.writer:
+	case before.bytes == 0 && before.offsets.Count+before.times.Count > 0 && !v.writer():
 		return "the log is empty, but its indexes are not"
 	case !before.thinned && missing.Next <= v.Closed:
 		return "the log was never compacted there, so a segment is lost"
@@ -375,6 +376,15 @@ func (v *verification) readableUpTo(offset int64, final bool) {
 	if !v.broken {
 		v.report.ReadableBelow, v.broken = offset, final
 	}
+}
+
+// writer reports whether someone has had the directory open for writing during the check. It asks
+// again each time, since a server may start at any moment. So it comes last in a condition.
+func (v *verification) writer() bool {
+	if !v.still && !v.writerSeen.Load() && v.files().LockedElsewhere() {
+		v.writerSeen.Store(true)
+	}
+	return v.writerSeen.Load()
 }
 
 func (v *verification) files() *logfiles.Dir { return logfiles.New(v.opts.FS, v.dir, true) }
