@@ -25,8 +25,7 @@ const notHere = "-test.skip=^TestTxnEtl$|^TestShare|^" + hangsInGC + "$"
 func TestFranzSuite(t *testing.T) {
 	s := interop.StartServer(t, "", quickHeartbeats)
 	suite := interop.StartFranzSuite(t, s.Addr, interop.Size(50_000, 500_000), notHere)
-	names := strings.Fields(readFile(t, "franz-passes.txt"))
-	requirePasses(t, suite, slices.DeleteFunc(names, func(name string) bool { return name == hangsInGC })...)
+	requirePasses(t, suite, mustPass(t)...)
 	t.Setenv("GOGC", "off")
 	requirePasses(t, interop.StartFranzSuite(t, s.Addr, 1, "-test.run=^"+hangsInGC+"$"), hangsInGC)
 	s.Stop()
@@ -59,8 +58,14 @@ func TestFranzSuiteAcrossAKill(t *testing.T) {
 		t.Logf("killed at %d records, after %d tests", c.size(), strings.Count(suite.Output(), "--- PASS"))
 		return true
 	})
-	requirePasses(t, suite, strings.Fields(readFile(t, "franz-passes.txt"))...)
+	requirePasses(t, suite, mustPass(t)...)
 	s.Stop()
+}
+
+// mustPass lists the tests that a run with notHere must pass.
+func mustPass(t *testing.T) []string {
+	names := strings.Fields(readFile(t, "franz-passes.txt"))
+	return slices.DeleteFunc(names, func(name string) bool { return name == hangsInGC })
 }
 
 func requirePasses(t *testing.T, suite *interop.Process, names ...string) {
