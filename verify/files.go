@@ -22,7 +22,7 @@ import (
 
 // directory checks the log in v.dir.
 func (v *verification) directory() error {
-	v.writer() // it may be gone before anything looks odd
+	v.writer() // before the listing, which a writer may outdate and then stop
 	entries, err := v.opts.FS.ReadDir(v.dir)
 	if err != nil {
 		return err
@@ -294,7 +294,7 @@ func (v *verification) file(name string) error {
 		return fmt.Errorf("%w: %s is not the name of a file of a log", fault.ErrNotALog, name)
 	}
 	v.still = f.State != layout.Live
-	v.writer() // as in directory
+	v.writer() // now, since it may stop before anything looks odd
 	switch f.Kind {
 	case layout.Log, layout.OffsetIndex, layout.TimeIndex, layout.TxnIndex:
 		return v.segmentFile(f)

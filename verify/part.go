@@ -29,11 +29,10 @@ func (p Part) Verify(ctx context.Context, opts VerifyOptions) (report VerifyRepo
 	} else {
 		err = v.part(p)
 	}
-	return v.report, v.writer(), errors.Join(err, errors.Join(v.errs...))
+	return v.report, v.writerSeen.Load(), errors.Join(err, errors.Join(v.errs...))
 }
 
 func (v *verification) part(p Part) error {
-	v.writer() // as in directory
 	v.History, v.orphans = v.files().ReadHistory(), p.Segments.Orphans
 	v.broker = v.readBrokerFacts()
 	var jobs []*segmentCheck

@@ -1,6 +1,7 @@
 package verify_test
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -26,7 +27,8 @@ func appendNoise(l *seglog.Log, batches int) (err error) {
 }
 
 // verifyDuring checks a new log once for each call that Verify makes, and changes it before that call.
-func verifyDuring(t *testing.T, prepare func(t *testing.T, dir string) (change func() error)) {
+// Verify must find no damage, and must read at least the records that the log had before.
+func verifyDuring(t *testing.T, file string, records int64, prepare func(t *testing.T, dir string) (change func() error)) {
 	for n, reached := 1, true; reached; n++ {
 		dir := filepath.Join(t.TempDir(), "orders-0")
 		change := prepare(t, dir)
@@ -37,10 +39,11 @@ func verifyDuring(t *testing.T, prepare func(t *testing.T, dir string) (change f
 			assert.NoError(t, change())
 			return nil
 		})
-		report, err := seglog.Verify(t.Context(), dir, seglog.VerifyOptions{FS: fsys, Jobs: 1})
+		report, err := seglog.Verify(t.Context(), filepath.Join(dir, file), seglog.VerifyOptions{FS: fsys, Jobs: 1})
 		assert.NoError(t, err, "call %d", n)
 		assert.Zero(t, report.Damage, "call %d: %v", n, specimen.Lines(report))
-		require.True(t, reached || n > 10, "Verify made only %d calls", n-1)
+		assert.GreaterOrEqual(t, report.Records, records, "call %d", n)
+		require.True(t, reached || n > 5, "Verify made only %d calls", n-1)
 	}
 }
 
@@ -50,7 +53,7 @@ func TestAWriterMayStartWhileVerifyRuns(t *testing.T) {
 	require.NoError(t, l.Sync())
 	for name, batches := range map[string]int{"and only recover": 0, "and append": 2, "and roll": 12} {
 		t.Run(name, func(t *testing.T) {
-			verifyDuring(t, func(t *testing.T, dir string) func() error {
+			verifyDuring(t, "", 12, func(t *testing.T, dir string) func() error {
 				testkit.CopyDir(t, l.Dir(), dir) // as a kill leaves it
 				return func() error {
 					restarted, err := seglog.Open(dir, roomy)
@@ -69,7 +72,7 @@ func TestAWriterMayStartWhileVerifyRuns(t *testing.T) {
 }
 
 func TestAWriterMayStopWhileVerifyRuns(t *testing.T) {
-	verifyDuring(t, func(t *testing.T, dir string) func() error {
+	halfway := func(t *testing.T, dir string) func() error {
 		l := testkit.OpenLog(t, dir, roomy)
 		require.NoError(t, appendNoise(l, 2))
 		// The start of a batch that is being written, so that Verify reads the space behind it.
@@ -82,5 +85,14 @@ func TestAWriterMayStopWhileVerifyRuns(t *testing.T) {
 		_, err = f.WriteAt(start, testkit.Stats(t, l).Size)
 		require.NoError(t, err)
 		return l.Close
+	}
+	t.Run("in a batch", func(t *testing.T) { verifyDuring(t, "", 2, halfway) })
+	t.Run("in a batch of a single file", func(t *testing.T) { verifyDuring(t, specimen.FirstLog, 2, halfway) })
+	t.Run("after a roll", func(t *testing.T) {
+		verifyDuring(t, "", 2, func(t *testing.T, dir string) func() error {
+			l := testkit.OpenLog(t, dir, roomy)
+			require.NoError(t, appendNoise(l, 2))
+			return func() error { return errors.Join(appendNoise(l, 12), l.Close()) }
+		})
 	})
 }

@@ -342,7 +342,7 @@ func (s *segmentCheck) damage(part segment.Part) Problem {
 // Only a writer may do that.
 func (s *segmentCheck) shortened(pos int64, err error) error {
 	if !s.v.writer() {
-		return err
+		return fmt.Errorf("%s became shorter while it was read, so check it again: %w", s.name, err)
 	}
 	s.torn = true
 	return s.report(Note, "in_progress", pos, s.next, 0, "the log was cut while it was read")

@@ -43,13 +43,13 @@ func freeAddress(t *testing.T) string {
 func launch(t *testing.T, addr string, cmd *exec.Cmd) *broker {
 	b := &broker{t: t, addr: addr, started: time.Now()}
 	b.Process = interop.StartProcess(t, cmd)
-	// Await pauses for up to 50 ms, which would count as part of the start.
-	for ; ; time.Sleep(time.Millisecond) {
+	for {
 		if conn, err := net.Dial("tcp", addr); err == nil && conn.Close() == nil {
 			return b
 		}
 		require.False(t, b.Exited(), "the server has ended")
 		require.Less(t, time.Since(b.started), 2*time.Minute, "the port stays closed")
+		time.Sleep(time.Millisecond) // a port can only be polled, and Await's pauses of up to 50 ms would count as start time
 	}
 }
 
