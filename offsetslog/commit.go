@@ -19,7 +19,8 @@ type Member struct {
 // Commit is one offset to be committed.
 type Commit struct {
 	TopicPartition
-	// Offset is the next one to be read, not that of the last record read.
+	// Offset is the next one to be read, not that of the last record read. A negative one
+	// is stored, as in Kafka, and makes consumers apply their reset policy.
 	Offset int64
 	// LeaderEpoch is that of the last record read; -1 if it is not known.
 	LeaderEpoch int32
@@ -193,7 +194,7 @@ func (s *Store) valid(c *Commit) error {
 	switch {
 	case c.Topic == "" || len(c.Topic) > maxTopic:
 		return ErrInvalidTopic
-	case c.Offset < 0 || c.Partition < 0:
+	case c.Partition < 0:
 		return ErrInvalidRequest
 	case len(c.Metadata) > s.opts.MaxMetadata && utf16Length(c.Metadata) > s.opts.MaxMetadata, len(c.Metadata) > maxString:
 		return ErrMetadataTooLarge

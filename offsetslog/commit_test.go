@@ -59,7 +59,6 @@ func TestRefusedOffsetsDoNotKeepOthersBack(t *testing.T) {
 		{TopicPartition: other(0), Offset: 1, Metadata: strings.Repeat("é", 4096)},
 		{TopicPartition: other(1), Offset: 1, Metadata: strings.Repeat("é", 4097)},
 		{TopicPartition: other(2), Offset: 1, Metadata: strings.Repeat("😀", 2049)},
-		{TopicPartition: other(3), Offset: -1},
 		{TopicPartition: TopicPartition{"", 0}, Offset: 1},
 		{TopicPartition: TopicPartition{strings.Repeat("t", 250), 0}, Offset: 1},
 		{TopicPartition: TopicPartition{"t", -1}, Offset: 1},
@@ -71,7 +70,7 @@ func TestRefusedOffsetsDoNotKeepOthersBack(t *testing.T) {
 	for _, p := range refused.Partitions {
 		codes = append(codes, KafkaErrorOf(p.Err).Code)
 	}
-	require.Equal(t, []int16{12, 12, 42, 17, 17, 42}, codes)
+	require.Equal(t, []int16{12, 12, 17, 17, 42}, codes)
 	require.ErrorIs(t, err, ErrMetadataTooLarge)
 	require.EqualValues(t, 1, h.at("g", other(0)))
 	require.EqualValues(t, 1, h.at("g", other(4)))

@@ -73,7 +73,7 @@ func (s *Store) incarnation(tp TopicPartition) seglog.Incarnation {
 
 // outdated reports whether an offset belongs to an earlier partition of the same name.
 func (s *Store) outdated(f Fetched) bool {
-	if f.Offset < 0 {
+	if f.Committed == none {
 		return false
 	}
 	now := s.incarnation(f.TopicPartition)

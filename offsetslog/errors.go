@@ -50,7 +50,7 @@ const (
 	ErrGroupAuthorization Error = 30
 	// ErrUnsupportedVersion: the Store or the request cannot use the consumer protocol.
 	ErrUnsupportedVersion Error = 35
-	// ErrInvalidRequest: an offset or partition number below 0.
+	// ErrInvalidRequest: a malformed request, such as a partition number below 0.
 	ErrInvalidRequest Error = 42
 	// ErrNonEmptyGroup: the group has members.
 	ErrNonEmptyGroup Error = 68

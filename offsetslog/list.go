@@ -162,7 +162,7 @@ type Lag struct {
 	// Start and End are the bounds of the log; -1 if Err is not nil.
 	Start, End int64
 	// Lag is how many offsets of the log are left: what was removed below its start does
-	// not count. -1 if that is not known, 0 at the least.
+	// not count. -1 if that is not known, as after a negative commit; otherwise 0 at the least.
 	Lag int64
 	// OutOfRange: the log does not hold the committed offset. It is below the start, or
 	// above the end of a log that was truncated, or made again. A consumer would reset

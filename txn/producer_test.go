@@ -60,12 +60,14 @@ func TestFailedWriteRulesTheCommitOut(t *testing.T) {
 	p := n.producer("p")
 	ended, cancel := context.WithCancel(ctx)
 	cancel()
+	nowhere := at(1)
+	nowhere.Partition = -1
 	for cause, write := range map[error]func(*Tx){
 		seglog.ErrNoPartition:           func(tx *Tx) { tx.Append(ctx, "nope", 0, rec("x")) },
 		ErrInternalTopic:                func(tx *Tx) { tx.Append(ctx, offsetslog.Topic, 0, rec("x")) },
 		seglog.ErrMessageTooLarge:       func(tx *Tx) { tx.Append(ctx, "b", 0, rec(strings.Repeat("x", 2<<20))) },
 		context.Canceled:                func(tx *Tx) { tx.Append(ended, "b", 0, rec("x")) },
-		offsetslog.ErrInvalidRequest:    func(tx *Tx) { tx.SendOffsets(ctx, "g", nil, at(-5)) },
+		offsetslog.ErrInvalidRequest:    func(tx *Tx) { tx.SendOffsets(ctx, "g", nil, nowhere) },
 		offsetslog.ErrIllegalGeneration: func(tx *Tx) { tx.SendOffsets(ctx, "g", &offsetslog.Member{ID: "m"}, at(1)) },
 		ErrAborted:                      func(*Tx) { require.NoError(t, n.Abort(ctx, "p")) },
 	} {

@@ -56,6 +56,10 @@ func (d *offsetsDir) export(ctx context.Context, wanted []string) error {
 			return err
 		}
 		for _, f := range fetched {
+			if f.Offset < 0 { // Kafka's tool would import it as the log start
+				d.app.Warnf("left out %s of group %q: it has committed %d, which is no position", escaped(f.TopicPartition.String()), g.Group, f.Offset)
+				continue
+			}
 			all = append(all, offsetslog.GroupOffset{Group: g.Group, TopicPartition: f.TopicPartition, Offset: f.Offset})
 		}
 	}

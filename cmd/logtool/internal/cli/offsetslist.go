@@ -173,6 +173,8 @@ func lagRemark(l offsetslog.Lag) string {
 		return l.Err.Error()
 	case l.OutOfRange:
 		return "out of range"
+	case l.Offset < 0:
+		return "no position"
 	}
 	return ""
 }
