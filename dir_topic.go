@@ -5,12 +5,21 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 
 	"github.com/seglog/seglog/internal/brokermeta"
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/topicconfig"
 )
+
+// Options returns the options of the Dir, with their defaults filled in. For the settings of
+// a topic, use TopicOptions.
+func (d *Dir) Options() DirOptions {
+	o := d.opts
+	o.Topics = maps.Clone(o.Topics)
+	return o
+}
 
 // TopicOptions returns the settings for the logs of a topic. The topic need not exist.
 func (d *Dir) TopicOptions(topic string) Options { return d.topics.Options(topic) }

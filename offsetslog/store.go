@@ -40,7 +40,7 @@ type Options struct {
 	Sync seglog.SyncPolicy
 
 	// MaxMetadata is offset.metadata.max.bytes, in UTF-16 code units as in Kafka. 0
-	// means 4096.
+	// means 4096, and NoMetadata allows only empty metadata.
 	MaxMetadata int
 	// Retention is offsets.retention.minutes: how long offsets are kept after the
 	// group became empty, or, where it has no members ever, after the commit. 0 means
@@ -82,6 +82,9 @@ type Options struct {
 	ExpireFailed func(error)
 }
 
+// NoMetadata as Options.MaxMetadata is offset.metadata.max.bytes=0.
+const NoMetadata = -1 << 31
+
 // Operation is what somebody wants to do with a group, for Options.Authorize.
 type Operation int8
 
@@ -104,7 +107,7 @@ func (o Options) withDefaults() (Options, error) {
 		return refuse("Partitions", o.Partitions, fmt.Sprintf("0 to %d, and above 0 with Elsewhere", maxPartitions))
 	case o.Sync < seglog.SyncAlways || o.Sync > seglog.SyncNever:
 		return refuse("Sync", o.Sync, "SyncAlways or SyncNever")
-	case o.MaxMetadata < 0 || o.MaxMetadata > maxString:
+	case o.MaxMetadata < 0 && o.MaxMetadata != NoMetadata || o.MaxMetadata > maxString:
 		return refuse("MaxMetadata", o.MaxMetadata, fmt.Sprintf("0 to %d", maxString))
 	case o.MaxGroupSize < 0:
 		return refuse("MaxGroupSize", o.MaxGroupSize, "0 or above")
@@ -138,6 +141,7 @@ func (o Options) withDefaults() (Options, error) {
 	if o.MaxMetadata == 0 {
 		o.MaxMetadata = 4096
 	}
+	o.MaxMetadata = max(o.MaxMetadata, 0)
 	if o.MaxGroupSize == 0 {
 		o.MaxGroupSize = 1<<31 - 1
 	}
@@ -432,4 +436,14 @@ func (s *Store) countGroups() (n int) {
 		p.mu.RUnlock()
 	}
 	return n
+}
+
+// Options returns the options in effect, with their defaults filled in.
+func (s *Store) Options() Options {
+	o := s.opts
+	o.Partitions = s.Partitions()
+	if o.MaxMetadata == 0 {
+		o.MaxMetadata = NoMetadata
+	}
+	return o
 }

@@ -127,6 +127,9 @@ func load(dir *seglog.Dir, store *offsetslog.Store, opts Options) (*Coordinator,
 // Dir returns the directory that Open was given.
 func (c *Coordinator) Dir() *seglog.Dir { return c.dir }
 
+// Options returns the options in effect, with their defaults filled in.
+func (c *Coordinator) Options() Options { return c.opts }
+
 // Store returns the store of offsets that Open was given.
 func (c *Coordinator) Store() *offsetslog.Store { return c.store }
 
