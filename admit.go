@@ -12,6 +12,7 @@ import (
 	"github.com/seglog/seglog/internal/keyindex"
 	"github.com/seglog/seglog/internal/segmentset"
 	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
@@ -339,7 +340,7 @@ func (l *Log) WaitForRoom(ctx context.Context, bytes int) error {
 		l.holds.Moved.Unsubscribe()
 	}
 	if errors.Is(err, ErrFull) {
-		return fmt.Errorf("%w: %w", context.Cause(ctx), err)
+		return fmt.Errorf("%w: %w", waiting.Err(ctx), err)
 	}
 	return err
 }

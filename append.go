@@ -16,6 +16,7 @@ import (
 	"github.com/seglog/seglog/internal/producerstate"
 	"github.com/seglog/seglog/internal/replay"
 	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
@@ -135,7 +136,7 @@ func (l *Log) Append(records []Record, opts *AppendOptions) (AppendResult, error
 // does not interrupt a write or a sync.
 func (l *Log) AppendContext(ctx context.Context, records []Record, opts *AppendOptions) (AppendResult, error) {
 	if ctx.Err() != nil {
-		return AppendResult{}, fmt.Errorf("append: %w", context.Cause(ctx))
+		return AppendResult{}, fmt.Errorf("append: %w", waiting.Err(ctx))
 	}
 	return l.appendRecords(ctx, true, records, opts)
 }

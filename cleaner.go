@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/compaction"
+	"github.com/seglog/seglog/internal/waiting"
 )
 
 // CleanerOptions are the settings of a Cleaner.
@@ -90,11 +91,11 @@ func (c *Cleaner) CleanWorst(ctx context.Context, logs []*Log) (*Log, error) {
 	case c.working <- struct{}{}:
 		defer func() { <-c.working }()
 	case <-ctx.Done():
-		return nil, context.Cause(ctx)
+		return nil, waiting.Err(ctx)
 	}
 	passed := map[*Log]bool{}
 	for {
-		if err := context.Cause(ctx); err != nil {
+		if err := waiting.Err(ctx); err != nil {
 			return nil, err
 		}
 		l := c.worst(ctx, logs, passed)
@@ -102,7 +103,7 @@ func (c *Cleaner) CleanWorst(ctx context.Context, logs []*Log) (*Log, error) {
 			return nil, nil
 		}
 		res, err := l.compact(ctx, c.cleaner, CompactOptions{})
-		switch cause := context.Cause(ctx); {
+		switch cause := waiting.Err(ctx); {
 		case err == nil && res.Passes > 0:
 			c.count(l, res)
 			return l, nil

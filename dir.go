@@ -21,6 +21,7 @@ import (
 	"github.com/seglog/seglog/internal/logfiles"
 	"github.com/seglog/seglog/internal/topicconfig"
 	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/segment"
 )
 
@@ -116,7 +117,7 @@ func openDir(path string, opts DirOptions) (*Dir, error) {
 	if d.cleaner, err = d.newCleaner(); err != nil {
 		return nil, err
 	}
-	d.running, d.stop = context.WithCancelCause(context.Background())
+	d.running, d.stop = waiting.WithStop(context.Background())
 	if opts.ReadOnly {
 		if err := d.startReadOnly(); err != nil {
 			return nil, err

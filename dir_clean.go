@@ -65,7 +65,7 @@ func (d *Dir) Clean(ctx context.Context) error {
 		return fmt.Errorf("clean: %w", err)
 	}
 	defer d.working.Done()
-	ctx, cancel := context.WithCancelCause(ctx)
+	ctx, cancel := waiting.WithStop(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(d.running, func() { cancel(ErrClosed) })()
 	for seal := true; ; seal = false {
@@ -73,7 +73,7 @@ func (d *Dir) Clean(ctx context.Context) error {
 			return fmt.Errorf("clean: %w", err)
 		} else if l == nil {
 			d.packDue(ctx)
-			return context.Cause(ctx)
+			return waiting.Err(ctx)
 		}
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/seglog/seglog/internal/waiting"
 )
 
 // PartitionState says what is known of a directory inside a log directory.
@@ -169,7 +171,7 @@ func (d *Dir) Load(ctx context.Context, progress func(LoadProgress)) error {
 	if done == len(all) {
 		return nil
 	}
-	err := context.Cause(ctx)
+	err := waiting.Err(ctx)
 	if err == nil {
 		err = ErrClosed
 	}

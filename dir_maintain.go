@@ -80,7 +80,7 @@ func (d *Dir) Maintain(ctx context.Context) error {
 		return fmt.Errorf("maintain: %w", err)
 	}
 	defer d.working.Done()
-	ctx, cancel := context.WithCancelCause(ctx)
+	ctx, cancel := waiting.WithStop(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(d.running, func() { cancel(ErrClosed) })()
 	var errs []error

@@ -36,6 +36,11 @@
 // All methods of Log and Dir may be called from any goroutine. Reading is safe during
 // retention, compaction and truncation.
 //
+// # Contexts
+//
+// When a context ends a call of any package of seglog, errors.Is matches the error with
+// both ctx.Err() and context.Cause(ctx).
+//
 // # Bytes
 //
 // Slices passed in are not kept after a call returns. Slices handed out belong

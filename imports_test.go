@@ -7,6 +7,7 @@ import (
 	"go/parser"
 	"go/token"
 	"io"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -34,8 +35,8 @@ var floors = map[string][]string{
 	"internal/leaderepoch":   {"internal/vfs", "internal/layout", "internal/checkpoint"},
 	"internal/txnindex":      {"internal/vfs", "internal/layout"},
 	"internal/producerstate": {"record", "internal/vfs", "internal/layout"},
-	"internal/keyindex":      {"record", "segment", "internal/vfs"},
-	"internal/backup":        {"fault", "internal/vfs", "internal/layout", "internal/checkpoint"},
+	"internal/keyindex":      {"internal/waiting", "record", "segment", "internal/vfs"},
+	"internal/backup":        {"internal/waiting", "fault", "internal/vfs", "internal/layout", "internal/checkpoint"},
 	"internal/journal":       {"internal/crc32c", "internal/layout", "internal/vfs", "internal/waiting"},
 	"internal/waiting":       {},
 	"segment":                {"record", "index", "timeindex", "internal/crc32c", "internal/mapped", "internal/prefetch", "internal/vfs", "internal/layout", "internal/txnindex"},
@@ -50,9 +51,9 @@ var floors = map[string][]string{
 	"internal/retention":     {"segment", "internal/segmentset", "internal/waiting"},
 	"internal/resume":        {"segment", "internal/crc32c", "internal/layout", "internal/producerstate", "internal/vfs"},
 	"internal/recovery":      {"record", "segment", "internal/leaderepoch", "internal/logfiles", "internal/producerstate", "internal/replay", "internal/resume", "internal/vfs"},
-	"verify": {"internal/resume", "internal/journal", "internal/brokermeta", "fault", "internal/keyindex", "record", "segment", "internal/checkpoint", "internal/indexfile", "internal/layout", "internal/leaderepoch",
+	"verify": {"internal/waiting", "internal/resume", "internal/journal", "internal/brokermeta", "fault", "internal/keyindex", "record", "segment", "internal/checkpoint", "internal/indexfile", "internal/layout", "internal/leaderepoch",
 		"internal/logfiles", "internal/producerstate", "internal/txnindex", "internal/vfs"},
-	"repair": {"verify", "fault", "record", "segment", "index", "timeindex", "internal/checkpoint", "internal/indexfile", "internal/layout",
+	"repair": {"internal/waiting", "verify", "fault", "record", "segment", "index", "timeindex", "internal/checkpoint", "internal/indexfile", "internal/layout",
 		"internal/leaderepoch", "internal/logfiles", "internal/producerstate", "internal/txnindex", "internal/vfs"},
 	"compaction":           {"internal/waiting", "record", "segment", "internal/txnindex", "internal/layout", "internal/vfs"},
 	"internal/topicfile":   {"internal/brokermeta", "internal/vfs"},
@@ -63,13 +64,13 @@ var floors = map[string][]string{
 		"internal/handles", "internal/topicconfig", "internal/keyindex", "internal/backup", "internal/retention", "internal/lookup", "internal/replay", "internal/waiting",
 		"internal/deletions", "segment", "record", "index", "timeindex", "internal/vfs", "internal/layout", "internal/checkpoint",
 		"internal/txnindex", "internal/producerstate", "internal/leaderepoch", "internal/brokermeta", "compaction", "internal/rewrite", "internal/linger"},
-	"offsetslog": {"", "record", "internal/wire", "offsetslog/internal/consumergroup"},
-	"txn":        {"", "internal/brokermeta", "internal/checkpoint", "internal/layout", "offsetslog", "record", "internal/vfs", "internal/wire"},
-	"consumer":   {"", "offsetslog", "record", "txn", "internal/layout"},
+	"offsetslog": {"internal/waiting", "", "record", "internal/wire", "offsetslog/internal/consumergroup"},
+	"txn":        {"internal/waiting", "", "internal/brokermeta", "internal/checkpoint", "internal/layout", "offsetslog", "record", "internal/vfs", "internal/wire"},
+	"consumer":   {"internal/waiting", "", "offsetslog", "record", "txn", "internal/layout"},
 	"logtest":    {"", "internal/vfs", "internal/vfs/crashfs", "internal/vfs/faultfs"},
 
-	"internal/linger":  {"record", "internal/vfs"},
-	"internal/rewrite": {"compaction", "fault", "record", "segment", "internal/checkpoint", "internal/layout", "internal/logfiles", "internal/segmentset"},
+	"internal/linger":  {"internal/waiting", "record", "internal/vfs"},
+	"internal/rewrite": {"internal/waiting", "compaction", "fault", "record", "segment", "internal/checkpoint", "internal/layout", "internal/logfiles", "internal/segmentset"},
 
 	"server/access":           {"internal/vfs"},
 	"server/internal/auth":    {"server/access"},
@@ -78,7 +79,7 @@ var floors = map[string][]string{
 	"server/internal/limit":   {},
 	"server/internal/shape":   {},
 	"server/internal/catalog": {"", "internal/checkpoint", "internal/layout", "internal/vfs"},
-	"server": {"", "offsetslog", "record", "txn", "internal/layout", "server/internal/catalog", "server/internal/shape",
+	"server": {"internal/waiting", "", "offsetslog", "record", "txn", "internal/layout", "server/internal/catalog", "server/internal/shape",
 		"internal/vfs", "server/access", "server/internal/admin", "server/internal/auth", "server/internal/certs", "server/internal/limit"},
 	"server/servertest": {"", "offsetslog", "server"},
 }
@@ -128,6 +129,9 @@ func TestImportsPointDown(t *testing.T) {
 		if name != "internal/vfs" {
 			for _, f := range p.GoFiles {
 				requireNoSystemCalls(t, filepath.Join(p.Dir, f))
+				if name != "internal/waiting" {
+					requireNoBareCause(t, filepath.Join(p.Dir, f))
+				}
 			}
 		}
 	}
@@ -150,4 +154,16 @@ func requireNoSystemCalls(t *testing.T, path string) {
 		}
 		return true
 	})
+}
+
+// requireNoBareCause finds a cause of a context that is returned without its ctx.Err().
+func requireNoBareCause(t *testing.T, path string) {
+	t.Helper()
+	text, err := os.ReadFile(path)
+	require.NoError(t, err)
+	for line := range strings.Lines(string(text)) {
+		if code, _, _ := strings.Cut(line, "//"); strings.Contains(code, "context.Cause(") {
+			require.Contains(t, code, "errors.Is(", "%s: use waiting.Err", path)
+		}
+	}
 }

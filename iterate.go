@@ -13,6 +13,7 @@ import (
 	"github.com/seglog/seglog/internal/lookup"
 	"github.com/seglog/seglog/internal/replay"
 	"github.com/seglog/seglog/internal/segmentset"
+	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
@@ -246,7 +247,7 @@ func (w *walk) leavePhase() error {
 func (w *walk) step() (more bool, err error) {
 	for waited := false; w.from < w.to; {
 		if w.ctx.Err() != nil {
-			return false, context.Cause(w.ctx)
+			return false, waiting.Err(w.ctx)
 		}
 		switch err := w.loadOrWait(waited); {
 		case err == nil:

@@ -12,6 +12,7 @@ import (
 	"github.com/seglog/seglog/internal/keyindex"
 	"github.com/seglog/seglog/internal/lookup"
 	"github.com/seglog/seglog/internal/segmentset"
+	"github.com/seglog/seglog/internal/waiting"
 )
 
 // KeyOptions are choices for RecordsByKey. nil means none.
@@ -196,7 +197,7 @@ func (l *Log) onOneFileSet(ctx context.Context, read func() error) error {
 		if after.same(&before) || err != nil && !recordsWentAway(err) {
 			return err
 		}
-		if cause := context.Cause(ctx); cause != nil {
+		if cause := waiting.Err(ctx); cause != nil {
 			return cause
 		}
 	}

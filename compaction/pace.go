@@ -26,7 +26,7 @@ const (
 // ends.
 func (p *pace) take(ctx context.Context, n int) error {
 	if p.bytesPerSecond <= 0 {
-		return context.Cause(ctx)
+		return waiting.Err(ctx)
 	}
 	now := time.Now()
 	if earliest := now.Add(-burst); p.due.Before(earliest) {
@@ -35,7 +35,7 @@ func (p *pace) take(ctx context.Context, n int) error {
 	p.due = p.due.Add(time.Duration(float64(n) / float64(p.bytesPerSecond) * float64(time.Second)))
 	wait := p.due.Sub(now)
 	if wait < nap {
-		return context.Cause(ctx)
+		return waiting.Err(ctx)
 	}
 	return waiting.Sleep(ctx, wait)
 }

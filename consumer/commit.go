@@ -148,8 +148,9 @@ func (c *Consumer) sendRetrying(ctx context.Context, r *commit) error {
 			}
 			return err
 		}
-		if last = err; c.wait(ctx, c.opts.RetryBackoff) != nil {
-			return err
+		last = err
+		if err := c.wait(ctx, c.opts.RetryBackoff); err != nil {
+			return fmt.Errorf("%w, after %w", err, last)
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/offsetslog"
 )
 
@@ -256,7 +257,7 @@ func (c *Consumer) take(ctx context.Context, turn chan struct{}) error {
 	case turn <- struct{}{}:
 		return nil
 	case <-ctx.Done():
-		return context.Cause(ctx)
+		return waiting.Err(ctx)
 	}
 }
 
@@ -337,7 +338,7 @@ func (c *Consumer) drain(ctx context.Context) error {
 	case err := <-done:
 		return err
 	case <-ctx.Done():
-		return context.Cause(ctx)
+		return waiting.Err(ctx)
 	}
 }
 
@@ -432,7 +433,7 @@ func (c *Consumer) wait(ctx context.Context, d time.Duration) error {
 	case <-t.C:
 		return nil
 	case <-ctx.Done():
-		return context.Cause(ctx)
+		return waiting.Err(ctx)
 	case <-c.life.Done():
 		return ErrClosed
 	}

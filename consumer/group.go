@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/offsetslog"
 )
 
@@ -157,7 +158,7 @@ func (c *Consumer) awaitJoin(ctx context.Context, joining <-chan struct{}) error
 		case <-joining:
 			return nil
 		case <-ctx.Done():
-			return context.Cause(ctx)
+			return waiting.Err(ctx)
 		case <-c.wake:
 			c.mu.Lock()
 			closed := c.mu.closed

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/txn"
 )
@@ -77,8 +78,8 @@ func ExactlyOnce(ctx context.Context, coordinator *txn.Coordinator, processor Pr
 	for err == nil {
 		err = l.round(ctx)
 	}
-	if cause := context.Cause(ctx); cause != nil && errors.Is(err, cause) {
-		return cause
+	if ended := waiting.Err(ctx); ended != nil && (errors.Is(err, ctx.Err()) || errors.Is(err, context.Cause(ctx))) {
+		return ended
 	}
 	return err
 }
@@ -185,7 +186,7 @@ func (l *loop) poll(ctx context.Context) ([]Record, error) {
 	defer cancel()
 	batches, err := l.c.Poll(limited)
 	if errors.Is(err, context.DeadlineExceeded) {
-		err = context.Cause(ctx)
+		err = waiting.Err(ctx)
 	}
 	clear(l.read)
 	n := 0

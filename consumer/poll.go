@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/record"
 )
@@ -242,7 +243,7 @@ func (c *Consumer) mayPoll(ctx context.Context) error {
 	if c.mu.closed {
 		return ErrClosed
 	}
-	return context.Cause(ctx)
+	return waiting.Err(ctx)
 }
 
 // touch notes that the caller is alive.
@@ -410,7 +411,7 @@ func (c *Consumer) await(ctx context.Context) error {
 	case <-c.wake:
 	case <-timer.C:
 	case <-ctx.Done():
-		return context.Cause(ctx)
+		return waiting.Err(ctx)
 	}
 	return nil
 }

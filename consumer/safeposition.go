@@ -7,6 +7,8 @@ import (
 	"math"
 	"sync"
 	"time"
+
+	"github.com/seglog/seglog/internal/waiting"
 )
 
 var (
@@ -143,7 +145,7 @@ func (s *SafePosition) Register(ctx context.Context, g Generation, offsets []int
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return context.Cause(ctx)
+			return waiting.Err(ctx)
 		}
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"math"
 	"time"
+
+	"github.com/seglog/seglog/internal/waiting"
 )
 
 // Protocol is a way to assign that a member knows, and what it has to say about it. For
@@ -112,7 +114,7 @@ func (s *Store) JoinGroup(ctx context.Context, r JoinRequest) (JoinResult, error
 		if reply, ok := p.giveUp(r.Group, m, wait, r.MemberID == ""); ok {
 			return reply.result, reply.err
 		}
-		return JoinResult{}, ctx.Err()
+		return JoinResult{}, waiting.Err(ctx)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/record"
 )
 
@@ -90,7 +91,7 @@ func (p *partition) ready(ctx context.Context, wait bool) error {
 	}
 	if err := p.load(ctx); err != nil {
 		if ctx.Err() != nil {
-			return ctx.Err()
+			return waiting.Err(ctx)
 		}
 		return fmt.Errorf("%w: %w", ErrNotCoordinator, err)
 	}
@@ -311,7 +312,7 @@ func (p *partition) settle(ctx context.Context, last int64) error {
 	}
 	if err := p.log.Load().WaitDurable(ctx, last+1); err != nil {
 		if ctx.Err() != nil {
-			return ctx.Err()
+			return waiting.Err(ctx)
 		}
 		return coordinatorError(err)
 	}

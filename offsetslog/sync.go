@@ -3,6 +3,8 @@ package offsetslog
 import (
 	"bytes"
 	"context"
+
+	"github.com/seglog/seglog/internal/waiting"
 )
 
 // SyncRequest asks for a member's assignment.
@@ -35,7 +37,7 @@ func (s *Store) SyncGroup(ctx context.Context, r SyncRequest) ([]byte, error) {
 	case reply := <-wait:
 		return bytes.Clone(reply.assignment), reply.err
 	case <-ctx.Done():
-		return nil, ctx.Err()
+		return nil, waiting.Err(ctx)
 	}
 }
 

@@ -1,13 +1,13 @@
 package repair
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"math"
 	"os"
 
 	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
@@ -84,7 +84,7 @@ func (s *batchFilter) region(from, to int64) error {
 	s.walk.Reset(s.log, s.f.dir.Bases[s.i], from, to)
 	for s.walk.Next() {
 		if s.f.ctx.Err() != nil {
-			return context.Cause(s.f.ctx)
+			return waiting.Err(s.f.ctx)
 		}
 		part := s.walk.Part()
 		s.f.advanced(part.Size)

@@ -3,7 +3,6 @@ package repair
 import (
 	"bufio"
 	"cmp"
-	"context"
 	"encoding/binary"
 	"hash/crc32"
 	"io"
@@ -14,6 +13,7 @@ import (
 	"slices"
 
 	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/record"
 )
 
@@ -94,7 +94,7 @@ func (f *findings) wrongLengths(i int) (found []MendedBatch, err error) {
 			pos += size
 		}
 	}
-	return found, context.Cause(f.ctx)
+	return found, waiting.Err(f.ctx)
 }
 
 // provenSize returns the size at which the batch at the start of data has its checksum

@@ -14,6 +14,7 @@ import (
 	"github.com/seglog/seglog/internal/logfiles"
 	"github.com/seglog/seglog/internal/producerstate"
 	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 	"github.com/seglog/seglog/timeindex"
@@ -195,7 +196,7 @@ func (r *reindexing) segment(base int64) error {
 				r.txns.batch(b)
 			}
 			if r.ctx.Err() != nil {
-				return context.Cause(r.ctx)
+				return waiting.Err(r.ctx)
 			}
 			return nil
 		},

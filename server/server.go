@@ -22,6 +22,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/server/internal/catalog"
 	"github.com/seglog/seglog/txn"
@@ -160,7 +161,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	s.serving.Wait()
 	var err error
 	if !inTime() {
-		err = ctx.Err()
+		err = waiting.Err(ctx)
 	}
 	s.referrals.close()
 	return errors.Join(err, s.transactions.Close(), s.groups.Close())

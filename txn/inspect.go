@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/waiting"
 )
 
 // Read returns the transactional ids that a directory stores, sorted. It changes nothing,
@@ -84,7 +85,7 @@ func FindOpenAmong(ctx context.Context, dir *seglog.Dir, others []*seglog.Dir, p
 	var open []OpenTransaction
 	var errs []error
 	for _, tp := range partitions {
-		if err := context.Cause(ctx); err != nil {
+		if err := waiting.Err(ctx); err != nil {
 			return nil, err
 		}
 		transactions, err := openIn(dir, tp)

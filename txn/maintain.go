@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/seglog/seglog/internal/waiting"
 )
 
 // Stall is a last stable offset that stands still. Readers of committed records wait there.
@@ -64,7 +66,7 @@ func (c *Coordinator) Maintain(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return context.Cause(ctx)
+	return waiting.Err(ctx)
 }
 
 func (c *Coordinator) maintain(e *entry, now time.Time) error {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/offsetslog"
 )
 
@@ -42,7 +43,7 @@ var errExpired = fmt.Errorf("%w: %w", ErrUnknownProducer, ErrNotFound)
 
 // enter begins a request. It locks the id and finishes what earlier requests left undone.
 func (c *Coordinator) enter(ctx context.Context, id string, create bool) (*entry, error) {
-	if err := context.Cause(ctx); err != nil {
+	if err := waiting.Err(ctx); err != nil {
 		return nil, unavailable(err)
 	}
 	e, err := c.lock(id, create)

@@ -15,6 +15,7 @@ import (
 	"github.com/seglog/seglog/internal/indexfile"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
@@ -180,7 +181,7 @@ func (s *segmentCheck) walk() error {
 	s.walker.Reset(s.log, s.base, 0, s.end)
 	pos := int64(0)
 	for s.walker.Next() {
-		if err := context.Cause(s.ctx); err != nil {
+		if err := waiting.Err(s.ctx); err != nil {
 			return err
 		}
 		part := s.walker.Part()
@@ -387,7 +388,7 @@ func (s *segmentCheck) send(p Problem) error {
 	case s.problems <- p:
 		return nil
 	case <-s.ctx.Done():
-		return context.Cause(s.ctx)
+		return waiting.Err(s.ctx)
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/logfiles"
 	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/segment"
 )
 
@@ -256,7 +257,7 @@ func (v *verification) takeProblems(job *segmentCheck) error {
 				return err
 			}
 		case <-v.ctx.Done():
-			return context.Cause(v.ctx)
+			return waiting.Err(v.ctx)
 		}
 	}
 }
@@ -265,7 +266,7 @@ func (v *verification) takeProblems(job *segmentCheck) error {
 func (v *verification) count(job *segmentCheck) error {
 	if job.err != nil {
 		if v.ctx.Err() != nil {
-			return context.Cause(v.ctx)
+			return waiting.Err(v.ctx)
 		}
 		v.errs = append(v.errs, job.err)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/seglog/seglog/fault"
 	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/internal/waiting"
 )
 
 // Live is a log that is written to while it is saved.
@@ -96,7 +97,7 @@ func (j Job) prefetch(ctx context.Context, w *Writer) error {
 			}
 		}
 	}
-	return errors.Join(err, context.Cause(ctx))
+	return errors.Join(err, waiting.Err(ctx))
 }
 
 // cut stops all appends for a moment and notes where the logs are.

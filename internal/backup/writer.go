@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/internal/waiting"
 )
 
 const incomingName = "incoming.tmp"
@@ -235,7 +236,7 @@ func (c copier) copy(ctx context.Context, out io.WriterAt, in io.ReaderAt, size 
 		if err == nil && out != nil {
 			_, err = vfs.WriteFull(out, b, at)
 		}
-		if err := errors.Join(err, context.Cause(ctx)); err != nil {
+		if err := errors.Join(err, waiting.Err(ctx)); err != nil {
 			return "", err
 		}
 		sum.Write(b)

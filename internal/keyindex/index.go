@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
@@ -73,7 +74,7 @@ func (x *Index) lock(ctx context.Context) error {
 	case x.turn <- struct{}{}:
 		return nil
 	case <-ctx.Done():
-		return context.Cause(ctx)
+		return waiting.Err(ctx)
 	}
 }
 

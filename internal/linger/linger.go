@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/record"
 )
 
@@ -48,7 +49,7 @@ func (b *Batch) Wait(ctx context.Context) error {
 	case <-b.done:
 		return b.err
 	case <-ctx.Done():
-		return context.Cause(ctx)
+		return waiting.Err(ctx)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/segmentset"
+	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/segment"
 )
 
@@ -19,7 +20,7 @@ type Rule func(s, next *segment.Segment) (bool, error)
 func Choose(ctx context.Context, set *segmentset.Set, rule Rule) (gone []*segment.Segment, sizes []int64, err error) {
 	for s := range set.Ascending() {
 		size, err := s.Size()
-		if err := cmp.Or(context.Cause(ctx), err); err != nil {
+		if err := cmp.Or(waiting.Err(ctx), err); err != nil {
 			return nil, nil, err
 		}
 		if s == set.Active && size == 0 {

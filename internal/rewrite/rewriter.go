@@ -16,6 +16,7 @@ import (
 	"github.com/seglog/seglog/compaction"
 	"github.com/seglog/seglog/internal/logfiles"
 	"github.com/seglog/seglog/internal/segmentset"
+	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
@@ -104,7 +105,7 @@ type Rewriter struct {
 // New returns the Rewriter of a log.
 func New(log Log, files *logfiles.Dir) *Rewriter {
 	w := &Rewriter{log: log, files: files, turn: make(chan struct{}, 1)}
-	w.life, w.end = context.WithCancelCause(context.Background())
+	w.life, w.end = waiting.WithStop(context.Background())
 	return w
 }
 
@@ -151,9 +152,9 @@ func (w *Rewriter) takeTurn(ctx context.Context) error {
 	case w.turn <- struct{}{}:
 		return nil
 	case <-w.life.Done():
-		return context.Cause(w.life)
+		return waiting.Err(w.life)
 	case <-ctx.Done():
-		return context.Cause(ctx)
+		return waiting.Err(ctx)
 	}
 }
 
@@ -162,7 +163,7 @@ func (w *Rewriter) run(ctx context.Context, dry bool, do func(context.Context) e
 	if err := w.takeTurn(ctx); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithCancelCause(ctx)
+	ctx, cancel := waiting.WithStop(ctx)
 	w.mu.Lock()
 	paused := w.paused > 0
 	w.abort = cancel
@@ -174,7 +175,7 @@ func (w *Rewriter) run(ctx context.Context, dry bool, do func(context.Context) e
 		cancel(nil)
 		<-w.turn
 	}()
-	err := context.Cause(w.life) // Close may not have seen this run
+	err := waiting.Err(w.life) // Close may not have seen this run
 	if err == nil && paused {
 		err = ErrPaused
 	}
@@ -185,7 +186,7 @@ func (w *Rewriter) run(ctx context.Context, dry bool, do func(context.Context) e
 		return err
 	}
 	if err := do(ctx); err != nil {
-		return cmp.Or(context.Cause(ctx), err) // an abort causes other errors
+		return cmp.Or(waiting.Err(ctx), err) // an abort causes other errors
 	}
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/logfiles"
+	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/segment"
 )
 
@@ -37,7 +38,7 @@ func (w *Rewriter) prepare() error {
 // mayChange checks that nothing was truncated or removed since a run took its segments, in
 // that generation. The log is locked.
 func (w *Rewriter) mayChange(ctx context.Context, generation int64) error {
-	if err := context.Cause(ctx); err != nil {
+	if err := waiting.Err(ctx); err != nil {
 		return err
 	}
 	if generation != w.log.Look().Generation {

@@ -119,6 +119,6 @@ func (o *Offsets[L]) Sleep(ctx context.Context, w *Waiter) error {
 	case <-w.C:
 		return nil
 	case <-ctx.Done():
-		return context.Cause(ctx)
+		return Err(ctx)
 	}
 }

@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-// Sleep waits for a time, or until ctx ends: then it returns the cause.
+// Sleep waits for a time, or until ctx ends: then it returns Err.
 func Sleep(ctx context.Context, wait time.Duration) error {
 	if wait <= 0 {
-		return context.Cause(ctx)
+		return Err(ctx)
 	}
 	timer := time.NewTimer(wait)
 	defer timer.Stop()
@@ -16,6 +16,6 @@ func Sleep(ctx context.Context, wait time.Duration) error {
 	case <-timer.C:
 		return nil
 	case <-ctx.Done():
-		return context.Cause(ctx)
+		return Err(ctx)
 	}
 }
