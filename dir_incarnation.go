@@ -3,8 +3,10 @@ package seglog
 import (
 	"errors"
 	"io/fs"
+	"math"
 	"path/filepath"
 
+	"github.com/seglog/seglog/internal/brokermeta"
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/deletions"
 	"github.com/seglog/seglog/internal/layout"
@@ -19,12 +21,25 @@ type Incarnation struct {
 	Serial int64
 	// DeletedAt is when an earlier partition of this name was deleted, in milliseconds
 	// since the epoch. It is 0 once the offsets committed to that partition are removed.
+	// To order a commit and the deletion, use Outdates.
 	DeletedAt int64
+
+	deleted *deletions.Moment
+}
+
+// Outdates reports whether a commit was made to an earlier partition of this name. partition
+// and offset locate its record in __consumer_offsets, and timestamp is its commit time. The
+// offset decides, unless the directory has stored only the time of the deletion.
+func (in Incarnation) Outdates(partition int32, offset, timestamp int64) bool {
+	return in.deleted.Follows(partition, offset, timestamp)
 }
 
 // Incarnation identifies a partition without opening its log.
 func (d *Dir) Incarnation(topic string, n int32) Incarnation {
-	in := Incarnation{DeletedAt: d.deletions.At(deletions.Partition{Topic: topic, N: n})}
+	in := Incarnation{deleted: d.deletions.At(deletions.Partition{Topic: topic, N: n})}
+	if in.deleted != nil {
+		in.DeletedAt = in.deleted.Time
+	}
 	if p, err := d.partition(topicPartition{topic, n}); err == nil {
 		in.Serial, in.TopicID = p.serial, p.readTopicID()
 	}
@@ -47,8 +62,9 @@ func (p *partition) readTopicID() [16]byte {
 // it. A Dir has one store at a time, until release is called.
 //
 // The Dir calls forget for each partition that it deletes, and at once for those that were
-// deleted without a store. forget removes the offsets that were committed up to until, in
-// milliseconds since the epoch. If it fails, DirEvents.MaintenanceFailed gets the error
+// deleted without a store. If until is math.MaxInt64, forget removes all offsets of the
+// partition. Otherwise until is Incarnation.DeletedAt, and forget removes those that
+// Incarnation.Outdates reports. If it fails, DirEvents.MaintenanceFailed gets the error
 // and the next store is asked again.
 func (d *Dir) KeepOffsets(forget func(topic string, partition int32, until int64) error) (release func()) {
 	if d.opts.ReadOnly {
@@ -71,6 +87,7 @@ func (d *Dir) has(p deletions.Partition) bool {
 }
 
 func (d *Dir) loadDeletions() error {
+	d.deletions.Ends = d.offsetsEnds
 	err := d.deletions.Load(d.has)
 	if errors.Is(err, deletions.ErrDamaged) {
 		d.findings = append(d.findings, err)
@@ -79,11 +96,27 @@ func (d *Dir) loadDeletions() error {
 	return err
 }
 
+// offsetsEnds syncs __consumer_offsets, so that no later commit gets an offset below the ends
+// that it returns. Of a log that cannot be opened, all commits count as earlier.
+func (d *Dir) offsetsEnds() deletions.Ends {
+	ends := deletions.Ends{}
+	for _, p := range d.all() {
+		if p.topic != brokermeta.OffsetsTopic {
+			continue
+		}
+		ends[p.partition] = math.MaxInt64
+		if l, err := p.open(); err == nil {
+			ends[p.partition] = l.end.Load()
+			_ = l.syncTo(ends[p.partition]) // the log reports it, and deleting must work on a full disk
+		}
+	}
+	return ends
+}
+
 // noteDeletion comes before the partition is renamed, so that no crash leaves its
 // committed offsets behind. undo is for a rename that fails.
 func (p *partition) noteDeletion() (undo func(), err error) {
-	const offsetsTopic = "__consumer_offsets"
-	if p.topic == offsetsTopic || !p.dir.hasTopic(offsetsTopic) {
+	if p.topic == brokermeta.OffsetsTopic || !p.dir.hasTopic(brokermeta.OffsetsTopic) {
 		return func() {}, nil
 	}
 	return p.dir.deletions.Deleting(p.key())

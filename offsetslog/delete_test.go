@@ -176,7 +176,7 @@ func TestWhatExpires(t *testing.T) {
 			if tt.pending {
 				g.pending = map[int64]*table{7: {few: []row{{tp: tp}}}}
 			}
-			n := g.expire(newEncoder(), now, time.Minute)
+			n := g.expire(newEncoder(), now, func(string) time.Duration { return time.Minute })
 			require.Equal(t, tt.expires, n.Offsets == 1)
 			require.Equal(t, tt.removed, n.Groups == 1)
 		})

@@ -3,6 +3,7 @@ package offsetslog
 import (
 	"context"
 	"math"
+	"slices"
 
 	"github.com/seglog/seglog"
 )
@@ -12,26 +13,27 @@ import (
 // elsewhere. It loads all partitions of the store, and goes on when one fails.
 // (OffsetMetadataManager.onPartitionsDeleted)
 func (s *Store) PartitionsDeleted(ctx context.Context, deleted []TopicPartition) error {
-	until := make(map[TopicPartition]int64, len(deleted))
-	for _, tp := range deleted {
-		until[tp] = math.MaxInt64
-	}
-	return s.forget(ctx, until)
+	return s.forget(ctx, deleted, func(int32, entry) bool { return true })
 }
 
 // forgetDeleted is what the Dir calls for a partition that it has deleted.
 func (s *Store) forgetDeleted(topic string, n int32, until int64) error {
-	return s.forget(context.Background(), map[TopicPartition]int64{{topic, n}: until})
+	now := s.dir.Incarnation(topic, n)
+	return s.forget(context.Background(), []TopicPartition{{topic, n}}, func(partition int32, e entry) bool {
+		return until == math.MaxInt64 || now.Outdates(partition, e.record, e.CommitTimestamp)
+	})
 }
 
-// forget removes the offsets of each partition that were committed up to its time.
-func (s *Store) forget(ctx context.Context, until map[TopicPartition]int64) error {
+// forget removes the offsets of the deleted partitions that outdated reports. It gets the
+// number of the store's partition that has the entry.
+func (s *Store) forget(ctx context.Context, deleted []TopicPartition, outdated func(int32, entry) bool) error {
+	deleted = slices.Compact(slices.SortedFunc(slices.Values(deleted), comparePartitions))
 	return s.each(ctx, func(p *partition) error {
 		removed := false
 		err := p.update(func(e *encoder) error {
 			for _, g := range p.mu.groups {
-				for tp, t := range until {
-					if last, ok := g.lastCommit(tp); ok && last <= t {
+				for _, tp := range deleted {
+					if last, ok := g.lastCommit(tp); ok && outdated(p.n, last) {
 						e.remove(g, tp)
 					}
 				}
@@ -47,18 +49,18 @@ func (s *Store) forget(ctx context.Context, until map[TopicPartition]int64) erro
 	})
 }
 
-// lastCommit is the time of the group's committed offset in a partition or, without
-// one, of the latest pending offset.
-func (g *group) lastCommit(tp TopicPartition) (timestamp int64, ok bool) {
+// lastCommit is the group's committed offset in a partition or, without one, the latest
+// pending offset.
+func (g *group) lastCommit(tp TopicPartition) (last entry, ok bool) {
 	if e, ok := g.offsets.get(tp); ok {
-		return e.CommitTimestamp, true
+		return e, true
 	}
 	for _, pending := range g.pending {
-		if e, has := pending.get(tp); has {
-			timestamp, ok = max(timestamp, e.CommitTimestamp), true
+		if e, has := pending.get(tp); has && e.record >= last.record {
+			last, ok = e, true
 		}
 	}
-	return timestamp, ok
+	return last, ok
 }
 
 // incarnation is zero if the store's Logs cannot tell.
@@ -72,12 +74,25 @@ func (s *Store) incarnation(tp TopicPartition) seglog.Incarnation {
 }
 
 // outdated reports whether an offset belongs to an earlier partition of the same name.
-func (s *Store) outdated(f Fetched) bool {
+func (p *partition) outdated(group string, f Fetched) bool {
 	if f.Committed == none {
 		return false
 	}
-	now := s.incarnation(f.TopicPartition)
-	return otherTopic(f.TopicID, now.TopicID) || now.DeletedAt != 0 && f.CommitTimestamp <= now.DeletedAt
+	now := p.store.incarnation(f.TopicPartition)
+	if otherTopic(f.TopicID, now.TopicID) {
+		return true
+	}
+	if now.DeletedAt == 0 {
+		return false
+	}
+	p.mu.RLock()
+	defer p.mu.RUnlock()
+	g := p.mu.groups[group]
+	if g == nil {
+		return true
+	}
+	e, ok := g.offsets.get(f.TopicPartition)
+	return !ok || e.Committed != f.Committed || now.Outdates(p.n, e.record, e.CommitTimestamp)
 }
 
 func otherTopic(a, b [16]byte) bool { return a != b && a != [16]byte{} && b != [16]byte{} }

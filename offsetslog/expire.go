@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/seglog/seglog"
 )
 
 // Expired counts what a round of Expire has removed.
@@ -26,16 +28,37 @@ type Expired struct {
 // One with an expire timestamp expires then, and none while a transaction that has not
 // ended has committed one there. Of a group that is rebalancing nothing expires, nor of
 // one of another protocol type than consumers that has members. A share group never expires.
-// Nor does a group under HoldOffsets.
+// Nor does a group under HoldOffsets. A step forward of the wall clock while the Store is
+// open makes no offset older.
 // (ClassicGroup.offsetExpirationCondition, OffsetMetadataManager.cleanupExpiredOffsets)
 func (s *Store) Expire(ctx context.Context) (Expired, error) {
 	var all Expired
+	now := s.clock.now(max(s.retention(""), leastRetention))
 	err := s.each(ctx, func(p *partition) error {
-		n, err := p.expire(time.Now().UnixMilli())
+		n, err := p.expire(now)
 		all.add(n)
 		return err
 	})
 	return all, err
+}
+
+// leastRetention is Kafka's default of offsets.retention.minutes.
+const leastRetention = 7 * 24 * time.Hour
+
+// retention is Options.Retention for the offsets of a topic. It is negative for ever.
+func (s *Store) retention(topic string) time.Duration {
+	if s.opts.Retention != 0 || s.dir == nil {
+		return s.opts.Retention
+	}
+	longest := leastRetention
+	for _, name := range [...]string{"", topic} { // no topic has the name "", so it gets the defaults
+		o := s.dir.TopicOptions(name)
+		if o.RetentionTime < 0 || !o.CleanupPolicy.Deletes() {
+			return seglog.Forever
+		}
+		longest = max(longest, o.RetentionTime)
+	}
+	return longest
 }
 
 func (s *Store) expireOnTheClock(ctx context.Context) {
@@ -97,7 +120,7 @@ func (p *partition) findExpired(e *encoder, ids []string, now int64) Expired {
 func (p *partition) findExpiredLocked(e *encoder, ids []string, now int64) (n Expired) {
 	for _, id := range ids {
 		if g := p.mu.groups[id]; g != nil && p.mu.held[id] == 0 {
-			n.add(g.expire(e, now, p.store.opts.Retention))
+			n.add(g.expire(e, now, p.store.retention))
 		}
 	}
 	return n
@@ -109,13 +132,13 @@ func (n *Expired) add(m Expired) {
 }
 
 // expire adds the tombstones of what has expired.
-func (g *group) expire(e *encoder, now int64, retention time.Duration) (n Expired) {
+func (g *group) expire(e *encoder, now int64, retention func(topic string) time.Duration) (n Expired) {
 	base := g.expiryBase()
 	if base == nil {
 		return n
 	}
 	for tp, o := range g.offsets.all() {
-		if !g.isSubscribed(tp.Topic) && hasExpired(o.Committed, base(o.Committed), now, retention) && !g.isPending(tp) {
+		if !g.isSubscribed(tp.Topic) && hasExpired(o.Committed, base(o.Committed), now, retention(tp.Topic)) && !g.isPending(tp) {
 			e.remove(g, tp)
 			n.Offsets++
 		}

@@ -35,10 +35,10 @@ func (s *Store) Fetch(ctx context.Context, r FetchRequest) ([]Fetched, error) {
 	}
 	fetched := p.fetch(r)
 	if r.Partitions == nil {
-		return slices.DeleteFunc(fetched, s.outdated), nil
+		return slices.DeleteFunc(fetched, func(f Fetched) bool { return p.outdated(r.Group, f) }), nil
 	}
 	for i, f := range fetched {
-		if s.outdated(f) {
+		if p.outdated(r.Group, f) {
 			fetched[i].Committed = none
 		}
 	}

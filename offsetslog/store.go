@@ -43,8 +43,12 @@ type Options struct {
 	// means 4096, and NoMetadata allows only empty metadata.
 	MaxMetadata int
 	// Retention is offsets.retention.minutes: how long offsets are kept after the
-	// group became empty, or, where it has no members ever, after the commit. 0 means
-	// 7 days, a negative value for ever.
+	// group became empty, or, where it has no members ever, after the commit. A
+	// negative value means for ever.
+	//
+	// 0 means as long as the records, and at least 7 days: the longer of the RetentionTime of
+	// DirOptions.Log and that of the offset's topic. If either keeps records for ever, by
+	// its RetentionTime or its CleanupPolicy, the offset does not expire.
 	Retention time.Duration
 	// RetentionCheckInterval is offsets.retention.check.interval.ms: the time between
 	// two rounds of Expire. 0 means 10 minutes, a negative value that only the caller
@@ -125,7 +129,6 @@ func (o Options) withDefaults() (Options, error) {
 			*d = v
 		}
 	}
-	def(&o.Retention, 7*24*time.Hour)
 	def(&o.RetentionCheckInterval, 10*time.Minute)
 	def(&o.MinSessionTimeout, 6*time.Second)
 	def(&o.MaxSessionTimeout, 30*time.Minute)
@@ -179,6 +182,7 @@ type Store struct {
 	dir        *seglog.Dir // the same; nil if nothing may be changed
 	opts       Options
 	partitions []*partition
+	clock      expiryClock
 
 	closed atomic.Bool
 	// ending is of Close; err is what it has returned.
@@ -202,6 +206,7 @@ func Open(dir *seglog.Dir, opts Options) (*Store, error) {
 		return nil, fmt.Errorf("open offsets: %w", err)
 	}
 	s := &Store{logs: dir, dir: dir, opts: opts}
+	s.clock.start()
 	if _, taken := inUse.LoadOrStore(weak.Make(dir), nil); taken {
 		return nil, fmt.Errorf("open offsets: %w: the Dir has a Store already; share that one, or close it first", seglog.ErrLocked)
 	}
@@ -310,6 +315,7 @@ func OpenReadOnly(logs Logs, partitions int32, opts Options) (*Store, error) {
 		return nil, fmt.Errorf("open offsets: %w", err)
 	}
 	s := &Store{logs: logs, opts: opts, stop: func() {}}
+	s.clock.start()
 	for i := range partitions {
 		s.partitions = append(s.partitions, newPartition(s, i, true))
 	}

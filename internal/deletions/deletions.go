@@ -4,6 +4,7 @@
 package deletions
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -24,7 +25,7 @@ const FileName = "seglog.deleted-partitions"
 
 const (
 	header     = "version 1"
-	lineFormat = "%q %d %d %t" // topic, partition, note.at, note.certain
+	lineFormat = "%q %d %d %t" // topic, partition, time, note.certain; then the ends
 )
 
 // ErrDamaged says that the file has lines that cannot be read.
@@ -36,11 +37,12 @@ type Partition struct {
 	N     int32
 }
 
-// Forget removes the offsets that were committed to a partition up to a time.
+// Forget removes the offsets that were committed to a partition: all if until is
+// math.MaxInt64, or else those before List.At, whose time until is.
 type Forget func(topic string, n int32, until int64) error
 
 type note struct {
-	at int64 // milliseconds since the epoch
+	at *Moment
 	// certain is set before the name is used again. Without it, a partition that exists
 	// means that a crash came before the deletion.
 	certain bool
@@ -48,6 +50,10 @@ type note struct {
 
 // List is safe for concurrent use.
 type List struct {
+	// Ends returns the ends of __consumer_offsets, once they are on disk. Set it before the
+	// first Deleting or Creating.
+	Ends func() Ends
+
 	fsys vfs.FS
 	path string
 	// notes is replaced under mu, so that At waits for no disk.
@@ -85,10 +91,15 @@ func (l *List) Load(exists func(Partition) bool) error {
 		return fmt.Errorf("%s: %w: it does not begin with %q", l.path, ErrDamaged, header)
 	}
 	notes := map[Partition]note{}
+	var ends Ends
 	for i, line := range lines[1:] {
+		fields := append(strings.Fields(line), "", "", "", "", "") // a topic has no space
+		if fields[4] != sameEnds {
+			ends = parseEnds(fields[4])
+		}
 		var p Partition
-		var n note
-		if _, bad := fmt.Sscanf(line, lineFormat, &p.Topic, &p.N, &n.at, &n.certain); bad != nil {
+		n := note{at: &Moment{ends: ends}}
+		if _, bad := fmt.Sscanf(line, lineFormat, &p.Topic, &p.N, &n.at.Time, &n.certain); bad != nil {
 			err = fmt.Errorf("%s: %w: line %d: %v", l.path, ErrDamaged, i+2, bad)
 		} else if n.certain || !exists(p) {
 			notes[p] = n
@@ -98,15 +109,15 @@ func (l *List) Load(exists func(Partition) bool) error {
 	return err
 }
 
-// At is when p was deleted, or 0 if no offsets wait to be removed.
-func (l *List) At(p Partition) int64 { return (*l.notes.Load())[p].at }
+// At is when p was deleted, or nil if no offsets wait to be removed.
+func (l *List) At(p Partition) *Moment { return (*l.notes.Load())[p].at }
 
 // Deleting notes that p is about to be deleted. Call undo if that fails, or else Deleted.
 func (l *List) Deleting(p Partition) (undo func(), err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	before := (*l.notes.Load())[p]
-	l.set(p, note{now(), before.certain})
+	l.set(p, note{l.now(), before.certain})
 	// Deleting is the way out of a full disk. Creating saves the note again.
 	if err := l.save(); err != nil && !vfs.IsNoSpace(err) {
 		l.set(p, before)
@@ -121,7 +132,7 @@ func (l *List) Deleting(p Partition) (undo func(), err error) {
 
 // Deleted removes the offsets of p, if a store is attached.
 func (l *List) Deleted(p Partition) error {
-	if l.At(p) == 0 {
+	if l.At(p) == nil {
 		return nil
 	}
 	l.mu.Lock()
@@ -150,13 +161,13 @@ func (l *List) sweep() {
 // Creating makes sure that the offsets of an earlier p do not count for the new one.
 func (l *List) Creating(p Partition) error {
 	// No lock yet: the store creates its own partitions while forget waits for it.
-	if _, absent := l.absent.Load(p); !absent && l.At(p) == 0 {
+	if _, absent := l.absent.Load(p); !absent && l.At(p) == nil {
 		return nil
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.forget == nil || l.settle(p, math.MaxInt64) != nil {
-		l.set(p, note{max(now(), l.At(p)), true})
+		l.set(p, note{l.now(), true})
 		if err := l.save(); err != nil {
 			return err
 		}
@@ -171,8 +182,11 @@ func (l *List) Attach(forget Forget) (release func(), err error) {
 	defer l.mu.Unlock()
 	l.forget = &forget
 	for p, n := range *l.notes.Load() {
-		// A broker may have served the new partition meanwhile: later commits stay.
-		err = errors.Join(err, l.settle(p, n.at))
+		until := int64(math.MaxInt64)
+		if n.certain { // a broker may have served the new partition meanwhile: later commits stay
+			until = n.at.Time
+		}
+		err = errors.Join(err, l.settle(p, until))
 	}
 	return func() {
 		l.mu.Lock()
@@ -188,7 +202,7 @@ func (l *List) settle(p Partition, until int64) error {
 	if err := (*l.forget)(p.Topic, p.N, until); err != nil {
 		return fmt.Errorf("%s-%d: %w", p.Topic, p.N, err)
 	}
-	if l.At(p) == 0 {
+	if l.At(p) == nil {
 		return nil
 	}
 	l.set(p, note{})
@@ -198,20 +212,15 @@ func (l *List) settle(p Partition, until int64) error {
 // set replaces the note of p. The zero note removes it.
 func (l *List) set(p Partition, n note) {
 	notes := maps.Clone(*l.notes.Load())
-	if notes[p] = n; n.at == 0 {
+	if notes[p] = n; n.at == nil {
 		delete(notes, p)
 	}
 	l.notes.Store(&notes)
 }
 
 func (l *List) save() error {
-	var lines []string
-	for p, n := range *l.notes.Load() {
-		lines = append(lines, fmt.Sprintf(lineFormat+"\n", p.Topic, p.N, n.at, n.certain))
-	}
-	if len(lines) > 0 {
-		slices.Sort(lines)
-		return vfs.WriteFileAtomic(l.fsys, l.path, []byte(header+"\n"+strings.Join(lines, "")))
+	if notes := *l.notes.Load(); len(notes) > 0 {
+		return vfs.WriteFileAtomic(l.fsys, l.path, format(notes))
 	}
 	if err := l.fsys.Remove(l.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -219,4 +228,23 @@ func (l *List) save() error {
 	return l.fsys.SyncDir(filepath.Dir(l.path))
 }
 
-func now() int64 { return max(1, time.Now().UnixMilli()) }
+func format(notes map[Partition]note) []byte {
+	byName := func(a, b Partition) int { return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.N, b.N)) }
+	text := []byte(header)
+	var before Ends
+	for _, p := range slices.SortedFunc(maps.Keys(notes), byName) {
+		n := notes[p]
+		text = fmt.Appendf(text, "\n"+lineFormat, p.Topic, p.N, n.at.Time, n.certain)
+		switch {
+		case n.at.ends == nil:
+		case maps.Equal(n.at.ends, before):
+			text = append(text, " "+sameEnds...)
+		default:
+			text = append(text, " "+n.at.ends.String()...)
+		}
+		before = n.at.ends
+	}
+	return append(text, '\n')
+}
+
+func (l *List) now() *Moment { return &Moment{max(1, time.Now().UnixMilli()), l.Ends()} }

@@ -13,6 +13,7 @@ import (
 func TestAnOldDeletionIsSettledAgainAndForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, settled := New(vfs.OS, t.TempDir()), ""
+		l.Ends = func() Ends { return Ends{0: 0} }
 		_, err := l.Attach(func(topic string, _ int32, _ int64) error { settled += topic; return nil })
 		require.NoError(t, err)
 		for _, topic := range []string{"a", "b", "c"} {
