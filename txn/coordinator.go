@@ -2,6 +2,7 @@ package txn
 
 import (
 	"cmp"
+	"container/list"
 	"context"
 	"errors"
 	"fmt"
@@ -36,6 +37,7 @@ type Coordinator struct {
 	// and the logs.
 	mu      sync.RWMutex
 	entries map[string]*entry
+	idle    idleIDs
 
 	alarms                       alarms
 	committed, aborted, timedOut atomic.Int64
@@ -54,6 +56,11 @@ type entry struct {
 	Metadata
 	log *seglog.Log
 	end int64
+
+	// started and updated are Started and Updated on the monotonic clock, so that a step of
+	// the wall clock neither ends a transaction nor keeps it open.
+	started, updated time.Time
+	idle             *list.Element // in Coordinator.idle, whose lock guards it
 
 	// written holds what must be on disk before the next step: the records of an ongoing
 	// transaction, or the markers of a prepared one.
@@ -116,12 +123,22 @@ func load(dir *seglog.Dir, store *offsetslog.Store, opts Options) (*Coordinator,
 		dir: dir, store: store, opts: opts, ids: ids, state: state, cluster: cluster, entries: map[string]*entry{},
 		logger: cmp.Or(topic.Logger, slog.New(slog.DiscardHandler)),
 	}
+	slices.SortFunc(loaded, func(a, b Metadata) int { return cmp.Or(cmp.Compare(a.Updated, b.Updated), compareIDs(a, b)) })
+	now := time.Now()
 	for _, m := range loaded {
 		// A killed process may have left its last records unsynced.
 		log := state.logs[state.partitionFor(m.ID)]
-		c.entries[m.ID] = &entry{Metadata: m, log: log, end: log.Offsets().End}
+		e := &entry{Metadata: m, log: log, end: log.Offsets().End, started: monotonic(now, m.Started), updated: monotonic(now, m.Updated)}
+		c.entries[m.ID] = e
+		c.idle.update(e)
 	}
 	return c, nil
+}
+
+// monotonic returns a stored time with the monotonic reading of now. A time in the future
+// counts as now: the clock has stepped back since.
+func monotonic(now time.Time, millis int64) time.Time {
+	return now.Add(-max(0, now.Sub(time.UnixMilli(millis))))
 }
 
 // Dir returns the directory that Open was given.
@@ -187,7 +204,10 @@ func (c *Coordinator) lock(id string, create bool) (*entry, error) {
 	for !c.closed.Load() {
 		e := c.find(id, create)
 		if e == nil && create {
-			return nil, ErrTooManyIDs
+			if err := c.evict(); err != nil {
+				return nil, err
+			}
+			continue
 		}
 		if e == nil {
 			return nil, ErrNotFound
@@ -215,7 +235,7 @@ func (c *Coordinator) find(id string, create bool) *entry {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if e = c.entries[id]; e == nil && (c.opts.MaxIDs <= 0 || len(c.entries) < c.opts.MaxIDs) {
+	if e = c.entries[id]; e == nil && !c.fullLocked() {
 		e = &entry{Metadata: newMetadata(strings.Clone(id))} // id may point into a request
 		c.entries[e.ID] = e
 	}
@@ -236,7 +256,8 @@ func (c *Coordinator) append(e *entry, next Metadata) (err error) {
 			return unavailable(err)
 		}
 	}
-	next.Updated = time.Now().UnixMilli()
+	now := time.Now()
+	next.Updated = now.UnixMilli()
 	e.buf = appendKey(e.buf[:0], e.ID)
 	r := seglog.Record{Timestamp: next.Updated, Key: e.buf}
 	if next.State != Dead {
@@ -246,7 +267,11 @@ func (c *Coordinator) append(e *entry, next Metadata) (err error) {
 	if _, err := e.log.Append([]seglog.Record{r}, &seglog.AppendOptions{Sync: &never}); err != nil {
 		return unavailable(err)
 	}
-	e.Metadata, e.renewed = next, Session{}
+	if next.State.Open() && !e.State.Open() {
+		e.started = now
+	}
+	e.Metadata, e.renewed, e.updated = next, Session{}, now
+	c.idle.update(e)
 	return nil
 }
 

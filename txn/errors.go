@@ -38,7 +38,7 @@ var (
 	ErrInvalidState    = coded(48, "INVALID_TXN_STATE", "the call does not fit the state of the transaction")
 	ErrInvalidTimeout  = coded(50, "INVALID_TRANSACTION_TIMEOUT", "invalid transaction timeout")
 	ErrInvalidID       = coded(42, "INVALID_REQUEST", "a transactional id needs 1 to 32767 bytes of UTF-8")
-	ErrTooManyIDs      = coded(44, "POLICY_VIOLATION", "the coordinator has its most transactional ids (Options.MaxIDs)")
+	ErrTooManyIDs      = coded(44, "POLICY_VIOLATION", "the limit of transactional ids is reached (Options.MaxIDs), and each has an open transaction")
 	ErrInternalTopic   = coded(17, "INVALID_TOPIC_EXCEPTION", "only coordinators write to this topic")
 	ErrNotFound        = coded(105, "TRANSACTIONAL_ID_NOT_FOUND", "no such transactional id")
 	ErrNotAdded        = coded(120, "TRANSACTION_ABORTABLE", "the partition is not part of the transaction")

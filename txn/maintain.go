@@ -74,22 +74,16 @@ func (c *Coordinator) maintain(e *entry, now time.Time) error {
 		return err
 	}
 	switch {
-	case e.State == Ongoing && e.Timeout != noTimeout && age(now, e.Started) > e.Timeout:
+	case e.State == Ongoing && e.Timeout != noTimeout && now.Sub(e.started) > e.Timeout:
 		return c.fence(e)
-	case !e.State.Open() && c.opts.IDExpiration > 0 && age(now, e.Updated) >= c.opts.IDExpiration:
-		// No sync: if the tombstone is lost, the id expires again.
-		if err := c.append(e, Metadata{ID: e.ID, State: Dead}); err != nil {
-			return err
-		}
-		c.remove(e)
+	case !e.State.Open() && c.opts.IDExpiration > 0 && now.Sub(e.updated) >= c.opts.IDExpiration:
+		return c.forget(e) // if the tombstone is lost, the id expires again
 	}
 	return nil
 }
 
-func age(now time.Time, millis int64) time.Duration { return now.Sub(time.UnixMilli(millis)) }
-
 func (c *Coordinator) isLong(e *entry, now time.Time) bool {
-	return e.State.Open() && c.opts.AlarmAfter > 0 && age(now, e.Started) >= c.opts.AlarmAfter
+	return e.State.Open() && c.opts.AlarmAfter > 0 && now.Sub(e.started) >= c.opts.AlarmAfter
 }
 
 func (c *Coordinator) tell(text string, transactions []Metadata, event func(Metadata)) {
@@ -201,7 +195,7 @@ func (c *Coordinator) Stats() Stats {
 		st.IDs++
 		if e.State.Open() {
 			st.Open++
-			st.OldestOpen = max(st.OldestOpen, age(now, e.Started))
+			st.OldestOpen = max(st.OldestOpen, now.Sub(e.started))
 		}
 		if c.isLong(e, now) {
 			st.Long++

@@ -34,8 +34,9 @@ type Options struct {
 	// IDExpiration is transactional.id.expiration.ms: the coordinator forgets an id that
 	// was idle so long. Default: 7 days. Negative: never.
 	IDExpiration time.Duration
-	// MaxIDs is the most transactional ids. A new one beyond it gets ErrTooManyIDs.
-	// Default: no limit.
+	// MaxIDs is the most transactional ids. A new one beyond it evicts the id that has been
+	// idle for longest, as if that had expired. It gets ErrTooManyIDs only if every id has an
+	// open transaction. Default: no limit.
 	MaxIDs int
 	// CheckInterval is the time between two rounds of Maintain. Default: 1 second.
 	// Negative: only you call Maintain.
