@@ -79,6 +79,8 @@ type Dedup struct {
 	log   *seglog.Log
 	opts  DedupOptions
 	epoch int32
+	// opened is the origin of the clock that Window goes by.
+	opened time.Time
 
 	writing sync.Mutex // held by Done; before mu
 
@@ -96,7 +98,7 @@ type Dedup struct {
 
 type remembered struct {
 	id string
-	at int64 // milliseconds since the epoch
+	at int64 // by Dedup.now
 	// offset is that of the id's record in the log of the Dedup.
 	offset int64
 }
@@ -117,7 +119,7 @@ func OpenDedup(log *seglog.Log, opts DedupOptions) (*Dedup, error) {
 	if opts.MaxIDs == 0 {
 		opts.MaxIDs = 100_000
 	}
-	d := &Dedup{log: log, opts: opts, epoch: log.LeaderEpoch() + 1}
+	d := &Dedup{log: log, opts: opts, epoch: log.LeaderEpoch() + 1, opened: time.Now()}
 	d.mu.known = map[string]struct{}{}
 	d.mu.position, d.mu.written, d.mu.start = -1, -1, log.Offsets().Start
 	// First fence, then read: nobody appends behind what is read.
@@ -133,6 +135,10 @@ func OpenDedup(log *seglog.Log, opts DedupOptions) (*Dedup, error) {
 	return d, nil
 }
 
+// now is in milliseconds since the epoch. It ignores steps of the wall clock since OpenDedup,
+// which would end the window early.
+func (d *Dedup) now() int64 { return d.opened.Add(time.Since(d.opened)).UnixMilli() }
+
 func (d *Dedup) load() error {
 	for rec, err := range d.log.Records(context.Background(), d.mu.start, nil) {
 		if err != nil {
@@ -143,14 +149,14 @@ func (d *Dedup) load() error {
 		}
 		switch value := int64(binary.BigEndian.Uint64(rec.Value[2:])); {
 		case rec.Key[0] == idKey:
-			d.rememberLocked(remembered{string(rec.Key[1:]), rec.Timestamp, rec.Offset})
+			d.rememberLocked(remembered{string(rec.Key[1:]), min(rec.Timestamp, d.opened.UnixMilli()), rec.Offset})
 		case rec.Key[0] == positionKey && len(rec.Key) == 1:
 			d.mu.position, d.mu.written = value, rec.Offset
 		default:
 			return fmt.Errorf("record at offset %d: %w", rec.Offset, ErrNotDedup)
 		}
 	}
-	d.forgetLocked(time.Now().UnixMilli())
+	d.forgetLocked(d.now())
 	return nil
 }
 
@@ -174,7 +180,7 @@ func (d *Dedup) Len() int {
 func (d *Dedup) Filter(records []seglog.Record) []seglog.Record {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.forgetLocked(time.Now().UnixMilli())
+	d.forgetLocked(d.now())
 	var fresh []seglog.Record
 	here := make(map[string]struct{}, len(records))
 	for i := range records {
@@ -199,7 +205,7 @@ func (d *Dedup) Filter(records []seglog.Record) []seglog.Record {
 func (d *Dedup) Done(records []seglog.Record, position int64) error {
 	d.writing.Lock()
 	defer d.writing.Unlock()
-	now := time.Now()
+	now, steady := time.Now(), d.now()
 	var batch []seglog.Record
 	var ids []remembered
 	size := 0
@@ -209,7 +215,7 @@ func (d *Dedup) Done(records []seglog.Record, position int64) error {
 			continue
 		}
 		batch = append(batch, dedupRecord(append([]byte{idKey}, id...), records[i].Offset, now))
-		ids = append(ids, remembered{id: string(id), at: now.UnixMilli()})
+		ids = append(ids, remembered{id: string(id), at: steady})
 		// The position comes with the last of the ids, so that it is never ahead of them.
 		if size += len(id) + 64; size > maxDedupBatch {
 			if _, err := d.write(batch, ids); err != nil {

@@ -121,7 +121,9 @@ func (r *queueRun) putBack(job Job, failure error) error {
 	topic := r.DeadLetterTopic()
 	if job.Attempt <= len(r.Delays) && !errors.Is(failure, ErrPermanent) {
 		topic = r.retryPrefix() + strconv.Itoa(job.Attempt)
-		add(headerDue, time.Now().Add(r.Delays[job.Attempt-1]).Add(time.Millisecond-1).UnixMilli())
+		now := time.Now()
+		rec.Timestamp = now.UnixMilli()
+		add(headerDue, now.Add(r.Delays[job.Attempt-1]).Add(time.Millisecond-1).UnixMilli())
 	}
 	records := []seglog.Record{rec}
 	log, err := r.logFor(topic, record.SizeUpperBound(records))
@@ -154,7 +156,9 @@ func (r *queueRun) taskOf(b *Batch, rec seglog.Record) task {
 		case HeaderTimestamp:
 			t.Timestamp = n
 		case headerDue:
-			t.due = time.UnixMilli(n)
+			// If the clock has stepped back since, the job waits for its delay once more at most.
+			due, now := time.UnixMilli(n), time.Now()
+			t.due = now.Add(min(due.Sub(now), due.Sub(time.UnixMilli(rec.Timestamp))))
 		}
 	}
 	return t
