@@ -128,7 +128,7 @@ func (l rewritten) Packing(codec record.Codec) (compaction.Packing, error) {
 	if p.Codec == o.Compression {
 		p.Level = o.CompressionLevel
 	}
-	_, _ = l.ExpireProducers() // an idle log has not done so; if it fails, more batches stay
+	_, _ = l.expireIdleProducers() // an idle log has not done so; if it fails, more batches stay
 	l.append.Lock()
 	defer l.append.Unlock()
 	err := l.knowProducersLocked()

@@ -50,16 +50,27 @@ func transactionOf(t producerstate.OpenTxn) Transaction {
 }
 
 // ExpireProducers forgets producers that have no open transaction and have been idle for
-// Options.ProducerIDExpiration. It returns their number. A log does this itself after each
-// roll. It blocks appends only briefly.
+// Options.ProducerIDExpiration. It returns their number. It blocks appends only briefly.
+//
+// A log does this itself after each roll, and a Dir at intervals. They also keep the producers
+// that have appended in the last 15 minutes, however old the timestamps of their records are.
 func (l *Log) ExpireProducers() (int, error) {
+	return l.removeProducers((*producerstate.Manager).RemoveExpired)
+}
+
+// expireIdleProducers is ExpireProducers as the log does it by itself.
+func (l *Log) expireIdleProducers() (int, error) {
+	return l.removeProducers((*producerstate.Manager).RemoveIdle)
+}
+
+func (l *Log) removeProducers(sweep func(m *producerstate.Manager, now int64, limit int) (int, bool)) (int, error) {
 	for expired := 0; ; {
 		l.append.Lock()
 		if err := l.writableLocked(); err != nil {
 			l.append.Unlock()
 			return expired, fmt.Errorf("expire producers: %w", err)
 		}
-		n, done := l.producers.RemoveExpired(time.Now().UnixMilli(), 1000)
+		n, done := sweep(l.producers.Manager, time.Now().UnixMilli(), 1000)
 		l.append.Unlock()
 		expired += n
 		if done {

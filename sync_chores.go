@@ -69,7 +69,7 @@ func (l *Log) startFlush() {
 			// The event may block or use the log. Close waits for this chore, and so for the event.
 			l.life.background.Go(func() { l.tellSealed(base) })
 		}
-		l.ExpireProducers()
+		l.expireIdleProducers()
 	})
 }
 

@@ -3,6 +3,8 @@ package producerstate
 import (
 	"io/fs"
 	"iter"
+	"math"
+	"time"
 
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
@@ -43,7 +45,9 @@ type Manager struct {
 	producers map[int64]*producer
 	all       []*producer // in no order
 	swept     int         // all[swept:] was looked at in this pass of RemoveExpired
-	searched  int64       // the second in which MakeRoom last looked for idle producers
+	// began is the origin of searched and of producer.safeUntil, on the monotonic clock.
+	began    time.Time
+	searched time.Duration // until when MakeRoom does not look for idle producers again
 
 	oldest, newest *producer // the list of open transactions, by first offset
 	unreplicated   completed
@@ -76,7 +80,7 @@ func New(dir string, o Options) (*Manager, error) {
 		snapshots, err = List(o.FS, dir)
 	}
 	o.Entries = nil
-	m := &Manager{dir: dir, opts: o, snapshots: snapshots}
+	m := &Manager{dir: dir, opts: o, snapshots: snapshots, began: time.Now()}
 	m.clear(0)
 	return m, err
 }
@@ -104,7 +108,7 @@ func (m *Manager) Apply(b Batch) {
 		p = m.add(b.ProducerID)
 	}
 	p.adopt(b.ProducerEpoch)
-	p.lastTimestamp = b.Timestamp
+	p.lastTimestamp, p.safeUntil = b.Timestamp, time.Since(m.began)+m.retryWindow()
 	switch {
 	case b.marker():
 		p.coordinatorEpoch = b.CoordinatorEpoch
@@ -154,6 +158,16 @@ func (m *Manager) remove(p *producer) {
 // can let go of it in between: to forget a million takes most of a second. Call it
 // until done, which ends a pass. Kafka makes one every 10 minutes.
 func (m *Manager) RemoveExpired(now int64, limit int) (removed int, done bool) {
+	return m.sweep(now, math.MaxInt64, limit)
+}
+
+// RemoveIdle is RemoveExpired, but keeps the producers that may still retry a batch, however
+// old their records look.
+func (m *Manager) RemoveIdle(now int64, limit int) (removed int, done bool) {
+	return m.sweep(now, time.Since(m.began), limit)
+}
+
+func (m *Manager) sweep(now int64, running time.Duration, limit int) (removed int, done bool) {
 	if m.swept == 0 || m.swept > len(m.all) {
 		m.swept = len(m.all)
 	}
@@ -161,7 +175,7 @@ func (m *Manager) RemoveExpired(now int64, limit int) (removed int, done bool) {
 		m.swept--
 		// What takes the place of one that goes comes from behind: it was looked
 		// at, or is newer than the pass.
-		if p := m.all[m.swept]; !p.open() && m.expired(p.lastTimestamp, now) {
+		if p := m.all[m.swept]; !p.open() && p.safeUntil <= running && m.expired(p.lastTimestamp, now) {
 			m.remove(p)
 			removed++
 		}

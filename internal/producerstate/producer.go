@@ -1,6 +1,9 @@
 package producerstate
 
-import "github.com/seglog/seglog/record"
+import (
+	"github.com/seglog/seglog/record"
+	"time"
+)
 
 // remembered is how many batches of a producer are known as duplicates when they
 // come again. It is also how many a client may have in flight.
@@ -15,6 +18,10 @@ type producer struct {
 	// before a snapshot that was loaded.
 	txnFirst, txnStart int64
 	before, behind     *producer // in the list of open transactions
+
+	// safeUntil is how long after Manager.began a retry of the last batch can arrive. It is 0
+	// for a producer from a snapshot.
+	safeUntil time.Duration
 
 	lastTimestamp    int64 // of the last batch or marker
 	index            int   // Invariant: m.all[index] is this one

@@ -1,23 +1,34 @@
 package producerstate
 
-import "time"
+import (
+	"math"
+	"time"
+)
 
-// retryWindow is how long a producer is safe from MakeRoom. Clients give up on a batch far
+// longestRetry bounds the time in which a client sends a batch again. Clients give up far
 // sooner: Java's after 2 minutes, librdkafka after 5.
-const retryWindow = 15 * time.Minute
+const longestRetry = 15 * time.Minute
+
+func (m *Manager) retryWindow() time.Duration {
+	return time.Duration(min(longestRetry.Milliseconds(), m.opts.ProducerIDExpiration)) * time.Millisecond
+}
 
 // MakeRoom refuses the batch of a new producer if there are limit others. It first forgets
-// those that are idle. It keeps those with recent timestamps, because their retries would
+// those that are idle. It keeps those that have written lately, because their retries would
 // be stored twice. A limit of 0 is none. Coordinators limit transactional producers.
 func (m *Manager) MakeRoom(b Batch, limit int) error {
 	if limit <= 0 || len(m.all) < limit || b.Transactional || m.producers[b.ProducerID] != nil {
 		return nil
 	}
-	if now := time.Now(); now.Unix() != m.searched { // a flood of refusals must stay cheap
-		m.searched = now.Unix()
-		idle := now.UnixMilli() - min(retryWindow.Milliseconds(), m.opts.ProducerIDExpiration)
+	if running := time.Since(m.began); running >= m.searched {
+		m.searched = running + time.Second // a flood of refusals must stay cheap
+		// Of a producer from a snapshot only the timestamp is known, which may lie in the future.
+		idle := int64(math.MaxInt64)
+		if running < m.retryWindow() {
+			idle = time.Now().Add(-m.retryWindow()).UnixMilli()
+		}
 		for i := len(m.all) - 1; i >= 0; i-- {
-			if p := m.all[i]; !p.open() && p.lastTimestamp <= idle {
+			if p := m.all[i]; !p.open() && p.safeUntil <= running && p.lastTimestamp <= idle {
 				m.remove(p)
 			}
 		}
