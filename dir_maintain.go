@@ -40,6 +40,7 @@ func (d *Dir) startMaintenance() {
 		}),
 		upkeep.Every("producer expiry", d.opts.ProducerExpirationCheckInterval, d.expireProducers),
 		upkeep.Every("late transactions", transactionCheckInterval, d.watchTransactions),
+		upkeep.Every("deleted files", deletionCheckInterval, d.checkUnsyncedFiles),
 		d.retention(time.Now().Add(d.opts.InitialTaskDelay)),
 		{Name: "removal", At: m.removals.At, Step: m.removals.RemoveNext},
 	}

@@ -43,7 +43,8 @@ var (
 	ErrLocked = vfs.ErrLocked
 	// ErrMoved: the directory of an open log was moved, or its lock file removed, and
 	// its path leads elsewhere now, perhaps to another log. Nothing was written there.
-	// Close the log, and open it where it is.
+	// Close the log, and open it where it is. If its files were deleted, the error also
+	// matches ErrFailed.
 	ErrMoved = fault.ErrMoved
 	// ErrMessageTooLarge: a batch is larger than MaxMessageBytes, or its records
 	// are larger, before compression, than readers take. Kafka: MESSAGE_TOO_LARGE

@@ -40,11 +40,26 @@ func (l *Log) tryCloseExcessFiles() (tooMany bool) {
 
 // wakeLocked opens the active segment again, if it was closed because it was idle.
 func (l *Log) wakeLocked() error {
-	err := l.set().Active.Wake()
-	if err != nil && errors.Is(err, segment.ErrAppendNotUndone) {
+	active := l.set().Active
+	err := active.Wake()
+	if err == nil {
+		return nil
+	}
+	if errors.Is(err, segment.ErrAppendNotUndone) {
 		return l.failLocked(err)
 	}
+	if deleted := active.CheckExists(); deleted != nil {
+		return l.failLocked(deleted)
+	}
 	return err
+}
+
+// checkExists fails the log if someone has deleted its active segment.
+func (l *Log) checkExists() error {
+	if err := l.set().Active.CheckExists(); err != nil {
+		return l.fail(err)
+	}
+	return nil
 }
 
 // acquireHere is acquire for a caller who has another segment acquired, or holds a lock of the

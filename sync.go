@@ -65,7 +65,7 @@ func (l *Log) commit(offset int64) error {
 		return l.syncTo(offset)
 	case l.promised() >= offset:
 		return nil
-	case stream.Commit(&l.durable, offset):
+	case stream.Commit(&l.durable, offset, l.checkExists):
 		if stream.Safe() >= end {
 			l.sync.journalBytes.Store(bytes)
 		}

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/seglog/seglog/fault"
 	"github.com/seglog/seglog/index"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
@@ -365,7 +366,7 @@ func (s *Segment) Paths() []string {
 
 // Sync makes the log durable. Indexes are not synced here: those of a segment
 // behind the recovery point are rebuilt after a crash, and Trim syncs those of
-// one that is sealed.
+// one that is sealed. It fails if someone has deleted or shortened the file.
 func (s *Segment) Sync() error {
 	if err := s.Acquire(); err != nil {
 		return err
@@ -376,6 +377,9 @@ func (s *Segment) Sync() error {
 	if err := s.syncLog(); err != nil {
 		return err
 	}
+	if vfs.Deleted(s.opts.FS, s.open.log) {
+		return s.deletedError()
+	}
 	// What was stored through a mapping is gone without an error if someone has cut the
 	// file inside its last page. Asking for the size or the last byte allocates nothing.
 	if length, _ := quickSize(s.open.log); length >= size {
@@ -385,6 +389,29 @@ func (s *Segment) Sync() error {
 	defer oneByte.Put(b)
 	_, err := vfs.ReadFull(s.open.log, b[:], size-1)
 	return s.CutShort(err)
+}
+
+// CheckExists returns an error that matches fault.ErrMoved if someone else has deleted the log
+// file. It opens nothing.
+func (s *Segment) CheckExists() error {
+	s.open.RLock()
+	defer s.open.RUnlock()
+	switch {
+	case s.is(retired) || s.absent:
+	case s.open.isOpen && !s.open.resting:
+		if vfs.Deleted(s.opts.FS, s.open.log) {
+			return s.deletedError()
+		}
+	default:
+		if _, err := s.opts.FS.Stat(s.LogPath()); errors.Is(err, fs.ErrNotExist) {
+			return s.deletedError()
+		}
+	}
+	return nil
+}
+
+func (s *Segment) deletedError() error {
+	return fmt.Errorf("%w: %s was deleted", fault.ErrMoved, s.LogPath())
 }
 
 // syncLog syncs the log file. Once that has failed it is not tried again: see

@@ -67,7 +67,14 @@ func (f *file) write(b []byte, at int64) error {
 	return err
 }
 
-func (f *file) sync() error { return f.handle.Sync() }
+// sync fails for a file that someone has deleted, since no replay would find it.
+func (f *file) sync() error {
+	err := f.handle.Sync()
+	if err == nil && vfs.Deleted(f.fsys, f.handle) {
+		return fmt.Errorf("%s was deleted", f.handle.Name())
+	}
+	return err
+}
 
 func (f *file) close(keep bool) error {
 	if f.handle == nil {

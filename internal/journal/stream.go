@@ -102,7 +102,9 @@ func (s *Stream) Interrupt() {
 
 // Commit returns true once the journal's sync has made all below offset safe. synced is how far
 // the log's own files are on disk. After false the log has to sync them. s is not nil.
-func (s *Stream) Commit(synced *atomic.Int64, offset int64) bool {
+//
+// exists fails if the log's segment was deleted: a replay would then ignore the entries.
+func (s *Stream) Commit(synced *atomic.Int64, offset int64, exists func() error) bool {
 	j := s.journal
 	j.mu.Lock()
 	s.unawaited = 0
@@ -116,6 +118,9 @@ func (s *Stream) Commit(synced *atomic.Int64, offset int64) bool {
 	j.mu.Unlock()
 
 	j.await(number)
+	if helps && s.safe.Load() < to && exists() != nil {
+		return false
+	}
 
 	j.mu.Lock()
 	defer j.mu.Unlock()

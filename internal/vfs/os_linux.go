@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
 	"os"
@@ -19,6 +20,25 @@ func syncFile(f *os.File) error {
 		return &fs.PathError{Op: "sync", Path: f.Name(), Err: err}
 	}
 	return nil
+}
+
+// Unlinked asks for the link count only. An fstat also reads the times, and since Linux 6.13 the
+// next write then has to update the inode.
+func (f *osFile) Unlinked() bool {
+	var stat unix.Statx_t
+	err := control(f.File, func(fd uintptr) error {
+		return unix.Statx(int(fd), "", unix.AT_EMPTY_PATH, unix.STATX_NLINK, &stat)
+	})
+	if err != nil || stat.Mask&unix.STATX_NLINK == 0 { // an old kernel, or a seccomp filter
+		return unlinkedByStat(f)
+	}
+	return stat.Nlink == 0
+}
+
+// availableBytes converts f_bavail, which Linux counts in units of f_frsize. f_bsize is the
+// preferred size of a transfer, and is 256 times larger on virtiofs.
+func availableBytes(stat *unix.Statfs_t) int64 {
+	return int64(stat.Bavail) * cmp.Or(int64(stat.Frsize), int64(stat.Bsize))
 }
 
 // allocate goes to the kernel and not through the C library, whose emulation

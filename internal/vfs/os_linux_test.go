@@ -123,3 +123,10 @@ func TestResidentTellsWhatIsInMemory(t *testing.T) {
 	require.False(t, Resident(b[:20*page]), "a hole that nobody has read")
 	require.Zero(t, testing.AllocsPerRun(10, func() { Resident(b[:page]) }))
 }
+
+func TestFreeSpaceIsCountedInFragments(t *testing.T) {
+	virtiofs := unix.Statfs_t{Bsize: 1 << 20, Frsize: 4096, Bavail: 1000}
+	require.EqualValues(t, 4_096_000, availableBytes(&virtiofs))
+	withoutFragments := unix.Statfs_t{Bsize: 1024, Bavail: 1000}
+	require.EqualValues(t, 1_024_000, availableBytes(&withoutFragments))
+}

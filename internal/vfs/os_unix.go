@@ -45,7 +45,7 @@ func freeSpace(dir string) (int64, error) {
 	if err := retry(func() error { return unix.Statfs(dir, &stat) }); err != nil {
 		return 0, err
 	}
-	return int64(stat.Bavail) * int64(stat.Bsize), nil
+	return availableBytes(&stat), nil
 }
 
 // refusedWhileMapped is never true: unix lets a mapped file change its length.

@@ -69,3 +69,10 @@ func Links(f File, info fs.FileInfo) uint64 {
 	}
 	return uint64(about.NumberOfLinks)
 }
+
+// Unlinked asks the open handle, since Links needs a name.
+func (f *osFile) Unlinked() bool {
+	var about windows.ByHandleFileInformation
+	err := control(f.File, func(fd uintptr) error { return windows.GetFileInformationByHandle(windows.Handle(fd), &about) })
+	return err == nil && about.NumberOfLinks == 0
+}

@@ -14,7 +14,7 @@ func tempInMemory() {
 	if os.Getenv("TMPDIR") != "" || unix.Access(dir, unix.W_OK) != nil || unix.Statfs(dir, &stat) != nil {
 		return
 	}
-	if stat.Bavail*uint64(stat.Bsize) >= room && stat.Flags&unix.ST_NOEXEC == 0 { // some tests run programs there
+	if stat.Bavail*uint64(stat.Frsize) >= room && stat.Flags&unix.ST_NOEXEC == 0 { // some tests run programs there
 		os.Setenv("TMPDIR", dir)
 	}
 }

@@ -155,6 +155,8 @@ func (f *file) call(c Call) outcome {
 	return f.fs.call(c)
 }
 
+func (f *file) Unlinked() bool { return vfs.Unlinked(f.File) }
+
 func (f *file) Stat() (fs.FileInfo, error) {
 	if o := f.call(Call{Kind: Stat}); o.err != nil {
 		return nil, pathError("stat", f.Name(), o.err)

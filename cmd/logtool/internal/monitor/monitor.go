@@ -99,7 +99,9 @@ func (m *Monitor) Close() {
 func (m *Monitor) health(w http.ResponseWriter, _ *http.Request) {
 	err := errors.New("the server is starting or stopping")
 	if s := m.watched.Load(); s != nil {
-		err = errors.Join(append(s.failedPartitions(), s.srv.Transactions().Stats().Problems...)...)
+		if err = s.dir.CheckFiles(); err == nil {
+			err = errors.Join(append(s.failedPartitions(), s.srv.Transactions().Stats().Problems...)...)
+		}
 	}
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)

@@ -1,0 +1,34 @@
+package vfs
+
+import (
+	"errors"
+	"io/fs"
+)
+
+// Deleted reports whether an open file has lost its last name. Writes and syncs still succeed
+// on such a file, but nobody can open it again. A file that was only moved is not deleted.
+func Deleted(fsys FS, f File) bool {
+	if !Unlinked(f) {
+		return false
+	}
+	// Some network and FUSE file systems report a link count of 0 for every file.
+	named, err := fsys.Stat(f.Name())
+	if err != nil {
+		return errors.Is(err, fs.ErrNotExist)
+	}
+	opened, err := f.Stat()
+	return err == nil && !SameFile(opened, named)
+}
+
+// Unlinked reports whether the link count of an open file is 0.
+func Unlinked(f File) bool {
+	if u, ok := f.(interface{ Unlinked() bool }); ok {
+		return u.Unlinked()
+	}
+	return unlinkedByStat(f)
+}
+
+func unlinkedByStat(f File) bool {
+	info, err := f.Stat()
+	return err == nil && Links(f, info) == 0
+}
