@@ -72,6 +72,9 @@ func (l *Log) closeLocked() error {
 	if err := errors.Join(err, l.sealAllLocked(active), l.retireAll(), l.keepProducersLocked(), l.epochs.Save()); err != nil {
 		return err
 	}
+	if l.epochs.Unsaved() { // the disk is full, and the next open has to begin that epoch again
+		return nil
+	}
 	return l.markCleanLocked(active)
 }
 

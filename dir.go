@@ -35,7 +35,8 @@ import (
 //   - Change settings: [Dir.AlterTopic] and [Dir.SetTopicOptions] until Close,
 //     [Dir.StoreTopicSettings] for good.
 //   - Make smaller: [Dir.DeletePartition], [Dir.Maintain], [Dir.Clean].
-//   - Operate: [Dir.Stats], [Dir.CleanerStats], [Dir.Backup], [Dir.Close].
+//   - Operate: [Dir.Stats], [Dir.CleanerStats], [Dir.CheckFiles], [Dir.KeepSynced],
+//     [Dir.Backup], [Dir.Close].
 type Dir struct {
 	path string
 	opts DirOptions // resolved
@@ -70,8 +71,9 @@ type Dir struct {
 	deletions   *deletions.List
 	serial      atomic.Int64 // of the newest partition
 
-	places *segment.Places
-	open   handles.Dir
+	places   *segment.Places
+	open     handles.Dir
+	unsynced syncQueue
 
 	lock        io.Closer
 	wasClean    bool  // the marker of a clean shutdown was there
@@ -112,6 +114,7 @@ func openDir(path string, opts DirOptions) (*Dir, error) {
 	d := &Dir{path: path, opts: opts, places: newPlaces(opts.LookupBytes, opts.MaxOpenSegments), brokerEpoch: -1}
 	d.mu.partitions, d.mu.perTopic, d.mu.perFolded = map[topicPartition]*partition{}, map[string]int{}, map[string]int{}
 	vfs.OnShortage(d, func(d *Dir, flush bool) { d.open.GiveUp(flush) })
+	d.unsynced.added = make(chan struct{}, 1)
 	d.deletions = deletions.New(opts.FS, path)
 	d.initMaintenance()
 	if d.cleaner, err = d.newCleaner(); err != nil {

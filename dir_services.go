@@ -3,6 +3,7 @@ package seglog
 import (
 	"fmt"
 	"io"
+	"math"
 	"time"
 
 	"github.com/seglog/seglog/internal/journal"
@@ -16,7 +17,13 @@ func (p *partition) openLog(opts Options) (*Log, error) {
 	l.opened.Join(&p.dir.open, p.onLog((*Log).park), p.onLog((*Log).giveUpFiles))
 	l.live = p.dir.topics.Live(p.topic)
 	l.sync.journal = p.dir.journal.Stream(p.path, func() error { return l.syncTo(l.end.Load()) })
-	return l.open()
+	l, err := l.open()
+	if err != nil {
+		return nil, err
+	}
+	l.sync.queue = &p.dir.unsynced
+	l.queueUnsynced() // a full disk can keep recovered records from being synced
+	return l, nil
 }
 
 // onLog returns a function that closes files of the partition's present log.
@@ -33,6 +40,15 @@ func (p *partition) DirectoryLock() io.Closer        { return p.dir.lock }
 func (p *partition) BrokerClosed() bool              { return p.brokerClosed }
 func (p *partition) closeExcessFiles(wait bool) bool { return p.dir.closeExcessFiles(wait) }
 func (p *partition) freeSpace() bool                 { return p.dir.freeSpace() }
+
+func (p *partition) served() bool { return false }
+
+func (p *partition) leaderEpochLimit() int32 {
+	if p.dir.metadata == nil && !p.dir.isBrokers() {
+		return math.MaxInt32
+	}
+	return p.dir.metadata.LeaderEpochLimit(p.topic, p.partition)
+}
 
 func (p *partition) removeLater(delay time.Duration, paths ...string) {
 	p.dir.maintenance.removals.AddFiles(delay, paths...)

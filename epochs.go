@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"path/filepath"
 
+	"github.com/seglog/seglog/internal/brokermeta"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/leaderepoch"
 	"github.com/seglog/seglog/record"
@@ -67,6 +68,31 @@ func (l *Log) fenceLocked(epoch *int32, newer bool) error {
 		return &EpochError{Err: ErrUnknownLeaderEpoch, Epoch: *epoch, Current: l.epochs.Current()}
 	}
 	return nil
+}
+
+// beginEpochAfterCrash raises the leader epoch of a recovered log that Kafka clients read. The
+// crash may have taken records that they have seen. With the new epoch they find out where the
+// log ended, and do not skip the records that get those offsets again (KIP-320).
+func (l *Log) beginEpochAfterCrash() error {
+	if l.opts.Replicated {
+		return nil
+	}
+	root, err := l.files.ServedDirectory()
+	if err != nil || root == "" && (l.owner == nil || !l.owner.served()) {
+		return err
+	}
+	var limit int32
+	if l.owner != nil {
+		limit = l.owner.leaderEpochLimit()
+	} else {
+		limit = brokermeta.LeaderEpochLimit(l.opts.FS, root, filepath.Base(l.files.Path))
+	}
+	if l.epochs.Current() >= limit {
+		l.logger().Warn("the leader epoch stays after this crash, so that the directory can go back to its broker; "+
+			"running consumers may skip records if a power loss took any", "epoch", l.epochs.Current())
+		return nil
+	}
+	return l.epochs.Advance(l.end.Load())
 }
 
 // readEpochs reads the file of leader epochs. collectEpochs rebuilds a lost or damaged one.

@@ -191,6 +191,10 @@ type dirServices interface {
 	lowerStart(offset int64) error
 	compacted()
 
+	// These say whether a recovery raises the leader epoch, and how far it may.
+	served() bool
+	leaderEpochLimit() int32
+
 	reportFailure(what string, err error)
 	reportLate(Transaction)
 	replicaChanged() (otherNodes []int32)

@@ -134,6 +134,9 @@ func (o *opening) apply(entries []fs.DirEntry) (err error) {
 	for i := 0; err == nil && i < len(unlisted); i++ {
 		err = o.listAborted(unlisted[i])
 	}
+	if err == nil && o.toRecover != nil {
+		err = o.beginEpochAfterCrash()
+	}
 	return err
 }
 

@@ -329,6 +329,7 @@ func (l *Log) reactivate(s *segment.Segment) error {
 }
 
 func (l *Log) markUnsyncedLocked(s *segment.Segment) {
+	l.queueSyncLocked(l.end.Load())
 	n := len(l.append.unsynced)
 	if n > 0 && l.append.unsynced[n-1] == s {
 		return

@@ -20,6 +20,8 @@ type syncing struct {
 	sync.Mutex
 	group        waiting.SyncGroup
 	journal      *journal.Stream // nil without DirOptions.Journal
+	queue        *syncQueue      // nil for a log that was opened alone
+	queued       bool            // the log is in queue; guarded by append
 	journalBytes atomic.Int64    // how many of appending.bytes the journal has made safe
 	durableBytes atomic.Int64    // how many of appending.bytes are on disk
 	pointBytes   int64           // durableBytes when the recovery point was last asked to follow

@@ -20,6 +20,11 @@ import (
 // apply makes the repairs. The order matters: whenever it is interrupted, the log
 // can be opened, and repaired again to the same result.
 func (r *repairing) apply() error {
+	served, err := r.log.ServedDirectory()
+	if err != nil {
+		return err
+	}
+	crashed := r.log.State.Clean == nil
 	if err := errors.Join(r.log.RemoveCleanMarker(), r.log.Points.Forget()); err != nil {
 		return err
 	}
@@ -44,6 +49,9 @@ func (r *repairing) apply() error {
 		if err != nil {
 			return err
 		}
+	}
+	if crashed && served != "" { // the next open has to see the crash, and raise the leader epoch
+		return nil
 	}
 	return r.log.markClosed(r.report.End)
 }

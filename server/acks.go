@@ -33,7 +33,7 @@ type ack struct {
 type write struct {
 	log    *seglog.Log
 	end    int64
-	result *kmsg.ProduceResponseTopicPartition
+	result *kmsg.ProduceResponseTopicPartition // gets the error of the sync; may be nil
 }
 
 var ackPool = sync.Pool{New: func() any { return new(ack) }}
@@ -96,7 +96,7 @@ func (s *Server) syncAll(writes []write) {
 
 func (s *Server) syncEach(writes []write) {
 	for _, w := range writes {
-		if err := syncTo(w.log, w.end); err != nil {
+		if err := syncTo(w.log, w.end); err != nil && w.result != nil {
 			refuseBatch(w.result, s.code(err), err)
 		}
 	}

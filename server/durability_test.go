@@ -49,9 +49,9 @@ func TestWhatAPowerLossLeaves(t *testing.T) {
 		req := produceRequest("t", 1, batch("a"))
 		req.Topics = append(req.Topics, produceRequest("t", 0, batch("a")).Topics...)
 		ask(c, req)
+		is(t, want[0], shortestAfterPowerLoss(t, disk))
 		req.Acks = 1
 		ask(c, req)
-		is(t, want[0], shortestAfterPowerLoss(t, disk))
 		is(t, 0, c.commit(2))
 		is(t, want[1], shortestAfterPowerLoss(t, disk))
 	}

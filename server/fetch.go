@@ -150,7 +150,7 @@ func (c *conn) readAll(parts []fetchPartition, copied *buffer) (ready bool) {
 	req := &c.fetcher.req
 	release(parts)
 	copied.b = copied.b[:0]
-	opts := seglog.ReadOptions{Isolation: isolation(req.IsolationLevel), SectionBytes: sectionBytes}
+	opts := seglog.ReadOptions{Isolation: isolation(req.IsolationLevel), Durable: c.durableReads(), SectionBytes: sectionBytes}
 	limit, total, sections := int(max(0, min(req.MaxBytes, c.fetchLimit()))), 0, 0
 	refused := cmp.Or(refuseReplica(max(req.ReplicaID, req.ReplicaState.ID)), c.injected())
 	var t *catalog.Topic
@@ -166,7 +166,7 @@ func (c *conn) readAll(parts []fetchPartition, copied *buffer) (ready bool) {
 		}
 		if err == nil {
 			opts.HardLimit = total > 0 // the first batch goes out whatever its size (KIP-74)
-			err = p.read(min(int(p.maxBytes), limit-total), &opts, copied)
+			err = c.read(p, min(int(p.maxBytes), limit-total), &opts, copied)
 		}
 		if err != nil {
 			p.code, p.bounds = c.code(err), noBounds
@@ -182,8 +182,8 @@ func (c *conn) readAll(parts []fetchPartition, copied *buffer) (ready bool) {
 	return copied.hold(&c.lease) != nil || ready || total >= int(req.MinBytes)
 }
 
-func (p *fetchPartition) read(maxBytes int, opts *seglog.ReadOptions, copied *buffer) error {
-	end := visibleEnd(p.log, opts.Isolation)
+func (s *Server) read(p *fetchPartition, maxBytes int, opts *seglog.ReadOptions, copied *buffer) error {
+	end := s.visibleEnd(p.log, opts.Isolation)
 	opts.Buffer = copied.b[len(copied.b):]
 	res, err := p.log.Read(p.offset, maxBytes, opts)
 	if err != nil {
@@ -194,24 +194,8 @@ func (p *fetchPartition) read(maxBytes int, opts *seglog.ReadOptions, copied *bu
 	p.to, p.section, p.aborted = len(copied.b), res.Section, res.Aborted
 	p.more = p.size() > 0 && res.NextOffset < end
 	// After the read and in this order, so that no bound lies below what it bounds.
-	p.bounds = bounds{res.Start, visibleEnd(p.log, seglog.ReadCommitted), p.log.HighWatermark()}
+	p.bounds = bounds{res.Start, s.visibleEnd(p.log, seglog.ReadCommitted), s.visibleEnd(p.log, seglog.ReadUncommitted)}
 	return nil
-}
-
-func isolation(level int8) seglog.Isolation {
-	if level == 1 {
-		return seglog.ReadCommitted
-	}
-	return seglog.ReadUncommitted
-}
-
-// visibleEnd is the offset at which a consumer's reading ends.
-func visibleEnd(log *seglog.Log, level seglog.Isolation) int64 {
-	if level == seglog.ReadCommitted {
-		stable, _ := log.LastStableOffset() // only a read-only log can fail
-		return stable
-	}
-	return log.HighWatermark()
 }
 
 // refuseReplica turns away brokers that want to follow. Consumers have negative ids.

@@ -16,6 +16,9 @@ const (
 )
 
 func (c *conn) listOffsets(req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffsetsResponse) {
+	if c.durableReads() {
+		c.syncListed(req)
+	}
 	for _, in := range req.Topics {
 		t, missing := c.topicNamed(in.Topic)
 		out := kmsg.ListOffsetsResponseTopic{Topic: in.Topic}
@@ -23,7 +26,7 @@ func (c *conn) listOffsets(req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffsetsR
 			result := kmsg.NewListOffsetsResponseTopicPartition()
 			log, err := c.partition(t, p.Partition, p.CurrentLeaderEpoch)
 			if err == nil {
-				err = listOffset(log, p.Timestamp, isolation(req.IsolationLevel), &result)
+				err = c.listOffset(log, p.Timestamp, isolation(req.IsolationLevel), &result)
 			}
 			result.Partition, result.ErrorCode = p.Partition, c.code(cmp.Or(missing, err))
 			out.Partitions = append(out.Partitions, result)
@@ -32,11 +35,30 @@ func (c *conn) listOffsets(req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffsetsR
 	}
 }
 
+// syncListed waits until the records that are acknowledged by now are on disk, so that the
+// answer counts them, as that of a single Kafka broker does. After a failed sync the answer
+// is the end of what consumers can read.
+func (c *conn) syncListed(req *kmsg.ListOffsetsRequest) {
+	var writes []write
+	for _, in := range req.Topics {
+		t, _ := c.topicNamed(in.Topic) // listOffsets reports the errors
+		for _, p := range in.Partitions {
+			if p.Timestamp == seglog.EarliestTimestamp || p.Timestamp <= earliestLocal {
+				continue
+			}
+			if log, err := c.topics.Log(t, p.Partition); err == nil {
+				writes = append(writes, write{log: log, end: log.Offsets().End})
+			}
+		}
+	}
+	c.syncAll(writes)
+}
+
 // listOffset leaves result at -1 if no record matches.
-func listOffset(log *seglog.Log, timestamp int64, level seglog.Isolation, result *kmsg.ListOffsetsResponseTopicPartition) error {
+func (s *Server) listOffset(log *seglog.Log, timestamp int64, level seglog.Isolation, result *kmsg.ListOffsetsResponseTopicPartition) error {
 	switch {
 	case timestamp == seglog.LatestTimestamp:
-		result.Offset = visibleEnd(log, level)
+		result.Offset = s.visibleEnd(log, level)
 	case timestamp == seglog.EarliestTimestamp, timestamp == earliestLocal:
 		result.Offset = log.Offsets().Start
 	case timestamp == latestTiered, timestamp == earliestPendingUpload:
@@ -45,7 +67,7 @@ func listOffset(log *seglog.Log, timestamp int64, level seglog.Isolation, result
 		return refuse(unsupportedVersion, "unknown special timestamp %d", timestamp)
 	default:
 		at, found, err := log.OffsetForTime(timestamp)
-		if err != nil || !found || at.Offset >= visibleEnd(log, level) {
+		if err != nil || !found || at.Offset >= s.visibleEnd(log, level) {
 			return err
 		}
 		result.Offset, result.Timestamp = at.Offset, at.Timestamp

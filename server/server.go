@@ -70,6 +70,9 @@ func New(dir *seglog.Dir, opts Options) (*Server, error) {
 	}
 	s.usage = newUsage(opts.Limits)
 	s.running, s.stop = context.WithCancel(context.Background())
+	if s.durableReads() {
+		s.serving.Go(func() { dir.KeepSynced(s.running) })
+	}
 	if opts.Security.Users != nil {
 		s.serving.Go(s.followUsers)
 	}

@@ -11,7 +11,8 @@ import (
 // They come from Kafka's LeaderEpochCheckpointFile, PartitionMetadataFile,
 // LogManager, ReplicaManager, LogCleanerManager, MetaPropertiesEnsemble,
 // CleanShutdownFileHandler, BootstrapDirectory and FileQuorumStateStore;
-// SeglogStateName is ours, and so are its copy, UntouchedName and CheckpointLockName.
+// SeglogStateName is ours, and so are its copy, UntouchedName, CheckpointLockName and
+// ServerStateName.
 const (
 	LeaderEpochCheckpointName = "leader-epoch-checkpoint"
 	PartitionMetadataName     = "partition.metadata"
@@ -28,6 +29,7 @@ const (
 	SeglogStateCopyName       = "seglog.state.copy"
 	UntouchedName             = "seglog.untouched" + DeletedSuffix
 	CheckpointLockName        = "seglog.checkpoints.lock"
+	ServerStateName           = "seglog.server"
 )
 
 // Names of the files of a segment that was made ahead of time and has no base

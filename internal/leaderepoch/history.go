@@ -21,9 +21,10 @@ type History struct {
 	// Found has the epochs of the batches that opening has read.
 	Found Collector
 
-	current int32
-	lost    bool
-	unsaved bool // the next append must write the file first
+	current  int32
+	lost     bool
+	advanced bool
+	unsaved  bool // the next append must write the file first
 }
 
 // Current returns the epoch that new batches get.
@@ -90,6 +91,16 @@ func (h *History) Truncate(end int64) error {
 	}
 	return h.Save()
 }
+
+// Advance begins the next epoch at the end of a log without replicas. On a full disk the file
+// is written later: see Unsaved.
+func (h *History) Advance(end int64) error {
+	h.current, h.advanced = h.current+1, true
+	return h.Truncate(end)
+}
+
+// Unsaved reports whether the file lacks the epoch that Advance began.
+func (h *History) Unsaved() bool { return h.advanced && h.unsaved }
 
 func (h *History) raise() {
 	if latest, ok := h.Latest(); ok {

@@ -135,6 +135,16 @@ func (d *Dir) journalRoots() []string {
 	return d.logDirectories
 }
 
+// ServedDirectory returns the log directory of this log if a server has served it, or else "".
+func (d *Dir) ServedDirectory() (string, error) {
+	for _, root := range d.journalRoots() {
+		if _, err := d.FS.Stat(filepath.Join(root, layout.ServerStateName)); !errors.Is(err, fs.ErrNotExist) {
+			return root, err
+		}
+	}
+	return "", nil
+}
+
 // lockParent is for a directory that lies in a log directory, that of a Kafka broker or
 // of a Dir. It takes the lock of that, shared with other logs that were opened alone:
 // broker, Dir and Log keep each other out. A log of a Dir may be a link into another's.

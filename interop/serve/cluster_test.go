@@ -54,6 +54,12 @@ func (m manual) command(name, prefix string) *exec.Cmd {
 
 func (m manual) run(name string) { mustRun(m.t, m.command(name, "")) }
 
+func (m manual) output(name string) string {
+	out, err := m.command(name, "").CombinedOutput()
+	require.NoError(m.t, err, "%s", out)
+	return string(out)
+}
+
 func (m manual) start(name string) *interop.Process {
 	return interop.StartProcess(m.t, m.command(name, "exec "))
 }
@@ -98,17 +104,35 @@ func TestHandOver(t *testing.T) {
 	broker.Stop()
 
 	inside := openManual(t, "KAFKA="+broker.Addr, "KAFKA_DIR="+broker.LogDir, "DIR="+broker.LogDir, "TOPIC=inside", "GROUP=inside")
-	served := inside.start("serve")
-	served.Await("the server starts", func() bool { return strings.Contains(served.Output(), "serving") })
+	serve := func() *interop.Process {
+		p := inside.start("serve")
+		p.Await("the server starts", func() bool { return strings.Contains(p.Output(), "serving") })
+		return p
+	}
+	served := serve()
 	c := at(t, broker.Addr)
 	require.Equal(t, "compact", c.setting("known", "cleanup.policy"))
 	c.expect("known", numbers(30, 60), kgo.ConsumerGroup("known"))
-	c.produce("known", 3, numbers(60, 90)...)
+	var epochs []int32
+	for from := 60; from < 90; from += 6 { // more crashes than the broker's leader epoch allows for
+		c.produce("known", 3, numbers(from, from+6)...)
+		served.Kill()
+		served = serve()
+		c = at(t, broker.Addr)
+		epochs = append(epochs, c.leaderEpoch("known"))
+	}
+	require.Equal(t, []int32{1, 2, 2, 2, 2}, epochs)
+	require.Contains(t, served.Output(), "the leader epoch stays")
 	halfRead(c, "inside")
 	require.Zero(t, served.Stop())
 
 	own := interop.StartServer(t, "")
 	halfRead(at(t, own.Addr), "own")
+	for range 3 {
+		own.Kill()
+		own.Start()
+		at(t, own.Addr).size("own") // opens its logs
+	}
 	own.Stop()
 	outside := openManual(t, "KAFKA="+broker.Addr, "KAFKA_DIR="+broker.LogDir, "DIR="+own.LogDir, "TOPIC=own", "GROUP=own")
 	step := func(name string) { inside.run(name); outside.run(name) }
@@ -119,8 +143,15 @@ func TestHandOver(t *testing.T) {
 	c = at(t, broker.Addr)
 	c.expect("known", numbers(0, 90))
 	c.expect("known", numbers(60, 90), kgo.ConsumerGroup("known"))
+	require.GreaterOrEqual(t, c.leaderEpoch("known"), epochs[len(epochs)-1])
 	step("create")
 	broker.Stop()
+	require.Empty(t, inside.output("epochs"))
+	require.Contains(t, outside.output("epochs"), "restart the broker")
+	broker.Start()
+	at(t, broker.Addr).size("own") // waits until the broker leads
+	broker.Stop()
+	require.Empty(t, outside.output("epochs"))
 	step("put-in")
 	broker.Start()
 	step("offsets")
@@ -130,9 +161,18 @@ func TestHandOver(t *testing.T) {
 		c.expect(topic, numbers(0, 90))
 		c.expect(topic, numbers(30, 90), kgo.ConsumerGroup(topic))
 	}
+	require.GreaterOrEqual(t, c.leaderEpoch("own"), int32(3))
 	for line := range strings.Lines(readFile(t, filepath.Join(home, "kafka.out"))[before:]) {
 		assert.NotRegexp(t, aboutData, line, "the broker complains")
 	}
+}
+
+// leaderEpoch is that of partition 0.
+func (c cluster) leaderEpoch(topic string) int32 {
+	c.t.Helper()
+	topics, err := c.admin.ListTopics(limited(c.t), topic)
+	require.NoError(c.t, err)
+	return topics[topic].Partitions[0].LeaderEpoch
 }
 
 // aboutData matches the errors of a broker, and its warnings about logs, groups and

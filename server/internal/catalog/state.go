@@ -13,10 +13,7 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-const (
-	stateFile    = "seglog.server"
-	stateVersion = 1
-)
+const stateVersion = 1
 
 // state is what a server remembers beside the logs.
 type state struct {
@@ -37,7 +34,7 @@ type unfinished struct {
 func (c *Catalog) fs() vfs.FS { return c.dir.TopicOptions("").FS }
 
 func (c *Catalog) load() error {
-	path := filepath.Join(c.dir.Path(), stateFile)
+	path := filepath.Join(c.dir.Path(), layout.ServerStateName)
 	b, err := vfs.ReadFile(c.fs(), path, 1<<16)
 	if errors.Is(err, fs.ErrNotExist) {
 		c.state = state{Version: stateVersion, ClusterID: checkpoint.UUID(NewID()).String()}
@@ -61,7 +58,7 @@ func (c *Catalog) save(next state) error {
 	}
 	b, err := json.Marshal(next)
 	if err == nil {
-		err = vfs.WriteFileAtomic(c.fs(), filepath.Join(c.dir.Path(), stateFile), append(b, '\n'))
+		err = vfs.WriteFileAtomic(c.fs(), filepath.Join(c.dir.Path(), layout.ServerStateName), append(b, '\n'))
 	}
 	if err == nil {
 		c.state = next

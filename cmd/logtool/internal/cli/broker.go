@@ -51,9 +51,6 @@ func (app *App) readServerProperties(path string) ([]string, error) {
 	return dirs, nil
 }
 
-// serverStateName marks a directory of logtool serve, which stores the settings of all topics.
-const serverStateName = "seglog.server"
-
 // kafkaRetention is Kafka's default of retention.ms.
 const kafkaRetention = 7 * 24 * time.Hour
 
@@ -137,7 +134,8 @@ func (t target) settings() topicSettings {
 		broker, s.policyKnown = cluster.BrokerSettings(), true
 	}
 	s.timeKnown = says("retention.ms") || s.policyKnown && d.app.broker.properties != nil
-	s.policyKnown = s.policyKnown || s.CleanupPolicy.Compacts() || t.internal() || len(own) > 0 || d.has(serverStateName) && !d.isBrokers()
+	// A directory of logtool serve stores the settings of all topics.
+	s.policyKnown = s.policyKnown || s.CleanupPolicy.Compacts() || t.internal() || len(own) > 0 || d.has(layout.ServerStateName) && !d.isBrokers()
 	s.timeKnown = s.timeKnown || s.RetentionTime != kafkaRetention
 	if !s.CleanupPolicy.Compacts() && !says("cleanup.policy") && (d.wasCompacted(t.Topic) || t.Topic == brokermeta.OffsetsTopic) {
 		s.CleanupPolicy, s.policyKnown = seglog.CleanupCompact, true

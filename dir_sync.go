@@ -1,0 +1,54 @@
+package seglog
+
+import (
+	"context"
+	"time"
+)
+
+const (
+	// backgroundSyncDelay lets appends share a sync, and lets a writer that is about to sync do so itself.
+	backgroundSyncDelay = 2 * time.Millisecond
+	// backgroundSyncs is how many logs are synced at a time.
+	backgroundSyncs = 16
+)
+
+// KeepSynced syncs every record that no writer waits for, in all partitions, starting about
+// 2 ms after its append. Readers that set Durable then see it promptly, whatever the sync
+// policy of its append. A server with SyncAlways calls it.
+//
+// It returns when ctx ends or the Dir is closed. It also works with ManualMaintenance.
+func (d *Dir) KeepSynced(ctx context.Context) {
+	if d.opts.ReadOnly || d.begin() != nil {
+		return
+	}
+	defer d.working.Done()
+	q := &d.unsynced
+	q.workers.Add(1)
+	defer q.workers.Add(-1)
+	for _, p := range d.all() {
+		if l := p.log.Load(); l != nil {
+			l.queueUnsynced()
+		}
+	}
+	var due, needed []queuedSync
+	for {
+		select {
+		case <-q.added:
+		case <-ctx.Done():
+			return
+		case <-d.running.Done():
+			return
+		}
+		time.Sleep(backgroundSyncDelay)
+		due, needed = q.take(due), needed[:0]
+		for _, s := range due {
+			if s.needed() {
+				needed = append(needed, s)
+			} else {
+				s.run()
+			}
+		}
+		inParallel(backgroundSyncs, len(needed), func(i int) { needed[i].run() })
+		clear(needed)
+	}
+}

@@ -1,0 +1,83 @@
+package seglog
+
+import (
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// syncQueue lists the logs of a Dir that have unsynced records, while Dir.KeepSynced runs.
+type syncQueue struct {
+	workers atomic.Int32
+	added   chan struct{} // has a buffer of one
+
+	mu   sync.Mutex
+	logs []queuedSync
+}
+
+// queuedSync is a log whose record at offset may not be on disk.
+type queuedSync struct {
+	log    *Log
+	offset int64
+}
+
+func (q *syncQueue) add(s queuedSync) {
+	q.mu.Lock()
+	q.logs = append(q.logs, s)
+	q.mu.Unlock()
+	select {
+	case q.added <- struct{}{}:
+	default:
+	}
+}
+
+// take empties the queue. It keeps spare as memory for the next entries.
+func (q *syncQueue) take(spare []queuedSync) []queuedSync {
+	clear(spare)
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	logs := q.logs
+	q.logs = spare[:0]
+	return logs
+}
+
+// queueSyncLocked has the records from offset on synced in the background, if the Dir does that.
+func (l *Log) queueSyncLocked(offset int64) {
+	if q := l.sync.queue; q != nil && !l.sync.queued && q.workers.Load() > 0 {
+		l.sync.queued = true
+		q.add(queuedSync{l, offset})
+	}
+}
+
+// queueUnsynced queues the log if it has records that are not on disk.
+func (l *Log) queueUnsynced() {
+	l.append.Lock()
+	defer l.append.Unlock()
+	if end := l.end.Load(); l.promised() < end && l.writableLocked() == nil {
+		l.queueSyncLocked(end - 1)
+	}
+}
+
+// fullDiskRetry is the pause after a background sync that needed space.
+const fullDiskRetry = time.Second
+
+// needed is false if a writer has synced the record itself, as most do.
+func (s queuedSync) needed() bool { return s.log.promised() <= s.offset }
+
+// run syncs the log if needed, and queues it again if more was appended meanwhile.
+func (s queuedSync) run() {
+	l := s.log
+	var err error
+	if s.needed() {
+		err = l.commit(l.end.Load())
+	}
+	l.append.Lock()
+	l.sync.queued = false
+	l.append.Unlock()
+	if err == nil {
+		l.queueUnsynced()
+	} else if !errors.Is(err, ErrFailed) && !errors.Is(err, ErrClosed) { // a failed log reports that itself
+		time.AfterFunc(fullDiskRetry, l.queueUnsynced)
+	}
+}
