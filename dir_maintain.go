@@ -240,7 +240,7 @@ func (d *Dir) expireProducers() error {
 		if l == nil {
 			continue
 		}
-		_, err := l.ExpireProducers()
+		_, err := l.expireIdleProducers()
 		if err != nil && !errors.Is(err, ErrFailed) && !errors.Is(err, ErrClosed) {
 			errs = append(errs, fmt.Errorf("partition %s: %w", p.topicPartition, err))
 		}
