@@ -4,69 +4,65 @@ import (
 	"cmp"
 	"flag"
 	"fmt"
-	"maps"
 	"os"
 	"reflect"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
-	"github.com/seglog/seglog/internal/properties"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog/internal/properties"
 )
 
-var updateConfig = flag.Bool("update.config", false, "write the tables of docs/configuration.md anew")
+var updateConfig = flag.Bool("update.config", false, "rewrite the tables of docs/settings.md")
 
-// The page names every field and every setting. Its last two tables come from the code:
+// The tables of the page come from the table of settings:
 // go test . -run ThePageOfSettings -update.config
 func TestThePageOfSettingsIsComplete(t *testing.T) {
-	const path = "docs/configuration.md"
+	const path = "docs/settings.md"
 	page, err := os.ReadFile(path)
 	require.NoError(t, err)
-	topics, brokers := properties.OfTopics(), dirProperties()
-	inert, defaults := map[string][]string{}, map[string][]string{}
-	for _, key := range slices.Sorted(maps.Keys(topics)) {
-		if why := topics[key].Inert; why != "" {
-			inert[why] = append(inert[why], key)
+	const heading = "| setting | type and values | default | meaning |\n| --- | --- | --- | --- |\n"
+	tables := map[string]string{"topic": heading, "dir": heading, "server": heading,
+		"defaults": "| broker setting | default of | note |\n| --- | --- | --- |\n", "inert": "| reason | settings |\n| --- | --- |\n"}
+	var reasons []string
+	inert := map[string][]string{}
+	for i, s := range slices.Concat(properties.OfTopics().Rows, properties.OfBrokers().Rows) {
+		row := fmt.Sprintf("| `%s` | %s | %s | %s |\n", s.Name, valuesOf(s), defaultOf(s), s.Doc)
+		switch {
+		case s.Inert != "":
+			if inert[s.Inert] == nil {
+				reasons = append(reasons, s.Inert)
+			}
+			if !slices.Contains(inert[s.Inert], s.Name) {
+				inert[s.Inert] = append(inert[s.Inert], s.Name)
+			}
+		case i < len(properties.OfTopics().Rows):
+			tables["topic"] += row
+		case s.Topic != "":
+			tables["defaults"] += fmt.Sprintf("| `%s` | `%s` | %s |\n", s.Name, s.Topic, s.Doc)
+		case s.OfServer:
+			tables["server"] += row
+		default:
+			tables["dir"] += row
 		}
 	}
-	byRank := func(a, b string) int { return cmp.Or(brokers[a].Rank-brokers[b].Rank, cmp.Compare(a, b)) }
-	for _, key := range slices.SortedFunc(maps.Keys(brokers), byRank) {
-		p := brokers[key]
-		switch why := cmp.Or(p.Inert, topics[p.Topic].Inert); {
-		case why != "" && key != p.Topic:
-			inert[why] = append(inert[why], key)
-		case why == "" && p.Topic != "":
-			defaults["`"+p.Topic+"`"] = append(defaults["`"+p.Topic+"`"], key)
-		}
+	for _, why := range reasons {
+		tables["inert"] += fmt.Sprintf("| %s | `%s` |\n", why, strings.Join(inert[why], "`, `"))
 	}
-	want := between(t, string(page), "defaults", table("topic setting | broker settings", defaults))
-	want = between(t, want, "inert", table("reason | settings", inert))
+	want := string(page)
+	for name, table := range tables {
+		want = between(t, want, name, table)
+	}
 	if *updateConfig {
 		page = []byte(want)
 		require.NoError(t, os.WriteFile(path, page, 0o644))
 	}
 	require.Equal(t, want, string(page))
-
-	names := slices.AppendSeq(slices.Collect(maps.Keys(topics)), maps.Keys(brokers))
-	for _, options := range []any{Options{}, DirOptions{}} {
-		for _, field := range reflect.VisibleFields(reflect.TypeOf(options)) {
-			if field.IsExported() {
-				names = append(names, field.Name)
-			}
-		}
-	}
-	for _, name := range names {
-		require.True(t, strings.Contains(want, "`"+name+"`") || strings.Contains(want, "`"+name+"."), "%s has no row for %s", path, name)
-	}
-}
-
-func table(heading string, rows map[string][]string) string {
-	text := "| " + heading + " |\n| --- | --- |\n"
-	for _, key := range slices.Sorted(maps.Keys(rows)) {
-		text += fmt.Sprintf("| %s | `%s` |\n", key, strings.Join(rows[key], "`, `"))
-	}
-	return text
 }
 
 func between(t *testing.T, page, name, table string) string {
@@ -76,6 +72,136 @@ func between(t *testing.T, page, name, table string) string {
 	_, after, ok := strings.Cut(rest, end)
 	require.True(t, ok, name)
 	return before + begin + table + end + after
+}
+
+func valuesOf(s *properties.Setting) string {
+	want, acceptsAll := s.Check("?")
+	switch in := s.In; {
+	case acceptsAll || s.Type == properties.Boolean || s.Type == properties.Class || len(want) > 80:
+		return s.Type.String()
+	case in == properties.Range{} && (s.Type == properties.Double || strings.HasSuffix(want, fmt.Sprint(s.Bounds().High))):
+		return s.Type.String()
+	case in.High >= 1<<31-1:
+		return fmt.Sprintf("%v, from %d", s.Type, in.Low)
+	}
+	return fmt.Sprintf("%v: %s", s.Type, strings.TrimPrefix(want, "a list of "))
+}
+
+// defaultOf writes a default as the manual does.
+func defaultOf(s *properties.Setting) string {
+	n, err := strconv.ParseInt(s.Default, 10, 64)
+	switch {
+	case s.Default == properties.Null || s.Default == "":
+		return "none"
+	case n >= 1<<31-9 && err == nil, strings.HasSuffix(s.Default, "E308"), n == -1 && strings.HasSuffix(s.Name, ".bytes"):
+		return "no limit"
+	case s.Type == properties.Class:
+		return "Kafka's"
+	case s.Type == properties.Double || err == nil && n < 1000 && s.Unit == 0:
+		return s.Default
+	case err != nil:
+		return "`" + s.Default + "`"
+	case strings.HasSuffix(s.Name, ".ms") || s.Unit != 0:
+		return inUnits(n*cmp.Or(s.Unit, 1), "s", unit{86_400_000, "day"}, unit{3_600_000, "hour"}, unit{60_000, "minute"}, unit{1000, "second"})
+	case strings.HasSuffix(s.Name, ".bytes") || strings.HasSuffix(s.Name, ".buffer.size"):
+		return inUnits(n, "", unit{1 << 30, "GiB"}, unit{1 << 20, "MiB"}, unit{1 << 10, "KiB"})
+	}
+	return inUnits(n, "")
+}
+
+type unit struct {
+	size int64
+	name string
+}
+
+func inUnits(n int64, plural string, units ...unit) string {
+	for _, u := range units {
+		if n == u.size {
+			return "1 " + u.name
+		} else if n%u.size == 0 {
+			return fmt.Sprint(n/u.size, " ", u.name, plural)
+		}
+	}
+	text := fmt.Sprint(n)
+	for i := len(text) - 3; i > 0; i -= 3 {
+		text = text[:i] + "," + text[i:]
+	}
+	return text
+}
+
+// Other pages have tables about their own subject. Each setting in them exists, and has the
+// default and the field that the table of settings has.
+func TestOtherPagesAgreeWithTheTableOfSettings(t *testing.T) {
+	quoted := regexp.MustCompile("`([a-z0-9]+(?:\\.[a-z0-9]+)+)`")
+	checked, pairs := 0, map[string]bool{}
+	for _, path := range []string{"docs/configuration.md", "docs/limits.md", "docs/exactly-once.md", "docs/consumer-protocol.md"} {
+		page, err := os.ReadFile(path)
+		require.NoError(t, err)
+		var heading []string
+		for line := range strings.Lines(string(page)) {
+			cells := strings.Split(strings.Trim(line, "| \n"), " |")
+			if !strings.HasPrefix(line, "|") {
+				heading = nil
+				continue
+			} else if heading == nil {
+				heading = cells
+				continue
+			}
+			column := func(name string) int {
+				return slices.IndexFunc(heading, func(h string) bool { return regexp.MustCompile("(?i)" + name).MatchString(h) })
+			}
+			keys, defaults := column("setting|key"), column("default")
+			if keys < 0 || defaults < 0 || max(keys, defaults) >= len(cells) {
+				continue
+			}
+			for _, m := range quoted.FindAllStringSubmatch(cells[keys], -1) {
+				s := cmp.Or(properties.OfTopics().Get(m[1]), properties.OfBrokers().Get(m[1]))
+				require.NotNil(t, s, "%s: %s", path, line)
+				field := strings.TrimPrefix(strings.TrimPrefix(cmp.Or(s.Log, s.Dir), "!"), "Log.")
+				if pairs[s.Name] = pairs[s.Name] || strings.Contains(cells[0], "`"+field+"`"); cmp.Or(s.Log, s.Dir, s.Server) == "" || s.Type == properties.Boolean {
+					continue
+				}
+				want := regexp.QuoteMeta(strings.Trim(defaultOf(s), "`"))
+				if want == "0" || want == "no limit" {
+					want += "|none"
+				}
+				assert.Regexp(t, `(^|[^\d,])(`+want+`)($|[^\d])`, cells[defaults], "%s: the default of %s", path, s.Name)
+				checked++
+			}
+		}
+	}
+	require.Greater(t, checked, 50)
+	for _, s := range slices.Concat(properties.OfTopics().Rows, properties.OfDirs().Rows) {
+		if cmp.Or(s.Log, s.Dir) != "" && s.Name != "internal.segment.bytes" {
+			assert.True(t, pairs[s.Name], "docs/configuration.md has no row with %s and its field", s.Name)
+		}
+	}
+}
+
+func TestTheManualNamesEveryOption(t *testing.T) {
+	page, err := os.ReadFile("docs/configuration.md")
+	require.NoError(t, err)
+	for _, options := range []any{Options{}, DirOptions{}} {
+		for _, field := range reflect.VisibleFields(reflect.TypeOf(options)) {
+			if field.IsExported() {
+				assert.True(t, regexp.MustCompile("`"+field.Name+"[`.]").Match(page), "no row for %s", field.Name)
+			}
+		}
+	}
+}
+
+// A field at zero has the default that the table names.
+func TestDefaultsAreThoseOfTheTableOfSettings(t *testing.T) {
+	o, err := DirOptions{}.resolve()
+	require.NoError(t, err)
+	for _, s := range slices.Concat(properties.OfTopics().Rows, properties.OfDirs().Rows) {
+		switch {
+		case s.Log != "" && s.Default != properties.Null:
+			assert.Equal(t, s.Default, s.Get(&o.Log, s.Log), s.Name)
+		case s.Dir != "" && s.Default != "" && s.Origin != properties.Seglog:
+			assert.Equal(t, s.Default, s.Get(&o, s.Dir), s.Name)
+		}
+	}
 }
 
 // FuzzOptionsFromProperties: never panics; what is refused leaves the options as they

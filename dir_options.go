@@ -11,6 +11,7 @@ import (
 	"github.com/seglog/seglog/internal/journal"
 	"github.com/seglog/seglog/internal/properties"
 	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/record"
 )
 
 // DirOptions are the settings of a Dir. The zero value is useful: every field left
@@ -107,6 +108,10 @@ type DirOptions struct {
 	// FS is where the files live, those of the logs too. nil means the file system
 	// of the operating system.
 	FS vfs.FS
+
+	// levels are a broker's compression levels by codec, for topics that choose another
+	// codec than Log has.
+	levels [record.Zstd + 1]string
 }
 
 // DirEvents are callbacks for what an operator may want to know. Any may be nil. They may
@@ -149,7 +154,6 @@ type Identity struct {
 const (
 	defaultJournalBytes            = 16 << 20
 	defaultRecoveryThreads         = 2
-	maxRecoveryThreads             = 1 << 16
 	defaultRetentionCheckInterval  = 5 * time.Minute
 	defaultInitialTaskDelay        = 30 * time.Second
 	defaultCheckpointInterval      = time.Minute
@@ -177,7 +181,7 @@ func (o DirOptions) resolve() (DirOptions, error) {
 		inRange("MaxOpenSegments", o.MaxOpenSegments, 1, math.MaxInt32),
 		inRange("JournalBytes", o.JournalBytes, journal.MinBytes, journal.MaxBytes),
 		inRange("LookupBytes", o.LookupBytes, math.MinInt64, maxLookupBytes),
-		inRange("RecoveryThreads", o.RecoveryThreads, 1, maxRecoveryThreads),
+		inRange("RecoveryThreads", o.RecoveryThreads, 1, properties.MaxRecoveryThreads),
 		inRange("RetentionCheckInterval", o.RetentionCheckInterval, time.Millisecond, math.MaxInt64),
 		inRange("InitialTaskDelay", o.InitialTaskDelay, 0, math.MaxInt64),
 		inRange("RecoveryCheckpointInterval", o.RecoveryCheckpointInterval, time.Millisecond, math.MaxInt64),
@@ -251,13 +255,26 @@ func AppDirOptions() DirOptions {
 // settings of a broker, such as its listeners, are unknown keys.
 func DirOptionsFromProperties(base DirOptions, props map[string]string) (DirOptions, error) {
 	o := base
-	errs := applyProperties(dirProperties(), &o, props)
+	errs := checkProperties(properties.OfDirs(), props)
 	defaults, names := properties.DefaultsIn(props)
+	if defaults["retention.ms"] == "0" { // a topic may have it, and a broker may not
+		errs = append(errs, &OptionError{Field: names["retention.ms"], Value: `"0"`, Want: "-1, or 1 or more"})
+	}
 	settings, err := OptionsFromProperties(o.Log, defaults)
 	if err := errors.Join(append(errs, brokerNames(err, names)...)...); err != nil {
 		return base, err
 	}
 	o.Log = settings
+	for _, s := range properties.OfDirs().Rows {
+		if value, given := props[s.Name]; given && s.Dir != "" {
+			s.Set(&o, s.Dir, value)
+		}
+	}
+	for codec := range record.Zstd + 1 {
+		if s := properties.LevelOf(codec); s != nil && defaults[s.Name] != "" {
+			o.levels[codec] = defaults[s.Name]
+		}
+	}
 	return o, nil
 }
 
@@ -276,41 +293,4 @@ func brokerNames(err error, names map[string]string) []error {
 		errs = append(errs, err)
 	}
 	return errs
-}
-
-// dirProperty is a setting of a broker.
-type dirProperty = properties.Property[DirOptions]
-
-// dirProperties are those of ServerLogConfigs.java and CleanerConfig.java, and of others
-// those that are about a log directory.
-func dirProperties() map[string]dirProperty {
-	return properties.Join(properties.TopicDefaults[DirOptions](), properties.InertOfBrokers[DirOptions](), map[string]dirProperty{
-		"log.retention.check.interval.ms":               interval(1, func(o *DirOptions) *time.Duration { return &o.RetentionCheckInterval }),
-		"log.initial.task.delay.ms":                     interval(0, func(o *DirOptions) *time.Duration { return &o.InitialTaskDelay }),
-		"log.flush.offset.checkpoint.interval.ms":       interval(0, func(o *DirOptions) *time.Duration { return &o.RecoveryCheckpointInterval }),
-		"log.flush.start.offset.checkpoint.interval.ms": interval(0, func(o *DirOptions) *time.Duration { return &o.StartCheckpointInterval }),
-		"replica.high.watermark.checkpoint.interval.ms": interval(1, func(o *DirOptions) *time.Duration { return &o.HighWatermarkCheckpointInterval }),
-		"producer.id.expiration.check.interval.ms":      interval(1, func(o *DirOptions) *time.Duration { return &o.ProducerExpirationCheckInterval }),
-		"producer.id.expiration.ms":                     properties.Whole(1, math.MaxInt32, func(o *DirOptions, n int64) { o.Log.ProducerIDExpiration = properties.Duration(n) }),
-		"transaction.max.timeout.ms":                    properties.Whole(1, math.MaxInt32, func(o *DirOptions, n int64) { o.Log.TransactionMaxTimeout = properties.Duration(n) }),
-		"log.cleaner.enable":                            properties.Boolean(func(o *DirOptions, on bool) { o.ManualCleaning = !on }),
-		"log.cleaner.backoff.ms":                        interval(0, func(o *DirOptions) *time.Duration { return &o.CleanerBackoff }),
-		"log.cleaner.dedupe.buffer.size":                properties.Whole(1, math.MaxInt64, func(o *DirOptions, n int64) { o.Cleaner.MapBytes = min(n, math.MaxInt32) }),
-		"log.cleaner.io.buffer.load.factor":             properties.Fraction(1, func(o *DirOptions, f float64) { o.Cleaner.LoadFactor = f }),
-		"log.cleaner.io.max.bytes.per.second":           properties.Fraction(math.MaxFloat64, cleanerSpeed),
-		"num.recovery.threads.per.data.dir":             properties.Whole(1, math.MaxInt32, func(o *DirOptions, n int64) { o.RecoveryThreads = int(min(n, maxRecoveryThreads)) }),
-	})
-}
-
-// cleanerSpeed takes a value beyond int64, which is Kafka's default, for no limit.
-func cleanerSpeed(o *DirOptions, bytesPerSecond float64) {
-	o.Cleaner.BytesPerSecond = 0
-	if bytesPerSecond < math.MaxInt64 {
-		o.Cleaner.BytesPerSecond = max(1, int64(bytesPerSecond))
-	}
-}
-
-// interval is a time between two turns. 0 is Kafka's way to say as often as it can.
-func interval(low int64, field func(*DirOptions) *time.Duration) dirProperty {
-	return properties.Whole(low, math.MaxInt64, func(o *DirOptions, n int64) { *field(o) = max(properties.Duration(n), time.Millisecond) })
 }

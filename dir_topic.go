@@ -10,6 +10,7 @@ import (
 	"github.com/seglog/seglog/internal/brokermeta"
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/properties"
 	"github.com/seglog/seglog/internal/topicconfig"
 )
 
@@ -169,15 +170,18 @@ func (d *Dir) adoptBrokerSettings(given Options) (err error) {
 // topicOwner implements topicconfig.Owner.
 type topicOwner struct{ *Dir }
 
-func (topicOwner) With(base Options, settings map[string]string) (Options, error) {
+func (d topicOwner) With(base Options, settings map[string]string) (Options, error) {
 	o, err := OptionsFromProperties(base, settings)
+	if s := properties.LevelOf(o.Compression); err == nil && o.Compression != base.Compression && s != nil && settings[s.Name] == "" {
+		o, err = OptionsFromProperties(o, map[string]string{s.Name: cmp.Or(d.opts.levels[o.Compression], s.Default)})
+	}
 	if err != nil {
 		return o, err
 	}
 	return o.resolve()
 }
 
-func (topicOwner) Format(o Options) map[string]string { return o.topicFields().Format() }
+func (topicOwner) Format(o Options) map[string]string { return properties.FormatTopic(&o) }
 
 func (topicOwner) KeepingAll(o Options) Options {
 	o.CleanupPolicy = CleanupNone

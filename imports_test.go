@@ -78,8 +78,8 @@ var floors = map[string][]string{
 	"server/internal/certs":   {"internal/vfs"},
 	"server/internal/limit":   {},
 	"server/internal/shape":   {},
-	"server/internal/catalog": {"", "internal/checkpoint", "internal/layout", "internal/vfs"},
-	"server": {"internal/waiting", "", "offsetslog", "record", "txn", "internal/layout", "server/internal/catalog", "server/internal/shape",
+	"server/internal/catalog": {"", "internal/properties", "internal/checkpoint", "internal/layout", "internal/vfs"},
+	"server": {"internal/waiting", "", "offsetslog", "record", "txn", "internal/layout", "internal/properties", "server/internal/catalog", "server/internal/shape",
 		"internal/vfs", "server/access", "server/internal/admin", "server/internal/auth", "server/internal/certs", "server/internal/limit"},
 	"server/servertest": {"", "offsetslog", "server"},
 }

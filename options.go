@@ -34,7 +34,7 @@ type Options struct {
 	// Default: CleanupDelete.
 	CleanupPolicy CleanupPolicy
 	// Compression is compression.type, for the batches that Append encodes. Default:
-	// record.None.
+	// record.None. AppendBatch applies it only with AppendOptions.Recompress.
 	Compression record.Codec
 	// ReadOnly opens an existing log without a lock, and changes nothing. Another process
 	// may write meanwhile. You see what was there at Open, or at the last Refresh.
@@ -104,6 +104,9 @@ type Options struct {
 	// CompressionLevel is compression.gzip.level, .lz4.level or .zstd.level. Default: the
 	// codec's own.
 	CompressionLevel int
+	// Uncompressed is compression.type=uncompressed: if Compression is record.None,
+	// AppendOptions.Recompress decompresses batches. By default they keep the producer's codec.
+	Uncompressed bool
 	// TimestampType is message.timestamp.type. Default: record.CreateTime.
 	TimestampType record.TimestampType
 	// TimestampBeforeMax and TimestampAfterMax are message.timestamp.before.max.ms and

@@ -7,82 +7,139 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/seglog/seglog/internal/properties"
 )
 
+type configChange = kmsg.IncrementalAlterConfigsRequestResourceConfig
+
+// alteration is what a request wants of one resource.
+type alteration struct {
+	configResource
+	changes []configChange
+	replace bool // all other settings go
+}
+
 func (c *conn) incrementalAlterConfigs(req *kmsg.IncrementalAlterConfigsRequest, resp *kmsg.IncrementalAlterConfigsResponse) {
+	var all []alteration
 	for _, in := range req.Resources {
-		err := c.configure(in.ResourceType, in.ResourceName, req.ValidateOnly, func(settings map[string]string) error {
-			current, seen := c.dir.TopicProperties(in.ResourceName), map[string]bool{}
-			for _, change := range in.Configs {
-				if seen[change.Name] {
-					return refuse(invalidRequest, "the request changes %s twice", change.Name)
-				}
-				seen[change.Name] = true
-				if err := applyChange(settings, current[change.Name], change); err != nil {
-					return err
-				}
-			}
-			return nil
-		})
-		out := kmsg.IncrementalAlterConfigsResponseResource{ResourceType: in.ResourceType, ResourceName: in.ResourceName}
+		all = append(all, alteration{configResource: configResource{in.ResourceType, in.ResourceName}, changes: in.Configs})
+	}
+	for i, err := range c.alterEach(all, req.ValidateOnly) {
+		out := kmsg.IncrementalAlterConfigsResponseResource{ResourceType: all[i].kind, ResourceName: all[i].name}
 		out.ErrorCode, out.ErrorMessage = c.explain(err)
 		resp.Resources = append(resp.Resources, out)
 	}
 }
 
-func applyChange(settings map[string]string, current string, change kmsg.IncrementalAlterConfigsRequestResourceConfig) error {
-	switch {
-	case change.Op == kmsg.IncrementalAlterConfigOpDelete:
-		delete(settings, change.Name)
-	case change.Value == nil || len(*change.Value) > math.MaxInt16:
-		return refuse(invalidRequest, "%s needs a value of at most %d bytes", change.Name, math.MaxInt16)
-	case change.Op == kmsg.IncrementalAlterConfigOpSet:
-		settings[change.Name] = *change.Value
-	case change.Op != kmsg.IncrementalAlterConfigOpAppend && change.Op != kmsg.IncrementalAlterConfigOpSubtract:
-		return refuse(invalidRequest, "unknown operation %d on %s", change.Op, change.Name)
-	case !isList(change.Name):
-		return refuse(invalidConfig, "%s is not a list", change.Name)
-	default:
-		named := listItems(*change.Value)
-		items := slices.DeleteFunc(listItems(current), func(item string) bool { return slices.Contains(named, item) })
-		if change.Op == kmsg.IncrementalAlterConfigOpAppend {
-			items = append(items, named...)
+// alterConfigs replaces all of a topic's own settings.
+func (c *conn) alterConfigs(req *kmsg.AlterConfigsRequest, resp *kmsg.AlterConfigsResponse) {
+	var all []alteration
+	for _, in := range req.Resources {
+		a := alteration{configResource: configResource{in.ResourceType, in.ResourceName}, replace: true}
+		for _, s := range in.Configs {
+			a.changes = append(a.changes, configChange{Name: s.Name, Op: kmsg.IncrementalAlterConfigOpSet, Value: s.Value})
 		}
-		settings[change.Name] = strings.Join(items, ",")
+		all = append(all, a)
+	}
+	for i, err := range c.alterEach(all, req.ValidateOnly) {
+		out := kmsg.AlterConfigsResponseResource{ResourceType: all[i].kind, ResourceName: all[i].name}
+		out.ErrorCode, out.ErrorMessage = c.explain(err)
+		resp.Resources = append(resp.Resources, out)
+	}
+}
+
+// alterEach returns the result of each alteration. One that fails changes nothing.
+func (c *conn) alterEach(all []alteration, dryRun bool) []error {
+	named := map[configResource]int{}
+	for _, a := range all {
+		named[a.configResource]++
+	}
+	results := make([]error, len(all))
+	for i, a := range all {
+		if named[a.configResource] > 1 {
+			results[i] = refuse(invalidRequest, "the request names %.249q twice", a.name)
+		} else if results[i] = a.check(); results[i] == nil {
+			results[i] = c.alter(a, dryRun)
+		}
+	}
+	return results
+}
+
+func (a alteration) check() error {
+	seen := once[string]{}
+	for _, change := range a.changes {
+		switch {
+		case seen.repeats(change.Name):
+			return refuse(invalidRequest, "the request changes %.300s twice", change.Name)
+		case change.Op < kmsg.IncrementalAlterConfigOpSet || change.Op > kmsg.IncrementalAlterConfigOpSubtract:
+			return refuse(invalidRequest, "unknown operation %d on %.300s", change.Op, change.Name)
+		case change.Op != kmsg.IncrementalAlterConfigOpDelete && change.Value == nil:
+			return refuse(invalidRequest, "%.300s has a null value", change.Name)
+		}
 	}
 	return nil
 }
 
-func listItems(list string) []string { return strings.Fields(strings.ReplaceAll(list, ",", " ")) }
-
-// alterConfigs replaces all of a topic's own settings.
-func (c *conn) alterConfigs(req *kmsg.AlterConfigsRequest, resp *kmsg.AlterConfigsResponse) {
-	for _, in := range req.Resources {
-		err := c.configure(in.ResourceType, in.ResourceName, req.ValidateOnly, func(settings map[string]string) error {
-			clear(settings)
-			for _, s := range in.Configs {
-				if s.Value != nil {
-					settings[s.Name] = *s.Value
-				}
-			}
-			return nil
-		})
-		out := kmsg.AlterConfigsResponseResource{ResourceType: in.ResourceType, ResourceName: in.ResourceName}
-		out.ErrorCode, out.ErrorMessage = c.explain(err)
-		resp.Resources = append(resp.Resources, out)
+// checkValue refuses a value that Kafka cannot store.
+func checkValue(key string, value *string) error {
+	if value == nil || len(*value) > math.MaxInt16 {
+		return refuse(invalidConfig, "%.300s needs a value of at most %d bytes", key, math.MaxInt16)
 	}
+	return nil
 }
 
-func (c *conn) configure(kind kmsg.ConfigResourceType, name string, dryRun bool, edit func(map[string]string) error) error {
-	if err := c.may.Settings(kind, name); err != nil {
+func (c *conn) alter(a alteration, dryRun bool) error {
+	if err := c.may.Settings(a.kind, a.name); err != nil {
 		return err
 	}
-	if kind != kmsg.ConfigResourceTypeTopic {
+	if a.kind != kmsg.ConfigResourceTypeTopic {
 		return refuse(invalidRequest, "only the settings of topics can change while the server runs")
 	}
-	t, err := c.topicNamed(name)
-	if err := cmp.Or(err, refuseInternal(name)); err != nil {
+	if a.name == "" {
+		return refuse(invalidRequest, "the request names no topic")
+	}
+	t, err := c.topicNamed(a.name)
+	if err != nil { // as with Kafka, a wrong name or setting comes first
+		settings := map[string]string{}
+		wrong := cmp.Or(checkTopicName(a.name), a.apply(settings, nil))
+		_, invalid := c.dir.CheckTopicSettings(a.name, settings)
+		return cmp.Or(wrong, invalid, err)
+	}
+	if err := refuseInternal(a.name); err != nil {
 		return err
 	}
-	return c.topics.Configure(t, dryRun, edit)
+	return c.topics.Configure(t, dryRun, func(settings map[string]string) error {
+		return a.apply(settings, c.dir.TopicProperties(a.name))
+	})
+}
+
+// apply changes a topic's own settings. inEffect has the lists that it inherits.
+func (a alteration) apply(settings, inEffect map[string]string) error {
+	if a.replace {
+		clear(settings)
+	}
+	for _, change := range a.changes {
+		value := orEmpty(change.Value)
+		switch s := properties.OfTopics().Get(change.Name); {
+		case change.Op == kmsg.IncrementalAlterConfigOpDelete:
+			delete(settings, change.Name)
+			continue
+		case change.Op == kmsg.IncrementalAlterConfigOpSet:
+		case s == nil || s.Type != properties.List:
+			return refuse(invalidConfig, "%.300s is not a list", change.Name)
+		case len(value) > math.MaxInt16: // refused below
+		case change.Op == kmsg.IncrementalAlterConfigOpAppend:
+			value = s.Normal(strings.Join(append(listItems(cmp.Or(settings[s.Name], inEffect[s.Name])), listItems(value)...), ","))
+		default:
+			named := listItems(value)
+			items := listItems(cmp.Or(settings[s.Name], inEffect[s.Name]))
+			value = strings.Join(slices.DeleteFunc(items, func(item string) bool { return slices.Contains(named, item) }), ",")
+		}
+		if err := checkValue(change.Name, &value); err != nil {
+			return err
+		}
+		settings[change.Name] = value
+	}
+	return nil
 }

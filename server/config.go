@@ -4,16 +4,18 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
-	"math"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/offsetslog"
-	"github.com/seglog/seglog/server/internal/catalog"
-	"github.com/seglog/seglog/txn"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/properties"
+	"github.com/seglog/seglog/internal/vfs"
 )
 
 // Config is what a server.properties file of Kafka says.
@@ -37,93 +39,160 @@ type Listener struct {
 	ListenerOptions
 }
 
-// ConfigFromProperties reads a broker's settings under Kafka's keys. It refuses wrong
-// values, and settings that ask for a security which the server cannot give. It opens the
-// users file that seglog.users.file names.
+// ConfigFromProperties reads a broker's settings under Kafka's keys, which docs/settings.md
+// lists. It refuses wrong values, and settings that ask for a security which the server cannot
+// give. It opens the users file that seglog.users.file names.
 func ConfigFromProperties(props map[string]string) (Config, error) {
 	var c Config
-	p := properties{left: map[string]string{}}
-	for key, value := range props {
-		p.left[key] = strings.TrimSpace(value)
-	}
-	c.Path, c.Dir.MetadataDir = cmp.Or(p.take("log.dirs"), p.take("log.dir")), p.take("metadata.log.dir")
-	if strings.Contains(c.Path, ",") {
-		p.refuse("log.dirs", c.Path, "one directory")
-	}
-	c.tls = p.tls("", tlsSettings{})
-	c.Server, c.Listeners = p.serverOptions(), p.listeners(c.tls)
-	c.Dir.Log.TransactionMaxTimeout = c.Server.Transactions.MaxTimeout
-	for _, key := range slices.Sorted(maps.Keys(p.left)) {
-		var unknown *seglog.UnknownPropertyError
-		if _, err := seglog.DirOptionsFromProperties(c.Dir, map[string]string{key: p.left[key]}); errors.As(err, &unknown) {
-			c.Ignored = append(c.Ignored, *unknown)
-			p.take(key)
+	p := parser{values: map[string]string{}}
+	ofDir := map[string]string{}
+	for _, key := range slices.Sorted(maps.Keys(props)) {
+		s, value := brokerSetting(key), strings.TrimSpace(props[key])
+		switch {
+		case s == nil || s.OfServer && s.Inert != "":
+			c.Ignored = append(c.Ignored, seglog.UnknownPropertyError{Key: key, Near: suggestions(key)})
+		case !s.OfServer:
+			p.values[key], ofDir[key] = value, value
+		case value != "":
+			if want, ok := s.Check(value); ok {
+				p.values[key] = value
+			} else {
+				p.refuse(key, value, want)
+			}
 		}
 	}
 	var err error
-	c.Dir, err = seglog.DirOptionsFromProperties(c.Dir, p.left)
-	return c, errors.Join(append(p.errs, err)...)
+	c.Dir, err = seglog.DirOptionsFromProperties(c.Dir, ofDir)
+	p.errs = append(p.errs, err)
+	p.fill(&c)
+	c.Path, c.tls = p.logDir(), p.tls("", tlsSettings{})
+	c.Listeners = p.listeners(c.tls)
+	c.Server.ConnectionOverrides = p.connectionOverrides()
+	p.security(&c.Server.Security)
+	if len(p.values) > 0 {
+		c.Server.given = &givenSettings{p.values, fieldValues(&c.Server, &c.Dir)}
+	}
+	return c, errors.Join(p.errs...)
 }
 
-// properties hands out each setting once, and collects what is wrong.
-type properties struct {
-	left map[string]string
-	errs []error
+var listenerKey = regexp.MustCompile(`^listener\.name\.[^.]+\.((seglog\.)?ssl\..*)`)
+
+// brokerSetting also finds a TLS setting with a listener's prefix.
+func brokerSetting(key string) *properties.Setting {
+	if m := listenerKey.FindStringSubmatch(key); m != nil {
+		key = m[1]
+	}
+	return properties.OfBrokers().Get(key)
 }
 
-func (p *properties) serverOptions() Options {
-	const most = math.MaxInt32
-	return Options{
-		NodeID:          int32(cmp.Or(p.number("node.id", 0, most), p.number("broker.id", 0, most))),
-		Partitions:      int32(p.number("num.partitions", 1, catalog.MaxPartitions)),
-		NoAutoCreate:    p.isFalse("auto.create.topics.enable"),
-		NoDeleteTopics:  p.isFalse("delete.topic.enable"),
-		MaxRequestBytes: int32(p.number("socket.request.max.bytes", 1, most)),
-		MaxFetchBytes:   int32(p.number("fetch.max.bytes", 1, most)),
-		IdleTimeout:     millis(neverIfNegative(p.number("connections.max.idle.ms", -1, math.MaxInt64))),
-		Limits:          p.limits(),
-		Security:        p.security(),
-		Transactions: txn.Options{
-			MaxIDs:        int(p.number("seglog.max.transactional.ids", 1, most)),
-			Partitions:    int32(p.number("transaction.state.log.num.partitions", 1, catalog.MaxPartitions)),
-			MaxTimeout:    millis(p.number("transaction.max.timeout.ms", 1, most)),
-			IDExpiration:  millis(p.number("transactional.id.expiration.ms", 1, most)),
-			CheckInterval: millis(p.number("transaction.abort.timed.out.transaction.cleanup.interval.ms", 1, most)),
-		},
-		Groups: offsetslog.Options{
-			Partitions:             int32(p.number("offsets.topic.num.partitions", 1, catalog.MaxPartitions)),
-			MaxMetadata:            int(p.number("offset.metadata.max.bytes", 1, math.MaxInt16)),
-			MaxGroups:              int(p.number("seglog.max.groups", 1, most)),
-			MaxGroupSize:           int(p.number("group.max.size", 1, most)),
-			Retention:              millis(60_000 * p.number("offsets.retention.minutes", 1, most)),
-			RetentionCheckInterval: millis(p.number("offsets.retention.check.interval.ms", 1, math.MaxInt64)),
-			MinSessionTimeout:      millis(p.number("group.min.session.timeout.ms", 1, most)),
-			MaxSessionTimeout:      millis(p.number("group.max.session.timeout.ms", 1, most)),
-			InitialRebalanceDelay:  millis(p.number("group.initial.rebalance.delay.ms", 0, most)),
+func suggestions(key string) []string {
+	if brokerSetting(key) != nil {
+		return nil
+	}
+	return properties.OfBrokers().Similar(key)
+}
 
-			ConsumerSessionTimeout:    millis(p.number("group.consumer.session.timeout.ms", 3, most)),
-			ConsumerHeartbeatInterval: millis(p.number("group.consumer.heartbeat.interval.ms", 1, most)),
-		},
+// parser has the valid settings, and collects what is wrong.
+type parser struct {
+	values map[string]string
+	errs   []error
+}
+
+func (p *parser) refuse(key, value, want string) {
+	p.errs = append(p.errs, wrongValue(key, value, want))
+}
+
+func wrongValue(key, value, want string) error {
+	return &seglog.OptionError{Field: key, Value: strconv.Quote(value), Want: want}
+}
+
+// fill stores the server's settings that have a field.
+func (p *parser) fill(c *Config) {
+	for _, s := range properties.OfBrokers().Rows {
+		value, given := p.values[s.Name]
+		if given && s.Server != "" {
+			s.Set(&c.Server, s.Server, value)
+		}
+		if given && s.OfServer && s.Dir != "" {
+			s.Set(&c.Dir, s.Dir, value)
+		}
+	}
+	// Kafka starts with a shortest session above the longest, and refuses every session.
+	groups := &c.Server.Groups
+	if cmp.Or(groups.MinSessionTimeout, defaultTime("group.min.session.timeout.ms")) > cmp.Or(groups.MaxSessionTimeout, defaultTime("group.max.session.timeout.ms")) {
+		groups.MinSessionTimeout, groups.MaxSessionTimeout = time.Nanosecond, time.Nanosecond
 	}
 }
 
-func neverIfNegative(ms int64) int64 {
-	if ms < 0 {
-		return math.MaxInt64
-	}
-	return ms
+func defaultTime(key string) time.Duration {
+	ms, _ := strconv.ParseInt(brokerSetting(key).Default, 10, 64)
+	return millis(ms)
 }
+
+// logDir chooses one of several directories, unless that would hide partitions.
+func (p *parser) logDir() string {
+	key := "log.dirs"
+	if p.values[key] == "" {
+		key = "log.dir"
+	}
+	all := properties.Items(brokerSetting(key).Normal(p.values[key]))
+	all = slices.DeleteFunc(all, func(path string) bool { return path == "" })
+	if len(all) < 2 {
+		return strings.Join(all, "")
+	}
+	used := slices.DeleteFunc(slices.Clone(all), func(path string) bool { return !mayHavePartitions(path) })
+	if len(used) > 1 {
+		p.refuse(key, p.values[key], "partitions in only one of the directories")
+	}
+	return append(used, all...)[0]
+}
+
+func mayHavePartitions(path string) bool {
+	entries, err := vfs.OS.ReadDir(path)
+	if err != nil {
+		return !errors.Is(err, fs.ErrNotExist)
+	}
+	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
+		_, err := layout.ParseDir(e.Name())
+		return err == nil
+	})
+}
+
+func (p *parser) connectionOverrides() (limits map[string]int) {
+	const key = "max.connections.per.ip.overrides"
+	for _, item := range pairs(p.values[key]) {
+		colon := strings.LastIndexByte(item, ':')
+		n, err := strconv.ParseInt(item[colon+1:], 10, 32)
+		if colon < 1 || err != nil {
+			p.refuse(key, item, "host:number")
+			continue
+		}
+		if limits == nil {
+			limits = map[string]int{}
+		}
+		limits[strings.Trim(item[:colon], "[]")] = int(max(n, 0))
+	}
+	return limits
+}
+
+// listItems splits at commas and spaces.
+func listItems(list string) []string { return strings.Fields(strings.ReplaceAll(list, ",", " ")) }
+
+var spacedColon = regexp.MustCompile(`\s*:\s*`)
+
+// pairs splits a list of KEY:VALUE.
+func pairs(list string) []string { return listItems(spacedColon.ReplaceAllString(list, ":")) }
 
 // listeners leaves out those of the controller.
-func (p *properties) listeners(tls tlsSettings) (all []Listener) {
-	controllers := listItems(strings.ToUpper(p.take("controller.listener.names")))
+func (p *parser) listeners(tls tlsSettings) (all []Listener) {
+	controllers := listItems(strings.ToUpper(p.values["controller.listener.names"]))
 	protocols := map[string]string{"SSL": "SSL", "SASL_SSL": "SASL_SSL", "SASL_PLAINTEXT": "SASL_PLAINTEXT"}
-	for _, item := range listItems(strings.ToUpper(p.take("listener.security.protocol.map"))) {
+	for _, item := range pairs(strings.ToUpper(p.values["listener.security.protocol.map"])) {
 		name, protocol, _ := strings.Cut(item, ":")
 		protocols[name] = protocol
 	}
-	if p.left["listeners"] == "" && p.left["advertised.listeners"] != "" {
-		p.left["listeners"] = "PLAINTEXT://:9092"
+	if p.values["listeners"] == "" && p.values["advertised.listeners"] != "" {
+		p.values["listeners"] = "PLAINTEXT://:9092"
 	}
 	names, addresses := p.endpoints("listeners", controllers)
 	advertisedNames, advertised := p.endpoints("advertised.listeners", controllers)
@@ -143,9 +212,9 @@ func (p *properties) listeners(tls tlsSettings) (all []Listener) {
 	return all
 }
 
-func (p *properties) endpoints(key string, without []string) (names []string, addresses map[string]string) {
+func (p *parser) endpoints(key string, without []string) (names []string, addresses map[string]string) {
 	addresses = map[string]string{}
-	for _, item := range listItems(p.take(key)) {
+	for _, item := range listItems(p.values[key]) {
 		name, hostPort, _ := strings.Cut(item, "://")
 		name = strings.ToUpper(name)
 		if _, ok := parseAddress(hostPort); !ok || addresses[name] != "" {
@@ -155,31 +224,4 @@ func (p *properties) endpoints(key string, without []string) (names []string, ad
 		}
 	}
 	return names, addresses
-}
-
-func (p *properties) take(key string) string {
-	defer delete(p.left, key)
-	return p.left[key]
-}
-
-func (p *properties) refuse(key, value, want string) {
-	p.errs = append(p.errs, &seglog.OptionError{Field: key, Value: strconv.Quote(value), Want: want})
-}
-
-// number is 0 for a key that is missing.
-func (p *properties) number(key string, low, high int64) int64 {
-	value := p.take(key)
-	n, err := strconv.ParseInt(value, 10, 64)
-	if value != "" && (err != nil || n < low || n > high) {
-		p.refuse(key, value, fmt.Sprintf("%d to %d", low, high))
-	}
-	return n
-}
-
-func (p *properties) isFalse(key string) bool {
-	value := strings.ToLower(p.take(key))
-	if value != "" && value != "true" && value != "false" {
-		p.refuse(key, value, "true or false")
-	}
-	return value == "false"
 }

@@ -3,83 +3,67 @@ package server
 import (
 	"cmp"
 	"fmt"
-	"math"
-	"slices"
 	"strings"
 
 	"github.com/seglog/seglog/server/access"
 )
 
-func (p *properties) limits() Limits {
-	const most = math.MaxInt32
-	return Limits{
-		Connections:           int(p.number("max.connections", 1, most)),
-		ConnectionsPerAddress: int(p.number("max.connections.per.ip", 1, most)),
-		RequestMemory:         min(neverIfNegative(p.number("queued.max.request.bytes", -1, math.MaxInt64)), maxRequestMemory),
-		InFlight:              int(p.number("seglog.max.in.flight", 1, maxInFlight)),
-		LoginTimeout:          millis(p.number("seglog.login.timeout.ms", 1, most)),
-		TransferTimeout:       millis(p.number("seglog.transfer.timeout.ms", 1, most)),
-		Topics:                int(p.number("seglog.max.topics", 1, most)),
-		Partitions:            int(p.number("seglog.max.partitions", 1, most)),
-		Producers:             int(p.number("seglog.max.producers", 1, most)),
-	}
-}
-
-func (p *properties) security() (s Security) {
-	path := p.take("seglog.users.file")
+// security refuses a setting only if it would change who may do what.
+func (p *parser) security(s *Security) {
+	path := p.values["seglog.users.file"]
 	if path != "" {
 		var err error
 		s.Users, err = access.Open(path)
 		p.errs = append(p.errs, err)
 	}
-	if class := p.oneOf("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "kafka.security.authorizer.AclAuthorizer"); class != "" && path == "" {
+	if class := p.values["authorizer.class.name"]; class != "" && path == "" {
 		p.refuse("authorizer.class.name", class, "a users file for the ACLs, too (seglog.users.file)")
 	}
-	// Other values would give users other names than their ACLs have.
-	p.oneOf("ssl.principal.mapping.rules", "DEFAULT")
-	p.oneOf("principal.builder.class", "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder")
-	for _, m := range listItems(strings.ToUpper(p.take("sasl.enabled.mechanisms"))) {
-		s.Mechanisms = append(s.Mechanisms, access.Mechanism(m))
+	mechanisms := p.values["sasl.enabled.mechanisms"]
+	for _, name := range listItems(strings.ToUpper(mechanisms)) {
+		if m := access.Mechanism(name); m == access.Plain || m.Hash() != nil {
+			s.Mechanisms = append(s.Mechanisms, m)
+		}
 	}
-	for principal := range strings.SplitSeq(p.take("super.users"), ";") {
-		if name, ok := strings.CutPrefix(strings.TrimSpace(principal), "User:"); ok && name != "" {
+	if len(listItems(mechanisms)) > 0 && len(s.Mechanisms) == 0 && path != "" {
+		p.refuse("sasl.enabled.mechanisms", mechanisms, "PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512 among them")
+	}
+	for principal := range strings.SplitSeq(p.values["super.users"], ";") {
+		principal = strings.TrimSpace(principal)
+		if name, ok := strings.CutPrefix(principal, "User:"); ok && name != "" {
 			s.SuperUsers = append(s.SuperUsers, name)
-		} else if strings.TrimSpace(principal) != "" {
+		} else if principal != "" && !strings.Contains(principal, ":") && path != "" {
 			p.refuse("super.users", principal, "User:NAME;User:NAME")
 		}
 	}
-	s.Reauthenticate = millis(p.number("connections.max.reauth.ms", 0, math.MaxInt64))
-	s.AllowIfNoACL = p.oneOf("allow.everyone.if.no.acl.found", "true", "false") == "true"
-	checked := s
-	p.errs = append(p.errs, checked.fillDefaults())
-	return s
-}
-
-// oneOf is "" for a key that is missing.
-func (p *properties) oneOf(key string, allowed ...string) string {
-	value := p.take(key)
-	if i := slices.IndexFunc(allowed, func(s string) bool { return strings.EqualFold(s, value) }); i >= 0 {
-		return allowed[i]
-	}
-	if value != "" {
-		p.refuse(key, value, strings.Join(allowed, " or "))
-	}
-	return ""
 }
 
 // tlsSettings are the ssl.* keys of the broker or of a listener.
-type tlsSettings struct{ cert, key, authorities, clientAuth string }
+type tlsSettings struct {
+	cert, key, authorities, clientAuth string
+	// These are checked when a listener needs them.
+	keystoreType, truststoreType, mappingRules string
+}
 
-func (p *properties) tls(prefix string, s tlsSettings) tlsSettings {
-	p.oneOf(prefix+"ssl.keystore.type", "PEM")
-	p.oneOf(prefix+"ssl.truststore.type", "PEM")
-	if cert := p.take(prefix + "ssl.keystore.location"); cert != "" {
+func (p *parser) tls(prefix string, s tlsSettings) tlsSettings {
+	if cert := p.values[prefix+"ssl.keystore.location"]; cert != "" {
 		s.cert, s.key = cert, ""
 	}
-	s.key = cmp.Or(p.take(prefix+"seglog.ssl.key.location"), s.key)
-	s.authorities = cmp.Or(p.take(prefix+"ssl.truststore.location"), s.authorities)
-	s.clientAuth = cmp.Or(p.oneOf(prefix+"ssl.client.auth", "required", "requested", "none"), s.clientAuth)
+	s.key = cmp.Or(p.values[prefix+"seglog.ssl.key.location"], s.key)
+	s.authorities = cmp.Or(p.values[prefix+"ssl.truststore.location"], s.authorities)
+	s.clientAuth = cmp.Or(strings.ToLower(p.values[prefix+"ssl.client.auth"]), s.clientAuth)
+	s.keystoreType = cmp.Or(p.values[prefix+"ssl.keystore.type"], s.keystoreType)
+	s.truststoreType = cmp.Or(p.values[prefix+"ssl.truststore.type"], s.truststoreType)
+	s.mappingRules = cmp.Or(p.values[prefix+"ssl.principal.mapping.rules"], s.mappingRules)
 	return s
+}
+
+// onlyDefault refuses any other value of a setting than its default.
+func onlyDefault(key, value string) error {
+	if want := brokerSetting(key).Default; value != "" && !strings.EqualFold(value, want) {
+		return wrongValue(key, value, want)
+	}
+	return nil
 }
 
 func (s tlsSettings) listener(protocol string) (o ListenerOptions, err error) {
@@ -87,8 +71,9 @@ func (s tlsSettings) listener(protocol string) (o ListenerOptions, err error) {
 	o.SASL = sasl
 	switch asks := s.clientAuth == "required" || s.clientAuth == "requested"; {
 	case transport == "PLAINTEXT":
+		return o, nil
 	case transport != "SSL":
-		err = fmt.Errorf("protocol %q, want PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL", protocol)
+		return o, fmt.Errorf("protocol %q, want PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL", protocol)
 	case s.cert == "":
 		err = fmt.Errorf("%s needs the server's certificate (--tls-cert or ssl.keystore.location)", protocol)
 	case !asks:
@@ -97,8 +82,12 @@ func (s tlsSettings) listener(protocol string) (o ListenerOptions, err error) {
 		err = fmt.Errorf("ssl.client.auth=%s needs ssl.truststore.location", s.clientAuth)
 	default:
 		o.TLSFiles = TLSFiles{s.cert, s.key, s.authorities, s.clientAuth == "requested"}
+		err = onlyDefault("ssl.truststore.type", s.truststoreType)
+		if !sasl { // other rules would give users other names than their ACLs have
+			err = cmp.Or(err, onlyDefault("ssl.principal.mapping.rules", s.mappingRules))
+		}
 	}
-	return o, err
+	return o, cmp.Or(err, onlyDefault("ssl.keystore.type", s.keystoreType))
 }
 
 // Listener reads "PROTOCOL://host:port" or "host:port". Without a protocol, the listener

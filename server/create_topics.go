@@ -4,6 +4,8 @@ import (
 	"cmp"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/seglog/seglog/internal/properties"
 )
 
 // useDefault stands for the number of partitions or replicas that the server chooses.
@@ -17,6 +19,7 @@ func (c *conn) createTopics(req *kmsg.CreateTopicsRequest, resp *kmsg.CreateTopi
 	for _, in := range req.Topics {
 		named[in.Topic]++
 	}
+	broker := c.brokerSettings()
 	for _, in := range req.Topics {
 		out := kmsg.NewCreateTopicsResponseTopic()
 		err := cmp.Or(c.ctx.Err(), c.may.CreateTopic(in.Topic))
@@ -27,7 +30,7 @@ func (c *conn) createTopics(req *kmsg.CreateTopicsRequest, resp *kmsg.CreateTopi
 			err = refuse(invalidRequest, "the request names topic %q twice", in.Topic)
 		}
 		if err == nil {
-			err = c.createRequested(in, req.ValidateOnly, &out)
+			err = c.createRequested(broker, in, req.ValidateOnly, &out)
 		}
 		out.Topic = in.Topic
 		out.ErrorCode, out.ErrorMessage = c.explain(err)
@@ -35,17 +38,17 @@ func (c *conn) createTopics(req *kmsg.CreateTopicsRequest, resp *kmsg.CreateTopi
 	}
 }
 
-func (c *conn) createRequested(in kmsg.CreateTopicsRequestTopic, dryRun bool, out *kmsg.CreateTopicsResponseTopic) error {
+func (c *conn) createRequested(broker brokerSettings, in kmsg.CreateTopicsRequestTopic, dryRun bool, out *kmsg.CreateTopicsResponseTopic) error {
 	partitions, err := c.requestedPartitions(in)
 	if err != nil && c.topics.Named(in.Topic) == nil { // "exists" comes first, as with Kafka
 		return err
 	}
 	settings := map[string]string{}
 	for _, s := range in.Configs {
-		if s.Value == nil {
-			return refuse(invalidConfig, "%s has no value", s.Name)
+		if err := checkValue(s.Name, s.Value); err != nil && c.topics.Named(in.Topic) == nil {
+			return err
 		}
-		settings[s.Name] = *s.Value
+		settings[s.Name] = orEmpty(s.Value) // of two values for a key, the last counts
 	}
 	t, err := c.createTopic(in.Topic, partitions, settings, dryRun)
 	if err != nil {
@@ -56,8 +59,13 @@ func (c *conn) createRequested(in kmsg.CreateTopicsRequestTopic, dryRun bool, ou
 		out.ConfigErrorCode = topicAuthorization
 		return nil
 	}
-	for _, s := range c.topicConfigs(in.Topic, settings) {
-		out.Configs = append(out.Configs, kmsg.CreateTopicsResponseTopicConfig{Name: s.Name, Value: s.Value, Source: int8(s.Source)})
+	options, _ := c.dir.CheckTopicSettings(in.Topic, settings) // createTopic has checked them
+	for _, e := range broker.describeTopic(settings, properties.FormatTopic(&options)) {
+		config := kmsg.CreateTopicsResponseTopicConfig{Name: e.Name, Value: e.Value, Source: int8(e.Source)}
+		if e.Source == kmsg.ConfigSourceDefaultConfig && broker.setsDefaultOf(e.Name) {
+			config.Source = int8(kmsg.ConfigSourceStaticBrokerConfig) // unlike DescribeConfigs, it looks at all synonyms
+		}
+		out.Configs = append(out.Configs, config)
 	}
 	return nil
 }

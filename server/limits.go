@@ -2,13 +2,17 @@ package server
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"math"
+	"net"
+	"net/netip"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/seglog/seglog/internal/properties"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/server/access"
 	"github.com/seglog/seglog/server/internal/limit"
@@ -48,10 +52,10 @@ func (l *Limits) fillDefaults() error {
 	l.Topics, l.Partitions = cmp.Or(l.Topics, 10_000), cmp.Or(l.Partitions, 20_000)
 	l.Producers = cmp.Or(l.Producers, 100_000)
 	return errors.Join(
-		inRange("Connections", l.Connections, 1, math.MaxInt),
-		inRange("ConnectionsPerAddress", l.ConnectionsPerAddress, 0, math.MaxInt),
-		inRange("InFlight", l.InFlight, 1, maxInFlight),
-		inRange("RequestMemory", l.RequestMemory, 1, maxRequestMemory),
+		inRange("Connections", number(l.Connections), 0, math.MaxInt),
+		inRange("ConnectionsPerAddress", number(l.ConnectionsPerAddress), 0, math.MaxInt),
+		inRange("InFlight", l.InFlight, 1, properties.MaxInFlight),
+		inRange("RequestMemory", l.RequestMemory, 1, properties.MaxRequestMemory),
 		inRange("LoginTimeout", l.LoginTimeout, time.Millisecond, math.MaxInt64),
 		inRange("TransferTimeout", l.TransferTimeout, time.Millisecond, math.MaxInt64),
 		inRange("Topics", l.Topics, 1, math.MaxInt),
@@ -61,8 +65,6 @@ func (l *Limits) fillDefaults() error {
 }
 
 const (
-	maxInFlight      = 10_000
-	maxRequestMemory = 1 << 50
 	// entryBytes is about what an entry of a request takes once it is decoded and answered.
 	entryBytes = 256
 	// manyEntries make a request too large to keep its structures for the next.
@@ -83,10 +85,25 @@ type usage struct {
 
 func newUsage(l Limits) *usage {
 	return &usage{
-		connections: limit.Connections{Max: l.Connections, PerAddress: cmp.Or(l.ConnectionsPerAddress, 1000), ExemptLocal: l.ConnectionsPerAddress == 0},
+		connections: limit.Connections{Max: number(l.Connections), PerAddress: number(cmp.Or(l.ConnectionsPerAddress, 1000)), ExemptLocal: l.ConnectionsPerAddress == 0},
 		memory:      limit.Memory{Max: l.RequestMemory},
 		sessions:    limit.Memory{Max: l.RequestMemory},
 	}
+}
+
+// byAddress resolves the hosts of Options.ConnectionOverrides.
+func byAddress(overrides map[string]int) (map[netip.Addr]int, error) {
+	limits := map[netip.Addr]int{}
+	for host, most := range overrides {
+		addresses, err := net.DefaultResolver.LookupNetIP(context.Background(), "ip", host)
+		if err != nil {
+			return nil, fmt.Errorf("max.connections.per.ip.overrides: %w", err)
+		}
+		for _, a := range addresses {
+			limits[a.Unmap()] = most
+		}
+	}
+	return limits, nil
 }
 
 // RequestMemory returns how much of Limits.RequestMemory is in use.

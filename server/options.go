@@ -6,13 +6,14 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
+	"net/netip"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/properties"
 	"github.com/seglog/seglog/offsetslog"
-	"github.com/seglog/seglog/server/internal/catalog"
 	"github.com/seglog/seglog/txn"
 )
 
@@ -30,6 +31,7 @@ type Options struct {
 	// NoDeleteTopics is delete.topic.enable=false.
 	NoDeleteTopics bool
 	// NodeID is node.id. A broker's meta.properties in the directory wins. Default: 1.
+	// For the id 0, set Zero.
 	NodeID int32
 	// Groups are the settings of consumer groups. A new group waits for more members only
 	// if you set InitialRebalanceDelay. The server sets Sync, TopicID and Topics.
@@ -47,6 +49,9 @@ type Options struct {
 	// Limits has the other limits. The server also has defaults for Groups.MaxGroups
 	// (10,000), Groups.MaxGroupSize (1,000) and Transactions.MaxIDs (100,000).
 	Limits Limits
+	// ConnectionOverrides is max.connections.per.ip.overrides: Limits.ConnectionsPerAddress for
+	// single IP addresses or host names. Here 0 allows no connection. New resolves the names.
+	ConnectionOverrides map[string]int
 
 	// Security has the users and their rights.
 	Security Security
@@ -64,6 +69,21 @@ type Options struct {
 	// Faults, if set, is asked before each request how to misbehave. It is called from
 	// many goroutines. Package servertest builds on it.
 	Faults func(request kmsg.Key) Fault
+
+	given     *givenSettings     // by ConfigFromProperties
+	overrides map[netip.Addr]int // ConnectionOverrides, resolved
+}
+
+// Zero stands for Kafka's 0 in Options.NodeID, Limits.Connections and
+// Limits.ConnectionsPerAddress, where 0 means the default.
+const Zero = properties.Zero
+
+// number returns what a field that may be Zero stands for.
+func number[T int | int32](field T) T {
+	if field == Zero {
+		return 0
+	}
+	return field
 }
 
 // Fault makes one request go wrong, to test a client. The zero value is no fault.
@@ -76,14 +96,11 @@ type Fault struct {
 	DropResponse bool
 }
 
-// maxFetchBytes leaves room in the 31 bits of a response's size.
-const maxFetchBytes = 1 << 30
-
 func (o Options) withDefaults() (Options, error) {
 	o.Partitions = cmp.Or(o.Partitions, 1)
-	o.NodeID = cmp.Or(o.NodeID, 1)
+	o.NodeID = number(cmp.Or(o.NodeID, 1))
 	o.MaxRequestBytes = cmp.Or(o.MaxRequestBytes, 100<<20)
-	o.MaxFetchBytes = min(cmp.Or(o.MaxFetchBytes, 55<<20), maxFetchBytes)
+	o.MaxFetchBytes = min(cmp.Or(o.MaxFetchBytes, 55<<20), properties.MaxFetchBytes)
 	o.IdleTimeout = cmp.Or(o.IdleTimeout, 10*time.Minute)
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	o.Groups.InitialRebalanceDelay = cmp.Or(o.Groups.InitialRebalanceDelay, -1)
@@ -91,14 +108,16 @@ func (o Options) withDefaults() (Options, error) {
 	o.Groups.MaxGroups = cmp.Or(o.Groups.MaxGroups, 10_000)
 	o.Groups.MaxGroupSize = cmp.Or(o.Groups.MaxGroupSize, 1000)
 	o.Transactions.MaxIDs = cmp.Or(o.Transactions.MaxIDs, 100_000)
-	err := errors.Join(o.Limits.fillDefaults(), o.Security.fillDefaults())
+	var err error
+	o.overrides, err = byAddress(o.ConnectionOverrides)
+	err = errors.Join(err, o.Limits.fillDefaults(), o.Security.fillDefaults())
 	return o, errors.Join(
 		err,
 		inRange("Sync", o.Sync, seglog.SyncAlways, seglog.SyncNever),
-		inRange("Partitions", o.Partitions, 1, catalog.MaxPartitions),
-		inRange("NodeID", o.NodeID, 1, math.MaxInt32),
+		inRange("Partitions", o.Partitions, 1, math.MaxInt32),
+		inRange("NodeID", o.NodeID, 0, math.MaxInt32),
 		inRange("MaxRequestBytes", o.MaxRequestBytes, 1, math.MaxInt32),
-		inRange("MaxFetchBytes", o.MaxFetchBytes, 1, maxFetchBytes),
+		inRange("MaxFetchBytes", o.MaxFetchBytes, 1, properties.MaxFetchBytes),
 		inRange("IdleTimeout", o.IdleTimeout, time.Millisecond, math.MaxInt64),
 	)
 }

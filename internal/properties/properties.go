@@ -1,114 +1,255 @@
-// Package properties knows the names, units and ranges of Kafka's settings. It stores their
-// values in any struct S of options.
+// Package properties has the table of all settings under Kafka's names. Parsing, validation,
+// DescribeConfigs and docs/settings.md all come from it.
+//
+// To add a setting, add a row to table_topic.go, table_dir.go or table_server.go, and run
+//
+//	go test . -run ThePageOfSettings -update.config
+//
+// in the root. A row names the Go field that holds its value; field.go stores and reads it.
 package properties
 
 import (
+	"cmp"
 	"fmt"
-	"maps"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
-	"time"
+	"sync"
 )
 
-// Property is one setting.
-type Property[S any] struct {
-	// Apply stores a value, or refuses it and says what it wants.
-	Apply func(s *S, value string) (want string, ok bool)
-	// Inert says why the setting has no effect. It is empty if it has one.
-	Inert string
-	// Topic is the topic setting whose default this broker setting is, if any. Of several
-	// names for one default, that of the lowest Rank counts.
+// Setting is a row of the table.
+type Setting struct {
+	Name string
+	Type Type
+	// Default is seglog's default, written as Kafka writes values, or Null.
+	Default string
+	// In limits a number. The zero value is the range of Type.
+	In Range
+	// Choices limits a text, or the items of a list.
+	Choices []string
+	// Doc says what the setting does. Inert says instead why it has no effect.
+	Doc, Inert string
+	Origin     Origin
+	// Dynamic marks a broker setting that Kafka can change at run time.
+	Dynamic bool
+
+	// Topic is the topic setting whose default this broker setting is. Of several rows for one
+	// default, the first that is set counts.
 	Topic string
-	Rank  int
-	unit  int64 // in milliseconds; 0 if the value needs no translation
+	// Unit is the milliseconds of a time that is not in milliseconds.
+	Unit int64
+
+	// Log, Dir and Server are paths of fields in seglog.Options, seglog.DirOptions and
+	// server.Options. A setting with an effect but no path is applied by its name.
+	Log, Dir, Server string
+	// OfServer marks a setting that only a server applies. Server implies it.
+	OfServer bool
+	// Store converts a number for its field, in the field's unit. It is needed where Kafka allows
+	// 0, which in a field means the default.
+	Store func(int64) int64
+	// Negative is the value that a negative field stands for. Default: 0.
+	Negative string
+
+	// check, if set, replaces In and Choices. It returns what it wants, and whether value is that.
+	check func(value string) (want string, ok bool)
 }
 
-// Table has properties by their names.
-type Table[S any] = map[string]Property[S]
+// Null is the Default of a setting that has no value until it is set.
+const Null = "\x00"
 
-// Join makes one table of several.
-func Join[S any](tables ...Table[S]) Table[S] {
-	all := Table[S]{}
-	for _, t := range tables {
-		maps.Copy(all, t)
+// Type is a ConfigDef.Type of Kafka, with its number in DescribeConfigs.
+type Type int8
+
+// The types. No setting that seglog applies is a password.
+const (
+	Boolean Type = iota + 1
+	String
+	Int
+	Short
+	Long
+	Double
+	List
+	Class
+)
+
+func (t Type) String() string {
+	return [...]string{"unknown", "boolean", "string", "int", "short", "long", "double", "list", "class"}[t]
+}
+
+func (t Type) whole() bool { return t == Int || t == Short || t == Long }
+
+// Origin says which Kafka has a setting.
+type Origin int8
+
+// The origins.
+const (
+	Kafka    Origin = iota // every Kafka 4
+	Kafka44                // since Kafka 4.4
+	Kafka3                 // removed in Kafka 4.0
+	Internal               // Kafka has it, but does not describe it
+	Seglog                 // no Kafka
+)
+
+// Range includes both of its ends.
+type Range struct{ Low, High int64 }
+
+// Bounds returns the whole numbers that the setting accepts.
+func (s *Setting) Bounds() Range {
+	if s.In != (Range{}) {
+		return s.In
 	}
-	return all
+	return s.Type.bounds()
 }
 
-// Whole is a whole number. set may be nil.
-func Whole[S any](low, high int64, set func(*S, int64)) Property[S] {
-	return Property[S]{Apply: func(s *S, value string) (string, bool) {
+func (t Type) bounds() Range {
+	switch t {
+	case Short:
+		return Range{math.MinInt16, math.MaxInt16}
+	case Int:
+		return Range{math.MinInt32, math.MaxInt32}
+	}
+	return Range{math.MinInt64, math.MaxInt64}
+}
+
+func ints(low int64) Range  { return Range{low, math.MaxInt32} }
+func longs(low int64) Range { return Range{low, math.MaxInt64} }
+
+const (
+	maxInt  = "2147483647"
+	maxLong = "9223372036854775807"
+
+	minute, hour = 60_000, 3_600_000
+)
+
+// Check reports whether the setting accepts a value, and says what it wants.
+func (s *Setting) Check(value string) (want string, ok bool) {
+	value = strings.TrimSpace(value)
+	switch bounds := s.Bounds(); {
+	case s.check != nil:
+		return s.check(value)
+	case s.Type == Boolean:
+		return "true or false", strings.EqualFold(value, "true") || strings.EqualFold(value, "false")
+	case s.Type.whole():
 		n, err := strconv.ParseInt(value, 10, 64)
-		if err != nil || n < low || n > high {
-			return fmt.Sprintf("%d to %d", low, high), false
-		}
-		if set != nil {
-			set(s, n)
-		}
+		return fmt.Sprintf("%d to %d", bounds.Low, bounds.High), err == nil && n >= bounds.Low && n <= bounds.High
+	case s.Type == Double && s.In == Range{}:
+		_, ok := parseDouble(value)
+		return "a number", ok
+	case s.Type == Double:
+		f, ok := parseDouble(value)
+		return fmt.Sprintf("%d to %d", bounds.Low, bounds.High), ok && f >= float64(bounds.Low) && f <= float64(bounds.High)
+	case s.Choices == nil:
 		return "", true
-	}}
+	case s.Type == List:
+		wrong := func(item string) bool { return !slices.Contains(s.Choices, item) }
+		return "a list of " + strings.Join(s.Choices, " and "), !slices.ContainsFunc(Items(value), wrong)
+	}
+	return strings.Join(s.Choices, " or "), slices.Contains(s.Choices, value)
 }
 
-// millis is a time in milliseconds.
-func millis[S any](low int64, set func(*S, time.Duration)) Property[S] {
-	return Whole(low, math.MaxInt64, func(s *S, n int64) { set(s, Duration(n)) })
+// Items splits a list.
+func Items(list string) []string {
+	if strings.TrimSpace(list) == "" {
+		return nil
+	}
+	items := strings.Split(list, ",")
+	for i := range items {
+		items[i] = strings.TrimSpace(items[i])
+	}
+	return items
 }
 
-// Boolean is true or false, in any case of letters. set may be nil.
-func Boolean[S any](set func(*S, bool)) Property[S] {
-	return Property[S]{Apply: func(s *S, value string) (string, bool) {
-		yes := strings.EqualFold(value, "true")
-		ok := yes || strings.EqualFold(value, "false")
-		if ok && set != nil {
-			set(s, yes)
+// Normal writes a value as Kafka describes it: " TRUE" as "true", and "1" as "1.0" for a double.
+func (s *Setting) Normal(value string) string {
+	value = strings.TrimSpace(value)
+	switch {
+	case s.Type == Boolean:
+		return strings.ToLower(value)
+	case s.Type == List:
+		var items []string
+		seen := map[string]bool{}
+		for _, item := range Items(value) {
+			if !seen[item] {
+				seen[item], items = true, append(items, item)
+			}
 		}
-		return "true or false", ok
-	}}
-}
-
-func anything[S any](*S, string) (string, bool) { return "", true }
-
-// Fraction is a number above 0.
-func Fraction[S any](high float64, set func(*S, float64)) Property[S] {
-	return Property[S]{Apply: func(o *S, value string) (string, bool) {
-		f, err := strconv.ParseFloat(value, 64)
-		if err != nil || !(f > 0 && f <= high) {
-			return fmt.Sprintf("above 0, up to %v", high), false
+		return strings.Join(items, ",")
+	case s.Type.whole():
+		if n, err := strconv.ParseInt(value, 10, 64); err == nil {
+			return strconv.FormatInt(n, 10)
 		}
-		set(o, f)
-		return "", true
-	}}
+	case s.Type == Double:
+		if f, ok := parseDouble(value); ok {
+			return formatDouble(f)
+		}
+	}
+	return value
 }
 
-// Duration converts milliseconds. What it cannot hold becomes the largest value.
-func Duration(ms int64) time.Duration {
-	if ms > math.MaxInt64/int64(time.Millisecond) {
-		return math.MaxInt64
+// parseDouble also takes the suffixes that Java allows, as in 0.5d. NaN is no number.
+func parseDouble(value string) (float64, bool) {
+	f, err := strconv.ParseFloat(value, 64)
+	if n := len(value) - 1; err != nil && n > 0 && strings.Contains("dDfF", value[n:]) {
+		f, err = strconv.ParseFloat(value[:n], 64)
 	}
-	return time.Duration(ms) * time.Millisecond
+	return f, (err == nil || math.IsInf(f, 0)) && !math.IsNaN(f)
 }
 
-// formatMillis is a time in milliseconds; one below 0 is Kafka's 0 where 0 means a default.
-func formatMillis(d time.Duration) string {
-	if d == math.MaxInt64 {
-		return strconv.FormatInt(math.MaxInt64, 10)
+// formatDouble is Java's Double.toString.
+func formatDouble(f float64) string {
+	if math.IsInf(f, 0) {
+		return strings.TrimPrefix(fmt.Sprint(f), "+") + "inity"
 	}
-	return strconv.FormatInt(max(0, d).Milliseconds(), 10)
+	digits, exponent := strconv.FormatFloat(f, 'f', -1, 64), ""
+	if size := math.Abs(f); size != 0 && (size < 1e-3 || size >= 1e7) {
+		digits, exponent, _ = strings.Cut(strconv.FormatFloat(f, 'e', -1, 64), "e")
+		n, _ := strconv.Atoi(exponent)
+		exponent = "E" + strconv.Itoa(n)
+	}
+	if !strings.Contains(digits, ".") {
+		digits += ".0"
+	}
+	return digits + exponent
 }
 
-// millisOrNever formats a time, and 0 as Kafka's value for never.
-func millisOrNever(d time.Duration) string {
-	if d == 0 {
-		d = math.MaxInt64
+// Description returns the text for DescribeConfigs and the manual.
+func (s *Setting) Description() string {
+	switch {
+	case s.Inert != "":
+		return "No effect: " + s.Inert + "."
+	case s.Topic != "":
+		return "The default of " + s.Topic + ". " + cmp.Or(s.Doc, OfTopics().Get(s.Topic).Doc)
 	}
-	return formatMillis(d)
+	return s.Doc
 }
 
-// numberOrNever formats a number, and 0 as Kafka's value for never.
-func numberOrNever(n int64) string {
-	if n == 0 {
-		n = math.MaxInt64
-	}
-	return strconv.FormatInt(n, 10)
+// Table has the settings of topics or of brokers. Do not change its rows.
+type Table struct {
+	Rows   []*Setting
+	byName map[string]*Setting
 }
+
+func newTable(rows []*Setting) *Table {
+	t := &Table{Rows: rows, byName: map[string]*Setting{}}
+	for _, s := range rows {
+		if t.byName[s.Name] != nil {
+			panic("properties: two rows for " + s.Name)
+		}
+		s.OfServer = s.OfServer || s.Server != ""
+		t.byName[s.Name] = s
+	}
+	return t
+}
+
+// Get returns nil for an unknown name.
+func (t *Table) Get(name string) *Setting { return t.byName[name] }
+
+var (
+	// OfTopics returns the settings of a topic.
+	OfTopics = sync.OnceValue(func() *Table { return newTable(topicRows()) })
+	// OfDirs returns the broker settings that a Dir accepts.
+	OfDirs = sync.OnceValue(func() *Table { return newTable(slices.Concat(defaultRows(), dirRows())) })
+	// OfBrokers returns those of OfDirs, and the broker settings that only a server accepts.
+	OfBrokers = sync.OnceValue(func() *Table { return newTable(slices.Concat(defaultRows(), dirRows(), serverRows())) })
+)

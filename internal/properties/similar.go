@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-// Similar are up to three of the keys that a mistyped one may be meant for: few edits
+// Similar returns up to three names that a mistyped key may be meant for: few edits
 // away, or with the same words in another order.
-func Similar(key string, keys func(yield func(string) bool)) []string {
+func (t *Table) Similar(key string) []string {
 	if len(key) > maxKey {
 		return nil
 	}
@@ -17,12 +17,16 @@ func Similar(key string, keys func(yield func(string) bool)) []string {
 		distance int
 	}
 	var near []candidate
-	for k := range keys {
+	for _, s := range t.Rows {
+		k, most := s.Name, max(2, len(s.Name)/4)
+		if s.OfServer { // Kafka has many more settings with names like these
+			most = 2
+		}
 		d := edits(strings.ToLower(key), k)
 		if words(key) == words(k) {
 			d = 0
 		}
-		if d <= max(2, len(k)/4) {
+		if d <= most {
 			near = append(near, candidate{k, d})
 		}
 	}

@@ -97,9 +97,10 @@ func (s *Set[O]) lenient(props Settings) (o O, kept Settings, safe bool) {
 	usable := Settings{}
 	kept, safe = Settings{}, true
 	for key, value := range props {
-		p, ok := properties.OfTopics()[key]
+		p := properties.OfTopics().Get(key)
+		ok := p != nil
 		if ok {
-			_, ok = p.Apply(new(properties.Topic), strings.TrimSpace(value))
+			_, ok = p.Check(value)
 			safe = safe && ok
 		}
 		if ok && p.Inert == "" {

@@ -128,7 +128,7 @@ func (s *Set[O]) Alter(topic string, set Settings, unset []string) error {
 			errs = append(errs, &fault.OptionError{Field: key, Value: "set and unset", Want: "one of the two"})
 		}
 		_, kept := c.kept[key]
-		_, known := properties.OfTopics()[key]
+		known := properties.OfTopics().Get(key) != nil
 		switch value, ok := defaults[key]; {
 		case !known && !kept:
 			given[key] = "" // With refuses it, and suggests other names

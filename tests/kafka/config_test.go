@@ -48,7 +48,7 @@ func TestTopicPropertiesAreAppliedWithKafkasMeanings(t *testing.T) {
 		{"flush.ms", "0", seglog.Options{FlushInterval: time.Millisecond}},
 		{"flush.ms", "9223372036854775807", seglog.Options{}},
 		{"compression.type", "producer", seglog.Options{}},
-		{"compression.type", "uncompressed", seglog.Options{}},
+		{"compression.type", "uncompressed", seglog.Options{Uncompressed: true}},
 		{"compression.type", "zstd", seglog.Options{Compression: record.Zstd}},
 		{"compression.gzip.level", "9", seglog.Options{}},
 		{"message.timestamp.type", "LogAppendTime", seglog.Options{TimestampType: record.LogAppendTime}},
@@ -186,7 +186,7 @@ func TestBrokerPropertiesAreThoseOfADir(t *testing.T) {
 		"log.retention.ms": "0", "log.roll.hours": "0", "log.segment.bytes": "13", "log.cleanup.policy": "none",
 		"num.recovery.threads.per.data.dir": "0", "log.retention.check.interval.ms": "0",
 		"log.cleaner.enable": "no", "log.cleaner.backoff.ms": "-1", "log.cleaner.dedupe.buffer.size": "0",
-		"log.cleaner.io.buffer.load.factor": "NaN", "log.cleaner.io.max.bytes.per.second": "0",
+		"log.cleaner.io.buffer.load.factor": "NaN", "log.cleaner.io.max.bytes.per.second": "fast",
 	} {
 		_, err := seglog.DirOptionsFromProperties(seglog.DirOptions{}, map[string]string{key: value})
 		var bad *seglog.OptionError

@@ -8,11 +8,12 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/properties"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
 // MaxPartitions is the most partitions that a topic can have.
-const MaxPartitions = 10_000
+const MaxPartitions = properties.MaxPartitions
 
 // ErrLimit says that there is no room for more topics or partitions.
 var ErrLimit = errors.New("the server is limited")

@@ -19,15 +19,19 @@ type Connections struct {
 	counts map[netip.Addr]int
 }
 
-// Add counts a connection, or names the limit that refuses it.
-func (c *Connections) Add(peer netip.Addr) error {
+// Add counts a connection, or names the limit that refuses it. overrides replace PerAddress
+// and ExemptLocal for single addresses.
+func (c *Connections) Add(peer netip.Addr, overrides map[netip.Addr]int) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	exempt := c.ExemptLocal && (peer.IsLoopback() || !peer.IsValid())
+	most, overridden := overrides[peer.Unmap()]
 	switch {
 	case c.total >= c.Max:
 		return fmt.Errorf("the server has %d connections (max.connections)", c.total)
-	case c.counts[peer] >= c.PerAddress && !exempt:
+	case overridden && c.counts[peer] >= most:
+		return fmt.Errorf("the address has %d connections (max.connections.per.ip.overrides)", c.counts[peer])
+	case !overridden && !exempt && c.counts[peer] >= c.PerAddress:
 		return fmt.Errorf("the address has %d connections (max.connections.per.ip)", c.counts[peer])
 	case c.counts == nil:
 		c.counts = map[netip.Addr]int{}

@@ -1,0 +1,160 @@
+package properties
+
+import (
+	"cmp"
+	"math"
+	"reflect"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// Zero stands for Kafka's 0 in a field that has no other way to hold it.
+const Zero = math.MinInt32
+
+const millisecond = int64(time.Millisecond)
+
+// zeroAs stores a number of 0 or below as another.
+func zeroAs(instead int64) func(int64) int64 {
+	return func(n int64) int64 {
+		if n <= 0 {
+			return instead
+		}
+		return n
+	}
+}
+
+func within(low, high int64) func(int64) int64 {
+	return func(n int64) int64 { return min(max(n, low), high) }
+}
+
+func atLeast(low int64) func(int64) int64 { return within(low, math.MaxInt64) }
+
+// neverAsZero is for a field whose default is Kafka's "never".
+func neverAsZero(n int64) int64 {
+	if n == math.MaxInt64 {
+		return 0
+	}
+	return max(n, 1)
+}
+
+// field finds a path such as "Groups.Retention" in the struct that options points to. The
+// prefix "!" says that a boolean field is the opposite of its setting.
+func field(options any, path string) (f reflect.Value, negated bool) {
+	path, negated = strings.CutPrefix(path, "!")
+	f = reflect.ValueOf(options).Elem()
+	for name := range strings.SplitSeq(path, ".") {
+		f = f.FieldByName(name)
+	}
+	return f, negated
+}
+
+// scale returns how many of a field's units make one of the setting's.
+func (s *Setting) scale(f reflect.Value) int64 {
+	if f.Type() == reflect.TypeFor[time.Duration]() {
+		return cmp.Or(s.Unit, 1) * millisecond
+	}
+	return 1
+}
+
+// times saturates where the product would overflow.
+func times(n, factor int64) int64 {
+	switch {
+	case n > math.MaxInt64/factor:
+		return math.MaxInt64
+	case n < math.MinInt64/factor:
+		return math.MinInt64
+	}
+	return n * factor
+}
+
+// Set stores a value that has passed Check. path is one of the setting's paths, and options
+// points to the struct that has it.
+func (s *Setting) Set(options any, path, value string) {
+	value = strings.TrimSpace(value)
+	switch f, negated := field(options, path); {
+	case f.Kind() == reflect.Bool:
+		f.SetBool(strings.EqualFold(value, "true") != negated)
+	case f.Kind() == reflect.String:
+		f.SetString(value)
+	case f.CanFloat():
+		n, _ := parseDouble(value)
+		if s.In == (Range{}) { // a share that Kafka does not check
+			n = min(max(n, 0.01), 1)
+		}
+		f.SetFloat(cmp.Or(n, -1))
+	case s.Choices != nil:
+		f.SetInt(s.choice(value))
+	default:
+		n := times(s.number(value), s.scale(f))
+		if s.Store != nil {
+			n = s.Store(n)
+		}
+		f.SetInt(n)
+	}
+}
+
+func (s *Setting) number(value string) int64 {
+	if s.Type != Double {
+		n, _ := strconv.ParseInt(value, 10, 64)
+		return n
+	}
+	f, _ := parseDouble(value)
+	if f >= math.MaxInt64 {
+		return math.MaxInt64
+	}
+	return int64(max(f, 0))
+}
+
+// policies are the values of seglog.CleanupPolicy, in its order.
+var policies = []string{"delete", "compact", "compact,delete", ""}
+
+// enum returns the values of a field that numbers its choices.
+func (s *Setting) enum() []string {
+	if s.Type == List {
+		return policies
+	}
+	return s.Choices
+}
+
+func (s *Setting) choice(value string) int64 {
+	if value = s.Normal(value); value == "delete,compact" {
+		value = "compact,delete"
+	}
+	for i, choice := range s.enum() {
+		if choice == value {
+			return int64(i)
+		}
+	}
+	return 0
+}
+
+// IsZero reports whether the field at path is left to its default.
+func IsZero(options any, path string) bool {
+	f, _ := field(options, path)
+	return f.IsZero()
+}
+
+// Get is the reverse of Set.
+func (s *Setting) Get(options any, path string) string {
+	f, negated := field(options, path)
+	switch {
+	case f.Kind() == reflect.Bool:
+		return strconv.FormatBool(f.Bool() != negated)
+	case f.IsZero():
+		return s.Default
+	case f.Kind() == reflect.String:
+		return f.String()
+	case f.CanFloat():
+		return strconv.FormatFloat(max(0, f.Float()), 'g', -1, 64)
+	case s.Choices != nil:
+		return s.enum()[f.Int()]
+	case f.Int() < 0:
+		return cmp.Or(s.Negative, "0")
+	}
+	n := f.Int()
+	if n != math.MaxInt64 {
+		n /= s.scale(f)
+	}
+	return strconv.FormatInt(min(n, s.Type.bounds().High), 10)
+}

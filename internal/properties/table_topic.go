@@ -1,0 +1,171 @@
+package properties
+
+import (
+	"cmp"
+	"math"
+	"strconv"
+	"strings"
+
+	"github.com/seglog/seglog/record"
+)
+
+const (
+	inertReplication = "nothing is replicated"
+	inertRemote      = "there is no remote storage"
+)
+
+// topicRows are those of Kafka's LogConfig.java. They are applied in this order.
+func topicRows() []*Setting {
+	return []*Setting{
+		{Name: "cleanup.policy", Type: List, Default: "delete", Choices: []string{"compact", "delete"}, Log: "CleanupPolicy",
+			Doc: "Delete old segments, compact by key, or both. An empty list does neither."},
+		{Name: "retention.ms", Type: Long, Default: "604800000", In: longs(-1), Log: "RetentionTime", Negative: "-1",
+			Store: func(n int64) int64 { return cmp.Or(n, millisecond) },
+			Doc:   "Age at which a segment is deleted. -1 means no limit."},
+		{Name: "retention.bytes", Type: Long, Default: "-1", Log: "RetentionBytes", Negative: "-1",
+			Store: func(n int64) int64 { return cmp.Or(max(n, -1), 1) },
+			Doc:   "Size of a partition down to which old segments are deleted. -1 means no limit, and 0 keeps only the newest segment."},
+		{Name: "file.delete.delay.ms", Type: Long, Default: "60000", In: longs(0), Log: "FileDeleteDelay", Store: zeroAs(-1),
+			Doc: "How long the files of deleted segments stay."},
+
+		{Name: "segment.bytes", Type: Int, Default: "1073741824", In: ints(14), Log: "SegmentBytes",
+			Doc: "Size at which a segment is sealed."},
+		{Name: "internal.segment.bytes", Type: Int, Default: Null, In: ints(14), Log: "SegmentBytes", Origin: Internal,
+			Doc: "Replaces segment.bytes. Kafka's tests use it for segments below 1 MiB."},
+		{Name: "segment.ms", Type: Long, Default: "604800000", In: longs(1), Log: "SegmentAge",
+			Doc: "Age after which the next append seals a segment."},
+		{Name: "segment.jitter.ms", Type: Long, Default: "0", In: longs(0), Log: "SegmentJitter",
+			Doc: "Random part taken off segment.ms."},
+		{Name: "segment.index.bytes", Type: Int, Default: "10485760", In: ints(4), Log: "SegmentIndexBytes", Store: atLeast(MinIndexBytes),
+			Doc: "Index size at which a segment is sealed. Less than 24 counts as 24."},
+		{Name: "index.interval.bytes", Type: Int, Default: "4096", In: ints(0), Log: "IndexIntervalBytes", Store: zeroAs(1),
+			Doc: "Bytes of log between index entries."},
+		{Name: "flush.messages", Type: Long, Default: maxLong, In: longs(1), Log: "FlushMessages", Store: neverAsZero,
+			Doc: "Most unsynced records, for appends that do not wait for the disk."},
+		{Name: "flush.ms", Type: Long, Default: maxLong, In: longs(0), Log: "FlushInterval",
+			Store: func(n int64) int64 { return neverAsZero(max(n, millisecond)) },
+			Doc:   "Longest time between syncs, for appends that do not wait for the disk. 0 counts as 1."},
+
+		{Name: "min.cleanable.dirty.ratio", Type: Double, Default: "0.5", In: Range{0, 1}, Log: "MinCleanableDirtyRatio",
+			Doc: "Uncompacted share of a log at which compaction is due."},
+		{Name: "min.compaction.lag.ms", Type: Long, Default: "0", In: longs(0), Log: "MinCompactionLag",
+			Doc: "Age below which no record is compacted."},
+		{Name: "max.compaction.lag.ms", Type: Long, Default: maxLong, In: longs(1), Log: "MaxCompactionLag", Store: neverAsZero,
+			Doc: "Age at which compaction is due, whatever the uncompacted share."},
+		{Name: "delete.retention.ms", Type: Long, Default: "86400000", In: longs(0), Log: "DeleteRetention", Store: zeroAs(-1),
+			Doc: "How long tombstones stay."},
+		{Name: "seglog.pack", Type: Boolean, Default: "false", Log: "Pack", Origin: Seglog,
+			Doc: "Join the small batches of sealed segments in the background."},
+
+		{Name: "max.message.bytes", Type: Int, Default: "1048588", In: ints(0), Log: "MaxMessageBytes", Store: atLeast(record.HeaderSize),
+			Doc: "Largest batch, both as sent and as stored."},
+		{Name: "max.decompressed.message.bytes", Type: Int, Default: "2147483639", In: ints(1), Log: "MaxDecompressedRecordBytes", Origin: Kafka44,
+			Doc: "Largest record in a compressed batch."},
+		{Name: "compression.type", Type: String, Default: "producer", Choices: []string{"uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"},
+			Doc: "Codec of stored batches. The server recompresses a batch that has another codec; producer keeps each batch as it is."},
+		{Name: "compression.gzip.level", Type: Int, Default: "-1", check: gzipLevel,
+			Doc: "Level for compression.type=gzip. -1 means 6."},
+		{Name: "compression.lz4.level", Type: Int, Default: "9", In: Range{1, 17},
+			Doc: "Level for compression.type=lz4."},
+		{Name: "compression.zstd.level", Type: Int, Default: "3", In: Range{-131072, 22},
+			Doc: "Level for compression.type=zstd."},
+
+		{Name: "message.timestamp.type", Type: String, Default: "CreateTime", Choices: []string{"CreateTime", "LogAppendTime"}, Log: "TimestampType",
+			Doc: "Whether the producer or the log sets timestamps."},
+		{Name: "message.timestamp.before.max.ms", Type: Long, Default: maxLong, In: longs(0), Log: "TimestampBeforeMax", Store: zeroAs(1), Negative: maxLong,
+			Doc: "How far in the past a producer's timestamp may be."},
+		{Name: "message.timestamp.after.max.ms", Type: Long, Default: "3600000", In: longs(0), Log: "TimestampAfterMax", Store: zeroAs(1), Negative: maxLong,
+			Doc: "How far in the future a producer's timestamp may be."},
+		{Name: "message.timestamp.difference.max.ms", Type: Long, Default: Null, In: longs(0), Origin: Kafka3,
+			Doc: "Sets whichever of the two timestamp limits you leave out."},
+
+		{Name: "message.format.version", Type: String, Default: Null, Origin: Kafka3, Inert: "batches are stored in the format of version 2"},
+		{Name: "message.downconversion.enable", Type: Boolean, Default: Null, Origin: Kafka3, Inert: "no old consumers are served"},
+		{Name: "preallocate", Type: Boolean, Default: "false", Inert: "Options.AheadBytes reserves space instead"},
+		{Name: "errors.deadletterqueue.group.enable", Type: Boolean, Default: "false", Origin: Kafka44, Inert: "share groups are not served"},
+		{Name: "unclean.leader.election.enable", Type: Boolean, Default: "false", Inert: inertReplication},
+		{Name: "min.insync.replicas", Type: Int, Default: "1", In: ints(1), Inert: inertReplication},
+		{Name: "leader.replication.throttled.replicas", Type: List, Inert: inertReplication},
+		{Name: "follower.replication.throttled.replicas", Type: List, Inert: inertReplication},
+		{Name: "remote.storage.enable", Type: Boolean, Default: "false", check: noRemoteStorage, Inert: inertRemote},
+		{Name: "remote.log.copy.disable", Type: Boolean, Default: "false", Inert: inertRemote},
+		{Name: "remote.log.delete.on.disable", Type: Boolean, Default: "false", Inert: inertRemote},
+		{Name: "remote.copy.lag.ms", Type: Long, Default: "0", In: longs(-1), Origin: Kafka44, Inert: inertRemote},
+		{Name: "remote.copy.lag.bytes", Type: Long, Default: "-1", In: longs(-1), Origin: Kafka44, Inert: inertRemote},
+		{Name: "local.retention.ms", Type: Long, Default: "-2", In: longs(-2), Inert: inertRemote},
+		{Name: "local.retention.bytes", Type: Long, Default: "-2", In: longs(-2), Inert: inertRemote},
+	}
+}
+
+func gzipLevel(value string) (string, bool) {
+	n, err := strconv.Atoi(value)
+	return "-1 or 1 to 9", err == nil && (n == -1 || n >= 1 && n <= 9)
+}
+
+// noRemoteStorage refuses true: a log of which a part lies elsewhere begins before its
+// first segment, and that is not kept.
+func noRemoteStorage(value string) (string, bool) {
+	return "false", strings.EqualFold(value, "false")
+}
+
+// defaultRows are the broker settings that give topics their defaults.
+func defaultRows() []*Setting {
+	// same takes the values of the topic's setting.
+	same := func(name, topic string) *Setting {
+		t := OfTopics().Get(topic)
+		return &Setting{Name: name, Topic: topic, Type: t.Type, Default: t.Default, In: t.In, Choices: t.Choices, check: t.check,
+			Inert: t.Inert, Origin: t.Origin, Dynamic: t.Origin != Seglog}
+	}
+	return []*Setting{
+		same("log.cleanup.policy", "cleanup.policy"),
+		{Name: "log.retention.ms", Topic: "retention.ms", Type: Long, Default: Null, Dynamic: true,
+			Doc: "Age at which a segment is deleted. A negative value means no limit, and 0 is an error."},
+		{Name: "log.retention.minutes", Topic: "retention.ms", Type: Int, Default: Null, Unit: minute, In: Range{math.MinInt64, math.MaxInt32},
+			Doc: "It counts unless log.retention.ms is set."},
+		{Name: "log.retention.hours", Topic: "retention.ms", Type: Int, Default: "168", Unit: hour, In: Range{math.MinInt64, math.MaxInt32},
+			Doc: "It counts unless log.retention.ms or log.retention.minutes is set."},
+		same("log.retention.bytes", "retention.bytes"),
+		same("log.segment.delete.delay.ms", "file.delete.delay.ms"),
+
+		same("log.segment.bytes", "segment.bytes"),
+		{Name: "log.roll.ms", Topic: "segment.ms", Type: Long, Default: Null, In: longs(1), Dynamic: true},
+		{Name: "log.roll.hours", Topic: "segment.ms", Type: Int, Default: "168", Unit: hour, In: ints(1),
+			Doc: "It counts unless log.roll.ms is set."},
+		{Name: "log.roll.jitter.ms", Topic: "segment.jitter.ms", Type: Long, Default: Null, In: longs(0), Dynamic: true},
+		{Name: "log.roll.jitter.hours", Topic: "segment.jitter.ms", Type: Int, Default: "0", Unit: hour, In: ints(0),
+			Doc: "It counts unless log.roll.jitter.ms is set."},
+		same("log.index.size.max.bytes", "segment.index.bytes"),
+		same("log.index.interval.bytes", "index.interval.bytes"),
+		same("log.flush.interval.messages", "flush.messages"),
+		{Name: "log.flush.interval.ms", Topic: "flush.ms", Type: Long, Default: Null, In: longs(0), Dynamic: true},
+		{Name: "log.flush.scheduler.interval.ms", Topic: "flush.ms", Type: Long, Default: maxLong,
+			Doc: "It counts unless log.flush.interval.ms is set."},
+
+		same("log.cleaner.min.cleanable.ratio", "min.cleanable.dirty.ratio"),
+		same("log.cleaner.min.compaction.lag.ms", "min.compaction.lag.ms"),
+		same("log.cleaner.max.compaction.lag.ms", "max.compaction.lag.ms"),
+		same("log.cleaner.delete.retention.ms", "delete.retention.ms"),
+		same("seglog.pack", "seglog.pack"),
+
+		same("message.max.bytes", "max.message.bytes"),
+		same("max.decompressed.message.bytes", "max.decompressed.message.bytes"),
+		same("compression.type", "compression.type"),
+		same("compression.gzip.level", "compression.gzip.level"),
+		same("compression.lz4.level", "compression.lz4.level"),
+		same("compression.zstd.level", "compression.zstd.level"),
+		same("log.message.timestamp.type", "message.timestamp.type"),
+		same("log.message.timestamp.before.max.ms", "message.timestamp.before.max.ms"),
+		same("log.message.timestamp.after.max.ms", "message.timestamp.after.max.ms"),
+		same("log.message.timestamp.difference.max.ms", "message.timestamp.difference.max.ms"),
+
+		same("log.message.format.version", "message.format.version"),
+		same("log.message.downconversion.enable", "message.downconversion.enable"),
+		same("log.preallocate", "preallocate"),
+		same("unclean.leader.election.enable", "unclean.leader.election.enable"),
+		same("min.insync.replicas", "min.insync.replicas"),
+		same("log.remote.copy.lag.ms", "remote.copy.lag.ms"),
+		same("log.remote.copy.lag.bytes", "remote.copy.lag.bytes"),
+		same("log.local.retention.ms", "local.retention.ms"),
+		same("log.local.retention.bytes", "local.retention.bytes"),
+	}
+}
