@@ -39,7 +39,7 @@ var floors = map[string][]string{
 	"internal/backup":        {"internal/waiting", "fault", "internal/vfs", "internal/layout", "internal/checkpoint"},
 	"internal/journal":       {"internal/crc32c", "internal/layout", "internal/vfs", "internal/waiting"},
 	"internal/waiting":       {},
-	"segment":                {"record", "index", "timeindex", "internal/crc32c", "internal/mapped", "internal/prefetch", "internal/vfs", "internal/layout", "internal/txnindex"},
+	"segment":                {"fault", "record", "index", "timeindex", "internal/crc32c", "internal/mapped", "internal/prefetch", "internal/vfs", "internal/layout", "internal/txnindex"},
 	"internal/brokermeta":    {"record", "segment", "internal/checkpoint", "internal/layout", "internal/vfs"},
 	"fault":                  {},
 	"internal/indexfile":     {"internal/vfs"},
