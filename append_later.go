@@ -137,9 +137,6 @@ func (o *Options) checkRecords(records []Record, now int64) error {
 	rules.set(o, now)
 	for i := range records {
 		r := &records[i]
-		if !rules.timed && r.Timestamp < record.NoTimestamp {
-			return invalid(fmt.Errorf("record %d: %w: %d", i, ErrInvalidTimestamp, r.Timestamp))
-		}
 		if err := o.recordFits(o.Compression, r); err != nil {
 			return err
 		}

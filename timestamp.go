@@ -1,11 +1,14 @@
 package seglog
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/seglog/seglog/internal/lookup"
 	"github.com/seglog/seglog/internal/segmentset"
+	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
 
@@ -21,8 +24,9 @@ const (
 
 // OffsetForTime returns the first record, by offset, whose timestamp is at or
 // above timestamp (milliseconds since the epoch). found is false when there is
-// none, which is not an error. Records without a timestamp are never found;
-// timestamps need not be in order. As on a broker, the answer may be a transaction marker:
+// none, which is not an error. It finds no record without a timestamp or from before 1970
+// (see OffsetAtOrAfter). Timestamps need not be in order.
+// As on a broker, the answer may be a transaction marker:
 // Records can start there, but Get has no record. RecordForTime skips markers.
 //
 // The special timestamps ask for the bounds of the log (found is true, the
@@ -34,6 +38,24 @@ const (
 // Options.LookupBytes), of a bisection.
 func (l *Log) OffsetForTime(timestamp int64) (at TimestampOffset, found bool, err error) {
 	return l.searchTime(timestamp, true)
+}
+
+// OffsetAtOrAfter is OffsetForTime for any time, without the special timestamps. As in Kafka,
+// the indexes hold no time before 1970. For such a time it reads the log up to the answer.
+func (l *Log) OffsetAtOrAfter(t time.Time) (at TimestampOffset, found bool, err error) {
+	timestamp := t.UnixMilli()
+	if timestamp >= 0 {
+		return l.OffsetForTime(timestamp)
+	}
+	for r, err := range l.Records(context.Background(), l.logStart(), &IterOptions{Isolation: ReadLogEnd}) {
+		if err != nil {
+			return at, false, fmt.Errorf("offset for time %d: %w", timestamp, err)
+		}
+		if r.Timestamp >= timestamp && r.Timestamp != record.NoTimestamp {
+			return TimestampOffset{Timestamp: r.Timestamp, Offset: r.Offset}, true, nil
+		}
+	}
+	return at, false, nil
 }
 
 // RecordForTime returns the first record whose timestamp is at or above timestamp, or with

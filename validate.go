@@ -55,7 +55,7 @@ type rules struct {
 
 func (r *rules) set(o *Options, now int64) {
 	r.keyed, r.timed, r.now = o.CleanupPolicy.Compacts(), o.TimestampType == record.CreateTime, now
-	r.oldest, r.youngest = math.MinInt64, math.MaxInt64
+	r.oldest, r.youngest = max(now, 0)-math.MaxInt64, math.MaxInt64 // as in Kafka, an age must fit 64 bits
 	if limit := o.TimestampBeforeMax; limit != noTimeLimit {
 		r.oldest = r.now - limit.Milliseconds()
 	}
@@ -74,10 +74,8 @@ func (r *rules) check(i int, rec *Record) {
 	switch {
 	case r.keyed && rec.Key == nil:
 		r.broken = append(r.broken, RecordError{i, errNoKey})
-	case r.timed && rec.Timestamp < 0 && rec.Timestamp != record.NoTimestamp: // as Kafka's MemoryRecordsBuilder.java
-		r.broken = append(r.broken, RecordError{i, fmt.Errorf("%w: %d, want 0 or above, or -1 for none", ErrInvalidTimestamp, rec.Timestamp)})
 	case r.timed && rec.Timestamp != record.NoTimestamp && (rec.Timestamp < r.oldest || rec.Timestamp > r.youngest):
-		r.broken = append(r.broken, RecordError{i, fmt.Errorf("%w: %d, want %d to %d (milliseconds since 1970; see TimestampBeforeMax and TimestampAfterMax)", ErrInvalidTimestamp, rec.Timestamp, max(0, r.oldest), r.youngest)})
+		r.broken = append(r.broken, RecordError{i, fmt.Errorf("%w: %d, want %d to %d (milliseconds since 1970; see TimestampBeforeMax and TimestampAfterMax)", ErrInvalidTimestamp, rec.Timestamp, r.oldest, r.youngest)})
 	}
 }
 

@@ -147,8 +147,9 @@ func (b *Builder) appendNext(r *Record) error {
 // AppendAt adds r at the given offset, whatever r.Offset is. It copies all that
 // it keeps of r.
 //
-// Offsets must rise; gaps are fine. A timestamp must be NoTimestamp or 0 and
-// up. Breaking either rule is ErrInvalid. If the batch would outgrow the 31
+// Offsets must rise; gaps are fine. An offset that does not is ErrInvalid. A timestamp
+// may lie before 1970; the largest timestamp of the batch is then at least NoTimestamp, as
+// a broker sets it. If the batch would outgrow the 31
 // bits of its size or of an offset relative to its base, that is ErrTooLarge.
 // After any of these the batch is as it was, and other records can be appended.
 func (b *Builder) AppendAt(offset int64, r Record) error { return b.appendAt(offset, &r) }
@@ -162,9 +163,6 @@ func (b *Builder) appendAt(offset int64, r *Record) error {
 	}
 	if offset <= b.lastOffset {
 		return b.recordFault(ErrInvalid, "offset", fmt.Sprintf("%d is not above %d", offset, b.lastOffset))
-	}
-	if r.Timestamp < NoTimestamp {
-		return b.recordFault(ErrInvalid, "timestamp", fmt.Sprintf("%d is negative", r.Timestamp))
 	}
 	if offset-b.opts.BaseOffset > math.MaxInt32 {
 		return b.recordFault(ErrTooLarge, "offset", fmt.Sprintf("%d is too far from the base offset", offset))

@@ -61,14 +61,13 @@ func TestBuilderRefusesOptionsThatContradict(t *testing.T) {
 	}
 }
 
-func TestBuilderWantsRisingOffsetsAndRealTimestamps(t *testing.T) {
+func TestBuilderWantsRisingOffsets(t *testing.T) {
 	b := NewBuilder(BuilderOptions{BaseOffset: 10})
 	require.ErrorIs(t, b.AppendAt(9, Record{}), ErrInvalid)
 	require.NoError(t, b.AppendAt(10, Record{}))
 	require.EqualError(t, b.AppendAt(10, Record{}), "offset 10: record 1: offset 10 is not above 10")
 	require.NoError(t, b.AppendAt(13, Record{Timestamp: NoTimestamp}))
 	require.EqualError(t, b.AppendAt(12, Record{}), "offset 10: record 2: offset 12 is not above 13")
-	require.EqualError(t, b.Append(Record{Timestamp: -2}), "offset 10: record 2: timestamp -2 is negative")
 	require.ErrorIs(t, b.AppendAt(11+math.MaxInt32, Record{}), ErrTooLarge)
 	require.NoError(t, b.Append(Record{}))
 	require.NoError(t, b.AppendAt(10+math.MaxInt32, Record{}), "the last that fits")
@@ -282,6 +281,6 @@ func TestErrorsOfABuilderSayWhichRecord(t *testing.T) {
 	b := NewBuilder(BuilderOptions{BaseOffset: 4})
 	require.NoError(t, b.Append(Record{}))
 	var e *Error
-	require.True(t, errors.As(b.Append(Record{Timestamp: -9}), &e))
-	require.Equal(t, Error{Kind: ErrInvalid, BaseOffset: 4, Record: 1, Field: "timestamp", Detail: "-9 is negative"}, *e)
+	require.True(t, errors.As(b.AppendAt(4, Record{}), &e))
+	require.Equal(t, Error{Kind: ErrInvalid, BaseOffset: 4, Record: 1, Field: "offset", Detail: "4 is not above 4"}, *e)
 }

@@ -38,7 +38,7 @@ type Header struct {
 // Record is one record of a log.
 type Record struct {
 	Offset    int64  // place in the log; set by decoding, ignored by Builder.Append
-	Timestamp int64  // milliseconds since 1970, or NoTimestamp
+	Timestamp int64  // milliseconds since 1970, negative before it, or NoTimestamp
 	Key       []byte // nil is null, which is not the same as empty
 	Value     []byte // nil is null: a tombstone, in a compacted log
 	Headers   []Header

@@ -31,7 +31,7 @@ func (t *abortedTxns) lostAborts(below int64, take func(record.Batch, int64) err
 			continue
 		}
 		data, err := record.AppendEndTxnMarker(nil, record.EndTxnBatch{
-			Offset: e.LastOffset, LeaderEpoch: t.last.LeaderEpoch, Timestamp: t.last.MaxTimestamp, ProducerID: e.ProducerID, ProducerEpoch: epoch,
+			Offset: e.LastOffset, LeaderEpoch: t.last.LeaderEpoch, Timestamp: max(t.last.MaxTimestamp, record.NoTimestamp), ProducerID: e.ProducerID, ProducerEpoch: epoch,
 			Marker: record.EndTxnMarker{Type: record.Abort, CoordinatorEpoch: t.coordinators[e.ProducerID]},
 		})
 		if err != nil {

@@ -81,7 +81,7 @@ func (s *segmentCheck) checkBatch(b record.Batch, pos int64) (*Problem, error) {
 	}
 	s.present = d
 	s.records += d.count
-	if d.newest > b.MaxTimestamp() {
+	if d.newest >= 0 && d.newest > b.MaxTimestamp() {
 		return nil, s.report(Warning, "max_timestamp", pos, first, 0,
 			"a record has timestamp %d, the batch says %d is the largest: look-ups by time may miss it", d.newest, b.MaxTimestamp())
 	}

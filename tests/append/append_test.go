@@ -303,11 +303,6 @@ func TestABatchThatMayNotBeStoredIsRefused(t *testing.T) {
 		{"gaps between its offsets", func([]byte) []byte {
 			return testkit.BatchAt(t, record.BuilderOptions{}, testkit.At(0, 1, "a"), testkit.At(2, 1, "b"))
 		}},
-		{"a time before 1970", func(b []byte) []byte {
-			first := int64(-3)
-			binary.BigEndian.PutUint64(b[27:], uint64(first))
-			return testkit.SetCRC(b)
-		}},
 		{"magic 1", func([]byte) []byte { return testkit.LegacyMessage(1, 0, 1, 0, nil, []byte("v")) }},
 		{"magic 0", func([]byte) []byte { return testkit.LegacyMessage(0, 0, 1, 0, nil, []byte("v")) }},
 		{"magic 3", func(b []byte) []byte { b[16] = 3; return b }},
@@ -321,7 +316,7 @@ func TestABatchThatMayNotBeStoredIsRefused(t *testing.T) {
 			require.Zero(t, testkit.FileSize(t, testkit.SegmentFile(l.Dir(), 0, ".log")))
 		})
 	}
-	for _, records := range [][]seglog.Record{nil, {}, {testkit.One(-2, "before time")}} {
+	for _, records := range [][]seglog.Record{nil, {}} {
 		_, err := l.Append(records, nil)
 		require.ErrorIs(t, err, seglog.ErrInvalidBatch)
 	}

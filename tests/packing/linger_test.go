@@ -76,7 +76,7 @@ func TestABadRecordCostsOthersNothing(t *testing.T) {
 	h := newHistory(t, 0, func(o *seglog.Options) { patient(o); o.CleanupPolicy = seglog.CleanupCompact })
 	must(h.AppendLater(one))
 	key := one[0].Key
-	for _, bad := range [][]seglog.Record{nil, {one[0], {}}, {{Key: key, Timestamp: -7}}, {{Key: make([]byte, 2<<20)}}, {{Key: make([]byte, 3000)}}} {
+	for _, bad := range [][]seglog.Record{nil, {one[0], {}}, {{Key: key, Timestamp: -1 << 63}}, {{Key: make([]byte, 2<<20)}}, {{Key: make([]byte, 3000)}}} {
 		p, err := h.AppendLater(bad)
 		require.Error(t, err)
 		_, err = p.Wait(ctx)

@@ -47,7 +47,7 @@ func TestJSONCarriesEveryRecordOver(t *testing.T) {
 	)
 	records := rapid.SliceOfN(rapid.Custom(func(t *rapid.T) record.Record {
 		r := record.Record{
-			Timestamp: rapid.OneOf(rapid.Just(record.NoTimestamp), rapid.Int64Min(0)).Draw(t, "timestamp"),
+			Timestamp: rapid.OneOf(rapid.Just(record.NoTimestamp), rapid.Int64Min(-1<<62)).Draw(t, "timestamp"),
 			Key:       text.Draw(t, "key"),
 			Value:     text.Draw(t, "value"),
 		}

@@ -112,8 +112,7 @@ func (f OffsetFlag) Resolve(log offsetSource) (offset int64, found bool, err err
 		// The start may be above 0 and the end below n.
 		return max(bounds.Start, bounds.End-min(f.n, bounds.End)), true, nil
 	case atTime:
-		// Before 1970 there is no record, and negative numbers mean something else.
-		at, found, err := log.OffsetForTime(max(f.n, 0))
+		at, found, err := offsetAt(log, f.n)
 		if err != nil {
 			return 0, false, fmt.Errorf("find %s: %w", f.text, err)
 		}
@@ -179,4 +178,16 @@ func (r *Range) Resolve(log offsetSource) (from, to int64, err error) {
 		return 0, 0, &seglog.OffsetError{Offset: from, Start: bounds.Start, End: bounds.End}
 	}
 	return from, min(to, bounds.End), nil
+}
+
+// offsetAt also finds a time before 1970, which batch headers do not show. A source that has
+// only headers answers with its start.
+func offsetAt(source offsetSource, ms int64) (seglog.TimestampOffset, bool, error) {
+	if ms >= 0 {
+		return source.OffsetForTime(ms)
+	}
+	if log, ok := source.(*seglog.Log); ok {
+		return log.OffsetAtOrAfter(time.UnixMilli(ms))
+	}
+	return seglog.TimestampOffset{Offset: source.Offsets().Start}, true, nil
 }
