@@ -9,15 +9,15 @@ import (
 
 func TestTimesBefore1970AreWrittenShownAndFound(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "flights-0")
-	r := appendStdin(t, `{"timestamp":"1957-10-04T19:28:34Z","value":"sputnik"}
-{"timestamp":"1961-04-12T06:07:00Z","value":"vostok"}
-{"timestamp":-14182940000,"value":"eagle"}
-{"timestamp":"1971-04-19T01:40:00Z","value":"salyut"}
+	r := appendStdin(t, `{"time":"1957-10-04T19:28:34Z","value":"sputnik"}
+{"time":"1961-04-12T06:07:00Z","value":"vostok"}
+{"time":-14182940000,"value":"eagle"}
+{"time":"1971-04-19T01:40:00Z","value":"salyut"}
 `, dir, "--input", "json", "--create")
 	require.Zero(t, r.status, r.stderr)
 	require.Contains(t, run(t, "dump", dir, "--records").stdout, "1961-04-12T06:07:00")
 	require.Zero(t, run(t, "verify", dir).status)
-	require.Equal(t, "vostok\neagle\nsalyut\n", run(t, "cat", dir, "--from", "@1960-01-01", "--format", `%s\n`).stdout)
+	require.Equal(t, "vostok\neagle\nsalyut\n", run(t, "cat", dir, "--from", "@1960-01-01").stdout)
 
 	r = run(t, "trim", dir, "--before", "@1965-01-01", "--yes")
 	require.Zero(t, r.status, r.stderr)
