@@ -163,14 +163,14 @@ func (s *Store) answerHeartbeat(c *consumergroup.Group, r *ConsumerHeartbeatRequ
 	if err := s.updateMember(c, m, r); err != nil {
 		return result, err
 	}
-	before := m.Assigned
+	before, missed := m.Assigned, epoch != m.Epoch // an earlier response was lost
 	c.Refresh(m, s.lookup, time.Now())
 	c.Reconcile(m, owned, time.Now())
 	result.Member.Generation, result.Interval = m.Epoch, s.opts.ConsumerHeartbeatInterval
 	if m.State == consumergroup.Unreleased || c.Epoch > c.TargetEpoch {
 		result.Interval = min(result.Interval, waitingInterval)
 	}
-	if r.full() || epoch != m.Epoch || !maps.Equal(before, m.Assigned) {
+	if r.full() || missed || !maps.Equal(before, m.Assigned) {
 		result.Assignment = []TopicPartitions{}
 		for _, t := range m.Assigned.ByTopic() {
 			result.Assignment = append(result.Assignment, TopicPartitions(t))

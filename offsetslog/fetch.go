@@ -14,6 +14,8 @@ type FetchRequest struct {
 	// committed an offset, since the one before would have records read again that it
 	// has dealt with. Consumers that read committed records want that.
 	RequireStable bool
+	// Member, if not nil, is checked in a consumer group: ErrUnknownMember, ErrStaleMemberEpoch.
+	Member *Member
 }
 
 // Fetched is what is known of a partition.
@@ -33,6 +35,9 @@ func (s *Store) Fetch(ctx context.Context, r FetchRequest) ([]Fetched, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := p.mayFetch(r); err != nil {
+		return nil, err
+	}
 	fetched := p.fetch(r)
 	if r.Partitions == nil {
 		return slices.DeleteFunc(fetched, func(f Fetched) bool { return p.outdated(r.Group, f) }), nil
@@ -43,6 +48,28 @@ func (s *Store) Fetch(ctx context.Context, r FetchRequest) ([]Fetched, error) {
 		}
 	}
 	return fetched, nil
+}
+
+// mayFetch is ConsumerGroup.validateOffsetFetch.
+func (p *partition) mayFetch(r FetchRequest) error {
+	if r.Member == nil {
+		return nil
+	}
+	p.mu.RLock()
+	defer p.mu.RUnlock()
+	c := p.mu.groups[r.Group].consumer()
+	if c == nil {
+		return nil
+	}
+	switch m := c.Members[r.Member.ID]; {
+	case m == nil:
+		return ErrUnknownMember
+	case m.Epoch == r.Member.Generation:
+		return nil
+	case m.Classic != nil:
+		return ErrIllegalGeneration
+	}
+	return ErrStaleMemberEpoch
 }
 
 func (p *partition) fetch(r FetchRequest) []Fetched {

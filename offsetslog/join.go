@@ -57,6 +57,8 @@ type JoinResult struct {
 	// SkipAssignment: the leader is a static member that came back, and nothing is to
 	// be assigned again (KIP-814).
 	SkipAssignment bool
+	// Replaced is the id that such a leader had before.
+	Replaced string
 }
 
 // JoinedMember is a member that the leader assigns to.
@@ -116,6 +118,28 @@ func (s *Store) JoinGroup(ctx context.Context, r JoinRequest) (JoinResult, error
 		}
 		return JoinResult{}, waiting.Err(ctx)
 	}
+}
+
+// CheckJoin returns the error with which JoinGroup would refuse a new member's timeouts or
+// protocols, or nil. It changes nothing. A server calls it before it offers a member id (KIP-394).
+func (s *Store) CheckJoin(ctx context.Context, r JoinRequest) error {
+	p, err := s.group(ctx, Read, r.Group)
+	if err == nil {
+		err = r.complete(s.opts)
+	}
+	if err != nil {
+		return err
+	}
+	p.mu.RLock()
+	defer p.mu.RUnlock()
+	c := newClassic()
+	if g := p.mu.groups[r.Group]; g != nil && g.classic != nil {
+		c = g.classic
+	}
+	if !c.supports(r.ProtocolType, r.Protocols) {
+		return ErrInconsistentProtocol
+	}
+	return nil
 }
 
 // maxTimeout is the longest that can be stored: 32 bits of milliseconds.
@@ -302,7 +326,9 @@ func (p *partition) comeBack(g *group, old *member, r *JoinRequest) (*member, ch
 		c.learnSubscriptions()
 		p.writeGroup(g, c.assignments())
 		result := c.joined(m)
-		result.SkipAssignment = leads
+		if leads {
+			result.SkipAssignment, result.Replaced = true, old.id
+		}
 		m.reply(result, nil)
 	case c.state == Stable, c.state == CompletingRebalance:
 		p.prepareRebalance(g)

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -10,11 +11,9 @@ import (
 )
 
 func (c *conn) consumerGroupHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest, resp *kmsg.ConsumerGroupHeartbeatResponse) {
-	for _, topic := range req.SubscribedTopicNames {
-		if err := c.may.Topic(topic); err != nil {
-			resp.ErrorCode, resp.ErrorMessage = c.explain(err)
-			return
-		}
+	if err := c.checkHeartbeat(req); err != nil {
+		resp.ErrorCode, resp.ErrorMessage = c.explain(err)
+		return
 	}
 	r := offsetslog.ConsumerHeartbeatRequest{
 		Group: req.Group, Member: member(req.MemberID, req.InstanceID, req.MemberEpoch),
@@ -44,6 +43,22 @@ func (c *conn) consumerGroupHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest, r
 	}
 }
 
+// checkHeartbeat also refuses the empty strings that the store would take for missing ones.
+func (c *conn) checkHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest) error {
+	for _, topic := range req.SubscribedTopicNames {
+		if err := c.may.Topic(topic); err != nil {
+			return err
+		}
+	}
+	switch {
+	case req.Version >= 1 && req.MemberID == "":
+		return refuse(invalidRequest, "the member id is empty: from version 1 on, the client chooses it")
+	case req.InstanceID != nil && *req.InstanceID == "", req.RackID != nil && *req.RackID == "":
+		return refuse(invalidRequest, "the instance id or the rack is empty: send null for none")
+	}
+	return nil
+}
+
 func (c *conn) consumerGroupDescribe(req *kmsg.ConsumerGroupDescribeRequest, resp *kmsg.ConsumerGroupDescribeResponse) {
 	seen := map[string]bool{}
 	for _, group := range req.Groups {
@@ -52,13 +67,15 @@ func (c *conn) consumerGroupDescribe(req *kmsg.ConsumerGroupDescribeRequest, res
 		}
 		seen[group] = true
 		out := kmsg.ConsumerGroupDescribeResponseGroup{Group: group, AuthorizedOperations: c.may.Operations(req.IncludeAuthorizedOperations, kmsg.ACLResourceTypeGroup, group)}
-		out.ErrorCode, out.ErrorMessage = c.explain(c.describeConsumerGroup(&out))
+		if out.ErrorCode, out.ErrorMessage = c.explain(c.describeConsumerGroup(&out)); out.ErrorCode != 0 {
+			out.AuthorizedOperations = noOperations
+		}
 		resp.Groups = append(resp.Groups, out)
 	}
 }
 
 func (c *conn) describeConsumerGroup(out *kmsg.ConsumerGroupDescribeResponseGroup) error {
-	if err := c.may.Group(out.Group); err != nil {
+	if err := cmp.Or(c.may.Group(out.Group), checkGroupID(out.Group)); err != nil {
 		return err
 	}
 	d, err := c.groups.DescribeGroup(c.ctx, out.Group)

@@ -7,9 +7,20 @@ import (
 )
 
 func (c *conn) createPartitions(req *kmsg.CreatePartitionsRequest, resp *kmsg.CreatePartitionsResponse) {
+	named, answered := map[string]int{}, once[string]{}
 	for _, in := range req.Topics {
+		named[in.Topic]++
+	}
+	for _, in := range req.Topics {
+		if answered.repeats(in.Topic) {
+			continue
+		}
+		err := errNamedTwice
+		if named[in.Topic] == 1 {
+			err = c.extendTopic(in, req.ValidateOnly)
+		}
 		out := kmsg.CreatePartitionsResponseTopic{Topic: in.Topic}
-		out.ErrorCode, out.ErrorMessage = c.explain(c.extendTopic(in, req.ValidateOnly))
+		out.ErrorCode, out.ErrorMessage = c.explain(err)
 		resp.Topics = append(resp.Topics, out)
 	}
 }
@@ -22,7 +33,7 @@ func (c *conn) extendTopic(in kmsg.CreatePartitionsRequestTopic, dryRun bool) er
 	switch added := int(in.Count - t.Partitions); {
 	case added <= 0:
 		return refuse(invalidPartitions, "topic %q already has %d partitions, and can only get more", t.Name, t.Partitions)
-	case len(in.Assignment) > 0 && len(in.Assignment) != added:
+	case in.Assignment != nil && len(in.Assignment) != added:
 		return refuse(invalidReplicaAssignment, "%d assignments for %d new partitions", len(in.Assignment), added)
 	}
 	for _, a := range in.Assignment {

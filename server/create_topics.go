@@ -20,7 +20,11 @@ func (c *conn) createTopics(req *kmsg.CreateTopicsRequest, resp *kmsg.CreateTopi
 		named[in.Topic]++
 	}
 	broker := c.brokerSettings()
+	answered := once[string]{}
 	for _, in := range req.Topics {
+		if answered.repeats(in.Topic) {
+			continue
+		}
 		out := kmsg.NewCreateTopicsResponseTopic()
 		err := cmp.Or(c.ctx.Err(), c.may.CreateTopic(in.Topic))
 		if len(req.Topics) > maxCreations {
@@ -28,6 +32,9 @@ func (c *conn) createTopics(req *kmsg.CreateTopicsRequest, resp *kmsg.CreateTopi
 		}
 		if named[in.Topic] > 1 {
 			err = refuse(invalidRequest, "the request names topic %q twice", in.Topic)
+		}
+		if in.Topic == metadataTopic {
+			err = refuse(invalidRequest, "the name %s is reserved", metadataTopic)
 		}
 		if err == nil {
 			err = c.createRequested(broker, in, req.ValidateOnly, &out)

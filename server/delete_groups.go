@@ -5,7 +5,11 @@ import (
 )
 
 func (c *conn) deleteGroups(req *kmsg.DeleteGroupsRequest, resp *kmsg.DeleteGroupsResponse) {
+	seen := once[string]{}
 	for _, group := range req.Groups {
+		if seen.repeats(group) {
+			continue
+		}
 		out := kmsg.DeleteGroupsResponseGroup{Group: group}
 		err := c.may.Group(group)
 		if err == nil {

@@ -8,25 +8,41 @@ func (c *conn) deleteTopics(req *kmsg.DeleteTopicsRequest, resp *kmsg.DeleteTopi
 	for _, name := range req.TopicNames {
 		req.Topics = append(req.Topics, kmsg.DeleteTopicsRequestTopic{Topic: &name})
 	}
+	named, answered := map[fetchTopic]int{}, once[fetchTopic]{}
 	for _, in := range req.Topics {
+		named[fetchTopic{orEmpty(in.Topic), in.TopicID}]++
+	}
+	for _, in := range req.Topics {
+		if answered.repeats(fetchTopic{orEmpty(in.Topic), in.TopicID}) {
+			continue
+		}
 		out := kmsg.DeleteTopicsResponseTopic{Topic: in.Topic, TopicID: in.TopicID}
-		out.ErrorCode, out.ErrorMessage = c.explain(c.deleteTopic(in, &out))
+		out.ErrorCode, out.ErrorMessage = c.explain(c.deleteTopic(in, named, &out))
+		if in.Topic == nil && out.Topic != nil && named[fetchTopic{name: *out.Topic}] > 0 {
+			continue // the entry with its name has the answer
+		}
 		resp.Topics = append(resp.Topics, out)
 	}
 }
 
-func (c *conn) deleteTopic(in kmsg.DeleteTopicsRequestTopic, out *kmsg.DeleteTopicsResponseTopic) error {
+// deleteTopic keeps a topic that the request names more than once, as Kafka does.
+func (c *conn) deleteTopic(in kmsg.DeleteTopicsRequestTopic, named map[fetchTopic]int, out *kmsg.DeleteTopicsResponseTopic) error {
 	name, byID := orEmpty(in.Topic), in.TopicID != [16]byte{}
 	t, err := c.topic(name, in.TopicID, byID)
 	switch {
 	case c.opts.NoDeleteTopics:
 		return refuse(topicDeletionDisabled, "delete.topic.enable is false")
-	case byID && name != "":
-		return refuse(invalidRequest, "give a topic's name or its id, not both")
+	case byID && name != "", !byID && in.Topic == nil:
+		return refuse(invalidRequest, "give either a topic's name or its id")
+	case named[fetchTopic{name, in.TopicID}] > 1:
+		return errNamedTwice
 	case err != nil:
 		return err
 	}
 	out.Topic, out.TopicID = &t.Name, t.ID
+	if named[fetchTopic{name: t.Name}] > 0 && named[fetchTopic{id: t.ID}] > 0 {
+		return errNamedTwice
+	}
 	if err := refuseInternal(t.Name); err != nil {
 		return err
 	}

@@ -3,6 +3,7 @@ package server
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/offsetslog"
 )
 
@@ -16,7 +17,7 @@ func (c *conn) describeLogDirs(req *kmsg.DescribeLogDirsRequest, resp *kmsg.Desc
 	dir := kmsg.NewDescribeLogDirsResponseDir()
 	dir.Dir = c.dir.Path()
 	if free, err := c.dir.TopicOptions("").FS.FreeSpace(dir.Dir); err == nil {
-		dir.UsableBytes = free
+		dir.UsableBytes, dir.TotalBytes = free, vfs.TotalSpace(dir.Dir)
 	}
 	for _, t := range c.topics.All() {
 		out := kmsg.DescribeLogDirsResponseDirTopic{Topic: t.Name}

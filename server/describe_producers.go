@@ -12,6 +12,7 @@ func (c *conn) describeProducers(req *kmsg.DescribeProducersRequest, resp *kmsg.
 	seen := once[*seglog.Log]{}
 	for _, in := range req.Topics {
 		t, missing := c.topicNamed(in.Topic)
+		missing = cmp.Or(checkTopicName(in.Topic), missing)
 		out := kmsg.DescribeProducersResponseTopic{Topic: in.Topic}
 		for _, n := range in.Partitions {
 			var producers []seglog.ProducerInfo

@@ -50,6 +50,7 @@ const (
 	unknownTopicID           int16 = 100
 	fetchSessionTopicIDError int16 = 106
 	mismatchedEndpointType   int16 = 114
+	unsupportedEndpointType  int16 = 115
 	transactionAbortable     int16 = 120
 	invalidRegularExpression int16 = 128
 )
@@ -57,7 +58,10 @@ const (
 // refuse returns an error with the code that the client gets.
 func refuse(code int16, format string, args ...any) error { return auth.Refuse(code, format, args...) }
 
-var errUnknownTopicID = refuse(unknownTopicID, "no topic has this id")
+var (
+	errUnknownTopicID = refuse(unknownTopicID, "no topic has this id")
+	errNamedTwice     = refuse(invalidRequest, "the request names the topic twice")
+)
 
 // code translates an error for the client.
 func (s *Server) code(err error) int16 {

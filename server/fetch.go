@@ -23,7 +23,7 @@ const (
 type fetcher struct {
 	req     kmsg.FetchRequest
 	session fetchSession
-	single  []fetchPartition // of a fetch outside the session
+	single  fetchSession // scratch space of a fetch outside the session
 	changed chan struct{}
 	timer   *time.Timer
 	watched []*seglog.Log
@@ -32,10 +32,11 @@ type fetcher struct {
 // fetchPartition is a partition that a client reads.
 type fetchPartition struct {
 	fetchKey
-	offset   int64
-	epoch    int32
-	maxBytes int32
-	told     bounds // in the session's last response
+	offset    int64
+	epoch     int32 // of the leader, as the client knows it
+	lastEpoch int32 // of the last record that the client has
+	maxBytes  int32
+	told      bounds // in the session's last response
 	fetched
 }
 
@@ -58,6 +59,7 @@ var noBounds = bounds{-1, -1, -1}
 type fetched struct {
 	bounds
 	log      *seglog.Log
+	diverged *seglog.EpochEnd // where the client must go back to
 	code     int16
 	aborted  []seglog.AbortedTransaction
 	section  seglog.Section
@@ -177,12 +179,17 @@ func (c *conn) readAll(parts []fetchPartition, copied *buffer) (ready bool) {
 			}
 		}
 		total += p.size()
-		ready = ready || err != nil || p.more
+		ready = ready || err != nil || p.more || p.diverged != nil
 	}
 	return copied.hold(&c.lease) != nil || ready || total >= int(req.MinBytes)
 }
 
 func (s *Server) read(p *fetchPartition, maxBytes int, opts *seglog.ReadOptions, copied *buffer) error {
+	if p.lastEpoch >= 0 {
+		if err := s.compareEpochs(p); err != nil || p.diverged != nil {
+			return err
+		}
+	}
 	end := s.visibleEnd(p.log, opts.Isolation)
 	opts.Buffer = copied.b[len(copied.b):]
 	res, err := p.log.Read(p.offset, maxBytes, opts)
@@ -193,8 +200,23 @@ func (s *Server) read(p *fetchPartition, maxBytes int, opts *seglog.ReadOptions,
 	copied.b = append(copied.b, res.Batches...) // copies nothing if they fitted
 	p.to, p.section, p.aborted = len(copied.b), res.Section, res.Aborted
 	p.more = p.size() > 0 && res.NextOffset < end
-	// After the read and in this order, so that no bound lies below what it bounds.
-	p.bounds = bounds{res.Start, s.visibleEnd(p.log, seglog.ReadCommitted), s.visibleEnd(p.log, seglog.ReadUncommitted)}
+	p.bounds = s.boundsOf(p.log, res.Start)
+	return nil
+}
+
+// boundsOf is called after a read and asks in this order, so that no bound lies below what it bounds.
+func (s *Server) boundsOf(log *seglog.Log, start int64) bounds {
+	return bounds{start, s.visibleEnd(log, seglog.ReadCommitted), s.visibleEnd(log, seglog.ReadUncommitted)}
+}
+
+// compareEpochs finds out whether the client has read records that the log has lost (KIP-595).
+func (s *Server) compareEpochs(p *fetchPartition) error {
+	switch shared, start := p.log.EndOffsetForEpoch(p.lastEpoch), p.log.Offsets().Start; {
+	case shared.Epoch < 0 || p.offset < start:
+		return seglog.ErrOffsetOutOfRange
+	case shared.Epoch < p.lastEpoch || shared.EndOffset < p.offset:
+		p.diverged, p.bounds = &shared, s.boundsOf(p.log, start)
+	}
 	return nil
 }
 

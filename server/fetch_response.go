@@ -17,7 +17,9 @@ type fetchResponse struct {
 }
 
 // isNews reports whether the response has to name the partition.
-func (p *fetchPartition) isNews() bool { return p.code != 0 || p.size() > 0 || p.bounds != p.told }
+func (p *fetchPartition) isNews() bool {
+	return p.code != 0 || p.size() > 0 || p.diverged != nil || p.bounds != p.told
+}
 
 func (c *conn) sendFetch(r fetchResponse, copied []byte) error {
 	if err := c.beginWrite(c.header); err != nil {
@@ -126,5 +128,12 @@ func (e *fetchEncoder) partition(p *fetchPartition) {
 	e.b = append(e.b, e.copied[p.from:p.to]...)
 	p.splice = len(e.b)
 	e.spliced += p.section.Len()
+	if p.diverged == nil {
+		e.tags()
+		return
+	}
+	e.b = append(e.b, 1, 0, 13) // one tag: number 0, of 13 bytes
+	e.int32(p.diverged.Epoch)
+	e.int64(p.diverged.EndOffset)
 	e.tags()
 }

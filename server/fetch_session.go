@@ -34,9 +34,7 @@ func (c *conn) planFetch() fetchResponse {
 		if req.SessionID == s.id {
 			*s = fetchSession{}
 		}
-		f.single = f.single[:0]
-		eachWanted(req, func(p fetchPartition) { f.single = append(f.single, p) })
-		return fetchResponse{parts: f.single}
+		return fetchResponse{parts: f.single.only(req)}
 	case req.SessionEpoch == newSession:
 		*s = fetchSession{id: max(1, c.sessionIDs.Add(1)&math.MaxInt32), byID: req.Version >= 13, index: map[fetchKey]int{}}
 	case s.id == 0 || req.SessionID != s.id || len(s.parts) > maxSessionPartitions:
@@ -48,7 +46,9 @@ func (c *conn) planFetch() fetchResponse {
 	}
 	s.epoch = max(1, s.epoch+1) // wraps to 1
 	eachWanted(req, s.update)
-	s.forget(req.ForgottenTopics)
+	if s.forget(req.ForgottenTopics); len(s.parts) == 0 && req.SessionEpoch != newSession {
+		*s = fetchSession{}
+	}
 	return fetchResponse{sessionID: s.id, parts: s.parts}
 }
 
@@ -57,10 +57,21 @@ func eachWanted(req *kmsg.FetchRequest, do func(fetchPartition)) {
 		for _, p := range t.Partitions {
 			do(fetchPartition{
 				fetchKey: fetchKey{fetchTopic{t.Topic, t.TopicID}, p.Partition},
-				offset:   p.FetchOffset, epoch: p.CurrentLeaderEpoch, maxBytes: p.PartitionMaxBytes, told: noBounds,
+				offset:   p.FetchOffset, epoch: p.CurrentLeaderEpoch, lastEpoch: p.LastFetchedEpoch, maxBytes: p.PartitionMaxBytes, told: noBounds,
 			})
 		}
 	}
+}
+
+// only replaces the partitions with those of req. Of a repeated one, the last entry counts.
+func (s *fetchSession) only(req *kmsg.FetchRequest) []fetchPartition {
+	if s.index == nil {
+		s.index = map[fetchKey]int{}
+	}
+	s.parts = s.parts[:0]
+	eachWanted(req, s.update)
+	clear(s.index)
+	return s.parts
 }
 
 func (s *fetchSession) update(p fetchPartition) {

@@ -217,5 +217,5 @@ func TestOffsetsByTimeAndEpoch(t *testing.T) {
 	}
 	is(t, []int64{0, 2, 4}, end(-1, 3))
 	is(t, []int64{0, 4, 6}, end(-2, 4))
-	is(t, []int64{6, -1, -1}, end(0, 4))
+	is(t, []int64{0, 4, 6}, end(0, 4))
 }

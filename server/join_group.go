@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"crypto/rand"
 	"math"
 	"strings"
@@ -22,7 +23,9 @@ func (c *conn) joinGroup(req *kmsg.JoinGroupRequest, resp *kmsg.JoinGroupRespons
 	// A client that knows its id before it waits can leave, and its retries add no
 	// members (KIP-394).
 	if req.Version >= 4 && r.MemberID == "" && r.InstanceID == "" {
-		resp.ErrorCode, resp.MemberID = memberIDRequired, c.memberIDs.offer(r)
+		if resp.ErrorCode = c.code(c.groups.CheckJoin(c.ctx, r)); resp.ErrorCode == 0 {
+			resp.ErrorCode, resp.MemberID = memberIDRequired, c.memberIDs.offer(r)
+		}
 		return
 	}
 	if c.memberIDs.take(r.Group, r.MemberID) {
@@ -37,7 +40,7 @@ func (c *conn) joinGroup(req *kmsg.JoinGroupRequest, resp *kmsg.JoinGroupRespons
 	resp.ProtocolType, resp.Protocol, resp.SkipAssignment = &joined.ProtocolType, &joined.Protocol, joined.SkipAssignment
 	if joined.SkipAssignment && req.Version < 9 {
 		// This client skips the assignment only if it takes another member for the leader.
-		resp.LeaderID = r.InstanceID + "-replaced"
+		resp.LeaderID = cmp.Or(joined.Replaced, r.InstanceID+"-replaced")
 		return
 	}
 	for _, m := range joined.Members {
@@ -98,6 +101,14 @@ func (m *memberIDs) take(group, id string) bool {
 	delete(m.newer, o)
 	delete(m.older, o)
 	return offered
+}
+
+// checkGroupID is for the requests in which Kafka refuses the empty id. Commits may use it.
+func checkGroupID(group string) error {
+	if group == "" {
+		return offsetslog.ErrInvalidGroupID
+	}
+	return nil
 }
 
 func member(id string, instance *string, generation int32) offsetslog.Member {

@@ -5,6 +5,9 @@ import (
 )
 
 func (c *conn) leaveGroup(req *kmsg.LeaveGroupRequest, resp *kmsg.LeaveGroupResponse) {
+	if resp.ErrorCode = c.code(checkGroupID(req.Group)); resp.ErrorCode != 0 {
+		return
+	}
 	if req.Version < 3 {
 		resp.ErrorCode = c.leave(req.Group, req.MemberID, nil)
 	}

@@ -177,7 +177,7 @@ func (c *conn) chargeFetch(r *fetchResponse) error {
 func (c *conn) trimFetcher() {
 	f := &c.fetcher
 	if c.size+c.entries*entryBytes > limit.Small {
-		f.req, f.single = kmsg.FetchRequest{}, nil
+		f.req, f.single = kmsg.FetchRequest{}, fetchSession{}
 	}
 	cost := (cap(f.session.parts) + cap(f.session.served)) * entryBytes
 	for i := range f.session.parts {

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/offsetslog"
 )
 
 // The special timestamps of tiered storage. Here every record is local.
@@ -15,9 +16,18 @@ const (
 	earliestPendingUpload = -6
 )
 
+// knownTimestamps has the first version that may ask for a special timestamp.
+var knownTimestamps = map[int64]int16{seglog.MaxTimestamp: 7, earliestLocal: 8, latestTiered: 9, earliestPendingUpload: 11}
+
 func (c *conn) listOffsets(req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffsetsResponse) {
 	if c.durableReads() {
 		c.syncListed(req)
+	}
+	named, answered := map[offsetslog.TopicPartition]int{}, once[offsetslog.TopicPartition]{}
+	for _, in := range req.Topics {
+		for _, p := range in.Partitions {
+			named[offsetslog.TopicPartition{Topic: in.Topic, Partition: p.Partition}]++
+		}
 	}
 	for _, in := range req.Topics {
 		t, missing := c.topicNamed(in.Topic)
@@ -25,6 +35,14 @@ func (c *conn) listOffsets(req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffsetsR
 		for _, p := range in.Partitions {
 			result := kmsg.NewListOffsetsResponseTopicPartition()
 			log, err := c.partition(t, p.Partition, p.CurrentLeaderEpoch)
+			if tp := (offsetslog.TopicPartition{Topic: in.Topic, Partition: p.Partition}); named[tp] > 1 {
+				if answered.repeats(tp) {
+					continue
+				}
+				err = refuse(invalidRequest, "the request names the partition twice")
+			} else if since := knownTimestamps[p.Timestamp]; req.Version < since {
+				err = refuse(unsupportedVersion, "the special timestamp %d needs version %d", p.Timestamp, since)
+			}
 			if err == nil {
 				err = c.listOffset(log, p.Timestamp, isolation(req.IsolationLevel), &result)
 			}

@@ -21,12 +21,16 @@ func (c *conn) metadata(req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) 
 			}
 		}
 	}
-	seen := map[string]bool{}
+	seen, unknown := map[string]bool{}, once[fetchTopic]{}
 	for _, asked := range req.Topics {
 		switch t, err := c.findOrCreate(req, asked); {
+		case t == nil && unknown.repeats(fetchTopic{orEmpty(asked.Topic), asked.TopicID}):
 		case t == nil:
 			missing := kmsg.NewMetadataResponseTopic()
 			missing.Topic, missing.TopicID, missing.ErrorCode = asked.Topic, asked.TopicID, c.code(err)
+			if asked.Topic != nil && missing.ErrorCode != topicAuthorization {
+				missing.AuthorizedOperations = c.may.Operations(req.IncludeTopicAuthorizedOperations, kmsg.ACLResourceTypeTopic, *asked.Topic)
+			}
 			resp.Topics = append(resp.Topics, missing)
 		case !seen[t.Name]:
 			seen[t.Name] = true
@@ -73,9 +77,13 @@ func (c *conn) describeTopic(req *kmsg.MetadataRequest, t *catalog.Topic) kmsg.M
 }
 
 func (c *conn) describeCluster(req *kmsg.DescribeClusterRequest, resp *kmsg.DescribeClusterResponse) {
-	const brokers = 1
+	const brokers, controllers = 1, 2
 	if req.EndpointType != brokers {
-		resp.ErrorCode, resp.ErrorMessage = c.explain(refuse(mismatchedEndpointType, "this is a broker, not a controller"))
+		err := refuse(mismatchedEndpointType, "this is a broker, not a controller")
+		if req.EndpointType != controllers {
+			err = refuse(unsupportedEndpointType, "unknown endpoint type %d", req.EndpointType)
+		}
+		resp.ErrorCode, resp.ErrorMessage = c.explain(err)
 		return
 	}
 	resp.ClusterID, resp.ControllerID = c.clusterID, c.nodeID

@@ -9,6 +9,9 @@ import (
 )
 
 func (c *conn) offsetDelete(req *kmsg.OffsetDeleteRequest, resp *kmsg.OffsetDeleteResponse) {
+	if resp.ErrorCode = c.code(checkGroupID(req.Group)); resp.ErrorCode != 0 {
+		return
+	}
 	var partitions []offsetslog.TopicPartition
 	var codes []*int16
 	for _, in := range req.Topics {

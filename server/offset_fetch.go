@@ -14,7 +14,7 @@ func (c *conn) offsetFetch(req *kmsg.OffsetFetchRequest, resp *kmsg.OffsetFetchR
 		for _, g := range req.Groups {
 			if !seen[g.Group] {
 				seen[g.Group] = true
-				resp.Groups = append(resp.Groups, c.groupOffsets(req, g.Group, g.Topics))
+				resp.Groups = append(resp.Groups, c.groupOffsets(req, g))
 			}
 		}
 		return
@@ -26,7 +26,7 @@ func (c *conn) offsetFetch(req *kmsg.OffsetFetchRequest, resp *kmsg.OffsetFetchR
 	for i, t := range req.Topics {
 		topics[i].Topic, topics[i].Partitions = t.Topic, t.Partitions
 	}
-	g := c.groupOffsets(req, req.Group, topics)
+	g := c.groupOffsets(req, kmsg.OffsetFetchRequestGroup{Group: req.Group, Topics: topics})
 	resp.ErrorCode = g.ErrorCode
 	for _, t := range g.Topics {
 		out := kmsg.OffsetFetchResponseTopic{Topic: t.Topic}
@@ -37,8 +37,12 @@ func (c *conn) offsetFetch(req *kmsg.OffsetFetchRequest, resp *kmsg.OffsetFetchR
 	}
 }
 
-func (c *conn) groupOffsets(req *kmsg.OffsetFetchRequest, group string, topics []kmsg.OffsetFetchRequestGroupTopic) kmsg.OffsetFetchResponseGroup {
+func (c *conn) groupOffsets(req *kmsg.OffsetFetchRequest, asked kmsg.OffsetFetchRequestGroup) kmsg.OffsetFetchResponseGroup {
+	group, topics := asked.Group, asked.Topics
 	r := offsetslog.FetchRequest{Group: group, RequireStable: req.RequireStable}
+	if orEmpty(asked.MemberID) != "" {
+		r.Member = &offsetslog.Member{ID: *asked.MemberID, Generation: asked.MemberEpoch}
+	}
 	denied := c.may.Group(group)
 	if denied != nil && (req.Version > 1 || topics == nil) {
 		return kmsg.OffsetFetchResponseGroup{Group: group, ErrorCode: c.code(denied)}
@@ -68,7 +72,9 @@ func (c *conn) groupOffsets(req *kmsg.OffsetFetchRequest, group string, topics [
 		g.Topics = append(g.Topics, out)
 	}
 	committed, err := c.groups.Fetch(c.ctx, r)
-	g.ErrorCode = c.code(err)
+	if g.ErrorCode = c.code(err); err != nil && req.Version > 1 {
+		return kmsg.OffsetFetchResponseGroup{Group: group, ErrorCode: g.ErrorCode}
+	}
 	for i, result := range results {
 		if result.ErrorCode = g.ErrorCode; err == nil { // version 1 has no error for the group
 			*result = c.committedOffset(committed[i])

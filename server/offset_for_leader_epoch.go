@@ -13,7 +13,7 @@ func (c *conn) offsetForLeaderEpoch(req *kmsg.OffsetForLeaderEpochRequest, resp 
 		for _, p := range in.Partitions {
 			result := kmsg.NewOffsetForLeaderEpochResponseTopicPartition()
 			log, err := c.partition(t, p.Partition, p.CurrentLeaderEpoch)
-			if err = cmp.Or(refuseReplica(req.ReplicaID), missing, err); err == nil {
+			if err = cmp.Or(missing, err); err == nil {
 				end := log.EndOffsetForEpoch(p.LeaderEpoch)
 				result.LeaderEpoch, result.EndOffset = end.Epoch, end.EndOffset
 			}

@@ -7,6 +7,9 @@ import (
 )
 
 func (c *conn) syncGroup(req *kmsg.SyncGroupRequest, resp *kmsg.SyncGroupResponse) {
+	if resp.ErrorCode = c.code(checkGroupID(req.Group)); resp.ErrorCode != 0 {
+		return
+	}
 	r := offsetslog.SyncRequest{
 		Group: req.Group, Member: member(req.MemberID, req.InstanceID, req.Generation),
 		ProtocolType: orEmpty(req.ProtocolType), Protocol: orEmpty(req.Protocol),

@@ -54,9 +54,12 @@ func (s *Server) partition(t *catalog.Topic, n, epoch int32) (*seglog.Log, error
 	return log, nil
 }
 
+// metadataTopic is the log of Kafka's controller.
+const metadataTopic = "__cluster_metadata"
+
 // refuseInternal keeps clients from changing the coordinators' topics.
 func refuseInternal(name string) error {
-	if catalog.Internal(name) || name == "__cluster_metadata" {
+	if catalog.Internal(name) || name == metadataTopic {
 		return refuse(invalidTopic, "%s is an internal topic, which only the server changes", name)
 	}
 	return nil
@@ -70,10 +73,13 @@ func checkTopicName(name string) error {
 }
 
 func checkPartitionCount(n int32) error {
-	if n < 1 || n > catalog.MaxPartitions {
-		return refuse(invalidPartitions, "%d partitions, want 1 to %d", n, catalog.MaxPartitions)
+	code := invalidPartitions
+	if n > catalog.MaxPartitions {
+		code = policyViolation
+	} else if n > 0 {
+		return nil
 	}
-	return nil
+	return refuse(code, "%d partitions, want 1 to %d", n, catalog.MaxPartitions)
 }
 
 func (s *Server) checkReplicas(replicas []int32) error {
@@ -101,7 +107,7 @@ func (s *Server) createTopic(name string, partitions int32, settings map[string]
 		return nil, err
 	}
 	if dryRun {
-		return &catalog.Topic{Name: name, Partitions: partitions}, s.topics.Room(1, partitions)
+		return &catalog.Topic{Name: name, ID: catalog.NewID(), Partitions: partitions}, s.topics.Room(1, partitions)
 	}
 	t, err := s.topics.Create(name, partitions, settings)
 	if errors.Is(err, seglog.ErrPartitionExists) {

@@ -75,9 +75,9 @@ func TestCreateAndExtendTopics(t *testing.T) {
 	dry.ValidateOnly = true
 	for req, code := range map[*kmsg.CreateTopicsRequest]int16{
 		dry: 0, createRequest("t", 1, 3): 36, createRequest("x", 1, 3): 38,
-		createRequest("x", 0, 1): 37, createRequest("x", math.MaxInt32, 1): 37,
+		createRequest("x", 0, 1): 37, createRequest("x", math.MaxInt32, 1): 44,
 		createRequest("", 1, 1): 17, createRequest("..", 1, 1): 17, createRequest("a/b", 1, 1): 17,
-		createRequest("a_b", 1, 1): 17, createRequest("__cluster_metadata", 1, 1): 17,
+		createRequest("a_b", 1, 1): 17, createRequest("__cluster_metadata", 1, 1): 42,
 		createRequest("x", 1, 1, "retention.ms", "soon"): 40, createRequest("x", 1, 1, "retension.ms", "1"): 40,
 	} {
 		assert.Equal(t, code, ask(c, req).Topics[0].ErrorCode, "%+v", req.Topics)

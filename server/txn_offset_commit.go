@@ -3,6 +3,8 @@ package server
 import (
 	"cmp"
 	"context"
+	"errors"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -39,10 +41,25 @@ func (c *conn) txnOffsetCommit(req *kmsg.TxnOffsetCommitRequest, resp *kmsg.TxnO
 	s := txn.Session{ID: req.TransactionalID, ProducerID: req.ProducerID, Epoch: req.ProducerEpoch, V2: req.Version >= 5}
 	who := member(req.MemberID, req.InstanceID, req.Generation)
 	refused, err := byPartition(c.transactions.CommitOffsets(context.Background(), s, req.Group, &who, offsets))
+	if req.Version >= 6 && errors.Is(err, offsetslog.ErrIllegalGeneration) {
+		err = c.refineGeneration(req.Group, who.ID)
+	}
 	all := c.txnCode(err)
 	for i, code := range codes {
 		*code = cmp.Or(all, c.code(refused[offsets[i].TopicPartition]))
 	}
+}
+
+// refineGeneration tells apart the cases in which older versions get ILLEGAL_GENERATION.
+func (c *conn) refineGeneration(group, id string) error {
+	d, err := c.groups.DescribeGroup(c.ctx, group)
+	if err != nil {
+		return err
+	}
+	if d.Type == offsetslog.ConsumerGroup && slices.ContainsFunc(d.Members, func(m offsetslog.MemberDescription) bool { return m.ID == id && !m.Classic }) {
+		return offsetslog.ErrStaleMemberEpoch
+	}
+	return offsetslog.ErrIllegalGeneration
 }
 
 func (c *conn) addOffsetsToTxn(req *kmsg.AddOffsetsToTxnRequest, resp *kmsg.AddOffsetsToTxnResponse) {

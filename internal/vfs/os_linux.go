@@ -41,6 +41,10 @@ func availableBytes(stat *unix.Statfs_t) int64 {
 	return int64(stat.Bavail) * cmp.Or(int64(stat.Frsize), int64(stat.Bsize))
 }
 
+func totalBytes(stat *unix.Statfs_t) int64 {
+	return int64(stat.Blocks) * cmp.Or(int64(stat.Frsize), int64(stat.Bsize))
+}
+
 // allocate goes to the kernel and not through the C library, whose emulation
 // writes into blocks that other threads may be writing to.
 func allocate(f *os.File, _, size int64) error {

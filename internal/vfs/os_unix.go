@@ -40,12 +40,12 @@ func syncDir(name string) error {
 	return errors.Join(dir.Sync(), dir.Close())
 }
 
-func freeSpace(dir string) (int64, error) {
+func diskSpace(dir string) (free, total int64, err error) {
 	var stat unix.Statfs_t
 	if err := retry(func() error { return unix.Statfs(dir, &stat) }); err != nil {
-		return 0, err
+		return 0, 0, err
 	}
-	return availableBytes(&stat), nil
+	return availableBytes(&stat), totalBytes(&stat), nil
 }
 
 // refusedWhileMapped is never true: unix lets a mapped file change its length.

@@ -88,16 +88,14 @@ func truncate(f *os.File, size int64) error {
 // allocate has Preallocate write zeros, which takes the space on every file system.
 func allocate(*os.File, int64, int64) error { return errors.ErrUnsupported }
 
-func freeSpace(dir string) (int64, error) {
+func diskSpace(dir string) (free, total int64, err error) {
 	path, err := windows.UTF16PtrFromString(dir)
 	if err != nil {
-		return 0, err
+		return 0, 0, err
 	}
-	var free uint64
-	if err := windows.GetDiskFreeSpaceEx(path, &free, nil, nil); err != nil {
-		return 0, err
-	}
-	return int64(free), nil
+	var available, size uint64
+	err = windows.GetDiskFreeSpaceEx(path, &available, &size, nil)
+	return int64(available), int64(size), err
 }
 
 func refusedWhileMapped(err error) bool { return errors.Is(err, windows.ERROR_USER_MAPPED_FILE) }

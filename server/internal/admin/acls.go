@@ -2,6 +2,7 @@ package admin
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -20,6 +21,9 @@ func (c Call) CreateACLs(req *kmsg.CreateACLsRequest, resp *kmsg.CreateACLsRespo
 	}
 	errs := c.update(len(req.Creations), func(p *access.Policy, i int) error {
 		err := acl(i).Check()
+		if a := acl(i); a.Resource == kmsg.ACLResourceTypeCluster && a.Name != access.Cluster {
+			err = auth.Refuse(invalidRequest, "cluster name %.100q: want %s", a.Name, access.Cluster)
+		}
 		if err == nil {
 			p.Grant(acl(i))
 		}
@@ -37,11 +41,16 @@ func (c Call) CreateACLs(req *kmsg.CreateACLsRequest, resp *kmsg.CreateACLsRespo
 // DeleteACLs serves "kafka-acls --remove".
 func (c Call) DeleteACLs(req *kmsg.DeleteACLsRequest, resp *kmsg.DeleteACLsResponse) {
 	removed := make([][]access.ACL, len(req.Filters))
+	var before []access.ACL // each filter reports its matches, even if an earlier one removed them
 	errs := c.update(len(req.Filters), func(p *access.Policy, i int) error {
+		if i == 0 {
+			before = slices.Clone(p.ACLs)
+		}
 		f := filter(req.Filters[i])
 		err := f.check()
 		if err == nil {
-			removed[i] = p.Revoke(f.matches)
+			p.Revoke(f.matches)
+			removed[i] = slices.DeleteFunc(slices.Clone(before), func(a access.ACL) bool { return !f.matches(a) })
 		}
 		return err
 	})

@@ -10,6 +10,7 @@ import (
 
 const (
 	unsupportedMechanism   int16 = 33
+	unsupportedVersion     int16 = 35
 	invalidRequest         int16 = 42
 	securityDisabled       int16 = 54
 	resourceNotFound       int16 = 91

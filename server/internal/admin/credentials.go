@@ -39,7 +39,9 @@ func (c Call) DescribeCredentials(req *kmsg.DescribeUserSCRAMCredentialsRequest,
 				out.CredentialInfos = append(out.CredentialInfos, kmsg.DescribeUserSCRAMCredentialsResponseResultCredentialInfo{Mechanism: n, Iterations: int32(stored.Iterations)})
 			}
 		}
-		out.ErrorCode, out.ErrorMessage = c.Explain(cmp.Or(c.Denied, err))
+		if out.ErrorCode, out.ErrorMessage = c.Explain(cmp.Or(c.Denied, err)); c.Denied != nil {
+			out.User = "" // as with Kafka
+		}
 		resp.Results = append(resp.Results, out)
 	}
 }
@@ -76,6 +78,8 @@ func alterUser(p *access.Policy, name string, changes []credentialChange) (err e
 	for _, change := range changes {
 		m := mechanisms[change.mechanism]
 		switch _, exists := u.Credentials[m]; {
+		case name == "":
+			return auth.Refuse(unacceptableCredential, "the user name is empty")
 		case m == "":
 			return auth.Refuse(unsupportedMechanism, "unknown SCRAM mechanism %d", change.mechanism)
 		case seen[m]:

@@ -1,7 +1,9 @@
 package admin
 
 import (
+	"cmp"
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -18,8 +20,10 @@ const (
 
 // DescribeQuotas serves "kafka-configs --describe --entity-type users".
 func (c Call) DescribeQuotas(req *kmsg.DescribeClientQuotasRequest, resp *kmsg.DescribeClientQuotasResponse) {
-	resp.ErrorCode, resp.ErrorMessage = c.Explain(c.Denied)
 	resp.Entries = []kmsg.DescribeClientQuotasResponseEntry{} // Java fails on null
+	if resp.ErrorCode, resp.ErrorMessage = c.Explain(cmp.Or(c.Denied, checkComponents(req.Components))); resp.ErrorCode != 0 {
+		return
+	}
 	quotas := c.policy().Quotas
 	for _, user := range slices.Sorted(maps.Keys(quotas)) {
 		if !selects(req, user) {
@@ -38,6 +42,22 @@ func (c Call) DescribeQuotas(req *kmsg.DescribeClientQuotasRequest, resp *kmsg.D
 	}
 }
 
+func checkComponents(components []kmsg.DescribeClientQuotasRequestComponent) error {
+	seen := map[string]bool{}
+	for _, c := range components {
+		switch {
+		case c.EntityType == "" || seen[c.EntityType]:
+			return auth.Refuse(invalidRequest, "the entity type %.100q is empty or repeated", c.EntityType)
+		case c.EntityType != userEntity && c.EntityType != "client-id" && c.EntityType != "ip":
+			return auth.Refuse(unsupportedVersion, "unknown entity type %.100q", c.EntityType)
+		case c.MatchType == kmsg.QuotasMatchTypeExact && c.Match == nil:
+			return auth.Refuse(invalidRequest, "an exact match needs a name")
+		}
+		seen[c.EntityType] = true
+	}
+	return nil
+}
+
 func selects(req *kmsg.DescribeClientQuotasRequest, user string) bool {
 	if len(req.Components) != 1 {
 		return len(req.Components) == 0 && !req.Strict
@@ -54,7 +74,20 @@ func selects(req *kmsg.DescribeClientQuotasRequest, user string) bool {
 
 // AlterQuotas serves "kafka-configs --alter --entity-type users".
 func (c Call) AlterQuotas(req *kmsg.AlterClientQuotasRequest, resp *kmsg.AlterClientQuotasResponse) {
-	errs := c.update(len(req.Entries), func(p *access.Policy, i int) error { return alterQuota(p, req.Entries[i], req.ValidateOnly) })
+	named := map[string]int{}
+	req.Entries = slices.DeleteFunc(req.Entries, func(in kmsg.AlterClientQuotasRequestEntry) bool {
+		if !forUser(in) {
+			return false
+		}
+		named[userOf(in)]++
+		return named[userOf(in)] > 1
+	})
+	errs := c.update(len(req.Entries), func(p *access.Policy, i int) error {
+		if in := req.Entries[i]; forUser(in) && named[userOf(in)] > 1 {
+			return auth.Refuse(invalidRequest, "the request names the user twice")
+		}
+		return alterQuota(p, req.Entries[i], req.ValidateOnly)
+	})
 	for i, err := range errs {
 		var out kmsg.AlterClientQuotasResponseEntry
 		for _, e := range req.Entries[i].Entity {
@@ -67,6 +100,10 @@ func (c Call) AlterQuotas(req *kmsg.AlterClientQuotasRequest, resp *kmsg.AlterCl
 	}
 }
 
+func forUser(in kmsg.AlterClientQuotasRequestEntry) bool {
+	return len(in.Entity) == 1 && in.Entity[0].Type == userEntity
+}
+
 func userOf(in kmsg.AlterClientQuotasRequestEntry) string {
 	if name := in.Entity[0].Name; name != nil {
 		return *name
@@ -75,7 +112,7 @@ func userOf(in kmsg.AlterClientQuotasRequestEntry) string {
 }
 
 func alterQuota(p *access.Policy, in kmsg.AlterClientQuotasRequestEntry, dryRun bool) error {
-	if len(in.Entity) != 1 || in.Entity[0].Type != userEntity {
+	if !forUser(in) {
 		return auth.Refuse(invalidRequest, "this server has quotas only for users, not for client ids or addresses")
 	}
 	q := p.Quotas[userOf(in)]
@@ -83,14 +120,15 @@ func alterQuota(p *access.Policy, in kmsg.AlterClientQuotasRequestEntry, dryRun 
 	for _, op := range in.Ops {
 		switch rate := rates[op.Key]; {
 		case rate == nil:
-			return auth.Refuse(invalidRequest, "quota %.100q, want %s or %s", op.Key, produceRate, fetchRate)
+			return auth.Refuse(invalidRequest, "quota %.100q, want %s or %s, each at most once", op.Key, produceRate, fetchRate)
 		case op.Remove:
 			*rate = 0
-		case op.Value == 0:
-			return auth.Refuse(invalidRequest, "%s must be above 0", op.Key)
+		case op.Value == 0 || op.Value != math.Trunc(op.Value):
+			return auth.Refuse(invalidRequest, "%s must be a whole number above 0", op.Key)
 		default:
 			*rate = op.Value
 		}
+		delete(rates, op.Key)
 	}
 	err := q.Check(userOf(in))
 	if err == nil && !dryRun {
