@@ -135,6 +135,7 @@ func TestSlowClientsAreCutOff(t *testing.T) {
 
 		deaf, silent := l.dial(), l.dial()
 		is(t, 0, deaf.produce(500_000))
+		synctest.Wait() // for the sync, after which consumers see the record
 		deaf.Write(frame(fetch(0)))
 		pass(59 * time.Second)
 		require.Positive(t, b.RequestMemory())
@@ -187,15 +188,20 @@ func TestRequestsShareTheirMemory(t *testing.T) {
 
 func TestFetchesShrinkWhileClientsDoNotRead(t *testing.T) {
 	limited(t, "queued.max.request.bytes=8000000", func(t *testing.T, b *broker, l *pipes) {
-		is(t, 0, l.dial().produce(20_000))
-		req := fetch(0) // 2 MB, in pieces that the server copies
+		require.NoError(t, b.CreateTopic("wide", 100, nil))
+		req, write := fetch(0), produce(20_000) // 2 MB, in pieces that the server copies
+		req.Topics[0].Topic, write.Topics[0].Topic, write.Acks = "wide", "wide", -1
 		req.Topics[0].Partitions = slices.Repeat(req.Topics[0].Partitions, 100)
+		for n := range int32(100) {
+			req.Topics[0].Partitions[n].Partition, write.Topics[0].Partitions[0].Partition = n, n
+			is(t, 0, ask(l.dial(), write).Topics[0].Partitions[0].ErrorCode)
+		}
 		for range 30 {
 			l.dial().Write(frame(req))
 			synctest.Wait()
 		}
 		require.Less(t, b.RequestMemory(), int64(12_000_000))
-		require.NotEmpty(t, ask(l.dial(), fetch(0)).Topics[0].Partitions[0].RecordBatches)
+		require.NotEmpty(t, ask(l.dial(), req).Topics[0].Partitions[0].RecordBatches)
 	})
 }
 
