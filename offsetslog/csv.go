@@ -20,6 +20,10 @@ type GroupOffset struct {
 
 // WriteCSV writes offsets as "kafka-consumer-groups.sh --export" does: lines of
 // topic,partition,offset, with the group in front of them if there are several.
+//
+// A name that a spreadsheet would take for a formula, or that has control characters, gets
+// an apostrophe in front and the escapes of a Go string: '=1+2, 'a\nb. ReadCSV undoes that;
+// Kafka's tool does not.
 func WriteCSV(w io.Writer, offsets []GroupOffset) error {
 	groups := false
 	for _, o := range offsets {
@@ -28,9 +32,9 @@ func WriteCSV(w io.Writer, offsets []GroupOffset) error {
 	out := bufio.NewWriter(w)
 	for _, o := range offsets {
 		if groups {
-			out.WriteString(csvField(o.Group) + ",")
+			out.WriteString(csvField(markName(o.Group)) + ",")
 		}
-		fmt.Fprintf(out, "%s,%d,%d\n", csvField(o.Topic), o.Partition, o.Offset)
+		fmt.Fprintf(out, "%s,%d,%d\n", csvField(markName(o.Topic)), o.Partition, o.Offset)
 	}
 	return out.Flush()
 }
@@ -106,24 +110,33 @@ func (s *sheet) add(fields []string) error {
 	switch len(fields) {
 	case 3:
 	case 4:
-		o.Group, fields = cmp.Or(fields[0], s.group), fields[1:]
+		o.Group, fields = cmp.Or(unmarkName(fields[0]), s.group), fields[1:]
 	default:
 		return fmt.Errorf("%d fields; 3 or 4 are wanted", len(fields))
 	}
-	partition, err := strconv.ParseInt(strings.TrimSpace(fields[1]), 10, 32)
+	partition, err := parseWhole(fields[1], 32)
 	if err != nil || partition < 0 {
-		return fmt.Errorf("%.40q is no partition", fields[1])
+		return fmt.Errorf("%.40q is no partition: want digits only", fields[1])
 	}
-	offset, err := strconv.ParseInt(strings.TrimSpace(fields[2]), 10, 64)
+	offset, err := parseWhole(fields[2], 64)
 	if err != nil || offset < 0 {
 		return fmt.Errorf("%.40q is no offset: want digits only", fields[2])
 	}
 	if len(s.offsets) == maxCSVOffsets {
 		return fmt.Errorf("more than %d offsets: split the file", maxCSVOffsets)
 	}
-	o.TopicPartition, o.Offset = TopicPartition{fields[0], int32(partition)}, offset
+	o.TopicPartition, o.Offset = TopicPartition{unmarkName(fields[0]), int32(partition)}, offset
 	s.offsets = append(s.offsets, o)
 	return nil
+}
+
+// parseWhole also takes 12.0 and 12.00, as spreadsheets write 12. 12.000 may mean 12000.
+func parseWhole(field string, bits int) (int64, error) {
+	field = strings.TrimSpace(field)
+	if whole, zeros, _ := strings.Cut(field, "."); zeros == "0" || zeros == "00" {
+		field = whole
+	}
+	return strconv.ParseInt(field, 10, bits)
 }
 
 // title reports whether a row before the first offset is a caption or names the columns.

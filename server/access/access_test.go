@@ -85,11 +85,12 @@ func TestFiles(t *testing.T) {
 	for text, want := range map[string]string{
 		"\ufeff{\r\n\"version\": 1}\r\n": "",
 		``:                               "empty",
-		`null`:                           "version 0",
-		`shop:secret`:                    "want the JSON",
-		`{"version": 2, "new": 1}`:       "version 2",
-		`{"version": 1, "acl": []}`:      "unknown field",
-		`{"version": 1} {}`:              "text follows",
+		"{\"version\": 1, \"users\": {\"b\xfcro\": {}}}": "not UTF-8",
+		`null`:                      "version 0",
+		`shop:secret`:               "want the JSON",
+		`{"version": 2, "new": 1}`:  "version 2",
+		`{"version": 1, "acl": []}`: "unknown field",
+		`{"version": 1} {}`:         "text follows",
 		`{"version": 1, "acls": [{"principal": "shop"}]}`:                        "ACL 1: invalid principal",
 		`{"version": 1, "users": {"a": {"credentials": {"SCRAM-SHA-256": {}}}}}`: "iterations",
 	} {

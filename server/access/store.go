@@ -24,6 +24,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+	"unicode/utf8"
 
 	"github.com/seglog/seglog/internal/vfs"
 )
@@ -189,6 +190,9 @@ func decode(text []byte) (*Policy, error) {
 	f := file{Policy: new(Policy)}
 	if text = bytes.TrimSpace(bytes.TrimPrefix(text, []byte("\ufeff"))); len(text) == 0 {
 		return nil, errors.New("the file is empty")
+	}
+	if !utf8.Valid(text) { // the decoder would change names, and a denial would not match
+		return nil, errors.New("the file is not UTF-8; save it as UTF-8")
 	}
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.DisallowUnknownFields()

@@ -127,7 +127,7 @@ func readPEM(path string) (string, error) {
 	}
 	text, err := vfs.ReadFile(vfs.OS, path, maxFileBytes)
 	if err == nil && !bytes.Contains(text, []byte("-----BEGIN ")) {
-		err = fmt.Errorf("%s is not PEM; convert JKS, PKCS #12 and DER files first", path)
+		err = fmt.Errorf("%s is not PEM; convert JKS, PKCS #12, DER and UTF-16 files first", path)
 	}
 	return string(bytes.TrimPrefix(text, []byte("\ufeff"))), err
 }

@@ -38,9 +38,10 @@ func newAppendCommand(app *App) *cobra.Command {
 		Long: `Append records read from standard input.
 
 With --input lines each line is a value, or with --key-delim a key and a value; a
-line without the delimiter has no key. The time is now. With --input json each line
-is an object as cat -o json prints it, and keys, values, headers and times are
-stored as they were.
+line without the delimiter has no key. The time is now. Every byte but the newline is
+stored, a carriage return too. With --input json each line is an object as cat -o json
+prints it, and keys, values, headers and times are stored as they were; blank lines
+are skipped. A bad line ends the command, and the records before it are appended.
 
 What a crash has left incomplete at the end of the log is cut off first, and told of
 on stderr. Good batches that lie behind damage are not: see repair, or --set-aside.`,
@@ -103,7 +104,7 @@ func (o *appendOptions) run(cmd *cobra.Command, dir string) error {
 	if err != nil {
 		return err
 	}
-	in := &lineParser{delim: delim, now: o.app.Now}
+	in := &lineParser{delim: delim, now: o.app.Now, warn: o.app.Warnf}
 	parse := in.line
 	if o.input.value == "json" {
 		parse = in.json
@@ -145,7 +146,7 @@ func (o *appendOptions) open(dir string) (batchSink, error) {
 		policy = seglog.SyncAlways
 	}
 	return o.app.OpenToWrite(dir, seglog.Options{
-		Sync: policy, MaxMessageBytes: 1 << 30, TimestampAfterMax: -1, RefuseCut: !o.setAside,
+		Sync: policy, MaxMessageBytes: 1 << 30, TimestampAfterMax: -1, RefuseCut: !o.setAside, CleanupPolicy: seglog.CleanupNone,
 	})
 }
 
@@ -206,6 +207,13 @@ func (a *appender) all(ctx context.Context, lines <-chan inputLine, parse func([
 			r, err := parse(line.text)
 			if err == nil {
 				err = a.add(r)
+			}
+			if errors.Is(err, errBlankLine) {
+				number++
+				continue
+			}
+			if errors.Is(err, errJSONList) {
+				return errors.Join(a.flush(), Hint(UsageErrorf("line %d: %v", number, err), "jq -c '.[]', which prints one object on each line"))
 			}
 			if err != nil {
 				return errors.Join(a.flush(), UsageErrorf("line %d: %v", number, err))

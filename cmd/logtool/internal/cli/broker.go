@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -30,7 +29,7 @@ func (app *App) readServerProperties(path string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	props, err := checkpoint.ParseProperties(bytes.TrimPrefix(data, []byte(byteOrderMark)))
+	props, err := parseServerProperties(data)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %v", path, err)
 	}

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/seglog/seglog/record"
 )
@@ -20,7 +21,11 @@ const (
 	byteOrderMark  = "\ufeff"
 )
 
-var errLongLine = errors.New("the line is too long")
+var (
+	errLongLine  = errors.New("the line is too long")
+	errBlankLine = errors.New("the line has no record")
+	errJSONList  = errors.New("want {")
+)
 
 // lineReader reads lines up to a length.
 type lineReader struct {
@@ -57,10 +62,27 @@ func (l lineReader) next() ([]byte, error) {
 type lineParser struct {
 	delim string // between key and value; "" for values only
 	now   func() time.Time
+	warn  func(format string, args ...any)
+	// warned is set by the first line that looks like text from Windows.
+	warned bool
+}
+
+// checkBytes warns of bytes that are stored, but are seldom meant as data.
+func (p *lineParser) checkBytes(text []byte) {
+	switch {
+	case p.warned:
+	case bytes.HasPrefix(text, []byte(byteOrderMark)), bytes.HasPrefix(text, []byte("\xff\xfe")), bytes.HasPrefix(text, []byte("\xfe\xff")):
+		p.warned = true
+		p.warn("a line begins with a byte order mark, which is stored with it; dos2unix converts such text")
+	case bytes.HasSuffix(text, []byte("\r")):
+		p.warned = true
+		p.warn("a line ends with a carriage return, which is stored with it; dos2unix converts such text")
+	}
 }
 
 // line is a value, or a key and a value.
 func (p *lineParser) line(text []byte) (record.Record, error) {
+	p.checkBytes(text)
 	r := record.Record{Timestamp: p.now().UnixMilli(), Value: text}
 	if p.delim != "" {
 		if key, value, found := bytes.Cut(text, []byte(p.delim)); found {
@@ -90,11 +112,23 @@ func (p *lineParser) json(text []byte) (record.Record, error) {
 		Topic, Partition, Aborted, Decoded json.RawMessage
 	}
 	text = bytes.TrimPrefix(text, []byte(byteOrderMark))
+	if len(bytes.TrimSpace(text)) == 0 {
+		return record.Record{}, errBlankLine
+	}
+	if !utf8.Valid(text) { // the decoder would replace the bytes
+		return record.Record{}, errors.New("not UTF-8: convert the text with iconv, or put bytes in key_base64 and value_base64")
+	}
 	if err := unmarshalObject(text, &in); err != nil {
 		return record.Record{}, fmt.Errorf("not a JSON object of a record: %w", err)
 	}
 	if in.Type != nil && *in.Type != "record" {
 		return record.Record{}, fmt.Errorf("type %.60q, want record", *in.Type)
+	}
+	if in.Key != nil && in.KeyBase64 != nil {
+		return record.Record{}, errors.New("it has both key and key_base64")
+	}
+	if in.Value != nil && in.ValueBase64 != nil {
+		return record.Record{}, errors.New("it has both value and value_base64")
 	}
 	timestamp, err := jsonTime(in.Time)
 	if err != nil {
@@ -141,7 +175,9 @@ func (all *jsonHeaders) UnmarshalJSON(text []byte) error {
 // unmarshalObject is json.Unmarshal of an object whose keys are all known.
 func unmarshalObject(text []byte, into any) error {
 	in := json.NewDecoder(bytes.NewReader(text))
-	if first, err := in.Token(); err != nil || first != json.Delim('{') {
+	if first, err := in.Token(); first == json.Delim('[') {
+		return errJSONList
+	} else if err != nil || first != json.Delim('{') {
 		if err == nil || errors.Is(err, io.EOF) {
 			err = errors.New("want {")
 		}
@@ -160,7 +196,7 @@ func unmarshalObject(text []byte, into any) error {
 		return errors.New(strings.TrimPrefix(err.Error(), "json: "))
 	}
 	if rest := bytes.TrimSpace(text[in.InputOffset():]); len(rest) > 0 {
-		return fmt.Errorf("%q follows it", rest[:min(len(rest), 20)])
+		return fmt.Errorf("want one object on each line, but %q follows it", rest[:min(len(rest), 20)])
 	}
 	return nil
 }
@@ -185,9 +221,11 @@ func jsonTime(raw json.RawMessage) (int64, error) {
 	}
 	var text string
 	if err := json.Unmarshal(raw, &text); err == nil {
-		if t, err := time.Parse(time.RFC3339, text); err == nil {
-			return t.UnixMilli(), nil
+		for _, zone := range []string{"Z07:00", "Z0700", "Z07"} {
+			if t, err := time.Parse("2006-01-02T15:04:05"+zone, strings.Replace(text, " ", "T", 1)); err == nil {
+				return t.UnixMilli(), nil
+			}
 		}
 	}
-	return 0, fmt.Errorf("time %.60s: want RFC 3339, milliseconds since 1970, or null", raw)
+	return 0, fmt.Errorf("time %.60s: want RFC 3339 with a zone, milliseconds since 1970, or null", raw)
 }

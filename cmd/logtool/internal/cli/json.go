@@ -3,9 +3,11 @@ package cli
 import (
 	"encoding/base64"
 	"encoding/json"
+	"fmt"
 	"io"
 	"strconv"
 	"time"
+	"unicode"
 	"unicode/utf8"
 
 	"github.com/seglog/seglog/record"
@@ -216,7 +218,11 @@ func appendJSONText[S string | []byte](dst []byte, s S) []byte {
 		c := s[i]
 		if c >= utf8.RuneSelf {
 			r, size := utf8.DecodeRuneInString(string(s[i:min(i+utf8.UTFMax, len(s))]))
-			dst = utf8.AppendRune(dst, r)
+			if r < 0xa0 || r>>8 == 0x20 && unicode.Is(unicode.Bidi_Control, r) { // these act on a terminal
+				dst = fmt.Appendf(dst, `\u%04x`, r)
+			} else {
+				dst = utf8.AppendRune(dst, r)
+			}
 			i += size
 			continue
 		}

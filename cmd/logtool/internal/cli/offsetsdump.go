@@ -30,7 +30,8 @@ func newOffsetsDumpCommand(app *App) *cobra.Command {
 		Long: `Print the records of __consumer_offsets one by one, byte for byte as Kafka's console
 consumer does with its OffsetsMessageFormatter. DIR is a log directory, or that of one
 partition of __consumer_offsets. Records of transactions that were aborted, or are
-open, are there as well, and so is what compaction has not removed yet.
+open, are there as well, and so is what compaction has not removed yet. On a terminal,
+control characters are escaped.
 
 --format text is what Kafka 2.1 to 3.8 prints, old what was printed before, and json
 what Kafka 4 prints: objects, with nothing between them. --groups prints the metadata
@@ -188,6 +189,9 @@ func (d *offsetsDumper) text(r *record.Record) (err error) {
 	}
 	if len(d.buf) > 0 {
 		d.n++
+	}
+	if d.app.StdoutTerminal {
+		d.buf = []byte(visibleLines(string(d.buf)))
 	}
 	d.app.Out.Write(d.buf)
 	return d.app.Out.lineDone()

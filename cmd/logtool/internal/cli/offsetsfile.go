@@ -23,7 +23,10 @@ func newOffsetsExportCommand(app *App) *cobra.Command {
 		Short: "committed offsets as CSV, for import and for Kafka's tool",
 		Long: `Print what groups have committed as lines of topic,partition,offset, with the group in
 front if there are several: what kafka-consumer-groups.sh reads with --from-file, and
-import reads back.`,
+import reads back.
+
+A name that begins with =, +, - or @, or has control characters, is written as text: with
+an apostrophe in front, and with escapes such as \n. Only import reads such a name back.`,
 		Example:           "  logtool offsets export /var/lib/kafka --group billing > billing.csv",
 		Args:              args("DIR"),
 		ValidArgsFunction: completeDirs,

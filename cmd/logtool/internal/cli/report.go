@@ -200,7 +200,7 @@ func (o *reportOptions) addLags(ctx context.Context, s *selection) error {
 		unread = cmp.Or(unread, err)
 		for _, l := range lags {
 			if l.Lag >= 0 && selected[layout.Dir{Topic: l.Topic, Partition: l.Partition}] {
-				o.page.AddLag(htmlreport.Lag{Group: g.Group, Topic: l.Topic, Lag: l.Lag, SinceMs: d.behindSince(ctx, l)})
+				o.page.AddLag(htmlreport.Lag{Group: visible(g.Group), Topic: l.Topic, Lag: l.Lag, SinceMs: d.behindSince(ctx, l)})
 			}
 		}
 	}
@@ -211,7 +211,7 @@ func (o *reportOptions) addTransactions(ctx context.Context, s *selection) error
 	s.damaged, s.unreadable = 0, 0
 	open, err := s.openTransactions(ctx)
 	for _, t := range open {
-		o.page.Transactions = append(o.page.Transactions, htmlreport.Transaction{Log: t.log.name(), ID: t.id, Status: string(t.status),
+		o.page.Transactions = append(o.page.Transactions, htmlreport.Transaction{Log: t.log.name(), ID: visible(t.id), Status: string(t.status),
 			Producer: t.ProducerID, FirstOffset: t.FirstOffset, LastWriteMs: t.LastWrite})
 	}
 	return err

@@ -3,6 +3,7 @@ package cli
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -66,10 +67,7 @@ func (s *serve) properties() (map[string]string, error) {
 		if err != nil {
 			return nil, err
 		}
-		if bytes.IndexByte(text, 0) >= 0 {
-			return nil, UsageErrorf("%s is UTF-16 or not text; save it as UTF-8", s.config)
-		}
-		if props, err = checkpoint.ParseProperties(escapedForJava(text)); err != nil {
+		if props, err = parseServerProperties(text); err != nil {
 			return nil, UsageErrorf("%s: %v", s.config, err)
 		}
 	}
@@ -154,6 +152,13 @@ func (s *serve) logger(level slog.Level) *slog.Logger {
 		return log.Logger(level)
 	}
 	return slog.New(slog.NewTextHandler(s.app.Stderr, &slog.HandlerOptions{Level: level}))
+}
+
+func parseServerProperties(text []byte) (map[string]string, error) {
+	if bytes.IndexByte(text, 0) >= 0 {
+		return nil, errors.New("the file is UTF-16 or not text; save it as UTF-8")
+	}
+	return checkpoint.ParseProperties(escapedForJava(text))
 }
 
 // escapedForJava lets a file be UTF-8, as editors save it. Java's format is ISO-8859-1.

@@ -79,7 +79,9 @@ func TestHealthAndMetricsFollowTheServer(t *testing.T) {
 	require.NoError(t, err)
 	_, err = log.Append(make([]seglog.Record, 10), nil)
 	require.NoError(t, err)
-	for group, label := range map[string]string{"größe \"1\"\n": `größe \"1\"\n`, "\xff": `\"\\xff\"`} {
+	for group, label := range map[string]string{
+		"größe \"1\"\n": `größe \"1\"\n`, "\xff": `\"\\xff\"`, `"\xff"`: `\"\\\"\\\\xff\\\"\"`, "=1+2": `\"=1+2\"`, "a\r\x1b": `\"a\\r\\x1b\"`,
+	} {
 		commit := offsetslog.Commit{TopicPartition: offsetslog.TopicPartition{Topic: "orders"}, Offset: 3}
 		require.NoError(t, srv.Groups().Commit(t.Context(), offsetslog.CommitRequest{Group: group, Offsets: []offsetslog.Commit{commit}}))
 		require.Contains(t, get("/metrics", 200), `seglog_group_lag{group="`+label+`",topic="orders"} 7`+"\n")

@@ -3,7 +3,9 @@ package monitor
 import (
 	"context"
 	"strconv"
+	"strings"
 	"time"
+	"unicode"
 	"unicode/utf8"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -34,10 +36,19 @@ func describe(name, help string, labels ...string) *prometheus.Desc {
 
 type scrape chan<- prometheus.Metric
 
-// gauge quotes a label that is not UTF-8. A client can give a group such a name.
+// needsQuotes reports whether a label could act on a terminal, or as a formula once it is
+// exported. A client can give a group any name. A name that begins with a quote is quoted
+// too: two series with the same labels would fail the scrape.
+func needsQuotes(label string) bool {
+	control := func(r rune) bool { // the format escapes a newline itself
+		return r != '\n' && unicode.In(r, unicode.Cc, unicode.Bidi_Control, unicode.Zl, unicode.Zp)
+	}
+	return !utf8.ValidString(label) || strings.ContainsFunc(label, control) || strings.IndexAny(strings.TrimSpace(label), `"=+-@＝＋－＠`) == 0
+}
+
 func (out scrape) gauge(desc *prometheus.Desc, value float64, labels ...string) {
 	for i, label := range labels {
-		if !utf8.ValidString(label) {
+		if needsQuotes(label) {
 			labels[i] = strconv.Quote(label)
 		}
 	}

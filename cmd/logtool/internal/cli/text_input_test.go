@@ -1,0 +1,128 @@
+package cli
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+	"unicode"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/offsetslog"
+	"github.com/seglog/seglog/txn"
+)
+
+func valuesOf(t *testing.T, dir string) (values []string) {
+	for _, r := range recordsOf(t, dir) {
+		values = append(values, string(r.Value))
+	}
+	return values
+}
+
+func TestAppendSkipsBlankLinesOfJSON(t *testing.T) {
+	const a, b = `{"value":"a"}`, `{"value":"b"}`
+	for _, text := range []string{a + "\n\n" + b, "\n" + a + "\n" + b + "\n\n\n", a + "\r\n\r\n \t\r\n" + b + "\r\n", "\ufeff\r\n" + a + "\n\ufeff" + b + "\n "} {
+		dir := filepath.Join(t.TempDir(), "t-0")
+		got := appendStdin(t, text, dir, "--create", "--input", "json")
+		require.Zero(t, got.status, "%q: %s", text, got.stderr)
+		require.Equal(t, []string{"a", "b"}, valuesOf(t, dir), "%q", text)
+	}
+}
+
+func TestAppendSaysWhatIsWrongWithJSON(t *testing.T) {
+	for text, says := range map[string]string{
+		"\n\n{":                               "line 3",
+		"{\"value\":\"gr\xf6\xdfe\"}":         "not UTF-8",
+		"\xff\xfe{\x00}\x00":                  "not UTF-8",
+		`[{"value":"a"}]`:                     "one object on each line",
+		"{}\r{}\r":                            "one object on each line",
+		`{"value":"a","value_base64":"Yg=="}`: "both value and value_base64",
+		`{"time":"2026-01-02 03:04:05"}`:      "with a zone",
+	} {
+		dir := filepath.Join(t.TempDir(), "t-0")
+		got := appendStdin(t, text, dir, "--create", "--input", "json")
+		require.Equal(t, 2, got.status, "%q", text)
+		require.Contains(t, got.stderr, says)
+		require.Empty(t, recordsOf(t, dir))
+	}
+}
+
+func TestAppendReadsTimesOfJSONAsDatabasesPrintThem(t *testing.T) {
+	for _, text := range []string{"2026-01-02 03:04:05Z", "2026-01-02T04:04:05.000+0100", "2026-01-02 04:04:05+01"} {
+		dir := filepath.Join(t.TempDir(), "t-0")
+		require.Zero(t, appendStdin(t, `{"time":"`+text+`"}`, dir, "--create", "--input", "json").status, text)
+		require.Equal(t, time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC).UnixMilli(), recordsOf(t, dir)[0].Timestamp)
+	}
+}
+
+func TestAppendKeepsEveryByteOfALineAndWarnsOfWindowsText(t *testing.T) {
+	for text, says := range map[string]string{"a\r\nb\r": "carriage return", "\ufeffa\nb": "byte order mark", "\xff\xfea\x00": "byte order mark", "a\n\nb": ""} {
+		dir := filepath.Join(t.TempDir(), "t-0")
+		got := appendStdin(t, text, dir, "--create")
+		require.Equal(t, strings.Split(text, "\n"), valuesOf(t, dir))
+		require.Contains(t, got.stderr, says)
+		require.Equal(t, min(1, len(says)), strings.Count(got.stderr, "\n"))
+	}
+}
+
+func TestEveryCommandReadsServerPropertiesAlike(t *testing.T) {
+	data := filepath.Join(t.TempDir(), "büro")
+	require.Zero(t, appendStdin(t, "a", filepath.Join(data, "t-0"), "--create").status)
+	path := filepath.Join(t.TempDir(), "server.properties")
+	require.NoError(t, os.WriteFile(path, []byte("log.dirs="+filepath.ToSlash(data)), 0o644))
+	require.Equal(t, result{stdout: "a\n"}, run(t, "cat", path, "--format", `%v\n`))
+	require.NoError(t, os.WriteFile(path, []byte("\xff\xfel\x00"), 0o644))
+	require.Contains(t, run(t, "cat", path).stderr, "save it as UTF-8")
+}
+
+// A client chooses the names of groups and transactional ids.
+func TestNamesStayTextInEveryOutput(t *testing.T) {
+	names := []string{"=1+2", "a\x1b[2Jb", "bell\a\r\n", "csi\u009b2J", "\u202eright"}
+	withNames := func(names []string) string {
+		path := t.TempDir()
+		dir, err := seglog.OpenDir(path, txn.Configure(seglog.AppDirOptions()))
+		require.NoError(t, err)
+		defer dir.Close()
+		log, err := dir.CreatePartition("t", 0, nil)
+		require.NoError(t, err)
+		_, err = log.Append(make([]seglog.Record, 9), nil)
+		require.NoError(t, err)
+		store, err := offsetslog.Open(dir, offsetslog.Options{})
+		require.NoError(t, err)
+		defer store.Close()
+		coordinator, err := txn.Open(dir, store, txn.Options{})
+		require.NoError(t, err)
+		defer coordinator.Close()
+		for i, name := range names {
+			commit := offsetslog.Commit{TopicPartition: offsetslog.TopicPartition{Topic: "t"}, Offset: int64(i)}
+			require.NoError(t, store.Commit(t.Context(), offsetslog.CommitRequest{Group: name, Offsets: []offsetslog.Commit{commit}}))
+			_, err := coordinator.Init(t.Context(), name, 0)
+			require.NoError(t, err)
+		}
+		return path
+	}
+	path := withNames(names)
+	for _, line := range []string{
+		"offsets export", "offsets list", "offsets list -o json", "offsets groups", "offsets dump", "offsets dump --format json", "offsets dump -o json",
+		"transactions list", "transactions list -o json", "report --html -", "trim --topic t --before 9 --dry-run", "__complete offsets list",
+	} {
+		args := append(strings.Fields(line), path)
+		if args[0] == "__complete" {
+			args = append(args, "--group", "")
+		}
+		got := runIn(t, Env{StdoutTerminal: args[0] != "report", Getenv: func(string) string { return "dumb" }}, args...)
+		require.Zero(t, got.status, "%s: %s", line, got.stderr)
+		require.False(t, strings.ContainsFunc(got.stdout+got.stderr, func(r rune) bool {
+			return r != '\n' && r != '\t' && unicode.In(r, unicode.Cc, unicode.Bidi_Control)
+		}), "%s: %q", line, got.stdout+got.stderr)
+	}
+
+	exported, other := run(t, "offsets", "export", path).stdout, withNames(nil)
+	require.Contains(t, exported, "'=1+2,t,0,0\n")
+	got := runIn(t, Env{Stdin: strings.NewReader(exported)}, "offsets", "import", other, "-", "--yes")
+	require.Zero(t, got.status, got.stderr)
+	require.Equal(t, run(t, "offsets", "groups", path).stdout, run(t, "offsets", "groups", other).stdout)
+}
