@@ -22,9 +22,13 @@ type DirOptions struct {
 	//
 	// In a broker's directory the broker's metadata overrides them, and RetentionTime
 	// has no default: see DirEvents.UnknownRetention.
+	//
+	// Kafka's internal topics get Kafka's settings on top, in every directory. So
+	// __consumer_offsets and __transaction_state are compacted, and retention spares them.
 	Log Options
 	// Topics are the settings of single topics, which inherit nothing from Log.
 	// To change a few settings, start from a copy of Log, or use OptionsFromProperties.
+	// For an internal topic, CleanupDelete stands for Kafka's policy.
 	Topics map[string]Options
 	// MetadataDir is metadata.log.dir: the directory that holds __cluster_metadata-0,
 	// for a broker that has several. It is only read. "" means this directory.
@@ -197,7 +201,7 @@ func (o DirOptions) resolve() (DirOptions, error) {
 	o.Log = logs
 	topics := make(map[string]Options, len(o.Topics))
 	for topic, settings := range o.Topics {
-		settings, err := o.ofLog(settings)
+		settings, err := o.ofLog(settings.forTopic(topic))
 		if err != nil {
 			errs = append(errs, fmt.Errorf("topic %q: %w", topic, err))
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/properties"
 	"github.com/seglog/seglog/internal/topicconfig"
+	"github.com/seglog/seglog/record"
 )
 
 // Options returns the options of the Dir, with their defaults filled in. For the settings of
@@ -65,7 +66,7 @@ func (d *Dir) SetTopicOptions(topic string, o Options) error {
 func (d *Dir) set(topic string, o Options) error {
 	now := d.TopicOptions(topic)
 	o.FS, o.Events, o.Logger = nil, now.Events, now.Logger
-	next, err := d.opts.ofLog(o)
+	next, err := d.opts.ofLog(o.forTopic(topic))
 	if err := errors.Join(err,
 		stays("LeaderEpoch", now.LeaderEpoch, next.LeaderEpoch),
 		stays("Replicated", now.Replicated, next.Replicated),
@@ -182,6 +183,17 @@ func (d topicOwner) With(base Options, settings map[string]string) (Options, err
 }
 
 func (topicOwner) Format(o Options) map[string]string { return properties.FormatTopic(&o) }
+
+// Internal also drops what suits only the program's own records.
+func (d topicOwner) Internal(o Options, settings map[string]string) Options {
+	o.MaxBytes, o.KeyIndex = 0, false
+	o.Compression, o.CompressionLevel = record.None, 0
+	with, err := d.With(o, settings)
+	if err != nil {
+		return d.KeepingAll(o)
+	}
+	return with
+}
 
 func (topicOwner) KeepingAll(o Options) Options {
 	o.CleanupPolicy = CleanupNone

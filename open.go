@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 
 	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/logfiles"
 	"github.com/seglog/seglog/internal/recovery"
 	"github.com/seglog/seglog/internal/vfs"
@@ -28,6 +29,9 @@ import (
 // If it finds synced records damaged or missing, Open changes nothing and returns a
 // *CorruptionError or a *MissingEndError. Use [Recover] or [Repair] then.
 //
+// For a partition of one of Kafka's internal topics, CleanupDelete stands for Kafka's policy:
+// retention deletes nothing from __consumer_offsets-3.
+//
 // ErrLocked means that another Log, a Dir or a Kafka broker has the directory open for
 // writing.
 func Open(dir string, opts Options) (*Log, error) {
@@ -46,7 +50,11 @@ func open(dir string, opts Options) (*Log, error) {
 	if dir, err = vfs.Abs(opts.FS, dir); err != nil {
 		return nil, err
 	}
-	return newLog(logfiles.Located(opts.FS, dir), opts).open()
+	dir = logfiles.Located(opts.FS, dir)
+	if name, err := layout.ParseDir(filepath.Base(dir)); err == nil {
+		opts = opts.forTopic(name.Topic)
+	}
+	return newLog(dir, opts).open()
 }
 
 // open opens the files of a log that newLog has made.

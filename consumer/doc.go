@@ -1,7 +1,7 @@
 // Package consumer reads the partitions of a seglog.Dir as a Kafka consumer reads those of
 // a broker: alone or in a group, and committing how far it has come.
 //
-//	dir, err := seglog.OpenDir(path, offsetslog.Configure(seglog.AppDirOptions()))
+//	dir, err := seglog.OpenDir(path, seglog.AppDirOptions())
 //	store, err := offsetslog.Open(dir, offsetslog.AppOptions())
 //	c, err := consumer.New(dir, consumer.AppOptions("billing", store))
 //	err = c.Subscribe("orders")

@@ -1,7 +1,7 @@
 // Package offsetslog stores the offsets of consumer groups and coordinates their members.
 // It keeps Kafka's topic __consumer_offsets in a seglog.Dir.
 //
-//	dir, err := seglog.OpenDir(path, offsetslog.Configure(seglog.AppDirOptions()))
+//	dir, err := seglog.OpenDir(path, seglog.AppDirOptions())
 //	store, err := offsetslog.Open(dir, offsetslog.AppOptions())
 //	err = store.Commit(ctx, offsetslog.CommitRequest{
 //		Group:   "billing",

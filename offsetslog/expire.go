@@ -1,6 +1,7 @@
 package offsetslog
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -48,7 +49,7 @@ const leastRetention = 7 * 24 * time.Hour
 // retention is Options.Retention for the offsets of a topic. It is negative for ever.
 func (s *Store) retention(topic string) time.Duration {
 	if s.opts.Retention != 0 || s.dir == nil {
-		return s.opts.Retention
+		return cmp.Or(s.opts.Retention, leastRetention)
 	}
 	longest := leastRetention
 	for _, name := range [...]string{"", topic} { // no topic has the name "", so it gets the defaults

@@ -263,8 +263,8 @@ func TestLoadingIsToldToOthers(t *testing.T) {
 
 func TestTopicIsNotOpenedWithRetention(t *testing.T) {
 	for name, opts := range map[string]seglog.DirOptions{
-		"defaults":           {},
-		"compact and delete": {Log: seglog.Options{CleanupPolicy: seglog.CleanupCompactDelete}},
+		"none":               {Topics: map[string]seglog.Options{Topic: {CleanupPolicy: seglog.CleanupNone}}},
+		"compact and delete": {Topics: map[string]seglog.Options{Topic: {CleanupPolicy: seglog.CleanupCompactDelete}}},
 	} {
 		dir, err := seglog.OpenDir(t.TempDir(), opts)
 		require.NoError(t, err)

@@ -153,8 +153,8 @@ func (o Options) withDefaults() (Options, error) {
 
 // Configure returns opts with the settings that the topic has on a broker, unless there
 // are some for it already: those of opts.Log, compacted, with segments of 100 MiB
-// (offsets.topic.segment.bytes) and no compression. A Dir that is to hold a Store is
-// opened with them.
+// (offsets.topic.segment.bytes) and no compression. A Dir gives the topic these
+// settings by itself. Configure also makes it ignore what the directory has stored for the topic.
 func Configure(opts seglog.DirOptions) seglog.DirOptions {
 	if _, ok := opts.Topics[Topic]; ok {
 		return opts
@@ -194,8 +194,8 @@ type Store struct {
 	done sync.WaitGroup
 }
 
-// Open opens the store of a Dir, which must have been opened with the settings of
-// Configure, or others that compact the topic: with retention offsets would be lost.
+// Open opens the store of a Dir. It refuses a Dir in which the topic was given another policy
+// than compaction: with retention offsets would be lost.
 // The topic is made if there is none. Partitions are loaded when they are first used:
 // see Load.
 //
@@ -238,7 +238,7 @@ func (s *Store) open() error {
 		return fmt.Errorf("%w: see OpenReadOnly", seglog.ErrReadOnly)
 	}
 	if p := topic.CleanupPolicy; !p.Compacts() || p.Deletes() {
-		return &seglog.OptionError{Field: "CleanupPolicy of " + Topic, Value: p.String(), Want: "compact: open the Dir with offsetslog.Configure"}
+		return &seglog.OptionError{Field: "CleanupPolicy of " + Topic, Value: p.String(), Want: "compact: remove the policy from the settings of the topic"}
 	}
 	exists := map[int32]bool{}
 	last := int32(-1)
@@ -444,10 +444,11 @@ func (s *Store) countGroups() (n int) {
 	return n
 }
 
-// Options returns the options in effect, with their defaults filled in.
+// Options returns the options in effect, with their defaults filled in. A default Retention
+// is that for a topic without settings of its own.
 func (s *Store) Options() Options {
 	o := s.opts
-	o.Partitions = s.Partitions()
+	o.Partitions, o.Retention = s.Partitions(), s.retention("")
 	if o.MaxMetadata == 0 {
 		o.MaxMetadata = NoMetadata
 	}

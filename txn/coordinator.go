@@ -74,8 +74,7 @@ type entry struct {
 	buf     []byte
 }
 
-// Open loads the transactions of a Dir that was opened with the settings of Configure.
-// store is the Dir's store of offsets.
+// Open loads the transactions of a Dir. store is the Dir's store of offsets.
 //
 // Open finishes the transactions that have a decision. It aborts those that have timed out,
 // and those that a Producer of an earlier process left open. Kafka clients may continue
@@ -115,7 +114,7 @@ func load(dir *seglog.Dir, store *offsetslog.Store, opts Options) (*Coordinator,
 	}
 	topic := dir.TopicOptions(Topic)
 	if p := topic.CleanupPolicy; !p.Compacts() || p.Deletes() {
-		return nil, &seglog.OptionError{Field: "CleanupPolicy of " + Topic, Value: p.String(), Want: "compact: open the Dir with txn.Configure"}
+		return nil, &seglog.OptionError{Field: "CleanupPolicy of " + Topic, Value: p.String(), Want: "compact: remove the policy from the settings of the topic"}
 	}
 	cluster := clusterOf(dir)
 	state, loaded := loadStateLog(dir, cluster, opts)

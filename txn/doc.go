@@ -1,7 +1,7 @@
 // Package txn runs transactions across the partitions of a seglog.Dir and the offsets of
 // its consumer groups. It keeps Kafka's topic __transaction_state.
 //
-//	dir, err := seglog.OpenDir(path, txn.Configure(seglog.DirOptions{}))
+//	dir, err := seglog.OpenDir(path, seglog.DirOptions{})
 //	store, err := offsetslog.Open(dir, offsetslog.Options{})
 //	coordinator, err := txn.Open(dir, store, txn.Options{})
 //

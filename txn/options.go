@@ -83,7 +83,8 @@ func (o Options) withDefaults() (Options, error) {
 }
 
 // Configure returns opts with the settings that __transaction_state and __consumer_offsets
-// have on a broker, unless opts.Topics names them. Open the Dir with the result.
+// have on a broker, unless opts.Topics names them. A Dir gives them these settings by itself.
+// Configure also makes it ignore what the directory has stored for them.
 func Configure(opts seglog.DirOptions) seglog.DirOptions {
 	// Both topics have the same settings on a broker.
 	topics := offsetslog.Configure(seglog.DirOptions{Log: opts.Log}).Topics

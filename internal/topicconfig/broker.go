@@ -38,7 +38,7 @@ func (s *Set[O]) AdoptBroker(metadata *brokermeta.Metadata, here []Partition, ha
 		if _, fixed := s.fixed[topic]; fixed {
 			continue
 		}
-		o, kept, safe := s.lenient(props)
+		o, kept, safe := s.lenient(topic, props)
 		if safe = safe && !doubtful[topic]; !safe {
 			o = s.owner.KeepingAll(o)
 		}
@@ -93,7 +93,7 @@ func saysRetention(props Settings) bool {
 // lenient applies settings that a newer Kafka may have written, and refuses nothing. kept are
 // those that O cannot hold. safe is false if a known setting has a value that seglog cannot
 // follow, such as remote.storage.enable=true: removing records could then be wrong.
-func (s *Set[O]) lenient(props Settings) (o O, kept Settings, safe bool) {
+func (s *Set[O]) lenient(topic string, props Settings) (o O, kept Settings, safe bool) {
 	usable := Settings{}
 	kept, safe = Settings{}, true
 	for key, value := range props {
@@ -109,9 +109,9 @@ func (s *Set[O]) lenient(props Settings) (o O, kept Settings, safe bool) {
 			kept[key] = value
 		}
 	}
-	o, err := s.owner.With(s.defaults, usable)
+	o, err := s.owner.With(s.defaultsOf(topic), usable)
 	if err != nil {
-		return s.defaults, kept, false
+		return s.defaultsOf(topic), kept, false
 	}
 	return o, kept, safe
 }

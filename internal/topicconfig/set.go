@@ -1,6 +1,7 @@
 // Package topicconfig decides which settings each topic of a log directory has. From the
-// weakest to the strongest, they come from the directory's defaults, a broker's metadata,
-// the file seglog.topics, the program's options for the topic, and changes at run time.
+// weakest to the strongest, they come from the directory's defaults, Kafka's settings for
+// its internal topics, a broker's metadata, the file seglog.topics, the program's options for
+// the topic, and changes at run time.
 package topicconfig
 
 import (
@@ -25,6 +26,8 @@ type Owner[O any] interface {
 	With(base O, settings Settings) (O, error)
 	// Format is the reverse of With.
 	Format(O) Settings
+	// Internal returns the defaults with the settings that Kafka gives an internal topic.
+	Internal(defaults O, settings Settings) O
 	// KeepingAll returns options that neither delete nor compact.
 	KeepingAll(O) O
 	// Changed is called after each change, one call at a time.
@@ -40,6 +43,7 @@ type Set[O any] struct {
 	dir      string
 	owner    Owner[O]
 	defaults O
+	internal map[string]O // replaces defaults for Kafka's own topics
 	fixed    map[string]O // the program's options for single topics
 	adopted  map[string]O // from the broker's metadata
 	metadata *brokermeta.Metadata
@@ -60,7 +64,18 @@ type config[O any] struct {
 
 // New returns the Set of the log directory dir. It reads nothing.
 func New[O any](fsys vfs.FS, dir string, owner Owner[O], defaults O, fixed map[string]O) *Set[O] {
-	return &Set[O]{fs: fsys, dir: dir, owner: owner, defaults: defaults, fixed: fixed, adopted: map[string]O{}}
+	s := &Set[O]{fs: fsys, dir: dir, owner: owner, defaults: defaults, internal: map[string]O{}, fixed: fixed, adopted: map[string]O{}}
+	for topic, settings := range brokermeta.InternalTopics() {
+		s.internal[topic] = owner.Internal(defaults, settings)
+	}
+	return s
+}
+
+func (s *Set[O]) defaultsOf(topic string) O {
+	if o, ok := s.internal[topic]; ok {
+		return o
+	}
+	return s.defaults
 }
 
 // initial returns the options of a topic without stored settings and changes.
@@ -71,7 +86,7 @@ func (s *Set[O]) initial(topic string) O {
 	if o, ok := s.adopted[topic]; ok {
 		return o
 	}
-	return s.defaults
+	return s.defaultsOf(topic)
 }
 
 func (s *Set[O]) config(topic string) *config[O] {
@@ -121,7 +136,7 @@ func (s *Set[O]) Alter(topic string, set Settings, unset []string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c := s.config(topic)
-	given, defaults, base := merged(c.given), s.owner.Format(s.defaults), s.owner.Format(c.base)
+	given, defaults, base := merged(c.given), s.owner.Format(s.defaultsOf(topic)), s.owner.Format(c.base)
 	var errs []error
 	for _, key := range unset {
 		if _, both := set[key]; both {

@@ -5,6 +5,7 @@ import (
 	"maps"
 
 	"github.com/seglog/seglog/fault"
+	"github.com/seglog/seglog/internal/brokermeta"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/topicfile"
 )
@@ -26,7 +27,7 @@ func (s *Set[O]) Load() (err error) {
 // optionsWith puts a topic's own settings on top of the directory's defaults. It refuses
 // nothing, since a newer seglog may have stored them. In doubt it removes no records.
 func (s *Set[O]) optionsWith(topic string, own Settings) (o O, kept Settings) {
-	o, kept, safe := s.lenient(merged(s.brokerDefaults(), own))
+	o, kept, safe := s.lenient(topic, merged(s.brokerDefaults(), brokermeta.InternalTopics()[topic], own))
 	if _, hasPolicy := own[policy]; !safe || !hasPolicy && s.owner.Format(s.initial(topic))[policy] == "" {
 		o = s.owner.KeepingAll(o)
 	}
@@ -75,7 +76,7 @@ func (s *Set[O]) check(topic string, settings Settings) (o O, kept Settings, err
 			delete(checked, key)
 		}
 	}
-	_, err = s.owner.With(s.defaults, checked)
+	_, err = s.owner.With(s.defaultsOf(topic), checked)
 	return o, kept, errors.Join(layout.CheckTopic(topic), err)
 }
 

@@ -53,10 +53,11 @@ func TestMistakesNameTheirRemedy(t *testing.T) {
 				})
 		}
 		queue := consumer.Queue{Topic: "in", Group: "g", Delays: make([]time.Duration, 101)}
+		require.NoError(t, plain.AlterTopic(offsetslog.Topic, map[string]string{"cleanup.policy": "delete"}))
 		for want, err := range map[string]error{
 			"has a Store already":       errOf(offsetslog.Open(d, offsetslog.Options{})),
 			"has a Coordinator already": errOf(txn.Open(d, store, txn.Options{})),
-			"offsetslog.Configure":      errOf(offsetslog.Open(plain, offsetslog.Options{})),
+			"remove the policy":         errOf(offsetslog.Open(plain, offsetslog.Options{})),
 			"milliseconds":              errOf(in.Append([]seglog.Record{{Timestamp: time.Now().UnixNano()}}, nil)),
 			"Coordinator is nil":        errOf(consumer.New(d, consumer.AppOptions("g", nil))),
 			`invalid topic name "a b"`:  c.Subscribe("a b"),
