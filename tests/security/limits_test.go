@@ -135,7 +135,7 @@ func TestSlowClientsAreCutOff(t *testing.T) {
 
 		deaf, silent := l.dial(), l.dial()
 		is(t, 0, deaf.produce(500_000))
-		synctest.Wait() // for the sync, after which consumers see the record
+		pass(time.Second) // consumers see the record after its sync
 		deaf.Write(frame(fetch(0)))
 		pass(59 * time.Second)
 		require.Positive(t, b.RequestMemory())
