@@ -234,8 +234,12 @@ func transactionalIDs(t *trial, n int) {
 	b := t.serve(o)
 	defer b.stop()
 	c := b.dial()
-	t.fill(n, "code 44", func(name string) error { // POLICY_VIOLATION
-		r := &kmsg.InitProducerIDRequest{TransactionalID: &name, TransactionTimeoutMillis: 60_000}
-		return codeError(ask(c, r).(*kmsg.InitProducerIDResponse).ErrorCode)
+	t.measure(func() {
+		for i := range 2 * n { // the second half evicts the first
+			name := fmt.Sprint("n", i)
+			r := &kmsg.InitProducerIDRequest{TransactionalID: &name, TransactionTimeoutMillis: 60_000}
+			check(codeError(ask(c, r).(*kmsg.InitProducerIDResponse).ErrorCode))
+		}
 	})
+	expect(b.Transactions().Stats().IDs == n, "as many ids as the limit")
 }
