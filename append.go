@@ -417,6 +417,9 @@ func (l *Log) waits(opts *AppendOptions) bool {
 // finishAppend waits for durability, if it is to be waited for.
 func (l *Log) finishAppend(lastOffset int64, opts *AppendOptions) error {
 	l.closeExcessFiles() // the append may have opened the active segment, or a new one
+	if l.maintain.rolled.Load() {
+		l.retainAfterRoll()
+	}
 	if opts.sync(l.settings().Sync) == SyncNever && !l.syncDue(lastOffset) {
 		return nil
 	}

@@ -41,7 +41,8 @@ func (p *partition) BrokerClosed() bool              { return p.brokerClosed }
 func (p *partition) closeExcessFiles(wait bool) bool { return p.dir.closeExcessFiles(wait) }
 func (p *partition) freeSpace() bool                 { return p.dir.freeSpace() }
 
-func (p *partition) served() bool { return false }
+func (p *partition) maintains() bool { return !p.dir.opts.ManualMaintenance }
+func (p *partition) served() bool    { return false }
 
 func (p *partition) leaderEpochLimit() int32 {
 	if p.dir.metadata == nil && !p.dir.isBrokers() {

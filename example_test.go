@@ -212,3 +212,23 @@ func ExampleLog_EndTransaction() {
 	// Output:
 	// 2 pay once
 }
+
+// A partition that takes at most 200 MiB: the oldest records go.
+func ExampleAppDirOptions_boundedSize() {
+	path, _ := os.MkdirTemp("", "seglog-example-")
+	defer os.RemoveAll(path)
+
+	const most, segment = 200 << 20, 8 << 20
+	opts := seglog.AppDirOptions()
+	opts.Log.SegmentBytes = segment
+	opts.Log.RetentionBytes = most - 3*segment
+
+	dir, err := seglog.OpenDir(path, opts)
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	defer dir.Close()
+	fmt.Println(dir.TopicProperties("events")["retention.bytes"])
+	// Output: 184549376
+}

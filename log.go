@@ -184,6 +184,7 @@ type dirServices interface {
 	closeLog(*Log) error
 	closeExcessFiles(wait bool) (tooMany bool)
 	freeSpace() (some bool)
+	maintains() bool
 	removeLater(delay time.Duration, paths ...string)
 
 	// These keep the checkpoints of the directory in step with the log.
@@ -208,6 +209,7 @@ func newLog(dir string, opts Options) *Log {
 	l.append.later.Log = lingering{l}
 	l.unstable.Store(noTransaction)
 	l.producers.late = -1
+	l.maintain.checking = make(chan struct{}, 1)
 	l.life.stop, l.rewriter = make(chan struct{}), rewrite.New(rewritten{l}, l.files)
 	return l
 }

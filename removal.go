@@ -16,9 +16,10 @@ import (
 // removalQueue holds the segments that have left the log and are still on disk. Removing a
 // large file takes long, so DeleteBefore leaves that to a goroutine. The append lock guards it.
 type removalQueue struct {
-	segments []*segment.Segment // oldest first
-	failed   bool               // the last attempt did
-	diskFull atomic.Bool        // an append has found no space since the last DeleteBefore
+	segments  []*segment.Segment // oldest first
+	failed    bool               // the last attempt did
+	diskFull  atomic.Bool        // an append has found no space since the last DeleteBefore
+	undelayed atomic.Bool        // files go without FileDeleteDelay; see applyRetentionBytes
 
 	turn  sync.Mutex  // held while files go; comes before chores.turn
 	asked atomic.Bool // a goroutine is about to take the turn
@@ -164,7 +165,11 @@ func (l *Log) removeSegment(s *segment.Segment) error {
 // rate, so there they must have .deleted names.
 func (l *Log) removeFiles(paths []string) error {
 	if l.owner != nil {
-		l.owner.removeLater(l.settings().FileDeleteDelay, paths...)
+		delay := l.settings().FileDeleteDelay
+		if l.removal.undelayed.Load() {
+			delay = 0
+		}
+		l.owner.removeLater(delay, paths...)
 		return nil
 	}
 	for _, p := range paths {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/seglog/seglog/internal/retention"
@@ -18,6 +19,9 @@ import (
 type maintaining struct {
 	sync.Mutex
 	blockedBy TimestampOffset // the future timestamp that was last reported
+
+	rolled   atomic.Bool   // since RetentionBytes was last checked; see retainAfterRoll
+	checking chan struct{} // holds a token during that check
 }
 
 // DeleteBefore moves the log start to offset, as Kafka's DeleteRecords does. Records below
@@ -151,7 +155,8 @@ func (l *Log) mayMaintain() error {
 // One timestamp in the future keeps its segment and all later ones: see
 // RetentionResult.HeldBy.
 //
-// A Dir calls it every 5 minutes. Call it yourself for a log that you opened alone.
+// A Dir calls it every 5 minutes, and applies RetentionBytes after each roll too. Call it
+// yourself for a log that you opened alone.
 func (l *Log) ApplyRetention(ctx context.Context) (RetentionResult, error) {
 	return l.applyLimits(ctx, true)
 }
@@ -185,14 +190,8 @@ func (l *Log) applyRetention(ctx context.Context, defaultTime bool, res *Retenti
 	if !o.CleanupPolicy.Deletes() {
 		return nil
 	}
-	if o.RetentionBytes >= 0 {
-		total, err := l.size()
-		if err != nil {
-			return err
-		}
-		if err := l.retainUnlessHeld(ctx, retention.InExcess(total-o.RetentionBytes), res); err != nil {
-			return err
-		}
+	if err := l.retainBytes(ctx, o.RetentionBytes, res); err != nil {
+		return err
 	}
 	if o.RetentionTime < 0 || o.retentionUnset && !defaultTime {
 		return nil

@@ -145,6 +145,7 @@ func (l *Log) captureProducersLocked(base int64) bool {
 func (l *Log) activateLocked(next *segment.Segment) {
 	l.append.pending.set(pendingNames, true)
 	l.publish(func(v *view) { v.set = v.set.With(next) })
+	l.maintain.rolled.Store(true)
 	l.drawJitterLocked()
 }
 

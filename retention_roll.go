@@ -1,0 +1,60 @@
+package seglog
+
+import (
+	"context"
+	"errors"
+
+	"github.com/seglog/seglog/internal/retention"
+)
+
+// retainAfterRoll applies RetentionBytes in the background, so that a burst does not fill the disk
+// between two rounds of a Dir's maintenance. It first waits for the check of the previous roll:
+// a writer cannot outrun the removals. The caller holds no lock.
+func (l *Log) retainAfterRoll() {
+	o := l.settings()
+	if !l.maintain.rolled.Swap(false) || o.RetentionBytes < 0 || !o.CleanupPolicy.Deletes() || l.owner == nil || !l.owner.maintains() {
+		return
+	}
+	select {
+	case l.maintain.checking <- struct{}{}:
+	case <-l.life.stop:
+		return
+	}
+	l.start(func() {
+		removed, err := l.applyRetentionBytes()
+		<-l.maintain.checking // before the event, which may append
+		l.tellRemoved(removed)
+		if err != nil && !errors.Is(err, ErrFailed) {
+			l.owner.reportFailure("retention", err)
+		}
+	})
+}
+
+func (l *Log) applyRetentionBytes() (res RetentionResult, err error) {
+	l.maintain.Lock()
+	defer l.maintain.Unlock()
+	if err := l.mayMaintain(); err != nil {
+		return res, err
+	}
+	o := l.settings()
+	// A minute of a burst can be many times the limit. A delay that the user has chosen holds.
+	l.removal.undelayed.Store(o.FileDeleteDelay == defaultFileDeleteDelay)
+	defer l.removal.undelayed.Store(false)
+	if o.CleanupPolicy.Deletes() {
+		err = l.retainBytes(context.Background(), o.RetentionBytes, &res)
+	}
+	res.Start = l.logStart()
+	return res, err
+}
+
+// retainBytes removes the oldest segments as long as limit bytes stay. maintain is held.
+func (l *Log) retainBytes(ctx context.Context, limit int64, res *RetentionResult) error {
+	if limit < 0 {
+		return nil
+	}
+	total, err := l.size()
+	if err != nil {
+		return err
+	}
+	return l.retainUnlessHeld(ctx, retention.InExcess(total-limit), res)
+}
