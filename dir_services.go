@@ -76,14 +76,17 @@ func (p *partition) closeLog(l *Log) error {
 	return l.close()
 }
 
+// reclaimBatch is how far below its limit a Dir closes segments. Few, because each one that is
+// needed again costs a reopen, and perhaps a sync.
+const reclaimBatch = 16
+
 // closeExcessFiles closes idle segments if too many are open, and reports whether there still
 // are. With wait it may sync logs and wait for another caller, so hold no segment and no lock
 // of a log then.
 //
-// It uses the clock algorithm of page caches: a read sets a bit in its segment without a lock,
-// and this function clears it.
+// As in a page cache, a read sets a bit in its segment without a lock, and this function clears it.
 func (d *Dir) closeExcessFiles(wait bool) (tooMany bool) {
-	limit := int64(d.opts.MaxOpenSegments)
+	limit := d.open.Limit(int64(d.opts.MaxOpenSegments))
 	open := d.open.Count()
 	if open <= limit {
 		return false
@@ -94,7 +97,7 @@ func (d *Dir) closeExcessFiles(wait bool) (tooMany bool) {
 		return open > limit+limit/8
 	}
 	defer d.open.Closing.Unlock()
-	d.open.Reclaim(limit-limit/8, wait)
+	d.open.Reclaim(limit-min(limit/8, reclaimBatch), wait)
 	return d.open.Count() > limit
 }
 

@@ -3,13 +3,14 @@ package seglog
 import (
 	"errors"
 
+	"github.com/seglog/seglog/internal/handles"
 	"github.com/seglog/seglog/segment"
 )
 
 // newPlaces lets idle segments keep their mappings, unless the user has asked for fewer open ones.
 func newPlaces(lookupBytes int64, maxOpen int) *segment.Places {
 	p := segment.NewPlaces(lookupBytes)
-	if p != nil && maxOpen >= defaultMaxOpenSegments() {
+	if p != nil && maxOpen >= handles.LogLimit() {
 		p.KeepMappings()
 	}
 	return p
@@ -90,3 +91,5 @@ func (l *Log) closeIdle() {
 		}
 	}
 }
+
+func defaultMaxOpenSegments() int { return handles.DirLimit() }

@@ -43,7 +43,7 @@ var floors = map[string][]string{
 	"internal/brokermeta":    {"record", "segment", "internal/checkpoint", "internal/layout", "internal/vfs"},
 	"fault":                  {},
 	"internal/indexfile":     {"internal/vfs"},
-	"internal/handles":       {"segment"},
+	"internal/handles":       {"segment", "internal/vfs"},
 	"internal/segmentset":    {"segment"},
 	"internal/logfiles":      {"internal/resume", "internal/segmentset", "internal/journal", "fault", "record", "segment", "internal/checkpoint", "internal/layout", "internal/producerstate", "internal/vfs"},
 	"internal/replay":        {"record", "segment", "internal/producerstate", "internal/segmentset"},
@@ -79,7 +79,7 @@ var floors = map[string][]string{
 	"server/internal/limit":   {},
 	"server/internal/shape":   {},
 	"server/internal/catalog": {"", "internal/properties", "internal/checkpoint", "internal/layout", "internal/vfs"},
-	"server": {"internal/waiting", "", "offsetslog", "record", "txn", "internal/layout", "internal/properties", "server/internal/catalog", "server/internal/shape",
+	"server": {"internal/handles", "internal/waiting", "", "offsetslog", "record", "txn", "internal/layout", "internal/properties", "server/internal/catalog", "server/internal/shape",
 		"internal/vfs", "server/access", "server/internal/admin", "server/internal/auth", "server/internal/certs", "server/internal/limit"},
 	"server/servertest": {"", "offsetslog", "server"},
 }

@@ -7,6 +7,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/seglog/seglog/internal/handles"
 	"github.com/seglog/seglog/internal/logfiles"
 	"github.com/seglog/seglog/internal/properties"
 	"github.com/seglog/seglog/internal/vfs"
@@ -24,7 +25,7 @@ type Options struct {
 	// 2147483647.
 	SegmentBytes int64
 	// RetentionBytes is retention.bytes. Retention deletes the oldest segments as long as
-	// the rest keeps this size. Default, and -1: no limit.
+	// the rest keeps this size. A Dir checks it after each roll. Default, and -1: no limit.
 	RetentionBytes int64
 	// RetentionTime is retention.ms. Segments whose newest record is older are deleted: by
 	// a Dir on its own, by a lone Log when you call ApplyRetention. Default: 7 days.
@@ -275,7 +276,7 @@ func (o Options) withDefaults() Options {
 	setDefault(&o.SegmentIndexBytes, logfiles.DefaultIndexBytes)
 	setDefault(&o.IndexIntervalBytes, logfiles.DefaultIndexIntervalBytes)
 	setDefault(&o.MaxMessageBytes, defaultMaxMessageBytes)
-	setDefault(&o.MaxOpenSegments, defaultMaxOpenSegments())
+	setDefault(&o.MaxOpenSegments, handles.LogLimit())
 	setDefault(&o.LookupBytes, defaultLookupBytes)
 	o.retentionUnset = o.RetentionTime == 0 || o.retentionUnset && o.RetentionTime == defaultRetentionTime
 	setDefault(&o.RetentionTime, defaultRetentionTime)
@@ -351,10 +352,6 @@ func (o *Options) aheadBytes() int64 {
 	}
 	return ahead
 }
-
-// defaultMaxOpenSegments leaves half of the process's descriptors to the program: a segment
-// takes up to four.
-func defaultMaxOpenSegments() int { return min(1024, max(2, vfs.FileLimit()/8)) }
 
 func ratioFits(ratio float64) error {
 	if ratio <= 1 { // and a number

@@ -430,6 +430,9 @@ func (l *Log) park(flush bool) {
 	}
 	// The next append meets a failure again, if it lasts.
 	active.Park()
+	if flush { // the sync has counted as a use, which the first call only clears
+		active.Park()
+	}
 }
 
 // flushIdle syncs what there is, and reports whether that went well. sync is held.

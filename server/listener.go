@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"sync"
 	"time"
+
+	"github.com/seglog/seglog/internal/vfs"
 )
 
 type address struct {
@@ -81,6 +83,9 @@ func (s *Server) accept(l net.Listener) (net.Conn, error) {
 			return nil, ErrServerClosed
 		case !errors.As(err, &passing) || !passing.Temporary():
 			return nil, err
+		}
+		if vfs.IsShortage(err) {
+			vfs.FreeDescriptors()
 		}
 		s.log.Error("cannot accept a connection", "cause", err)
 		sleep(s.running, pause)

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/handles"
 	"github.com/seglog/seglog/internal/properties"
 )
 
@@ -76,7 +77,8 @@ func (c *conn) brokerSettings() brokerSettings {
 				b.static[s.Name] = value // the first synonym has the topic's unit
 			}
 		case value == s.Default:
-		case s.Server != "" && (properties.IsZero(&c.opts, s.Server) || value == s.Get(&standard, s.Server)):
+		case s.Server != "" && (properties.IsZero(&c.opts, s.Server) || value == s.Get(&standard, s.Server)),
+			s.Dir == "MaxOpenSegments" && value == strconv.Itoa(handles.DirLimit()):
 			b.defaults[s.Name] = value
 		default:
 			b.static[s.Name] = value

@@ -112,7 +112,7 @@ func TestEverySettingIsDescribedWithTheDefaultOfTheTable(t *testing.T) {
 		require.Equal(t, kmsg.ConfigSourceDefaultConfig, e.Source, s.Name)
 		if s.Default == properties.Null {
 			require.Nil(t, e.Value, s.Name)
-		} else if s.Name != "max.connections" { // it depends on the limit of open files
+		} else if s.Name != "max.connections" && s.Name != "seglog.max.open.segments" { // they depend on the limit of open files
 			require.Equal(t, s.Default, *e.Value, s.Name)
 		}
 	}

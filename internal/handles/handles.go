@@ -4,8 +4,11 @@ package handles
 
 import (
 	"iter"
+	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/seglog/seglog/segment"
 )
@@ -14,32 +17,83 @@ import (
 type Dir struct {
 	Closing sync.Mutex // held by the one who closes idle segments
 
-	count atomic.Int64
-	logs  clock[*Log] // those with an open segment
+	count   atomic.Int64
+	logs    clock[*Log] // those with an open segment
+	ceiling atomic.Pointer[ceiling]
+	random  rand.PCG // guarded by Closing
 }
 
 // Count is the number of open segments in all logs.
 func (d *Dir) Count() int64 { return d.count.Load() }
 
-// Reclaim parks logs until target segments are open. The first round closes those unused
-// since the last call, and the second all that are idle. With flush, a third syncs and closes
-// the rest. The caller holds Closing.
-func (d *Dir) Reclaim(target int64, flush bool) {
-	rounds := 2
-	if flush {
-		rounds = 3
+// Limit returns configured, or less for a minute after the process ran short of descriptors.
+// Otherwise the logs would open files until the next shortage, and then close all of them again.
+func (d *Dir) Limit(configured int64) int64 {
+	c := d.ceiling.Load()
+	if c == nil {
+		return configured
 	}
-	for round := range rounds {
-		for left := d.logs.len(); left > 0 && d.Count() > target; left-- {
-			if l, ok := d.logs.next(); ok {
-				l.park(round == 2)
+	if time.Since(c.since) > time.Minute {
+		d.ceiling.CompareAndSwap(c, nil)
+	}
+	return min(configured, c.limit)
+}
+
+type ceiling struct {
+	limit int64
+	since time.Time
+}
+
+// sampleSize is how many logs Reclaim compares at a time.
+const sampleSize = 64
+
+// Reclaim parks logs until target segments are open. The caller holds Closing.
+//
+// It takes random samples of the logs. Closing the least recently used would be worst for a
+// writer that goes round all partitions: each append would find its files closed.
+//
+// In a sample, the first round closes segments that were not used since the last visit, and the
+// second all that are idle. With flush, a third syncs and closes the rest.
+func (d *Dir) Reclaim(target int64, flush bool) {
+	for logs := d.logs.all(); len(logs) > 0 && d.Count() > target; {
+		n := min(sampleSize, len(logs))
+		for i := range n {
+			j := i + int(d.random.Uint64()%uint64(len(logs)-i))
+			logs[i], logs[j] = logs[j], logs[i]
+		}
+		d.reclaimFrom(logs[:n], target, flush)
+		logs = logs[n:]
+	}
+}
+
+func (d *Dir) reclaimFrom(sample []*Log, target int64, flush bool) {
+	for range 2 {
+		for _, l := range sample {
+			if d.Count() <= target {
+				return
+			}
+			if l.Count() > 0 {
+				l.park(false)
 			}
 		}
+	}
+	sample = slices.DeleteFunc(sample, func(l *Log) bool { return l.Count() == 0 })
+	for flush && len(sample) > 0 && d.Count() > target {
+		n := min(len(sample), int(max(0, d.Count()-target)))
+		var syncs sync.WaitGroup // the file system commits concurrent syncs together
+		for _, l := range sample[:n] {
+			syncs.Go(func() { l.park(true) })
+		}
+		syncs.Wait()
+		sample = sample[n:]
 	}
 }
 
 // GiveUp has all logs with open segments close what they can, because descriptors are short.
 func (d *Dir) GiveUp(flush bool) {
+	if open := d.Count(); open > sampleSize && d.ceiling.Load() == nil {
+		d.ceiling.Store(&ceiling{open - open/4, time.Now()})
+	}
 	for _, l := range d.logs.all() {
 		l.giveUp(flush)
 	}

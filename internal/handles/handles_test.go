@@ -3,6 +3,8 @@ package handles
 import (
 	"slices"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/seglog/seglog/segment"
 	"github.com/stretchr/testify/require"
@@ -42,14 +44,36 @@ func TestReclaimVisitsOnlyLogsWithOpenFiles(t *testing.T) {
 	}
 	d.GiveUp(true)
 	require.Equal(t, []int{unsynced, 98, 99}, asked)
-	reclaim := func(target int64, flush bool) []int {
-		visited = nil
-		d.Reclaim(target, flush)
-		return visited
-	}
-	require.Equal(t, []int{unsynced, 98}, reclaim(2, true))
-	require.Equal(t, []int{99, unsynced, unsynced}, reclaim(0, false), "it goes on where it stopped")
+	d.Reclaim(0, false)
+	require.ElementsMatch(t, []int{unsynced, unsynced, 98, 99}, visited)
 	require.EqualValues(t, 1, d.Count())
-	require.Equal(t, slices.Repeat([]int{unsynced}, 3), reclaim(0, true))
+	visited = nil
+	d.Reclaim(0, true)
+	require.Equal(t, slices.Repeat([]int{unsynced}, 3), visited)
 	require.Zero(t, d.Count())
+}
+
+func TestAShortageLowersTheLimitForAMinute(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var d Dir
+		var l Log
+		l.Join(&d, func(bool) {}, func(bool) { l.Add(-l.Count()) })
+		l.Add(400)
+		require.EqualValues(t, 1000, d.Limit(1000))
+		d.GiveUp(false)
+		d.GiveUp(true)
+		require.EqualValues(t, 300, d.Limit(1000))
+		time.Sleep(61 * time.Second) // of the test's clock
+		d.Limit(1000)
+		require.EqualValues(t, 1000, d.Limit(1000))
+	})
+}
+
+func TestTheDefaultLimitOfADirectory(t *testing.T) {
+	for _, c := range []struct{ descriptors, mappings, want int }{
+		{64, 65530, 8}, {1024, 65530, 128}, {4096, 65530, 512}, {20_000, 65530, 5301},
+		{1 << 20, 65530, 8190}, {1 << 20, 1 << 20, 32_768}, {1 << 20, 1000, 1024},
+	} {
+		require.Equal(t, c.want, dirLimit(c.descriptors, c.mappings), "%+v", c)
+	}
 }

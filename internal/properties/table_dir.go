@@ -28,6 +28,8 @@ func dirRows() []*Setting {
 			Doc: "Speed of compaction."},
 		{Name: "num.recovery.threads.per.data.dir", Type: Int, Default: "2", In: ints(1), Dir: "RecoveryThreads", Store: within(1, MaxRecoveryThreads), Dynamic: true,
 			Doc: "Logs that are opened or closed at a time."},
+		{Name: "seglog.max.open.segments", Type: Int, Default: "32768", In: ints(1), Dir: "MaxOpenSegments", Origin: Seglog,
+			Doc: "Segments with open files. A partition in use has at least one, which takes three descriptors. The default is lower where the limits of open files and of mappings demand it."},
 		{Name: "log.flush.offset.checkpoint.interval.ms", Type: Int, Default: "60000", In: longs(0), Dir: "RecoveryCheckpointInterval", Store: often,
 			Doc: "Time between checkpoints of the recovery points."},
 		{Name: "log.flush.start.offset.checkpoint.interval.ms", Type: Int, Default: "60000", In: longs(0), Dir: "StartCheckpointInterval", Store: often,

@@ -43,6 +43,10 @@ func Relieve() {
 	}
 }
 
+// FreeDescriptors has idle files synced and closed, for a caller that found no descriptor for
+// something else than a file. The caller holds no lock.
+func FreeDescriptors() { relieve() }
+
 // relieve is apart so that Relieve is inlined: every append calls it.
 func relieve() {
 	closeIdle(true)

@@ -1,0 +1,60 @@
+package dir_test
+
+import (
+	"io/fs"
+	"os"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/logtest"
+)
+
+// reopenCounter counts how often a segment is opened for appending again.
+type reopenCounter struct {
+	vfs.FS
+	n atomic.Int64
+}
+
+func (c *reopenCounter) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
+	if flag == os.O_RDWR && strings.HasSuffix(name, ".log") {
+		c.n.Add(1)
+	}
+	return c.FS.OpenFile(name, flag, perm)
+}
+
+// shareOfReopens appends to each of n partitions in turn, and returns the share of appends that
+// had to open files.
+func shareOfReopens(t *testing.T, n, limit int) float64 {
+	const rounds = 6
+	fsys := &reopenCounter{FS: logtest.NewDisk(logtest.DiskOptions{}).FS()}
+	d := testkit.OpenDir(t, "/data", seglog.DirOptions{
+		FS: fsys, MaxOpenSegments: limit, ManualMaintenance: true, Log: seglog.Options{Sync: seglog.SyncNever, SegmentIndexBytes: 120},
+	})
+	for round := range 2 * rounds {
+		if round == rounds {
+			fsys.n.Store(0)
+		}
+		for i := range int32(n) {
+			l, err := d.EnsurePartition("t", i)
+			require.NoError(t, err)
+			testkit.AppendEach(t, l, testkit.One(1, "v"))
+		}
+	}
+	share := float64(fsys.n.Load()) / float64(rounds*n)
+	for i := range int32(n) {
+		require.Equal(t, testkit.Span(0, 2*rounds-1), testkit.OffsetsOf(testkit.ReadAll(t, testkit.Partition(t, d, "t", i), 0)))
+	}
+	return share
+}
+
+func TestAppendsDegradeGraduallyAboveTheLimitOfOpenSegments(t *testing.T) {
+	require.Zero(t, shareOfReopens(t, 400, 400))
+	require.Less(t, shareOfReopens(t, 410, 400), 0.15)
+	require.Less(t, shareOfReopens(t, 500, 400), 0.5)
+}
