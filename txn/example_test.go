@@ -33,7 +33,7 @@ func Example() {
 	check(err)
 	defer os.RemoveAll(path)
 
-	dir, err := seglog.OpenDir(path, txn.Configure(seglog.AppDirOptions()))
+	dir, err := seglog.OpenDir(path, seglog.AppDirOptions())
 	check(err)
 	defer dir.Close()
 	store, err := offsetslog.Open(dir, offsetslog.AppOptions())

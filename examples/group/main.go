@@ -21,7 +21,7 @@ func main() {
 }
 
 func run() error {
-	dir, err := seglog.OpenDir("data", offsetslog.Configure(seglog.AppDirOptions()))
+	dir, err := seglog.OpenDir("data", seglog.AppDirOptions())
 	if err != nil {
 		return err
 	}

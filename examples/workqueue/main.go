@@ -29,7 +29,7 @@ func main() {
 }
 
 func run(ctx context.Context) error {
-	dir, err := seglog.OpenDir("workqueue-data", offsetslog.Configure(seglog.AppDirOptions()))
+	dir, err := seglog.OpenDir("workqueue-data", seglog.AppDirOptions())
 	if err != nil {
 		return err
 	}
