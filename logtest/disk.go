@@ -2,6 +2,7 @@ package logtest
 
 import (
 	"fmt"
+	"io/fs"
 	"iter"
 	"os"
 	"path/filepath"
@@ -40,6 +41,25 @@ func newDisk(crash *crashfs.FS, origin string) *Disk {
 
 // FS is the file system on the disk, for seglog.Options.FS.
 func (d *Disk) FS() vfs.FS { return d.fault }
+
+// PagedFS is FS for a reader whose listings take several steps, as on a real disk: size entries
+// at a time, in an order that seed determines. Such a listing can miss both names of a file that
+// is renamed meanwhile. between, if not nil, is called between two steps, and may change the disk.
+func (d *Disk) PagedFS(size int, seed uint64, between func()) vfs.FS {
+	return pagedFS{d.fault, d.crash.InPages(size, seed, between)}
+}
+
+type pagedFS struct {
+	*faultfs.FS
+	pages crashfs.Paged
+}
+
+func (p pagedFS) ReadDir(name string) ([]fs.DirEntry, error) {
+	if _, err := p.FS.ReadDir(name); err != nil { // the rules of Fail apply
+		return nil, err
+	}
+	return p.pages.ReadDir(name)
+}
 
 // String says how the disk came to be: of which of a number of states after a
 // power loss it is, or what is going to fail on it.

@@ -28,10 +28,6 @@ func (osFS) MkdirAll(name string, perm fs.FileMode) error { return mkdirAll(name
 func (osFS) Rename(oldname, newname string) error         { return MarkNoSpace(rename(oldname, newname)) }
 func (osFS) Remove(name string) error                     { return MarkNoSpace(remove(name)) }
 
-func (osFS) ReadDir(name string) ([]fs.DirEntry, error) {
-	return withDescriptor(func() ([]fs.DirEntry, error) { return readDir(name) })
-}
-
 // SyncDir waits longer for a descriptor than other calls, because a failed sync fails its log.
 func (osFS) SyncDir(name string) error {
 	for began := time.Now(); ; {

@@ -30,7 +30,8 @@ type FS interface {
 	// Stat describes name and follows symbolic links.
 	Stat(name string) (fs.FileInfo, error)
 
-	// ReadDir lists the directory name, sorted by name.
+	// ReadDir lists the directory name, sorted by name. It may miss entries that change
+	// meanwhile: beside a writer, use List.
 	ReadDir(name string) ([]fs.DirEntry, error)
 
 	// MkdirAll creates name and its missing parents. It is not durable until

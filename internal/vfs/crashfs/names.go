@@ -6,7 +6,6 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -83,25 +82,6 @@ func (f *FS) Stat(name string) (fs.FileInfo, error) {
 		return nil, &fs.PathError{Op: "stat", Path: name, Err: err}
 	}
 	return bootInfo{n.info(filepath.Base(name)), f.boot}, nil
-}
-
-// ReadDir implements vfs.FS.
-func (f *FS) ReadDir(name string) ([]fs.DirEntry, error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	n, err := f.findLocked(name)
-	if err == nil && !n.mode.IsDir() {
-		err = syscall.ENOTDIR
-	}
-	if err != nil {
-		return nil, &fs.PathError{Op: "open", Path: name, Err: err}
-	}
-	var entries []fs.DirEntry
-	for base, n := range n.names {
-		entries = append(entries, fs.FileInfoToDirEntry(n.info(base)))
-	}
-	slices.SortFunc(entries, func(a, b fs.DirEntry) int { return strings.Compare(a.Name(), b.Name()) })
-	return entries, nil
 }
 
 // MkdirAll implements vfs.FS. Each directory made is an operation.

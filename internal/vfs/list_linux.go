@@ -1,0 +1,114 @@
+package vfs
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+// zfsMagic is missing in package unix.
+const zfsMagic = 0x2fc12fc1
+
+// localTypes are file systems that only this kernel changes. It locks a directory against
+// renames for the length of one getdents call.
+var localTypes = []uint32{
+	unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.TMPFS_MAGIC, unix.BTRFS_SUPER_MAGIC,
+	unix.F2FS_SUPER_MAGIC, unix.OVERLAYFS_SUPER_MAGIC, zfsMagic,
+}
+
+// ReadDir implements FS.
+func (o osFS) ReadDir(name string) ([]fs.DirEntry, error) {
+	entries, _, err := o.listAtOnce(name)
+	return entries, err
+}
+
+// listAtOnce reads a directory with one system call, if it can.
+func (osFS) listAtOnce(dir string) (entries []fs.DirEntry, atomic bool, err error) {
+	entries, err = withDescriptor(func() (entries []fs.DirEntry, err error) {
+		if entries, atomic = getdentsOnce(dir); atomic {
+			return entries, nil
+		}
+		return readDir(dir) // which also has the error, if there is one
+	})
+	return entries, atomic, err
+}
+
+// maxListingBytes bounds the buffer of getdentsOnce. It holds more than a million files.
+const maxListingBytes = 64 << 20
+
+func getdentsOnce(dir string) (_ []fs.DirEntry, ok bool) {
+	fd, err := unix.Open(dir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return nil, false
+	}
+	defer unix.Close(fd)
+	var system unix.Statfs_t
+	var stat unix.Stat_t
+	if errors.Join(unix.Fstatfs(fd, &system), unix.Fstat(fd, &stat)) != nil || !slices.Contains(localTypes, uint32(system.Type)) {
+		return nil, false
+	}
+	// The size of a directory is only a hint. A signal also ends the call early.
+	size := 4096 + 3*min(stat.Size, maxListingBytes)
+	for range 8 {
+		buf := make([]byte, min(size, maxListingBytes))
+		n, err := unix.Getdents(fd, buf)
+		if err != nil {
+			return nil, false
+		}
+		var rest [512]byte
+		if more, err := unix.Getdents(fd, rest[:]); more == 0 && err == nil && len(buf)-n >= len(rest) {
+			return parseDirents(dir, buf[:n])
+		}
+		if _, err := unix.Seek(fd, 0, unix.SEEK_SET); err != nil {
+			return nil, false
+		}
+		size = max(size, 4*int64(n))
+	}
+	return nil, false
+}
+
+// direntTypes are the usual values of d_type. For others, parseDirents calls lstat.
+var direntTypes = map[byte]fs.FileMode{unix.DT_REG: 0, unix.DT_DIR: fs.ModeDir, unix.DT_LNK: fs.ModeSymlink}
+
+// parseDirents reads records of struct linux_dirent64.
+func parseDirents(dir string, buf []byte) (entries []fs.DirEntry, ok bool) {
+	const lengthAt, typeAt, nameAt = 16, 18, 19
+	for len(buf) > 0 {
+		record := buf[:binary.NativeEndian.Uint16(buf[lengthAt:])]
+		buf = buf[len(record):]
+		name, _, _ := bytes.Cut(record[nameAt:], []byte{0})
+		e := &dirent{dir: dir, name: string(name)}
+		if e.name == "." || e.name == ".." {
+			continue
+		}
+		if e.mode, ok = direntTypes[record[typeAt]]; !ok {
+			info, err := e.Info()
+			if err != nil {
+				return nil, false
+			}
+			e.mode = info.Mode().Type()
+		}
+		entries = append(entries, e)
+	}
+	slices.SortFunc(entries, func(a, b fs.DirEntry) int { return strings.Compare(a.Name(), b.Name()) })
+	return entries, true
+}
+
+type dirent struct {
+	dir, name string
+	mode      fs.FileMode
+}
+
+func (e *dirent) Name() string      { return e.name }
+func (e *dirent) IsDir() bool       { return e.mode.IsDir() }
+func (e *dirent) Type() fs.FileMode { return e.mode }
+func (e *dirent) Info() (fs.FileInfo, error) {
+	return os.Lstat(e.dir + string(filepath.Separator) + e.name)
+}
