@@ -126,6 +126,9 @@ func (p *partition) openLocked(opts Options) (*Log, error) {
 	}
 	l, err := p.openLog(opts)
 	p.brokerClosed = false // from now on its own state file tells
+	if p.deletedMeanwhile(err) {
+		return nil, fmt.Errorf("%w: %w", ErrNoPartition, err)
+	}
 	if err != nil {
 		p.put(err)
 		return nil, err

@@ -48,11 +48,7 @@ func (d *Dir) Refresh() error {
 		return fmt.Errorf("refresh: %w", err)
 	}
 	defer d.working.Done()
-	gone, err := d.listAgain()
-	errs := []error{err, d.deletions.Load(d.has)}
-	for _, p := range gone {
-		errs = append(errs, p.forget())
-	}
+	errs := []error{d.listAndForget()}
 	for _, p := range d.all() {
 		p.setAside.Store(nil) // it may be whole by now
 		p.topicID.Store(nil)
@@ -60,7 +56,9 @@ func (d *Dir) Refresh() error {
 		if l == nil || l.closed() {
 			continue
 		}
-		if err := l.Refresh(); err != nil && !errors.Is(err, ErrClosed) {
+		if err := l.Refresh(); p.deletedMeanwhile(err) {
+			errs = append(errs, d.listAndForget())
+		} else if err != nil && !errors.Is(err, ErrClosed) {
 			errs = append(errs, fmt.Errorf("partition %s: %w", p.topicPartition, err))
 		}
 	}
@@ -68,6 +66,25 @@ func (d *Dir) Refresh() error {
 		return fmt.Errorf("refresh log directory %s: %w", d.path, err)
 	}
 	return nil
+}
+
+// listAndForget lists the partitions, and closes the logs of those that are gone.
+func (d *Dir) listAndForget() error {
+	gone, err := d.listAgain()
+	errs := []error{err, d.deletions.Load(d.has)}
+	for _, p := range gone {
+		errs = append(errs, p.forget())
+	}
+	return errors.Join(errs...)
+}
+
+// deletedMeanwhile reports whether err comes from another process having deleted the partition.
+func (p *partition) deletedMeanwhile(err error) bool {
+	if err == nil || !p.dir.opts.ReadOnly {
+		return false
+	}
+	_, err = p.dir.opts.FS.Stat(p.path)
+	return errors.Is(err, fs.ErrNotExist)
 }
 
 // listAgain replaces the list, and returns what is no longer in it. Partitions that

@@ -495,6 +495,12 @@ func (w *walk) collectAborted(from int64) error {
 		return errStale
 	}
 	err := w.aborted.Collect(set, s, from, to, l.acquireHere)
+	if err == nil {
+		// Later segments stop listing a transaction once compaction has removed its records.
+		if err = s.CheckName(); err != nil {
+			w.aborted.Forget()
+		}
+	}
 	if err == nil && l.generation() != w.generation {
 		w.aborted.Forget()
 		return errStale

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"math"
 	"sync"
 
 	"github.com/seglog/seglog/internal/keyindex"
@@ -167,9 +168,24 @@ func (x *indexedLog) Writable() bool { return !x.log.opts.ReadOnly && x.log.file
 // With Options.KeyIndex it reads one batch. Without the index it reads the log backwards, a
 // segment at a time, so a missing key costs reading the whole log.
 func (l *Log) LatestByKey(ctx context.Context, key []byte) (last Record, found bool, err error) {
-	err = l.onOneFileSet(ctx, func() error {
-		last, found, err = l.lastOfKey(ctx, key, 0, l.lastStable(), ReadCommitted)
-		return err
+	var from, generation int64
+	err = l.onOneFileSet(ctx, func() (int64, error) {
+		if generation != l.generation() {
+			from, found, generation = 0, false, l.generation()
+		}
+		// Compaction goes from the oldest record on, so it has dropped no later one of the key
+		// as long as this one is there.
+		if found && l.stillHas(last.Offset) {
+			return math.MaxInt64, nil
+		} else if found {
+			from = 0
+		}
+		to := l.lastStable()
+		last, found, err = l.lastOfKey(ctx, key, from, to, ReadCommitted)
+		if err == nil {
+			from = to
+		}
+		return to, err
 	})
 	if err != nil {
 		return Record{}, false, fmt.Errorf("latest by key: %w", err)
@@ -177,10 +193,17 @@ func (l *Log) LatestByKey(ctx context.Context, key []byte) (last Record, found b
 	return last, found, nil
 }
 
+// stillHas reports whether there is a record at offset.
+func (l *Log) stillHas(offset int64) bool {
+	_, err := l.Get(offset)
+	return err == nil
+}
+
 // onOneFileSet calls read again if segments were replaced or removed meanwhile. Compaction may
-// have dropped the newest record of a key in favour of one beyond the range that read
-// searched.
-func (l *Log) onOneFileSet(ctx context.Context, read func() error) error {
+// have dropped the newest record of a key in favour of one at or above to, where read has stopped.
+// It goes only by sealed segments, so a second call is enough unless the writer has rolled too.
+func (l *Log) onOneFileSet(ctx context.Context, read func() (to int64, err error)) error {
+	again := false
 	for {
 		before, err := l.refreshIfChanged(-1)
 		if err == nil {
@@ -189,7 +212,7 @@ func (l *Log) onOneFileSet(ctx context.Context, read func() error) error {
 		if err != nil {
 			return err
 		}
-		err = read()
+		to, err := read()
 		after, serr := l.currentFileSet()
 		if serr != nil {
 			return serr
@@ -197,6 +220,11 @@ func (l *Log) onOneFileSet(ctx context.Context, read func() error) error {
 		if after.same(&before) || err != nil && !recordsWentAway(err) {
 			return err
 		}
+		sealedAbove := after.files.SealedAbove(to) || l.set().Active.Base() > to
+		if again && err == nil && !sealedAbove && after.generation == before.generation {
+			return nil
+		}
+		again = true
 		if cause := waiting.Err(ctx); cause != nil {
 			return cause
 		}
@@ -255,23 +283,23 @@ func (k *KeyTable) Latest(ctx context.Context, key []byte) (Record, bool, error)
 // follow adds the records that are new. After a truncation it starts over.
 func (k *KeyTable) follow(ctx context.Context) error {
 	l := k.log
-	return l.onOneFileSet(ctx, func() error {
+	return l.onOneFileSet(ctx, func() (int64, error) {
 		if generation := l.generation(); generation != k.generation {
 			k.newest.Clear()
 			k.generation, k.next = generation, 0
 		}
 		from, to := max(k.next, l.logStart()), l.lastStable()
 		if from >= to {
-			return nil
+			return to, nil
 		}
 		for r, err := range l.Records(ctx, from, &IterOptions{To: to, Isolation: ReadCommitted}) {
 			if err != nil {
-				return err
+				return to, err
 			}
 			k.newest.Add(r.Key, r.Offset)
 			k.next = r.Offset + 1
 		}
 		k.next = max(k.next, to)
-		return nil
+		return to, nil
 	})
 }

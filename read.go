@@ -338,6 +338,9 @@ func (l *Log) readOnce(r *lookup.Reader, offset int64, maxBytes int, opts *ReadO
 			return res, errStale
 		}
 		txns, err := replay.Listed(nil, set, s, offset, res.NextOffset, l.acquireHere)
+		if err == nil {
+			err = s.CheckName() // see walk.collectAborted
+		}
 		if err != nil {
 			return res, err
 		}

@@ -1,8 +1,10 @@
 package seglog
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/seglog/seglog/internal/logfiles"
 	"github.com/seglog/seglog/internal/segmentset"
@@ -45,12 +47,13 @@ func (l *Log) refresh() error {
 		}
 	}
 	cut := l.cutBefore(fresh)
+	set, unused := keepUnchanged(old, fresh.set())
 	l.producers.Manager, l.epochs = fresh.producers.Manager, fresh.epochs
 	l.recovery, l.writerClosed = fresh.recovery, fresh.writerClosed
 	l.files.Adopt(fresh.files)
 	l.end.Store(min(before, fresh.end.Load()))
 	l.publish(func(v *view) {
-		v.set, v.start = fresh.set(), fresh.logStart()
+		v.set, v.start = set, fresh.logStart()
 		if cut < before {
 			v.truncate(cut)
 		}
@@ -61,10 +64,24 @@ func (l *Log) refresh() error {
 	l.durable.Store(fresh.durable.Load())
 	l.arrivals.announce()
 	var errs []error
-	for s := range old.Ascending() {
+	for _, s := range unused {
 		errs = append(errs, s.Retire())
 	}
 	return errors.Join(errs...)
+}
+
+// keepUnchanged returns fresh with the segments of old that have not changed, and all that it leaves
+// out of both. So a call that starts over after a refresh does not open every file again.
+func keepUnchanged(old, fresh *segmentset.Set) (_ *segmentset.Set, unused []*segment.Segment) {
+	all := fresh.Slice()
+	for s := range old.Ascending() {
+		i, found := slices.BinarySearchFunc(all, s.Base(), func(s *segment.Segment, base int64) int { return cmp.Compare(s.Base(), base) })
+		if found && all[i].Equals(s) {
+			all[i], s = s, all[i]
+		}
+		unused = append(unused, s)
+	}
+	return segmentset.New(all), unused
 }
 
 // cutBefore returns the offset to which the writer has truncated the log since the last
@@ -90,24 +107,24 @@ func (l *Log) openAnew() (*Log, error) {
 // openAgain opens a read-only log of the same directory, and knows its producers if
 // asked to. A writer in another process may remove and truncate files meanwhile: then
 // it looks anew.
-func (l *Log) openAgain(producers bool) (*Log, error) {
-	for again := maxRetries; ; again-- {
-		fresh := newLog(l.files.Path, l.opts)
+func (l *Log) openAgain(producers bool) (fresh *Log, err error) {
+	l.files.Retry(func() bool {
+		fresh = newLog(l.files.Path, l.opts)
 		fresh.opened, fresh.places = l.opened, l.places
 		fresh.owner, fresh.files.Host, fresh.live = l.owner, l.owner, l.live
-		err := fresh.openReadOnly()
-		if err == nil && producers {
+		if err = fresh.openReadOnly(l.set()); err == nil && producers {
 			err = fresh.knowProducersLocked()
 		}
-		if err == nil {
-			fresh.addFileFindings()
-			return fresh, nil
+		if err != nil {
+			err = errors.Join(err, fresh.retireAll())
 		}
-		err = errors.Join(err, fresh.retireAll())
-		if !errors.Is(err, errStale) && !fileWentAway(err) || again == 0 {
-			return nil, err
-		}
+		return errors.Is(err, errStale) || fileWentAway(err)
+	})
+	if err != nil {
+		return nil, err
 	}
+	fresh.addFileFindings()
+	return fresh, nil
 }
 
 // retireAll closes the segments of a log that is given up.
@@ -121,17 +138,31 @@ func (l *Log) retireAll() error {
 	return errors.Join(errs...)
 }
 
-// openReadOnly opens what is there without changing it.
-func (l *Log) openReadOnly() error {
-	found, err := l.files.Survey()
+// openReadOnly opens what is there without changing it. earlier has the segments of the last
+// refresh, or is nil.
+func (l *Log) openReadOnly(earlier *segmentset.Set) error {
+	found, err := l.files.Survey(earlier.Bases()...)
 	if err != nil {
 		return err
 	}
 	if len(found.Bases) == 0 {
 		return l.openEmpty()
 	}
-	l.publishSegments(l.files.Open(found))
-	return l.findEnd()
+	segments := l.files.Open(found)
+	for i := 0; earlier != nil && i < len(segments); i++ {
+		if s := earlier.Floor(segments[i].Base()); s != nil && s.Base() == segments[i].Base() {
+			segments[i].Follows(s)
+		}
+	}
+	l.publishSegments(segments)
+	if err := l.findEnd(); err != nil {
+		return err
+	}
+	outdated, err := l.files.Outdated(l.set().Active)
+	if err == nil && outdated {
+		return errStale
+	}
+	return err
 }
 
 // openEmpty opens a read-only log without segments. A full truncation removes the old segments

@@ -18,8 +18,8 @@ import (
 // errStale: the reader has noticed the change itself.
 var errStale = errors.New("the log has changed meanwhile")
 
-// maxRetries is how often a reader meets an error before it believes it, though the log keeps
-// changing.
+// maxRetries is how often in a row a reader meets the same error before it believes it, though
+// the log keeps changing.
 const maxRetries = 10
 
 // attempt is what a read went by.
@@ -27,6 +27,7 @@ type attempt struct {
 	set        *segmentset.Set
 	generation int64
 	retries    int
+	cause      string // the error that retries counts
 }
 
 func (l *Log) newAttempt() attempt {
@@ -61,7 +62,7 @@ func (l *Log) retry(a *attempt, err error) error {
 		err = l.awaitOtherSet(a.set)
 	case (damaged || errors.Is(err, ErrNoRecord)) && l.generation() != a.generation:
 		err = nil
-	case l.opts.ReadOnly && (damaged || fileWentAway(err)) && a.retries < maxRetries:
+	case l.opts.ReadOnly && (damaged || fileWentAway(err)):
 		err = l.refreshAfter(a, err)
 	}
 	v := l.view.Load()
@@ -92,19 +93,32 @@ func (l *Log) awaitOtherSet(set *segmentset.Set) error {
 
 // refreshAfter refreshes a read-only log whose files have changed. Otherwise cause stands.
 func (l *Log) refreshAfter(a *attempt, cause error) error {
+	if text := cause.Error(); text != a.cause {
+		a.cause, a.retries = text, 0
+	}
 	var damage *CorruptionError
-	concerns := int64(math.MaxInt64)
+	concerns, limit := int64(math.MaxInt64), maxRetries
 	if errors.As(cause, &damage) {
 		concerns = damage.BaseOffset
 	}
-	if _, err := l.refreshIfChanged(concerns); err != nil {
+	var err error
+	gone := errors.Is(cause, fs.ErrNotExist)
+	if gone {
+		limit *= maxRetries // a writer may replace one segment all the time
+	}
+	switch a.retries++; {
+	case a.retries > limit:
+		return cause
+	case !gone:
+		_, err = l.refreshIfChanged(concerns)
+	case l.set() == a.set:
+		err = l.Refresh()
+	}
+	if err != nil {
 		return errors.Join(cause, err)
 	}
 	if l.set() == a.set {
 		return cause
-	}
-	if !errors.Is(cause, fs.ErrNotExist) { // a writer may remove segments all the time
-		a.retries++
 	}
 	return nil
 }

@@ -33,24 +33,36 @@ type SegmentInfo struct {
 
 // Segments describes the segments from the oldest on. It opens each of them.
 func (l *Log) Segments() (infos []SegmentInfo, err error) {
+	known := map[[3]int64]SegmentInfo{}
 	err = l.retrying(func() (err error) {
-		infos, err = l.describeAll()
+		infos, err = l.describeAll(known)
 		return err
 	})
 	return infos, err
 }
 
-func (l *Log) describeAll() ([]SegmentInfo, error) {
+// describeAll does not open a sealed segment that an earlier attempt has put in known, so a writer
+// that keeps replacing segments does not starve it.
+func (l *Log) describeAll(known map[[3]int64]SegmentInfo) ([]SegmentInfo, error) {
 	if l.closed() {
 		return nil, fmt.Errorf("segments: %w", ErrClosed)
 	}
 	var infos []SegmentInfo
-	set := l.set()
-	end := l.end.Load()
+	v := l.view.Load()
+	set, end := v.set, l.end.Load()
 	for s := range set.Ascending() {
-		info, err := l.describe(s)
-		if err != nil {
-			return nil, fmt.Errorf("segment %d: %w", s.Base(), err)
+		_, next := set.Around(s.Base())
+		key := [3]int64{v.generation, s.Base(), next}
+		info, ok := known[key]
+		if !ok || s == set.Active {
+			var err error
+			if info, err = l.describe(s); err != nil {
+				return nil, fmt.Errorf("segment %d: %w", s.Base(), err)
+			}
+			known[key] = info
+			if l.opts.ReadOnly && info.LastOffset >= next { // a writer has merged it with the next, or they overlap
+				return nil, &fs.PathError{Op: "describe", Path: s.LogPath(), Err: fs.ErrNotExist}
+			}
 		}
 		info.Active = s == set.Active
 		info.NextOffset = end

@@ -82,23 +82,6 @@ func (l *closedLog) lockAndList(change bool) (logfiles.Segments, error) {
 	return found, l.RemoveBegun(found)
 }
 
-// listReadable is the segments that there are to read.
-func (l *closedLog) listReadable() (logfiles.Segments, error) {
-	entries, err := l.FS.ReadDir(l.Path)
-	if err != nil {
-		return logfiles.Segments{}, err
-	}
-	verdict, err := l.PlanDespiteDamage()
-	if err != nil {
-		return logfiles.Segments{}, err
-	}
-	found := verdict.Segments()
-	if len(found.Bases) == 0 {
-		return found, logfiles.NotALog(entries)
-	}
-	return found.WithoutBegun(l.FS, l.Path), l.ReadState()
-}
-
 // repairOptions are those of a segment whose log has so many bytes. Its indexes
 // get no more room than they can need: it is mapped for as long as they grow.
 func (l *closedLog) repairOptions(bytes int64) segment.Options {

@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -100,7 +101,12 @@ func (r *recovering) run(ctx context.Context, dir, newDir string) error {
 	if err != nil {
 		return err
 	}
-	if err := r.openSource(ctx, dir); err != nil {
+	source, err := r.openSource(ctx, dir)
+	if err != nil {
+		return err
+	}
+	defer source.Close()
+	if err := r.bounds(); err != nil {
 		return err
 	}
 	if r.out, err = newForRepair(newDir, r.opts.FS, r.opts.IndexIntervalBytes); err != nil {
@@ -119,18 +125,26 @@ func (r *recovering) run(ctx context.Context, dir, newDir string) error {
 	return err
 }
 
-// openSource finds the segments and offsets to be copied.
-func (r *recovering) openSource(ctx context.Context, dir string) error {
-	l, err := newForRepair(dir, r.opts.FS, 0)
-	if err != nil {
-		return err
+// openSource finds the segments to be copied, and holds them against a writer's changes.
+func (r *recovering) openSource(ctx context.Context, dir string) (*logfiles.Pinned, error) {
+	fsys := r.opts.FS
+	if fsys == nil {
+		fsys = vfs.OS
 	}
-	found, err := l.listReadable()
+	source, err := logfiles.Pin(fsys, logfiles.Located(fsys, dir), r.opts.From, cmp.Or(r.opts.To, math.MaxInt64))
 	if err != nil {
-		return err
+		return nil, err
 	}
-	r.findings = findings{ctx: ctx, log: l, dir: found, jobs: r.opts.Jobs, tell: r.opts.Progress}
-	return r.bounds()
+	l, err := newForRepair(dir, source, 0)
+	if err == nil {
+		err = l.ReadState()
+	}
+	if err != nil {
+		source.Close()
+		return nil, err
+	}
+	r.findings = findings{ctx: ctx, log: l, dir: source.Segments, jobs: r.opts.Jobs, tell: r.opts.Progress}
+	return source, nil
 }
 
 // writeOutput creates and locks the new directory, and copies into it.

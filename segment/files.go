@@ -85,10 +85,13 @@ func (s *Segment) openFilesLocked(toWrite bool) error {
 		s.open.seen = sight{fi.Size(), fi.ModTime()}
 	}
 	err = errors.Join(s.openIndexesLocked(toWrite, first), s.openTxnIndex(false))
-	if err == nil && first && s.opts.ReadOnly {
-		err = s.leaveOutRoomLocked()
+	if err == nil && s.opts.ReadOnly {
+		err = s.identifyLocked(fi, first)
 	}
 	if err != nil {
+		if first && s.listed != nil { // the next attempt may find another file
+			s.size.Store(-1)
+		}
 		s.closeFilesLocked()
 		return err
 	}

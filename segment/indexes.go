@@ -123,13 +123,19 @@ func (s *Segment) indexedPastEnd(newestPastEnd bool) int64 {
 	return 0
 }
 
-var errCutShort = errors.New("the file ends here, but its index lists later records")
+var (
+	errCutShort  = errors.New("the file ends here, but its index lists later records")
+	errShortened = errors.New("the file ends here, but later records were there while the log was open")
+)
 
 // atEnd is io.EOF, or the damage of a sealed segment that was cut between two batches.
 // Compaction leaves such gaps too, but no index entries in them.
 func (c *Scanner) atEnd() error {
 	if lost := c.seg.open.lostOffset; lost > 0 && c.bound.Sealed && lost < c.bound.Upper && !c.Behind() {
 		return c.damage(0, c.last+1, c.bound.Upper-1, errCutShort)
+	}
+	if id := &c.seg.open.id; id.shortened && c.bound.Sealed && id.lostFrom < c.bound.Upper {
+		return c.damage(0, id.lostFrom, c.bound.Upper-1, errShortened)
 	}
 	return io.EOF
 }

@@ -113,6 +113,7 @@ type Segment struct {
 		resting bool  // open, but without descriptors; see rest.go
 		seen    sight // the log when its end was found
 		parked  bool  // writable, but at most open for reading; changed by the writer only
+		id      identity
 
 		aborted listPlace
 		list    []AbortedTxn // with listInMemory
@@ -125,6 +126,9 @@ type Segment struct {
 		TimestampOffset
 		known bool
 	}
+
+	listed   fs.FileInfo // see Listed; or nil
+	outdated atomic.Bool // its name has led to another file
 
 	absent      bool        // see OpenAbsent
 	distrusted  bool        // see DistrustAborted
@@ -311,10 +315,13 @@ func (s *Segment) txnIndexPath() string {
 }
 
 // Size is the length in bytes of the whole batches in the log file. For a
-// segment that was not opened yet it asks the file system.
+// segment that was not opened yet it is the size of the file.
 func (s *Segment) Size() (int64, error) {
 	if n := s.End(); n >= 0 {
 		return n, nil
+	}
+	if listed := s.listed; listed != nil {
+		return listed.Size(), nil
 	}
 	fi, err := s.opts.FS.Stat(s.LogPath())
 	if err != nil {

@@ -115,7 +115,7 @@ func (s *Segment) BoundTail(durable int64) (Recovery, error) {
 		}
 	}
 	s.setNewest(found.newest)
-	return found.out, nil
+	return found.out, s.noteTailLocked()
 }
 
 // tail finds the end of a log that may be being written to.

@@ -23,19 +23,17 @@ import (
 // directory checks the log in v.dir.
 func (v *verification) directory() error {
 	v.writer() // before the listing, which a writer may outdate and then stop
-	entries, err := v.opts.FS.ReadDir(v.dir)
+	to := int64(math.MaxInt64)
+	if v.still {
+		to = 0 // nothing needs to be held
+	}
+	pinned, err := logfiles.Pin(v.opts.FS, v.dir, 0, to)
 	if err != nil {
 		return err
 	}
-	verdict, err := v.files().PlanDespiteDamage()
-	if err != nil {
-		return err
-	}
-	found := verdict.Segments()
-	if len(found.Bases) == 0 {
-		return logfiles.NotALog(entries)
-	}
-	found = found.WithoutBegun(v.opts.FS, v.dir)
+	defer pinned.Close()
+	found := pinned.Segments
+	v.opts.FS = pinned
 	v.History, v.orphans = v.files().ReadHistory(), found.Orphans
 	v.broker = v.readBrokerFacts()
 	jobs := make([]*segmentCheck, len(found.Bases))
@@ -51,7 +49,7 @@ func (v *verification) directory() error {
 	if err := v.segments(jobs); err != nil {
 		return err
 	}
-	if err := v.others(entries, verdict, found); err != nil {
+	if err := v.others(pinned.Found); err != nil {
 		return err
 	}
 	if err := v.brokersStart(found.Bases[0]); err != nil {
@@ -79,12 +77,12 @@ func (v *verification) measure(jobs []*segmentCheck) error {
 
 // others checks the files that are no part of a segment, and tells of those that
 // have no business here.
-func (v *verification) others(entries []fs.DirEntry, verdict logfiles.Verdict, found logfiles.Segments) error {
+func (v *verification) others(found logfiles.Found) error {
 	dead := map[string]bool{}
-	for _, f := range verdict.Remove {
+	for _, f := range found.Leftovers {
 		dead[f.Name] = true
 	}
-	for _, e := range entries {
+	for _, e := range found.Entries {
 		f, ours := layout.ParseFile(e.Name())
 		_, cut := layout.CutOf(e.Name())
 		var err error
@@ -105,7 +103,7 @@ func (v *verification) others(entries []fs.DirEntry, verdict logfiles.Verdict, f
 		case dead[f.Name]:
 			err = v.about(Note, "leftover", f.Name, "removed when the log is next opened for writing")
 		case f.State == layout.Live:
-			err = v.other(f, found)
+			err = v.other(f, found.Segments)
 		}
 		if err != nil {
 			return err
@@ -133,7 +131,7 @@ func (v *verification) other(f layout.File, found logfiles.Segments) error {
 		switch {
 		case slices.Contains(v.telling, f.Base):
 			return v.about(Warning, "orphan", f.Name, "the log of that name is lost")
-		case !slices.Contains(found.Bases, f.Base):
+		case !slices.Contains(found.Bases, f.Base) && !v.writer(): // a writer removes the log first
 			return v.about(Warning, "orphan", f.Name, "there is no log of that name: removed when the log is next opened for writing")
 		}
 		return nil

@@ -293,6 +293,9 @@ func (v *verification) join(before, job *segmentCheck, txns *openTxns) error {
 			return err
 		}
 	}
+	if before != nil && before.next != job.base && v.left(job) {
+		before = nil // a truncation has removed this segment, and changed the one before
+	}
 	if err := v.gap(before, job); err != nil {
 		return err
 	}
@@ -320,6 +323,12 @@ func (v *verification) join(before, job *segmentCheck, txns *openTxns) error {
 		})
 	}
 	return nil
+}
+
+// left reports whether a writer has taken a segment out of the log since the listing.
+func (v *verification) left(job *segmentCheck) bool {
+	pinned, ok := v.opts.FS.(*logfiles.Pinned)
+	return ok && pinned.Left(job.base)
 }
 
 // gap looks why offsets are missing between two segments, if there are.

@@ -76,11 +76,11 @@ func (w *Writer) AddDirectory(ctx context.Context, cuts []Cut) error {
 // each is whole. It removes only those that it can do without.
 func (w *Writer) addFiles(ctx context.Context, dir string, wanted func(layout.File) bool) error {
 	full := filepath.Join(w.next.Source, dir)
-	entries, err := w.fs.ReadDir(full)
+	found, err := vfs.List(w.fs, full)
 	if err != nil {
 		return err
 	}
-	for _, e := range entries {
+	for _, e := range found.Entries {
 		f, _ := layout.ParseFile(e.Name())
 		if e.Type()&^fs.ModeSymlink != 0 || vfs.IsDir(w.fs, full, e) || f.State != layout.Live || !wanted(f) {
 			continue

@@ -27,13 +27,22 @@ var (
 // damaged, because the lost record may be the one that changed a setting. An
 // unfinished batch at the end is no damage: the broker may be running, or was killed.
 func Read(fsys vfs.FS, logDir string) (*Metadata, error) {
-	f, err := list(fsys, filepath.Join(logDir, DirName))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, ErrNone
-	}
 	var m *Metadata
-	if err == nil {
+	var err error
+	for before := (files{}); ; {
+		var f files
+		if f, err = list(fsys, filepath.Join(logDir, DirName)); errors.Is(err, fs.ErrNotExist) {
+			return nil, ErrNone
+		}
+		if err != nil {
+			break
+		}
+		// A running broker removes the files that a new snapshot covers.
 		m, err = f.read()
+		if !errors.Is(err, fs.ErrNotExist) || slices.Equal(f.snapshots, before.snapshots) && slices.Equal(f.segments, before.segments) {
+			break
+		}
+		before = f
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", DirName, err)
@@ -54,8 +63,8 @@ type files struct {
 
 func list(fsys vfs.FS, dir string) (files, error) {
 	found := files{fsys: fsys, dir: dir}
-	entries, err := fsys.ReadDir(dir)
-	for _, e := range entries {
+	listing, err := vfs.List(fsys, dir)
+	for _, e := range listing.Entries {
 		switch f, ok := layout.ParseFile(e.Name()); {
 		case !ok || f.State != layout.Live:
 		case f.Kind == layout.KRaftCheckpoint:

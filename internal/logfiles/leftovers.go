@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/segment"
@@ -18,8 +19,9 @@ import (
 type Segments struct {
 	Bases   []int64 // of the segments, ascending
 	Suffix  map[int64]string
-	Orphans []layout.File // index files whose log is gone, without a sign of why
-	Begun   []int64       // what WithoutBegun has left out of Bases
+	Logs    map[int64]fs.FileInfo // their log files, if Find has listed them
+	Orphans []layout.File         // index files whose log is gone, without a sign of why
+	Begun   []int64               // what WithoutBegun has left out of Bases
 }
 
 // WithoutBegun is Dir.WithoutBegun for a caller who has not read the state. Where nobody can
@@ -41,6 +43,9 @@ func (d *Dir) withoutBegun(s Segments) (Segments, error) {
 		base, clean := s.Bases[i], d.State.Clean
 		if base <= d.State.RecoveryPoint && i+1 < len(s.Bases) || clean != nil && clean.Segment == base {
 			continue // the log has gone on in it
+		}
+		if log := s.Logs[base]; log != nil && log.Size() > 0 {
+			continue
 		}
 		if size, err := d.look(s, i).Size(); err != nil {
 			return s, err
@@ -81,9 +86,21 @@ func (d *Dir) RemoveBegun(s Segments) error {
 // Open returns the segments, with their files still closed.
 func (d *Dir) Open(s Segments) []*segment.Segment {
 	all, o := make([]*segment.Segment, len(s.Bases)), d.SegmentOptions()
+	var gaps []checkpoint.Gap
+	if s.Logs != nil && len(all) > 1 {
+		gaps = checkpoint.ReadGaps(d.FS, d.Path)
+	}
 	for i, base := range s.Bases {
 		o.Suffix = s.Suffix[base]
 		all[i] = segment.Open(d.Path, base, o)
+		if log := s.Logs[base]; log != nil {
+			// Before a gap, the trimming of reserved space would look like a loss.
+			var next int64
+			if i+1 < len(all) && !slices.ContainsFunc(gaps, func(g checkpoint.Gap) bool { return g.To == s.Bases[i+1] }) {
+				next = s.Bases[i+1]
+			}
+			all[i].Listed(log, next)
+		}
 	}
 	return all
 }
@@ -348,20 +365,6 @@ func (d *Dir) Plan() (Verdict, error) {
 	v, err := decide(found, d.covered)
 	if err != nil {
 		return Verdict{}, fmt.Errorf("judge leftovers: %w", err)
-	}
-	return v, nil
-}
-
-// PlanDespiteDamage is Plan for a log that may be damaged: a swap log that cannot be read to
-// its end counts as a leftover, and replaces nothing.
-func (d *Dir) PlanDespiteDamage() (Verdict, error) {
-	found, err := d.List()
-	if err != nil {
-		return Verdict{}, err
-	}
-	v, err := decide(found, d.covered)
-	if err != nil {
-		return Verdict{keep: found.Live, Remove: append(v.Remove, v.rename...)}, nil
 	}
 	return v, nil
 }

@@ -8,8 +8,8 @@ import (
 )
 
 // Survey reads the state, and returns the segments that count under the names that they have
-// now. It changes nothing.
-func (d *Dir) Survey() (found Segments, err error) {
+// now. It changes nothing. A reader passes the base offsets that it has seen before.
+func (d *Dir) Survey(known ...int64) (found Segments, err error) {
 	if d.readOnly {
 		err = d.checkExists()
 	} else {
@@ -18,13 +18,33 @@ func (d *Dir) Survey() (found Segments, err error) {
 	if err == nil {
 		err = d.ReadState()
 	}
-	if err == nil {
+	if err == nil && d.readOnly {
+		found, err = d.surveyBeside(known)
+	} else if err == nil {
 		found, err = d.ListSegments()
 	}
 	if err != nil {
 		return found, err
 	}
 	return d.withoutBegun(found)
+}
+
+// surveyBeside lists the segments for a reader that has read the state.
+func (d *Dir) surveyBeside(known []int64) (Segments, error) {
+	found, err := d.Find(known, false)
+	if err != nil {
+		return Segments{}, err
+	}
+	if len(found.Bases) > 0 && found.Bases[0] > d.State.LogStartOffset { // the start may have moved since
+		later := New(d.FS, d.Path, true)
+		later.Host = d.Host
+		if err := later.ReadState(); err != nil {
+			return Segments{}, err
+		}
+		d.State.LogStartOffset = max(d.State.LogStartOffset, later.State.LogStartOffset)
+	}
+	_, err = d.findMissing(&found.Segments)
+	return found.Segments, err
 }
 
 // checkExists is what a reader does in place of Claim.

@@ -1,55 +1,46 @@
 package logfiles
 
 import (
-	"cmp"
 	"errors"
 	"io/fs"
-	"path/filepath"
-	"slices"
 
 	"github.com/seglog/seglog/internal/segmentset"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// Stamps describe the log files at one moment, sorted by name. A reader compares two to learn
+// Stamps describe the log files at one moment, by base offset. A reader compares two to learn
 // what a writer in another process has done.
 type Stamps []stamp
 
 type stamp struct {
-	name string
-	base int64
-	info fs.FileInfo
-	end  int64 // of its batches, or -1 if the reader has not read it
+	suffix string
+	base   int64
+	info   fs.FileInfo
+	end    int64 // of its batches, or -1 if the reader has not read it
 }
 
-// Stamps describes the log files, and those that are about to replace them. set has the
-// segments that the reader knows.
-func (d *Dir) Stamps(set *segmentset.Set) (Stamps, error) {
-	found, err := d.List()
+// Stamps describes the log files. set has the segments that the reader knows.
+func (d *Dir) Stamps(set *segmentset.Set) (all Stamps, err error) {
+	var found Found
+	d.Retry(func() bool {
+		found, err = d.Find(set.Bases(), true)
+		return errors.Is(err, fs.ErrNotExist)
+	})
 	if err != nil {
 		return nil, err
 	}
-	var all Stamps
-	for _, f := range append(found.Live, found.Swap...) {
-		if !isLog(f) {
-			continue
-		}
-		info, err := d.FS.Stat(filepath.Join(d.Path, f.Name))
-		if errors.Is(err, fs.ErrNotExist) {
-			continue // it was removed, or renamed, this moment
-		}
-		if err != nil {
-			return nil, err
-		}
+	for _, base := range found.Bases {
 		end := int64(-1)
-		if s := set.Floor(f.Base); s != nil && s.Base() == f.Base {
+		if s := set.Floor(base); s != nil && s.Base() == base {
 			end = s.End()
 		}
-		all = append(all, stamp{f.Name, f.Base, info, end})
+		all = append(all, stamp{found.Suffix[base], base, found.Logs[base], end})
 	}
-	slices.SortFunc(all, func(a, b stamp) int { return cmp.Compare(a.name, b.name) })
 	return all, nil
 }
+
+// SealedAbove reports whether a sealed segment may have offsets at or above offset.
+func (s Stamps) SealedAbove(offset int64) bool { return len(s) > 0 && s[len(s)-1].base > offset }
 
 // Extends reports whether the writer has only appended and rolled since before. A roll may
 // shorten a file by the zeros after its last batch.
@@ -59,7 +50,7 @@ func (s Stamps) Extends(before Stamps) bool {
 	}
 	for i, was := range before {
 		is := s[i]
-		if is.name != was.name || !vfs.SameFile(is.info, was.info) {
+		if is.base != was.base || is.suffix != was.suffix || !vfs.SameFile(is.info, was.info) {
 			return false
 		}
 		size, last := is.info.Size(), i+1 == len(before)

@@ -181,6 +181,16 @@ func (s *Set) Slice() []*segment.Segment {
 	return all
 }
 
+// Bases returns the base offsets in order. A nil Set has none.
+func (s *Set) Bases() (bases []int64) {
+	if s != nil {
+		for seg := range s.Ascending() {
+			bases = append(bases, seg.Base())
+		}
+	}
+	return bases
+}
+
 // Around returns the base offsets at or below offset and above it. Where there is no such
 // segment, it returns 0 and math.MaxInt64.
 func (s *Set) Around(offset int64) (from, to int64) {

@@ -18,6 +18,7 @@ import (
 // had open of them, and whatever it is asked, that is no damage, and it does not wait for
 // ever.
 func TestAReadOnlyLogGoesOnBesideACompaction(t *testing.T) {
+	kept := []int64{0, 2, 4, 6, 7}
 	for name, open := range map[string][]int64{"nothing": nil, "the second": {2}, "all": {0, 2, 4, 6}} {
 		for what, ask := range map[string]func(t *testing.T, ro *seglog.Log) error{
 			"records": func(t *testing.T, ro *seglog.Log) error {
@@ -26,22 +27,25 @@ func TestAReadOnlyLogGoesOnBesideACompaction(t *testing.T) {
 				return nil
 			},
 			"batches": func(t *testing.T, ro *seglog.Log) error {
-				for _, err := range ro.Batches(t.Context(), 0, nil) {
+				var found []int64
+				for b, err := range ro.Batches(t.Context(), 0, nil) {
 					if err != nil {
 						return err
 					}
+					found = append(found, b.BaseOffset())
 				}
-				return nil
+				return testkit.Complete(found, kept)
 			},
 			"read": func(_ *testing.T, ro *seglog.Log) error {
+				var found []int64
 				for next := int64(0); next < ro.Offsets().End; {
-					res, err := ro.Read(next, 100, nil)
+					res, err := ro.Read(next, 1, nil)
 					if err != nil {
 						return err
 					}
-					next = res.NextOffset
+					next, found = res.NextOffset, append(found, res.NextOffset-1)
 				}
-				return nil
+				return testkit.Complete(found, kept)
 			},
 			"get": func(_ *testing.T, ro *seglog.Log) error {
 				for o := range int64(8) {
@@ -130,12 +134,21 @@ func TestReadOnlyLogsBesideManyCompactions(t *testing.T) {
 			return nil
 		},
 		"all": func(int) error {
+			before := known()
 			if err := few.Refresh(); err != nil {
 				return err
 			}
-			for _, err := range few.Records(context.Background(), 0, nil) {
+			// A key may be missing only if a record after the end of the scan has replaced it.
+			found, end := map[string]int64{}, few.Offsets().End
+			for r, err := range few.Records(context.Background(), 0, nil) {
 				if err != nil {
 					return err
+				}
+				found[string(r.Key)] = r.Offset
+			}
+			for key, now := range known() {
+				if at, ok := found[key]; (!ok || at < before[key]) && now < end {
+					return fmt.Errorf("%s at %d (%v), want %d or above", key, at, ok, before[key])
 				}
 			}
 			_, err := few.Dirtiness()

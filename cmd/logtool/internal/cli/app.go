@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -16,6 +17,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/logfiles"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
@@ -182,11 +184,35 @@ func (app *App) OpenLog(dir string) (*seglog.Log, error) {
 		return nil, Hint(fmt.Errorf("%s is a file, not the directory of a log", dir), "logtool dump "+dir)
 	}
 	app.warnOfJournal(filepath.Join(dir, ".."))
-	log, err := seglog.Open(dir, seglog.Options{ReadOnly: true, LookupBytes: -1})
+	log, err := seglog.Open(dir, app.readOptions())
 	if errors.Is(err, seglog.ErrNotALog) {
 		return nil, Hint(fmt.Errorf("%s: %w", dir, err), "name the directory of one partition, the one that holds the .log files")
 	}
 	return log, err
+}
+
+func (app *App) readOptions() seglog.Options {
+	opts := seglog.Options{ReadOnly: true, LookupBytes: -1}
+	if pinned, ok := app.FS.(*logfiles.Pinned); ok {
+		opts.FS = pinned
+	}
+	return opts
+}
+
+// pin is for a command that reads segment files by name. Until release is called, app.FS and
+// OpenLog show the segments in dir as they are now, whatever a writer removes or replaces. If dir
+// holds no log it does nothing, and the command meets the error itself.
+func (app *App) pin(dir string) (release func()) {
+	pinned, err := logfiles.Pin(app.FS, dir, 0, math.MaxInt64)
+	if err != nil {
+		return func() {}
+	}
+	before := app.FS
+	app.FS = pinned
+	return func() {
+		app.FS = before
+		pinned.Close()
+	}
 }
 
 // interrupted returns the error that ended ctx, or nil. Loops that do not

@@ -48,7 +48,7 @@ func (c *catter) openSource(t target) (*source, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &source{catter: c, target: t, log: log, places: places{dir: t.path, log: log, fs: c.app.FS},
+	s := &source{catter: c, target: t, log: log, places: places{dir: t.path, fs: c.app.FS},
 		outcomes: outcomes{log: log}, since: math.MinInt64, until: math.MaxInt64, stride: 64}
 	if err := s.bound(); err != nil {
 		s.close()

@@ -18,6 +18,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/kafkadump"
 	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/logfiles"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
@@ -91,16 +92,15 @@ func (o *dumpOptions) check(app *App, cmd *cobra.Command) error {
 
 func (o *dumpOptions) run(ctx context.Context, app *App, paths []string) error {
 	var things []dumped
-	var all []string
 	for _, path := range paths {
 		thing, err := o.find(app, path)
 		if err != nil {
 			return err
 		}
-		things, all = append(things, thing), append(all, thing.files...)
+		things = append(things, thing)
 	}
 	if o.kafka {
-		return o.asKafka(app, all)
+		return o.asKafka(app, things)
 	}
 	d := &dumper{ctx: ctx, app: app, out: app.Out, opts: o}
 	damaged, places := "", int64(0)
@@ -109,7 +109,7 @@ func (o *dumpOptions) run(ctx context.Context, app *App, paths []string) error {
 		if err := d.title(thing, len(things)); err != nil {
 			return err
 		}
-		if err := d.all(thing.path, thing.isDir, thing.files); err != nil {
+		if err := d.all(thing); err != nil {
 			return err
 		}
 		if d.damage > places {
@@ -126,7 +126,19 @@ func (o *dumpOptions) run(ctx context.Context, app *App, paths []string) error {
 type dumped struct {
 	path  string
 	isDir bool
-	files []string // itself, or the logs in it
+}
+
+// read calls dump with the file, or with the logs in the directory, which no writer takes away meanwhile.
+func (t dumped) read(app *App, dump func(files []string) error) error {
+	if !t.isDir {
+		return dump([]string{t.path})
+	}
+	defer app.pin(t.path)()
+	files, err := logsOf(app, t.path)
+	if err != nil {
+		return err
+	}
+	return dump(files)
 }
 
 func (o *dumpOptions) find(app *App, path string) (dumped, error) {
@@ -135,10 +147,10 @@ func (o *dumpOptions) find(app *App, path string) (dumped, error) {
 		return dumped{}, err
 	}
 	if !info.IsDir() {
-		return dumped{path: path, files: []string{path}}, nil
+		return dumped{path: path}, nil
 	}
-	files, err := o.logsOf(app, path)
-	return dumped{path, true, files}, err
+	_, err = logsOf(app, path)
+	return dumped{path, true}, err
 }
 
 // title names a file that is one of several; a log does by itself.
@@ -152,17 +164,17 @@ func (d *dumper) title(thing dumped, of int) error {
 
 // logsOf lists the logs in a directory. Only names that a log has to the letter
 // count: anything else is somebody else's file.
-func (o *dumpOptions) logsOf(app *App, dir string) ([]string, error) {
-	bases, err := segmentBases(app.FS, dir)
+func logsOf(app *App, dir string) ([]string, error) {
+	found, err := findSegments(app.FS, dir)
 	if err != nil {
 		return nil, err
 	}
-	if len(bases) == 0 {
+	if len(found.Bases) == 0 {
 		return nil, Hint(fmt.Errorf("%s: %w", dir, seglog.ErrNotALog), "name the directory of one partition, the one that holds the .log files")
 	}
 	var files []string
-	for _, base := range bases {
-		files = append(files, filepath.Join(dir, layout.LogName(base)))
+	for _, base := range found.Bases {
+		files = append(files, filepath.Join(dir, layout.LogName(base)+found.Suffix[base]))
 	}
 	return files, nil
 }
@@ -178,32 +190,45 @@ func logPath(fsys vfs.FS, dir string, s seglog.SegmentInfo) string {
 	return filepath.Join(dir, layout.LogName(s.BaseOffset))
 }
 
-// segmentBases lists the base offsets of the logs in a directory, rising.
-func segmentBases(fsys vfs.FS, dir string) ([]int64, error) {
-	entries, err := fsys.ReadDir(dir)
-	if err != nil {
-		return nil, err
-	}
-	var bases []int64
-	for _, e := range entries {
-		f, ok := layout.ParseFile(e.Name())
-		if ok && f.Kind == layout.Log && f.State == layout.Live && e.Type().IsRegular() {
-			bases = append(bases, f.Base)
-		}
-	}
-	slices.Sort(bases)
-	return bases, nil
+// findSegments lists the segments in a directory.
+func findSegments(fsys vfs.FS, dir string) (found logfiles.Found, err error) {
+	files := logfiles.New(fsys, dir, true)
+	files.Retry(func() bool {
+		found, err = files.Find(nil, true)
+		return errors.Is(err, fs.ErrNotExist)
+	})
+	return found, err
 }
 
 // asKafka prints the files as Kafka's tool does, and what it says on stderr last.
-func (o *dumpOptions) asKafka(app *App, files []string) error {
+func (o *dumpOptions) asKafka(app *App, things []dumped) error {
 	wd, err := os.Getwd()
 	if err != nil {
 		return err
 	}
-	d := kafkadump.New(app.FS, app.Out, app.stderrAfterOut(), kafkadump.Options{
+	current := &struct{ vfs.FS }{app.FS}
+	d := kafkadump.New(current, app.Out, app.stderrAfterOut(), kafkadump.Options{
 		Deep: o.deep, Print: o.records, MaxBytes: o.maxBytes, WorkingDir: wd,
 	})
+	for _, thing := range things {
+		err := thing.read(app, func(files []string) error {
+			current.FS = app.FS
+			return kafkaFiles(app, d, files)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	if err := d.Findings(); err != nil {
+		return err
+	}
+	if d.Damaged() {
+		return Told(ErrDamage)
+	}
+	return nil
+}
+
+func kafkaFiles(app *App, d *kafkadump.Dumper, files []string) error {
 	for _, file := range files {
 		known, err := d.File(file)
 		var exception *kafkadump.Exception
@@ -216,12 +241,6 @@ func (o *dumpOptions) asKafka(app *App, files []string) error {
 		case !known:
 			return Told(fmt.Errorf("unknown kind of file: %s", file))
 		}
-	}
-	if err := d.Findings(); err != nil {
-		return err
-	}
-	if d.Damaged() {
-		return Told(ErrDamage)
 	}
 	return nil
 }
@@ -238,14 +257,14 @@ type dumper struct {
 	damage   int64 // places that were damaged
 }
 
-// all dumps the files that path stands for.
-func (d *dumper) all(path string, isDir bool, files []string) error {
+// all dumps the files that an argument stands for.
+func (d *dumper) all(thing dumped) error {
 	d.from, d.to = 0, math.MaxInt64
-	if !isDir {
-		return d.file(path)
+	if !thing.isDir {
+		return d.file(thing.path)
 	}
 	if d.opts.span.IsSet() {
-		log, err := d.app.OpenLog(path)
+		log, err := d.app.OpenLog(thing.path)
 		if err != nil {
 			return err
 		}
@@ -257,6 +276,11 @@ func (d *dumper) all(path string, isDir bool, files []string) error {
 			return err
 		}
 	}
+	return thing.read(d.app, d.logs)
+}
+
+// logs dumps those logs of a directory that have the chosen offsets.
+func (d *dumper) logs(files []string) error {
 	for i, file := range files {
 		if next := i + 1; next < len(files) && baseOf(files[next]) <= d.from || baseOf(file) >= d.to {
 			continue
@@ -365,11 +389,11 @@ func bySuffix(name string) layout.File {
 // endsItsLog reports whether no segment follows the one at path in its directory:
 // only there may the last batch be incomplete.
 func endsItsLog(fsys vfs.FS, path string, f layout.File) bool {
-	bases, err := segmentBases(fsys, filepath.Dir(path))
+	found, err := findSegments(fsys, filepath.Dir(path))
 	if err != nil || f.Kind != layout.Log {
 		return true
 	}
-	return len(bases) == 0 || bases[len(bases)-1] <= f.Base
+	return len(found.Bases) == 0 || slices.Max(found.Bases) <= f.Base
 }
 
 // heldByWriter reports whether a writer has the directory of the file at path:

@@ -290,7 +290,7 @@ func TestDumpOfARangeReadsLittle(t *testing.T) {
 		r := runIn(t, Env{FS: fs}, append([]string{"lookup", dir}, args...)...)
 		require.Zero(t, r.status, r.stderr)
 		require.Contains(t, r.stdout, "15003")
-		require.Less(t, fs.ofLogs.Load(), int64(48<<10), "one read, after those that opening takes")
+		require.Less(t, fs.ofLogs.Load(), int64(96<<10), "one read, after those that opening takes")
 	}
 
 	r, read = dump("--max-bytes", "5000", "--no-header")

@@ -81,12 +81,13 @@ func changedMeanwhile(err error) bool {
 }
 
 func (o *lookupOptions) look(ctx context.Context, dir string, byTime bool, timestamp int64) error {
+	defer o.app.pin(dir)()
 	log, err := o.app.OpenLog(dir)
 	if err != nil {
 		return err
 	}
 	defer log.Close()
-	l := &lookup{app: o.app, ctx: ctx, log: log, places: places{dir: dir, log: log, fs: o.app.FS}}
+	l := &lookup{app: o.app, ctx: ctx, log: log, places: places{dir: dir, fs: o.app.FS}}
 	defer l.places.close()
 	if l.infos, err = log.Segments(); err != nil {
 		return err

@@ -66,6 +66,7 @@ func (o *lsOptions) run(app *App, args []string) error {
 }
 
 func (o *lsOptions) segments(app *App, dir string) error {
+	defer app.pin(dir)()
 	log, err := app.OpenLog(dir)
 	if err != nil {
 		return err

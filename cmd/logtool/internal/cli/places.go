@@ -4,13 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
-	"path/filepath"
 	"slices"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/logfiles"
 	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
 
@@ -18,10 +17,9 @@ import (
 // to itself.
 type places struct {
 	dir string
-	log *seglog.Log
 	fs  vfs.FS
 
-	bases       []int64 // of the segments, as last listed
+	found       logfiles.Found // as last listed
 	seg         *segment.Segment
 	scan        segment.Scanner
 	first, last int64 // offsets of the batch that scan is at
@@ -36,13 +34,10 @@ func (p *places) open(base int64) (*segment.Segment, error) {
 	if err := p.close(); err != nil {
 		return nil, err
 	}
-	opts := segment.Options{FS: p.fs, ReadOnly: true}
-	// After a crash in the middle of a swap the segment has that name still.
-	_, err := p.fs.Stat(filepath.Join(p.dir, layout.LogName(base)))
-	if errors.Is(err, fs.ErrNotExist) {
-		opts.Suffix = layout.SwapSuffix
+	if err := p.list(); err != nil {
+		return nil, err
 	}
-	s := segment.Open(p.dir, base, opts)
+	s := segment.Open(p.dir, base, segment.Options{FS: p.fs, ReadOnly: true, Suffix: p.found.Suffix[base]})
 	if err := s.Acquire(); err != nil {
 		return nil, fmt.Errorf("open %s: %w", s.Name(), err)
 	}
@@ -60,38 +55,47 @@ func (p *places) close() error {
 	return err
 }
 
+func (p *places) list() (err error) {
+	if len(p.found.Bases) == 0 {
+		if p.found, err = logfiles.New(p.fs, p.dir, true).Find(nil, true); err == nil && len(p.found.Bases) == 0 {
+			err = seglog.ErrNotALog
+		}
+	}
+	return err
+}
+
 // floor returns the base offset of the last segment that does not begin above
 // offset.
 func (p *places) floor(offset int64) (int64, error) {
-	if p.bases == nil {
-		infos, err := p.log.Segments()
-		if err != nil {
-			return 0, err
-		}
-		for _, info := range infos {
-			p.bases = append(p.bases, info.BaseOffset)
-		}
+	if err := p.list(); err != nil {
+		return 0, err
 	}
-	i, found := slices.BinarySearch(p.bases, offset)
+	i, found := slices.BinarySearch(p.found.Bases, offset)
 	if !found {
 		i = max(i-1, 0)
 	}
-	return p.bases[i], nil
+	return p.found.Bases[i], nil
 }
 
-// position returns where the batch that holds offset, which is in the log, begins
-// in its .log file. Asking for the next offset again and again costs little.
+// position returns where the batch that holds offset begins in its .log file, or -1 if a writer has
+// removed it. Asking for the next offset again and again costs little.
 func (p *places) position(offset int64) (int64, error) {
 	if p.seg != nil && p.first <= offset && offset <= p.last {
 		return p.scan.Position(), nil
 	}
 	err := p.seek(offset)
+	if errors.Is(err, io.EOF) || changedMeanwhile(err) {
+		// A writer has appended, rolled or replaced the segment since it was listed.
+		logfiles.New(p.fs, p.dir, true).Retry(func() bool {
+			p.found = logfiles.Found{}
+			if err = p.close(); err == nil {
+				err = p.seek(offset)
+			}
+			return changedMeanwhile(err)
+		})
+	}
 	if errors.Is(err, io.EOF) {
-		// Written since the segment was opened, or in a segment begun since.
-		p.bases = nil
-		if err = p.close(); err == nil {
-			err = p.seek(offset)
-		}
+		return -1, nil
 	}
 	if err != nil {
 		return 0, fmt.Errorf("find the position of offset %d: %w", offset, err)
@@ -112,6 +116,8 @@ func (p *places) seek(offset int64) error {
 		return err
 	}
 	h, err := p.scan.Header()
-	p.first, p.last = h.BaseOffset, h.LastOffset
+	if p.first, p.last = h.BaseOffset, h.LastOffset; err == nil && h.Magic == record.MagicV2 && p.first > offset {
+		return io.EOF
+	}
 	return err
 }

@@ -67,6 +67,7 @@ batches of the formats before Kafka 0.11.`,
 
 func (o *statOptions) run(ctx context.Context, app *App, t target) error {
 	dir := t.path
+	defer app.pin(dir)()
 	log, err := app.OpenLog(dir)
 	if err != nil {
 		return err

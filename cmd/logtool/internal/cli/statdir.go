@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/profile"
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/layout"
@@ -111,7 +112,12 @@ func (s *selection) surveyLog(ctx context.Context, t target, p *profile.Profile)
 	}
 	p.BeginLog()
 	counted := newFigures(s.app, t.path, p)
-	_, unread := counted.read(ctx, log)
+	defer s.app.pin(t.path)()
+	pinned, unread := seglog.Open(t.path, s.app.readOptions())
+	if unread == nil {
+		defer pinned.Close()
+		_, unread = counted.read(ctx, pinned)
+	}
 	return one, counted.records, cmp.Or(err, unread, counted.damaged())
 }
 

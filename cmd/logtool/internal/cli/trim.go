@@ -293,6 +293,9 @@ func (app *App) segmentTime(dir string, s seglog.SegmentInfo) (int64, error) {
 		return s.MaxTimestamp, nil
 	}
 	info, err := app.FS.Stat(logPath(app.FS, dir, s))
+	if errors.Is(err, fs.ErrNotExist) { // a writer is replacing it
+		return app.Now().UnixMilli(), nil
+	}
 	if err != nil {
 		return 0, err
 	}

@@ -226,10 +226,10 @@ func (app *App) bytesSince(ctx context.Context, log *seglog.Log, s segmentUse, f
 		return s.Size, nil
 	}
 	if at, found, _ := log.OffsetForTime(from); found && at.Offset >= s.BaseOffset && at.Offset < s.NextOffset && at.Timestamp <= future {
-		p := places{dir: log.Dir(), log: log, fs: app.FS}
+		p := places{dir: log.Dir(), fs: app.FS}
 		defer p.close()
 		position, err := p.position(at.Offset)
-		return s.Size - position, err
+		return max(0, s.Size-max(0, position)), err
 	}
 	for b, err := range log.Batches(ctx, max(s.BaseOffset, log.Offsets().Start), &seglog.IterOptions{To: s.NextOffset}) {
 		if err != nil {

@@ -1,0 +1,155 @@
+package logfiles
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
+
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/segment"
+)
+
+// Found is the directory as a reader has found it.
+type Found struct {
+	Segments
+	Entries   []fs.DirEntry
+	Exact     bool          // Entries are those of the moment that Segments shows; else some may be gone
+	Leftovers []layout.File // what the next writer removes
+}
+
+// Find lists the segments for a reader, beside a writer that need not pause: seglog of any release,
+// or a broker. No segment is missing below the last one. known are base offsets that the caller has
+// seen before. With despiteDamage, a swap log that cannot be read to its end replaces nothing.
+//
+// It relies on the order of a swap. The new log is named .swap before any old one goes, old ones
+// go from the first on, and the new one then takes the name of the first. So a segment always has
+// one of two names. If it has neither, the name of the segment before it leads to a file that has
+// its records, or to none.
+func (d *Dir) Find(known []int64, despiteDamage bool) (Found, error) {
+	listing, err := vfs.List(d.FS, d.Path)
+	if err != nil {
+		return Found{}, err
+	}
+	found := Found{Entries: listing.Entries, Exact: listing.Exact}
+	if listing.Exact {
+		files := d.listOf(listing.Entries)
+		v, err := decide(files, d.covered)
+		if err != nil && despiteDamage && !errors.Is(err, fs.ErrNotExist) {
+			v, err = Verdict{keep: files.Live, Remove: append(v.Remove, v.rename...)}, nil
+		}
+		if err != nil {
+			err = fmt.Errorf("judge leftovers: %w", err)
+		} else {
+			found.Segments, found.Leftovers = v.Segments(), v.Remove
+			err = d.describe(&found.Segments)
+		}
+		if !errors.Is(err, fs.ErrNotExist) {
+			return found, err
+		}
+	}
+	found.Leftovers, found.Exact = nil, false
+	bases, swapping := candidates(listing, known)
+	found.Segments, err = d.probe(bases, swapping)
+	if err == nil && len(found.Bases) == 0 && len(bases) > 0 { // all that was listed has gone
+		err = &fs.PathError{Op: "list segments", Path: d.Path, Err: fs.ErrNotExist}
+	}
+	return found, err
+}
+
+// describe fills in s.Logs.
+func (d *Dir) describe(s *Segments) (err error) {
+	s.Logs = make(map[int64]fs.FileInfo, len(s.Bases))
+	for _, base := range s.Bases {
+		if s.Logs[base], err = d.statLog(base, s.Suffix[base]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (d *Dir) statLog(base int64, suffix string) (fs.FileInfo, error) {
+	return d.FS.Stat(filepath.Join(d.Path, layout.LogName(base)+suffix))
+}
+
+// candidates returns the base offsets that may have a segment, and those among them that may be
+// in a swap. Any file of a segment counts, under any name. Segments that were begun late in the
+// listing are left out, since there may be a hole below them.
+func candidates(listing vfs.Listing, known []int64) (bases []int64, swapping map[int64]bool) {
+	bases, swapping = slices.Clone(known), map[int64]bool{}
+	last := slices.Max(append(bases, -1))
+	for _, e := range listing.Entries {
+		if f, ok := layout.ParseFile(e.Name()); ok && f.Kind.Segment() && f.Kind != layout.Snapshot {
+			bases = append(bases, f.Base)
+			swapping[f.Base] = swapping[f.Base] || f.State == layout.Swap
+			if !listing.Late[f.Name] {
+				last = max(last, f.Base)
+			}
+		}
+	}
+	slices.Sort(bases)
+	return slices.DeleteFunc(slices.Compact(bases), func(base int64) bool { return base > last }), swapping
+}
+
+// probe asks for each segment by name, from the first on.
+func (d *Dir) probe(bases []int64, swapping map[int64]bool) (Segments, error) {
+	s, covered := Segments{Suffix: map[int64]string{}, Logs: map[int64]fs.FileInfo{}}, int64(0)
+	for _, base := range bases {
+		if base < covered {
+			continue
+		}
+		// A swap moves the segment from one name to the other and back, so one look at each is not enough.
+		names := []string{layout.SwapSuffix, "", layout.SwapSuffix, "", layout.SwapSuffix, ""}
+		if !swapping[base] {
+			names = names[1:]
+		}
+		for _, suffix := range names {
+			info, err := d.statLog(base, suffix)
+			if err == nil && suffix != "" {
+				_, covered, err = d.covered([]layout.File{{Kind: layout.Log, Base: base}})
+			}
+			if errors.Is(err, fs.ErrNotExist) || errors.Is(err, segment.ErrCorrupt) || err == nil && !info.Mode().IsRegular() {
+				continue
+			}
+			if err != nil {
+				return s, err
+			}
+			s.Bases, s.Suffix[base], s.Logs[base] = append(s.Bases, base), suffix, info
+			break
+		}
+	}
+	return s, nil
+}
+
+// Outdated reports whether last, which a reader has opened as the last segment, was sealed and
+// rewritten since the listing. It may then end below offsets that the reader has seen.
+func (d *Dir) Outdated(last *segment.Segment) (bool, error) {
+	info, err := d.FS.Stat(last.LogPath())
+	if err != nil || !segment.Rewritten(info) {
+		return false, err
+	}
+	now, err := d.Find([]int64{last.Base()}, true)
+	i, listed := slices.BinarySearch(now.Bases, last.Base())
+	return !listed || i+1 < len(now.Bases) && now.Bases[i+1] != last.NextOffset(), err
+}
+
+// maxAttempts bounds Retry where the error has another cause than the changes.
+const maxAttempts = 1000
+
+// Retry calls read again while it reports that a file has gone, as long as a writer can be the
+// cause: it gives up when the directory has stayed the same for ten attempts.
+func (d *Dir) Retry(read func() (again bool)) {
+	var before fs.FileInfo
+	for n, quiet := 0, 0; read() && n < maxAttempts && quiet < 10; n++ {
+		now, err := d.FS.Stat(d.Path)
+		if err != nil {
+			return
+		}
+		if quiet++; before != nil && !before.ModTime().Equal(now.ModTime()) {
+			quiet = 0
+		}
+		before = now
+	}
+}

@@ -1,0 +1,217 @@
+package testkit
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/internal/vfs/crashfs"
+	"github.com/seglog/seglog/internal/vfs/faultfs"
+)
+
+// Churn is a writer that keeps replacing the segments of its log, with a model of the records
+// that no compaction removes. All its batches have one size, so a position in one file is the
+// start of a batch in every other.
+type Churn struct {
+	Log *seglog.Log
+	// Pack makes rounds pack the log, too.
+	Pack bool
+
+	doomed [][]string // for each segment, the keys that are still to be overwritten
+
+	mu   sync.Mutex
+	kept []int64
+}
+
+// churnRounds is how many rounds rewrite a segment. After half of them, neighbours are merged.
+const churnRounds = 5
+
+// ChurnOptions are the options for the log of a Churn.
+func ChurnOptions() seglog.Options {
+	o := Compacted
+	o.SegmentBytes, o.SegmentIndexBytes, o.IndexIntervalBytes, o.AheadBytes = 90*(churnRounds+1), 256, 100, -1
+	return o
+}
+
+// NewChurn fills l, which has ChurnOptions, with segments.
+func NewChurn(t testing.TB, l *seglog.Log, segments int) *Churn {
+	c := &Churn{Log: l}
+	require.NoError(t, c.add(segments))
+	return c
+}
+
+// ChurnValue is the value of the record at offset. A record that is new has it as its key, too.
+func ChurnValue(offset int64) string { return fmt.Sprintf("%08d", offset) }
+
+func (c *Churn) put(key string, stays bool) error {
+	offset := c.Log.Offsets().End
+	_, err := c.Log.Append([]seglog.Record{{Timestamp: 1000 + offset, Key: []byte(key), Value: []byte(ChurnValue(offset))}}, nil)
+	if err == nil && stays {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.kept = append(c.kept, offset)
+	}
+	return err
+}
+
+func (c *Churn) add(segments int) (err error) {
+	for range segments {
+		var doomed []string
+		for i := range churnRounds + 1 {
+			key, stays := ChurnValue(c.Log.Offsets().End), i == len(c.doomed)%(churnRounds+1)
+			if err = errors.Join(err, c.put(key, stays)); !stays {
+				doomed = append(doomed, key)
+			}
+		}
+		_, rollErr := c.Log.Roll()
+		c.doomed, err = append(c.doomed, doomed), errors.Join(err, rollErr)
+	}
+	return err
+}
+
+// Round adds a segment, overwrites one key of each segment, and compacts the log.
+func (c *Churn) Round() error {
+	err := c.add(1)
+	for i, keys := range c.doomed {
+		if len(keys) > 0 {
+			c.doomed[i], err = keys[1:], errors.Join(err, c.put(keys[0], true))
+		}
+	}
+	_, rollErr := c.Log.Roll()
+	_, compactErr := c.Log.Compact(context.Background(), &seglog.CompactOptions{Full: true, MapBytes: 1 << 20})
+	if err = errors.Join(err, rollErr, compactErr); err == nil && c.Pack {
+		_, err = c.Log.Pack(context.Background(), nil)
+	}
+	return err
+}
+
+// Kept returns the offsets of the records so far that stay for ever, in order.
+func (c *Churn) Kept() []int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Clip(c.kept)
+}
+
+// Complete returns an error unless the offsets that a reader found rise, and include all of kept.
+func Complete(found, kept []int64) error {
+	for i := 1; i < len(found); i++ {
+		if found[i] <= found[i-1] {
+			return fmt.Errorf("offset %d follows %d", found[i], found[i-1])
+		}
+	}
+	var missing []int64
+	for _, offset := range kept {
+		if _, ok := slices.BinarySearch(found, offset); !ok {
+			missing = append(missing, offset)
+		}
+	}
+	if len(missing) > 0 {
+		return fmt.Errorf("%d of %d records are missing: %v", len(missing), len(kept), missing)
+	}
+	return nil
+}
+
+// ScanChurn reads a log of a Churn, and returns an error unless it is Complete and has the right values.
+func ScanChurn(l *seglog.Log, kept []int64) error {
+	var found []int64
+	for r, err := range l.Records(context.Background(), seglog.FromStart, nil) {
+		if err != nil {
+			return err
+		}
+		if string(r.Value) != ChurnValue(r.Offset) {
+			return fmt.Errorf("offset %d has the value %q", r.Offset, r.Value)
+		}
+		found = append(found, r.Offset)
+	}
+	return Complete(found, kept)
+}
+
+// Beside calls the readers in turn while the writer makes its rounds, each at least once.
+func (c *Churn) Beside(t *testing.T, rounds int, readers ...func() error) {
+	var called atomic.Bool
+	stop, done := make(chan struct{}), make(chan struct{})
+	defer func() { close(stop); <-done }()
+	go func() {
+		defer close(done)
+		defer called.Store(true)
+		for n := 0; !t.Failed(); n++ {
+			select {
+			case <-stop:
+				return
+			default:
+			}
+			if err := readers[n%len(readers)](); err != nil {
+				t.Errorf("call %d: %v", n, err)
+			}
+			called.Store(n+1 >= len(readers))
+		}
+	}()
+	for n := 0; n < rounds || !called.Load(); n++ {
+		require.NoError(t, c.Round())
+	}
+}
+
+// Lockstep runs a Churn that never pauses on a simulated disk with non-atomic listings. It returns
+// a file system for one reader. Before each call of that reader, and within each listing, the writer
+// makes a number of operations that seed determines. The reader fails the test if it starves.
+func Lockstep(t *testing.T, dir string, segments int, seed uint64) (*Churn, vfs.FS) {
+	disk, opts := crashfs.New(crashfs.Options{}), ChurnOptions()
+	opts.FS = disk
+	c := NewChurn(t, OpenLog(t, dir, opts), segments)
+	c.Pack = seed%3 == 2
+
+	// An operation takes two turns: one shows that the writer has come to it, and one starts it.
+	turn, stop, ended := make(chan struct{}), make(chan struct{}), make(chan struct{})
+	disk.OnOp(func(crashfs.Op) {
+		for range 2 {
+			select {
+			case <-turn:
+			case <-stop:
+			}
+		}
+	})
+	go func() {
+		defer close(ended)
+		for round := 0; ; round++ {
+			select {
+			case <-stop:
+				return
+			default:
+			}
+			if err := c.Round(); err != nil || round == 60 {
+				t.Errorf("the reader is still at work in round %d of the writer: %v", round, err)
+				return
+			}
+		}
+	}()
+	t.Cleanup(func() { close(stop); <-ended })
+
+	turn <- struct{}{}
+
+	var mu sync.Mutex
+	random := rand.New(rand.NewPCG(seed, 1))
+	advance := func(most int) {
+		mu.Lock()
+		defer mu.Unlock()
+		if random.IntN(200) == 0 { // the reader is descheduled
+			most = 300
+		}
+		for range 2 * random.IntN(most+1) {
+			select {
+			case turn <- struct{}{}:
+			case <-ended:
+			}
+		}
+	}
+	reader := faultfs.New(disk.InPages(8, seed, func() { advance(8) }))
+	return c, reader.Do(faultfs.Op(), func(faultfs.Call) error { advance(1); return nil })
+}

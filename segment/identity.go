@@ -1,0 +1,159 @@
+package segment
+
+import (
+	"errors"
+	"hash/crc32"
+	"io/fs"
+	"math"
+	"time"
+
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/record"
+)
+
+// A read-only segment opens its files by name, and a writer in another process may give that name
+// to another file. At the first open any version will do. From then on positions are known, so it
+// must be the same file: another one gives fs.ErrNotExist, and the owner lists the directory again.
+
+// identity is what a read-only segment knows of its log file. The lock open guards it.
+type identity struct {
+	next int64 // see Listed
+
+	whole fs.FileInfo // the file before it lost anything, or nil
+	size  int64       // the bytes of batches that it had then
+
+	opened fs.FileInfo // at the first open
+	tail   uint32      // see tailChecksum
+
+	shortened bool
+	lostFrom  int64 // if shortened: the offset after the last batch that is left
+}
+
+// Listed gives a read-only segment, before it is used, the state of its log file in a listing.
+// next is the base offset of the following segment, or 0. If there is one, the segment is sealed:
+// should its file become shorter, readers get a *CorruptionError for the offsets that it has lost.
+func (s *Segment) Listed(info fs.FileInfo, next int64) {
+	s.listed, s.open.id = info, identity{next: next, whole: info, size: info.Size()}
+}
+
+// Follows passes on to s, after Listed, what the same segment of an earlier listing knew of a loss.
+func (s *Segment) Follows(earlier *Segment) {
+	earlier.open.RLock()
+	was := earlier.open.id
+	earlier.open.RUnlock()
+	switch id := &s.open.id; {
+	case was.next == 0 || id.next < was.next:
+	case id.next == was.next && was.lostIn(s.listed):
+		id.whole, id.size = was.whole, was.size
+	case id.next > was.next && unchanged(earlier.listed, s.listed):
+		id.size = math.MaxInt64 // the next segment is gone, and no compaction has moved its records here
+	}
+}
+
+// Equals reports whether the open files of earlier can serve in place of s, which Listed has
+// described: both are sealed, and have the same file.
+func (s *Segment) Equals(earlier *Segment) bool {
+	earlier.open.RLock()
+	defer earlier.open.RUnlock()
+	was := &earlier.open.id
+	return was.opened != nil && was.next > 0 && was.next == s.open.id.next && s.Name() == earlier.Name() &&
+		unchanged(was.opened, s.listed) && !earlier.outdated.Load()
+}
+
+// lostIn reports whether now is the same file with fewer bytes.
+func (id *identity) lostIn(now fs.FileInfo) bool {
+	return id.next > 0 && now.Size() < id.size && vfs.SameFile(id.whole, now) && !Rewritten(now)
+}
+
+// Rewritten reports whether a log file may come from a compaction or a packing. Those, and Kafka's
+// cleaner, set its modification time in whole milliseconds. The inode does not show it: ext4 gives
+// that of a removed file to the next one.
+func Rewritten(log fs.FileInfo) bool { return log.ModTime().Nanosecond()%int(time.Millisecond) == 0 }
+
+// SameLog reports whether now is the log file that was describes, perhaps appended to or truncated.
+func SameLog(was, now fs.FileInfo) bool {
+	return unchanged(was, now) || vfs.SameFile(was, now) && !Rewritten(now)
+}
+
+func unchanged(was, now fs.FileInfo) bool {
+	return vfs.SameFile(was, now) && was.Size() == now.Size() && was.ModTime().Equal(now.ModTime())
+}
+
+// CheckName returns an error that matches fs.ErrNotExist if the name of a read-only segment no
+// longer leads to the file that is open. The segment must be acquired.
+func (s *Segment) CheckName() error {
+	if s.open.id.opened == nil {
+		return nil
+	}
+	now, err := s.opts.FS.Stat(s.LogPath())
+	if err == nil && !SameLog(s.open.id.opened, now) {
+		// It may have been written to where the clock counts only milliseconds.
+		if held, _ := s.open.log.Stat(); held == nil || !SameLog(held, now) {
+			return s.replaced()
+		}
+	}
+	return err
+}
+
+func (s *Segment) replaced() error {
+	s.outdated.Store(true)
+	return &fs.PathError{Op: "reopen", Path: s.LogPath(), Err: fs.ErrNotExist}
+}
+
+// identifyLocked ends the opening of a read-only segment, whose log file is described by now.
+func (s *Segment) identifyLocked(now fs.FileInfo, first bool) (err error) {
+	id := &s.open.id
+	if !first {
+		if id.opened == nil {
+			return nil
+		}
+		if !SameLog(id.opened, now) {
+			return s.replaced()
+		}
+		if tail, err := s.tailChecksum(); err != nil {
+			return s.CutShort(err)
+		} else if tail != id.tail {
+			return s.replaced()
+		}
+		return s.CheckName()
+	}
+	// A rewrite may have split so large a segment, and the owner does not know the other parts.
+	if id.next > 0 && !SameLog(s.listed, now) && (id.next-s.base > math.MaxInt32 || now.Size() > MaxBytes/2) {
+		return s.replaced()
+	}
+	if err := s.leaveOutRoomLocked(); err != nil {
+		return err
+	}
+	if s.listed == nil {
+		return nil
+	}
+	if id.shortened = id.lostIn(now); id.shortened {
+		var c Scanner
+		id.lostFrom = s.base
+		c.Reset(s, s.trustedPosition(), s.size.Load())
+		err = c.eachGood(func(h record.Summary) { id.lostFrom = h.LastOffset + 1 })
+	} else {
+		id.whole, id.size = now, s.size.Load()
+	}
+	id.opened = now
+	return errors.Join(err, s.noteTailLocked(), s.CheckName()) // else the indexes may be another file's
+}
+
+// noteTailLocked follows each change of the end of a read-only segment.
+func (s *Segment) noteTailLocked() (err error) {
+	if s.open.id.opened != nil {
+		s.open.id.tail, err = s.tailChecksum()
+	}
+	return err
+}
+
+// tailChecksum tells apart two rewrites of a segment, which may agree in inode, size and time.
+func (s *Segment) tailChecksum() (uint32, error) {
+	if !Rewritten(s.open.id.opened) {
+		return 0, nil
+	}
+	size := s.size.Load()
+	tail := make([]byte, min(size, 4096))
+	_, err := vfs.ReadFull(s.open.log, tail, size-int64(len(tail)))
+	return crc32.ChecksumIEEE(tail), err
+}

@@ -1,0 +1,169 @@
+package compaction_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/record"
+)
+
+// readersOf returns the ways to read the log of c beside it. Each fails unless it finds all that
+// the model had before. out is a directory for copies.
+func readersOf(t *testing.T, c *testkit.Churn, fsys vfs.FS, out string) map[string]func() error {
+	ctx, dir, opts := context.Background(), c.Log.Dir(), testkit.ChurnOptions()
+	opts.ReadOnly, opts.FS = true, fsys
+	refreshed := func(maxOpen int, read func(l *seglog.Log, kept []int64) error) func() error {
+		var l *seglog.Log
+		return func() (err error) {
+			if l == nil {
+				o := opts
+				o.MaxOpenSegments = maxOpen
+				if l, err = seglog.Open(dir, o); err != nil {
+					return err
+				}
+				t.Cleanup(func() { require.NoError(t, l.Close()) })
+			}
+			kept := c.Kept()
+			if err := l.Refresh(); err != nil {
+				return err
+			}
+			return read(l, kept)
+		}
+	}
+	scanNew := func(dir string, kept []int64) error {
+		l, err := seglog.Open(dir, opts)
+		if err != nil {
+			return err
+		}
+		return errors.Join(testkit.ScanChurn(l, kept), l.Close())
+	}
+	copies := 0
+	return map[string]func() error{
+		"open":    func() error { return scanNew(dir, c.Kept()) },
+		"refresh": refreshed(0, testkit.ScanChurn),
+		"few open files": refreshed(1, func(l *seglog.Log, kept []int64) error {
+			return errors.Join(testkit.ScanChurn(l, kept), testkit.ScanChurn(l, kept))
+		}),
+		"read": refreshed(0, func(l *seglog.Log, kept []int64) error {
+			var found []int64
+			for next := int64(0); next <= kept[len(kept)-1]; {
+				res, err := l.Read(next, 200, &seglog.ReadOptions{Isolation: seglog.ReadCommitted})
+				if err != nil || res.NextOffset == next {
+					return fmt.Errorf("nothing at offset %d: %w", next, err)
+				}
+				for rest := res.Batches; len(rest) > 0; {
+					b, err := record.Parse(rest)
+					if err != nil {
+						return err
+					}
+					found, rest = append(found, testkit.Span(max(next, b.BaseOffset()), b.LastOffset())...), rest[b.Size():]
+				}
+				next = res.NextOffset
+			}
+			return testkit.Complete(found, kept)
+		}),
+		"get": refreshed(2, func(l *seglog.Log, kept []int64) error {
+			for _, offset := range kept {
+				if r, err := l.Get(offset); err != nil || string(r.Value) != testkit.ChurnValue(offset) {
+					return fmt.Errorf("offset %d has %q: %w", offset, r.Value, err)
+				}
+			}
+			return nil
+		}),
+		"by time and key": refreshed(0, func(l *seglog.Log, kept []int64) error {
+			want := kept[len(kept)/2]
+			r, _, err := l.RecordForTime(1000 + want)
+			if err == nil && r.Offset == want {
+				r, _, err = l.LatestByKey(ctx, r.Key)
+			}
+			if err != nil || r.Offset != want {
+				return fmt.Errorf("offset %d, want %d: %w", r.Offset, want, err)
+			}
+			return nil
+		}),
+		"figures": refreshed(0, func(l *seglog.Log, kept []int64) error {
+			_, sizeErr := l.Size()
+			_, statsErr := l.Stats()
+			_, usageErr := l.DiskUsage()
+			_, dirtyErr := l.Dirtiness()
+			_, producersErr := l.Producers()
+			segments, err := l.Segments()
+			var found []int64
+			for _, s := range segments {
+				found = append(found, testkit.Span(s.BaseOffset, s.LastOffset)...)
+			}
+			return errors.Join(sizeErr, statsErr, usageErr, dirtyErr, producersErr, err, testkit.Complete(found, kept))
+		}),
+		"verify": func() error {
+			kept := c.Kept()
+			report, err := seglog.Verify(ctx, dir, seglog.VerifyOptions{FS: fsys, Jobs: 1})
+			serious := slices.ContainsFunc(report.Problems, func(p seglog.Problem) bool { return p.Severity == seglog.Damage })
+			if err != nil || serious || report.Records < int64(len(kept)) || report.ReadableBelow <= kept[len(kept)-1] {
+				return fmt.Errorf("%d records must be there: %+v: %w", len(kept), report, err)
+			}
+			return nil
+		},
+		"recover": func() error {
+			copies++
+			kept, target := c.Kept(), filepath.Join(out, fmt.Sprint("copy-", copies))
+			report, err := seglog.Recover(ctx, dir, target, seglog.RecoverOptions{FS: fsys, Jobs: 1, DryRun: out == ""})
+			if err != nil || len(report.LeftOut) > 0 || report.Records < int64(len(kept)) {
+				return fmt.Errorf("%d records must be there: %+v: %w", len(kept), report, err)
+			}
+			if out == "" {
+				return nil
+			}
+			return scanNew(target, kept)
+		},
+	}
+}
+
+// plainFS lists a real directory in several system calls, as a system without atomic listings does.
+type plainFS struct{ vfs.FS }
+
+func (plainFS) ReadDir(name string) ([]fs.DirEntry, error) { return os.ReadDir(name) }
+
+func (p plainFS) LockHeld(name string) (bool, error) { return vfs.LockHeld(p.FS, name) }
+
+// The directory has 900 files, and the 8 KiB buffer of os.ReadDir holds about 170.
+func TestReadersMissNothingBesideACompactionOfManySegments(t *testing.T) {
+	c := testkit.NewChurn(t, testkit.OpenLog(t, filepath.Join(t.TempDir(), "topic-0"), testkit.ChurnOptions()), 300)
+	var reads []func() error
+	for system, fsys := range map[string]vfs.FS{"one call": vfs.OS, "several calls": plainFS{vfs.OS}} {
+		for name, read := range readersOf(t, c, fsys, t.TempDir()) {
+			reads = append(reads, func() error {
+				if err := read(); err != nil {
+					return fmt.Errorf("%s, listing in %s: %w", name, system, err)
+				}
+				return nil
+			})
+		}
+	}
+	c.Beside(t, effort.Size(1, 6), reads...)
+}
+
+func TestReadersMissNothingBesideAWriterThatNeverPauses(t *testing.T) {
+	for name := range readersOf(t, testkit.NewChurn(t, testkit.OpenLog(t, t.TempDir(), testkit.ChurnOptions()), 0), nil, "") {
+		for seed := range uint64(effort.Size(2, 15)) {
+			t.Run(fmt.Sprint(name, "/", seed), func(t *testing.T) {
+				c, fsys := testkit.Lockstep(t, "/topic-0", 8, seed)
+				read := readersOf(t, c, fsys, "")[name]
+				for n := 0; len(c.Kept()) < 70; n++ {
+					require.NoError(t, read(), "call %d", n)
+				}
+			})
+		}
+	}
+}

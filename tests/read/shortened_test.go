@@ -1,0 +1,77 @@
+package read_test
+
+import (
+	"fmt"
+	"os"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit"
+)
+
+// Nothing on disk shows the loss, but the open log has seen the files as they were.
+func TestAReadOnlyLogReportsRecordsThatASealedSegmentLoses(t *testing.T) {
+	shorten := func(batches int64) func(*testing.T, string) {
+		return func(t *testing.T, dir string) {
+			path := testkit.SegmentFile(dir, 10, ".log")
+			require.NoError(t, os.Truncate(path, testkit.FileSize(t, path)/10*batches))
+			require.NoError(t, os.Truncate(testkit.SegmentFile(dir, 10, ".index"), 0))
+			require.NoError(t, os.Truncate(testkit.SegmentFile(dir, 10, ".timeindex"), 0))
+		}
+	}
+	for _, loss := range []struct {
+		name  string
+		first int64
+		do    func(t *testing.T, dir string)
+	}{
+		{"its end", 14, shorten(4)},
+		{"all batches", 10, shorten(0)},
+		{"its files", 10, func(t *testing.T, dir string) {
+			for _, suffix := range []string{".log", ".index", ".timeindex"} {
+				require.NoError(t, os.Remove(testkit.SegmentFile(dir, 10, suffix)))
+			}
+		}},
+	} {
+		for _, before := range []string{"unread", "read", "read and closed"} {
+			for _, refreshes := range []int{0, 2} {
+				if loss.name == "its files" && before == "read" && refreshes == 0 {
+					continue // the open file still has the records
+				}
+				t.Run(fmt.Sprint(loss.name, "/", before, "/", refreshes, " refreshes"), func(t *testing.T) {
+					l := testkit.OpenLog(t, t.TempDir(), seglog.Options{Sync: seglog.SyncNever, IndexIntervalBytes: 1})
+					for range 6 {
+						for range 10 {
+							testkit.AppendEach(t, l, testkit.One(1+l.Offsets().End, "value"))
+						}
+						testkit.Roll(t, l)
+					}
+					testkit.CloseLog(t, l)
+					opts := seglog.Options{ReadOnly: true}
+					if before == "read and closed" {
+						opts.MaxOpenSegments = 1
+					}
+					ro := testkit.OpenLog(t, l.Dir(), opts)
+					if before != "unread" {
+						require.Len(t, testkit.ReadAll(t, ro, 0), 60)
+					}
+					loss.do(t, l.Dir())
+					for range refreshes {
+						require.NoError(t, ro.Refresh())
+					}
+					for range 2 {
+						found, damage := testkit.OffsetsFrom(t, ro, 0)
+						require.Equal(t, testkit.Spans(testkit.Span(0, loss.first-1), testkit.Span(20, 59)), found)
+						require.Len(t, damage, 1)
+						require.Equal(t, [2]int64{loss.first, 19}, [2]int64{damage[0].FirstOffset, damage[0].LastOffset})
+						_, err := ro.Get(17)
+						require.ErrorIs(t, err, seglog.ErrCorrupt)
+						_, err = ro.Read(17, 1000, nil)
+						require.ErrorIs(t, err, seglog.ErrCorrupt)
+					}
+				})
+			}
+		}
+	}
+}
