@@ -57,6 +57,9 @@ type AppendOptions struct {
 	// MaxProducers, if above 0, refuses a new idempotent producer with ErrTooManyProducers
 	// when the log knows so many. The log first forgets those idle for 15 minutes.
 	MaxProducers int
+	// FirstSequence, if not nil, is the sequence at which a producer that the log does not know
+	// must begin. By default that is 0 in a log that never had a record, and any in others.
+	FirstSequence *int32
 }
 
 // unconditional refuses a condition where none is checked.
@@ -371,7 +374,7 @@ func (l *Log) appendAssignedLocked(b record.Batch, opts *AppendOptions) (AppendR
 		if b.IsControl() {
 			origin = producerstate.Coordinator
 		}
-		d, verdict, err := l.checkProducerLocked(b, origin)
+		d, verdict, err := l.checkProducerLocked(b, origin, opts)
 		if err == nil && opts != nil {
 			err = l.producers.MakeRoom(d, opts.MaxProducers)
 		}

@@ -19,11 +19,8 @@ const (
 	maxRecordErrors = 1000
 )
 
-var (
-	syncNever = seglog.SyncNever
-	// unsynced leaves the wait for the disk to acks.
-	unsynced = &seglog.AppendOptions{Sync: &syncNever}
-)
+// syncNever leaves the wait for the disk to acks.
+var syncNever = seglog.SyncNever
 
 func (c *conn) produce(body []byte) error {
 	a := newAck(c.header)
@@ -56,6 +53,10 @@ func (c *conn) produce(body []byte) error {
 			if err != nil {
 				failed = err
 				refuseBatch(result, c.code(err), err)
+				if t != nil {
+					in.Topic = t.Name
+				}
+				c.retries.refused(in.Topic, p, result.ErrorCode)
 			}
 		}
 	}
@@ -88,7 +89,6 @@ func (c *conn) appendBatch(a *ack, t *catalog.Topic, records []byte, result *kms
 	if err != nil {
 		return err
 	}
-	result.LogStartOffset = log.Offsets().Start
 	batch, err := record.Parse(records)
 	switch {
 	case err != nil:
@@ -96,15 +96,22 @@ func (c *conn) appendBatch(a *ack, t *catalog.Topic, records []byte, result *kms
 	case batch.Codec() == record.Zstd && a.req.Version < 7:
 		return refuse(unsupportedCompression, "zstd needs Produce version 7 or above")
 	}
+	if batch.Size() == len(records) {
+		result.LogStartOffset = log.Offsets().Start
+	}
+	c.dropAppendTime(t, batch)
+	due := c.retries.due(t.Name, result.Partition, batch)
+	opts := seglog.AppendOptions{Sync: &syncNever, MaxProducers: c.opts.Limits.Producers, FirstSequence: &due}
 	var at seglog.AppendResult
 	if batch.IsTransactional() {
-		at, err = c.appendInTransaction(&a.req, t.Name, result.Partition, batch, records)
+		at, err = c.appendInTransaction(&a.req, t.Name, result, batch, records, opts)
 	} else {
-		at, err = log.AppendBatch(records, &seglog.AppendOptions{Sync: &syncNever, MaxProducers: c.opts.Limits.Producers})
+		at, err = log.AppendBatch(records, &opts)
 	}
 	if err != nil {
 		return fmt.Errorf("%s-%d: %w", t.Name, result.Partition, err)
 	}
+	c.retries.stored(t.Name, result.Partition, batch)
 	result.BaseOffset = at.BaseOffset
 	if batch.TimestampType() == record.LogAppendTime {
 		result.LogAppendTime = at.Timestamp
@@ -116,8 +123,20 @@ func (c *conn) appendBatch(a *ack, t *catalog.Topic, records []byte, result *kms
 	return nil
 }
 
+// dropAppendTime gives the records of a batch that was copied from a topic with LogAppendTime
+// their own times again, as Kafka does. A damaged batch keeps its wrong checksum.
+func (s *Server) dropAppendTime(t *catalog.Topic, b record.Batch) {
+	if b.TimestampType() == record.LogAppendTime && b.MaxTimestamp() != record.NoTimestamp && b.IsValid() &&
+		s.dir.TopicOptions(t.Name).TimestampType == record.CreateTime {
+		_ = b.SetMaxTimestamp(record.CreateTime, b.MaxTimestamp()) // the log refuses what this cannot change
+	}
+}
+
 func refuseBatch(result *kmsg.ProduceResponseTopicPartition, code int16, err error) {
 	result.BaseOffset, result.ErrorCode, result.ErrorMessage = -1, code, messageOf(err)
+	if code == corruptMessage || code == messageTooLarge || code == recordListTooLarge {
+		result.LogStartOffset = -1 // as with Kafka
+	}
 	var bad *seglog.RecordsError
 	if !errors.As(err, &bad) {
 		return

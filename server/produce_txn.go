@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -42,18 +43,19 @@ func (c *conn) includePartitions(req *kmsg.ProduceRequest) {
 	}
 }
 
-func (c *conn) appendInTransaction(req *kmsg.ProduceRequest, topic string, n int32, b record.Batch, encoded []byte) (seglog.AppendResult, error) {
+func (c *conn) appendInTransaction(req *kmsg.ProduceRequest, topic string, result *kmsg.ProduceResponseTopicPartition, b record.Batch, encoded []byte, opts seglog.AppendOptions) (seglog.AppendResult, error) {
 	if req.TransactionID == nil {
+		result.LogStartOffset = -1
 		return seglog.AppendResult{}, refuse(txnIDAuthorization, "a transactional batch needs a transactional id")
 	}
 	admitted := false
-	tp := txn.TopicPartition{Topic: topic, Partition: n}
+	tp := txn.TopicPartition{Topic: topic, Partition: result.Partition}
 	at, err := c.transactions.Produce(context.Background(), sessionOf(req, b), tp, b.BaseSequence(), func(log *seglog.Log) (seglog.AppendResult, error) {
 		admitted = true
-		return log.AppendBatch(encoded, unsynced)
+		return log.AppendBatch(encoded, &opts)
 	})
-	if err != nil && !admitted {
-		err = refuse(c.txnCode(err), "%v", err)
+	if err != nil && !admitted && !errors.Is(err, seglog.ErrOutOfOrderSequence) { // the coordinator's refusal
+		result.LogStartOffset, err = -1, refuse(c.txnCode(err), "%v", err)
 	}
 	return at, err
 }

@@ -44,6 +44,7 @@ type Server struct {
 	groups       *offsetslog.Store
 	transactions *txn.Coordinator
 	memberIDs    memberIDs
+	retries      retries
 	referrals    referrals
 	usage        *usage
 	sessionIDs   atomic.Int32

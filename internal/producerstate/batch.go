@@ -54,6 +54,10 @@ type Batch struct {
 	// which is not in the log. From 2 on each transaction has an epoch of its own
 	// (KIP-890): that is checked more strictly.
 	TransactionVersion int16
+
+	// FirstSequence, if there is one, is where the producer must begin if it is not known.
+	HasFirstSequence bool
+	FirstSequence    int32
 }
 
 // Describe returns what a Manager needs to know about b, and keeps nothing of it.

@@ -25,7 +25,7 @@ type Verdict struct {
 // batches may be gone. Kafka answers UNKNOWN_PRODUCER_ID no more (KIP-360). In two
 // cases nothing can be gone and it must begin at 0: in a log that has never held a
 // record (KAFKA-15591), and in transactions of version 2
-// (KAFKA-18202).
+// (KAFKA-18202). Batch.FirstSequence replaces these rules.
 //
 // A marker must not come from an older producer epoch, nor from an older
 // coordinator epoch, than what the log has seen. In version 2 it must raise the
@@ -79,11 +79,16 @@ func (b *Batch) writableByClient() bool {
 
 // checkStart is for a producer of which nothing is known.
 func (m *Manager) checkStart(b *Batch, origin Origin) error {
-	if origin != Client || b.marker() || b.BaseSequence == 0 {
-		return nil
+	due := b.BaseSequence
+	switch {
+	case origin != Client || b.marker():
+	case b.HasFirstSequence:
+		due = b.FirstSequence
+	case m.end == 0 || b.Transactional && b.TransactionVersion >= 2:
+		due = 0
 	}
-	if m.end == 0 || b.Transactional && b.TransactionVersion >= 2 {
-		return b.refused(ErrOutOfOrderSequence, int64(b.BaseSequence), 0)
+	if b.BaseSequence != due {
+		return b.refused(ErrOutOfOrderSequence, int64(b.BaseSequence), int64(due))
 	}
 	return nil
 }
