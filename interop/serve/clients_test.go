@@ -21,7 +21,7 @@ func TestClients(t *testing.T) {
 	oldJava := interop.BuildJava(t, "serve/clients/pom.xml", "java/GroupClient.java")
 	for library, program := range map[string][]string{
 		"librdkafka": python, "librdkafka-848": python, "kafka-python": python, "aiokafka": python,
-		"sarama": {goClients}, "kafka-go": {goClients},
+		"sarama": {goClients}, "kafka-go": {goClients}, "kafkajs": kafkajs(t),
 		"java":     interop.JavaCommand(t, interop.Classpath(t), "GroupClient").Args,
 		"java-2.1": interop.JavaCommand(t, oldJava, "GroupClient").Args,
 	} {
