@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/handles"
 	"github.com/seglog/seglog/internal/journal"
 	"github.com/seglog/seglog/internal/properties"
 	"github.com/seglog/seglog/internal/vfs"
@@ -44,9 +45,10 @@ type DirOptions struct {
 
 	// MaxOpenSegments is how many segments of all logs together keep their files
 	// open. One that is sealed costs a descriptor and two mappings; the active one
-	// of a log that is in use, three descriptors. Those that were not used for
-	// longest, active ones too, are closed, and opened again when they are used.
-	// Default: an eighth of the files that the process may open, at most 1024.
+	// of a log that is in use, three descriptors. Above the limit some are closed,
+	// idle ones first and active ones too, and opened again when they are used.
+	// Default: as many active ones as leave 4,096 of the process's descriptors free, and at
+	// least the default of Options. docs/limits.md has the details.
 	MaxOpenSegments int
 	// LookupBytes is that of Options, for all logs together.
 	LookupBytes int64
@@ -96,6 +98,11 @@ type DirOptions struct {
 	// OpenDir, or at the last Refresh; its logs are read-only, and found as they are
 	// when they are first asked for.
 	ReadOnly bool
+
+	// Served says that Kafka clients read the directory. The recovery of a log after a crash
+	// then raises its leader epoch, by which clients detect lost records (KIP-320). A directory
+	// that a server has used before counts as served without this option.
+	Served bool
 
 	// Identity, if not nil, is what meta.properties must say, and is written to a
 	// directory that has none, as "kafka-storage format" does. A broker opens no
@@ -167,7 +174,7 @@ const (
 )
 
 func (o DirOptions) resolve() (DirOptions, error) {
-	setDefault(&o.MaxOpenSegments, defaultMaxOpenSegments())
+	setDefault(&o.MaxOpenSegments, handles.DirLimit())
 	setDefault(&o.JournalBytes, defaultJournalBytes)
 	setDefault(&o.LookupBytes, defaultLookupBytes)
 	setDefault(&o.RecoveryThreads, defaultRecoveryThreads)

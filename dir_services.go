@@ -42,7 +42,7 @@ func (p *partition) closeExcessFiles(wait bool) bool { return p.dir.closeExcessF
 func (p *partition) freeSpace() bool                 { return p.dir.freeSpace() }
 
 func (p *partition) maintains() bool { return !p.dir.opts.ManualMaintenance }
-func (p *partition) served() bool    { return false }
+func (p *partition) served() bool    { return p.dir.opts.Served }
 
 func (p *partition) leaderEpochLimit() int32 {
 	if p.dir.metadata == nil && !p.dir.isBrokers() {

@@ -91,5 +91,3 @@ func (l *Log) closeIdle() {
 		}
 	}
 }
-
-func defaultMaxOpenSegments() int { return handles.DirLimit() }

@@ -10,6 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/internal/vfs/faultfs"
 	"github.com/seglog/seglog/logtest"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/server"
@@ -142,7 +144,10 @@ var reopeners = map[string]func(*logtest.Disk) error{
 		if err := disk.WriteFile("/data/t-0/00000000000000000000.index", []byte("damaged")); err != nil {
 			return err
 		}
-		_, err := seglog.Repair(context.Background(), "/data/t-0", seglog.RepairOptions{FS: disk.FS()})
+		report, err := seglog.Repair(context.Background(), "/data/t-0", seglog.RepairOptions{FS: disk.FS(), Apply: true})
+		if err == nil && !report.Applied {
+			return errors.New("nothing was repaired")
+		}
 		return err
 	},
 }
@@ -207,4 +212,37 @@ func TestEachCrashRaisesTheLeaderEpoch(t *testing.T) {
 		disk = disk.Kill()
 		_, c = restartOn(t, disk, seglog.SyncNever)
 	}
+}
+
+func TestOnlyAServedDirectoryGetsNewLeaderEpochs(t *testing.T) {
+	disk := logtest.NewDisk(logtest.DiskOptions{})
+	crashAfterAppend := func() {
+		dir, err := seglog.OpenDir("/data", onDisk(disk.FS()))
+		require.NoError(t, err)
+		log, err := dir.EnsurePartition("t", 0)
+		require.NoError(t, err)
+		_, err = log.Append(make([]seglog.Record, 1), &seglog.AppendOptions{LeaderEpoch: new(int32)})
+		require.NoError(t, err)
+		disk = disk.Kill()
+		require.NoError(t, dir.Close())
+	}
+	crashAfterAppend()
+	crashAfterAppend()
+	_, c := restartOn(t, disk, seglog.SyncAlways)
+	is(t, 1, c.topic("t").Partitions[0].LeaderEpoch)
+}
+
+func TestTheNewLeaderEpochOutlastsAFullDisk(t *testing.T) {
+	disk := logtest.NewDisk(logtest.DiskOptions{})
+	_, c := startOn(t, disk.FS(), seglog.SyncAlways)
+	c.produceWith(-1, "a")
+	disk = disk.Kill()
+	full := faultfs.New(disk.FS()).Fail(faultfs.Op(faultfs.Create).Name("leader-epoch-checkpoint*"), vfs.ErrNoSpace)
+	for _, fsys := range []vfs.FS{full, disk.FS()} {
+		dir, err := seglog.OpenDir("/data", onDisk(fsys))
+		require.NoError(t, err)
+		is(t, 1, logOf(t, dir).LeaderEpoch())
+		require.NoError(t, dir.Close())
+	}
+	require.NotZero(t, full.Fired())
 }

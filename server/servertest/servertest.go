@@ -113,6 +113,7 @@ func (b *Broker) check(err error) {
 func (b *Broker) start() {
 	b.tb.Helper()
 	b.check(b.listener.SetDeadline(time.Time{}))
+	b.config.dir.Served = true
 	dir, err := seglog.OpenDir(b.config.path, b.config.dir)
 	b.check(err)
 	srv, err := server.New(dir, b.config.server)

@@ -47,6 +47,7 @@ func (s *serve) configure(args []string) (server.Config, error) {
 	if len(args) > 0 {
 		config.Path = args[0]
 	}
+	config.Dir.Served = true
 	if config.Dir.Journal = s.journal; s.sync.value == "never" {
 		if s.journal {
 			return config, UsageErrorf("--journal speeds up syncs, and --sync never has none: leave one out")
