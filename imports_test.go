@@ -24,6 +24,7 @@ var floors = map[string][]string{
 	"internal/vfs":           {},
 	"internal/layout":        {},
 	"internal/wire":          {},
+	"internal/x500":          {},
 	"internal/deletions":     {"internal/vfs"},
 	"internal/prefetch":      {},
 	"internal/crc32c":        {},
@@ -73,7 +74,7 @@ var floors = map[string][]string{
 	"internal/rewrite": {"internal/waiting", "compaction", "fault", "record", "segment", "internal/checkpoint", "internal/layout", "internal/logfiles", "internal/segmentset"},
 
 	"server/access":           {"internal/vfs"},
-	"server/internal/auth":    {"server/access"},
+	"server/internal/auth":    {"server/access", "internal/x500"},
 	"server/internal/admin":   {"server/access", "server/internal/auth"},
 	"server/internal/certs":   {"internal/vfs"},
 	"server/internal/limit":   {},

@@ -14,7 +14,6 @@ import (
 
 	"github.com/seglog/seglog/internal/properties"
 	"github.com/seglog/seglog/internal/vfs"
-	"github.com/seglog/seglog/server/access"
 	"github.com/seglog/seglog/server/internal/limit"
 )
 
@@ -120,21 +119,14 @@ func (s *Server) warn(lines *limit.Lines, message string, args ...any) {
 	}
 }
 
-func (c *conn) quota() access.Quota {
-	if users := c.opts.Security.Users; users != nil {
-		return users.Policy().QuotaOf(c.may.User())
-	}
-	return access.Quota{}
-}
-
 // throttle counts bytes against the user's quota, and returns the pause in milliseconds.
 func (c *conn) throttle(bytes int) int32 {
 	var pause time.Duration
 	switch c.header.key {
 	case kmsg.Produce:
-		pause = c.usage.produced.Add(c.may.User(), bytes, c.quota().Produce)
+		pause = c.usage.produced.Add(c.may.User(), bytes, c.may.Quota().Produce)
 	case kmsg.Fetch:
-		pause = c.usage.fetched.Add(c.may.User(), bytes, c.quota().Fetch)
+		pause = c.usage.fetched.Add(c.may.User(), bytes, c.may.Quota().Fetch)
 	}
 	return int32(pause.Milliseconds())
 }
@@ -155,7 +147,7 @@ func (c *conn) awaitQuota() error {
 // fetchLimit shrinks responses when memory is short, and to one second of a quota.
 func (c *conn) fetchLimit() int32 {
 	most := min(int64(c.opts.MaxFetchBytes), max(c.usage.memory.Spare()/3, limit.Small/4))
-	if rate := c.quota().Fetch; rate > 0 && rate < float64(most) {
+	if rate := c.may.Quota().Fetch; rate > 0 && rate < float64(most) {
 		most = int64(rate)
 	}
 	return int32(most)

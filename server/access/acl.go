@@ -104,7 +104,13 @@ func (p *Policy) Revoke(matches func(ACL) bool) (removed []ACL) {
 type Client struct {
 	User string
 	Host netip.Addr
+	// Alias is a second name of the user, or empty. For a certificate, User is the subject as
+	// Java writes it, and Alias as Go does. ACLs for either name apply.
+	Alias string
 }
+
+// Is reports whether the client's user has that name.
+func (c Client) Is(name string) bool { return name == c.User || name == c.Alias && name != "" }
 
 // Verdict is what the ACLs say about an operation.
 type Verdict int8
@@ -148,7 +154,7 @@ func (p *Policy) AllowsSome(c Client, op kmsg.ACLOperation, resource kmsg.ACLRes
 }
 
 func (a ACL) decide(c Client, op kmsg.ACLOperation) Verdict {
-	if user := a.User(); user != c.User && user != Everybody || a.Host != wildcard && !a.network().Contains(c.Host.Unmap().WithZone("")) {
+	if user := a.User(); !c.Is(user) && user != Everybody || a.Host != wildcard && !a.network().Contains(c.Host.Unmap().WithZone("")) {
 		return NotAllowed
 	}
 	switch named := a.Operation == op || a.Operation == kmsg.ACLOperationAll; {

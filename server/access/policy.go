@@ -46,9 +46,12 @@ type Quota struct {
 }
 
 // QuotaOf returns the rates that apply to a user. 0 means no limit.
-func (p *Policy) QuotaOf(user string) Quota {
-	own, all := p.Quotas[user], p.Quotas[Everybody]
-	return Quota{cmp.Or(own.Produce, all.Produce), cmp.Or(own.Fetch, all.Fetch)}
+func (p *Policy) QuotaOf(user string) Quota { return p.QuotaOfClient(Client{User: user}) }
+
+// QuotaOfClient is QuotaOf that also knows the user's alias.
+func (p *Policy) QuotaOfClient(c Client) Quota {
+	own, alias, all := p.Quotas[c.User], p.Quotas[c.Alias], p.Quotas[Everybody]
+	return Quota{cmp.Or(own.Produce, alias.Produce, all.Produce), cmp.Or(own.Fetch, alias.Fetch, all.Fetch)}
 }
 
 // SetAdmin gives or takes the right to do everything.

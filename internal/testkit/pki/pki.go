@@ -39,7 +39,18 @@ func New(tb testing.TB) *Authority {
 // Issue returns a file with a key and its certificate for "CN=name,O=Acme" on loopback.
 // A negative lifetime gives one that has expired.
 func (a *Authority) Issue(name string, lifetime time.Duration) string {
-	cert, key := template(name, lifetime), newKey(a.tb)
+	return a.issue(template(name, lifetime))
+}
+
+// IssueFor is Issue for any subject, in DER.
+func (a *Authority) IssueFor(subject []byte) string {
+	cert := template("", time.Hour)
+	cert.RawSubject = subject
+	return a.issue(cert)
+}
+
+func (a *Authority) issue(cert *x509.Certificate) string {
+	key := newKey(a.tb)
 	cert.DNSNames, cert.IPAddresses = []string{"localhost"}, []net.IP{net.IPv4(127, 0, 0, 1)}
 	der, err := x509.MarshalPKCS8PrivateKey(key)
 	require.NoError(a.tb, err)

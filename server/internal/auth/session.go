@@ -14,6 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/seglog/seglog/internal/x500"
 	"github.com/seglog/seglog/server/access"
 )
 
@@ -71,16 +72,28 @@ func (s *Session) Pending() bool { return s.sasl && (s.login.user == "" || s.exc
 
 // Certified takes the user from a verified certificate. A SASL login replaces that user.
 func (s *Session) Certified(cert *x509.Certificate) error {
-	var subject pkix.RDNSequence // keeps the certificate's order, as Java does
-	if _, err := asn1.Unmarshal(cert.RawSubject, &subject); (err != nil || subject.String() == "") && !s.sasl {
+	name, err := x500.Name(cert.RawSubject)
+	if (err != nil || name == "") && !s.sasl {
 		return errors.New("the client's certificate has no subject to name its user")
 	}
 	s.certEnd = cert.NotAfter
-	s.become(subject.String())
+	s.become(name)
+	var subject pkix.RDNSequence
+	if _, err := asn1.Unmarshal(cert.RawSubject, &subject); err == nil {
+		s.client.Alias = subject.String() // users files have names in this form, too
+	}
 	return nil
 }
 
-func (s *Session) become(user string) { s.client.User, s.policy = user, nil }
+func (s *Session) become(user string) { s.client.User, s.client.Alias, s.policy = user, "", nil }
+
+// Quota returns the user's rates.
+func (s *Session) Quota() access.Quota {
+	if s.config.Users == nil {
+		return access.Quota{}
+	}
+	return s.config.Users.Policy().QuotaOfClient(s.client)
+}
 
 // Begin admits a request of a kind that is served, and selects its rule.
 // An error must close the connection.
@@ -116,7 +129,7 @@ func (s *Session) refresh() {
 	}
 	s.policy = s.config.Users.Policy()
 	user := s.policy.Users[s.User()]
-	s.admin = user.Admin || slices.Contains(s.config.SuperUsers, s.User())
+	s.admin = user.Admin || s.policy.Users[s.client.Alias].Admin || slices.ContainsFunc(s.config.SuperUsers, s.client.Is)
 	if s.login.user != "" && !bytes.Equal(user.Credentials[s.login.stored].StoredKey, s.login.credential.StoredKey) {
 		s.ended = errors.New("the user's password was changed or removed")
 	}
