@@ -311,7 +311,7 @@ func (l *Log) readOnce(r *lookup.Reader, offset int64, maxBytes int, opts *ReadO
 	b := readLimit{isolation: opts.Isolation, durable: opts.Durable}
 	limit := l.limit(b)
 	res := ReadResult{NextOffset: offset, Offsets: l.Offsets()}
-	if offset == res.End {
+	if offset == res.End || offset >= limit { // a fetch that waits for a sync is woken by the append too
 		return res, nil
 	}
 	err := l.seek(&r.Scan, offset)
