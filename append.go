@@ -25,18 +25,19 @@ import (
 // and removal.
 type appending struct {
 	sync.Mutex
-	failed    error // first cause; once set, writing is refused
-	pending   pending
-	unsynced  []*segment.Segment // may hold bytes that are not on disk
-	syncing   []*segment.Segment // taken by the running sync; memory for the next round
-	sealed    []*segment.Segment // their indexes may not be trimmed and on disk
-	tail      unwritten          // recovered, and not promised before writeTail and a sync
-	unwritten []unwritten        // tails that a full disk had no room for; see writeAgainLocked
-	jitter    int64              // ms taken off segment.ms for the active segment
-	lastStamp int64              // last append time given out
-	lastClock atomic.Int64       // see clock
-	bytes     atomic.Int64       // appended since the open
-	later     linger.Queue       // has its own lock, which comes first
+	failed     error // first cause; once set, writing is refused
+	pending    pending
+	unsynced   []*segment.Segment  // may hold bytes that are not on disk
+	syncing    []*segment.Segment  // taken by the running sync; memory for the next round
+	sealed     []*segment.Segment  // their indexes may not be trimmed and on disk
+	tail       unwritten           // recovered, and not promised before writeTail and a sync
+	unwritten  []unwritten         // tails that a full disk had no room for; see writeAgainLocked
+	replicated segment.OffsetRange // spans what AppendReplicated has written since the open
+	jitter     int64               // ms taken off segment.ms for the active segment
+	lastStamp  int64               // last append time given out
+	lastClock  atomic.Int64        // see clock
+	bytes      atomic.Int64        // appended since the open
+	later      linger.Queue        // has its own lock, which comes first
 }
 
 // AppendOptions are choices for one append. nil means none.
@@ -476,7 +477,14 @@ func (l *Log) writeReplicatedLocked(w write) error {
 	if err := l.writableLocked(); err != nil {
 		return err
 	}
-	return l.epochs.Replicate(w.epochs, l.end.Load(), func() error { return l.noteFull(l.writeLocked(&w)) })
+	err := l.epochs.Replicate(w.epochs, l.end.Load(), func() error { return l.noteFull(l.writeLocked(&w)) })
+	if r := &l.append.replicated; err == nil {
+		if r.Next <= r.First {
+			r.First = w.first
+		}
+		r.Next = w.LastOffset + 1
+	}
+	return err
 }
 
 // write is a set of batches to be written, and what it says.

@@ -52,10 +52,12 @@ func (l rewritten) Retrying(read func() error) error {
 	})
 }
 
-func (l rewritten) FlushSealed() {
-	if base, err := l.flushSealed(); err == nil && base != l.told.sealed.Load() {
+func (l rewritten) FlushSealed() error {
+	base, err := l.flushSealed()
+	if err == nil && base != l.told.sealed.Load() {
 		l.startFlush() // for the event, which must not run here: it may compact
 	}
+	return err
 }
 
 func (l rewritten) LastRecords() (func() map[int64]compaction.LastRecord, error) {

@@ -85,7 +85,7 @@ var (
 	// TimestampBeforeMax and TimestampAfterMax. See RecordsError. Kafka:
 	// INVALID_TIMESTAMP (32).
 	ErrInvalidTimestamp = errors.New("timestamp out of range")
-	// ErrCommitted: a truncation below the high watermark, which was not forced.
+	// ErrCommitted: a truncation that was not forced would remove committed records. See Log.TruncateTo.
 	ErrCommitted = errors.New("below the high watermark")
 	// ErrCompactionAborted: while it was being compacted the log was truncated, records
 	// were removed from its beginning, or its topic is no longer one that is compacted.

@@ -163,7 +163,7 @@ func (l *Log) cannotRollLocked(err error) error {
 // is made durable first, and the recovery point moved to base: a gap behind the
 // recovery point is how recovery sees that a power loss took the end of a segment
 // and left the next one. Gaps are rare: replicated batches that skip offsets, and
-// truncation inside a batch.
+// truncation inside a batch that cannot be split.
 func (l *Log) rollBehindGapLocked(old *segment.Segment, base int64) error {
 	if err := errors.Join(l.writeTailLocked(), l.writeAgainLocked()); err != nil {
 		return err

@@ -12,28 +12,33 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// TruncateTo removes every record at or above offset; the next record gets
-// offset. A batch that holds offset in its middle is removed completely, which
-// leaves a gap below offset. At or above the log end nothing is removed. Below the
-// first segment the log becomes empty and starts at offset. In a part that Pack has
-// rewritten, the batch is split instead, which needs disk space for a copy of its segment.
+// TruncateTo removes every record at or above offset; the next record gets offset. At or above
+// the log end nothing is removed. Below the first segment the log becomes empty and starts at offset.
+//
+// A batch that holds offset in its middle is split. That copies its segment, so it needs disk
+// space, and fails on a damaged segment. Three kinds of batches cannot be split: one with a
+// producer id, unless Pack has rewritten its part of the log; one in an old format; and one
+// that AppendReplicated has written since the log was opened. If such a batch has records below
+// both offset and the high watermark, TruncateTo returns ErrCommitted and changes nothing.
+// Otherwise it removes the whole batch, which leaves a gap below offset.
 //
 // When it returns the cut is on disk. Iterations beyond offset end with
 // ErrTruncated; those below go on and do not see the old records.
 //
 // In a log with Options.Replicated an offset below the high watermark is refused
-// with ErrCommitted: other replicas rely on what is there. See ForceTruncateTo.
+// with ErrCommitted: other replicas rely on what is there. In any other log the high
+// watermark is the log end, and only protects records below offset. See ForceTruncateTo.
 func (l *Log) TruncateTo(offset int64) error { return l.truncateTo(offset, false) }
 
-// ForceTruncateTo is TruncateTo, also below the high watermark, which then comes
-// down.
+// ForceTruncateTo is TruncateTo that never returns ErrCommitted. It lowers the high watermark if
+// needed, and removes a batch that cannot be split with all of its records.
 func (l *Log) ForceTruncateTo(offset int64) error { return l.truncateTo(offset, true) }
 
 func (l *Log) truncateTo(offset int64, force bool) error {
 	if offset < 0 {
 		return fmt.Errorf("truncate: %w", &OptionError{Field: "offset", Value: fmt.Sprint(offset), Want: "0 or above"})
 	}
-	unlock, err := l.rewriter.LockToCut(offset, l.lockForTruncation)
+	unlock, err := l.rewriter.LockToCut(offset, l.lockForTruncation, func() (bool, error) { return l.judgeCutLocked(offset, force) })
 	if err != nil {
 		return fmt.Errorf("truncate to offset %d: %w", offset, err)
 	}
@@ -41,8 +46,6 @@ func (l *Log) truncateTo(offset int64, force bool) error {
 	switch set := l.set(); {
 	case offset >= l.end.Load():
 		err = l.forgetEmptyEpochsLocked()
-	case l.opts.Replicated && !force && offset < l.HighWatermark():
-		return fmt.Errorf("truncate to offset %d: %w: it is at %d", offset, ErrCommitted, l.HighWatermark())
 	case offset < set.First().Base():
 		err = l.restartLocked(offset)
 	default:
@@ -148,7 +151,7 @@ func (l *Log) lowerState(last *segment.Segment, offset int64) error {
 		st.RecoveryPoint = min(st.RecoveryPoint, recoveryPointIn(last, offset))
 		st.FirstDirty = min(st.FirstDirty, offset)
 		st.KnownGaps = min(st.KnownGaps, offset)
-		// A batch that holds offset in its middle goes completely, so only the segment is certain.
+		// A batch that cannot be split goes completely, so only the segment is certain.
 		st.DurableEnd = min(st.DurableEnd, last.Base())
 	})
 	if err != nil {
@@ -251,6 +254,7 @@ func (l *Log) publishTruncated(keep []*segment.Segment, offset, lowest int64) {
 		v.truncate(lowest)
 	})
 	l.told.sealed.Store(-1)
+	l.append.replicated.Next = min(l.append.replicated.Next, lowest)
 	l.arrivals.announce()
 	l.append.unsynced = slices.DeleteFunc(l.append.unsynced, func(s *segment.Segment) bool {
 		return !slices.Contains(keep, s)
@@ -263,6 +267,7 @@ func (l *Log) restartLocked(offset int64) error {
 		return err
 	}
 	old := l.set().Slice()
+	l.append.replicated = segment.OffsetRange{}
 	// A crash may leave them, and the new start: below it nothing is taken for what a crash
 	// has kept from the disk.
 	if min(offset, l.end.Load()) > l.durable.Load() {

@@ -74,7 +74,7 @@ func (p *Packer) write(ctx context.Context, r *run, out *packed) error {
 func (p *Packer) Split(ctx context.Context, i int, offset int64) (Group, error) {
 	return p.rewrite(i, func(out *packed) error {
 		return p.eachBatch(ctx, i, func(b record.Batch) error {
-			if b.BaseOffset() >= offset || b.LastOffset() < offset {
+			if b.BaseOffset() >= offset || b.LastOffset() < offset || b.Magic() != record.MagicV2 {
 				return out.put(b.Bytes())
 			}
 			low, lowErr := Slice(b, b.BaseOffset(), offset)

@@ -238,7 +238,7 @@ func writeTrimmed(t *testing.T, log *seglog.Log, f *filler) {
 // writeTruncated cuts the log and appends other records there.
 func writeTruncated(t *testing.T, log *seglog.Log, f *filler) {
 	appendMixed(t, log, f, f.scale.Records)
-	require.NoError(t, log.TruncateTo(log.Offsets().End/2))
+	require.NoError(t, log.ForceTruncateTo(log.Offsets().End/2))
 	appendMixed(t, log, f, f.scale.Records/2)
 }
 

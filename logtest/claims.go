@@ -46,7 +46,7 @@ func (c Claims) until(later Claims) Claims {
 		if l := then[a.of]; l == nil {
 			a.written, a.durable, a.cut = false, false, true // truncated away meanwhile
 		} else {
-			a.base = l.base
+			a.base, a.records = l.base, l.records // a truncation may have split it
 			a.cut = a.cut || l.cut
 			a.written = a.written && l.written
 			a.durable = a.durable && l.durable

@@ -117,13 +117,21 @@ func (m *Model) Synced() {
 	}
 }
 
-// Truncating notes that a truncation to offset is about to happen, and done its
-// end. Batches that hold offset or lie above it must not be there afterwards; while
-// it goes on, and when it failed, they may. Nothing is claimed any more of written
-// records whose offsets are not known.
+// Truncating notes that a truncation to offset is about to happen, and done its end. Records
+// at or above offset must not be there afterwards; while it goes on, and when it failed, they
+// may. Those below it stay, also in the same batch. If the log removes that batch whole, as
+// Log.TruncateTo explains, pass its base offset. Nothing is claimed any more of written records
+// whose offsets are not known.
 func (m *Model) Truncating(offset int64) (done func(err error)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	for _, a := range m.attempts {
+		if a.base != Anywhere && a.base < offset && offset <= a.last() {
+			high := *a
+			high.base, high.records, a.records = offset, a.records[offset-a.base:], a.records[:offset-a.base]
+			m.attempts = append(m.attempts, &high)
+		}
+	}
 	for _, a := range m.attempts {
 		a.cut = a.cut || a.base == Anywhere && a.written || a.base != Anywhere && a.last() >= offset
 	}

@@ -164,8 +164,8 @@ func TestAModelFindsWhatIsNotAsItWasTold(t *testing.T) {
 		}, "", ""},
 		{"truncated", func(m *logtest.Model) {
 			tell(m, batch(0, 2), batch(2, 1), batch(3, 3))
-			m.Truncating(4)(nil) // all of the batch
-		}, "offset 3 holds", "offset 3 holds"},
+			m.Truncating(4)(nil) // offset 3 stays
+		}, "offset 4 holds", "offset 4 holds"},
 		{"removing below", func(m *logtest.Model) {
 			tell(m, batch(0, 2), batch(2, 1), batch(3, 3))
 			m.Deleting(2)
@@ -232,6 +232,16 @@ func TestAModelFollowsATruncationBelowTheStart(t *testing.T) {
 	require.NoError(t, m.Check(t.Context(), l))
 	require.NoError(t, l.TruncateTo(2))
 	require.ErrorContains(t, m.Check(t.Context(), l), "offsets 2 to 3 must")
+}
+
+func TestAModelMissesRecordsBelowATruncation(t *testing.T) {
+	l := written(t)
+	var m logtest.Model
+	tell(&m, batch(0, 2), batch(2, 1), batch(3, 3))
+	m.Truncating(5)(l.TruncateTo(5))
+	require.NoError(t, m.Check(t.Context(), l))
+	require.NoError(t, l.TruncateTo(3))
+	require.ErrorContains(t, m.Check(t.Context(), l), "offsets 3 to 4 must")
 }
 
 func TestDamageIsAnErrorOfTheCheck(t *testing.T) {

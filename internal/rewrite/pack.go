@@ -50,7 +50,7 @@ func (p *packRun) do(ctx context.Context) (PackResult, error) {
 			if _, err := p.log.Roll(); err != nil {
 				return err
 			}
-			p.log.FlushSealed()
+			_ = p.log.FlushSealed() // see prepare
 		}
 		return p.onOneView(func() error {
 			if err := p.plan(); err != nil {

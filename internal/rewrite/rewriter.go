@@ -58,7 +58,7 @@ type Log interface {
 
 	Roll() (int64, error)
 	// FlushSealed tries to move the recovery point past the sealed segments.
-	FlushSealed()
+	FlushSealed() error
 	// Publish shows readers the fresh segments in place of the old.
 	Publish(old, fresh []*segment.Segment)
 	// Dispose removes replaced files, and the producer snapshots at the given offsets.

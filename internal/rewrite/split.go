@@ -1,43 +1,45 @@
 package rewrite
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 
 	"github.com/seglog/seglog/compaction"
 	"github.com/seglog/seglog/internal/checkpoint"
-	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
 
 // LockToCut returns the result of lock, which locks the log and aborts the present run, at a
-// moment when offset is not inside a packed batch. A truncation removes whole batches, and
-// must not take records with it that were appended apart.
-func (w *Rewriter) LockToCut(offset int64, lock func() (unlock func(), err error)) (func(), error) {
-	unlock, err := lock()
-	if err != nil || offset >= w.files.StateNow().Joined {
-		return unlock, err
-	}
-	unlock()
-	if err := w.takeTurn(context.Background()); err != nil {
-		return nil, err
-	}
-	defer func() { <-w.turn }()
-	for {
-		switch err := w.split(offset); {
-		case err == nil:
-			return lock()
-		case !errors.Is(err, ErrAborted) && !errors.Is(err, segment.ErrRetired):
-			return nil, fmt.Errorf("split a packed batch: %w", err)
+// moment when mustSplit reports false. Until then it splits the batch that holds offset, since a
+// truncation removes whole batches. mustSplit is called with the log locked.
+func (w *Rewriter) LockToCut(offset int64, lock func() (unlock func(), err error), mustSplit func() (bool, error)) (func(), error) {
+	for hasTurn := false; ; hasTurn = true {
+		unlock, err := lock()
+		if err != nil {
+			return nil, err
+		}
+		split, err := mustSplit()
+		if err == nil && !split {
+			return unlock, nil
+		}
+		if unlock(); err != nil {
+			return nil, err
+		}
+		if !hasTurn { // it is kept, so that no packing joins the halves again
+			if err := w.takeTurn(context.Background()); err != nil {
+				return nil, err
+			}
+			defer func() { <-w.turn }()
+		}
+		if err := w.split(offset); err != nil && !errors.Is(err, ErrAborted) && !errors.Is(err, segment.ErrRetired) {
+			return nil, fmt.Errorf("split the batch that holds it: %w", err)
 		}
 	}
 }
 
 func (w *Rewriter) split(offset int64) error {
-	if inside, err := w.insideBatch(offset); !inside {
-		return err
-	}
 	if offset >= w.log.Look().Set.Active.Base() {
 		if _, err := w.log.Roll(); err != nil {
 			return err
@@ -51,8 +53,8 @@ func (w *Rewriter) split(offset int64) error {
 	if next == nil || offset < v.Start {
 		return ErrAborted
 	}
-	if w.files.StateNow().RecoveryPoint < next.Base() {
-		return errors.New("its segment cannot be flushed; the disk may be full")
+	if err := w.flushBelow(next.Base()); err != nil {
+		return fmt.Errorf("flush its segment: %w", err)
 	}
 	r, err := w.newRound(v, offset, next.Base())
 	if err != nil {
@@ -65,19 +67,17 @@ func (w *Rewriter) split(offset int64) error {
 	return w.swap(w.life, v.Generation, g, nil)
 }
 
-// insideBatch reports whether a batch has offsets on both sides of offset. Nothing can be
-// saved of a damaged one.
-func (w *Rewriter) insideBatch(offset int64) (bool, error) {
-	if v := w.log.Look(); offset <= v.Start || offset >= v.End {
-		return false, nil
+// flushBelow moves the recovery point to offset, the base of a segment, or finds out why it stays.
+func (w *Rewriter) flushBelow(offset int64) error {
+	done := func() bool { return w.files.StateNow().RecoveryPoint >= offset }
+	if done() {
+		return nil
 	}
-	for b, err := range w.log.Stored(w.life, offset, offset+1) {
-		if errors.Is(err, segment.ErrCorrupt) {
-			break
-		}
-		return err == nil && b.Magic() == record.MagicV2 && b.BaseOffset() < offset, err
+	if err := w.log.FlushSealed(); err != nil || done() {
+		return err
 	}
-	return false, nil
+	// A flush ignores a state file that cannot be written.
+	return cmp.Or(w.files.ChangeState(func(*checkpoint.State) {}), errors.New("the recovery point stays below it"))
 }
 
 // Truncated notes that the log ends at end. If that fails, later records only count as packed.

@@ -31,7 +31,7 @@ func (w *Rewriter) prepare() error {
 	if err := w.dropUnswapped(found); err != nil {
 		return err
 	}
-	w.log.FlushSealed()
+	_ = w.log.FlushSealed() // then only the segments below the recovery point are rewritten
 	return w.log.Writable()
 }
 

@@ -1,6 +1,7 @@
 package compaction_test
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"os"
@@ -158,10 +159,17 @@ func (m *compactModel) truncate() {
 		return
 	}
 	to := low + int64(m.draw(0, int(at.End-low), "truncate"))
-	require.NoError(m.t, m.log.TruncateTo(to))
-	// A batch that holds the offset goes as a whole.
+	err = m.log.TruncateTo(to)
+	refused := errors.Is(err, seglog.ErrCommitted)
+	if refused { // inside a producer's batch, which then goes as a whole
+		err = m.log.ForceTruncateTo(to)
+	}
+	require.NoError(m.t, err)
 	m.t.Logf("truncated to %d of [%d,%d)", to, at.Start, at.End)
 	m.entries = slices.DeleteFunc(m.entries, func(e modelEntry) bool { return e.offset >= to })
+	if !refused {
+		return
+	}
 	found := map[int64]bool{}
 	for r, err := range m.log.Records(m.t.Context(), m.log.Offsets().Start, &seglog.IterOptions{Control: true, Isolation: seglog.ReadLogEnd}) {
 		require.NoError(m.t, err)

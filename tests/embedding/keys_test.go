@@ -80,7 +80,7 @@ func TestRecordsByKeyFollowsEveryChangeOfTheLog(t *testing.T) {
 			at, value := l.Offsets(), strconv.Itoa(step)
 			switch rng.IntN(16) {
 			case 0:
-				require.NoError(t, l.TruncateTo(max(at.Start, at.End-rng.Int64N(9))))
+				require.NoError(t, l.ForceTruncateTo(max(at.Start, at.End-rng.Int64N(9))))
 			case 1:
 				require.NoError(t, l.DeleteBefore(min(at.End, at.Start+rng.Int64N(9))))
 			case 2:

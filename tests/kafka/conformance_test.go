@@ -540,18 +540,18 @@ func TestTruncation(t *testing.T) {
 	require.ErrorIs(t, l.TruncateFullyAndStartAt(-1), seglog.ErrOption)
 }
 
-// 5.5: a batch that holds the offset goes completely, and the end is exactly
-// what was asked for.
+// 5.5: when forced, a producer's batch that holds the offset goes completely, and the end is
+// exactly what was asked for.
 func TestTruncationInsideABatchLeavesAGap(t *testing.T) {
 	for _, codec := range []record.Codec{record.None, record.Zstd} {
 		opts := testkit.Dense
 		opts.Compression = codec
 		l := testkit.OpenLog(t, t.TempDir(), opts)
 		for i := range int64(4) {
-			_, err := l.Append(testkit.Many(5, 1+i*5), nil)
+			_, err := l.Append(testkit.Many(5, 1+i*5), &seglog.AppendOptions{Producer: &seglog.Producer{ID: i}})
 			require.NoError(t, err)
 		}
-		require.NoError(t, l.TruncateTo(12))
+		require.NoError(t, l.ForceTruncateTo(12))
 		require.Equal(t, int64(12), l.Offsets().End)
 		require.Equal(t, testkit.Span(0, 9), testkit.OffsetsOf(testkit.ReadAll(t, l, 0)))
 		_, err := l.Get(11)

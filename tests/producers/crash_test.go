@@ -112,7 +112,7 @@ func (x *transactor) truncate(offset int64) {
 	x.mu.Lock()
 	x.acks = slices.DeleteFunc(x.acks, func(s sent) bool { return s.at.LastOffset >= offset })
 	x.mu.Unlock()
-	x.note(x.log.TruncateTo(offset))
+	x.note(x.log.ForceTruncateTo(offset))
 	infos, err := x.log.Producers()
 	x.note(err)
 	if err != nil {

@@ -115,6 +115,8 @@ type pEpoch struct {
 }
 
 type producersModel struct {
+	replicated seglog.OffsetRange // spans what AppendReplicated has written since the open
+
 	root, dir string
 	opts      seglog.Options
 	log       *seglog.Log
@@ -151,7 +153,7 @@ func newProducersModel(t *rapid.T, root string) *producersModel {
 func (m *producersModel) open(t *rapid.T) {
 	l, err := seglog.Open(m.dir, m.opts)
 	require.NoError(t, err)
-	m.log = l
+	m.log, m.replicated = l, seglog.OffsetRange{}
 }
 
 func (m *producersModel) clear() {
@@ -438,6 +440,10 @@ func (m *producersModel) Replicate(t *rapid.T) {
 		return
 	}
 	require.NoError(t, err)
+	if m.replicated.Next <= m.replicated.First {
+		m.replicated.First = added[0].base
+	}
+	m.replicated.Next = end
 	m.epochs = slices.DeleteFunc(m.epochs, func(e pEpoch) bool { return e.start >= m.end })
 	for _, b := range added {
 		m.leader = max(m.leader, b.leader)
@@ -478,7 +484,16 @@ func (m *producersModel) Truncate(t *rapid.T) {
 	to := rapid.Int64Range(max(0, m.end-8), m.end).Draw(t, "to")
 	force := rapid.Bool().Draw(t, "force")
 	err := m.log.TruncateTo(to)
-	if m.opts.Replicated && to < m.watermark && to < m.end {
+	refused := m.opts.Replicated && to < m.watermark && to < m.end
+	var split *pBatch
+	if i := slices.IndexFunc(m.history, func(b pBatch) bool { return b.base < to && to <= b.last }); i >= 0 && to > m.start {
+		if b := &m.history[i]; b.pid < 0 && (b.base < m.replicated.First || b.base >= m.replicated.Next) {
+			split = b
+		} else if !m.opts.Replicated || max(b.base, m.start) < m.watermark {
+			refused = true
+		}
+	}
+	if refused {
 		require.ErrorIs(t, err, seglog.ErrCommitted)
 		if !force {
 			return
@@ -497,6 +512,10 @@ func (m *producersModel) Truncate(t *rapid.T) {
 		m.restart(to)
 		return
 	}
+	if split != nil {
+		split.last = to - 1
+	}
+	m.replicated.Next = min(m.replicated.Next, to)
 	m.history = slices.DeleteFunc(m.history, func(b pBatch) bool { return b.last >= to })
 	m.end, m.start, m.watermark = to, min(m.start, to), min(m.watermark, to)
 	m.epochs = slices.DeleteFunc(m.epochs, func(e pEpoch) bool { return e.start >= to })
@@ -505,7 +524,7 @@ func (m *producersModel) Truncate(t *rapid.T) {
 }
 
 func (m *producersModel) restart(at int64) {
-	m.firsts = []int64{0}
+	m.firsts, m.replicated = []int64{0}, seglog.OffsetRange{}
 	m.history, m.known, m.certain = nil, map[int64]*pState{}, map[int64]int{}
 	m.start, m.end, m.first, m.watermark = at, at, at, at
 	m.epochs = nil

@@ -2,6 +2,7 @@ package read_test
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -25,6 +26,11 @@ func (a asked) Err() error {
 
 // An end of what can be read may lie above the last record that can: inside a batch.
 func TestAFollowerRestsWhereNothingCanBeReadBelowTheEnd(t *testing.T) {
+	leaveGap := func(l *seglog.Log) error { // a producer's batch is not split
+		cut := l.TruncateTo(10)
+		_, err := l.Append(testkit.Many(10, 1), &seglog.AppendOptions{Producer: &seglog.Producer{ID: 1}})
+		return errors.Join(cut, err, l.ForceTruncateTo(15))
+	}
 	for name, tt := range map[string]struct {
 		opts seglog.Options
 		hold func(l *seglog.Log) error
@@ -32,11 +38,11 @@ func TestAFollowerRestsWhereNothingCanBeReadBelowTheEnd(t *testing.T) {
 		want error
 	}{
 		"a log cut inside a batch": {
-			hold: func(l *seglog.Log) error { return l.TruncateTo(15) },
+			hold: leaveGap,
 			free: func(l *seglog.Log) error { _, err := testkit.AppendStamped(l, 1); return err },
 		},
 		"a log cut inside a batch, of which the rest is deleted": {
-			hold: func(l *seglog.Log) error { return l.TruncateTo(15) },
+			hold: leaveGap,
 			free: func(l *seglog.Log) error { return l.DeleteBefore(15) },
 			want: seglog.ErrOffsetOutOfRange,
 		},

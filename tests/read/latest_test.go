@@ -57,7 +57,7 @@ func TestTheLatestRecordOfAKeyIsFound(t *testing.T) {
 				testkit.Roll(rt, l)
 			case 2:
 				at := l.Offsets()
-				require.NoError(rt, l.TruncateTo(at.Start+int64(draw(0, int(at.End-at.Start), "to"))))
+				require.NoError(rt, l.ForceTruncateTo(at.Start+int64(draw(0, int(at.End-at.Start), "to"))))
 			case 3:
 				at := l.Offsets()
 				require.NoError(rt, l.DeleteBefore(at.Start+int64(draw(0, int(at.End-at.Start), "before"))))

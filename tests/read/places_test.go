@@ -73,7 +73,7 @@ func TestARememberedPlaceHoldsTheRecordThatWalkingFinds(t *testing.T) {
 		fill()
 		compare()
 		at := l.Offsets()
-		require.NoError(t, l.TruncateTo(rapid.Int64Range(at.Start, at.End).Draw(t, "truncate")))
+		require.NoError(t, l.ForceTruncateTo(rapid.Int64Range(at.Start, at.End).Draw(t, "truncate")))
 		fill() // others where some were remembered
 		compare()
 		l = testkit.Reopen(t, l, opts)

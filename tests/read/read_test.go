@@ -372,7 +372,8 @@ func TestFormatsMayAlternateWithinASegment(t *testing.T) {
 	}
 	l := testkit.OpenLog(t, dir, testkit.Dense)
 	testkit.AppendEach(t, l, testkit.One(600, "8"))
-	require.NoError(t, l.TruncateTo(2), "in the middle of the old wrapper")
+	require.ErrorIs(t, l.TruncateTo(2), seglog.ErrCommitted, "in the middle of the old wrapper")
+	require.NoError(t, l.ForceTruncateTo(2))
 	require.Equal(t, []int64{0}, testkit.OffsetsOf(testkit.ReadAll(t, l, 0)))
 	require.Equal(t, int64(2), l.Offsets().End)
 }

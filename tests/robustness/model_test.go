@@ -46,6 +46,7 @@ type modelBatch struct {
 	newest     int64 // largest timestamp in the header
 	records    []seglog.Record
 	control    bool
+	producer   bool
 }
 
 // model is a log and what it has to be.
@@ -57,8 +58,9 @@ type model struct {
 	start, end int64
 	first      int64 // base offset of the first segment
 	batches    []modelBatch
-	copies     int  // of the directory so far
-	emptied    bool // an index was, which is legal and stays so
+	replicated seglog.OffsetRange // spans what AppendReplicated has written since the open
+	copies     int                // of the directory so far
+	emptied    bool               // an index was, which is legal and stays so
 }
 
 func newModel(t *rapid.T, root string) *model {
@@ -85,7 +87,7 @@ func newModel(t *rapid.T, root string) *model {
 func (m *model) open(t *rapid.T) {
 	l, err := seglog.Open(m.dir, m.opts)
 	require.NoError(t, err)
-	m.log = l
+	m.log, m.replicated = l, seglog.OffsetRange{}
 }
 
 func (m *model) clear() {
@@ -109,7 +111,7 @@ var (
 
 // add notes a batch whose records have their offsets.
 func (m *model) add(base, last, newest int64, list []seglog.Record, control bool) {
-	m.batches = append(m.batches, modelBatch{base, last, newest, list, control})
+	m.batches = append(m.batches, modelBatch{base, last, newest, list, control, control || len(list) == 0})
 	m.end = last + 1
 }
 
@@ -175,12 +177,12 @@ func (m *model) AppendReplicated(t *rapid.T) {
 		var b modelBatch
 		switch rapid.IntRange(0, 5).Draw(t, "kind") {
 		case 0:
-			b = modelBatch{base, base + int64(rapid.IntRange(0, 3).Draw(t, "delta")), 50, nil, false}
+			b = modelBatch{base, base + int64(rapid.IntRange(0, 3).Draw(t, "delta")), 50, nil, false, true}
 			bytes = record.AppendEmptyBatch(nil, record.BatchHeader{BaseOffset: b.base, LastOffsetDelta: int32(b.last - b.base),
 				BaseTimestamp: -1, MaxTimestamp: b.newest, ProducerID: 5, BaseSequence: 1})
 		case 1:
 			bytes = testkit.Marker(t, base, 5, record.Abort)
-			b = modelBatch{base, base, 20, []seglog.Record{{Offset: base, Timestamp: 20}}, true}
+			b = modelBatch{base, base, 20, []seglog.Record{{Offset: base, Timestamp: 20}}, true, true}
 		default:
 			b, bytes = sparseBatch(t, base)
 		}
@@ -194,6 +196,10 @@ func (m *model) AppendReplicated(t *rapid.T) {
 	}
 	require.Equal(t, added[0].base, res.BaseOffset)
 	require.Equal(t, next-1, res.LastOffset)
+	if m.replicated.Next <= m.replicated.First {
+		m.replicated.First = added[0].base
+	}
+	m.replicated.Next = next
 	for _, b := range added {
 		m.add(b.base, b.last, b.newest, b.records, b.control)
 	}
@@ -243,7 +249,23 @@ func (m *model) Sync(t *rapid.T) {
 
 func (m *model) Truncate(t *rapid.T) {
 	to := max(0, rapid.Int64Range(m.first-2, m.end+2).Draw(t, "to"))
-	require.NoError(t, m.log.TruncateTo(to))
+	err := m.log.TruncateTo(to)
+	if i := slices.IndexFunc(m.batches, func(b modelBatch) bool { return b.base < to && to <= b.last }); i >= 0 && to > m.start {
+		b := &m.batches[i]
+		below := slices.DeleteFunc(slices.Clone(b.records), func(r seglog.Record) bool { return r.Offset >= to })
+		if !b.producer && (b.base < m.replicated.First || b.base >= m.replicated.Next) {
+			b.last, b.records = to-1, below
+			for i, r := range below {
+				if i == 0 || r.Timestamp > b.newest {
+					b.newest = r.Timestamp
+				}
+			}
+		} else if len(below) > 0 && below[len(below)-1].Offset >= m.start {
+			require.ErrorIs(t, err, seglog.ErrCommitted)
+			err = m.log.ForceTruncateTo(to)
+		}
+	}
+	require.NoError(t, err)
 	switch {
 	case to >= m.end:
 	case to < m.first:
@@ -257,11 +279,11 @@ func (m *model) Truncate(t *rapid.T) {
 // cutFrom removes the batches that hold an offset or a later one.
 func (m *model) cutFrom(offset int64) {
 	m.batches = slices.DeleteFunc(m.batches, func(b modelBatch) bool { return b.last >= offset })
-	m.end = offset
+	m.end, m.replicated.Next = offset, min(m.replicated.Next, offset)
 }
 
 func (m *model) restart(offset int64) {
-	m.batches = nil
+	m.batches, m.replicated = nil, seglog.OffsetRange{}
 	m.start, m.end, m.first = offset, offset, offset
 }
 

@@ -252,8 +252,8 @@ func (s *soak) truncate(random *rand.Rand) error {
 	err := s.log.TruncateTo(to)
 	s.known.Lock()
 	defer s.known.Unlock()
-	for o, r := range s.known.at {
-		if o-r.index+r.size > to { // all of a batch goes, or none of it
+	for o := range s.known.at {
+		if o >= to {
 			delete(s.known.at, o)
 		}
 	}
