@@ -61,6 +61,10 @@ type AppendOptions struct {
 	// FirstSequence, if not nil, is the sequence at which a producer that the log does not know
 	// must begin. By default that is 0 in a log that never had a record, and any in others.
 	FirstSequence *int32
+	// Recompress makes AppendBatch store the batch as a broker does: in the codec of
+	// Options.Compression, or in none with Options.Uncompressed. MaxMessageBytes then applies to
+	// the batch both before and after. If the log sets neither option, the batch stays as it is.
+	Recompress bool
 }
 
 // unconditional refuses a condition where none is checked.
@@ -264,6 +268,13 @@ func (l *Log) AppendBatch(b []byte, opts *AppendOptions) (AppendResult, error) {
 	}
 	if err != nil {
 		return AppendResult{}, fmt.Errorf("append batch: %w", invalid(err))
+	}
+	if o := l.settings(); opts != nil && opts.Recompress && o.recompresses(batch) {
+		e := encoders.Get().(*encoder)
+		defer encoders.Put(e)
+		if batch, err = l.recompress(e, o, batch); err != nil {
+			return AppendResult{}, fmt.Errorf("append batch: %w", err)
+		}
 	}
 	l.append.later.Push()
 	at, err := l.appendAdmitted(context.Background(), false, batch, opts)

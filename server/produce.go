@@ -101,7 +101,7 @@ func (c *conn) appendBatch(a *ack, t *catalog.Topic, records []byte, result *kms
 	}
 	c.dropAppendTime(t, batch)
 	due := c.retries.due(t.Name, result.Partition, batch)
-	opts := seglog.AppendOptions{Sync: &syncNever, MaxProducers: c.opts.Limits.Producers, FirstSequence: &due}
+	opts := seglog.AppendOptions{Sync: &syncNever, MaxProducers: c.opts.Limits.Producers, FirstSequence: &due, Recompress: true}
 	var at seglog.AppendResult
 	if batch.IsTransactional() {
 		at, err = c.appendInTransaction(&a.req, t.Name, result, batch, records, opts)
