@@ -69,8 +69,11 @@ func (c *conn) createRequested(broker brokerSettings, in kmsg.CreateTopicsReques
 	options, _ := c.dir.CheckTopicSettings(in.Topic, settings) // createTopic has checked them
 	for _, e := range broker.describeTopic(settings, properties.FormatTopic(&options)) {
 		config := kmsg.CreateTopicsResponseTopicConfig{Name: e.Name, Value: e.Value, Source: int8(e.Source)}
-		if e.Source == kmsg.ConfigSourceDefaultConfig && broker.setsDefaultOf(e.Name) {
-			config.Source = int8(kmsg.ConfigSourceStaticBrokerConfig) // unlike DescribeConfigs, it looks at all synonyms
+		// Unlike DescribeConfigs, Kafka repeats values as they were written, and looks at all synonyms.
+		if value, own := settings[e.Name]; own {
+			config.Value = &value
+		} else if value, static := broker.ofTopics[e.Name]; static && e.Source != kmsg.ConfigSourceDynamicTopicConfig {
+			config.Value, config.Source = &value, int8(kmsg.ConfigSourceStaticBrokerConfig)
 		}
 		out.Configs = append(out.Configs, config)
 	}
