@@ -15,7 +15,8 @@ import (
 // means that there is nothing to check.
 //
 // Verify writes nothing and takes no lock, so a writer may be running. It checks each file
-// up to the size it had when Verify opened it. An incomplete last batch is in_progress if a
+// up to the size it had when Verify came to it, and holds the segments open, so that a compaction
+// hides none of them. An incomplete last batch is in_progress if a
 // writer has the lock, and otherwise a torn_tail, which Open cuts. A writer may start or stop
 // meanwhile. One that does both can go unseen, and its changes then look like faults: check again.
 //
@@ -174,7 +175,7 @@ type DamagedRange = repair.DamagedRange
 // there.
 //
 // Recover neither writes to the source nor locks it. Beside a running writer it copies the
-// batches that were complete at the start. For a range of offsets it reads only their
+// batches that were complete at the start, also if a compaction replaces their segments. For a range of offsets it reads only their
 // segments.
 //
 // Batches are copied byte for byte, also those with an unknown codec or over the size

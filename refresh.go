@@ -12,7 +12,7 @@ import (
 )
 
 // Refresh shows a read-only log what another process has appended, removed or truncated.
-// Following iterations continue.
+// Following iterations continue. It misses no segment that the writer is replacing.
 //
 // Refresh recognizes a truncation by a lower log end or a new leader epoch. It misses one
 // if the writer has appended as much again in the same epoch. An iteration then continues

@@ -856,9 +856,12 @@ func TestVerifyMayRunBesideAWriter(t *testing.T) {
 		}
 	}()
 	for range 100 {
+		end := l.Offsets().End
 		r, err := seglog.Verify(t.Context(), dir, seglog.VerifyOptions{})
 		require.NoError(t, err)
 		require.Zero(t, r.Damage, "%v", specimen.Lines(r))
+		require.GreaterOrEqual(t, r.ReadableBelow, end)
+		require.GreaterOrEqual(t, r.Records, r.ReadableBelow-l.Offsets().Start, "each offset that is not deleted has a record")
 	}
 	close(stop)
 	require.NoError(t, <-done)

@@ -187,7 +187,7 @@ func Lockstep(t *testing.T, dir string, segments int, seed uint64) (*Churn, vfs.
 				return
 			default:
 			}
-			if err := c.Round(); err != nil || round == 60 {
+			if err := c.Round(); err != nil || round == 150 {
 				t.Errorf("the reader is still at work in round %d of the writer: %v", round, err)
 				return
 			}

@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -186,4 +188,39 @@ func TestReadOnlyLogsBesideManyCompactions(t *testing.T) {
 	}
 	close(stop)
 	asking.Wait()
+}
+
+// The reader still has the file with the aborted record open. Compaction has removed that record,
+// and then the transaction from the list in the next segment.
+func TestAReadOnlyLogShowsNoAbortedRecordOfAReplacedSegment(t *testing.T) {
+	opts := testkit.Compacted
+	opts.SegmentBytes, opts.DeleteRetention = 300, -1 // each segment is a group of its own
+	long := strings.Repeat("v", 100)
+	l := testkit.OpenLog(t, filepath.Join(t.TempDir(), "topic-0"), opts)
+	p := seglog.Producer{ID: 1, Transactional: true}
+	testkit.Put(t, l, "a", long)
+	_, err := l.Append([]seglog.Record{testkit.KV("b", "aborted")}, &seglog.AppendOptions{Producer: &p})
+	require.NoError(t, err)
+	testkit.Roll(t, l)
+	_, err = l.EndTransaction(p, seglog.Abort, nil)
+	require.NoError(t, err)
+	p.Sequence++ // else the aborted batch stays, as the producer's last
+	_, err = l.Append([]seglog.Record{testkit.KV("c", "committed")}, &seglog.AppendOptions{Producer: &p})
+	require.NoError(t, err)
+	_, err = l.EndTransaction(p, seglog.Commit, nil)
+	require.NoError(t, err)
+	testkit.Roll(t, l)
+	l = testkit.Reopen(t, l, opts)
+	ro := testkit.OpenBeside(t, l, opts)
+	_, err = ro.Get(0)
+	require.NoError(t, err)
+	for hours := range time.Duration(4) {
+		testkit.Compact(t, l, &seglog.CompactOptions{Full: true, Now: time.Now().Add(hours * time.Hour)})
+	}
+	var found []int64
+	for r, err := range ro.Records(t.Context(), 0, &seglog.IterOptions{Isolation: seglog.ReadCommitted}) {
+		require.NoError(t, err)
+		found = append(found, r.Offset)
+	}
+	require.Equal(t, []int64{0, 3}, found)
 }

@@ -1,6 +1,7 @@
 package dir_test
 
 import (
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/vfs/faultfs"
 )
 
 var readOnly = seglog.DirOptions{ReadOnly: true}
@@ -203,5 +205,35 @@ func TestAReadOnlyDirBoundsOpenFiles(t *testing.T) {
 			require.Len(t, testkit.ReadAll(t, testkit.Partition(t, r, "topic", int32(i)), 0), 3)
 			require.LessOrEqual(t, r.Stats().OpenSegments, 10)
 		}
+	}
+}
+
+// The writer deletes a partition before each call that the reader makes.
+func TestAReadOnlyDirDropsAPartitionThatIsDeletedMeanwhile(t *testing.T) {
+	for n, reached := 1, true; reached; n++ {
+		path := t.TempDir()
+		writer := testkit.OpenDir(t, path, seglog.DirOptions{Log: testkit.Quick})
+		for p := range int32(2) {
+			l, err := writer.CreatePartition("orders", p, nil)
+			require.NoError(t, err)
+			testkit.AppendEach(t, l, testkit.Many(3, 1)...)
+		}
+		fsys := faultfs.New(seglog.OSFS())
+		d, late := testkit.OpenDir(t, path, seglog.DirOptions{ReadOnly: true, FS: fsys}), testkit.OpenDir(t, path, readOnly)
+		testkit.Partition(t, d, "orders", 1)
+		reached = false
+		fsys.Do(faultfs.Op().Nth(n), func(faultfs.Call) error {
+			reached = true
+			require.NoError(t, writer.DeletePartition("orders", 1))
+			return nil
+		})
+		require.NoError(t, d.Refresh(), "call %d", n)
+		fsys.Clear()
+		require.Len(t, testkit.ReadAll(t, testkit.Partition(t, d, "orders", 0), 0), 3)
+		if reached {
+			_, err := late.Partition("orders", 1)
+			require.ErrorIs(t, err, seglog.ErrNoPartition)
+		}
+		require.NoError(t, errors.Join(d.Close(), late.Close(), writer.Close()))
 	}
 }
