@@ -75,6 +75,13 @@ func (o *AppendOptions) unconditional() error {
 	return &OptionError{Field: "If", Value: "set", Want: "none for replicated batches and transaction markers"}
 }
 
+func (o *AppendOptions) firstSequence() *int32 {
+	if o == nil {
+		return nil
+	}
+	return o.FirstSequence
+}
+
 func (o *AppendOptions) producer() *Producer {
 	if o == nil {
 		return nil
@@ -386,7 +393,7 @@ func (l *Log) appendAssignedLocked(b record.Batch, opts *AppendOptions) (AppendR
 		if b.IsControl() {
 			origin = producerstate.Coordinator
 		}
-		d, verdict, err := l.checkProducerLocked(b, origin, opts)
+		d, verdict, err := l.checkProducerLocked(b, origin, opts.firstSequence())
 		if err == nil && opts != nil {
 			err = l.producers.MakeRoom(d, opts.MaxProducers)
 		}

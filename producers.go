@@ -301,13 +301,13 @@ func (l *Log) hasLateTransaction() bool {
 
 // checkProducerLocked judges a batch that is to be written at its offsets. append
 // is held.
-func (l *Log) checkProducerLocked(b record.Batch, origin producerstate.Origin, opts *AppendOptions) (producerstate.Batch, producerstate.Verdict, error) {
+func (l *Log) checkProducerLocked(b record.Batch, origin producerstate.Origin, first *int32) (producerstate.Batch, producerstate.Verdict, error) {
 	d, err := producerstate.Describe(b, &l.producers.control)
 	if err != nil {
 		return d, producerstate.Verdict{}, invalid(err)
 	}
-	if opts != nil && opts.FirstSequence != nil {
-		d.HasFirstSequence, d.FirstSequence = true, *opts.FirstSequence
+	if first != nil {
+		d.HasFirstSequence, d.FirstSequence = true, *first
 	}
 	verdict, err := l.producers.Check(d, origin)
 	if errors.Is(err, producerstate.ErrInvalidRecord) {
