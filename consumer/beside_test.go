@@ -12,7 +12,7 @@ import (
 )
 
 func TestAConsumerSkipsNothingWhileAnotherProcessCompacts(t *testing.T) {
-	for seed := range uint64(effort.Size(3, 8)) {
+	for seed := range uint64(effort.Size(5, 30)) {
 		t.Run("", func(t *testing.T) {
 			writer, fsys := testkit.Lockstep(t, "/dir/orders-0", 8, seed)
 			source := testkit.OpenDir(t, "/dir", seglog.DirOptions{FS: fsys, ReadOnly: true})
