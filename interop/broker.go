@@ -30,16 +30,24 @@ type BrokerOptions struct {
 	Dir string
 	// Config overrides lines of server.properties.
 	Config map[string]string
+	// Classpath selects another release of Kafka. See BuildJava.
+	Classpath string
+	// SASL adds a listener named SASL_PLAINTEXT. Config must give it mechanisms.
+	SASL bool
+	// Features are levels other than the defaults, such as "share.version=0".
+	Features []string
 }
 
 // A Broker is a Kafka node of one: broker and controller in one process on
 // the loopback interface. It may be stopped, or killed, and started again over
 // the same files.
 type Broker struct {
-	Addr   string // host:port of the client listener
-	LogDir string // the log directory: one folder per partition
+	Addr     string // host:port of the client listener
+	SASLAddr string // with BrokerOptions.SASL
+	LogDir   string // the log directory: one folder per partition
 
 	tb         testing.TB
+	classpath  string
 	dir        string
 	properties string // path of server.properties
 	output     string // path of what the process printed
@@ -55,16 +63,24 @@ func StartKafka(tb testing.TB, opts BrokerOptions) *Broker {
 	if dir == "" {
 		dir = tb.TempDir()
 	}
+	if opts.Classpath == "" {
+		opts.Classpath = Classpath(tb)
+	}
 	b := &Broker{
 		tb:         tb,
+		classpath:  opts.Classpath,
 		dir:        dir,
 		LogDir:     filepath.Join(dir, "data"),
 		properties: filepath.Join(dir, "server.properties"),
 		output:     filepath.Join(dir, "kafka.out"),
 	}
-	b.writeProperties(opts.Config)
+	b.writeProperties(opts)
 	// A fixed cluster id: 16 bytes in URL-safe base64, as Kafka's own uuids.
-	res := RunJava(tb, "", "kafka.tools.StorageTool", "format", "-t", "c2VnbG9nLWludGVyb3AtMQ", "-c", b.properties)
+	format := []string{"format", "-t", "c2VnbG9nLWludGVyb3AtMQ", "-c", b.properties}
+	for _, feature := range opts.Features {
+		format = append(format, "--feature", feature)
+	}
+	res := runJava(tb, b.classpath, "", "", "kafka.tools.StorageTool", format...)
 	if res.Exit != 0 {
 		tb.Fatalf("format %s: status %d\n%s%s", b.LogDir, res.Exit, res.Stdout, res.Stderr)
 	}
@@ -73,16 +89,21 @@ func StartKafka(tb testing.TB, opts BrokerOptions) *Broker {
 	return b
 }
 
-func (b *Broker) writeProperties(overrides map[string]string) {
+func (b *Broker) writeProperties(opts BrokerOptions) {
 	b.tb.Helper()
-	client, controller := freePorts(b.tb)
+	client, sasl, controller := freePorts(b.tb)
 	b.Addr = client
+	listeners := "PLAINTEXT://" + client
+	if opts.SASL {
+		b.SASLAddr = sasl
+		listeners += ",SASL_PLAINTEXT://" + sasl
+	}
 	config := map[string]string{
 		"process.roles":                     "broker,controller",
 		"node.id":                           "1",
 		"controller.quorum.voters":          "1@" + controller,
-		"listeners":                         "PLAINTEXT://" + client + ",CONTROLLER://" + controller,
-		"advertised.listeners":              "PLAINTEXT://" + client,
+		"listeners":                         listeners + ",CONTROLLER://" + controller,
+		"advertised.listeners":              listeners,
 		"controller.listener.names":         "CONTROLLER",
 		"log.dirs":                          b.LogDir,
 		"auto.create.topics.enable":         "false",
@@ -111,7 +132,10 @@ func (b *Broker) writeProperties(overrides map[string]string) {
 		"log.cleaner.threads":             "1",
 		"log.cleaner.dedupe.buffer.size":  "4194304",
 	}
-	maps.Copy(config, overrides)
+	if opts.SASL {
+		config["listener.security.protocol.map"] = "PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT"
+	}
+	maps.Copy(config, opts.Config)
 	var text strings.Builder
 	for _, key := range slices.Sorted(maps.Keys(config)) {
 		fmt.Fprintf(&text, "%s=%s\n", key, config[key])
@@ -121,20 +145,20 @@ func (b *Broker) writeProperties(overrides map[string]string) {
 	}
 }
 
-// freePorts returns two loopback addresses nobody listens on. Another process
+// freePorts returns three loopback addresses nobody listens on. Another process
 // may take one before Kafka does; the start then fails and says so.
-func freePorts(tb testing.TB) (string, string) {
+func freePorts(tb testing.TB) (string, string, string) {
 	tb.Helper()
-	var addrs [2]string
+	var addrs [3]string
 	for i := range addrs {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			tb.Fatal(err)
 		}
-		defer l.Close() // kept until both are known, so that they differ
+		defer l.Close() // kept until all are known, so that they differ
 		addrs[i] = l.Addr().String()
 	}
-	return addrs[0], addrs[1]
+	return addrs[0], addrs[1], addrs[2]
 }
 
 // Start runs the broker over the files it has and waits until it serves.
@@ -148,7 +172,7 @@ func (b *Broker) Start() {
 		b.tb.Fatal(err)
 	}
 	defer out.Close() // the child has its own descriptor
-	cmd := exec.Command("java", javaArgs(Classpath(b.tb), "512m", "kafka.Kafka", b.properties)...)
+	cmd := exec.Command("java", javaArgs(b.classpath, "512m", "kafka.Kafka", b.properties)...)
 	cmd.Stdout, cmd.Stderr = out, out
 	cmd.SysProcAttr = endWithParent()
 	if err := cmd.Start(); err != nil {

@@ -68,7 +68,7 @@ func TestWeCleanAsKafkaDoes(t *testing.T) {
 			sums.Markers += r.Markers
 		}
 
-		broker.writeProperties(nil)
+		broker.writeProperties(BrokerOptions{})
 		broker.Start()
 		client = broker.NewClient()
 		for _, c := range cleanset() {
@@ -86,7 +86,7 @@ func TestWeCleanAsKafkaDoes(t *testing.T) {
 		t.Logf("round %d: Kafka %s and seglog leave the same %d batches with %d records; gone are %d superseded, %d tombstones, %d aborted, %d markers",
 			round+1, kafkaVersion, batches, records, sums.Superseded, sums.Expired, sums.Aborted, sums.Markers)
 		requireDumpToolIsContent(t, ours)
-		broker.writeProperties(off)
+		broker.writeProperties(BrokerOptions{Config: off})
 		if round < 2 {
 			broker.Start()
 		}
