@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"slices"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -27,7 +28,13 @@ func syncFile(f *os.File) error {
 func (f *osFile) Unlinked() bool {
 	var stat unix.Statx_t
 	err := control(f.File, func(fd uintptr) error {
-		return unix.Statx(int(fd), "", unix.AT_EMPTY_PATH, unix.STATX_NLINK, &stat)
+		var emptyPath byte // unix.Statx would allocate it
+		_, _, errno := unix.Syscall6(unix.SYS_STATX, fd, uintptr(unsafe.Pointer(&emptyPath)),
+			unix.AT_EMPTY_PATH, unix.STATX_NLINK, uintptr(unsafe.Pointer(&stat)), 0)
+		if errno != 0 {
+			return errno
+		}
+		return nil
 	})
 	if err != nil || stat.Mask&unix.STATX_NLINK == 0 { // an old kernel, or a seccomp filter
 		return unlinkedByStat(f)
