@@ -61,7 +61,7 @@ func coordinatorRows() []*Setting {
 		{Name: "offsets.topic.num.partitions", Type: Int, Default: "50", In: ints(1), Server: "Groups.Partitions", Store: within(1, MaxPartitions),
 			Doc: "Partitions of __consumer_offsets in a new directory, up to 10,000."},
 		{Name: "offsets.retention.minutes", Type: Int, Default: "10080", Unit: minute, In: ints(1), Server: "Groups.Retention", Negative: maxInt,
-			Doc: "How long the commits of a group without members stay."},
+			Doc: "How long the commits of a group without members stay. Unless you set it, they also stay as long as the records do."},
 		{Name: "offsets.retention.check.interval.ms", Type: Long, Default: "600000", In: longs(1), Server: "Groups.RetentionCheckInterval", Negative: maxLong,
 			Doc: "Time between searches for expired commits."},
 		{Name: "offset.metadata.max.bytes", Type: Int, Default: "4096", Server: "Groups.MaxMetadata",
@@ -128,7 +128,7 @@ func limitRows() []*Setting {
 		{Name: "seglog.max.groups", Type: Int, Default: "10000", In: ints(1), Server: "Groups.MaxGroups", Origin: Seglog,
 			Doc: "Most consumer groups."},
 		{Name: "seglog.max.transactional.ids", Type: Int, Default: "100000", In: ints(1), Server: "Transactions.MaxIDs", Origin: Seglog,
-			Doc: "Most transactional ids."},
+			Doc: "Most transactional ids. A new one evicts the longest-idle id without an open transaction."},
 	}
 }
 

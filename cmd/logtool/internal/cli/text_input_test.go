@@ -126,3 +126,11 @@ func TestNamesStayTextInEveryOutput(t *testing.T) {
 	require.Zero(t, got.status, got.stderr)
 	require.Equal(t, run(t, "offsets", "groups", path).stdout, run(t, "offsets", "groups", other).stdout)
 }
+
+func TestSpacesAroundAPasswordGetAWarning(t *testing.T) {
+	for text, warns := range map[string]bool{"secret \n": true, "two words\r\n": false} {
+		got := runIn(t, Env{Stdin: strings.NewReader(text)}, "users", "add", filepath.Join(t.TempDir(), "users.json"), "shop")
+		require.Zero(t, got.status, got.stderr)
+		require.Equal(t, warns, strings.Contains(got.stderr, "white space"), "%q", text)
+	}
+}

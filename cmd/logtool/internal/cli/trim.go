@@ -343,7 +343,8 @@ func (o *trimOptions) ask(ctx context.Context, plans []trimmed) error {
 
 // trim does it, and returns what was done.
 func (o *trimOptions) trim(ctx context.Context, plan trimmed) (trimmed, error) {
-	opts := seglog.Options{RetentionTime: -1, RetentionBytes: -1, RefuseCut: true}
+	// With the default policy, retention would spare an internal topic that --force has named.
+	opts := seglog.Options{CleanupPolicy: seglog.CleanupCompactDelete, RetentionTime: -1, RetentionBytes: -1, RefuseCut: true}
 	if o.olderThan > 0 {
 		opts.RetentionTime = o.olderThan
 	}

@@ -81,6 +81,9 @@ func (app *App) setPassword(ctx context.Context, file *access.Store, name string
 	if err != nil {
 		return err
 	}
+	if password != strings.TrimSpace(password) {
+		app.Warnf("the password begins or ends with white space, which is part of it")
+	}
 	return file.Update(func(p *access.Policy) error {
 		p.SetAdmin(name, admin || p.Users[name].Admin)
 		return cmp.Or(check(p), p.SetPassword(name, password))
