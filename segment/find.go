@@ -212,6 +212,9 @@ func (s *Segment) LargestTimestamp(c *Scanner) (TimestampOffset, error) {
 		return newest, nil
 	}
 	newest := TimestampOffset{-1, s.base}
+	if id := &s.open.id; id.shortened && id.lostFrom < id.next { // a lost record may have had any time
+		return newest, s.corrupt(s.size.Load(), 0, id.lostFrom, id.next-1, errShortened)
+	}
 	last, ok := s.lastTimeEntry()
 	var err error
 	if ok {

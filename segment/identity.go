@@ -128,6 +128,9 @@ func (s *Segment) identifyLocked(now fs.FileInfo, first bool) (err error) {
 		return nil
 	}
 	if id.shortened = id.lostIn(now); id.shortened {
+		s.newest.Lock()
+		s.newest.known = false // opening has looked only at what is left
+		s.newest.Unlock()
 		var c Scanner
 		id.lostFrom = s.base
 		c.Reset(s, s.trustedPosition(), s.size.Load())

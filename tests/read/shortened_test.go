@@ -69,6 +69,8 @@ func TestAReadOnlyLogReportsRecordsThatASealedSegmentLoses(t *testing.T) {
 						require.ErrorIs(t, err, seglog.ErrCorrupt)
 						_, err = ro.Read(17, 1000, nil)
 						require.ErrorIs(t, err, seglog.ErrCorrupt)
+						_, _, err = ro.OffsetForTime(18) // that of offset 17
+						require.ErrorIs(t, err, seglog.ErrCorrupt)
 					}
 				})
 			}
