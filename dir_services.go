@@ -41,8 +41,9 @@ func (p *partition) BrokerClosed() bool              { return p.brokerClosed }
 func (p *partition) closeExcessFiles(wait bool) bool { return p.dir.closeExcessFiles(wait) }
 func (p *partition) freeSpace() bool                 { return p.dir.freeSpace() }
 
-func (p *partition) maintains() bool { return !p.dir.opts.ManualMaintenance }
-func (p *partition) served() bool    { return p.dir.opts.Served }
+func (p *partition) maintains() bool      { return !p.dir.opts.ManualMaintenance }
+func (p *partition) limitsRemovals() bool { return p.dir.opts.RemovalBytesPerSecond > 0 }
+func (p *partition) served() bool         { return p.dir.opts.Served }
 
 func (p *partition) leaderEpochLimit() int32 {
 	if p.dir.metadata == nil && !p.dir.isBrokers() {

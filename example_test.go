@@ -221,7 +221,7 @@ func ExampleAppDirOptions_boundedSize() {
 	const most, segment = 200 << 20, 8 << 20
 	opts := seglog.AppDirOptions()
 	opts.Log.SegmentBytes = segment
-	opts.Log.RetentionBytes = most - 3*segment
+	opts.Log.RetentionBytes = most - 4*segment
 
 	dir, err := seglog.OpenDir(path, opts)
 	if err != nil {
@@ -230,5 +230,5 @@ func ExampleAppDirOptions_boundedSize() {
 	}
 	defer dir.Close()
 	fmt.Println(dir.TopicProperties("events")["retention.bytes"])
-	// Output: 184549376
+	// Output: 176160768
 }

@@ -185,6 +185,7 @@ type dirServices interface {
 	closeExcessFiles(wait bool) (tooMany bool)
 	freeSpace() (some bool)
 	maintains() bool
+	limitsRemovals() bool
 	removeLater(delay time.Duration, paths ...string)
 
 	// These keep the checkpoints of the directory in step with the log.

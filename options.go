@@ -121,7 +121,8 @@ type Options struct {
 	RetentionCapsTime bool
 	// FileDeleteDelay is file.delete.delay.ms: how long a Dir keeps the files of deleted
 	// segments for readers in other processes. A lone Log does not keep them. Default: a
-	// minute. Negative: no delay.
+	// minute. Negative: no delay. A delay of exactly a minute does not apply to what
+	// RetentionBytes removes after a roll.
 	FileDeleteDelay time.Duration
 	// MinCleanableDirtyRatio is min.cleanable.dirty.ratio. Compaction is due when the
 	// uncompacted part of a log exceeds this share. Default: 0.5. Negative: any share.

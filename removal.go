@@ -164,9 +164,9 @@ func (l *Log) removeSegment(s *segment.Segment) error {
 // removeFiles removes files at once. A Dir does it after file.delete.delay.ms, and at a bounded
 // rate, so there they must have .deleted names.
 func (l *Log) removeFiles(paths []string) error {
-	if l.owner != nil {
+	if undelayed := l.removal.undelayed.Load(); l.owner != nil && (!undelayed || l.owner.limitsRemovals()) {
 		delay := l.settings().FileDeleteDelay
-		if l.removal.undelayed.Load() {
+		if undelayed {
 			delay = 0
 		}
 		l.owner.removeLater(delay, paths...)

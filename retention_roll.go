@@ -37,8 +37,8 @@ func (l *Log) applyRetentionBytes() (res RetentionResult, err error) {
 		return res, err
 	}
 	o := l.settings()
-	// A minute of a burst can be many times the limit. A delay that the user has chosen holds.
-	l.removal.undelayed.Store(o.FileDeleteDelay == defaultFileDeleteDelay)
+	// A minute of a burst can be many times the limit. A delay other than that default holds.
+	l.removal.undelayed.Store(o.FileDeleteDelay == defaultFileDeleteDelay || o.FileDeleteDelay < 0)
 	defer l.removal.undelayed.Store(false)
 	if o.CleanupPolicy.Deletes() {
 		err = l.retainBytes(context.Background(), o.RetentionBytes, &res)

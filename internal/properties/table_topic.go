@@ -26,7 +26,7 @@ func topicRows() []*Setting {
 			Store: func(n int64) int64 { return cmp.Or(max(n, -1), 1) },
 			Doc:   "Size of a partition down to which old segments are deleted. -1 means no limit, and 0 keeps only the newest segment."},
 		{Name: "file.delete.delay.ms", Type: Long, Default: "60000", In: longs(0), Log: "FileDeleteDelay", Store: zeroAs(-1),
-			Doc: "How long the files of deleted segments stay."},
+			Doc: "How long the files of deleted segments stay. At the default value, those that retention.bytes removes after a roll go at once."},
 
 		{Name: "segment.bytes", Type: Int, Default: "1073741824", In: ints(14), Log: "SegmentBytes",
 			Doc: "Size at which a segment is sealed."},

@@ -16,8 +16,8 @@ import (
 
 const burstSegment, burstLimit, burstRecords = 4 << 10, 20 << 10, 1000
 
-// burst appends ten times the limit while the clock stands still. It returns the largest size of
-// the log after an append.
+// burst appends ten times the limit while the clock stands still. check gets the largest size of
+// the log after an append, and that of its files.
 func burst(t *testing.T, change func(*seglog.DirOptions), check func(l *seglog.Log, peak, onDisk int64)) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := logtest.NewDisk(logtest.DiskOptions{})
@@ -26,16 +26,16 @@ func burst(t *testing.T, change func(*seglog.DirOptions), check func(l *seglog.L
 		}}
 		change(&opts)
 		l := testkit.Create(t, testkit.OpenDir(t, "/data", opts), "t", 0)
-		var peak int64
+		var peak, peakOnDisk int64
 		for range burstRecords {
 			testkit.AppendEach(t, l, seglog.Record{Key: []byte("k"), Value: make([]byte, 130)})
 			size, err := l.Size()
 			require.NoError(t, err)
-			peak = max(peak, size)
+			peak, peakOnDisk = max(peak, size), max(peakOnDisk, logBytes(t, disk, l.Dir()))
 		}
 		synctest.Wait()
 		require.Equal(t, testkit.Span(l.Offsets().Start, burstRecords-1), testkit.OffsetsOf(testkit.ReadAll(t, l, seglog.FromStart)))
-		check(l, peak, logBytes(t, disk, l.Dir()))
+		check(l, peak, peakOnDisk)
 	})
 }
 
@@ -52,11 +52,12 @@ func logBytes(t *testing.T, disk *logtest.Disk, dir string) (total int64) {
 }
 
 func TestRetentionBytesHoldsDuringABurst(t *testing.T) {
-	burst(t, func(*seglog.DirOptions) {}, func(l *seglog.Log, peak, onDisk int64) {
-		require.LessOrEqual(t, peak, int64(burstLimit+3*burstSegment))
-		require.LessOrEqual(t, onDisk, int64(burstLimit+2*burstSegment))
-		require.GreaterOrEqual(t, onDisk, int64(burstLimit))
-	})
+	for _, delay := range []time.Duration{0, -1} {
+		burst(t, func(o *seglog.DirOptions) { o.Log.FileDeleteDelay = delay }, func(l *seglog.Log, _, onDisk int64) {
+			require.LessOrEqual(t, onDisk, int64(burstLimit+3*burstSegment))
+			require.GreaterOrEqual(t, testkit.Stats(t, l).Size, int64(burstLimit))
+		})
+	}
 }
 
 func TestABurstKeepsFilesForTheDelayThatWasSet(t *testing.T) {
