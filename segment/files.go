@@ -82,7 +82,7 @@ func (s *Segment) openFilesLocked(toWrite bool) error {
 	first := s.size.Load() < 0
 	if first {
 		s.size.Store(fi.Size())
-		s.open.seen = sight{fi.Size(), fi.ModTime()}
+		s.open.seen = fileState{fi.Size(), fi.ModTime()}
 	}
 	err = errors.Join(s.openIndexesLocked(toWrite, first), s.openTxnIndex(false))
 	if err == nil && s.opts.ReadOnly {
@@ -186,7 +186,7 @@ func (s *Segment) Changed() (bool, error) {
 	s.open.RLock()
 	seen := s.open.seen
 	s.open.RUnlock()
-	if seen == (sight{}) {
+	if seen == (fileState{}) {
 		return false, nil
 	}
 	fi, err := s.opts.FS.Stat(s.LogPath())

@@ -149,7 +149,7 @@ func (s *Segment) remember(c *Scanner, it *record.Iterator, offset int64, b Boun
 	}
 	w := placeWalks.Get().(*placeWalk)
 	defer placeWalks.Put(w)
-	if !s.aimAtInterval(c, slot, b, size) || !w.walk(c, it, size, to) {
+	if !s.seekInterval(c, slot, b, size) || !w.walk(c, it, size, to) {
 		*w = placeWalk{places: w.places[:0], batches: w.batches[:0], checks: w.checks[:0]}
 	}
 	v := newInterval(owner, slot, s.opts.ReadOnly, w)
@@ -236,7 +236,7 @@ func (w *placeWalk) take(b record.Batch, it *record.Iterator, pos int64) bool {
 			w.batches = append(w.batches, walkedBatch{uint32(pos - w.start), b.Origin(), b.CRC()})
 		}
 		i := offset - w.first
-		if offset <= last || offset > b.LastOffset() || i > mostInterval/2 {
+		if offset <= last || offset > b.LastOffset() || i > maxIntervalBytes/2 {
 			return false
 		}
 		for int64(len(w.places)) < i {

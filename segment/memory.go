@@ -9,16 +9,16 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// logMemory is a segment's log file as memory, mapped when a record is first looked
-// up by its place.
+// logMemory is the read-only mmap of a segment's log file. It is created by the first look-up
+// through the position cache.
 type logMemory struct {
-	owner   atomic.Uint64 // what is remembered of the segment is of this number; 0: nothing is
+	owner   atomic.Uint64 // the segment's key in the position cache; 0 if nothing is cached
 	current atomic.Pointer[[]byte]
 	failed  atomic.Bool
 
 	found atomic.Int32 // see resident
 
-	mu   sync.Mutex // held while it is mapped
+	mu   sync.Mutex // held while a mapping is created
 	maps []vfs.Mapping
 }
 
@@ -29,7 +29,7 @@ func (m *logMemory) ownerOf(p *Places) uint64 {
 	return m.owner.Load()
 }
 
-// mappedTo returns the log file as memory, at least up to end; nil if it cannot be had.
+// mappedTo returns a mapping of the log file that reaches at least end, or nil if mmap fails.
 func (s *Segment) mappedTo(end int64) []byte {
 	m := &s.memory
 	if b := m.current.Load(); b != nil && int64(len(*b)) >= end {
@@ -42,8 +42,8 @@ func (s *Segment) mappedTo(end int64) []byte {
 	}
 	length := s.size.Load()
 	if s.is(active) {
-		// With room for what comes. A system that does not allow it does not let a
-		// file be cut that is mapped either, as a failed append may have to be.
+		// Map past the end to cover future appends. A system that forbids this also forbids
+		// truncating a mapped file, which undoing a failed append may require.
 		length = min(max(2*length, 64<<10), MaxBytes)
 	}
 	mapping, err := s.open.log.Map(int(length), false)
@@ -51,14 +51,15 @@ func (s *Segment) mappedTo(end int64) []byte {
 		m.failed.Store(true)
 		return nil
 	}
-	vfs.AdviseRandom(mapping) // scans use only what is in memory
+	vfs.AdviseRandom(mapping) // scans use only resident pages
 	b := mapping.Bytes()
-	m.maps = append(m.maps, mapping) // one that is in use stays
+	m.maps = append(m.maps, mapping) // readers may still use the older mappings
 	m.current.Store(&b)
 	return b
 }
 
-// reset forgets everything and releases the memory. The segment is held exclusively.
+// reset invalidates the segment's position cache entries and unmaps the log. The caller holds
+// Segment.open exclusively.
 func (m *logMemory) reset() error {
 	var first error
 	for _, mapping := range m.maps {
@@ -73,7 +74,8 @@ func (m *logMemory) reset() error {
 	return first
 }
 
-// catch is deferred where mapped memory is read, given what SetPanicOnFault was before.
+// catch recovers from a memory fault, marks the mapping as failed and clears ok. Defer it around
+// reads of the mapping, passing the previous SetPanicOnFault setting, which it restores.
 func (m *logMemory) catch(panicOnFault bool, ok *bool) {
 	debug.SetPanicOnFault(panicOnFault)
 	if p := recover(); p != nil {

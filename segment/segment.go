@@ -5,16 +5,15 @@
 //	00000000000000041022.index      offset -> position, one entry per 4 KiB of log
 //	00000000000000041022.timeindex  timestamp -> offset, one entry per 4 KiB of log
 //
-// The number in the names is the base offset: no batch in the segment holds a
-// smaller offset. Only the .log is truth; both indexes are derived from it and
-// are rebuilt when they are missing or wrong.
+// The number in the names is the base offset: no batch in the segment holds a smaller offset. The
+// .log is the source of truth; both indexes are derived from it and are rebuilt when they are
+// missing or wrong.
 //
-// A segment has one writer and any number of readers. The writer is whoever
-// holds the append lock of the log that owns the segment; Append, Seal,
-// TruncateTo, Recover and Sync are for it alone. A reader calls Acquire before and
-// Release after each use; Acquire opens the files on first use, and fails with
-// ErrRetired once the segment was closed or removed, upon which the reader looks
-// the segment up again in the log's present set.
+// A segment has one writer and any number of readers. The writer is the goroutine that holds the
+// append lock of the log that owns the segment; only it may call Append, Seal, TruncateTo, Recover
+// and Sync. A reader calls Acquire before and Release after each use. Acquire opens the files on
+// first use. It fails with ErrRetired once the segment is closed or removed; the reader then looks
+// the segment up again in the log's current segment list.
 //
 // This is a supporting package: most programs need only package seglog.
 package segment
@@ -45,8 +44,8 @@ const MaxBytes = math.MaxInt32
 type Options struct {
 	// FS is where the files live.
 	FS vfs.FS
-	// IndexIntervalBytes is index.interval.bytes: how many bytes of log lie
-	// at least between two index entries. Kafka's default is 4096.
+	// IndexIntervalBytes is index.interval.bytes: the minimum number of log bytes between two index
+	// entries. Kafka's default is 4096.
 	IndexIntervalBytes int64
 	// IndexMaxBytes is segment.index.bytes, the size at which an index is
 	// full. 0 means 10485760.
@@ -54,19 +53,19 @@ type Options struct {
 	// ReadOnly opens everything for reading: no file is created, grown,
 	// rebuilt or touched.
 	ReadOnly bool
-	// AheadBytes is how much room, at most, is made ahead of the end of a log that is
-	// written to, and mapped; see logWriter. 0 means none: each set is written by a call.
+	// AheadBytes is the maximum space to preallocate and mmap after the end of the active segment;
+	// see logWriter. 0 disables preallocation: each record set is written with pwrite.
 	AheadBytes int64
-	// Places, if not nil, remembers where records are.
+	// Places, if not nil, is the position cache, which maps offsets to record positions.
 	Places *Places
 	// Open, if not nil, counts the segments whose files are open. It may be a Tracker.
 	Open Counter
-	// Suffix is appended to every file name: ".swap" or ".cleaned" for a
-	// segment that is being put in place. Empty for a live segment.
+	// Suffix is appended to every file name: ".swap" or ".cleaned" for a segment that will replace
+	// others. It is empty for a live segment.
 	Suffix string
 }
 
-// Counter is what *atomic.Int64 is: safe for concurrent use.
+// Counter is a counter that is safe for concurrent use, such as *atomic.Int64.
 type Counter interface {
 	Add(delta int64) int64
 }
@@ -74,8 +73,8 @@ type Counter interface {
 // Tracker is a Counter that also learns which segments CloseIdle may close.
 type Tracker interface {
 	Counter
-	// Track says whether s has its files open, or rests with only its mappings. It must not
-	// call s, which is locked.
+	// Track records the state of s: open if its files are open, resting if it keeps only its
+	// mappings. The lock of s is held, so Track must not call methods of s.
 	Track(s *Segment, open, resting bool)
 }
 
@@ -86,33 +85,31 @@ type TimestampOffset struct {
 	Offset    int64
 }
 
-// Segment is one segment. See the package comment for a caller that may call what.
+// Segment is one segment of a log. The package comment says which goroutine may call which method.
 type Segment struct {
 	base int64
 	dir  string
 	opts Options
 
-	// What the names of the files end in. They change only when the segment is put
-	// in the place of others; see RenameLog.
+	// File name suffixes. They change only when the segment replaces others; see RenameLog.
 	logSuffix, indexSuffix atomic.Pointer[string]
 
 	// size is the length of the whole batches in the log file. The writer
 	// publishes it after the bytes are written, so that a reader never sees
 	// part of a batch below it. -1 until a lazily opened segment is opened.
 	size atomic.Int64
-	// synced is the size at the last Sync; what goes by it is only how bytes are stored.
+	// synced is the size at the last Sync. It only affects the choice of write strategy.
 	synced atomic.Int64
 
-	// open guards the open files. A reader holds it shared for the length
-	// of one read, so that whoever holds it exclusively (to open, truncate,
-	// close) knows that no read is under way.
+	// open guards the open files. A reader holds it shared for the duration of one read, so no read
+	// is in progress while it is held exclusively (to open, truncate or close).
 	open struct {
 		sync.RWMutex
 		files
 		isOpen  bool
-		resting bool  // open, but without descriptors; see rest.go
-		seen    sight // the log when its end was found
-		parked  bool  // writable, but at most open for reading; changed by the writer only
+		resting bool      // open and mapped, but without descriptors; see idle_mappings.go
+		seen    fileState // state of the log file when its end was last determined
+		parked  bool      // writable, but closed or open read-only; only the writer changes it
 		id      identity
 
 		aborted listPlace
@@ -128,32 +125,32 @@ type Segment struct {
 	}
 
 	listed   fs.FileInfo // see Listed; or nil
-	outdated atomic.Bool // its name has led to another file
+	outdated atomic.Bool // its path was found to refer to a different file
 
 	absent      bool        // see OpenAbsent
 	distrusted  bool        // see DistrustAborted
 	keepAborted atomic.Bool // see KeepAborted
 
-	// syncing is held while the log file is synced; see syncLog.
+	// syncing is held during an fsync of the log file; see syncLog.
 	syncing struct {
 		sync.Mutex
-		failed error // the first time that it could not be
+		failed error // the first fsync error
 	}
 
 	memory logMemory // changed by readers, released with open held exclusively
 
-	noGuess atomic.Int32 // see aimAtIndexed
+	noGuess atomic.Int32 // see seekIndexedBatch
 
 	mode        atomic.Int32 // a mode; see is and become
 	trimming    sync.Mutex   // held while files are trimmed
-	cutUnsynced bool         // the log was cut to its end, which may not be on disk; guarded by open, shared with trimming
+	cutUnsynced bool         // the log was trimmed but not fsynced; guarded by open, or by trimming if open is shared
 	used        atomic.Bool  // acquired or appended to since the last CloseIdle or Park
 
 	listDoubted     bool  // see syncAborted; guarded by trimming
 	indexesUnsynced error // see syncIndexes; guarded by trimming
 
-	// The rest belongs to the writer.
-	marked      *Mark     // the last one, whose checksums the next goes on from; nil once a file was cut or rebuilt
+	// Only the writer uses the remaining fields.
+	marked      *Mark     // last Mark, whose checksums the next extends; nil after a truncation or rebuild
 	indexesOwed bool      // see completeIndexes
 	sinceIndex  int64     // bytes since the last index entry
 	nextOffset  int64     // last offset + 1, when writable
@@ -161,14 +158,14 @@ type Segment struct {
 	created     time.Time // when this process created or opened it
 }
 
-// mode is where a segment is in its life.
+// mode is the lifecycle state of a segment.
 type mode int32
 
 const (
-	trimmed mode = iota // sealed, and its files are on disk as they stay
-	active              // it takes appends
-	sealed              // it takes no appends, and waits for Trim
-	retired             // closed for good
+	trimmed mode = iota // sealed, and its files are final and durable
+	active              // accepts appends
+	sealed              // rejects appends and awaits Trim
+	retired             // permanently closed
 )
 
 func (s *Segment) is(m mode) bool { return mode(s.mode.Load()) == m }
@@ -180,8 +177,8 @@ func (s *Segment) become(m mode) {
 	}
 }
 
-// sight is what a file was like when it was looked at.
-type sight struct {
+// fileState is a snapshot of a file's size and modification time.
+type fileState struct {
 	size int64
 	mod  time.Time
 }
@@ -197,9 +194,9 @@ type files struct {
 	lostOffset int64 // see indexedPastEnd
 }
 
-// Open returns the segment of the given base offset in dir. No file is touched
-// before the first Acquire, so the cost of opening a log does not grow with
-// the number of its segments. A relative dir is looked up again each time.
+// Open returns the segment of the given base offset in dir. No file is touched before the first
+// Acquire, so the cost of opening a log does not grow with the number of its segments. A relative
+// dir is resolved again on each access.
 func Open(dir string, base int64, opts Options) *Segment {
 	if opts.Suffix != "" { // written once, in large pieces
 		opts.AheadBytes = 0
@@ -220,14 +217,14 @@ func OpenAbsent(dir string, base int64, opts Options) *Segment {
 	s.size.Store(0)
 	s.nextOffset = base
 	s.newest.known = true
-	s.open.aborted = listInMemory // that there are no aborted transactions
+	s.open.aborted = listInMemory // an empty list: no aborted transactions
 	return s
 }
 
-// Create makes a new, empty, writable segment. A log of that base offset is never
-// overwritten: it is an *ExistsError, since the caller knows its segments, and has
-// judged what a crash left behind. Other files of a live segment that lie in the way, and
-// all those of one with a suffix, are leftovers, and are replaced.
+// Create makes a new, empty, writable segment. It never overwrites a live .log file with that base
+// offset, but returns an *ExistsError: the caller knows its segments and has already handled the
+// files left by a crash. Any other existing files of a live segment, and all existing files of a
+// segment with a suffix, are leftovers and are replaced.
 func Create(dir string, base int64, opts Options) (*Segment, error) {
 	s := Open(dir, base, opts)
 	flag := os.O_EXCL
@@ -351,8 +348,8 @@ func (s *Segment) IndexesFull() bool {
 	return s.open.index.Full() || s.open.time.Full()
 }
 
-// Spare is a segment whose base offset is not known yet. It has no files: making them ahead
-// saves a roll nothing. Use Create.
+// Spare is a segment whose base offset is not known yet. It has no files, because creating them in
+// advance does not speed up a roll. Use Create instead.
 type Spare struct {
 	dir  string
 	opts Options

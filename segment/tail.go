@@ -9,9 +9,9 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// findEndLocked finds the end of a log whose tail can be trusted: from the
-// last index entry on, headers are read. One that is out of order is for readers to
-// find: only the last one matters here.
+// findEndLocked finds the end of a log whose tail can be trusted, by reading batch headers from the
+// last index entry on. Only the last header matters here; readers detect batches that are out of
+// order.
 func (s *Segment) findEndLocked() error {
 	var c Scanner
 	size := s.size.Load()
@@ -30,8 +30,7 @@ func (s *Segment) findEndLocked() error {
 			return s.corrupt(size, 0, -1, -1, fmt.Errorf("the index has an entry at position %d, behind the end", from))
 		}
 	}
-	// The time index may know less than the offset index: its last entry says
-	// nothing of what lies behind it.
+	// The time index may lag the offset index: its last entry does not cover later batches.
 	if timed {
 		from = min(from, s.floor(newest.Offset).Position)
 	} else {
@@ -65,14 +64,14 @@ func (s *Segment) positionLocked(offset int64) (int64, error) {
 	return c.pos, err
 }
 
-// BoundTail limits a read-only segment, the last of its log, to the whole and
-// valid batches that are there now: a writer may be in the middle of the next
-// one, and behind an unclean stop there may be anything. Called again it takes
-// in what was appended since. It reports what lies behind the end.
+// BoundTail limits a read-only segment, the last of its log, to the complete and valid batches
+// currently in the file. A writer may be in the middle of the next batch, and an unclean shutdown
+// may have left arbitrary bytes. A later call picks up what was appended since. The result
+// describes the bytes past the end.
 //
-// Damage that sound batches follow belongs to the log, which goes on to the last of
-// them: nobody may say that it ends before. So does damage at the end of what lies
-// below durable, the offset up to which everything was on disk.
+// Damage followed by valid batches is part of the log, which then extends to the last valid batch;
+// the log must not appear to end earlier. Trailing damage is also part of the log if it lies below
+// durable, the offset up to which everything was fsynced.
 func (s *Segment) BoundTail(durable int64) (Recovery, error) {
 	s.open.Lock()
 	defer s.open.Unlock()
@@ -86,7 +85,7 @@ func (s *Segment) BoundTail(durable int64) (Recovery, error) {
 	if err != nil {
 		return Recovery{}, err
 	}
-	s.open.seen = sight{fi.Size(), fi.ModTime()}
+	s.open.seen = fileState{fi.Size(), fi.ModTime()}
 	from := s.size.Load()
 	if first {
 		s.size.Store(fi.Size()) // for the bounds check of the index
@@ -99,8 +98,7 @@ func (s *Segment) BoundTail(durable int64) (Recovery, error) {
 		return found.out, err
 	}
 	if found.out.Damage != nil {
-		// It may be the seam between what a truncation has taken away meanwhile and
-		// what was appended then.
+		// Scan again: a concurrent truncation followed by an append can look like damage.
 		found = t
 		if err := found.walk(from, fi.Size()); err != nil {
 			return found.out, err
@@ -126,8 +124,8 @@ type tail struct {
 	newest     TimestampOffset
 	out        Recovery
 
-	// Where the sound batches stopped, if out.Reason is not nil: the end of the damage from
-	// there on, and a batch that is being written, or nil.
+	// Set when out.Reason is not nil. end is the end of the damage after the last valid batch, and
+	// begun is the batch being written there, or nil.
 	end   int64
 	begun *half
 }
@@ -163,7 +161,7 @@ func (t *tail) walk(pos, end int64) error {
 	return t.s.CutShort(w.Err())
 }
 
-// fault tells what is wrong with a part; nil for a sound batch.
+// fault returns the defect of a part, or nil for a valid batch.
 func (t *tail) fault(w *Walker, part Part) (bad, err error) {
 	s, h := t.s, part.Summary
 	switch {
@@ -178,7 +176,7 @@ func (t *tail) fault(w *Walker, part Part) (bad, err error) {
 	return s.moved(w, part, h.BaseOffset, t.nextOffset)
 }
 
-// stop notes bytes that are no sound batch.
+// stop records a part that is not a valid batch.
 func (t *tail) stop(w *Walker, part Part, bad error) (err error) {
 	if t.out.Reason == nil {
 		t.out.Reason, t.end = bad, 0
@@ -191,9 +189,9 @@ func (t *tail) stop(w *Walker, part Part, bad error) (err error) {
 	return err
 }
 
-// resume goes on at a sound batch behind what was bad, and reports false if that is a
-// batch that is being written: in what is there of its records may lie batches, too,
-// but they are not the log's.
+// resume continues at a valid batch after invalid bytes. It returns false if that batch lies inside
+// a partly written one: record data may contain bytes that parse as batches, but those do not
+// belong to the log.
 func (t *tail) resume(w *Walker, next Part) (bool, error) {
 	if t.out.Reason != nil && t.begun != nil && t.nextOffset >= t.durable {
 		if in, err := w.holds(t.begun, next.Position); in || err != nil {
@@ -205,14 +203,14 @@ func (t *tail) resume(w *Walker, next Part) (bool, error) {
 	return true, nil
 }
 
-// newestBelow raises newest by the batches before position from: the last entry of
-// the time index stands for what lies before it, the rest is scanned.
+// newestBelow updates newest with the batches before position from. The last time index entry
+// covers the batches up to it, and the remaining ones are scanned.
 func (s *Segment) newestBelow(from int64, newest *TimestampOffset) error {
-	var unknown int64 // the time index says nothing of what lies here and behind
+	var unknown int64 // the time index does not cover the log from this position on
 	if last, ok := s.lastTimeEntry(); ok && last.Offset < s.nextOffset {
 		newest.raise(last.Timestamp, last.Offset)
 		unknown = s.floor(last.Offset).Position
-	} else if ok { // it speaks of batches that are not there
+	} else if ok { // the entry refers to batches that do not exist
 		s.open.time.Close()
 		s.open.time = nil
 	}

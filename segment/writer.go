@@ -13,63 +13,66 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// logWriter puts sets at the end of the log file of an active segment. A system call for
-// each costs more than all the rest of an append. So a log that has taken some bytes that
-// way gets room ahead of its end, in which they are stored through a mapping:
+// logWriter appends record sets to the log file of the active segment. One pwrite per set costs
+// more than the rest of an append. So once a log has received enough bytes through pwrite,
+// logWriter preallocates space after its end, maps it with mmap, and copies sets into the mapping:
 //
 //	+----------------------+---------------------+--------------------+
 //	| batches              | batches, mapped too | zeros, mapped      |
 //	+----------------------+---------------------+--------------------+
 //	0                    start                  pos                length
 //
-// The room has its blocks before it is mapped (vfs.MapAhead): a full disk is an error of
-// getting room and never a fault. Whenever there is no room, whatever the reason, the set
-// is written by a call as before, which has the error if there is one.
+// vfs.MapAhead allocates the disk blocks before it maps them, so a full disk fails the
+// preallocation instead of causing a memory fault. If no preallocated space is available, for any
+// reason, write falls back to pwrite, which reports any error.
 //
-// What lies behind pos is zeros at all times: a failed set is taken back by cutting the
-// file, which becomes longer by zeros only. Nobody reads there in this process. Who reads
-// in another one, or after a crash, stops where a batch has a length of 0: so the lengths
-// of a set are stored when all else is there, the first one first. The checks of batches
-// hold as well, for a power cut may leave any of the pages.
+// The bytes after pos are always zero: a failed write is undone by truncating the file, and the
+// file is only extended with zeros. No reader in this process reads past pos. A reader in another
+// process, or recovery after a crash, stops at a batch length of 0. Therefore store writes the
+// length fields of a set last, in file order. Batches are still validated, because a power failure
+// may persist any subset of the pages.
 //
-// The file is cut to its batches before it is closed, parked or truncated, and when the
-// segment was sealed (Trim). So it is longer than the log in two cases only: while it is
-// written to, and after a crash, when recovery cuts it.
+// The preallocated space is removed before the file is closed, parked or truncated, and after the
+// segment is sealed (Trim). So the file is longer than the log in only two cases: while it is being
+// written, and after a crash, until recovery truncates it.
 //
-// It is the writer's, as Append is; after Seal it belongs to who holds trimming, or open
-// exclusively.
+// Like Append, a logWriter is used only by the segment's writer. After Seal, the caller must hold
+// Segment.trimming, or hold Segment.open exclusively.
 type logWriter struct {
-	mapping vfs.Mapping // nil: there is none
-	memory  []byte      // of it: the file from start on
+	mapping vfs.Mapping // nil if nothing is mapped
+	memory  []byte      // the mapped bytes; memory[0] is at file position start
 	start   int64
-	length  int64 // of the file, if it may be longer than the log; else 0
-	warm    int64 // the file has its pages up to there; see warmUp
-	last    int   // where in memory the length of the last set is, -1: nowhere
+	length  int64 // file length if the file may be longer than the log, otherwise 0
+	warm    int64 // the page cache is populated up to this position; see warmUp
+	last    int   // index in memory of the last set's first length field, or -1
 
-	taken int64  // bytes since the file was opened
-	wait  int64  // no room is made before so many were taken
-	fault error  // the memory has failed: it is not touched any more, nor the file cut
-	fence uint32 // see store
+	written int64  // bytes written since the file was opened
+	wait    int64  // do not preallocate until written reaches this value
+	fault   error  // once set, the mapping is not accessed and the file is not truncated
+	fence   uint32 // see store
 }
 
-// quiet is how much a segment takes by system calls, since its file was opened, before there
-// is any room ahead, of which there may be as much as ahead: a log that is seldom written to has
-// none. Then the room is as large as all that was taken, but holds at least leastSets sets.
-// A set that is so large by itself gets room at once, which saves the file an extent.
-func quiet(ahead int64) int64 { return min(warmPiece, ahead/16) }
+// preallocThreshold returns how many bytes must be written with pwrite, since the file was opened,
+// before preallocation starts; ahead is the preallocation limit. A rarely written log thus
+// preallocates nothing. Each step then preallocates as much as was written so far, and enough for
+// at least minPreallocSets sets. A single set that reaches the threshold triggers preallocation
+// immediately, which saves the file one extent.
+func preallocThreshold(ahead int64) int64 { return min(warmPiece, ahead/16) }
 
-// leastAhead is a page: less is not worth a mapping.
-const leastAhead = 4 << 10
+// minPrealloc is one page: a smaller area is not worth a mapping.
+const minPrealloc = 4 << 10
 
-// leastSets is for how many sets of the present size room is made. Each step takes several
-// calls and adds an extent to the file, and more extents make each sync write more.
-const leastSets = 16
+// minPreallocSets is the minimum number of sets of the current size to preallocate for. Each step
+// takes several system calls and adds an extent to the file, and more extents make each fsync write
+// more.
+const minPreallocSets = 16
 
-// largeSet is what a call is as fast for as memory without pages.
+// largeSet is the size from which pwrite is as fast as a copy into a mapping that must fault its
+// pages in.
 const largeSet = 8 << 10
 
-// write stores b at pos, the end of the log, which was last synced when it ended at
-// synced. Nothing of it counts if it fails; see undo.
+// write writes b at pos, the end of the log. synced is the log size at the last fsync, and ahead is
+// the preallocation limit. If write fails, no part of b belongs to the log; see undo.
 func (w *logWriter) write(f vfs.File, b []byte, pos, synced, ahead int64) error {
 	if w.fault != nil {
 		return w.fault
@@ -78,48 +81,48 @@ func (w *logWriter) write(f vfs.File, b []byte, pos, synced, ahead int64) error 
 		return nil
 	}
 	end := pos + int64(len(b))
-	room := w.mapping != nil && end <= w.length
-	if !room && ahead > 0 && w.taken >= w.wait && max(w.taken, end-pos) >= quiet(ahead) {
+	useMapping := w.mapping != nil && end <= w.length
+	if !useMapping && ahead > 0 && w.written >= w.wait && max(w.written, end-pos) >= preallocThreshold(ahead) {
 		var err error
-		if room, err = w.advance(f, pos, end, ahead); err != nil {
+		if useMapping, err = w.advance(f, pos, end, ahead); err != nil {
 			return err
 		}
 	}
-	w.taken += int64(len(b))
-	if room && end > w.warm {
-		w.warmUp(f, pos, end, end-synced, quiet(ahead))
+	w.written += int64(len(b))
+	if useMapping && end > w.warm {
+		w.warmUp(f, pos, end, end-synced, preallocThreshold(ahead))
 	}
-	if room && w.storeIsFaster(pos, end, synced) {
+	if useMapping && w.storeIsFaster(pos, end, synced) {
 		err := w.store(f, b, int(pos-w.start))
 		if err == nil || !errors.Is(err, errFault) {
 			return err
 		}
-		// Memory does not say why, a call does: the disk may be full, for blocks that a file
-		// shares with a copy of it are allocated when they are written to.
-		w.wait = w.taken + ahead
-		if err := errors.Join(w.unmap(), w.whole(f, pos)); err != nil {
+		// A memory fault carries no cause, so retry with pwrite, which returns one. The disk may be
+		// full: blocks shared with a copy of the file (reflink) are allocated on write.
+		w.wait = w.written + ahead
+		if err := errors.Join(w.unmap(), w.checkLength(f, pos)); err != nil {
 			return err
 		}
 	}
 	w.last = -1
-	// A write behind the end of a file that was cut short would leave a hole, and say nothing.
+	// If the file was truncated externally, a write past its end would silently leave a hole.
 	if size, known := quickSize(f); known && size < pos {
-		return w.whole(f, pos)
+		return w.checkLength(f, pos)
 	}
 	_, err := vfs.WriteFull(f, b, pos)
 	return err
 }
 
-// storeIsFaster reports whether a set at [pos, end) costs less through the mapping than by a call.
+// storeIsFaster reports whether writing [pos, end) through the mapping is cheaper than pwrite.
 func (w *logWriter) storeIsFaster(pos, end, synced int64) bool {
-	// Each sync takes mapped pages back from all processors, and the next store faults again.
+	// Each fsync write-protects the mapped pages on all CPUs, so the next store faults again.
 	if synced > 0 && end-synced <= muchUnsynced {
 		return end-pos < smallPage
 	}
 	return end-pos < largeSet || end <= w.warm
 }
 
-// quickSize returns the size of a file that can tell it without Stat, which allocates.
+// quickSize returns the file size using Seek, if f supports it. It avoids Stat, which allocates.
 func quickSize(f vfs.File) (size int64, known bool) {
 	s, ok := f.(io.Seeker)
 	if !ok {
@@ -129,23 +132,23 @@ func quickSize(f vfs.File) (size int64, known bool) {
 	return size, err == nil
 }
 
-// advance makes and maps room for [pos, end) and more, and reports whether it could. An
-// error is about the file.
+// advance preallocates and maps [pos, end) and some space after it, and reports whether it
+// succeeded. A failed preallocation is not an error; an error means that the file is unusable.
 func (w *logWriter) advance(f vfs.File, pos, end, ahead int64) (bool, error) {
 	if err := w.unmap(); err != nil {
 		return false, err
 	}
-	if err := w.whole(f, pos); err != nil {
+	if err := w.checkLength(f, pos); err != nil {
 		return false, err
 	}
-	to := min(end+min(ahead, max(w.taken, leastSets*(end-pos), leastAhead)), MaxBytes)
+	to := min(end+min(ahead, max(w.written, minPreallocSets*(end-pos), minPrealloc)), MaxBytes)
 	m, err := vfs.MapAhead(f, pos, to)
 	switch {
 	case errors.Is(err, errors.ErrUnsupported):
 		w.wait = math.MaxInt64
 	case err != nil:
-		w.wait = w.taken + ahead
-		if w.length = to; f.Truncate(pos) == nil { // what it got is not to be missed elsewhere
+		w.wait = w.written + ahead
+		if w.length = to; f.Truncate(pos) == nil { // free any partly allocated space
 			w.length = 0
 		}
 	default:
@@ -154,10 +157,10 @@ func (w *logWriter) advance(f vfs.File, pos, end, ahead int64) (bool, error) {
 	return err == nil, nil
 }
 
-// Of the room, pages are made for so much at once; for the larger piece where at least
-// muchUnsynced is written between two syncs. Larger pieces slow single appends down, because
-// a fault then dirties a whole huge page. A second goroutine for the zeros gains nothing: the
-// pages would be in the other processor's cache.
+// warmUp populates warmPiece bytes of the page cache at a time, or largePiece bytes when more than
+// muchUnsynced bytes were written since the last fsync. Larger pieces slow single appends down,
+// because a fault then dirties a whole huge page. Writing the zeros in a second goroutine gains
+// nothing: the pages would be in another CPU's cache.
 const (
 	warmPiece    = 64 << 10
 	largePiece   = 256 << 10
@@ -166,26 +169,28 @@ const (
 
 var zeros [largePiece]byte
 
-// smallPage is what a kernel has a page for by itself.
+// smallPage is the kernel's base page size.
 const smallPage = 4 << 10
 
-// warmUp makes the pages of the room that a set at [pos, end) and the next ones go to, by
-// writing zeros over its zeros. A page costs a third so of what a fault for it does, and less
-// the more are made by one call, since the kernel takes larger ones then; who reads the log
-// later has them mapped sooner, too. But a sync of any byte writes all of such a page: they are
-// no larger than a part of what was written since the last one, unsynced. Where each set is
-// synced small ones will do: the first of these syncs has a file system note for all of them
-// that their blocks are in use, for which it would otherwise write its journal at each new page.
+// warmUp populates the page cache for the set at [pos, end) and the following sets, by writing
+// zeros over the preallocated space. A page created this way costs a third of a page fault. Larger
+// writes cost even less per page, because the kernel then allocates larger pages, which later
+// readers also map faster.
 //
-// piece is for how much pages are made at once, if not for more. It is for speed only: an error
-// is left to who has something to say.
+// However, fsync writes a whole large page if any byte of it is dirty. So the page size is limited
+// to a fraction of unsynced, the bytes written since the last fsync. If every set is fsynced, small
+// pages still help: the first fsync makes the file system mark all their blocks as in use, which
+// would otherwise take a journal write for each new page.
+//
+// piece is the minimum number of bytes to populate at a time. warmUp is only an optimization, so it
+// ignores errors; the write of the set reports them.
 func (w *logWriter) warmUp(f vfs.File, pos, end, unsynced, piece int64) {
 	size, unit := end-pos, piece
 	switch {
 	case unsynced > muchUnsynced && piece == warmPiece:
 		piece, unit = largePiece, largePiece
 	case unsynced <= piece && size > piece/4:
-		return // that would be to write all twice
+		return // warming would write every byte twice
 	case unsynced <= piece:
 		unit = min(piece, smallPage)
 	}
@@ -194,7 +199,7 @@ func (w *logWriter) warmUp(f vfs.File, pos, end, unsynced, piece int64) {
 	}
 	from := max(w.warm, pos)
 	if from == pos && !unused(f, pos) {
-		return // store has something to say about that
+		return // store reports the unexpected data
 	}
 	to := min((end+piece)/piece*piece, w.length)
 	for w.warm = to; from < to; {
@@ -213,8 +218,8 @@ func unused(f vfs.File, pos int64) bool {
 	return err == nil && b == [lengthEnd]byte{}
 }
 
-// whole fails if the file does not reach up to the end of the log, pos.
-func (w *logWriter) whole(f vfs.File, pos int64) error {
+// checkLength fails if the file is shorter than pos, the end of the log.
+func (w *logWriter) checkLength(f vfs.File, pos int64) error {
 	fi, err := f.Stat()
 	if err == nil && fi.Size() < pos {
 		err = w.fail(f, fi.Size(), "the file was cut short")
@@ -222,18 +227,19 @@ func (w *logWriter) whole(f vfs.File, pos int64) error {
 	return err
 }
 
-// Of the frame of a batch: base offset, length, and what the length is about.
+// Bounds of the length field of a batch. The base offset precedes it, and it counts the bytes that
+// follow it.
 const (
 	lengthAt  = 8
 	lengthEnd = 12
 )
 
-// store copies b into memory, from at on: all but the lengths of its batches first.
+// store copies b to w.memory[at:]. It writes the length fields of the batches last.
 func (w *logWriter) store(f vfs.File, b []byte, at int) (err error) {
 	defer catch(debug.SetPanicOnFault(true), &err)
 	to := w.memory[at : at+len(b)]
-	// Inside the last page of a file nothing faults: behind its end there are zeros, and
-	// what is written there is lost.
+	// Detect external truncation. Accesses within the last page of a file do not fault: bytes past
+	// the end read as zeros, and writes to them are lost.
 	if w.last >= 0 && binary.BigEndian.Uint32(w.memory[w.last:]) == 0 {
 		return w.fail(f, w.start+int64(w.last), "the last batch is gone: the file was cut short or is damaged")
 	}
@@ -241,30 +247,30 @@ func (w *logWriter) store(f vfs.File, b []byte, at int) (err error) {
 		return w.fail(f, w.start+int64(at), "someone else has written behind the end of the log")
 	}
 	for i := 0; i < len(b); {
-		next := behind(b, i)
+		next := batchEnd(b, i)
 		*(*[lengthAt]byte)(to[i:]) = [lengthAt]byte(b[i:])
-		header := min(i+record.HeaderSize, next) // a large copy may end with its beginning
+		header := min(i+record.HeaderSize, next) // a large copy may write its first bytes last
 		copy(to[i+lengthEnd:], b[i+lengthEnd:header])
 		copy(to[header:], b[header:next])
 		i = next
 	}
-	// A processor that sees a length must see its batch. On ARMv8.0 later stores may
+	// Memory barrier: a CPU that sees a length must also see its batch. On ARMv8.0 later stores may
 	// overtake an atomic add, but not an atomic load after it.
 	atomic.AddUint32(&w.fence, 1)
 	atomic.LoadUint32(&w.fence)
-	for i := 0; i < len(b); i = behind(b, i) {
+	for i := 0; i < len(b); i = batchEnd(b, i) {
 		binary.BigEndian.PutUint32(to[i+lengthAt:], binary.BigEndian.Uint32(b[i+lengthAt:]))
 	}
 	w.last = at + lengthAt
 	return nil
 }
 
-// behind is where the batch ends that begins at i. All of them are whole.
-func behind(b []byte, i int) int {
+// batchEnd returns the end of the batch that begins at b[i]. b must hold only complete batches.
+func batchEnd(b []byte, i int) int {
 	return i + lengthEnd + int(binary.BigEndian.Uint32(b[i+lengthAt:]))
 }
 
-// undo takes back what a failed write, or one that was for nothing, has left at pos.
+// undo removes the bytes that a failed or abandoned write left at pos.
 func (w *logWriter) undo(f vfs.File, pos int64) error {
 	if w.fault != nil {
 		return w.fault
@@ -272,7 +278,7 @@ func (w *logWriter) undo(f vfs.File, pos int64) error {
 	return w.cut(f, pos)
 }
 
-// cut makes pos the end of the log and of its file.
+// cut unmaps the file and truncates it to pos.
 func (w *logWriter) cut(f vfs.File, pos int64) error {
 	if err := w.unmap(); err != nil {
 		return err
@@ -284,8 +290,8 @@ func (w *logWriter) cut(f vfs.File, pos int64) error {
 	return err
 }
 
-// trim ends the file with the log, which ends at pos, and reports whether that was a
-// change, not yet synced. A file whose memory has failed is left for recovery to judge.
+// trim removes the preallocated space after pos, the end of the log, and reports whether it
+// truncated the file. It does not fsync. After a fault it leaves the file for recovery to check.
 func (w *logWriter) trim(f vfs.File, pos int64) (cut bool, err error) {
 	if err := w.unmap(); err != nil {
 		return false, err
@@ -293,7 +299,7 @@ func (w *logWriter) trim(f vfs.File, pos int64) (cut bool, err error) {
 	if w.fault != nil || w.length == 0 || w.length <= pos {
 		return false, nil
 	}
-	if err := w.whole(f, pos); err != nil { // it must not become longer
+	if err := w.checkLength(f, pos); err != nil { // Truncate must not extend the file
 		return false, err
 	}
 	return true, w.cut(f, pos)
@@ -308,7 +314,7 @@ func (w *logWriter) unmap() error {
 	return err
 }
 
-// fail takes note of a fault, and returns the first.
+// fail records a fault unless one is already recorded, and returns the first.
 func (w *logWriter) fail(f vfs.File, pos int64, reason string) error {
 	if w.fault == nil {
 		w.fault = &mapped.FaultError{File: f.Name(), Position: pos, Reason: reason}
@@ -316,10 +322,11 @@ func (w *logWriter) fail(f vfs.File, pos int64, reason string) error {
 	return w.fault
 }
 
-// errFault is memory that cannot be written.
+// errFault reports a memory fault during a write to the mapping.
 var errFault = errors.New("mapped memory fault")
 
-// catch is deferred where memory is written, given what SetPanicOnFault was before.
+// catch converts a memory fault into errFault. Defer it around writes to the mapping, passing the
+// previous SetPanicOnFault setting, which it restores.
 func catch(panicOnFault bool, err *error) {
 	debug.SetPanicOnFault(panicOnFault)
 	if p := recover(); p != nil {

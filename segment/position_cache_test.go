@@ -177,7 +177,7 @@ func TestTheTableOfPlacesGrowsWithWhatItHolds(t *testing.T) {
 	}
 	require.True(t, small.crowded.Load())
 	require.LessOrEqual(t, small.bytes, int64(10_000))
-	require.LessOrEqual(t, int64(len(small.table.Load().slots)), int64(10_000/leastInterval*2))
+	require.LessOrEqual(t, int64(len(small.table.Load().slots)), int64(10_000/minIntervalBytes*2))
 }
 
 // With a poor hash, segments that were opened one after the other push each other out.

@@ -7,13 +7,15 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// Opening and checking a segment takes a hundred times as long as a look-up in it. So an idle
-// segment that has served look-ups rests instead of closing. It gives up its descriptors, and
-// keeps its mappings and its places. A read that needs a descriptor opens one for that call.
+// Opening and validating a segment takes a hundred times as long as a look-up in it. So an idle
+// segment that has served look-ups is not closed completely. It closes its descriptors but keeps
+// its mappings and its position cache entries; Tracker calls this state "resting". A read that
+// needs a descriptor opens one for that call.
 const (
-	// maxResting is for the whole process. Each takes up to three mappings, and Linux allows 65,530.
+	// maxResting limits the resting segments in the process. Each uses up to three mappings, and
+	// Linux allows 65,530.
 	maxResting = 8192
-	// budgetPerResting is how many bytes of Places entitle one segment to rest.
+	// budgetPerResting is the position cache budget, in bytes, required per resting segment.
 	budgetPerResting = 6 << 10
 )
 
@@ -23,14 +25,15 @@ var restingInProcess atomic.Int64
 // p is used.
 func (p *Places) KeepMappings() { p.mayRest = true }
 
-// addResting counts segments that rest, and reports whether they are within the limits.
+// addResting adds n to the counts of resting segments and reports whether both are within their
+// limits.
 func (p *Places) addResting(n int64) bool {
 	own, all := p.resting.Add(n), restingInProcess.Add(n)
 	return own <= p.budget/budgetPerResting && all <= maxResting
 }
 
-// idleLocked frees the descriptors of an open segment that nobody has used lately. It opens
-// nothing, since the process may have no descriptor left.
+// idleLocked closes the descriptors of an open segment that was not used recently. It opens
+// nothing, since the process may be out of descriptors.
 func (s *Segment) idleLocked() error {
 	p := s.opts.Places
 	switch {
@@ -53,7 +56,7 @@ func (s *Segment) faulted() bool {
 }
 
 func (s *Segment) restLocked() (err error) {
-	s.setOpen(false) // it no longer counts, but readers may use it
+	s.setOpen(false) // no longer counted as open, but readers may still use it
 	s.open.isOpen, s.open.resting = true, true
 	s.trackLocked()
 	s.open.log, err = vfs.Detach(s.opts.FS, s.open.log)

@@ -9,13 +9,13 @@ import (
 	"github.com/seglog/seglog/index"
 )
 
-// Park closes the files of the active segment if it was neither read nor appended
-// to since the last Park or CloseIdle, and does not wait for a reader. Readers open
-// them again when they need them, and so does the next Append, through Wake. What
-// the segment knows of its end stays in memory. Like Append, it is the writer's.
+// Park closes the files of the active segment if it was neither read nor appended to since the last
+// Park or CloseIdle. It does not wait for readers. Readers reopen the files on demand, and the next
+// Append reopens them through Wake. The segment's size and next offset stay in memory. Only the
+// writer may call Park.
 //
-// Everything must be synced: a write that the disk refuses later is only reported
-// to the process that has the file open.
+// The caller must fsync the segment first: a later writeback error is reported only to a process
+// that has the file open.
 func (s *Segment) Park() error {
 	if s.used.Swap(false) || !s.open.TryLock() {
 		return nil
@@ -24,7 +24,7 @@ func (s *Segment) Park() error {
 	if !s.open.isOpen || !s.is(active) {
 		return nil
 	}
-	if s.open.parked { // and was read since
+	if s.open.parked { // a reader has reopened it
 		return s.idleLocked()
 	}
 	err := s.closingEntry()
@@ -47,10 +47,10 @@ func (s *Segment) Park() error {
 	return nil
 }
 
-// Wake opens the files of a parked segment for writing. It is the writer's, who
-// calls it before asking whether the segment is full. If it fails the segment
-// stays parked and it may be tried again, unless the error matches
-// ErrAppendNotUndone: then the files are not as they were left.
+// Wake reopens the files of a parked segment for writing. Only the writer may call it, and must do
+// so before it checks whether the segment is full. If Wake fails, the segment stays parked and the
+// caller may retry, unless the error matches ErrAppendNotUndone, which means that the files changed
+// while they were closed.
 func (s *Segment) Wake() error {
 	if !s.open.parked { // only the writer changes it
 		return nil
@@ -80,7 +80,7 @@ func (s *Segment) wakeLocked() error {
 		return err
 	}
 	s.setOpen(true)
-	if err := s.checkAsLeft(); err != nil {
+	if err := s.checkUnchanged(); err != nil {
 		return errors.Join(fmt.Errorf("%w: %w", ErrAppendNotUndone, err), s.closeFilesLocked())
 	}
 	s.open.parked = false
@@ -90,8 +90,8 @@ func (s *Segment) wakeLocked() error {
 	return nil
 }
 
-// checkAsLeft looks whether someone else has written to a segment that was parked.
-func (s *Segment) checkAsLeft() error {
+// checkUnchanged fails if the files were modified externally while the segment was parked.
+func (s *Segment) checkUnchanged() error {
 	fi, err := s.open.log.Stat()
 	if err != nil {
 		return err
@@ -106,8 +106,8 @@ func (s *Segment) checkAsLeft() error {
 	return nil
 }
 
-// trimParked is Trim for a segment that was sealed while it was parked: its indexes
-// are cut already, but perhaps not on disk.
+// trimParked is Trim for a segment that was sealed while parked. Its indexes are already trimmed
+// but may still need an fsync.
 func (s *Segment) trimParked() (parked bool, err error) {
 	s.open.RLock()
 	defer s.open.RUnlock()
@@ -128,8 +128,7 @@ func (s *Segment) trimParked() (parked bool, err error) {
 	return true, nil
 }
 
-// syncFile makes a file that is not open durable. One that is missing is made anew
-// when it is needed.
+// syncFile opens, fsyncs and closes a file. It ignores a missing file, which is rebuilt on demand.
 func (s *Segment) syncFile(path string) error {
 	f, err := s.opts.FS.OpenFile(path, os.O_RDWR, 0)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -13,19 +13,20 @@ import (
 	"github.com/seglog/seglog/timeindex"
 )
 
-// A Mark is what a recovery would know after reading a segment up to a position. With it, a
-// recovery can start there: see RecoverOptions.From. Its fields are written to disk in this order.
+// A Mark is a recovery checkpoint: the state that recovery would have after reading a segment up to
+// Position. Recovery can resume from it; see RecoverOptions.From. The fields are written to disk in
+// this order.
 type Mark struct {
 	Base, Position, NextOffset int64
 	Anchor                     int64 // see RollAnchor
 	Newest                     TimestampOffset
 	LastIndexed                int64 // position in the last entry of the offset index
-	// Unsure is where Recovery.Unsure begins at the earliest.
+	// Unsure is the lowest position at which Recovery.Unsure can begin.
 	Unsure int64
-	// Ending covers the last bytes of the log below Position, and the others each file from its
-	// start. Aborted has the length -1 if the segment has no list.
+	// Ending covers the last bytes of the log before Position. The others cover each index file
+	// from its start. Aborted.Length is -1 if the segment has no list of aborted transactions.
 	Ending, Offsets, Times, Aborted Checksum
-	// Sealed says that nothing but unused room follows Position.
+	// Sealed means that only unused preallocated space follows Position.
 	Sealed bool
 }
 
@@ -39,7 +40,8 @@ const endingBytes = 4 << 10
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// extend makes c cover length bytes of a file from start on. It reads only those that are new.
+// extend updates c to cover length bytes of the file from start. It reads only the bytes that c
+// does not cover yet.
 func (c *Checksum) extend(fsys vfs.FS, path string, start, length int64) error {
 	if length < c.Length {
 		*c = Checksum{}
@@ -64,7 +66,7 @@ func (c *Checksum) extend(fsys vfs.FS, path string, start, length int64) error {
 
 var sumBuffers = sync.Pool{New: func() any { return new([seekChunk]byte) }}
 
-// sumFiles brings the checksums of m up to its position and to these lengths.
+// sumFiles extends the checksums of m to m.Position in the log and to the given index lengths.
 func (s *Segment) sumFiles(m *Mark, offsets, times, aborted int64) error {
 	ending := min(m.Position, endingBytes)
 	m.Aborted.Length = max(m.Aborted.Length, 0)
@@ -81,8 +83,9 @@ func (s *Segment) sumFiles(m *Mark, offsets, times, aborted int64) error {
 
 var errNoMark = errors.New("the indexes are incomplete")
 
-// Mark describes the end of a segment that this process has written or recovered. Its last
-// unsure bytes are to be written again after a crash. Mark is the writer's, and syncs nothing.
+// Mark returns a checkpoint for the end of a segment that this process has written or recovered.
+// unsure is the number of trailing bytes that must be rewritten after a crash. Only the writer may
+// call Mark. It does not fsync.
 func (s *Segment) Mark(unsure int64) (Mark, error) {
 	if err := s.Acquire(); err != nil {
 		return Mark{}, err
@@ -115,8 +118,8 @@ func (s *Segment) Mark(unsure int64) (Mark, error) {
 	return *m, err
 }
 
-// SyncMarked makes the log and the indexes durable, and so every Mark taken before. It may run
-// beside Append.
+// SyncMarked fsyncs the log and the indexes, which makes the data of every earlier Mark durable. It
+// may run concurrently with Append.
 func (s *Segment) SyncMarked() error {
 	if err := s.Acquire(); err != nil {
 		return err
@@ -144,7 +147,7 @@ func (s *Segment) Matches(m Mark) bool {
 	if m.Base != s.base || m.NextOffset < s.base || min(m.Unsure, m.Offsets.Length, m.Times.Length) < 0 || m.Unsure > m.Position {
 		return false
 	}
-	if m.Aborted.Length < 0 { // a list that was made since may lack its end
+	if m.Aborted.Length < 0 { // a list created after the mark may be incomplete
 		if _, err := s.opts.FS.Stat(s.txnIndexPath()); !errors.Is(err, fs.ErrNotExist) {
 			return false
 		}
@@ -168,21 +171,21 @@ func (s *Segment) endsAt(position int64) bool {
 	return err == nil && (info.Size() < position+lengthEnd || unused(f, position))
 }
 
-// startAt puts a replay where a mark was taken.
+// startAt initializes the replay to resume from m.
 func (p *replay) startAt(m *Mark, end int64) {
 	p.s.nextOffset, p.s.anchor = m.NextOffset, m.Anchor
 	p.newest, p.lastIndexed, p.out.Unsure = m.Newest, m.LastIndexed, m.Unsure
 	if m.NextOffset <= p.recovery.Durable {
 		p.out.Unsure = m.Position
 	}
-	if m.Sealed { // the unused room of many segments would add up
+	if m.Sealed { // reading the preallocated space of many segments would add up
 		end = min(end, m.Position+endingBytes)
 	}
 	p.walk.Reset(p.s.open.log, p.s.base, m.Position, end)
 	p.walk.last = m.NextOffset - 1
 }
 
-// resumeIndexes opens the indexes for writing, with the entries that they had at a mark.
+// resumeIndexes truncates the indexes to their lengths at m and opens them for writing.
 func (s *Segment) resumeIndexes(m Mark) (err error) {
 	err = errors.Join(
 		s.cutIndex(s.indexPath(), os.O_CREATE, m.Offsets.Length),
@@ -204,7 +207,7 @@ func (s *Segment) resumeIndexes(m Mark) (err error) {
 	return err
 }
 
-// cutIndex keeps the first bytes of an index, and writes them again for the reason of Rewrite.
+// cutIndex truncates an index to length bytes and rewrites those bytes; Rewrite explains why.
 func (s *Segment) cutIndex(path string, flag int, length int64) error {
 	f, err := s.opts.FS.OpenFile(path, os.O_RDWR|flag, 0o644)
 	if errors.Is(err, fs.ErrNotExist) && length == 0 {

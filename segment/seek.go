@@ -5,22 +5,24 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// A look-up in a cold log should read the disk once. Three entries of the index say what to read:
+// A look-up in a cold log should need one disk read. Three index entries determine the range to
+// read:
 //
 //	from             to               next
 //	| batch | .. | .. | batch | .. | .. |
 //	        |<-- interval --->|
 //
-// The interval lies between from and next. Where batches are large each has an entry, and the
-// interval is the batch at to alone.
+// The interval lies between from and next. If batches are large, each has its own index entry, and
+// the interval consists only of the batch that the entry "to" points at.
 const (
-	// maxFirstRead bounds what a damaged or very sparse index can make a look-up read in vain.
+	// maxFirstRead limits the bytes that a look-up reads needlessly if the index is damaged or very
+	// sparse.
 	maxFirstRead = 2 << 20
-	// guessPause is how many look-ups do without a guess after a wrong one.
+	// guessPause is the number of look-ups that skip the single-batch guess after a wrong guess.
 	guessPause = 32
 )
 
-// span is these three entries.
+// span holds the three index entries in the diagram above.
 type span struct {
 	from, to index.Entry
 	next     int64 // position
@@ -36,16 +38,17 @@ func (s *Segment) spanOf(slot int, size int64) span {
 	return p
 }
 
-// readUpTo has the first read of c reach the batch at a position, with its header.
+// readUpTo sizes the first read of c so that it includes the header of the batch at position.
 func (c *Scanner) readUpTo(position int64) {
 	if n := position - c.pos; n > 0 && n <= maxFirstRead {
 		c.chunk = int(n) + record.HeaderSize
 	}
 }
 
-// aimAtIndexed guesses that the interval is one batch, and aims c at it. The index must confirm
-// both its offsets, since the batch before is not read.
-func (s *Segment) aimAtIndexed(c *Scanner, p span, b Bound, size int64) bool {
+// seekIndexedBatch guesses that the interval is a single batch, positions c at it, and reports whether
+// the guess was right. The previous batch is not read, so the index must confirm both the base
+// offset and the last offset.
+func (s *Segment) seekIndexedBatch(c *Scanner, p span, b Bound, size int64) bool {
 	if p.from.Position == 0 || p.to.Position-p.from.Position <= 2*s.opts.IndexIntervalBytes || p.to.Position >= size {
 		return false
 	}
@@ -64,10 +67,11 @@ func (s *Segment) aimAtIndexed(c *Scanner, p span, b Bound, size int64) bool {
 	return false
 }
 
-// aimAtInterval aims c at the first batch of the interval that ends with an entry of the index.
-func (s *Segment) aimAtInterval(c *Scanner, slot int, b Bound, size int64) bool {
+// seekInterval positions c at the first batch of the interval that ends with index entry slot. It
+// returns false if the log does not match the index.
+func (s *Segment) seekInterval(c *Scanner, slot int, b Bound, size int64) bool {
 	p := s.spanOf(slot, size)
-	if s.aimAtIndexed(c, p, b, size) {
+	if s.seekIndexedBatch(c, p, b, size) {
 		return true
 	}
 	c.Reset(s, p.from.Position, size)
@@ -82,7 +86,7 @@ func (s *Segment) aimAtInterval(c *Scanner, slot int, b Bound, size int64) bool 
 	return true
 }
 
-// SeekBatch is SeekBelow for a caller that wants all of that batch and no other.
+// SeekBatch is like SeekBelow, for a caller that reads the whole batch and no other.
 func (s *Segment) SeekBatch(c *Scanner, offset int64, b Bound) error {
 	if s.open.index == nil {
 		return s.SeekBelow(c, offset, b)
@@ -90,7 +94,7 @@ func (s *Segment) SeekBatch(c *Scanner, offset int64, b Bound) error {
 	size := s.size.Load()
 	slot, _ := s.open.index.SlotAbove(offset)
 	p := s.spanOf(slot, size)
-	if p.from.Offset < offset && offset <= p.to.Offset && s.aimAtIndexed(c, p, b, size) {
+	if p.from.Offset < offset && offset <= p.to.Offset && s.seekIndexedBatch(c, p, b, size) {
 		return nil
 	}
 	return s.seek(c, offset, b, p.next)

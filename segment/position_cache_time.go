@@ -7,13 +7,13 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// Where timestamps rise from record to record, as they mostly do, the record of a time is
-// found among those whose places are remembered by bisection.
+// Timestamps usually rise from record to record. In that case a look-up by time is a binary search
+// over the records in the position cache.
 
-// TimeAt returns the first record from offset start on whose timestamp is at or above
-// timestamp, if the places around it are known and timestamps rise there. A segment in
-// which no timestamp is that large need not be asked. unknown is an offset, or -1, which
-// Remember may find something out about. The segment must be acquired.
+// TimeAt returns the first record at or after offset start whose timestamp is at least timestamp.
+// It succeeds only if the interval is in the position cache and its timestamps rise. The caller can
+// skip a segment that has no timestamp that large. After a cache miss, unknown is the offset to
+// pass to Remember; otherwise it is -1. The segment must be acquired.
 func (s *Segment) TimeAt(it *record.Iterator, timestamp, start int64) (at TimestampOffset, found bool, unknown int64) {
 	p := s.opts.Places
 	if p == nil || s.open.index == nil || s.open.time == nil || s.memory.failed.Load() {
@@ -27,11 +27,11 @@ func (s *Segment) TimeAt(it *record.Iterator, timestamp, start int64) (at Timest
 		return at, false, -1
 	}
 	slot, _ := s.open.index.SlotAbove(entry.Offset)
-	if s.open.index.Faulted() { // the slot may be another's
+	if s.open.index.Faulted() { // the slot may be wrong
 		return at, false, -1
 	}
 	offset := entry.Offset
-	// The time index has no entry where an interval has brought no larger timestamp.
+	// The time index has no entry for an interval that did not raise the maximum timestamp.
 	for n := range maxTimeIntervals {
 		v := p.find(s.memory.owner.Load(), slot, 0)
 		switch {
@@ -56,9 +56,9 @@ func (s *Segment) TimeAt(it *record.Iterator, timestamp, start int64) (at Timest
 // maxTimeIntervals is how many intervals TimeAt looks into.
 const maxTimeIntervals = 4
 
-// bisect finds the first record of v, in which timestamps rise, that is not older than
-// timestamp. It and the one before are checked: whatever else may have changed in the
-// file, these are still as they were.
+// bisect finds the first record of v whose timestamp is at least timestamp; v.rising must be set.
+// It verifies the checksums of that record and the previous one, so the result is right even if
+// other bytes of the file have changed.
 func (s *Segment) bisect(it *record.Iterator, v *interval, timestamp int64) (at TimestampOffset, ok bool) {
 	memory := s.mappedTo(int64(v.end))
 	if memory == nil {
@@ -68,7 +68,7 @@ func (s *Segment) bisect(it *record.Iterator, v *interval, timestamp int64) (at 
 	defer s.memory.catch(debug.SetPanicOnFault(true), &ok)
 	ok = true
 	i := sort.Search(int(v.records), func(i int) bool {
-		// A gap counts as the record behind it; the last one is none.
+		// Treat an offset gap as the next record. The last entry is never a gap.
 		for v.at(i) == 0 {
 			i++
 		}

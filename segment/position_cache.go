@@ -1,0 +1,319 @@
+package segment
+
+import (
+	"encoding/binary"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"unsafe"
+
+	"github.com/seglog/seglog/internal/prefetch"
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/record"
+)
+
+// The sparse index narrows a record's position down to a few kilobytes. Finding the record there
+// means scanning the batches and records before it, each of which gives the position of the next:
+// one CPU cache miss after another. For the index intervals that were looked up, the position cache
+// (Places) stores the record positions, in two to six bytes each, and the batch header fields
+// needed to decode the records. A look-up then touches only the record itself.
+//
+// Entries are dropped whenever they might become stale. An interval is cached only after its
+// checksums, its batch order and all its records are validated, and only while the segment's files
+// stay open and are not truncated. A file may also be truncated externally, or a disk may return
+// different bytes, so each look-up verifies what it reads: with the batch CRC if the record is
+// alone in its batch, otherwise with a two-byte checksum of the record. If another process may
+// truncate and rewrite the log, the batch's CRC field must also equal the cached one. Compressed
+// batches, control batches and old message formats are not cached. On a cache miss the look-up
+// scans the interval.
+//
+// Huge pages for this memory give no measurable gain, and the kernel offers none for a mapped file
+// that is being written.
+
+// Places is the position cache: it maps offsets to record positions. Any number of segments may
+// share it, and it is safe for concurrent use. Look-ups take no lock. When it is full it evicts
+// entries that were not used recently.
+type Places struct {
+	budget int64
+	ids    atomic.Uint64
+	table  atomic.Pointer[placeTable] // made on first use
+
+	crowded atomic.Bool // the last insertion caused an eviction
+
+	mayRest    bool
+	resting    atomic.Int64 // number of resting segments; see idle_mappings.go
+	restWanted atomic.Bool  // a segment hit the resting limit, so an idle resting one should close
+
+	mu    sync.Mutex // serializes insertions and evictions
+	bytes int64      // total size of the cached intervals
+	hand  int        // clock hand: the slot at which eviction resumes
+}
+
+// placeTable is a set-associative hash table: an interval can be in any of the placeWays slots of
+// its group. When a group is full, a larger table replaces this one, up to a size limit.
+type placeTable struct {
+	slots []atomic.Pointer[interval]
+	shift uint
+}
+
+const (
+	placeWays = 4
+	// initialGroupBits is the base-2 logarithm of the initial number of groups.
+	initialGroupBits = 4
+	// minIntervalBytes underestimates the size of an interval, so that most groups have a free slot.
+	minIntervalBytes = 128
+	crowdedOneOf     = 16 // see Remember
+	// maxSpared limits the slots in which one eviction pass spares recently used entries. A full
+	// sweep would block other insertions for tens of milliseconds.
+	maxSpared = 1024
+	// maxIntervalBytes is the largest table cached for an interval. A larger one (many small records in
+	// one batch) would evict too much.
+	maxIntervalBytes = 64 << 10
+)
+
+// NewPlaces returns a position cache of the given size in bytes. It returns nil, which caches
+// nothing, if bytes is not positive, on 32-bit platforms, and where files are not memory-mapped.
+func NewPlaces(bytes int64) *Places {
+	if bytes <= 0 || strconv.IntSize < 64 || !vfs.MapsFiles { // address space is scarce with 32 bits
+		return nil
+	}
+	return &Places{budget: bytes}
+}
+
+// interval is the cache entry for the records between two index entries. Once published it is
+// immutable, except for used. Its table follows it in the same pointer-free allocation, so reaching
+// the table needs no indirection and the garbage collector scans neither.
+type interval struct {
+	used atomic.Bool
+	known
+}
+
+// known is the fixed-size header of an interval, without the table.
+type known struct {
+	owner  uint64
+	rising bool  // timestamps rise from record to record, and there is no control batch
+	wide   bool  // positions take four bytes, not two
+	shared bool  // another process may write to the log
+	slot   int32 // slot of the index entry that ends the interval
+
+	start, end uint32 // start of the first batch and end of the last
+	first      int64  // offset of the first record; entry i is for offset first+i
+	newest     int64  // timestamp of the last record, if rising is set
+
+	// The table has one entry per record, followed by one per non-empty batch; see the layout
+	// below. If every batch has one record, batch entries and record checksums are omitted. The
+	// table is empty if look-ups must scan the interval.
+	records, batches int32
+}
+
+// Layout of an interval's table, with sizes in bytes. Positions are relative to start, and offsets
+// to first.
+//
+//	record:  position 2 or, if wide, 4; 0 for an offset gap | checksum 2, if there are batches
+//	batch:   position 4 (top bit: LogAppendTime) | base offset 4 | timestamp 8 | checksum 4
+const (
+	placeBatch    = 20
+	placeAppended = 1 << 31
+)
+
+func newInterval(owner uint64, slot int, shared bool, w *placeWalk) *interval {
+	k := known{
+		owner: owner, slot: int32(slot), shared: shared, start: uint32(w.start), end: uint32(w.end), first: w.first,
+		newest: w.newest, rising: !w.falls, wide: w.end-w.start > 1<<16, records: int32(len(w.places)),
+	}
+	if len(w.batches) < w.records {
+		k.batches = int32(len(w.batches))
+	}
+	if k.length() > maxIntervalBytes {
+		k.records, k.batches = 0, 0
+	}
+	// Allocate at least one extra byte, so that an empty table does not point into another object.
+	memory := make([]uint64, (int(unsafe.Sizeof(interval{}))+k.length())/8+1)
+	v := (*interval)(unsafe.Pointer(unsafe.SliceData(memory)))
+	v.known = k
+	v.used.Store(true)
+	table := v.table()[:0]
+	for i := range int(v.records) {
+		place := w.places[i]
+		if table = le.AppendUint16(table, uint16(place)); v.wide {
+			table = le.AppendUint16(table, uint16(place>>16))
+		}
+		if v.batches > 0 {
+			table = le.AppendUint16(table, w.checks[i])
+		}
+	}
+	for i := range int(v.batches) {
+		table = w.batches[i].appendTo(table, v.first)
+	}
+	return v
+}
+
+var (
+	le = binary.LittleEndian
+	be = binary.BigEndian
+)
+
+// table returns the table, which follows v in memory.
+func (v *interval) table() []byte {
+	return unsafe.Slice((*byte)(unsafe.Add(unsafe.Pointer(v), unsafe.Sizeof(*v))), v.length())
+}
+
+// length returns the size of the table in bytes.
+func (k *known) length() int { return k.width()*int(k.records) + placeBatch*int(k.batches) }
+
+// width is how many bytes the table has for each record.
+func (k *known) width() int {
+	switch {
+	case k.batches > 0 && k.wide:
+		return 6
+	case k.batches > 0 || k.wide:
+		return 4
+	}
+	return 2
+}
+
+// at returns the position of record i relative to start, or 0 if that offset has no record.
+func (v *interval) at(i int) uint32 {
+	b := v.table()[v.width()*i:]
+	if v.wide {
+		return le.Uint32(b)
+	}
+	return uint32(le.Uint16(b))
+}
+
+// check returns the checksum of record i. The table must have batch entries.
+func (v *interval) check(i int) uint16 { return le.Uint16(v.table()[v.width()*(i+1)-2:]) }
+
+// batchOf returns the position, origin and CRC of the last batch that begins at or before the
+// relative position place. The table must have batch entries.
+func (v *interval) batchOf(place uint32) (at uint32, o record.Origin, crc uint32) {
+	table := v.table()[v.width()*int(v.records):]
+	low, high := 0, int(v.batches)
+	for high-low > 1 {
+		if middle := (low + high) / 2; le.Uint32(table[placeBatch*middle:])&^placeAppended <= place {
+			low = middle
+		} else {
+			high = middle
+		}
+	}
+	b := table[placeBatch*low:][:placeBatch]
+	at = le.Uint32(b)
+	o.BaseOffset = v.first + int64(int32(le.Uint32(b[4:])))
+	o.Timestamp, o.AppendTime = int64(le.Uint64(b[8:])), at&placeAppended != 0
+	return at &^ placeAppended, o, le.Uint32(b[16:])
+}
+
+// size returns the memory that v uses, including an average allocator overhead of one sixteenth.
+func (v *interval) size() int64 {
+	n := int64(unsafe.Sizeof(*v)) + int64(v.length())
+	return n + n/16
+}
+
+// ways returns the group of slots for an interval. Owners and index slots are both sequential, and
+// multiples of √2 and of the golden ratio spread such numbers evenly.
+func (t *placeTable) ways(owner uint64, slot int) []atomic.Pointer[interval] {
+	h := (owner*0x6a09e667f3bcc909 + uint64(slot)*0x9e3779b97f4a7c15) >> t.shift
+	return t.slots[h*placeWays:][:placeWays]
+}
+
+// find returns the cached interval that ends with index entry slot, or nil. i is the record that
+// the caller will look up. find prefetches that table entry without waiting for the interval's
+// header to load, so it assumes the most common entry width, four bytes.
+func (p *Places) find(owner uint64, slot int, i int64) *interval {
+	t := p.table.Load()
+	if t == nil || owner == 0 {
+		return nil
+	}
+	ways := t.ways(owner, slot)
+	for w := range ways {
+		v := ways[w].Load()
+		if v == nil {
+			continue
+		}
+		prefetch.Bytes(uintptr(unsafe.Pointer(v))+unsafe.Sizeof(*v)+uintptr(4*i), 1)
+		if v.owner == owner && int(v.slot) == slot {
+			if !v.used.Load() { // usually set already; avoid dirtying the cache line
+				v.used.Store(true)
+			}
+			return v
+		}
+	}
+	return nil
+}
+
+// add inserts v and evicts other intervals as needed.
+func (p *Places) add(v *interval) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	t := p.table.Load()
+	if t == nil {
+		t = newPlaceTable(initialGroupBits)
+		p.table.Store(t)
+	}
+	way := t.home(v)
+	for way == nil && int64(len(t.slots)) < p.budget/minIntervalBytes {
+		t = t.doubled()
+		p.table.Store(t)
+		way = t.home(v)
+	}
+	crowded := way == nil
+	if crowded {
+		way = t.leastUsed(v)
+	}
+	p.bytes -= forget(way)
+	way.Store(v)
+	p.bytes += v.size()
+	p.crowded.Store(crowded || p.bytes > p.budget)
+	for n := 0; p.bytes > p.budget && n < 2*len(t.slots); n++ {
+		p.hand = (p.hand + 1) % len(t.slots)
+		if old := t.slots[p.hand].Load(); old != nil && (!old.used.Swap(false) || n > maxSpared) {
+			p.bytes -= forget(&t.slots[p.hand])
+		}
+	}
+}
+
+func forget(way *atomic.Pointer[interval]) int64 {
+	if old := way.Swap(nil); old != nil {
+		return old.size()
+	}
+	return 0
+}
+
+// home returns the slot that holds v's key or is free, or nil if the group is full.
+func (t *placeTable) home(v *interval) *atomic.Pointer[interval] {
+	ways := t.ways(v.owner, int(v.slot))
+	for i := range ways {
+		if old := ways[i].Load(); old == nil || old.owner == v.owner && old.slot == v.slot {
+			return &ways[i]
+		}
+	}
+	return nil
+}
+
+// leastUsed returns the slot to evict for v, preferring one that was not used recently.
+func (t *placeTable) leastUsed(v *interval) *atomic.Pointer[interval] {
+	ways := t.ways(v.owner, int(v.slot))
+	way := &ways[v.slot%placeWays]
+	for i := range ways {
+		if !ways[i].Load().used.Swap(false) {
+			way = &ways[i]
+		}
+	}
+	return way
+}
+
+func newPlaceTable(bits uint) *placeTable {
+	return &placeTable{slots: make([]atomic.Pointer[interval], placeWays<<bits), shift: 64 - bits}
+}
+
+// doubled returns a copy of t with twice as many slots. Each group splits in two, so all entries
+// fit.
+func (t *placeTable) doubled() *placeTable {
+	next := newPlaceTable(64 - t.shift + 1)
+	for i := range t.slots {
+		if v := t.slots[i].Load(); v != nil {
+			next.home(v).Store(v)
+		}
+	}
+	return next
+}
