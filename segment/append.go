@@ -36,10 +36,9 @@ func (s *Segment) Fits(lastOffset int64) bool {
 // own bytes are counted, the entry names the set's last offset and start
 // position, and so the first set of a segment never gets an entry.
 //
-// All of the set is written or none of it: after a failed or short write the
-// file is cut back to where it was and the same call may be repeated. If even
-// that fails the error matches ErrAppendNotUndone; so it does when someone has
-// damaged the files and they cannot be made whole.
+// Append is atomic: after a failed or short write it truncates the file to its previous length, and
+// the caller may retry. The error matches ErrAppendNotUndone if that truncation fails too, or if
+// the files were damaged externally and cannot be repaired.
 func (s *Segment) Append(set Set) error {
 	pos := s.size.Load()
 	if !s.Fits(set.LastOffset) {
@@ -53,11 +52,11 @@ func (s *Segment) Append(set Set) error {
 	}
 	s.touch()
 	indexed := s.sinceIndex > s.opts.IndexIntervalBytes
-	if indexed { // room for the entries first: a full disk stops us before the log is written
+	if indexed { // reserve index space first, so a full disk fails before the log is written
 		err := errors.Join(s.completeIndexes(), s.open.index.Reserve(), s.open.time.Reserve())
 		if errors.Is(err, index.ErrFault) {
-			err = s.heal()
-			indexed = false // a healed index counts anew, as after opening
+			err = s.rebuildFaultedIndexes()
+			indexed = false // a rebuilt index restarts the interval, as after opening
 		}
 		if err != nil {
 			return fmt.Errorf("append to segment %d: %w", s.base, err)
@@ -71,7 +70,7 @@ func (s *Segment) Append(set Set) error {
 			return s.undoWrite(pos, err)
 		}
 	}
-	before := s.newest.TimestampOffset // which only the writer changes, as long as there is one
+	before := s.newest.TimestampOffset // no lock: only the writer changes it while the segment is active
 	newest := before
 	newest.raise(set.MaxTimestamp, set.OffsetOfMaxTimestamp)
 	if indexed {
@@ -86,15 +85,15 @@ func (s *Segment) Append(set Set) error {
 	s.sinceIndex += int64(len(set.Bytes))
 	s.nextOffset = set.LastOffset + 1
 	s.size.Store(pos + int64(len(set.Bytes)))
-	// Last: a reader that is told of the newest timestamp must find its batch.
+	// Publish this last: a reader that sees the newest timestamp must be able to find its batch.
 	if newest != before {
 		s.setNewest(newest)
 	}
 	return nil
 }
 
-// logFault makes a *CorruptionError of an error of the logWriter that says that the file
-// is not as it was left.
+// logFault converts a logWriter error that reports an external change to the file into a
+// *CorruptionError.
 func (s *Segment) logFault(err error) error {
 	if errors.Is(err, index.ErrFault) {
 		return s.corrupt(s.size.Load(), 0, -1, -1, err)
@@ -118,37 +117,37 @@ func (s *Segment) addIndexEntry(lastOffset, pos int64, newest TimestampOffset) e
 		return nil
 	}
 	if err := s.open.time.MaybeAppend(newest.Timestamp, newest.Offset, false); err != nil {
-		// One index must not run ahead of the other, and the set that the
-		// entry names is about to be cut off.
+		// Remove the offset entry: the indexes must stay in step, and the set that the entry refers
+		// to is about to be truncated.
 		return errors.Join(err, s.open.index.TruncateTo(lastOffset))
 	}
 	return nil
 }
 
-// Newest is the largest timestamp appended to this segment so far and its
-// offset, as a pair that belongs together. {-1, base} when there is none. It is
-// complete only for a writable segment; readers use LargestTimestamp.
+// Newest returns a consistent pair of the largest timestamp appended to this segment so far and its
+// offset, or {-1, base} if there is none. It is complete only for a writable segment; readers use
+// LargestTimestamp.
 func (s *Segment) Newest() TimestampOffset {
 	s.newest.Lock()
 	defer s.newest.Unlock()
 	return s.newest.TimestampOffset
 }
 
-// Seal ends writing: the time index gets its closing entry. It waits for no
-// reader, and for the disk only if that is full, so that it can be done under the
-// append lock; Trim does the rest.
+// Seal ends writing and adds the closing entry to the time index. It does not wait for readers, and
+// it fsyncs only if the disk is full, so it can run under the append lock. Trim does the remaining
+// work.
 func (s *Segment) Seal() error {
 	if !s.is(active) {
 		return nil
 	}
-	if s.open.parked { // with its closing entry
+	if s.open.parked { // Park has written the closing entry
 		s.become(sealed)
 		return nil
 	}
 	_ = s.completeIndexes() // if they stay short, the next open of the log rebuilds them
 	err := s.closingEntry()
 	if errors.Is(err, index.ErrFault) {
-		if err = s.heal(); err == nil {
+		if err = s.rebuildFaultedIndexes(); err == nil {
 			err = s.closingEntry()
 		}
 	}
@@ -168,7 +167,7 @@ func (s *Segment) closingEntry() error {
 	if !errors.Is(err, vfs.ErrNoSpace) {
 		return err
 	}
-	// The room ahead may have taken the last of the disk.
+	// The preallocated space may have filled the disk. Release it and retry.
 	s.trimming.Lock()
 	defer s.trimming.Unlock()
 	if err := s.trimLog(); err != nil {
@@ -177,10 +176,9 @@ func (s *Segment) closingEntry() error {
 	return s.open.time.MaybeAppend(n.Timestamp, n.Offset, true)
 }
 
-// Trim cuts the files of a sealed segment to what is in them and makes them
-// durable: from then on nobody looks whether they are complete. Reading goes on
-// meanwhile, and any goroutine may call it. A segment that became writable again is
-// left alone.
+// Trim removes the preallocated space from the files of a sealed segment and fsyncs them; from then
+// on they are assumed to be complete. Any goroutine may call it, concurrently with reads. It does
+// nothing if the segment has become writable again.
 func (s *Segment) Trim() error {
 	if parked, err := s.trimParked(); parked {
 		return err
@@ -201,7 +199,7 @@ func (s *Segment) Trim() error {
 		return nil // a full disk kept it from being rebuilt; the next open of the files tries again
 	}
 	if s.open.index.Faulted() || s.open.time.Faulted() {
-		return nil // nothing to trim: closing removes it, and it is made anew
+		return nil // nothing to trim: closing removes the faulted index, and it is rebuilt later
 	}
 	err := errors.Join(s.open.index.Trim(), s.open.time.Trim())
 	if err == nil {
@@ -214,9 +212,8 @@ func (s *Segment) Trim() error {
 	return nil
 }
 
-// syncIndexes makes both indexes durable. Once that has failed it is not tried again: see
-// ErrSyncFailed. The segment is never trimmed then, so that the next open makes its indexes
-// anew. trimming is held.
+// syncIndexes fsyncs both indexes. A failure is never retried; see ErrSyncFailed. The segment then
+// never becomes trimmed, so the next open rebuilds its indexes. The caller holds s.trimming.
 func (s *Segment) syncIndexes(offsets, times func() error) error {
 	if s.indexesUnsynced == nil {
 		s.indexesUnsynced = errors.Join(offsets(), times())
@@ -224,8 +221,9 @@ func (s *Segment) syncIndexes(offsets, times func() error) error {
 	return s.indexesUnsynced
 }
 
-// trimLog cuts off the room ahead of the log's end. The cut must be on disk before
-// anyone takes the segment for complete. trimming is held, or open exclusively.
+// trimLog removes the preallocated space after the end of the log and fsyncs, because the
+// truncation must be durable before the segment is treated as complete. The caller holds
+// s.trimming, or holds s.open exclusively.
 func (s *Segment) trimLog() error {
 	cut, err := s.open.writer.trim(s.open.log, s.size.Load())
 	s.cutUnsynced = s.cutUnsynced || cut
@@ -236,10 +234,9 @@ func (s *Segment) trimLog() error {
 	return s.logFault(err)
 }
 
-// Activate makes the segment writable: files are opened for writing and the
-// indexes get room. The end is found from the last index entry, reading only
-// what lies behind it; a caller that cannot trust the tail calls Recover
-// instead.
+// Activate makes the segment writable: it opens the files for writing and preallocates the indexes.
+// It finds the end by reading only the batches from the last index entry on. A caller that cannot
+// trust the tail calls Recover instead.
 func (s *Segment) Activate() error {
 	s.open.Lock()
 	defer s.open.Unlock()
@@ -259,15 +256,15 @@ func (s *Segment) activateLocked() error {
 	return nil
 }
 
-// startWriting is called with open held exclusively, or before anyone else has
-// the segment.
+// startWriting marks the segment active. The caller holds s.open exclusively, or has not shared the
+// segment yet.
 func (s *Segment) startWriting() {
 	s.become(active)
 	s.open.parked = false
 }
 
 func (s *Segment) openForWritingLocked() error {
-	if err := s.closeFilesLocked(); err != nil { // someone may have read it
+	if err := s.closeFilesLocked(); err != nil { // a reader may have opened the files
 		return err
 	}
 	if err := s.openFilesLocked(true); err != nil { // repairs the indexes if need be
@@ -297,10 +294,9 @@ func (s *Segment) openForWritingLocked() error {
 	return nil
 }
 
-// TruncateTo removes every batch that holds offset or a later one, once no
-// read is under way. A batch that holds offset in its middle goes completely.
-// The file is synced: a cut that a crash takes back would let a later append
-// and an old batch claim the same offsets.
+// TruncateTo waits for reads in progress, then removes every batch that holds offset or a later
+// one. A batch that contains offset is removed entirely. The file is fsynced: if a crash undid the
+// truncation, a later append and an old batch could claim the same offsets.
 func (s *Segment) TruncateTo(offset int64) error {
 	s.open.Lock()
 	defer s.open.Unlock()
@@ -337,9 +333,8 @@ func (s *Segment) truncateLocked(offset int64) error {
 	return s.findEndLocked()
 }
 
-// truncateIndex removes the entries about what is at or above offset, or at or behind
-// pos. An entry may name any offset of its batch: one below offset may be about a batch
-// that was cut off.
+// truncateIndex removes the entries at or above offset, and those at or after pos. An entry may
+// name any offset of its batch, so an entry below offset may still refer to a truncated batch.
 func (s *Segment) truncateIndex(offset, pos int64) error {
 	for {
 		if err := s.open.index.TruncateTo(offset); err != nil {
@@ -353,9 +348,9 @@ func (s *Segment) truncateIndex(offset, pos int64) error {
 	}
 }
 
-// heal makes the indexes of the active segment anew after someone has cut their
-// files under the mapping. If that is in vain nothing more can be written.
-func (s *Segment) heal() error {
+// rebuildFaultedIndexes rebuilds the indexes of the active segment after their files were truncated
+// externally while mapped. If it fails, the segment accepts no more appends.
+func (s *Segment) rebuildFaultedIndexes() error {
 	s.open.Lock()
 	defer s.open.Unlock()
 	err := s.closeFilesLocked()

@@ -9,53 +9,51 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// A scan that goes on copies what it reads from the mapped log file. That takes half the
-// time of a read, which copies the same bytes from the same place, and reading is the
-// largest part of what a scan of small records costs. It is done where it is safe and does
-// no harm:
+// A long scan copies from the mmap of the log file instead of calling pread. That takes half the
+// time, although both copy the same bytes from the page cache, and reading dominates the cost of
+// scanning small records. The mapping is used only where it is safe and does no harm:
 //
-//   - what comes of it counts only if all is well with it, its checksum and its neighbours.
-//     What is not, because someone has cut the file or the disk has failed, is read by a
-//     call, which has the error;
-//   - what is not in memory is read by a call: that reads ahead, and a goroutine that waits
-//     for a disk in a page fault would hold up others;
-//   - the file of a segment that another process writes to would have to be mapped anew
-//     each time it has grown.
+//   - A copied batch is used only if its checksum and its offset order are valid. Otherwise (the
+//     file was truncated, or the disk failed) it is read again with pread, which reports the error.
+//   - Bytes that are not in the page cache are read with pread: that triggers read-ahead, and a
+//     goroutine that waits for the disk in a page fault would block other goroutines.
+//   - A segment that another process appends to is read with pread, because its file would have
+//     to be mapped again each time it grows.
 const (
-	// copyChunk is how much is copied at once: the caches still have it when its checksum
-	// is taken and its records are decoded.
+	// copyChunk is the number of bytes copied at a time. They are still in the CPU caches when the
+	// checksum is computed and the records are decoded.
 	copyChunk = 64 << 10
-	// lookChunk is for how much the kernel is asked at once whether it is in memory.
+	// lookChunk is the number of bytes checked for page cache residency at a time.
 	lookChunk = 1 << 20
-	// callChunk is how much is read by calls after a batch could not be copied.
+	// callChunk is the number of bytes read with pread after a batch could not be copied.
 	callChunk = 8 << 20
 )
 
-// source says where the buffer of a Scanner is from.
+// source says where the bytes in a Scanner's buffer came from.
 type source uint8
 
 const (
-	fromFile   source = iota // a read call
+	fromFile   source = iota // pread
 	fromWindow               // the mapped file, by copyWindow
 	fromAhead                // the mapped file, by copyAhead; only Held uses it
 )
 
-// copying is how a Scanner stands with copies.
+// copying is a Scanner's state for copying from the mapping.
 type copying struct {
 	source   source
-	calls    int64 // what lies below is read by calls
-	resident int64 // what lies below was in memory lately
-	uncopied int64 // what lies below is not to be copied by copyWindow
+	calls    int64 // copyAhead is disabled below this position
+	resident int64 // bytes below this position were recently in the page cache
+	uncopied int64 // copyWindow is disabled below this position
 
-	address uintptr // of the mapped file; only ever to prefetch from
-	asked   int64   // what lies below was copied or asked for
-	askable int64   // and what lies below is mapped
+	address uintptr // start of the mapping; used only for prefetching
+	asked   int64   // bytes below this position were copied or prefetched
+	askable int64   // prefetch limit: bytes below this position are mapped
 }
 
-// Ahead is for a caller that has decoded so much of the present batch: as much is asked for
-// behind what has been copied, so that the next copy finds it in a cache. A scan then
-// waits for memory while it decodes. A caller that calls it too seldom asks for too much at once, and
-// waits. Of a batch that is compressed much more may be decoded than it has.
+// Ahead takes the number of bytes of the current batch the caller has decoded. It prefetches
+// the same amount past the copied range, so the next copy hits the CPU cache and memory latency
+// overlaps with decoding. Infrequent calls prefetch too much at once and stall. For a compressed
+// batch, decoded may far exceed the batch size.
 func (c *Scanner) Ahead(decoded int) {
 	to := min(c.pos+min(int64(decoded), c.size)+copyChunk, c.askable)
 	if c.source == fromAhead && to > c.asked {
@@ -64,9 +62,9 @@ func (c *Scanner) Ahead(decoded int) {
 	}
 }
 
-// copyAhead fills the buffer with bytes of the mapped file, from the present position on,
-// for Held to find batches in. It reports false, and leaves the buffer alone or empty, if
-// they are to be read by a call. The segment must be acquired.
+// copyAhead fills the buffer from the mapping, starting at the current position, for use by Held.
+// If the bytes must be read with pread instead, it returns false and leaves the buffer unchanged or
+// empty. The segment must be acquired.
 func (c *Scanner) copyAhead() bool {
 	to := c.pos + copyChunk
 	if c.pos < c.calls || to > c.end || c.seg.opts.Places == nil || !vfs.KnowsResident ||
@@ -88,7 +86,7 @@ func (c *Scanner) copyAhead() bool {
 	return c.fill(memory[c.pos:to], fromAhead)
 }
 
-// fill makes the buffer a copy of mapped memory, which begins at the present position.
+// fill makes the buffer a copy of mapped memory, which begins at the current position.
 func (c *Scanner) fill(memory []byte, from source) bool {
 	if cap(c.buf) < len(memory) {
 		c.buf = make([]byte, max(len(memory), seekChunk))
@@ -101,11 +99,13 @@ func (c *Scanner) fill(memory []byte, from source) bool {
 	return true
 }
 
-// leastCopied is how much copyWindow copies at least: the headers of some small batches.
+// leastCopied is the minimum that copyWindow copies: enough for the headers of several small
+// batches.
 const leastCopied = 2 << 10
 
-// copyWindow is what window does, if the file is mapped already: for few bytes a call takes
-// longer than they do. Nobody else may cut the file, as a writer in another process does.
+// copyWindow serves window from the mapping, if the file is already mapped: for a few bytes, a
+// system call costs more than the copy. It is not used if a writer in another process may truncate
+// the file.
 func (c *Scanner) copyWindow(n int64) bool {
 	memory := c.mapped(c.pos, n)
 	if memory == nil {
@@ -115,8 +115,8 @@ func (c *Scanner) copyWindow(n int64) bool {
 	return c.fill(memory[c.pos:to], fromWindow)
 }
 
-// mayBeCut is for who has found damage. It reports whether copyWindow has copied that, and
-// has it read again by a call, which knows where the file ends now.
+// mayBeCut is called after damage is found. It reports whether the bytes came from copyWindow. If
+// so, it discards them so that the retry uses pread, which detects the current end of the file.
 func (c *Scanner) mayBeCut() bool {
 	if c.source != fromWindow {
 		return false
@@ -126,7 +126,7 @@ func (c *Scanner) mayBeCut() bool {
 	return true
 }
 
-// readFrame reads the frame at pos. If that takes a call, it reads the whole header.
+// readFrame reads the frame at pos. If that needs a system call, it reads the whole header.
 func (c *Scanner) readFrame(pos int64) error {
 	c.ahead = 0
 	memory := c.mapped(pos, record.MinFrame)
@@ -143,7 +143,7 @@ func (c *Scanner) readFrame(pos int64) error {
 	return nil
 }
 
-// mapped returns the file as memory if the n bytes at pos may be copied from it.
+// mapped returns the mapping if the n bytes at pos may be copied from it, and nil otherwise.
 func (c *Scanner) mapped(pos, n int64) []byte {
 	m := &c.seg.memory
 	memory := m.current.Load()
@@ -160,8 +160,9 @@ func (c *Scanner) mapped(pos, n int64) []byte {
 	return *memory
 }
 
-// resident reports whether b, a part of the mapped file, is in memory. Where all was lately
-// the kernel is not asked each time: to be wrong is to wait for a disk, now and then.
+// resident reports whether b, a part of the mapping, is in the page cache. After a run of hits it
+// asks the kernel only for a sample of the calls; a wrong answer costs only an occasional wait for
+// the disk.
 func (m *logMemory) resident(b []byte) bool {
 	const sure, oneOf = 64, 16
 	n := m.found.Load()
@@ -178,8 +179,8 @@ func (m *logMemory) resident(b []byte) bool {
 	return true
 }
 
-// copyMapped copies mapped memory, which may fail. Then it is not touched again, and
-// reading says what is wrong.
+// copyMapped copies from the mapping and returns false on a memory fault. The mapping is then no
+// longer used, and pread reports the cause.
 func (s *Segment) copyMapped(dst, memory []byte) (ok bool) {
 	defer s.memory.catch(debug.SetPanicOnFault(true), &ok)
 	copy(dst, memory)

@@ -22,25 +22,25 @@ var (
 	// ErrAppendNotUndone marks a failed append whose bytes could not be cut
 	// off again. Nothing may be written to the segment until it was recovered.
 	ErrAppendNotUndone = errors.New("failed append could not be undone")
-	// ErrSyncFailed is a sync of the log file that failed, and every one after it: a
-	// kernel may have dropped what it could not write, and call the next sync a success.
+	// ErrSyncFailed marks a failed fsync of the log file and every later sync of it. The kernel may
+	// have dropped the pages that it could not write, and would report the next fsync as
+	// successful.
 	ErrSyncFailed = errors.New("a sync of the log failed")
 )
 
-// syncError is ErrSyncFailed, and says what its cause says.
+// syncError matches ErrSyncFailed and keeps the message of its cause.
 type syncError struct{ error }
 
 func (e syncError) Unwrap() []error { return []error{ErrSyncFailed, e.error} }
 
-// CorruptionError says where stored bytes are not what they must be. It
-// matches ErrCorrupt, and whatever Err is.
+// CorruptionError locates corrupt bytes in a file. It matches both ErrCorrupt and Err.
 type CorruptionError struct {
 	File       string // file name, without its directory
 	BaseOffset int64  // of the segment
 	Position   int64  // where the damage starts in File, in bytes
 	Length     int64  // bytes that cannot be used, 0 when unknown
-	// FirstOffset and LastOffset bound the records that are affected, as far
-	// as the damaged header tells; -1 when it does not.
+	// FirstOffset and LastOffset bound the affected records according to the damaged header; -1 if
+	// unknown.
 	FirstOffset, LastOffset int64
 	Err                     error // what is wrong
 }
@@ -59,8 +59,8 @@ func (e *CorruptionError) Error() string {
 // Unwrap makes errors.Is match ErrCorrupt and the cause.
 func (e *CorruptionError) Unwrap() []error { return []error{ErrCorrupt, e.Err} }
 
-// ExistsError is a log file where a new segment was to be made: of a segment that the
-// caller does not know. It matches fs.ErrExist.
+// ExistsError reports that the log file of a new segment already exists, so it belongs to a segment
+// unknown to the caller. It matches fs.ErrExist.
 type ExistsError struct {
 	Path string
 }
@@ -77,8 +77,8 @@ func (s *Segment) corrupt(pos, length int64, first, last int64, err error) error
 	}
 }
 
-// CutShort makes a *CorruptionError of the error of a read that came upon the end of
-// the file too early: someone has cut it. The segment must be acquired.
+// CutShort converts an unexpected end of file, which means that the file was truncated externally,
+// into a *CorruptionError. It returns other errors unchanged. The segment must be acquired.
 func (s *Segment) CutShort(err error) error {
 	if !errors.Is(err, io.ErrUnexpectedEOF) && !errors.Is(err, io.EOF) {
 		return err

@@ -38,14 +38,14 @@ func (s *Segment) Acquire() error {
 	}
 }
 
-// touch notes that the segment is in use.
+// touch marks the segment as recently used.
 func (s *Segment) touch() {
-	if !s.used.Load() { // most find it set, and leave the cache line alone
+	if !s.used.Load() { // usually set already; avoid dirtying the cache line
 		s.used.Store(true)
 	}
 }
 
-// Release ends what Acquire began.
+// Release ends the use of the files that Acquire began.
 func (s *Segment) Release() { s.open.RUnlock() }
 
 func (s *Segment) openForReading() error {
@@ -57,10 +57,9 @@ func (s *Segment) openForReading() error {
 	return s.openFilesLocked(false)
 }
 
-// openFilesLocked opens the log for reading and both indexes read-only, both of
-// which there must be if it is to be written to. The
-// size is fixed here: what a live writer in another process appends later
-// stays unseen until the segment is refreshed.
+// openFilesLocked opens the log and both indexes read-only. With toWrite, both indexes are
+// required. The size is fixed here: later appends by a writer in another process are not visible
+// until the segment is refreshed.
 func (s *Segment) openFilesLocked(toWrite bool) error {
 	if s.absent {
 		s.setOpen(true)
@@ -103,13 +102,13 @@ func (s *Segment) openFilesLocked(toWrite bool) error {
 // beside reports whether another process may write to the segment.
 func (s *Segment) beside() bool { return s.opts.ReadOnly && s.opts.Suffix == "" }
 
-// leaveOutRoomLocked ends a read-only segment before the room that its writer has made
-// ahead of it. One that was sealed a moment ago, or before a crash, may still have it; and
-// it may be cut off now.
-func (s *Segment) leaveOutRoomLocked() error {
+// excludePreallocLocked reduces the size of a read-only segment to exclude the space that its writer
+// preallocated. A segment sealed a moment ago, or just before a crash, may still have that space,
+// and the writer may truncate it concurrently.
+func (s *Segment) excludePreallocLocked() error {
 	for {
 		size := s.size.Load()
-		err := s.findRoomLocked(size)
+		err := s.findPreallocLocked(size)
 		if !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
 			return err
 		}
@@ -121,7 +120,7 @@ func (s *Segment) leaveOutRoomLocked() error {
 	}
 }
 
-func (s *Segment) findRoomLocked(size int64) error {
+func (s *Segment) findPreallocLocked(size int64) error {
 	var last [record.MinFrame]byte
 	if size < int64(len(last)) {
 		return nil
@@ -142,7 +141,7 @@ func (s *Segment) findRoomLocked(size int64) error {
 	return w.Err()
 }
 
-// setOpen notes whether the files are open. open is held exclusively.
+// setOpen records whether the files are open. The caller holds s.open exclusively.
 func (s *Segment) setOpen(is bool) {
 	if s.open.resting {
 		s.opts.Places.addResting(-1)
@@ -165,9 +164,9 @@ func (s *Segment) trackLocked() {
 	}
 }
 
-// CloseIdle closes the files of a sealed or parked segment that nobody has acquired
-// since the last call, and does not wait for a caller that has. The next Acquire opens
-// them again. A segment that has served look-ups may keep its mappings.
+// CloseIdle closes the files of a sealed or parked segment that was not acquired since the last
+// call. It does not wait for readers. The next Acquire reopens the files. A segment that has served
+// look-ups may keep its mappings.
 func (s *Segment) CloseIdle() error {
 	if s.used.Swap(false) || !s.open.TryLock() {
 		return nil
@@ -179,9 +178,9 @@ func (s *Segment) CloseIdle() error {
 	return s.idleLocked()
 }
 
-// Changed reports whether the log file of a read-only segment is not what it was when
-// its end was found: another process has written to it, cut it, or put another file in
-// its place. One that nobody has opened yet has not changed.
+// Changed reports whether another process has appended to, truncated or replaced the log file of a
+// read-only segment since its end was determined. It returns false for a segment that was never
+// opened.
 func (s *Segment) Changed() (bool, error) {
 	s.open.RLock()
 	seen := s.open.seen
@@ -199,9 +198,9 @@ func (s *Segment) Changed() (bool, error) {
 	return fi.Size() != seen.size || !fi.ModTime().Equal(seen.mod), nil
 }
 
-// Unindex closes the files and removes both indexes, which are not complete or not
-// to be trusted. The next Acquire rebuilds them, or does without while the disk is
-// full. Nobody else may use the segment meanwhile.
+// Unindex closes the files and removes both indexes, for use when they are incomplete or untrusted.
+// The next Acquire rebuilds them, or works without them while the disk is full. The caller must
+// have exclusive use of the segment.
 func (s *Segment) Unindex() error {
 	s.open.Lock()
 	defer s.open.Unlock()
@@ -213,8 +212,8 @@ func (s *Segment) Unindex() error {
 	return nil
 }
 
-// Retire closes the files once no read is under way. Later calls of Acquire
-// fail. The writable end is trimmed and gets its closing time entry first.
+// Retire waits for reads in progress and closes the files. Later calls of Acquire fail. An active
+// segment first gets its closing time index entry and is trimmed.
 func (s *Segment) Retire() error {
 	s.open.Lock()
 	defer s.open.Unlock()
@@ -260,8 +259,8 @@ func (s *Segment) closeFilesLocked() error {
 	return errors.Join(errs...)
 }
 
-// dropFaulted removes an index that someone has cut while it was mapped: what is
-// left may look whole. The next use makes it anew.
+// dropFaulted removes an index that was truncated externally while mapped, because the remainder
+// may look complete. The next use rebuilds it.
 func (s *Segment) dropFaulted(faulted bool, path string) error {
 	if !faulted || s.opts.ReadOnly {
 		return nil
@@ -269,10 +268,9 @@ func (s *Segment) dropFaulted(faulted bool, path string) error {
 	return removeIfThere(s.opts.FS, path)
 }
 
-// RenameLog gives the log file of a sealed segment another suffix, once no read is
-// under way: with the next Acquire readers find it there. Together with RenameIndexes
-// it is how a segment takes the place of others while it is read. The names are
-// durable when the owner has synced the directory.
+// RenameLog waits for reads in progress and changes the suffix of a sealed segment's log file. The
+// next Acquire opens it under the new name. Together with RenameIndexes it lets a segment replace
+// others while readers use it. The names are durable once the caller has fsynced the directory.
 func (s *Segment) RenameLog(suffix string) error {
 	return s.rename(&s.logSuffix, suffix, s.LogPath)
 }
@@ -282,7 +280,7 @@ func (s *Segment) RenameIndexes(suffix string) error {
 	return s.rename(&s.indexSuffix, suffix, s.indexPath, s.timeIndexPath, s.txnIndexPath)
 }
 
-// rename closes the files first: not every system renames what is open.
+// rename closes the files first, because some systems cannot rename an open file.
 func (s *Segment) rename(held *atomic.Pointer[string], suffix string, paths ...func() string) error {
 	s.open.Lock()
 	defer s.open.Unlock()
@@ -302,14 +300,14 @@ func (s *Segment) rename(held *atomic.Pointer[string], suffix string, paths ...f
 	for i, path := range paths {
 		err := s.opts.FS.Rename(old[i], path())
 		if err != nil && (held == &s.logSuffix || !errors.Is(err, fs.ErrNotExist)) {
-			held.Store(before) // an index that has its new name already is made anew
+			held.Store(before) // an index that was already renamed will be rebuilt
 			return fmt.Errorf("rename segment %d: %w", s.base, err)
 		}
 	}
 	return nil
 }
 
-// Remove retires the segment and deletes its files, which it marks first.
+// Remove retires the segment, renames its files with MarkDeleted and then deletes them.
 func (s *Segment) Remove() error {
 	marked, err := s.MarkDeleted()
 	if err != nil {
@@ -323,10 +321,9 @@ func (s *Segment) Remove() error {
 	return nil
 }
 
-// MarkDeleted retires the segment and renames its files to .deleted, log first, so
-// that a crash half-way leaves names that the next open sweeps away and never a log
-// without its offsets accounted for. It returns the paths that remain to be removed,
-// of which some may not exist.
+// MarkDeleted retires the segment and renames its files to .deleted, the log first. A crash
+// part-way thus leaves only files that the next open cleans up, never a log whose offsets are
+// unaccounted for. It returns the paths that the caller must remove; some may not exist.
 func (s *Segment) MarkDeleted() (marked []string, err error) {
 	marked, err = s.RenameDeleted()
 	if err == nil {
@@ -367,9 +364,9 @@ func (s *Segment) Paths() []string {
 	return []string{s.LogPath(), s.indexPath(), s.timeIndexPath(), s.txnIndexPath()}
 }
 
-// Sync makes the log durable. Indexes are not synced here: those of a segment
-// behind the recovery point are rebuilt after a crash, and Trim syncs those of
-// one that is sealed. It fails if someone has deleted or shortened the file.
+// Sync fsyncs the log file, but not the indexes: those of a segment after the recovery point are
+// rebuilt after a crash, and Trim fsyncs those of a sealed segment. Sync fails if the file was
+// deleted or truncated externally.
 func (s *Segment) Sync() error {
 	if err := s.Acquire(); err != nil {
 		return err
@@ -383,8 +380,8 @@ func (s *Segment) Sync() error {
 	if vfs.Deleted(s.opts.FS, s.open.log) {
 		return s.deletedError()
 	}
-	// What was stored through a mapping is gone without an error if someone has cut the
-	// file inside its last page. Asking for the size or the last byte allocates nothing.
+	// If the file was truncated externally within its last page, writes through the mapping are
+	// lost without an error. Detect that from the size or the last byte; neither check allocates.
 	if length, _ := quickSize(s.open.log); length >= size {
 		return nil
 	}
@@ -417,9 +414,9 @@ func (s *Segment) deletedError() error {
 	return fmt.Errorf("%w: %s was deleted", fault.ErrMoved, s.LogPath())
 }
 
-// syncLog syncs the log file. Once that has failed it is not tried again: see
-// ErrSyncFailed. One at a time: of two syncs at once a kernel tells only one that what both
-// are about could not be written. The files are open, and stay so.
+// syncLog fsyncs the log file. A failure is never retried; see ErrSyncFailed. s.syncing serializes
+// the calls, because the kernel reports a writeback error to only one of two concurrent fsyncs. The
+// caller must keep the files open.
 func (s *Segment) syncLog() error {
 	s.syncing.Lock()
 	defer s.syncing.Unlock()
@@ -463,9 +460,8 @@ func (s *Segment) View() View {
 	return View{Log: s.open.log, Size: s.size.Load(), Index: s.open.index, Time: s.open.time}
 }
 
-// removeFiles removes what there is of a segment that has not come to be. What stays
-// would hide the records of the segment before it: then the error matches
-// ErrAppendNotUndone.
+// removeFiles removes the files of a segment that never became part of the log. A leftover file
+// would hide records of the previous segment, so a failure matches ErrAppendNotUndone.
 func (s *Segment) removeFiles() error {
 	var errs []error
 	for _, path := range s.Paths() {

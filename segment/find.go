@@ -10,22 +10,21 @@ import (
 	"github.com/seglog/seglog/timeindex"
 )
 
-// SeekOffset aims c at the first batch whose last offset is at or above
-// offset. io.EOF when the segment holds none, in which case the next segment
-// does. The segment must be acquired.
+// SeekOffset positions c at the first batch whose last offset is at or above offset. It returns
+// io.EOF if the segment has no such batch; the caller then continues with the next segment. The
+// segment must be acquired.
 //
-// The index gives a position at or before that batch; from there headers are
-// scanned. An index entry that does not lead to a batch of its offset is not
-// believed: the scan then starts at the beginning. Damage on the way is stepped over
-// as SeekBehind says.
+// The index gives a position at or before that batch, and headers are scanned from there. If the
+// index entry does not lead to a batch with its offset, the scan starts at the beginning of the
+// segment instead. Damage on the way is skipped as SeekBehind describes.
 func (s *Segment) SeekOffset(c *Scanner, offset int64) error {
 	return s.SeekBelow(c, offset, Unbounded)
 }
 
-// SeekBelow is SeekOffset for a caller that knows what lies behind the segment.
+// SeekBelow is SeekOffset for a caller that knows an upper bound of the segment's offsets.
 func (s *Segment) SeekBelow(c *Scanner, offset int64, b Bound) error { return s.seek(c, offset, b, 0) }
 
-// seek reads up to the position until at once, if that is not 0.
+// seek implements SeekBelow. If until is not 0, the first read extends to that position.
 func (s *Segment) seek(c *Scanner, offset int64, b Bound, until int64) error {
 	end := s.size.Load()
 	entry := s.floor(offset)
@@ -49,9 +48,8 @@ func (s *Segment) seek(c *Scanner, offset int64, b Bound, until int64) error {
 
 var errEmptied = errors.New("the log is empty, but its index is not")
 
-// holds moves to the batch that holds the offset of an index entry, which is the
-// present one or, if several were appended as one set, one of the next, and reports
-// whether there is one.
+// holds moves to the batch that holds the offset of an index entry, and reports whether it exists.
+// That is the current batch, or a later one if several batches were appended as one set.
 func (c *Scanner) holds(offset int64) bool {
 	if c.skipBelow(offset) != nil {
 		return false
@@ -60,12 +58,12 @@ func (c *Scanner) holds(offset int64) bool {
 	return err == nil && h.BaseOffset <= offset
 }
 
-// SeekBehind aims c, which is at damage, at the batch behind it that holds offset.
-// Unless a sound batch begins at or below offset the damage may be what held it:
-// then damage is returned, and c stays. The segment must be acquired. The cost is
-// that of reading the segment up to there, however much damage there is.
+// SeekBehind moves c from a damaged batch to the later batch that holds offset. If no valid batch
+// after the damage begins at or below offset, the damaged bytes may have held it; SeekBehind then
+// returns damage and leaves c where it was. The segment must be acquired. The cost is that of
+// reading the segment up to the target, however much damage there is.
 func (s *Segment) SeekBehind(c *Scanner, offset int64, damage error) error {
-	pos, at := c.pos, c.place
+	pos, at := c.pos, c.neighbours
 	for {
 		err := c.SkipDamage()
 		if err == nil {
@@ -81,7 +79,7 @@ func (s *Segment) SeekBehind(c *Scanner, offset int64, damage error) error {
 			return nil
 		}
 		c.moveTo(pos)
-		c.place = at
+		c.neighbours = at
 		if errors.Is(err, io.EOF) || errors.Is(err, ErrCorrupt) {
 			return damage
 		}
@@ -89,8 +87,8 @@ func (s *Segment) SeekBehind(c *Scanner, offset int64, damage error) error {
 	}
 }
 
-// beginsAbove is io.EOF if all records of the present batch are above offset. A
-// legacy wrapper has to be decompressed to tell.
+// beginsAbove returns io.EOF if all records of the current batch are above offset. For a legacy
+// wrapper, that requires decompression.
 func (c *Scanner) beginsAbove(offset int64) error {
 	h, err := c.Header()
 	if err != nil || h.BaseOffset <= offset {
@@ -134,19 +132,19 @@ func (s *Segment) floor(offset int64) index.Entry {
 	return e
 }
 
-// timeBelow returns the last entry of the time index below a timestamp: up to its offset all
-// records are older. Of one with the very timestamp, a flipped bit of its offset would go
-// unnoticed where several batches have it.
+// timeBelow returns the last time index entry strictly below timestamp; all records up to its
+// offset are older. It avoids an entry with exactly that timestamp, because a flipped bit in its
+// offset would go undetected if several batches share the timestamp.
 func (s *Segment) timeBelow(timestamp int64) timeindex.Entry {
 	return s.open.time.Lookup(max(timestamp, math.MinInt64+1) - 1)
 }
 
-// SeekTime aims c at the first batch whose largest timestamp is at or above
-// timestamp and whose last offset is at or above start. io.EOF when there is
-// none. The segment must be acquired.
+// SeekTime positions c at the first batch whose largest timestamp is at or above timestamp and
+// whose last offset is at or above start. It returns io.EOF if there is none. The segment must be
+// acquired.
 //
-// The time index gives an offset below which all is older. An entry that its own
-// batch contradicts is not believed: the scan then starts at start.
+// The time index gives an offset below which all records are older. If the entry does not match its
+// batch, the scan begins at start instead.
 func (s *Segment) SeekTime(c *Scanner, timestamp, start int64, b Bound) error {
 	if s.open.time != nil {
 		e := s.timeBelow(timestamp)
@@ -162,7 +160,7 @@ func (s *Segment) SeekTime(c *Scanner, timestamp, start int64, b Bound) error {
 	return c.SkipOlder(timestamp)
 }
 
-// seekHeader is SeekBelow, and the header of what it finds.
+// seekHeader calls SeekBelow and returns the header of the batch found.
 func (s *Segment) seekHeader(c *Scanner, offset int64, b Bound) (record.Summary, error) {
 	if err := s.SeekBelow(c, offset, b); err != nil {
 		return record.Summary{}, err
@@ -170,10 +168,9 @@ func (s *Segment) seekHeader(c *Scanner, offset int64, b Bound) (record.Summary,
 	return c.Header()
 }
 
-// checkNewest reports whether the last entry of the time index, which
-// stands for the whole segment, is not what the batch it is about says: then a
-// segment would be passed over, or removed for its age, without a reason. A batch
-// that cannot be read contradicts nothing.
+// checkNewest reports whether the last time index entry disagrees with its batch, and whether it
+// lies past the end of the log. That entry represents the whole segment, so a wrong one could make
+// look-ups skip the segment or make retention delete it. An unreadable batch is not a disagreement.
 func (s *Segment) checkNewest() (contradicted, pastEnd bool) {
 	last, ok := s.lastTimeEntry()
 	if !ok {
@@ -187,7 +184,7 @@ func (s *Segment) checkNewest() (contradicted, pastEnd bool) {
 	return err == nil && h.MaxTimestamp != last.Timestamp, false
 }
 
-// SkipOlder advances to the first batch, from the present one on, whose largest
+// SkipOlder advances to the first batch, from the current one on, whose largest
 // timestamp is at or above timestamp.
 func (c *Scanner) SkipOlder(timestamp int64) error {
 	for {
@@ -202,11 +199,10 @@ func (c *Scanner) SkipOlder(timestamp int64) error {
 	}
 }
 
-// LargestTimestamp is the largest timestamp in the segment and the last offset
-// of the earliest batch that carries it; {-1, base} if no record has one. The
-// segment must be acquired. A sealed segment answers from the last entry of its
-// time index, and the headers of what lies behind it, lest the index lack its end;
-// without one all headers are scanned, once.
+// LargestTimestamp returns the largest timestamp in the segment and the last offset of the earliest
+// batch that carries it, or {-1, base} if no record has one. The segment must be acquired. A sealed
+// segment uses the last time index entry, and also scans the headers after it in case the index is
+// incomplete. Without an entry, all headers are scanned once.
 func (s *Segment) LargestTimestamp(c *Scanner) (TimestampOffset, error) {
 	if newest, known := s.KnownNewest(); known {
 		return newest, nil
@@ -219,7 +215,7 @@ func (s *Segment) LargestTimestamp(c *Scanner) (TimestampOffset, error) {
 	var err error
 	if ok {
 		newest = last
-		err = s.newestBehind(c, &newest)
+		err = s.newestAfter(c, &newest)
 	} else {
 		err = s.scanNewest(c, 0, &newest)
 	}
@@ -230,10 +226,10 @@ func (s *Segment) LargestTimestamp(c *Scanner) (TimestampOffset, error) {
 	return newest, nil
 }
 
-// newestBehind raises newest, the last entry of the time index, by what lies behind
-// it: nothing newer, but if the index lost entries at its end, which leaves one that
-// looks whole. In a segment whose timestamps rise that is a look at its last batches.
-func (s *Segment) newestBehind(c *Scanner, newest *TimestampOffset) error {
+// newestAfter updates newest, the last time index entry, with the batches after it. They are newer
+// only if the index has lost trailing entries, which leaves it looking complete. If timestamps
+// rise, this reads only the last batches.
+func (s *Segment) newestAfter(c *Scanner, newest *TimestampOffset) error {
 	if err := s.SeekOffset(c, newest.Offset); err != nil && err != io.EOF && !errors.Is(err, ErrCorrupt) {
 		return err
 	}
@@ -247,15 +243,15 @@ func (s *Segment) LastOffset(c *Scanner) (int64, error) {
 	size := s.size.Load()
 	c.Reset(s, s.floor(math.MaxInt64).Position, size)
 	if _, err := c.Header(); errors.Is(err, ErrCorrupt) {
-		c.Reset(s, 0, size) // the index may have led astray
+		c.Reset(s, 0, size) // the index entry may be wrong
 	}
 	last := s.base - 1
 	err := c.eachGood(func(h record.Summary) { last = h.LastOffset })
 	return last, err
 }
 
-// KnownNewest is what LargestTimestamp returns, if that is in memory; then the segment
-// needs not be acquired.
+// KnownNewest returns the result of LargestTimestamp if it is cached. The segment need not be
+// acquired.
 func (s *Segment) KnownNewest() (newest TimestampOffset, known bool) {
 	s.newest.Lock()
 	defer s.newest.Unlock()

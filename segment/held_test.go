@@ -69,7 +69,7 @@ func TestWhatIsHeldIsWhatCheckedReturns(t *testing.T) {
 				require.Equal(t, slow.head, fast.head, "byte %d", at)
 				fast.Advance()
 				slow.Advance()
-				require.Equal(t, slow.place, fast.place, "byte %d", at)
+				require.Equal(t, slow.neighbours, fast.neighbours, "byte %d", at)
 			}
 			log[at] ^= flip
 			_, err = vfs.WriteFull(file, log[at:at+1], int64(at))

@@ -11,16 +11,17 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// A read-only segment opens its files by name, and a writer in another process may give that name
-// to another file. At the first open any version will do. From then on positions are known, so it
-// must be the same file: another one gives fs.ErrNotExist, and the owner lists the directory again.
+// A read-only segment opens its files by name, and a writer in another process may replace the file
+// under that name. The first open accepts any version. After that, positions in the file are known,
+// so a reopen must find the same file. Otherwise it fails with fs.ErrNotExist, and the owning log
+// lists the directory again.
 
-// identity is what a read-only segment knows of its log file. The lock open guards it.
+// identity identifies the log file of a read-only segment. Segment.open guards it.
 type identity struct {
 	next int64 // see Listed
 
-	whole fs.FileInfo // the file before it lost anything, or nil
-	size  int64       // the bytes of batches that it had then
+	whole fs.FileInfo // the file's state before any truncation, or nil
+	size  int64       // total size of its batches at that time
 
 	opened fs.FileInfo // at the first open
 	tail   uint32      // see tailChecksum
@@ -29,14 +30,16 @@ type identity struct {
 	lostFrom  int64 // if shortened: the offset after the last batch that is left
 }
 
-// Listed gives a read-only segment, before it is used, the state of its log file in a listing.
-// next is the base offset of the following segment, or 0. If there is one, the segment is sealed:
-// should its file become shorter, readers get a *CorruptionError for the offsets that it has lost.
+// Listed records the state of a read-only segment's log file from a directory listing. Call it
+// before the segment is used. next is the base offset of the following segment, or 0 if there is
+// none. With a following segment this one is sealed: if its file shrinks, readers get a
+// *CorruptionError for the lost offsets.
 func (s *Segment) Listed(info fs.FileInfo, next int64) {
 	s.listed, s.open.id = info, identity{next: next, whole: info, size: info.Size()}
 }
 
-// Follows passes on to s, after Listed, what the same segment of an earlier listing knew of a loss.
+// Follows carries evidence of lost data over to s from earlier, the same segment in a previous
+// listing. Call it after Listed.
 func (s *Segment) Follows(earlier *Segment) {
 	earlier.open.RLock()
 	was := earlier.open.id
@@ -65,9 +68,9 @@ func (id *identity) lostIn(now fs.FileInfo) bool {
 	return id.next > 0 && now.Size() < id.size && vfs.SameFile(id.whole, now) && !Rewritten(now)
 }
 
-// Rewritten reports whether a log file may come from a compaction or a packing. Those, and Kafka's
-// cleaner, set its modification time in whole milliseconds. The inode does not show it: ext4 gives
-// that of a removed file to the next one.
+// Rewritten reports whether a log file may be the output of compaction or packing. Both, like
+// Kafka's cleaner, set the modification time to a whole millisecond. The inode number cannot detect
+// a rewrite, because ext4 reuses a removed file's inode for the next file.
 func Rewritten(log fs.FileInfo) bool { return log.ModTime().Nanosecond()%int(time.Millisecond) == 0 }
 
 // SameLog reports whether now is the log file that was describes, perhaps appended to or truncated.
@@ -87,7 +90,7 @@ func (s *Segment) CheckName() error {
 	}
 	now, err := s.opts.FS.Stat(s.LogPath())
 	if err == nil && !SameLog(s.open.id.opened, now) {
-		// It may have been written to where the clock counts only milliseconds.
+		// The same file may have been written on a file system with millisecond timestamps.
 		if held, _ := s.open.log.Stat(); held == nil || !SameLog(held, now) {
 			return s.replaced()
 		}
@@ -100,7 +103,8 @@ func (s *Segment) replaced() error {
 	return &fs.PathError{Op: "reopen", Path: s.LogPath(), Err: fs.ErrNotExist}
 }
 
-// identifyLocked ends the opening of a read-only segment, whose log file is described by now.
+// identifyLocked is the last step of opening a read-only segment. It records the identity of the
+// log file, described by now, on the first open and verifies it on later opens.
 func (s *Segment) identifyLocked(now fs.FileInfo, first bool) (err error) {
 	id := &s.open.id
 	if !first {
@@ -117,11 +121,12 @@ func (s *Segment) identifyLocked(now fs.FileInfo, first bool) (err error) {
 		}
 		return s.CheckName()
 	}
-	// A rewrite may have split so large a segment, and the owner does not know the other parts.
+	// A rewrite may have split a segment this large, and the owning log has not listed the other
+	// parts.
 	if id.next > 0 && !SameLog(s.listed, now) && (id.next-s.base > math.MaxInt32 || now.Size() > MaxBytes/2) {
 		return s.replaced()
 	}
-	if err := s.leaveOutRoomLocked(); err != nil {
+	if err := s.excludePreallocLocked(); err != nil {
 		return err
 	}
 	if s.listed == nil {
@@ -142,7 +147,8 @@ func (s *Segment) identifyLocked(now fs.FileInfo, first bool) (err error) {
 	return errors.Join(err, s.noteTailLocked(), s.CheckName()) // else the indexes may be another file's
 }
 
-// noteTailLocked follows each change of the end of a read-only segment.
+// noteTailLocked updates the tail checksum. Call it whenever the end of a read-only segment
+// changes.
 func (s *Segment) noteTailLocked() (err error) {
 	if s.open.id.opened != nil {
 		s.open.id.tail, err = s.tailChecksum()
@@ -150,7 +156,8 @@ func (s *Segment) noteTailLocked() (err error) {
 	return err
 }
 
-// tailChecksum tells apart two rewrites of a segment, which may agree in inode, size and time.
+// tailChecksum distinguishes two rewrites of a segment, which may have the same inode, size and
+// modification time.
 func (s *Segment) tailChecksum() (uint32, error) {
 	if !Rewritten(s.open.id.opened) {
 		return 0, nil

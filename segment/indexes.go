@@ -24,7 +24,7 @@ func (s *Segment) openIndexesLocked(toWrite, first bool) error {
 	if !toWrite {
 		s.open.lostOffset = s.indexedPastEnd(pastEnd)
 	}
-	if contradicted && s.open.lostOffset == 0 { // else a look-up by time has to run into the loss
+	if contradicted && s.open.lostOffset == 0 { // after a loss, keep the index so that a look-up by time reports it
 		s.dropTimes()
 	}
 	if s.opts.ReadOnly || s.open.lostOffset > 0 { // the indexes are the only proof of the loss
@@ -82,7 +82,7 @@ func (s *Segment) dropTimes() {
 }
 
 func rebuildable(err error) bool {
-	var corrupt *index.CorruptError // both kinds of index have the same
+	var corrupt *index.CorruptError // both index types use this error
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, index.ErrFault) || errors.As(err, &corrupt)
 }
 
@@ -92,8 +92,8 @@ type anyIndex interface {
 	Close() error
 }
 
-// usable returns an index that was opened and holds together, and else nil. padded allows
-// the zeros that a writer keeps after the last entry.
+// usable returns x if it was opened and is consistent, and nil otherwise. padded allows the zeros
+// that a writer preallocates after the last entry.
 func usable[T anyIndex](x T, err error, padded bool) (none T) {
 	if err != nil {
 		return none
@@ -128,8 +128,8 @@ var (
 	errShortened = errors.New("the file ends here, but later records were there while the log was open")
 )
 
-// atEnd is io.EOF, or the damage of a sealed segment that was cut between two batches.
-// Compaction leaves such gaps too, but no index entries in them.
+// atEnd returns io.EOF, or a *CorruptionError if a sealed segment was truncated at a batch
+// boundary. Compaction also leaves offset gaps, but no index entries in them.
 func (c *Scanner) atEnd() error {
 	if lost := c.seg.open.lostOffset; lost > 0 && c.bound.Sealed && lost < c.bound.Upper && !c.Behind() {
 		return c.damage(0, c.last+1, c.bound.Upper-1, errCutShort)
@@ -156,15 +156,15 @@ func (s *Segment) LostEnd(upper int64) (first int64, lost bool, err error) {
 	return last + 1, err == nil, err
 }
 
-// indexesShort reports which indexes lack entries at their end. It reads the batches after
-// the last entry of the offset index, which are a few kilobytes in a whole one.
+// indexesShort reports which indexes lack entries at their end. It reads the batches after the last
+// entry of the offset index: a few kilobytes if that index is complete.
 func (s *Segment) indexesShort(toWrite bool) (offsets, times bool) {
 	var c Scanner
 	last, indexed := s.open.index.Last()
 	allowed := s.opts.IndexIntervalBytes
 	if indexed {
-		// Each open starts to count the interval again. In the active segment that must not
-		// cost a rebuild every few opens.
+		// Each open restarts the interval count. For the active segment, that must not trigger a
+		// rebuild every few opens.
 		if allowed *= 4; toWrite {
 			allowed = max(allowed, s.size.Load()/8)
 		}
@@ -186,8 +186,8 @@ func (s *Segment) indexesShort(toWrite bool) (offsets, times bool) {
 	}
 }
 
-// completeIndexes adds the entries that a recovery on a full disk had no room for. It comes
-// before any later entry, which would hide the hole.
+// completeIndexes adds the entries that recovery could not write on a full disk. It must run before
+// any later entry is added, which would hide the gap.
 func (s *Segment) completeIndexes() error {
 	if !s.indexesOwed {
 		return nil

@@ -13,8 +13,8 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// RecordAt returns the record at offset if its place is known: a copy in buf, as by
-// record.Record.CloneInto. unknown says that Remember may find it out. The segment must be
+// RecordAt returns the record at offset if it is in the position cache, copied into buf as by
+// record.Record.CloneInto. unknown reports a cache miss that Remember may fill. The segment must be
 // acquired.
 func (s *Segment) RecordAt(it *record.Iterator, offset int64, buf []byte) (rec record.Record, _ []byte, found, unknown bool) {
 	p := s.opts.Places
@@ -39,14 +39,14 @@ func (s *Segment) RecordAt(it *record.Iterator, offset int64, buf []byte) (rec r
 	return rec, buf, found, false
 }
 
-// placeOf returns where the table has an offset.
+// placeOf returns the table index of offset, and whether that offset has a record.
 func (v *interval) placeOf(offset int64) (int, bool) {
 	i := offset - v.first
 	return int(i), i >= 0 && i < int64(v.records) && v.at(int(i)) != 0
 }
 
-// manyFaults reports whether record i is large and not in memory. Through the mapping each of
-// its pages would be a read of the disk.
+// manyFaults reports whether record i is large and not in the page cache. Reading it through the
+// mapping would then cost one disk read per page.
 func (s *Segment) manyFaults(v *interval, memory []byte, i int) bool {
 	if !vfs.KnowsResident || int64(v.end-v.start) <= smallPage*int64(v.records) {
 		return false
@@ -55,7 +55,7 @@ func (s *Segment) manyFaults(v *interval, memory []byte, i int) bool {
 	return !s.memory.resident(memory[from:min(v.end, from+copyChunk)])
 }
 
-// RememberRecord is Remember and then RecordAt. It takes the record from the bytes that it has
+// RememberRecord is Remember followed by RecordAt. It takes the record from the bytes that it has
 // just read, which saves a page fault.
 func (s *Segment) RememberRecord(c *Scanner, it *record.Iterator, offset int64, b Bound, buf []byte) (rec record.Record, _ []byte, found bool) {
 	v := s.remember(c, it, offset, b)
@@ -70,14 +70,14 @@ func (s *Segment) RememberRecord(c *Scanner, it *record.Iterator, offset int64, 
 	return rec, buf, found
 }
 
-// likelyRecord is how much of a record is asked for before it is read: most records, or
-// the beginning.
+// likelyRecord is the number of bytes to prefetch: all of a typical record, or the start of a large
+// one.
 const likelyRecord = 128
 
 func addressOf(memory []byte) uintptr { return uintptr(unsafe.Pointer(unsafe.SliceData(memory))) }
 
-// copyAt copies the record at place i out of mapped memory, which may fail. Then it is not
-// touched again, and reading says what is wrong.
+// copyAt copies record i out of memory. After a memory fault the mapping is no longer used, and the
+// regular read path reports the cause.
 func (s *Segment) copyAt(it *record.Iterator, v *interval, memory []byte, i int, buf []byte) (rec record.Record, _ []byte, ok bool) {
 	defer s.memory.catch(debug.SetPanicOnFault(true), &ok)
 	r := v.decode(it, memory, i, true)
@@ -88,9 +88,9 @@ func (s *Segment) copyAt(it *record.Iterator, v *interval, memory []byte, i int,
 	return rec, buf, true
 }
 
-// decode returns the record at place i, nil if it is not there any more. It looks at
-// nothing but its bytes if others are in its batch, and at the batch if there are none.
-// memory holds the bytes of the interval.
+// decode returns record i, or nil if it is no longer there. memory holds the bytes of the interval.
+// If the table has batch entries, decode reads only the record's bytes; otherwise the record is
+// alone in its batch, and decode parses that batch.
 func (v *interval) decode(it *record.Iterator, memory []byte, i int, check bool) *record.Record {
 	place := v.at(i)
 	data := memory[place:]
@@ -117,11 +117,10 @@ func (v *interval) decode(it *record.Iterator, memory []byte, i int, check bool)
 // checkOf is a small checksum of the bytes of a record.
 func checkOf(b []byte) uint16 { return uint16(crc32c.Sum(b)) }
 
-// Remember finds out where the records of the index interval are that offset is in.
-// b is what lies behind the segment. The segment must be acquired. It reports false if
-// nothing is remembered: where there is no room left that costs more than it is worth, and
-// is done for one call in crowdedOneOf. Of records that are asked for often that is soon
-// enough.
+// Remember adds the index interval that contains offset to the position cache, and reports whether
+// it did. b is the upper bound of the segment's offsets. The segment must be acquired. When the
+// cache is full, an insertion costs more than it saves, so only one call in crowdedOneOf inserts;
+// frequently read records are still cached soon.
 func (s *Segment) Remember(c *Scanner, it *record.Iterator, offset int64, b Bound) bool {
 	return s.remember(c, it, offset, b) != nil
 }
@@ -140,12 +139,12 @@ func (s *Segment) remember(c *Scanner, it *record.Iterator, offset int64, b Boun
 	to, inside := s.open.index.IfAt(slot)
 	if !inside {
 		if !b.Sealed {
-			return nil // it is being added to, or was when b was made
+			return nil // the interval is still growing, or was when b was computed
 		}
 		to = index.Entry{Offset: b.Upper - 1, Position: size}
 	}
 	if to.Offset < offset || slot > 0 && from.Offset >= offset || inside && to.Position >= size || s.open.index.Faulted() {
-		return nil // the index was cut meanwhile, or is ahead of what is published
+		return nil // the index was truncated concurrently, or is ahead of the published size
 	}
 	w := placeWalks.Get().(*placeWalk)
 	defer placeWalks.Put(w)
@@ -159,7 +158,7 @@ func (s *Segment) remember(c *Scanner, it *record.Iterator, offset int64, b Boun
 
 var placeWalks = sync.Pool{New: func() any { return new(placeWalk) }}
 
-// placeWalk finds the places of records; pooled.
+// placeWalk collects the record positions of one interval. Instances are pooled.
 type placeWalk struct {
 	start, end, first int64
 	places            []uint32
@@ -167,11 +166,10 @@ type placeWalk struct {
 	checks            []uint16
 	records           int
 	newest            int64
-	falls             bool // a timestamp does, or there is a control batch
+	falls             bool // a timestamp decreases, or there is a control batch
 }
 
-// walkedBatch is a batch that has records, and where it is, counted from the start of its
-// interval.
+// walkedBatch is a non-empty batch and its position relative to the start of its interval.
 type walkedBatch struct {
 	at     uint32
 	origin record.Origin
@@ -188,8 +186,8 @@ func (b walkedBatch) appendTo(table []byte, first int64) []byte {
 	return le.AppendUint32(table, b.crc)
 }
 
-// walk reads the batches behind that of one index entry up to that of the next, and
-// reports whether they can be remembered.
+// walk reads the batches after one index entry's batch, up to and including the next entry's, and
+// reports whether they can be cached.
 func (w *placeWalk) walk(c *Scanner, it *record.Iterator, size int64, to index.Entry) bool {
 	*w = placeWalk{places: w.places[:0], batches: w.batches[:0], checks: w.checks[:0]}
 	w.start = c.Position()
@@ -206,7 +204,7 @@ func (w *placeWalk) walk(c *Scanner, it *record.Iterator, size int64, to index.E
 			return false
 		}
 		if batch.IsControl() {
-			w.falls = true // its timestamp counts, and nobody looks for its place
+			w.falls = true // its timestamp matters to look-ups by time, but its position is not cached
 		} else if !w.take(batch, it, c.Position()) {
 			return false
 		}
@@ -216,7 +214,7 @@ func (w *placeWalk) walk(c *Scanner, it *record.Iterator, size int64, to index.E
 	return w.records > 0
 }
 
-// take notes where the records of a batch are.
+// take stores the positions of the records in b.
 func (w *placeWalk) take(b record.Batch, it *record.Iterator, pos int64) bool {
 	if it.Reset(b) != nil {
 		return false

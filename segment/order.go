@@ -9,49 +9,49 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// A base offset is not under the checksum of its batch: whoever assigns offsets
-// stamps it into a batch that was encoded before. A flipped bit in it would hand out
-// records under the offsets of others. What contradicts it are its neighbours, for
-// offsets rise from batch to batch and lie below the base of the next segment. A
-// change that keeps to that, into a gap that compaction left, cannot be told.
+// A batch's CRC does not cover its base offset, because offsets are assigned after the batch is
+// encoded. A flipped bit there would return records under the wrong offsets. Only the neighbouring
+// batches can reveal this: offsets rise from batch to batch and stay below the next segment's base
+// offset. A change that preserves this order, by moving a batch into a gap left by compaction,
+// cannot be detected.
 
-// place is what a Scanner knows of the neighbours of the present batch.
-type place struct {
+// neighbours is what a Scanner knows about the batches around the current one.
+type neighbours struct {
 	last  int64 // last offset of the good batch before it, or the segment's base - 1
 	bound Bound
 
-	// suspect is the position of a batch further on that contradicts one before, of
-	// which nobody can say which is right; 0 for none.
+	// suspect is the position of a later batch that conflicts with an earlier one, when either
+	// could be the wrong one; 0 for none.
 	suspect int64
 
-	passed int64 // position of the good batch that was passed last
-	before int64 // last, when that was the present one
+	passed int64 // position of the most recently passed good batch
+	before int64 // value of last when that batch was current
 }
 
-// Before is the last offset of the good batch before the present one, as far as it
-// was met since the scan began; below the segment's base if none was.
+// Before returns the last offset of the previous good batch in this scan, or a value below the
+// segment's base offset if there was none.
 func (c *Scanner) Before() int64 { return c.last }
 
-// Bound is what is known to lie behind the offsets of a segment.
+// Bound is the known upper limit of a segment's offsets.
 type Bound struct {
 	Upper int64 // the base offset of the next segment, or the log end
-	// Sealed says that there is a next segment. Without one, batches at or above the
-	// log end may be there: written, and not published yet.
+	// Sealed means that there is a next segment. Otherwise the file may hold batches at or above
+	// the log end offset that are written but not yet published.
 	Sealed bool
 }
 
-// Unbounded says that nothing is known.
+// Unbounded is the Bound to use when no limit is known.
 var Unbounded = Bound{Upper: math.MaxInt64}
 
-// Bound tells what lies behind the offsets of the segment. Reset takes it back.
+// Bound sets the upper limit of the segment's offsets. Reset clears it.
 func (c *Scanner) Bound(b Bound) {
 	if c.bound != b {
 		c.bound, c.seen = b, false
 	}
 }
 
-// inOrder makes sure that the offsets of the present batch lie between those of its
-// neighbours. It costs a look at the next frame, which was mostly read already.
+// inOrder checks that the offsets of the current batch lie between those of its neighbours. It
+// reads the next frame, which is usually buffered already.
 func (c *Scanner) inOrder(h record.Summary) error {
 	upper := c.bound.Upper
 	switch {
@@ -60,8 +60,8 @@ func (c *Scanner) inOrder(h record.Summary) error {
 	case h.LastOffset-c.seg.base >= MaxSpan:
 		return c.misplaced(h, fmt.Errorf("offsets up to %d, want them below %d", h.LastOffset, c.seg.base+MaxSpan))
 	case c.bound.Sealed && h.LastOffset >= upper && (h.BaseOffset >= upper || width(h) < upper-c.last):
-		// Without room below it has not been moved: segments that overlap are told
-		// elsewhere, and it holds what it says.
+		// A batch that crosses upper and could not fit below it has a correct base offset. That
+		// case means overlapping segments, which are reported elsewhere.
 		return c.misplaced(h, fmt.Errorf("offsets up to %d, want them below %d", h.LastOffset, upper))
 	case c.suspect != 0 && c.suspect == c.pos:
 		return c.misplaced(h, fmt.Errorf("base offset %d contradicts the batch before", h.BaseOffset))
@@ -76,8 +76,8 @@ func (c *Scanner) misplaced(h record.Summary, err error) error {
 	return c.damage(c.size, h.BaseOffset, h.LastOffset, err)
 }
 
-// nextOffset is the base offset of the next batch, as its frame says, and whether
-// one may begin there. At the end it is larger than any.
+// nextOffset returns the base offset in the next batch's frame, and whether that frame is
+// plausible. At the end it returns math.MaxInt64.
 func (c *Scanner) nextOffset() (int64, bool) {
 	pos := c.pos + c.size
 	if c.end-pos < record.MinFrame {
@@ -87,58 +87,58 @@ func (c *Scanner) nextOffset() (int64, bool) {
 	if off := pos - c.start; off >= 0 && off+record.MinFrame <= int64(len(c.buf)) {
 		b = c.buf[off : off+record.MinFrame]
 	} else if c.readFrame(pos) != nil {
-		return math.MaxInt64, true // whoever wants what is there will be told
+		return math.MaxInt64, true // a read of that batch will report the error
 	}
 	if [record.MinFrame]byte(b) == [record.MinFrame]byte{} {
-		return math.MaxInt64, true // room that was not used: maybe a gigabyte of it
+		return math.MaxInt64, true // unused preallocated space, possibly a gigabyte
 	}
 	f, err := record.ParseFrame(b)
 	ok := err == nil && f.Magic >= record.MagicV0 && f.Magic <= record.MagicV2 && int64(f.Size) <= c.end-pos
 	return f.Offset, ok
 }
 
-// witnesses is how many good batches behind one that is in doubt are asked.
+// witnesses is the number of good batches after a suspect one that compare examines.
 const witnesses = 4
 
-// compare looks which of two batches is wrong when the present one contradicts the
-// next, or what is there is no batch. Behind damage the next good one counts.
+// compare decides which batch is wrong when the current one conflicts with the next, or when no
+// valid frame follows. It skips damage and uses the next good batch.
 func (c *Scanner) compare(h record.Summary) error {
 	w := c.walker()
 	if !w.Next() {
 		return c.walked(w)
 	}
 	if p := w.Part(); p.Kind != Whole {
-		return c.misplaced(h, p.Err) // also its last offset is under the checksum
+		return c.misplaced(h, p.Err) // the CRC also covers the last offset delta
 	}
-	var behind [witnesses]record.Summary
+	var after [witnesses]record.Summary
 	var at [witnesses]int64
 	n := 0
 	for n < witnesses && w.Next() {
 		if p := w.Part(); p.Kind == Whole {
-			behind[n], at[n] = p.Summary, p.Position
+			after[n], at[n] = p.Summary, p.Position
 			n++
 		}
 	}
 	if err := c.walked(w); err != nil {
 		return err
 	}
-	n, present, other := contradicted(c.last, h, behind[:n], c.bound.Upper)
+	n, present, other := contradicted(c.last, h, after[:n], c.bound.Upper)
 	if other {
 		c.suspect = at[n]
 	}
 	if present {
-		return c.misplaced(h, fmt.Errorf("offsets up to %d, want them below %d, where the next good batch begins", h.LastOffset, behind[n].BaseOffset))
+		return c.misplaced(h, fmt.Errorf("offsets up to %d, want them below %d, where the next good batch begins", h.LastOffset, after[n].BaseOffset))
 	}
 	return nil
 }
 
-// contradicted decides whether the batch p is wrong, given the last offset before
-// it, good batches behind it, and an offset that all lie below; n is the one of them
-// that it contradicts. Whichever of the two is wrong must have had room where it
-// belongs. If that is so for either, both are in doubt, and other is true.
-func contradicted(before int64, p record.Summary, behind []record.Summary, upper int64) (n int, present, other bool) {
+// contradicted decides whether batch p has wrong offsets. before is the last offset before p, after
+// holds the good batches after p, and upper is above all valid offsets. n is the index in after of
+// the batch that conflicts with p. A batch can be the wrong one only if its offsets would fit in
+// the gap where it belongs. If that holds for both, both are suspect, and other is true.
+func contradicted(before int64, p record.Summary, after []record.Summary, upper int64) (n int, present, other bool) {
 	rest, limit := 0, upper
-	for i, b := range behind {
+	for i, b := range after {
 		if b.BaseOffset <= before || b.LastOffset >= upper {
 			continue // that one is wrong, whatever p is
 		}
@@ -150,9 +150,9 @@ func contradicted(before int64, p record.Summary, behind []record.Summary, upper
 		}
 	}
 	if rest == 0 {
-		return 0, len(behind) == witnesses, false // they cannot be wrong all of them
+		return 0, len(after) == witnesses, false // all witnesses cannot be wrong at once
 	}
-	next := behind[n]
+	next := after[n]
 	if next.BaseOffset > p.LastOffset {
 		return n, false, false
 	}
@@ -161,12 +161,12 @@ func contradicted(before int64, p record.Summary, behind []record.Summary, upper
 	return n, nextFits || !fits, nextFits && fits
 }
 
-// width is how many offsets a batch takes. That of a legacy wrapper is not known.
+// width returns the number of offsets that a batch spans. It is unknown for a legacy wrapper.
 func width(s record.Summary) int64 { return s.LastOffset - s.BaseOffset + 1 }
 
-// SkipDamage aims at the first sound batch behind the damage that the present batch
-// was found to be; io.EOF if there is none. All calls for one segment together cost
-// no more than reading it a few times.
+// SkipDamage moves from the current, damaged batch to the first valid batch after it, or returns
+// io.EOF if there is none. All calls for one segment together cost no more than reading it a few
+// times.
 func (c *Scanner) SkipDamage() error {
 	w := c.walker()
 	w.Next() // the damage
@@ -182,8 +182,8 @@ func (c *Scanner) SkipDamage() error {
 	return io.EOF
 }
 
-// walked is the error that ended a walk. That the file is shorter than it was is told
-// by whoever reads what is missing.
+// walked returns the error that ended a walk. It ignores a truncated file, which the read of the
+// missing bytes reports.
 func (c *Scanner) walked(w *Walker) error {
 	if err := w.Err(); err != nil && !errors.Is(err, io.ErrUnexpectedEOF) {
 		return fmt.Errorf("%s: %w", c.seg.Name(), err)
@@ -191,7 +191,7 @@ func (c *Scanner) walked(w *Walker) error {
 	return nil
 }
 
-// walker is at the present position, and knows what it found out before.
+// walker returns a Walker at the current position. It keeps its earlier search results.
 func (c *Scanner) walker() *Walker {
 	if c.walk == nil {
 		c.walk = new(Walker)
@@ -205,14 +205,14 @@ func (c *Scanner) walker() *Walker {
 	return c.walk
 }
 
-// CheckPassed makes sure of the batch before the present place, for a caller that did not
-// find an offset: if its header lies about its last offset it may have held it. A
-// *CorruptionError about it leaves the scanner there.
+// CheckPassed verifies the checksum of the previous batch. Call it when an offset was not found:
+// that batch may have held the offset if the last offset in its header is corrupt. After a
+// *CorruptionError the scanner stays at that batch.
 func (c *Scanner) CheckPassed() error {
 	if c.passed < 0 || c.last < c.seg.base {
 		return nil
 	}
-	here, at := c.pos, c.place
+	here, at := c.pos, c.neighbours
 	c.moveTo(c.passed)
 	c.last = c.before
 	_, err := c.Checked()
@@ -220,6 +220,6 @@ func (c *Scanner) CheckPassed() error {
 		return err
 	}
 	c.moveTo(here)
-	c.place = at
+	c.neighbours = at
 	return err
 }

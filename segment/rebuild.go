@@ -15,9 +15,9 @@ import (
 type ReindexOptions struct {
 	// DryRun counts entries and writes nothing.
 	DryRun bool
-	// OverflowBelow is the base offset of the segment behind, if an old broker may
-	// have written this one: a batch below it whose offset does not fit is then good,
-	// and ends the call with ErrOffsetOverflow. Otherwise, and with 0, it is damage.
+	// OverflowBelow is the base offset of the next segment, if an old broker may have written this
+	// one. A batch below it whose offset does not fit is then valid, and ends the call with
+	// ErrOffsetOverflow. Otherwise, and if OverflowBelow is 0, such a batch is damage.
 	OverflowBelow int64
 	// Visit, if not nil, sees every good batch. Its error ends the call, and the
 	// indexes stay as they are.
@@ -43,7 +43,7 @@ func (s *Segment) Reindex(o ReindexOptions) (Recovery, error) {
 		p := replay{s: s, visit: o.Visit, overflowBelow: min(o.OverflowBelow, s.base+MaxSpan)}
 		if o.DryRun {
 			err = p.count()
-			s.newest.known = false // the time index that stays has the last word
+			s.newest.known = false // the existing time index remains authoritative
 		} else {
 			err = p.rebuild(true, true)
 		}
@@ -56,8 +56,8 @@ func (s *Segment) Reindex(o ReindexOptions) (Recovery, error) {
 	return r, nil
 }
 
-// CutZeros ends the file of a segment that is not open at end, behind which Reindex has
-// found nothing but zeros, durably.
+// CutZeros truncates the log file of a segment that is not open to end, and fsyncs it. Reindex must
+// have found only zeros after end.
 func (s *Segment) CutZeros(end int64) error {
 	s.open.Lock()
 	defer s.open.Unlock()
@@ -72,7 +72,7 @@ func (s *Segment) CutZeros(end int64) error {
 	return nil
 }
 
-// hasEntries reports whether the index that is there leads into a log that has bytes.
+// hasEntries reports whether the existing offset index has entries, which implies a non-empty log.
 func (s *Segment) hasEntries() bool {
 	ix, err := index.OpenReadOnly(s.indexPath(), s.base, s.indexOptions())
 	if usable(ix, err, true) == nil {
@@ -82,10 +82,9 @@ func (s *Segment) hasEntries() bool {
 	return ix.Len() > 0
 }
 
-// rebuild writes new index files and puts them in place when they are complete
-// and durable: an index of which a crash left a part would pass for a whole one.
-// Damage in the log is stepped over: what lies behind it is found through the
-// index all the same.
+// rebuild writes the indexes to temporary files, fsyncs them and renames them into place, because a
+// partial index left by a crash would look complete. It skips damage in the log, so the index still
+// covers the batches after it.
 func (p *replay) rebuild(offsets, times bool) error {
 	s := p.s
 	var err error
@@ -116,7 +115,7 @@ func (p *replay) rebuild(offsets, times bool) error {
 	if err == nil {
 		return s.opts.FS.SyncDir(s.dir)
 	}
-	// As far as they can be removed; what stays, the next open sweeps away.
+	// Best effort: the next open removes any leftover temporary files.
 	_ = removeIfThere(s.opts.FS, s.indexPath()+layout.TempSuffix)
 	_ = removeIfThere(s.opts.FS, s.timeIndexPath()+layout.TempSuffix)
 	return err
@@ -133,8 +132,8 @@ func (p *replay) count() error {
 	return p.run(p.s.size.Load())
 }
 
-// Of the indexes, in bytes. These values are written to disk and never change,
-// but for the last.
+// Index sizes in bytes. The entry sizes are part of the disk format and never change; the default
+// may.
 const (
 	indexEntrySize       = 8
 	timeIndexEntrySize   = 12

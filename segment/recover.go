@@ -13,78 +13,80 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// Recovery tells what Recover found and did.
+// Recovery describes what Recover found and did.
 type Recovery struct {
 	Batches int64 // good batches
 	Bytes   int64 // their length
-	// Cut is how many bytes were removed behind the last good batch, and
-	// Reason why the scan stopped there; nil when nothing was cut.
+	// Cut is the number of bytes removed after the last good batch. Reason is why the scan stopped
+	// there, or nil if nothing was cut.
 	Cut    int64
 	Reason error
-	// Zeros is true if there was nothing else among what was cut: room that was made
-	// ahead (Options.AheadBytes), or that a crash kept from being written.
+	// Zeros is true if only zeros were cut: preallocated space (Options.AheadBytes), or blocks that
+	// a crash left unwritten.
 	Zeros bool
-	// Reach is the offset up to which the log went at least, with what was cut as it is.
+	// Reach is a lower bound on the log end offset before the cut, judging by the removed bytes.
+	// See Part.Reach.
 	Reach int64
 	// Stranded is true if there are good batches among what was cut.
 	Stranded bool
 	// SetAside is the name of the file that the removed bytes were copied to,
 	// because there were good batches among them; else empty.
 	SetAside string
-	// Damage is the first damage that was found and left, because it belongs to the
-	// log; nil if there is none.
+	// Damage is the first damage that was left in place because it lies inside the log, or nil.
 	Damage error
 	// IndexEntries and TimeIndexEntries count what the indexes now hold.
 	IndexEntries, TimeIndexEntries int
-	// NoRoom is true if the disk had no room for all of them. Look-ups then scan from
-	// the last entry. Before such a segment is sealed there must be room, or it is to be
-	// left without: see Unindex.
+	// NoRoom is true if the disk filled up before all index entries were written. Look-ups then
+	// scan from the last entry. Before such a segment is sealed, space must be freed or its indexes
+	// must be removed; see Unindex.
 	NoRoom bool
-	// Unsure is where the bytes begin, up to Bytes, that the disk may not have: those of
-	// batches at or above RecoverOptions.Durable. See Rewrite.
+	// Unsure is the start of the range [Unsure, Bytes) that may not be on disk: the batches at or
+	// above RecoverOptions.Durable. See Rewrite.
 	Unsure int64
-	// NotResized is true if the disk had no room for what Resize asks for. See WriteAgain.
+	// NotResized is true if RecoverOptions.Resize failed because the disk is full. See WriteAgain.
 	NotResized bool
-	// Emptied is true for a log without a byte whose index had entries, which Reindex
-	// finds: someone has emptied it.
+	// Emptied is set by Reindex if the log file is empty but its index had entries, which means
+	// that the file was emptied externally.
 	Emptied bool
 }
 
 // RecoverOptions are choices for Recover.
 type RecoverOptions struct {
-	// Durable is an offset below which everything was known to be on disk.
-	// Damage there is not what a crash leaves behind: it is not cut away but
-	// ends the recovery with a *CorruptionError, and the log stays as it is.
-	// What is missing at the end is missing, and cut all the same.
+	// Durable is an offset below which everything is known to have been fsynced. A crash cannot
+	// cause damage there, so such damage is not truncated: recovery fails with a *CorruptionError
+	// and leaves the log unchanged. A torn or zeroed tail is still truncated, since its data is
+	// already lost.
 	Durable int64
-	// Resize has the size of the file set again, as it is, for the reason of Rewrite.
+	// Resize sets the file size again to its current value, so that the next fsync covers it.
+	// Rewrite explains why.
 	Resize bool
 	// MayOverflow is set for a segment that an old broker may have written: a
 	// batch whose offset does not fit is then good, and ends the recovery with
 	// ErrOffsetOverflow. Otherwise it is damage.
 	MayOverflow bool
-	// From, if not nil, is a mark that the segment Matches. What lies before it is not read,
-	// and keeps its index entries.
+	// From, if not nil, is a checkpoint for which Matches returned true. Recovery does not read the
+	// batches before it, and keeps their index entries.
 	From *Mark
-	// Visit, if not nil, sees the header of every good batch, and all of it with load,
-	// valid until Visit returns. Its error ends the recovery.
+	// Visit, if not nil, is called with the header of every good batch. load returns the whole
+	// batch, which is valid until Visit returns. An error from Visit ends the recovery.
 	Visit func(h record.Summary, load func() (record.Batch, error)) error
 }
 
-// Recover reads the whole log of the segment, checks every batch, cuts the
-// file behind the last good one and rebuilds both indexes, exactly as Kafka does
-// after an unclean stop (LogSegment.recover): indexes get one entry per batch
-// that starts more than the interval behind the last one, whatever sets the
-// batches were appended in. The segment is writable afterwards.
+// Recover reads the whole log of the segment, checks every batch, truncates the file after the last
+// good one and rebuilds both indexes, exactly as Kafka does after an unclean shutdown
+// (LogSegment.recover): each batch that starts more than the index interval after the last indexed
+// one gets an entry, regardless of the sets in which the batches were appended. The segment is
+// writable afterwards.
 //
-// Records are not decoded: a batch whose checksum holds is taken as it is. An
-// error that matches ErrOffsetOverflow means that the segment must be split.
+// Records are not decoded: a batch with a matching checksum is accepted. An error that matches
+// ErrOffsetOverflow means that the segment must be split.
 //
-// What was found is not made durable: that takes Rewrite and a Sync, beside which the
-// segment can be read and appended to. But a cut is, unless it was of zeros only.
+// Recover does not make the recovered batches durable. That takes Rewrite and then Sync, during
+// which the segment can be read and appended to. It does fsync a truncation, unless only zeros were
+// removed.
 func (s *Segment) Recover(o RecoverOptions) (Recovery, error) { return s.Apply(nil, o) }
 
-// A Plan is what a recovery has read of a segment, before anything is changed.
+// A Plan is the result of scanning a segment for recovery, before any file is changed.
 type Plan struct {
 	Recovery
 	// NextOffset is the offset after the last good batch.
@@ -101,8 +103,9 @@ type plannedEntry struct {
 	newest               TimestampOffset
 }
 
-// Plan is the half of Recover that reads, and may refuse. The segment must not be open, and
-// is not afterwards. A plan takes 32 bytes of memory for each index entry.
+// Plan is the read-only phase of Recover, and fails if Recover would reject the segment. The
+// segment must not be open, and is closed afterwards. A plan takes 32 bytes of memory per index
+// entry.
 func (s *Segment) Plan(o RecoverOptions) (*Plan, error) { return s.planUntil(o, 0) }
 
 func (s *Segment) planUntil(o RecoverOptions, until int64) (*Plan, error) {
@@ -127,8 +130,8 @@ func (s *Segment) planLocked(o RecoverOptions, until int64) (*Plan, error) {
 	return &Plan{p.out, s.nextOffset, p.planned, p.newest, s.anchor}, err
 }
 
-// Apply is the half of Recover that cuts the file and writes the indexes. The plan must be of
-// the same file, under whatever name; with nil Apply makes one.
+// Apply is the phase of Recover that truncates the file and writes the indexes. The plan must be
+// for the same file, which may have been renamed. If plan is nil, Apply makes one.
 func (s *Segment) Apply(plan *Plan, o RecoverOptions) (r Recovery, err error) {
 	s.open.Lock()
 	defer s.open.Unlock()
@@ -181,14 +184,14 @@ func (s *Segment) cutLocked(r *Recovery, o RecoverOptions) error {
 		}
 	}
 	if err := s.open.log.Truncate(r.Bytes); err != nil || r.Zeros {
-		return err // zeros that come back lie after what is appended, and end the log there
+		return err // no fsync: zeros that reappear after a crash follow any appends and end the log
 	}
 	// The next append must not end up after bytes that a second recovery stops at.
 	return s.syncLog()
 }
 
-// resize does what RecoverOptions.Resize asks for, or notes that a full disk has no room
-// for it: a log must open there.
+// resize implements RecoverOptions.Resize. On a full disk it sets r.NotResized instead of failing,
+// because the log must still open.
 func (s *Segment) resize(r *Recovery, o RecoverOptions) error {
 	if !o.Resize {
 		return nil
@@ -201,21 +204,21 @@ func (s *Segment) resize(r *Recovery, o RecoverOptions) error {
 	return err
 }
 
-// resize sets the size of a file that has it already, so that the next sync is about it.
+// resize marks the size of f dirty without changing it, so that the next fsync persists it.
 func resize(f vfs.File, size int64) error {
-	// The size that it has already would be no change. A crash in between leaves one
-	// byte too many, which the next recovery cuts.
+	// Truncating to the current size would be a no-op. A crash between the two calls leaves one
+	// extra byte, which the next recovery removes.
 	return errors.Join(f.Truncate(size+1), f.Truncate(size))
 }
 
-// Rewrite writes the batches at the positions [from, end) over themselves, so that the
-// next Sync is about them. A sync of the process before may have failed, and a kernel then
-// shows what it could not write as long as it runs, takes it for written, and syncs it no
-// more. It may also drop it from memory, and show what the disk has: so only what was
-// checked is written, and anything else is a *CorruptionError.
+// Rewrite writes the batches at positions [from, end) again in place, so that the next Sync covers
+// them. An fsync in the previous process may have failed. The kernel then marks the unwritten pages
+// clean: it keeps serving them from the page cache, but no later fsync writes them. It may also
+// evict them and return what the disk holds. So Rewrite writes only batches that it has validated,
+// and returns a *CorruptionError for anything else.
 //
-// Reading and appending go on meanwhile; truncation waits. The cost is that of reading,
-// checking and copying the bytes once.
+// Reads and appends may run concurrently; truncation waits. The cost is that of reading, checking
+// and copying the bytes once.
 func (s *Segment) Rewrite(from, end int64) error {
 	if from >= end {
 		return nil
@@ -239,27 +242,28 @@ func (s *Segment) rewrite(f vfs.File, from, end int64) error {
 		if part.Kind != Whole {
 			return s.corrupt(part.Position, part.Size, -1, -1, part.Err)
 		}
-		behind := part.Position + part.Size
-		b, ok := w.held(from, behind)
+		batchEnd := part.Position + part.Size
+		b, ok := w.held(from, batchEnd)
 		switch {
 		case !ok: // a large batch, of which the walk keeps only the end
-			if err := writeAgain(f, from, behind); err != nil {
+			if err := writeAgain(f, from, batchEnd); err != nil {
 				return err
 			}
-		case behind < end && w.holdsBatch(behind):
-			continue // with the next one, in one call
+		case batchEnd < end && w.holdsBatch(batchEnd):
+			continue // write it together with the next batch
 		default:
 			if _, err := vfs.WriteFull(f, b, from); err != nil {
 				return err
 			}
 		}
-		from = behind
+		from = batchEnd
 	}
 	return s.CutShort(w.Err())
 }
 
-// WriteAgain is Rewrite up to the end of the segment as it is now, and does what Recover
-// had no room for. Nobody may append to the segment meanwhile.
+// WriteAgain is like Rewrite up to the current end of the segment, but does not validate the
+// batches. It also performs the resize that Recover skipped on a full disk. The caller must prevent
+// concurrent appends.
 func (s *Segment) WriteAgain(from int64) error {
 	if err := s.Acquire(); err != nil {
 		return err
@@ -277,9 +281,9 @@ func (s *Segment) WriteAgain(from int64) error {
 	return errors.Join(WriteAgain(f, from, s.size.Load()), f.Close())
 }
 
-// openLogLocked opens the log file alone, and takes its size.
+// openLogLocked opens only the log file and records its size.
 func (s *Segment) openLogLocked(flag int) error {
-	if err := s.closeFilesLocked(); err != nil { // someone may have read it
+	if err := s.closeFilesLocked(); err != nil { // a reader may have opened the files
 		return err
 	}
 	f, err := s.opts.FS.OpenFile(s.LogPath(), flag, 0)
@@ -311,9 +315,8 @@ func (s *Segment) openForRecoveryLocked(from *Mark) error {
 	return s.beginAborted()
 }
 
-// WriteAgain sets the size of the file of a log, which is end, and writes the bytes from
-// a position on over themselves, unchecked, so that the next sync is about them. See
-// Rewrite.
+// WriteAgain sets the size of the log file f again to end, its current size, and rewrites the bytes
+// [from, end) in place without validating them, so that the next fsync covers both. See Rewrite.
 func WriteAgain(f vfs.File, from, end int64) error {
 	if err := resize(f, end); err != nil {
 		return err
@@ -328,10 +331,10 @@ func writeAgain(f vfs.File, from, end int64) error {
 	})
 }
 
-// setAside copies what is about to be cut off to a file beside the log. A crash
-// that lost the middle of what was written last leaves good batches behind the
-// hole; nobody was promised them, but someone may want to look. A file of that name
-// has the same bytes, or a part of them that a crash left.
+// setAside copies the bytes about to be truncated to a file next to the log. A crash that loses the
+// middle of the last writes leaves good batches after the hole. They were never reported durable,
+// but an operator may want to inspect them. An existing file of the same name holds the same bytes,
+// or a part of them left by a crash, so it is safe to overwrite.
 func (s *Segment) setAside(r *Recovery, end int64) error {
 	h := sha256.New()
 	hash := func(b []byte, _ int64) error {
@@ -375,10 +378,10 @@ func eachChunk(f vfs.File, pos, end int64, do func(b []byte, pos int64) error) e
 	return nil
 }
 
-// Examine tells what Recover would find and cut, or refuse, and changes nothing. It
-// reads up to the first batch that reaches the offset until, or everything if that is
-// 0. The segment must not be open, and is not afterwards; NextOffset then tells how
-// far the good batches go that were read.
+// Examine reports what Recover would find, truncate or reject, and changes nothing. It reads up to
+// the first batch that reaches the offset until, or everything if until is 0. The segment must not
+// be open, and is closed afterwards. NextOffset then returns the offset after the last good batch
+// read.
 func (s *Segment) Examine(o RecoverOptions, until int64) (Recovery, error) {
 	plan, err := s.planUntil(o, until)
 	return plan.Recovery, err

@@ -21,14 +21,14 @@ type replay struct {
 
 	overflowBelow int64 // see ReindexOptions
 
-	until int64 // enough was read when the next offset is this one or above; 0: never
+	until int64 // stop once the next offset reaches this value; 0 means no limit
 
 	out         Recovery
 	newest      TimestampOffset
 	lastIndexed int64
 	planned     []plannedEntry // of a recovery
 	walk        Walker
-	load        func() (record.Batch, error) // the present batch
+	load        func() (record.Batch, error) // loads the current batch
 }
 
 func (p *replay) run(end int64) error {
@@ -76,7 +76,7 @@ func (p *replay) run(end int64) error {
 	return p.finish()
 }
 
-// finish adds the closing entry and counts what there is.
+// finish adds the closing time index entry and counts the entries of both indexes.
 func (p *replay) finish() error {
 	if p.offsets != nil {
 		p.out.IndexEntries = p.offsets.Len()
@@ -85,7 +85,7 @@ func (p *replay) finish() error {
 		return nil
 	}
 	if p.newest.Timestamp >= 0 && !p.out.NoRoom {
-		if err := p.room(p.times.MaybeAppend(p.newest.Timestamp, p.newest.Offset, true)); err != nil {
+		if err := p.tolerateNoSpace(p.times.MaybeAppend(p.newest.Timestamp, p.newest.Offset, true)); err != nil {
 			return err
 		}
 	}
@@ -93,8 +93,8 @@ func (p *replay) finish() error {
 	return nil
 }
 
-// fault tells what is wrong with a part of the log, nil for a good batch. The
-// error is one that ends the replay.
+// fault returns the defect of a part as bad, or nil for a good batch. A non-nil err ends the
+// replay.
 func (p *replay) fault(part Part) (bad, err error) {
 	s, h := p.s, part.Summary
 	switch {
@@ -114,9 +114,9 @@ func (p *replay) fault(part Part) (bad, err error) {
 		}
 		return s.moved(&p.walk, part, first, s.nextOffset)
 	}
-	// Base offsets are not under the checksum. One that does not fit is
-	// damage if the batches behind it go on below; else an old broker let the
-	// segment grow beyond 32 bits.
+	// The CRC does not cover the base offset. An offset that does not fit is damage if the next
+	// batch continues at a lower offset. Otherwise an old broker let the segment's offsets grow
+	// beyond 32 bits.
 	damage := s.corrupt(part.Position, part.Size, h.BaseOffset, h.LastOffset, errors.New(ErrOffsetOverflow.Error()))
 	if h.LastOffset >= p.overflowBelow {
 		return damage, nil
@@ -127,9 +127,10 @@ func (p *replay) fault(part Part) (bad, err error) {
 	return nil, s.corrupt(part.Position, part.Size, h.BaseOffset, h.LastOffset, ErrOffsetOverflow)
 }
 
-// moved checks a batch that begins at first, where offset want is due. No checksum covers
-// the base offset. A batch that begins below want overlaps the one before. One that leaves
-// a gap was moved up, if the next batch goes on inside that gap or inside the batch.
+// moved detects a corrupt base offset, which no checksum covers. The batch begins at first, and
+// want is the expected offset. If first is below want, the batch overlaps the previous one. If it
+// leaves a gap, its base offset is too high if the next batch begins inside that gap or inside this
+// batch.
 func (s *Segment) moved(w *Walker, part Part, first, want int64) (bad, err error) {
 	h := part.Summary
 	if first == want {
@@ -146,8 +147,8 @@ func (s *Segment) moved(w *Walker, part Part, first, want int64) (bad, err error
 		fmt.Errorf("base offset %d, and the next batch begins at %d", h.BaseOffset, next.BaseOffset)), nil
 }
 
-// firstOffset is the offset of the first record of the present batch. An old-format wrapper
-// must be decompressed to tell; the result is otherwise if that fails.
+// firstOffset returns the offset of the first record of the current batch. That requires
+// decompressing an old-format wrapper; if decompression fails, it returns the argument.
 func (w *Walker) firstOffset(otherwise int64) (int64, error) {
 	if h := w.part.Summary; h.Magic == record.MagicV2 {
 		return h.BaseOffset, nil
@@ -162,15 +163,15 @@ func (w *Walker) firstOffset(otherwise int64) (int64, error) {
 	return otherwise, nil
 }
 
-// stop looks whether good batches are among what is to be cut, and refuses to
-// cut bytes that were durable.
+// stop handles the first bad part in a recovery. It records whether good batches would be
+// truncated, and fails instead of truncating durable bytes.
 func (p *replay) stop(part Part, bad error) error {
 	if p.s.nextOffset >= p.recovery.Durable {
 		part = p.walk.EndBegun()
 	}
 	kind := part.Kind
 	p.out.Reach = part.Reach(p.s.nextOffset)
-	p.out.Stranded = kind == Whole // with an offset that cannot be
+	p.out.Stranded = kind == Whole // valid checksum, but an impossible offset
 	for !p.out.Stranded && p.walk.Next() {
 		p.out.Stranded = p.walk.Part().Kind == Whole
 	}
@@ -214,20 +215,20 @@ func (p *replay) take(part Part) error {
 	return p.visit(part.Position, b)
 }
 
-// index adds an entry to each index. There may be more of them than when the log
-// was written: sets were indexed once then, and the settings may have changed. A
-// full index takes no more, and look-ups scan from its last entry.
+// index adds an entry to each index. A rebuild may produce more entries than the appends did,
+// because they indexed each set at most once and the settings may have changed. A full index
+// accepts no more entries, and look-ups scan from its last one.
 func (p *replay) index(lastOffset, pos int64) error {
 	if p.out.NoRoom {
 		return nil
 	}
 	if p.offsets != nil {
-		if err := p.room(p.offsets.Append(lastOffset, pos)); err != nil && !errors.Is(err, index.ErrFull) {
+		if err := p.tolerateNoSpace(p.offsets.Append(lastOffset, pos)); err != nil && !errors.Is(err, index.ErrFull) {
 			return err
 		}
 	}
 	if p.times != nil && p.newest.Timestamp >= 0 {
-		err := p.room(p.times.MaybeAppend(p.newest.Timestamp, p.newest.Offset, false))
+		err := p.tolerateNoSpace(p.times.MaybeAppend(p.newest.Timestamp, p.newest.Offset, false))
 		if !errors.Is(err, timeindex.ErrFull) {
 			return err
 		}
@@ -235,9 +236,9 @@ func (p *replay) index(lastOffset, pos int64) error {
 	return nil
 }
 
-// room takes note of a full disk, on which a log is recovered all the same: without
-// being opened nothing can be removed from it.
-func (p *replay) room(err error) error {
+// tolerateNoSpace records a full disk during recovery and suppresses the error. Recovery must
+// succeed on a full disk, because a log must be open before any of it can be deleted.
+func (p *replay) tolerateNoSpace(err error) error {
 	if p.recovery == nil || !vfs.IsNoSpace(err) {
 		return err
 	}

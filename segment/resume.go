@@ -8,8 +8,8 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// resume returns the position of the next good batch behind a frame that is no
-// good, or the end. What the frame says about its size may be right.
+// resume returns the position of the next good batch after an invalid frame, or the end. It tries
+// the frame's size field first, since that may be intact.
 func (w *Walker) resume() (int64, error) {
 	if w.end-w.pos >= record.MinFrame {
 		b, err := w.peek(w.pos)
@@ -35,8 +35,8 @@ func (w *Walker) plausible(offset int64) bool {
 	return offset >= w.base && offset-w.base < MaxSpan
 }
 
-// lookAhead is how far behind a batch a search looks for the next one to see
-// whether both can be batches of the log.
+// lookAhead is how far past a candidate batch a search looks for the next one, to check that their
+// offsets are consistent.
 const lookAhead = 1 << 20
 
 // search returns the position of the next good batch from pos on, or the end if
@@ -68,17 +68,17 @@ func (w *Walker) search(pos int64) (int64, error) {
 	}
 }
 
-// between reports whether the offsets of the batch at pos, behind which there is
-// damage, lie between those of the good batches before and behind it.
+// between reports whether the offsets of the batch at pos, which is followed by damage, lie between
+// those of the good batches before and after it.
 func (w *Walker) between(pos int64, s record.Summary) (bool, error) {
 	if s.BaseOffset <= w.last {
 		return false, nil
 	}
 	end := pos + int64(s.Size)
 	limit := min(end+lookAhead, w.end)
-	next, behind, err := w.valid(end, limit)
+	next, after, err := w.valid(end, limit)
 	w.budget -= next - end
-	return next == limit || behind.BaseOffset > s.LastOffset, err
+	return next == limit || after.BaseOffset > s.LastOffset, err
 }
 
 // valid returns the position of the first batch with a matching checksum in
@@ -99,7 +99,7 @@ func (w *Walker) valid(pos, limit int64) (int64, record.Summary, error) {
 			break
 		}
 		if !w.afford(0) {
-			break // so many beginnings of batches are no accident
+			break // budget exhausted: this many batch-like headers are no accident
 		}
 		s, ok, err := w.batchAt(pos)
 		if ok || err != nil {
@@ -109,8 +109,8 @@ func (w *Walker) valid(pos, limit int64) (int64, record.Summary, error) {
 	return limit, record.Summary{}, nil
 }
 
-// candidate returns where in b the first 17 bytes are that look like those of a
-// batch, or -1. It is what a search spends its time in.
+// candidate returns the index of the first 17 bytes in b that look like the start of a batch, or
+// -1. It is the hot loop of a search.
 func candidate(b []byte) int {
 	const (
 		sizeAt  = 8
@@ -128,7 +128,7 @@ func candidate(b []byte) int {
 	return -1
 }
 
-// leastSize is what the size field of the smallest message of magic 0 says.
+// leastSize is the size field of the smallest message of magic 0.
 const leastSize = 14
 
 // batchAt reports whether a batch with a matching checksum starts at pos.
@@ -143,7 +143,7 @@ func (w *Walker) batchAt(pos int64) (record.Summary, bool, error) {
 		return s, false, nil
 	}
 	if w.budget <= 0 {
-		w.afford(seekChunk) // it may be far away
+		w.afford(seekChunk) // charge for the read of the next frame, which may be far away
 		if ok, err := w.followed(pos+int64(s.Size), s.LastOffset); !ok || err != nil {
 			return s, false, err
 		}
@@ -160,7 +160,8 @@ func (w *Walker) allZeros(pos int64) (bool, error) {
 		if err != nil {
 			return false, err
 		}
-		// There may be much of it: each byte is compared with its neighbour, many at once.
+		// The range may be large, so compare the chunk with itself shifted by one byte, which is
+		// vectorized.
 		if chunk[0] != 0 || !bytes.Equal(chunk[1:], chunk[:len(chunk)-1]) {
 			return false, nil
 		}

@@ -21,22 +21,22 @@ const (
 // Scanner walks the batches of a segment in file order. The zero value is
 // ready for Reset; it keeps its buffer from one segment to the next.
 //
-// It makes sure that offsets rise from batch to batch, which no checksum does: the
-// base offset is not under it. See order.go.
+// It checks that offsets rise from batch to batch, because the CRC does not cover the base offset.
+// See order.go.
 //
 // The segment must be acquired during every call of Header, Batch, Checked and
 // SkipDamage. What they return aliases the scanner's buffer and is valid until the
 // next call of Header, Batch or Reset.
 type Scanner struct {
 	seg   *Segment
-	pos   int64 // of the present batch
+	pos   int64 // of the current batch
 	end   int64 // nothing at or beyond it is read
-	size  int64 // of the present batch, 0 before Header
+	size  int64 // of the current batch, 0 before Header
 	chunk int
 
-	head record.Summary // of the present batch, if seen
+	head record.Summary // of the current batch, if seen
 	seen bool
-	place
+	neighbours
 
 	buf   []byte
 	start int64 // position of buf[0] in the file
@@ -44,29 +44,29 @@ type Scanner struct {
 	frame [record.HeaderSize]byte // of the next batch
 	ahead int64                   // its position, if frame has its whole header; see Skip
 
-	walk    *Walker // behind damage; made when it is met
-	walking bool    // walk is on the bytes below end
+	walk    *Walker // finds batches after damage; created on first use
+	walking bool    // walk has been reset for the current range
 }
 
-// Reset aims the scanner at position pos of s; it will stop at end. What it
-// read ahead is forgotten.
+// Reset positions the scanner at pos in s and makes it stop at end. It discards the read-ahead
+// buffer.
 func (c *Scanner) Reset(s *Segment, pos, end int64) {
 	c.seg, c.pos, c.end, c.size = s, pos, end, 0
 	c.chunk = seekChunk
 	c.copying = copying{calls: pos + scanChunk} // a look-up needs no mapping
-	c.place = place{last: s.base - 1, bound: Unbounded, passed: -1}
+	c.neighbours = neighbours{last: s.base - 1, bound: Unbounded, passed: -1}
 	c.Forget()
 }
 
-// Forget drops what was read ahead, for when the file may have changed.
+// Forget discards the read-ahead buffer. Call it when the file may have changed.
 func (c *Scanner) Forget() {
 	c.buf = c.buf[:0]
 	c.start = c.pos
 	c.source, c.seen, c.walking, c.ahead = fromFile, false, false, 0
 }
 
-// Extend moves the end further, after more was written; or back, if the segment was
-// truncated, whereupon nothing that was read ahead counts.
+// Extend sets a new end for the scan: a later one after appends, or an earlier one after a
+// truncation. An earlier end discards the read-ahead buffer.
 func (c *Scanner) Extend(end int64) {
 	if end < c.end {
 		c.Forget()
@@ -74,11 +74,11 @@ func (c *Scanner) Extend(end int64) {
 	c.end = end
 }
 
-// Behind reports whether the segment has become longer than the scan knows. It need not be
+// Behind reports whether the segment has grown past the end of the scan. The segment need not be
 // acquired.
 func (c *Scanner) Behind() bool { return c.end < c.seg.size.Load() }
 
-// Position is the position of the present batch.
+// Position is the position of the current batch.
 func (c *Scanner) Position() int64 { return c.pos }
 
 // End is where the scan stops.
@@ -87,7 +87,7 @@ func (c *Scanner) End() int64 { return c.end }
 // Segment is what is being scanned.
 func (c *Scanner) Segment() *Segment { return c.seg }
 
-// Header returns what the present batch's header says. io.EOF at the end. Bytes
+// Header returns what the current batch's header says. io.EOF at the end. Bytes
 // that cannot be a batch, one that claims more bytes than there are, or offsets
 // that do not lie between those of its neighbours, give a *CorruptionError; a batch
 // that claims too many bytes matches record.ErrShort as well.
@@ -109,7 +109,7 @@ func (c *Scanner) Header() (record.Summary, error) {
 	return h, nil
 }
 
-// header is Header for one who does not mind the order.
+// header is Header without the check of the offset order.
 func (c *Scanner) header() (record.Summary, error) {
 	if c.pos >= c.end {
 		return record.Summary{}, c.atEnd()
@@ -122,7 +122,7 @@ func (c *Scanner) header() (record.Summary, error) {
 	h, err := record.Summarize(b)
 	if err != nil {
 		if left < record.MinFrame && c.seg.beside() && len(bytes.Trim(b, "\x00")) == 0 {
-			return record.Summary{}, io.EOF // what was left of the room ahead
+			return record.Summary{}, io.EOF // a remnant of preallocated space
 		}
 		return record.Summary{}, c.damage(left, -1, -1, err)
 	}
@@ -138,8 +138,9 @@ func (c *Scanner) header() (record.Summary, error) {
 	return h, nil
 }
 
-// All yields the headers from the present batch on. It yields damage as an error, and goes on
-// after it; any other error is the last. The loop may call Checked for the present batch.
+// All yields the headers from the current batch on. It yields damage as an error and continues
+// after it; any other error ends the sequence. The loop body may call Checked for the current
+// batch.
 func (c *Scanner) All() iter.Seq2[record.Summary, error] {
 	return func(yield func(record.Summary, error) bool) {
 		for {
@@ -159,7 +160,7 @@ func (c *Scanner) All() iter.Seq2[record.Summary, error] {
 	}
 }
 
-// eachGood calls visit for the headers from the present batch on, and leaves damage to readers.
+// eachGood calls visit for the headers from the current batch on, and leaves damage to readers.
 func (c *Scanner) eachGood(visit func(record.Summary)) error {
 	for h, err := range c.All() {
 		if err == nil {
@@ -179,14 +180,14 @@ func (s *Segment) Headers(visit func(record.Summary)) error {
 	return c.eachGood(visit)
 }
 
-// Batch returns the whole present batch. Its checksum is not verified.
+// Batch returns the whole current batch. Its checksum is not verified.
 func (c *Scanner) Batch() (record.Batch, error) {
 	h, err := c.Header()
 	if err != nil {
 		return record.Batch{}, err
 	}
-	// With the frame behind it, which the next call would have to read. Someone may have
-	// cut the file there: that is nothing to this batch.
+	// Also read the next frame, which the next call needs. If the file was truncated within that
+	// frame, this batch is still valid.
 	b, err := c.window(min(c.size+record.MinFrame, c.end-c.pos))
 	if errors.Is(err, io.ErrUnexpectedEOF) {
 		b, err = c.window(c.size)
@@ -201,7 +202,7 @@ func (c *Scanner) Batch() (record.Batch, error) {
 	return batch, nil
 }
 
-// Checked returns the whole present batch with its checksum verified. A wrong
+// Checked returns the whole current batch with its checksum verified. A wrong
 // one is a *CorruptionError; Advance steps over it.
 func (c *Scanner) Checked() (record.Batch, error) {
 	if batch, ok := c.Held(); ok {
@@ -219,7 +220,7 @@ func (c *Scanner) Checked() (record.Batch, error) {
 		return record.Batch{}, err
 	}
 	if err := batch.Check(); err != nil {
-		c.seen = false // nothing that it says counts
+		c.seen = false // the header cannot be trusted
 		if c.mayBeCut() {
 			return c.Checked()
 		}
@@ -228,9 +229,9 @@ func (c *Scanner) Checked() (record.Batch, error) {
 	return batch, nil
 }
 
-// Held is Checked for a batch that is as nearly all are: of magic 2, good, in order, and
-// read ahead with the frame behind it. No file is touched: the segment need not be
-// acquired. It reports false for any other batch, and has not moved then.
+// Held is the fast path of Checked. It handles the common case: a valid, in-order batch of magic 2
+// that is already buffered together with the next frame. It touches no file, so the segment need
+// not be acquired. For any other batch it returns false and does not move.
 func (c *Scanner) Held() (record.Batch, bool) {
 	off := c.pos - c.start
 	if c.seen || c.suspect != 0 || off < 0 || off >= int64(len(c.buf)) {
@@ -253,7 +254,7 @@ func (c *Scanner) Held() (record.Batch, bool) {
 }
 
 // Advance moves on to the next batch. Header, Batch or Checked must have
-// returned the present one, or a *CorruptionError for its checksum.
+// returned the current one, or a *CorruptionError for its checksum.
 func (c *Scanner) Advance() {
 	if c.seen {
 		c.passed, c.before = c.pos, c.last
@@ -268,7 +269,7 @@ func (c *Scanner) damage(length, first, last int64, err error) error {
 	return c.seg.corrupt(c.pos, length, first, last, err)
 }
 
-// window returns n bytes from the present position, which must not reach
+// window returns n bytes from the current position, which must not reach
 // beyond the end: what is read is bounded by the file, not by what a header
 // claims.
 func (c *Scanner) window(n int64) ([]byte, error) {
@@ -296,16 +297,16 @@ func (c *Scanner) window(n int64) ([]byte, error) {
 	return nil, fmt.Errorf("read %s at position %d: %w", c.seg.Name(), c.pos, err)
 }
 
-// Skip is Advance for a caller who wants only headers. After a large batch it reads no
-// further than the next header. That takes a call, which costs as much as a copy of some 14 KiB.
+// Skip is Advance for a caller that needs only headers. After a large batch it reads just the next
+// header. That takes a system call, which costs as much as copying about 14 KiB.
 func (c *Scanner) Skip() {
 	if c.pass() {
 		c.chunk, c.calls = 2*record.HeaderSize, c.pos+scanChunk
 	}
 }
 
-// pass is Advance, and reports whether the batch was large. Then it keeps the next header
-// if the check of the order has read it.
+// pass calls Advance and reports whether the batch was large. If so, it buffers the next header,
+// provided that the order check has already read it.
 func (c *Scanner) pass() (large bool) {
 	large = c.size >= 14<<10
 	c.Advance()

@@ -11,15 +11,15 @@ import (
 // AbortedTxn is an aborted transaction whose marker is in a segment.
 type AbortedTxn = txnindex.Entry
 
-// ErrUnlisted: the list of aborted transactions of a segment is missing, damaged or
-// not to be trusted. ListAborted puts another in its place.
+// ErrUnlisted means that a segment's list of aborted transactions is missing, damaged or untrusted.
+// ListAborted replaces the list.
 var ErrUnlisted = errors.New("list of aborted transactions is lost")
 
-// The list of a segment, the file .txnindex, is there if the log has transactions,
-// even if none was aborted: see KeepAborted. A broker has no file for an empty list,
-// and a lost one looks the same; so when a reader of transactions meets a segment
-// without a list, or with one that cannot be right, the owner of the log finds out
-// once, and has it written down. Nobody else ever asks.
+// A segment's list of aborted transactions is its .txnindex file. In a log with transactions the
+// file exists even if the list is empty; see KeepAborted. A Kafka broker writes no file for an
+// empty list, which is indistinguishable from a lost file. So when a transactional reader reaches a
+// segment whose list is missing or invalid, the owning log rebuilds the list once and writes it.
+// Other readers never need the list.
 
 // listPlace says where the list of aborted transactions is.
 type listPlace uint8
@@ -34,24 +34,24 @@ const (
 // usesFile reports whether the file is the list, and has to be kept up to date.
 func (p listPlace) usesFile() bool { return p <= listEmpty }
 
-// KeepAborted is for a segment of a log with transactions, before it is trimmed: that
-// it has no aborted ones is then written down, too.
+// KeepAborted makes Trim create the .txnindex file even if the list is empty. Call it before Trim
+// on a segment of a log with transactions.
 func (s *Segment) KeepAborted() { s.keepAborted.Store(true) }
 
-// DistrustAborted is for a segment whose list may be older than its log, before the
-// segment is used.
+// DistrustAborted marks the list as possibly older than the log. Call it before the segment is
+// used.
 func (s *Segment) DistrustAborted() { s.distrusted = true }
 
-// NoneAborted says of a writable segment without a list that nothing is lost.
+// NoneAborted declares that the missing list of a writable segment is empty, not lost.
 func (s *Segment) NoneAborted() {
 	if !s.open.txn.Exists() {
 		s.open.aborted = listOnDisk
 	}
 }
 
-// appendAborted notes transactions whose markers were written but are not published
-// yet: until a marker can be read nobody looks for its transaction. After an error
-// none is noted. Nothing is noted in a list that is lost: it is made from the log.
+// appendAborted adds transactions whose markers are written but not yet published. That is safe,
+// because no reader looks for a transaction before its marker is readable. On error it adds none.
+// It skips a lost list, which will be rebuilt from the log.
 func (s *Segment) appendAborted(txns []AbortedTxn) error {
 	if !s.open.aborted.usesFile() {
 		return nil
@@ -74,7 +74,7 @@ func (s *Segment) takeBackAborted(txns []AbortedTxn) error {
 	return nil
 }
 
-// truncateAborted follows a truncation of the log.
+// truncateAborted truncates the list to match a truncation of the log.
 func (s *Segment) truncateAborted(offset int64) error {
 	if !s.open.aborted.usesFile() {
 		return nil
@@ -82,9 +82,8 @@ func (s *Segment) truncateAborted(offset int64) error {
 	return s.open.txn.TruncateTo(offset)
 }
 
-// NoteAborted is for recovery, which rebuilds the list: it is called by the Visit
-// of RecoverOptions for a marker that it sees. If there is no room for it the list is
-// lost.
+// NoteAborted adds a transaction to the list that recovery is rebuilding. RecoverOptions.Visit
+// calls it for each abort marker. If the disk is full, the list is marked as lost.
 func (s *Segment) NoteAborted(t AbortedTxn) error {
 	if !s.open.aborted.usesFile() {
 		return nil
@@ -94,14 +93,13 @@ func (s *Segment) NoteAborted(t AbortedTxn) error {
 		return err
 	}
 	s.open.aborted = listLost
-	// A part of a list would pass for a whole one.
+	// Remove the file: a partial list would be mistaken for a complete one.
 	return errors.Join(s.open.txn.Close(), removeIfThere(s.opts.FS, s.txnIndexPath()))
 }
 
-// Aborted appends to dst the transactions listed in this segment that readers of
-// committed records in [from, upper) have to leave out. If complete is false the
-// segments behind may list more. The segment must be acquired. ErrUnlisted if the list
-// is lost.
+// Aborted appends to dst the transactions listed in this segment that read_committed readers of
+// [from, upper) must skip. If complete is false, later segments may list more. It returns
+// ErrUnlisted if the list is lost. The segment must be acquired.
 func (s *Segment) Aborted(dst []AbortedTxn, from, upper int64) (txns []AbortedTxn, complete bool, err error) {
 	if s.open.aborted == listInMemory {
 		for _, t := range s.open.list {
@@ -130,14 +128,14 @@ func (s *Segment) Unlisted() bool {
 	return s.open.aborted != listInMemory && (errors.Is(err, ErrUnlisted) || s.open.txn.Check() != nil)
 }
 
-// ListAborted makes txns the list of the segment. It is written down, unless the
-// segment is read-only or the disk is full: then it is kept in memory. The caller
-// keeps away whoever appends to the segment or truncates it.
+// ListAborted replaces the segment's list with txns. It writes the list to disk, or keeps it in
+// memory if the segment is read-only, or if it is not active and the disk is full. The caller must
+// prevent concurrent appends and truncations.
 func (s *Segment) ListAborted(txns []AbortedTxn) error {
 	s.open.Lock()
 	defer s.open.Unlock()
 	if s.is(retired) || !s.open.isOpen {
-		return nil // whoever asks next finds out
+		return nil // the next reader detects the lost list again
 	}
 	if s.opts.ReadOnly {
 		s.open.list, s.open.aborted = txns, listInMemory
@@ -168,11 +166,11 @@ func (s *Segment) ListAborted(txns []AbortedTxn) error {
 	return nil
 }
 
-// ForgetAborted removes the list of a segment that is not open: nobody vouches for it.
+// ForgetAborted removes the untrusted list of a segment that is not open.
 func (s *Segment) ForgetAborted() error { return removeIfThere(s.opts.FS, s.txnIndexPath()) }
 
-// syncAborted makes the list durable. Once that has failed nobody knows what of it is
-// on disk, even if a later sync succeeds: then it goes, and is made from the log.
+// syncAborted fsyncs the list. After a failed fsync the contents on disk are unknown, even if a
+// later fsync succeeds. So the next call removes the file, and the list is rebuilt from the log.
 func (s *Segment) syncAborted() error {
 	if !s.open.aborted.usesFile() {
 		return nil
@@ -207,11 +205,10 @@ func (s *Segment) syncList() error {
 	return nil // ListAborted has written it, durably
 }
 
-// SyncAborted makes what NoteAborted noted durable.
+// SyncAborted fsyncs the entries that NoteAborted added.
 func (s *Segment) SyncAborted() error { return s.syncAborted() }
 
-// openTxnIndex opens the list of aborted transactions, and looks whether it can be
-// right.
+// openTxnIndex opens and validates the list of aborted transactions.
 func (s *Segment) openTxnIndex(writable bool) error {
 	open := txnindex.OpenReadOnly
 	if writable {

@@ -12,22 +12,22 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// PartKind is what a stretch of a log file turned out to be.
+// PartKind classifies a byte range of a log file.
 type PartKind uint8
 
 const (
 	// Whole is a batch whose checksum matches.
 	Whole PartKind = iota
-	// Damaged is a batch by its header and by what follows it, but its checksum
-	// does not match.
+	// Damaged is a batch whose header and successor are plausible, but whose checksum does not
+	// match.
 	Damaged
-	// Unreadable is bytes that are no batch, up to the next one or the end.
+	// Unreadable is a range that is not a batch. It extends to the next batch or the end.
 	Unreadable
-	// Torn is the beginning of a batch of which the rest is missing, at the end:
-	// it is being written, or a crash kept it from being written.
+	// Torn is an incomplete batch at the end of the file: it is still being written, or a crash
+	// interrupted the write.
 	Torn
-	// Zeros is nothing but zeros up to the end: room that was made and not used,
-	// or blocks that a crash kept from being written.
+	// Zeros is a run of zeros up to the end: unused preallocated space, or blocks that a crash left
+	// unwritten.
 	Zeros
 )
 
@@ -43,9 +43,9 @@ type Part struct {
 	Err error
 }
 
-// Reach is the least offset behind a log that ends in this part, where next is due. Of
-// a torn batch its header says where it ended; without one it was a record at least. The
-// rest may be anything.
+// Reach returns a lower bound on the end offset of a log that ends in this part, where next is the
+// expected next offset. For a torn batch the header gives the end; without a header the batch held
+// at least one record. Other damage may hide any offset, so the result is math.MaxInt64.
 func (p *Part) Reach(next int64) int64 {
 	switch p.Kind {
 	case Zeros:
@@ -56,23 +56,22 @@ func (p *Part) Reach(next int64) int64 {
 	return math.MaxInt64
 }
 
-// Walker reads a file of batches and trusts nothing in it. Where Scanner ends at
-// the first damage, Walker says what is wrong and goes on behind it, so that one
-// bad batch does not hide the good ones after it. Behind bytes that do not say
-// where they end it looks, byte by byte, for the next batch with a matching
-// checksum and another batch, or the end, behind it: one stored inside of a
-// record's value has rarely both.
+// Walker reads a file of batches and trusts nothing in it. Scanner stops at the first damage;
+// Walker describes the damage and continues after it, so that one bad batch does not hide later
+// good ones. If the length of the damage is unknown, Walker searches byte by byte for a batch that
+// has a matching checksum and is followed by another batch or the end. A batch embedded in a
+// record's value rarely meets both conditions.
 //
 //	for w.Next() {
 //		use(w.Part())
 //	}
 //	err := w.Err()
 //
-// Memory follows the largest batch that is whole, not what a header claims. The
-// zero value is ready for Reset. A Walker is not safe for concurrent use.
+// Memory use depends on the largest valid batch, not on the size that a header claims. The zero
+// value is ready for Reset. A Walker is not safe for concurrent use.
 type Walker struct {
-	// SkipChecksums takes every batch that its header describes as Whole, if
-	// another may begin where it says that it ends.
+	// SkipChecksums treats every batch with a valid header as Whole, if a plausible batch follows
+	// at its stated end.
 	SkipChecksums bool
 
 	log      io.ReaderAt
@@ -89,15 +88,15 @@ type Walker struct {
 	// No good batch begins in [barren, found). One may at found, or it is the end.
 	barren, found int64
 
-	// What reads bytes that may not get the walk on, as it has to while it looks for
-	// the next batch, is paid for: a walk is linear in what it walks over. Beginnings
-	// of batches in honest bytes do not cost nearly as much. Once it is used up only
-	// what a batch follows is looked at, and then, at -allowed, nothing.
+	// budget keeps a walk linear in the bytes that it covers. Reads that may not advance the walk,
+	// as in a search for the next batch, are charged to it. Batch-like headers in ordinary data
+	// cost far less than the budget. Once it is used up, only candidates followed by a plausible
+	// batch are checked; at -allowed, none are.
 	budget, allowed int64
 }
 
-// loadLimit is how large a batch may be to be read into memory before its
-// checksum was found to match.
+// loadLimit is the size of the largest batch that is read into memory before its checksum is
+// verified.
 const loadLimit = 4 << 20
 
 // Reset begins a walk over the bytes [pos, end) of log. base is the base offset
@@ -111,12 +110,12 @@ func (w *Walker) Reset(log io.ReaderAt, base, pos, end int64) {
 	w.budget = w.allowed
 }
 
-// moveTo goes on at pos, in the same bytes, which may be behind another handle now.
+// moveTo continues at pos in the same file, which may have been reopened as log.
 func (w *Walker) moveTo(log io.ReaderAt, pos int64) {
 	w.log, w.pos, w.part, w.err = log, pos, Part{}, nil
 }
 
-// afford pays for reading n bytes in vain, if there is still enough for it.
+// afford charges n wasted bytes to the budget. It returns false if the budget has reached -allowed.
 func (w *Walker) afford(n int64) bool {
 	if w.budget <= -w.allowed {
 		return false
@@ -149,7 +148,7 @@ func (w *Walker) Next() bool {
 	return true
 }
 
-// Batch returns the batch of the present part, which must be Whole or Damaged.
+// Batch returns the batch of the current part, which must be Whole or Damaged.
 // It aliases the walker's memory and is valid until the next call of a method.
 func (w *Walker) Batch() (record.Batch, error) {
 	b, err := w.read(w.part.Position, w.part.Size)
@@ -159,24 +158,24 @@ func (w *Walker) Batch() (record.Batch, error) {
 	return record.Parse(b)
 }
 
-// Bytes returns the n first bytes of the present part, or all of it if it has
+// Bytes returns the n first bytes of the current part, or all of it if it has
 // fewer. They are valid until the next call of a method.
 func (w *Walker) Bytes(n int64) ([]byte, error) {
 	return w.read(w.part.Position, min(n, w.part.Size))
 }
 
-// half is what seems to be a batch of which only the beginning is there, or all but its
-// length, which is stored last (see logWriter).
+// half is an apparently partly written batch: either its end is missing, or only its length field,
+// which logWriter stores last.
 type half struct {
 	Part
 	at     int64 // its position
 	opaque bool  // its records are compressed
-	left   int32 // how many of them were not passed yet
-	next   int64 // the position of the next one
+	left   int32 // number of records not yet passed
+	next   int64 // position of the next record
 }
 
-// begun returns the present part if it may be such a batch, else nil. Those of old formats do
-// not count.
+// begun returns the current part if it may be a partly written batch, and nil otherwise. It ignores
+// old message formats.
 func (w *Walker) begun() (*half, error) {
 	p := w.part
 	if p.Kind != Unreadable {
@@ -194,7 +193,8 @@ func (w *Walker) begun() (*half, error) {
 	return h, nil
 }
 
-// halfAt reads the header of a batch whose length is missing, or may say anything.
+// halfAt reads the header of a batch whose length field is zero. With anything set, it accepts any
+// length.
 func (w *Walker) halfAt(pos int64, anything bool) (*half, error) {
 	const (
 		attributesAt, codecMask = 21, 7
@@ -216,8 +216,8 @@ func (w *Walker) halfAt(pos int64, anything bool) (*half, error) {
 	}, nil
 }
 
-// holds reports whether a good batch at pos lies in a record of h, or of one like it behind, by
-// the lengths of the records before. Positions rise from call to call.
+// holds reports whether the good batch at pos lies inside a record of h, or of a partly written
+// batch after h, judging by the record lengths. pos must increase from call to call.
 func (w *Walker) holds(h *half, pos int64) (bool, error) {
 	for h.next < pos {
 		if h.left <= 0 {
@@ -227,9 +227,9 @@ func (w *Walker) holds(h *half, pos int64) (bool, error) {
 			}
 			h.at, h.opaque, h.left, h.next = more.at, more.opaque, more.left, more.next
 		}
-		if h.opaque { // then its checksum tells, if just the length is wrong
-			behind, err := w.sumMatches(h.at, record.Summary{Magic: record.MagicV2, Size: int(pos - h.at)})
-			return !behind, err
+		if h.opaque { // compressed: the checksum shows whether only the length is wrong
+			endsBefore, err := w.sumMatches(h.at, record.Summary{Magic: record.MagicV2, Size: int(pos - h.at)})
+			return !endsBefore, err
 		}
 		b, err := w.peek(h.next)
 		if err != nil {
@@ -249,9 +249,9 @@ func (w *Walker) holds(h *half, pos int64) (bool, error) {
 	return false, nil
 }
 
-// EndBegun makes the present part Torn, and the last one, if it is a batch that was only begun,
-// and what good batches there are behind its header lie in its values. It is for what was not
-// known to be on disk.
+// EndBegun turns the current part into a final Torn part if it is a partly written batch and all
+// good batches after its header lie inside its record values. Use it only for data that is not
+// known to be durable.
 func (w *Walker) EndBegun() Part {
 	h, err := w.begun()
 	if w.err = err; h == nil {
@@ -274,7 +274,7 @@ func (w *Walker) EndBegun() Part {
 	return w.part
 }
 
-// classify tells what lies at pos.
+// classify identifies the part at w.pos.
 func (w *Walker) classify() (Part, error) {
 	left := w.end - w.pos
 	head, err := w.read(w.pos, min(left, record.HeaderSize))
@@ -308,11 +308,11 @@ func (w *Walker) classify() (Part, error) {
 	return w.damaged(whole, bad)
 }
 
-// errTooMuchDamage is a batch that was not looked at any more.
+// errTooMuchDamage marks a batch that was not checked because the budget is exhausted.
 var errTooMuchDamage = errors.New("not checked, for there is too much damage before it")
 
-// tooLong describes a batch that claims more bytes than are left. Nothing is missing
-// of it if its checksum, which does not cover the size, is that of the rest.
+// tooLong describes a batch that claims more bytes than remain. The CRC does not cover the size
+// field, so if it matches the remaining bytes, the batch is complete and only its size is wrong.
 func (w *Walker) tooLong(s record.Summary, left int64) (Part, error) {
 	claim := s.Size
 	s.Size = int(left)
@@ -329,8 +329,8 @@ func (w *Walker) tooLong(s record.Summary, left int64) (Part, error) {
 	return p, err
 }
 
-// damaged tells whether a batch with a wrong checksum ends where it says: the
-// field that is wrong may be its size.
+// damaged determines where a batch with a wrong checksum ends, since the corrupt field may be its
+// size.
 func (w *Walker) damaged(p Part, bad error) (Part, error) {
 	p.Kind, p.Err = Damaged, bad
 	next := p.Position + p.Size
@@ -341,7 +341,8 @@ func (w *Walker) damaged(p Part, bad error) (Part, error) {
 	if err != nil || found == w.end {
 		return p, err
 	}
-	// Too long, it has run over the next batch; too short, it is whole up to there.
+	// The size is too large if the batch overlaps the next good one. It is too small if the
+	// checksum matches the bytes up to that one.
 	s := p.Summary
 	s.Size = int(found - p.Position)
 	short := found > next
@@ -353,10 +354,9 @@ func (w *Walker) damaged(p Part, bad error) (Part, error) {
 	return Part{Kind: Unreadable, Position: p.Position, Size: found - p.Position, Err: bad}, nil
 }
 
-// followed reports whether what lies at next, behind a batch with the given last
-// offset, may be the next batch, or is the end. Since that batch may be damaged as
-// well, either its offset has to be the one that is due, or the rest of its frame
-// has to make sense.
+// followed reports whether position next, after a batch with the given last offset, is the end or a
+// plausible next batch. That batch may be damaged too, so it is enough that either its offset is
+// the expected one or the rest of its frame is valid.
 func (w *Walker) followed(next, lastOffset int64) (bool, error) {
 	left := w.end - next
 	if left < record.MinFrame {
@@ -368,14 +368,14 @@ func (w *Walker) followed(next, lastOffset int64) (bool, error) {
 	}
 	offset := int64(binary.BigEndian.Uint64(b[:]))
 	if offset == lastOffset+1 || b == [record.MinFrame]byte{} {
-		return true, nil // zeros are room that was not used
+		return true, nil // zeros are unused preallocated space
 	}
 	f, bad := record.ParseFrame(b[:])
 	return bad == nil && f.Magic >= record.MagicV0 && f.Magic <= record.MagicV2 && int64(f.Size) <= left &&
 		offset > lastOffset && w.plausible(offset), nil
 }
 
-// peek returns the frame at pos and leaves alone what is in memory.
+// peek returns the frame at pos without changing the buffer.
 func (w *Walker) peek(pos int64) (b [record.MinFrame]byte, err error) {
 	if off := pos - w.start; off >= 0 && off+record.MinFrame <= int64(len(w.buf)) {
 		copy(b[:], w.buf[off:])
@@ -390,8 +390,8 @@ func (w *Walker) peek(pos int64) (b [record.MinFrame]byte, err error) {
 	return b, nil
 }
 
-// unreadable describes bytes that do not tell where they end. short means that
-// they may be the beginning of a batch.
+// unreadable describes bytes of unknown length. short means that they may be the start of an
+// incomplete batch.
 func (w *Walker) unreadable(bad error, short bool) (Part, error) {
 	p := Part{Kind: Unreadable, Position: w.pos, Size: w.end - w.pos, Err: bad}
 	zeros, err := w.allZeros(w.pos)
@@ -435,8 +435,7 @@ func (w *Walker) checksum(pos int64, s record.Summary) (bad, err error) {
 	return bad, err
 }
 
-// sumMatches reports whether the checksum of the batch at pos would match if it had
-// another size.
+// sumMatches reports whether the checksum of the batch at pos would match if its size were s.Size.
 func (w *Walker) sumMatches(pos int64, s record.Summary) (bool, error) {
 	if !w.afford(int64(s.Size)) {
 		return false, nil
@@ -445,8 +444,8 @@ func (w *Walker) sumMatches(pos int64, s record.Summary) (bool, error) {
 	return stored == computed && err == nil, err
 }
 
-// sum returns the checksum stored in the batch at pos and that of its bytes, of
-// which it keeps few in memory.
+// sum returns the stored and the computed checksum of the batch at pos. It reads the batch in
+// chunks.
 func (w *Walker) sum(pos int64, s record.Summary) (stored, computed uint32, err error) {
 	head, err := w.read(pos, min(w.end-pos, record.HeaderSize))
 	if err != nil {
@@ -471,8 +470,7 @@ func (w *Walker) sum(pos int64, s record.Summary) (stored, computed uint32, err 
 
 func updateLegacy(sum uint32, b []byte) uint32 { return crc32.Update(sum, crc32.IEEETable, b) }
 
-// Where the checksum is and from where on it covers the batch, see package
-// record.
+// Position of the CRC field and of the first byte that it covers; see package record.
 const (
 	crcPosition, crcCovers             = 17, 21
 	legacyCRCPosition, legacyCRCCovers = 12, 16
@@ -501,8 +499,7 @@ func (w *Walker) holdsBatch(pos int64) bool {
 	return ok
 }
 
-// ahead returns the bytes from pos on, at least n, as far as they are in memory
-// after reading what is missing.
+// ahead returns all buffered bytes from pos on, after reading enough to have at least n.
 func (w *Walker) ahead(pos, n int64) ([]byte, error) {
 	if _, err := w.read(pos, n); err != nil {
 		return nil, err
