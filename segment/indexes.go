@@ -24,7 +24,7 @@ func (s *Segment) openIndexesLocked(toWrite, first bool) error {
 	if !toWrite {
 		s.open.lostOffset = s.indexedPastEnd(pastEnd)
 	}
-	if contradicted && s.open.lostOffset == 0 { // after a loss, keep the index so that a look-up by time reports it
+	if contradicted && s.open.lostOffset == 0 { // if kept, a look-up by time reports the loss
 		s.dropTimes()
 	}
 	if s.opts.ReadOnly || s.open.lostOffset > 0 { // the indexes are the only proof of the loss

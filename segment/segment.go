@@ -143,7 +143,7 @@ type Segment struct {
 
 	mode        atomic.Int32 // a mode; see is and become
 	trimming    sync.Mutex   // held while files are trimmed
-	cutUnsynced bool         // the log was trimmed but not fsynced; guarded by open, or by trimming if open is shared
+	cutUnsynced bool         // trimmed, not fsynced; needs open exclusive, or open shared and trimming
 	used        atomic.Bool  // acquired or appended to since the last CloseIdle or Park
 
 	listDoubted     bool  // see syncAborted; guarded by trimming
