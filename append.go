@@ -21,23 +21,23 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// appending is the writing end of a log. Its lock also guards producers, epochs, admission
-// and removal.
+// appending is the state of the write path. Its lock also guards producers, epochs, admission and
+// removal.
 type appending struct {
 	sync.Mutex
 	failed     error // first cause; once set, writing is refused
 	pending    pending
 	unsynced   []*segment.Segment  // may hold bytes that are not on disk
-	syncing    []*segment.Segment  // taken by the running sync; memory for the next round
+	syncing    []*segment.Segment  // taken by the running fsync; reused for the next one
 	sealed     []*segment.Segment  // their indexes may not be trimmed and on disk
-	tail       unwritten           // recovered, and not promised before writeTail and a sync
-	unwritten  []unwritten         // tails that a full disk had no room for; see writeAgainLocked
+	tail       unwritten           // recovered; durable only after writeTail and an fsync
+	unwritten  []unwritten         // rewrites that failed on a full disk; see writeAgainLocked
 	replicated segment.OffsetRange // spans what AppendReplicated has written since the open
 	jitter     int64               // ms taken off segment.ms for the active segment
 	lastStamp  int64               // last append time given out
 	lastClock  atomic.Int64        // see clock
 	bytes      atomic.Int64        // appended since the open
-	later      linger.Queue        // has its own lock, which comes first
+	later      linger.Queue        // has its own lock, which is taken before this one
 }
 
 // AppendOptions are choices for one append. nil means none.
@@ -67,7 +67,7 @@ type AppendOptions struct {
 	Recompress bool
 }
 
-// unconditional refuses a condition where none is checked.
+// unconditional rejects If, for the kinds of append that do not check conditions.
 func (o *AppendOptions) unconditional() error {
 	if o == nil || o.If == (Condition{}) {
 		return nil
@@ -103,7 +103,7 @@ func (o *AppendOptions) leaderEpoch() *int32 {
 	return o.LeaderEpoch
 }
 
-// check refuses what is out of its range.
+// check rejects option values that are out of range.
 func (o *AppendOptions) check() error {
 	if o == nil || o.Sync == nil {
 		return nil
@@ -118,7 +118,7 @@ func (o *AppendOptions) sync(log SyncPolicy) SyncPolicy {
 	return log
 }
 
-// encoder is what one Append needs; pooled.
+// encoder is the pooled scratch state of one Append.
 type encoder struct {
 	record.Builder
 	producer record.Producer
@@ -126,29 +126,28 @@ type encoder struct {
 
 var encoders = sync.Pool{New: func() any { return new(encoder) }}
 
-// Append writes records as one batch, all of them or none, and gives them
-// consecutive offsets. It returns when they are as durable as the sync policy
-// says. If it fails nothing was appended and it may be tried again, unless the
-// error matches ErrFailed: then the records may or may not be found after the log
-// was opened again.
+// Append writes records as one batch, all of them or none, and gives them consecutive offsets. It
+// returns when they are as durable as the sync policy requires. If it fails, nothing was appended
+// and you may retry, unless the error matches ErrFailed: then the records may or may not be present
+// after the log is reopened.
 //
-// A batch larger than MaxMessageBytes, or with Compression one whose records take more
-// than MaxDecompressedBytes before it, is refused with a *SizeError. A log that has reached
-// MaxBytes returns ErrFull; AppendContext waits instead.
+// A batch larger than MaxMessageBytes is refused with a *SizeError. With Compression, so is one
+// whose uncompressed records exceed MaxDecompressedBytes. A log that has reached MaxBytes returns
+// ErrFull; AppendContext waits instead.
 //
 // A Timestamp of 0 is replaced by the present time; record.NoTimestamp stays.
 // Offset is ignored. The slices are not kept.
 //
-// With AppendOptions.Producer the batch is stored once, however often it is sent,
-// and only in its turn: otherwise the error is a *ProducerError. Records that the
-// log's options do not allow give a *RecordsError.
+// With AppendOptions.Producer the batch is stored once, however often it is sent, and only in
+// sequence order: otherwise the error is a *ProducerError. Records that the log's options do not
+// allow give a *RecordsError.
 func (l *Log) Append(records []Record, opts *AppendOptions) (AppendResult, error) {
 	return l.appendRecords(context.Background(), false, records, opts)
 }
 
-// AppendContext is Append that waits for room in a log that has reached Options.MaxBytes.
-// ctx ends that wait and the look-up of a KeyAt condition; nothing is appended then. It
-// does not interrupt a write or a sync.
+// AppendContext is like Append, but waits for free space in a log that has reached
+// Options.MaxBytes. ctx ends that wait and the look-up of a KeyAt condition; nothing is appended
+// then. It does not interrupt a write or a sync.
 func (l *Log) AppendContext(ctx context.Context, records []Record, opts *AppendOptions) (AppendResult, error) {
 	if ctx.Err() != nil {
 		return AppendResult{}, fmt.Errorf("append: %w", waiting.Err(ctx))
@@ -157,7 +156,7 @@ func (l *Log) AppendContext(ctx context.Context, records []Record, opts *AppendO
 }
 
 func (l *Log) appendRecords(ctx context.Context, wait bool, records []Record, opts *AppendOptions) (AppendResult, error) {
-	if l.opts.ReadOnly { // whatever else is wrong with the records
+	if l.opts.ReadOnly { // takes precedence over errors in the records
 		return AppendResult{}, fmt.Errorf("append: %w", ErrReadOnly)
 	}
 	l.append.later.Push()
@@ -192,9 +191,9 @@ func (l *Log) AppendAsyncWith(records []Record, opts *AppendOptions) (Ticket, er
 
 var syncNever = SyncNever // a local one would be allocated
 
-// clock is the present time in milliseconds. Reading it takes as long as the checksum of a
-// small batch: so it is the time of the last reading if no record is younger than that,
-// and none wants to be told.
+// clock returns the current time in milliseconds. Reading the clock costs as much as the checksum
+// of a small batch, so clock reuses the last reading if no record is newer than it, no record needs
+// a timestamp assigned, and TimestampBeforeMax is unlimited.
 func (l *Log) clock(o *Options, records []Record) int64 {
 	last := l.append.lastClock.Load()
 	known := o.TimestampType == record.CreateTime && o.TimestampBeforeMax == noTimeLimit
@@ -291,8 +290,8 @@ func (l *Log) AppendBatch(b []byte, opts *AppendOptions) (AppendResult, error) {
 	return at, nil
 }
 
-// validate checks a pre-built batch as Kafka's LogValidator.java does, and
-// puts the timestamp type and the largest timestamp right.
+// validate checks a pre-built batch as Kafka's LogValidator.java does, and sets its timestamp type
+// and largest timestamp.
 func (l *Log) validate(b record.Batch) error {
 	switch {
 	case b.Magic() != record.MagicV2:
@@ -358,7 +357,7 @@ func (o *Options) validateRecords(b record.Batch, it *record.Iterator) (int64, e
 	return newest, rules.err()
 }
 
-// fits reports a batch that is larger than the log takes.
+// fits returns an error if the batch exceeds MaxMessageBytes.
 func (l *Log) fits(b record.Batch) error {
 	if limit := l.settings().MaxMessageBytes; b.Size() > limit {
 		return tooLarge(int64(b.Size()), int64(limit), "MaxMessageBytes")
@@ -384,7 +383,7 @@ func (l *Log) appendAssignedLocked(b record.Batch, opts *AppendOptions) (AppendR
 			return AppendResult{}, err
 		}
 	}
-	var w write // filled in place, since the copy of a literal shows in the time of small appends
+	var w write // filled in place: copying a literal measurably slows small appends
 	w.first, w.waits, w.Bytes = base, l.waits(opts), b.Bytes()
 	w.LastOffset, w.MaxTimestamp = b.LastOffset(), b.MaxTimestamp()
 	w.OffsetOfMaxTimestamp = w.LastOffset
@@ -420,8 +419,8 @@ func (l *Log) appendAssignedLocked(b record.Batch, opts *AppendOptions) (AppendR
 	return AppendResult{BaseOffset: base, LastOffset: w.LastOffset, Timestamp: w.MaxTimestamp}, nil
 }
 
-// stampLocked keeps append times from going backwards, should two appends
-// have taken the time outside the lock in one order and come here in the other.
+// stampLocked keeps append times monotonic. Two appends may read the clock in one order, outside
+// the lock, and then take the lock in the other order.
 func (l *Log) stampLocked(b record.Batch) error {
 	if ts := b.MaxTimestamp(); ts > l.append.lastStamp {
 		l.append.lastStamp = ts
@@ -436,7 +435,8 @@ func (l *Log) waits(opts *AppendOptions) bool {
 	return opts.sync(o.Sync) != SyncNever || o.FlushMessages > 0 || o.FlushBytes > 0
 }
 
-// finishAppend waits for durability, if it is to be waited for.
+// finishAppend runs after an append has released the lock. It enforces the open-file limit, starts
+// retention after a roll, and waits for durability if the sync policy or a flush limit requires it.
 func (l *Log) finishAppend(lastOffset int64, opts *AppendOptions) error {
 	l.closeExcessFiles() // the append may have opened the active segment, or a new one
 	if l.maintain.rolled.Load() {
@@ -505,11 +505,11 @@ func (l *Log) writeReplicatedLocked(w write) error {
 	return err
 }
 
-// write is a set of batches to be written, and what it says.
+// write is a set of batches to append, with the metadata extracted from them.
 type write struct {
 	segment.Set
 	first     int64                 // offset
-	waits     bool                  // somebody does until it is durable, or may
+	waits     bool                  // the caller may wait for durability
 	producers []producerstate.Batch // those of its batches that have a producer id
 	epochs    leaderepoch.Starts    // of a replicated set
 }
@@ -561,8 +561,8 @@ func (w *write) addBatch(b record.Batch, it *record.Iterator) {
 	w.epochs = w.epochs.With(b.LeaderEpoch(), b.BaseOffset())
 }
 
-// noteFull passes on why an append failed. If that is for want of room, who is asked to
-// make some makes it at once.
+// noteFull returns err unchanged. On ENOSPC it sets diskFull, so that the next DeleteBefore removes
+// files immediately instead of in the background.
 func (l *Log) noteFull(err error) error {
 	if err != nil && vfs.IsNoSpace(err) {
 		l.removal.diskFull.Store(true)
@@ -588,7 +588,7 @@ func (l *Log) writeLocked(w *write) error {
 	}
 	active := l.set().Active
 	if err := active.Append(w.Set); err != nil {
-		return l.notWrittenLocked(active, err)
+		return l.writeFailedLocked(active, err)
 	}
 	l.writtenLocked(active, w)
 	if l.files.Points.Due(len(w.Bytes)) {
@@ -610,9 +610,10 @@ func (w *write) fits(segmentBytes int64) error {
 	return nil
 }
 
-// readyLocked does all that has to come before a write.
+// readyLocked prepares for a write: it finishes deferred writes, reopens an idle active segment and
+// rolls if needed.
 func (l *Log) readyLocked(w *write) error {
-	if w.waits { // a full disk must show before the records are in the log
+	if w.waits { // detect a full disk before the records are in the log
 		if err := l.writeTailLocked(); err != nil {
 			return err
 		}
@@ -626,8 +627,9 @@ func (l *Log) readyLocked(w *write) error {
 	return l.maybeRollLocked(&w.Set, w.first)
 }
 
-// notWrittenLocked follows a write that has failed.
-func (l *Log) notWrittenLocked(active *segment.Segment, err error) error {
+// writeFailedLocked cleans up after a failed write. It fails the log if the write could not be
+// rolled back.
+func (l *Log) writeFailedLocked(active *segment.Segment, err error) error {
 	if active.Base() > l.end.Load() { // made for this set, after a gap
 		err = errors.Join(err, l.withdrawLocked())
 	}
@@ -639,15 +641,15 @@ func (l *Log) notWrittenLocked(active *segment.Segment, err error) error {
 	return err
 }
 
-// writtenLocked accounts for a written set, and shows it to readers.
+// writtenLocked updates the log's state for a written set, and makes the set visible to readers.
 func (l *Log) writtenLocked(active *segment.Segment, w *write) {
-	if active.Base() > l.end.Load() && l.captureProducersLocked(active.Base()) { // the segment after a gap stays
+	if active.Base() > l.end.Load() && l.captureProducersLocked(active.Base()) { // the roll over a gap is final now
 		l.startFlush()
 	}
 	l.markUnsyncedLocked(active)
 	l.applyLocked(w.producers, w.LastOffset+1)
 	before := l.end.Swap(w.LastOffset + 1)
-	l.append.bytes.Add(int64(len(w.Bytes))) // after the end; see commit
+	l.append.bytes.Add(int64(len(w.Bytes))) // after l.end is updated; see commit
 	if stream := l.sync.journal; stream != nil {
 		stream.Add(journal.Write{Segment: active.Base(), Position: active.End() - int64(len(w.Bytes)), Bytes: w.Bytes, From: before, To: w.LastOffset + 1})
 	}

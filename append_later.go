@@ -115,7 +115,8 @@ func (l lingering) Finish(lastOffset int64, sync bool) error {
 	return l.finishAppend(min(lastOffset, l.end.Load()-1), &AppendOptions{Sync: &policy})
 }
 
-// plainlyValid spares most records checkRecords, which takes as long as encoding them.
+// plainlyValid is a fast check that lets most records skip checkRecords, which costs as much as
+// encoding them.
 func (o *Options) plainlyValid(records []Record, size, now int64) bool {
 	for i := range records {
 		if r := &records[i]; r.Timestamp < 0 || r.Timestamp > now || r.Key == nil && o.CleanupPolicy.Compacts() {
@@ -125,7 +126,7 @@ func (o *Options) plainlyValid(records []Record, size, now int64) bool {
 	return len(records) > 0 && o.TimestampBeforeMax == noTimeLimit && size <= int64(o.joinedBytes())
 }
 
-// checkRecords refuses all that encode would, so that one caller cannot spoil the batch of others.
+// checkRecords rejects everything that encode would, so that one caller cannot fail a shared batch.
 func (o *Options) checkRecords(records []Record, now int64) error {
 	if len(records) == 0 {
 		return invalid(record.ErrEmpty)

@@ -9,7 +9,7 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// recompresses reports whether compression.type wants another codec than a batch has.
+// recompresses reports whether compression.type requires a codec other than the batch's.
 func (o *Options) recompresses(b record.Batch) bool {
 	return (o.Compression != record.None || o.Uncompressed) && b.Codec() != o.Compression
 }

@@ -40,8 +40,8 @@ func (l *Log) closeOnce() error {
 	l.maintain.Lock()
 	defer l.maintain.Unlock()
 	left := l.finishRemoval()
-	l.chores.turn.Lock()
-	defer l.chores.turn.Unlock()
+	l.tasks.turn.Lock()
+	defer l.tasks.turn.Unlock()
 	l.sync.Lock()
 	defer l.sync.Unlock()
 	l.append.Lock()
@@ -55,7 +55,7 @@ func (l *Log) closeOnce() error {
 func (l *Log) closeLocked() error {
 	l.life.stage.Store(stageEnded)
 	l.sync.journal.Close()
-	if l.opts.ReadOnly || l.append.failed != nil { // recovery looks at what a failed log has left
+	if l.opts.ReadOnly || l.append.failed != nil { // the next open recovers a failed log
 		return errors.Join(l.failureLocked(), l.retireAll())
 	}
 	active := l.set().Active
@@ -63,7 +63,7 @@ func (l *Log) closeLocked() error {
 	if l.append.failed == nil {
 		err = errors.Join(err, l.syncUndoneLocked(active))
 	}
-	if moved := l.files.CheckPath(); moved != nil { // what follows goes by names
+	if moved := l.files.CheckPath(); moved != nil { // the remaining steps use paths
 		return errors.Join(err, moved, l.retireAll())
 	}
 	if err == nil {
@@ -110,7 +110,7 @@ func (l *Log) keepProducersLocked() error {
 	return err
 }
 
-// markCleanLocked tells the next open that it need not read the log.
+// markCleanLocked writes the clean-close mark, so that the next open need not read the log.
 func (l *Log) markCleanLocked(active *segment.Segment) error {
 	end := l.end.Load()
 	err := l.files.ChangeState(func(st *checkpoint.State) {
@@ -124,8 +124,8 @@ func (l *Log) markCleanLocked(active *segment.Segment) error {
 	return l.files.SyncState()
 }
 
-// closedWell reports whether the log was closed and has its mark, and a broker would find
-// its producers.
+// closedWell reports whether the log is closed, has its clean-close mark, and has the producer
+// snapshot that a broker would need.
 func (l *Log) closedWell() bool {
 	state := l.files.StateNow()
 	return l.closed() && state.Clean != nil && !l.producers.closedWithoutSnapshot

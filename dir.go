@@ -111,7 +111,7 @@ func openDir(path string, opts DirOptions) (*Dir, error) {
 	if path, err = vfs.Abs(opts.FS, filepath.Clean(path)); err != nil {
 		return nil, err
 	}
-	d := &Dir{path: path, opts: opts, places: newPlaces(opts.LookupBytes, opts.MaxOpenSegments), brokerEpoch: -1}
+	d := &Dir{path: path, opts: opts, places: newPositionCache(opts.LookupBytes, opts.MaxOpenSegments), brokerEpoch: -1}
 	d.mu.partitions, d.mu.perTopic, d.mu.perFolded = map[topicPartition]*partition{}, map[string]int{}, map[string]int{}
 	vfs.OnShortage(d, func(d *Dir, flush bool) { d.open.GiveUp(flush) })
 	d.unsynced.added = make(chan struct{}, 1)

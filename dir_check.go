@@ -44,7 +44,7 @@ func (d *Dir) CheckFiles() error {
 // those whose file was deleted. They report that themselves.
 func (d *Dir) checkUnsyncedFiles() error {
 	for _, p := range d.all() {
-		if l := p.log.Load(); l != nil && !l.closed() && l.promised() < l.end.Load() {
+		if l := p.log.Load(); l != nil && !l.closed() && l.safeOffset() < l.end.Load() {
 			_ = l.checkExists()
 		}
 	}

@@ -7,8 +7,9 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// newPlaces lets idle segments keep their mappings, unless the user has asked for fewer open ones.
-func newPlaces(lookupBytes int64, maxOpen int) *segment.Places {
+// newPositionCache creates the position cache. It lets idle segments keep their mmaps, unless the
+// user has lowered the limit on open segments.
+func newPositionCache(lookupBytes int64, maxOpen int) *segment.Places {
 	p := segment.NewPlaces(lookupBytes)
 	if p != nil && maxOpen >= handles.LogLimit() {
 		p.KeepMappings()
@@ -63,7 +64,7 @@ func (l *Log) checkExists() error {
 	return nil
 }
 
-// acquireHere is acquire for a caller who has another segment acquired, or holds a lock of the
+// acquireHere is acquire for a caller that has acquired another segment, or holds a lock of the
 // log. It does not wait for other files to be closed.
 func (l *Log) acquireHere(s *segment.Segment) error {
 	err := s.Acquire()
@@ -73,8 +74,9 @@ func (l *Log) acquireHere(s *segment.Segment) error {
 	return err
 }
 
-// closeIdle closes segments that were not used since it last came by, until an
-// eighth of the limit is free, if more are open than may be. It waits for no reader.
+// closeIdle does nothing within the limit on open segments. Above it, closeIdle closes segments
+// that were not used since its previous pass, until an eighth of the limit is free. It never waits
+// for a reader.
 func (l *Log) closeIdle() {
 	limit := int64(l.opts.MaxOpenSegments)
 	if l.opened.Count() <= limit || !l.opened.Closing.TryLock() {

@@ -32,9 +32,9 @@ import (
 //   - Look inside: [Log.Offsets], [Log.Stats], [Log.Size], [Log.Segments], [Log.Producers],
 //     [Log.Transactions].
 type Log struct {
-	// Lock order: keys, rewriter, maintain, removal.turn, chores.turn, sync, append. Every other lock
-	// comes last, and is held for no call. A name that ends in Locked means that the caller
-	// holds append.
+	// Lock order: keys, rewriter, maintain, removal.turn, tasks.turn, sync, append. Every other
+	// lock is a leaf: it is taken last, and no call is made under it. A name that ends in Locked
+	// means that the caller holds append.
 
 	files *logfiles.Dir
 	owner dirServices              // nil for a log that was opened alone
@@ -50,7 +50,7 @@ type Log struct {
 	producers producers           // producers.go
 	epochs    leaderepoch.History // epochs.go
 	sync      syncing             // sync.go
-	chores    chores              // sync_chores.go
+	tasks     tasks               // sync_tasks.go
 	maintain  maintaining         // retention.go
 	removal   removalQueue        // removal.go
 	holds     retention.Holds     // hold.go
@@ -64,7 +64,7 @@ type Log struct {
 	writerClosed bool     // of a read-only log; guarded like recovery
 }
 
-// life is the way of a log from open to closed, and the goroutines that Close waits for.
+// life tracks the log's stage from open to closed, and the goroutines that Close waits for.
 type life struct {
 	sync.Mutex               // no goroutine starts while the stage changes
 	stage      atomic.Int32  // changed with append held too
@@ -76,8 +76,8 @@ type life struct {
 
 const (
 	stageOpen    int32 = iota
-	stageClosing       // calls are refused; work in the background still ends
-	stageEnded         // Close has the files
+	stageClosing       // calls are refused; background work is finishing
+	stageEnded         // Close is syncing and closing the files, or has finished
 )
 
 func (l *Log) closed() bool { return l.life.stage.Load() != stageOpen }
@@ -97,7 +97,7 @@ type pending uint8
 
 const (
 	pendingNames pending = 1 << iota // a segment was created or removed
-	pendingUndo                      // an append to the active segment was taken back
+	pendingUndo                      // a failed append to the active segment was rolled back
 )
 
 func (p pending) has(what pending) bool { return p&what != 0 }
@@ -120,7 +120,7 @@ func (l *Log) settings() *Options {
 // Dir is the path of the log's directory, an absolute one.
 func (l *Log) Dir() string { return l.files.Path }
 
-// writableLocked says why nothing may be written, if so.
+// writableLocked returns the reason why the log refuses writes, or nil.
 func (l *Log) writableLocked() error {
 	switch {
 	case l.closed():
@@ -158,7 +158,7 @@ func (l *Log) fail(cause error) error {
 	return l.failLocked(cause)
 }
 
-// arrivals wakes those who wait for the log: for any change, or for an offset.
+// arrivals wakes goroutines that wait for any change of the log, or for an offset.
 type arrivals struct {
 	waiting.Signal
 	offsets waiting.Offsets[readLimit]
@@ -170,14 +170,14 @@ func (a *arrivals) announce() {
 	a.Ring()
 }
 
-// advanced is announce when a limit has risen and nothing else has changed. Waiters for
-// offsets that are still ahead sleep on.
+// advanced is announce for when a read limit has risen and nothing else has changed. It does not
+// wake waiters whose offset has not been reached.
 func (l *Log) advanced() {
 	l.arrivals.offsets.Wake(l.limit)
 	l.arrivals.Ring()
 }
 
-// dirServices is all that a log asks of the Dir that owns it.
+// dirServices is everything that a log needs from the Dir that owns it.
 type dirServices interface {
 	logfiles.Host
 
@@ -204,7 +204,7 @@ type dirServices interface {
 
 // newLog is a log that is not open yet. opts are resolved.
 func newLog(dir string, opts Options) *Log {
-	l := &Log{files: logfiles.New(opts.FS, dir, opts.ReadOnly), opts: opts, opened: new(handles.Log), places: newPlaces(opts.LookupBytes, opts.MaxOpenSegments)}
+	l := &Log{files: logfiles.New(opts.FS, dir, opts.ReadOnly), opts: opts, opened: new(handles.Log), places: newPositionCache(opts.LookupBytes, opts.MaxOpenSegments)}
 	l.files.SegmentOptions = l.segmentOptions
 	l.view.Store(new(view))
 	l.append.later.Log = lingering{l}

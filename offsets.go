@@ -37,8 +37,8 @@ func (l *Log) set() *segmentset.Set { return l.view.Load().set }
 func (l *Log) logStart() int64      { return l.view.Load().start }
 func (l *Log) generation() int64    { return l.view.Load().generation }
 
-// promised is the offset below which a power cut takes nothing.
-func (l *Log) promised() int64 { return max(l.durable.Load(), l.sync.journal.Safe()) }
+// safeOffset is the offset below which a power cut takes nothing.
+func (l *Log) safeOffset() int64 { return max(l.durable.Load(), l.sync.journal.Safe()) }
 
 // publish shows readers a changed view. change may run more than once.
 func (l *Log) publish(change func(*view)) {
@@ -79,7 +79,7 @@ type Offsets struct {
 func (l *Log) Offsets() Offsets {
 	// End is read last and start first: both grow in between, if anything.
 	start := l.logStart()
-	durable := l.promised()
+	durable := l.safeOffset()
 	end := l.end.Load()
 	start = min(start, end)
 	// What lies below the start is gone, on disk or not.
@@ -149,7 +149,7 @@ type readLimit struct {
 func (l *Log) limit(b readLimit) int64 {
 	end := int64(math.MaxInt64)
 	if b.durable {
-		end = l.promised()
+		end = l.safeOffset()
 	}
 	switch b.isolation {
 	case ReadCommitted:

@@ -61,7 +61,7 @@ func open(dir string, opts Options) (*Log, error) {
 func (l *Log) open() (opened *Log, err error) {
 	vfs.Relieve()
 	defer func() {
-		if err == nil && l.owner == nil { // a Dir asks only those of its logs that have files open
+		if err == nil && l.owner == nil { // a Dir handles shortages itself, for its logs with open files
 			vfs.OnShortage(opened, (*Log).giveUpFiles)
 		}
 	}()
@@ -110,7 +110,7 @@ type opening struct {
 	toRecover *recovery.Plan        // nil for a log that is new, or was closed cleanly
 }
 
-// plan reads the log, and refuses it if it must. It changes nothing.
+// plan reads the log and decides whether it needs recovery or must be refused. It changes no file.
 func (o *opening) plan() (err error) {
 	o.found, err = o.files.Survey()
 	if o.clean, o.toRecover = o.files.State.Clean, nil; err != nil || len(o.found.Bases) == 0 {
@@ -138,7 +138,8 @@ func (o *opening) apply(entries []fs.DirEntry) (err error) {
 	if err == nil {
 		err = o.publishRecovered()
 	}
-	// A reader would have a lost list rebuilt, but a broker takes it for an empty one.
+	// A seglog reader would rebuild a missing list of aborted transactions, but a Kafka broker
+	// treats it as empty.
 	for i := 0; err == nil && i < len(unlisted); i++ {
 		err = o.listAborted(unlisted[i])
 	}
@@ -148,8 +149,8 @@ func (o *opening) apply(entries []fs.DirEntry) (err error) {
 	return err
 }
 
-// openSegments publishes the segments, which have their last names now, and reads the small
-// files beside them.
+// openSegments publishes the segments, which now have their final names, and reads the producer
+// snapshots and leader epochs.
 func (o *opening) openSegments(entries []fs.DirEntry) error {
 	o.publishSegments(o.files.Open(logfiles.Segments{Bases: o.found.Bases}))
 	if err := o.newProducers(entries); err != nil {
@@ -173,8 +174,9 @@ func (l *Log) createFirstSegment() error {
 	if err != nil {
 		return err
 	}
-	// The name of the directory too: who made it may have been killed before it was on
-	// disk. A parent that may not be read was not made by us.
+	// Fsync the parent directory too: the process that created the log's directory may have been
+	// killed before its entry was durable. Ignore a parent that we may not read, since we did not
+	// create it.
 	if err := l.opts.FS.SyncDir(filepath.Dir(l.files.Path)); err != nil && !errors.Is(err, fs.ErrPermission) {
 		return errors.Join(err, s.Retire())
 	}
@@ -230,14 +232,14 @@ func (o *opening) openClosedTail() error {
 			o.toRecover, err = o.recoverer().Plan(segments)
 		}
 	}
-	if err != nil && ours { // only the mark tells the next open what is wrong
+	if err != nil && ours { // restore the clean mark: the next open needs it to detect the problem
 		return errors.Join(err, o.files.ChangeState(func(st *checkpoint.State) { st.Clean = o.clean }))
 	}
 	return err
 }
 
-// endsElsewhere is the damage of a log that has the size of its close, and another end. No
-// checksum covers base offsets, and one has changed.
+// endsElsewhere returns the error for a log that has the same size as at its clean close, but a
+// different end offset. A base offset must have changed, which no checksum covers.
 func endsElsewhere(active *segment.Segment, clean *checkpoint.CleanMark) error {
 	return &CorruptionError{
 		File: active.Name(), BaseOffset: active.Base(), Position: clean.Size, FirstOffset: -1, LastOffset: -1,
@@ -245,7 +247,7 @@ func endsElsewhere(active *segment.Segment, clean *checkpoint.CleanMark) error {
 	}
 }
 
-// publishRecovered makes what was found durable, unless that is left to makeTailDurable, and sets the
+// publishRecovered makes the recovered data durable, unless makeTailDurable will, and sets the
 // offsets.
 func (l *Log) publishRecovered() error {
 	l.epochs.AddFound()
@@ -258,8 +260,7 @@ func (l *Log) publishRecovered() error {
 	start := max(l.files.State.LogStartOffset, set.First().Base())
 	l.nothingLost(end)
 	if start > end {
-		// Everything up to the log start is gone. Its offsets are not given
-		// out again.
+		// The log ends below its start. Restart it there, so that no offset is reused.
 		l.recovery.Restarted = true
 		for s := range set.Ascending() {
 			l.files.Findings.Removed = append(l.files.Findings.Removed, s.Name())
@@ -269,7 +270,7 @@ func (l *Log) publishRecovered() error {
 	l.producers.Advance(end)
 	l.producers.OnLogStart(start)
 	l.publishBounds(Offsets{start, max(start, durable), end}, start)
-	l.notWritten()
+	l.markRewritesDirty()
 	l.publishStableLocked(l.HighWatermark())
 	l.drawJitterLocked()
 	if err := l.epochs.Settle(start, end); err != nil {
@@ -287,8 +288,8 @@ func (l *Log) publishRecovered() error {
 	})
 }
 
-// syncRecovered syncs the last segment, unless that is left to makeTailDurable, and names,
-// which a process that was killed may not have synced.
+// syncRecovered fsyncs the last segment, unless makeTailDurable will. It also fsyncs the directory,
+// which a killed process may not have done.
 func (l *Log) syncRecovered(active *segment.Segment) error {
 	later := l.append.tail.segment != nil
 	if l.recovery.Clean || later && active.Base() <= l.files.State.RecoveryPoint {
@@ -302,9 +303,9 @@ func (l *Log) syncRecovered(active *segment.Segment) error {
 	return l.opts.FS.SyncDir(l.files.Path)
 }
 
-// onDiskOf is what the recovery point and the durable offset are when syncRecovered is
-// done. All but the last segment are synced then. Where a full disk kept something from
-// being written again the point stays as it is.
+// onDiskOf returns the recovery point and the durable offset that hold after syncRecovered. All
+// segments but the last are synced by then. If a full disk prevented a rewrite, the recovery point
+// does not move.
 func (l *Log) onDiskOf(active *segment.Segment) (point, durable int64) {
 	base, end := active.Base(), active.NextOffset()
 	known := min(l.files.State.RecoveryPoint, end)

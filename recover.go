@@ -67,10 +67,10 @@ func (l *Log) noteProducers(found resume.Flags) {
 	p.any, p.transactional = p.any || found.Any, p.transactional || found.Transactional
 }
 
-// writeRecovered has what a recovered segment holds, and the disk perhaps does not, written
-// again. Of the last segment of a log that was opened alone that is left to makeTailDurable:
-// it may be much, and nobody has to wait for it. A Dir opens its logs in the background, and
-// few at a time.
+// writeRecovered rewrites the bytes of a recovered segment that may be only in the page cache. For
+// the last segment of a log that was opened alone, it leaves that to makeTailDurable: the range may
+// be large, and Open need not wait for it. A Dir rewrites here, since it already opens its logs in
+// the background, a few at a time. On a full disk the range is queued for writeAgainLocked.
 func (l *Log) writeRecovered(u unwritten, full, last bool) error {
 	if last && !full && l.owner == nil && u.from < u.end {
 		l.append.tail = u
@@ -86,8 +86,8 @@ func (l *Log) writeRecovered(u unwritten, full, last bool) error {
 	return nil
 }
 
-// closedCleanly reports whether the mark of a clean close is about the files
-// that are here: a broker may have written to them since.
+// closedCleanly reports whether the clean-close mark still matches the active segment. A broker may
+// have written to the log since.
 func (l *Log) closedCleanly(active *segment.Segment, clean *checkpoint.CleanMark) bool {
 	if clean == nil || clean.Segment != active.Base() {
 		return false
@@ -96,8 +96,8 @@ func (l *Log) closedCleanly(active *segment.Segment, clean *checkpoint.CleanMark
 	return err == nil && size == clean.Size
 }
 
-// nothingLost: an empty log has no start to forget, and one whose first opening a
-// crash has ended looks so.
+// nothingLost clears StateLost for an empty log. Such a log has no start offset to lose, and a
+// crash during the first open leaves one without a state file.
 func (l *Log) nothingLost(end int64) {
 	if end == l.set().First().Base() {
 		l.files.Findings.StateLost = false

@@ -17,19 +17,20 @@ import (
 // large file takes long, so DeleteBefore leaves that to a goroutine. The append lock guards it.
 type removalQueue struct {
 	segments  []*segment.Segment // oldest first
-	failed    bool               // the last attempt did
-	diskFull  atomic.Bool        // an append has found no space since the last DeleteBefore
-	undelayed atomic.Bool        // files go without FileDeleteDelay; see applyRetentionBytes
+	failed    bool               // the last attempt failed
+	diskFull  atomic.Bool        // an append got ENOSPC since the last DeleteBefore
+	undelayed atomic.Bool        // skip FileDeleteDelay; see applyRetentionBytes
 
-	turn  sync.Mutex  // held while files go; comes before chores.turn
-	asked atomic.Bool // a goroutine is about to take the turn
+	turn  sync.Mutex  // held while files are removed; taken before tasks.turn
+	asked atomic.Bool // a removal goroutine has started and does not hold turn yet
 }
 
-// maxPendingRemovals is how many segments may wait. Their files are open, so a caller who
-// deletes faster than the disk has to wait for it.
+// maxPendingRemovals is how many segments may be queued. Their files are open, so a caller that
+// deletes faster than the disk can remove them has to wait.
 const maxPendingRemovals = 16
 
-// removalIsUrgent reports whether whoever removes more has to wait for the files to go.
+// removalIsUrgent reports whether the caller must remove files synchronously: the disk was full,
+// the last removal failed, or the queue is too long. It clears diskFull.
 func (l *Log) removalIsUrgent() bool {
 	l.append.Lock()
 	defer l.append.Unlock()
@@ -46,7 +47,8 @@ func (l *Log) queuedBytes() (bytes int64) {
 	return bytes
 }
 
-// startRemoval has finishRemoval called. If that fails, the next removal or Close tries again.
+// startRemoval runs finishRemoval in the background. If that fails, the next removal or Close
+// retries.
 func (l *Log) startRemoval() {
 	if l.removal.asked.Swap(true) {
 		return
@@ -60,8 +62,9 @@ func (l *Log) startRemoval() {
 	})
 }
 
-// queuedForRemoval returns the queue, the offset that it ends at, and whether the producer snapshot
-// there is unwritten. That snapshot is all that is left of the segments.
+// queuedForRemoval returns the queued segments, the offset at which they end, and whether the
+// producer snapshot at that offset is still unwritten. Only that snapshot preserves their producer
+// state.
 func (l *Log) queuedForRemoval() (gone []*segment.Segment, start int64, owed bool) {
 	l.append.Lock()
 	defer l.append.Unlock()
@@ -70,8 +73,8 @@ func (l *Log) queuedForRemoval() (gone []*segment.Segment, start int64, owed boo
 	return gone, start, owed
 }
 
-// finishRemoval takes the queued segments off the disk; a Dir gets them with .deleted names.
-// It waits for readers that are in one of them.
+// finishRemoval removes the files of the queued segments. In a Dir it renames them to .deleted and
+// hands them to the Dir. It waits for readers that have acquired one of the segments.
 func (l *Log) finishRemoval() error {
 	l.removal.turn.Lock()
 	defer l.removal.turn.Unlock()
@@ -80,15 +83,16 @@ func (l *Log) finishRemoval() error {
 	if len(gone) == 0 && !owed {
 		return nil
 	}
-	// Segments that are flushed go beside the flush of later ones, which may take long.
+	// Take tasks.turn only if needed, so that removing flushed segments does not wait for the flush
+	// of later ones, which may be slow.
 	var snapshot error
-	if owed || l.files.StateNow().RecoveryPoint < start || l.chores.snapshotsUnnamed.Load() {
-		l.chores.turn.Lock()
-		defer l.chores.turn.Unlock()
+	if owed || l.files.StateNow().RecoveryPoint < start || l.tasks.snapshotsUnnamed.Load() {
+		l.tasks.turn.Lock()
+		defer l.tasks.turn.Unlock()
 		snapshot = l.writeSnapshots(start)
 	}
 	err := l.takeOffDisk(gone, start)
-	if err != nil { // what stays is closed, and must not come back
+	if err != nil { // close the remaining segments, and keep a reopen from restoring them
 		for _, s := range gone {
 			err = errors.Join(err, s.Retire())
 		}
@@ -111,8 +115,8 @@ func (l *Log) saveStart(start int64) error {
 	return l.files.ChangeState(func(st *checkpoint.State) { st.LogStartOffset = max(st.LogStartOffset, start) })
 }
 
-// takeOffDisk removes segments that end at start. If the log start and the recovery point on
-// disk lie after them, it does not matter which of them a power cut brings back.
+// takeOffDisk removes segments that end at start. If the saved log start and recovery point are
+// both past them, the order does not matter: a power loss may safely restore any of them.
 func (l *Log) takeOffDisk(gone []*segment.Segment, start int64) (err error) {
 	if len(gone) == 0 {
 		return nil
@@ -121,16 +125,16 @@ func (l *Log) takeOffDisk(gone []*segment.Segment, start int64) (err error) {
 		return l.takeOffDiskInOrder(gone, start)
 	}
 	for _, s := range gone {
-		err = cmp.Or(err, l.removeSegment(s)) // one that stays keeps no other
+		err = cmp.Or(err, l.removeSegment(s)) // one failure does not stop the other removals
 	}
 	return errors.Join(err, l.opts.FS.SyncDir(l.files.Path))
 }
 
-// takeOffDiskInOrder leaves no hole and no short segment for recovery to end the log at. It
-// needs no space.
+// takeOffDiskInOrder removes segments oldest first, with a directory fsync after each. A crash then
+// leaves no hole and no short segment, at which recovery would end the log. It needs no free space.
 func (l *Log) takeOffDiskInOrder(gone []*segment.Segment, start int64) error {
 	work := unsynced{unnamed: true}
-	if l.durable.Load() < start { // a sync beside this takes a removed segment for synced
+	if l.durable.Load() < start { // a concurrent fsync would count a removed segment as synced
 		work.segments = gone
 	}
 	if err := l.syncFiles(work); err != nil {
@@ -173,7 +177,7 @@ func (l *Log) removeFiles(paths []string) error {
 		return nil
 	}
 	for _, p := range paths {
-		if err := l.files.CheckPath(); err != nil { // the one before may have taken long
+		if err := l.files.CheckPath(); err != nil { // the previous removal may have taken long
 			return err
 		}
 		if err := l.opts.FS.Remove(p); err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -15,7 +15,7 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// maintaining is held by whoever takes segments out of the log or moves the log start.
+// maintaining is the lock for removing segments from the log and for moving the log start.
 type maintaining struct {
 	sync.Mutex
 	blockedBy TimestampOffset // the future timestamp that was last reported
@@ -53,8 +53,8 @@ func (l *Log) DeleteBefore(offset int64) error {
 	return nil
 }
 
-// freeSpace removes at once what nobody can read any more, in a Dir from all logs. It is for a
-// full disk, and reports whether there was anything. The caller holds no lock.
+// freeSpace handles a full disk: it immediately removes the files that can no longer be read, in a
+// Dir from all logs. It reports whether there were any. The caller holds no lock.
 func (l *Log) freeSpace() bool {
 	if l.owner != nil {
 		return l.owner.freeSpace()
@@ -83,11 +83,11 @@ func (l *Log) removeUnreadable() bool {
 	l.maintain.Unlock()
 	removed.Start = l.logStart()
 	l.tellRemoved(removed)
-	return err == nil && (owed || removed.Segments > 0) // the next removal meets a failure again, and reports it
+	return err == nil && (owed || removed.Segments > 0) // if an error persists, the next removal reports it
 }
 
-// deleteBefore saves the new start and detaches the segments below it. On a full disk it
-// removes them first, to make room for the state. A start at a segment's base needs no state.
+// deleteBefore saves the new start and detaches the segments below it. On a full disk it removes
+// them first, to free space for the state file. A start at a segment's base need not be saved.
 func (l *Log) deleteBefore(offset int64) (removed RetentionResult, err error) {
 	l.maintain.Lock()
 	defer l.maintain.Unlock()
@@ -98,7 +98,7 @@ func (l *Log) deleteBefore(offset int64) (removed RetentionResult, err error) {
 		at.End = l.HighWatermark()
 		return removed, &OffsetError{Offset: offset, Start: at.Start, End: at.End}
 	}
-	if offset <= l.logStart() { // what a crash has kept from being removed goes, too
+	if offset <= l.logStart() { // still remove segments that a crash has left below the start
 		removed, err = l.removeLeading(context.Background(), l.belowStart)
 		removed.Start = l.logStart()
 		return removed, err
@@ -128,8 +128,8 @@ func (l *Log) deleteBefore(offset int64) (removed RetentionResult, err error) {
 	return removed, errors.Join(rerr, err)
 }
 
-// syncAndMoveStart syncs first. A log that ends below its start after a crash would begin
-// again, and forget its producers.
+// syncAndMoveStart fsyncs before it moves the start. Otherwise a crash could leave the log end
+// below the start, and the log would restart empty and lose its producer state.
 func (l *Log) syncAndMoveStart(offset int64) error {
 	if err := l.syncTo(offset); err != nil {
 		return err
@@ -137,7 +137,7 @@ func (l *Log) syncAndMoveStart(offset int64) error {
 	return l.moveStart(offset)
 }
 
-// mayMaintain says why no files may be removed or replaced, if so.
+// mayMaintain returns the reason why files may not be removed or replaced, or nil.
 func (l *Log) mayMaintain() error {
 	l.append.Lock()
 	defer l.append.Unlock()
@@ -161,7 +161,8 @@ func (l *Log) ApplyRetention(ctx context.Context) (RetentionResult, error) {
 	return l.applyLimits(ctx, true)
 }
 
-// applyLimits is ApplyRetention, with or without the 7 days that nobody has set.
+// applyLimits implements ApplyRetention. The default RetentionTime of 7 days applies only if
+// defaultTime is set.
 func (l *Log) applyLimits(ctx context.Context, defaultTime bool) (RetentionResult, error) {
 	var res RetentionResult
 	err := l.applyRetention(ctx, defaultTime, &res)
@@ -173,10 +174,9 @@ func (l *Log) applyLimits(ctx context.Context, defaultTime bool) (RetentionResul
 	return res, nil
 }
 
-// applyRetention applies the three reasons in Kafka's order
-// (UnifiedLog.deleteOldSegments). Time comes last, since what the others take
-// away may have stood before segments that are too old; so a second run finds
-// nothing more.
+// applyRetention applies the three rules in Kafka's order (UnifiedLog.deleteOldSegments): log
+// start, size, time. Time comes last because the other rules may remove a segment that precedes
+// expired ones. That way a second run finds nothing more to remove.
 func (l *Log) applyRetention(ctx context.Context, defaultTime bool, res *RetentionResult) error {
 	l.maintain.Lock()
 	defer l.maintain.Unlock()
@@ -220,7 +220,8 @@ func (l *Log) nearsRetentionTime() bool {
 	return false
 }
 
-// olderThan is the rule of retention by time. Its user holds maintain.
+// olderThan returns the rule for time-based retention. The caller holds maintain while it uses the
+// rule.
 func (l *Log) olderThan(limit time.Duration) *retention.Age {
 	return &retention.Age{Now: time.Now().UnixMilli(), Limit: limit, CapsTime: l.settings().RetentionCapsTime, Acquire: l.acquireHere}
 }
@@ -280,15 +281,15 @@ func (l *Log) detachLeading(ctx context.Context, decide retention.Rule) (Retenti
 	return res, err
 }
 
-// detachOldest takes the given segments, the oldest there are, out of the set, for
-// finishRemoval to take them off the disk. It returns how many it took.
+// detachOldest removes the given oldest segments from the set, and queues them for finishRemoval.
+// It returns how many it detached.
 func (l *Log) detachOldest(gone []*segment.Segment, activeSize int64) (int, error) {
 	// An earlier removal needs its snapshot, and secureProducers would drop that.
 	if earlier, _, owed := l.queuedForRemoval(); owed && len(earlier) > 0 {
 		_ = l.finishRemoval() // what fails stays queued, and the next removal reports it
 	}
-	// If all go the one that is begun in their place has its snapshot before they are
-	// removed, see there.
+	// If all segments are removed, publishWithout rolls, and the roll captures the snapshot for the
+	// new segment before their files are removed.
 	if stays := l.set().After(gone[len(gone)-1].Base()); stays != nil {
 		l.warnOfSnapshot(l.secureProducers(stays.Base()))
 	}
@@ -299,9 +300,8 @@ func (l *Log) detachOldest(gone []*segment.Segment, activeSize int64) (int, erro
 	return n, err
 }
 
-// publishWithout publishes the set without the given segments and returns how many
-// of them it left out. The active one can only go if it is as large as when it
-// was judged, and if there is another to take its place.
+// publishWithout publishes the set without the given segments, and returns how many it dropped. It
+// drops the active segment only if that has not grown since it was selected, and a roll succeeds.
 func (l *Log) publishWithout(gone []*segment.Segment, activeSize int64) (int, error) {
 	l.append.Lock()
 	defer l.append.Unlock()
@@ -317,7 +317,7 @@ func (l *Log) publishWithout(gone []*segment.Segment, activeSize int64) (int, er
 			if vfs.IsNoSpace(err) && n == 1 && l.append.failed == nil && l.files.StateNow().LogStartOffset == l.end.Load() {
 				err = l.emptyAndRollLocked(last)
 			}
-			if err == nil { // nothing else may tell where the log ends
+			if err == nil { // the new file's name may be the only record of the log end
 				err = l.opts.FS.SyncDir(l.files.Path)
 			}
 		}
@@ -334,8 +334,9 @@ func (l *Log) publishWithout(gone []*segment.Segment, activeSize int64) (int, er
 	return n, err
 }
 
-// emptyAndRollLocked is for a disk so full that it takes no empty file. The state on disk says
-// that the log starts after its only segment, so a crash in between loses no offset.
+// emptyAndRollLocked truncates the active segment and then rolls, for a disk too full to create an
+// empty file. The saved log start is already past this only segment, so a crash in between loses no
+// offset.
 func (l *Log) emptyAndRollLocked(active *segment.Segment) error {
 	err := l.sync.journal.Reset()
 	if err == nil {

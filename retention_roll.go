@@ -37,7 +37,8 @@ func (l *Log) applyRetentionBytes() (res RetentionResult, err error) {
 		return res, err
 	}
 	o := l.settings()
-	// A minute of a burst can be many times the limit. A delay other than that default holds.
+	// During the default delay of a minute, a burst can write many times the limit, so skip that
+	// delay. Any other configured delay still applies.
 	l.removal.undelayed.Store(o.FileDeleteDelay == defaultFileDeleteDelay || o.FileDeleteDelay < 0)
 	defer l.removal.undelayed.Store(false)
 	if o.CleanupPolicy.Deletes() {

@@ -29,8 +29,8 @@ func (l *Log) Roll() (int64, error) {
 	return l.set().Active.Base(), nil
 }
 
-// maybeRollLocked rolls before a set is written if the active segment is full
-// in one of Kafka's ways (LogSegment.shouldRoll).
+// maybeRollLocked rolls before a set is written if the active segment meets one of Kafka's roll
+// conditions (LogSegment.shouldRoll).
 func (l *Log) maybeRollLocked(set *segment.Set, first int64) error {
 	active := l.set().Active
 	size, err := active.Size()
@@ -48,9 +48,9 @@ func (l *Log) maybeRollLocked(set *segment.Set, first int64) error {
 	return l.rollLocked(first)
 }
 
-// tooOldLocked measures in record time where there is any: a log that replays
-// old data rolls as it would have then. The clock counts only for records
-// without timestamps.
+// tooOldLocked reports whether the active segment has exceeded its maximum age. It compares record
+// timestamps, so a log that replays old data rolls where it originally would have. It uses the wall
+// clock only for records without timestamps.
 func (l *Log) tooOldLocked(active *segment.Segment, incoming int64) bool {
 	limit := l.settings().segmentAge().Milliseconds()
 	if l.append.jitter != 0 { // spares most logs a division in each append
@@ -71,9 +71,8 @@ func (o *Options) segmentAge() time.Duration {
 	return o.SegmentAge
 }
 
-// rollLocked makes base the base offset of a new active segment. append is
-// held. An empty active segment of the same base is kept: there would be two of
-// that name.
+// rollLocked starts a new active segment at base. It keeps an empty active segment that already has
+// that base, since the two would have the same file name.
 func (l *Log) rollLocked(base int64) error {
 	set := l.set()
 	old := set.Active
@@ -94,9 +93,9 @@ func (l *Log) rollLocked(base int64) error {
 		old.KeepAborted()
 	}
 	if base != old.NextOffset() {
-		return l.rollBehindGapLocked(old, base)
+		return l.rollAfterGapLocked(old, base)
 	}
-	l.append.pending.set(pendingNames, true) // whatever becomes of it: that it is gone has to be on disk, too
+	l.append.pending.set(pendingNames, true) // even if the roll fails: the file's removal must be durable too
 	next, err := l.nextSegmentLocked(base)
 	if errors.Is(err, segment.ErrAppendNotUndone) {
 		return l.cannotRollLocked(err)
@@ -114,9 +113,9 @@ func (l *Log) rollLocked(base int64) error {
 	return nil
 }
 
-// syncUndoneLocked comes before a segment is begun behind one in which an append was
-// taken back: of what that wrote, nothing must be there after a power cut that spares the
-// new segment. In the same segment the next sync sees to that.
+// syncUndoneLocked fsyncs the active segment if an append to it was rolled back. It must precede a
+// roll: otherwise a power loss could keep the new segment and restore the rolled-back bytes in the
+// old one. Without a roll, the next regular fsync covers the rollback.
 func (l *Log) syncUndoneLocked(active *segment.Segment) error {
 	if !l.append.pending.has(pendingUndo) {
 		return nil
@@ -128,8 +127,8 @@ func (l *Log) syncUndoneLocked(active *segment.Segment) error {
 	return nil
 }
 
-// captureProducersLocked copies the producer state, which is that below base, for a
-// snapshot that the next flush writes, and reports whether there is one to be written.
+// captureProducersLocked copies the producer state, which covers the offsets below base, into a
+// snapshot for the next flush to write. It reports whether it queued a snapshot.
 func (l *Log) captureProducersLocked(base int64) bool {
 	if !l.producers.any {
 		return false
@@ -149,9 +148,9 @@ func (l *Log) activateLocked(next *segment.Segment) {
 	l.drawJitterLocked()
 }
 
-// cannotRollLocked is for a roll that was taken back. A full disk, which has no
-// room for the closing entry of an index, leaves nothing in doubt; after anything
-// else only the next open knows what is on disk.
+// cannotRollLocked handles the error of a roll that was undone. A full disk (no space for an
+// index's closing entry, for example) leaves the files in a known state, so the log stays writable.
+// Any other error fails the log, because only recovery can determine what is on disk.
 func (l *Log) cannotRollLocked(err error) error {
 	if vfs.IsNoSpace(err) && !errors.Is(err, segment.ErrAppendNotUndone) {
 		return err
@@ -159,12 +158,12 @@ func (l *Log) cannotRollLocked(err error) error {
 	return l.failLocked(err)
 }
 
-// rollBehindGapLocked begins a segment above the end of the old one. Everything
-// is made durable first, and the recovery point moved to base: a gap behind the
-// recovery point is how recovery sees that a power loss took the end of a segment
-// and left the next one. Gaps are rare: replicated batches that skip offsets, and
-// truncation inside a batch that cannot be split.
-func (l *Log) rollBehindGapLocked(old *segment.Segment, base int64) error {
+// rollAfterGapLocked starts a segment above the end of the old one. It first makes everything
+// durable and moves the recovery point to base, because recovery reads a gap above the recovery
+// point as a power loss that dropped the end of one segment and kept the next. Gaps are rare: they
+// come from replicated batches that skip offsets, and from truncation inside a batch that cannot be
+// split.
+func (l *Log) rollAfterGapLocked(old *segment.Segment, base int64) error {
 	if err := errors.Join(l.writeTailLocked(), l.writeAgainLocked()); err != nil {
 		return err
 	}
@@ -176,7 +175,7 @@ func (l *Log) rollBehindGapLocked(old *segment.Segment, base int64) error {
 		err = errors.Join(err, trimmed(s))
 	}
 	if err == nil {
-		// Someone may be syncing some of these right now; twice does no harm.
+		// A group commit may be syncing some of these right now. A second fsync is harmless.
 		err = l.syncFiles(unsynced{segments: slices.Concat(l.append.unsynced, l.append.syncing), unnamed: true})
 	}
 	if err == nil {
@@ -190,7 +189,8 @@ func (l *Log) rollBehindGapLocked(old *segment.Segment, base int64) error {
 		err = checkpoint.AddGap(l.opts.FS, l.files.Path, l.logStart(), checkpoint.Gap{From: old.NextOffset(), To: base})
 	}
 	if err == nil {
-		// The name before the recovery point, which would promise what is not there.
+		// Fsync the directory first, or the recovery point could refer to a file that a crash
+		// loses.
 		err = l.opts.FS.SyncDir(l.files.Path)
 	}
 	if err == nil {
@@ -207,9 +207,8 @@ func (l *Log) rollBehindGapLocked(old *segment.Segment, base int64) error {
 	return nil
 }
 
-// withdrawLocked takes back rollBehindGapLocked, after the set that it was done for
-// could not be written: the next append goes to the log end, which lies below the
-// new segment.
+// withdrawLocked undoes rollAfterGapLocked when the write that caused the roll has failed. The next
+// append goes to the log end, which is below the new segment's base.
 func (l *Log) withdrawLocked() error {
 	all := l.set().Slice()
 	n := len(all) - 1
@@ -217,9 +216,9 @@ func (l *Log) withdrawLocked() error {
 	return l.unrollLocked(all[n-1], all[n])
 }
 
-// unrollLocked removes the segment that was begun behind a gap, if it came to be,
-// and goes on in the old one. The recovery point comes down first, so that a crash
-// from here on finds a lost tail, where there is none, and not a gap.
+// unrollLocked removes the segment that was started after a gap, if it was created, and reactivates
+// the old one. It lowers the recovery point first. After a crash from then on, recovery treats the
+// gap as a lost tail (although nothing was lost) and not as an intended gap.
 func (l *Log) unrollLocked(old, next *segment.Segment) error {
 	end := l.end.Load()
 	lower := func(st *checkpoint.State) { st.RecoveryPoint = min(st.RecoveryPoint, end) }
@@ -229,7 +228,7 @@ func (l *Log) unrollLocked(old, next *segment.Segment) error {
 		err = next.Remove()
 	}
 	if full && err == nil {
-		err = l.files.ChangeState(lower) // there is room now
+		err = l.files.ChangeState(lower) // the removal has freed space
 	}
 	if err == nil {
 		err = l.reactivate(old)
@@ -279,7 +278,7 @@ func (l *Log) warnOfSnapshot(err error) {
 	}
 }
 
-// queueSnapshotLocked has a snapshot written by the next flush.
+// queueSnapshotLocked queues a snapshot for the next flush to write.
 func (l *Log) queueSnapshotLocked(s *producerstate.Snapshot) {
 	at, found := slices.BinarySearchFunc(l.producers.snapshots, s.Offset(), func(o *producerstate.Snapshot, offset int64) int {
 		return cmp.Compare(o.Offset(), offset)
@@ -289,13 +288,13 @@ func (l *Log) queueSnapshotLocked(s *producerstate.Snapshot) {
 	}
 }
 
-// secureProducers comes before the segments below the base of another are removed: of
-// producers whose last records go, the snapshot there is all that is left. One that is
-// missing, because it could not be written when the log rolled, is made anew. maintain
-// is held.
+// secureProducers ensures that a producer snapshot at base exists or is queued, before the segments
+// below base are removed. That snapshot is the only remaining state of producers whose last records
+// are removed. If it is missing, because it could not be written at the roll, secureProducers
+// rebuilds it. The caller holds maintain.
 func (l *Log) secureProducers(base int64) error {
 	l.append.Lock()
-	// Those below are of no use any more.
+	// Snapshots below base are obsolete.
 	l.producers.snapshots = slices.DeleteFunc(l.producers.snapshots, func(s *producerstate.Snapshot) bool { return s.Offset() < base })
 	owed := len(l.producers.snapshots) > 0 && l.producers.snapshots[0].Offset() == base
 	missing := l.producers.any && !owed && !l.producers.HasSnapshot(base)
@@ -320,9 +319,9 @@ func (l *Log) drawJitterLocked() {
 	}
 }
 
-// reactivate makes a sealed segment the one that is appended to. It is no longer one
-// that waits to be trimmed: a flush would find it writable, take it for done, and not
-// come back when it is sealed again.
+// reactivate makes a sealed segment the active one again, and drops it from the list of segments to
+// trim. Otherwise a flush would skip it because it is writable, count it as trimmed, and not
+// revisit it when it is sealed again.
 func (l *Log) reactivate(s *segment.Segment) error {
 	l.append.sealed = slices.DeleteFunc(l.append.sealed, func(other *segment.Segment) bool { return other == s })
 	l.drawJitterLocked()

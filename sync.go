@@ -15,16 +15,17 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// syncing is held by the one who syncs for the whole group, and to keep syncs away.
+// syncing is the group commit state. The leader of a group commit holds its lock during the fsync.
+// Other code takes the lock to exclude fsyncs.
 type syncing struct {
 	sync.Mutex
 	group        waiting.SyncGroup
 	journal      *journal.Stream // nil without DirOptions.Journal
 	queue        *syncQueue      // nil for a log that was opened alone
 	queued       bool            // the log is in queue; guarded by append
-	journalBytes atomic.Int64    // how many of appending.bytes the journal has made safe
+	journalBytes atomic.Int64    // how many of appending.bytes are durable in the journal
 	durableBytes atomic.Int64    // how many of appending.bytes are on disk
-	pointBytes   int64           // durableBytes when the recovery point was last asked to follow
+	pointBytes   int64           // durableBytes when a recovery point update was last scheduled
 }
 
 // Sync puts every record appended so far on disk. Concurrent calls share one sync. After a
@@ -48,8 +49,8 @@ func (l *Log) Sync() error {
 	return nil
 }
 
-// syncUndone has a power cut not bring back what was taken back of the last append, where
-// there is nothing else to be synced.
+// syncUndone fsyncs the rollback of a failed append, so that a power loss cannot restore its bytes.
+// Sync needs it when there are no new records to fsync.
 func (l *Log) syncUndone() error {
 	l.append.Lock()
 	defer l.append.Unlock()
@@ -65,7 +66,7 @@ func (l *Log) commit(offset int64) error {
 	switch {
 	case stream == nil:
 		return l.syncTo(offset)
-	case l.promised() >= offset:
+	case l.safeOffset() >= offset:
 		return nil
 	case stream.Commit(&l.durable, offset, l.checkExists):
 		if stream.Safe() >= end {
@@ -81,7 +82,9 @@ func (l *Log) commit(offset int64) error {
 	return err
 }
 
-// leaveJournalLocked comes before a cut, which a replay would undo. sync is held too.
+// leaveJournalLocked fsyncs the journaled records in the log's own files and resets the journal
+// stream. It must precede a truncation, which a journal replay would undo. The caller also holds
+// sync.
 func (l *Log) leaveJournalLocked() error {
 	if l.sync.journal.Tagged() {
 		if err := l.syncLocked(); err != nil {
@@ -91,7 +94,8 @@ func (l *Log) leaveJournalLocked() error {
 	return l.sync.journal.Reset()
 }
 
-// syncTo returns once the log's own files have everything below offset on disk. Callers share a sync.
+// syncTo returns once the log's own files have everything below offset on disk. It is a group
+// commit: one caller becomes the leader and fsyncs, and the others wait for it.
 func (l *Log) syncTo(offset int64) error {
 	if l.durable.Load() >= offset {
 		return nil
@@ -114,7 +118,8 @@ func (l *Log) syncTo(offset int64) error {
 	return l.syncTaken(work)
 }
 
-// takeWork takes what is to be synced, or says why it cannot be. sync is held.
+// takeWork finishes pending rewrites and takes the list of files to fsync. It returns an error if
+// the log has failed or is closed, or if a rewrite fails. The caller holds sync.
 func (l *Log) takeWork() (unsynced, error) {
 	err := l.writeTail()
 	l.append.Lock()
@@ -125,7 +130,7 @@ func (l *Log) takeWork() (unsynced, error) {
 	if err := l.failureLocked(); err != nil {
 		return unsynced{}, err
 	}
-	if l.ended() { // and has synced what it could
+	if l.ended() { // Close has already synced what it could
 		return unsynced{}, ErrClosed
 	}
 	if err := l.writeAgainLocked(); err != nil {
@@ -134,15 +139,15 @@ func (l *Log) takeWork() (unsynced, error) {
 	return l.takeUnsyncedLocked(), nil
 }
 
-// unwritten are the bytes [from, end) of a segment, which are to be written again before
-// a sync is about them; see segment.Rewrite.
+// unwritten is the byte range [from, end) of a recovered segment that may be only in the page
+// cache. It must be rewritten before an fsync is sure to cover it; see segment.Rewrite.
 type unwritten struct {
 	segment   *segment.Segment
 	from, end int64
 }
 
-// notWritten has what is unwritten synced when it has been written.
-func (l *Log) notWritten() {
+// markRewritesDirty makes the next fsync cover the segments that still await a rewrite.
+func (l *Log) markRewritesDirty() {
 	for _, u := range l.append.unwritten {
 		l.markUnsyncedLocked(u.segment)
 	}
@@ -152,17 +157,18 @@ func (l *Log) notWritten() {
 	}
 }
 
-// makeTailDurable does what Open left to do in the background: the tail is written again
-// and synced, and the recovery point moved there. Who syncs before has done it.
+// makeTailDurable runs in the background after Open. It rewrites and fsyncs the recovered tail, and
+// then advances the recovery point. An earlier sync by any caller does the rewrite and fsync
+// instead.
 func (l *Log) makeTailDurable() {
-	if l.syncTo(l.end.Load()) == nil { // a failure is kept, and the next append has it
+	if l.syncTo(l.end.Load()) == nil { // a failure is stored, and the next append returns it
 		l.startMovingPoint()
 	}
 }
 
-// writeTail writes the tail again, if that is to be done, beside appends and reads: they
-// are about other bytes, and truncation waits for sync, which is held. So does whoever
-// is about to promise anything.
+// writeTail rewrites the recovered tail, if there is one. It releases append during the I/O, which
+// is safe: appends and reads do not change these bytes. The caller holds sync, which blocks
+// truncation and any other goroutine that would report records as durable.
 func (l *Log) writeTail() error {
 	l.append.Lock()
 	tail := l.append.tail
@@ -173,8 +179,8 @@ func (l *Log) writeTail() error {
 	return tail.write()
 }
 
-// writeTailLocked is writeTail for one who holds append. It may be that another is at it:
-// then both write the same.
+// writeTailLocked is writeTail for a caller that holds append. It may run concurrently with
+// writeTail, which is harmless because both write the same bytes.
 func (l *Log) writeTailLocked() error {
 	return l.tailWrittenLocked(l.append.tail.write())
 }
@@ -190,8 +196,8 @@ func (u unwritten) write() error {
 	return err
 }
 
-// tailWrittenLocked takes note that the tail was written, or why not: if the disk is full
-// it is tried again, see writeAgainLocked.
+// tailWrittenLocked records the result of the tail's rewrite. On a full disk it queues the tail for
+// writeAgainLocked to retry. Any other error fails the log.
 func (l *Log) tailWrittenLocked(err error) error {
 	tail := l.append.tail
 	if tail.segment == nil || l.append.failed != nil {
@@ -202,15 +208,15 @@ func (l *Log) tailWrittenLocked(err error) error {
 	}
 	if err != nil {
 		l.append.unwritten = append(l.append.unwritten, tail)
-		l.arrivals.announce() // who waits for durability is to know
+		l.arrivals.announce() // wake WaitDurable callers, so that they see the error
 	}
 	l.append.tail = unwritten{}
 	return nil
 }
 
-// writeAgainLocked does what there was no room for on a full disk. Until there is room
-// nothing of it is promised, and nothing more appended, but for what was before it was
-// known that the disk is full.
+// writeAgainLocked retries the rewrites that failed on a full disk. Until it succeeds, their
+// records do not count as durable and new appends are refused. Appends accepted before the full
+// disk was detected stay in the log.
 func (l *Log) writeAgainLocked() error {
 	for len(l.append.unwritten) > 0 {
 		u := l.append.unwritten[0]
@@ -223,7 +229,7 @@ func (l *Log) writeAgainLocked() error {
 	return nil
 }
 
-// syncTaken syncs what was taken. sync is held.
+// syncTaken fsyncs work, advances the durable offset and wakes waiters. The caller holds sync.
 func (l *Log) syncTaken(work unsynced) error {
 	if err := l.syncFiles(work); err != nil {
 		return l.fail(err)
@@ -238,10 +244,10 @@ func (l *Log) syncTaken(work unsynced) error {
 	return nil
 }
 
-// maxPointInterval is how many bytes may be synced before the recovery point follows.
+// maxPointInterval is how many bytes may be synced before the recovery point is advanced.
 const maxPointInterval = 24 << 20
 
-// syncLocked is syncTo(end) for one who holds sync and append.
+// syncLocked is syncTo(end) for a caller that holds sync and append.
 func (l *Log) syncLocked() error {
 	if err := l.failureLocked(); err != nil {
 		return err
@@ -272,12 +278,12 @@ func (l *Log) takeUnsyncedLocked() unsynced {
 	return work
 }
 
-// syncDue reports whether a batch that ends at lastOffset, whose append does not
-// wait for durability by itself, is the one that must: flush.messages and its
-// like bound what a power loss can take.
+// syncDue reports whether the append that ends at lastOffset must fsync although its sync policy
+// does not require it. FlushMessages (flush.messages) and FlushBytes bound what a power loss can
+// lose.
 func (l *Log) syncDue(lastOffset int64) bool {
 	o := l.settings()
-	return o.FlushMessages > 0 && lastOffset+1-l.promised() >= o.FlushMessages ||
+	return o.FlushMessages > 0 && lastOffset+1-l.safeOffset() >= o.FlushMessages ||
 		o.FlushBytes > 0 && l.append.bytes.Load()-max(l.sync.durableBytes.Load(), l.sync.journalBytes.Load()) >= o.FlushBytes
 }
 
@@ -288,7 +294,7 @@ func (l *Log) flushEvery(interval time.Duration) {
 	for {
 		select {
 		case <-ticker.C:
-			l.syncTo(l.end.Load()) // a failure is kept, and the next append has it
+			l.syncTo(l.end.Load()) // a failure is stored, and the next append returns it
 		case <-l.life.stop:
 			return
 		}
@@ -308,7 +314,7 @@ func (l *Log) WaitDurable(ctx context.Context, offset int64) error {
 		// First wait until the records are appended, then until they are synced.
 		appended := offset <= l.end.Load()
 		w := l.arrivals.offsets.Add(readLimit{isolation: ReadLogEnd, durable: appended}, offset-1)
-		if now := l.generation(); now != generation { // what was requested may have been cut before
+		if now := l.generation(); now != generation { // a truncation may have removed the requested records
 			requested, generation = -1, now
 		}
 		end := l.end.Load()
@@ -335,7 +341,7 @@ func (l *Log) WaitDurable(ctx context.Context, offset int64) error {
 var errNotYet = errors.New("not yet durable")
 
 func (l *Log) durableOrWhyNot(offset int64) error {
-	if l.promised() >= offset {
+	if l.safeOffset() >= offset {
 		return nil
 	}
 	l.append.Lock()
@@ -352,15 +358,15 @@ func (l *Log) durableOrWhyNot(offset int64) error {
 	return errNotYet
 }
 
-// requestSync has everything below offset synced without waiting for it.
+// requestSync starts a background commit of everything below offset.
 func (l *Log) requestSync(offset int64) {
-	if l.promised() < offset {
+	if l.safeOffset() < offset {
 		l.start(func() { l.commit(offset) })
 	}
 }
 
-// syncFiles syncs segments and then the directory. sync is held. A segment that
-// retention removed meanwhile needs no sync.
+// syncFiles fsyncs the segments and then, if needed, the directory. It skips segments that
+// retention has removed meanwhile. The caller holds sync.
 func (l *Log) syncFiles(work unsynced) error {
 	for _, s := range work.segments {
 		if err := s.Sync(); err != nil && !errors.Is(err, segment.ErrRetired) {
@@ -373,12 +379,12 @@ func (l *Log) syncFiles(work unsynced) error {
 	return nil
 }
 
-// closeExcessFiles sees to it that not too many segments stay open, after one more was
-// opened. In a Dir all logs share one limit. No lock of the log is held, nor a
-// segment.
+// closeExcessFiles enforces the limit on open segments after one more was opened. In a Dir all logs
+// share one limit. The caller holds no lock of the log and no acquired segment.
 //
-// Sealed segments cannot be closed before they are flushed, and a writer may seal them faster
-// than that: it waits for them here when they are more than an eighth of the limit.
+// A sealed segment cannot be closed until it is flushed, and a writer may seal segments faster than
+// the background task flushes them. So if they exceed an eighth of the limit, the caller flushes
+// them here.
 func (l *Log) closeExcessFiles() {
 	vfs.Relieve()
 	if l.owner != nil {
@@ -391,21 +397,21 @@ func (l *Log) closeExcessFiles() {
 	}
 	l.closeIdle()
 	l.append.Lock()
-	behind := len(l.append.sealed) > limit/8
+	backlog := len(l.append.sealed) > limit/8
 	l.append.Unlock()
-	if !behind || l.opened.Count() <= int64(limit) {
+	if !backlog || l.opened.Count() <= int64(limit) {
 		return
 	}
-	if _, err := l.flushSealed(); err == nil { // else the next append says so
-		for range 2 { // the first time says only that they are not in use
+	if _, err := l.flushSealed(); err == nil { // otherwise the next append reports the error
+		for range 2 { // the first pass only marks them as idle
 			l.closeIdle()
 		}
 	}
 }
 
-// park closes the files of segments that were not used since it last came by. The
-// active one must be synced before: that is done if flush is set, and else it stays
-// open. Without flush park waits for nobody, and so may be called with any lock held.
+// park closes the files of segments that were not used since the previous call. The active segment
+// must be synced first: park does that if flush is set, and otherwise leaves an unsynced one open.
+// Without flush park never blocks, so the caller may hold any lock.
 func (l *Log) park(flush bool) {
 	set := l.set()
 	for s := range l.opened.Candidates() {
@@ -428,14 +434,15 @@ func (l *Log) park(flush bool) {
 	if l.closed() || l.append.failed != nil || len(l.append.unsynced) > 0 || l.append.pending.has(pendingNames) {
 		return
 	}
-	// The next append meets a failure again, if it lasts.
+	// Errors are ignored: if one persists, the next append reports it.
 	active.Park()
 	if flush { // the sync has counted as a use, which the first call only clears
 		active.Park()
 	}
 }
 
-// flushIdle syncs what there is, and reports whether that went well. sync is held.
+// flushIdle fsyncs all unsynced data and reports success. It gives up if append is contended, the
+// log has failed or a rewrite is pending. The caller holds sync.
 func (l *Log) flushIdle() bool {
 	if !l.append.TryLock() {
 		return false
@@ -449,9 +456,9 @@ func (l *Log) flushIdle() bool {
 	return idle && l.syncTaken(work) == nil
 }
 
-// writePendingStateLocked writes what an open has left: that the log is open, and on a full disk
-// what there was no room for. It comes before every write to the log: until then the files
-// on disk may say that the log was closed as it is.
+// writePendingStateLocked does the writes that Open deferred: the rewrites that failed on a full
+// disk, and the state that marks the log as open. It must precede every write to the log, because
+// until then the files on disk may still record a clean close.
 func (l *Log) writePendingStateLocked() error {
 	if len(l.append.unwritten) > 0 {
 		if err := l.writeAgainLocked(); err != nil {
@@ -466,7 +473,7 @@ func (l *Log) giveUpFiles(flush bool) {
 	if l.closed() || l.opened.Count() == 0 {
 		return
 	}
-	if flush && !vfs.HasDescriptor() { // syncing names takes one, and the log would fail without
+	if flush && !vfs.HasDescriptor() { // a directory fsync needs a descriptor, or the log fails
 		l.append.Lock()
 		flush = !l.append.pending.has(pendingNames) && len(l.append.sealed) == 0
 		l.append.Unlock()

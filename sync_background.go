@@ -42,7 +42,8 @@ func (q *syncQueue) take(spare []queuedSync) []queuedSync {
 	return logs
 }
 
-// queueSyncLocked has the records from offset on synced in the background, if the Dir does that.
+// queueSyncLocked queues a background fsync of the records from offset on, if Dir.KeepSynced is
+// running.
 func (l *Log) queueSyncLocked(offset int64) {
 	if q := l.sync.queue; q != nil && !l.sync.queued && q.workers.Load() > 0 {
 		l.sync.queued = true
@@ -54,7 +55,7 @@ func (l *Log) queueSyncLocked(offset int64) {
 func (l *Log) queueUnsynced() {
 	l.append.Lock()
 	defer l.append.Unlock()
-	if end := l.end.Load(); l.promised() < end && l.writableLocked() == nil {
+	if end := l.end.Load(); l.safeOffset() < end && l.writableLocked() == nil {
 		l.queueSyncLocked(end - 1)
 	}
 }
@@ -63,7 +64,7 @@ func (l *Log) queueUnsynced() {
 const fullDiskRetry = time.Second
 
 // needed is false if a writer has synced the record itself, as most do.
-func (s queuedSync) needed() bool { return s.log.promised() <= s.offset }
+func (s queuedSync) needed() bool { return s.log.safeOffset() <= s.offset }
 
 // run syncs the log if needed, and queues it again if more was appended meanwhile.
 func (s queuedSync) run() {

@@ -58,9 +58,9 @@ func (l *Log) truncateTo(offset int64, force bool) error {
 	return nil
 }
 
-// forgetEmptyEpochsLocked is for a truncation that cuts nothing. What was begun at the log
-// end as a leader, and another was elected before anything was written in it, goes all
-// the same (UnifiedLog.truncateTo).
+// forgetEmptyEpochsLocked handles a truncation that removes no records. It still drops a leader
+// epoch that begins at the log end, which remains when another leader was elected before this one
+// wrote anything (UnifiedLog.truncateTo).
 func (l *Log) forgetEmptyEpochsLocked() error {
 	if !l.opts.Replicated {
 		return nil
@@ -88,14 +88,14 @@ func (l *Log) TruncateFullyAndStartAt(offset int64) error {
 func (l *Log) lockForTruncation() (unlock func(), err error) {
 	l.append.later.Push()
 	l.maintain.Lock()
-	if err := l.mayMaintain(); err == nil { // the log may go on where their offsets are
+	if err := l.mayMaintain(); err == nil { // finish removals first: the log may reuse their offsets
 		if err := l.finishRemoval(); err != nil {
 			l.maintain.Unlock()
 			return nil, err
 		}
 	}
 	l.abortCompaction(rewrite.ErrTruncated)
-	l.chores.turn.Lock()
+	l.tasks.turn.Lock()
 	l.sync.Lock()
 	l.append.Lock()
 	unlock = func() {
@@ -104,7 +104,7 @@ func (l *Log) lockForTruncation() (unlock func(), err error) {
 		}
 		l.append.Unlock()
 		l.sync.Unlock()
-		l.chores.turn.Unlock()
+		l.tasks.turn.Unlock()
 		l.maintain.Unlock()
 	}
 	if err := l.writableLocked(); err != nil {
@@ -114,10 +114,10 @@ func (l *Log) lockForTruncation() (unlock func(), err error) {
 	return unlock, nil
 }
 
-// truncateLocked cuts inside the log. Segments go from the last one down, so
-// that a crash half-way leaves a log without holes.
+// truncateLocked truncates at an offset inside the log. It removes segments from last to first, so
+// that a crash midway leaves no hole.
 func (l *Log) truncateLocked(set *segmentset.Set, offset int64) error {
-	// Now, while the whole tail is still where recovery found it.
+	// Rewrite the tail now, while all of it is still where recovery found it.
 	if err := errors.Join(l.writeTailLocked(), l.leaveJournalLocked(), l.files.Points.Forget()); err != nil {
 		return err
 	}
@@ -143,15 +143,15 @@ func (l *Log) truncateLocked(set *segmentset.Set, offset int64) error {
 	return nil
 }
 
-// lowerState takes back what the state and the checkpoints promise above offset, which lies
-// in the segment last.
+// lowerState lowers the offsets in the state file and the checkpoints that exceed offset, which
+// lies in the segment last.
 func (l *Log) lowerState(last *segment.Segment, offset int64) error {
 	l.lowerDurable(offset)
 	err := l.files.ChangeState(func(st *checkpoint.State) {
 		st.RecoveryPoint = min(st.RecoveryPoint, recoveryPointIn(last, offset))
 		st.FirstDirty = min(st.FirstDirty, offset)
 		st.KnownGaps = min(st.KnownGaps, offset)
-		// A batch that cannot be split goes completely, so only the segment is certain.
+		// A batch that cannot be split is removed whole, so only the segment's base is certain.
 		st.DurableEnd = min(st.DurableEnd, last.Base())
 	})
 	if err != nil {
@@ -173,7 +173,8 @@ func (l *Log) cutFiles(last *segment.Segment, later []*segment.Segment, offset i
 	if err := last.TruncateTo(offset); err != nil {
 		return err
 	}
-	// A reader may have taken the new generation and then aimed at bytes that are gone now.
+	// A reader may have loaded the new generation and then positioned itself in the truncated
+	// bytes.
 	l.publish(func(v *view) { v.generation++ })
 	return l.lowerStart(offset)
 }
@@ -187,8 +188,8 @@ func (l *Log) keepGapLocked(offset int64) error {
 	return err
 }
 
-// removeBackwards removes segments from the last one on, and closes those that a failure
-// leaves: only the next open can sort out what of them is there.
+// removeBackwards removes segments from last to first. After a failure it closes the remaining
+// ones: only the next open can determine which of their files still exist.
 func removeBackwards(segments []*segment.Segment) error {
 	for i, s := range slices.Backward(segments) {
 		if err := s.Remove(); err != nil {
@@ -201,9 +202,9 @@ func removeBackwards(segments []*segment.Segment) error {
 	return nil
 }
 
-// truncateProducers makes producers, transactions and leader epochs those of the log
-// below offset, and removes the snapshots above it. That nobody with a producer id
-// ever wrote is known of an open log.
+// truncateProducers resets producers, transactions and leader epochs to their state at offset, and
+// removes the snapshots above it. An open log knows if it has never had a batch with a producer id,
+// and then needs no replay.
 func (l *Log) truncateProducers(segments []*segment.Segment, offset int64) error {
 	l.producers.snapshots = nil
 	if err := l.reloadProducers(segments, offset, !l.producers.any); err != nil {
@@ -212,8 +213,8 @@ func (l *Log) truncateProducers(segments []*segment.Segment, offset int64) error
 	return l.epochs.Truncate(offset)
 }
 
-// lowerCheckpoints comes before anything is cut: the checkpoints of a log directory must
-// not promise more than what will be there.
+// lowerCheckpoints must run before any file is truncated: the checkpoints of a log directory must
+// not point past the data that remains.
 func (l *Log) lowerCheckpoints(offset int64) error {
 	if l.owner == nil {
 		return l.files.LowerLines(offset, layout.RecoveryPointName, layout.CleanerOffsetName)
@@ -221,9 +222,9 @@ func (l *Log) lowerCheckpoints(offset int64) error {
 	return l.owner.lowerCheckpoints(offset)
 }
 
-// lowerStart comes when the cut is on disk, and before anything is appended: what was
-// deleted below the start would be back if a crash came in between. The other way round
-// the log ends below its start, and begins anew there.
+// lowerStart must run after the truncation is durable and before the next append. If it ran first,
+// a crash in between would restore deleted records below the old start. In this order, a crash
+// leaves a log that ends below its start, and recovery restarts it there.
 func (l *Log) lowerStart(offset int64) error {
 	if l.files.StateNow().LogStartOffset > offset {
 		if err := l.files.ChangeState(func(st *checkpoint.State) { st.LogStartOffset = offset }); err != nil {
@@ -236,15 +237,15 @@ func (l *Log) lowerStart(offset int64) error {
 	return l.owner.lowerStart(offset)
 }
 
-// lowerUnstable comes before readers find the markers of transactions gone: what is
-// above, and what belongs to a transaction that is open again, is not for readers of
-// committed records from now on. It is raised when they know where the log ends.
+// lowerUnstable must run before readers can see that transaction markers are gone. It hides from
+// read-committed readers everything above the truncation, and the records of transactions that are
+// open again. The offset is raised again once the new log end is published.
 func (l *Log) lowerUnstable(offset int64) { l.unstable.Store(min(l.unstable.Load(), offset)) }
 
 func (l *Log) lowerDurable(offset int64) { l.durable.Store(min(l.durable.Load(), offset)) }
 
-// publishTruncated tells readers, before the files change, that what they find
-// from now on ends at offset, and that all from lowest on is not what it was.
+// publishTruncated notifies readers, before the files change, that the log now ends at offset and
+// that anything they have read from lowest on is invalid.
 func (l *Log) publishTruncated(keep []*segment.Segment, offset, lowest int64) {
 	l.watermark.Store(min(l.watermark.Load(), offset))
 	l.end.Store(offset)
@@ -268,8 +269,8 @@ func (l *Log) restartLocked(offset int64) error {
 	}
 	old := l.set().Slice()
 	l.append.replicated = segment.OffsetRange{}
-	// A crash may leave them, and the new start: below it nothing is taken for what a crash
-	// has kept from the disk.
+	// A crash may leave the old segments together with the new start. Recovery does not accept a
+	// torn write below the start, so fsync them first.
 	if min(offset, l.end.Load()) > l.durable.Load() {
 		if err := l.syncLocked(); err != nil {
 			return err
@@ -278,8 +279,8 @@ func (l *Log) restartLocked(offset int64) error {
 	l.append.tail, l.append.unwritten = unwritten{}, nil
 	l.lowerDurable(offset)
 	l.lowerUnstable(offset)
-	// Old segments go before the new one comes: between the two the state
-	// file alone knows where the log starts.
+	// The old segments are removed before the new one is created. In between, only the state file
+	// records where the log starts.
 	err := l.forgetProducers(offset)
 	if err == nil {
 		err = l.files.ChangeState(func(st *checkpoint.State) {
@@ -326,8 +327,8 @@ func (l *Log) publishEmpty(s *segment.Segment) {
 	l.durable.Store(offset)
 }
 
-// publishRemains lets readers go on after replaceAll has failed, which has closed all old
-// segments. They get those whose files are still there.
+// publishRemains keeps the log readable after replaceAll has failed and closed all old segments. It
+// reopens, read-only, those whose files still exist.
 func (l *Log) publishRemains(old []*segment.Segment, offset int64) {
 	o := l.segmentOptions()
 	o.ReadOnly = true
@@ -361,12 +362,14 @@ func (l *Log) moveStart(offset int64) error {
 	return nil
 }
 
-// raiseStart has producers, leader epochs and who waits below know of a new log start.
+// raiseStart passes a new log start to the producer state and the leader epochs, and wakes readers
+// that wait below it.
 func (l *Log) raiseStart(offset int64) {
 	l.arrivals.announce()
 	l.append.Lock()
 	defer l.append.Unlock()
 	l.producers.OnLogStart(offset)
-	// A list that begins too early says nothing wrong: it is saved when it changes.
+	// An epoch list that begins too early is still correct, so it is saved only with its next
+	// change.
 	l.epochs.TruncateFromStart(offset)
 }

@@ -52,8 +52,8 @@ func (l *Log) judgeCutLocked(offset int64, force bool) (split bool, err error) {
 	return false, nil
 }
 
-// batchAround returns the batch of s that may have offsets on both sides of offset. It leaves out a
-// damaged one, of which nothing can be saved.
+// batchAround returns the batch of s that may have offsets on both sides of offset. It ignores a
+// damaged batch, since none of its records can be kept.
 func batchAround(s *segment.Segment, offset int64) (b record.Batch, found bool, err error) {
 	var c segment.Scanner
 	var h record.Summary

@@ -16,11 +16,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// storeys orders the source files of this package, from the lowest up. A function may use the
-// functions, types, constants and variables of its own storey and of those below.
-// A name also stands for the files that
-// have it as a prefix: "dir" for dir.go and dir_list.go.
-var storeys = []struct{ name, files string }{
+// layers orders the source files of this package, from the lowest up. A function may use the
+// functions, types, constants and variables of its own layer and of those below. A name also stands
+// for the files that have it as a prefix: "dir" for dir.go and dir_list.go.
+var layers = []struct{ name, files string }{
 	{"state", "log offsets results events handles options validate config errors"},
 	{"producers", "producers epochs"},
 	{"syncing and rolling", "sync roll"},
@@ -34,15 +33,15 @@ var storeys = []struct{ name, files string }{
 	{"tools", "inspect backup doc"},
 }
 
-func storeyOf(t *testing.T, file string) int {
-	for i, storey := range storeys {
-		for name := range strings.FieldsSeq(storey.files) {
+func layerOf(t *testing.T, file string) int {
+	for i, layer := range layers {
+		for name := range strings.FieldsSeq(layer.files) {
 			if file == name+".go" || strings.HasPrefix(file, name+"_") {
 				return i
 			}
 		}
 	}
-	t.Fatalf("%s has no storey: add it to storeys, and to docs/architecture.md", file)
+	t.Fatalf("%s has no layer: add it to layers, and to docs/architecture.md", file)
 	return 0
 }
 
@@ -59,8 +58,8 @@ func TestCallsPointDown(t *testing.T) {
 		}
 		calls++
 		caller, callee := fset.Position(id.Pos()), fset.Position(used.Pos()).Filename
-		if from, to := storeyOf(t, caller.Filename), storeyOf(t, callee); from < to {
-			t.Errorf("%s (%s) uses %s in %s (%s)", caller, storeys[from].name, id.Name, callee, storeys[to].name)
+		if from, to := layerOf(t, caller.Filename), layerOf(t, callee); from < to {
+			t.Errorf("%s (%s) uses %s in %s (%s)", caller, layers[from].name, id.Name, callee, layers[to].name)
 		}
 	}
 	require.Greater(t, calls, 500)
@@ -94,10 +93,10 @@ func typeCheck(t *testing.T, fset *token.FileSet) (*types.Package, map[*ast.Iden
 	return pkg, info.Uses
 }
 
-func TestTheManualListsTheStoreys(t *testing.T) {
+func TestTheManualListsTheLayers(t *testing.T) {
 	rows := ""
-	for _, storey := range storeys {
-		rows = "| " + storey.name + " | `" + strings.ReplaceAll(storey.files, " ", "`, `") + "` |\n" + rows
+	for _, layer := range layers {
+		rows = "| " + layer.name + " | `" + strings.ReplaceAll(layer.files, " ", "`, `") + "` |\n" + rows
 	}
 	require.True(t, strings.Contains(manualPages(t)["docs/architecture.md"], rows), "docs/architecture.md lacks:\n%s", rows)
 }

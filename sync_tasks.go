@@ -11,29 +11,30 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// chores is the work that no caller waits for. One goroutine does it, and runs while any is
-// due. A caller who needs a chore done now takes the turn and does it.
-type chores struct {
-	// turn is held during a chore, and by a truncation, which would undo what one has found.
+// tasks is the log's background work. One goroutine runs the tasks, and exits when none is due. A
+// caller that needs a task done now runs it itself, under the turn lock.
+type tasks struct {
+	// turn is held during a task. A truncation holds it too, since it would invalidate the offsets
+	// and segments that a running task has read.
 	turn             sync.Mutex
-	snapshotsUnnamed atomic.Bool // their names may not be on disk; changed in a turn
+	snapshotsUnnamed atomic.Bool // new snapshots need a directory fsync; changed under turn
 
 	sync.Mutex
-	due     [choreKinds]func()
+	due     [taskKinds]func()
 	running bool
 }
 
-// The kinds of chores, in the order in which they are done.
+// The kinds of tasks, in the order in which they run.
 const (
-	choreFlush = iota
-	choreRecoveryPoint
-	choreKinds
+	taskFlush = iota
+	taskRecoveryPoint
+	taskKinds
 )
 
-// ask has a chore done soon, and once for all who ask until then. What is asked for after
-// Close has begun is left to Close.
-func (l *Log) ask(kind int, do func()) {
-	c := &l.chores
+// schedule runs a task soon in the background. Requests of one kind coalesce until the task starts.
+// Once Close has begun no goroutine starts, and Close does the work itself.
+func (l *Log) schedule(kind int, do func()) {
+	c := &l.tasks
 	c.Lock()
 	defer c.Unlock()
 	if c.due[kind] = do; !c.running {
@@ -42,7 +43,7 @@ func (l *Log) ask(kind int, do func()) {
 	}
 }
 
-func (c *chores) run() {
+func (c *tasks) run() {
 	for more := true; more; {
 		c.Lock()
 		due := c.due
@@ -58,15 +59,16 @@ func (c *chores) run() {
 	}
 }
 
-// startFlush follows a roll. If the flush fails, the next one or Close does its work.
+// startFlush schedules flushSealed after a roll. If it fails, the next flush or Close does its
+// work.
 func (l *Log) startFlush() {
-	l.ask(choreFlush, func() {
+	l.schedule(taskFlush, func() {
 		base, err := l.flushSealed()
 		if err != nil {
 			return
 		}
 		if l.told.sealed.Swap(base) != base {
-			// The event may block or use the log. Close waits for this chore, and so for the event.
+			// The event may block or use the log. Close waits for this task, and so for the event.
 			l.life.background.Go(func() { l.tellSealed(base) })
 		}
 		l.expireIdleProducers()
@@ -76,8 +78,8 @@ func (l *Log) startFlush() {
 // flushSealed makes the sealed segments durable with their indexes and producer snapshots,
 // and moves the recovery point past them. It returns the base offset of the next segment.
 func (l *Log) flushSealed() (base int64, err error) {
-	l.chores.turn.Lock()
-	defer l.chores.turn.Unlock()
+	l.tasks.turn.Lock()
+	defer l.tasks.turn.Unlock()
 	l.append.Lock()
 	sealed, base := slices.Clone(l.append.sealed), l.set().Active.Base()
 	l.append.Unlock()
@@ -94,7 +96,7 @@ func (l *Log) flushSealed() (base int64, err error) {
 	if err := errors.Join(l.sync.journal.Release(base), l.writeSnapshots(base)); err != nil {
 		return base, err
 	}
-	if l.durable.Load() >= base { // else the roll was after a gap, and has moved the point
+	if l.durable.Load() >= base { // otherwise the roll skipped offsets and has moved the point itself
 		l.raiseRecoveryPoint(base)
 	}
 	// Last, since a resume point needs every segment from the recovery point on.
@@ -104,12 +106,13 @@ func (l *Log) flushSealed() (base int64, err error) {
 	return base, nil
 }
 
-// startMovingPoint has the recovery point follow what is durable in the active segment. A
-// segment of 1 GiB fills slowly, and damage above the point passes for what a crash leaves.
+// startMovingPoint schedules a task that advances the recovery point to the durable part of the
+// active segment. Waiting for a roll is not enough: a 1 GiB segment fills slowly, and recovery
+// treats corruption above the point as a torn write.
 func (l *Log) startMovingPoint() {
-	l.ask(choreRecoveryPoint, func() {
-		l.chores.turn.Lock()
-		defer l.chores.turn.Unlock()
+	l.schedule(taskRecoveryPoint, func() {
+		l.tasks.turn.Lock()
+		defer l.tasks.turn.Unlock()
 		l.append.Lock()
 		active, durable := l.set().Active, l.durable.Load()
 		if len(l.append.sealed) > 0 || l.append.failed != nil { // a flush comes first
@@ -126,12 +129,13 @@ func (l *Log) startMovingPoint() {
 	})
 }
 
-// recoveryPointIn is the highest recovery point in an active segment that is durable up to
-// end. It stays one short: a roll may begin the next segment at end, and the point must not
-// pass a segment before that is trimmed.
+// recoveryPointIn returns the highest recovery point in an active segment that is durable up to
+// end. It stays one below end: a roll may begin the next segment at end, and the point must not
+// pass a segment until that segment is trimmed.
 func recoveryPointIn(active *segment.Segment, end int64) int64 { return max(active.Base(), end-1) }
 
-// raiseRecoveryPoint may fail: a point that stays behind only means more to scan.
+// raiseRecoveryPoint saves a higher recovery point. It ignores errors, since a stale point only
+// makes recovery scan more.
 func (l *Log) raiseRecoveryPoint(point int64) {
 	l.append.Lock()
 	producers := l.producers.any
@@ -142,8 +146,8 @@ func (l *Log) raiseRecoveryPoint(point int64) {
 	})
 }
 
-// writeSnapshots durably writes the producer snapshots that were captured up to an offset.
-// One that fails stays for the next time, and stops no other. The caller has the turn.
+// writeSnapshots durably writes the producer snapshots that were captured up to an offset. A
+// snapshot that fails stays queued and does not block the others. The caller holds tasks.turn.
 func (l *Log) writeSnapshots(upTo int64) (err error) {
 	l.append.Lock()
 	due := slices.Clone(l.producers.snapshots)
@@ -153,11 +157,11 @@ func (l *Log) writeSnapshots(upTo int64) (err error) {
 			err = errors.Join(err, l.writeSnapshot(s))
 		}
 	}
-	if !l.chores.snapshotsUnnamed.Load() {
+	if !l.tasks.snapshotsUnnamed.Load() {
 		return err
 	}
 	unnamed := l.opts.FS.SyncDir(l.files.Path)
-	l.chores.snapshotsUnnamed.Store(unnamed != nil)
+	l.tasks.snapshotsUnnamed.Store(unnamed != nil)
 	return errors.Join(err, unnamed)
 }
 
@@ -170,7 +174,7 @@ func (l *Log) writeSnapshot(s *producerstate.Snapshot) error {
 	if _, err := l.producers.Publish(s); err != nil {
 		return err
 	}
-	l.chores.snapshotsUnnamed.Store(true)
+	l.tasks.snapshotsUnnamed.Store(true)
 	l.producers.snapshots = slices.DeleteFunc(l.producers.snapshots, func(other *producerstate.Snapshot) bool { return other == s })
 	return nil
 }
