@@ -17,8 +17,8 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// This file decides whether an append may happen now: its condition must hold, and the
-// log must have room.
+// This file decides whether an append may happen now: its condition must hold, and the log must
+// stay within MaxBytes.
 
 // A Condition must hold for an append to happen; see AppendOptions.If. The check and
 // the append are one atomic step. The zero value always holds.
@@ -69,22 +69,23 @@ type admission struct {
 	// These belong to the check that is atomic with an append, so the append lock guards them.
 	watches     keyindex.Watches
 	lookedUp    *keyLookup      // for the append under way
-	counted     *segmentset.Set // the set that sealedBytes is about
+	counted     *segmentset.Set // the set for which sealedBytes was computed
 	sealedBytes int64
 
-	// queue lets one writer at a time wait for room, so that a reader's step wakes one.
+	// queue lets one writer at a time wait for free space, so that a reader's progress wakes only
+	// one.
 	queue     chan struct{}
 	makeQueue sync.Once
 }
 
-// keyLookup is the last offset of a key, and what tells whether it still is.
+// keyLookup is the last offset of a key, with the counters that detect whether it has become stale.
 type keyLookup struct {
 	offset, generation, changes int64
 	watch                       *keyindex.Watch
 }
 
-// appendAdmitted writes a batch at the log end, or finds that it is there. It
-// waits for room only if wait is set.
+// appendAdmitted writes a batch at the log end, or detects that it is a duplicate. It waits for
+// free space only if wait is set.
 func (l *Log) appendAdmitted(ctx context.Context, wait bool, b record.Batch, opts *AppendOptions) (at AppendResult, err error) {
 	if err := l.fits(b); err != nil {
 		return at, err
@@ -99,7 +100,7 @@ func (l *Log) appendAdmitted(ctx context.Context, wait bool, b record.Batch, opt
 		}
 		switch {
 		case err == nil:
-			l.tellReplicaChanged()
+			l.notifyReplicaChanged()
 			return at, l.finishAppend(at.LastOffset, opts)
 		case errors.Is(err, errStale), errors.Is(err, ErrTruncated): // look the key up again
 			err = nil
@@ -111,7 +112,7 @@ func (l *Log) appendAdmitted(ctx context.Context, wait bool, b record.Batch, opt
 		case errors.Is(err, ErrFull) && wait:
 			err = l.WaitForRoom(ctx, b.Size())
 		case errors.Is(err, ErrFull):
-			err = l.makeRoom(ctx, b.Size())
+			err = l.reclaimSpace(ctx, b.Size())
 		}
 		if err != nil {
 			return AppendResult{}, err
@@ -119,7 +120,8 @@ func (l *Log) appendAdmitted(ctx context.Context, wait bool, b record.Batch, opt
 	}
 }
 
-// appendIfKey looks the key up while other appends go on, and watches what they write.
+// appendIfKey looks the key up without the append lock. A watch records concurrent appends of that
+// key.
 func (l *Log) appendIfKey(ctx context.Context, b record.Batch, opts *AppendOptions) (AppendResult, error) {
 	a, key := &l.admission, []byte(opts.If.key)
 	l.append.Lock()
@@ -145,9 +147,9 @@ func (l *Log) appendIfKey(ctx context.Context, b record.Batch, opts *AppendOptio
 	return l.appendAssignedLocked(b, opts)
 }
 
-// admitLocked refuses a batch whose condition fails or that has no room.
+// admitLocked refuses a batch whose condition fails or that would exceed MaxBytes.
 func (l *Log) admitLocked(b record.Batch, opts *AppendOptions) error {
-	if b.IsControl() { // readers may need the marker before they can make room
+	if b.IsControl() { // readers may need the marker to advance their holds and free space
 		return opts.unconditional()
 	}
 	if opts != nil {
@@ -159,10 +161,10 @@ func (l *Log) admitLocked(b record.Batch, opts *AppendOptions) error {
 	if limit == 0 {
 		return nil
 	}
-	if _, err := l.roomLocked(b.Size()); err != nil {
+	if _, err := l.checkSpaceLocked(b.Size()); err != nil {
 		return err
 	}
-	if l.set().Active.End() > limit/8 { // room is freed a segment at a time
+	if l.set().Active.End() > limit/8 { // space is freed a segment at a time
 		return l.rollLocked(l.end.Load())
 	}
 	return nil
@@ -238,8 +240,8 @@ func (o *Options) compressedRecordFits(r *Record) error {
 // maxRecordOverhead is the most that the lengths, deltas and attributes of a record take.
 const maxRecordOverhead = 36
 
-// roomLocked returns the size of the log, and ErrFull if n more bytes exceed MaxBytes.
-func (l *Log) roomLocked(n int) (size int64, err error) {
+// checkSpaceLocked returns the size of the log, and ErrFull if n more bytes exceed MaxBytes.
+func (l *Log) checkSpaceLocked(n int) (size int64, err error) {
 	a, set, limit := &l.admission, l.set(), l.settings().MaxBytes
 	if a.counted != set {
 		if size, err = l.size(); err != nil {
@@ -256,13 +258,13 @@ func (l *Log) roomLocked(n int) (size int64, err error) {
 	return size, fmt.Errorf("%w: it has %d bytes, the batch %d, and Options.MaxBytes is %d", ErrFull, size, n, limit)
 }
 
-// makeRoom removes segments that all holds have passed, until n more bytes fit.
-func (l *Log) makeRoom(ctx context.Context, n int) error {
+// reclaimSpace removes segments that all holds have passed, until n more bytes fit.
+func (l *Log) reclaimSpace(ctx context.Context, n int) error {
 	for progress := true; ; {
 		l.append.Lock()
 		size, set, err := int64(0), l.set(), l.writableLocked()
 		if err == nil {
-			size, err = l.roomLocked(n)
+			size, err = l.checkSpaceLocked(n)
 		}
 		l.append.Unlock()
 		if !errors.Is(err, ErrFull) {
@@ -275,7 +277,7 @@ func (l *Log) makeRoom(ctx context.Context, n int) error {
 			return fmt.Errorf("%w; %s", err, l.holds.Remedy(upper, size))
 		}
 		removed, err := l.removePassed(ctx, n)
-		l.tellRemoved(removed)
+		l.notifyRemoved(removed)
 		if err != nil {
 			return err
 		}
@@ -283,8 +285,9 @@ func (l *Log) makeRoom(ctx context.Context, n int) error {
 	}
 }
 
-// removePassed leaves the files to the background. A removal takes two syncs however many
-// segments go, so it lets those of earlier calls pile up to half the limit before it waits.
+// removePassed detaches segments for reclaimSpace, and removes their files in the background. A
+// removal costs two fsyncs for any number of segments, so removePassed waits for earlier removals
+// only once they exceed half of MaxBytes, or are urgent.
 func (l *Log) removePassed(ctx context.Context, n int) (RetentionResult, error) {
 	l.maintain.Lock()
 	defer l.maintain.Unlock()
@@ -308,8 +311,8 @@ func (l *Log) removePassed(ctx context.Context, n int) (RetentionResult, error) 
 	return removed, err
 }
 
-// roomCheckInterval is how soon a waiting writer notices a compaction or a new limit.
-const roomCheckInterval = 250 * time.Millisecond
+// spaceCheckInterval is how soon a waiting writer notices a compaction or a new limit.
+const spaceCheckInterval = 250 * time.Millisecond
 
 // WaitForRoom returns when a batch of so many bytes fits below Options.MaxBytes. It
 // reserves nothing. If ctx ends first, the error matches both ErrFull and that of ctx.
@@ -317,7 +320,7 @@ const roomCheckInterval = 250 * time.Millisecond
 func (l *Log) WaitForRoom(ctx context.Context, bytes int) error {
 	a := &l.admission
 	a.makeQueue.Do(func() { a.queue = make(chan struct{}, 1) })
-	err := l.makeRoom(ctx, bytes)
+	err := l.reclaimSpace(ctx, bytes)
 	if !errors.Is(err, ErrFull) {
 		return err
 	}
@@ -328,11 +331,11 @@ func (l *Log) WaitForRoom(ctx context.Context, bytes int) error {
 	}
 	for ctx.Err() == nil && errors.Is(err, ErrFull) {
 		changed, moved := l.arrivals.Subscribe(), l.holds.Moved.Subscribe()
-		if err = l.makeRoom(context.WithoutCancel(ctx), bytes); errors.Is(err, ErrFull) {
+		if err = l.reclaimSpace(context.WithoutCancel(ctx), bytes); errors.Is(err, ErrFull) {
 			select {
 			case <-changed:
 			case <-moved:
-			case <-time.After(roomCheckInterval):
+			case <-time.After(spaceCheckInterval):
 			case <-ctx.Done():
 			}
 		}

@@ -99,7 +99,7 @@ func (l lingering) Write(b record.Batch) error {
 
 func (l lingering) MakeRoom(cause error, bytes int) error {
 	if errors.Is(cause, ErrFull) {
-		return l.makeRoom(context.Background(), bytes)
+		return l.reclaimSpace(context.Background(), bytes)
 	} else if l.freedSpaceFor(cause) {
 		return nil
 	}
@@ -107,7 +107,7 @@ func (l lingering) MakeRoom(cause error, bytes int) error {
 }
 
 func (l lingering) Finish(lastOffset int64, sync bool) error {
-	l.tellReplicaChanged()
+	l.notifyReplicaChanged()
 	policy := SyncNever
 	if sync {
 		policy = l.settings().Sync

@@ -27,11 +27,11 @@ type CleanerOptions struct {
 // in a loop, and pause when it finds nothing. A Dir has its own Cleaner. It is safe for
 // concurrent use.
 type Cleaner struct {
-	working chan struct{} // has room for the one who compacts
+	working chan struct{} // semaphore: one compaction at a time
 	cleaner *compaction.Cleaner
 
-	// retry is after what time a log that was set aside has another try, unless it is
-	// damaged. 0 means never.
+	// retry is the delay before a log that was set aside is retried, unless it is damaged. 0 means
+	// never.
 	retry time.Duration
 	// report is called when a log was compacted or, with an error, set aside. It may be
 	// nil.
@@ -48,8 +48,8 @@ type putAside struct {
 	succeeded int64 // compactions of the log until then
 }
 
-// stands reports whether l is still set aside. A compaction that has worked since takes it
-// back in, and a log that is opened again is another Log.
+// stands reports whether l is still set aside. A later successful compaction clears that state, and
+// so does a reopen, which creates another Log.
 func (a putAside) stands(l *Log) bool { return !l.closed() && l.rewriter.Compactions() == a.succeeded }
 
 // CleanerStats are figures of a Cleaner since it was made.
@@ -58,12 +58,12 @@ type CleanerStats struct {
 	Runs, Failed int64
 	// Read and Kept are what the runs have read and left.
 	Read, Kept Volume
-	// Looked is when the logs were last looked through, and Cleaned when one of them was
-	// last compacted, which took LastRun. They are zero if there was no such time.
+	// Looked is when the logs were last checked, and Cleaned when one of them was last compacted,
+	// which took LastRun. They are zero if that has not happened yet.
 	Looked, Cleaned time.Time
 	LastRun         time.Duration
-	// DirtiestRatio is the largest share of a dirty part when the logs were last looked
-	// through, and MostOverdue the longest that Options.MaxCompactionLag was exceeded.
+	// DirtiestRatio is the largest dirty ratio at the last check, and MostOverdue the longest that
+	// Options.MaxCompactionLag was exceeded.
 	DirtiestRatio float64
 	MostOverdue   time.Duration
 	// MapFill is the share of the memory for keys that was used last.
@@ -109,7 +109,7 @@ func (c *Cleaner) CleanWorst(ctx context.Context, logs []*Log) (*Log, error) {
 			return l, nil
 		case cause != nil:
 			return nil, cause
-		case err == nil, // what was due lies above what is on disk, or was cleaned by others
+		case err == nil, // the dirty part is not durable yet, or another caller has cleaned it
 			errors.Is(err, ErrClosed), errors.Is(err, ErrCompactionAborted), errors.Is(err, ErrCompactionPaused):
 			passed[l] = true
 		default:
@@ -119,7 +119,8 @@ func (c *Cleaner) CleanWorst(ctx context.Context, logs []*Log) (*Log, error) {
 	}
 }
 
-// worst chooses. A log that cannot say how dirty it is is set aside, too.
+// worst returns the dirtiest log that is due. It sets aside a log whose dirtiness cannot be
+// determined.
 func (c *Cleaner) worst(ctx context.Context, logs []*Log, passed map[*Log]bool) *Log {
 	now := time.Now()
 	c.takeBack()
@@ -156,7 +157,7 @@ func (c *Cleaner) isAside(l *Log, now time.Time) bool {
 	return is && (c.retry == 0 || errors.Is(aside.err, ErrCorrupt) || now.Sub(aside.at) < c.retry)
 }
 
-// SetAside tells of it once, however often it is tried again.
+// setAside marks l as uncleanable. It does not report a retry that fails with the same error.
 func (c *Cleaner) setAside(l *Log, err error) {
 	c.mu.Lock()
 	before, again := c.aside[l]
@@ -203,7 +204,7 @@ func (c *Cleaner) release() {
 	}
 }
 
-// Retry takes a log back in that was set aside.
+// Retry makes a log that was set aside eligible for compaction again.
 func (c *Cleaner) Retry(l *Log) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

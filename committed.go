@@ -40,7 +40,8 @@ func (l *Log) LastStableOffset() (int64, error) {
 	return l.lastStable(), nil
 }
 
-// stableAsIs is LastStableOffset for one who holds maintain, which Refresh takes.
+// stableAsIs is LastStableOffset without a refresh, for a caller that holds maintain, which Refresh
+// takes.
 func (l *Log) stableAsIs() (int64, error) {
 	if l.opts.ReadOnly {
 		l.append.Lock()

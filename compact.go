@@ -96,8 +96,8 @@ func (l *Log) compact(ctx context.Context, c *compaction.Cleaner, opts CompactOp
 	for _, s := range r.Segments {
 		res.Segments = append(res.Segments, CompactedSegments(s))
 	}
-	if l.tellCompacted(res, opts.DryRun, err); err != nil {
-		return res, fmt.Errorf("compact: %w", l.tellDamaged(err))
+	if l.notifyCompacted(res, opts.DryRun, err); err != nil {
+		return res, fmt.Errorf("compact: %w", l.notifyDamaged(err))
 	}
 	return res, nil
 }
@@ -106,12 +106,12 @@ func (l *Log) compact(ctx context.Context, c *compaction.Cleaner, opts CompactOp
 // return ErrCompactionPaused, until each pause has had its ResumeCompaction.
 func (l *Log) PauseCompaction() { l.rewriter.Pause() }
 
-// ResumeCompaction takes back one call of PauseCompaction.
+// ResumeCompaction undoes one call of PauseCompaction.
 func (l *Log) ResumeCompaction() { l.rewriter.Resume() }
 
-// Dirtiness tells what there is to compact. It looks at each segment's size, and with a lag
-// at the ends of the dirty ones. If nothing else is due, it reads the clean part of a writable
-// log once, to learn when its tombstones expire.
+// Dirtiness reports what there is to compact. It reads each segment's size and, if a compaction lag
+// is set, the ends of the dirty segments. If nothing else is due, it reads the clean part of a
+// writable log once, to learn when its tombstones expire.
 func (l *Log) Dirtiness() (Dirtiness, error) {
 	d, err := l.rewriter.Dirtiness(context.Background(), time.Now(), false)
 	return Dirtiness(d), err

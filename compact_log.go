@@ -54,7 +54,7 @@ func (l rewritten) Retrying(read func() error) error {
 
 func (l rewritten) FlushSealed() error {
 	base, err := l.flushSealed()
-	if err == nil && base != l.told.sealed.Load() {
+	if err == nil && base != l.notified.sealed.Load() {
 		l.startFlush() // for the event, which must not run here: it may compact
 	}
 	return err

@@ -24,7 +24,7 @@ type PackOptions struct {
 	BatchBytes int
 	// BytesPerSecond limits what is read and written, together. Default: no limit.
 	BytesPerSecond int64
-	// Progress, if not nil, is told now and then how many bytes of the log are done. It must not
+	// Progress, if not nil, is called periodically with the number of bytes done. It must not
 	// truncate, compact or close the log.
 	Progress func(done, total int64)
 }
@@ -34,42 +34,42 @@ type PackOptions struct {
 // Batches that a producer may send again stay as they are, and so do segments from the first
 // open transaction on. Each call reads the whole log; Options.Pack reads each segment once.
 //
-// Pack takes turns with Compact, runs beside appends and reads as that does, and ends with
-// the same errors. It skips a damaged segment, packs the rest, and returns the damage.
-// It refuses a log with Options.Replicated: followers need the batches of their leader.
+// Pack and Compact exclude each other. Like Compact, Pack runs concurrently with appends and reads,
+// and ends with the same errors. It skips a damaged segment, packs the rest, and returns the
+// damage. It refuses a log with Options.Replicated: followers need the batches of their leader.
 func (l *Log) Pack(ctx context.Context, opts *PackOptions) (PackResult, error) {
 	if err := packFits(true, l.opts.Replicated); err != nil {
 		return PackResult{}, fmt.Errorf("pack: %w", err)
 	}
 	opts = cmp.Or(opts, &PackOptions{})
 	res, err := l.rewriter.Pack(ctx, rewrite.PackOptions(*opts))
-	return l.tellPacked(res, opts.DryRun, err)
+	return l.notifyPacked(res, opts.DryRun, err)
 }
 
-func (l *Log) tellPacked(done rewrite.PackResult, dryRun bool, err error) (PackResult, error) {
+func (l *Log) notifyPacked(done rewrite.PackResult, dryRun bool, err error) (PackResult, error) {
 	r := PackResult{Before: done.Before, After: done.After, WaitingBytes: done.WaitingBytes, NextOffset: done.NextOffset, Elapsed: done.Elapsed}
 	for _, s := range done.Segments {
 		r.Segments = append(r.Segments, PackedSegment(s))
 	}
 	if !dryRun && len(r.Segments) > 0 {
-		l.tellReplicaChanged()
+		l.notifyReplicaChanged()
 		l.logger().Info("packed", "segments", len(r.Segments), "bytes", r.Before.Bytes, "left", r.After.Bytes, "elapsed", r.Elapsed)
 		if f := l.opts.Events.Packed; f != nil {
 			f(r)
 		}
 	}
 	if err != nil {
-		return r, fmt.Errorf("pack %s: %w", l.files.Path, l.tellDamaged(err))
+		return r, fmt.Errorf("pack %s: %w", l.files.Path, l.notifyDamaged(err))
 	}
 	return r, nil
 }
 
 func (l *Log) packDue(ctx context.Context, bytesPerSecond int64) error {
 	res, err := l.rewriter.PackDue(ctx, bytesPerSecond, l.opts.ProducerIDExpiration/4)
-	if errors.Is(err, ErrClosed) || errors.Is(err, ErrFailed) { // a failed log has said so
+	if errors.Is(err, ErrClosed) || errors.Is(err, ErrFailed) { // a failed log has already reported its error
 		err = nil
 	}
-	_, err = l.tellPacked(res, false, err)
+	_, err = l.notifyPacked(res, false, err)
 	return err
 }
 

@@ -54,10 +54,10 @@ type Dir struct {
 		revision   int64
 		others     []PartitionInfo
 		closed     bool
-		// doubtful: a partition was deleted, and it is not known that this is on disk.
+		// doubtful is set while the deletion of a partition is not known to be durable.
 		doubtful bool
 	}
-	// ending is of Close; err is what it has returned.
+	// ending is the state of Close; err is its result.
 	ending struct {
 		sync.Once
 		err error
@@ -76,8 +76,8 @@ type Dir struct {
 	unsynced syncQueue
 
 	lock        io.Closer
-	wasClean    bool  // the marker of a clean shutdown was there
-	brokerEpoch int64 // that the marker names, -1 if it does not
+	wasClean    bool  // the clean-shutdown marker existed at the open
+	brokerEpoch int64 // from that marker, or -1
 	findings    []error
 	metadata    *brokermeta.Metadata // nil unless a broker has left it
 
@@ -158,8 +158,8 @@ func (d *Dir) checkDirectory() error {
 	return logfiles.RefuseBackup(entries)
 }
 
-// start reads what is there. The marker of a clean shutdown goes off the disk before
-// any log is touched: a crash from here on must not find it (KAFKA-10471).
+// start reads the directory. It durably removes the clean-shutdown marker before any log is
+// touched, so that the marker is absent after any later crash (KAFKA-10471).
 func (d *Dir) start(given Options) error {
 	if err := d.identify(); err != nil {
 		return err
@@ -204,8 +204,8 @@ func (d *Dir) readCleanMarker() error {
 	return nil
 }
 
-// identify compares meta.properties with what it must say, or writes it. What it says
-// matters to nobody else here.
+// identify checks meta.properties against DirOptions.Identity, or writes it. Nothing else here
+// depends on its content.
 func (d *Dir) identify() error {
 	path := d.file(layout.MetaPropertiesName)
 	found, err := checkpoint.ReadMetaProperties(d.opts.FS, path)
@@ -227,7 +227,8 @@ func (d *Dir) identify() error {
 	if expected.DirectoryID.IsZero() {
 		expected.DirectoryID = found.DirectoryID
 	}
-	// Version 0, of brokers of old, need not say either (MetaPropertiesEnsemble.verify).
+	// In version 0, which old brokers wrote, both fields are optional
+	// (MetaPropertiesEnsemble.verify).
 	if reserved(found.DirectoryID) || found.ClusterID != "" && found.ClusterID != expected.ClusterID ||
 		found.NodeID != checkpoint.NoNodeID && found.NodeID != expected.NodeID || found.DirectoryID != expected.DirectoryID {
 		return fmt.Errorf("%w: meta.properties says cluster %q, node %d, directory %s", ErrIdentity, found.ClusterID, found.NodeID, found.DirectoryID)
@@ -235,15 +236,15 @@ func (d *Dir) identify() error {
 	return nil
 }
 
-// reserved reports whether an id is one of the hundred that Kafka gives no directory
-// (DirectoryId.reserved). The first of them means that there is none.
+// reserved reports whether id is one of the 100 that Kafka never assigns to a directory
+// (DirectoryId.reserved). The first of them means "unassigned".
 func reserved(id checkpoint.UUID) bool {
 	last := len(id) - 1
 	return !id.IsZero() && id[last] < 100 && checkpoint.UUID(append(make([]byte, last, len(id)), id[last])) == id
 }
 
-// list finds the partitions, as Kafka does also where a link leads to one on another disk.
-// What is not one is left alone, whatever it is.
+// list finds the partitions. Like Kafka, it follows symlinks to partitions on other disks. It
+// leaves all other entries alone.
 func (d *Dir) list() error {
 	entries, err := d.opts.FS.ReadDir(d.path)
 	if err != nil {
@@ -259,7 +260,7 @@ func (d *Dir) list() error {
 	return nil
 }
 
-// addEntryLocked takes in what is in the directory. checkpoints and mu are held.
+// addEntryLocked registers one directory entry. The caller holds checkpoints and mu.
 func (d *Dir) addEntryLocked(e fs.DirEntry) {
 	if layout.ReservedDir(e.Name()) || !vfs.IsDir(d.opts.FS, d.path, e) {
 		return
@@ -271,7 +272,7 @@ func (d *Dir) addEntryLocked(e fs.DirEntry) {
 		info.State = PartitionUnknown
 	case name.State == layout.Live:
 		p := d.newPartition(topicPartition{name.Topic, name.Partition})
-		d.checkpoints.tell(p)
+		d.checkpoints.applyTo(p)
 		p.brokerClosed = d.wasClean
 		d.mu.partitions[p.topicPartition] = p
 		d.countLocked(p.topic, 1)
@@ -292,7 +293,7 @@ func (d *Dir) addEntryLocked(e fs.DirEntry) {
 // Path is the path of the directory, an absolute one.
 func (d *Dir) Path() string { return d.path }
 
-// begin refuses a call after Close, and has Close wait until it calls working.Done.
+// begin returns an error after Close. Otherwise Close waits until the caller calls working.Done.
 func (d *Dir) begin() error {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
@@ -315,7 +316,8 @@ func (d *Dir) EnsurePartition(topic string, n int32) (*Log, error) {
 	return l, err
 }
 
-// all are the live partitions, by topic and number. The slice is not to be changed.
+// all returns the live partitions, sorted by topic and number. The caller must not change the
+// slice.
 func (d *Dir) all() []*partition {
 	d.mu.RLock()
 	sorted := d.mu.sorted
@@ -387,8 +389,8 @@ func (d *Dir) closeLogs() []error {
 	return errs
 }
 
-// isSound reports whether every log is closed and in order. One that was not opened is
-// if the directory was when the Dir was opened: nobody has touched it since.
+// isSound reports whether every log was closed cleanly. A log that was never opened is unchanged,
+// so it counts as clean if the directory had its clean-shutdown marker at the open.
 func (d *Dir) isSound() bool {
 	d.mu.RLock()
 	doubtful := d.mu.doubtful

@@ -40,8 +40,8 @@ func (d *Dir) CheckFiles() error {
 	return errors.Join(errs...)
 }
 
-// checkUnsyncedFiles does for the logs with unsynced records what a sync would do: it fails
-// those whose file was deleted. They report that themselves.
+// checkUnsyncedFiles fails the logs that have unsynced records and whose file was deleted, as their
+// next sync would. Each log reports its own failure.
 func (d *Dir) checkUnsyncedFiles() error {
 	for _, p := range d.all() {
 		if l := p.log.Load(); l != nil && !l.closed() && l.safeOffset() < l.end.Load() {

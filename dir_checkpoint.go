@@ -11,21 +11,20 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// checkpoints are the four offset checkpoints of a log directory. A log remembers its
-// own recovery point and start, in seglog.state; the checkpoints are what a broker
-// goes by, and what is known of a log that a broker has written. So that the two do not
-// contradict each other:
+// checkpoints are the four offset checkpoints of a log directory. A log stores its own recovery
+// point and start in seglog.state. A broker uses the checkpoints, and they are the only such state
+// for a log that a broker has written. These rules keep the two consistent:
 //
-//   - a log that no broker has loaded since (see internal/logfiles) goes by its own state,
-//     which is written when it changes, and not by checkpoints of a minute ago;
-//   - otherwise it takes from a checkpoint only what makes it more careful, the lower
+//   - a log that no broker has loaded since (see internal/logfiles) uses its own state,
+//     which is written when it changes, and not checkpoints that may be a minute old;
+//   - otherwise it takes from a checkpoint only the more conservative values, the lower
 //     recovery point and the higher start (see ReadState), unless a broker wrote last
 //     and says where the log ends (see open.go);
-//   - up to where such a log was compacted is what the checkpoint says if the directory
+//   - the first dirty offset of such a log comes from the checkpoint if the directory
 //     was shut down properly, and else the lower of the two (see firstDirty);
-//   - a truncation lowers the checkpoints before it cuts anything, but for the start, which
-//     it lowers behind the cut, also one of a log that was opened alone (see LowerLines);
-//   - the lines of a partition that is deleted go before one of its name is created.
+//   - a truncation lowers the checkpoints before it cuts anything, except the start, which
+//     it lowers after the cut; so does a log that was opened alone (see LowerLines);
+//   - the lines of a deleted partition are dropped before one of the same name is created.
 //
 // Lines of partitions that are not here are dropped when a file is written, as Kafka
 // does; those of partitions that were not opened, or cannot be, stay as they are.
@@ -71,8 +70,8 @@ func (c *checkpoints) files() []*checkpoint.OffsetsFile {
 	return []*checkpoint.OffsetsFile{&c.recovery, &c.start, &c.high, &c.cleaned}
 }
 
-// tell gives a partition what the checkpoints say of it. The lock is held.
-func (c *checkpoints) tell(p *partition) {
+// applyTo copies a partition's checkpointed offsets into p. The caller holds the lock.
+func (c *checkpoints) applyTo(p *partition) {
 	if offset, ok := c.recovery.Find(p.topic, p.partition); ok {
 		p.given.RecoveryPoint = offset
 	}
@@ -82,7 +81,7 @@ func (c *checkpoints) tell(p *partition) {
 	p.given.LogStartOffset, _ = c.start.Find(p.topic, p.partition)
 }
 
-// values are what a checkpoint says of the partitions here.
+// values returns the offset that a checkpoint should list for a partition.
 type values func(p *partition) (offset int64, listed bool)
 
 func recoveryPoint(p *partition) (int64, bool) {
@@ -113,7 +112,7 @@ func highWatermark(p *partition) (int64, bool) {
 	return l.HighWatermark(), true
 }
 
-// write puts the checkpoint on disk, unless it says that already.
+// write durably writes the checkpoint, unless its content is unchanged.
 func (d *Dir) write(f *checkpoint.OffsetsFile, of values) error {
 	d.checkpoints.Lock()
 	defer d.checkpoints.Unlock()
@@ -186,8 +185,8 @@ func (d *Dir) forget(tp topicPartition) error {
 	return errors.Join(errs...)
 }
 
-// lowerCheckpoints comes before a truncation. It lowers the checkpoints of the recovery point
-// and the cleaner to offset. The log's own state is lowered already.
+// lowerCheckpoints lowers the recovery point and cleaner checkpoints to offset, before a
+// truncation. The log has already lowered its own state.
 func (p *partition) lowerCheckpoints(offset int64) error {
 	c := &p.dir.checkpoints
 	c.Lock()
@@ -195,7 +194,7 @@ func (p *partition) lowerCheckpoints(offset int64) error {
 	return errors.Join(p.lowerLocked(&c.recovery, recoveryPoint, offset), p.lowerLocked(&c.cleaned, c.cleanedTo, offset))
 }
 
-// lowerStart is the same for the start of a log that was truncated.
+// lowerStart lowers the log start checkpoint, after a truncation.
 func (p *partition) lowerStart(offset int64) error {
 	c := &p.dir.checkpoints
 	c.Lock()

@@ -9,8 +9,8 @@ import (
 	"github.com/seglog/seglog/internal/waiting"
 )
 
-// retryAside is how long a log that could not be opened or compacted is left alone, unless
-// it is damaged: a full disk has room again some day.
+// retryAside is the delay before a log that could not be opened or compacted is retried, since
+// causes such as a full disk pass. A damaged log is not retried.
 const retryAside = 5 * time.Minute
 
 func (d *Dir) newCleaner() (*Cleaner, error) {
@@ -18,11 +18,11 @@ func (d *Dir) newCleaner() (*Cleaner, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.retry, c.report = retryAside, d.tellCleaner
+	c.retry, c.report = retryAside, d.notifyCleaner
 	return c, nil
 }
 
-func (d *Dir) tellCleaner(l *Log, r CompactResult, err error) {
+func (d *Dir) notifyCleaner(l *Log, r CompactResult, err error) {
 	p, e := l.owner.(*partition), &d.opts.Events
 	switch {
 	case err != nil && e.Uncleanable != nil:
@@ -32,10 +32,9 @@ func (d *Dir) tellCleaner(l *Log, r CompactResult, err error) {
 	}
 }
 
-// keepClean runs until the Dir is closed. It is a goroutine of its own: a log of many
-// gigabytes takes minutes, for which no flush may wait. The first look comes as late as
-// the first round of retention, so that who opens a directory for a moment does not have
-// it compacted.
+// keepClean compacts logs until the Dir is closed. It has its own goroutine, because a log of many
+// gigabytes takes minutes and must not delay flushes. Its first check waits as long as the first
+// round of retention, so that opening a directory briefly does not compact it.
 func (d *Dir) keepClean() {
 	for wait := d.opts.InitialTaskDelay; waiting.Sleep(d.running, wait) == nil; {
 		seal := wait > 0
@@ -48,10 +47,10 @@ func (d *Dir) keepClean() {
 	}
 }
 
-// Clean compacts the logs that are due, the dirtiest first, until none is. A Dir does so
-// on its own, unless DirOptions.ManualCleaning is set. One that cannot be compacted is
-// set aside, which CleanerStats and DirEvents tell, and costs the others nothing. The
-// error is that of ctx, or ErrClosed.
+// Clean compacts the logs that are due, the dirtiest first, until none is. A Dir does so on its
+// own, unless DirOptions.ManualCleaning is set. A log that cannot be compacted is set aside and
+// does not affect the others; CleanerStats and DirEvents report it. The error is that of ctx, or
+// ErrClosed.
 //
 // An active segment is sealed first if it makes its log due: by the dirty ratio once it has
 // 64 KiB, and by MaxCompactionLag at any size.
@@ -78,7 +77,7 @@ func (d *Dir) Clean(ctx context.Context) error {
 	}
 }
 
-// CleanerStats returns figures of what compacts the logs. The caller owns them.
+// CleanerStats returns the statistics of the Dir's cleaner. The caller owns them.
 func (d *Dir) CleanerStats() CleanerStats {
 	s := d.cleaner.Stats()
 	partitions := make(map[string]error, len(s.Uncleanable))
@@ -115,7 +114,7 @@ func (d *Dir) cleanWorst(ctx context.Context, seal bool) (*Log, error) {
 	return l, err
 }
 
-// packDue packs what is new in the logs that ask for it.
+// packDue packs the new segments of the logs that have Options.Pack.
 func (d *Dir) packDue(ctx context.Context) {
 	for _, p := range d.all() {
 		if ctx.Err() != nil || !d.TopicOptions(p.topic).Pack {

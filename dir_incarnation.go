@@ -12,7 +12,7 @@ import (
 	"github.com/seglog/seglog/internal/layout"
 )
 
-// Incarnation tells a partition from earlier ones of the same name.
+// Incarnation distinguishes a partition from earlier ones of the same name.
 type Incarnation struct {
 	// TopicID is the id in partition.metadata, or zero.
 	TopicID [16]byte
@@ -113,8 +113,8 @@ func (d *Dir) offsetsEnds() deletions.Ends {
 	return ends
 }
 
-// noteDeletion comes before the partition is renamed, so that no crash leaves its
-// committed offsets behind. undo is for a rename that fails.
+// noteDeletion records the deletion before the partition is renamed, so that its committed offsets
+// cannot survive a crash. Call undo if the rename fails.
 func (p *partition) noteDeletion() (undo func(), err error) {
 	if p.topic == brokermeta.OffsetsTopic || !p.dir.hasTopic(brokermeta.OffsetsTopic) {
 		return func() {}, nil

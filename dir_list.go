@@ -112,8 +112,8 @@ type DirStats struct {
 	// Findings are problems with the directory's own files, such as checkpoints and
 	// meta.properties. Damaged lines are ignored.
 	Findings []error
-	// ToRemove is how many files of removed segments wait for their time, and how
-	// many directories of deleted partitions.
+	// ToRemove counts the files of removed segments and the directories of deleted partitions that
+	// await their delayed removal.
 	ToRemove int
 }
 

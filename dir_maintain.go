@@ -56,7 +56,7 @@ func (d *Dir) startMaintenance() {
 	}
 }
 
-// report passes on what a part of maintenance met.
+// report passes on the error of a maintenance task.
 func (d *Dir) report(what string, err error) error {
 	if err == nil || errors.Is(err, ErrClosed) {
 		return nil
@@ -88,8 +88,8 @@ func (d *Dir) Maintain(ctx context.Context) error {
 	if !d.opts.ManualCleaning {
 		errs = append(errs, d.Clean(ctx))
 	}
-	// In small steps, so that what is due meanwhile is not late: a flush does not wait for the
-	// budget of a removal.
+	// Work in small steps, so that tasks that become due meanwhile run on time: a flush must not
+	// wait for the rate limit of a removal.
 	for _, p := range d.all() {
 		errs = append(errs, d.maintenance.Do("retention", func() error { return d.retain(ctx, p) }))
 	}
@@ -184,7 +184,7 @@ func (d *Dir) finishMaintenance() {
 	for _, p := range d.all() {
 		o := d.TopicOptions(p.topic)
 		limited := o.CleanupPolicy.Deletes() && (o.RetentionTime >= 0 && !o.retentionUnset || o.RetentionBytes >= 0)
-		if limited || p.log.Load() != nil { // no log is opened for nothing
+		if limited || p.log.Load() != nil { // open a closed log only if it has a limit to apply
 			_ = d.maintenance.Do("retention", func() error { return d.retain(ctx, p) })
 		}
 	}
@@ -194,15 +194,16 @@ func (d *Dir) finishMaintenance() {
 	}
 }
 
-// flushMayBeDue is told of a log that was opened with this flush.ms, 0 for none.
+// flushMayBeDue schedules a flush check. It is called with a log's flush.ms, or 0 for none, when
+// the log is opened or its settings change.
 func (m *maintenance) flushMayBeDue(interval time.Duration) {
 	if interval > 0 && m.flush.Set(time.Now().Add(interval)) {
 		m.Wake()
 	}
 }
 
-// flushDue syncs the logs whose flush.ms has passed. A failure is the log's, which
-// keeps it and tells of it.
+// flushDue syncs the logs whose flush.ms has passed. A log that fails stores and reports its own
+// error.
 func (d *Dir) flushDue(_ context.Context, now time.Time) error {
 	d.maintenance.flush.Clear()
 	for _, p := range d.all() {
@@ -231,8 +232,8 @@ func (d *Dir) forgetLeftover(name string) {
 	d.mu.others = slices.DeleteFunc(d.mu.others, func(i PartitionInfo) bool { return i.Name == name })
 }
 
-// expireProducers has every log that is open forget the producers that have not
-// written for long. One that is opened later forgets them then.
+// expireProducers expires the idle producers of every open log. Other logs do so when they are
+// opened.
 func (d *Dir) expireProducers() error {
 	var errs []error
 	for _, p := range d.all() {
@@ -248,8 +249,8 @@ func (d *Dir) expireProducers() error {
 	return errors.Join(errs...)
 }
 
-// watchTransactions has every log that is open tell of a late transaction. Nobody
-// waits for the end of one in a log that is not.
+// watchTransactions checks every open log for a late transaction. A log that is not open has no
+// readers that one could block.
 func (d *Dir) watchTransactions() error {
 	for _, p := range d.all() {
 		if l := p.log.Load(); l != nil {

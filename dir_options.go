@@ -93,10 +93,9 @@ type DirOptions struct {
 	// You call Maintain or Clean instead.
 	ManualMaintenance bool
 
-	// ReadOnly opens an existing directory without taking its lock or changing a byte,
-	// beside a broker or another Dir if need be. What it lists is what was there at
-	// OpenDir, or at the last Refresh; its logs are read-only, and found as they are
-	// when they are first asked for.
+	// ReadOnly opens an existing directory without taking its lock or changing a byte, even while a
+	// broker or another Dir writes to it. It lists the partitions that existed at OpenDir, or at
+	// the last Refresh. Its logs are read-only, and each shows its state at its first use.
 	ReadOnly bool
 
 	// Served says that Kafka clients read the directory. The recovery of a log after a crash
@@ -109,11 +108,10 @@ type DirOptions struct {
 	// directory without one.
 	Identity *Identity
 
-	// Events are told what happens to the directory. Those of a log are in its
-	// Options.
+	// Events are the callbacks for the directory. Those of a log are in its Options.
 	Events DirEvents
-	// Logger gets the same as text, and is that of each log that has none. nil
-	// means that nothing is logged.
+	// Logger gets the same events as text, and is the default for logs without a Logger. nil means
+	// that nothing is logged.
 	Logger *slog.Logger
 
 	// FS is where the files live, those of the logs too. nil means the file system
@@ -153,7 +151,8 @@ type DirEvents struct {
 	ReplicaChanged func(topic string, partition int32, otherNodes []int32)
 }
 
-// Identity says whose a log directory is (meta.properties, MetaProperties.java).
+// Identity names the cluster and node that own a log directory (meta.properties,
+// MetaProperties.java).
 type Identity struct {
 	ClusterID string
 	NodeID    int32
@@ -218,7 +217,7 @@ func (o DirOptions) resolve() (DirOptions, error) {
 	return o, errors.Join(errs...)
 }
 
-// ofLog are the settings of a log in this directory.
+// ofLog returns the settings of a log in this directory.
 func (o DirOptions) ofLog(l Options) (Options, error) {
 	var err error
 	if l.ReadOnly && !o.ReadOnly {

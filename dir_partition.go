@@ -44,16 +44,16 @@ type partition struct {
 
 	mu   sync.Mutex          // held while the log is opened, closed or deleted
 	log  atomic.Pointer[Log] // the last one opened; written under mu
-	gone bool                // deleted, or never came to be; guarded by mu
+	gone bool                // deleted, or its creation failed; guarded by mu
 
 	// SetAside is why the log cannot be opened; written under mu.
 	setAside atomic.Pointer[setAside]
 
-	// What the checkpoints said when the Dir was opened. Once the log was opened it
-	// knows better, and these are no longer looked at.
+	// The checkpointed values when the Dir was opened. Once the log has been opened, its own state
+	// supersedes them.
 	given         checkpoint.State
 	highWatermark int64 // -1 if there is none
-	brokerClosed  bool  // whoever wrote last has closed everything properly; guarded by mu
+	brokerClosed  bool  // the last writer shut down cleanly; guarded by mu
 
 	warned    bool      // of the default retention; guarded by maintenance
 	lastFlush time.Time // guarded by maintenance
@@ -100,7 +100,7 @@ func (d *Dir) partition(tp topicPartition) (*partition, error) {
 	return nil, ErrNoPartition
 }
 
-// open returns the log, opened if it is not.
+// open returns the log, and opens it if needed.
 func (p *partition) open() (*Log, error) {
 	if l := p.log.Load(); l != nil && !l.closed() {
 		return l, nil
@@ -125,7 +125,7 @@ func (p *partition) openLocked(opts Options) (*Log, error) {
 		return nil, aside.err
 	}
 	l, err := p.openLog(opts)
-	p.brokerClosed = false // from now on its own state file tells
+	p.brokerClosed = false // from now on the log's own state file decides
 	if p.deletedMeanwhile(err) {
 		return nil, fmt.Errorf("%w: %w", ErrNoPartition, err)
 	}
@@ -147,7 +147,7 @@ func (p *partition) openLocked(opts Options) (*Log, error) {
 func (p *partition) put(cause error) {
 	before := p.setAside.Swap(&setAside{cause, time.Now()})
 	if before != nil && before.err.Error() == cause.Error() {
-		return // told already
+		return // already reported
 	}
 	p.dir.logger().Error("partition set aside", "topic", p.topic, "partition", p.partition, "cause", cause)
 	if f := p.dir.opts.Events.SetAside; f != nil {
@@ -216,12 +216,12 @@ func (d *Dir) create(tp topicPartition, opts *CreateOptions) (*Log, error) {
 		p.gone = true
 		d.drop(p)
 	} else {
-		p.put(err) // a part of it is there: Partition may still make it whole
+		p.put(err) // partly created: a later Partition call may complete it
 	}
 	return nil, err
 }
 
-// add makes p known, so that nobody else creates it.
+// add registers p, so that no other goroutine creates it.
 func (d *Dir) add(p *partition) error {
 	if !filepath.IsLocal(p.String()) { // such as aux.events-0
 		return &layout.NameError{Name: p.topic, Rule: layout.RuleTopicDevice}
@@ -272,8 +272,8 @@ func (p *partition) createLocked(opts *CreateOptions) (*Log, error) {
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	// What a checkpoint still says of an earlier partition of that name would be
-	// taken for this one's, after a crash.
+	// Drop the checkpoint lines of an earlier partition of this name. After a crash they would be
+	// applied to this one.
 	if err := p.dir.forget(p.topicPartition); err != nil {
 		return nil, err
 	}
@@ -328,7 +328,7 @@ func (p *partition) delete() error {
 		return ErrNoPartition
 	}
 	if l := p.log.Load(); l != nil {
-		l.close() // what it could not write is about to go
+		l.close() // ignore the error: the data is about to be deleted
 	}
 	var id [16]byte
 	rand.Read(id[:])

@@ -9,8 +9,7 @@ import (
 	"github.com/seglog/seglog/internal/logfiles"
 )
 
-// startReadOnly reads what is there and changes nothing. A missing checkpoint says
-// nothing.
+// startReadOnly reads the directory and changes nothing. A missing checkpoint counts as empty.
 func (d *Dir) startReadOnly() error {
 	fi, err := d.opts.FS.Stat(d.path)
 	if err != nil {
@@ -50,7 +49,7 @@ func (d *Dir) Refresh() error {
 	defer d.working.Done()
 	errs := []error{d.listAndForget()}
 	for _, p := range d.all() {
-		p.setAside.Store(nil) // it may be whole by now
+		p.setAside.Store(nil) // it may open now
 		p.topicID.Store(nil)
 		l := p.log.Load()
 		if l == nil || l.closed() {
@@ -87,8 +86,8 @@ func (p *partition) deletedMeanwhile(err error) bool {
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-// listAgain replaces the list, and returns what is no longer in it. Partitions that
-// are still there stay what they are.
+// listAgain replaces the list of partitions, and returns those that are gone. The others keep their
+// instances.
 func (d *Dir) listAgain() ([]*partition, error) {
 	entries, err := d.opts.FS.ReadDir(d.path)
 	if err != nil {
@@ -128,8 +127,8 @@ func (p *partition) forget() error {
 	return nil
 }
 
-// CheckpointState is what the checkpoints say of the partition: when the Dir was
-// opened, which has them to itself, or at this moment.
+// CheckpointState returns the partition's checkpointed offsets. A writable Dir owns the files, so
+// it uses the values from when it was opened. A read-only Dir reads the current ones.
 func (p *partition) CheckpointState() checkpoint.State {
 	c := &p.dir.checkpoints
 	if !p.dir.opts.ReadOnly {

@@ -70,7 +70,7 @@ func (p *partition) reportLate(t Transaction) {
 	}
 }
 
-// closeLog is Close of a log by its user. The next Partition opens it again.
+// closeLog implements Log.Close for a log in a Dir. The next Partition call reopens it.
 func (p *partition) closeLog(l *Log) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -102,8 +102,8 @@ func (d *Dir) closeExcessFiles(wait bool) (tooMany bool) {
 	return d.open.Count() > limit
 }
 
-// freeSpace removes at once what nobody can read any more, whatever the delay and the rate of
-// removals say. It reports whether there was anything.
+// freeSpace immediately removes the files that can no longer be read, ignoring the removal delay
+// and rate limit. It reports whether there were any.
 func (d *Dir) freeSpace() (some bool) {
 	for _, p := range d.all() {
 		if l := p.log.Load(); l != nil {

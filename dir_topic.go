@@ -82,7 +82,7 @@ func (d *Dir) set(topic string, o Options) error {
 	return nil
 }
 
-// stays refuses to change what a log is given once.
+// stays refuses to change an option that is fixed when a log is opened.
 func stays[T comparable](field string, is, want T) error {
 	if is == want {
 		return nil
@@ -147,7 +147,7 @@ func (d *Dir) adoptBrokerSettings(given Options) (err error) {
 	switch d.metadata, err = brokermeta.Read(d.opts.FS, cmp.Or(d.opts.MetadataDir, d.path)); {
 	case err == nil:
 	case !errors.Is(err, brokermeta.ErrNone):
-		// The unreadable part may say of any topic that it is to be kept.
+		// The unreadable metadata may configure a longer retention for any topic.
 		d.findings = append(d.findings, err)
 		defaults.CleanupPolicy, hasRetention = CleanupNone, false
 	case d.opts.MetadataDir != "":

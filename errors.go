@@ -35,7 +35,7 @@ var (
 	ErrFailed = errors.New("log failed, open it again to write")
 	// ErrNoSpace: the disk, or the user's quota of it, is full. Nothing was
 	// half-written. Opening, reading, DeleteBefore and ApplyRetention work, and appends
-	// do again when there is room. DeleteBefore may need a little free space if the new
+	// do again once there is free space. DeleteBefore may need a little free space if the new
 	// start lies inside a segment.
 	ErrNoSpace = vfs.ErrNoSpace
 	// ErrLocked: another process, or another Log in this one, has the
@@ -238,7 +238,7 @@ func (e *SizeError) Unwrap() error { return e.Err }
 type OverlapError struct {
 	Segment    int64 // base offset of the earlier segment
 	LastOffset int64 // of its last batch
-	Next       int64 // base offset of the segment behind it
+	Next       int64 // base offset of the next segment
 }
 
 func (e *OverlapError) Error() string {
@@ -254,7 +254,7 @@ func (e *OverlapError) Unwrap() []error { return []error{ErrOverlap, ErrCorrupt}
 type MissingEndError struct {
 	File string // the last segment there is
 	End  int64  // where it ends: the first offset that is missing
-	Want int64  // the log was durable up to here, and without this offset
+	Want int64  // the log was durable below this offset
 }
 
 func (e *MissingEndError) Error() string {
@@ -264,7 +264,7 @@ func (e *MissingEndError) Error() string {
 // Unwrap returns ErrCorrupt.
 func (e *MissingEndError) Unwrap() error { return ErrCorrupt }
 
-// invalid marks a refused batch, keeping the codec's own account of it.
+// invalid wraps the codec's error for a refused batch in ErrInvalidBatch.
 func invalid(err error) error {
 	if errors.Is(err, ErrInvalidBatch) {
 		return err
@@ -348,7 +348,7 @@ var kafkaErrors = []struct {
 	{producerstate.ErrInvalidRecord, kafkaInvalidRecord},
 	{record.ErrCorrupt, kafkaCorruptMessage},
 	{ErrInvalidBatch, kafkaInvalidRecord},
-	// A broker answers a reader that meets damage so, and the reader asks again.
+	// A broker returns this code to a reader that hits damage, and the reader retries.
 	{ErrCorrupt, kafkaCorruptMessage},
 }
 

@@ -33,14 +33,13 @@ type Events struct {
 	Compacted func(CompactResult)
 	// Packed is called after Pack, or packing in the background, has replaced segments.
 	Packed func(PackResult)
-	// LateTransaction is called once for a transaction that has been silent for
-	// five minutes longer than Options.TransactionMaxTimeout, within a minute. Nobody is
-	// going to end it; see Log.AbortTransaction.
+	// LateTransaction is called once for a hanging transaction: one that has been silent for five
+	// minutes longer than Options.TransactionMaxTimeout. The call comes within a minute of that.
+	// See Log.AbortTransaction.
 	LateTransaction func(Transaction)
 	// Failed is called once, when the log enters the failed state.
 	Failed func(cause error)
-	// Damaged is called when reading meets damage, but not while it is being
-	// called already.
+	// Damaged is called when a read finds damage, unless an earlier call is still running.
 	Damaged func(*CorruptionError)
 	// ReplicaChanged is called by the first append to a partition of a stopped broker
 	// whose metadata names replicas on other nodes. Unless you copy the partition to
@@ -48,10 +47,10 @@ type Events struct {
 	ReplicaChanged func(otherNodes []int32)
 }
 
-// toldEvents keeps a log from reporting one thing twice.
-type toldEvents struct {
+// notifiedEvents keeps a log from reporting one thing twice.
+type notifiedEvents struct {
 	damage   sync.Mutex   // held while Events.Damaged runs
-	replicas atomic.Bool  // see tellReplicaChanged
+	replicas atomic.Bool  // see notifyReplicaChanged
 	sealed   atomic.Int64 // the last argument of Events.Sealed, or the active segment at the open
 }
 
@@ -62,7 +61,7 @@ func (l *Log) logger() *slog.Logger {
 	return slog.New(slog.DiscardHandler)
 }
 
-func (l *Log) tellOpened() {
+func (l *Log) notifyOpened() {
 	r := &l.recovery
 	level := slog.LevelInfo
 	lost := slices.ContainsFunc(r.Cut, func(c Cut) bool { return !c.Zeros })
@@ -94,14 +93,14 @@ func (l *Log) tellOpened() {
 	}
 }
 
-func (l *Log) tellSealed(next int64) {
+func (l *Log) notifySealed(next int64) {
 	l.logger().Debug("sealed a segment", "next", next)
 	if f := l.opts.Events.Sealed; f != nil {
 		f(next)
 	}
 }
 
-func (l *Log) tellRemoved(r RetentionResult) {
+func (l *Log) notifyRemoved(r RetentionResult) {
 	if r.Segments == 0 {
 		return
 	}
@@ -111,9 +110,8 @@ func (l *Log) tellRemoved(r RetentionResult) {
 	}
 }
 
-// tellHeld tells, once, of a timestamp in the future that holds up retention. maintain
-// is held.
-func (l *Log) tellHeld(by *TimestampOffset) {
+// notifyHeld logs, once, a future timestamp that blocks retention. The caller holds maintain.
+func (l *Log) notifyHeld(by *TimestampOffset) {
 	if by == nil || *by == l.maintain.blockedBy {
 		return
 	}
@@ -121,7 +119,7 @@ func (l *Log) tellHeld(by *TimestampOffset) {
 	l.logger().Warn("old segments are held by a time in the future", "offset", by.Offset, "until", time.UnixMilli(by.Timestamp).UTC())
 }
 
-func (l *Log) tellCompacted(r CompactResult, dryRun bool, err error) {
+func (l *Log) notifyCompacted(r CompactResult, dryRun bool, err error) {
 	if dryRun || r.Passes == 0 {
 		return
 	}
@@ -137,21 +135,21 @@ func (l *Log) tellCompacted(r CompactResult, dryRun bool, err error) {
 	}
 }
 
-func (l *Log) tellFailed(cause error) {
+func (l *Log) notifyFailed(cause error) {
 	l.logger().Error("log failed, it must be opened again to write", "cause", cause)
 	if f := l.opts.Events.Failed; f != nil {
 		f(cause)
 	}
 }
 
-// tellDamaged passes err on, and tells of it if it is damage.
-func (l *Log) tellDamaged(err error) error {
+// notifyDamaged returns err unchanged, and reports it if it is a *CorruptionError.
+func (l *Log) notifyDamaged(err error) error {
 	var damage *CorruptionError
 	if errors.As(err, &damage) {
 		l.logger().Warn("damage in the log", "cause", damage)
-		// TryLock: a function that reads may meet the same damage.
-		if f := l.opts.Events.Damaged; f != nil && l.told.damage.TryLock() {
-			defer l.told.damage.Unlock()
+		// TryLock, because a callback that reads the log may hit the same damage.
+		if f := l.opts.Events.Damaged; f != nil && l.notified.damage.TryLock() {
+			defer l.notified.damage.Unlock()
 			f(damage)
 		}
 	}
@@ -216,16 +214,15 @@ func (c Cut) String() string {
 // OffsetRange is the offsets [First, Next). See [segment.OffsetRange].
 type OffsetRange = segment.OffsetRange
 
-// tellReplicaChanged warns, once, that a log was written to whose partition has replicas
-// on other brokers.
-func (l *Log) tellReplicaChanged() {
-	if !l.told.replicas.Load() {
-		l.tellReplicaChangedOnce()
+// notifyReplicaChanged warns, once, of a write to a partition that has replicas on other brokers.
+func (l *Log) notifyReplicaChanged() {
+	if !l.notified.replicas.Load() {
+		l.notifyReplicaChangedOnce()
 	}
 }
 
-func (l *Log) tellReplicaChangedOnce() {
-	if l.told.replicas.Swap(true) {
+func (l *Log) notifyReplicaChangedOnce() {
+	if l.notified.replicas.Swap(true) {
 		return
 	}
 	var others []int32

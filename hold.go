@@ -35,7 +35,7 @@ func (l *Log) Hold(name string, offset, maxBytes int64) (*Hold, error) {
 	if maxBytes < 0 {
 		return nil, fmt.Errorf("hold %q: %w", name, &OptionError{Field: "maxBytes", Value: fmt.Sprint(maxBytes), Want: "0 or above"})
 	}
-	l.maintain.Lock() // no retention is under way: what is there now stays
+	l.maintain.Lock() // excludes retention, so the offset stays valid
 	defer l.maintain.Unlock()
 	offset = l.orStart(offset)
 	if err := l.check(offset); err != nil {

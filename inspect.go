@@ -68,12 +68,12 @@ type VerifyReport = verify.VerifyReport
 //	offset_order         a batch does not begin above the one before it
 //	offset_range         an offset does not belong into the segment
 //	max_timestamp        a record is later than its batch says (Warning)
-//	epoch_order          a leader epoch makes no sense, or is above that of the batch behind it (Warning)
+//	epoch_order          a leader epoch makes no sense, or is above that of the batch after it (Warning)
 //	read_error           the file system cannot read the file here
-//	log_size             a log is larger than positions can tell
+//	log_size             a log is larger than positions can address
 //	torn_tail            the log ends in a part of a batch, or of several (Warning in the last segment)
-//	zero_tail            the log ends in zeros (Warning in the last segment of a log that was not closed: room made ahead)
-//	in_progress          the last batch is being written, or room made for the next (Note)
+//	zero_tail            the log ends in zeros (Warning in the last segment of a log that was not closed: preallocated)
+//	in_progress          the last batch is being written, or space preallocated for the next (Note)
 //	end_offset           the log ends at another offset than when it was closed
 //	missing_end          the log ends below an offset up to which it was on disk
 //	missing_start        a broker's first segments are gone, and it has not removed them
@@ -87,7 +87,7 @@ type VerifyReport = verify.VerifyReport
 //	index_position       an entry leads to where no good batch starts
 //	timeindex_timestamp  a record below the entry's offset is later than its timestamp
 //	timeindex_largest    the last entry is not the largest timestamp (Warning if the next open rebuilds the index)
-//	*_padding            zeros behind the entries (Note in the last segment, else Warning)
+//	*_padding            zeros after the entries (Note in the last segment, else Warning)
 //	*_empty *_missing    no entries, no file (Warning)
 //	txnindex_missing     no file, though transactions were aborted (Damage)
 //	txnindex_unlisted    an aborted transaction is not listed
@@ -248,7 +248,7 @@ func withReadersLimit(ctx context.Context, path string, fsys vfs.FS, report Veri
 		return report
 	}
 	l, err := Open(path, Options{ReadOnly: true, FS: fsys})
-	if err != nil { // a single file, for one
+	if err != nil { // for example, path is a single file
 		return report
 	}
 	defer l.Close()

@@ -29,7 +29,7 @@ type IterOptions struct {
 	// Isolation says how far to read, and whether records of aborted transactions
 	// are left out.
 	Isolation Isolation
-	// Durable stops at the durable offset, so no crash can take what you have read. It has no
+	// Durable stops at the durable offset, so no crash can lose what you have read. It has no
 	// effect on a read-only log.
 	Durable bool
 	// SkipDamaged yields a *CorruptionError for a damaged batch, and then continues.
@@ -67,8 +67,8 @@ func (l *Log) Records(ctx context.Context, from int64, opts *IterOptions) iter.S
 	}
 }
 
-// yieldRecords passes on the records of the present batch, or the error in its
-// place. It reports whether to go on.
+// yieldRecords yields the records of the current batch, or the walk's error. It reports whether to
+// continue.
 func (w *walk) yieldRecords(it *record.Iterator, yield func(Record, error) bool) bool {
 	if w.err != nil {
 		return yield(Record{}, w.err) && w.stepOver()
@@ -93,7 +93,7 @@ func (w *walk) yieldRecords(it *record.Iterator, yield func(Record, error) bool)
 		if r.Offset >= w.to {
 			return false
 		}
-		ok = it.Next() // in between: it takes a moment until r can be copied again
+		ok = it.Next() // placed here to hide the delay before r can be copied again
 		if r.Offset%4 == 0 {
 			w.scan.Ahead(it.Position())
 		}
@@ -107,7 +107,7 @@ func (w *walk) yieldRecords(it *record.Iterator, yield func(Record, error) bool)
 	if err == nil {
 		return true
 	}
-	err = w.log.tellDamaged(lookup.Damaged(w.scan.Segment(), w.position, b, err))
+	err = w.log.notifyDamaged(lookup.Damaged(w.scan.Segment(), w.position, b, err))
 	return yield(Record{}, fmt.Errorf("records: %w", err)) && w.opts.SkipDamaged
 }
 
@@ -141,8 +141,8 @@ func (l *Log) Batches(ctx context.Context, from int64, opts *IterOptions) iter.S
 	}
 }
 
-// walk goes through the batches of a log, across segments, rolls, removals and
-// truncations. It holds a segment only while it reads ahead.
+// walk iterates over the batches of a log, across segments, rolls, removals and truncations. It
+// acquires a segment only while it fills its read-ahead buffer.
 type walk struct {
 	log  *Log
 	ctx  context.Context
@@ -152,8 +152,8 @@ type walk struct {
 	generation int64
 	phase      phase
 	atStart    bool            // FromStart, and nothing was yielded yet
-	sealed     bool            // the present segment is
-	boundIn    *segmentset.Set // in which it was
+	sealed     bool            // the current segment is sealed
+	boundIn    *segmentset.Set // the set from which the scan's bound was taken
 
 	scan     segment.Scanner
 	batch    record.Batch // the present one, if loaded
@@ -166,12 +166,12 @@ type walk struct {
 type phase uint8
 
 const (
-	unstarted phase = iota
-	failing         // err is still to be yielded
-	resting         // nothing is left to read: wait before the next look
-	seeking         // the next batch has to be found by its offset
-	aimed           // scan is where the next batch is, or will be
-	loaded          // scan is at batch
+	unstarted  phase = iota
+	failing          // err is still to be yielded
+	atEnd            // nothing is left to read: wait before the next attempt
+	seeking          // the next batch has to be found by its offset
+	positioned       // scan is where the next batch is, or will be
+	loaded           // scan is at batch
 )
 
 func (l *Log) walk(ctx context.Context, from int64, opts *IterOptions) *walk {
@@ -184,13 +184,13 @@ func (l *Log) walk(ctx context.Context, from int64, opts *IterOptions) *walk {
 // walks keeps the buffers of ended iterations.
 var walks = sync.Pool{New: func() any { return new(walk) }}
 
-// start fixes the bounds when the iteration begins, not when it was made.
+// start fixes the bounds at the first step of the iteration, not when the iterator is created.
 func (w *walk) start() error {
 	if w.opts.To < 0 {
 		return &OptionError{Field: "To", Value: fmt.Sprint(w.opts.To), Want: "0 or above"}
 	}
 	if w.opts.Isolation == ReadCommitted {
-		if _, err := w.log.LastStableOffset(); err != nil { // a read-only log finds out now
+		if _, err := w.log.LastStableOffset(); err != nil { // makes a read-only log load its producers
 			return err
 		}
 	}
@@ -229,9 +229,9 @@ func (w *walk) next() (more bool) {
 func (w *walk) leavePhase() error {
 	switch w.phase {
 	case loaded:
-		w.from, w.phase = w.batch.LastOffset()+1, aimed
+		w.from, w.phase = w.batch.LastOffset()+1, positioned
 		w.scan.Advance()
-	case resting:
+	case atEnd:
 		w.phase = seeking
 		return w.await()
 	case unstarted:
@@ -256,7 +256,7 @@ func (w *walk) step() (more bool, err error) {
 		case w.atStart && errors.Is(err, ErrOffsetOutOfRange):
 			w.from, w.phase = w.log.orStart(FromStart), seeking
 		case !errors.Is(err, io.EOF) && !errors.Is(err, errNotVisible):
-			return false, fmt.Errorf("records: %w", w.log.tellDamaged(err))
+			return false, fmt.Errorf("records: %w", w.log.notifyDamaged(err))
 		case !w.opts.Follow:
 			return false, nil
 		default:
@@ -309,12 +309,13 @@ func (w *walk) await() error {
 	return nil
 }
 
-// noticeTruncation takes the new generation if what was read is still there.
+// noticeTruncation adopts the new generation. It returns a *TruncationError if records that were
+// already read are gone.
 func (w *walk) noticeTruncation() error {
 	v := w.log.view.Load()
 	to := v.cuts.since(w.generation)
 	w.generation, w.phase = v.generation, seeking
-	w.aborted.Forget() // what it knows may be about other records
+	w.aborted.Forget() // its entries may describe truncated records
 	if w.from > to {
 		return &TruncationError{Offset: w.from, TruncatedTo: to, End: w.log.end.Load()}
 	}
@@ -326,17 +327,17 @@ func (w *walk) noticeTruncation() error {
 
 // load reads the batch that holds w.from, or the next one there is.
 func (w *walk) load() error {
-	if w.phase == aimed && w.loadHeld() {
+	if w.phase == positioned && w.loadHeld() {
 		return nil
 	}
 	a := attempt{set: w.boundIn, generation: w.generation}
 	for {
 		var err error
-		if w.phase == aimed {
+		if w.phase == positioned {
 			err = w.loadHere()
 		} else {
 			a.set = w.log.set()
-			err = w.loadAnew()
+			err = w.loadBySeek()
 		}
 		switch {
 		case err == nil:
@@ -346,7 +347,7 @@ func (w *walk) load() error {
 				return err
 			}
 			w.phase = seeking
-		case w.phase != aimed || w.scan.Segment() == w.log.set().Active:
+		case w.phase != positioned || w.scan.Segment() == w.log.set().Active:
 			return err // at the log end
 		default:
 			w.leaveSegment()
@@ -354,8 +355,8 @@ func (w *walk) load() error {
 	}
 }
 
-// leaveSegment goes on to the next segment, all of this one having been read.
-// Seeking the next offset in here again could meet damage that was stepped over.
+// leaveSegment moves to the next segment once the current one is fully read. Seeking the next
+// offset in the current one could run into damage that was already skipped.
 func (w *walk) leaveSegment() {
 	w.phase = seeking
 	if w.scan.Behind() {
@@ -364,17 +365,17 @@ func (w *walk) leaveSegment() {
 	set := w.log.set()
 	next := set.After(w.scan.Segment().Base())
 	if next == nil || set.Replaced(w.scan.Segment()) || w.log.overtaken(w.from) != nil {
-		return // what comes next may have been removed, and then loadAnew says so
+		return // the next records may have been removed; loadBySeek reports that
 	}
 	w.from = max(w.from, next.Base())
 }
 
 var (
-	// errNotVisible: there are more records, which this reader does not get yet.
+	// errNotVisible means that there are more records, but they are past this reader's limit.
 	errNotVisible = errors.New("not yet for this reader")
 )
 
-// loadHere goes on in the segment of the batch before.
+// loadHere continues in the segment of the previous batch.
 func (w *walk) loadHere() error {
 	s := w.scan.Segment()
 	if err := w.log.acquire(s); errors.Is(err, segment.ErrRetired) {
@@ -384,7 +385,7 @@ func (w *walk) loadHere() error {
 	}
 	defer s.Release()
 	if s.Base() < w.log.set().First().Base() {
-		return errStale // it was removed, but for its files, perhaps
+		return errStale // it has left the log, although its files may still exist
 	}
 	if w.log.generation() != w.generation {
 		w.scan.Forget()
@@ -397,7 +398,7 @@ func (w *walk) loadHere() error {
 	return w.takeBatch()
 }
 
-// limitScan tells the scan what lies behind s.
+// limitScan gives the scanner the upper offset bound of s.
 func (w *walk) limitScan(set *segmentset.Set, s *segment.Segment) {
 	b := w.log.boundOf(set, s)
 	w.scan.Bound(b)
@@ -418,8 +419,8 @@ func (w *walk) loadHeld() bool {
 	return true
 }
 
-// loadAnew finds the segment by offset.
-func (w *walk) loadAnew() error {
+// loadBySeek finds the segment and the batch by offset.
+func (w *walk) loadBySeek() error {
 	if w.log.generation() != w.generation {
 		if err := w.noticeTruncation(); err != nil {
 			return err
@@ -435,13 +436,13 @@ func (w *walk) loadAnew() error {
 	if err := w.log.overtaken(w.from); err != nil {
 		return err
 	}
-	w.phase = aimed
+	w.phase = positioned
 	w.limitScan(w.log.set(), w.scan.Segment())
 	return w.takeBatch()
 }
 
-// takeBatch reads the present batch, stepping over any that lie wholly below from:
-// an offset is never served twice, whatever the files say.
+// takeBatch reads the current batch, and skips any that lie wholly below from. So no offset is
+// returned twice, even if the files are inconsistent.
 func (w *walk) takeBatch() error {
 	for {
 		b, err := w.scan.Checked()
@@ -508,14 +509,13 @@ func (w *walk) collectAborted(from int64) error {
 	return err
 }
 
-// recoverable says whether the iteration can go on behind the present error.
+// recoverable reports whether the iteration can continue after the current error.
 func (w *walk) recoverable() bool {
 	var damage *CorruptionError
 	return w.opts.SkipDamaged && errors.As(w.err, &damage)
 }
 
-// stepOver aims behind damage: at the next sound batch of its segment, or at
-// the next segment.
+// stepOver moves past damage: to the next valid batch of its segment, or to the next segment.
 func (w *walk) stepOver() bool {
 	var damage *CorruptionError
 	if !w.recoverable() || !errors.As(w.err, &damage) {
@@ -528,7 +528,7 @@ func (w *walk) stepOver() bool {
 		return true // gone meanwhile: seek again
 	}
 	end := w.limit()
-	switch err := w.aimBehind(s, set, damage.Position); {
+	switch err := w.seekPastDamage(s, set, damage.Position); {
 	case err == nil, errors.Is(err, segment.ErrRetired), w.log.opts.ReadOnly && errors.Is(err, fs.ErrNotExist):
 		return true
 	case !errors.Is(err, io.EOF) && !errors.Is(err, ErrCorrupt): // all of it is damaged
@@ -538,16 +538,16 @@ func (w *walk) stepOver() bool {
 	switch next := set.After(s.Base()); {
 	case next != nil:
 		w.from = max(w.from, next.Base())
-	case w.opts.Follow: // it is damaged up to the end: wait for what comes behind
-		w.from, w.phase = max(w.from, end), resting
+	case w.opts.Follow: // damaged up to the log end: wait for new appends
+		w.from, w.phase = max(w.from, end), atEnd
 	default:
 		return false
 	}
 	return true
 }
 
-// aimBehind aims at the first sound batch of s behind the damage at pos.
-func (w *walk) aimBehind(s *segment.Segment, set *segmentset.Set, pos int64) error {
+// seekPastDamage positions the scanner at the first valid batch of s after the damage at pos.
+func (w *walk) seekPastDamage(s *segment.Segment, set *segmentset.Set, pos int64) error {
 	if err := w.log.acquire(s); err != nil {
 		return err
 	}
@@ -560,6 +560,6 @@ func (w *walk) aimBehind(s *segment.Segment, set *segmentset.Set, pos int64) err
 	if err := w.scan.SkipDamage(); err != nil {
 		return err
 	}
-	w.phase = aimed
+	w.phase = positioned
 	return nil
 }

@@ -59,7 +59,7 @@ func (l *Log) lastOfKey(ctx context.Context, key []byte, from, to int64, isolati
 	return last, found, err
 }
 
-// searchKey passes on the records that answer q while yield returns true.
+// searchKey yields the records that match q, until yield returns false.
 func (l *Log) searchKey(ctx context.Context, q keyindex.Query, isolation Isolation, yield func(Record) bool) error {
 	s := keyindex.Search{Log: searchedLog{l, l.generation(), q.To}, Committed: isolation == ReadCommitted}
 	if l.opts.KeyIndex {
@@ -173,8 +173,8 @@ func (l *Log) LatestByKey(ctx context.Context, key []byte) (last Record, found b
 		if generation != l.generation() {
 			from, found, generation = 0, false, l.generation()
 		}
-		// Compaction goes from the oldest record on, so it has dropped no later one of the key
-		// as long as this one is there.
+		// Compaction works from the oldest record on. So while this record exists, no later record
+		// of the key has been dropped.
 		if found && l.stillHas(last.Offset) {
 			return math.MaxInt64, nil
 		} else if found {
@@ -199,15 +199,16 @@ func (l *Log) stillHas(offset int64) bool {
 	return err == nil
 }
 
-// onOneFileSet calls read again if segments were replaced or removed meanwhile. Compaction may
-// have dropped the newest record of a key in favour of one at or above to, where read has stopped.
-// It goes only by sealed segments, so a second call is enough unless the writer has rolled too.
+// onOneFileSet calls read again if segments were replaced or removed meanwhile. Compaction may have
+// dropped the newest record of a key in favour of one at or above to, where read has stopped.
+// Compaction considers only sealed segments, so a second call is enough unless the writer has
+// rolled too.
 func (l *Log) onOneFileSet(ctx context.Context, read func() (to int64, err error)) error {
 	again := false
 	for {
 		before, err := l.refreshIfChanged(-1)
 		if err == nil {
-			_, err = l.LastStableOffset() // a read-only log finds out now
+			_, err = l.LastStableOffset() // makes a read-only log load its producers
 		}
 		if err != nil {
 			return err
@@ -272,7 +273,7 @@ func (k *KeyTable) Latest(ctx context.Context, key []byte) (Record, bool, error)
 			return Record{}, false, fmt.Errorf("latest by key: %w", err)
 		}
 	}
-	// The key had no room, two keys share a hash, or the record was just removed.
+	// The table was full, two keys share a hash, or the record was just removed.
 	r, found, err := k.log.LatestByKey(ctx, key)
 	if err == nil && !found && k.newest.Complete() {
 		k.newest.Remove(key)

@@ -56,7 +56,7 @@ type Log struct {
 	holds     retention.Holds     // hold.go
 	keys      keys                // keys.go
 	opened    *handles.Log        // handles.go
-	told      toldEvents          // events.go
+	notified  notifiedEvents      // events.go
 
 	rewriter     *rewrite.Rewriter
 	places       *segment.Places
@@ -137,7 +137,7 @@ func (l *Log) failLocked(cause error) error {
 	if l.append.failed == nil {
 		l.append.failed = cause
 		_ = l.files.Points.Forget() // the page cache may differ from the disk now, so the next open checks all
-		l.start(func() { l.tellFailed(cause) })
+		l.start(func() { l.notifyFailed(cause) })
 		l.arrivals.announce()
 	}
 	return fmt.Errorf("%w: %w", ErrFailed, cause)

@@ -23,24 +23,25 @@ type visible struct {
 	lastFileSet atomic.Pointer[fileSet] // of a read-only log; see refreshIfChanged
 }
 
-// view is the part that an append leaves alone. A published view never changes, so its fields
-// always belong together.
+// view is the part of the visible state that appends do not change. A published view is immutable,
+// so its fields are always consistent with each other.
 type view struct {
 	set        *segmentset.Set
 	start      int64       // log start offset
 	swaps      int64       // counts the compactions' swaps
 	generation int64       // counts truncations
-	cuts       truncations // what each generation took away
+	cuts       truncations // the lowest offset that each generation truncated
 }
 
 func (l *Log) set() *segmentset.Set { return l.view.Load().set }
 func (l *Log) logStart() int64      { return l.view.Load().start }
 func (l *Log) generation() int64    { return l.view.Load().generation }
 
-// safeOffset is the offset below which a power cut takes nothing.
+// safeOffset is the offset below which all records survive a power loss, in the log's files or in
+// the journal.
 func (l *Log) safeOffset() int64 { return max(l.durable.Load(), l.sync.journal.Safe()) }
 
-// publish shows readers a changed view. change may run more than once.
+// publish atomically replaces the view with a changed copy. change may run more than once.
 func (l *Log) publish(change func(*view)) {
 	for {
 		old := l.view.Load()
@@ -68,8 +69,8 @@ type Offsets struct {
 	// Start is the log start offset, the first that can be read. It may lie
 	// inside a segment, even inside a batch.
 	Start int64
-	// Durable: every record below it is on disk. A read-only log does not know what its
-	// writer has synced, and has its end here.
+	// Durable is the offset below which every record is on disk. A read-only log does not know what
+	// its writer has synced, and reports its end.
 	Durable int64
 	// End is the log end offset, the one the next record gets.
 	End int64
@@ -77,12 +78,12 @@ type Offsets struct {
 
 // Offsets returns the bounds of the log. Start <= Durable <= End always holds.
 func (l *Log) Offsets() Offsets {
-	// End is read last and start first: both grow in between, if anything.
+	// Read start first and end last: between the loads the offsets can only grow.
 	start := l.logStart()
 	durable := l.safeOffset()
 	end := l.end.Load()
 	start = min(start, end)
-	// What lies below the start is gone, on disk or not.
+	// Records below the start are deleted, so it does not matter whether they were synced.
 	return Offsets{Start: start, Durable: max(start, min(durable, end)), End: end}
 }
 
@@ -102,9 +103,8 @@ type truncations []truncation
 
 type truncation struct{ generation, offset int64 }
 
-// maxTruncations bounds the memory of truncations. Beyond it the oldest two are
-// one: an iteration that missed so many may be told that it was truncated though
-// it was not.
+// maxTruncations bounds the list of truncations. Beyond it the two oldest entries are merged, so an
+// iteration that missed that many may get a spurious truncation error.
 const maxTruncations = 64
 
 func (t truncations) with(generation, offset int64) truncations {
@@ -120,7 +120,7 @@ func (t truncations) with(generation, offset int64) truncations {
 	return next
 }
 
-// since is the lowest offset that was taken away after the given generation.
+// since returns the lowest offset that was truncated after the given generation.
 func (t truncations) since(generation int64) int64 {
 	for _, c := range t {
 		if c.generation > generation {
@@ -130,13 +130,13 @@ func (t truncations) since(generation int64) int64 {
 	return math.MaxInt64
 }
 
-// truncate begins a generation in which all from lowest on is gone.
+// truncate begins a generation in which all offsets from lowest on are removed.
 func (v *view) truncate(lowest int64) {
 	v.generation++
 	v.cuts = v.cuts.with(v.generation, lowest)
 }
 
-// truncatedSince is the lowest offset that was taken away after the given generation.
+// truncatedSince returns the lowest offset that was truncated after the given generation.
 func (l *Log) truncatedSince(generation int64) int64 { return l.view.Load().cuts.since(generation) }
 
 // readLimit is what limits a reader besides the log end.
@@ -161,8 +161,8 @@ func (l *Log) limit(b readLimit) int64 {
 }
 
 func (l *Log) lastStable() int64 {
-	// In this order: the first unstable offset is published before the records that
-	// it is about, so that of what lies below this high watermark it tells all.
+	// Load the high watermark first. A writer publishes the first unstable offset before the
+	// records that it covers, so the second load reflects every transaction below this watermark.
 	watermark := l.HighWatermark()
 	return min(watermark, max(l.unstable.Load(), l.logStart()))
 }
@@ -185,7 +185,7 @@ func (l *Log) orStart(offset int64) int64 {
 	return offset
 }
 
-// upperOf is the offset that a segment ends below, given the one behind it or nil.
+// upperOf returns the exclusive upper offset of a segment, given the next segment or nil.
 func (l *Log) upperOf(next *segment.Segment) int64 {
 	if next == nil {
 		return l.end.Load()
@@ -214,10 +214,9 @@ const (
 	// Options.Replicated is set. Records of transactions are read as they come.
 	// Kafka: isolation.level=read_uncommitted.
 	ReadUncommitted Isolation = iota
-	// ReadCommitted reads up to the last stable offset, where the oldest open
-	// transaction begins, and leaves out the records of aborted transactions.
-	// Records that belong to no transaction wait behind it, too. Kafka:
-	// isolation.level=read_committed.
+	// ReadCommitted reads up to the last stable offset, where the oldest open transaction begins,
+	// and leaves out the records of aborted transactions. Non-transactional records after that
+	// offset are held back too. Kafka: isolation.level=read_committed.
 	ReadCommitted
 	// ReadLogEnd reads all there is, as a follower does.
 	ReadLogEnd

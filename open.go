@@ -78,12 +78,12 @@ func (l *Log) open() (opened *Log, err error) {
 	if err != nil {
 		return nil, errors.Join(err, l.retireAll(), l.files.Unlock())
 	}
-	l.told.sealed.Store(l.set().Active.Base())
+	l.notified.sealed.Store(l.set().Active.Base())
 	if o.toRecover != nil {
 		l.savePointLocked()
 	}
 	l.addFileFindings()
-	l.tellOpened()
+	l.notifyOpened()
 	if l.append.tail.segment != nil {
 		l.start(l.makeTailDurable)
 	}

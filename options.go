@@ -308,7 +308,7 @@ func (o *Options) check() error {
 	return errors.Join(
 		inRange("SegmentBytes", o.SegmentBytes, minSegmentBytes, segment.MaxBytes),
 		inRange("SegmentAge", o.SegmentAge, time.Millisecond, math.MaxInt64),
-		inRange("SegmentJitter", o.SegmentJitter, 0, max(o.SegmentAge, 0)), // of an age that is refused it says nothing
+		inRange("SegmentJitter", o.SegmentJitter, 0, max(o.SegmentAge, 0)), // an invalid SegmentAge gets its own error
 		inRange("SegmentIndexBytes", o.SegmentIndexBytes, properties.MinIndexBytes, math.MaxInt32),
 		inRange("IndexIntervalBytes", o.IndexIntervalBytes, 1, math.MaxInt32),
 		inRange("MaxMessageBytes", o.MaxMessageBytes, record.HeaderSize, math.MaxInt32),
@@ -342,7 +342,7 @@ func (o *Options) check() error {
 	)
 }
 
-// aheadBytes is AheadBytes as segments take it.
+// aheadBytes returns the effective AheadBytes: how much a segment preallocates.
 func (o *Options) aheadBytes() int64 {
 	ahead := o.AheadBytes
 	if ahead == 0 {
@@ -355,7 +355,7 @@ func (o *Options) aheadBytes() int64 {
 }
 
 func ratioFits(ratio float64) error {
-	if ratio <= 1 { // and a number
+	if ratio <= 1 { // also false for NaN
 		return nil
 	}
 	return &OptionError{Field: "MinCleanableDirtyRatio", Value: fmt.Sprint(ratio), Want: "up to 1"}

@@ -18,8 +18,8 @@ import (
 
 // producers is what a log knows of producers with an id. The append lock guards it.
 type producers struct {
-	*producerstate.Manager      // nil in a read-only log until someone asks
-	any                    bool // one has written to this log
+	*producerstate.Manager      // nil in a read-only log until first use
+	any                    bool // a producer with an id has written to this log
 	transactional          bool // so segments keep a list of aborted transactions, even an empty one
 	closedWithoutSnapshot  bool
 	snapshots              []*producerstate.Snapshot // for the next flush to write
@@ -34,8 +34,8 @@ type producers struct {
 type Producer struct {
 	// ID is 0 or above. Give each writer its own.
 	ID int64
-	// Epoch tells apart the instances of one producer: a newer one, which begins
-	// at sequence 0 again, fences those before it. 0 or above.
+	// Epoch distinguishes the instances of one producer: a newer one, which begins at sequence 0
+	// again, fences the older ones. 0 or above.
 	Epoch int16
 	// Sequence is the number of the batch's first record, 0 to 2147483647, where
 	// it wraps.
@@ -58,7 +58,8 @@ func (l *Log) ExpireProducers() (int, error) {
 	return l.removeProducers((*producerstate.Manager).RemoveExpired)
 }
 
-// expireIdleProducers is ExpireProducers as the log does it by itself.
+// expireIdleProducers is the automatic form of ExpireProducers, which keeps recently active
+// producers.
 func (l *Log) expireIdleProducers() (int, error) {
 	return l.removeProducers((*producerstate.Manager).RemoveIdle)
 }
@@ -79,9 +80,8 @@ func (l *Log) removeProducers(sweep func(m *producerstate.Manager, now int64, li
 	}
 }
 
-// applyLocked takes in what a written set of batches does to producers and
-// transactions, and publishes what readers of committed records may see. append is
-// held. It comes before the log end is moved behind the set, to end.
+// applyLocked applies a written set of batches to the producer and transaction state, and publishes
+// the first unstable offset. It must run before the log end advances to end.
 func (l *Log) applyLocked(set []producerstate.Batch, end int64) {
 	m := l.producers.Manager
 	for _, b := range set {
@@ -100,8 +100,8 @@ func (l *Log) applyLocked(set []producerstate.Batch, end int64) {
 	l.publishStableLocked(watermark)
 }
 
-// publishStableLocked tells readers where the first transaction begins that has not
-// ended below the high watermark.
+// publishStableLocked publishes the first offset of the oldest transaction that has not ended below
+// the high watermark.
 func (l *Log) publishStableLocked(watermark int64) {
 	l.producers.OnHighWatermark(watermark)
 	l.unstable.Store(l.firstUnstableLocked())
@@ -126,9 +126,9 @@ func (l *Log) newProducers(entries []fs.DirEntry) error {
 	return err
 }
 
-// noProducers reports whether it is known that nobody with a producer id ever wrote
-// to this log, unless there are snapshots. Kafka assumes as much of any log without
-// snapshots after a clean stop (UnifiedLog.rebuildProducerState).
+// noProducers reports whether it is known that no producer with an id has written to this log.
+// Existing snapshots override the answer. Kafka assumes the same of any log without snapshots after
+// a clean shutdown (UnifiedLog.rebuildProducerState).
 func (l *Log) noProducers() bool {
 	if l.files.HasOwnState() {
 		return !l.files.StateNow().Producers
@@ -162,12 +162,12 @@ func (l *Log) producersAt(segments []*segment.Segment, base int64) (*producersta
 	return m, err
 }
 
-// reloadForRecovery makes the producer state that of the base of segment i, which is
-// about to be recovered; first was the first to be.
+// reloadForRecovery loads the producer state at the base of segment i, which is recovered next.
+// first is the index of the first recovered segment.
 func (l *Log) reloadForRecovery(segments []*segment.Segment, i, first int) error {
 	m, base := l.producers.Manager, segments[i].Base()
 	if i > first {
-		m.Advance(max(m.End(), base)) // over a gap; what lies before is in it
+		m.Advance(max(m.End(), base)) // skip a gap; m already covers the earlier segments
 	}
 	if err := l.reloadProducers(segments, base, i == first && l.noProducers()); err != nil {
 		return err
@@ -182,7 +182,7 @@ func (l *Log) reloadForRecovery(segments []*segment.Segment, i, first int) error
 	return err
 }
 
-// forgetProducers is for a log that is emptied and goes on at offset.
+// forgetProducers clears the producer state of a log that is emptied and restarts at offset.
 func (l *Log) forgetProducers(offset int64) error {
 	if err := l.files.CheckPath(); err != nil {
 		return err
@@ -208,7 +208,7 @@ func (l *Log) knowProducersLocked() error {
 		return err
 	}
 	set, end := l.set(), l.end.Load()
-	// That nobody ever wrote is known of what lies below the recovery point.
+	// noProducers is reliable only below the recovery point.
 	from := l.untrusted(set, end)
 	err := l.reloadProducers(set.Slice(), from, l.noProducers())
 	if err == nil && from < end {
@@ -223,8 +223,8 @@ func (l *Log) knowProducersLocked() error {
 	return nil
 }
 
-// untrusted is where the segments of a read-only log begin that recovery would look
-// at, or the log end if it was closed.
+// untrusted returns the base offset of the first segment of a read-only log that recovery would
+// check, or the log end if the log was closed cleanly.
 func (l *Log) untrusted(set *segmentset.Set, end int64) int64 {
 	if l.writerClosed {
 		return end
@@ -237,10 +237,10 @@ func (l *Log) untrusted(set *segmentset.Set, end int64) int64 {
 	return set.First().Base()
 }
 
-// warnOfLateTransactionLocked looks at the oldest transaction.
+// warnOfLateTransactionLocked reports the oldest open transaction, once, if it is late.
 func (l *Log) warnOfLateTransactionLocked() {
 	if _, unstable := l.producers.FirstUnstableOffset(); !unstable {
-		return // as after most appends, which need not look at the clock
+		return // the common case, which avoids reading the clock
 	}
 	if l.closed() || !l.producers.HasLateTransaction(time.Now().UnixMilli()) {
 		return
@@ -248,13 +248,13 @@ func (l *Log) warnOfLateTransactionLocked() {
 	for t := range l.producers.OpenTransactions() {
 		if l.producers.late != t.FirstOffset {
 			l.producers.late = t.FirstOffset
-			l.start(func() { l.tellLate(transactionOf(t)) })
+			l.start(func() { l.notifyLate(transactionOf(t)) })
 		}
 		return
 	}
 }
 
-func (l *Log) tellLate(t Transaction) {
+func (l *Log) notifyLate(t Transaction) {
 	l.logger().Warn("transaction is not being ended", "producer", t.ProducerID, "epoch", t.ProducerEpoch, "first_offset", t.FirstOffset)
 	if f := l.opts.Events.LateTransaction; f != nil {
 		f(t)
@@ -264,11 +264,10 @@ func (l *Log) tellLate(t Transaction) {
 	}
 }
 
-// transactionCheckInterval is how often logs are looked at for transactions that
-// nobody ends.
+// transactionCheckInterval is how often logs are checked for hanging transactions.
 const transactionCheckInterval = time.Minute
 
-// watchForLateTransactions is for a log that has no Dir to look for them.
+// watchForLateTransactions runs that check periodically, for a log without a Dir.
 func (l *Log) watchForLateTransactions() {
 	ticker := time.NewTicker(transactionCheckInterval)
 	defer ticker.Stop()
@@ -282,7 +281,7 @@ func (l *Log) watchForLateTransactions() {
 	}
 }
 
-// watchTransactions tells of a late transaction that nobody's appends bring to light.
+// watchTransactions reports a late transaction in an idle log, where no append triggers the check.
 func (l *Log) watchTransactions() {
 	l.append.Lock()
 	defer l.append.Unlock()
@@ -291,16 +290,14 @@ func (l *Log) watchTransactions() {
 	}
 }
 
-// hasLateTransaction reports whether readers of committed records wait for a
-// transaction that nobody is going to end.
+// hasLateTransaction reports whether a hanging transaction blocks readers of committed records.
 func (l *Log) hasLateTransaction() bool {
 	l.append.Lock()
 	defer l.append.Unlock()
 	return l.producers.Manager != nil && l.producers.HasLateTransaction(time.Now().UnixMilli())
 }
 
-// checkProducerLocked judges a batch that is to be written at its offsets. append
-// is held.
+// checkProducerLocked validates a batch, whose offsets are assigned, against the producer state.
 func (l *Log) checkProducerLocked(b record.Batch, origin producerstate.Origin, first *int32) (producerstate.Batch, producerstate.Verdict, error) {
 	d, err := producerstate.Describe(b, &l.producers.control)
 	if err != nil {
@@ -319,7 +316,7 @@ func (l *Log) checkProducerLocked(b record.Batch, origin producerstate.Origin, f
 // listAborted rebuilds a lost list of aborted transactions. It reads the log from the newest
 // snapshot below the segment. The caller has no segment acquired.
 func (l *Log) listAborted(s *segment.Segment) error {
-	l.maintain.Lock() // keeps away truncation, retention and Refresh
+	l.maintain.Lock() // excludes truncation, retention and Refresh
 	defer l.maintain.Unlock()
 	set := l.set()
 	if l.closed() || set.Floor(s.Base()) != s {
@@ -340,15 +337,16 @@ func (l *Log) listAborted(s *segment.Segment) error {
 	return l.rebuildAborted(set, s)
 }
 
-// listActiveLocked gives the active segment its list before an abort is appended. Our own
-// readers would rebuild it, but a broker takes a missing list for an empty one.
+// listActiveLocked rebuilds the active segment's list of aborted transactions, if it is missing,
+// before an abort is appended. seglog's readers would rebuild it, but a broker treats a missing
+// list as empty.
 func (l *Log) listActiveLocked() error {
 	for {
 		set := l.set()
 		if _, _, err := set.Active.Aborted(nil, 0, 0); !errors.Is(err, segment.ErrUnlisted) {
 			return err
 		}
-		// Without the maintenance lock, an older segment may go while it is read.
+		// maintain is not held, so an older segment may be removed while it is read.
 		if err := l.rebuildAborted(set, set.Active); err == nil || l.set() == set {
 			return err
 		}
@@ -371,13 +369,13 @@ func (l *Log) rebuildAborted(set *segmentset.Set, s *segment.Segment) error {
 	s.Release()
 	l.logger().Info("made a list of aborted transactions", "segment", s.Name(), "transactions", len(txns))
 	if err = s.ListAborted(txns); err == nil && s == set.Active && !l.opts.ReadOnly {
-		l.savePointLocked() // the last one says that there is no list
+		l.savePointLocked() // the previous resume point records that there is no list
 	}
 	return err
 }
 
-// savePointLocked lets a recovery after a kill start at the present end. A point must not pass
-// bytes that are still to be written again.
+// savePointLocked saves a resume point, so that recovery after a process kill can start at the
+// current end. It does nothing while a rewrite is pending, since a point must not pass those bytes.
 func (l *Log) savePointLocked() {
 	if l.append.failed == nil && l.append.tail.segment == nil && len(l.append.unwritten) == 0 {
 		l.files.Points.Save(l.pointLocked())

@@ -16,11 +16,11 @@ import (
 
 var iterators = sync.Pool{New: func() any { return new(record.Iterator) }}
 
-// acquire is s.Acquire, and sees to it that not too many segments stay open.
+// acquire calls s.Acquire and enforces the limit on open segments.
 func (l *Log) acquire(s *segment.Segment) error {
 	err := s.Acquire()
 	if err == nil && l.tryCloseExcessFiles() {
-		// Wait for room, and not with a segment in hand.
+		// Release the segment first: closeExcessFiles may block.
 		s.Release()
 		l.closeExcessFiles()
 		return s.Acquire()
@@ -28,9 +28,8 @@ func (l *Log) acquire(s *segment.Segment) error {
 	return err
 }
 
-// seek aims c at the first batch whose last offset is at or above offset, and
-// leaves its segment acquired: the caller releases c.Segment(). io.EOF when there
-// is none.
+// seek positions c at the first batch whose last offset is at or above offset, or returns io.EOF.
+// On success the segment stays acquired, and the caller releases c.Segment().
 func (l *Log) seek(c *segment.Scanner, offset int64) error {
 	return l.seekBy((*segment.Segment).SeekBelow, c, offset)
 }
@@ -67,11 +66,11 @@ func (l *Log) seekBy(seek func(*segment.Segment, *segment.Scanner, int64, segmen
 			passed = s
 		case l.set() == set:
 			return io.EOF
-		} // else it was rolled, and more may have been appended to it before
+		} // otherwise the log has rolled, and s may have grown before it was sealed
 	}
 }
 
-// boundOf is what lies behind the offsets of s in set.
+// boundOf returns the upper offset bound of s in set, and whether s is sealed.
 func (l *Log) boundOf(set *segmentset.Set, s *segment.Segment) segment.Bound {
 	if next := set.After(s.Base()); next != nil {
 		return segment.Bound{Upper: next.Base(), Sealed: true}
@@ -104,19 +103,18 @@ func (l *Log) checkFound(c *segment.Scanner, offset int64, found error) error {
 
 // Get returns the record at offset. The caller owns it.
 //
-// An offset outside of the log gives an *OffsetError; the log end is outside
-// here. One that no record has, because it was compacted away or is a transaction
-// marker's, gives a *GapError with the offset of the next record, where Records
-// would go on. Damage gives a *CorruptionError. The batch is checked and, if
-// compressed, decompressed: the cost is that of one batch, and one allocation, or two if
-// the record has headers.
+// An offset outside the log, or at the log end, gives an *OffsetError. An offset without a record,
+// because it was compacted away or holds a transaction marker, gives a *GapError with the offset of
+// the next record, where Records would continue. Damage gives a *CorruptionError. The batch is
+// checked and, if compressed, decompressed: the cost is that of one batch, and one allocation, or
+// two if the record has headers.
 func (l *Log) Get(offset int64) (Record, error) {
 	rec, _, err := l.GetBuffer(offset, nil)
 	return rec, err
 }
 
-// GetBuffer is Get with your memory. It puts the key, the value and the header values into
-// buf, or into a larger buffer, and returns the one it used. Pass that again when you no
+// GetBuffer is like Get, but reuses your buffer. It puts the key, the value and the header values
+// into buf, or into a larger buffer, and returns the one it used. Pass that again when you no
 // longer need the record.
 func (l *Log) GetBuffer(offset int64, buf []byte) (Record, []byte, error) {
 	r := lookup.Get()
@@ -130,7 +128,7 @@ func (l *Log) GetBuffer(offset int64, buf []byte) (Record, []byte, error) {
 		rec, buf, err = l.get(r, offset, buf)
 	}
 	if err != nil {
-		return Record{}, buf, fmt.Errorf("get offset %d: %w", offset, l.tellDamaged(err))
+		return Record{}, buf, fmt.Errorf("get offset %d: %w", offset, l.notifyDamaged(err))
 	}
 	return rec, buf, nil
 }
@@ -143,10 +141,10 @@ func (l *Log) get(r *lookup.Reader, offset int64, buf []byte) (Record, []byte, e
 	if offset == at.End {
 		return Record{}, buf, &OffsetError{Offset: offset, Start: at.Start, End: at.End}
 	}
-	if rec, buf, ok := l.getPlaced(r, offset, buf); ok {
+	if rec, buf, ok := l.getCached(r, offset, buf); ok {
 		return rec, buf, nil
 	}
-	// The budget covers the copy too. It is returned before another segment is waited for.
+	// The decompression budget covers the copy too. Release it before waiting for another segment.
 	r.Records.SetOptions(l.decodeOptions(true))
 	for from := offset; ; {
 		err := l.seekBy((*segment.Segment).SeekBatch, &r.Scan, from)
@@ -176,21 +174,21 @@ func (l *Log) get(r *lookup.Reader, offset int64, buf []byte) (Record, []byte, e
 		}
 		// No more records in this segment, whatever damaged headers in it claim.
 		set := l.set()
-		behind := set.After(s.Base())
+		following := set.After(s.Base())
 		switch {
 		case set.Replaced(s):
-			from = next // what is behind it may be in the same segment now
-		case behind == nil:
+			from = next // after a compaction the following records may be in the same segment
+		case following == nil:
 			return Record{}, buf, l.gap(offset, at.End)
 		default:
-			from = max(next, behind.Base())
+			from = max(next, following.Base())
 		}
 	}
 }
 
-// getPlaced is get for a record whose place is known, or is found out now. Whatever
-// stands in the way, get finds out what is wrong.
-func (l *Log) getPlaced(r *lookup.Reader, offset int64, buf []byte) (rec Record, _ []byte, found bool) {
+// getCached is the fast path of get. It uses the position cache, and fills it on a miss. On any
+// problem it reports not found, and get's slow path determines the error.
+func (l *Log) getCached(r *lookup.Reader, offset int64, buf []byte) (rec Record, _ []byte, found bool) {
 	set := l.set()
 	s := set.Floor(offset)
 	if s == nil || l.acquire(s) != nil {
@@ -204,7 +202,8 @@ func (l *Log) getPlaced(r *lookup.Reader, offset int64, buf []byte) (rec Record,
 	return rec, buf, found
 }
 
-// gap is the answer when another record was found in place of the one at offset.
+// gap returns the error for an offset that has no record. next is the offset that was found
+// instead.
 func (l *Log) gap(offset, next int64) error {
 	if err := l.overtaken(offset); err != nil {
 		return err
@@ -212,8 +211,8 @@ func (l *Log) gap(offset, next int64) error {
 	return &GapError{Offset: offset, Next: next}
 }
 
-// overtaken returns an error if retention has passed offset. Call it after a seek: the start
-// moves before segments go, so a seek that skipped removed records is noticed.
+// overtaken returns an error if retention has passed offset. Call it after a seek: the start moves
+// before segments are removed, so it detects a seek that skipped removed records.
 func (l *Log) overtaken(offset int64) error {
 	if at := l.Offsets(); offset < at.Start {
 		return &OffsetError{Offset: offset, Start: at.Start, End: at.End}
@@ -230,9 +229,9 @@ type ReadOptions struct {
 	Isolation Isolation
 	// Durable leaves out what is not on disk yet.
 	Durable bool
-	// HardLimit keeps to the limit even if the first batch is larger; nothing
-	// is returned then, but ReadResult.Needed. By default a read returns at least
-	// one batch, so that a large one cannot block a reader for ever.
+	// HardLimit enforces the limit even if the first batch is larger. The read then returns no
+	// batches, and sets ReadResult.Needed. By default a read returns at least one batch, so that a
+	// large one cannot block a reader for ever.
 	HardLimit bool
 	// SectionBytes, if above 0, lets Read return batches of at least this total size as
 	// ReadResult.Section, without copying them. Systems without sendfile ignore it.
@@ -246,18 +245,18 @@ type Section = vfs.Section
 
 // ReadResult is what Read found.
 type ReadResult struct {
-	// Batches are whole batches as they are stored, one behind the other.
-	// The first one may begin below the offset asked for. The caller owns them;
-	// they lie in ReadOptions.Buffer if that was large enough.
+	// Batches are whole batches as they are stored, back to back. The first one may begin below the
+	// requested offset. The caller owns them; they are in ReadOptions.Buffer if that was large
+	// enough.
 	Batches []byte
 	// Section takes the place of Batches if its Len is above 0. See
 	// ReadOptions.SectionBytes.
 	Section Section
-	// NextOffset is where to read on.
+	// NextOffset is the offset for the next read.
 	NextOffset int64
-	// Aborted are, with ReadCommitted, the aborted transactions that have records
-	// below NextOffset, by the order of their markers: a producer's transactional
-	// batches are to be left out from FirstOffset on, up to its next ABORT marker.
+	// Aborted lists, with ReadCommitted, the aborted transactions that have records below
+	// NextOffset, in the order of their markers. Skip a producer's transactional batches from
+	// FirstOffset up to its next ABORT marker.
 	Aborted []AbortedTransaction
 	// Needed is the size of the batch that HardLimit kept back, else 0.
 	Needed int
@@ -282,14 +281,14 @@ func (l *Log) Read(offset int64, maxBytes int, opts *ReadOptions) (ReadResult, e
 	defer r.Put()
 	res, err := l.read(r, l.orStart(offset), maxBytes, opts)
 	if err != nil {
-		return ReadResult{}, fmt.Errorf("read at offset %d: %w", offset, l.tellDamaged(err))
+		return ReadResult{}, fmt.Errorf("read at offset %d: %w", offset, l.notifyDamaged(err))
 	}
 	return res, nil
 }
 
 func (l *Log) read(r *lookup.Reader, offset int64, maxBytes int, opts *ReadOptions) (res ReadResult, err error) {
 	if opts.Isolation == ReadCommitted {
-		if _, err := l.LastStableOffset(); err != nil { // a read-only log finds out now
+		if _, err := l.LastStableOffset(); err != nil { // makes a read-only log load its producers
 			return res, err
 		}
 	}
@@ -302,12 +301,11 @@ func (l *Log) read(r *lookup.Reader, offset int64, maxBytes int, opts *ReadOptio
 	return res, err
 }
 
-// readOnce is one attempt. errStale means that the log was truncated meanwhile, and
-// what was found may not be for this reader; segment.ErrRetired that a segment was
-// taken out of the set.
+// readOnce is one attempt. errStale means that the log was truncated meanwhile, so the result may
+// be past this reader's limit. segment.ErrRetired means that a segment has left the set.
 func (l *Log) readOnce(r *lookup.Reader, offset int64, maxBytes int, opts *ReadOptions) (ReadResult, error) {
 	generation := l.generation()
-	// The limit before the end: it may only be the lower of the two.
+	// Load the limit before the log end, so that it cannot exceed the end.
 	b := readLimit{isolation: opts.Isolation, durable: opts.Durable}
 	limit := l.limit(b)
 	res := ReadResult{NextOffset: offset, Offsets: l.Offsets()}

@@ -35,13 +35,13 @@ func (l *Log) Refresh() error {
 func (l *Log) refresh() error {
 	before := l.end.Load()
 	old := l.set()
-	fresh, err := l.openAnew()
+	fresh, err := l.reopen()
 	if err != nil {
 		return err
 	}
 	l.append.Lock()
 	defer l.append.Unlock()
-	if l.producers.Manager != nil && fresh.producers.Manager == nil { // someone has just asked
+	if l.producers.Manager != nil && fresh.producers.Manager == nil { // another goroutine has just loaded them
 		if err := fresh.knowProducersLocked(); err != nil {
 			return errors.Join(err, fresh.retireAll())
 		}
@@ -70,8 +70,9 @@ func (l *Log) refresh() error {
 	return errors.Join(errs...)
 }
 
-// keepUnchanged returns fresh with the segments of old that have not changed, and all that it leaves
-// out of both. So a call that starts over after a refresh does not open every file again.
+// keepUnchanged returns fresh, with each unchanged segment replaced by its instance from old, so
+// that a call that restarts after a refresh need not reopen every file. unused has the remaining
+// instances of both sets.
 func keepUnchanged(old, fresh *segmentset.Set) (_ *segmentset.Set, unused []*segment.Segment) {
 	all := fresh.Slice()
 	for s := range old.Ascending() {
@@ -96,17 +97,16 @@ func (l *Log) cutBefore(fresh *Log) int64 {
 	return end
 }
 
-// openAnew opens a read-only log as it is now.
-func (l *Log) openAnew() (*Log, error) {
+// reopen opens a new instance of a read-only log, from the current files.
+func (l *Log) reopen() (*Log, error) {
 	l.append.Lock()
 	producers := l.producers.Manager != nil
 	l.append.Unlock()
 	return l.openAgain(producers)
 }
 
-// openAgain opens a read-only log of the same directory, and knows its producers if
-// asked to. A writer in another process may remove and truncate files meanwhile: then
-// it looks anew.
+// openAgain opens a read-only log on the same directory, and loads its producers if producers is
+// set. It retries if a writer in another process removes or truncates files meanwhile.
 func (l *Log) openAgain(producers bool) (fresh *Log, err error) {
 	l.files.Retry(func() bool {
 		fresh = newLog(l.files.Path, l.opts)
@@ -127,7 +127,7 @@ func (l *Log) openAgain(producers bool) (fresh *Log, err error) {
 	return fresh, nil
 }
 
-// retireAll closes the segments of a log that is given up.
+// retireAll closes all segments of a log that is being discarded.
 func (l *Log) retireAll() error {
 	var errs []error
 	if set := l.set(); set != nil {
@@ -204,34 +204,35 @@ func (l *Log) findEnd() error {
 	if l.writerClosed && !l.stillClosed(r.Bytes+r.Cut) {
 		return errStale
 	}
-	room := r.Zeros && r.Damage == nil // for what a writer appends next
-	l.recovery.Clean = r.Damage == nil && (r.Cut == 0 || room)
+	preallocated := r.Zeros && r.Damage == nil // by a writer, for its next appends
+	l.recovery.Clean = r.Damage == nil && (r.Cut == 0 || preallocated)
 	l.recovery.Cut, l.recovery.Damaged = nil, nil
 	if r.Damage != nil {
 		l.recovery.Damaged = []error{r.Damage}
 	}
-	if r.Cut > 0 && !room {
+	if r.Cut > 0 && !preallocated {
 		l.recovery.Cut = []Cut{{File: set.Active.Name(), Position: r.Bytes, Bytes: r.Cut, Reason: r.Reason}}
 	}
 	start := max(l.files.State.LogStartOffset, set.First().Base())
 	end := max(set.Active.NextOffset(), start)
 	l.publishBounds(Offsets{start, end, end}, end)
 	l.nothingLost(end)
-	// An epoch is on disk before its records: now all that were found are of one that is listed.
+	// Read the epochs last. An epoch is on disk before its records, so the file covers every record
+	// found.
 	if err := l.readEpochs(); err != nil {
 		return err
 	}
 	return l.epochs.Settle(start, end)
 }
 
-// stillClosed reports whether no writer has come between reading the state and reading size
-// bytes of the last segment.
+// stillClosed reports whether the log was still closed when size bytes of its last segment were
+// read: a writer may have opened it since the state file was read.
 func (l *Log) stillClosed(size int64) bool {
 	clean := l.files.State.Clean
 	return clean != nil && clean.Size == size || l.files.BrokerClosed()
 }
 
-// onDisk is an offset below which everything was on disk.
+// onDisk returns an offset below which all records are known to have been synced.
 func (l *Log) onDisk(active *segment.Segment) int64 {
 	switch {
 	case l.closedCleanly(active, l.files.State.Clean):

@@ -12,17 +12,17 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// A reader holds no lock, so the log can change under it. Files are gone then, and what is
-// left can look like damage or a gap. After any error a reader asks retry whether that is so.
+// A reader holds no lock, so the log can change under it. Files then disappear, and the rest can
+// look like damage or a gap. After any error a reader calls retry, which detects this case.
 
-// errStale: the reader has noticed the change itself.
+// errStale means that the reader has detected a concurrent change itself.
 var errStale = errors.New("the log has changed meanwhile")
 
-// maxRetries is how often in a row a reader meets the same error before it believes it, though
-// the log keeps changing.
+// maxRetries is how many times in a row a reader retries the same error while the log keeps
+// changing.
 const maxRetries = 10
 
-// attempt is what a read went by.
+// attempt records the segment set and the generation that a read used.
 type attempt struct {
 	set        *segmentset.Set
 	generation int64
@@ -35,7 +35,7 @@ func (l *Log) newAttempt() attempt {
 	return attempt{set: v.set, generation: v.generation}
 }
 
-// retrying calls read until it works, or its error stands.
+// retrying calls read until it succeeds, or fails with an error that no concurrent change explains.
 func (l *Log) retrying(read func() error) error {
 	for a := l.newAttempt(); ; {
 		err := read()
@@ -75,8 +75,8 @@ func fileWentAway(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, io.ErrUnexpectedEOF)
 }
 
-// awaitOtherSet follows a retired segment in set. Whoever retires a segment has published a set
-// without it, or holds the append lock until then.
+// awaitOtherSet waits for the successor of a set that has a retired segment. Code that retires a
+// segment has either published a set without it, or holds the append lock until it does.
 func (l *Log) awaitOtherSet(set *segmentset.Set) error {
 	if l.set() == set {
 		l.append.Lock()
@@ -91,7 +91,8 @@ func (l *Log) awaitOtherSet(set *segmentset.Set) error {
 	return nil
 }
 
-// refreshAfter refreshes a read-only log whose files have changed. Otherwise cause stands.
+// refreshAfter refreshes a read-only log whose files have changed. If they have not, it returns
+// cause.
 func (l *Log) refreshAfter(a *attempt, cause error) error {
 	if text := cause.Error(); text != a.cause {
 		a.cause, a.retries = text, 0
@@ -136,8 +137,8 @@ func (s *fileSet) same(before *fileSet) bool {
 	return s.swaps == before.swaps && s.generation == before.generation && s.start == before.start && s.files.Extends(before.files)
 }
 
-// refreshIfChanged refreshes a read-only log if its files are not those of the last look.
-// Appends count as a change only if they can concern the segment with the given base offset.
+// refreshIfChanged refreshes a read-only log if its files have changed since the last check.
+// Appends count as a change only if they can affect the segment whose base offset is concerns.
 func (l *Log) refreshIfChanged(concerns int64) (fileSet, error) {
 	now, err := l.currentFileSet()
 	if !l.opts.ReadOnly || err != nil {

@@ -52,10 +52,10 @@ type CompactResult struct {
 	// Read and Kept are what there was and what is left, of the segments that were
 	// cleaned. In more than one pass some are counted more than once.
 	Read, Kept Volume
-	// Superseded counts the records that are gone since a later one has their key,
-	// Expired tombstones whose time had come, Aborted records of aborted transactions,
-	// Keyless records without a key, which have no place in a compacted log, and Markers
-	// markers of transactions of which nothing was left.
+	// These count the removed records. Superseded: a later record has the same key. Expired:
+	// tombstones past DeleteRetention. Aborted: records of aborted transactions. Keyless: records
+	// without a key, which a compacted log does not keep. Markers: markers of transactions with no
+	// records left.
 	Superseded, Expired, Aborted, Keyless, Markers int64
 	// Keys is the most keys that a pass had to know, and MapFill the share of the
 	// memory for them that it used.
@@ -70,7 +70,7 @@ type CompactResult struct {
 // CompactedSegments are neighbouring segments that were cleaned together.
 type CompactedSegments struct {
 	// BaseOffset is the base offset of the first, NextOffset that of the segment
-	// behind the last.
+	// after the last.
 	BaseOffset, NextOffset int64
 	// Segments is their number before, and Left after: one, unless their offsets span more
 	// than 31 bits. For an unchanged segment both are 1, and Before equals After.

@@ -40,11 +40,11 @@ type maintaining struct {
 func (l *Log) DeleteBefore(offset int64) error {
 	full := l.removal.diskFull.Load()
 	removed, err := l.deleteBefore(offset)
-	l.tellRemoved(removed)
+	l.notifyRemoved(removed)
 	if full || vfs.IsNoSpace(err) {
 		if l.freeSpace() && vfs.IsNoSpace(err) {
 			removed, err = l.deleteBefore(offset)
-			l.tellRemoved(removed)
+			l.notifyRemoved(removed)
 		}
 	}
 	if err != nil {
@@ -82,7 +82,7 @@ func (l *Log) removeUnreadable() bool {
 	}
 	l.maintain.Unlock()
 	removed.Start = l.logStart()
-	l.tellRemoved(removed)
+	l.notifyRemoved(removed)
 	return err == nil && (owed || removed.Segments > 0) // if an error persists, the next removal reports it
 }
 
@@ -167,7 +167,7 @@ func (l *Log) applyLimits(ctx context.Context, defaultTime bool) (RetentionResul
 	var res RetentionResult
 	err := l.applyRetention(ctx, defaultTime, &res)
 	res.Start = l.logStart()
-	l.tellRemoved(res)
+	l.notifyRemoved(res)
 	if err != nil {
 		return res, fmt.Errorf("apply retention: %w", err)
 	}
@@ -199,7 +199,7 @@ func (l *Log) applyRetention(ctx context.Context, defaultTime bool, res *Retenti
 	age := l.olderThan(o.RetentionTime)
 	err := l.retainUnlessHeld(ctx, age.Expired, res)
 	res.HeldBy = age.HeldBy
-	l.tellHeld(res.HeldBy)
+	l.notifyHeld(res.HeldBy)
 	return err
 }
 

@@ -23,7 +23,7 @@ func (l *Log) retainAfterRoll() {
 	l.start(func() {
 		removed, err := l.applyRetentionBytes()
 		<-l.maintain.checking // before the event, which may append
-		l.tellRemoved(removed)
+		l.notifyRemoved(removed)
 		if err != nil && !errors.Is(err, ErrFailed) {
 			l.owner.reportFailure("retention", err)
 		}

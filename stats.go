@@ -15,7 +15,7 @@ import (
 // SegmentInfo describes one segment.
 type SegmentInfo struct {
 	// BaseOffset is the offset in the file names; NextOffset is the base
-	// offset of the segment behind, or the log end. Compaction may have left
+	// offset of the next segment, or the log end. Compaction may have left
 	// fewer records between the two than their difference.
 	BaseOffset, NextOffset int64
 	// LastOffset is that of the last batch, or BaseOffset-1 in an empty segment.
@@ -41,8 +41,8 @@ func (l *Log) Segments() (infos []SegmentInfo, err error) {
 	return infos, err
 }
 
-// describeAll does not open a sealed segment that an earlier attempt has put in known, so a writer
-// that keeps replacing segments does not starve it.
+// describeAll describes all segments. It skips sealed segments that an earlier attempt has put in
+// known, so that a writer that keeps replacing segments cannot starve it.
 func (l *Log) describeAll(known map[[3]int64]SegmentInfo) ([]SegmentInfo, error) {
 	if l.closed() {
 		return nil, fmt.Errorf("segments: %w", ErrClosed)
@@ -168,7 +168,7 @@ func (l *Log) Stats() (Stats, error) {
 	size, err := l.size()
 	l.append.Lock()
 	defer l.append.Unlock()
-	if err != nil && l.append.failed == nil { // a failed log tells of that, whatever is left of it
+	if err != nil && l.append.failed == nil { // a failed log reports Stats.Failed instead
 		return Stats{}, fmt.Errorf("stats: %w", err)
 	}
 	s := Stats{
@@ -235,7 +235,8 @@ func (l *Log) Transactions() ([]Transaction, error) {
 	return open, nil
 }
 
-// lockProducers takes the append lock once it is known who the producers are.
+// lockProducers loads the producer state if needed. On success it returns with the append lock
+// held.
 func (l *Log) lockProducers() error {
 	return l.retrying(func() error {
 		l.append.Lock()

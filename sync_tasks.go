@@ -67,9 +67,9 @@ func (l *Log) startFlush() {
 		if err != nil {
 			return
 		}
-		if l.told.sealed.Swap(base) != base {
+		if l.notified.sealed.Swap(base) != base {
 			// The event may block or use the log. Close waits for this task, and so for the event.
-			l.life.background.Go(func() { l.tellSealed(base) })
+			l.life.background.Go(func() { l.notifySealed(base) })
 		}
 		l.expireIdleProducers()
 	})

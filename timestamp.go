@@ -32,10 +32,9 @@ const (
 // The special timestamps ask for the bounds of the log (found is true, the
 // Timestamp returned is -1) and for the record with the largest timestamp.
 //
-// The first segment that can hold the answer is found by its largest timestamp,
-// the place in it by its time index; from there the cost is that of an index
-// interval and one batch, or, where timestamps rise and places are remembered (see
-// Options.LookupBytes), of a bisection.
+// The search picks the segment by its largest timestamp, and the position in it by the time index.
+// It then reads one index interval and one batch. If timestamps rise and the position cache covers
+// the segment (see Options.LookupBytes), it does a binary search instead.
 func (l *Log) OffsetForTime(timestamp int64) (at TimestampOffset, found bool, err error) {
 	return l.searchTime(timestamp, true)
 }
@@ -102,14 +101,14 @@ func (l *Log) searchTime(timestamp int64, markers bool) (at TimestampOffset, fou
 		return err
 	})
 	if err != nil {
-		return TimestampOffset{}, false, fmt.Errorf("offset for time %d: %w", timestamp, l.tellDamaged(err))
+		return TimestampOffset{}, false, fmt.Errorf("offset for time %d: %w", timestamp, l.notifyDamaged(err))
 	}
 	return at, found, nil
 }
 
-// publishedAt looks a timestamp up and sees to it that the answer lies below
-// the log end. One beyond it was written a moment ago and is about to be
-// published, or was just truncated; both are done under the append lock.
+// publishedAt looks a timestamp up and ensures that the answer is below the log end. An offset past
+// the end was either just written and is about to be published, or was just truncated. Both happen
+// under the append lock, so publishedAt takes that lock to wait for them.
 func (l *Log) publishedAt(r lookup.TimeSearch, timestamp int64) (at TimestampOffset, found bool, err error) {
 	for {
 		v := l.view.Load()

@@ -44,8 +44,8 @@ func (l *Log) EndTransaction(p Producer, result TransactionResult, opts *AppendO
 	return at, nil
 }
 
-// EndMarker is a batch that ends a transaction. It has the time of the append like any
-// other batch (LogValidator.assignOffsetsNonCompressed).
+// endMarker builds the batch that ends a transaction. It gets the append time like any other batch
+// (LogValidator.assignOffsetsNonCompressed).
 func (l *Log) endMarker(id int64, epoch int16, result TransactionResult, coordinatorEpoch int32) (record.Batch, error) {
 	m := record.EndTxnMarker{CoordinatorEpoch: coordinatorEpoch}
 	switch result {
@@ -88,8 +88,8 @@ func (l *Log) AbortTransaction(producerID int64, opts *AppendOptions) (AppendRes
 	return at, nil
 }
 
-// abortTransactionLocked speaks for the coordinator that wrote last, if opts name no
-// newer one.
+// abortTransactionLocked uses the epoch of the coordinator that wrote last, unless opts has a newer
+// one.
 func (l *Log) abortTransactionLocked(producerID int64, opts *AppendOptions) (AppendResult, error) {
 	if err := l.writableLocked(); err != nil {
 		return AppendResult{}, err

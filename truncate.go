@@ -254,7 +254,7 @@ func (l *Log) publishTruncated(keep []*segment.Segment, offset, lowest int64) {
 		v.set, v.start = segmentset.New(keep), max(keep[0].Base(), min(v.start, offset))
 		v.truncate(lowest)
 	})
-	l.told.sealed.Store(-1)
+	l.notified.sealed.Store(-1)
 	l.append.replicated.Next = min(l.append.replicated.Next, lowest)
 	l.arrivals.announce()
 	l.append.unsynced = slices.DeleteFunc(l.append.unsynced, func(s *segment.Segment) bool {

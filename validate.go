@@ -79,9 +79,9 @@ func (r *rules) check(i int, rec *Record) {
 	}
 }
 
-// stamped notes that the batch is said to have its time from the log, which only the
-// log can say. Kafka takes such a batch for a topic with record.CreateTime if it is not
-// without a time, and then does not know the times of its records.
+// stamped records that a client's batch claims LogAppendTime, which only the log may set. For a
+// topic with record.CreateTime, Kafka accepts such a batch if it has a timestamp, and then does not
+// know the times of its records.
 func (r *rules) stamped() {
 	r.broken = append(r.broken, RecordError{0, fmt.Errorf("%w: a client's batch with log append time", ErrInvalidTimestamp)})
 }
@@ -108,8 +108,8 @@ func packFits(pack, replicated bool) error {
 	return nil
 }
 
-// readable refuses a batch whose records could not be read, as far as that costs no
-// decompression: those that are not compressed must rise in offset.
+// readable refuses a batch whose records could not be read, as far as it can check that without
+// decompression. Uncompressed records must have rising offsets.
 func readable(b record.Batch, it *record.Iterator) error {
 	if b.Codec() != record.None {
 		return it.CheckSize(b)

@@ -19,7 +19,7 @@ func TestASegmentIsNotLeftBeforeItsLastBatch(t *testing.T) {
 	add()
 	w := l.walk(t.Context(), 0, &IterOptions{Follow: true})
 	require.True(t, w.next())
-	w.from, w.phase = 1, aimed
+	w.from, w.phase = 1, positioned
 	w.scan.Advance()
 	require.ErrorIs(t, w.loadHere(), io.EOF)
 	add()
