@@ -43,7 +43,7 @@ func (r *repairing) apply() error {
 		case out.reindexed:
 			_, err = segment.Open(r.log.Path, base, r.log.repairOptions(r.sizes[i])).Reindex(segment.ReindexOptions{})
 		}
-		if err == nil && out.retried && !out.rewritten {
+		if err == nil && out.txnReindexed && !out.rewritten {
 			err = r.log.writeAborted(base, out.aborted)
 		}
 		if err != nil {
@@ -56,9 +56,9 @@ func (r *repairing) apply() error {
 	return r.log.markClosed(r.report.End)
 }
 
-// secure makes durable what is there, and says so in the state. Gaps behind the
-// recovery point are how Open sees what a power loss took: those that come now
-// must not be taken for such.
+// secure fsyncs the existing segments and records that in the state file. Open treats a gap above the
+// recovery point as the result of a power loss, so the recovery point must move before the repair
+// creates gaps.
 func (r *repairing) secure() error {
 	l := r.log
 	for i := range r.dir.Bases {
@@ -68,7 +68,7 @@ func (r *repairing) secure() error {
 	}
 	last := r.segments[len(r.segments)-1]
 	if r.report.End > last.next {
-		// Offsets that were in use are nowhere on disk but in a name.
+		// Only a segment's name can record that these offsets were in use.
 		s, err := segment.Create(l.Path, r.report.End, l.repairOptions(0))
 		if err != nil {
 			return err
@@ -79,7 +79,7 @@ func (r *repairing) secure() error {
 	}
 	return l.ChangeState(func(st *checkpoint.State) {
 		st.RecoveryPoint, st.Clean = r.report.End, nil
-		st.Producers = st.Producers || len(r.report.Undecided) > 0 // no snapshot may be left to say so
+		st.Producers = st.Producers || len(r.report.Undecided) > 0 // there may be no snapshot left that records it
 		rewritten := slices.ContainsFunc(r.segments, func(o outline) bool { return o.rewritten })
 		if l.Foreign() || r.report.End > last.next || rewritten || len(r.report.Gaps) > 0 {
 			st.KnownGaps = r.report.End
@@ -87,16 +87,16 @@ func (r *repairing) secure() error {
 	})
 }
 
-// dropOrphans removes what is left of lost segments, after the state has said that their
-// offsets are missing.
+// dropOrphans removes the remaining files of lost segments. It runs after the state file has recorded
+// their offsets as missing.
 func (r *repairing) dropOrphans() error {
 	return r.log.RemoveFiles(r.dir.Orphans, func(f layout.File) bool {
 		return slices.ContainsFunc(r.report.Gaps, func(gap segment.OffsetRange) bool { return f.Base >= gap.First && f.Base < gap.Next })
 	})
 }
 
-// syncLog makes the log of segment i durable. What lies above the recovery point is
-// written again first, for the reason of segment.RecoverOptions.Rewrite.
+// syncLog fsyncs the log file of segment i. If the segment extends above the recovery point, it is
+// rewritten first; segment.RecoverOptions.Rewrite explains why.
 func (r *repairing) syncLog(i int) error {
 	f, err := r.log.FS.OpenFile(r.path(i), os.O_RDWR, 0)
 	if err != nil {
@@ -114,7 +114,7 @@ func (r *repairing) syncLog(i int) error {
 	return errors.Join(err, f.Close())
 }
 
-// rewrite replaces segment i by one without its bad ranges, after keeping these.
+// rewrite saves the bad ranges of segment i, then replaces the segment with a copy without them.
 func (r *repairing) rewrite(i int) error {
 	l, base, out := r.log, r.dir.Bases[i], r.segments[i]
 	if err := r.keep(i); err != nil {
@@ -123,7 +123,7 @@ func (r *repairing) rewrite(i int) error {
 	w := &segmentWriter{log: l, aborted: out.aborted}
 	add := w.add
 	var err error
-	if r.shadowed(i) { // it begins with what is not in the segment before, if anything
+	if r.shadowed(i) { // the copy starts at the first batch, if any, that the previous segment lacks
 		add = func(b record.Batch, first int64) error {
 			if w.out == nil {
 				if err := w.begin(first, r.sizes[i]); err != nil {
@@ -159,8 +159,8 @@ func (r *repairing) rewrite(i int) error {
 	return l.Replace(w.bases, segment.Open(l.Path, base, l.SegmentOptions()).Remove)
 }
 
-// keep writes the bytes that are to go to files beside the log. Their names are
-// durable with those of the new segment, before it counts.
+// keep saves the bytes that will be removed to files in the log's directory. The directory fsync for
+// the new segment makes their names durable before the swap takes effect.
 func (r *repairing) keep(i int) error {
 	log, err := r.openAsFound(i)
 	if err != nil {
@@ -178,8 +178,8 @@ func (r *repairing) keep(i int) error {
 	return nil
 }
 
-// save writes one range. A file of that name has the same bytes, or a part of
-// them that a crash left.
+// save writes one range to its file. Overwriting is safe: an existing file of that name holds the same
+// bytes, or a part of them after a crash.
 func (r *repairing) save(from io.Reader, d DamagedRange) error {
 	path := filepath.Join(r.log.Path, d.SavedAs)
 	f, err := r.log.FS.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o644)
@@ -203,7 +203,7 @@ func (r *repairing) save(from io.Reader, d DamagedRange) error {
 	return err
 }
 
-// smallFiles puts aside or makes anew what is beside the segments.
+// smallFiles sets aside or rebuilds the damaged files that are not part of a segment.
 func (r *repairing) smallFiles() error {
 	fsys, dir := r.log.FS, r.log.Path
 	for _, name := range r.aside {

@@ -18,7 +18,7 @@ import (
 // closedLog is a log that is worked on without being opened.
 type closedLog struct{ *logfiles.Dir }
 
-// aheadBytes is the space that a copy reserves at a time, to write through memory.
+// aheadBytes is how much a copy preallocates at a time, so that it can write through mmap.
 const aheadBytes = 4 << 20
 
 func newForRepair(dir string, fsys vfs.FS, indexInterval int) (*closedLog, error) {
@@ -42,9 +42,8 @@ func newForRepair(dir string, fsys vfs.FS, indexInterval int) (*closedLog, error
 	return &closedLog{files}, nil
 }
 
-// lockAndList finds the segments of a log that nobody else has open for writing. If it
-// is to be changed the lock is taken, for the caller to give back, and what a
-// crash left behind is settled as Open does.
+// lockAndList lists the segments of a log that has no other writer. If change is true, it takes the
+// lock, which the caller must release, and cleans up after a crash as Open does.
 func (l *closedLog) lockAndList(change bool) (logfiles.Segments, error) {
 	found, err := l.ListSegments()
 	if err != nil {
@@ -72,7 +71,7 @@ func (l *closedLog) lockAndList(change bool) (logfiles.Segments, error) {
 	if found, err = l.CleanUpAfterCrash(); err != nil {
 		return found, err
 	}
-	found.Suffix = nil // what was a .swap has its last name now
+	found.Suffix = nil // the .swap files have their final names now
 	if found = found.WithoutBegun(l.FS, l.Path); len(found.Begun) == 0 {
 		return found, nil
 	}
@@ -82,17 +81,17 @@ func (l *closedLog) lockAndList(change bool) (logfiles.Segments, error) {
 	return found, l.RemoveBegun(found)
 }
 
-// repairOptions are those of a segment whose log has so many bytes. Its indexes
-// get no more room than they can need: it is mapped for as long as they grow.
+// repairOptions returns the options for a segment whose log file has the given size. The indexes are
+// preallocated no larger than necessary, because they stay mapped while they grow.
 func (l *closedLog) repairOptions(bytes int64) segment.Options {
-	const room = 2 + 1 // the closing entry, and one that is never used
+	const spare = 2 + 1 // the closing entry, and one that is never used
 	o := l.SegmentOptions()
-	o.IndexMaxBytes = int(min(int64(o.IndexMaxBytes), indexfile.TimeEntrySize*(room+bytes/o.IndexIntervalBytes)))
+	o.IndexMaxBytes = int(min(int64(o.IndexMaxBytes), indexfile.TimeEntrySize*(spare+bytes/o.IndexIntervalBytes)))
 	return o
 }
 
-// markClosed notes that all there is was checked and is durable, up to the given
-// end: the next Open need not look again.
+// markClosed records that the log is verified and durable up to end, so the next Open can skip
+// recovery.
 func (l *closedLog) markClosed(end int64) error {
 	found, err := l.ListSegments()
 	if err != nil {

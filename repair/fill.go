@@ -8,9 +8,8 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// planFiller closes the gap between the last batch and the log end with an empty batch, as
-// Kafka's cleaner does. Without it a consumer stands before the gap, with a lag, until
-// something new is written.
+// planFiller closes the gap between the last batch and the log end with an empty batch, as Kafka's
+// cleaner does. Without it a consumer stalls before the gap, and shows lag, until the next append.
 func (r *repairing) planFiller() {
 	end, state := r.report.End, &r.log.State
 	i, _ := slices.BinarySearch(r.dir.Bases, end)
@@ -19,7 +18,7 @@ func (r *repairing) planFiller() {
 	}
 	out := &r.segments[i-1]
 	if end <= state.FirstDirty && !out.rewritten {
-		return // compaction has left it so
+		return // compaction left this gap
 	}
 	first := max(out.next, end-math.MaxInt32)
 	header := record.BatchHeader{

@@ -12,31 +12,31 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// batchFilter parts the log of a segment into good batches and the rest. What Verify
-// found decides; besides, whatever it found, what comes through has a matching
-// checksum, offsets above those before it, and none of the segment behind.
+// batchFilter separates the good batches of a segment from the rest, based on Verify's findings.
+// Regardless of those, every batch that passes has a valid checksum, and offsets above the previous
+// batch and below the next segment.
 type batchFilter struct {
 	f *findings
 	i int // which segment
 
-	// good is given each good batch with the offset of its first record. The
-	// batch is valid until it returns.
+	// good is called with each good batch and the offset of its first record. The batch is valid only
+	// during the call.
 	good func(b record.Batch, first int64) error
-	// bad is given each stretch between them; nil if nobody wants to know.
+	// bad is called with each range between good batches. It may be nil.
 	bad func(DamagedRange) error
 
 	log    vfs.File
 	walk   segment.Walker
 	it     record.Iterator
-	floor  int64         // below it, offsets are in a segment before
-	next   int64         // offset behind the last good batch
+	floor  int64         // lower offsets belong to an earlier segment
+	next   int64         // offset after the last good batch
 	limit  int64         // where the next segment begins
-	damage *DamagedRange // at the present place
-	parts  int           // ranges in it
+	damage *DamagedRange // the range being collected, or nil
+	parts  int           // number of bad ranges merged into damage
 	split  bool          // offsets do not fit the segment
 }
 
-// errChanged is a log that was not the same when it was read again.
+// errChanged means that a second read of the log returned different data.
 var errChanged = errors.New("the log changed while it was read")
 
 // eachGoodBatch sends the log of segment i through a batchFilter.
@@ -126,8 +126,8 @@ func (s *batchFilter) batch(b record.Batch, pos int64) error {
 	return s.good(b, first)
 }
 
-// badRange passes over what is no good batch, unless it is one whose offsets an
-// old broker has put into a segment that they do not fit.
+// badRange skips a bad range. The exception is a valid batch that an old broker wrote to a segment
+// whose offset range it overflows.
 func (s *batchFilter) badRange(bad badRange) error {
 	if bad.kind == "offset_range" {
 		rising, err := s.rising(bad)
@@ -140,7 +140,7 @@ func (s *batchFilter) badRange(bad badRange) error {
 		}
 	}
 	if bad.kind == "crc_mismatch" {
-		// Memory and cables flip bits too.
+		// Read it again: the bit may have flipped in memory or in transit, not on disk.
 		s.walk.Reset(s.log, s.f.dir.Bases[s.i], bad.pos, bad.end)
 		if s.walk.Next() && s.walk.Part().Kind == segment.Whole {
 			return fmt.Errorf("%s: position %d: a checksum that did not match does now: %w", s.f.name(s.i), bad.pos, errChanged)
@@ -176,7 +176,7 @@ func (s *batchFilter) rising(bad badRange) (bool, error) {
 	return believed && last-base < segment.MaxSpan, s.walk.Err()
 }
 
-// reject adds bytes to the present damage.
+// reject adds bytes to the current damaged range.
 func (s *batchFilter) reject(pos, length int64, kind, reason string) error {
 	if s.damage == nil {
 		s.damage = &DamagedRange{File: s.f.name(s.i), Position: pos, FirstOffset: s.next, Kind: kind, Reason: reason}
@@ -187,8 +187,8 @@ func (s *batchFilter) reject(pos, length int64, kind, reason string) error {
 	return nil
 }
 
-// report tells of the present damage. lastOffset is the last that its records may
-// have had.
+// report passes the current damaged range to s.bad. lastOffset is the highest offset that its records
+// may have had.
 func (s *batchFilter) report(lastOffset int64) error {
 	d := s.damage
 	if d == nil {
@@ -205,7 +205,7 @@ func (s *batchFilter) report(lastOffset int64) error {
 	return s.bad(*d)
 }
 
-// endOfBatch is where the batch at pos says that it ends.
+// endOfBatch returns the end position of the batch at pos, according to its length field.
 func endOfBatch(log vfs.File, pos int64) (int64, error) {
 	var b [record.MinFrame]byte
 	if _, err := vfs.ReadFull(log, b[:], pos); err != nil {

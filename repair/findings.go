@@ -18,41 +18,41 @@ import (
 
 // findings are what Verify finds in a log, sorted by what can be done about it.
 type findings struct {
-	ctx  context.Context
-	log  *closedLog
-	dir  logfiles.Segments
-	mine bool // the lock
-	jobs int
-	tell func(done, total int64) // may be nil
+	ctx        context.Context
+	log        *closedLog
+	dir        logfiles.Segments
+	mine       bool // the caller holds the lock
+	jobs       int
+	onProgress func(done, total int64) // may be nil
 
-	// meant limits what is looked at to the segments [first, end) of dir, their logs
-	// and indexes. Without an end it is all of the directory.
-	meant struct{ first, end int }
+	// scope limits the check to the log and index files of the segments [first, end) of dir. An end of
+	// 0 means the whole directory.
+	scope struct{ first, end int }
 
-	view       vfs.FS                   // for reading logs: with the lengths in mended
-	mended     map[string][]MendedBatch // by file name
+	view       vfs.FS                   // for reading logs; applies the corrected lengths
+	corrected  map[string][]MendedBatch // by file name
 	endMissing bool
 
-	sizes       []int64 // of the logs; what is written later is not looked at
+	sizes       []int64 // of the log files; later appends are ignored
 	done, total int64   // bytes read, and to be read
 	writer      bool    // someone else is writing
-	damage      int     // problems that Verify calls so
+	damage      int     // number of problems with severity Damage
 	goodBatches int64   // by Verify's count
 
 	bad      map[int64][]badRange // of logs, by base offset, in order
-	stale    map[int64]bool       // base offsets of segments whose indexes are to be made anew
+	stale    map[int64]bool       // base offsets of segments whose indexes must be rebuilt
 	aside    []string             // files to be put aside
 	noEpochs bool                 // the leader epochs cannot be read
 	left     []verify.Problem
-	gaps     []segment.OffsetRange // between segments, of what was lost with one
-	overlap  []int64               // base offsets of segments that have offsets of the next
+	gaps     []segment.OffsetRange // offsets lost with a whole segment
+	overlap  []int64               // base offsets of segments that overlap the next one
 
-	// Where segments overlap, which batches count: those of segment i from floors[i] on,
-	// and those below limits[i]. By default that is its base, and the base of the next.
+	// floors and limits resolve overlaps: segment i keeps the batches in [floors[i], limits[i]). The
+	// defaults are its base offset and that of the next segment.
 	floors, limits map[int]int64
 }
 
-// badRange is bytes of a log that are no good batch.
+// badRange is a byte range of a log file that holds no valid batch.
 type badRange struct {
 	pos, end     int64 // end is pos if it is not known where the batch ends
 	kind, reason string
@@ -62,13 +62,13 @@ type badRange struct {
 // checkOnce checks the directory. The caller will read the logs a second time.
 func (f *findings) checkOnce() error {
 	f.bad, f.stale = map[int64][]badRange{}, map[int64]bool{}
-	part := verify.Part{Dir: f.log.Path, Locked: f.mine, Segments: f.dir, First: f.meant.first, End: f.meant.end}
-	if f.meant.end == 0 {
-		f.meant.end = len(f.dir.Bases)
+	part := verify.Part{Dir: f.log.Path, Locked: f.mine, Segments: f.dir, First: f.scope.first, End: f.scope.end}
+	if f.scope.end == 0 {
+		f.scope.end = len(f.dir.Bases)
 	}
 	f.sizes = make([]int64, len(f.dir.Bases))
 	var bytes int64
-	for i := f.meant.first; i < f.meant.end; i++ {
+	for i := f.scope.first; i < f.scope.end; i++ {
 		info, err := f.log.FS.Stat(f.path(i))
 		if err != nil {
 			return err
@@ -78,15 +78,15 @@ func (f *findings) checkOnce() error {
 	}
 	f.total = 2 * bytes
 	opts := verify.VerifyOptions{Jobs: f.jobs, FS: f.view, OnProblem: f.sort}
-	if f.tell != nil {
-		opts.Progress = func(done, _ int64) { f.tell(min(done, bytes), f.total) }
+	if f.onProgress != nil {
+		opts.Progress = func(done, _ int64) { f.onProgress(min(done, bytes), f.total) }
 	}
 	report, writer, err := part.Verify(f.ctx, opts)
 	if err != nil {
 		return err
 	}
 	f.done, f.writer, f.damage, f.goodBatches = bytes, writer, report.Damage, f.goodBatches+report.Batches
-	for i := f.meant.first; i < f.meant.end; i++ {
+	for i := f.scope.first; i < f.scope.end; i++ {
 		if err := f.sortBadRanges(i); err != nil {
 			return err
 		}
@@ -94,15 +94,14 @@ func (f *findings) checkOnce() error {
 	return f.resolve()
 }
 
-// resolve decides which batches count where segments overlap: those of the segment
-// that has more offsets there, so that a file which has no business in the log, or a
-// single base offset that is wrong, hides nothing. If they have as many the later
-// segment is named after them.
+// resolve decides which batches to keep where segments overlap. The segment with more offsets in the
+// overlap wins, so that a stray file or a single wrong base offset cannot hide records. On a tie the
+// later segment wins, because its file name matches those offsets.
 func (f *findings) resolve() error {
 	f.floors, f.limits = map[int]int64{}, map[int]int64{}
 	for _, base := range f.overlap {
 		i, _ := slices.BinarySearch(f.dir.Bases, base)
-		if i >= f.meant.end-1 {
+		if i >= f.scope.end-1 {
 			continue
 		}
 		var mine []segment.OffsetRange
@@ -110,10 +109,10 @@ func (f *findings) resolve() error {
 		if err := f.goodRanges(i, func(r segment.OffsetRange) { mine, end = append(mine, r), max(end, r.Next) }); err != nil {
 			return err
 		}
-		// All that begin below the end of this one.
+		// Count the overlap in all later segments that begin below the end of this one.
 		last, first := i, int64(math.MaxInt64)
 		offsets := int64(0)
-		for last+1 < f.meant.end && f.dir.Bases[last+1] < end {
+		for last+1 < f.scope.end && f.dir.Bases[last+1] < end {
 			last++
 			err := f.goodRanges(last, func(r segment.OffsetRange) {
 				first = min(first, r.First)
@@ -151,7 +150,7 @@ func (f *findings) goodRanges(i int, visit func(segment.OffsetRange)) error {
 	return s.eachGoodBatch()
 }
 
-// floor is the lowest offset that counts in segment i, limit is above the highest.
+// floor and limit bound the offsets to keep in segment i: [floor, limit).
 func (f *findings) floor(i int) int64 { return max(f.floors[i], f.dir.Bases[i]) }
 
 func (f *findings) limit(i int) int64 {
@@ -161,7 +160,7 @@ func (f *findings) limit(i int) int64 {
 	return f.baseAt(i + 1)
 }
 
-// baseAt is the base offset of segment i, and behind the last one above all offsets.
+// baseAt returns the base offset of segment i, or MaxInt64 if i is past the last segment.
 func (f *findings) baseAt(i int) int64 {
 	if i < len(f.dir.Bases) {
 		return f.dir.Bases[i]
@@ -181,7 +180,7 @@ func (f *findings) sort(p verify.Problem) {
 	case p.Kind == "segment_gap" && p.Severity == verify.Damage:
 		i, _ := slices.BinarySearch(f.dir.Bases, p.Offset+1)
 		f.gaps = append(f.gaps, segment.OffsetRange{First: p.Offset, Next: f.dir.Bases[i]})
-	case p.Severity == verify.Note, p.Kind == "orphan": // opening the log for writing sees to orphans
+	case p.Severity == verify.Note, p.Kind == "orphan": // opening the log for writing removes orphans
 	case file.Kind == layout.Log && f.inLog(file.Base, p):
 	case file.Kind == layout.OffsetIndex, file.Kind == layout.TimeIndex:
 		f.stale[file.Base] = true
@@ -205,28 +204,27 @@ func (f *findings) leave(p verify.Problem) {
 	}
 }
 
-// inLog takes in a problem of a log. It returns false if nothing can be done
-// about it.
+// inLog records a problem in a log file. It returns false if the problem cannot be repaired.
 func (f *findings) inLog(base int64, p verify.Problem) bool {
 	switch p.Kind {
 	case "segment_overlap": // found again when the batches are read
 		f.overlap = append(f.overlap, base)
 		return true
-	case "bad_codec", "too_large": // for us; the bytes are what was written
+	case "bad_codec", "too_large": // not damage: the bytes are as written, but we cannot decode them
 		return false
 	}
 	if p.Length == 0 && p.Kind != "offset_order" {
 		return false
 	}
 	if p.Length == 0 {
-		f.goodBatches-- // it was counted for one
+		f.goodBatches-- // Verify counted it as good
 	}
 	f.bad[base] = append(f.bad[base], badRange{pos: p.Position, end: p.Position + p.Length, kind: p.Kind, reason: p.Detail, problem: p})
 	return true
 }
 
-// sortBadRanges puts the ranges of a segment in order, and finds where those end that
-// Verify has not measured.
+// sortBadRanges sorts the bad ranges of segment i, and finds the end of those for which Verify gave no
+// length.
 func (f *findings) sortBadRanges(i int) error {
 	base := f.dir.Bases[i]
 	all, err := f.reorder(i, f.bad[base])
@@ -258,9 +256,9 @@ func (f *findings) sortBadRanges(i int) error {
 	return nil
 }
 
-// reorder asks those who read a log which of its batches contradict each other, once
-// Verify has found that some do: it blames one of two, and readers neither where nobody
-// can say which is wrong. What they do not get is not kept.
+// reorder replaces Verify's offset_order findings with those of the read path. When two batches
+// contradict each other, Verify always blames one, but a reader returns neither if it cannot determine
+// which is wrong. A batch that readers do not get is not kept.
 func (f *findings) reorder(i int, all []badRange) ([]badRange, error) {
 	inOrder := func(s badRange) bool { return s.kind != "offset_order" }
 	if !slices.ContainsFunc(all, func(s badRange) bool { return !inOrder(s) }) {
@@ -287,7 +285,7 @@ func (f *findings) reorder(i int, all []badRange) ([]badRange, error) {
 	return kept, err
 }
 
-// misread visits the damage that a reader of segment i is told of.
+// misread calls visit for each corruption error that a reader of segment i gets.
 func (f *findings) misread(i int, visit func(*segment.CorruptionError)) (err error) {
 	base := f.dir.Bases[i]
 	o := f.log.SegmentOptions()
@@ -318,7 +316,7 @@ func (f *findings) misread(i int, visit func(*segment.CorruptionError)) (err err
 	return nil
 }
 
-// name is that of the log of segment i, and path its path.
+// name returns the name of the log file of segment i.
 func (f *findings) name(i int) string {
 	base := f.dir.Bases[i]
 	return layout.LogName(base) + f.dir.Suffix[base]
@@ -328,9 +326,9 @@ func (f *findings) path(i int) string { return filepath.Join(f.log.Path, f.name(
 
 func (f *findings) last(i int) bool { return i == len(f.dir.Bases)-1 }
 
-// advanced counts bytes for whoever watches.
+// advanced adds n bytes to the progress and reports it.
 func (f *findings) advanced(n int64) {
-	if f.done += n; f.tell != nil {
-		f.tell(min(f.done, f.total), f.total)
+	if f.done += n; f.onProgress != nil {
+		f.onProgress(min(f.done, f.total), f.total)
 	}
 }

@@ -24,7 +24,7 @@ type MendedBatch struct {
 	Position, Size int64  // in bytes
 }
 
-// Places in a batch of any format.
+// Byte positions that are the same in every batch format.
 const (
 	lengthPos = 8
 	lengthEnd = 12
@@ -39,22 +39,22 @@ func (f *findings) checkLog() error {
 	if err := f.checkOnce(); err != nil {
 		return err
 	}
-	again.mended = map[string][]MendedBatch{}
-	for i := f.meant.first; i < f.meant.end; i++ {
+	again.corrected = map[string][]MendedBatch{}
+	for i := f.scope.first; i < f.scope.end; i++ {
 		found, err := f.wrongLengths(i)
 		if err != nil {
 			return err
 		}
 		if len(found) > 0 {
-			again.mended[f.name(i)] = found
+			again.corrected[f.name(i)] = found
 		}
 	}
-	if len(again.mended) == 0 {
+	if len(again.corrected) == 0 {
 		return nil
 	}
-	again.view, again.tell = mendedFS{f.log.FS, again.mended}, nil
+	again.view, again.onProgress = correctedFS{f.log.FS, again.corrected}, nil
 	err := again.checkOnce()
-	again.damage, again.tell = max(f.damage, again.damage+len(again.mended)), f.tell
+	again.damage, again.onProgress = max(f.damage, again.damage+len(again.corrected)), f.onProgress
 	*f = again
 	return err
 }
@@ -74,7 +74,7 @@ func (f *findings) wrongLengths(i int) (found []MendedBatch, err error) {
 		if !slices.Contains([]string{"crc_mismatch", "bad_size", "bad_magic", "torn_tail"}, bad.kind) {
 			continue
 		}
-		end := bad.end // a length that is too small leaves the rest as damage of its own
+		end := bad.end // a length that is too small makes the rest a separate bad range
 		if n+1 < len(ranges) && ranges[n+1].pos == end && ranges[n+1].kind != "read_error" {
 			end = ranges[n+1].end
 		}
@@ -83,7 +83,8 @@ func (f *findings) wrongLengths(i int) (found []MendedBatch, err error) {
 			if err != nil {
 				return nil, err
 			}
-			// An append stores the length last. Without it the append never happened, as for Open.
+			// An append writes the length last. Like Open, treat a batch without one as never
+			// appended.
 			unfinished := stated == lengthEnd && bad.kind == "torn_tail" && !f.log.Foreign() && f.log.State.Clean == nil
 			if size == 0 || unfinished {
 				break
@@ -97,8 +98,8 @@ func (f *findings) wrongLengths(i int) (found []MendedBatch, err error) {
 	return found, waiting.Err(f.ctx)
 }
 
-// provenSize returns the size at which the batch at the start of data has its checksum
-// and decodes, or 0, and the size that it states.
+// provenSize returns the size at which the batch at the start of data passes its checksum and decodes,
+// or 0 if there is none. It also returns the size that the length field states.
 func provenSize(data *io.SectionReader) (size, stated int64, err error) {
 	in := bufio.NewReader(data)
 	head, err := in.Peek(magicPos + 5)
@@ -112,7 +113,8 @@ func provenSize(data *io.SectionReader) (size, stated int64, err error) {
 	}
 	want, sum := ^binary.BigEndian.Uint32(head[sumPos:]), ^uint32(0)
 	in.Discard(sumPos + 4)
-	// A checksum matches by chance once in four gigabytes. More often is no chance.
+	// A checksum matches by chance about once in 4 GiB. More matches are not chance, so limit the
+	// tries.
 	for size, tries := int64(sumPos+5), 3; tries > 0; size++ {
 		b, err := in.ReadByte()
 		if err != nil {
@@ -148,29 +150,29 @@ func decodes(data io.ReaderAt, size int64) (bool, error) {
 	return err == nil && b.Verify(&it) == nil, nil
 }
 
-// mendedFS shows the logs of one directory with the right lengths in them.
-type mendedFS struct {
+// correctedFS presents the log files of one directory with their batch lengths corrected.
+type correctedFS struct {
 	vfs.FS
-	mended map[string][]MendedBatch
+	corrected map[string][]MendedBatch
 }
 
-func (m mendedFS) LockHeld(name string) (bool, error) { return vfs.LockHeld(m.FS, name) }
-func (m mendedFS) Resolve(name string) string         { return vfs.Resolve(m.FS, name) }
+func (m correctedFS) LockHeld(name string) (bool, error) { return vfs.LockHeld(m.FS, name) }
+func (m correctedFS) Resolve(name string) string         { return vfs.Resolve(m.FS, name) }
 
-func (m mendedFS) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
+func (m correctedFS) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
 	f, err := m.FS.OpenFile(name, flag, perm)
-	if batches := m.mended[filepath.Base(name)]; err == nil && batches != nil {
-		return mendedFile{f, batches}, nil
+	if batches := m.corrected[filepath.Base(name)]; err == nil && batches != nil {
+		return correctedFile{f, batches}, nil
 	}
 	return f, err
 }
 
-type mendedFile struct {
+type correctedFile struct {
 	vfs.File
 	batches []MendedBatch
 }
 
-func (f mendedFile) ReadAt(p []byte, from int64) (int, error) {
+func (f correctedFile) ReadAt(p []byte, from int64) (int, error) {
 	n, err := f.File.ReadAt(p, from)
 	i, _ := slices.BinarySearchFunc(f.batches, from, func(b MendedBatch, from int64) int { return cmp.Compare(b.Position+lengthEnd, from) })
 	for _, b := range f.batches[i:] {
@@ -184,14 +186,15 @@ func (f mendedFile) ReadAt(p []byte, from int64) (int, error) {
 	return n, err
 }
 
-// openAsFound opens a log without corrected lengths. What Repair takes out, it keeps unchanged.
+// openAsFound opens a log file without correcting lengths, so that Repair saves removed bytes
+// unchanged.
 func (f *findings) openAsFound(i int) (vfs.File, error) {
 	return f.log.FS.OpenFile(f.path(i), os.O_RDONLY, 0)
 }
 
 // keptOf leaves out the batches that are removed for another fault, such as a wrong offset.
-func keptOf(mended []MendedBatch, removed []DamagedRange) (kept []MendedBatch) {
-	for _, b := range mended {
+func keptOf(corrected []MendedBatch, removed []DamagedRange) (kept []MendedBatch) {
+	for _, b := range corrected {
 		for len(removed) > 0 && removed[0].Position+removed[0].Length <= b.Position {
 			removed = removed[1:]
 		}

@@ -13,9 +13,9 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// lostAborts rebuilds the ABORT markers that the old transaction index names between the
-// last batch and an offset. Without them aborted records would pass for committed ones.
-// take must pass each on to t.batch.
+// lostAborts rebuilds the ABORT markers that the old transaction index lists after the last batch and
+// before the offset below. Without them, aborted records would appear committed. take must pass each
+// marker to t.batch.
 func (t *abortedTxns) lostAborts(below int64, take func(record.Batch, int64) error) error {
 	if t.next >= below || len(t.open) == 0 {
 		return nil
@@ -76,8 +76,9 @@ func withMarkers(markers []record.Batch, add func(record.Batch, int64) error) (f
 	}, func() error { return upTo(math.MaxInt64) }
 }
 
-// doubt notes the transactions that are open where offsets were lost.
-func (r *repairing) doubt(txns *abortedTxns) {
+// markUndecided adds the producers with an open transaction to Undecided. It is called where offsets
+// were lost.
+func (r *repairing) markUndecided(txns *abortedTxns) {
 	for _, producer := range slices.Sorted(maps.Keys(txns.open)) {
 		if !slices.Contains(r.report.Undecided, producer) {
 			r.report.Undecided = append(r.report.Undecided, producer)
@@ -85,8 +86,8 @@ func (r *repairing) doubt(txns *abortedTxns) {
 	}
 }
 
-// reopenUndecided sets aside the snapshots by which a transaction has ended whose marker is
-// lost. It is then open, and its records do not pass for committed.
+// reopenUndecided sets aside the snapshots that record the end of a transaction whose marker is lost.
+// The transaction is then open again, so its records do not appear committed.
 func (r *repairing) reopenUndecided(txns *abortedTxns) error {
 	first := int64(math.MaxInt64)
 	for _, producer := range r.report.Undecided {

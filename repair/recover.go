@@ -25,21 +25,20 @@ import (
 // RecoverOptions are choices for Recover. The zero value copies everything up to
 // the first damage.
 type RecoverOptions struct {
-	// SkipBadBatches goes on behind damage, which leaves a gap in the offsets.
-	// Without it the copy ends where records may be missing for the first time,
-	// as a log does that a broker recovers.
+	// SkipBadBatches continues after damage, which leaves a gap in the offsets. Without it the copy
+	// ends at the first point where records may be missing, as in a broker's log recovery.
 	SkipBadBatches bool
 	// DryRun reports what would be copied, and writes nothing.
 	DryRun bool
-	// From and To limit the copy to the batches that hold an offset in [From, To).
-	// From below the log start offset means that, and a To of 0 the log end.
+	// From and To limit the copy to the batches that hold an offset in [From, To). A From below the
+	// log start offset means the log start, and a To of 0 means the log end.
 	From, To int64
 	// IndexIntervalBytes is for the new indexes; see Options.IndexIntervalBytes.
 	IndexIntervalBytes int
 	// Jobs is how many segments are checked at the same time; see VerifyOptions.
 	Jobs int
-	// Progress is told every now and then how many of all bytes to be read have
-	// been read; one call at a time.
+	// Progress is called periodically with the bytes read so far and the total to read. Calls are
+	// never concurrent.
 	Progress func(done, total int64)
 
 	// FS is where the files live; see Options.FS.
@@ -53,13 +52,13 @@ type RecoverReport struct {
 	Batches, Records, Bytes int64
 	// Start and End are the bounds of the new log.
 	Start, End int64
-	// Kept is the offsets that were copied, with a gap wherever something was left
-	// out. Gaps that compaction has made do not part them.
+	// Kept lists the offsets that were copied, with a gap wherever something was left out. Gaps from
+	// compaction do not split a range.
 	Kept []segment.OffsetRange
-	// LeftOut is what was met and is no good batch, in order.
+	// LeftOut lists the damaged ranges that the copy encountered, in order.
 	LeftOut []DamagedRange
-	// Stopped is true if the copy ended at the last of LeftOut, and Behind is how
-	// many good batches lie behind it, in the segments that were meant.
+	// Stopped is true if the copy ended at the last range in LeftOut. Behind is then the number of
+	// good batches after that range in the selected segments.
 	Stopped bool
 	Behind  int64
 }
@@ -86,11 +85,11 @@ type recovering struct {
 	txns   *abortedTxns
 	it     record.Iterator
 	seen   int64 // good batches
-	next   int64 // offset behind the last of them
+	next   int64 // offset after the last good batch
 	parted bool  // something was left out since then
 }
 
-// errStop ends a copy where it is to end.
+// errStop ends a copy early. It is not a failure.
 var errStop = errors.New("stopped")
 
 func (r *recovering) run(ctx context.Context, dir, newDir string) error {
@@ -125,7 +124,7 @@ func (r *recovering) run(ctx context.Context, dir, newDir string) error {
 	return err
 }
 
-// openSource finds the segments to be copied, and holds them against a writer's changes.
+// openSource lists the segments to copy, and pins them against changes by a writer.
 func (r *recovering) openSource(ctx context.Context, dir string) (*logfiles.Pinned, error) {
 	fsys := r.opts.FS
 	if fsys == nil {
@@ -143,7 +142,7 @@ func (r *recovering) openSource(ctx context.Context, dir string) (*logfiles.Pinn
 		source.Close()
 		return nil, err
 	}
-	r.findings = findings{ctx: ctx, log: l, dir: source.Segments, jobs: r.opts.Jobs, tell: r.opts.Progress}
+	r.findings = findings{ctx: ctx, log: l, dir: source.Segments, jobs: r.opts.Jobs, onProgress: r.opts.Progress}
 	return source, nil
 }
 
@@ -167,7 +166,7 @@ func (r *recovering) writeOutput() error {
 	return err
 }
 
-// bounds settles which offsets are wanted.
+// bounds determines the offsets and the segments to copy.
 func (r *recovering) bounds() error {
 	start := max(r.log.State.LogStartOffset, r.dir.Bases[0])
 	r.from, r.to = max(r.opts.From, start), r.opts.To
@@ -181,13 +180,13 @@ func (r *recovering) bounds() error {
 		n, _ := slices.BinarySearch(r.dir.Bases, offset)
 		return n
 	}
-	r.meant.first = max(0, above(r.from+1)-1) // the last that begins at or below it
-	r.meant.end = above(r.to)
+	r.scope.first = max(0, above(r.from+1)-1) // the last that begins at or below it
+	r.scope.end = above(r.to)
 	return nil
 }
 
-// emptyOutput looks whether the new directory is empty, or has yet to be made. given is the
-// path of the source, which may be a link to where it is.
+// emptyOutput checks that the new directory is empty or missing, and reports whether it is missing.
+// given is the source path as the caller passed it, which may be a symlink.
 func (r *recovering) emptyOutput(given string) (missing bool, err error) {
 	dir, fsys := r.out.Path, r.out.FS
 	resolved := filepath.Join(vfs.Resolve(fsys, filepath.Dir(dir)), filepath.Base(dir))
@@ -196,7 +195,7 @@ func (r *recovering) emptyOutput(given string) (missing bool, err error) {
 			return false, fmt.Errorf("%s is in the directory that is to be recovered", dir)
 		}
 	}
-	if err := mayLieThere(r.out.FS, dir); err != nil {
+	if err := checkOutputName(r.out.FS, dir); err != nil {
 		return false, err
 	}
 	entries, err := r.out.FS.ReadDir(dir)
@@ -211,9 +210,9 @@ func (r *recovering) emptyOutput(given string) (missing bool, err error) {
 	return false, nil
 }
 
-// mayLieThere refuses a directory that a broker would not start with: each that lies in its
-// log directory must have the name of a partition.
-func mayLieThere(fsys vfs.FS, dir string) error {
+// checkOutputName rejects a directory that would keep a broker from starting: every directory in a
+// broker's log directory must be named like a partition.
+func checkOutputName(fsys vfs.FS, dir string) error {
 	for parent := filepath.Dir(dir); parent != dir; dir, parent = parent, filepath.Dir(parent) {
 		name, err := layout.ParseDir(filepath.Base(dir))
 		if (err != nil || name.State != layout.Live) && logfiles.IsLogDirectory(fsys, parent) {
@@ -223,7 +222,7 @@ func mayLieThere(fsys vfs.FS, dir string) error {
 	return nil
 }
 
-// clear removes what an attempt that failed has made, as far as it can be.
+// clear removes the output of a failed attempt, on a best-effort basis.
 func (r *recovering) clear(made bool) {
 	fsys, dir := r.out.FS, r.out.Path
 	entries, _ := fsys.ReadDir(dir)
@@ -239,7 +238,7 @@ func (r *recovering) copy() (err error) {
 	if err := r.checkLog(); err != nil {
 		return err
 	}
-	if r.txns, err = newAbortedTxns(r.log.FS, r.log.Path, r.dir.Bases[r.meant.first]); err != nil {
+	if r.txns, err = newAbortedTxns(r.log.FS, r.log.Path, r.dir.Bases[r.scope.first]); err != nil {
 		return err
 	}
 	defer r.txns.it.Close()
@@ -248,7 +247,7 @@ func (r *recovering) copy() (err error) {
 		return err
 	}
 	if len(r.report.Kept) == 0 {
-		if err := r.nothing(); err != nil {
+		if err := r.beginEmpty(); err != nil {
 			return err
 		}
 	}
@@ -269,8 +268,8 @@ func (r *recovering) copy() (err error) {
 	return r.out.markClosed(r.report.End)
 }
 
-// knownGaps is up to where the copy may have gaps between its segments: those that the
-// log had, and what was left out, or where a segment was parted.
+// knownGaps returns the offset below which the copy may have gaps between segments: gaps in the
+// source, ranges that were left out, or points where a segment was split.
 func (r *recovering) knownGaps() int64 {
 	parted := func(base int64) bool { return !slices.Contains(r.dir.Bases, base) }
 	if r.log.Foreign() || len(r.report.LeftOut) > 0 || slices.ContainsFunc(r.writer.bases, parted) {
@@ -279,9 +278,8 @@ func (r *recovering) knownGaps() int64 {
 	return min(max(r.log.ReadHistory().CleanedTo, r.log.State.KnownGaps), r.report.End)
 }
 
-// nothing makes the copy of a log in which nothing is to be copied: an empty one
-// that goes on there.
-func (r *recovering) nothing() error {
+// beginEmpty handles a copy without batches: it starts an empty log at r.from.
+func (r *recovering) beginEmpty() error {
 	if r.opts.From > r.next {
 		return &fault.OffsetError{Offset: r.opts.From, Start: r.dir.Bases[0], End: r.next}
 	}
@@ -292,15 +290,15 @@ func (r *recovering) nothing() error {
 
 // segments copies the batches of one segment after the other.
 func (r *recovering) segments() error {
-	for i := r.meant.first; i < r.meant.end; i++ {
+	for i := r.scope.first; i < r.scope.end; i++ {
 		base := r.dir.Bases[i]
 		if err := r.gapBefore(base); errors.Is(err, errStop) {
 			return nil
 		} else if err != nil {
 			return err
 		}
-		if !r.shadowed(i) { // what is left of one goes on in the segment before
-			if err := r.writer.begin(base, r.sizes[i]); err != nil { // one that compaction has emptied, too
+		if !r.shadowed(i) { // the rest of a shadowed segment is appended to the previous one
+			if err := r.writer.begin(base, r.sizes[i]); err != nil { // even if compaction has emptied it
 				return err
 			}
 		}
@@ -324,8 +322,7 @@ func (r *recovering) segments() error {
 	return nil
 }
 
-// gapBefore is for offsets that are lost with the segment that held them, before the
-// one that begins at base.
+// gapBefore reports the offsets of a lost segment, if there is one just before base.
 func (r *recovering) gapBefore(base int64) error {
 	for _, gap := range r.gaps {
 		if gap.Next != base {
@@ -384,11 +381,11 @@ func (r *recovering) leaveOut(d DamagedRange) error {
 		return nil
 	}
 	r.parted = true
-	behind := r.goodBatches - r.seen
-	if r.opts.SkipBadBatches || behind <= 0 {
+	remaining := r.goodBatches - r.seen
+	if r.opts.SkipBadBatches || remaining <= 0 {
 		return r.txns.lostAborts(d.LastOffset+1, r.batch)
 	}
-	r.report.Stopped, r.report.Behind = true, behind
+	r.report.Stopped, r.report.Behind = true, remaining
 	return errStop
 }
 
@@ -402,8 +399,8 @@ func (r *recovering) summarize() {
 	}
 }
 
-// smallFiles copies what lies beside the segments, as far as it is good and is
-// about what was copied.
+// smallFiles copies the partition metadata, leader epochs and snapshots, if they are valid and apply
+// to the copied offsets.
 func (r *recovering) smallFiles() error {
 	fsys := r.log.FS
 	data, err := vfs.ReadFile(fsys, filepath.Join(r.log.Path, layout.PartitionMetadataName), logfiles.MaxCheckpoint)
@@ -437,8 +434,8 @@ func (r *recovering) leaderEpochs() error {
 	return writeWhole(fsys, path, leaderepoch.Append(nil, epochs.Entries()))
 }
 
-// snapshots copies those of which a broker makes use: at the base offset of a
-// segment, and at the end.
+// snapshots copies the producer snapshots that a broker uses: those at the base offset of a segment,
+// and the one at the log end.
 func (r *recovering) snapshots() error {
 	fsys := r.log.FS
 	for _, at := range append(slices.Clone(r.writer.bases), r.report.End) {

@@ -22,15 +22,14 @@ import (
 
 // ReindexOptions are choices for Reindex. The zero value rebuilds all indexes.
 type ReindexOptions struct {
-	// Only names segments by their base offsets. Without any, all are meant.
+	// Only selects segments by base offset. Empty means all segments.
 	Only []int64
 	// DryRun writes nothing, and reports the same.
 	DryRun bool
 	// IndexIntervalBytes is how many bytes of log lie between two entries; see
 	// Options.IndexIntervalBytes.
 	IndexIntervalBytes int
-	// Progress is told every now and then how many of all bytes to be read have
-	// been read.
+	// Progress is called periodically with the bytes read so far and the total to read.
 	Progress func(done, total int64)
 
 	// FS is where the files live; see Options.FS.
@@ -48,8 +47,8 @@ type ReindexedSegment struct {
 	File       string // name of the log
 	// How many entries its indexes had and have.
 	Index, TimeIndex, TxnIndex EntryCounts
-	// Damage is the first damage in the log, or nil. What is behind it is indexed
-	// all the same, but the transaction index is left alone.
+	// Damage is the first damage in the log file, or nil. Batches after it are still indexed, but the
+	// transaction index is left unchanged.
 	Damage error
 }
 
@@ -107,13 +106,13 @@ func (r *reindexing) run(dir string) (err error) {
 	return nil
 }
 
-// wanted reports whether a segment is meant.
+// wanted reports whether the segment is selected.
 func (r *reindexing) wanted(base int64) bool {
 	return len(r.opts.Only) == 0 || slices.Contains(r.opts.Only, base)
 }
 
-// needed is the segments to be read. Where there are transactions that begins
-// where it is known which were open.
+// needed returns the segments to read. If the log may have transactions, the list starts at a segment
+// for which the open transactions are known.
 func (r *reindexing) needed() ([]int64, error) {
 	for _, base := range r.opts.Only {
 		if !slices.Contains(r.dir.Bases, base) {
@@ -148,10 +147,10 @@ func (r *reindexing) needed() ([]int64, error) {
 	return bases[first:end], nil
 }
 
-// transactional reports whether transactions are to be looked for. If all is read
-// anyway they are; for a few segments it would mean to read all before them, and is
-// worth it where a broker keeps track of producers. It does so in every log, from
-// the second segment on.
+// transactional reports whether to track transactions. That is free when all segments are read. For
+// selected segments it can mean reading all earlier ones, so it is done only if the log has a
+// transaction index or a producer snapshot. A broker writes snapshots in every log, from the second
+// segment on.
 func (r *reindexing) transactional() (bool, error) {
 	if len(r.opts.Only) == 0 {
 		return true, nil
@@ -210,8 +209,8 @@ func (r *reindexing) segment(base int64) error {
 	return err
 }
 
-// txnIndex makes the transaction index of the segment that was read last, unless
-// it is damaged: then nobody knows what markers are missing.
+// txnIndex rebuilds the transaction index of the segment that was just read. It skips a damaged
+// segment, because markers may be missing from it.
 func (r *reindexing) txnIndex(base int64, damaged bool) (EntryCounts, error) {
 	if r.txns == nil {
 		return EntryCounts{-1, -1}, nil
@@ -247,7 +246,8 @@ func (r *reindexing) advanced(done int64) {
 	}
 }
 
-// entries counts those of an index as it is, whatever they say.
+// entries counts the entries in an existing index, valid or not. It returns -1 if the index cannot be
+// opened.
 func (r *reindexing) entries(kind layout.Kind, base int64) int {
 	path := r.path(kind, base)
 	if kind == layout.OffsetIndex {

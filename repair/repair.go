@@ -23,16 +23,14 @@ import (
 
 // RepairOptions are choices for Repair. The zero value changes nothing.
 type RepairOptions struct {
-	// Apply makes the repairs. Without it Repair tells what it would do, and
-	// writes nothing.
+	// Apply makes the repairs. Without it Repair reports what it would do, and writes nothing.
 	Apply bool
-	// IndexIntervalBytes is for the indexes that are made anew; see
-	// Options.IndexIntervalBytes.
+	// IndexIntervalBytes is for the rebuilt indexes; see Options.IndexIntervalBytes.
 	IndexIntervalBytes int
 	// Jobs is how many segments are checked at the same time; see VerifyOptions.
 	Jobs int
-	// Progress is told every now and then how many of all bytes to be read have
-	// been read; one call at a time.
+	// Progress is called periodically with the bytes read so far and the total to read. Calls are
+	// never concurrent.
 	Progress func(done, total int64)
 
 	// FS is where the files live; see Options.FS.
@@ -45,17 +43,17 @@ type RepairReport struct {
 	Applied bool
 	// Removed is what is taken out of logs, in order.
 	Removed []DamagedRange
-	// Rebuilt names the derived files that are made anew: indexes, transaction
-	// indexes, and the leader epochs.
+	// Rebuilt names the derived files that are rebuilt: indexes, transaction indexes, and the leader
+	// epoch checkpoint.
 	Rebuilt []string
-	// SetAside names the small files that are damaged and not made anew. They are
-	// renamed: ".cut" is appended.
+	// SetAside names the damaged small files that are not rebuilt. They are renamed with the suffix
+	// ".cut".
 	SetAside []string
-	// Missing is the offsets at the end that were on disk and are gone without a
-	// trace; none if First is Next. The log goes on behind them.
+	// Missing is the range of offsets at the log end that were durable and have vanished. It is empty
+	// if First equals Next. The log continues after it.
 	Missing segment.OffsetRange
-	// Gaps is the offsets that were lost with a segment from the middle of the log. That
-	// they are missing is no damage any more afterwards.
+	// Gaps lists the offsets that were lost with a segment in the middle of the log. After the repair
+	// they no longer count as damage.
 	Gaps []segment.OffsetRange
 	// Mended are the batches that are kept with their length corrected.
 	Mended []MendedBatch
@@ -64,13 +62,13 @@ type RepairReport struct {
 	Filled segment.OffsetRange
 	// Aborts are the offsets of lost ABORT markers that are rebuilt from the transaction index.
 	Aborts []int64
-	// Undecided are the producers with a transaction whose marker may be among what is lost.
-	// It ends with the producer's next marker, or stays open.
+	// Undecided lists the producers whose transaction marker may have been lost. Such a transaction
+	// ends with the producer's next marker, or stays open.
 	Undecided []int64
-	// Left is what else is wrong and stays: the first thousand things.
+	// Left lists the first thousand problems that Repair does not fix.
 	Left []verify.Problem
-	// Damage is how many of the problems that were found Verify calls so. Without any,
-	// what is to be done costs no record, and opening the log for writing does it too.
+	// Damage is the number of problems that Verify classifies as damage. If it is 0, the repair loses
+	// no record, and opening the log for writing makes the same repairs.
 	Damage int
 	// Batches and Records count what is in the log after the repair, and End is
 	// its log end offset.
@@ -87,10 +85,9 @@ func (r *RepairReport) Needed() bool {
 type DamagedRange struct {
 	File             string // name, without its directory
 	Position, Length int64  // in bytes
-	// FirstOffset to LastOffset are the offsets between the good batches before
-	// and behind: what was lost, if anything was. LastOffset is below FirstOffset
-	// if there is no room between them, and -1 at the end of the log, where nobody
-	// knows.
+	// FirstOffset to LastOffset are the offsets between the surrounding good batches, which bound what
+	// was lost. LastOffset is below FirstOffset if no offset lies between those batches. It is -1 at
+	// the end of the log, where it is unknown.
 	FirstOffset, LastOffset int64
 	// Kind is that of a Problem, and Reason says in words what is wrong.
 	Kind, Reason string
@@ -138,20 +135,20 @@ type repairing struct {
 	report RepairReport
 
 	segments []outline
-	epochs   leaderepoch.Collector // by the batches
+	epochs   leaderepoch.Collector // collected from the batches
 	lastTime int64                 // of the last good batch
 }
 
-// outline is what is to be made of a segment.
+// outline is the repair plan for one segment.
 type outline struct {
-	ranges    []DamagedRange // to be taken out
-	next      int64          // offset behind the last good batch
-	filler    []byte         // an empty batch to be added, or nil
-	markers   []record.Batch // rebuilt
-	aborted   []txnindex.Entry
-	rewritten bool // it is written again: without the ranges, and split where offsets do not fit
-	reindexed bool // the indexes are made anew
-	retried   bool // the transaction index is
+	ranges       []DamagedRange // to be taken out
+	next         int64          // offset after the last good batch
+	filler       []byte         // an empty batch to be added, or nil
+	markers      []record.Batch // rebuilt
+	aborted      []txnindex.Entry
+	rewritten    bool // it is written again: without the ranges, and split where offsets do not fit
+	reindexed    bool // the offset and time indexes are rebuilt
+	txnReindexed bool // the transaction index is rebuilt
 }
 
 func (r *repairing) run(ctx context.Context, dir string) error {
@@ -164,7 +161,7 @@ func (r *repairing) run(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
-	r.findings = findings{ctx: ctx, log: l, dir: found, mine: r.opts.Apply, jobs: r.opts.Jobs, tell: r.opts.Progress}
+	r.findings = findings{ctx: ctx, log: l, dir: found, mine: r.opts.Apply, jobs: r.opts.Jobs, onProgress: r.opts.Progress}
 	if err := r.checkLog(); err != nil {
 		return err
 	}
@@ -184,8 +181,8 @@ func (r *repairing) run(ctx context.Context, dir string) error {
 	return nil
 }
 
-// readable refuses a log that the file system could not read to its end: behind
-// there may be anything, and it cannot be kept.
+// readable rejects a log with a read error. The unread bytes could hold anything, and they cannot be
+// saved before removal.
 func (r *repairing) readable() error {
 	for _, ranges := range r.bad {
 		for _, s := range ranges {
@@ -213,12 +210,12 @@ func (r *repairing) plan() (err error) {
 		if err != nil {
 			return err
 		}
-		out.aborted, out.retried = txns.entries, txns.changed()
+		out.aborted, out.txnReindexed = txns.entries, txns.changed()
 		r.segments = append(r.segments, out)
 	}
 	r.report.End = r.end()
 	if r.planFiller(); r.report.Filled.First < r.report.Filled.Next {
-		r.doubt(txns)
+		r.markUndecided(txns)
 	}
 	if err := r.reopenUndecided(txns); err != nil {
 		return err
@@ -265,7 +262,7 @@ func (r *repairing) outline(i int, txns *abortedTxns) (outline, error) {
 			return err
 		}
 		if txns.next <= d.LastOffset {
-			r.doubt(txns)
+			r.markUndecided(txns)
 		}
 		if d.Kind != "zero_tail" {
 			sum, err := hashOf(log, d.Position, d.Length)
@@ -285,11 +282,11 @@ func (r *repairing) outline(i int, txns *abortedTxns) (outline, error) {
 		s.next = max(s.next, txns.next)
 	}
 	if slices.ContainsFunc(r.gaps, func(gap segment.OffsetRange) bool { return gap.Next == r.baseAt(i+1) }) {
-		r.doubt(txns)
+		r.markUndecided(txns)
 	}
-	mended := keptOf(r.mended[r.name(i)], out.ranges)
-	r.report.Mended = append(r.report.Mended, mended...)
-	out.next, out.rewritten = s.next, s.split || len(out.ranges)+len(mended)+len(out.markers) > 0
+	corrected := keptOf(r.corrected[r.name(i)], out.ranges)
+	r.report.Mended = append(r.report.Mended, corrected...)
+	out.next, out.rewritten = s.next, s.split || len(out.ranges)+len(corrected)+len(out.markers) > 0
 	return out, err
 }
 
@@ -298,13 +295,13 @@ func (r *repairing) announce(base int64, out outline) {
 	if out.reindexed {
 		r.report.Rebuilt = append(r.report.Rebuilt, layout.OffsetIndexName(base), layout.TimeIndexName(base))
 	}
-	if out.retried {
+	if out.txnReindexed {
 		r.report.Rebuilt = append(r.report.Rebuilt, layout.TxnIndexName(base))
 	}
 }
 
-// end is the log end offset after the repair. If the end of the log is taken out, or
-// is missing, it is not below what was durable before.
+// end returns the log end offset after the repair. Even if the tail of the log is removed or missing,
+// the result is not below the previous durable end.
 func (r *repairing) end() int64 {
 	last, state := r.segments[len(r.segments)-1], &r.log.State
 	durable := state.DurableEnd

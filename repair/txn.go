@@ -19,8 +19,8 @@ import (
 // recovers one (ProducerStateManager.java): an entry for each ABORT marker of a
 // producer that has an open transaction.
 //
-// What an entry says of its transaction may lie in what compaction or retention
-// has removed. So where an old entry agrees with the log it is kept as it is.
+// An entry may describe batches that compaction or retention has removed, so an old entry that is
+// consistent with the log is kept unchanged.
 type abortedTxns struct {
 	it    record.Iterator
 	open  map[int64]int64 // producer to where its open transaction begins
@@ -32,14 +32,14 @@ type abortedTxns struct {
 	last         record.Summary
 	next         int64
 
-	old      []txnindex.Entry         // what the segment's index says
+	old      []txnindex.Entry         // entries of the segment's existing index
 	byMarker map[int64]txnindex.Entry // the same, by its last offset
-	sound    bool                     // it says nothing else
-	entries  []txnindex.Entry         // what it must say, so far
+	sound    bool                     // the file holds only valid entries
+	entries  []txnindex.Entry         // the correct entries so far
 }
 
-// newAbortedTxns begins at a segment, of which a snapshot may know what was open
-// there. Without one, what began earlier begins with its first batch.
+// newAbortedTxns starts at the segment base, and loads the open transactions from the snapshot there.
+// Without a snapshot, an earlier transaction is taken to begin at its first batch seen.
 func newAbortedTxns(fsys vfs.FS, dir string, base int64) (*abortedTxns, error) {
 	t := &abortedTxns{open: map[int64]int64{}, ended: map[int64]int64{}, epochs: map[int64]int16{}, coordinators: map[int64]int32{}}
 	producers, err := producerstate.ReadFile(fsys, filepath.Join(dir, layout.SnapshotName(base)))
@@ -80,10 +80,10 @@ func (t *abortedTxns) begin(fsys vfs.FS, path string) (err error) {
 	return nil
 }
 
-// changed reports whether the segment's index does not say what it must.
+// changed reports whether the segment's existing index differs from the correct one.
 func (t *abortedTxns) changed() bool { return !t.sound || !slices.Equal(t.old, t.entries) }
 
-// batch takes in the next batch of the log.
+// batch processes the next batch of the log.
 func (t *abortedTxns) batch(b record.Batch) {
 	t.last, t.next = b.Summary(), b.NextOffset()
 	if !b.HasProducerID() || !b.IsTransactional() {
@@ -141,8 +141,7 @@ func encodeAborted(entries []txnindex.Entry) []byte {
 	return b
 }
 
-// writeAborted puts a transaction index in the place of the one that is there.
-// One without entries is no file.
+// writeAborted replaces the transaction index of a segment. Without entries it removes the file.
 func (l *closedLog) writeAborted(base int64, entries []txnindex.Entry) error {
 	path := filepath.Join(l.Path, layout.TxnIndexName(base))
 	if len(entries) > 0 {
@@ -154,8 +153,7 @@ func (l *closedLog) writeAborted(base int64, entries []txnindex.Entry) error {
 	return l.FS.SyncDir(l.Path)
 }
 
-// writeWhole makes data the durable content of a new file, whose name the caller
-// syncs.
+// writeWhole writes data to a new file and fsyncs it. The caller must fsync the directory.
 func writeWhole(fsys vfs.FS, path string, data []byte) error {
 	f, err := fsys.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o644)
 	if err != nil {

@@ -17,12 +17,12 @@ import (
 type segmentWriter struct {
 	log     *closedLog // nil for a dry run, which only notes the bases
 	out     *segment.Segment
-	bytes   int64            // at most in it
+	bytes   int64            // upper bound on the size of out
 	bases   []int64          // of the segments so far
 	aborted []txnindex.Entry // of the batches so far, not yet written
 }
 
-// begin begins a segment of at most so many bytes.
+// begin finishes the current segment and starts one of at most the given size.
 func (w *segmentWriter) begin(base, bytes int64) error {
 	if err := w.end(); err != nil {
 		return err
@@ -40,8 +40,8 @@ func (w *segmentWriter) begin(base, bytes int64) error {
 	return err
 }
 
-// add adds a batch whose first record has offset first, in a segment of its own
-// if it does not fit the present one.
+// add appends a batch whose first record has offset first. It starts a new segment if the batch does
+// not fit the current one.
 func (w *segmentWriter) add(b record.Batch, first int64) error {
 	if w.log == nil {
 		return nil
@@ -58,7 +58,7 @@ func (w *segmentWriter) add(b record.Batch, first int64) error {
 	return w.out.Append(logfiles.SetOf(b))
 }
 
-// end makes the present segment complete and durable.
+// end seals and fsyncs the current segment, and writes its transaction index.
 func (w *segmentWriter) end() error {
 	s := w.out
 	if s == nil {
@@ -82,7 +82,7 @@ func (w *segmentWriter) end() error {
 	return err
 }
 
-// discard removes what was written, as far as it can be.
+// discard removes what was written, on a best-effort basis.
 func (w *segmentWriter) discard() {
 	if w.log == nil {
 		return
