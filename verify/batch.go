@@ -18,11 +18,11 @@ func (s *segmentCheck) batch(b record.Batch, pos int64) error {
 		return err
 	}
 	if flaw != nil {
-		if err := s.tell(layout.Log, *flaw); err != nil {
+		if err := s.emit(layout.Log, *flaw); err != nil {
 			return err
 		}
 		if flaw.Kind == "bad_codec" || flaw.Kind == "too_large" {
-			// It is a batch all the same: an index may lead to it.
+			// It is still a batch, so an index entry may point to it.
 			if err := s.offsets.batch(pos, b.BaseOffset(), b); err != nil {
 				return err
 			}
@@ -44,8 +44,8 @@ func (s *segmentCheck) batch(b record.Batch, pos int64) error {
 	return nil
 }
 
-// checkBatch checks a batch whose checksum holds, apart from where it stands. It
-// returns what makes the batch unusable, if anything does.
+// checkBatch checks the contents of a batch with a valid checksum, but not its order in the log. It
+// returns the problem that makes the batch unusable, if any.
 func (s *segmentCheck) checkBatch(b record.Batch, pos int64) (*Problem, error) {
 	first, last := b.BaseOffset(), b.LastOffset()
 	flaw := Problem{
@@ -88,13 +88,12 @@ func (s *segmentCheck) checkBatch(b record.Batch, pos int64) (*Problem, error) {
 	return nil, nil
 }
 
-// order checks that the batch at pos begins above the one before, and enters it
-// into what is known of the segment.
+// order checks that the batch at pos begins above the previous one, and updates the segment's state.
 func (s *segmentCheck) order(b record.Batch, pos int64) error {
 	first, last := s.present.first, b.LastOffset()
 	begins := first // for the index: where the batch begins if all is well
 	if s.v.opts.Quick && b.Magic() < record.MagicV2 {
-		begins = min(first, s.next) // a wrapper's header tells where it ends
+		begins = min(first, s.next) // a wrapper's header holds its last offset
 	}
 	if first >= s.next {
 		s.thinned = s.thinned || first > s.next || b.Count() >= 0 && int64(b.Count()) <= last-first
@@ -125,9 +124,8 @@ func (s *segmentCheck) order(b record.Batch, pos int64) error {
 	return s.enter(b, pos, begins)
 }
 
-// blameLast decides, of two batches that contradict each other, whether the
-// first is to blame: it is if it would fit between its neighbours, or if the third
-// one contradicts it too.
+// blameLast reports whether the earlier of two contradicting batches is the wrong one. It is if its
+// offsets would exactly fill the gap between its neighbours, or if the third batch contradicts it too.
 func (s *segmentCheck) blameLast(b record.Batch, pos int64) (bool, error) {
 	var third [8]byte
 	pos += int64(b.Size())
@@ -146,8 +144,7 @@ func (s *segmentCheck) blameLast(b record.Batch, pos int64) (bool, error) {
 	return offset < s.next && offset > b.LastOffset(), nil
 }
 
-// epochCheck compares the leader epochs of batches, which no checksum covers: they
-// never fall.
+// epochCheck checks that the leader epochs of batches never decrease. No checksum covers them.
 type epochCheck struct {
 	first, last, before epochAt // of the segment, and the one before the last
 }
@@ -200,7 +197,7 @@ func damageKind(err error) string {
 	return "bad_size"
 }
 
-// reason is an error without the place it is about, which the problem has.
+// reason returns the text of err without the location, which the Problem already carries.
 func reason(err error) string {
 	var r *record.Error
 	if !errors.As(err, &r) {
@@ -219,7 +216,7 @@ func reason(err error) string {
 	return text
 }
 
-// decoded is what the records of a batch are, seen together.
+// decoded summarizes the records of a batch.
 type decoded struct {
 	first  int64 // offset of the first record of a legacy batch, else the base offset
 	count  int64

@@ -14,9 +14,9 @@ import (
 	"github.com/seglog/seglog/internal/logfiles"
 )
 
-// brokerFacts is what a broker's log directory proves about a log that the broker had last.
+// brokerFacts is what a broker's log directory proves about a log that the broker wrote last.
 type brokerFacts struct {
-	// flushed is the recovery point in the checkpoint: all below was on disk. 0 if unknown.
+	// flushed is the checkpointed recovery point: all lower offsets were on disk. 0 if unknown.
 	flushed int64
 	start   int64 // in the checkpoint
 	stopped bool  // cleanly
@@ -55,8 +55,8 @@ func (v *verification) isDense() bool {
 	return !strings.Contains(policy, "compact") && !strings.EqualFold(topic.Settings["remote.storage.enable"], "true")
 }
 
-// brokersEnd compares the end of the log with the broker's checkpoint, unless damage at
-// the end was told already.
+// brokersEnd compares the end of the log with the broker's checkpoint, unless damage at the end was
+// already reported.
 func (v *verification) brokersEnd() error {
 	tail, want := v.tail, v.broker.flushed
 	if v.endMissing || tail.err != nil || tail.unreadable > 0 && tail.reach == 0 || max(tail.next, v.broker.start) >= want {
@@ -68,8 +68,8 @@ func (v *verification) brokersEnd() error {
 	})
 }
 
-// brokersStart finds first segments that somebody else than the broker has removed. A
-// broker moves the start of its oldest leader epoch whenever it removes some.
+// brokersStart detects leading segments that were removed by something other than the broker. A broker
+// advances the start of its oldest leader epoch whenever it removes segments.
 func (v *verification) brokersStart(firstBase int64) error {
 	if !v.broker.stopped || v.Explained >= firstBase || v.broker.start >= firstBase {
 		return nil
@@ -78,6 +78,6 @@ func (v *verification) brokersStart(firstBase int64) error {
 	if err != nil || len(epochs) == 0 || epochs[0].StartOffset >= firstBase || !v.broker.dense() {
 		return nil
 	}
-	return v.about(Damage, "missing_start", layout.LeaderEpochCheckpointName,
+	return v.fileProblem(Damage, "missing_start", layout.LeaderEpochCheckpointName,
 		"offsets %d to %d are missing at the start: the broker still had them when it stopped", epochs[0].StartOffset, firstBase-1)
 }

@@ -22,10 +22,10 @@ import (
 
 // directory checks the log in v.dir.
 func (v *verification) directory() error {
-	v.writer() // before the listing, which a writer may outdate and then stop
+	v.writer() // check before listing: a writer could change the directory and then exit
 	to := int64(math.MaxInt64)
 	if v.still {
-		to = 0 // nothing needs to be held
+		to = 0 // nothing needs to be pinned
 	}
 	pinned, err := logfiles.Pin(v.opts.FS, v.dir, 0, to)
 	if err != nil {
@@ -58,7 +58,7 @@ func (v *verification) directory() error {
 	return v.brokersEnd()
 }
 
-// measure adds up what there is to read, for those who watch.
+// measure computes the total bytes for Progress.
 func (v *verification) measure(jobs []*segmentCheck) error {
 	if v.opts.Progress == nil {
 		return nil
@@ -75,8 +75,7 @@ func (v *verification) measure(jobs []*segmentCheck) error {
 	return nil
 }
 
-// others checks the files that are no part of a segment, and tells of those that
-// have no business here.
+// others checks the files that are not part of a segment, and reports unexpected files.
 func (v *verification) others(found logfiles.Found) error {
 	dead := map[string]bool{}
 	for _, f := range found.Leftovers {
@@ -91,17 +90,17 @@ func (v *verification) others(found logfiles.Found) error {
 		case keyindex.IsFile(e.Name()), resume.IsFile(e.Name()), e.Name() == checkpoint.GapsName: // a damaged one costs no record
 		case journal.IsTag(e.Name()) && v.writer():
 		case journal.IsTag(e.Name()):
-			err = v.about(Warning, "journal_pending", e.Name(), "the newest records may be only in the journal of the log directory: run logtool replay there")
+			err = v.fileProblem(Warning, "journal_pending", e.Name(), "the newest records may be only in the journal of the log directory: run logtool replay there")
 		case !ours && cut && e.Type().IsRegular():
-			err = v.about(Note, "set_aside", e.Name(), "what a recovery or a repair took out of the log and kept: left alone")
+			err = v.fileProblem(Note, "set_aside", e.Name(), "what a recovery or a repair took out of the log and kept: left alone")
 		case !ours:
-			err = v.about(Note, "foreign_name", e.Name(), "not the name of a file of a log: left alone")
+			err = v.fileProblem(Note, "foreign_name", e.Name(), "not the name of a file of a log: left alone")
 		case !e.Type().IsRegular() && !v.files().IsFile(e):
 			err = v.irregular(e)
 		case dead[f.Name] && f.State == layout.Live:
-			err = v.about(Note, "leftover", f.Name, "a swap file replaces it when the log is next opened for writing")
+			err = v.fileProblem(Note, "leftover", f.Name, "a swap file replaces it when the log is next opened for writing")
 		case dead[f.Name]:
-			err = v.about(Note, "leftover", f.Name, "removed when the log is next opened for writing")
+			err = v.fileProblem(Note, "leftover", f.Name, "removed when the log is next opened for writing")
 		case f.State == layout.Live:
 			err = v.other(f, found.Segments)
 		}
@@ -112,27 +111,27 @@ func (v *verification) others(found logfiles.Found) error {
 	return nil
 }
 
-// irregular is for what has the name of a file and is none.
+// irregular reports a directory entry that is named like a file of a log but is not a regular file.
 func (v *verification) irregular(e fs.DirEntry) error {
 	severity := Note
 	if !e.IsDir() {
 		severity = Warning // it is where a file should be
 	}
-	return v.about(severity, "foreign_name", e.Name(), "not a regular file: left alone")
+	return v.fileProblem(severity, "foreign_name", e.Name(), "not a regular file: left alone")
 }
 
 // other checks a file that is in use.
 func (v *verification) other(f layout.File, found logfiles.Segments) error {
 	if slices.Contains(found.Begun, f.Base) && f.Kind != layout.Snapshot {
-		return v.about(Note, "leftover", f.Name, "of a roll that failed: removed when the log is next opened for writing")
+		return v.fileProblem(Note, "leftover", f.Name, "of a roll that failed: removed when the log is next opened for writing")
 	}
 	switch f.Kind {
 	case layout.OffsetIndex, layout.TimeIndex, layout.TxnIndex:
 		switch {
-		case slices.Contains(v.telling, f.Base):
-			return v.about(Warning, "orphan", f.Name, "the log of that name is lost")
+		case slices.Contains(v.lostBases, f.Base):
+			return v.fileProblem(Warning, "orphan", f.Name, "the log of that name is lost")
 		case !slices.Contains(found.Bases, f.Base) && !v.writer(): // a writer removes the log first
-			return v.about(Warning, "orphan", f.Name, "there is no log of that name: removed when the log is next opened for writing")
+			return v.fileProblem(Warning, "orphan", f.Name, "there is no log of that name: removed when the log is next opened for writing")
 		}
 		return nil
 	case layout.Log, layout.LockFile:
@@ -181,11 +180,11 @@ func (v *verification) checkpointBad(f layout.File, e *checkpoint.CorruptError) 
 	if e.Line > 0 {
 		where = fmt.Sprintf("line %d: ", e.Line)
 	}
-	return v.about(Damage, "checkpoint_bad", f.Name, "%swant %s, found %s", where, e.Expected, e.Found)
+	return v.fileProblem(Damage, "checkpoint_bad", f.Name, "%swant %s, found %s", where, e.Expected, e.Found)
 }
 
-// state checks one of the two state files, and compares the first that is whole with
-// where the log ends.
+// state checks one of the two state files. The first time it finds a valid one, it compares the state
+// with the end of the log.
 func (v *verification) state(f layout.File, path string) error {
 	state, err := checkpoint.ReadState(v.opts.FS, path)
 	if err == nil { // the other copy may be newer
@@ -201,7 +200,7 @@ func (v *verification) state(f layout.File, path string) error {
 		return v.missing(state)
 	}
 	if mark := state.Clean; mark != nil && mark.Segment == tail.base && mark.Size == tail.bytes && mark.EndOffset != tail.next {
-		// The base offset of the last batch is contradicted by nothing else.
+		// No other check can detect a wrong base offset in the last batch.
 		return v.found(tail.base, Problem{
 			Severity: Damage, Kind: "end_offset", File: tail.name, Position: tail.lastPos, Offset: tail.next - 1, Entry: -1,
 			Detail: fmt.Sprintf("the log ends at offset %d, and was closed at %d: the base offset of a batch is wrong", tail.next, mark.EndOffset),
@@ -210,8 +209,8 @@ func (v *verification) state(f layout.File, path string) error {
 	return v.missing(state)
 }
 
-// missing compares the end of the log with what was durable. A single torn batch there
-// was told of, and a writer may truncate meanwhile.
+// missing compares the end of the log with the durable end. It ignores a single torn batch, which was
+// already reported, and a log with a writer, which may truncate concurrently.
 func (v *verification) missing(state checkpoint.State) error {
 	tail := v.tail
 	want := state.DurableEnd
@@ -247,14 +246,14 @@ func (v *verification) epochs(f layout.File, path string) error {
 	for i := 1; i < len(entries); i++ {
 		last, e := entries[i-1], entries[i]
 		if e.Epoch <= last.Epoch || e.StartOffset < last.StartOffset {
-			return v.about(Damage, "checkpoint_bad", f.Name, "epoch %d from offset %d on does not follow epoch %d from %d on",
+			return v.fileProblem(Damage, "checkpoint_bad", f.Name, "epoch %d from offset %d on does not follow epoch %d from %d on",
 				e.Epoch, e.StartOffset, last.Epoch, last.StartOffset)
 		}
 	}
 	return nil
 }
 
-// snapshot checks a producer snapshot. What it says must lie below its offset.
+// snapshot checks a producer snapshot. All offsets in it must be below the snapshot's own offset.
 func (v *verification) snapshot(f layout.File, path string) error {
 	entries, err := producerstate.ReadFile(v.opts.FS, path)
 	var corrupt *producerstate.CorruptError
@@ -316,7 +315,7 @@ func (v *verification) segmentFile(f layout.File) error {
 	if err := v.segments([]*segmentCheck{job}); err != nil || !job.alone {
 		return err
 	}
-	return v.about(Warning, "not_checked", f.Name,
+	return v.fileProblem(Warning, "not_checked", f.Name,
 		"%s is not beside it: length and order were checked, but not whether the entries match the log", job.name)
 }
 

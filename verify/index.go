@@ -72,18 +72,18 @@ type entries struct {
 	indexfile.Reader
 	s    *segmentCheck
 	of   layout.Kind
-	kind string // what names of problems begin with
+	kind string // prefix of Problem.Kind
 
 	parse func(b []byte) pair
 	words string // a format for a pair
 
-	// entry is the present one, if have; next is the number of the one behind.
+	// entry is the current entry, valid if have is true. next is the number of the following entry.
 	entry pair
 	have  bool
 	next  int64
 
-	// last is the last entry that was handed out, and lastNumber its number;
-	// before is the one before it. They are there from sound = 1 and 2 on.
+	// last is the last accepted entry, lastNumber its number, and before the accepted entry before it.
+	// sound counts accepted entries: last is valid from 1, and before from 2.
 	last, before pair
 	lastNumber   int64
 	sound        int64
@@ -91,8 +91,8 @@ type entries struct {
 	alike map[string]int
 }
 
-// pair is an entry of an index: what it is sorted by, and what that leads to,
-// which rises as well. Both are absolute. A negative number makes no sense.
+// pair is an index entry: the sort key and its value, which also increases. Both are absolute.
+// Negative numbers are invalid.
 type pair struct{ key, value int64 }
 
 func (p pair) follows(last pair) bool { return p.key > last.key && p.value >= last.value }
@@ -108,8 +108,7 @@ func (e *entries) begin() error {
 	return e.advance()
 }
 
-// advance moves to the next entry that makes sense and is in order, and tells of
-// those that are not.
+// advance moves to the next entry that is valid and in order, and reports the entries that it skips.
 func (e *entries) advance() error {
 	for e.have = false; e.next < e.Count && !e.have; e.next++ {
 		p, err := e.read(e.next)
@@ -117,7 +116,7 @@ func (e *entries) advance() error {
 			err = e.admit(p)
 		}
 		if indexfile.IsEOF(err) && e.s.v.writer() {
-			e.Count = e.next // cut off meanwhile
+			e.Count = e.next // truncated concurrently
 			return nil
 		}
 		if err != nil {
@@ -135,9 +134,8 @@ func (e *entries) read(i int64) (pair, error) {
 	return e.parse(b), nil
 }
 
-// admit makes p, whose number is next, the present entry if it may be. Of two
-// entries that contradict each other the first is to blame if it contradicts the
-// third one too.
+// admit makes p, entry number e.next, the current entry if it is valid and in order. When two entries
+// contradict each other, the first is blamed if it also contradicts the third.
 func (e *entries) admit(p pair) error {
 	if e.next == e.Count-1 && e.sound > 0 && !(e.sensible(p) && p.follows(e.last)) && e.s.live() {
 		return nil // it is being written, a word at a time
@@ -159,10 +157,10 @@ func (e *entries) admit(p pair) error {
 			blameLast = false
 		}
 		if !blameLast {
-			return e.bad(Damage, "order", e.next, e.about(p), e.words+": not above entry %d, "+e.words,
+			return e.bad(Damage, "order", e.next, e.offsetOf(p), e.words+": not above entry %d, "+e.words,
 				p.key, p.value, e.lastNumber, e.last.key, e.last.value)
 		}
-		err := e.bad(Damage, "order", e.lastNumber, e.about(e.last), e.words+": not below entry %d, "+e.words,
+		err := e.bad(Damage, "order", e.lastNumber, e.offsetOf(e.last), e.words+": not below entry %d, "+e.words,
 			e.last.key, e.last.value, e.next, p.key, p.value)
 		if err != nil {
 			return err
@@ -174,8 +172,8 @@ func (e *entries) admit(p pair) error {
 	return nil
 }
 
-// about is the offset that an entry is about.
-func (e *entries) about(p pair) int64 {
+// offsetOf returns the offset that an entry refers to.
+func (e *entries) offsetOf(p pair) int64 {
 	if e.of == layout.TimeIndex {
 		return p.value
 	}
@@ -189,11 +187,11 @@ func (e *entries) sensible(p pair) bool {
 	return p.key >= e.s.base && p.value >= 0
 }
 
-// maxAlike is how many problems of one kind an index file gets told one by one.
-// An index of another log would otherwise fill pages.
+// maxAlike is how many problems of one kind are reported individually for an index file. Without the
+// limit, an index from another log would flood the report.
 const maxAlike = 100
 
-// bad tells of entry i, which is about the given offset.
+// bad reports a problem in entry i, which refers to the given offset.
 func (e *entries) bad(severity Severity, kind string, i, offset int64, detail string, args ...any) error {
 	if e.alike == nil {
 		e.alike = map[string]int{}
@@ -201,15 +199,15 @@ func (e *entries) bad(severity Severity, kind string, i, offset int64, detail st
 	if e.alike[kind]++; e.alike[kind] > maxAlike {
 		return nil
 	}
-	return e.s.tell(e.of, Problem{
+	return e.s.emit(e.of, Problem{
 		Severity: severity, Kind: e.kind + "_" + kind, File: e.Name,
 		Position: i * int64(e.Size), Offset: offset, Entry: int(i), Detail: fmt.Sprintf(detail, args...),
 	})
 }
 
-// whole tells of the file as a whole.
+// whole reports a problem of the file as a whole.
 func (e *entries) whole(severity Severity, kind, detail string, args ...any) error {
-	return e.s.tell(e.of, Problem{
+	return e.s.emit(e.of, Problem{
 		Severity: severity, Kind: e.kind + "_" + kind, File: e.fileName(),
 		Position: -1, Offset: -1, Entry: -1, Detail: fmt.Sprintf(detail, args...),
 	})
@@ -219,7 +217,7 @@ func (e *entries) fileName() string {
 	return layout.SegmentFileName(e.of, e.s.base, layout.Live) + e.s.suffix
 }
 
-// form checks what can be said of the file without reading entries.
+// form checks the file's length and padding, without reading entries.
 func (e *entries) form() error {
 	if e.TooLong {
 		return e.whole(Damage, "too_long", "%d bytes are more than its log can fill; reindex rebuilds it", e.Length)
@@ -240,7 +238,7 @@ func (e *entries) form() error {
 	return e.whole(severity, "padding", "%s behind %s", count(e.Padding, "zero entry", "zero entries"), count(e.Count, "entry", "entries"))
 }
 
-// more says how many problems were not told one by one.
+// more reports how many problems maxAlike suppressed.
 func (e *entries) more() error {
 	for _, kind := range slices.Sorted(maps.Keys(e.alike)) {
 		n := e.alike[kind]
@@ -261,9 +259,9 @@ func count(n int64, one, many string) string {
 	return fmt.Sprintf("%d %s", n, many)
 }
 
-// behind is the severity of an entry about what lies behind the end of the log,
-// and whether to speak of it. A crash may have kept the entry and lost the batch.
-func (e *entries) behind() (severity Severity, tell bool) {
+// pastEnd returns the severity of an entry that points past the end of the log, and whether to report
+// it. A crash may have kept the entry and lost the batch.
+func (e *entries) pastEnd() (severity Severity, emit bool) {
 	if e.s.last && e.s.torn {
 		return Warning, !e.s.live()
 	}
@@ -303,17 +301,17 @@ func (x *indexCheck) batch(pos, begins int64, b record.Batch) error {
 	return nil
 }
 
-// hole compares the entries up to the end of bytes that are no good batch.
+// hole checks the entries up to the end of a byte range that holds no valid batch.
 func (x *indexCheck) hole(pos, end int64) error {
 	for x.have && x.entry.value < end {
-		severity, tell := Damage, true
+		severity, emit := Damage, true
 		if end == x.s.end {
-			severity, tell = x.behind()
+			severity, emit = x.pastEnd()
 		}
 		if x.entry.value < pos {
-			severity, tell = Damage, true
+			severity, emit = Damage, true
 		}
-		if tell {
+		if emit {
 			err := x.bad(severity, "position", x.next-1, x.entry.key, "position %d does not start a readable batch", x.entry.value)
 			if err != nil {
 				return err
@@ -334,9 +332,9 @@ func (x *indexCheck) finish() error {
 		}
 		return x.whole(Warning, "missing", "there is none for a log of %d bytes: look-ups read it from the start", x.s.bytes)
 	}
-	severity, tell := x.behind()
+	severity, emit := x.pastEnd()
 	for x.have {
-		if tell {
+		if emit {
 			err := x.bad(severity, "position", x.next-1, x.entry.key, "position %d is behind the log, which ends at %d", x.entry.value, x.s.end)
 			if err != nil {
 				return err
@@ -346,7 +344,7 @@ func (x *indexCheck) finish() error {
 			return err
 		}
 	}
-	if tell && x.sound > 0 && x.last.key >= x.s.next && (x.s.unreadable == 0 || x.s.torn) {
+	if emit && x.sound > 0 && x.last.key >= x.s.next && (x.s.unreadable == 0 || x.s.torn) {
 		err := x.bad(severity, "offset", x.lastNumber, x.last.key, "offset %d is behind the segment, which ends at %d", x.last.key, x.s.next-1)
 		if err != nil {
 			return err

@@ -8,7 +8,7 @@ import (
 type Severity int8
 
 const (
-	// Note is nothing bad, but worth to know.
+	// Note is harmless, but worth knowing.
 	Note Severity = iota
 	// Warning is something that is not as it should be and costs no record:
 	// what a crash may leave, or what opening the log for writing repairs.

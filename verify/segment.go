@@ -28,21 +28,21 @@ type segmentCheck struct {
 	base   int64
 	suffix string      // of the files' names, "" or ".swap"
 	name   string      // of the log
-	last   bool        // the segment that is appended to
-	left   bool        // its writer has not closed the log, and need not have cut it to its end
-	only   layout.Kind // if not Unknown, problems of other files are not told
-	alone  bool        // there is no log, just the index that only says
+	last   bool        // the active segment
+	left   bool        // the log was not closed cleanly, so the file may still be preallocated
+	only   layout.Kind // if not Unknown, problems of other files are not reported
+	alone  bool        // there is no log file, just the index selected by only
 
-	doubts     []Problem // damage that is to be found again before it is told
-	confirming bool      // nothing is told
+	doubts     []Problem // damage that a second pass must confirm before it is reported
+	confirming bool      // this is the second pass, which reports nothing
 
-	// problems is closed when the rest has its final values.
+	// problems is closed once the other fields are final.
 	problems chan Problem
 
-	// What was found, for those who see more than one segment.
+	// Results, for the checks that span segments.
 	batches, records  int64
 	bytes, unreadable int64
-	next              int64 // offset behind the last batch; base if there is none
+	next              int64 // offset after the last batch; base if there is none
 	lastPos           int64 // position of the last batch
 	damagedFrom       int64 // first offset that may be unreadable, -1 if none
 	thinned           bool  // offsets are missing inside: compaction has been here
@@ -51,24 +51,23 @@ type segmentCheck struct {
 	err               error // the file system's, or the context's
 
 	// The walk.
-	walker  segment.Walker
-	it      record.Iterator
-	log     vfs.File
-	end     int64 // of the log, fixed when it was opened
-	before  int64 // what next was before the last batch
-	span    int64 // how many offsets the last batch takes
-	newest  int64 // largest timestamp so far
-	torn    bool  // the log ends in what is no batch
-	reach   int64 // then, unless 0: segment.Part.Reach
-	epochs  epochCheck
-	unsaid  int64 // bytes read since progress was told
-	present decoded
-	offsets indexCheck
-	times   timeIndexCheck
+	walker     segment.Walker
+	it         record.Iterator
+	log        vfs.File
+	end        int64 // of the log, fixed when it was opened
+	before     int64 // what next was before the last batch
+	span       int64 // how many offsets the last batch takes
+	newest     int64 // largest timestamp so far
+	torn       bool  // the log ends in bytes that are not a batch
+	reach      int64 // if torn: segment.Part.Reach, or 0
+	epochs     epochCheck
+	unreported int64 // bytes read since the last progress report
+	present    decoded
+	offsets    indexCheck
+	times      timeIndexCheck
 }
 
-// problemsAhead is how many problems a segment may find before it is its turn
-// to tell them.
+// problemsAhead is how many problems a segment buffers while earlier segments are being reported.
 const problemsAhead = 256
 
 func (v *verification) newSegmentCheck(base int64, suffix string) *segmentCheck {
@@ -92,8 +91,8 @@ func (s *segmentCheck) run(ctx context.Context) {
 	}
 }
 
-// confirm tells of the damage that was found beside a writer, if it is found once
-// more: the writer may have been about to change what was read, a word at a time.
+// confirm checks the segment again, and reports the damage that both passes found. With a concurrent
+// writer, the first pass may have read bytes in the middle of a word-by-word update.
 func (s *segmentCheck) confirm() error {
 	if len(s.doubts) == 0 {
 		return nil
@@ -121,8 +120,8 @@ func (s *segmentCheck) confirm() error {
 
 // attempt looks at the files once.
 func (s *segmentCheck) attempt() {
-	// Indexes first: a writer appends to the log before it adds an entry, so
-	// no entry seen now is about what is not in the log when it is opened.
+	// Open the indexes first. A writer appends to the log before it adds an entry, so every entry seen
+	// now refers to data that is in the log file when that is opened.
 	if s.err = s.openIndexes(); s.err != nil {
 		return
 	}
@@ -139,7 +138,7 @@ func (s *segmentCheck) attempt() {
 		return
 	}
 	s.err = s.check()
-	s.v.read(s.unsaid)
+	s.v.read(s.unreported)
 	if err := s.log.Close(); s.err == nil {
 		s.err = err
 	}
@@ -236,7 +235,7 @@ func (s *segmentCheck) part(part segment.Part) error {
 		if err := s.crashed(part, &p); err != nil {
 			return err
 		}
-		err = s.tell(layout.Log, p)
+		err = s.emit(layout.Log, p)
 	}
 	if err != nil {
 		return err
@@ -244,11 +243,11 @@ func (s *segmentCheck) part(part segment.Part) error {
 	return s.passOver(part)
 }
 
-// unfinished reports whether a writer may be about to write the part: it is the
-// last thing in the log, or only room that was made lies behind it.
+// unfinished reports whether a writer may still be writing the part: it is last in the file, or only
+// preallocated space follows it.
 func (s *segmentCheck) unfinished(part segment.Part) (bool, error) {
 	if part.Kind == segment.Zeros && s.v.writer() {
-		return true, nil // of a sealed one it is cut off in a moment
+		return true, nil // a sealed segment is about to be trimmed
 	}
 	if !s.live() {
 		return false, nil
@@ -256,8 +255,8 @@ func (s *segmentCheck) unfinished(part segment.Part) (bool, error) {
 	return s.zeros(part.Position+part.Size, s.end)
 }
 
-// crashed makes a warning of damage that is the last thing in a log that was not closed, behind
-// what is known to be on disk: an append that a crash has interrupted, which the next open cuts.
+// crashed downgrades damage to a warning if it looks like an append that a crash interrupted: it is
+// last in a log that was not closed, and above the known durable offset. The next open truncates it.
 func (s *segmentCheck) crashed(part segment.Part, p *Problem) error {
 	if p.Severity != Damage || part.Kind != segment.Damaged && part.Kind != segment.Unreadable ||
 		!s.last || !s.left || s.next < s.v.Closed {
@@ -275,8 +274,8 @@ func (s *segmentCheck) crashed(part segment.Part, p *Problem) error {
 	return err
 }
 
-// halfWritten tells a set that was being written from one with a wrong bit: its last page is not
-// there, where a call was interrupted.
+// halfWritten distinguishes an interrupted write from a flipped bit: after an interrupted write, the
+// last page of the part is all zeros.
 func (s *segmentCheck) halfWritten(part segment.Part) (bool, error) {
 	const page = 4 << 10
 	end := part.Position + part.Size
@@ -287,7 +286,7 @@ func (s *segmentCheck) halfWritten(part segment.Part) (bool, error) {
 	return s.zeros(last, end)
 }
 
-// zeros reports whether there is nothing else from one position to another.
+// zeros reports whether the bytes in [from, to) are all zero.
 func (s *segmentCheck) zeros(from, to int64) (bool, error) {
 	buf := make([]byte, indexfile.EntryChunk)
 	for pos := from; pos < to; pos += int64(len(buf)) {
@@ -304,7 +303,7 @@ func (s *segmentCheck) zeros(from, to int64) (bool, error) {
 	return true, nil
 }
 
-// damage describes bytes that are no good batch.
+// damage describes a byte range that holds no valid batch.
 func (s *segmentCheck) damage(part segment.Part) Problem {
 	p := Problem{
 		Severity: Damage, Kind: damageKind(part.Err), File: s.name,
@@ -349,27 +348,27 @@ func (s *segmentCheck) shortened(pos int64, err error) error {
 	return s.report(Note, "in_progress", pos, s.next, 0, "the log was cut while it was read")
 }
 
-// advanced counts bytes for whoever watches.
+// advanced adds n bytes to the progress.
 func (s *segmentCheck) advanced(n int64) {
-	const tellEvery = 1 << 20
+	const reportEvery = 1 << 20
 	if s.confirming {
 		return
 	}
-	if s.unsaid += n; s.unsaid >= tellEvery {
-		s.v.read(s.unsaid)
-		s.unsaid = 0
+	if s.unreported += n; s.unreported >= reportEvery {
+		s.v.read(s.unreported)
+		s.unreported = 0
 	}
 }
 
-// report passes a problem of the log on. It fails when nobody listens any more.
+// report emits a problem of the log file. It fails once the context has ended.
 func (s *segmentCheck) report(sev Severity, kind string, pos, offset, length int64, detail string, args ...any) error {
-	return s.tell(layout.Log, Problem{
+	return s.emit(layout.Log, Problem{
 		Severity: sev, Kind: kind, File: s.name, Position: pos, Offset: offset, Entry: -1, Length: length,
 		Detail: fmt.Sprintf(detail, args...),
 	})
 }
 
-func (s *segmentCheck) tell(of layout.Kind, p Problem) error {
+func (s *segmentCheck) emit(of layout.Kind, p Problem) error {
 	if s.only != layout.Unknown && s.only != of {
 		return nil
 	}
@@ -412,7 +411,7 @@ func (s *segmentCheck) suspect(offset int64) {
 	s.txns.unsure = true
 }
 
-// passOver enters bytes without a good batch into what is known.
+// passOver accounts for a byte range that holds no valid batch.
 func (s *segmentCheck) passOver(part segment.Part) error {
 	s.unreadable += part.Size
 	if !(s.torn && s.last) && !(part.Kind == segment.Zeros && s.left) {
@@ -421,7 +420,7 @@ func (s *segmentCheck) passOver(part segment.Part) error {
 	return s.offsets.hole(part.Position, part.Position+part.Size)
 }
 
-// unreadableFrom ends the walk where the file system could not read on.
+// unreadableFrom ends the walk at a read error from the file system.
 func (s *segmentCheck) unreadableFrom(pos int64, cause error) error {
 	rest := s.end - pos
 	s.unreadable += rest

@@ -23,14 +23,13 @@ func newTimeIndexCheck(s *segmentCheck) timeIndexCheck {
 	}}
 }
 
-// batch compares the entries up to those about records in b. newest is the
-// largest timestamp before b.
+// batch checks the entries whose offsets are below the last offset of b. newest is the largest
+// timestamp before b.
 func (x *timeIndexCheck) batch(b record.Batch, newest int64) error {
 	for x.have && x.entry.value < b.LastOffset() {
 		within := newest
 		if x.entry.value >= b.BaseOffset() && b.MaxTimestamp() > x.entry.key && !x.s.v.opts.Quick {
-			// An entry about a record in the middle, as brokers before 4.0
-			// made them.
+			// The entry points into the middle of the batch, as written by brokers before 4.0.
 			within = max(within, x.newestUpTo(b, x.entry.value))
 		}
 		if err := x.compare(within); err != nil {
@@ -87,11 +86,11 @@ func (x *timeIndexCheck) finish() error {
 	return x.more()
 }
 
-// largest checks the last entry, which stands for the whole segment when a
-// segment is looked for by time, and once it is sealed for its age.
+// largest checks the last entry. Look-ups by time use it to choose a segment, and it gives the age of
+// a sealed segment.
 func (x *timeIndexCheck) largest() error {
-	severity, _ := x.behind()
-	if x.s.left { // it was sealed and not flushed yet: the next open makes its indexes anew
+	severity, _ := x.pastEnd()
+	if x.s.left { // sealed but not flushed yet: the next open rebuilds its indexes
 		severity = Warning
 	}
 	switch {
@@ -101,7 +100,7 @@ func (x *timeIndexCheck) largest() error {
 		}
 		return x.whole(Warning, "empty", "no entries, though the largest timestamp is %d", x.s.newest)
 	case x.s.unreadable > 0 && !x.s.torn:
-		return nil // what cannot be read may have been later
+		return nil // the unreadable batches may have had later timestamps
 	case x.last.value >= x.s.next:
 		return x.bad(severity, "offset", x.lastNumber, x.last.value, "offset %d is behind the segment, which ends at %d", x.last.value, x.s.next-1)
 	case x.last.key > x.s.newest, x.last.key < x.s.newest && !x.s.last:

@@ -20,9 +20,9 @@ import (
 // After damage nothing is known any more about which transactions were open.
 type txnCheck struct {
 	entries
-	it     record.Iterator
-	unsure bool
-	told   bool // that the file is missing
+	it       record.Iterator
+	unsure   bool
+	reported bool // the missing file was already reported
 
 	present  txnindex.Entry
 	previous int64 // last offset of the entry before
@@ -153,13 +153,13 @@ func (x *txnCheck) abort(producer, marker int64, state txnState) error {
 		return nil
 	}
 	if p, wrong := x.checkAborted(a, state.marker, state.first); wrong {
-		return x.s.tell(x.of, p)
+		return x.s.emit(x.of, p)
 	}
 	return nil
 }
 
-// checkAborted decides about an aborted transaction of which everything is known:
-// its producer's marker before, and its first batch, -1 if none is left.
+// checkAborted checks the index entry of an aborted transaction whose history is known. before is the
+// producer's previous marker, and first is the transaction's first batch, or -1 if none remains.
 func (x *txnCheck) checkAborted(a carriedAbort, before, first int64) (Problem, bool) {
 	p := Problem{Severity: Damage, File: x.fileName(), Position: -1, Offset: a.marker, Entry: int(a.entry)}
 	switch {
@@ -170,8 +170,8 @@ func (x *txnCheck) checkAborted(a carriedAbort, before, first int64) (Problem, b
 	case a.entry < 0 && first >= 0 && x.File == nil:
 		p.Kind = "txnindex_missing"
 		p.Detail = fmt.Sprintf("there is none, though producer %d aborted a transaction at offset %d", a.producer, a.marker)
-		again := x.told
-		x.told = true
+		again := x.reported
+		x.reported = true
 		return p, !again
 	case a.entry < 0 && first >= 0:
 		p.Kind = "txnindex_unlisted"
@@ -181,7 +181,7 @@ func (x *txnCheck) checkAborted(a carriedAbort, before, first int64) (Problem, b
 	return p, false
 }
 
-// skipTo tells of the entries whose marker should have come by before offset.
+// skipTo reports the entries below offset whose marker was not found.
 func (x *txnCheck) skipTo(offset int64) error {
 	for x.have && x.present.LastOffset < offset {
 		if !x.unsure {
@@ -215,8 +215,8 @@ type openTxns struct {
 
 func newOpenTxns() *openTxns { return &openTxns{producers: map[int64]txnState{}} }
 
-// enter returns what is wrong with aborts in a segment of transactions that may
-// have begun earlier, and takes in what the segment leaves open.
+// enter checks the segment's aborts of transactions that may have begun in an earlier segment, and
+// returns the problems. It then records the transactions that the segment leaves open.
 func (o *openTxns) enter(s *segmentCheck) []Problem {
 	var problems []Problem
 	for _, a := range s.txns.carried {

@@ -33,8 +33,8 @@ type VerifyOptions struct {
 	// OnProblem is called with each problem soon after it was found, segment
 	// after segment, by the goroutine that called Verify.
 	OnProblem func(Problem)
-	// Progress is told every now and then how many of all bytes in .log files
-	// have been checked; one call at a time, but by other goroutines.
+	// Progress is called periodically with the bytes of .log files checked so far and their total.
+	// Calls come from other goroutines, but are never concurrent.
 	Progress func(done, total int64)
 
 	// FS is where the files live; see Options.FS.
@@ -90,10 +90,10 @@ type verification struct {
 
 	logfiles.History               // of the log, which explains gaps
 	orphans          []layout.File // index files whose log is gone
-	telling          []int64       // bases of those that tell of a lost segment
+	lostBases        []int64       // base offsets of the orphans that prove a lost segment
 
 	broker     brokerFacts
-	endMissing bool // was told
+	endMissing bool // missing_end was already reported
 
 	tail    *segmentCheck  // of the last segment, when a directory is checked
 	ended   bool           // tail was compared with a state file
@@ -149,7 +149,7 @@ func (v *verification) run(path string) error {
 	return errors.Join(v.errs...)
 }
 
-// found takes in a problem. base is that of the segment it is about, -1 if none.
+// found records a problem. base is the base offset of the affected segment, or -1.
 func (v *verification) found(base int64, p Problem) error {
 	r := &v.report
 	switch p.Severity {
@@ -175,8 +175,8 @@ func (v *verification) found(base int64, p Problem) error {
 	return nil
 }
 
-// about is found for a problem of a whole file.
-func (v *verification) about(severity Severity, kind, file, detail string, args ...any) error {
+// fileProblem records a problem of a whole file.
+func (v *verification) fileProblem(severity Severity, kind, file, detail string, args ...any) error {
 	return v.found(-1, Problem{
 		Severity: severity, Kind: kind, File: file,
 		Position: -1, Offset: -1, Entry: -1, Detail: fmt.Sprintf(detail, args...),
@@ -194,9 +194,9 @@ func (v *verification) read(bytes int64) {
 	v.opts.Progress(v.progress.done, max(v.progress.done, v.progress.total))
 }
 
-// segments checks the segments, several at a time, and takes in what was found
-// in their order. A segment whose turn has not come waits when it has found more
-// than its channel holds; those before it never wait for it.
+// segments checks the segments on up to Jobs goroutines, and collects their problems in segment order
+// on the calling goroutine. A later segment blocks when its channel is full; earlier segments never
+// wait for it.
 func (v *verification) segments(jobs []*segmentCheck) error {
 	ctx, cancel := context.WithCancel(v.ctx)
 	var workers sync.WaitGroup
@@ -282,8 +282,8 @@ func (v *verification) count(job *segmentCheck) error {
 	return nil
 }
 
-// join checks what two neighbouring segments have to do with each other, and
-// what a transaction has that began in an earlier one.
+// join checks two adjacent segments against each other, and the transactions that began in an earlier
+// segment.
 func (v *verification) join(before, job *segmentCheck, txns *openTxns) error {
 	for _, p := range txns.enter(job) {
 		if job.only != layout.Unknown && job.only != layout.TxnIndex {
@@ -331,7 +331,7 @@ func (v *verification) left(job *segmentCheck) bool {
 	return ok && pinned.Left(job.base)
 }
 
-// gap looks why offsets are missing between two segments, if there are.
+// gap reports offsets that are missing between two segments, unless something explains them.
 func (v *verification) gap(before, job *segmentCheck) error {
 	if before == nil || before.next >= job.base || before.damagedFrom >= 0 {
 		return nil
@@ -355,15 +355,15 @@ func (v *verification) gap(before, job *segmentCheck) error {
 	return v.found(before.base, p)
 }
 
-// loss says how it is known that offsets behind a segment were lost, if it is. What
-// is below the log start was removed.
+// loss returns the evidence that the offsets missing after a segment were lost, or "" if there is
+// none. Offsets below the log start were removed on purpose.
 func (v *verification) loss(before *segmentCheck, missing segment.OffsetRange) string {
 	if missing.Next <= v.Explained {
 		return ""
 	}
 	for _, f := range v.orphans {
 		if f.Base >= missing.First && f.Base < missing.Next && !v.writer() {
-			v.telling = append(v.telling, f.Base)
+			v.lostBases = append(v.lostBases, f.Base)
 			return fmt.Sprintf("they were in a segment of which %s is left", f.Name)
 		}
 	}
@@ -380,16 +380,16 @@ func (v *verification) loss(before *segmentCheck, missing segment.OffsetRange) s
 	return ""
 }
 
-// readableUpTo moves ReadableBelow, until it has come to where something cannot
-// be read.
+// readableUpTo advances ReadableBelow. After a call with final set, it no longer changes.
 func (v *verification) readableUpTo(offset int64, final bool) {
 	if !v.broken {
 		v.report.ReadableBelow, v.broken = offset, final
 	}
 }
 
-// writer reports whether someone has had the directory open for writing during the check. It asks
-// again each time, since a server may start at any moment. So it comes last in a condition.
+// writer reports whether the directory has been open for writing at any time during the check. Until
+// it sees a writer it probes the lock on every call, since a server may start at any moment. Put it
+// last in a condition.
 func (v *verification) writer() bool {
 	if !v.still && !v.writerSeen.Load() && v.files().LockedElsewhere() {
 		v.writerSeen.Store(true)
