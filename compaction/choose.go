@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Extent is what choosing needs to know of a sealed segment.
+// Extent is what Choose needs to know about a sealed segment.
 type Extent struct {
 	Base, Size int64
 	// Largest is the largest timestamp of the segment. It is looked at only if
@@ -16,7 +16,7 @@ type Extent struct {
 	First int64
 }
 
-// Bounds are those of a log that is to be judged.
+// Bounds describes the log that Choose examines.
 type Bounds struct {
 	Start, End int64 // log start and log end offset
 	LastStable int64
@@ -24,38 +24,37 @@ type Bounds struct {
 	Sealed     []Extent
 }
 
-// Policy are the settings that choosing goes by.
+// Policy holds the settings that Choose applies.
 type Policy struct {
-	// MinDirtyRatio is min.cleanable.dirty.ratio: a log whose dirty part is no larger
-	// a share of what could be cleaned is left alone.
+	// MinDirtyRatio is min.cleanable.dirty.ratio: a log is cleaned only if its dirty ratio is higher.
 	MinDirtyRatio float64
-	// MinLag is min.compaction.lag.ms: a segment with a record that is younger is not
-	// cleaned, nor is any behind it. 0 means none.
+	// MinLag is min.compaction.lag.ms: cleaning stops before the first segment with a younger record.
+	// 0 means none.
 	MinLag time.Duration
 	// MaxLag is max.compaction.lag.ms: a log with a dirty record that is older is
 	// cleaned whatever the ratio. 0 means no limit.
 	MaxLag time.Duration
 }
 
-// Choice is the part of a log that may be cleaned now, and how much it asks for it.
+// Choice is the part of a log that may be cleaned now, and how urgently it needs cleaning.
 type Choice struct {
-	// FirstDirty is where the dirty part begins, and FirstUncleanable where the part
-	// begins that must not be touched: the base offset of a segment. Nothing is
-	// cleanable unless FirstDirty is below.
+	// FirstDirty is the start of the dirty part. FirstUncleanable, the base offset of a segment, is
+	// the start of the part that must not be touched. Nothing is cleanable unless FirstDirty is below
+	// FirstUncleanable.
 	FirstDirty, FirstUncleanable int64
 	// CleanBytes and CleanableBytes are the sizes of the segments on either side of
 	// FirstDirty. The one it lies in counts on both, as in Kafka.
 	CleanBytes, CleanableBytes int64
-	// Reset is true if the checkpoint lay outside of the log and FirstDirty is the log
-	// start instead: it is to be written back.
+	// Reset is true if the checkpoint was outside the log, so FirstDirty is the log start instead. The
+	// caller should write it back to the checkpoint.
 	Reset bool
 	// Overdue is by how much the oldest dirty record is older than Policy.MaxLag.
 	Overdue time.Duration
 }
 
-// Choose finds out what may be cleaned of a log of which everything below checkpoint
-// is clean; -1 if that is not known. now is in milliseconds since 1970. It is
-// LogCleanerManager.cleanableOffsets and the arithmetic of LogToClean.
+// Choose determines which part of a log may be cleaned. The log is clean below checkpoint, which is -1
+// if unknown. now is in milliseconds since 1970. It corresponds to LogCleanerManager.cleanableOffsets
+// and the arithmetic of LogToClean.
 //
 // It differs in one thing: a segment that holds the log start, and nothing clean
 // above it, does not count as clean as well as dirty.
@@ -75,8 +74,8 @@ func Choose(b Bounds, checkpoint int64, p Policy, now int64) Choice {
 	}
 	stop = max(stop, c.FirstDirty)
 	c.FirstUncleanable = b.ActiveBase
-	if behind := dirty(b, stop); len(behind) > 0 {
-		c.FirstUncleanable = behind[0].Base
+	if rest := dirty(b, stop); len(rest) > 0 {
+		c.FirstUncleanable = rest[0].Base
 	}
 	for i, s := range b.Sealed {
 		if max(s.Base, b.Start) < c.FirstDirty {
@@ -90,7 +89,7 @@ func Choose(b Bounds, checkpoint int64, p Policy, now int64) Choice {
 	return c
 }
 
-// next is the base offset of the segment behind the ith sealed one.
+// next returns the base offset of the segment after sealed segment i.
 func (b Bounds) next(i int) int64 {
 	if i+1 < len(b.Sealed) {
 		return b.Sealed[i+1].Base
@@ -98,7 +97,7 @@ func (b Bounds) next(i int) int64 {
 	return b.ActiveBase
 }
 
-// dirty are the sealed segments from the one that holds offset on.
+// dirty returns the sealed segments, starting with the one that holds offset.
 func dirty(b Bounds, offset int64) []Extent {
 	for i := range b.Sealed {
 		if b.next(i) > offset {
@@ -124,7 +123,7 @@ func overdue(b Bounds, firstDirty int64, p Policy, now int64) time.Duration {
 	return 0
 }
 
-// Ratio is the share of the dirty part in what is clean or could be, from 0 to 1.
+// Ratio returns the cleanable bytes as a share of the clean and cleanable bytes, from 0 to 1.
 func (c Choice) Ratio() float64 {
 	if total := c.CleanBytes + c.CleanableBytes; total > 0 {
 		return float64(c.CleanableBytes) / float64(total)

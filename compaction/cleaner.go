@@ -25,8 +25,7 @@ type Options struct {
 	BytesPerSecond int64
 	// DryRun reads and counts, and writes nothing.
 	DryRun bool
-	// Progress, if not nil, is told at the beginning of each pass, and now and then, how
-	// far a round is.
+	// Progress, if not nil, is called at the start of each pass and periodically during it.
 	Progress func(Progress)
 }
 
@@ -44,12 +43,12 @@ type Progress struct {
 // Round is a part of a log that is to be cleaned.
 type Round struct {
 	Dir string
-	// Segment are the options of new segments; Suffix is not looked at.
+	// Segment holds the options for new segments. Suffix is ignored.
 	Segment segment.Options
 	// Sources are the sealed segments of the log from the first on. Those above
 	// FirstUncleanable may be missing.
 	Sources []*segment.Segment
-	// Next is the base offset of the segment behind the last of them.
+	// Next is the base offset of the segment after the last source.
 	Next int64
 	// Start is the log start offset.
 	Start int64
@@ -59,8 +58,8 @@ type Round struct {
 	// Aborted are the aborted transactions that began below FirstUncleanable, wherever
 	// they ended.
 	Aborted []segment.AbortedTxn
-	// Transactions says that the log has some, or had: then a segment has a list of
-	// aborted ones though there is none in it. See segment.Segment.KeepAborted.
+	// Transactions means that the log has or had transactions. Each new segment then gets a list of
+	// aborted transactions, even an empty one. See segment.Segment.KeepAborted.
 	Transactions bool
 	// SegmentBytes and IndexBytes are segment.bytes and segment.index.bytes.
 	SegmentBytes, IndexBytes int64
@@ -71,14 +70,14 @@ type Round struct {
 	// Producers returns, by id, what active producers have written last. It is called
 	// once for each group. nil means that there are none.
 	Producers func() map[int64]LastRecord
-	// Acquire takes the place of Segment.Acquire, if it is not nil.
+	// Acquire, if not nil, replaces Segment.Acquire.
 	Acquire func(*segment.Segment) error
 }
 
-// Group is some neighbouring segments and what has become of them.
+// Group is a run of adjacent segments and the result of cleaning them.
 type Group struct {
 	Sources []*segment.Segment
-	// Next is the base offset of the segment behind the last of Sources.
+	// Next is the base offset of the segment after the last of Sources.
 	Next int64
 	// Bases are the base offsets of the segments that were written, under .cleaned
 	// names, durable and closed. The first is that of the first source. There is more
@@ -124,8 +123,8 @@ type Result struct {
 type Cleaner struct {
 	opts    Options
 	keys    *KeyMap
-	hashes  []keyHash // of keys that the map is about to be told of
-	offsets []int64   // theirs
+	hashes  []keyHash // of the keys about to be put in the map
+	offsets []int64   // of the same keys
 	pace    pace
 	w       rewriter
 	buf     []byte // of the writer
@@ -133,7 +132,7 @@ type Cleaner struct {
 	legacyHorizon int64
 	segmentBytes  int64 // segment.MaxBytes, but for tests
 
-	told int64 // bytes since Progress was told last
+	unreported int64 // bytes since the last call of Progress
 }
 
 // New returns a Cleaner. Options out of their range are an error.
@@ -156,7 +155,7 @@ func New(o Options) (*Cleaner, error) {
 	return c, nil
 }
 
-// Release gives back the memory for keys. The next round takes what it needs.
+// Release frees the key map. The next round allocates a new one.
 func (c *Cleaner) Release() { c.keys = nil }
 
 // limit is how many keys the map takes.
@@ -164,13 +163,12 @@ func (c *Cleaner) limit() int {
 	return int(float64(c.opts.MapBytes/SlotBytes) * c.opts.LoadFactor)
 }
 
-// Clean cleans a part of a log. For each group of segments it calls swap, which puts
-// what was written in the place of the sources; an error of it ends the round. When
-// Clean returns an error no .cleaned file is left that swap was not told of, and what
-// was swapped before stays: a round may end behind any group, as long as the next one
-// begins at the same FirstDirty.
+// Clean cleans a part of a log. For each group of segments it calls swap, which must replace the
+// sources with the new segments; an error from swap ends the round. After an error, the only .cleaned
+// files left are those that were passed to swap, and earlier swaps stay in effect. A round may safely
+// end after any group, as long as the next round begins at the same FirstDirty.
 //
-// Damage is a *segment.CorruptionError. ctx is looked at for each batch.
+// Damage is returned as a *segment.CorruptionError. ctx is checked for each batch.
 func (c *Cleaner) Clean(ctx context.Context, r Round, swap func(Group) error) (Result, error) {
 	if r.Acquire == nil {
 		r.Acquire = (*segment.Segment).Acquire
@@ -198,7 +196,7 @@ func (c *Cleaner) Clean(ctx context.Context, r Round, swap func(Group) error) (R
 	for _, s := range all[:n] {
 		total += s.size
 	}
-	c.tell(Progress{Rewriting: true, Total: total})
+	c.reportProgress(Progress{Rewriting: true, Total: total})
 	for _, g := range group(all[:n], r.SegmentBytes, r.IndexBytes) {
 		if err := c.cleanGroup(ctx, &r, g, total, &res, swap); err != nil {
 			return res, err
@@ -255,7 +253,7 @@ func (c *Cleaner) mapKeys(ctx context.Context, r *Round, all []source, res *Resu
 			total += s.size
 		}
 	}
-	c.tell(Progress{Total: total})
+	c.reportProgress(Progress{Total: total})
 	for _, s := range dirty {
 		full, err := c.mapSegment(ctx, r, s, txns, limit, total, res)
 		if err != nil {
@@ -264,14 +262,14 @@ func (c *Cleaner) mapKeys(ctx context.Context, r *Round, all []source, res *Resu
 		if full {
 			break
 		}
-		// Offsets that nobody has are clean, too.
+		// Unused offsets at the end of the segment count as clean too.
 		c.keys.SetLatest(s.next - 1)
 	}
 	res.Keys, res.Slots = c.keys.Len(), int(c.opts.MapBytes/SlotBytes)
 	return nil
 }
 
-// makeMap makes room for the keys of so many offsets, or as many as are allowed.
+// makeMap prepares an empty key map for the given number of offsets, limited by MapBytes.
 func (c *Cleaner) makeMap(offsets int64) {
 	slots := c.opts.MapBytes / SlotBytes
 	if offsets < slots/2 {
@@ -281,7 +279,7 @@ func (c *Cleaner) makeMap(offsets int64) {
 		c.keys.Clear()
 		return
 	}
-	c.keys = nil // before the larger one comes
+	c.keys = nil // let the old map be collected before allocating the larger one
 	c.keys = NewKeyMap(int(min(slots, math.MaxInt32)))
 }
 
@@ -324,7 +322,7 @@ func (c *Cleaner) mapBatch(b record.Batch, firstDirty int64, limit int, txns *tr
 			}
 			none = false
 		}
-		// What lies below the place where the reading began was not seen.
+		// This pass has not seen the batches below its starting offset.
 		if _, _, err = txns.control(b, kind, none); errors.Is(err, errUnlisted) {
 			err = nil
 		}
@@ -340,7 +338,7 @@ func (c *Cleaner) mapBatch(b record.Batch, firstDirty int64, limit int, txns *tr
 	return c.mapRecords(firstDirty, limit, res)
 }
 
-// mapRecords takes those of the iterator, some at a time: see KeyMap.touch.
+// mapRecords adds the iterator's records to the map, in chunks: see KeyMap.touch.
 func (c *Cleaner) mapRecords(firstDirty int64, limit int, res *Result) (full bool, err error) {
 	it := &c.w.it
 	for more := true; more && !full; {
@@ -368,7 +366,7 @@ func (c *Cleaner) mapRecords(firstDirty int64, limit int, res *Result) (full boo
 // atOnce is how many keys are looked up together.
 const atOnce = 256
 
-// seek aims at the batch of s that holds offset, or the next one, and returns it.
+// seek positions scan at the batch of s that holds offset, or the next one, and returns that batch.
 func (r *Round) seek(scan *segment.Scanner, s source, offset int64) (record.Batch, error) {
 	if err := r.Acquire(s.seg); err != nil {
 		return record.Batch{}, err
@@ -386,8 +384,8 @@ func (r *Round) seek(scan *segment.Scanner, s source, offset int64) (record.Batc
 	return scan.Checked()
 }
 
-// next returns the present batch. It is the scanner's and stays valid until the next
-// call, though the segment is released meanwhile: truncation and removal do not wait.
+// next returns the scanner's current batch. The scanner owns it, and it stays valid until the next
+// call. The segment is released in between, so truncation and removal do not wait.
 func (r *Round) next(scan *segment.Scanner, s source) (record.Batch, error) {
 	if err := r.Acquire(s.seg); err != nil {
 		return record.Batch{}, err
@@ -396,27 +394,27 @@ func (r *Round) next(scan *segment.Scanner, s source) (record.Batch, error) {
 	return scan.Checked()
 }
 
-// step accounts for n bytes, waits if they came too early, and returns the cause when
-// ctx has ended.
+// step accounts for n bytes and sleeps as the rate limit requires. It returns the cause if ctx has
+// ended.
 func (c *Cleaner) step(ctx context.Context, n int, p Progress) error {
-	c.told += int64(n)
-	if c.told >= progressBytes {
-		c.tell(p)
+	c.unreported += int64(n)
+	if c.unreported >= progressBytes {
+		c.reportProgress(p)
 	}
 	return c.pace.take(ctx, n)
 }
 
-func (c *Cleaner) tell(p Progress) {
-	c.told = 0
+func (c *Cleaner) reportProgress(p Progress) {
+	c.unreported = 0
 	if c.opts.Progress != nil {
 		c.opts.Progress(p)
 	}
 }
 
-// progressBytes is how often Progress is told.
+// progressBytes is the number of bytes between calls of Progress.
 const progressBytes = 4 << 20
 
-// damaged puts the place of b to what is wrong with it.
+// damaged wraps err in a CorruptionError with the location of b.
 func damaged(s *segment.Segment, scan *segment.Scanner, b record.Batch, err error) error {
 	if err == nil {
 		return nil
@@ -427,7 +425,7 @@ func damaged(s *segment.Segment, scan *segment.Scanner, b record.Batch, err erro
 	}
 }
 
-// prepare is between the passes.
+// prepare sets up the rewriter for the second pass.
 func (c *Cleaner) prepare(r *Round, all []source) error {
 	w := &c.w
 	w.keys, w.roundEnd = c.keys, r.FirstUncleanable
@@ -439,8 +437,8 @@ func (c *Cleaner) prepare(r *Round, all []source) error {
 	return err
 }
 
-// legacyHorizon is the modification time that a segment must be younger than for its
-// tombstones of magic 0 and 1 to stay: such batches have no room for a horizon.
+// legacyHorizon returns the delete horizon for magic 0 and 1, whose batches have no field for one.
+// Their tombstones stay only in segments that were modified after it.
 func (r *Round) legacyHorizon(all []source) (int64, error) {
 	horizon := int64(0)
 	for _, s := range all {

@@ -1,7 +1,7 @@
 // Package compaction is Kafka's log cleaner: it keeps the last record of each key.
 //
-// A compacted log has a clean part, in which each key occurs once, a dirty part,
-// which nobody has looked at yet, and behind that what must not be touched:
+// A compacted log has a clean part, in which each key occurs once, then a dirty part, which has not
+// been cleaned yet, and then a part that must not be touched:
 //
 //	start          first dirty        first uncleanable        end
 //	|  clean  . . . . . |  dirty . . . . . . |  active segment . . |
@@ -9,11 +9,11 @@
 // A round cleans in two passes that read the log from front to back:
 //
 //  1. The dirty part is read, and for each key the offset of its last record put in
-//     a KeyMap of bounded size. If the map gets full the round ends there, be it in the
-//     middle of a segment, and the next one goes on behind it.
+//     a KeyMap of bounded size. If the map gets full the round ends there, even in the
+//     middle of a segment, and the next one continues from there.
 //  2. Every segment below that end is read and written again without the records that
-//     the map has a later offset for. Small segments become one. What a batch is, is
-//     kept: its offsets, sequence numbers, epochs and codec. A batch that loses
+//     the map has a later offset for. Small segments are merged. Each batch keeps
+//     its offsets, sequence numbers, epochs and codec. A batch that loses
 //     nothing is copied byte for byte.
 //
 // Tombstones, which are records without a value, and transaction markers go in two steps

@@ -10,7 +10,7 @@ import (
 type source struct {
 	seg              *segment.Segment
 	base             int64
-	next             int64 // base offset of the segment behind it
+	next             int64 // base offset of the next segment
 	size             int64 // of its log, in bytes
 	index, timeIndex int64 // of its indexes, in bytes
 }
@@ -28,8 +28,8 @@ func group(sources []source, maxBytes, maxIndexBytes int64) [][]source {
 			sum.size += s.size
 			sum.index += s.index
 			sum.timeIndex += s.timeIndex
-			// The last offset is not known without reading. An empty segment has none,
-			// and else an empty one would be left for every 2^31 offsets.
+			// The last offset is unknown without a read, so use next-1. Empty segments are exempt:
+			// otherwise one empty segment would remain for every 2^31 offsets.
 			far := s.size > 0 && s.next-1-sum.base > math.MaxInt32
 			if far || sum.size > maxBytes || sum.index > maxIndexBytes || sum.timeIndex > maxIndexBytes {
 				break

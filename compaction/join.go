@@ -13,8 +13,8 @@ type Packing struct {
 	// the old ones.
 	Codec record.Codec
 	Level int
-	// BatchBytes is the size that the records of a new batch aim at, before compression.
-	// MaxBytes is the size that they never exceed.
+	// BatchBytes is the target size of the records in a new batch, before compression. MaxBytes is the
+	// hard limit.
 	BatchBytes, MaxBytes int
 	// Resendable has, by producer id, the last offset of the oldest batch that the producer
 	// may send again. That batch and its later ones stay as they are.
@@ -35,7 +35,7 @@ type joiner struct {
 
 	run      run
 	begun    bool  // a batch was seen
-	waiting  int64 // bytes of small batches that stay for their producers
+	waiting  int64 // bytes of small batches left alone because their producers may resend them
 	it       record.Iterator
 	builder  record.Builder
 	producer record.Producer
@@ -111,8 +111,8 @@ func (j *joiner) fits(size int, records int64) bool {
 	return int64(size)+records*deltaGrowth <= int64(j.MaxBytes)
 }
 
-// continues reports whether b can be joined to the run. What a header says of all its
-// records must be the same for both.
+// continues reports whether b can be joined to the run. The header fields that apply to all records
+// must match.
 func (j *joiner) continues(b record.Batch, size int) bool {
 	const codecBits = 7
 	r, h := &j.run, b.Header()
@@ -123,7 +123,7 @@ func (j *joiner) continues(b record.Batch, size int) bool {
 	case hasHorizon && h.BaseTimestamp != r.first.BaseTimestamp:
 	case b.TimestampType() == record.LogAppendTime && h.MaxTimestamp != r.newest:
 	case b.IsTransactional() && !inSequence(r.first, h):
-	// A fetch at the log start must not bring deleted records with it.
+	// A fetch at the log start must not return deleted records.
 	case r.first.BaseOffset < j.round.Start && b.LastOffset() >= j.round.Start:
 	// Only compaction explains a gap inside a batch.
 	case h.BaseOffset != r.lastOffset()+1 && b.LastOffset() >= j.round.FirstDirty:

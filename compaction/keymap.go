@@ -6,26 +6,24 @@ import (
 	"unsafe"
 )
 
-// KeyMap knows the last offset of keys, in an amount of memory that is bounded when it
-// is made. It is Kafka's SkimpyOffsetMap: a table of 24-byte slots with open
-// addressing, that keeps a 16-byte hash of each key and not the key.
+// KeyMap maps keys to their last offset, within a memory limit that is set at creation. It is Kafka's
+// SkimpyOffsetMap: an open-addressing table of 24-byte slots that stores a 16-byte hash of each key
+// instead of the key.
 //
-// Two keys with the same hash would be taken for one, and one of them lost. The hash
-// is made of two 64-bit ones of hash/maphash with seeds of their own, drawn again for
-// each map and by Clear, so that nobody can look for such keys, and a pair that met once does not
-// meet again. Of n keys the chance that any two meet is below n*n/2^129: with the five
-// million keys of a map of 128 MiB it is 4 in 10^26. Kafka compares no keys either;
-// it takes MD5, for which colliding keys can be made.
+// Two keys with the same hash would be treated as one, and one of them lost. The hash consists of two
+// 64-bit hash/maphash values with independent seeds. Each map and each Clear draws new seeds, so an
+// attacker cannot search for collisions, and a collision does not repeat. For n keys the chance of any
+// collision is below n*n/2^129: 4 in 10^26 for the five million keys of a 128 MiB map. Kafka does not
+// compare keys either; it uses MD5, for which collisions can be constructed.
 //
-// What a look-up costs is the time until memory answers, so the table is no larger than
-// its keys need: it begins small and doubles inside of the memory it has, of which the
-// system gives only what was touched.
+// Memory latency dominates a look-up, so the table is no larger than its keys need. It starts small
+// and doubles within its allocation, of which the OS commits only the touched pages.
 //
 // It is not safe for concurrent use.
 type KeyMap struct {
 	slots []slot // as many as there may be keys
-	// homes is how many of them hashes belong to. A hash that finds its home taken goes
-	// into the next slot that is free, beyond the homes as well.
+	// homes is the number of slots that hashes map to. If a hash's home slot is taken, it goes into
+	// the next free slot, which may be past the homes.
 	homes  int
 	used   int // slots from here on are empty
 	seeds  [2]maphash.Seed
@@ -46,12 +44,12 @@ type keyHash [2]uint64
 // SlotBytes is how much memory each key of a KeyMap takes.
 const SlotBytes = int64(unsafe.Sizeof(slot{}))
 
-// fewHomes is about how many there are in the beginning, if so many fit: a table that
-// any processor has room for in its nearest caches.
+// fewHomes is the approximate initial number of homes, if that many fit. A table of this size fits in
+// any processor's fastest caches.
 const fewHomes = 1024
 
-// NewKeyMap returns an empty map for at most slots keys. Fill it to nine tenths or
-// less: the last tenth takes long to find.
+// NewKeyMap returns an empty map for at most slots keys. Fill it to 90% or less: probing is slow above
+// that.
 func NewKeyMap(slots int) *KeyMap {
 	m := &KeyMap{slots: make([]slot, max(1, slots))}
 	m.Clear()
@@ -69,8 +67,8 @@ func (m *KeyMap) Clear() {
 	}
 }
 
-// Put makes offset that of key, and Latest. It reports false, and changes nothing, if
-// the key is new and the map is full. Key is not kept.
+// Put sets the offset of key, and Latest, to offset. It returns false and changes nothing if the key
+// is new and the map is full. It does not retain key.
 func (m *KeyMap) Put(key []byte, offset int64) bool { return m.put(m.hash(key), offset) }
 
 func (m *KeyMap) put(h keyHash, offset int64) bool {
@@ -104,8 +102,8 @@ func (m *KeyMap) get(h keyHash) int64 {
 	return m.slots[i].place - 1
 }
 
-// find returns the place of the slot that has a hash, or of the empty one where it
-// belongs; -1 if there is neither.
+// find returns the index of the slot that holds h, or of the empty slot where h belongs, or -1 if
+// there is neither.
 func (m *KeyMap) find(h keyHash) int {
 	first := home(h, m.homes)
 	for i := first; i < len(m.slots); i++ {
@@ -121,15 +119,15 @@ func (m *KeyMap) find(h keyHash) int {
 	return -1
 }
 
-// home spreads hashes evenly over any number of slots, the lower below the higher.
+// home maps hashes evenly to slots, and preserves their order.
 func home(h keyHash, homes int) int {
 	high, _ := bits.Mul64(h[0], uint64(homes))
 	return int(high)
 }
 
-// grow doubles the homes. Hashes keep their order, so that nearly all of them move
-// upwards: from the last to the first, each finds the slots from its new home on free
-// of those that have not moved yet. The few of which that is not so come last.
+// grow doubles the homes and rehashes in place. Since home preserves order, nearly all entries move
+// up. Going from last to first, an entry therefore probes only slots that were already rehashed. The
+// few exceptions are reinserted at the end.
 func (m *KeyMap) grow() {
 	m.homes = min(2*m.homes, len(m.slots))
 	var late []slot
@@ -157,27 +155,27 @@ func (m *KeyMap) grow() {
 	}
 }
 
-// touch begins to look for hashes that get or put is about to be asked for: as none of
-// the loads depends on another one, memory answers many at once.
+// touch prefetches the home slots of hashes before get or put is called for them. The loads are
+// independent, so their cache misses overlap.
 func (m *KeyMap) touch(hashes []keyHash) {
 	sum := int64(0)
 	for _, h := range hashes {
 		sum += m.slots[home(h, m.homes)].place
 	}
-	m.warm = sum // or the loop would be nothing to the compiler
+	m.warm = sum // keeps the compiler from removing the loop
 }
 
 func (m *KeyMap) hash(key []byte) keyHash {
 	return keyHash{maphash.Bytes(m.seeds[0], key), maphash.Bytes(m.seeds[1], key)}
 }
 
-// Latest is the offset up to which the map knows of every key; -1 if of none.
+// Latest returns the offset up to which the map holds every key, or -1.
 func (m *KeyMap) Latest() int64 { return m.latest }
 
-// SetLatest tells that there is no key above the last one put up to offset.
+// SetLatest declares that no key lies between the last one put and offset.
 func (m *KeyMap) SetLatest(offset int64) { m.latest = offset }
 
-// Len is the number of keys, Cap that of slots.
+// Len returns the number of keys.
 func (m *KeyMap) Len() int { return m.len }
 
 // Cap is the number of keys that fit.

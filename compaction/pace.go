@@ -7,23 +7,21 @@ import (
 	"github.com/seglog/seglog/internal/waiting"
 )
 
-// pace holds a reader and writer to a number of bytes a second, so that it does not
-// spoil the disk for others. The zero value does not.
+// pace limits reads and writes to a number of bytes per second, so that they do not starve other users
+// of the disk. The zero value has no limit.
 type pace struct {
 	bytesPerSecond int64
-	due            time.Time // when all bytes so far would have taken their time
+	due            time.Time // when the bytes so far are within the limit
 }
 
 const (
-	// burst is how much of the past may be made up for: no more, or a pause would be
-	// followed by a flood.
+	// burst limits the credit for idle time, so that a pause is not followed by a flood.
 	burst = 100 * time.Millisecond
-	// nap is the shortest time that it is worth to sleep.
+	// nap is the shortest sleep worth taking.
 	nap = 5 * time.Millisecond
 )
 
-// take waits until n bytes more are due. It returns early, with its cause, when ctx
-// ends.
+// take sleeps until the rate limit allows n more bytes. If ctx ends first, it returns the cause.
 func (p *pace) take(ctx context.Context, n int) error {
 	if p.bytesPerSecond <= 0 {
 		return waiting.Err(ctx)

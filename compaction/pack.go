@@ -21,7 +21,7 @@ type Packer struct {
 	DryRun bool
 	// BytesPerSecond limits what is read and written, together. 0 means no limit.
 	BytesPerSecond int64
-	// Progress, if not nil, is told now and then how many bytes of a segment are rewritten.
+	// Progress, if not nil, is called periodically with the bytes of the segment rewritten so far.
 	Progress func(done int64)
 
 	pace   pace
@@ -30,9 +30,9 @@ type Packer struct {
 
 var errWorthIt = errors.New("enough would change")
 
-// Pack joins the small batches of Round.Sources[i], if more than least bytes would take part.
-// The group's After equals its Before if the segment stays as it is. waiting is the size
-// of the small batches that stay for their producers. Damage is a *segment.CorruptionError.
+// Pack joins the small batches of Round.Sources[i], if that affects more than least bytes. The group's
+// After equals its Before if the segment is unchanged. waiting is the size of the small batches that
+// are left alone because their producers may resend them. Damage is a *segment.CorruptionError.
 func (p *Packer) Pack(ctx context.Context, i int, least int64) (g Group, waiting int64, err error) {
 	// A first look writes nothing, and ends as soon as the answer is known.
 	changing := int64(0)
@@ -108,7 +108,7 @@ func (p *Packer) eachRun(ctx context.Context, i int, do func(*run) error) error 
 	return j.flush()
 }
 
-// unreadable marks an error that lies in the present batch.
+// unreadable marks an error caused by the contents of the current batch.
 type unreadable struct{ error }
 
 func asUnreadable(err error) error {

@@ -9,9 +9,9 @@ type Fate uint8
 const (
 	Kept       Fate = iota
 	Superseded      // a later record has its key
-	Expired         // a tombstone whose time has come
+	Expired         // a tombstone past its delete horizon
 	Aborted         // it belongs to an aborted transaction
-	Keyless         // it has no key, so nobody can tell what supersedes it
+	Keyless         // it has no key, so it cannot be compacted
 	Done            // a marker of a transaction of which nothing is left
 	fates
 )
@@ -20,7 +20,7 @@ func (f Fate) String() string {
 	return [...]string{"kept", "superseded", "expired", "aborted", "keyless", "done"}[f]
 }
 
-// verdict is what becomes of a batch as a whole, before its records are asked.
+// verdict is the decision about a whole batch, made before its records are examined.
 type verdict struct {
 	discard Fate // not Kept: every record has this fate
 	// keepEmpty leaves the header of the batch if no record is left.
@@ -36,13 +36,13 @@ type LastRecord struct {
 	Epoch  int16
 }
 
-// judgeBatch decides about a batch. done is what the transactions say of it: that it
-// is one of an aborted transaction, or a control batch with nothing left to say. last
-// is what its producer wrote last, if that is active. Kafka: checkBatchRetention.
+// judgeBatch decides about a batch. done means that the batch belongs to an aborted transaction, or is
+// a control batch that is no longer needed. last is its producer's last record, if the producer is
+// active. Kafka: checkBatchRetention. The header of an emptied batch is kept in these cases:
 //
-//   - The last batch of an active producer tells its sequence number, and a marker, if
-//     there is no such batch, its epoch: without it the producer would be refused.
-//   - The last batch of the part that is being cleaned tells where that ends.
+//   - The last batch of an active producer holds its sequence number. If there is no
+//     such batch, a marker holds its epoch. Without them the producer would be refused.
+//   - The last batch of the part that is being cleaned marks where that part ends.
 func judgeBatch(b record.Batch, done bool, last LastRecord, active bool, roundEnd, now int64) verdict {
 	var v verdict
 	switch horizon, ok := b.DeleteHorizon(); {
@@ -59,10 +59,9 @@ func judgeBatch(b record.Batch, done bool, last LastRecord, active bool, roundEn
 	return v
 }
 
-// keep decides about a record of a batch that is neither discarded nor a control
-// batch: latest is the offset up to which keys are known, found the last offset of its
-// key up to there, -1 if there is none. tombstones is false if those of the batch may
-// go. Kafka: shouldRetainRecord.
+// keep decides the fate of a record in a data batch that is not discarded. latest is the offset up to
+// which keys are mapped, and found is the key's last offset in the map, or -1. tombstones is false if
+// the batch's tombstones may be removed. Kafka: shouldRetainRecord.
 func keep(q *question, latest, found int64, tombstones bool) Fate {
 	switch {
 	case q.offset > latest:
@@ -77,8 +76,8 @@ func keep(q *question, latest, found int64, tombstones bool) Fate {
 	return Kept
 }
 
-// keepsTombstones reports whether the tombstones of a batch must stay. legacy is the
-// answer for formats that have no room for a delete horizon.
+// keepsTombstones reports whether the tombstones of a batch must stay. legacy is the answer for
+// formats without a delete horizon field.
 func keepsTombstones(b record.Batch, legacy bool, now int64) bool {
 	if b.Magic() < record.MagicV2 {
 		return legacy

@@ -7,7 +7,7 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// rewriter makes of a batch what is left of it. Kafka: MemoryRecords.filterTo.
+// rewriter filters the records of a batch and encodes the rest. Kafka: MemoryRecords.filterTo.
 type rewriter struct {
 	keys      *KeyMap
 	txns      *transactions
@@ -16,22 +16,22 @@ type rewriter struct {
 	retention int64 // delete.retention.ms
 
 	producers        map[int64]LastRecord
-	legacyTombstones bool // those of the present segment stay
+	legacyTombstones bool // keep the current segment's tombstones of magic 0 and 1
 
 	it      record.Iterator
 	builder record.Builder
 	legacy  record.LegacyBuilder
 	fates   []Fate     // of the records of the present batch
-	asked   []question // about some of them
+	asked   []question // the current chunk of records
 	hashes  []keyHash  // of their keys
-	first   int64      // offset of the first of them
+	first   int64      // offset of the batch's first record
 	header  []byte
 	counts  [fates]int64 // records, over all batches
 }
 
 // outcome is what is left of a batch.
 type outcome struct {
-	bytes []byte // nil if nothing is; the batch's or the rewriter's
+	bytes []byte // nil if nothing is left; owned by the batch or the rewriter
 	same  bool   // bytes are those of the batch
 
 	first, last  int64 // offsets
@@ -81,7 +81,7 @@ func (r *rewriter) rewrite(b record.Batch) (outcome, error) {
 	return o, err
 }
 
-// transaction asks the transactions about b, on whose records the iterator is.
+// transaction passes b to the transaction tracker. r.it must have been reset to b.
 func (r *rewriter) transaction(b record.Batch) (done bool, aborts *segment.AbortedTxn, err error) {
 	if !b.IsControl() {
 		return r.txns.data(b), nil, nil
@@ -135,15 +135,15 @@ func (r *rewriter) judgeRecords(b record.Batch, v verdict) (kept int, stamp, sam
 	return kept, stamp, same, r.it.Err()
 }
 
-// question is what has to be known of a record to decide about it.
+// question holds the facts that decide a record's fate.
 type question struct {
 	offset           int64
 	keyed, tombstone bool
 	foreign          bool // its format is not that of its batch
 }
 
-// ask puts questions about the next records of b, some at a time: see KeyMap.touch. It
-// reports false if there are none.
+// ask reads the next chunk of b's records into r.asked and prefetches their slots: see KeyMap.touch.
+// It returns false if no records remain.
 func (r *rewriter) ask(b record.Batch) bool {
 	r.asked, r.hashes = r.asked[:0], r.hashes[:0]
 	for len(r.asked) < atOnce && r.it.Next() {
@@ -162,8 +162,8 @@ func (r *rewriter) ask(b record.Batch) bool {
 // magicPosition is where the magic is in a batch or message of any format.
 const magicPosition = 16
 
-// emptied is the header of what is left of b when it has no records. In a legacy batch
-// there is nothing to keep but where it ends; Kafka has no such thing, and fails.
+// emptied returns the header for b without records. Of a legacy batch only the last offset and the
+// timestamp are kept; Kafka does not handle that case, and fails.
 func emptied(b record.Batch) record.BatchHeader {
 	h := b.Header()
 	if b.Magic() >= record.MagicV2 {
@@ -187,7 +187,7 @@ func (r *rewriter) rebuild(b record.Batch, stamp bool, o *outcome) error {
 	if err := r.copyKept(r.builder.AppendAt, o); err != nil {
 		return err
 	}
-	// What the producer has written up to is told by the last offset.
+	// Keep the last offset: the producer's last sequence number is derived from it.
 	if err := r.builder.SetLastOffset(b.LastOffset()); err != nil {
 		return err
 	}

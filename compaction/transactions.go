@@ -15,19 +15,19 @@ import (
 type transactions struct {
 	aborted []segment.AbortedTxn  // that have not begun yet, by first offset
 	open    map[int64]*abortedTxn // by producer, those that have
-	// committed are the producers with batches of another since their last marker; true
-	// if one of them can be read.
+	// committed holds the producers that have written batches of a non-aborted transaction since their
+	// last marker. The value is true if one of those batches is readable.
 	committed map[int64]bool
-	start     int64 // the log start: what lies below cannot be
+	start     int64 // the log start offset; batches below it are not readable
 }
 
 type abortedTxn struct {
 	segment.AbortedTxn
-	observed bool // a batch of it is still there, be it without records
+	observed bool // one of its batches still exists, even if empty
 }
 
-// errUnlisted: a log that lost its transaction index must not be cleaned. Without the transaction index records of an aborted transaction would
-// pass for good ones, and take the place of those that are.
+// errUnlisted stops the cleaning of a log that lost its transaction index. Without the index, aborted
+// records would appear committed and supersede records that really are.
 var errUnlisted = errors.New("the transaction that the marker aborts is not in the transaction index")
 
 // newTransactions takes the aborted transactions of a log whose markers are at from or
@@ -54,8 +54,7 @@ func (t *transactions) begin(offset int64) {
 	}
 }
 
-// data takes in a batch that is no control batch and reports whether it belongs to an
-// aborted transaction.
+// data processes a data batch and reports whether it belongs to an aborted transaction.
 func (t *transactions) data(b record.Batch) (aborted bool) {
 	if !b.IsTransactional() {
 		return false
@@ -69,10 +68,9 @@ func (t *transactions) data(b record.Batch) (aborted bool) {
 	return false
 }
 
-// control takes in a control batch, given its type; none is true for one that has been
-// emptied. It reports whether the batch has nothing left to say: then it may go, in
-// time. A marker that stays since it aborts batches that are still there comes with
-// its entry in the transaction index.
+// control processes a control batch of the given kind; none is true if the batch was emptied. done
+// means that the batch is no longer needed and may eventually be removed. For an ABORT marker whose
+// batches still exist, keep is its entry for the transaction index.
 func (t *transactions) control(b record.Batch, kind record.ControlType, none bool) (done bool, keep *segment.AbortedTxn, err error) {
 	t.begin(b.LastOffset())
 	if none {

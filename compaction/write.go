@@ -45,14 +45,14 @@ func (c *Cleaner) cleanGroup(ctx context.Context, r *Round, sources []source, to
 	return swap(g)
 }
 
-// count takes over the fates of the records so far.
+// count copies the rewriter's record counts into res.
 func (res *Result) count(w *rewriter) {
 	n := w.counts
 	res.Superseded, res.Expired, res.Aborted, res.Keyless, res.Markers = n[Superseded], n[Expired], n[Aborted], n[Keyless], n[Done]
 }
 
-// cleanSegment writes what is left of s. Its bytes are those that were checked: what
-// is damaged ends the round and is never written.
+// cleanSegment writes what is left of s. It writes only bytes that passed their checksum: damage ends
+// the round and is never copied.
 func (c *Cleaner) cleanSegment(ctx context.Context, r *Round, s source, out *writer, g *Group, total int64, res *Result) error {
 	modified, err := s.seg.ModTime()
 	if err != nil {
@@ -111,7 +111,7 @@ func (w *writer) begin(base int64) error {
 	o := w.round.Segment
 	o.Suffix, o.ReadOnly = layout.CleanedSuffix, false
 	o.Open = nil
-	// However the indexes of the sources came to be, there is room for these entries.
+	// Widen the interval so that the entries fit, however the sources were indexed.
 	entries := max(1, w.round.IndexBytes/timeIndexEntrySize-2)
 	o.IndexIntervalBytes = max(o.IndexIntervalBytes, 2*w.bytes()/entries)
 	var err error
@@ -127,7 +127,7 @@ func (w *writer) bytes() (n int64) {
 	return n
 }
 
-// add takes over what is left of a batch.
+// add buffers what is left of a batch.
 func (w *writer) add(o outcome) error {
 	if w.dry || len(o.bytes) == 0 {
 		return nil
@@ -137,7 +137,7 @@ func (w *writer) add(o outcome) error {
 			return err
 		}
 	}
-	if err := w.makeRoom(o); err != nil {
+	if err := w.rollIfFull(o); err != nil {
 		return err
 	}
 	if len(w.set.Bytes) == 0 {
@@ -154,10 +154,9 @@ func (w *writer) add(o outcome) error {
 	return nil
 }
 
-// makeRoom goes on in another segment if a batch does not fit the present one. Only
-// brokers before 1.1 have left segments in which offsets do not (KIP-263), and only
-// recompression makes a segment larger than it was.
-func (w *writer) makeRoom(o outcome) error {
+// rollIfFull starts another segment if a batch does not fit the current one. Offsets overflow only in
+// segments from brokers before 1.1 (KIP-263), and only recompression makes a segment grow.
+func (w *writer) rollIfFull(o outcome) error {
 	size, err := w.out.Size()
 	if err != nil || w.out.Fits(o.last) && size+int64(len(w.set.Bytes)+len(o.bytes)) <= w.most {
 		return err
@@ -186,7 +185,7 @@ func (w *writer) flush() error {
 	return err
 }
 
-// finish makes all that was written durable, but for the names.
+// finish seals and fsyncs the new segments. It does not fsync the directory.
 func (w *writer) finish() (bases []int64, err error) {
 	if w.dry {
 		return nil, nil
@@ -195,7 +194,7 @@ func (w *writer) finish() (bases []int64, err error) {
 		return nil, errors.Join(err, w.discard())
 	}
 	w.done, w.out = append(w.done, w.out), nil
-	// Whoever judges segments by the age of their files judges as before.
+	// Preserve the modification time for anything that derives a segment's age from it.
 	modified, err := w.sources[len(w.sources)-1].seg.ModTime()
 	for _, s := range w.done {
 		if w.round.Transactions {
