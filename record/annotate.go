@@ -12,7 +12,7 @@ import (
 //	00-08: 00 00 00 00 00 00 a0 3e  # base offset 41022
 //	08-12: 00 00 3f f8              # length 16376 (16388 in all)
 //
-// It is for people: nothing promises that the words stay as they are.
+// The output is for people. Its wording may change.
 func AppendAnnotatedHeader(dst []byte, b Batch) []byte {
 	a := annotator{dst: dst, b: b.b}
 	if b.legacy() {
@@ -120,8 +120,7 @@ func (a *annotator) varint(meaning string) (int32, bool) {
 	return v, true
 }
 
-// record writes the record at pos. If it is damaged, that is as much of it as
-// can be told.
+// record writes the record at pos. Of a damaged record it writes as much as can be decoded.
 func (a *annotator) record(i int) bool {
 	length, ok := a.varint(fmt.Sprintf("record %d: length %%d", i))
 	if !ok || length < 1 || int(length) > len(a.b)-a.pos {

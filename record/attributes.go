@@ -32,18 +32,18 @@ func (a Attributes) Transactional() bool { return a&transactionalBit != 0 }
 // consumers.
 func (a Attributes) Control() bool { return a&controlBit != 0 }
 
-// DeleteHorizon reports whether the base timestamp is the time from which on
-// tombstones in the batch may be removed.
+// DeleteHorizon reports whether the base timestamp is the time after which tombstones in the batch may
+// be removed.
 func (a Attributes) DeleteHorizon() bool { return a&deleteHorizonBit != 0 }
 
-// TimestampType says what the timestamp of a record is the time of.
+// TimestampType says which event a record's timestamp refers to.
 type TimestampType int8
 
 // The timestamp types. These values are written to disk and never change, save
 // the first, which is what messages of magic 0 have.
 const (
 	NoTimestampType TimestampType = -1 // there are no timestamps
-	CreateTime      TimestampType = 0  // when the record came to be, says its producer
+	CreateTime      TimestampType = 0  // when the producer created the record
 	LogAppendTime   TimestampType = 1  // when its batch was appended to the log
 )
 

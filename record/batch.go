@@ -29,9 +29,9 @@ const (
 	magicV2 = 2
 )
 
-// Batch is a view of the bytes of one batch, of any magic. It holds no state of
-// its own: its methods read and write the bytes it was parsed from, which
-// belong to whoever passed them to Parse. The zero Batch is not usable.
+// Batch is a view of the bytes of one batch, of any magic. It holds no state of its own: its methods
+// read and write the bytes it was parsed from, which belong to the caller of Parse. The zero Batch is
+// not usable.
 //
 // A legacy batch (magic 0 or 1) is a single message, or a wrapper around a
 // compressed set of them. It has no producer, no leader epoch, no count and no
@@ -50,7 +50,7 @@ func Parse(b []byte) (Batch, error) {
 	if err != nil {
 		return Batch{}, err
 	}
-	if f.Magic != magicV2 || f.Size < HeaderSize { // as nearly none are
+	if f.Magic != magicV2 || f.Size < HeaderSize { // rare
 		if _, err := f.headerSize(); err != nil {
 			return Batch{}, err
 		}
@@ -83,8 +83,8 @@ func (b Batch) BaseOffset() int64 { return int64(be.Uint64(b.b[baseOffsetPos:]))
 // if the batch has been compacted.
 func (b Batch) LastOffset() int64 { return b.BaseOffset() + int64(b.LastOffsetDelta()) }
 
-// NextOffset returns the offset after the batch, which is where reading goes on
-// whatever records the batch holds.
+// NextOffset returns the offset after the batch. Reading continues there, regardless of which records
+// the batch holds.
 func (b Batch) NextOffset() int64 { return b.LastOffset() + 1 }
 
 // LastOffsetDelta returns LastOffset - BaseOffset. It is 0 for a legacy batch.
@@ -95,9 +95,9 @@ func (b Batch) LastOffsetDelta() int32 {
 	return int32(be.Uint32(b.b[lastOffsetDeltaPos:]))
 }
 
-// FirstOffset returns the offset of the first record a legacy batch holds, for
-// which it may have to decompress it; it may be nil, or the iterator to do it
-// with, which it leaves reset to b. For a batch of magic 2 it is BaseOffset.
+// FirstOffset returns the offset of the first record in a legacy batch, which may require
+// decompressing it. The iterator it is used for that and is left on b; it may be nil. For a batch of
+// magic 2 the result is BaseOffset.
 func (b Batch) FirstOffset(it *Iterator) (int64, error) {
 	if !b.legacy() || b.Codec() == None {
 		return b.BaseOffset(), nil
@@ -139,7 +139,7 @@ func (b Batch) Attributes() Attributes {
 // Codec returns how the records are compressed. It may be one that is not Valid.
 func (b Batch) Codec() Codec { return b.Attributes().Codec() }
 
-// TimestampType returns what the timestamps of the records are the time of.
+// TimestampType returns which event the timestamps of the records refer to.
 func (b Batch) TimestampType() TimestampType {
 	if b.Magic() == 0 {
 		return NoTimestampType
@@ -154,8 +154,8 @@ func (b Batch) IsTransactional() bool { return b.Attributes().Transactional() }
 // them, although they take up offsets.
 func (b Batch) IsControl() bool { return b.Attributes().Control() }
 
-// DeleteHorizon returns the time, in milliseconds since 1970, from which on
-// tombstones in the batch may be removed, if compaction has set one (KIP-534).
+// DeleteHorizon returns the time, in milliseconds since 1970, after which tombstones in the batch may
+// be removed, if compaction has set one (KIP-534).
 func (b Batch) DeleteHorizon() (int64, bool) {
 	if !b.Attributes().DeleteHorizon() {
 		return 0, false
@@ -292,13 +292,12 @@ func crcMismatch(stored, computed uint32) string {
 	return fmt.Sprintf("mismatch (stored %08x, computed %08x)", stored, computed)
 }
 
-// Verify checks all there is to check: the checksum, that every record decodes,
-// and that their offsets rise within those the header claims. It decodes with
-// it, which it leaves used up; nil makes a new one.
+// Verify checks the checksum, that every record decodes, and that the offsets increase within the
+// range in the header. It decodes with the iterator it, and leaves it exhausted; nil allocates a new
+// one.
 //
-// Verify asks more than Kafka does of a log it reads, and about what it does
-// of a batch it is sent (LogValidator.java). What Iterator accepts, Verify may
-// refuse.
+// Verify is stricter than Kafka is when reading a log, and about as strict as Kafka's validation of a
+// produced batch (LogValidator.java). It may reject a batch that Iterator accepts.
 func (b Batch) Verify(it *Iterator) error {
 	if err := b.Check(); err != nil {
 		return err
@@ -329,8 +328,8 @@ func (b Batch) Verify(it *Iterator) error {
 	return it.Err()
 }
 
-// covers reports whether a record of b may have the given offset. A legacy
-// wrapper can cover more than its own says; see legacy.go.
+// covers reports whether a record of b may have the given offset. A legacy wrapper covers more than
+// the one offset in its header; see legacy.go.
 func (b Batch) covers(offset int64) bool {
 	return b.legacy() || offset >= b.BaseOffset() && offset <= b.LastOffset()
 }
@@ -384,9 +383,8 @@ func (b Batch) SetBaseOffset(offset int64) { be.PutUint64(b.b[baseOffsetPos:], u
 // SetLastOffset moves the batch, and with it every record, to end at offset.
 func (b Batch) SetLastOffset(offset int64) { b.SetBaseOffset(offset - int64(b.LastOffsetDelta())) }
 
-// SetLeaderEpoch sets the epoch of the leader that appends the batch. The
-// checksum does not cover it. A legacy batch has no room for one, which is
-// ErrUnsupported.
+// SetLeaderEpoch sets the epoch of the leader that appends the batch. The checksum does not cover it.
+// A legacy batch has no such field, and returns ErrUnsupported.
 func (b Batch) SetLeaderEpoch(epoch int32) error {
 	if b.legacy() {
 		return b.fault(ErrUnsupported, "leader epoch", fmt.Sprintf("in magic %d", b.Magic()), nil)

@@ -2,9 +2,9 @@ package record
 
 import "sync"
 
-// DecompressionBudget is the memory that all iterators of a process share while they
-// decompress batches of more than 4 MiB. An iterator waits until its part is free. What it
-// has handed out does not count; see DecodeOptions.KeepBudget.
+// DecompressionBudget is the memory that all iterators of a process share while they decompress
+// batches of more than 4 MiB. An iterator blocks until its share is available. Records that it has
+// already returned do not count; see DecodeOptions.KeepBudget.
 const DecompressionBudget = 256 << 20
 
 // budget serves its waiters in turn.
@@ -12,7 +12,7 @@ type budget struct {
 	turn  sync.Mutex // held by the first waiter
 	mu    sync.Mutex
 	used  int
-	freed chan struct{} // nil unless somebody waits
+	freed chan struct{} // nil unless a goroutine is waiting
 }
 
 var shared budget
@@ -41,8 +41,8 @@ func (b *budget) give(n int) {
 	}
 }
 
-// borrow makes sure that the iterator has n bytes of the budget, plus what a codec needs. It
-// never waits while it has some, which could deadlock.
+// borrow ensures that the iterator holds n bytes of the budget, plus what a codec needs. It returns
+// its current share before waiting, because waiting while holding it could deadlock.
 func (it *Iterator) borrow(n int) {
 	if n = min(n, DecompressionBudget-codecMemory) + codecMemory; n > it.borrowed {
 		it.repay()

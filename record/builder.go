@@ -15,12 +15,11 @@ type Producer struct {
 	BaseSequence int32 // of the record at the base offset; NoSequence in a control batch
 }
 
-// BuilderOptions is what a batch says apart from its records. The zero value is
-// a good batch: offsets from 0, not compressed, no producer, timestamps set by
-// whoever made the records.
+// BuilderOptions holds the header fields of a batch. The zero value is valid: offsets from 0, no
+// compression, no producer, and CreateTime timestamps.
 type BuilderOptions struct {
-	// BaseOffset is the offset of the batch. Whoever assigns offsets later can
-	// leave it at 0 and use Batch.SetBaseOffset.
+	// BaseOffset is the offset of the batch. A caller that assigns offsets later can leave it at 0 and
+	// use Batch.SetBaseOffset.
 	BaseOffset int64
 
 	// LeaderEpoch is the epoch of the partition's leader, or NoLeaderEpoch.
@@ -46,8 +45,8 @@ type BuilderOptions struct {
 	Transactional bool
 	Control       bool
 
-	// DeleteHorizon, if there is one, is the time in milliseconds since 1970
-	// from which on tombstones in the batch may be removed (KIP-534).
+	// DeleteHorizon, if there is one, is the time in milliseconds since 1970 after which tombstones in
+	// the batch may be removed (KIP-534).
 	HasDeleteHorizon bool
 	DeleteHorizon    int64
 }
@@ -62,7 +61,7 @@ type Builder struct {
 	started  bool
 	err      error // what is wrong with opts; Append and Build refuse with it
 
-	// buf is room for the header and then the records, not compressed.
+	// buf holds space for the header, followed by the uncompressed records.
 	buf        []byte
 	count      int32
 	lastOffset int64 // of the last record, or what SetLastOffset made of it
@@ -74,8 +73,8 @@ type Builder struct {
 	encoder compressor
 }
 
-// NewBuilder returns a Builder for a batch with the given options. If these
-// contradict each other, Append and Build say so.
+// NewBuilder returns a Builder for a batch with the given options. If they are invalid, Append and
+// Build return the error.
 func NewBuilder(opts BuilderOptions) *Builder {
 	b := new(Builder)
 	b.Reset(opts)
@@ -188,8 +187,8 @@ func (b *Builder) appendAt(offset int64, r *Record) error {
 	return nil
 }
 
-// MaxBatchBytes is the largest batch there can be, less room for the overhead of a
-// codec that cannot compress it.
+// MaxBatchBytes is the largest possible batch, minus a margin for the overhead of a codec on
+// incompressible data.
 const MaxBatchBytes = math.MaxInt32 - LogOverhead - 1<<24
 
 // appendRecord encodes r, whose body takes size bytes, in one pass.
@@ -221,8 +220,8 @@ func lengthOf(b []byte) int64 {
 	return int64(len(b))
 }
 
-// sizeBody returns the size of a record without its length. It is exact if that
-// fits its 32 bits, and larger than they hold if not, whatever int is.
+// sizeBody returns the size of a record without its length field. The result is exact if it fits in 32
+// bits, and otherwise exceeds that range, even where int has 32 bits.
 func sizeBody(offsetDelta int32, timestampDelta int64, r *Record) int64 {
 	n := 1 + sizeVarlong(timestampDelta) + sizeVarint(offsetDelta) + sizeVarint(int32(len(r.Headers)))
 	total := int64(n) + sizeBytes(r.Key) + sizeBytes(r.Value)
@@ -280,9 +279,8 @@ func (b *Builder) SetLastOffset(offset int64) error {
 // Len returns the number of records in the batch.
 func (b *Builder) Len() int { return int(b.count) }
 
-// Size returns how many bytes the batch takes, or 0 without records. For a
-// compressed batch it is what it may take at most, when nothing in it can be
-// compressed.
+// Size returns the size of the batch in bytes, or 0 without records. For a compressed batch it is an
+// upper bound that assumes incompressible data.
 func (b *Builder) Size() int {
 	if b.count == 0 {
 		return 0
@@ -396,10 +394,9 @@ func putHeader(batch []byte, h *BatchHeader) {
 	be.PutUint32(batch[crcPos:], crc32c.Sum(batch[attributesPos:]))
 }
 
-// AppendEmptyBatch appends a batch without records, which is what compaction
-// leaves of a batch whose records are all gone when its offsets or its
-// producer's state are still needed. Of h it takes all but the codec, the
-// delete horizon and base timestamp, and the count.
+// AppendEmptyBatch appends a batch without records. Compaction leaves one when it removes all records
+// of a batch whose offsets or producer state are still needed. It uses every field of h except the
+// codec, the delete horizon, the base timestamp and the count.
 func AppendEmptyBatch(dst []byte, h BatchHeader) []byte {
 	h.Attributes &= appendTimeBit | transactionalBit | controlBit
 	h.BaseTimestamp = NoTimestamp

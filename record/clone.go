@@ -1,8 +1,7 @@
 package record
 
-// CloneInto is Clone for a caller who brings the memory: keys and values are
-// placed in buf, from its start, if it is large enough, and in a larger new
-// buffer if not. It returns the buffer, which the copy aliases.
+// CloneInto is Clone with memory from the caller: keys and values are copied to the start of buf if it
+// is large enough, and otherwise to a new buffer. It returns the buffer, which the copy aliases.
 func (r *Record) CloneInto(buf []byte) (Record, []byte) {
 	size := len(r.Key) + len(r.Value)
 	for i := range r.Headers {
@@ -26,8 +25,7 @@ func (r *Record) CloneInto(buf []byte) (Record, []byte) {
 	return c, buf
 }
 
-// place copies b behind what buf, which has room, holds. nil stays nil, and
-// empty stays empty.
+// place appends b to buf, which must have the capacity. nil stays nil, and empty stays empty.
 func place(buf, b []byte) (placed, rest []byte) {
 	if b == nil {
 		return nil, buf

@@ -68,8 +68,7 @@ func (c Codec) HasLevel(level int) bool {
 	return ok
 }
 
-// level returns the level that stands for itself where 0 stood for the default,
-// and whether the codec has such a level.
+// level resolves level 0 to the codec's default, and reports whether the codec has the level.
 func (c Codec) level(level int) (int, bool) {
 	d := &codecs[c]
 	if level == 0 || level == d.standard {
@@ -86,8 +85,8 @@ func maxEncoded(c Codec, n int) int {
 	case LZ4:
 		return maxLZ4(n)
 	case Gzip, Zstd:
-		// Both store what they cannot compress, for a few bytes in many
-		// thousand, besides header and trailer.
+		// Both store incompressible data raw, at a cost of a few bytes per several thousand, plus
+		// header and trailer.
 		return n + n>>10 + 64
 	}
 	return n
@@ -112,8 +111,8 @@ func (a *appender) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// appendEncoded appends src, compressed, to dst. If dst has room for maxEncoded
-// bytes more it is not moved.
+// appendEncoded appends src, compressed, to dst. It does not reallocate if dst has maxEncoded bytes of
+// spare capacity.
 func (c *compressor) appendEncoded(dst, src []byte, codec Codec, level int) ([]byte, error) {
 	level, _ = codec.level(level)
 	switch codec {
@@ -166,13 +165,11 @@ func (c *compressor) appendZstd(dst, src []byte, level int) ([]byte, error) {
 
 // decompressor is the inverse of compressor.
 //
-// Memory is bounded by what arrives, never by what it claims. Every codec
-// stores its data in blocks that hold a known maximum, so that the true size,
-// give or take a block, follows from the bytes at hand before anything is
-// decompressed. That size is allocated once, if the limit allows it, and never
-// outgrown. Only gzip has no such blocks, and says its size at its end; and the
-// zstd library grows its output once more, by a quarter, for the block of a
-// frame made to exceed the limit with which it does.
+// Memory use is bounded by the actual input, never by a size that the input claims. Codecs store data
+// in blocks with a known maximum size, so the output size is known to within a block before
+// decompression. That size is allocated once, if the limit allows it, and never grown. There are two
+// exceptions. Gzip has no such blocks, and states its size in its trailer. The zstd library grows its
+// output once more, by a quarter, for the block at which a crafted frame exceeds the limit.
 type decompressor struct {
 	gzip             *gzip.Reader
 	src              bytes.Reader // what gzip and zstdStream read
@@ -209,9 +206,9 @@ func (d *decompressor) close() {
 	*d = decompressor{}
 }
 
-// room returns buf emptied, or new memory, with a capacity of at least n. It
-// grows by a quarter if it grows at all, lest every batch be a little larger.
-func room(buf []byte, n int) []byte {
+// withCapacity returns buf emptied, or new memory, with a capacity of at least n. It grows by at least
+// a quarter, so that slightly larger batches do not each reallocate.
+func withCapacity(buf []byte, n int) []byte {
 	if cap(buf) >= n {
 		return buf[:0]
 	}
@@ -231,13 +228,13 @@ func (d *decompressor) decodeGzip(buf, src []byte, limit int) ([]byte, error) {
 	full := size > limit
 	var err error
 	if !full {
-		buf, full, err = d.gunzip(room(buf, size+1), src)
+		buf, full, err = d.gunzip(withCapacity(buf, size+1), src)
 	}
 	if full && err == nil {
 		if size, err = d.gzipSize(src, limit); err != nil {
 			return nil, err
 		}
-		buf, _, err = d.gunzip(room(buf, size+1), src)
+		buf, _, err = d.gunzip(withCapacity(buf, size+1), src)
 	}
 	if len(buf) > limit {
 		return nil, errTooLarge
@@ -245,8 +242,8 @@ func (d *decompressor) decodeGzip(buf, src []byte, limit int) ([]byte, error) {
 	return buf, err
 }
 
-// gunzip decompresses src to buf, up to its capacity. If it gets that far it
-// reports that it is full, for there may be more.
+// gunzip decompresses src into buf, up to its capacity. full reports that buf was filled, so more data
+// may remain.
 func (d *decompressor) gunzip(buf, src []byte) (_ []byte, full bool, err error) {
 	err = d.openGzip(src)
 	for err == nil {
@@ -299,8 +296,8 @@ func (d *decompressor) openGzip(src []byte) error {
 	return err
 }
 
-// nextMember moves on to the next gzip member. What is there and is none ends
-// the data, as in java.util.zip.GZIPInputStream.
+// nextMember advances to the next gzip member. Trailing bytes that are not a member end the data, as
+// in java.util.zip.GZIPInputStream.
 func (d *decompressor) nextMember() bool {
 	err := d.gzip.Reset(&d.src)
 	d.gzip.Multistream(false)
@@ -315,8 +312,8 @@ const (
 	// maxZstdBlock is the most that one block can hold.
 	maxZstdBlock = 128 << 10
 
-	// zstdSlack is the room behind the data that lets the library copy in whole
-	// words up to its end.
+	// zstdSlack is spare capacity after the data, which lets the library copy whole words up to the
+	// end.
 	zstdSlack = 32
 
 	// zstdSizeCap stands for all sizes beyond it. Sums below it do not overflow
@@ -341,18 +338,17 @@ func (d *decompressor) decodeZstd(buf, src []byte, limit int) ([]byte, error) {
 			return nil, err
 		}
 	}
-	out, err := d.zstd.DecodeAll(src, room(buf, min(most, limit+maxZstdBlock)+zstdSlack))
+	out, err := d.zstd.DecodeAll(src, withCapacity(buf, min(most, limit+maxZstdBlock)+zstdSlack))
 	if len(out) > limit || errors.Is(err, zstd.ErrDecoderSizeExceeded) {
 		return nil, errTooLarge
 	}
 	return out, err
 }
 
-// zstdSize returns between which sizes the frames in src decompress to. It goes
-// by the headers of their blocks, of which only those that are compressed do
-// not say. A frame that says it holds more than the limit, or more than its
-// blocks can, is an error; one that says it holds less than they do is left for
-// the decoder to find.
+// zstdSize returns bounds on the decompressed size of the frames in src. It reads the block headers,
+// which give the exact size except for compressed blocks. A frame that claims more than the limit, or
+// more than its blocks can hold, is an error. A claim that is too small is left for the decoder to
+// detect.
 func zstdSize(src []byte, limit int) (least, most int, err error) {
 	for len(src) > 0 {
 		var h zstd.Header
@@ -392,8 +388,8 @@ func zstdSize(src []byte, limit int) (least, most int, err error) {
 	return least, most, nil
 }
 
-// zstdBlocks walks over the blocks of one frame. It returns between which sizes
-// they decompress to, and how many bytes they take.
+// zstdBlocks walks the blocks of one frame. It returns bounds on their decompressed size, and their
+// encoded size.
 func zstdBlocks(src []byte) (least, most, n int, err error) {
 	for {
 		if len(src)-n < 3 {

@@ -53,10 +53,9 @@ const (
 	markerValueSize = 6
 )
 
-// ParseControl returns the type of the control record with the given key, and
-// as it is stored. For a type that is not known the first is UnknownControl,
-// which is no error: readers skip such records. A key that is too short or has
-// a negative version is ErrInvalid.
+// ParseControl returns the type of the control record with the given key, and the raw stored value. An
+// unknown type yields UnknownControl and no error: readers skip such records. A key that is too short
+// or has a negative version is ErrInvalid.
 func ParseControl(key []byte) (t ControlType, stored int16, err error) {
 	if len(key) < controlKeySize {
 		return UnknownControl, 0, fmt.Errorf("control record key of %d bytes: %w", len(key), ErrInvalid)

@@ -43,7 +43,7 @@ type Frame struct {
 	// does not count.
 	Size int
 
-	// Magic is the format. It may be one that nobody has defined.
+	// Magic is the format. It may be an unknown one.
 	Magic int8
 }
 
@@ -77,9 +77,8 @@ const (
 	MagicV2 int8 = 2 // Kafka 0.11 and later
 )
 
-// headerSize returns the size of the smallest batch of this magic, which is that
-// of its header. A magic nobody has defined, and a batch smaller than that, is
-// ErrCorrupt.
+// headerSize returns the header size for this magic, which is also the smallest batch size. An unknown
+// magic or a smaller batch is ErrCorrupt.
 func (f Frame) headerSize() (int, error) {
 	var least int
 	switch f.Magic {

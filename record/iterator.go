@@ -8,10 +8,9 @@ import (
 	"unsafe"
 )
 
-// DefaultMaxDecompressed is how large the records of one batch may become when
-// DecodeOptions does not say. Producers limit a batch before they compress it,
-// Kafka's to 1 MiB unless told otherwise, so a batch that meets this limit was
-// most likely made to.
+// DefaultMaxDecompressed is the default of DecodeOptions.MaxDecompressed. Producers limit a batch
+// before they compress it (Kafka's to 1 MiB by default), so a batch that reaches this limit was most
+// likely crafted.
 const DefaultMaxDecompressed = 256 << 20
 
 // DecodeOptions are the limits of an Iterator. The zero value is fine.
@@ -49,11 +48,10 @@ func (o DecodeOptions) limit() int {
 //	}
 //	err := it.Err()
 //
-// Decoding is as strict as Kafka's (DefaultRecord.java, DefaultRecordBatch.java)
-// and no stricter: it finds every record that does not add up, but does not
-// verify the checksum and does not mind offsets the header does not cover. See
-// Batch.Check and Batch.Verify. Only for records that a header with a count of 0
-// denies is it an error here and nothing to Kafka.
+// Decoding is as strict as Kafka's (DefaultRecord.java, DefaultRecordBatch.java): it detects every
+// malformed record, but does not verify the checksum and accepts offsets outside the header's range.
+// See Batch.Check and Batch.Verify. The one difference is a batch that has records but a count of 0:
+// it is an error here, and Kafka ignores it.
 //
 // The zero Iterator has no records and the default limits.
 type Iterator struct {
@@ -83,12 +81,12 @@ type Iterator struct {
 	unread   int       // of them, after data
 }
 
-// slot is room for a record. There are two so that one can be decoded before the one
-// before it is used: a copy of what was stored a moment ago, field by field, waits until
-// the processor has the stores behind it.
+// slot holds one decoded record. There are two, so that the next record can be decoded before the
+// previous one is used: copying a struct just after its fields were stored stalls the processor until
+// those stores complete.
 type slot struct {
 	rec     Record
-	headers []Header // what rec.Headers is cut from
+	headers []Header // backing array of rec.Headers
 }
 
 // NewIterator returns an Iterator with the given limits and no records.
@@ -154,7 +152,7 @@ func (it *Iterator) decompress(codec Codec, src []byte) ([]byte, error) {
 	}
 	limit := it.opts.limit()
 	buf := it.buf
-	it.buf = nil // so that it can go before a larger one comes
+	it.buf = nil // let it be collected before a larger one is allocated
 	out, err := it.decoder.decode(buf, src, codec, it.batch.Magic(), min(limit, wholeBytes))
 	if err == nil {
 		it.buf = out
@@ -170,10 +168,10 @@ func (it *Iterator) decompress(codec Codec, src []byte) ([]byte, error) {
 	return nil, it.batch.fault(ErrInvalid, "records", fmt.Sprintf("do not decompress from %s", codec), err)
 }
 
-// CheckSize returns ErrTooLarge if the records of b decompress to more than the limit
-// allows, for a caller that is about to store b and wants it to be readable. Whether they
-// decompress at all is not asked. Batches are mostly too small for that, or made of
-// too few blocks, and decompressed only when they are not. It is a Reset otherwise.
+// CheckSize returns ErrTooLarge if the records of b decompress to more than the limit. Use it before
+// storing b, to be sure that readers can decode it. It does not report other decompression errors.
+// Most batches are too small, or have too few blocks, to exceed the limit. Only the others are
+// decompressed, which has the effect of a Reset.
 func (it *Iterator) CheckSize(b Batch) error {
 	if b.Codec() == None || mostDecompressed(b) <= int64(it.opts.limit()) {
 		return nil
@@ -205,14 +203,14 @@ func mostDecompressed(b Batch) int64 {
 	return math.MaxInt64 // let the decoder say
 }
 
-// Origin is what a batch says of each of its records.
+// Origin holds the header fields that are needed to decode a record of a batch.
 type Origin struct {
 	BaseOffset int64
 	Timestamp  int64 // what the timestamps of records are relative to or, with AppendTime, all of them
 	AppendTime bool
 }
 
-// Origin is for a batch of magic 2.
+// Origin returns the Origin of a batch of magic 2.
 func (b Batch) Origin() Origin {
 	if b.TimestampType() == LogAppendTime {
 		return Origin{b.BaseOffset(), b.MaxTimestamp(), true}
@@ -220,10 +218,10 @@ func (b Batch) Origin() Origin {
 	return Origin{b.BaseOffset(), b.BaseTimestamp(), false}
 }
 
-// ResetWithin is Reset for a caller that knows where in a batch a record begins, as Position has told,
-// and has kept the batch's origin, and from the record on some of its bytes, or all: Next decodes
-// the first one, and Position tells its size, counted from HeaderSize. The rest of the batch is not
-// looked at, nor needs to be there. It is for batches of magic 2 that are not compressed.
+// ResetWithin is Reset for a single record of an uncompressed batch of magic 2. data must start at a
+// record boundary, as reported by Position, and o is the batch's Origin. Next then decodes that
+// record, and Position returns HeaderSize plus its size. The rest of the batch is not read and need
+// not be present.
 func (it *Iterator) ResetWithin(data []byte, o Origin) {
 	it.Release()
 	it.batch, it.err = nowhere, nil
@@ -233,20 +231,19 @@ func (it *Iterator) ResetWithin(data []byte, o Origin) {
 	it.hasAppendTime, it.appendTime = o.AppendTime, o.Timestamp
 }
 
-// nowhere is the batch of records of which the batch is not known.
+// nowhere is the placeholder batch for ResetWithin.
 var nowhere = func() Batch {
 	b := Batch{make([]byte, HeaderSize)}
 	b.b[magicPos] = byte(MagicV2)
 	return b
 }()
 
-// Position is the byte of the batch at which the record begins that Next would
-// decode. It says nothing of batches that are compressed or of old formats.
+// Position returns the byte position in the batch of the record that Next would decode. It is
+// meaningless for compressed and legacy batches.
 func (it *Iterator) Position() int { return HeaderSize + it.pos }
 
-// Next decodes the next record, for Record to return. It returns false when
-// there are no more records or the next one is damaged, which Err tells apart.
-// Nothing of a batch is decoded beyond its first damaged record.
+// Next decodes the next record, for Record to return. It returns false when there are no more records
+// or the next one is damaged; Err distinguishes the two. Decoding stops at the first damaged record.
 func (it *Iterator) Next() bool {
 	if it.index == it.count {
 		return false
@@ -260,10 +257,9 @@ func (it *Iterator) Next() bool {
 	return it.nextV2()
 }
 
-// Record returns the record that Next or SkipTo decoded. It is the Iterator's, and
-// the next call but one of either overwrites it and its headers. Key and values share
-// the bytes of the batch or, if the batch is compressed, are valid until the
-// next Reset or Close. Record.Clone makes a record to keep.
+// Record returns the record that Next or SkipTo decoded. The Iterator owns it: the second following
+// call of either overwrites it and its headers. Key and values share the bytes of the batch or, if the
+// batch is compressed, are valid until the next Reset or Close. Record.Clone makes a record to keep.
 func (it *Iterator) Record() *Record { return &it.slots[(it.index-1)&1].rec }
 
 // slot is where the record at index is to be decoded.
@@ -299,7 +295,7 @@ func (it *Iterator) SkipTo(offset int64) bool {
 	}
 	for it.index < it.count {
 		at, end := it.peek()
-		// A record that cannot be skipped is left for Next to find fault with.
+		// Let Next report the error of a record that cannot be skipped.
 		if end < 0 || at >= offset {
 			return it.Next()
 		}
@@ -312,8 +308,8 @@ func (it *Iterator) SkipTo(offset int64) bool {
 	return false
 }
 
-// Peek returns the offset of the record that Next would decode, if there is one and
-// it says.
+// Peek returns the offset of the record that Next would decode. ok is false if there is no such record
+// or its offset cannot be read.
 func (it *Iterator) Peek() (offset int64, ok bool) {
 	if it.index == it.count {
 		return 0, false
@@ -346,15 +342,14 @@ func (it *Iterator) peek() (offset int64, end int) {
 	return it.baseOffset + int64(delta), end
 }
 
-// complete reports whether, if all records have been read, all bytes have. It
-// fails the iteration otherwise.
+// complete fails the iteration, and returns false, if bytes remain after the last record.
 func (it *Iterator) complete() bool {
 	return it.index < it.count || it.pos == len(it.data)+it.unread || it.failLeft()
 }
 
-// failLeft is apart so that complete is inlined.
+// failLeft is a separate function so that complete can be inlined.
 func (it *Iterator) failLeft() bool {
-	it.index-- // it is the last record that this is noticed at
+	it.index-- // attribute the error to the last record
 	return it.fail("record count", fmt.Sprintf("%d leaves %d bytes", it.count, len(it.data)+it.unread-it.pos))
 }
 
@@ -373,8 +368,8 @@ func (it *Iterator) failWith(kind error, field, detail string, cause error) bool
 	return false
 }
 
-// failVarint is fail for the number at b[p:], which either cannot be read or is
-// a length that is not there.
+// failVarint is fail for the varint at b[p:], which is either unreadable or a length that exceeds the
+// remaining bytes.
 func (it *Iterator) failVarint(field string, b []byte, p int) bool {
 	length, end := varint(b, p)
 	if end < 0 {
@@ -450,9 +445,8 @@ func (it *Iterator) decode(b []byte) bool {
 	return true
 }
 
-// field reads a length and that many bytes at b[p:], and returns them with the
-// position behind, or -1 for that if there are fewer. A negative length means
-// null, whichever it is.
+// field reads a length and that many bytes at b[p:]. It returns the bytes and the position after them,
+// or position -1 if b is too short. Any negative length means null.
 func field(b []byte, p int) ([]byte, int) {
 	length, p := varint(b, p)
 	if p < 0 {
@@ -470,14 +464,14 @@ func field(b []byte, p int) ([]byte, int) {
 
 const sizeOfHeader = int64(unsafe.Sizeof(Header{}))
 
-// decodeHeaders reads count headers at b[p:] and returns the position behind. If
-// it cannot it fails the iteration and returns -1.
+// decodeHeaders reads count headers at b[p:] and returns the position after them. On an error it fails
+// the iteration and returns -1.
 func (it *Iterator) decodeHeaders(b []byte, p int, count int32) int {
 	if count < 0 || int(count) > len(b)-p {
 		it.fail("header count", notWithin(count, len(b)-p))
 		return -1
 	}
-	if int64(count)*sizeOfHeader > int64(it.opts.limit()) { // of two bytes each, and a Header twenty times as large
+	if int64(count)*sizeOfHeader > int64(it.opts.limit()) { // two encoded bytes become a Header twenty times as large
 		it.failWith(ErrTooLarge, "header count", fmt.Sprintf("%d", count), nil)
 		return -1
 	}
@@ -494,8 +488,8 @@ func (it *Iterator) decodeHeaders(b []byte, p int, count int32) int {
 			slot.headers = append(slot.headers, Header{})
 		}
 		h := &slot.headers[i]
-		// Most records have the headers of the ones before, and the string they
-		// had can be had again for free.
+		// Most records repeat the header keys of earlier ones. Reusing the string avoids an
+		// allocation.
 		if h.Key != string(key) {
 			h.Key = string(key)
 		}

@@ -67,8 +67,8 @@ func (it *Iterator) resetLegacy() error {
 	return it.resetInner(data)
 }
 
-// resetInner looks through the messages of a wrapper, for only the last of them
-// tells what their offsets are relative to.
+// resetInner scans the messages of a wrapper, because their base offset can only be derived from the
+// last one.
 func (it *Iterator) resetInner(data []byte) error {
 	count, end := 0, 0
 	last := int64(0)
@@ -132,9 +132,8 @@ func (it *Iterator) nextLegacy() bool {
 	return true
 }
 
-// legacyKeyValue returns the key and value of a message of magic 0 or 1 that is
-// at least as long as the magic demands, or the name of the field that says it
-// is longer than it is.
+// legacyKeyValue returns the key and value of a message of magic 0 or 1, which must have at least the
+// minimum size for its magic. bad names a length field that runs past the end.
 func legacyKeyValue(b []byte) (key, value []byte, bad string) {
 	p := legacyKeyPosV0
 	if b[magicPos] == 1 {

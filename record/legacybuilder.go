@@ -6,9 +6,9 @@ import (
 	"slices"
 )
 
-// LegacyBuilder encodes a compressed batch of magic 0 or 1, for compaction: of a
-// wrapper that loses some of its messages the rest must be wrapped again, and a log
-// does not change its format on the way. Nothing else writes these formats.
+// LegacyBuilder encodes a compressed batch of magic 0 or 1 for compaction. When a wrapper loses some
+// of its messages, the rest must be wrapped again in the same format. Nothing else writes these
+// formats.
 //
 // It keeps its buffers and compressors for the next batch. The zero LegacyBuilder
 // needs a Reset. It is not safe for concurrent use.
@@ -90,12 +90,12 @@ func (l *LegacyBuilder) Build() ([]byte, error) {
 // encode compresses the messages. LZ4 frames of magic 0 have a wrong checksum in
 // their header, which readers of it expect.
 func (l *LegacyBuilder) encode() ([]byte, error) {
-	room := make([]byte, 0, maxEncoded(l.codec, len(l.inner)))
+	dst := make([]byte, 0, maxEncoded(l.codec, len(l.inner)))
 	if l.codec == LZ4 && l.magic == MagicV0 {
 		level, _ := l.codec.level(0)
-		return l.encoder.lz4.appendFrame(room, l.inner, level, true), nil
+		return l.encoder.lz4.appendFrame(dst, l.inner, level, true), nil
 	}
-	return l.encoder.appendEncoded(room, l.inner, l.codec, 0)
+	return l.encoder.appendEncoded(dst, l.inner, l.codec, 0)
 }
 
 // appendMessage appends a message; see the table in legacy.go.

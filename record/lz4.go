@@ -98,8 +98,7 @@ func (c *lz4Compressor) appendBlock(dst, src []byte, level int) []byte {
 	at := len(dst)
 	dst = slices.Grow(dst, 4+len(src))
 	block := dst[at : at+4+len(src)]
-	// Data that does not get smaller is stored as it is, so a byte less than it
-	// is all the room there has to be.
+	// Data that does not shrink is stored raw, so the output needs only one byte less than the input.
 	n, err := c.compress(src, block[4:len(block)-1], level)
 	if err != nil || n == 0 {
 		n = copy(block[4:], src)
@@ -131,8 +130,8 @@ type lz4Frame struct {
 	contentChecksum bool
 }
 
-// parseLZ4 reads the header of the frame src starts with and returns the blocks
-// behind it. The header's checksum is ignored if old is set.
+// parseLZ4 reads the frame header at the start of src and returns the blocks after it. The header's
+// checksum is ignored if old is set.
 func parseLZ4(src []byte, old bool) (f lz4Frame, blocks []byte, err error) {
 	if len(src) < lz4HeaderSize {
 		return f, nil, io.ErrUnexpectedEOF
@@ -199,7 +198,7 @@ func (f *lz4Frame) bound(p lz4Part) int {
 	if p.stored {
 		return len(p.data)
 	}
-	// A byte of a length stands for 255 bytes, and none for more.
+	// One encoded byte expands to at most 255 bytes.
 	return min(f.maxBlock, len(p.data)*255)
 }
 
@@ -208,8 +207,7 @@ func decodeLZ4(buf, src []byte, old bool, limit int) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Room for a block beyond the limit, so that running out of it never makes
-	// a good block look like a damaged one.
+	// Allow one block beyond the limit, so that a full buffer never makes a valid block look damaged.
 	most := limit + f.maxBlock
 	bound := 0
 	for rest := blocks; ; {
@@ -222,7 +220,7 @@ func decodeLZ4(buf, src []byte, old bool, limit int) ([]byte, error) {
 		}
 		bound = min(bound+f.bound(p), most)
 	}
-	buf = room(buf, bound)
+	buf = withCapacity(buf, bound)
 	for {
 		p, rest, _ := f.next(blocks) // cannot fail: the first pass has been here
 		if p.data == nil {
@@ -238,7 +236,7 @@ func decodeLZ4(buf, src []byte, old bool, limit int) ([]byte, error) {
 	}
 }
 
-// appendPart decompresses p to the end of dst, which has room.
+// appendPart decompresses p to the end of dst, which must have the capacity.
 func (f *lz4Frame) appendPart(dst []byte, p lz4Part) ([]byte, error) {
 	if len(p.sum) > 0 && le.Uint32(p.sum) != xxHash32(p.data) {
 		return nil, errLZ4Checksum

@@ -4,10 +4,9 @@
 // and damage: it is written whole, and it is good or bad as a whole.
 // docs/format/record-batch.md has the bytes.
 //
-// The checksum covers neither the base offset nor the leader epoch, so whoever
-// assigns offsets can stamp both into an encoded batch for the price of twelve
-// bytes. Compaction keeps base offset and last offset delta when records go:
-// neither is derivable from the records that are left.
+// The checksum covers neither the base offset nor the leader epoch, so a log can set both in an
+// encoded batch by writing twelve bytes. Compaction keeps the base offset and last offset delta when
+// it removes records: neither can be derived from the remaining ones.
 //
 // Today's format is magic 2. Magic 0 and 1 are read too. Only compaction writes them, with
 // [LegacyBuilder].
@@ -18,8 +17,7 @@
 // Batch that only read may run at the same time.
 package record
 
-// What a number holds when there is nothing to say. These values are written to
-// disk and never change.
+// Sentinel values for absent fields. These values are written to disk and never change.
 const (
 	NoTimestamp     int64 = -1
 	NoProducerID    int64 = -1
@@ -37,7 +35,7 @@ type Header struct {
 
 // Record is one record of a log.
 type Record struct {
-	Offset    int64  // place in the log; set by decoding, ignored by Builder.Append
+	Offset    int64  // position in the log; set by decoding, ignored by Builder.Append
 	Timestamp int64  // milliseconds since 1970, negative before it, or NoTimestamp
 	Key       []byte // nil is null, which is not the same as empty
 	Value     []byte // nil is null: a tombstone, in a compacted log

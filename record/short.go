@@ -1,9 +1,8 @@
 package record
 
-// short is nextV2 for a record as most are: of less than 8 KiB, with numbers that take at
-// most two bytes each. It decodes all but headers without a call, which halves the time.
-// It reports false for any other record, also a damaged one, and has not moved then:
-// nextV2 says what is wrong.
+// short is the fast path of nextV2 for a typical record: under 8 KiB, with varints of at most two
+// bytes. It decodes everything but headers without a function call, which halves the time. For any
+// other record, including a damaged one, it returns false without advancing, and nextV2 takes over.
 func (it *Iterator) short() bool {
 	data, p := it.data, it.pos
 	if len(data)-p < shortHead {
@@ -11,10 +10,10 @@ func (it *Iterator) short() bool {
 	}
 	head := (*[shortHead]byte)(data[p:])
 	length, begin := pair(head, 0)
-	timestamp, i := pair(head, begin+1) // behind the attributes
+	timestamp, i := pair(head, begin+1) // after the attributes
 	offset, i := pair(head, i)
 	key, i := pair(head, i)
-	// A number that goes on behind two bytes is beyond 14 bits.
+	// A varint longer than two bytes reads as a value above 14 bits.
 	if length|timestamp|offset|key >= 1<<14 || length&1 != 0 {
 		return false
 	}
@@ -74,8 +73,8 @@ func (it *Iterator) short() bool {
 // shortHead is more than what comes before the key of a short record.
 const shortHead = 16
 
-// pair reads a number of one or two bytes at b[i], still zigzag encoded, and returns it
-// with the position behind. What is 1<<14 or more does not end there.
+// pair reads a varint of one or two bytes at b[i], still zigzag encoded, and returns it with the
+// position after it. A value of 1<<14 or more means that the varint is longer.
 func pair(b *[shortHead]byte, i uint) (uint32, uint) {
 	u := uint32(b[i%shortHead])
 	if u < 1<<7 {

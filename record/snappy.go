@@ -53,8 +53,8 @@ func appendSnappy(dst, src []byte) []byte {
 		n := min(len(src), snappyBlock)
 		at := len(dst)
 		dst = append(dst, 0, 0, 0, 0)
-		// The encoder writes to its argument if there is room, which maxSnappy
-		// has seen to; the append then copies nothing.
+		// The encoder writes in place if its argument is large enough, which maxSnappy guarantees; the
+		// append then copies nothing.
 		block := s2.EncodeSnappy(dst[len(dst):cap(dst)], src[:n])
 		dst = append(dst, block...)
 		be.PutUint32(dst[at:], uint32(len(block)))
@@ -73,7 +73,7 @@ func decodeSnappy(buf, src []byte, limit int) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		return appendSnappyBlock(room(buf, size), src, size)
+		return appendSnappyBlock(withCapacity(buf, size), src, size)
 	}
 	total := 0
 	for blocks := src; ; {
@@ -91,7 +91,7 @@ func decodeSnappy(buf, src []byte, limit int) ([]byte, error) {
 		total += size
 		blocks = rest
 	}
-	buf = room(buf, total)
+	buf = withCapacity(buf, total)
 	for {
 		// Neither can fail: the first pass has been here.
 		block, rest, _ := nextSnappyBlock(src)
@@ -147,8 +147,8 @@ func snappySize(block []byte, limit int) (int, error) {
 	return int(size), nil
 }
 
-// appendSnappyBlock decompresses block to the end of dst, which has room for the
-// size it claims.
+// appendSnappyBlock decompresses block to the end of dst, which must have capacity for the size that
+// the block claims.
 func appendSnappyBlock(dst, block []byte, size int) ([]byte, error) {
 	if repeats(block) {
 		return nil, errSnappyBlock
@@ -160,8 +160,8 @@ func appendSnappyBlock(dst, block []byte, size int) ([]byte, error) {
 	return dst[:len(dst)+size], nil
 }
 
-// repeats reports whether a block copies from where it did last, which has offset 0: that is S2,
-// which the library decodes as well, and no decoder of Kafka's does.
+// repeats reports whether a block has a copy with offset 0, which repeats the previous offset. That is
+// an S2 extension: our library decodes it, but no Kafka decoder does.
 func repeats(block []byte) bool {
 	_, n := binary.Uvarint(block)
 	for p := n; p < len(block); {

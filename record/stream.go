@@ -59,7 +59,7 @@ func (it *Iterator) want(n int, spare []byte) {
 	n = min(max(n, windowBytes), len(rest)+it.unread)
 	it.borrow(n)
 	defer it.repayUnlessKept()
-	window := append(room(spare, n), rest...)
+	window := append(withCapacity(spare, n), rest...)
 	// The first pass has read these bytes. Were they missing, the record would not decode.
 	read, _ := io.ReadFull(it.stream, window[len(rest):n])
 	it.data, it.pos, it.unread = window[:len(rest)+read], 0, it.unread-read
@@ -172,7 +172,7 @@ func streamSnappy(src []byte, limit int) readFunc {
 		if err != nil {
 			return nil, err
 		}
-		return appendSnappyBlock(room(buf, size), block, size)
+		return appendSnappyBlock(withCapacity(buf, size), block, size)
 	})
 }
 
@@ -186,6 +186,6 @@ func streamLZ4(src []byte, old bool) (readFunc, error) {
 		if p.data == nil {
 			return nil, io.EOF
 		}
-		return f.appendPart(room(buf, f.bound(p)), p)
+		return f.appendPart(withCapacity(buf, f.bound(p)), p)
 	}), err
 }

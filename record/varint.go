@@ -14,9 +14,8 @@ const (
 	maxVarlong = 10
 )
 
-// varint reads a 32-bit number at b[p:] and returns it with the position behind
-// it. The position is -1 if b ends too early or the number does not end within
-// five bytes.
+// varint reads a 32-bit number at b[p:] and returns it with the position after it. The position is -1
+// if b ends too early or the number does not end within five bytes.
 func varint(b []byte, p int) (int32, int) {
 	if uint(p) < uint(len(b)) {
 		if rest := b[p:]; rest[0] < 0x80 {
@@ -93,8 +92,8 @@ func appendVarlong(dst []byte, v int64) []byte {
 	return append(dst, byte(u))
 }
 
-// putVarlong writes v at b[p:], which has room, and returns where it ends. A value of 32 bits
-// comes out as its varint.
+// putVarlong writes v at b[p:], which must be large enough, and returns the end position. A 32-bit
+// value is encoded exactly as its varint.
 func putVarlong(b []byte, p int, v int64) int {
 	u := uint64(v<<1) ^ uint64(v>>63)
 	for ; u >= 0x80; u >>= 7 {
