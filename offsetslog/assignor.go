@@ -13,12 +13,12 @@ type Subscriber struct {
 	Topics         []string
 }
 
-// Assignor gives each partition to one of the members that are subscribed to its topic.
-// partitions says how many each topic has; what has none is left out. Every member is in
-// the result.
+// Assignor gives each partition to one of the members that subscribe to its topic. partitions holds
+// the partition count of each topic; topics without partitions are skipped. Every member is in the
+// result.
 type Assignor func(members []Subscriber, partitions map[string]int32) map[string][]TopicPartition
 
-// The assignors that there are, and their names as protocols of a group.
+// The protocol names of the built-in assignors.
 const (
 	RangeProtocol      = "range"
 	RoundRobinProtocol = "roundrobin"
@@ -97,8 +97,8 @@ func sortedMembers(members []Subscriber) []Subscriber {
 	})
 }
 
-// Assign has a leader's group of consumers assigned, and encodes the result for
-// SyncRequest. It is an error if the subscription of a member cannot be decoded.
+// Assign runs an assignor over the members in a leader's JoinResult, and encodes the result for
+// SyncRequest. It fails if the subscription of a member cannot be decoded.
 func (r JoinResult) Assign(assign Assignor, partitions map[string]int32) (map[string][]byte, error) {
 	members := make([]Subscriber, len(r.Members))
 	for i, m := range r.Members {

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Member says who acts for a group, as JoinGroup has told it.
+// Member identifies a member of a group, as returned by JoinGroup.
 type Member struct {
 	ID string
 	// InstanceID is that of a static member, "" for others.
@@ -32,29 +32,28 @@ type Commit struct {
 // CommitRequest says which offsets are committed for which group, and by whom.
 type CommitRequest struct {
 	Group string
-	// Member is nil for a caller that is no member of the group: an operator, or a consumer that
-	// was given its partitions by hand. That is allowed while the group has no members.
+	// Member is nil for a caller outside the group: an operator, or a consumer with manually assigned
+	// partitions. That is allowed while the group has no members.
 	Member  *Member
 	Offsets []Commit
-	// Retention, if it is above 0, has the offsets expire so long after now, whatever
-	// the group does (OffsetCommit of version 2 to 4).
+	// Retention, if above 0, makes the offsets expire that long from now, regardless of the group's
+	// state (OffsetCommit versions 2 to 4).
 	Retention time.Duration
-	// Version is that of the OffsetCommit request that is answered, if one is. It
-	// decides between errors. 0 means the newest.
+	// Version is the version of the OffsetCommit request being served, if any. It selects which errors
+	// are returned. 0 means the newest.
 	Version int16
 }
 
 // Commit commits offsets, and returns when they are on disk and Fetch shows them, or as
 // Options.Sync says. One may be lower than what was committed before.
 //
-// It checks the member, as in Kafka: an error other than a *PartitionsError says
-// that nothing was committed; an ErrNotCoordinator or the error of ctx, that it is not
-// known. A *PartitionsError lists offsets that were refused by themselves
-// (ErrMetadataTooLarge, ErrInvalidTopic, ErrInvalidRequest, ErrUnknownTopicID): all others
-// were committed. A share group takes no commits: ErrGroupNotFound.
+// It validates the member as Kafka does. After ErrNotCoordinator or the error of ctx, the outcome is
+// unknown. A *PartitionsError lists offsets that were rejected individually (ErrMetadataTooLarge,
+// ErrInvalidTopic, ErrInvalidRequest, ErrUnknownTopicID); all others were committed. Any other error
+// means that nothing was committed. A share group takes no commits: ErrGroupNotFound.
 //
-// The offsets are one batch of the log, and a crash leaves all of them or none. Commits
-// that wait at the same time share one sync.
+// The offsets form one batch of the log, so a crash leaves all of them or none. Concurrent commits
+// share one fsync (group commit).
 func (s *Store) Commit(ctx context.Context, r CommitRequest) error {
 	p, err := s.groupOrNew(ctx, r.Group)
 	if err != nil {
@@ -77,13 +76,14 @@ func (p *partition) finishCommit(ctx context.Context, e *encoder, last int64, re
 		e.free()
 		return cmp.Or(err, refused.err())
 	}
-	if err := p.settle(ctx, last); err != nil {
+	if err := p.awaitApplied(ctx, last); err != nil {
 		return err
 	}
 	return refused.err()
 }
 
-// commit decides and appends. last is -1 if there was nothing to append.
+// commit validates the request and appends it, under p.order. last is -1 if there was nothing to
+// append.
 func (p *partition) commit(r *CommitRequest, e *encoder) (last int64, err error) {
 	p.order.Lock()
 	defer p.order.Unlock()
@@ -122,16 +122,16 @@ func (p *partition) mayCommitLocked(r *CommitRequest, transactional bool) error 
 	}
 	err := g.classic.mayCommit(m, transactional)
 	if member := g.classic.members[m.ID]; err == nil && member != nil && !transactional {
-		member.heard()
+		member.renewSession()
 	}
 	return err
 }
 
-// nobody is who is no member.
+// nobody stands for a caller that is not a member.
 var nobody = Member{Generation: -1}
 
-// mayCommit is ClassicGroup.validateOffsetCommit. transactional is lenient, since old
-// producers did not say who they are.
+// mayCommit is ClassicGroup.validateOffsetCommit. Transactional commits are checked leniently, since
+// old producers do not identify the member.
 func (c *classic) mayCommit(m *Member, transactional bool) error {
 	if c.state == Dead {
 		return ErrNotAvailable

@@ -180,7 +180,7 @@ func TestExpiryWaitsForCommitsUnderWay(t *testing.T) {
 	n, err := p.removeExpired([]string{"g"}, now)
 	require.NoError(t, err)
 	require.Zero(t, n)
-	require.NoError(t, p.settle(ctx, last))
+	require.NoError(t, p.awaitApplied(ctx, last))
 	h.both(func() { require.EqualValues(t, 2, h.at("g", orders)) })
 }
 
@@ -196,7 +196,7 @@ func TestFetchIsAsOfWhatIsOnDisk_376(t *testing.T) {
 		last, err := p.commit(&r, e) // and nobody has waited for it
 		require.NoError(t, err)
 		require.Equal(t, offset-1, h.at("g", orders))
-		require.NoError(t, p.settle(ctx, last))
+		require.NoError(t, p.awaitApplied(ctx, last))
 		require.Equal(t, offset, h.at("g", orders))
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/seglog/seglog/offsetslog/internal/consumergroup"
 )
 
-// This file answers the classic members of a consumer group. None of them leads, and none
-// waits for the others. A member's generation is its epoch. Both locks must be held.
+// This file serves the classic members of a consumer group. None of them is the leader, and none waits
+// for the others. A member's generation is its epoch. p.order and p.mu must be held.
 
 // joinConsumer takes the step that a heartbeat takes for other members.
 func (p *partition) joinConsumer(g *group, r *JoinRequest) (result JoinResult, err error) {
@@ -49,7 +49,7 @@ func (s *Store) joiner(c *consumergroup.Group, r *JoinRequest) (*consumergroup.M
 	return s.admit(c, Member{ID: id, InstanceID: r.InstanceID})
 }
 
-// updateClassic takes over what a join says, and returns the partitions that the client owns.
+// updateClassic copies a join request into m, and returns the partitions that the client owns.
 func (s *Store) updateClassic(c *consumergroup.Group, m *consumergroup.Member, r *JoinRequest) (consumergroup.Set, error) {
 	if r.ProtocolType != ConsumerProtocol || len(r.Protocols) == 0 {
 		return nil, ErrInconsistentProtocol

@@ -31,8 +31,8 @@ func (s *state) replayConsumer(k keyView, value []byte) error {
 	return g.consumer().Replay(consumergroup.Record{KeyType: int16(k.kind), Name: string(k.member), Value: value}, decodeError)
 }
 
-// changeConsumer applies change to a consumer group and appends the difference. After an
-// error the group is as it was. Both locks must be held.
+// changeConsumer applies change to a consumer group and appends the difference. After an error the
+// group is unchanged. p.order and p.mu must be held.
 func (p *partition) changeConsumer(g *group, change func(*consumergroup.Group) error) error {
 	c := g.consumer()
 	c.Begin()
@@ -164,9 +164,9 @@ func (s *Store) admit(c *consumergroup.Group, who Member) (*consumergroup.Member
 	return c.Admit(who.ID, who.InstanceID), nil
 }
 
-// mayCommitAs checks a commit that names a member of a consumer group. A commit can cross
-// the heartbeat that raises the epoch. So an older epoch is good for the partitions that
-// the member has held since then (KIP-1251).
+// mayCommitAs checks a commit that names a member of a consumer group. A commit can race with the
+// heartbeat that raises the epoch, so an older epoch is accepted for the partitions that the member
+// has held since that epoch (KIP-1251).
 func (s *Store) mayCommitAs(c *consumergroup.Group, r *CommitRequest, transactional bool) error {
 	if err := checkMember(c, *r.Member); err != nil {
 		return err

@@ -85,7 +85,7 @@ func (s *Store) ConsumerHeartbeat(ctx context.Context, r ConsumerHeartbeatReques
 		return err
 	})
 	if err == nil {
-		err = p.settle(ctx, written)
+		err = p.awaitApplied(ctx, written)
 	}
 	if err != nil {
 		return ConsumerHeartbeatResult{}, err
@@ -179,7 +179,7 @@ func (s *Store) answerHeartbeat(c *consumergroup.Group, r *ConsumerHeartbeatRequ
 	return result, nil
 }
 
-// sender returns the member behind a heartbeat, ready for changes, and renews its session.
+// sender returns the member that sent a heartbeat, ready for changes, and renews its session.
 func (s *Store) sender(c *consumergroup.Group, who Member) (m *consumergroup.Member, err error) {
 	holder := c.Static(who.InstanceID)
 	switch {

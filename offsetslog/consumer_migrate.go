@@ -6,9 +6,8 @@ import (
 	"github.com/seglog/seglog/offsetslog/internal/consumergroup"
 )
 
-// upgrade turns a new or classic group into a consumer group, if join succeeds in it.
-// Classic members keep their partitions. Both locks must be held.
-// (GroupMetadataManager.convertToConsumerGroup)
+// upgrade turns a new or classic group into a consumer group, if join succeeds in it. Classic members
+// keep their partitions. p.order and p.mu must be held. (GroupMetadataManager.convertToConsumerGroup)
 func (p *partition) upgrade(g *group, join func(*consumergroup.Group) error) error {
 	e := newEncoder()
 	defer e.free()
@@ -110,8 +109,8 @@ func (p *partition) maybeDowngrade(g *group) {
 	p.prepareRebalance(g) // a member has to learn that it leads
 }
 
-// readyToDowngrade waits until all members rest at one epoch. That becomes the generation,
-// so every member can still commit.
+// readyToDowngrade reports whether all members are classic and idle at the same epoch. That epoch
+// becomes the generation, so every member can still commit.
 func readyToDowngrade(c *consumergroup.Group) bool {
 	var last *consumergroup.Member
 	for _, m := range c.Members {

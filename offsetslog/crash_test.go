@@ -261,7 +261,7 @@ func TestFetchShowsNothingThatACrashTakesBack(t *testing.T) {
 	f, err := s.Fetch(ctx, FetchRequest{Group: "g"})
 	require.NoError(t, err)
 	require.EqualValues(t, 1, f[0].Offset)
-	require.NoError(t, p.settle(ctx, last))
+	require.NoError(t, p.awaitApplied(ctx, last))
 	f, err = s.Fetch(ctx, FetchRequest{Group: "g"})
 	require.NoError(t, err)
 	require.EqualValues(t, 2, f[0].Offset)

@@ -54,8 +54,8 @@ const (
 	maxCSVOffsets = 2_000_000
 )
 
-// ReadCSV reads what WriteCSV, Kafka's tool or a spreadsheet has written. Lines that name
-// no group are about the given one.
+// ReadCSV reads what WriteCSV, Kafka's tool or a spreadsheet has written. Lines that name no group
+// belong to the given one.
 //
 // Fields may be parted by commas, semicolons or tabs. The text may be UTF-8, UTF-16 with a
 // byte order mark, or Latin-1. Empty rows and spaces outside of quotes are dropped. A title

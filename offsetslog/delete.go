@@ -40,9 +40,9 @@ func (g *group) deleteOffsets(e *encoder, partitions []TopicPartition) (refused 
 	return refused, nil
 }
 
-// mayDelete is validateOffsetDelete or validateDeleteGroup of ClassicGroup, and of
-// ConsumerGroup. It also works on nil, a group that does not exist. Of a group that
-// the Store does not coordinate it is not known which topics its members are subscribed to.
+// mayDelete is validateOffsetDelete or validateDeleteGroup of ClassicGroup, and of ConsumerGroup. g
+// may be nil, for a group that does not exist. The subscriptions of a group that the Store does not
+// coordinate are unknown.
 func (g *group) mayDelete(onlyOffsets bool) error {
 	switch {
 	case g == nil:
@@ -80,9 +80,9 @@ func (g *group) isSubscribed(topic string) bool {
 	return ok
 }
 
-// DeleteGroup removes a group with its offsets, and returns when that is on disk. A
-// group with members is not: ErrNonEmptyGroup; and ErrGroupNotFound if there is none. A
-// crash meanwhile may leave it with some of its offsets.
+// DeleteGroup removes a group and its offsets, and returns when that is on disk. It returns
+// ErrNonEmptyGroup if the group has members, and ErrGroupNotFound if it does not exist. A crash during
+// the call may leave the group with some of its offsets.
 func (s *Store) DeleteGroup(ctx context.Context, group string) error {
 	p, err := s.group(ctx, Delete, group)
 	if err != nil {
@@ -98,7 +98,7 @@ func (s *Store) DeleteGroup(ctx context.Context, group string) error {
 	})
 }
 
-// tombstones adds what removes all of a group, itself last.
+// tombstones adds tombstones for all records of a group, with the group's own last.
 func (g *group) tombstones(e *encoder) {
 	for _, tp := range g.all(func(TopicPartition) bool { return true }) {
 		e.remove(g, tp)

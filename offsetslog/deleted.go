@@ -24,8 +24,8 @@ func (s *Store) forgetDeleted(topic string, n int32, until int64) error {
 	})
 }
 
-// forget removes the offsets of the deleted partitions that outdated reports. It gets the
-// number of the store's partition that has the entry.
+// forget removes those offsets of the deleted partitions for which outdated returns true. outdated
+// receives the number of the __consumer_offsets partition that holds the entry.
 func (s *Store) forget(ctx context.Context, deleted []TopicPartition, outdated func(int32, entry) bool) error {
 	deleted = slices.Compact(slices.SortedFunc(slices.Values(deleted), comparePartitions))
 	return s.each(ctx, func(p *partition) error {
@@ -63,7 +63,7 @@ func (g *group) lastCommit(tp TopicPartition) (last entry, ok bool) {
 	return last, ok
 }
 
-// incarnation is zero if the store's Logs cannot tell.
+// incarnation returns zero if the store's Logs does not track incarnations.
 func (s *Store) incarnation(tp TopicPartition) seglog.Incarnation {
 	if dir, ok := s.logs.(interface {
 		Incarnation(topic string, n int32) seglog.Incarnation

@@ -55,7 +55,7 @@ func (e *encoder) record(k Key, value []byte) {
 	}
 }
 
-// tombstone adds the removal of what has a key.
+// tombstone adds a tombstone for k.
 func (e *encoder) tombstone(k Key) {
 	e.buf = k.Append(e.buf)
 	e.ends = append(e.ends, len(e.buf), -1)

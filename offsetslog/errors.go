@@ -152,7 +152,7 @@ func (e Error) Error() string {
 	return strings.ToLower(strings.ReplaceAll(e.name(), "_", " "))
 }
 
-// limits name the limit behind an error.
+// limits names the limit that causes an error.
 var limits = map[Error]string{
 	ErrMetadataTooLarge: " (Options.MaxMetadata)",
 	ErrInvalidTopic:     " (a name has 1 to 249 characters)",
@@ -177,15 +177,14 @@ func KafkaErrorOf(err error) seglog.KafkaError {
 	return seglog.KafkaErrorOf(err)
 }
 
-// MisplacedError says that the groups in a partition of the topic do not belong there, if
-// it has as many partitions as was thought: it has another number, which
-// Options.Partitions must say. Nothing is read or written then, since groups would be
-// looked for in the wrong place.
+// MisplacedError reports that the groups found in a partition of the topic do not hash to it. The
+// topic then has a different partition count than assumed, and Options.Partitions must give the right
+// one. Nothing is read or written, since groups would be looked up in the wrong partition.
 type MisplacedError struct {
 	// Group is one that belongs elsewhere, and Misplaced counts them among Groups.
 	Group             string
 	Groups, Misplaced int
-	// Partition is where they are, Partitions how many were thought to be.
+	// Partition is where they were found, and Partitions is the assumed partition count.
 	Partition, Partitions int32
 }
 
@@ -200,8 +199,8 @@ type PartitionError struct {
 	Err error
 }
 
-// PartitionsError lists the partitions that were refused; for all others of the call
-// it was done. It matches what each of them matches.
+// PartitionsError lists the partitions that were rejected; the call succeeded for all others. With
+// errors.Is it matches the error of any of them.
 type PartitionsError struct {
 	Partitions []PartitionError
 }

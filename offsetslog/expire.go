@@ -15,9 +15,8 @@ type Expired struct {
 	Offsets, Groups int
 }
 
-// Expire removes the offsets whose time has come, and groups that have neither members
-// nor offsets any more, and returns when that is on disk. It loads every partition there
-// is, and goes on when one fails. A Store calls it every
+// Expire removes expired offsets, and groups that have neither members nor offsets left, and returns
+// when that is on disk. It loads every partition, and continues if one fails. A Store calls it every
 // Options.RetentionCheckInterval.
 //
 // An offset expires Options.Retention after
@@ -26,11 +25,10 @@ type Expired struct {
 //   - the commit, if the group never had members;
 //   - the commit, if the group is stable and not subscribed to the topic.
 //
-// One with an expire timestamp expires then, and none while a transaction that has not
-// ended has committed one there. Of a group that is rebalancing nothing expires, nor of
-// one of another protocol type than consumers that has members. A share group never expires.
-// Nor does a group under HoldOffsets. A step forward of the wall clock while the Store is
-// open makes no offset older.
+// An offset with an expire timestamp expires at that time. No offset expires while an open transaction
+// has committed to its partition. Nothing expires in a group that is rebalancing, in a group with
+// members whose protocol type is not "consumer", in a share group, or in a group under HoldOffsets. A
+// forward step of the wall clock while the Store is open does not age offsets.
 // (ClassicGroup.offsetExpirationCondition, OffsetMetadataManager.cleanupExpiredOffsets)
 func (s *Store) Expire(ctx context.Context) (Expired, error) {
 	var all Expired
@@ -78,8 +76,8 @@ func (s *Store) expireOnTheClock(ctx context.Context) {
 	}
 }
 
-// expire looks at some groups at a time, so that nobody waits for long, and keeps
-// commits back only where there is something to remove.
+// expire scans the groups in chunks under the read lock, so that no request waits long. It blocks
+// commits only for a chunk that has something to remove.
 func (p *partition) expire(now int64) (n Expired, err error) {
 	p.mu.RLock()
 	ids := slices.Collect(maps.Keys(p.mu.groups))
@@ -100,7 +98,7 @@ func (p *partition) expire(now int64) (n Expired, err error) {
 	return n, nil
 }
 
-// removeExpired looks again, when nothing is in flight.
+// removeExpired repeats the scan with no commit in flight, and writes the tombstones.
 func (p *partition) removeExpired(ids []string, now int64) (n Expired, err error) {
 	err = p.update(func(e *encoder) error {
 		n = p.findExpiredLocked(e, ids, now)
@@ -151,7 +149,8 @@ func (g *group) expire(e *encoder, now int64, retention func(topic string) time.
 	return n
 }
 
-// expiryBase says from when on the age of an offset counts; nil if none expires.
+// expiryBase returns a function that gives the time from which an offset's age counts, or nil if no
+// offset expires.
 func (g *group) expiryBase() func(Committed) int64 {
 	committed := func(c Committed) int64 { return c.CommitTimestamp }
 	c := g.classic

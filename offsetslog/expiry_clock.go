@@ -29,8 +29,8 @@ func (c *expiryClock) start() {
 	c.origin = c.began.UnixMilli()
 }
 
-// now returns milliseconds since the epoch. A step is left out for the time retention: by
-// then, what was committed before it is due anyway.
+// now returns milliseconds since the epoch. A forward step is subtracted for the duration retention:
+// by then, offsets committed before it have expired anyway.
 func (c *expiryClock) now(retention time.Duration) int64 {
 	now := time.Now()
 	return c.at(now.UnixMilli(), now.Sub(c.began), retention)

@@ -10,9 +10,9 @@ type FetchRequest struct {
 	Group string
 	// Partitions are those asked for; nil means all that have one.
 	Partitions []TopicPartition
-	// RequireStable answers ErrUnstable where a transaction that has not ended has
-	// committed an offset, since the one before would have records read again that it
-	// has dealt with. Consumers that read committed records want that.
+	// RequireStable returns ErrUnstable for a partition to which an open transaction has committed an
+	// offset, since the older offset would make the consumer reprocess records. Use it with
+	// read-committed consumers.
 	RequireStable bool
 	// Member, if not nil, is checked in a consumer group: ErrUnknownMember, ErrStaleMemberEpoch.
 	Member *Member
@@ -103,8 +103,8 @@ func (g *group) fetch(tp TopicPartition, stable bool) Fetched {
 	return f
 }
 
-// fetchAll lists also those that have nothing but a pending offset, if stable ones are
-// required: leaving them out would say that there is none.
+// fetchAll returns all offsets of the group. With stable it includes partitions that have only a
+// pending offset, since omitting them would mean that they have none.
 func (g *group) fetchAll(stable bool) []Fetched {
 	if g == nil {
 		return nil

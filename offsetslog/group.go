@@ -32,8 +32,8 @@ func (s State) String() string {
 	return [...]string{"Empty", "PreparingRebalance", "CompletingRebalance", "Stable", "Dead", "Assigning", "Reconciling"}[s]
 }
 
-// classic is the membership of a group of the classic protocol. It is guarded by
-// partition.mu, and whoever may have to write a record holds partition.order, too.
+// classic is the membership of a group of the classic protocol. partition.mu guards it. Code that may
+// write a record must also hold partition.order.
 type classic struct {
 	state  State
 	before State // the state it was in before
@@ -50,14 +50,14 @@ type classic struct {
 	// known which.
 	subscribed map[string]struct{}
 
-	// leaderless: it was loaded with members, of which none knows that it leads.
+	// leaderless means that the group was loaded with members but without a leader.
 	leaderless bool
-	// newcomer: somebody has joined during the initial delay.
+	// newcomer means that a member joined during the initial delay.
 	newcomer bool
 	// toSync are the members that have not asked for their assignment.
 	toSync map[string]struct{}
-	// phase ends the time to join or to sync. phases counts how often it was set, so
-	// that one that comes late is known.
+	// phase is the timeout of the join or sync phase. phases increases whenever a phase ends, so that
+	// a timer that fires late can be ignored.
 	phase  *time.Timer
 	phases int
 }
@@ -89,7 +89,7 @@ func (m *member) count(sign int) {
 	}
 }
 
-// size is about what the member takes in the record of its group.
+// size estimates the member's bytes in the group's record.
 func (m *member) size() int {
 	return largestMetadata(m.protocols) + len(m.id) + len(m.clientID) + len(m.instanceID)
 }
@@ -134,8 +134,7 @@ func newClassic() *classic {
 	}
 }
 
-// loadedGroup is a group as its record tells of it.
-// (GroupMetadataManager.replay of GroupMetadataKey)
+// loadedGroup builds a group from its stored record. (GroupMetadataManager.replay of GroupMetadataKey)
 func loadedGroup(v GroupValue) *classic {
 	c := newClassic()
 	c.stateTimestamp = v.StateTimestamp
@@ -216,7 +215,8 @@ func (c *classic) add(m *member) {
 	}
 }
 
-// remove takes a member out, who is told why if it waits. Another becomes the leader.
+// remove removes a member, and fails its pending join or sync with why. If it was the leader, another
+// member takes over.
 func (c *classic) remove(m *member, why error) {
 	m.reply(JoinResult{}, why)
 	m.replySync(nil, why)
@@ -246,8 +246,8 @@ func (c *classic) rebalanceTimeout() (d time.Duration) {
 	return d
 }
 
-// supports reports whether there is a protocol that all members have, and one who
-// has these. (ClassicGroup.supportsProtocols)
+// supports reports whether a joining member with these protocols shares one with all current members.
+// (ClassicGroup.supportsProtocols)
 func (c *classic) supports(protocolType string, protocols []Protocol) bool {
 	if c.state == Empty {
 		return protocolType != "" && len(protocols) > 0
@@ -258,8 +258,8 @@ func (c *classic) supports(protocolType string, protocols []Protocol) bool {
 // common reports whether all members have a protocol.
 func (c *classic) common(protocol string) bool { return c.totals.knowing[protocol] == len(c.members) }
 
-// choose returns the protocol that most members like best of those that all have. Of
-// several it is the first by name. (ClassicGroup.selectProtocol)
+// choose returns the protocol that most members prefer, among those that all support. Ties go to the
+// first by name. (ClassicGroup.selectProtocol)
 func (c *classic) choose() string {
 	votes := map[string]int{}
 	for _, m := range c.members {
@@ -291,8 +291,8 @@ func (c *classic) nextGeneration() {
 	c.learnSubscriptions()
 }
 
-// learnSubscriptions is ClassicGroup.computeSubscribedTopics: what one member is
-// subscribed to that cannot be decoded may be anything.
+// learnSubscriptions is ClassicGroup.computeSubscribedTopics. If any member's subscription cannot be
+// decoded, the group's topics are unknown.
 func (c *classic) learnSubscriptions() {
 	c.subscribed = nil
 	if c.protocolType != ConsumerProtocol || len(c.members) > 0 && c.protocol == nil {
@@ -330,7 +330,7 @@ func (m *member) metadata(protocol string) []byte {
 	return nil
 }
 
-// matches reports whether the member says nothing new.
+// matches reports whether the member's protocols and metadata are unchanged.
 func (m *member) matches(protocols []Protocol) bool {
 	return slices.EqualFunc(m.protocols, protocols, func(a, b Protocol) bool {
 		return a.Name == b.Name && string(a.Metadata) == string(b.Metadata)
@@ -352,8 +352,8 @@ func (m *member) replySync(assignment []byte, err error) {
 	}
 }
 
-// heard begins the member's session anew.
-func (m *member) heard() {
+// renewSession restarts the member's session timeout.
+func (m *member) renewSession() {
 	m.deadline = time.Now().Add(m.sessionTimeout)
 	if m.session != nil {
 		m.session.Reset(m.sessionTimeout)

@@ -12,27 +12,27 @@ import (
 	"github.com/seglog/seglog/internal/waiting"
 )
 
-// Protocol is a way to assign that a member knows, and what it has to say about it. For
-// consumers the name is that of an assignor and the metadata an encoded Subscription.
+// Protocol is an assignment protocol that a member supports, with its metadata. For consumers the name
+// is that of an assignor and the metadata an encoded Subscription.
 type Protocol struct {
 	Name     string
 	Metadata []byte
 }
 
-// JoinRequest is a wish to be a member of a group.
+// JoinRequest asks to join a group.
 type JoinRequest struct {
 	Group string
 	// MemberID is "" for a new member.
 	MemberID string
-	// NewMemberID is the id that a new member gets, if a server has told it one (KIP-394).
-	// The default, and the fallback if the id is taken, is a random one.
+	// NewMemberID is the id for a new member, if a server has already offered it one (KIP-394). The
+	// default, and the fallback if the id is taken, is a random one.
 	NewMemberID string
-	// InstanceID makes a static member, who keeps its assignment when it comes back
-	// within the session timeout (KIP-345).
+	// InstanceID makes the member static: it keeps its assignment if it rejoins within the session
+	// timeout (KIP-345).
 	InstanceID string
 	// ClientID and ClientHost are shown to operators.
 	ClientID, ClientHost string
-	// SessionTimeout is after how long without a heartbeat the member is gone. 0 means
+	// SessionTimeout is how long the member may go without a heartbeat before it is removed. 0 means
 	// 45 seconds.
 	SessionTimeout time.Duration
 	// RebalanceTimeout is how long the member may take to join again in a rebalance.
@@ -45,14 +45,14 @@ type JoinRequest struct {
 	Protocols []Protocol
 }
 
-// JoinResult is a member's place in a generation of its group.
+// JoinResult describes the generation that a member has joined.
 type JoinResult struct {
 	Member
 	// Protocol is the one that was chosen.
 	ProtocolType, Protocol string
 	// Leader is the id of the member that assigns.
 	Leader string
-	// Members are all of the group if this is the leader.
+	// Members lists all members of the group. Only the leader gets it.
 	Members []JoinedMember
 	// SkipAssignment: the leader is a static member that came back, and nothing is to
 	// be assigned again (KIP-814).
@@ -70,23 +70,22 @@ type JoinedMember struct {
 // IsLeader reports whether the member has to assign.
 func (r JoinResult) IsLeader() bool { return r.ID == r.Leader }
 
-// JoinGroup makes or keeps somebody a member of a group of the classic protocol. It
-// waits for all others to join, or for the rebalance timeout, which excludes who has
-// not. Then SyncGroup has to be called, by the leader with the assignments. If ctx ends
-// a new member is forgotten. An empty consumer or streams group becomes a classic one.
-// In a consumer group with members, nobody waits or leads: see ConsumerHeartbeat.
+// JoinGroup joins or rejoins a group of the classic protocol. It waits until all other members have
+// joined, or until the rebalance timeout removes those that have not. The member must then call
+// SyncGroup; the leader passes the assignments. If ctx ends, a new member is removed. An empty
+// consumer or streams group becomes a classic one. In a consumer group with members, there is no wait
+// and no leader: see ConsumerHeartbeat.
 //
-// A member has to join again whenever Heartbeat, Commit or SyncGroup says
-// ErrRebalancing or ErrIllegalGeneration, and as a new one after ErrUnknownMember. No
-// one is asked to come back with the id it got, as a broker does (KIP-394): who waits
-// here is known to be alive.
-// (GroupMetadataManager.classicGroupJoin)
+// A member must rejoin whenever Heartbeat, Commit or SyncGroup returns ErrRebalancing or
+// ErrIllegalGeneration, and join as a new member after ErrUnknownMember. Unlike a broker (KIP-394),
+// JoinGroup does not ask a new member to retry with an assigned id: a caller that waits here is known
+// to be alive. (GroupMetadataManager.classicGroupJoin)
 func (s *Store) JoinGroup(ctx context.Context, r JoinRequest) (JoinResult, error) {
 	if r.Group == "" {
 		return JoinResult{}, ErrInvalidGroupID
 	}
-	if s.dir != nil { // refuses what fits no group, before it is copied
-		if err := new(classic).hasRoomFor(&r, s.dir.TopicOptions(Topic).MaxMessageBytes); err != nil {
+	if s.dir != nil { // reject oversized metadata before it is copied
+		if err := new(classic).checkRecordSize(&r, s.dir.TopicOptions(Topic).MaxMessageBytes); err != nil {
 			return JoinResult{}, err
 		}
 	}
@@ -109,7 +108,7 @@ func (s *Store) JoinGroup(ctx context.Context, r JoinRequest) (JoinResult, error
 	select {
 	case reply := <-wait:
 		if r.InstanceID != "" && r.MemberID == "" && reply.err == nil {
-			reply.err = p.settleAll(ctx) // its new id may have been written
+			reply.err = p.awaitAllApplied(ctx) // its new id may have been written
 		}
 		return reply.result, reply.err
 	case <-ctx.Done():
@@ -145,7 +144,7 @@ func (s *Store) CheckJoin(ctx context.Context, r JoinRequest) error {
 // maxTimeout is the longest that can be stored: 32 bits of milliseconds.
 const maxTimeout = math.MaxInt32 * time.Millisecond
 
-// complete checks the request, and puts in what was left out.
+// complete validates the request and fills in defaults.
 func (r *JoinRequest) complete(opts Options) error {
 	if r.SessionTimeout == 0 {
 		r.SessionTimeout = 45 * time.Second
@@ -172,7 +171,7 @@ func (r *JoinRequest) complete(opts Options) error {
 	return nil
 }
 
-// join lets somebody in, who then waits for the reply.
+// join admits a member and returns the channel on which its reply arrives.
 func (p *partition) join(r *JoinRequest) (*member, chan joinReply, error) {
 	p.lock()
 	defer p.unlock()
@@ -200,7 +199,7 @@ func (p *partition) join(r *JoinRequest) (*member, chan joinReply, error) {
 		}()
 	}
 	c := g.classic
-	if err := c.hasRoomFor(r, p.store.dir.TopicOptions(Topic).MaxMessageBytes); err != nil {
+	if err := c.checkRecordSize(r, p.store.dir.TopicOptions(Topic).MaxMessageBytes); err != nil {
 		return nil, nil, err
 	}
 	switch {
@@ -243,9 +242,9 @@ func answered(result JoinResult) chan joinReply {
 	return wait
 }
 
-// hasRoomFor refuses a member whose metadata would not fit the record of the group. That
-// record could not be written, and no member would get an assignment.
-func (c *classic) hasRoomFor(r *JoinRequest, limit int) error {
+// checkRecordSize rejects a member whose metadata would not fit the record of the group. That record
+// could not be written, and no member would get an assignment.
+func (c *classic) checkRecordSize(r *JoinRequest, limit int) error {
 	total := c.totals.bytes + largestMetadata(r.Protocols) + 2*(len(r.ClientID)+len(r.InstanceID))
 	if replaced := cmp.Or(c.members[r.MemberID], c.members[c.static[r.InstanceID]]); replaced != nil {
 		total -= replaced.size()
@@ -264,7 +263,7 @@ func newMemberID(r *JoinRequest) string {
 	return r.ClientID + "-" + rand.Text()
 }
 
-// update takes what a member says, who waits from now on.
+// update copies a join request into the member, and marks it as waiting for a reply.
 func (m *member) update(r *JoinRequest) chan joinReply {
 	m.reply(JoinResult{}, ErrRebalancing) // to an earlier call, which nobody waits for
 	m.count(-1)
@@ -288,8 +287,9 @@ func (c *classic) accepts(id string, most int) bool {
 	}
 }
 
-// rejoin is for who is a member already. In a generation that has begun, one who says
-// nothing new is told where it is; the leader can have a new one.
+// rejoin handles a join from an existing member. If the generation has begun and the member's
+// protocols are unchanged, it gets the current generation. The leader of a stable group always
+// triggers a rebalance.
 func (p *partition) rejoin(g *group, r *JoinRequest) (*member, chan joinReply, error) {
 	c := g.classic
 	if err := c.check(&Member{ID: r.MemberID, InstanceID: r.InstanceID}); err != nil {
@@ -307,8 +307,8 @@ func (p *partition) rejoin(g *group, r *JoinRequest) (*member, chan joinReply, e
 	}
 }
 
-// comeBack gives a static member that has lost its id a new one, and its place. The
-// generation stays if nothing else changes.
+// comeBack replaces a static member that rejoins without its id. It gets a new id and keeps its
+// assignment. The generation stays if nothing else changes.
 // (GroupMetadataManager.updateStaticMemberThenRebalanceOrCompleteJoin)
 func (p *partition) comeBack(g *group, old *member, r *JoinRequest) (*member, chan joinReply, error) {
 	c := g.classic
@@ -346,7 +346,7 @@ func (c *classic) assignments() map[string][]byte {
 	return all
 }
 
-// joined is what a member is told about the generation.
+// joined returns the member's JoinResult for the current generation.
 func (c *classic) joined(m *member) JoinResult {
 	r := JoinResult{
 		Member:       Member{ID: m.id, InstanceID: m.instanceID, Generation: c.generation},
@@ -360,8 +360,8 @@ func (c *classic) joined(m *member) JoinResult {
 	return r
 }
 
-// giveUp is for who does not wait for its reply any more, which may have come all the
-// same.
+// giveUp cancels a join whose caller has stopped waiting. If the reply has already arrived, it returns
+// that instead.
 func (p *partition) giveUp(id string, m *member, wait chan joinReply, isNew bool) (reply joinReply, ok bool) {
 	p.lock()
 	defer p.unlock()
@@ -375,7 +375,7 @@ func (p *partition) giveUp(id string, m *member, wait chan joinReply, isNew bool
 		return reply, false
 	}
 	m.reply(JoinResult{}, context.Canceled) // nobody reads it
-	m.heard()
+	m.renewSession()
 	if isNew && m.instanceID == "" {
 		p.removeMember(g, m, ErrUnknownMember)
 	}

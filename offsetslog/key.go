@@ -60,8 +60,8 @@ func (t KeyType) hasMember() bool {
 	return false
 }
 
-// isMember reports whether it says that there is a member, isGroup that there is a
-// group, and isAssignment what a member has; of all newer protocols.
+// isMember reports whether the key is a member's metadata record, in any of the newer protocols.
+// isGroup and isAssignment do the same for a group and for a member's current assignment.
 func (t KeyType) isMember() bool {
 	return t == ConsumerGroupMemberKey || t == ShareGroupMemberKey || t == StreamsGroupMemberKey
 }
@@ -108,9 +108,9 @@ func (tp TopicPartition) String() string {
 	return tp.Topic[:min(len(tp.Topic), most)] + "-" + strconv.Itoa(int(tp.Partition))
 }
 
-// ParseKey decodes a key. Of a type that is not Known it decodes nothing but the
-// type, which is no error. A key that is none is a *DecodeError.
-// (OffsetCommitKey.json, GroupMetadataKey.json and their neighbours)
+// ParseKey decodes a key. For a type that is not Known it decodes only the type, and returns no error.
+// A malformed key is a *DecodeError. (OffsetCommitKey.json, GroupMetadataKey.json and their
+// neighbours)
 func ParseKey(b []byte) (Key, error) {
 	k, err := viewKey(b)
 	if err != nil {
@@ -148,7 +148,7 @@ func viewKey(b []byte) (k keyView, err error) {
 	return k, r.End()
 }
 
-// String tells the type and what it is about.
+// String returns the key's type and fields.
 func (k Key) String() string {
 	switch {
 	case k.Type.IsOffset():
@@ -179,9 +179,9 @@ func (k Key) Append(dst []byte) []byte {
 	return dst
 }
 
-// PartitionFor is the partition of __consumer_offsets that a group's records lie in:
-// the hash that Java's String has, of UTF-16 code units, without its sign, modulo the
-// number of partitions, which must be above 0. (GroupCoordinatorService.partitionFor, Utils.abs)
+// PartitionFor returns the partition of __consumer_offsets that holds a group's records: the absolute
+// value of Java's String.hashCode (over UTF-16 code units), modulo the number of partitions, which
+// must be above 0. (GroupCoordinatorService.partitionFor, Utils.abs)
 func PartitionFor(group string, partitions int32) int32 {
 	var h int32
 	for _, c := range group {
@@ -193,7 +193,7 @@ func PartitionFor(group string, partitions int32) int32 {
 		h = 31*h + c
 	}
 	if h < 0 {
-		h = -h // of the smallest number itself: see below
+		h = -h // MinInt32 stays negative: see below
 	}
 	if h < 0 {
 		h = 0

@@ -15,7 +15,7 @@ func (s *Store) LeaveGroup(ctx context.Context, group string, m Member) error {
 	if err := p.leave(group, m); err != nil {
 		return err
 	}
-	return p.settleAll(ctx)
+	return p.awaitAllApplied(ctx)
 }
 
 func (p *partition) leave(group string, m Member) error {
@@ -40,7 +40,7 @@ func (p *partition) leave(group string, m Member) error {
 	return nil
 }
 
-// removeMember takes a member out and has the others go on.
+// removeMember removes a member, and starts or continues a rebalance for the others.
 // (removeMemberAndUpdateClassicGroup)
 func (p *partition) removeMember(g *group, m *member, why error) {
 	c := g.classic
@@ -53,12 +53,11 @@ func (p *partition) removeMember(g *group, m *member, why error) {
 	}
 }
 
-// RemoveMembers takes all members out of a group, of any type, as if their sessions had
-// ended, and returns when that is on disk. It is for members that are known to be gone,
-// as those of a broker that has stopped; until their sessions end they keep a group from
-// being reset or deleted. A member that is there after all learns from its next request
-// that it is none, joins again, and begins where the offsets of the group say.
-// ErrGroupNotFound says that there is no such group.
+// RemoveMembers removes all members from a group of any type, as if their sessions had expired, and
+// returns when that is on disk. Use it for members that are known to be gone, such as those of a
+// stopped broker: until their sessions expire, they keep the group from being reset or deleted. A
+// member that is still alive learns of its removal on its next request, rejoins, and resumes from the
+// committed offsets. It returns ErrGroupNotFound if the group does not exist.
 func (s *Store) RemoveMembers(ctx context.Context, group string) error {
 	p, err := s.group(ctx, Read, group)
 	if err != nil {

@@ -200,7 +200,7 @@ func (l *Lag) measure(log *seglog.Log) {
 	}
 }
 
-// data returns the log that offsets of a partition are about.
+// data returns the log of the partition that an offset refers to.
 func (s *Store) data(tp TopicPartition) (*seglog.Log, error) {
 	log, err := s.logs.Partition(tp.Topic, tp.Partition)
 	if errors.Is(err, seglog.ErrNoPartition) {

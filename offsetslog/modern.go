@@ -20,7 +20,7 @@ type modern struct {
 	timers   map[string]*time.Timer // each removes a member of consumer when it is overdue
 }
 
-// kind is told by the records that there are.
+// kind derives the group's type from the keys of its records.
 func (g *modern) kind() GroupType {
 	if len(g.timers) > 0 {
 		return ConsumerGroup
@@ -36,11 +36,10 @@ func (g *modern) kind() GroupType {
 	return ConsumerGroup
 }
 
-// removals lists the keys whose removal takes all of a group away, or no more than its
-// members, in an order in which a broker can load them: what a member has before the
-// member, and the group itself last. It takes a log for unreadable otherwise.
-// (ConsumerGroup.createGroupTombstoneRecords and those of ShareGroup and StreamsGroup,
-// GroupMetadataManager.replay)
+// removals lists the keys to tombstone in order to remove a group, or only its members. The order is
+// the one that a broker requires to load the log: a member's assignments before the member, and the
+// group itself last. (ConsumerGroup.createGroupTombstoneRecords and those of ShareGroup and
+// StreamsGroup, GroupMetadataManager.replay)
 func (g *modern) removals(onlyMembers bool) []string {
 	var keys []string
 	for key := range g.keys {
@@ -55,7 +54,7 @@ func (g *modern) removals(onlyMembers bool) []string {
 	return keys
 }
 
-// removalRank is the higher the earlier a record goes.
+// removalRank orders tombstones: higher ranks are removed first.
 func removalRank(key string) KeyType {
 	k, _ := viewKey([]byte(key))
 	if k.kind.isGroup() {

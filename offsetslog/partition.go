@@ -13,13 +13,13 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// partition is one partition of the topic: its log, and the state that comes of it.
+// partition is one partition of the topic: its log, and the state replayed from it.
 type partition struct {
 	store *Store
 	n     int32
 	log   atomic.Pointer[seglog.Log] // nil until it is opened, or made
 
-	// loading is held by who loads; loaded is set once.
+	// loading is held by the goroutine that loads the partition; loaded is set once.
 	loading sync.Mutex
 	loaded  atomic.Bool
 
@@ -31,8 +31,8 @@ type partition struct {
 	mu struct {
 		sync.RWMutex
 		*state
-		// queue has what was appended and is not known to be on disk, in the order of
-		// the log. Its effect is not part of state yet.
+		// queue holds the changes that are appended but not yet known to be durable, in log order.
+		// They are not applied to state yet.
 		queue       []change
 		undecodable int
 		damaged     int
@@ -47,7 +47,7 @@ type change struct {
 	base, last int64
 	producerID int64
 	records    *encoder // nil if there is nothing to replay
-	// ends: it is the end of a transaction.
+	// ends marks the end of a transaction.
 	ends   bool
 	result seglog.TransactionResult
 }
@@ -60,7 +60,7 @@ func newPartition(s *Store, n int32, exists bool) *partition {
 	return p
 }
 
-// lock takes both locks, for what may write a record.
+// lock takes p.order and then p.mu, for code that may write a record.
 func (p *partition) lock() {
 	p.order.Lock()
 	p.mu.Lock()
@@ -71,8 +71,8 @@ func (p *partition) unlock() {
 	p.order.Unlock()
 }
 
-// ready loads the partition if it was not. If somebody is about it that is ErrLoading,
-// or waited for.
+// ready loads the partition if necessary. If another goroutine is loading it, ready waits if wait is
+// set, and returns ErrLoading otherwise.
 func (p *partition) ready(ctx context.Context, wait bool) error {
 	if p.store.closed.Load() {
 		return ErrNotAvailable
@@ -101,7 +101,7 @@ func (p *partition) ready(ctx context.Context, wait bool) error {
 // maxProblems is how many problems are kept for Stats.
 const maxProblems = 20
 
-// load replays the log. Damage and what cannot be decoded is counted and passed over.
+// load replays the log. It counts and skips damage and undecodable records.
 func (p *partition) load(ctx context.Context) error {
 	log, err := p.store.logs.Partition(Topic, p.n)
 	if errors.Is(err, seglog.ErrNoPartition) {
@@ -120,7 +120,7 @@ func (p *partition) load(ctx context.Context) error {
 		return err
 	}
 	if end := log.Offsets(); end.Durable < end.End && p.store.opts.Sync != seglog.SyncNever && p.store.dir != nil {
-		if err := log.Sync(); err != nil { // what is shown must not go in a crash
+		if err := log.Sync(); err != nil { // offsets that are served must survive a crash
 			return err
 		}
 	}
@@ -144,12 +144,12 @@ func (p *partition) load(ctx context.Context) error {
 	return nil
 }
 
-// errElsewhere: there is no such partition in the directory, but somewhere.
+// errElsewhere means that the partition exists, but not in this directory.
 var errElsewhere = errors.New("the partition is not in this directory")
 
-// checkPlace looks whether the groups of a log belong there. If more than a quarter do not,
-// the topic has another number of partitions: even of half as many, half the groups are
-// elsewhere. A few are somebody's mistake, which costs no other group.
+// checkPlace checks that the groups of a log hash to this partition. If more than a quarter do not,
+// the topic has a different partition count: even a count that is off by a factor of two misplaces
+// half the groups. A few misplaced groups are tolerated, so that they do not block the others.
 func (p *partition) checkPlace(s *state) error {
 	e := MisplacedError{Partition: p.n, Partitions: int32(len(p.store.partitions)), Groups: len(s.groups)}
 	for id := range s.groups {
@@ -173,9 +173,9 @@ type loader struct {
 	problems    []error
 }
 
-// catchUp replays the log up to its end. If somebody else may write to it meanwhile, the
-// end must not have moved on behind it: a commit that was not read yet may be gone by
-// then, cleaned for the sake of a later one. (CoordinatorLoaderImpl.load)
+// catchUp replays the log up to its end. If another process may be writing, it repeats until the end
+// stops moving: compaction may have removed an unread commit in favour of a later one past the old
+// end. (CoordinatorLoaderImpl.load)
 func (l *loader) catchUp(ctx context.Context, log *seglog.Log, others bool) error {
 	from := log.Offsets().Start
 	for {
@@ -242,7 +242,7 @@ func (l *loader) batch(b record.Batch) {
 	}
 }
 
-// control looks for markers. Others are those of a newer broker, and mean nothing here.
+// control applies transaction markers. Other control records come from newer brokers and are ignored.
 func (l *loader) control(b record.Batch, r *record.Record) {
 	t, _, err := record.ParseControl(r.Key)
 	if err != nil {
@@ -265,7 +265,7 @@ func (p *partition) writable() (*seglog.Log, error) {
 	}
 	log, err := dir.CreatePartition(Topic, p.n, &seglog.CreateOptions{TopicID: p.store.opts.TopicID})
 	if errors.Is(err, seglog.ErrPartitionExists) {
-		log, err = dir.Partition(Topic, p.n) // the try before has failed behind it
+		log, err = dir.Partition(Topic, p.n) // an earlier attempt failed after creating it
 	}
 	if err != nil {
 		return nil, coordinatorError(err)
@@ -276,8 +276,8 @@ func (p *partition) writable() (*seglog.Log, error) {
 
 var never = seglog.SyncNever
 
-// append writes records as one batch and takes their effect, and e, over. It returns
-// the last offset, for settle. order must be held.
+// append writes the records of e as one batch, queues their effect, and takes ownership of e. It
+// returns the last offset, for awaitApplied. order must be held.
 func (p *partition) append(e *encoder, producer *seglog.Producer) (last int64, err error) {
 	log, err := p.writable()
 	if err != nil {
@@ -305,8 +305,8 @@ func (p *partition) enqueue(c change) {
 	}
 }
 
-// settle waits until everything up to last is on disk, and applies it.
-func (p *partition) settle(ctx context.Context, last int64) error {
+// awaitApplied waits until everything up to last is on disk, and applies it.
+func (p *partition) awaitApplied(ctx context.Context, last int64) error {
 	if p.store.opts.Sync == seglog.SyncNever {
 		return nil // applied when it was appended
 	}
@@ -350,12 +350,12 @@ func (p *partition) applyOneLocked(c change) {
 	c.records.free()
 }
 
-// drain has everything that was appended on disk, and applied. order must be held, so
-// that nothing follows.
-func (p *partition) drain() error { return p.settleAll(context.Background()) }
+// drain waits until everything appended is durable and applied. order must be held, so that no new
+// append can follow.
+func (p *partition) drain() error { return p.awaitAllApplied(context.Background()) }
 
-// settleAll is settle for everything that was appended so far.
-func (p *partition) settleAll(ctx context.Context) error {
+// awaitAllApplied is awaitApplied for everything that was appended so far.
+func (p *partition) awaitAllApplied(ctx context.Context) error {
 	p.mu.RLock()
 	n := len(p.mu.queue)
 	var last int64
@@ -366,11 +366,11 @@ func (p *partition) settleAll(ctx context.Context) error {
 	if n == 0 {
 		return nil
 	}
-	return p.settle(ctx, last)
+	return p.awaitApplied(ctx, last)
 }
 
-// update lets decide look at a state with nothing in flight, and writes the records that
-// it adds to e. decide runs with both locks held.
+// update drains the queue, calls decide with p.order and p.mu held, and writes the records that decide
+// adds to e.
 func (p *partition) update(decide func(e *encoder) error) error {
 	p.order.Lock()
 	defer p.order.Unlock()
@@ -391,7 +391,7 @@ func (p *partition) update(decide func(e *encoder) error) error {
 	return p.write(e)
 }
 
-// maxRemoval bounds the batches of tombstones, which come in any number.
+// maxRemoval limits the bytes in a batch of tombstones, whose number is unbounded.
 const maxRemoval = 256 << 10
 
 // write appends records in as many batches as needed, waits for the disk, applies them
@@ -431,7 +431,7 @@ func (p *partition) write(e *encoder) error {
 	return err
 }
 
-// coordinatorError says in Kafka's words why a log has refused records.
+// coordinatorError maps an error of the log to Kafka's coordinator error.
 // (CoordinatorOperationExceptionHelper, OffsetMetadataManager)
 func coordinatorError(err error) error {
 	switch {

@@ -9,21 +9,21 @@ import (
 // ConsumerProtocol is the protocol type of groups of consumers.
 const ConsumerProtocol = "consumer"
 
-// Subscription is what a consumer tells its group when it joins.
+// Subscription is the metadata that a consumer sends when it joins a group.
 type Subscription struct {
 	Topics   []string
 	UserData []byte // nil is null
 	// Owned are the partitions it still has, from version 1 on.
 	Owned []TopicPartition
-	// Generation is the one it has them from, from version 2 on, else -1.
+	// Generation is the generation in which it got them, from version 2 on, else -1.
 	Generation int32
 	// Rack is where it is, from version 3 on; nil is not known.
 	Rack *string
 }
 
 // ParseSubscription decodes the subscription of a member of a group of consumers
-// (ConsumerProtocolSubscription.json). Of versions newer than 3 it decodes what version
-// 3 has. UserData is that of b.
+// (ConsumerProtocolSubscription.json). For versions above 3 it decodes the fields of version 3.
+// UserData aliases b.
 func ParseSubscription(b []byte) (s Subscription, err error) {
 	r := newReader("subscription", b)
 	version := r.protocolVersion()
@@ -64,7 +64,7 @@ type Assignment struct {
 }
 
 // ParseAssignment decodes the assignment of a member of a group of consumers
-// (ConsumerProtocolAssignment.json), of any version. UserData is that of b.
+// (ConsumerProtocolAssignment.json), of any version. UserData aliases b.
 func ParseAssignment(b []byte) (a Assignment, err error) {
 	r := newReader("assignment", b)
 	r.protocolVersion()
@@ -73,16 +73,15 @@ func ParseAssignment(b []byte) (a Assignment, err error) {
 	return a, r.Err
 }
 
-// AppendTo appends the encoded assignment to dst, in version 0, which all later ones
-// are the same as.
+// AppendTo appends the encoded assignment to dst, in version 0. Later versions have the same fields.
 func (a Assignment) AppendTo(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint16(dst, 0)
 	dst = appendPartitions(dst, a.Partitions)
 	return appendNullableBytes(dst, a.UserData)
 }
 
-// protocolVersion reads a version. What is newer than all we know begins as the newest
-// of those, and may go on after it.
+// protocolVersion reads a version. Unknown newer versions are accepted: they begin with the fields of
+// the newest known one.
 func (r *reader) protocolVersion() int16 {
 	version := r.Int16("version")
 	if r.Err == nil && version < 0 {

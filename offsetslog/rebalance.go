@@ -17,8 +17,8 @@ func (p *partition) rebalance(g *group) {
 	}
 }
 
-// prepareRebalance asks all members to join. An empty group gives others some time to
-// come, too.
+// prepareRebalance asks all members to rejoin. A group that was empty first waits the initial delay
+// for more members.
 func (p *partition) prepareRebalance(g *group) {
 	c := g.classic
 	if c.state == CompletingRebalance {
@@ -51,8 +51,8 @@ func (p *partition) delayInitial(g *group, delay, remaining time.Duration) {
 	})
 }
 
-// schedule has do called, with both locks held, unless the phase of the group ends
-// before.
+// schedule calls do after a delay, on a timer goroutine with p.order and p.mu held, unless the group's
+// phase ends first.
 func (p *partition) schedule(g *group, after time.Duration, do func(*group)) {
 	c := g.classic
 	c.endPhase()
@@ -79,8 +79,8 @@ func (p *partition) maybeCompleteJoin(g *group) {
 	}
 }
 
-// completeJoin begins a generation of those that have joined, and of static members,
-// whom the session timeout alone removes.
+// completeJoin starts a generation with the members that have joined, plus the static members, which
+// only the session timeout removes.
 func (p *partition) completeJoin(g *group) {
 	c := g.classic
 	c.endPhase()
@@ -101,7 +101,7 @@ func (p *partition) completeJoin(g *group) {
 	}
 	for _, m := range c.members {
 		m.reply(c.joined(m), nil)
-		m.heard()
+		m.renewSession()
 		c.toSync[m.id] = struct{}{}
 	}
 	p.schedule(g, c.rebalanceTimeout(), p.expireSync)
@@ -136,9 +136,8 @@ func (p *partition) expireSync(g *group) {
 	p.prepareRebalance(g)
 }
 
-// writeGroup writes the record of a group. If that fails what is stored of it is of an
-// earlier generation, whose members are gone and will be found to be so. It returns the
-// last offset for settle.
+// writeGroup writes the record of a group, and returns the last offset for awaitApplied. If the write
+// fails, the log keeps an earlier generation, whose members time out after the next load.
 func (p *partition) writeGroup(g *group, assignments map[string][]byte) (last int64, err error) {
 	e := newEncoder()
 	defer e.free()
@@ -147,8 +146,8 @@ func (p *partition) writeGroup(g *group, assignments map[string][]byte) (last in
 	return g.written, err
 }
 
-// appendMembership appends records as one batch. They are not replayed: the caller changes
-// the group itself. Both locks must be held.
+// appendMembership appends records as one batch. They are not replayed: the caller changes the group
+// itself. p.order and p.mu must be held.
 func (p *partition) appendMembership(g *group, e *encoder) error {
 	log, err := p.writable()
 	if err != nil {

@@ -10,8 +10,8 @@ import (
 	"github.com/seglog/seglog"
 )
 
-// Target is a place that offsets can be reset to. The functions that return one are
-// named after the options of kafka-consumer-groups.sh.
+// Target is a position that offsets can be reset to. The functions that return one are named after the
+// options of kafka-consumer-groups.sh.
 type Target struct {
 	name string
 	// find returns the offset for a log, before it is compared with the log's bounds.
@@ -43,7 +43,7 @@ func ToOffset(offset int64) Target {
 	return Target{fmt.Sprintf("to offset %d", offset), func(*seglog.Log, Lag) (int64, error) { return offset, nil }}
 }
 
-// ShiftBy is so much above what is committed, or below; something must be.
+// ShiftBy is the committed offset plus n, which may be negative. It fails if nothing is committed.
 func ShiftBy(n int64) Target {
 	return Target{fmt.Sprintf("shift by %d", n), func(_ *seglog.Log, at Lag) (int64, error) {
 		if at.Offset < 0 {
@@ -67,7 +67,7 @@ func ToTime(t time.Time) Target {
 	}}
 }
 
-// ByDuration is ToTime of so long ago.
+// ByDuration is ToTime for d before now.
 func ByDuration(d time.Duration) Target {
 	t := ToTime(time.Now().Add(-d))
 	t.name = "by duration " + d.String()
@@ -87,11 +87,11 @@ func ToOffsets(offsets map[TopicPartition]int64) Target {
 // ResetRequest says which offsets of a group are moved where.
 type ResetRequest struct {
 	Group string
-	// Partitions are those meant; nil means all that have a committed offset.
+	// Partitions selects the partitions; nil means all that have a committed offset.
 	Partitions []TopicPartition
 	To         Target
-	// Clamp takes the nearest offset of the log for one that it does not hold, as
-	// Kafka's tool does. Otherwise that is ErrOutOfRange.
+	// Clamp replaces an offset outside the log with the nearest valid one, as Kafka's tool does.
+	// Otherwise such an offset is ErrOutOfRange.
 	Clamp bool
 	// Execute commits the offsets. Otherwise Reset only says what they would be.
 	Execute bool
@@ -99,8 +99,7 @@ type ResetRequest struct {
 
 // ResetRow is what becomes of one partition.
 type ResetRow struct {
-	// Lag is how it is before. Its Err, and Err below, are why the partition is left as
-	// it is.
+	// Before is the lag before the reset. If Err below is set, the partition is left unchanged.
 	Before Lag
 	// Offset is the new one, and Lag what will be left then; -1 with Err.
 	Offset, Lag int64
@@ -110,9 +109,9 @@ type ResetRow struct {
 	Err     error
 }
 
-// Reset moves the committed offsets of a group that has no members: ErrNonEmptyGroup. It
-// returns a row for each partition; those with an Err are left as they are, and all
-// others are one commit, of which the metadata says that it is a reset.
+// Reset moves the committed offsets of a group. It returns ErrNonEmptyGroup if the group has members.
+// It returns a row for each partition. Rows with an Err are left unchanged; all others form one
+// commit, whose metadata marks it as a reset.
 func (s *Store) Reset(ctx context.Context, r ResetRequest) ([]ResetRow, error) {
 	if r.To.find == nil {
 		return nil, fmt.Errorf("%w: no target", ErrInvalidRequest)
@@ -139,7 +138,7 @@ func (s *Store) Reset(ctx context.Context, r ResetRequest) ([]ResetRow, error) {
 		return rows, nil
 	}
 	if err = s.Commit(ctx, commit); errors.Is(err, ErrUnknownMember) {
-		err = ErrNonEmptyGroup // since it was looked at
+		err = ErrNonEmptyGroup // a member joined after the check
 	}
 	return rows, err
 }

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Heartbeat keeps a member's session alive; commits do, too. ErrRebalancing, which does
-// as well, says that it has to join again.
+// Heartbeat keeps a member's session alive, as commits do. ErrRebalancing means that the member must
+// rejoin; the session is renewed in that case too.
 func (s *Store) Heartbeat(ctx context.Context, group string, m Member) error {
 	p, err := s.group(ctx, Read, group)
 	if err != nil {
@@ -24,14 +24,15 @@ func (s *Store) Heartbeat(ctx context.Context, group string, m Member) error {
 	if err := g.mayAct(&m); err != nil {
 		return err
 	}
-	g.classic.members[m.ID].heard()
+	g.classic.members[m.ID].renewSession()
 	if g.classic.state == PreparingRebalance {
 		return ErrRebalancing
 	}
 	return nil
 }
 
-// beginSession watches over a member. Who waits in JoinGroup or SyncGroup lives.
+// beginSession starts a member's session timer. A member that is waiting in JoinGroup or SyncGroup
+// does not expire.
 func (p *partition) beginSession(g *group, m *member) {
 	c := g.classic
 	m.deadline = time.Now().Add(m.sessionTimeout)
@@ -45,8 +46,7 @@ func (p *partition) beginSession(g *group, m *member) {
 	})
 }
 
-// beginSessionsLocked gives the members that were loaded the time of a session to show
-// that they are there.
+// beginSessionsLocked gives each loaded member one session timeout to show that it is alive.
 func (p *partition) beginSessionsLocked() {
 	for _, g := range p.mu.groups {
 		if g.consumer() != nil {

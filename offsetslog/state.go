@@ -8,9 +8,9 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// state is what the records of one partition of __consumer_offsets come to. Loading
-// and committing both go through replay, so what is served after a commit is what is
-// served after a restart. Not safe for concurrent use.
+// state is the result of replaying one partition of __consumer_offsets. Loading and committing both go
+// through replay, so the Store serves the same after a commit as after a restart. Not safe for
+// concurrent use.
 type state struct {
 	groups map[string]*group
 	// open has the groups in which a producer has pending offsets.
@@ -30,15 +30,15 @@ func newState() *state {
 	}
 }
 
-// group is a consumer group. It is there as long as there is anything to say of it.
+// group is a consumer group. It exists as long as it has offsets or membership state.
 type group struct {
 	id      string
 	offsets table
 	// pending has the offsets that open transactions have committed, by producer id.
 	pending map[int64]*table
-	// old are the partitions that have a record of type OffsetKeyV0 in the log. To
-	// compaction it is another key, so it needs a tombstone of its own; otherwise the
-	// offset would be back once that of the newer key has gone.
+	// old holds the partitions that have a record of type OffsetKeyV0 in the log. Compaction treats
+	// that as a different key, so it needs its own tombstone. Otherwise the old offset would reappear
+	// once the newer key's tombstone is removed.
 	old map[TopicPartition]struct{}
 	// classic is nil for a group that only commits ("simple"), modern for all but
 	// those of the newer protocols.
@@ -135,8 +135,8 @@ func (s *state) remove(g *group, tp TopicPartition) {
 	}
 }
 
-// end ends the transaction of a producer. Of a partition's offsets the one whose
-// record is the last stays, whichever order the transactions ended in.
+// end ends the transaction of a producer. For each partition, the offset whose record is last in the
+// log wins, regardless of the order in which transactions end.
 // (OffsetMetadataManager.replayEndTransactionMarker)
 func (s *state) end(producerID int64, commit bool) {
 	for id := range s.open[producerID] {
@@ -177,8 +177,8 @@ func (s *state) replayGroup(k keyView, value []byte) error {
 	return nil
 }
 
-// replayModern keeps count of the members of groups of newer protocols. The key says
-// which group; what a member has been assigned begins with its epoch.
+// replayModern tracks the members of groups of newer protocols. The key names the group and the
+// member, and an assignment value begins with the member's epoch.
 func (s *state) replayModern(k keyView, key, value []byte) error {
 	if value == nil {
 		g := s.groups[string(k.group)]
@@ -224,7 +224,7 @@ func (s *state) group(id []byte) *group {
 	return g
 }
 
-// topic returns the one copy there is of a name.
+// topic interns a topic name.
 func (s *state) topic(name []byte) string {
 	if t, ok := s.topics[string(name)]; ok {
 		return t
@@ -234,7 +234,7 @@ func (s *state) topic(name []byte) string {
 	return t
 }
 
-// forgetMembers takes all members for gone.
+// forgetMembers drops all members from memory.
 func (s *state) forgetMembers() {
 	for _, g := range s.groups {
 		if c := g.classic; c != nil {

@@ -18,21 +18,18 @@ const Topic = "__consumer_offsets"
 // Options are the settings of a Store. The zero value is useful: every field left at
 // zero means Kafka's default for the broker setting it is named after.
 type Options struct {
-	// Partitions is offsets.topic.num.partitions: how many a new topic gets. 0 means
-	// 50, or for a topic that is there as many as it has; unless that cannot be told,
-	// since some are missing. It can never change: a group is found by it.
+	// Partitions is offsets.topic.num.partitions: the partition count of a new topic. 0 means 50, or
+	// the count of an existing topic, unless missing partitions make that ambiguous. It can never
+	// change, because it determines the partition of each group.
 	Partitions int32
-	// Elsewhere: partitions of the topic that are missing are elsewhere, in another
-	// directory of the broker or on another broker, and not merely unused. They are not
-	// made then, and groups that belong there get ErrNotCoordinator. Partitions must be
-	// given.
+	// Elsewhere means that missing partitions of the topic are in another log directory or on another
+	// broker, and not merely unused. They are not created, and their groups get ErrNotCoordinator.
+	// Partitions must be set.
 	Elsewhere bool
-	// MembersGone is for OpenReadOnly: groups are shown without the members that were
-	// written down, for a caller that knows that the broker which wrote them has stopped. In a
-	// Store that may write, RemoveMembers takes them out.
+	// MembersGone makes OpenReadOnly show groups without their stored members, for a caller that knows
+	// that the broker has stopped. In a writable Store, use RemoveMembers.
 	MembersGone bool
-	// TopicID is that of the topic, for partitions that are made. A broker in KRaft
-	// mode wants one.
+	// TopicID is the topic id for newly created partitions. A broker in KRaft mode requires one.
 	TopicID [16]byte
 	// Sync says what is on disk when a commit returns. The zero value is
 	// seglog.SyncAlways. With seglog.SyncNever a power loss may take the last commits;
@@ -77,19 +74,18 @@ type Options struct {
 	// or a third of ConsumerSessionTimeout if that is less.
 	ConsumerHeartbeatInterval time.Duration
 
-	// Authorize, if not nil, is asked first about everything that is done to a group,
-	// and its error refuses it, as ErrGroupAuthorization. It may be called from several
-	// goroutines at a time.
+	// Authorize, if not nil, is called before every operation on a group. An error rejects the
+	// operation with ErrGroupAuthorization. It may be called from several goroutines at a time.
 	Authorize func(op Operation, group string) error
-	// ExpireFailed, if not nil, is told why a round of Expire on the clock has failed.
-	// It is tried again at the next.
+	// ExpireFailed, if not nil, is called with the error of a failed background round of Expire. The
+	// next round tries again.
 	ExpireFailed func(error)
 }
 
 // NoMetadata as Options.MaxMetadata is offset.metadata.max.bytes=0.
 const NoMetadata = -1 << 31
 
-// Operation is what somebody wants to do with a group, for Options.Authorize.
+// Operation is a kind of access to a group, for Options.Authorize.
 type Operation int8
 
 // The operations, as Kafka's ACLs name them.
@@ -99,7 +95,8 @@ const (
 	Delete                    // remove offsets, or the group
 )
 
-// maxPartitions is more than anybody has: each takes memory from the beginning.
+// maxPartitions is far above any real count. It is limited because each partition takes memory from
+// the start.
 const maxPartitions = 100_000
 
 func (o Options) withDefaults() (Options, error) {
@@ -185,7 +182,7 @@ type Store struct {
 	clock      expiryClock
 
 	closed atomic.Bool
-	// ending is of Close; err is what it has returned.
+	// ending runs Close once and keeps its result.
 	ending struct {
 		sync.Once
 		err error
@@ -230,8 +227,8 @@ var inUse sync.Map
 // defaultPartitions is offsets.topic.num.partitions.
 const defaultPartitions = 50
 
-// open finds out how many partitions there are. The last one is made first and at
-// once, so that it always tells how many; the others when they are first written to.
+// open determines the partition count. The last partition is created immediately, so that the
+// directory always shows the count. The others are created on their first write.
 func (s *Store) open() error {
 	topic := s.dir.TopicOptions(Topic)
 	if topic.ReadOnly {
@@ -263,10 +260,10 @@ func (s *Store) open() error {
 	return nil
 }
 
-// count is how many partitions the topic has of which there are so many, the last of
-// them as given. A directory of a broker need not have the last one of all, and then
-// every group would be looked for in the wrong place; so nothing is guessed from a few
-// but what is the default. (What is loaded is checked as well: see MisplacedError.)
+// count infers the topic's partition count from the number of partitions present and the highest of
+// them. A broker's directory need not hold the last partition, and a wrong count would send every
+// group to the wrong partition. So from an incomplete set only the default count is inferred. (Loading
+// checks the count too: see MisplacedError.)
 func (o Options) count(are, last int32) (int32, error) {
 	n := last + 1
 	unfit := func(want string) (int32, error) {
@@ -290,22 +287,19 @@ func (o Options) count(are, last int32) (int32, error) {
 	}
 }
 
-// Logs is where a Store finds logs: those of its own topic, and those that offsets are
-// about. Of a partition that there is not it returns seglog.ErrNoPartition. A
-// *seglog.Dir is one.
+// Logs is where a Store finds logs: those of its own topic, and those that the offsets refer to. For a
+// missing partition it returns seglog.ErrNoPartition. *seglog.Dir implements it.
 type Logs interface {
 	Partition(topic string, n int32) (*seglog.Log, error)
 }
 
-// OpenReadOnly opens a store that shows what is in logs, and changes nothing: for a look
-// beside a running broker, or another process, at logs that were opened with
-// seglog.Options.ReadOnly. What would change something is refused with an error that
-// matches ErrNotCoordinator and seglog.ErrReadOnly. Members are shown as they were
-// written down, whether they are there or not, unless Options.MembersGone says that they
-// are not.
+// OpenReadOnly opens a store that reads logs and changes nothing. Use it next to a running broker or
+// another process, on logs opened with seglog.Options.ReadOnly. Changes are rejected with an error
+// that matches ErrNotCoordinator and seglog.ErrReadOnly. Members are shown as stored, alive or not,
+// unless Options.MembersGone is set.
 //
-// Each partition is as it was when it was loaded. There are as many as are told, since
-// some may be elsewhere. The logs are not closed by the Store.
+// Each partition is a snapshot from the time it was loaded. The caller gives the partition count,
+// since some partitions may be elsewhere. The Store does not close the logs.
 func OpenReadOnly(logs Logs, partitions int32, opts Options) (*Store, error) {
 	opts, err := opts.withDefaults()
 	if err == nil && (partitions < 1 || partitions > maxPartitions) {
@@ -324,10 +318,9 @@ func OpenReadOnly(logs Logs, partitions int32, opts Options) (*Store, error) {
 
 var errReadOnly = fmt.Errorf("%w: %w", ErrNotCoordinator, seglog.ErrReadOnly)
 
-// Close ends what the Store does on its own. A caller that waits in JoinGroup or SyncGroup gets
-// ErrNotAvailable, and so do later calls. Nothing needs to be written for a quick start,
-// but what Options.Sync has left unsynced is synced. Close again waits for the first one
-// and returns what that has returned.
+// Close stops the Store's background tasks. A caller that waits in JoinGroup or SyncGroup gets
+// ErrNotAvailable, and so do later calls. Close writes nothing, but fsyncs what Options.Sync has left
+// unsynced. A second Close waits for the first and returns the same result.
 func (s *Store) Close() error {
 	s.ending.Do(func() { s.ending.err = s.closeOnce() })
 	return s.ending.err
@@ -348,10 +341,9 @@ func (s *Store) closeOnce() error {
 // Partitions is how many partitions the topic has.
 func (s *Store) Partitions() int32 { return int32(len(s.partitions)) }
 
-// Load loads all partitions. There is no need to: each is loaded when it is first used,
-// by the call that does so, while others get ErrLoading meanwhile. The cost is that of
-// reading all of the log, and memory for what is live in it. It goes on when one fails,
-// and ends with ctx; the errors are joined.
+// Load loads all partitions. It is optional: the first call that uses a partition loads it, and
+// concurrent calls get ErrLoading. Loading reads the whole log, and takes memory for its live records.
+// Load continues if a partition fails, stops when ctx ends, and joins the errors.
 func (s *Store) Load(ctx context.Context) error {
 	return s.each(ctx, func(*partition) error { return nil })
 }
@@ -381,7 +373,7 @@ type Stats struct {
 	Groups int
 	// Offsets counts the committed ones, Pending those of open transactions.
 	Offsets, Pending int
-	// Skipped counts the records of kinds that are not interpreted that were loaded.
+	// Skipped counts, by type, the loaded records that are not interpreted.
 	Skipped map[KeyType]int64
 	// Undecodable counts the records that could not be decoded, and Damaged the
 	// stretches of the log that could not be read; both were passed over.
@@ -399,8 +391,7 @@ func (s *Store) Stats() Stats {
 	return st
 }
 
-// group checks what has to be checked of every request, and returns the partition of
-// the group, loaded.
+// group runs the checks common to all requests, and returns the group's partition, loaded.
 func (s *Store) group(ctx context.Context, op Operation, group string) (*partition, error) {
 	if len(group) > maxString {
 		return nil, fmt.Errorf("%w: %d bytes, the limit is %d", ErrInvalidGroupID, len(group), maxString)

@@ -52,7 +52,7 @@ func (p *partition) sync(r *SyncRequest) (wait chan syncReply, finish func(conte
 	if g.consumer() != nil {
 		assignment, err := p.syncConsumer(g, r)
 		written := g.written
-		return wait, func(ctx context.Context) { wait <- syncReply{assignment, p.settle(ctx, written)} }, err
+		return wait, func(ctx context.Context) { wait <- syncReply{assignment, p.awaitApplied(ctx, written)} }, err
 	}
 	if err := g.mayAct(&r.Member); err != nil {
 		return nil, nil, err
@@ -84,7 +84,7 @@ func (p *partition) sync(r *SyncRequest) (wait chan syncReply, finish func(conte
 	generation := c.generation
 	return wait, func(ctx context.Context) {
 		if failed == nil {
-			failed = p.settle(ctx, last)
+			failed = p.awaitApplied(ctx, last)
 		}
 		p.finishSync(g, c, generation, assignments, failed)
 	}, nil
@@ -113,13 +113,13 @@ func (c *classic) propagate(assignments map[string][]byte, err error) {
 		m.assignment = assignments[id]
 		if m.sync != nil {
 			m.replySync(m.assignment, err)
-			m.heard()
+			m.renewSession()
 		}
 	}
 }
 
-// mayAct checks who says that it is a member. It also works on nil, a group that does
-// not exist.
+// mayAct checks that m is a member of the current generation. g may be nil, for a group that does not
+// exist.
 func (g *group) mayAct(m *Member) error {
 	switch {
 	case g == nil || g.classic == nil:

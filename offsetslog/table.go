@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// table is a map of offsets by partition. Most groups read few partitions, and a Go map
-// has room for eight from the first one on; so the first few are a list. The zero value
-// is empty. It must not be changed while all goes on.
+// table maps partitions to offsets. Most groups read few partitions, and a Go map allocates eight
+// slots for its first entry, so small tables use a list. The zero value is empty. It must not be
+// changed during an iteration with all.
 type table struct {
 	few  []row
 	many map[TopicPartition]entry // instead of few, once there are more than maxFew
@@ -18,7 +18,7 @@ type row struct {
 	entry
 }
 
-// maxFew is up to where looking at all of a list is as quick as a map.
+// maxFew is the largest size at which a linear search is as fast as a map.
 const maxFew = 8
 
 func (t *table) len() int { return len(t.few) + len(t.many) }

@@ -19,8 +19,8 @@ type Producer struct {
 // a producer.
 type TransactionalCommitRequest struct {
 	Group string
-	// Member is nil for producers that do not know it: then nothing keeps one from
-	// committing that has lost its partitions to another (KIP-447).
+	// Member is nil if the producer does not know it. Then nothing fences a producer that has lost its
+	// partitions to another (KIP-447).
 	Member   *Member
 	Producer Producer
 	Offsets  []Commit
@@ -32,10 +32,10 @@ type sequence struct {
 	next  int32
 }
 
-// CommitTransactional commits offsets within a transaction, and returns when they are on
-// disk. They count once EndTransaction has ended it with seglog.Commit; until then
-// Fetch shows those before, or ErrUnstable. Errors are those of Commit, and those that
-// fence a producer: seglog.ErrInvalidProducerEpoch.
+// CommitTransactional commits offsets within a transaction, and returns when they are on disk. They
+// take effect once EndTransaction ends it with seglog.Commit; until then Fetch returns the previous
+// offsets, or ErrUnstable. Errors are those of Commit, and those that fence a producer:
+// seglog.ErrInvalidProducerEpoch.
 func (s *Store) CommitTransactional(ctx context.Context, r TransactionalCommitRequest) error {
 	if r.Group == "" {
 		return ErrInvalidGroupID
@@ -79,8 +79,8 @@ func (p *partition) commitTransactional(r *TransactionalCommitRequest, e *encode
 	return last, nil
 }
 
-// sequence is the number of the producer's next record. A broker writes 0 always, and
-// does not look; our log does. The log forgets no producer whose transaction is open.
+// sequence returns the sequence number of the producer's next record. A broker always writes 0 and
+// does not check it, but our log does. The log never expires a producer with an open transaction.
 func (p *partition) sequence(log *seglog.Log, producer Producer) (int32, error) {
 	if s, ok := p.sequences[producer.ID]; ok {
 		if s.epoch == producer.Epoch {
@@ -100,13 +100,12 @@ func (p *partition) sequence(log *seglog.Log, producer Producer) (int32, error) 
 	return 0, nil
 }
 
-// EndTransaction ends the transaction of a producer in the partition of a group, and
-// returns when that is on disk: the offsets that it has committed count now, each unless
-// a later one was committed meanwhile, or are dropped. Other groups of the partition are
-// part of the transaction, too. That is the only way to end one: of a marker that somebody
-// appends to the log itself, as Log.AbortTransaction does, a Store learns when it is opened
-// again. The coordinator's epoch is that of the transaction coordinator; 0 for a lone one.
-// Errors are those of seglog.Log.EndTransaction.
+// EndTransaction ends a producer's transaction in the partition of a group, and returns when that is
+// on disk. On commit its offsets take effect, except where a later offset was committed meanwhile; on
+// abort they are dropped. This covers all groups in that partition. It is the only way to end a
+// transaction: a marker appended directly to the log, as by Log.AbortTransaction, is seen only when
+// the Store is reopened. coordinatorEpoch is the epoch of the transaction coordinator, or 0 for a
+// standalone one. Errors are those of seglog.Log.EndTransaction.
 func (s *Store) EndTransaction(ctx context.Context, group string, producer Producer, result seglog.TransactionResult, coordinatorEpoch int32) error {
 	p, err := s.group(ctx, Read, group)
 	if err != nil {
@@ -129,7 +128,7 @@ func (s *Store) EndTransactionIn(ctx context.Context, partition int32, producer 
 	if err != nil {
 		return err
 	}
-	return p.settle(ctx, last)
+	return p.awaitApplied(ctx, last)
 }
 
 func (p *partition) endTransaction(producer Producer, result seglog.TransactionResult, coordinatorEpoch int32) (last int64, err error) {

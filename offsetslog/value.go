@@ -23,7 +23,7 @@ type Committed struct {
 	TopicID [16]byte
 }
 
-// none is what is told of a partition that has no committed offset.
+// none is the result for a partition that has no committed offset.
 var none = Committed{Offset: -1, LeaderEpoch: -1, CommitTimestamp: -1, ExpireTimestamp: -1}
 
 // topicIDTag is the tagged field of the topic id in an offset commit value.
@@ -73,11 +73,9 @@ func viewOffsetValue(b []byte) (c Committed, metadata []byte, version int16, err
 	return c, metadata, version, nil
 }
 
-// AppendValue appends the encoded value to dst: in version 1 if it has an expire
-// timestamp, which has no room for a leader epoch, in version 4 if it has a topic id,
-// and else in version 3, as Kafka does
-// (GroupCoordinatorRecordHelpers.newOffsetCommitRecord). Metadata must not be longer
-// than 32767 bytes.
+// AppendValue appends the encoded value to dst. As in Kafka, it uses version 1 (which has no leader
+// epoch) if there is an expire timestamp, version 4 if there is a topic id, and version 3 otherwise
+// (GroupCoordinatorRecordHelpers.newOffsetCommitRecord). Metadata must not be longer than 32767 bytes.
 func (c Committed) AppendValue(dst []byte) []byte {
 	version := c.version()
 	dst = binary.BigEndian.AppendUint16(dst, uint16(version))
@@ -141,8 +139,8 @@ type MemberValue struct {
 	Subscription, Assignment []byte
 }
 
-// ParseGroupValue decodes the metadata of a group, of version 0 to 4
-// (GroupMetadataValue.json), and returns the version, too. Byte slices are those of b.
+// ParseGroupValue decodes the metadata of a group, of version 0 to 4 (GroupMetadataValue.json), and
+// returns the version, too. Byte slices alias b.
 func ParseGroupValue(b []byte) (g GroupValue, version int16, err error) {
 	r := newReader("group metadata value", b)
 	version = r.Int16("version")

@@ -54,5 +54,5 @@ func appendBytes(dst, b []byte) []byte {
 	return append(dst, b...)
 }
 
-// maxString is what the two bytes of a string's length can say.
+// maxString is the largest length that a string's two-byte prefix can hold.
 const maxString = math.MaxInt16
