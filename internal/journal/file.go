@@ -12,7 +12,7 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// maxGrowth is the most that the file grows ahead of its entries.
+// maxGrowth is the most that the file is preallocated past its entries.
 const maxGrowth = 1 << 20
 
 // file is the journal on disk. Each open of a directory has its own, so one that could not be
@@ -52,7 +52,7 @@ func (f *file) create() error {
 
 var zeros [64 << 10]byte
 
-// write keeps written zeros ahead of the entries. A sync of blocks that exist already is much
+// write writes b, and preallocates by writing zeros past it. An fsync of existing blocks is much
 // faster, since the file system has no metadata to commit.
 func (f *file) write(b []byte, at int64) error {
 	if end := at + int64(len(b)); end > f.size {

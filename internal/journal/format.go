@@ -47,9 +47,9 @@ type entry struct {
 	data     []byte
 }
 
-// collect adds the whole entries in b to the ids that found has as keys. It searches for each
-// entry, so damage costs only the entries that it hits. A record cannot pass for an entry,
-// because its writer does not know an id.
+// collect appends each intact entry in b to found, if its id is a key of found. It searches for
+// each entry's magic, so damage loses only the entries that it hits. Record data cannot be mistaken
+// for an entry, because producers do not know the ids.
 func collect(b []byte, found map[uint64][]entry) {
 	for {
 		at := bytes.Index(b, []byte(magic))

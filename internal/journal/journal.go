@@ -1,14 +1,16 @@
-// Package journal lets all partitions of a log directory share one sync.
+// Package journal implements group commit across the partitions of a log directory: they share one
+// fsync.
 //
-// A log copies each small write into the journal, and its writer waits for the journal's sync
-// only. After a crash, Replay writes the same bytes to the same places again, and the log then
+// A log copies each small write into the journal, and the appender waits only for the journal's
+// fsync. After a crash, Replay writes the same bytes to the same positions again, and the log then
 // recovers as it does after a kill.
 //
-// An entry names its segment by a tag: an empty file beside the segment, with a random id in its
-// name. A log syncs the segment and removes the tag before it cuts or replaces the segment. So an
-// entry whose tag exists is always true, and entries need no order and no erasing.
+// An entry identifies its segment by a tag: an empty file next to the segment, with a random id in
+// its name. A log fsyncs the segment and removes the tag before it truncates or replaces the
+// segment. So an entry whose tag exists is always valid, and entries need no ordering and no
+// erasing.
 //
-// The journal never fails an append. Whenever it cannot help, the log syncs its own files.
+// The journal never fails an append. Whenever it cannot take a write, the log fsyncs its own files.
 package journal
 
 import (
@@ -26,8 +28,8 @@ import (
 const (
 	// maxGroupBytes bounds the entries that wait in memory.
 	maxGroupBytes = 4 << 20
-	// settleRetry is the pause after a log could not be synced.
-	settleRetry = time.Second
+	// syncRetry is the pause after a log could not be synced.
+	syncRetry = time.Second
 )
 
 // Journal is the journal of one open log directory. Its file has two halves. While one fills, the
@@ -38,17 +40,17 @@ type Journal struct {
 	report func(error)
 
 	turn    waiting.SyncGroup // its leader writes the file
-	written atomic.Int64      // the number of the last group that was synced or given up
+	written atomic.Int64      // the number of the last group that was synced or abandoned
 	entries atomic.Int64      // added so far
 	stopped atomic.Bool
 
-	mu          sync.Mutex // held for no I/O
+	mu          sync.Mutex // never held during I/O
 	open, spare group
 	position    int64                // of the next group in the file
 	half        int64                // the one that fills: 0 or 1
 	users       map[*Stream]struct{} // with entries in that half
 	earlier     []*Stream            // with entries in the other, and not known to be synced
-	settling    bool
+	syncing     bool
 	retryAt     time.Time
 	background  sync.WaitGroup
 }
@@ -58,7 +60,7 @@ type group struct {
 	number  int64
 	bytes   []byte
 	streams []*Stream
-	full    bool // it has turned an entry away
+	full    bool // an entry did not fit
 }
 
 // New returns a journal of at most size bytes for a log directory. It creates its file on first
@@ -72,7 +74,7 @@ func New(fsys vfs.FS, root string, size int64, report func(error)) *Journal {
 
 func (j *Journal) halfSize() int64 { return j.file.limit / 2 }
 
-// await returns when a group is synced or given up.
+// await blocks until the group with that number is synced or abandoned.
 func (j *Journal) await(number int64) {
 	if j.written.Load() >= number {
 		return
@@ -111,8 +113,8 @@ func (j *Journal) writeGroup() {
 	j.written.Store(g.number)
 }
 
-// store reports whether b is on disk. A full disk may have room next time. After any other
-// failure the file cannot be trusted with more.
+// store writes and fsyncs b, and reports whether that succeeded. ENOSPC on the write may be
+// temporary. Any other failure stops the journal, because the file can no longer be trusted.
 func (j *Journal) store(b []byte, at int64) bool {
 	err := j.file.write(b, at)
 	if vfs.IsNoSpace(err) {
@@ -128,13 +130,14 @@ func (j *Journal) store(b []byte, at int64) bool {
 	return err == nil
 }
 
-// placeLocked finds room for a group. It never waits, so a stuck log holds up no other.
+// placeLocked picks the file position for a group, and switches halves if needed. It never waits,
+// so a stuck log blocks no other.
 func (j *Journal) placeLocked(g group) (at int64, ok bool) {
 	if j.stopped.Load() {
 		return 0, false
 	}
 	if j.position+int64(len(g.bytes)) > (j.half+1)*j.halfSize() {
-		defer j.settleLocked()
+		defer j.syncEarlierLocked()
 		if len(j.earlier) > 0 {
 			return 0, false
 		}
@@ -149,25 +152,26 @@ func (j *Journal) placeLocked(g group) (at int64, ok bool) {
 	return j.position, true
 }
 
-// settleLocked has the logs synced that keep the other half from being used again.
-func (j *Journal) settleLocked() {
-	if j.settling || len(j.earlier) == 0 || time.Now().Before(j.retryAt) {
+// syncEarlierLocked starts a goroutine that fsyncs the logs with entries in the other half, so that the
+// half can be reused.
+func (j *Journal) syncEarlierLocked() {
+	if j.syncing || len(j.earlier) == 0 || time.Now().Before(j.retryAt) {
 		return
 	}
-	j.settling = true
+	j.syncing = true
 	streams := slices.Clone(j.earlier)
 	j.background.Go(func() {
 		streams = slices.DeleteFunc(streams, func(s *Stream) bool { return s.syncLog() == nil || !s.hasTagOnDisk() })
 		j.mu.Lock()
 		defer j.mu.Unlock()
-		if j.earlier, j.settling = streams, false; len(streams) > 0 {
-			j.retryAt = time.Now().Add(settleRetry)
+		if j.earlier, j.syncing = streams, false; len(streams) > 0 {
+			j.retryAt = time.Now().Add(syncRetry)
 		}
 	})
 }
 
-// Close follows the close of all logs. It removes the file, unless a failed log still needs it.
-// A nil Journal has nothing to close.
+// Close is called after all logs are closed. It removes the file, unless a failed log still needs
+// it. Close of a nil Journal does nothing.
 func (j *Journal) Close() error {
 	if j == nil {
 		return nil

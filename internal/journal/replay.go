@@ -24,8 +24,8 @@ type Replayed struct {
 	// has. Recovery ends the log there. A power cut can do that to appends that were never
 	// acknowledged, and damage to the journal to any.
 	Stranded int64
-	// Overtaken: a broker has loaded the log while the journal was out of its way. Nothing was
-	// put back, since the broker may have given the same offsets to other records.
+	// Overtaken is true if a broker has loaded the log without a replay of the journal. Nothing is
+	// restored, since the broker may have assigned the same offsets to other records.
 	Overtaken bool
 	Err       error
 
@@ -38,9 +38,9 @@ func Exists(fsys vfs.FS, root string) bool {
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// Replay puts back what the partitions of a log directory have lost, and removes the journal. A
-// partition that fails stops no other, and the journal stays for it. With dryRun it only counts.
-// The caller has locked the directory.
+// Replay restores the writes that the partitions of a log directory have lost, and removes the
+// journal. If a partition fails, the others continue and the journal is kept. With dryRun it only
+// counts. The caller has locked the directory.
 func Replay(fsys vfs.FS, root string, dryRun bool) ([]Replayed, error) {
 	if !Exists(fsys, root) {
 		return nil, nil
@@ -149,8 +149,8 @@ func readEntries(fsys vfs.FS, path string, logs []Replayed) (map[uint64][]entry,
 	return found, err
 }
 
-// restore writes entries to their segment, and syncs it. It also writes those that seem to be
-// there: after a failed sync the system shows pages that the disk does not have.
+// restore writes entries to their segment, and fsyncs it. It also rewrites entries that appear to
+// be present: after a failed fsync, the page cache may hold data that the disk does not.
 func (r *Replayed) restore(fsys vfs.FS, t tag, entries []entry, countOnly bool) (err error) {
 	if len(entries) == 0 {
 		return nil

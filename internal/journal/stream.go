@@ -14,8 +14,8 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// maxUnawaited is how much a log may add while nobody waits for it. To write more than that twice
-// costs more than a sync of the log.
+// maxUnawaited is how many bytes a log may add between calls of Commit. Writing more than that
+// twice costs more than an fsync of the log.
 const maxUnawaited = 128 << 10
 
 // noRun is the end of a run that has no entries.
@@ -30,15 +30,15 @@ type Stream struct {
 	safe    atomic.Int64
 	current atomic.Pointer[tag] // of the segment whose writes are copied
 
-	files  sync.Mutex // guards tags and closed, and comes before the journal's lock
+	files  sync.Mutex // guards tags and closed; acquired before Journal.mu
 	tags   []tag
 	closed bool
 
-	// The journal's lock guards the rest. The run is the offsets [from, to), of which the
-	// journal has every write. It helps once the log's own files are synced up to from.
+	// Journal.mu guards the remaining fields. The run is the offset range [from, to) for which the
+	// journal has every write. Commit can use it once the log's own files are synced up to from.
 	from, to  int64
-	group     int64 // that has the last entry
-	voided    int64 // counts the runs that were given up
+	group     int64 // the number of the group with the last entry
+	voided    int64 // counts abandoned runs
 	unawaited int
 	skipNext  bool
 }
@@ -90,8 +90,8 @@ func (s *Stream) Add(w Write) {
 	j.entries.Add(1)
 }
 
-// Interrupt has the next write wait for the log's own sync. The log calls it when it has taken
-// back a failed write, which no entry can express.
+// Interrupt keeps the next write out of the journal, so that it needs the log's own fsync. The log
+// calls it after it rolls back a failed write, which no entry can express.
 func (s *Stream) Interrupt() {
 	if s != nil {
 		s.journal.mu.Lock()
@@ -100,8 +100,9 @@ func (s *Stream) Interrupt() {
 	}
 }
 
-// Commit returns true once the journal's sync has made all below offset safe. synced is how far
-// the log's own files are on disk. After false the log has to sync them. s is not nil.
+// Commit returns true once the journal's fsync has made all records below offset durable. synced is
+// the offset up to which the log's own files are on disk. After false, the log must fsync them. s
+// is not nil.
 //
 // exists fails if the log's segment was deleted: a replay would then ignore the entries.
 func (s *Stream) Commit(synced *atomic.Int64, offset int64, exists func() error) bool {
@@ -111,7 +112,7 @@ func (s *Stream) Commit(synced *atomic.Int64, offset int64, exists func() error)
 	to, number, voided := s.to, s.group, s.voided
 	helps := s.from <= synced.Load() && offset <= to
 	if !helps {
-		if number = 0; j.open.full { // nobody else may come to make room
+		if number = 0; j.open.full { // flush the full group, since no other caller may do so
 			number = j.open.number
 		}
 	}
@@ -131,7 +132,7 @@ func (s *Stream) Commit(synced *atomic.Int64, offset int64, exists func() error)
 	return true
 }
 
-// Safe returns the offset below which Commit has promised everything.
+// Safe returns the offset below which Commit has made all records durable.
 func (s *Stream) Safe() int64 {
 	if s == nil {
 		return 0
@@ -139,14 +140,14 @@ func (s *Stream) Safe() int64 {
 	return s.safe.Load()
 }
 
-// voidLocked ends the run, and sends those who wait for it to the log's own sync.
+// voidLocked abandons the run. Its waiters in Commit return false and fsync the log instead.
 func (s *Stream) voidLocked() {
 	s.to = noRun
 	s.voided++
 }
 
-// Follow has the writes to a segment copied from now on. If that fails they are not, and the
-// log goes on syncing its own files. checkPath fails if the log's directory was moved. s is not nil.
+// Follow creates a tag for a segment, so that Add copies its writes from now on. On failure the log
+// continues to fsync its own files. checkPath fails if the log's directory was moved. s is not nil.
 func (s *Stream) Follow(segment int64, checkPath func() error) {
 	follows := func() bool { t := s.current.Load(); return t != nil && t.segment == segment }
 	if follows() || s.journal.stopped.Load() || !s.files.TryLock() {
@@ -158,7 +159,7 @@ func (s *Stream) Follow(segment int64, checkPath func() error) {
 		return
 	}
 	if _, err := fsys.Stat(filepath.Join(s.dir, layout.UntouchedName)); err != nil {
-		return // Replay would think that a broker has been here
+		return // without the marker, Replay would assume that a broker has loaded the log
 	}
 	t := tag{segment: segment, id: rand.Uint64()}
 	if vfs.MakeEmpty(fsys, t.path(s.dir)) != nil || fsys.SyncDir(s.dir) != nil {
@@ -179,8 +180,8 @@ func (s *Stream) Tagged() bool {
 	return len(s.tags) > 0
 }
 
-// Release makes the entries of the segments below a base offset void. The log has synced those
-// segments, and may change them afterwards.
+// Release removes the tags of the segments below a base offset, which invalidates their entries.
+// The log has synced those segments, and may change them afterwards.
 func (s *Stream) Release(below int64) error {
 	if s == nil {
 		return nil
@@ -198,8 +199,8 @@ func (s *Stream) Release(below int64) error {
 	return nil
 }
 
-// Reset is Release of all segments, for a log that is synced and whose end may come down. No
-// write runs beside it.
+// Reset releases all segments of a synced log whose end offset may decrease. No write may run
+// concurrently.
 func (s *Stream) Reset() error {
 	if s == nil {
 		return nil
@@ -211,7 +212,7 @@ func (s *Stream) Reset() error {
 	return s.Release(math.MaxInt64)
 }
 
-// Close ends all promises and new tags. The tags that exist stay, until Reset or a replay.
+// Close abandons the run and prevents new tags. Existing tags stay until Reset or a replay.
 func (s *Stream) Close() {
 	if s == nil {
 		return

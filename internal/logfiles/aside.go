@@ -9,8 +9,7 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// SetAside takes a segment out of the log and keeps its files under names that
-// nobody looks at.
+// SetAside retires a segment and renames its files to names that the log ignores.
 func (d *Dir) SetAside(s *segment.Segment) error {
 	if err := s.Retire(); err != nil {
 		return err
@@ -23,7 +22,7 @@ func (d *Dir) SetAside(s *segment.Segment) error {
 	return nil
 }
 
-// PutAside keeps a file under a name that nobody looks at.
+// PutAside renames a file to a name that the log ignores.
 func (d *Dir) PutAside(path string) error {
 	name, err := d.FreeName(filepath.Base(path))
 	if err != nil {
@@ -36,7 +35,7 @@ func (d *Dir) PutAside(path string) error {
 	return nil
 }
 
-// FreeName is the name under which a file is put aside.
+// FreeName returns an unused name under which a file can be set aside.
 func (d *Dir) FreeName(name string) (string, error) {
 	for n := 1; ; n++ {
 		free := layout.AsideName(name, n)

@@ -12,11 +12,11 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// LowerLines sees to it that the named checkpoints of the log directory that a log lies
-// in, which was opened alone, say no more than offset of it. It is part of a truncation, as
-// with a Dir: a broker that gets the directory next takes what was appended instead for
-// durable and for clean otherwise, and drops tombstones before what they delete. Lines that
-// say less stay, and none is added: that costs a broker time only.
+// LowerLines lowers this log's entries in the named checkpoint files of its log directory to at
+// most offset. A standalone log calls it during a truncation, as a Dir does. Otherwise the next
+// broker would treat records appended after the truncation as durable and clean, and drop
+// tombstones before the records they delete. Lower entries stay and none is added, which only costs
+// a broker time.
 func (d *Dir) LowerLines(offset int64, names ...string) error {
 	root := filepath.Dir(d.Path)
 	dir, err := layout.ParseDir(filepath.Base(d.Path))
@@ -36,8 +36,8 @@ func (d *Dir) LowerLines(offset int64, names ...string) error {
 	return nil
 }
 
-// linesAbove reads a checkpoint with the lines of a partition lowered to offset, and
-// reports whether there were any to lower. Of a damaged file the good lines count.
+// linesAbove reads a checkpoint, lowers the partition's entries to offset in memory, and reports
+// whether any was higher. It uses the valid lines of a damaged file.
 func (d *Dir) linesAbove(path string, dir layout.Dir, offset int64) (lines []checkpoint.OffsetEntry, above bool, err error) {
 	lines, _, err = checkpoint.ReadOffsets(d.FS, path)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, checkpoint.ErrCorrupt) {
@@ -51,8 +51,8 @@ func (d *Dir) linesAbove(path string, dir layout.Dir, offset int64) (lines []che
 	return lines, above, err
 }
 
-// lowerLine writes a checkpoint anew. Broker and Dir are kept out by the lock of the log
-// directory, but other logs, which were opened alone, too, share that.
+// lowerLine rewrites a checkpoint under the checkpoint lock. The log directory's lock excludes a
+// broker and a Dir, but not other standalone logs, which share it.
 func (d *Dir) lowerLine(path string, dir layout.Dir, offset int64) error {
 	lock, err := d.lockCheckpoints(filepath.Dir(path))
 	if err != nil {
@@ -65,8 +65,8 @@ func (d *Dir) lowerLine(path string, dir layout.Dir, offset int64) error {
 	return errors.Join(err, lock.Close())
 }
 
-// lockCheckpoints waits for those who have the lock, which is as long as it takes to
-// write a small file.
+// lockCheckpoints waits up to five seconds for the checkpoint lock. A holder needs it only to write
+// one small file.
 func (d *Dir) lockCheckpoints(root string) (io.Closer, error) {
 	for began := time.Now(); ; {
 		lock, err := d.FS.Lock(filepath.Join(root, layout.CheckpointLockName), vfs.Exclusive)

@@ -14,8 +14,8 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// Claim makes the directory if need be, and locks it. It calls plan, which reads the log and may
-// refuse it. A directory that is refused gets no lock file.
+// Claim creates the directory if needed, and locks it. It calls plan, which reads the log and may
+// reject it. A rejected directory gets no lock file, unless a journal replay had to lock it first.
 func (d *Dir) Claim(plan func() error) error {
 	if err := d.lockParent(); err != nil {
 		return err
@@ -27,13 +27,13 @@ func (d *Dir) Claim(plan func() error) error {
 		return err
 	}
 	if slices.ContainsFunc(d.journalRoots(), func(root string) bool { return journal.Exists(d.FS, root) }) {
-		if err := d.lockAndReplay(); err != nil { // the plan must see what the journal has
+		if err := d.lockAndReplay(); err != nil { // plan must see the replayed records
 			return err
 		}
 		return plan()
 	}
 	if !d.hadLockFile {
-		// A writer that comes meanwhile leaves a lock file, and makes this plan worthless.
+		// A concurrent writer invalidates this plan. It leaves a lock file, so check for one again.
 		err := errors.Join(plan(), d.noteLockFile())
 		if err != nil && !d.hadLockFile {
 			return err
@@ -45,17 +45,16 @@ func (d *Dir) Claim(plan func() error) error {
 	return plan()
 }
 
-// noteLockFile notes whether a seglog has had the directory open for writing before: it
-// leaves its lock file there, and then there is a state file, too. A broker leaves
-// neither. In a Dir, where one lock is for all logs, the other mark tells; see
-// markNoBrokerSince.
+// noteLockFile records whether seglog has opened the directory for writing before. seglog leaves a
+// lock file and a state file; a broker leaves neither. The logs of a Dir share one lock, so they
+// rely on the marker of markNoBrokerSince instead.
 func (d *Dir) noteLockFile() (err error) {
 	d.hadLockFile, err = d.has(layout.LockFileName)
 	return err
 }
 
-// checkDirectory refuses to make a log of a directory that is something else:
-// one that holds files, and none of them ours.
+// checkDirectory rejects a directory that is not a log: a backup, a log directory, or one that
+// holds only unrelated files.
 func (d *Dir) checkDirectory() error {
 	if ours, err := d.has(layout.SeglogStateName); ours || err != nil {
 		return err
@@ -108,7 +107,7 @@ func refuseLogDirectory(entries []fs.DirEntry) (err error) {
 	return err
 }
 
-// Lock takes the directory for this Log. Whoever changes it calls RemoveCleanMarker first.
+// Lock locks the directory for this Log. The caller must call RemoveCleanMarker before any change.
 func (d *Dir) Lock() error {
 	if err := d.lockParent(); err != nil {
 		return err
@@ -116,7 +115,8 @@ func (d *Dir) Lock() error {
 	return d.lockAndReplay()
 }
 
-// lockAndReplay puts back what a power cut or a failed sync has left only in a journal.
+// lockAndReplay locks the log, then restores the writes that survive only in a journal after a
+// power cut or a failed fsync.
 func (d *Dir) lockAndReplay() error {
 	err := d.lockOwn()
 	for _, root := range d.journalRoots() {
@@ -145,13 +145,13 @@ func (d *Dir) ServedDirectory() (string, error) {
 	return "", nil
 }
 
-// lockParent is for a directory that lies in a log directory, that of a Kafka broker or
-// of a Dir. It takes the lock of that, shared with other logs that were opened alone:
-// broker, Dir and Log keep each other out. A log of a Dir may be a link into another's.
+// lockParent locks the enclosing log directory of a Kafka broker or a Dir, if there is one.
+// Standalone logs share that lock, which excludes a broker and a Dir. A log of a Dir may be a
+// symlink into another log directory, which is then locked too.
 func (d *Dir) lockParent() error {
 	for _, dir := range logDirectories(d.FS, d.Path) {
 		if d.Host != nil && dir == d.Host.LogDirectory() {
-			continue // the Dir has it
+			continue // the Dir holds this lock
 		}
 		shared, err := d.FS.Lock(filepath.Join(dir, layout.LockFileName), vfs.Shared)
 		if err != nil {
@@ -171,7 +171,7 @@ func (d *Dir) lockOwn() error {
 		if d.dirInfo = home; err != nil || !linked(d.FS, d.Path) {
 			return err
 		}
-		// The Dir's lock says nothing to who opens the log where it really is.
+		// The Dir's lock does not exclude a process that opens the symlink's target directly.
 	}
 	own, err := d.FS.Lock(filepath.Join(d.Path, layout.LockFileName), vfs.Exclusive)
 	if err != nil {
@@ -181,11 +181,11 @@ func (d *Dir) lockOwn() error {
 	if len(d.locks) > 1 {
 		return nil
 	}
-	return d.lockParent() // the first Dir there may have looked for this lock before it was taken
+	return d.lockParent() // a first Dir may have opened the parent and checked this lock before we took it
 }
 
-// checkAlone looks whether someone else has the partition: a log that was opened alone,
-// before its directory became one of a Dir.
+// checkAlone fails if a standalone log holds the partition's lock. Such a log was opened before a
+// Dir took over the parent directory.
 func (d *Dir) checkAlone() error {
 	name := filepath.Join(d.Path, layout.LockFileName)
 	held, err := vfs.LockHeld(d.FS, name)
@@ -203,8 +203,8 @@ func (d *Dir) Unlock() (err error) {
 	return err
 }
 
-// LockedElsewhere reports whether a writer has the directory, be it one of ours, or the broker
-// or Dir it belongs to.
+// LockedElsewhere reports whether a writer holds the directory: a standalone log, or the broker or
+// Dir that owns it.
 func (d *Dir) LockedElsewhere() bool {
 	for _, dir := range append(logDirectories(d.FS, d.Path), d.Path) {
 		if held, err := vfs.LockHeld(d.FS, filepath.Join(dir, layout.LockFileName)); held && err == nil {
@@ -214,10 +214,10 @@ func (d *Dir) LockedElsewhere() bool {
 	return false
 }
 
-// CheckPath looks whether the path of the log still leads to the directory that is locked,
-// or in a Dir, where one lock is for all, to the one that was opened. It comes before
-// files are made, replaced or removed by their names, which in another log would be those
-// of its files. It asks the file system two or three times.
+// CheckPath verifies that the log's path still leads to the locked directory or, in a Dir, whose
+// logs share one lock, to the directory that was opened. Call it before creating, replacing or
+// removing files by name, since the same names could now belong to another log. It costs two or
+// three file system calls.
 func (d *Dir) CheckPath() error {
 	lock := d.own
 	if d.Host != nil {

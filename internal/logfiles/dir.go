@@ -1,7 +1,8 @@
-// Package logfiles looks after the directory of one log: who has locked it, what its state
-// files say, and what a crash has left in it. Opening, verify and repair share it.
+// Package logfiles manages the directory of one log: its locks, its state files, and the files that
+// a crash leaves. Opening, verify and repair share it.
 //
-// A writer opens a log with [Dir.Claim], [Dir.Survey] and [Dir.Prepare]. A reader needs only Survey.
+// A writer opens a log with [Dir.Claim], [Dir.Survey] and [Dir.Prepare]. A reader needs only
+// Survey.
 package logfiles
 
 import (
@@ -23,32 +24,32 @@ type Dir struct {
 	FS       vfs.FS
 	Path     string
 	readOnly bool
-	Host     Host // nil for a log that was opened alone
+	Host     Host // nil for a standalone log
 	// SegmentOptions returns the options that its segments are opened with.
 	SegmentOptions func() segment.Options
 	Findings       Findings
-	Points         resume.Files // the log guards them
+	Points         resume.Files // guarded by the log's append lock
 
 	// State is what the state files hold. Once the log is open, use StateNow and ChangeState.
 	State      checkpoint.State
 	mu         sync.Mutex // guards State and stateFiles; the last in lock order
 	stateFiles checkpoint.StateFiles
 	mode       writeMode
-	pending    atomic.Bool // the files lag behind State, and must be written before the log
+	pending    atomic.Bool // the state files are stale, and must be written before the next write to the log
 
 	hadLockFile   bool // a seglog had the directory open before
 	lastWriter    writer
-	noBrokerSince bool // the file of markNoBrokerSince is there
+	noBrokerSince bool // the marker file of markNoBrokerSince exists
 	// GapsBelow is the offset up to which seglog or a broker has synced the log. Gaps between
 	// segments below it come from compaction, not from a crash.
 	GapsBelow int64
 
 	locks          []io.Closer
-	own            io.Closer   // the one of them that is for this directory alone; nil in a Dir
+	own            io.Closer   // the lock of this directory itself; nil in a Dir, unless the path is a symlink
 	dirInfo        fs.FileInfo // of the directory, in a Dir
-	logDirectories []string    // the log directories it lies in, locked by it: not that of its Dir
-	markerRemoved  bool        // the one around its path was marked as cleanly shut down
-	listed         *dirEntries // while the log is opened, and the directory is as it was
+	logDirectories []string    // the enclosing log directories that this log locked; excludes its Dir's
+	markerRemoved  bool        // the parent directory had a clean shutdown marker
+	listed         *dirEntries // the cached listing during open; nil once the directory changes
 }
 
 type writer uint8
@@ -59,13 +60,13 @@ const (
 	bySeglog
 )
 
-// HasOwnState reports whether a state file is ours and whole.
+// HasOwnState reports whether the log has an intact seglog state file.
 func (d *Dir) HasOwnState() bool { return d.lastWriter != byUnknown }
 
 // Foreign reports whether someone else may have written to the log last.
 func (d *Dir) Foreign() bool { return d.lastWriter != bySeglog }
 
-// writeMode says when ChangeState may leave the files behind. Only an open does.
+// writeMode says when ChangeState may skip writing the state files. It may only do so during open.
 type writeMode uint8
 
 // The modes. Each allows what the one before it does.
@@ -77,10 +78,10 @@ const (
 
 // Host is the open log directory that owns a log.
 type Host interface {
-	// LogDirectory is its path, and DirectoryLock the lock that it holds for all its logs.
+	// LogDirectory returns its path. DirectoryLock returns the lock that it holds for all its logs.
 	LogDirectory() string
 	DirectoryLock() io.Closer
-	// CheckpointState is what its checkpoints say of the log.
+	// CheckpointState returns the log's entries in its checkpoint files.
 	CheckpointState() checkpoint.State
 	// BrokerClosed reports whether the last writer shut it down cleanly.
 	BrokerClosed() bool

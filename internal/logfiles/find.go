@@ -12,22 +12,22 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// Found is the directory as a reader has found it.
+// Found is a reader's listing of the directory.
 type Found struct {
 	Segments
 	Entries   []fs.DirEntry
-	Exact     bool          // Entries are those of the moment that Segments shows; else some may be gone
+	Exact     bool          // Entries and Segments show the same moment; otherwise some entries may be gone
 	Leftovers []layout.File // what the next writer removes
 }
 
-// Find lists the segments for a reader, beside a writer that need not pause: seglog of any release,
-// or a broker. No segment is missing below the last one. known are base offsets that the caller has
-// seen before. With despiteDamage, a swap log that cannot be read to its end replaces nothing.
+// Find lists the segments for a reader, concurrently with a writer: seglog of any release, or a
+// broker. No segment is missing below the last one. known are base offsets that the caller has seen
+// before. With despiteDamage, a swap log that cannot be read to its end replaces nothing.
 //
-// It relies on the order of a swap. The new log is named .swap before any old one goes, old ones
-// go from the first on, and the new one then takes the name of the first. So a segment always has
-// one of two names. If it has neither, the name of the segment before it leads to a file that has
-// its records, or to none.
+// Find relies on the order of a swap: the writer renames the new log to .swap, removes the old
+// segments in ascending order, and then gives the new log the name of the first. So a segment
+// always has one of two names. If it has neither, the preceding segment's name refers either to a
+// file that holds its records or to no file.
 func (d *Dir) Find(known []int64, despiteDamage bool) (Found, error) {
 	listing, err := vfs.List(d.FS, d.Path)
 	if err != nil {
@@ -53,7 +53,7 @@ func (d *Dir) Find(known []int64, despiteDamage bool) (Found, error) {
 	found.Leftovers, found.Exact = nil, false
 	bases, swapping := candidates(listing, known)
 	found.Segments, err = d.probe(bases, swapping)
-	if err == nil && len(found.Bases) == 0 && len(bases) > 0 { // all that was listed has gone
+	if err == nil && len(found.Bases) == 0 && len(bases) > 0 { // every listed segment is gone
 		err = &fs.PathError{Op: "list segments", Path: d.Path, Err: fs.ErrNotExist}
 	}
 	return found, err
@@ -74,9 +74,9 @@ func (d *Dir) statLog(base int64, suffix string) (fs.FileInfo, error) {
 	return d.FS.Stat(filepath.Join(d.Path, layout.LogName(base)+suffix))
 }
 
-// candidates returns the base offsets that may have a segment, and those among them that may be
-// in a swap. Any file of a segment counts, under any name. Segments that were begun late in the
-// listing are left out, since there may be a hole below them.
+// candidates returns the base offsets that may have a segment, and those among them that may be in
+// a swap. Any file of a segment counts, under any name. It omits trailing segments that were
+// created late in the listing, since the listing may have missed a segment below them.
 func candidates(listing vfs.Listing, known []int64) (bases []int64, swapping map[int64]bool) {
 	bases, swapping = slices.Clone(known), map[int64]bool{}
 	last := slices.Max(append(bases, -1))
@@ -93,14 +93,14 @@ func candidates(listing vfs.Listing, known []int64) (bases []int64, swapping map
 	return slices.DeleteFunc(slices.Compact(bases), func(base int64) bool { return base > last }), swapping
 }
 
-// probe asks for each segment by name, from the first on.
+// probe stats each segment by name, in ascending order.
 func (d *Dir) probe(bases []int64, swapping map[int64]bool) (Segments, error) {
 	s, covered := Segments{Suffix: map[int64]string{}, Logs: map[int64]fs.FileInfo{}}, int64(0)
 	for _, base := range bases {
 		if base < covered {
 			continue
 		}
-		// A swap moves the segment from one name to the other and back, so one look at each is not enough.
+		// A swap renames the segment to the other name and back, so one stat of each is not enough.
 		names := []string{layout.SwapSuffix, "", layout.SwapSuffix, "", layout.SwapSuffix, ""}
 		if !swapping[base] {
 			names = names[1:]
@@ -135,7 +135,7 @@ func (d *Dir) Outdated(last *segment.Segment) (bool, error) {
 	return !listed || i+1 < len(now.Bases) && now.Bases[i+1] != last.NextOffset(), err
 }
 
-// maxAttempts bounds Retry where the error has another cause than the changes.
+// maxAttempts bounds Retry when the directory keeps changing but the error has another cause.
 const maxAttempts = 1000
 
 // Retry calls read again while it reports that a file has gone, as long as a writer can be the

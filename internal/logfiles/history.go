@@ -10,17 +10,16 @@ import (
 
 // History is what is known of a log's past that explains missing offsets.
 type History struct {
-	// CleanedTo is up to where compaction has been in this log, ours or a broker's:
-	// below, missing offsets are its work.
+	// CleanedTo is the offset up to which seglog or a broker has compacted the log. Compaction
+	// explains missing offsets below it.
 	CleanedTo int64
-	// Explained is up to where offsets that are missing between segments are known to
-	// be no loss.
+	// Explained is the offset below which gaps between segments are known not to be data loss.
 	Explained int64
-	// Closed is up to where we have written the log without leaving out an offset but
-	// those. A gap above it is how a power loss leaves a log. 0 if nobody knows.
+	// Closed is the offset up to which seglog wrote the log with no gaps other than the explained
+	// ones. A gap above it is what a power loss leaves. It is 0 if unknown.
 	Closed int64
-	// Left: the log is ours, and was not closed. Then its end may be room that was made
-	// ahead (Options.AheadBytes).
+	// Left is true if seglog wrote the log and did not close it. The log may then end in
+	// preallocated space (Options.AheadBytes).
 	Left bool
 
 	gaps []checkpoint.Gap
@@ -34,9 +33,9 @@ func (h History) LeftOut(from, to int64) bool {
 // ReadHistory reads the state files and the checkpoint of the cleaner.
 func (d *Dir) ReadHistory() History {
 	files := checkpoint.StateFiles{FS: d.FS, Dir: d.Path}
-	state, err := files.Read() // not there, or damaged: then it is not known
+	state, err := files.Read() // a missing or damaged file means unknown
 	if IsLogDirectory(d.FS, filepath.Dir(d.Path)) && !d.Untouched() {
-		state.RecoveryPoint = 0 // a broker may have begun it anew since
+		state.RecoveryPoint = 0 // a broker may have restarted the log from scratch since
 	}
 	return History{
 		gaps:      checkpoint.ReadGaps(d.FS, d.Path),
@@ -47,7 +46,7 @@ func (d *Dir) ReadHistory() History {
 	}
 }
 
-// Untouched reports whether no broker had the log since a seglog has.
+// Untouched reports whether no broker has loaded the log since seglog last wrote it.
 func (d *Dir) Untouched() bool {
 	_, err := d.FS.Stat(filepath.Join(d.Path, layout.UntouchedName))
 	return err == nil
@@ -59,7 +58,7 @@ func (d *Dir) cleanedByBroker() int64 {
 		return 0
 	}
 	path := filepath.Join(filepath.Dir(d.Path), layout.CleanerOffsetName)
-	entries, _, _ := checkpoint.ReadOffsets(d.FS, path) // not there, or damaged: then it is not known
+	entries, _, _ := checkpoint.ReadOffsets(d.FS, path) // a missing or damaged file means unknown
 	for _, e := range entries {
 		if e.Topic == dir.Topic && e.Partition == dir.Partition {
 			return e.Offset

@@ -14,18 +14,17 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// Segments is what a partition directory holds, after leftovers of a crash
-// were judged.
+// Segments lists the segments of a partition directory, with crash leftovers resolved.
 type Segments struct {
 	Bases   []int64 // of the segments, ascending
 	Suffix  map[int64]string
 	Logs    map[int64]fs.FileInfo // their log files, if Find has listed them
-	Orphans []layout.File         // index files whose log is gone, without a sign of why
-	Begun   []int64               // what WithoutBegun has left out of Bases
+	Orphans []layout.File         // index files whose log file is missing for no known reason
+	Begun   []int64               // the base offsets that WithoutBegun removed from Bases
 }
 
-// WithoutBegun is Dir.WithoutBegun for a caller who has not read the state. Where nobody can
-// tell, a segment stays.
+// WithoutBegun is Dir.withoutBegun for a caller that has not read the state. On an error it keeps
+// all segments.
 func (s Segments) WithoutBegun(fsys vfs.FS, path string) Segments {
 	d := New(fsys, path, true)
 	if d.ReadState() == nil {
@@ -36,13 +35,14 @@ func (s Segments) WithoutBegun(fsys vfs.FS, path string) Segments {
 	return s
 }
 
-// withoutBegun leaves out empty segments that begin below the end of the one before. A roll
-// made their files and failed, the log went on where it was, and a crash brought them back.
+// withoutBegun omits empty segments whose base offset is below the end of the previous segment.
+// They arise when a roll creates its files and fails, the log continues in the old segment, and a
+// crash undoes the removal of the files.
 func (d *Dir) withoutBegun(s Segments) (Segments, error) {
 	for i := 1; i < len(s.Bases); i++ {
 		base, clean := s.Bases[i], d.State.Clean
 		if base <= d.State.RecoveryPoint && i+1 < len(s.Bases) || clean != nil && clean.Segment == base {
-			continue // the log has gone on in it
+			continue // the log did use this segment
 		}
 		if log := s.Logs[base]; log != nil && log.Size() > 0 {
 			continue
@@ -65,14 +65,14 @@ func (d *Dir) withoutBegun(s Segments) (Segments, error) {
 	return s, nil
 }
 
-// look returns segment i for a short look that changes nothing.
+// look opens segment i read-only, for a brief inspection.
 func (d *Dir) look(s Segments, i int) *segment.Segment {
 	o := d.SegmentOptions()
 	o.ReadOnly, o.Open, o.Suffix = true, nil, s.Suffix[s.Bases[i]]
 	return segment.Open(d.Path, s.Bases[i], o)
 }
 
-// RemoveBegun removes what WithoutBegun has left out.
+// RemoveBegun removes the segments that WithoutBegun omitted.
 func (d *Dir) RemoveBegun(s Segments) error {
 	for _, base := range s.Begun {
 		if err := segment.Open(d.Path, base, d.SegmentOptions()).Remove(); err != nil {
@@ -94,7 +94,7 @@ func (d *Dir) Open(s Segments) []*segment.Segment {
 		o.Suffix = s.Suffix[base]
 		all[i] = segment.Open(d.Path, base, o)
 		if log := s.Logs[base]; log != nil {
-			// Before a gap, the trimming of reserved space would look like a loss.
+			// Before a gap, trimming preallocated space would look like data loss.
 			var next int64
 			if i+1 < len(all) && !slices.ContainsFunc(gaps, func(g checkpoint.Gap) bool { return g.To == s.Bases[i+1] }) {
 				next = s.Bases[i+1]
@@ -105,7 +105,7 @@ func (d *Dir) Open(s Segments) []*segment.Segment {
 	return all
 }
 
-// neighbours returns the bases of the segments below and above an offset that is none.
+// neighbours returns the base offsets on either side of offset, which is not itself a base offset.
 func (s *Segments) neighbours(offset int64) (below, above int64, between bool) {
 	i, _ := slices.BinarySearch(s.Bases, offset)
 	if i == 0 || i == len(s.Bases) {
@@ -118,17 +118,17 @@ func (s *Segments) neighbours(offset int64) (below, above int64, between bool) {
 // decides the same way: leftovers are judged as a set, never file by file.
 type Verdict struct {
 	Remove []layout.File // leftovers, and what a swap replaces
-	rename []layout.File // swap files that count
+	rename []layout.File // swap files of a committed swap
 	keep   []layout.File // live files that stay
 }
 
-// decide judges a listing. covered tells the offsets [from, to) that the given
-// swap logs hold.
+// decide classifies a listing. covered returns the offsets [from, to) that the given swap logs
+// hold.
 //
-// A .cleaned file is never complete, and its presence means that the renames
-// from .cleaned to .swap, done from the last segment down, had not ended: then a
-// .swap at or above it belongs to the same unfinished round. Otherwise the .swap
-// files are the round's whole outcome and replace what they cover.
+// A .cleaned file is never complete. Its presence means that the renames from .cleaned to .swap,
+// which run from the last segment down, did not finish, so a .swap at or above it belongs to the
+// same unfinished round. Otherwise the .swap files are the round's complete result and replace what
+// they cover.
 func decide(found Listing, covered func(swap []layout.File) (from, to int64, err error)) (Verdict, error) {
 	var v Verdict
 	v.Remove = append(v.Remove, found.deleted...)
@@ -170,8 +170,8 @@ func decide(found Listing, covered func(swap []layout.File) (from, to int64, err
 
 func isLog(f layout.File) bool { return f.Kind == layout.Log }
 
-// covered is the range of offsets of the swap logs. One without a batch replaces
-// its own base all the same.
+// covered returns the offset range of the swap logs. An empty one still replaces the segment at its
+// base offset.
 func (d *Dir) covered(swap []layout.File) (from, to int64, err error) {
 	from, to = int64(1<<63-1), 0
 	for _, f := range swap {
@@ -208,7 +208,7 @@ func endOf(s *segment.Segment) (int64, error) {
 	return next, nil
 }
 
-// CleanUpAfterCrash carries the verdict out and returns the segments that remain.
+// CleanUpAfterCrash applies the verdict and returns the segments that remain.
 func (d *Dir) CleanUpAfterCrash() (Segments, error) {
 	v, err := d.Plan()
 	if err != nil {
@@ -224,8 +224,9 @@ func (d *Dir) CleanUpAfterCrash() (Segments, error) {
 			v.Remove = append(v.Remove, f)
 		}
 	}
-	// Without the .cleaned files beside it a .swap that does not count would, and
-	// without its .swap a replaced file would: the order must be that on the disk.
+	// The removals must reach the disk in order: uncommitted .swap files, then other files, then
+	// the renames. An uncommitted .swap would look committed without its .cleaned files, and a
+	// replaced file would look live without its .swap.
 	if len(v.Remove)+len(v.rename) > 0 {
 		d.listed = nil
 		if err := d.RemoveCleanMarker(); err != nil {
@@ -243,7 +244,7 @@ func (d *Dir) CleanUpAfterCrash() (Segments, error) {
 
 func isSwap(f layout.File) bool { return f.State == layout.Swap }
 
-// RemoveFiles durably removes those of files that are meant.
+// RemoveFiles durably removes the files for which meant returns true.
 func (d *Dir) RemoveFiles(files []layout.File, meant func(layout.File) bool) error {
 	removed := len(d.Findings.Removed)
 	for _, f := range files {
@@ -261,8 +262,8 @@ func (d *Dir) RemoveFiles(files []layout.File, meant func(layout.File) bool) err
 	return d.FS.SyncDir(d.Path)
 }
 
-// ListSegments judges without touching anything: swap files that count are read
-// under the names they have.
+// ListSegments resolves leftovers without changing any file. Committed swap files are read under
+// their .swap names.
 func (d *Dir) ListSegments() (Segments, error) {
 	v, err := d.Plan()
 	if err != nil {
@@ -273,9 +274,9 @@ func (d *Dir) ListSegments() (Segments, error) {
 	return dir, err
 }
 
-// findMissing notes which offsets are gone with a segment of which an index is left,
-// and returns such indexes. What lies below the log start was not lost, nor was what
-// is known to be a gap. It costs nothing unless there is an index without a log.
+// findMissing records the offsets lost with segments of which only an index remains, and returns
+// those indexes. Offsets below the log start or in known gaps are not lost. It does no I/O unless
+// an index has no log file.
 func (d *Dir) findMissing(dir *Segments) (lost []layout.File, err error) {
 	d.Findings.Missing = nil
 	for _, f := range dir.Orphans {
@@ -287,14 +288,14 @@ func (d *Dir) findMissing(dir *Segments) (lost []layout.File, err error) {
 		o.ReadOnly, o.Suffix, o.Open = true, dir.Suffix[below], nil
 		end, err := endOf(segment.Open(d.Path, below, o))
 		if errors.Is(err, segment.ErrCorrupt) {
-			lost = append(lost, f) // what was in either of them, nobody can tell
+			lost = append(lost, f) // the offsets of both segments are unknown
 			continue
 		}
 		if err != nil {
 			return nil, fmt.Errorf("judge leftovers: %w", err)
 		}
 		if f.Base < end {
-			continue // the segment below has its offsets: compaction has put them there
+			continue // compaction merged it into the previous segment
 		}
 		lost = append(lost, f)
 		d.NoteMissing(segment.OffsetRange{First: end, Next: above})
@@ -310,7 +311,7 @@ func (d *Dir) NoteMissing(r segment.OffsetRange) {
 	}
 }
 
-// Segments lists the segments that are left when the verdict is carried out.
+// Segments lists the segments that remain once the verdict is applied.
 func (v Verdict) Segments() Segments {
 	d := Segments{Suffix: map[int64]string{}}
 	for _, f := range v.keep {
@@ -325,7 +326,7 @@ func (v Verdict) Segments() Segments {
 		}
 	}
 	slices.Sort(d.Bases)
-	// Of a segment that was being removed, the log has the name of one.
+	// An index is no orphan if its log file is among the leftovers: the segment was being removed.
 	for _, f := range orphans(v) {
 		if !slices.ContainsFunc(v.Remove, func(gone layout.File) bool { return isLog(gone) && gone.Base == f.Base }) {
 			d.Orphans = append(d.Orphans, f)
@@ -336,7 +337,7 @@ func (v Verdict) Segments() Segments {
 
 // orphans are index files whose log is gone.
 func orphans(v Verdict) []layout.File {
-	logs := make(map[int64]bool, len(v.keep)/3) // of three files one is a log
+	logs := make(map[int64]bool, len(v.keep)/3) // about one file in three is a log
 	for _, files := range [][]layout.File{v.keep, v.rename} {
 		for _, f := range files {
 			if isLog(f) {
@@ -356,7 +357,7 @@ func orphans(v Verdict) []layout.File {
 	return gone
 }
 
-// Plan lists the files and decides which of them count. It changes nothing.
+// Plan lists the files and decides which to keep, rename and remove. It changes nothing.
 func (d *Dir) Plan() (Verdict, error) {
 	found, err := d.List()
 	if err != nil {

@@ -14,14 +14,13 @@ type Listing struct {
 	Live, deleted, Cleaned, Swap, temp []layout.File
 }
 
-// dirEntries are those of a log's directory, and which of them are ours once that has been
-// asked for.
+// dirEntries caches the entries of a log's directory. List fills in ours on first use.
 type dirEntries struct {
 	all  []fs.DirEntry
 	ours *Listing
 }
 
-// List must not have what it returns changed.
+// List returns the log's files by state. The caller must not modify the result.
 func (d *Dir) List() (Listing, error) {
 	if d.listed == nil {
 		entries, err := d.FS.ReadDir(d.Path)

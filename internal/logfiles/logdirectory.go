@@ -9,8 +9,8 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// IsLogDirectory reports whether a directory is one of many partitions. Kafka makes
-// these files when it starts, and OpenDir does.
+// IsLogDirectory reports whether path is a log directory, the parent of partition directories.
+// Kafka at startup and OpenDir both create the files that it checks for.
 func IsLogDirectory(fsys vfs.FS, path string) bool {
 	for _, name := range []string{layout.MetaPropertiesName, layout.RecoveryPointName} {
 		if _, err := fsys.Stat(filepath.Join(path, name)); err == nil {
@@ -20,8 +20,8 @@ func IsLogDirectory(fsys vfs.FS, path string) bool {
 	return false
 }
 
-// Located is the path of a log under which it lies in its log directory, if it does: a link
-// to it from elsewhere has none of what counts around it, a broker's lock and checkpoints.
+// Located returns the target of dir if dir is a symlink from outside into a log directory, and
+// otherwise dir. The broker's lock and checkpoints are next to the target, not the link.
 func Located(fsys vfs.FS, dir string) string {
 	target := vfs.Resolve(fsys, dir)
 	if target != dir && !IsLogDirectory(fsys, filepath.Dir(dir)) && IsLogDirectory(fsys, filepath.Dir(target)) {
@@ -30,14 +30,14 @@ func Located(fsys vfs.FS, dir string) string {
 	return dir
 }
 
-// linked reports whether a directory, and not just one above it, is a link.
+// linked reports whether dir itself, not just an ancestor, is a symlink.
 func linked(fsys vfs.FS, dir string) bool {
 	parent, name := filepath.Split(dir)
 	return vfs.Resolve(fsys, dir) != filepath.Join(vfs.Resolve(fsys, filepath.Clean(parent)), name)
 }
 
-// logDirectories are those that a log lies in: the one around its path and, where that is a
-// link, the one around what it leads to.
+// logDirectories returns the log directories that contain a log: the parent of its path and, for a
+// symlink, the parent of the target.
 func logDirectories(fsys vfs.FS, dir string) []string {
 	var around []string
 	parent, other := filepath.Dir(dir), filepath.Dir(vfs.Resolve(fsys, dir))
@@ -50,21 +50,20 @@ func logDirectories(fsys vfs.FS, dir string) []string {
 	return around
 }
 
-// inLogDirectory reports whether a broker may have the log, too.
+// inLogDirectory reports whether the log is in a log directory, where a broker may load it too.
 func (d *Dir) inLogDirectory() bool {
 	return d.Host != nil || IsLogDirectory(d.FS, filepath.Dir(d.Path))
 }
 
-// markNoBrokerSince leaves the mark by which the next open knows that the state files are
-// the last word on this log. The checkpoints of a log directory are up to a minute
-// behind them; but where a broker has had the log meanwhile, which may have truncated
-// it and written to it again, they are what counts, and nothing else tells that it has.
-// So the mark is a file that a broker removes, whatever else it finds: when it loads a
-// log all files go whose names end with ".deleted"
+// markNoBrokerSince creates the marker that lets the next open trust the state files over the log
+// directory's checkpoints. The checkpoints lag the state files by up to a minute. But if a broker
+// has loaded the log meanwhile, it may have truncated and appended, so the checkpoints win, and
+// nothing else reveals that. The marker is therefore a file that a broker always removes: when it
+// loads a log, it deletes every file ending in ".deleted"
 // (LogLoader.removeTempFilesAndCollectSwapFiles).
 //
-// It comes after the state files, which have taken in what a broker has left. On a full
-// disk there is none, and the next open is as careful as this one was.
+// The marker is written after the state files have absorbed the broker's state. On a full disk it
+// is skipped, and the next open is as cautious as this one.
 func (d *Dir) markNoBrokerSince() error {
 	if d.noBrokerSince || d.Foreign() && d.pending.Load() || !d.inLogDirectory() {
 		return nil
@@ -93,10 +92,10 @@ func (d *Dir) BrokerClosed() bool {
 	return err == nil
 }
 
-// RemoveCleanMarker comes before the first change to a directory that lies in a log directory, and
-// not without one. The marker of a clean shutdown goes: a broker that found it after a crash
-// of ours would not look for what the crash has left. Without it a broker checks all its
-// logs, and cuts those that are damaged. Calling it again does no harm.
+// RemoveCleanMarker removes the clean shutdown marker of the enclosing log directories. Call it
+// before the first change to the log, and only if there is a change. A broker that found the marker
+// after a seglog crash would skip recovery. Without it, a broker checks all its logs and truncates
+// the damaged ones. The call is idempotent.
 func (d *Dir) RemoveCleanMarker() error {
 	if len(d.logDirectories) == 0 {
 		return nil

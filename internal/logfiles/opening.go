@@ -7,8 +7,8 @@ import (
 	"github.com/seglog/seglog/internal/checkpoint"
 )
 
-// Survey reads the state, and returns the segments that count under the names that they have
-// now. It changes nothing. A reader passes the base offsets that it has seen before.
+// Survey reads the state, and returns the valid segments under their current file names. It changes
+// nothing. A reader passes the base offsets that it has seen before.
 func (d *Dir) Survey(known ...int64) (found Segments, err error) {
 	if d.readOnly {
 		err = d.checkExists()
@@ -19,7 +19,7 @@ func (d *Dir) Survey(known ...int64) (found Segments, err error) {
 		err = d.ReadState()
 	}
 	if err == nil && d.readOnly {
-		found, err = d.surveyBeside(known)
+		found, err = d.surveyReadOnly(known)
 	} else if err == nil {
 		found, err = d.ListSegments()
 	}
@@ -29,8 +29,8 @@ func (d *Dir) Survey(known ...int64) (found Segments, err error) {
 	return d.withoutBegun(found)
 }
 
-// surveyBeside lists the segments for a reader that has read the state.
-func (d *Dir) surveyBeside(known []int64) (Segments, error) {
+// surveyReadOnly lists the segments for a reader that has read the state.
+func (d *Dir) surveyReadOnly(known []int64) (Segments, error) {
 	found, err := d.Find(known, false)
 	if err != nil {
 		return Segments{}, err
@@ -69,11 +69,11 @@ func (d *Dir) cacheListing() error {
 	return err
 }
 
-// Prepare takes away the marks of a clean close and the leftovers of a crash, and calls open to
-// make the log writable. open gets the entries of the directory, or nil if they have changed.
+// Prepare removes the clean shutdown markers and crash leftovers, then calls open to make the log
+// writable. open gets the entries of the directory, or nil if they have changed.
 //
-// Changes of the state may stay in memory meanwhile: on a full disk, and for a cleanly closed
-// log that is perhaps only read. Call BeforeWrite before the log is written to.
+// During Prepare, state changes may stay in memory: on a full disk, and for a cleanly closed log
+// that may only be read. Call BeforeWrite before writing to the log.
 func (d *Dir) Prepare(found Segments, open func(entries []fs.DirEntry) error) error {
 	defer func() { d.mode, d.listed = writeNow, nil }()
 	if d.mode = deferWrite; d.Foreign() {

@@ -13,9 +13,9 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// Pinned is a file system in which the segments of one log stay as they were found, for tools that
-// read them by name beside a writer. It holds their files open, so their disk space is not freed
-// before Close. Appends and truncations still show.
+// Pinned is a file system that keeps one log's segments as they were listed, for tools that read
+// them by name while a writer runs. It holds their files open, so their disk space is not freed
+// before Close. Appends and truncations remain visible.
 type Pinned struct {
 	vfs.FS
 	Found
@@ -23,7 +23,7 @@ type Pinned struct {
 	dirInfo  fs.FileInfo
 	resolved string
 	pins     map[int64]*pin
-	free     int // descriptors that it may still take
+	free     int // remaining budget of file descriptors
 }
 
 // pin is one segment.
@@ -82,7 +82,7 @@ func (p *Pinned) hold(from, to int64) (gone error) {
 			case errors.Is(err, fs.ErrNotExist):
 				gone = err
 			case vfs.IsShortage(err):
-				for _, base := range p.Bases[i/2 : i] { // the caller needs some too
+				for _, base := range p.Bases[i/2 : i] { // leave descriptors for the caller
 					p.release(p.pins[base])
 				}
 				p.free = 0
@@ -114,7 +114,7 @@ func (p *Pinned) open(s *pin, base int64) (err error) {
 		p.free--
 	}
 	if err == nil {
-		err = p.check(s) // a swap takes the log away first, so the indexes are its own
+		err = p.check(s) // a swap removes the log first, so the indexes match this log
 	}
 	if err != nil {
 		p.release(s)
@@ -137,7 +137,7 @@ func (p *Pinned) openRenamed(path string, base int64) (vfs.File, error) {
 	return f, nil
 }
 
-// check returns an error that matches fs.ErrNotExist if the log of s is not under its name.
+// check returns an error that matches fs.ErrNotExist if s.name no longer refers to the log of s.
 func (p *Pinned) check(s *pin) error {
 	now, err := p.FS.Stat(s.name)
 	if err == nil && !segment.SameLog(s.info, now) {

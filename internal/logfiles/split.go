@@ -11,12 +11,10 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// Split replaces a segment some of whose offsets do not fit 32 bits above its
-// base, as brokers before 1.1 wrote them (KIP-263), by segments in which they
-// do: the same batches byte for byte, with fresh indexes. It is Kafka's
-// LocalLog.splitOverflowedSegment, with the same steps, so that a crash at any
-// point leaves what CleanUpAfterCrash understands. It returns the base offsets of the new
-// segments.
+// Split replaces a segment whose relative offsets overflow 32 bits, as brokers before 1.1 wrote
+// them (KIP-263), with segments that hold the same batches byte for byte and have new indexes. It
+// follows the steps of Kafka's LocalLog.splitOverflowedSegment, so CleanUpAfterCrash can handle a
+// crash at any point. It returns the base offsets of the new segments.
 func (d *Dir) Split(s *segment.Segment) ([]int64, error) {
 	bases, damage, err := d.splitInto(s, layout.CleanedSuffix)
 	if err != nil {
@@ -105,7 +103,7 @@ func SetOf(b record.Batch) segment.Set {
 	}
 }
 
-// abortedList is the aborted transactions of a segment, if it is known which.
+// abortedList holds a segment's aborted transactions. lost means that they are unknown.
 type abortedList struct {
 	txns []segment.AbortedTxn
 	lost bool
@@ -119,9 +117,9 @@ func abortedOf(s *segment.Segment) (abortedList, error) {
 	return abortedList{txns: txns}, err
 }
 
-// finish makes a written segment, which ends below upper, durable and closes it.
-// Of the aborted transactions it has those whose markers it holds; a lost list stays
-// lost, and is made from the log when it is needed.
+// finish fsyncs and closes a new segment that ends below upper. Its transaction index gets the
+// aborted transactions whose markers it holds. A lost list stays lost, and is rebuilt from the log
+// on demand.
 func finish(s *segment.Segment, aborted abortedList, upper int64) error {
 	if aborted.lost {
 		return errors.Join(s.Sync(), s.Retire(), s.ForgetAborted())

@@ -13,13 +13,13 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// UnknownOffset is the recovery point of a log of which it is not known.
+// UnknownOffset stands for an unknown recovery point.
 const UnknownOffset = math.MaxInt64
 
-// ReadState reads the state files. A log without any, or with damaged ones only,
-// is new or was written by Kafka, or they are lost: then the broker's checkpoints
-// tell, if they are there, and else nobody knows. Where no broker was since, a Dir has
-// written them, a while ago perhaps: its logs' own state files say more.
+// ReadState reads the state files. A log without an intact one is new, was written by Kafka, or has
+// lost them. The state then comes from the log directory's checkpoints, or is unknown if there are
+// none. If no broker has loaded the log since seglog, a Dir wrote the checkpoints and they may be
+// stale, so the state files win.
 func (d *Dir) ReadState() (err error) {
 	if d.noBrokerSince, err = d.has(layout.UntouchedName); err != nil {
 		return err
@@ -71,11 +71,10 @@ func (d *Dir) brokerMayHaveWritten(broker checkpoint.State) bool {
 	return err == nil || broker.RecoveryPoint < UnknownOffset
 }
 
-// firstDirty is the offset below which the log is clean for sure. A log directory that
-// was shut down properly, by a broker or a Dir, has it in its checkpoint. Else one of
-// the two may be out of date, ours if a broker has truncated the log meanwhile and
-// appended again: what was never cleaned must not pass for clean, or its tombstones
-// would go before what they delete. To clean twice costs time only.
+// firstDirty returns the offset below which the log is certainly clean. After a clean shutdown by a
+// broker or a Dir, the checkpoint is accurate. Otherwise either source may be stale (ours, if a
+// broker has truncated and appended since), so the lower one wins. Treating dirty records as clean
+// would drop tombstones before the records they delete, whereas cleaning twice only costs time.
 func (d *Dir) firstDirty(ours, broker checkpoint.State) int64 {
 	switch {
 	case broker == checkpoint.State{RecoveryPoint: UnknownOffset}:
@@ -86,8 +85,8 @@ func (d *Dir) firstDirty(ours, broker checkpoint.State) int64 {
 	return min(ours.FirstDirty, broker.FirstDirty)
 }
 
-// BrokerState is what the checkpoints of a Kafka log directory say of this
-// partition, if it lies in one.
+// BrokerState returns this partition's entries in the checkpoints of its Kafka log directory, if it
+// is in one.
 func (d *Dir) BrokerState() checkpoint.State {
 	if d.Host != nil {
 		return d.Host.CheckpointState()
@@ -102,10 +101,10 @@ func (d *Dir) BrokerState() checkpoint.State {
 		if err != nil {
 			return 0, false
 		}
-		entries, _, _ := checkpoint.ParseOffsets(data) // good lines of a bad file count
+		entries, _, _ := checkpoint.ParseOffsets(data) // use the valid lines of a damaged file
 		for _, e := range slices.Backward(entries) {
 			if e.Topic == dir.Topic && e.Partition == dir.Partition {
-				return e.Offset, true // of several, a broker takes the last
+				return e.Offset, true // a broker uses the last of duplicate entries
 			}
 		}
 		return 0, false
@@ -124,7 +123,8 @@ func (d *Dir) BrokerState() checkpoint.State {
 // thousand partitions.
 const MaxCheckpoint = 64 << 20
 
-// ChangeState changes the state and, in one step, its files.
+// ChangeState applies change to the state and writes the state files, both under d.mu. During open,
+// d.mode may defer the write.
 func (d *Dir) ChangeState(change func(*checkpoint.State)) error {
 	if err := d.CheckPath(); err != nil {
 		return err
@@ -167,15 +167,16 @@ func (d *Dir) SyncState() error {
 	return d.stateFiles.Sync()
 }
 
-// StateNow is the state as it is at this moment.
+// StateNow returns a copy of the current state.
 func (d *Dir) StateNow() checkpoint.State {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.State
 }
 
-// OnDiskBelow is the recovery point, or the log start if that is higher, which is moved
-// when all below it has been synced.
+// OnDiskBelow returns the offset below which the log is durable: the recovery point or, if seglog
+// wrote last, a higher log start offset, since seglog fsyncs the records below that before it moves
+// it.
 func (d *Dir) OnDiskBelow() int64 {
 	if d.Foreign() {
 		return d.State.RecoveryPoint
@@ -183,9 +184,9 @@ func (d *Dir) OnDiskBelow() int64 {
 	return max(d.State.RecoveryPoint, d.State.LogStartOffset)
 }
 
-// NextBase is where a log without segments begins. If the state file, or a snapshot of
-// producers, knows of offsets that were in use, the segments are lost; their offsets are
-// not given out again.
+// NextBase returns the base offset for a log without segments. If the state file or a producer
+// snapshot shows that offsets were in use, the segments were lost, and their offsets are not
+// assigned again.
 func (d *Dir) NextBase() (int64, error) {
 	base, err := d.lastSnapshot()
 	base = max(base, d.State.LogStartOffset)
@@ -195,8 +196,8 @@ func (d *Dir) NextBase() (int64, error) {
 	return base, err
 }
 
-// lastSnapshot is the offset of the latest snapshot of producers that is good, or 0.
-// Everything below it was written once.
+// lastSnapshot returns the offset of the latest valid producer snapshot, or 0. All offsets below it
+// have been assigned.
 func (d *Dir) lastSnapshot() (int64, error) {
 	offsets, err := producerstate.List(d.FS, d.Path)
 	if err != nil {

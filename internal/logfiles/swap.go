@@ -9,12 +9,10 @@ import (
 	"github.com/seglog/seglog/internal/layout"
 )
 
-// Replace puts .cleaned segments of the given bases in the place of old ones,
-// which dispose removes.
-// The order of the renames is what makes it atomic. From the last segment down
-// .cleaned becomes .swap: while one .cleaned is left the old files count. Once
-// all are .swap the new ones do, and replace every file in their range. Kafka:
-// LocalLog.replaceSegments.
+// Replace swaps in the .cleaned segments with the given base offsets; dispose removes the old ones.
+// The order of the renames makes it atomic. It renames .cleaned to .swap from the last segment
+// down. While any .cleaned remains, recovery keeps the old files. Once all are .swap, recovery uses
+// the new ones, which replace every file in their range. Kafka: LocalLog.replaceSegments.
 func (d *Dir) Replace(bases []int64, dispose func() error) error {
 	if err := d.CommitSwap(bases); err != nil {
 		return err
@@ -22,9 +20,8 @@ func (d *Dir) Replace(bases []int64, dispose func() error) error {
 	if err := dispose(); err != nil {
 		return err
 	}
-	// A .swap log replaces all files in its range, those of .swap logs before and
-	// behind it included. So logs get their last names one after the other, and
-	// indexes theirs when all logs have.
+	// In recovery the .swap logs replace all live files in their combined range, including those
+	// between them. So rename the logs in order, each durably, and the indexes only after all logs.
 	for _, base := range bases {
 		if err := d.RenameSegment(base, layout.Swap, layout.Live, layout.Log); err != nil {
 			return err
@@ -41,12 +38,11 @@ func (d *Dir) Replace(bases []int64, dispose func() error) error {
 	return d.FS.SyncDir(d.Path)
 }
 
-// CommitSwap makes .cleaned segments .swap ones, durably: from then on they count.
+// CommitSwap durably renames .cleaned segments to .swap. From then on, recovery completes the swap.
 func (d *Dir) CommitSwap(bases []int64) error {
 	for i, base := range slices.Backward(bases) {
-		// A crash must not take the .cleaned files that tell a round under way: not
-		// before the first of it is renamed, and those of the first segment not
-		// before all others are.
+		// The .cleaned files mark an unfinished round, so a crash must not lose them. Fsync the
+		// directory before the first rename, and again before renaming the lowest segment.
 		if i == 0 || i == len(bases)-1 {
 			if err := d.FS.SyncDir(d.Path); err != nil {
 				return err
@@ -76,8 +72,8 @@ func (d *Dir) RenameSegment(base int64, from, to layout.State, kinds ...layout.K
 	return nil
 }
 
-// putInPlace gives .swap files their last names, in the order of replace and for
-// its reasons.
+// putInPlace gives .swap files their final names, in the same order as Replace and for the same
+// reasons.
 func (d *Dir) putInPlace(swap []layout.File) error {
 	for _, f := range swap {
 		if isLog(f) {

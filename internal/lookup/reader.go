@@ -12,7 +12,7 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// Reader is the memory of one look-up.
+// Reader holds the reusable buffers of one look-up.
 type Reader struct {
 	Scan    segment.Scanner
 	Records record.Iterator
@@ -79,7 +79,7 @@ func (r *Reader) damaged(b record.Batch, err error) error {
 	return Damaged(r.Scan.Segment(), r.Scan.Position(), b, err)
 }
 
-// Damaged adds the place of a batch to the error of decoding it.
+// Damaged wraps a batch's decoding error with its file, position and offsets.
 func Damaged(s *segment.Segment, pos int64, b record.Batch, err error) error {
 	return &segment.CorruptionError{
 		File: s.Name(), BaseOffset: s.Base(), Position: pos, Length: int64(b.Size()),

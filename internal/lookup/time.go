@@ -14,7 +14,7 @@ import (
 type Log interface {
 	// Acquire is Segment.Acquire, within the log's limit of open files.
 	Acquire(*segment.Segment) error
-	// Bound says below which offset a segment of the set ends.
+	// Bound returns the upper bound on the offsets of a segment in the set.
 	Bound(*segmentset.Set, *segment.Segment) segment.Bound
 }
 
@@ -50,7 +50,7 @@ func (r TimeSearch) firstInSegment(s *segment.Segment, timestamp, start int64, b
 	if err != nil || largest.Timestamp < timestamp {
 		return none, false, err
 	}
-	if at, found := r.placedAt(s, timestamp, start, b); found {
+	if at, found := r.cachedAt(s, timestamp, start, b); found {
 		return at, true, nil
 	}
 	err = s.SeekTime(&r.Scan, timestamp, start, b)
@@ -69,12 +69,12 @@ func (r TimeSearch) firstInSegment(s *segment.Segment, timestamp, start int64, b
 	return none, false, err
 }
 
-// placedAt answers from the remembered positions of records. It ignores errors, which the
-// search in the files then reports.
-func (r TimeSearch) placedAt(s *segment.Segment, timestamp, start int64, b segment.Bound) (at segment.TimestampOffset, found bool) {
+// cachedAt answers from the position cache. It ignores errors, which the search in the files then
+// reports.
+func (r TimeSearch) cachedAt(s *segment.Segment, timestamp, start int64, b segment.Bound) (at segment.TimestampOffset, found bool) {
 	for last := int64(-1); ; {
 		at, found, unknown := s.TimeAt(&r.Records, timestamp, start)
-		if found || unknown <= last { // it was to be remembered, and is not
+		if found || unknown <= last { // or Remember failed to cache that offset
 			return at, found
 		}
 		s.Remember(&r.Scan, &r.Records, unknown, b)
@@ -124,17 +124,17 @@ func (r TimeSearch) Newest(set *segmentset.Set, start int64) (segment.TimestampO
 
 // largestFrom is the largest timestamp of the records of s at or above start. If that is
 // below least, it may return any value below least.
-func (r TimeSearch) largestFrom(s *segment.Segment, start, least int64, behind segment.Bound) (int64, error) {
+func (r TimeSearch) largestFrom(s *segment.Segment, start, least int64, bound segment.Bound) (int64, error) {
 	if err := r.Log.Acquire(s); err != nil {
 		return -1, err
 	}
 	defer s.Release()
 	at, err := s.LargestTimestamp(&r.Scan)
-	if err != nil || at.Timestamp < max(0, least) || at.Offset >= start && s.Base() >= start && !r.skips(s, at.Offset, behind) {
+	if err != nil || at.Timestamp < max(0, least) || at.Offset >= start && s.Base() >= start && !r.skips(s, at.Offset, bound) {
 		return at.Timestamp, err
 	}
 	largest := int64(-1)
-	for err = s.SeekBelow(&r.Scan, start, behind); err == nil; r.Scan.Advance() {
+	for err = s.SeekBelow(&r.Scan, start, bound); err == nil; r.Scan.Advance() {
 		var b record.Batch
 		if b, err = r.Scan.Checked(); err != nil {
 			break
@@ -160,8 +160,8 @@ func (r TimeSearch) largestFrom(s *segment.Segment, start, least int64, behind s
 
 // skips reports whether the batch at offset is a marker that does not count. The search
 // that follows reports any damage.
-func (r TimeSearch) skips(s *segment.Segment, offset int64, behind segment.Bound) bool {
-	if r.Markers || s.SeekBelow(&r.Scan, offset, behind) != nil {
+func (r TimeSearch) skips(s *segment.Segment, offset int64, bound segment.Bound) bool {
+	if r.Markers || s.SeekBelow(&r.Scan, offset, bound) != nil {
 		return false
 	}
 	b, err := r.Scan.Checked()

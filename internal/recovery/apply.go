@@ -12,10 +12,10 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// Prepare splits and indexes what others have left, and updates the plan. It returns the sealed
-// segments that need a new list of aborted transactions.
+// Prepare splits overflowed segments and rebuilds indexes that other writers left, and updates the
+// plan. It returns the sealed segments whose transaction index must be rebuilt.
 func (l *Log) Prepare(p *Plan, segments []*segment.Segment) (unlisted []*segment.Segment, err error) {
-	if err := l.Files.WritePending(); err != nil { // the mark of a clean close goes first
+	if err := l.Files.WritePending(); err != nil { // clear the clean shutdown flag first
 		return nil, err
 	}
 	for p.overflow {
@@ -34,7 +34,7 @@ func (l *Log) Prepare(p *Plan, segments []*segment.Segment) (unlisted []*segment
 		}
 		p.First = len(segments) - 1
 	}
-	if p.Point == nil { // the log may be cut below them
+	if p.Point == nil { // the log may be truncated below the resume points
 		err = l.Files.Points.Forget()
 	}
 	return unlisted, err
@@ -60,8 +60,8 @@ func (l *Log) Apply(plan SegmentPlan, segments []*segment.Segment, i int) (r seg
 	return r, nil
 }
 
-// Producers applies the producers' batches to m, and lists the aborted transactions. log holds
-// the segment alone.
+// Producers applies the producers' batches to m, and records the aborted transactions. log must
+// hold only this segment.
 func (p SegmentPlan) Producers(m *producerstate.Manager, log replay.Log) (found resume.Flags, err error) {
 	s := log.Segments[0]
 	var unlisted error
@@ -82,10 +82,9 @@ func (p SegmentPlan) Producers(m *producerstate.Manager, log replay.Log) (found 
 	return found, errors.Join(err, unlisted)
 }
 
-// Seal makes a segment that is not the last one a sealed one, durably. If the
-// disk has no room for all of its indexes it goes without: part of an index would pass
-// for a whole one.
-func Seal(s *segment.Segment, noRoom, transactional bool) error {
+// Seal durably seals a segment other than the last. If the disk has no space for all of its
+// indexes, the segment gets none, because a partial index would look complete.
+func Seal(s *segment.Segment, noSpace, transactional bool) error {
 	defer closeUnused(s)
 	if err := s.Sync(); err != nil {
 		return err
@@ -93,7 +92,7 @@ func Seal(s *segment.Segment, noRoom, transactional bool) error {
 	if transactional {
 		s.KeepAborted()
 	}
-	if !noRoom {
+	if !noSpace {
 		err := errors.Join(s.Seal(), s.Trim())
 		if !vfs.IsNoSpace(err) || errors.Is(err, segment.ErrSyncFailed) {
 			return err
@@ -105,8 +104,8 @@ func Seal(s *segment.Segment, noRoom, transactional bool) error {
 	return s.Unindex()
 }
 
-// EndAt makes segment i the last one. Those behind it are set aside, not
-// deleted: someone may want to look at them.
+// EndAt makes segment i the last one. Later segments are set aside, not deleted, so that an
+// operator can inspect them.
 func (l *Log) EndAt(segments []*segment.Segment, i int) error {
 	for _, s := range slices.Backward(segments[i+1:]) {
 		if err := l.Files.SetAside(s); err != nil {
@@ -117,10 +116,10 @@ func (l *Log) EndAt(segments []*segment.Segment, i int) error {
 	return l.Files.FS.SyncDir(l.Files.Path)
 }
 
-// closeUnused closes the files of a sealed segment for now, with nobody else at the log yet:
-// a crash may have left thousands to recover.
+// closeUnused closes a sealed segment's files until their next use, because a crash may leave
+// thousands of segments to recover. No other goroutine uses the log yet.
 func closeUnused(s *segment.Segment) {
-	for range 2 { // the first time says only that it is not in use
-		s.CloseIdle() // an error closing what is on disk costs nothing
+	for range 2 { // the first call only marks the segment as idle
+		s.CloseIdle() // the data is on disk, so a close error is harmless
 	}
 }

@@ -1,8 +1,8 @@
-// Package recovery reads a log after a crash, and mends it.
+// Package recovery reads a log after a crash, and repairs it.
 //
-// It reads first, and changes afterwards. Plan checks the segments from the recovery point on, and
-// refuses what a crash cannot have left. Only then are a torn tail cut, later segments set aside
-// and indexes written.
+// It reads before it changes anything. Plan checks the segments from the recovery point on, and
+// rejects damage that a crash cannot explain. Only then does recovery truncate a torn tail, set
+// later segments aside and write indexes.
 package recovery
 
 import (
@@ -28,12 +28,12 @@ type Log struct {
 	NoteEpoch func(epoch int32, first, last int64)
 	Epochs    *leaderepoch.Collector
 
-	// The report of the open.
+	// These fill in the recovery report of Open.
 	Scanned *int
 	Damaged *[]error
 	NoteCut func(*segment.Segment, segment.Recovery)
 
-	// The public errors.
+	// These construct the public errors.
 	Overlap    func(base, lastOffset, next int64) error
 	MissingEnd func(file string, end, want int64) error
 }
@@ -45,7 +45,7 @@ type Plan struct {
 	First    int           // the segment that holds the recovery point
 	Segments []SegmentPlan // from First on; the log ends with the last of them
 	overflow bool          // the segment after them has to be split before it can be read
-	kept     int           // batches of producers in all of them
+	kept     int           // producer batches seen in all segments
 }
 
 // SegmentPlan is what recovery has read of one segment.
@@ -53,17 +53,17 @@ type SegmentPlan struct {
 	*segment.Plan
 	Options   segment.RecoverOptions
 	producers []producerstate.Batch
-	tooMany   bool // to keep: they are read again
+	tooMany   bool // too many producer batches to keep, so Producers reads them again
 }
 
 // maxPlannedBatches bounds the memory that a plan takes for batches of producers.
 const maxPlannedBatches = 1 << 18
 
-// Plan reads the segments up to the first damage, which ends the log: what lies after
-// it was never promised. Without a recovery point only the last segment may be cut, since each
-// roll syncs the sealed ones.
+// Plan reads the segments up to the first damage, which ends the log: nothing after it was reported
+// as durable. Without a recovery point only the last segment may be cut, since each roll fsyncs the
+// sealed ones.
 //
-// One goroutine is enough: the speed of memory is the limit.
+// One goroutine is enough, because memory bandwidth is the limit.
 func (l *Log) Plan(segments []*segment.Segment) (*Plan, error) {
 	first, known := l.firstToRecover(segments)
 	p := &Plan{First: first, options: segment.RecoverOptions{MayOverflow: !l.Files.HasOwnState()}}
@@ -137,8 +137,8 @@ func (l *Log) endsWith(segments []*segment.Segment, i int, r segment.Recovery) (
 	return true, l.refuseCut(s, r, later)
 }
 
-// firstToRecover is the index of the segment that holds the recovery point, and
-// whether anybody knows that.
+// firstToRecover returns the index of the segment that holds the recovery point, and whether the
+// recovery point is known.
 func (l *Log) firstToRecover(segments []*segment.Segment) (first int, known bool) {
 	if l.Files.State.RecoveryPoint >= logfiles.UnknownOffset {
 		return len(segments) - 1, false
@@ -151,13 +151,13 @@ func (l *Log) firstToRecover(segments []*segment.Segment) (first int, known bool
 	return first, true
 }
 
-// refuseCut refuses to end the log with s, for what r says or because offsets are
-// missing behind it, if that would cut off good batches and is asked for.
-func (l *Log) refuseCut(s *segment.Segment, r segment.Recovery, behind []*segment.Segment) error {
+// refuseCut returns an error if RefuseCut is set and ending the log with s would discard valid
+// batches. The cause is the damage in r, or missing offsets after s.
+func (l *Log) refuseCut(s *segment.Segment, r segment.Recovery, later []*segment.Segment) error {
 	if !l.RefuseCut {
 		return nil
 	}
-	for _, b := range behind {
+	for _, b := range later {
 		size, err := b.Size()
 		if err != nil {
 			return err
@@ -169,18 +169,17 @@ func (l *Log) refuseCut(s *segment.Segment, r segment.Recovery, behind []*segmen
 	}
 	if r.Reason == nil {
 		r.Reason = &segment.CorruptionError{
-			File: s.Name(), BaseOffset: s.Base(), Position: r.Bytes, FirstOffset: s.NextOffset(), LastOffset: behind[0].Base() - 1,
-			Err: fmt.Errorf("offsets up to %d are missing", behind[0].Base()-1),
+			File: s.Name(), BaseOffset: s.Base(), Position: r.Bytes, FirstOffset: s.NextOffset(), LastOffset: later[0].Base() - 1,
+			Err: fmt.Errorf("offsets up to %d are missing", later[0].Base()-1),
 		}
 	}
 	return fmt.Errorf("good batches behind damage would be cut off: %w", r.Reason)
 }
 
-// reaches refuses a log that ends with s below what was durable: a segment is gone, or
-// the file was cut short. Nothing that a crash leaves behind looks so, since truncation
-// lowers what is expected before it cuts; going on would give offsets out twice. What
-// lies below the log start is no loss. A single batch of which a part is left was told of
-// as a cut.
+// reaches rejects a log that ends with s below its durable end, which means that a segment is
+// missing or a file was shortened. A crash cannot cause that, because truncation lowers DurableEnd
+// before it cuts. Continuing would assign offsets twice. Offsets below the log start are no loss. A
+// single partial batch has already been reported as a cut.
 func (l *Log) reaches(s *segment.Segment, r segment.Recovery) error {
 	want := l.Files.State.DurableEnd
 	if end := max(s.NextOffset(), r.Reach); end < want && l.Files.State.LogStartOffset < want {

@@ -35,12 +35,12 @@ func (l *Log) reindexSegment(segments []*segment.Segment, i int) (markers bool, 
 		markers = markers || b.IsControl() && b.IsTransactional()
 		return nil
 	}}
-	// Indexes that prove a loss stay, so that readers are told.
+	// Keep indexes that prove data loss, so that readers get an error.
 	if o.DryRun, err = l.noteLostEnd(segments, i); err != nil {
 		return false, err
 	}
 	r, err := s.Reindex(o)
-	if vfs.IsNoSpace(err) { // for new ones, and nobody vouches for the old
+	if vfs.IsNoSpace(err) { // no space for new indexes, and the old ones cannot be trusted
 		if err = s.Unindex(); err == nil {
 			r, err = s.Reindex(segment.ReindexOptions{DryRun: true, Visit: o.Visit})
 		}
@@ -50,7 +50,7 @@ func (l *Log) reindexSegment(segments []*segment.Segment, i int) (markers bool, 
 	}
 	*l.Scanned++
 	switch {
-	case r.Zeros && s.NextOffset() == upper: // room of a process that was killed after a roll
+	case r.Zeros && s.NextOffset() == upper: // preallocated space, left by a kill after a roll
 		err = s.CutZeros(r.Bytes)
 		l.NoteCut(s, r)
 	case r.Reason != nil:
@@ -75,8 +75,8 @@ func (l *Log) splitOne(segments []*segment.Segment, i int) ([]*segment.Segment, 
 	}
 	segments = slices.Replace(slices.Clone(segments), i, i+1, parts...)
 	l.Publish(segments)
-	// A part begins with its first batch, wherever the one before ends. The state is
-	// written when all is well: the open does that.
+	// Each part begins at its first batch, so there may be gaps between parts. Open writes the
+	// state once recovery has succeeded.
 	l.Files.AcceptGapsBelow(bases[len(bases)-1])
 	return segments, nil
 }
@@ -92,9 +92,9 @@ func (l *Log) noteLostEnd(segments []*segment.Segment, i int) (bool, error) {
 	return lost, err
 }
 
-// overlapped looks whether sealed segments, which were just read, have offsets of those
-// behind them. What is found is told, and left as it is. But if they have offsets that
-// an append would give out again the log stays shut.
+// overlapped checks whether the sealed segments, which were just scanned, overlap later segments.
+// It reports an overlap as damage and leaves it in place. If the overlap reaches the active
+// segment, an append would assign offsets twice, so the open fails.
 func (l *Log) overlapped(segments []*segment.Segment) error {
 	active := segments[len(segments)-1]
 	for i, s := range segments[:len(segments)-1] {
@@ -118,9 +118,9 @@ func (l *Log) overlapped(segments []*segment.Segment) error {
 	return nil
 }
 
-// lastOf is the last offset of a segment, which should lie below upper. A single batch
-// above, for which there was room below, is one whose base offset is wrong: it does not
-// count, and is returned as damage.
+// lastOf returns the last offset of a segment, which should be below upper. If exactly one batch
+// exceeds upper, and its offsets would have fit below, its base offset is corrupt: lastOf ignores
+// it and returns it as damage.
 func lastOf(s *segment.Segment, upper int64) (last int64, moved, err error) {
 	if err := s.Acquire(); err != nil {
 		return 0, nil, err

@@ -10,8 +10,8 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// Aborted tells a reader which batches in a range of offsets belong to aborted transactions.
-// The zero value knows no range.
+// Aborted identifies the batches of aborted transactions in a range of offsets. The zero value has
+// an empty range.
 type Aborted struct {
 	from, to int64
 	found    []segment.AbortedTxn

@@ -1,5 +1,5 @@
-// Package replay learns from the segments of a log what its producers did: their state at an
-// offset, and the transactions that they aborted.
+// Package replay scans the segments of a log to rebuild the producer state at an offset and the
+// list of aborted transactions.
 package replay
 
 import (
@@ -95,8 +95,8 @@ func (l Log) runSegment(s *segment.Segment, from, to int64, apply func(producers
 	return nil
 }
 
-// Describe returns what a stored batch means for its producer. An unreadable control record
-// means nothing.
+// Describe returns the effect of a stored batch on its producer's state. An unreadable control
+// record has none.
 func Describe(b record.Batch, it *record.Iterator) producerstate.Batch {
 	d, err := producerstate.Describe(b, it)
 	if err != nil {

@@ -18,13 +18,14 @@ import (
 var Interval int64 = 8 << 20
 
 const (
-	// costFactor keeps the points of very many producers to a part of what is appended.
+	// costFactor limits the bytes written for points to 1/costFactor of the bytes appended, which
+	// matters with very many producers.
 	costFactor = 16
 	maxFile    = 256 << 20
 )
 
-// names are two files for unsynced points, written by turns, and one for a synced point. A broker
-// may change the log, and removes files with this ending when it loads it.
+// names are two files for unsynced points, written alternately, and one for a synced point. They
+// end in .deleted so that a broker, which may change the log, removes them when it loads it.
 var names = [...]string{
 	"seglog.resume.0" + layout.DeletedSuffix,
 	"seglog.resume.1" + layout.DeletedSuffix,
@@ -48,7 +49,7 @@ type Files struct {
 	cache *string
 }
 
-// Source is what a point is taken of.
+// Source is the log state that a point records.
 type Source struct {
 	Sealed    []*segment.Segment // not yet flushed
 	Active    *segment.Segment
@@ -73,14 +74,14 @@ func (f *Files) Due(appended int) bool {
 	return f.left <= 0
 }
 
-// Save writes a point that holds as long as the page cache lives. It syncs nothing. A failure
-// only makes the next recovery longer.
+// Save writes a point that is valid only while the page cache survives. It does not fsync. A
+// failure only makes the next recovery longer.
 func (f *Files) Save(of Source) {
 	size := of.Active.End()
 	for _, s := range of.Sealed {
 		size += s.End()
 	}
-	// An empty segment may be removed and made again, and no checksum would tell.
+	// Skip an empty segment: it may be removed and recreated, and no checksum would detect that.
 	if f.left = Interval - size; f.left > 0 || of.Active.End() == 0 {
 		return
 	}
@@ -98,7 +99,8 @@ func (f *Files) Save(of Source) {
 	}
 }
 
-// marksOf leaves the last Interval bytes unsure: the process may die in a sync of them that fails.
+// marksOf marks the segments, and flags the last Interval bytes as unsure: the process may die
+// during a failing fsync of them.
 func marksOf(segments []*segment.Segment) (marks []segment.Mark, _ error) {
 	unsure := Interval
 	for i, s := range slices.Backward(segments) {
@@ -115,9 +117,9 @@ func marksOf(segments []*segment.Segment) (marks []segment.Mark, _ error) {
 	return marks, nil
 }
 
-// Take takes a point of the active segment that is to outlast a power cut. The function that it
-// returns syncs the segment and saves the point. It needs no append lock, but no truncation may
-// come between. Its only error is a failed sync of the log.
+// Take captures a point of the active segment that must survive a power cut. The returned function
+// fsyncs the segment and saves the point. It does not need the append lock, but the log must not be
+// truncated between the two calls. Its only error is a failed fsync of the log.
 func (f *Files) Take(of Source) (save func() error) {
 	nothing := func() error { return nil }
 	if of.Active.End() < Interval {
@@ -127,7 +129,7 @@ func (f *Files) Take(of Source) (save func() error) {
 	if err != nil {
 		return nothing
 	}
-	m.Sealed = false // Close seals it, and the next open goes on in it
+	m.Sealed = false // Close seals the segment, but the next open appends to it
 	data := encode("", []segment.Mark{m}, of)
 	return func() error {
 		err := of.Active.SyncMarked()
@@ -156,12 +158,12 @@ func (f *Files) write(i int, data []byte, sync bool) error {
 	return errors.Join(err, file.Close())
 }
 
-// Find returns the latest point that holds for the segments that are to be recovered, or nil.
-// Its first mark is that of the first segment.
+// Find returns the latest point that is valid for the segments to be recovered, or nil. Its first
+// mark belongs to the first segment.
 func (f *Files) Find(segments []*segment.Segment) *Point {
 	var points []*Point
 	for i := range names {
-		data, _ := vfs.ReadFile(f.FS, f.path(i), maxFile) // an unreadable point is none
+		data, _ := vfs.ReadFile(f.FS, f.path(i), maxFile) // an unreadable point is ignored
 		if p := decode(data); p != nil && (p.cache == "" || p.cache == f.cacheID()) {
 			points = append(points, p)
 		}
@@ -175,7 +177,7 @@ func (f *Files) Find(segments []*segment.Segment) *Point {
 	return nil
 }
 
-// Forget removes all points, durably. It comes before a change to what they describe.
+// Forget durably removes all points. Call it before changing the data that they describe.
 func (f *Files) Forget() (err error) {
 	f.left = 0
 	found := false

@@ -19,14 +19,14 @@ const (
 	retryAfter = time.Minute
 )
 
-// backlog is what packing in the background has still to do. The state file keeps only the
-// lowest offset of it.
+// backlog tracks the remaining work of background packing. The state file keeps only its lowest
+// offset.
 type backlog struct {
-	sync.Mutex // held for a whole run, so it comes before the turn
+	sync.Mutex // held for a whole run; acquired before Rewriter.turn
 	now        time.Time
 	patience   time.Duration
 
-	era     [2]int64            // truncations and compactions, which outdate the rest
+	era     [2]int64            // counts of truncations and compactions; a change resets next and waiting
 	next    int64               // segments from this base offset on were not looked at
 	waiting map[int64]time.Time // when to look again, by base offset
 	retryAt time.Time
@@ -64,9 +64,8 @@ func (b *backlog) looked(base int64, waits bool) {
 	}
 }
 
-// PackDue is Pack for the background: it looks at each segment once. It returns to a segment
-// after patience, if producers have kept much of it from being packed. With nothing to do,
-// it reads nothing.
+// PackDue is Pack for the background task. It examines each segment once, and again after patience
+// if producer state kept much of it from being packed. With nothing to do, it reads nothing.
 func (w *Rewriter) PackDue(ctx context.Context, bytesPerSecond int64, patience time.Duration) (PackResult, error) {
 	b := &w.backlog
 	b.Lock()
@@ -84,7 +83,7 @@ func (w *Rewriter) PackDue(ctx context.Context, bytesPerSecond int64, patience t
 	res, err := p.do(ctx)
 	switch {
 	case ctx.Err() != nil, errors.Is(err, ErrAborted), errors.Is(err, ErrPaused):
-		return res, nil // the next call goes on
+		return res, nil // the next call continues
 	case err != nil && !errors.Is(err, segment.ErrCorrupt):
 		b.retryAt = b.now.Add(retryAfter)
 		return res, err

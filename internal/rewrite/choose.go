@@ -11,10 +11,10 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// resetFirstDirty puts the log start in the place of a first dirty offset that
-// lies outside of the log: truncation by others or damage has cut it short, or its start
-// has risen, which is nothing to warn of if retention is to raise it
-// (LogCleanerManager.cleanableOffsets). The log is locked.
+// resetFirstDirty resets an out-of-range first dirty offset to the log start
+// (LogCleanerManager.cleanableOffsets). Either another writer or damage has shortened the log, or
+// the log start has advanced. It warns only if retention does not delete from this log. The caller
+// holds the log's lock.
 func (w *Rewriter) resetFirstDirty(start int64) error {
 	if err := w.log.Writable(); err != nil {
 		return err
@@ -25,8 +25,8 @@ func (w *Rewriter) resetFirstDirty(start int64) error {
 	return w.files.ChangeState(func(st *checkpoint.State) { st.FirstDirty = start })
 }
 
-// chooseLocked finds out what may be cleaned, or what may right now: below the recovery
-// point, see prepare. The log is locked.
+// chooseLocked computes the cleanable range. With ready, the range also ends at the recovery point;
+// see prepare. The caller holds the log's lock.
 func (w *Rewriter) chooseLocked(now time.Time, ready bool) (compaction.Choice, error) {
 	stable, err := w.log.Stable()
 	if err != nil {
@@ -59,8 +59,8 @@ func (w *Rewriter) chooseLocked(now time.Time, ready bool) (compaction.Choice, e
 	return compaction.Choose(b, firstDirty, w.log.Settings().Policy, now.UnixMilli()), nil
 }
 
-// extentOf is what choosing wants to know of a segment; of a dirty one it may be when
-// its records were written.
+// extentOf describes a segment for compaction.Choose. It reads timestamps only for a dirty segment,
+// and only if a compaction lag is configured.
 func (w *Rewriter) extentOf(s *segment.Segment, dirty bool) (compaction.Extent, error) {
 	size, err := s.Size()
 	e := compaction.Extent{Base: s.Base(), Size: size, Largest: record.NoTimestamp, First: record.NoTimestamp}
@@ -74,7 +74,7 @@ func (w *Rewriter) extentOf(s *segment.Segment, dirty bool) (compaction.Extent, 
 	return withTimes(e, s)
 }
 
-// withTimes adds when the records of a segment, which is acquired, were written.
+// withTimes adds the first and largest timestamps of s to e. The caller has acquired s.
 func withTimes(e compaction.Extent, s *segment.Segment) (compaction.Extent, error) {
 	var c segment.Scanner
 	newest, err := s.LargestTimestamp(&c)
@@ -104,8 +104,8 @@ func (w *Rewriter) choose(now time.Time, reset bool) (compaction.Choice, error) 
 	return choice, err
 }
 
-// Dirtiness says what there is to compact at a given time. With reset set a first dirty offset outside of
-// the log is put right on disk.
+// Dirtiness reports what there is to compact at a given time. With reset, it also corrects an
+// out-of-range first dirty offset on disk.
 func (w *Rewriter) Dirtiness(ctx context.Context, now time.Time, reset bool) (Dirtiness, error) {
 	var choice compaction.Choice
 	err := w.log.Retrying(func() (err error) {

@@ -29,7 +29,7 @@ func (w *Rewriter) Compact(ctx context.Context, cleaner *compaction.Cleaner, opt
 	}
 	if cleaner == nil {
 		var err error
-		c.cleaner, err = compaction.New(compaction.Options{MapBytes: opts.MapBytes, BytesPerSecond: opts.BytesPerSecond, DryRun: opts.DryRun, Progress: c.tellProgress})
+		c.cleaner, err = compaction.New(compaction.Options{MapBytes: opts.MapBytes, BytesPerSecond: opts.BytesPerSecond, DryRun: opts.DryRun, Progress: c.reportProgress})
 		if err != nil {
 			return c.res, fmt.Errorf("%w: %w", fault.ErrOption, err)
 		}
@@ -39,7 +39,7 @@ func (w *Rewriter) Compact(ctx context.Context, cleaner *compaction.Cleaner, opt
 			c.res = CompactResult{}
 			return c.passes(ctx)
 		})
-		// A dry run that works, and a run that is called off, say nothing about the log.
+		// A successful dry run or a canceled run does not change whether the log is uncleanable.
 		if err == nil && !opts.DryRun || err != nil && ctx.Err() == nil && !errors.Is(err, ErrAborted) {
 			w.remember(err)
 		}
@@ -57,14 +57,14 @@ func (w *Rewriter) remember(outcome error) {
 	}
 }
 
-// Compactions counts those that have worked.
+// Compactions returns the number of successful compactions.
 func (w *Rewriter) Compactions() int64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.succeeded
 }
 
-func (c *compactRun) tellProgress(p compaction.Progress) {
+func (c *compactRun) reportProgress(p compaction.Progress) {
 	if c.opts.Progress != nil {
 		c.opts.Progress(CompactProgress{Pass: c.res.Passes, Rewriting: p.Rewriting, Done: p.Done, Total: p.Total})
 	}
@@ -122,13 +122,13 @@ func (c *compactRun) round(full bool) (compaction.Choice, error) {
 		d.FirstDirty = c.log.Look().Start
 	}
 	if !c.opts.DryRun && d.FirstDirty < d.FirstUncleanable {
-		// Before the first segment is replaced: a crash may come before FirstDirty moves.
+		// Record the gaps before replacing any segment: a crash may come before FirstDirty moves.
 		err = c.files.ChangeState(func(st *checkpoint.State) { st.KnownGaps = max(st.KnownGaps, d.FirstUncleanable) })
 	}
 	return d, err
 }
 
-// pass cleans once, and notes how far.
+// pass runs one cleaning pass and saves the new first dirty offset.
 func (c *compactRun) pass(ctx context.Context, d compaction.Choice) error {
 	v := c.log.Look()
 	r, err := c.newRound(v, 0, min(d.FirstUncleanable, v.Set.Active.Base()))

@@ -1,6 +1,6 @@
-// Package rewrite replaces sealed segments of an open log, beside its appends and reads.
-// Package compaction writes the new segments. This package chooses the old ones, lets one run
-// go at a time, and swaps the files so that a crash leaves the old segment or the new one.
+// Package rewrite replaces sealed segments of an open log, concurrently with appends and reads.
+// Package compaction writes the new segments. This package chooses the old ones, serializes the
+// runs, and swaps the files so that a crash leaves either the old segment or the new one.
 package rewrite
 
 import (
@@ -42,7 +42,7 @@ type Log interface {
 	Logger() *slog.Logger
 	// Stable returns the last stable offset.
 	Stable() (int64, error)
-	// Writable says why the log must not change, if so.
+	// Writable returns an error if the log must not be changed.
 	Writable() error
 	Acquire(*segment.Segment) error
 	// Stored yields the batches of the offsets [from, to).
@@ -63,7 +63,7 @@ type Log interface {
 	Publish(old, fresh []*segment.Segment)
 	// Dispose removes replaced files, and the producer snapshots at the given offsets.
 	Dispose(paths []string, snapshots []int64) error
-	// Cleaned follows a change of the first dirty offset.
+	// Cleaned is called after the first dirty offset changes.
 	Cleaned()
 	// Fail ends all writing until the next open, and returns the error for the caller.
 	Fail(cause error) error
@@ -76,7 +76,7 @@ type View struct {
 	Generation int64 // changes with each truncation
 }
 
-// Settings are those options of a log that rewriting goes by.
+// Settings are the log options that rewriting uses.
 type Settings struct {
 	compaction.Policy
 	ReadOnly, Deletes        bool
@@ -84,11 +84,11 @@ type Settings struct {
 	DeleteRetention          time.Duration
 }
 
-// Rewriter lets one run at a time rewrite a log, and others end or pause it.
+// Rewriter serializes the runs that rewrite a log. Other goroutines can abort or pause them.
 type Rewriter struct {
 	log   Log
 	files *logfiles.Dir
-	turn  chan struct{} // has room for one; comes before the lock of the log
+	turn  chan struct{} // a semaphore of one; acquired before the log's lock
 	life  context.Context
 	end   context.CancelCauseFunc
 
@@ -191,7 +191,8 @@ func (w *Rewriter) run(ctx context.Context, dry bool, do func(context.Context) e
 	return nil
 }
 
-// onOneView begins a dry run again if another process has changed the log under it.
+// onOneView calls do. On a read-only log it restarts the dry run if another process changed the
+// log.
 func (w *Rewriter) onOneView(do func() error) error {
 	if w.log.Settings().ReadOnly {
 		return w.log.Retrying(do)

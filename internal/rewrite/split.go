@@ -11,9 +11,10 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// LockToCut returns the result of lock, which locks the log and aborts the present run, at a
-// moment when mustSplit reports false. Until then it splits the batch that holds offset, since a
-// truncation removes whole batches. mustSplit is called with the log locked.
+// LockToCut calls lock, which locks the log and aborts the current run, and returns with the lock
+// held once mustSplit reports false. While mustSplit reports true, it unlocks and splits the batch
+// that holds offset, since a truncation removes whole batches. mustSplit is called with the log
+// locked.
 func (w *Rewriter) LockToCut(offset int64, lock func() (unlock func(), err error), mustSplit func() (bool, error)) (func(), error) {
 	for hasTurn := false; ; hasTurn = true {
 		unlock, err := lock()
@@ -27,7 +28,7 @@ func (w *Rewriter) LockToCut(offset int64, lock func() (unlock func(), err error
 		if unlock(); err != nil {
 			return nil, err
 		}
-		if !hasTurn { // it is kept, so that no packing joins the halves again
+		if !hasTurn { // hold the turn until return, so that packing cannot rejoin the halves
 			if err := w.takeTurn(context.Background()); err != nil {
 				return nil, err
 			}
@@ -67,7 +68,8 @@ func (w *Rewriter) split(offset int64) error {
 	return w.swap(w.life, v.Generation, g, nil)
 }
 
-// flushBelow moves the recovery point to offset, the base of a segment, or finds out why it stays.
+// flushBelow advances the recovery point to offset, a segment's base offset, or returns why it
+// cannot.
 func (w *Rewriter) flushBelow(offset int64) error {
 	done := func() bool { return w.files.StateNow().RecoveryPoint >= offset }
 	if done() {
@@ -76,11 +78,12 @@ func (w *Rewriter) flushBelow(offset int64) error {
 	if err := w.log.FlushSealed(); err != nil || done() {
 		return err
 	}
-	// A flush ignores a state file that cannot be written.
+	// FlushSealed ignores errors writing the state file, so write it again to get the error.
 	return cmp.Or(w.files.ChangeState(func(*checkpoint.State) {}), errors.New("the recovery point stays below it"))
 }
 
-// Truncated notes that the log ends at end. If that fails, later records only count as packed.
+// Truncated lowers the Joined and Packed offsets to end. If that fails, the only effect is that
+// later records count as packed.
 func (w *Rewriter) Truncated(end int64) {
 	if st := w.files.StateNow(); max(st.Joined, st.Packed) > end {
 		_ = w.files.ChangeState(func(st *checkpoint.State) { st.Joined, st.Packed = min(st.Joined, end), min(st.Packed, end) })

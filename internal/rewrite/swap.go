@@ -31,12 +31,12 @@ func (w *Rewriter) prepare() error {
 	if err := w.dropUnswapped(found); err != nil {
 		return err
 	}
-	_ = w.log.FlushSealed() // then only the segments below the recovery point are rewritten
+	_ = w.log.FlushSealed() // on failure, only segments below the recovery point are rewritten
 	return w.log.Writable()
 }
 
-// mayChange checks that nothing was truncated or removed since a run took its segments, in
-// that generation. The log is locked.
+// mayChange checks that nothing was truncated or removed since the run chose its segments at the
+// given generation. The caller holds the log's lock.
 func (w *Rewriter) mayChange(ctx context.Context, generation int64) error {
 	if err := waiting.Err(ctx); err != nil {
 		return err
@@ -108,7 +108,7 @@ func (w *Rewriter) undoSwap() error {
 	if err == nil {
 		return nil
 	}
-	// The next open may find that the swap counts.
+	// The next open may treat the swap as committed.
 	return w.log.Fail(err)
 }
 
@@ -143,8 +143,8 @@ func (w *Rewriter) dropUnswapped(found logfiles.Listing) error {
 	return remove(found.Cleaned)
 }
 
-// finishSwap has readers go on in the new segments before the old ones are taken away.
-// The new ones get their last names while they are read.
+// finishSwap publishes the new segments to readers, then removes the old ones. The new files get
+// their final names while readers use them.
 func (w *Rewriter) finishSwap(g compaction.Group) error {
 	fresh, err := w.openSwapped(g.Bases)
 	if err != nil {
@@ -185,8 +185,8 @@ func (w *Rewriter) finishSwap(g compaction.Group) error {
 	return w.log.Dispose(marked, merged(g))
 }
 
-// openSwapped opens the segments that are about to be published, so that whatever they
-// say of themselves does not depend on what their files are called.
+// openSwapped opens the new segments before they are published, so that their metadata is loaded
+// and no longer depends on their file names.
 func (w *Rewriter) openSwapped(bases []int64) (fresh []*segment.Segment, err error) {
 	for _, base := range bases {
 		o := w.files.SegmentOptions()

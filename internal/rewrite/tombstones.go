@@ -10,17 +10,17 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// tombstones is what a log knows of the tombstones and transaction markers in its clean part.
-// A log that is not written to never gets dirty, so their expiry must make it due. Times are
-// in milliseconds since the epoch.
+// tombstones tracks the expiry of tombstones and transaction markers in the clean part of a log. An
+// idle log never becomes dirty, so their expiry must trigger compaction. Times are in milliseconds
+// since the epoch.
 type tombstones struct {
 	lookAt  int64 // when to read the log for horizon
 	horizon int64 // the latest delete horizon; 0 for none
 	swept   int64 // the horizon that the log was last cleaned for
 }
 
-// noteCleaned follows a compaction, which may have set new horizons. A log that is compacted
-// again before they expire is never read for them.
+// noteCleaned is called after a compaction, which may have set new delete horizons. If the log is
+// compacted again before they expire, it is never scanned for them.
 func (w *Rewriter) noteCleaned(now time.Time, swept int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -1,5 +1,5 @@
-// Package waiting has the ways in which goroutines wait: for a change, for a shared sync,
-// and for a time.
+// Package waiting provides primitives to wait for a change, an offset, a group commit or a
+// duration.
 package waiting
 
 import (
@@ -7,18 +7,17 @@ import (
 	"sync/atomic"
 )
 
-// Signal wakes those who wait for a change. An announcement while
-// nobody waits costs one atomic load.
+// Signal wakes goroutines that wait for a change. Without waiters, Ring costs one atomic load.
 type Signal struct {
 	waiting atomic.Int64
 	mu      sync.Mutex
-	ch      chan struct{} // closed by the next announcement; guarded by mu
-	// watchers get a signal at every announcement; guarded by mu.
+	ch      chan struct{} // closed by the next Ring; guarded by mu
+	// watchers get a non-blocking send on every Ring; guarded by mu.
 	watchers map[chan<- struct{}]struct{}
 }
 
-// Subscribe returns a channel that the next announcement closes. The caller
-// checks its condition after subscribing, and unsubscribes when done.
+// Subscribe returns a channel that the next Ring closes. The caller checks its condition after
+// subscribing, and unsubscribes when done.
 func (s *Signal) Subscribe() <-chan struct{} {
 	s.waiting.Add(1)
 	s.mu.Lock()

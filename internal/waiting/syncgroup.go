@@ -6,20 +6,20 @@ import (
 	"sync/atomic"
 )
 
-// SyncGroup is the callers who wait until their records are on disk. One of them leads: it
-// syncs for all that were appended by then, while the others sleep, to be woken all at
-// once. Who is not served by then is the next to lead, so nobody waits for a timer, and
-// a lone writer for nobody.
+// SyncGroup implements group commit. One caller, the leader, fsyncs everything appended so far
+// while the others sleep. Done wakes them all, and one whose records are not yet durable becomes
+// the next leader. There is no timer, and a single writer never waits.
 type SyncGroup struct {
 	sync.Mutex
-	served  sync.Cond // of the mutex
+	served  sync.Cond // uses the embedded mutex
 	leading bool
-	waiting int // for the one who leads
+	waiting int // callers that wait for the leader
 	waiters int // how many others waited for the last sync
 }
 
-// Lead returns true once the caller is the one to sync, and has to call Done then; or
-// false once it needs not be. waiters is how many may be about to append again.
+// Lead returns true when the caller becomes the leader, which must fsync and then call Done. It
+// returns false if another leader has made offset durable. waiters is the number of callers that
+// waited for the last fsync and may be about to append again.
 func (s *SyncGroup) Lead(durable *atomic.Int64, offset int64) (waiters int, lead bool) {
 	s.Lock()
 	defer s.Unlock()
@@ -36,7 +36,7 @@ func (s *SyncGroup) Lead(durable *atomic.Int64, offset int64) (waiters int, lead
 	return s.waiters, true
 }
 
-// Done ends what lead began.
+// Done ends the leader's turn and wakes all waiters.
 func (s *SyncGroup) Done() {
 	s.Lock()
 	defer s.Unlock()
@@ -44,9 +44,9 @@ func (s *SyncGroup) Done() {
 	s.served.Broadcast()
 }
 
-// YieldTo lets the waiters that the last sync has served append again, for as long as progress
-// moves. Without it every other sync would serve one record. It only gives up the processor,
-// and waits for nobody.
+// YieldTo lets the waiters of the last fsync append again, for as long as progress advances.
+// Without it, every other fsync would cover only one record. It only calls runtime.Gosched, and
+// never blocks.
 func YieldTo(waiters int, progress *atomic.Int64) {
 	seen, idle := progress.Load(), 0
 	for ; waiters > 0 && idle < 3; waiters-- {
