@@ -1,6 +1,6 @@
-// Package checkpoint reads and writes the small text files that Kafka keeps
-// beside its logs: offset checkpoints, partition.metadata, meta.properties and
-// the marker of a clean shutdown; and the state file of our own.
+// Package checkpoint reads and writes the small text files that Kafka keeps next to its logs
+// (offset checkpoints, partition.metadata, meta.properties and the clean shutdown marker), and
+// seglog's own state file.
 //
 // Most of them share one shape, that of Kafka's CheckpointFile.java:
 //
@@ -13,10 +13,10 @@
 // Kafka writes on Windows, is taken as part of it. A file that is empty or ends
 // after the version has no entries: Kafka creates it that way.
 //
-// All of these files are derived or can be done without. A reader that meets a
-// damaged one gets a *CorruptError, treats what the file would have said as
-// unknown, and writes a new one. Writing goes through a temporary file and a
-// rename, so that a full disk or a crash leaves the previous content in place.
+// All of these files are derived or optional. A reader of a damaged one gets a *CorruptError,
+// treats the content as unknown, and writes a new one. Writing goes through a temporary file and a
+// rename, so that a full disk or a crash leaves the previous content in place. StateFiles is the
+// exception: it overwrites two copies in turn.
 //
 // The functions keep no state and may be called concurrently. Slices passed in
 // are not kept.
@@ -121,12 +121,11 @@ func (f Format[T]) Decode(data []byte) ([]T, error) {
 	return entries, nil
 }
 
-// Salvage reads what can be read: it returns the well-formed entries and, in
-// the order of lines, what is wrong with the rest. Only a file without a known
-// version or a number of entries is an error, a *CorruptError: whatever it is, its
-// lines are not to be believed.
+// Salvage returns the well-formed entries and, in line order, the problems with the rest. It
+// returns an error, a *CorruptError, only if the version is unknown or the entry count is missing,
+// because no line of such a file can be trusted.
 //
-// The announced number of entries is compared, never used to make room.
+// The declared number of entries is only compared, never used to allocate.
 func (f Format[T]) Salvage(data []byte) (entries []T, problems []*CorruptError, err error) {
 	if len(data) == 0 {
 		return nil, nil, nil
@@ -161,9 +160,8 @@ func (f Format[T]) Salvage(data []byte) (entries []T, problems []*CorruptError, 
 	return entries, problems, nil
 }
 
-// Fields splits a line at runs of ASCII white space and reports whether that
-// makes n fields. As in Kafka, white space before the first field is an error
-// and white space behind the last one is not.
+// Fields splits a line at runs of ASCII white space and reports whether that makes n fields. As in
+// Kafka, leading white space is an error and trailing white space is not.
 func Fields(line string, n int) ([]string, bool) {
 	if line == "" || isSpace(rune(line[0])) {
 		return nil, false

@@ -10,8 +10,8 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// MetaProperties is the content of meta.properties, which tells whose a log
-// directory is (MetaProperties.java). The keys depend on the version:
+// MetaProperties is the content of meta.properties, which identifies the owner of a log directory
+// (MetaProperties.java). The keys depend on the version:
 //
 //	key            version 0            version 1
 //	version        0, or missing        1
@@ -28,7 +28,7 @@ type MetaProperties struct {
 	DirectoryID UUID   // zero if there is none
 }
 
-// NoNodeID is the NodeID of a directory that does not tell it.
+// NoNodeID is the NodeID if meta.properties has none.
 const NoNodeID int32 = -1
 
 // ParseMetaProperties reads meta.properties. Whatever is wrong with it is a

@@ -16,7 +16,7 @@ type OffsetsFile struct {
 	Path string
 
 	lines []OffsetEntry
-	at    map[partition]int64 // of several lines, a broker takes the last
+	at    map[partition]int64 // a broker uses the last of duplicate lines
 	known bool                // the file holds the lines and nothing else
 	read  stamp               // at the last ReadAgain
 }
@@ -26,7 +26,7 @@ type partition struct {
 	n     int32
 }
 
-// stamp tells whether a file was replaced.
+// stamp detects that a file was replaced.
 type stamp struct {
 	modified time.Time
 	size     int64
@@ -73,7 +73,7 @@ func (f *OffsetsFile) Find(topic string, n int32) (offset int64, listed bool) {
 	return offset, listed
 }
 
-// Known is false if the file may say other things than Find: it is damaged, or a Write failed.
+// Known is false if the file may disagree with Find: it is damaged, or a Write failed.
 func (f *OffsetsFile) Known() bool { return f.known }
 
 // Write makes the file hold the entries, unless it does already. Lines keep their order in

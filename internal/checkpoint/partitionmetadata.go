@@ -10,15 +10,13 @@ import (
 // maxSmallFile is far above anything that files of a few lines reach.
 const maxSmallFile = 64 << 10
 
-// PartitionMetadata is the content of partition.metadata, which tells which
-// topic a directory belongs to, if the topic's name is used again
-// (PartitionMetadataFile.java):
+// PartitionMetadata is the content of partition.metadata, which identifies a directory's topic even
+// if the topic name is reused (PartitionMetadataFile.java):
 //
 //	version: 0
 //	topic_id: Ru7nPd6iQfmPnUuUWkLRRA         no newline here
 //
-// Like Kafka we read any later version, for the sake of going back from it, and
-// skip the lines it adds.
+// Like Kafka, we read any later version and skip the lines it adds, to allow a downgrade.
 type PartitionMetadata struct {
 	Version int32
 	TopicID UUID // never zero

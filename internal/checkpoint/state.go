@@ -30,16 +30,15 @@ const (
 )
 
 const (
-	// stateFileSize is one sector, with room for the largest numbers in all lines.
+	// stateFileSize is one sector, which fits the largest numbers in all lines.
 	stateFileSize = 512
-	// maxStateFile leaves room for keys that later versions may add.
+	// maxStateFile allows for keys that later versions may add.
 	maxStateFile = 64 << 10
 )
 
-// A State is what a log remembers of itself between two openings, in the file
-// seglog.state of its directory and a copy of it; see StateFiles. It has the shape of a
-// checkpoint, and a last line that guards all lines before it, so that half a file is
-// never trusted:
+// A State is what a log persists between opens, in the file seglog.state of its directory and in a
+// copy; see StateFiles. It has the format of a checkpoint, plus a last line with a checksum of all
+// earlier lines, so that a torn file is never trusted:
 //
 //	0
 //	13
@@ -62,8 +61,8 @@ const (
 // and the padding may be missing. A key that we do not know is skipped: a later version
 // wrote it.
 //
-// Kafka keeps the same facts in one checkpoint for a whole log directory. Ours
-// is beside the log, because a log may be opened alone. A broker ignores it.
+// Kafka keeps the same facts in one checkpoint for a whole log directory. Ours is in the log's own
+// directory, because a log may be opened standalone. A broker ignores it.
 type State struct {
 	// LogStartOffset is the first offset that readers may see.
 	LogStartOffset int64
@@ -73,16 +72,15 @@ type State struct {
 	// point: then there are producer snapshots, or were. A log that never had one
 	// need not be searched for them.
 	Producers bool
-	// DurableEnd is an offset that the log was known to reach on disk: if it ends
-	// below, records that were durable are missing. It is at or below the recovery
-	// point, which may lie in a gap. 0 says nothing.
+	// DurableEnd is an offset that the log was known to reach on disk: if it ends below, durable
+	// records are missing. It is at or below the recovery point, which may lie in a gap. 0 means
+	// unknown.
 	DurableEnd int64
 	// FirstDirty is the offset below which the log was compacted; 0 if it never was.
 	FirstDirty int64
-	// KnownGaps is the offset below which offsets may be missing between two segments
-	// without being lost: the log was another's before, was repaired, or compaction or
-	// replicated batches have left them out. 0 if there is no such gap: then one that is
-	// found is a lost segment.
+	// KnownGaps is the offset below which gaps between segments are not data loss: the log came
+	// from another writer or was repaired, or compaction or replication skipped offsets. It is 0 if
+	// there is no such gap, and any gap then means a lost segment.
 	KnownGaps int64
 	// Joined is the offset below which packing may have joined batches. Below Packed, packing
 	// in the background has nothing left to do.
@@ -94,8 +92,8 @@ type State struct {
 	Sequence int64
 }
 
-// A CleanMark says where the log ended when it was closed. It only holds as
-// long as nobody has written since, which the size of the segment tells.
+// A CleanMark records where the log ended when it was closed. It is valid only until the next
+// write, which the size of the segment reveals.
 type CleanMark struct {
 	EndOffset int64 // log end offset
 	Segment   int64 // base offset of the active segment
@@ -247,9 +245,8 @@ func AppendState(dst []byte, s State) []byte {
 	return appendChecksum(dst, dst[start:])
 }
 
-// ReadState is ParseState of a file. A missing file is fs.ErrNotExist. Beside a writer the
-// file may be read in the middle of a change, which does not take long: one that is damaged
-// is read again.
+// ReadState is ParseState of a file. A missing file is fs.ErrNotExist. A read that races with a
+// writer may see a torn file, so it tries a damaged one up to three times.
 func ReadState(fsys vfs.FS, path string) (State, error) {
 	const tries = 3
 	for i := 1; ; i++ {

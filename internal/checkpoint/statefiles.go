@@ -12,28 +12,26 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// StateFiles is a state on disk, kept twice in one directory. What a log start within a
-// segment hides is hidden by nothing else, and a file of one sector is lost as easily as
-// any: a worn cell, one careless command. Nothing else in the log's own format has room
-// for it.
+// StateFiles stores a State in two copies in one directory. Only the state hides the records below
+// a log start offset inside a segment, and Kafka's log format has no field for it. A one-sector
+// file is easily lost, to a worn cell or a careless command.
 //
-// A state changes when a log rolls, is opened, closed, or removes records, and whoever
-// waits for that waits for one sync. For that the copies are written in place, by turns:
+// The state changes when a log rolls, opens, closes or removes records. To limit each change to one
+// fsync, the copies are overwritten in place, in alternating order:
 //
 //	change 7    copy 1 written, copy 1 synced, copy 0 written
 //	change 8    copy 0 written, copy 0 synced, copy 1 written
 //
-// When a change is begun, the copy that is not written is the one that was synced last,
-// and has the state before. A crash leaves one of the two whole, then, whatever it makes
-// of the other, and the higher sequence is the newer. The copy that was not synced goes to
-// the disk when the system likes, with the next change, or with Sync.
+// While the first copy is written, the other is the one that was synced last, and holds the
+// previous state. So a crash leaves at least one copy intact, and the higher sequence identifies
+// the newer. The unsynced copy reaches the disk by kernel writeback, with the next change, or with
+// Sync.
 //
-// That holds as long as both copies are known to be the same, the one that was written
-// first to be on disk, and so are their names. It is not known of files that an open finds
-// different, or of which one is missing or damaged, nor after an error: then both are made
-// anew, synced and renamed. The names of files that are found, and of those beside them, may
-// not be on disk: who made or copied them may have been killed. So the directory is synced
-// at the first change.
+// This requires that both copies are known to be equal, and that the first-written copy and both
+// names are durable. That is unknown if an open finds the copies different, missing or damaged, and
+// after an error. Both are then recreated, synced and renamed. The names of existing files, and of
+// their neighbours, may not be durable, because the process that created or copied them may have
+// been killed. So the first change fsyncs the directory.
 //
 // It is not safe for concurrent use.
 type StateFiles struct {
@@ -42,7 +40,7 @@ type StateFiles struct {
 
 	sequence int64 // no copy has a higher one
 	now      State // what both copies hold
-	known    bool  // now is, and may be changed in place
+	known    bool  // now is valid, and the files may be overwritten in place
 	unnamed  bool  // the names of the files may not be on disk
 	owed     bool  // the copy that was written last is not synced
 }
@@ -51,8 +49,8 @@ func (f *StateFiles) paths() []string {
 	return []string{filepath.Join(f.Dir, layout.SeglogStateName), filepath.Join(f.Dir, layout.SeglogStateCopyName)}
 }
 
-// Read reads the newer copy that is whole. If none is, the error is the *CorruptError of
-// the first that is damaged, or fs.ErrNotExist when none is there.
+// Read returns the newer intact copy. If neither is intact, it returns the *CorruptError of the
+// first damaged one, or fs.ErrNotExist if both are missing.
 func (f *StateFiles) Read() (State, error) {
 	var states [2]State
 	var errs [2]error
@@ -69,7 +67,7 @@ func (f *StateFiles) Read() (State, error) {
 		if states[1].Sequence > states[0].Sequence {
 			return states[1], nil
 		}
-		// An earlier version has not counted.
+		// Earlier versions wrote no sequence.
 		counted := f.sequence > 0 && f.sequence < math.MaxInt64 && states[1].Sequence == f.sequence
 		f.now, f.known, f.unnamed = states[0], counted && states[0].same(states[1]), true
 		return states[0], nil
@@ -83,7 +81,7 @@ func (f *StateFiles) Read() (State, error) {
 	return State{}, errs[0]
 }
 
-// same compares what two states say of the log.
+// same reports whether two states are equal, ignoring Sequence.
 func (s State) same(t State) bool {
 	if (s.Clean == nil) != (t.Clean == nil) || s.Clean != nil && *s.Clean != *t.Clean {
 		return false
@@ -93,8 +91,8 @@ func (s State) same(t State) bool {
 	return s == t
 }
 
-// Says reports whether both files say what s does, perhaps not durably; and if not, whether
-// the only difference is that they have the log closed and s has not.
+// Says compares s with the files. same is true if both hold s, perhaps not durably. Otherwise
+// closed is true if the only difference is that they have a clean mark and s does not.
 func (f *StateFiles) Says(s State) (same, closed bool) {
 	if !f.known || s.same(f.now) {
 		return f.known, false
@@ -112,7 +110,7 @@ func (f *StateFiles) Write(s State) error {
 		return f.syncNames()
 	}
 	s.Sequence = f.sequence + 1
-	if s.Sequence < 0 { // of a file that someone has made up
+	if s.Sequence < 0 { // overflow, from a forged file
 		s.Sequence = 1
 	}
 	data := AppendState(nil, s)
@@ -125,7 +123,7 @@ func (f *StateFiles) Write(s State) error {
 			return err
 		}
 	}
-	f.sequence, f.known = s.Sequence, false // until all has gone well
+	f.sequence, f.known = s.Sequence, false // known is set again on success
 	if inPlace {
 		var err error
 		if inPlace, err = f.overwrite(data, s.Sequence); err != nil {
@@ -141,7 +139,7 @@ func (f *StateFiles) Write(s State) error {
 	return nil
 }
 
-// syncNames makes the names of files durable that were found.
+// syncNames fsyncs the directory once, to make the names of existing files durable.
 func (f *StateFiles) syncNames() error {
 	if !f.unnamed {
 		return nil
@@ -154,9 +152,9 @@ func (f *StateFiles) syncNames() error {
 	return nil
 }
 
-// overwrite reports false, and has changed nothing, if a copy cannot be written in place:
-// someone has removed or replaced it, it may not be written to, or it has another name as
-// well, as in a copy of the directory that is made of links.
+// overwrite writes both copies in place. It returns false, and changes nothing, if a copy was
+// removed or replaced, is not writable, or has another hard link, as in a hard-linked copy of the
+// directory.
 func (f *StateFiles) overwrite(data []byte, sequence int64) (done bool, err error) {
 	var files [2]vfs.File
 	for i, path := range f.paths() {
@@ -182,7 +180,7 @@ func (f *StateFiles) overwrite(data []byte, sequence int64) (done bool, err erro
 	return true, err
 }
 
-// Sync makes the copy durable that the last Write has not waited for.
+// Sync fsyncs the copy that the last Write left unsynced.
 func (f *StateFiles) Sync() (err error) {
 	if !f.known || !f.owed {
 		return nil

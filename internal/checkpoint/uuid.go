@@ -2,8 +2,8 @@ package checkpoint
 
 import "encoding/base64"
 
-// A UUID is the id of a topic or a log directory. The zero value stands for
-// none; Kafka gives it to nobody.
+// A UUID is the id of a topic or a log directory. The zero value means none; Kafka never assigns
+// it.
 type UUID [16]byte
 
 const uuidText = 22 // characters: 16 bytes in base64 without padding

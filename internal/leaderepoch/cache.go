@@ -65,9 +65,8 @@ type Cache struct {
 	}
 }
 
-// New returns a cache that has seen entries assigned one after the other. If
-// that settles a contradiction among them the cache is dirty: the file they came
-// from does not say the same.
+// New returns a cache with the entries assigned in order. If that resolves a conflict among them,
+// the cache is dirty, since it differs from the file they came from.
 func New(entries []Entry) (*Cache, error) {
 	c := new(Cache)
 	for _, e := range entries {
@@ -81,10 +80,9 @@ func New(entries []Entry) (*Cache, error) {
 	return c, nil
 }
 
-// Assign notes that the records from startOffset on are of epoch. It does
-// nothing if that is the latest epoch already and began no later. Otherwise what
-// contradicts the new entry goes: from the end, every entry that has this epoch
-// or a later one, or starts at this offset or a later one.
+// Assign records that epoch begins at startOffset. It does nothing if that is already the latest
+// epoch and began no later. Otherwise it first removes conflicting entries from the end: those with
+// this epoch or a later one, or with this start offset or a later one.
 //
 // It reports whether it changed anything, and costs little when not: it may be
 // called for every batch. A change has to be flushed before the records count as
@@ -110,7 +108,7 @@ func (c *Cache) Assign(epoch int32, startOffset int64) (changed bool, err error)
 	return true, nil
 }
 
-// changedLocked follows each change of the entries.
+// changedLocked must be called after each change of the entries, with c.mu held.
 func (c *Cache) changedLocked() {
 	c.mu.version++
 	var latest *Entry
@@ -127,8 +125,8 @@ func (c *Cache) Snapshot() []Entry {
 	return slices.Clip(c.mu.entries)
 }
 
-// Restore makes entries, as Entries has returned them, the content again, for an owner
-// that could not write what it had assigned them for.
+// Restore resets the cache to entries, an earlier result of Entries or Snapshot. The caller uses it
+// to undo Assign after a failed write.
 func (c *Cache) Restore(entries []Entry) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -284,8 +282,8 @@ func (c *Cache) Flush(fsys vfs.FS, path string) error {
 	return nil
 }
 
-// firstLocked returns the index of the first entry for which reached is true,
-// or the number of entries. As they grow, reached stays true from there on.
+// firstLocked returns the index of the first entry for which reached is true, or the number of
+// entries. reached must stay true for all later entries.
 func (c *Cache) firstLocked(reached func(Entry) bool) int {
 	return sort.Search(len(c.mu.entries), func(i int) bool { return reached(c.mu.entries[i]) })
 }

@@ -5,13 +5,12 @@ import (
 	"slices"
 )
 
-// A Collector finds the epochs of a log in the headers of its batches. No checksum covers a
-// batch's epoch, but epochs never fall. So the Collector believes the largest set of batches
-// whose epochs do not fall, and the lower epoch where two sets are equal. The zero value is
-// ready.
+// A Collector derives the epochs of a log from its batch headers. No checksum covers a batch's
+// epoch, but epochs never decrease. So the Collector trusts the longest non-decreasing subsequence
+// of batches, and prefers the lower epoch on a tie. The zero value is ready.
 type Collector struct {
-	// best holds, for rising epochs, the best history that ends in that epoch. Their
-	// batches rise too.
+	// best holds, in ascending epoch order, the best history that ends in each epoch. Their batch
+	// counts ascend too.
 	best  []*history
 	first int64 // offset of the first batch
 }

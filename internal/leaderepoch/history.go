@@ -62,7 +62,7 @@ func (h *History) AddFound() {
 	h.Found = Collector{}
 }
 
-// Settle fits the epochs to the bounds of a log that was opened or emptied.
+// Settle trims the epochs to the offset range of a log that was opened or emptied.
 func (h *History) Settle(start, end int64) error {
 	h.current = max(h.current, h.Least)
 	if !h.Replicated {
@@ -79,9 +79,9 @@ func (h *History) Settle(start, end int64) error {
 
 // Truncate drops the epochs from end on, and saves the rest.
 //
-// A log without replicas continues its current epoch there. A replica falls back to the last
-// epoch of which it has records: the leader's answer about any other would not tell it what to
-// cut off (KIP-101).
+// A log without replicas continues its current epoch there. A replica falls back to the last epoch
+// of which it has records, because only the leader's end offset for that epoch shows where to
+// truncate (KIP-101).
 func (h *History) Truncate(end int64) error {
 	h.TruncateFromEnd(end)
 	if h.Replicated {
@@ -127,8 +127,8 @@ func (h *History) write() error {
 	return err
 }
 
-// Begin notes that the records from offset on belong to epoch. That is on disk before any of
-// them, since a follower's truncation rests on it. For a known epoch it costs nothing.
+// Begin records that epoch begins at offset. It makes that durable before any record of the epoch
+// is written, since a follower's truncation depends on it. For a known epoch it costs nothing.
 func (h *History) Begin(epoch int32, offset int64) error {
 	if h.knows(epoch, offset) {
 		return nil

@@ -16,9 +16,8 @@ func (e *CorruptError) Error() string {
 	return fmt.Sprintf("%s: entry %d: %s", e.File, e.Entry, e.Rule)
 }
 
-// Check reads all entries and returns a *CorruptError for the first one that is
-// broken, or for bytes behind the last whole slot; a *FaultError if they cannot
-// be read.
+// Check reads all entries. It returns a *CorruptError for the first invalid one or for bytes after
+// the last whole slot, and a *FaultError if the entries cannot be read.
 func (t *Table) Check() error {
 	if t.partial != 0 {
 		return t.partialError()
@@ -33,7 +32,7 @@ func (t *Table) Check() error {
 	})
 }
 
-// checkEnds is the part of Check that takes no time.
+// checkEnds is the constant-time part of Check: it checks the first and last entries.
 func (t *Table) checkEnds() error {
 	return t.firstBroken(func(v View) (int, string) {
 		if v.Len == 0 {
@@ -49,7 +48,7 @@ func (t *Table) checkEnds() error {
 	})
 }
 
-// firstBroken turns what find says of the entries into an error. No rule, none.
+// firstBroken runs find on the entries, and returns an error for the rule that it reports, if any.
 func (t *Table) firstBroken(find func(View) (slot int, rule string)) error {
 	var slot int
 	var rule string

@@ -31,7 +31,7 @@ func (t *Table) readCopy() error {
 	entries := make([]byte, max(length, leastCopy))
 	n, err := vfs.ReadFull(t.file, entries[:length], 0)
 	if err == io.EOF || err == io.ErrUnexpectedEOF {
-		t.count.Store(int64(n / t.layout.EntrySize)) // its writer has just cut it
+		t.count.Store(int64(n / t.layout.EntrySize)) // the writer has just truncated the file
 		err = nil
 	}
 	t.mapping, t.bytes = nil, nil
@@ -39,7 +39,7 @@ func (t *Table) readCopy() error {
 	return err
 }
 
-// growCopy makes room for one more entry. Readers may go on with the old memory.
+// growCopy grows the copy to fit one more entry. Readers may keep using the old memory.
 func (t *Table) growCopy() {
 	old := t.copied.Load()
 	if old == nil || (t.Len()+1)*t.layout.EntrySize <= len(*old) {

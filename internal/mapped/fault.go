@@ -15,7 +15,7 @@ var ErrFault = errors.New("mapped memory fault")
 // file. It matches ErrFault.
 type FaultError struct {
 	File     string
-	Position int64 // byte in the file, -1 if the system does not tell
+	Position int64 // byte offset in the file, or -1 if unknown
 	Reason   string
 }
 
@@ -28,27 +28,27 @@ func (e *FaultError) Error() string {
 
 func (e *FaultError) Unwrap() error { return ErrFault }
 
-// The system signals both alike.
+// The operating system raises the same signal for both causes.
 const faultReason = "the file was cut short or its disk failed"
 
-// memoryFault is what the runtime panics with, where debug.SetPanicOnFault is
-// set, upon access to an address that is not nil. Otherwise it ends the process.
+// memoryFault is the runtime's panic value for a fault at a non-nil address when
+// debug.SetPanicOnFault is set. Without that setting, the fault kills the process.
 type memoryFault interface {
 	runtime.Error
 	Addr() uintptr
 }
 
-// IsFault reports whether a recovered panic is that of memory which failed.
+// IsFault reports whether a recovered panic is a memory fault.
 func IsFault(p any) bool {
 	_, is := p.(memoryFault)
 	return is
 }
 
-// Faulted reports whether mapped memory has failed. From then on the table does
-// not touch it again, and only opening the file anew helps.
+// Faulted reports whether an access to the mapping has failed. The table then never touches the
+// mapping again, and the caller must reopen the file.
 func (t *Table) Faulted() bool { return t.fault.Load() != nil }
 
-// firstFault returns the fault there was, or nil.
+// firstFault returns the recorded fault, or nil.
 func (t *Table) firstFault() error {
 	if fault := t.fault.Load(); fault != nil {
 		return fault
@@ -56,9 +56,8 @@ func (t *Table) firstFault() error {
 	return nil
 }
 
-// guarded calls access, which may touch mapped memory, and returns the fault if
-// there is one or was one. All access goes through here or through Read. A panic
-// that is not a fault passes.
+// guarded calls access, which may touch mapped memory, and returns a new or earlier fault. All
+// access goes through guarded or Read. Other panics propagate.
 func (t *Table) guarded(access func()) (err error) {
 	if err := t.firstFault(); err != nil {
 		return err
@@ -68,7 +67,7 @@ func (t *Table) guarded(access func()) (err error) {
 	return nil
 }
 
-// catch is the deferred part of guarded, given what SetPanicOnFault was before.
+// catch is the deferred part of guarded. panicOnFault is the SetPanicOnFault setting to restore.
 func (t *Table) catch(panicOnFault bool, err *error) {
 	debug.SetPanicOnFault(panicOnFault)
 	switch p := recover().(type) {
@@ -80,7 +79,7 @@ func (t *Table) catch(panicOnFault bool, err *error) {
 	}
 }
 
-// fail marks the table as faulted, unless it is, and returns the first fault.
+// fail records a fault unless one is already recorded, and returns the first fault.
 func (t *Table) fail(position int64, reason string) error {
 	t.fault.CompareAndSwap(nil, &FaultError{File: t.path, Position: position, Reason: reason})
 	return t.firstFault()

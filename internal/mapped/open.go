@@ -12,8 +12,8 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// Create makes an empty table at path, or empties the one that is there, which
-// no one may have open. It writes nothing yet.
+// Create creates an empty table at path, or truncates an existing one, which must not be open
+// elsewhere. It writes nothing yet.
 func Create(path string, layout Layout, o Options) (*Table, error) {
 	return open(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, layout, o)
 }
@@ -76,8 +76,8 @@ func (t *Table) openForReading(copyBelow int) error {
 		return err
 	}
 	t.mappable = t.mappable && t.length >= int64(copyBelow)
-	// The file may be another process's, which cuts its zeros off at any time.
-	// So they are not mapped, only entries are.
+	// Map only the entries, not the padding: a writer in another process may truncate the padding
+	// at any time.
 	if err := t.mapFile(t.Len(), false); err != nil {
 		return err
 	}
@@ -97,8 +97,7 @@ func (t *Table) openForWriting(maxSlots int) error {
 	if err := t.checkFile(); err != nil {
 		return err
 	}
-	// Cut the zeros also because in Kafka's files there are no blocks behind
-	// them.
+	// Truncate the padding, also because in Kafka's files it is a hole without allocated blocks.
 	if err := t.cutFile(); err != nil {
 		return err
 	}
@@ -127,7 +126,7 @@ func (t *Table) checkFile() error {
 	return errors.Join(t.checkEnds(), t.mapping.Unmap())
 }
 
-// mapFile makes the entries readable, by a mapping or else by a copy.
+// mapFile makes the entries readable through mmap, or else through a copy.
 func (t *Table) mapFile(slots int, writable bool) error {
 	if t.copied.Load() != nil {
 		return nil

@@ -1,6 +1,6 @@
-// Package mapped keeps a table of fixed-size entries in a file that is mapped
-// into memory. The offset index and the time index of a segment are such
-// tables; this package knows how they live, not what they mean.
+// Package mapped keeps a table of fixed-size entries in a memory-mapped (mmap) file. The offset
+// index and the time index of a segment are such tables. This package stores the entries and does
+// not interpret them.
 //
 // A file is entries only, without header or checksum, sorted by a key that is
 // the first field of an entry. While it grows it ends in zeros:
@@ -11,48 +11,44 @@
 //	0                                  n*size       file length     capacity
 //	|<------------------------- mapped (on unix) -------------------------->|
 //
-// Apache Kafka sets the length to the capacity, 10 MiB by default, when it
-// creates such a file. This package maps the whole range at once, so that
-// nothing moves under a reader, but lets the file follow in steps, from 16 KiB
-// doubling up to 1 MiB, each with its blocks really allocated before an entry
-// is written to it. Small logs stay small, and a full disk is an error of
-// Append; it is never a fault on a page the disk has no block for.
+// Apache Kafka sets the length to the capacity, 10 MiB by default, when it creates such a file.
+// This package maps the whole range at once, so that the mapping never moves under a reader, but
+// grows the file in steps that double from 16 KiB to 1 MiB. It preallocates each step before it
+// writes an entry there. Small logs stay small, and a full disk is an error from Append, never a
+// fault on a page without a disk block.
 //
 // On Windows, and on a file system without mappings, a table keeps a copy of its
 // entries in ordinary memory and writes each change to the file. The file is the same.
 //
-// Trim, when a segment is sealed, and Close cut the file down to its entries.
-// Both leave alone a file that is as long as it should be: opening and closing
-// an index does not make it look new.
+// Trim, when a segment is sealed, and Close truncate the file to its entries. Neither touches a
+// file that already has the right length, so opening and closing an index keeps its modification
+// time.
 //
 // # How many entries
 //
-// A process that dies leaves the zeros behind. Kafka counts them as entries
-// until the index is rebuilt; here opening finds where they begin. Keys are
-// relative to something, never negative and strictly increasing, so a zero key
-// behind the first entry can only be padding. If the last slot has a key the
-// file was trimmed; otherwise a binary search finds the first without one.
+// A process that dies leaves the zero padding in the file. Kafka counts it as entries until the
+// index is rebuilt; this package finds its start on open. Keys are relative, never negative and
+// strictly increasing, so a zero key after the first entry can only be padding. If the last slot
+// has a key the file was trimmed; otherwise a binary search finds the first slot without one.
 //
-// An all-zero first entry is ambiguous, because a first batch may well have
-// relative offset 0, position 0 and time 0. It is an entry if it is all there
-// is, or if one with a key follows; in front of more zeros it is padding. The
-// guess can be wrong, but only about an entry that says "start at the
-// beginning", which is what an empty index says.
+// An all-zero first entry is ambiguous, because a first batch may have relative offset 0, position
+// 0 and time 0. It is an entry if it is the only slot or if a slot with a key follows. If more
+// zeros follow, it is padding. A wrong guess is harmless: that entry means "start at the
+// beginning", as an empty index does.
 //
-// If pages reached the disk out of order there may be entries behind zeros.
-// Either they are not counted, or the zeros are, which Check reports; Floor
-// answers with an entry at or below its target in both cases.
+// If pages reached the disk out of order, there may be entries after zeros. Either those entries
+// are not counted, or the zeros are, which Check reports. In both cases Floor returns an entry at
+// or below its target.
 //
-// # When the memory fails
+// # Memory faults
 //
-// Mapped memory is only as good as its file. If someone else cuts the file
-// short, or the disk cannot deliver a page, then reading it is not an error but
-// a signal, which ends a Go process that does not ask for better. All access
-// here asks for it: a fault is a *FaultError of the call that met it. From then
-// on the table is faulted. It does not touch the memory again, does not cut the
-// file, and fails every call with the first fault, except Close and Drop. The
-// memory is not tried again because half of an index answers wrongly without
-// any signal: a file has zeros between its end and the end of the page.
+// If another process truncates the file, or the disk cannot deliver a page, an access to the
+// mapping raises a signal, which by default kills a Go process. All access here uses
+// debug.SetPanicOnFault, so the call returns a *FaultError instead. From then on the table is
+// faulted: it does not touch the memory, does not truncate the file, and fails every call except
+// Close and Drop with the first fault. It does not retry, because a truncated index gives wrong
+// answers without a signal: the bytes between the end of the file and the end of its last page read
+// as zero.
 package mapped
 
 import (
@@ -95,13 +91,12 @@ type Layout struct {
 	// Key is the field that increases from entry to entry. It comes first.
 	Key Field
 
-	// Broken says what is wrong with the entry in slot, given that the one in
-	// slot before comes earlier, or before is -1. The empty string means
-	// nothing.
+	// Broken returns what is wrong with the entry in slot, or "" if it is valid. before is the slot
+	// of an earlier entry to compare it with, or -1.
 	Broken func(v View, slot, before int) string
 }
 
-// Options say where and how large.
+// Options set the file system and the size of a table.
 type Options struct {
 	FS vfs.FS // nil is the operating system's
 
@@ -109,45 +104,44 @@ type Options struct {
 	// DefaultMaxBytes.
 	MaxBytes int
 
-	// CopyBelow has OpenReadOnly copy a file of fewer bytes, instead of mapping it.
+	// CopyBelow makes OpenReadOnly copy a file of fewer bytes instead of mapping it.
 	CopyBelow int
 }
 
 // Table is an open table.
 //
-// One goroutine at a time may call Append, Reserve, TruncateTo, Reset, Trim,
-// Grow, Close and Drop. Beside it any number may read, without locks, and one
-// may Sync. Close and Drop unmap the memory, so every reader and every Sync
-// must have returned before. So must every reader that began before a
-// TruncateTo when a Trim follows.
+// One goroutine at a time may call Append, Reserve, TruncateTo, Reset, Trim, Grow, Close and Drop.
+// Concurrently, any number may read, without locks, and one may Sync. Close and Drop unmap the
+// memory, so all reads and Sync must have returned first. Likewise, reads that began before a
+// TruncateTo must have returned before a later Trim.
 type Table struct {
 	path     string
 	layout   Layout
 	mapping  vfs.Mapping
 	bytes    []byte   // of mapping
 	file     vfs.File // nil if read-only: a mapping needs no open file
-	capacity int      // slots the mapping has room for
+	capacity int      // slots that fit in the mapping
 	padding  int      // zero slots found by opening
-	partial  int      // bytes behind the last whole slot, found by opening
+	partial  int      // bytes after the last whole slot, found by opening
 	mappable bool
 	closed   bool
 
 	// copied holds the entries of a table that has no mapping; see copied.go.
 	copied atomic.Pointer[[]byte]
 
-	// length is the length of the file. All of it has blocks.
-	// Invariant: count * EntrySize <= length.
+	// length is the length of the file, all of it allocated. Invariant: count * EntrySize <=
+	// length.
 	length int64
 
-	// count is the number of entries. It is stored after the bytes of the last
-	// entry, so whoever loads it may read every entry below it.
+	// count is the number of entries. Append stores it after writing the entry, so a reader that
+	// loads it may read every entry below it.
 	count atomic.Int64
 
 	// limit is the slots Append may fill: capacity, or count when trimmed.
 	limit atomic.Int64
 
-	// cuts counts truncations. It is added to after count has shrunk and before
-	// a slot is written again; see Read.
+	// cuts counts truncations. TruncateTo increments it after it lowers count and before any slot
+	// is overwritten; see Read.
 	cuts atomic.Uint64
 
 	// fault is the first fault of the mapped memory; once set, it stays.
@@ -157,12 +151,12 @@ type Table struct {
 // Len returns the number of entries.
 func (t *Table) Len() int { return int(t.count.Load()) }
 
-// Cap returns the number of entries there may be: those of MaxBytes, or Len
-// once trimmed or if opened for reading.
+// Cap returns the maximum number of entries: as many as fit MaxBytes, or Len if the table is
+// trimmed or read-only.
 func (t *Table) Cap() int { return int(t.limit.Load()) }
 
-// Padding returns the number of zero slots behind the entries that opening
-// found, and cut off if it was for appending.
+// Padding returns the number of zero slots that opening found after the entries. Open has truncated
+// them; OpenReadOnly has not.
 func (t *Table) Padding() int { return t.padding }
 
 // Path returns the name the table was opened with.
@@ -179,9 +173,9 @@ func (t *Table) Append(words ...uint32) error {
 	count := int(t.count.Load())
 	err := t.guarded(func() {
 		slot := t.memory()[count*t.layout.EntrySize:]
-		// The key goes first. A reader in another process, which has only the
-		// zeros to go by, then sees an unfinished entry as one that points to
-		// the beginning of the segment, and that is never wrong.
+		// Write the key first. A reader in another process finds the end by the zero padding. It
+		// then sees an unfinished entry as one that points to the start of the segment, which is
+		// always safe.
 		for i, word := range words {
 			storeWord(slot[i*wordSize:], word)
 		}
@@ -196,8 +190,8 @@ func (t *Table) Append(words ...uint32) error {
 	return nil
 }
 
-// Reserve makes room for one more entry, so that only a failing disk can stop the
-// next Append: the file has the blocks, and the memory can be written.
+// Reserve preallocates the next slot and checks that it is writable, so that only a failing disk
+// can fail the next Append.
 func (t *Table) Reserve() error {
 	if err := t.extend(); err != nil {
 		return err
@@ -206,7 +200,7 @@ func (t *Table) Reserve() error {
 	return t.probe()
 }
 
-// extend lets the file follow to the end of the next slot.
+// extend preallocates the file at least to the end of the next slot.
 func (t *Table) extend() error {
 	if err := t.writable(); err != nil {
 		return err
@@ -227,18 +221,16 @@ func (t *Table) extend() error {
 	return nil
 }
 
-// probe fails if the file was cut by someone else, or if its next slot cannot be
-// written.
+// probe fails if another process has truncated the file, or if the next slot cannot be written.
 func (t *Table) probe() error {
 	v := t.view()
 	gone := false
 	err := t.guarded(func() {
-		// Inside the last page of a file nothing faults: behind its end there are
-		// zeros, and what is written there is lost. Only the first key may be
-		// zero.
+		// Access within the last page of a file never faults: past the end of the file, reads
+		// return zeros and writes are lost. So check the last key; only the first may be zero.
 		gone = v.Len > 1 && v.Int(v.Len-1, t.layout.Key) == 0
 		for at := range v.size / wordSize {
-			storeWord(v.bytes[v.Len*v.size+at*wordSize:], 0) // as it is
+			storeWord(v.bytes[v.Len*v.size+at*wordSize:], 0) // already zero; this only tests for a fault
 		}
 	})
 	if gone {
@@ -255,9 +247,8 @@ func nextLength(length, entrySize int64) int64 {
 	return length / entrySize * entrySize
 }
 
-// TruncateTo keeps the first count entries. The slots behind them become zero,
-// so that they stay gone if the process dies before the next Trim. The table
-// keeps its capacity.
+// TruncateTo keeps the first count entries. It zeroes the later slots, so that they stay removed if
+// the process dies before the next Trim. The table keeps its capacity.
 func (t *Table) TruncateTo(count int) error {
 	if err := t.writable(); err != nil {
 		return err
@@ -271,7 +262,7 @@ func (t *Table) TruncateTo(count int) error {
 	size, memory := t.layout.EntrySize, t.memory()
 	err := t.guarded(func() {
 		for at := count * size; at < old*size; at += wordSize {
-			// A zero in a damaged file may be a hole, where storing takes a block.
+			// Skip zeros: in a damaged file they may be a hole, and a store would need a new block.
 			if loadWord(memory[at:]) != 0 {
 				storeWord(memory[at:], 0)
 			}
@@ -286,8 +277,8 @@ func (t *Table) TruncateTo(count int) error {
 	if count > 0 || t.length >= 2*int64(size) {
 		return nil
 	}
-	// One zero slot alone is an entry to the next opening, two are padding. The
-	// second lies in the block of the first.
+	// The next open would read a single zero slot as an entry, but two as padding. The second slot
+	// is in the same disk block as the first.
 	return t.setLength(2 * int64(size))
 }
 
@@ -309,8 +300,8 @@ func (t *Table) Trim() error {
 	return t.cutFile()
 }
 
-// Grow makes a trimmed table usable up to its capacity again. It costs nothing:
-// the file follows when Append needs it.
+// Grow makes a trimmed table usable up to its capacity again. It does no I/O: Append extends the
+// file when needed.
 func (t *Table) Grow() error {
 	if err := t.writable(); err != nil {
 		return err
@@ -319,8 +310,8 @@ func (t *Table) Grow() error {
 	return nil
 }
 
-// cutFile ends the file with its last entry, without a call if it does already.
-// Where a mapped file keeps its length this is left to Close.
+// cutFile truncates the file after its last entry, unless it already ends there. On systems that
+// cannot truncate a mapped file, Close does it later.
 func (t *Table) cutFile() error {
 	length := t.count.Load() * int64(t.layout.EntrySize)
 	if length == t.length {
@@ -329,7 +320,7 @@ func (t *Table) cutFile() error {
 	return t.setLength(length)
 }
 
-// setLength does nothing where a mapped file keeps its length.
+// setLength does nothing on systems that cannot resize a mapped file.
 func (t *Table) setLength(length int64) error {
 	err := t.file.Truncate(length)
 	if errors.Is(err, vfs.ErrMapped) {
@@ -355,9 +346,9 @@ func (t *Table) Sync() error {
 	return t.mapping.Flush()
 }
 
-// Close trims the file, if it is open for writing, and releases everything.
-// Nothing is synced. The file of a faulted table is left as it is, for the next
-// opening to judge. A closed table looks empty. Closing again does nothing.
+// Close trims the file, if it is open for writing, and releases everything. It does not fsync. It
+// leaves the file of a faulted table unchanged, for the next open to check. A closed table looks
+// empty. Close is idempotent.
 func (t *Table) Close() error { return t.close(true) }
 
 // Drop is Close without trimming, for a file that is about to be removed.
@@ -370,7 +361,7 @@ func (t *Table) close(trim bool) error {
 	t.closed = true
 	var errs [3]error
 	if t.mapping != nil {
-		// Before the cut, which some systems refuse otherwise.
+		// Unmap first: some systems refuse to truncate a mapped file.
 		errs[0] = t.mapping.Unmap()
 	}
 	if t.file != nil {

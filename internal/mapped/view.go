@@ -13,7 +13,7 @@ import (
 // warmBytes is how much of the end of a table Floor looks at first.
 const warmBytes = 8192
 
-// wordSize is the unit of reading and writing: one that no reader sees half of.
+// wordSize is the unit of atomic reads and writes.
 const wordSize = 4
 
 // Field is a signed big-endian integer in an entry.
@@ -30,29 +30,27 @@ func (f Field) decode(entry []byte) int64 {
 	return int64(binary.BigEndian.Uint64(entry[f.At:]))
 }
 
-// View is a table as one reader sees it: the entries there were when it was
-// taken. Entries added later do not show. See Read.
+// View is one reader's snapshot of a table. It does not include entries appended later. See Read.
 type View struct {
 	Len   int // number of entries
 	bytes []byte
 	size  int
 }
 
-// Read calls f with the entries as they are now, and again if some were cut off
-// meanwhile, when their slots may have held anything. What f found last counts
-// if Read returns nil; the view itself must not outlive f. Neither Read nor f as
-// a function literal allocates.
+// Read calls f with the current entries. If a truncation runs concurrently, f may have seen
+// garbage, so Read calls it again. The result of the last call is valid if Read returns nil. The
+// view must not outlive f. Neither Read nor f as a function literal allocates.
 //
-// Read fails with a *FaultError if the mapped memory does, and then f may have
-// got anywhere; or if it did before, and then f is not called.
+// Read returns a *FaultError if the mapping faults, which interrupts f at any point. After an
+// earlier fault it does not call f.
 func (t *Table) Read(f func(View)) (err error) {
 	if err := t.firstFault(); err != nil {
 		return err
 	}
-	// This is guarded again, because calling it would double the cost.
+	// This duplicates guarded, because calling it would double the cost.
 	defer t.catch(debug.SetPanicOnFault(true), &err)
 	for {
-		// cuts first: whoever sees the new value sees the shrunk count too.
+		// Load cuts first: a reader that sees its new value also sees the lowered count.
 		cuts := t.cuts.Load()
 		f(t.view())
 		if t.cuts.Load() == cuts {
@@ -62,7 +60,7 @@ func (t *Table) Read(f func(View)) (err error) {
 }
 
 func (t *Table) view() View {
-	count := t.Len() // first: a copy grows before the count does
+	count := t.Len() // load first: a copy grows before the count does
 	return View{Len: count, bytes: t.memory(), size: t.layout.EntrySize}
 }
 
@@ -109,12 +107,12 @@ func (v *View) Floor(f Field, target int64) int {
 	return low
 }
 
-// near is how close to the slot that narrow guesses it looks first.
+// near is the initial distance, in slots, at which narrow probes around its guess.
 const near = 4
 
-// narrow leaves fewer slots to bisect where the field rises evenly, as offsets and
-// times mostly do: those about the slot where the target would be on a straight line.
-// If it is not there it is looked for eight times as far away, and so on.
+// narrow shrinks the search range by linear interpolation, since offsets and timestamps mostly rise
+// evenly. It probes on both sides of the estimated slot, and multiplies the distance by eight until
+// the probes enclose the target.
 func (v *View) narrow(f Field, target int64, low, high int) (int, int) {
 	first, last := max(low, 0), high-1
 	from, to := float64(v.Int(first, f)), float64(v.Int(last, f))
@@ -129,7 +127,7 @@ func (v *View) narrow(f Field, target int64, low, high int) (int, int) {
 	return low, high
 }
 
-// bound is the bounds after a look at what is in a slot, if it lies between them.
+// bound probes slot, if it lies between low and high, and returns the narrowed range.
 func (v *View) bound(f Field, target int64, low, high, slot int) (int, int) {
 	switch {
 	case slot <= low || slot >= high:
@@ -149,9 +147,9 @@ func (v *View) Below(f Field, target int64) int {
 	return v.Floor(f, target-1) + 1
 }
 
-// loadWord and storeWord are atomic, so that a reader which TruncateTo and
-// Append have overtaken reads an old word or a new one, in the order they were
-// written, before it finds out. On common processors this costs nothing.
+// loadWord and storeWord are atomic. A reader that races with TruncateTo and Append sees whole
+// words, old or new, in the order they were written, until Read detects the truncation. On common
+// processors this costs nothing.
 func loadWord(b []byte) uint32 {
 	return bigEndian(atomic.LoadUint32((*uint32)(unsafe.Pointer((*[wordSize]byte)(b)))))
 }

@@ -16,8 +16,8 @@ const (
 	// Coordinator is a transaction coordinator, which writes markers, or a group
 	// coordinator, whose batches have no sequence numbers: epochs are checked.
 	Coordinator
-	// Replication is another log, or this one when it is read again: nothing is
-	// checked, since the records are there.
+	// Replication is a batch from another log, or from replaying this one. Nothing is checked,
+	// since the records are already in a log.
 	Replication
 )
 
@@ -50,20 +50,20 @@ type Batch struct {
 	Transactional    bool
 	CoordinatorEpoch int32 // of a marker
 
-	// TransactionVersion is the version of transactions that the writer speaks,
-	// which is not in the log. From 2 on each transaction has an epoch of its own
-	// (KIP-890): that is checked more strictly.
+	// TransactionVersion is the writer's transaction protocol version, which the log does not
+	// store. From version 2 each transaction has its own epoch (KIP-890), and the checks are
+	// stricter.
 	TransactionVersion int16
 
-	// FirstSequence, if there is one, is where the producer must begin if it is not known.
+	// If HasFirstSequence is set, an unknown producer must begin at FirstSequence.
 	HasFirstSequence bool
 	FirstSequence    int32
 }
 
-// Describe returns what a Manager needs to know about b, and keeps nothing of it.
-// it is used to decode a control record. One of a type that is not known is
-// Neutral. So is one that cannot be decoded, and that is an error too: it must not
-// be appended, but who finds it in a log can go on.
+// Describe returns what a Manager needs to know about b, and does not retain b. It decodes a
+// control record with the iterator it. A control record of an unknown type is Neutral. An
+// undecodable one is Neutral and also returns an error: it must not be appended, but a caller that
+// finds it in a log can continue.
 func Describe(b record.Batch, it *record.Iterator) (Batch, error) {
 	d := Batch{
 		BaseOffset: b.BaseOffset(), LastOffset: b.LastOffset(),

@@ -6,34 +6,32 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// A Verdict is the answer to a batch that is not refused.
+// A Verdict is the result of Check for an accepted batch.
 type Verdict struct {
-	// Duplicate means that the batch is in the log already and must not be
-	// written again: the answer to its producer is where it is. BaseOffset,
-	// LastOffset and Timestamp say so; they are -1 for a marker.
+	// Duplicate means that the batch is already in the log and must not be written again.
+	// BaseOffset, LastOffset and Timestamp describe the stored batch, for the response to the
+	// producer. They are -1 for a marker.
 	Duplicate                         bool
 	BaseOffset, LastOffset, Timestamp int64
 }
 
-// Check judges a batch that is about to be written at the log end. It changes
-// nothing. An error is an *Error and says why the batch must not be written.
+// Check validates a batch that is about to be written at the log end. It changes nothing. An error
+// is an *Error and says why the batch must not be written.
 //
-// A client's batch must carry on where the last one of its producer ended, in an
-// epoch that is not older; a newer one begins at sequence 0. If it is one of the
-// last five of its producer it is a duplicate. A producer of which nothing is
-// known, because it is new or was silent for long, may begin anywhere: its first
-// batches may be gone. Kafka answers UNKNOWN_PRODUCER_ID no more (KIP-360). In two
-// cases nothing can be gone and it must begin at 0: in a log that has never held a
-// record (KAFKA-15591), and in transactions of version 2
-// (KAFKA-18202). Batch.FirstSequence replaces these rules.
+// A client's batch must continue its producer's sequence, in the same epoch, or begin a newer epoch
+// at sequence 0. If it matches one of the producer's last five batches it is a duplicate. An
+// unknown producer, new or expired, may begin at any sequence, since its first batches may be gone;
+// Kafka no longer returns UNKNOWN_PRODUCER_ID (KIP-360). In two cases nothing can be gone and it
+// must begin at 0: in a log that has never held a record (KAFKA-15591), and in transactions of
+// version 2 (KAFKA-18202). Batch.FirstSequence replaces these rules.
 //
 // A marker must not come from an older producer epoch, nor from an older
 // coordinator epoch, than what the log has seen. In version 2 it must raise the
 // producer epoch; if it has the same, and no transaction is open, it was sent
 // twice and is a duplicate (KAFKA-19446, KAFKA-19999).
 //
-// With Replication nothing is refused, not even what Kafka refuses there: records
-// outside of the transaction that their producer has open.
+// With Replication nothing is refused, not even what Kafka refuses there: non-transactional records
+// from a producer with an open transaction.
 func (m *Manager) Check(b Batch, origin Origin) (Verdict, error) {
 	if origin == Replication {
 		return Verdict{}, nil
@@ -70,14 +68,14 @@ func (m *Manager) Check(b Batch, origin Origin) (Verdict, error) {
 	return Verdict{}, nil
 }
 
-// writableByClient: markers are for coordinators, and a producer counts its
-// batches (LogValidator.validateBatch). Kafka lets a negative epoch pass, and
-// then forgets that it knows the producer.
+// writableByClient reports whether a client may write b. Only coordinators write markers, and a
+// producer's batch needs a sequence (LogValidator.validateBatch). Kafka accepts a negative epoch,
+// and then treats the producer as unknown.
 func (b *Batch) writableByClient() bool {
 	return b.Kind == Data && (b.ProducerID < 0 || b.BaseSequence >= 0 && b.ProducerEpoch >= 0)
 }
 
-// checkStart is for a producer of which nothing is known.
+// checkStart checks the first sequence of an unknown producer.
 func (m *Manager) checkStart(b *Batch, origin Origin) error {
 	due := b.BaseSequence
 	switch {
@@ -93,8 +91,8 @@ func (m *Manager) checkStart(b *Batch, origin Origin) error {
 	return nil
 }
 
-// checkSequence (ProducerAppendInfo.checkSequence). There is no epoch if all that
-// is known comes from control batches that the cleaner has emptied.
+// checkSequence follows ProducerAppendInfo.checkSequence. A producer has no epoch if it is known
+// only from control batches that the cleaner has emptied.
 func (m *Manager) checkSequence(p *producer, b *Batch) error {
 	if p.epoch == record.NoProducerEpoch {
 		return m.checkStart(b, Client)
@@ -115,7 +113,7 @@ func (p *producer) checkMarker(b *Batch) (Verdict, error) {
 		if b.ProducerEpoch == p.epoch && !p.open() {
 			return Verdict{Duplicate: true, BaseOffset: NoOffset, LastOffset: NoOffset, Timestamp: record.NoTimestamp}, nil
 		}
-		// Above the highest epoch there is none: its transaction has to end too.
+		// The highest epoch cannot be bumped, but its transaction must still be able to end.
 		least = min(least+1, math.MaxInt16)
 	}
 	if int64(b.ProducerEpoch) < least {

@@ -7,9 +7,8 @@ import (
 
 // Why a batch is refused; see Error.
 var (
-	// ErrOutOfOrderSequence: the batch does not follow the last one of its
-	// producer. It was sent before its turn, or twice, and too long ago to be
-	// known as a duplicate.
+	// ErrOutOfOrderSequence: the batch does not follow the last one of its producer. It arrived
+	// early, or it repeats a batch too old to be detected as a duplicate.
 	ErrOutOfOrderSequence = errors.New("out of order sequence number")
 	// ErrInvalidProducerEpoch: a newer instance of the producer has taken over.
 	ErrInvalidProducerEpoch = errors.New("producer epoch is no longer valid")
@@ -18,9 +17,9 @@ var (
 	ErrInvalidTxnState = errors.New("a transaction is open")
 	// ErrCoordinatorFenced: another transaction coordinator has taken over.
 	ErrCoordinatorFenced = errors.New("transaction coordinator is fenced")
-	// ErrTooManyProducers: the log has no room for a new producer.
+	// ErrTooManyProducers: the log has reached its limit of producers.
 	ErrTooManyProducers = errors.New("too many producers")
-	// ErrInvalidRecord: the batch is none that a client may write.
+	// ErrInvalidRecord: clients may not write such a batch.
 	ErrInvalidRecord = errors.New("clients may not write such a batch")
 )
 
@@ -32,10 +31,10 @@ type Error struct {
 	ProducerEpoch int16 // of the batch
 	BaseOffset    int64 // that the batch would have had
 
-	// Got and Expected are, by Reason: the base sequence and the one that is due;
-	// the producer epoch and the least that is valid; -1 and the first offset of
-	// the open transaction; the coordinator epoch and the least that is valid; the number
-	// of producers and its limit; -1 and -1.
+	// Got and Expected depend on Reason. In the order of the errors above, they are: the base
+	// sequence and the expected one; the producer epoch and the lowest valid one; -1 and the first
+	// offset of the open transaction; the coordinator epoch and the lowest valid one; the number of
+	// producers and its limit; -1 and -1.
 	Got, Expected int64
 }
 

@@ -44,7 +44,7 @@ func writeTemp(fsys vfs.FS, path string, data []byte, sync bool) (err error) {
 	return err
 }
 
-// List returns the offsets of the snapshots in a log's directory, growing.
+// List returns the offsets of the snapshots in a log's directory, in ascending order.
 func List(fsys vfs.FS, dir string) ([]int64, error) {
 	files, err := fsys.ReadDir(dir)
 	return snapshotsAmong(files), err

@@ -90,8 +90,8 @@ func ParseImage(data []byte) (*Image, error) {
 	return image, nil
 }
 
-// Restore makes the state that of an image taken at end. It removes the snapshots above end, and
-// writes those that the image has, as far as the disk has room.
+// Restore loads the state from an image taken at end. It removes the snapshots above end, and
+// writes the image's unwritten snapshots, as far as disk space allows.
 func (m *Manager) Restore(image *Image, end int64) error {
 	m.generation++
 	err := m.removeDurably(func(offset int64) bool { return offset > end })

@@ -40,30 +40,29 @@ type Manager struct {
 	dir  string
 	opts Options
 
-	// end is the offset below which every record counts.
+	// end is the offset below which the state reflects every record.
 	end       int64
 	producers map[int64]*producer
 	all       []*producer // in no order
 	swept     int         // all[swept:] was looked at in this pass of RemoveExpired
 	// began is the origin of searched and of producer.safeUntil, on the monotonic clock.
 	began    time.Time
-	searched time.Duration // until when MakeRoom does not look for idle producers again
+	searched time.Duration // MakeRoom does not search for idle producers again before this time
 
 	oldest, newest *producer // the list of open transactions, by first offset
 	unreplicated   completed
 
-	// snapshots are the offsets of the files, growing.
+	// snapshots are the offsets of the snapshot files, ascending.
 	snapshots []int64
-	// lastSnapshot is the end that was last written down. No snapshot is taken
-	// before the end has moved beyond it.
+	// lastSnapshot is the offset of the last snapshot. No snapshot is taken until end exceeds it.
 	lastSnapshot int64
 	// generation counts truncations. A snapshot from before one is not published
 	// after it.
 	generation uint64
 }
 
-// New returns a Manager that knows nothing yet but which snapshots are in the
-// directory of the log. TruncateAndReload makes use of them.
+// New returns an empty Manager that has only listed the snapshots in the log's directory.
+// TruncateAndReload loads them.
 func New(dir string, o Options) (*Manager, error) {
 	if o.FS == nil {
 		o.FS = vfs.OS
@@ -85,7 +84,7 @@ func New(dir string, o Options) (*Manager, error) {
 	return m, err
 }
 
-// clear forgets everything but the snapshots. There is room for n producers then.
+// clear resets everything but the snapshots, and preallocates for n producers.
 func (m *Manager) clear(n int) {
 	m.producers = make(map[int64]*producer, n)
 	m.all, m.swept = make([]*producer, 0, n), 0
@@ -93,9 +92,9 @@ func (m *Manager) clear(n int) {
 	m.unreplicated = completed{}
 }
 
-// Apply takes in a batch that is in the log. Batches come in the order of the log,
-// each once, with none that matters left out; see Advance. It cannot fail: what is
-// in the log is what happened, whatever Check would say.
+// Apply updates the state with a batch that is in the log. The caller passes the batches in log
+// order, each once, and omits none that affects the state; see Advance. Apply cannot fail: the log
+// is authoritative, even where Check would refuse the batch.
 //
 // Before a marker that ends a transaction, call Ends.
 func (m *Manager) Apply(b Batch) {
@@ -128,7 +127,7 @@ func (m *Manager) Apply(b Batch) {
 // gap.
 func (m *Manager) Advance(offset int64) { m.end = max(m.end, offset) }
 
-// End returns the offset below which every record counts.
+// End returns the offset below which the state reflects every record.
 func (m *Manager) End() int64 { return m.end }
 
 func (m *Manager) add(id int64) *producer {
@@ -150,13 +149,13 @@ func (m *Manager) remove(p *producer) {
 	m.all = m.all[:last]
 }
 
-// RemoveExpired forgets producers that have not written for as long as the options
-// say, by the timestamps of their records, but none that has a transaction open. A
-// producer whose records have no timestamp goes at once. It returns how many went.
+// RemoveExpired removes producers whose last record timestamp is ProducerIDExpiration or more
+// before now, except those with an open transaction. A producer whose records have no timestamp
+// expires at once. It returns the number removed.
 //
-// It looks at no more than limit producers, so that whoever holds the lock for it
-// can let go of it in between: to forget a million takes most of a second. Call it
-// until done, which ends a pass. Kafka makes one every 10 minutes.
+// It examines at most limit producers, so that the caller can release its lock between calls:
+// removing a million takes most of a second. Call it until done is true, which ends a pass. Kafka
+// runs a pass every 10 minutes.
 func (m *Manager) RemoveExpired(now int64, limit int) (removed int, done bool) {
 	return m.sweep(now, math.MaxInt64, limit)
 }
@@ -173,8 +172,8 @@ func (m *Manager) sweep(now int64, running time.Duration, limit int) (removed in
 	}
 	for ; m.swept > 0 && limit > 0; limit-- {
 		m.swept--
-		// What takes the place of one that goes comes from behind: it was looked
-		// at, or is newer than the pass.
+		// remove fills the slot with the last element, which this pass has already examined or
+		// which was added after the pass began.
 		if p := m.all[m.swept]; !p.open() && p.safeUntil <= running && m.expired(p.lastTimestamp, now) {
 			m.remove(p)
 			removed++

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// remembered is how many batches of a producer are known as duplicates when they
-// come again. It is also how many a client may have in flight.
+// remembered is how many recent batches of a producer are kept to detect duplicates. It is also how
+// many a client may have in flight.
 const remembered = 5
 
 // A producer is what is known of one producer id.
@@ -17,7 +17,7 @@ type producer struct {
 	// txnStart the timestamp of its first batch, or record.NoTimestamp if that was
 	// before a snapshot that was loaded.
 	txnFirst, txnStart int64
-	before, behind     *producer // in the list of open transactions
+	before, after      *producer // in the list of open transactions
 
 	// safeUntil is how long after Manager.began a retry of the last batch can arrive. It is 0
 	// for a producer from a snapshot.
@@ -94,7 +94,7 @@ func (p *producer) entry() Entry {
 	return e
 }
 
-// restore is the opposite of entry. Of the batches only the last one comes back.
+// restore is the inverse of entry. It restores only the last batch.
 func (p *producer) restore(e Entry) {
 	p.epoch, p.coordinatorEpoch, p.lastTimestamp = e.ProducerEpoch, e.CoordinatorEpoch, e.Timestamp
 	if e.HasBatch() {

@@ -11,31 +11,29 @@ import (
 	"github.com/seglog/seglog/internal/layout"
 )
 
-// A Reload says what the state is after TruncateAndReload, and what it cost.
+// A Reload is the result of TruncateAndReload.
 type Reload struct {
-	// From is where the batches begin that are to be applied now, up to the end of
-	// the log. A batch that ends below it counts already, or not any more.
+	// From is the offset from which the caller must apply batches, up to the log end. A batch that
+	// ends below it is already reflected in the state, or no longer matters.
 	From int64
 	// Damaged are the snapshots that were removed since they cannot be used.
 	Damaged []*CorruptError
 }
 
-// TruncateAndReload makes the state that of a log from start to end. Snapshots
-// outside, beyond end or not above start, are removed, durably. Unless the state
-// is that at end already, it is then what the newest snapshot says, without
-// producers that have expired by now, or nothing if there is none; from there on
-// the caller applies what is in the log.
+// TruncateAndReload resets the state for a log from start to end. It durably removes the snapshots
+// above end and those at or below start. Unless the state is already at end, it then loads the
+// newest snapshot, without the producers that have expired by now, or starts empty if there is
+// none. The caller applies the batches from Reload.From on.
 //
-// Kafka keeps producers that wrote below the log start, and so do we: as long as
-// the process runs, or a snapshot above the log start knows them.
+// Like Kafka, it keeps producers that wrote below the log start, as long as the process runs or a
+// snapshot above the log start contains them.
 //
-// Transactions that were completed, and are waiting for the high watermark, go on
-// waiting if their markers are still there. Of those before a snapshot that a log is
-// opened with nobody knows, as with Kafka. Call OnHighWatermark when the caller has
-// applied what is in the log.
+// Completed transactions that wait for the high watermark keep waiting if their markers are still
+// in the log. As in Kafka, those completed before the snapshot that a log is opened with are
+// unknown. Call OnHighWatermark after applying the batches.
 //
-// An error is one of reading or removing a snapshot. The state is empty then, and
-// not that of the log.
+// An error comes from reading or removing a snapshot. The state is then empty and does not match
+// the log.
 func (m *Manager) TruncateAndReload(start, end, now int64) (Reload, error) {
 	m.generation++
 	err := m.removeDurably(func(offset int64) bool { return offset > end || offset <= start })
@@ -67,12 +65,12 @@ func (m *Manager) TruncateAndReload(start, end, now int64) (Reload, error) {
 		}
 	}
 	r.From = m.end
-	// Those whose markers come behind are completed once more.
+	// Transactions with markers from r.From on are completed again when the caller applies them.
 	m.unreplicated = waiting.before(r.From)
 	return r, nil
 }
 
-// load makes the state that of a snapshot, or leaves it as it is.
+// load replaces the state with a snapshot. On an error the state is unchanged.
 func (m *Manager) load(offset, now int64) error {
 	path := filepath.Join(m.dir, layout.SnapshotName(offset))
 	entries, err := ReadFile(m.opts.FS, path)
@@ -109,8 +107,8 @@ func (m *Manager) linkAll() {
 	}
 }
 
-// plausible finds what a snapshot at offset cannot say: it is under a checksum, but
-// may be of another log, or have another name than it was written under.
+// plausible rejects entries that are impossible in a snapshot at offset. Despite a valid checksum,
+// the file may come from another log or may have been renamed.
 func plausible(entries []Entry, offset int64) *CorruptError {
 	seen := make(map[int64]struct{}, len(entries))
 	for i, e := range entries {
@@ -142,12 +140,11 @@ func (m *Manager) TruncateFullyAndStartAt(offset int64) error {
 	return m.removeDurably(func(int64) bool { return true })
 }
 
-// OnLogStart is called when the log start has moved up to offset. Producers and
-// open transactions stay, even if all that they wrote is gone: a producer must
-// carry on where it was.
+// OnLogStart is called when the log start has moved up to offset. Producers and open transactions
+// stay, even if all their records are gone: a producer must continue its sequence.
 //
-// Kafka takes no snapshot at the log start then, if there is none: what it knows of
-// producers is gone when it is started again.
+// Kafka does not take a missing snapshot at the new log start, so it loses that producer state on
+// restart.
 func (m *Manager) OnLogStart(offset int64) {
 	m.unreplicated.below(offset)
 	m.end = max(m.end, offset)

@@ -1,7 +1,7 @@
 package producerstate
 
-// Resendable returns, by producer id, the last offset of the oldest batch that is remembered.
-// From that batch on, Check knows a batch that is sent again.
+// Resendable returns, by producer id, the last offset of the oldest remembered batch. From that
+// batch on, Check detects a retry as a duplicate.
 func (m *Manager) Resendable() map[int64]int64 {
 	oldest := make(map[int64]int64, len(m.all))
 	for _, p := range m.all {

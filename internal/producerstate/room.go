@@ -13,9 +13,9 @@ func (m *Manager) retryWindow() time.Duration {
 	return time.Duration(min(longestRetry.Milliseconds(), m.opts.ProducerIDExpiration)) * time.Millisecond
 }
 
-// MakeRoom refuses the batch of a new producer if there are limit others. It first forgets
-// those that are idle. It keeps those that have written lately, because their retries would
-// be stored twice. A limit of 0 is none. Coordinators limit transactional producers.
+// MakeRoom refuses a new producer's batch if there are already limit producers. It first evicts
+// idle ones. It keeps those that wrote recently, because their retries would be stored twice. A
+// limit of 0 means no limit. Transactional producers are exempt: coordinators limit them.
 func (m *Manager) MakeRoom(b Batch, limit int) error {
 	if limit <= 0 || len(m.all) < limit || b.Transactional || m.producers[b.ProducerID] != nil {
 		return nil

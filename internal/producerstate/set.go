@@ -1,8 +1,8 @@
 package producerstate
 
-// Completes returns the transactions that a set of batches ends, in the order of
-// their markers, were the batches applied one after the other. It changes nothing:
-// what it returns goes to the transaction index with the set, before Apply.
+// Completes returns the transactions that a set of batches would end if applied in order, in the
+// order of their markers. It changes nothing: the caller writes the result to the transaction index
+// along with the set, before Apply.
 func (m *Manager) Completes(set []Batch) []CompletedTxn {
 	if len(set) == 1 {
 		if txn, ok := m.Ends(set[0]); ok {
@@ -30,7 +30,7 @@ func (m *Manager) Completes(set []Batch) []CompletedTxn {
 	return ended
 }
 
-// An overlay is what a set of batches makes of the open transactions of m.
+// An overlay holds the changes that a set of batches would make to the open transactions of m.
 type overlay struct {
 	m     *Manager
 	first map[int64]int64 // by producer id: the first offset, or NoOffset
@@ -48,7 +48,7 @@ func (o *overlay) of(id int64) int64 {
 
 // stable is the first offset of the oldest open transaction, or none.
 func (o *overlay) stable(none int64) int64 {
-	for p := o.m.oldest; p != nil; p = p.behind {
+	for p := o.m.oldest; p != nil; p = p.after {
 		if first, ok := o.first[p.id]; !ok || first == p.txnFirst {
 			none = min(none, p.txnFirst)
 			break

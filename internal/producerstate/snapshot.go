@@ -137,9 +137,8 @@ func appendEntry(dst []byte, e Entry) []byte {
 // seal puts the checksum in.
 func seal(snapshot []byte) { binary.BigEndian.PutUint32(snapshot[crcAt:], checksum(snapshot)) }
 
-// Parse reads a snapshot and keeps nothing of data. Whatever is wrong with it is
-// a *CorruptError. The announced number of entries is compared with the length,
-// never used to make room.
+// Parse reads a snapshot and does not retain data. Every error is a *CorruptError. It checks the
+// declared number of entries against the length before it allocates.
 func Parse(data []byte) ([]Entry, error) {
 	if len(data) < headerSize {
 		return nil, &CorruptError{Rule: fmt.Sprintf("%d bytes, the header has %d", len(data), headerSize)}

@@ -20,17 +20,17 @@ type Snapshot struct {
 	written    bool
 }
 
-// Offset returns the offset of the snapshot: every record below it counts.
+// Offset returns the offset of the snapshot, which reflects every record below it.
 func (s *Snapshot) Offset() int64 { return s.offset }
 
-// Capture moves the end to offset, if it is below, and copies the state: 46 bytes
-// for each producer, a tenth of a second for a million. It is nil if the end has
-// not moved since the last snapshot, or if the Manager is read-only. The rest is
+// Capture advances the end to offset, if it is lower, and copies the state: 46 bytes for each
+// producer, a tenth of a second for a million. It returns nil if the end has not moved since the
+// last snapshot, or if the Manager is read-only. The caller then runs
 //
 //	s.Write(sync)     // without the lock: makes <offset>.snapshot.tmp
 //	m.Publish(s)      // with the lock: renames it
 //
-// so that nobody who appends waits for a disk.
+// so that appends do not wait for the disk.
 func (m *Manager) Capture(offset int64) *Snapshot {
 	m.Advance(offset)
 	if m.end <= m.lastSnapshot || m.opts.ReadOnly {
@@ -39,9 +39,8 @@ func (m *Manager) Capture(offset int64) *Snapshot {
 	return m.captured(m)
 }
 
-// CaptureOf is Capture of another Manager of the same log, for a snapshot at its end that
-// is missing, if there is anything to be said in it. Whatever it holds, the end of m does
-// not move.
+// CaptureOf captures another Manager of the same log, to recreate a missing snapshot at that
+// Manager's end. It returns nil if other is empty or m is read-only. The end of m does not move.
 func (m *Manager) CaptureOf(other *Manager) *Snapshot {
 	if other.IsEmpty() || m.opts.ReadOnly {
 		return nil
@@ -61,28 +60,26 @@ func (m *Manager) captured(of *Manager) *Snapshot {
 	}
 }
 
-// Current reports whether the log was not truncated since a snapshot was captured. One
-// that could not be written may be tried again then.
+// Current reports whether the log has not been truncated since s was captured. If so, a failed
+// Write may be retried.
 func (m *Manager) Current(s *Snapshot) bool { return s.generation == m.generation }
 
-// Write writes the snapshot under a temporary name, and makes its content durable
-// if sync is set. Without, a power loss may leave a snapshot that does not parse,
-// which costs the time to read the log from the one before. Of snapshots at one
-// offset only one may be in work. After an error there is no file.
+// Write writes the snapshot under a temporary name, and fsyncs it if sync is set. Without sync, a
+// power loss may leave an unparsable snapshot, which costs a replay from the previous one. Only one
+// snapshot per offset may be in progress. After an error there is no file.
 func (s *Snapshot) Write(sync bool) error {
 	temp := s.path + layout.TempSuffix
 	if err := writeTemp(s.fs, temp, s.data, sync); err != nil {
-		_ = s.fs.Remove(temp) // what stays is known as a leftover by its name
+		_ = s.fs.Remove(temp) // if this fails, the .tmp name marks the file as a leftover
 		return err
 	}
 	s.written = true
 	return nil
 }
 
-// Publish gives a snapshot that was written its name. If the log was truncated
-// since it was captured it is removed instead, and Publish returns false: it may
-// be about records that are gone. The name is durable when the owner has synced
-// the directory; a snapshot that is lost costs time only.
+// Publish renames a written snapshot to its final name. If the log was truncated since the capture,
+// the snapshot may describe removed records, so Publish deletes it and returns false. The name is
+// durable once the caller has synced the directory; a lost snapshot only costs time.
 func (m *Manager) Publish(s *Snapshot) (published bool, err error) {
 	if !s.written {
 		return false, nil
@@ -141,15 +138,14 @@ func (m *Manager) RemoveStraySnapshots(bases []int64) error {
 	return m.removeDurably(func(offset int64) bool { return slices.Contains(stray, offset) })
 }
 
-// DeleteSnapshots removes those of the given snapshots that there are, such as the
-// one at the base offset of a segment that retention removes. For segments that
-// are truncated away there is TruncateAndReload.
+// DeleteSnapshots removes the snapshots at the given offsets, if they exist, such as the one at the
+// base offset of a segment that retention removes. After a truncation, use TruncateAndReload.
 func (m *Manager) DeleteSnapshots(offsets ...int64) error {
 	return m.removeSnapshots(func(o int64) bool { return slices.Contains(offsets, o) })
 }
 
-// removeDurably is removeSnapshots, and no power loss brings them back. A file that
-// was gone already counts too: its removal may not be durable.
+// removeDurably calls removeSnapshots and fsyncs the directory. It also fsyncs for a file that was
+// already gone, since that removal may not be durable.
 func (m *Manager) removeDurably(drop func(offset int64) bool) error {
 	before := len(m.snapshots)
 	err := m.removeSnapshots(drop)
@@ -159,8 +155,7 @@ func (m *Manager) removeDurably(drop func(offset int64) bool) error {
 	return err
 }
 
-// removeSnapshots removes files. After an error those that may be left are still
-// known.
+// removeSnapshots removes the snapshots that drop selects. One that cannot be removed stays listed.
 func (m *Manager) removeSnapshots(drop func(offset int64) bool) error {
 	var errs []error
 	m.snapshots = slices.DeleteFunc(m.snapshots, func(offset int64) bool {

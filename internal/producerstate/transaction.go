@@ -13,9 +13,9 @@ type CompletedTxn struct {
 	FirstOffset int64
 	LastOffset  int64 // of the marker
 	Aborted     bool
-	// LastStableOffset is what it is right after the marker, the high watermark
-	// left aside: where the oldest transaction that is still open begins, or behind
-	// the marker.
+	// LastStableOffset is the last stable offset right after the marker, ignoring the high
+	// watermark: the first offset of the oldest open transaction, or else the offset after the
+	// marker.
 	LastStableOffset int64
 }
 
@@ -33,8 +33,8 @@ func (m *Manager) Ends(b Batch) (CompletedTxn, bool) {
 	stable := b.BaseOffset + 1
 	if other := m.oldest; other != p {
 		stable = other.txnFirst
-	} else if p.behind != nil {
-		stable = p.behind.txnFirst
+	} else if p.after != nil {
+		stable = p.after.txnFirst
 	}
 	return CompletedTxn{p.id, p.txnFirst, b.BaseOffset, b.Kind == Abort, stable}, true
 }
@@ -60,8 +60,8 @@ func (m *Manager) LastStableOffset(highWatermark int64) int64 {
 	return highWatermark
 }
 
-// OnHighWatermark lets go of the transactions whose markers are below the high
-// watermark. It never goes back.
+// OnHighWatermark drops the completed transactions whose markers are below the high watermark. A
+// lower value later does not restore them.
 func (m *Manager) OnHighWatermark(highWatermark int64) { m.unreplicated.below(highWatermark) }
 
 // An OpenTxn is a transaction without a marker.
@@ -79,7 +79,7 @@ type OpenTxn struct {
 // not be changed meanwhile.
 func (m *Manager) OpenTransactions() iter.Seq[OpenTxn] {
 	return func(yield func(OpenTxn) bool) {
-		for p := m.oldest; p != nil; p = p.behind {
+		for p := m.oldest; p != nil; p = p.after {
 			if !yield(OpenTxn{p.id, p.epoch, p.txnFirst, p.txnStart, p.lastTimestamp}) {
 				return
 			}
@@ -87,8 +87,8 @@ func (m *Manager) OpenTransactions() iter.Seq[OpenTxn] {
 	}
 }
 
-// HasLateTransaction reports whether the oldest transaction has been silent for
-// five minutes more than a coordinator lets any live: nobody is going to end it.
+// HasLateTransaction reports whether the oldest open transaction has been idle for five minutes
+// longer than the maximum transaction timeout, so that no coordinator will end it.
 func (m *Manager) HasLateTransaction(now int64) bool {
 	p := m.oldest
 	return p != nil && p.lastTimestamp > 0 && p.lastTimestamp < now-m.opts.MaxTransactionTimeout-lateBuffer
@@ -101,37 +101,36 @@ func (m *Manager) complete(p *producer, offset int64) {
 	p.txnFirst, p.txnStart = NoOffset, record.NoTimestamp
 }
 
-// link puts p at the end of the list of open transactions: they begin one after
-// the other.
+// link appends p to the list of open transactions. They begin in offset order, so it stays sorted.
 func (m *Manager) link(p *producer) {
 	p.before = m.newest
 	if m.newest == nil {
 		m.oldest = p
 	} else {
-		m.newest.behind = p
+		m.newest.after = p
 	}
 	m.newest = p
 }
 
 func (m *Manager) unlink(p *producer) {
 	if p.before == nil {
-		m.oldest = p.behind
+		m.oldest = p.after
 	} else {
-		p.before.behind = p.behind
+		p.before.after = p.after
 	}
-	if p.behind == nil {
+	if p.after == nil {
 		m.newest = p.before
 	} else {
-		p.behind.before = p.before
+		p.after.before = p.before
 	}
-	p.before, p.behind = nil, nil
+	p.before, p.after = nil, nil
 }
 
-// completed are the transactions whose markers are not below the high watermark
-// yet. What counts is which of them began first. So a transaction is left out once
-// there is another that began earlier and ends later: that one counts for longer.
+// completed holds the transactions whose markers are not yet below the high watermark. Only the
+// lowest first offset matters, so a transaction is dropped once another began earlier and ends
+// later.
 type completed struct {
-	// txns[gone:] grow in both offsets.
+	// txns[gone:] ascend in both offsets.
 	txns []span
 	gone int
 }
@@ -147,7 +146,7 @@ func (c *completed) first() (int64, bool) {
 	return c.txns[c.gone].first, true
 }
 
-// add: markers come one after the other.
+// add records a completed transaction. Markers arrive in offset order.
 func (c *completed) add(first, last int64) {
 	for !c.empty() && c.txns[len(c.txns)-1].first >= first {
 		c.txns = c.txns[:len(c.txns)-1]

@@ -2,13 +2,12 @@ package vfs
 
 import "path/filepath"
 
-// Abs returns the name under which fsys finds the same file whatever the working
-// directory of the process becomes. Whoever keeps a name for longer than one call asks
-// for it first: a relative one would lead to another file after os.Chdir. nil is the
+// Abs returns a name for the file that does not depend on the working directory. Call it before
+// storing a name, since a relative one refers to another file after os.Chdir. A nil fsys is the
 // operating system's file system.
 //
-// A file system without a method of that name has no working directory: its relative
-// names always mean the same, and stay as they are.
+// A file system without an Abs method has no working directory, so its names are returned
+// unchanged.
 func Abs(fsys FS, name string) (string, error) {
 	if fsys == nil {
 		fsys = OS
@@ -21,7 +20,7 @@ func Abs(fsys FS, name string) (string, error) {
 	return name, nil
 }
 
-// Abs leaves the empty name alone, which names nothing, and not the working directory.
+// Abs returns the empty name unchanged: it names no file, not the working directory.
 func (osFS) Abs(name string) (string, error) {
 	if name == "" {
 		return "", nil

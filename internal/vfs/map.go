@@ -10,8 +10,8 @@ import (
 	"github.com/edsrzf/mmap-go"
 )
 
-// MapsFiles says whether seglog maps files on this system. On Windows nobody can cut,
-// replace or remove a mapped file, so a reader in one process would stop the writer in another.
+// MapsFiles says whether seglog uses mmap on this system. Windows cannot truncate, replace or
+// remove a mapped file, so a reader in one process would block the writer in another.
 const MapsFiles = runtime.GOOS != "windows"
 
 // ShouldMap is MapsFiles for one file, given what File.Stat says. A simulated disk answers
@@ -42,14 +42,13 @@ func (f *osFile) Map(length int, writable bool) (Mapping, error) {
 	return &osMapping{file: f.File, memory: memory, writable: writable}, nil
 }
 
-// MapAhead makes f at least to bytes long, over blocks that are really allocated, and
-// maps [from, to) for writing. If it fails f may be longer than it was, by zeros.
+// MapAhead preallocates f to at least to bytes, and maps [from, to) for writing. After a failure f
+// may have grown by zeros.
 //
-// It is for appending to a file through memory, and does what that needs to be as safe
-// as File.WriteAt: a store into the mapping does not run out of space, File.Sync covers
-// it, and the file can be cut while it is mapped. Where one of these is not known to hold
-// (Linux with ext4, xfs or tmpfs are) it fails with errors.ErrUnsupported, and leaves f
-// as it is; so it does for a File that has no method of that name.
+// It makes appending through mmap as safe as File.WriteAt: a store into the mapping cannot run out
+// of space, File.Sync covers it, and the file can be truncated while mapped. These are known to
+// hold only on Linux with ext4, xfs or tmpfs. Elsewhere, and for a File without a MapAhead method,
+// it returns errors.ErrUnsupported and leaves f unchanged.
 func MapAhead(f File, from, to int64) (Mapping, error) {
 	if f, ok := f.(interface {
 		MapAhead(from, to int64) (Mapping, error)
@@ -59,7 +58,7 @@ func MapAhead(f File, from, to int64) (Mapping, error) {
 	return nil, &fs.PathError{Op: "map", Path: f.Name(), Err: errors.ErrUnsupported}
 }
 
-// MapAhead is what the function of that name calls.
+// MapAhead implements the function MapAhead.
 func (f *osFile) MapAhead(from, to int64) (Mapping, error) {
 	if from < 0 || to <= from {
 		return nil, &fs.PathError{Op: "map", Path: f.Name(), Err: fs.ErrInvalid}
@@ -86,7 +85,7 @@ func (f *osFile) cannotMap(err error) error {
 type osMapping struct {
 	file     *os.File
 	memory   mmap.MMap // whole pages
-	skip     int       // of them, before what was asked for
+	skip     int       // bytes of memory before the requested range
 	writable bool
 }
 

@@ -76,9 +76,8 @@ func (osFS) Lock(name string, mode LockMode) (io.Closer, error) {
 	return nil, &LockError{Name: name}
 }
 
-// heldLock is a locked file. Closing it is not enough to let go of the lock: a child
-// process that is being started by someone else has a copy of the descriptor for a
-// moment, and the lock lives as long as the last one.
+// heldLock is a locked file. Close unlocks it explicitly, because a child process that is being
+// started briefly holds a copy of the descriptor, and the lock lasts until the last copy is closed.
 type heldLock struct{ *os.File }
 
 func (l heldLock) Close() error { return errors.Join(unlockFile(l.File), l.File.Close()) }
@@ -163,7 +162,7 @@ func control(f *os.File, call func(fd uintptr) error) error {
 	}
 	var result error
 	if err := conn.Control(func(fd uintptr) { result = call(fd) }); err != nil {
-		return fs.ErrClosed // its only error, in other words
+		return fs.ErrClosed // Control fails only for a closed file
 	}
 	return result
 }

@@ -6,8 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// syncFile is F_FULLFSYNC: package os knows that fsync stops at the drive's
-// cache on this system.
+// syncFile uses F_FULLFSYNC, through package os, because fsync on macOS stops at the drive's cache.
 func syncFile(f *os.File) error { return f.Sync() }
 
 // allocate takes the blocks first and sets the length then, because

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// syncFile leaves out what fsync adds to fdatasync: times, which no reader of
-// ours depends on.
+// syncFile uses fdatasync. fsync would also flush the timestamps, which no reader of ours depends
+// on.
 func syncFile(f *os.File) error {
 	err := control(f, func(fd uintptr) error {
 		return retry(func() error { return unix.Fdatasync(int(fd)) })
@@ -63,12 +63,11 @@ func allocate(f *os.File, _, size int64) error {
 	})
 }
 
-// overwriting are the file systems in which a byte is written again where it is, so that
-// a page whose blocks were allocated never needs new ones. Others copy on write, or say
-// not what is beneath them.
+// overwriting lists the file systems that overwrite in place, so that a preallocated page never
+// needs new blocks. Others are copy-on-write, or hide the underlying file system.
 var overwriting = []uint32{unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.TMPFS_MAGIC}
 
-// allocateMapped allocates [from, to) of a file that is to be written through memory.
+// allocateMapped preallocates [from, to) of a file that will be written through mmap.
 func allocateMapped(f *os.File, from, to int64) error {
 	return control(f, func(fd uintptr) error {
 		var stat unix.Statfs_t
@@ -82,6 +81,6 @@ func allocateMapped(f *os.File, from, to int64) error {
 	})
 }
 
-// smallPages keeps the kernel from taking huge pages for a mapping: a sync of a few
-// bytes would write all of one. It is advice, and not needed.
+// smallPages disables huge pages for a mapping, since an fsync of a few bytes would write a whole
+// huge page. It is only advice, so errors are ignored.
 func smallPages(memory []byte) { _ = unix.Madvise(memory, unix.MADV_NOHUGEPAGE) }

@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// openFile looks first what it opens: a pipe without a writer would not let go of the
-// caller, and no signal would end him, and a device may do anything.
+// openFile checks the file type before it opens. Opening a pipe without a writer would block the
+// caller, even on a signal, and opening a device may have any side effect.
 func openFile(name string, flag int, perm fs.FileMode) (*os.File, error) {
 	const special = fs.ModeNamedPipe | fs.ModeSocket | fs.ModeDevice | fs.ModeIrregular
 	fi, err := os.Stat(name)

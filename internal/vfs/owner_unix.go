@@ -22,7 +22,7 @@ func Owner(info fs.FileInfo) (uid, gid int, ok bool) {
 // createAsRoot creates a file that belongs to the owner of its directory. A file of
 // root's would stop the broker or the program that normally works there.
 func createAsRoot(name string, flag int, perm fs.FileMode) (*os.File, error) {
-	// O_EXCL follows no link, so only a file that was made here is given away.
+	// O_EXCL follows no symlink, so only a file created here changes its owner.
 	f, err := os.OpenFile(name, flag|os.O_EXCL, perm)
 	if errors.Is(err, fs.ErrExist) {
 		return os.OpenFile(name, flag, perm)
@@ -58,7 +58,7 @@ func mkdirAll(name string, perm fs.FileMode) error {
 // another user.
 func inheritOwner(f *os.File, perm fs.FileMode) {
 	dir, err := os.Stat(filepath.Dir(f.Name()))
-	if err != nil || dir.Mode()&fs.ModeSticky != 0 { // a place for everybody, like /tmp
+	if err != nil || dir.Mode()&fs.ModeSticky != 0 { // a shared directory, like /tmp
 		return
 	}
 	uid, gid, _ := Owner(dir)

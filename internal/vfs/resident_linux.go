@@ -13,11 +13,11 @@ const KnowsResident = true
 // mostResident is how many pages Resident looks at in one call.
 const mostResident = 320
 
-// Resident reports whether all of b, which is mapped memory, lies in main memory, so that
-// to read it waits for no disk. It costs one system call, and allocates nothing. It says
-// false where it does not know: beyond the end of a file, on other systems than Linux, and
-// of more than 319 pages. True is no promise: pages may go at any time, and of a file that
-// this process may not write to the kernel does not tell (mincore(2)).
+// Resident reports whether all of b, which is mapped memory, is in the page cache, so that reading
+// it does not wait for the disk. It costs one system call and does not allocate. It returns false
+// if it does not know: past the end of a file, on systems other than Linux, and for more than 319
+// pages. True is no guarantee: pages may be evicted at any time, and the kernel hides the real
+// state for a file that this process may not write (mincore(2)).
 func Resident(b []byte) bool {
 	if len(b) == 0 {
 		return true
@@ -43,7 +43,8 @@ func Resident(b []byte) bool {
 	return true
 }
 
-// AdviseRandom has a fault in a mapping read one page, and not the half megabyte around it.
+// AdviseRandom disables read-ahead for a mapping, so that a page fault reads one page and not the
+// half megabyte around it.
 func AdviseRandom(m Mapping) {
 	if m, ok := m.(*osMapping); ok {
 		_ = unix.Madvise(m.memory, unix.MADV_RANDOM) // it is only advice

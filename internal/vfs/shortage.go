@@ -23,8 +23,8 @@ var (
 // must sync before it can close its files.
 const headroom = 24
 
-// OnShortage has closeIdle called when descriptors run short, for as long as owner lives.
-// Without flush it is called from within an open, under any lock, and must not wait.
+// OnShortage registers closeIdle to be called when descriptors run short, for as long as owner is
+// reachable. With flush false it is called from within an open, under any lock, and must not block.
 func OnShortage[T any](owner *T, closeIdle func(owner *T, flush bool)) {
 	ref := weak.Make(owner)
 	closers.Store(ref, func(flush bool) {
@@ -35,7 +35,7 @@ func OnShortage[T any](owner *T, closeIdle func(owner *T, flush bool)) {
 	runtime.AddCleanup(owner, closers.Delete, any(ref))
 }
 
-// Relieve has files synced and closed if descriptors ran short since the last call. The caller
+// Relieve fsyncs and closes idle files if descriptors ran short since the last call. The caller
 // holds no lock.
 func Relieve() {
 	if short.Load() {
@@ -43,11 +43,11 @@ func Relieve() {
 	}
 }
 
-// FreeDescriptors has idle files synced and closed, for a caller that found no descriptor for
-// something else than a file. The caller holds no lock.
+// FreeDescriptors fsyncs and closes idle files, for a caller that got no descriptor for something
+// other than a file. The caller holds no lock.
 func FreeDescriptors() { relieve() }
 
-// relieve is apart so that Relieve is inlined: every append calls it.
+// relieve is separate so that Relieve is inlined: every append calls it.
 func relieve() {
 	closeIdle(true)
 	short.Store(false)

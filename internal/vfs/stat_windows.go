@@ -17,7 +17,7 @@ func stat(name string) (fs.FileInfo, error) {
 		return nil, &fs.PathError{Op: "stat", Path: name, Err: err}
 	}
 	if err != nil {
-		return os.Stat(name) // it has other ways
+		return os.Stat(name) // os.Stat has fallbacks
 	}
 	f := os.NewFile(uintptr(handle), name)
 	defer f.Close()
@@ -53,7 +53,7 @@ type freshEntry struct {
 
 func (e freshEntry) Info() (fs.FileInfo, error) { return stat(filepath.Join(e.dir, e.Name())) }
 
-// Links returns how many names an open file has, or 1 if the system does not tell.
+// Links returns the number of hard links of an open file, or 1 if it is unknown.
 func Links(f File, info fs.FileInfo) uint64 {
 	if !isReal(info) {
 		return 1

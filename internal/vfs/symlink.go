@@ -5,9 +5,8 @@ import (
 	"path/filepath"
 )
 
-// Resolve returns the name of the file that symbolic links lead to. A name that leads
-// nowhere stays as it is, and so does any of a file system without a method of that name,
-// which has no links.
+// Resolve follows the symlinks in name. It returns name unchanged if that fails, or if the file
+// system has no Resolve method and therefore no symlinks.
 func Resolve(fsys FS, name string) string {
 	if f, ok := fsys.(interface{ Resolve(name string) string }); ok {
 		return f.Resolve(name)
@@ -22,7 +21,7 @@ func (osFS) Resolve(name string) string {
 	return name
 }
 
-// IsDir reports whether an entry of the directory named dir is one, too, or a link to one.
+// IsDir reports whether the entry e of dir is a directory or a symlink to one.
 func IsDir(fsys FS, dir string, e fs.DirEntry) bool {
 	if e.Type()&(fs.ModeSymlink|fs.ModeIrregular) == 0 { // a junction of Windows is irregular
 		return e.IsDir()

@@ -1,4 +1,4 @@
-// Package vfs is the only door to files, directories, mappings and locks.
+// Package vfs is the layer through which all access to files, directories, mappings and locks goes.
 //
 // Everything above it takes an FS, so that a test can lose power, shorten a
 // write or fill the disk without touching the code it tests. OS is the real
@@ -30,8 +30,8 @@ type FS interface {
 	// Stat describes name and follows symbolic links.
 	Stat(name string) (fs.FileInfo, error)
 
-	// ReadDir lists the directory name, sorted by name. It may miss entries that change
-	// meanwhile: beside a writer, use List.
+	// ReadDir lists the directory name, sorted by name. It may miss entries that change meanwhile;
+	// with a concurrent writer, use List.
 	ReadDir(name string) ([]fs.DirEntry, error)
 
 	// MkdirAll creates name and its missing parents. It is not durable until
@@ -50,17 +50,16 @@ type FS interface {
 	// name durable. On Windows it does nothing if the file system has no such call.
 	SyncDir(name string) error
 
-	// Lock creates the file name if it is missing and locks all of it, waiting
-	// a moment at most. It fails with a *LockError if the lock is held elsewhere, by
-	// another process or by this one. Close on the result releases the lock;
-	// so does the end of the process, however it comes. The file stays.
+	// Lock creates the file name if it is missing and locks all of it, waiting only briefly. It
+	// fails with a *LockError if the lock is held elsewhere, by another process or by this one.
+	// Closing the result releases the lock, as does any exit of the process. The file stays.
 	//
-	// The lock meets the one a JVM takes with FileChannel.tryLock, which is
-	// how a Kafka broker guards its log directory with a file named .lock.
+	// The lock conflicts with the one a JVM takes with FileChannel.tryLock, which is how a Kafka
+	// broker guards its log directory with a file named .lock.
 	Lock(name string, mode LockMode) (io.Closer, error)
 
-	// SetModTime sets the modification time of name. It is a hint to whoever judges
-	// files by their age, and durable when the system likes.
+	// SetModTime sets the modification time of name. It is a hint for code that goes by file age,
+	// and is not synced.
 	SetModTime(name string, t time.Time) error
 
 	// FreeSpace returns the bytes this user may still write on the file system
@@ -68,9 +67,8 @@ type FS interface {
 	FreeSpace(dir string) (int64, error)
 }
 
-// File is an open file. Methods may be called concurrently, except that
-// Truncate and Preallocate must not run beside each other, and Close beside
-// nothing.
+// File is an open file. Methods may be called concurrently, except that Truncate and Preallocate
+// must not overlap each other, and Close must not overlap any call.
 type File interface {
 	io.ReaderAt
 	io.WriterAt
@@ -115,14 +113,14 @@ type File interface {
 	Map(length int, writable bool) (Mapping, error)
 }
 
-// Mapping is a part of memory that is a file. It stays valid after its File is
-// closed, but Flush of a writable mapping needs the File open.
+// Mapping is a memory-mapped range of a file. It stays valid after its File is closed, but Flush of
+// a writable mapping needs the File open.
 type Mapping interface {
 	// Bytes returns the mapped memory. It must not be used after Unmap.
 	Bytes() []byte
 
-	// Flush makes what was written through the mapping durable, with the length
-	// of the file. It may run beside readers and writers.
+	// Flush makes what was written through the mapping durable, with the length of the file. It may
+	// run concurrently with readers and writers.
 	Flush() error
 
 	// Unmap releases the memory. Calling it again does nothing.
@@ -159,7 +157,7 @@ var (
 // holds.
 type LockError struct {
 	Name string // the lock file
-	PID  int    // the process that holds it, 0 if the system does not tell
+	PID  int    // the process that holds it, or 0 if unknown
 }
 
 func (e *LockError) Error() string {
