@@ -24,7 +24,7 @@ type Live interface {
 	CheckPath() error
 }
 
-// ErrChanged makes a Job start over: a log came, went or was closed before the cut.
+// ErrChanged makes a Job start over: a log was added, removed or closed before the cut.
 var ErrChanged = errors.New("the list of logs has changed")
 
 // Job saves logs as they all are at one moment.

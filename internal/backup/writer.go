@@ -136,7 +136,7 @@ func (w *Writer) storeFile(ctx context.Context, s Source) (File, error) {
 	old, same := w.known[f.Path]
 	same = same && old.Size == f.Size && w.has(old)
 	f.SHA256 = old.SHA256
-	if same && (!s.Sealed || f != old) { // only the content can tell
+	if same && (!s.Sealed || f != old) { // compare the content
 		f.SHA256, err = w.copy(ctx, nil, in, f.Size)
 		same = f.SHA256 == old.SHA256
 	}

@@ -10,7 +10,7 @@ var table = crc32.MakeTable(crc32.Castagnoli)
 // Sum is the checksum of b.
 func Sum(b []byte) uint32 { return Update(0, b) }
 
-// Update is the checksum of what sum is of, with b behind it.
+// Update returns the checksum of the data that sum covers, followed by b.
 func Update(sum uint32, b []byte) uint32 {
 	if len(b) >= leastFolded && canFold() {
 		return ^fold(^sum, b, &folds)

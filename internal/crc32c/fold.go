@@ -1,13 +1,13 @@
 package crc32c
 
-// A CRC is the remainder of a polynomial, and so is that of any other one with the same
-// remainder. What has been read is therefore folded over what comes behind it: multiplied by
-// the remainder of x^n, where n is the distance in bits, and added. That keeps a few hundred
-// bits of it, many at once, and a division at the end has little to do. See "Fast CRC
+// A CRC is the remainder of a polynomial division, so any polynomial with the same remainder gives
+// the same CRC. Folding multiplies the data read so far by the remainder of x^n, where n is the
+// distance in bits, and adds it to the data that follows. That keeps only a few hundred bits of
+// state, processes many in parallel, and leaves little for the final division. See "Fast CRC
 // Computation for Generic Polynomials Using PCLMULQDQ Instruction", Intel, 2009.
 const (
 	blockSize = 64
-	// leastFolded is from where on it is worth it.
+	// leastFolded is the smallest input for which folding is faster.
 	leastFolded = 2 * blockSize
 )
 

@@ -37,8 +37,9 @@ type Partition struct {
 	N     int32
 }
 
-// Forget removes the offsets that were committed to a partition: all if until is
-// math.MaxInt64, or else those before List.At, whose time until is.
+// Forget removes the offsets that were committed to a partition. If until is math.MaxInt64 it
+// removes all. Otherwise until is the time of List.At, and it removes the commits before that
+// moment.
 type Forget func(topic string, n int32, until int64) error
 
 type note struct {
@@ -118,7 +119,7 @@ func (l *List) Deleting(p Partition) (undo func(), err error) {
 	defer l.mu.Unlock()
 	before := (*l.notes.Load())[p]
 	l.set(p, note{l.now(), before.certain})
-	// Deleting is the way out of a full disk. Creating saves the note again.
+	// Deleting must work on a full disk, since it frees space. Creating saves the note again.
 	if err := l.save(); err != nil && !vfs.IsNoSpace(err) {
 		l.set(p, before)
 		return nil, err

@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// clock is a set whose members take turns. A new member comes last.
+// clock is a set with round-robin iteration. A new member comes last.
 type clock[T comparable] struct {
 	mu      sync.Mutex
 	order   list.List
@@ -45,7 +45,7 @@ func (c *clock[T]) next() (v T, ok bool) {
 	return e.Value.(T), true
 }
 
-// all returns a copy, so that callers who go round at the same time each see every member.
+// all returns a copy, so that concurrent callers each see every member.
 func (c *clock[T]) all() []T {
 	c.mu.Lock()
 	defer c.mu.Unlock()

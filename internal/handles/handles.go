@@ -15,7 +15,7 @@ import (
 
 // Dir tracks the logs that share one limit. The zero value is ready.
 type Dir struct {
-	Closing sync.Mutex // held by the one who closes idle segments
+	Closing sync.Mutex // held while closing idle segments
 
 	count   atomic.Int64
 	logs    clock[*Log] // those with an open segment
@@ -47,10 +47,11 @@ type ceiling struct {
 // sampleSize is how many logs Reclaim compares at a time.
 const sampleSize = 64
 
-// Reclaim parks logs until target segments are open. The caller holds Closing.
+// Reclaim closes the files of logs until at most target segments are open. The caller holds
+// Closing.
 //
-// It takes random samples of the logs. Closing the least recently used would be worst for a
-// writer that goes round all partitions: each append would find its files closed.
+// It takes random samples of the logs. LRU would be the worst choice for a writer that cycles
+// through all partitions: each append would find its files closed.
 //
 // In a sample, the first round closes segments that were not used since the last visit, and the
 // second all that are idle. With flush, a third syncs and closes the rest.
@@ -89,7 +90,7 @@ func (d *Dir) reclaimFrom(sample []*Log, target int64, flush bool) {
 	}
 }
 
-// GiveUp has all logs with open segments close what they can, because descriptors are short.
+// GiveUp makes all logs with open segments close what they can, because descriptors are short.
 func (d *Dir) GiveUp(flush bool) {
 	if open := d.Count(); open > sampleSize && d.ceiling.Load() == nil {
 		d.ceiling.Store(&ceiling{open - open/4, time.Now()})
@@ -101,13 +102,13 @@ func (d *Dir) GiveUp(flush bool) {
 
 // Log tracks the segments of one log. It is a segment.Tracker. The zero value is ready.
 type Log struct {
-	Closing sync.Mutex // held by the one who closes idle segments
+	Closing sync.Mutex // held while closing idle segments
 
 	counting      sync.Mutex // keeps count and dir.logs in step
 	count         atomic.Int64
 	open, resting clock[*segment.Segment]
 
-	dir          *Dir // nil for a log on its own
+	dir          *Dir // nil for a standalone log
 	park, giveUp func(flush bool)
 }
 
@@ -136,8 +137,8 @@ func (l *Log) Track(s *segment.Segment, open, resting bool) {
 	l.resting.set(s, resting)
 }
 
-// Candidates yields each open segment once. After each it yields one that rests, since that
-// may have to give up its mappings for the other.
+// Candidates yields each open segment once. After each it yields a resting segment (mapped, with
+// its descriptors closed), which may have to release its mappings for the former.
 func (l *Log) Candidates() iter.Seq[*segment.Segment] {
 	return func(yield func(*segment.Segment) bool) {
 		resting := l.resting.len()

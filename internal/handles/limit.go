@@ -6,7 +6,7 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// LogLimit is the default number of open segments for a log on its own. It leaves half of the
+// LogLimit is the default number of open segments for a standalone log. It leaves half of the
 // process's descriptors to the program: a segment takes up to four.
 func LogLimit() int { return logLimit(vfs.FileLimit()) }
 

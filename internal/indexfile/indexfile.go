@@ -21,10 +21,9 @@ const (
 	TimeEntrySize   = 12
 )
 
-// Reader reads the entries of an index one after the other. It does not map
-// the file and does not share the code that look-ups use: the check of an index
-// must neither die with a writer's truncation nor repeat what it is to find. The
-// number of entries is fixed when it is opened.
+// Reader reads the entries of an index in order. It does not use mmap or the look-up code, because
+// an index check must neither fault on a writer's truncation nor share the bugs that it should
+// detect. The number of entries is fixed when it is opened.
 type Reader struct {
 	File    vfs.File // nil: there is none
 	Name    string
@@ -43,7 +42,7 @@ type Reader struct {
 // set; a lone entry of zeros is an entry, see package mapped.
 func (e *Reader) Open(fsys vfs.FS, path, name string, size int, padded bool) error {
 	f, err := fsys.OpenFile(path, os.O_RDONLY, 0)
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, vfs.ErrNotRegular) { // the directory listing tells of it
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, vfs.ErrNotRegular) { // the check of the directory listing reports it
 		return nil
 	}
 	if err != nil {

@@ -57,7 +57,7 @@ type Index struct {
 	dir string
 	log Log
 
-	turn    chan struct{} // a lock for the rest; waiting for it can be cancelled
+	turn    chan struct{} // a cancelable lock that guards the fields below
 	runs    []*run        // by offset, without overlap; only the last may be open
 	loaded  bool
 	checked bool // the marks of the runs were compared with the log
@@ -140,7 +140,7 @@ func (x *Index) check() (err error) {
 	return err
 }
 
-// update fills up to so many runs.
+// update indexes the uncovered offsets, filling at most the given number of runs.
 func (x *Index) update(ctx context.Context, runs int) (done bool, err error) {
 	v, err := x.look()
 	if err == nil && !x.checked {
@@ -277,12 +277,12 @@ func (x *Index) Follow(stop <-chan struct{}, logEnd func() int64) {
 	for {
 		wait, began, end := followInterval, time.Now(), logEnd()
 		switch done, err := x.Step(context.Background()); {
-		case errors.Is(err, segment.ErrCorrupt): // a look-up meets any error again, and returns it
+		case errors.Is(err, segment.ErrCorrupt): // a look-up hits the error again, and returns it
 			wait = time.Hour
 		case done || err != nil:
 		case logEnd() == end:
 			wait = 0
-		default: // appends come first: take a fifth of a core beside them
+		default: // appends have priority: use at most a fifth of a core
 			wait = 4 * time.Since(began)
 		}
 		select {

@@ -11,7 +11,7 @@ type Newest struct {
 	limit   int
 	seeds   [2]maphash.Seed
 	offsets map[[2]uint64]int64
-	full    bool // some keys had no room
+	full    bool // some keys did not fit
 }
 
 // newestEntry is about what an entry of a map takes, at its worst load.
@@ -48,7 +48,7 @@ func (n *Newest) Find(key []byte) (offset int64, known bool) {
 	return offset, known
 }
 
-// Complete reports whether every key has had room.
+// Complete reports whether every key has fit.
 func (n *Newest) Complete() bool { return !n.full }
 
 // Remove forgets a key.

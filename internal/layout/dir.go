@@ -65,9 +65,8 @@ type Dir struct {
 	ID string
 }
 
-// ParseDir tells which partition a directory holds by its name. The last dash
-// parts topic and partition, because topics may have dashes and dots of their
-// own:
+// ParseDir parses the name of a partition directory. The last dash separates topic and partition,
+// because topics may contain dashes and dots:
 //
 //	orders.eu-west-3                                         live
 //	orders-3.0123456789abcdef0123456789abcdef-delete         deleted
@@ -103,7 +102,7 @@ func ParseDir(name string) (Dir, error) {
 	return dir, nil
 }
 
-// cutMark splits a name into what its mark says and what stands before that.
+// cutMark splits a name into its mark (state and id) and the part before it.
 func cutMark(name string) (dir Dir, plain string, err error) {
 	for _, state := range []State{Deleted, Future, Stray} {
 		marked, found := strings.CutSuffix(name, dirSuffix(state))
@@ -167,8 +166,9 @@ func (d Dir) brokenRule() Rule {
 	return ""
 }
 
-// JournalDirName is the directory of a log directory's journal. A broker refuses to start beside
-// a directory that is no partition, and prints its name. So it cannot miss the journal's records.
+// JournalDirName is the directory of a log directory's journal. A broker refuses to start if it
+// finds a directory that is not a partition, and prints its name. So a broker cannot silently miss
+// the journal's records.
 const JournalDirName = "seglog.journal.run_logtool_replay"
 
 // ReservedDir reports whether a directory inside a log directory is no partition, whatever

@@ -32,15 +32,15 @@ const (
 	ServerStateName           = "seglog.server"
 )
 
-// Names of the files of a segment that was made ahead of time and has no base
-// offset yet. They are ours; found on opening, they are leftovers.
+// Names of the files of a preallocated segment that has no base offset yet. Only seglog creates
+// them, and an open treats them as leftovers.
 const (
 	SpareLogName         = "seglog.spare.log" + TempSuffix
 	SpareOffsetIndexName = "seglog.spare.index" + TempSuffix
 	SpareTimeIndexName   = "seglog.spare.timeindex" + TempSuffix
 )
 
-// Suffixes that tell the state of a file; they follow the suffix of its kind.
+// Suffixes for the state of a file; they follow the suffix of its kind.
 const (
 	DeletedSuffix = ".deleted" // waiting to be removed
 	CleanedSuffix = ".cleaned" // output of the cleaner, not yet complete
@@ -48,8 +48,8 @@ const (
 	TempSuffix    = ".tmp"     // being written, to be renamed over the real name
 )
 
-// CutSuffix marks a file that keeps what was taken out of a log: to be looked at by
-// people, and by nobody else.
+// CutSuffix marks a file that preserves data removed from a log, for an operator to inspect. The
+// log ignores it.
 const CutSuffix = ".cut"
 
 // CutName names the file that keeps bytes cut out of another: after that file,
@@ -77,7 +77,7 @@ func CutOf(name string) (f File, ok bool) {
 	if !found {
 		return File{Name: name}, false
 	}
-	for parts := range 3 { // behind the name: nothing, a number or a hash, and a position before that
+	for parts := range 3 { // after the name: nothing; a number or a hash; or a position and a hash
 		if f, ok = ParseFile(whole); ok && (f.Kind.Segment() || parts < 2 && f.Kind.aside()) {
 			return f, true
 		}
@@ -86,8 +86,8 @@ func CutOf(name string) (f File, ok bool) {
 	return File{Name: name}, false
 }
 
-// aside reports whether a file of this kind, which belongs to no segment, is put aside
-// when it is damaged. No part of it is kept.
+// aside reports whether a damaged file of this kind, which belongs to no segment, is set aside.
+// Such a file is always set aside whole.
 func (k Kind) aside() bool {
 	return k == LeaderEpochCheckpoint || k == SeglogState
 }
@@ -199,7 +199,7 @@ func (k Kind) Suffix() string {
 // carry its base offset (for a Snapshot: an offset) in their name.
 func (k Kind) Segment() bool { return k.Suffix() != "" }
 
-// State is the place of a file or directory in its life, as its name tells it.
+// State is the lifecycle state of a file or directory, as encoded in its name.
 type State uint8
 
 const (
@@ -284,13 +284,11 @@ type File struct {
 	Name string
 }
 
-// ParseFile tells what a file is by its name, a name without its directory.
-// A name that this package would not have built has Kind Unknown and ok false;
-// such a file is not ours to read, move or remove. That goes for a number
-// shorter or longer than 20 digits, or above int64.
+// ParseFile parses a file name without its directory. A name that this package would not have built
+// has Kind Unknown and ok false; such a file is not ours to read, move or remove. That includes a
+// number shorter or longer than 20 digits, or above int64.
 //
-// The name alone decides: that the file is a regular one is for the caller to
-// see to.
+// It looks only at the name. The caller must check that the file is a regular one.
 func ParseFile(name string) (f File, ok bool) {
 	if f, ok = parseSegmentFile(name); ok {
 		return f, true
@@ -322,9 +320,9 @@ func parseSegmentFile(name string) (File, bool) {
 	return File{}, false
 }
 
-// segmentState tells the state that a suffix stands for. Only pairs that some
-// writer leaves behind are known: nobody writes a log through a temporary file,
-// and the cleaner writes no producer snapshots.
+// segmentState returns the state for a suffix. It accepts only combinations that some writer
+// creates: no log is written through a temporary file, and the cleaner writes no producer
+// snapshots.
 func segmentState(kind Kind, suffix string) (State, bool) {
 	switch suffix {
 	case "":

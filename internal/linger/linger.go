@@ -17,14 +17,15 @@ import (
 
 // Log is what a Queue needs of the log that it writes to.
 type Log interface {
-	// Settings are asked for once for each batch.
+	// Settings is called once for each batch.
 	Settings() (Settings, error)
 	// Write appends the batch and sets its offsets. The queue's lock is held, so it must not
 	// call the user's code. It is not held for the methods below.
 	Write(record.Batch) error
-	// MakeRoom returns nil if a Write that has failed is worth another try.
+	// MakeRoom returns nil if a failed Write should be retried.
 	MakeRoom(cause error, bytes int) error
-	// Finish follows a write. With sync, it waits for the disk if the log's policy says so.
+	// Finish is called after a write. With sync, it waits for the fsync if the log's policy
+	// requires one.
 	Finish(lastOffset int64, sync bool) error
 }
 
@@ -35,7 +36,7 @@ type Settings struct {
 	Batch  record.BuilderOptions
 }
 
-// Batch is the fate of the records that were joined. Its fields are set when Wait returns nil.
+// Batch is the result for the records that were joined. Its fields are set when Wait returns nil.
 type Batch struct {
 	BaseOffset, Timestamp int64
 
@@ -65,7 +66,7 @@ type Queue struct {
 	builder   *record.Builder
 	timer     *time.Timer    // nil if none runs
 	timers    sync.WaitGroup // for Close
-	lost      error          // why a batch was lost, until Flush has said so
+	lost      error          // why a batch was lost; kept until Flush returns it
 	lostBatch *Batch
 	closed    error
 }
@@ -111,7 +112,7 @@ func (q *Queue) Add(records []record.Record, size, now int64) (*Batch, int, erro
 			return nil, 0, err
 		}
 	}
-	if size > int64(q.settings.Bytes) { // the records are alone, and their caller can be told
+	if size > int64(q.settings.Bytes) { // the batch has only these records, so their caller gets the error
 		if q.writeLocked(); b.err != nil {
 			if q.lostBatch == b {
 				q.lost = nil
@@ -148,7 +149,7 @@ func (q *Queue) expire() {
 	q.timer = nil
 	q.writeLocked()
 	q.mu.Unlock()
-	_ = q.sync() // a failed sync fails the log, and every later call says so
+	_ = q.sync() // a failed fsync fails the log, and every later call returns the error
 }
 
 func (q *Queue) sync() error {
@@ -158,7 +159,7 @@ func (q *Queue) sync() error {
 	return nil
 }
 
-// writeLocked ends the open batch. It releases the lock in between, so another may be open
+// writeLocked writes the open batch. It releases q.mu temporarily, so another batch may be open
 // when it returns.
 func (q *Queue) writeLocked() {
 	relieved := false
@@ -216,7 +217,7 @@ func (q *Queue) Push() {
 	}
 }
 
-// push is apart so that Push is inlined.
+// push is separate so that Push is inlined.
 func (q *Queue) push() {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -20,7 +20,7 @@ type Segments struct {
 	Suffix  map[int64]string
 	Logs    map[int64]fs.FileInfo // their log files, if Find has listed them
 	Orphans []layout.File         // index files whose log file is missing for no known reason
-	Begun   []int64               // the base offsets that WithoutBegun removed from Bases
+	Begun   []int64               // the base offsets that withoutBegun removed from Bases
 }
 
 // WithoutBegun is Dir.withoutBegun for a caller that has not read the state. On an error it keeps
@@ -72,7 +72,7 @@ func (d *Dir) look(s Segments, i int) *segment.Segment {
 	return segment.Open(d.Path, s.Bases[i], o)
 }
 
-// RemoveBegun removes the segments that WithoutBegun omitted.
+// RemoveBegun removes the segments that withoutBegun omitted.
 func (d *Dir) RemoveBegun(s Segments) error {
 	for _, base := range s.Begun {
 		if err := segment.Open(d.Path, base, d.SegmentOptions()).Remove(); err != nil {

@@ -11,7 +11,7 @@ import (
 
 // Holds are the offsets that readers of a log still need. They are safe for concurrent use.
 type Holds struct {
-	// Moved rings when a hold is added, advanced or released.
+	// Moved is signaled when a hold is added, advanced or released.
 	Moved waiting.Signal
 
 	mu   sync.Mutex
@@ -91,7 +91,7 @@ func (h *Holds) Passed(upper, bytes int64) bool {
 	return some && !kept
 }
 
-// Remedy says what frees a segment that has not Passed.
+// Remedy returns advice on how to free a segment for which Passed is false.
 func (h *Holds) Remedy(upper, bytes int64) string {
 	switch by, kept, some := h.keep(upper, bytes); {
 	case kept:

@@ -13,9 +13,8 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// Set is the segments of a log at one moment, never changed once
-// published: whoever adds or removes a segment publishes a new set. Readers
-// find the segment of an offset in O(log n) without a lock.
+// Set is an immutable snapshot of a log's segments: adding or removing a segment publishes a new
+// set. Readers find the segment of an offset in O(log n) without a lock.
 type Set struct {
 	runs   []*run // ascending
 	len    int
@@ -98,7 +97,7 @@ func (s *Set) Floor(offset int64) *segment.Segment {
 // Has reports whether this very segment is in the set.
 func (s *Set) Has(seg *segment.Segment) bool { return s.Floor(seg.Base()) == seg }
 
-// runOf is the place of the run that has the floor of offset, or 0 if there is no floor.
+// runOf returns the index of the run that has the floor of offset, or 0 if there is no floor.
 func (s *Set) runOf(offset int64) int {
 	return sort.Search(len(s.runs)-1, func(i int) bool { return s.runs[i+1].base > offset })
 }
@@ -125,9 +124,8 @@ func (s *Set) After(base int64) *segment.Segment {
 	return nil
 }
 
-// Replaced reports whether the offsets of a segment that was in an earlier set are in
-// another one now: compaction has put it in its place. What follows the old one in the
-// log may be in there, too.
+// Replaced reports whether compaction has replaced old, a segment of an earlier set, with another
+// segment. The replacement may also hold the records that followed old.
 func (s *Set) Replaced(old *segment.Segment) bool {
 	now := s.Floor(old.Base())
 	return now != nil && now != old
@@ -147,7 +145,7 @@ func (s *Set) Len() int { return s.len }
 // Ascending yields the segments from the oldest to the active one.
 func (s *Set) Ascending() iter.Seq[*segment.Segment] { return s.From(math.MinInt64) }
 
-// From yields the segment that holds offset, if any, and all behind it.
+// From yields the segment that holds offset, if any, and all later ones.
 func (s *Set) From(offset int64) iter.Seq[*segment.Segment] {
 	return func(yield func(*segment.Segment) bool) {
 		for _, r := range s.runs[s.runOf(offset):] {

@@ -16,7 +16,7 @@ const policy = "cleanup.policy"
 // Partition is a partition that lies in a broker's directory.
 type Partition struct {
 	Topic, Path string
-	Compacted   bool // says the cleaner's checkpoint
+	Compacted   bool // according to the cleaner's checkpoint
 }
 
 // AdoptBroker gives the topics the settings that a broker had for them. metadata may be nil.

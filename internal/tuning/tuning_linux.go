@@ -15,7 +15,8 @@ const (
 	// slack is how late the kernel may end a sleep. Go's monitor thread sleeps 20 µs at a time
 	// while a request is handled, and these wake-ups take a seventh of a server's CPU time.
 	slack = time.Millisecond
-	// syncProcs leaves Go two processors beside the 16 syncs that one produce can start.
+	// syncProcs is a GOMAXPROCS that leaves two Ps free during the 16 fsyncs that one produce can
+	// start.
 	syncProcs = 18
 	// largeProduce is the largest request that Kafka's producers send by default.
 	largeProduce = 1 << 20
@@ -42,9 +43,9 @@ func Process() {
 	}
 }
 
-// ForSyncs gives a restarted process spare processors. A sync keeps its processor until the
-// monitor thread takes it away, and the next sync would wait for that. Without syncs they
-// only cost wake-ups.
+// ForSyncs raises GOMAXPROCS in a restarted process. A goroutine in fsync keeps its P until Go's
+// monitor thread (sysmon) takes it away, and the next fsync would wait for that. Without fsyncs the
+// extra Ps only cost wake-ups.
 func ForSyncs() {
 	if os.Getenv(restarted) != "" && runtime.GOMAXPROCS(0) < syncProcs {
 		runtime.GOMAXPROCS(syncProcs)

@@ -34,10 +34,9 @@ type Options struct {
 
 // An Index is the transaction index of one segment.
 //
-// One goroutine may write (Append, Sync) while any number read (All,
-// Collect, Len). Readers take no lock and see an entry whole or not at all.
-// TruncateTo, Reset and Close take away what readers read, so they need them
-// gone, and Check must not run beside Append.
+// One goroutine may write (Append, Sync) while any number read (All, Collect, Len). Readers take no
+// lock and see an entry whole or not at all. TruncateTo, Reset and Close must not run concurrently
+// with readers, and Check must not run concurrently with Append.
 type Index struct {
 	fs       vfs.FS
 	base     int64
@@ -48,7 +47,7 @@ type Index struct {
 	exists  bool // there is a file
 	unnamed bool // the file was created, and its directory not synced since
 	closed  bool
-	failed  error // what a failed Append left behind; once set, appends refuse
+	failed  error // set if a failed Append could not be undone; later appends return it
 
 	// last is the last offset of the last entry, -1 if there is none. It is
 	// not known before lastKnown. Both belong to the writer.
@@ -66,10 +65,9 @@ type Index struct {
 	chunks sync.Pool
 }
 
-// Open opens the index of segment base for reading and writing. If the file is
-// missing the index is empty, and the first Append creates it. A rest of less
-// than an entry at the end, which a crash may leave, counts for nothing; Check
-// reports it, and the next change of the index removes it.
+// Open opens the index of segment base for reading and writing. If the file is missing the index is
+// empty, and the first Append creates it. A partial entry at the end, which a crash may leave, is
+// ignored; Check reports it, and the next change of the index removes it.
 func Open(path string, base int64, o Options) (*Index, error) {
 	return open(path, base, o, os.O_RDWR)
 }
@@ -109,7 +107,8 @@ func open(path string, base int64, o Options, flag int) (*Index, error) {
 	return x, nil
 }
 
-// Detach frees the descriptor of a read-only index, which stays readable. No call may run beside it.
+// Detach frees the descriptor of a read-only index, which stays readable. No other call may run
+// concurrently.
 func (x *Index) Detach() (err error) {
 	if x.file != nil {
 		x.file, err = vfs.Detach(x.fs, x.file)
@@ -161,8 +160,7 @@ func (x *Index) Append(e Entry) error {
 	}
 	n := x.count.Load()
 	if _, err := vfs.WriteFull(x.file, AppendEntry(nil, e), n*EntrySize); err != nil {
-		// Take back what did get written: a whole entry of it would count
-		// when the file is opened again.
+		// Undo the write: a complete entry would be read as valid when the file is opened again.
 		if undo := x.file.Truncate(n * EntrySize); undo != nil {
 			x.failed = errors.Join(err, undo)
 			return x.failed
@@ -271,11 +269,10 @@ func (x *Index) truncate(n int64) error {
 	return nil
 }
 
-// Check reads the whole index and returns a *CorruptError for the first thing
-// that cannot be right: a length that is no whole number of entries, another
-// version, a last offset below the base offset or not above the one before, a
-// first offset above the last. What it cannot tell without the log is whether an
-// entry is missing or wrong in another way.
+// Check reads the whole index and returns a *CorruptError for the first violation: a length that is
+// not a whole number of entries, another version, a last offset below the base offset or not above
+// the previous one, or a first offset above the last. Without the log it cannot detect an entry
+// that is missing or wrong in another way.
 //
 // Kafka's sanityCheck, which decides whether a segment is recovered when a log
 // is opened, compares with the base offset only.
@@ -410,7 +407,7 @@ func (x *Index) read(buf []byte, n int64) error {
 	return err
 }
 
-// in adds the place to a *CorruptError.
+// in adds the file and entry number to a *CorruptError.
 func (x *Index) in(n int64, err error) error {
 	if err == nil {
 		return nil

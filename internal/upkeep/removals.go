@@ -20,7 +20,7 @@ type Removals struct {
 	Added          func()            // called when the queue has grown
 	DirGone        func(name string) // called when a directory is removed
 
-	mu    sync.Mutex // held for no call
+	mu    sync.Mutex // never held during I/O or a callback
 	queue []removal  // in the order of their time
 	free  time.Time  // when the rate allows the next removal
 }
@@ -29,14 +29,14 @@ type Removals struct {
 type removal struct {
 	path   string
 	dir    bool
-	listed bool // what was in the directory comes before it
+	listed bool // the directory's entries were queued before it
 	at     time.Time
 }
 
 // retryRemoval is how long a file that could not be removed is left alone.
 const retryRemoval = time.Minute
 
-// AddFiles has files removed after a delay, and as fast as the budget allows.
+// AddFiles queues files for removal after a delay, limited by BytesPerSecond.
 func (q *Removals) AddFiles(delay time.Duration, paths ...string) {
 	at := time.Now().Add(max(0, delay))
 	list := make([]removal, len(paths))
@@ -131,8 +131,8 @@ func removeFile(fsys vfs.FS, path string) (size int64, err error) {
 	return size, err
 }
 
-// removeDir removes an empty directory. One that is not has its content removed first,
-// and is looked at again after that.
+// removeDir removes an empty directory. For a non-empty one, it queues the entries and then the
+// directory again.
 func (q *Removals) removeDir(r removal) error {
 	entries, err := q.FS.ReadDir(r.path)
 	if err == nil && len(entries) == 0 {

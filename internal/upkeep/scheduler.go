@@ -78,7 +78,7 @@ func (s *Scheduler) Do(name string, step func() error) error {
 	return s.report(name, step())
 }
 
-// Wake tells Run that a task may be due earlier than it said.
+// Wake notifies Run that a task may be due earlier than it last reported.
 func (s *Scheduler) Wake() {
 	select {
 	case s.wake <- struct{}{}:

@@ -7,8 +7,8 @@ import (
 	"os"
 )
 
-// allocateMapped: fsync is not known to cover a mapping on the other systems, and on
-// Windows a file cannot be cut while it is mapped.
+// allocateMapped is unsupported here: fsync is not known to cover a mapping on these systems, and
+// Windows cannot truncate a mapped file.
 func allocateMapped(*os.File, int64, int64) error { return errors.ErrUnsupported }
 
 func smallPages([]byte) {}

@@ -24,7 +24,7 @@ func whileBusy(call func() error) error {
 		if waited >= busyPatience {
 			return fmt.Errorf("%w (another program has it open, or you lack the permission)", err)
 		}
-		pause := time.Millisecond + rand.N(min(waited, 10*time.Millisecond)+1) // out of step with a poller
+		pause := time.Millisecond + rand.N(min(waited, 10*time.Millisecond)+1) // jitter, to avoid lockstep with a poller
 		time.Sleep(pause)
 		waited += pause
 	}

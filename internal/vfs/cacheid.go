@@ -1,8 +1,8 @@
 package vfs
 
-// CacheID names the page cache that holds the unsynced writes to a directory's files. The name
-// changes when such writes may be lost: with a restart, a new mount or a copy of the directory.
-// It is "" where the system does not tell.
+// CacheID identifies the page cache that holds the unsynced writes to a directory's files. It
+// changes when such writes may be lost: after a reboot, a new mount or a copy of the directory. It
+// is "" if the system cannot provide one.
 func CacheID(fsys FS, dir string) string {
 	info, err := fsys.Stat(dir)
 	if err != nil {

@@ -24,8 +24,8 @@ func cacheID(dir string, info fs.FileInfo) string {
 	return fmt.Sprintf("%s %s %d %d", bytes.TrimSpace(boot), mount, stat.Dev, stat.Ino)
 }
 
-// mountID tells the mounts of one boot apart. Network and FUSE file systems have none: they can
-// lose writes while they stay mounted.
+// mountID distinguishes the mounts within one boot. Network and FUSE file systems get none: they
+// can lose writes while they stay mounted.
 func mountID(dir string, device uint64) string {
 	const zfsMagic = 0x2fc12fc1
 	var system unix.Statfs_t
@@ -36,7 +36,8 @@ func mountID(dir string, device uint64) string {
 	case unix.TMPFS_MAGIC:
 		return "tmpfs"
 	case unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC:
-		// This entry is made anew when the device is mounted, but not for the bind mount of a new container.
+		// The kernel recreates this sysfs entry when the device is mounted, but not for the bind
+		// mount of a new container.
 		link, err := os.Readlink(fmt.Sprintf("/sys/dev/block/%d:%d", unix.Major(device), unix.Minor(device)))
 		for _, kind := range []string{"ext4", "xfs"} {
 			var entry unix.Stat_t

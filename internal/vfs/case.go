@@ -5,9 +5,9 @@ import (
 	"strings"
 )
 
-// IgnoresCase reports whether the directory of an existing file takes names that differ only
-// in case for one, as is usual on Windows and macOS. The file's name has lower-case letters.
-// A file system without a method of this name tells case apart.
+// IgnoresCase reports whether the directory of an existing file is case-insensitive, as is usual on
+// Windows and macOS. The file's name must have lower-case letters. A file system without an
+// IgnoresCase method is case-sensitive.
 func IgnoresCase(fsys FS, file string) bool {
 	f, ok := fsys.(interface{ IgnoresCase(file string) bool })
 	return ok && f.IgnoresCase(file)

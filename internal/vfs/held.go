@@ -7,14 +7,11 @@ import (
 	"os"
 )
 
-// LockHeld reports whether the lock of the file name is held in a way that keeps
-// a shared one from being taken, which is how a writer holds it. It creates no
-// file, and a missing one is not locked. On Linux it only asks the kernel; where
-// there is no such question it takes a shared lock and releases it at once. The
-// answer may be out of date when it is returned.
+// LockHeld reports whether the file name is locked exclusively, as a writer locks it. It creates no
+// file, and a missing one is not locked. On Linux it only queries the kernel; elsewhere it takes a
+// shared lock and releases it at once. The result may be stale by the time it is returned.
 //
-// A file system that cannot tell, because it is not the operating system's and
-// has no method of that name, says false.
+// A file system without a LockHeld method reports false.
 func LockHeld(fsys FS, name string) (bool, error) {
 	if f, ok := fsys.(interface {
 		LockHeld(name string) (bool, error)
@@ -36,10 +33,9 @@ func (osFS) LockHeld(name string) (held bool, err error) {
 	return lockHeld(f)
 }
 
-// LockNamed reports whether a lock, as FS.Lock returned it, is still that of the file of
-// its name. If not, the directory was moved or the file removed, and the name may by now
-// lead to files that someone else has locked. A lock that cannot tell, because it has no
-// method Named, is taken to be.
+// LockNamed reports whether the name of a lock from FS.Lock still refers to the locked file. If
+// not, the directory was moved or the file removed, and the path may now lead to files that another
+// process has locked. A lock without a Named method reports true.
 func LockNamed(lock io.Closer) (bool, error) {
 	if l, ok := lock.(interface{ Named() (bool, error) }); ok {
 		return l.Named()
@@ -59,9 +55,9 @@ func (l heldLock) Named() (bool, error) {
 	return err == nil && os.SameFile(locked, found), err
 }
 
-// SameFile reports whether two answers of Stat are about one file or directory. What a
-// file system that cannot tell says, as those in memory, is taken to be.
+// SameFile reports whether two results of Stat describe the same file or directory. It reports true
+// for a file system without file identities, such as one in memory.
 func SameFile(a, b fs.FileInfo) bool { return os.SameFile(a, b) || !isReal(a) }
 
-// isReal reports whether the operating system has given info.
+// isReal reports whether info comes from the operating system.
 func isReal(info fs.FileInfo) bool { return os.SameFile(info, info) }

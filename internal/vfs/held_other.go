@@ -16,7 +16,7 @@ func lockHeld(f *os.File) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	return false, unlockFile(f) // Windows releases the lock of a closed file when it likes
+	return false, unlockFile(f) // Windows may release the lock of a closed file late
 }
 
 // takeLock tries for a fifth of a second. The holder may be only a reader in lockHeld, or

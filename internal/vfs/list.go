@@ -55,7 +55,8 @@ func List(fsys FS, dir string) (Listing, error) {
 	return found, nil
 }
 
-// atomicLister is the operating system. A wrapper of it is none, so List uses its ReadDir.
+// atomicLister is implemented by the operating system's FS. Wrappers do not implement it, so List
+// uses their ReadDir.
 type atomicLister interface {
 	listAtOnce(dir string) (entries []fs.DirEntry, atomic bool, err error)
 }

@@ -10,10 +10,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// lockFile takes a flock. Like Linux's description locks it belongs to f, so a
-// second open in this process meets it. The BSD kernels, macOS among them, keep
-// flock and fcntl locks of a local file in one list, so a JVM's lock meets it as
-// well. The holder's process is not known.
+// lockFile takes a flock. Like Linux's open file description locks it belongs to f, so a second
+// open in this process conflicts with it. The BSD kernels, macOS among them, keep flock and fcntl
+// locks of a local file in one list, so a JVM's lock conflicts too. The holder's process is not
+// known.
 func lockFile(f *os.File, mode LockMode) error {
 	operation := unix.LOCK_EX
 	if mode == Shared {

@@ -12,10 +12,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// lockFile takes an open file description lock. It belongs to f, so a second
-// open in this process meets it too, and closing some other descriptor of the
-// file does not drop it; both are faults of the older fcntl locks. The two
-// kinds do conflict with each other, and the older one is what a JVM takes.
+// lockFile takes an open file description (OFD) lock. It belongs to f, so a second open in this
+// process conflicts with it, and closing another descriptor of the file does not release it.
+// Classic fcntl locks, which a JVM takes, have neither property. The two kinds conflict with each
+// other.
 func lockFile(f *os.File, mode LockMode) error {
 	lock := wholeFile(mode)
 	err := fcntl(f, unix.F_OFD_SETLK, &lock)
@@ -50,9 +50,9 @@ func fcntl(f *os.File, command int, lock *unix.Flock_t) error {
 	})
 }
 
-// lockHolder returns the process whose lock stands in the way, or 0. The kernel
-// names the owner of an fcntl lock only; a description lock has no one owner,
-// so for those it looks for a process that has one on the same file.
+// lockHolder returns the PID that holds the conflicting lock, or 0. The kernel reports the owner
+// only for a classic fcntl lock. An OFD lock has no single owner, so lockHolder searches /proc for
+// a process with one on the same file.
 func lockHolder(f *os.File, mode LockMode) int {
 	lock := wholeFile(mode)
 	if err := fcntl(f, unix.F_OFD_GETLK, &lock); err != nil || lock.Type == unix.F_UNLCK {

@@ -158,7 +158,7 @@ func (r *Reader) Tags(known func(tag uint32, b []byte)) {
 	}
 }
 
-// End is the error, which bytes that are left over are, too.
+// End returns the first error. Leftover bytes are an error too.
 func (r *Reader) End() error {
 	if r.Err == nil && r.at != len(r.b) {
 		r.Fail("end", fmt.Sprintf("%d bytes are left over", len(r.b)-r.at))

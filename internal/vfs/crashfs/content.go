@@ -11,9 +11,8 @@ const (
 // a hole.
 const maxFile = 1 << 34
 
-// token is a right to change pages in place. A file system that shares its pages
-// with a copy takes a new token, so that either copies a page before its next
-// change.
+// token grants ownership of pages, for copy-on-write. A file system that shares its pages with a
+// copy takes a new token, so that each side copies a page before it changes it.
 type token struct{ _ byte }
 
 type page struct {
@@ -25,12 +24,12 @@ type page struct {
 // never changes.
 var zeroPage = new(page)
 
-// content is the bytes of a file. Copying the struct copies the file, at the
-// cost of a new token for whoever goes on writing.
+// content is the bytes of a file. Copying the struct copies the file; a writer then needs a new
+// token.
 type content struct {
 	size   int64
-	pages  []*page // nil is a hole, and so is what lies behind the last
-	owner  *token  // who may change the slice
+	pages  []*page // nil is a hole, as is everything after the last page
+	owner  *token  // the token that may change the slice
 	blocks int64   // pages that are not nil
 }
 

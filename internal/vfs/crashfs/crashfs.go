@@ -87,7 +87,7 @@ type Options struct {
 	// Capacity is the size of the disk in bytes. 0 means DefaultCapacity.
 	Capacity int64
 
-	// Now is the clock behind modification times. nil means time.Now.
+	// Now is the clock for modification times. nil means time.Now.
 	Now func() time.Time
 }
 
@@ -107,7 +107,7 @@ type FS struct {
 		mapped   []*node // have regions, in the order of their first
 		pending  []*change
 		capacity int64
-		used     int64 // by what has a name or a user
+		used     int64 // bytes of the nodes that are linked or in use
 	}
 }
 
@@ -135,10 +135,10 @@ func blank(o Options) *FS {
 	return f
 }
 
-// OnOp has hook called before each operation that changes the disk or makes a
-// change durable, whether it will succeed or not. Calls do not overlap, and
-// operations of other goroutines go on meanwhile. The hook may look at f, call
-// States and Kill; if it changes f itself it waits for itself. nil ends it.
+// OnOp sets a hook that is called before each operation that changes the disk or makes a change
+// durable, whether it will succeed or not. Calls do not overlap, and operations of other goroutines
+// continue meanwhile. The hook may read f and call States and Kill, but it deadlocks if it changes
+// f. nil removes the hook.
 func (f *FS) OnOp(hook func(Op)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -272,5 +272,5 @@ func (f *FS) runHook(hook func(Op), op Op) {
 	hook(op)
 }
 
-// roomLocked reports whether so many bytes can be had.
+// roomLocked reports whether that many bytes are free.
 func (f *FS) roomLocked(bytes int64) bool { return bytes <= f.mu.capacity-f.mu.used }

@@ -53,7 +53,7 @@ func (f *file) Stat() (fs.FileInfo, error) {
 	return info, nil
 }
 
-// windowsInfo has vfs.ShouldMap say no.
+// windowsInfo makes vfs.ShouldMap return false.
 type windowsInfo struct{ fs.FileInfo }
 
 func (windowsInfo) WindowsLike() {}
@@ -113,7 +113,7 @@ func (f *file) WriteAt(b []byte, off int64) (int, error) {
 	return len(b), nil
 }
 
-// fitLocked returns how much of a write there is room for.
+// fitLocked returns how many bytes of a write fit in the free space.
 func (f *FS) fitLocked(n *node, off, size int64) int64 {
 	if f.roomLocked(n.content.holes(off, off+size) * pageSize) {
 		return size
@@ -135,7 +135,7 @@ func (f *FS) writeLocked(op Op, n *node, data []byte) {
 	f.recordLocked(c)
 }
 
-// editLocked runs a change of a file's content and keeps what hangs on it.
+// editLocked runs edit, then updates the used space, the peak length and the modification time.
 func (f *FS) editLocked(n *node, edit func()) {
 	blocks := n.content.blocks
 	edit()

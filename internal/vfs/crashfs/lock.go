@@ -9,7 +9,7 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// Lock implements vfs.FS. The holder's process is not told.
+// Lock implements vfs.FS. It does not report the holder's process.
 func (f *FS) Lock(name string, mode vfs.LockMode) (io.Closer, error) {
 	n, err := f.openLock(name, mode)
 	if err != nil {

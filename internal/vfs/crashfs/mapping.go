@@ -21,8 +21,8 @@ type region struct {
 	writers int // of maps
 }
 
-// storesKept is how many contents of one mapped page, between two syncs, a power
-// loss may bring back, beside the synced one: the first ones and the last.
+// storesKept is how many unsynced versions of one mapped page a power loss may restore, in addition
+// to the synced one. It keeps the first ones and the last.
 const storesKept = 4
 
 // Map implements vfs.File. It is an operation only where it may extend the file.
@@ -183,13 +183,13 @@ func (n *node) growRegions(size int64) {
 		return
 	}
 	for _, r := range n.regions {
-		// What was stored behind the end, in its page, was never in the file.
+		// Stores past the end of the file, within its last page, never reached the file.
 		clearMemory(r.between(old, pages(old)*pageSize))
 		requireUntouched(r.between(pages(old)*pageSize, pages(size)*pageSize))
 	}
 }
 
-// clearRegions prepares for a file that becomes size bytes short.
+// clearRegions prepares for a truncation to size bytes.
 func (n *node) clearRegions(size int64) {
 	for _, r := range n.regions {
 		if size < n.content.size {

@@ -45,8 +45,7 @@ func (n *node) info(name string) fs.FileInfo {
 	return fileInfo{name: name, size: n.content.size, mode: n.mode, modified: n.modified}
 }
 
-// fileInfo is an fs.FileInfo, and its own fs.DirEntry would be a copy of
-// fs.FileInfoToDirEntry.
+// fileInfo implements fs.FileInfo. fs.FileInfoToDirEntry provides the fs.DirEntry.
 type fileInfo struct {
 	name     string
 	size     int64
@@ -81,8 +80,8 @@ type change struct {
 	// is not kept, because the file was longer before.
 	overOld bool
 
-	// Of a name: what goes away and what comes, a dir of nil being nothing, and
-	// the file that had the name which comes.
+	// For a name operation: from is the removed entry and to the added one (a nil dir means none),
+	// and over is the file that to replaces.
 	from, to entry
 	over     *node
 }
@@ -187,8 +186,8 @@ func (f *FS) dropLocked(n *node) {
 	n.peak = max(n.content.size, n.stored.size)
 }
 
-// forgetLocked is what a kernel does whose sync failed: the changes stay in its
-// cache, count as written, and no later sync writes them.
+// forgetLocked models a failed fsync: the changes stay in the page cache, marked clean, and no
+// later fsync writes them.
 func (f *FS) forgetLocked(n *node) {
 	f.absorbAllLocked()
 	n.forgot = true

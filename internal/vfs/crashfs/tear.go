@@ -43,7 +43,7 @@ const (
 	partBytes                 // the bytes, as far as the old length goes
 	partFirst                 // the bytes before a cut
 	partFirstAndLength        // the same, with a length that ends there
-	partLast                  // the bytes behind a cut
+	partLast                  // the bytes after a cut
 	partWithoutSector
 	partWithoutPage
 	parts
@@ -148,8 +148,7 @@ func (c *change) keep(to *content, t *token, ch choice) {
 	}
 }
 
-// write copies the bytes of s as far as the file goes: what lies behind its end
-// is not in it.
+// write copies the bytes of s that lie within the file's length.
 func (c *change) write(to *content, t *token, s span) {
 	if s.to = min(s.to, to.size); s.from < s.to {
 		to.writeAt(t, c.data[s.from-c.Off:s.to-c.Off], s.from)

@@ -72,12 +72,12 @@ func (c Call) String() string {
 	return fmt.Sprintf("#%d %s %s", c.N, c.Kind, c.Name)
 }
 
-// Match says which calls a rule is about.
+// Match selects the calls that a rule applies to.
 type Match struct {
 	kinds    []Kind
 	pattern  string
 	since    int
-	from, to int // counting the calls it is about from 1; to of 0 is no end
+	from, to int // range of matching calls, counted from 1; to is 0 for no end
 }
 
 // Op matches calls of any of these kinds, or of all if there are none.
@@ -131,5 +131,5 @@ func (m Match) names(name string) bool {
 	return matched
 }
 
-// selects reports whether the nth call m is about is one it wants.
+// selects reports whether the rule applies to the nth matching call.
 func (m Match) selects(n int) bool { return n >= m.from && (m.to == 0 || n <= m.to) }

@@ -59,25 +59,22 @@ var _ vfs.FS = (*FS)(nil)
 // New wraps inner. Without rules it changes nothing.
 func New(inner vfs.FS) *FS { return &FS{inner: inner} }
 
-// Fail has the matching calls fail with err, without being carried out. Close,
-// Unmap and Unlock are carried out all the same, as they are by a kernel that
-// reports an error.
+// Fail makes the matching calls fail with err, without running them. Close, Unmap and Unlock still
+// run, as they do in a kernel that reports an error.
 //
 // The error is wrapped as package os wraps it: errors.Is(got, err) holds.
 func (f *FS) Fail(m Match, err error) *FS {
 	return f.add(m, func(Call) outcome { return outcome{err: err} })
 }
 
-// FailAfter has the matching reads and writes fail with err after n bytes were
-// transferred. If n is all there is, they are done, and fail. Other calls fail
-// as with Fail.
+// FailAfter makes the matching reads and writes fail with err after n bytes were transferred. If n
+// covers the whole call, it completes and still fails. Other calls fail as with Fail.
 func (f *FS) FailAfter(m Match, n int, err error) *FS {
 	return f.add(m, func(Call) outcome { return outcome{limited: true, limit: n, err: err} })
 }
 
-// Shorten has the matching reads and writes transfer at most n bytes, without an
-// error. io.ReaderAt and io.WriterAt forbid that; network file systems and old
-// kernels do it.
+// Shorten makes the matching reads and writes transfer at most n bytes, without an error.
+// io.ReaderAt and io.WriterAt forbid that; network file systems and old kernels do it.
 func (f *FS) Shorten(m Match, n int) *FS {
 	return f.add(m, func(c Call) outcome {
 		if !c.Kind.transfers() || c.Size <= int64(n) {
@@ -87,11 +84,10 @@ func (f *FS) Shorten(m Match, n int) *FS {
 	})
 }
 
-// FailAndForget has the matching syncs and flushes fail with err, and whatever
-// they would have made durable dropped for good: reads go on to see it, later
-// syncs succeed, and a power loss shows that it is gone. That is what kernels do
-// with dirty pages they could not write. Over a file system that cannot forget
-// (crashfs can) and for other calls it is Fail.
+// FailAndForget makes the matching syncs and flushes fail with err, and permanently drops what they
+// would have made durable: reads still see it, later syncs succeed, and a power loss shows that it
+// is gone. Kernels do that with dirty pages they could not write. For other calls, and over a file
+// system without a Forget method (crashfs has one), it acts like Fail.
 func (f *FS) FailAndForget(m Match, err error) *FS {
 	return f.add(m, func(Call) outcome { return outcome{err: err, forget: true} })
 }

@@ -133,7 +133,7 @@ func (l *lock) Close() error {
 	return finish("close", l.name, o.err, l.Closer.Close(), func() { l.fs.count(&l.fs.mu.locked, -1) })
 }
 
-// finish ends something. An error of the rule does not keep it from ending.
+// finish completes a Close, Unmap or Unlock, which takes effect despite an injected error.
 func finish(op, name string, injected, err error, ended func()) error {
 	if err == nil {
 		ended()
@@ -211,7 +211,7 @@ func (f *file) Sync() error {
 	return f.File.Sync()
 }
 
-// drop has a file or a mapping forget what is not durable.
+// drop makes a file or a mapping forget its unsynced writes.
 func (o outcome) drop(inner any) {
 	if forgetful, ok := inner.(interface{ Forget() }); ok && o.forget {
 		forgetful.Forget()
