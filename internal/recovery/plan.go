@@ -114,7 +114,7 @@ func (l *Log) planSegment(p *Plan, s *segment.Segment) (found SegmentPlan, err e
 }
 
 // endsWith reports whether the log ends with segment i, which was read with the result r.
-// seglog leaves no gap after the recovery point (see rollBehindGapLocked), so there a gap is
+// seglog leaves no gap after the recovery point (see rollAfterGapLocked), so there a gap is
 // a lost tail. A broker does leave gaps, as a cleaner or as a follower.
 func (l *Log) endsWith(segments []*segment.Segment, i int, r segment.Recovery) (bool, error) {
 	s, later := segments[i], segments[i+1:]
