@@ -149,7 +149,11 @@ func TestHandOver(t *testing.T) {
 	require.Empty(t, inside.output("epochs"))
 	require.Contains(t, outside.output("epochs"), "restart the broker")
 	broker.Start()
-	at(t, broker.Addr).size("own") // waits until the broker leads
+	c = at(t, broker.Addr)
+	interop.Await(t, "the broker has loaded its groups", func() bool { // or it logs errors when it stops
+		groups, err := c.admin.ListGroups(limited(t))
+		return err == nil && slices.Contains(groups.Groups(), "known") && c.committed("known") == 90
+	})
 	broker.Stop()
 	require.Empty(t, outside.output("epochs"))
 	step("put-in")

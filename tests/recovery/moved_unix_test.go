@@ -114,3 +114,12 @@ func TestPartitionsThatChangePlacesWriteNothingIntoEachOther(t *testing.T) {
 	require.Equal(t, int64(3), testkit.Partition(t, d, "a", 0).Offsets().End)
 	require.Equal(t, int64(4), testkit.Partition(t, d, "b", 0).Offsets().End)
 }
+
+func TestCheckFilesFindsAMovedDirectory(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "data")
+	d := testkit.OpenDir(t, path, testkit.Manual)
+	require.NoError(t, os.Rename(path, path+".old"))
+	require.ErrorIs(t, d.CheckFiles(), seglog.ErrMoved)
+	require.NoError(t, os.Rename(path+".old", path))
+	require.NoError(t, d.CheckFiles())
+}

@@ -23,5 +23,5 @@ func TestTimesBefore1970AreWrittenShownAndFound(t *testing.T) {
 	require.Zero(t, r.status, r.stderr)
 	kept := recordsOf(t, dir)
 	require.Len(t, kept, 2)
-	require.EqualValues(t, -14182940000, kept[0].Timestamp)
+	require.EqualValues(t, int64(-14182940000), kept[0].Timestamp)
 }

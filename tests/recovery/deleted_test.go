@@ -1,11 +1,9 @@
-//go:build unix
-
 package recovery_test
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
+	"runtime"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -19,22 +17,33 @@ import (
 	"github.com/seglog/seglog/logtest"
 )
 
+// deletable returns the real file system, or the simulated one on Windows, which does not remove
+// a directory with open files.
+func deletable(t *testing.T) (fsys vfs.FS, path string) {
+	if runtime.GOOS == "windows" {
+		return logtest.NewDisk(logtest.DiskOptions{}).FS(), filepath.FromSlash("/data")
+	}
+	return vfs.OS, filepath.Join(t.TempDir(), "data")
+}
+
 // deletions are ways to lose the active segment of a log. Each gets the log's directory.
-var deletions = map[string]func(dir string) error{
-	"the parent":    func(dir string) error { return os.RemoveAll(filepath.Dir(dir)) },
-	"the directory": os.RemoveAll,
-	"the segment":   func(dir string) error { return os.Remove(testkit.SegmentFile(dir, 0, ".log")) },
-	"replaced by a copy": func(dir string) error {
-		path := testkit.SegmentFile(dir, 0, ".log")
-		data, err := os.ReadFile(path)
-		if err == nil {
-			err = os.WriteFile(path+".copy", data, 0o644)
+func deletions() map[string]func(fsys vfs.FS, dir string) error {
+	ways := map[string]func(vfs.FS, string) error{
+		"the parent":    func(fsys vfs.FS, dir string) error { return vfs.RemoveTree(fsys, filepath.Dir(dir)) },
+		"the directory": vfs.RemoveTree,
+		"the segment":   func(fsys vfs.FS, dir string) error { return fsys.Remove(testkit.SegmentFile(dir, 0, ".log")) },
+	}
+	if runtime.GOOS != "windows" { // the simulated disk has no inode numbers
+		ways["replaced by a copy"] = func(fsys vfs.FS, dir string) error {
+			path := testkit.SegmentFile(dir, 0, ".log")
+			data, err := vfs.ReadFile(fsys, path, 1<<30)
+			if err != nil {
+				return err
+			}
+			return vfs.WriteFileAtomic(fsys, path, data)
 		}
-		if err == nil {
-			err = os.Rename(path+".copy", path)
-		}
-		return err
-	},
+	}
+	return ways
 }
 
 func requireRefusesAppends(t *testing.T, l *seglog.Log) {
@@ -50,23 +59,25 @@ func requireRefusesAppends(t *testing.T, l *seglog.Log) {
 }
 
 func TestNoAppendIsAcknowledgedIntoADeletedFile(t *testing.T) {
-	for name, remove := range deletions {
+	for name, remove := range deletions() {
 		t.Run(name, func(t *testing.T) {
-			l, err := seglog.Open(filepath.Join(t.TempDir(), "data", "log"), seglog.Options{})
+			fsys, path := deletable(t)
+			l, err := seglog.Open(filepath.Join(path, "log"), seglog.Options{FS: fsys})
 			require.NoError(t, err)
 			testkit.AppendEach(t, l, testkit.Many(3, 1)...)
-			require.NoError(t, remove(l.Dir()))
+			require.NoError(t, remove(fsys, l.Dir()))
 			requireRefusesAppends(t, l)
 			require.ErrorIs(t, l.Close(), seglog.ErrFailed)
 		})
 		for _, journal := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, journal %v", name, journal), func(t *testing.T) {
-				d, err := seglog.OpenDir(filepath.Join(t.TempDir(), "data"), seglog.DirOptions{Journal: journal, ManualMaintenance: true})
+				fsys, path := deletable(t)
+				d, err := seglog.OpenDir(path, seglog.DirOptions{FS: fsys, Journal: journal, ManualMaintenance: true})
 				require.NoError(t, err)
 				l := testkit.Create(t, d, "t", 0)
 				testkit.AppendEach(t, l, testkit.Many(3, 1)...)
 				require.NoError(t, d.CheckFiles())
-				require.NoError(t, remove(l.Dir()))
+				require.NoError(t, remove(fsys, l.Dir()))
 				requireRefusesAppends(t, l)
 				require.ErrorIs(t, d.CheckFiles(), seglog.ErrMoved)
 				require.ErrorIs(t, d.Close(), seglog.ErrFailed)
@@ -77,14 +88,15 @@ func TestNoAppendIsAcknowledgedIntoADeletedFile(t *testing.T) {
 
 func TestALogWithClosedFilesFindsThemDeleted(t *testing.T) {
 	for _, idle := range []bool{false, true} {
-		d, err := seglog.OpenDir(t.TempDir(), seglog.DirOptions{MaxOpenSegments: 1, ManualMaintenance: true})
+		fsys, path := deletable(t)
+		d, err := seglog.OpenDir(path, seglog.DirOptions{FS: fsys, MaxOpenSegments: 1, ManualMaintenance: true})
 		require.NoError(t, err)
 		l := testkit.Create(t, d, "t", 0)
 		testkit.AppendEach(t, l, testkit.Many(1, 1)...)
 		for n := range int32(4) { // they close the files of l
 			testkit.AppendEach(t, testkit.Create(t, d, "other", n), testkit.Many(1, 1)...)
 		}
-		require.NoError(t, os.RemoveAll(l.Dir()))
+		require.NoError(t, vfs.RemoveTree(fsys, l.Dir()))
 		if idle {
 			require.ErrorIs(t, d.CheckFiles(), seglog.ErrFailed)
 		}
@@ -110,22 +122,14 @@ func TestADeletedJournalAcknowledgesNothing(t *testing.T) {
 
 func TestADirFindsADeletedFileThatIsNeverSynced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d, err := seglog.OpenDir(t.TempDir(), seglog.DirOptions{Log: seglog.Options{Sync: seglog.SyncNever}})
+		fsys, path := deletable(t)
+		d, err := seglog.OpenDir(path, seglog.DirOptions{FS: fsys, Log: seglog.Options{Sync: seglog.SyncNever}})
 		require.NoError(t, err)
 		l := testkit.Create(t, d, "t", 0)
 		testkit.AppendEach(t, l, testkit.Many(1, 1)...)
-		require.NoError(t, os.RemoveAll(l.Dir()))
+		require.NoError(t, vfs.RemoveTree(fsys, l.Dir()))
 		time.Sleep(6 * time.Second) // of the test's clock
 		requireRefusesAppends(t, l)
 		require.ErrorIs(t, d.Close(), seglog.ErrFailed)
 	})
-}
-
-func TestCheckFilesFindsAMovedDirectory(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "data")
-	d := testkit.OpenDir(t, path, testkit.Manual)
-	require.NoError(t, os.Rename(path, path+".old"))
-	require.ErrorIs(t, d.CheckFiles(), seglog.ErrMoved)
-	require.NoError(t, os.Rename(path+".old", path))
-	require.NoError(t, d.CheckFiles())
 }

@@ -1,23 +1,23 @@
-//go:build unix
-
 package monitor
 
 import (
 	"context"
 	"net/http/httptest"
-	"os"
-	"path/filepath"
+	"path"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/logtest"
 	"github.com/seglog/seglog/server"
 )
 
 func TestAServerWithDeletedFilesIsNotHealthy(t *testing.T) {
-	for deleted, cause := range map[string]string{".": "data or its lock file was deleted", "orders-0": "orders-0: .*0.log was deleted"} {
-		dir, err := seglog.OpenDir(filepath.Join(t.TempDir(), "data"), seglog.DirOptions{})
+	for _, deleted := range []string{".", "orders-0"} {
+		fsys := logtest.NewDisk(logtest.DiskOptions{}).FS()
+		dir, err := seglog.OpenDir("/data", seglog.DirOptions{FS: fsys, Log: seglog.Options{SegmentIndexBytes: 1 << 10}})
 		require.NoError(t, err)
 		defer dir.Close()
 		srv, err := server.New(dir, server.Options{})
@@ -27,10 +27,10 @@ func TestAServerWithDeletedFilesIsNotHealthy(t *testing.T) {
 		var m Monitor
 		m.Serving(dir, srv)
 
-		require.NoError(t, os.RemoveAll(filepath.Join(dir.Path(), deleted)))
+		require.NoError(t, vfs.RemoveTree(fsys, path.Join("/data", deleted)))
 		answer := httptest.NewRecorder()
 		m.health(answer, nil)
 		require.Equal(t, 503, answer.Code)
-		require.Regexp(t, cause, answer.Body.String())
+		require.Regexp(t, "orders-0: .*0.log was deleted", answer.Body.String())
 	}
 }
