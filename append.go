@@ -1,25 +1,26 @@
 package seglog
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"sync"
 	"sync/atomic"
-	"time"
 
-	"github.com/seglog/seglog/internal/journal"
-	"github.com/seglog/seglog/internal/leaderepoch"
 	"github.com/seglog/seglog/internal/linger"
-	"github.com/seglog/seglog/internal/producerstate"
-	"github.com/seglog/seglog/internal/replay"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
+
+// An append is one pass of these steps. This file calls them in order, and no step calls back.
+//
+//  1. Parse and validate, without a lock: append_validate.go for an encoded batch,
+//     append_encode.go for records.
+//  2. Admit, under the append lock: admit.go.
+//  3. Write, under the same lock: append_write.go.
+//  4. Wait for the fsync, without the lock: finishAppend.
 
 // appending is the state of the write path. Its lock also guards producers, epochs, admission and
 // removal.
@@ -40,92 +41,6 @@ type appending struct {
 	later      linger.Queue        // has its own lock, which is taken before this one
 }
 
-// AppendOptions are choices for one append. nil means none.
-type AppendOptions struct {
-	// Sync overrides Options.Sync if not nil.
-	Sync *SyncPolicy
-	// Producer makes Append idempotent or transactional. AppendBatch reads it from the batch.
-	Producer *Producer
-	// LeaderEpoch, if not nil, must be the log's current epoch, or the error is an
-	// *EpochError. AppendReplicated also accepts a newer one.
-	LeaderEpoch *int32
-	// CoordinatorEpoch is for transaction markers. The log refuses an epoch older than the
-	// last one that it saw for the producer.
-	CoordinatorEpoch int32
-	// If makes the append conditional; see EndsAt and KeyAt. If the condition does not
-	// hold, the error is a *ConflictError. AppendReplicated and transaction markers take none.
-	If Condition
-	// MaxProducers, if above 0, refuses a new idempotent producer with ErrTooManyProducers
-	// when the log knows so many. The log first forgets those idle for 15 minutes.
-	MaxProducers int
-	// FirstSequence, if not nil, is the sequence at which a producer that the log does not know
-	// must begin. By default that is 0 in a log that never had a record, and any in others.
-	FirstSequence *int32
-	// Recompress makes AppendBatch store the batch as a broker does: in the codec of
-	// Options.Compression, or in none with Options.Uncompressed. MaxMessageBytes then applies to
-	// the batch both before and after. If the log sets neither option, the batch stays as it is.
-	Recompress bool
-}
-
-// unconditional rejects If, for the kinds of append that do not check conditions.
-func (o *AppendOptions) unconditional() error {
-	if o == nil || o.If == (Condition{}) {
-		return nil
-	}
-	return &OptionError{Field: "If", Value: "set", Want: "none for replicated batches and transaction markers"}
-}
-
-func (o *AppendOptions) firstSequence() *int32 {
-	if o == nil {
-		return nil
-	}
-	return o.FirstSequence
-}
-
-func (o *AppendOptions) producer() *Producer {
-	if o == nil {
-		return nil
-	}
-	return o.Producer
-}
-
-func (o *AppendOptions) coordinatorEpoch() int32 {
-	if o == nil {
-		return 0
-	}
-	return o.CoordinatorEpoch
-}
-
-func (o *AppendOptions) leaderEpoch() *int32 {
-	if o == nil {
-		return nil
-	}
-	return o.LeaderEpoch
-}
-
-// check rejects option values that are out of range.
-func (o *AppendOptions) check() error {
-	if o == nil || o.Sync == nil {
-		return nil
-	}
-	return inRange("Sync", *o.Sync, SyncAlways, SyncNever)
-}
-
-func (o *AppendOptions) sync(log SyncPolicy) SyncPolicy {
-	if o != nil && o.Sync != nil {
-		return *o.Sync
-	}
-	return log
-}
-
-// encoder is the pooled scratch state of one Append.
-type encoder struct {
-	record.Builder
-	producer record.Producer
-}
-
-var encoders = sync.Pool{New: func() any { return new(encoder) }}
-
 // Append writes records as one batch, all of them or none, and gives them consecutive offsets. It
 // returns when they are as durable as the sync policy requires. If it fails, nothing was appended
 // and you may retry, unless the error matches ErrFailed: then the records may or may not be present
@@ -135,7 +50,7 @@ var encoders = sync.Pool{New: func() any { return new(encoder) }}
 // whose uncompressed records exceed MaxDecompressedBytes. A log that has reached MaxBytes returns
 // ErrFull; AppendContext waits instead.
 //
-// A Timestamp of 0 is replaced by the present time; record.NoTimestamp stays.
+// A Timestamp of 0 is replaced by the current time; record.NoTimestamp stays.
 // Offset is ignored. The slices are not kept.
 //
 // With AppendOptions.Producer the batch is stored once, however often it is sent, and only in
@@ -164,7 +79,7 @@ func (l *Log) appendRecords(ctx context.Context, wait bool, records []Record, op
 	var at AppendResult
 	batch, err := l.encode(b, records, opts.producer())
 	if err == nil {
-		at, err = l.appendAdmitted(ctx, wait, batch, opts)
+		at, err = l.admitAndWrite(ctx, wait, batch, opts)
 	}
 	encoders.Put(b)
 	if err != nil {
@@ -189,68 +104,7 @@ func (l *Log) AppendAsyncWith(records []Record, opts *AppendOptions) (Ticket, er
 	return Ticket{at, l}, err
 }
 
-var syncNever = SyncNever // a local one would be allocated
-
-// clock returns the current time in milliseconds. Reading the clock costs as much as the checksum
-// of a small batch, so clock reuses the last reading if no record is newer than it, no record needs
-// a timestamp assigned, and TimestampBeforeMax is unlimited.
-func (l *Log) clock(o *Options, records []Record) int64 {
-	last := l.append.lastClock.Load()
-	known := o.TimestampType == record.CreateTime && o.TimestampBeforeMax == noTimeLimit
-	for i := 0; known && i < len(records); i++ {
-		at := records[i].Timestamp
-		known = at != 0 && at <= last
-	}
-	if known {
-		return last
-	}
-	now := time.Now().UnixMilli()
-	l.append.lastClock.Store(now)
-	return now
-}
-
-func (l *Log) encode(b *encoder, records []Record, p *Producer) (record.Batch, error) {
-	settings := l.settings()
-	var rules rules
-	rules.set(settings, l.clock(settings, records))
-	if err := settings.recordsFit(records, rules.now); err != nil {
-		return record.Batch{}, err
-	}
-	o := record.BuilderOptions{
-		Codec:         settings.Compression,
-		Level:         settings.CompressionLevel,
-		TimestampType: settings.TimestampType,
-		LogAppendTime: rules.now,
-		LeaderEpoch:   l.opts.LeaderEpoch, // the present one is stamped later
-	}
-	if p != nil {
-		b.producer = record.Producer{ID: p.ID, Epoch: p.Epoch, BaseSequence: p.Sequence}
-		o.Producer = &b.producer
-		o.Transactional = p.Transactional
-	}
-	b.Reset(o)
-	for i := range records {
-		r := &records[i]
-		if r.Timestamp == 0 {
-			r = &Record{Timestamp: rules.now, Key: r.Key, Value: r.Value, Headers: r.Headers}
-		}
-		if err := settings.recordFits(o.Codec, r); err != nil {
-			return record.Batch{}, err
-		}
-		rules.check(i, r)
-		if err := b.Append(*r); err != nil {
-			return record.Batch{}, invalid(err)
-		}
-	}
-	if err := rules.err(); err != nil {
-		return record.Batch{}, err
-	}
-	bytes, err := b.Build()
-	if err != nil {
-		return record.Batch{}, invalid(err)
-	}
-	return record.Parse(bytes)
-}
+var syncNever = SyncNever // the address of a local variable would cause an allocation
 
 // AppendBatch writes one encoded batch (magic 2), compressed or not, and assigns its offsets.
 // It first checks the checksum, the record count, and that the records decode within
@@ -259,174 +113,79 @@ func (l *Log) encode(b *encoder, records []Record, p *Producer) (record.Batch, e
 // Like a broker, it sets the base offset, leader epoch, timestamp type and largest timestamp.
 // It changes b in place, and does not keep it.
 func (l *Log) AppendBatch(b []byte, opts *AppendOptions) (AppendResult, error) {
-	batch, err := record.Parse(b)
-	if err == nil && len(b) != batch.Size() {
-		err = fmt.Errorf("%d bytes follow the batch", len(b)-batch.Size())
-	}
+	o := l.settings()
+	batch, err := parseBatch(b)
 	if err == nil {
-		if err := l.fits(batch); err != nil { // before anything is decompressed
-			return AppendResult{}, fmt.Errorf("append batch: %w", err)
-		}
-		err = l.validate(batch)
+		err = l.validateBatch(o, batch)
 	}
-	if errors.Is(err, record.ErrTooLarge) {
-		err = fmt.Errorf("%w: %w", ErrMessageTooLarge, err)
-	}
-	if err != nil {
-		return AppendResult{}, fmt.Errorf("append batch: %w", invalid(err))
-	}
-	if o := l.settings(); opts != nil && opts.Recompress && o.recompresses(batch) {
+	if err == nil && opts != nil && opts.Recompress && o.recompresses(batch) {
 		e := encoders.Get().(*encoder)
 		defer encoders.Put(e)
-		if batch, err = l.recompress(e, o, batch); err != nil {
-			return AppendResult{}, fmt.Errorf("append batch: %w", err)
-		}
+		batch, err = l.recompress(e, o, batch)
 	}
-	l.append.later.Push()
-	at, err := l.appendAdmitted(context.Background(), false, batch, opts)
+	var at AppendResult
+	if err == nil {
+		l.append.later.Push()
+		at, err = l.admitAndWrite(context.Background(), false, batch, opts)
+	}
 	if err != nil {
 		return at, fmt.Errorf("append batch: %w", err)
 	}
 	return at, nil
 }
 
-// validate checks a pre-built batch as Kafka's LogValidator.java does, and sets its timestamp type
-// and largest timestamp.
-func (l *Log) validate(b record.Batch) error {
-	switch {
-	case b.Magic() != record.MagicV2:
-		return fmt.Errorf("magic %d, want %d: %w", b.Magic(), record.MagicV2, record.ErrUnsupported)
-	case b.Count() <= 0 || int64(b.Count()) != int64(b.LastOffsetDelta())+1:
-		return fmt.Errorf("%d records, last offset delta %d", b.Count(), b.LastOffsetDelta())
-	case b.IsControl():
-		return errors.New("control batches are not appended this way")
-	case b.HasProducerID() && b.BaseSequence() < 0:
-		return fmt.Errorf("producer %d with base sequence %d", b.ProducerID(), b.BaseSequence())
-	}
-	it := l.iterator(true)
-	defer putIterator(it)
-	if err := b.Check(); err != nil {
-		return err
-	}
-	settings := l.settings()
-	newest, err := settings.validateRecords(b, it)
-	// Verify decodes the batch a second time. It runs only to name what is wrong, or
-	// for a base offset that could overflow.
-	if base := b.BaseOffset(); err != nil || base < 0 || base > math.MaxInt64/2 {
-		err = cmp.Or(b.Verify(it), err)
-	}
-	if err != nil {
-		return err
-	}
-	if settings.TimestampType == record.LogAppendTime {
-		return b.SetMaxTimestamp(record.LogAppendTime, time.Now().UnixMilli())
-	}
-	return b.SetMaxTimestamp(record.CreateTime, newest)
-}
-
-// validateRecords returns the newest timestamp.
-func (o *Options) validateRecords(b record.Batch, it *record.Iterator) (int64, error) {
-	newest := record.NoTimestamp
-	if err := it.Reset(b); err != nil {
-		return newest, err
-	}
-	var rules rules
-	rules.set(o, time.Now().UnixMilli())
-	if b.TimestampType() == record.LogAppendTime {
-		rules.stamped()
-	}
-	if b.Codec() == record.None || o.MaxDecompressedRecordBytes <= 0 {
-		if all, ok := it.Skim(); ok && rules.allow(all) {
-			return all.Newest, rules.err()
+// admitAndWrite takes a valid batch through the remaining steps. It tries again after an error
+// whose cause it can remove. It waits for free space only if wait is set.
+func (l *Log) admitAndWrite(ctx context.Context, wait bool, b record.Batch, opts *AppendOptions) (at AppendResult, err error) {
+	for relieved := false; ; {
+		var key keyLookup
+		if opts != nil && opts.If.onKey {
+			key, err = l.lookUpKey(ctx, opts.If.key)
 		}
-	}
-	for i := 0; it.Next(); i++ {
-		r := it.Record()
-		if r.Offset != b.BaseOffset()+int64(i) {
-			return newest, fmt.Errorf("record %d has offset delta %d", i, r.Offset-b.BaseOffset())
+		if err == nil {
+			l.append.Lock()
+			if key.watch != nil {
+				l.admission.watches.Remove(key.watch) // no other append can happen before the check
+			}
+			at, err = l.admitAndWriteLocked(b, opts, &key)
+			l.append.Unlock()
 		}
-		if err := o.recordFits(b.Codec(), r); err != nil {
-			return newest, err
-		}
-		rules.check(i, r)
-		newest = max(newest, r.Timestamp)
-	}
-	if err := it.Err(); err != nil {
-		return newest, err
-	}
-	return newest, rules.err()
-}
-
-// fits returns an error if the batch exceeds MaxMessageBytes.
-func (l *Log) fits(b record.Batch) error {
-	if limit := l.settings().MaxMessageBytes; b.Size() > limit {
-		return tooLarge(int64(b.Size()), int64(limit), "MaxMessageBytes")
-	}
-	return nil
-}
-
-func (l *Log) appendAssignedLocked(b record.Batch, opts *AppendOptions) (AppendResult, error) {
-	if err := opts.check(); err != nil {
-		return AppendResult{}, err
-	}
-	if err := l.writableLocked(); err != nil {
-		return AppendResult{}, err
-	}
-	if err := l.fenceLocked(opts.leaderEpoch(), false); err != nil {
-		return AppendResult{}, err
-	}
-	base := l.end.Load()
-	b.SetBaseOffset(base)
-	b.SetLeaderEpoch(l.epochs.Current())
-	if b.TimestampType() == record.LogAppendTime { // the setting may have changed since
-		if err := l.stampLocked(b); err != nil {
-			return AppendResult{}, err
-		}
-	}
-	var w write // filled in place: copying a literal measurably slows small appends
-	w.first, w.waits, w.Bytes = base, l.waits(opts), b.Bytes()
-	w.LastOffset, w.MaxTimestamp = b.LastOffset(), b.MaxTimestamp()
-	w.OffsetOfMaxTimestamp = w.LastOffset
-	if b.HasProducerID() {
-		origin := producerstate.Client
-		if b.IsControl() {
-			origin = producerstate.Coordinator
-		}
-		d, verdict, err := l.checkProducerLocked(b, origin, opts.firstSequence())
-		if err == nil && opts != nil {
-			err = l.producers.MakeRoom(d, opts.MaxProducers)
+		switch {
+		case err == nil:
+			l.notifyReplicaChanged()
+			return at, l.finishAppend(at.LastOffset, opts)
+		case errors.Is(err, errStale), errors.Is(err, ErrTruncated): // look the key up again
+			err = nil
+		case vfs.IsShortage(err) && !relieved && !errors.Is(err, ErrFailed):
+			vfs.Relieve()
+			err, relieved = nil, true
+		case l.freedSpaceFor(err):
+			err = nil
+		case errors.Is(err, ErrFull) && wait:
+			err = l.WaitForRoom(ctx, b.Size())
+		case errors.Is(err, ErrFull):
+			err = l.reclaimSpace(ctx, b.Size())
 		}
 		if err != nil {
 			return AppendResult{}, err
 		}
-		if verdict.Duplicate {
-			return AppendResult{verdict.BaseOffset, verdict.LastOffset, verdict.Timestamp, true}, nil
-		}
-		l.producers.one[0] = d
-		w.producers = l.producers.one[:]
 	}
-	if opts != nil || l.settings().MaxBytes != 0 {
-		if err := l.admitLocked(b, opts); err != nil {
-			return AppendResult{}, err
-		}
+}
+
+// admitAndWriteLocked is the part of an append that holds the lock. key is needed only for a KeyAt
+// condition.
+func (l *Log) admitAndWriteLocked(b record.Batch, opts *AppendOptions, key *keyLookup) (AppendResult, error) {
+	var w write // filled in place: copying a literal measurably slows small appends
+	if first, err := l.admitLocked(&w, b, opts, key); err != nil || first.Duplicate {
+		return first, err
 	}
-	if err := l.epochs.Begin(l.epochs.Current(), base); err != nil {
+	if err := l.epochs.Begin(l.epochs.Current(), w.first); err != nil {
 		return AppendResult{}, err
 	}
 	if err := l.writeLocked(&w); err != nil {
 		return AppendResult{}, l.noteFull(err)
 	}
-	return AppendResult{BaseOffset: base, LastOffset: w.LastOffset, Timestamp: w.MaxTimestamp}, nil
-}
-
-// stampLocked keeps append times monotonic. Two appends may read the clock in one order, outside
-// the lock, and then take the lock in the other order.
-func (l *Log) stampLocked(b record.Batch) error {
-	if ts := b.MaxTimestamp(); ts > l.append.lastStamp {
-		l.append.lastStamp = ts
-		return nil
-	}
-	return b.SetMaxTimestamp(record.LogAppendTime, l.append.lastStamp)
+	return AppendResult{BaseOffset: w.first, LastOffset: w.LastOffset, Timestamp: w.MaxTimestamp}, nil
 }
 
 // waits reports whether an append may wait for durability.
@@ -446,215 +205,4 @@ func (l *Log) finishAppend(lastOffset int64, opts *AppendOptions) error {
 		return nil
 	}
 	return l.commit(lastOffset + 1)
-}
-
-// AppendReplicated writes batches with the offsets and leader epochs that they have, for
-// followers and restores. Their offsets must rise, from the log end or above. It writes all of
-// them or none.
-//
-// It refuses a partial batch at the end of b, unlike a Kafka follower, and a batch that
-// decompresses to more than MaxDecompressedBytes (record.ErrTooLarge). It checks nothing else
-// about records, sequences or transactions.
-func (l *Log) AppendReplicated(b []byte, opts *AppendOptions) (AppendResult, error) {
-	at, err := l.appendReplicated(b, opts)
-	if err != nil {
-		return AppendResult{}, fmt.Errorf("append replicated: %w", err)
-	}
-	return at, nil
-}
-
-func (l *Log) appendReplicated(b []byte, opts *AppendOptions) (AppendResult, error) {
-	if err := errors.Join(opts.check(), opts.unconditional()); err != nil {
-		return AppendResult{}, err
-	}
-	w, err := l.analyze(b)
-	if err != nil {
-		return AppendResult{}, err
-	}
-	w.waits = l.waits(opts)
-	l.append.later.Push()
-	l.append.Lock()
-	if err = l.fenceLocked(opts.leaderEpoch(), true); err == nil {
-		err = l.writeReplicatedLocked(w)
-	}
-	l.append.Unlock()
-	if err != nil && l.freedSpaceFor(err) {
-		return l.appendReplicated(b, opts)
-	}
-	if err != nil {
-		return AppendResult{}, err
-	}
-	at := AppendResult{BaseOffset: w.first, LastOffset: w.LastOffset, Timestamp: w.MaxTimestamp}
-	return at, l.finishAppend(w.LastOffset, opts)
-}
-
-func (l *Log) writeReplicatedLocked(w write) error {
-	if end := l.end.Load(); w.first < end {
-		return &AppendOffsetError{FirstOffset: w.first, LastOffset: w.LastOffset, Want: end}
-	}
-	if err := l.writableLocked(); err != nil {
-		return err
-	}
-	err := l.epochs.Replicate(w.epochs, l.end.Load(), func() error { return l.noteFull(l.writeLocked(&w)) })
-	if r := &l.append.replicated; err == nil {
-		if r.Next <= r.First {
-			r.First = w.first
-		}
-		r.Next = w.LastOffset + 1
-	}
-	return err
-}
-
-// write is a set of batches to append, with the metadata extracted from them.
-type write struct {
-	segment.Set
-	first     int64                 // offset
-	waits     bool                  // the caller may wait for durability
-	producers []producerstate.Batch // those of its batches that have a producer id
-	epochs    leaderepoch.Starts    // of a replicated set
-}
-
-// analyze checks a set of batches as Kafka does for a follower
-// (UnifiedLog.analyzeAndValidateRecords): checksums hold and offsets increase.
-func (l *Log) analyze(b []byte) (write, error) {
-	w := write{Set: segment.Set{Bytes: b, MaxTimestamp: record.NoTimestamp, LastOffset: -1}}
-	if len(b) == 0 {
-		return w, invalid(record.ErrEmpty)
-	}
-	it := l.iterator(true)
-	defer putIterator(it)
-	for pos := 0; pos < len(b); {
-		batch, err := record.Parse(b[pos:])
-		if err == nil {
-			err = batch.Check()
-		}
-		if err == nil && batch.Magic() != record.MagicV2 {
-			err = fmt.Errorf("magic %d, want %d: %w", batch.Magic(), record.MagicV2, record.ErrUnsupported)
-		}
-		if err == nil {
-			err = readable(batch, it)
-		}
-		if err != nil {
-			return w, fmt.Errorf("batch at byte %d: %w", pos, invalid(err))
-		}
-		if batch.BaseOffset() <= w.LastOffset || batch.LastOffset() < batch.BaseOffset() || batch.BaseOffset() < 0 {
-			return w, fmt.Errorf("batch at byte %d: %w", pos,
-				&AppendOffsetError{batch.BaseOffset(), batch.LastOffset(), w.LastOffset + 1})
-		}
-		if pos == 0 {
-			w.first = batch.BaseOffset()
-		}
-		w.addBatch(batch, it)
-		pos += batch.Size()
-	}
-	return w, nil
-}
-
-func (w *write) addBatch(b record.Batch, it *record.Iterator) {
-	w.LastOffset = b.LastOffset()
-	if ts := b.MaxTimestamp(); ts > w.MaxTimestamp {
-		w.MaxTimestamp, w.OffsetOfMaxTimestamp = ts, b.LastOffset()
-	}
-	if b.HasProducerID() {
-		w.producers = append(w.producers, replay.Describe(b, it))
-	}
-	w.epochs = w.epochs.With(b.LeaderEpoch(), b.BaseOffset())
-}
-
-// noteFull returns err unchanged. On ENOSPC it sets diskFull, so that the next DeleteBefore removes
-// files immediately instead of in the background.
-func (l *Log) noteFull(err error) error {
-	if err != nil && vfs.IsNoSpace(err) {
-		l.removal.diskFull.Store(true)
-	}
-	return err
-}
-
-// writeLocked rolls if need be and writes the set. The log must be writable.
-func (l *Log) writeLocked(w *write) error {
-	if err := w.fits(l.settings().SegmentBytes); err != nil {
-		return err
-	}
-	if err := l.readyLocked(w); err != nil {
-		return err
-	}
-	if len(w.producers) > 0 {
-		w.Aborted = replay.AbortedIn(l.producers.Manager, w.producers)
-	}
-	if len(w.Aborted) > 0 {
-		if err := l.listActiveLocked(); err != nil {
-			return err
-		}
-	}
-	active := l.set().Active
-	if err := active.Append(w.Set); err != nil {
-		return l.writeFailedLocked(active, err)
-	}
-	l.writtenLocked(active, w)
-	if l.files.Points.Due(len(w.Bytes)) {
-		l.savePointLocked()
-	}
-	return nil
-}
-
-// fits refuses a set that no segment can hold.
-func (w *write) fits(segmentBytes int64) error {
-	switch {
-	case w.LastOffset < w.first || w.LastOffset == math.MaxInt64: // the log end must be an offset too
-		return fmt.Errorf("%w: no offsets are left behind %d", ErrUnexpectedOffset, w.first)
-	case int64(len(w.Bytes)) > segmentBytes:
-		return fmt.Errorf("%w (Options.SegmentBytes)", &SizeError{ErrSetTooLarge, len(w.Bytes), int(segmentBytes)})
-	case w.LastOffset-w.first > math.MaxInt32:
-		return fmt.Errorf("%w: %w: offsets %d to %d", ErrUnexpectedOffset, segment.ErrOffsetOverflow, w.first, w.LastOffset)
-	}
-	return nil
-}
-
-// readyLocked prepares for a write: it finishes deferred writes, reopens an idle active segment and
-// rolls if needed.
-func (l *Log) readyLocked(w *write) error {
-	if w.waits { // detect a full disk before the records are in the log
-		if err := l.writeTailLocked(); err != nil {
-			return err
-		}
-	}
-	if err := l.writePendingStateLocked(); err != nil {
-		return err
-	}
-	if err := l.wakeLocked(); err != nil {
-		return err
-	}
-	return l.maybeRollLocked(&w.Set, w.first)
-}
-
-// writeFailedLocked cleans up after a failed write. It fails the log if the write could not be
-// rolled back.
-func (l *Log) writeFailedLocked(active *segment.Segment, err error) error {
-	if active.Base() > l.end.Load() { // made for this set, after a gap
-		err = errors.Join(err, l.withdrawLocked())
-	}
-	if errors.Is(err, segment.ErrAppendNotUndone) {
-		return l.failLocked(err)
-	}
-	l.append.pending.set(pendingUndo, true)
-	l.sync.journal.Interrupt()
-	return err
-}
-
-// writtenLocked updates the log's state for a written set, and makes the set visible to readers.
-func (l *Log) writtenLocked(active *segment.Segment, w *write) {
-	if active.Base() > l.end.Load() && l.captureProducersLocked(active.Base()) { // the roll over a gap is final now
-		l.startFlush()
-	}
-	l.markUnsyncedLocked(active)
-	l.applyLocked(w.producers, w.LastOffset+1)
-	before := l.end.Swap(w.LastOffset + 1)
-	l.append.bytes.Add(int64(len(w.Bytes))) // after l.end is updated; see commit
-	if stream := l.sync.journal; stream != nil {
-		stream.Add(journal.Write{Segment: active.Base(), Position: active.End() - int64(len(w.Bytes)), Bytes: w.Bytes, From: before, To: w.LastOffset + 1})
-	}
-	if watches := &l.admission.watches; watches.Any() {
-		watches.Note(w.Bytes, &l.producers.control)
-	}
-	l.advanced()
 }

@@ -84,7 +84,7 @@ func (l lingering) Settings() (linger.Settings, error) {
 }
 
 func (l lingering) Write(b record.Batch) error {
-	err := l.fits(b)
+	err := l.settings().batchFits(b)
 	if err == nil && b.TimestampType() == record.LogAppendTime {
 		err = b.SetMaxTimestamp(record.LogAppendTime, time.Now().UnixMilli())
 	}
@@ -93,7 +93,7 @@ func (l lingering) Write(b record.Batch) error {
 	}
 	l.append.Lock()
 	defer l.append.Unlock()
-	_, err = l.appendAssignedLocked(b, nil)
+	_, err = l.admitAndWriteLocked(b, nil, nil)
 	return err
 }
 

@@ -20,7 +20,7 @@ const largeRebuildBytes = 8 << 20
 
 var (
 	largeRebuild    sync.Mutex
-	errLargeRebuild = errors.New("the batch must wait for its turn")
+	errLargeRebuild = errors.New("the batch is too large to recompress concurrently")
 )
 
 // recompress returns a valid batch in the codec of o. The result may point into e.

@@ -34,9 +34,12 @@ func (r TransactionResult) String() string {
 // a coordinator of a newer epoch has written before.
 func (l *Log) EndTransaction(p Producer, result TransactionResult, opts *AppendOptions) (AppendResult, error) {
 	marker, err := l.endMarker(p.ID, p.Epoch, result, opts.coordinatorEpoch())
+	if err == nil {
+		err = l.settings().batchFits(marker)
+	}
 	var at AppendResult
 	if err == nil {
-		at, err = l.appendAdmitted(context.Background(), false, marker, opts)
+		at, err = l.admitAndWrite(context.Background(), false, marker, opts)
 	}
 	if err != nil {
 		return at, fmt.Errorf("%s transaction of producer %d: %w", result, p.ID, err)
@@ -102,5 +105,5 @@ func (l *Log) abortTransactionLocked(producerID int64, opts *AppendOptions) (App
 	if err != nil {
 		return AppendResult{}, err
 	}
-	return l.appendAssignedLocked(marker, opts)
+	return l.admitAndWriteLocked(marker, opts, nil)
 }

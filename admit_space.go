@@ -1,0 +1,130 @@
+package seglog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/seglog/seglog/internal/waiting"
+	"github.com/seglog/seglog/segment"
+)
+
+// admitSizeLocked enforces MaxBytes for a batch of n bytes.
+func (l *Log) admitSizeLocked(n int, limit int64) error {
+	if _, err := l.checkSpaceLocked(n); err != nil {
+		return err
+	}
+	if l.set().Active.End() > limit/8 { // keep segments small, since space is freed a segment at a time
+		return l.rollLocked(l.end.Load())
+	}
+	return nil
+}
+
+// checkSpaceLocked returns the size of the log, and ErrFull if n more bytes exceed MaxBytes.
+func (l *Log) checkSpaceLocked(n int) (size int64, err error) {
+	a, set, limit := &l.admission, l.set(), l.settings().MaxBytes
+	if a.counted != set {
+		if size, err = l.size(); err != nil {
+			return 0, err
+		}
+		a.counted, a.sealedBytes = set, size-set.Active.End()
+	}
+	switch size = a.sealedBytes + set.Active.End(); {
+	case limit == 0 || int64(n) <= limit-size:
+		return size, nil
+	case int64(n) > limit:
+		return size, tooLarge(int64(n), limit, "MaxBytes")
+	}
+	return size, fmt.Errorf("%w: the log has %d bytes, the batch has %d, and Options.MaxBytes is %d", ErrFull, size, n, limit)
+}
+
+// reclaimSpace removes segments that all holds have passed, until n more bytes fit.
+func (l *Log) reclaimSpace(ctx context.Context, n int) error {
+	for progress := true; ; {
+		l.append.Lock()
+		size, set, err := int64(0), l.set(), l.writableLocked()
+		if err == nil {
+			size, err = l.checkSpaceLocked(n)
+		}
+		l.append.Unlock()
+		if !errors.Is(err, ErrFull) {
+			return err
+		}
+		switch upper := l.upperOf(set.After(set.First().Base())); {
+		case !l.settings().CleanupPolicy.Deletes():
+			return fmt.Errorf("%w; its CleanupPolicy deletes nothing, so call Compact or DeleteBefore", err)
+		case !progress || !l.holds.Passed(upper, size):
+			return fmt.Errorf("%w; %s", err, l.holds.Remedy(upper, size))
+		}
+		removed, err := l.removePassed(ctx, n)
+		l.notifyRemoved(removed)
+		if err != nil {
+			return err
+		}
+		progress = l.set() != set
+	}
+}
+
+// removePassed detaches segments for reclaimSpace, and removes their files in the background. A
+// removal costs two fsyncs for any number of segments, so removePassed waits for earlier removals
+// only once they exceed half of MaxBytes, or are urgent.
+func (l *Log) removePassed(ctx context.Context, n int) (RetentionResult, error) {
+	l.maintain.Lock()
+	defer l.maintain.Unlock()
+	size, err := l.size()
+	if err = errors.Join(err, l.mayMaintain()); err == nil && (l.removalIsUrgent() || l.queuedBytes() > l.settings().MaxBytes/2) {
+		err = l.finishRemoval()
+	}
+	if err != nil {
+		return RetentionResult{}, err
+	}
+	removed, err := l.detachLeading(ctx, func(s, next *segment.Segment) (bool, error) {
+		remove := size+int64(n) > l.settings().MaxBytes && l.holds.Passed(l.upperOf(next), size)
+		bytes, err := s.Size()
+		size -= bytes
+		return remove, err
+	})
+	if removed.Start = l.logStart(); removed.Segments > 0 {
+		l.holds.Lose(l.set().First().Base())
+	}
+	l.startRemoval()
+	return removed, err
+}
+
+// spaceCheckInterval is how soon a waiting writer notices a compaction or a new limit.
+const spaceCheckInterval = 250 * time.Millisecond
+
+// WaitForRoom returns when a batch of the given size fits within Options.MaxBytes. It
+// reserves nothing. If ctx ends first, the error matches both ErrFull and that of ctx.
+// AppendContext calls it for you.
+func (l *Log) WaitForRoom(ctx context.Context, bytes int) error {
+	a := &l.admission
+	a.makeQueue.Do(func() { a.queue = make(chan struct{}, 1) })
+	err := l.reclaimSpace(ctx, bytes)
+	if !errors.Is(err, ErrFull) {
+		return err
+	}
+	select {
+	case a.queue <- struct{}{}:
+		defer func() { <-a.queue }()
+	case <-ctx.Done():
+	}
+	for ctx.Err() == nil && errors.Is(err, ErrFull) {
+		changed, moved := l.arrivals.Subscribe(), l.holds.Moved.Subscribe()
+		if err = l.reclaimSpace(context.WithoutCancel(ctx), bytes); errors.Is(err, ErrFull) {
+			select {
+			case <-changed:
+			case <-moved:
+			case <-time.After(spaceCheckInterval):
+			case <-ctx.Done():
+			}
+		}
+		l.arrivals.Unsubscribe()
+		l.holds.Moved.Unsubscribe()
+	}
+	if errors.Is(err, ErrFull) {
+		return fmt.Errorf("%w: %w", waiting.Err(ctx), err)
+	}
+	return err
+}

@@ -1,0 +1,114 @@
+package seglog
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/seglog/seglog/internal/replay"
+	"github.com/seglog/seglog/record"
+	"github.com/seglog/seglog/segment"
+)
+
+// AppendReplicated writes batches with the offsets and leader epochs that they have, for
+// followers and restores. Their offsets must rise, from the log end or above. It writes all of
+// them or none.
+//
+// It refuses a partial batch at the end of b, unlike a Kafka follower, and a batch that
+// decompresses to more than MaxDecompressedBytes (record.ErrTooLarge). It checks nothing else
+// about records, sequences or transactions.
+func (l *Log) AppendReplicated(b []byte, opts *AppendOptions) (AppendResult, error) {
+	at, err := l.appendReplicated(b, opts)
+	if err != nil {
+		return AppendResult{}, fmt.Errorf("append replicated: %w", err)
+	}
+	return at, nil
+}
+
+func (l *Log) appendReplicated(b []byte, opts *AppendOptions) (AppendResult, error) {
+	if err := errors.Join(opts.check(), opts.unconditional()); err != nil {
+		return AppendResult{}, err
+	}
+	w, err := l.parseReplicated(b)
+	if err != nil {
+		return AppendResult{}, err
+	}
+	w.waits = l.waits(opts)
+	l.append.later.Push()
+	l.append.Lock()
+	if err = l.fenceLocked(opts.leaderEpoch(), true); err == nil {
+		err = l.writeReplicatedLocked(w)
+	}
+	l.append.Unlock()
+	if err != nil && l.freedSpaceFor(err) {
+		return l.appendReplicated(b, opts)
+	}
+	if err != nil {
+		return AppendResult{}, err
+	}
+	at := AppendResult{BaseOffset: w.first, LastOffset: w.LastOffset, Timestamp: w.MaxTimestamp}
+	return at, l.finishAppend(w.LastOffset, opts)
+}
+
+func (l *Log) writeReplicatedLocked(w write) error {
+	if end := l.end.Load(); w.first < end {
+		return &AppendOffsetError{FirstOffset: w.first, LastOffset: w.LastOffset, Want: end}
+	}
+	if err := l.writableLocked(); err != nil {
+		return err
+	}
+	err := l.epochs.Replicate(w.epochs, l.end.Load(), func() error { return l.noteFull(l.writeLocked(&w)) })
+	if r := &l.append.replicated; err == nil {
+		if r.Next <= r.First {
+			r.First = w.first
+		}
+		r.Next = w.LastOffset + 1
+	}
+	return err
+}
+
+// parseReplicated checks a set of batches as Kafka does for a follower
+// (UnifiedLog.analyzeAndValidateRecords): checksums hold and offsets increase.
+func (l *Log) parseReplicated(b []byte) (write, error) {
+	w := write{Set: segment.Set{Bytes: b, MaxTimestamp: record.NoTimestamp, LastOffset: -1}}
+	if len(b) == 0 {
+		return w, invalid(record.ErrEmpty)
+	}
+	it := l.iterator(true)
+	defer putIterator(it)
+	for pos := 0; pos < len(b); {
+		batch, err := record.Parse(b[pos:])
+		if err == nil {
+			err = batch.Check()
+		}
+		if err == nil && batch.Magic() != record.MagicV2 {
+			err = fmt.Errorf("magic %d, want %d: %w", batch.Magic(), record.MagicV2, record.ErrUnsupported)
+		}
+		if err == nil {
+			err = readable(batch, it)
+		}
+		if err != nil {
+			return w, fmt.Errorf("batch at byte %d: %w", pos, invalid(err))
+		}
+		if batch.BaseOffset() <= w.LastOffset || batch.LastOffset() < batch.BaseOffset() || batch.BaseOffset() < 0 {
+			return w, fmt.Errorf("batch at byte %d: %w", pos,
+				&AppendOffsetError{batch.BaseOffset(), batch.LastOffset(), w.LastOffset + 1})
+		}
+		if pos == 0 {
+			w.first = batch.BaseOffset()
+		}
+		w.addBatch(batch, it)
+		pos += batch.Size()
+	}
+	return w, nil
+}
+
+func (w *write) addBatch(b record.Batch, it *record.Iterator) {
+	w.LastOffset = b.LastOffset()
+	if ts := b.MaxTimestamp(); ts > w.MaxTimestamp {
+		w.MaxTimestamp, w.OffsetOfMaxTimestamp = ts, b.LastOffset()
+	}
+	if b.HasProducerID() {
+		w.producers = append(w.producers, replay.Describe(b, it))
+	}
+	w.epochs = w.epochs.With(b.LeaderEpoch(), b.BaseOffset())
+}
