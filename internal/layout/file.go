@@ -457,4 +457,12 @@ func padded(n int64, digits int) string {
 const (
 	BackupManifestName = "seglog-backup.json"
 	BackupLockName     = "seglog-backup.lock"
+	StoreLockName      = ".seglog-store.lock"
+)
+
+const (
+	// RemoteStateName is the file that ties a log directory to the history in a remote store.
+	RemoteStateName = "seglog.remote"
+	// RestoringName is the directory that marks a restore as unfinished.
+	RestoringName = "seglog.restoring"
 )

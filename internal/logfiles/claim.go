@@ -81,11 +81,14 @@ func (d *Dir) checkDirectory() error {
 	return nil
 }
 
-// RefuseBackup returns an error if the entries are those of a backup.
+// RefuseBackup returns an error if the entries are those of a backup, or of an unfinished restore.
 func RefuseBackup(entries []fs.DirEntry) error {
 	for _, e := range entries {
-		if e.Name() == layout.BackupManifestName || e.Name() == layout.BackupLockName {
+		switch e.Name() {
+		case layout.BackupManifestName, layout.BackupLockName, layout.StoreLockName:
 			return fmt.Errorf("%w: it is a backup; use Restore, and open the result", fault.ErrNotALog)
+		case layout.RestoringName:
+			return fmt.Errorf("%w: a restore into it has not finished; run the restore again", fault.ErrNotALog)
 		}
 	}
 	return nil

@@ -1,0 +1,268 @@
+package remote
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/internal/waiting"
+)
+
+// Directory is a Store that keeps each object in a file. It outlives a lost disk only if it lies
+// on another one, or on a network file system with working locks. It ignores files whose names
+// begin with a dot.
+type Directory struct {
+	fs   vfs.FS
+	path string
+
+	publishing sync.Mutex // keeps the goroutines of this process from competing for the lock file
+	made       sync.Map   // the subdirectories that are known to be durable
+}
+
+// directoryPage is how many objects List returns at most. Each call reads its directories again.
+const directoryPage = 50_000
+
+// NewDirectory returns the store at path. The first Create makes the directory. fsys is a
+// seglog.FS, or nil for the file system of the operating system.
+func NewDirectory(path string, fsys vfs.FS) (*Directory, error) {
+	if fsys == nil {
+		fsys = vfs.OS
+	}
+	if path == "" {
+		return nil, errors.New("the path of the store is empty")
+	}
+	path, err := vfs.Abs(fsys, path)
+	if err != nil {
+		return nil, err
+	}
+	return &Directory{fs: fsys, path: path}, nil
+}
+
+// Path returns the absolute path of the directory.
+func (d *Directory) Path() string { return d.path }
+
+// String returns the store's file URL.
+func (d *Directory) String() string {
+	return (&url.URL{Scheme: "file", Path: "/" + strings.TrimPrefix(filepath.ToSlash(d.path), "/")}).String()
+}
+
+func (d *Directory) file(key string) (string, error) {
+	if !fs.ValidPath(key) || !filepath.IsLocal(filepath.FromSlash(key)) {
+		return "", fmt.Errorf("%w: invalid key %q", ErrRefused, key)
+	}
+	return filepath.Join(d.path, filepath.FromSlash(key)), nil
+}
+
+// Create writes and fsyncs a temporary file, and renames it under the directory's lock.
+func (d *Directory) Create(ctx context.Context, key string, body io.Reader, size int64) error {
+	name, err := d.file(key)
+	if err != nil {
+		return err
+	}
+	temp := name + "." + rand.Text()[:8] + layout.TempSuffix
+	err = d.write(ctx, temp, body, size)
+	if err == nil {
+		err = d.publish(ctx, temp, name)
+	}
+	if err != nil {
+		_ = d.fs.Remove(temp) // if it stays, List shows it and the clean-up removes it
+	}
+	if err == nil || errors.Is(err, ErrExists) { // the existing file may be that of a call that failed here
+		if err := d.fs.SyncDir(filepath.Dir(name)); err != nil {
+			return classified(err)
+		}
+	}
+	return classified(err)
+}
+
+func (d *Directory) write(ctx context.Context, name string, body io.Reader, size int64) error {
+	dir := filepath.Dir(name)
+	if err := d.makeDirectory(dir); err != nil {
+		return err
+	}
+	f, err := d.fs.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+	if err != nil {
+		d.made.Clear() // Delete removes empty directories, in other processes too
+		return err
+	}
+	buf := make([]byte, min(size, 256<<10))
+	for at := int64(0); at < size && err == nil; at += int64(len(buf)) {
+		chunk := buf[:min(int64(len(buf)), size-at)]
+		if _, err = io.ReadFull(body, chunk); err == nil {
+			_, err = vfs.WriteFull(f, chunk, at)
+		}
+		err = errors.Join(err, waiting.Err(ctx))
+	}
+	if err == nil {
+		err = f.Sync()
+	}
+	return errors.Join(err, f.Close())
+}
+
+// makeDirectory creates dir and its parents in the store, and fsyncs their names. It also fsyncs
+// those that exist, because a killed process may have created them.
+func (d *Directory) makeDirectory(dir string) error {
+	if _, ok := d.made.Load(dir); ok {
+		return nil
+	}
+	var err error
+	if dir == d.path {
+		// The lock file marks the directory as a backup, so it comes before any object.
+		if err = vfs.MakeDirectory(d.fs, dir); err == nil {
+			err = d.locked(context.Background(), func() error { return d.fs.SyncDir(dir) })
+		}
+	} else if err = d.makeDirectory(filepath.Dir(dir)); err == nil {
+		err = errors.Join(d.fs.MkdirAll(dir, 0o755), d.fs.SyncDir(filepath.Dir(dir)))
+	}
+	if err == nil {
+		d.made.Store(dir, true)
+	}
+	return err
+}
+
+func (d *Directory) publish(ctx context.Context, temp, name string) error {
+	return d.locked(ctx, func() error {
+		switch _, err := d.fs.Stat(name); {
+		case err == nil:
+			return ErrExists
+		case !errors.Is(err, fs.ErrNotExist):
+			return err
+		}
+		return d.fs.Rename(temp, name)
+	})
+}
+
+// lockAttempts bounds the wait for another process, which holds the lock only for a rename.
+const lockAttempts = 100
+
+func (d *Directory) locked(ctx context.Context, do func() error) error {
+	d.publishing.Lock()
+	defer d.publishing.Unlock()
+	for attempt := 1; ; attempt++ {
+		lock, err := d.fs.Lock(filepath.Join(d.path, layout.StoreLockName), vfs.Exclusive)
+		if err == nil {
+			return errors.Join(do(), lock.Close())
+		}
+		if !errors.Is(err, vfs.ErrLocked) || attempt == lockAttempts {
+			return err
+		}
+		if err := waiting.Sleep(ctx, time.Millisecond); err != nil {
+			return err
+		}
+	}
+}
+
+// Read opens the object's file.
+func (d *Directory) Read(_ context.Context, key string, position, length int64) (io.ReadCloser, error) {
+	name, err := d.file(key)
+	if err != nil {
+		return nil, err
+	}
+	f, err := d.fs.OpenFile(name, os.O_RDONLY, 0)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, ErrNotFound
+	} else if err != nil {
+		return nil, classified(err)
+	}
+	return struct {
+		io.Reader
+		io.Closer
+	}{io.NewSectionReader(f, position, length), f}, nil
+}
+
+// List walks the directories below prefix.
+func (d *Directory) List(ctx context.Context, prefix, after string) (page []Object, more bool, err error) {
+	if prefix != "" {
+		if _, err := d.file(strings.TrimSuffix(prefix, "/")); err != nil {
+			return nil, false, err
+		}
+	}
+	err = d.walk(ctx, prefix, after, &page)
+	return page, len(page) == directoryPage, classified(err)
+}
+
+func (d *Directory) walk(ctx context.Context, prefix, after string, page *[]Object) error {
+	dir := filepath.Join(d.path, filepath.FromSlash(prefix))
+	entries, err := d.fs.ReadDir(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return waiting.Err(ctx)
+	}
+	if err := errors.Join(err, waiting.Err(ctx)); err != nil {
+		return err
+	}
+	var keys []string // a directory ends with a slash, so that it sorts as its objects do
+	for _, e := range entries {
+		switch name := e.Name(); {
+		case strings.HasPrefix(name, "."), prefix == "" && (name == "lost+found" || name == layout.BackupLockName):
+		case e.IsDir():
+			keys = append(keys, prefix+name+"/")
+		default:
+			keys = append(keys, prefix+name)
+		}
+	}
+	slices.Sort(keys)
+	for _, key := range keys {
+		switch isDir := strings.HasSuffix(key, "/"); {
+		case len(*page) == directoryPage:
+			return nil
+		case isDir && (key > after || strings.HasPrefix(after, key)):
+			if err := d.walk(ctx, key, after, page); err != nil {
+				return err
+			}
+		case !isDir && key > after:
+			info, err := d.fs.Stat(filepath.Join(d.path, filepath.FromSlash(key)))
+			if err == nil {
+				*page = append(*page, Object{Key: key, Size: info.Size()})
+			} else if !errors.Is(err, fs.ErrNotExist) {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// Delete removes the files, and the directories that become empty.
+func (d *Directory) Delete(ctx context.Context, keys ...string) error {
+	dirs := map[string]bool{}
+	for _, key := range keys {
+		name, err := d.file(key)
+		if err == nil {
+			err = errors.Join(waiting.Err(ctx), d.fs.Remove(name))
+		}
+		if err == nil {
+			dirs[filepath.Dir(name)] = true
+		} else if ctx.Err() != nil || !errors.Is(err, fs.ErrNotExist) {
+			return classified(err)
+		}
+	}
+	for dir := range dirs {
+		for dir != d.path && d.fs.Remove(dir) == nil { // fails unless it is empty
+			d.made.Delete(dir)
+			dir = filepath.Dir(dir)
+		}
+		if err := d.fs.SyncDir(dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return classified(err)
+		}
+	}
+	return nil
+}
+
+// classified marks the errors that do not pass by themselves.
+func classified(err error) error {
+	if errors.Is(err, fs.ErrPermission) {
+		return fmt.Errorf("%w: %w", ErrRefused, err)
+	}
+	return err
+}
