@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/cli"
 	"github.com/seglog/seglog/cmd/logtool/internal/interrupt"
 	"github.com/seglog/seglog/internal/tuning"
@@ -17,7 +18,7 @@ func main() {
 		tuning.Process() // before signals are caught, since a restart would lose one
 	}
 	ctx, stop := interrupt.WithSignals(context.Background())
-	status := cli.Run(ctx, cli.System(), os.Args[1:])
+	status := cli.Run(ctx, app.System(), os.Args[1:])
 	stop()
 	os.Exit(status)
 }

@@ -16,11 +16,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/bench"
 )
 
-func newBenchCommand(app *App) *cobra.Command {
-	opts := benchOptions{app: app, time: time.Second, goroutines: 1, sample: 16384, seed: 1,
+func newBenchCommand(a *app.App) *cobra.Command {
+	opts := benchOptions{app: a, time: time.Second, goroutines: 1, sample: 16384, seed: 1,
 		records: 1_000_000, batch: 100, keyBytes: 16, valueBytes: 128, segmentBytes: 64 << 20}
 	cmd := &cobra.Command{
 		Use:   "bench DIR | bench --synthetic",
@@ -37,30 +38,30 @@ measured: what is shown is memory's, and the first look was the disk's. Each ans
 
 ` + benchWork(),
 		Example:     "  logtool bench orders-0\n  logtool bench --synthetic --scratch /var/tmp --html bench.html\n  logtool bench orders-0 --only 'get-*,scan' --goroutines 2",
-		GroupID:     groupOther,
+		GroupID:     app.GroupOther,
 		Args:        cobra.MaximumNArgs(1),
-		Annotations: exitStatus("0 done, 1 could not read or write, 2 usage, 3 damage met or an answer was wrong, 4 there is\nno record."),
+		Annotations: app.ExitStatus("0 done, 1 could not read or write, 2 usage, 3 damage met or an answer was wrong, 4 there is\nno record."),
 
-		ValidArgsFunction: completeDirs,
+		ValidArgsFunction: app.CompleteDirs,
 		RunE:              func(cmd *cobra.Command, args []string) error { return opts.run(cmd.Context(), args) },
 	}
 	flags := cmd.Flags()
 	flags.BoolVar(&opts.synthetic, "synthetic", false, "measure a log that is made for it")
 	flags.StringVar(&opts.only, "only", "", "run only the `NAMES` given, parted by commas, which may have a *")
 	flags.DurationVar(&opts.time, "time", opts.time, "how long each of them runs")
-	addCountFlag(cmd, &opts.goroutines, "goroutines", "", "how many look up or append at once")
-	addCountFlag(cmd, &opts.sample, "sample", "", "how many records are drawn to be looked up")
+	app.AddCountFlag(cmd, &opts.goroutines, "goroutines", "", "how many look up or append at once")
+	app.AddCountFlag(cmd, &opts.sample, "sample", "", "how many records are drawn to be looked up")
 	flags.Uint64Var(&opts.seed, "seed", opts.seed, "the same seed draws the same records")
 	flags.StringVar(&opts.scratch, "scratch", "", "a `DIR` for logs that are made (default the system's for temporary files)")
 	flags.StringVar(&opts.html, "html", "", "write a page with a table and pictures to `FILE`, which must not exist")
-	addCountFlag(cmd, &opts.records, "records", "", "of a synthetic log, its records")
-	addCountFlag(cmd, &opts.batch, "batch", "", "of a synthetic log, records in a batch")
-	addCountFlag(cmd, &opts.keyBytes, "key-bytes", "", "of a synthetic log, bytes of a key")
-	addCountFlag(cmd, &opts.valueBytes, "value-bytes", "", "of a synthetic log, bytes of a value")
-	flags.Var((*sizeFlag)(&opts.segmentBytes), "segment-bytes", "of a synthetic log, the size of a segment")
-	completeFlag(cmd, "only", bench.Names()...)
+	app.AddCountFlag(cmd, &opts.records, "records", "", "of a synthetic log, its records")
+	app.AddCountFlag(cmd, &opts.batch, "batch", "", "of a synthetic log, records in a batch")
+	app.AddCountFlag(cmd, &opts.keyBytes, "key-bytes", "", "of a synthetic log, bytes of a key")
+	app.AddCountFlag(cmd, &opts.valueBytes, "value-bytes", "", "of a synthetic log, bytes of a value")
+	flags.Var((*app.SizeFlag)(&opts.segmentBytes), "segment-bytes", "of a synthetic log, the size of a segment")
+	app.CompleteFlag(cmd, "only", bench.Names()...)
 	for _, name := range []string{"time", "seed", "segment-bytes"} {
-		completeFlag(cmd, name)
+		app.CompleteFlag(cmd, name)
 	}
 	return cmd
 }
@@ -76,7 +77,7 @@ func benchWork() string {
 }
 
 type benchOptions struct {
-	app                                  *App
+	app                                  *app.App
 	synthetic                            bool
 	only, scratch, html                  string
 	time                                 time.Duration
@@ -123,7 +124,7 @@ func (o *benchOptions) run(ctx context.Context, args []string) (err error) {
 	}
 	bounds := log.Offsets()
 	p := bench.Page{
-		Log:     fmt.Sprintf("%s: offsets [%d, %d), %s", what, bounds.Start, bounds.End, sizeText(size)),
+		Log:     fmt.Sprintf("%s: offsets [%d, %d), %s", what, bounds.Start, bounds.End, app.SizeText(size)),
 		Machine: fmt.Sprintf("%s/%s, %d CPUs, %s", runtime.GOOS, runtime.GOARCH, runtime.GOMAXPROCS(0), runtime.Version()),
 		Date:    o.app.Now(), Command: o.command(what), Clock: bench.Clock(),
 	}
@@ -151,7 +152,7 @@ func (o *benchOptions) makesLogs() bool {
 
 func (o *benchOptions) check(args []string) error {
 	if o.synthetic == (len(args) == 1) {
-		return UsageErrorf("want either DIR or --synthetic")
+		return app.UsageErrorf("want either DIR or --synthetic")
 	}
 	const most = 1 << 30
 	for _, f := range []struct {
@@ -160,15 +161,15 @@ func (o *benchOptions) check(args []string) error {
 	}{{"goroutines", o.goroutines, 4096}, {"sample", o.sample, 1 << 24}, {"batch", o.batch, 1 << 20},
 		{"key-bytes", o.keyBytes, 1 << 20}, {"value-bytes", o.valueBytes, 1 << 20}, {"batch times key and value", o.batch * (o.keyBytes + o.valueBytes), most}} {
 		if f.n > f.limit {
-			return UsageErrorf("%s: %d, want %d or less", f.name, f.n, f.limit)
+			return app.UsageErrorf("%s: %d, want %d or less", f.name, f.n, f.limit)
 		}
 	}
 	if o.time < time.Millisecond {
-		return UsageErrorf("--time %v: want a millisecond or more", o.time)
+		return app.UsageErrorf("--time %v: want a millisecond or more", o.time)
 	}
 	for _, pattern := range o.patterns() {
 		if _, err := path.Match(pattern, ""); err != nil || !matchesAny(pattern) {
-			return UsageErrorf("--only %s: no workload has that name; there are %s", pattern, strings.Join(bench.Names(), ", "))
+			return app.UsageErrorf("--only %s: no workload has that name; there are %s", pattern, strings.Join(bench.Names(), ", "))
 		}
 	}
 	return nil
@@ -216,10 +217,10 @@ func (o *benchOptions) make(ctx context.Context) (string, error) {
 		err = errors.Join(err, os.RemoveAll(dir))
 		var option *seglog.OptionError
 		if errors.As(err, &option) && option.Field == "SegmentBytes" {
-			return "", UsageErrorf("--segment-bytes is %s, want %s", option.Value, option.Want)
+			return "", app.UsageErrorf("--segment-bytes is %s, want %s", option.Value, option.Want)
 		}
 		if errors.Is(err, seglog.ErrSetTooLarge) {
-			return "", UsageErrorf("--segment-bytes %d: a batch of %d records is larger; want larger segments or a lower --batch", o.segmentBytes, o.batch)
+			return "", app.UsageErrorf("--segment-bytes %d: a batch of %d records is larger; want larger segments or a lower --batch", o.segmentBytes, o.batch)
 		}
 		return "", err
 	}
@@ -229,7 +230,7 @@ func (o *benchOptions) make(ctx context.Context) (string, error) {
 func (o *benchOptions) measure(ctx context.Context, log *seglog.Log, p *bench.Page) error {
 	note := ""
 	say := func(s string) {
-		if o.app.StderrTerminal && !o.app.quiet {
+		if o.app.StderrTerminal && !o.app.Quiet {
 			fmt.Fprintf(o.app.Stderr, "\r\x1b[K%s", s)
 			note = s
 		}
@@ -244,9 +245,9 @@ func (o *benchOptions) measure(ctx context.Context, log *seglog.Log, p *bench.Pa
 	}
 	switch {
 	case errors.Is(err, bench.ErrEmpty):
-		return NotFoundf("%s: %v", log.Dir(), err)
+		return app.NotFoundf("%s: %v", log.Dir(), err)
 	case errors.Is(err, bench.ErrWrong):
-		return Hint(Damagef("%v", err), "logtool verify "+log.Dir())
+		return app.Hint(app.Damagef("%v", err), "logtool verify "+log.Dir())
 	}
 	return err
 }
@@ -292,8 +293,8 @@ func (o *benchOptions) showText(p *bench.Page) error {
 	if err := out.Linef(""); err != nil { // it keeps that of the lines before
 		return err
 	}
-	t := out.Table(Left("work"), Right("per second"), Right("records/s"), Right("MB/s"), Right("mean"), Right("p50"), Right("p90"),
-		Right("p99"), Right("p99.9"), Right("max"))
+	t := out.Table(app.Left("work"), app.Right("per second"), app.Right("records/s"), app.Right("MB/s"), app.Right("mean"), app.Right("p50"), app.Right("p90"),
+		app.Right("p99"), app.Right("p99.9"), app.Right("max"))
 	for i := range p.Results {
 		r := &p.Results[i]
 		if r.NotPossible != "" {

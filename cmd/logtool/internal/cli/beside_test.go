@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/vfs"
@@ -72,7 +73,7 @@ func TestCommandsMissNothingBesideACompaction(t *testing.T) {
 				})
 				args := strings.Fields(command)
 				args[len(args)-1] = strings.ReplaceAll(args[len(args)-1], ".", " ")
-				r := runIn(t, Env{FS: fsys}, append(args, dir)...)
+				r := runIn(t, app.Env{FS: fsys}, append(args, dir)...)
 				require.Zero(t, r.status, fmt.Sprint("call ", n, ": ", r.stderr))
 				check(t, r.stdout, kept)
 				testkit.CloseLog(t, c.Log)

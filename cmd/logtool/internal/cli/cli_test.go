@@ -20,6 +20,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/interrupt"
 	"github.com/seglog/seglog/record"
 )
@@ -34,7 +35,7 @@ func TestMain(m *testing.M) {
 	testscript.Main(m, map[string]func(){
 		"logtool": func() {
 			ctx, stop := interrupt.WithSignals(context.Background())
-			status := Run(ctx, withScriptClock(System()), os.Args[1:])
+			status := Run(ctx, withScriptClock(app.System()), os.Args[1:])
 			stop()
 			if name := os.Getenv(statusFile); name != "" {
 				if err := os.WriteFile(name, []byte(strconv.Itoa(status)), 0o666); err != nil {
@@ -332,14 +333,14 @@ type result struct {
 // run runs the tool in this process, for tests that a script is too slow for.
 func run(t *testing.T, args ...string) result {
 	t.Helper()
-	return runIn(t, Env{}, args...)
+	return runIn(t, app.Env{}, args...)
 }
 
 // runIn is run in an environment; what is missing in env is filled in.
-func runIn(t *testing.T, env Env, args ...string) result {
+func runIn(t *testing.T, env app.Env, args ...string) result {
 	t.Helper()
 	var stdout, stderr bytes.Buffer
-	sys := System()
+	sys := app.System()
 	if env.Stdin == nil {
 		env.Stdin = strings.NewReader("")
 	}

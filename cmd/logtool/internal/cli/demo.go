@@ -13,11 +13,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/record"
 )
 
-func newDemoCommand(app *App) *cobra.Command {
-	demo := demo{app: app}
+func newDemoCommand(a *app.App) *cobra.Command {
+	demo := demo{app: a}
 	return &cobra.Command{
 		Use:   "demo [DIR]",
 		Short: "make a small log and look into it",
@@ -26,10 +27,10 @@ func newDemoCommand(app *App) *cobra.Command {
 The log is made in DIR, which must be empty or not exist yet, and stays there. Without
 DIR it is made in a new temporary directory.`,
 		Example:           "  logtool demo\n  logtool demo /tmp/demo",
-		GroupID:           groupOther,
+		GroupID:           app.GroupOther,
 		Args:              cobra.MaximumNArgs(1),
-		ValidArgsFunction: completeDirs,
-		Annotations:       exitStatus("0 done, 1 could not write."),
+		ValidArgsFunction: app.CompleteDirs,
+		Annotations:       app.ExitStatus("0 done, 1 could not write."),
 		RunE:              func(cmd *cobra.Command, args []string) error { return demo.run(cmd.Context(), args) },
 	}
 }
@@ -37,7 +38,7 @@ DIR it is made in a new temporary directory.`,
 // demo is the first thing that many will see of the project: it says what it does
 // and shows nothing that a reader could not do himself.
 type demo struct {
-	app *App
+	app *app.App
 	dir string // of the log
 }
 
@@ -98,7 +99,7 @@ func (d *demo) root(args []string) (string, error) {
 	case err != nil:
 		return "", err
 	case len(entries) > 0:
-		return "", Hint(fmt.Errorf("%s is not empty", args[0]), "logtool demo, which takes a new directory")
+		return "", app.Hint(fmt.Errorf("%s is not empty", args[0]), "logtool demo, which takes a new directory")
 	}
 	return args[0], nil
 }
@@ -111,7 +112,7 @@ func (d *demo) write(ctx context.Context) error {
 	}
 	var builder record.Builder
 	for from := 0; from < demoRecords && err == nil; from += demoBatch {
-		if err = interrupted(ctx); err != nil {
+		if err = app.Interrupted(ctx); err != nil {
 			break
 		}
 		part := demoRecords / len(demoCodecs)
@@ -165,7 +166,7 @@ func (d *demo) show(ctx context.Context, what string, args []string) error {
 	d.sayf("")
 	d.sayf("%s", what)
 	d.sayf("")
-	d.sayf("%s", d.app.Out.Paint(Head, "$ logtool"+commandLine(args)))
+	d.sayf("%s", d.app.Out.Paint(app.Head, "$ logtool"+commandLine(args)))
 	if d.app.Out.JSON() {
 		args = append(args, "-o", "json")
 		if args[0] == "cat" {
@@ -177,11 +178,11 @@ func (d *demo) show(ctx context.Context, what string, args []string) error {
 	}
 	env := d.app.Env
 	env.Stdout, env.StdoutTerminal = d.app.Out, false
-	if d.app.Out.color {
+	if d.app.Out.Color {
 		args = append(args, "--color", "always")
 	}
-	if status := Run(ctx, env, args); status != statusOK {
-		if err := interrupted(ctx); err != nil {
+	if status := Run(ctx, env, args); status != app.StatusOK {
+		if err := app.Interrupted(ctx); err != nil {
 			return err
 		}
 		return fmt.Errorf("logtool%s: exit status %d", commandLine(args), status)

@@ -10,6 +10,7 @@ import (
 	"flag"
 	"fmt"
 	"hash/crc32"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -21,6 +22,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/vfs"
@@ -273,7 +275,7 @@ func TestDumpOfARangeReadsLittle(t *testing.T) {
 	ofLog := int64(0)
 	dump := func(args ...string) (result, int64) {
 		fs := &countingFS{FS: vfs.OS}
-		r := runIn(t, Env{FS: fs}, append([]string{"dump", path}, args...)...)
+		r := runIn(t, app.Env{FS: fs}, append([]string{"dump", path}, args...)...)
 		ofLog = fs.ofLogs.Load()
 		return r, fs.read.Load()
 	}
@@ -287,7 +289,7 @@ func TestDumpOfARangeReadsLittle(t *testing.T) {
 
 	for _, args := range [][]string{{"--offset", "15003"}, {"--time", "15004"}} {
 		fs := &countingFS{FS: vfs.OS}
-		r := runIn(t, Env{FS: fs}, append([]string{"lookup", dir}, args...)...)
+		r := runIn(t, app.Env{FS: fs}, append([]string{"lookup", dir}, args...)...)
 		require.Zero(t, r.status, r.stderr)
 		require.Contains(t, r.stdout, "15003")
 		require.Less(t, fs.ofLogs.Load(), int64(96<<10), "one read, after those that opening takes")
@@ -335,7 +337,7 @@ func TestDumpStreams(t *testing.T) {
 	for _, args := range [][]string{{"--records"}, {"--records", "-o", "json"}, {"--kafka", "--records"}} {
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
-		r := runIn(t, Env{Stdout: discard{}}, append([]string{"dump", path}, args...)...)
+		r := runIn(t, app.Env{Stdout: io.Discard}, append([]string{"dump", path}, args...)...)
 		runtime.ReadMemStats(&after)
 		require.Zero(t, r.status, r.stderr)
 		require.Less(t, after.TotalAlloc-before.TotalAlloc, uint64(20<<20), "%v: all there is takes 25 MiB", args)
@@ -361,7 +363,7 @@ func TestDumpBeginsAtOnceAndHoldsOneBatch(t *testing.T) {
 		first := &firstWrite{fs: fs}
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
-		r := runIn(t, Env{FS: fs, Stdout: first}, append([]string{"dump", path}, args...)...)
+		r := runIn(t, app.Env{FS: fs, Stdout: first}, append([]string{"dump", path}, args...)...)
 		runtime.ReadMemStats(&after)
 		require.Zero(t, r.status, r.stderr)
 		if args == nil || args[0] != "--kafka" { // which is buffered as Kafka's is

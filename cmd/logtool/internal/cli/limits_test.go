@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
@@ -34,13 +34,13 @@ func TestInputWithoutEndIsRefusedAtItsLimit(t *testing.T) {
 		{256 << 10, "longer than 256 KiB", []string{"offsets", "reset", dir, "--from-file", "-"}},
 		{1 << 20, "--max-line", []string{"append", dir, "--create", "--max-line", "1MiB"}},
 		{10 << 20, "--max-line", []string{"append", dir, "--input", "json", "--max-line", "10MiB"}},
-		{defaultMaxLine, "the limit is 128.0 MiB", []string{"append", dir}},
+		{128 << 20, "the limit is 128.0 MiB", []string{"append", dir}},
 	} {
 		var in endless
-		r := runIn(t, Env{Stdin: &in}, c.args...)
+		r := runIn(t, app.Env{Stdin: &in}, c.args...)
 		require.NotZero(t, r.status)
 		require.Contains(t, r.stderr, c.says)
-		require.InDelta(t, c.limit, in.read.Load(), lineBuffer)
+		require.InDelta(t, c.limit, in.read.Load(), app.LineBuffer)
 	}
 }
 
@@ -48,8 +48,8 @@ func TestAMessageDoesNotRepeatLongInput(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "log")
 	for _, format := range []string{`{"%s":1}`, `{"type":"%s"}`, `{"time":"%s"}`, `{"headers":[{"%s":1}]}`} {
 		in := strings.NewReader(fmt.Sprintf(format, strings.Repeat("x", 1<<20)))
-		r := runIn(t, Env{Stdin: in}, "append", dir, "--create", "--input", "json")
-		require.Equal(t, statusUsage, r.status)
+		r := runIn(t, app.Env{Stdin: in}, "append", dir, "--create", "--input", "json")
+		require.Equal(t, app.StatusUsage, r.status)
 		require.Less(t, len(r.stderr), 2200)
 	}
 }
@@ -62,16 +62,7 @@ func (forbidden) Stat(name string) (fs.FileInfo, error) {
 }
 
 func TestALogThatMayNotBeReadIsNotToBeCreated(t *testing.T) {
-	r := runIn(t, Env{FS: forbidden{vfs.OS}}, "append", t.TempDir())
+	r := runIn(t, app.Env{FS: forbidden{vfs.OS}}, "append", t.TempDir())
 	require.Contains(t, r.stderr, "try: run as a user who may do that")
 	require.NotContains(t, r.stderr, "--create")
-}
-
-func TestOffsetsOfMissingPartitionsCostNoLookAtTheDisk(t *testing.T) {
-	logs := lookLogs{app: newApp(System())}
-	require.Zero(t, testing.AllocsPerRun(10, func() {
-		if _, err := logs.Partition("gone", 7); err != seglog.ErrNoPartition {
-			t.Error(err)
-		}
-	}))
 }

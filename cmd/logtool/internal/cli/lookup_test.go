@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/internal/testkit/effort"
 )
 
@@ -74,13 +75,13 @@ func TestLookupFindsWhatTheLibraryFinds(t *testing.T) {
 			var gap *seglog.GapError
 			switch {
 			case err == nil:
-				require.Equal(t, statusOK, r.status, what)
+				require.Equal(t, app.StatusOK, r.status, what)
 				require.True(t, l.Found)
 				step, found := l.last()
 				require.Equal(t, "found", step)
 				require.Equal(t, rec.Offset, found, what)
 			case errors.As(err, &gap):
-				require.Equal(t, statusNotFound, r.status, what)
+				require.Equal(t, app.StatusNotFound, r.status, what)
 				require.False(t, l.Found)
 				if strings.Contains(r.stderr, "the next one is at") {
 					require.Contains(t, r.stderr, fmt.Sprintf("the next one is at %d", gap.Next), what)
@@ -110,10 +111,10 @@ func TestLookupByTimeFindsWhatTheLibraryFinds(t *testing.T) {
 			at, found, err := log.OffsetForTime(timestamp)
 			require.NoError(t, err)
 			if !found {
-				require.Equal(t, statusNotFound, r.status, what)
+				require.Equal(t, app.StatusNotFound, r.status, what)
 				continue
 			}
-			require.Equal(t, statusOK, r.status, "%s: %s", what, r.stderr)
+			require.Equal(t, app.StatusOK, r.status, "%s: %s", what, r.stderr)
 			_, offset := l.last()
 			require.Equal(t, at.Offset, offset, what)
 		}

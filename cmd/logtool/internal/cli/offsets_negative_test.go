@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/offsetslog"
 )
@@ -28,6 +29,6 @@ func TestANegativeCommitIsListedAndNotExported(t *testing.T) {
 	exported := run(t, "offsets", "export", path)
 	require.Equal(t, "orders,1,0\n", exported.stdout)
 	require.Contains(t, exported.stderr, "orders-0")
-	imported := runIn(t, Env{Stdin: strings.NewReader(exported.stdout)}, "offsets", "import", path, "-", "--group", "copy", "--yes")
+	imported := runIn(t, app.Env{Stdin: strings.NewReader(exported.stdout)}, "offsets", "import", path, "-", "--group", "copy", "--yes")
 	require.Zero(t, imported.status, imported.stderr)
 }

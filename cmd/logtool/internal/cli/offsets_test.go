@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/offsetslog"
 )
@@ -40,10 +41,10 @@ func TestOffsetsAreDeletedWhenAPersonSaysYes(t *testing.T) {
 	} {
 		command := append([]string{"offsets", "delete", path}, strings.Fields(args)...)
 		for _, answer := range []string{"", "\n", "no\n"} {
-			r := runIn(t, Env{Stdin: strings.NewReader(answer), StdinTerminal: true}, command...)
+			r := runIn(t, app.Env{Stdin: strings.NewReader(answer), StdinTerminal: true}, command...)
 			require.Equal(t, result{"", question + "logtool: not confirmed: nothing was deleted\n", 1}, r)
 		}
-		r := runIn(t, Env{Stdin: strings.NewReader("y\n"), StdinTerminal: true}, append([]string{"offsets", "delete", offsetsOf(t)}, strings.Fields(args)...)...)
+		r := runIn(t, app.Env{Stdin: strings.NewReader("y\n"), StdinTerminal: true}, append([]string{"offsets", "delete", offsetsOf(t)}, strings.Fields(args)...)...)
 		require.Equal(t, 0, r.status, r.stderr)
 		require.Contains(t, r.stdout, "deleted ")
 	}
@@ -80,25 +81,6 @@ func TestDurationsOfResets(t *testing.T) {
 	}
 }
 
-// Row 415
-func TestTimesOfResets(t *testing.T) {
-	now := time.Date(2026, 9, 2, 0, 0, 0, 0, time.UTC)
-	for s, want := range map[string]string{
-		"2026-09-01T10:00:00.250":       "2026-09-01T10:00:00.25Z",
-		"2026-09-01T10:00:00":           "2026-09-01T10:00:00Z",
-		"2026-09-01T10:00:00.000Z":      "2026-09-01T10:00:00Z",
-		"2026-09-01T10:00:00.000+02":    "2026-09-01T08:00:00Z",
-		"2026-09-01T10:00:00.000+0230":  "2026-09-01T07:30:00Z",
-		"2026-09-01T10:00:00.000-02:30": "2026-09-01T12:30:00Z",
-		"2026-09-01":                    "2026-09-01T00:00:00Z",
-		"-2h":                           "2026-09-01T22:00:00Z",
-	} {
-		ms, err := parseTime(s, now)
-		require.NoError(t, err, s)
-		require.Equal(t, want, time.UnixMilli(ms).UTC().Format(time.RFC3339Nano), s)
-	}
-}
-
 // K077: what nobody can decode is shown as it is, with its kind.
 func TestOffsetsDumpShowsEveryKindOfRecord(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), offsetslog.Topic+"-0")
@@ -115,7 +97,7 @@ func TestOffsetsDumpShowsEveryKindOfRecord(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, log.Close())
 	r := run(t, "offsets", "dump", dir, "-o", "json")
-	require.Equal(t, statusDamage, r.status, "two cannot be decoded")
+	require.Equal(t, app.StatusDamage, r.status, "two cannot be decoded")
 	lines := strings.Split(strings.TrimSpace(r.stdout), "\n")
 	require.Len(t, lines, 5)
 	for i, want := range []string{
@@ -128,7 +110,7 @@ func TestOffsetsDumpShowsEveryKindOfRecord(t *testing.T) {
 		require.Contains(t, lines[i], want)
 	}
 	r = run(t, "offsets", "dump", dir)
-	require.Equal(t, statusDamage, r.status)
+	require.Equal(t, app.StatusDamage, r.status)
 	require.Empty(t, r.stdout)
 	require.Contains(t, r.stderr, "offset 3: key: ")
 	require.Contains(t, r.stderr, "offset 4: offset commit value: ")

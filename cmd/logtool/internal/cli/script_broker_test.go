@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/internal/testkit/brokerdir"
 )
 
@@ -44,7 +45,7 @@ func scriptHang(ts *testscript.TestScript, _ bool, args []string) {
 }
 
 // withScriptClock stops the clock of a script's logtool at $NOW, if that is set.
-func withScriptClock(env Env) Env {
+func withScriptClock(env app.Env) app.Env {
 	if now, err := time.Parse(time.RFC3339, env.Getenv("NOW")); err == nil {
 		env.Now = func() time.Time { return now }
 	}
@@ -70,7 +71,7 @@ func TestTheTasksOfTheManualAreInTheirScript(t *testing.T) {
 func TestEveryCommandThatChangesSomethingIsConfirmedAlike(t *testing.T) {
 	for _, name := range []string{"append", "compact", "trim", "reindex", "recover", "repair", "transactions",
 		"offsets set", "offsets reset", "offsets import", "offsets delete"} {
-		cmd, _, err := NewRoot(System()).Find(strings.Fields(name))
+		cmd, _, err := NewRoot(app.System()).Find(strings.Fields(name))
 		require.NoError(t, err)
 		require.NotNil(t, cmd.Flag("dry-run"), name)
 		require.NotNil(t, cmd.Flag("yes"), name)

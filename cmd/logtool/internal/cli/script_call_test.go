@@ -12,9 +12,11 @@ import (
 	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
+	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/internal/vfs"
-	"github.com/stretchr/testify/require"
 )
 
 // scriptDir returns the folder of the scripts. To start 800 processes takes longer than all
@@ -62,7 +64,7 @@ func scriptCall(ts *testscript.TestScript, fails bool, args []string) {
 	ts.Check(os.Chdir(ts.MkAbs(".")))
 	defer os.Chdir(before)
 
-	env := Env{Stdin: strings.NewReader(""), Stdout: ts.Stdout(), Stderr: ts.Stderr(), Getenv: ts.Getenv, Now: time.Now, FS: vfs.OS}
+	env := app.Env{Stdin: strings.NewReader(""), Stdout: ts.Stdout(), Stderr: ts.Stderr(), Getenv: ts.Getenv, Now: time.Now, FS: vfs.OS}
 	status := Run(context.Background(), withScriptClock(env), append([]string{}, args...))
 	ts.Check(os.WriteFile(ts.Getenv(statusFile), []byte(strconv.Itoa(status)), 0o666))
 	if fails != (status != 0) {

@@ -8,16 +8,14 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/internal/testkit/brokerdir"
-	"github.com/seglog/seglog/server"
 	"github.com/seglog/seglog/server/servertest"
 )
 
@@ -26,7 +24,7 @@ func serveOnce(t *testing.T, args ...string) result {
 	ctx, stop := context.WithCancel(t.Context())
 	stop()
 	var stdout, stderr bytes.Buffer
-	env := System()
+	env := app.System()
 	env.Stdout, env.Stderr = &stdout, &stderr
 	status := Run(ctx, env, append([]string{"serve"}, args...))
 	return result{stdout.String(), stderr.String(), status}
@@ -121,23 +119,5 @@ func TestServeLogsOnlyJSON(t *testing.T) {
 			levels = append(levels, record.Level)
 		}
 		require.Contains(t, levels, level)
-	}
-}
-
-func TestServeTunesItsLoopbackListener(t *testing.T) {
-	l, err := new(serve).bind(server.Listener{Address: "127.0.0.1:0"}, server.Options{})
-	require.NoError(t, err)
-	defer l.Close()
-	client, err := net.Dial("tcp", l.Addr().String())
-	require.NoError(t, err)
-	defer client.Close()
-	accepted, err := l.Accept()
-	require.NoError(t, err)
-	defer accepted.Close()
-	if runtime.GOOS == "linux" { // elsewhere the listener only has to work
-		size, lowWater := testkit.ReceiveBuffer(t, accepted.(*net.TCPConn))
-		require.GreaterOrEqual(t, size, 1<<20)
-		require.Equal(t, 1, lowWater, "a small request must wake the reader")
-		require.Equal(t, "reno", testkit.CongestionControl(t, accepted.(*net.TCPConn)))
 	}
 }

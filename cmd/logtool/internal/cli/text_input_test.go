@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/txn"
 )
@@ -113,7 +114,7 @@ func TestNamesStayTextInEveryOutput(t *testing.T) {
 		if args[0] == "__complete" {
 			args = append(args, "--group", "")
 		}
-		got := runIn(t, Env{StdoutTerminal: args[0] != "report", Getenv: func(string) string { return "dumb" }}, args...)
+		got := runIn(t, app.Env{StdoutTerminal: args[0] != "report", Getenv: func(string) string { return "dumb" }}, args...)
 		require.Zero(t, got.status, "%s: %s", line, got.stderr)
 		require.False(t, strings.ContainsFunc(got.stdout+got.stderr, func(r rune) bool {
 			return r != '\n' && r != '\t' && unicode.In(r, unicode.Cc, unicode.Bidi_Control)
@@ -122,15 +123,48 @@ func TestNamesStayTextInEveryOutput(t *testing.T) {
 
 	exported, other := run(t, "offsets", "export", path).stdout, withNames(nil)
 	require.Contains(t, exported, "'=1+2,t,0,0\n")
-	got := runIn(t, Env{Stdin: strings.NewReader(exported)}, "offsets", "import", other, "-", "--yes")
+	got := runIn(t, app.Env{Stdin: strings.NewReader(exported)}, "offsets", "import", other, "-", "--yes")
 	require.Zero(t, got.status, got.stderr)
 	require.Equal(t, run(t, "offsets", "groups", path).stdout, run(t, "offsets", "groups", other).stdout)
 }
 
 func TestSpacesAroundAPasswordGetAWarning(t *testing.T) {
 	for text, warns := range map[string]bool{"secret \n": true, "two words\r\n": false} {
-		got := runIn(t, Env{Stdin: strings.NewReader(text)}, "users", "add", filepath.Join(t.TempDir(), "users.json"), "shop")
+		got := runIn(t, app.Env{Stdin: strings.NewReader(text)}, "users", "add", filepath.Join(t.TempDir(), "users.json"), "shop")
 		require.Zero(t, got.status, got.stderr)
 		require.Equal(t, warns, strings.Contains(got.stderr, "white space"), "%q", text)
+	}
+}
+
+// What is said of files has in it what they hold and what they are called.
+func TestNoCommandPassesControlCharactersOfFilesOn(t *testing.T) {
+	root := t.TempDir()
+	dir := filepath.Join(root, "orders-0")
+	l, err := seglog.Open(dir, seglog.Options{})
+	require.NoError(t, err)
+	require.NoError(t, l.Close())
+	require.Zero(t, appendStdin(t, "a line\n", dir).status)
+	evil := "\x1b[31mred\a\r"
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "partition.metadata"), []byte("version: "+evil+"\n0\n"), 0o644))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "leader-epoch-checkpoint"), []byte(evil+"\n"), 0o644))
+	require.NoError(t, os.WriteFile(filepath.Join(root, "recovery-point-offset-checkpoint"), []byte("0\n1\n"+evil+" 0 1\n"), 0o644))
+	foreign := filepath.Join(root, "foreign")
+	require.NoError(t, os.Mkdir(foreign, 0o755))
+	for _, in := range []string{root, dir, foreign} {
+		_ = os.WriteFile(filepath.Join(in, evil+".log"), nil, 0o644) // not a name everywhere
+		_ = os.Mkdir(filepath.Join(in, evil+"-0"), 0o755)
+	}
+	for _, args := range [][]string{
+		{"verify", dir}, {"verify", root}, {"ls", dir}, {"ls", root}, {"stat", dir}, {"stat", root}, {"stat", dir, "-o", "json"},
+		{"verify", dir, "-o", "json"}, {"repair", dir}, {"append", foreign}, {"verify", foreign}, {"cat", dir + evil},
+		{"dump", filepath.Join(dir, "partition.metadata")}, {"dump", filepath.Join(dir, "leader-epoch-checkpoint")}, {"dump", filepath.Join(dir, evil+".log")},
+		{"dump", filepath.Join(root, "recovery-point-offset-checkpoint")}, {"recover", dir, filepath.Join(root, "copy")}, {evil}, {"ls", "--" + evil}, {"append", dir, "-v"},
+	} {
+		got := runIn(t, app.Env{Stdin: strings.NewReader("")}, args...)
+		for _, text := range []string{got.stdout, got.stderr} {
+			require.NotContains(t, text, "\x1b", "%q", args)
+			require.NotContains(t, text, "\a", "%q", args)
+			require.NotContains(t, text, "\r", "%q", args)
+		}
 	}
 }

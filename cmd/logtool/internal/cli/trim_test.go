@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
@@ -39,7 +40,7 @@ func trimmable(t *testing.T) string {
 func TestTrimAsksAPersonAndTakesOnlyYesForYes(t *testing.T) {
 	dir := trimmable(t)
 	for _, answer := range []string{"", "\n", "n\n", "yesterday\n", "no"} {
-		r := runIn(t, Env{Stdin: strings.NewReader(answer), StdinTerminal: true, Now: time.Now}, "trim", dir, "--before", "25")
+		r := runIn(t, app.Env{Stdin: strings.NewReader(answer), StdinTerminal: true, Now: time.Now}, "trim", dir, "--before", "25")
 		require.Equal(t, 1, r.status)
 		require.Empty(t, r.stdout)
 		require.Equal(t, "delete 2 segments, 1.5 KiB, and every record below offset 25? [y/N] "+
@@ -48,13 +49,13 @@ func TestTrimAsksAPersonAndTakesOnlyYesForYes(t *testing.T) {
 	}
 	for _, answer := range []string{"y\n", "Yes\n"} {
 		dir := trimmable(t)
-		r := runIn(t, Env{Stdin: strings.NewReader(answer), StdinTerminal: true, Now: time.Now}, "trim", dir, "--before", "25")
+		r := runIn(t, app.Env{Stdin: strings.NewReader(answer), StdinTerminal: true, Now: time.Now}, "trim", dir, "--before", "25")
 		require.Equal(t, 0, r.status, r.stderr)
 		require.Contains(t, r.stdout, "start offset is now 25\n")
 		require.NoFileExists(t, filepath.Join(dir, "00000000000000000000.log"))
 	}
 	// Nothing to do is no reason to ask.
-	r := runIn(t, Env{StdinTerminal: true, Now: time.Now}, "trim", dir, "--before", "0")
+	r := runIn(t, app.Env{StdinTerminal: true, Now: time.Now}, "trim", dir, "--before", "0")
 	require.Equal(t, result{"no segment to delete\nstart offset is now 0\n", "", 0}, r)
 }
 
@@ -72,7 +73,7 @@ func TestATrimDoesWhatItsDryRunSays(t *testing.T) {
 				{"--keep-size", fmt.Sprint(1 + random.IntN(6000))},
 			}[random.IntN(3)]
 			args = append([]string{"trim", dir}, args...)
-			env := Env{Now: time.Now}
+			env := app.Env{Now: time.Now}
 			dry := runIn(t, env, append(args, "--dry-run")...)
 			done := runIn(t, env, append(args, "--yes")...)
 			require.Equal(t, 0, done.status, done.stderr)
@@ -102,13 +103,13 @@ func TestTrimTellsOfATimeInTheFuture(t *testing.T) {
 	}
 	require.NoError(t, log.Close())
 	for _, how := range []string{"--dry-run", "--yes"} {
-		r := runIn(t, Env{Now: time.Now}, "trim", dir, "--older-than", "12h", how)
+		r := runIn(t, app.Env{Now: time.Now}, "trim", dir, "--older-than", "12h", how)
 		require.Zero(t, r.status, r.stderr)
 		require.Contains(t, r.stdout, "delete")
 		require.Contains(t, r.stdout, "10")
 		require.Equal(t, fmt.Sprintf("logtool: warning: 00000000000000000010 stays, and all behind it: held by a future time at offset 15, %d-01-02T03:04:05Z\n", now.Year()+10), r.stderr)
 	}
-	require.Empty(t, runIn(t, Env{Now: time.Now}, "trim", dir, "--keep-size", "1", "--dry-run").stderr)
+	require.Empty(t, runIn(t, app.Env{Now: time.Now}, "trim", dir, "--keep-size", "1", "--dry-run").stderr)
 }
 
 // fullDisk says that it has no space, and notes what the tool removes by itself.
@@ -130,9 +131,9 @@ func TestTrimOnAFullDiskRemovesBeforeItOpens(t *testing.T) {
 		var results []result
 		for _, fsys := range []vfs.FS{vfs.OS, fullDisk{vfs.OS, &removed}} {
 			dir := trimmable(t)
-			r := runIn(t, Env{FS: fsys, Now: time.Now}, append([]string{"trim", dir, "--yes"}, limit...)...)
+			r := runIn(t, app.Env{FS: fsys, Now: time.Now}, append([]string{"trim", dir, "--yes"}, limit...)...)
 			require.Zero(t, r.status, r.stderr)
-			results = append(results, r, run(t, "verify", dir), run(t, "cat", dir), runIn(t, Env{Stdin: strings.NewReader("x")}, "append", dir))
+			results = append(results, r, run(t, "verify", dir), run(t, "cat", dir), runIn(t, app.Env{Stdin: strings.NewReader("x")}, "append", dir))
 		}
 		require.Equal(t, results[:4], results[4:], "%v", limit)
 		require.Contains(t, removed, "00000000000000000000.log")

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/internal/testkit/pki"
 	"github.com/seglog/seglog/server/access"
 )
@@ -17,7 +18,7 @@ func TestUsers(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "users.json")
 	users := func(status int, stdin, line string) string {
 		t.Helper()
-		env, words := System(), strings.Fields(line)
+		env, words := app.System(), strings.Fields(line)
 		env.Stdin, env.Stdout, env.Stderr = strings.NewReader(stdin), nil, nil
 		got := runIn(t, env, append([]string{"users", words[0], path}, words[1:]...)...)
 		require.EqualValues(t, status, got.status, got.stderr)

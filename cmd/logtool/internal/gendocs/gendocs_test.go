@@ -5,8 +5,10 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/seglog/seglog/cmd/logtool/internal/cli"
 	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/cli"
 )
 
 const docs = "../../../../docs"
@@ -32,8 +34,8 @@ func TestManualEscapesWhatTheFormatterWouldTake(t *testing.T) {
 }
 
 func TestEveryCommandHasExamplesAndStatuses(t *testing.T) {
-	for todo := documented(cli.NewRoot(cli.System())); len(todo) > 0; todo = append(todo[1:], documented(todo[0])...) {
+	for todo := documented(cli.NewRoot(app.System())); len(todo) > 0; todo = append(todo[1:], documented(todo[0])...) {
 		require.NotEmpty(t, todo[0].Example, todo[0].CommandPath())
-		require.NotEmpty(t, todo[0].Annotations[cli.ExitStatusKey], todo[0].CommandPath())
+		require.NotEmpty(t, todo[0].Annotations[app.ExitStatusKey], todo[0].CommandPath())
 	}
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/cli"
 )
 
@@ -41,7 +42,7 @@ func write(dir string) error {
 
 // pages returns all pages by their path below docs.
 func pages() map[string][]byte {
-	root := cli.NewRoot(cli.System())
+	root := cli.NewRoot(app.System())
 	pages := map[string][]byte{"logtool.md": markdown(root)}
 	addPages(pages, root)
 	return pages

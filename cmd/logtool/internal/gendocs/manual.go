@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/seglog/seglog/cmd/logtool/internal/cli"
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
 )
 
 // manual returns the manual page of a command. It has no date: the same commands
@@ -29,10 +29,10 @@ func manual(cmd *cobra.Command) []byte {
 	options(&b, "OPTIONS", cmd.LocalNonPersistentFlags())
 	options(&b, "OPTIONS OF EVERY COMMAND", cmd.Root().PersistentFlags())
 	b.WriteString(".SH EXIT STATUS\n")
-	if status := cmd.Annotations[cli.ExitStatusKey]; status != "" {
+	if status := cmd.Annotations[app.ExitStatusKey]; status != "" {
 		b.WriteString(paragraphs(status))
 	} else {
-		fmt.Fprintf(&b, ".nf\n%s.fi\n", lines(cli.ExitStatuses))
+		fmt.Fprintf(&b, ".nf\n%s.fi\n", lines(app.ExitStatuses))
 	}
 	if cmd.Example != "" {
 		fmt.Fprintf(&b, ".SH EXAMPLES\n.nf\n%s.fi\n", lines(unindented(cmd.Example)))

@@ -1,0 +1,195 @@
+package app
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/typed"
+)
+
+// OffsetFlag is a place in a log as it is written on the command line:
+//
+//	start     the log start offset
+//	end       the log end offset
+//	12345     that offset
+//	-100      the log end offset less 100, but not below the start
+//	@TIME     the first record at or after a time, see parseTime
+//
+// The zero value says nothing.
+type OffsetFlag struct {
+	Text string
+	Base OffsetBase
+	N    int64 // the offset, how far from the end, or milliseconds since 1970
+}
+
+// OffsetBase is the form in which an OffsetFlag was written.
+type OffsetBase uint8
+
+// The forms of an OffsetFlag.
+const (
+	OffsetUnset OffsetBase = iota
+	OffsetAbsolute
+	OffsetFromStart
+	OffsetFromEnd
+	OffsetAtTime
+)
+
+const offsetSyntax = "want start, end, an offset, -N from the end, or @TIME"
+
+// NewOffsetFlag returns a pflag.Value that sets f; now is for times such as -2h.
+func NewOffsetFlag(f *OffsetFlag, now func() time.Time) *offsetValue { return &offsetValue{f, now} }
+
+type offsetValue struct {
+	*OffsetFlag
+	now func() time.Time
+}
+
+func (v *offsetValue) Set(s string) error {
+	f, err := parseOffset(s, v.now())
+	if err == nil {
+		*v.OffsetFlag = f
+	}
+	return err
+}
+
+func (v *offsetValue) String() string { return v.Text }
+func (v *offsetValue) Type() string   { return "OFFSET" }
+
+func parseOffset(s string, now time.Time) (OffsetFlag, error) {
+	switch {
+	case s == "start":
+		return OffsetFlag{Text: s, Base: OffsetFromStart}, nil
+	case s == "end":
+		return OffsetFlag{Text: s, Base: OffsetFromEnd}, nil
+	case strings.HasPrefix(s, "@"):
+		ms, err := ParseTime(s[1:], now)
+		return OffsetFlag{Text: s, Base: OffsetAtTime, N: ms}, err
+	}
+	n, err := strconv.ParseInt(s, 10, 64)
+	if errors.Is(err, strconv.ErrSyntax) && s == strings.TrimSpace(s) { // only a number needs its @
+		if ms, err := ParseTime(s, now); err == nil || strings.ContainsAny(s, "/:") {
+			return OffsetFlag{Text: "@" + s, Base: OffsetAtTime, N: ms}, err
+		}
+	}
+	if err != nil || strings.HasPrefix(s, "+") || n == math.MinInt64 {
+		return OffsetFlag{}, errors.New(offsetSyntax)
+	}
+	if strings.HasPrefix(s, "-") {
+		return OffsetFlag{Text: s, Base: OffsetFromEnd, N: -n}, nil
+	}
+	return OffsetFlag{Text: s, Base: OffsetAbsolute, N: n}, nil
+}
+
+// ParseTime reads a time as milliseconds since 1970.
+func ParseTime(s string, now time.Time) (int64, error) {
+	t, err := typed.Time(s, now)
+	return t.UnixMilli(), err
+}
+
+// IsSet reports whether the flag was given.
+func (f OffsetFlag) IsSet() bool { return f.Base != OffsetUnset }
+
+// An offsetSource is what a place can be found in; *seglog.Log is one.
+type offsetSource interface {
+	Offsets() seglog.Offsets
+	OffsetForTime(timestamp int64) (seglog.TimestampOffset, bool, error)
+}
+
+// Resolve returns the offset that f means in a log. found is false for a time
+// behind the last record; the offset is the log end then. An absolute offset is
+// returned as it is, wherever the log begins and ends.
+func (f OffsetFlag) Resolve(log offsetSource) (offset int64, found bool, err error) {
+	bounds := log.Offsets()
+	switch f.Base {
+	case OffsetFromStart:
+		return bounds.Start, true, nil
+	case OffsetFromEnd:
+		// The start may be above 0 and the end below n.
+		return max(bounds.Start, bounds.End-min(f.N, bounds.End)), true, nil
+	case OffsetAtTime:
+		at, found, err := offsetAt(log, f.N)
+		if err != nil {
+			return 0, false, fmt.Errorf("find %s: %w", f.Text, err)
+		}
+		if !found {
+			return bounds.End, false, nil
+		}
+		return at.Offset, true, nil
+	default:
+		return f.N, true, nil
+	}
+}
+
+// Range is the flags --from and --to: the offsets from the one up to but without
+// the other.
+type Range struct{ From, To OffsetFlag }
+
+// AddFlags adds --from and --to to a command.
+func (r *Range) AddFlags(cmd *cobra.Command, now func() time.Time) {
+	cmd.Flags().Var(NewOffsetFlag(&r.From, now), "from", "begin there: start, end, N, -N from the end, or @TIME")
+	cmd.Flags().Var(NewOffsetFlag(&r.To, now), "to", "stop before, written as for --from")
+	CompleteFlag(cmd, "from", "start", "end")
+	CompleteFlag(cmd, "to", "start", "end")
+}
+
+// IsSet reports whether either flag was given.
+func (r *Range) IsSet() bool { return r.From.IsSet() || r.To.IsSet() }
+
+// OnlyAbsolute reports whether the flags, as far as they were given, are plain
+// offsets: they mean the same wherever the log begins and ends.
+func (r *Range) OnlyAbsolute() bool {
+	plain := func(f OffsetFlag) bool { return f.Base == OffsetUnset || f.Base == OffsetAbsolute }
+	return plain(r.From) && plain(r.To)
+}
+
+// Absolute returns plain offsets, and what is given for a flag that is not set.
+func (r *Range) Absolute(from, to int64) (int64, int64) {
+	if r.From.IsSet() {
+		from = r.From.N
+	}
+	if r.To.IsSet() {
+		to = r.To.N
+	}
+	return from, to
+}
+
+// Resolve returns [from, to): the whole log unless the flags say otherwise. An
+// absolute from outside of the log is a *seglog.OffsetError; to may be anything
+// and is cut to the log end.
+func (r *Range) Resolve(log offsetSource) (from, to int64, err error) {
+	bounds := log.Offsets()
+	from, to = bounds.Start, bounds.End
+	if r.From.IsSet() {
+		if from, _, err = r.From.Resolve(log); err != nil {
+			return 0, 0, err
+		}
+	}
+	if r.To.IsSet() {
+		if to, _, err = r.To.Resolve(log); err != nil {
+			return 0, 0, err
+		}
+	}
+	if from < bounds.Start || from > bounds.End {
+		return 0, 0, &seglog.OffsetError{Offset: from, Start: bounds.Start, End: bounds.End}
+	}
+	return from, min(to, bounds.End), nil
+}
+
+// offsetAt also finds a time before 1970, which batch headers do not show. A source that has
+// only headers answers with its start.
+func offsetAt(source offsetSource, ms int64) (seglog.TimestampOffset, bool, error) {
+	if ms >= 0 {
+		return source.OffsetForTime(ms)
+	}
+	if log, ok := source.(*seglog.Log); ok {
+		return log.OffsetAtOrAfter(time.UnixMilli(ms))
+	}
+	return seglog.TimestampOffset{Offset: source.Offsets().Start}, true, nil
+}

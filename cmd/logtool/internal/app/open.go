@@ -1,0 +1,172 @@
+package app
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"math"
+	"os"
+	"path/filepath"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/logfiles"
+	"github.com/seglog/seglog/internal/vfs"
+)
+
+// OpenLog opens the log in dir for reading: without a lock, without changing a
+// byte, beside a live writer if there is one. The caller closes it.
+func (a *App) OpenLog(dir string) (*seglog.Log, error) {
+	a.Verbosef("opening %s read-only", dir)
+	info, err := a.FS.Stat(dir)
+	if err != nil {
+		return nil, err
+	}
+	if !info.IsDir() {
+		return nil, Hint(fmt.Errorf("%s is a file, not the directory of a log", dir), "logtool dump "+dir)
+	}
+	a.WarnIfJournalPending(filepath.Join(dir, ".."))
+	log, err := seglog.Open(dir, a.ReadOptions())
+	if errors.Is(err, seglog.ErrNotALog) {
+		return nil, Hint(fmt.Errorf("%s: %w", dir, err), "name the directory of one partition, the one that holds the .log files")
+	}
+	return log, err
+}
+
+// ReadOptions returns the options with which OpenLog opens a log.
+func (a *App) ReadOptions() seglog.Options {
+	opts := seglog.Options{ReadOnly: true, LookupBytes: -1}
+	if pinned, ok := a.FS.(*logfiles.Pinned); ok {
+		opts.FS = pinned
+	}
+	return opts
+}
+
+// Pin is for a command that reads segment files by name. Until release is called, app.FS and
+// OpenLog show the segments in dir as they are now, whatever a writer removes or replaces. If dir
+// holds no log it does nothing, and the command meets the error itself.
+func (a *App) Pin(dir string) (release func()) {
+	pinned, err := logfiles.Pin(a.FS, dir, 0, math.MaxInt64)
+	if err != nil {
+		return func() {}
+	}
+	before := a.FS
+	a.FS = pinned
+	return func() {
+		a.FS = before
+		pinned.Close()
+	}
+}
+
+// WarnIfJournalPending is for commands that only read, and so replay nothing.
+func (a *App) WarnIfJournalPending(dir string) {
+	if _, err := a.FS.Stat(filepath.Join(dir, layout.JournalDirName)); err != nil {
+		return
+	}
+	if running, _ := vfs.LockHeld(a.FS, filepath.Join(dir, layout.LockFileName)); !running {
+		a.Warnf("the newest records may be only in the journal: run logtool replay %s", dir)
+	}
+}
+
+// OpenToWrite opens the log in dir for writing, and says on stderr what recovery has
+// done to it. One from which good batches would be cut is refused, unless opts say
+// otherwise.
+func (a *App) OpenToWrite(dir string, opts seglog.Options) (*seglog.Log, error) {
+	a.Verbosef("opening %s for writing", dir)
+	log, err := seglog.Open(dir, opts)
+	if errors.Is(err, seglog.ErrCorrupt) {
+		return nil, Hint(err, "logtool repair "+dir+", which tells what can be done about it, or logtool verify "+dir)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if err := a.ReportRecovery(dir, log); err != nil {
+		return nil, errors.Join(err, log.Close())
+	}
+	return log, nil
+}
+
+// ReportRecovery says what was found and done when a log was opened for writing.
+func (a *App) ReportRecovery(dir string, log *seglog.Log) error {
+	s, err := log.Stats()
+	if err != nil {
+		return err
+	}
+	r := s.Recovery
+	for _, c := range r.Cut {
+		a.Warnf("%s: cut %s at position %d%s", filepath.Join(dir, c.File), Plural(c.Bytes, "byte", "bytes"), c.Position, reasonText(c.Reason))
+	}
+	ended := len(r.Cut) > 0
+	for _, name := range r.SetAside {
+		what := "a file that was set aside"
+		f, ok := layout.CutOf(name)
+		switch {
+		case ok && f.Kind == layout.Log:
+			what = "good batches that were cut off"
+		case ok && f.Kind.Segment():
+			what = fmt.Sprintf("the %s of a segment that was cut off", f.Kind)
+		case ok:
+			what = fmt.Sprintf("the %s as it was, which is damaged", f.Kind)
+		}
+		ended = ended || f.Kind.Segment()
+		a.Warnf("%s keeps %s", filepath.Join(dir, name), what)
+	}
+	if ended {
+		a.Warnf("%s: the log goes on at offset %d", dir, s.End)
+	}
+	for _, damage := range r.Damaged {
+		a.Warnf("%s: left as it is: %v", dir, damage)
+	}
+	for _, m := range r.Missing {
+		a.Warnf("%s: %v are missing: the segment that held them is lost", dir, m)
+	}
+	if r.StateLost {
+		a.Warnf("%s: the state file is lost: records that were deleted at the start of the log may be back", dir)
+	}
+	if r.Restarted {
+		a.Warnf("%s: the segments are gone: the log goes on at offset %d", dir, s.End)
+	}
+	for _, base := range r.Split {
+		a.Warnf("%s: the segment at offset %d was split: it had more than its indexes can address", dir, base)
+	}
+	for _, name := range r.Swapped {
+		a.Verbosef("put %s in place", filepath.Join(dir, name))
+	}
+	for _, name := range r.Removed {
+		a.Verbosef("removed %s, a leftover", filepath.Join(dir, name))
+	}
+	return nil
+}
+
+// reasonText is why bytes were cut, and which offsets they claim.
+func reasonText(err error) string {
+	var damage *seglog.CorruptionError
+	switch {
+	case err == nil:
+		return ""
+	case !errors.As(err, &damage):
+		return ": " + err.Error()
+	case damage.FirstOffset < 0:
+		return ": " + damage.Err.Error()
+	}
+	return fmt.Sprintf(", from offset %d on: %v", damage.FirstOffset, damage.Err)
+}
+
+// open opens a file for reading and fixes its size.
+// OpenFile opens a regular file for reading, and returns its size. The caller closes it.
+func (a *App) OpenFile(path string) (vfs.File, int64, error) {
+	a.Verbosef("reading %s", path)
+	f, err := a.FS.OpenFile(path, os.O_RDONLY, 0)
+	if err != nil {
+		return nil, 0, err
+	}
+	info, err := f.Stat()
+	if err == nil && !info.Mode().IsRegular() {
+		err = &fs.PathError{Op: "read", Path: path, Err: errors.New("not a regular file")}
+	}
+	if err != nil {
+		f.Close()
+		return nil, 0, err
+	}
+	return f, info.Size(), nil
+}

@@ -1,0 +1,231 @@
+package app
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/seglog/seglog/record"
+)
+
+const (
+	timeMillis  = "2006-01-02T15:04:05.000Z07:00"
+	timeSeconds = "2006-01-02T15:04:05Z07:00"
+)
+
+// plainTime reports whether milliseconds since 1970 can be written as RFC 3339,
+// which has four digits for the year.
+func plainTime(ms int64) bool {
+	const first, end = -62135596800000, 253402300800000 // years 1 and 10000
+	return first <= ms && ms < end
+}
+
+// TimeText is a timestamp for people, to the millisecond. None is "-".
+func TimeText(ms int64) string { return formatTime(ms, timeMillis) }
+
+// TimeTextSeconds is timeText to the second.
+func TimeTextSeconds(ms int64) string { return formatTime(ms, timeSeconds) }
+
+func formatTime(ms int64, layout string) string {
+	switch {
+	case ms == record.NoTimestamp:
+		return "-"
+	case !plainTime(ms):
+		return strconv.FormatInt(ms, 10)
+	default:
+		return time.UnixMilli(ms).UTC().Format(layout)
+	}
+}
+
+// SizeText is a number of bytes for people.
+func SizeText(n int64) string {
+	switch {
+	case n < 1<<10:
+		return strconv.FormatInt(n, 10) + " B"
+	case n < 1<<20:
+		return fmt.Sprintf("%.1f KiB", float64(n)/(1<<10))
+	default:
+		tenths := (n>>10*10 + 1<<9) >> 10
+		return Commas(tenths/10) + "." + strconv.FormatInt(tenths%10, 10) + " MiB"
+	}
+}
+
+// Commas is a number with its thousands parted.
+func Commas(n int64) string {
+	s := strconv.FormatInt(n, 10)
+	sign := ""
+	if s[0] == '-' {
+		sign, s = "-", s[1:]
+	}
+	var b strings.Builder
+	b.WriteString(sign)
+	for i := range len(s) {
+		if i > 0 && (len(s)-i)%3 == 0 {
+			b.WriteByte(',')
+		}
+		b.WriteByte(s[i])
+	}
+	return b.String()
+}
+
+// Plural is "1 segment", "2 segments", "1,234 batches".
+func Plural(n int64, one, many string) string {
+	if n == 1 {
+		return "1 " + one
+	}
+	return Commas(n) + " " + many
+}
+
+// Quoted is stored bytes for people: in quotes with everything escaped that is
+// not to be seen, null without quotes, and cut after max bytes if max is not 0.
+func Quoted(b []byte, max int) string {
+	if b == nil {
+		return "null"
+	}
+	if max > 0 && len(b) > max {
+		cut := max
+		for cut > max-utf8.UTFMax && !utf8.RuneStart(b[cut]) {
+			cut--
+		}
+		return fmt.Sprintf("%s... (%s)", strconv.Quote(string(b[:cut])), SizeText(int64(len(b))))
+	}
+	return strconv.Quote(string(b))
+}
+
+// Visible is text for a terminal, in which something may be from a file, or the name of
+// one: what would move the cursor, or is not to be seen, is escaped as in a Go string.
+func Visible(s string) string { return escape(s, "") }
+
+// VisibleLines is visible for text of several lines.
+func VisibleLines(s string) string { return escape(s, "\n\t") }
+
+func escape(s, except string) string {
+	shown := func(r rune) bool { return unicode.IsPrint(r) || strings.ContainsRune(except, r) }
+	if utf8.ValidString(s) && !strings.ContainsFunc(s, func(r rune) bool { return !shown(r) }) {
+		return s
+	}
+	var b strings.Builder
+	for len(s) > 0 {
+		r, n := utf8.DecodeRuneInString(s)
+		if r != utf8.RuneError && shown(r) || r == utf8.RuneError && n > 1 {
+			b.WriteString(s[:n])
+		} else {
+			quoted := strconv.Quote(s[:n])
+			b.WriteString(quoted[1 : len(quoted)-1])
+		}
+		s = s[n:]
+	}
+	return b.String()
+}
+
+// shortened leaves out the middle of a long message, which can only be quoted input.
+func shortened(message string) string {
+	const end = 700
+	if len(message) <= 3*end {
+		return message
+	}
+	return strings.ToValidUTF8(message[:end]+" ... "+message[len(message)-end:], "")
+}
+
+// Escaped is text from a file for people: as it is, or in quotes if there is
+// something in it that is not to be seen.
+func Escaped(s string) string {
+	if utf8.ValidString(s) && !strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) }) {
+		return s
+	}
+	return strconv.Quote(s)
+}
+
+// OrDash formats a number, or "-" if it is negative.
+func OrDash(n int64) string {
+	if n < 0 {
+		return "-"
+	}
+	return fmt.Sprint(n)
+}
+
+// AgeText is how long ago a time was.
+func AgeText(now, then int64) string {
+	if then == record.NoTimestamp {
+		return "-"
+	}
+	d := time.Duration(now-then) * time.Millisecond
+	switch {
+	case d >= 48*time.Hour:
+		return fmt.Sprintf("%dd", d/(24*time.Hour))
+	case d >= time.Minute:
+		return strings.TrimSuffix(d.Round(time.Minute).String(), "0s")
+	}
+	return d.Round(time.Second).String()
+}
+
+var escapes = map[byte]byte{'n': '\n', 't': '\t', 'r': '\r', '0': 0, '\\': '\\'}
+
+// CutEscape decodes the escape at the start of s, which follows a backslash.
+func CutEscape(s string) (decoded, rest string, err error) {
+	if s == "" {
+		return "", "", fmt.Errorf(`\ at the end; \\ is a backslash`)
+	}
+	c, known := escapes[s[0]]
+	if !known {
+		return "", "", fmt.Errorf(`unknown escape \%c`, s[0])
+	}
+	return string(c), s[1:], nil
+}
+
+// Unescape replaces \n, \t, \r, \0 and \\ in a separator, which the shell passes on as typed.
+func Unescape(s string) (string, error) {
+	var b strings.Builder
+	for {
+		before, after, found := strings.Cut(s, `\`)
+		b.WriteString(before)
+		if !found {
+			return b.String(), nil
+		}
+		decoded, rest, err := CutEscape(after)
+		if err != nil {
+			return "", err
+		}
+		b.WriteString(decoded)
+		s = rest
+	}
+}
+
+// Unique leaves out what has been there before.
+func Unique(names []string) (first []string) {
+	for _, name := range names {
+		if !slices.Contains(first, name) {
+			first = append(first, name)
+		}
+	}
+	return first
+}
+
+// OrderedSet keeps strings in the order in which they were first added.
+type OrderedSet struct {
+	List []string
+	Seen map[string]bool
+}
+
+// AddIf adds item if wanted is true and the set does not have it yet.
+func (s *OrderedSet) AddIf(wanted bool, item string) {
+	if !wanted || s.Seen[item] {
+		return
+	}
+	if s.Seen == nil {
+		s.Seen = map[string]bool{}
+	}
+	s.List, s.Seen[item] = append(s.List, item), true
+}
+
+func (s *OrderedSet) String() string {
+	const most = 5
+	if len(s.List) > most {
+		return fmt.Sprintf("%s and %d more", strings.Join(s.List[:most], ", "), len(s.List)-most)
+	}
+	return strings.Join(s.List, ", ")
+}

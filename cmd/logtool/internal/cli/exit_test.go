@@ -1,0 +1,50 @@
+package cli
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"path/filepath"
+	"syscall"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/interrupt"
+)
+
+func TestInterruptedRunSaysNothingAndTellsTheSignal(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "orders-0")
+	writeLog(t, dir, 100)
+	ctx, cancel := context.WithCancelCause(t.Context())
+	cancel(interrupt.Error{Signal: syscall.SIGINT})
+	var stdout, stderr bytes.Buffer
+	env := app.System()
+	env.Stdout, env.Stderr = &stdout, &stderr
+	for _, args := range [][]string{{"dump", dir}, {"stat", dir}} {
+		require.Equal(t, 130, Run(ctx, env, args), "%v", args)
+	}
+	require.Empty(t, stderr.String())
+}
+
+func TestClosedPipeEndsQuietly(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "orders-0")
+	writeLog(t, dir, 5000)
+	r := runIn(t, app.Env{Stdout: brokenPipe{}}, "dump", dir, "--records")
+	require.Zero(t, r.status)
+	require.Empty(t, r.stderr)
+}
+
+func TestFailedWriteIsAnError(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "orders-0")
+	writeLog(t, dir, 100)
+	r := runIn(t, app.Env{Stdout: failingStdout{}}, "dump", dir)
+	require.Equal(t, 1, r.status)
+	require.Equal(t, "logtool: disk\n", r.stderr)
+}
+
+// failingStdout fails every write.
+type failingStdout struct{}
+
+func (failingStdout) Write([]byte) (int, error) { return 0, errors.New("disk") }

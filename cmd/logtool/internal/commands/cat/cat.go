@@ -1,0 +1,269 @@
+package cat
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/record"
+)
+
+// followEvery is how often a followed log is looked at again. The writer is
+// another process, which nothing but its files tells of.
+const followEvery = 250 * time.Millisecond
+
+func newCatCommand(a *app.App) *cobra.Command {
+	opts := catOptions{
+		app:   a,
+		key:   app.NewEnum("auto", "auto", "text", "hex", "base64"),
+		value: app.NewEnum("auto", "auto", "text", "hex", "base64"),
+	}
+	cmd := &cobra.Command{
+		Use:   "cat PATH...",
+		Short: "records, formatted",
+		Long: `Print the records of logs, by default each value on a line. Records of aborted
+transactions begin with [aborted]. With several topics, or in a search through several
+partitions, each line also has partition, offset, time and key. Internal topics are
+read only if they are named.
+
+--from @A --to @B gives all records from time A up to but without B, also where times
+are out of order. --from @A alone gives all that follows the first record at or after A.
+
+A format string says what is printed of a record, with nothing added to it:
+
+  %o  offset           %k  key      %K  its length, -1 for null
+  %T  time, RFC 3339   %v  value    %V  its length, -1 for null
+  %h  headers          %p  position of its batch in the .log file
+  %t  topic            %P  partition
+  %a  "[aborted] " for a record of an aborted transaction
+  %%  a percent sign   \n \t \r \0 \\
+
+Braces choose a form: %k{hex}, %v{base64}, %v{text}, %T{unixms}. Without them text
+is printed if the bytes are UTF-8, and hex if not; control characters are escaped,
+and null is <null>. -o raw prints values as they are and nothing else; -o json one
+object for each record, which append --input json takes back.
+
+Records in a damaged batch are left out and told about on stderr, and the exit
+status is 3.`,
+		Example: "  logtool cat orders-0 --from -10\n" +
+			`  logtool cat orders-0 --from @-1h --follow --format '%o %T %k %v\n'` + "\n" +
+			"  logtool cat /var/lib/kafka/data --key user-42 --last\n" +
+			"  logtool cat orders-0 -o json | jq .key",
+		GroupID:           app.GroupInspect,
+		Args:              app.SomeArgs("DIR"),
+		ValidArgsFunction: app.CompleteDirs,
+		Annotations:       app.ExitStatus("0 done, 1 could not read or decode, 2 usage, 3 damage met, 4 no such offset or topic, or no\nrecord matches the search."),
+		RunE:              func(cmd *cobra.Command, args []string) error { return opts.run(cmd, args) },
+	}
+	opts.span.AddFlags(cmd, a.Now)
+	flags := cmd.Flags()
+	flags.Int64VarP(&opts.limit, "limit", "n", 0, "at most `N` records")
+	flags.StringVar(&opts.format, "format", `%a%v\n`, "what is printed of each record, see above")
+	flags.BoolVarP(&opts.follow, "follow", "f", false, "wait for more records at the end, also of another process")
+	flags.BoolVar(&opts.control, "control", false, "include control records, such as transaction markers")
+	app.AddEnumFlag(cmd, flags, opts.key, "key-encoding", "", "how %k shows keys")
+	app.AddEnumFlag(cmd, flags, opts.value, "value-encoding", "", "how %v shows values")
+	flags.BoolVar(&opts.committed, "committed", false, "leave out aborted records, and stop at an open transaction")
+	flags.BoolVarP(&opts.reverse, "reverse", "r", false, "newest first; several partitions are merged by time")
+	flags.BoolVar(&opts.last, "last", false, "only the last matching record of each partition, for each --key")
+	cmd.MarkFlagsMutuallyExclusive("follow", "reverse", "last")
+	logdir.AddTopicFlag(cmd, &opts.topics)
+	opts.filter.addFlags(cmd)
+	app.AllowOutput(cmd, "raw")
+	return cmd
+}
+
+type catOptions struct {
+	app                      *app.App
+	span                     app.Range
+	topics                   []string
+	filter                   recordFilter
+	limit                    int64
+	format                   string
+	follow, control          bool
+	committed, reverse, last bool
+	key, value               *app.EnumFlag
+}
+
+// placedFormat is the default where records come from several places, as with grep.
+const placedFormat = `%t-%P %o %T %k %a%v\n`
+
+// reverseBytes is the memory for reading backwards, of all logs together.
+const reverseBytes = 16 << 20
+
+func (o *catOptions) check(cmd *cobra.Command) error {
+	if cmd.Flags().Changed("limit") && o.limit < 1 {
+		return app.UsageErrorf("--limit %d: want 1 or more", o.limit)
+	}
+	for _, flag := range []string{"format", "key-encoding", "value-encoding"} {
+		if cmd.Flags().Changed(flag) && (o.app.Out.JSON() || o.app.Out.Raw()) {
+			return app.UsageErrorf("--%s is about text: it does not go with -o %s", flag, cmd.Flag("output").Value)
+		}
+	}
+	return o.filter.prepare(cmd.Context())
+}
+
+func (o *catOptions) run(cmd *cobra.Command, args []string) (err error) {
+	c := &catter{catOptions: o}
+	defer c.it.Close()
+	if c.text, err = parseFormat(o.format, o.key.Value, o.value.Value); err != nil {
+		return app.UsageErrorf("--format: %v", err)
+	}
+	if err := o.check(cmd); err != nil {
+		return err
+	}
+	s, err := logdir.Select(o.app, args, o.topics)
+	if err != nil {
+		return err
+	}
+	c.selection = s
+	s.Logs = slices.DeleteFunc(s.Logs, func(t logdir.Target) bool { return t.Implicit && t.Internal() && len(o.topics) == 0 })
+	mixed := slices.ContainsFunc(s.Logs, func(t logdir.Target) bool { return t.Topic != s.Logs[0].Topic })
+	if !cmd.Flags().Changed("format") && len(s.Logs) > 1 && (mixed || o.last || o.filter.searches()) {
+		c.text, _ = parseFormat(placedFormat, o.key.Value, o.value.Value)
+	}
+	if err := c.read(cmd.Context()); err != nil && !errors.Is(err, errEnough) {
+		return err
+	}
+	return c.result()
+}
+
+// catter is one run of cat.
+type catter struct {
+	*catOptions
+	selection *logdir.Selection
+	text      recordFormat
+
+	printed, unmarked int64
+	damage, misfit    error
+
+	it      record.Iterator
+	present hit
+	line    []byte
+}
+
+func (c *catter) result() error {
+	if c.unmarked > 0 {
+		c.app.Warnf("%s of aborted transactions: %%a marks them, --committed leaves them out", app.Plural(c.unmarked, "record is", "records are"))
+	}
+	switch err := cmp.Or(c.selection.Unread(), c.misfit); {
+	case err != nil:
+		return err
+	case c.damage != nil:
+		return app.Told(app.ErrDamage)
+	case c.printed == 0 && c.filter.searches():
+		return app.NotFoundf("no record matches")
+	}
+	return nil
+}
+
+// read goes through the logs one by one, unless it has to follow or merge them.
+func (c *catter) read(ctx context.Context) error {
+	var together []*source
+	for _, t := range c.selection.Logs {
+		s, err := c.openSource(t)
+		switch {
+		case err != nil:
+		case c.follow || c.reverse:
+			defer s.close()
+			together = append(together, s)
+		case c.last:
+			err = s.printLast(ctx)
+			s.close()
+		default:
+			err = s.forward(ctx)
+			s.close()
+		}
+		if errors.Is(err, errEnough) || c.selection.Settle(ctx, t, err) != nil {
+			return cmp.Or(err, app.Interrupted(ctx))
+		}
+	}
+	if c.reverse {
+		return c.newestFirst(ctx, together)
+	}
+	return c.followAll(ctx, together)
+}
+
+// printLast prints the last wanted record of a log, or that of each --key.
+func (s *source) printLast(ctx context.Context) error {
+	keys := s.filter.keys
+	defer func() { s.filter.keys = keys }()
+	s.filter.keys = slices.Clone(keys)
+	for {
+		h, err := s.newest(ctx, reverseBytes)
+		if h == nil {
+			return err
+		}
+		found := string(h.Key)
+		s.filter.keys = slices.DeleteFunc(s.filter.keys, func(key string) bool { return key == found })
+		if err := s.print(h); err != nil || len(s.filter.keys) == 0 {
+			return err
+		}
+		s.held = slices.DeleteFunc(s.held, func(h hit) bool { return string(h.Key) == found })
+	}
+}
+
+// newestFirst prints each log backwards, and merges them by time.
+func (c *catter) newestFirst(ctx context.Context, sources []*source) error {
+	type head struct {
+		*hit
+		of *source
+	}
+	var heads []head // by rising time
+	advance := func(s *source) error {
+		h, err := s.newest(ctx, reverseBytes/len(sources))
+		if h != nil {
+			i, _ := slices.BinarySearchFunc(heads, h.Timestamp, func(other head, t int64) int { return cmp.Compare(other.Timestamp, t) })
+			heads = slices.Insert(heads, i, head{h, s})
+		}
+		return c.selection.Settle(ctx, s.Target, err)
+	}
+	for _, s := range sources {
+		if err := advance(s); err != nil {
+			return err
+		}
+	}
+	for len(heads) > 0 {
+		h := heads[len(heads)-1]
+		if err := h.of.print(h.hit); err != nil {
+			return err
+		}
+		heads, h.of.held = heads[:len(heads)-1], h.of.held[:len(h.of.held)-1]
+		if err := advance(h.of); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// followAll prints what the logs have, again and again, until each has reached --to.
+func (c *catter) followAll(ctx context.Context, sources []*source) error {
+	for {
+		for _, s := range sources {
+			if err := s.forward(ctx); err != nil {
+				return err
+			}
+		}
+		now := c.app.Now().UnixMilli()
+		sources = slices.DeleteFunc(sources, func(s *source) bool { return s.next >= s.to || s.late || s.until <= now })
+		if err := c.app.Out.Flush(); err != nil || len(sources) == 0 {
+			return err
+		}
+		select {
+		case <-time.After(followEvery):
+		case <-ctx.Done():
+			return app.Interrupted(ctx)
+		}
+		for _, s := range sources {
+			if err := s.refresh(); err != nil {
+				return err
+			}
+		}
+	}
+}

@@ -1,0 +1,304 @@
+package cat
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"path/filepath"
+	"slices"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/typed"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/record"
+)
+
+// source reads the records of one log that cat is asked for.
+type source struct {
+	*catter
+	logdir.Target
+	log      *seglog.Log
+	places   logdir.Locator
+	outcomes outcomes
+
+	next, to     int64 // the offsets that are left
+	since, until int64 // the times that are wanted
+	late         bool  // a record at or after until was seen
+	scanned      int   // bytes, by the last scan
+
+	stride int64 // offsets that the next step backwards takes
+	held   []hit // by that step, oldest first
+}
+
+// hit is a record that is to be printed.
+type hit struct {
+	record.Record
+	aborted bool
+	decoded []byte // the value as JSON, with --schema
+}
+
+// errEnough ends a scan at --limit.
+var errEnough = errors.New("enough records")
+
+func (c *catter) openSource(t logdir.Target) (*source, error) {
+	log, err := logdir.OpenTarget(c.app, t)
+	if err != nil {
+		return nil, err
+	}
+	s := &source{catter: c, Target: t, log: log, places: logdir.NewLocator(c.app.FS, t.Path),
+		outcomes: outcomes{log: log}, since: math.MinInt64, until: math.MaxInt64, stride: 64}
+	if err := s.bound(); err != nil {
+		s.close()
+		return nil, err
+	}
+	return s, nil
+}
+
+func (s *source) close() {
+	s.places.Close()
+	s.outcomes.it.Close()
+	s.log.Close()
+}
+
+// bound finds what --from and --to mean in this log. A time in --to gives no offset, since
+// any later record may be older.
+func (s *source) bound() (err error) {
+	from, to, at := s.span.From, s.span.To, s.log.Offsets()
+	if from.Base == app.OffsetAbsolute && !s.selection.Single {
+		from.N = min(max(from.N, at.Start), at.End)
+	}
+	if s.next, _, err = (&app.Range{From: from}).Resolve(s.log); err != nil {
+		return err
+	}
+	s.to = math.MaxInt64
+	switch {
+	case to.Base == app.OffsetAtTime && from.Base == app.OffsetAtTime:
+		s.since, s.until = from.N, to.N
+	case to.Base == app.OffsetAtTime:
+		s.until = to.N
+	case to.IsSet():
+		s.to, _, err = to.Resolve(s.log)
+	}
+	if err != nil || s.File == "" {
+		return err
+	}
+	f, _ := layout.ParseFile(filepath.Base(s.File))
+	segments, err := s.log.Segments()
+	i := slices.IndexFunc(segments, func(info seglog.SegmentInfo) bool { return info.BaseOffset == f.Base })
+	if i < 0 || f.Kind != layout.Log || f.State != layout.Live {
+		return cmp.Or(err, app.Hint(fmt.Errorf("%s is a file, but no segment of a log", s.File), "logtool dump "+typed.ShellWord(s.File)))
+	}
+	s.next, s.to = max(s.next, f.Base), min(s.to, segments[i].NextOffset)
+	return nil
+}
+
+// end is the offset before which reading stops for now.
+func (s *source) end() (int64, error) {
+	end := min(s.to, s.log.Offsets().End)
+	if !s.committed {
+		return end, nil
+	}
+	stable, err := s.log.LastStableOffset()
+	if err == nil && stable < end && !s.follow {
+		s.app.WarnOnce("%s: an open transaction holds back the offsets from %d on; see logtool transactions", s.Name(), stable)
+	}
+	return min(end, stable), err
+}
+
+// scan passes on the wanted records of [from, to). Each is valid until take returns.
+func (s *source) scan(ctx context.Context, from, to int64, take func(*hit) error) error {
+	if s.scanned = 0; from >= to {
+		return nil
+	}
+	stats, err := s.log.Stats()
+	if err != nil {
+		return err
+	}
+	passed := from
+	pass := func(next int64) {
+		for _, m := range stats.Recovery.Missing {
+			if m.First >= passed && m.First < next {
+				s.damaged(fmt.Errorf("%v are missing: the segment that held them is lost", m))
+			}
+		}
+		passed = next
+	}
+	for b, err := range s.log.Batches(ctx, from, &seglog.IterOptions{To: to, SkipDamaged: true}) {
+		if errors.Is(err, seglog.ErrCorrupt) {
+			s.damaged(err)
+			continue
+		} else if err != nil {
+			return err
+		}
+		pass(b.NextOffset())
+		s.scanned += b.Size()
+		if err := s.batch(ctx, b, from, to, take); err != nil {
+			return err
+		}
+	}
+	pass(to)
+	return nil
+}
+
+// damaged says at once, and so in its place, where the results have a hole.
+func (s *source) damaged(err error) {
+	if !s.selection.Single {
+		err = fmt.Errorf("%s: %w", s.Name(), err)
+	}
+	if s.damage == nil || s.damage.Error() != err.Error() {
+		s.app.Notef("%v", err)
+	}
+	s.damage = err
+}
+
+func (s *source) batch(ctx context.Context, b record.Batch, from, to int64, take func(*hit) error) error {
+	if b.IsControl() && !s.control {
+		return nil
+	}
+	h, asked := &s.present, false
+	bad := s.it.Reset(b)
+	for bad == nil && s.it.Next() {
+		r := s.it.Record()
+		if r.Timestamp >= s.until && s.until < math.MaxInt64 {
+			s.late = true
+			continue
+		}
+		if r.Offset < from || r.Offset >= to || r.Timestamp < s.since || !s.filter.wantsKeyAndHeaders(r) {
+			continue
+		}
+		if !asked {
+			var err error
+			if h.aborted, err = s.outcomes.aborted(ctx, b); err != nil || h.aborted && s.committed {
+				return err
+			}
+			asked = true
+		}
+		if h.Record = *r; s.wantsValue(h, b.IsControl()) {
+			if err := take(h); err != nil {
+				return err
+			}
+		}
+	}
+	if bad = cmp.Or(bad, s.it.Err()); bad != nil {
+		s.damaged(fmt.Errorf("offsets %d to %d: %w", b.BaseOffset(), b.LastOffset(), bad))
+	}
+	return nil
+}
+
+// wantsValue decodes the value, if there is a schema, and matches it.
+func (s *source) wantsValue(h *hit, control bool) bool {
+	if h.decoded = nil; s.filter.decode != nil && h.Value != nil && !control {
+		decoded, err := s.filter.decode(h.Value)
+		if err == nil {
+			h.decoded = decoded
+			return contains(s.filter.value, decoded)
+		}
+		if s.misfit == nil {
+			s.misfit = fmt.Errorf("values that do not fit the schema are shown as they are; one is at offset %d of %s: %w", h.Offset, s.Name(), err)
+		}
+	}
+	return contains(s.filter.value, h.Value)
+}
+
+// forward prints what is there now.
+func (s *source) forward(ctx context.Context) error {
+	end, err := s.end()
+	if err != nil {
+		return err
+	}
+	from := s.next
+	s.next = max(from, end)
+	return s.scan(ctx, from, end, s.print)
+}
+
+// newest returns the last wanted record that was not taken yet, or nil. A log can only be
+// read forwards, so it steps back and holds about budget bytes of records.
+func (s *source) newest(ctx context.Context, budget int) (*hit, error) {
+	weight := func(h *hit) int { return 200 + record.RecordSize(h.Record, 0, 0) + len(h.decoded) }
+	for len(s.held) == 0 {
+		to, err := s.end()
+		if err != nil || to <= s.next {
+			return nil, err
+		}
+		s.to, s.held = max(s.next, to-s.stride), nil
+		size := 0
+		err = s.scan(ctx, s.to, to, func(h *hit) error {
+			s.held, size = append(s.held, hit{h.Clone(), h.aborted, h.decoded}), size+weight(h)
+			for size > budget && len(s.held) > 1 { // the next step reads it again
+				size -= weight(&s.held[0])
+				s.to, s.held[0], s.held = s.held[0].Offset+1, hit{}, s.held[1:]
+			}
+			return nil
+		})
+		if err != nil {
+			return nil, err
+		}
+		if s.stride = to - s.to; size < budget/2 && s.scanned < reverseBytes && s.stride < math.MaxInt64/2 {
+			s.stride *= 2
+		}
+	}
+	return &s.held[len(s.held)-1], nil
+}
+
+// refresh looks for what another process has written.
+func (s *source) refresh() error {
+	if err := s.log.Refresh(); err != nil {
+		return err
+	}
+	s.outcomes.open = nil
+	switch at := s.log.Offsets(); {
+	case at.End < s.next:
+		return fmt.Errorf("the log was cut back to offset %d, below %d where this was: %w", at.End, s.next, seglog.ErrTruncated)
+	case at.Start > s.next:
+		s.app.Warnf("offsets %d to %d were deleted before they could be shown", s.next, at.Start-1)
+		s.next = at.Start
+	}
+	return nil
+}
+
+func (s *source) print(h *hit) (err error) {
+	if out := s.app.Out; out.JSON() {
+		obj := out.Object("record")
+		if !s.selection.Single {
+			obj.String("topic", s.Topic).Int("partition", int64(s.Partition))
+		}
+		if obj.Record(&h.Record).Flag("aborted", h.aborted); h.decoded != nil {
+			obj.Value("decoded", json.RawMessage(h.decoded))
+		}
+		err = out.Emit(obj)
+	} else {
+		err = s.printText(h)
+	}
+	if s.printed++; err == nil && s.printed == s.limit {
+		return errEnough
+	}
+	return err
+}
+
+func (s *source) printText(h *hit) (err error) {
+	out := s.app.Out
+	if h.decoded != nil {
+		h.Value = h.decoded
+	}
+	if h.aborted && (out.Raw() || !s.text.marks) {
+		s.unmarked++
+	}
+	if out.Raw() {
+		_, err = out.Write(h.Value)
+		return err
+	}
+	at := recordPlace{Dir: s.Dir, position: -1, aborted: h.aborted}
+	if s.text.position {
+		if at.position, err = s.places.Position(h.Offset); err != nil {
+			return err
+		}
+	}
+	s.line = s.text.append(s.line[:0], &h.Record, at)
+	_, err = out.Write(s.line)
+	return err
+}

@@ -1,0 +1,63 @@
+package cat
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog/record"
+)
+
+func TestFormatsPrintWhatTheySay(t *testing.T) {
+	full := record.Record{
+		Offset: 7, Timestamp: 1788220810000, Key: []byte("k\x00"), Value: []byte("\xff"),
+		Headers: []record.Header{{Key: "a", Value: []byte("1")}, {Key: "b"}},
+	}
+	var empty record.Record
+	empty.Timestamp = record.NoTimestamp
+	for _, tt := range []struct{ format, full, empty string }{
+		{`%o`, "7", "0"},
+		{`%T`, "2026-09-01T00:00:10.000Z", "-"},
+		{`%T{unixms}`, "1788220810000", "-1"},
+		{`%k`, `k\x00`, "<null>"},
+		{`%k{hex}%v{base64}`, "6b00/w==", "<null><null>"},
+		{`%v`, "ff", "<null>"},
+		{`%v{text}`, `\xff`, "<null>"},
+		{`%K/%V`, "2/1", "-1/-1"},
+		{`%h`, "a=1,b=<null>", ""},
+		{`%p`, "99", "99"},
+		{`100%% {%o}\n\t\\`, "100% {7}\n\t\\", "100% {0}\n\t\\"},
+		{``, "", ""},
+	} {
+		f, err := parseFormat(tt.format, "auto", "auto")
+		require.NoError(t, err, tt.format)
+		require.Equal(t, tt.full, string(f.append(nil, &full, recordPlace{position: 99})), tt.format)
+		require.Equal(t, tt.empty, string(f.append(nil, &empty, recordPlace{position: 99})), tt.format)
+	}
+	for _, bad := range []string{`%`, `%z`, `%o{hex}`, `%k{`, `%k{utf8}`, `%T{hex}`, `\`, `\q`} {
+		_, err := parseFormat(bad, "auto", "auto")
+		require.Error(t, err, bad)
+	}
+}
+
+func TestPrintingARecordDoesNotAllocate(t *testing.T) {
+	f, err := parseFormat(`%o %T{unixms} %k %v %V\n`, "auto", "auto")
+	require.NoError(t, err)
+	r := record.Record{Key: []byte("key"), Value: []byte("value")}
+	var line []byte
+	require.Zero(t, testing.AllocsPerRun(100, func() { line = f.append(line[:0], &r, recordPlace{}) }))
+}
+
+// FuzzFormat: any format is refused or prints any record without a panic.
+func FuzzFormat(f *testing.F) {
+	f.Add(`%o %T %k{hex} %v\n`, []byte("k"), []byte("v"))
+	f.Add(`%%%h%p\t{`, []byte{0xff}, []byte{})
+	f.Fuzz(func(t *testing.T, format string, key, value []byte) {
+		parsed, err := parseFormat(format, "auto", "text")
+		if err != nil {
+			return
+		}
+		r := record.Record{Key: key, Value: value, Headers: []record.Header{{Key: string(key), Value: value}}}
+		parsed.append(nil, &r, recordPlace{})
+	})
+}

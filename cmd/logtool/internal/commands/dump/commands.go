@@ -1,0 +1,14 @@
+// Package dump shows the contents of the files of a log: dump prints them, and lookup shows how a
+// record is found in them.
+package dump
+
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+)
+
+// Commands returns the commands of this package.
+func Commands(a *app.App) []*cobra.Command {
+	return []*cobra.Command{newDumpCommand(a), newLookupCommand(a)}
+}

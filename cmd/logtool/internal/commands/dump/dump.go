@@ -1,0 +1,443 @@
+package dump
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/kafkadump"
+	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/logfiles"
+	"github.com/seglog/seglog/internal/vfs"
+)
+
+// dumpOptions are the flags of dump.
+type dumpOptions struct {
+	span     app.Range
+	limit    int64
+	maxBytes int64
+	records  bool
+	hex      bool
+	noVerify bool
+	kafka    bool
+	deep     bool
+}
+
+func newDumpCommand(a *app.App) *cobra.Command {
+	var opts dumpOptions
+	cmd := &cobra.Command{
+		Use:   "dump DIR|FILE...",
+		Short: "batches, records or index entries as stored",
+		Long: `Show what files hold as it is stored: the batches of a log, the entries of an index,
+the lines of a checkpoint. A directory stands for its .log files. Of several -n counts
+for each.
+
+Damage is shown where it is, and the dump goes on behind it. A batch that is
+being written, or that a crash has cut off, ends the last segment of a log and
+is not damage.`,
+		Example: `  logtool dump orders-0 --from 41022 -n 2 --records
+  logtool dump orders-0/00000000000000041022.index -n 2
+  logtool dump --kafka orders-0/*.index`,
+		GroupID:           app.GroupInspect,
+		Args:              app.SomeArgs("DIR|FILE"),
+		ValidArgsFunction: app.CompletePaths,
+		Annotations: app.ExitStatus("0 nothing wrong was met, 1 could not read, 2 usage, 3 damage was met,\n" +
+			"4 there is no such offset."),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			args, err := logdir.ExpandAll(a, args)
+			if err != nil {
+				return err
+			}
+			if err := opts.check(a, cmd); err != nil {
+				return err
+			}
+			return opts.run(cmd.Context(), a, args)
+		},
+	}
+	flags := cmd.Flags()
+	opts.span.AddFlags(cmd, a.Now)
+	app.AddLimitFlag(cmd, &opts.limit, "batches or entries")
+	app.AddCountFlag(cmd, &opts.maxBytes, "max-bytes", "", "read no more than the first N bytes of a log")
+	flags.BoolVar(&opts.records, "records", false, "the records of each batch too")
+	flags.BoolVar(&opts.hex, "hex", false, "the header of each batch as annotated bytes, all of it with --records")
+	flags.BoolVar(&opts.noVerify, "no-verify", false, "leave out checksums")
+	flags.BoolVar(&opts.kafka, "kafka", false, "print what Kafka's own dump tool prints; --records is its --print-data-log")
+	flags.BoolVar(&opts.deep, "deep", false, "with --kafka: its --deep-iteration, without keys and values")
+	return cmd
+}
+
+// check refuses flags that contradict each other.
+func (o *dumpOptions) check(a *app.App, cmd *cobra.Command) error {
+	switch {
+	case o.kafka && (o.span.IsSet() || cmd.Flags().Changed("limit") || o.hex || o.noVerify || a.Out.JSON()):
+		return app.UsageErrorf("--kafka is for whole files and goes with --records, --deep and --max-bytes only")
+	case o.deep && !o.kafka:
+		return app.UsageErrorf("--deep goes with --kafka only; the records of each batch are shown by --records")
+	case o.hex && a.Out.JSON():
+		return app.UsageErrorf("--hex is text and does not go with -o json")
+	}
+	return nil
+}
+
+func (o *dumpOptions) run(ctx context.Context, a *app.App, paths []string) error {
+	var things []dumped
+	for _, path := range paths {
+		thing, err := o.find(a, path)
+		if err != nil {
+			return err
+		}
+		things = append(things, thing)
+	}
+	if o.kafka {
+		return o.asKafka(a, things)
+	}
+	d := &dumper{ctx: ctx, app: a, out: a.Out, opts: o}
+	damaged, places := "", int64(0)
+	for _, thing := range things {
+		d.left = o.limit
+		if err := d.title(thing, len(things)); err != nil {
+			return err
+		}
+		if err := d.all(thing); err != nil {
+			return err
+		}
+		if d.damage > places {
+			damaged, places = cmp.Or(damaged, thing.path), d.damage
+		}
+	}
+	if d.damage > 0 {
+		return app.Hint(app.Damagef("%s: %s damaged", damaged, app.Plural(d.damage, "place is", "places are")), "logtool verify "+damaged)
+	}
+	return nil
+}
+
+// dumped is what one argument names.
+type dumped struct {
+	path  string
+	isDir bool
+}
+
+// read calls dump with the file, or with the logs in the directory, which no writer takes away meanwhile.
+func (t dumped) read(a *app.App, dump func(files []string) error) error {
+	if !t.isDir {
+		return dump([]string{t.path})
+	}
+	defer a.Pin(t.path)()
+	files, err := logsOf(a, t.path)
+	if err != nil {
+		return err
+	}
+	return dump(files)
+}
+
+func (o *dumpOptions) find(a *app.App, path string) (dumped, error) {
+	info, err := a.FS.Stat(path)
+	if err != nil {
+		return dumped{}, err
+	}
+	if !info.IsDir() {
+		return dumped{path: path}, nil
+	}
+	_, err = logsOf(a, path)
+	return dumped{path, true}, err
+}
+
+// title names a file that is one of several; a log does by itself.
+func (d *dumper) title(thing dumped, of int) error {
+	f, _ := layout.ParseFile(filepath.Base(thing.path))
+	if of < 2 || thing.isDir || f.Kind == layout.Log || d.out.JSON() {
+		return nil
+	}
+	return d.out.Linef("%s", d.out.Paint(app.Head, app.Escaped(thing.path)))
+}
+
+// logsOf lists the logs in a directory. Only names that a log has to the letter
+// count: anything else is somebody else's file.
+func logsOf(a *app.App, dir string) ([]string, error) {
+	found, err := findSegments(a.FS, dir)
+	if err != nil {
+		return nil, err
+	}
+	if len(found.Bases) == 0 {
+		return nil, app.Hint(fmt.Errorf("%s: %w", dir, seglog.ErrNotALog), "name the directory of one partition, the one that holds the .log files")
+	}
+	var files []string
+	for _, base := range found.Bases {
+		files = append(files, filepath.Join(dir, layout.LogName(base)+found.Suffix[base]))
+	}
+	return files, nil
+}
+
+// findSegments lists the segments in a directory.
+func findSegments(fsys vfs.FS, dir string) (found logfiles.Found, err error) {
+	files := logfiles.New(fsys, dir, true)
+	files.Retry(func() bool {
+		found, err = files.Find(nil, true)
+		return errors.Is(err, fs.ErrNotExist)
+	})
+	return found, err
+}
+
+// asKafka prints the files as Kafka's tool does, and what it says on stderr last.
+func (o *dumpOptions) asKafka(a *app.App, things []dumped) error {
+	wd, err := os.Getwd()
+	if err != nil {
+		return err
+	}
+	current := &struct{ vfs.FS }{a.FS}
+	d := kafkadump.New(current, a.Out, a.StderrAfterOut(), kafkadump.Options{
+		Deep: o.deep, Print: o.records, MaxBytes: o.maxBytes, WorkingDir: wd,
+	})
+	for _, thing := range things {
+		err := thing.read(a, func(files []string) error {
+			current.FS = a.FS
+			return kafkaFiles(a, d, files)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	if err := d.Findings(); err != nil {
+		return err
+	}
+	if d.Damaged() {
+		return app.Told(app.ErrDamage)
+	}
+	return nil
+}
+
+func kafkaFiles(a *app.App, d *kafkadump.Dumper, files []string) error {
+	for _, file := range files {
+		known, err := d.File(file)
+		var exception *kafkadump.Exception
+		switch {
+		case errors.As(err, &exception):
+			fmt.Fprintf(a.StderrAfterOut(), "Exception in thread \"main\" %v\n", exception)
+			return app.Told(app.ErrDamage)
+		case err != nil:
+			return err
+		case !known:
+			return app.Told(fmt.Errorf("unknown kind of file: %s", file))
+		}
+	}
+	return nil
+}
+
+// dumper dumps files one after the other.
+type dumper struct {
+	ctx  context.Context
+	app  *app.App
+	out  *app.Output
+	opts *dumpOptions
+
+	left     int64 // how many batches or entries may still be shown
+	from, to int64 // offsets to show, [0, MaxInt64) for all
+	damage   int64 // places that were damaged
+}
+
+// all dumps the files that an argument stands for.
+func (d *dumper) all(thing dumped) error {
+	d.from, d.to = 0, math.MaxInt64
+	if !thing.isDir {
+		return d.file(thing.path)
+	}
+	if d.opts.span.IsSet() {
+		log, err := d.app.OpenLog(thing.path)
+		if err != nil {
+			return err
+		}
+		d.from, d.to, err = d.opts.span.Resolve(log)
+		if closed := log.Close(); err == nil {
+			err = closed
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return thing.read(d.app, d.logs)
+}
+
+// logs dumps those logs of a directory that have the chosen offsets.
+func (d *dumper) logs(files []string) error {
+	for i, file := range files {
+		if next := i + 1; next < len(files) && baseOf(files[next]) <= d.from || baseOf(file) >= d.to {
+			continue
+		}
+		err := d.log(file, baseOf(file), i == len(files)-1)
+		if errors.Is(err, fs.ErrNotExist) {
+			d.app.Verbosef("%s was removed meanwhile", file)
+			continue
+		}
+		if err != nil || d.left == 0 {
+			return err
+		}
+	}
+	return nil
+}
+
+// baseOf is the base offset of a file that was found by it.
+func baseOf(path string) int64 {
+	f, _ := layout.ParseFile(filepath.Base(path))
+	return f.Base
+}
+
+// file dumps a single file by the kind that its name tells.
+func (d *dumper) file(path string) error {
+	f, err := d.identify(path)
+	if err != nil {
+		return err
+	}
+	switch f.Kind {
+	case layout.Log, layout.KRaftCheckpoint, layout.KRaftBootstrap:
+		if d.opts.span.IsSet() {
+			if err := d.resolveInFile(path, f.Base); err != nil {
+				return err
+			}
+		}
+		return d.log(path, f.Base, endsItsLog(d.app.FS, path, f))
+	}
+	if d.opts.records || d.opts.hex || d.opts.maxBytes > 0 {
+		return app.UsageErrorf("%s is no log: --records, --hex and --max-bytes do not apply", path)
+	}
+	switch f.Kind {
+	case layout.OffsetIndex, layout.TimeIndex:
+		if err := d.absoluteSpan(path); err != nil {
+			return err
+		}
+		return d.index(path, f)
+	}
+	if d.opts.span.IsSet() {
+		return app.UsageErrorf("%s has no offsets to choose from: --from and --to do not apply", path)
+	}
+	switch f.Kind {
+	case layout.TxnIndex:
+		return d.txnIndex(path, f)
+	case layout.Snapshot:
+		return d.snapshot(path)
+	default:
+		return d.small(path, f)
+	}
+}
+
+// identify tells what a file is by its name, and says if that is not all there
+// is to say about it.
+func (d *dumper) identify(path string) (layout.File, error) {
+	name := filepath.Base(path)
+	plain := strings.TrimSuffix(name, cutSuffix)
+	f, ok := layout.ParseFile(plain)
+	switch {
+	case !ok:
+		if f = bySuffix(plain); f.Kind == layout.Unknown {
+			return f, app.Hint(fmt.Errorf("%s: the name does not tell what the file holds", path),
+				"one of .log .index .timeindex .txnindex .snapshot .checkpoint, or a file that Kafka or seglog has named")
+		}
+		d.app.Warnf("%s: the name is not that of a file of a log; taken for a %s, its offsets count from 0", path, f.Kind)
+	case plain != name:
+		d.app.Warnf("%s was set aside by recovery; shown as the %s it was", path, f.Kind)
+	case f.State != layout.Live:
+		d.app.Warnf("%s is no longer, or not yet, part of the log (%s); shown as the %s it is", path, f.State, f.Kind)
+	}
+	if f.Kind == layout.LockFile {
+		return f, fmt.Errorf("%s: a lock file holds nothing", path)
+	}
+	return f, nil
+}
+
+// cutSuffix marks what recovery has set aside.
+const cutSuffix = ".cut"
+
+// bySuffix is for a file whose name tells its kind and no more, such as a copy
+// that somebody has made.
+func bySuffix(name string) layout.File {
+	for _, state := range []layout.State{layout.Deleted, layout.Cleaned, layout.Swap} {
+		name = strings.TrimSuffix(name, state.Suffix())
+	}
+	// A part of a log that was cut out names the position behind ".log.".
+	if i := strings.Index(name, layout.Log.Suffix()+"."); i >= 0 {
+		name = name[:i+len(layout.Log.Suffix())]
+	}
+	for kind := layout.Log; kind <= layout.Snapshot; kind++ {
+		if strings.HasSuffix(name, kind.Suffix()) {
+			return layout.File{Kind: kind, Name: name}
+		}
+	}
+	return layout.File{}
+}
+
+// endsItsLog reports whether no segment follows the one at path in its directory:
+// only there may the last batch be incomplete.
+func endsItsLog(fsys vfs.FS, path string, f layout.File) bool {
+	found, err := findSegments(fsys, filepath.Dir(path))
+	if err != nil || f.Kind != layout.Log {
+		return true
+	}
+	return len(found.Bases) == 0 || slices.Max(found.Bases) <= f.Base
+}
+
+// heldByWriter reports whether a writer has the directory of the file at path:
+// one of ours, or the broker that the directory belongs to.
+func heldByWriter(fsys vfs.FS, path string) bool {
+	return logdir.HeldByWriter(fsys, filepath.Dir(path))
+}
+
+// absoluteSpan takes --from and --to for a file that has no bounds to count from.
+func (d *dumper) absoluteSpan(path string) error {
+	for _, end := range []struct {
+		flag app.OffsetFlag
+		to   *int64
+	}{{d.opts.span.From, &d.from}, {d.opts.span.To, &d.to}} {
+		switch end.flag.Base {
+		case app.OffsetUnset, app.OffsetFromStart:
+		case app.OffsetAbsolute:
+			*end.to = end.flag.N
+		default:
+			return app.UsageErrorf("%s: --from and --to want an offset here, not %q", path, end.flag.Text)
+		}
+	}
+	return nil
+}
+
+// small dumps a file that is a handful of lines.
+func (d *dumper) small(path string, f layout.File) error {
+	if f.State == layout.Temp {
+		d.app.Verbosef("%s is being written, or was when a crash came", path)
+	}
+	switch f.Kind {
+	case layout.LeaderEpochCheckpoint:
+		return d.leaderEpochs(path)
+	case layout.RecoveryPoint, layout.LogStart, layout.HighWatermark, layout.CleanerOffset:
+		return d.offsetCheckpoint(path)
+	case layout.PartitionMetadata:
+		return d.partitionMetadata(path)
+	case layout.MetaProperties:
+		return d.metaProperties(path)
+	case layout.CleanShutdown:
+		return d.cleanShutdown(path)
+	case layout.SeglogState:
+		return d.seglogState(path)
+	case layout.QuorumState:
+		return d.text(path)
+	}
+	return fmt.Errorf("%s: nothing is known about the content of a %s", path, f.Kind)
+}
+
+// numberText is an offset or other number that may be absent.
+func numberText(v int64, present bool) string {
+	if !present {
+		return "-"
+	}
+	return strconv.FormatInt(v, 10)
+}

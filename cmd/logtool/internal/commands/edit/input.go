@@ -1,0 +1,197 @@
+package edit
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/seglog/seglog/record"
+)
+
+const (
+	defaultMaxLine = 128 << 20
+	byteOrderMark  = "\ufeff"
+)
+
+var (
+	errBlankLine = errors.New("the line has no record")
+	errJSONList  = errors.New("want {")
+)
+
+// lineParser makes records of lines.
+type lineParser struct {
+	delim string // between key and value; "" for values only
+	now   func() time.Time
+	warn  func(format string, args ...any)
+	// warned is set by the first line that looks like text from Windows.
+	warned bool
+}
+
+// checkBytes warns of bytes that are stored, but are seldom meant as data.
+func (p *lineParser) checkBytes(text []byte) {
+	switch {
+	case p.warned:
+	case bytes.HasPrefix(text, []byte(byteOrderMark)), bytes.HasPrefix(text, []byte("\xff\xfe")), bytes.HasPrefix(text, []byte("\xfe\xff")):
+		p.warned = true
+		p.warn("a line begins with a byte order mark, which is stored with it; dos2unix converts such text")
+	case bytes.HasSuffix(text, []byte("\r")):
+		p.warned = true
+		p.warn("a line ends with a carriage return, which is stored with it; dos2unix converts such text")
+	}
+}
+
+// line is a value, or a key and a value.
+func (p *lineParser) line(text []byte) (record.Record, error) {
+	p.checkBytes(text)
+	r := record.Record{Timestamp: p.now().UnixMilli(), Value: text}
+	if p.delim != "" {
+		if key, value, found := bytes.Cut(text, []byte(p.delim)); found {
+			r.Key, r.Value = key, value
+		}
+	}
+	if r.Value == nil {
+		r.Value = []byte{}
+	}
+	return r, nil
+}
+
+// json is an object as Object.Record writes it. A key that it does not know is refused:
+// what has the value under a misspelled one would be stored as a tombstone.
+func (p *lineParser) json(text []byte) (record.Record, error) {
+	var in struct {
+		Type        *string         `json:"type"`
+		Offset      json.RawMessage `json:"offset"` // it gets a new one
+		Time        json.RawMessage `json:"time"`
+		Key         *string         `json:"key"`
+		KeyBase64   []byte          `json:"key_base64"`
+		Value       *string         `json:"value"`
+		ValueBase64 []byte          `json:"value_base64"`
+		Headers     jsonHeaders     `json:"headers"`
+
+		// What cat adds to a record.
+		Topic, Partition, Aborted, Decoded json.RawMessage
+	}
+	text = bytes.TrimPrefix(text, []byte(byteOrderMark))
+	if len(bytes.TrimSpace(text)) == 0 {
+		return record.Record{}, errBlankLine
+	}
+	if !utf8.Valid(text) { // the decoder would replace the bytes
+		return record.Record{}, errors.New("not UTF-8: convert the text with iconv, or put bytes in key_base64 and value_base64")
+	}
+	if err := unmarshalObject(text, &in); err != nil {
+		return record.Record{}, fmt.Errorf("not a JSON object of a record: %w", err)
+	}
+	if in.Type != nil && *in.Type != "record" {
+		return record.Record{}, fmt.Errorf("type %.60q, want record", *in.Type)
+	}
+	if in.Key != nil && in.KeyBase64 != nil {
+		return record.Record{}, errors.New("it has both key and key_base64")
+	}
+	if in.Value != nil && in.ValueBase64 != nil {
+		return record.Record{}, errors.New("it has both value and value_base64")
+	}
+	timestamp, err := jsonTime(in.Time)
+	if err != nil {
+		return record.Record{}, err
+	}
+	r := record.Record{Timestamp: timestamp, Key: jsonBytes(in.Key, in.KeyBase64), Value: jsonBytes(in.Value, in.ValueBase64)}
+	r.Headers = in.Headers
+	return r, nil
+}
+
+// maxHeaders bounds memory: a header takes several times the bytes of its text.
+const maxHeaders = 1 << 20
+
+type jsonHeaders []record.Header
+
+func (all *jsonHeaders) UnmarshalJSON(text []byte) error {
+	in := json.NewDecoder(bytes.NewReader(text))
+	in.DisallowUnknownFields()
+	if first, _ := in.Token(); first != nil && first != json.Delim('[') {
+		return errors.New("headers: want a list")
+	}
+	for in.More() {
+		var h struct {
+			Key         *string `json:"key"`
+			KeyBase64   []byte  `json:"key_base64"`
+			Value       *string `json:"value"`
+			ValueBase64 []byte  `json:"value_base64"`
+		}
+		if err := in.Decode(&h); err != nil {
+			return err
+		}
+		key := jsonBytes(h.Key, h.KeyBase64)
+		switch {
+		case key == nil:
+			return fmt.Errorf("header %d has no key", len(*all))
+		case len(*all) == maxHeaders:
+			return fmt.Errorf("more than %d headers", maxHeaders)
+		}
+		*all = append(*all, record.Header{Key: string(key), Value: jsonBytes(h.Value, h.ValueBase64)})
+	}
+	return nil
+}
+
+// unmarshalObject is json.Unmarshal of an object whose keys are all known.
+func unmarshalObject(text []byte, into any) error {
+	in := json.NewDecoder(bytes.NewReader(text))
+	if first, err := in.Token(); first == json.Delim('[') {
+		return errJSONList
+	} else if err != nil || first != json.Delim('{') {
+		if err == nil || errors.Is(err, io.EOF) {
+			err = errors.New("want {")
+		}
+		return err
+	}
+	in = json.NewDecoder(bytes.NewReader(text))
+	in.DisallowUnknownFields()
+	err := in.Decode(into)
+	var kind *json.UnmarshalTypeError
+	switch {
+	case errors.As(err, &kind):
+		return fmt.Errorf("%s: a %s is not what it may be", kind.Field, kind.Value)
+	case errors.Is(err, io.ErrUnexpectedEOF):
+		return errors.New("it is cut short")
+	case err != nil:
+		return errors.New(strings.TrimPrefix(err.Error(), "json: "))
+	}
+	if rest := bytes.TrimSpace(text[in.InputOffset():]); len(rest) > 0 {
+		return fmt.Errorf("want one object on each line, but %q follows it", rest[:min(len(rest), 20)])
+	}
+	return nil
+}
+
+// jsonBytes undoes Object.Bytes.
+func jsonBytes(text *string, encoded []byte) []byte {
+	switch {
+	case text != nil:
+		return []byte(*text)
+	default:
+		return encoded
+	}
+}
+
+// jsonTime undoes Object.Time. A missing time is none, as null is.
+func jsonTime(raw json.RawMessage) (int64, error) {
+	if len(raw) == 0 || string(raw) == "null" {
+		return record.NoTimestamp, nil
+	}
+	if ms, err := strconv.ParseInt(string(raw), 10, 64); err == nil {
+		return ms, nil
+	}
+	var text string
+	if err := json.Unmarshal(raw, &text); err == nil {
+		for _, zone := range []string{"Z07:00", "Z0700", "Z07"} {
+			if t, err := time.Parse("2006-01-02T15:04:05"+zone, strings.Replace(text, " ", "T", 1)); err == nil {
+				return t.UnixMilli(), nil
+			}
+		}
+	}
+	return 0, fmt.Errorf("time %.60s: want RFC 3339 with a zone, milliseconds since 1970, or null", raw)
+}

@@ -1,0 +1,153 @@
+package edit
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+
+	"github.com/spf13/cobra"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/record"
+)
+
+func newPackCommand(a *app.App) *cobra.Command {
+	opts := packOptions{app: a, codec: app.NewEnum("topic", "topic", "gzip", "snappy", "lz4", "zstd")}
+	cmd := &cobra.Command{
+		Use:   "pack PATH...",
+		Short: "rewrite small batches as large ones, to save disk",
+		Long: `Join the small batches of sealed segments into large ones, and compress them with the
+topic's codec or with --codec. Every record stays, with its offset, time, key and
+headers. --dry-run shows what it would save, also beside a running writer.
+
+Batches that a producer may send again stay as they are, and so do the segments from
+an open transaction on. The active segment stays unless you say --active.
+
+In a log directory, name the topics with --topic. Kafka's internal topics and partitions
+with other replicas are refused. Packing needs space for a copy of one segment. Nothing
+is lost when it is interrupted.`,
+		Example: "  logtool pack orders-0 --codec zstd --dry-run\n  logtool pack orders-0 --active\n" +
+			"  logtool pack /var/lib/kafka/data --topic clicks",
+		GroupID:           app.GroupChange,
+		Args:              app.SomeArgs("DIR"),
+		ValidArgsFunction: app.CompleteDirs,
+		Annotations: app.ExitStatus("0 done, 1 could not write or refused, 2 usage, 3 damage keeps a segment from being packed, 4 there is no\n" +
+			"such topic, 5 locked by another process."),
+		RunE: func(cmd *cobra.Command, args []string) error { return opts.run(cmd.Context(), args) },
+	}
+	flags := cmd.Flags()
+	app.AddEnumFlag(cmd, flags, opts.codec, "codec", "", "codec of the new batches")
+	flags.BoolVar(&opts.active, "active", false, "seal the active segment, and pack it too")
+	flags.Var((*app.SizeFlag)(&opts.batchBytes), "batch-bytes", "size of a new batch before compression (default 16KiB)")
+	flags.Var((*app.SizeFlag)(&opts.rate), "max-rate", "read and write no more than this each second, together")
+	logdir.AddTopicFlag(cmd, &opts.topics)
+	opts.AddConfirmFlags(cmd, logdir.YesAnyway)
+	opts.AddForceFlag(cmd)
+	opts.AddReplicasFlag(cmd)
+	app.CompleteFlag(cmd, "batch-bytes")
+	app.CompleteFlag(cmd, "max-rate")
+	return cmd
+}
+
+type packOptions struct {
+	app              *app.App
+	codec            *app.EnumFlag
+	active           bool
+	batchBytes, rate int64
+	topics           []string
+	logdir.Guard
+}
+
+func (o *packOptions) run(ctx context.Context, args []string) error {
+	s, err := selectToRewrite(o.app, args, o.topics, "pack")
+	if err != nil {
+		return err
+	}
+	if err := o.Allow(s.Logs, o.CheckInternal, o.CheckReplicas); err != nil {
+		return err
+	}
+	err = s.Visit(ctx, func(t logdir.Target) error { return o.one(ctx, t, s.Label(t)) })
+	return cmp.Or(err, s.Failure("could not be packed"))
+}
+
+func (o *packOptions) one(ctx context.Context, t logdir.Target, partition string) error {
+	if err := o.CheckEnd(t); err != nil {
+		return err
+	}
+	opts := t.Settings().Options
+	opts.ReadOnly, opts.RefuseCut, opts.Pack = o.DryRun, true, false
+	opts.ProducerIDExpiration = math.MaxInt64 // only the log's owner knows when a producer expires
+	log, err := openExisting(o.app, t.Path, opts)
+	if err != nil {
+		return err
+	}
+	codec, _ := record.ParseCodec(o.codec.Value) // "topic" gives none, which asks the log
+	progress := o.app.Progress("packing " + t.Path)
+	res, err := log.Pack(ctx, &seglog.PackOptions{
+		DryRun: o.DryRun, Active: o.active, Compression: codec, BatchBytes: int(min(o.batchBytes, math.MaxInt32)),
+		BytesPerSecond: o.rate, Progress: progress.Update,
+	})
+	progress.Clear()
+	if err == nil || len(res.Segments) > 0 {
+		o.app.LogHeading(partition)
+		if o.app.Out.JSON() {
+			err = errors.Join(err, o.emit(res, partition))
+		} else {
+			err = errors.Join(err, o.tell(res), o.tellLeft(res, log))
+		}
+	}
+	return errors.Join(err, log.Close())
+}
+
+func (o *packOptions) emit(r seglog.PackResult, partition string) error {
+	for _, s := range r.Segments {
+		if err := o.app.Out.Emit(o.app.LogObject("packed_segment", partition).Int("base_offset", s.BaseOffset).Int("next_offset", s.NextOffset).
+			Int("batches_before", s.Before.Batches).Int("batches_after", s.After.Batches).
+			Int("size_before", s.Before.Bytes).Int("size_after", s.After.Bytes)); err != nil {
+			return err
+		}
+	}
+	return o.app.Out.Emit(o.app.LogObject("packed", partition).Int("segments", int64(len(r.Segments))).Int("next_offset", r.NextOffset).
+		Int("batches_before", r.Before.Batches).Int("batches_after", r.After.Batches).
+		Int("size_before", r.Before.Bytes).Int("size_after", r.After.Bytes).Int("size_waiting", r.WaitingBytes).Bool("dry_run", o.DryRun))
+}
+
+func (o *packOptions) tell(r seglog.PackResult) error {
+	out := o.app.Out
+	if len(r.Segments) == 0 {
+		return out.Linef("nothing to pack")
+	}
+	table := out.Table(app.Left("SEGMENT"), app.Left("BATCHES"), app.Left("SIZE"))
+	for _, s := range r.Segments {
+		if err := table.Row(fmt.Sprintf("[%d, %d)", s.BaseOffset, s.NextOffset),
+			app.Commas(s.Before.Batches)+" -> "+app.Commas(s.After.Batches), out.Size(s.Before.Bytes)+" -> "+out.Size(s.After.Bytes)); err != nil {
+			return err
+		}
+	}
+	format, saved := "rewrote %s, freed %s, %d%% of %s", r.Before.Bytes-r.After.Bytes
+	if o.DryRun {
+		format = "would rewrite %s, free %s, %d%% of %s (dry run)"
+	}
+	return errors.Join(table.Flush(),
+		out.Linef(format, app.Plural(int64(len(r.Segments)), "segment", "segments"), out.Size(saved), 100*saved/r.Before.Bytes, out.Size(r.Before.Bytes)))
+}
+
+// tellLeft says what was not packed, and why.
+func (o *packOptions) tellLeft(r seglog.PackResult, log *seglog.Log) error {
+	out, end := o.app.Out, log.Offsets().End
+	stable, err := log.LastStableOffset()
+	if err == nil && r.WaitingBytes > 0 {
+		err = out.Linef("left %s of batches that producers may send again", out.Size(r.WaitingBytes))
+	}
+	switch {
+	case err != nil || r.NextOffset >= end:
+		return err
+	case stable < end:
+		return out.Linef("left offsets from %d on: a transaction is open from offset %d", r.NextOffset, stable)
+	}
+	return out.Linef("left the active segment, from offset %d on; --active packs it too", r.NextOffset)
+}

@@ -1,0 +1,556 @@
+package edit
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/commands/offsets"
+	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/logfiles"
+	"github.com/seglog/seglog/offsetslog"
+	"github.com/seglog/seglog/record"
+)
+
+func newTrimCommand(a *app.App) *cobra.Command {
+	opts := trimOptions{app: a}
+	cmd := &cobra.Command{
+		Use:   "trim PATH...",
+		Short: "delete old segments",
+		Long: `Delete the oldest segments of a log, and with --before, hide the records below an offset.
+
+--before moves the log start; segments that lie below it are deleted. --older-than
+deletes segments whose newest record is older, --keep-size as many as leave that much
+at least: the rules of Kafka's retention.ms and retention.bytes, which stop at the
+first segment that has to stay.
+
+--free deletes the oldest segments of a whole log directory until that much is freed. It
+takes only topics with the policy delete, and never internal ones. If they hold less,
+it deletes nothing. The other limits need --topic in a log directory.
+
+Internal topics are refused without --force. A person is asked first; a script says --yes.`,
+		Example:           "  logtool trim orders-0 --before 41022 --dry-run\n  logtool trim orders-0 --older-than 7d --yes\n  logtool trim /var/lib/kafka/data --free 20GB",
+		GroupID:           app.GroupChange,
+		Args:              app.SomeArgs("DIR"),
+		ValidArgsFunction: app.CompleteDirs,
+		Annotations: app.ExitStatus("0 done, 1 could not write, refused or not confirmed, 2 usage, 3 the log has damage that must be seen to\n" +
+			"first, 4 no such offset, 5 locked by another process."),
+		RunE: func(cmd *cobra.Command, args []string) error { return opts.run(cmd.Context(), args) },
+	}
+	flags := cmd.Flags()
+	flags.Var(app.NewOffsetFlag(&opts.before, a.Now), "before", "records below it go: start, end, N, -N from the end, or @TIME")
+	flags.Var(app.NewSinceFlag(a, &opts.olderThan), "older-than", "segments go whose records all are older, such as 36h, 7d or a TIME")
+	flags.Var((*app.SizeFlag)(&opts.keepSize), "keep-size", "the oldest segments go while so much is left, such as 10GiB")
+	flags.Var((*app.SizeFlag)(&opts.free), "free", "the oldest segments of all topics go until so much is freed, such as 20GB")
+	logdir.AddTopicFlag(cmd, &opts.topics)
+	opts.AddConfirmFlags(cmd, logdir.YesAsks)
+	opts.AddForceFlag(cmd)
+	cmd.MarkFlagsMutuallyExclusive("before", "older-than", "keep-size", "free")
+	cmd.MarkFlagsOneRequired("before", "older-than", "keep-size", "free")
+	for _, name := range []string{"before", "older-than", "keep-size", "free"} {
+		app.CompleteFlag(cmd, name)
+	}
+	return cmd
+}
+
+type trimOptions struct {
+	app       *app.App
+	before    app.OffsetFlag
+	olderThan time.Duration // 0: not given
+	keepSize  int64         // likewise
+	free      int64
+	topics    []string
+	logdir.Guard
+}
+
+func (o *trimOptions) run(ctx context.Context, args []string) error {
+	s, err := logdir.SelectToDelete(o.app, args, o.topics)
+	if err != nil {
+		return err
+	}
+	plans, err := o.planAll(ctx, s)
+	if err != nil {
+		return err
+	}
+	o.warnOfUnread(ctx, plans)
+	if err := o.ask(ctx, plans); err != nil {
+		return err
+	}
+	if err := o.makeRoom(plans); err != nil {
+		return err
+	}
+	var total trimmed
+	for _, plan := range plans {
+		done := plan
+		if !o.DryRun {
+			done, err = o.trim(ctx, plan)
+		}
+		if plan.removed {
+			if done = plan; errors.Is(err, seglog.ErrNoSpace) && !o.before.IsSet() {
+				o.app.WarnOnce("the disk is still full: free more before you start a writer")
+				err = nil
+			}
+		}
+		if err == nil {
+			total.segments = append(total.segments, done.segments...)
+			err = o.tell(done, s.Label(plan.Target))
+		}
+		if err = s.Settle(ctx, plan.Target, err); err != nil {
+			return err
+		}
+	}
+	if !s.Single {
+		err = o.tellTotal(total)
+	}
+	return cmp.Or(err, s.Failure("could not be trimmed"))
+}
+
+func (o *trimOptions) planAll(ctx context.Context, s *logdir.Selection) (plans []trimmed, err error) {
+	if o.free > 0 {
+		if err := o.Allow(s.Logs); err != nil {
+			return nil, err
+		}
+		return o.planFree(ctx, s)
+	}
+	if len(s.Dirs) > 0 && len(o.topics) == 0 {
+		return nil, app.Hint(fmt.Errorf("%s is a log directory", s), "name the topics with --topic, or use --free")
+	}
+	if err := o.Allow(s.Logs, o.CheckInternal, o.CheckEnd); err != nil {
+		return nil, err
+	}
+	err = s.Each(ctx, func(t logdir.Target, log *seglog.Log) error {
+		plan, err := o.plan(t, log)
+		if err == nil && (s.Single || plan.changes || len(plan.segments) > 0) {
+			plans = append(plans, plan)
+			o.warnOfCompacted(plan, log)
+		}
+		return err
+	})
+	return plans, err
+}
+
+// isCompacted goes by the log's own past where its policy is unknown.
+func isCompacted(t logdir.Target, log *seglog.Log) bool {
+	if settings := t.Settings(); settings.PolicyKnown {
+		return settings.CleanupPolicy.Compacts()
+	}
+	d, err := log.Dirtiness()
+	return err == nil && d.FirstDirty > log.Offsets().Start
+}
+
+// warnOfCompacted speaks despite -q: old records of such a topic are current values.
+func (o *trimOptions) warnOfCompacted(plan trimmed, log *seglog.Log) {
+	switch {
+	case !plan.changes || !isCompacted(plan.Target, log):
+	case plan.start == plan.end:
+		o.app.Notef("warning: %s is compacted, and this would empty it: every key loses its current value", plan.Name())
+	default:
+		o.app.Notef("warning: %s is compacted: keys last written below offset %d lose their current value", plan.Name(), plan.start)
+	}
+}
+
+// warnOfUnread names the groups that would lose records. It knows those whose offsets lie in
+// the same log directory.
+func (o *trimOptions) warnOfUnread(ctx context.Context, plans []trimmed) {
+	starts := map[*logdir.Dir]map[offsetslog.TopicPartition]int64{}
+	for _, p := range plans {
+		if p.Home != nil && p.changes {
+			if starts[p.Home] == nil {
+				starts[p.Home] = map[offsetslog.TopicPartition]int64{}
+			}
+			starts[p.Home][offsetslog.TopicPartition{Topic: p.Topic, Partition: p.Partition}] = p.start
+		}
+	}
+	for home, starts := range starts {
+		d, err := offsets.OpenReadOnly(ctx, o.app, home.Path)
+		if err == nil {
+			err = errors.Join(d.WarnOfUnread(ctx, starts), d.CloseLogs())
+		}
+		if err != nil {
+			o.app.Verbosef("cannot tell what is unread: %v", err)
+		}
+	}
+}
+
+func (o *trimOptions) tellTotal(total trimmed) error {
+	out, n := o.app.Out, int64(len(total.segments))
+	switch {
+	case out.JSON():
+		return out.Emit(out.Object("trim_summary").Int("segments", n).Int("bytes", total.bytes()).Bool("dry_run", o.DryRun).Bool("refused", o.Refused))
+	case o.DryRun:
+		return out.Linef("would free %s in %s (dry run)", out.Size(total.bytes()), app.Plural(n, "segment", "segments"))
+	}
+	return out.Linef("freed %s in %s", out.Size(total.bytes()), app.Plural(n, "segment", "segments"))
+}
+
+// trimmed is what is deleted, and where the log starts then.
+type trimmed struct {
+	logdir.Target
+	segments   []seglog.SegmentInfo
+	start, end int64
+	changes    bool // the start moves
+	removed    bool // by makeRoom
+}
+
+func (t trimmed) bytes() int64 { return logdir.TotalSize(t.segments) }
+
+// plan finds out what is to be deleted, changing nothing. The library decides
+// again when it does it.
+func (o *trimOptions) plan(t logdir.Target, log *seglog.Log) (trimmed, error) {
+	all, err := log.Segments()
+	if err != nil {
+		return trimmed{}, err
+	}
+	bounds := log.Offsets()
+	start := bounds.Start
+	if o.before.IsSet() {
+		if start, _, err = o.before.Resolve(log); err != nil {
+			return trimmed{}, err
+		}
+		if start < 0 || start > bounds.End {
+			return trimmed{}, &seglog.OffsetError{Offset: start, Start: bounds.Start, End: bounds.End}
+		}
+		start = max(start, bounds.Start)
+	}
+	n := leading(all, func(_ seglog.SegmentInfo, next *seglog.SegmentInfo) bool {
+		return next != nil && next.BaseOffset <= start
+	})
+	more, err := o.retention(log, all[n:])
+	if err != nil {
+		return trimmed{}, err
+	}
+	n += more
+	if o.olderThan > 0 && n < len(all) {
+		if err := o.warnOfFuture(log, all[n]); err != nil {
+			return trimmed{}, err
+		}
+	}
+	switch {
+	case n == len(all):
+		start = bounds.End
+	case n > 0:
+		start = max(start, all[n].BaseOffset)
+	}
+	return trimmed{t, all[:n], start, bounds.End, start != bounds.Start, false}, nil
+}
+
+// retention counts the segments that are too old or too much.
+func (o *trimOptions) retention(log *seglog.Log, all []seglog.SegmentInfo) (int, error) {
+	var failed error
+	excess := -o.keepSize
+	for _, s := range all {
+		excess += s.Size
+	}
+	n := leading(all, func(s seglog.SegmentInfo, next *seglog.SegmentInfo) bool {
+		switch {
+		case failed != nil || next == nil && s.Size == 0:
+			return false
+		case o.olderThan > 0:
+			at, err := logdir.SegmentTime(o.app, log.Dir(), s)
+			failed = err
+			return err == nil && o.app.Now().UnixMilli()-at > o.olderThan.Milliseconds()
+		case o.keepSize > 0:
+			excess -= s.Size
+			return excess >= 0
+		}
+		return false
+	})
+	return n, failed
+}
+
+// warnOfFuture tells what else would not be seen: that a segment stays, and all behind
+// it, because of one time that is more than an hour ahead.
+func (o *trimOptions) warnOfFuture(log *seglog.Log, s seglog.SegmentInfo) error {
+	if s.MaxTimestamp <= o.app.Now().Add(time.Hour).UnixMilli() {
+		return nil
+	}
+	at, found, err := log.OffsetForTime(s.MaxTimestamp)
+	if err != nil || !found {
+		return err
+	}
+	o.app.Warnf("%020d stays, and all behind it: held by a future time at offset %d, %s", s.BaseOffset, at.Offset,
+		app.TimeTextSeconds(at.Timestamp))
+	return nil
+}
+
+// leading counts the segments from the oldest on that go.
+func leading(all []seglog.SegmentInfo, goes func(s seglog.SegmentInfo, next *seglog.SegmentInfo) bool) int {
+	for i := range all {
+		var next *seglog.SegmentInfo
+		if i+1 < len(all) {
+			next = &all[i+1]
+		}
+		if !goes(all[i], next) {
+			return i
+		}
+	}
+	return len(all)
+}
+
+// ask asks the person at the terminal, unless a flag has answered.
+func (o *trimOptions) ask(ctx context.Context, plans []trimmed) error {
+	switch {
+	case o.DryRun || o.Yes:
+		return nil
+	case !o.app.StdinTerminal:
+		return app.UsageErrorf("nobody can be asked: say --yes to delete, or --dry-run to see what")
+	}
+	var lines []string
+	for _, plan := range plans {
+		line := fmt.Sprintf("%s, %s, and every record below offset %d",
+			app.Plural(int64(len(plan.segments)), "segment", "segments"), o.app.Out.Size(plan.bytes()), plan.start)
+		if plan.Implicit || len(plans) > 1 {
+			line += " of " + plan.Name()
+		}
+		if plan.changes {
+			lines = append(lines, line)
+		}
+	}
+	if len(lines) == 0 {
+		return nil
+	}
+	return o.app.Confirm(ctx, "delete "+strings.Join(lines, ",\n       ")+"?", "nothing was deleted")
+}
+
+// trim does it, and returns what was done.
+func (o *trimOptions) trim(ctx context.Context, plan trimmed) (trimmed, error) {
+	// With the default policy, retention would spare an internal topic that --force has named.
+	opts := seglog.Options{CleanupPolicy: seglog.CleanupCompactDelete, RetentionTime: -1, RetentionBytes: -1, RefuseCut: true}
+	if o.olderThan > 0 {
+		opts.RetentionTime = o.olderThan
+	}
+	if o.keepSize > 0 {
+		opts.RetentionBytes = o.keepSize
+	}
+	log, err := o.app.OpenToWrite(plan.Path, opts)
+	if err != nil {
+		return trimmed{}, err
+	}
+	before, err := log.Segments()
+	switch {
+	case err != nil:
+	case o.free > 0:
+		err = deleteSegments(log, plan)
+	case o.before.IsSet():
+		err = log.DeleteBefore(plan.start)
+	default:
+		_, err = log.ApplyRetention(ctx)
+	}
+	after, failed := log.Segments()
+	done := trimmed{Target: plan.Target, start: log.Offsets().Start}
+	if err := errors.Join(err, failed, log.Close()); err != nil {
+		return done, err
+	}
+	for _, s := range before {
+		if !slices.ContainsFunc(after, func(a seglog.SegmentInfo) bool { return a.BaseOffset == s.BaseOffset }) {
+			done.segments = append(done.segments, s)
+		}
+	}
+	return done, nil
+}
+
+func (o *trimOptions) tell(t trimmed, partition string) error {
+	o.app.LogHeading(partition)
+	out := o.app.Out
+	deleted, is := "deleted", "is now"
+	if o.DryRun {
+		deleted, is = "would delete", "would be"
+	}
+	for _, s := range t.segments {
+		records := s.LastOffset + 1 - s.BaseOffset
+		var err error
+		if out.JSON() {
+			err = out.Emit(o.app.LogObject("deleted_segment", partition).Int("base_offset", s.BaseOffset).Int("next_offset", s.NextOffset).
+				Int("records", records).Int("size", s.Size))
+		} else {
+			err = out.Linef("%s %020d (%s, %s)", deleted, s.BaseOffset, app.Plural(records, "record", "records"), out.Size(s.Size))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if out.JSON() {
+		return out.Emit(o.app.LogObject("trimmed", partition).Int("segments", int64(len(t.segments))).Int("bytes", t.bytes()).
+			Int("start_offset", t.start).Bool("dry_run", o.DryRun))
+	}
+	if len(t.segments) == 0 {
+		if err := out.Linef("no segment to delete"); err != nil {
+			return err
+		}
+	}
+	if o.DryRun {
+		return out.Linef("start offset %s %d (dry run)", is, t.start)
+	}
+	return out.Linef("start offset %s %d", is, t.start)
+}
+
+// planFree chooses the oldest segments of all logs until they add up to --free.
+func (o *trimOptions) planFree(ctx context.Context, s *logdir.Selection) ([]trimmed, error) {
+	type candidate struct {
+		plan    int
+		segment seglog.SegmentInfo
+		newest  int64 // of this segment and those before it, which must go first
+	}
+	var plans []trimmed
+	var candidates []candidate
+	s.Logs = slices.DeleteFunc(s.Logs, func(t logdir.Target) bool { return !o.mayFree(t) })
+	err := s.Each(ctx, func(t logdir.Target, log *seglog.Log) error {
+		segments, err := log.Segments()
+		if err != nil {
+			return err
+		}
+		if isCompacted(t, log) {
+			return nil
+		}
+		plans = append(plans, trimmed{Target: t, end: log.Offsets().End})
+		newest := int64(0)
+		for _, segment := range segments {
+			if segment.Active && segment.Size == 0 {
+				break
+			}
+			if segment.MaxTimestamp > o.app.Now().UnixMilli() {
+				segment.MaxTimestamp = record.NoTimestamp // a wrong clock: go by the file
+			}
+			at, err := logdir.SegmentTime(o.app, t.Path, segment)
+			if err != nil {
+				return err
+			}
+			newest = max(newest, at)
+			candidates = append(candidates, candidate{len(plans) - 1, segment, newest})
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	slices.SortStableFunc(candidates, func(a, b candidate) int { return cmp.Compare(a.newest, b.newest) })
+	freed := int64(0)
+	for _, c := range candidates {
+		if freed >= o.free {
+			break
+		}
+		p := &plans[c.plan]
+		p.segments, p.start, p.changes = append(p.segments, c.segment), c.segment.NextOffset, true
+		freed += c.segment.Size
+	}
+	for _, p := range plans {
+		if p.changes && p.start == p.end {
+			o.app.Warnf("this would empty %s", p.Name())
+		}
+	}
+	if freed < o.free {
+		reason := fmt.Sprintf("only %s can be freed, by deleting every record of the topics with the policy delete", app.SizeText(freed))
+		err = o.Refuse(o.app, reason, "a smaller --free; logtool top "+s.String()+" shows what takes the space")
+	}
+	return slices.DeleteFunc(plans, func(p trimmed) bool { return !p.changes }), err
+}
+
+// mayFree reports whether --free may delete from a log. Where the policy is unknown, the
+// user vouches for a topic by naming it.
+func (o *trimOptions) mayFree(t logdir.Target) bool {
+	settings := t.Settings()
+	if t.Internal() || settings.CleanupPolicy != seglog.CleanupDelete {
+		return false
+	}
+	if !settings.PolicyKnown && t.Implicit && len(o.topics) == 0 {
+		o.app.WarnOnce("%s is left alone because its cleanup.policy is unknown: name it with --topic, or give --metadata-dir", t.Topic)
+		return false
+	}
+	if err := o.CheckEnd(t); err != nil {
+		o.app.Warnf("left alone: %v", err)
+		return false
+	}
+	return true
+}
+
+// deleteSegments frees sealed segments first, since a new segment needs a little space.
+func deleteSegments(log *seglog.Log, plan trimmed) error {
+	if err := log.DeleteBefore(plan.start); err != nil || plan.removed || !plan.segments[len(plan.segments)-1].Active {
+		return err
+	}
+	if _, err := log.Roll(); err != nil {
+		return err
+	}
+	return log.DeleteBefore(plan.start)
+}
+
+// roomToOpen is enough for the state files and indexes that opening a log writes.
+const roomToOpen = 1 << 20
+
+// makeRoom removes planned segments without opening their logs, where a disk is too full
+// for that.
+func (o *trimOptions) makeRoom(plans []trimmed) error {
+	for i, plan := range plans {
+		if free, err := o.app.FS.FreeSpace(plan.Path); o.DryRun || len(plan.segments) == 0 || err != nil || free >= roomToOpen {
+			continue
+		}
+		if err := o.removeFiles(plan); err != nil {
+			return err
+		}
+		plans[i].removed = true
+	}
+	return nil
+}
+
+// removeFiles needs no free block. The name of the next segment keeps the log's offsets,
+// so that file is durable first, and segments go from the oldest on.
+func (o *trimOptions) removeFiles(plan trimmed) error {
+	fsys := o.app.FS
+	path, err := filepath.Abs(plan.Path)
+	if err != nil {
+		return err
+	}
+	files := logfiles.New(fsys, logfiles.Located(fsys, path), false)
+	defer files.Unlock()
+	if err := files.Lock(); err != nil {
+		return err
+	}
+	if err := o.stillAsPlanned(plan); err != nil {
+		return err
+	}
+	if err := files.RemoveCleanMarker(); err != nil {
+		return err
+	}
+	next, err := fsys.OpenFile(filepath.Join(path, layout.LogName(plan.segments[len(plan.segments)-1].NextOffset)), os.O_RDWR|os.O_CREATE, 0o644)
+	if err == nil {
+		err = errors.Join(next.Close(), fsys.SyncDir(path))
+	}
+	for _, s := range plan.segments {
+		for _, kind := range []layout.Kind{layout.Log, layout.OffsetIndex, layout.TimeIndex, layout.TxnIndex} {
+			if err != nil {
+				return err
+			}
+			if err = fsys.Remove(filepath.Join(path, layout.SegmentFileName(kind, s.BaseOffset, layout.Live))); errors.Is(err, fs.ErrNotExist) {
+				err = nil
+			}
+		}
+		err = cmp.Or(err, fsys.SyncDir(path))
+	}
+	return err
+}
+
+// stillAsPlanned looks again under the lock: a writer may have run while the person was asked.
+func (o *trimOptions) stillAsPlanned(plan trimmed) error {
+	log, err := o.app.OpenLog(plan.Path)
+	if err != nil {
+		return err
+	}
+	defer log.Close()
+	now, err := log.Segments()
+	if err == nil && !slices.Equal(now[:min(len(now), len(plan.segments))], plan.segments) {
+		return fmt.Errorf("%s has changed meanwhile: run the command again", plan.Path)
+	}
+	return err
+}

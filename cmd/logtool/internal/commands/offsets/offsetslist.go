@@ -1,0 +1,256 @@
+package offsets
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/offsetslog"
+	"github.com/seglog/seglog/record"
+)
+
+func newOffsetsGroupsCommand(a *app.App) *cobra.Command {
+	flags := offsetsFlags{app: a}
+	var limit int64
+	cmd := &cobra.Command{
+		Use:   "groups DIR",
+		Short: "the groups, their state, and how many members and offsets they have",
+		Long: `List the groups that have committed offsets, or had members.
+
+STATE is what the log says while a broker is at work. When it has stopped nobody is a
+member of any group, so all are Empty. For newer group types STATE only shows whether
+the group has members.`,
+		Example:           "  logtool offsets groups /var/lib/kafka\n  logtool offsets groups /var/lib/kafka -o json | jq -r .group",
+		Args:              args("DIR"),
+		ValidArgsFunction: app.CompleteDirs,
+		Annotations:       app.ExitStatus(offsetsReadStatus),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			d, err := flags.look(cmd.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			return d.Close(d.listGroups(cmd.Context(), limit))
+		},
+	}
+	flags.add(cmd)
+	app.AddLimitFlag(cmd, &limit, "groups")
+	return cmd
+}
+
+func (d *Dir) listGroups(ctx context.Context, limit int64) error {
+	groups, unread := d.find(ctx, nil)
+	out := d.app.Out
+	table := out.Table(app.Left("GROUP"), app.Left("TYPE"), app.Left("STATE"), app.Right("MEMBERS"), app.Right("OFFSETS"))
+	for i, g := range groups {
+		if int64(i) == limit {
+			break
+		}
+		var err error
+		if out.JSON() {
+			err = out.Emit(out.Object("group").Text("group", g.Group).String("group_type", g.Type.String()).
+				String("state", g.State.String()).Text("protocol_type", g.ProtocolType).
+				Int("members", int64(g.MemberCount)).Int("offsets", int64(g.Offsets)))
+		} else {
+			err = table.Row(app.Escaped(g.Group), g.Type.String(), g.State.String(), g.MemberCount, g.Offsets)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return app.EndTable(out, table, len(groups), unread)
+}
+
+func newOffsetsListCommand(a *app.App) *cobra.Command {
+	flags := offsetsFlags{app: a}
+	var groups []string
+	var behind bool
+	var limit int64
+	cmd := &cobra.Command{
+		Use:   "list DIR",
+		Short: "committed offsets, and how far they are behind",
+		Long: `List what groups have committed, and compare it with the logs in the directory.
+
+OFFSET is the next one to be read, NEXT the one the log gives out next, and LAG what is
+left between them: offsets below the start of the log do not count. What is committed in
+a transaction counts once that has ended. An offset that the log does not hold, since it
+begins above it or ends below, is out of range: a consumer goes on where its
+auto.offset.reset says.`,
+		Example:           "  logtool offsets list /var/lib/kafka --group billing\n  logtool offsets list /var/lib/kafka -o json | jq 'select(.lag > 1000)'",
+		Args:              args("DIR"),
+		ValidArgsFunction: app.CompleteDirs,
+		Annotations:       app.ExitStatus(offsetsReadStatus),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			d, err := flags.look(cmd.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			return d.Close(d.list(cmd.Context(), groups, limit, behind))
+		},
+	}
+	flags.add(cmd)
+	addGroupFlag(cmd, &groups, "only those of this `GROUP`; may be repeated")
+	cmd.Flags().BoolVar(&behind, "behind", false, "only offsets with a lag, each with the time of its oldest unread record")
+	app.AddLimitFlag(cmd, &limit, "offsets")
+	return cmd
+}
+
+func (d *Dir) list(ctx context.Context, wanted []string, limit int64, behind bool) error {
+	groups, unread := d.find(ctx, wanted)
+	out := d.app.Out
+	table := out.Table(app.Left("GROUP"), app.Left("TOPIC"), app.Right("PARTITION"), app.Right("OFFSET"), app.Right("NEXT"), app.Right("LAG"), app.Left("COMMITTED"))
+	for _, g := range groups {
+		lags, err := d.Lags(ctx, g.Group)
+		if err != nil {
+			return err
+		}
+		for _, l := range lags {
+			if behind && l.Lag <= 0 {
+				continue
+			}
+			if limit--; limit < 0 {
+				break
+			}
+			if err := d.lagRow(ctx, table, g.Group, l, behind); err != nil {
+				return err
+			}
+		}
+		if err := app.Interrupted(ctx); err != nil {
+			return err
+		}
+	}
+	return app.EndTable(out, table, len(groups), unread)
+}
+
+func (d *Dir) lagRow(ctx context.Context, table *app.Table, group string, l offsetslog.Lag, behind bool) error {
+	out, remark := d.app.Out, lagRemark(l)
+	switch {
+	case out.JSON() && behind:
+		return out.Emit(lagObject(out, group, l).Time("behind_since", d.OldestUnread(ctx, l)))
+	case out.JSON():
+		return out.Emit(lagObject(out, group, l))
+	case behind:
+		if since := d.OldestUnread(ctx, l); since != record.NoTimestamp {
+			remark = strings.TrimSpace(fmt.Sprintf("behind since %s (%s) %s", app.TimeTextSeconds(since), app.AgeText(d.app.Now().UnixMilli(), since), remark))
+		}
+	}
+	return table.Row(app.Escaped(group), app.Escaped(l.Topic), l.Partition, l.Offset, app.OrDash(l.End), app.OrDash(l.Lag), app.TimeTextSeconds(l.CommitTimestamp), remark)
+}
+
+// OldestUnread is the time of the first record that a group has not read, if there is one.
+func (d *Dir) OldestUnread(ctx context.Context, l offsetslog.Lag) int64 {
+	if log, err := d.log(l.TopicPartition); err == nil && l.Lag > 0 {
+		for r, err := range log.Records(ctx, max(l.Offset, l.Start), &seglog.IterOptions{SkipDamaged: true}) {
+			if err == nil {
+				return r.Timestamp
+			}
+		}
+	}
+	return record.NoTimestamp
+}
+
+// lagRemark says what is wrong with an offset.
+func lagRemark(l offsetslog.Lag) string {
+	switch {
+	case errors.Is(l.Err, offsetslog.ErrUnknownPartition):
+		return "no such log here"
+	case l.Err != nil:
+		return l.Err.Error()
+	case l.OutOfRange:
+		return "out of range"
+	case l.Offset < 0:
+		return "no position"
+	}
+	return ""
+}
+
+// lagObject is a committed offset as JSON, the same wherever one is shown.
+func lagObject(out *app.Output, group string, l offsetslog.Lag) *app.Object {
+	obj := out.Object("committed_offset").Text("group", group).Text("topic", l.Topic).Int("partition", int64(l.Partition)).
+		Int("offset", l.Offset)
+	app.OptionalInt(obj, "next_offset", l.End)
+	app.OptionalInt(obj, "lag", l.Lag)
+	obj.Bool("out_of_range", l.OutOfRange).Time("committed", l.CommitTimestamp)
+	app.OptionalInt(obj, "leader_epoch", int64(l.LeaderEpoch))
+	obj.Bytes("metadata", []byte(l.Metadata)).Time("expires", l.ExpireTimestamp)
+	if l.Err != nil {
+		obj.Text("error", l.Err.Error())
+	}
+	return obj
+}
+
+func newOffsetsGetCommand(a *app.App) *cobra.Command {
+	flags := offsetsFlags{app: a}
+	cmd := &cobra.Command{
+		Use:               "get DIR GROUP TOPIC PARTITION",
+		Short:             "one committed offset, with all that is kept of it",
+		Example:           "  logtool offsets get /var/lib/kafka billing orders 0\n  logtool offsets get /var/lib/kafka billing orders 0 -o json | jq .offset",
+		Args:              args("DIR", "GROUP", "TOPIC", "PARTITION"),
+		ValidArgsFunction: app.CompleteDirs,
+		Annotations:       app.ExitStatus(offsetsReadStatus),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			tp, err := topicPartition(args[2], args[3])
+			if err != nil {
+				return err
+			}
+			d, err := flags.look(cmd.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			return d.Close(d.get(cmd.Context(), args[1], tp))
+		},
+	}
+	flags.add(cmd)
+	return cmd
+}
+
+func (d *Dir) get(ctx context.Context, group string, tp offsetslog.TopicPartition) error {
+	lags, err := d.Lags(ctx, group)
+	if err != nil {
+		return err
+	}
+	for _, l := range lags {
+		if l.TopicPartition == tp {
+			return d.show(group, l)
+		}
+	}
+	return app.NotFoundf("no committed offset for group %q, topic %q, partition %d", group, tp.Topic, tp.Partition)
+}
+
+func (d *Dir) show(group string, l offsetslog.Lag) error {
+	out := d.app.Out
+	if out.JSON() {
+		return out.Emit(lagObject(out, group, l))
+	}
+	table := out.Table(app.Left(""), app.Left("")).Plain()
+	table.Row("offset", l.Offset)
+	table.Row("next", app.OrDash(l.End), lagRemark(l))
+	table.Row("lag", app.OrDash(l.Lag))
+	table.Row("committed", app.TimeText(l.CommitTimestamp))
+	if l.ExpireTimestamp != record.NoTimestamp {
+		table.Row("expires", app.TimeText(l.ExpireTimestamp))
+	}
+	table.Row("leader epoch", app.OrDash(int64(l.LeaderEpoch)))
+	table.Row("metadata", app.Quoted([]byte(l.Metadata), 0))
+	return table.Flush()
+}
+
+// WarnOfUnread says what groups would miss if the logs began at these offsets.
+func (d *Dir) WarnOfUnread(ctx context.Context, starts map[offsetslog.TopicPartition]int64) error {
+	groups, unreadable := d.Groups(ctx)
+	for _, g := range groups {
+		lags, err := d.Lags(ctx, g.Group)
+		unreadable = cmp.Or(unreadable, err)
+		for _, l := range lags {
+			if from, to := max(l.Offset, l.Start), starts[l.TopicPartition]; l.Err == nil && from < to {
+				d.app.Warnf("group %q has not read offsets %d to %d of %s-%d, and would lose them", g.Group, from, to-1, l.Topic, l.Partition)
+			}
+		}
+	}
+	return unreadable
+}

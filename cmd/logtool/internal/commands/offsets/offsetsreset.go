@@ -1,0 +1,340 @@
+package offsets
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/typed"
+	"github.com/seglog/seglog/offsetslog"
+)
+
+// resetFlags are those of the commands that move offsets.
+type resetFlags struct {
+	offsetsFlags
+	clamp, execute bool
+}
+
+func (f *resetFlags) add(cmd *cobra.Command) {
+	f.addChangeFlags(cmd, logdir.YesActs)
+	cmd.Flags().BoolVar(&f.clamp, "clamp", false, "take the nearest offset of the log for one that it does not hold, as Kafka's tool does")
+	cmd.Flags().BoolVar(&f.execute, "execute", false, "the same as --yes")
+}
+
+// open makes it a dry run unless --yes or --execute was given. --dry-run wins over both.
+func (f *resetFlags) open(ctx context.Context, path string, groups, topics []string) (*Dir, error) {
+	f.execute = (f.execute || f.Yes) && !f.DryRun
+	f.DryRun = !f.execute
+	return f.offsetsFlags.open(ctx, path, groups, topics)
+}
+
+type offsetsResetOptions struct {
+	resetFlags
+	groups, topics                   []string
+	allGroups                        bool
+	toEarliest, toLatest, toCurrent  bool
+	toOffset, shiftBy                int64
+	toDatetime, byDuration, fromFile string
+}
+
+// resetModes are the flags of which one says where to.
+var resetModes = []string{"to-earliest", "to-latest", "to-current", "to-offset", "shift-by", "to-datetime", "by-duration", "from-file"}
+
+func newOffsetsResetCommand(a *app.App) *cobra.Command {
+	opts := offsetsResetOptions{resetFlags: resetFlags{offsetsFlags: offsetsFlags{app: a}}}
+	cmd := &cobra.Command{
+		Use:   "reset DIR (--group GROUP | --all-groups) MODE",
+		Short: "move committed offsets, to the start, the end, a time, ...",
+		Long: `Move what groups have committed. Nothing is changed without --yes: the table says
+what would be.
+
+The flags are those of kafka-consumer-groups.sh --reset-offsets. Moved are the offsets
+of the topics that --topic names, or all that the group has committed. A partition
+whose log does not hold the new offset is left as it is, unless --clamp takes the
+nearest one, as Kafka's tool always does.
+
+A group with members cannot be reset. When the broker has stopped it has none.`,
+		Example: `  logtool offsets reset /var/lib/kafka --group billing --to-earliest
+  logtool offsets reset /var/lib/kafka --group billing --topic orders:0,1 --shift-by -100 --execute`,
+		Args:              args("DIR"),
+		ValidArgsFunction: app.CompleteDirs,
+		Annotations:       app.ExitStatus(offsetsWriteStatus),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return opts.run(cmd, args[0])
+		},
+	}
+	opts.add(cmd)
+	flags := cmd.Flags()
+	addGroupFlag(cmd, &opts.groups, "move what this `GROUP` has committed; may be repeated")
+	flags.BoolVar(&opts.allGroups, "all-groups", false, "move what any group has committed")
+	flags.StringArrayVar(&opts.topics, "topic", nil, "only those of this `TOPIC`, or of some of its partitions, as in orders:0,1; may be repeated")
+	flags.BoolVar(&opts.toEarliest, "to-earliest", false, "to the start of the log")
+	flags.BoolVar(&opts.toLatest, "to-latest", false, "to the end of the log")
+	flags.BoolVar(&opts.toCurrent, "to-current", false, "to where they are, or the end of the log where nothing is committed")
+	flags.Int64Var(&opts.toOffset, "to-offset", 0, "to this `OFFSET`")
+	flags.Int64Var(&opts.shiftBy, "shift-by", 0, "by `N` up, or down if it is negative")
+	flags.StringVar(&opts.toDatetime, "to-datetime", "", "to the first record at a `TIME` such as 'yesterday 10:00', or the end of the log")
+	flags.StringVar(&opts.byDuration, "by-duration", "", "to the first record since a `DURATION` ago: 36h, 7d, P7D or PT36H")
+	flags.StringVar(&opts.fromFile, "from-file", "", "to the offsets in a CSV `FILE`, see import")
+	cmd.MarkFlagsMutuallyExclusive(resetModes...)
+	cmd.MarkFlagsOneRequired(resetModes...)
+	cmd.MarkFlagsMutuallyExclusive("group", "all-groups")
+	for _, name := range []string{"topic", "to-offset", "shift-by", "to-datetime", "by-duration"} {
+		app.CompleteFlag(cmd, name)
+	}
+	return cmd
+}
+
+func (o *offsetsResetOptions) run(cmd *cobra.Command, path string) error {
+	if o.fromFile != "" {
+		if len(o.topics) > 0 || o.allGroups || len(o.groups) > 1 {
+			return app.UsageErrorf("--from-file says which offsets are meant, and goes with one --group for lines that name none")
+		}
+		i := offsetsImportOptions{resetFlags: o.resetFlags, group: strings.Join(o.groups, "")}
+		return i.run(cmd.Context(), path, o.fromFile)
+	}
+	if len(o.groups) == 0 && !o.allGroups {
+		return app.UsageErrorf("say which groups: --group or --all-groups")
+	}
+	to, err := o.target(cmd)
+	if err != nil {
+		return err
+	}
+	topics, err := parseTopics(o.topics)
+	if err != nil {
+		return err
+	}
+	d, err := o.open(cmd.Context(), path, o.groups, slices.Collect(maps.Keys(topics)))
+	if err != nil {
+		return err
+	}
+	return d.Close(o.reset(cmd.Context(), d, to, topics))
+}
+
+func (o *offsetsResetOptions) target(cmd *cobra.Command) (offsetslog.Target, error) {
+	switch {
+	case o.toEarliest:
+		return offsetslog.ToEarliest(), nil
+	case o.toLatest:
+		return offsetslog.ToLatest(), nil
+	case o.toCurrent:
+		return offsetslog.ToCurrent(), nil
+	case cmd.Flags().Changed("to-offset"):
+		return offsetslog.ToOffset(o.toOffset), nil
+	case cmd.Flags().Changed("shift-by"):
+		return offsetslog.ShiftBy(o.shiftBy), nil
+	case o.toDatetime != "":
+		ms, err := app.ParseTime(strings.TrimPrefix(o.toDatetime, "@"), o.app.Now())
+		if err != nil {
+			return offsetslog.Target{}, app.UsageErrorf("--to-datetime %q: %w", o.toDatetime, err)
+		}
+		o.app.NoteTime(o.toDatetime, ms)
+		if ms > o.app.Now().UnixMilli() {
+			o.app.Warnf("%s is in the future: the group skips all records before it", app.TimeTextSeconds(ms))
+		}
+		return offsetslog.ToTime(time.UnixMilli(ms)), nil
+	case o.byDuration != "":
+		d, err := typed.Duration(o.byDuration)
+		if err != nil {
+			return offsetslog.Target{}, app.UsageErrorf("--by-duration %q: %w", o.byDuration, err)
+		}
+		return offsetslog.ByDuration(d), nil
+	}
+	return offsetslog.Target{}, app.UsageErrorf("say where to: --%s", strings.Join(resetModes, ", --")) // a flag set to false
+}
+
+// parseTopics reads topics with the partitions that are meant; none are all, also if
+// some are named as well.
+func parseTopics(args []string) (map[string][]int32, error) {
+	topics := map[string][]int32{}
+	all := map[string]bool{}
+	for _, arg := range args {
+		topic, list, some := strings.Cut(arg, ":")
+		if all[topic] = all[topic] || !some; all[topic] {
+			topics[topic] = nil
+		}
+		if !some {
+			continue
+		}
+		for _, s := range strings.Split(list, ",") {
+			n, err := parsePartition(s)
+			if err != nil {
+				return nil, err
+			}
+			if !all[topic] {
+				topics[topic] = append(topics[topic], n)
+			}
+		}
+	}
+	return topics, nil
+}
+
+// reset moves the offsets of one group after the other.
+func (o *offsetsResetOptions) reset(ctx context.Context, d *Dir, to offsetslog.Target, topics map[string][]int32) error {
+	groups := app.Unique(o.groups)
+	if o.allGroups {
+		all, err := d.find(ctx, nil)
+		if err != nil {
+			return err
+		}
+		for _, g := range all {
+			if len(topics) > 0 || g.Offsets > 0 {
+				groups = append(groups, g.Group)
+			}
+		}
+	}
+	t := d.resetTable(&o.resetFlags)
+	for _, group := range groups {
+		r := offsetslog.ResetRequest{Group: group, To: to}
+		if len(topics) > 0 {
+			tps, err := d.partitionsOf(ctx, group, topics)
+			if err != nil {
+				return t.end(err)
+			}
+			r.Partitions = tps
+		}
+		if err := t.reset(ctx, r); err != nil {
+			return t.end(err)
+		}
+	}
+	return t.end(nil)
+}
+
+// partitionsOf lists the partitions of topics: those that are named, or all that are in
+// the directory, or have a committed offset.
+func (d *Dir) partitionsOf(ctx context.Context, group string, topics map[string][]int32) ([]offsetslog.TopicPartition, error) {
+	committed, err := d.Fetch(ctx, offsetslog.FetchRequest{Group: group})
+	if err != nil {
+		return nil, err
+	}
+	known := slices.Clone(d.partitions)
+	for _, f := range committed {
+		known = append(known, f.TopicPartition)
+	}
+	var tps []offsetslog.TopicPartition
+	for _, topic := range slices.Sorted(maps.Keys(topics)) {
+		from := len(tps)
+		for _, n := range topics[topic] {
+			tps = append(tps, offsetslog.TopicPartition{Topic: topic, Partition: n})
+		}
+		for _, tp := range known {
+			if tp.Topic == topic && topics[topic] == nil {
+				tps = append(tps, tp)
+			}
+		}
+		if len(tps) == from {
+			return nil, app.NotFoundf("no partition of topic %q is here", topic)
+		}
+		slices.SortFunc(tps[from:], func(a, b offsetslog.TopicPartition) int { return int(a.Partition) - int(b.Partition) })
+		tps = append(tps[:from], slices.Compact(tps[from:])...)
+	}
+	return tps, nil
+}
+
+// resetTable moves offsets and tells what was done.
+type resetTable struct {
+	*Dir
+	flags  *resetFlags
+	table  *app.Table
+	rows   int
+	failed int
+	damage bool // is why, for some
+	isNew  bool // the present group
+}
+
+func (d *Dir) resetTable(flags *resetFlags) *resetTable {
+	return &resetTable{Dir: d, flags: flags, table: d.app.Out.Table(app.Left("GROUP"), app.Left("TOPIC"), app.Right("PARTITION"), app.Right("OLD"), app.Right("NEW"), app.Right("LAG"))}
+}
+
+func (t *resetTable) reset(ctx context.Context, r offsetslog.ResetRequest) error {
+	t.isNew = len(r.Partitions) > 0 && t.tellNew(ctx, r.Group)
+	rows, err := t.move(ctx, r)
+	if err != nil {
+		return fmt.Errorf("group %q: %w", r.Group, err)
+	}
+	if len(rows) == 0 {
+		return app.NotFoundf("group %q has no committed offset", r.Group)
+	}
+	for _, row := range rows {
+		if t.rows++; row.Err != nil {
+			t.failed++
+			t.damage = t.damage || app.IsDamage(row.Err)
+		}
+		if err := t.row(r.Group, row); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (t *resetTable) move(ctx context.Context, r offsetslog.ResetRequest) ([]offsetslog.ResetRow, error) {
+	r.Clamp, r.Execute = t.flags.clamp, t.dir != nil
+	if r.Execute {
+		if err := t.empty(ctx, r.Group); err != nil {
+			return nil, err
+		}
+	}
+	rows, err := t.Reset(ctx, r)
+	if err != nil || r.Execute || t.flags.DryRun {
+		return rows, err
+	}
+	// The plan was made over several directories, of which one holds the group.
+	commit := offsetslog.CommitRequest{Group: r.Group}
+	for _, row := range rows {
+		if row.Err == nil {
+			commit.Offsets = append(commit.Offsets, offsetslog.Commit{TopicPartition: row.Before.TopicPartition, Offset: row.Offset, LeaderEpoch: -1})
+		}
+	}
+	if len(commit.Offsets) == 0 {
+		return rows, nil
+	}
+	return rows, t.flags.write(ctx, t.Dir, r.Group, func(d *Dir) error { return d.Commit(ctx, commit) })
+}
+
+func (t *resetTable) row(group string, row offsetslog.ResetRow) error {
+	out, tp := t.app.Out, row.Before.TopicPartition
+	if out.JSON() {
+		obj := out.Object("reset").Text("group", group).Text("topic", tp.Topic).Int("partition", int64(tp.Partition))
+		app.OptionalInt(obj, "old_offset", row.Before.Offset)
+		app.OptionalInt(obj, "offset", row.Offset)
+		app.OptionalInt(obj, "lag", row.Lag)
+		obj.Bool("clamped", row.Clamped).Bool("dry_run", !t.flags.execute).Flag("new_group", t.isNew)
+		if row.Err != nil {
+			obj.Text("error", row.Err.Error())
+		}
+		return out.Emit(obj)
+	}
+	remark := any("")
+	switch {
+	case row.Err != nil:
+		remark = app.Styled(app.Bad, row.Err.Error())
+	case row.Clamped:
+		remark = "clamped"
+	}
+	return t.table.Row(app.Escaped(group), app.Escaped(tp.Topic), tp.Partition, app.OrDash(row.Before.Offset), app.OrDash(row.Offset), app.OrDash(row.Lag), remark)
+}
+
+// end prints the table, also if it ends early with err: what it has was done.
+func (t *resetTable) end(err error) error {
+	if err := app.EndTable(t.app.Out, t.table, t.rows, err); err != nil {
+		return err
+	}
+	if !t.flags.execute && !t.app.Quiet && t.failed < max(t.rows, 1) {
+		t.app.Notef("nothing was changed (dry run); --yes does it")
+	}
+	if t.failed > 0 {
+		tell := app.NotFoundf
+		if t.damage {
+			tell = app.Damagef
+		}
+		return tell("%s left as %s", app.Plural(int64(t.failed), "offset is", "offsets are"), map[bool]string{true: "it is", false: "they are"}[t.failed == 1])
+	}
+	return nil
+}

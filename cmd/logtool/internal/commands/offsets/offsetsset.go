@@ -1,0 +1,365 @@
+package offsets
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/offsetslog"
+)
+
+type offsetsSetOptions struct {
+	offsetsFlags
+	offset      app.OffsetFlag
+	metadata    string
+	leaderEpoch int32
+}
+
+func newOffsetsSetCommand(a *app.App) *cobra.Command {
+	opts := offsetsSetOptions{offsetsFlags: offsetsFlags{app: a}}
+	cmd := &cobra.Command{
+		Use:   "set DIR GROUP TOPIC PARTITION --offset OFFSET",
+		Short: "commit one offset",
+		Long: `Commit an offset for a group, as a consumer does that was given its partitions by
+hand. The group is made if there is none. An offset that the log of the partition does
+not hold is committed as it is; reset does not do that.`,
+		Example:           "  logtool offsets set /var/lib/kafka billing orders 0 --offset 41022\n  logtool offsets set /var/lib/kafka billing orders 0 --offset @2026-09-01",
+		Args:              args("DIR", "GROUP", "TOPIC", "PARTITION"),
+		ValidArgsFunction: app.CompleteDirs,
+		Annotations:       app.ExitStatus(offsetsWriteStatus),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			tp, err := topicPartition(args[2], args[3])
+			if err != nil {
+				return err
+			}
+			d, err := opts.open(cmd.Context(), args[0], args[1:2], args[2:3])
+			if err != nil {
+				return err
+			}
+			return d.Close(opts.set(cmd.Context(), d, args[1], tp))
+		},
+	}
+	opts.addChangeFlags(cmd, logdir.YesAnyway)
+	cmd.Flags().Var(app.NewOffsetFlag(&opts.offset, a.Now), "offset", "the next one to be read: start, end, N, -N from the end, or @TIME")
+	cmd.Flags().StringVar(&opts.metadata, "metadata", "", "what to remember with it")
+	cmd.Flags().Int32Var(&opts.leaderEpoch, "leader-epoch", -1, "that of the record before; -1 is not known")
+	cobra.CheckErr(cmd.MarkFlagRequired("offset"))
+	app.CompleteFlag(cmd, "offset", "start", "end")
+	return cmd
+}
+
+func (o *offsetsSetOptions) set(ctx context.Context, d *Dir, group string, tp offsetslog.TopicPartition) error {
+	offset, err := o.resolve(d, tp)
+	if err != nil {
+		return err
+	}
+	before, err := d.Fetch(ctx, offsetslog.FetchRequest{Group: group, Partitions: []offsetslog.TopicPartition{tp}})
+	if err != nil {
+		return err
+	}
+	isNew := d.tellNew(ctx, group)
+	if !o.DryRun {
+		err = o.write(ctx, d, group, func(d *Dir) error {
+			return d.Commit(ctx, offsetslog.CommitRequest{Group: group, Offsets: []offsetslog.Commit{{
+				TopicPartition: tp, Offset: offset, LeaderEpoch: o.leaderEpoch, Metadata: o.metadata, TopicID: before[0].TopicID,
+			}}})
+		})
+	}
+	if err != nil {
+		return err
+	}
+	out := o.app.Out
+	if out.JSON() {
+		obj := out.Object("committed").Text("group", group).Text("topic", tp.Topic).Int("partition", int64(tp.Partition))
+		app.OptionalInt(obj, "old_offset", before[0].Offset)
+		return out.Emit(obj.Int("offset", offset).Flag("new_group", isNew).Flag("dry_run", o.DryRun))
+	}
+	remark := ""
+	if o.DryRun {
+		remark = " (dry run)"
+	}
+	return out.Linef("group %s, %s: %s -> %d%s", app.Escaped(group), app.Escaped(tp.String()), app.OrDash(before[0].Offset), offset, remark)
+}
+
+// resolve finds the offset in the log, and looks whether that holds it.
+func (o *offsetsSetOptions) resolve(d *Dir, tp offsetslog.TopicPartition) (int64, error) {
+	log, err := d.log(tp)
+	if err != nil {
+		if o.offset.Base != app.OffsetAbsolute || o.offset.N < 0 {
+			return 0, err
+		}
+		if !errors.Is(err, seglog.ErrNoPartition) { // it is elsewhere, or there will be one
+			o.app.Warnf("whether %s holds %d is not known: %v", tp, o.offset.N, err)
+		}
+		return o.offset.N, nil
+	}
+	offset, found, err := o.offset.Resolve(log)
+	if err != nil {
+		return 0, err
+	}
+	if !found {
+		o.app.Warnf("no record of %s is that young: its end is taken", tp)
+	}
+	if at := log.Offsets(); offset < at.Start || offset > at.End {
+		o.app.Warnf("%d is outside of %s, which holds [%d, %d): consumers will reset it", offset, tp, at.Start, at.End)
+	}
+	return offset, nil
+}
+
+type offsetsDeleteOptions struct {
+	offsetsFlags
+}
+
+func newOffsetsDeleteCommand(a *app.App) *cobra.Command {
+	opts := offsetsDeleteOptions{offsetsFlags: offsetsFlags{app: a}}
+	cmd := &cobra.Command{
+		Use:   "delete DIR GROUP [TOPIC [PARTITION]]",
+		Short: "delete a group, or some of its offsets",
+		Long: `Delete a group with all that it has committed, or only what it has committed for a
+topic, or for one partition.
+
+A person is asked first; a script says --yes.`,
+		Example:           "  logtool offsets delete /var/lib/kafka billing --dry-run\n  logtool offsets delete /var/lib/kafka billing orders 3 --yes",
+		Args:              args("DIR", "GROUP", "TOPIC?", "PARTITION?"),
+		ValidArgsFunction: app.CompleteDirs,
+		Annotations:       app.ExitStatus(offsetsWriteStatus),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return opts.run(cmd.Context(), args)
+		},
+	}
+	opts.addChangeFlags(cmd, logdir.YesAsks)
+	return cmd
+}
+
+func (o *offsetsDeleteOptions) run(ctx context.Context, args []string) error {
+	if !o.DryRun && !o.Yes && !o.app.StdinTerminal {
+		return app.UsageErrorf("nobody can be asked: say --yes to delete, or --dry-run to see what")
+	}
+	meant := func(offsetslog.TopicPartition) bool { return true }
+	switch len(args) {
+	case 3:
+		meant = func(tp offsetslog.TopicPartition) bool { return tp.Topic == args[2] }
+	case 4:
+		one, err := topicPartition(args[2], args[3])
+		if err != nil {
+			return err
+		}
+		meant = func(tp offsetslog.TopicPartition) bool { return tp == one }
+	}
+	d, err := o.open(ctx, args[0], args[1:2], []string{})
+	if err != nil {
+		return err
+	}
+	return d.Close(o.delete(ctx, d, args[1], meant, len(args) == 2))
+}
+
+func (o *offsetsDeleteOptions) delete(ctx context.Context, d *Dir, group string, meant func(offsetslog.TopicPartition) bool, all bool) error {
+	g, err := d.DescribeGroup(ctx, group)
+	if err != nil {
+		if errors.Is(err, offsetslog.ErrGroupNotFound) {
+			err = app.NotFoundf("no group %q", group)
+		}
+		return err
+	}
+	fetched, err := d.Fetch(ctx, offsetslog.FetchRequest{Group: group})
+	if err != nil {
+		return err
+	}
+	var gone []offsetslog.Fetched
+	var tps []offsetslog.TopicPartition
+	for _, f := range fetched {
+		if meant(f.TopicPartition) {
+			gone, tps = append(gone, f), append(tps, f.TopicPartition)
+		}
+	}
+	if len(gone) == 0 && !all {
+		return app.NotFoundf("group %q has no such committed offset", group)
+	}
+	if o.DryRun {
+		if g.State != offsetslog.Empty {
+			return fmt.Errorf("group %q has members, and a broker is at work: %w", group, offsetslog.ErrNonEmptyGroup)
+		}
+		return o.tell(group, gone, all)
+	}
+	if !o.Yes {
+		if err := o.ask(ctx, group, len(gone), all); err != nil {
+			return err
+		}
+	}
+	err = o.write(ctx, d, group, func(d *Dir) error {
+		if all {
+			return d.DeleteGroup(ctx, group)
+		}
+		return d.DeleteOffsets(ctx, group, tps)
+	})
+	if err != nil {
+		return err
+	}
+	return o.tell(group, gone, all)
+}
+
+// ask asks the person at the terminal.
+func (o *offsetsDeleteOptions) ask(ctx context.Context, group string, offsets int, all bool) error {
+	what := app.Plural(int64(offsets), "offset", "offsets") + " of group " + app.Escaped(group)
+	if all {
+		what = "group " + app.Escaped(group) + " with " + app.Plural(int64(offsets), "offset", "offsets")
+	}
+	return o.app.Confirm(ctx, "delete "+what+"?", "nothing was deleted")
+}
+
+func (o *offsetsDeleteOptions) tell(group string, gone []offsetslog.Fetched, all bool) error {
+	out := o.app.Out
+	deleted := "deleted"
+	if o.DryRun {
+		deleted = "would delete"
+	}
+	for _, f := range gone {
+		var err error
+		if out.JSON() {
+			err = out.Emit(out.Object("deleted_offset").Text("group", group).Text("topic", f.Topic).
+				Int("partition", int64(f.Partition)).Int("offset", f.Offset).Bool("dry_run", o.DryRun))
+		} else {
+			err = out.Linef("%s %s of %s (offset %d)", deleted, app.Escaped(f.TopicPartition.String()), app.Escaped(group), f.Offset)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if !all {
+		return nil
+	}
+	if out.JSON() {
+		return out.Emit(out.Object("deleted_group").Text("group", group).Int("offsets", int64(len(gone))).Bool("dry_run", o.DryRun))
+	}
+	return out.Linef("%s group %s", deleted, app.Escaped(group))
+}
+
+// addChangeFlags adds the flags of the commands that change offsets.
+func (f *offsetsFlags) addChangeFlags(cmd *cobra.Command, yes string) {
+	f.add(cmd)
+	f.AddConfirmFlags(cmd, yes)
+	f.AddReplicasFlag(cmd)
+}
+
+// open opens the offsets for a change to groups (nil means all) in topics (nil means those
+// they have committed), or for a dry run of it. It refuses before anything is written.
+func (f *offsetsFlags) open(ctx context.Context, path string, groups, topics []string) (*Dir, error) {
+	p, err := f.place(path)
+	if err != nil {
+		return nil, err
+	}
+	if p.broker && p.are > 0 {
+		if err := f.checkChange(ctx, path, p, groups, topics); err != nil {
+			return nil, err
+		}
+	}
+	switch {
+	case f.DryRun && p.are == 0 && !p.broker: // the real run would create the topic
+		p.count = cmp.Or(p.count, usualPartitions)
+		return f.openToLook(path, p)
+	case f.DryRun || len(p.dirs) > 1:
+		return f.look(ctx, path)
+	}
+	return f.change(ctx, p.dirs[0].Path)
+}
+
+func (f *offsetsFlags) checkChange(ctx context.Context, path string, p offsetsPlace, groups, topics []string) error {
+	if err := f.settle(ctx, path, &p); err != nil {
+		return err
+	}
+	d, err := f.openToLook(path, p)
+	if err != nil {
+		return err
+	}
+	defer d.logs.close()
+	if groups == nil {
+		all, _ := d.Groups(ctx) // the command tells what cannot be read
+		for _, g := range all {
+			groups = append(groups, g.Group)
+		}
+	}
+	written, read := map[int32]bool{}, map[string]bool{}
+	for _, topic := range topics {
+		read[topic] = true
+	}
+	for _, group := range groups {
+		written[offsetslog.PartitionFor(group, p.count)] = true
+		committed, _ := d.Fetch(ctx, offsetslog.FetchRequest{Group: group})
+		for _, c := range committed {
+			read[c.Topic] = read[c.Topic] || topics == nil
+		}
+	}
+	for _, tp := range p.partitions {
+		if t := p.targets[tp]; t.Topic == offsetslog.Topic && written[t.Partition] {
+			err = f.Allow([]logdir.Target{t}, f.CheckReplicas, f.CheckEnd)
+		} else if read[t.Topic] && !f.DryRun {
+			err = f.CheckEnd(t)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// write changes a group, after its members were taken out. Several log directories are
+// open only for reading, so the one that holds the group is opened for this.
+func (f *offsetsFlags) write(ctx context.Context, d *Dir, group string, change func(*Dir) error) error {
+	if d.dir != nil {
+		if err := d.empty(ctx, group); err != nil {
+			return err
+		}
+		return change(d)
+	}
+	t, here := d.targets[offsetslog.TopicPartition{Topic: offsetslog.Topic, Partition: offsetslog.PartitionFor(group, d.count)}]
+	if !here {
+		return offsetslog.ErrNotCoordinator
+	}
+	f.partitions = int64(d.count)
+	one, err := f.change(ctx, t.Home.Path)
+	if err != nil {
+		return err
+	}
+	return one.Close(f.write(ctx, one, group, change))
+}
+
+// tellNew warns of a group that does not exist yet, which is often a typing error.
+func (d *Dir) tellNew(ctx context.Context, group string) bool {
+	if _, err := d.DescribeGroup(ctx, group); !errors.Is(err, offsetslog.ErrGroupNotFound) {
+		return false
+	}
+	plain := func(name string) string { return strings.ToLower(strings.TrimSpace(name)) }
+	if d.spellings == nil {
+		d.spellings = map[string]string{}
+		for _, g := range d.groupsAtOpen(ctx) {
+			d.spellings[plain(g.Group)] = g.Group
+		}
+	}
+	if similar, ok := d.spellings[plain(group)]; ok {
+		d.app.Warnf("group %q is new; there is a group %q", group, similar)
+	} else {
+		d.app.Warnf("group %q is new", group)
+	}
+	return true
+}
+
+// groupsAtOpen lists the readable groups without opening more logs for writing.
+func (d *Dir) groupsAtOpen(ctx context.Context) []offsetslog.GroupListing {
+	if d.dir != nil {
+		look, err := (&offsetsFlags{app: d.app}).openToLook(d.path, d.offsetsPlace)
+		if err != nil {
+			return nil
+		}
+		defer look.logs.close()
+		d = look
+	}
+	groups, _ := d.Groups(ctx)
+	return groups
+}

@@ -1,0 +1,259 @@
+package repair
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/typed"
+	"github.com/seglog/seglog/internal/brokermeta"
+)
+
+func newRepairCommand(a *app.App) *cobra.Command {
+	opts := repairOptions{app: a}
+	cmd := &cobra.Command{
+		Use:   "repair PATH...",
+		Short: "take damage out of a log in place",
+		Long: `Tell what it takes to make a log sound in place, and do it if --yes is given.
+To leave the log untouched, use recover, which copies what is good elsewhere.
+
+Good batches stay as they are. The bytes that go are kept beside the log, in files
+that are named after it, their position and their hash, and end in .cut. Indexes that
+disagree with the log are made anew. It may be interrupted, and done again.
+
+A batch with only a wrong length is kept. An empty batch takes the place of a lost end,
+so that consumers reach the end of the log.`,
+		Example:           "  logtool repair orders-0\n  logtool repair /var/lib/kafka/data --topic orders --yes",
+		GroupID:           app.GroupCheck,
+		Args:              app.SomeArgs("DIR"),
+		ValidArgsFunction: app.CompleteDirs,
+		Annotations: app.ExitStatus("0 sound, or made so, 1 could not read or write, 2 usage, 3 damage was found and is still\n" +
+			"there, or no record is left, 4 no such topic, 5 locked by another process."),
+		RunE: func(cmd *cobra.Command, args []string) error { return opts.run(cmd.Context(), args) },
+	}
+	cmd.Flags().BoolVar(&opts.apply, "apply", false, "the same as --yes")
+	opts.AddConfirmFlags(cmd, logdir.YesActs)
+	opts.AddForceFlag(cmd)
+	logdir.AddTopicFlag(cmd, &opts.topics)
+	return cmd
+}
+
+type repairOptions struct {
+	app    *app.App
+	apply  bool
+	topics []string
+	logdir.Guard
+
+	partition string // that results are about, if there are several
+}
+
+func (o *repairOptions) run(ctx context.Context, args []string) error {
+	o.apply = (o.apply || o.Yes) && !o.DryRun
+	o.DryRun = !o.apply
+	s, err := logdir.SelectWhole(o.app, args, o.topics)
+	if err == nil {
+		if len(o.topics) == 0 {
+			s.Logs = s.WithMetadata()
+		}
+		err = o.Allow(s.Logs)
+	}
+	if err != nil {
+		return err
+	}
+	sound := int64(0)
+	err = s.Visit(ctx, func(t logdir.Target) error {
+		r, err := o.repair(ctx, t, !s.Single)
+		if err != nil {
+			return notALogHint(err)
+		}
+		if o.partition = s.Label(t); !s.Single && !r.Needed() && r.Damage == 0 && !o.app.Out.JSON() {
+			sound++
+			return nil
+		}
+		if err := o.tell(r); err != nil {
+			return err
+		}
+		return o.result(t, r)
+	})
+	if sound > 0 {
+		o.app.Out.Linef("nothing to repair in %s", app.Plural(sound, "partition", "partitions"))
+	}
+	return cmp.Or(err, s.Failure(o.word("not made whole", "in need of repair")))
+}
+
+// repair repairs a log or plans it. With lookFirst a sound log is not even locked.
+func (o *repairOptions) repair(ctx context.Context, t logdir.Target, lookFirst bool) (seglog.RepairReport, error) {
+	progress := o.app.Progress("checking " + t.Name())
+	defer progress.Clear()
+	metadata := t.Topic == brokermeta.MetadataTopic
+	if lookFirst || metadata || o.DryRun {
+		plan, err := seglog.Repair(ctx, t.Path, seglog.RepairOptions{Progress: progress.Update})
+		if err == nil && metadata && losesRecords(plan) {
+			err = o.CheckInternal(t)
+		}
+		if err != nil || o.DryRun || !plan.Needed() {
+			return plan, err
+		}
+	}
+	return seglog.Repair(ctx, t.Path, seglog.RepairOptions{Apply: true, Progress: progress.Update})
+}
+
+func losesRecords(r seglog.RepairReport) bool {
+	return len(r.Gaps) > 0 || r.Missing.First < r.Missing.Next || r.Filled.First < r.Filled.Next ||
+		slices.ContainsFunc(r.Removed, func(d seglog.DamagedRange) bool { return d.Kind != "zero_tail" || r.Damage > 0 })
+}
+
+// result is the exit status for one log.
+func (o *repairOptions) result(t logdir.Target, r seglog.RepairReport) error {
+	dir := typed.ShellWord(t.Path)
+	if others := t.OtherReplicas(); len(others) > 0 && losesRecords(r) {
+		o.app.Warnf("%s may still have the lost records of %s: if so, move this replica out and let the broker fetch it again", logdir.NodesText(others), t.Name())
+	}
+	for _, producer := range r.Undecided {
+		o.app.Warnf("%s: the marker of a transaction of producer %d may be lost; its next marker decides, or it stays open: see logtool transactions", t.Name(), producer)
+	}
+	if r.Records == 0 && losesRecords(r) {
+		return app.Hint(app.Damagef("the repair %s no record at all", o.word("has left", "would leave")), "a backup or another replica")
+	}
+	if r.Needed() && !o.apply && r.Damage == 0 {
+		o.app.Suggest("logtool repair " + dir + " --yes")
+		return nil
+	}
+	if r.Needed() && !o.apply {
+		return app.Hint(app.Damagef("nothing was changed"), "logtool recover "+dir+" --output-dir NEW, or logtool repair "+dir+" --yes")
+	}
+	for _, p := range r.Left {
+		if p.Severity == seglog.Damage {
+			return app.Hint(app.Damagef("damage is left that no repair can undo"), "logtool verify "+dir)
+		}
+	}
+	return nil
+}
+
+func (o *repairOptions) tell(r seglog.RepairReport) error {
+	out := o.app.Out
+	if out.JSON() {
+		return o.emit(r)
+	}
+	o.app.LogHeading(o.partition)
+	for _, m := range r.Mended {
+		out.Linef("%s: position %d: only the length is wrong; the batch %s", m.File, m.Position, o.word("is kept", "would be kept"))
+	}
+	for _, d := range r.Removed {
+		if err := out.Linef("%s", out.Paint(app.Bad, d.String())); err != nil {
+			return err
+		}
+		if d.SavedAs != "" {
+			if err := out.Linef("  %s %s", o.word("kept as", "to be kept as"), d.SavedAs); err != nil {
+				return err
+			}
+		}
+	}
+	if m := r.Missing; m.First < m.Next {
+		if err := out.Linef("%s", out.Paint(app.Bad, fmt.Sprintf("offsets %d to %d are missing at the end; the log %s behind them", m.First, m.Next-1, o.word("goes on", "would go on")))); err != nil {
+			return err
+		}
+	}
+	for _, m := range r.Gaps {
+		if err := out.Linef("%s", out.Paint(app.Bad, fmt.Sprintf("%v are lost with the segment that held them; the gap %s", m, o.word("is no damage any more", "would be accepted")))); err != nil {
+			return err
+		}
+	}
+	for _, offset := range r.Aborts {
+		out.Linef("the abort marker at offset %d %s from the transaction index", offset, o.word("is rebuilt", "would be rebuilt"))
+	}
+	if r.Filled.First < r.Filled.Next {
+		out.Linef("an empty batch %s for %v, so that consumers reach the end", o.word("stands", "would stand"), r.Filled)
+	}
+	for _, name := range r.Rebuilt {
+		if err := out.Linef("%s %s", o.word("made anew", "to be made anew"), name); err != nil {
+			return err
+		}
+	}
+	for _, name := range r.SetAside {
+		if err := out.Linef("%s %s", o.word("put aside as .cut", "to be put aside as .cut"), name); err != nil {
+			return err
+		}
+	}
+	for _, p := range r.Left {
+		if err := out.Linef("left: %s", p); err != nil {
+			return err
+		}
+	}
+	return o.summary(r)
+}
+
+func (o *repairOptions) word(done, planned string) string {
+	if o.apply {
+		return done
+	}
+	return planned
+}
+
+func (o *repairOptions) summary(r seglog.RepairReport) error {
+	if !r.Needed() {
+		return o.app.Out.Linef("nothing to repair")
+	}
+	bytes := int64(0)
+	for _, d := range r.Removed {
+		bytes += d.Length
+	}
+	return o.app.Out.Linef("%s %s, %s; %s in %s %s%s",
+		o.word("took out", "would take out"), app.Plural(int64(len(r.Removed)), "stretch", "stretches"), o.app.Out.Size(bytes),
+		app.Plural(r.Records, "record", "records"), app.Plural(r.Batches, "batch", "batches"), o.word("are there", "stay"),
+		o.word("", " (dry run)"))
+}
+
+func (o *repairOptions) emit(r seglog.RepairReport) error {
+	out := o.app.Out
+	for _, d := range r.Removed {
+		obj := addRange(o.app.LogObject("removed", o.partition), d)
+		if d.SavedAs == "" {
+			obj.Null("sha256").Null("saved_as")
+		} else {
+			obj.String("sha256", d.SHA256).Text("saved_as", d.SavedAs)
+		}
+		if err := out.Emit(obj); err != nil {
+			return err
+		}
+	}
+	if m := r.Missing; m.First < m.Next {
+		if err := out.Emit(o.app.LogObject("missing", o.partition).Int("first_offset", m.First).Int("last_offset", m.Next-1)); err != nil {
+			return err
+		}
+	}
+	for _, m := range r.Gaps {
+		if err := out.Emit(o.app.LogObject("gap", o.partition).Int("first_offset", m.First).Int("last_offset", m.Next-1)); err != nil {
+			return err
+		}
+	}
+	for _, m := range r.Mended {
+		out.Emit(o.app.LogObject("mended", o.partition).Text("file", m.File).Int("position", m.Position).Int("size", m.Size))
+	}
+	if m := r.Filled; m.First < m.Next {
+		out.Emit(o.app.LogObject("filled", o.partition).Int("first_offset", m.First).Int("last_offset", m.Next-1))
+	}
+	for _, group := range []struct {
+		kind  string
+		names []string
+	}{{"rebuilt", r.Rebuilt}, {"set_aside", r.SetAside}} {
+		for _, name := range group.names {
+			if err := out.Emit(o.app.LogObject(group.kind, o.partition).Text("file", name)); err != nil {
+				return err
+			}
+		}
+	}
+	for _, p := range r.Left {
+		if err := out.Emit(addProblem(o.app.LogObject("left", o.partition), p)); err != nil {
+			return err
+		}
+	}
+	return out.Emit(o.app.LogObject("repaired", o.partition).Bool("applied", r.Applied).Bool("dry_run", !o.apply).
+		Int("removed", int64(len(r.Removed))).Int("batches", r.Batches).Int("records", r.Records).Int("end_offset", r.End))
+}

@@ -1,0 +1,229 @@
+package repair
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/health"
+	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/internal/brokermeta"
+	"github.com/seglog/seglog/internal/layout"
+)
+
+// DirReport is what was found in several logs and their directories.
+type DirReport struct {
+	Partitions, Failed                int
+	segments, batches, records, bytes int64
+	Problems, Warnings, notes         int64
+	gaps                              int64 // that nothing proves to be losses
+
+	damaged, lost, stops, fixes app.OrderedSet
+
+	broker, running bool
+	repaired        bool   // bytes were set aside earlier
+	doubt           string // why it is not sure that the broker starts
+	journal         bool   // one waits for a replay
+}
+
+func (r *DirReport) take(f health.Finding) {
+	switch f.Severity {
+	case seglog.Damage:
+		r.Problems++
+	case seglog.Warning:
+		r.Warnings++
+	default:
+		r.notes++
+	}
+	if f.Kind == "segment_gap" && !f.Lost || f.Kind == "empty_batch" {
+		r.gaps++
+	}
+	r.journal = r.journal || f.Kind == "journal_pending"
+	r.repaired = r.repaired || f.Kind == "set_aside"
+	if f.Kind == "metadata_bad" {
+		r.doubt = "its metadata is damaged, and it may forget topics"
+	}
+	r.damaged.AddIf(f.Severity == seglog.Damage && f.Partition != "", filepath.Join(f.Dir, f.Partition))
+	r.lost.AddIf(f.Lost, cmp.Or(f.Partition, f.File))
+	cause := filepath.Join(f.Dir, f.Partition, f.File)
+	if f.Kind == "disk_full" {
+		cause = "the full disk of " + cause
+	}
+	r.stops.AddIf(f.Stops, cause)
+	r.fixes.AddIf(f.Fix != "", f.Fix)
+}
+
+// Damaged reports whether a log is damaged or the broker would not start.
+func (r *DirReport) Damaged() bool { return r.Problems > 0 || len(r.stops.List) > 0 }
+
+// VerifyAll runs the checks of logtool verify on a selection, which was filtered by topics if
+// there are any, and passes each finding to found.
+func VerifyAll(ctx context.Context, s *logdir.Selection, topics []string, found func(health.Finding) error) (*DirReport, error) {
+	return (&verifyOptions{app: s.App, topics: topics}).checkAll(ctx, s, found)
+}
+
+// checkAll checks the directories that were named and all selected logs. One log that cannot
+// be checked costs the others nothing.
+func (o *verifyOptions) checkAll(ctx context.Context, s *logdir.Selection, found func(health.Finding) error) (*DirReport, error) {
+	r := new(DirReport)
+	take := func(f health.Finding) error {
+		r.take(f)
+		return found(f)
+	}
+	if err := o.checkDirs(s, r, take); err != nil {
+		return nil, err
+	}
+	logs := s.Logs
+	if len(o.topics) == 0 {
+		logs = s.WithMetadata()
+	}
+	o.began = o.app.Now()
+	for i, t := range logs {
+		if o.failFast && r.Problems > 0 {
+			r.doubt = "the check has stopped early"
+			break
+		}
+		var cluster *brokermeta.Metadata
+		if t.Home != nil {
+			cluster, _ = t.Home.Cluster()
+		}
+		o.place = fmt.Sprintf(" %s (%d of %d)", t.Name(), i+1, len(logs))
+		one, err := o.check(ctx, cmp.Or(t.File, t.Path), func(p seglog.Problem) error { return take(health.OfLog(p, t.Path, cluster)) })
+		if errors.Is(err, errWriting) || errors.Is(err, context.Canceled) {
+			return nil, err
+		}
+		if err != nil {
+			r.Failed++
+			r.doubt = "not all partitions could be checked"
+			o.app.Notef("%s: %v", t.Name(), err)
+		}
+		r.Partitions++
+		r.segments += int64(one.Segments)
+		r.batches += one.Batches
+		r.records += one.Records
+		r.bytes += one.Bytes
+	}
+	return r, nil
+}
+
+func (o *verifyOptions) checkDirs(s *logdir.Selection, r *DirReport, take func(health.Finding) error) error {
+	var dirs []health.Directory
+	for _, d := range s.Dirs {
+		dir := health.Directory{Path: d.Path, Broker: d.BelongsToBroker() || o.app.Broker.Properties != nil, Running: logdir.HeldByWriter(o.app.FS, d.Path)}
+		if dir.Cluster, dir.ClusterErr = d.Cluster(); errors.Is(dir.ClusterErr, brokermeta.ErrNone) {
+			r.doubt = "no " + brokermeta.DirName + " was found; name all directories of the broker"
+		}
+		r.broker, r.running = r.broker || dir.Broker && len(o.topics) == 0, r.running || dir.Running
+		dirs = append(dirs, dir)
+	}
+	findings, err := health.Check(o.app.FS, dirs, o.app.Broker.Properties)
+	for _, f := range findings {
+		p, _ := layout.ParseDir(cmp.Or(f.Partition, f.File))
+		if len(o.topics) > 0 && !slices.ContainsFunc(s.Logs, func(t logdir.Target) bool { return t.Topic == p.Topic }) {
+			continue
+		}
+		if err := take(f); err != nil {
+			return err
+		}
+	}
+	return err
+}
+
+func (o *verifyOptions) all(ctx context.Context, s *logdir.Selection) error {
+	r, err := o.checkAll(ctx, s, func(f health.Finding) error { return o.problem(f, len(s.Homes()) > 1) })
+	if err != nil {
+		return err
+	}
+	if err := o.tell(r); err != nil {
+		return err
+	}
+	for _, fix := range r.fixes.List {
+		// repair rebuilds the indexes too.
+		if !r.fixes.Seen[strings.Replace(fix, "logtool reindex", "logtool repair", 1)+" --yes"] {
+			o.app.Suggest(fix)
+		}
+	}
+	return r.Result()
+}
+
+// Result returns the error that sets the exit status, or nil if nothing is wrong.
+func (r *DirReport) Result() error {
+	switch {
+	case r.Problems > 0:
+		return app.Told(app.ErrDamage)
+	case r.Failed > 0:
+		return fmt.Errorf("%s could not be checked", app.Plural(int64(r.Failed), "partition", "partitions"))
+	}
+	return nil
+}
+
+// MissingText answers whether anything is missing.
+func (r *DirReport) MissingText() string {
+	switch {
+	case len(r.lost.List) > 0:
+		return "records are missing or damaged in " + r.lost.String()
+	case r.Failed > 0:
+		return "records may be missing in what could not be checked"
+	case r.journal:
+		return "the newest records may be only in the journal: run logtool replay first"
+	case r.repaired:
+		return "no new loss; .cut files show an earlier repair"
+	case r.gaps > 0:
+		return "no new loss; " + app.Plural(r.gaps, "gap", "gaps") + " in the offsets may come from compaction or an earlier repair"
+	}
+	return "no records are missing"
+}
+
+// Starts answers whether the broker will start: in a word, and in a sentence.
+func (r *DirReport) Starts() (word, text string) {
+	switch {
+	case !r.broker:
+		return "", ""
+	case len(r.stops.List) > 0:
+		return "no", "the broker will not start, because of " + r.stops.String()
+	case r.running:
+		return "running", "a broker or another writer is running"
+	case r.doubt != "":
+		return "unknown", "cannot tell whether the broker starts: " + r.doubt
+	case len(r.lost.List) > 0:
+		return "yes", "the broker will start, but may cut damaged logs and give offsets out again: mend them first"
+	}
+	return "yes", "the broker will start, as far as its files show"
+}
+
+func (o *verifyOptions) tell(r *DirReport) error {
+	out := o.app.Out
+	word, starts := r.Starts()
+	if out.JSON() {
+		obj := out.Object("directory_summary").Int("partitions", int64(r.Partitions)).
+			Int("damaged_partitions", int64(len(r.damaged.List))).Int("unchecked_partitions", int64(r.Failed)).
+			Int("segments", r.segments).Int("batches", r.batches).Int("records", r.records).Int("bytes", r.bytes).
+			Int("problems", r.Problems).Int("warnings", r.Warnings).Int("notes", r.notes).Bool("records_missing", len(r.lost.List) > 0)
+		if word != "" {
+			obj.String("broker_starts", word)
+		}
+		return out.Emit(obj)
+	}
+	o.tellPadding()
+	partitions := app.Plural(int64(r.Partitions), "partition", "partitions")
+	out.Linef("checked %s, %s, %s, %s", partitions,
+		app.Plural(r.segments, "segment", "segments"), app.Plural(r.batches, "batch", "batches"), app.Plural(r.records, "record", "records"))
+	if out.Linef("%s", r.MissingText()); starts != "" {
+		out.Linef("%s", starts)
+	}
+	switch problems := app.Plural(r.Problems, "problem", "problems"); {
+	case len(r.damaged.List) > 0:
+		return out.Linef("%s in %d of %s", problems, len(r.damaged.List), partitions)
+	case r.Problems > 0:
+		return out.Linef("%s", problems)
+	case r.Failed > 0 || word == "no":
+		return out.Flush()
+	}
+	return o.tellOK(r.Warnings)
+}

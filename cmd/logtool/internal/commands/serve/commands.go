@@ -1,0 +1,13 @@
+// Package serve has the commands serve, which runs the broker, and users, which edits its users file.
+package serve
+
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+)
+
+// Commands returns the commands of this package.
+func Commands(a *app.App) []*cobra.Command {
+	return []*cobra.Command{newServeCommand(a), newUsersCommand(a)}
+}

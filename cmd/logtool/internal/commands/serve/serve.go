@@ -1,0 +1,248 @@
+package serve
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/monitor"
+	"github.com/seglog/seglog/internal/tuning"
+	"github.com/seglog/seglog/server"
+)
+
+const (
+	defaultListen   = "127.0.0.1:9092"
+	networkFlag     = "allow-unauthenticated-network"
+	unencryptedFlag = "allow-unencrypted-network"
+	metricsFlag     = "allow-unauthenticated-metrics"
+	// stopPatience is below the ten seconds after which a container is killed.
+	stopPatience = 5 * time.Second
+)
+
+type serve struct {
+	logdir.Guard
+	app                    *app.App
+	listen, advertise, set []string
+	config                 string
+	sync, logFormat        *app.EnumFlag
+	journal                bool
+	network, unencrypted   bool
+	users                  string
+	tls                    server.TLSFiles
+	metrics                string
+	openMetrics            bool
+}
+
+func newServeCommand(a *app.App) *cobra.Command {
+	s := serve{app: a, sync: app.NewEnum("always", "always", "never"), logFormat: app.NewEnum("text", "text", "json")}
+	cmd := &cobra.Command{
+		Use:   "serve [DIR]",
+		Short: "serve a log directory to Kafka clients",
+		Long: `Serve a log directory to Kafka clients, as a cluster of one broker.
+
+DIR is created if it is missing. It can be the directory of a stopped Kafka broker.
+Without DIR and without log.dirs, the data goes to a temporary directory that is
+removed when the server stops. Ctrl-C or SIGTERM stops the server cleanly.
+
+After its first request, a client connects to the advertised address. Set it if
+clients come through a port mapping. Give --advertise once for each --listen, in
+the same order.
+
+Beyond loopback, the server wants --tls-cert, and --users or --tls-client-ca. These
+apply to each --listen. A prefix chooses for one listener: PLAINTEXT://, SSL://,
+SASL_PLAINTEXT:// or SASL_SSL://. Changes to their files need no restart.
+
+The server logs to stderr. -v adds every request.`,
+		Example: "  logtool serve data\n  logtool serve data --listen 127.0.0.1:19092 --set num.partitions=6\n" +
+			"  logtool serve data --listen :9093 --users users.json --tls-cert cert.pem --tls-key key.pem\n" +
+			"  logtool serve --config server.properties",
+		GroupID:           app.GroupOther,
+		Args:              cobra.MaximumNArgs(1),
+		ValidArgsFunction: app.CompleteDirs,
+		Annotations:       app.ExitStatus("0 stopped cleanly, 1 could not start or stop, 2 usage, 3 a log has lost its end."),
+		RunE:              func(cmd *cobra.Command, args []string) error { return s.run(cmd.Context(), args) },
+	}
+	flags := cmd.Flags()
+	flags.StringSliceVar(&s.listen, "listen", nil, "listen on `HOST:PORT` (default "+defaultListen+")")
+	flags.StringSliceVar(&s.advertise, "advertise", nil, "send a listener's clients to `HOST:PORT`")
+	flags.StringVar(&s.config, "config", "", "read Kafka's broker settings from `FILE`")
+	flags.StringArrayVar(&s.set, "set", nil, "a broker setting as `KEY=VALUE`; wins over --config")
+	app.AddEnumFlag(cmd, flags, s.sync, "sync", "", "whether acks=all waits for the disk")
+	flags.BoolVar(&s.journal, "journal", false, "let all partitions share one sync")
+	flags.BoolVar(&s.network, networkFlag, false, "listen beyond loopback, open to everybody")
+	flags.BoolVar(&s.unencrypted, unencryptedFlag, false, "listen beyond loopback with passwords but no TLS")
+	flags.StringVar(&s.users, "users", "", "passwords and rights from `FILE`; see logtool users")
+	flags.StringVar(&s.tls.Cert, "tls-cert", "", "the server's certificate and chain, a PEM `FILE`")
+	flags.StringVar(&s.tls.Key, "tls-key", "", "its private key, a PEM `FILE`")
+	flags.StringVar(&s.tls.ClientCA, "tls-client-ca", "", "demand client certificates signed by one in `FILE`")
+	flags.StringVar(&s.metrics, "metrics", "", "serve /metrics and /healthz on `HOST:PORT`")
+	flags.BoolVar(&s.openMetrics, metricsFlag, false, "allow --metrics beyond loopback")
+	app.AddEnumFlag(cmd, flags, s.logFormat, "log-format", "", "the form of the log on stderr")
+	cmd.PreRunE = refuseEmptySecurityFlags
+	s.AddForceFlag(cmd)
+	s.AddReplicasFlag(cmd)
+	return cmd
+}
+
+func (s *serve) run(ctx context.Context, args []string) (err error) {
+	if s.logFormat.Value == "json" {
+		s.app.Stderr = monitor.JSONLog{To: s.app.Stderr}
+	}
+	config, err := s.configure(args)
+	if err == nil {
+		err = s.protect(&config)
+	}
+	if err != nil {
+		return err
+	}
+	if config.Server.Sync == seglog.SyncAlways {
+		tuning.ForSyncs()
+	}
+	var sockets []net.Listener
+	for _, l := range config.Listeners {
+		socket, err := s.bind(l, config.Server)
+		if err != nil {
+			return err
+		}
+		defer socket.Close()
+		sockets = append(sockets, socket)
+	}
+	watcher, err := s.startMonitor(&config)
+	if err != nil {
+		return err
+	}
+	defer watcher.Close()
+	if config.Path == "" {
+		if config.Path, err = os.MkdirTemp("", "seglog-"); err != nil {
+			return err
+		}
+		defer os.RemoveAll(config.Path)
+		s.app.Warnf("no DIR given: the data is removed when the server stops")
+	}
+	return s.serve(ctx, config, sockets, watcher)
+}
+
+// serve opens the directory and serves it until ctx ends.
+func (s *serve) serve(ctx context.Context, config server.Config, sockets []net.Listener, watcher *monitor.Monitor) (err error) {
+	dir, err := seglog.OpenDir(config.Path, config.Dir)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, dir.Close()) }()
+	srv, err := server.New(dir, config.Server)
+	if err != nil {
+		return err
+	}
+	ended := make(chan error, len(sockets))
+	for i, socket := range sockets {
+		go func() { ended <- srv.ServeListener(socket, config.Listeners[i].ListenerOptions) }()
+	}
+	watcher.Serving(dir, srv)
+	s.announce(dir.Path(), sockets, config.Listeners)
+	if err := monitor.NotifyReady(); err != nil {
+		s.app.Warnf("cannot tell systemd that the server is ready: %v", err)
+	}
+	select {
+	case <-ctx.Done():
+	case err = <-ended:
+	}
+	watcher.Stopping()
+	patience, cancel := context.WithTimeout(context.Background(), stopPatience)
+	defer cancel()
+	return errors.Join(err, srv.Shutdown(patience))
+}
+
+// refuseEmptySecurityFlags keeps an unset shell variable from opening the server.
+func refuseEmptySecurityFlags(cmd *cobra.Command, _ []string) error {
+	for _, name := range []string{"users", "tls-cert", "tls-key", "tls-client-ca"} {
+		if f := cmd.Flag(name); f.Changed && strings.TrimSpace(f.Value.String()) == "" {
+			return app.UsageErrorf("--%s is empty, want a file", name)
+		}
+	}
+	return nil
+}
+
+// bind checks the listener before it listens.
+func (s *serve) bind(l server.Listener, opts server.Options) (net.Listener, error) {
+	tcp, err := net.ResolveTCPAddr("tcp", l.Address)
+	if err != nil {
+		return nil, app.UsageErrorf("cannot listen on %q, want HOST:PORT: %v", l.Address, err)
+	}
+	if err := l.Check(tcp, opts); err != nil {
+		refused := app.UsageErrorf("cannot listen on %s: %v", l.Address, err)
+		switch {
+		case errors.Is(err, server.ErrNotLoopback):
+			return nil, app.Hint(refused, fmt.Sprintf("--listen 127.0.0.1:%d, or --users with --tls-cert, or --%s if you trust the whole network", tcp.Port, networkFlag))
+		case errors.Is(err, server.ErrUnencrypted):
+			return nil, app.Hint(refused, "--tls-cert and --tls-key, or --"+unencryptedFlag)
+		}
+		return nil, refused
+	}
+	socket, err := net.ListenTCP("tcp", tcp)
+	if err != nil {
+		return nil, app.Hint(err, "another address with --listen; port 0 takes a free one")
+	}
+	return tuning.Listener(socket), nil
+}
+
+// startMonitor returns nil without --metrics. It replaces s.metrics with the bound address.
+func (s *serve) startMonitor(config *server.Config) (*monitor.Monitor, error) {
+	if s.metrics == "" {
+		return nil, nil
+	}
+	tcp, err := net.ResolveTCPAddr("tcp", s.metrics)
+	if err != nil {
+		return nil, app.UsageErrorf("--metrics is %q, want HOST:PORT: %v", s.metrics, err)
+	}
+	if !tcp.IP.IsLoopback() && !s.openMetrics {
+		return nil, app.Hint(app.UsageErrorf("--metrics %s would show the names of topics and groups to the network", s.metrics),
+			fmt.Sprintf("--metrics 127.0.0.1:%d, or --%s", tcp.Port, metricsFlag))
+	}
+	socket, err := net.ListenTCP("tcp", tcp)
+	if err != nil {
+		return nil, app.Hint(err, "another address with --metrics; port 0 takes a free one")
+	}
+	s.metrics = socket.Addr().String()
+	return monitor.Start(socket, config), nil
+}
+
+// announce prints a line for each listener. Clients can connect from then on.
+func (s *serve) announce(path string, sockets []net.Listener, listeners []server.Listener) {
+	out := s.app.Out
+	for i, socket := range sockets {
+		where, protocol := socket.Addr().String(), listeners[i].Protocol()
+		if protocol != "PLAINTEXT" {
+			where += " with " + protocol
+		}
+		switch advertised := listeners[i].Advertise; {
+		case out.JSON():
+			json.NewEncoder(out).Encode(map[string]string{"dir": path, "listen": socket.Addr().String(), "advertise": advertised, "protocol": protocol, "metrics": s.metrics})
+		case advertised != "":
+			fmt.Fprintf(out, "serving %s on %s, advertised as %s\n", app.VisibleLines(path), where, advertised)
+		default:
+			fmt.Fprintf(out, "serving %s on %s\n", app.VisibleLines(path), where)
+		}
+	}
+	if s.metrics != "" && !out.JSON() {
+		fmt.Fprintf(out, "metrics on http://%s/metrics\n", s.metrics)
+	}
+	out.Flush()
+	if listeners[0].Protocol() != "PLAINTEXT" {
+		return
+	}
+	first := *sockets[0].Addr().(*net.TCPAddr)
+	if first.IP.IsUnspecified() {
+		first.IP = net.IPv4(127, 0, 0, 1)
+	}
+	s.app.Suggest(fmt.Sprintf("echo hello | kcat -b %s -t greetings -P && kcat -b %[1]s -t greetings -C -e", &first))
+}

@@ -1,0 +1,216 @@
+package serve
+
+import (
+	"cmp"
+	"fmt"
+	"log/slog"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/monitor"
+	"github.com/seglog/seglog/internal/brokermeta"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/server"
+)
+
+// configure puts the flags on top of the file of settings.
+func (s *serve) configure(args []string) (server.Config, error) {
+	props, err := s.properties()
+	if err != nil {
+		return server.Config{}, err
+	}
+	if len(args) > 0 {
+		if args[0] == "" {
+			return server.Config{}, app.UsageErrorf("DIR is empty; leave it out to get a temporary directory")
+		}
+		delete(props, "log.dirs")
+	}
+	if len(s.listen) > 0 {
+		delete(props, "listeners")
+		delete(props, "advertised.listeners")
+	}
+	config, err := server.ConfigFromProperties(props)
+	if err != nil {
+		return config, app.UsageErrorf("%v", err)
+	}
+	if err := s.tellIgnored(config.Ignored); err != nil {
+		return config, err
+	}
+	if len(args) > 0 {
+		config.Path = args[0]
+	}
+	config.Dir.Served = true
+	if config.Dir.Journal = s.journal; s.sync.Value == "never" {
+		if s.journal {
+			return config, app.UsageErrorf("--journal speeds up syncs, and --sync never has none: leave one out")
+		}
+		config.Server.Sync = seglog.SyncNever
+	}
+	config.Server.AllowUnauthenticatedNetwork = s.network
+	config.Server.AllowUnencryptedNetwork = s.unencrypted
+	config.Server.Logger, config.Dir.Logger = s.logger(slog.LevelInfo), s.logger(slog.LevelWarn)
+	config.Listeners, err = s.listeners(config)
+	return config, err
+}
+
+func (s *serve) properties() (map[string]string, error) {
+	props := map[string]string{}
+	if s.config != "" {
+		text, err := os.ReadFile(s.config)
+		if err != nil {
+			return nil, err
+		}
+		if props, err = logdir.ParseServerProperties(text); err != nil {
+			return nil, app.UsageErrorf("%s: %v", s.config, err)
+		}
+	}
+	for _, setting := range s.set {
+		key, value, ok := strings.Cut(setting, "=")
+		if !ok {
+			return nil, app.UsageErrorf("--set %q, want KEY=VALUE", setting)
+		}
+		props[key] = value
+	}
+	for key, path := range map[string]string{
+		"seglog.users.file": s.users, "ssl.keystore.location": s.tls.Cert, "seglog.ssl.key.location": s.tls.Key, "ssl.truststore.location": s.tls.ClientCA,
+	} {
+		if path != "" {
+			props[key] = path
+		}
+	}
+	if s.tls.ClientCA != "" && props["ssl.client.auth"] != "requested" {
+		props["ssl.client.auth"] = "required"
+	}
+	return props, nil
+}
+
+// tellIgnored refuses an unknown key of --set. A broker's file has many that do not apply.
+func (s *serve) tellIgnored(ignored []seglog.UnknownPropertyError) error {
+	var keys []string
+	for _, e := range ignored {
+		switch {
+		case slices.ContainsFunc(s.set, func(setting string) bool { return strings.HasPrefix(setting, e.Key+"=") }):
+			return app.UsageErrorf("--set: %v", &e)
+		case len(e.Near) > 0:
+			s.app.Warnf("%s: ignoring %v", s.config, &e)
+		default:
+			keys = append(keys, e.Key)
+		}
+	}
+	if len(keys) > 0 {
+		s.app.Warnf("%s: these settings have no effect here: %s", s.config, strings.Join(keys, ", "))
+	}
+	return nil
+}
+
+func (s *serve) listeners(config server.Config) ([]server.Listener, error) {
+	all := config.Listeners
+	for i, l := range all {
+		// Kafka's sample file says PLAINTEXT://:9092.
+		if strings.HasPrefix(l.Address, ":") && l.Protocol() == "PLAINTEXT" && !s.network {
+			all[i].Address = "127.0.0.1" + l.Address
+			s.app.Warnf("listening on %s only; --%s opens %s to the network", all[i].Address, networkFlag, l.Address)
+		}
+	}
+	if len(all)+len(s.listen) == 0 {
+		s.listen = []string{defaultListen}
+	}
+	for _, address := range s.listen {
+		l, err := config.Listener(address)
+		if err != nil {
+			return nil, app.UsageErrorf("cannot listen on %s: %v", address, err)
+		}
+		all = append(all, l)
+	}
+	if len(s.advertise) > 0 && len(s.advertise) != len(all) {
+		return nil, app.UsageErrorf("give one --advertise for each listener: got %d for %d", len(s.advertise), len(all))
+	}
+	for i, address := range s.advertise {
+		all[i].Advertise = strings.TrimPrefix(address, all[i].Protocol()+"://")
+	}
+	if s.tls != (server.TLSFiles{}) && !slices.ContainsFunc(all, func(l server.Listener) bool { return l.TLSFiles.Cert != "" }) {
+		return nil, app.UsageErrorf("the --tls flags need a listener with SSL or SASL_SSL")
+	}
+	return all, nil
+}
+
+func (s *serve) logger(level slog.Level) *slog.Logger {
+	switch {
+	case s.app.Verbose:
+		level = slog.LevelDebug
+	case s.app.Quiet:
+		level = slog.LevelError
+	}
+	if log, ok := s.app.Stderr.(monitor.JSONLog); ok {
+		return log.Logger(level)
+	}
+	return slog.New(slog.NewTextHandler(s.app.Stderr, &slog.HandlerOptions{Level: level}))
+}
+
+// protect looks at a directory that has data, before the server changes anything in it.
+func (s *serve) protect(config *server.Config) error {
+	s.app.Broker.MetadataDir = cmp.Or(s.app.Broker.MetadataDir, config.Dir.MetadataDir)
+	config.Dir.MetadataDir = ""
+	home := logdir.At(s.app, config.Path)
+	if config.Path == "" || home == nil {
+		return nil
+	}
+	if err := home.Open(); err != nil {
+		return err
+	}
+	if !home.BelongsToBroker() {
+		s.keepProgramsRecords(home, &config.Dir.Log)
+		return nil
+	}
+	config.Dir.MetadataDir = home.MetadataDir()
+	var logs []logdir.Target
+	for _, p := range home.Partitions {
+		logs = append(logs, home.Target(p))
+	}
+	return cmp.Or(s.Allow(logs, s.CheckReplicas, s.CheckEnd), s.checkWhole(home))
+}
+
+// keepProgramsRecords drops the default retention if a program has made a topic. Its
+// retention is in that program's code, and may be for ever. A server's topics have ids.
+func (s *serve) keepProgramsRecords(home *logdir.Dir, defaults *seglog.Options) {
+	for _, p := range home.Partitions {
+		servers := home.Logs.Incarnation(p.Topic, p.Partition).TopicID != [16]byte{}
+		if defaults.RetentionTime == 0 && !servers && !brokermeta.IsInternal(p.Topic) {
+			defaults.RetentionTime = -1
+			s.app.Warnf("another program made the topic %s, so records do not expire by default; see --set log.retention.hours=168", p.Topic)
+		}
+	}
+}
+
+// checkWhole refuses a topic with partitions on other disks or brokers. Clients would see
+// too few, and send keys to the wrong ones. A topic may be missing as a whole, unless a
+// coordinator would make it a second time.
+func (s *serve) checkWhole(home *logdir.Dir) error {
+	cluster, _ := home.Cluster()
+	if cluster == nil {
+		return nil
+	}
+	for _, name := range slices.Sorted(maps.Keys(cluster.Topics)) {
+		topic, needed := cluster.Topics[name], brokermeta.IsInternal(name)
+		var missing []int32
+		for n := range topic.Partitions {
+			found := home.Logs.Incarnation(name, n)
+			if needed = needed || found.TopicID == topic.ID; found.Serial == 0 {
+				missing = append(missing, n)
+			}
+		}
+		if !needed || len(missing) == 0 {
+			continue
+		}
+		t := home.Target(layout.Dir{Topic: name, Partition: slices.Min(missing)})
+		if err := s.UnlessForced(t, fmt.Sprintf("%s is not in %s: bring all partitions of the topic there", t.Name(), home.Path)); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,13 @@
+// Package stat has the commands that summarize logs and log directories: ls, stat, top and report.
+package stat
+
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+)
+
+// Commands returns the commands of this package.
+func Commands(a *app.App) []*cobra.Command {
+	return []*cobra.Command{newLsCommand(a), newStatCommand(a), newTopCommand(a), newReportCommand(a)}
+}

@@ -1,0 +1,365 @@
+package stat
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math"
+	"path/filepath"
+
+	"github.com/spf13/cobra"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/record"
+	"github.com/seglog/seglog/segment"
+)
+
+type lsOptions struct {
+	span   app.Range
+	all    bool
+	topics []string
+}
+
+func newLsCommand(a *app.App) *cobra.Command {
+	var opts lsOptions
+	cmd := &cobra.Command{
+		Use:   "ls PATH...",
+		Short: "segments, one per line, or the partitions of a log directory",
+		Long: `List the segments of a log, or the partitions of a log directory. Nothing is written,
+and a writer or a broker may be at work.
+
+RECORDS is how many offsets a segment has, up to the last that is in it. Compaction
+leaves fewer records than that, and so do transactions; stat counts what is there.
+LAST TIME is the largest timestamp. INDEX and TIMEINDEX are numbers of entries. STATE
+says of a log that was compacted which segments have been cleaned, and which are dirty;
+in a log directory CLEANED TO and DIRTY say up to which offset, and how much there is to
+compact.`,
+		Example: `  logtool ls orders-0
+  logtool ls /var/lib/kafka/data
+  logtool ls orders-0 -o json | jq -s 'map(.size) | add'`,
+		GroupID:           app.GroupInspect,
+		Args:              app.SomeArgs("DIR"),
+		ValidArgsFunction: app.CompleteDirs,
+		Annotations: app.ExitStatus("0 done, 1 could not read, 2 usage, 3 a log has damage at its end, or cannot be read\n" +
+			"for it, 4 there is no such offset."),
+		RunE: func(cmd *cobra.Command, args []string) error { return opts.run(a, args) },
+	}
+	logdir.AddTopicFlag(cmd, &opts.topics)
+	opts.span.AddFlags(cmd, a.Now)
+	cmd.Flags().BoolVar(&opts.all, "all", false, "other files too: leftovers, checkpoints, foreign ones; of a log directory, other directories")
+	return cmd
+}
+
+func (o *lsOptions) run(a *app.App, args []string) error {
+	s, err := logdir.SelectWhole(a, args, o.topics)
+	switch {
+	case err != nil:
+		return err
+	case s.Single:
+		return o.segments(a, s.Logs[0].Path)
+	case o.span.IsSet():
+		return app.UsageErrorf("--from and --to are about one partition, and %s is a log directory or names several", s)
+	}
+	return listPartitions(s, o.all)
+}
+
+func (o *lsOptions) segments(a *app.App, dir string) error {
+	defer a.Pin(dir)()
+	log, err := a.OpenLog(dir)
+	if err != nil {
+		return err
+	}
+	defer log.Close()
+	segments, err := log.Segments()
+	if err != nil {
+		return err
+	}
+	from, to := int64(0), int64(math.MaxInt64)
+	if o.span.IsSet() {
+		if from, to, err = o.span.Resolve(log); err != nil {
+			return err
+		}
+	}
+	l := listing{app: a, dir: dir}
+	if d, err := log.Dirtiness(); err == nil && d.FirstDirty > log.Offsets().Start {
+		l.firstDirty, l.compacted = d.FirstDirty, true
+	}
+	if err := l.segments(segments, from, to); err != nil {
+		return err
+	}
+	if o.all {
+		if err := l.files(segments); err != nil {
+			return err
+		}
+	}
+	return damageMet(log, dir)
+}
+
+// damageMet tells of damage that was met when the log was opened.
+func damageMet(log *seglog.Log, dir string) error {
+	stats, err := log.Stats()
+	if err != nil || len(stats.Recovery.Damaged) == 0 {
+		return err
+	}
+	return app.Hint(app.Damagef("%v", stats.Recovery.Damaged[0]), "logtool verify "+dir)
+}
+
+// listing is one run of ls.
+type listing struct {
+	app *app.App
+	dir string
+	it  record.Iterator
+
+	compacted  bool
+	firstDirty int64 // if compacted
+}
+
+func (l *listing) segments(segments []seglog.SegmentInfo, from, to int64) error {
+	out := l.app.Out
+	table := out.Table(app.Right("BASE OFFSET"), app.Right("NEXT OFFSET"), app.Right("RECORDS"), app.Right("SIZE"), app.Right("INDEX"),
+		app.Right("TIMEINDEX"), app.Left("FIRST TIME"), app.Left("LAST TIME"), app.Left("STATE"))
+	for _, s := range segments {
+		empty := s.NextOffset == s.BaseOffset
+		if s.BaseOffset >= to || s.NextOffset <= from && !empty || empty && s.BaseOffset < from {
+			continue
+		}
+		first, err := l.firstTime(s)
+		if err != nil {
+			return err
+		}
+		state := "sealed"
+		if s.Active {
+			state = "active"
+		}
+		part := l.part(s)
+		if out.JSON() {
+			obj := out.Object("segment").Int("base_offset", s.BaseOffset).Int("next_offset", s.NextOffset).
+				Int("records", s.LastOffset+1-s.BaseOffset).Int("size", s.Size).
+				Int("index_entries", int64(s.IndexEntries)).Int("time_index_entries", int64(s.TimeIndexEntries)).
+				Time("first_time", first).Time("last_time", s.MaxTimestamp).String("state", state)
+			if part != "" {
+				obj.String("compaction", part)
+			}
+			err = out.Emit(obj)
+		} else {
+			if part != "" {
+				state += ", " + part
+			}
+			err = table.Row(s.BaseOffset, s.NextOffset, s.LastOffset+1-s.BaseOffset, out.Size(s.Size), s.IndexEntries,
+				s.TimeIndexEntries, app.TimeTextSeconds(first), app.TimeTextSeconds(s.MaxTimestamp), state)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if out.JSON() {
+		return nil
+	}
+	return table.Flush()
+}
+
+// part says on which side of the first dirty offset a segment of a compacted log lies.
+func (l *listing) part(s seglog.SegmentInfo) string {
+	switch {
+	case !l.compacted || s.Active:
+		return ""
+	case s.NextOffset <= l.firstDirty:
+		return "clean"
+	case s.BaseOffset < l.firstDirty:
+		return "partly clean"
+	}
+	return "dirty"
+}
+
+// firstTime is the timestamp of the first record of a segment, if there is one.
+func (l *listing) firstTime(s seglog.SegmentInfo) (int64, error) {
+	path := logdir.LogPath(l.app.FS, l.dir, s)
+	f, size, err := l.app.OpenFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		// A writer removed it meanwhile.
+		return record.NoTimestamp, nil
+	}
+	if err != nil {
+		return 0, err
+	}
+	defer f.Close()
+	var w segment.Walker
+	w.Reset(f, s.BaseOffset, 0, size)
+	if !w.Next() || w.Part().Kind != segment.Whole {
+		return record.NoTimestamp, w.Err()
+	}
+	b, err := w.Batch()
+	if err != nil {
+		return 0, fmt.Errorf("%s: %w", path, err)
+	}
+	// A batch that compaction has emptied, or that does not decode, has none.
+	if l.it.Reset(b) != nil || !l.it.Next() {
+		return record.NoTimestamp, nil
+	}
+	return l.it.Record().Timestamp, nil
+}
+
+// files lists what else is in the directory, and why it is there.
+func (l *listing) files(segments []seglog.SegmentInfo) error {
+	entries, err := l.app.FS.ReadDir(l.dir)
+	if err != nil {
+		return err
+	}
+	live := map[int64]bool{}
+	for _, s := range segments {
+		live[s.BaseOffset] = true
+	}
+	out := l.app.Out
+	table := out.Table(app.Left("FILE"), app.Right("SIZE"), app.Left("WHAT"))
+	rows := 0
+	for _, e := range entries {
+		what, class := describe(e, live)
+		if what == "" {
+			continue
+		}
+		size := int64(0)
+		if info, err := e.Info(); err == nil && info.Mode().IsRegular() {
+			size = info.Size()
+		}
+		if out.JSON() {
+			err = out.Emit(out.Object("file").Bytes("name", []byte(e.Name())).Int("size", size).String("class", class).String("what", what))
+		} else {
+			rows++
+			err = table.Row(app.Escaped(e.Name()), out.Size(size), what)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if rows == 0 {
+		return nil
+	}
+	if err := out.Linef(""); err != nil {
+		return err
+	}
+	return table.Flush()
+}
+
+// describe says what a directory entry is to the log, in words and as a class;
+// nothing if it is part of a segment that is listed.
+func describe(e fs.DirEntry, live map[int64]bool) (what, class string) {
+	f, ok := layout.ParseFile(e.Name())
+	_, cut := layout.CutOf(e.Name())
+	switch {
+	case !e.Type().IsRegular():
+		return "not a file of a log: left alone", "foreign"
+	case !ok && cut:
+		return "what a recovery or a repair has taken out: left alone", "cut"
+	case !ok:
+		return "not a name of a log's file: left alone", "foreign"
+	case f.State != layout.Live:
+		return fmt.Sprintf("%s, %s: a leftover", f.Kind, f.State), "leftover"
+	case f.Kind == layout.Snapshot, !f.Kind.Segment():
+		return f.Kind.String(), "state"
+	case !live[f.Base]:
+		return fmt.Sprintf("%s without a log", f.Kind), "orphan"
+	}
+	return "", ""
+}
+
+// partitionFigures is what ls and stat tell of one partition.
+type partitionFigures struct {
+	seglog.Stats
+	lastTime int64
+
+	compacted bool
+	seglog.Dirtiness
+}
+
+// figuresOf returns what is known of a log without reading its batches.
+func figuresOf(log *seglog.Log) (f partitionFigures, err error) {
+	f.lastTime = record.NoTimestamp
+	if f.Stats, err = log.Stats(); err != nil {
+		return f, err
+	}
+	newest, found, err := log.OffsetForTime(seglog.MaxTimestamp)
+	if found {
+		f.lastTime = newest.Timestamp
+	}
+	// What keeps it from being known is told by the commands that look closer.
+	if d, derr := log.Dirtiness(); derr == nil && d.FirstDirty > f.Start {
+		f.Dirtiness, f.compacted = d, true
+	}
+	if damaged := f.Recovery.Damaged; err == nil && len(damaged) > 0 {
+		err = damaged[0]
+	}
+	return f, err
+}
+
+// clean says how far a partition was compacted, and what there is to compact.
+func (f *partitionFigures) clean(out *app.Output) (to, dirty string) {
+	if !f.compacted {
+		return "-", "-"
+	}
+	return fmt.Sprint(f.FirstDirty), out.Size(f.DirtyBytes)
+}
+
+// listPartitions prints a line for each partition, and with all for each other directory.
+func listPartitions(s *logdir.Selection, all bool) error {
+	out := s.App.Out
+	columns := []app.Column{app.Left("TOPIC"), app.Right("PARTITION"), app.Right("START"), app.Right("END"), app.Right("SEGMENTS"), app.Right("SIZE"),
+		app.Right("CLEANED TO"), app.Right("DIRTY"), app.Left("LAST TIME"), app.Left("STATE")}
+	if len(s.Dirs) > 1 {
+		columns = append(columns, app.Left("DIRECTORY"))
+	}
+	table := out.Table(columns...)
+	for _, t := range s.Logs {
+		if err := listPartition(s, table, t); err != nil {
+			return err
+		}
+	}
+	for _, d := range s.Dirs {
+		for _, o := range d.Others {
+			if all && out.JSON() {
+				out.Emit(out.Object("directory").String("name", o.Name).String("state", o.State))
+			} else if all {
+				table.Row(o.Name, "-", "-", "-", "-", "-", "-", "-", "-", o.State)
+			}
+		}
+	}
+	return app.EndTable(out, table, len(s.Logs), s.Unread())
+}
+
+func listPartition(s *logdir.Selection, table *app.Table, t logdir.Target) error {
+	f := partitionFigures{lastTime: record.NoTimestamp}
+	log, err := logdir.OpenTarget(s.App, t)
+	if err == nil {
+		f, err = figuresOf(log)
+		log.Close()
+	}
+	state, style := layout.Live.String(), app.Style("")
+	if err != nil {
+		if state, style = s.CannotRead(t, err), app.Bad; state == layout.Deleted.String() {
+			return nil
+		}
+	}
+	out, topic, directory := s.App.Out, cmp.Or(t.Topic, t.Path), ""
+	if len(s.Dirs) > 1 {
+		directory = filepath.Dir(t.Path)
+	}
+	if !out.JSON() {
+		to, dirty := f.clean(out)
+		return table.Row(topic, t.Partition, f.Start, f.End, f.Segments, out.Size(f.Size), to, dirty, app.TimeTextSeconds(f.lastTime), app.Styled(style, state), directory)
+	}
+	obj := out.Object("partition").String("topic", topic).Int("partition", int64(t.Partition)).
+		Int("start_offset", f.Start).Int("end_offset", f.End).Int("segments", int64(f.Segments)).
+		Int("size", f.Size).Time("last_time", f.lastTime).String("state", state)
+	if f.compacted {
+		obj.Int("cleaned_to", f.FirstDirty).Int("clean_size", f.CleanBytes).Int("dirty_size", f.DirtyBytes)
+	} else {
+		obj.Null("cleaned_to")
+	}
+	if directory != "" {
+		obj.Text("directory", directory)
+	}
+	return out.Emit(obj)
+}

@@ -1,0 +1,275 @@
+package stat
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/internal/brokermeta"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/record"
+)
+
+// never stands for a time that does not come.
+const never = record.NoTimestamp
+
+// segmentUse is a segment with what will become of it.
+type segmentUse struct {
+	seglog.SegmentInfo
+	first int64  // the time of its first record
+	due   int64  // when retention deletes it, or never
+	part  string // see listing.part
+}
+
+// logUse is how one partition uses the disk.
+type logUse struct {
+	logdir.Target
+	segments []segmentUse
+	held     string // what holds up retention or compaction, or ""
+}
+
+// topicUse is how a topic uses the disk.
+type topicUse struct {
+	name     string
+	settings logdir.TopicSettings
+	logs     []logUse
+	size     int64
+
+	lastHour, perHour int64 // bytes written
+	dueNow, dueInDay  int64 // bytes that retention frees
+	nextDue, nextSize int64
+	held              app.OrderedSet
+}
+
+// diskUse is what top and report tell.
+type diskUse struct {
+	topics []*topicUse // the largest first
+	size   int64
+	// until is the end of the last hour: now, or the last write if nobody writes.
+	until int64
+}
+
+func measureDiskUse(ctx context.Context, s *logdir.Selection) (*diskUse, error) {
+	now := s.App.Now().UnixMilli()
+	use, topics := &diskUse{until: never}, map[string]*topicUse{}
+	err := s.Each(ctx, func(t logdir.Target, log *seglog.Log) error {
+		name := cmp.Or(t.Topic, t.Path)
+		if topics[name] == nil {
+			topics[name] = &topicUse{name: name, settings: t.Settings(), nextDue: never}
+			use.topics = append(use.topics, topics[name])
+		}
+		l, err := forecastOf(s.App, t, log, topics[name].settings, now)
+		if err != nil {
+			return err
+		}
+		topics[name].add(l, now)
+		for _, segment := range l.segments {
+			if use.size += segment.Size; segment.MaxTimestamp <= now {
+				use.until = max(use.until, segment.MaxTimestamp)
+			}
+		}
+		return nil
+	})
+	if use.until == never || slices.ContainsFunc(s.Homes(), func(d *logdir.Dir) bool { return logdir.HeldByWriter(s.App.FS, d.Path) }) {
+		use.until = now
+	}
+	for _, topic := range use.topics {
+		for _, l := range topic.logs {
+			if err == nil {
+				err = s.Settle(ctx, l.Target, addGrowth(ctx, s.App, topic, l, use.until))
+			}
+		}
+	}
+	slices.SortStableFunc(use.topics, func(a, b *topicUse) int { return cmp.Compare(b.size, a.size) })
+	return use, err
+}
+
+func (u *topicUse) add(l logUse, now int64) {
+	u.logs = append(u.logs, l)
+	u.held.AddIf(l.held != "", l.Name()+": "+l.held)
+	for _, s := range l.segments {
+		u.size += s.Size
+		switch {
+		case s.due == never:
+			continue
+		case s.due <= now:
+			u.dueNow += s.Size
+		case u.nextDue == never || s.due < u.nextDue:
+			u.nextDue, u.nextSize = s.due, s.Size
+		case s.due == u.nextDue:
+			u.nextSize += s.Size
+		}
+		if s.due <= now+24*hourMs {
+			u.dueInDay += s.Size
+		}
+	}
+}
+
+// forecastOf applies Kafka's rules of retention to a log, as if nothing more were written.
+func forecastOf(a *app.App, t logdir.Target, log *seglog.Log, o logdir.TopicSettings, now int64) (logUse, error) {
+	l := logUse{Target: t}
+	infos, err := log.Segments()
+	if err != nil {
+		return l, err
+	}
+	list := listing{app: a, dir: t.Path, compacted: o.CleanupPolicy.Compacts()}
+	defer list.it.Close()
+	if d, err := log.Dirtiness(); err == nil && d.FirstDirty > log.Offsets().Start {
+		list.firstDirty, list.compacted = d.FirstDirty, true
+	}
+	excess := logdir.TotalSize(infos) - o.RetentionBytes
+	deletes, due := o.CleanupPolicy.Deletes() && t.Topic != brokermeta.MetadataTopic, int64(0)
+	for _, info := range infos {
+		s := segmentUse{SegmentInfo: info, due: never, part: list.part(info)}
+		newest, err := logdir.SegmentTime(a, t.Path, info)
+		if err == nil {
+			s.first, err = list.firstTime(info)
+		}
+		switch excess -= info.Size; {
+		case err != nil:
+			return l, err
+		case info.Active && info.Size == 0:
+		case !info.Active && info.NextOffset <= log.Offsets().Start, deletes && o.RetentionBytes >= 0 && excess >= 0:
+			s.due = now
+		case deletes && o.RetentionTime >= 0:
+			due = max(due, min(newest, math.MaxInt64/2)+o.RetentionTime.Milliseconds()) // no segment goes before an earlier one
+			s.due = due
+		}
+		l.segments = append(l.segments, s)
+	}
+	l.held = cmp.Or(l.heldByTimes(log, o, now), l.heldByReplicas(now), heldByTransaction(log, o, now))
+	return l, nil
+}
+
+// heldByTimes finds the segment that keeps records longer than the retention says.
+func (l *logUse) heldByTimes(log *seglog.Log, o logdir.TopicSettings, now int64) string {
+	expired := func(ms int64) bool { return ms >= 0 && ms < now-o.RetentionTime.Milliseconds() }
+	for i, s := range l.segments {
+		if s.due > now && s.MaxTimestamp > now+hourMs {
+			at, _, _ := log.OffsetForTime(s.MaxTimestamp)
+			return fmt.Sprintf("offset %d has a time in the future, %s, which keeps %s", at.Offset, app.TimeTextSeconds(s.MaxTimestamp),
+				app.Plural(int64(len(l.segments)-i), "segment", "segments"))
+		}
+	}
+	i := slices.IndexFunc(l.segments, func(s segmentUse) bool { return s.due > now })
+	switch {
+	case i < 0:
+	case slices.ContainsFunc(l.segments[i+1:], func(s segmentUse) bool { return expired(s.MaxTimestamp) }):
+		return fmt.Sprintf("segment %d is newer than expired segments after it, which wait for it", l.segments[i].BaseOffset)
+	case l.segments[i].Active && expired(l.segments[i].first):
+		return "expired records share the active segment with new ones: lower segment.ms"
+	}
+	return ""
+}
+
+// heldByReplicas: a broker deletes nothing at or above the high watermark.
+func (l *logUse) heldByReplicas(now int64) (reason string) {
+	if len(l.OtherReplicas()) == 0 {
+		return ""
+	}
+	high, known := l.Home.Checkpointed(layout.HighWatermarkName, l.Dir)
+	for i, s := range l.segments {
+		if known && s.due != never && s.due <= now && s.NextOffset > high {
+			l.segments[i].due = never
+			reason = fmt.Sprintf("the high watermark stands at %d: a replica is behind", high)
+		}
+	}
+	return reason
+}
+
+func heldByTransaction(log *seglog.Log, o logdir.TopicSettings, now int64) string {
+	if !o.CleanupPolicy.Compacts() {
+		return ""
+	}
+	open, _ := log.Transactions() // verify tells why they cannot be read
+	if len(open) == 0 || now-open[0].LastWrite < o.TransactionMaxTimeout.Milliseconds() {
+		return ""
+	}
+	return fmt.Sprintf("an open transaction of producer %d stops compaction at offset %d", open[0].ProducerID, open[0].FirstOffset)
+}
+
+// addGrowth adds what a log took in during the hour before a time, and in an average hour
+// of the day before it, or of as much of that day as the log still has.
+func addGrowth(ctx context.Context, a *app.App, topic *topicUse, l logUse, until int64) error {
+	log, err := logdir.OpenTarget(a, l.Target)
+	if err != nil {
+		return err
+	}
+	defer log.Close()
+	span := min(max(until-l.segments[0].first, hourMs), 24*hourMs)
+	var sums [2]int64
+	for i, from := range []int64{until - hourMs, until - span} {
+		for _, s := range l.segments {
+			n, err := bytesSince(ctx, a, log, s, from, until+hourMs)
+			if err != nil {
+				return err
+			}
+			sums[i] += n
+		}
+	}
+	topic.lastHour += sums[0]
+	topic.perHour += int64(float64(sums[1]) * hourMs / float64(span))
+	return nil
+}
+
+// bytesSince is the part of a segment from a time on. It asks the indexes, and reads the
+// segment only where a time out of order, or one after future, would mislead them.
+func bytesSince(ctx context.Context, a *app.App, log *seglog.Log, s segmentUse, from, future int64) (n int64, err error) {
+	switch from = max(from, 0); {
+	case s.MaxTimestamp < from || s.NextOffset <= log.Offsets().Start:
+		return 0, nil
+	case s.first >= from && s.first <= future:
+		return s.Size, nil
+	}
+	if at, found, _ := log.OffsetForTime(from); found && at.Offset >= s.BaseOffset && at.Offset < s.NextOffset && at.Timestamp <= future {
+		p := logdir.NewLocator(a.FS, log.Dir())
+		defer p.Close()
+		position, err := p.Position(at.Offset)
+		return max(0, s.Size-max(0, position)), err
+	}
+	for b, err := range log.Batches(ctx, max(s.BaseOffset, log.Offsets().Start), &seglog.IterOptions{To: s.NextOffset}) {
+		if err != nil {
+			return 0, err
+		}
+		if b.MaxTimestamp() >= from && b.MaxTimestamp() <= future {
+			n += int64(b.Size())
+		}
+	}
+	return n, nil
+}
+
+// assumed reports whether Kafka's defaults stand in for the topic's retention.
+func (u *topicUse) assumed() bool {
+	o := u.settings
+	return u.name != brokermeta.MetadataTopic && o.CleanupPolicy.Deletes() && !(o.TimeKnown && o.PolicyKnown)
+}
+
+// retentionText says what limits a topic. A question mark shows an assumption.
+func (u *topicUse) retentionText() string {
+	var words []string
+	o := u.settings
+	switch {
+	case u.name == brokermeta.MetadataTopic:
+		return "snapshots"
+	case o.CleanupPolicy == seglog.CleanupNone:
+		return "none known"
+	case o.CleanupPolicy.Compacts():
+		words = append(words, "compact")
+	}
+	if o.CleanupPolicy.Deletes() && o.RetentionTime >= 0 {
+		words = append(words, durationText(o.RetentionTime.Milliseconds()))
+		if u.assumed() {
+			words[len(words)-1] += "?"
+		}
+	}
+	if o.CleanupPolicy.Deletes() && o.RetentionBytes >= 0 {
+		words = append(words, app.SizeText(o.RetentionBytes))
+	}
+	return cmp.Or(strings.Join(words, ", "), "forever")
+}

@@ -1,0 +1,101 @@
+package txn
+
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+)
+
+func newProducersCommand(a *app.App) *cobra.Command {
+	var limit int
+	cmd := &cobra.Command{
+		Use:   "producers DIR",
+		Short: "who has written with a producer id",
+		Long: `List the idempotent and transactional producers that a log remembers, or all logs of a
+log directory: a batch they send again is known by its sequence numbers. Producers that
+have been silent for a day are forgotten. Nothing is written, and a writer may be at work.
+
+LAST SEQUENCE and LAST OFFSET are those of the last record; there is none after a new
+epoch has begun. OPEN SINCE is the offset at which a transaction begins that is open.`,
+		Example:           "  logtool producers orders-0\n  logtool producers orders-0 -o json",
+		GroupID:           app.GroupInspect,
+		Args:              app.OneArg("DIR"),
+		ValidArgsFunction: app.CompleteDirs,
+		Annotations:       app.ExitStatus("0 done, 1 could not read, 2 usage, 3 a log cannot be read for damage."),
+		RunE:              func(_ *cobra.Command, args []string) error { return listProducers(a, args[0], limit) },
+	}
+	addLimit(cmd, &limit, "producers")
+	return cmd
+}
+
+// addLimit adds the flag that every command has which lists.
+func addLimit(cmd *cobra.Command, limit *int, what string) {
+	cmd.Flags().IntVarP(limit, "limit", "n", 0, "at most so many "+what+" (default: all)")
+}
+
+func listProducers(a *app.App, dir string, limit int) error {
+	if limit < 0 {
+		return app.UsageErrorf("--limit %d: want 0 or more", limit)
+	}
+	var producers []producerOf
+	roof, err := logdir.EachLog(a, dir, func(partition string, log *seglog.Log) error {
+		all, err := log.Producers()
+		for _, p := range all {
+			producers = append(producers, producerOf{partition, p})
+		}
+		return err
+	})
+	if producers == nil && err != nil {
+		return err
+	}
+	if limit > 0 {
+		producers = producers[:min(limit, len(producers))]
+	}
+	if perr := printProducers(a, roof, producers); perr != nil {
+		return perr
+	}
+	return err
+}
+
+// producerOf is a producer of one partition of a log directory, or of a log by itself,
+// which has no name here.
+type producerOf struct {
+	partition string
+	seglog.ProducerInfo
+}
+
+func printProducers(a *app.App, roof bool, producers []producerOf) error {
+	out := a.Out
+	columns := []app.Column{app.Right("PRODUCER"), app.Right("EPOCH"), app.Right("LAST SEQUENCE"), app.Right("LAST OFFSET"), app.Left("LAST TIME"),
+		app.Right("COORDINATOR EPOCH"), app.Right("OPEN SINCE")}
+	table := out.Table(logdir.WithPartition(roof, columns)...)
+	for _, p := range producers {
+		var err error
+		if out.JSON() {
+			obj := out.Object("producer")
+			if roof {
+				obj.String("partition", p.partition)
+			}
+			obj.Int("producer_id", p.ID).Int("epoch", int64(p.Epoch))
+			app.OptionalInt(obj, "last_sequence", int64(p.LastSequence))
+			app.OptionalInt(obj, "last_offset", p.LastOffset)
+			obj.Time("last_time", p.LastTimestamp)
+			app.OptionalInt(obj, "coordinator_epoch", int64(p.CoordinatorEpoch))
+			app.OptionalInt(obj, "transaction_start", p.TransactionStart)
+			err = out.Emit(obj)
+		} else {
+			cells := []any{p.ID, p.Epoch, app.OrDash(int64(p.LastSequence)), app.OrDash(p.LastOffset), app.TimeTextSeconds(p.LastTimestamp),
+				app.OrDash(int64(p.CoordinatorEpoch)), app.OrDash(p.TransactionStart)}
+			err = table.Row(logdir.InPartition(roof, p.partition, cells)...)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if out.JSON() {
+		return nil
+	}
+	return table.Flush()
+}

@@ -1,0 +1,177 @@
+package logdir
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf16"
+	"unicode/utf8"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/internal/brokermeta"
+	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/vfs"
+)
+
+// readServerProperties takes in a broker's settings and returns its directories.
+func readServerProperties(a *app.App, path string) ([]string, error) {
+	data, err := vfs.ReadFile(a.FS, path, 1<<20)
+	if err != nil {
+		return nil, err
+	}
+	props, err := ParseServerProperties(data)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %v", path, err)
+	}
+	dirs := splitList(cmp.Or(props["log.dirs"], props["log.dir"]) + "," + props["metadata.log.dir"])
+	if len(dirs) == 0 {
+		return nil, fmt.Errorf("%s has no log.dirs", path)
+	}
+	ofLogs := maps.Clone(props)
+	maps.DeleteFunc(ofLogs, func(key, value string) bool {
+		_, err := seglog.DirOptionsFromProperties(seglog.DirOptions{}, map[string]string{key: value})
+		return errors.Is(err, seglog.ErrUnknownProperty)
+	})
+	opts, err := seglog.DirOptionsFromProperties(seglog.DirOptions{Log: seglog.Options{RetentionTime: kafkaRetention}}, ofLogs)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	a.Broker.Properties, a.Broker.Defaults = props, opts.Log
+	return dirs, nil
+}
+
+// kafkaRetention is Kafka's default of retention.ms.
+const kafkaRetention = 7 * 24 * time.Hour
+
+// Has reports whether name exists in the directory.
+func (d *Dir) Has(name string) bool {
+	_, err := d.App.FS.Stat(filepath.Join(d.Path, name))
+	return err == nil
+}
+
+// BelongsToBroker reports whether a Kafka broker has formatted or used the directory.
+func (d *Dir) BelongsToBroker() bool {
+	return d.Has(layout.MetaPropertiesName) || brokermeta.HadBroker(d.App.FS, d.Path)
+}
+
+// Identity reads the directory's meta.properties.
+func (d *Dir) Identity() (checkpoint.MetaProperties, error) {
+	return checkpoint.ReadMetaProperties(d.App.FS, filepath.Join(d.Path, layout.MetaPropertiesName))
+}
+
+// MetadataDir is where the broker of this directory has its metadata, or "".
+func (d *Dir) MetadataDir() string {
+	if given := d.App.Broker.MetadataDir; given != "" {
+		if filepath.Base(given) == brokermeta.DirName {
+			return filepath.Dir(filepath.Clean(given))
+		}
+		return given
+	}
+	if len(d.metadata) > 0 {
+		return d.Path
+	}
+	own, _ := d.Identity()
+	for _, path := range slices.Sorted(maps.Keys(d.App.LogDirs)) {
+		if other := listed(d.App, path); other != nil && len(other.metadata) > 0 {
+			if id, err := other.Identity(); err == nil && id.ClusterID == own.ClusterID && id.NodeID == own.NodeID {
+				return other.Path
+			}
+		}
+	}
+	return ""
+}
+
+func (d *Dir) readCluster() (*brokermeta.Metadata, error) {
+	m, err := brokermeta.Read(d.App.FS, cmp.Or(d.MetadataDir(), d.Path))
+	if own, unknown := d.Identity(); err == nil && unknown == nil {
+		m.NodeID = own.NodeID // the metadata may be a controller's copy
+	}
+	return m, err
+}
+
+// Checkpointed returns what a checkpoint of the directory says of a partition. The good
+// lines of a damaged file count.
+func (d *Dir) Checkpointed(file string, p layout.Dir) (int64, bool) {
+	lines, read := d.checkpoints[file]
+	if !read {
+		entries, _, _ := checkpoint.ReadOffsets(d.App.FS, filepath.Join(d.Path, file))
+		lines = map[layout.Dir]int64{}
+		for _, e := range entries {
+			lines[layout.Dir{Topic: e.Topic, Partition: e.Partition}] = e.Offset
+		}
+		d.checkpoints[file] = lines
+	}
+	offset, ok := lines[p]
+	return offset, ok
+}
+
+// TopicSettings are the settings of a topic, and how sure they are.
+type TopicSettings struct {
+	seglog.Options
+	PolicyKnown, TimeKnown bool
+}
+
+// Settings returns what the directory says of a topic. Kafka's defaults fill the rest.
+func (t Target) Settings() TopicSettings {
+	s := TopicSettings{Options: seglog.Options{RetentionTime: kafkaRetention, RetentionBytes: -1}}
+	d := t.Home
+	if d == nil || d.Open() != nil {
+		return s
+	}
+	s.Options = d.Logs.TopicOptions(t.Topic)
+	cluster, _ := d.Cluster()
+	own, broker := d.Logs.TopicSettings(t.Topic), map[string]string{}
+	says := func(key string) bool { return own[key]+broker["log."+key] != "" }
+	if cluster.Topic(t.Topic) != nil {
+		broker, s.PolicyKnown = cluster.BrokerSettings(), true
+	}
+	s.TimeKnown = says("retention.ms") || s.PolicyKnown && d.App.Broker.Properties != nil
+	// A directory of logtool serve stores the settings of all topics.
+	s.PolicyKnown = s.PolicyKnown || s.CleanupPolicy.Compacts() || t.Internal() || len(own) > 0 || d.Has(layout.ServerStateName) && !d.BelongsToBroker()
+	s.TimeKnown = s.TimeKnown || s.RetentionTime != kafkaRetention
+	if !s.CleanupPolicy.Compacts() && !says("cleanup.policy") && (d.wasCompacted(t.Topic) || t.Topic == brokermeta.OffsetsTopic) {
+		s.CleanupPolicy, s.PolicyKnown = seglog.CleanupCompact, true
+	}
+	return s
+}
+
+func (d *Dir) wasCompacted(topic string) bool {
+	return slices.ContainsFunc(d.Partitions, func(p layout.Dir) bool {
+		if p.Topic != topic {
+			return false
+		}
+		cleanedTo, _ := d.Checkpointed(layout.CleanerOffsetName, p)
+		return cleanedTo > 0
+	})
+}
+
+// ParseServerProperties parses a server.properties file in UTF-8 or ISO-8859-1.
+func ParseServerProperties(text []byte) (map[string]string, error) {
+	if bytes.IndexByte(text, 0) >= 0 {
+		return nil, errors.New("the file is UTF-16 or not text; save it as UTF-8")
+	}
+	return checkpoint.ParseProperties(escapedForJava(text))
+}
+
+// escapedForJava lets a file be UTF-8, as editors save it. Java's format is ISO-8859-1.
+func escapedForJava(text []byte) (escaped []byte) {
+	if !utf8.Valid(text) {
+		return text
+	}
+	for _, unit := range utf16.Encode([]rune(strings.TrimPrefix(string(text), "\ufeff"))) {
+		if unit < utf8.RuneSelf {
+			escaped = append(escaped, byte(unit))
+		} else {
+			escaped = fmt.Appendf(escaped, `\u%04x`, unit)
+		}
+	}
+	return escaped
+}

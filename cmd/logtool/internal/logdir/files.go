@@ -1,0 +1,77 @@
+package logdir
+
+import (
+	"errors"
+	"io"
+	"io/fs"
+	"path/filepath"
+	"slices"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/vfs"
+)
+
+// HeldByWriter reports whether a process holds the lock of dir, or of the broker's log directory
+// that contains dir.
+func HeldByWriter(fsys vfs.FS, dir string) bool {
+	dirs := []string{dir}
+	for _, path := range []string{dir, vfs.Resolve(fsys, dir)} { // it may be a link
+		// Of "." the directory above is "..".
+		parent := filepath.Join(path, "..")
+		if _, err := fsys.Stat(filepath.Join(parent, layout.MetaPropertiesName)); err == nil {
+			dirs = append(dirs, parent)
+		}
+	}
+	return slices.ContainsFunc(dirs, func(dir string) bool {
+		held, err := vfs.LockHeld(fsys, filepath.Join(dir, layout.LockFileName))
+		return err == nil && held
+	})
+}
+
+// LogPath is where the log of a segment lies: under its own name, or that of a
+// swap which a crash has left and which counts. The size tells which of the two
+// was opened.
+func LogPath(fsys vfs.FS, dir string, s seglog.SegmentInfo) string {
+	swap := filepath.Join(dir, layout.SegmentFileName(layout.Log, s.BaseOffset, layout.Swap))
+	if info, err := fsys.Stat(swap); err == nil && info.Size() == s.Size {
+		return swap
+	}
+	return filepath.Join(dir, layout.LogName(s.BaseOffset))
+}
+
+// SegmentTime is the time that the age of a segment counts from.
+func SegmentTime(a *app.App, dir string, s seglog.SegmentInfo) (int64, error) {
+	if s.MaxTimestamp >= 0 {
+		return s.MaxTimestamp, nil
+	}
+	info, err := a.FS.Stat(LogPath(a.FS, dir, s))
+	if errors.Is(err, fs.ErrNotExist) { // a writer is replacing it
+		return a.Now().UnixMilli(), nil
+	}
+	if err != nil {
+		return 0, err
+	}
+	return info.ModTime().UnixMilli(), nil
+}
+
+// IsLogFile reports whether a path names a file of a log and not its directory.
+func IsLogFile(path string) bool {
+	_, ours := layout.ParseFile(filepath.Base(path))
+	return ours
+}
+
+// ChangedConcurrently reports whether err is of a file that is not there any more, or not
+// as long as it was.
+func ChangedConcurrently(err error) bool {
+	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, io.ErrUnexpectedEOF)
+}
+
+// TotalSize is the size of the .log files of segments.
+func TotalSize(segments []seglog.SegmentInfo) (n int64) {
+	for _, s := range segments {
+		n += s.Size
+	}
+	return n
+}

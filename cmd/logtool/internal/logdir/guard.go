@@ -1,0 +1,188 @@
+package logdir
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/typed"
+	"github.com/seglog/seglog/internal/brokermeta"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/vfs"
+)
+
+// Guard has the flags by which every command that writes is confirmed, and refuses what
+// a log directory shows to be wrong. A log that lies alone is its owner's business.
+type Guard struct {
+	DryRun, Yes     bool
+	force           []string
+	replicasStopped bool
+	Refused         bool // a real run would be
+}
+
+// What --yes means, by what the command does without it.
+const (
+	YesAsks   = "do not ask"
+	YesActs   = "do it"
+	YesAnyway = "do it; this command does not ask anyway"
+)
+
+// AddConfirmFlags adds --dry-run and --yes. yes is the description of --yes.
+func (g *Guard) AddConfirmFlags(cmd *cobra.Command, yes string) {
+	cmd.Flags().BoolVar(&g.DryRun, "dry-run", false, "tell what would be done, and change nothing")
+	cmd.Flags().BoolVar(&g.Yes, "yes", false, yes)
+}
+
+// AddForceFlag adds --force, which overrides the checks for the topics that it names.
+func (g *Guard) AddForceFlag(cmd *cobra.Command) {
+	cmd.Flags().StringSliceVar(&g.force, "force", nil, "change this `TOPIC` although its directory says that it is wrong")
+	app.CompleteFlag(cmd, "force")
+}
+
+// AddReplicasFlag adds --all-replicas-stopped, which overrides CheckReplicas.
+func (g *Guard) AddReplicasFlag(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&g.replicasStopped, "all-replicas-stopped", false, "all replicas are stopped and will be copied from here")
+}
+
+// Refuse ends a real run. A dry run goes on with a warning.
+func (g *Guard) Refuse(a *app.App, reason, try string) error {
+	if g.DryRun {
+		g.Refused = true
+		a.WarnOnce("a real run would be refused: %s; try: %s", reason, try)
+		return nil
+	}
+	return app.Hint(errors.New("refused: "+reason), try)
+}
+
+// UnlessForced refuses to change t for the given reason, unless --force names its topic.
+func (g *Guard) UnlessForced(t Target, reason string) error {
+	if slices.Contains(g.force, t.Topic) {
+		return nil
+	}
+	return g.Refuse(t.Home.App, reason, "--force "+t.Topic+", if you are sure")
+}
+
+// CheckInternal refuses to delete from, or add to, the logs of Kafka's own state.
+func (g *Guard) CheckInternal(t Target) error {
+	if !t.Internal() {
+		return nil
+	}
+	holds := map[string]string{
+		brokermeta.MetadataTopic:     "the metadata of the cluster, without which the broker does not start",
+		brokermeta.OffsetsTopic:      "all groups and their offsets",
+		brokermeta.TransactionsTopic: "the state of all transactions",
+		brokermeta.ShareTopic:        "what share groups have read",
+		brokermeta.RemoteLogTopic:    "the list of segments in remote storage",
+	}
+	return g.UnlessForced(t, fmt.Sprintf("%s is an internal topic: it holds %s", t.Topic, holds[t.Topic]))
+}
+
+// CheckCompacted refuses to compact a topic whose cleanup policy does not include compact.
+func (g *Guard) CheckCompacted(t Target) error {
+	const loses = "compaction would leave only the last record of each key"
+	switch s := t.Settings(); {
+	case t.Home == nil:
+	case t.Topic == brokermeta.MetadataTopic:
+		return g.CheckInternal(t)
+	case s.CleanupPolicy.Compacts():
+	case s.PolicyKnown:
+		return g.UnlessForced(t, fmt.Sprintf("%s is not a compacted topic: %s", t.Topic, loses))
+	case t.Home.BelongsToBroker():
+		return g.UnlessForced(t, fmt.Sprintf("the broker has never compacted %s, and no metadata says that it should: %s", t.Topic, loses))
+	}
+	return nil
+}
+
+// OtherReplicas returns the other nodes on which the cluster metadata has this partition.
+func (t Target) OtherReplicas() []int32 {
+	if t.Home == nil {
+		return nil
+	}
+	cluster, _ := t.Home.Cluster()
+	return cluster.OtherReplicas(t.Topic, t.Partition)
+}
+
+// NodesText formats node IDs as "node 1" or "nodes 1, 2".
+func NodesText(nodes []int32) string {
+	list := strings.ReplaceAll(strings.Trim(fmt.Sprint(nodes), "[]"), " ", ", ")
+	if len(nodes) == 1 {
+		return "node " + list
+	}
+	return "nodes " + list
+}
+
+// CheckReplicas refuses to append to one of several replicas.
+func (g *Guard) CheckReplicas(t Target) error {
+	if t.Home == nil {
+		return nil
+	}
+	a := t.Home.App
+	_, err := t.Home.Cluster()
+	switch others := t.OtherReplicas(); {
+	case errors.Is(err, brokermeta.ErrNone) && a.Broker.MetadataDir != "":
+		return app.UsageErrorf("--metadata-dir %s: %v", a.Broker.MetadataDir, err)
+	case err != nil && !g.replicasStopped && brokermeta.HadBroker(a.FS, t.Home.Path):
+		a.WarnOnce("cannot tell whether there are other replicas: %v; see --metadata-dir", err)
+	case len(others) > 0 && g.replicasStopped:
+		a.WarnOnce("copy %s to %s before you start any broker", t.Path, NodesText(others))
+	case len(others) > 0:
+		return g.Refuse(a,
+			fmt.Sprintf("%s has other replicas, on %s: a change made only here is truncated away, or leaves replicas that differ", t.Name(), NodesText(others)),
+			"make the change through the running cluster; or stop all replicas, add --all-replicas-stopped, and copy "+t.Name()+" to the others")
+	}
+	return nil
+}
+
+// checkUser refuses a user whose files the broker could not write to. Only root can give
+// files to the directory's owner.
+func (g *Guard) checkUser(t Target) error {
+	if t.Home == nil || !t.Home.BelongsToBroker() {
+		return nil
+	}
+	info, err := t.Home.App.FS.Stat(t.Path)
+	if err != nil {
+		return nil // the command will meet that itself
+	}
+	owner, _, ok := vfs.Owner(info)
+	if me := os.Geteuid(); !ok || me == 0 || owner == 0 || me == owner {
+		return nil
+	}
+	return g.Refuse(t.Home.App, fmt.Sprintf("%s belongs to user %d, who could not write to files of yours", t.Path, owner),
+		fmt.Sprintf("sudo -u '#%d' logtool ..., or run it as root", owner))
+}
+
+// CheckEnd refuses a broker's log that ends below its checkpoint. Opening it for writing
+// would give offsets out again, and erase the evidence of the loss.
+func (g *Guard) CheckEnd(t Target) error {
+	if t.Home == nil || !t.Home.BelongsToBroker() || t.Home.Has(filepath.Join(t.Name(), layout.UntouchedName)) || HeldByWriter(t.Home.App.FS, t.Path) {
+		return nil
+	}
+	log, err := OpenTarget(t.Home.App, t)
+	if err != nil {
+		return nil // the command will meet that itself
+	}
+	defer log.Close()
+	if want, _ := t.Home.Checkpointed(layout.RecoveryPointName, t.Dir); log.Offsets().End < want {
+		return app.Hint(app.Damagef("%s ends at offset %d, but the broker had it on disk up to %d", t.Path, log.Offsets().End, want),
+			"logtool repair "+typed.ShellWord(t.Path))
+	}
+	return nil
+}
+
+// Allow runs the checks of every change, and more, on all logs before any is touched.
+func (g *Guard) Allow(logs []Target, more ...func(Target) error) error {
+	for _, check := range append(more, g.checkUser) {
+		for _, t := range logs {
+			if err := check(t); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,232 @@
+// Package logdir resolves the PATH arguments of logtool to logs, reads what a log directory records
+// about its broker and topics, and refuses changes that would harm them (Guard).
+package logdir
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"sync"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/interrupt"
+	"github.com/seglog/seglog/internal/brokermeta"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/vfs"
+)
+
+// Dir is a log directory: partitions under one roof, as a broker has them.
+// Nothing in it is locked or written, and a broker may be at work.
+type Dir struct {
+	App        *app.App
+	Path       string
+	Marked     bool         // it has a file that only a log directory has
+	Partitions []layout.Dir // live ones, by topic and number
+	metadata   []layout.Dir // the log of the KRaft controller, if it is here
+	Others     []otherDir
+	Logs       *seglog.Dir // once it was opened
+
+	Cluster     func() (*brokermeta.Metadata, error) // read once
+	checkpoints map[string]map[layout.Dir]int64      // those that were read
+}
+
+// otherDir is a directory that holds no live partition.
+type otherDir struct{ Name, State string }
+
+// Find reports whether path is a log directory, and what is in it: it has
+// directories that are named as partitions are, and no segment of its own.
+func Find(a *app.App, path string) (*Dir, bool, error) {
+	entries, err := a.FS.ReadDir(path)
+	if err != nil {
+		return nil, false, err
+	}
+	d := &Dir{App: a, Path: path, checkpoints: map[string]map[layout.Dir]int64{}}
+	d.Cluster = sync.OnceValues(d.readCluster)
+	for _, e := range entries {
+		if f, ok := layout.ParseFile(e.Name()); ok && !e.IsDir() {
+			if f.Kind == layout.Log {
+				return nil, false, nil
+			}
+			d.Marked = d.Marked || f.Kind == layout.RecoveryPoint || f.Kind == layout.MetaProperties || f.Kind == layout.KRaftBootstrap
+		}
+		d.add(e)
+	}
+	slices.SortFunc(d.Partitions, compareDirs)
+	return d, d.Marked || len(d.Partitions) > 0, nil
+}
+
+func (d *Dir) add(e fs.DirEntry) {
+	if !vfs.IsDir(d.App.FS, d.Path, e) {
+		return
+	}
+	name, err := layout.ParseDir(e.Name())
+	switch {
+	case layout.ReservedDir(e.Name()):
+		if err == nil {
+			d.metadata = append(d.metadata, name)
+		}
+	case err != nil: // somebody else's
+		d.Others = append(d.Others, otherDir{e.Name(), "unknown"})
+	case name.State == layout.Live:
+		d.Partitions = append(d.Partitions, name)
+	default:
+		d.Others = append(d.Others, otherDir{e.Name(), name.State.String()})
+	}
+}
+
+// PartitionPath returns the path of a partition's directory.
+func (d *Dir) PartitionPath(p layout.Dir) string {
+	return filepath.Join(d.Path, fmt.Sprintf("%s-%d", p.Topic, p.Partition))
+}
+
+// Target returns a partition as a log that was selected by naming the whole directory.
+func (d *Dir) Target(p layout.Dir) Target {
+	return Target{Dir: p, Path: d.PartitionPath(p), Home: d, Implicit: true}
+}
+
+// Open opens the directory for reading, so that its checkpoints and metadata are read once
+// for all logs. Nothing is mapped: a scan would keep every page in the process.
+func (d *Dir) Open() (err error) {
+	if d.Logs == nil {
+		d.App.WarnIfJournalPending(d.Path)
+		opts := seglog.DirOptions{ReadOnly: true, LookupBytes: -1, MetadataDir: d.MetadataDir(), Log: d.App.Broker.Defaults}
+		opts.Log.RetentionTime = cmp.Or(opts.Log.RetentionTime, kafkaRetention)
+		d.Logs, err = seglog.OpenDir(d.Path, opts)
+	}
+	return err
+}
+
+// OpenTarget opens a log for reading. The caller closes it.
+func OpenTarget(a *app.App, t Target) (*seglog.Log, error) {
+	if !t.Implicit || t.Topic == brokermeta.MetadataTopic {
+		return a.OpenLog(t.Path)
+	}
+	if err := t.Home.Open(); err != nil {
+		return nil, err
+	}
+	a.Verbosef("opening %s read-only", t.Path)
+	return t.Home.Logs.Partition(t.Topic, t.Partition)
+}
+
+// EachLog visits the logs that path names, and reports whether results must say which
+// log they are about.
+func EachLog(a *app.App, path string, do func(partition string, log *seglog.Log) error) (roof bool, err error) {
+	s, err := SelectWhole(a, []string{path}, nil)
+	if err != nil {
+		return false, err
+	}
+	err = s.Each(context.Background(), func(t Target, log *seglog.Log) error { return do(s.Label(t), log) })
+	return !s.Single, cmp.Or(err, s.Unread())
+}
+
+// Each opens one log after the other for reading. See visit for errors.
+func (s *Selection) Each(ctx context.Context, do func(Target, *seglog.Log) error) error {
+	return s.Visit(ctx, func(t Target) error {
+		log, err := OpenTarget(s.App, t)
+		if err != nil {
+			return err
+		}
+		defer log.Close()
+		return do(t, log)
+	})
+}
+
+// Visit calls do for each log. Among several, one that fails is reported and counted for
+// unread, and the others go on.
+func (s *Selection) Visit(ctx context.Context, do func(Target) error) error {
+	for _, t := range s.Logs {
+		if err := s.Settle(ctx, t, do(t)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Settle returns the error of one log only if it has to end the command.
+func (s *Selection) Settle(ctx context.Context, t Target, err error) error {
+	if err == nil || ctx.Err() != nil {
+		return app.Interrupted(ctx)
+	}
+	if s.Single || interrupt.ClosedPipe(err) || errors.Is(err, seglog.ErrLocked) || errors.Is(err, seglog.ErrOption) || errors.Is(err, app.ErrUsage) {
+		return err
+	}
+	s.CannotRead(t, err)
+	return nil
+}
+
+// CannotRead tells why a partition cannot be read, and returns its state. It was deleted
+// if it is not there any more: a broker may be at work.
+func (s *Selection) CannotRead(t Target, err error) (state string) {
+	if _, serr := s.App.FS.Stat(t.Path); errors.Is(serr, fs.ErrNotExist) {
+		return layout.Deleted.String()
+	}
+	s.App.Report(fmt.Errorf("%s: %w", t.Path, err))
+	if app.IsDamage(err) || errors.Is(err, seglog.ErrNotALog) {
+		s.Damaged++
+		return "damaged"
+	}
+	s.Unreadable++
+	return "unreadable"
+}
+
+// Unread is the error of a command that could not read some of the partitions.
+func (s *Selection) Unread() error { return s.Failure("cannot be read") }
+
+// Failure returns the error "N partitions <verb>" for the logs that failed, or nil if none did.
+func (s *Selection) Failure(verb string) error {
+	what := app.Plural(int64(s.Damaged+s.Unreadable), "partition", "partitions") + " " + verb
+	switch {
+	case s.Unreadable > 0:
+		return errors.New(what)
+	case s.Damaged > 0:
+		return app.Hint(app.Damagef("%s", what), "logtool verify "+s.String())
+	}
+	return nil
+}
+
+// WithPartition puts a column in front, for what is listed of a log directory.
+func WithPartition(roof bool, columns []app.Column) []app.Column {
+	if roof {
+		return append([]app.Column{app.Left("LOG")}, columns...)
+	}
+	return columns
+}
+
+// InPartition prepends the cell for the column of WithPartition.
+func InPartition(roof bool, name string, cells []any) []any {
+	if roof {
+		return append([]any{name}, cells...)
+	}
+	return cells
+}
+
+// At returns the log directory at path, or nil. Each is listed once in a run.
+func At(a *app.App, path string) *Dir {
+	key := realPath(a, path)
+	if _, seen := a.LogDirs[key]; !seen {
+		a.LogDirs[key] = nil
+		if d, ok, err := Find(a, path); ok && err == nil {
+			a.LogDirs[key] = d
+		}
+	}
+	return listed(a, key)
+}
+
+// listed returns the log directory that this run has found at a real path, or nil.
+func listed(a *app.App, path string) *Dir {
+	d, _ := a.LogDirs[path].(*Dir)
+	return d
+}
+
+// Close closes the directory if it was opened. The App calls it at the end of the run.
+func (d *Dir) Close() error {
+	if d.Logs == nil {
+		return nil
+	}
+	return d.Logs.Close()
+}

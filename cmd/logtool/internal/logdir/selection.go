@@ -1,0 +1,306 @@
+package logdir
+
+import (
+	"cmp"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/typed"
+	"github.com/seglog/seglog/internal/brokermeta"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/vfs"
+)
+
+// PathsHelp is what the help of the tool says about arguments.
+const PathsHelp = `A PATH is a log directory, a partition's directory, a file in it, a topic (data/orders),
+a glob ('data/orders-*'), a list as in log.dirs (/disk1,/disk2), or a broker's
+server.properties.`
+
+// Target is one log that a command works on.
+type Target struct {
+	layout.Dir        // its topic and number, if its name tells them
+	Path       string // of its directory
+	File       string // the path of one of its files, if that was named
+	Home       *Dir   // nil for a log that lies alone
+	Implicit   bool   // it was not named itself, but lies in a directory that was
+}
+
+// Name is "topic-partition", or the path if the directory is not named like a partition.
+func (t Target) Name() string {
+	if t.Topic == "" {
+		return t.Path
+	}
+	return fmt.Sprintf("%s-%d", t.Topic, t.Partition)
+}
+
+// Internal reports whether the log belongs to one of Kafka's internal topics.
+func (t Target) Internal() bool { return t.Home != nil && brokermeta.IsInternal(t.Topic) }
+
+// Selection is what the arguments of a command name.
+type Selection struct {
+	App    *app.App
+	Args   []string
+	Logs   []Target
+	Dirs   []*Dir // named as a whole
+	Single bool   // one log or file was named, so results need not say which
+
+	Damaged, Unreadable int // logs that could not be read
+}
+
+// AddTopicFlag adds --topic, whose values are the topics argument of Select.
+func AddTopicFlag(cmd *cobra.Command, topics *[]string) {
+	cmd.Flags().StringSliceVar(topics, "topic", nil, "only this `TOPIC`, or those that match a glob; may be repeated")
+	app.CompleteFlag(cmd, "topic")
+}
+
+// Select finds the logs that args name and keeps those of the topics, if any are
+// given. A log directory stands for all its partitions but the metadata log.
+func Select(a *app.App, args, topics []string) (*Selection, error) {
+	s := &Selection{App: a, Args: args}
+	paths, err := ExpandAll(a, args)
+	if err != nil {
+		return nil, err
+	}
+	for _, path := range paths {
+		if err := s.add(path, len(paths) > 1); err != nil {
+			return nil, err
+		}
+	}
+	seen := map[[2]string]bool{}
+	s.Logs = slices.DeleteFunc(s.Logs, func(t Target) bool {
+		key := [2]string{realPath(a, t.Path), t.File}
+		twice := seen[key]
+		seen[key] = true
+		return twice
+	})
+	slices.SortStableFunc(s.Logs, func(a, b Target) int { return compareDirs(a.Dir, b.Dir) })
+	s.Single = len(s.Dirs) == 0 && len(s.Logs) == 1
+	return s, s.keep(topics)
+}
+
+func compareDirs(a, b layout.Dir) int {
+	return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+}
+
+func (s *Selection) add(path string, several bool) error {
+	info, err := s.App.FS.Stat(path)
+	if err != nil {
+		return err
+	}
+	if !info.IsDir() {
+		if several && At(s.App, filepath.Dir(path)) != nil {
+			return nil // data/* matches the checkpoints too
+		}
+		t := TargetAt(s.App, filepath.Dir(path))
+		t.File = path
+		s.Logs = append(s.Logs, t)
+		return nil
+	}
+	switch d := At(s.App, path); {
+	case d == nil:
+		s.Logs = append(s.Logs, TargetAt(s.App, path))
+	case !slices.Contains(s.Dirs, d):
+		s.Dirs = append(s.Dirs, d)
+		for _, p := range d.Partitions {
+			s.Logs = append(s.Logs, d.Target(p))
+		}
+	}
+	return nil
+}
+
+// keep drops the logs of other topics. A glob matches internal topics only if it begins
+// with an underscore.
+func (s *Selection) keep(topics []string) error {
+	matches := func(pattern string, t Target) bool {
+		ok, _ := filepath.Match(pattern, t.Topic)
+		return ok && (!t.Internal() || strings.HasPrefix(pattern, "_"))
+	}
+	for _, pattern := range topics {
+		if !slices.ContainsFunc(s.Logs, func(t Target) bool { return matches(pattern, t) }) {
+			return app.Hint(app.NotFoundf("there is no topic %q in %s", pattern, s), "logtool ls "+s.String())
+		}
+	}
+	s.Logs = slices.DeleteFunc(s.Logs, func(t Target) bool {
+		return len(topics) > 0 && !slices.ContainsFunc(topics, func(pattern string) bool { return matches(pattern, t) })
+	})
+	return nil
+}
+
+// wholeLogs takes a file for the log that it belongs to.
+func (s *Selection) wholeLogs() error {
+	for _, t := range s.Logs {
+		if t.File != "" && !IsLogFile(t.File) {
+			return fmt.Errorf("%s is a file that is no part of a log", t.File)
+		}
+	}
+	s.Logs = slices.CompactFunc(s.Logs, func(a, b Target) bool { return a.Path == b.Path })
+	s.Single = len(s.Dirs) == 0 && len(s.Logs) == 1
+	return nil
+}
+
+// SelectWhole is selectLogs for commands that look at whole logs.
+func SelectWhole(a *app.App, args, topics []string) (*Selection, error) {
+	s, err := Select(a, args, topics)
+	if err != nil {
+		return nil, err
+	}
+	return s, s.wholeLogs()
+}
+
+// SelectToDelete refuses files: whoever names one does not expect others to lose records.
+func SelectToDelete(a *app.App, args, topics []string) (*Selection, error) {
+	s, err := Select(a, args, topics)
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range s.Logs {
+		if t.File != "" {
+			return nil, app.Hint(fmt.Errorf("%s is a file, and this command changes a whole log", t.File), "name "+t.Path)
+		}
+	}
+	return s, nil
+}
+
+// OnePath is for commands that work on one log. It leaves what it cannot resolve to the
+// command, which may create it or has better words for it.
+func OnePath(a *app.App, arg string) (string, error) {
+	s, err := SelectWhole(a, []string{arg}, nil)
+	switch {
+	case err != nil || len(s.Dirs) > 0 || len(s.Logs) == 0:
+		return arg, nil
+	case !s.Single:
+		return "", app.UsageErrorf("%s names %d partitions: name one, such as %s", arg, len(s.Logs), s.Logs[0].Path)
+	}
+	return s.Logs[0].Path, nil
+}
+
+// String is the arguments, ready to be typed again.
+func (s *Selection) String() string {
+	words := make([]string, len(s.Args))
+	for i, arg := range s.Args {
+		words[i] = typed.ShellWord(arg)
+	}
+	return strings.Join(words, " ")
+}
+
+// Label is the name of a log in results, or "" if there is only one.
+func (s *Selection) Label(t Target) string {
+	if s.Single {
+		return ""
+	}
+	return t.Name()
+}
+
+func realPath(a *app.App, path string) string {
+	if abs, err := filepath.Abs(path); err == nil {
+		path = abs
+	}
+	return vfs.Resolve(a.FS, path)
+}
+
+// TargetAt finds the log directory around a log, also through "." or a link.
+func TargetAt(a *app.App, path string) Target {
+	t := Target{Path: path}
+	for _, place := range []string{filepath.Clean(path), realPath(a, path)} {
+		name, err := layout.ParseDir(filepath.Base(place))
+		if err != nil || name.State != layout.Live {
+			continue
+		}
+		t.Dir = name
+		if d := At(a, filepath.Dir(place)); d != nil && d.Marked {
+			t.Home = d
+			break
+		}
+	}
+	return t
+}
+
+// ExpandAll replaces globs, lists, topics and server.properties with the paths that they stand for.
+func ExpandAll(a *app.App, args []string) (paths []string, err error) {
+	for _, arg := range args {
+		more, err := expand(a, arg)
+		if err != nil {
+			return nil, err
+		}
+		paths = append(paths, more...)
+	}
+	return paths, nil
+}
+
+// expand returns the paths that an argument stands for: itself if it exists, or if
+// nothing else fits.
+func expand(a *app.App, arg string) ([]string, error) {
+	info, err := a.FS.Stat(arg)
+	switch {
+	case err == nil && !info.IsDir() && filepath.Ext(arg) == ".properties" && !IsLogFile(arg):
+		return readServerProperties(a, arg)
+	case err == nil || arg == "":
+		return []string{arg}, nil
+	case strings.Contains(arg, ","):
+		return ExpandAll(a, splitList(arg))
+	}
+	if matches, _ := filepath.Glob(arg); len(matches) > 0 {
+		return matches, nil
+	}
+	var partitions []string
+	if d := At(a, filepath.Dir(filepath.Clean(arg))); d != nil {
+		for _, p := range slices.Concat(d.metadata, d.Partitions) {
+			if p.Topic == filepath.Base(arg) {
+				partitions = append(partitions, d.PartitionPath(p))
+			}
+		}
+	}
+	if partitions == nil {
+		return []string{arg}, nil
+	}
+	return partitions, nil
+}
+
+func splitList(list string) (items []string) {
+	for item := range strings.SplitSeq(list, ",") {
+		if item = strings.TrimSpace(item); item != "" {
+			items = append(items, item)
+		}
+	}
+	return items
+}
+
+// Homes are the log directories that were named, or hold a log that was.
+func (s *Selection) Homes() []*Dir {
+	homes := slices.Clone(s.Dirs)
+	for _, t := range s.Logs {
+		if t.Home != nil && !slices.Contains(homes, t.Home) {
+			homes = append(homes, t.Home)
+		}
+	}
+	return homes
+}
+
+// WithMetadata returns the selected logs after the metadata logs of the named directories.
+func (s *Selection) WithMetadata() (logs []Target) {
+	for _, d := range s.Dirs {
+		for _, p := range d.metadata {
+			logs = append(logs, d.Target(p))
+		}
+	}
+	return append(logs, s.Logs...)
+}
+
+// ByTopic yields the logs of each topic. They are sorted by it.
+func (s *Selection) ByTopic(yield func(string, []Target) bool) {
+	for rest := s.Logs; len(rest) > 0; {
+		n := 1
+		for n < len(rest) && rest[n].Topic == rest[0].Topic {
+			n++
+		}
+		if !yield(rest[0].Topic, rest[:n]) {
+			return
+		}
+		rest = rest[n:]
+	}
+}

@@ -1,0 +1,96 @@
+package seglog_test
+
+import (
+	"bytes"
+	"go/parser"
+	"go/token"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// toolLayers orders the packages in cmd/logtool/internal, from the lowest up. A package may import
+// those of lower layers. A name is a pattern, so a new package in commands/ needs no entry.
+var toolLayers = [][]string{
+	{"interrupt", "typed", "profile", "schema", "users", "monitor", "kafkadump", "bench"},
+	{"health", "htmlreport"},
+	{"app"},
+	{"logdir"},
+	{"commands/*"},
+	{"cli"},
+	{"gendocs"},
+}
+
+// commandImports lists the only imports between packages of commands.
+var commandImports = map[string][]string{
+	"commands/edit": {"commands/offsets"},                                    // trim warns of unread records
+	"commands/stat": {"commands/offsets", "commands/repair", "commands/txn"}, // report includes their results
+}
+
+// maxToolPackageLines limits the size of a package of logtool, without its tests.
+const maxToolPackageLines = 2500
+
+type toolPackage struct {
+	lines   int
+	imports []string // of other packages in cmd/logtool/internal
+}
+
+// toolPackages reads the source for all operating systems, without tests.
+func toolPackages(t *testing.T) map[string]toolPackage {
+	const root = "cmd/logtool/internal"
+	packages := map[string]toolPackage{}
+	require.NoError(t, fs.WalkDir(os.DirFS(root), ".", func(name string, _ fs.DirEntry, err error) error {
+		if err != nil || path.Ext(name) != ".go" || strings.HasSuffix(name, "_test.go") {
+			return err
+		}
+		text, err := os.ReadFile(filepath.Join(root, name))
+		require.NoError(t, err)
+		file, err := parser.ParseFile(token.NewFileSet(), name, text, parser.ImportsOnly)
+		require.NoError(t, err)
+		p := packages[path.Dir(name)]
+		p.lines += bytes.Count(text, []byte("\n"))
+		for _, spec := range file.Imports {
+			if imported, ok := strings.CutPrefix(strings.Trim(spec.Path.Value, `"`), module+"/"+root+"/"); ok {
+				p.imports = append(p.imports, imported)
+			}
+		}
+		packages[path.Dir(name)] = p
+		return nil
+	}))
+	require.Contains(t, packages, "cli")
+	return packages
+}
+
+func toolLayerOf(t *testing.T, name string) int {
+	layer := slices.IndexFunc(toolLayers, func(patterns []string) bool {
+		return slices.ContainsFunc(patterns, func(pattern string) bool {
+			ok, _ := path.Match(pattern, name)
+			return ok
+		})
+	})
+	require.NotEqual(t, -1, layer, "add %q to toolLayers", name)
+	return layer
+}
+
+func TestImportsOfLogtoolPointDown(t *testing.T) {
+	for name, p := range toolPackages(t) {
+		layer := toolLayerOf(t, name)
+		for _, imported := range p.imports {
+			if !slices.Contains(commandImports[name], imported) {
+				require.Less(t, toolLayerOf(t, imported), layer, "%q imports %q", name, imported)
+			}
+		}
+	}
+}
+
+func TestPackagesOfLogtoolStaySmall(t *testing.T) {
+	for name, p := range toolPackages(t) {
+		require.LessOrEqual(t, p.lines, maxToolPackageLines, "split %q", name)
+	}
+}
