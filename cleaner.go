@@ -167,7 +167,7 @@ func (c *Cleaner) setAside(l *Log, err error) {
 	if again && before.err.Error() == err.Error() {
 		return
 	}
-	l.logger().Error("log is set aside from compaction", "cause", err)
+	l.logger().Error("compaction failed; the log is marked uncleanable", "cause", err)
 	if c.report != nil {
 		c.report(l, CompactResult{}, err)
 	}

@@ -77,7 +77,7 @@ func (l *Log) packDue(ctx context.Context, bytesPerSecond int64) error {
 func (l *Log) keepPacked() {
 	for {
 		if err := l.packDue(context.Background(), 0); err != nil {
-			l.logger().Error("packing has failed", "cause", err)
+			l.logger().Error("packing failed", "cause", err)
 		}
 		select {
 		case <-time.After(500 * time.Millisecond):

@@ -152,7 +152,7 @@ func (d *Dir) checkDirectory() error {
 	}
 	for _, e := range entries {
 		if f, ok := layout.ParseFile(e.Name()); ok && f.Kind == layout.Log && !e.IsDir() {
-			return fmt.Errorf("%w: it holds the segment %q, and is that of one partition; use Open, or move a stray segment's files away", ErrNotALog, e.Name())
+			return fmt.Errorf("%w: it holds the segment %q, so it is a partition directory; use Open, or move the segment's files away if they are stray", ErrNotALog, e.Name())
 		}
 	}
 	return logfiles.RefuseBackup(entries)

@@ -224,7 +224,7 @@ func (o DirOptions) ofLog(l Options) (Options, error) {
 		err = &OptionError{Field: "ReadOnly", Value: "true", Want: "false for a log in a Dir"}
 	}
 	if l.FS != nil {
-		err = errors.Join(err, &OptionError{Field: "FS", Value: "set", Want: "nil for a log in a Dir, which has that of DirOptions"})
+		err = errors.Join(err, &OptionError{Field: "FS", Value: "set", Want: "nil for a log in a Dir; set DirOptions.FS instead"})
 	}
 	l.FS, l.ReadOnly = o.FS, o.ReadOnly
 	if l.Logger == nil {

@@ -195,7 +195,7 @@ func (d *Dir) create(tp topicPartition, opts *CreateOptions) (*Log, error) {
 		return nil, ErrReadOnly
 	}
 	if layout.ReservedDir(tp.String()) {
-		return nil, fmt.Errorf("%w: the name is Kafka's own", ErrPartitionExists)
+		return nil, fmt.Errorf("%w: Kafka reserves the name", ErrPartitionExists)
 	}
 	if err := d.begin(); err != nil {
 		return nil, err

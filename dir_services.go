@@ -121,9 +121,9 @@ func (d *Dir) startJournal() error {
 		if l.Overtaken && l.Writes > 0 {
 			d.findings = append(d.findings, fmt.Errorf("%s has lost %d appends: a broker loaded it without the journal", l.Dir, l.Writes))
 		} else if l.Writes > 0 && l.Err == nil {
-			d.logger().Info("put back records from the journal", "log", l.Dir, "appends", l.Writes, "bytes", l.Bytes)
+			d.logger().Info("restored records from the journal", "log", l.Dir, "appends", l.Writes, "bytes", l.Bytes)
 			if l.Stranded > 0 {
-				d.logger().Warn("cannot keep some appends of the journal", "log", l.Dir, "appends", l.Stranded, "cause", journal.StrandedCause)
+				d.logger().Warn("cannot restore some appends from the journal", "log", l.Dir, "appends", l.Stranded, "cause", journal.StrandedCause)
 			}
 		}
 	}

@@ -88,8 +88,8 @@ func (l *Log) beginEpochAfterCrash() error {
 		limit = brokermeta.LeaderEpochLimit(l.opts.FS, root, filepath.Base(l.files.Path))
 	}
 	if l.epochs.Current() >= limit {
-		l.logger().Warn("the leader epoch stays after this crash, so that the directory can go back to its broker; "+
-			"running consumers may skip records if a power loss took any", "epoch", l.epochs.Current())
+		l.logger().Warn("the leader epoch is not bumped after this crash, so that the original broker can still load the directory; "+
+			"if records were lost in a power loss, running consumers may skip new ones", "epoch", l.epochs.Current())
 		return nil
 	}
 	return l.epochs.Advance(l.end.Load())

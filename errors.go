@@ -52,7 +52,7 @@ var (
 	ErrMessageTooLarge = errors.New("batch too large")
 	// ErrSetTooLarge: a set of batches does not fit one segment. Kafka:
 	// RECORD_LIST_TOO_LARGE (18).
-	ErrSetTooLarge = errors.New("batches larger than a segment")
+	ErrSetTooLarge = errors.New("batches are larger than a segment")
 	// ErrInvalidBatch: an append was given a malformed or forbidden batch or record. Kafka:
 	// INVALID_RECORD (87), CORRUPT_MESSAGE (2).
 	ErrInvalidBatch = errors.New("invalid batch")
@@ -100,7 +100,7 @@ var (
 	// ErrPartitionExists: the log directory has that partition already.
 	ErrPartitionExists = errors.New("partition exists")
 	// ErrIdentity: meta.properties disagrees with DirOptions.Identity.
-	ErrIdentity = errors.New("log directory of another")
+	ErrIdentity = errors.New("log directory has a different identity")
 	// ErrOverlap: two segments claim the same offsets.
 	ErrOverlap = errors.New("segments overlap")
 	// ErrConflict means that AppendOptions.If does not hold. Nothing was appended. See
@@ -146,7 +146,7 @@ type TruncationError struct {
 }
 
 func (e *TruncationError) Error() string {
-	return fmt.Sprintf("%v: truncated to offset %d, the next to read was %d, the log now ends at %d", ErrTruncated, e.TruncatedTo, e.Offset, e.End)
+	return fmt.Sprintf("%v: truncated to offset %d, the read position was %d, the log now ends at %d", ErrTruncated, e.TruncatedTo, e.Offset, e.End)
 }
 
 // Unwrap returns ErrTruncated.
@@ -160,7 +160,7 @@ type AppendOffsetError struct {
 }
 
 func (e *AppendOffsetError) Error() string {
-	return fmt.Sprintf("batch of offsets [%d, %d] does not follow: want %d or above", e.FirstOffset, e.LastOffset, e.Want)
+	return fmt.Sprintf("batch of offsets [%d, %d] is out of order: want %d or above", e.FirstOffset, e.LastOffset, e.Want)
 }
 
 // Unwrap returns ErrUnexpectedOffset.
@@ -179,7 +179,7 @@ type EpochError struct {
 }
 
 func (e *EpochError) Error() string {
-	return fmt.Sprintf("%v: epoch %d, the present one is %d", e.Err, e.Epoch, e.Current)
+	return fmt.Sprintf("%v: epoch %d, the current epoch is %d", e.Err, e.Epoch, e.Current)
 }
 
 // Unwrap returns Err.

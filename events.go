@@ -116,7 +116,7 @@ func (l *Log) notifyHeld(by *TimestampOffset) {
 		return
 	}
 	l.maintain.blockedBy = *by
-	l.logger().Warn("old segments are held by a time in the future", "offset", by.Offset, "until", time.UnixMilli(by.Timestamp).UTC())
+	l.logger().Warn("a timestamp in the future blocks retention", "offset", by.Offset, "until", time.UnixMilli(by.Timestamp).UTC())
 }
 
 func (l *Log) notifyCompacted(r CompactResult, dryRun bool, err error) {
@@ -126,7 +126,7 @@ func (l *Log) notifyCompacted(r CompactResult, dryRun bool, err error) {
 	attrs := []any{"passes", r.Passes, "first_dirty", r.FirstDirty, "read_bytes", r.Read.Bytes, "kept_bytes", r.Kept.Bytes,
 		"read_records", r.Read.Records, "kept_records", r.Kept.Records, "elapsed", r.Elapsed}
 	if err != nil {
-		l.logger().Warn("compaction has ended early", append(attrs, "cause", err)...)
+		l.logger().Warn("compaction ended early", append(attrs, "cause", err)...)
 	} else {
 		l.logger().Info("compacted", attrs...)
 	}

@@ -372,7 +372,7 @@ func (w *walk) leaveSegment() {
 
 var (
 	// errNotVisible means that there are more records, but they are past this reader's limit.
-	errNotVisible = errors.New("not yet for this reader")
+	errNotVisible = errors.New("records are not visible to this reader yet")
 )
 
 // loadHere continues in the segment of the previous batch.

@@ -243,7 +243,7 @@ func (o *opening) openClosedTail() error {
 func endsElsewhere(active *segment.Segment, clean *checkpoint.CleanMark) error {
 	return &CorruptionError{
 		File: active.Name(), BaseOffset: active.Base(), Position: clean.Size, FirstOffset: -1, LastOffset: -1,
-		Err: fmt.Errorf("the log ends at offset %d, and was closed at %d: the base offset of a batch is wrong", active.NextOffset(), clean.EndOffset),
+		Err: fmt.Errorf("the log ends at offset %d, but ended at %d when it was closed: the base offset of a batch is wrong", active.NextOffset(), clean.EndOffset),
 	}
 }
 

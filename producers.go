@@ -255,7 +255,7 @@ func (l *Log) warnOfLateTransactionLocked() {
 }
 
 func (l *Log) notifyLate(t Transaction) {
-	l.logger().Warn("transaction is not being ended", "producer", t.ProducerID, "epoch", t.ProducerEpoch, "first_offset", t.FirstOffset)
+	l.logger().Warn("transaction is still open after the maximum timeout", "producer", t.ProducerID, "epoch", t.ProducerEpoch, "first_offset", t.FirstOffset)
 	if f := l.opts.Events.LateTransaction; f != nil {
 		f(t)
 	}
@@ -367,7 +367,7 @@ func (l *Log) rebuildAborted(set *segmentset.Set, s *segment.Segment) error {
 		return err
 	}
 	s.Release()
-	l.logger().Info("made a list of aborted transactions", "segment", s.Name(), "transactions", len(txns))
+	l.logger().Info("rebuilt the transaction index", "segment", s.Name(), "transactions", len(txns))
 	if err = s.ListAborted(txns); err == nil && s == set.Active && !l.opts.ReadOnly {
 		l.savePointLocked() // the previous resume point records that there is no list
 	}

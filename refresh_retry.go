@@ -16,7 +16,7 @@ import (
 // look like damage or a gap. After any error a reader calls retry, which detects this case.
 
 // errStale means that the reader has detected a concurrent change itself.
-var errStale = errors.New("the log has changed meanwhile")
+var errStale = errors.New("the log changed during the read")
 
 // maxRetries is how many times in a row a reader retries the same error while the log keeps
 // changing.

@@ -57,7 +57,7 @@ func (l *Log) startRemoval() {
 		if err := l.finishRemoval(); err != nil && l.owner != nil {
 			l.owner.reportFailure("removal", err)
 		} else if err != nil {
-			l.logger().Error("files of removed segments are still there", "cause", err)
+			l.logger().Error("cannot delete the files of removed segments", "cause", err)
 		}
 	})
 }

@@ -274,7 +274,7 @@ func (l *Log) createSegment(base int64) (*segment.Segment, error) {
 // again. Retention goes on meanwhile, or the disk would fill up.
 func (l *Log) warnOfSnapshot(err error) {
 	if err != nil {
-		l.logger().Warn("cannot write a producer snapshot: a crash now forgets producers whose records were removed", "cause", err)
+		l.logger().Warn("cannot write a producer snapshot: a crash would lose the state of producers whose records were deleted", "cause", err)
 	}
 }
 

@@ -17,7 +17,7 @@ func (l *Log) judgeCutLocked(offset int64, force bool) (split bool, err error) {
 	case offset >= l.end.Load():
 		return false, nil
 	case l.opts.Replicated && !force && offset < watermark:
-		return false, fmt.Errorf("%w: it is at %d", ErrCommitted, watermark)
+		return false, fmt.Errorf("%w, which is %d", ErrCommitted, watermark)
 	case offset <= start:
 		return false, nil
 	}
@@ -80,7 +80,7 @@ func (l *Log) whyWholeLocked(b record.Batch, offset int64) string {
 	case b.ProducerID() >= 0:
 		return "its producer may send it again"
 	case b.BaseOffset() >= copied.First && b.BaseOffset() < copied.Next:
-		return "it is a copy of another replica's"
+		return "it was replicated from another log"
 	}
 	return ""
 }

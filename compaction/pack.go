@@ -28,7 +28,7 @@ type Packer struct {
 	joiner joiner
 }
 
-var errWorthIt = errors.New("enough would change")
+var errWorthIt = errors.New("the segment is worth packing")
 
 // Pack joins the small batches of Round.Sources[i], if that affects more than least bytes. The group's
 // After equals its Before if the segment is unchanged. waiting is the size of the small batches that

@@ -15,12 +15,12 @@ var (
 	// ErrStoreClosed: the offsetslog.Store was closed before the consumer.
 	ErrStoreClosed = errors.New("the store of the group is closed; close consumers before their store")
 	// ErrConcurrent: another Poll, or the loop of Records, is under way.
-	ErrConcurrent = errors.New("another poll is under way")
+	ErrConcurrent = errors.New("another poll is in progress")
 	// ErrNoGroup: it takes a group, and the consumer has none.
 	ErrNoGroup = errors.New("consumer has no group")
 	// ErrMode: Subscribe after Assign, or the other way round, without Unsubscribe
 	// between them.
-	ErrMode = errors.New("subscribed and assigned exclude each other")
+	ErrMode = errors.New("Subscribe and Assign are mutually exclusive")
 	// ErrNotAssigned: the partition is not one of the consumer's.
 	ErrNotAssigned = errors.New("partition is not assigned")
 	// ErrNoOffset: nothing is committed for the partition, and OffsetReset is None.

@@ -270,7 +270,7 @@ func (c *Consumer) reset(p *partition, seeks int, log *seglog.Log, from int64, c
 // first record that is not finished, since what was in flight is forgotten.
 // (SubscriptionState.maybeCompleteValidation)
 func (c *Consumer) rewind(p *partition, seeks int, log *seglog.Log, from, to int64) error {
-	cause := &PartitionError{p.TopicPartition, from, fmt.Errorf("%w: what was read is shared up to offset %d", seglog.ErrTruncated, to)}
+	cause := &PartitionError{p.TopicPartition, from, fmt.Errorf("%w: the log diverges from the consumed records at offset %d", seglog.ErrTruncated, to)}
 	if c.opts.OffsetReset == None {
 		return cause
 	}

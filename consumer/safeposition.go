@@ -163,7 +163,7 @@ func (s *SafePosition) register(g Generation, offsets []int64, next int64) (<-ch
 		case o < least:
 			return nil, &OrderError{o, least}
 		case o == math.MaxInt64:
-			return nil, fmt.Errorf("%w: no position is behind offset %d", ErrOrder, o)
+			return nil, fmt.Errorf("%w: offset %d is the largest possible, so no position can follow it", ErrOrder, o)
 		}
 		least = o + 1
 	}

@@ -12,7 +12,7 @@ var (
 	ErrOffsetOutOfRange = errors.New("offset out of range")
 	ErrOption           = errors.New("invalid option")
 	ErrNotALog          = errors.New("not a log directory")
-	ErrMoved            = errors.New("the log is not at its path any more")
+	ErrMoved            = errors.New("the log was moved or deleted")
 )
 
 // OffsetError is an offset outside of what the log holds. It matches

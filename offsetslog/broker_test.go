@@ -38,15 +38,15 @@ func TestPartitionsThatAreElsewhere(t *testing.T) {
 	opts := quiet
 	_, err := Open(h.dir, opts)
 	require.ErrorIs(t, err, seglog.ErrOption)
-	require.ErrorContains(t, err, "the last one here is __consumer_offsets-48, and some are missing")
+	require.ErrorContains(t, err, "the highest partition here is __consumer_offsets-48, and some are missing")
 	opts.Partitions = 50
 	_, err = Open(h.dir, opts)
 	require.ErrorIs(t, err, seglog.ErrOption)
-	require.ErrorContains(t, err, "49, as many as there are, or Elsewhere")
+	require.ErrorContains(t, err, "49, the number of existing partitions, or set Elsewhere")
 	opts.Partitions, opts.Elsewhere = 48, true
 	_, err = Open(h.dir, opts)
 	require.ErrorIs(t, err, seglog.ErrOption)
-	require.ErrorContains(t, err, "there is __consumer_offsets-48")
+	require.ErrorContains(t, err, "because __consumer_offsets-48 exists")
 	opts.Partitions = 0
 	_, err = Open(h.dir, opts)
 	require.ErrorIs(t, err, seglog.ErrOption)

@@ -239,7 +239,7 @@ func TestAGroupChangesItsProtocolBothWays(t *testing.T) {
 	var old Member
 	b, both := h.beater("b", "orders"), Assignment{Partitions: []TopicPartition{orders, {"orders", 1}}}
 	h.rejoin(&old, Assignment{UserData: []byte("tasks")})
-	require.ErrorContains(t, b.send(), "passes data of its own")
+	require.ErrorContains(t, b.send(), "uses custom user data")
 	h.rejoin(&old, both)
 
 	require.Empty(t, b.beat())

@@ -188,7 +188,7 @@ func (s *Store) sender(c *consumergroup.Group, who Member) (m *consumergroup.Mem
 			err = ErrUnknownMember
 		}
 	case holder != nil && holder.ID != who.ID && holder.Classic == nil && holder.Epoch != StaticLeaveEpoch:
-		err = fmt.Errorf("%w: member %s has it until it leaves or its session ends", ErrUnreleasedInstance, holder.ID)
+		err = fmt.Errorf("%w: member %s holds it until that member leaves or its session expires", ErrUnreleasedInstance, holder.ID)
 	default:
 		m, err = s.admit(c, who)
 	}

@@ -55,7 +55,7 @@ func (s *Store) adopt(c *consumergroup.Group, old *classic) error {
 		}
 		assignment, err := ParseAssignment(from.assignment)
 		if len(from.assignment) > 0 && (err != nil || len(assignment.UserData) > 0) {
-			return fmt.Errorf("their assignor %q passes data of its own", orEmpty(old.protocol))
+			return fmt.Errorf("their assignor %q uses custom user data", orEmpty(old.protocol))
 		}
 		// During a rebalance, a cooperative member reads partitions that no assignment lists.
 		for p := range owned {

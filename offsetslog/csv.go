@@ -98,7 +98,7 @@ func (s *sheet) add(fields []string) error {
 	}
 	if s.columns != nil {
 		if want := slices.Max(s.columns) + 1; len(fields) < want {
-			return fmt.Errorf("%d fields; by the title line %d are wanted", len(fields), want)
+			return fmt.Errorf("%d fields, but the header line requires %d", len(fields), want)
 		}
 		row := fields
 		fields = nil
@@ -112,15 +112,15 @@ func (s *sheet) add(fields []string) error {
 	case 4:
 		o.Group, fields = cmp.Or(unmarkName(fields[0]), s.group), fields[1:]
 	default:
-		return fmt.Errorf("%d fields; 3 or 4 are wanted", len(fields))
+		return fmt.Errorf("%d fields, want 3 or 4", len(fields))
 	}
 	partition, err := parseWhole(fields[1], 32)
 	if err != nil || partition < 0 {
-		return fmt.Errorf("%.40q is no partition: want digits only", fields[1])
+		return fmt.Errorf("%.40q is not a partition: want digits only", fields[1])
 	}
 	offset, err := parseWhole(fields[2], 64)
 	if err != nil || offset < 0 {
-		return fmt.Errorf("%.40q is no offset: want digits only", fields[2])
+		return fmt.Errorf("%.40q is not an offset: want digits only", fields[2])
 	}
 	if len(s.offsets) == maxCSVOffsets {
 		return fmt.Errorf("more than %d offsets: split the file", maxCSVOffsets)
@@ -172,7 +172,7 @@ var separators = strings.NewReplacer(" ", "", "-", "", "_", "", ".", "")
 
 func (s *sheet) end() error {
 	if s.caption && len(s.offsets) == 0 {
-		return errors.New("offsets: no line has 3 or 4 fields parted by commas, semicolons or tabs")
+		return errors.New("offsets: no line has 3 or 4 fields separated by commas, semicolons or tabs")
 	}
 	return nil
 }

@@ -23,7 +23,7 @@ func TestCSVAsSpreadsheetsSaveIt(t *testing.T) {
 		require.Equal(t, []GroupOffset{{"büro", TopicPartition{"t", 0}, 10}}, got, "%q", text)
 	}
 	for text, says := range map[string]string{
-		"t;0;1,23E+11": "is no offset", "t;0;1.000": "is no offset", "t 0 10": "commas, semicolons or tabs", "PK\x03\x04": "save it as CSV",
+		"t;0;1,23E+11": "is not an offset", "t;0;1.000": "is not an offset", "t 0 10": "commas, semicolons or tabs", "PK\x03\x04": "save it as CSV",
 		"t,0,1\nsum": "line 2", "t;0;1\nt;1;1\nt,2,1": "line 3", "t,2,1\nt;0;1\nt;1;1": "line 1",
 	} {
 		_, err := ReadCSV(strings.NewReader(text), "g")

@@ -24,7 +24,7 @@ func readText(r io.Reader) (string, error) {
 		}
 		switch {
 		case line > maxCSVLine:
-			return "", fmt.Errorf("a line is longer than %d KiB: this is no file of offsets", maxCSVLine>>10)
+			return "", fmt.Errorf("a line is longer than %d KiB: this is not an offsets file", maxCSVLine>>10)
 		case total > maxCSVBytes:
 			return "", fmt.Errorf("the file is larger than %d MiB: split it", maxCSVBytes>>20)
 		case errors.Is(err, io.EOF):

@@ -189,7 +189,7 @@ type MisplacedError struct {
 }
 
 func (e *MisplacedError) Error() string {
-	return fmt.Sprintf("%s does not have %d partitions: group %q would be in %d, and is in %d (%d of %d groups there are misplaced)",
+	return fmt.Sprintf("%s does not have %d partitions: group %q would belong in partition %d, but is in %d (%d of %d groups there are misplaced)",
 		Topic, e.Partitions, e.Group, PartitionFor(e.Group, e.Partitions), e.Partition, e.Misplaced, e.Groups)
 }
 

@@ -47,7 +47,7 @@ func ToOffset(offset int64) Target {
 func ShiftBy(n int64) Target {
 	return Target{fmt.Sprintf("shift by %d", n), func(_ *seglog.Log, at Lag) (int64, error) {
 		if at.Offset < 0 {
-			return 0, errors.New("nothing is committed that could be shifted")
+			return 0, errors.New("there is no committed offset to shift")
 		}
 		if n > math.MaxInt64-at.Offset {
 			return math.MaxInt64, nil

@@ -271,17 +271,17 @@ func (o Options) count(are, last int32) (int32, error) {
 	}
 	switch {
 	case last >= maxPartitions:
-		return unfit(fmt.Sprintf("at most %d: there is %s-%d", maxPartitions, Topic, last))
+		return unfit(fmt.Sprintf("at most %d, but %s-%d exists", maxPartitions, Topic, last))
 	case o.Partitions > 0 && n > o.Partitions:
-		return unfit(fmt.Sprintf("%d or above: there is %s-%d", n, Topic, last))
+		return unfit(fmt.Sprintf("%d or above, because %s-%d exists", n, Topic, last))
 	case o.Partitions > 0 && n > 0 && n < o.Partitions && !o.Elsewhere:
-		return unfit(fmt.Sprintf("%d, as many as there are, or Elsewhere", n))
+		return unfit(fmt.Sprintf("%d, the number of existing partitions, or set Elsewhere", n))
 	case o.Partitions > 0:
 		return o.Partitions, nil
 	case n == 0:
 		return defaultPartitions, nil
 	case are < n && n != defaultPartitions:
-		return unfit(fmt.Sprintf("how many there are: the last one here is %s-%d, and some are missing", Topic, last))
+		return unfit(fmt.Sprintf("the topic's partition count: the highest partition here is %s-%d, and some are missing", Topic, last))
 	default:
 		return n, nil
 	}

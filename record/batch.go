@@ -342,7 +342,7 @@ func (b Batch) verifyHeader() error {
 	case delta < 0:
 		return b.fault(ErrInvalid, "last offset delta", fmt.Sprintf("%d is negative", delta), nil)
 	case base > math.MaxInt64-1-int64(delta):
-		return b.fault(ErrInvalid, "last offset delta", fmt.Sprintf("%d leads beyond the last possible offset", delta), nil)
+		return b.fault(ErrInvalid, "last offset delta", fmt.Sprintf("%d overflows the largest possible offset", delta), nil)
 	}
 	return nil
 }

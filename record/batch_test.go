@@ -318,7 +318,7 @@ func TestVerifyWantsOffsetsThatRiseWithinTheHeader(t *testing.T) {
 		{
 			name: "last offset beyond 63 bits", batch: rawBatch(2, None, at(0, 2)),
 			change: func(b []byte) { be.PutUint64(b, math.MaxInt64-1) },
-			text:   "offset 9223372036854775806: last offset delta 1 leads beyond the last possible offset",
+			text:   "offset 9223372036854775806: last offset delta 1 overflows the largest possible offset",
 		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

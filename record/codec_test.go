@@ -338,8 +338,8 @@ func TestSnappyIsReadFramedAndRaw(t *testing.T) {
 		{name: "a version to come", src: newer, want: small},
 		{name: "header only", src: framed(), want: []byte{}},
 		{name: "a bit of a length, which ends it", src: framed(block(small), []byte{0, 0, 0}), want: small},
-		{name: "block longer than the rest", src: framed(block(small)[:10]), err: "snappy block is cut off"},
-		{name: "block of negative length", src: framed([]byte{0x80, 0, 0, 0}), err: "snappy block is cut off"},
+		{name: "block longer than the rest", src: framed(block(small)[:10]), err: "snappy block is truncated"},
+		{name: "block of negative length", src: framed([]byte{0x80, 0, 0, 0}), err: "snappy block is truncated"},
 		{name: "block of length 0", src: framed([]byte{0, 0, 0, 0}), err: "snappy block is damaged"},
 		{name: "block that claims more than it holds", src: framed([]byte{0, 0, 0, 3, 100, 0, 'x'}), err: "snappy block is damaged"},
 		{name: "half a header", src: []byte(snappyHeader[:12]), err: "snappy block is damaged"},
@@ -359,7 +359,7 @@ func TestSnappyIsReadFramedAndRaw(t *testing.T) {
 		})
 	}
 	_, err := decode(rawBatch(1, Snappy, []byte(snappyHeader)), DecodeOptions{})
-	require.EqualError(t, err, "offset 100: record 0: length is cut off", "an empty stream has no records")
+	require.EqualError(t, err, "offset 100: record 0: length is truncated", "an empty stream has no records")
 }
 
 func TestSnappyIsWrittenInBlocksOf32KiB(t *testing.T) {

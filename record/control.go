@@ -85,7 +85,7 @@ func ParseEndTxnMarker(key, value []byte) (EndTxnMarker, error) {
 		return EndTxnMarker{}, err
 	}
 	if t != Abort && t != Commit {
-		return EndTxnMarker{}, fmt.Errorf("control record of type %d is no end marker: %w", stored, ErrInvalid)
+		return EndTxnMarker{}, fmt.Errorf("control record of type %d is not an end marker: %w", stored, ErrInvalid)
 	}
 	if len(value) < markerValueSize {
 		return EndTxnMarker{}, fmt.Errorf("end marker of %d bytes: %w", len(value), ErrInvalid)

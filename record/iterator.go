@@ -379,7 +379,7 @@ func (it *Iterator) failVarint(field string, b []byte, p int) bool {
 }
 
 func notWithin(length int32, left int) string {
-	return fmt.Sprintf("%d is not within the %d bytes left", length, left)
+	return fmt.Sprintf("%d does not fit in the %d bytes left", length, left)
 }
 
 func (it *Iterator) nextV2() bool {
@@ -440,7 +440,7 @@ func (it *Iterator) decode(b []byte) bool {
 		}
 	}
 	if p != len(b) {
-		return it.fail("length", fmt.Sprintf("%d is not the %d bytes its fields take", len(b), p))
+		return it.fail("length", fmt.Sprintf("%d does not match the %d bytes of its fields", len(b), p))
 	}
 	return true
 }

@@ -55,7 +55,7 @@ func (it *Iterator) resetLegacy() error {
 	}
 	_, value, bad := legacyKeyValue(b.b)
 	if bad != "" {
-		return b.fault(ErrInvalid, bad, "is not within the message", nil)
+		return b.fault(ErrInvalid, bad, "does not fit in the message", nil)
 	}
 	if value == nil {
 		return b.fault(ErrInvalid, "value", "of a compressed message is null", nil)
@@ -124,7 +124,7 @@ func (it *Iterator) nextLegacy() bool {
 	rec.Offset = it.baseOffset + int64(be.Uint64(b))
 	var bad string
 	if rec.Key, rec.Value, bad = legacyKeyValue(b); bad != "" {
-		return it.fail(bad, "is not within the message")
+		return it.fail(bad, "does not fit in the message")
 	}
 	it.entry = b
 	it.pos = end

@@ -162,10 +162,10 @@ func TestMalformedLegacyBatchesAreRefused(t *testing.T) {
 		{"compressed inside compressed", set(v1, patched(one, legacyAttributesPos, 1)), []error{ErrInvalid}, "offset 9: record 0: codec is set inside a compressed message"},
 		{"magic 2 inside", set(v1, patched(one, magicPos, 2)), []error{ErrInvalid}, "offset 9: record 0: magic 2 inside magic 1"},
 		{"magic 1 inside, of a size for magic 0", set(v0, patched(legacySet(inner(0, 9)...)[:26], 8, 0, 0, 0, 14, 0, 0, 0, 0, 1)), []error{ErrInvalid}, "offset 9: record 0: size 14 is less than magic 1 needs"},
-		{"key too long", patched(appendLegacy(nil, v1), legacyKeyPosV1, 0, 0, 0, 5), []error{ErrInvalid}, "offset 9: record 0: key length is not within the message"},
-		{"value too long", patched(appendLegacy(nil, v0), legacyKeyPosV0+4, 0, 0, 0, 5), []error{ErrInvalid}, "offset 9: record 0: value length is not within the message"},
-		{"no room for the value's length", patched(appendLegacy(nil, v0), legacyKeyPosV0, 0, 0, 0, 1), []error{ErrInvalid}, "offset 9: record 0: value length is not within the message"},
-		{"wrapper with a key too long", patched(set(v0, one), legacyKeyPosV0, 0x7f), []error{ErrInvalid}, "offset 9: key length is not within the message"},
+		{"key too long", patched(appendLegacy(nil, v1), legacyKeyPosV1, 0, 0, 0, 5), []error{ErrInvalid}, "offset 9: record 0: key length does not fit in the message"},
+		{"value too long", patched(appendLegacy(nil, v0), legacyKeyPosV0+4, 0, 0, 0, 5), []error{ErrInvalid}, "offset 9: record 0: value length does not fit in the message"},
+		{"no room for the value's length", patched(appendLegacy(nil, v0), legacyKeyPosV0, 0, 0, 0, 1), []error{ErrInvalid}, "offset 9: record 0: value length does not fit in the message"},
+		{"wrapper with a key too long", patched(set(v0, one), legacyKeyPosV0, 0x7f), []error{ErrInvalid}, "offset 9: key length does not fit in the message"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			b := parse(t, reseal(tt.bytes))

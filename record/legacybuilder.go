@@ -30,7 +30,7 @@ type LegacyBuilder struct {
 // and timestamp type and, if that is LogAppendTime, its timestamp.
 func (l *LegacyBuilder) Reset(b Batch) error {
 	if b.Magic() >= MagicV2 {
-		return b.fault(ErrUnsupported, "magic", fmt.Sprintf("%d is not a legacy one", b.Magic()), nil)
+		return b.fault(ErrUnsupported, "magic", fmt.Sprintf("%d is not a legacy format", b.Magic()), nil)
 	}
 	if c := b.Codec(); c == None || c == Zstd || !c.Valid() {
 		return b.fault(ErrUnsupported, "codec", fmt.Sprintf("%s does not wrap messages of magic %d", c, b.Magic()), nil)

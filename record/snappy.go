@@ -35,7 +35,7 @@ const (
 var (
 	errSnappyHeader = errors.New("snappy header is damaged")
 	errSnappyBlock  = errors.New("snappy block is damaged")
-	errSnappyShort  = errors.New("snappy block is cut off")
+	errSnappyShort  = errors.New("snappy block is truncated")
 )
 
 // maxSnappy returns the most that n bytes take, framed.

@@ -69,9 +69,9 @@ func varlong(b []byte, p int) (int64, int) {
 // at b[p:].
 func varintFault(b []byte, p, most int) string {
 	if len(b)-p < most {
-		return "is cut off"
+		return "is truncated"
 	}
-	return "does not end"
+	return "is too long for a varint"
 }
 
 func appendVarint(dst []byte, v int32) []byte {

@@ -113,11 +113,11 @@ func (s *batchFilter) batch(b record.Batch, pos int64) error {
 	last, size := b.LastOffset(), int64(b.Size())
 	switch {
 	case first < s.floor:
-		return s.reject(pos, size, "segment_overlap", fmt.Sprintf("the batch begins at offset %d, and the segment before it ends at %d", first, s.floor-1))
+		return s.reject(pos, size, "segment_overlap", fmt.Sprintf("the batch begins at offset %d, but the previous segment ends at %d", first, s.floor-1))
 	case first < s.next:
-		return s.reject(pos, size, "offset_order", fmt.Sprintf("the batch begins at offset %d, and the one before it ends at %d", first, s.next-1))
+		return s.reject(pos, size, "offset_order", fmt.Sprintf("the batch begins at offset %d, but the previous batch ends at %d", first, s.next-1))
 	case last >= s.limit:
-		return s.reject(pos, size, "segment_overlap", fmt.Sprintf("the batch ends at offset %d, and the next segment begins at %d", last, s.limit))
+		return s.reject(pos, size, "segment_overlap", fmt.Sprintf("the batch ends at offset %d, but the next segment begins at %d", last, s.limit))
 	}
 	if err := s.report(first - 1); err != nil {
 		return err
@@ -143,7 +143,7 @@ func (s *batchFilter) badRange(bad badRange) error {
 		// Read it again: the bit may have flipped in memory or in transit, not on disk.
 		s.walk.Reset(s.log, s.f.dir.Bases[s.i], bad.pos, bad.end)
 		if s.walk.Next() && s.walk.Part().Kind == segment.Whole {
-			return fmt.Errorf("%s: position %d: a checksum that did not match does now: %w", s.f.name(s.i), bad.pos, errChanged)
+			return fmt.Errorf("%s: position %d: a checksum failed, but matched on a second read: %w", s.f.name(s.i), bad.pos, errChanged)
 		}
 		if err := s.walk.Err(); err != nil {
 			return err
@@ -197,7 +197,7 @@ func (s *batchFilter) report(lastOffset int64) error {
 	s.damage = nil
 	d.LastOffset = lastOffset
 	if s.parts > 1 {
-		d.Reason += fmt.Sprintf(" (the first of %d bad stretches)", s.parts)
+		d.Reason += fmt.Sprintf(" (the first of %d damaged ranges)", s.parts)
 	}
 	if s.bad == nil {
 		return nil

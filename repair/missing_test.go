@@ -41,13 +41,13 @@ func TestALostSegmentIsDamage(t *testing.T) {
 		want string // behind "offsets 8 to 15 are missing before the next segment: "
 	}{
 		{"its log, of a log that was never compacted", func(v specimen.Log) { v.RemoveSegment(8, layout.Log) },
-			"they were in a segment of which 00000000000000000008.index is left"},
+			"their segment is lost, and only 00000000000000000008.index remains"},
 		{"all its files", func(v specimen.Log) { v.RemoveSegment(8, all...) },
 			"the log was never compacted there, so a segment is lost"},
 		{"its bytes", func(v specimen.Log) { v.Write(layout.LogName(8), nil) },
 			"the log is empty, but its indexes are not"},
 		{"its log, and the state", func(v specimen.Log) { v.RemoveSegment(8, layout.Log, layout.OffsetIndex); v.ForgetState() },
-			"they were in a segment of which 00000000000000000008.timeindex is left"},
+			"their segment is lost, and only 00000000000000000008.timeindex remains"},
 		{"its bytes, and the state", func(v specimen.Log) { v.Write(layout.LogName(8), nil); v.ForgetState() },
 			"the log is empty, but its indexes are not"},
 	}

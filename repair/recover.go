@@ -192,7 +192,7 @@ func (r *recovering) emptyOutput(given string) (missing bool, err error) {
 	resolved := filepath.Join(vfs.Resolve(fsys, filepath.Dir(dir)), filepath.Base(dir))
 	for source, output := range map[string]string{given: dir, vfs.Resolve(fsys, r.log.Path): resolved} {
 		if within, err := filepath.Rel(source, output); err == nil && !strings.HasPrefix(within, "..") {
-			return false, fmt.Errorf("%s is in the directory that is to be recovered", dir)
+			return false, fmt.Errorf("%s is inside the directory being recovered", dir)
 		}
 	}
 	if err := checkOutputName(r.out.FS, dir); err != nil {
@@ -216,7 +216,7 @@ func checkOutputName(fsys vfs.FS, dir string) error {
 	for parent := filepath.Dir(dir); parent != dir; dir, parent = parent, filepath.Dir(parent) {
 		name, err := layout.ParseDir(filepath.Base(dir))
 		if (err != nil || name.State != layout.Live) && logfiles.IsLogDirectory(fsys, parent) {
-			return fmt.Errorf("%s is in a log directory, and does not have the name of a partition: no broker would start there", dir)
+			return fmt.Errorf("%s is in a log directory but is not named topic-partition: a broker would refuse to start", dir)
 		}
 	}
 	return nil
@@ -331,7 +331,7 @@ func (r *recovering) gapBefore(base int64) error {
 		i, _ := slices.BinarySearch(r.dir.Bases, base)
 		return r.leaveOut(DamagedRange{
 			File: r.name(i - 1), Position: r.sizes[i-1], FirstOffset: gap.First, LastOffset: gap.Next - 1,
-			Kind: "segment_gap", Reason: "the segment behind this one is lost",
+			Kind: "segment_gap", Reason: "the segment after this one is lost",
 		})
 	}
 	return nil

@@ -191,7 +191,7 @@ func TestNeighbouringBadBatchesAreOneRange(t *testing.T) {
 	require.Len(t, r.LeftOut, 1)
 	require.Equal(t, starts[6]-starts[3], r.LeftOut[0].Length)
 	require.Equal(t, "offsets 6 to 11", r.LeftOut[0].Offsets())
-	require.Contains(t, r.LeftOut[0].Reason, "the first of 3 bad stretches")
+	require.Contains(t, r.LeftOut[0].Reason, "the first of 3 damaged ranges")
 }
 
 func TestRecoverOfARange(t *testing.T) {

@@ -187,7 +187,7 @@ func (r *repairing) readable() error {
 	for _, ranges := range r.bad {
 		for _, s := range ranges {
 			if s.kind == "read_error" {
-				return fmt.Errorf("%v: what cannot be read cannot be kept, and so not be removed", s.problem)
+				return fmt.Errorf("%v: cannot remove unreadable bytes, because repair first saves a copy of what it removes", s.problem)
 			}
 		}
 	}

@@ -137,7 +137,7 @@ func TestWhatAFailedRollHasLeftIsNoDamage(t *testing.T) {
 		var want []string
 		for _, name := range left {
 			v.Write(name, nil)
-			want = append(want, "note leftover "+name+": of a roll that failed: removed when the log is next opened for writing")
+			want = append(want, "note leftover "+name+": left by a failed roll: removed when the log is next opened for writing")
 		}
 		r := v.Verify(seglog.VerifyOptions{})
 		require.Zero(t, r.Damage, "%v", specimen.Lines(r))
@@ -525,7 +525,7 @@ func TestRepairRemovesNothingThatItCannotKeep(t *testing.T) {
 	for _, apply := range []bool{false, true} {
 		_, err := seglog.Repair(t.Context(), v.Dir, seglog.RepairOptions{Apply: apply, FS: bad})
 		require.ErrorContains(t, err, "bad sector")
-		require.ErrorContains(t, err, "cannot be kept")
+		require.ErrorContains(t, err, "cannot remove unreadable bytes")
 	}
 	require.Equal(t, before, specimen.Contents(t, v.Dir, "*"))
 	dir := filepath.Join(t.TempDir(), "new")

@@ -35,14 +35,14 @@ func (s *Segment) Park() error {
 		err = s.trimLog()
 	}
 	if err != nil {
-		return fmt.Errorf("park segment %d: %w", s.base, err)
+		return fmt.Errorf("close idle segment %d: %w", s.base, err)
 	}
 	s.open.parked = true
 	if s.open.aborted.usesFile() && !s.open.txn.Exists() {
 		s.open.aborted = listEmpty
 	}
 	if err := s.closeFilesLocked(); err != nil { // closing an index trims it
-		return fmt.Errorf("park segment %d: %w", s.base, err)
+		return fmt.Errorf("close idle segment %d: %w", s.base, err)
 	}
 	return nil
 }
@@ -101,7 +101,7 @@ func (s *Segment) checkUnchanged() error {
 		return s.corrupt(size, 0, -1, -1, fmt.Errorf("file has %d bytes, it had %d when its files were closed", fi.Size(), size))
 	}
 	if e, ok := s.open.index.Last(); ok && (e.Offset >= s.nextOffset || e.Position >= size) {
-		return s.corrupt(size, 0, -1, -1, fmt.Errorf("the index has an entry for offset %d at position %d, behind the end", e.Offset, e.Position))
+		return s.corrupt(size, 0, -1, -1, fmt.Errorf("the index has an entry for offset %d at position %d, past the end of the log", e.Offset, e.Position))
 	}
 	return nil
 }

@@ -125,7 +125,7 @@ func (s *Segment) indexedPastEnd(newestPastEnd bool) int64 {
 
 var (
 	errCutShort  = errors.New("the file ends here, but its index lists later records")
-	errShortened = errors.New("the file ends here, but later records were there while the log was open")
+	errShortened = errors.New("the file ends here, but had later records while the log was open")
 )
 
 // atEnd returns io.EOF, or a *CorruptionError if a sealed segment was truncated at a batch

@@ -64,7 +64,7 @@ func (c *Scanner) inOrder(h record.Summary) error {
 		// case means overlapping segments, which are reported elsewhere.
 		return c.misplaced(h, fmt.Errorf("offsets up to %d, want them below %d", h.LastOffset, upper))
 	case c.suspect != 0 && c.suspect == c.pos:
-		return c.misplaced(h, fmt.Errorf("base offset %d contradicts the batch before", h.BaseOffset))
+		return c.misplaced(h, fmt.Errorf("base offset %d contradicts the previous batch", h.BaseOffset))
 	}
 	if next, ok := c.nextOffset(); ok && next > h.LastOffset {
 		return nil

@@ -66,7 +66,7 @@ func (s *Segment) CutZeros(end int64) error {
 		err = errors.Join(f.Truncate(end), f.Sync(), f.Close())
 	}
 	if err != nil {
-		return fmt.Errorf("cut segment %d: %w", s.base, err)
+		return fmt.Errorf("truncate segment %d: %w", s.base, err)
 	}
 	s.size.Store(end)
 	return nil

@@ -144,7 +144,7 @@ func (s *Segment) moved(w *Walker, part Part, first, want int64) (bad, err error
 		return nil, err
 	}
 	return s.corrupt(part.Position, part.Size, h.BaseOffset, h.LastOffset,
-		fmt.Errorf("base offset %d, and the next batch begins at %d", h.BaseOffset, next.BaseOffset)), nil
+		fmt.Errorf("base offset %d, but the next batch begins at %d", h.BaseOffset, next.BaseOffset)), nil
 }
 
 // firstOffset returns the offset of the first record of the current batch. That requires

@@ -27,7 +27,7 @@ func (s *Segment) findEndLocked() error {
 	if e, ok := s.open.index.Last(); ok {
 		from = e.Position
 		if from >= size {
-			return s.corrupt(size, 0, -1, -1, fmt.Errorf("the index has an entry at position %d, behind the end", from))
+			return s.corrupt(size, 0, -1, -1, fmt.Errorf("the index has an entry at position %d, past the end of the log", from))
 		}
 	}
 	// The time index may lag the offset index: its last entry does not cover later batches.

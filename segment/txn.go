@@ -13,7 +13,7 @@ type AbortedTxn = txnindex.Entry
 
 // ErrUnlisted means that a segment's list of aborted transactions is missing, damaged or untrusted.
 // ListAborted replaces the list.
-var ErrUnlisted = errors.New("list of aborted transactions is lost")
+var ErrUnlisted = errors.New("transaction index is missing or damaged")
 
 // A segment's list of aborted transactions is its .txnindex file. In a log with transactions the
 // file exists even if the list is empty; see KeepAborted. A Kafka broker writes no file for an

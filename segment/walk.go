@@ -309,7 +309,7 @@ func (w *Walker) classify() (Part, error) {
 }
 
 // errTooMuchDamage marks a batch that was not checked because the budget is exhausted.
-var errTooMuchDamage = errors.New("not checked, for there is too much damage before it")
+var errTooMuchDamage = errors.New("not checked, because there is too much damage before it")
 
 // tooLong describes a batch that claims more bytes than remain. The CRC does not cover the size
 // field, so if it matches the remaining bytes, the batch is complete and only its size is wrong.
@@ -321,7 +321,7 @@ func (w *Walker) tooLong(s record.Summary, left int64) (Part, error) {
 		return Part{}, err
 	}
 	if whole {
-		return w.unreadable(fmt.Errorf("batch claims %d bytes, and its checksum is that of the %d that remain", claim, left), false)
+		return w.unreadable(fmt.Errorf("batch claims %d bytes, but its checksum matches the %d that remain", claim, left), false)
 	}
 	p, err := w.unreadable(fmt.Errorf("batch claims %d bytes, %d remain: %w", claim, left, record.ErrShort), true)
 	s.Size = claim

@@ -222,7 +222,7 @@ func unused(f vfs.File, pos int64) bool {
 func (w *logWriter) checkLength(f vfs.File, pos int64) error {
 	fi, err := f.Stat()
 	if err == nil && fi.Size() < pos {
-		err = w.fail(f, fi.Size(), "the file was cut short")
+		err = w.fail(f, fi.Size(), "the file was truncated")
 	}
 	return err
 }
@@ -241,10 +241,10 @@ func (w *logWriter) store(f vfs.File, b []byte, at int) (err error) {
 	// Detect external truncation. Accesses within the last page of a file do not fault: bytes past
 	// the end read as zeros, and writes to them are lost.
 	if w.last >= 0 && binary.BigEndian.Uint32(w.memory[w.last:]) == 0 {
-		return w.fail(f, w.start+int64(w.last), "the last batch is gone: the file was cut short or is damaged")
+		return w.fail(f, w.start+int64(w.last), "the last batch is gone: the file was truncated or is damaged")
 	}
 	if binary.BigEndian.Uint64(to) != 0 || binary.BigEndian.Uint32(to[lengthAt:]) != 0 {
-		return w.fail(f, w.start+int64(at), "someone else has written behind the end of the log")
+		return w.fail(f, w.start+int64(at), "another process has written past the end of the log")
 	}
 	for i := 0; i < len(b); {
 		next := batchEnd(b, i)

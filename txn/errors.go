@@ -35,7 +35,7 @@ func (e *FatalError) Unwrap() error { return e.Err }
 var (
 	ErrFenced          = coded(90, "PRODUCER_FENCED", "a newer producer has taken the transactional id")
 	ErrUnknownProducer = coded(49, "INVALID_PRODUCER_ID_MAPPING", "the producer id does not belong to the transactional id")
-	ErrInvalidState    = coded(48, "INVALID_TXN_STATE", "the call does not fit the state of the transaction")
+	ErrInvalidState    = coded(48, "INVALID_TXN_STATE", "the call is not valid in the transaction's current state")
 	ErrInvalidTimeout  = coded(50, "INVALID_TRANSACTION_TIMEOUT", "invalid transaction timeout")
 	ErrInvalidID       = coded(42, "INVALID_REQUEST", "a transactional id needs 1 to 32767 bytes of UTF-8")
 	ErrTooManyIDs      = coded(44, "POLICY_VIOLATION", "the limit of transactional ids is reached (Options.MaxIDs), and each has an open transaction")

@@ -59,7 +59,7 @@ func (c *Coordinator) Maintain(ctx context.Context) error {
 	})
 	c.timedOut.Add(int64(len(timedOut)))
 	c.tell("transaction timed out", timedOut, c.opts.Events.TimedOut)
-	c.tell("transaction is open for a long time", long, c.opts.Events.LongTransaction)
+	c.tell("transaction has been open for a long time", long, c.opts.Events.LongTransaction)
 	if c.opts.AlarmAfter > 0 {
 		c.watchStableOffsets(now)
 	}
@@ -115,7 +115,7 @@ func (c *Coordinator) watchStableOffsets(now time.Time) {
 		}
 		if !h.told && now.Sub(h.Since) >= c.opts.AlarmAfter {
 			h.told = true
-			c.logger.Warn("last stable offset stands still", "topic", p.Topic, "partition", p.Partition, "offset", stable)
+			c.logger.Warn("last stable offset is not advancing", "topic", p.Topic, "partition", p.Partition, "offset", stable)
 			if event := c.opts.Events.Stalled; event != nil {
 				event(h.Stall)
 			}

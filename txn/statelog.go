@@ -73,7 +73,7 @@ func (s *stateLog) load(n int32) (map[string]Metadata, error) {
 	}
 	for id := range ids {
 		if other := s.partitionFor(id); other != n {
-			err := fmt.Errorf("the id %q is in partition %d and belongs in %d of %d: partitions of the topic are missing", id, n, other, s.count)
+			err := fmt.Errorf("the id %q is in partition %d but belongs in %d of %d: partitions of the topic are missing", id, n, other, s.count)
 			s.broken[other] = fmt.Errorf("%s-%d %w: %w", Topic, other, errUnusable, err)
 			return nil, err
 		}

@@ -83,7 +83,7 @@ func (s *segmentCheck) checkBatch(b record.Batch, pos int64) (*Problem, error) {
 	s.records += d.count
 	if d.newest >= 0 && d.newest > b.MaxTimestamp() {
 		return nil, s.report(Warning, "max_timestamp", pos, first, 0,
-			"a record has timestamp %d, the batch says %d is the largest: look-ups by time may miss it", d.newest, b.MaxTimestamp())
+			"a record has timestamp %d, but the batch's max timestamp is %d: look-ups by time may miss it", d.newest, b.MaxTimestamp())
 	}
 	return nil, nil
 }
@@ -106,7 +106,7 @@ func (s *segmentCheck) order(b record.Batch, pos int64) error {
 		return err
 	case blameLast:
 		err := s.report(Damage, "offset_order", s.lastPos, s.next-1, 0,
-			"the batch ends at offset %d, and the one behind it begins at %d", s.next-1, first)
+			"the batch ends at offset %d, but the next batch begins at %d", s.next-1, first)
 		if err != nil {
 			return err
 		}
@@ -114,7 +114,7 @@ func (s *segmentCheck) order(b record.Batch, pos int64) error {
 		s.next, s.span = last+1, last+1-first
 	default:
 		err := s.report(Damage, "offset_order", pos, first, 0,
-			"the batch begins at offset %d, and the one before it ends at %d", first, s.next-1)
+			"the batch begins at offset %d, but the previous batch ends at %d", first, s.next-1)
 		if err != nil {
 			return err
 		}
@@ -162,13 +162,13 @@ func (e *epochCheck) batch(s *segmentCheck, b record.Batch, pos int64) error {
 	case b.Magic() < record.MagicV2 || at.epoch == record.NoLeaderEpoch:
 		return nil
 	case at.epoch < 0:
-		return s.report(Warning, "epoch_order", pos, at.offset, 0, "leader epoch %d makes no sense", at.epoch)
+		return s.report(Warning, "epoch_order", pos, at.offset, 0, "leader epoch %d is invalid", at.epoch)
 	case !e.first.known:
 		e.first = at
 	case at.epoch < e.last.epoch && e.before.known && at.epoch < e.before.epoch:
 		return s.report(Warning, "epoch_order", pos, at.offset, 0, "leader epoch %d follows %d", at.epoch, e.last.epoch)
 	case at.epoch < e.last.epoch:
-		err := s.report(Warning, "epoch_order", e.last.pos, e.last.offset, 0, "leader epoch %d, and the batch behind it has %d", e.last.epoch, at.epoch)
+		err := s.report(Warning, "epoch_order", e.last.pos, e.last.offset, 0, "leader epoch %d, but the next batch has %d", e.last.epoch, at.epoch)
 		if err != nil {
 			return err
 		}

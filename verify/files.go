@@ -92,9 +92,9 @@ func (v *verification) others(found logfiles.Found) error {
 		case journal.IsTag(e.Name()):
 			err = v.fileProblem(Warning, "journal_pending", e.Name(), "the newest records may be only in the journal of the log directory: run logtool replay there")
 		case !ours && cut && e.Type().IsRegular():
-			err = v.fileProblem(Note, "set_aside", e.Name(), "what a recovery or a repair took out of the log and kept: left alone")
+			err = v.fileProblem(Note, "set_aside", e.Name(), "data that a recovery or a repair removed from the log and saved: ignored")
 		case !ours:
-			err = v.fileProblem(Note, "foreign_name", e.Name(), "not the name of a file of a log: left alone")
+			err = v.fileProblem(Note, "foreign_name", e.Name(), "not a file that belongs to a log: ignored")
 		case !e.Type().IsRegular() && !v.files().IsFile(e):
 			err = v.irregular(e)
 		case dead[f.Name] && f.State == layout.Live:
@@ -117,21 +117,21 @@ func (v *verification) irregular(e fs.DirEntry) error {
 	if !e.IsDir() {
 		severity = Warning // it is where a file should be
 	}
-	return v.fileProblem(severity, "foreign_name", e.Name(), "not a regular file: left alone")
+	return v.fileProblem(severity, "foreign_name", e.Name(), "not a regular file: ignored")
 }
 
 // other checks a file that is in use.
 func (v *verification) other(f layout.File, found logfiles.Segments) error {
 	if slices.Contains(found.Begun, f.Base) && f.Kind != layout.Snapshot {
-		return v.fileProblem(Note, "leftover", f.Name, "of a roll that failed: removed when the log is next opened for writing")
+		return v.fileProblem(Note, "leftover", f.Name, "left by a failed roll: removed when the log is next opened for writing")
 	}
 	switch f.Kind {
 	case layout.OffsetIndex, layout.TimeIndex, layout.TxnIndex:
 		switch {
 		case slices.Contains(v.lostBases, f.Base):
-			return v.fileProblem(Warning, "orphan", f.Name, "the log of that name is lost")
+			return v.fileProblem(Warning, "orphan", f.Name, "its .log file is lost")
 		case !slices.Contains(found.Bases, f.Base) && !v.writer(): // a writer removes the log first
-			return v.fileProblem(Warning, "orphan", f.Name, "there is no log of that name: removed when the log is next opened for writing")
+			return v.fileProblem(Warning, "orphan", f.Name, "it has no .log file: removed when the log is next opened for writing")
 		}
 		return nil
 	case layout.Log, layout.LockFile:
@@ -203,7 +203,7 @@ func (v *verification) state(f layout.File, path string) error {
 		// No other check can detect a wrong base offset in the last batch.
 		return v.found(tail.base, Problem{
 			Severity: Damage, Kind: "end_offset", File: tail.name, Position: tail.lastPos, Offset: tail.next - 1, Entry: -1,
-			Detail: fmt.Sprintf("the log ends at offset %d, and was closed at %d: the base offset of a batch is wrong", tail.next, mark.EndOffset),
+			Detail: fmt.Sprintf("the log ends at offset %d, but ended at %d when it was closed: the base offset of a batch is wrong", tail.next, mark.EndOffset),
 		})
 	}
 	return v.missing(state)
@@ -223,7 +223,7 @@ func (v *verification) missing(state checkpoint.State) error {
 	v.endMissing = true
 	return v.found(tail.base, Problem{
 		Severity: Damage, Kind: "missing_end", File: tail.name, Position: -1, Offset: tail.next, Entry: -1,
-		Detail: fmt.Sprintf("the log ends at offset %d, but was on disk up to %d: a segment is gone, or the end of this one", tail.next, want),
+		Detail: fmt.Sprintf("the log ends at offset %d, but was on disk up to %d: a later segment or the end of this one is missing", tail.next, want),
 	})
 }
 
@@ -246,7 +246,7 @@ func (v *verification) epochs(f layout.File, path string) error {
 	for i := 1; i < len(entries); i++ {
 		last, e := entries[i-1], entries[i]
 		if e.Epoch <= last.Epoch || e.StartOffset < last.StartOffset {
-			return v.fileProblem(Damage, "checkpoint_bad", f.Name, "epoch %d from offset %d on does not follow epoch %d from %d on",
+			return v.fileProblem(Damage, "checkpoint_bad", f.Name, "epoch %d at start offset %d is out of order after epoch %d at %d",
 				e.Epoch, e.StartOffset, last.Epoch, last.StartOffset)
 		}
 	}
@@ -275,7 +275,7 @@ func (v *verification) snapshot(f layout.File, path string) error {
 		}
 		err := v.found(-1, Problem{
 			Severity: Damage, Kind: "snapshot_bad", File: f.Name, Position: -1, Offset: max(e.LastOffset, e.CurrentTxnFirstOffset), Entry: i,
-			Detail: fmt.Sprintf("producer %d is at offset %d, which is not below that of the snapshot", e.ProducerID, max(e.LastOffset, e.CurrentTxnFirstOffset)),
+			Detail: fmt.Sprintf("producer %d is at offset %d, which is not below the snapshot's offset", e.ProducerID, max(e.LastOffset, e.CurrentTxnFirstOffset)),
 		})
 		if err != nil {
 			return err
@@ -288,7 +288,7 @@ func (v *verification) snapshot(f layout.File, path string) error {
 func (v *verification) file(name string) error {
 	f, ok := layout.ParseFile(name)
 	if !ok {
-		return fmt.Errorf("%w: %s is not the name of a file of a log", fault.ErrNotALog, name)
+		return fmt.Errorf("%w: %s is not a file that belongs to a log", fault.ErrNotALog, name)
 	}
 	v.still = f.State != layout.Live
 	v.writer() // now, since it may stop before anything looks odd
@@ -316,7 +316,7 @@ func (v *verification) segmentFile(f layout.File) error {
 		return err
 	}
 	return v.fileProblem(Warning, "not_checked", f.Name,
-		"%s is not beside it: length and order were checked, but not whether the entries match the log", job.name)
+		"%s is not in the same directory: length and order were checked, but not whether the entries match the log", job.name)
 }
 
 // lastLog is the largest base offset of a log in the directory.

@@ -142,7 +142,7 @@ func (e *entries) admit(p pair) error {
 	}
 	switch {
 	case !e.sensible(p):
-		return e.bad(Damage, "entry", e.next, -1, e.words+": makes no sense", p.key, p.value)
+		return e.bad(Damage, "entry", e.next, -1, e.words+": invalid entry", p.key, p.value)
 	case e.sound == 0 || p.follows(e.last):
 		e.before = e.last
 	default:
@@ -220,7 +220,7 @@ func (e *entries) fileName() string {
 // form checks the file's length and padding, without reading entries.
 func (e *entries) form() error {
 	if e.TooLong {
-		return e.whole(Damage, "too_long", "%d bytes are more than its log can fill; reindex rebuilds it", e.Length)
+		return e.whole(Damage, "too_long", "%d bytes is too large for an index of this segment; reindex rebuilds it", e.Length)
 	}
 	if rest := e.Length % int64(e.Size); e.File != nil && rest != 0 {
 		err := e.whole(Damage, "odd_length", "length %d is not a multiple of %d", e.Length, e.Size)
@@ -235,7 +235,7 @@ func (e *entries) form() error {
 	if e.s.last {
 		severity = Note
 	}
-	return e.whole(severity, "padding", "%s behind %s", count(e.Padding, "zero entry", "zero entries"), count(e.Count, "entry", "entries"))
+	return e.whole(severity, "padding", "%s after %s", count(e.Padding, "zero entry", "zero entries"), count(e.Count, "entry", "entries"))
 }
 
 // more reports how many problems maxAlike suppressed.
@@ -330,12 +330,12 @@ func (x *indexCheck) finish() error {
 		if x.s.bytes == 0 {
 			return nil
 		}
-		return x.whole(Warning, "missing", "there is none for a log of %d bytes: look-ups read it from the start", x.s.bytes)
+		return x.whole(Warning, "missing", "missing for a segment of %d bytes: look-ups scan the segment from its start", x.s.bytes)
 	}
 	severity, emit := x.pastEnd()
 	for x.have {
 		if emit {
-			err := x.bad(severity, "position", x.next-1, x.entry.key, "position %d is behind the log, which ends at %d", x.entry.value, x.s.end)
+			err := x.bad(severity, "position", x.next-1, x.entry.key, "position %d is past the end of the log, which ends at %d", x.entry.value, x.s.end)
 			if err != nil {
 				return err
 			}
@@ -345,14 +345,14 @@ func (x *indexCheck) finish() error {
 		}
 	}
 	if emit && x.sound > 0 && x.last.key >= x.s.next && (x.s.unreadable == 0 || x.s.torn) {
-		err := x.bad(severity, "offset", x.lastNumber, x.last.key, "offset %d is behind the segment, which ends at %d", x.last.key, x.s.next-1)
+		err := x.bad(severity, "offset", x.lastNumber, x.last.key, "offset %d is past the end of the segment, which ends at %d", x.last.key, x.s.next-1)
 		if err != nil {
 			return err
 		}
 	}
 	// The default interval: below it there need not be an entry.
 	if x.Count == 0 && x.s.lastPos > defaultIndexInterval && !x.s.live() {
-		err := x.whole(Warning, "empty", "no entries for a log of %d bytes: look-ups read it from the start", x.s.bytes)
+		err := x.whole(Warning, "empty", "no entries for a segment of %d bytes: look-ups scan the segment from its start", x.s.bytes)
 		if err != nil {
 			return err
 		}

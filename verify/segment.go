@@ -160,7 +160,7 @@ func (s *segmentCheck) open() error {
 
 func (s *segmentCheck) check() error {
 	if s.end > segment.MaxBytes {
-		err := s.report(Damage, "log_size", -1, -1, 0, "%d bytes, more than the %d a position can tell", s.end, int64(segment.MaxBytes))
+		err := s.report(Damage, "log_size", -1, -1, 0, "%d bytes, more than the %d that an index can address", s.end, int64(segment.MaxBytes))
 		if err != nil {
 			return err
 		}
@@ -224,9 +224,9 @@ func (s *segmentCheck) part(part segment.Part) error {
 		s.walker.Reset(s.log, s.base, s.end, s.end)
 		what := "are being written"
 		if part.Kind == segment.Zeros {
-			what = "are room for what is written next"
+			what = "are preallocated space"
 			if !s.last {
-				what = "are room that is about to be cut off"
+				what = "are preallocated space that is about to be truncated"
 			}
 		}
 		err = s.report(Note, "in_progress", part.Position, s.next, part.Size, "the last %d bytes %s", part.Size, what)
@@ -320,7 +320,7 @@ func (s *segmentCheck) damage(part segment.Part) Problem {
 		p.Kind, p.Detail = "zero_tail", fmt.Sprintf("%d zero bytes at position %d", part.Size, part.Position)
 		if s.left {
 			p.Severity = Warning
-			p.Detail += ", room that was made ahead or that a crash has left; the next open cuts them"
+			p.Detail += ", preallocated or left by a crash; the next open truncates them"
 		}
 	case part.Kind == segment.Torn:
 		s.torn, s.reach = true, part.Reach(s.next)
@@ -331,9 +331,9 @@ func (s *segmentCheck) damage(part segment.Part) Problem {
 		}
 	case end == s.end:
 		s.torn = true
-		p.Detail += fmt.Sprintf("; %d bytes up to the end unread", part.Size)
+		p.Detail += fmt.Sprintf("; %d bytes skipped, up to the end of the file", part.Size)
 	default:
-		p.Detail += fmt.Sprintf("; %d bytes unread, the next good batch is at position %d", part.Size, end)
+		p.Detail += fmt.Sprintf("; %d bytes skipped, the next good batch is at position %d", part.Size, end)
 	}
 	return p
 }
@@ -345,7 +345,7 @@ func (s *segmentCheck) shortened(pos int64, err error) error {
 		return fmt.Errorf("%s became shorter while it was read, so check it again: %w", s.name, err)
 	}
 	s.torn = true
-	return s.report(Note, "in_progress", pos, s.next, 0, "the log was cut while it was read")
+	return s.report(Note, "in_progress", pos, s.next, 0, "the log was truncated while it was read")
 }
 
 // advanced adds n bytes to the progress.
@@ -425,7 +425,7 @@ func (s *segmentCheck) unreadableFrom(pos int64, cause error) error {
 	rest := s.end - pos
 	s.unreadable += rest
 	s.suspect(s.next)
-	if err := s.report(Damage, "read_error", pos, s.next, rest, "%v; %d bytes up to the end unread", cause, rest); err != nil {
+	if err := s.report(Damage, "read_error", pos, s.next, rest, "%v; %d bytes skipped, up to the end of the file", cause, rest); err != nil {
 		return err
 	}
 	s.torn = true

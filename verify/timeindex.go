@@ -70,7 +70,7 @@ func (x *timeIndexCheck) finish() error {
 		if x.s.newest < 0 {
 			return nil // records without timestamps need none
 		}
-		return x.whole(Warning, "missing", "there is none for a log of %d bytes: look-ups by time read it from the start", x.s.bytes)
+		return x.whole(Warning, "missing", "missing for a segment of %d bytes: look-ups by time scan the segment from its start", x.s.bytes)
 	}
 	for x.have {
 		if err := x.compare(x.s.newest); err != nil {
@@ -102,7 +102,7 @@ func (x *timeIndexCheck) largest() error {
 	case x.s.unreadable > 0 && !x.s.torn:
 		return nil // the unreadable batches may have had later timestamps
 	case x.last.value >= x.s.next:
-		return x.bad(severity, "offset", x.lastNumber, x.last.value, "offset %d is behind the segment, which ends at %d", x.last.value, x.s.next-1)
+		return x.bad(severity, "offset", x.lastNumber, x.last.value, "offset %d is past the end of the segment, which ends at %d", x.last.value, x.s.next-1)
 	case x.last.key > x.s.newest, x.last.key < x.s.newest && !x.s.last:
 		return x.bad(severity, "largest", x.lastNumber, x.last.value, "the last entry has timestamp %d, the largest in the log is %d", x.last.key, x.s.newest)
 	}

@@ -81,7 +81,7 @@ func (x *txnCheck) advance() error {
 		case e.LastOffset <= x.previous:
 			err = x.bad(Damage, "order", x.next, e.LastOffset, "last offset %d does not follow %d", e.LastOffset, x.previous)
 		case e.FirstOffset < 0 || e.FirstOffset > e.LastOffset || e.ProducerID < 0:
-			err = x.bad(Damage, "entry", x.next, e.LastOffset, "producer %d, offsets %d to %d: makes no sense", e.ProducerID, e.FirstOffset, e.LastOffset)
+			err = x.bad(Damage, "entry", x.next, e.LastOffset, "producer %d, offsets %d to %d: invalid entry", e.ProducerID, e.FirstOffset, e.LastOffset)
 		case e.LastStableOffset < 0 || e.LastStableOffset > e.LastOffset+1:
 			err = x.bad(Damage, "entry", x.next, e.LastOffset, "last stable offset %d is not in [0, %d]", e.LastStableOffset, e.LastOffset+1)
 		default:
@@ -135,7 +135,7 @@ func (x *txnCheck) abort(producer, marker int64, state txnState) error {
 	if x.have && e.LastOffset == marker {
 		entry = x.next - 1
 		if e.ProducerID != producer {
-			err := x.bad(Damage, "marker", entry, marker, "it is about producer %d, the marker at offset %d is of producer %d", e.ProducerID, marker, producer)
+			err := x.bad(Damage, "marker", entry, marker, "the entry names producer %d, but the marker at offset %d belongs to producer %d", e.ProducerID, marker, producer)
 			if err != nil {
 				return err
 			}
@@ -165,11 +165,11 @@ func (x *txnCheck) checkAborted(a carriedAbort, before, first int64) (Problem, b
 	switch {
 	case a.entry >= 0 && (a.entryFirst <= before || first >= 0 && a.entryFirst > first):
 		p.Kind, p.Position = "txnindex_first", a.entry*txnindex.EntrySize
-		p.Detail = fmt.Sprintf("it begins at offset %d, the transaction of producer %d at %d", a.entryFirst, a.producer, first)
+		p.Detail = fmt.Sprintf("the entry has first offset %d, but the transaction of producer %d begins at %d", a.entryFirst, a.producer, first)
 		return p, true
 	case a.entry < 0 && first >= 0 && x.File == nil:
 		p.Kind = "txnindex_missing"
-		p.Detail = fmt.Sprintf("there is none, though producer %d aborted a transaction at offset %d", a.producer, a.marker)
+		p.Detail = fmt.Sprintf("missing, although producer %d aborted a transaction at offset %d", a.producer, a.marker)
 		again := x.reported
 		x.reported = true
 		return p, !again

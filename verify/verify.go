@@ -310,7 +310,7 @@ func (v *verification) join(before, job *segmentCheck, txns *openTxns) error {
 	if last, first := before.epochs.last, job.epochs.first; last.known && first.known && first.epoch < last.epoch {
 		err := v.found(before.base, Problem{
 			Severity: Warning, Kind: "epoch_order", File: before.name, Position: last.pos, Offset: last.offset, Entry: -1,
-			Detail: fmt.Sprintf("leader epoch %d, and the next segment begins with %d", last.epoch, first.epoch),
+			Detail: fmt.Sprintf("leader epoch %d, but the next segment begins with %d", last.epoch, first.epoch),
 		})
 		if err != nil {
 			return err
@@ -319,7 +319,7 @@ func (v *verification) join(before, job *segmentCheck, txns *openTxns) error {
 	if before.next > job.base {
 		return v.found(before.base, Problem{
 			Severity: Damage, Kind: "segment_overlap", File: before.name, Position: before.lastPos, Offset: before.next - 1, Entry: -1,
-			Detail: fmt.Sprintf("the segment ends at offset %d, and the next one begins at %d", before.next-1, job.base),
+			Detail: fmt.Sprintf("the segment ends at offset %d, but the next one begins at %d", before.next-1, job.base),
 		})
 	}
 	return nil
@@ -364,7 +364,7 @@ func (v *verification) loss(before *segmentCheck, missing segment.OffsetRange) s
 	for _, f := range v.orphans {
 		if f.Base >= missing.First && f.Base < missing.Next && !v.writer() {
 			v.lostBases = append(v.lostBases, f.Base)
-			return fmt.Sprintf("they were in a segment of which %s is left", f.Name)
+			return fmt.Sprintf("their segment is lost, and only %s remains", f.Name)
 		}
 	}
 	switch {

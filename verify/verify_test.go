@@ -144,7 +144,7 @@ func TestVerifyComparesTheLeaderEpochsOfSegments(t *testing.T) {
 	r, err := seglog.Verify(t.Context(), dir, seglog.VerifyOptions{})
 	require.NoError(t, err)
 	require.Equal(t, []string{"epoch_order"}, specimen.KindsOf(r))
-	require.Equal(t, "00000000000000000000.log: position 0, offset 0: leader epoch 7, and the next segment begins with 6", r.Problems[0].String())
+	require.Equal(t, "00000000000000000000.log: position 0, offset 0: leader epoch 7, but the next segment begins with 6", r.Problems[0].String())
 }
 
 // ofLog is the first problem of a log.
@@ -191,7 +191,7 @@ func TestALengthThatClaimsTooMuchHidesNothingFromVerify(t *testing.T) {
 		v.Edit(specimen.FirstLog, specimen.Put(starts[10]+8, binary.BigEndian.AppendUint32(nil, length)...))
 		r := v.Verify(seglog.VerifyOptions{})
 		require.Equal(t, []string{"bad_size", "index_position"}, specimen.KindsOf(r))
-		require.Contains(t, r.Problems[0].Detail, fmt.Sprintf("%d bytes unread, the next good batch is at position %d", starts[11]-starts[10], starts[11]))
+		require.Contains(t, r.Problems[0].Detail, fmt.Sprintf("%d bytes skipped, the next good batch is at position %d", starts[11]-starts[10], starts[11]))
 		require.EqualValues(t, 999, r.Batches)
 		require.EqualValues(t, 10, r.ReadableBelow)
 		require.Equal(t, 9, r.Problems[1].Entry)
@@ -388,8 +388,8 @@ func TestVerifyAcceptsEveryIndexThatLeadsToTheRightPlace(t *testing.T) {
 	}{
 		{"below the batch", entry(9, starts[1]), fmt.Sprintf("entry 0: offset 9 is below the batch at position %d, which begins at 10", starts[1])},
 		{"inside of a batch", entry(19, starts[1]+1), fmt.Sprintf("entry 0: position %d does not start a batch", starts[1]+1)},
-		{"behind the log", slices.Concat(entry(19, starts[1]), entry(20, starts[3])), fmt.Sprintf("entry 1: position %d is behind the log, which ends at %d", starts[3], starts[3])},
-		{"an offset that is not there", slices.Concat(entry(19, starts[1]), entry(30, starts[2])), "entry 1: offset 30 is behind the segment, which ends at 29"},
+		{"behind the log", slices.Concat(entry(19, starts[1]), entry(20, starts[3])), fmt.Sprintf("entry 1: position %d is past the end of the log, which ends at %d", starts[3], starts[3])},
+		{"an offset that is not there", slices.Concat(entry(19, starts[1]), entry(30, starts[2])), "entry 1: offset 30 is past the end of the segment, which ends at 29"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			v.Write(specimen.FirstIndex, tt.index)
@@ -415,7 +415,7 @@ func TestVerifyNamesFileRuleAndEntryOfABadIndex(t *testing.T) {
 		{"25 bytes", specimen.FirstTimeIndex, func(b []byte) []byte { return append(b[:24:24], 0) },
 			[]string{"timeindex_odd_length " + specimen.FirstTimeIndex + ": length 25 is not a multiple of 12"}},
 		{"last relative offset -1", specimen.FirstIndex, func(b []byte) []byte { return specimen.Put(int64(len(b)-8), 0xff, 0xff, 0xff, 0xff)(b) },
-			[]string{"index_entry " + specimen.FirstIndex + ": entry 8: offset -1 at position 909: makes no sense"}},
+			[]string{"index_entry " + specimen.FirstIndex + ": entry 8: offset -1 at position 909: invalid entry"}},
 		{"offset out of order", specimen.FirstIndex, specimen.Put(24, 0, 0, 0, 3),
 			[]string{"index_order " + specimen.FirstIndex + ": entry 3: offset 3 at position 404: not above entry 2, offset 7 at position 303"}},
 		{"offset above those behind it", specimen.FirstIndex, specimen.Put(24, 0, 0, 1, 3),
@@ -427,7 +427,7 @@ func TestVerifyNamesFileRuleAndEntryOfABadIndex(t *testing.T) {
 		{"last timestamp below the first", specimen.FirstTimeIndex, func(b []byte) []byte { return specimen.Put(int64(len(b)-12), 0, 0, 0, 0, 0, 0, 0, 1)(b) },
 			[]string{"timeindex_order " + specimen.FirstTimeIndex + ": entry 8: timestamp 1 at offset 19: not above entry 7, timestamp 1017 at offset 17"}},
 		{"negative timestamp", specimen.FirstTimeIndex, specimen.Put(12, 0xff),
-			[]string{"timeindex_entry " + specimen.FirstTimeIndex + ": entry 1: timestamp -72057594037926931 at offset 5: makes no sense"}},
+			[]string{"timeindex_entry " + specimen.FirstTimeIndex + ": entry 1: timestamp -72057594037926931 at offset 5: invalid entry"}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			v := specimen.New(t, 10, 2, 0)
@@ -461,7 +461,7 @@ func TestVerifyComparesTheTimeIndexWithEveryRecord(t *testing.T) {
 		{"between batches", slices.Concat(entry(1001, 9), entry(1029, 29)), "entry 0: a record up to offset 9 has timestamp 1009, above the entry's 1001"},
 		{"at the end", entry(1028, 29), "entry 0: a record up to offset 29 has timestamp 1029, above the entry's 1028"},
 		{"a timestamp that nothing has", entry(1030, 29), "entry 0: the last entry has timestamp 1030, the largest in the log is 1029"},
-		{"an offset that is not there", entry(1029, 30), "entry 0: offset 30 is behind the segment, which ends at 29"},
+		{"an offset that is not there", entry(1029, 30), "entry 0: offset 30 is past the end of the segment, which ends at 29"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			v.Write(specimen.FirstTimeIndex, tt.index)
@@ -496,9 +496,9 @@ func TestVerifyCountsThePaddingOfAnIndex(t *testing.T) {
 	pad(layout.TimeIndexName(20), 12, len(last)+120)
 	r := v.Verify(seglog.VerifyOptions{})
 	require.Equal(t, []string{
-		fmt.Sprintf("warning index_padding %s: %d zero entries behind 9 entries", specimen.FirstIndex, slots),
-		fmt.Sprintf("warning timeindex_padding %s: %d zero entries behind 9 entries", specimen.FirstTimeIndex, timeSlots),
-		fmt.Sprintf("note timeindex_padding %s: 10 zero entries behind 9 entries", layout.TimeIndexName(20)),
+		fmt.Sprintf("warning index_padding %s: %d zero entries after 9 entries", specimen.FirstIndex, slots),
+		fmt.Sprintf("warning timeindex_padding %s: %d zero entries after 9 entries", specimen.FirstTimeIndex, timeSlots),
+		fmt.Sprintf("note timeindex_padding %s: 10 zero entries after 9 entries", layout.TimeIndexName(20)),
 	}, specimen.Lines(r))
 }
 
@@ -537,18 +537,18 @@ func TestVerifyTellsWhatElseIsInTheDirectory(t *testing.T) {
 	require.EqualValues(t, 10, r.Batches)
 	require.Zero(t, r.Damage)
 	require.Equal(t, []string{
-		"note foreign_name 0000000000000000000.log: not the name of a file of a log: left alone",
-		"note foreign_name 00000000000000000000 (copy).log: not the name of a file of a log: left alone",
-		"note foreign_name 00000000000000000000.log.bak: not the name of a file of a log: left alone",
+		"note foreign_name 0000000000000000000.log: not a file that belongs to a log: ignored",
+		"note foreign_name 00000000000000000000 (copy).log: not a file that belongs to a log: ignored",
+		"note foreign_name 00000000000000000000.log.bak: not a file that belongs to a log: ignored",
 		"note leftover 00000000000000000000.log.deleted: removed when the log is next opened for writing",
-		"note foreign_name 000000000000000000000.log: not the name of a file of a log: left alone",
+		"note foreign_name 000000000000000000000.log: not a file that belongs to a log: ignored",
 		"note leftover 00000000000000000005.snapshot.deleted: removed when the log is next opened for writing",
-		"note foreign_name 00000000000000000050.log: not a regular file: left alone",
-		"warning orphan 00000000000000000500.index: there is no log of that name: removed when the log is next opened for writing",
-		"warning orphan 00000000000000000500.txnindex: there is no log of that name: removed when the log is next opened for writing",
-		"note foreign_name 123.log: not the name of a file of a log: left alone",
-		"note foreign_name 99999999999999999999.log: not the name of a file of a log: left alone",
-		"note foreign_name foo.log: not the name of a file of a log: left alone",
+		"note foreign_name 00000000000000000050.log: not a regular file: ignored",
+		"warning orphan 00000000000000000500.index: it has no .log file: removed when the log is next opened for writing",
+		"warning orphan 00000000000000000500.txnindex: it has no .log file: removed when the log is next opened for writing",
+		"note foreign_name 123.log: not a file that belongs to a log: ignored",
+		"note foreign_name 99999999999999999999.log: not a file that belongs to a log: ignored",
+		"note foreign_name foo.log: not a file that belongs to a log: ignored",
 		"note leftover leader-epoch-checkpoint.tmp: removed when the log is next opened for writing",
 	}, specimen.Lines(r))
 }
@@ -581,7 +581,7 @@ func TestVerifyFindsSegmentsThatOverlap(t *testing.T) {
 	i := slices.Index(specimen.KindsOf(r), "segment_overlap")
 	require.GreaterOrEqual(t, i, 0)
 	require.Contains(t, specimen.Lines(r)[i], "damage segment_overlap "+layout.LogName(0))
-	require.Contains(t, specimen.Lines(r)[i], "ends at offset 7, and the next one begins at 6")
+	require.Contains(t, specimen.Lines(r)[i], "ends at offset 7, but the next one begins at 6")
 }
 
 // K072
@@ -723,7 +723,7 @@ func TestVerifyRefusesWhatIsNoLog(t *testing.T) {
 	require.ErrorIs(t, err, seglog.ErrNotALog)
 	_, err = seglog.Verify(t.Context(), testkit.Kafka("4.3.1"), seglog.VerifyOptions{})
 	require.ErrorIs(t, err, seglog.ErrNotALog)
-	require.ErrorContains(t, err, "it holds directories of logs, such as ")
+	require.ErrorContains(t, err, "it holds partition directories, such as ")
 	require.NoError(t, os.WriteFile(filepath.Join(dir, specimen.FirstIndex), nil, 0o644))
 	_, err = seglog.Verify(t.Context(), dir, seglog.VerifyOptions{})
 	require.ErrorIs(t, err, seglog.ErrNotALog)

@@ -90,7 +90,7 @@ func parseManifest(data []byte) (m Manifest, err error) {
 	case err != nil:
 		return m, err
 	case m.Version != version:
-		return m, fmt.Errorf("version %d, and this seglog reads version %d", m.Version, version)
+		return m, fmt.Errorf("version %d, but this seglog reads version %d", m.Version, version)
 	case m.SHA256 != m.hash():
 		return m, errors.New("the checksum does not match")
 	}

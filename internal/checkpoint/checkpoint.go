@@ -39,7 +39,7 @@ var (
 
 	// ErrInvalid means that a value cannot be written, because reading it back
 	// would fail. Nothing has been written.
-	ErrInvalid = errors.New("value does not fit its file")
+	ErrInvalid = errors.New("value cannot be stored in this file format")
 )
 
 // A CorruptError says what is wrong with a file. It matches ErrCorrupt.

@@ -199,4 +199,4 @@ func nothingAt(f vfs.File, position int64) bool {
 }
 
 // StrandedCause explains Replayed.Stranded to users.
-const StrandedCause = "an earlier append is missing, so the log ends there; either they were never acknowledged, or the journal is damaged"
+const StrandedCause = "an earlier append is missing, so the log ends before them; either they were never acknowledged, or the journal is damaged"

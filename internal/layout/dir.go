@@ -42,15 +42,15 @@ type Rule string
 // The rules for topics and for the directories of partitions.
 const (
 	RuleTopicEmpty      Rule = "the topic is empty"
-	RuleTopicDots       Rule = "a topic is not called . or .."
+	RuleTopicDots       Rule = "a topic cannot be named . or .."
 	RuleTopicLength     Rule = "a topic has at most 249 characters"
 	RuleTopicCharacters Rule = "a topic has only ASCII letters, digits, dots, underscores and dashes"
-	RuleTopicCase       Rule = "another topic differs only in case, and this file system cannot tell them apart"
-	RuleTopicDevice     Rule = "Windows keeps this name for a device"
-	RuleDash            Rule = "a dash parts topic and partition"
+	RuleTopicCase       Rule = "another topic differs only in case, and this file system is case-insensitive"
+	RuleTopicDevice     Rule = "Windows reserves this name for a device"
+	RuleDash            Rule = "a dash must separate topic and partition"
 	RulePartition       Rule = "a partition is a plain decimal number from 0 to 2147483647"
-	RuleMark            Rule = "a marked directory is called topic-partition.id-mark"
-	RuleID              Rule = "the id of a marked directory has 32 hexadecimal digits, a live one has none"
+	RuleMark            Rule = "a deleted, future or stray directory is named topic-partition.id-suffix"
+	RuleID              Rule = "a deleted, future or stray directory has an id of 32 hexadecimal digits; a live one has none"
 	RuleState           Rule = "a directory is live, deleted, future or stray"
 	RuleLength          Rule = "a name has at most 255 characters"
 )

@@ -128,7 +128,7 @@ func (q *Queue) beginLocked() (err error) {
 		return q.closed
 	}
 	if q.lost != nil { // later records would hide the hole
-		return fmt.Errorf("%w; call Flush to go on", q.lost)
+		return fmt.Errorf("%w; call Flush to continue", q.lost)
 	}
 	if q.settings, err = q.Log.Settings(); err != nil {
 		return err

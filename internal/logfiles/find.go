@@ -41,7 +41,7 @@ func (d *Dir) Find(known []int64, despiteDamage bool) (Found, error) {
 			v, err = Verdict{keep: files.Live, Remove: append(v.Remove, v.rename...)}, nil
 		}
 		if err != nil {
-			err = fmt.Errorf("judge leftovers: %w", err)
+			err = fmt.Errorf("check files left by a crash: %w", err)
 		} else {
 			found.Segments, found.Leftovers = v.Segments(), v.Remove
 			err = d.describe(&found.Segments)

@@ -292,7 +292,7 @@ func (d *Dir) findMissing(dir *Segments) (lost []layout.File, err error) {
 			continue
 		}
 		if err != nil {
-			return nil, fmt.Errorf("judge leftovers: %w", err)
+			return nil, fmt.Errorf("check files left by a crash: %w", err)
 		}
 		if f.Base < end {
 			continue // compaction merged it into the previous segment
@@ -365,7 +365,7 @@ func (d *Dir) Plan() (Verdict, error) {
 	}
 	v, err := decide(found, d.covered)
 	if err != nil {
-		return Verdict{}, fmt.Errorf("judge leftovers: %w", err)
+		return Verdict{}, fmt.Errorf("check files left by a crash: %w", err)
 	}
 	return v, nil
 }

@@ -72,7 +72,7 @@ func (d *Dir) IsFile(e fs.DirEntry) bool {
 func NotALog(entries []fs.DirEntry) error {
 	for _, e := range entries {
 		if _, err := layout.ParseDir(e.Name()); e.IsDir() && err == nil && !layout.ReservedDir(e.Name()) {
-			return fmt.Errorf("%w: it holds directories of logs, such as %s", fault.ErrNotALog, e.Name())
+			return fmt.Errorf("%w: it holds partition directories, such as %s", fault.ErrNotALog, e.Name())
 		}
 		if f, ok := layout.ParseFile(e.Name()); ok && f.Kind.Segment() {
 			return fmt.Errorf("%w: it holds %s and no .log file", fault.ErrNotALog, f.Name)

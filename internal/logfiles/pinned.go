@@ -34,7 +34,7 @@ type pin struct {
 	files map[layout.Kind]vfs.File // nil if they are not held
 }
 
-var errNotHeld = errors.New("a writer has replaced it, and the process may not open enough files to hold all segments: try again, or raise the limit")
+var errNotHeld = errors.New("a writer replaced the segment, and the limit of open files is too low to keep all segments open: try again, or raise the limit")
 
 // Pin finds the segments in the directory path, and holds those with offsets in [from, to). It
 // takes at most half of the descriptors of the process. If a segment that is not held is replaced,

@@ -26,7 +26,7 @@ func (t *Table) memory() []byte {
 func (t *Table) readCopy() error {
 	length := t.Len() * t.layout.EntrySize
 	if length > maxCopy {
-		return t.corrupt(-1, fmt.Sprintf("length %d is more than an index can have", length))
+		return t.corrupt(-1, fmt.Sprintf("length %d exceeds the maximum size of an index", length))
 	}
 	entries := make([]byte, max(length, leastCopy))
 	n, err := vfs.ReadFull(t.file, entries[:length], 0)

@@ -29,7 +29,7 @@ func (e *FaultError) Error() string {
 func (e *FaultError) Unwrap() error { return ErrFault }
 
 // The operating system raises the same signal for both causes.
-const faultReason = "the file was cut short or its disk failed"
+const faultReason = "the file was truncated or its disk failed"
 
 // memoryFault is the runtime's panic value for a fault at a non-nil address when
 // debug.SetPanicOnFault is set. Without that setting, the fault kills the process.

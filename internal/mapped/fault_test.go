@@ -50,8 +50,8 @@ func TestFaultsNameFileAndPosition(t *testing.T) {
 	table, path := filled(t, 3, Options{})
 	err := table.Read(func(View) { panic(fakeFault{}) })
 	require.Equal(t, &FaultError{File: path, Position: -1, Reason: faultReason}, err)
-	require.EqualError(t, err, path+": mapped memory fault: the file was cut short or its disk failed")
+	require.EqualError(t, err, path+": mapped memory fault: the file was truncated or its disk failed")
 
 	require.EqualError(t, &FaultError{File: "0.index", Position: 8192, Reason: faultReason},
-		"0.index: position 8192: mapped memory fault: the file was cut short or its disk failed")
+		"0.index: position 8192: mapped memory fault: the file was truncated or its disk failed")
 }

@@ -158,7 +158,7 @@ func (t *Table) findEnd() error {
 	}
 	t.length, t.mappable = info.Size(), vfs.ShouldMap(info)
 	if t.length > math.MaxInt32 {
-		return t.corrupt(-1, fmt.Sprintf("length %d is more than an index can have", t.length))
+		return t.corrupt(-1, fmt.Sprintf("length %d exceeds the maximum size of an index", t.length))
 	}
 	t.partial = int(t.length) % t.layout.EntrySize
 	slots := int(t.length) / t.layout.EntrySize

@@ -234,7 +234,7 @@ func (t *Table) probe() error {
 		}
 	})
 	if gone {
-		return t.fail(int64((v.Len-1)*v.size), "the last entry is gone: the file was cut short or is damaged")
+		return t.fail(int64((v.Len-1)*v.size), "the last entry is gone: the file was truncated or is damaged")
 	}
 	return err
 }

@@ -46,7 +46,7 @@ func (e *Error) Error() string {
 	case ErrInvalidProducerEpoch:
 		return fmt.Sprintf("%s: want %d or above", what, e.Expected)
 	case ErrInvalidTxnState:
-		return fmt.Sprintf("%s, from offset %d on, and the batch is not part of it", what, e.Expected)
+		return fmt.Sprintf("%s since offset %d, and the batch is not part of it", what, e.Expected)
 	case ErrCoordinatorFenced:
 		return fmt.Sprintf("%s: coordinator epoch %d, want %d or above", what, e.Got, e.Expected)
 	case ErrTooManyProducers:

@@ -50,7 +50,7 @@ type Image struct {
 	unwritten []*Snapshot
 }
 
-var errImage = errors.New("damaged image of producers")
+var errImage = errors.New("saved producer state is damaged")
 
 // ParseImage reads what AppendImage wrote.
 func ParseImage(data []byte) (*Image, error) {

@@ -125,7 +125,7 @@ func plausible(entries []Entry, offset int64) *CorruptError {
 		case e.HasBatch() && (e.OffsetDelta < 0 || int64(e.OffsetDelta) > e.LastOffset):
 			return &CorruptError{Position: at + 22, Rule: fmt.Sprintf("offset delta %d, last offset %d", e.OffsetDelta, e.LastOffset)}
 		case e.CurrentTxnFirstOffset >= offset:
-			return &CorruptError{Position: at + 38, Rule: fmt.Sprintf("a transaction from offset %d on in a snapshot at %d", e.CurrentTxnFirstOffset, offset)}
+			return &CorruptError{Position: at + 38, Rule: fmt.Sprintf("a transaction starts at offset %d in a snapshot at %d", e.CurrentTxnFirstOffset, offset)}
 		}
 	}
 	return nil

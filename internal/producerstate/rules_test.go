@@ -724,13 +724,13 @@ func TestDamagedSnapshotIsRemovedAndTheOneBeforeUsed_K046(t *testing.T) { // row
 		rule string
 	}{
 		{"empty", nil, "0 bytes, the header has 10"},
-		{"half", snapshot(plain)[:28], "1 entries do not make 28 bytes"},
+		{"half", snapshot(plain)[:28], "1 entries do not match a size of 28 bytes"},
 		{"zeros", make([]byte, 56), "version 0, want 1"},
 		{"negative producer", snapshot(negative), "producer id -1 is negative"},
 		{"a producer twice", snapshot(plain, plain), "producer 1 has two entries"},
 		{"a batch behind it", snapshot(beyond), "last offset 2 in a snapshot at 2"},
 		{"a batch below 0", snapshot(below), "offset delta 2, last offset 1"},
-		{"a transaction behind it", snapshot(open), "a transaction from offset 2 on in a snapshot at 2"},
+		{"a transaction behind it", snapshot(open), "a transaction starts at offset 2 in a snapshot at 2"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -1013,7 +1013,7 @@ func TestErrorsSayWhatIsWrong(t *testing.T) {
 	}{
 		{&Error{ErrOutOfOrderSequence, 7, 3, 100, 12, 10}, "producer 7, epoch 3: out of order sequence number: 12, want 10", 45},
 		{&Error{ErrInvalidProducerEpoch, 7, 3, 100, 3, 4}, "producer 7, epoch 3: producer epoch is no longer valid: want 4 or above", 47},
-		{&Error{ErrInvalidTxnState, 7, 3, 100, -1, 90}, "producer 7, epoch 3: a transaction is open, from offset 90 on, and the batch is not part of it", 48},
+		{&Error{ErrInvalidTxnState, 7, 3, 100, -1, 90}, "producer 7, epoch 3: a transaction is open since offset 90, and the batch is not part of it", 48},
 		{&Error{ErrCoordinatorFenced, 7, 3, 100, 1, 2}, "producer 7, epoch 3: transaction coordinator is fenced: coordinator epoch 1, want 2 or above", 52},
 		{&Error{ErrInvalidRecord, 7, 3, 100, -1, -1}, "producer 7, epoch 3: clients may not write such a batch", 87},
 		{&Error{Reason: errors.New("else")}, "producer 0, epoch 0: else", -1},

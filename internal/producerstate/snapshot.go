@@ -148,7 +148,7 @@ func Parse(data []byte) ([]Entry, error) {
 	}
 	count := int64(int32(binary.BigEndian.Uint32(data[countAt:])))
 	if size := int64(len(data)); count < 0 || size != headerSize+count*entrySize {
-		return nil, &CorruptError{Position: countAt, Rule: fmt.Sprintf("%d entries do not make %d bytes", count, size)}
+		return nil, &CorruptError{Position: countAt, Rule: fmt.Sprintf("%d entries do not match a size of %d bytes", count, size)}
 	}
 	if stored, computed := binary.BigEndian.Uint32(data[crcAt:]), checksum(data); stored != computed {
 		return nil, &CorruptError{Position: crcAt, Rule: fmt.Sprintf("crc mismatch (stored %08x, computed %08x)", stored, computed)}

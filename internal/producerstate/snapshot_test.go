@@ -123,16 +123,16 @@ func TestParseRefusesDamage(t *testing.T) {
 	}{
 		{"empty file", nil, 0, "0 bytes, the header has 10"},
 		{"half of the header", goldenBytes(t)[:5], 0, "5 bytes, the header has 10"},
-		{"half of the file", goldenBytes(t)[:28], countAt, "1 entries do not make 28 bytes"},
+		{"half of the file", goldenBytes(t)[:28], countAt, "1 entries do not match a size of 28 bytes"},
 		{"zeros", make([]byte, 56), 0, "version 0, want 1"},
 		{"version 9", otherVersion(9), 0, "version 9, want 1"},
 		{"negative version", otherVersion(0xffff), 0, "version -1, want 1"},
 		{"one bit flipped", flipped, crcAt, "crc mismatch (stored 5b83e057, computed 762d6458)"},
-		{"a million entries announced", claims(1_000_000), countAt, "1000000 entries do not make 56 bytes"},
-		{"the most entries announced", claims(math.MaxInt32), countAt, "2147483647 entries do not make 56 bytes"},
-		{"negative number of entries", claims(math.MaxUint32), countAt, "-1 entries do not make 56 bytes"},
-		{"fewer entries than there are", claims(0), countAt, "0 entries do not make 56 bytes"},
-		{"bytes behind the last entry", sealed(append(goldenBytes(t), 0)), countAt, "1 entries do not make 57 bytes"},
+		{"a million entries announced", claims(1_000_000), countAt, "1000000 entries do not match a size of 56 bytes"},
+		{"the most entries announced", claims(math.MaxInt32), countAt, "2147483647 entries do not match a size of 56 bytes"},
+		{"negative number of entries", claims(math.MaxUint32), countAt, "-1 entries do not match a size of 56 bytes"},
+		{"fewer entries than there are", claims(0), countAt, "0 entries do not match a size of 56 bytes"},
+		{"bytes behind the last entry", sealed(append(goldenBytes(t), 0)), countAt, "1 entries do not match a size of 57 bytes"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

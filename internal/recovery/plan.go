@@ -173,7 +173,7 @@ func (l *Log) refuseCut(s *segment.Segment, r segment.Recovery, later []*segment
 			Err: fmt.Errorf("offsets up to %d are missing", later[0].Base()-1),
 		}
 	}
-	return fmt.Errorf("good batches behind damage would be cut off: %w", r.Reason)
+	return fmt.Errorf("recovery would truncate valid batches after the damage: %w", r.Reason)
 }
 
 // reaches rejects a log that ends with s below its durable end, which means that a segment is

@@ -20,7 +20,7 @@ func (w *Rewriter) resetFirstDirty(start int64) error {
 		return err
 	}
 	if !w.log.Settings().Deletes {
-		w.log.Logger().Warn("first dirty offset is outside of the log, it is reset", "was", w.files.StateNow().FirstDirty, "start", start)
+		w.log.Logger().Warn("resetting the first dirty offset, which is outside the log", "was", w.files.StateNow().FirstDirty, "start", start)
 	}
 	return w.files.ChangeState(func(st *checkpoint.State) { st.FirstDirty = start })
 }

@@ -35,7 +35,7 @@ func (w *Rewriter) LockToCut(offset int64, lock func() (unlock func(), err error
 			defer func() { <-w.turn }()
 		}
 		if err := w.split(offset); err != nil && !errors.Is(err, ErrAborted) && !errors.Is(err, segment.ErrRetired) {
-			return nil, fmt.Errorf("split the batch that holds it: %w", err)
+			return nil, fmt.Errorf("split the batch at that offset: %w", err)
 		}
 	}
 }
@@ -55,7 +55,7 @@ func (w *Rewriter) split(offset int64) error {
 		return ErrAborted
 	}
 	if err := w.flushBelow(next.Base()); err != nil {
-		return fmt.Errorf("flush its segment: %w", err)
+		return fmt.Errorf("flush the segment of that batch: %w", err)
 	}
 	r, err := w.newRound(v, offset, next.Base())
 	if err != nil {
@@ -79,7 +79,7 @@ func (w *Rewriter) flushBelow(offset int64) error {
 		return err
 	}
 	// FlushSealed ignores errors writing the state file, so write it again to get the error.
-	return cmp.Or(w.files.ChangeState(func(*checkpoint.State) {}), errors.New("the recovery point stays below it"))
+	return cmp.Or(w.files.ChangeState(func(*checkpoint.State) {}), errors.New("the recovery point did not advance past the segment"))
 }
 
 // Truncated lowers the Joined and Packed offsets to end. If that fails, the only effect is that

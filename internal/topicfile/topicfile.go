@@ -59,7 +59,7 @@ func Read(fsys vfs.FS, dir string, broker *brokermeta.Metadata) (map[string]Topi
 	}
 	var f file
 	if err := json.Unmarshal(bytes.TrimPrefix(b, []byte("\ufeff")), &f); err != nil {
-		return nil, fmt.Errorf("%s is damaged: %w; correct it, since it says which topics to keep", path, err)
+		return nil, fmt.Errorf("%s is damaged: %w; repair the file, because it determines which topics are retained", path, err)
 	}
 	if f.Version != version || f.Topics == nil {
 		return nil, fmt.Errorf("%s has version %d and %d topics, want version %d with a list of topics", path, f.Version, len(f.Topics), version)

@@ -39,7 +39,7 @@ func (r *Reader) Fail(field, detail string) {
 // Take returns the next n bytes, which are those of b.
 func (r *Reader) Take(field string, n int) []byte {
 	if r.Err == nil && (n < 0 || n > len(r.b)-r.at) {
-		r.Fail(field, fmt.Sprintf("%d bytes are wanted, %d are left", n, len(r.b)-r.at))
+		r.Fail(field, fmt.Sprintf("need %d bytes, %d are left", n, len(r.b)-r.at))
 	}
 	if r.Err != nil {
 		return nil

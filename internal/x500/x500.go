@@ -34,7 +34,7 @@ func Name(der []byte) (string, error) {
 		return "", err
 	}
 	if len(rest) > 0 {
-		return "", errors.New("bytes follow the name")
+		return "", errors.New("trailing bytes after the name")
 	}
 	var parts []string
 	for _, rdn := range slices.Backward(rdns) {

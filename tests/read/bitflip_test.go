@@ -386,7 +386,7 @@ func TestALogThatEndsElsewhereThanWhenItWasClosedIsRefused(t *testing.T) {
 	for range 2 {
 		_, err := f.tryOpen(f.disk, false)
 		require.ErrorIs(t, err, seglog.ErrCorrupt)
-		require.ErrorContains(t, err, "ends at offset 9, and was closed at 8")
+		require.ErrorContains(t, err, "ends at offset 9, but ended at 8 when it was closed")
 	}
 	found := damageOf(t, f.disk)
 	require.Len(t, found, 1)

@@ -228,7 +228,7 @@ func TestOneRecordInTheFutureHoldsItsSegmentAndAllBehindIt(t *testing.T) {
 		require.Equal(t, []int64{100, 200}, testkit.Bases(t, l))
 		require.Equal(t, &seglog.TimestampOffset{Timestamp: future, Offset: 150}, gone.HeldBy)
 	}
-	require.Equal(t, 1, strings.Count(told.String(), "held by a time in the future"), "%s", &told)
+	require.Equal(t, 1, strings.Count(told.String(), "a timestamp in the future"), "%s", &told)
 	require.Contains(t, told.String(), "offset=150")
 
 	// With the cap the files count, which are new, and then old.

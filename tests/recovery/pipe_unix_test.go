@@ -24,7 +24,7 @@ func TestAPipeInPlaceOfAFileIsNamed(t *testing.T) {
 		require.NoError(t, err)
 		named := false
 		for _, p := range r.Problems {
-			named = named || p.File == name && p.Severity == seglog.Warning && p.Detail == "not a regular file: left alone"
+			named = named || p.File == name && p.Severity == seglog.Warning && p.Detail == "not a regular file: ignored"
 		}
 		require.True(t, named, "%v", r.Problems)
 

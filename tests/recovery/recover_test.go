@@ -1029,7 +1029,7 @@ func TestRecoveryTellsABatchThatWasMovedUp(t *testing.T) {
 	require.Equal(t, testkit.Span(0, 4), testkit.OffsetsOf(testkit.ReadAll(t, l, 0)))
 	cut := testkit.Stats(t, l).Recovery.Cut
 	require.Len(t, cut, 1)
-	require.ErrorContains(t, cut[0].Reason, "base offset 69, and the next batch begins at 6")
+	require.ErrorContains(t, cut[0].Reason, "base offset 69, but the next batch begins at 6")
 	require.Len(t, testkit.Stats(t, l).Recovery.SetAside, 1, "the ones behind are good, and kept")
 }
 

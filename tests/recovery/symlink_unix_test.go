@@ -141,6 +141,6 @@ func TestNoCopyIsMadeInALogThatIsNamedByALink(t *testing.T) {
 	linkTo(t, real, link)
 	for _, source := range []string{link, real} {
 		_, err := seglog.Recover(t.Context(), source, filepath.Join(link, "new-0"), seglog.RecoverOptions{})
-		require.ErrorContains(t, err, "is in the directory that is to be recovered")
+		require.ErrorContains(t, err, "is inside the directory being recovered")
 	}
 }

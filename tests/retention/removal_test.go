@@ -235,7 +235,7 @@ func TestARemovalThatFailsBehindTheCallerIsReported(t *testing.T) {
 			disk.Fail(logtest.Calls{Kind: kind, Name: name}, syscall.EIO)
 			g.Open()
 			text := <-told
-			require.Contains(t, text, "files of removed segments are still there")
+			require.Contains(t, text, "cannot delete the files of removed segments")
 			require.Contains(t, text, syscall.EIO.Error())
 			require.Equal(t, seglog.Offsets{Start: 20, Durable: 50, End: 50}, l.Offsets())
 			require.Nil(t, testkit.Stats(t, l).Failed)

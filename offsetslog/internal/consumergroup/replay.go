@@ -17,7 +17,7 @@ func (g *Group) Replay(record Record, fault wire.Fault) error {
 	}
 	r := newReader(record.Value, fault)
 	if r.Int16("version") != 0 {
-		r.Fail("version", "only 0 is known")
+		r.Fail("version", "only 0 is supported")
 	}
 	switch record.KeyType {
 	case groupKey:
