@@ -221,6 +221,9 @@ func (l *Log) writeAgainLocked() error {
 	for len(l.append.unwritten) > 0 {
 		u := l.append.unwritten[0]
 		err := u.segment.WriteAgain(u.from)
+		if errors.Is(err, ErrCorrupt) { // the page cache has lost the bytes, so no retry can help
+			return l.failLocked(err)
+		}
 		if err != nil && !errors.Is(err, segment.ErrRetired) && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("write again what the disk may not have: %w", err)
 		}

@@ -261,9 +261,8 @@ func (s *Segment) rewrite(f vfs.File, from, end int64) error {
 	return s.CutShort(w.Err())
 }
 
-// WriteAgain is like Rewrite up to the current end of the segment, but does not validate the
-// batches. It also performs the resize that Recover skipped on a full disk. The caller must prevent
-// concurrent appends.
+// WriteAgain is Rewrite up to the current end of the segment. It also performs the resize that
+// Recover skipped on a full disk. The caller must prevent concurrent appends.
 func (s *Segment) WriteAgain(from int64) error {
 	if err := s.Acquire(); err != nil {
 		return err
@@ -278,7 +277,11 @@ func (s *Segment) WriteAgain(from int64) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(WriteAgain(f, from, s.size.Load()), f.Close())
+	end := s.size.Load()
+	if err = resize(f, end); err == nil && from < end {
+		err = s.rewrite(f, from, end)
+	}
+	return errors.Join(err, f.Close())
 }
 
 // openLogLocked opens only the log file and records its size.
@@ -316,7 +319,8 @@ func (s *Segment) openForRecoveryLocked(from *Mark) error {
 }
 
 // WriteAgain sets the size of the log file f again to end, its current size, and rewrites the bytes
-// [from, end) in place without validating them, so that the next fsync covers both. See Rewrite.
+// [from, end) in place, so that the next fsync covers both. It does not validate the bytes: it
+// serves package repair, which syncs a damaged file before it repairs it. See Rewrite.
 func WriteAgain(f vfs.File, from, end int64) error {
 	if err := resize(f, end); err != nil {
 		return err

@@ -2,6 +2,7 @@ package recovery_test
 
 import (
 	"context"
+	"os"
 	"path/filepath"
 	"sync"
 	"syscall"
@@ -306,4 +307,35 @@ func afterAKill(t *testing.T, opts seglog.Options, workload func(d *testkit.Driv
 	require.NoError(t, d.Model.Check(t.Context(), d.Log))
 	require.NoError(t, d.Log.Close())
 	d.Disk.OnOp(nil)
+}
+
+// While the rewrite of a tail waits for free space, the kernel may evict its pages and return what
+// the disk holds. The retry must not report that as durable.
+func TestARetriedRewriteValidatesTheTail(t *testing.T) {
+	dir := killedLog(t)
+	fsys := faultfs.New(vfs.OS)
+	fsys.Fail(faultfs.Op(faultfs.Write).Name("*.log"), syscall.ENOSPC)
+	o := neverSynced
+	o.FS = fsys
+	l := testkit.OpenLog(t, dir, o)
+	require.ErrorIs(t, l.Sync(), seglog.ErrNoSpace)
+
+	size, err := l.Size()
+	require.NoError(t, err)
+	f, err := os.OpenFile(filepath.Join(dir, "00000000000000000000.log"), os.O_RDWR, 0)
+	require.NoError(t, err)
+	_, err = f.WriteAt(make([]byte, 10), size-10)
+	require.NoError(t, err)
+	require.NoError(t, f.Close())
+
+	fsys.Clear()
+	err = l.Sync()
+	require.ErrorIs(t, err, seglog.ErrCorrupt)
+	require.ErrorIs(t, err, seglog.ErrFailed)
+	require.Equal(t, seglog.Offsets{Durable: 10, End: 20}, l.Offsets())
+	require.ErrorIs(t, l.Close(), seglog.ErrFailed)
+
+	l = testkit.OpenLog(t, dir, neverSynced)
+	require.NoError(t, l.Sync())
+	require.Equal(t, seglog.Offsets{Durable: 19, End: 19}, l.Offsets())
 }
