@@ -24,6 +24,7 @@ var floors = map[string][]string{
 	"internal/vfs":           {},
 	"internal/layout":        {},
 	"internal/wire":          {},
+	"internal/version":       {},
 	"internal/x500":          {},
 	"internal/deletions":     {"internal/vfs"},
 	"internal/prefetch":      {},
