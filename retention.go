@@ -11,6 +11,7 @@ import (
 
 	"github.com/seglog/seglog/internal/retention"
 	"github.com/seglog/seglog/internal/rewrite"
+	"github.com/seglog/seglog/internal/segmentset"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/segment"
 )
@@ -76,9 +77,13 @@ func (l *Log) removeUnreadable() bool {
 	l.maintain.Lock()
 	err := l.mayMaintain()
 	if err == nil {
-		removed, err = l.removeLeading(context.Background(), func(_, next *segment.Segment) (bool, error) {
+		err = l.finishRemoval()
+	}
+	if err == nil {
+		removed, err = l.detachLeading(context.Background(), func(_, next *segment.Segment) (bool, error) {
 			return l.upperOf(next) <= l.logStart(), nil
 		})
+		err = errors.Join(err, l.finishRemoval())
 	}
 	l.maintain.Unlock()
 	removed.Start = l.logStart()
@@ -99,9 +104,7 @@ func (l *Log) deleteBefore(offset int64) (removed RetentionResult, err error) {
 		return removed, &OffsetError{Offset: offset, Start: at.Start, End: at.End}
 	}
 	if offset <= l.logStart() { // still remove segments that a crash has left below the start
-		removed, err = l.removeLeading(context.Background(), l.belowStart)
-		removed.Start = l.logStart()
-		return removed, err
+		return l.retain(context.Background(), retention.Unlimited)
 	}
 	l.abortCompaction(rewrite.ErrRemoved)
 	wait := l.removalIsUrgent()
@@ -164,8 +167,7 @@ func (l *Log) ApplyRetention(ctx context.Context) (RetentionResult, error) {
 // applyLimits implements ApplyRetention. The default RetentionTime of 7 days applies only if
 // defaultTime is set.
 func (l *Log) applyLimits(ctx context.Context, defaultTime bool) (RetentionResult, error) {
-	var res RetentionResult
-	err := l.applyRetention(ctx, defaultTime, &res)
+	res, err := l.applyRetention(ctx, defaultTime)
 	res.Start = l.logStart()
 	l.notifyRemoved(res)
 	if err != nil {
@@ -174,116 +176,124 @@ func (l *Log) applyLimits(ctx context.Context, defaultTime bool) (RetentionResul
 	return res, nil
 }
 
-// applyRetention applies the three rules in Kafka's order (UnifiedLog.deleteOldSegments): log
-// start, size, time. Time comes last because the other rules may remove a segment that precedes
-// expired ones. That way a second run finds nothing more to remove.
-func (l *Log) applyRetention(ctx context.Context, defaultTime bool, res *RetentionResult) error {
+func (l *Log) applyRetention(ctx context.Context, defaultTime bool) (RetentionResult, error) {
 	l.maintain.Lock()
 	defer l.maintain.Unlock()
 	if err := l.mayMaintain(); err != nil {
-		return err
-	}
-	if err := l.retain(ctx, l.belowStart, res); err != nil {
-		return err
+		return RetentionResult{}, err
 	}
 	o := l.settings()
-	if !o.CleanupPolicy.Deletes() {
-		return nil
+	policy := o.retentionPolicy()
+	if o.retentionUnset && !defaultTime {
+		policy.Time = Forever
 	}
-	if err := l.retainBytes(ctx, o.RetentionBytes, res); err != nil {
-		return err
-	}
-	if o.RetentionTime < 0 || o.retentionUnset && !defaultTime {
-		return nil
-	}
-	age := l.olderThan(o.RetentionTime)
-	err := l.retainUnlessHeld(ctx, age.Expired, res)
-	res.HeldBy = age.HeldBy
+	res, err := l.retain(ctx, policy)
 	l.notifyHeld(res.HeldBy)
-	return err
+	return res, err
+}
+
+// retentionPolicy returns the limits that apply under the CleanupPolicy.
+func (o *Options) retentionPolicy() retention.Policy {
+	if !o.CleanupPolicy.Deletes() {
+		return retention.Unlimited
+	}
+	return retention.Policy{Bytes: o.RetentionBytes, Time: o.RetentionTime, CapsTime: o.RetentionCapsTime}
 }
 
 // nearsRetentionTime reports whether ApplyRetention is about to remove a segment by its age.
 func (l *Log) nearsRetentionTime() bool {
 	l.maintain.Lock()
 	defer l.maintain.Unlock()
-	o := l.settings()
-	isOld := l.olderThan(o.RetentionTime - time.Minute).Expired
-	for s := range l.set().From(l.logStart()) {
-		if old, _ := isOld(s, nil); old && s.End() != 0 { // ApplyRetention reports the error
-			return true
-		}
-		if o.RetentionBytes < 0 { // then this segment stays, and all after it
-			break
-		}
+	facts := l.retentionFacts(l.set())
+	facts.Holds, facts.Replicated = nil, false // either may stop protecting a segment at any moment
+	soon := time.Now().Add(time.Minute).UnixMilli()
+	plan, _ := facts.Plan(context.Background(), l.settings().retentionPolicy(), soon) // ApplyRetention reports the error
+	return plan.Reason == retention.ByTime
+}
+
+// retentionFacts describes set to the planner. The caller holds maintain while it uses the result.
+func (l *Log) retentionFacts(set *segmentset.Set) retention.Log {
+	return retention.Log{
+		Start: l.logStart(), Replicated: l.opts.Replicated, HighWatermark: l.HighWatermark(), Holds: &l.holds,
+		Segments: func(yield func(retention.Segment, error) bool) {
+			for s := range set.Ascending() {
+				size, err := s.Size()
+				if !yield(retention.Segment{Base: s.Base(), Next: l.upperOf(set.After(s.Base())), Size: size, Active: s == set.Active}, err) {
+					return
+				}
+			}
+		},
+		Newest:  func(s retention.Segment) (TimestampOffset, error) { return l.newestOf(set.Floor(s.Base)) },
+		ModTime: func(s retention.Segment) (int64, error) { return set.Floor(s.Base).ModTime() },
 	}
-	return false
 }
 
-// olderThan returns the rule for time-based retention. The caller holds maintain while it uses the
-// rule.
-func (l *Log) olderThan(limit time.Duration) *retention.Age {
-	return &retention.Age{Now: time.Now().UnixMilli(), Limit: limit, CapsTime: l.settings().RetentionCapsTime, Acquire: l.acquireHere}
-}
-
-func (l *Log) retain(ctx context.Context, decide retention.Rule, res *RetentionResult) error {
-	removed, err := l.removeLeading(ctx, decide)
-	res.Segments += removed.Segments
-	res.Bytes += removed.Bytes
-	return err
-}
-
-func (l *Log) retainUnlessHeld(ctx context.Context, decide retention.Rule, res *RetentionResult) error {
-	total, err := l.size()
-	if err != nil {
-		return err
+// newestOf returns the largest timestamp of s. It opens the segment only if that is not cached.
+func (l *Log) newestOf(s *segment.Segment) (TimestampOffset, error) {
+	if newest, known := s.KnownNewest(); known {
+		return newest, nil
 	}
-	before := l.set().First()
-	err = l.retain(ctx, l.holds.Restrict(decide, total, l.upperOf), res)
-	if first := l.set().First(); first != before {
-		l.holds.Lose(first.Base())
+	if err := l.acquireHere(s); err != nil {
+		return TimestampOffset{}, err
 	}
-	return err
+	defer s.Release()
+	return s.LargestTimestamp(new(segment.Scanner))
 }
 
-// belowStart is the first of Kafka's three reasons to remove a segment.
-func (l *Log) belowStart(_, next *segment.Segment) (bool, error) {
-	return next != nil && next.Base() <= l.logStart(), nil
-}
-
-// removeLeading removes segments from the oldest on while decide says so, and returns
-// when they are off the disk. maintain is held.
-func (l *Log) removeLeading(ctx context.Context, decide retention.Rule) (RetentionResult, error) {
+// retain removes the segments that the policy selects, and returns when they are off the disk.
+// maintain is held.
+func (l *Log) retain(ctx context.Context, policy retention.Policy) (RetentionResult, error) {
 	if err := l.finishRemoval(); err != nil {
-		return RetentionResult{}, err
+		return RetentionResult{Start: l.logStart()}, err
 	}
-	res, err := l.detachLeading(ctx, decide)
-	return res, errors.Join(err, l.finishRemoval())
+	set := l.set()
+	plan, planErr := l.retentionFacts(set).Plan(ctx, policy, time.Now().UnixMilli())
+	res, err := l.detach(set, plan.Segments)
+	if res.Segments > 0 && plan.Reason != retention.BelowStart {
+		l.holds.Lose(l.set().First().Base())
+	}
+	res.Start, res.HeldBy = l.logStart(), plan.HeldBy
+	removeErr := l.finishRemoval()
+	if vfs.IsNoSpace(err) && res.Segments > 0 && removeErr == nil {
+		// Removing the active segment takes a roll, which may fit now that the others are gone.
+		more, err := l.retain(ctx, policy)
+		more.Segments, more.Bytes = more.Segments+res.Segments, more.Bytes+res.Bytes
+		return more, err
+	}
+	return res, errors.Join(planErr, err, removeErr)
 }
 
-// detachLeading takes segments out of the log, from the oldest on while decide says so,
-// and leaves their files to finishRemoval. maintain is held.
-func (l *Log) detachLeading(ctx context.Context, decide retention.Rule) (RetentionResult, error) {
-	gone, sizes, err := retention.Choose(ctx, l.set(), func(s, next *segment.Segment) (bool, error) {
-		if l.opts.Replicated && l.upperOf(next) > l.HighWatermark() {
-			return false, nil // other replicas may still need its records
-		}
-		return decide(s, next)
+// detachLeading takes segments out of the log, from the oldest on while decide says so, and leaves
+// their files to finishRemoval. next is nil for the active segment. maintain is held.
+func (l *Log) detachLeading(ctx context.Context, decide func(s, next *segment.Segment) (bool, error)) (RetentionResult, error) {
+	set := l.set()
+	chosen, chooseErr := l.retentionFacts(set).Choose(ctx, func(s retention.Segment) (bool, error) {
+		return decide(set.Floor(s.Base), set.After(s.Base))
 	})
-	var res RetentionResult
-	if len(gone) > 0 {
-		l.abortCompaction(rewrite.ErrRemoved)
-		res.Segments, err = l.detachOldest(gone, sizes[len(sizes)-1])
+	res, err := l.detach(set, chosen)
+	return res, errors.Join(chooseErr, err)
+}
+
+// detach takes the chosen segments of set out of the log. maintain is held.
+func (l *Log) detach(set *segmentset.Set, chosen []retention.Segment) (res RetentionResult, err error) {
+	if len(chosen) == 0 {
+		return res, nil
 	}
-	for _, size := range sizes[:res.Segments] {
-		res.Bytes += size
+	gone := make([]*segment.Segment, len(chosen))
+	for i, s := range chosen {
+		gone[i] = set.Floor(s.Base)
+	}
+	l.abortCompaction(rewrite.ErrRemoved)
+	res.Segments, err = l.detachOldest(gone, chosen[len(chosen)-1])
+	for _, s := range chosen[:res.Segments] {
+		res.Bytes += s.Size
 	}
 	return res, err
 }
 
 // detachOldest removes the given oldest segments from the set, and queues them for finishRemoval.
-// It returns how many it detached.
-func (l *Log) detachOldest(gone []*segment.Segment, activeSize int64) (int, error) {
+// planned describes the last of them when it was chosen. It returns how many it detached.
+func (l *Log) detachOldest(gone []*segment.Segment, planned retention.Segment) (int, error) {
 	// An earlier removal needs its snapshot, and secureProducers would drop that.
 	if earlier, _, owed := l.queuedForRemoval(); owed && len(earlier) > 0 {
 		_ = l.finishRemoval() // what fails stays queued, and the next removal reports it
@@ -293,7 +303,7 @@ func (l *Log) detachOldest(gone []*segment.Segment, activeSize int64) (int, erro
 	if stays := l.set().After(gone[len(gone)-1].Base()); stays != nil {
 		l.warnOfSnapshot(l.secureProducers(stays.Base()))
 	}
-	n, err := l.publishWithout(gone, activeSize)
+	n, err := l.publishWithout(gone, planned)
 	if n > 0 {
 		l.raiseStart(l.logStart())
 	}
@@ -302,7 +312,7 @@ func (l *Log) detachOldest(gone []*segment.Segment, activeSize int64) (int, erro
 
 // publishWithout publishes the set without the given segments, and returns how many it dropped. It
 // drops the active segment only if that has not grown since it was selected, and a roll succeeds.
-func (l *Log) publishWithout(gone []*segment.Segment, activeSize int64) (int, error) {
+func (l *Log) publishWithout(gone []*segment.Segment, planned retention.Segment) (int, error) {
 	l.append.Lock()
 	defer l.append.Unlock()
 	if err := l.writableLocked(); err != nil {
@@ -312,7 +322,7 @@ func (l *Log) publishWithout(gone []*segment.Segment, activeSize int64) (int, er
 	var err error
 	if last := gone[n-1]; last == l.set().Active {
 		var size int64
-		if size, err = last.Size(); err == nil && size == activeSize {
+		if size, err = last.Size(); err == nil && size == planned.Size {
 			err = l.rollLocked(l.end.Load())
 			if vfs.IsNoSpace(err) && n == 1 && l.append.failed == nil && l.files.StateNow().LogStartOffset == l.end.Load() {
 				err = l.emptyAndRollLocked(last)

@@ -3,8 +3,6 @@ package seglog
 import (
 	"context"
 	"errors"
-
-	"github.com/seglog/seglog/internal/retention"
 )
 
 // retainAfterRoll applies RetentionBytes in the background, so that a burst does not fill the disk
@@ -41,21 +39,7 @@ func (l *Log) applyRetentionBytes() (res RetentionResult, err error) {
 	// delay. Any other configured delay still applies.
 	l.removal.undelayed.Store(o.FileDeleteDelay == defaultFileDeleteDelay || o.FileDeleteDelay < 0)
 	defer l.removal.undelayed.Store(false)
-	if o.CleanupPolicy.Deletes() {
-		err = l.retainBytes(context.Background(), o.RetentionBytes, &res)
-	}
-	res.Start = l.logStart()
-	return res, err
-}
-
-// retainBytes removes the oldest segments as long as limit bytes stay. maintain is held.
-func (l *Log) retainBytes(ctx context.Context, limit int64, res *RetentionResult) error {
-	if limit < 0 {
-		return nil
-	}
-	total, err := l.size()
-	if err != nil {
-		return err
-	}
-	return l.retainUnlessHeld(ctx, retention.InExcess(total-limit), res)
+	policy := o.retentionPolicy()
+	policy.Time = Forever
+	return l.retain(context.Background(), policy)
 }

@@ -6,7 +6,6 @@ import (
 	"sync"
 
 	"github.com/seglog/seglog/internal/waiting"
-	"github.com/seglog/seglog/segment"
 )
 
 // Holds are the offsets that readers of a log still need. They are safe for concurrent use.
@@ -100,23 +99,6 @@ func (h *Holds) Remedy(upper, bytes int64) string {
 		return "the log has no Hold, so call DeleteBefore"
 	}
 	return "call DeleteBefore"
-}
-
-// Restrict returns a rule that also keeps what is held. bytes is the size of the log, and upper
-// returns the offset at which the segment before next ends.
-func (h *Holds) Restrict(rule Rule, bytes int64, upper func(next *segment.Segment) int64) Rule {
-	return func(s, next *segment.Segment) (bool, error) {
-		size, err := s.Size()
-		if err != nil {
-			return false, err
-		}
-		if goes, err := rule(s, next); err != nil || !goes {
-			return false, err
-		}
-		_, kept, _ := h.keep(upper(next), bytes)
-		bytes -= size
-		return !kept, nil
-	}
 }
 
 // Lose marks the holds below the new log start as lost.

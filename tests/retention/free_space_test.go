@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -77,4 +78,22 @@ func TestReadingGoesOnAfterAFailedFullTruncation(t *testing.T) {
 		require.ErrorIs(t, l.Close(), seglog.ErrFailed)
 		require.Equal(t, int64(500), testkit.OpenLog(t, "log", opts).Offsets().Start)
 	}
+}
+
+// Removing the active segment takes a roll, for which only the removal of the others makes space.
+func TestRetentionEmptiesALogOnAFullDisk(t *testing.T) {
+	disk := logtest.NewDisk(logtest.DiskOptions{Capacity: 400_000})
+	opts := seglog.Options{FS: disk.FS(), SegmentIndexBytes: 1000, AheadBytes: -1, RetentionTime: time.Hour}
+	l := testkit.OpenLog(t, "log", opts)
+	for range 3 {
+		testkit.Roll(t, l)
+		testkit.AppendEach(t, l, seglog.Record{Timestamp: 1, Value: testkit.Noise(50_000)})
+	}
+	l = testkit.Reopen(t, l, opts)
+	for i := 0; disk.WriteFile(fmt.Sprint("other", i), make([]byte, 100)) == nil; i++ {
+	}
+	removed, err := l.ApplyRetention(t.Context())
+	require.NoError(t, err)
+	require.Equal(t, 3, removed.Segments)
+	require.Equal(t, seglog.Offsets{Start: 3, Durable: 3, End: 3}, l.Offsets())
 }
