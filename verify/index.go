@@ -1,7 +1,6 @@
 package verify
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"maps"
@@ -275,7 +274,8 @@ func newIndexCheck(s *segmentCheck) indexCheck {
 	return indexCheck{entries{
 		s: s, of: layout.OffsetIndex, kind: "index", words: "offset %d at position %d",
 		parse: func(b []byte) pair {
-			return pair{s.base + int64(int32(binary.BigEndian.Uint32(b))), int64(int32(binary.BigEndian.Uint32(b[4:])))}
+			offset, position := indexfile.OffsetEntry(b, s.base)
+			return pair{offset, position}
 		},
 	}}
 }

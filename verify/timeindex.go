@@ -1,8 +1,7 @@
 package verify
 
 import (
-	"encoding/binary"
-
+	"github.com/seglog/seglog/internal/indexfile"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/record"
 )
@@ -18,7 +17,8 @@ func newTimeIndexCheck(s *segmentCheck) timeIndexCheck {
 	return timeIndexCheck{entries: entries{
 		s: s, of: layout.TimeIndex, kind: "timeindex", words: "timestamp %d at offset %d",
 		parse: func(b []byte) pair {
-			return pair{int64(binary.BigEndian.Uint64(b)), s.base + int64(int32(binary.BigEndian.Uint32(b[8:])))}
+			timestamp, offset := indexfile.TimeEntry(b, s.base)
+			return pair{timestamp, offset}
 		},
 	}}
 }

@@ -2,6 +2,7 @@
 package indexfile
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -69,6 +70,50 @@ func (e *Reader) Open(fsys vfs.FS, path, name string, size int, padded bool) err
 	}
 	e.Padding = slots - e.Count
 	return nil
+}
+
+// Of returns a Reader of all entries of an open file of the given length. Zeros at its end are
+// padding. Closing the Reader closes f.
+func Of(f vfs.File, name string, size int, length int64) (*Reader, error) {
+	slots := length / int64(size)
+	e := &Reader{File: f, Name: name, Size: size, Length: length, Count: slots}
+	used, err := e.used()
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("read %s: %w", name, err), f.Close())
+	}
+	e.Count, e.Padding = used, slots-used
+	return e, nil
+}
+
+// OffsetEntry decodes an entry of the offset index of the segment at base.
+func OffsetEntry(b []byte, base int64) (offset, position int64) {
+	return base + int32At(b), int32At(b[4:])
+}
+
+// TimeEntry decodes an entry of the time index of the segment at base.
+func TimeEntry(b []byte, base int64) (timestamp, offset int64) {
+	return int64(binary.BigEndian.Uint64(b)), base + int32At(b[8:])
+}
+
+func int32At(b []byte) int64 { return int64(int32(binary.BigEndian.Uint32(b))) }
+
+// Floor returns the last entry of an offset index at or below target, or base and position 0 if
+// there is none.
+func (e *Reader) Floor(base, target int64) (offset, position int64, _ error) {
+	offset = base
+	for from, to := int64(0), e.Count; from < to; {
+		mid := (from + to) / 2
+		b, err := e.At(mid)
+		if err != nil {
+			return base, 0, err
+		}
+		if o, p := OffsetEntry(b, base); o <= target {
+			offset, position, from = o, p, mid+1
+		} else {
+			to = mid
+		}
+	}
+	return offset, position, nil
 }
 
 // mostBytes is how much of an index is worth reading: an entry is smaller than the batch that
