@@ -311,7 +311,8 @@ func (l *Log) detachOldest(gone []*segment.Segment, planned retention.Segment) (
 }
 
 // publishWithout publishes the set without the given segments, and returns how many it dropped. It
-// drops the active segment only if that has not grown since it was selected, and a roll succeeds.
+// keeps a segment that was active when it was chosen and has grown since, even if it is sealed by
+// now. Dropping the active segment takes a roll.
 func (l *Log) publishWithout(gone []*segment.Segment, planned retention.Segment) (int, error) {
 	l.append.Lock()
 	defer l.append.Unlock()
@@ -320,9 +321,11 @@ func (l *Log) publishWithout(gone []*segment.Segment, planned retention.Segment)
 	}
 	n := len(gone)
 	var err error
-	if last := gone[n-1]; last == l.set().Active {
+	if last := gone[n-1]; planned.Active {
 		var size int64
-		if size, err = last.Size(); err == nil && size == planned.Size {
+		size, err = last.Size()
+		unchanged := err == nil && size == planned.Size
+		if unchanged && last == l.set().Active {
 			err = l.rollLocked(l.end.Load())
 			if vfs.IsNoSpace(err) && n == 1 && l.append.failed == nil && l.files.StateNow().LogStartOffset == l.end.Load() {
 				err = l.emptyAndRollLocked(last)
@@ -331,7 +334,7 @@ func (l *Log) publishWithout(gone []*segment.Segment, planned retention.Segment)
 				err = l.opts.FS.SyncDir(l.files.Path)
 			}
 		}
-		if err != nil || last == l.set().Active {
+		if !unchanged || err != nil || last == l.set().Active {
 			n--
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"sync"
@@ -14,7 +15,9 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/logtest"
+	"github.com/seglog/seglog/record"
 	"github.com/stretchr/testify/require"
 )
 
@@ -399,4 +402,39 @@ func TestASegmentGoesAMillisecondAfterItsTime(t *testing.T) {
 		require.Equal(t, 1, res.Segments)
 		testkit.CloseLog(t, l)
 	})
+}
+
+// afterStat calls do once, after the first Stat of a .log file.
+type afterStat struct {
+	vfs.FS
+	do *atomic.Pointer[func()]
+}
+
+func (f afterStat) Stat(name string) (fs.FileInfo, error) {
+	info, err := f.FS.Stat(name)
+	if filepath.Ext(name) == ".log" {
+		if do := f.do.Swap(nil); do != nil {
+			(*do)()
+		}
+	}
+	return info, err
+}
+
+// Retention finds the active segment expired. Before it removes the segment, a writer appends to it
+// and rolls.
+func TestRetentionKeepsASegmentThatGrewAndWasSealedMeanwhile(t *testing.T) {
+	disk := logtest.NewDisk(logtest.DiskOptions{})
+	fsys := afterStat{disk.FS(), new(atomic.Pointer[func()])}
+	l := testkit.OpenLog(t, "log", seglog.Options{FS: fsys, RetentionTime: time.Hour, AheadBytes: -1})
+	testkit.AppendEach(t, l, seglog.Record{Timestamp: record.NoTimestamp, Value: []byte("old")}) // so retention calls Stat
+	require.NoError(t, disk.FS().SetModTime(testkit.SegmentFile("log", 0, ".log"), time.Now().Add(-2*time.Hour)))
+	write := func() {
+		testkit.AppendEach(t, l, seglog.Record{Value: []byte("new")})
+		testkit.Roll(t, l)
+	}
+	fsys.do.Store(&write)
+	removed, err := l.ApplyRetention(t.Context())
+	require.NoError(t, err)
+	require.Zero(t, removed.Segments)
+	require.Equal(t, []int64{0, 1}, testkit.OffsetsOf(testkit.ReadAll(t, l, 0)))
 }
