@@ -225,7 +225,7 @@ func (l *Log) writeAgainLocked() error {
 			return l.failLocked(err)
 		}
 		if err != nil && !errors.Is(err, segment.ErrRetired) && !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("write again what the disk may not have: %w", err)
+			return fmt.Errorf("rewrite unsynced records: %w", err)
 		}
 		l.append.unwritten = l.append.unwritten[1:]
 	}

@@ -172,7 +172,7 @@ func (s *Segment) writeIndexesLocked(plan *Plan, o *RecoverOptions) (Recovery, e
 func (s *Segment) cutLocked(r *Recovery, o RecoverOptions) error {
 	end := s.size.Load()
 	if end != r.Bytes+r.Cut {
-		return fmt.Errorf("the file has %d bytes, and had %d when it was read", end, r.Bytes+r.Cut)
+		return fmt.Errorf("the file has %d bytes, but had %d when it was read", end, r.Bytes+r.Cut)
 	}
 	s.size.Store(r.Bytes)
 	if r.Cut == 0 {
