@@ -75,8 +75,8 @@ func newRoot(a *app.App) *cobra.Command {
 	var version bool
 	root := &cobra.Command{
 		Use:     "logtool",
-		Short:   "Look into commit logs and check them, those of a Kafka broker too",
-		Long:    "Look into commit logs and check them, those of a Kafka broker too.\n\n" + logdir.PathsHelp + "\n\n" + app.ValuesHelp,
+		Short:   "Inspect and repair commit logs in Kafka's format, or serve them as a broker",
+		Long:    "Inspect and repair commit logs in Kafka's format, or serve them as a broker.\n\n" + logdir.PathsHelp + "\n\n" + app.ValuesHelp,
 		Example: "  logtool demo\n  logtool ls orders-0",
 		Args:    app.NoCommand,
 		RunE: func(cmd *cobra.Command, _ []string) error {

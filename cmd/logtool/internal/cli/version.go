@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/internal/version"
 )
 
 func newVersionCommand(a *app.App) *cobra.Command {
@@ -21,12 +22,12 @@ func newVersionCommand(a *app.App) *cobra.Command {
 }
 
 func printVersion(a *app.App) error {
-	v := buildVersion(debug.ReadBuildInfo())
+	b := describeBuild(debug.ReadBuildInfo())
 	if a.Out.JSON() {
 		return a.Out.Emit(a.Out.Object("version").
-			String("version", v.version).String("revision", v.revision).String("go", v.goVersion))
+			String("version", version.Number).String("revision", b.revision).String("go", b.goVersion))
 	}
-	if err := a.Out.Linef("logtool %s (%s, %s)", v.version, v.revision, v.goVersion); err != nil {
+	if err := a.Out.Linef("logtool %s (%s, %s)", version.Number, b.revision, b.goVersion); err != nil {
 		return err
 	}
 	return a.Out.Linef("reads   %s", readable)
@@ -35,30 +36,27 @@ func printVersion(a *app.App) error {
 // readable is what this version can read, in one line.
 const readable = "record batch v2, message sets v0 and v1; offset, time and transaction index; producer snapshot v1; checkpoints v0"
 
-type version struct{ version, revision, goVersion string }
+type build struct{ revision, goVersion string }
 
-// buildVersion takes the version from what the go command has left in the
-// program; it leaves none in a test.
-func buildVersion(info *debug.BuildInfo, ok bool) version {
-	v := version{"(unknown)", "unknown", "unknown"}
+// describeBuild returns the commit and the compiler that the go command recorded in the program.
+// It records no commit in a test, or outside a git clone.
+func describeBuild(info *debug.BuildInfo, ok bool) build {
+	b := build{"unknown", "unknown"}
 	if !ok {
-		return v
+		return b
 	}
-	v.goVersion = info.GoVersion
-	if info.Main.Version != "" {
-		v.version = info.Main.Version
-	}
+	b.goVersion = info.GoVersion
 	modified := false
 	for _, s := range info.Settings {
 		switch s.Key {
 		case "vcs.revision":
-			v.revision = s.Value[:min(7, len(s.Value))]
+			b.revision = s.Value[:min(7, len(s.Value))]
 		case "vcs.modified":
 			modified = s.Value == "true"
 		}
 	}
 	if modified {
-		v.revision += "+"
+		b.revision += "+"
 	}
-	return v
+	return b
 }
