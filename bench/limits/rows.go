@@ -44,7 +44,7 @@ func rows() []row {
 		all = append(all, row{fmt.Sprintf("`Get` in n MiB of %v", codec), 5, 19, codec != record.Snappy, func(t *trial, n int) { unfold(t, n, codec) }, ""})
 	}
 	for _, suffix := range []string{".txnindex", ".index", ".timeindex"} {
-		all = append(all, row{"verify and mend a `" + suffix + "` of n MiB", 100, 100, true, func(t *trial, n int) { hugeIndex(t, n, suffix) }, ""})
+		all = append(all, row{"verify and repair a `" + suffix + "` of n MiB", 100, 100, true, func(t *trial, n int) { hugeIndex(t, n, suffix) }, ""})
 	}
 	return slices.Concat(all, descriptorRows(), stateRows(), boundRows(), serverRows())
 }
