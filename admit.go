@@ -13,6 +13,7 @@ import (
 type admission struct {
 	// These belong to the check that is atomic with an append, so the append lock guards them.
 	watches     keyindex.Watches
+	aborts      int64           // transactions aborted while a key was watched
 	counted     *segmentset.Set // the set for which sealedBytes was computed
 	sealedBytes int64
 

@@ -2,9 +2,15 @@ package seglog
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io"
+	"slices"
 
 	"github.com/seglog/seglog/internal/keyindex"
+	"github.com/seglog/seglog/internal/lookup"
+	"github.com/seglog/seglog/internal/replay"
+	"github.com/seglog/seglog/segment"
 )
 
 // A Condition must hold for an append to happen; see AppendOptions.If. The check and
@@ -15,12 +21,13 @@ type Condition struct {
 	offset       int64
 }
 
-// EndsAt holds if the log end is offset, so that the first new record gets that offset.
+// EndsAt holds if the log end is offset, so that the first new record gets that offset. Aborted
+// records and transaction markers take offsets too.
 func EndsAt(offset int64) Condition { return Condition{onEnd: true, offset: offset} }
 
 // KeyAt holds if the last record with key is at offset. With NoOffset it holds if the log
-// has no record with key. Tombstones count. So do all records from the oldest open
-// transaction on; aborted records before it do not.
+// has no record with key. Tombstones count. A record of a transaction counts from the moment it is
+// appended, for every writer, and stops counting when the transaction is aborted.
 //
 // Set Options.KeyIndex, or each check reads the log back to the key's last record.
 func KeyAt(key []byte, offset int64) Condition {
@@ -53,26 +60,29 @@ func (e *ConflictError) Unwrap() error { return ErrConflict }
 
 // keyLookup is the last offset of a key, with the counters that detect whether it has become stale.
 type keyLookup struct {
-	offset, generation, changes int64
+	offset                      int64
+	unstable                    bool // the record's transaction may still be aborted
+	generation, changes, aborts int64
 	watch                       *keyindex.Watch
 }
 
 // lookUpKey finds the last record of a key without holding the append lock. The result has a watch,
 // which records concurrent appends of the key. Unless there is an error, the caller must remove it.
 func (l *Log) lookUpKey(ctx context.Context, key string) (keyLookup, error) {
+	a := &l.admission
 	l.append.Lock()
-	watch, stable, end := l.admission.watches.Add(key), l.lastStable(), l.end.Load()
-	k := keyLookup{NoOffset, l.generation(), watch.Changes, watch}
+	watch, stable, end := a.watches.Add(key), l.lastStable(), l.end.Load()
+	k := keyLookup{offset: NoOffset, generation: l.generation(), changes: watch.Changes, aborts: a.aborts, watch: watch}
 	l.append.Unlock()
 
 	wanted := []byte(key)
-	last, found, err := l.lastOfKey(ctx, wanted, stable, end, ReadLogEnd)
-	if err == nil && !found {
+	last, found, err := l.lastUnstableOfKey(ctx, wanted, stable, end)
+	if k.unstable = found; err == nil && !found {
 		last, found, err = l.lastOfKey(ctx, wanted, 0, stable, ReadCommitted)
 	}
 	if err != nil {
 		l.append.Lock()
-		l.admission.watches.Remove(watch)
+		a.watches.Remove(watch)
 		l.append.Unlock()
 		return keyLookup{}, err
 	}
@@ -80,6 +90,54 @@ func (l *Log) lookUpKey(ctx context.Context, key string) (keyLookup, error) {
 		k.offset = last.Offset
 	}
 	return k, nil
+}
+
+// lastUnstableOfKey returns the newest record of a key in [stable, end) that no marker below end
+// has aborted. A ReadCommitted search cannot do that, since it stops at the last stable offset.
+func (l *Log) lastUnstableOfKey(ctx context.Context, key []byte, stable, end int64) (Record, bool, error) {
+	swaps := l.view.Load().swaps
+	for to := end; ; {
+		last, found, err := l.lastOfKey(ctx, key, stable, to, ReadLogEnd)
+		if err != nil || !found {
+			return Record{}, false, err
+		}
+		var counts bool
+		err = l.retrying(func() (err error) {
+			counts, err = l.notAborted(last.Offset, end)
+			return err
+		})
+		if errors.Is(err, io.EOF) || errors.Is(err, ErrOffsetOutOfRange) || l.view.Load().swaps != swaps {
+			return Record{}, false, errStale // retention, compaction or packing may have removed the record
+		}
+		if err != nil || counts {
+			return last, counts, err
+		}
+		to = last.Offset
+	}
+}
+
+// notAborted reports whether no marker below end has aborted the record at offset.
+func (l *Log) notAborted(offset, end int64) (bool, error) {
+	r := lookup.Get()
+	defer r.Put()
+	if err := l.seek(&r.Scan, offset); err != nil {
+		return false, err
+	}
+	s, set := r.Scan.Segment(), l.set()
+	defer s.Release()
+	b, err := r.Scan.Checked()
+	switch {
+	case err != nil:
+		return false, err
+	case set.Floor(s.Base()) != s:
+		return false, errStale
+	case !b.IsTransactional():
+		return true, nil
+	}
+	aborted, err := replay.Listed(nil, set, s, offset, offset+1, l.acquireHere)
+	return err == nil && !slices.ContainsFunc(aborted, func(t segment.AbortedTxn) bool {
+		return t.ProducerID == b.ProducerID() && t.FirstOffset <= offset && offset < t.LastOffset && t.LastOffset < end
+	}), err
 }
 
 // checkConditionLocked returns a *ConflictError if c does not hold, and errStale if its key must be
@@ -95,7 +153,8 @@ func (l *Log) checkConditionLocked(c *Condition, k *keyLookup) error {
 	if changed {
 		k.offset = k.watch.Last
 	}
-	if k.generation != l.generation() || changed && k.offset < 0 {
+	maybeAborted := (changed || k.unstable) && k.aborts != l.admission.aborts
+	if k.generation != l.generation() || changed && k.offset < 0 || maybeAborted {
 		return errStale
 	}
 	if k.offset != c.offset {

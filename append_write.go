@@ -107,6 +107,7 @@ func (l *Log) writtenLocked(active *segment.Segment, w *write) {
 	}
 	if watches := &l.admission.watches; watches.Any() {
 		watches.Note(w.Bytes, &l.producers.control)
+		l.admission.aborts += int64(len(w.Aborted))
 	}
 	l.advanced()
 }

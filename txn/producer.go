@@ -117,11 +117,21 @@ func (t *Tx) Include(ctx context.Context, partitions []TopicPartition, groups ..
 
 // Append writes records to an existing partition as one batch. It does not keep them.
 func (t *Tx) Append(ctx context.Context, topic string, partition int32, records ...seglog.Record) (at seglog.AppendResult, err error) {
+	return t.AppendIf(ctx, topic, partition, seglog.Condition{}, records...)
+}
+
+// AppendIf is Append with a condition on the partition: seglog.EndsAt or seglog.KeyAt. If it does
+// not hold, the error is an *AbortError that wraps a *seglog.ConflictError. Abort the transaction,
+// read again and retry.
+//
+// The condition is checked once, atomically with the append, and not again by Commit. The records
+// count for the conditions of all writers from then on, unless the transaction is aborted.
+func (t *Tx) AppendIf(ctx context.Context, topic string, partition int32, condition seglog.Condition, records ...seglog.Record) (at seglog.AppendResult, err error) {
 	tp := TopicPartition{Topic: topic, Partition: partition}
 	err = t.write(func(p *Producer) (err error) {
 		who := seglog.Producer{ID: p.session.ProducerID, Epoch: p.session.Epoch, Sequence: p.sequences[tp], Transactional: true}
 		at, err = p.c.Produce(ctx, p.session, tp, who.Sequence, func(log *seglog.Log) (seglog.AppendResult, error) {
-			return log.Append(records, &seglog.AppendOptions{Sync: &never, Producer: &who})
+			return log.Append(records, &seglog.AppendOptions{Sync: &never, Producer: &who, If: condition})
 		})
 		p.sequences[tp] = record.IncrementSequence(who.Sequence, int32(len(records)))
 		return err
