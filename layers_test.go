@@ -29,7 +29,7 @@ var layers = []struct{ name, files string }{
 	{"appending", "append admit transact"},
 	{"compacting", "compact cleaner"},
 	{"opening and closing", "open close"},
-	{"many logs", "dir"},
+	{"many logs", "dir partitioner"},
 	{"tools", "inspect backup doc"},
 }
 
