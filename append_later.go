@@ -37,6 +37,8 @@ func (l *Log) AppendLater(records []Record) (Pending, error) {
 
 // Flush writes the records of AppendLater now, as durably as Options.Sync says. It returns an
 // error if any were lost since the last Flush.
+//
+// Flush is unrelated to flush.ms (Options.FlushInterval). To fsync the log, call Sync.
 func (l *Log) Flush() error {
 	if err := l.append.later.Flush(); err != nil {
 		return fmt.Errorf("flush: %w", err)

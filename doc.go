@@ -16,8 +16,36 @@
 //	dir, err := seglog.OpenDir("kafka-logs", seglog.AppDirOptions())
 //	log, err := dir.CreatePartition("orders", 0, nil) // and later dir.Partition("orders", 0)
 //
-// Package [github.com/seglog/seglog/consumer] reads a Dir in groups, and goes on after a restart
-// where it has stopped.
+// [PartitionFor] chooses the partition of a key as Kafka's Java producer does.
+//
+// # Other packages
+//
+//   - [github.com/seglog/seglog/embedded] opens a Dir with its consumer groups and transactions in
+//     one call. Most applications start there.
+//   - [github.com/seglog/seglog/consumer] reads a Dir in groups, and resumes after a restart.
+//   - [github.com/seglog/seglog/txn] runs transactions across partitions and committed offsets.
+//   - [github.com/seglog/seglog/server] serves a Dir to Kafka clients.
+//   - [github.com/seglog/seglog/server/servertest] starts a broker for a test.
+//
+// # Ways to append
+//
+// Use [Log.Append] unless another row fits better.
+//
+//	method            takes            returns when the records are   use it to
+//	Append            records          as durable as Options.Sync     append, by default
+//	AppendContext     records          as durable as Options.Sync     wait for space at Options.MaxBytes
+//	AppendAsync       records          written; see Ticket.Durable    share one fsync among many appends
+//	AppendAsyncWith   records          written; see Ticket.Durable    do the same with AppendOptions
+//	AppendLater       records          buffered; see Pending.Wait     join small appends into one batch
+//	AppendBatch       one batch        as durable as Options.Sync     store what a producer has encoded
+//	AppendReplicated  batches          as durable as Options.Sync     copy a log, keeping its offsets
+//
+// Written records have their offsets, are visible to readers and survive a crash of the process.
+// Durable records also survive a power loss. Buffered records have none of these properties.
+//
+// [Log.Flush] is not Kafka's flush.ms: like a producer's flush, it writes the records that
+// AppendLater has buffered. The fsync is [Log.Sync], and the broker's flush.ms and flush.messages
+// are [Options.FlushInterval] and [Options.FlushMessages].
 //
 // # Durability
 //

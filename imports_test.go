@@ -70,6 +70,7 @@ var floors = map[string][]string{
 	"offsetslog": {"internal/waiting", "", "record", "internal/wire", "offsetslog/internal/consumergroup"},
 	"txn":        {"internal/waiting", "", "internal/brokermeta", "internal/checkpoint", "internal/layout", "offsetslog", "record", "internal/vfs", "internal/wire"},
 	"consumer":   {"internal/waiting", "", "offsetslog", "record", "txn", "internal/layout"},
+	"embedded":   {"", "consumer", "offsetslog", "txn"},
 	"logtest":    {"", "internal/vfs", "internal/vfs/crashfs", "internal/vfs/faultfs"},
 
 	"internal/linger":  {"internal/waiting", "record", "internal/vfs"},

@@ -295,13 +295,13 @@ func (c *Consumer) Unsubscribe(ctx context.Context) error {
 // nothing. From another goroutine it waits for them.
 func (c *Consumer) Close() error {
 	c.mu.Lock()
-	if c.mu.closed {
-		c.mu.Unlock()
-		return nil
-	}
 	if c.within() {
 		c.mu.Unlock()
 		return errWithin
+	}
+	if c.mu.closed {
+		c.mu.Unlock()
+		return nil
 	}
 	c.mu.closed = true
 	c.mu.Unlock()
@@ -321,6 +321,9 @@ func (c *Consumer) Close() error {
 	c.background.Wait()
 	return err
 }
+
+// Done returns a channel that is closed when Close has committed and left the group.
+func (c *Consumer) Done() <-chan struct{} { return c.life.Done() }
 
 // drain waits until the asynchronous commits are done.
 func (c *Consumer) drain(ctx context.Context) error {

@@ -1,9 +1,8 @@
 // Package consumer reads the partitions of a seglog.Dir as a Kafka consumer reads those of
 // a broker: alone or in a group, and committing how far it has come.
 //
-//	dir, err := seglog.OpenDir(path, seglog.AppDirOptions())
-//	store, err := offsetslog.Open(dir, offsetslog.AppOptions())
-//	c, err := consumer.New(dir, consumer.AppOptions("billing", store))
+//	node, err := embedded.Open(path)
+//	c, err := node.NewConsumer("billing") // or New, for a Dir that is open already
 //	err = c.Subscribe("orders")
 //	for rec, err := range c.Records(ctx) { ... }
 //	err = c.Close()

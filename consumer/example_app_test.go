@@ -10,7 +10,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/consumer"
-	"github.com/seglog/seglog/offsetslog"
+	"github.com/seglog/seglog/embedded"
 )
 
 func try[T any](v T, err error) T {
@@ -20,17 +20,16 @@ func try[T any](v T, err error) T {
 	return v
 }
 
-// mailroom makes a Dir with one job, in a new directory home.
-func mailroom() (home string, dir *seglog.Dir, groups *offsetslog.Store, remove func()) {
+// mailroom makes a directory with one job, in a new directory home.
+func mailroom() (home string, node *embedded.Node, remove func()) {
 	home = try(os.MkdirTemp("", "example"))
-	dir = try(seglog.OpenDir(filepath.Join(home, "data"), offsetslog.Configure(seglog.AppDirOptions())))
-	groups = try(offsetslog.Open(dir, offsetslog.AppOptions()))
-	try(try(dir.EnsurePartition("jobs", 0)).Append([]seglog.Record{{Value: []byte("hello")}}, nil))
-	return home, dir, groups, func() { try(0, errors.Join(groups.Close(), dir.Close(), os.RemoveAll(home))) }
+	node = try(embedded.Open(filepath.Join(home, "data")))
+	try(try(node.Dir().EnsurePartition("jobs", 0)).Append([]seglog.Record{{Value: []byte("hello")}}, nil))
+	return home, node, func() { try(0, errors.Join(node.Close(), os.RemoveAll(home))) }
 }
 
 func ExampleQueue() {
-	_, dir, groups, remove := mailroom()
+	_, node, remove := mailroom()
 	defer remove()
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
@@ -44,7 +43,7 @@ func ExampleQueue() {
 		Topic: "jobs", Group: "mailer", Workers: 4,
 		Delays: []time.Duration{time.Second, time.Minute, time.Hour}, // three retries
 	}
-	err := queue.Run(ctx, dir, groups, func(ctx context.Context, job consumer.Job) error {
+	err := queue.Run(ctx, node.Dir(), node.Groups(), func(ctx context.Context, job consumer.Job) error {
 		return send(ctx, job.Value)
 	})
 	fmt.Println(err)
@@ -55,18 +54,17 @@ func ExampleQueue() {
 
 // A second process reads the writer's files, and commits to a directory of its own.
 func Example_anotherProcess() {
-	home, _, _, remove := mailroom()
+	home, _, remove := mailroom()
 	defer remove()
 	writersPath, ownPath := filepath.Join(home, "data"), filepath.Join(home, "reports")
 
 	// try panics on an error.
 	source := try(seglog.OpenDir(writersPath, seglog.DirOptions{ReadOnly: true}))
-	own := try(seglog.OpenDir(ownPath, offsetslog.Configure(seglog.AppDirOptions())))
-	groups := try(offsetslog.Open(own, offsetslog.AppOptions()))
-	c := try(consumer.New(source, consumer.AppOptions("reports", groups)))
+	own := try(embedded.Open(ownPath))
+	c := try(consumer.New(source, consumer.AppOptions("reports", own.Groups())))
 
 	try(0, c.Subscribe("jobs"))
 	fmt.Printf("%s\n", try(c.Poll(context.Background()))[0].Records[0].Value)
-	try(0, errors.Join(c.Close(), groups.Close(), own.Close(), source.Close()))
+	try(0, errors.Join(c.Close(), own.Close(), source.Close()))
 	// Output: hello
 }

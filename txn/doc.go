@@ -1,11 +1,8 @@
 // Package txn runs transactions across the partitions of a seglog.Dir and the offsets of
 // its consumer groups. It keeps Kafka's topic __transaction_state.
 //
-//	dir, err := seglog.OpenDir(path, seglog.DirOptions{})
-//	store, err := offsetslog.Open(dir, offsetslog.Options{})
-//	coordinator, err := txn.Open(dir, store, txn.Options{})
-//
-//	producer, err := coordinator.Init(ctx, "billing-1", time.Minute)
+//	node, err := embedded.Open(path) // or Open, for a Dir that is open already
+//	producer, err := node.Transactions().Init(ctx, "billing-1", time.Minute)
 //	tx, err := producer.Begin(ctx)
 //	defer tx.Abort(ctx)
 //	_, err = tx.Append(ctx, "debits", 0, debit)

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/offsetslog"
+	"github.com/seglog/seglog/embedded"
 	"github.com/seglog/seglog/txn"
 )
 
@@ -27,21 +27,52 @@ func transfer(ctx context.Context, producer *txn.Producer) error {
 	return tx.Commit(ctx)
 }
 
+// claim registers a user name, unless it is taken.
+func claim(ctx context.Context, tx *txn.Tx, name []byte) error {
+	free := seglog.KeyAt(name, seglog.NoOffset)
+	_, err := tx.AppendIf(ctx, "names", seglog.PartitionFor(name, 4), free, seglog.Record{Key: name, Value: []byte("taken")})
+	return err
+}
+
+func ExampleTx_AppendIf() {
+	ctx := context.Background()
+	path, err := os.MkdirTemp("", "txn")
+	check(err)
+	defer os.RemoveAll(path)
+	node, err := embedded.Open(path)
+	check(err)
+	defer node.Close()
+	for n := range int32(4) {
+		_, err = node.Dir().EnsurePartition("names", n)
+		check(err)
+	}
+	producer, err := node.Transactions().Init(ctx, "signup-1", time.Minute)
+	check(err)
+
+	for range 2 {
+		tx, err := producer.Begin(ctx)
+		check(err)
+		if err = claim(ctx, tx, []byte("ada")); err == nil {
+			err = tx.Commit(ctx)
+		}
+		check(tx.Abort(ctx)) // does nothing after a commit
+		fmt.Println(err)
+	}
+	// Output:
+	// <nil>
+	// append: conflict: key "ada" has a record at offset 0, expected none (abort the transaction)
+}
+
 func Example() {
 	ctx := context.Background()
 	path, err := os.MkdirTemp("", "txn")
 	check(err)
 	defer os.RemoveAll(path)
 
-	dir, err := seglog.OpenDir(path, seglog.AppDirOptions())
+	node, err := embedded.Open(path)
 	check(err)
-	defer dir.Close()
-	store, err := offsetslog.Open(dir, offsetslog.AppOptions())
-	check(err)
-	defer store.Close()
-	coordinator, err := txn.Open(dir, store, txn.Options{})
-	check(err)
-	defer coordinator.Close()
+	defer node.Close()
+	dir, coordinator := node.Dir(), node.Transactions()
 
 	var accounts [2]*seglog.Log
 	for n := range accounts {

@@ -10,8 +10,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/consumer"
-	"github.com/seglog/seglog/offsetslog"
+	"github.com/seglog/seglog/embedded"
 )
 
 func main() {
@@ -21,18 +20,13 @@ func main() {
 }
 
 func run() error {
-	dir, err := seglog.OpenDir("data", seglog.AppDirOptions())
+	node, err := embedded.Open("data")
 	if err != nil {
 		return err
 	}
-	defer dir.Close()
-	groups, err := offsetslog.Open(dir, offsetslog.AppOptions())
-	if err != nil {
-		return err
-	}
-	defer groups.Close()
+	defer node.Close()
 
-	orders, err := dir.EnsurePartition("orders", 0)
+	orders, err := node.Dir().EnsurePartition("orders", 0)
 	if err != nil {
 		return err
 	}
@@ -40,11 +34,10 @@ func run() error {
 		return err
 	}
 
-	c, err := consumer.New(dir, consumer.AppOptions("billing", groups))
+	c, err := node.NewConsumer("billing")
 	if err != nil {
 		return err
 	}
-	defer c.Close() // before the store of its group
 	if err := c.Subscribe("orders"); err != nil {
 		return err
 	}
@@ -59,5 +52,5 @@ func run() error {
 		}
 		fmt.Printf("%s %d: %s\n", rec.Topic, rec.Offset, rec.Value)
 	}
-	return c.Close() // commits
+	return node.Close() // commits the consumer's position
 }

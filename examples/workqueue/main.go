@@ -17,7 +17,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/consumer"
-	"github.com/seglog/seglog/offsetslog"
+	"github.com/seglog/seglog/embedded"
 )
 
 func main() {
@@ -29,16 +29,12 @@ func main() {
 }
 
 func run(ctx context.Context) error {
-	dir, err := seglog.OpenDir("workqueue-data", seglog.AppDirOptions())
+	node, err := embedded.Open("workqueue-data")
 	if err != nil {
 		return err
 	}
-	defer dir.Close()
-	groups, err := offsetslog.Open(dir, offsetslog.AppOptions())
-	if err != nil {
-		return err
-	}
-	defer groups.Close()
+	defer node.Close()
+	dir := node.Dir()
 	jobs, err := dir.EnsurePartition("jobs", 0)
 	if err != nil {
 		return err
@@ -55,7 +51,7 @@ func run(ctx context.Context) error {
 	}
 	go func() { check(enqueue(jobs)) }()
 	go func() { check(showDeadLetters(ctx, dir, queue.DeadLetterTopic())) }()
-	return queue.Run(ctx, dir, groups, work)
+	return queue.Run(ctx, dir, node.Groups(), work)
 }
 
 // work may see a job again after a crash.
