@@ -107,7 +107,7 @@ func TestTrimTellsOfATimeInTheFuture(t *testing.T) {
 		require.Zero(t, r.status, r.stderr)
 		require.Contains(t, r.stdout, "delete")
 		require.Contains(t, r.stdout, "10")
-		require.Equal(t, fmt.Sprintf("logtool: warning: 00000000000000000010 stays, and all behind it: held by a future time at offset 15, %d-01-02T03:04:05Z\n", now.Year()+10), r.stderr)
+		require.Equal(t, fmt.Sprintf("logtool: warning: 00000000000000000010 and all later segments stay: offset 15 has a timestamp in the future, %d-01-02T03:04:05Z\n", now.Year()+10), r.stderr)
 	}
 	require.Empty(t, runIn(t, app.Env{Now: time.Now}, "trim", dir, "--keep-size", "1", "--dry-run").stderr)
 }

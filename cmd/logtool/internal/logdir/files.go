@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/vfs"
 )
@@ -39,21 +38,6 @@ func LogPath(fsys vfs.FS, dir string, s seglog.SegmentInfo) string {
 		return swap
 	}
 	return filepath.Join(dir, layout.LogName(s.BaseOffset))
-}
-
-// SegmentTime is the time that the age of a segment counts from.
-func SegmentTime(a *app.App, dir string, s seglog.SegmentInfo) (int64, error) {
-	if s.MaxTimestamp >= 0 {
-		return s.MaxTimestamp, nil
-	}
-	info, err := a.FS.Stat(LogPath(a.FS, dir, s))
-	if errors.Is(err, fs.ErrNotExist) { // a writer is replacing it
-		return a.Now().UnixMilli(), nil
-	}
-	if err != nil {
-		return 0, err
-	}
-	return info.ModTime().UnixMilli(), nil
 }
 
 // IsLogFile reports whether a path names a file of a log and not its directory.

@@ -20,8 +20,8 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/logfiles"
+	"github.com/seglog/seglog/internal/retention"
 	"github.com/seglog/seglog/offsetslog"
-	"github.com/seglog/seglog/record"
 )
 
 func newTrimCommand(a *app.App) *cobra.Command {
@@ -131,7 +131,7 @@ func (o *trimOptions) planAll(ctx context.Context, s *logdir.Selection) (plans [
 		return nil, err
 	}
 	err = s.Each(ctx, func(t logdir.Target, log *seglog.Log) error {
-		plan, err := o.plan(t, log)
+		plan, err := o.plan(ctx, t, log)
 		if err == nil && (s.Single || plan.changes || len(plan.segments) > 0) {
 			plans = append(plans, plan)
 			o.warnOfCompacted(plan, log)
@@ -206,97 +206,45 @@ type trimmed struct {
 
 func (t trimmed) bytes() int64 { return logdir.TotalSize(t.segments) }
 
-// plan finds out what is to be deleted, changing nothing. The library decides
-// again when it does it.
-func (o *trimOptions) plan(t logdir.Target, log *seglog.Log) (trimmed, error) {
+// plan asks the library's retention planner what to delete. It changes nothing.
+func (o *trimOptions) plan(ctx context.Context, t logdir.Target, log *seglog.Log) (trimmed, error) {
 	all, err := log.Segments()
 	if err != nil {
 		return trimmed{}, err
 	}
-	bounds := log.Offsets()
-	start := bounds.Start
-	if o.before.IsSet() {
-		if start, _, err = o.before.Resolve(log); err != nil {
+	bounds, facts, policy := log.Offsets(), logdir.RetentionFacts(o.app, log, all), retention.Unlimited
+	switch {
+	case o.before.IsSet():
+		start, _, err := o.before.Resolve(log)
+		if err != nil {
 			return trimmed{}, err
 		}
 		if start < 0 || start > bounds.End {
 			return trimmed{}, &seglog.OffsetError{Offset: start, Start: bounds.Start, End: bounds.End}
 		}
-		start = max(start, bounds.Start)
+		facts.Start = max(start, bounds.Start)
+	case o.olderThan > 0:
+		policy.Time = o.olderThan
+	case o.keepSize > 0:
+		policy.Bytes = o.keepSize
 	}
-	n := leading(all, func(_ seglog.SegmentInfo, next *seglog.SegmentInfo) bool {
-		return next != nil && next.BaseOffset <= start
-	})
-	more, err := o.retention(log, all[n:])
-	if err != nil {
-		return trimmed{}, err
+	plan, err := facts.Plan(ctx, policy, o.app.Now().UnixMilli())
+	n := len(plan.Segments)
+	if err == nil && plan.HeldBy != nil {
+		err = o.warnOfFuture(log, all[n].BaseOffset, plan.HeldBy.Timestamp)
 	}
-	n += more
-	if o.olderThan > 0 && n < len(all) {
-		if err := o.warnOfFuture(log, all[n]); err != nil {
-			return trimmed{}, err
-		}
-	}
-	switch {
-	case n == len(all):
-		start = bounds.End
-	case n > 0:
-		start = max(start, all[n].BaseOffset)
-	}
-	return trimmed{t, all[:n], start, bounds.End, start != bounds.Start, false}, nil
+	return trimmed{Target: t, segments: all[:n], start: plan.Start, end: bounds.End, changes: plan.Start != bounds.Start}, err
 }
 
-// retention counts the segments that are too old or too much.
-func (o *trimOptions) retention(log *seglog.Log, all []seglog.SegmentInfo) (int, error) {
-	var failed error
-	excess := -o.keepSize
-	for _, s := range all {
-		excess += s.Size
-	}
-	n := leading(all, func(s seglog.SegmentInfo, next *seglog.SegmentInfo) bool {
-		switch {
-		case failed != nil || next == nil && s.Size == 0:
-			return false
-		case o.olderThan > 0:
-			at, err := logdir.SegmentTime(o.app, log.Dir(), s)
-			failed = err
-			return err == nil && o.app.Now().UnixMilli()-at > o.olderThan.Milliseconds()
-		case o.keepSize > 0:
-			excess -= s.Size
-			return excess >= 0
-		}
-		return false
-	})
-	return n, failed
-}
-
-// warnOfFuture tells what else would not be seen: that a segment stays, and all behind
-// it, because of one time that is more than an hour ahead.
-func (o *trimOptions) warnOfFuture(log *seglog.Log, s seglog.SegmentInfo) error {
-	if s.MaxTimestamp <= o.app.Now().Add(time.Hour).UnixMilli() {
-		return nil
-	}
-	at, found, err := log.OffsetForTime(s.MaxTimestamp)
+// warnOfFuture names the record whose future timestamp keeps the segment at base and all later ones.
+func (o *trimOptions) warnOfFuture(log *seglog.Log, base, timestamp int64) error {
+	at, found, err := log.OffsetForTime(timestamp)
 	if err != nil || !found {
 		return err
 	}
-	o.app.Warnf("%020d stays, and all behind it: held by a future time at offset %d, %s", s.BaseOffset, at.Offset,
+	o.app.Warnf("%020d and all later segments stay: offset %d has a timestamp in the future, %s", base, at.Offset,
 		app.TimeTextSeconds(at.Timestamp))
 	return nil
-}
-
-// leading counts the segments from the oldest on that go.
-func leading(all []seglog.SegmentInfo, goes func(s seglog.SegmentInfo, next *seglog.SegmentInfo) bool) int {
-	for i := range all {
-		var next *seglog.SegmentInfo
-		if i+1 < len(all) {
-			next = &all[i+1]
-		}
-		if !goes(all[i], next) {
-			return i
-		}
-	}
-	return len(all)
 }
 
 // ask asks the person at the terminal, unless a flag has answered.
@@ -399,9 +347,9 @@ func (o *trimOptions) tell(t trimmed, partition string) error {
 // planFree chooses the oldest segments of all logs until they add up to --free.
 func (o *trimOptions) planFree(ctx context.Context, s *logdir.Selection) ([]trimmed, error) {
 	type candidate struct {
-		plan    int
-		segment seglog.SegmentInfo
-		newest  int64 // of this segment and those before it, which must go first
+		plan     int
+		segment  seglog.SegmentInfo
+		deadline int64
 	}
 	var plans []trimmed
 	var candidates []candidate
@@ -414,28 +362,23 @@ func (o *trimOptions) planFree(ctx context.Context, s *logdir.Selection) ([]trim
 		if isCompacted(t, log) {
 			return nil
 		}
+		// With a retention time of 0, the deadlines order the segments by age.
+		outlook, err := logdir.RetentionFacts(o.app, log, segments).Forecast(retention.Policy{Bytes: -1, CapsTime: true}, o.app.Now().UnixMilli())
+		if err != nil {
+			return err
+		}
 		plans = append(plans, trimmed{Target: t, end: log.Offsets().End})
-		newest := int64(0)
-		for _, segment := range segments {
-			if segment.Active && segment.Size == 0 {
-				break
+		for i, segment := range segments {
+			if deadline := outlook[i].Deadline; deadline != retention.Never {
+				candidates = append(candidates, candidate{len(plans) - 1, segment, deadline})
 			}
-			if segment.MaxTimestamp > o.app.Now().UnixMilli() {
-				segment.MaxTimestamp = record.NoTimestamp // a wrong clock: go by the file
-			}
-			at, err := logdir.SegmentTime(o.app, t.Path, segment)
-			if err != nil {
-				return err
-			}
-			newest = max(newest, at)
-			candidates = append(candidates, candidate{len(plans) - 1, segment, newest})
 		}
 		return nil
 	})
 	if err != nil {
 		return nil, err
 	}
-	slices.SortStableFunc(candidates, func(a, b candidate) int { return cmp.Compare(a.newest, b.newest) })
+	slices.SortStableFunc(candidates, func(a, b candidate) int { return cmp.Compare(a.deadline, b.deadline) })
 	freed := int64(0)
 	for _, c := range candidates {
 		if freed >= o.free {

@@ -132,13 +132,13 @@ func (o *topOptions) emit(shown []*topicUse, use *diskUse) {
 }
 
 func (o *topOptions) listSegments(shown []*topicUse) {
-	out, now := o.app.Out, o.app.Now().UnixMilli()
+	out := o.app.Out
 	table := out.Table(app.Left("LOG"), app.Right("BASE OFFSET"), app.Right("NEXT OFFSET"), app.Right("SIZE"), app.Left("LAST TIME"), app.Left("RETENTION"), app.Left("DUE"))
 	for _, u := range shown {
 		for _, l := range u.logs {
 			for _, s := range l.segments {
 				due := app.TimeTextSeconds(s.due)
-				if s.due != never && s.due <= now {
+				if s.expired {
 					due = "now"
 				}
 				if out.JSON() {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 
@@ -13,6 +12,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/internal/brokermeta"
 	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/retention"
 	"github.com/seglog/seglog/record"
 )
 
@@ -22,9 +22,10 @@ const never = record.NoTimestamp
 // segmentUse is a segment with what will become of it.
 type segmentUse struct {
 	seglog.SegmentInfo
-	first int64  // the time of its first record
-	due   int64  // when retention deletes it, or never
-	part  string // see listing.part
+	first   int64  // the time of its first record
+	due     int64  // when retention deletes it, or never
+	expired bool   // retention deletes it in its next round
+	part    string // see listing.part
 }
 
 // logUse is how one partition uses the disk.
@@ -98,7 +99,7 @@ func (u *topicUse) add(l logUse, now int64) {
 		switch {
 		case s.due == never:
 			continue
-		case s.due <= now:
+		case s.expired:
 			u.dueNow += s.Size
 		case u.nextDue == never || s.due < u.nextDue:
 			u.nextDue, u.nextSize = s.due, s.Size
@@ -111,7 +112,7 @@ func (u *topicUse) add(l logUse, now int64) {
 	}
 }
 
-// forecastOf applies Kafka's rules of retention to a log, as if nothing more were written.
+// forecastOf asks the library's retention planner when each segment expires, if nothing more is written.
 func forecastOf(a *app.App, t logdir.Target, log *seglog.Log, o logdir.TopicSettings, now int64) (logUse, error) {
 	l := logUse{Target: t}
 	infos, err := log.Segments()
@@ -123,27 +124,34 @@ func forecastOf(a *app.App, t logdir.Target, log *seglog.Log, o logdir.TopicSett
 	if d, err := log.Dirtiness(); err == nil && d.FirstDirty > log.Offsets().Start {
 		list.firstDirty, list.compacted = d.FirstDirty, true
 	}
-	excess := logdir.TotalSize(infos) - o.RetentionBytes
-	deletes, due := o.CleanupPolicy.Deletes() && t.Topic != brokermeta.MetadataTopic, int64(0)
-	for _, info := range infos {
+	facts, policy := logdir.RetentionFacts(a, log, infos), retention.Unlimited
+	if o.CleanupPolicy.Deletes() && t.Topic != brokermeta.MetadataTopic {
+		policy = retention.Policy{Bytes: o.RetentionBytes, Time: o.RetentionTime}
+	}
+	if len(t.OtherReplicas()) > 0 {
+		facts.HighWatermark, facts.Replicated = t.Home.Checkpointed(layout.HighWatermarkName, t.Dir)
+	}
+	outlook, err := facts.Forecast(policy, now)
+	if err != nil {
+		return l, err
+	}
+	var heldByReplicas string
+	for i, info := range infos {
 		s := segmentUse{SegmentInfo: info, due: never, part: list.part(info)}
-		newest, err := logdir.SegmentTime(a, t.Path, info)
-		if err == nil {
-			s.first, err = list.firstTime(info)
-		}
-		switch excess -= info.Size; {
-		case err != nil:
+		if s.first, err = list.firstTime(info); err != nil {
 			return l, err
-		case info.Active && info.Size == 0:
-		case !info.Active && info.NextOffset <= log.Offsets().Start, deletes && o.RetentionBytes >= 0 && excess >= 0:
-			s.due = now
-		case deletes && o.RetentionTime >= 0:
-			due = max(due, min(newest, math.MaxInt64/2)+o.RetentionTime.Milliseconds()) // no segment goes before an earlier one
-			s.due = due
+		}
+		switch deadline := outlook[i].Deadline; {
+		case outlook[i].Unreplicated:
+			heldByReplicas = fmt.Sprintf("the high watermark stands at %d: a replica is behind", facts.HighWatermark)
+		case deadline == retention.Immediately:
+			s.due, s.expired = now, true
+		case deadline != retention.Never:
+			s.due, s.expired = deadline, now > deadline
 		}
 		l.segments = append(l.segments, s)
 	}
-	l.held = cmp.Or(l.heldByTimes(log, o, now), l.heldByReplicas(now), heldByTransaction(log, o, now))
+	l.held = cmp.Or(l.heldByTimes(log, o, now), heldByReplicas, heldByTransaction(log, o, now))
 	return l, nil
 }
 
@@ -166,21 +174,6 @@ func (l *logUse) heldByTimes(log *seglog.Log, o logdir.TopicSettings, now int64)
 		return "expired records share the active segment with new ones: lower segment.ms"
 	}
 	return ""
-}
-
-// heldByReplicas: a broker deletes nothing at or above the high watermark.
-func (l *logUse) heldByReplicas(now int64) (reason string) {
-	if len(l.OtherReplicas()) == 0 {
-		return ""
-	}
-	high, known := l.Home.Checkpointed(layout.HighWatermarkName, l.Dir)
-	for i, s := range l.segments {
-		if known && s.due != never && s.due <= now && s.NextOffset > high {
-			l.segments[i].due = never
-			reason = fmt.Sprintf("the high watermark stands at %d: a replica is behind", high)
-		}
-	}
-	return reason
 }
 
 func heldByTransaction(log *seglog.Log, o logdir.TopicSettings, now int64) string {
