@@ -1,148 +1,64 @@
 package dump
 
 import (
-	"encoding/binary"
 	"fmt"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/index"
+	"github.com/seglog/seglog/internal/indexfile"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/txnindex"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// entryKind is how the entries of an index look.
-type entryKind struct {
-	size int64
-	read func(b []byte, base int64) entry
-}
-
-// entry is one of an offset index, which has a position, or of a time index,
-// which has a timestamp.
+// entry is an entry of an offset index, which has a position, or of a time index, which has a
+// timestamp.
 type entry struct{ timestamp, offset, position int64 }
 
-// The two kinds, see packages index and timeindex for the format.
-var (
-	offsetEntry = entryKind{8, func(b []byte, base int64) entry {
-		return entry{
-			offset:   base + int64(int32(binary.BigEndian.Uint32(b))),
-			position: int64(int32(binary.BigEndian.Uint32(b[4:]))),
-		}
-	}}
-	timeEntry = entryKind{12, func(b []byte, base int64) entry {
-		return entry{
-			timestamp: int64(binary.BigEndian.Uint64(b)),
-			offset:    base + int64(int32(binary.BigEndian.Uint32(b[8:]))),
-		}
-	}}
-)
-
-// entryFile is an index as it lies in its file, whatever is in it. It is read and
-// not mapped: a writer may cut the file meanwhile.
-type entryFile struct {
-	file   vfs.File
-	path   string
-	kind   entryKind
-	base   int64
-	n      int64 // whole entries, zeros at the end left out
-	zeros  int64 // entries at the end that are nothing but zeros
-	excess int64 // bytes behind the last whole entry
-
-	buf   []byte
-	start int64 // number of the first entry in buf
-}
-
-func (d *dumper) openEntries(path string, base int64, kind entryKind) (*entryFile, error) {
-	f, size, err := d.app.OpenFile(path)
+// openIndex opens an index whose entries have the given size. The caller closes it.
+func (d *dumper) openIndex(path string, entrySize int) (*indexfile.Reader, error) {
+	f, length, err := d.app.OpenFile(path)
 	if err != nil {
 		return nil, err
 	}
-	e := &entryFile{file: f, path: path, kind: kind, base: base, n: size / kind.size, excess: size % kind.size}
-	if err := e.findEnd(); err != nil {
-		f.Close()
-		return nil, err
-	}
-	return e, nil
+	return indexfile.Of(f, path, entrySize, length)
 }
 
-func (e *entryFile) Close() error { return e.file.Close() }
-
-// findEnd takes zeros at the end for room that was not used. Only the very first
-// entry of an index may be zeros and count.
-func (e *entryFile) findEnd() error {
-	for e.n > 0 {
-		last, err := e.at(e.n - 1)
-		if err != nil {
-			return err
-		}
-		if last.timestamp != 0 || last.offset != e.base || last.position != 0 {
-			break
-		}
-		e.n--
-		e.zeros++
+// entryAt decodes entry i of the index f.
+func entryAt(e *indexfile.Reader, f layout.File, i int64) (at entry, _ error) {
+	b, err := e.At(i)
+	switch {
+	case err != nil:
+	case f.Kind == layout.TimeIndex:
+		at.timestamp, at.offset = indexfile.TimeEntry(b, f.Base)
+	default:
+		at.offset, at.position = indexfile.OffsetEntry(b, f.Base)
 	}
-	return nil
-}
-
-// at returns an entry.
-func (e *entryFile) at(i int64) (entry, error) {
-	const chunk = 1 << 10
-	if have := int64(len(e.buf)) / e.kind.size; i < e.start || i >= e.start+have {
-		// Entries are read forwards, and backwards to find the end.
-		e.start = max(0, i-i%chunk)
-		all := e.n + e.zeros
-		e.buf = make([]byte, min(chunk, all-e.start)*e.kind.size)
-		if _, err := vfs.ReadFull(e.file, e.buf, e.start*e.kind.size); err != nil {
-			return entry{}, fmt.Errorf("%s: entry %d: %w", e.path, i, err)
-		}
-	}
-	at := (i - e.start) * e.kind.size
-	return e.kind.read(e.buf[at:at+e.kind.size], e.base), nil
-}
-
-// floor returns the last entry at or below offset, {base, 0} if there is none.
-func (e *entryFile) floor(offset int64) (index.Entry, error) {
-	found := index.Entry{Offset: e.base}
-	from, to := int64(0), e.n
-	for from < to {
-		mid := (from + to) / 2
-		at, err := e.at(mid)
-		if err != nil {
-			return found, err
-		}
-		if at.offset <= offset {
-			found = index.Entry{Offset: at.offset, Position: at.position}
-			from = mid + 1
-		} else {
-			to = mid
-		}
-	}
-	return found, nil
+	return at, err
 }
 
 // index dumps an offset index or a time index.
 func (d *dumper) index(path string, f layout.File) error {
-	kind, what := offsetEntry, "index_entry"
+	size, what := indexfile.OffsetEntrySize, "index_entry"
 	if f.Kind == layout.TimeIndex {
-		kind, what = timeEntry, "time_index_entry"
+		size, what = indexfile.TimeEntrySize, "time_index_entry"
 	}
-	e, err := d.openEntries(path, f.Base, kind)
+	e, err := d.openIndex(path, size)
 	if err != nil {
 		return err
 	}
 	defer e.Close()
 	var table *app.Table
 	if !d.out.JSON() {
-		if table, err = d.entryTable(e, f.Kind); err != nil {
+		if table, err = d.entryTable(e, f); err != nil {
 			return err
 		}
 	}
 	var before entry
-	for i := range e.n {
+	for i := range e.Count {
 		if err := app.Interrupted(d.ctx); err != nil {
 			return err
 		}
-		at, err := e.at(i)
+		at, err := entryAt(e, f, i)
 		if err != nil {
 			return err
 		}
@@ -165,16 +81,16 @@ func (d *dumper) index(path string, f layout.File) error {
 }
 
 // entryTable begins a table that is as wide as the last entry needs it.
-func (d *dumper) entryTable(e *entryFile, kind layout.Kind) (*app.Table, error) {
+func (d *dumper) entryTable(e *indexfile.Reader, f layout.File) (*app.Table, error) {
 	var last entry
-	if e.n > 0 {
+	if e.Count > 0 {
 		var err error
-		if last, err = e.at(e.n - 1); err != nil {
+		if last, err = entryAt(e, f, e.Count-1); err != nil {
 			return nil, err
 		}
 	}
 	offset := app.Right("OFFSET").Wide(len(fmt.Sprint(last.offset)))
-	if kind == layout.TimeIndex {
+	if f.Kind == layout.TimeIndex {
 		return d.out.Table(app.Left("TIME").Wide(len(app.TimeText(0))), offset).Stream(), nil
 	}
 	return d.out.Table(offset, app.Right("POSITION").Wide(len(fmt.Sprint(last.position)))).Stream(), nil
@@ -228,16 +144,16 @@ func (d *dumper) entry(table *app.Table, path, what string, i int64, kind layout
 }
 
 // entriesEnd tells what lies behind the entries.
-func (d *dumper) entriesEnd(e *entryFile) error {
-	if e.excess > 0 {
+func (d *dumper) entriesEnd(e *indexfile.Reader) error {
+	if excess := e.Length % int64(e.Size); excess > 0 {
 		d.damage++
-		if err := d.remark(e.path, "odd_length", e.excess, fmt.Sprintf("%s behind the last whole entry", app.Plural(e.excess, "byte", "bytes"))); err != nil {
+		if err := d.remark(e.Name, "odd_length", excess, fmt.Sprintf("%s behind the last whole entry", app.Plural(excess, "byte", "bytes"))); err != nil {
 			return err
 		}
 	}
-	if e.zeros > 0 {
-		return d.remark(e.path, "zeros", e.zeros*e.kind.size, fmt.Sprintf("%s behind the entries: room for more, or left by a crash",
-			app.Plural(e.zeros*e.kind.size, "zero byte", "zero bytes")))
+	if zeros := e.Padding * int64(e.Size); zeros > 0 {
+		return d.remark(e.Name, "zeros", zeros, fmt.Sprintf("%s behind the entries: room for more, or left by a crash",
+			app.Plural(zeros, "zero byte", "zero bytes")))
 	}
 	return nil
 }

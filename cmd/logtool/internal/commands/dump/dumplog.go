@@ -11,6 +11,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/index"
+	"github.com/seglog/seglog/internal/indexfile"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
@@ -122,12 +123,13 @@ func (l *logDump) floor() (index.Entry, error) {
 	if f.Kind != layout.Log {
 		return index.Entry{}, nil // a copy of a log, or a snapshot, has no index
 	}
-	entries, err := l.openEntries(filepath.Join(filepath.Dir(l.path), layout.SegmentFileName(layout.OffsetIndex, l.base, f.State)), l.base, offsetEntry)
+	entries, err := l.openIndex(filepath.Join(filepath.Dir(l.path), layout.SegmentFileName(layout.OffsetIndex, l.base, f.State)), indexfile.OffsetEntrySize)
 	if err != nil {
 		return index.Entry{}, err
 	}
 	defer entries.Close()
-	return entries.floor(l.from)
+	offset, position, err := entries.Floor(l.base, l.from)
+	return index.Entry{Offset: offset, Position: position}, err
 }
 
 // part shows one stretch of the log. It returns false when all that was asked
