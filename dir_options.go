@@ -116,7 +116,7 @@ type DirOptions struct {
 
 	// FS is where the files live, those of the logs too. nil means the file system
 	// of the operating system.
-	FS vfs.FS
+	FS FS
 
 	// levels are a broker's compression levels by codec, for topics that choose another
 	// codec than Log has.

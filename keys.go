@@ -239,6 +239,8 @@ func (l *Log) onOneFileSet(ctx context.Context, read func() (to int64, err error
 //
 // A key takes about 60 bytes. When the table is full, it searches for further keys as
 // Log.LatestByKey does. It always compares the record's key, not only a hash.
+//
+// Deprecated: Use [Log.LatestByKey] with [Options.KeyIndex].
 type KeyTable struct {
 	log *Log
 
@@ -249,6 +251,8 @@ type KeyTable struct {
 }
 
 // NewKeyTable returns a table for the keys of a log. It grows to about budget bytes.
+//
+// Deprecated: Use [Log.LatestByKey] with [Options.KeyIndex].
 func NewKeyTable(l *Log, budget int64) *KeyTable {
 	return &KeyTable{log: l, newest: keyindex.NewNewest(budget)}
 }

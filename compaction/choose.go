@@ -152,6 +152,8 @@ func (c Choice) WaitsFor(active Extent, p Policy, now int64) bool {
 
 // Dirtiest returns which of the choices that are due has the largest ratio, the first
 // among equals; -1 if none is due. As in Kafka, one that is overdue has no precedence.
+//
+// Deprecated: Use seglog.Dir.Clean, which chooses the log itself, or compare [Choice.Ratio].
 func Dirtiest(choices []Choice, policy func(i int) Policy) int {
 	best := -1
 	for i, c := range choices {

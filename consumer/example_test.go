@@ -37,7 +37,7 @@ func Example() {
 		panic(err)
 	}
 	defer os.RemoveAll(path)
-	dir, err := seglog.OpenDir(path, offsetslog.Configure(seglog.DirOptions{}))
+	dir, err := seglog.OpenDir(path, seglog.AppDirOptions())
 	if err != nil {
 		panic(err)
 	}
@@ -89,7 +89,7 @@ func ExampleBatch_Complete() {
 		panic(err)
 	}
 	defer os.RemoveAll(path)
-	dir, err := seglog.OpenDir(path, offsetslog.Configure(seglog.DirOptions{}))
+	dir, err := seglog.OpenDir(path, seglog.AppDirOptions())
 	if err != nil {
 		panic(err)
 	}

@@ -15,7 +15,7 @@ import (
 func open() (*seglog.Dir, *offsetslog.Store, func()) {
 	path, err := os.MkdirTemp("", "offsets")
 	check(err)
-	dir, err := seglog.OpenDir(path, offsetslog.Configure(seglog.DirOptions{}))
+	dir, err := seglog.OpenDir(path, seglog.AppDirOptions())
 	check(err)
 	store, err := offsetslog.Open(dir, offsetslog.Options{InitialRebalanceDelay: -1})
 	check(err)

@@ -386,6 +386,8 @@ func eachChunk(f vfs.File, pos, end int64, do func(b []byte, pos int64) error) e
 // the first batch that reaches the offset until, or everything if until is 0. The segment must not
 // be open, and is closed afterwards. NextOffset then returns the offset after the last good batch
 // read.
+//
+// Deprecated: Use seglog.Verify or package verify, which also change nothing.
 func (s *Segment) Examine(o RecoverOptions, until int64) (Recovery, error) {
 	plan, err := s.planUntil(o, until)
 	return plan.Recovery, err

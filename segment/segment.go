@@ -86,6 +86,11 @@ type TimestampOffset struct {
 }
 
 // Segment is one segment of a log. The package comment says which goroutine may call which method.
+//
+// Programs use a Segment to read one file on its own. The methods that manage it as part of a log
+// are for the seglog package's own use: those for recovery (Plan, Apply, Mark, Rewrite), idle files
+// (Park, Wake, CloseIdle), the position cache (Remember, RecordAt, TimeAt), the transaction index
+// (DistrustAborted, ListAborted) and renaming. Use seglog.Log, or packages verify and repair.
 type Segment struct {
 	base int64
 	dir  string
@@ -349,13 +354,17 @@ func (s *Segment) IndexesFull() bool {
 }
 
 // Spare is a segment whose base offset is not known yet. It has no files, because creating them in
-// advance does not speed up a roll. Use Create instead.
+// advance does not speed up a roll.
+//
+// Deprecated: Use [Create].
 type Spare struct {
 	dir  string
 	opts Options
 }
 
 // Prepare returns a spare segment for dir.
+//
+// Deprecated: Use [Create].
 func Prepare(dir string, opts Options) (*Spare, error) { return &Spare{dir, opts}, nil }
 
 // Adopt creates the segment; see Create.

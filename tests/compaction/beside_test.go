@@ -117,6 +117,7 @@ func TestReadOnlyLogsBesideManyCompactions(t *testing.T) {
 	ro, held := testkit.OpenBeside(t, l, opts), opts
 	held.MaxOpenSegments = 1
 	few := testkit.OpenBeside(t, l, held)
+	//lint:ignore SA1019 The deprecated KeyTable must keep working.
 	table := seglog.NewKeyTable(ro, 1<<20)
 	stop := make(chan struct{})
 	var asking sync.WaitGroup

@@ -23,6 +23,7 @@ func TestAKeyTableMissesNoKeyThatIsCompactedMeanwhile(t *testing.T) {
 		testkit.Roll(t, l)
 		testkit.Compact(t, l, nil)
 	}}
+	//lint:ignore SA1019 The deprecated KeyTable must keep working.
 	r, found, err := seglog.NewKeyTable(l, 1<<20).Latest(ctx, []byte("k"))
 	require.NoError(t, err)
 	require.True(t, found)
@@ -65,6 +66,7 @@ func TestALookUpByKeyIsRightBesideACompaction(t *testing.T) {
 			require.NoError(t, err)
 			require.True(t, found)
 			require.Equal(t, "newest", string(r.Value))
+			//lint:ignore SA1019 The deprecated KeyTable must keep working.
 			r, found, err = seglog.NewKeyTable(again, 1<<20).Latest(t.Context(), []byte("k"))
 			require.NoError(t, err)
 			require.True(t, found)

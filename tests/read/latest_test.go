@@ -24,6 +24,7 @@ func TestTheLatestRecordOfAKeyIsFound(t *testing.T) {
 		l, err := seglog.Open(t.TempDir(), opts)
 		require.NoError(rt, err)
 		defer func() { require.NoError(rt, l.Close()) }()
+		//lint:ignore SA1019 The deprecated KeyTable must keep working.
 		tables := []*seglog.KeyTable{seglog.NewKeyTable(l, 0), seglog.NewKeyTable(l, 200), seglog.NewKeyTable(l, 1<<20)}
 		check := func() {
 			want := map[string]seglog.Record{}
@@ -95,6 +96,7 @@ func TestALookUpByKeyIsCancelled(t *testing.T) {
 	cancel()
 	_, _, err := l.LatestByKey(ctx, []byte("k"))
 	require.ErrorIs(t, err, context.Canceled)
+	//lint:ignore SA1019 The deprecated KeyTable must keep working.
 	_, _, err = seglog.NewKeyTable(l, 1000).Latest(ctx, []byte("k"))
 	require.ErrorIs(t, err, context.Canceled)
 }
