@@ -33,8 +33,7 @@ type Env struct {
 
 	Getenv func(string) string
 	Now    func() time.Time
-	// FS is where files are that a command reads by itself. The library opens
-	// logs on the same, real one.
+	// FS is the file system for the files that a command reads itself, and for OpenLog and OpenToWrite.
 	FS vfs.FS
 }
 

@@ -35,11 +35,7 @@ func (a *App) OpenLog(dir string) (*seglog.Log, error) {
 
 // ReadOptions returns the options with which OpenLog opens a log.
 func (a *App) ReadOptions() seglog.Options {
-	opts := seglog.Options{ReadOnly: true, LookupBytes: -1}
-	if pinned, ok := a.FS.(*logfiles.Pinned); ok {
-		opts.FS = pinned
-	}
-	return opts
+	return seglog.Options{FS: a.FS, ReadOnly: true, LookupBytes: -1}
 }
 
 // Pin is for a command that reads segment files by name. Until release is called, app.FS and
@@ -73,6 +69,7 @@ func (a *App) WarnIfJournalPending(dir string) {
 // otherwise.
 func (a *App) OpenToWrite(dir string, opts seglog.Options) (*seglog.Log, error) {
 	a.Verbosef("opening %s for writing", dir)
+	opts.FS = a.FS
 	log, err := seglog.Open(dir, opts)
 	if errors.Is(err, seglog.ErrCorrupt) {
 		return nil, Hint(err, "logtool repair "+dir+", which tells what can be done about it, or logtool verify "+dir)

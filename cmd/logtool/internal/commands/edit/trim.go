@@ -5,9 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -18,9 +15,9 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/offsets"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
-	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/logfiles"
 	"github.com/seglog/seglog/internal/retention"
+	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/offsetslog"
 )
 
@@ -88,20 +85,14 @@ func (o *trimOptions) run(ctx context.Context, args []string) error {
 	if err := o.ask(ctx, plans); err != nil {
 		return err
 	}
-	if err := o.makeRoom(plans); err != nil {
+	if err := o.freeFullDisks(plans); err != nil {
 		return err
 	}
 	var total trimmed
 	for _, plan := range plans {
 		done := plan
 		if !o.DryRun {
-			done, err = o.trim(ctx, plan)
-		}
-		if plan.removed {
-			if done = plan; errors.Is(err, seglog.ErrNoSpace) && !o.before.IsSet() {
-				o.app.WarnOnce("the disk is still full: free more before you start a writer")
-				err = nil
-			}
+			done, err = o.trim(plan)
 		}
 		if err == nil {
 			total.segments = append(total.segments, done.segments...)
@@ -201,7 +192,7 @@ type trimmed struct {
 	segments   []seglog.SegmentInfo
 	start, end int64
 	changes    bool // the start moves
-	removed    bool // by makeRoom
+	removed    int  // how many of the segments freeFullDisks has removed
 }
 
 func (t trimmed) bytes() int64 { return logdir.TotalSize(t.segments) }
@@ -272,41 +263,33 @@ func (o *trimOptions) ask(ctx context.Context, plans []trimmed) error {
 	return o.app.Confirm(ctx, "delete "+strings.Join(lines, ",\n       ")+"?", "nothing was deleted")
 }
 
-// trim does it, and returns what was done.
-func (o *trimOptions) trim(ctx context.Context, plan trimmed) (trimmed, error) {
-	// With the default policy, retention would spare an internal topic that --force has named.
-	opts := seglog.Options{CleanupPolicy: seglog.CleanupCompactDelete, RetentionTime: -1, RetentionBytes: -1, RefuseCut: true}
-	if o.olderThan > 0 {
-		opts.RetentionTime = o.olderThan
+// trim carries out a plan, and returns what was done.
+func (o *trimOptions) trim(plan trimmed) (trimmed, error) {
+	done, err := o.openAndDelete(plan)
+	if errors.Is(err, seglog.ErrNoSpace) && plan.removed > 0 && plan.removed == len(plan.segments) && !o.before.IsSet() {
+		o.app.WarnOnce("the disk is still full: free more before you start a writer")
+		return plan, nil
 	}
-	if o.keepSize > 0 {
-		opts.RetentionBytes = o.keepSize
-	}
-	log, err := o.app.OpenToWrite(plan.Path, opts)
+	return done, err
+}
+
+func (o *trimOptions) openAndDelete(plan trimmed) (trimmed, error) {
+	log, err := o.app.OpenToWrite(plan.Path, seglog.Options{RefuseCut: true})
 	if err != nil {
 		return trimmed{}, err
 	}
 	before, err := log.Segments()
-	switch {
-	case err != nil:
-	case o.free > 0:
+	if err == nil {
 		err = deleteSegments(log, plan)
-	case o.before.IsSet():
-		err = log.DeleteBefore(plan.start)
-	default:
-		_, err = log.ApplyRetention(ctx)
 	}
 	after, failed := log.Segments()
-	done := trimmed{Target: plan.Target, start: log.Offsets().Start}
-	if err := errors.Join(err, failed, log.Close()); err != nil {
-		return done, err
-	}
+	done := trimmed{Target: plan.Target, segments: slices.Clone(plan.segments[:plan.removed]), start: log.Offsets().Start}
 	for _, s := range before {
-		if !slices.ContainsFunc(after, func(a seglog.SegmentInfo) bool { return a.BaseOffset == s.BaseOffset }) {
+		if len(after) > 0 && s.BaseOffset < after[0].BaseOffset {
 			done.segments = append(done.segments, s)
 		}
 	}
-	return done, nil
+	return done, errors.Join(err, failed, log.Close())
 }
 
 func (o *trimOptions) tell(t trimmed, partition string) error {
@@ -418,9 +401,14 @@ func (o *trimOptions) mayFree(t logdir.Target) bool {
 	return true
 }
 
-// deleteSegments frees sealed segments first, since a new segment needs a little space.
+// deleteSegments deletes what the user has confirmed, and no record that was appended since. It
+// frees the sealed segments first, since the roll that replaces the active one needs a little space.
 func deleteSegments(log *seglog.Log, plan trimmed) error {
-	if err := log.DeleteBefore(plan.start); err != nil || plan.removed || !plan.segments[len(plan.segments)-1].Active {
+	err := log.DeleteBefore(plan.start)
+	if n := len(plan.segments); err != nil || n == plan.removed || !plan.segments[n-1].Active {
+		return err
+	}
+	if err := log.DeleteBefore(plan.start); err != nil { // a second call waits for the removal
 		return err
 	}
 	if _, err := log.Roll(); err != nil {
@@ -429,59 +417,41 @@ func deleteSegments(log *seglog.Log, plan trimmed) error {
 	return log.DeleteBefore(plan.start)
 }
 
-// roomToOpen is enough for the state files and indexes that opening a log writes.
-const roomToOpen = 1 << 20
+// spaceToOpen is enough for the state files and indexes that opening a log may have to create.
+const spaceToOpen = 1 << 20
 
-// makeRoom removes planned segments without opening their logs, where a disk is too full
+// freeFullDisks removes planned segments without opening their logs, where a disk may be too full
 // for that.
-func (o *trimOptions) makeRoom(plans []trimmed) error {
+func (o *trimOptions) freeFullDisks(plans []trimmed) error {
 	for i, plan := range plans {
-		if free, err := o.app.FS.FreeSpace(plan.Path); o.DryRun || len(plan.segments) == 0 || err != nil || free >= roomToOpen {
+		free, err := o.app.FS.FreeSpace(plan.Path)
+		if o.DryRun || len(plan.segments) == 0 || err != nil || free >= spaceToOpen {
 			continue
 		}
-		if err := o.removeFiles(plan); err != nil {
+		// After ENOSPC the next log may still free space, and trim tries this one again.
+		if plans[i].removed, err = o.removeUnopened(plan); err != nil && !vfs.IsNoSpace(err) {
 			return err
 		}
-		plans[i].removed = true
 	}
 	return nil
 }
 
-// removeFiles needs no free block. The name of the next segment keeps the log's offsets,
-// so that file is durable first, and segments go from the oldest on.
-func (o *trimOptions) removeFiles(plan trimmed) error {
+func (o *trimOptions) removeUnopened(plan trimmed) (int, error) {
 	fsys := o.app.FS
-	path, err := filepath.Abs(plan.Path)
+	path, err := vfs.Abs(fsys, plan.Path)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	files := logfiles.New(fsys, logfiles.Located(fsys, path), false)
 	defer files.Unlock()
 	if err := files.Lock(); err != nil {
-		return err
+		return 0, err
 	}
 	if err := o.stillAsPlanned(plan); err != nil {
-		return err
+		return 0, err
 	}
-	if err := files.RemoveCleanMarker(); err != nil {
-		return err
-	}
-	next, err := fsys.OpenFile(filepath.Join(path, layout.LogName(plan.segments[len(plan.segments)-1].NextOffset)), os.O_RDWR|os.O_CREATE, 0o644)
-	if err == nil {
-		err = errors.Join(next.Close(), fsys.SyncDir(path))
-	}
-	for _, s := range plan.segments {
-		for _, kind := range []layout.Kind{layout.Log, layout.OffsetIndex, layout.TimeIndex, layout.TxnIndex} {
-			if err != nil {
-				return err
-			}
-			if err = fsys.Remove(filepath.Join(path, layout.SegmentFileName(kind, s.BaseOffset, layout.Live))); errors.Is(err, fs.ErrNotExist) {
-				err = nil
-			}
-		}
-		err = cmp.Or(err, fsys.SyncDir(path))
-	}
-	return err
+	n, err := files.RemoveOldest(plan.segments[len(plan.segments)-1].NextOffset)
+	return min(n, len(plan.segments)), err
 }
 
 // stillAsPlanned looks again under the lock: a writer may have run while the person was asked.

@@ -1,0 +1,61 @@
+package logfiles
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/seglog/seglog/internal/layout"
+)
+
+// RemoveOldest removes the segments below next from a log that is not open, and returns how many
+// are gone. next is the base offset of a later segment, or the log end offset. It is for a disk too
+// full to open the log, which may have to create an index: it writes no data. The caller holds Lock.
+//
+// A crash leaves a valid log without some of its oldest segments. The next Open updates the state
+// and removes stale producer snapshots.
+func (d *Dir) RemoveOldest(next int64) (removed int, err error) {
+	if err := errors.Join(d.ReadState(), d.RemoveCleanMarker()); err != nil {
+		return 0, err
+	}
+	// Finish an interrupted swap first. Otherwise the next Open would restore its records.
+	found, err := d.CleanUpAfterCrash()
+	if err != nil {
+		return 0, err
+	}
+	// After the removal, only the name of the next segment records the log's offsets. A killed
+	// writer may not have synced it.
+	if err := d.FS.SyncDir(d.Path); err != nil {
+		return 0, err
+	}
+	n, exists := slices.BinarySearch(found.Bases, next)
+	for i, base := range found.Bases[:n] {
+		if i == n-1 && !exists { // as late as possible, since even an empty file may need space
+			if err := d.createEmptySegment(next); err != nil {
+				return i, err
+			}
+		}
+		if err := d.removeSegment(base); err != nil {
+			return i, err
+		}
+	}
+	return n, nil
+}
+
+func (d *Dir) createEmptySegment(base int64) error {
+	f, err := d.FS.OpenFile(filepath.Join(d.Path, layout.LogName(base)), os.O_RDWR|os.O_CREATE, 0o644)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Close(), d.FS.SyncDir(d.Path))
+}
+
+// removeSegment ends with a directory fsync, so that a crash cannot leave a hole between segments.
+func (d *Dir) removeSegment(base int64) error {
+	var files []layout.File
+	for _, kind := range []layout.Kind{layout.Log, layout.OffsetIndex, layout.TimeIndex, layout.TxnIndex} {
+		files = append(files, layout.File{Name: layout.SegmentFileName(kind, base, layout.Live)})
+	}
+	return d.RemoveFiles(files, func(layout.File) bool { return true })
+}
