@@ -1,5 +1,5 @@
-// Command logtool looks into commit logs and repairs them: those of seglog and
-// those a Kafka broker has written.
+// Command logtool runs a Kafka-compatible broker, and inspects and repairs logs written by seglog or by
+// a Kafka broker.
 package main
 
 import (

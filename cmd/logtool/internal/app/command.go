@@ -8,36 +8,34 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// ExitStatusKey is the annotation of a command about its exit statuses.
+// ExitStatusKey is the key of the annotation that describes a command's exit statuses.
 const ExitStatusKey = "exit-status"
 
-// ExitStatus is an annotation that help ends with, about this command's exit
-// statuses.
+// ExitStatus returns annotations that describe a command's exit statuses. Help prints the text last.
 func ExitStatus(text string) map[string]string { return map[string]string{ExitStatusKey: text} }
 
-// outputFormats are what every command prints.
+// outputFormats are the formats that every command supports.
 var outputFormats = []string{"table", "json"}
 
-// AllowOutput gives a command another output format, besides those of all.
+// AllowOutput adds an output format to those that every command supports.
 func AllowOutput(cmd *cobra.Command, format string) {
 	f := NewEnum("table", append(slices.Clone(outputFormats), format)...)
-	AddEnumFlag(cmd, cmd.Flags(), f, "output", "o", "what results look like")
+	AddEnumFlag(cmd, cmd.Flags(), f, "output", "o", "output format")
 }
 
-// NoCommand refuses arguments of a command that only has others below it: they can
-// only be commands that do not exist.
+// NoCommand validates the arguments of a parent command: any argument is an unknown subcommand.
 func NoCommand(root *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
 	root.SuggestionsMinimumDistance = 2
 	if near := root.SuggestionsFor(args[0]); len(near) > 0 {
-		return fmt.Errorf("unknown command %q; is it %s?", args[0], strings.Join(near, " or "))
+		return fmt.Errorf("unknown command %q; did you mean %s?", args[0], strings.Join(near, " or "))
 	}
 	return fmt.Errorf("unknown command %q", args[0])
 }
 
-// OneArg wants one argument, which the usage line calls name.
+// OneArg requires exactly one argument. name is its name in the usage line.
 func OneArg(name string) cobra.PositionalArgs {
 	return func(_ *cobra.Command, args []string) error {
 		switch len(args) {
@@ -46,12 +44,12 @@ func OneArg(name string) cobra.PositionalArgs {
 		case 1:
 			return nil
 		default:
-			return fmt.Errorf("unexpected argument %q behind %s", args[1], name)
+			return fmt.Errorf("unexpected argument %q after %s", args[1], name)
 		}
 	}
 }
 
-// SomeArgs wants one argument or more.
+// SomeArgs requires at least one argument.
 func SomeArgs(name string) cobra.PositionalArgs {
 	return func(_ *cobra.Command, args []string) error {
 		if len(args) == 0 {
@@ -61,7 +59,7 @@ func SomeArgs(name string) cobra.PositionalArgs {
 	}
 }
 
-// NoArgs wants none.
+// NoArgs rejects any argument.
 func NoArgs(_ *cobra.Command, args []string) error {
 	if len(args) > 0 {
 		return fmt.Errorf("unexpected argument %q", args[0])
@@ -108,7 +106,7 @@ func CompletePath(_ *cobra.Command, args []string, _ string) ([]string, cobra.Sh
 	return nil, cobra.ShellCompDirectiveDefault
 }
 
-// CompletePaths is completePath for a command that takes any number.
+// CompletePaths is like CompletePath, for a command that takes any number of paths.
 func CompletePaths(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
 	return nil, cobra.ShellCompDirectiveDefault
 }

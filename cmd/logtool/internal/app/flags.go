@@ -21,7 +21,7 @@ type EnumFlag struct {
 	values []string
 }
 
-// NewEnum returns a flag that accepts values, and is initial until it is set.
+// NewEnum returns a flag that accepts one of values and defaults to initial.
 func NewEnum(initial string, values ...string) *EnumFlag {
 	return &EnumFlag{Value: initial, values: values}
 }
@@ -37,20 +37,19 @@ func (f *EnumFlag) Set(s string) error {
 	return nil
 }
 
-// choices is the values in words: a, b or c.
+// choices formats the values as "a, b or c".
 func (f *EnumFlag) choices() string {
 	last := len(f.values) - 1
 	return strings.Join(f.values[:last], ", ") + " or " + f.values[last]
 }
 
-// AddEnumFlag adds a flag that completes to its values, which usage need not
-// list.
+// AddEnumFlag adds an enum flag with shell completion. It appends the list of values to usage.
 func AddEnumFlag(cmd *cobra.Command, flags *pflag.FlagSet, f *EnumFlag, name, shorthand, usage string) {
 	flags.VarP(f, name, shorthand, usage+": "+f.choices())
 	CompleteFlag(cmd, name, f.values...)
 }
 
-// countFlag is a number of things, of which there is at least one.
+// countFlag is an integer flag that must be at least 1.
 type countFlag struct{ n *int64 }
 
 func (f countFlag) String() string {
@@ -71,31 +70,31 @@ func (f countFlag) Set(s string) error {
 	return nil
 }
 
-// AddCountFlag adds a flag that sets n, which stays as it is without.
+// AddCountFlag adds a flag for a positive integer. If the flag is not given, n keeps its value.
 func AddCountFlag(cmd *cobra.Command, n *int64, name, shorthand, usage string) {
 	cmd.Flags().VarP(countFlag{n}, name, shorthand, usage)
 	CompleteFlag(cmd, name)
 }
 
-// AddLimitFlag adds -n, which means the same in every command that lists.
+// AddLimitFlag adds -n/--limit, which all listing commands share.
 func AddLimitFlag(cmd *cobra.Command, n *int64, what string) {
 	*n = math.MaxInt64
-	AddCountFlag(cmd, n, "limit", "n", "at most N "+what)
-	cmd.Flag("limit").DefValue = "" // nobody wants to read it
+	AddCountFlag(cmd, n, "limit", "n", "print at most N "+what)
+	cmd.Flag("limit").DefValue = "" // keep MaxInt64 out of the help
 }
 
-// CompleteFlag completes a flag to values, and never to files.
+// CompleteFlag makes the shell complete a flag to values instead of file names.
 func CompleteFlag(cmd *cobra.Command, name string, values ...string) {
-	// It fails for a flag that does not exist or completes already.
+	// This fails only if the flag does not exist or already has a completion.
 	_ = cmd.RegisterFlagCompletionFunc(name, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp))
 }
 
-// ValuesHelp is what the help of the tool says about times and sizes.
+// ValuesHelp is the paragraph of the help that explains times and sizes.
 const ValuesHelp = `A TIME is '2026-12-23 10:00', 23/12/2026, 'yesterday 10:00', '1h ago', -7d, RFC 3339, or
 seconds or milliseconds since 1970. Without a zone it is UTC. An AGE is 90m, 1.5d or
 '2 weeks'. A SIZE is 500MB (powers of 1000), or 10GiB or 0.5g (powers of 1024).`
 
-// AgeFlag is a duration that may be in days.
+// AgeFlag is a duration flag that also accepts days and weeks.
 type AgeFlag time.Duration
 
 func (f *AgeFlag) String() string {
@@ -150,7 +149,7 @@ func (f sinceFlag) Set(s string) error {
 	switch {
 	case err != nil && strings.ContainsAny(s, "/:"):
 		return err
-	case err != nil || at.Year() <= 1970 || now.Sub(at) < time.Millisecond: // "7" lacks its unit
+	case err != nil || at.Year() <= 1970 || now.Sub(at) < time.Millisecond: // a bare "7" is an age without a unit
 		return notAnAge
 	}
 	f.app.NoteTime(s, at.UnixMilli())

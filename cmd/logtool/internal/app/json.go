@@ -13,13 +13,12 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// Object is one JSON object in the making. Keys appear in the order in which
-// they are added, and numbers keep all 64 bits. It appends to memory that is
-// used again for the next one, since there may be one for each of millions of
-// records; what is stored in one of them is handed on in pieces, since it may be large.
+// Object builds one JSON object. Keys keep their insertion order, and integers keep all 64 bits. The
+// buffer is reused, because a command may print millions of records. Large values are written out in
+// chunks.
 type Object struct {
 	b []byte
-	w io.Writer // nil keeps everything
+	w io.Writer // if nil, the whole object stays in b
 }
 
 func (o *Object) begin(kind string) *Object {
@@ -74,27 +73,26 @@ func (o *Object) Value(name string, v any) *Object {
 	return o
 }
 
-// Null adds a key that has no value.
+// Null adds a key whose value is null.
 func (o *Object) Null(name string) *Object {
 	o.key(name)
 	o.b = append(o.b, "null"...)
 	return o
 }
 
-// String adds text. It must be UTF-8, as everything is that the tool says by
-// itself; for what came from a log or a file system there is Bytes.
+// String adds a string that the tool itself produced, which is valid UTF-8. For data from a log or the
+// file system, use Bytes or Text.
 func (o *Object) String(name, v string) *Object {
 	o.key(name)
 	o.b = appendJSONString(o.b, v)
 	return o
 }
 
-// Text adds text that came from elsewhere, a name or the message of an error:
-// what is not UTF-8 in it becomes U+FFFD.
+// Text adds external text, such as a name or an error message. Invalid UTF-8 becomes U+FFFD.
 func (o *Object) Text(name, v string) *Object { return o.String(name, v) }
 
-// Time adds milliseconds since 1970 as RFC 3339, null for -1. A time that has no
-// such form, beyond the year 9999, stays a number.
+// Time adds a Unix time in milliseconds as RFC 3339, or null for -1. A time outside the years 1 to 9999
+// stays a number.
 func (o *Object) Time(name string, ms int64) *Object {
 	o.key(name)
 	switch {
@@ -110,8 +108,8 @@ func (o *Object) Time(name string, ms int64) *Object {
 	return o
 }
 
-// Bytes adds bytes that someone stored: null if nil, a string if they are UTF-8,
-// and otherwise base64 under the name with "_base64" added.
+// Bytes adds stored bytes: null if nil, a string if they are UTF-8, and otherwise base64 under the key
+// name+"_base64".
 func (o *Object) Bytes(name string, v []byte) *Object {
 	switch {
 	case v == nil:
@@ -127,15 +125,14 @@ func (o *Object) Bytes(name string, v []byte) *Object {
 			n--
 		}
 		o.b = appendJSONText(o.b, v[:n])
-		o.handOn()
+		o.flush()
 		v = v[n:]
 	}
 	o.b = append(appendJSONText(o.b, v), '"')
 	return o
 }
 
-// Base64 adds bytes that are no text, whatever they look like, as Bytes does those that
-// are not UTF-8.
+// Base64 adds binary data under the key name+"_base64", even if it is valid UTF-8.
 func (o *Object) Base64(name string, v []byte) *Object {
 	if v == nil {
 		return o.Null(name)
@@ -144,25 +141,25 @@ func (o *Object) Base64(name string, v []byte) *Object {
 	o.b = append(o.b, '"')
 	for ; len(v) > jsonPiece; v = v[jsonPiece:] {
 		o.b = base64.StdEncoding.AppendEncode(o.b, v[:jsonPiece])
-		o.handOn()
+		o.flush()
 	}
 	o.b = append(base64.StdEncoding.AppendEncode(o.b, v), '"')
 	return o
 }
 
-// jsonPiece is how much of a value is encoded at once: a multiple of three bytes, of which
-// base64 makes four characters without padding.
+// jsonPiece is the chunk size for large values. It is a multiple of 3, so base64 adds no padding
+// between chunks.
 const jsonPiece = 48 << 10
 
-// handOn writes what there is of the object. An error is told by the next line.
-func (o *Object) handOn() {
+// flush writes the buffered part of the object. Emit reports a write error.
+func (o *Object) flush() {
 	if o.w != nil {
 		o.w.Write(o.b)
 		o.b = o.b[:0]
 	}
 }
 
-// Array adds a list; each calls Element for one element after the other.
+// Array adds an array. each must call Element once per element.
 func (o *Object) Array(name string, each func()) *Object {
 	o.key(name)
 	o.b = append(o.b, '[')
@@ -171,7 +168,7 @@ func (o *Object) Array(name string, each func()) *Object {
 	return o
 }
 
-// Element adds an object to the list being made; fields adds its fields.
+// Element adds an object to the current array. fields adds its fields.
 func (o *Object) Element(fields func()) {
 	if o.b[len(o.b)-1] != '[' {
 		o.b = append(o.b, ',')
@@ -181,7 +178,7 @@ func (o *Object) Element(fields func()) {
 	o.b = append(o.b, '}')
 }
 
-// Record adds the fields of a record, the same wherever one is shown:
+// Record adds the fields of a record in the form that all commands share:
 //
 //	"offset":3,"time":"2026-09-01T17:05:31.402Z","key":"k","value":null,
 //	"headers":[{"key":"trace","value":"7f3a"}]
@@ -218,7 +215,7 @@ func appendJSONText[S string | []byte](dst []byte, s S) []byte {
 		c := s[i]
 		if c >= utf8.RuneSelf {
 			r, size := utf8.DecodeRuneInString(string(s[i:min(i+utf8.UTFMax, len(s))]))
-			if r < 0xa0 || r>>8 == 0x20 && unicode.Is(unicode.Bidi_Control, r) { // these act on a terminal
+			if r < 0xa0 || r>>8 == 0x20 && unicode.Is(unicode.Bidi_Control, r) { // a terminal would interpret these
 				dst = fmt.Appendf(dst, `\u%04x`, r)
 			} else {
 				dst = utf8.AppendRune(dst, r)
@@ -243,7 +240,7 @@ func appendJSONText[S string | []byte](dst []byte, s S) []byte {
 	return dst
 }
 
-// OptionalInt adds a number of which -1 means that there is none.
+// OptionalInt adds n, or null if n is negative.
 func OptionalInt(obj *Object, name string, n int64) {
 	if n < 0 {
 		obj.Null(name)

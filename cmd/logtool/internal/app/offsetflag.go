@@ -14,19 +14,19 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 )
 
-// OffsetFlag is a place in a log as it is written on the command line:
+// OffsetFlag is a location in a log, as written on the command line:
 //
 //	start     the log start offset
 //	end       the log end offset
 //	12345     that offset
-//	-100      the log end offset less 100, but not below the start
-//	@TIME     the first record at or after a time, see parseTime
+//	-100      the log end offset minus 100, but not below the start
+//	@TIME     the first record at or after a time, see ParseTime
 //
-// The zero value says nothing.
+// The zero value means that the flag was not given.
 type OffsetFlag struct {
 	Text string
 	Base OffsetBase
-	N    int64 // the offset, how far from the end, or milliseconds since 1970
+	N    int64 // the offset, the distance from the end, or a Unix time in milliseconds
 }
 
 // OffsetBase is the form in which an OffsetFlag was written.
@@ -43,7 +43,7 @@ const (
 
 const offsetSyntax = "want start, end, an offset, -N from the end, or @TIME"
 
-// NewOffsetFlag returns a pflag.Value that sets f; now is for times such as -2h.
+// NewOffsetFlag returns a pflag.Value that sets f. now resolves relative times such as -2h.
 func NewOffsetFlag(f *OffsetFlag, now func() time.Time) *offsetValue { return &offsetValue{f, now} }
 
 type offsetValue struct {
@@ -73,7 +73,7 @@ func parseOffset(s string, now time.Time) (OffsetFlag, error) {
 		return OffsetFlag{Text: s, Base: OffsetAtTime, N: ms}, err
 	}
 	n, err := strconv.ParseInt(s, 10, 64)
-	if errors.Is(err, strconv.ErrSyntax) && s == strings.TrimSpace(s) { // only a number needs its @
+	if errors.Is(err, strconv.ErrSyntax) && s == strings.TrimSpace(s) { // the @ is optional unless the time is a plain number
 		if ms, err := ParseTime(s, now); err == nil || strings.ContainsAny(s, "/:") {
 			return OffsetFlag{Text: "@" + s, Base: OffsetAtTime, N: ms}, err
 		}
@@ -87,7 +87,7 @@ func parseOffset(s string, now time.Time) (OffsetFlag, error) {
 	return OffsetFlag{Text: s, Base: OffsetAbsolute, N: n}, nil
 }
 
-// ParseTime reads a time as milliseconds since 1970.
+// ParseTime parses a TIME argument and returns Unix milliseconds.
 func ParseTime(s string, now time.Time) (int64, error) {
 	t, err := typed.Time(s, now)
 	return t.UnixMilli(), err
@@ -96,22 +96,21 @@ func ParseTime(s string, now time.Time) (int64, error) {
 // IsSet reports whether the flag was given.
 func (f OffsetFlag) IsSet() bool { return f.Base != OffsetUnset }
 
-// An offsetSource is what a place can be found in; *seglog.Log is one.
+// offsetSource is what an OffsetFlag is resolved against, usually a *seglog.Log.
 type offsetSource interface {
 	Offsets() seglog.Offsets
 	OffsetForTime(timestamp int64) (seglog.TimestampOffset, bool, error)
 }
 
-// Resolve returns the offset that f means in a log. found is false for a time
-// behind the last record; the offset is the log end then. An absolute offset is
-// returned as it is, wherever the log begins and ends.
+// Resolve returns the offset that f denotes in a log. For a time after the last record it returns the
+// log end offset and found is false. An absolute offset is returned without a range check.
 func (f OffsetFlag) Resolve(log offsetSource) (offset int64, found bool, err error) {
 	bounds := log.Offsets()
 	switch f.Base {
 	case OffsetFromStart:
 		return bounds.Start, true, nil
 	case OffsetFromEnd:
-		// The start may be above 0 and the end below n.
+		// Clamp to the log start offset; N may exceed the log end offset.
 		return max(bounds.Start, bounds.End-min(f.N, bounds.End)), true, nil
 	case OffsetAtTime:
 		at, found, err := offsetAt(log, f.N)
@@ -127,14 +126,13 @@ func (f OffsetFlag) Resolve(log offsetSource) (offset int64, found bool, err err
 	}
 }
 
-// Range is the flags --from and --to: the offsets from the one up to but without
-// the other.
+// Range holds the flags --from (inclusive) and --to (exclusive).
 type Range struct{ From, To OffsetFlag }
 
 // AddFlags adds --from and --to to a command.
 func (r *Range) AddFlags(cmd *cobra.Command, now func() time.Time) {
-	cmd.Flags().Var(NewOffsetFlag(&r.From, now), "from", "begin there: start, end, N, -N from the end, or @TIME")
-	cmd.Flags().Var(NewOffsetFlag(&r.To, now), "to", "stop before, written as for --from")
+	cmd.Flags().Var(NewOffsetFlag(&r.From, now), "from", "first offset: start, end, N, -N from the end, or @TIME")
+	cmd.Flags().Var(NewOffsetFlag(&r.To, now), "to", "stop before this offset; same syntax as --from")
 	CompleteFlag(cmd, "from", "start", "end")
 	CompleteFlag(cmd, "to", "start", "end")
 }
@@ -142,14 +140,14 @@ func (r *Range) AddFlags(cmd *cobra.Command, now func() time.Time) {
 // IsSet reports whether either flag was given.
 func (r *Range) IsSet() bool { return r.From.IsSet() || r.To.IsSet() }
 
-// OnlyAbsolute reports whether the flags, as far as they were given, are plain
-// offsets: they mean the same wherever the log begins and ends.
+// OnlyAbsolute reports whether each flag is unset or a plain offset, so that no log is needed to
+// resolve it.
 func (r *Range) OnlyAbsolute() bool {
 	plain := func(f OffsetFlag) bool { return f.Base == OffsetUnset || f.Base == OffsetAbsolute }
 	return plain(r.From) && plain(r.To)
 }
 
-// Absolute returns plain offsets, and what is given for a flag that is not set.
+// Absolute returns the flags as plain offsets. from and to are the defaults for unset flags.
 func (r *Range) Absolute(from, to int64) (int64, int64) {
 	if r.From.IsSet() {
 		from = r.From.N
@@ -160,9 +158,8 @@ func (r *Range) Absolute(from, to int64) (int64, int64) {
 	return from, to
 }
 
-// Resolve returns [from, to): the whole log unless the flags say otherwise. An
-// absolute from outside of the log is a *seglog.OffsetError; to may be anything
-// and is cut to the log end.
+// Resolve returns [from, to), by default the whole log. An absolute --from outside the log returns a
+// *seglog.OffsetError. --to is clamped to the log end offset.
 func (r *Range) Resolve(log offsetSource) (from, to int64, err error) {
 	bounds := log.Offsets()
 	from, to = bounds.Start, bounds.End
@@ -182,8 +179,8 @@ func (r *Range) Resolve(log offsetSource) (from, to int64, err error) {
 	return from, min(to, bounds.End), nil
 }
 
-// offsetAt also finds a time before 1970, which batch headers do not show. A source that has
-// only headers answers with its start.
+// offsetAt is OffsetForTime extended to times before 1970, which batch headers cannot index. For such a
+// time, a source that has only headers returns its start offset.
 func offsetAt(source offsetSource, ms int64) (seglog.TimestampOffset, bool, error) {
 	if ms >= 0 {
 		return source.OffsetForTime(ms)

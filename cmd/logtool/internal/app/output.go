@@ -10,35 +10,34 @@ import (
 	"unicode/utf8"
 )
 
-// Output is where results go: text for people or one JSON object per line. It
-// buffers; the end of the run flushes it, and so does whatever is said on
-// stderr. A write error is kept and returned by every later call.
+// Output writes results as text or as one JSON object per line. It is buffered, and is flushed before
+// each message on stderr and at the end of the run. After a write error, every call returns that error.
 type Output struct {
 	w      *bufio.Writer
-	format string // table, json, or raw where a command has it
+	format string // table, json, or raw if the command supports it
 	Color  bool
 	header bool
 	bytes  bool
-	// lineFlush hands on each line at once, for a person who watches.
+	// lineFlush flushes after every line. It is set when stdout is a terminal.
 	lineFlush bool
-	flushed   time.Time // lineDone has handed on a line
+	flushed   time.Time // when LineDone last flushed
 	object    Object
 }
 
-// JSON reports whether results are to be JSON objects.
+// JSON reports whether -o json was given.
 func (o *Output) JSON() bool { return o.format == "json" }
 
-// Raw reports whether bytes are wanted as they are, where a command has that.
+// Raw reports whether -o raw was given.
 func (o *Output) Raw() bool { return o.format == "raw" }
 
-// Write adds bytes as they are.
+// Write writes p unchanged.
 func (o *Output) Write(p []byte) (int, error) { return o.w.Write(p) }
 
-// Flush hands on what was written so far.
+// Flush writes the buffered output to stdout.
 func (o *Output) Flush() error { return o.w.Flush() }
 
-// Linef writes a line of text. What args say is from a file perhaps, or the name of one:
-// see visible.
+// Linef writes a line of text. Arguments may come from files or file names, so they are escaped with
+// Visible.
 func (o *Output) Linef(format string, args ...any) error {
 	shown := make([]any, len(args))
 	for i, arg := range args {
@@ -64,9 +63,8 @@ func (o *Output) endLine() error {
 	return o.LineDone()
 }
 
-// LineDone hands on a line that was written, if a person is waiting for it. The first
-// one, and any that comes after a pause, is handed on in any case: who reads a pipe
-// should not wait for the rest of a large log.
+// LineDone ends a line. On a terminal it always flushes. Otherwise it flushes the first line and then
+// at most once per lineWait, so that the reader of a pipe need not wait for a whole large log.
 func (o *Output) LineDone() error {
 	if o.lineFlush {
 		return o.w.Flush()
@@ -79,11 +77,11 @@ func (o *Output) LineDone() error {
 	return err
 }
 
-// lineWait is how long lines may wait for the ones behind them.
+// lineWait is the minimum interval between flushes by LineDone when stdout is not a terminal.
 const lineWait = 250 * time.Millisecond
 
-// Object begins a JSON object of a type; Emit ends and writes it. There is one
-// at a time, and its memory is used again.
+// Object begins a JSON object with the given "type". Emit finishes and writes it. Only one object can
+// be open at a time, because the buffer is reused.
 func (o *Output) Object(kind string) *Object { return o.object.begin(kind) }
 
 // Emit writes the object that Object began, on a line of its own.
@@ -92,7 +90,7 @@ func (o *Output) Emit(obj *Object) error {
 	return o.endLine()
 }
 
-// Size is a number of bytes for people, or for machines with --bytes.
+// Size formats a size with a unit, or as a plain number if --bytes is set.
 func (o *Output) Size(n int64) string {
 	if o.bytes {
 		return strconv.FormatInt(n, 10)
@@ -100,7 +98,7 @@ func (o *Output) Size(n int64) string {
 	return SizeText(n)
 }
 
-// A Style is how a word may stand out. It only ever repeats what the word says.
+// Style is an ANSI text attribute. It only adds emphasis: the text alone must carry the meaning.
 type Style string
 
 const (
@@ -110,10 +108,10 @@ const (
 	Head Style = "1"
 )
 
-// Painted is text that a terminal may be shown as it is.
+// Painted is text that is already escaped and can be written to a terminal unchanged.
 type Painted string
 
-// Paint returns s, made visible, in a style, if colour is wanted.
+// Paint escapes s with Visible, and applies style if color is enabled.
 func (o *Output) Paint(style Style, s string) Painted {
 	s = Visible(s)
 	if !o.Color || s == "" {
@@ -126,22 +124,23 @@ func (o *Output) Paint(style Style, s string) Painted {
 type Column struct {
 	Name  string
 	Right bool // aligned right, as numbers are
-	Width int  // at least so wide; for tables that are not kept, see Stream
+	Width int  // minimum width, for streamed tables
 }
 
-// Left is a column of text, Right one of numbers.
-func Left(name string) Column  { return Column{Name: name} }
+// Left is a column that is aligned to the left, for text.
+func Left(name string) Column { return Column{Name: name} }
+
 // Right is a column that is aligned to the right, for numbers.
 func Right(name string) Column { return Column{Name: name, Right: true} }
 
-// Wide is the column with a least width.
+// Wide returns the column with a minimum width.
 func (c Column) Wide(width int) Column {
 	c.Width = width
 	return c
 }
 
-// Table is rows of text, aligned. It keeps them until Flush to know how wide
-// columns are, unless Stream was called.
+// Table prints aligned rows. It buffers them until Flush to compute the column widths, unless Stream
+// was called.
 type Table struct {
 	out     *Output
 	columns []Column
@@ -150,13 +149,13 @@ type Table struct {
 	plain   bool // without a header
 }
 
-// A cell of a table: text, and what a terminal shows of it.
+// cell is the text of a table cell and its style.
 type cell struct {
 	text  string
 	style Style
 }
 
-// Styled is a cell that stands out.
+// Styled returns a table cell with a style.
 func Styled(style Style, text string) any { return cell{text, style} }
 
 // Table begins a table. It is not for JSON output.
@@ -168,23 +167,22 @@ func (o *Output) Table(columns ...Column) *Table {
 	return t
 }
 
-// Stream writes every row at once from here on, so that the first result is
-// seen early and memory does not follow their number. A cell that is wider than
-// its column makes it as wide for the rows that follow.
+// Stream makes the table write each row immediately, so that results appear early and memory use is
+// constant. A cell that is too wide widens its column for the following rows.
 func (t *Table) Stream() *Table {
 	t.stream = true
 	t.writeHeader()
 	return t
 }
 
-// Plain leaves out the header: the first column names things.
+// Plain omits the header, for tables of names and values.
 func (t *Table) Plain() *Table {
 	t.plain = true
 	return t
 }
 
-// Row adds a row. Cells are strings, which are made visible, integers or Styled. There
-// may be fewer than columns, and one more, a remark.
+// Row adds a row. A cell is a string (escaped with Visible), an integer or a Styled value. A row may
+// have fewer cells than columns, or one extra cell with a remark.
 func (t *Table) Row(cells ...any) error {
 	row := make([]cell, len(cells))
 	for i, c := range cells {
@@ -211,7 +209,7 @@ func (t *Table) Row(cells ...any) error {
 	return nil
 }
 
-// Flush writes the rows that were kept.
+// Flush writes the buffered rows.
 func (t *Table) Flush() error {
 	if !t.stream {
 		t.writeHeader()
@@ -235,7 +233,7 @@ func (t *Table) writeHeader() {
 	t.writeRow(names)
 }
 
-// writeRow pads between columns and leaves nothing behind the last one.
+// writeRow pads between columns and writes no trailing spaces.
 func (t *Table) writeRow(row []cell) error {
 	pending := 0
 	for i, c := range row {
@@ -265,9 +263,9 @@ func newOutput(w io.Writer) *Output {
 	return &Output{w: b, format: "table", header: true, object: Object{w: b}}
 }
 
-// Progress tells a waiting person how far a command is: one line on stderr that
-// is written again and again, from the first second on. It shows nothing if
-// stderr is not a terminal or -q was given. It is not safe for concurrent use.
+// Progress shows the progress of a command as one line on stderr, which appears after one second and is
+// updated in place. It shows nothing if stderr is not a terminal or -q is set. It is not safe for
+// concurrent use.
 type Progress struct {
 	app   *App
 	what  string
@@ -280,13 +278,13 @@ const (
 	progressEvery = 200 * time.Millisecond
 )
 
-// Progress begins to show how far what, such as "checking", is.
+// Progress starts a progress line with a label such as "checking".
 func (a *App) Progress(what string) *Progress {
 	return &Progress{app: a, what: what, Began: a.Now()}
 }
 
-// Update shows that done of total bytes are done, if it is time to. It costs a
-// look at the clock. A total of 0 is unknown.
+// Update records that done of total bytes are processed, and redraws at most once per progressEvery.
+// Each call reads the clock. A total of 0 means unknown.
 func (p *Progress) Update(done, total int64) {
 	if p.app.Quiet || !p.app.StderrTerminal {
 		return
@@ -312,7 +310,7 @@ func (p *Progress) Clear() {
 	}
 }
 
-// LogObject begins a JSON object about one log, which is named unless partition is "".
+// LogObject begins a JSON object about one log, with the key "partition" unless partition is "".
 func (a *App) LogObject(kind, partition string) *Object {
 	obj := a.Out.Object(kind)
 	if partition != "" {
@@ -321,16 +319,16 @@ func (a *App) LogObject(kind, partition string) *Object {
 	return obj
 }
 
-// LogHeading names the log that the next lines of text are about. A write error shows with
-// those lines.
+// LogHeading prints the name of the log that the following text describes. A write error is returned by
+// the next write.
 func (a *App) LogHeading(partition string) {
 	if partition != "" && !a.Out.JSON() {
 		a.Out.Linef("%s", a.Out.Paint(Head, partition))
 	}
 }
 
-// EndTable prints a table, and returns the error for what could not be part of it. If that
-// is everything there is no table.
+// EndTable prints a table and returns unread, the error for rows that could not be read. If there is an
+// error and no row, it prints nothing.
 func EndTable(out *Output, table *Table, rows int, unread error) error {
 	if !out.JSON() && (rows > 0 || unread == nil) {
 		if err := table.Flush(); err != nil {

@@ -19,38 +19,38 @@ import (
 // The exit statuses. Scripts depend on them: they never change.
 const (
 	StatusOK        = 0
-	StatusFailed    = 1 // could not do it: I/O error, permission, no such directory
+	StatusFailed    = 1 // I/O error, permission denied, no such directory
 	StatusUsage     = 2 // unknown command or flag, bad value, missing argument
-	StatusDamage    = 3 // it ran, and found damage
-	StatusNotFound  = 4 // it ran, and there is no such offset, time, group or partition
+	StatusDamage    = 3 // damage was found
+	StatusNotFound  = 4 // no such offset, time, group or partition
 	statusLocked    = 5 // the log is locked by another process
 	statusSignalled = 128
 )
 
-// ExitStatuses is the same for people.
+// ExitStatuses lists the exit statuses for the manual.
 const ExitStatuses = `0    done, nothing wrong found
-1    could not do it: I/O error, permission, no such directory
+1    failed: I/O error, permission denied, no such directory
 2    usage: unknown command or flag, bad value, missing argument
-3    it ran, and found damage
-4    it ran, and there is no such offset, time, group or partition
+3    damage found
+4    not found: no such offset, time, group or partition
 5    the log is locked by another process
 130  interrupted
 143  terminated`
 
 var (
-	// ErrDamage ends a command that found damage. What it is may have been
-	// told among the results, see Told.
+	// ErrDamage is returned by a command that found damage. If the results already show the details,
+	// wrap it in Silent.
 	ErrDamage = errors.New("damage found")
-	// ErrNotFound ends a command that looked for what is not there.
+	// ErrNotFound is returned by a command that did not find what was requested.
 	ErrNotFound = errors.New("not found")
-	// ErrUsage is the category of errors about how the tool was called.
+	// ErrUsage marks errors in the command line.
 	ErrUsage = errors.New("usage")
 )
 
-// Status turns how a run ended into the exit status.
+// Status maps the error of a run to its exit status.
 func Status(err error) int {
 	var sig interrupt.Error
-	var badIndex *index.CorruptError // of both kinds of index
+	var badIndex *index.CorruptError // offset index or time index
 	switch {
 	case err == nil, interrupt.ClosedPipe(err):
 		return StatusOK
@@ -73,18 +73,18 @@ func Status(err error) int {
 	}
 }
 
-// UsageErrorf is a mistake in how the tool was called that only a running
-// command can notice, such as two flags that exclude each other.
+// UsageErrorf returns a usage error (exit status 2) that a command detects while it runs, such as two
+// conflicting flags.
 func UsageErrorf(format string, args ...any) error {
 	return &categorized{fmt.Errorf(format, args...), ErrUsage}
 }
 
-// Damagef is an error of exit status 3 that is worded by the command.
+// Damagef returns an error with exit status 3.
 func Damagef(format string, args ...any) error {
 	return &categorized{fmt.Errorf(format, args...), ErrDamage}
 }
 
-// NotFoundf is an error of exit status 4 that is worded by the command.
+// NotFoundf returns an error with exit status 4.
 func NotFoundf(format string, args ...any) error {
 	return &categorized{fmt.Errorf(format, args...), ErrNotFound}
 }
@@ -97,8 +97,8 @@ type categorized struct {
 
 func (e *categorized) Unwrap() []error { return []error{e.error, e.category} }
 
-// Told is err without its message, for a command that has given the details
-// among its results: only the exit status is left to say it.
+// Silent wraps err so that it sets the exit status but is not printed. It is for a command whose
+// results already show the details.
 func Told(err error) error {
 	if err == nil {
 		return nil
@@ -110,7 +110,7 @@ type told struct{ error }
 
 func (e *told) Unwrap() error { return e.error }
 
-// Hint adds to an error what to do about it, in words that fit behind "try: ".
+// Hint attaches a suggestion to err. Report prints it after "try: ".
 func Hint(err error, try string) error {
 	if err == nil {
 		return nil
@@ -125,7 +125,7 @@ type hinted struct {
 
 func (e *hinted) Unwrap() error { return e.error }
 
-// Report says on stderr why a run did not do what it should, and what to do.
+// Report prints err on stderr, followed by a suggestion if there is one.
 func (a *App) Report(err error) {
 	var silent *told
 	var sig interrupt.Error
@@ -138,7 +138,7 @@ func (a *App) Report(err error) {
 	}
 }
 
-// advice is what to do about an error that brings no hint of its own.
+// advice returns the hint attached to err, or a default for its kind.
 func (a *App) advice(err error) string {
 	var hint *hinted
 	var lock *vfs.LockError
@@ -150,12 +150,12 @@ func (a *App) advice(err error) string {
 	case errors.As(err, &lock):
 		return "stop that process first; ls, stat, dump, cat, lookup and verify need no lock"
 	case errors.Is(err, fs.ErrNotExist):
-		return "look for a mistake in the path"
+		return "check the path for a typo"
 	case errors.Is(err, fs.ErrPermission):
-		return "run as a user who may do that"
+		return "run as a user who has permission"
 	}
 	return ""
 }
 
-// IsDamage reports whether an error is about what is stored.
+// IsDamage reports whether err means that stored data is corrupt.
 func IsDamage(err error) bool { return Status(err) == StatusDamage }

@@ -13,10 +13,10 @@ import (
 // LineBuffer is the size of the buffer through which lines are read.
 const LineBuffer = 64 << 10
 
-// ErrLongLine is the error for a line that exceeds the limit of readLines.
+// ErrLongLine is the error for a line that exceeds the limit of ReadLines.
 var ErrLongLine = errors.New("the line is too long")
 
-// lineReader reads lines up to a length.
+// lineReader reads lines of limited length.
 type lineReader struct {
 	r   *bufio.Reader
 	max int64
@@ -26,8 +26,7 @@ func newLineReader(r io.Reader, maxLine int64) lineReader {
 	return lineReader{bufio.NewReaderSize(r, LineBuffer), maxLine}
 }
 
-// next returns a line without its newline, in memory of its own. A last line
-// needs none.
+// next returns a newly allocated line without its newline. The last line may lack a newline.
 func (l lineReader) next() ([]byte, error) {
 	var pieces [][]byte
 	for size := int64(0); ; {
@@ -47,16 +46,17 @@ func (l lineReader) next() ([]byte, error) {
 	}
 }
 
-// InputLine is a line of stdin, without its end, or the error in its place.
+// InputLine is a line of stdin without its newline, or a read error.
 type InputLine struct {
 	Text []byte
 	Err  error
-	// Taken is set for a long line. No more is read until it is closed.
+	// Taken is non-nil for a long line. Reading pauses until the receiver closes it, which bounds
+	// memory.
 	Taken chan struct{}
 }
 
-// ReadLines reads lines on its own, so that whoever waits for one can be
-// interrupted. The read that is then under way is left to the end of the process.
+// ReadLines reads lines in a goroutine, so that the receiver can be interrupted while it waits. A read
+// that is blocked at that moment stays blocked until the process exits.
 func ReadLines(ctx context.Context, r io.Reader, maxLine int64) <-chan InputLine {
 	lines := make(chan InputLine, 256)
 	go func() {
@@ -91,7 +91,7 @@ func ReadLines(ctx context.Context, r io.Reader, maxLine int64) <-chan InputLine
 	return lines
 }
 
-// Confirm asks the person at the terminal, and fails unless the answer is yes.
+// Confirm prompts on the terminal and returns an error unless the answer is yes.
 func (a *App) Confirm(ctx context.Context, question, otherwise string) error {
 	fmt.Fprintf(a.StderrAfterOut(), "%s [y/N] ", question)
 	ctx, cancel := context.WithCancel(ctx)

@@ -24,10 +24,10 @@ func plainTime(ms int64) bool {
 	return first <= ms && ms < end
 }
 
-// TimeText is a timestamp for people, to the millisecond. None is "-".
+// TimeText formats a timestamp as RFC 3339 with milliseconds, or "-" if there is none.
 func TimeText(ms int64) string { return formatTime(ms, timeMillis) }
 
-// TimeTextSeconds is timeText to the second.
+// TimeTextSeconds is like TimeText, without milliseconds.
 func TimeTextSeconds(ms int64) string { return formatTime(ms, timeSeconds) }
 
 func formatTime(ms int64, layout string) string {
@@ -41,7 +41,7 @@ func formatTime(ms int64, layout string) string {
 	}
 }
 
-// SizeText is a number of bytes for people.
+// SizeText formats a size in B, KiB or MiB.
 func SizeText(n int64) string {
 	switch {
 	case n < 1<<10:
@@ -54,7 +54,7 @@ func SizeText(n int64) string {
 	}
 }
 
-// Commas is a number with its thousands parted.
+// Commas formats n with thousands separators.
 func Commas(n int64) string {
 	s := strconv.FormatInt(n, 10)
 	sign := ""
@@ -72,7 +72,7 @@ func Commas(n int64) string {
 	return b.String()
 }
 
-// Plural is "1 segment", "2 segments", "1,234 batches".
+// Plural formats a count with its noun: "1 segment", "2 segments", "1,234 batches".
 func Plural(n int64, one, many string) string {
 	if n == 1 {
 		return "1 " + one
@@ -80,8 +80,8 @@ func Plural(n int64, one, many string) string {
 	return Commas(n) + " " + many
 }
 
-// Quoted is stored bytes for people: in quotes with everything escaped that is
-// not to be seen, null without quotes, and cut after max bytes if max is not 0.
+// Quoted formats stored bytes as a quoted Go string, or as null if b is nil. It truncates after max
+// bytes unless max is 0.
 func Quoted(b []byte, max int) string {
 	if b == nil {
 		return "null"
@@ -96,11 +96,11 @@ func Quoted(b []byte, max int) string {
 	return strconv.Quote(string(b))
 }
 
-// Visible is text for a terminal, in which something may be from a file, or the name of
-// one: what would move the cursor, or is not to be seen, is escaped as in a Go string.
+// Visible escapes control characters and other unprintable characters as in a Go string, so that file
+// contents and file names are safe to print on a terminal.
 func Visible(s string) string { return escape(s, "") }
 
-// VisibleLines is visible for text of several lines.
+// VisibleLines is like Visible but keeps newlines and tabs.
 func VisibleLines(s string) string { return escape(s, "\n\t") }
 
 func escape(s, except string) string {
@@ -122,7 +122,7 @@ func escape(s, except string) string {
 	return b.String()
 }
 
-// shortened leaves out the middle of a long message, which can only be quoted input.
+// shortened elides the middle of a long message. Only quoted input makes a message that long.
 func shortened(message string) string {
 	const end = 700
 	if len(message) <= 3*end {
@@ -131,8 +131,7 @@ func shortened(message string) string {
 	return strings.ToValidUTF8(message[:end]+" ... "+message[len(message)-end:], "")
 }
 
-// Escaped is text from a file for people: as it is, or in quotes if there is
-// something in it that is not to be seen.
+// Escaped returns s unchanged if it is printable, and otherwise as a quoted Go string.
 func Escaped(s string) string {
 	if utf8.ValidString(s) && !strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) }) {
 		return s
@@ -148,7 +147,7 @@ func OrDash(n int64) string {
 	return fmt.Sprint(n)
 }
 
-// AgeText is how long ago a time was.
+// AgeText formats the time that has passed between two timestamps.
 func AgeText(now, then int64) string {
 	if then == record.NoTimestamp {
 		return "-"
@@ -168,7 +167,7 @@ var escapes = map[byte]byte{'n': '\n', 't': '\t', 'r': '\r', '0': 0, '\\': '\\'}
 // CutEscape decodes the escape at the start of s, which follows a backslash.
 func CutEscape(s string) (decoded, rest string, err error) {
 	if s == "" {
-		return "", "", fmt.Errorf(`\ at the end; \\ is a backslash`)
+		return "", "", fmt.Errorf(`trailing \; write \\ for a backslash`)
 	}
 	c, known := escapes[s[0]]
 	if !known {
@@ -195,7 +194,7 @@ func Unescape(s string) (string, error) {
 	}
 }
 
-// Unique leaves out what has been there before.
+// Unique removes duplicates from names and keeps the order.
 func Unique(names []string) (first []string) {
 	for _, name := range names {
 		if !slices.Contains(first, name) {

@@ -1,5 +1,5 @@
-// Package bench measures a log: how long its look-ups take, how fast it is read through,
-// and how fast the disk takes appends of its records.
+// Package bench measures a log's lookup latency, its read throughput, and the throughput of appending
+// its records.
 package bench
 
 import (
@@ -16,29 +16,29 @@ import (
 	"github.com/seglog/seglog"
 )
 
-// Options say what is measured, and how. All but Only and Started have to be set.
+// Options configure a run. All fields except Only and Started are required.
 type Options struct {
-	// Time is how long each workload runs. One that fills the disk ends at maxAppended.
+	// Time is how long each workload runs. An append workload also stops after maxAppended bytes.
 	Time time.Duration
-	// Goroutines is how many do the work at once, on one log. A scan is one's.
+	// Goroutines is the number of concurrent workers on the log. A scan always uses one.
 	Goroutines int
-	// Sample is how many records are drawn to be looked up.
+	// Sample is the number of records sampled for lookups.
 	Sample int
-	// Seed makes the same draws again.
+	// Seed makes the sample reproducible.
 	Seed uint64
-	// Scratch is a directory in which logs are made that are appended to. It is the disk
-	// of that which is measured.
+	// Scratch is the directory for the logs that are appended to, and so selects the disk that is
+	// measured.
 	Scratch string
-	// Only chooses workloads by their names; nil is all.
+	// Only selects workloads by name; nil selects all.
 	Only func(name string) bool
-	// Started is told of each that begins.
+	// Started is called when a workload begins.
 	Started func(name string)
 }
 
 // A Workload is one way to use a log.
 type Workload struct{ Name, What string }
 
-// Workloads are all there are, in the order in which they run.
+// Workloads returns all workloads in the order in which they run.
 func Workloads() []Workload {
 	var all []Workload
 	for _, w := range workloads {
@@ -47,7 +47,7 @@ func Workloads() []Workload {
 	return all
 }
 
-// Names are those of the workloads.
+// Names returns the names of the workloads.
 func Names() []string {
 	var names []string
 	for _, w := range workloads {
@@ -56,22 +56,21 @@ func Names() []string {
 	return names
 }
 
-// A Result is one workload's.
+// A Result holds the measurements of one workload.
 type Result struct {
 	Workload
-	// Ops is how many look-ups, appends or reads there were, and Records and Bytes what
-	// they found or stored: bytes of keys and values.
+	// Ops counts lookups, appends or scans. Records and Bytes count what they read or wrote; Bytes
+	// includes only keys and values.
 	Ops, Records, Bytes int64
 	Elapsed             time.Duration
-	// Latency is that of each operation, in nanoseconds; nil where there are no single
-	// ones. A look at the clock is in each.
+	// Latency is the time per operation in nanoseconds, including one clock read. It is nil for a scan.
 	Latency *hdrhistogram.Histogram
-	// NotPossible is why this log has nothing to measure here, which is no fault of it. All
-	// else but the workload is zero then.
+	// NotPossible says why the workload was skipped for this log, which is not an error. The
+	// measurements are then zero.
 	NotPossible string
 }
 
-// PerSecond is what there was of n in a second.
+// PerSecond converts a total of this run to a rate.
 func (r *Result) PerSecond(n int64) float64 {
 	if r.Elapsed <= 0 {
 		return 0
@@ -85,13 +84,13 @@ type workload struct {
 }
 
 var workloads = slices.Concat([]workload{
-	{Workload{"get-hot", fmt.Sprintf("by offset, %d records again and again", hotRecords)}, get(hot)},
-	{Workload{"get-random", "by offset, each of those drawn as likely as any"}, get(random)},
-	{Workload{"get-zipf", "by offset, some records far likelier: Zipf, s = 1.1"}, get(zipf)},
-	{Workload{"time-hot", fmt.Sprintf("by time, %d times again and again", hotRecords)}, byTime(hot)},
-	{Workload{"time-random", "by time, each of those drawn as likely as any"}, byTime(random)},
-	{Workload{"time-zipf", "by time, some far likelier: Zipf, s = 1.1"}, byTime(zipf)},
-	{Workload{"scan", "all records in order, checksums checked"}, scan},
+	{Workload{"get-hot", fmt.Sprintf("by offset, the same %d records repeatedly", hotRecords)}, get(hot)},
+	{Workload{"get-random", "by offset, uniform over the sample"}, get(random)},
+	{Workload{"get-zipf", "by offset, skewed: Zipf, s = 1.1"}, get(zipf)},
+	{Workload{"time-hot", fmt.Sprintf("by time, the same %d timestamps repeatedly", hotRecords)}, byTime(hot)},
+	{Workload{"time-random", "by time, uniform over the sample"}, byTime(random)},
+	{Workload{"time-zipf", "by time, skewed: Zipf, s = 1.1"}, byTime(zipf)},
+	{Workload{"scan", "all records in order, verifying checksums"}, scan},
 }, appends)
 
 // bench is one run.
@@ -102,9 +101,9 @@ type bench struct {
 	records []seglog.Record // to append
 }
 
-// Run measures l, to which nothing is written. Each answer is checked; one that is wrong
-// is ErrWrong. l must not lose records meanwhile. With an error come the results of the
-// workloads that were done before it.
+// Run measures l without writing to it. Records must not be deleted from l during the run. It checks
+// every result and returns ErrWrong for a wrong one. On an error it also returns the completed
+// workloads.
 func Run(ctx context.Context, l *seglog.Log, o Options) ([]Result, error) {
 	b := &bench{opts: o, log: l}
 	var results []Result
@@ -132,22 +131,23 @@ func Run(ctx context.Context, l *seglog.Log, o Options) ([]Result, error) {
 	return results, nil
 }
 
-// ErrWrong is an answer that is not the one the log gave before.
+// ErrWrong means that the log returned a different result than before.
 var ErrWrong = errors.New("wrong answer")
 
-// ErrEmpty is a log without a record.
+// ErrEmpty means that the log has no records.
 var ErrEmpty = errors.New("there is no record to look up")
 
-// notPossible is returned by a workload that a log has no records for. The others run.
+// notPossible is returned by a workload for which the log has no suitable records. The other workloads
+// still run.
 type notPossible string
 
 func (reason notPossible) Error() string { return "not possible: " + string(reason) }
 
-// op is one operation; it returns how many records and bytes it was about.
+// op is one operation. It returns how many records and bytes it processed.
 type op func() (records, bytes int64, err error)
 
-// measure lets each goroutine do what begin gives it, until time is over, or most
-// bytes have been written, 0 being any number.
+// measure runs one goroutine per worker, each repeating the op that begin returns, until the time is up
+// or most bytes are written. A most of 0 means no limit.
 func (b *bench) measure(ctx context.Context, r *Result, most int64, begin func(worker int) op) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
@@ -175,8 +175,8 @@ func (b *bench) measure(ctx context.Context, r *Result, most int64, begin func(w
 	return context.Cause(ctx)
 }
 
-// repeat does it until the deadline, and once in any case. The clock is read once for
-// each: the end of one is the beginning of the next.
+// repeat calls do until the deadline, and at least once. It reads the clock once per call: the end of
+// one call is the start of the next.
 func (r *Result) repeat(ctx context.Context, do op, deadline time.Time, most int64) error {
 	for last := time.Now(); r.Ops == 0 || last.Before(deadline) && (most == 0 || r.Bytes < most); {
 		if r.Ops%1024 == 0 && ctx.Err() != nil {
@@ -187,7 +187,7 @@ func (r *Result) repeat(ctx context.Context, do op, deadline time.Time, most int
 			return err
 		}
 		now := time.Now()
-		// Beyond an hour it is an hour.
+		// The histogram's range ends at one hour.
 		r.Latency.RecordValue(min(int64(now.Sub(last)), int64(time.Hour)))
 		last = now
 		r.Ops, r.Records, r.Bytes = r.Ops+1, r.Records+records, r.Bytes+bytes
@@ -197,7 +197,7 @@ func (r *Result) repeat(ctx context.Context, do op, deadline time.Time, most int
 
 func newHistogram() *hdrhistogram.Histogram { return hdrhistogram.New(1, int64(time.Hour), 3) }
 
-// Clock is how long a look at the clock takes, which is part of each latency.
+// Clock returns the cost of reading the clock, which every latency includes.
 func Clock() time.Duration {
 	const looks = 10_000
 	began := time.Now()

@@ -9,17 +9,16 @@ import (
 	"github.com/seglog/seglog"
 )
 
-// target is a record to look up, and what is known of it.
+// target is a record to look up, with the expected result.
 type target struct {
 	offset, timestamp int64
 	size              int // of key and value
 }
 
-// hotRecords is how many there are in the hot workloads: few enough for any cache.
+// hotRecords is the number of records in the hot workloads: few enough to fit any cache.
 const hotRecords = 1000
 
-// draw chooses the targets, unless that was done: offsets at random, and of each the
-// first record from there on, as a reader would come upon it.
+// draw samples the targets on its first call: for each random offset, the first record at or after it.
 func (b *bench) draw(ctx context.Context) error {
 	if b.targets != nil {
 		return nil
@@ -38,7 +37,7 @@ func (b *bench) draw(ctx context.Context) error {
 			b.targets = append(b.targets, t)
 		}
 	}
-	if b.targets == nil { // all offsets drawn were beyond the last record
+	if b.targets == nil { // every sampled offset was after the last record
 		t, found, err := firstFrom(ctx, b.log, bounds.Start)
 		if err != nil {
 			return err
@@ -60,7 +59,7 @@ func firstFrom(ctx context.Context, l *seglog.Log, offset int64) (t target, foun
 
 func size(r *seglog.Record) int { return len(r.Key) + len(r.Value) }
 
-// choice draws numbers below n.
+// choice returns a generator of numbers in [0, n).
 type choice func(r *rand.Rand, n int) func() int
 
 func hot(r *rand.Rand, n int) func() int {
@@ -71,13 +70,14 @@ func random(r *rand.Rand, n int) func() int {
 	return func() int { return r.IntN(n) }
 }
 
-// zipf prefers the first ones. Targets are in no order, so that these lie anywhere.
+// zipf favors the first targets. Targets are unordered, so those are spread over the log.
 func zipf(r *rand.Rand, n int) func() int {
 	z := rand.NewZipf(r, 1.1, 1, uint64(n-1))
 	return func() int { return int(z.Uint64()) }
 }
 
-// chosen yields targets, drawn in advance: drawing takes as long as some look-ups do.
+// chosen returns a generator of targets. The sequence is precomputed, because a random draw costs as
+// much as some lookups.
 func (b *bench) chosen(worker int, c choice) func() *target {
 	draw := c(b.rand(worker), len(b.targets))
 	order := make([]int32, 1<<16)
@@ -91,8 +91,8 @@ func (b *bench) chosen(worker int, c choice) func() *target {
 	}
 }
 
-// get looks records up by offset. Each is looked up once before: how long the first look
-// takes is a matter of the disk.
+// get looks records up by offset. It reads each target once beforehand, so that disk reads are not
+// measured.
 func get(c choice) func(context.Context, *bench, *Result) error {
 	return func(ctx context.Context, b *bench, r *Result) error {
 		lookUp := func(t *target, buf []byte) ([]byte, error) {
@@ -124,7 +124,7 @@ func byTime(c choice) func(context.Context, *bench, *Result) error {
 	return func(ctx context.Context, b *bench, r *Result) error {
 		b = b.timed()
 		if len(b.targets) == 0 {
-			return notPossible("no record that was drawn has a timestamp")
+			return notPossible("no sampled record has a timestamp")
 		}
 		lookUp := func(t *target) error {
 			at, found, err := b.log.OffsetForTime(t.timestamp)
@@ -144,8 +144,8 @@ func byTime(c choice) func(context.Context, *bench, *Result) error {
 	}
 }
 
-// timed is b without the targets that have no time, as in Kafka's oldest format: no
-// look-up by time finds them.
+// timed returns a copy of b without the targets that have no timestamp (magic 0), which a lookup by
+// time cannot find.
 func (b *bench) timed() *bench {
 	timed := *b
 	timed.targets = slices.DeleteFunc(slices.Clone(b.targets), func(t target) bool { return t.timestamp < 0 })

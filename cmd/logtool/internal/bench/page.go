@@ -12,23 +12,22 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// Page is what a run says of itself on a page of HTML.
+// Page is the data of the HTML report.
 type Page struct {
-	Log     string // what was measured, in words
+	Log     string // description of the measured log
 	Machine string
 	Date    time.Time
 	Command string
 	Clock   time.Duration
 	Scratch Scratch // the zero value if no log was made
 	Results []Result
-	Failed  string // why there are not all results; empty if there are
+	Failed  string // the error that ended the run early, or ""
 }
 
 //go:embed page.html
 var pageText string
 
-// WriteHTML writes a page that needs nothing else: a table and a picture of the latencies
-// of each kind of workload.
+// WriteHTML writes a self-contained page with a table, and a latency chart for each kind of workload.
 func (p *Page) WriteHTML(w io.Writer) error {
 	t, err := template.New("page").Funcs(template.FuncMap{
 		"rate":    func(r *Result) string { return Short(r.PerSecond(r.Ops)) },
@@ -57,7 +56,7 @@ func pointers(results []Result) []*Result {
 	return all
 }
 
-// Duration is a number of nanoseconds for people, with three digits.
+// Duration formats nanoseconds with a unit and three significant digits.
 func Duration(ns float64) string {
 	for _, unit := range []struct {
 		ns   float64
@@ -70,7 +69,7 @@ func Duration(ns float64) string {
 	return digits(ns) + " ns"
 }
 
-// Short is a number for people, with three digits.
+// Short formats a number with three significant digits.
 func Short(n float64) string {
 	switch {
 	case n >= 0.9995e6:
@@ -91,8 +90,7 @@ func digits(n float64) string {
 	return fmt.Sprintf("%.2f", n)
 }
 
-// A plot is a picture of latencies: from left to right the share of operations that were
-// as fast, from below the time, both in powers of ten.
+// A plot is a latency chart with percentiles on the x axis and time on the y axis, both logarithmic.
 type plot struct {
 	Title         string
 	Width, Height float64
@@ -110,9 +108,9 @@ type line struct {
 	Y                   float64 // of its name in the legend
 }
 
-// kinds are the pictures, by how the names of their workloads begin.
+// kinds lists the charts, each with the name prefix of its workloads.
 var kinds = []struct{ prefix, title string }{
-	{"get-", "Look-up by offset"}, {"time-", "Look-up by time"}, {"append-", "Append"}, {"sync-", "Append and sync"},
+	{"get-", "Lookup by offset"}, {"time-", "Lookup by time"}, {"append-", "Append"}, {"sync-", "Append and sync"},
 }
 
 var colors = []string{"#d9822b", "#2b6cb0", "#2f855a"}
@@ -164,7 +162,7 @@ func drawing(title string, of []*Result) plot {
 	return p
 }
 
-// whole is a power of ten, as Short or Duration wrote it, without zeros behind the point.
+// whole removes the zeros after the decimal point from the output of Short or Duration.
 func whole(s string) string {
 	number, unit, _ := strings.Cut(s, " ")
 	if strings.Contains(number, ".") {

@@ -12,8 +12,8 @@ import (
 	"github.com/seglog/seglog"
 )
 
-// scan reads the log from its start, and again while there is time. A log that is too
-// long for that is read as far as time allows.
+// scan reads the log from its start, repeatedly, until the time is up. It may stop in the middle of a
+// long log.
 func scan(ctx context.Context, b *bench, r *Result) error {
 	began := time.Now()
 	defer func() { r.Elapsed = time.Since(began) }()
@@ -25,7 +25,7 @@ func scan(ctx context.Context, b *bench, r *Result) error {
 				return err
 			}
 			if rec.Offset <= last {
-				return fmt.Errorf("%w: offset %d behind %d", ErrWrong, rec.Offset, last)
+				return fmt.Errorf("%w: offset %d after %d", ErrWrong, rec.Offset, last)
 			}
 			last = rec.Offset
 			r.Records++
@@ -41,10 +41,10 @@ func scan(ctx context.Context, b *bench, r *Result) error {
 }
 
 var appends = []workload{
-	{Workload{"append-1", "append 1 record, nothing waits for the disk"}, appendTo(seglog.SyncNever, 1)},
-	{Workload{"append-100", "append 100 records, nothing waits for the disk"}, appendTo(seglog.SyncNever, 100)},
-	{Workload{"sync-1", "append 1 record and sync"}, appendTo(seglog.SyncAlways, 1)},
-	{Workload{"sync-100", "append 100 records and sync"}, appendTo(seglog.SyncAlways, 100)},
+	{Workload{"append-1", "append 1 record, without fsync"}, appendTo(seglog.SyncNever, 1)},
+	{Workload{"append-100", "append 100 records, without fsync"}, appendTo(seglog.SyncNever, 100)},
+	{Workload{"sync-1", "append 1 record and fsync"}, appendTo(seglog.SyncAlways, 1)},
+	{Workload{"sync-100", "append 100 records and fsync"}, appendTo(seglog.SyncAlways, 100)},
 }
 
 // Appends reports whether a workload writes, to a log in Options.Scratch.
@@ -55,19 +55,17 @@ func Appends(name string) bool {
 // maxAppended is how many bytes of records an append workload may put on the disk.
 const maxAppended = 1 << 30
 
-// maxAppendBytes is how much memory the records to append may take, once there are enough
-// for an append.
+// maxAppendBytes limits the memory for the records to append, once there are enough for one batch.
 const maxAppendBytes = 16 << 20
 
-// maxBatchBytes is how much they may take in any case. Each goroutine needs as much again
-// for the batch that it makes of them.
+// maxBatchBytes is the hard limit on that memory. Each goroutine needs the same amount again for its
+// batch.
 const maxBatchBytes = 256 << 20
 
-// anyBatch is the highest MaxMessageBytes there is: what is measured are the records that
-// a log has, or that were asked for, however large a batch of them is.
+// anyBatch is the largest valid MaxMessageBytes, so that no batch of the measured records is rejected.
 const anyBatch = math.MaxInt32
 
-// appendTo appends records of the log to a new one, so many at a time.
+// appendTo appends records of the log to a new log, batch records at a time.
 func appendTo(sync seglog.SyncPolicy, batch int) func(context.Context, *bench, *Result) error {
 	return func(ctx context.Context, b *bench, r *Result) (err error) {
 		if err := b.take(maxBatchBytes); err != nil {
@@ -104,8 +102,8 @@ func appendTo(sync seglog.SyncPolicy, batch int) func(context.Context, *bench, *
 	}
 }
 
-// take copies records out of the log, with the time of now: at least one, and otherwise no
-// more than most bytes.
+// take copies records from the log and gives them the current time. It copies at least one, and
+// otherwise at most most bytes.
 func (b *bench) take(most int) error {
 	if b.records != nil {
 		return nil
@@ -126,7 +124,7 @@ func (b *bench) take(most int) error {
 	return nil
 }
 
-// Shape is what the records of a made log are like.
+// Shape describes the records of a synthetic log.
 type Shape struct {
 	Records              int64
 	Batch                int
@@ -134,8 +132,7 @@ type Shape struct {
 	SegmentBytes         int64
 }
 
-// Make makes a log of random records in dir, ten of them a millisecond, in segments of
-// the given size.
+// Make creates a log of random records in dir, with ten records per millisecond of timestamp.
 func Make(ctx context.Context, dir string, s Shape, seed uint64, progress func(done, total int64)) error {
 	l, err := seglog.Open(dir, seglog.Options{Sync: seglog.SyncNever, SegmentBytes: s.SegmentBytes, MaxMessageBytes: anyBatch})
 	if err != nil {

@@ -2,15 +2,14 @@ package bench
 
 import "fmt"
 
-// Scratch is the directory in which logs are made. How fast they are written, and above
-// all synced, says something of its file system only.
+// Scratch is the directory for temporary logs. Append and fsync results apply only to its file system.
 type Scratch struct {
 	Dir        string
-	FileSystem string // its type; empty where that is not known
-	InMemory   bool   // no disk is behind it
+	FileSystem string // its type, or "" if unknown
+	InMemory   bool   // not backed by a disk
 }
 
-// ScratchIn finds out what there is to know of a directory.
+// ScratchIn detects the file system of dir.
 func ScratchIn(dir string) Scratch {
 	s := Scratch{Dir: dir}
 	s.FileSystem, s.InMemory = fileSystem(dir)
@@ -23,7 +22,7 @@ func (s Scratch) String() string {
 		text += fmt.Sprintf(" (%s)", s.FileSystem)
 	}
 	if s.InMemory {
-		text += ", which is in memory: no sync waits for a disk"
+		text += ", which is in memory: fsync does not reach a disk"
 	}
 	return text
 }

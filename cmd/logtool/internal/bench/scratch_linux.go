@@ -6,13 +6,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// fileSystem is the type of the one that dir is in, and whether that is in memory.
+// fileSystem returns the type of the file system that contains dir, and whether it is in memory.
 func fileSystem(dir string) (name string, inMemory bool) {
 	var stat unix.Statfs_t
 	if err := unix.Statfs(dir, &stat); err != nil {
-		return "", false // who makes a log there has the error
+		return "", false // creating a log there reports the error
 	}
-	return fileSystemOf(uint32(stat.Type)) // its type is another on each architecture
+	return fileSystemOf(uint32(stat.Type)) // the field's type differs between architectures
 }
 
 func fileSystemOf(magic uint32) (name string, inMemory bool) {

@@ -2,5 +2,5 @@
 
 package bench
 
-// fileSystem is not known here.
+// fileSystem is implemented only on Linux.
 func fileSystem(string) (name string, inMemory bool) { return "", false }

@@ -25,40 +25,40 @@ func newBenchCommand(a *app.App) *cobra.Command {
 		records: 1_000_000, batch: 100, keyBytes: 16, valueBytes: 128, segmentBytes: 64 << 20}
 	cmd := &cobra.Command{
 		Use:   "bench DIR | bench --synthetic",
-		Short: "measure look-ups, reading and appends, on your own records",
-		Long: `Measure how long look-ups by offset and by time take in a log, how fast it is read, and
-how fast appends of its records are, with and without waiting for the disk.
+		Short: "measure lookups, reads and appends with your own records",
+		Long: `Measure the latency of lookups by offset and by time in a log, its read throughput, and
+the throughput of appending its records, with and without fsync.
 
-The log in DIR is only read, also beside a writer. What is appended goes to a new log in
---scratch, which is removed afterwards: name a directory on the disk that you want to
-know about. With --synthetic the log that is read is made there as well.
+The log in DIR is only read, so a writer may be running. Appends go to a temporary log in
+--scratch: pass a directory on the disk that you want to measure. With --synthetic, the
+log to read is also created there.
 
-Records to look up are drawn at random, --sample of them, and looked up once before they are
-measured: what is shown is memory's, and the first look was the disk's. Each answer is checked.
+--sample records are chosen at random for the lookups. Each is read once before the
+measurement, so the results are for a warm page cache. Every result is checked.
 
 ` + benchWork(),
 		Example:     "  logtool bench orders-0\n  logtool bench --synthetic --scratch /var/tmp --html bench.html\n  logtool bench orders-0 --only 'get-*,scan' --goroutines 2",
 		GroupID:     app.GroupOther,
 		Args:        cobra.MaximumNArgs(1),
-		Annotations: app.ExitStatus("0 done, 1 could not read or write, 2 usage, 3 damage met or an answer was wrong, 4 there is\nno record."),
+		Annotations: app.ExitStatus("0 done, 1 could not read or write, 2 usage, 3 damage found or a wrong result, 4 the log\nis empty."),
 
 		ValidArgsFunction: app.CompleteDirs,
 		RunE:              func(cmd *cobra.Command, args []string) error { return opts.run(cmd.Context(), args) },
 	}
 	flags := cmd.Flags()
-	flags.BoolVar(&opts.synthetic, "synthetic", false, "measure a log that is made for it")
-	flags.StringVar(&opts.only, "only", "", "run only the `NAMES` given, parted by commas, which may have a *")
-	flags.DurationVar(&opts.time, "time", opts.time, "how long each of them runs")
-	app.AddCountFlag(cmd, &opts.goroutines, "goroutines", "", "how many look up or append at once")
-	app.AddCountFlag(cmd, &opts.sample, "sample", "", "how many records are drawn to be looked up")
-	flags.Uint64Var(&opts.seed, "seed", opts.seed, "the same seed draws the same records")
-	flags.StringVar(&opts.scratch, "scratch", "", "a `DIR` for logs that are made (default the system's for temporary files)")
-	flags.StringVar(&opts.html, "html", "", "write a page with a table and pictures to `FILE`, which must not exist")
-	app.AddCountFlag(cmd, &opts.records, "records", "", "of a synthetic log, its records")
-	app.AddCountFlag(cmd, &opts.batch, "batch", "", "of a synthetic log, records in a batch")
-	app.AddCountFlag(cmd, &opts.keyBytes, "key-bytes", "", "of a synthetic log, bytes of a key")
-	app.AddCountFlag(cmd, &opts.valueBytes, "value-bytes", "", "of a synthetic log, bytes of a value")
-	flags.Var((*app.SizeFlag)(&opts.segmentBytes), "segment-bytes", "of a synthetic log, the size of a segment")
+	flags.BoolVar(&opts.synthetic, "synthetic", false, "generate a log and measure that")
+	flags.StringVar(&opts.only, "only", "", "run only these workloads: comma-separated `NAMES`, which may contain *")
+	flags.DurationVar(&opts.time, "time", opts.time, "duration of each workload")
+	app.AddCountFlag(cmd, &opts.goroutines, "goroutines", "", "number of concurrent lookups or appends")
+	app.AddCountFlag(cmd, &opts.sample, "sample", "", "number of records to sample for lookups")
+	flags.Uint64Var(&opts.seed, "seed", opts.seed, "random seed for the sample")
+	flags.StringVar(&opts.scratch, "scratch", "", "`DIR` for temporary logs (default: the system's temporary directory)")
+	flags.StringVar(&opts.html, "html", "", "write an HTML report with charts to `FILE`, which must not exist")
+	app.AddCountFlag(cmd, &opts.records, "records", "", "number of records in the synthetic log")
+	app.AddCountFlag(cmd, &opts.batch, "batch", "", "records per batch in the synthetic log")
+	app.AddCountFlag(cmd, &opts.keyBytes, "key-bytes", "", "key size in the synthetic log")
+	app.AddCountFlag(cmd, &opts.valueBytes, "value-bytes", "", "value size in the synthetic log")
+	flags.Var((*app.SizeFlag)(&opts.segmentBytes), "segment-bytes", "segment size of the synthetic log")
 	app.CompleteFlag(cmd, "only", bench.Names()...)
 	for _, name := range []string{"time", "seed", "segment-bytes"} {
 		app.CompleteFlag(cmd, name)
@@ -66,7 +66,7 @@ measured: what is shown is memory's, and the first look was the disk's. Each ans
 	return cmd
 }
 
-// benchWork is the list of workloads for people.
+// benchWork lists the workloads for the help.
 func benchWork() string {
 	var b strings.Builder
 	b.WriteString("The workloads:\n")
@@ -92,8 +92,8 @@ func (o *benchOptions) run(ctx context.Context, args []string) (err error) {
 		return err
 	}
 	var page *os.File
-	shown := false    // a page stays if it has results, also of a run that failed later
-	if o.html != "" { // before minutes are spent
+	shown := false    // keep a page that has results, even if the run fails later
+	if o.html != "" { // fail before the measurement, not after it
 		if page, err = os.OpenFile(o.html, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666); err != nil {
 			return err
 		}
@@ -135,7 +135,7 @@ func (o *benchOptions) run(ctx context.Context, args []string) (err error) {
 	if len(p.Results) == 0 {
 		return failed
 	}
-	if failed != nil { // what was measured before took its time, and holds
+	if failed != nil { // the earlier results are still valid
 		p.Failed = failed.Error()
 	}
 	if err := o.show(&p, page); err != nil {
@@ -159,7 +159,7 @@ func (o *benchOptions) check(args []string) error {
 		name     string
 		n, limit int64
 	}{{"goroutines", o.goroutines, 4096}, {"sample", o.sample, 1 << 24}, {"batch", o.batch, 1 << 20},
-		{"key-bytes", o.keyBytes, 1 << 20}, {"value-bytes", o.valueBytes, 1 << 20}, {"batch times key and value", o.batch * (o.keyBytes + o.valueBytes), most}} {
+		{"key-bytes", o.keyBytes, 1 << 20}, {"value-bytes", o.valueBytes, 1 << 20}, {"batch size in bytes", o.batch * (o.keyBytes + o.valueBytes), most}} {
 		if f.n > f.limit {
 			return app.UsageErrorf("%s: %d, want %d or less", f.name, f.n, f.limit)
 		}
@@ -169,7 +169,7 @@ func (o *benchOptions) check(args []string) error {
 	}
 	for _, pattern := range o.patterns() {
 		if _, err := path.Match(pattern, ""); err != nil || !matchesAny(pattern) {
-			return app.UsageErrorf("--only %s: no workload has that name; there are %s", pattern, strings.Join(bench.Names(), ", "))
+			return app.UsageErrorf("--only %s: no such workload; the workloads are %s", pattern, strings.Join(bench.Names(), ", "))
 		}
 	}
 	return nil
@@ -191,7 +191,7 @@ func matchesAny(pattern string) bool {
 	return false
 }
 
-// chosen reports whether --only has name.
+// chosen reports whether --only selects the workload.
 func (o *benchOptions) chosen(name string) bool {
 	for _, pattern := range o.patterns() {
 		if ok, _ := path.Match(pattern, name); ok {
@@ -201,14 +201,14 @@ func (o *benchOptions) chosen(name string) bool {
 	return o.only == ""
 }
 
-// make makes the synthetic log.
+// make creates the synthetic log.
 func (o *benchOptions) make(ctx context.Context) (string, error) {
 	dir, err := os.MkdirTemp(o.scratch, "logtool-bench-")
 	if err != nil {
 		return "", err
 	}
 	each := o.keyBytes + o.valueBytes
-	progress := o.app.Progress("making a log")
+	progress := o.app.Progress("generating a log")
 	err = bench.Make(ctx, dir, bench.Shape{Records: o.records, Batch: int(o.batch), KeyBytes: int(o.keyBytes),
 		ValueBytes: int(o.valueBytes), SegmentBytes: o.segmentBytes}, o.seed,
 		func(done, total int64) { progress.Update(done*each, total*each) })
@@ -220,7 +220,7 @@ func (o *benchOptions) make(ctx context.Context) (string, error) {
 			return "", app.UsageErrorf("--segment-bytes is %s, want %s", option.Value, option.Want)
 		}
 		if errors.Is(err, seglog.ErrSetTooLarge) {
-			return "", app.UsageErrorf("--segment-bytes %d: a batch of %d records is larger; want larger segments or a lower --batch", o.segmentBytes, o.batch)
+			return "", app.UsageErrorf("--segment-bytes %d is smaller than a batch of %d records; raise it or lower --batch", o.segmentBytes, o.batch)
 		}
 		return "", err
 	}
@@ -252,7 +252,7 @@ func (o *benchOptions) measure(ctx context.Context, log *seglog.Log, p *bench.Pa
 	return err
 }
 
-// command is what makes the same run again.
+// command returns the command line that repeats this run.
 func (o *benchOptions) command(what string) string {
 	c := "logtool bench"
 	if o.synthetic {
@@ -271,7 +271,7 @@ func (o *benchOptions) command(what string) string {
 	return c
 }
 
-// show writes the results, and the page if there is to be one.
+// show prints the results, and writes the HTML page if one was requested.
 func (o *benchOptions) show(p *bench.Page, page *os.File) error {
 	show := o.showText
 	if o.app.Out.JSON() {
@@ -290,7 +290,7 @@ func (o *benchOptions) showText(p *bench.Page) error {
 	if p.Scratch.Dir != "" {
 		out.Linef("%s", p.Scratch)
 	}
-	if err := out.Linef(""); err != nil { // it keeps that of the lines before
+	if err := out.Linef(""); err != nil { // also returns the errors of earlier writes
 		return err
 	}
 	t := out.Table(app.Left("work"), app.Right("per second"), app.Right("records/s"), app.Right("MB/s"), app.Right("mean"), app.Right("p50"), app.Right("p90"),
@@ -317,13 +317,13 @@ func (o *benchOptions) showText(p *bench.Page) error {
 	}
 	for _, r := range p.Results {
 		if r.NotPossible != "" {
-			out.Linef("%s is not possible: %s", r.Name, r.NotPossible)
+			out.Linef("%s was skipped: %s", r.Name, r.NotPossible)
 		}
 	}
 	if p.Failed != "" {
-		out.Linef("not all of it: %s", p.Failed)
+		out.Linef("incomplete: %s", p.Failed)
 	}
-	return out.Linef("each answer was checked; a look at the clock, %s, is part of each latency", bench.Duration(float64(p.Clock)))
+	return out.Linef("every result was checked; each latency includes %s for reading the clock", bench.Duration(float64(p.Clock)))
 }
 
 func (o *benchOptions) showJSON(p *bench.Page) error {

@@ -108,5 +108,5 @@ func TestCatFollowTellsOfRecordsThatWentAway(t *testing.T) {
 	}
 	require.NoError(t, log.TruncateTo(2))
 	require.Equal(t, app.StatusFailed, <-f.status)
-	require.Contains(t, f.stderr.String(), "the log was cut back to offset 2")
+	require.Contains(t, f.stderr.String(), "the log was truncated to offset 2")
 }

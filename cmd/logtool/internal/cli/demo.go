@@ -21,11 +21,11 @@ func newDemoCommand(a *app.App) *cobra.Command {
 	demo := demo{app: a}
 	return &cobra.Command{
 		Use:   "demo [DIR]",
-		Short: "make a small log and look into it",
-		Long: `Make a small log and look into it with the other commands.
+		Short: "create a small log and inspect it",
+		Long: `Create a small log and inspect it with the other commands.
 
-The log is made in DIR, which must be empty or not exist yet, and stays there. Without
-DIR it is made in a new temporary directory.`,
+The log is created in DIR, which must be empty or not exist, and is kept. Without DIR it
+is created in a new temporary directory.`,
 		Example:           "  logtool demo\n  logtool demo /tmp/demo",
 		GroupID:           app.GroupOther,
 		Args:              cobra.MaximumNArgs(1),
@@ -35,11 +35,11 @@ DIR it is made in a new temporary directory.`,
 	}
 }
 
-// demo is the first thing that many will see of the project: it says what it does
-// and shows nothing that a reader could not do himself.
+// demo is many users' first contact with the project. It explains each step and runs only commands that
+// the user can repeat.
 type demo struct {
 	app *app.App
-	dir string // of the log
+	dir string // the log's directory
 }
 
 // The log of the demo: the orders of a day, one every 10 seconds, a segment for
@@ -62,7 +62,7 @@ func (d *demo) run(ctx context.Context, args []string) error {
 	}
 	d.dir = filepath.Join(root, "orders-0")
 	d.sayf("A seglog log is a directory of files in Apache Kafka's own format: here, partition 0")
-	d.sayf("of a topic called orders. This writes one, the orders of one day, with a segment for")
+	d.sayf("of a topic called orders. The demo writes one day of orders, with one segment for")
 	d.sayf("each codec:")
 	d.sayf("")
 	d.sayf("  %s", d.dir)
@@ -77,7 +77,7 @@ func (d *demo) run(ctx context.Context, args []string) error {
 		{"Two records:", []string{"cat", d.dir, "--from", "4321", "-n", "2", "--format", `%o  %T  %k  %v\n`}},
 		{"How record 4321 is found, without reading what comes before it:", []string{"lookup", d.dir, "--offset", "4321"}},
 		{"How the first order after noon is found:", []string{"lookup", d.dir, "--time", demoDay.Add(12 * time.Hour).Format(time.RFC3339)}},
-		{"Every checksum, every record and every index entry, checked:", []string{"verify", d.dir}},
+		{"A check of every checksum, record and index entry:", []string{"verify", d.dir}},
 	} {
 		if err := d.show(ctx, show.what, show.args); err != nil {
 			return err
@@ -99,7 +99,7 @@ func (d *demo) root(args []string) (string, error) {
 	case err != nil:
 		return "", err
 	case len(entries) > 0:
-		return "", app.Hint(fmt.Errorf("%s is not empty", args[0]), "logtool demo, which takes a new directory")
+		return "", app.Hint(fmt.Errorf("%s is not empty", args[0]), "logtool demo without DIR, which uses a new directory")
 	}
 	return args[0], nil
 }
@@ -151,8 +151,7 @@ func demoOrder(n int) record.Record {
 	}
 }
 
-// sayf writes a line of the story: among the results if people read them, and
-// beside them if programs do.
+// sayf prints a line of narration: on stdout, or on stderr with -o json.
 func (d *demo) sayf(format string, args ...any) {
 	if d.app.Out.JSON() {
 		fmt.Fprintf(d.app.Stderr, format+"\n", args...)
@@ -190,7 +189,7 @@ func (d *demo) show(ctx context.Context, what string, args []string) error {
 	return nil
 }
 
-// commandLine is arguments as they would be typed.
+// commandLine formats args for a shell.
 func commandLine(args []string) string {
 	line := ""
 	for _, arg := range args {
@@ -212,22 +211,22 @@ func shellWord(s string) string {
 
 func (d *demo) next() {
 	d.sayf("")
-	d.sayf("What to try next (in a clone of the project, go run ./cmd/logtool is logtool):")
+	d.sayf("What to try next (in a clone of the project, run logtool as go run ./cmd/logtool):")
 	d.sayf("")
 	dir := shellWord(d.dir)
 	for _, line := range [][2]string{
 		{"logtool dump " + dir + " -n 3 --records", "batches as they are stored"},
 		{"logtool dump " + dir + " --kafka", "the same lines as Kafka's own dump tool"},
-		{"logtool cat " + dir + " --from @2026-09-01T18:00:00Z -n 5 -o json", "records for programs"},
+		{"logtool cat " + dir + " --from @2026-09-01T18:00:00Z -n 5 -o json", "records as JSON"},
 		{"echo hello | logtool append " + dir, "one more record"},
-		{"logtool cat " + dir + " --from -1 --follow", "what is appended meanwhile"},
+		{"logtool cat " + dir + " --from -1 --follow", "follow new records"},
 	} {
 		d.sayf("  %s", line[0])
 		d.sayf("      %s", line[1])
 	}
 	d.sayf("")
 	d.sayf("Change a byte of a .log file and run verify again. Give the files to kafka-dump-log.sh,")
-	d.sayf("or the whole directory to a broker. In Go, the log above is")
+	d.sayf("or the whole directory to a broker. To open this log in Go:")
 	d.sayf("")
 	d.sayf("  log, err := seglog.Open(%q, seglog.Options{})", d.dir)
 }

@@ -198,7 +198,7 @@ func TestDumpGoesOnBehindABatchThatDoesNotDecompress(t *testing.T) {
 	require.Equal(t, 3, r.status)
 	require.Contains(t, r.stdout, "offset 2: records do not decompress from zstd")
 	require.Contains(t, r.stdout, `key "k-4"`)
-	require.Equal(t, "logtool: "+path+": 1 place is damaged\ntry: logtool verify "+path+"\n", r.stderr)
+	require.Equal(t, "logtool: "+path+": 1 range is damaged\ntry: logtool verify "+path+"\n", r.stderr)
 	r = run(t, "dump", path, "--records", "-o", "json")
 	require.Equal(t, 3, r.status)
 	require.Contains(t, r.stdout, `{"type":"bad_records",`)
@@ -310,7 +310,7 @@ func TestDumpOfARangeReadsLittle(t *testing.T) {
 	r, _ = dump("--from", "15003", "--to", "15008", "--no-header")
 	require.Zero(t, r.status)
 	require.Equal(t, 1, strings.Count(r.stdout, "["))
-	require.Regexp(t, `warning: 00000000000000000000.index: position \d+ starts no batch that holds offset \d+; reading from the start`, r.stderr)
+	require.Regexp(t, `warning: 00000000000000000000.index: no batch at position \d+ contains offset \d+; reading from the start`, r.stderr)
 
 	require.NoError(t, os.Remove(index))
 	r, _ = dump("--from", "15003", "--to", "15008", "--no-header")

@@ -10,14 +10,14 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 )
 
-// addHelp replaces cobra's help: first what the command does, then examples,
-// then the rest.
+// addHelp replaces cobra's help with one that prints the description, then examples, then usage and
+// flags.
 func addHelp(root *cobra.Command) {
-	root.PersistentFlags().BoolP("help", "h", false, "what a command does and takes")
+	root.PersistentFlags().BoolP("help", "h", false, "show the help of a command")
 	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) { writeHelp(cmd.OutOrStdout(), cmd) })
 	root.SetHelpCommand(&cobra.Command{
 		Use:               "help [COMMAND]",
-		Short:             "what a command does and takes",
+		Short:             "show the help of a command",
 		Example:           "  logtool help dump\n  logtool dump --help",
 		GroupID:           app.GroupOther,
 		ValidArgsFunction: completeCommands,
@@ -58,7 +58,7 @@ func writeHelp(w io.Writer, cmd *cobra.Command) {
 		fmt.Fprint(w, "\nGlobal flags: -o/--output, -q/--quiet, -v/--verbose, --color, --bytes, --no-header, --metadata-dir\n")
 	} else {
 		fmt.Fprintf(w, "\nGlobal flags:\n%s", cmd.PersistentFlags().FlagUsages())
-		fmt.Fprintf(w, "\n%s COMMAND --help tells more.\n", cmd.Name())
+		fmt.Fprintf(w, "\nRun %s COMMAND --help for details.\n", cmd.Name())
 	}
 	if text := cmd.Annotations[app.ExitStatusKey]; text != "" {
 		fmt.Fprintf(w, "\nExit status: %s\n", text)
@@ -86,22 +86,21 @@ func writeCommands(w io.Writer, root *cobra.Command) {
 	}
 }
 
-// writeSubcommands lists the commands below another, in the order in which they were
-// added.
+// writeSubcommands lists the subcommands of cmd.
 func writeSubcommands(w io.Writer, cmd *cobra.Command) {
 	for _, sub := range cmd.Commands() {
 		fmt.Fprintf(w, "  %-8s %s\n", sub.Name(), sub.Short)
 	}
-	fmt.Fprintf(w, "\n%s COMMAND --help tells more.\n", cmd.CommandPath())
+	fmt.Fprintf(w, "\nRun %s COMMAND --help for details.\n", cmd.CommandPath())
 }
 
-// shells are those that completion knows.
+// shells are the shells that completion supports.
 var shells = []string{"bash", "zsh", "fish", "powershell"}
 
 func newCompletionCommand(a *app.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "completion SHELL",
-		Short: "a script that completes commands, flags and directories",
+		Short: "print a shell completion script",
 		Long: `Print a script for bash, zsh, fish or powershell that completes the commands and
 flags of logtool, their values, and directories.`,
 		Example: `  source <(logtool completion bash)

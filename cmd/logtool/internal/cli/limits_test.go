@@ -63,6 +63,6 @@ func (forbidden) Stat(name string) (fs.FileInfo, error) {
 
 func TestALogThatMayNotBeReadIsNotToBeCreated(t *testing.T) {
 	r := runIn(t, app.Env{FS: forbidden{vfs.OS}}, "append", t.TempDir())
-	require.Contains(t, r.stderr, "try: run as a user who may do that")
+	require.Contains(t, r.stderr, "try: run as a user who has permission")
 	require.NotContains(t, r.stderr, "--create")
 }

@@ -43,7 +43,7 @@ func TestReplayPutsBackWhatAPowerCutTook(t *testing.T) {
 	want(0, "logtool replay", "ls", cut)
 	want(0, "logtool replay", "verify", orders)
 	want(1, "not a log directory", "replay", orders)
-	want(0, "would put back 3 appends", "replay", cut, "--dry-run")
+	want(0, "would restore 3 appends", "replay", cut, "--dry-run")
 	want(0, "would remove the journal", "replay", cut, "--dry-run")
 	want(0, `"partition":"orders-0","appends":3`, "replay", cut, "-o", "json")
 	want(0, "there is no journal", "replay", cut)

@@ -42,8 +42,8 @@ func ownCommands(a *app.App) []*cobra.Command {
 	return []*cobra.Command{newBenchCommand(a), newDemoCommand(a), newCompletionCommand(a), newVersionCommand(a)}
 }
 
-// Run runs the tool with its arguments, those behind the name of the program,
-// and returns the exit status. All results have been written when it returns.
+// Run runs the tool with args, which exclude the program name, and returns the exit status. It flushes
+// all output before it returns.
 func Run(ctx context.Context, env app.Env, args []string) int {
 	a := app.New(env)
 	defer a.Close()
@@ -51,13 +51,11 @@ func Run(ctx context.Context, env app.Env, args []string) int {
 	root.SetArgs(args)
 	cmd, err := root.ExecuteContextC(ctx)
 	if err != nil && !a.Began {
-		// Whatever failed before a command began is about how it was called;
-		// cobra has no category for that.
+		// An error before the command started is a usage error, but cobra does not mark it as one.
 		err = app.UsageErrorf("%w", err)
 	}
 	a.UsageHint = cmd.CommandPath() + " --help"
-	// An interrupted command returns the context's error, wrapped by whoever
-	// noticed; the signal is in the cause.
+	// An interrupted command returns a wrapped context.Canceled. The signal is in the context's cause.
 	if err != nil && errors.Is(err, context.Canceled) && ctx.Err() != nil {
 		err = context.Cause(ctx)
 	}
@@ -68,7 +66,7 @@ func Run(ctx context.Context, env app.Env, args []string) int {
 	return app.Status(err)
 }
 
-// NewRoot returns the tree of all commands, for a program that documents them.
+// NewRoot returns the command tree, for generating documentation.
 func NewRoot(env app.Env) *cobra.Command { return newRoot(app.New(env)) }
 
 func newRoot(a *app.App) *cobra.Command {
@@ -77,7 +75,7 @@ func newRoot(a *app.App) *cobra.Command {
 		Use:     "logtool",
 		Short:   "Inspect and repair commit logs in Kafka's format, or serve them as a broker",
 		Long:    "Inspect and repair commit logs in Kafka's format, or serve them as a broker.\n\n" + logdir.PathsHelp + "\n\n" + app.ValuesHelp,
-		Example: "  logtool demo\n  logtool ls orders-0",
+		Example: "  logtool demo\n  logtool serve data\n  logtool ls orders-0",
 		Args:    app.NoCommand,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if version {
@@ -87,10 +85,10 @@ func newRoot(a *app.App) *cobra.Command {
 		},
 		SilenceUsage:  true,
 		SilenceErrors: true,
-		// There is one of our own.
+		// newCompletionCommand replaces the default.
 		CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},
 	}
-	root.Flags().BoolVar(&version, "version", false, "the version of this program")
+	root.Flags().BoolVar(&version, "version", false, "print the version")
 	root.SetIn(a.Stdin)
 	root.SetOut(a.Out)
 	root.SetErr(a.Stderr)
@@ -110,8 +108,8 @@ func newRoot(a *app.App) *cobra.Command {
 	return root
 }
 
-// wrap notes when a command begins to run, which is what parts usage errors from
-// all others, and gives it its flags' values.
+// wrap makes every command call App.Begin first, which applies the global flags and separates usage
+// errors from later ones.
 func wrap(a *app.App, cmd *cobra.Command) {
 	for _, sub := range cmd.Commands() {
 		wrap(a, sub)

@@ -75,7 +75,7 @@ func TestTransactionsOfAStoppedBroker(t *testing.T) {
 	want(4, `no transaction is open`, events, "--abort", "5", "--dry-run")
 	want(4, `no transactional id "three"`, "describe", path, "three")
 	want(4, `PrepareCommit`, "abort", path, "decided", "--yes")
-	want(2, `say --yes`, "abort", path, "one")
+	want(2, `pass --yes`, "abort", path, "one")
 	want(2, `not a log directory`, "list", t.TempDir())
 	want(1, `has committed`, events, "--abort", fmt.Sprint(decided), "--yes")
 	testkit.RequireUntouched(t, events, before)

@@ -12,7 +12,7 @@ import (
 func newVersionCommand(a *app.App) *cobra.Command {
 	return &cobra.Command{
 		Use:         "version",
-		Short:       "the version of this program, and what it reads",
+		Short:       "print the version and the supported formats",
 		Example:     "  logtool version\n  logtool version -o json",
 		GroupID:     app.GroupOther,
 		Args:        app.NoArgs,

@@ -40,7 +40,7 @@ func write(dir string) error {
 	return nil
 }
 
-// pages returns all pages by their path below docs.
+// pages returns all pages by their path relative to docs.
 func pages() map[string][]byte {
 	root := cli.NewRoot(app.System())
 	pages := map[string][]byte{"logtool.md": markdown(root)}
@@ -48,7 +48,7 @@ func pages() map[string][]byte {
 	return pages
 }
 
-// addPages adds the manual pages of a command and of all below it.
+// addPages adds the man pages of a command and of all its subcommands.
 func addPages(pages map[string][]byte, cmd *cobra.Command) {
 	pages["man/"+pageName(cmd)+".1"] = manual(cmd)
 	for _, sub := range documented(cmd) {
@@ -56,7 +56,7 @@ func addPages(pages map[string][]byte, cmd *cobra.Command) {
 	}
 }
 
-// documented lists the commands below another that have a page.
+// documented lists the subcommands of parent that have a page.
 func documented(parent *cobra.Command) (commands []*cobra.Command) {
 	for _, cmd := range parent.Commands() {
 		if cmd.IsAvailableCommand() {
@@ -66,12 +66,12 @@ func documented(parent *cobra.Command) (commands []*cobra.Command) {
 	return commands
 }
 
-// pageName is the name of a command's page, without its ending.
+// pageName is the name of a command's page, without the extension.
 func pageName(cmd *cobra.Command) string {
 	return strings.ReplaceAll(cmd.CommandPath(), " ", "-")
 }
 
-// about is what a command does, in its own words.
+// about returns the description of a command.
 func about(cmd *cobra.Command) string {
 	if cmd.Long != "" {
 		return cmd.Long
@@ -79,7 +79,7 @@ func about(cmd *cobra.Command) string {
 	return sentence(cmd.Short)
 }
 
-// sentence makes a sentence of the few words that stand for a command in a list.
+// sentence capitalizes a command's short description and adds a period.
 func sentence(short string) string {
 	return string(short[0]&^0x20) + short[1:] + "."
 }

@@ -80,7 +80,7 @@ func seeAlso(cmd *cobra.Command) string {
 	return strings.Join(names, ",\n")
 }
 
-// paragraphs sets text; empty lines part paragraphs.
+// paragraphs converts text to roff. Empty lines separate paragraphs.
 func paragraphs(text string) string {
 	return strings.ReplaceAll(lines(strings.TrimSpace(text)), "\n\n", "\n.PP\n")
 }
@@ -95,7 +95,7 @@ func lines(text string) string {
 	return b.String()
 }
 
-// roff escapes what means something to the formatter.
+// roff escapes the characters that are special to roff.
 func roff(s string) string {
 	s = strings.NewReplacer(`\`, `\e`, "-", `\-`).Replace(s)
 	if strings.HasPrefix(s, ".") || strings.HasPrefix(s, "'") {

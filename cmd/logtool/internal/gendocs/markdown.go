@@ -26,7 +26,7 @@ func markdown(root *cobra.Command) []byte {
 // offsetSyntax is in the help of each flag that takes an offset. The reference has it once.
 const offsetSyntax = "start, end, N, -N from the end, or @TIME"
 
-// sections adds the commands below parent.
+// sections adds a section for each subcommand of parent.
 func sections(b *bytes.Buffer, parent *cobra.Command) {
 	for _, cmd := range documented(parent) {
 		fmt.Fprintf(b, "\n## %s\n", cmd.CommandPath())
@@ -44,7 +44,7 @@ func sections(b *bytes.Buffer, parent *cobra.Command) {
 	}
 }
 
-// block adds text that is set as it is, under a heading if there is one.
+// block adds a code block, under a heading if there is one.
 func block(b *bytes.Buffer, heading, text string) {
 	if text = strings.TrimRight(text, "\n"); text == "" {
 		return
@@ -55,7 +55,7 @@ func block(b *bytes.Buffer, heading, text string) {
 	fmt.Fprintf(b, "\n```text\n%s\n```\n", text)
 }
 
-// commandList lists the commands below another, if there are any; those of the root by
+// commandList adds a table of the subcommands, if there are any. The root's commands are ordered by
 // group.
 func commandList(b *bytes.Buffer, parent *cobra.Command) {
 	commands := documented(parent)
@@ -80,7 +80,7 @@ func commandList(b *bytes.Buffer, parent *cobra.Command) {
 	}
 }
 
-// unindented takes off the two spaces that examples have in help.
+// unindented removes the two-space indent that examples have in the help.
 func unindented(text string) string {
 	lines := strings.Split(text, "\n")
 	for i, line := range lines {

@@ -59,7 +59,7 @@ func (c *check) checkpoints() error {
 		case errors.Is(err, checkpoint.ErrCorrupt):
 			f := c.add(seglog.Damage, "checkpoint_bad", name, "mv "+c.word(name)+" "+c.word(name+".bad"), cause(err))
 			if f.Stops = c.Broker; !c.Broker {
-				f.Severity, f.Fix = seglog.Warning, "" // a Dir writes it again
+				f.Severity, f.Fix = seglog.Warning, "" // a seglog.Dir rewrites it
 			}
 		case err != nil && !errors.Is(err, fs.ErrNotExist):
 			return err
@@ -74,7 +74,7 @@ func (c *check) checkpoints() error {
 	return nil
 }
 
-// cause is the error of a small file without the file's name.
+// cause formats a checkpoint error without the file name.
 func cause(err error) string {
 	var corrupt *checkpoint.CorruptError
 	if !errors.As(err, &corrupt) {
@@ -97,10 +97,10 @@ func (c *check) identity() (err error) {
 	case err != nil:
 		return err
 	case c.id.ClusterID == "" && c.id.NodeID == checkpoint.NoNodeID:
-		c.stops("meta_properties_bad", name, c.writeIdentity(), "it names no cluster and no node")
+		c.stops("meta_properties_bad", name, c.writeIdentity(), "it has neither a cluster id nor a node id")
 	default:
 		if why := c.contradiction(); why != "" {
-			c.stops("meta_properties_mismatch", name, "check that the right disks are mounted, and that all are of one broker", why)
+			c.stops("meta_properties_mismatch", name, "check that the right disks are mounted, and that all belong to the same broker", why)
 		}
 		c.identities = append(c.identities, c.id)
 	}
@@ -109,15 +109,15 @@ func (c *check) identity() (err error) {
 
 func (c *check) contradiction() string {
 	if want := strings.TrimSpace(c.properties["node.id"]); want != "" && want != fmt.Sprint(c.id.NodeID) {
-		return fmt.Sprintf("it is of node %d, and server.properties says node.id=%s", c.id.NodeID, want)
+		return fmt.Sprintf("it belongs to node %d, but server.properties has node.id=%s", c.id.NodeID, want)
 	}
 	if c.Cluster != nil && len(c.Cluster.Nodes) > 0 && len(c.flushed) > 0 && c.id.NodeID != checkpoint.NoNodeID && !c.Cluster.Nodes[c.id.NodeID] {
-		return fmt.Sprintf("it is of node %d, which was never a broker of this cluster", c.id.NodeID)
+		return fmt.Sprintf("it belongs to node %d, which was never a broker of this cluster", c.id.NodeID)
 	}
 	for _, other := range c.identities {
 		switch {
 		case other.ClusterID != c.id.ClusterID || other.NodeID != c.id.NodeID:
-			return fmt.Sprintf("it is of node %d in cluster %s, and another directory of node %d in cluster %s", c.id.NodeID, c.id.ClusterID, other.NodeID, other.ClusterID)
+			return fmt.Sprintf("it belongs to node %d in cluster %s, but another directory belongs to node %d in cluster %s", c.id.NodeID, c.id.ClusterID, other.NodeID, other.ClusterID)
 		case other.DirectoryID == c.id.DirectoryID && !c.id.DirectoryID.IsZero():
 			return "another directory has the same directory.id"
 		}
@@ -125,7 +125,8 @@ func (c *check) contradiction() string {
 	return ""
 }
 
-// writeIdentity fills in what is known. The cluster's id is nowhere else in a directory.
+// writeIdentity returns a command that recreates meta.properties, with placeholders for unknown values.
+// No other file in a directory has the cluster id.
 func (c *check) writeIdentity() string {
 	cluster, node, directory := "CLUSTER_ID", cmp.Or(c.properties["node.id"], "NODE_ID"), ""
 	if c.Cluster != nil && len(c.Cluster.Nodes) == 1 {
@@ -153,8 +154,8 @@ func (c *check) space() {
 	}
 }
 
-// access checks that the owner of the directory, who is taken for the broker's user, may
-// read a file of somebody else's, or write to it. It reports whether that is so.
+// access checks and reports whether the broker can read a file, or write it if write is set. It assumes
+// that the broker runs as the owner of the log directory.
 func (c *check) access(name string, write bool) bool {
 	dir, err := c.fsys.Stat(c.Path)
 	if err != nil || !c.Broker || c.Running {

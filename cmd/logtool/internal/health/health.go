@@ -1,6 +1,6 @@
-// Package health checks what a log directory holds besides its logs, and says what a
-// finding means to an operator: whether records are missing, whether the broker starts,
-// and what mends it. interop/operator compares these verdicts with a real broker.
+// Package health checks the files of a log directory other than its logs, and explains each finding to
+// an operator: whether records are missing, whether the broker will start, and how to fix it.
+// interop/operator compares these verdicts with a real broker.
 package health
 
 import (
@@ -22,15 +22,15 @@ type Finding struct {
 	seglog.Problem
 	Dir       string // the log directory
 	Partition string // "" for a file of the log directory itself
-	// Stops says that the broker does not start, or takes the whole directory offline.
+	// Stops means that the broker will not start, or will take the whole directory offline.
 	Stops bool
-	// Lost says that records are gone or cannot be read.
+	// Lost means that records are missing or unreadable.
 	Lost bool
 	// Fix is a command, or advice where no command helps. It may be "".
 	Fix string
 }
 
-// OfLog returns what a problem in the log at path means.
+// OfLog adds the consequences and the fix to a problem in the log at path.
 func OfLog(p seglog.Problem, path string, cluster *brokermeta.Metadata) Finding {
 	f := Finding{Problem: p, Dir: filepath.Dir(path), Partition: filepath.Base(path)}
 	file, _ := layout.ParseFile(p.File)
@@ -54,7 +54,8 @@ func OfLog(p seglog.Problem, path string, cluster *brokermeta.Metadata) Finding 
 
 const restoreMetadata = "restore " + brokermeta.DirName + " from a backup or from another controller"
 
-// parsesAsEpochs tells a file that a broker cannot read from one whose entries it corrects.
+// parsesAsEpochs reports whether a leader epoch checkpoint parses. A broker corrects wrong entries, but
+// fails on a file that it cannot parse.
 func parsesAsEpochs(path string) bool {
 	_, err := leaderepoch.ReadFile(vfs.OS, path)
 	return err == nil
@@ -71,9 +72,9 @@ func writeTopicID(path string, cluster *brokermeta.Metadata) string {
 // Directory is a log directory to check.
 type Directory struct {
 	Path    string
-	Broker  bool // it is a broker's
-	Running bool // partitions may come and go meanwhile
-	// Cluster is the broker's metadata, wherever it lies, or nil with the reason.
+	Broker  bool // it belongs to a Kafka broker
+	Running bool // partitions may be created or deleted during the check
+	// Cluster is the broker's metadata, from any of its directories. If it is nil, ClusterErr says why.
 	Cluster    *brokermeta.Metadata
 	ClusterErr error
 }
@@ -94,7 +95,7 @@ func Check(fsys vfs.FS, dirs []Directory, properties map[string]string) ([]Findi
 	return b.found, nil
 }
 
-// broker is what the checks of all directories share.
+// broker is the state that the checks of all directories share.
 type broker struct {
 	fsys       vfs.FS
 	properties map[string]string
@@ -108,13 +109,13 @@ type check struct {
 	*broker
 	Directory
 	id      checkpoint.MetaProperties
-	flushed map[layout.Dir]int64 // by the recovery checkpoint
+	flushed map[layout.Dir]int64 // offsets from the recovery point checkpoint
 }
 
 func (c *check) path(name string) string { return filepath.Join(c.Path, name) }
 func (c *check) word(name string) string { return typed.ShellWord(c.path(name)) }
 
-// add notes a finding about a file or directory. The result is valid until the next one.
+// add records a finding about a file or directory. The pointer is valid until the next call.
 func (c *check) add(severity seglog.Severity, kind, name, fix, detail string) *Finding {
 	partition, file := filepath.Split(name)
 	c.found = append(c.found, Finding{Dir: c.Path, Partition: strings.TrimRight(partition, `/\`), Fix: fix, Problem: seglog.Problem{
@@ -130,5 +131,5 @@ func (c *check) lost(kind, name, fix, detail string) {
 	c.add(seglog.Damage, kind, name, fix, detail).Lost = true
 }
 
-// moveOut is the command that takes something out of the broker's sight.
+// moveOut returns the command that moves name out of the log directory.
 func (c *check) moveOut(name string) string { return "mv " + c.word(name) + " " + c.word("..") + "/" }

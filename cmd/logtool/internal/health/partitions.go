@@ -34,14 +34,14 @@ func (c *check) subdirectory(name string) {
 		c.add(seglog.Warning, "foreign_directory", name, "", "this log is not named TOPIC-NUMBER, so it is neither checked nor served")
 	case err != nil:
 	case p.State == layout.Stray:
-		c.add(seglog.Warning, "stray_partition", name, "", "the broker has set it aside, and does not serve its records")
+		c.add(seglog.Warning, "stray_partition", name, "", "the broker has marked it as stray, and does not serve its records")
 	case p.State == layout.Live:
 		c.partition(p, name)
 	}
 }
 
 func (c *check) holdsLog(name string) bool {
-	entries, _ := c.fsys.ReadDir(c.path(name)) // others' directories may be closed to us
+	entries, _ := c.fsys.ReadDir(c.path(name)) // an unrelated directory may be unreadable
 	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
 		f, ours := layout.ParseFile(e.Name())
 		return ours && f.Kind == layout.Log
@@ -66,7 +66,7 @@ func (c *check) partition(p layout.Dir, name string) {
 	own, err := checkpoint.ReadPartitionMetadata(c.fsys, filepath.Join(c.path(name), layout.PartitionMetadataName))
 	switch topic := c.Cluster.Topic(p.Topic); {
 	case topic == nil || topic.Partitions[p.Partition] == nil:
-		c.add(seglog.Warning, "unknown_partition", name, "", "the metadata does not know it"+stray)
+		c.add(seglog.Warning, "unknown_partition", name, "", "it is not in the cluster metadata"+stray)
 	case errors.Is(err, fs.ErrNotExist):
 		c.add(seglog.Damage, "topic_id_missing", name, writeTopicID(c.path(name), c.Cluster), "it has no "+layout.PartitionMetadataName+stray)
 	case err == nil && own.TopicID != topic.ID:
@@ -87,14 +87,14 @@ func (c *check) files(partition string) (segments bool) {
 		case ours && f.State == layout.Live && f.Kind.Segment():
 			usable = usable && c.access(name, f.Kind != layout.Snapshot) // one finding is enough
 		case !ours && c.Broker && !e.IsDir() && lacksOffset(e.Name()):
-			c.stops("foreign_segment", name, c.moveOut(name), "it is named like a file of a segment, but not after an offset")
+			c.stops("foreign_segment", name, c.moveOut(name), "it has the extension of a segment file, but its name is not an offset")
 		}
 	}
 	return segments || err != nil
 }
 
-// lacksOffset reports whether a broker takes a file for part of a segment and then fails
-// to read an offset from its name.
+// lacksOffset reports whether a broker would treat a file as part of a segment and then fail to parse
+// an offset from its name.
 func lacksOffset(name string) bool {
 	number, _, _ := strings.Cut(name, ".")
 	_, err := strconv.ParseInt(number, 10, 64)
@@ -103,7 +103,7 @@ func lacksOffset(name string) bool {
 
 const restorePartition = "restore the partition from a backup, or let the broker fetch it from another replica"
 
-// assigned returns the directory in which the metadata has a node's replica, or zero.
+// assigned returns the directory ID that the metadata assigns to a node's replica, or zero.
 func (c *check) assigned(p layout.Dir, node int32) checkpoint.UUID {
 	if topic := c.Cluster.Topic(p.Topic); topic != nil && topic.Partitions[p.Partition] != nil {
 		state := topic.Partitions[p.Partition]
@@ -114,7 +114,8 @@ func (c *check) assigned(p layout.Dir, node int32) checkpoint.UUID {
 	return checkpoint.UUID{}
 }
 
-// absentPartitions finds partitions that the checkpoint or the metadata has here.
+// absentPartitions reports partitions that the checkpoint or the metadata lists for this directory, but
+// that do not exist.
 func (c *check) absentPartitions() {
 	if c.Running {
 		return
@@ -126,7 +127,7 @@ func (c *check) absentPartitions() {
 		for name, topic := range c.Cluster.Topics {
 			for n := range topic.Partitions {
 				if p := (layout.Dir{Topic: name, Partition: n}); c.assigned(p, c.id.NodeID) == c.id.DirectoryID {
-					reasons[p] = "the metadata has it in this directory"
+					reasons[p] = "the metadata assigns it to this directory"
 				}
 			}
 		}

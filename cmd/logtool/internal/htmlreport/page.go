@@ -86,12 +86,12 @@ type Transaction struct {
 	Log         string `json:"log"`
 	ID          string `json:"id"`
 	Status      string `json:"status"`
-	Producer    int64  `json:"producer,string"` // too large for a number of JavaScript
+	Producer    int64  `json:"producer,string"` // too large for a JavaScript number
 	FirstOffset int64  `json:"first_offset"`
 	LastWriteMs int64  `json:"last_write_ms"`
 }
 
-// AddLag adds the lag in one partition. Those of a group and topic must follow each other.
+// AddLag adds the lag of one partition. Calls for the same group and topic must be consecutive.
 func (p *Page) AddLag(l Lag) {
 	if n := len(p.Lags) - 1; n < 0 || p.Lags[n].Group != l.Group || p.Lags[n].Topic != l.Topic {
 		p.Lags = append(p.Lags, l)

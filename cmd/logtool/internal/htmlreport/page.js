@@ -1,4 +1,4 @@
-// Draws the report from the JSON in #data. Text of users reaches the page only as text
+// Draws the report from the JSON in #data. User-supplied text reaches the page only as text
 // nodes and on canvases.
 (() => {
   "use strict";

@@ -7,5 +7,5 @@ import (
 	"syscall"
 )
 
-// ClosedPipe reports whether a write failed because nobody reads any more.
+// ClosedPipe reports whether a write failed because the reader closed the pipe.
 func ClosedPipe(err error) bool { return errors.Is(err, syscall.EPIPE) }

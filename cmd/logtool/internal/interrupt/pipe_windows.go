@@ -6,7 +6,7 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// ClosedPipe reports whether a write failed because nobody reads any more.
+// ClosedPipe reports whether a write failed because the reader closed the pipe.
 func ClosedPipe(err error) bool {
 	return errors.Is(err, windows.ERROR_BROKEN_PIPE) || errors.Is(err, windows.ERROR_NO_DATA)
 }

@@ -1,4 +1,4 @@
-// Package interrupt tells a command that it should end early: by a signal, or by a closed pipe.
+// Package interrupt detects that a command should end early, because of a signal or a closed pipe.
 package interrupt
 
 import (
@@ -14,7 +14,7 @@ type Error struct{ Signal syscall.Signal }
 
 func (e Error) Error() string { return fmt.Sprintf("ended by signal: %v", e.Signal) }
 
-// Unwrap makes the cause of the end match the error most callers look for.
+// Unwrap returns context.Canceled, which is what most callers test for.
 func (e Error) Unwrap() error { return context.Canceled }
 
 // WithSignals returns a context that ends at the first SIGINT, SIGTERM or, except under nohup,
@@ -27,7 +27,7 @@ func WithSignals(parent context.Context) (ctx context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(parent)
 	caught := make(chan os.Signal, 1)
 	signal.Notify(caught, os.Interrupt, syscall.SIGTERM)
-	if !signal.Ignored(syscall.SIGHUP) { // as nohup has it
+	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores SIGHUP
 		signal.Notify(caught, syscall.SIGHUP)
 	}
 	go func() {

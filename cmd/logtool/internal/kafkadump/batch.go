@@ -11,8 +11,8 @@ import (
 
 var be = binary.BigEndian
 
-// batch is a batch as the tool sees it: whatever its header says, sensible or
-// not. See FileLogInputStream.java.
+// batch is a batch as Kafka's tool sees it: the header is trusted even if it is implausible. See
+// FileLogInputStream.java.
 type batch struct {
 	pos, size int64
 	offset    int64
@@ -22,8 +22,7 @@ type batch struct {
 // legacy reports whether the batch is a message of the formats before magic 2.
 func (b batch) legacy() bool { return b.magic < record.MagicV2 }
 
-// next returns the batch at pos and false at the end, which a batch that is cut
-// off is too.
+// next returns the batch at pos, or false at the end of the file or at a truncated batch.
 func (s *source) next(pos int64) (batch, bool, error) {
 	if pos >= s.end-record.MinFrame {
 		return batch{}, false, nil
@@ -43,11 +42,10 @@ func (s *source) next(pos int64) (batch, bool, error) {
 	return batch{pos, size + record.LogOverhead, int64(be.Uint64(frame)), int8(frame[16])}, true, nil
 }
 
-// leastSize is the size field of the smallest message there is.
+// leastSize is the size field of the smallest possible message.
 const leastSize = 14
 
-// header is the fields of a batch that the tool prints. For a legacy message
-// only those in the second half.
+// header holds the batch fields that the tool prints. A legacy message has only the second group.
 type header struct {
 	lastOffsetDelta int32
 	count           int32
@@ -120,7 +118,7 @@ func legacyHeader(raw []byte, magic int8) header {
 
 func (h header) flags() record.Attributes { return record.Attributes(h.attributes) }
 
-// lastOffset is where the batch ends.
+// lastOffset returns the last offset of the batch.
 func (b batch) lastOffset(h header) int64 {
 	if b.legacy() {
 		return b.offset
@@ -135,8 +133,7 @@ func (h header) lastSequence() int32 {
 	return sequence(h.baseSequence, h.lastOffsetDelta)
 }
 
-// sequence is DefaultRecordBatch.incrementSequence, which wraps like Java's int
-// when it is given what no producer writes.
+// sequence is DefaultRecordBatch.incrementSequence. On invalid input it overflows like a Java int.
 func sequence(base, delta int32) int32 {
 	if base > math.MaxInt32-delta {
 		return delta - (math.MaxInt32 - base) - 1
@@ -152,8 +149,7 @@ func (h header) codec() (string, error) {
 	return "", exceptionf(illegalArgument, "Unknown compression type id: %d", h.flags().Codec())
 }
 
-// valid verifies the checksum, a piece of the batch at a time: a size that is
-// wrong must not cost its memory.
+// valid verifies the checksum in chunks, so that a wrong size cannot cause a large allocation.
 func (s *source) valid(b batch, h header) (bool, error) {
 	table, from := crc32.MakeTable(crc32.Castagnoli), int64(21)
 	if b.legacy() {
@@ -173,7 +169,7 @@ func (s *source) valid(b batch, h header) (bool, error) {
 	return crc == h.crc, nil
 }
 
-// records starts it on the records of a batch.
+// records resets the iterator to the records of a batch.
 func (s *source) records(it *record.Iterator, b batch, h header) error {
 	if !b.legacy() && b.size < record.HeaderSize {
 		return &Exception{Class: indexOutOfRange}
@@ -183,9 +179,9 @@ func (s *source) records(it *record.Iterator, b batch, h header) error {
 		return err
 	}
 	if b.magic > record.MagicV2 {
-		// To the tool all later formats are this one.
+		// The tool decodes any later magic as magic 2.
 		raw[16] = byte(record.MagicV2)
-		s.buf, s.start = nil, 0 // it is not what the file holds any more
+		s.buf, s.start = nil, 0 // the buffer now differs from the file
 	}
 	parsed, err := record.Parse(raw)
 	if err == nil {

@@ -8,9 +8,9 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// appendControl appends what the tool says of a control record. Those of a KRaft
-// cluster are messages of which it prints the JSON form (ControlRecordUtils.java,
-// and the schemas in LeaderChangeMessage.json and its neighbours).
+// appendControl appends the tool's text for a control record. KRaft control records are protocol
+// messages, which it prints as JSON (ControlRecordUtils.java, and schemas such as
+// LeaderChangeMessage.json).
 func appendControl(line []byte, rec *record.Record) ([]byte, error) {
 	if len(rec.Key) < 4 {
 		return line, exceptionf(invalidRecord,
@@ -56,9 +56,8 @@ func appendEndMarker(line []byte, t record.ControlType, value []byte) ([]byte, e
 	return strconv.AppendInt(line, int64(int32(be.Uint32(value[2:]))), 10), nil
 }
 
-// message reads the bytes of a message of Kafka's protocol, in the flexible
-// encoding (KIP-482), and writes JSON while it does. After an error it reads
-// zeros.
+// message decodes a Kafka protocol message in the flexible encoding (KIP-482) and writes it as JSON.
+// After an error it reads zeros.
 type message struct {
 	b    []byte
 	json []byte
@@ -137,7 +136,7 @@ func (m *message) endpoint() {
 	})
 }
 
-// object writes a struct, which ends in tagged fields. None has a meaning here.
+// object writes a struct and skips its tagged fields, none of which is used here.
 func (m *message) object(fields func()) {
 	m.json = append(m.json, '{')
 	fields()
@@ -156,7 +155,7 @@ func (m *message) field(name string, value func()) {
 	value()
 }
 
-// array writes a compact array. Its length is one more than that, 0 for null.
+// array writes a compact array, whose encoded length is the count plus one, or 0 for null.
 func (m *message) array(element func()) {
 	n := m.uvarint()
 	switch {
@@ -176,7 +175,7 @@ func (m *message) array(element func()) {
 	m.json = append(m.json, ']')
 }
 
-// comma parts what follows from what came before, if anything did.
+// comma writes a separator, unless the object or array has just been opened.
 func (m *message) comma(open byte) {
 	if m.json[len(m.json)-1] != open {
 		m.json = append(m.json, ',')
@@ -245,8 +244,8 @@ func (m *message) uvarint() uint64 {
 	return v
 }
 
-// take returns the next n bytes. If there are fewer it returns zeros, as many
-// as any number takes.
+// take returns the next n bytes. If fewer remain, it fails and returns enough zeros for any fixed-size
+// field.
 func (m *message) take(n uint64) []byte {
 	if m.err != nil || n > uint64(len(m.b)) {
 		m.fail("")

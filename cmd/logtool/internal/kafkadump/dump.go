@@ -2,17 +2,17 @@
 // for byte: org.apache.kafka.tools.DumpLogSegments of Kafka 4.3.1. Scripts that
 // read the output of that tool read this one's, and the two can be compared.
 //
-// Differences, all of them where the tool fails:
+// Differences, all of them where that tool fails:
 //
-//   - Where it ends with an exception the text up to there is the same, and the
-//     exception is named on a line of its own; the words behind its name may
-//     differ where they come from a compression library.
-//   - Sizes inside a damaged message of magic 0 or 1 that was compressed are found
-//     wrong here before the record is printed, and there when its value is.
-//   - It creates an offset index that is missing beside a time index, and fails.
+//   - If it throws an exception, the output up to that point is the same, and the
+//     exception is named on its own line. The exception's message may differ if
+//     it comes from a compression library.
+//   - A wrong size inside a compressed message of magic 0 or 1 is detected here
+//     before the record is printed, and by the tool when it prints the value.
+//   - If a time index has no offset index, the tool creates one and then fails.
 //     Here nothing is created, and look-ups start at the beginning of the log.
 //   - Findings about several files come in the order of the files, where the
-//     tool has that of a hash map.
+//     tool uses hash map order.
 //
 // Nothing is ever written, and all sizes are fixed when a file is opened.
 package kafkadump
@@ -51,8 +51,7 @@ type Dumper struct {
 	err  io.Writer
 
 	damaged bool
-	// What the tool keeps until it has printed all files, each in the order of
-	// the files.
+	// The findings that the tool prints after all files, each list in file order.
 	offsets, timestamps, order, missing, gaps []findings
 }
 
@@ -62,14 +61,13 @@ type findings struct {
 	lines   []string
 }
 
-// New returns a Dumper that prints to stdout, and to stderr what the tool prints
-// there.
+// New returns a Dumper that splits its output between stdout and stderr as the tool does.
 func New(fsys vfs.FS, stdout, stderr io.Writer, opts Options) *Dumper {
 	opts.Deep = opts.Deep || opts.Print
 	return &Dumper{fs: fsys, opts: opts, out: bufio.NewWriterSize(stdout, 64<<10), err: stderr}
 }
 
-// Exception is what ends the tool. Everything before it has been printed.
+// Exception is a Java exception that would end the tool. All output before it has been printed.
 type Exception struct {
 	Class   string // such as java.lang.IllegalArgumentException
 	Message string // may be empty
@@ -97,15 +95,14 @@ const (
 	indexOutOfRange = "java.lang.IndexOutOfBoundsException"
 )
 
-// Damaged reports whether anything printed so far was damage. Not all that the
-// tool points out is: offsets with gaps are what compaction leaves, and indexes
-// of followers name the last of several batches where the tool wants the first.
+// Damaged reports whether any damage has been printed. Not every finding is damage: compaction leaves
+// offset gaps, and a follower's index names the last of several batches where the tool expects the
+// first.
 func (d *Dumper) Damaged() bool { return d.damaged }
 
-// File dumps one file. known is false for a file of a kind that the tool does
-// not know, which it says on stderr. An *Exception ended the tool: nothing
-// further would have been printed, the findings neither. Any other error is one
-// of reading.
+// File dumps one file. For a file type that the tool does not know, it prints the tool's message on
+// stderr and known is false. After an *Exception the tool prints nothing more, not even the findings.
+// Any other error is a read error.
 func (d *Dumper) File(path string) (known bool, err error) {
 	path = javaPath(path)
 	fmt.Fprintf(d.out, "Dumping %s\n", path)
@@ -159,8 +156,8 @@ func (d *Dumper) absolute(path string) string {
 	return d.opts.WorkingDir + string(filepath.Separator) + path
 }
 
-// javaPath is java.io.File's normal form of a path: separators that follow each
-// other are one, and none is at the end. Unlike filepath.Clean it keeps dots.
+// javaPath normalizes a path as java.io.File does: it collapses repeated separators and removes a
+// trailing one. Unlike filepath.Clean it keeps dots.
 func javaPath(path string) string {
 	path = filepath.FromSlash(path)
 	volume := filepath.VolumeName(path)
@@ -191,7 +188,7 @@ func sibling(path, suffix string) string {
 	return filepath.Join(filepath.Dir(path), digits+suffix)
 }
 
-// source is an open file of which the size is fixed.
+// source is an open file, with its size as of opening.
 type source struct {
 	file vfs.File
 	path string

@@ -7,9 +7,8 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// asException is what the tool says of a batch or record that does not decode.
-// Of records that are not compressed it is told in the tool's words; those about
-// compressed ones come from libraries of its own.
+// asException converts a decoding error to the tool's exception. The message matches the tool's only
+// for uncompressed records; for compressed ones it comes from Java libraries.
 func (s *source) asException(b batch, h header, err error) error {
 	if err == nil {
 		return nil
@@ -34,9 +33,8 @@ func (s *source) asException(b batch, h header, err error) error {
 	return exceptionf(class, "%v", err)
 }
 
-// recordFault returns what is wrong with the record of a number, counted from 0,
-// among count of them in b. It reads as DefaultRecord.readFrom does, which notices
-// only at the end of a record that it read beyond it.
+// recordFault returns the exception for record number (from 0) of the count records in b. It follows
+// DefaultRecord.readFrom, which detects an overrun only at the end of the record.
 func recordFault(b []byte, number, count int) *Exception {
 	for range number {
 		size, n := binary.Varint(b)
@@ -51,7 +49,7 @@ func recordFault(b []byte, number, count int) *Exception {
 	case !ok && len(r.b) == 0:
 		return &Exception{invalidRecord, "Incorrect declared batch size, premature EOF reached"}
 	case !ok:
-		return nil // a varint that is too long has no further text of interest
+		return nil // an overlong varint: the generic message is enough
 	case int64(len(r.b)) < size:
 		return exceptionf(invalidRecord, "Invalid record size: expected %d bytes in record payload, but instead"+
 			" the buffer has only %d remaining bytes.", size, len(r.b))
@@ -69,7 +67,7 @@ func recordFault(b []byte, number, count int) *Exception {
 	return nil
 }
 
-// recordReader reads the fields of a record from b, which goes on behind it.
+// recordReader reads the fields of a record from b, which may extend past the record.
 type recordReader struct{ b []byte }
 
 var errStructure = &Exception{invalidRecord, "Found invalid record structure"}
@@ -130,8 +128,7 @@ func (r *recordReader) bytes() bool {
 	return true
 }
 
-// varint reads a number of at most so many bytes. Numbers of five bytes lose what
-// is above their 32 bits, as they do in Java.
+// varint reads a varint of up to most bytes. A five-byte varint is truncated to 32 bits, as in Java.
 func (r *recordReader) varint(most int) (int64, bool) {
 	v, n := binary.Uvarint(r.b[:min(len(r.b), most)])
 	if n <= 0 {

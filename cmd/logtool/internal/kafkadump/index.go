@@ -11,8 +11,8 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// table is the entries of an index as the tool sees them: zeros at the end of a
-// file that was not closed are entries like others. See AbstractIndex.java.
+// table is an index as the tool sees it: the preallocated zeros of an unclosed file count as entries.
+// See AbstractIndex.java.
 type table struct {
 	*source
 	base      int64
@@ -51,8 +51,8 @@ func (t *table) timeEntry(i int64) (timestamp, offset int64, err error) {
 	return int64(be.Uint64(b)), t.base + int64(int32(be.Uint32(b[8:]))), nil
 }
 
-// warmEntries is how many entries at the end of an index the tool looks through
-// first, so that zeros at the end can lead it elsewhere than to the floor.
+// warmEntries is the size of the warm section at the end of an index, which the tool searches first.
+// Trailing zeros can therefore make it miss the floor entry.
 const warmEntries = 8192 / offsetEntrySize
 
 // lookup is OffsetIndex.lookup: the position where the tool begins to look for
@@ -146,8 +146,7 @@ func (d *Dumper) indexEntries(t *table, log *source) (mismatches []pair, err err
 	return mismatches, nil
 }
 
-// maxMessageSize is how far behind an entry's position the tool looks for the
-// end of its batch.
+// maxMessageSize is how far past an entry's position the tool looks for the end of its batch.
 const maxMessageSize = 5 << 20
 
 // batchAt returns the offsets of the batch at a position of the log.
@@ -179,8 +178,8 @@ func (s *source) checkSlice(position int64) error {
 	return nil
 }
 
-// addMismatches keeps what does not agree, which the tool sorts by the offset in
-// the index, falling, keeping the last of those with the same one.
+// addMismatches records index mismatches. The tool sorts them by descending index offset, and keeps
+// only the last of equal offsets.
 func (d *Dumper) addMismatches(path string, mismatches []pair) {
 	if len(mismatches) == 0 {
 		return
@@ -195,8 +194,7 @@ func (d *Dumper) addMismatches(path string, mismatches []pair) {
 	d.offsets = append(d.offsets, f)
 }
 
-// timeIndex prints a time index and compares each entry with the batch that its
-// offset ends.
+// timeIndex prints a time index and compares each entry with the batch that ends at its offset.
 func (d *Dumper) timeIndex(path, name string) error {
 	base, err := baseOffset(name)
 	if err != nil {
@@ -234,7 +232,7 @@ type timeChecker struct {
 	log     *source
 	offsets *table // nil if there is none
 	it      record.Iterator
-	sound   int64 // from here on the log was found to end in whole batches; 0 before that
+	sound   int64 // position from which the log is known to consist of whole batches, if checked
 	checked bool
 
 	previous                     int64
@@ -299,10 +297,9 @@ func (c *timeChecker) entry(timestamp, offset int64) error {
 	return nil
 }
 
-// walkable makes sure that the log can be walked from a position to its end: the
-// tool does so for every entry before it looks at one, and fails over damage
-// anywhere behind it. Positions rise, so once is enough unless one of them is
-// not where a batch starts.
+// walkable checks that the log can be scanned from a position to its end. The tool does so for every
+// entry, and fails on damage anywhere after it. Positions increase, so one scan is enough unless a
+// position is not at a batch boundary.
 func (c *timeChecker) walkable(position int64) error {
 	if c.checked && position >= c.sound {
 		pos := c.sound

@@ -50,8 +50,8 @@ func (d *Dumper) log(path, name string) error {
 	return nil
 }
 
-// mayEndTorn reports whether no segment follows this one: then a batch may be
-// on its way, or a crash has cut it off, which opening the log repairs.
+// mayEndTorn reports whether this is the last segment. Its last batch may then be incomplete, because
+// of a write in progress or a crash; opening the log repairs that.
 func (d *Dumper) mayEndTorn(path string) bool {
 	this, ok := layout.ParseFile(filepath.Base(path))
 	entries, err := d.fs.ReadDir(filepath.Dir(path))
@@ -84,9 +84,8 @@ func (d *Dumper) logTitle(name string) error {
 	return nil
 }
 
-// addGaps keeps the places where offsets do not rise by one, which the tool
-// sorts by the offset in front of the gap, keeping the last of those with the
-// same one.
+// addGaps records non-consecutive offsets. The tool sorts them by the offset before the gap, and keeps
+// only the last of equal offsets.
 func (d *Dumper) addGaps(path string, gaps map[int64]int64) {
 	if len(gaps) == 0 {
 		return
@@ -154,8 +153,8 @@ func (r *recordPrinter) header(b batch) (header, error) {
 	return h, err
 }
 
-// records prints the records that the iterator was started on. Those of a batch
-// that is compressed are all decoded before the first is printed.
+// records prints the iterator's records. A compressed batch is decoded completely before its first
+// record is printed.
 func (r *recordPrinter) records(b batch, h header) error {
 	r.line = r.line[:0]
 	compressed := h.flags().Codec() != record.None
@@ -258,7 +257,7 @@ func appendHeaderKeys(line []byte, headers []record.Header) []byte {
 }
 
 func appendContents(line, key, value []byte) []byte {
-	line = slices.Grow(line, len(key)+len(value)+32) // as long as that, if it is text
+	line = slices.Grow(line, len(key)+len(value)+32) // exact enough for valid UTF-8
 	if key != nil {
 		line = appendJavaString(append(line, " key: "...), key)
 	}

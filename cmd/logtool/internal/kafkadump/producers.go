@@ -10,8 +10,8 @@ import (
 
 const abortedTxnSize = 34
 
-// txnIndex prints a transaction index. The tool reads all of it before it prints
-// the first entry, and fails over one of a later version (TransactionIndex.java).
+// txnIndex prints a transaction index. The tool reads the whole file before it prints, and fails on an
+// entry with a later version (TransactionIndex.java).
 func (d *Dumper) txnIndex(path, name string) error {
 	if _, err := baseOffset(name); err != nil {
 		return err
@@ -55,8 +55,8 @@ const (
 	maxSnapshot = 256 << 20
 )
 
-// snapshot prints a producer snapshot. Of one that is damaged the tool prints
-// nothing but why, and goes on (ProducerStateManager.readSnapshot).
+// snapshot prints a producer snapshot. For a damaged one the tool prints only the reason, and continues
+// (ProducerStateManager.readSnapshot).
 func (d *Dumper) snapshot(path string) error {
 	data, err := vfs.ReadFile(d.fs, path, maxSnapshot)
 	if err != nil {
@@ -78,7 +78,7 @@ func (d *Dumper) snapshot(path string) error {
 	return nil
 }
 
-// checkSnapshot says what is wrong with a snapshot, or nothing.
+// checkSnapshot returns the tool's message for a damaged snapshot, or "".
 func checkSnapshot(data []byte) string {
 	const schema = "Snapshot failed schema validation: "
 	if len(data) < 2 {

@@ -2,9 +2,8 @@ package kafkadump
 
 import "unicode/utf8"
 
-// appendJavaString appends b as Java reads and prints it: bytes that are not
-// UTF-8 become U+FFFD, one for as many bytes as java.lang.String.decodeUTF8
-// takes together.
+// appendJavaString appends b as Java decodes and prints it. Invalid UTF-8 becomes U+FFFD, once per
+// group of bytes that java.lang.String.decodeUTF8 consumes together.
 func appendJavaString(dst, b []byte) []byte {
 	for len(b) > 0 {
 		if b[0] < utf8.RuneSelf {

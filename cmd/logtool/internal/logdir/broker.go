@@ -21,7 +21,8 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// readServerProperties takes in a broker's settings and returns its directories.
+// readServerProperties loads a broker's server.properties into a.Broker and returns its log
+// directories.
 func readServerProperties(a *app.App, path string) ([]string, error) {
 	data, err := vfs.ReadFile(a.FS, path, 1<<20)
 	if err != nil {
@@ -67,7 +68,7 @@ func (d *Dir) Identity() (checkpoint.MetaProperties, error) {
 	return checkpoint.ReadMetaProperties(d.App.FS, filepath.Join(d.Path, layout.MetaPropertiesName))
 }
 
-// MetadataDir is where the broker of this directory has its metadata, or "".
+// MetadataDir returns the directory that contains this broker's metadata log, or "" if it is unknown.
 func (d *Dir) MetadataDir() string {
 	if given := d.App.Broker.MetadataDir; given != "" {
 		if filepath.Base(given) == brokermeta.DirName {
@@ -97,8 +98,8 @@ func (d *Dir) readCluster() (*brokermeta.Metadata, error) {
 	return m, err
 }
 
-// Checkpointed returns what a checkpoint of the directory says of a partition. The good
-// lines of a damaged file count.
+// Checkpointed returns a partition's offset in a checkpoint file. The valid lines of a damaged file are
+// used.
 func (d *Dir) Checkpointed(file string, p layout.Dir) (int64, bool) {
 	lines, read := d.checkpoints[file]
 	if !read {
@@ -113,13 +114,15 @@ func (d *Dir) Checkpointed(file string, p layout.Dir) (int64, bool) {
 	return offset, ok
 }
 
-// TopicSettings are the settings of a topic, and how sure they are.
+// TopicSettings are a topic's settings. PolicyKnown and TimeKnown are false if the cleanup policy or
+// the retention time is only assumed from Kafka's defaults.
 type TopicSettings struct {
 	seglog.Options
 	PolicyKnown, TimeKnown bool
 }
 
-// Settings returns what the directory says of a topic. Kafka's defaults fill the rest.
+// Settings returns the topic's settings as the log directory records them, with Kafka's defaults for
+// the rest.
 func (t Target) Settings() TopicSettings {
 	s := TopicSettings{Options: seglog.Options{RetentionTime: kafkaRetention, RetentionBytes: -1}}
 	d := t.Home
@@ -161,7 +164,7 @@ func ParseServerProperties(text []byte) (map[string]string, error) {
 	return checkpoint.ParseProperties(escapedForJava(text))
 }
 
-// escapedForJava lets a file be UTF-8, as editors save it. Java's format is ISO-8859-1.
+// escapedForJava converts UTF-8, which editors save, to the \uXXXX escapes of Java's ISO-8859-1 format.
 func escapedForJava(text []byte) (escaped []byte) {
 	if !utf8.Valid(text) {
 		return text

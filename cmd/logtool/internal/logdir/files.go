@@ -17,7 +17,7 @@ import (
 func HeldByWriter(fsys vfs.FS, dir string) bool {
 	dirs := []string{dir}
 	for _, path := range []string{dir, vfs.Resolve(fsys, dir)} { // it may be a link
-		// Of "." the directory above is "..".
+		// Unlike filepath.Dir, this also finds the parent of ".".
 		parent := filepath.Join(path, "..")
 		if _, err := fsys.Stat(filepath.Join(parent, layout.MetaPropertiesName)); err == nil {
 			dirs = append(dirs, parent)
@@ -29,9 +29,8 @@ func HeldByWriter(fsys vfs.FS, dir string) bool {
 	})
 }
 
-// LogPath is where the log of a segment lies: under its own name, or that of a
-// swap which a crash has left and which counts. The size tells which of the two
-// was opened.
+// LogPath returns the path of a segment's .log file. That is the .swap file if a crash left a committed
+// swap. The size identifies which of the two the log has opened.
 func LogPath(fsys vfs.FS, dir string, s seglog.SegmentInfo) string {
 	swap := filepath.Join(dir, layout.SegmentFileName(layout.Log, s.BaseOffset, layout.Swap))
 	if info, err := fsys.Stat(swap); err == nil && info.Size() == s.Size {
@@ -46,8 +45,7 @@ func IsLogFile(path string) bool {
 	return ours
 }
 
-// ChangedConcurrently reports whether err is of a file that is not there any more, or not
-// as long as it was.
+// ChangedConcurrently reports whether err means that a file was deleted or truncated while being read.
 func ChangedConcurrently(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, io.ErrUnexpectedEOF)
 }

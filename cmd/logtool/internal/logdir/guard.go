@@ -17,40 +17,40 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// Guard has the flags by which every command that writes is confirmed, and refuses what
-// a log directory shows to be wrong. A log that lies alone is its owner's business.
+// Guard holds the confirmation flags of commands that write, and refuses changes that would harm a log
+// directory. It does not check a standalone log.
 type Guard struct {
 	DryRun, Yes     bool
 	force           []string
 	replicasStopped bool
-	Refused         bool // a real run would be
+	Refused         bool // a dry run found that the real run would be refused
 }
 
-// What --yes means, by what the command does without it.
+// The descriptions of --yes. They differ in what the command does without the flag.
 const (
-	YesAsks   = "do not ask"
-	YesActs   = "do it"
-	YesAnyway = "do it; this command does not ask anyway"
+	YesAsks   = "do not ask for confirmation"
+	YesActs   = "apply the changes"
+	YesAnyway = "has no effect: this command does not ask for confirmation"
 )
 
 // AddConfirmFlags adds --dry-run and --yes. yes is the description of --yes.
 func (g *Guard) AddConfirmFlags(cmd *cobra.Command, yes string) {
-	cmd.Flags().BoolVar(&g.DryRun, "dry-run", false, "tell what would be done, and change nothing")
+	cmd.Flags().BoolVar(&g.DryRun, "dry-run", false, "show what would be done, and change nothing")
 	cmd.Flags().BoolVar(&g.Yes, "yes", false, yes)
 }
 
 // AddForceFlag adds --force, which overrides the checks for the topics that it names.
 func (g *Guard) AddForceFlag(cmd *cobra.Command) {
-	cmd.Flags().StringSliceVar(&g.force, "force", nil, "change this `TOPIC` although its directory says that it is wrong")
+	cmd.Flags().StringSliceVar(&g.force, "force", nil, "change this `TOPIC` even if a safety check refuses")
 	app.CompleteFlag(cmd, "force")
 }
 
 // AddReplicasFlag adds --all-replicas-stopped, which overrides CheckReplicas.
 func (g *Guard) AddReplicasFlag(cmd *cobra.Command) {
-	cmd.Flags().BoolVar(&g.replicasStopped, "all-replicas-stopped", false, "all replicas are stopped and will be copied from here")
+	cmd.Flags().BoolVar(&g.replicasStopped, "all-replicas-stopped", false, "confirm that all replicas are stopped and that you will copy this one to the others")
 }
 
-// Refuse ends a real run. A dry run goes on with a warning.
+// Refuse returns an error in a real run. In a dry run it prints a warning and returns nil.
 func (g *Guard) Refuse(a *app.App, reason, try string) error {
 	if g.DryRun {
 		g.Refused = true
@@ -68,7 +68,7 @@ func (g *Guard) UnlessForced(t Target, reason string) error {
 	return g.Refuse(t.Home.App, reason, "--force "+t.Topic+", if you are sure")
 }
 
-// CheckInternal refuses to delete from, or add to, the logs of Kafka's own state.
+// CheckInternal refuses changes to Kafka's internal topics.
 func (g *Guard) CheckInternal(t Target) error {
 	if !t.Internal() {
 		return nil
@@ -77,7 +77,7 @@ func (g *Guard) CheckInternal(t Target) error {
 		brokermeta.MetadataTopic:     "the metadata of the cluster, without which the broker does not start",
 		brokermeta.OffsetsTopic:      "all groups and their offsets",
 		brokermeta.TransactionsTopic: "the state of all transactions",
-		brokermeta.ShareTopic:        "what share groups have read",
+		brokermeta.ShareTopic:        "the state of share groups",
 		brokermeta.RemoteLogTopic:    "the list of segments in remote storage",
 	}
 	return g.UnlessForced(t, fmt.Sprintf("%s is an internal topic: it holds %s", t.Topic, holds[t.Topic]))
@@ -94,12 +94,12 @@ func (g *Guard) CheckCompacted(t Target) error {
 	case s.PolicyKnown:
 		return g.UnlessForced(t, fmt.Sprintf("%s is not a compacted topic: %s", t.Topic, loses))
 	case t.Home.BelongsToBroker():
-		return g.UnlessForced(t, fmt.Sprintf("the broker has never compacted %s, and no metadata says that it should: %s", t.Topic, loses))
+		return g.UnlessForced(t, fmt.Sprintf("the broker has never compacted %s, and no metadata marks it as compacted: %s", t.Topic, loses))
 	}
 	return nil
 }
 
-// OtherReplicas returns the other nodes on which the cluster metadata has this partition.
+// OtherReplicas returns the other nodes that host this partition according to the cluster metadata.
 func (t Target) OtherReplicas() []int32 {
 	if t.Home == nil {
 		return nil
@@ -128,54 +128,54 @@ func (g *Guard) CheckReplicas(t Target) error {
 	case errors.Is(err, brokermeta.ErrNone) && a.Broker.MetadataDir != "":
 		return app.UsageErrorf("--metadata-dir %s: %v", a.Broker.MetadataDir, err)
 	case err != nil && !g.replicasStopped && brokermeta.HadBroker(a.FS, t.Home.Path):
-		a.WarnOnce("cannot tell whether there are other replicas: %v; see --metadata-dir", err)
+		a.WarnOnce("cannot determine whether there are other replicas: %v; see --metadata-dir", err)
 	case len(others) > 0 && g.replicasStopped:
 		a.WarnOnce("copy %s to %s before you start any broker", t.Path, NodesText(others))
 	case len(others) > 0:
 		return g.Refuse(a,
-			fmt.Sprintf("%s has other replicas, on %s: a change made only here is truncated away, or leaves replicas that differ", t.Name(), NodesText(others)),
+			fmt.Sprintf("%s has other replicas, on %s: a change to this replica alone would be truncated or make the replicas diverge", t.Name(), NodesText(others)),
 			"make the change through the running cluster; or stop all replicas, add --all-replicas-stopped, and copy "+t.Name()+" to the others")
 	}
 	return nil
 }
 
-// checkUser refuses a user whose files the broker could not write to. Only root can give
-// files to the directory's owner.
+// checkUser refuses to run as a user who would create files that the broker cannot write. Root is
+// allowed, because it can chown new files to the directory's owner.
 func (g *Guard) checkUser(t Target) error {
 	if t.Home == nil || !t.Home.BelongsToBroker() {
 		return nil
 	}
 	info, err := t.Home.App.FS.Stat(t.Path)
 	if err != nil {
-		return nil // the command will meet that itself
+		return nil // the command's own open reports the error
 	}
 	owner, _, ok := vfs.Owner(info)
 	if me := os.Geteuid(); !ok || me == 0 || owner == 0 || me == owner {
 		return nil
 	}
-	return g.Refuse(t.Home.App, fmt.Sprintf("%s belongs to user %d, who could not write to files of yours", t.Path, owner),
+	return g.Refuse(t.Home.App, fmt.Sprintf("%s belongs to user %d, who could not write to the files that you would create", t.Path, owner),
 		fmt.Sprintf("sudo -u '#%d' logtool ..., or run it as root", owner))
 }
 
-// CheckEnd refuses a broker's log that ends below its checkpoint. Opening it for writing
-// would give offsets out again, and erase the evidence of the loss.
+// CheckEnd refuses a broker's log that ends below its recovery point. Opening it for writing would
+// reuse offsets and erase the evidence of the loss.
 func (g *Guard) CheckEnd(t Target) error {
 	if t.Home == nil || !t.Home.BelongsToBroker() || t.Home.Has(filepath.Join(t.Name(), layout.UntouchedName)) || HeldByWriter(t.Home.App.FS, t.Path) {
 		return nil
 	}
 	log, err := OpenTarget(t.Home.App, t)
 	if err != nil {
-		return nil // the command will meet that itself
+		return nil // the command's own open reports the error
 	}
 	defer log.Close()
 	if want, _ := t.Home.Checkpointed(layout.RecoveryPointName, t.Dir); log.Offsets().End < want {
-		return app.Hint(app.Damagef("%s ends at offset %d, but the broker had it on disk up to %d", t.Path, log.Offsets().End, want),
+		return app.Hint(app.Damagef("%s ends at offset %d, but the broker had flushed it up to %d", t.Path, log.Offsets().End, want),
 			"logtool repair "+typed.ShellWord(t.Path))
 	}
 	return nil
 }
 
-// Allow runs the checks of every change, and more, on all logs before any is touched.
+// Allow runs the given checks and checkUser on all logs, before any log is changed.
 func (g *Guard) Allow(logs []Target, more ...func(Target) error) error {
 	for _, check := range append(more, g.checkUser) {
 		for _, t := range logs {

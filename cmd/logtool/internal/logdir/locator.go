@@ -13,23 +13,22 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// Locator tells where in the files of a log something is, which the library keeps
-// to itself.
+// Locator finds the file positions of batches, which the library's API does not expose.
 type Locator struct {
 	dir string
 	fs  vfs.FS
 
-	found       logfiles.Found // as last listed
+	found       logfiles.Found // the last directory listing
 	seg         *segment.Segment
 	scan        segment.Scanner
-	first, last int64 // offsets of the batch that scan is at
+	first, last int64 // offsets of the scanner's current batch
 }
 
 // NewLocator returns a Locator for the log in dir. The caller closes it.
 func NewLocator(fsys vfs.FS, dir string) Locator { return Locator{dir: dir, fs: fsys} }
 
-// Open returns the segment with the given base offset, open for reading and
-// acquired until close or the next call.
+// Open returns the segment with the given base offset, read-only. It stays acquired until Close or the
+// next call.
 func (p *Locator) Open(base int64) (*segment.Segment, error) {
 	if p.seg != nil && p.seg.Base() == base {
 		return p.seg, nil
@@ -68,8 +67,7 @@ func (p *Locator) list() (err error) {
 	return err
 }
 
-// floor returns the base offset of the last segment that does not begin above
-// offset.
+// floor returns the greatest base offset that is at most offset.
 func (p *Locator) floor(offset int64) (int64, error) {
 	if err := p.list(); err != nil {
 		return 0, err
@@ -81,8 +79,8 @@ func (p *Locator) floor(offset int64) (int64, error) {
 	return p.found.Bases[i], nil
 }
 
-// Position returns where the batch that holds offset begins in its .log file, or -1 if a writer has
-// removed it. Asking for the next offset again and again costs little.
+// Position returns the position in its .log file of the batch that contains offset, or -1 if a writer
+// has removed it. Repeated calls for one batch are answered without I/O.
 func (p *Locator) Position(offset int64) (int64, error) {
 	if p.seg != nil && p.first <= offset && offset <= p.last {
 		return p.scan.Position(), nil

@@ -16,18 +16,18 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// PathsHelp is what the help of the tool says about arguments.
+// PathsHelp is the paragraph of the help that explains PATH arguments.
 const PathsHelp = `A PATH is a log directory, a partition's directory, a file in it, a topic (data/orders),
 a glob ('data/orders-*'), a list as in log.dirs (/disk1,/disk2), or a broker's
 server.properties.`
 
 // Target is one log that a command works on.
 type Target struct {
-	layout.Dir        // its topic and number, if its name tells them
-	Path       string // of its directory
-	File       string // the path of one of its files, if that was named
-	Home       *Dir   // nil for a log that lies alone
-	Implicit   bool   // it was not named itself, but lies in a directory that was
+	layout.Dir        // topic and partition, if the directory name has them
+	Path       string // the log's directory
+	File       string // set if the argument named a file of the log
+	Home       *Dir   // its log directory; nil for a standalone log
+	Implicit   bool   // it was selected by naming its log directory
 }
 
 // Name is "topic-partition", or the path if the directory is not named like a partition.
@@ -41,13 +41,13 @@ func (t Target) Name() string {
 // Internal reports whether the log belongs to one of Kafka's internal topics.
 func (t Target) Internal() bool { return t.Home != nil && brokermeta.IsInternal(t.Topic) }
 
-// Selection is what the arguments of a command name.
+// Selection is the set of logs that a command's arguments name.
 type Selection struct {
 	App    *app.App
 	Args   []string
 	Logs   []Target
-	Dirs   []*Dir // named as a whole
-	Single bool   // one log or file was named, so results need not say which
+	Dirs   []*Dir // log directories that were named
+	Single bool   // exactly one log or file was named, so results need no label
 
 	Damaged, Unreadable int // logs that could not be read
 }
@@ -58,8 +58,8 @@ func AddTopicFlag(cmd *cobra.Command, topics *[]string) {
 	app.CompleteFlag(cmd, "topic")
 }
 
-// Select finds the logs that args name and keeps those of the topics, if any are
-// given. A log directory stands for all its partitions but the metadata log.
+// Select finds the logs that args name, and filters them by topics unless that is empty. A log
+// directory selects all its partitions except the metadata log.
 func Select(a *app.App, args, topics []string) (*Selection, error) {
 	s := &Selection{App: a, Args: args}
 	paths, err := ExpandAll(a, args)
@@ -131,11 +131,11 @@ func (s *Selection) keep(topics []string) error {
 	return nil
 }
 
-// wholeLogs takes a file for the log that it belongs to.
+// wholeLogs replaces each selected file with the log that it belongs to.
 func (s *Selection) wholeLogs() error {
 	for _, t := range s.Logs {
 		if t.File != "" && !IsLogFile(t.File) {
-			return fmt.Errorf("%s is a file that is no part of a log", t.File)
+			return fmt.Errorf("%s is not a file of a log", t.File)
 		}
 	}
 	s.Logs = slices.CompactFunc(s.Logs, func(a, b Target) bool { return a.Path == b.Path })
@@ -143,7 +143,7 @@ func (s *Selection) wholeLogs() error {
 	return nil
 }
 
-// SelectWhole is selectLogs for commands that look at whole logs.
+// SelectWhole is like Select, but a file selects its whole log.
 func SelectWhole(a *app.App, args, topics []string) (*Selection, error) {
 	s, err := Select(a, args, topics)
 	if err != nil {
@@ -152,7 +152,8 @@ func SelectWhole(a *app.App, args, topics []string) (*Selection, error) {
 	return s, s.wholeLogs()
 }
 
-// SelectToDelete refuses files: whoever names one does not expect others to lose records.
+// SelectToDelete is like Select but rejects files: a user who names one file does not expect other
+// files to lose records.
 func SelectToDelete(a *app.App, args, topics []string) (*Selection, error) {
 	s, err := Select(a, args, topics)
 	if err != nil {
@@ -166,20 +167,20 @@ func SelectToDelete(a *app.App, args, topics []string) (*Selection, error) {
 	return s, nil
 }
 
-// OnePath is for commands that work on one log. It leaves what it cannot resolve to the
-// command, which may create it or has better words for it.
+// OnePath resolves the argument of a command that works on one log. It returns an argument that it
+// cannot resolve unchanged: the command may create the log, or report a more specific error.
 func OnePath(a *app.App, arg string) (string, error) {
 	s, err := SelectWhole(a, []string{arg}, nil)
 	switch {
 	case err != nil || len(s.Dirs) > 0 || len(s.Logs) == 0:
 		return arg, nil
 	case !s.Single:
-		return "", app.UsageErrorf("%s names %d partitions: name one, such as %s", arg, len(s.Logs), s.Logs[0].Path)
+		return "", app.UsageErrorf("%s matches %d partitions: pass one, such as %s", arg, len(s.Logs), s.Logs[0].Path)
 	}
 	return s.Logs[0].Path, nil
 }
 
-// String is the arguments, ready to be typed again.
+// String returns the arguments, quoted for a shell.
 func (s *Selection) String() string {
 	words := make([]string, len(s.Args))
 	for i, arg := range s.Args {
@@ -203,7 +204,8 @@ func realPath(a *app.App, path string) string {
 	return vfs.Resolve(a.FS, path)
 }
 
-// TargetAt finds the log directory around a log, also through "." or a link.
+// TargetAt returns the log at path with its enclosing log directory. It resolves "." and symbolic
+// links.
 func TargetAt(a *app.App, path string) Target {
 	t := Target{Path: path}
 	for _, place := range []string{filepath.Clean(path), realPath(a, path)} {
@@ -232,8 +234,8 @@ func ExpandAll(a *app.App, args []string) (paths []string, err error) {
 	return paths, nil
 }
 
-// expand returns the paths that an argument stands for: itself if it exists, or if
-// nothing else fits.
+// expand returns the paths that an argument stands for. An argument that exists, or that matches
+// nothing, is returned unchanged.
 func expand(a *app.App, arg string) ([]string, error) {
 	info, err := a.FS.Stat(arg)
 	switch {
@@ -270,7 +272,7 @@ func splitList(list string) (items []string) {
 	return items
 }
 
-// Homes are the log directories that were named, or hold a log that was.
+// Homes returns the log directories that were named or that contain a selected log.
 func (s *Selection) Homes() []*Dir {
 	homes := slices.Clone(s.Dirs)
 	for _, t := range s.Logs {
@@ -281,7 +283,7 @@ func (s *Selection) Homes() []*Dir {
 	return homes
 }
 
-// WithMetadata returns the selected logs after the metadata logs of the named directories.
+// WithMetadata returns the metadata logs of the named directories, followed by the selected logs.
 func (s *Selection) WithMetadata() (logs []Target) {
 	for _, d := range s.Dirs {
 		for _, p := range d.metadata {
@@ -291,7 +293,7 @@ func (s *Selection) WithMetadata() (logs []Target) {
 	return append(logs, s.Logs...)
 }
 
-// ByTopic yields the logs of each topic. They are sorted by it.
+// ByTopic yields the logs grouped by topic. It relies on Logs being sorted by topic.
 func (s *Selection) ByTopic(yield func(string, []Target) bool) {
 	for rest := s.Logs; len(rest) > 0; {
 		n := 1

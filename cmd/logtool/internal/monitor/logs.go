@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// JSONLog takes the place of stderr, so that every line there is JSON. It turns logtool's
-// own warnings and errors into records like those of the server.
+// JSONLog replaces stderr, so that every line there is JSON. It turns logtool's own warnings and errors
+// into records like those of the server.
 type JSONLog struct{ To io.Writer }
 
 // Logger returns a logger that writes to the same stream.
@@ -15,7 +15,7 @@ func (j JSONLog) Logger(level slog.Level) *slog.Logger {
 	return slog.New(slog.NewJSONHandler(j.To, &slog.HandlerOptions{Level: level}))
 }
 
-// Write takes one whole message.
+// Write logs b, which must be one whole message.
 func (j JSONLog) Write(b []byte) (int, error) {
 	log, text := j.Logger(slog.LevelInfo), strings.TrimSpace(string(b))
 	if warning, ok := strings.CutPrefix(text, "logtool: warning: "); ok {

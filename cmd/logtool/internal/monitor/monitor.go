@@ -55,7 +55,7 @@ func Start(l net.Listener, config *server.Config) *Monitor {
 	}
 	go func() {
 		if err := m.http.Serve(l); !errors.Is(err, http.ErrServerClosed) {
-			logger.Print("the metrics address has stopped: ", err)
+			logger.Print("the metrics listener has stopped: ", err)
 		}
 	}()
 	return m
@@ -75,14 +75,14 @@ func limitConnections() func(net.Conn, http.ConnState) {
 	}
 }
 
-// Serving says that the server takes requests.
+// Serving marks the server as accepting requests.
 func (m *Monitor) Serving(dir *seglog.Dir, srv *server.Server) {
 	if m != nil {
 		m.watched.Store(&watched{dir, srv})
 	}
 }
 
-// Stopping says that the server takes no more requests.
+// Stopping marks the server as no longer accepting requests.
 func (m *Monitor) Stopping() {
 	if m != nil {
 		m.watched.Store(nil)

@@ -13,7 +13,7 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// These metrics are read at each scrape, so a deleted topic or group leaves no series behind.
+// These metrics are read at each scrape, so the series of a deleted topic or group disappear.
 var (
 	connections   = describe("seglog_connections", "Open client connections.")
 	requestMemory = describe("seglog_request_memory_bytes", "Memory that requests and responses hold.")
@@ -55,7 +55,7 @@ func (out scrape) gauge(desc *prometheus.Desc, value float64, labels ...string) 
 	out <- prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, value, labels...)
 }
 
-// Describe announces nothing, which a prometheus.Collector may do.
+// Describe sends no descriptors, which makes this an unchecked prometheus.Collector.
 func (m *Monitor) Describe(chan<- *prometheus.Desc) {}
 
 // Collect reads the server's state.

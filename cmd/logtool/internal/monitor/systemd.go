@@ -5,8 +5,8 @@ import (
 	"os"
 )
 
-// NotifyReady tells systemd that clients can connect, if a unit of Type=notify has started
-// this process. See sd_notify(3).
+// NotifyReady notifies systemd that clients can connect, if a unit of Type=notify has started this
+// process. See sd_notify(3).
 func NotifyReady() error {
 	path := os.Getenv("NOTIFY_SOCKET")
 	if path == "" {

@@ -38,7 +38,7 @@ func (h *histogram) buckets() []Bucket {
 	return all[:used]
 }
 
-// Period is what was written from a time on.
+// Period counts what was written in one interval of the timeline.
 type Period struct {
 	StartMs int64 `json:"start_ms"`
 	Records int64 `json:"records"`
@@ -50,8 +50,8 @@ const (
 	minuteMs   = 60_000
 )
 
-// timeline counts by minutes, and doubles the period whenever it has too many. Empty
-// periods take no room, so one wild timestamp costs no precision.
+// timeline counts by minute, and doubles the period length whenever it has too many periods. Empty
+// periods use no memory, so one outlying timestamp costs no precision.
 type timeline struct {
 	periods map[int64]*Period
 	last    *Period

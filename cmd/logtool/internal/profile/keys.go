@@ -31,13 +31,13 @@ const (
 	shownBytes  = 200
 )
 
-// heavyKeys is the space-saving algorithm, weighted by bytes, which drops the lighter half
-// of its counters at once. It keeps every key that has more than 2/countedKeys of all bytes.
+// heavyKeys implements the Space-Saving algorithm, weighted by bytes. When full, it drops the lighter
+// half of its counters at once. It keeps every key that has more than 2/countedKeys of all bytes.
 type heavyKeys struct {
 	values   bool
 	counters []counter
 	index    map[uint64]int // by hash
-	dropped  int64          // no key that is not counted has more bytes
+	dropped  int64          // upper bound on the bytes of any untracked key
 	bounds   []int64        // memory for prune
 }
 
@@ -48,7 +48,7 @@ type counter struct {
 	tombstone              bool
 }
 
-// add reports whether the key was not being counted.
+// add counts a record and reports whether its key was untracked before.
 func (h *heavyKeys) add(hash uint64, r *record.Record) bool {
 	i, known := h.index[hash]
 	if !known {

@@ -1,5 +1,5 @@
-// Package profile sums up what batches and records look like: sizes, codecs, keys and
-// times. Its memory does not grow with their number.
+// Package profile summarizes batches and records: sizes, codecs, keys and timestamps. Its memory use
+// does not grow with their number.
 package profile
 
 import (
@@ -9,7 +9,7 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// Profile takes in the records of one topic, or merges the profiles of several.
+// Profile accumulates the records of one topic, or merges the profiles of several.
 type Profile struct {
 	Counts
 	topic                                string
@@ -20,8 +20,8 @@ type Profile struct {
 	merged                               []Key
 	timeline                             timeline
 
-	newest         int64 // time in the present log
-	records, plain int64 // of the present batch
+	newest         int64 // largest timestamp in the current log
+	records, plain int64 // of the current batch
 }
 
 // Counts are the exact figures of a Summary.
@@ -33,7 +33,7 @@ type Counts struct {
 	MaxLateMs  int64 `json:"max_late_ms"`
 }
 
-// Codec says what a codec has saved.
+// Codec holds the compression totals of one codec.
 type Codec struct {
 	Codec        string `json:"codec"`
 	Batches      int64  `json:"batches"`
@@ -41,7 +41,7 @@ type Codec struct {
 	Uncompressed int64  `json:"uncompressed_bytes"`
 }
 
-// Summary is the result. Control batches are no part of it.
+// Summary is the result of a Profile. It excludes control batches.
 type Summary struct {
 	Counts
 	// DistinctKeys is an estimate by HyperLogLog, with a standard error of 0.8%.
@@ -61,10 +61,10 @@ func New(topic string, values bool) *Profile {
 	return &Profile{topic: topic, distinct: hyperloglog.New14(), heavy: heavyKeys{values: values}}
 }
 
-// BeginLog says that the next record is the first of a partition.
+// BeginLog marks the start of a new partition.
 func (p *Profile) BeginLog() { p.newest = 0 }
 
-// Record takes in a record of the batch b.
+// Record adds a record of the batch b.
 func (p *Profile) Record(b record.Batch, r *record.Record) {
 	size := int64(record.RecordSize(*r, int32(r.Offset-b.BaseOffset()), r.Timestamp-b.BaseTimestamp()))
 	p.records++
@@ -92,7 +92,7 @@ func (p *Profile) Record(b record.Batch, r *record.Record) {
 	p.timeline.add(r.Timestamp, 1, 0)
 }
 
-// EndBatch takes in a batch, after its records.
+// EndBatch adds a batch, after its records.
 func (p *Profile) EndBatch(b record.Batch) {
 	stored, plain := int64(b.Size()), record.HeaderSize+p.plain
 	if b.Codec() == record.None {
@@ -130,7 +130,7 @@ func (p *Profile) Merge(other *Profile) {
 	p.timeline.merge(&other.timeline)
 }
 
-// Summary returns what was taken in so far.
+// Summary returns the totals so far.
 func (p *Profile) Summary() *Summary {
 	s := &Summary{
 		Counts: p.Counts, DistinctKeys: min(int64(p.distinct.Estimate()), p.Keyed),

@@ -12,7 +12,7 @@ import (
 func init() { goavro.MaxBlockCount = 1 << 20 }
 
 func loadAvro(text []byte) (Decoder, error) {
-	var registry struct{ Schema string } // as a schema registry answers
+	var registry struct{ Schema string } // the response of a schema registry
 	if json.Unmarshal(text, &registry) == nil && registry.Schema != "" {
 		text = []byte(registry.Schema)
 	}

@@ -20,7 +20,7 @@ import (
 	"google.golang.org/protobuf/types/dynamicpb"
 )
 
-// loadProto looks for imports beside the file and in the directories above it.
+// loadProto compiles a .proto file. It looks for imports in the file's directory and its ancestors.
 func loadProto(ctx context.Context, path, message string) (Decoder, error) {
 	path, err := filepath.Abs(path)
 	if err != nil {
@@ -45,7 +45,7 @@ func loadDescriptors(data []byte, message string) (Decoder, error) {
 	}
 	files, err := protodesc.NewFiles(&set)
 	if err != nil {
-		return nil, fmt.Errorf("%w: make it with protoc --include_imports", err)
+		return nil, fmt.Errorf("%w: generate it with protoc --include_imports", err)
 	}
 	file, err := files.FindFileByPath(set.File[len(set.File)-1].GetName()) // imports come first
 	if err != nil {
@@ -57,7 +57,7 @@ func loadDescriptors(data []byte, message string) (Decoder, error) {
 	return protobufDecoder(file, message, dynamicpb.NewTypes(files))
 }
 
-// types finds what a field of the type Any holds.
+// types resolves the contents of Any fields.
 type types interface {
 	protoregistry.MessageTypeResolver
 	protoregistry.ExtensionTypeResolver
@@ -115,7 +115,7 @@ func findMessage(file protoreflect.FileDescriptor, name string) (protoreflect.Me
 			}
 		}
 	}
-	return nil, fmt.Errorf("name one of these with --message: %s", strings.Join(names, ", "))
+	return nil, fmt.Errorf("pass one of these as --message: %s", strings.Join(names, ", "))
 }
 
 // messageByIndexes reads the path to a message that follows a registry's frame. An empty

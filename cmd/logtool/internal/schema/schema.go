@@ -41,7 +41,7 @@ func Load(ctx context.Context, path, message string) (Decoder, error) {
 	return decode, nil
 }
 
-// unframed drops what a schema registry's serializer puts first: a zero and the schema's id.
+// unframed strips the schema registry header: a zero byte and the schema id.
 func unframed(value []byte) ([]byte, bool) {
 	if len(value) < 5 || value[0] != 0 {
 		return value, false

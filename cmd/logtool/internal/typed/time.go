@@ -48,8 +48,8 @@ var (
 	zoneName    = regexp.MustCompile(`(?i):\d\d(?:[.,]\d+)? ?(?:[ap]m\b)? ?\(?([a-z][a-z/_]*[-+]?)?`)
 )
 
-// fromNumber tells the unit by the size. Read as milliseconds, the dates and seconds
-// of our time would all fall into January 1970.
+// fromNumber infers the unit from the magnitude. Read as milliseconds, present-day compact dates and
+// Unix seconds would all fall in January 1970.
 func fromNumber(digits string, n int64) time.Time {
 	for _, layout := range []string{"20060102", "200601021504", "20060102150405"} {
 		if t, err := time.Parse(layout, digits); err == nil && t.Year() >= 2000 && t.Year() < 2100 {
@@ -94,7 +94,7 @@ func withISODate(s string, now time.Time) (string, error) {
 }
 
 func absolute(s string) (time.Time, error) {
-	// Go takes a zone name that it does not know for UTC, which would be wrong in silence.
+	// Go silently treats an unknown zone name as UTC.
 	if m := zoneName.FindStringSubmatch(s[max(0, strings.LastIndex(s, ":")):]); m != nil {
 		switch strings.ToUpper(m[1]) {
 		case "", "Z", "UTC", "GMT":

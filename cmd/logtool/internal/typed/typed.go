@@ -42,7 +42,7 @@ var unitWords = strings.NewReplacer(" ", "",
 func Age(s string) (time.Duration, error) {
 	d, err := Duration(s)
 	if err != nil || d < time.Millisecond {
-		return 0, errors.New("want how old, such as 90m, 36h, 7d or 2 weeks")
+		return 0, errors.New("want an age, such as 90m, 36h, 7d or 2 weeks")
 	}
 	return d, nil
 }
@@ -87,8 +87,8 @@ func iso(m []string) (time.Duration, error) {
 
 var plainWord = regexp.MustCompile(`^[\pL\pN_@%+=:,./\\~-]+$`)
 
-// ShellWord quotes s if a shell would not pass it on as it is. Advice is there to be
-// pasted, and anybody may have named a directory.
+// ShellWord quotes s for a shell if necessary. Users paste suggested commands, and directory names are
+// untrusted.
 func ShellWord(s string) string {
 	if plainWord.MatchString(s) {
 		return s

@@ -64,7 +64,7 @@ func (r Rights) each(user string, do func([]access.ACL) error) error {
 		}
 	}
 	if !given {
-		return fmt.Errorf("%w use: name a right, such as --read TOPIC", access.ErrInvalid)
+		return fmt.Errorf("%w use: pass a right, such as --read TOPIC", access.ErrInvalid)
 	}
 	return nil
 }
@@ -99,7 +99,7 @@ func (r Rights) Revoke(p *access.Policy, user string) error {
 	})
 }
 
-// ACLs returns those that name the user.
+// ACLs returns the ACLs that name the user.
 func ACLs(p *access.Policy, user string) []access.ACL {
 	acls := []access.ACL{}
 	for _, a := range p.ACLs {
@@ -110,7 +110,7 @@ func ACLs(p *access.Policy, user string) []access.ACL {
 	return acls
 }
 
-// Describe puts a user's rights in one line.
+// Describe formats a user's rights on one line.
 func Describe(p *access.Policy, user string) string {
 	var rights []string
 	if p.Users[user].Admin {

@@ -14,8 +14,8 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// followEvery is how often a followed log is looked at again. The writer is
-// another process, which nothing but its files tells of.
+// followEvery is the polling interval of --follow. The writer is another process, so its files are the
+// only source of changes.
 const followEvery = 250 * time.Millisecond
 
 func newCatCommand(a *app.App) *cobra.Command {
@@ -26,16 +26,16 @@ func newCatCommand(a *app.App) *cobra.Command {
 	}
 	cmd := &cobra.Command{
 		Use:   "cat PATH...",
-		Short: "records, formatted",
+		Short: "print, search and follow records",
 		Long: `Print the records of logs, by default each value on a line. Records of aborted
-transactions begin with [aborted]. With several topics, or in a search through several
+transactions begin with [aborted]. With several topics, or in a search of several
 partitions, each line also has partition, offset, time and key. Internal topics are
 read only if they are named.
 
---from @A --to @B gives all records from time A up to but without B, also where times
-are out of order. --from @A alone gives all that follows the first record at or after A.
+--from @A --to @B selects all records with A <= time < B, even if timestamps are out
+of order. --from @A alone starts at the first record at or after A.
 
-A format string says what is printed of a record, with nothing added to it:
+--format sets the output for each record. No newline is added:
 
   %o  offset           %k  key      %K  its length, -1 for null
   %T  time, RFC 3339   %v  value    %V  its length, -1 for null
@@ -46,10 +46,10 @@ A format string says what is printed of a record, with nothing added to it:
 
 Braces choose a form: %k{hex}, %v{base64}, %v{text}, %T{unixms}. Without them text
 is printed if the bytes are UTF-8, and hex if not; control characters are escaped,
-and null is <null>. -o raw prints values as they are and nothing else; -o json one
-object for each record, which append --input json takes back.
+and null is <null>. -o raw prints only the unescaped values. -o json prints one
+object per record, which append --input json accepts.
 
-Records in a damaged batch are left out and told about on stderr, and the exit
+Records in a damaged batch are skipped and reported on stderr, and the exit
 status is 3.`,
 		Example: "  logtool cat orders-0 --from -10\n" +
 			`  logtool cat orders-0 --from @-1h --follow --format '%o %T %k %v\n'` + "\n" +
@@ -58,18 +58,18 @@ status is 3.`,
 		GroupID:           app.GroupInspect,
 		Args:              app.SomeArgs("DIR"),
 		ValidArgsFunction: app.CompleteDirs,
-		Annotations:       app.ExitStatus("0 done, 1 could not read or decode, 2 usage, 3 damage met, 4 no such offset or topic, or no\nrecord matches the search."),
+		Annotations:       app.ExitStatus("0 done, 1 could not read or decode, 2 usage, 3 damage found, 4 no such offset or topic, or no\nrecord matches the search."),
 		RunE:              func(cmd *cobra.Command, args []string) error { return opts.run(cmd, args) },
 	}
 	opts.span.AddFlags(cmd, a.Now)
 	flags := cmd.Flags()
-	flags.Int64VarP(&opts.limit, "limit", "n", 0, "at most `N` records")
-	flags.StringVar(&opts.format, "format", `%a%v\n`, "what is printed of each record, see above")
-	flags.BoolVarP(&opts.follow, "follow", "f", false, "wait for more records at the end, also of another process")
+	flags.Int64VarP(&opts.limit, "limit", "n", 0, "print at most `N` records")
+	flags.StringVar(&opts.format, "format", `%a%v\n`, "output format of each record, see above")
+	flags.BoolVarP(&opts.follow, "follow", "f", false, "wait for new records at the end of the log")
 	flags.BoolVar(&opts.control, "control", false, "include control records, such as transaction markers")
-	app.AddEnumFlag(cmd, flags, opts.key, "key-encoding", "", "how %k shows keys")
-	app.AddEnumFlag(cmd, flags, opts.value, "value-encoding", "", "how %v shows values")
-	flags.BoolVar(&opts.committed, "committed", false, "leave out aborted records, and stop at an open transaction")
+	app.AddEnumFlag(cmd, flags, opts.key, "key-encoding", "", "encoding of keys in %k")
+	app.AddEnumFlag(cmd, flags, opts.value, "value-encoding", "", "encoding of values in %v")
+	flags.BoolVar(&opts.committed, "committed", false, "skip aborted records, and stop at the first open transaction")
 	flags.BoolVarP(&opts.reverse, "reverse", "r", false, "newest first; several partitions are merged by time")
 	flags.BoolVar(&opts.last, "last", false, "only the last matching record of each partition, for each --key")
 	cmd.MarkFlagsMutuallyExclusive("follow", "reverse", "last")
@@ -91,10 +91,11 @@ type catOptions struct {
 	key, value               *app.EnumFlag
 }
 
-// placedFormat is the default where records come from several places, as with grep.
-const placedFormat = `%t-%P %o %T %k %a%v\n`
+// labelledFormat is the default format for records from several partitions. Like grep, it names the
+// source of each line.
+const labelledFormat = `%t-%P %o %T %k %a%v\n`
 
-// reverseBytes is the memory for reading backwards, of all logs together.
+// reverseBytes is the total memory budget for reading logs backwards.
 const reverseBytes = 16 << 20
 
 func (o *catOptions) check(cmd *cobra.Command) error {
@@ -103,7 +104,7 @@ func (o *catOptions) check(cmd *cobra.Command) error {
 	}
 	for _, flag := range []string{"format", "key-encoding", "value-encoding"} {
 		if cmd.Flags().Changed(flag) && (o.app.Out.JSON() || o.app.Out.Raw()) {
-			return app.UsageErrorf("--%s is about text: it does not go with -o %s", flag, cmd.Flag("output").Value)
+			return app.UsageErrorf("--%s applies only to text output, not to -o %s", flag, cmd.Flag("output").Value)
 		}
 	}
 	return o.filter.prepare(cmd.Context())
@@ -126,7 +127,7 @@ func (o *catOptions) run(cmd *cobra.Command, args []string) (err error) {
 	s.Logs = slices.DeleteFunc(s.Logs, func(t logdir.Target) bool { return t.Implicit && t.Internal() && len(o.topics) == 0 })
 	mixed := slices.ContainsFunc(s.Logs, func(t logdir.Target) bool { return t.Topic != s.Logs[0].Topic })
 	if !cmd.Flags().Changed("format") && len(s.Logs) > 1 && (mixed || o.last || o.filter.searches()) {
-		c.text, _ = parseFormat(placedFormat, o.key.Value, o.value.Value)
+		c.text, _ = parseFormat(labelledFormat, o.key.Value, o.value.Value)
 	}
 	if err := c.read(cmd.Context()); err != nil && !errors.Is(err, errEnough) {
 		return err
@@ -150,7 +151,7 @@ type catter struct {
 
 func (c *catter) result() error {
 	if c.unmarked > 0 {
-		c.app.Warnf("%s of aborted transactions: %%a marks them, --committed leaves them out", app.Plural(c.unmarked, "record is", "records are"))
+		c.app.Warnf("%s from aborted transactions: %%a marks them, --committed skips them", app.Plural(c.unmarked, "record is", "records are"))
 	}
 	switch err := cmp.Or(c.selection.Unread(), c.misfit); {
 	case err != nil:
@@ -163,7 +164,7 @@ func (c *catter) result() error {
 	return nil
 }
 
-// read goes through the logs one by one, unless it has to follow or merge them.
+// read reads the logs one by one, or all together for --follow and --reverse.
 func (c *catter) read(ctx context.Context) error {
 	var together []*source
 	for _, t := range c.selection.Logs {
@@ -190,7 +191,7 @@ func (c *catter) read(ctx context.Context) error {
 	return c.followAll(ctx, together)
 }
 
-// printLast prints the last wanted record of a log, or that of each --key.
+// printLast prints the last matching record of a log, or the last one for each --key.
 func (s *source) printLast(ctx context.Context) error {
 	keys := s.filter.keys
 	defer func() { s.filter.keys = keys }()
@@ -215,7 +216,7 @@ func (c *catter) newestFirst(ctx context.Context, sources []*source) error {
 		*hit
 		of *source
 	}
-	var heads []head // by rising time
+	var heads []head // sorted by ascending time
 	advance := func(s *source) error {
 		h, err := s.newest(ctx, reverseBytes/len(sources))
 		if h != nil {
@@ -242,7 +243,7 @@ func (c *catter) newestFirst(ctx context.Context, sources []*source) error {
 	return nil
 }
 
-// followAll prints what the logs have, again and again, until each has reached --to.
+// followAll polls the logs and prints new records until each log has reached --to.
 func (c *catter) followAll(ctx context.Context, sources []*source) error {
 	for {
 		for _, s := range sources {

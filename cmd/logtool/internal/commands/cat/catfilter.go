@@ -15,7 +15,7 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// recordFilter has the flags of cat that choose records by their content.
+// recordFilter holds the flags that select records by content.
 type recordFilter struct {
 	keys, hexKeys, headers   []string
 	keyPattern, valuePattern string
@@ -34,11 +34,11 @@ type headerTest struct {
 func (f *recordFilter) addFlags(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringArrayVar(&f.keys, "key", nil, "only records with exactly this `KEY`; may be repeated")
-	flags.StringArrayVar(&f.hexKeys, "key-hex", nil, "as --key, with the key in `HEX`")
-	flags.StringVar(&f.keyPattern, "key-match", "", "only records whose key contains this `REGEXP`")
-	flags.StringVar(&f.valuePattern, "value-match", "", "only records whose value contains this `REGEXP`; with --schema, its JSON")
-	flags.StringArrayVar(&f.headers, "header", nil, "only records with such a header: `NAME[=REGEXP]`; may be repeated")
-	flags.StringVar(&f.schemaFile, "schema", "", "show values as JSON, by this Avro (.avsc) or Protobuf (.proto, .desc) `FILE`")
+	flags.StringArrayVar(&f.hexKeys, "key-hex", nil, "like --key, with the key in `HEX`")
+	flags.StringVar(&f.keyPattern, "key-match", "", "only records whose key matches this `REGEXP`")
+	flags.StringVar(&f.valuePattern, "value-match", "", "only records whose value (with --schema, its JSON) matches this `REGEXP`")
+	flags.StringArrayVar(&f.headers, "header", nil, "only records with this header: `NAME[=REGEXP]`; may be repeated")
+	flags.StringVar(&f.schemaFile, "schema", "", "decode values to JSON with this Avro (.avsc) or Protobuf (.proto, .desc) `FILE`")
 	flags.StringVar(&f.message, "message", "", "the `NAME` of the Protobuf message, if the file has several")
 }
 
@@ -75,14 +75,15 @@ func (f *recordFilter) prepare(ctx context.Context) (err error) {
 	return err
 }
 
-// searches reports whether any record may be left out for its content.
+// searches reports whether any content filter is set.
 func (f *recordFilter) searches() bool {
 	return len(f.keys)+len(f.headerTests) > 0 || f.key != nil || f.value != nil
 }
 
 func contains(re *regexp.Regexp, b []byte) bool { return re == nil || b != nil && re.Match(b) }
 
-// wantsKeyAndHeaders leaves out the value, which may have to be decoded first.
+// wantsKeyAndHeaders applies the key and header filters. The value is matched later, because it may
+// need decoding.
 func (f *recordFilter) wantsKeyAndHeaders(r *record.Record) bool {
 	if len(f.keys) > 0 && !slices.ContainsFunc(f.keys, func(key string) bool { return r.Key != nil && string(r.Key) == key }) {
 		return false
@@ -95,13 +96,13 @@ func (f *recordFilter) wantsKeyAndHeaders(r *record.Record) bool {
 	return contains(f.key, r.Key)
 }
 
-// outcomes tells whether a batch's transaction was aborted. It reads ahead to the marker,
-// so it is right without a .txnindex, and also after a transaction that hangs.
+// outcomes determines whether a batch's transaction was aborted. It reads ahead to the marker, so it is
+// correct without a .txnindex and after a hanging transaction.
 type outcomes struct {
 	log     *seglog.Log
 	open    map[int64]int64    // first offsets of open transactions, by producer; nil until needed
-	markers map[int64][]marker // those from the last question up to next, by producer
-	count   int                // of markers
+	markers map[int64][]marker // the markers in [asked, next), by producer
+	count   int                // number of cached markers
 	asked   int64
 	next    int64
 	it      record.Iterator
@@ -113,7 +114,7 @@ type marker struct {
 }
 
 const (
-	markersAhead = 256 << 10 // bytes that are read at least, since each start costs a look-up
+	markersAhead = 256 << 10 // minimum read-ahead in bytes, because each read starts with an index lookup
 	maxMarkers   = 1 << 18
 )
 
@@ -124,7 +125,7 @@ func (o *outcomes) aborted(ctx context.Context, b record.Batch) (bool, error) {
 	producer, offset := b.ProducerID(), b.BaseOffset()
 	if o.open == nil {
 		o.open = map[int64]int64{}
-		open, _ := o.log.Transactions() // only saves a search to the end
+		open, _ := o.log.Transactions() // only an optimization: avoids scanning to the end
 		for _, t := range open {
 			o.open[t.ProducerID] = t.FirstOffset
 		}
@@ -154,7 +155,7 @@ func (o *outcomes) readAhead(ctx context.Context, producer int64) error {
 	read := 0
 	for b, err := range o.log.Batches(ctx, o.next, &seglog.IterOptions{SkipDamaged: true}) {
 		if app.IsDamage(err) {
-			continue // told when the reading gets there
+			continue // reported when the main scan reaches it
 		} else if err != nil {
 			return err
 		}

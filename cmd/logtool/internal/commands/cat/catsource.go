@@ -18,21 +18,21 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// source reads the records of one log that cat is asked for.
+// source reads the requested records of one log.
 type source struct {
 	*catter
 	logdir.Target
 	log      *seglog.Log
-	places   logdir.Locator
+	locator  logdir.Locator
 	outcomes outcomes
 
-	next, to     int64 // the offsets that are left
-	since, until int64 // the times that are wanted
+	next, to     int64 // the remaining offset range
+	since, until int64 // the requested time range
 	late         bool  // a record at or after until was seen
-	scanned      int   // bytes, by the last scan
+	scanned      int   // bytes read by the last scan
 
-	stride int64 // offsets that the next step backwards takes
-	held   []hit // by that step, oldest first
+	stride int64 // number of offsets in the next backward step
+	held   []hit // matches of the last backward step, oldest first
 }
 
 // hit is a record that is to be printed.
@@ -50,7 +50,7 @@ func (c *catter) openSource(t logdir.Target) (*source, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &source{catter: c, Target: t, log: log, places: logdir.NewLocator(c.app.FS, t.Path),
+	s := &source{catter: c, Target: t, log: log, locator: logdir.NewLocator(c.app.FS, t.Path),
 		outcomes: outcomes{log: log}, since: math.MinInt64, until: math.MaxInt64, stride: 64}
 	if err := s.bound(); err != nil {
 		s.close()
@@ -60,13 +60,13 @@ func (c *catter) openSource(t logdir.Target) (*source, error) {
 }
 
 func (s *source) close() {
-	s.places.Close()
+	s.locator.Close()
 	s.outcomes.it.Close()
 	s.log.Close()
 }
 
-// bound finds what --from and --to mean in this log. A time in --to gives no offset, since
-// any later record may be older.
+// bound resolves --from and --to in this log. A time in --to cannot become an offset, because a later
+// record may have an older timestamp.
 func (s *source) bound() (err error) {
 	from, to, at := s.span.From, s.span.To, s.log.Offsets()
 	if from.Base == app.OffsetAbsolute && !s.selection.Single {
@@ -91,13 +91,13 @@ func (s *source) bound() (err error) {
 	segments, err := s.log.Segments()
 	i := slices.IndexFunc(segments, func(info seglog.SegmentInfo) bool { return info.BaseOffset == f.Base })
 	if i < 0 || f.Kind != layout.Log || f.State != layout.Live {
-		return cmp.Or(err, app.Hint(fmt.Errorf("%s is a file, but no segment of a log", s.File), "logtool dump "+typed.ShellWord(s.File)))
+		return cmp.Or(err, app.Hint(fmt.Errorf("%s is not a .log segment", s.File), "logtool dump "+typed.ShellWord(s.File)))
 	}
 	s.next, s.to = max(s.next, f.Base), min(s.to, segments[i].NextOffset)
 	return nil
 }
 
-// end is the offset before which reading stops for now.
+// end returns the offset at which the current pass stops.
 func (s *source) end() (int64, error) {
 	end := min(s.to, s.log.Offsets().End)
 	if !s.committed {
@@ -105,12 +105,12 @@ func (s *source) end() (int64, error) {
 	}
 	stable, err := s.log.LastStableOffset()
 	if err == nil && stable < end && !s.follow {
-		s.app.WarnOnce("%s: an open transaction holds back the offsets from %d on; see logtool transactions", s.Name(), stable)
+		s.app.WarnOnce("%s: an open transaction hides the offsets from %d on; see logtool transactions", s.Name(), stable)
 	}
 	return min(end, stable), err
 }
 
-// scan passes on the wanted records of [from, to). Each is valid until take returns.
+// scan calls take for each matching record in [from, to). A record is valid until take returns.
 func (s *source) scan(ctx context.Context, from, to int64, take func(*hit) error) error {
 	if s.scanned = 0; from >= to {
 		return nil
@@ -145,7 +145,7 @@ func (s *source) scan(ctx context.Context, from, to int64, take func(*hit) error
 	return nil
 }
 
-// damaged says at once, and so in its place, where the results have a hole.
+// damaged reports damage immediately, so that the message appears where the records are missing.
 func (s *source) damaged(err error) {
 	if !s.selection.Single {
 		err = fmt.Errorf("%s: %w", s.Name(), err)
@@ -199,13 +199,13 @@ func (s *source) wantsValue(h *hit, control bool) bool {
 			return contains(s.filter.value, decoded)
 		}
 		if s.misfit == nil {
-			s.misfit = fmt.Errorf("values that do not fit the schema are shown as they are; one is at offset %d of %s: %w", h.Offset, s.Name(), err)
+			s.misfit = fmt.Errorf("values that do not match the schema are shown undecoded; the first is at offset %d of %s: %w", h.Offset, s.Name(), err)
 		}
 	}
 	return contains(s.filter.value, h.Value)
 }
 
-// forward prints what is there now.
+// forward prints the records up to the current end of the log.
 func (s *source) forward(ctx context.Context) error {
 	end, err := s.end()
 	if err != nil {
@@ -216,8 +216,8 @@ func (s *source) forward(ctx context.Context) error {
 	return s.scan(ctx, from, end, s.print)
 }
 
-// newest returns the last wanted record that was not taken yet, or nil. A log can only be
-// read forwards, so it steps back and holds about budget bytes of records.
+// newest returns the last matching record that has not been consumed, or nil. A log can only be read
+// forwards, so it steps back one range at a time and buffers about budget bytes of records.
 func (s *source) newest(ctx context.Context, budget int) (*hit, error) {
 	weight := func(h *hit) int { return 200 + record.RecordSize(h.Record, 0, 0) + len(h.decoded) }
 	for len(s.held) == 0 {
@@ -245,7 +245,7 @@ func (s *source) newest(ctx context.Context, budget int) (*hit, error) {
 	return &s.held[len(s.held)-1], nil
 }
 
-// refresh looks for what another process has written.
+// refresh picks up what another process has written.
 func (s *source) refresh() error {
 	if err := s.log.Refresh(); err != nil {
 		return err
@@ -253,7 +253,7 @@ func (s *source) refresh() error {
 	s.outcomes.open = nil
 	switch at := s.log.Offsets(); {
 	case at.End < s.next:
-		return fmt.Errorf("the log was cut back to offset %d, below %d where this was: %w", at.End, s.next, seglog.ErrTruncated)
+		return fmt.Errorf("the log was truncated to offset %d, below the read position %d: %w", at.End, s.next, seglog.ErrTruncated)
 	case at.Start > s.next:
 		s.app.Warnf("offsets %d to %d were deleted before they could be shown", s.next, at.Start-1)
 		s.next = at.Start
@@ -294,7 +294,7 @@ func (s *source) printText(h *hit) (err error) {
 	}
 	at := recordPlace{Dir: s.Dir, position: -1, aborted: h.aborted}
 	if s.text.position {
-		if at.position, err = s.places.Position(h.Offset); err != nil {
+		if at.position, err = s.locator.Position(h.Offset); err != nil {
 			return err
 		}
 	}

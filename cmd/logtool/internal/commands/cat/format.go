@@ -15,14 +15,14 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// recordFormat prints records as a format string says; see the help of cat.
+// recordFormat is a parsed --format string. The help of cat describes the syntax.
 type recordFormat struct {
 	parts    []formatPart
 	position bool // some part needs the position
 	marks    bool // some part shows that a record was aborted
 }
 
-// recordPlace is what a record does not say of itself.
+// recordPlace holds the facts about a record that are not stored in the record.
 type recordPlace struct {
 	layout.Dir
 	position int64
@@ -35,7 +35,7 @@ type formatPart struct {
 	form    string
 }
 
-// forms are what braces may hold, by verb.
+// forms lists, for each verb, the options that are allowed in braces.
 var forms = map[byte][]string{
 	'o': nil, 'K': nil, 'V': nil, 'h': nil, 'p': nil, 't': nil, 'P': nil, 'a': nil,
 	'T': {"unixms"},
@@ -43,8 +43,7 @@ var forms = map[byte][]string{
 	'v': {"auto", "text", "hex", "base64"},
 }
 
-// parseFormat reads a format string; key and value are the forms of %k and %v
-// without braces.
+// parseFormat parses a format string. key and value are the default encodings of %k and %v.
 func parseFormat(s, key, value string) (recordFormat, error) {
 	var f recordFormat
 	for s != "" {
@@ -79,7 +78,7 @@ func (f *recordFormat) literal(s string) {
 
 func (f *recordFormat) verb(s, key, value string) (rest string, err error) {
 	if s == "" {
-		return "", fmt.Errorf("%% at the end; %%%% is a percent sign")
+		return "", fmt.Errorf("trailing %%; write %%%% for a percent sign")
 	}
 	if s[0] == '%' {
 		f.literal("%")
@@ -88,15 +87,15 @@ func (f *recordFormat) verb(s, key, value string) (rest string, err error) {
 	part := formatPart{verb: s[0]}
 	allowed, known := forms[part.verb]
 	if !known {
-		return "", fmt.Errorf("unknown verb %%%c; there are %%o %%T %%k %%v %%K %%V %%h %%p %%t %%P %%a %%%%", s[0])
+		return "", fmt.Errorf("unknown verb %%%c; the verbs are %%o %%T %%k %%v %%K %%V %%h %%p %%t %%P %%a %%%%", s[0])
 	}
 	rest = s[1:]
 	if strings.HasPrefix(rest, "{") {
-		form, behind, closed := strings.Cut(rest[1:], "}")
+		form, after, closed := strings.Cut(rest[1:], "}")
 		if !closed || !slices.Contains(allowed, form) {
 			return "", fmt.Errorf("%%%c takes %s", part.verb, orNothing(allowed))
 		}
-		part.form, rest = form, behind
+		part.form, rest = form, after
 	}
 	switch {
 	case part.form != "":
@@ -118,7 +117,7 @@ func orNothing(forms []string) string {
 	return "{" + strings.Join(forms, "}, {") + "}"
 }
 
-// append appends the record as the format says.
+// append appends the formatted record to dst.
 func (f *recordFormat) append(dst []byte, r *record.Record, at recordPlace) []byte {
 	for _, p := range f.parts {
 		switch p.verb {
@@ -176,8 +175,7 @@ func appendHeaders(dst []byte, headers []record.Header) []byte {
 	return dst
 }
 
-// appendBytes appends stored bytes in a form. auto is text if they are UTF-8, and
-// otherwise hex.
+// appendBytes appends b in the given encoding. "auto" means text for valid UTF-8, and otherwise hex.
 func appendBytes(dst, b []byte, form string) []byte {
 	switch {
 	case b == nil:
@@ -190,11 +188,10 @@ func appendBytes(dst, b []byte, form string) []byte {
 	return appendText(dst, b)
 }
 
-// appendText appends b so that it stays on its line and leaves a terminal alone:
-// control characters, and bytes that are no UTF-8, are escaped. For bytes as they
-// are there is -o raw.
+// appendText appends b with control characters and invalid UTF-8 escaped, so that it stays on one line
+// and is safe on a terminal. -o raw bypasses this.
 func appendText(dst, b []byte) []byte {
-	dst = slices.Grow(dst, len(b)) // most of it is as it is
+	dst = slices.Grow(dst, len(b)) // most bytes need no escaping
 	for i := 0; i < len(b); {
 		r, size := utf8.DecodeRune(b[i:])
 		switch {

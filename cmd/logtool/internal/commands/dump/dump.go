@@ -40,22 +40,22 @@ func newDumpCommand(a *app.App) *cobra.Command {
 	var opts dumpOptions
 	cmd := &cobra.Command{
 		Use:   "dump DIR|FILE...",
-		Short: "batches, records or index entries as stored",
-		Long: `Show what files hold as it is stored: the batches of a log, the entries of an index,
-the lines of a checkpoint. A directory stands for its .log files. Of several -n counts
-for each.
+		Short: "show batches, records or index entries as stored",
+		Long: `Show the stored contents of files: the batches of a log, the entries of an index, the
+lines of a checkpoint. A directory selects its .log files. With several arguments, -n
+applies to each.
 
-Damage is shown where it is, and the dump goes on behind it. A batch that is
-being written, or that a crash has cut off, ends the last segment of a log and
-is not damage.`,
+Damage is shown at its position, and the dump continues after it. An incomplete batch at
+the end of the last segment is not damage: a writer is still writing it, or a crash
+interrupted the write.`,
 		Example: `  logtool dump orders-0 --from 41022 -n 2 --records
   logtool dump orders-0/00000000000000041022.index -n 2
   logtool dump --kafka orders-0/*.index`,
 		GroupID:           app.GroupInspect,
 		Args:              app.SomeArgs("DIR|FILE"),
 		ValidArgsFunction: app.CompletePaths,
-		Annotations: app.ExitStatus("0 nothing wrong was met, 1 could not read, 2 usage, 3 damage was met,\n" +
-			"4 there is no such offset."),
+		Annotations: app.ExitStatus("0 done, 1 could not read, 2 usage, 3 damage found,\n" +
+			"4 no such offset."),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			args, err := logdir.ExpandAll(a, args)
 			if err != nil {
@@ -71,11 +71,11 @@ is not damage.`,
 	opts.span.AddFlags(cmd, a.Now)
 	app.AddLimitFlag(cmd, &opts.limit, "batches or entries")
 	app.AddCountFlag(cmd, &opts.maxBytes, "max-bytes", "", "read no more than the first N bytes of a log")
-	flags.BoolVar(&opts.records, "records", false, "the records of each batch too")
-	flags.BoolVar(&opts.hex, "hex", false, "the header of each batch as annotated bytes, all of it with --records")
-	flags.BoolVar(&opts.noVerify, "no-verify", false, "leave out checksums")
-	flags.BoolVar(&opts.kafka, "kafka", false, "print what Kafka's own dump tool prints; --records is its --print-data-log")
-	flags.BoolVar(&opts.deep, "deep", false, "with --kafka: its --deep-iteration, without keys and values")
+	flags.BoolVar(&opts.records, "records", false, "also show the records of each batch")
+	flags.BoolVar(&opts.hex, "hex", false, "show each batch header as annotated bytes; with --records, the whole batch")
+	flags.BoolVar(&opts.noVerify, "no-verify", false, "do not verify checksums")
+	flags.BoolVar(&opts.kafka, "kafka", false, "print the output of kafka-dump-log.sh; --records is its --print-data-log")
+	flags.BoolVar(&opts.deep, "deep", false, "with --kafka: like its --deep-iteration, records without keys and values")
 	return cmd
 }
 
@@ -83,11 +83,11 @@ is not damage.`,
 func (o *dumpOptions) check(a *app.App, cmd *cobra.Command) error {
 	switch {
 	case o.kafka && (o.span.IsSet() || cmd.Flags().Changed("limit") || o.hex || o.noVerify || a.Out.JSON()):
-		return app.UsageErrorf("--kafka is for whole files and goes with --records, --deep and --max-bytes only")
+		return app.UsageErrorf("--kafka dumps whole files, and can be combined only with --records, --deep and --max-bytes")
 	case o.deep && !o.kafka:
-		return app.UsageErrorf("--deep goes with --kafka only; the records of each batch are shown by --records")
+		return app.UsageErrorf("--deep requires --kafka; use --records to show the records of each batch")
 	case o.hex && a.Out.JSON():
-		return app.UsageErrorf("--hex is text and does not go with -o json")
+		return app.UsageErrorf("--hex cannot be combined with -o json")
 	}
 	return nil
 }
@@ -105,7 +105,7 @@ func (o *dumpOptions) run(ctx context.Context, a *app.App, paths []string) error
 		return o.asKafka(a, things)
 	}
 	d := &dumper{ctx: ctx, app: a, out: a.Out, opts: o}
-	damaged, places := "", int64(0)
+	damaged, ranges := "", int64(0)
 	for _, thing := range things {
 		d.left = o.limit
 		if err := d.title(thing, len(things)); err != nil {
@@ -114,12 +114,12 @@ func (o *dumpOptions) run(ctx context.Context, a *app.App, paths []string) error
 		if err := d.all(thing); err != nil {
 			return err
 		}
-		if d.damage > places {
-			damaged, places = cmp.Or(damaged, thing.path), d.damage
+		if d.damage > ranges {
+			damaged, ranges = cmp.Or(damaged, thing.path), d.damage
 		}
 	}
 	if d.damage > 0 {
-		return app.Hint(app.Damagef("%s: %s damaged", damaged, app.Plural(d.damage, "place is", "places are")), "logtool verify "+damaged)
+		return app.Hint(app.Damagef("%s: %s damaged", damaged, app.Plural(d.damage, "range is", "ranges are")), "logtool verify "+damaged)
 	}
 	return nil
 }
@@ -130,7 +130,8 @@ type dumped struct {
 	isDir bool
 }
 
-// read calls dump with the file, or with the logs in the directory, which no writer takes away meanwhile.
+// read calls dump with the file, or with the directory's .log files, which are pinned against
+// concurrent deletion.
 func (t dumped) read(a *app.App, dump func(files []string) error) error {
 	if !t.isDir {
 		return dump([]string{t.path})
@@ -155,7 +156,7 @@ func (o *dumpOptions) find(a *app.App, path string) (dumped, error) {
 	return dumped{path, true}, err
 }
 
-// title names a file that is one of several; a log does by itself.
+// title prints the name of a file if there are several. A .log file prints its own title.
 func (d *dumper) title(thing dumped, of int) error {
 	f, _ := layout.ParseFile(filepath.Base(thing.path))
 	if of < 2 || thing.isDir || f.Kind == layout.Log || d.out.JSON() {
@@ -164,15 +165,15 @@ func (d *dumper) title(thing dumped, of int) error {
 	return d.out.Linef("%s", d.out.Paint(app.Head, app.Escaped(thing.path)))
 }
 
-// logsOf lists the logs in a directory. Only names that a log has to the letter
-// count: anything else is somebody else's file.
+// logsOf lists the .log files in a directory. It ignores files whose names are not exactly segment
+// names.
 func logsOf(a *app.App, dir string) ([]string, error) {
 	found, err := findSegments(a.FS, dir)
 	if err != nil {
 		return nil, err
 	}
 	if len(found.Bases) == 0 {
-		return nil, app.Hint(fmt.Errorf("%s: %w", dir, seglog.ErrNotALog), "name the directory of one partition, the one that holds the .log files")
+		return nil, app.Hint(fmt.Errorf("%s: %w", dir, seglog.ErrNotALog), "pass the directory of one partition, which contains the .log files")
 	}
 	var files []string
 	for _, base := range found.Bases {
@@ -191,7 +192,7 @@ func findSegments(fsys vfs.FS, dir string) (found logfiles.Found, err error) {
 	return found, err
 }
 
-// asKafka prints the files as Kafka's tool does, and what it says on stderr last.
+// asKafka prints the files as Kafka's tool does, followed by that tool's findings on stderr.
 func (o *dumpOptions) asKafka(a *app.App, things []dumped) error {
 	wd, err := os.Getwd()
 	if err != nil {
@@ -245,7 +246,7 @@ type dumper struct {
 
 	left     int64 // how many batches or entries may still be shown
 	from, to int64 // offsets to show, [0, MaxInt64) for all
-	damage   int64 // places that were damaged
+	damage   int64 // number of damaged ranges
 }
 
 // all dumps the files that an argument stands for.
@@ -270,7 +271,7 @@ func (d *dumper) all(thing dumped) error {
 	return thing.read(d.app, d.logs)
 }
 
-// logs dumps those logs of a directory that have the chosen offsets.
+// logs dumps the .log files that overlap the requested offsets.
 func (d *dumper) logs(files []string) error {
 	for i, file := range files {
 		if next := i + 1; next < len(files) && baseOf(files[next]) <= d.from || baseOf(file) >= d.to {
@@ -278,7 +279,7 @@ func (d *dumper) logs(files []string) error {
 		}
 		err := d.log(file, baseOf(file), i == len(files)-1)
 		if errors.Is(err, fs.ErrNotExist) {
-			d.app.Verbosef("%s was removed meanwhile", file)
+			d.app.Verbosef("%s was deleted before it could be read", file)
 			continue
 		}
 		if err != nil || d.left == 0 {
@@ -288,13 +289,13 @@ func (d *dumper) logs(files []string) error {
 	return nil
 }
 
-// baseOf is the base offset of a file that was found by it.
+// baseOf returns the base offset in a segment file's name.
 func baseOf(path string) int64 {
 	f, _ := layout.ParseFile(filepath.Base(path))
 	return f.Base
 }
 
-// file dumps a single file by the kind that its name tells.
+// file dumps a single file, according to the type that its name indicates.
 func (d *dumper) file(path string) error {
 	f, err := d.identify(path)
 	if err != nil {
@@ -310,7 +311,7 @@ func (d *dumper) file(path string) error {
 		return d.log(path, f.Base, endsItsLog(d.app.FS, path, f))
 	}
 	if d.opts.records || d.opts.hex || d.opts.maxBytes > 0 {
-		return app.UsageErrorf("%s is no log: --records, --hex and --max-bytes do not apply", path)
+		return app.UsageErrorf("%s is not a .log file: --records, --hex and --max-bytes do not apply", path)
 	}
 	switch f.Kind {
 	case layout.OffsetIndex, layout.TimeIndex:
@@ -332,8 +333,7 @@ func (d *dumper) file(path string) error {
 	}
 }
 
-// identify tells what a file is by its name, and says if that is not all there
-// is to say about it.
+// identify determines a file's type from its name, and warns if it is not a live file of a log.
 func (d *dumper) identify(path string) (layout.File, error) {
 	name := filepath.Base(path)
 	plain := strings.TrimSuffix(name, cutSuffix)
@@ -341,14 +341,14 @@ func (d *dumper) identify(path string) (layout.File, error) {
 	switch {
 	case !ok:
 		if f = bySuffix(plain); f.Kind == layout.Unknown {
-			return f, app.Hint(fmt.Errorf("%s: the name does not tell what the file holds", path),
+			return f, app.Hint(fmt.Errorf("%s: cannot determine the file type from the name", path),
 				"one of .log .index .timeindex .txnindex .snapshot .checkpoint, or a file that Kafka or seglog has named")
 		}
-		d.app.Warnf("%s: the name is not that of a file of a log; taken for a %s, its offsets count from 0", path, f.Kind)
+		d.app.Warnf("%s: not a standard file name; assuming file type %s and base offset 0", path, f.Kind)
 	case plain != name:
-		d.app.Warnf("%s was set aside by recovery; shown as the %s it was", path, f.Kind)
+		d.app.Warnf("%s was set aside by recovery; file type: %s", path, f.Kind)
 	case f.State != layout.Live:
-		d.app.Warnf("%s is no longer, or not yet, part of the log (%s); shown as the %s it is", path, f.State, f.Kind)
+		d.app.Warnf("%s is not a live file of the log (%s); file type: %s", path, f.State, f.Kind)
 	}
 	if f.Kind == layout.LockFile {
 		return f, fmt.Errorf("%s: a lock file holds nothing", path)
@@ -359,13 +359,13 @@ func (d *dumper) identify(path string) (layout.File, error) {
 // cutSuffix marks what recovery has set aside.
 const cutSuffix = ".cut"
 
-// bySuffix is for a file whose name tells its kind and no more, such as a copy
-// that somebody has made.
+// bySuffix determines the type of a file with a nonstandard name, such as a user's copy, from its
+// suffix.
 func bySuffix(name string) layout.File {
 	for _, state := range []layout.State{layout.Deleted, layout.Cleaned, layout.Swap} {
 		name = strings.TrimSuffix(name, state.Suffix())
 	}
-	// A part of a log that was cut out names the position behind ".log.".
+	// The name of a saved part of a log has the position after ".log.".
 	if i := strings.Index(name, layout.Log.Suffix()+"."); i >= 0 {
 		name = name[:i+len(layout.Log.Suffix())]
 	}
@@ -377,8 +377,8 @@ func bySuffix(name string) layout.File {
 	return layout.File{}
 }
 
-// endsItsLog reports whether no segment follows the one at path in its directory:
-// only there may the last batch be incomplete.
+// endsItsLog reports whether the segment at path is the last in its directory. Only that one may end in
+// an incomplete batch.
 func endsItsLog(fsys vfs.FS, path string, f layout.File) bool {
 	found, err := findSegments(fsys, filepath.Dir(path))
 	if err != nil || f.Kind != layout.Log {
@@ -387,13 +387,12 @@ func endsItsLog(fsys vfs.FS, path string, f layout.File) bool {
 	return len(found.Bases) == 0 || slices.Max(found.Bases) <= f.Base
 }
 
-// heldByWriter reports whether a writer has the directory of the file at path:
-// one of ours, or the broker that the directory belongs to.
+// heldByWriter reports whether seglog or a broker has locked the directory of the file at path.
 func heldByWriter(fsys vfs.FS, path string) bool {
 	return logdir.HeldByWriter(fsys, filepath.Dir(path))
 }
 
-// absoluteSpan takes --from and --to for a file that has no bounds to count from.
+// absoluteSpan resolves --from and --to for an index file, where only plain offsets are possible.
 func (d *dumper) absoluteSpan(path string) error {
 	for _, end := range []struct {
 		flag app.OffsetFlag
@@ -404,16 +403,16 @@ func (d *dumper) absoluteSpan(path string) error {
 		case app.OffsetAbsolute:
 			*end.to = end.flag.N
 		default:
-			return app.UsageErrorf("%s: --from and --to want an offset here, not %q", path, end.flag.Text)
+			return app.UsageErrorf("%s: --from and --to must be plain offsets for an index, not %q", path, end.flag.Text)
 		}
 	}
 	return nil
 }
 
-// small dumps a file that is a handful of lines.
+// small dumps a checkpoint or another short text file.
 func (d *dumper) small(path string, f layout.File) error {
 	if f.State == layout.Temp {
-		d.app.Verbosef("%s is being written, or was when a crash came", path)
+		d.app.Verbosef("%s is a temporary file: a write is in progress, or was interrupted by a crash", path)
 	}
 	switch f.Kind {
 	case layout.LeaderEpochCheckpoint:
@@ -431,10 +430,10 @@ func (d *dumper) small(path string, f layout.File) error {
 	case layout.QuorumState:
 		return d.text(path)
 	}
-	return fmt.Errorf("%s: nothing is known about the content of a %s", path, f.Kind)
+	return fmt.Errorf("%s: dump cannot decode a %s", path, f.Kind)
 }
 
-// numberText is an offset or other number that may be absent.
+// numberText formats a number, or "-" if it is absent.
 func numberText(v int64, present bool) string {
 	if !present {
 		return "-"

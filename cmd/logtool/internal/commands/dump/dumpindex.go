@@ -80,7 +80,7 @@ func (d *dumper) index(path string, f layout.File) error {
 	return d.entriesEnd(e)
 }
 
-// entryTable begins a table that is as wide as the last entry needs it.
+// entryTable begins a streamed table with columns wide enough for the last entry.
 func (d *dumper) entryTable(e *indexfile.Reader, f layout.File) (*app.Table, error) {
 	var last entry
 	if e.Count > 0 {
@@ -96,7 +96,7 @@ func (d *dumper) entryTable(e *indexfile.Reader, f layout.File) (*app.Table, err
 	return d.out.Table(offset, app.Right("POSITION").Wide(len(fmt.Sprint(last.position)))).Stream(), nil
 }
 
-// broken says which rule an entry breaks, if any: entries rise.
+// broken returns the ordering rule that an entry violates, or "".
 func broken(f layout.File, i int64, before, at entry) string {
 	switch {
 	case at.offset < f.Base:
@@ -106,13 +106,13 @@ func broken(f layout.File, i int64, before, at entry) string {
 	case i == 0:
 		return ""
 	case f.Kind == layout.OffsetIndex && at.offset <= before.offset:
-		return "offset does not rise"
+		return "offset does not increase"
 	case f.Kind == layout.OffsetIndex && at.position <= before.position:
-		return "position does not rise"
+		return "position does not increase"
 	case f.Kind == layout.TimeIndex && at.timestamp <= before.timestamp:
-		return "time does not rise"
+		return "time does not increase"
 	case f.Kind == layout.TimeIndex && at.offset < before.offset:
-		return "offset falls"
+		return "offset decreases"
 	}
 	return ""
 }
@@ -143,22 +143,22 @@ func (d *dumper) entry(table *app.Table, path, what string, i int64, kind layout
 	return table.Row(cells...)
 }
 
-// entriesEnd tells what lies behind the entries.
+// entriesEnd reports the bytes after the last entry.
 func (d *dumper) entriesEnd(e *indexfile.Reader) error {
 	if excess := e.Length % int64(e.Size); excess > 0 {
 		d.damage++
-		if err := d.remark(e.Name, "odd_length", excess, fmt.Sprintf("%s behind the last whole entry", app.Plural(excess, "byte", "bytes"))); err != nil {
+		if err := d.remark(e.Name, "odd_length", excess, fmt.Sprintf("%s after the last whole entry", app.Plural(excess, "byte", "bytes"))); err != nil {
 			return err
 		}
 	}
 	if zeros := e.Padding * int64(e.Size); zeros > 0 {
-		return d.remark(e.Name, "zeros", zeros, fmt.Sprintf("%s behind the entries: room for more, or left by a crash",
+		return d.remark(e.Name, "zeros", zeros, fmt.Sprintf("%s after the entries: preallocated, or left by a crash",
 			app.Plural(zeros, "zero byte", "zero bytes")))
 	}
 	return nil
 }
 
-// remark adds to a list something that is not of its kind.
+// remark prints a note about bytes that are not entries.
 func (d *dumper) remark(path, kind string, size int64, text string) error {
 	if d.out.JSON() {
 		return d.out.Emit(d.out.Object("gap").Text("file", path).Int("size", size).String("kind", kind))
@@ -188,7 +188,7 @@ func (d *dumper) txnIndex(path string, f layout.File) error {
 		}
 		e, bad := txnindex.ParseEntry(b)
 		if bad == nil && e.LastOffset <= last {
-			bad = fmt.Errorf("last offset does not rise")
+			bad = fmt.Errorf("last offset does not increase")
 		}
 		if bad != nil {
 			d.damage++
@@ -200,7 +200,7 @@ func (d *dumper) txnIndex(path string, f layout.File) error {
 	}
 	if excess := size % txnindex.EntrySize; excess > 0 {
 		d.damage++
-		return d.remark(path, "odd_length", excess, fmt.Sprintf("%s behind the last whole entry", app.Plural(excess, "byte", "bytes")))
+		return d.remark(path, "odd_length", excess, fmt.Sprintf("%s after the last whole entry", app.Plural(excess, "byte", "bytes")))
 	}
 	return nil
 }

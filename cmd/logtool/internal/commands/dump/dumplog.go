@@ -33,7 +33,7 @@ type logDump struct {
 	text   []byte // of --hex
 }
 
-// log dumps the log at path. Memory follows its largest batch.
+// log dumps the .log file at path. Memory use is bounded by its largest batch.
 func (d *dumper) log(path string, base int64, last bool) error {
 	f, size, err := d.app.OpenFile(path)
 	if err != nil {
@@ -83,8 +83,8 @@ func (l *logDump) begin() error {
 	return nil
 }
 
-// seek returns the position from which on to look for the first offset to show.
-// The index is asked, and believed only if it leads to a batch.
+// seek returns the position at which to start scanning for the first requested offset. It uses an index
+// entry only if the entry points at a batch.
 func (l *logDump) seek(f vfs.File) int64 {
 	if l.from <= l.base || l.cut {
 		return 0
@@ -96,15 +96,15 @@ func (l *logDump) seek(f vfs.File) int64 {
 	case err == nil && l.leadsToBatch(f, entry):
 		return entry.Position
 	case err == nil:
-		err = fmt.Errorf("position %d starts no batch that holds offset %d", entry.Position, entry.Offset)
+		err = fmt.Errorf("no batch at position %d contains offset %d", entry.Position, entry.Offset)
 	}
 	l.app.Warnf("%s: %v; reading from the start of the log instead", layout.OffsetIndexName(l.base), err)
 	return 0
 }
 
-// leadsToBatch reports whether a batch starts at an entry's position that begins
-// at or below its offset: an entry may name the last offset of several batches
-// that were appended together, or the first of one.
+// leadsToBatch reports whether an entry points at a batch whose base offset is at most the entry's
+// offset. An entry may hold the last offset of several batches that were appended together, or the
+// first offset of one.
 func (l *logDump) leadsToBatch(f vfs.File, e index.Entry) bool {
 	left := l.end - e.Position
 	if left <= 0 {
@@ -132,8 +132,7 @@ func (l *logDump) floor() (index.Entry, error) {
 	return index.Entry{Offset: offset, Position: position}, err
 }
 
-// part shows one stretch of the log. It returns false when all that was asked
-// for has been shown.
+// part shows one batch or damaged range. It returns false when the requested range is complete.
 func (l *logDump) part(p segment.Part) (bool, error) {
 	s := p.Summary
 	switch p.Kind {
@@ -141,7 +140,7 @@ func (l *logDump) part(p segment.Part) (bool, error) {
 		if s.LastOffset < l.from {
 			return true, nil
 		}
-		if s.BaseOffset >= l.to && s.LastOffset >= l.to { // a wrapper's base is its last
+		if s.BaseOffset >= l.to && s.LastOffset >= l.to { // a legacy wrapper message stores its last offset
 			return false, nil
 		}
 		return true, l.batch(p)
@@ -155,8 +154,8 @@ func (l *logDump) part(p segment.Part) (bool, error) {
 	return true, l.tail(p)
 }
 
-// tail shows an end that is not a whole batch. At the end of a log that is
-// nothing bad; opening it for writing cuts it off.
+// tail shows trailing bytes that are not a whole batch. In the last segment they are not damage:
+// opening the log for writing truncates them.
 func (l *logDump) tail(p segment.Part) error {
 	if l.cut && p.Kind == segment.Torn {
 		return nil
@@ -174,7 +173,7 @@ func (l *logDump) tail(p segment.Part) error {
 		kind = "in_progress"
 		what := "are being written"
 		if p.Kind == segment.Zeros {
-			what = "are room for what is written next"
+			what = "are preallocated"
 		}
 		text = fmt.Sprintf("in progress: %s %s", app.Plural(p.Size, "byte", "bytes"), what)
 	default:
@@ -183,7 +182,7 @@ func (l *logDump) tail(p segment.Part) error {
 	return l.gap(p, kind, text, app.Dim)
 }
 
-// gap shows bytes that are no batch.
+// gap shows bytes that are not a batch.
 func (l *logDump) gap(p segment.Part, kind, text string, style app.Style) error {
 	l.left--
 	if l.out.JSON() {
@@ -238,9 +237,7 @@ func (l *logDump) batch(p segment.Part) error {
 	return l.recordsOf(p, b)
 }
 
-// loaded returns the bytes of a batch as far as they are needed: its header, or
-// all of them for its records. Those of a damaged batch are limited, since its
-// size may be wrong.
+// loaded reads a batch. It skips a damaged batch above a size limit, because the size may be wrong.
 func (l *logDump) loaded(p segment.Part) (record.Batch, error) {
 	const most = 64 << 20
 	if p.Kind == segment.Damaged && p.Size > most {
@@ -284,7 +281,7 @@ func (l *logDump) row(p segment.Part, b record.Batch) error {
 		numberText(count, count >= 0), p.Size, codec, crc, app.TimeText(p.Summary.MaxTimestamp), strings.Join(note, ", "))
 }
 
-// codecText names a codec that need not exist.
+// codecText returns the name of a batch's codec, which may be invalid.
 func codecText(b record.Batch) string {
 	if c := b.Codec(); c.Valid() {
 		return c.String()
@@ -292,7 +289,7 @@ func codecText(b record.Batch) string {
 	return fmt.Sprintf("unknown codec %d", b.Codec())
 }
 
-// notes says what is not usual about a batch.
+// notes lists the unusual properties of a batch.
 func notes(b record.Batch) (words []string) {
 	if b.Magic() < record.MagicV2 {
 		words = append(words, fmt.Sprintf("magic %d", b.Magic()))
@@ -356,7 +353,7 @@ func (l *logDump) emitBatch(p segment.Part, b record.Batch) error {
 	return l.out.Emit(obj)
 }
 
-// annotate shows a batch as bytes with what they mean.
+// annotate shows a batch as annotated bytes.
 func (l *logDump) annotate(p segment.Part, b record.Batch) error {
 	state := ""
 	if p.Kind == segment.Damaged {
@@ -374,7 +371,7 @@ func (l *logDump) annotate(p segment.Part, b record.Batch) error {
 	return err
 }
 
-// recordsOf shows the records of a batch. Those before a damaged one are good.
+// recordsOf shows the records of a batch, up to the first damaged one.
 func (l *logDump) recordsOf(p segment.Part, b record.Batch) error {
 	if b.Bytes() == nil {
 		return nil
@@ -395,7 +392,7 @@ func (l *logDump) recordsOf(p segment.Part, b record.Batch) error {
 	if err == nil {
 		return nil
 	}
-	if p.Kind == segment.Whole { // else it has been counted
+	if p.Kind == segment.Whole { // a damaged batch is already counted
 		l.damage++
 	}
 	if l.out.JSON() {
@@ -429,7 +426,7 @@ func (l *logDump) record(p segment.Part, b record.Batch, r *record.Record) error
 	return l.out.LineDone()
 }
 
-// valueSize tells null from empty.
+// valueSize formats the size of a value, or "null".
 func valueSize(out *app.Output, value []byte) string {
 	if value == nil {
 		return "null"
@@ -437,7 +434,7 @@ func valueSize(out *app.Output, value []byte) string {
 	return out.Size(int64(len(value)))
 }
 
-// controlText says what a control record is for.
+// controlText describes a control record.
 func controlText(r *record.Record) string {
 	t, stored, err := record.ParseControl(r.Key)
 	switch {
@@ -452,7 +449,7 @@ func controlText(r *record.Record) string {
 	return t.String()
 }
 
-// resolveInFile finds what --from and --to mean in a file on its own.
+// resolveInFile resolves --from and --to against a single .log file.
 func (d *dumper) resolveInFile(path string, base int64) error {
 	f, size, err := d.app.OpenFile(path)
 	if err != nil {
@@ -467,7 +464,7 @@ func (d *dumper) resolveInFile(path string, base int64) error {
 	return err
 }
 
-// fileBounds finds places in one log file by reading the headers in it.
+// fileBounds resolves offsets and times in one .log file by scanning its batch headers.
 type fileBounds struct {
 	file       vfs.File
 	base, size int64
@@ -484,8 +481,7 @@ func (b *fileBounds) each(visit func(record.Summary) bool) error {
 	return w.Err()
 }
 
-// Offsets makes of a file that cannot be read an empty one: reading it once more
-// tells.
+// Offsets stops at a read error. The dump that follows reports it.
 func (b *fileBounds) Offsets() seglog.Offsets {
 	o := seglog.Offsets{Start: b.base, End: b.base}
 	_ = b.each(func(s record.Summary) bool {
@@ -496,7 +492,7 @@ func (b *fileBounds) Offsets() seglog.Offsets {
 	return o
 }
 
-// OffsetForTime is as exact as headers are: it finds the batch.
+// OffsetForTime returns the base offset of the matching batch, because it reads only headers.
 func (b *fileBounds) OffsetForTime(timestamp int64) (at seglog.TimestampOffset, found bool, err error) {
 	err = b.each(func(s record.Summary) bool {
 		if s.MaxTimestamp >= timestamp {

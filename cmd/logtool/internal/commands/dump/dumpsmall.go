@@ -79,8 +79,8 @@ func (d *dumper) leaderEpochs(path string) error {
 	return table.Flush()
 }
 
-// offsetCheckpoint dumps one of the four files that hold an offset for each
-// partition. Good lines of a damaged one are shown.
+// offsetCheckpoint dumps one of the four checkpoint files that hold an offset per partition. It shows
+// the valid lines of a damaged file.
 func (d *dumper) offsetCheckpoint(path string) error {
 	entries, problems, err := checkpoint.ReadOffsets(d.app.FS, path)
 	if err != nil {
@@ -167,8 +167,7 @@ func (d *dumper) seglogState(path string) error {
 	return d.pairs("seglog_state", pairs)
 }
 
-// text shows a file that is text for people already. Control characters in it
-// would be a message to the terminal.
+// text shows a plain text file, with control characters escaped.
 func (d *dumper) text(path string) error {
 	b, err := vfs.ReadFile(d.app.FS, path, 1<<20)
 	if err != nil {

@@ -18,11 +18,10 @@ import (
 )
 
 const (
-	// appendMaxBytes ends a batch however few records it has: Kafka's default of
-	// max.message.bytes is a little more.
+	// appendMaxBytes closes a batch regardless of its record count. It is just below Kafka's default
+	// max.message.bytes.
 	appendMaxBytes = 1 << 20
-	// appendLinger is how long a batch waits for more records that may be on
-	// their way.
+	// appendLinger is how long a batch waits for more input, like a producer's linger.ms.
 	appendLinger = 200 * time.Millisecond
 )
 
@@ -35,35 +34,35 @@ func newAppendCommand(a *app.App) *cobra.Command {
 	}
 	cmd := &cobra.Command{
 		Use:   "append DIR",
-		Short: "records from stdin",
+		Short: "append records from stdin",
 		Long: `Append records read from standard input.
 
-With --input lines each line is a value, or with --key-delim a key and a value; a
-line without the delimiter has no key. The time is now. Every byte but the newline is
-stored, a carriage return too. With --input json each line is an object as cat -o json
-prints it, and keys, values, headers and times are stored as they were; blank lines
-are skipped. A bad line ends the command, and the records before it are appended.
+With --input lines, each line is a value, or with --key-delim a key and a value. A line
+without the delimiter has no key. Records get the current time. Every byte except the
+newline is stored, including a carriage return. With --input json, each line is an object
+as printed by cat -o json: keys, values, headers and times are preserved, and blank lines
+are skipped. A bad line ends the command; the records before it are appended.
 
-What a crash has left incomplete at the end of the log is cut off first, and told of
-on stderr. Good batches that lie behind damage are not: see repair, or --set-aside.`,
+An incomplete batch that a crash left at the end of the log is truncated first, with a
+warning. If valid batches follow the damage, append refuses: see repair, or --set-aside.`,
 		Example: `  printf 'k1\tv1\nk2\tv2\n' | logtool append orders-0 --key-delim '\t'` + "\n" +
 			"  logtool cat orders-0 -o json | logtool append copy-0 --input json --codec zstd --create",
 		GroupID:           app.GroupChange,
 		Args:              app.OneArg("DIR"),
 		ValidArgsFunction: app.CompleteDirs,
-		Annotations: app.ExitStatus("0 done, 1 could not write or refused, 2 usage or bad input, 3 the log has damage that must be seen to\n" +
+		Annotations: app.ExitStatus("0 done, 1 could not write or refused, 2 usage or bad input, 3 the log must be repaired\n" +
 			"first, 5 locked by another process."),
 		RunE: func(cmd *cobra.Command, args []string) error { return opts.run(cmd, args[0]) },
 	}
 	flags := cmd.Flags()
-	app.AddEnumFlag(cmd, flags, opts.input, "input", "", "what stdin holds")
-	flags.StringVar(&opts.keyDelim, "key-delim", "", "what parts key and value, a `STRING`; \\t is a tab")
+	app.AddEnumFlag(cmd, flags, opts.input, "input", "", "input format")
+	flags.StringVar(&opts.keyDelim, "key-delim", "", "`STRING` that separates key and value; \\t is a tab")
 	flags.IntVar(&opts.batch, "batch", 100, "at most `N` records in a batch")
-	app.AddEnumFlag(cmd, flags, opts.codec, "codec", "", "how batches are compressed")
-	flags.BoolVar(&opts.create, "create", false, "begin a new log if there is none")
-	flags.BoolVar(&opts.setAside, "set-aside", false, "end the log at damage that a crash has left; .cut files keep what is good behind it")
-	flags.BoolVar(&opts.sync, "sync", false, "wait for the disk after each batch, not only at the end")
-	flags.Var((*app.SizeFlag)(&opts.maxLine), "max-line", "refuse a longer line of input")
+	app.AddEnumFlag(cmd, flags, opts.codec, "codec", "", "compression codec")
+	flags.BoolVar(&opts.create, "create", false, "create the log if it does not exist")
+	flags.BoolVar(&opts.setAside, "set-aside", false, "truncate the log at damage left by a crash; later valid batches are saved in .cut files")
+	flags.BoolVar(&opts.sync, "sync", false, "fsync after each batch, not only at the end")
+	flags.Var((*app.SizeFlag)(&opts.maxLine), "max-line", "maximum length of an input line")
 	opts.AddConfirmFlags(cmd, logdir.YesAnyway)
 	opts.AddForceFlag(cmd)
 	opts.AddReplicasFlag(cmd)
@@ -86,7 +85,7 @@ func (o *appendOptions) run(cmd *cobra.Command, dir string) error {
 	case o.batch < 1:
 		return app.UsageErrorf("--batch %d: want 1 or more", o.batch)
 	case cmd.Flags().Changed("key-delim") && o.input.Value == "json":
-		return app.UsageErrorf("--key-delim is about lines: it does not go with --input json")
+		return app.UsageErrorf("--key-delim cannot be combined with --input json")
 	}
 	delim, err := app.Unescape(o.keyDelim)
 	if err != nil {
@@ -116,26 +115,26 @@ func (o *appendOptions) run(cmd *cobra.Command, dir string) error {
 	}
 	failed := a.all(cmd.Context(), app.ReadLines(cmd.Context(), o.app.Stdin, o.maxLine), parse)
 	err = errors.Join(failed, log.Close())
-	if told := o.tell(a); err == nil {
-		err = told
+	if printErr := o.print(a); err == nil {
+		err = printErr
 	}
 	return err
 }
 
-// open opens the log for writing, if it is there or may be made.
+// open opens the log for writing. It creates a missing log only with --create.
 func (o *appendOptions) open(dir string) (batchSink, error) {
 	if err := o.check(dir); err != nil {
 		return nil, err
 	}
-	// Opening for writing makes what is missing, so look first.
-	var dry rehearsal
+	// Opening for writing would create a missing log, so check read-only first.
+	var dry dryRunSink
 	log, err := o.app.OpenLog(dir)
 	switch missing := errors.Is(err, fs.ErrNotExist) || errors.Is(err, seglog.ErrNotALog); {
 	case err == nil:
 		dry.end = log.Offsets().End
 		log.Close()
 	case missing && !o.create:
-		return nil, app.Hint(err, "logtool append "+dir+" --create, which begins a new log")
+		return nil, app.Hint(err, "logtool append "+dir+" --create, which creates a new log")
 	case !missing && (o.DryRun || !errors.Is(err, seglog.ErrCorrupt)):
 		return nil, err
 	}
@@ -151,8 +150,8 @@ func (o *appendOptions) open(dir string) (batchSink, error) {
 	})
 }
 
-// tell says what was appended, also when the rest was not.
-func (o *appendOptions) tell(a *appender) error {
+// print reports the records that were appended, even if a later line failed.
+func (o *appendOptions) print(a *appender) error {
 	out := o.app.Out
 	if out.JSON() {
 		obj := out.Object("appended").Int("records", a.records)
@@ -173,21 +172,21 @@ func (o *appendOptions) tell(a *appender) error {
 	return out.Linef("appended %s at offsets [%d, %d)", app.Plural(a.records, "record", "records"), a.first, a.next)
 }
 
-// appender makes batches of records and appends them.
+// appender groups records into batches and appends them.
 type appender struct {
 	log     batchSink
 	max     int // records in a batch
 	codec   record.Codec
 	builder *record.Builder
 	pending int // records in the builder
-	size    int // of them, about
+	size    int // their approximate size in bytes
 
 	records     int64 // appended
 	first, next int64 // their offsets
 }
 
-// all appends what lines hold until they end. A bad line ends it; those before it
-// are appended.
+// all appends the lines until the input ends. A bad line stops it, after the earlier records are
+// appended.
 func (a *appender) all(ctx context.Context, lines <-chan app.InputLine, parse func([]byte) (record.Record, error)) error {
 	timer := time.NewTimer(appendLinger)
 	defer timer.Stop()
@@ -238,7 +237,7 @@ func (a *appender) all(ctx context.Context, lines <-chan app.InputLine, parse fu
 
 func (a *appender) add(r record.Record) error {
 	size := record.RecordSize(r, 0, 0)
-	// A large record gets a batch of its own, not one with all before it.
+	// Flush first, so that a large record does not push the pending batch over the limit.
 	if a.pending > 0 && a.size+size > appendMaxBytes {
 		if err := a.flush(); err != nil {
 			return err
@@ -260,8 +259,7 @@ func (a *appender) flush() error {
 	if err != nil {
 		return err
 	}
-	// The batch is built here and not by Append, for which a timestamp of 0
-	// means the present time.
+	// Build the batch here, because Append would replace a timestamp of 0 with the current time.
 	at, err := a.log.AppendBatch(b, nil)
 	if err != nil {
 		return err
@@ -276,10 +274,10 @@ func (a *appender) flush() error {
 	return nil
 }
 
-// check refuses an append that would harm the log directory around the log.
+// check refuses an append that would harm the enclosing log directory.
 func (o *appendOptions) check(dir string) error {
 	if d := logdir.At(o.app, dir); d != nil && d.Marked {
-		return app.Hint(fmt.Errorf("%s is a log directory", dir), "name the directory of one partition")
+		return app.Hint(fmt.Errorf("%s is a log directory", dir), "pass the directory of one partition")
 	}
 	t := logdir.TargetAt(o.app, dir)
 	checks := []func(logdir.Target) error{o.CheckInternal, o.CheckReplicas}
@@ -292,33 +290,33 @@ func (o *appendOptions) check(dir string) error {
 	return o.Allow([]logdir.Target{t}, checks...)
 }
 
-// checkNew tells what a broker will make of a directory that it has not created.
+// checkNew warns or refuses if a broker would not accept the new partition directory.
 func (o *appendOptions) checkNew(t logdir.Target) error {
 	home := logdir.At(o.app, filepath.Dir(filepath.Clean(t.Path)))
 	switch {
 	case home == nil:
 	case !brokermeta.HadBroker(o.app.FS, home.Path):
 		if home.Marked && t.Home == nil {
-			o.app.Warnf("%s is not named TOPIC-NUMBER, so it is no partition of %s: nothing lists or serves it there", t.Path, home.Path)
+			o.app.Warnf("%s is not named TOPIC-NUMBER, so it is not a partition of %s and will not be listed or served", t.Path, home.Path)
 		}
 	case t.Home == nil:
 		return o.Refuse(o.app, "a broker does not start with a directory named "+filepath.Base(t.Path), "a name of the form TOPIC-NUMBER")
 	default:
-		o.app.Warnf("the broker does not know this %s and will rename it to -stray: create the topic through the broker first", t.Name())
+		o.app.Warnf("the broker does not know %s and will rename it to -stray: create the topic through the broker first", t.Name())
 	}
 	return nil
 }
 
-// batchSink is what append writes to: a log, or a rehearsal.
+// batchSink is what append writes to: a log, or a dryRunSink.
 type batchSink interface {
 	AppendBatch([]byte, *seglog.AppendOptions) (seglog.AppendResult, error)
 	Close() error
 }
 
-// rehearsal gives out offsets and stores nothing.
-type rehearsal struct{ end int64 }
+// dryRunSink assigns offsets and stores nothing.
+type dryRunSink struct{ end int64 }
 
-func (r *rehearsal) AppendBatch(data []byte, _ *seglog.AppendOptions) (seglog.AppendResult, error) {
+func (r *dryRunSink) AppendBatch(data []byte, _ *seglog.AppendOptions) (seglog.AppendResult, error) {
 	b, err := record.Parse(data)
 	if err != nil {
 		return seglog.AppendResult{}, err
@@ -328,4 +326,4 @@ func (r *rehearsal) AppendBatch(data []byte, _ *seglog.AppendOptions) (seglog.Ap
 	return seglog.AppendResult{BaseOffset: base, LastOffset: r.end - 1}, nil
 }
 
-func (*rehearsal) Close() error { return nil }
+func (*dryRunSink) Close() error { return nil }

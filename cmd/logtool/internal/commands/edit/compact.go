@@ -21,36 +21,35 @@ func newCompactCommand(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "compact PATH...",
 		Short: "run compaction now",
-		Long: `Keep the last record of each key, as Kafka's log cleaner does, in all segments but the
-active one. Offsets do not change. Records without a key go.
+		Long: `Keep only the last record of each key, as Kafka's log cleaner does, in all segments except
+the active one. Offsets do not change. Records without a key are removed.
 
-A tombstone, a record without a value, is kept for --delete-retention from the first
-time that compaction comes upon it. It goes the next time after that: --full has the
-whole log gone through again, though nothing is dirty.
+A tombstone (a record with a null value) is kept for --delete-retention after the first
+compaction that sees it, and is removed by the next compaction after that. --full
+compacts the whole log even if nothing is dirty.
 
-In a log directory, name the topics with --topic. The cleaner's checkpoint follows, so a
-broker goes on from there. A broker's topic that is not a compacted one is refused
+In a log directory, select topics with --topic. The cleaner checkpoint is updated, so a
+broker continues from there. A broker's topic whose policy is not compact is refused
 without --force. The topic's own settings replace the defaults below.
 
-Nothing is lost when it is interrupted. It takes 24 bytes of memory for each different
-key in the dirty part of the log; with less than that it goes through the log more than
-once.`,
+The command is safe to interrupt. It needs 24 bytes of memory per distinct key in the
+dirty part of the log; with less, it makes several passes.`,
 		Example: "  logtool compact orders-0 --dry-run\n  logtool compact orders-0 --delete-retention 36h\n" +
 			"  logtool compact /var/lib/kafka/data --topic users",
 		GroupID:           app.GroupChange,
 		Args:              app.SomeArgs("DIR"),
 		ValidArgsFunction: app.CompleteDirs,
-		Annotations: app.ExitStatus("0 done, 1 could not write or refused, 2 usage, 3 damage keeps a log from being compacted, 4 there is no\n" +
+		Annotations: app.ExitStatus("0 done, 1 could not write or refused, 2 usage, 3 a log is too damaged to compact, 4 no\n" +
 			"such topic, 5 locked by another process."),
 		RunE: func(cmd *cobra.Command, args []string) error { return opts.run(cmd.Context(), args) },
 	}
 	flags := cmd.Flags()
-	flags.Var((*app.AgeFlag)(&opts.minLag), "min-lag", "leave records alone that are younger, such as 90m or 7d")
-	flags.Var((*app.AgeFlag)(&opts.deleteRetention), "delete-retention", "how long tombstones stay, such as 36h or 7d (default 1d)")
-	flags.Var((*app.SizeFlag)(&opts.mapBytes), "map-bytes", "memory for keys (default 128MiB)")
-	flags.Var((*app.SizeFlag)(&opts.segmentBytes), "segment-bytes", "the size up to which segments are merged (default 1GiB)")
-	flags.Var((*app.SizeFlag)(&opts.rate), "max-rate", "read and write no more than this each second, together")
-	flags.BoolVar(&opts.full, "full", false, "go through what is clean already, too")
+	flags.Var((*app.AgeFlag)(&opts.minLag), "min-lag", "do not compact records younger than this, such as 90m or 7d")
+	flags.Var((*app.AgeFlag)(&opts.deleteRetention), "delete-retention", "how long tombstones are kept, such as 36h or 7d (default 1d)")
+	flags.Var((*app.SizeFlag)(&opts.mapBytes), "map-bytes", "memory for the key map (default 128MiB)")
+	flags.Var((*app.SizeFlag)(&opts.segmentBytes), "segment-bytes", "maximum size of merged segments (default 1GiB)")
+	flags.Var((*app.SizeFlag)(&opts.rate), "max-rate", "limit on bytes read plus written per second")
+	flags.BoolVar(&opts.full, "full", false, "also compact the part of the log that is already clean")
 	logdir.AddTopicFlag(cmd, &opts.topics)
 	opts.AddConfirmFlags(cmd, logdir.YesAnyway)
 	opts.AddForceFlag(cmd)
@@ -87,21 +86,21 @@ func (o *compactOptions) run(ctx context.Context, args []string) error {
 	return cmp.Or(err, s.Failure("could not be compacted"))
 }
 
-// selectToRewrite wants the topics of a log directory to be named.
+// selectToRewrite selects the logs to compact or pack. A whole log directory requires --topic.
 func selectToRewrite(a *app.App, args, topics []string, verb string) (*logdir.Selection, error) {
 	s, err := logdir.SelectToDelete(a, args, topics)
 	switch {
 	case errors.Is(err, app.ErrNotFound) && len(args) == 1 && logdir.TargetAt(a, args[0]).Topic != "":
-		return nil, app.UsageErrorf("--topic is about a log directory, and %s is none", args[0])
+		return nil, app.UsageErrorf("--topic needs a log directory, but %s is a partition", args[0])
 	case err != nil:
 		return nil, err
 	case len(s.Dirs) > 0 && len(topics) == 0:
-		return nil, app.UsageErrorf("%s is a log directory: name the topics to %s with --topic", s, verb)
+		return nil, app.UsageErrorf("%s is a log directory: select the topics to %s with --topic", s, verb)
 	}
 	return s, nil
 }
 
-// one compacts a log and tells of it.
+// one compacts one log and prints the result.
 func (o *compactOptions) one(ctx context.Context, s *logdir.Selection, t logdir.Target) error {
 	if err := o.CheckEnd(t); err != nil {
 		return err
@@ -117,10 +116,10 @@ func (o *compactOptions) one(ctx context.Context, s *logdir.Selection, t logdir.
 	if err != nil {
 		return err
 	}
-	return o.tell(res, s.Label(t))
+	return o.print(res, s.Label(t))
 }
 
-// openInDir opens a log through its log directory, which keeps the cleaner's checkpoint.
+// openInDir opens a log through its log directory, so that the cleaner checkpoint is updated.
 func (o *compactOptions) openInDir(s *logdir.Selection, t logdir.Target) (*seglog.Log, error) {
 	if o.opened[t.Home] == nil {
 		opts := seglog.DirOptions{ManualMaintenance: true, Topics: map[string]seglog.Options{}}
@@ -141,8 +140,8 @@ func (o *compactOptions) openInDir(s *logdir.Selection, t logdir.Target) (*seglo
 	return log, o.app.ReportRecovery(t.Path, log)
 }
 
-// removeMarked removes the files that were replaced. A Dir does so after a while, which
-// nobody waits for here.
+// removeMarked unlinks the replaced (.deleted) files. A Dir does that after a delay, which this process
+// does not wait for.
 func (o *compactOptions) removeMarked(dir string) error {
 	entries, err := o.app.FS.ReadDir(dir)
 	if err != nil {
@@ -164,7 +163,7 @@ func (o *compactOptions) compact(ctx context.Context, log *seglog.Log, dir strin
 	return log.Compact(ctx, &seglog.CompactOptions{
 		DryRun: o.DryRun, Full: o.full, MapBytes: o.mapBytes, BytesPerSecond: o.rate, Now: o.app.Now(),
 		Progress: func(p seglog.CompactProgress) {
-			// The two halves of a pass read about the same.
+			// Building the key map and rewriting each read about the same number of bytes.
 			done, total := p.Done, 2*p.Total
 			if p.Rewriting {
 				done += p.Total
@@ -174,7 +173,7 @@ func (o *compactOptions) compact(ctx context.Context, log *seglog.Log, dir strin
 	})
 }
 
-// open opens the log for writing, or to see what would be done.
+// open opens the log for writing, or read-only in a dry run.
 func (o *compactOptions) open(s *logdir.Selection, t logdir.Target) (*seglog.Log, error) {
 	if t.Implicit && !o.DryRun {
 		return o.openInDir(s, t)
@@ -182,7 +181,7 @@ func (o *compactOptions) open(s *logdir.Selection, t logdir.Target) (*seglog.Log
 	return openExisting(o.app, t.Path, o.options(t))
 }
 
-// openExisting opens a log, and never makes one.
+// openExisting opens a log, and fails instead of creating it.
 func openExisting(a *app.App, path string, opts seglog.Options) (*seglog.Log, error) {
 	log, err := a.OpenLog(path)
 	if err != nil {
@@ -207,12 +206,11 @@ func (o *compactOptions) options(t logdir.Target) seglog.Options {
 	}
 }
 
-// tell prints what was done, or would be. partition, if not "", is which of a log
-// directory it is about.
-func (o *compactOptions) tell(r seglog.CompactResult, partition string) error {
+// print prints the result. partition labels the log, or is "" if there is only one.
+func (o *compactOptions) print(r seglog.CompactResult, partition string) error {
 	out := o.app.Out
 	o.app.LogHeading(partition)
-	if err := o.tellSegments(r, partition); err != nil {
+	if err := o.printSegments(r, partition); err != nil {
 		return err
 	}
 	if out.JSON() {
@@ -230,8 +228,8 @@ func (o *compactOptions) tell(r seglog.CompactResult, partition string) error {
 		n    int64
 		what string
 	}{
-		{r.Superseded, "superseded by a later record of the same key"}, {r.Expired, "tombstones whose time has come"},
-		{r.Aborted, "of aborted transactions"}, {r.Keyless, "without a key"}, {r.Markers, "markers of transactions that are gone"},
+		{r.Superseded, "superseded by a later record of the same key"}, {r.Expired, "expired tombstones"},
+		{r.Aborted, "from aborted transactions"}, {r.Keyless, "without a key"}, {r.Markers, "markers of transactions with no records left"},
 	} {
 		if row.n > 0 {
 			if err := out.Linef("%10s %s", app.Commas(row.n), row.what); err != nil {
@@ -254,8 +252,8 @@ func (o *compactOptions) segments(r seglog.CompactResult) (n int64) {
 	return n
 }
 
-// tellSegments lists what became of the segments.
-func (o *compactOptions) tellSegments(r seglog.CompactResult, partition string) error {
+// printSegments lists each group of segments before and after compaction.
+func (o *compactOptions) printSegments(r seglog.CompactResult, partition string) error {
 	out := o.app.Out
 	table := out.Table(app.Left("SEGMENTS"), app.Left("RECORDS"), app.Left("SIZE"))
 	for _, s := range r.Segments {

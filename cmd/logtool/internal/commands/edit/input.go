@@ -24,16 +24,16 @@ var (
 	errJSONList  = errors.New("want {")
 )
 
-// lineParser makes records of lines.
+// lineParser converts input lines to records.
 type lineParser struct {
 	delim string // between key and value; "" for values only
 	now   func() time.Time
 	warn  func(format string, args ...any)
-	// warned is set by the first line that looks like text from Windows.
+	// warned limits the warning about Windows text to the first such line.
 	warned bool
 }
 
-// checkBytes warns of bytes that are stored, but are seldom meant as data.
+// checkBytes warns of a byte order mark or carriage return, which is stored but is rarely intended.
 func (p *lineParser) checkBytes(text []byte) {
 	switch {
 	case p.warned:
@@ -46,7 +46,7 @@ func (p *lineParser) checkBytes(text []byte) {
 	}
 }
 
-// line is a value, or a key and a value.
+// line parses a value, or a key and a value.
 func (p *lineParser) line(text []byte) (record.Record, error) {
 	p.checkBytes(text)
 	r := record.Record{Timestamp: p.now().UnixMilli(), Value: text}
@@ -61,12 +61,12 @@ func (p *lineParser) line(text []byte) (record.Record, error) {
 	return r, nil
 }
 
-// json is an object as Object.Record writes it. A key that it does not know is refused:
-// what has the value under a misspelled one would be stored as a tombstone.
+// json parses an object as Object.Record writes it. It rejects unknown keys, because a misspelled
+// "value" would silently store a tombstone.
 func (p *lineParser) json(text []byte) (record.Record, error) {
 	var in struct {
 		Type        *string         `json:"type"`
-		Offset      json.RawMessage `json:"offset"` // it gets a new one
+		Offset      json.RawMessage `json:"offset"` // ignored: the log assigns a new one
 		Time        json.RawMessage `json:"time"`
 		Key         *string         `json:"key"`
 		KeyBase64   []byte          `json:"key_base64"`
@@ -74,7 +74,7 @@ func (p *lineParser) json(text []byte) (record.Record, error) {
 		ValueBase64 []byte          `json:"value_base64"`
 		Headers     jsonHeaders     `json:"headers"`
 
-		// What cat adds to a record.
+		// Ignored fields that cat adds to a record.
 		Topic, Partition, Aborted, Decoded json.RawMessage
 	}
 	text = bytes.TrimPrefix(text, []byte(byteOrderMark))
@@ -85,7 +85,7 @@ func (p *lineParser) json(text []byte) (record.Record, error) {
 		return record.Record{}, errors.New("not UTF-8: convert the text with iconv, or put bytes in key_base64 and value_base64")
 	}
 	if err := unmarshalObject(text, &in); err != nil {
-		return record.Record{}, fmt.Errorf("not a JSON object of a record: %w", err)
+		return record.Record{}, fmt.Errorf("not a valid JSON record: %w", err)
 	}
 	if in.Type != nil && *in.Type != "record" {
 		return record.Record{}, fmt.Errorf("type %.60q, want record", *in.Type)
@@ -105,7 +105,7 @@ func (p *lineParser) json(text []byte) (record.Record, error) {
 	return r, nil
 }
 
-// maxHeaders bounds memory: a header takes several times the bytes of its text.
+// maxHeaders bounds memory use: a decoded header is several times larger than its JSON.
 const maxHeaders = 1 << 20
 
 type jsonHeaders []record.Header
@@ -138,7 +138,7 @@ func (all *jsonHeaders) UnmarshalJSON(text []byte) error {
 	return nil
 }
 
-// unmarshalObject is json.Unmarshal of an object whose keys are all known.
+// unmarshalObject is like json.Unmarshal, but requires a single object without unknown keys.
 func unmarshalObject(text []byte, into any) error {
 	in := json.NewDecoder(bytes.NewReader(text))
 	if first, err := in.Token(); first == json.Delim('[') {
@@ -155,9 +155,9 @@ func unmarshalObject(text []byte, into any) error {
 	var kind *json.UnmarshalTypeError
 	switch {
 	case errors.As(err, &kind):
-		return fmt.Errorf("%s: a %s is not what it may be", kind.Field, kind.Value)
+		return fmt.Errorf("%s: a %s is not allowed here", kind.Field, kind.Value)
 	case errors.Is(err, io.ErrUnexpectedEOF):
-		return errors.New("it is cut short")
+		return errors.New("unexpected end of the line")
 	case err != nil:
 		return errors.New(strings.TrimPrefix(err.Error(), "json: "))
 	}
@@ -167,7 +167,7 @@ func unmarshalObject(text []byte, into any) error {
 	return nil
 }
 
-// jsonBytes undoes Object.Bytes.
+// jsonBytes is the inverse of Object.Bytes.
 func jsonBytes(text *string, encoded []byte) []byte {
 	switch {
 	case text != nil:
@@ -177,7 +177,7 @@ func jsonBytes(text *string, encoded []byte) []byte {
 	}
 }
 
-// jsonTime undoes Object.Time. A missing time is none, as null is.
+// jsonTime is the inverse of Object.Time. A missing or null time means no timestamp.
 func jsonTime(raw json.RawMessage) (int64, error) {
 	if len(raw) == 0 || string(raw) == "null" {
 		return record.NoTimestamp, nil

@@ -19,31 +19,31 @@ func newPackCommand(a *app.App) *cobra.Command {
 	opts := packOptions{app: a, codec: app.NewEnum("topic", "topic", "gzip", "snappy", "lz4", "zstd")}
 	cmd := &cobra.Command{
 		Use:   "pack PATH...",
-		Short: "rewrite small batches as large ones, to save disk",
-		Long: `Join the small batches of sealed segments into large ones, and compress them with the
-topic's codec or with --codec. Every record stays, with its offset, time, key and
-headers. --dry-run shows what it would save, also beside a running writer.
+		Short: "rewrite small batches as large ones, to save disk space",
+		Long: `Merge the small batches of sealed segments into large ones, and compress them with the
+topic's codec or with --codec. Every record keeps its offset, time, key and headers.
+--dry-run shows the savings, and works while a writer is running.
 
-Batches that a producer may send again stay as they are, and so do the segments from
-an open transaction on. The active segment stays unless you say --active.
+Batches that an idempotent producer may still retry are not changed, nor are the segments
+from the first open transaction on. The active segment is packed only with --active.
 
-In a log directory, name the topics with --topic. Kafka's internal topics and partitions
-with other replicas are refused. Packing needs space for a copy of one segment. Nothing
-is lost when it is interrupted.`,
+In a log directory, select topics with --topic. Kafka's internal topics and partitions
+with other replicas are refused. Packing needs free space for a copy of one segment. The
+command is safe to interrupt.`,
 		Example: "  logtool pack orders-0 --codec zstd --dry-run\n  logtool pack orders-0 --active\n" +
 			"  logtool pack /var/lib/kafka/data --topic clicks",
 		GroupID:           app.GroupChange,
 		Args:              app.SomeArgs("DIR"),
 		ValidArgsFunction: app.CompleteDirs,
-		Annotations: app.ExitStatus("0 done, 1 could not write or refused, 2 usage, 3 damage keeps a segment from being packed, 4 there is no\n" +
+		Annotations: app.ExitStatus("0 done, 1 could not write or refused, 2 usage, 3 a segment is too damaged to pack, 4 no\n" +
 			"such topic, 5 locked by another process."),
 		RunE: func(cmd *cobra.Command, args []string) error { return opts.run(cmd.Context(), args) },
 	}
 	flags := cmd.Flags()
 	app.AddEnumFlag(cmd, flags, opts.codec, "codec", "", "codec of the new batches")
-	flags.BoolVar(&opts.active, "active", false, "seal the active segment, and pack it too")
+	flags.BoolVar(&opts.active, "active", false, "roll the active segment and pack it too")
 	flags.Var((*app.SizeFlag)(&opts.batchBytes), "batch-bytes", "size of a new batch before compression (default 16KiB)")
-	flags.Var((*app.SizeFlag)(&opts.rate), "max-rate", "read and write no more than this each second, together")
+	flags.Var((*app.SizeFlag)(&opts.rate), "max-rate", "limit on bytes read plus written per second")
 	logdir.AddTopicFlag(cmd, &opts.topics)
 	opts.AddConfirmFlags(cmd, logdir.YesAnyway)
 	opts.AddForceFlag(cmd)
@@ -80,12 +80,12 @@ func (o *packOptions) one(ctx context.Context, t logdir.Target, partition string
 	}
 	opts := t.Settings().Options
 	opts.ReadOnly, opts.RefuseCut, opts.Pack = o.DryRun, true, false
-	opts.ProducerIDExpiration = math.MaxInt64 // only the log's owner knows when a producer expires
+	opts.ProducerIDExpiration = math.MaxInt64 // the owner's expiration setting is unknown here
 	log, err := openExisting(o.app, t.Path, opts)
 	if err != nil {
 		return err
 	}
-	codec, _ := record.ParseCodec(o.codec.Value) // "topic" gives none, which asks the log
+	codec, _ := record.ParseCodec(o.codec.Value) // "topic" parses as None, which selects the log's codec
 	progress := o.app.Progress("packing " + t.Path)
 	res, err := log.Pack(ctx, &seglog.PackOptions{
 		DryRun: o.DryRun, Active: o.active, Compression: codec, BatchBytes: int(min(o.batchBytes, math.MaxInt32)),
@@ -97,7 +97,7 @@ func (o *packOptions) one(ctx context.Context, t logdir.Target, partition string
 		if o.app.Out.JSON() {
 			err = errors.Join(err, o.emit(res, partition))
 		} else {
-			err = errors.Join(err, o.tell(res), o.tellLeft(res, log))
+			err = errors.Join(err, o.print(res), o.printSkipped(res, log))
 		}
 	}
 	return errors.Join(err, log.Close())
@@ -116,7 +116,7 @@ func (o *packOptions) emit(r seglog.PackResult, partition string) error {
 		Int("size_before", r.Before.Bytes).Int("size_after", r.After.Bytes).Int("size_waiting", r.WaitingBytes).Bool("dry_run", o.DryRun))
 }
 
-func (o *packOptions) tell(r seglog.PackResult) error {
+func (o *packOptions) print(r seglog.PackResult) error {
 	out := o.app.Out
 	if len(r.Segments) == 0 {
 		return out.Linef("nothing to pack")
@@ -136,18 +136,18 @@ func (o *packOptions) tell(r seglog.PackResult) error {
 		out.Linef(format, app.Plural(int64(len(r.Segments)), "segment", "segments"), out.Size(saved), 100*saved/r.Before.Bytes, out.Size(r.Before.Bytes)))
 }
 
-// tellLeft says what was not packed, and why.
-func (o *packOptions) tellLeft(r seglog.PackResult, log *seglog.Log) error {
+// printSkipped prints what was not packed, and why.
+func (o *packOptions) printSkipped(r seglog.PackResult, log *seglog.Log) error {
 	out, end := o.app.Out, log.Offsets().End
 	stable, err := log.LastStableOffset()
 	if err == nil && r.WaitingBytes > 0 {
-		err = out.Linef("left %s of batches that producers may send again", out.Size(r.WaitingBytes))
+		err = out.Linef("skipped %s of batches that producers may still retry", out.Size(r.WaitingBytes))
 	}
 	switch {
 	case err != nil || r.NextOffset >= end:
 		return err
 	case stable < end:
-		return out.Linef("left offsets from %d on: a transaction is open from offset %d", r.NextOffset, stable)
+		return out.Linef("skipped offsets from %d on: a transaction is open from offset %d", r.NextOffset, stable)
 	}
-	return out.Linef("left the active segment, from offset %d on; --active packs it too", r.NextOffset)
+	return out.Linef("skipped the active segment, from offset %d on; --active packs it too", r.NextOffset)
 }

@@ -10,7 +10,7 @@ import (
 )
 
 func TestOffsetsOfMissingPartitionsCostNoLookAtTheDisk(t *testing.T) {
-	logs := lookLogs{app: app.New(app.System())}
+	logs := readOnlyLogs{app: app.New(app.System())}
 	require.Zero(t, testing.AllocsPerRun(10, func() {
 		if _, err := logs.Partition("gone", 7); err != seglog.ErrNoPartition {
 			t.Error(err)

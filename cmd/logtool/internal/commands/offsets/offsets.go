@@ -21,29 +21,29 @@ import (
 func newOffsetsCommand(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "offsets COMMAND",
-		Short: "what consumer groups have read: look, set, reset, delete, copy",
-		Long: `Look at the committed offsets of consumer groups, and change them.
+		Short: "show and change the committed offsets of consumer groups",
+		Long: `Show and change the committed offsets of consumer groups.
 
-DIR is a log directory: the one of a broker that log.dirs names, or that of a
-seglog.Dir. The offsets are in the partitions of __consumer_offsets in it, and the logs
-that they are about beside them. Looking takes no lock and a broker may be at work;
-changing needs the directory for itself, so a broker has to be stopped.
+DIR is a log directory: an entry of a broker's log.dirs, or the directory of a seglog.Dir.
+It contains the partitions of __consumer_offsets and those of the consumed topics. Reading
+takes no lock, so a broker may be running. A change locks the directory, so stop the
+broker first.
 
-A broker that has stopped has no consumers: groups that had members when it did are
-shown as empty, and may be changed. Consumers that are still there join again when it
-is back, and begin at the offsets they find then.
+When the broker is stopped, all groups are shown as empty and can be changed, even if they
+had members. Consumers that are still running rejoin when the broker is back, and resume
+from the offsets that are committed then.
 
-Name all directories of a broker at once, as /disk1,/disk2 or by its server.properties.
-Groups on other brokers are left out, with a warning. The number of partitions of
-__consumer_offsets comes from --partitions or the broker's metadata. Without both it is
-Kafka's default of 50, unless the groups that are here contradict that.
+Pass all directories of a broker together, as /disk1,/disk2 or as its server.properties.
+Groups on other brokers are omitted, with a warning. The number of partitions of
+__consumer_offsets comes from --partitions or the broker's metadata. Otherwise it is
+Kafka's default of 50, unless the groups in the directory contradict that.
 
 A change to a partition that has other replicas needs --all-replicas-stopped.`,
 		Example:     "  logtool offsets list /var/lib/kafka\n  logtool offsets reset /var/lib/kafka --group billing --to-earliest",
 		GroupID:     app.GroupOffsets,
 		Args:        app.NoCommand,
 		RunE:        func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-		Annotations: app.ExitStatus("0 done, others as its commands say."),
+		Annotations: app.ExitStatus("0 done; see each subcommand for the others."),
 	}
 	for _, command := range []func(*app.App) *cobra.Command{
 		newOffsetsGroupsCommand, newOffsetsListCommand, newOffsetsGetCommand, newOffsetsDumpCommand, newOffsetsExportCommand,
@@ -55,12 +55,12 @@ A change to a partition that has other replicas needs --all-replicas-stopped.`,
 }
 
 const (
-	offsetsReadStatus  = "0 done, 1 could not read, 2 usage, 3 some of it cannot be read for damage,\n4 there is no such group or offset."
-	offsetsWriteStatus = "0 done, 1 could not write, or not allowed, 2 usage, 3 some of it cannot be read for\n" +
-		"damage, 4 there is no such group, partition or offset, 5 locked by another process."
+	offsetsReadStatus  = "0 done, 1 could not read, 2 usage, 3 some offsets are unreadable because of damage,\n4 no such group or offset."
+	offsetsWriteStatus = "0 done, 1 could not write, or refused, 2 usage, 3 some offsets are unreadable because of\n" +
+		"damage, 4 no such group, partition or offset, 5 locked by another process."
 )
 
-// offsetsFlags are those of every command that opens the offsets of a directory.
+// offsetsFlags are the flags of every command that opens the offsets of a directory.
 type offsetsFlags struct {
 	app        *app.App
 	partitions int64
@@ -68,47 +68,48 @@ type offsetsFlags struct {
 }
 
 func (f *offsetsFlags) add(cmd *cobra.Command) {
-	app.AddCountFlag(cmd, &f.partitions, "partitions", "", "how many partitions __consumer_offsets has")
+	app.AddCountFlag(cmd, &f.partitions, "partitions", "", "number of partitions of __consumer_offsets")
 	cmd.Flag("partitions").DefValue = ""
 }
 
-// Dir is a log directory whose offsets are looked at, or changed.
+// Dir is the offsets store of a log directory, open for reading or for writing.
 type Dir struct {
 	*offsetslog.Store
 	app  *app.App
 	path string
-	logs *lookLogs   // of a look
-	dir  *seglog.Dir // of a change
+	logs *readOnlyLogs // set when open for reading
+	dir  *seglog.Dir   // set when open for writing
 	offsetsPlace
 
-	spellings map[string]string // see tellNew
+	spellings map[string]string // see warnIfNew
 }
 
-// offsetsPlace is what is found in a log directory before its offsets are opened.
+// offsetsPlace describes a log directory as listed, before its offsets are opened.
 type offsetsPlace struct {
-	// partitions are those in the directory, of all topics.
+	// partitions are the partitions of all topics in the directory.
 	partitions []offsetslog.TopicPartition
 	targets    map[offsetslog.TopicPartition]logdir.Target
 	dirs       []*logdir.Dir
 	certain    bool // count comes from the user or the metadata
-	broker     bool // it is a broker's, which has other partitions elsewhere
+	broker     bool // a broker's directory, so other partitions may be elsewhere
 	count      int32
-	are        int32 // partitions of __consumer_offsets
+	present    int32 // partitions of __consumer_offsets that are present
 }
 
-// usualPartitions is offsets.topic.num.partitions unless it is set.
+// usualPartitions is Kafka's default for offsets.topic.num.partitions.
 const usualPartitions = 50
 
-// Missing is how many partitions of __consumer_offsets are elsewhere.
+// Missing returns how many partitions of __consumer_offsets are in other directories.
 func (p *offsetsPlace) Missing() int32 {
 	if !p.broker {
-		return 0 // they are made when they are first written to
+		return 0 // partitions are created on their first write
 	}
-	return p.count - p.are
+	return p.count - p.present
 }
 
-// place looks at a directory. Of those of brokers it takes the usual number of partitions
-// if some below the last one are not there; the store looks whether that fits.
+// place lists a directory and determines the partition count of __consumer_offsets. If a broker's
+// directory has gaps in the partition numbers, it assumes Kafka's default; the store later checks that
+// the groups agree.
 func (f *offsetsFlags) place(path string) (p offsetsPlace, err error) {
 	s, err := logdir.Select(f.app, []string{path}, nil)
 	if err != nil {
@@ -118,18 +119,18 @@ func (f *offsetsFlags) place(path string) (p offsetsPlace, err error) {
 		if _, err := f.app.FS.ReadDir(path); errors.Is(err, fs.ErrPermission) {
 			return p, err
 		}
-		return p, app.Hint(fmt.Errorf("%s is not a log directory", path), "name the directory that has a folder for each partition, such as __consumer_offsets-0")
+		return p, app.Hint(fmt.Errorf("%s is not a log directory", path), "pass the directory that has a subdirectory for each partition, such as __consumer_offsets-0")
 	}
 	p = offsetsPlace{dirs: s.Dirs, broker: s.Dirs[0].BelongsToBroker(), targets: map[offsetslog.TopicPartition]logdir.Target{}}
 	last := int32(-1)
 	for _, t := range s.Logs {
 		tp := offsetslog.TopicPartition{Topic: t.Topic, Partition: t.Partition}
 		if other, twice := p.targets[tp]; twice {
-			return p, fmt.Errorf("%s and %s are the same partition: name the directories of one broker", other.Path, t.Path)
+			return p, fmt.Errorf("%s and %s are the same partition: pass the directories of only one broker", other.Path, t.Path)
 		}
 		p.partitions, p.targets[tp] = append(p.partitions, tp), t
 		if t.Topic == offsetslog.Topic {
-			p.are++
+			p.present++
 			last = max(last, t.Partition)
 		}
 	}
@@ -142,14 +143,14 @@ func (f *offsetsFlags) place(path string) (p offsetsPlace, err error) {
 		p.count, p.certain = int32(f.partitions), true
 	case topic != nil && len(topic.Partitions) > int(last):
 		p.count, p.certain = int32(len(topic.Partitions)), true
-	default: // a number that no topic has is refused by the store
+	default: // the store rejects an impossible count
 		p.count = int32(min(int64(last)+1, math.MaxInt32))
-		if p.broker && p.are < p.count {
+		if p.broker && p.present < p.count {
 			p.count = max(p.count, usualPartitions)
 		}
 	}
 	if f.partitions > 0 && p.count <= last {
-		return p, app.UsageErrorf("--partitions %d: there is %s-%d", f.partitions, offsetslog.Topic, last)
+		return p, app.UsageErrorf("--partitions %d is too few: %s-%d exists", f.partitions, offsetslog.Topic, last)
 	}
 	return p, nil
 }
@@ -163,43 +164,42 @@ func OpenReadOnly(ctx context.Context, a *app.App, path string) (*Dir, error) {
 // CloseLogs closes the logs that were opened to compute lags.
 func (d *Dir) CloseLogs() error { return d.logs.close() }
 
-// look opens the offsets for reading. The caller closes them.
+// look opens the offsets read-only. The caller closes them.
 func (f *offsetsFlags) look(ctx context.Context, path string) (*Dir, error) {
 	p, err := f.place(path)
-	if err == nil && p.are == 0 {
+	if err == nil && p.present == 0 {
 		err = fmt.Errorf("%s has no partition of %s", path, offsetslog.Topic)
 	}
 	if err != nil {
 		return nil, err
 	}
-	if err := f.settle(ctx, path, &p); err != nil {
+	if err := f.inferCount(ctx, path, &p); err != nil {
 		return nil, err
 	}
-	f.app.Verbosef("opening %d of %d partitions of %s in %s read-only", p.are, p.count, offsetslog.Topic, path)
+	f.app.Verbosef("opening %d of %d partitions of %s in %s read-only", p.present, p.count, offsetslog.Topic, path)
 	return f.openToLook(path, p)
 }
 
 func (f *offsetsFlags) openToLook(path string, p offsetsPlace) (d *Dir, err error) {
-	d = &Dir{app: f.app, path: path, offsetsPlace: p, logs: &lookLogs{app: f.app, targets: p.targets, open: map[offsetslog.TopicPartition]lookedLog{}}}
+	d = &Dir{app: f.app, path: path, offsetsPlace: p, logs: &readOnlyLogs{app: f.app, targets: p.targets, open: map[offsetslog.TopicPartition]openedLog{}}}
 	d.Store, err = offsetslog.OpenReadOnly(d.logs, p.count, offsetslog.Options{
 		Partitions: p.count, Elsewhere: p.broker, MembersGone: !logdir.HeldByWriter(f.app.FS, p.dirs[0].Path),
 	})
 	return d, err
 }
 
-// settle decides how many partitions a broker has whose first few are all there. They may
-// be all. But the groups of the first 25 of 50 would be in the same places among 25, so
-// groups that fit do not speak for 25; only one that does not fit the usual number speaks
-// against that.
-func (f *offsetsFlags) settle(ctx context.Context, path string, p *offsetsPlace) error {
-	if !p.broker || p.certain || p.are == 0 || p.count >= usualPartitions {
+// inferCount decides the partition count when a broker's directory has partitions 0 to N-1 and N is
+// below 50. N may be the real count, but groups in the first 25 of 50 partitions hash to the same
+// partitions with a count of 25. So it assumes 50 unless some group contradicts that.
+func (f *offsetsFlags) inferCount(ctx context.Context, path string, p *offsetsPlace) error {
+	if !p.broker || p.certain || p.present == 0 || p.count >= usualPartitions {
 		return nil
 	}
 	d, err := f.openToLook(path, *p)
 	if err != nil {
 		return err
 	}
-	groups, _ := d.Groups(ctx) // what cannot be read is told of later
+	groups, _ := d.Groups(ctx) // read errors are reported later
 	if err := errors.Join(ctx.Err(), d.logs.close()); err != nil {
 		return err
 	}
@@ -214,16 +214,15 @@ func (f *offsetsFlags) settle(ctx context.Context, path string, p *offsetsPlace)
 	return nil
 }
 
-// change opens the offsets for writing, with the lock of the directory. The caller closes
-// them. A log from which good batches would be cut is not opened, neither one of offsets
-// nor one that they are about.
+// change locks the directory and opens the offsets for writing. The caller closes them. It refuses to
+// open any log, of offsets or of a consumed topic, whose recovery would truncate valid batches.
 func (f *offsetsFlags) change(ctx context.Context, path string) (*Dir, error) {
 	p, err := f.place(path)
-	if err == nil && p.are == 0 && p.broker {
-		err = fmt.Errorf("%s has no partition of %s: no group has ever committed an offset, or they are elsewhere", path, offsetslog.Topic)
+	if err == nil && p.present == 0 && p.broker {
+		err = fmt.Errorf("%s has no partition of %s: no group has committed an offset, or the partitions are in another directory", path, offsetslog.Topic)
 	}
 	if err == nil {
-		err = f.settle(ctx, path, &p)
+		err = f.inferCount(ctx, path, &p)
 	}
 	if err != nil {
 		return nil, err
@@ -242,38 +241,37 @@ func (f *offsetsFlags) change(ctx context.Context, path string) (*Dir, error) {
 		return nil, errors.Join(err, d.dir.Close())
 	}
 	if p.broker && !p.certain {
-		if err := d.vouch(ctx, p.count); err != nil {
+		if err := d.confirmCount(ctx, p.count); err != nil {
 			return nil, d.Close(err)
 		}
 	}
 	return d, nil
 }
 
-// vouch makes sure that the number of partitions is right which was taken for that of a
-// broker, before a group is written to the place that follows from it: the groups that
-// are there must agree.
-func (d *Dir) vouch(ctx context.Context, count int32) error {
+// confirmCount checks a guessed partition count before a write, because the count decides which
+// partition a group is written to. At least one group must exist, and all must agree with the count.
+func (d *Dir) confirmCount(ctx context.Context, count int32) error {
 	err := d.Load(ctx)
 	var misplaced *offsetslog.MisplacedError
 	switch {
 	case ctx.Err() != nil, errors.As(err, &misplaced):
 		return err
-	case d.Stats().Groups > 0: // a partition that cannot be read costs no other
+	case d.Stats().Groups > 0: // an unreadable partition does not block the others
 		return nil
 	case err != nil:
 		return err
 	}
-	return app.Hint(fmt.Errorf("there is no group yet, and so nothing says that %s has %s", offsetslog.Topic, app.Plural(int64(count), "partition", "partitions")),
-		"say --partitions N, what the broker has as offsets.topic.num.partitions")
+	return app.Hint(fmt.Errorf("there is no group yet, so it cannot be confirmed that %s has %s", offsetslog.Topic, app.Plural(int64(count), "partition", "partitions")),
+		"pass --partitions N, the broker's offsets.topic.num.partitions")
 }
 
-// Close ends the use of the directory with err, and tells what of the offsets could not
-// be read, and what was done to the logs that were opened for writing.
+// Close closes the directory and returns the command's final error, given its error so far. It reports
+// unreadable offsets, and what recovery did to the logs that were opened for writing.
 func (d *Dir) Close(err error) error {
 	st := d.Stats()
 	var errs []error
 	if d.dir != nil {
-		errs = append(errs, d.tellRecoveries())
+		errs = append(errs, d.reportRecoveries())
 	}
 	if errs = append(errs, d.Store.Close()); d.dir != nil {
 		errs = append(errs, d.dir.Close())
@@ -285,10 +283,10 @@ func (d *Dir) Close(err error) error {
 	}
 	var misplaced *offsetslog.MisplacedError
 	if errors.As(err, &misplaced) {
-		err = app.Hint(misplaced, "say --partitions N, what the broker has as offsets.topic.num.partitions")
+		err = app.Hint(misplaced, "pass --partitions N, the broker's offsets.topic.num.partitions")
 	}
 	if errors.Is(err, seglog.ErrCorrupt) {
-		err = app.Hint(err, "logtool verify "+d.path+", and logtool repair of what it finds damaged")
+		err = app.Hint(err, "logtool verify "+d.path+", then logtool repair on the damaged partitions")
 	}
 	if err != nil {
 		return err
@@ -297,18 +295,17 @@ func (d *Dir) Close(err error) error {
 		d.app.Notef("%v", problem)
 	}
 	if st.Undecodable > 0 {
-		d.app.Warnf("%s could not be decoded and does not count", app.Plural(int64(st.Undecodable), "record", "records"))
+		d.app.Warnf("ignored %s that could not be decoded", app.Plural(int64(st.Undecodable), "record", "records"))
 	}
 	if st.Damaged > 0 {
-		return app.Hint(app.Damagef("%s of %s cannot be read: what they say is missing here", app.Plural(int64(st.Damaged), "place", "places"), offsetslog.Topic),
+		return app.Hint(app.Damagef("%s of %s cannot be read: the offsets committed there are missing from the results", app.Plural(int64(st.Damaged), "range", "ranges"), offsetslog.Topic),
 			"logtool verify "+d.path)
 	}
 	return nil
 }
 
-// tellRecoveries says what was found and done when logs were opened for writing: those of
-// offsets, and those that they are about.
-func (d *Dir) tellRecoveries() error {
+// reportRecoveries prints what recovery did to each log that was opened for writing.
+func (d *Dir) reportRecoveries() error {
 	for _, p := range d.dir.Partitions() {
 		if !p.Open {
 			continue
@@ -324,21 +321,22 @@ func (d *Dir) tellRecoveries() error {
 	return nil
 }
 
-// lookLogs opens the logs of a directory for reading, when they are asked for.
-type lookLogs struct {
+// readOnlyLogs opens the logs of a directory read-only, on demand.
+type readOnlyLogs struct {
 	app     *app.App
 	targets map[offsetslog.TopicPartition]logdir.Target
-	open    map[offsetslog.TopicPartition]lookedLog
+	open    map[offsetslog.TopicPartition]openedLog
 }
 
-// lookedLog keeps a failure too, since thousands of offsets may ask for one log.
-type lookedLog struct {
+// openedLog caches the result of opening a log, including an error, because thousands of offsets may
+// refer to one log.
+type openedLog struct {
 	log *seglog.Log
 	err error
 }
 
-// Partition implements offsetslog.Logs. The listing answers for a missing partition.
-func (l *lookLogs) Partition(topic string, n int32) (*seglog.Log, error) {
+// Partition implements offsetslog.Logs. It detects a missing partition from the listing, without I/O.
+func (l *readOnlyLogs) Partition(topic string, n int32) (*seglog.Log, error) {
 	tp := offsetslog.TopicPartition{Topic: topic, Partition: n}
 	t, here := l.targets[tp]
 	if !here {
@@ -353,7 +351,7 @@ func (l *lookLogs) Partition(topic string, n int32) (*seglog.Log, error) {
 }
 
 // Incarnation lets the store hide the offsets of an earlier topic of the same name.
-func (l *lookLogs) Incarnation(topic string, n int32) seglog.Incarnation {
+func (l *readOnlyLogs) Incarnation(topic string, n int32) seglog.Incarnation {
 	home := l.targets[offsetslog.TopicPartition{Topic: topic, Partition: n}].Home
 	if home == nil || home.Open() != nil {
 		return seglog.Incarnation{}
@@ -361,7 +359,7 @@ func (l *lookLogs) Incarnation(topic string, n int32) seglog.Incarnation {
 	return home.Logs.Incarnation(topic, n)
 }
 
-func (l *lookLogs) close() error {
+func (l *readOnlyLogs) close() error {
 	var errs []error
 	for _, found := range l.open {
 		if found.err == nil {
@@ -371,7 +369,7 @@ func (l *lookLogs) close() error {
 	return errors.Join(errs...)
 }
 
-// log returns the log that offsets are about.
+// log returns the log of a consumed partition.
 func (d *Dir) log(tp offsetslog.TopicPartition) (*seglog.Log, error) {
 	if d.dir != nil {
 		return d.dir.Partition(tp.Topic, tp.Partition)
@@ -379,8 +377,8 @@ func (d *Dir) log(tp offsetslog.TopicPartition) (*seglog.Log, error) {
 	return d.logs.Partition(tp.Topic, tp.Partition)
 }
 
-// empty takes the members out of a group that is about to be changed: whoever had the
-// directory before does not have it now.
+// empty removes the members of a group before it is changed. This process holds the lock, so the broker
+// that they were connected to has stopped.
 func (d *Dir) empty(ctx context.Context, group string) error {
 	g, err := d.DescribeGroup(ctx, group)
 	if errors.Is(err, offsetslog.ErrGroupNotFound) {
@@ -389,15 +387,15 @@ func (d *Dir) empty(ctx context.Context, group string) error {
 	if err != nil || g.State == offsetslog.Empty {
 		return err
 	}
-	d.app.Warnf("group %q had %s when its broker stopped, and is taken for empty", group, app.Plural(int64(g.MemberCount), "member", "members"))
+	d.app.Warnf("group %q had %s when its broker stopped, and is treated as empty", group, app.Plural(int64(g.MemberCount), "member", "members"))
 	return d.RemoveMembers(ctx, group)
 }
 
-// find returns the groups that are asked for, each once, or all if none are. With all that
-// can be read comes the error for the rest.
+// find returns the wanted groups without duplicates, or all groups if wanted is empty. In that case it
+// returns the readable groups along with an error for the rest.
 func (d *Dir) find(ctx context.Context, wanted []string) (found []offsetslog.GroupListing, err error) {
 	if len(wanted) == 0 {
-		d.tellMissing()
+		d.warnOfMissing()
 		return d.Groups(ctx)
 	}
 	for _, name := range app.Unique(wanted) {
@@ -413,10 +411,10 @@ func (d *Dir) find(ctx context.Context, wanted []string) (found []offsetslog.Gro
 	return found, nil
 }
 
-// tellMissing says that what follows is not all there is.
-func (d *Dir) tellMissing() {
+// warnOfMissing warns if some partitions of __consumer_offsets are not in the directory.
+func (d *Dir) warnOfMissing() {
 	if n := d.Missing(); n > 0 {
-		d.app.Warnf("%d of %s of %s are not in %s: their groups are left out; they are in another of log.dirs, or on another broker",
+		d.app.Warnf("%d of %s of %s are not in %s, so their groups are omitted; they are in another entry of log.dirs or on another broker",
 			n, app.Plural(int64(d.count), "partition", "partitions"), offsetslog.Topic, d.path)
 	}
 }
@@ -427,7 +425,7 @@ func addGroupFlag(cmd *cobra.Command, groups *[]string, usage string) {
 	app.CompleteFlag(cmd, "group")
 }
 
-// args wants these arguments, the last of which may be left out if they end with ?.
+// args requires the named arguments. Names that end in ? are optional.
 func args(names ...string) cobra.PositionalArgs {
 	return func(_ *cobra.Command, args []string) error {
 		for i, name := range names {
@@ -445,7 +443,7 @@ func args(names ...string) cobra.PositionalArgs {
 func parsePartition(s string) (int32, error) {
 	n, err := strconv.ParseInt(s, 10, 32)
 	if err != nil || n < 0 {
-		return 0, app.UsageErrorf("%q is no number of a partition", s)
+		return 0, app.UsageErrorf("%q is not a partition number", s)
 	}
 	return int32(n), nil
 }

@@ -28,30 +28,29 @@ func newOffsetsDumpCommand(a *app.App) *cobra.Command {
 	opts := offsetsDumpOptions{app: a, format: app.NewEnum("text", "text", "old", "json")}
 	cmd := &cobra.Command{
 		Use:   "dump DIR",
-		Short: "the records of __consumer_offsets as they are stored",
-		Long: `Print the records of __consumer_offsets one by one, byte for byte as Kafka's console
-consumer does with its OffsetsMessageFormatter. DIR is a log directory, or that of one
-partition of __consumer_offsets. Records of transactions that were aborted, or are
-open, are there as well, and so is what compaction has not removed yet. On a terminal,
-control characters are escaped.
+		Short: "print the raw records of __consumer_offsets",
+		Long: `Print the records of __consumer_offsets exactly as Kafka's console consumer does with its
+OffsetsMessageFormatter. DIR is a log directory or one partition of __consumer_offsets.
+The output includes records of aborted and open transactions, and records that compaction
+has not removed yet. On a terminal, control characters are escaped.
 
---format text is what Kafka 2.1 to 3.8 prints, old what was printed before, and json
-what Kafka 4 prints: objects, with nothing between them. --groups prints the metadata
-of groups instead, as its GroupMetadataMessageFormatter does. Other kinds of records,
-and what is not known to that tool, are in -o json, which has all of them.`,
+--format text matches Kafka 2.1 to 3.8, old matches earlier versions, and json matches
+Kafka 4, which prints objects without a separator. --groups prints group metadata instead,
+as GroupMetadataMessageFormatter does. -o json prints all record types, including those
+that Kafka's formatters skip.`,
 		Example:           "  logtool offsets dump /var/lib/kafka | grep ^.billing\n  logtool offsets dump /var/lib/kafka/__consumer_offsets-9 -o json",
 		Args:              args("DIR"),
 		ValidArgsFunction: app.CompleteDirs,
-		Annotations:       app.ExitStatus("0 nothing wrong was met, 1 could not read, 2 usage, 3 damage was met, or a record that\ncannot be decoded."),
+		Annotations:       app.ExitStatus("0 done, 1 could not read, 2 usage, 3 damage found, or a record that cannot be\ndecoded."),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if cmd.Flags().Changed("format") && (a.Out.JSON() || opts.groups && opts.format.Value != "json") {
-				return app.UsageErrorf("--format is for offsets as Kafka prints them; groups it prints as json only")
+				return app.UsageErrorf("--format cannot be combined with -o json, and --groups supports only --format json")
 			}
 			return opts.run(cmd.Context(), args[0])
 		},
 	}
-	app.AddEnumFlag(cmd, cmd.Flags(), opts.format, "format", "", "how Kafka prints offsets")
-	cmd.Flags().BoolVar(&opts.groups, "groups", false, "the metadata of groups instead of offsets, as Kafka 4 prints it")
+	app.AddEnumFlag(cmd, cmd.Flags(), opts.format, "format", "", "which of Kafka's formats to print")
+	cmd.Flags().BoolVar(&opts.groups, "groups", false, "print group metadata instead of offsets, as Kafka 4 does")
 	app.AddLimitFlag(cmd, &opts.limit, "records")
 	return cmd
 }
@@ -68,7 +67,7 @@ func (o *offsetsDumpOptions) run(ctx context.Context, path string) error {
 		}
 	}
 	if d.bad > 0 {
-		return app.Hint(app.Damagef("%s: %s", path, app.Plural(d.bad, "record or place could not be read", "records or places could not be read")), "logtool verify "+path)
+		return app.Hint(app.Damagef("%s: %s", path, app.Plural(d.bad, "record or range could not be read", "records or ranges could not be read")), "logtool verify "+path)
 	}
 	return nil
 }
@@ -106,12 +105,12 @@ func (o *offsetsDumpOptions) dirs(ctx context.Context, path string) (dirs []dump
 	flags := offsetsFlags{app: o.app}
 	place, err := flags.place(path)
 	if err == nil {
-		err = flags.settle(ctx, path, &place)
+		err = flags.inferCount(ctx, path, &place)
 	}
 	if err != nil {
 		return nil, err
 	}
-	(&Dir{app: o.app, path: path, offsetsPlace: place}).tellMissing()
+	(&Dir{app: o.app, path: path, offsetsPlace: place}).warnOfMissing()
 	return dirs, nil
 }
 
@@ -199,7 +198,7 @@ func (d *offsetsDumper) text(r *record.Record) (err error) {
 	return d.app.Out.LineDone()
 }
 
-// object is a record of any kind, decoded as far as it can be.
+// object prints a record of any type as JSON, decoded as far as possible.
 func (d *offsetsDumper) object(b record.Batch, r *record.Record) error {
 	k, err := offsetslog.ParseKey(r.Key)
 	kind := k.Type

@@ -21,13 +21,12 @@ func newOffsetsExportCommand(a *app.App) *cobra.Command {
 	var groups []string
 	cmd := &cobra.Command{
 		Use:   "export DIR",
-		Short: "committed offsets as CSV, for import and for Kafka's tool",
-		Long: `Print what groups have committed as lines of topic,partition,offset, with the group in
-front if there are several: what kafka-consumer-groups.sh reads with --from-file, and
-import reads back.
+		Short: "print committed offsets as CSV, for import or for Kafka's tool",
+		Long: `Print committed offsets as lines of topic,partition,offset. With several groups, each line
+starts with the group. Both import and kafka-consumer-groups.sh --from-file read this format.
 
-A name that begins with =, +, - or @, or has control characters, is written as text: with
-an apostrophe in front, and with escapes such as \n. Only import reads such a name back.`,
+A name that begins with =, +, - or @, or has control characters, is escaped for spreadsheets
+with a leading apostrophe and escapes such as \n. Only import reads such a name back.`,
 		Example:           "  logtool offsets export /var/lib/kafka --group billing > billing.csv",
 		Args:              args("DIR"),
 		ValidArgsFunction: app.CompleteDirs,
@@ -44,7 +43,7 @@ an apostrophe in front, and with escapes such as \n. Only import reads such a na
 		},
 	}
 	flags.add(cmd)
-	addGroupFlag(cmd, &groups, "only those of this `GROUP`; may be repeated")
+	addGroupFlag(cmd, &groups, "only the offsets of this `GROUP`; may be repeated")
 	return cmd
 }
 
@@ -61,7 +60,7 @@ func (d *Dir) export(ctx context.Context, wanted []string) error {
 		}
 		for _, f := range fetched {
 			if f.Offset < 0 { // Kafka's tool would import it as the log start
-				d.app.Warnf("left out %s of group %q: it has committed %d, which is no position", app.Escaped(f.TopicPartition.String()), g.Group, f.Offset)
+				d.app.Warnf("skipped %s of group %q: the committed offset %d is negative", app.Escaped(f.TopicPartition.String()), g.Group, f.Offset)
 				continue
 			}
 			all = append(all, offsetslog.GroupOffset{Group: g.Group, TopicPartition: f.TopicPartition, Offset: f.Offset})
@@ -80,12 +79,12 @@ func newOffsetsImportCommand(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "import DIR FILE",
 		Short: "commit the offsets of a CSV file",
-		Long: `Commit the offsets in a file that export has written, or kafka-consumer-groups.sh
---export. - is standard input. Nothing is changed without --yes: the table says
-what would be. Offsets that a log does not hold are treated as reset does.
+		Long: `Commit the offsets in a file written by export or by kafka-consumer-groups.sh --export.
+FILE - reads standard input. Without --yes, it only shows the changes. Offsets that are
+out of range are handled as in reset.
 
-The file may come from a spreadsheet: with commas, semicolons or tabs, a title line, empty
-rows and spaces, in UTF-8, UTF-16 or Latin-1. A group that is new gets a warning.`,
+The file may come from a spreadsheet: with commas, semicolons or tabs, a header line, empty
+rows and spaces, in UTF-8, UTF-16 or Latin-1. Creating a new group prints a warning.`,
 		Example:           "  logtool offsets import /var/lib/kafka billing.csv --group billing --execute",
 		Args:              args("DIR", "FILE"),
 		ValidArgsFunction: completeDirThenFile,
@@ -95,7 +94,7 @@ rows and spaces, in UTF-8, UTF-16 or Latin-1. A group that is new gets a warning
 		},
 	}
 	opts.add(cmd)
-	cmd.Flags().StringVar(&opts.group, "group", "", "the `GROUP` of lines that name none")
+	cmd.Flags().StringVar(&opts.group, "group", "", "the `GROUP` for lines that have no group column")
 	app.CompleteFlag(cmd, "group")
 	return cmd
 }
@@ -145,7 +144,7 @@ func (o *offsetsImportOptions) read(file string) (map[string]map[offsetslog.Topi
 	byGroup := map[string]map[offsetslog.TopicPartition]int64{}
 	for _, l := range lines {
 		if l.Group == "" {
-			return nil, app.UsageErrorf("%s does not name groups: say --group", file)
+			return nil, app.UsageErrorf("%s has no group column: pass --group", file)
 		}
 		if byGroup[l.Group] == nil {
 			byGroup[l.Group] = map[offsetslog.TopicPartition]int64{}

@@ -20,11 +20,11 @@ func newOffsetsGroupsCommand(a *app.App) *cobra.Command {
 	var limit int64
 	cmd := &cobra.Command{
 		Use:   "groups DIR",
-		Short: "the groups, their state, and how many members and offsets they have",
+		Short: "list groups with their state and their numbers of members and offsets",
 		Long: `List the groups that have committed offsets, or had members.
 
-STATE is what the log says while a broker is at work. When it has stopped nobody is a
-member of any group, so all are Empty. For newer group types STATE only shows whether
+While a broker is running, STATE is the state that it last recorded. When it is stopped,
+no group has members, so all are Empty. For newer group types STATE only shows whether
 the group has members.`,
 		Example:           "  logtool offsets groups /var/lib/kafka\n  logtool offsets groups /var/lib/kafka -o json | jq -r .group",
 		Args:              args("DIR"),
@@ -73,14 +73,13 @@ func newOffsetsListCommand(a *app.App) *cobra.Command {
 	var limit int64
 	cmd := &cobra.Command{
 		Use:   "list DIR",
-		Short: "committed offsets, and how far they are behind",
-		Long: `List what groups have committed, and compare it with the logs in the directory.
+		Short: "list committed offsets and their lag",
+		Long: `List committed offsets, and compare them with the logs in the directory.
 
-OFFSET is the next one to be read, NEXT the one the log gives out next, and LAG what is
-left between them: offsets below the start of the log do not count. What is committed in
-a transaction counts once that has ended. An offset that the log does not hold, since it
-begins above it or ends below, is out of range: a consumer goes on where its
-auto.offset.reset says.`,
+OFFSET is the next offset that the group will read, NEXT is the log end offset, and LAG is
+the difference, not counting offsets below the log start offset. An offset committed in a
+transaction appears once the transaction commits. An offset below the start or past the
+end of the log is out of range: the consumer then applies its auto.offset.reset.`,
 		Example:           "  logtool offsets list /var/lib/kafka --group billing\n  logtool offsets list /var/lib/kafka -o json | jq 'select(.lag > 1000)'",
 		Args:              args("DIR"),
 		ValidArgsFunction: app.CompleteDirs,
@@ -94,7 +93,7 @@ auto.offset.reset says.`,
 		},
 	}
 	flags.add(cmd)
-	addGroupFlag(cmd, &groups, "only those of this `GROUP`; may be repeated")
+	addGroupFlag(cmd, &groups, "only the offsets of this `GROUP`; may be repeated")
 	cmd.Flags().BoolVar(&behind, "behind", false, "only offsets with a lag, each with the time of its oldest unread record")
 	app.AddLimitFlag(cmd, &limit, "offsets")
 	return cmd
@@ -142,7 +141,7 @@ func (d *Dir) lagRow(ctx context.Context, table *app.Table, group string, l offs
 	return table.Row(app.Escaped(group), app.Escaped(l.Topic), l.Partition, l.Offset, app.OrDash(l.End), app.OrDash(l.Lag), app.TimeTextSeconds(l.CommitTimestamp), remark)
 }
 
-// OldestUnread is the time of the first record that a group has not read, if there is one.
+// OldestUnread returns the timestamp of the first record that a group has not read, or NoTimestamp.
 func (d *Dir) OldestUnread(ctx context.Context, l offsetslog.Lag) int64 {
 	if log, err := d.log(l.TopicPartition); err == nil && l.Lag > 0 {
 		for r, err := range log.Records(ctx, max(l.Offset, l.Start), &seglog.IterOptions{SkipDamaged: true}) {
@@ -154,7 +153,7 @@ func (d *Dir) OldestUnread(ctx context.Context, l offsetslog.Lag) int64 {
 	return record.NoTimestamp
 }
 
-// lagRemark says what is wrong with an offset.
+// lagRemark describes what is wrong with an offset, or returns "".
 func lagRemark(l offsetslog.Lag) string {
 	switch {
 	case errors.Is(l.Err, offsetslog.ErrUnknownPartition):
@@ -169,7 +168,7 @@ func lagRemark(l offsetslog.Lag) string {
 	return ""
 }
 
-// lagObject is a committed offset as JSON, the same wherever one is shown.
+// lagObject builds the JSON object for a committed offset, which list and get share.
 func lagObject(out *app.Output, group string, l offsetslog.Lag) *app.Object {
 	obj := out.Object("committed_offset").Text("group", group).Text("topic", l.Topic).Int("partition", int64(l.Partition)).
 		Int("offset", l.Offset)
@@ -188,7 +187,7 @@ func newOffsetsGetCommand(a *app.App) *cobra.Command {
 	flags := offsetsFlags{app: a}
 	cmd := &cobra.Command{
 		Use:               "get DIR GROUP TOPIC PARTITION",
-		Short:             "one committed offset, with all that is kept of it",
+		Short:             "show one committed offset with its metadata",
 		Example:           "  logtool offsets get /var/lib/kafka billing orders 0\n  logtool offsets get /var/lib/kafka billing orders 0 -o json | jq .offset",
 		Args:              args("DIR", "GROUP", "TOPIC", "PARTITION"),
 		ValidArgsFunction: app.CompleteDirs,
@@ -240,7 +239,7 @@ func (d *Dir) show(group string, l offsetslog.Lag) error {
 	return table.Flush()
 }
 
-// WarnOfUnread says what groups would miss if the logs began at these offsets.
+// WarnOfUnread warns of each group that would lose unread records if the logs started at these offsets.
 func (d *Dir) WarnOfUnread(ctx context.Context, starts map[offsetslog.TopicPartition]int64) error {
 	groups, unreadable := d.Groups(ctx)
 	for _, g := range groups {

@@ -16,7 +16,7 @@ import (
 	"github.com/seglog/seglog/offsetslog"
 )
 
-// resetFlags are those of the commands that move offsets.
+// resetFlags are the flags that reset and import share.
 type resetFlags struct {
 	offsetsFlags
 	clamp, execute bool
@@ -24,11 +24,12 @@ type resetFlags struct {
 
 func (f *resetFlags) add(cmd *cobra.Command) {
 	f.addChangeFlags(cmd, logdir.YesActs)
-	cmd.Flags().BoolVar(&f.clamp, "clamp", false, "take the nearest offset of the log for one that it does not hold, as Kafka's tool does")
+	cmd.Flags().BoolVar(&f.clamp, "clamp", false, "replace an out-of-range offset with the nearest valid one, as Kafka's tool does")
 	cmd.Flags().BoolVar(&f.execute, "execute", false, "the same as --yes")
 }
 
-// open makes it a dry run unless --yes or --execute was given. --dry-run wins over both.
+// open opens the offsets. The run is a dry run unless --yes or --execute is set; --dry-run overrides
+// both.
 func (f *resetFlags) open(ctx context.Context, path string, groups, topics []string) (*Dir, error) {
 	f.execute = (f.execute || f.Yes) && !f.DryRun
 	f.DryRun = !f.execute
@@ -44,23 +45,22 @@ type offsetsResetOptions struct {
 	toDatetime, byDuration, fromFile string
 }
 
-// resetModes are the flags of which one says where to.
+// resetModes are the flags that select the new offset. Exactly one is required.
 var resetModes = []string{"to-earliest", "to-latest", "to-current", "to-offset", "shift-by", "to-datetime", "by-duration", "from-file"}
 
 func newOffsetsResetCommand(a *app.App) *cobra.Command {
 	opts := offsetsResetOptions{resetFlags: resetFlags{offsetsFlags: offsetsFlags{app: a}}}
 	cmd := &cobra.Command{
 		Use:   "reset DIR (--group GROUP | --all-groups) MODE",
-		Short: "move committed offsets, to the start, the end, a time, ...",
-		Long: `Move what groups have committed. Nothing is changed without --yes: the table says
-what would be.
+		Short: "move committed offsets to the start, the end, a time or an offset",
+		Long: `Reset committed offsets. Without --yes, it only shows the changes.
 
-The flags are those of kafka-consumer-groups.sh --reset-offsets. Moved are the offsets
-of the topics that --topic names, or all that the group has committed. A partition
-whose log does not hold the new offset is left as it is, unless --clamp takes the
-nearest one, as Kafka's tool always does.
+The flags are those of kafka-consumer-groups.sh --reset-offsets. It resets the topics that
+--topic names, or else all topics for which the group has offsets. If the new offset of a
+partition is out of range, that partition is not changed. --clamp uses the nearest valid
+offset instead, as Kafka's tool always does.
 
-A group with members cannot be reset. When the broker has stopped it has none.`,
+A group with members cannot be reset. When the broker is stopped, groups have no members.`,
 		Example: `  logtool offsets reset /var/lib/kafka --group billing --to-earliest
   logtool offsets reset /var/lib/kafka --group billing --topic orders:0,1 --shift-by -100 --execute`,
 		Args:              args("DIR"),
@@ -72,16 +72,16 @@ A group with members cannot be reset. When the broker has stopped it has none.`,
 	}
 	opts.add(cmd)
 	flags := cmd.Flags()
-	addGroupFlag(cmd, &opts.groups, "move what this `GROUP` has committed; may be repeated")
-	flags.BoolVar(&opts.allGroups, "all-groups", false, "move what any group has committed")
-	flags.StringArrayVar(&opts.topics, "topic", nil, "only those of this `TOPIC`, or of some of its partitions, as in orders:0,1; may be repeated")
+	addGroupFlag(cmd, &opts.groups, "reset this `GROUP`; may be repeated")
+	flags.BoolVar(&opts.allGroups, "all-groups", false, "reset all groups")
+	flags.StringArrayVar(&opts.topics, "topic", nil, "only this `TOPIC`, or some of its partitions, as in orders:0,1; may be repeated")
 	flags.BoolVar(&opts.toEarliest, "to-earliest", false, "to the start of the log")
 	flags.BoolVar(&opts.toLatest, "to-latest", false, "to the end of the log")
-	flags.BoolVar(&opts.toCurrent, "to-current", false, "to where they are, or the end of the log where nothing is committed")
+	flags.BoolVar(&opts.toCurrent, "to-current", false, "keep the committed offsets, and use the end of the log where there is none")
 	flags.Int64Var(&opts.toOffset, "to-offset", 0, "to this `OFFSET`")
-	flags.Int64Var(&opts.shiftBy, "shift-by", 0, "by `N` up, or down if it is negative")
+	flags.Int64Var(&opts.shiftBy, "shift-by", 0, "move by `N` offsets; a negative number moves back")
 	flags.StringVar(&opts.toDatetime, "to-datetime", "", "to the first record at a `TIME` such as 'yesterday 10:00', or the end of the log")
-	flags.StringVar(&opts.byDuration, "by-duration", "", "to the first record since a `DURATION` ago: 36h, 7d, P7D or PT36H")
+	flags.StringVar(&opts.byDuration, "by-duration", "", "to the first record in the last `DURATION`: 36h, 7d, P7D or PT36H")
 	flags.StringVar(&opts.fromFile, "from-file", "", "to the offsets in a CSV `FILE`, see import")
 	cmd.MarkFlagsMutuallyExclusive(resetModes...)
 	cmd.MarkFlagsOneRequired(resetModes...)
@@ -95,13 +95,13 @@ A group with members cannot be reset. When the broker has stopped it has none.`,
 func (o *offsetsResetOptions) run(cmd *cobra.Command, path string) error {
 	if o.fromFile != "" {
 		if len(o.topics) > 0 || o.allGroups || len(o.groups) > 1 {
-			return app.UsageErrorf("--from-file says which offsets are meant, and goes with one --group for lines that name none")
+			return app.UsageErrorf("--from-file cannot be combined with --topic, --all-groups or more than one --group")
 		}
 		i := offsetsImportOptions{resetFlags: o.resetFlags, group: strings.Join(o.groups, "")}
 		return i.run(cmd.Context(), path, o.fromFile)
 	}
 	if len(o.groups) == 0 && !o.allGroups {
-		return app.UsageErrorf("say which groups: --group or --all-groups")
+		return app.UsageErrorf("pass --group or --all-groups")
 	}
 	to, err := o.target(cmd)
 	if err != nil {
@@ -147,11 +147,11 @@ func (o *offsetsResetOptions) target(cmd *cobra.Command) (offsetslog.Target, err
 		}
 		return offsetslog.ByDuration(d), nil
 	}
-	return offsetslog.Target{}, app.UsageErrorf("say where to: --%s", strings.Join(resetModes, ", --")) // a flag set to false
+	return offsetslog.Target{}, app.UsageErrorf("pass one of --%s", strings.Join(resetModes, ", --")) // a flag set to false
 }
 
-// parseTopics reads topics with the partitions that are meant; none are all, also if
-// some are named as well.
+// parseTopics parses --topic values into partitions by topic. nil means all partitions, and overrides a
+// list given for the same topic.
 func parseTopics(args []string) (map[string][]int32, error) {
 	topics := map[string][]int32{}
 	all := map[string]bool{}
@@ -176,7 +176,7 @@ func parseTopics(args []string) (map[string][]int32, error) {
 	return topics, nil
 }
 
-// reset moves the offsets of one group after the other.
+// reset resets the groups one at a time.
 func (o *offsetsResetOptions) reset(ctx context.Context, d *Dir, to offsetslog.Target, topics map[string][]int32) error {
 	groups := app.Unique(o.groups)
 	if o.allGroups {
@@ -207,8 +207,8 @@ func (o *offsetsResetOptions) reset(ctx context.Context, d *Dir, to offsetslog.T
 	return t.end(nil)
 }
 
-// partitionsOf lists the partitions of topics: those that are named, or all that are in
-// the directory, or have a committed offset.
+// partitionsOf expands topics to partitions. For a topic without a list, those are all partitions that
+// present in the directory or have a committed offset.
 func (d *Dir) partitionsOf(ctx context.Context, group string, topics map[string][]int32) ([]offsetslog.TopicPartition, error) {
 	committed, err := d.Fetch(ctx, offsetslog.FetchRequest{Group: group})
 	if err != nil {
@@ -230,7 +230,7 @@ func (d *Dir) partitionsOf(ctx context.Context, group string, topics map[string]
 			}
 		}
 		if len(tps) == from {
-			return nil, app.NotFoundf("no partition of topic %q is here", topic)
+			return nil, app.NotFoundf("the directory has no partition of topic %q", topic)
 		}
 		slices.SortFunc(tps[from:], func(a, b offsetslog.TopicPartition) int { return int(a.Partition) - int(b.Partition) })
 		tps = append(tps[:from], slices.Compact(tps[from:])...)
@@ -238,15 +238,15 @@ func (d *Dir) partitionsOf(ctx context.Context, group string, topics map[string]
 	return tps, nil
 }
 
-// resetTable moves offsets and tells what was done.
+// resetTable resets offsets and prints one row per partition.
 type resetTable struct {
 	*Dir
 	flags  *resetFlags
 	table  *app.Table
 	rows   int
 	failed int
-	damage bool // is why, for some
-	isNew  bool // the present group
+	damage bool // some failures were caused by damage
+	isNew  bool // the current group does not exist yet
 }
 
 func (d *Dir) resetTable(flags *resetFlags) *resetTable {
@@ -254,7 +254,7 @@ func (d *Dir) resetTable(flags *resetFlags) *resetTable {
 }
 
 func (t *resetTable) reset(ctx context.Context, r offsetslog.ResetRequest) error {
-	t.isNew = len(r.Partitions) > 0 && t.tellNew(ctx, r.Group)
+	t.isNew = len(r.Partitions) > 0 && t.warnIfNew(ctx, r.Group)
 	rows, err := t.move(ctx, r)
 	if err != nil {
 		return fmt.Errorf("group %q: %w", r.Group, err)
@@ -285,7 +285,8 @@ func (t *resetTable) move(ctx context.Context, r offsetslog.ResetRequest) ([]off
 	if err != nil || r.Execute || t.flags.DryRun {
 		return rows, err
 	}
-	// The plan was made over several directories, of which one holds the group.
+	// Several directories are open read-only, so Reset only planned. Commit in the one that holds the
+	// group.
 	commit := offsetslog.CommitRequest{Group: r.Group}
 	for _, row := range rows {
 		if row.Err == nil {
@@ -321,20 +322,20 @@ func (t *resetTable) row(group string, row offsetslog.ResetRow) error {
 	return t.table.Row(app.Escaped(group), app.Escaped(tp.Topic), tp.Partition, app.OrDash(row.Before.Offset), app.OrDash(row.Offset), app.OrDash(row.Lag), remark)
 }
 
-// end prints the table, also if it ends early with err: what it has was done.
+// end prints the table even if err stopped the command early, because its rows were applied.
 func (t *resetTable) end(err error) error {
 	if err := app.EndTable(t.app.Out, t.table, t.rows, err); err != nil {
 		return err
 	}
 	if !t.flags.execute && !t.app.Quiet && t.failed < max(t.rows, 1) {
-		t.app.Notef("nothing was changed (dry run); --yes does it")
+		t.app.Notef("nothing was changed (dry run); pass --yes to apply")
 	}
 	if t.failed > 0 {
-		tell := app.NotFoundf
+		errorf := app.NotFoundf
 		if t.damage {
-			tell = app.Damagef
+			errorf = app.Damagef
 		}
-		return tell("%s left as %s", app.Plural(int64(t.failed), "offset is", "offsets are"), map[bool]string{true: "it is", false: "they are"}[t.failed == 1])
+		return errorf("%s left as %s", app.Plural(int64(t.failed), "offset is", "offsets are"), map[bool]string{true: "it is", false: "they are"}[t.failed == 1])
 	}
 	return nil
 }

@@ -27,9 +27,9 @@ func newOffsetsSetCommand(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "set DIR GROUP TOPIC PARTITION --offset OFFSET",
 		Short: "commit one offset",
-		Long: `Commit an offset for a group, as a consumer does that was given its partitions by
-hand. The group is made if there is none. An offset that the log of the partition does
-not hold is committed as it is; reset does not do that.`,
+		Long: `Commit an offset for a group, as a consumer with manually assigned partitions does. The
+group is created if it does not exist. Unlike reset, set also commits an offset that is
+out of range.`,
 		Example:           "  logtool offsets set /var/lib/kafka billing orders 0 --offset 41022\n  logtool offsets set /var/lib/kafka billing orders 0 --offset @2026-09-01",
 		Args:              args("DIR", "GROUP", "TOPIC", "PARTITION"),
 		ValidArgsFunction: app.CompleteDirs,
@@ -47,9 +47,9 @@ not hold is committed as it is; reset does not do that.`,
 		},
 	}
 	opts.addChangeFlags(cmd, logdir.YesAnyway)
-	cmd.Flags().Var(app.NewOffsetFlag(&opts.offset, a.Now), "offset", "the next one to be read: start, end, N, -N from the end, or @TIME")
-	cmd.Flags().StringVar(&opts.metadata, "metadata", "", "what to remember with it")
-	cmd.Flags().Int32Var(&opts.leaderEpoch, "leader-epoch", -1, "that of the record before; -1 is not known")
+	cmd.Flags().Var(app.NewOffsetFlag(&opts.offset, a.Now), "offset", "the next offset to read: start, end, N, -N from the end, or @TIME")
+	cmd.Flags().StringVar(&opts.metadata, "metadata", "", "metadata string to store with the offset")
+	cmd.Flags().Int32Var(&opts.leaderEpoch, "leader-epoch", -1, "leader epoch of the last consumed record; -1 means unknown")
 	cobra.CheckErr(cmd.MarkFlagRequired("offset"))
 	app.CompleteFlag(cmd, "offset", "start", "end")
 	return cmd
@@ -64,7 +64,7 @@ func (o *offsetsSetOptions) set(ctx context.Context, d *Dir, group string, tp of
 	if err != nil {
 		return err
 	}
-	isNew := d.tellNew(ctx, group)
+	isNew := d.warnIfNew(ctx, group)
 	if !o.DryRun {
 		err = o.write(ctx, d, group, func(d *Dir) error {
 			return d.Commit(ctx, offsetslog.CommitRequest{Group: group, Offsets: []offsetslog.Commit{{
@@ -88,15 +88,15 @@ func (o *offsetsSetOptions) set(ctx context.Context, d *Dir, group string, tp of
 	return out.Linef("group %s, %s: %s -> %d%s", app.Escaped(group), app.Escaped(tp.String()), app.OrDash(before[0].Offset), offset, remark)
 }
 
-// resolve finds the offset in the log, and looks whether that holds it.
+// resolve resolves --offset in the partition's log, and warns if it is out of range.
 func (o *offsetsSetOptions) resolve(d *Dir, tp offsetslog.TopicPartition) (int64, error) {
 	log, err := d.log(tp)
 	if err != nil {
 		if o.offset.Base != app.OffsetAbsolute || o.offset.N < 0 {
 			return 0, err
 		}
-		if !errors.Is(err, seglog.ErrNoPartition) { // it is elsewhere, or there will be one
-			o.app.Warnf("whether %s holds %d is not known: %v", tp, o.offset.N, err)
+		if !errors.Is(err, seglog.ErrNoPartition) { // no warning: it may be on another broker, or be created later
+			o.app.Warnf("cannot check whether %s contains offset %d: %v", tp, o.offset.N, err)
 		}
 		return o.offset.N, nil
 	}
@@ -105,7 +105,7 @@ func (o *offsetsSetOptions) resolve(d *Dir, tp offsetslog.TopicPartition) (int64
 		return 0, err
 	}
 	if !found {
-		o.app.Warnf("no record of %s is that young: its end is taken", tp)
+		o.app.Warnf("%s has no record at or after that time: using the log end offset", tp)
 	}
 	if at := log.Offsets(); offset < at.Start || offset > at.End {
 		o.app.Warnf("%d is outside of %s, which holds [%d, %d): consumers will reset it", offset, tp, at.Start, at.End)
@@ -122,10 +122,10 @@ func newOffsetsDeleteCommand(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "delete DIR GROUP [TOPIC [PARTITION]]",
 		Short: "delete a group, or some of its offsets",
-		Long: `Delete a group with all that it has committed, or only what it has committed for a
-topic, or for one partition.
+		Long: `Delete a group with all its committed offsets, or only its offsets for one topic or
+partition.
 
-A person is asked first; a script says --yes.`,
+On a terminal it asks for confirmation. In a script, pass --yes.`,
 		Example:           "  logtool offsets delete /var/lib/kafka billing --dry-run\n  logtool offsets delete /var/lib/kafka billing orders 3 --yes",
 		Args:              args("DIR", "GROUP", "TOPIC?", "PARTITION?"),
 		ValidArgsFunction: app.CompleteDirs,
@@ -140,7 +140,7 @@ A person is asked first; a script says --yes.`,
 
 func (o *offsetsDeleteOptions) run(ctx context.Context, args []string) error {
 	if !o.DryRun && !o.Yes && !o.app.StdinTerminal {
-		return app.UsageErrorf("nobody can be asked: say --yes to delete, or --dry-run to see what")
+		return app.UsageErrorf("stdin is not a terminal: pass --yes to delete, or --dry-run to preview")
 	}
 	meant := func(offsetslog.TopicPartition) bool { return true }
 	switch len(args) {
@@ -184,9 +184,9 @@ func (o *offsetsDeleteOptions) delete(ctx context.Context, d *Dir, group string,
 	}
 	if o.DryRun {
 		if g.State != offsetslog.Empty {
-			return fmt.Errorf("group %q has members, and a broker is at work: %w", group, offsetslog.ErrNonEmptyGroup)
+			return fmt.Errorf("group %q has members, and a broker is running: %w", group, offsetslog.ErrNonEmptyGroup)
 		}
-		return o.tell(group, gone, all)
+		return o.print(group, gone, all)
 	}
 	if !o.Yes {
 		if err := o.ask(ctx, group, len(gone), all); err != nil {
@@ -202,10 +202,10 @@ func (o *offsetsDeleteOptions) delete(ctx context.Context, d *Dir, group string,
 	if err != nil {
 		return err
 	}
-	return o.tell(group, gone, all)
+	return o.print(group, gone, all)
 }
 
-// ask asks the person at the terminal.
+// ask prompts for confirmation.
 func (o *offsetsDeleteOptions) ask(ctx context.Context, group string, offsets int, all bool) error {
 	what := app.Plural(int64(offsets), "offset", "offsets") + " of group " + app.Escaped(group)
 	if all {
@@ -214,7 +214,7 @@ func (o *offsetsDeleteOptions) ask(ctx context.Context, group string, offsets in
 	return o.app.Confirm(ctx, "delete "+what+"?", "nothing was deleted")
 }
 
-func (o *offsetsDeleteOptions) tell(group string, gone []offsetslog.Fetched, all bool) error {
+func (o *offsetsDeleteOptions) print(group string, gone []offsetslog.Fetched, all bool) error {
 	out := o.app.Out
 	deleted := "deleted"
 	if o.DryRun {
@@ -248,20 +248,20 @@ func (f *offsetsFlags) addChangeFlags(cmd *cobra.Command, yes string) {
 	f.AddReplicasFlag(cmd)
 }
 
-// open opens the offsets for a change to groups (nil means all) in topics (nil means those
-// they have committed), or for a dry run of it. It refuses before anything is written.
+// open opens the offsets for a change or its dry run, and runs all safety checks before anything is
+// written. nil groups means all groups; nil topics means the topics for which they have offsets.
 func (f *offsetsFlags) open(ctx context.Context, path string, groups, topics []string) (*Dir, error) {
 	p, err := f.place(path)
 	if err != nil {
 		return nil, err
 	}
-	if p.broker && p.are > 0 {
+	if p.broker && p.present > 0 {
 		if err := f.checkChange(ctx, path, p, groups, topics); err != nil {
 			return nil, err
 		}
 	}
 	switch {
-	case f.DryRun && p.are == 0 && !p.broker: // the real run would create the topic
+	case f.DryRun && p.present == 0 && !p.broker: // the real run would create the topic
 		p.count = cmp.Or(p.count, usualPartitions)
 		return f.openToLook(path, p)
 	case f.DryRun || len(p.dirs) > 1:
@@ -271,7 +271,7 @@ func (f *offsetsFlags) open(ctx context.Context, path string, groups, topics []s
 }
 
 func (f *offsetsFlags) checkChange(ctx context.Context, path string, p offsetsPlace, groups, topics []string) error {
-	if err := f.settle(ctx, path, &p); err != nil {
+	if err := f.inferCount(ctx, path, &p); err != nil {
 		return err
 	}
 	d, err := f.openToLook(path, p)
@@ -280,7 +280,7 @@ func (f *offsetsFlags) checkChange(ctx context.Context, path string, p offsetsPl
 	}
 	defer d.logs.close()
 	if groups == nil {
-		all, _ := d.Groups(ctx) // the command tells what cannot be read
+		all, _ := d.Groups(ctx) // the command itself reports read errors
 		for _, g := range all {
 			groups = append(groups, g.Group)
 		}
@@ -309,8 +309,8 @@ func (f *offsetsFlags) checkChange(ctx context.Context, path string, p offsetsPl
 	return nil
 }
 
-// write changes a group, after its members were taken out. Several log directories are
-// open only for reading, so the one that holds the group is opened for this.
+// write removes a group's members and applies change. If several log directories were named, they are
+// open read-only, so it opens the one that holds the group for writing.
 func (f *offsetsFlags) write(ctx context.Context, d *Dir, group string, change func(*Dir) error) error {
 	if d.dir != nil {
 		if err := d.empty(ctx, group); err != nil {
@@ -330,8 +330,8 @@ func (f *offsetsFlags) write(ctx context.Context, d *Dir, group string, change f
 	return one.Close(f.write(ctx, one, group, change))
 }
 
-// tellNew warns of a group that does not exist yet, which is often a typing error.
-func (d *Dir) tellNew(ctx context.Context, group string) bool {
+// warnIfNew warns of a group that does not exist yet, which is often a typo.
+func (d *Dir) warnIfNew(ctx context.Context, group string) bool {
 	if _, err := d.DescribeGroup(ctx, group); !errors.Is(err, offsetslog.ErrGroupNotFound) {
 		return false
 	}
@@ -343,7 +343,7 @@ func (d *Dir) tellNew(ctx context.Context, group string) bool {
 		}
 	}
 	if similar, ok := d.spellings[plain(group)]; ok {
-		d.app.Warnf("group %q is new; there is a group %q", group, similar)
+		d.app.Warnf("group %q is new; did you mean %q?", group, similar)
 	} else {
 		d.app.Warnf("group %q is new", group)
 	}

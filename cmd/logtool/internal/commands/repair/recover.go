@@ -23,30 +23,30 @@ func newRecoverCommand(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "recover DIR",
 		Short: "copy everything readable into a new directory",
-		Long: `Copy all good batches of a log, as they are and at their offsets, into a new directory,
-with fresh indexes, and check it. DIR is never written to, needs no lock, and may be
-on a disk that is read-only.
+		Long: `Copy all valid batches of a log, unchanged and at their offsets, into a new directory,
+build new indexes, and verify the copy. DIR is only read and is not locked, so it may be
+on a read-only disk.
 
-The copy ends at the first bad batch, as a log does that a broker recovers. With
---skip-bad-batches it goes on behind it; what was left out is listed. Only whole
-batches are copied: those that hold offsets from --from on, up to --to.
+The copy ends at the first bad batch, as a broker's recovery does. --skip-bad-batches
+continues after it and lists what was skipped. Only whole batches are copied: those that
+contain offsets between --from and --to.
 
-In the log directory of a broker the new directory must have the name of a partition:
-the broker does not start otherwise.`,
+Inside a broker's log directory, the new directory must be named like a partition.
+Otherwise the broker does not start.`,
 		Example: "  logtool recover orders-0 --output-dir orders-0.recovered\n" +
 			"  logtool recover orders-0 --output-dir new/orders-0 --skip-bad-batches --from 41022",
 		GroupID:           app.GroupCheck,
 		Args:              app.OneArg("DIR"),
 		ValidArgsFunction: app.CompleteDirs,
 		Annotations: app.ExitStatus("0 done, and the new log has no damage, 1 could not read or write, 2 usage, 3 the new\n" +
-			"log has damage, or damage has left no record, 4 no such offset, or no record to copy."),
+			"log has damage, or no record was readable, 4 no such offset, or no record to copy."),
 		RunE: func(cmd *cobra.Command, args []string) error { return opts.run(cmd.Context(), args[0]) },
 	}
-	cmd.Flags().StringVar(&opts.output, "output-dir", "", "the new `DIR`, empty or not there yet")
-	cmd.Flags().BoolVar(&opts.skip, "skip-bad-batches", false, "go on behind a bad batch, leaving a gap in the offsets")
+	cmd.Flags().StringVar(&opts.output, "output-dir", "", "the new `DIR`, which must be empty or not exist")
+	cmd.Flags().BoolVar(&opts.skip, "skip-bad-batches", false, "continue after a bad batch, leaving a gap in the offsets")
 	opts.AddConfirmFlags(cmd, logdir.YesAnyway)
 	opts.span.AddFlags(cmd, a.Now)
-	_ = cmd.MarkFlagRequired("output-dir") // it exists
+	_ = cmd.MarkFlagRequired("output-dir") // fails only for an unknown flag
 	_ = cmd.MarkFlagDirname("output-dir")
 	return cmd
 }
@@ -78,7 +78,7 @@ func (o *recoverOptions) run(ctx context.Context, dir string) error {
 	case errors.Is(err, seglog.ErrOption):
 		return app.UsageErrorf("%v", err)
 	case errors.Is(err, fs.ErrExist):
-		return app.Hint(err, "another --output-dir; it must be empty, or not there yet")
+		return app.Hint(err, "another --output-dir; it must be empty or not exist")
 	case err != nil:
 		return notALogHint(err)
 	}
@@ -86,7 +86,7 @@ func (o *recoverOptions) run(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
-	if err := o.tell(report, checked); err != nil {
+	if err := o.print(report, checked); err != nil {
 		return err
 	}
 	if checked.Damage > 0 {
@@ -96,13 +96,13 @@ func (o *recoverOptions) run(ctx context.Context, dir string) error {
 	case report.Records > 0:
 		return nil
 	case len(report.LeftOut) > 0:
-		return app.Damagef("no record could be kept")
+		return app.Damagef("no record could be recovered")
 	}
 	return app.NotFoundf("there is no record to copy")
 }
 
-// finish checks the copy. Root gives it to the owner of the source, whose place it is
-// meant to take, unless the directory around it has given it an owner already.
+// finish verifies the copy. The copy is meant to replace the source, so when run as root it chowns the
+// copy to the source's owner, unless it has already inherited an owner from its parent directory.
 func (o *recoverOptions) finish(ctx context.Context, source string) (seglog.VerifyReport, error) {
 	if o.DryRun {
 		return seglog.VerifyReport{}, nil
@@ -126,7 +126,7 @@ func (o *recoverOptions) finish(ctx context.Context, source string) (seglog.Veri
 	return seglog.Verify(ctx, o.output, seglog.VerifyOptions{})
 }
 
-// bounds is what the flags ask for. Only what is not a plain offset needs the log.
+// bounds resolves --from and --to. It opens the log only if one of them is not a plain offset.
 func (o *recoverOptions) bounds(dir string) (from, to int64, err error) {
 	if o.span.OnlyAbsolute() {
 		from, to = o.span.Absolute(0, 0)
@@ -141,12 +141,12 @@ func (o *recoverOptions) bounds(dir string) (from, to int64, err error) {
 		}
 	}
 	if o.span.To.IsSet() && to <= from {
-		return 0, 0, app.UsageErrorf("there is nothing from offset %d to %d", from, to)
+		return 0, 0, app.UsageErrorf("the range from offset %d to %d is empty", from, to)
 	}
 	return from, to, nil
 }
 
-func (o *recoverOptions) tell(r seglog.RecoverReport, checked seglog.VerifyReport) error {
+func (o *recoverOptions) print(r seglog.RecoverReport, checked seglog.VerifyReport) error {
 	if o.app.Out.JSON() {
 		return o.emit(r, checked)
 	}
@@ -167,7 +167,7 @@ func (o *recoverOptions) tell(r seglog.RecoverReport, checked seglog.VerifyRepor
 	return table.Flush()
 }
 
-// rangesText is the offsets that were kept, the first few ranges of them.
+// rangesText formats the first few offset ranges that were copied.
 func rangesText(r seglog.RecoverReport) string {
 	const most = 4
 	if len(r.Kept) == 0 {
@@ -202,7 +202,7 @@ func (o *recoverOptions) emit(r seglog.RecoverReport, checked seglog.VerifyRepor
 	return out.Emit(obj.Bool("stopped", r.Stopped).Int("batches_behind", r.Behind).Int("problems", int64(checked.Damage)).Flag("dry_run", o.DryRun))
 }
 
-// addRange adds the fields of a stretch of damage.
+// addRange adds the fields of a damaged range.
 func addRange(obj *app.Object, d seglog.DamagedRange) *app.Object {
 	obj.Text("file", d.File).Int("position", d.Position).Int("length", d.Length).Int("first_offset", d.FirstOffset)
 	if d.LastOffset < 0 {
@@ -213,10 +213,10 @@ func addRange(obj *app.Object, d seglog.DamagedRange) *app.Object {
 	return obj.String("kind", d.Kind).Text("reason", d.Reason)
 }
 
-// notALogHint adds what to do to the error of a directory that is no log.
+// notALogHint adds a hint to ErrNotALog.
 func notALogHint(err error) error {
 	if errors.Is(err, seglog.ErrNotALog) {
-		return app.Hint(err, "name the directory of one partition, the one that holds the .log files")
+		return app.Hint(err, "pass the directory of one partition, which contains the .log files")
 	}
 	return err
 }

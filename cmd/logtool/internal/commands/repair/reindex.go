@@ -18,13 +18,11 @@ func newReindexCommand(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "reindex PATH...",
 		Short: "rebuild .index and .timeindex from .log",
-		Long: `Make the indexes of a log anew from what its .log files hold, as a broker does when
-it recovers a segment. Each is put in place when it is complete, so that this may be
-interrupted. The indexes of aborted transactions are made anew as well, where they
-disagree with the log.
+		Long: `Rebuild the indexes of a log from its .log files, as a broker does when it recovers a
+segment. Each index is replaced atomically, so the command is safe to interrupt.
+Transaction indexes are also rebuilt if they disagree with the log.
 
-Opening a log for writing does this by itself for indexes that are missing or
-contradict themselves.`,
+Opening a log for writing automatically rebuilds indexes that are missing or inconsistent.`,
 		Example:           "  logtool reindex orders-0\n  logtool reindex orders-0 --only 41022 --dry-run",
 		GroupID:           app.GroupCheck,
 		Args:              app.SomeArgs("DIR"),
@@ -47,7 +45,7 @@ type reindexOptions struct {
 	topics []string
 	logdir.Guard
 
-	partition string // that results are about, if there are several
+	partition string // label of the current log, if there are several
 }
 
 func (o *reindexOptions) run(ctx context.Context, args []string, one bool) error {
@@ -77,9 +75,9 @@ func (o *reindexOptions) reindex(ctx context.Context, dir string, one bool) erro
 	if errors.Is(err, seglog.ErrOption) {
 		return app.Hint(app.NotFoundf("%s has no segment with base offset %d", dir, o.only), "logtool ls "+dir)
 	}
-	if len(report.Segments) > 0 || err == nil { // what was done before it failed
-		if told := o.tell(report); err == nil {
-			err = told
+	if len(report.Segments) > 0 || err == nil { // print partial results before the error
+		if printErr := o.print(report); err == nil {
+			err = printErr
 		}
 	}
 	if err != nil {
@@ -87,14 +85,14 @@ func (o *reindexOptions) reindex(ctx context.Context, dir string, one bool) erro
 	}
 	for _, s := range report.Segments {
 		if s.Damage != nil {
-			return app.Hint(app.Damagef("damage was stepped over: %v", s.Damage), "logtool verify "+dir)
+			return app.Hint(app.Damagef("skipped a damaged range: %v", s.Damage), "logtool verify "+dir)
 		}
 	}
 	return nil
 }
 
-// tell prints what was done, also when the rest was not.
-func (o *reindexOptions) tell(r seglog.ReindexReport) error {
+// print prints the report, which may be partial.
+func (o *reindexOptions) print(r seglog.ReindexReport) error {
 	out := o.app.Out
 	if out.JSON() {
 		return o.emit(r)
@@ -131,7 +129,7 @@ func (o *reindexOptions) tell(r seglog.ReindexReport) error {
 	return out.Linef("%s reindexed", n)
 }
 
-// changeText is how many entries there were and are.
+// changeText formats the number of entries before and after.
 func changeText(c seglog.EntryCounts) string {
 	text := func(n int) string {
 		if n < 0 {

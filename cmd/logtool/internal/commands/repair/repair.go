@@ -19,21 +19,21 @@ func newRepairCommand(a *app.App) *cobra.Command {
 	opts := repairOptions{app: a}
 	cmd := &cobra.Command{
 		Use:   "repair PATH...",
-		Short: "take damage out of a log in place",
-		Long: `Tell what it takes to make a log sound in place, and do it if --yes is given.
-To leave the log untouched, use recover, which copies what is good elsewhere.
+		Short: "remove damage from a log in place",
+		Long: `Show what is needed to repair a log in place, and repair it if --yes is given.
+To leave the log untouched, use recover, which copies the valid batches elsewhere.
 
-Good batches stay as they are. The bytes that go are kept beside the log, in files
-that are named after it, their position and their hash, and end in .cut. Indexes that
-disagree with the log are made anew. It may be interrupted, and done again.
+Valid batches are not changed. Removed bytes are saved in the log's directory, in .cut
+files named after the segment, the position and a hash. Indexes that disagree with the
+log are rebuilt. The command is safe to interrupt and to run again.
 
-A batch with only a wrong length is kept. An empty batch takes the place of a lost end,
-so that consumers reach the end of the log.`,
+A batch whose only fault is its length field is kept. If the end of the log is lost, an
+empty batch covers the lost offsets, so that consumers can reach the log end offset.`,
 		Example:           "  logtool repair orders-0\n  logtool repair /var/lib/kafka/data --topic orders --yes",
 		GroupID:           app.GroupCheck,
 		Args:              app.SomeArgs("DIR"),
 		ValidArgsFunction: app.CompleteDirs,
-		Annotations: app.ExitStatus("0 sound, or made so, 1 could not read or write, 2 usage, 3 damage was found and is still\n" +
+		Annotations: app.ExitStatus("0 no damage, or repaired, 1 could not read or write, 2 usage, 3 damage was found and is still\n" +
 			"there, or no record is left, 4 no such topic, 5 locked by another process."),
 		RunE: func(cmd *cobra.Command, args []string) error { return opts.run(cmd.Context(), args) },
 	}
@@ -50,7 +50,7 @@ type repairOptions struct {
 	topics []string
 	logdir.Guard
 
-	partition string // that results are about, if there are several
+	partition string // label of the current log, if there are several
 }
 
 func (o *repairOptions) run(ctx context.Context, args []string) error {
@@ -76,7 +76,7 @@ func (o *repairOptions) run(ctx context.Context, args []string) error {
 			sound++
 			return nil
 		}
-		if err := o.tell(r); err != nil {
+		if err := o.print(r); err != nil {
 			return err
 		}
 		return o.result(t, r)
@@ -84,10 +84,11 @@ func (o *repairOptions) run(ctx context.Context, args []string) error {
 	if sound > 0 {
 		o.app.Out.Linef("nothing to repair in %s", app.Plural(sound, "partition", "partitions"))
 	}
-	return cmp.Or(err, s.Failure(o.word("not made whole", "in need of repair")))
+	return cmp.Or(err, s.Failure(o.word("not fully repaired", "in need of repair")))
 }
 
-// repair repairs a log or plans it. With lookFirst a sound log is not even locked.
+// repair repairs a log, or only plans the repair in a dry run. With lookFirst it plans first, so that a
+// healthy log is never locked.
 func (o *repairOptions) repair(ctx context.Context, t logdir.Target, lookFirst bool) (seglog.RepairReport, error) {
 	progress := o.app.Progress("checking " + t.Name())
 	defer progress.Clear()
@@ -109,14 +110,14 @@ func losesRecords(r seglog.RepairReport) bool {
 		slices.ContainsFunc(r.Removed, func(d seglog.DamagedRange) bool { return d.Kind != "zero_tail" || r.Damage > 0 })
 }
 
-// result is the exit status for one log.
+// result returns the error that sets the exit status for one log.
 func (o *repairOptions) result(t logdir.Target, r seglog.RepairReport) error {
 	dir := typed.ShellWord(t.Path)
 	if others := t.OtherReplicas(); len(others) > 0 && losesRecords(r) {
-		o.app.Warnf("%s may still have the lost records of %s: if so, move this replica out and let the broker fetch it again", logdir.NodesText(others), t.Name())
+		o.app.Warnf("%s may still have the lost records of %s: if so, move this replica out of the log directory and let the broker fetch it again", logdir.NodesText(others), t.Name())
 	}
 	for _, producer := range r.Undecided {
-		o.app.Warnf("%s: the marker of a transaction of producer %d may be lost; its next marker decides, or it stays open: see logtool transactions", t.Name(), producer)
+		o.app.Warnf("%s: a transaction marker of producer %d may be lost; the transaction stays open until that producer's next marker: see logtool transactions", t.Name(), producer)
 	}
 	if r.Records == 0 && losesRecords(r) {
 		return app.Hint(app.Damagef("the repair %s no record at all", o.word("has left", "would leave")), "a backup or another replica")
@@ -130,13 +131,13 @@ func (o *repairOptions) result(t logdir.Target, r seglog.RepairReport) error {
 	}
 	for _, p := range r.Left {
 		if p.Severity == seglog.Damage {
-			return app.Hint(app.Damagef("damage is left that no repair can undo"), "logtool verify "+dir)
+			return app.Hint(app.Damagef("some damage cannot be repaired"), "logtool verify "+dir)
 		}
 	}
 	return nil
 }
 
-func (o *repairOptions) tell(r seglog.RepairReport) error {
+func (o *repairOptions) print(r seglog.RepairReport) error {
 	out := o.app.Out
 	if out.JSON() {
 		return o.emit(r)
@@ -150,18 +151,18 @@ func (o *repairOptions) tell(r seglog.RepairReport) error {
 			return err
 		}
 		if d.SavedAs != "" {
-			if err := out.Linef("  %s %s", o.word("kept as", "to be kept as"), d.SavedAs); err != nil {
+			if err := out.Linef("  %s %s", o.word("saved as", "would be saved as"), d.SavedAs); err != nil {
 				return err
 			}
 		}
 	}
 	if m := r.Missing; m.First < m.Next {
-		if err := out.Linef("%s", out.Paint(app.Bad, fmt.Sprintf("offsets %d to %d are missing at the end; the log %s behind them", m.First, m.Next-1, o.word("goes on", "would go on")))); err != nil {
+		if err := out.Linef("%s", out.Paint(app.Bad, fmt.Sprintf("offsets %d to %d are missing at the end; the log %s after them", m.First, m.Next-1, o.word("continues", "would continue")))); err != nil {
 			return err
 		}
 	}
 	for _, m := range r.Gaps {
-		if err := out.Linef("%s", out.Paint(app.Bad, fmt.Sprintf("%v are lost with the segment that held them; the gap %s", m, o.word("is no damage any more", "would be accepted")))); err != nil {
+		if err := out.Linef("%s", out.Paint(app.Bad, fmt.Sprintf("%v were lost with their segment; the gap %s", m, o.word("is accepted", "would be accepted")))); err != nil {
 			return err
 		}
 	}
@@ -169,15 +170,15 @@ func (o *repairOptions) tell(r seglog.RepairReport) error {
 		out.Linef("the abort marker at offset %d %s from the transaction index", offset, o.word("is rebuilt", "would be rebuilt"))
 	}
 	if r.Filled.First < r.Filled.Next {
-		out.Linef("an empty batch %s for %v, so that consumers reach the end", o.word("stands", "would stand"), r.Filled)
+		out.Linef("an empty batch %s for %v, so that consumers reach the end", o.word("was written", "would be written"), r.Filled)
 	}
 	for _, name := range r.Rebuilt {
-		if err := out.Linef("%s %s", o.word("made anew", "to be made anew"), name); err != nil {
+		if err := out.Linef("%s %s", o.word("rebuilt", "would rebuild"), name); err != nil {
 			return err
 		}
 	}
 	for _, name := range r.SetAside {
-		if err := out.Linef("%s %s", o.word("put aside as .cut", "to be put aside as .cut"), name); err != nil {
+		if err := out.Linef("%s %s", o.word("renamed to .cut:", "would rename to .cut:"), name); err != nil {
 			return err
 		}
 	}
@@ -205,8 +206,8 @@ func (o *repairOptions) summary(r seglog.RepairReport) error {
 		bytes += d.Length
 	}
 	return o.app.Out.Linef("%s %s, %s; %s in %s %s%s",
-		o.word("took out", "would take out"), app.Plural(int64(len(r.Removed)), "stretch", "stretches"), o.app.Out.Size(bytes),
-		app.Plural(r.Records, "record", "records"), app.Plural(r.Batches, "batch", "batches"), o.word("are there", "stay"),
+		o.word("removed", "would remove"), app.Plural(int64(len(r.Removed)), "range", "ranges"), o.app.Out.Size(bytes),
+		app.Plural(r.Records, "record", "records"), app.Plural(r.Batches, "batch", "batches"), o.word("remain", "would remain"),
 		o.word("", " (dry run)"))
 }
 

@@ -19,19 +19,19 @@ func newReplayCommand(a *app.App) *cobra.Command {
 	opts := replayOptions{app: a}
 	cmd := &cobra.Command{
 		Use:   "replay LOG_DIR",
-		Short: "put back records from the journal after a crash",
-		Long: `Put the records that only the journal has back into their partitions, and remove the
-journal. A log directory has one after a crash with "logtool serve --journal" or
+		Short: "restore records from the journal after a crash",
+		Long: `Restore the records that exist only in the journal to their partitions, and remove the
+journal. A log directory has a journal after a crash with "logtool serve --journal" or
 DirOptions.Journal.
 
-seglog does this by itself when it opens the directory for writing. Run it before you
-start a Kafka broker there, or copy a partition away. You can interrupt and repeat it.`,
+seglog does this automatically when it opens the directory for writing. Run it before you
+start a Kafka broker on the directory or copy a partition. It is safe to interrupt and repeat.`,
 		Example:           "  logtool replay /var/lib/seglog --dry-run\n  logtool replay /var/lib/seglog",
 		GroupID:           app.GroupCheck,
 		Args:              app.OneArg("LOG_DIR"),
 		ValidArgsFunction: app.CompleteDirs,
 		Annotations: app.ExitStatus("0 done, or there is no journal, 1 could not read or write, 2 usage, 3 records are lost\n" +
-			"because a broker came first, 5 locked by another process."),
+			"because a broker started before the replay, 5 locked by another process."),
 		RunE: func(_ *cobra.Command, args []string) error { return opts.run(args[0]) },
 	}
 	opts.AddConfirmFlags(cmd, logdir.YesAnyway)
@@ -45,10 +45,10 @@ type replayOptions struct {
 
 func (o *replayOptions) run(dir string) error {
 	if _, ok, err := logdir.Find(o.app, dir); !ok {
-		return cmp.Or(err, app.Hint(fmt.Errorf("%s is not a log directory", dir), "name the directory that holds the partitions"))
+		return cmp.Or(err, app.Hint(fmt.Errorf("%s is not a log directory", dir), "pass the directory that contains the partitions"))
 	}
 	if !journal.Exists(o.app.FS, dir) {
-		return o.tell(false, nil)
+		return o.print(false, nil)
 	}
 	lock, err := o.app.FS.Lock(filepath.Join(dir, layout.LockFileName), vfs.Exclusive)
 	if err != nil {
@@ -63,7 +63,7 @@ func (o *replayOptions) run(dir string) error {
 	for _, l := range logs {
 		switch {
 		case l.Err != nil:
-			err = errors.Join(err, fmt.Errorf("the journal stays for %s: %w", l.Dir, l.Err))
+			err = errors.Join(err, fmt.Errorf("the journal is kept because %s could not be replayed: %w", l.Dir, l.Err))
 		case l.Writes > 0 && l.Overtaken:
 			err = errors.Join(err, app.Damagef("%s has lost %s: a broker loaded it without the journal", l.Dir, app.Plural(l.Writes, "append", "appends")))
 		case l.Writes > 0:
@@ -73,8 +73,8 @@ func (o *replayOptions) run(dir string) error {
 			}
 		}
 	}
-	if told := o.tell(true, restored); told != nil || err != nil || o.app.Out.JSON() {
-		return cmp.Or(told, err)
+	if printErr := o.print(true, restored); printErr != nil || err != nil || o.app.Out.JSON() {
+		return cmp.Or(printErr, err)
 	}
 	if o.DryRun {
 		return o.app.Out.Linef("would remove the journal")
@@ -82,7 +82,7 @@ func (o *replayOptions) run(dir string) error {
 	return o.app.Out.Linef("removed the journal")
 }
 
-func (o *replayOptions) tell(found bool, restored []journal.Replayed) error {
+func (o *replayOptions) print(found bool, restored []journal.Replayed) error {
 	out := o.app.Out
 	if out.JSON() {
 		obj := out.Object("replayed").Bool("journal", found)
@@ -96,14 +96,14 @@ func (o *replayOptions) tell(found bool, restored []journal.Replayed) error {
 	if !found {
 		return out.Linef("there is no journal, so there is nothing to do")
 	}
-	verb, total := "put back", int64(0)
+	verb, total := "restored", int64(0)
 	if o.DryRun {
-		verb = "would put back"
+		verb = "would restore"
 	}
 	table := out.Table(app.Left(""), app.Left("")).Plain()
 	for _, l := range restored {
 		total += l.Writes
 		table.Row(filepath.Base(l.Dir), app.Plural(l.Writes, "append", "appends")+", "+out.Size(l.Bytes))
 	}
-	return cmp.Or(table.Flush(), out.Linef("%s %s that only the journal had", verb, app.Plural(total, "append", "appends")))
+	return cmp.Or(table.Flush(), out.Linef("%s %s from the journal", verb, app.Plural(total, "append", "appends")))
 }

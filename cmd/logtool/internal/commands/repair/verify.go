@@ -24,18 +24,18 @@ func newVerifyCommand(a *app.App) *cobra.Command {
 	opts := verifyOptions{app: a}
 	cmd := &cobra.Command{
 		Use:   "verify PATH...",
-		Short: "every checksum, every index entry",
+		Short: "check every checksum and index entry",
 		Long: `Check every checksum and index entry of a log, of one file, or of all logs of a log
 directory. Nothing is written.
 
-For log directories it answers whether records are missing and whether the broker will
-start, and prints the commands that mend what it finds. It compares the logs with the
+For log directories it reports whether records are missing and whether the broker will
+start, and prints the commands that repair what it finds. It compares the logs with the
 checkpoints and the metadata, and checks meta.properties, names and owners.
 
-Findings are damage, a warning for what costs no record and is repaired when the
-log is next opened for writing, or a note. Only damage makes the exit status 3.
-After a bad batch the check goes on with the next good one. A log may be checked
-while it is written to: what is still being written at its end is then no fault.`,
+A finding is damage, a warning or a note. Only damage makes the exit status 3. A warning
+loses no record, and is repaired when the log is next opened for writing.
+After a bad batch the check continues at the next valid one. A writer may be running: an
+incomplete batch at the end of the log is then not reported as damage.`,
 		Example:           "  logtool verify orders-0\n  logtool verify /var/lib/kafka/data\n  logtool verify orders-0/00000000000000041022.index -o json",
 		GroupID:           app.GroupCheck,
 		Args:              app.SomeArgs("DIR or FILE"),
@@ -43,8 +43,8 @@ while it is written to: what is still being written at its end is then no fault.
 		Annotations:       app.ExitStatus("0 no damage, 1 could not check, 2 usage, 3 damage found, 4 no such topic."),
 		RunE:              func(cmd *cobra.Command, args []string) error { return opts.run(cmd.Context(), args) },
 	}
-	cmd.Flags().BoolVar(&opts.quick, "quick", false, "headers and indexes only: no checksums, no records")
-	cmd.Flags().IntVarP(&opts.jobs, "jobs", "j", 0, "segments checked at once (default: number of CPUs)")
+	cmd.Flags().BoolVar(&opts.quick, "quick", false, "check only headers and indexes, not checksums or records")
+	cmd.Flags().IntVarP(&opts.jobs, "jobs", "j", 0, "number of segments to check in parallel (default: number of CPUs)")
 	cmd.Flags().BoolVar(&opts.failFast, "fail-fast", false, "stop at the first damage")
 	logdir.AddTopicFlag(cmd, &opts.topics)
 	return cmd
@@ -54,13 +54,13 @@ type verifyOptions struct {
 	app             *app.App
 	quick, failFast bool
 	jobs            int
-	// place is that of a partition among all of a directory, and began when the first
-	// was begun: many small ones take their time too.
+	// place labels the progress line with the current partition. began is when the first partition was
+	// started, so that progress also appears for many small partitions.
 	place string
 	began time.Time
 
 	topics     []string
-	padded     int64 // index files
+	padded     int64 // number of index files that end in padding
 	lastPadded health.Finding
 }
 
@@ -77,12 +77,12 @@ func (o *verifyOptions) run(ctx context.Context, args []string) error {
 	}
 	path := cmp.Or(s.Logs[0].File, s.Logs[0].Path)
 	report, err := o.check(ctx, path, func(p seglog.Problem) error { return o.problem(health.Finding{Problem: p}, false) })
-	o.tellPadding()
+	o.printPadding()
 	switch {
 	case errors.Is(err, errWriting):
 		return err
 	case errors.Is(err, seglog.ErrNotALog):
-		return app.Hint(err, "name the directory of one partition, the one that holds the .log files, one of its files, or a log directory")
+		return app.Hint(err, "pass a partition directory, one of its files, or a log directory")
 	case err != nil && (report.Damage == 0 || errors.Is(err, context.Canceled)):
 		return err
 	case err != nil:
@@ -98,14 +98,14 @@ func (o *verifyOptions) run(ctx context.Context, args []string) error {
 	return app.Told(app.ErrDamage)
 }
 
-// errWriting is an error of printing.
+// errWriting marks a failure to print results.
 var errWriting = errors.New("write results")
 
-// check checks a log or a file of one, and passes on what it finds.
+// check verifies a log or one of its files, and calls found for each problem.
 func (o *verifyOptions) check(ctx context.Context, path string, found func(seglog.Problem) error) (seglog.VerifyReport, error) {
 	o.app.Verbosef("checking %s", path)
 	var written error
-	var mu sync.Mutex // progress is told by other goroutines than problems are
+	var mu sync.Mutex // Progress and OnProblem are called from different goroutines
 	progress := o.app.Progress("checking" + o.place)
 	if !o.began.IsZero() {
 		progress.Began = o.began
@@ -131,7 +131,7 @@ func (o *verifyOptions) check(ctx context.Context, path string, found func(seglo
 	return report, err
 }
 
-// problem prints one finding. Notes about padding wait for tellPadding.
+// problem prints one finding. Notes about padding are only counted; printPadding prints them.
 func (o *verifyOptions) problem(f health.Finding, withDir bool) error {
 	out := o.app.Out
 	if !withDir {
@@ -158,19 +158,19 @@ func (o *verifyOptions) line(f health.Finding) error {
 	if f.Severity != seglog.Damage {
 		text, style = f.Severity.String()+": "+text, app.Dim
 	}
-	// The files of a segment line up, save for the longest names.
+	// The width aligns the names of a segment's files, except the longest ones.
 	return o.app.Out.Linef("%-27s %s", filepath.Join(f.Dir, f.Partition, f.File)+":", o.app.Out.Paint(style, text))
 }
 
-func (o *verifyOptions) tellPadding() {
+func (o *verifyOptions) printPadding() {
 	if o.padded == 1 {
 		o.line(o.lastPadded)
 	} else if o.padded > 1 {
-		o.app.Out.Linef("note: %s index files end in padding, as a running or killed writer leaves them", app.Commas(o.padded))
+		o.app.Out.Linef("note: %s index files end in padding, which is normal for a running or killed writer", app.Commas(o.padded))
 	}
 }
 
-func (o *verifyOptions) tellOK(warnings int64) error {
+func (o *verifyOptions) printOK(warnings int64) error {
 	verdict := o.app.Out.Paint(app.Good, "ok")
 	if warnings > 0 {
 		verdict += app.Painted(", " + app.Plural(warnings, "warning", "warnings"))
@@ -194,8 +194,7 @@ func addProblem(obj *app.Object, p seglog.Problem) *app.Object {
 	return obj.Int("length", p.Length).String("detail", p.Detail)
 }
 
-// summary prints what was checked. Without damage, and if all could be checked,
-// that is ok.
+// summary prints what was checked, and "ok" if the check was complete and found no damage.
 func (o *verifyOptions) summary(path string, r seglog.VerifyReport, complete bool) error {
 	partly := slices.ContainsFunc(r.Problems, func(p seglog.Problem) bool { return p.Kind == "not_checked" })
 	out := o.app.Out
@@ -221,36 +220,35 @@ func (o *verifyOptions) summary(path string, r seglog.VerifyReport, complete boo
 	if partly {
 		return out.Linef("not checked: whether it matches its log")
 	}
-	return o.tellOK(int64(r.Warnings))
+	return o.printOK(int64(r.Warnings))
 }
 
 func damageSummary(r seglog.VerifyReport) string {
 	problems := app.Plural(int64(r.Damage), "problem", "problems")
 	switch {
 	case r.Stopped:
-		return problems + "; stopped there"
+		return problems + "; stopped at the first"
 	case r.Segments == 0:
 		return problems
 	case r.DamagedSegments == 0:
-		problems += fmt.Sprintf(" beside %s", app.Plural(int64(r.Segments), "segment", "segments"))
+		problems += fmt.Sprintf(" outside the %s", app.Plural(int64(r.Segments), "segment", "segments"))
 	default:
 		problems += fmt.Sprintf(" in %d of %s", r.DamagedSegments, app.Plural(int64(r.Segments), "segment", "segments"))
 	}
 	return problems + fmt.Sprintf("; everything below offset %d is readable", r.ReadableBelow)
 }
 
-// suggest says on stderr what to do about what was found.
+// suggest prints the command that fixes the findings.
 func (o *verifyOptions) suggest(path string, r seglog.VerifyReport) {
 	if try := o.advise(path, r); try != "" {
 		o.app.Suggest(try)
 	}
 }
 
-// advise is a command for what was found, if there is one. Of a log what is good
-// can be copied elsewhere. Indexes alone can be made anew, those that are missing
-// as well. A single file is shown.
+// advise returns the next command to run, or "": dump for a single damaged file, recover for a damaged
+// log, and reindex if only indexes are damaged or missing.
 func (o *verifyOptions) advise(path string, r seglog.VerifyReport) string {
-	var file string // with damage
+	var file string // the first damaged file
 	inIndex, inLog := false, false
 	for _, p := range r.Problems {
 		f, _ := layout.ParseFile(p.File)
@@ -274,12 +272,12 @@ func (o *verifyOptions) advise(path string, r seglog.VerifyReport) string {
 	return ""
 }
 
-// outputFor is where a copy of a log may go: beside it, or beside the log directory that it
-// lies in, since no broker starts where a directory has such a name.
+// outputFor suggests a directory for the copy of a log: next to the log, or next to its log directory,
+// because a broker refuses to start if its log directory contains such a name.
 func (o *verifyOptions) outputFor(path string) string {
 	path = filepath.Clean(path)
 	if strings.HasSuffix(path, ".") {
-		return "NEW" // of "." that would be inside of it
+		return "NEW" // a name derived from "." would be inside the log
 	}
 	parent := filepath.Join(path, "..")
 	if d, _, err := logdir.Find(o.app, parent); err == nil && d != nil && d.Marked {

@@ -17,19 +17,19 @@ import (
 	"github.com/seglog/seglog/internal/layout"
 )
 
-// DirReport is what was found in several logs and their directories.
+// DirReport summarizes the findings in several logs and their log directories.
 type DirReport struct {
 	Partitions, Failed                int
 	segments, batches, records, bytes int64
 	Problems, Warnings, notes         int64
-	gaps                              int64 // that nothing proves to be losses
+	gaps                              int64 // offset gaps that are not provably data loss
 
 	damaged, lost, stops, fixes app.OrderedSet
 
 	broker, running bool
-	repaired        bool   // bytes were set aside earlier
-	doubt           string // why it is not sure that the broker starts
-	journal         bool   // one waits for a replay
+	repaired        bool   // there are .cut files from an earlier repair
+	doubt           string // why it is unknown whether the broker will start
+	journal         bool   // a journal awaits replay
 }
 
 func (r *DirReport) take(f health.Finding) {
@@ -47,7 +47,7 @@ func (r *DirReport) take(f health.Finding) {
 	r.journal = r.journal || f.Kind == "journal_pending"
 	r.repaired = r.repaired || f.Kind == "set_aside"
 	if f.Kind == "metadata_bad" {
-		r.doubt = "its metadata is damaged, and it may forget topics"
+		r.doubt = "its metadata is damaged, and it may lose topics"
 	}
 	r.damaged.AddIf(f.Severity == seglog.Damage && f.Partition != "", filepath.Join(f.Dir, f.Partition))
 	r.lost.AddIf(f.Lost, cmp.Or(f.Partition, f.File))
@@ -68,8 +68,8 @@ func VerifyAll(ctx context.Context, s *logdir.Selection, topics []string, found 
 	return (&verifyOptions{app: s.App, topics: topics}).checkAll(ctx, s, found)
 }
 
-// checkAll checks the directories that were named and all selected logs. One log that cannot
-// be checked costs the others nothing.
+// checkAll checks the named log directories and all selected logs. If one log cannot be checked, it
+// continues with the others.
 func (o *verifyOptions) checkAll(ctx context.Context, s *logdir.Selection, found func(health.Finding) error) (*DirReport, error) {
 	r := new(DirReport)
 	take := func(f health.Finding) error {
@@ -86,7 +86,7 @@ func (o *verifyOptions) checkAll(ctx context.Context, s *logdir.Selection, found
 	o.began = o.app.Now()
 	for i, t := range logs {
 		if o.failFast && r.Problems > 0 {
-			r.doubt = "the check has stopped early"
+			r.doubt = "the check stopped early"
 			break
 		}
 		var cluster *brokermeta.Metadata
@@ -117,7 +117,7 @@ func (o *verifyOptions) checkDirs(s *logdir.Selection, r *DirReport, take func(h
 	for _, d := range s.Dirs {
 		dir := health.Directory{Path: d.Path, Broker: d.BelongsToBroker() || o.app.Broker.Properties != nil, Running: logdir.HeldByWriter(o.app.FS, d.Path)}
 		if dir.Cluster, dir.ClusterErr = d.Cluster(); errors.Is(dir.ClusterErr, brokermeta.ErrNone) {
-			r.doubt = "no " + brokermeta.DirName + " was found; name all directories of the broker"
+			r.doubt = "no " + brokermeta.DirName + " was found; pass all log directories of the broker"
 		}
 		r.broker, r.running = r.broker || dir.Broker && len(o.topics) == 0, r.running || dir.Running
 		dirs = append(dirs, dir)
@@ -140,7 +140,7 @@ func (o *verifyOptions) all(ctx context.Context, s *logdir.Selection) error {
 	if err != nil {
 		return err
 	}
-	if err := o.tell(r); err != nil {
+	if err := o.print(r); err != nil {
 		return err
 	}
 	for _, fix := range r.fixes.List {
@@ -163,13 +163,13 @@ func (r *DirReport) Result() error {
 	return nil
 }
 
-// MissingText answers whether anything is missing.
+// MissingText states whether records are missing.
 func (r *DirReport) MissingText() string {
 	switch {
 	case len(r.lost.List) > 0:
 		return "records are missing or damaged in " + r.lost.String()
 	case r.Failed > 0:
-		return "records may be missing in what could not be checked"
+		return "records may be missing in the partitions that could not be checked"
 	case r.journal:
 		return "the newest records may be only in the journal: run logtool replay first"
 	case r.repaired:
@@ -180,7 +180,7 @@ func (r *DirReport) MissingText() string {
 	return "no records are missing"
 }
 
-// Starts answers whether the broker will start: in a word, and in a sentence.
+// Starts reports whether the broker will start, as a JSON value and as a sentence.
 func (r *DirReport) Starts() (word, text string) {
 	switch {
 	case !r.broker:
@@ -190,14 +190,14 @@ func (r *DirReport) Starts() (word, text string) {
 	case r.running:
 		return "running", "a broker or another writer is running"
 	case r.doubt != "":
-		return "unknown", "cannot tell whether the broker starts: " + r.doubt
+		return "unknown", "cannot determine whether the broker will start: " + r.doubt
 	case len(r.lost.List) > 0:
-		return "yes", "the broker will start, but may cut damaged logs and give offsets out again: mend them first"
+		return "yes", "the broker will start, but may truncate damaged logs and reuse offsets: repair them first"
 	}
 	return "yes", "the broker will start, as far as its files show"
 }
 
-func (o *verifyOptions) tell(r *DirReport) error {
+func (o *verifyOptions) print(r *DirReport) error {
 	out := o.app.Out
 	word, starts := r.Starts()
 	if out.JSON() {
@@ -210,7 +210,7 @@ func (o *verifyOptions) tell(r *DirReport) error {
 		}
 		return out.Emit(obj)
 	}
-	o.tellPadding()
+	o.printPadding()
 	partitions := app.Plural(int64(r.Partitions), "partition", "partitions")
 	out.Linef("checked %s, %s, %s, %s", partitions,
 		app.Plural(r.segments, "segment", "segments"), app.Plural(r.batches, "batch", "batches"), app.Plural(r.records, "record", "records"))
@@ -225,5 +225,5 @@ func (o *verifyOptions) tell(r *DirReport) error {
 	case r.Failed > 0 || word == "no":
 		return out.Flush()
 	}
-	return o.tellOK(r.Warnings)
+	return o.printOK(r.Warnings)
 }

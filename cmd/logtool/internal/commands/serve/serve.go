@@ -25,7 +25,8 @@ const (
 	networkFlag     = "allow-unauthenticated-network"
 	unencryptedFlag = "allow-unencrypted-network"
 	metricsFlag     = "allow-unauthenticated-metrics"
-	// stopPatience is below the ten seconds after which a container is killed.
+	// stopPatience is the shutdown timeout. It is below the ten seconds after which a container is
+	// killed.
 	stopPatience = 5 * time.Second
 )
 
@@ -47,7 +48,7 @@ func newServeCommand(a *app.App) *cobra.Command {
 	s := serve{app: a, sync: app.NewEnum("always", "always", "never"), logFormat: app.NewEnum("text", "text", "json")}
 	cmd := &cobra.Command{
 		Use:   "serve [DIR]",
-		Short: "serve a log directory to Kafka clients",
+		Short: "run a Kafka-compatible broker on a log directory",
 		Long: `Serve a log directory to Kafka clients, as a cluster of one broker.
 
 DIR is created if it is missing. It can be the directory of a stopped Kafka broker.
@@ -58,11 +59,11 @@ After its first request, a client connects to the advertised address. Set it if
 clients come through a port mapping. Give --advertise once for each --listen, in
 the same order.
 
-Beyond loopback, the server wants --tls-cert, and --users or --tls-client-ca. These
-apply to each --listen. A prefix chooses for one listener: PLAINTEXT://, SSL://,
-SASL_PLAINTEXT:// or SASL_SSL://. Changes to their files need no restart.
+A non-loopback address requires --tls-cert, and --users or --tls-client-ca. These apply
+to every --listen, unless a prefix sets its protocol: PLAINTEXT://, SSL://,
+SASL_PLAINTEXT:// or SASL_SSL://. Their files are reloaded without a restart.
 
-The server logs to stderr. -v adds every request.`,
+The server logs to stderr. -v logs every request.`,
 		Example: "  logtool serve data\n  logtool serve data --listen 127.0.0.1:19092 --set num.partitions=6\n" +
 			"  logtool serve data --listen :9093 --users users.json --tls-cert cert.pem --tls-key key.pem\n" +
 			"  logtool serve --config server.properties",
@@ -74,20 +75,20 @@ The server logs to stderr. -v adds every request.`,
 	}
 	flags := cmd.Flags()
 	flags.StringSliceVar(&s.listen, "listen", nil, "listen on `HOST:PORT` (default "+defaultListen+")")
-	flags.StringSliceVar(&s.advertise, "advertise", nil, "send a listener's clients to `HOST:PORT`")
+	flags.StringSliceVar(&s.advertise, "advertise", nil, "advertise `HOST:PORT` to a listener's clients")
 	flags.StringVar(&s.config, "config", "", "read Kafka's broker settings from `FILE`")
-	flags.StringArrayVar(&s.set, "set", nil, "a broker setting as `KEY=VALUE`; wins over --config")
-	app.AddEnumFlag(cmd, flags, s.sync, "sync", "", "whether acks=all waits for the disk")
-	flags.BoolVar(&s.journal, "journal", false, "let all partitions share one sync")
-	flags.BoolVar(&s.network, networkFlag, false, "listen beyond loopback, open to everybody")
-	flags.BoolVar(&s.unencrypted, unencryptedFlag, false, "listen beyond loopback with passwords but no TLS")
-	flags.StringVar(&s.users, "users", "", "passwords and rights from `FILE`; see logtool users")
+	flags.StringArrayVar(&s.set, "set", nil, "a broker setting as `KEY=VALUE`; overrides --config")
+	app.AddEnumFlag(cmd, flags, s.sync, "sync", "", "whether acks=all waits for fsync")
+	flags.BoolVar(&s.journal, "journal", false, "let all partitions share one fsync")
+	flags.BoolVar(&s.network, networkFlag, false, "allow non-loopback listeners without authentication")
+	flags.BoolVar(&s.unencrypted, unencryptedFlag, false, "allow non-loopback listeners with passwords but no TLS")
+	flags.StringVar(&s.users, "users", "", "read passwords and rights from `FILE`; see logtool users")
 	flags.StringVar(&s.tls.Cert, "tls-cert", "", "the server's certificate and chain, a PEM `FILE`")
-	flags.StringVar(&s.tls.Key, "tls-key", "", "its private key, a PEM `FILE`")
-	flags.StringVar(&s.tls.ClientCA, "tls-client-ca", "", "demand client certificates signed by one in `FILE`")
+	flags.StringVar(&s.tls.Key, "tls-key", "", "the server's private key, a PEM `FILE`")
+	flags.StringVar(&s.tls.ClientCA, "tls-client-ca", "", "require client certificates signed by a CA in `FILE`")
 	flags.StringVar(&s.metrics, "metrics", "", "serve /metrics and /healthz on `HOST:PORT`")
-	flags.BoolVar(&s.openMetrics, metricsFlag, false, "allow --metrics beyond loopback")
-	app.AddEnumFlag(cmd, flags, s.logFormat, "log-format", "", "the form of the log on stderr")
+	flags.BoolVar(&s.openMetrics, metricsFlag, false, "allow --metrics on a non-loopback address")
+	app.AddEnumFlag(cmd, flags, s.logFormat, "log-format", "", "format of the log on stderr")
 	cmd.PreRunE = refuseEmptySecurityFlags
 	s.AddForceFlag(cmd)
 	s.AddReplicasFlag(cmd)
@@ -150,7 +151,7 @@ func (s *serve) serve(ctx context.Context, config server.Config, sockets []net.L
 	watcher.Serving(dir, srv)
 	s.announce(dir.Path(), sockets, config.Listeners)
 	if err := monitor.NotifyReady(); err != nil {
-		s.app.Warnf("cannot tell systemd that the server is ready: %v", err)
+		s.app.Warnf("cannot notify systemd that the server is ready: %v", err)
 	}
 	select {
 	case <-ctx.Done():
@@ -162,7 +163,7 @@ func (s *serve) serve(ctx context.Context, config server.Config, sockets []net.L
 	return errors.Join(err, srv.Shutdown(patience))
 }
 
-// refuseEmptySecurityFlags keeps an unset shell variable from opening the server.
+// refuseEmptySecurityFlags keeps an unset shell variable from silently disabling authentication or TLS.
 func refuseEmptySecurityFlags(cmd *cobra.Command, _ []string) error {
 	for _, name := range []string{"users", "tls-cert", "tls-key", "tls-client-ca"} {
 		if f := cmd.Flag(name); f.Changed && strings.TrimSpace(f.Value.String()) == "" {
@@ -172,7 +173,7 @@ func refuseEmptySecurityFlags(cmd *cobra.Command, _ []string) error {
 	return nil
 }
 
-// bind checks the listener before it listens.
+// bind checks a listener's security settings and then binds its address.
 func (s *serve) bind(l server.Listener, opts server.Options) (net.Listener, error) {
 	tcp, err := net.ResolveTCPAddr("tcp", l.Address)
 	if err != nil {
@@ -205,7 +206,7 @@ func (s *serve) startMonitor(config *server.Config) (*monitor.Monitor, error) {
 		return nil, app.UsageErrorf("--metrics is %q, want HOST:PORT: %v", s.metrics, err)
 	}
 	if !tcp.IP.IsLoopback() && !s.openMetrics {
-		return nil, app.Hint(app.UsageErrorf("--metrics %s would show the names of topics and groups to the network", s.metrics),
+		return nil, app.Hint(app.UsageErrorf("--metrics %s would expose topic and group names to the network", s.metrics),
 			fmt.Sprintf("--metrics 127.0.0.1:%d, or --%s", tcp.Port, metricsFlag))
 	}
 	socket, err := net.ListenTCP("tcp", tcp)

@@ -18,7 +18,7 @@ import (
 	"github.com/seglog/seglog/server"
 )
 
-// configure puts the flags on top of the file of settings.
+// configure builds the server's configuration. Flags override the --config file.
 func (s *serve) configure(args []string) (server.Config, error) {
 	props, err := s.properties()
 	if err != nil {
@@ -26,7 +26,7 @@ func (s *serve) configure(args []string) (server.Config, error) {
 	}
 	if len(args) > 0 {
 		if args[0] == "" {
-			return server.Config{}, app.UsageErrorf("DIR is empty; leave it out to get a temporary directory")
+			return server.Config{}, app.UsageErrorf("DIR is an empty string; omit it to use a temporary directory")
 		}
 		delete(props, "log.dirs")
 	}
@@ -38,7 +38,7 @@ func (s *serve) configure(args []string) (server.Config, error) {
 	if err != nil {
 		return config, app.UsageErrorf("%v", err)
 	}
-	if err := s.tellIgnored(config.Ignored); err != nil {
+	if err := s.reportIgnored(config.Ignored); err != nil {
 		return config, err
 	}
 	if len(args) > 0 {
@@ -47,7 +47,7 @@ func (s *serve) configure(args []string) (server.Config, error) {
 	config.Dir.Served = true
 	if config.Dir.Journal = s.journal; s.sync.Value == "never" {
 		if s.journal {
-			return config, app.UsageErrorf("--journal speeds up syncs, and --sync never has none: leave one out")
+			return config, app.UsageErrorf("--journal cannot be combined with --sync never: it only speeds up fsync")
 		}
 		config.Server.Sync = seglog.SyncNever
 	}
@@ -89,8 +89,9 @@ func (s *serve) properties() (map[string]string, error) {
 	return props, nil
 }
 
-// tellIgnored refuses an unknown key of --set. A broker's file has many that do not apply.
-func (s *serve) tellIgnored(ignored []seglog.UnknownPropertyError) error {
+// reportIgnored rejects an unknown key in --set. For --config it only warns, because a Kafka broker's
+// file has many keys that do not apply.
+func (s *serve) reportIgnored(ignored []seglog.UnknownPropertyError) error {
 	var keys []string
 	for _, e := range ignored {
 		switch {
@@ -128,7 +129,7 @@ func (s *serve) listeners(config server.Config) ([]server.Listener, error) {
 		all = append(all, l)
 	}
 	if len(s.advertise) > 0 && len(s.advertise) != len(all) {
-		return nil, app.UsageErrorf("give one --advertise for each listener: got %d for %d", len(s.advertise), len(all))
+		return nil, app.UsageErrorf("pass one --advertise for each listener: got %d for %d", len(s.advertise), len(all))
 	}
 	for i, address := range s.advertise {
 		all[i].Advertise = strings.TrimPrefix(address, all[i].Protocol()+"://")
@@ -152,7 +153,7 @@ func (s *serve) logger(level slog.Level) *slog.Logger {
 	return slog.New(slog.NewTextHandler(s.app.Stderr, &slog.HandlerOptions{Level: level}))
 }
 
-// protect looks at a directory that has data, before the server changes anything in it.
+// protect runs the safety checks on an existing directory, before the server changes anything in it.
 func (s *serve) protect(config *server.Config) error {
 	s.app.Broker.MetadataDir = cmp.Or(s.app.Broker.MetadataDir, config.Dir.MetadataDir)
 	config.Dir.MetadataDir = ""
@@ -175,21 +176,22 @@ func (s *serve) protect(config *server.Config) error {
 	return cmp.Or(s.Allow(logs, s.CheckReplicas, s.CheckEnd), s.checkWhole(home))
 }
 
-// keepProgramsRecords drops the default retention if a program has made a topic. Its
-// retention is in that program's code, and may be for ever. A server's topics have ids.
+// keepProgramsRecords disables the default retention if an embedding program created a topic: that
+// program sets retention in its code, possibly to forever. Only topics created by a server have topic
+// ids.
 func (s *serve) keepProgramsRecords(home *logdir.Dir, defaults *seglog.Options) {
 	for _, p := range home.Partitions {
 		servers := home.Logs.Incarnation(p.Topic, p.Partition).TopicID != [16]byte{}
 		if defaults.RetentionTime == 0 && !servers && !brokermeta.IsInternal(p.Topic) {
 			defaults.RetentionTime = -1
-			s.app.Warnf("another program made the topic %s, so records do not expire by default; see --set log.retention.hours=168", p.Topic)
+			s.app.Warnf("another program created the topic %s, so records do not expire by default; see --set log.retention.hours=168", p.Topic)
 		}
 	}
 }
 
-// checkWhole refuses a topic with partitions on other disks or brokers. Clients would see
-// too few, and send keys to the wrong ones. A topic may be missing as a whole, unless a
-// coordinator would make it a second time.
+// checkWhole refuses a topic that has partitions on other disks or brokers: clients would see too few
+// partitions and send keys to the wrong ones. A topic may be entirely absent, unless it is internal and
+// a coordinator would create it again.
 func (s *serve) checkWhole(home *logdir.Dir) error {
 	cluster, _ := home.Cluster()
 	if cluster == nil {
@@ -208,7 +210,7 @@ func (s *serve) checkWhole(home *logdir.Dir) error {
 			continue
 		}
 		t := home.Target(layout.Dir{Topic: name, Partition: slices.Min(missing)})
-		if err := s.UnlessForced(t, fmt.Sprintf("%s is not in %s: bring all partitions of the topic there", t.Name(), home.Path)); err != nil {
+		if err := s.UnlessForced(t, fmt.Sprintf("%s is not in %s: move all partitions of the topic there", t.Name(), home.Path)); err != nil {
 			return err
 		}
 	}

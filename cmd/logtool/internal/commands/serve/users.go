@@ -20,8 +20,8 @@ import (
 func newUsersCommand(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "users",
-		Short: "passwords, rights and quotas of a server",
-		Long: `Manage the file that "logtool serve --users FILE" reads. A running server takes in
+		Short: "manage the passwords, rights and quotas of a server",
+		Long: `Manage the file that "logtool serve --users FILE" reads. A running server applies
 changes within a second. kafka-configs and kafka-acls change the same file.
 
 The user of a client certificate is its subject, such as CN=shop,O=Acme.`,
@@ -35,7 +35,8 @@ The user of a client certificate is its subject, such as CN=shop,O=Acme.`,
 	return cmd
 }
 
-// userCommand completes a command that changes one user. run returns what it did.
+// userCommand adds the arguments and output of a command that changes one user. run returns the message
+// to print.
 func userCommand(a *app.App, cmd *cobra.Command, open func(string) (*access.Store, error), run func(ctx context.Context, file *access.Store, name string) (string, error)) *cobra.Command {
 	cmd.Annotations = app.ExitStatus("0 done, 1 could not read or write, or refused, 2 usage, 4 no such user or right.")
 	cmd.Args = func(_ *cobra.Command, args []string) error {
@@ -64,7 +65,7 @@ func userCommand(a *app.App, cmd *cobra.Command, open func(string) (*access.Stor
 	return cmd
 }
 
-// setPassword checks the name before it asks, and again while the file is locked.
+// setPassword checks the user before it prompts, and again while the file is locked.
 func setPassword(ctx context.Context, a *app.App, file *access.Store, name string, isNew, admin bool) error {
 	check := func(p *access.Policy) error {
 		switch exists := len(p.Users[name].Credentials) > 0; {
@@ -83,7 +84,7 @@ func setPassword(ctx context.Context, a *app.App, file *access.Store, name strin
 		return err
 	}
 	if password != strings.TrimSpace(password) {
-		a.Warnf("the password begins or ends with white space, which is part of it")
+		a.Warnf("the password begins or ends with white space, which is stored as part of it")
 	}
 	return file.Update(func(p *access.Policy) error {
 		p.SetAdmin(name, admin || p.Users[name].Admin)
@@ -100,7 +101,7 @@ func newUsersAdd(a *app.App) *cobra.Command {
 password. Otherwise it reads the first line of stdin. A new user has no rights.`,
 		Example: "  logtool users add users.json admin --admin\n  logtool users add users.json shop < password.txt",
 	}
-	cmd.Flags().BoolVar(&admin, "admin", false, "let the user do everything")
+	cmd.Flags().BoolVar(&admin, "admin", false, "give the user all rights")
 	return userCommand(a, cmd, access.Create, func(ctx context.Context, file *access.Store, name string) (string, error) {
 		return "added", setPassword(ctx, a, file, name, true, admin)
 	})
@@ -159,7 +160,7 @@ func newUsersRevoke(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "revoke FILE NAME",
 		Short:   "take rights from a user",
-		Long:    "Undo a grant. Name the rights as the grant did.",
+		Long:    "Undo a grant. Pass the same flags as to grant.",
 		Example: "  logtool users revoke users.json shop --write 'orders*'",
 	}
 	rights := users.AddFlags(cmd.Flags())
@@ -179,8 +180,8 @@ func newUsersQuota(a *app.App) *cobra.Command {
 		Long:    "Limit all connections of a user together. The NAME '*' sets the default for each user.\nA SIZE of 0 removes the quota.",
 		Example: "  logtool users quota users.json shop --produce 1MiB --fetch 10MiB",
 	}
-	produce := cmd.Flags().String("produce", "", "the user may write `SIZE` per second")
-	fetch := cmd.Flags().String("fetch", "", "the user may read `SIZE` per second")
+	produce := cmd.Flags().String("produce", "", "maximum produce `SIZE` per second")
+	fetch := cmd.Flags().String("fetch", "", "maximum fetch `SIZE` per second")
 	set := func(rate *float64, flag, text string) error {
 		switch text {
 		case "":
@@ -197,7 +198,7 @@ func newUsersQuota(a *app.App) *cobra.Command {
 	}
 	return userCommand(a, cmd, access.Open, func(_ context.Context, file *access.Store, name string) (string, error) {
 		if *produce == "" && *fetch == "" {
-			return "", app.UsageErrorf("give --produce, --fetch or both")
+			return "", app.UsageErrorf("pass --produce, --fetch or both")
 		}
 		warnOfUnknownUser(a, file, name)
 		return "quota set", file.Update(func(p *access.Policy) error {
@@ -212,7 +213,7 @@ func newUsersQuota(a *app.App) *cobra.Command {
 func newUsersList(a *app.App) *cobra.Command {
 	return &cobra.Command{
 		Use:         "list FILE",
-		Short:       "the users with their rights and quotas",
+		Short:       "list users with their rights and quotas",
 		Long:        "List the users with their rights, and the quotas that apply to them.",
 		Example:     "  logtool users list users.json",
 		Args:        app.OneArg("FILE"),

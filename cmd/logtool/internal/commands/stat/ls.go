@@ -28,29 +28,28 @@ func newLsCommand(a *app.App) *cobra.Command {
 	var opts lsOptions
 	cmd := &cobra.Command{
 		Use:   "ls PATH...",
-		Short: "segments, one per line, or the partitions of a log directory",
+		Short: "list the segments of a log, or the partitions of a log directory",
 		Long: `List the segments of a log, or the partitions of a log directory. Nothing is written,
-and a writer or a broker may be at work.
+so a writer or a broker may be running.
 
-RECORDS is how many offsets a segment has, up to the last that is in it. Compaction
-leaves fewer records than that, and so do transactions; stat counts what is there.
-LAST TIME is the largest timestamp. INDEX and TIMEINDEX are numbers of entries. STATE
-says of a log that was compacted which segments have been cleaned, and which are dirty;
-in a log directory CLEANED TO and DIRTY say up to which offset, and how much there is to
-compact.`,
+RECORDS is the number of offsets that a segment spans, up to its last record. Compaction
+and transactions make the real count lower; stat reports that. LAST TIME is the largest
+timestamp. INDEX and TIMEINDEX are numbers of entries. For a compacted log, STATE shows
+which segments are clean and which are dirty. For a log directory, CLEANED TO is the first
+dirty offset and DIRTY is the size that awaits compaction.`,
 		Example: `  logtool ls orders-0
   logtool ls /var/lib/kafka/data
   logtool ls orders-0 -o json | jq -s 'map(.size) | add'`,
 		GroupID:           app.GroupInspect,
 		Args:              app.SomeArgs("DIR"),
 		ValidArgsFunction: app.CompleteDirs,
-		Annotations: app.ExitStatus("0 done, 1 could not read, 2 usage, 3 a log has damage at its end, or cannot be read\n" +
-			"for it, 4 there is no such offset."),
+		Annotations: app.ExitStatus("0 done, 1 could not read, 2 usage, 3 a log is damaged at its end or too damaged to\n" +
+			"read, 4 no such offset."),
 		RunE: func(cmd *cobra.Command, args []string) error { return opts.run(a, args) },
 	}
 	logdir.AddTopicFlag(cmd, &opts.topics)
 	opts.span.AddFlags(cmd, a.Now)
-	cmd.Flags().BoolVar(&opts.all, "all", false, "other files too: leftovers, checkpoints, foreign ones; of a log directory, other directories")
+	cmd.Flags().BoolVar(&opts.all, "all", false, "also list leftovers, checkpoints and foreign files; in a log directory, other directories")
 	return cmd
 }
 
@@ -62,7 +61,7 @@ func (o *lsOptions) run(a *app.App, args []string) error {
 	case s.Single:
 		return o.segments(a, s.Logs[0].Path)
 	case o.span.IsSet():
-		return app.UsageErrorf("--from and --to are about one partition, and %s is a log directory or names several", s)
+		return app.UsageErrorf("--from and --to need a single partition, but %s selects several", s)
 	}
 	return listPartitions(s, o.all)
 }
@@ -99,7 +98,7 @@ func (o *lsOptions) segments(a *app.App, dir string) error {
 	return damageMet(log, dir)
 }
 
-// damageMet tells of damage that was met when the log was opened.
+// damageMet returns an error for damage that was found when the log was opened.
 func damageMet(log *seglog.Log, dir string) error {
 	stats, err := log.Stats()
 	if err != nil || len(stats.Recovery.Damaged) == 0 {
@@ -162,7 +161,7 @@ func (l *listing) segments(segments []seglog.SegmentInfo, from, to int64) error 
 	return table.Flush()
 }
 
-// part says on which side of the first dirty offset a segment of a compacted log lies.
+// part reports whether a segment of a compacted log is clean, dirty or partly clean.
 func (l *listing) part(s seglog.SegmentInfo) string {
 	switch {
 	case !l.compacted || s.Active:
@@ -180,7 +179,7 @@ func (l *listing) firstTime(s seglog.SegmentInfo) (int64, error) {
 	path := logdir.LogPath(l.app.FS, l.dir, s)
 	f, size, err := l.app.OpenFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		// A writer removed it meanwhile.
+		// A writer has deleted it since it was listed.
 		return record.NoTimestamp, nil
 	}
 	if err != nil {
@@ -196,14 +195,14 @@ func (l *listing) firstTime(s seglog.SegmentInfo) (int64, error) {
 	if err != nil {
 		return 0, fmt.Errorf("%s: %w", path, err)
 	}
-	// A batch that compaction has emptied, or that does not decode, has none.
+	// A batch that compaction has emptied, or that does not decode, has no first record.
 	if l.it.Reset(b) != nil || !l.it.Next() {
 		return record.NoTimestamp, nil
 	}
 	return l.it.Record().Timestamp, nil
 }
 
-// files lists what else is in the directory, and why it is there.
+// files lists the other files in the directory, with a description of each.
 func (l *listing) files(segments []seglog.SegmentInfo) error {
 	entries, err := l.app.FS.ReadDir(l.dir)
 	if err != nil {
@@ -244,18 +243,18 @@ func (l *listing) files(segments []seglog.SegmentInfo) error {
 	return table.Flush()
 }
 
-// describe says what a directory entry is to the log, in words and as a class;
-// nothing if it is part of a segment that is listed.
+// describe returns a description and a class for a directory entry, or "" if it is part of a listed
+// segment.
 func describe(e fs.DirEntry, live map[int64]bool) (what, class string) {
 	f, ok := layout.ParseFile(e.Name())
 	_, cut := layout.CutOf(e.Name())
 	switch {
 	case !e.Type().IsRegular():
-		return "not a file of a log: left alone", "foreign"
+		return "not a regular file: ignored", "foreign"
 	case !ok && cut:
-		return "what a recovery or a repair has taken out: left alone", "cut"
+		return "saved by recovery or repair: ignored", "cut"
 	case !ok:
-		return "not a name of a log's file: left alone", "foreign"
+		return "not a file of a log: ignored", "foreign"
 	case f.State != layout.Live:
 		return fmt.Sprintf("%s, %s: a leftover", f.Kind, f.State), "leftover"
 	case f.Kind == layout.Snapshot, !f.Kind.Segment():
@@ -266,7 +265,7 @@ func describe(e fs.DirEntry, live map[int64]bool) (what, class string) {
 	return "", ""
 }
 
-// partitionFigures is what ls and stat tell of one partition.
+// partitionFigures is what ls and stat print for one partition.
 type partitionFigures struct {
 	seglog.Stats
 	lastTime int64
@@ -285,7 +284,7 @@ func figuresOf(log *seglog.Log) (f partitionFigures, err error) {
 	if found {
 		f.lastTime = newest.Timestamp
 	}
-	// What keeps it from being known is told by the commands that look closer.
+	// Ignore the error here: verify and compact report it.
 	if d, derr := log.Dirtiness(); derr == nil && d.FirstDirty > f.Start {
 		f.Dirtiness, f.compacted = d, true
 	}
@@ -295,7 +294,7 @@ func figuresOf(log *seglog.Log) (f partitionFigures, err error) {
 	return f, err
 }
 
-// clean says how far a partition was compacted, and what there is to compact.
+// clean formats the first dirty offset and the dirty size.
 func (f *partitionFigures) clean(out *app.Output) (to, dirty string) {
 	if !f.compacted {
 		return "-", "-"
@@ -303,7 +302,7 @@ func (f *partitionFigures) clean(out *app.Output) (to, dirty string) {
 	return fmt.Sprint(f.FirstDirty), out.Size(f.DirtyBytes)
 }
 
-// listPartitions prints a line for each partition, and with all for each other directory.
+// listPartitions prints one line per partition and, if all is set, one per other directory.
 func listPartitions(s *logdir.Selection, all bool) error {
 	out := s.App.Out
 	columns := []app.Column{app.Left("TOPIC"), app.Right("PARTITION"), app.Right("START"), app.Right("END"), app.Right("SEGMENTS"), app.Right("SIZE"),

@@ -35,19 +35,19 @@ func newReportCommand(a *app.App) *cobra.Command {
 	opts := reportOptions{app: a}
 	cmd := &cobra.Command{
 		Use:   "report PATH...",
-		Short: "one HTML page with findings and charts",
-		Long: `Write one HTML page that needs no network. On top is what verify finds, with the commands
-that mend it. Charts show sizes and growth, segments, clean and dirty parts, records per
+		Short: "write an HTML page with findings and charts",
+		Long: `Write one HTML page that needs no network. It starts with the findings of verify and the
+commands that fix them. Charts show sizes and growth, segments, clean and dirty parts, records per
 minute, batch sizes, compression, the heaviest keys and the lag of each group. Open
 transactions are listed.
 
 The page holds names of topics and groups, and the heaviest keys. It holds no values
-unless you give --values. Every record is read, and nothing in the logs is changed.`,
+unless you pass --values. Every record is read, and nothing in the logs is changed.`,
 		Example:           "  logtool report /var/lib/kafka/data --html report.html\n  logtool report /var/lib/kafka/data --topic orders --values --html orders.html",
 		GroupID:           app.GroupInspect,
 		Args:              app.SomeArgs("DIR"),
 		ValidArgsFunction: app.CompleteDirs,
-		Annotations:       app.ExitStatus("0 written, 1 could not read or write, 2 usage, 3 written, and it tells of damage,\n4 no such topic."),
+		Annotations:       app.ExitStatus("0 written, 1 could not read or write, 2 usage, 3 written, and damage was found,\n4 no such topic."),
 		RunE:              func(cmd *cobra.Command, args []string) error { return opts.run(cmd.Context(), args) },
 	}
 	cmd.Flags().StringVar(&opts.file, "html", "", "the `FILE` to write; - is standard output")
@@ -61,7 +61,7 @@ func (o *reportOptions) run(ctx context.Context, args []string) error {
 	if logdir.IsLogFile(o.file) || filepath.Ext(o.file) == ".properties" {
 		return app.UsageErrorf("--html %s would overwrite a file of a log or a broker", o.file)
 	}
-	if _, err := o.app.FS.Stat(filepath.Dir(o.file)); err != nil { // before minutes of reading
+	if _, err := o.app.FS.Stat(filepath.Dir(o.file)); err != nil { // fail before minutes of reading
 		return err
 	}
 	s, err := logdir.SelectWhole(o.app, args, o.topics)
@@ -107,7 +107,7 @@ func (o *reportOptions) write(checked *repair.DirReport) error {
 	return out.Linef("wrote %s: %s, %s", o.file, app.Plural(checked.Problems, "problem", "problems"), app.Plural(checked.Warnings, "warning", "warnings"))
 }
 
-// incomplete says, on the page too, that a part of it lacks something.
+// incomplete warns, on stderr and on the page, that a section is incomplete.
 func (o *reportOptions) incomplete(part string, err error) {
 	if err != nil {
 		text := fmt.Sprintf("the %s are incomplete: %v", part, err)
@@ -216,7 +216,7 @@ func (o *reportOptions) addTransactions(ctx context.Context, s *logdir.Selection
 	s.Damaged, s.Unreadable = 0, 0
 	open, err := txn.OpenTransactions(ctx, s)
 	for _, t := range open {
-		o.page.Transactions = append(o.page.Transactions, htmlreport.Transaction{Log: t.Log.Name(), ID: app.Visible(t.Id), Status: string(t.Status),
+		o.page.Transactions = append(o.page.Transactions, htmlreport.Transaction{Log: t.Log.Name(), ID: app.Visible(t.ID), Status: string(t.Status),
 			Producer: t.ProducerID, FirstOffset: t.FirstOffset, LastWriteMs: t.LastWrite})
 	}
 	return err

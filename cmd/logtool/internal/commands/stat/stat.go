@@ -33,20 +33,20 @@ func newStatCommand(a *app.App) *cobra.Command {
 	var opts statOptions
 	cmd := &cobra.Command{
 		Use:   "stat PATH...",
-		Short: "the whole log in ten lines",
-		Long: `Tell the figures of a log, or of a log directory. The header of every batch of a log
-is read. Nothing is written, and a writer or a broker may be at work.
+		Short: "summarize a log or a log directory",
+		Long: `Print statistics of a log or a log directory. For a single log, it reads every batch
+header. Nothing is written, so a writer or a broker may be running.
 
---scan reads every record and verifies checksums. It adds histograms of sizes, what the
-codecs save, the number of distinct keys (an estimate, typically within 1%), the heaviest
-keys, and how many times are out of order. Only --scan counts the records in compressed
-batches of the formats before Kafka 0.11.`,
+--scan reads every record and verifies checksums. It adds size histograms, compression
+savings, the number of distinct keys (an estimate, typically within 1%), the heaviest
+keys, and the number of out-of-order timestamps. Only --scan counts the records in
+compressed batches of the formats before Kafka 0.11.`,
 		Example: `  logtool stat orders-0
   logtool stat orders-0 --scan -o json`,
 		GroupID:           app.GroupInspect,
 		Args:              app.SomeArgs("DIR"),
 		ValidArgsFunction: app.CompleteDirs,
-		Annotations:       app.ExitStatus("0 nothing wrong was met, 1 could not read, 2 usage, 3 damage was met."),
+		Annotations:       app.ExitStatus("0 done, 1 could not read, 2 usage, 3 damage found."),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			s, err := logdir.SelectWhole(a, args, opts.topics)
 			if err != nil {
@@ -57,12 +57,12 @@ batches of the formats before Kafka 0.11.`,
 			}
 			f, err := surveyAll(cmd.Context(), s, opts.scan, false)
 			if err == nil {
-				err = tellFigures(s, f)
+				err = printFigures(s, f)
 			}
 			return cmp.Or(err, s.Unread())
 		},
 	}
-	cmd.Flags().BoolVar(&opts.scan, "scan", false, "read every record: checksums, histograms, codecs, keys, order of times")
+	cmd.Flags().BoolVar(&opts.scan, "scan", false, "read every record: checksums, histograms, codecs, keys, timestamp order")
 	logdir.AddTopicFlag(cmd, &opts.topics)
 	return cmd
 }
@@ -98,7 +98,7 @@ func (o *statOptions) run(ctx context.Context, a *app.App, t logdir.Target) erro
 	return err
 }
 
-// figures is what stat tells.
+// figures is what stat prints for one log.
 type figures struct {
 	app     *app.App
 	dir     string
@@ -126,7 +126,7 @@ func newFigures(a *app.App, dir string, p *profile.Profile) *figures {
 	return &figures{app: a, dir: dir, profile: p, first: record.NoTimestamp, last: record.NoTimestamp}
 }
 
-// read takes in what the segments of a log hold.
+// read collects the figures of all segments of a log.
 func (s *figures) read(ctx context.Context, log *seglog.Log) (segments []seglog.SegmentInfo, err error) {
 	if s.stats, err = log.Stats(); err != nil {
 		return nil, err
@@ -137,7 +137,7 @@ func (s *figures) read(ctx context.Context, log *seglog.Log) (segments []seglog.
 	if err := s.count(ctx, segments); err != nil {
 		return nil, err
 	}
-	s.damage = max(s.damage, int64(len(s.stats.Recovery.Damaged))) // headers may not tell
+	s.damage = max(s.damage, int64(len(s.stats.Recovery.Damaged))) // some damage is not visible in the headers
 	for _, m := range s.stats.Recovery.Missing {
 		s.damage++
 		s.app.Notef("%v are missing: the segment that held them is lost", m)
@@ -145,16 +145,16 @@ func (s *figures) read(ctx context.Context, log *seglog.Log) (segments []seglog.
 	return segments, nil
 }
 
-// damaged is the error of a log in which damage was met.
+// damaged returns an error if damage was found.
 func (s *figures) damaged() error {
 	if s.damage == 0 {
 		return nil
 	}
-	return app.Damagef("%s damaged", app.Plural(s.damage, "place is", "places are"))
+	return app.Damagef("%s damaged", app.Plural(s.damage, "range is", "ranges are"))
 }
 
-// count reads the headers of all batches. Segment sizes are those found at open:
-// what a writer appends meanwhile does not count.
+// count reads the headers of all batches. It uses the segment sizes from when the log was opened, so
+// concurrent appends are not counted.
 func (s *figures) count(ctx context.Context, segments []seglog.SegmentInfo) error {
 	progress := s.app.Progress("reading " + s.dir)
 	defer progress.Clear()
@@ -165,7 +165,7 @@ func (s *figures) count(ctx context.Context, segments []seglog.SegmentInfo) erro
 		path := logdir.LogPath(s.app.FS, s.dir, info)
 		err := s.segment(ctx, &w, path, info, func(pos int64) { progress.Update(done+pos, s.stats.Size) })
 		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, io.ErrUnexpectedEOF) {
-			s.app.Verbosef("%s was removed or cut meanwhile", path)
+			s.app.Verbosef("%s was deleted or truncated while it was read", path)
 			continue
 		}
 		if err != nil {
@@ -209,7 +209,7 @@ func (s *figures) part(w *segment.Walker) error {
 		s.damage++
 		return nil
 	}
-	// Its header is all that is needed of most batches, and is in memory.
+	// Most batches need only their header, which is already in memory.
 	head, err := w.Bytes(record.HeaderSize)
 	if err != nil {
 		return err
@@ -233,7 +233,7 @@ func attributesOf(head []byte, magic int8) record.Attributes {
 	return record.Attributes(binary.BigEndian.Uint16(head[21:]))
 }
 
-// countHeader counts the records of a batch by what its header says.
+// countHeader counts the records of a batch from its header.
 func (s *figures) countHeader(head []byte, magic int8, attributes record.Attributes) {
 	switch {
 	case magic < record.MagicV2 && attributes.Codec() != record.None:
@@ -280,7 +280,7 @@ func (s *figures) decode(w *segment.Walker) error {
 	return nil
 }
 
-// surroundings looks at what lies beside the segments.
+// surroundings reads the partition's metadata files and the directory's cleaner checkpoint.
 func (s *figures) surroundings(active seglog.SegmentInfo) {
 	if m, err := checkpoint.ReadPartitionMetadata(s.app.FS, filepath.Join(s.dir, layout.PartitionMetadataName)); err == nil {
 		s.topicID = m.TopicID.String()
@@ -294,7 +294,7 @@ func (s *figures) surroundings(active seglog.SegmentInfo) {
 	s.close = s.lastClose(active)
 }
 
-// lastClose tells how the log was left.
+// lastClose describes how the log was last closed.
 func (s *figures) lastClose(active seglog.SegmentInfo) string {
 	if logdir.HeldByWriter(s.app.FS, s.dir) {
 		return "open: a writer is at work"
@@ -350,7 +350,7 @@ func (s *figures) recordsText() string {
 		text += fmt.Sprintf(", and %s", app.Plural(s.control, "control record", "control records"))
 	}
 	if s.uncounted > 0 {
-		text += fmt.Sprintf(", without those in %s that only --scan counts", app.Plural(s.uncounted, "old batch", "old batches"))
+		text += fmt.Sprintf(", not counting %s (use --scan)", app.Plural(s.uncounted, "old batch", "old batches"))
 	}
 	return text
 }

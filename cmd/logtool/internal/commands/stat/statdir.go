@@ -14,7 +14,7 @@ import (
 	"github.com/seglog/seglog/internal/layout"
 )
 
-// logSums are figures of several logs together.
+// logSums are the totals of several logs.
 type logSums struct {
 	partitions, segments int
 	size, offsets        int64
@@ -38,7 +38,7 @@ func (sum *logSums) add(one partitionFigures, records int64) {
 	}
 }
 
-// dirFigures is what stat and report tell of a selection.
+// dirFigures is what stat and report print for a selection.
 type dirFigures struct {
 	logSums
 	topics      map[string]*logSums
@@ -87,7 +87,7 @@ func surveyAll(ctx context.Context, s *logdir.Selection, scan, values bool) (dir
 	return f, nil
 }
 
-// surveyLog returns what it could read of a log. Damage that it meets is its error.
+// surveyLog returns the figures that it could read from a log, and an error for any damage.
 func surveyLog(ctx context.Context, s *logdir.Selection, t logdir.Target, p *profile.Profile) (one partitionFigures, records int64, err error) {
 	log, err := logdir.OpenTarget(s.App, t)
 	if err != nil {
@@ -127,7 +127,7 @@ func surroundingsOf(s *logdir.Selection, f *dirFigures) {
 	f.close = cmp.Or(strings.Join(app.Unique(closes), "; "), "unknown")
 }
 
-func tellFigures(s *logdir.Selection, f dirFigures) error {
+func printFigures(s *logdir.Selection, f dirFigures) error {
 	out := s.App.Out
 	if out.JSON() {
 		obj := out.Object("log_directory").Text("directory", strings.Join(s.Args, " ")).Int("topics", int64(len(f.topics))).
@@ -178,8 +178,8 @@ func tellFigures(s *logdir.Selection, f dirFigures) error {
 	return cmp.Or(table.Flush(), printProfile(out, f.scan))
 }
 
-// printProfile prints what stat --scan has found beyond the counts. A write error shows
-// at the end, since Output keeps it.
+// printProfile prints the additional results of stat --scan. Output keeps a write error, so only the
+// last write is checked.
 func printProfile(out *app.Output, s *profile.Summary) error {
 	if s == nil || len(s.Codecs) == 0 {
 		return nil
@@ -240,7 +240,7 @@ func percent(part, whole int64) string {
 	return fmt.Sprintf("%.0f%%", 100*float64(part)/float64(max(whole, 1)))
 }
 
-// durationText is a length of time in its two largest units.
+// durationText formats a duration in its two largest units.
 func durationText(ms int64) string {
 	units := []struct {
 		name string

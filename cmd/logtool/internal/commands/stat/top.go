@@ -28,27 +28,27 @@ func newTopCommand(a *app.App) *cobra.Command {
 	opts := topOptions{app: a, order: app.NewEnum("size", "size", "growth")}
 	cmd := &cobra.Command{
 		Use:   "top PATH...",
-		Short: "which topics take the disk, and what retention will free",
-		Long: `Show which topics take the disk, which fill it, what retention will free and when, and
-what holds it up. Nothing is written, and a broker may be at work.
+		Short: "show disk usage by topic, and what retention will free",
+		Long: `Show the disk usage and growth of each topic, what retention will free and when, and what
+blocks it. Nothing is written, so a broker may be running.
 
-SIZE counts the .log files. LAST HOUR is what was written in the last hour, by the times
-of the records, and PER HOUR the average of the last day. If nobody writes, both count
-back from the last write. DUE NOW is what the next round of retention deletes. IN 24H
-includes it, and NEXT is the first deletion after it, if nothing more is written.
+SIZE counts the .log files. LAST HOUR is the size written in the last hour, by record
+timestamps, and PER HOUR is the average over the last day. If no writer is running, both
+count back from the last write. DUE NOW is what the next retention check deletes. IN 24H
+includes DUE NOW. NEXT is the first deletion after that, if nothing more is written.
 
-A broker's default retention is in its server.properties. Name that file as PATH, or
-top assumes Kafka's 7 days and marks them with a question mark.`,
+A broker's default retention is in its server.properties. Pass that file as PATH;
+otherwise top assumes Kafka's 7 days and marks the value with a question mark.`,
 		Example:           "  logtool top /var/lib/kafka/data\n  logtool top /etc/kafka/server.properties --topic orders --segments",
 		GroupID:           app.GroupInspect,
 		Args:              app.SomeArgs("DIR"),
 		ValidArgsFunction: app.CompleteDirs,
-		Annotations:       app.ExitStatus("0 done, 1 could not read, 2 usage, 3 a log cannot be read for damage, 4 no such topic."),
+		Annotations:       app.ExitStatus("0 done, 1 could not read, 2 usage, 3 a log is damaged, 4 no such topic."),
 		RunE:              func(cmd *cobra.Command, args []string) error { return opts.run(cmd.Context(), args) },
 	}
 	logdir.AddTopicFlag(cmd, &opts.topics)
 	app.AddLimitFlag(cmd, &opts.limit, "topics")
-	app.AddEnumFlag(cmd, cmd.Flags(), opts.order, "sort", "", "what comes first")
+	app.AddEnumFlag(cmd, cmd.Flags(), opts.order, "sort", "", "sort order")
 	cmd.Flags().BoolVar(&opts.segments, "segments", false, "list each segment with the time at which retention deletes it")
 	return cmd
 }
@@ -79,7 +79,7 @@ func (o *topOptions) run(ctx context.Context, args []string) error {
 		o.print(shown, use)
 	}
 	for _, d := range s.Dirs {
-		o.tellDisk(d)
+		o.printDisk(d)
 	}
 	return cmp.Or(o.app.Out.Flush(), s.Unread())
 }
@@ -104,20 +104,20 @@ func (o *topOptions) print(shown []*topicUse, use *diskUse) {
 			out.Linef("%s %s", out.Paint(app.Bad, "held up:"), &u.held)
 		}
 	}
-	out.Linef("%s in all; %s written in the hour before %s; %s due now", out.Size(use.size), out.Size(lastHour), app.TimeTextSeconds(use.until), out.Size(dueNow))
+	out.Linef("%s in total; %s written in the hour before %s; %s due now", out.Size(use.size), out.Size(lastHour), app.TimeTextSeconds(use.until), out.Size(dueNow))
 	freeable := int64(0)
 	for _, u := range use.topics {
 		if u.settings.PolicyKnown && u.settings.CleanupPolicy == seglog.CleanupDelete && !brokermeta.IsInternal(u.name) {
 			freeable += u.size
 		}
 	}
-	out.Linef("trim --free can free at most %s, which is all of the topics with the policy delete", out.Size(freeable))
-	o.tellAssumed(shown)
+	out.Linef("trim --free can free at most %s, the total of the topics with cleanup.policy=delete", out.Size(freeable))
+	o.printAssumed(shown)
 }
 
-func (o *topOptions) tellAssumed(shown []*topicUse) {
+func (o *topOptions) printAssumed(shown []*topicUse) {
 	if slices.ContainsFunc(shown, (*topicUse).assumed) {
-		o.app.Out.Linef("? the directory does not say it: name the broker's server.properties to be sure")
+		o.app.Out.Linef("? assumed from Kafka's defaults: pass the broker's server.properties for the real value")
 	}
 }
 
@@ -152,12 +152,12 @@ func (o *topOptions) listSegments(shown []*topicUse) {
 	}
 	if !out.JSON() {
 		table.Flush()
-		o.tellAssumed(shown)
+		o.printAssumed(shown)
 	}
 }
 
-// tellDisk says how much space is left, and what takes some without being part of a log.
-func (o *topOptions) tellDisk(d *logdir.Dir) {
+// printDisk prints the free space, and the space used by files that belong to no log.
+func (o *topOptions) printDisk(d *logdir.Dir) {
 	out, running := o.app.Out, logdir.HeldByWriter(o.app.FS, d.Path)
 	free, err := o.app.FS.FreeSpace(d.Path)
 	if err != nil {
@@ -174,7 +174,7 @@ func (o *topOptions) tellDisk(d *logdir.Dir) {
 		text += "; " + out.Size(leftovers) + " in leftovers and foreign files (see ls --all)"
 	}
 	if !running {
-		text += "; nobody has it open, so no retention runs"
+		text += "; no writer is running, so retention is not applied"
 	}
 	out.Linef("%s: %s", d.Path, text)
 }
@@ -182,7 +182,7 @@ func (o *topOptions) tellDisk(d *logdir.Dir) {
 // leftoverBytes adds up stray and deleted partitions, and files that no log uses.
 func leftoverBytes(d *logdir.Dir) (n int64) {
 	add := func(dir string, all bool) {
-		entries, _ := d.App.FS.ReadDir(dir) // it may have been removed meanwhile
+		entries, _ := d.App.FS.ReadDir(dir) // it may have been deleted since it was listed
 		for _, e := range entries {
 			f, ours := layout.ParseFile(e.Name())
 			if !all && (ours && f.State == layout.Live || !ours && strings.HasPrefix(e.Name(), "seglog.")) {

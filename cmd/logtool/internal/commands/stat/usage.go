@@ -16,10 +16,10 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// never stands for a time that does not come.
+// never is the due time of a segment that retention will not delete.
 const never = record.NoTimestamp
 
-// segmentUse is a segment with what will become of it.
+// segmentUse is a segment with its retention forecast.
 type segmentUse struct {
 	seglog.SegmentInfo
 	first   int64  // the time of its first record
@@ -48,11 +48,11 @@ type topicUse struct {
 	held              app.OrderedSet
 }
 
-// diskUse is what top and report tell.
+// diskUse is what top and report print.
 type diskUse struct {
 	topics []*topicUse // the largest first
 	size   int64
-	// until is the end of the last hour: now, or the last write if nobody writes.
+	// until is the end of the "last hour": now, or the last write if no writer is running.
 	until int64
 }
 
@@ -143,7 +143,7 @@ func forecastOf(a *app.App, t logdir.Target, log *seglog.Log, o logdir.TopicSett
 		}
 		switch deadline := outlook[i].Deadline; {
 		case outlook[i].Unreplicated:
-			heldByReplicas = fmt.Sprintf("the high watermark stands at %d: a replica is behind", facts.HighWatermark)
+			heldByReplicas = fmt.Sprintf("the high watermark is at %d: a replica is lagging", facts.HighWatermark)
 		case deadline == retention.Immediately:
 			s.due, s.expired = now, true
 		case deadline != retention.Never:
@@ -155,7 +155,8 @@ func forecastOf(a *app.App, t logdir.Target, log *seglog.Log, o logdir.TopicSett
 	return l, nil
 }
 
-// heldByTimes finds the segment that keeps records longer than the retention says.
+// heldByTimes describes the segment whose timestamps keep expired records from being deleted, if there
+// is one.
 func (l *logUse) heldByTimes(log *seglog.Log, o logdir.TopicSettings, now int64) string {
 	expired := func(ms int64) bool { return ms >= 0 && ms < now-o.RetentionTime.Milliseconds() }
 	for i, s := range l.segments {
@@ -169,7 +170,7 @@ func (l *logUse) heldByTimes(log *seglog.Log, o logdir.TopicSettings, now int64)
 	switch {
 	case i < 0:
 	case slices.ContainsFunc(l.segments[i+1:], func(s segmentUse) bool { return expired(s.MaxTimestamp) }):
-		return fmt.Sprintf("segment %d is newer than expired segments after it, which wait for it", l.segments[i].BaseOffset)
+		return fmt.Sprintf("segment %d has not expired, and blocks the deletion of expired segments after it", l.segments[i].BaseOffset)
 	case l.segments[i].Active && expired(l.segments[i].first):
 		return "expired records share the active segment with new ones: lower segment.ms"
 	}
@@ -180,15 +181,15 @@ func heldByTransaction(log *seglog.Log, o logdir.TopicSettings, now int64) strin
 	if !o.CleanupPolicy.Compacts() {
 		return ""
 	}
-	open, _ := log.Transactions() // verify tells why they cannot be read
+	open, _ := log.Transactions() // verify reports the error
 	if len(open) == 0 || now-open[0].LastWrite < o.TransactionMaxTimeout.Milliseconds() {
 		return ""
 	}
 	return fmt.Sprintf("an open transaction of producer %d stops compaction at offset %d", open[0].ProducerID, open[0].FirstOffset)
 }
 
-// addGrowth adds what a log took in during the hour before a time, and in an average hour
-// of the day before it, or of as much of that day as the log still has.
+// addGrowth adds the bytes that a log received in the hour before until, and its hourly average over
+// the preceding day, or over as much of that day as the log still covers.
 func addGrowth(ctx context.Context, a *app.App, topic *topicUse, l logUse, until int64) error {
 	log, err := logdir.OpenTarget(a, l.Target)
 	if err != nil {
@@ -211,8 +212,8 @@ func addGrowth(ctx context.Context, a *app.App, topic *topicUse, l logUse, until
 	return nil
 }
 
-// bytesSince is the part of a segment from a time on. It asks the indexes, and reads the
-// segment only where a time out of order, or one after future, would mislead them.
+// bytesSince returns the size of a segment's batches from a time on. It uses the indexes, and scans the
+// segment only if an out-of-order timestamp, or one later than future, would mislead them.
 func bytesSince(ctx context.Context, a *app.App, log *seglog.Log, s segmentUse, from, future int64) (n int64, err error) {
 	switch from = max(from, 0); {
 	case s.MaxTimestamp < from || s.NextOffset <= log.Offsets().Start:
@@ -243,7 +244,7 @@ func (u *topicUse) assumed() bool {
 	return u.name != brokermeta.MetadataTopic && o.CleanupPolicy.Deletes() && !(o.TimeKnown && o.PolicyKnown)
 }
 
-// retentionText says what limits a topic. A question mark shows an assumption.
+// retentionText formats a topic's retention limits. A question mark marks an assumed value.
 func (u *topicUse) retentionText() string {
 	var words []string
 	o := u.settings

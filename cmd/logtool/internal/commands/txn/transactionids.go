@@ -22,12 +22,12 @@ func newTransactionsListCommand(a *app.App) *cobra.Command {
 	var onlyOpen bool
 	cmd := &cobra.Command{
 		Use:               "list DIR",
-		Short:             "the transactional ids of a log directory",
+		Short:             "list the transactional ids of a log directory",
 		Long:              "List the transactional ids in __transaction_state with their states. A broker may be\nrunning.",
 		Example:           "  logtool transactions list /var/lib/kafka/data --open",
 		Args:              app.OneArg("DIR"),
 		ValidArgsFunction: app.CompleteDirs,
-		Annotations:       app.ExitStatus("0 done, 1 could not read, 2 usage, 3 a log cannot be read for damage."),
+		Annotations:       app.ExitStatus("0 done, 1 could not read, 2 usage, 3 a log is damaged."),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if limit < 0 {
 				return app.UsageErrorf("--limit %d: want 0 or more", limit)
@@ -48,12 +48,12 @@ func newTransactionsListCommand(a *app.App) *cobra.Command {
 func newTransactionsDescribeCommand(a *app.App) *cobra.Command {
 	return &cobra.Command{
 		Use:               "describe DIR ID",
-		Short:             "the state and partitions of a transactional id",
+		Short:             "show the state and partitions of a transactional id",
 		Long:              "Show the producer, state and timeout of a transactional id, and the partitions of its\nopen transaction. A broker may be running.",
 		Example:           "  logtool transactions describe /var/lib/kafka/data billing-1",
 		Args:              dirAndID,
 		ValidArgsFunction: app.CompleteDirs,
-		Annotations:       app.ExitStatus("0 done, 1 could not read, 2 usage, 3 a log cannot be read for damage, 4 no such id."),
+		Annotations:       app.ExitStatus("0 done, 1 could not read, 2 usage, 3 a log is damaged, 4 no such id."),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			_, m, err := transactionalID(cmd.Context(), a, args[0], args[1])
 			if err != nil {
@@ -75,13 +75,13 @@ hanging transaction, use the command that find-hanging prints.`,
 		Example:           "  logtool transactions abort /var/lib/kafka/data billing-1 --yes",
 		Args:              dirAndID,
 		ValidArgsFunction: app.CompleteDirs,
-		Annotations: app.ExitStatus("0 done, 1 could not read or write, or refused, 2 usage, 3 a log cannot be read for\n" +
-			"damage, 4 no such id or no undecided transaction, 5 locked by another process."),
+		Annotations: app.ExitStatus("0 done, 1 could not read or write, or refused, 2 usage, 3 a log is\n" +
+			"damaged, 4 no such id or no undecided transaction, 5 locked by another process."),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return abortTransactionalID(cmd.Context(), a, &g, args[0], args[1])
 		},
 	}
-	g.AddConfirmFlags(cmd, "really abort")
+	g.AddConfirmFlags(cmd, "confirm the abort")
 	g.AddReplicasFlag(cmd)
 	return cmd
 }
@@ -99,7 +99,7 @@ func transactionalIDs(ctx context.Context, a *app.App, path string) (*logdir.Dir
 	}
 	d := cmp.Or(logdir.At(a, path), logdir.TargetAt(a, path).Home)
 	if d == nil {
-		return nil, nil, app.UsageErrorf("%s is not a log directory: name the one that holds the partitions of %s", path, txn.Topic)
+		return nil, nil, app.UsageErrorf("%s is not a log directory: pass the one that contains the partitions of %s", path, txn.Topic)
 	}
 	if err := d.Open(); err != nil {
 		return nil, nil, err
@@ -192,7 +192,7 @@ func abortTransactionalID(ctx context.Context, a *app.App, g *logdir.Guard, path
 	case g.DryRun:
 		return describeTransactionalID(a, m)
 	case !g.Yes:
-		return app.UsageErrorf("abort discards what %q has written to %s: say --yes", id, strings.Join(partitionsOfTransaction(m), ", "))
+		return app.UsageErrorf("abort discards what %q has written to %s: pass --yes to confirm", id, strings.Join(partitionsOfTransaction(m), ", "))
 	}
 	if err := abortStored(ctx, d, id, touched); err != nil {
 		return err

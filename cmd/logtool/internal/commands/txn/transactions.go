@@ -23,7 +23,7 @@ type transactionsOptions struct {
 	app     *app.App
 	limit   int
 	abort   int64
-	hanging bool // list only these
+	hanging bool // list only hanging transactions
 	logdir.Guard
 }
 
@@ -32,35 +32,34 @@ func newTransactionsCommand(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "transactions DIR",
 		Short: "list, describe and abort transactions, find hanging ones",
-		Long: `List the transactions of a log that have not ended, the oldest first, or of all logs of
-a log directory. Readers of committed records wait for the oldest: they get nothing at
-or beyond its first offset.
+		Long: `List the open transactions of a log, or of all logs of a log directory, oldest first.
+The oldest one blocks read_committed consumers at its first offset.
 
-Where the directory has __transaction_state, STATUS says what will happen:
+If the directory has __transaction_state, STATUS shows what will happen:
 
   running     its producer or its timeout will end it
   committing  it is decided, and the coordinator will write the marker
   aborting    likewise
-  hanging     nobody will end it
+  hanging     no coordinator will end it
   unknown     its coordinator may be on another broker
 
---abort PRODUCER ends a hanging transaction in one partition. Readers of committed
-records then skip its records. Stop the broker first.`,
+--abort PRODUCER ends a hanging transaction in one partition. read_committed
+consumers then skip its records. Stop the broker first.`,
 		Example:           "  logtool transactions /var/lib/kafka/data\n  logtool transactions orders-0 --abort 4711 --yes",
 		GroupID:           app.GroupInspect,
 		Args:              app.OneArg("DIR"),
 		ValidArgsFunction: app.CompleteDirs,
-		Annotations: app.ExitStatus("0 done, 1 could not read or write, or not confirmed, 2 usage, 3 a log cannot be read for\n" +
-			"damage, 4 the producer has no open transaction, 5 locked by another process."),
+		Annotations: app.ExitStatus("0 done, 1 could not read or write, or not confirmed, 2 usage, 3 a log is\n" +
+			"damaged, 4 the producer has no open transaction, 5 locked by another process."),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch abort := cmd.Flags().Changed("abort"); {
 			case opts.Yes && !abort:
-				return app.UsageErrorf("--yes confirms --abort")
+				return app.UsageErrorf("--yes requires --abort")
 			case abort && opts.abort < 0:
 				return app.UsageErrorf("--abort %d: want a producer id, 0 or above", opts.abort)
 			case abort:
 				if _, ok, err := logdir.Find(a, args[0]); err == nil && ok {
-					return app.UsageErrorf("--abort wants the directory of one partition, and %s holds many", args[0])
+					return app.UsageErrorf("--abort needs the directory of one partition, but %s is a log directory", args[0])
 				}
 				return opts.end(cmd.Context(), args[0])
 			}
@@ -69,7 +68,7 @@ records then skip its records. Stop the broker first.`,
 	}
 	addLimit(cmd, &opts.limit, "transactions")
 	cmd.Flags().Int64Var(&opts.abort, "abort", -1, "abort the open transaction of this producer id")
-	opts.AddConfirmFlags(cmd, "really abort")
+	opts.AddConfirmFlags(cmd, "confirm the abort")
 	opts.AddReplicasFlag(cmd)
 	cmd.AddCommand(newTransactionsListCommand(a), newTransactionsDescribeCommand(a), newFindHangingCommand(a), newTransactionsAbortCommand(a))
 	return cmd
@@ -79,14 +78,14 @@ func newFindHangingCommand(a *app.App) *cobra.Command {
 	opts := transactionsOptions{app: a, hanging: true}
 	cmd := &cobra.Command{
 		Use:   "find-hanging DIR",
-		Short: "open transactions that nobody will end",
+		Short: "list open transactions that no coordinator will end",
 		Long: `List the open transactions that __transaction_state does not account for, each with the
 command that aborts it. A broker may be running. In a cluster, the coordinator of a
 transaction with the status "unknown" may be another broker: ask it before you abort.`,
 		Example:           "  logtool transactions find-hanging /var/lib/kafka/data",
 		Args:              app.OneArg("DIR"),
 		ValidArgsFunction: app.CompleteDirs,
-		Annotations:       app.ExitStatus("0 done, 1 could not read, 2 usage, 3 a log cannot be read for damage."),
+		Annotations:       app.ExitStatus("0 done, 1 could not read, 2 usage, 3 a log is damaged."),
 		RunE:              func(cmd *cobra.Command, args []string) error { return opts.list(cmd.Context(), args[0]) },
 	}
 	addLimit(cmd, &opts.limit, "transactions")
@@ -97,7 +96,7 @@ func (o *transactionsOptions) list(ctx context.Context, dir string) error {
 	if o.limit < 0 {
 		return app.UsageErrorf("--limit %d: want 0 or more", o.limit)
 	}
-	open, roof, err := o.find(ctx, dir)
+	open, several, err := o.find(ctx, dir)
 	if open == nil && err != nil {
 		return err
 	}
@@ -107,7 +106,7 @@ func (o *transactionsOptions) list(ctx context.Context, dir string) error {
 	if o.limit > 0 {
 		open = open[:min(o.limit, len(open))]
 	}
-	if perr := o.print(roof, open); perr != nil {
+	if perr := o.print(several, open); perr != nil {
 		return perr
 	}
 	for _, t := range open {
@@ -122,11 +121,11 @@ func (o *transactionsOptions) list(ctx context.Context, dir string) error {
 type Transaction struct {
 	Log logdir.Target
 	seglog.Transaction
-	Id     string
+	ID     string
 	Status txn.Status
 }
 
-func (o *transactionsOptions) find(ctx context.Context, path string) (open []Transaction, roof bool, err error) {
+func (o *transactionsOptions) find(ctx context.Context, path string) (open []Transaction, several bool, err error) {
 	s, err := logdir.SelectWhole(o.app, []string{path}, nil)
 	if err != nil {
 		return nil, false, err
@@ -151,13 +150,13 @@ func OpenTransactions(ctx context.Context, s *logdir.Selection) (open []Transact
 	})
 	for home, partitions := range homes {
 		if err := classifyTransactions(ctx, home, s.Dirs, partitions, open); err != nil {
-			s.App.Warnf("cannot tell which transactions hang: %v", err)
+			s.App.Warnf("cannot determine which transactions hang: %v", err)
 		}
 	}
 	return open, cmp.Or(err, s.Unread())
 }
 
-// classifyTransactions fills in the id and status of those that are in this directory.
+// classifyTransactions sets ID and Status of the transactions in open that belong to d.
 func classifyTransactions(ctx context.Context, d *logdir.Dir, named []*logdir.Dir, partitions []txn.TopicPartition, open []Transaction) error {
 	if err := d.Open(); err != nil {
 		return err
@@ -176,7 +175,7 @@ func classifyTransactions(ctx context.Context, d *logdir.Dir, named []*logdir.Di
 		switch {
 		case t.Log.Home != d:
 		case j >= 0:
-			open[i].Id, open[i].Status = known[j].ID, known[j].Status
+			open[i].ID, open[i].Status = known[j].ID, known[j].Status
 		case err == nil: // a live writer has just ended it
 			open[i].Status = txn.Running
 		}
@@ -184,14 +183,14 @@ func classifyTransactions(ctx context.Context, d *logdir.Dir, named []*logdir.Di
 	return err
 }
 
-func (o *transactionsOptions) print(roof bool, open []Transaction) error {
+func (o *transactionsOptions) print(several bool, open []Transaction) error {
 	out := o.app.Out
 	columns := []app.Column{app.Right("PRODUCER"), app.Right("EPOCH"), app.Right("FIRST OFFSET"), app.Left("STARTED"), app.Left("LAST WRITE"), app.Right("AGE")}
 	withStatus := o.hanging || slices.ContainsFunc(open, func(t Transaction) bool { return t.Status != txn.Unknown })
 	if withStatus {
 		columns = append(columns, app.Left("STATUS"), app.Left("TRANSACTIONAL ID"))
 	}
-	table := out.Table(logdir.WithPartition(roof, columns)...)
+	table := out.Table(logdir.WithPartition(several, columns)...)
 	now := o.app.Now().UnixMilli()
 	for _, t := range open {
 		since := t.LastWrite
@@ -201,7 +200,7 @@ func (o *transactionsOptions) print(roof bool, open []Transaction) error {
 		var err error
 		if out.JSON() {
 			obj := out.Object("transaction")
-			if roof {
+			if several {
 				obj.String("partition", t.Log.Name())
 			}
 			obj.Int("producer_id", t.ProducerID).Int("epoch", int64(t.ProducerEpoch)).
@@ -211,18 +210,18 @@ func (o *transactionsOptions) print(roof bool, open []Transaction) error {
 			} else {
 				obj.Int("age_ms", now-since)
 			}
-			if obj.String("status", string(t.Status)); t.Id == "" {
+			if obj.String("status", string(t.Status)); t.ID == "" {
 				obj.Null("transactional_id")
 			} else {
-				obj.String("transactional_id", t.Id)
+				obj.String("transactional_id", t.ID)
 			}
 			err = out.Emit(obj)
 		} else {
 			cells := []any{t.ProducerID, t.ProducerEpoch, t.FirstOffset, app.TimeTextSeconds(t.Started), app.TimeTextSeconds(t.LastWrite), app.AgeText(now, since)}
 			if withStatus {
-				cells = append(cells, string(t.Status), app.Escaped(cmp.Or(t.Id, "-")))
+				cells = append(cells, string(t.Status), app.Escaped(cmp.Or(t.ID, "-")))
 			}
-			err = table.Row(logdir.InPartition(roof, t.Log.Name(), cells)...)
+			err = table.Row(logdir.InPartition(several, t.Log.Name(), cells)...)
 		}
 		if err != nil {
 			return err
@@ -246,7 +245,7 @@ func (o *transactionsOptions) end(ctx context.Context, dir string) error {
 		return err
 	}
 	if !o.Yes {
-		return app.UsageErrorf("--abort hides the records of a transaction for ever from readers of committed records: say --yes")
+		return app.UsageErrorf("--abort permanently hides the transaction's records from read_committed consumers: pass --yes to confirm")
 	}
 	log, err := o.app.OpenToWrite(dir, seglog.Options{RefuseCut: true})
 	if err != nil {
@@ -266,7 +265,8 @@ func (o *transactionsOptions) end(ctx context.Context, dir string) error {
 	return out.Linef("aborted the transaction of producer %d: the marker is at offset %d", o.abort, at.LastOffset)
 }
 
-// review keeps --abort from tearing a transaction, and is all of a dry run.
+// review refuses to abort a committed transaction, and warns if it is still running. In a dry run it
+// also prints the transaction.
 func (o *transactionsOptions) review(ctx context.Context, dir string) error {
 	open, _, err := o.find(ctx, dir)
 	open = slices.DeleteFunc(open, func(t Transaction) bool { return t.ProducerID != o.abort })
@@ -274,14 +274,14 @@ func (o *transactionsOptions) review(ctx context.Context, dir string) error {
 	case len(open) == 0 && o.DryRun:
 		return cmp.Or(err, fmt.Errorf("producer %d: %w", o.abort, seglog.ErrNoTransaction))
 	case len(open) == 0:
-		return nil // the abort names the cause
+		return nil // AbortTransaction reports the error
 	}
 	switch t := open[0]; t.Status {
 	case txn.Committing:
-		return o.Refuse(o.app, fmt.Sprintf("%q has committed, and only its marker is missing", t.Id), "start the broker, which writes it")
+		return o.Refuse(o.app, fmt.Sprintf("%q has committed, and only its marker is missing", t.ID), "start the broker, which writes it")
 	case txn.Running:
-		o.app.Warnf("%q does not hang, and can still commit in its other partitions; to abort all of it: logtool transactions abort %s %s --yes",
-			t.Id, typed.ShellWord(t.Log.Home.Path), typed.ShellWord(t.Id))
+		o.app.Warnf("%q is not hanging, and can still commit in its other partitions; to abort it in all of them: logtool transactions abort %s %s --yes",
+			t.ID, typed.ShellWord(t.Log.Home.Path), typed.ShellWord(t.ID))
 	}
 	if o.DryRun {
 		o.app.Notef("would abort this transaction (dry run):")
@@ -290,14 +290,14 @@ func (o *transactionsOptions) review(ctx context.Context, dir string) error {
 	return nil
 }
 
-// warnOfLostSnapshots: after a clean stop, Kafka and seglog take a log without producer
-// snapshots to have no producers, and do not search it.
+// warnOfLostSnapshots warns of a log without producer snapshots. After a clean shutdown, Kafka and
+// seglog assume that such a log has no producers, and do not scan it.
 func warnOfLostSnapshots(a *app.App, t logdir.Target, log *seglog.Log) {
 	if at := log.Offsets(); t.Home == nil || at.Start == at.End || !t.Home.Has(layout.CleanShutdownName) || t.Home.Has(filepath.Join(t.Name(), layout.SeglogStateName)) {
 		return
 	}
 	if snapshots, err := producerstate.List(a.FS, t.Path); err == nil && (len(snapshots) == 0 || snapshots[0] > log.Offsets().End) {
-		a.WarnOnce("%s has no producer snapshot, so neither logtool nor the broker sees its open transactions; to have both search for them: rm %s",
+		a.WarnOnce("%s has no producer snapshot, so neither logtool nor the broker sees its open transactions; to make both scan the log: rm %s",
 			t.Name(), typed.ShellWord(filepath.Join(t.Home.Path, layout.CleanShutdownName)))
 	}
 }
