@@ -204,5 +204,5 @@ func (l *Log) finishAppend(lastOffset int64, opts *AppendOptions) error {
 	if opts.sync(l.settings().Sync) == SyncNever && !l.syncDue(lastOffset) {
 		return nil
 	}
-	return l.commit(lastOffset + 1)
+	return l.commitDurably(lastOffset + 1)
 }

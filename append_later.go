@@ -64,7 +64,7 @@ func (p Pending) Wait(ctx context.Context) (at AppendResult, err error) {
 	}
 	base := p.batch.BaseOffset + int64(p.index)
 	at = AppendResult{BaseOffset: base, LastOffset: base + int64(p.count) - 1, Timestamp: p.batch.Timestamp}
-	if p.log.settings().Sync == SyncAlways && p.log.durable.Load() <= at.LastOffset {
+	if p.log.settings().Sync == SyncAlways && p.log.durableOffset() <= at.LastOffset {
 		err = p.log.WaitDurable(ctx, at.LastOffset+1)
 	}
 	return at, err

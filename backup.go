@@ -1,22 +1,20 @@
 package seglog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"path"
 	"path/filepath"
-	"slices"
-	"sync"
 	"time"
 
 	"github.com/seglog/seglog/internal/backup"
+	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/journal"
+	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/remote"
 )
-
-// ErrInvalidBackup means that a directory holds no backup, a damaged one, or for Backup
-// that of another log.
-var ErrInvalidBackup = backup.ErrInvalid
 
 // BackupResult describes a backup that was made or restored.
 type BackupResult struct {
@@ -28,13 +26,12 @@ type BackupResult struct {
 	Bytes, Copied int64
 }
 
-func backupResult(m backup.Manifest) BackupResult {
-	res := BackupResult{Time: m.Time, Logs: map[string]Offsets{}}
-	for _, l := range m.Logs {
-		res.Logs[filepath.Base(filepath.Join(m.Source, l.Path))] = Offsets{Start: l.Start, Durable: l.End, End: l.End}
-	}
-	for _, f := range m.Files {
-		res.Bytes += f.Size
+func backupResult(s *backup.State, copied int64) BackupResult {
+	res := BackupResult{Time: s.Time, Logs: map[string]Offsets{}, Bytes: s.Bytes(), Copied: copied}
+	for dir, folder := range s.Folders {
+		if l := folder.Log; l != nil {
+			res.Logs[filepath.Base(filepath.Join(s.Claim.Source, dir))] = Offsets{Start: l.Start, Durable: l.End, End: l.End}
+		}
 	}
 	return res
 }
@@ -42,130 +39,133 @@ func backupResult(m backup.Manifest) BackupResult {
 // Backup saves the log, as it is at one moment during the call, in the directory target.
 // Restore turns the backup into a log again.
 //
-// If target holds an earlier backup of this log, Backup copies only the segments that
-// have changed, and then replaces it in one step. After an error or a crash, target still
-// holds a complete backup.
+// If target holds an earlier backup of this log, Backup copies only what has changed, and then
+// replaces it in one step. After an error or a crash, target still holds a complete backup.
 //
-// Appends and reads go on. Retention, truncation, compaction and Close wait while the
-// newest segments are copied. The log must be open for writing.
+// Appends, reads and maintenance go on. The log must be open for writing.
 func (l *Log) Backup(ctx context.Context, target string) (BackupResult, error) {
-	job := backup.Job{FS: l.opts.FS, Source: l.files.Path}
-	job.List = func() ([]backup.Live, func() bool, error) {
-		return []backup.Live{savedLog{l, "."}}, func() bool { return true }, l.mayMaintain()
-	}
-	return runBackup(ctx, job, target, l.opts.ReadOnly)
+	return backupInto(ctx, target, l.opts.ReadOnly, backup.Config{FS: l.opts.FS, Source: l.files.Path}, logSource{l})
 }
 
 // Backup is Log.Backup for all partitions, which it opens. It shows them at the same
 // moment, so committed offsets and transactions match the records. It fails if a partition
-// cannot be opened.
+// cannot be opened. To back up continuously, or to S3, set DirOptions.Remote.
 func (d *Dir) Backup(ctx context.Context, target string) (BackupResult, error) {
 	if err := d.begin(); err != nil {
 		return BackupResult{}, fmt.Errorf("backup to %s: %w", target, err)
 	}
 	defer d.working.Done()
-	job := backup.Job{FS: d.opts.FS, Source: d.path, Directory: true}
-	job.List = func() (logs []backup.Live, complete func() bool, err error) {
-		all := d.all()
-		for _, p := range all {
-			if l, err := d.Partition(p.topic, p.partition); err == nil {
-				logs = append(logs, savedLog{l, filepath.Base(p.path)})
-			} else if !errors.Is(err, ErrNoPartition) {
-				return nil, nil, err
-			}
+	return backupInto(ctx, target, d.opts.ReadOnly, backup.Config{FS: d.opts.FS, Source: d.path, Directory: true}, newDirSource(d, false))
+}
+
+// backupInto replaces the backup in the directory target.
+func backupInto(ctx context.Context, target string, readOnly bool, c backup.Config, live backup.Live) (res BackupResult, err error) {
+	defer func() {
+		if err != nil {
+			err = fmt.Errorf("backup to %s: %w", target, err)
 		}
-		return logs, func() bool { return slices.Equal(all, d.all()) }, nil
-	}
-	return runBackup(ctx, job, target, d.opts.ReadOnly)
-}
-
-func runBackup(ctx context.Context, job backup.Job, target string, readOnly bool) (BackupResult, error) {
+	}()
 	if readOnly {
-		return BackupResult{}, fmt.Errorf("backup to %s: %w: only the writer can make a consistent backup", target, ErrReadOnly)
+		return res, fmt.Errorf("%w: only the writer can make a consistent backup", ErrReadOnly)
 	}
-	m, copied, err := job.Run(ctx, target)
+	store, err := remote.NewDirectory(cmp.Or(target, "."), c.FS)
 	if err != nil {
-		return BackupResult{}, fmt.Errorf("backup to %s: %w", target, err)
+		return res, err
 	}
-	res := backupResult(m)
-	res.Copied = copied
-	return res, nil
-}
-
-// savedLog implements backup.Live.
-type savedLog struct {
-	*Log
-	path string // inside the backup
-}
-
-func (l savedLog) Locks() (segments, appends sync.Locker) { return &l.maintain, &l.append }
-func (l savedLog) CheckPath() error                       { return l.files.CheckPath() }
-
-func (l savedLog) Files() (files []backup.Source) {
-	set := l.set()
-	for s := range set.Ascending() {
-		files = append(files, backup.Source{Path: path.Join(l.path, s.Name()), Size: s.End(), Sealed: s != set.Active})
+	if err := refuseStoreInside(c.FS, c.Source, store, "target"); err != nil {
+		return res, err
 	}
-	return files
-}
-
-func (l savedLog) Cut() (backup.Cut, error) {
-	if err := l.writableLocked(); errors.Is(err, ErrClosed) {
-		return backup.Cut{}, backup.ErrChanged
-	} else if err != nil {
-		return backup.Cut{}, fmt.Errorf("%s: %w", l.files.Path, err)
+	lock, err := backup.LockDirectory(c.FS, store.Path())
+	if err != nil {
+		return res, err
 	}
-	at, state, base := l.Offsets(), l.files.StateNow(), l.set().Active.Base()
-	state.LogStartOffset, state.RecoveryPoint, state.DurableEnd = at.Start, base, base
-	state.Producers, state.Clean, state.Sequence = state.Producers || l.producers.any, nil, 0
-	return backup.Cut{
-		Log:           backup.Log{Path: l.path, Start: at.Start, End: at.End},
-		HighWatermark: l.HighWatermark(), Segments: l.Files(), State: state,
-	}, nil
+	c.Store, c.Mode = store, backup.OnceOpen
+	res, err = backupOnce(ctx, c, live)
+	return res, errors.Join(err, lock.Close())
 }
 
-// RestoreOptions are choices for Restore. nil means none.
-type RestoreOptions struct {
-	// FS holds both the backup and the target. Default: that of the operating system.
+func backupOnce(ctx context.Context, c backup.Config, live backup.Live) (BackupResult, error) {
+	w := backup.NewWriter(c)
+	s, err := w.Once(ctx, live)
+	if err != nil {
+		return BackupResult{}, err
+	}
+	return backupResult(s, w.Uploaded()), nil
+}
+
+// logSource implements backup.Live for one log.
+type logSource struct{ *Log }
+
+func (l logSource) Cut(bool) (m backup.Moment, err error) {
+	if err := l.mayMaintain(); err != nil {
+		return m, err
+	}
+	at, captures, err := captureAll([]*Log{l.Log}, false, nil)
+	if err != nil {
+		return m, err
+	}
+	meta, _ := checkpoint.ReadPartitionMetadata(l.opts.FS, filepath.Join(l.files.Path, layout.PartitionMetadataName)) // only names objects
+	cut, err := captures[0].cut(".", meta.TopicID, false)
+	return backup.Moment{Time: at, Cuts: []backup.Cut{cut}}, err
+}
+
+// BackupOptions are choices for BackupTo. The zero value is useful.
+type BackupOptions struct {
+	// Window is how long the earlier points in the store stay restorable. Default: 24 hours.
+	Window time.Duration
+	// Timeout is how long a request may stall, or keep failing. Default: 30 seconds.
+	Timeout time.Duration
+	// Progress, if not nil, gets the bytes that are uploaded. Calls do not overlap.
+	Progress func(done, total int64)
+	// FS holds the directory. Default: that of the operating system.
 	FS FS
 }
 
-// Restore makes the log or log directory that the backup in from holds, at target. The
-// target must be missing or empty. Restore checks every byte and rebuilds the indexes.
-// It works in a directory beside the target and renames that at the end, so a failed
-// restore leaves no partial log.
-func Restore(ctx context.Context, from, target string, opts *RestoreOptions) (BackupResult, error) {
-	var fsys FS = vfs.OS
-	if opts != nil && opts.FS != nil {
-		fsys = opts.FS
-	}
-	m, err := backup.Restore(ctx, fsys, from, target, finishRestored)
+// BackupTo adds a closed log directory to the history in a store, as one point. The directory may
+// be that of a stopped Kafka broker. BackupTo changes no file in it, and returns ErrLocked while it
+// is in use. The store must be empty, or have earlier points of this directory.
+//
+// It uploads only what the store lacks, so a call that was interrupted continues where it was.
+func BackupTo(ctx context.Context, dir string, store remote.Store, opts BackupOptions) (BackupResult, error) {
+	res, err := backupTo(ctx, dir, store, opts)
 	if err != nil {
-		return BackupResult{}, fmt.Errorf("restore %s to %s: %w", from, target, err)
+		return res, fmt.Errorf("back up %s to %s: %w", dir, store, err)
 	}
-	res := backupResult(m)
-	res.Copied = res.Bytes
 	return res, nil
 }
 
-// finishRestored builds the indexes, and proves that each log opens with the right bounds.
-func finishRestored(ctx context.Context, fsys FS, dir string, logs []backup.Log) error {
-	for _, want := range logs {
-		path := filepath.Join(dir, want.Path)
-		if _, err := Reindex(ctx, path, ReindexOptions{FS: fsys}); err != nil {
-			return err
-		}
-		l, err := Open(path, Options{FS: fsys, ProducerIDExpiration: noTimeLimit})
-		if err != nil {
-			return err
-		}
-		at := l.Offsets()
-		if err := l.Close(); err != nil {
-			return err
-		}
-		if at.Start != want.Start || at.End != want.End {
-			return fmt.Errorf("%w: log %s holds [%d, %d), want [%d, %d)", ErrInvalidBackup, want.Path, at.Start, at.End, want.Start, want.End)
+func backupTo(ctx context.Context, dir string, store remote.Store, opts BackupOptions) (res BackupResult, err error) {
+	if opts.Window < 0 {
+		return res, &OptionError{Field: "Window", Value: opts.Window.String(), Want: "0 or above"}
+	}
+	d, err := OpenDir(dir, DirOptions{ReadOnly: true, FS: opts.FS})
+	if err != nil {
+		return res, err
+	}
+	defer func() { err = errors.Join(err, d.Close()) }()
+	fsys := d.opts.FS
+	if err := refuseStoreInside(fsys, d.path, store, "store"); err != nil {
+		return res, err
+	}
+	if _, err := fsys.Stat(d.file(layout.LockFileName)); err == nil { // without the file, nobody has had it open
+		lock, err := fsys.Lock(d.file(layout.LockFileName), vfs.Shared)
+		if errors.Is(err, ErrLocked) {
+			return res, err
+		} else if err == nil { // otherwise the file system is read-only
+			defer lock.Close()
 		}
 	}
-	return nil
+	if journal.Exists(fsys, d.path) {
+		return res, errors.New(`its journal holds records that the logs may lack; open the directory once, or run "logtool replay"`)
+	}
+	if err := d.Refresh(); err != nil { // the lock came after the listing
+		return res, err
+	}
+	if len(d.all()) == 0 && d.metadata == nil {
+		return res, fmt.Errorf("%w: it holds no partition", ErrNotALog)
+	}
+	return backupOnce(ctx, backup.Config{
+		Store: store, FS: fsys, Source: d.path, Directory: true, Mode: backup.OnceClosed,
+		Window: cmp.Or(opts.Window, defaultRemoteWindow), Timeout: opts.Timeout, Progress: opts.Progress,
+	}, newDirSource(d, false))
 }

@@ -6,8 +6,12 @@ import (
 	"errors"
 	"iter"
 	"log/slog"
+	"path/filepath"
 
 	"github.com/seglog/seglog/compaction"
+	"github.com/seglog/seglog/internal/backup"
+	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/replay"
 	"github.com/seglog/seglog/internal/rewrite"
 	"github.com/seglog/seglog/internal/segmentset"
@@ -99,6 +103,25 @@ func (l rewritten) Aborted(set *segmentset.Set, from *segment.Segment, upper int
 			return nil, rewrite.ErrRemoved
 		}
 	}
+}
+
+// Announce uploads the new segments before the swap. Otherwise the next shipment would have to, and
+// the records appended meanwhile would wait for it.
+func (l rewritten) Announce(ctx context.Context, bases []int64) (done func()) {
+	if l.shipping.to == nil {
+		return func() {}
+	}
+	meta, _ := checkpoint.ReadPartitionMetadata(l.opts.FS, filepath.Join(l.files.Path, layout.PartitionMetadataName)) // only names objects
+	cut := backup.Cut{Path: filepath.Base(l.files.Path), TopicID: meta.TopicID}
+	for _, base := range bases {
+		path := filepath.Join(l.files.Path, layout.SegmentFileName(layout.Log, base, layout.Cleaned))
+		if info, err := l.opts.FS.Stat(path); err == nil {
+			source := backup.StaticSource(l.opts.FS, path, info.Size())
+			source.Name = layout.LogName(base)
+			cut.Files = append(cut.Files, source)
+		}
+	}
+	return l.shipping.to.Preload(ctx, cut)
 }
 
 func (l rewritten) Publish(old, fresh []*segment.Segment) {

@@ -36,7 +36,8 @@ import (
 //     [Dir.StoreTopicSettings] for good.
 //   - Make smaller: [Dir.DeletePartition], [Dir.Maintain], [Dir.Clean].
 //   - Operate: [Dir.Stats], [Dir.CleanerStats], [Dir.CheckFiles], [Dir.KeepSynced],
-//     [Dir.Backup], [Dir.Close].
+//     [Dir.Close].
+//   - Outlive the disk: [Dir.Backup], [Dir.Ship], [Dir.RemoteStats].
 type Dir struct {
 	path string
 	opts DirOptions // resolved
@@ -74,6 +75,7 @@ type Dir struct {
 	places   *segment.Places
 	open     handles.Dir
 	unsynced syncQueue
+	remote   dirShipping
 
 	lock        io.Closer
 	wasClean    bool  // the clean-shutdown marker existed at the open
@@ -139,6 +141,10 @@ func openDir(path string, opts DirOptions) (*Dir, error) {
 	if err := d.start(given); err != nil {
 		return nil, errors.Join(err, d.lock.Close())
 	}
+	if err := d.startShipping(); err != nil {
+		_ = d.Close() // it meets the same error
+		return nil, err
+	}
 	return d, nil
 }
 
@@ -161,6 +167,9 @@ func (d *Dir) checkDirectory() error {
 // start reads the directory. It durably removes the clean-shutdown marker before any log is
 // touched, so that the marker is absent after any later crash (KAFKA-10471).
 func (d *Dir) start(given Options) error {
+	if err := d.claimStore(); err != nil {
+		return err
+	}
 	if err := d.identify(); err != nil {
 		return err
 	}
@@ -344,6 +353,9 @@ func (d *Dir) all() []*partition {
 // Unless ManualMaintenance is set, Close first applies the retention that you have set, and
 // opens the logs for that. It never applies the default of 7 days. It also
 // spends up to 5 seconds compacting logs of up to 256 MiB that were appended to and are due.
+//
+// With a remote store, Close ships the rest. ErrNotShipped means that this has failed: the directory
+// is closed all the same, and the next OpenDir catches up.
 func (d *Dir) Close() error {
 	d.ending.Do(func() { d.ending.err = d.closeOnce() })
 	return d.ending.err
@@ -353,6 +365,7 @@ func (d *Dir) closeOnce() error {
 	d.stop(ErrClosed)
 	d.background.Wait()
 	d.finishMaintenance()
+	d.stopShipping()
 	d.mu.Lock()
 	d.mu.closed = true
 	d.mu.Unlock()
@@ -365,7 +378,7 @@ func (d *Dir) closeOnce() error {
 	if errors.Join(errs...) == nil && d.isSound() {
 		errs = append(errs, checkpoint.WriteCleanShutdown(d.opts.FS, d.file(layout.CleanShutdownName), d.brokerEpoch))
 	}
-	return d.closed(append(errs, d.lock.Close()))
+	return d.closed(append(errs, d.finishShipping(), d.lock.Close()))
 }
 
 func (d *Dir) closed(errs []error) error {

@@ -43,6 +43,9 @@ type DirOptions struct {
 	// partitions are synced each time that half of it is full. Default: 16 MiB.
 	JournalBytes int64
 
+	// Remote ships the directory to a remote store, so that it outlives its disk.
+	Remote RemoteOptions
+
 	// MaxOpenSegments is how many segments of all logs together keep their files
 	// open. One that is sealed costs a descriptor and two mappings; the active one
 	// of a log that is in use, three descriptors. Above the limit some are closed,
@@ -201,6 +204,7 @@ func (o DirOptions) resolve() (DirOptions, error) {
 		inRange("CleanerBackoff", o.CleanerBackoff, time.Millisecond, math.MaxInt64),
 		inRange("RemovalBytesPerSecond", o.RemovalBytesPerSecond, 0, math.MaxInt64),
 		identityFits(o.Identity),
+		o.Remote.resolve(o.ReadOnly),
 	}
 	logs, err := o.ofLog(o.Log)
 	errs = append(errs, err)

@@ -15,6 +15,7 @@ func (p *partition) openLog(opts Options) (*Log, error) {
 	l.owner, l.files.Host = p, p
 	l.places = p.dir.places
 	l.opened.Join(&p.dir.open, p.onLog((*Log).park), p.onLog((*Log).giveUpFiles))
+	l.shipping.to, l.shipping.sync, l.shipping.timeout = p.dir.remote.Shipper, p.dir.opts.Remote.Sync, p.dir.opts.Remote.Timeout
 	l.live = p.dir.topics.Live(p.topic)
 	l.sync.journal = p.dir.journal.Stream(p.path, func() error { return l.syncTo(l.end.Load()) })
 	l, err := l.open()
@@ -103,14 +104,23 @@ func (d *Dir) closeExcessFiles(wait bool) (tooMany bool) {
 }
 
 // freeSpace immediately removes the files that can no longer be read, ignoring the removal delay
-// and rate limit. It reports whether there were any.
+// and rate limit. If there are none, it applies the retention that waits for the remote store. It
+// reports whether it has removed anything.
 func (d *Dir) freeSpace() (some bool) {
 	for _, p := range d.all() {
 		if l := p.log.Load(); l != nil {
 			some = l.removeUnreadable() || some
 		}
 	}
-	return d.maintenance.removals.RemoveAllNow() || some
+	if d.maintenance.removals.RemoveAllNow() || some {
+		return true
+	}
+	for _, p := range d.all() {
+		if l := p.log.Load(); l != nil {
+			some = l.overtakeShipping() || some
+		}
+	}
+	return some && d.maintenance.removals.RemoveAllNow()
 }
 
 // startJournal replays the journal that a crash has left, whatever the options say now. A log that

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/seglog/seglog/fault"
+	"github.com/seglog/seglog/internal/backup"
 	"github.com/seglog/seglog/internal/producerstate"
 	"github.com/seglog/seglog/internal/rewrite"
 	"github.com/seglog/seglog/internal/vfs"
@@ -46,6 +47,17 @@ var (
 	// Close the log, and open it where it is. If its files were deleted, the error also
 	// matches ErrFailed.
 	ErrMoved = fault.ErrMoved
+	// ErrNotShipped: the remote store does not have the records yet. After an append or a sync under
+	// RemoteOptions.Sync they stay in the log, and become durable when the store is back.
+	ErrNotShipped = errors.New("the records have not reached the remote store")
+	// ErrTakenOver: another directory has become the writer of the remote store. This one can add
+	// nothing to its history, and under RemoteOptions.Sync refuses all writes.
+	ErrTakenOver = backup.ErrTakenOver
+	// ErrInvalidBackup: a directory or store holds no backup, a damaged one, or for a writer that of
+	// another log.
+	ErrInvalidBackup = backup.ErrInvalid
+	// ErrNoPoint: a history has no point at the given time, or none with the given topic.
+	ErrNoPoint = backup.ErrNoPoint
 	// ErrMessageTooLarge: a batch is larger than MaxMessageBytes, or its records
 	// are larger, before compression, than readers take. Kafka: MESSAGE_TOO_LARGE
 	// (10).

@@ -63,7 +63,7 @@ var floors = map[string][]string{
 	"internal/properties":  {"fault", "record"},
 	"internal/topicconfig": {"fault", "internal/brokermeta", "internal/checkpoint", "internal/layout", "internal/properties", "internal/topicfile", "internal/vfs"},
 	"internal/upkeep":      {"internal/vfs"},
-	"": {"internal/recovery", "internal/resume", "internal/journal", "internal/properties", "internal/upkeep", "verify", "repair", "fault", "internal/logfiles", "internal/segmentset",
+	"": {"remote", "internal/recovery", "internal/resume", "internal/journal", "internal/properties", "internal/upkeep", "verify", "repair", "fault", "internal/logfiles", "internal/segmentset",
 		"internal/handles", "internal/topicconfig", "internal/keyindex", "internal/backup", "internal/retention", "internal/lookup", "internal/replay", "internal/waiting",
 		"internal/deletions", "segment", "record", "index", "timeindex", "internal/vfs", "internal/layout", "internal/checkpoint",
 		"internal/txnindex", "internal/producerstate", "internal/leaderepoch", "internal/brokermeta", "compaction", "internal/rewrite", "internal/linger"},

@@ -50,6 +50,7 @@ type Log struct {
 	producers producers           // producers.go
 	epochs    leaderepoch.History // epochs.go
 	sync      syncing             // sync.go
+	shipping  shipping            // sync_remote.go
 	tasks     tasks               // sync_tasks.go
 	maintain  maintaining         // retention.go
 	removal   removalQueue        // removal.go
@@ -130,7 +131,15 @@ func (l *Log) writableLocked() error {
 	case l.append.failed != nil:
 		return l.failureLocked()
 	}
-	return nil
+	return l.storeRefusal()
+}
+
+// storeRefusal returns the reason why no record can become durable in the remote store any more.
+func (l *Log) storeRefusal() error {
+	if !l.shipping.sync {
+		return nil
+	}
+	return l.shipping.to.Fenced()
 }
 
 func (l *Log) failLocked(cause error) error {

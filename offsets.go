@@ -41,6 +41,15 @@ func (l *Log) generation() int64    { return l.view.Load().generation }
 // the journal.
 func (l *Log) safeOffset() int64 { return max(l.durable.Load(), l.sync.journal.Safe()) }
 
+// durableOffset is what callers know as durable: safeOffset, and with RemoteOptions.Sync no more
+// than the remote store has.
+func (l *Log) durableOffset() int64 {
+	if l.shipping.sync {
+		return min(l.safeOffset(), l.shipping.end.Load())
+	}
+	return l.safeOffset()
+}
+
 // publish atomically replaces the view with a changed copy. change may run more than once.
 func (l *Log) publish(change func(*view)) {
 	for {
@@ -69,8 +78,8 @@ type Offsets struct {
 	// Start is the log start offset, the first that can be read. It may lie
 	// inside a segment, even inside a batch.
 	Start int64
-	// Durable is the offset below which every record is on disk. A read-only log does not know what
-	// its writer has synced, and reports its end.
+	// Durable is the offset below which every record is on disk, and with RemoteOptions.Sync in the
+	// remote store too. A read-only log does not know what its writer has synced, and reports its end.
 	Durable int64
 	// End is the log end offset, the one the next record gets.
 	End int64
@@ -80,7 +89,7 @@ type Offsets struct {
 func (l *Log) Offsets() Offsets {
 	// Read start first and end last: between the loads the offsets can only grow.
 	start := l.logStart()
-	durable := l.safeOffset()
+	durable := l.durableOffset()
 	end := l.end.Load()
 	start = min(start, end)
 	// Records below the start are deleted, so it does not matter whether they were synced.
@@ -149,7 +158,7 @@ type readLimit struct {
 func (l *Log) limit(b readLimit) int64 {
 	end := int64(math.MaxInt64)
 	if b.durable {
-		end = l.safeOffset()
+		end = l.durableOffset()
 	}
 	switch b.isolation {
 	case ReadCommitted:

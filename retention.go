@@ -248,7 +248,7 @@ func (l *Log) retain(ctx context.Context, policy retention.Policy) (RetentionRes
 	}
 	set := l.set()
 	plan, planErr := l.retentionFacts(set).Plan(ctx, policy, time.Now().UnixMilli())
-	res, err := l.detach(set, plan.Segments)
+	res, err := l.detach(set, l.shippedOf(plan.Segments, policy))
 	if res.Segments > 0 && plan.Reason != retention.BelowStart {
 		l.holds.Lose(l.set().First().Base())
 	}

@@ -1,6 +1,7 @@
 package seglog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -39,7 +40,7 @@ func (l *Log) Sync() error {
 		return fmt.Errorf("sync: %w", ErrClosed)
 	}
 	lost := l.append.later.Drain()
-	err := l.commit(l.end.Load())
+	err := l.commitDurably(l.end.Load())
 	if err == nil {
 		err = errors.Join(l.syncUndone(), lost)
 	}
@@ -62,6 +63,7 @@ func (l *Log) syncUndone() error {
 
 // commit returns once everything below offset is on disk, in the journal or in the log's files.
 func (l *Log) commit(offset int64) error {
+	l.requestShipment(offset)
 	stream, bytes, end := l.sync.journal, l.append.bytes.Load(), l.end.Load()
 	switch {
 	case stream == nil:
@@ -311,7 +313,7 @@ func (l *Log) flushEvery(interval time.Duration) {
 // Waiting for an offset above the log end waits for it to be appended.
 func (l *Log) WaitDurable(ctx context.Context, offset int64) error {
 	if ctx.Done() == nil && offset <= l.end.Load() {
-		return l.commit(offset)
+		return l.commitDurably(offset)
 	}
 	for requested, generation := int64(-1), l.generation(); ; {
 		// First wait until the records are appended, then until they are synced.
@@ -344,7 +346,7 @@ func (l *Log) WaitDurable(ctx context.Context, offset int64) error {
 var errNotYet = errors.New("not yet durable")
 
 func (l *Log) durableOrWhyNot(offset int64) error {
-	if l.safeOffset() >= offset {
+	if l.durableOffset() >= offset {
 		return nil
 	}
 	l.append.Lock()
@@ -355,14 +357,12 @@ func (l *Log) durableOrWhyNot(offset int64) error {
 	case l.closed():
 		return ErrClosed
 	}
-	if err := l.writeAgainLocked(); err != nil {
-		return err
-	}
-	return errNotYet
+	return cmp.Or(l.storeRefusal(), l.writeAgainLocked(), errNotYet)
 }
 
 // requestSync starts a background commit of everything below offset.
 func (l *Log) requestSync(offset int64) {
+	l.requestShipment(offset)
 	if l.safeOffset() < offset {
 		l.start(func() { l.commit(offset) })
 	}

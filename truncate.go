@@ -250,6 +250,7 @@ func (l *Log) publishTruncated(keep []*segment.Segment, offset, lowest int64) {
 	l.watermark.Store(min(l.watermark.Load(), offset))
 	l.end.Store(offset)
 	l.lowerDurable(offset)
+	l.shipping.end.Store(min(l.shipping.end.Load(), lowest))
 	l.publish(func(v *view) {
 		v.set, v.start = segmentset.New(keep), max(keep[0].Base(), min(v.start, offset))
 		v.truncate(lowest)

@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -13,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/seglog/seglog/internal/layout"
@@ -27,8 +29,9 @@ type Directory struct {
 	fs   vfs.FS
 	path string
 
-	publishing sync.Mutex // keeps the goroutines of this process from competing for the lock file
-	made       sync.Map   // the subdirectories that are known to be durable
+	publishing sync.Mutex  // keeps the goroutines of this process from competing for the lock file
+	used       atomic.Bool // the directory has existed
+	made       sync.Map    // the subdirectories that are known to be durable
 }
 
 // directoryPage is how many objects List returns at most. Each call reads its directories again.
@@ -88,13 +91,12 @@ func (d *Directory) Create(ctx context.Context, key string, body io.Reader, size
 }
 
 func (d *Directory) write(ctx context.Context, name string, body io.Reader, size int64) error {
-	dir := filepath.Dir(name)
-	if err := d.makeDirectory(dir); err != nil {
-		return err
+	f, err := d.createFile(name)
+	if errors.Is(err, fs.ErrNotExist) { // Delete removes empty directories, in other processes too
+		d.made.Clear()
+		f, err = d.createFile(name)
 	}
-	f, err := d.fs.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
 	if err != nil {
-		d.made.Clear() // Delete removes empty directories, in other processes too
 		return err
 	}
 	buf := make([]byte, min(size, 256<<10))
@@ -109,6 +111,27 @@ func (d *Directory) write(ctx context.Context, name string, body io.Reader, size
 		err = f.Sync()
 	}
 	return errors.Join(err, f.Close())
+}
+
+func (d *Directory) createFile(name string) (vfs.File, error) {
+	if err := d.checkPresent(); err != nil {
+		return nil, err
+	}
+	if err := d.makeDirectory(filepath.Dir(name)); err != nil {
+		return nil, err
+	}
+	return d.fs.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+}
+
+// checkPresent keeps a store that was moved or unmounted from passing for an empty one.
+func (d *Directory) checkPresent() error {
+	if !d.used.Load() {
+		return nil
+	}
+	if _, err := d.fs.Stat(filepath.Join(d.path, layout.StoreLockName)); err != nil {
+		return fmt.Errorf("the directory of the store was removed or unmounted: %v", err)
+	}
+	return nil
 }
 
 // makeDirectory creates dir and its parents in the store, and fsyncs their names. It also fsyncs
@@ -128,6 +151,7 @@ func (d *Directory) makeDirectory(dir string) error {
 	}
 	if err == nil {
 		d.made.Store(dir, true)
+		d.used.Store(true)
 	}
 	return err
 }
@@ -172,7 +196,7 @@ func (d *Directory) Read(_ context.Context, key string, position, length int64) 
 	}
 	f, err := d.fs.OpenFile(name, os.O_RDONLY, 0)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, ErrNotFound
+		return nil, cmp.Or(d.checkPresent(), ErrNotFound)
 	} else if err != nil {
 		return nil, classified(err)
 	}
@@ -189,7 +213,7 @@ func (d *Directory) List(ctx context.Context, prefix, after string) (page []Obje
 			return nil, false, err
 		}
 	}
-	err = d.walk(ctx, prefix, after, &page)
+	err = errors.Join(d.walk(ctx, prefix, after, &page), d.checkPresent())
 	return page, len(page) == directoryPage, classified(err)
 }
 

@@ -3,243 +3,211 @@ package backup
 import (
 	"bytes"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
-	"os"
-	"path/filepath"
-	"slices"
-	"strings"
+	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/internal/waiting"
+	"github.com/seglog/seglog/remote"
 )
 
-const incomingName = "incoming.tmp"
+// Config says what a Writer ships, and where.
+type Config struct {
+	Store     remote.Store
+	FS        vfs.FS
+	Source    string // an absolute path
+	Directory bool   // Source is a log directory, not one log
+	Mode      Mode
+	// Window is how long a point stays restorable after a newer one.
+	Window time.Duration
+	// Timeout is how long a request may stall, and how long a failing one is repeated.
+	Timeout time.Duration
+	// Progress, if not nil, gets the bytes of large uploads. Calls do not overlap.
+	Progress func(done, total int64)
+	Logger   *slog.Logger
+}
 
-// Writer makes one backup.
+// Writer adds entries to the history in a store. One goroutine calls Ship, another may call Tidy,
+// and any may call Preload.
 type Writer struct {
-	// Copied counts the bytes written to objects.
-	Copied int64
+	Config
+	*client
+	id        string
+	restoring bool // the directory is empty, and may take over any history
 
-	copier
-	dir   string
-	lock  io.Closer
-	known map[string]File // stored already, by path
-	next  Manifest
+	uploaded atomic.Int64 // bytes of files
+	fenced   atomic.Pointer[error]
+
+	// turn holds a token while the fields below are used, and so while an entry is written.
+	turn  chan struct{}
+	state *State // nil before the claim
+	// doubt is set while the last attempt to write an entry may or may not have succeeded.
+	doubt bool
+	// local has the sources that state was made from. If it is nil, the next cut lists every file,
+	// and each is compared with the state.
+	local    map[string]map[string]Source
+	staged   map[fileKey]*staged
+	preloads map[fileKey]*staged
+	missing  map[string]bool  // objects that state uses and the store has lost
+	unmerged map[fileKey]bool // sealed segments that have no object of their own yet
+	tidy     tidying
 }
 
-// Begin starts a backup of the directory source in dir, which is empty or holds an
-// earlier backup of source. The caller closes the Writer.
-func Begin(fsys vfs.FS, source, dir string) (*Writer, error) {
-	entries, err := fsys.ReadDir(dir)
-	if err != nil {
-		return nil, err
+type fileKey struct{ dir, name string }
+
+// NewWriter returns a writer that has made no request yet.
+func NewWriter(c Config) *Writer {
+	if c.Logger == nil {
+		c.Logger = slog.New(slog.DiscardHandler)
 	}
-	ours := slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == lockName || e.Name() == manifestName })
-	for _, e := range entries {
-		if !ours && e.Name() != "lost+found" && !strings.HasPrefix(e.Name(), ".") {
-			return nil, fmt.Errorf("%w: it holds %q; choose an empty directory", ErrInvalid, e.Name())
-		}
+	return &Writer{
+		Config: c, client: newClient(c.Store, c.Timeout), id: randomHex(historyBytes), turn: make(chan struct{}, 1),
+		staged: map[fileKey]*staged{}, preloads: map[fileKey]*staged{}, unmerged: map[fileKey]bool{},
 	}
-	w := &Writer{copier: newCopier(fsys), dir: dir, known: map[string]File{}}
-	w.next = Manifest{Version: version, Source: source}
-	if w.lock, err = fsys.Lock(filepath.Join(dir, lockName), vfs.Exclusive); err != nil {
-		return nil, err
-	}
-	if err := w.prepare(); err != nil {
-		return nil, errors.Join(err, w.Close())
-	}
-	return w, nil
 }
 
-func (w *Writer) prepare() error {
-	last, err := readManifest(w.fs, w.dir)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
+// Uploaded is how many bytes of files the writer has stored.
+func (w *Writer) Uploaded() int64 { return w.uploaded.Load() }
+
+// Fenced returns the reason why the writer will never add an entry again, or nil.
+func (w *Writer) Fenced() error {
+	if err := w.fenced.Load(); err != nil {
+		return *err
 	}
-	if err == nil && last.Source != printable(w.next.Source) {
-		return fmt.Errorf("%w: it holds the backup of %s, which would be lost; choose another directory", ErrInvalid, last.Source)
-	}
-	for _, f := range last.Files {
-		w.known[f.Path] = f
-	}
-	// The lock file marks the directory as ours, so it reaches the disk first.
-	return errors.Join(w.fs.SyncDir(w.dir), w.fs.MkdirAll(w.object(""), 0o755), w.fs.SyncDir(w.dir))
-}
-
-// printable is a path as JSON keeps it.
-func printable(path string) string { return strings.ToValidUTF8(path, "?") }
-
-// Close releases the backup directory.
-func (w *Writer) Close() error { return w.lock.Close() }
-
-func (w *Writer) object(name string) string { return filepath.Join(w.dir, objectsName, name) }
-
-// Source names the start of a file in the directory that is backed up.
-type Source struct {
-	Path   string // relative, with slashes
-	Size   int64  // -1 for the whole file
-	Sealed bool   // a segment that is no longer appended to
-}
-
-// Prefetch stores a file without adding it to the backup, so that Add is quick. The file
-// may be removed or cut meanwhile.
-func (w *Writer) Prefetch(ctx context.Context, s Source) error {
-	_, err := w.storeFile(ctx, s)
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return nil
-	}
-	return err
-}
-
-// Add adds a file to the backup.
-func (w *Writer) Add(ctx context.Context, s Source) error {
-	f, err := w.storeFile(ctx, s)
-	if err != nil {
-		return fmt.Errorf("%s: %w", s.Path, err)
-	}
-	w.next.Files = append(w.next.Files, f)
 	return nil
 }
 
-// AddBytes adds a file with the given content.
-func (w *Writer) AddBytes(ctx context.Context, path string, data []byte) (err error) {
-	f := File{Path: path, Size: int64(len(data)), Modified: time.Now().UnixNano(), SHA256: hashOf(data)}
-	if !w.has(f) {
-		_, err = w.store(ctx, bytes.NewReader(data), f.Size)
-	}
-	w.next.Files = append(w.next.Files, f)
-	return err
+func (w *Writer) fence(err error) error {
+	w.fenced.CompareAndSwap(nil, &err)
+	return w.Fenced()
 }
 
-func (w *Writer) has(f File) bool {
-	info, err := w.fs.Stat(w.object(f.SHA256))
-	return err == nil && info.Size() == f.Size
+func (w *Writer) inTurn(ctx context.Context, do func() error) error {
+	select {
+	case w.turn <- struct{}{}:
+	case <-ctx.Done():
+		return waiting.Err(ctx)
+	}
+	defer func() { <-w.turn }()
+	if err := w.Fenced(); err != nil {
+		return err
+	}
+	return do()
 }
 
-func (w *Writer) storeFile(ctx context.Context, s Source) (File, error) {
-	in, err := w.fs.OpenFile(filepath.Join(w.next.Source, s.Path), os.O_RDONLY, 0)
+// begin adopts the state after the writer's claim.
+func (w *Writer) begin(ctx context.Context, s *State, h history) error {
+	if len(h.snapshots) == 0 { // the oldest snapshot is where the history begins
+		s.UploadsFrom = s.Seq + 1
+		ref, err := w.writeSnapshot(ctx, s)
+		if err != nil {
+			return err
+		}
+		h.snapshots = append(h.snapshots, ref)
+	}
+	if w.Mode != takeOver {
+		sizes, err := w.listUploads(ctx)
+		if err != nil {
+			return err
+		}
+		w.noteMissing(s, sizes, false)
+	}
+	w.state, w.tidy.snapshots = s, h.snapshots
+	return nil
+}
+
+// createEntry writes an entry with its payload. It returns the entry that has this number in the
+// store: e itself, or one that was there first.
+func (w *Writer) createEntry(ctx context.Context, e *entry, payload []piece) (*entry, error) {
+	header, err := encodeHeader(e)
 	if err != nil {
-		return File{}, err
+		return nil, err
 	}
-	defer in.Close()
-	f, err := w.describe(in, s)
+	key, size := entryKey(e.Seq), totalSize(payload)
+	err = w.do(ctx, "write", key, func(ctx context.Context, alive func()) error {
+		r := &pieceReader{pieces: payload}
+		defer r.close()
+		return w.send(ctx, alive, key, io.MultiReader(bytes.NewReader(header), r), int64(len(header))+size)
+	})
+	if errors.Is(err, remote.ErrExists) {
+		var other *entry
+		if other, err = w.readEntry(ctx, e.Seq); err == nil && other.ID != e.ID {
+			return other, nil
+		}
+		// Otherwise an attempt succeeded, and its answer was lost.
+	}
 	if err != nil {
-		return f, err
+		return nil, err
 	}
-	old, same := w.known[f.Path]
-	same = same && old.Size == f.Size && w.has(old)
-	f.SHA256 = old.SHA256
-	if same && (!s.Sealed || f != old) { // compare the content
-		f.SHA256, err = w.copy(ctx, nil, in, f.Size)
-		same = f.SHA256 == old.SHA256
+	w.uploaded.Add(size)
+	e.locate(key, int64(len(header)))
+	return e, nil
+}
+
+// commit adds an entry to the chain and applies it. It returns ErrChanged if an earlier attempt
+// turns out to have succeeded, since e then rests on an outdated state.
+func (w *Writer) commit(ctx context.Context, e *entry, payload []piece) error {
+	e.History, e.Seq, e.Writer, e.ID = w.state.History, w.state.Seq+1, w.id, randomHex(8)
+	if e.Time.IsZero() {
+		e.Time = time.Now().UTC()
 	}
-	if err == nil && !same {
-		f.SHA256, err = w.store(ctx, in, f.Size)
+	w.doubt = true
+	stored, err := w.createEntry(ctx, e, payload)
+	switch {
+	case err != nil:
+		return err
+	case stored.Writer != w.id && stored.Claim != nil:
+		return w.fence(takenOverBy(*stored.Claim))
+	case stored.Writer != w.id:
+		return w.fence(fmt.Errorf("%w: it has written %s", ErrTakenOver, entryKey(e.Seq)))
+	}
+	if err := w.state.apply(stored); err != nil {
+		return w.fence(&DamageError{entryKey(e.Seq), err})
+	}
+	w.doubt = false
+	if stored != e {
+		w.compareAgain()
+		return ErrChanged
+	}
+	return nil
+}
+
+// compareAgain forgets which local files the state matches.
+func (w *Writer) compareAgain() {
+	w.local = nil
+	clear(w.staged)
+}
+
+// settle finds out whether the last attempt to write an entry succeeded, if that is in doubt.
+func (w *Writer) settle(ctx context.Context) error {
+	if !w.doubt {
+		return nil
+	}
+	if err := w.commit(ctx, &entry{}, nil); !errors.Is(err, ErrChanged) {
+		return err
+	}
+	return nil
+}
+
+// Once makes a single backup: it claims the store, ships one point and cleans up. It returns the
+// state at that point.
+func (w *Writer) Once(ctx context.Context, live Live) (*State, error) {
+	err := w.Ship(ctx, live, false)
+	if err == nil {
+		err = w.merge(ctx, true)
 	}
 	if err == nil {
-		w.known[f.Path] = f
+		err = w.inTurn(ctx, func() error { return w.commit(ctx, &entry{Closes: true}, nil) })
 	}
-	return f, err
-}
-
-func (w *Writer) describe(in vfs.File, s Source) (File, error) {
-	info, err := in.Stat()
-	if err != nil {
-		return File{}, err
-	}
-	f := File{Path: printable(s.Path), Size: s.Size, Modified: info.ModTime().UnixNano()}
-	if f.Size < 0 {
-		f.Size = info.Size()
-	}
-	if s.Sealed {
-		n := min(f.Size, 4096)
-		_, head := vfs.ReadFull(in, w.buf[:n], 0)
-		_, tail := vfs.ReadFull(in, w.buf[n:2*n], f.Size-n)
-		f.Edges, err = hashOf(w.buf[:2*n])[:16], errors.Join(head, tail)
-	}
-	return f, err
-}
-
-// store writes an object and returns its name.
-func (w *Writer) store(ctx context.Context, in io.ReaderAt, size int64) (string, error) {
-	incoming := w.object(incomingName)
-	hash, err := w.copyTo(ctx, incoming, in, size)
-	if err != nil {
-		_ = w.fs.Remove(incoming) // or the next backup overwrites it
-		return "", err
-	}
-	w.Copied += size
-	return hash, w.fs.Rename(incoming, w.object(hash))
-}
-
-// Commit replaces the earlier backup and removes the objects that only it needed.
-func (w *Writer) Commit(at time.Time) (Manifest, error) {
-	m := w.next
-	m.Time, m.Source = at.UTC(), printable(m.Source)
-	m.SHA256 = m.hash()
-	data, err := json.MarshalIndent(m, "", " ")
-	if len(data) > maxManifest {
-		return m, fmt.Errorf("%d files are too many for one backup; back up the logs one by one", len(m.Files))
-	}
-	if err := errors.Join(err, w.fs.SyncDir(w.object(""))); err != nil {
-		return m, err
-	}
-	if err := vfs.WriteFileAtomic(w.fs, filepath.Join(w.dir, manifestName), data); err != nil {
-		return m, err
-	}
-	needed := map[string]bool{}
-	for _, f := range m.Files {
-		needed[f.SHA256] = true
-	}
-	entries, err := w.fs.ReadDir(w.object(""))
-	for _, e := range entries {
-		if name := e.Name(); !needed[name] && (isHash(name) || name == incomingName) {
-			err = errors.Join(err, w.fs.Remove(w.object(name)))
-		}
-	}
-	return m, err
-}
-
-type copier struct {
-	fs  vfs.FS
-	buf []byte
-}
-
-func newCopier(fsys vfs.FS) copier { return copier{fsys, make([]byte, 256<<10)} }
-
-// copyTo copies size bytes to a synced file and returns their hash.
-func (c copier) copyTo(ctx context.Context, path string, in io.ReaderAt, size int64) (string, error) {
-	out, err := c.fs.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)
-	if err != nil {
-		return "", err
-	}
-	hash, err := c.copy(ctx, out, in, size)
 	if err == nil {
-		err = out.Sync()
+		err = w.snapshot(ctx)
 	}
-	return hash, errors.Join(err, out.Close())
-}
-
-// copy returns the hash of size bytes, and writes them to out unless that is nil.
-func (c copier) copy(ctx context.Context, out io.WriterAt, in io.ReaderAt, size int64) (string, error) {
-	sum := sha256.New()
-	for at := int64(0); at < size; at += int64(len(c.buf)) {
-		b := c.buf[:min(int64(len(c.buf)), size-at)]
-		_, err := vfs.ReadFull(in, b, at)
-		if err == nil && out != nil {
-			_, err = vfs.WriteFull(out, b, at)
-		}
-		if err := errors.Join(err, waiting.Err(ctx)); err != nil {
-			return "", err
-		}
-		sum.Write(b)
+	if err == nil {
+		err = w.clean(ctx)
 	}
-	return hex.EncodeToString(sum.Sum(nil)), nil
+	return w.state, err
 }

@@ -23,6 +23,9 @@ type Snapshot struct {
 // Offset returns the offset of the snapshot, which reflects every record below it.
 func (s *Snapshot) Offset() int64 { return s.offset }
 
+// Bytes returns the content of the snapshot's file. The caller must not change it.
+func (s *Snapshot) Bytes() []byte { return s.data }
+
 // Capture advances the end to offset, if it is lower, and copies the state: 46 bytes for each
 // producer, a tenth of a second for a million. It returns nil if the end has not moved since the
 // last snapshot, or if the Manager is read-only. The caller then runs

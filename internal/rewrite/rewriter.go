@@ -59,6 +59,9 @@ type Log interface {
 	Roll() (int64, error)
 	// FlushSealed tries to move the recovery point past the sealed segments.
 	FlushSealed() error
+	// Announce is called, without the lock, when the .cleaned segments with these base offsets are
+	// about to be swapped in. done is called after the swap, or when it is given up.
+	Announce(ctx context.Context, bases []int64) (done func())
 	// Publish shows readers the fresh segments in place of the old.
 	Publish(old, fresh []*segment.Segment)
 	// Dispose removes replaced files, and the producer snapshots at the given offsets.

@@ -64,6 +64,7 @@ func (w *Rewriter) swap(ctx context.Context, generation int64, g compaction.Grou
 	if len(g.Bases) == 0 {
 		return nil
 	}
+	defer w.log.Announce(ctx, g.Bases)()
 	w.log.Lock()
 	defer w.log.Unlock()
 	err := w.mayChange(ctx, generation)

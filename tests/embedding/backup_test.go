@@ -125,8 +125,9 @@ func TestBackupOfKafkasLogAndItsRefusals(t *testing.T) {
 	_, err = l.Backup(ctx, filepath.Join(l.Dir(), "inside"))
 	require.ErrorIs(t, err, seglog.ErrOption)
 
-	objects, _ := filepath.Glob(filepath.Join(backup, "objects", "*"))
-	for _, file := range []string{objects[0], filepath.Join(backup, "seglog-backup.json")} {
+	packs, _ := filepath.Glob(filepath.Join(backup, "packs", "*"))
+	snapshots, _ := filepath.Glob(filepath.Join(backup, "snapshots", "*"))
+	for _, file := range []string{packs[0], snapshots[0]} {
 		flip, parent := func(b []byte) []byte { b[len(b)-9] ^= 1; return b }, t.TempDir()
 		testkit.Edit(t, file, flip)
 		_, err = seglog.Restore(ctx, backup, filepath.Join(parent, "log"), nil)

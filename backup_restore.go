@@ -1,0 +1,320 @@
+package seglog
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/seglog/seglog/internal/backup"
+	"github.com/seglog/seglog/internal/brokermeta"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/remote"
+)
+
+// RestoreOptions are choices for Restore. nil means none.
+type RestoreOptions struct {
+	// FS holds both the backup and the target. Default: that of the operating system.
+	FS FS
+}
+
+// Restore makes the log or log directory that the backup in from holds, at target. The
+// target must be missing or empty. Restore checks every byte and rebuilds the indexes.
+// It works in a directory beside the target and renames that at the end, so a failed
+// restore leaves no partial log. [RestoreFrom] has more choices.
+func Restore(ctx context.Context, from, target string, opts *RestoreOptions) (BackupResult, error) {
+	res, err := restoreBeside(ctx, cmp.Or(cmp.Or(opts, &RestoreOptions{}).FS, FS(vfs.OS)), from, target)
+	if err != nil {
+		return BackupResult{}, fmt.Errorf("restore %s to %s: %w", from, target, err)
+	}
+	return res, nil
+}
+
+func restoreBeside(ctx context.Context, fsys FS, from, target string) (res BackupResult, err error) {
+	store, err := remote.NewDirectory(cmp.Or(from, "."), fsys)
+	if err != nil {
+		return res, err
+	}
+	if target, err = vfs.Abs(fsys, target); err != nil {
+		return res, err
+	}
+	target = vfs.Resolve(fsys, target)
+	entries, err := fsys.ReadDir(target)
+	if len(entries) > 0 {
+		return res, fmt.Errorf("%w: the target holds %q; restore to a new directory", fs.ErrExist, entries[0].Name())
+	}
+	if err == nil {
+		err = fsys.Remove(target)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return res, err
+	}
+	work := filepath.Clean(target) + ".seglog-restoring"
+	if err := vfs.RemoveTree(fsys, work); err != nil {
+		return res, err
+	}
+	point, err := restoreFrom(ctx, store, work, RestoreFromOptions{FS: fsys})
+	if err == nil {
+		err = fsys.Rename(work, target)
+	}
+	if err != nil {
+		return res, errors.Join(err, vfs.RemoveTree(fsys, work))
+	}
+	return point.BackupResult, fsys.SyncDir(filepath.Dir(work))
+}
+
+// RestoreFromOptions are choices for RestoreFrom. The zero value restores the newest point.
+type RestoreFromOptions struct {
+	// At selects the last point up to that time. Zero means the newest one.
+	At time.Time
+	// Topics, if not empty, leaves out all other topics except those of groups and transactions.
+	// The result cannot continue the store's history.
+	Topics []string
+	// DryRun only describes the point. It does not look at the target.
+	DryRun bool
+	// Timeout is how long a request may stall, or keep failing. Default: 30 seconds.
+	Timeout time.Duration
+	// Progress, if not nil, gets the bytes that are in place. Calls do not overlap.
+	Progress func(done, total int64)
+	// FS holds the target. Default: that of the operating system.
+	FS FS
+}
+
+// RestorePoint describes a point of a history.
+type RestorePoint struct {
+	BackupResult
+	// Source is the path of the directory that was shipped.
+	Source string
+	// Oldest and Newest are the first and the last point of the history. Either is zero if damage
+	// hides it.
+	Oldest, Newest time.Time
+	// Gaps are the ranges of offsets that retention removed before they were shipped.
+	Gaps []BackupGap
+}
+
+// RestoreFrom writes a point of the history in a store to target, which must be missing or empty.
+// Offsets are unchanged, and groups, producers and transactions match the records. It checks every
+// byte, and changes nothing in the store, so a running writer does not notice it.
+//
+// It works in place. Until it has succeeded the target cannot be opened, and another call keeps
+// what is there already. ErrNoPoint means that the history has no point at that time.
+func RestoreFrom(ctx context.Context, store remote.Store, target string, opts RestoreFromOptions) (RestorePoint, error) {
+	point, err := restoreFrom(ctx, store, target, opts)
+	if err != nil {
+		return RestorePoint{}, fmt.Errorf("restore from %s: %w", store, err)
+	}
+	return point, nil
+}
+
+func restoreFrom(ctx context.Context, store remote.Store, target string, opts RestoreFromOptions) (_ RestorePoint, err error) {
+	r := &restoring{opts: opts}
+	if err := r.find(ctx, store); err != nil || opts.DryRun {
+		return r.result(), err
+	}
+	if err := r.begin(store, target); err != nil {
+		return RestorePoint{}, err
+	}
+	defer func() { err = errors.Join(err, r.Close()) }()
+	if err := r.Run(ctx, r.point); err != nil {
+		return RestorePoint{}, err
+	}
+	whole := r.point
+	if len(opts.Topics) > 0 {
+		whole = nil
+	}
+	if err := r.Tie(whole, !opts.At.IsZero()); err != nil {
+		return RestorePoint{}, err
+	}
+	return r.result(), r.End()
+}
+
+// TakeOver prepares the directory dir to continue the history in a store. Call it before OpenDir
+// with the same store.
+//
+//   - If dir is missing or empty, it ends the store's writer, and then restores the newest point,
+//     if there is one. It also finishes such a restore.
+//   - If RestoreFrom has made dir and it has not shipped since, it ends the store's writer. The
+//     points after the restored one stay restorable for the length of the window.
+//   - It does nothing to any other directory, which OpenDir accepts only if it is the store's writer.
+//
+// A writer that is ended can add nothing to the history. restored is nil unless TakeOver has restored
+// a point. Of opts it uses Timeout, Progress and FS.
+func TakeOver(ctx context.Context, store remote.Store, dir string, opts RestoreFromOptions) (restored *RestorePoint, err error) {
+	r := &restoring{opts: RestoreFromOptions{Timeout: opts.Timeout, Progress: opts.Progress, FS: opts.FS}}
+	if restored, err = r.takeOver(ctx, store, dir); err != nil {
+		return nil, fmt.Errorf("take over %s: %w", store, err)
+	}
+	return restored, nil
+}
+
+func (r *restoring) takeOver(ctx context.Context, store remote.Store, dir string) (_ *RestorePoint, err error) {
+	err = r.begin(store, dir)
+	c := backup.Config{Store: store, FS: r.FS, Source: r.Target, Timeout: r.opts.Timeout}
+	if errors.Is(err, fs.ErrExist) {
+		return nil, backup.TakeOver(ctx, c, false)
+	} else if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, r.Close()) }()
+	// The claim comes first: whatever the old writer has acknowledged is then in the newest point.
+	if err := backup.TakeOver(ctx, c, true); err != nil {
+		return nil, errors.Join(err, r.EndIfEmpty())
+	}
+	if err := r.find(ctx, store); errors.Is(err, ErrNoPoint) {
+		return nil, r.End()
+	} else if err != nil {
+		return nil, err
+	}
+	if err := r.Run(ctx, r.point); err != nil {
+		return nil, err
+	}
+	point := r.result()
+	return &point, r.End()
+}
+
+// restoring is one call of RestoreFrom or TakeOver.
+type restoring struct {
+	backup.Restore
+	opts  RestoreFromOptions
+	point *backup.Point
+}
+
+func (r *restoring) find(ctx context.Context, store remote.Store) error {
+	point, err := backup.Find(ctx, store, r.opts.Timeout, r.opts.At)
+	if err != nil {
+		return err
+	}
+	if len(r.opts.Topics) > 0 {
+		if point.State, err = selectTopics(point.State, r.opts.Topics); err != nil {
+			return err
+		}
+	}
+	r.point = point
+	return nil
+}
+
+// selectTopics keeps the coordinators' topics too: without them an open transaction would never end.
+func selectTopics(all *backup.State, topics []string) (*backup.State, error) {
+	some, found := *all, map[string]bool{}
+	some.Folders = maps.Clone(all.Folders)
+	for dir, folder := range all.Folders {
+		name, err := layout.ParseDir(dir)
+		if folder.Log == nil || err != nil {
+			continue
+		}
+		found[name.Topic] = true
+		if !slices.Contains(topics, name.Topic) && name.Topic != brokermeta.OffsetsTopic && name.Topic != brokermeta.TransactionsTopic {
+			delete(some.Folders, dir)
+		}
+	}
+	for _, topic := range topics {
+		if !found[topic] {
+			return nil, fmt.Errorf("%w: the point at %s has no topic %.300q; for a deleted topic, choose a time before its deletion",
+				ErrNoPoint, backup.FormatTime(all.Time), topic)
+		}
+	}
+	return &some, nil
+}
+
+func (r *restoring) begin(store remote.Store, target string) (err error) {
+	r.FS, r.Progress, r.Finish = cmp.Or(r.opts.FS, FS(vfs.OS)), r.opts.Progress, r.finishLog
+	if r.Target, err = vfs.Abs(r.FS, target); err != nil {
+		return err
+	}
+	if local, ok := store.(*remote.Directory); ok {
+		if rel, err := filepath.Rel(local.Path(), r.Target); err == nil && filepath.IsLocal(rel) {
+			return &OptionError{Field: "target", Value: target, Want: "a directory outside of the store"}
+		}
+	}
+	if err := refuseStoreInside(r.FS, r.Target, store, "store"); err != nil {
+		return err
+	}
+	return r.Begin()
+}
+
+func (r *restoring) result() RestorePoint {
+	p := r.point
+	if p == nil {
+		return RestorePoint{}
+	}
+	res := RestorePoint{BackupResult: backupResult(p.State, r.Downloaded.Load()), Source: p.Claim.Source, Oldest: p.Oldest, Gaps: p.Gaps}
+	if p.Head != nil {
+		res.Newest, res.Gaps = p.Head.Time, p.Head.Gaps
+	}
+	return res
+}
+
+// finishLog builds the indexes, and proves that the log opens with the right bounds.
+func (r *restoring) finishLog(ctx context.Context, dir string, want backup.Log) error {
+	path := filepath.Join(r.Target, dir)
+	if _, err := Reindex(ctx, path, ReindexOptions{FS: r.FS}); err != nil {
+		return err
+	}
+	l, err := Open(path, Options{FS: r.FS, ProducerIDExpiration: noTimeLimit})
+	if err != nil {
+		return err
+	}
+	at := l.Offsets()
+	if head := r.point.Head; head != nil && head.Folders[dir] != nil && head.Folders[dir].Log != nil {
+		err = l.passEpoch(head.Folders[dir].Log.LeaderEpoch)
+	}
+	if err := errors.Join(err, l.Close()); err != nil {
+		return err
+	}
+	if at.Start != want.Start || at.End != want.End {
+		return fmt.Errorf("%w: log %s holds [%d, %d), want [%d, %d)", ErrInvalidBackup, dir, at.Start, at.End, want.Start, want.End)
+	}
+	return nil
+}
+
+// passEpoch raises the leader epoch of a served log above one that a later point has. Clients that
+// have seen that epoch ignore a leader with a lower one.
+func (l *Log) passEpoch(seen int32) error {
+	root, err := l.files.ServedDirectory()
+	if err != nil || root == "" || l.LeaderEpoch() > seen || seen >= brokermeta.LeaderEpochLimit(l.opts.FS, root, filepath.Base(l.files.Path)) {
+		return err
+	}
+	return l.SetLeaderEpoch(seen + 1)
+}
+
+// VerifyBackupOptions are choices for VerifyBackup. The zero value is useful.
+type VerifyBackupOptions struct {
+	// Timeout is how long a request may stall, or keep failing. Default: 30 seconds.
+	Timeout time.Duration
+	// Progress, if not nil, gets the bytes that were checked. Calls do not overlap.
+	Progress func(done, total int64)
+}
+
+// BackupReport is what VerifyBackup has found.
+type BackupReport struct {
+	// Oldest and Newest are the first and the last of the Points that were read.
+	Oldest, Newest time.Time
+	Points         int64
+	// Objects and Bytes count what was read and checked.
+	Objects, Bytes int64
+	// Damage has one error for each object that is missing or has the wrong content.
+	Damage []*BackupDamage
+	// Gaps are the ranges of offsets that retention removed before they were shipped.
+	Gaps []BackupGap
+}
+
+// BackupDamage is the error for an object that is missing or has the wrong content. Its field
+// Object has the key, and Err the cause. It matches ErrInvalidBackup.
+type BackupDamage = backup.DamageError
+
+// VerifyBackup checks the history in a store: that its chain has no hole, and that every byte of
+// every point matches its checksum. It downloads all of them. Damage is no error, and is in the
+// report. A writer may run meanwhile.
+func VerifyBackup(ctx context.Context, store remote.Store, opts VerifyBackupOptions) (BackupReport, error) {
+	report, err := backup.Verify(ctx, store, opts.Timeout, opts.Progress)
+	if err != nil {
+		err = fmt.Errorf("verify %s: %w", store, err)
+	}
+	return BackupReport(report), err
+}

@@ -1,0 +1,226 @@
+package seglog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"path/filepath"
+	"time"
+
+	"github.com/seglog/seglog/internal/backup"
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/remote"
+)
+
+// RemoteOptions make a Dir ship its changes to a remote store, from which [RestoreFrom] brings the
+// directory back as it was at any point of a window. docs/backup.md has the guarantees and costs.
+//
+// The store must be empty, or have this directory's own history. OpenDir refuses any other with
+// ErrInvalidBackup or ErrTakenOver. See [TakeOver] for a directory that replaces a lost one.
+type RemoteOptions struct {
+	// Store is where the history goes. nil means that nothing is shipped.
+	Store remote.Store
+	// Sync makes "durable" mean on disk and in the store, in all partitions: for SyncAlways,
+	// Log.Sync, Log.WaitDurable, Offsets.Durable and readers that set Durable. Concurrent callers
+	// share one upload. OpenDir then returns only when the store has the whole directory.
+	Sync bool
+	// Interval is the time between two shipments. Default: a second.
+	Interval time.Duration
+	// Window is how long a point stays restorable. The newest one always does. Default: 24 hours.
+	Window time.Duration
+	// Timeout is how long a request may stall. With Sync it is also how long a call without a
+	// context waits before it returns ErrNotShipped. Default: 30 seconds.
+	Timeout time.Duration
+	// Progress, if not nil, gets the bytes of large uploads, such as the first. Calls do not overlap.
+	Progress func(done, total int64)
+}
+
+const (
+	defaultRemoteInterval = time.Second
+	defaultRemoteWindow   = 24 * time.Hour
+	// claimWait is how long OpenDir waits for a store that it can do without.
+	claimWait = 3 * time.Second
+)
+
+func (o *RemoteOptions) resolve(readOnly bool) error {
+	if o.Store == nil && !o.Sync {
+		return nil
+	}
+	setDefault(&o.Interval, defaultRemoteInterval)
+	setDefault(&o.Window, defaultRemoteWindow)
+	setDefault(&o.Timeout, backup.DefaultTimeout)
+	var err error
+	if o.Store == nil {
+		err = &OptionError{Field: "Remote.Sync", Value: "true", Want: "false without Remote.Store"}
+	} else if readOnly {
+		err = &OptionError{Field: "Remote.Store", Value: o.Store.String(), Want: "nil with ReadOnly"}
+	}
+	return errors.Join(err,
+		inRange("Remote.Interval", o.Interval, time.Millisecond, math.MaxInt64/4),
+		inRange("Remote.Window", o.Window, time.Millisecond, math.MaxInt64),
+		inRange("Remote.Timeout", o.Timeout, time.Millisecond, math.MaxInt64),
+	)
+}
+
+// refuseStoreInside returns an error for a store that lies in the directory that it is to outlive.
+func refuseStoreInside(fsys vfs.FS, dir string, store remote.Store, field string) error {
+	local, ok := store.(*remote.Directory)
+	if !ok {
+		return nil
+	}
+	for _, pair := range [][2]string{{dir, local.Path()}, {vfs.Resolve(fsys, dir), vfs.Resolve(fsys, local.Path())}} {
+		if rel, err := filepath.Rel(pair[0], pair[1]); err == nil && filepath.IsLocal(rel) {
+			return &OptionError{Field: field, Value: local.Path(), Want: "a directory outside of " + dir}
+		}
+	}
+	return nil
+}
+
+// dirShipping is the shipping of a Dir. Its fields are nil without a remote store.
+type dirShipping struct {
+	*backup.Shipper
+	source *dirSource
+}
+
+// claimStore runs before the Dir creates any file, so that a refused directory stays empty.
+func (d *Dir) claimStore() error {
+	o := d.opts.Remote
+	if o.Store == nil {
+		return nil
+	}
+	if err := refuseStoreInside(d.opts.FS, d.path, o.Store, "Remote.Store"); err != nil {
+		return err
+	}
+	logger := d.logger().With("store", o.Store.String())
+	d.remote.source = newDirSource(d, true)
+	d.remote.Shipper = backup.NewShipper(backup.Config{
+		Store: o.Store, FS: d.opts.FS, Source: d.path, Directory: true, Window: o.Window, Timeout: o.Timeout, Progress: o.Progress, Logger: logger,
+	}, d.remote.source, o.Interval)
+	d.remote.Stopped = func(error) {
+		for _, p := range d.all() {
+			if l := p.log.Load(); l != nil {
+				l.arrivals.announce() // wake the callers that wait for the store
+			}
+		}
+	}
+	ctx, optional := context.Background(), !o.Sync && backup.HasShipped(d.opts.FS, d.path)
+	if optional {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, min(claimWait, o.Timeout))
+		defer cancel()
+	}
+	err := d.remote.Claim(ctx)
+	if err != nil && optional && !errors.Is(err, ErrInvalidBackup) && !errors.Is(err, ErrTakenOver) && !errors.Is(err, remote.ErrRefused) {
+		logger.Warn("cannot reach the remote store; shipping begins when it answers", "cause", err)
+	} else if err != nil {
+		return fmt.Errorf("remote store %s: %w", o.Store, err)
+	}
+	return nil
+}
+
+// startShipping returns, with RemoteOptions.Sync, once the store has the whole directory.
+func (d *Dir) startShipping() error {
+	if d.remote.Shipper == nil {
+		return nil
+	}
+	var err error
+	if d.opts.Remote.Sync {
+		if err = d.remote.ShipNow(context.Background()); err != nil {
+			err = fmt.Errorf("remote store %s: %w", d.opts.Remote.Store, err)
+		}
+	}
+	d.remote.Start()
+	return err
+}
+
+// stopShipping ends the background work. It opens the logs that the last point needs.
+func (d *Dir) stopShipping() {
+	if d.remote.Shipper != nil {
+		d.remote.Stop(ErrClosed)
+		_, _, _, _ = d.remote.source.openAll(d.all()) // finishShipping meets the same errors
+	}
+}
+
+// finishShipping ships the last point, after the logs are closed. It fails only if that leaves
+// records that the store does not have.
+func (d *Dir) finishShipping() error {
+	if d.remote.Shipper == nil {
+		return nil
+	}
+	d.remote.source.closed = true
+	err := d.remote.Finish()
+	if err != nil && d.hasUnshipped() {
+		return fmt.Errorf("%w: remote store %s: %w", ErrNotShipped, d.opts.Remote.Store, err)
+	} else if err != nil {
+		d.logger().Warn("cannot write the last point to the remote store, which has all records", "cause", err)
+	}
+	return nil
+}
+
+// hasUnshipped reports whether any open log has records that the store is not known to have.
+func (d *Dir) hasUnshipped() bool {
+	for _, p := range d.all() {
+		if l := p.log.Load(); l != nil && p.setAside.Load() == nil && max(l.shipping.end.Load(), l.logStart()) < l.end.Load() {
+			return true
+		}
+	}
+	return false
+}
+
+// Ship returns once the remote store has everything that the directory holds at the call: records,
+// topics and settings. While the store is away it waits until ctx ends. Its other errors are
+// ErrTakenOver, ErrClosed, and an *OptionError for a Dir without a store.
+func (d *Dir) Ship(ctx context.Context) error {
+	var err error = &OptionError{Field: "Remote.Store", Value: "nil", Want: "a store"}
+	if d.remote.Shipper != nil {
+		err = d.remote.Wait(ctx)
+	}
+	if err != nil {
+		return fmt.Errorf("ship: %w", err)
+	}
+	return nil
+}
+
+// RemoteStats describes the shipping of a Dir.
+type RemoteStats struct {
+	// Store is the URL of the store, or "" if the Dir has none.
+	Store string
+	// Lag is the age of the oldest change that the store may lack, or 0 if it has all records and
+	// shipping works. It counts from the last shipment, or from OpenDir, so it may be too high by
+	// one interval.
+	Lag time.Duration
+	// Point is the time of the newest point. It is zero until the first shipment after OpenDir.
+	Point time.Time
+	// Err is why shipping fails, or leaves out a partition. With ErrTakenOver it has ended for good.
+	// CleanupErr is why the last clean-up failed.
+	Err, CleanupErr error
+	// Gaps are the ranges of offsets that retention removed before they were shipped.
+	Gaps []BackupGap
+	// Requests, FailedRequests and UploadedBytes count since OpenDir.
+	Requests, FailedRequests, UploadedBytes int64
+}
+
+// BackupGap says that no point of a history has the offsets [From, To) of the log whose directory
+// has the name Log. Time is that of the first point after the loss.
+type BackupGap = backup.Gap
+
+// RemoteStats describes the shipping now. It makes no request, and waits for none.
+func (d *Dir) RemoteStats() RemoteStats {
+	if d.remote.Shipper == nil {
+		return RemoteStats{}
+	}
+	unshipped := d.hasUnshipped()
+	s := d.remote.Status()
+	stats := RemoteStats{
+		Store: d.opts.Remote.Store.String(), Point: s.Point, Err: s.Err, CleanupErr: s.TidyErr, Gaps: s.Gaps,
+		Requests: s.Requests, FailedRequests: s.Failures, UploadedBytes: s.Uploaded,
+	}
+	if unshipped || s.Err != nil || s.Point.IsZero() {
+		stats.Lag = time.Since(s.Current)
+	}
+	if skipped := d.remote.source.skipped.Load(); skipped != nil {
+		stats.Err = errors.Join(stats.Err, *skipped)
+	}
+	return stats
+}

@@ -1,0 +1,152 @@
+package seglog
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"sync/atomic"
+
+	"github.com/seglog/seglog/internal/backup"
+	"github.com/seglog/seglog/internal/brokermeta"
+	"github.com/seglog/seglog/internal/vfs"
+)
+
+// maxSmallFile bounds a file of a log that a backup reads into memory.
+const maxSmallFile = 64 << 20
+
+// dirSource implements backup.Live for a Dir. One goroutine at a time calls Cut.
+type dirSource struct {
+	*Dir
+	// continuous leaves a partition that cannot be opened as it is in the store. Otherwise such a
+	// partition is an error.
+	continuous bool
+	closed     bool // the logs are closed for good
+	top        *backup.TopFiles
+
+	// What the store has, as of the last moment that was shipped.
+	marks    map[*partition]captureMark
+	revision int64
+	topFiles int64
+
+	skipped atomic.Pointer[error] // why the last moment left out partitions
+}
+
+func newDirSource(d *Dir, continuous bool) *dirSource {
+	return &dirSource{Dir: d, continuous: continuous, top: backup.NewTopFiles(d.opts.FS, d.path, continuous, d.logger())}
+}
+
+// Cut reads the directory's own files before and after it captures the logs. If they are the same
+// both times, they belong to that moment.
+func (s *dirSource) Cut(full bool) (m backup.Moment, err error) {
+	revision := s.Revision()
+	all := s.all()
+	parts, logs, skipped, err := s.openAll(all)
+	if err != nil {
+		return m, err
+	}
+	before, err := s.top.Refresh(full)
+	if err != nil {
+		return m, err
+	}
+	at, captures, err := captureAll(logs, s.closed, func() bool { return s.Revision() == revision })
+	if err != nil {
+		return m, err
+	}
+	if after, err := s.top.RefreshOwn(); err != nil {
+		return m, err
+	} else if after != before {
+		return m, fmt.Errorf("%w: a file of the directory was replaced", backup.ErrChanged)
+	}
+	m.Time = at
+	if full || before != s.topFiles || revision != s.revision {
+		if m.Cuts, m.Folders, err = s.ownFolders(full); err != nil {
+			return m, err
+		}
+		for _, p := range all {
+			m.Folders = append(m.Folders, filepath.Base(p.path))
+		}
+	}
+	changed := map[*partition]*capture{}
+	for i, p := range parts {
+		c, last := &captures[i], s.marks[p]
+		if !full && c.captureMark == last {
+			continue
+		}
+		c.overtaken = s.continuous && (c.overtaken || s.marks == nil) // or before this process began
+		cut, err := c.cut(filepath.Base(p.path), p.readTopicID(), !full && c.files == last.files)
+		if err != nil {
+			return m, err
+		}
+		m.Cuts, changed[p] = append(m.Cuts, cut), c
+	}
+	m.Shipped = func() {
+		if s.marks == nil {
+			s.marks = map[*partition]captureMark{}
+		}
+		for p, c := range changed {
+			if s.marks[p] = c.captureMark; s.continuous {
+				c.shipped()
+			}
+		}
+		if len(s.marks) > len(parts) {
+			kept := make(map[*partition]captureMark, len(parts))
+			for _, p := range parts {
+				kept[p] = s.marks[p]
+			}
+			s.marks = kept
+		}
+		s.revision, s.topFiles = revision, before
+		s.skipped.Store(&skipped)
+	}
+	return m, nil
+}
+
+// ownFolders describes the top directory, and a broker's metadata log.
+func (s *dirSource) ownFolders(full bool) (cuts []backup.Cut, folders []string, err error) {
+	if s.lock != nil && !s.closed { // a directory that is being deleted must not be shipped as empty
+		if named, err := vfs.LockNamed(s.lock); err == nil && !named {
+			return nil, nil, fmt.Errorf("%w: %s or its lock file was deleted or moved", ErrMoved, s.path)
+		}
+	}
+	cuts, folders = []backup.Cut{s.top.Cut()}, []string{"."}
+	metadata, err := backup.StaticFolder(s.opts.FS, s.path, brokermeta.DirName)
+	if metadata != nil {
+		if folders = append(folders, metadata.Path); full {
+			cuts = append(cuts, *metadata)
+		}
+	}
+	return cuts, folders, err
+}
+
+// openAll returns the logs of the partitions. skipped has the errors of those that are left out.
+func (s *dirSource) openAll(all []*partition) (parts []*partition, logs []*Log, skipped, err error) {
+	var unopened []*partition
+	for _, p := range all {
+		if l := p.log.Load(); !s.closed && (l == nil || l.closed()) {
+			unopened = append(unopened, p)
+		}
+	}
+	errs := make([]error, len(unopened))
+	inParallel(s.opts.RecoveryThreads, len(unopened), func(i int) {
+		if s.continuous {
+			unopened[i].openForMaintenance()
+		} else if _, err := unopened[i].open(); err != nil && !errors.Is(err, ErrNoPartition) {
+			errs[i] = fmt.Errorf("partition %s: %w", unopened[i].topicPartition, err)
+		}
+	})
+	if err := errors.Join(errs...); err != nil {
+		return nil, nil, nil, err
+	}
+	parts, logs = make([]*partition, 0, len(all)), make([]*Log, 0, len(all))
+	for _, p := range all {
+		switch l, aside := p.log.Load(), p.setAside.Load(); {
+		case aside != nil && s.continuous:
+			skipped = errors.Join(skipped, fmt.Errorf("partition %s is not shipped: %w", p.topicPartition, aside.err))
+		case l == nil:
+			return nil, nil, nil, fmt.Errorf("%w: partition %s is not open", backup.ErrChanged, p.topicPartition)
+		default:
+			parts, logs = append(parts, p), append(logs, l)
+		}
+	}
+	return parts, logs, skipped, nil
+}

@@ -1,0 +1,257 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/seglog/seglog/remote"
+)
+
+// snapshotEntries is how many entries a restore has to read, about, at most.
+const snapshotEntries = 1000
+
+// tidying is the state of merging, snapshots and clean-up.
+type tidying struct {
+	snapshots []snapshotRef // in the store, oldest first
+	changed   time.Time     // when Tidy first saw an entry after the newest snapshot
+	cleaned   time.Time
+	topicIDs  sync.Map // by folder
+}
+
+// period is the time between two snapshots or clean-ups. Objects outlive the window by up to
+// twice as long.
+func (w *Writer) period() time.Duration { return w.Window / 24 }
+
+// Tidy does the background work that is due: merging, a snapshot, the clean-up. It makes no
+// request if there is none.
+func (w *Writer) Tidy(ctx context.Context) error {
+	var snapshot, clean bool
+	err := w.inTurn(ctx, func() error {
+		t, now := &w.tidy, time.Now()
+		if w.local == nil {
+			return nil
+		}
+		entries := w.state.Seq - t.snapshots[len(t.snapshots)-1].seq
+		if entries == 0 {
+			t.changed = time.Time{}
+		} else if t.changed.IsZero() {
+			t.changed = now
+		}
+		// A writer that never runs for a whole period takes its snapshots by their age.
+		old := t.cleaned.IsZero() && now.Sub(t.snapshots[len(t.snapshots)-1].written) >= w.period()
+		snapshot = entries >= snapshotEntries || entries > 0 && (now.Sub(t.changed) >= w.period() || old)
+		clean = (snapshot || w.horizon(t.snapshots, now) > 0) && now.Sub(t.cleaned) >= w.period()
+		return nil
+	})
+	if err == nil {
+		err = w.merge(ctx, snapshot)
+	}
+	if err == nil && snapshot {
+		err = w.snapshot(ctx)
+	}
+	if err == nil && clean {
+		err = w.clean(ctx)
+	}
+	return err
+}
+
+func (w *Writer) snapshot(ctx context.Context) error {
+	var s *State
+	err := w.inTurn(ctx, func() error {
+		if err := w.settle(ctx); err != nil { // an entry in doubt may use any earlier upload
+			return err
+		}
+		s = w.state.clone()
+		s.UploadsFrom = s.Seq + 1
+		for _, pending := range []map[fileKey]*staged{w.staged, w.preloads} {
+			for _, p := range pending {
+				s.UploadsFrom = min(s.UploadsFrom, p.from)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	ref, err := w.writeSnapshot(ctx, s)
+	if err != nil {
+		return err
+	}
+	return w.inTurn(ctx, func() error {
+		w.tidy.snapshots, w.tidy.changed = append(w.tidy.snapshots, ref), time.Time{}
+		return nil
+	})
+}
+
+func isExists(err error) bool { return errors.Is(err, remote.ErrExists) }
+
+func (w *Writer) writeSnapshot(ctx context.Context, s *State) (snapshotRef, error) {
+	ref, _ := parseSnapshotKey(snapshotKey(s))
+	data, err := encodeHeader(s)
+	if err == nil {
+		err = w.createBytes(ctx, ref.key, data)
+	}
+	if isExists(err) { // from an earlier attempt
+		err = nil
+	}
+	return ref, err
+}
+
+// horizon returns the index of the snapshot from which all points of the window can be reached.
+// It passes over snapshots from the future, which a wrong clock has left.
+func (w *Writer) horizon(snapshots []snapshotRef, now time.Time) (n int) {
+	if w.Window <= 0 {
+		return len(snapshots) - 1
+	}
+	for i, ref := range snapshots {
+		if age := now.Sub(ref.written); age >= w.Window {
+			n = i
+		} else if age > -w.Window {
+			break
+		}
+	}
+	return n
+}
+
+// clean removes what no point since the horizon needs.
+//
+// A point uses only the objects of the point before it, and new ones. So an object is needed if
+// the horizon's snapshot uses it, or if it was uploaded later. That holds for the entries of later
+// writers too, so a writer that has been fenced and does not know it yet does no harm here.
+func (w *Writer) clean(ctx context.Context) error {
+	h, err := w.listHistory(ctx)
+	if err != nil {
+		return err
+	}
+	var now *State
+	err = w.inTurn(ctx, func() error {
+		now = w.state.clone()
+		h.snapshots = slices.DeleteFunc(h.snapshots, func(ref snapshotRef) bool { return ref.seq > now.Seq }) // of a later writer
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	if len(h.snapshots) == 0 {
+		return fmt.Errorf("%w: the store has lost all snapshots; ship to an empty store", ErrInvalid)
+	}
+	n := w.horizon(h.snapshots, time.Now())
+	s, skipped, err := h.base(ctx, n+1)
+	if err != nil || s.History != now.History {
+		return errors.Join(err, skipped)
+	}
+	sizes, err := w.listUploads(ctx)
+	if err == nil {
+		err = w.removeBefore(ctx, s, sizes)
+	}
+	if err != nil {
+		return err
+	}
+	return w.inTurn(ctx, func() error {
+		w.tidy.cleaned = time.Now()
+		emptied := h.snapshots[0].seq > w.tidy.snapshots[0].seq && n == 0 // by somebody else, with the entries
+		w.tidy.snapshots = slices.DeleteFunc(h.snapshots, func(ref snapshotRef) bool { return ref.seq < s.Seq })
+		w.noteMissing(now, sizes, emptied)
+		return nil
+	})
+}
+
+// removeBefore removes the snapshots before s first, so that no point loses its objects while it
+// still seems restorable.
+func (w *Writer) removeBefore(ctx context.Context, s *State, uploads map[string]int64) error {
+	needed := map[string]bool{}
+	for _, f := range s.files {
+		for _, e := range f.Extents {
+			needed[e.Object] = true
+		}
+	}
+	for _, seq := range s.Fences {
+		needed[entryKey(seq)] = true
+	}
+	if err := w.removeUpTo(ctx, snapshotsPrefix, s.Seq-1, needed); err != nil {
+		return err
+	}
+	if err := w.removeUpTo(ctx, entriesPrefix, s.Seq, needed); err != nil {
+		return err
+	}
+	var keys []string
+	for key := range uploads {
+		if from, ours := uploadedFrom(s.History, key); ours && from < s.UploadsFrom && !needed[key] {
+			keys = append(keys, key)
+		}
+	}
+	slices.Sort(keys)
+	if err := w.delete(ctx, keys); err != nil || s.Time.IsZero() {
+		return err
+	}
+	return w.removeVersion1(ctx)
+}
+
+// removeUpTo removes the objects below prefix whose number is at most last.
+func (w *Writer) removeUpTo(ctx context.Context, prefix string, last int64, needed map[string]bool) error {
+	var keys []string
+	var failed error
+	err := w.list(ctx, prefix, "", func(o remote.Object) bool {
+		seq, _, ok := seqIn(o.Key, prefix)
+		if ok && seq <= last && !needed[o.Key] {
+			keys = append(keys, o.Key)
+		}
+		if len(keys) == remote.MaxDelete {
+			failed, keys = w.delete(ctx, keys), nil
+		}
+		return failed == nil && (!ok || seq <= last)
+	})
+	if err := errors.Join(err, failed); err != nil {
+		return err
+	}
+	return w.delete(ctx, keys)
+}
+
+// removeVersion1 removes the backup of version 1 that this history has replaced.
+func (w *Writer) removeVersion1(ctx context.Context) error {
+	var keys []string
+	err := w.list(ctx, version1Prefix, "", func(o remote.Object) bool {
+		keys = append(keys, o.Key)
+		return true
+	})
+	if err != nil || len(keys) == 0 {
+		return err
+	}
+	return w.delete(ctx, append(slices.Clone(version1Manifests), keys...))
+}
+
+// listUploads returns the sizes of all packs and segments, by key.
+func (c *client) listUploads(ctx context.Context) (map[string]int64, error) {
+	sizes := map[string]int64{}
+	add := func(o remote.Object) bool {
+		sizes[o.Key] = o.Size
+		return true
+	}
+	if err := c.list(ctx, packsPrefix, "", add); err != nil {
+		return nil, err
+	}
+	return sizes, c.list(ctx, segmentsPrefix, "", add)
+}
+
+// noteMissing makes the next point upload again what the store has lost. s is a state from before
+// the listing. noEntries says that the entries are lost too.
+func (w *Writer) noteMissing(s *State, uploads map[string]int64, noEntries bool) {
+	missing := map[string]bool{}
+	for _, f := range s.files {
+		for _, e := range f.Extents {
+			if (noEntries || !strings.HasPrefix(e.Object, entriesPrefix)) && uploads[e.Object] != e.Of {
+				missing[e.Object] = true
+			}
+		}
+	}
+	if len(missing) > 0 {
+		w.Logger.Warn("the store has lost objects; their files are shipped again", "objects", len(missing))
+		w.missing = missing
+		w.compareAgain()
+	}
+}

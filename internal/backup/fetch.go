@@ -1,0 +1,150 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"hash"
+	"io"
+	"slices"
+	"sync"
+
+	"github.com/seglog/seglog/internal/crc32c"
+)
+
+const (
+	// maxFetch bounds one request, so that a large object is downloaded in parallel.
+	maxFetch = 16 << 20
+	// maxSkip is how many unneeded bytes between two extents cost less than another request.
+	maxSkip = 256 << 10
+)
+
+// wanted is an extent to download, and its position in a file.
+type wanted struct {
+	Extent
+	to       *target // nil if the bytes are only checked
+	position int64
+}
+
+// requests groups extents into ranges that one request each reads. Objects keep the order in which
+// they first appear.
+func requests(all []wanted) (ranges [][]wanted) {
+	order := map[string]int{}
+	for _, x := range all {
+		if _, ok := order[x.Object]; !ok {
+			order[x.Object] = len(order)
+		}
+	}
+	slices.SortStableFunc(all, func(a, b wanted) int {
+		return cmp.Or(cmp.Compare(order[a.Object], order[b.Object]), cmp.Compare(a.At, b.At))
+	})
+	for from, to := 0, 1; from < len(all); from, to = to, to+1 {
+		for ; to < len(all) && all[to].Object == all[from].Object; to++ {
+			skip := all[to].At - (all[to-1].At + all[to-1].Size)
+			if skip < 0 || skip > maxSkip || all[to].At+all[to].Size-all[from].At > maxFetch {
+				break
+			}
+		}
+		ranges = append(ranges, all[from:to])
+	}
+	return ranges
+}
+
+var fetchBuffers = sync.Pool{New: func() any { return new([256 << 10]byte) }}
+
+// fetch downloads one range, checks its extents and writes them to their files. It calls fetched
+// once for each extent that is complete.
+func (c *client) fetch(ctx context.Context, extents []wanted, fetched func(wanted)) error {
+	buf := fetchBuffers.Get().(*[256 << 10]byte)
+	defer fetchBuffers.Put(buf)
+	key, last := extents[0].Object, extents[len(extents)-1]
+	return c.do(ctx, "read", key, func(ctx context.Context, alive func()) error {
+		at := extents[0].At // an attempt continues after the extents that the last one finished
+		r, err := c.store.Read(ctx, key, at, last.At+last.Size-at)
+		if err != nil {
+			return err
+		}
+		defer r.Close()
+		for from := (&body{from: r, alive: alive}); len(extents) > 0; extents = extents[1:] {
+			x := extents[0]
+			_, err := io.CopyN(io.Discard, from, x.At-at)
+			if err == nil {
+				err = x.copy(from, buf[:])
+			}
+			if errors.Is(err, io.EOF) && from.err == nil { // a broken connection is another error
+				return localError{&DamageError{key, fmt.Errorf("it ends before position %d", x.At+x.Size)}}
+			} else if err != nil {
+				return err
+			}
+			at = x.At + x.Size
+			fetched(x)
+		}
+		return nil
+	})
+}
+
+func (x wanted) copy(from io.Reader, buf []byte) (err error) {
+	var out io.WriterAt
+	if x.to != nil {
+		f, oerr := x.to.open()
+		if oerr != nil {
+			return localError{oerr}
+		}
+		defer func() {
+			if cerr := f.Close(); cerr != nil {
+				err = localError{cerr}
+			}
+		}()
+		out = f
+	}
+	sum := x.newSum()
+	for done := int64(0); done < x.Size; done += int64(len(buf)) {
+		chunk := buf[:min(int64(len(buf)), x.Size-done)]
+		if _, err := io.ReadFull(from, chunk); err == io.ErrUnexpectedEOF {
+			return fmt.Errorf("the response is incomplete: %w", io.EOF)
+		} else if err != nil {
+			return err
+		}
+		if sum.add(chunk); out != nil {
+			if err := writeFull(out, chunk, x.position+done); err != nil {
+				return localError{err}
+			}
+		}
+	}
+	if !sum.matches() {
+		return localError{&DamageError{x.Object, fmt.Errorf("the bytes %d to %d do not match their checksum", x.At, x.At+x.Size)}}
+	}
+	return nil
+}
+
+// extentSum computes the checksum that an extent has.
+type extentSum struct {
+	want Extent
+	crc  uint32
+	sha  hash.Hash
+}
+
+func (e Extent) newSum() *extentSum {
+	if e.sha256 != "" {
+		return &extentSum{want: e, sha: sha256.New()}
+	}
+	return &extentSum{want: e}
+}
+
+func (s *extentSum) add(b []byte) {
+	if s.sha != nil {
+		s.sha.Write(b)
+	} else {
+		s.crc = crc32c.Update(s.crc, b)
+	}
+}
+
+func (s *extentSum) matches() bool {
+	if s.sha != nil {
+		return hex.EncodeToString(s.sha.Sum(nil)) == s.want.sha256
+	}
+	return s.crc == s.want.CRC
+}

@@ -1,0 +1,43 @@
+package backup
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/vfs"
+)
+
+// LockDirectory keeps a second backup out of a directory, which it creates if needed. It refuses
+// one that holds other files, and leaves it unchanged.
+func LockDirectory(fsys vfs.FS, dir string) (io.Closer, error) {
+	if err := vfs.MakeDirectory(fsys, dir); err != nil {
+		return nil, err
+	}
+	entries, err := fsys.ReadDir(dir)
+	if err != nil {
+		return nil, err
+	}
+	ours := slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
+		return e.Name() == layout.BackupLockName || e.Name() == layout.BackupManifestName || e.Name() == layout.StoreLockName
+	})
+	for _, e := range entries {
+		if !ours && e.Name() != "lost+found" && !strings.HasPrefix(e.Name(), ".") {
+			return nil, fmt.Errorf("%w: it holds %q; choose an empty directory", ErrInvalid, e.Name())
+		}
+	}
+	lock, err := fsys.Lock(filepath.Join(dir, layout.BackupLockName), vfs.Exclusive)
+	if err != nil {
+		return nil, err
+	}
+	// The lock file marks the directory as ours, so it reaches the disk first.
+	if err := fsys.SyncDir(dir); err != nil {
+		return nil, errors.Join(err, lock.Close())
+	}
+	return lock, nil
+}

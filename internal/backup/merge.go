@@ -1,0 +1,195 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/seglog/seglog/internal/checkpoint"
+)
+
+// Shipping leaves a file in many small extents, in objects that it shares with other files.
+// Merging uploads the same bytes again in fewer extents: a restore then needs fewer requests, and
+// the clean-up can remove the old objects.
+
+const (
+	// smallExtent is the size below which an extent is worth merging with its neighbours.
+	smallExtent = 256 << 10
+	// maxMerged bounds the sealed segments of one entry.
+	maxMerged = 256
+	// mergeTransfers is low, to leave the network to the entries.
+	mergeTransfers = 2
+)
+
+// move is a run of extents that is uploaded again.
+type move struct {
+	key fileKey
+	piece
+}
+
+// merge gives each sealed segment an object of its own. With repack it also merges the extents of
+// the other files.
+func (w *Writer) merge(ctx context.Context, repack bool) error {
+	for {
+		var moves map[*reader]move
+		var uploads []*upload
+		err := w.inTurn(ctx, func() error {
+			if w.state != nil {
+				moves, uploads = w.planSealed()
+			}
+			if len(uploads) == 0 && repack && w.state != nil {
+				moves, uploads = w.planRepack()
+				repack = false
+			}
+			return nil
+		})
+		if err != nil || len(uploads) == 0 {
+			return err
+		}
+		if err := w.moveAll(ctx, moves, uploads); err != nil {
+			return err
+		}
+	}
+}
+
+func (w *Writer) newMove(key fileKey, position int64, extents []Extent) move {
+	return move{key, piece{&reader{Source: w.local[key.dir][key.name]}, position, sizeOf(extents), extents}}
+}
+
+func (w *Writer) planSealed() (moves map[*reader]move, uploads []*upload) {
+	moves = map[*reader]move{}
+	var size int64
+	for key := range w.unmerged {
+		f, _ := w.state.file(key.dir, key.name)
+		if source := w.local[key.dir][key.name]; !source.Sealed || source.Size != f.Size || f.isWhole() {
+			delete(w.unmerged, key) // the next cut adds it again if w.local was reset
+			continue
+		}
+		m := w.newMove(key, 0, f.Extents)
+		id, _ := w.tidy.topicIDs.Load(key.dir)
+		topicID, _ := id.(checkpoint.UUID)
+		moves[m.from] = m
+		uploads = append(uploads, &upload{newKey: w.naming().segment(key, topicID), pieces: []piece{m.piece}})
+		if size += f.Size; len(uploads) == maxMerged || size > 16*packBytes {
+			break
+		}
+	}
+	return moves, uploads
+}
+
+// planRepack moves the small extents out of entries, and all extents out of objects that are more
+// than a quarter unused.
+func (w *Writer) planRepack() (moves map[*reader]move, uploads []*upload) {
+	used := map[string]int64{}
+	for _, f := range w.state.files {
+		for _, e := range f.Extents {
+			used[e.Object] += e.Size
+		}
+	}
+	moves = map[*reader]move{}
+	var pieces []piece
+	for _, dir := range slices.Sorted(maps.Keys(w.local)) {
+		for _, name := range slices.Sorted(maps.Keys(w.local[dir])) {
+			f, _ := w.state.file(dir, name)
+			if w.local[dir][name].Sealed {
+				continue
+			}
+			var position int64
+			marked := toRepack(f.Extents, used)
+			for from, to := 0, 0; from < len(marked); from = to {
+				for to < len(marked) && marked[to] == marked[from] {
+					to++
+				}
+				if marked[from] {
+					m := w.newMove(fileKey{dir, name}, position, f.Extents[from:to])
+					moves[m.from], pieces = m, append(pieces, m.piece)
+				}
+				position += sizeOf(f.Extents[from:to])
+			}
+		}
+	}
+	return moves, w.naming().packs(pieces)
+}
+
+// toRepack marks the extents of a file that are to move. A small extent also moves if the ones
+// after it add up to its size. So a file keeps a logarithmic number of small extents, and each byte
+// moves a logarithmic number of times.
+func toRepack(extents []Extent, used map[string]int64) []bool {
+	marked := make([]bool, len(extents))
+	var after int64 // the bytes of the small or moving extents that follow
+	for i, e := range slices.Backward(extents) {
+		small := e.Size < smallExtent
+		marked[i] = 4*used[e.Object] < 3*e.Of || small && (strings.HasPrefix(e.Object, entriesPrefix) || after >= e.Size)
+		if after += e.Size; !small && !marked[i] {
+			after = 0
+		}
+	}
+	// An extent that stays between two runs would keep them apart.
+	for i := 1; i < len(extents); i++ {
+		marked[i] = marked[i] || marked[i-1] && extents[i].Size < smallExtent
+	}
+	return marked
+}
+
+// moveAll makes the uploads, and commits those whose files still have the old extents.
+func (w *Writer) moveAll(ctx context.Context, moves map[*reader]move, uploads []*upload) error {
+	failed := make([]error, len(uploads))
+	err := inParallel(ctx, mergeTransfers, len(uploads), func(ctx context.Context, i int) error {
+		u := uploads[i]
+		for len(u.pieces) > 0 {
+			err := w.put(ctx, u, nil)
+			var bad *pieceError
+			if !errors.As(err, &bad) {
+				return err
+			}
+			// The store keeps the good copy of a file that the local disk has damaged.
+			if from := bad.from; (errors.Is(err, errMismatch) || !errors.Is(err, ErrChanged)) && from.check() == nil {
+				failed[i] = fmt.Errorf("%s: %w", moves[from].key.dir, err)
+			}
+			u.pieces = slices.DeleteFunc(u.pieces, func(p piece) bool { return p.from == bad.from })
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(failed...); err != nil {
+		w.Logger.Error("a local file cannot be read, or differs from its copy in the store; run logtool verify", "cause", err)
+	}
+	return w.inTurn(ctx, func() error {
+		if err := w.settle(ctx); err != nil {
+			return err
+		}
+		e := new(entry)
+		for _, u := range uploads {
+			for i, p := range u.pieces {
+				w.addMove(e, moves[p.from], u.extents[i])
+			}
+		}
+		if len(e.Changes) > 0 {
+			if err := w.commit(ctx, e, nil); err != nil {
+				return err
+			}
+		}
+		for _, m := range moves {
+			if source := w.local[m.key.dir][m.key.name]; source.ID == m.from.ID && m.from.Sealed {
+				delete(w.unmerged, m.key)
+			}
+		}
+		return nil
+	})
+}
+
+func (w *Writer) addMove(e *entry, m move, to []Extent) {
+	f, _ := w.state.file(m.key.dir, m.key.name)
+	first := f.boundary(m.position)
+	if first < 0 || !slices.Equal(f.Extents[first:min(first+len(m.want), len(f.Extents))], m.want) {
+		return
+	}
+	delete(w.staged, m.key) // it may have the old extents
+	sp := splice{Name: m.key.name, From: m.position, To: m.position + m.size, Extents: to, Stamp: f.Stamp}
+	e.Changes = append(e.Changes, change{Path: m.key.dir, Splices: []splice{sp}})
+}

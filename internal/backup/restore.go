@@ -1,0 +1,345 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/internal/waiting"
+)
+
+// Restore writes a point to a directory.
+//
+// It works in place, so the target can be a mount point. Until it has finished, the directory
+// seglog.restoring in the target keeps seglog and Kafka from opening it. A second restore keeps the
+// bytes of the first that match.
+type Restore struct {
+	FS     vfs.FS
+	Target string // an absolute path
+	// Finish completes a log whose files are in place. dir is the path of its Folder.
+	Finish func(ctx context.Context, dir string, log Log) error
+	// Progress, if not nil, gets the bytes that are in place. Calls do not overlap.
+	Progress func(done, total int64)
+
+	// Downloaded is how many bytes of files the restore has fetched.
+	Downloaded atomic.Int64
+
+	lock     io.Closer
+	progress progress
+}
+
+// IsVacant reports whether a restore may write to a directory: it is missing, is empty, or holds an
+// unfinished restore. Otherwise found is the name of something in it.
+func IsVacant(fsys vfs.FS, dir string) (vacant bool, found string, err error) {
+	entries, err := fsys.ReadDir(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return false, "", err
+	}
+	for _, e := range entries {
+		if e.Name() == layout.RestoringName {
+			return true, "", nil
+		}
+		if found == "" && !isIgnored(e.Name()) {
+			found = e.Name()
+		}
+	}
+	return found == "", found, nil
+}
+
+// isIgnored reports whether a name is one that an empty directory may have.
+func isIgnored(name string) bool {
+	return name == "lost+found" || strings.HasPrefix(name, ".") && name != layout.CleanShutdownName && name != layout.StoreLockName
+}
+
+// Begin marks the target as being restored, and locks it. The caller calls Close.
+func (r *Restore) Begin() error {
+	vacant, found, err := IsVacant(r.FS, r.Target)
+	if err != nil {
+		return err
+	}
+	if !vacant {
+		return fmt.Errorf("%w: the target holds %q; restore to a new directory", fs.ErrExist, found)
+	}
+	marker := filepath.Join(r.Target, layout.RestoringName)
+	if err := vfs.MakeDirectory(r.FS, marker); err != nil {
+		return err
+	}
+	r.lock, err = r.FS.Lock(filepath.Join(marker, layout.LockFileName), vfs.Exclusive)
+	return err
+}
+
+// Close releases the target.
+func (r *Restore) Close() error {
+	lock := r.lock
+	if r.lock = nil; lock == nil {
+		return nil
+	}
+	return lock.Close()
+}
+
+// End removes the mark.
+func (r *Restore) End() error {
+	if err := errors.Join(r.FS.SyncDir(r.Target), r.Close()); err != nil {
+		return err
+	}
+	return errors.Join(vfs.RemoveTree(r.FS, filepath.Join(r.Target, layout.RestoringName)), r.FS.SyncDir(r.Target))
+}
+
+// EndIfEmpty removes the mark if no restore has written a file.
+func (r *Restore) EndIfEmpty() error {
+	entries, err := r.FS.ReadDir(r.Target)
+	if err != nil || slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() != layout.RestoringName && !isIgnored(e.Name()) }) {
+		return err
+	}
+	return r.End()
+}
+
+// target is a file that is being restored.
+type target struct {
+	File
+	fs     vfs.FS
+	path   string
+	folder *targetFolder
+}
+
+func (t *target) open() (vfs.File, error) { return t.fs.OpenFile(t.path, os.O_RDWR|os.O_CREATE, 0o644) }
+
+func writeFull(to io.WriterAt, b []byte, position int64) error {
+	_, err := vfs.WriteFull(to, b, position)
+	return err
+}
+
+type targetFolder struct {
+	dir     string
+	log     *Log
+	files   []*target
+	missing atomic.Int64 // extents
+}
+
+// Run writes the folders of p between Begin and End.
+func (r *Restore) Run(ctx context.Context, p *Point) error {
+	r.progress = progress{total: p.Bytes(), report: r.Progress}
+	// Opening a log reads the files of the directory above it, so those come first.
+	var others, logs []string
+	for _, dir := range slices.Sorted(maps.Keys(p.Folders)) {
+		if p.Folders[dir].Log == nil {
+			others = append(others, dir)
+		} else {
+			logs = append(logs, dir)
+		}
+	}
+	if p.Folders["."] == nil {
+		p.Folders["."] = &Folder{}
+		others = append(others, ".")
+	}
+	if err := r.restore(ctx, p, others); err != nil {
+		return err
+	}
+	if p.Claim.Directory && !p.version1 {
+		if err := r.writeCheckpoints(p.State, logs); err != nil {
+			return err
+		}
+	}
+	return r.restore(ctx, p, logs)
+}
+
+// restore downloads folders. It completes each as soon as it has all its bytes.
+func (r *Restore) restore(ctx context.Context, p *Point, dirs []string) error {
+	folders, needs := make([]*targetFolder, len(dirs)), make([][]wanted, len(dirs))
+	err := inParallel(ctx, parallelTransfers, len(dirs), func(ctx context.Context, i int) (err error) {
+		folders[i], needs[i], err = r.prepare(ctx, p.State, dirs[i])
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	complete := make(chan *targetFolder, len(folders))
+	for _, f := range folders {
+		if f.missing.Load() == 0 {
+			complete <- f
+		}
+	}
+	ranges := requests(slices.Concat(needs...))
+	download := func(ctx context.Context, i int) error {
+		return p.client.fetch(ctx, ranges[i], func(x wanted) {
+			r.Downloaded.Add(x.Size)
+			r.progress.add(x.Size)
+			if x.to.folder.missing.Add(-1) == 0 {
+				complete <- x.to.folder
+			}
+		})
+	}
+	finish := func(ctx context.Context, _ int) error {
+		select {
+		case f := <-complete:
+			return r.finish(ctx, f, p.version1)
+		case <-ctx.Done():
+			return waiting.Err(ctx)
+		}
+	}
+	return inParallel(ctx, 2, 2, func(ctx context.Context, i int) error {
+		if i == 0 {
+			return inParallel(ctx, parallelTransfers, len(ranges), download)
+		}
+		return inParallel(ctx, parallelTransfers, len(folders), finish)
+	})
+}
+
+// prepare removes from a folder what an earlier restore has left and the state lacks. It returns
+// the extents that the files do not have yet.
+func (r *Restore) prepare(ctx context.Context, s *State, dir string) (*targetFolder, []wanted, error) {
+	folder, path := s.Folders[dir], filepath.Join(r.Target, dir)
+	if err := r.FS.MkdirAll(path, 0o755); err != nil {
+		return nil, nil, err
+	}
+	entries, err := r.FS.ReadDir(path)
+	if err != nil {
+		return nil, nil, err
+	}
+	there := map[string]bool{}
+	for _, e := range entries {
+		name := e.Name()
+		if _, there[name] = folder.Files[name]; there[name] {
+			continue
+		}
+		if dir == "." && (s.Folders[name] != nil || isIgnored(name) || name == layout.RestoringName || name == layout.RemoteStateName) {
+			continue
+		}
+		if err := vfs.RemoveTree(r.FS, filepath.Join(path, name)); err != nil {
+			return nil, nil, err
+		}
+	}
+	tf := &targetFolder{dir: dir, log: folder.Log}
+	var needs []wanted
+	for _, name := range slices.Sorted(maps.Keys(folder.Files)) {
+		t := &target{folder.Files[name], r.FS, filepath.Join(path, name), tf}
+		tf.files = append(tf.files, t)
+		if needs, err = r.appendMissing(ctx, needs, t, there[name]); err != nil {
+			return nil, nil, err
+		}
+	}
+	tf.missing.Store(int64(len(needs)))
+	return tf, needs, nil
+}
+
+func (r *Restore) appendMissing(ctx context.Context, needs []wanted, t *target, exists bool) ([]wanted, error) {
+	var f vfs.File
+	if exists {
+		var err error
+		if f, err = t.open(); err != nil {
+			return nil, err
+		}
+		defer f.Close()
+	}
+	var position int64
+	for _, e := range t.Extents {
+		if exists && hasExtent(f, position, e) {
+			r.progress.add(e.Size)
+		} else {
+			needs = append(needs, wanted{e, t, position})
+		}
+		if position += e.Size; exists && ctx.Err() != nil {
+			return nil, waiting.Err(ctx)
+		}
+	}
+	return needs, nil
+}
+
+func hasExtent(f vfs.File, position int64, e Extent) bool {
+	buf := fetchBuffers.Get().(*[256 << 10]byte)
+	defer fetchBuffers.Put(buf)
+	return wanted{Extent: e}.copy(io.NewSectionReader(f, position, e.Size), buf[:]) == nil
+}
+
+// finish makes the files of a folder durable, and completes its log.
+func (r *Restore) finish(ctx context.Context, f *targetFolder, hasState bool) error {
+	for _, t := range f.files {
+		file, err := t.open()
+		if err != nil {
+			return err
+		}
+		if err := errors.Join(file.Truncate(t.Size), file.Sync(), file.Close()); err != nil {
+			return err
+		}
+		// Retention goes by this time if records have no timestamps.
+		if err := r.FS.SetModTime(t.path, time.Unix(0, t.Modified)); err != nil {
+			return err
+		}
+	}
+	path := filepath.Join(r.Target, f.dir)
+	if l := f.log; l != nil && !hasState {
+		state := checkpoint.AppendState(nil, checkpoint.State{
+			LogStartOffset: l.Start, RecoveryPoint: l.RecoveryPoint, DurableEnd: l.RecoveryPoint, Producers: l.Producers,
+			FirstDirty: l.FirstDirty, KnownGaps: l.KnownGaps, Joined: l.Joined, Packed: l.Packed,
+		})
+		if err := vfs.WriteCopiesAtomic(r.FS, state, filepath.Join(path, layout.SeglogStateName), filepath.Join(path, layout.SeglogStateCopyName)); err != nil {
+			return err
+		}
+	}
+	if err := r.FS.SyncDir(path); err != nil || f.log == nil {
+		return err
+	}
+	return r.Finish(ctx, f.dir, *f.log)
+}
+
+// writeCheckpoints writes the four offset checkpoints of a log directory.
+func (r *Restore) writeCheckpoints(s *State, logs []string) error {
+	for name, offset := range map[string]func(*Log) int64{
+		layout.LogStartName:      func(l *Log) int64 { return l.Start },
+		layout.HighWatermarkName: func(l *Log) int64 { return l.HighWatermark },
+		layout.RecoveryPointName: func(l *Log) int64 { return l.RecoveryPoint },
+		layout.CleanerOffsetName: func(l *Log) int64 { return l.FirstDirty },
+	} {
+		var lines []checkpoint.OffsetEntry
+		for _, dir := range logs {
+			d, err := layout.ParseDir(dir)
+			if err != nil {
+				return fmt.Errorf("%w: %w", ErrInvalid, err)
+			}
+			lines = append(lines, checkpoint.OffsetEntry{Topic: d.Topic, Partition: d.Partition, Offset: offset(s.Folders[dir].Log)})
+		}
+		if err := checkpoint.WriteOffsets(r.FS, filepath.Join(r.Target, name), lines); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Tie lets the restored directory continue the history of p. With a nil p it removes what an
+// earlier restore has tied.
+func (r *Restore) Tie(p *Point, earlier bool) error {
+	if p == nil || p.Head == nil || p.version1 || !p.Claim.Directory {
+		if err := r.FS.Remove(filepath.Join(r.Target, layout.RemoteStateName)); !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		return nil
+	}
+	return ties{1, map[string]tie{}}.write(r.FS, r.Target, p.History, tie{Restored: &restored{p.Head.Seq, earlier}})
+}
+
+// TakeOver ends the store's writer. With restoring, the directory is about to be restored, and
+// may take over any history. Otherwise it does so only if it is a restored copy that has not
+// shipped yet.
+func TakeOver(ctx context.Context, c Config, restoring bool) error {
+	c.Mode, c.Directory = takeOver, true
+	w := NewWriter(c)
+	if w.restoring = restoring; !restoring {
+		t, err := readTies(c.FS, c.Source)
+		if err != nil || !slices.ContainsFunc(slices.Collect(maps.Values(t.Histories)), func(t tie) bool { return t.Restored != nil }) {
+			return err
+		}
+	}
+	return w.Claim(ctx)
+}

@@ -1,0 +1,367 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"path"
+	"slices"
+	"time"
+
+	"github.com/seglog/seglog/internal/waiting"
+)
+
+const (
+	// maxPayload bounds the bytes in an entry. More go up first, in parallel, as other objects.
+	maxPayload = 128 << 20
+	// maxHeld bounds the bytes of a shipment that are read into memory, to save a second read.
+	maxHeld = 4 << 20
+	// maxPinned bounds the files that a shipment keeps open, so that their removal does not matter.
+	maxPinned = 64
+	// maxCuts is how often in a row Ship cuts again because a file has changed.
+	maxCuts = 200
+)
+
+// Ship adds the present state of live to the history as a point, unless it equals the last one.
+// With closes, the entry says that it is the writer's last.
+func (w *Writer) Ship(ctx context.Context, live Live, closes bool) error {
+	return w.inTurn(ctx, func() error {
+		err := w.claim(ctx)
+		for cuts := 1; err == nil; cuts++ {
+			if err = w.shipOnce(ctx, live, closes); !errors.Is(err, ErrChanged) || cuts == maxCuts {
+				break
+			}
+			err = waiting.Sleep(ctx, time.Duration(cuts/10)*time.Millisecond)
+		}
+		return err
+	})
+}
+
+// shipment is the work for one point.
+type shipment struct {
+	*Writer
+	Moment
+	items [][]*item // for each of Cuts
+	buf   []byte
+	held  int64
+	pins  int
+}
+
+// item is a file of a shipment. Its content is the extents in stored, and then the bytes up to Size.
+type item struct {
+	reader
+	cut    *Cut
+	stored File
+}
+
+func (it *item) key() fileKey     { return fileKey{it.cut.Path, it.Name} }
+func (it *item) remaining() int64 { return it.Size - it.stored.Size }
+
+func (w *Writer) shipOnce(ctx context.Context, live Live, closes bool) error {
+	var used []fileKey // preloaded files whose swap precedes this cut
+	for key, p := range w.preloads {
+		if p.released.Load() {
+			used = append(used, key)
+		}
+	}
+	m, err := live.Cut(w.local == nil || closes)
+	if err != nil {
+		return err
+	}
+	s := &shipment{Writer: w, Moment: m}
+	defer s.close()
+	if err := s.compare(ctx); err != nil {
+		return err
+	}
+	if err := s.uploadLarge(ctx); err != nil {
+		return err
+	}
+	e, payload, err := s.entry()
+	if err != nil {
+		return err
+	}
+	// A single backup is a point even if nothing has changed: its time is what the caller asked for.
+	if e.Closes = closes; len(e.Changes) > 0 || closes || w.doubt || w.Mode != Continuous || w.state.Time.IsZero() {
+		if err := w.commit(ctx, e, payload); err != nil {
+			return err
+		}
+	}
+	for _, key := range used {
+		delete(w.preloads, key)
+	}
+	for _, gap := range e.Gaps {
+		w.Logger.Error("the remote history has a gap: retention removed records before they were shipped", "log", gap.Log, "from", gap.From, "to", gap.To)
+	}
+	s.finish(e)
+	return nil
+}
+
+func (s *shipment) all(yield func(*item) bool) {
+	for _, items := range s.items {
+		for _, it := range items {
+			if !yield(it) {
+				return
+			}
+		}
+	}
+}
+
+func (s *shipment) close() {
+	for it := range s.all {
+		it.close()
+	}
+}
+
+// compare finds out how much of each file the store has, and gets hold of the rest.
+func (s *shipment) compare(ctx context.Context) error {
+	s.items = make([][]*item, len(s.Cuts))
+	for i := range s.Cuts {
+		for _, source := range s.Cuts[i].Files {
+			it := &item{reader: reader{Source: source}, cut: &s.Cuts[i]}
+			s.items[i] = append(s.items[i], it)
+			if err := errors.Join(waiting.Err(ctx), s.match(ctx, it)); err != nil {
+				return inFolder(it, err)
+			}
+			if err := s.hold(it); err != nil {
+				return inFolder(it, err)
+			}
+		}
+	}
+	return nil
+}
+
+// folderError adds the folder to the error of a file.
+type folderError struct {
+	dir string
+	error
+}
+
+func (e folderError) Error() string { return e.dir + ": " + e.error.Error() }
+func (e folderError) Unwrap() error { return e.error }
+
+func inFolder(it *item, err error) error {
+	if it.cut.Path == "." {
+		return err
+	}
+	return folderError{it.cut.Path, err}
+}
+
+func (s *shipment) buffer() []byte {
+	if s.buf == nil {
+		s.buf = make([]byte, 128<<10)
+	}
+	return s.buf
+}
+
+// match sets it.stored to the longest known prefix of the file, with the file's present stamp.
+func (s *shipment) match(ctx context.Context, it *item) (err error) {
+	key := it.key()
+	current, _ := s.state.file(key.dir, key.name)
+	same := func(id any, f File) bool { return it.ID != nil && id == it.ID && f.Size <= it.Size }
+	known := true
+	if p := s.staged[key]; p != nil && same(p.id, p.File) {
+		it.stored = p.File
+	} else if same(s.local[key.dir][key.name].ID, current) {
+		it.stored = current
+	} else {
+		known = false
+	}
+	stamp := it.stored.Stamp
+	if it.Closed || !known || it.Sealed && (stamp.Edges == "" || it.remaining() > 0) {
+		stamp, err = it.stamp(s.buffer())
+	} else if it.remaining() > 0 {
+		stamp = Stamp{}
+	}
+	if err == nil && !known {
+		it.stored, err = s.compareContent(ctx, it, stamp, current)
+	}
+	if err == nil && (!known || stamp != it.stored.Stamp) {
+		err = it.check()
+	}
+	if err != nil {
+		return err
+	}
+	if !it.Closed && !it.Sealed && stamp != it.stored.Stamp { // it may change within one step of its time
+		stamp = Stamp{}
+	}
+	if stamp.Modified == 0 && it.remaining() == 0 && it.stored.Size == current.Size {
+		stamp = it.stored.Stamp
+	}
+	if stamp.Modified == 0 {
+		stamp.Modified = s.Time.UnixNano()
+	}
+	if it.stored.Stamp = stamp; !known && it.ID != nil { // for the next cut, should this one fail
+		s.stage(it)
+	}
+	return nil
+}
+
+// compareContent returns the longest prefix of the file among the versions that the store has.
+func (s *shipment) compareContent(ctx context.Context, it *item, stamp Stamp, current File) (best File, err error) {
+	key := it.key()
+	versions := []File{current, s.state.Staged[path.Join(key.dir, key.name)]}
+	for _, p := range []*staged{s.staged[key], s.preloads[key]} {
+		if p != nil {
+			versions = append(versions, p.File)
+		}
+	}
+	for _, f := range versions {
+		lost := slices.ContainsFunc(f.Extents, func(e Extent) bool { return s.missing[e.Object] })
+		if stamp.Edges != "" && f.Stamp == stamp && f.Size == it.Size && !lost {
+			return f, nil
+		}
+	}
+	for _, f := range versions {
+		prefix := File{Stamp: f.Stamp}
+		for i, e := range f.Extents {
+			if prefix.Size+e.Size > it.Size || s.missing[e.Object] {
+				break
+			}
+			sum, err := it.checksum(s.buffer(), prefix.Size, e.Size)
+			if err := errors.Join(err, waiting.Err(ctx)); err != nil {
+				return best, err
+			}
+			if sum != e.CRC {
+				break
+			}
+			prefix.Size, prefix.Extents = prefix.Size+e.Size, f.Extents[:i+1:i+1]
+		}
+		if prefix.Size != f.Size {
+			prefix.Stamp = Stamp{}
+		}
+		if prefix.Size > best.Size || best.Size == 0 && best.Modified == 0 {
+			best = prefix
+		}
+	}
+	return best, nil
+}
+
+// hold reads the new bytes of a file, or keeps it open, within the shipment's limits.
+func (s *shipment) hold(it *item) (err error) {
+	defer it.release()
+	switch n := it.remaining(); {
+	case n == 0 || it.Open == nil:
+	case s.held+n <= maxHeld:
+		data := make([]byte, n)
+		if err = it.readAt(data, it.stored.Size); err == nil {
+			err = it.check()
+		}
+		it.held, it.heldFrom, s.held = data, it.stored.Size, s.held+n
+	case s.pins < maxPinned:
+		it.pinned, s.pins = true, s.pins+1
+		err = it.open()
+	}
+	return err
+}
+
+// entry returns the point's entry, and the pieces of its payload.
+func (s *shipment) entry() (e *entry, payload []piece, err error) {
+	e = &entry{Time: s.Time.UTC(), Point: true}
+	var size int64
+	for i, cut := range s.Cuts {
+		c := change{Path: cut.Path}
+		folder := s.state.Folders[cut.Path]
+		if cut.Log != nil && (folder == nil || folder.Log == nil || *folder.Log != *cut.Log) {
+			c.Log = cut.Log
+		}
+		for _, it := range s.items[i] {
+			sp, changed := s.spliceOf(it)
+			if n := it.remaining(); n > 0 {
+				want, err := s.checksums(it, size)
+				if err != nil {
+					return nil, nil, inFolder(it, err)
+				}
+				sp.Extents, size = append(sp.Extents, want...), size+n
+				payload = append(payload, piece{&it.reader, it.stored.Size, n, want})
+			}
+			if changed {
+				c.Splices = append(c.Splices, sp)
+			}
+		}
+		if folder != nil && !cut.Grown {
+			c.Removed = absent(folder.Files, cut.Files, func(s Source) string { return s.Name })
+		}
+		if folder != nil && folder.Log != nil && cut.Log != nil && cut.Overtaken && cut.Log.Start > folder.Log.End {
+			e.Gaps = append(e.Gaps, Gap{cut.Path, folder.Log.End, cut.Log.Start, e.Time})
+		}
+		if folder == nil || c.Log != nil || len(c.Splices) > 0 || len(c.Removed) > 0 {
+			e.Changes = append(e.Changes, c)
+		}
+	}
+	if s.Folders != nil {
+		for _, dir := range absent(s.state.Folders, s.Folders, func(dir string) string { return dir }) {
+			e.Changes = append(e.Changes, change{Path: dir, Deleted: true})
+		}
+	}
+	return e, payload, nil
+}
+
+// absent returns the keys of have that name no element of present.
+func absent[V, E any](have map[string]V, present []E, name func(E) string) []string {
+	gone := maps.Clone(have)
+	for _, e := range present {
+		delete(gone, name(e))
+	}
+	return slices.Sorted(maps.Keys(gone))
+}
+
+// spliceOf turns the file in the state into it.stored. changed also counts the remaining bytes.
+func (s *shipment) spliceOf(it *item) (sp splice, changed bool) {
+	old, exists := s.state.file(it.cut.Path, it.Name)
+	sp = splice{Name: it.Name, To: old.Size, Stamp: it.stored.Stamp}
+	rest := it.stored.Extents
+	if len(rest) > 0 && len(rest) == len(old.Extents) && &rest[0] == &old.Extents[0] { // as after an append
+		sp.From, rest = old.Size, nil
+	}
+	for i := 0; len(rest) > 0 && i < len(old.Extents) && rest[0] == old.Extents[i]; i++ {
+		sp.From, rest = sp.From+rest[0].Size, rest[1:]
+	}
+	sp.Extents = slices.Clone(rest)
+	return sp, !exists || sp.From != sp.To || len(rest) > 0 || it.remaining() > 0 || sp.Stamp != old.Stamp
+}
+
+// checksums returns the extents for the remaining bytes of a file, at a position of the payload.
+func (s *shipment) checksums(it *item, at int64) (extents []Extent, err error) {
+	defer it.release()
+	for position := it.stored.Size; position < it.Size; position += maxExtent {
+		e := Extent{At: at + position - it.stored.Size, Size: min(maxExtent, it.Size-position)}
+		if e.CRC, err = it.checksum(s.buffer(), position, e.Size); err != nil {
+			return nil, err
+		}
+		extents = append(extents, e)
+	}
+	if it.held != nil { // checked when it was read
+		return extents, nil
+	}
+	return extents, it.check()
+}
+
+// finish notes that the state matches the shipment's sources.
+func (s *shipment) finish(e *entry) {
+	if s.local == nil {
+		s.local = map[string]map[string]Source{}
+	}
+	for _, cut := range s.Cuts {
+		if !cut.Grown || s.local[cut.Path] == nil {
+			s.local[cut.Path] = make(map[string]Source, len(cut.Files))
+		}
+		for _, source := range cut.Files {
+			s.local[cut.Path][source.Name] = source
+			if f, _ := s.state.file(cut.Path, source.Name); source.Sealed && !f.isWhole() {
+				s.unmerged[fileKey{cut.Path, source.Name}] = true
+				s.tidy.topicIDs.Store(cut.Path, cut.TopicID)
+			}
+		}
+	}
+	for _, c := range e.Changes {
+		if c.Deleted {
+			delete(s.local, c.Path)
+			s.tidy.topicIDs.Delete(c.Path)
+		}
+	}
+	clear(s.staged)
+	s.missing = nil
+	if s.Shipped != nil {
+		s.Shipped()
+	}
+}

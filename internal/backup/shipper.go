@@ -1,0 +1,283 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/seglog/seglog/internal/waiting"
+)
+
+const (
+	// maxGatherDelay bounds the pause before a shipment that was requested during the previous one.
+	maxGatherDelay = 2 * time.Millisecond
+	// minPreload is the size below which a compacted segment goes into the entry.
+	minPreload = 1 << 20
+	// outageReport is how often the log repeats that shipping fails.
+	outageReport = time.Minute
+	// lastTry is how long Finish tries a store that has been failing.
+	lastTry = 3 * time.Second
+)
+
+// Shipper runs a Writer in the background: it ships at an interval and on request, and tidies.
+type Shipper struct {
+	*Writer
+	live     Live
+	interval time.Duration
+	// Stopped is called once if the writer is fenced. Set it before Start.
+	Stopped func(error)
+
+	requested, tidyDue chan struct{}
+	stop               context.CancelCauseFunc
+	running            sync.WaitGroup
+
+	mu struct {
+		sync.Mutex
+		Status
+		next     *round // the shipment that has not begun
+		reported time.Time
+	}
+}
+
+// round is one successful call of Writer.Ship.
+type round struct {
+	done chan struct{}
+	err  error // only if the shipper has stopped
+}
+
+// Status describes a Shipper.
+type Status struct {
+	// Current is a time at which the directory had nothing that the store lacks now.
+	Current time.Time
+	// Point is the time of the newest point, or zero if it is not known yet.
+	Point   time.Time
+	Entries int64 // the number of the newest entry
+	Gaps    []Gap
+	// Err is why shipping has failed since it last succeeded. TidyErr is that of the clean-up.
+	Err, TidyErr error
+
+	Requests, Failures, Uploaded int64
+}
+
+// NewShipper returns a shipper that has made no request yet.
+func NewShipper(c Config, live Live, interval time.Duration) *Shipper {
+	s := &Shipper{Writer: NewWriter(c), live: live, interval: interval, requested: make(chan struct{}, 1), tidyDue: make(chan struct{}, 1)}
+	s.mu.Current, s.mu.next = time.Now(), &round{done: make(chan struct{})}
+	s.failed = s.noteFailure
+	return s
+}
+
+// Start begins to ship. The first shipment claims the store, unless Claim has.
+func (s *Shipper) Start() {
+	var ctx context.Context
+	ctx, s.stop = waiting.WithStop(context.Background())
+	s.Request()
+	s.running.Go(func() { s.keepShipping(ctx) })
+	s.running.Go(func() { s.keepTidy(ctx) })
+}
+
+// Request makes the next shipment begin as soon as possible.
+func (s *Shipper) Request() { signal(s.requested) }
+
+func signal(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// Wait returns once the store has everything that the directory held at the call.
+func (s *Shipper) Wait(ctx context.Context) error {
+	s.mu.Lock()
+	r := s.mu.next
+	s.mu.Unlock()
+	s.Request()
+	select {
+	case <-r.done:
+		return r.err
+	case <-ctx.Done():
+		return s.WithCause(waiting.Err(ctx))
+	}
+}
+
+// WithCause adds to err why shipping fails, if it does.
+func (s *Shipper) WithCause(err error) error {
+	if cause := s.Status().Err; cause != nil && !errors.Is(err, cause) {
+		return fmt.Errorf("%w: %w", err, cause)
+	}
+	return err
+}
+
+// Status describes the shipper now. It makes no request, and waits for none.
+func (s *Shipper) Status() Status {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	status := s.mu.Status
+	status.Requests, status.Failures, status.Uploaded = s.requests.Load(), s.failures.Load(), s.Uploaded()
+	return status
+}
+
+func (s *Shipper) keepShipping(ctx context.Context) {
+	ticker := time.NewTicker(s.interval)
+	defer ticker.Stop()
+	for ctx.Err() == nil && s.Fenced() == nil {
+		select {
+		case <-ctx.Done():
+			continue
+		case <-ticker.C:
+		case <-s.requested:
+		}
+		began := time.Now()
+		s.shipRound(ctx)
+		signal(s.tidyDue)
+		if len(s.requested) > 0 { // let the writers that were just acknowledged join the next one
+			_ = waiting.Sleep(ctx, min(time.Since(began)/10, maxGatherDelay))
+		}
+	}
+	err := s.Fenced()
+	if err != nil {
+		s.Logger.Error("shipping has stopped", "cause", err)
+		s.Stopped(err)
+	} else {
+		err = waiting.Err(ctx)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.mu.next.err = err
+	close(s.mu.next.done) // it stays, so that later calls of Wait return too
+	if s.Fenced() != nil {
+		s.mu.Err = err
+	}
+}
+
+// shipRound ships until it succeeds, or the shipper stops.
+func (s *Shipper) shipRound(ctx context.Context) {
+	s.mu.Lock()
+	r := s.mu.next
+	s.mu.next = &round{done: make(chan struct{})}
+	s.mu.Unlock()
+	defer close(r.done)
+	for pause := firstBackoff; ; pause = min(2*pause, maxBackoff) {
+		r.err = s.ship(ctx, false)
+		if r.err == nil || ctx.Err() != nil || s.Fenced() != nil {
+			return
+		}
+		s.noteFailure(r.err)
+		if r.err = waiting.Sleep(ctx, pause); r.err != nil {
+			return
+		}
+	}
+}
+
+func (s *Shipper) ship(ctx context.Context, closes bool) error {
+	began := time.Now()
+	var point Status
+	err := s.Ship(ctx, observed{s.live, func() {
+		point = Status{Point: s.state.Time, Entries: s.state.Seq, Gaps: s.state.Gaps}
+	}}, closes)
+	if errors.Is(err, ErrTakenOver) || errors.Is(err, errForeign) { // the claim was refused
+		return s.fence(err)
+	} else if err != nil {
+		return err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.mu.reported.IsZero() {
+		s.Logger.Info("shipping has caught up", "after", began.Sub(s.mu.Current).Round(time.Second))
+	}
+	point.Current, point.TidyErr = began, s.mu.TidyErr
+	s.mu.Status, s.mu.reported = point, time.Time{}
+	return nil
+}
+
+// observed calls shipped, in the writer's turn, when the store has a moment.
+type observed struct {
+	Live
+	shipped func()
+}
+
+func (o observed) Cut(full bool) (Moment, error) {
+	m, err := o.Live.Cut(full)
+	inner := m.Shipped
+	m.Shipped = func() {
+		if o.shipped(); inner != nil {
+			inner()
+		}
+	}
+	return m, err
+}
+
+// noteFailure keeps the error for Status. It logs failures that last for some intervals.
+func (s *Shipper) noteFailure(err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.mu.Err = err
+	if since := time.Since(s.mu.Current); since > 3*s.interval && time.Since(s.mu.reported) > outageReport {
+		s.mu.reported = time.Now()
+		s.Logger.Warn("cannot ship to the remote store", "for", since.Round(time.Second), "cause", err)
+	}
+}
+
+func (s *Shipper) keepTidy(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-s.tidyDue:
+		}
+		err := s.Tidy(ctx)
+		if ctx.Err() != nil || s.Fenced() != nil {
+			s.Request() // so that keepShipping reports it
+			return
+		}
+		s.mu.Lock()
+		before := s.mu.TidyErr
+		s.mu.TidyErr = err
+		s.mu.Unlock()
+		pause := s.interval // many shipments in a row share one look
+		if err != nil {
+			pause = max(pause, min(s.period(), outageReport))
+		}
+		if err != nil && before == nil {
+			s.Logger.Warn("cannot clean up the remote store", "cause", err)
+		}
+		_ = waiting.Sleep(ctx, min(pause, outageReport))
+	}
+}
+
+// Preload is Writer.Preload for large segments, as long as shipping works.
+func (s *Shipper) Preload(ctx context.Context, cut Cut) (release func()) {
+	var large []Source
+	for _, source := range cut.Files {
+		if source.Size >= minPreload {
+			large = append(large, source)
+		}
+	}
+	if cut.Files = large; s.Status().Err != nil {
+		cut.Files = nil
+	}
+	release, _ = s.Writer.Preload(ctx, cut) // the next point uploads what is missing
+	return release
+}
+
+// Stop ends the background work. Waiting calls return reason.
+func (s *Shipper) Stop(reason error) {
+	s.stop(reason)
+	s.running.Wait()
+}
+
+// ShipNow ships one point before Start.
+func (s *Shipper) ShipNow(ctx context.Context) error { return s.ship(ctx, false) }
+
+// Finish ships the last point, after Stop. It tries only briefly if shipping has been failing.
+func (s *Shipper) Finish() error {
+	ctx := context.Background()
+	if s.Status().Err != nil {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, lastTry)
+		defer cancel()
+	}
+	return s.ship(ctx, true)
+}

@@ -1,0 +1,353 @@
+// Package backup keeps the history of a log directory, or of one log, in a remote store.
+//
+// The history is a chain of numbered entries. Each is one immutable object with the changes
+// since the entry before it, and usually with the new bytes too. An entry is written only if its
+// number is free, so the chain has one writer at a time. Applying the entries in order gives a
+// State: every file, as a list of byte ranges in objects. Snapshots of the state let a reader
+// skip old entries, and let the clean-up remove them.
+//
+// docs/format/remote-store.md describes the objects.
+package backup
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+)
+
+var (
+	// ErrInvalid means that a store holds no backup, a damaged one, or that of another directory.
+	ErrInvalid = errors.New("not a usable backup")
+	// ErrTakenOver means that another writer has claimed the store.
+	ErrTakenOver = errors.New("another writer has taken the store over")
+	// ErrNoPoint means that a history has no point to restore at the given time.
+	ErrNoPoint = errors.New("nothing to restore")
+)
+
+// DamageError is an object that is missing or has the wrong content. It matches ErrInvalid.
+type DamageError struct {
+	Object string // its key
+	Err    error
+}
+
+func (e *DamageError) Error() string   { return fmt.Sprintf("object %s: %v", e.Object, e.Err) }
+func (e *DamageError) Unwrap() []error { return []error{ErrInvalid, e.Err} }
+
+// Extent is a range of bytes in an object.
+type Extent struct {
+	Object string `json:"object,omitempty"` // in an entry, empty for the entry's own payload
+	At     int64  `json:"at"`
+	Size   int64  `json:"size"`
+	CRC    uint32 `json:"crc"`
+	Of     int64  `json:"of,omitempty"` // how many bytes of files the whole object holds
+
+	sha256 string // replaces CRC in a backup of version 1
+}
+
+// maxExtent bounds the bytes that one checksum covers.
+const maxExtent = 4 << 20
+
+func sizeOf(extents []Extent) (size int64) {
+	for _, e := range extents {
+		size += e.Size
+	}
+	return size
+}
+
+// Stamp recognizes a local file without reading all of it.
+type Stamp struct {
+	Modified int64 `json:"modified"` // nanoseconds since the epoch
+	// Edges is a checksum of both ends of the file. It is empty while the file is written to.
+	Edges string `json:"edges,omitempty"`
+}
+
+// File is the content of a file: its extents, joined. No element of Extents is ever overwritten.
+type File struct {
+	Stamp
+	Size    int64    `json:"size"`
+	Extents []Extent `json:"extents,omitempty"`
+}
+
+// Log is what a restore needs to know of a log besides its files.
+type Log struct {
+	Start         int64 `json:"start"`
+	End           int64 `json:"end"`
+	HighWatermark int64 `json:"high_watermark"`
+	RecoveryPoint int64 `json:"recovery_point,omitempty"`
+	FirstDirty    int64 `json:"first_dirty,omitempty"`
+	KnownGaps     int64 `json:"known_gaps,omitempty"`
+	Joined        int64 `json:"joined,omitempty"`
+	Packed        int64 `json:"packed,omitempty"`
+	Producers     bool  `json:"producers,omitempty"`
+	LeaderEpoch   int32 `json:"leader_epoch,omitempty"`
+}
+
+// Folder is one directory: the top one with the path ".", or one directly below it.
+type Folder struct {
+	Log   *Log            `json:"log,omitempty"` // nil unless it is a log
+	Files map[string]File `json:"files"`
+}
+
+// Claim describes a writer of the history. Its first entry holds it.
+type Claim struct {
+	// Owner is what seglog.remote must list for a directory to continue the history. It is empty
+	// if the history consists of single backups, and then Source and Identity must match.
+	Owner     string    `json:"owner,omitempty"`
+	Source    string    `json:"source"`             // the path of the directory
+	Identity  string    `json:"identity,omitempty"` // its cluster and node, if it has any
+	Directory bool      `json:"directory"`          // a log directory, not a single log
+	Time      time.Time `json:"time"`
+}
+
+// Gap is a range of offsets that retention removed before it was shipped.
+type Gap struct {
+	Log  string    `json:"log"`
+	From int64     `json:"from"`
+	To   int64     `json:"to"`
+	Time time.Time `json:"time"` // of the first point after it
+}
+
+// maxGaps is how many of the newest gaps a state lists.
+const maxGaps = 1000
+
+// State is the result of the entries up to Seq. A snapshot holds one.
+type State struct {
+	History string    `json:"history"` // a random id; empty if there is no entry
+	Seq     int64     `json:"seq"`
+	Written time.Time `json:"written"`       // of the entry Seq
+	Time    time.Time `json:"time,omitzero"` // of the last point; zero before the first
+	Claim   Claim     `json:"claim"`
+	Closed  bool      `json:"closed,omitempty"` // the writer has said that it adds nothing more
+	// Fences are the claims that ended a writer which may still run. They are never removed: that
+	// writer's next entry has the same number, and must fail.
+	Fences  []int64            `json:"fences,omitempty"`
+	Folders map[string]*Folder `json:"folders"`
+	// Staged are files that were uploaded for the next point, by path.
+	Staged map[string]File `json:"staged,omitempty"`
+	Gaps   []Gap           `json:"gaps,omitempty"`
+	// UploadsFrom, in a snapshot, is the lowest number in the key of an object that the snapshot
+	// does not use and a later entry may.
+	UploadsFrom int64 `json:"uploads_from,omitempty"`
+
+	version1 bool // read from the manifest of a backup of version 1
+}
+
+// entry is the header of one object in the chain.
+type entry struct {
+	History string    `json:"history"`
+	Seq     int64     `json:"seq"`
+	Writer  string    `json:"writer"` // random for each claim
+	ID      string    `json:"id"`     // random: tells a writer whether an entry is its own attempt
+	Time    time.Time `json:"time"`
+	Claim   *Claim    `json:"claim,omitempty"`
+	// Point says that the state after this entry is the directory as it was at Time.
+	Point   bool            `json:"point,omitempty"`
+	Closes  bool            `json:"closes,omitempty"`
+	Changes []change        `json:"changes,omitempty"`
+	Staged  map[string]File `json:"staged,omitempty"`
+	Gaps    []Gap           `json:"gaps,omitempty"`
+}
+
+// change is what an entry does to one folder.
+type change struct {
+	Path    string   `json:"path"`
+	Deleted bool     `json:"deleted,omitempty"`
+	Log     *Log     `json:"log,omitempty"`
+	Removed []string `json:"removed,omitempty"`
+	Splices []splice `json:"splices,omitempty"`
+}
+
+// splice replaces the bytes [From, To) of a file, which it creates if needed. Both are
+// boundaries of extents.
+type splice struct {
+	Name    string   `json:"name"`
+	From    int64    `json:"from"`
+	To      int64    `json:"to"`
+	Extents []Extent `json:"extents,omitempty"`
+	Stamp   Stamp    `json:"stamp"`
+}
+
+func newState() *State { return &State{Folders: map[string]*Folder{}} }
+
+// apply moves the state to the next entry. After an error the state is unusable.
+func (s *State) apply(e *entry) error {
+	switch {
+	case e.Seq != s.Seq+1:
+		return fmt.Errorf("it has the number %d", e.Seq)
+	case s.History != "" && e.History != s.History:
+		return errors.New("it belongs to another history")
+	case s.History == "" && (e.Claim == nil || !isHistory(e.History)):
+		return errors.New("it does not begin a history")
+	}
+	if e.Claim != nil {
+		if s.History != "" && !s.Closed {
+			s.Fences = append(s.Fences, e.Seq)
+		}
+		s.Claim = *e.Claim
+	}
+	s.History, s.Seq, s.Written, s.Closed = e.History, e.Seq, e.Time, e.Closes
+	if e.Point {
+		s.Time, s.Staged = e.Time, nil
+	}
+	for name, f := range e.Staged {
+		if err := f.check(); err != nil {
+			return err
+		}
+		if s.Staged == nil {
+			s.Staged = map[string]File{}
+		}
+		s.Staged[name] = f
+	}
+	s.Gaps = append(s.Gaps, e.Gaps...)
+	s.Gaps = s.Gaps[max(0, len(s.Gaps)-maxGaps):]
+	for _, c := range e.Changes {
+		if err := s.change(c); err != nil {
+			return fmt.Errorf("%.300q: %w", c.Path, err)
+		}
+	}
+	return nil
+}
+
+func (s *State) change(c change) error {
+	if c.Path != "." && !isName(c.Path) {
+		return errors.New("invalid path")
+	}
+	if c.Deleted {
+		delete(s.Folders, c.Path)
+		return nil
+	}
+	folder := s.Folders[c.Path]
+	if folder == nil {
+		folder = &Folder{Files: map[string]File{}}
+		s.Folders[c.Path] = folder
+	}
+	if c.Log != nil {
+		folder.Log = c.Log
+	}
+	for _, name := range c.Removed {
+		delete(folder.Files, name)
+	}
+	for _, sp := range c.Splices {
+		f, err := folder.Files[sp.Name].with(sp)
+		if err != nil {
+			return fmt.Errorf("%.300q: %w", sp.Name, err)
+		}
+		folder.Files[sp.Name] = f
+	}
+	return nil
+}
+
+func (f File) with(sp splice) (File, error) {
+	added := File{Size: sizeOf(sp.Extents), Extents: sp.Extents}
+	if err := added.check(); err != nil || !isName(sp.Name) {
+		return f, errors.Join(errors.New("invalid file"), err)
+	}
+	if sp.From == f.Size && sp.To == f.Size {
+		return File{sp.Stamp, f.Size + added.Size, append(f.Extents, sp.Extents...)}, nil
+	}
+	from, to := f.boundary(sp.From), f.boundary(sp.To)
+	if from < 0 || to < from {
+		return f, fmt.Errorf("the bytes %d to %d are not whole extents", sp.From, sp.To)
+	}
+	return File{sp.Stamp, f.Size - (sp.To - sp.From) + added.Size, slices.Concat(f.Extents[:from], sp.Extents, f.Extents[to:])}, nil
+}
+
+// boundary returns the number of extents before a position, or -1 if it lies inside one.
+func (f File) boundary(position int64) int {
+	for i, e := range f.Extents {
+		if position == 0 {
+			return i
+		}
+		position -= e.Size
+	}
+	if position != 0 {
+		return -1
+	}
+	return len(f.Extents)
+}
+
+func (f File) check() error {
+	for _, e := range f.Extents {
+		if e.Size <= 0 || e.Size > maxExtent || e.At < 0 || e.At > 1<<40 || !fs.ValidPath(e.Object) {
+			return fmt.Errorf("invalid extent in %.300q", e.Object)
+		}
+	}
+	if sizeOf(f.Extents) != f.Size {
+		return errors.New("the extents of a file do not add up to its size")
+	}
+	return nil
+}
+
+// check validates a state that was read from a snapshot.
+func (s *State) check() error {
+	if !isHistory(s.History) || s.Folders == nil {
+		return errors.New("it holds no state")
+	}
+	for dir, folder := range s.Folders {
+		if dir != "." && !isName(dir) || folder == nil || folder.Files == nil {
+			return fmt.Errorf("invalid folder %.300q", dir)
+		}
+		for name := range folder.Files {
+			if !isName(name) {
+				return fmt.Errorf("invalid file %.300q", name)
+			}
+		}
+	}
+	for name, f := range s.files {
+		if err := f.check(); err != nil {
+			return fmt.Errorf("%.300q: %w", name, err)
+		}
+	}
+	return nil
+}
+
+// isName reports whether name is one element of a path, so that it stays in its directory.
+func isName(name string) bool {
+	return name != "." && filepath.IsLocal(name) && filepath.Base(name) == name && !strings.Contains(name, "/")
+}
+
+// files yields every file with its path, the staged ones too.
+func (s *State) files(yield func(string, File) bool) {
+	for dir, folder := range s.Folders {
+		for name, f := range folder.Files {
+			if !yield(path.Join(dir, name), f) {
+				return
+			}
+		}
+	}
+	maps.All(s.Staged)(yield)
+}
+
+func (s *State) file(dir, name string) (File, bool) {
+	if folder := s.Folders[dir]; folder != nil {
+		f, ok := folder.Files[name]
+		return f, ok
+	}
+	return File{}, false
+}
+
+// Bytes is the size of all files.
+func (s *State) Bytes() (size int64) {
+	for _, folder := range s.Folders {
+		for _, f := range folder.Files {
+			size += f.Size
+		}
+	}
+	return size
+}
+
+// clone returns a copy that later entries do not change.
+func (s *State) clone() *State {
+	c := *s
+	c.Staged, c.Folders = maps.Clone(s.Staged), make(map[string]*Folder, len(s.Folders))
+	for dir, folder := range s.Folders {
+		c.Folders[dir] = &Folder{Log: folder.Log, Files: maps.Clone(folder.Files)}
+	}
+	return &c
+}

@@ -1,0 +1,184 @@
+package backup
+
+import (
+	"bytes"
+	"errors"
+	"io/fs"
+	"log/slog"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/vfs"
+)
+
+// ownFiles are the files at the top of a log directory that must match its logs. Their writers
+// replace them by renaming, so each is always whole.
+var ownFiles = []string{
+	"seglog.topics", layout.ServerStateName, "seglog.producer-ids", "seglog.deleted-partitions", layout.MetaPropertiesName,
+}
+
+const (
+	// maxOwnFile bounds one of ownFiles. maxOtherFile bounds any other file that is kept in memory.
+	maxOwnFile, maxOtherFile = 256 << 20, 4 << 20
+	// otherFilesInterval is how often the directory is listed for other files.
+	otherFilesInterval = time.Second
+	// modTimeStep is the coarsest step of modification times. A file that was read so soon after
+	// its change may change again and keep its time.
+	modTimeStep = 2 * time.Second
+)
+
+// TopFiles follows the files at the top of a log directory: seglog's own, and any other, such as a
+// server's users file. The offset checkpoints are left out, because a restore writes them.
+type TopFiles struct {
+	fs         vfs.FS
+	dir        string
+	continuous bool // leave out other files that are large or cannot be read
+	logger     *slog.Logger
+
+	files   map[string]*topFile
+	warned  map[string]bool
+	listed  time.Time
+	version int64
+}
+
+type topFile struct {
+	Source
+	info fs.FileInfo
+	read time.Time
+}
+
+// NewTopFiles returns a TopFiles that has read nothing yet.
+func NewTopFiles(fsys vfs.FS, dir string, continuous bool, logger *slog.Logger) *TopFiles {
+	return &TopFiles{fs: fsys, dir: dir, continuous: continuous, logger: logger, files: map[string]*topFile{}, warned: map[string]bool{}}
+}
+
+// Refresh reads the files that have changed. It returns a number that changes when any has. Unless
+// all is set, it looks for files other than seglog's own only from time to time.
+func (t *TopFiles) Refresh(all bool) (version int64, err error) {
+	if !all && time.Since(t.listed) < otherFilesInterval {
+		return t.RefreshOwn()
+	}
+	found, err := vfs.List(t.fs, t.dir)
+	if err != nil {
+		return 0, err
+	}
+	names := slices.Collect(maps.Keys(t.files))
+	for _, e := range found.Entries {
+		if isBackedUp(t.fs, t.dir, e) && t.files[e.Name()] == nil {
+			names = append(names, e.Name())
+		}
+	}
+	for _, name := range names {
+		if slices.Contains(ownFiles, name) {
+			continue
+		}
+		if err := t.refresh(name, maxOtherFile); err != nil && !t.continuous {
+			return 0, err
+		} else if err != nil && !t.warned[name] {
+			t.warned[name] = true
+			t.logger.Warn("a file that is not seglog's own is not shipped", "cause", err)
+		}
+	}
+	t.listed = time.Now()
+	return t.RefreshOwn()
+}
+
+// RefreshOwn is Refresh for seglog's own files.
+func (t *TopFiles) RefreshOwn() (version int64, err error) {
+	for _, name := range ownFiles {
+		if err := t.refresh(name, maxOwnFile); err != nil {
+			return 0, err
+		}
+	}
+	return t.version, nil
+}
+
+func (t *TopFiles) refresh(name string, limit int64) error {
+	path, old, now := filepath.Join(t.dir, name), t.files[name], time.Now()
+	info, err := t.fs.Stat(path)
+	if err == nil && old != nil && old.isCurrent(info) {
+		return nil
+	}
+	if err == nil && info.Size() > limit && !t.continuous {
+		t.files[name] = &topFile{Source: StaticSource(t.fs, path, info.Size()), info: info, read: now}
+		return nil
+	}
+	var data []byte
+	if err == nil {
+		data, err = vfs.ReadFile(t.fs, path, limit)
+	}
+	switch {
+	case errors.Is(err, fs.ErrNotExist) && old == nil:
+	case errors.Is(err, fs.ErrNotExist):
+		delete(t.files, name)
+		t.version++
+	case err != nil:
+		return err
+	case old != nil && old.Open == nil && bytes.Equal(old.Data, data):
+		old.info, old.read = info, now
+	default:
+		t.version++
+		t.files[name] = &topFile{Source{Name: name, Size: int64(len(data)), Data: data, ID: t.version}, info, now}
+	}
+	return nil
+}
+
+func (f *topFile) isCurrent(now fs.FileInfo) bool {
+	modified := f.info.ModTime()
+	return now.Size() == f.info.Size() && now.ModTime().Equal(modified) && f.read.Sub(modified) > modTimeStep && vfs.SameFile(now, f.info)
+}
+
+// Cut returns the files as Refresh has read them.
+func (t *TopFiles) Cut() Cut {
+	cut := Cut{Path: "."}
+	for _, name := range slices.Sorted(maps.Keys(t.files)) {
+		cut.Files = append(cut.Files, t.files[name].Source)
+	}
+	return cut
+}
+
+func isBackedUp(fsys vfs.FS, dir string, e fs.DirEntry) bool {
+	name := e.Name()
+	f, _ := layout.ParseFile(name)
+	switch name {
+	case layout.LogStartName, layout.HighWatermarkName, layout.RecoveryPointName, layout.CleanerOffsetName, layout.CleanShutdownName, layout.RemoteStateName:
+		return false
+	}
+	return e.Type()&^fs.ModeSymlink == 0 && f.State == layout.Live && !vfs.IsDir(fsys, dir, e) && isName(name) && name == strings.ToValidUTF8(name, "") &&
+		!strings.HasSuffix(name, layout.LockFileName) && !strings.HasSuffix(name, layout.TempSuffix)
+}
+
+// StaticSource describes a file that nothing writes to.
+func StaticSource(fsys vfs.FS, path string, size int64) Source {
+	open := func() (vfs.File, error) { return fsys.OpenFile(path, os.O_RDONLY, 0) }
+	return Source{Name: filepath.Base(path), Size: size, Closed: true, Open: open}
+}
+
+// StaticFolder describes a subdirectory that nothing writes to. It returns nil if there is none.
+func StaticFolder(fsys vfs.FS, parent, name string) (*Cut, error) {
+	dir := filepath.Join(parent, name)
+	entries, err := fsys.ReadDir(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	cut := &Cut{Path: name}
+	for _, e := range entries {
+		if !isBackedUp(fsys, dir, e) {
+			continue
+		}
+		path := filepath.Join(dir, e.Name())
+		info, err := fsys.Stat(path)
+		if err != nil {
+			return nil, err
+		}
+		cut.Files = append(cut.Files, StaticSource(fsys, path, info.Size()))
+	}
+	return cut, nil
+}

@@ -1,0 +1,257 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/seglog/seglog/internal/checkpoint"
+)
+
+const (
+	// packBytes is the size at which a pack takes no further file.
+	packBytes = 64 << 20
+	// stagingInterval is how often a long upload records in the chain what it has finished, so
+	// that it need not start over after a kill.
+	stagingInterval = 3 * time.Second
+)
+
+// staged is a version of a file that the store has and no point uses yet.
+type staged struct {
+	File
+	id       any   // Source.ID
+	from     int64 // no object of it that the state lacks has a lower number in its key
+	released atomic.Bool
+}
+
+func (s *shipment) stage(it *item) {
+	from := s.state.Seq + 1
+	for _, e := range it.stored.Extents {
+		if seq, ok := uploadedFrom(s.state.History, e.Object); ok {
+			from = min(from, seq)
+		}
+	}
+	f := it.stored
+	if it.remaining() > 0 { // the stamp describes the whole file
+		f.Edges = ""
+	}
+	s.staged[it.key()] = &staged{File: f, id: it.ID, from: from}
+}
+
+// isWhole reports whether a file is all of one segment object, or empty.
+func (f File) isWhole() bool {
+	for _, e := range f.Extents {
+		if e.Object != f.Extents[0].Object || e.Of != f.Size || !strings.HasPrefix(e.Object, segmentsPrefix) {
+			return false
+		}
+	}
+	return true
+}
+
+// upload is one object beside the chain: a segment or a pack.
+type upload struct {
+	newKey  func() string
+	pieces  []piece
+	extents [][]Extent // the result, for each piece
+}
+
+// naming makes the keys of objects whose upload begins now.
+type naming struct {
+	history, source string
+	from            int64
+}
+
+func (w *Writer) naming() naming { return naming{w.state.History, w.Source, w.state.Seq + 1} }
+
+func (n naming) pack() string { return packKey(n.from) }
+
+func (n naming) segment(key fileKey, topicID checkpoint.UUID) func() string {
+	dir := filepath.Base(filepath.Join(n.source, key.dir))
+	return func() string { return segmentKey(n.history, n.from, dir, topicID, key.name) }
+}
+
+// packs groups pieces into uploads, in order.
+func (n naming) packs(pieces []piece) (uploads []*upload) {
+	size := int64(packBytes)
+	for _, p := range pieces {
+		if size+p.size > packBytes {
+			uploads, size = append(uploads, &upload{newKey: n.pack}), 0
+		}
+		last := uploads[len(uploads)-1]
+		last.pieces, size = append(last.pieces, p), size+p.size
+	}
+	return uploads
+}
+
+// put stores an upload. Each attempt has a key of its own, so its checksums are those of the
+// object. The clean-up removes what the other attempts leave.
+func (w *Writer) put(ctx context.Context, u *upload, moved func(int64)) error {
+	key, size := u.newKey(), totalSize(u.pieces)
+	return w.do(ctx, "write", path.Dir(key), func(ctx context.Context, alive func()) error {
+		r := &pieceReader{pieces: u.pieces, moved: moved}
+		defer r.close()
+		key = u.newKey()
+		err := w.send(ctx, alive, key, r, size)
+		if isExists(err) { // the store's own client has repeated the request
+			err = errors.New("the object exists already")
+		}
+		if err != nil {
+			if moved != nil {
+				moved(-r.total)
+			}
+			return err
+		}
+		for _, extents := range r.extents {
+			for i := range extents {
+				extents[i].Object, extents[i].Of = key, size
+			}
+		}
+		u.extents = r.extents
+		w.uploaded.Add(size)
+		return nil
+	})
+}
+
+// progress adds up the bytes of parallel transfers for a callback, which may be nil.
+type progress struct {
+	mu          sync.Mutex
+	done, total int64
+	report      func(done, total int64)
+}
+
+func (p *progress) add(n int64) {
+	if p.report == nil {
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.done += n
+	p.report(p.done, p.total)
+}
+
+func (p *progress) left() int64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.total - p.done
+}
+
+// planLarge chooses the files that do not go into the entry.
+func (s *shipment) planLarge() (uploads []*upload, items map[*reader]*item) {
+	var size int64
+	for it := range s.all {
+		size += it.remaining()
+	}
+	// A single backup leaves nothing in entries, so that the next one can remove them.
+	everything := size > maxPayload || s.Mode != Continuous
+	names, items := s.naming(), map[*reader]*item{}
+	var packed []piece
+	for it := range s.all {
+		switch whole := it.Sealed && (s.Mode != Continuous || it.stored.Size <= it.Size/2); {
+		case it.remaining() == 0:
+			continue
+		case whole && (everything || s.local == nil):
+			uploads = append(uploads, &upload{newKey: names.segment(it.key(), it.cut.TopicID), pieces: []piece{{from: &it.reader, size: it.Size}}})
+		case everything:
+			packed = append(packed, piece{from: &it.reader, position: it.stored.Size, size: it.remaining()})
+		default:
+			continue
+		}
+		items[&it.reader] = it
+	}
+	return append(names.packs(packed), uploads...), items
+}
+
+// uploadLarge stores what is too large for the entry. A file that has changed does not stop the
+// others, so each cut leaves less to do for the next.
+func (s *shipment) uploadLarge(ctx context.Context) error {
+	uploads, items := s.planLarge()
+	if len(uploads) == 0 {
+		return nil
+	}
+	p := progress{report: s.Progress}
+	for _, u := range uploads {
+		p.total += totalSize(u.pieces)
+	}
+	var mu sync.Mutex // makes the goroutines take turns with the writer's state
+	var changed error
+	unrecorded, recorded := map[string]File{}, time.Now()
+	err := inParallel(ctx, parallelTransfers, len(uploads), func(ctx context.Context, i int) error {
+		err := s.put(ctx, uploads[i], p.add)
+		mu.Lock()
+		defer mu.Unlock()
+		if errors.Is(err, ErrChanged) {
+			changed = err
+			return nil
+		} else if err != nil {
+			return err
+		}
+		for j, pc := range uploads[i].pieces {
+			it := items[pc.from]
+			if pc.position == 0 {
+				it.stored.Extents = nil
+			}
+			it.stored.Size, it.stored.Extents = it.Size, slices.Concat(it.stored.Extents, uploads[i].extents[j])
+			it.close()
+			s.stage(it)
+			unrecorded[path.Join(it.cut.Path, it.Name)] = it.stored
+		}
+		if time.Since(recorded) < stagingInterval {
+			return nil
+		}
+		e := &entry{Staged: unrecorded}
+		unrecorded, recorded = map[string]File{}, time.Now()
+		return s.commit(ctx, e, nil)
+	})
+	if err != nil {
+		return err
+	}
+	return changed
+}
+
+// Preload uploads segments that a compaction is about to swap in, so that the point which shows
+// the swap does not have to wait for them. Call release after the swap, or if it is given up.
+// After an error that point uploads them.
+func (w *Writer) Preload(ctx context.Context, cut Cut) (release func(), err error) {
+	var held []*staged
+	release = func() {
+		for _, p := range held {
+			p.released.Store(true)
+		}
+	}
+	for _, source := range cut.Files {
+		key, p := fileKey{cut.Path, source.Name}, new(staged)
+		r := &reader{Source: source}
+		u := &upload{pieces: []piece{{from: r, size: source.Size}}}
+		held = append(held, p)
+		err := w.inTurn(ctx, func() error {
+			if w.state == nil {
+				return errors.New("the store is not claimed yet")
+			}
+			p.from, w.preloads[key], u.newKey = w.state.Seq+1, p, w.naming().segment(key, cut.TopicID)
+			return nil
+		})
+		var stamp Stamp
+		if err == nil {
+			stamp, err = r.stamp(make([]byte, edgeBytes))
+		}
+		if err == nil {
+			err = w.put(ctx, u, nil)
+		}
+		if r.close(); err == nil {
+			err = w.inTurn(ctx, func() error {
+				p.File = File{stamp, source.Size, u.extents[0]}
+				return nil
+			})
+		}
+		if err != nil {
+			return release, err
+		}
+	}
+	return release, nil
+}

@@ -1,0 +1,218 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/seglog/seglog/remote"
+)
+
+// verifyBatch is how many extents are collected before they are downloaded.
+const verifyBatch = 50_000
+
+// Report is the result of Verify.
+type Report struct {
+	Oldest, Newest time.Time // of the first and the last point that were read
+	Points         int64
+	Objects, Bytes int64 // that were read
+	Damage         []*DamageError
+	Gaps           []Gap
+}
+
+type verifying struct {
+	history
+	progress progress
+	pending  []wanted
+
+	mu     sync.Mutex
+	report Report
+	seen   map[string]bool // packs and segments
+	damage map[string]*DamageError
+}
+
+// Verify reads every entry and snapshot, and checks every byte that any point uses.
+func Verify(ctx context.Context, store remote.Store, timeout time.Duration, report func(done, total int64)) (Report, error) {
+	h, err := newClient(store, timeout).listHistory(ctx)
+	if err != nil {
+		return Report{}, err
+	}
+	v := &verifying{history: h, seen: map[string]bool{}, damage: map[string]*DamageError{}}
+	v.progress.report = report
+	if report != nil {
+		err = v.list(ctx, "", "", func(o remote.Object) bool {
+			v.progress.total += o.Size // a little more than is read: headers and unused bytes count
+			return true
+		})
+	}
+	if err == nil {
+		err = v.run(ctx)
+	}
+	if err == nil && len(v.damage) > 0 {
+		err = v.dropCleanedUp(ctx)
+	}
+	if err == nil {
+		v.progress.add(v.progress.total - v.progress.done)
+	}
+	for _, key := range slices.Sorted(maps.Keys(v.damage)) {
+		v.report.Damage = append(v.report.Damage, v.damage[key])
+	}
+	return v.report, err
+}
+
+// note keeps a *DamageError, and returns any other error.
+func (v *verifying) note(err error) error {
+	var damage *DamageError
+	if !errors.As(err, &damage) {
+		return err
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.damage[damage.Object] == nil {
+		v.damage[damage.Object] = damage
+	}
+	return nil
+}
+
+// run walks the chain from snapshot to snapshot. After damage it continues at the next one.
+func (v *verifying) run(ctx context.Context) error {
+	last, err := v.lastEntry(ctx, v.newest().seq)
+	if err != nil {
+		return err
+	}
+	var s *State // nil while the chain is broken
+	if len(v.snapshots) == 0 {
+		s = newState()
+	}
+	for i := 0; i <= len(v.snapshots); i++ {
+		upTo := last
+		if i < len(v.snapshots) {
+			upTo = v.snapshots[i].seq
+		}
+		if s != nil {
+			if s, err = v.walk(ctx, s, upTo); err != nil {
+				return err
+			}
+		}
+		if i < len(v.snapshots) {
+			if s, err = v.snapshot(ctx, s, v.snapshots[i]); err != nil {
+				return err
+			}
+		}
+	}
+	if v.report.Points == 0 && len(v.damage) == 0 {
+		if s, err = v.readVersion1(ctx); err != nil {
+			return v.note(err)
+		}
+		v.adopt(s)
+	}
+	if s != nil {
+		v.report.Gaps = s.Gaps
+	}
+	return v.flush(ctx)
+}
+
+func (v *verifying) walk(ctx context.Context, s *State, last int64) (*State, error) {
+	for s.Seq < last {
+		err := v.replay(ctx, s, min(last, s.Seq+parallelHeaders), func(e *entry) bool {
+			v.report.Objects++
+			if e.Point {
+				v.notePoint(e.Time)
+			}
+			for x := range e.extents {
+				v.pending = append(v.pending, wanted{Extent: *x})
+			}
+			return true
+		})
+		if err != nil {
+			return nil, v.note(err)
+		}
+		if len(v.pending) > verifyBatch {
+			if err := v.flush(ctx); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return s, nil
+}
+
+// snapshot compares a snapshot with the state that the entries gave, or starts from it.
+func (v *verifying) snapshot(ctx context.Context, replayed *State, ref snapshotRef) (*State, error) {
+	s, err := v.readSnapshot(ctx, ref)
+	if err != nil {
+		return replayed, v.note(err)
+	}
+	if v.report.Objects++; replayed == nil {
+		v.adopt(s)
+		return s, nil
+	}
+	same := maps.EqualFunc(s.Folders, replayed.Folders, func(a, b *Folder) bool {
+		return (a.Log == b.Log || a.Log != nil && b.Log != nil && *a.Log == *b.Log) &&
+			maps.EqualFunc(a.Files, b.Files, func(a, b File) bool { return slices.Equal(a.Extents, b.Extents) })
+	})
+	if !same || s.History != replayed.History {
+		_ = v.note(&DamageError{ref.key, errors.New("it differs from the entries before it")})
+	}
+	return replayed, nil
+}
+
+func (v *verifying) adopt(s *State) {
+	if !s.Time.IsZero() {
+		v.notePoint(s.Time)
+	}
+	for _, folder := range s.Folders {
+		for _, f := range folder.Files {
+			for _, e := range f.Extents {
+				v.pending = append(v.pending, wanted{Extent: e})
+			}
+		}
+	}
+}
+
+func (v *verifying) notePoint(t time.Time) {
+	if v.report.Points++; v.report.Oldest.IsZero() {
+		v.report.Oldest = t
+	}
+	v.report.Newest = t
+}
+
+func (v *verifying) flush(ctx context.Context) error {
+	ranges := requests(v.pending)
+	v.pending = nil
+	return inParallel(ctx, parallelTransfers, len(ranges), func(ctx context.Context, i int) error {
+		return v.note(v.fetch(ctx, ranges[i], func(x wanted) {
+			v.progress.add(max(0, min(x.Size, v.progress.left())))
+			v.mu.Lock()
+			defer v.mu.Unlock()
+			if v.report.Bytes += x.Size; !v.seen[x.Object] && !strings.HasPrefix(x.Object, entriesPrefix) {
+				v.seen[x.Object] = true
+				v.report.Objects++
+			}
+		}))
+	})
+}
+
+// errCleanedUp means that the writer's clean-up has removed points while they were checked.
+var errCleanedUp = errors.New("the clean-up has removed old points meanwhile; verify again")
+
+// dropCleanedUp keeps the objects that a running clean-up has removed from counting as damage.
+func (v *verifying) dropCleanedUp(ctx context.Context) error {
+	now, err := v.listHistory(ctx)
+	if err != nil || len(v.snapshots) == 0 || len(now.snapshots) == 0 || now.snapshots[0].seq <= v.snapshots[0].seq {
+		return err
+	}
+	// Check again what is left. A second clean-up in that time is unlikely.
+	*v = verifying{history: now, seen: map[string]bool{}, damage: map[string]*DamageError{}}
+	if err := v.run(ctx); err != nil || len(v.damage) == 0 {
+		return err
+	}
+	if again, err := v.listHistory(ctx); err != nil || len(again.snapshots) == 0 || again.snapshots[0].seq <= now.snapshots[0].seq {
+		return err
+	}
+	clear(v.damage)
+	return errCleanedUp
+}

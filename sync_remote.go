@@ -1,0 +1,74 @@
+package seglog
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/seglog/seglog/internal/backup"
+)
+
+// shipping is what a log knows of the remote store of its Dir.
+type shipping struct {
+	to      *backup.Shipper // nil without a remote store
+	sync    bool            // RemoteOptions.Sync
+	timeout time.Duration
+
+	end       atomic.Int64 // the store has all records below it; changed with append held
+	holdsBack atomic.Bool  // retention has last kept a segment only because it was not shipped
+	byTime    atomic.Bool  // it has done so with a limit on time
+	overtake  atomic.Bool  // the disk is full, so retention does not wait
+	overtaken atomic.Bool  // retention has not waited, since the last shipment
+}
+
+// commitDurably is commit. With RemoteOptions.Sync it also waits for the store.
+func (l *Log) commitDurably(offset int64) error {
+	if err := l.commit(offset); err != nil || !l.shipping.sync {
+		return err
+	}
+	return l.awaitShipped(offset)
+}
+
+// requestShipment lets the upload of the records below offset run beside their fsync.
+func (l *Log) requestShipment(offset int64) {
+	if l.shipping.sync && l.shipping.end.Load() < offset {
+		l.shipping.to.Request()
+	}
+}
+
+// awaitShipped returns once the store has the records below offset that the log still has.
+func (l *Log) awaitShipped(offset int64) error {
+	if l.shipping.end.Load() >= offset {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), l.shipping.timeout)
+	defer cancel()
+	for {
+		w := l.arrivals.offsets.Add(readLimit{isolation: ReadLogEnd, durable: true}, offset-1)
+		shipped, err := l.shipping.end.Load() >= min(offset, l.end.Load()), l.storeRefusal()
+		if !shipped && err == nil && l.closed() {
+			err = ErrClosed
+		}
+		if shipped || err != nil {
+			l.arrivals.offsets.Remove(w)
+			return err
+		}
+		if l.arrivals.offsets.Sleep(ctx, w) != nil {
+			return l.shipping.to.WithCause(fmt.Errorf("%w within %v", ErrNotShipped, l.shipping.timeout))
+		}
+	}
+}
+
+// noteShipped records that the store has the log up to end, as it was in the given generation.
+func (l *Log) noteShipped(end, generation int64) {
+	l.append.Lock()
+	l.shipping.end.Store(min(end, l.truncatedSince(generation)))
+	l.append.Unlock()
+	if l.shipping.holdsBack.Load() {
+		l.maintain.rolled.Store(true) // the next append applies RetentionBytes again
+	}
+	if l.shipping.sync {
+		l.advanced()
+	}
+}
