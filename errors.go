@@ -341,6 +341,8 @@ var kafkaErrors = []struct {
 	{ErrLocked, kafkaStorageError},
 	{ErrNoSpace, kafkaStorageError},
 	{ErrFull, kafkaStorageError},
+	{ErrNotShipped, kafkaStorageError},
+	{ErrTakenOver, kafkaStorageError},
 	{ErrOutOfOrderSequence, kafkaOutOfOrderSequence},
 	{ErrInvalidProducerEpoch, kafkaInvalidProducerEpoch},
 	{ErrInvalidTxnState, kafkaInvalidTxnState},
