@@ -9,12 +9,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TimerSlack returns the timer slack of the calling thread, in nanoseconds.
-func TimerSlack() int {
-	ns, _ := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0)
-	return ns
-}
-
 // CongestionControl returns the name of the connection's congestion control.
 func CongestionControl(tb testing.TB, c *net.TCPConn) string {
 	file, err := c.File()

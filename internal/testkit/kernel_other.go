@@ -7,9 +7,6 @@ import (
 	"testing"
 )
 
-// TimerSlack returns 0: this system has none.
-func TimerSlack() int { return 0 }
-
 // CongestionControl returns "": only Linux is asked.
 func CongestionControl(testing.TB, *net.TCPConn) string { return "" }
 

@@ -1,4 +1,3 @@
-// Package tuning sets up a server's process and sockets to use less CPU time. It acts only on
-// Linux, and it reports no error: a server works without it. It is for programs: the library
-// leaves its host's process alone.
+// Package tuning sets socket options that save a server CPU time. It acts only on Linux, and it
+// reports no error: a server works without it.
 package tuning

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -79,26 +80,24 @@ func TestContainerFile(t *testing.T) {
 	require.EqualValues(t, owner, info.Sys().(*syscall.Stat_t).Uid)
 }
 
-func TestServeTakesSpareProcessorsOnlyForSyncs(t *testing.T) {
-	serve := func(policy string, env ...string) (procs int, restarted bool) {
-		cmd := exec.Command(interop.LogtoolPath(t), "serve", t.TempDir(), "--listen", "127.0.0.1:0", "--metrics", "127.0.0.1:0", "--sync", policy)
-		cmd.Env = append([]string{}, env...)
-		p := interop.StartProcess(t, cmd)
-		procs, err := strconv.Atoi(find(t, `^go_sched_gomaxprocs_threads (\d+)`, get(t, "http://"+said(t, p, metricsLine)+"/metrics")))
-		require.NoError(t, err)
-		environment, err := os.ReadFile("/proc/" + strconv.Itoa(p.Pid()) + "/environ")
-		require.NoError(t, err)
-		useAndStop(t, p)
-		return procs, strings.Contains(string(environment), "SEGLOG_RESTARTED")
+// Go derives GOMAXPROCS from the CPUs and the container's limit, which this test shares with the
+// server. The server must not override it, nor restart itself with another environment.
+func TestServeKeepsItsProcessorsAndEnvironment(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
+	runtime.SetDefaultGOMAXPROCS()
+	for env, want := range map[string]int{"LANG=C": runtime.GOMAXPROCS(0), "GOMAXPROCS=3": 3} {
+		for _, policy := range []string{"never", "always"} {
+			cmd := exec.Command(interop.LogtoolPath(t), "serve", t.TempDir(), "--listen", "127.0.0.1:0", "--metrics", "127.0.0.1:0", "--sync", policy)
+			cmd.Env = []string{env}
+			p := interop.StartProcess(t, cmd)
+			procs := find(t, `^go_sched_gomaxprocs_threads (\d+)`, get(t, "http://"+said(t, p, metricsLine)+"/metrics"))
+			environment, err := os.ReadFile("/proc/" + strconv.Itoa(p.Pid()) + "/environ")
+			require.NoError(t, err)
+			useAndStop(t, p)
+			assert.Equal(t, strconv.Itoa(want), procs, "%s, --sync %s", env, policy)
+			assert.Equal(t, env+"\x00", string(environment))
+		}
 	}
-	usual, restarted := serve("never")
-	require.True(t, restarted)
-	require.LessOrEqual(t, usual, max(2, runtime.NumCPU()))
-	procs, _ := serve("always")
-	require.Equal(t, max(18, usual), procs)
-	procs, restarted = serve("always", "GOMAXPROCS=3")
-	require.Equal(t, 3, procs)
-	require.False(t, restarted)
 }
 
 func useAndStop(t *testing.T, p *interop.Process) {

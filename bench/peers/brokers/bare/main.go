@@ -3,7 +3,7 @@
 // Command bare is the floor of the matrix: it does only the work that no broker can avoid.
 // It reads a batch from the socket, checks its CRC, decompresses it, writes it to a file, and
 // serves it with sendfile. It looks at no record, and has no index on disk, producer state,
-// limits or recovery. It tunes its process as logtool does, and understands only the clients of
+// limits or recovery. It tunes its sockets as logtool does, and understands only the clients of
 // the matrix.
 //
 //	bare DIR ADDRESS never|always
@@ -32,9 +32,6 @@ var (
 )
 
 func main() {
-	if tuning.Process(); os.Args[3] == "always" {
-		tuning.ForSyncs()
-	}
 	l := tuning.Listener(must(net.Listen("tcp", os.Args[2])).(*net.TCPListener))
 	for {
 		go serve(must(l.Accept()))

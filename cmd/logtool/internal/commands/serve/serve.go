@@ -106,9 +106,6 @@ func (s *serve) run(ctx context.Context, args []string) (err error) {
 	if err != nil {
 		return err
 	}
-	if config.Server.Sync == seglog.SyncAlways {
-		tuning.ForSyncs()
-	}
 	var sockets []net.Listener
 	for _, l := range config.Listeners {
 		socket, err := s.bind(l, config.Server)
