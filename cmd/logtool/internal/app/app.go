@@ -22,13 +22,12 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// Env is the world around one run of the tool. Commands use it and nothing
-// else, so that a test can stand in for a terminal or a clock.
+// Env is the process environment of one run. Commands use only Env, so that a test can fake a terminal
+// or a clock.
 type Env struct {
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
-	// StdinTerminal tells whether a person can be asked, StdoutTerminal and
-	// StderrTerminal whether one is looking.
+	// These report whether each stream is a terminal. Prompts need StdinTerminal.
 	StdinTerminal, StdoutTerminal, StderrTerminal bool
 
 	Getenv func(string) string
@@ -52,14 +51,14 @@ func System() Env {
 	}
 }
 
-// isTerminal takes any character device for a terminal. /dev/null is one too,
-// which does not matter to who writes.
+// isTerminal treats any character device as a terminal. That includes /dev/null, which is harmless for
+// output.
 func isTerminal(f *os.File) bool {
 	info, err := f.Stat()
 	return err == nil && info.Mode()&fs.ModeCharDevice != 0
 }
 
-// isNull reports whether nothing can come from f.
+// isNull reports whether f is the null device.
 func isNull(f *os.File) bool {
 	null, err := os.Stat(os.DevNull)
 	if err != nil {
@@ -69,13 +68,11 @@ func isNull(f *os.File) bool {
 	return err == nil && os.SameFile(null, info)
 }
 
-// App is one run of the tool: its environment, the flags that every command
-// has, and where results go. A command receives it when it is built and may use
-// it from its RunE on, when flags have been read.
+// App is the state of one run: the environment, the global flags and the output. A command receives it
+// at construction, but may use it only in RunE, after the flags are parsed.
 type App struct {
 	Env
-	// Out is where results go. Anything said beside them goes to Stderr, by
-	// Warnf and Verbosef.
+	// Out receives results. Diagnostics go to Stderr, through Warnf, Notef and Verbosef.
 	Out *Output
 
 	Quiet, Verbose, bytes, noHeader bool
@@ -87,11 +84,11 @@ type App struct {
 	LogDirs map[string]io.Closer
 	warned  map[string]bool
 
-	UsageHint string // what to try after a usage error
-	Began     bool   // a command began: errors are not about its usage any more
+	UsageHint string // the hint that follows a usage error
+	Began     bool   // a command has started, so later errors are not usage errors
 }
 
-// Begin is called between reading the flags and running a command.
+// Begin applies the global flags. It is called after parsing and before the command runs.
 func (a *App) Begin(cmd *cobra.Command) {
 	a.Began = true
 	a.Out.format = cmd.Flag("output").Value.String()
@@ -105,8 +102,8 @@ func (a *App) Begin(cmd *cobra.Command) {
 	})
 }
 
-// useColor follows no-color.org. A console of Windows shows escape sequences
-// as they are unless something in its environment says that it does not.
+// useColor follows no-color.org. A Windows console prints escape sequences literally, so color is off
+// there unless TERM or WT_SESSION is set.
 func (a *App) useColor() bool {
 	if a.color.Value != "auto" {
 		return a.color.Value == "always"
@@ -117,15 +114,15 @@ func (a *App) useColor() bool {
 	return runtime.GOOS != "windows" || a.Getenv("TERM") != "" || a.Getenv("WT_SESSION") != ""
 }
 
-// Warnf tells what went differently than asked for, on stderr, unless -q. It is
-// for what does not change the exit status; everything else is an error.
+// Warnf prints a warning on stderr, unless -q is set. A condition that changes the exit status must be
+// returned as an error instead.
 func (a *App) Warnf(format string, args ...any) {
 	if !a.Quiet {
 		a.Notef("warning: "+format, args...)
 	}
 }
 
-// WarnOnce is Warnf for what holds for many partitions alike.
+// WarnOnce is like Warnf but prints each distinct text once, even if many partitions cause it.
 func (a *App) WarnOnce(format string, args ...any) {
 	if text := fmt.Sprintf(format, args...); !a.warned[text] {
 		a.warned[text] = true
@@ -133,35 +130,33 @@ func (a *App) WarnOnce(format string, args ...any) {
 	}
 }
 
-// NoteTime shows how a time was read, unless its text leaves no doubt.
+// NoteTime prints how a time argument was interpreted, unless it is unambiguous.
 func (a *App) NoteTime(text string, ms int64) {
 	if _, err := time.Parse(time.RFC3339, text); err != nil && !a.Quiet && (len(text) < 13 || text != fmt.Sprint(ms)) {
 		a.Notef("%q is %s (UTC)", text, TimeTextSeconds(ms))
 	}
 }
 
-// Verbosef tells what is being done, on stderr, with -v only.
+// Verbosef prints a progress message on stderr if -v is set.
 func (a *App) Verbosef(format string, args ...any) {
 	if a.Verbose {
 		a.Notef(format, args...)
 	}
 }
 
-// Suggest says on stderr, unless -q, what to do about what was found.
+// Suggest prints a suggested next step on stderr, unless -q is set.
 func (a *App) Suggest(try string) {
 	if !a.Quiet {
 		fmt.Fprintf(a.StderrAfterOut(), "try: %s\n", try)
 	}
 }
 
-// Notef writes one line to stderr, behind the results that came before it: on a
-// terminal both are seen in the order in which they were written.
+// Notef writes one line to stderr. It flushes Out first, so that a terminal shows both in order.
 func (a *App) Notef(format string, args ...any) {
 	fmt.Fprintf(a.StderrAfterOut(), "logtool: %s\n", shortened(fmt.Sprintf(format, args...)))
 }
 
-// StderrAfterOut is stderr for lines of text that follow what was written to Out. They
-// are made visible.
+// StderrAfterOut returns a writer to stderr that flushes Out first and escapes control characters.
 func (a *App) StderrAfterOut() io.Writer { return afterOut{a} }
 
 type afterOut struct{ app *App }
@@ -174,8 +169,8 @@ func (w afterOut) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Interrupted returns the error that ended ctx, or nil. Loops that do not
-// themselves wait on ctx ask for it once per batch or so.
+// Interrupted returns the cause of ctx's cancellation, or nil. Loops that do not block on ctx call it
+// about once per batch.
 func Interrupted(ctx context.Context) error {
 	if ctx.Err() == nil {
 		return nil
@@ -200,20 +195,20 @@ func New(env Env) *App {
 // AddGlobalFlags adds the flags that every command has.
 func (a *App) AddGlobalFlags(root *cobra.Command) {
 	flags := root.PersistentFlags()
-	AddEnumFlag(root, flags, NewEnum("table", outputFormats...), "output", "o", "what results look like")
-	AddEnumFlag(root, flags, a.color, "color", "", "colours")
-	flags.BoolVarP(&a.Quiet, "quiet", "q", false, "results only: no progress, no warnings")
-	flags.BoolVarP(&a.Verbose, "verbose", "v", false, "tell what is being opened")
-	flags.StringVar(&a.Broker.MetadataDir, "metadata-dir", "", "the `DIR` with the broker's __cluster_metadata-0, if that is another")
-	flags.BoolVar(&a.bytes, "bytes", false, "sizes in bytes")
-	flags.BoolVar(&a.noHeader, "no-header", false, "tables without their first line")
+	AddEnumFlag(root, flags, NewEnum("table", outputFormats...), "output", "o", "output format")
+	AddEnumFlag(root, flags, a.color, "color", "", "colored output")
+	flags.BoolVarP(&a.Quiet, "quiet", "q", false, "print only results: no progress, no warnings")
+	flags.BoolVarP(&a.Verbose, "verbose", "v", false, "log each file and log that is opened")
+	flags.StringVar(&a.Broker.MetadataDir, "metadata-dir", "", "the `DIR` that contains the broker's __cluster_metadata-0, if it is stored separately")
+	flags.BoolVar(&a.bytes, "bytes", false, "print sizes in bytes")
+	flags.BoolVar(&a.noHeader, "no-header", false, "omit the header row of tables")
 }
 
-// BrokerConfig is what the user has told of the broker, beyond its log directories.
+// BrokerConfig holds the broker settings that the user has supplied by flag or in server.properties.
 type BrokerConfig struct {
 	MetadataDir string
-	Properties  map[string]string // of server.properties, if that was named
-	Defaults    seglog.Options    // of topics, from properties
+	Properties  map[string]string // nil unless a server.properties file was given
+	Defaults    seglog.Options    // topic defaults derived from Properties
 }
 
 // Close closes the log directories that the run has opened for reading.

@@ -110,8 +110,8 @@ func TestRangesAreCutToTheLog(t *testing.T) {
 	}
 }
 
-// Properties: never panics; what parses resolves to an offset of the log, or is
-// the number that was written.
+// Properties: parsing never panics, and a parsed value resolves to an offset in the log or to the
+// literal number.
 func FuzzOffset(f *testing.F) {
 	for _, text := range []string{"start", "end", "0", "-1", "@0", "@2026-09-01", "@-2h", "@2026-09-01T00:00:00Z"} {
 		f.Add(text)

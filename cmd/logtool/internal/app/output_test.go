@@ -99,7 +99,7 @@ type failingWriter struct{}
 
 func (failingWriter) Write([]byte) (int, error) { return 0, errors.New("disk") }
 
-// object parses what build makes of an object.
+// object builds an object with build and parses the JSON.
 func object(t *testing.T, build func(*Object)) map[string]any {
 	t.Helper()
 	var b bytes.Buffer
@@ -181,8 +181,8 @@ type discard struct{}
 
 func (discard) Write(b []byte) (int, error) { return len(b), nil }
 
-// Properties: what is written is a JSON string that reads as the text it was made
-// of, if that is UTF-8, and has no control characters in it.
+// Properties: the output is a JSON string without control characters, and decodes to the input if that
+// is UTF-8.
 func FuzzJSONString(f *testing.F) {
 	for _, s := range []string{"", "plain", "a\"b\\c", "\x00\x1f\x7f", "é☃😀", "\xff\xed\xa0\x80", "\u2028", strings.Repeat("x", 100)} {
 		f.Add(s)

@@ -99,16 +99,16 @@ func (e *categorized) Unwrap() []error { return []error{e.error, e.category} }
 
 // Silent wraps err so that it sets the exit status but is not printed. It is for a command whose
 // results already show the details.
-func Told(err error) error {
+func Silent(err error) error {
 	if err == nil {
 		return nil
 	}
-	return &told{err}
+	return &silenced{err}
 }
 
-type told struct{ error }
+type silenced struct{ error }
 
-func (e *told) Unwrap() error { return e.error }
+func (e *silenced) Unwrap() error { return e.error }
 
 // Hint attaches a suggestion to err. Report prints it after "try: ".
 func Hint(err error, try string) error {
@@ -127,7 +127,7 @@ func (e *hinted) Unwrap() error { return e.error }
 
 // Report prints err on stderr, followed by a suggestion if there is one.
 func (a *App) Report(err error) {
-	var silent *told
+	var silent *silenced
 	var sig interrupt.Error
 	if err == nil || interrupt.ClosedPipe(err) || errors.As(err, &silent) || errors.As(err, &sig) {
 		return

@@ -18,7 +18,7 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-func TestStatusTellsKindsOfFailureApart(t *testing.T) {
+func TestStatusDistinguishesKindsOfFailure(t *testing.T) {
 	wrap := func(err error) error { return fmt.Errorf("open log: %w", err) }
 	for _, tt := range []struct {
 		name string
@@ -31,7 +31,7 @@ func TestStatusTellsKindsOfFailureApart(t *testing.T) {
 		{"not a log", wrap(seglog.ErrNotALog), 1},
 		{"usage", UsageErrorf("x"), 2},
 		{"damage", Damagef("x"), 3},
-		{"damage told", Told(ErrDamage), 3},
+		{"damage told", Silent(ErrDamage), 3},
 		{"a corrupt segment", wrap(&seglog.CorruptionError{Err: record.ErrCorrupt}), 3},
 		{"segments overlap", wrap(&seglog.OverlapError{}), 3},
 		{"out of range", wrap(&seglog.OffsetError{}), 4},
@@ -45,7 +45,7 @@ func TestStatusTellsKindsOfFailureApart(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) { require.Equal(t, tt.want, Status(tt.err)) })
 	}
 	require.NoError(t, Hint(nil, "x"))
-	require.NoError(t, Told(nil))
+	require.NoError(t, Silent(nil))
 }
 
 func TestErrorsAreOneLineAndWhatToDo(t *testing.T) {
@@ -56,7 +56,7 @@ func TestErrorsAreOneLineAndWhatToDo(t *testing.T) {
 	}{
 		{"plain", errors.New("x: disk"), "logtool: x: disk\n"},
 		{"hint", Hint(errors.New("x: disk"), "logtool y"), "logtool: x: disk\ntry: logtool y\n"},
-		{"told", Told(errors.New("x")), ""},
+		{"told", Silent(errors.New("x")), ""},
 		{"interrupted", interrupt.Error{Signal: syscall.SIGINT}, ""},
 		{"locked", &vfs.LockError{Name: "x/.lock", PID: 7}, "logtool: x/.lock: locked by process 7\n" +
 			"try: stop that process first; ls, stat, dump, cat, lookup and verify need no lock\n"},
@@ -82,7 +82,7 @@ func TestFirstSignalEndsTheContext(t *testing.T) {
 	require.ErrorIs(t, Interrupted(ctx), context.Canceled)
 }
 
-// ticking is a clock that goes on by a step whenever it is looked at.
+// ticking returns a clock that advances by step on every call.
 func ticking(step time.Duration) func() time.Time {
 	now := time.Time{}.Add(time.Hour)
 	return func() time.Time {
@@ -91,7 +91,7 @@ func ticking(step time.Duration) func() time.Time {
 	}
 }
 
-func TestProgressIsForPeopleWhoHaveWaitedASecond(t *testing.T) {
+func TestProgressAppearsOnATerminalAfterASecond(t *testing.T) {
 	show := func(terminal, quiet bool, step time.Duration) string {
 		var b bytes.Buffer
 		a := New(Env{Stderr: &b, StderrTerminal: terminal, Now: ticking(step)})

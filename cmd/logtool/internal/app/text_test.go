@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestSizesAreForPeople(t *testing.T) {
+func TestSizesHaveUnits(t *testing.T) {
 	for n, want := range map[int64]string{
 		0: "0 B", 1023: "1023 B", 1024: "1.0 KiB", 1<<20 - 1: "1024.0 KiB", 1 << 20: "1.0 MiB",
 		67104402: "64.0 MiB", 18979226: "18.1 MiB", 1<<30 + 1<<29: "1,536.0 MiB", 1 << 62: "4,398,046,511,104.0 MiB",
@@ -27,7 +27,7 @@ func TestCommasPartThousands(t *testing.T) {
 	require.Equal(t, "2,000 segments", Plural(2000, "segment", "segments"))
 }
 
-func TestQuotedTellsNullFromEmptyAndShowsNothingRaw(t *testing.T) {
+func TestQuotedDistinguishesNullFromEmptyAndEscapes(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		b    []byte
@@ -48,7 +48,7 @@ func TestQuotedTellsNullFromEmptyAndShowsNothingRaw(t *testing.T) {
 	}
 }
 
-func TestTimesAreForPeople(t *testing.T) {
+func TestTimesAreFormatted(t *testing.T) {
 	require.Equal(t, "-", TimeText(-1))
 	require.Equal(t, "2026-09-01T07:41:56.012Z", TimeText(1788248516012))
 	require.Equal(t, "2026-09-01T07:41:56Z", TimeTextSeconds(1788248516012))

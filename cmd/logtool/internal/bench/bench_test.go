@@ -163,7 +163,7 @@ func TestTheScratchDirectoryIsDescribed(t *testing.T) {
 	require.Contains(t, Scratch{Dir: "d", FileSystem: "tmpfs", InMemory: true}.String(), "in memory")
 }
 
-// Zipf prefers few, hot has few, and random has all.
+// zipf favors a few targets, hot uses only a few, and random uses all.
 func TestChoicesAreWhatTheyAreCalled(t *testing.T) {
 	const n = 5000
 	share := func(c choice) (few float64, different int) {
@@ -255,7 +255,7 @@ func TestThePageSaysWhatIsMissing(t *testing.T) {
 	require.NotContains(t, page.String(), "<svg ")
 }
 
-func TestFiguresForPeople(t *testing.T) {
+func TestFiguresAreFormatted(t *testing.T) {
 	for ns, want := range map[float64]string{0: "0.00 ns", 41: "41.0 ns", 999.4: "999 ns", 999.6: "1.00 us", 12345: "12.3 us", 99.96e6: "100 ms", 2.5e9: "2.50 s"} {
 		require.Equal(t, want, Duration(ns))
 	}

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func TestFileSystemsInMemoryAreToldFromDisks(t *testing.T) {
+func TestFileSystemsInMemoryAreDetected(t *testing.T) {
 	for magic, want := range map[uint32]string{unix.TMPFS_MAGIC: "tmpfs", unix.RAMFS_MAGIC: "ramfs"} {
 		name, inMemory := fileSystemOf(magic)
 		require.Equal(t, want, name)

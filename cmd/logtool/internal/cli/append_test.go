@@ -50,7 +50,7 @@ func TestAppendTakesWhatCatPrintsOfAnyKafkaLog(t *testing.T) {
 		require.Equal(t, app.StatusOK, r.status, r.stderr)
 		want, got := recordsOf(t, dir), recordsOf(t, copied)
 		for i := range want {
-			want[i].Offset = int64(i) // compaction and markers leave gaps that a copy has not
+			want[i].Offset = int64(i) // compaction and markers leave offset gaps that a copy lacks
 		}
 		require.Equal(t, want, got, dir)
 	}
@@ -84,7 +84,7 @@ func TestAppendTakesLinesOfAnyLength(t *testing.T) {
 	require.Equal(t, app.StatusOK, run(t, "verify", dir).status)
 }
 
-// stalled is a reader that gives what it has and then blocks.
+// stalled is a reader that returns its data and then blocks.
 type stalled struct {
 	data io.Reader
 	stop chan struct{}
@@ -99,8 +99,7 @@ func (s stalled) Read(p []byte) (int, error) {
 	return 0, io.EOF
 }
 
-// Records are not held back until there are enough for a batch, and an interrupt
-// does not wait for a line that may never come.
+// Append does not wait for a full batch, and an interrupt does not wait for the next line.
 func TestAppendDoesNotWaitForMoreInput(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "orders-0")
 	ctx, cancel := context.WithCancelCause(t.Context())
@@ -112,7 +111,7 @@ func TestAppendDoesNotWaitForMoreInput(t *testing.T) {
 	done := make(chan int, 1)
 	go func() { done <- Run(ctx, env, []string{"append", dir, "--create"}) }()
 
-	for { // until the two are there; the test's own deadline is the limit
+	for { // wait for both records; the test's deadline is the limit
 		log, err := seglog.Open(dir, seglog.Options{ReadOnly: true})
 		if err != nil {
 			continue
@@ -167,7 +166,7 @@ func TestVerifySaysTheSameInBothFormats(t *testing.T) {
 	require.Contains(t, lines[len(lines)-1], fmt.Sprintf("%d problems in 1 of 1 segment", problems))
 }
 
-// tickingClock is a clock that goes on by a step whenever it is looked at.
+// tickingClock returns a clock that advances by step on every call.
 func tickingClock(step time.Duration) func() time.Time {
 	now := time.Time{}.Add(time.Hour)
 	return func() time.Time {

@@ -94,7 +94,7 @@ func TestCatFollowEndsAtItsBounds(t *testing.T) {
 	}
 }
 
-func TestCatFollowTellsOfRecordsThatWentAway(t *testing.T) {
+func TestCatFollowReportsDeletedRecords(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "orders-0")
 	log, err := seglog.Open(dir, seglog.Options{Sync: seglog.SyncNever})
 	require.NoError(t, err)

@@ -47,7 +47,7 @@ func TestMain(m *testing.M) {
 	})
 }
 
-// useEmulator has scripts start the tool through the launcher that .ci/systems/exec names.
+// useEmulator makes scripts start the tool through the launcher that .ci/systems/exec names.
 func useEmulator(t *testing.T, env *testscript.Env) error {
 	launcher := os.Getenv("SEGLOG_EMULATED")
 	if launcher == "" {
@@ -115,8 +115,8 @@ func scriptStatus(ts *testscript.TestScript, _ bool, args []string) {
 	}
 }
 
-// flipbit FILE POSITION [BIT]: inverts a bit of the byte at a position, the
-// lowest if not told otherwise. A negative position counts from the end.
+// flipbit FILE POSITION [BIT]: inverts a bit of the byte at a position, by default the lowest. A
+// negative position counts from the end.
 func scriptFlipbit(ts *testscript.TestScript, _ bool, args []string) {
 	args = arguments(ts, "flipbit FILE POSITION [BIT]", args, 2, 3)
 	bit := 0
@@ -129,7 +129,7 @@ func scriptFlipbit(ts *testscript.TestScript, _ bool, args []string) {
 	})
 }
 
-// cut FILE SIZE: shortens a file to a size; a negative one is what to take off.
+// cut FILE SIZE: truncates a file to SIZE, or by -SIZE bytes if it is negative.
 func scriptCut(ts *testscript.TestScript, _ bool, args []string) {
 	args = arguments(ts, "cut FILE SIZE", args, 2, 2)
 	change(ts, args[0], func(data []byte) []byte { return data[:place(data, number(ts, args[1]))] })
@@ -201,9 +201,8 @@ func scriptMakelog(ts *testscript.TestScript, _ bool, args []string) {
 	awaitForks()
 }
 
-// awaitForks returns when no process is being started. Scripts run at the same
-// time, and a process that one of them starts has, for a moment, all the files of
-// this one open, with their locks.
+// awaitForks waits until no fork is in progress. Scripts run in parallel, and a forked child briefly
+// inherits all open files of this process, including their locks.
 func awaitForks() {
 	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()
@@ -223,8 +222,7 @@ func scriptHoldDir(ts *testscript.TestScript, _ bool, args []string) {
 	ts.Defer(func() { ts.Check(dir.Close()) })
 }
 
-// remember DIR notes all there is to know of a directory's files; unchanged DIR
-// fails if any of it is different now.
+// remember DIR records the state of a directory's files; unchanged DIR fails if it has changed.
 func scriptRemember(ts *testscript.TestScript, _ bool, args []string) {
 	dir := arguments(ts, "remember DIR", args, 1, 1)[0]
 	ts.Setenv("remember "+dir, fingerprint(ts, dir))
@@ -293,8 +291,7 @@ func scriptPick(ts *testscript.TestScript, _ bool, args []string) {
 	ts.Setenv(args[0], found[n])
 }
 
-// protect DIR: nobody may write to the directory and its files, until the script
-// ends.
+// protect DIR: makes the directory and its files read-only until the script ends.
 func scriptProtect(ts *testscript.TestScript, _ bool, args []string) {
 	root := ts.MkAbs(arguments(ts, "protect DIR", args, 1, 1)[0])
 	chmod := func(dir, file fs.FileMode) {
@@ -324,7 +321,7 @@ func change(ts *testscript.TestScript, name string, f func([]byte) []byte) {
 	ts.Check(os.WriteFile(name, f(data), 0o666))
 }
 
-// result is what a run in this process left.
+// result is the output and exit status of an in-process run.
 type result struct {
 	stdout, stderr string
 	status         int
@@ -336,7 +333,7 @@ func run(t *testing.T, args ...string) result {
 	return runIn(t, app.Env{}, args...)
 }
 
-// runIn is run in an environment; what is missing in env is filled in.
+// runIn is like run with a custom environment. Unset fields of env get defaults.
 func runIn(t *testing.T, env app.Env, args ...string) result {
 	t.Helper()
 	var stdout, stderr bytes.Buffer

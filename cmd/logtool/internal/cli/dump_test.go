@@ -125,7 +125,7 @@ func TestDumpShowsOffsetsBeyondWhatASegmentHolds(t *testing.T) {
 }
 
 // Case K098: null is not empty, and all headers are there, in their order.
-func TestDumpTellsNullFromEmpty(t *testing.T) {
+func TestDumpDistinguishesNullFromEmpty(t *testing.T) {
 	path := writeSegment(t, 0, encode(t, record.BuilderOptions{},
 		record.Record{Timestamp: 1, Key: []byte("k")},
 		record.Record{Timestamp: 1, Value: []byte("v")},
@@ -182,9 +182,8 @@ func TestDumpKeepsEveryByte(t *testing.T) {
 	require.False(t, strings.ContainsFunc(text, func(r rune) bool { return r < ' ' && r != '\n' }))
 }
 
-// Case K103: a batch whose checksum holds, but that does not decompress, is named
-// and stepped over.
-func TestDumpGoesOnBehindABatchThatDoesNotDecompress(t *testing.T) {
+// Case K103: a batch that has a valid checksum but does not decompress is reported and skipped.
+func TestDumpContinuesAfterABatchThatDoesNotDecompress(t *testing.T) {
 	var batches [][]byte
 	for i := range int64(5) {
 		batches = append(batches, encode(t, record.BuilderOptions{BaseOffset: i, Codec: record.Zstd},
@@ -207,8 +206,7 @@ func TestDumpGoesOnBehindABatchThatDoesNotDecompress(t *testing.T) {
 	require.Contains(t, r.stderr, `Exception in thread "main" org.apache.kafka.common.KafkaException: offset 2: `)
 }
 
-// Case K127: a codec that nobody has defined is named; bits that mean nothing
-// are left alone.
+// Case K127: an undefined codec is reported, and unused attribute bits are ignored.
 func TestDumpNamesUnknownCodecs(t *testing.T) {
 	one := func(attributes uint16) []byte {
 		b := encode(t, record.BuilderOptions{}, record.Record{Timestamp: 1, Key: []byte("k")})
@@ -236,7 +234,7 @@ func TestDumpNamesUnknownCodecs(t *testing.T) {
 	require.Contains(t, r.stdout, "codec 6")
 }
 
-// countingFS counts the bytes that are read through it, those of logs apart.
+// countingFS counts the bytes read through it, with a separate count for .log files.
 type countingFS struct {
 	vfs.FS
 	read, ofLogs atomic.Int64
@@ -299,7 +297,7 @@ func TestDumpOfARangeReadsLittle(t *testing.T) {
 	require.Equal(t, 4, strings.Count(r.stdout, "["), "whole batches only: %s", r.stdout)
 	require.LessOrEqual(t, read, int64(5000))
 
-	// An index that leads astray is told and not believed.
+	// A wrong index entry is reported and ignored.
 	index := filepath.Join(dir, layout.OffsetIndexName(0))
 	b, err := os.ReadFile(index)
 	require.NoError(t, err)
@@ -318,7 +316,7 @@ func TestDumpOfARangeReadsLittle(t *testing.T) {
 	require.Empty(t, r.stderr)
 }
 
-// Case K102: memory follows the largest batch, not the file.
+// Case K102: memory use is bounded by the largest batch, not by the file size.
 func TestDumpStreams(t *testing.T) {
 	b := record.NewBuilder(record.BuilderOptions{Codec: record.Gzip})
 	path := filepath.Join(t.TempDir(), layout.LogName(0))
@@ -346,12 +344,12 @@ func TestDumpStreams(t *testing.T) {
 
 var dumpBatch = flag.Int("dump.batch", 24, "MiB of a large batch")
 
-// The first line comes before the log has been read, and one large batch takes memory for
-// itself, once.
+// The first line is printed before the whole log is read, and a large batch is held in memory only
+// once.
 func TestDumpBeginsAtOnceAndHoldsOneBatch(t *testing.T) {
 	size := *dumpBatch << 20
 	value := bytes.Repeat([]byte{'x'}, size)
-	value[size-1] = 0xff // it is no text
+	value[size-1] = 0xff // not valid UTF-8
 	large := encode(t, record.BuilderOptions{BaseOffset: 100}, record.Record{Timestamp: 1, Value: value})
 	batches := [][]byte{}
 	for i := range int64(100) {
@@ -373,7 +371,7 @@ func TestDumpBeginsAtOnceAndHoldsOneBatch(t *testing.T) {
 	}
 }
 
-// firstWrite notes what had been read when the first output came.
+// firstWrite records how much had been read at the first output.
 type firstWrite struct {
 	fs      *countingFS
 	written bool
@@ -412,7 +410,7 @@ func TestDumpShowsFormatsThatAlternate(t *testing.T) {
 
 var besideRounds = flag.Int("beside.rounds", 15, "how often to look at a log while batches are being written to it")
 
-// The same with a writer that does not wait until someone has looked, and with verify.
+// The same with a writer that does not pause for the reader, and with verify.
 func TestLookingAtALogWhileBatchesAreWrittenFindsNoDamage(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "orders-0")
 	writeLog(t, dir, 100)
@@ -453,7 +451,7 @@ func TestLookingAtALogWhileBatchesAreWrittenFindsNoDamage(t *testing.T) {
 	require.NotContains(t, r.stdout, "being written")
 }
 
-// Case K096: a batch that is being written is never taken for damage.
+// Case K096: a batch that is being written is never reported as damage.
 func TestDumpBesideAWriterFindsNoDamage(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "orders-0")
 	writeLog(t, dir, 100)
@@ -482,7 +480,7 @@ func TestDumpBesideAWriterFindsNoDamage(t *testing.T) {
 			}
 		}
 	}
-	// And neither is the room that it made.
+	// Neither is the space that the writer preallocated.
 	require.NoError(t, f.Truncate(1<<20))
 	r := run(t, "dump", dir)
 	require.Zero(t, r.status, r.stderr)
@@ -497,7 +495,7 @@ func TestDumpOfLockFileSaysThatItHoldsNothing(t *testing.T) {
 	require.Contains(t, r.stderr, "a lock file holds nothing")
 }
 
-// Every kind of file that the layout knows is dumped or says why not.
+// Every file type in package layout is either dumped or refused with a reason.
 func TestDumpReadsWhatKafkaWrote(t *testing.T) {
 	root := filepath.FromSlash("../../../../testdata/kafka")
 	n := 0

@@ -14,7 +14,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/interrupt"
 )
 
-func TestInterruptedRunSaysNothingAndTellsTheSignal(t *testing.T) {
+func TestInterruptedRunIsSilentAndExitsWithTheSignal(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "orders-0")
 	writeLog(t, dir, 100)
 	ctx, cancel := context.WithCancelCause(t.Context())

@@ -54,7 +54,7 @@ func TestAMessageDoesNotRepeatLongInput(t *testing.T) {
 	}
 }
 
-// forbidden is a file system on which nothing may be looked at.
+// forbidden is a file system on which Stat is denied.
 type forbidden struct{ vfs.FS }
 
 func (forbidden) Stat(name string) (fs.FileInfo, error) {

@@ -51,7 +51,7 @@ func TestOffsetsAreDeletedWhenAPersonSaysYes(t *testing.T) {
 	require.Contains(t, run(t, "offsets", "list", path).stdout, "billing  orders          1       6")
 }
 
-// What somebody has stored as the name of a topic is not a path to go to.
+// A stored topic name must not be used as a path.
 func TestOffsetsOfATopicThatIsNoNameHaveNoLog(t *testing.T) {
 	path := offsetsOf(t)
 	dir := filepath.Join(path, "logs")
@@ -81,7 +81,7 @@ func TestDurationsOfResets(t *testing.T) {
 	}
 }
 
-// K077: what nobody can decode is shown as it is, with its kind.
+// K077: a record that cannot be decoded is shown raw, with its key type.
 func TestOffsetsDumpShowsEveryKindOfRecord(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), offsetslog.Topic+"-0")
 	log, err := seglog.Open(dir, seglog.Options{})

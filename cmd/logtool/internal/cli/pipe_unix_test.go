@@ -4,7 +4,7 @@ package cli
 
 import "syscall"
 
-// brokenPipe is a pipe that nobody reads from.
+// brokenPipe is a pipe whose reader has closed it.
 type brokenPipe struct{}
 
 func (brokenPipe) Write([]byte) (int, error) { return 0, syscall.EPIPE }

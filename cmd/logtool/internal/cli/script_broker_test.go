@@ -34,7 +34,7 @@ func scriptMetadata(ts *testscript.TestScript, _ bool, args []string) {
 	ts.Check(brokerdir.Apply(ts.MkAbs(args[0]), change))
 }
 
-// hang DIR: producer 4711 begins a transaction of which no coordinator knows.
+// hang DIR: producer 4711 begins a transaction that no coordinator knows.
 func scriptHang(ts *testscript.TestScript, _ bool, args []string) {
 	log, err := seglog.Open(ts.MkAbs(arguments(ts, "hang DIR", args, 1, 1)[0]), seglog.Options{})
 	ts.Check(err)

@@ -19,9 +19,9 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// scriptDir returns the folder of the scripts. To start 800 processes takes longer than all
-// their work, so a plain run on Linux gets copies that call the tool inside the test. With
-// -sample 1, and on other systems, each line is a process.
+// scriptDir returns the folder of the scripts. Starting 800 processes takes longer than their work, so
+// a plain run on Linux uses copies of the scripts that call the tool in-process. With -sample 1, and on
+// other systems, each line starts a process.
 func scriptDir(t *testing.T) string {
 	const dir = "testdata/script"
 	if effort.Size(false, true) || *update || runtime.GOOS != "linux" || os.Getenv("SEGLOG_EMULATED") != "" {
@@ -34,7 +34,7 @@ func scriptDir(t *testing.T) string {
 		script, err := os.ReadFile(filepath.Join(dir, e.Name()))
 		require.NoError(t, err)
 		var text []byte
-		needsInput := false // only exec takes what the command stdin has prepared
+		needsInput := false // only exec receives the input of the stdin command
 		for line := range strings.Lines(string(script)) {
 			switch {
 			case strings.Contains(line, "exec "):
@@ -52,7 +52,7 @@ func scriptDir(t *testing.T) string {
 	return copies
 }
 
-// workingDir guards that of the process, since scripts run in parallel.
+// workingDir guards the process's working directory, because scripts run in parallel.
 var workingDir sync.Mutex
 
 // call ARGS: "exec logtool ARGS" without a process.

@@ -136,7 +136,7 @@ func TestSpacesAroundAPasswordGetAWarning(t *testing.T) {
 	}
 }
 
-// What is said of files has in it what they hold and what they are called.
+// Messages about files include their names and contents.
 func TestNoCommandPassesControlCharactersOfFilesOn(t *testing.T) {
 	root := t.TempDir()
 	dir := filepath.Join(root, "orders-0")
@@ -151,7 +151,7 @@ func TestNoCommandPassesControlCharactersOfFilesOn(t *testing.T) {
 	foreign := filepath.Join(root, "foreign")
 	require.NoError(t, os.Mkdir(foreign, 0o755))
 	for _, in := range []string{root, dir, foreign} {
-		_ = os.WriteFile(filepath.Join(in, evil+".log"), nil, 0o644) // not a name everywhere
+		_ = os.WriteFile(filepath.Join(in, evil+".log"), nil, 0o644) // not a valid file name on every system
 		_ = os.Mkdir(filepath.Join(in, evil+"-0"), 0o755)
 	}
 	for _, args := range [][]string{

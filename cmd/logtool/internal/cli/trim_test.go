@@ -54,19 +54,19 @@ func TestTrimAsksAPersonAndTakesOnlyYesForYes(t *testing.T) {
 		require.Contains(t, r.stdout, "start offset is now 25\n")
 		require.NoFileExists(t, filepath.Join(dir, "00000000000000000000.log"))
 	}
-	// Nothing to do is no reason to ask.
+	// There is no prompt if there is nothing to delete.
 	r := runIn(t, app.Env{StdinTerminal: true, Now: time.Now}, "trim", dir, "--before", "0")
 	require.Equal(t, result{"no segment to delete\nstart offset is now 0\n", "", 0}, r)
 }
 
-// A dry run says what then happens.
+// A dry run predicts the real run exactly.
 func TestATrimDoesWhatItsDryRunSays(t *testing.T) {
 	source := trimmable(t)
 	random := rand.New(rand.NewPCG(1, 1))
 	for range 15 {
 		dir := filepath.Join(t.TempDir(), "orders-0")
 		require.NoError(t, os.CopyFS(dir, os.DirFS(source)))
-		for range 2 { // the second one begins where the first has left the log
+		for range 2 { // the second trim starts from the result of the first
 			args := [][]string{
 				{"--before", fmt.Sprint(random.IntN(46))},
 				{"--older-than", fmt.Sprintf("%dm30s", random.IntN(50))},
@@ -83,8 +83,8 @@ func TestATrimDoesWhatItsDryRunSays(t *testing.T) {
 	}
 }
 
-// What keeps old segments is not to be seen otherwise.
-func TestTrimTellsOfATimeInTheFuture(t *testing.T) {
+// Without the warning, the user could not see why old segments are kept.
+func TestTrimWarnsOfATimeInTheFuture(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "orders-0")
 	log, err := seglog.Open(dir, seglog.Options{Sync: seglog.SyncNever, TimestampAfterMax: -1, SegmentAge: 100 * 365 * 24 * time.Hour})
 	require.NoError(t, err)
@@ -112,7 +112,7 @@ func TestTrimTellsOfATimeInTheFuture(t *testing.T) {
 	require.Empty(t, runIn(t, app.Env{Now: time.Now}, "trim", dir, "--keep-size", "1", "--dry-run").stderr)
 }
 
-// fullDisk says that it has no space, and notes what the tool removes by itself.
+// fullDisk reports no free space, and records the files that the tool removes directly.
 type fullDisk struct {
 	vfs.FS
 	removed *[]string

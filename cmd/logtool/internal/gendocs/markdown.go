@@ -17,7 +17,7 @@ func markdown(root *cobra.Command) []byte {
 	commandList(&b, root)
 	block(&b, "Flags of every command", root.PersistentFlags().FlagUsages())
 	block(&b, "Exit status", app.ExitStatuses)
-	b.WriteString("\n`logtool COMMAND --help` says which of these a command returns.\n")
+	b.WriteString("\n`logtool COMMAND --help` lists the statuses that a command returns.\n")
 	fmt.Fprintf(&b, "\n## Offsets\n\nAn `OFFSET` is %s.\n", offsetSyntax)
 	sections(&b, root)
 	return b.Bytes()

@@ -227,8 +227,7 @@ func (s *source) describe(start, size, end int64) string {
 
 const chunkSize = 256 << 10
 
-// read returns n bytes from pos, which lie before the end. They are valid until
-// the next call.
+// read returns the n bytes at pos, which must be before the end. They are valid until the next call.
 func (s *source) read(pos, n int64) ([]byte, error) {
 	if off := pos - s.start; off >= 0 && off+n <= int64(len(s.buf)) {
 		return s.buf[off : off+n : off+n], nil

@@ -95,7 +95,7 @@ func TestPathsAreThoseOfJava(t *testing.T) {
 	require.Equal(t, "/x/a.log", d.absolute("/x/a.log"))
 }
 
-func TestDamageIsToldApartFromRemarks(t *testing.T) {
+func TestDamageIsDistinguishedFromRemarks(t *testing.T) {
 	whole := append(batchAt(t, 0, record.Record{Timestamp: 5}, record.Record{Timestamp: 6}), batchAt(t, 10, record.Record{Timestamp: 7})...)
 	second := uint32(len(batchAt(t, 0, record.Record{Timestamp: 5}, record.Record{Timestamp: 6})))
 	flipped := bytes.Clone(whole)
@@ -174,7 +174,7 @@ func TestTimeIndexFindingsAreListedByKind(t *testing.T) {
 	require.ErrorIs(t, err, os.ErrNotExist, "Kafka's tool creates a missing index")
 }
 
-func TestTimeIndexFailsOverDamageAnywhereBehindAnEntry(t *testing.T) {
+func TestTimeIndexFailsOnDamageAnywhereAfterAnEntry(t *testing.T) {
 	log := append(batchAt(t, 0, record.Record{Timestamp: 50}), make([]byte, 100)...)
 	path := write(t, logName, log)
 	b := append(binary.BigEndian.AppendUint64(nil, 50), 0, 0, 0, 0)
@@ -214,7 +214,7 @@ func TestLookupIsMisledByZerosAsKafkaIs(t *testing.T) {
 	require.Equal(t, int64(0), look((*table)(nil), 55))
 }
 
-func TestDamagedSnapshotsAreToldAndNotPrinted(t *testing.T) {
+func TestDamagedSnapshotsAreReportedAndNotPrinted(t *testing.T) {
 	good := producerstate.Append(nil, []producerstate.Entry{{ProducerID: 1, LastOffset: -1, LastSequence: -1, CurrentTxnFirstOffset: -1, CoordinatorEpoch: -1}})
 	change := func(f func([]byte) []byte) []byte { return f(bytes.Clone(good)) }
 	sum := func(b []byte) []byte {
@@ -255,7 +255,7 @@ func TestTransactionIndexOfALaterVersionIsNotPrinted(t *testing.T) {
 	stdout, stderr := dump(t, write(t, "00000000000000000000.txnindex", b), Options{})
 	require.Equal(t, "Dumping 00000000000000000000.txnindex\n", stdout)
 	require.Contains(t, stderr, "KafkaException: Unexpected aborted transaction version 1 in transaction index 00000000000000000000.txnindex, current version is 0")
-	b[abortedTxnSize], b[abortedTxnSize+1] = 0, 80 // half of the field that nobody reads
+	b[abortedTxnSize], b[abortedTxnSize+1] = 0, 80 // the half of the field that the tool ignores
 	stdout, stderr = dump(t, write(t, "00000000000000000000.txnindex", b[:len(b)-1]), Options{})
 	require.Equal(t, 1, strings.Count(stdout, "version: 0 producerId: 0"))
 	require.Empty(t, stderr)
@@ -286,7 +286,7 @@ func TestControlRecordsOfAClusterAreJSON(t *testing.T) {
 	voters = append(voters, 2, 2, 'C', 3, 'a', '"', 0x23, 0x83, 0, // one endpoint C of host a" with port 9091
 		0, 0, 0, 1, 0, // versions 0 to 1
 		0,                      // no tags of the voter
-		1, 5, 3, 'x', 'y', 'z') // and one of the message, which means nothing
+		1, 5, 3, 'x', 'y', 'z') // one unknown tag of the message
 	for _, tt := range []struct {
 		name  string
 		key   []byte
@@ -322,7 +322,7 @@ func TestControlRecordsOfAClusterAreJSON(t *testing.T) {
 	}
 }
 
-func TestRecordsThatDoNotDecodeAreToldInTheToolsWords(t *testing.T) {
+func TestRecordsThatDoNotDecodeAreReportedInTheToolsWords(t *testing.T) {
 	// What follows the header of a batch of one or two records, zigzag varints
 	// and all: length, attributes, two deltas, key, value, headers.
 	for _, tt := range []struct {
@@ -365,7 +365,7 @@ func TestHeadersThatAreTooShortEndTheTool(t *testing.T) {
 	require.Contains(t, stderr, "IllegalArgumentException: Invalid magic used in LegacyRecord: -1")
 }
 
-// memory is a folder of files that cannot be changed.
+// memory is a read-only in-memory directory.
 type memory struct {
 	vfs.FS
 	files map[string][]byte
@@ -399,8 +399,8 @@ func (i memoryInfo) Size() int64       { return i.size }
 func (i memoryInfo) IsDir() bool       { return false }
 func (i memoryInfo) Mode() fs.FileMode { return 0o444 }
 
-// Properties: never panics, ends, names every file, writes nothing: the files
-// cannot even be opened for that.
+// Properties: the dumper never panics, terminates, names every file, and writes nothing (the files are
+// read-only).
 func FuzzFiles(f *testing.F) {
 	log := append(batchAt(f, 0, record.Record{Timestamp: 5, Key: []byte("k")}), batchAt(f, 1, record.Record{Timestamp: 6, Value: []byte("v")})...)
 	f.Add(log, []byte{0, 0, 0, 1, 0, 0, 0, 70}, []byte{0, 0, 0, 0, 0, 0, 0, 6, 0, 0, 0, 1})

@@ -17,8 +17,8 @@ import (
 
 const goldens = "../../../../testdata/kafka"
 
-// dump runs the dumper over one file and returns what it printed, as the goldens
-// have it: without the directory, and with an exception as it ends the tool.
+// dump runs the dumper on one file and returns its output in the form of the golden files: without the
+// directory, and with the final exception if there is one.
 func dump(t *testing.T, path string, opts Options) (stdout, stderr string) {
 	t.Helper()
 	path, err := filepath.Abs(path)

@@ -20,26 +20,26 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// Dir is a log directory: partitions under one roof, as a broker has them.
-// Nothing in it is locked or written, and a broker may be at work.
+// Dir is a log directory: a directory of partitions, like one entry of a broker's log.dirs. Dir locks
+// and writes nothing, so a broker may be running.
 type Dir struct {
 	App        *app.App
 	Path       string
-	Marked     bool         // it has a file that only a log directory has
-	Partitions []layout.Dir // live ones, by topic and number
+	Marked     bool         // it has meta.properties or a checkpoint, so it is certainly a log directory
+	Partitions []layout.Dir // live partitions, sorted by topic and number
 	metadata   []layout.Dir // the log of the KRaft controller, if it is here
 	Others     []otherDir
-	Logs       *seglog.Dir // once it was opened
+	Logs       *seglog.Dir // nil until Open is called
 
 	Cluster     func() (*brokermeta.Metadata, error) // read once
-	checkpoints map[string]map[layout.Dir]int64      // those that were read
+	checkpoints map[string]map[layout.Dir]int64      // cache, by file name
 }
 
 // otherDir is a directory that holds no live partition.
 type otherDir struct{ Name, State string }
 
-// Find reports whether path is a log directory, and what is in it: it has
-// directories that are named as partitions are, and no segment of its own.
+// Find lists path and reports whether it is a log directory: it has no segment of its own, and has
+// subdirectories named like partitions or a file that only log directories have.
 func Find(a *app.App, path string) (*Dir, bool, error) {
 	entries, err := a.FS.ReadDir(path)
 	if err != nil {
@@ -70,7 +70,7 @@ func (d *Dir) add(e fs.DirEntry) {
 		if err == nil {
 			d.metadata = append(d.metadata, name)
 		}
-	case err != nil: // somebody else's
+	case err != nil: // not a partition name
 		d.Others = append(d.Others, otherDir{e.Name(), "unknown"})
 	case name.State == layout.Live:
 		d.Partitions = append(d.Partitions, name)
@@ -89,8 +89,8 @@ func (d *Dir) Target(p layout.Dir) Target {
 	return Target{Dir: p, Path: d.PartitionPath(p), Home: d, Implicit: true}
 }
 
-// Open opens the directory for reading, so that its checkpoints and metadata are read once
-// for all logs. Nothing is mapped: a scan would keep every page in the process.
+// Open opens the directory read-only, so that its checkpoints and metadata are read once for all logs.
+// It disables mmap, because a scan would keep every page resident.
 func (d *Dir) Open() (err error) {
 	if d.Logs == nil {
 		d.App.WarnIfJournalPending(d.Path)
@@ -113,9 +113,9 @@ func OpenTarget(a *app.App, t Target) (*seglog.Log, error) {
 	return t.Home.Logs.Partition(t.Topic, t.Partition)
 }
 
-// EachLog visits the logs that path names, and reports whether results must say which
-// log they are about.
-func EachLog(a *app.App, path string, do func(partition string, log *seglog.Log) error) (roof bool, err error) {
+// EachLog calls do for each log that path names. several reports whether the results must name their
+// log.
+func EachLog(a *app.App, path string, do func(partition string, log *seglog.Log) error) (several bool, err error) {
 	s, err := SelectWhole(a, []string{path}, nil)
 	if err != nil {
 		return false, err
@@ -124,7 +124,7 @@ func EachLog(a *app.App, path string, do func(partition string, log *seglog.Log)
 	return !s.Single, cmp.Or(err, s.Unread())
 }
 
-// Each opens one log after the other for reading. See visit for errors.
+// Each opens each log read-only and calls do. Errors are handled as in Visit.
 func (s *Selection) Each(ctx context.Context, do func(Target, *seglog.Log) error) error {
 	return s.Visit(ctx, func(t Target) error {
 		log, err := OpenTarget(s.App, t)
@@ -136,19 +136,20 @@ func (s *Selection) Each(ctx context.Context, do func(Target, *seglog.Log) error
 	})
 }
 
-// Visit calls do for each log. Among several, one that fails is reported and counted for
-// unread, and the others go on.
+// Visit calls do for each log. If there are several logs, a failure is printed and counted for Unread,
+// and the remaining logs are still visited.
 func (s *Selection) Visit(ctx context.Context, do func(Target) error) error {
 	for _, t := range s.Logs {
-		if err := s.Settle(ctx, t, do(t)); err != nil {
+		if err := s.HandleError(ctx, t, do(t)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// Settle returns the error of one log only if it has to end the command.
-func (s *Selection) Settle(ctx context.Context, t Target, err error) error {
+// HandleError returns the error of one log if it must end the command. Otherwise it prints and counts
+// the error and returns nil.
+func (s *Selection) HandleError(ctx context.Context, t Target, err error) error {
 	if err == nil || ctx.Err() != nil {
 		return app.Interrupted(ctx)
 	}
@@ -159,8 +160,8 @@ func (s *Selection) Settle(ctx context.Context, t Target, err error) error {
 	return nil
 }
 
-// CannotRead tells why a partition cannot be read, and returns its state. It was deleted
-// if it is not there any more: a broker may be at work.
+// CannotRead prints why a partition cannot be read, and returns its state. A partition that has
+// disappeared counts as deleted, because a broker may be running.
 func (s *Selection) CannotRead(t Target, err error) (state string) {
 	if _, serr := s.App.FS.Stat(t.Path); errors.Is(serr, fs.ErrNotExist) {
 		return layout.Deleted.String()
@@ -174,7 +175,7 @@ func (s *Selection) CannotRead(t Target, err error) (state string) {
 	return "unreadable"
 }
 
-// Unread is the error of a command that could not read some of the partitions.
+// Unread returns an error if some partitions could not be read.
 func (s *Selection) Unread() error { return s.Failure("cannot be read") }
 
 // Failure returns the error "N partitions <verb>" for the logs that failed, or nil if none did.
@@ -189,17 +190,17 @@ func (s *Selection) Failure(verb string) error {
 	return nil
 }
 
-// WithPartition puts a column in front, for what is listed of a log directory.
-func WithPartition(roof bool, columns []app.Column) []app.Column {
-	if roof {
+// WithPartition prepends the column LOG if several logs are listed.
+func WithPartition(several bool, columns []app.Column) []app.Column {
+	if several {
 		return append([]app.Column{app.Left("LOG")}, columns...)
 	}
 	return columns
 }
 
 // InPartition prepends the cell for the column of WithPartition.
-func InPartition(roof bool, name string, cells []any) []any {
-	if roof {
+func InPartition(several bool, name string, cells []any) []any {
+	if several {
 		return append([]any{name}, cells...)
 	}
 	return cells

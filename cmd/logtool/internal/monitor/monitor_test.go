@@ -21,7 +21,7 @@ import (
 	"github.com/seglog/seglog/server"
 )
 
-// disk fails all syncs once it is broken.
+// disk fails every fsync once it is broken.
 type disk struct {
 	seglog.FS
 	broken atomic.Bool

@@ -99,7 +99,7 @@ func absolute(s string) (time.Time, error) {
 		switch strings.ToUpper(m[1]) {
 		case "", "Z", "UTC", "GMT":
 		default:
-			return time.Time{}, fmt.Errorf("want an offset such as +01:00 in place of %q", m[1])
+			return time.Time{}, fmt.Errorf("want a UTC offset such as +01:00 instead of %q", m[1])
 		}
 	}
 	if isoDay.MatchString(s) {

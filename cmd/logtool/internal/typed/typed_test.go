@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-// It is the 25th where this clock stands, and still the 24th in UTC.
+// It is the 25th in this clock's zone, and still the 24th in UTC.
 var now = time.Date(2026, 12, 25, 1, 0, 0, 0, time.FixedZone("", 3*3600))
 
 func TestTimes(t *testing.T) {

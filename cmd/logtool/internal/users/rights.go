@@ -15,7 +15,7 @@ import (
 	"github.com/seglog/seglog/server/access"
 )
 
-// ErrNotGranted says that there is nothing to revoke.
+// ErrNotGranted means that there is nothing to revoke.
 var ErrNotGranted = errors.New("the user has no such grant")
 
 // role is a flag that stands for some ACLs.

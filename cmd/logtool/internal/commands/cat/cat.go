@@ -157,7 +157,7 @@ func (c *catter) result() error {
 	case err != nil:
 		return err
 	case c.damage != nil:
-		return app.Told(app.ErrDamage)
+		return app.Silent(app.ErrDamage)
 	case c.printed == 0 && c.filter.searches():
 		return app.NotFoundf("no record matches")
 	}
@@ -181,7 +181,7 @@ func (c *catter) read(ctx context.Context) error {
 			err = s.forward(ctx)
 			s.close()
 		}
-		if errors.Is(err, errEnough) || c.selection.Settle(ctx, t, err) != nil {
+		if errors.Is(err, errEnough) || c.selection.HandleError(ctx, t, err) != nil {
 			return cmp.Or(err, app.Interrupted(ctx))
 		}
 	}
@@ -223,7 +223,7 @@ func (c *catter) newestFirst(ctx context.Context, sources []*source) error {
 			i, _ := slices.BinarySearchFunc(heads, h.Timestamp, func(other head, t int64) int { return cmp.Compare(other.Timestamp, t) })
 			heads = slices.Insert(heads, i, head{h, s})
 		}
-		return c.selection.Settle(ctx, s.Target, err)
+		return c.selection.HandleError(ctx, s.Target, err)
 	}
 	for _, s := range sources {
 		if err := advance(s); err != nil {

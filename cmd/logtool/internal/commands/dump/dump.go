@@ -215,7 +215,7 @@ func (o *dumpOptions) asKafka(a *app.App, things []dumped) error {
 		return err
 	}
 	if d.Damaged() {
-		return app.Told(app.ErrDamage)
+		return app.Silent(app.ErrDamage)
 	}
 	return nil
 }
@@ -227,11 +227,11 @@ func kafkaFiles(a *app.App, d *kafkadump.Dumper, files []string) error {
 		switch {
 		case errors.As(err, &exception):
 			fmt.Fprintf(a.StderrAfterOut(), "Exception in thread \"main\" %v\n", exception)
-			return app.Told(app.ErrDamage)
+			return app.Silent(app.ErrDamage)
 		case err != nil:
 			return err
 		case !known:
-			return app.Told(fmt.Errorf("unknown kind of file: %s", file))
+			return app.Silent(fmt.Errorf("unknown kind of file: %s", file))
 		}
 	}
 	return nil

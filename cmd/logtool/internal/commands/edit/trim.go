@@ -26,31 +26,32 @@ func newTrimCommand(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "trim PATH...",
 		Short: "delete old segments",
-		Long: `Delete the oldest segments of a log, and with --before, hide the records below an offset.
+		Long: `Delete the oldest segments of a log. --before also hides the records below an offset.
 
---before moves the log start; segments that lie below it are deleted. --older-than
-deletes segments whose newest record is older, --keep-size as many as leave that much
-at least: the rules of Kafka's retention.ms and retention.bytes, which stop at the
-first segment that has to stay.
+--before advances the log start offset and deletes the segments below it. --older-than
+deletes segments whose newest record is older than AGE. --keep-size deletes segments as long
+as at least SIZE remains. These two follow Kafka's retention.ms and retention.bytes, and
+stop at the first segment that must be kept.
 
---free deletes the oldest segments of a whole log directory until that much is freed. It
-takes only topics with the policy delete, and never internal ones. If they hold less,
-it deletes nothing. The other limits need --topic in a log directory.
+--free deletes the oldest segments of a whole log directory until SIZE is freed. It uses
+only topics with cleanup.policy=delete, and never internal topics. If they hold less than
+SIZE, it deletes nothing. In a log directory, the other limits need --topic.
 
-Internal topics are refused without --force. A person is asked first; a script says --yes.`,
+Internal topics are refused without --force. On a terminal it asks for confirmation. In a
+script, pass --yes.`,
 		Example:           "  logtool trim orders-0 --before 41022 --dry-run\n  logtool trim orders-0 --older-than 7d --yes\n  logtool trim /var/lib/kafka/data --free 20GB",
 		GroupID:           app.GroupChange,
 		Args:              app.SomeArgs("DIR"),
 		ValidArgsFunction: app.CompleteDirs,
-		Annotations: app.ExitStatus("0 done, 1 could not write, refused or not confirmed, 2 usage, 3 the log has damage that must be seen to\n" +
+		Annotations: app.ExitStatus("0 done, 1 could not write, refused or not confirmed, 2 usage, 3 the log must be repaired\n" +
 			"first, 4 no such offset, 5 locked by another process."),
 		RunE: func(cmd *cobra.Command, args []string) error { return opts.run(cmd.Context(), args) },
 	}
 	flags := cmd.Flags()
-	flags.Var(app.NewOffsetFlag(&opts.before, a.Now), "before", "records below it go: start, end, N, -N from the end, or @TIME")
-	flags.Var(app.NewSinceFlag(a, &opts.olderThan), "older-than", "segments go whose records all are older, such as 36h, 7d or a TIME")
-	flags.Var((*app.SizeFlag)(&opts.keepSize), "keep-size", "the oldest segments go while so much is left, such as 10GiB")
-	flags.Var((*app.SizeFlag)(&opts.free), "free", "the oldest segments of all topics go until so much is freed, such as 20GB")
+	flags.Var(app.NewOffsetFlag(&opts.before, a.Now), "before", "delete records below this offset: start, end, N, -N from the end, or @TIME")
+	flags.Var(app.NewSinceFlag(a, &opts.olderThan), "older-than", "delete segments whose records are all older than this, such as 36h, 7d or a TIME")
+	flags.Var((*app.SizeFlag)(&opts.keepSize), "keep-size", "delete the oldest segments but keep at least this much, such as 10GiB")
+	flags.Var((*app.SizeFlag)(&opts.free), "free", "delete the oldest segments of all topics to free this much, such as 20GB")
 	logdir.AddTopicFlag(cmd, &opts.topics)
 	opts.AddConfirmFlags(cmd, logdir.YesAsks)
 	opts.AddForceFlag(cmd)
@@ -96,14 +97,14 @@ func (o *trimOptions) run(ctx context.Context, args []string) error {
 		}
 		if err == nil {
 			total.segments = append(total.segments, done.segments...)
-			err = o.tell(done, s.Label(plan.Target))
+			err = o.print(done, s.Label(plan.Target))
 		}
-		if err = s.Settle(ctx, plan.Target, err); err != nil {
+		if err = s.HandleError(ctx, plan.Target, err); err != nil {
 			return err
 		}
 	}
 	if !s.Single {
-		err = o.tellTotal(total)
+		err = o.printTotal(total)
 	}
 	return cmp.Or(err, s.Failure("could not be trimmed"))
 }
@@ -116,7 +117,7 @@ func (o *trimOptions) planAll(ctx context.Context, s *logdir.Selection) (plans [
 		return o.planFree(ctx, s)
 	}
 	if len(s.Dirs) > 0 && len(o.topics) == 0 {
-		return nil, app.Hint(fmt.Errorf("%s is a log directory", s), "name the topics with --topic, or use --free")
+		return nil, app.Hint(fmt.Errorf("%s is a log directory", s), "select topics with --topic, or use --free")
 	}
 	if err := o.Allow(s.Logs, o.CheckInternal, o.CheckEnd); err != nil {
 		return nil, err
@@ -132,7 +133,8 @@ func (o *trimOptions) planAll(ctx context.Context, s *logdir.Selection) (plans [
 	return plans, err
 }
 
-// isCompacted goes by the log's own past where its policy is unknown.
+// isCompacted reports whether a log is compacted. If its policy is unknown, it checks whether it has
+// ever been compacted.
 func isCompacted(t logdir.Target, log *seglog.Log) bool {
 	if settings := t.Settings(); settings.PolicyKnown {
 		return settings.CleanupPolicy.Compacts()
@@ -141,7 +143,7 @@ func isCompacted(t logdir.Target, log *seglog.Log) bool {
 	return err == nil && d.FirstDirty > log.Offsets().Start
 }
 
-// warnOfCompacted speaks despite -q: old records of such a topic are current values.
+// warnOfCompacted warns even with -q, because the old records of a compacted topic are current values.
 func (o *trimOptions) warnOfCompacted(plan trimmed, log *seglog.Log) {
 	switch {
 	case !plan.changes || !isCompacted(plan.Target, log):
@@ -152,8 +154,8 @@ func (o *trimOptions) warnOfCompacted(plan trimmed, log *seglog.Log) {
 	}
 }
 
-// warnOfUnread names the groups that would lose records. It knows those whose offsets lie in
-// the same log directory.
+// warnOfUnread warns of groups that would lose unread records. It sees only the offsets stored in the
+// same log directory.
 func (o *trimOptions) warnOfUnread(ctx context.Context, plans []trimmed) {
 	starts := map[*logdir.Dir]map[offsetslog.TopicPartition]int64{}
 	for _, p := range plans {
@@ -170,12 +172,12 @@ func (o *trimOptions) warnOfUnread(ctx context.Context, plans []trimmed) {
 			err = errors.Join(d.WarnOfUnread(ctx, starts), d.CloseLogs())
 		}
 		if err != nil {
-			o.app.Verbosef("cannot tell what is unread: %v", err)
+			o.app.Verbosef("cannot check for unread records: %v", err)
 		}
 	}
 }
 
-func (o *trimOptions) tellTotal(total trimmed) error {
+func (o *trimOptions) printTotal(total trimmed) error {
 	out, n := o.app.Out, int64(len(total.segments))
 	switch {
 	case out.JSON():
@@ -186,7 +188,7 @@ func (o *trimOptions) tellTotal(total trimmed) error {
 	return out.Linef("freed %s in %s", out.Size(total.bytes()), app.Plural(n, "segment", "segments"))
 }
 
-// trimmed is what is deleted, and where the log starts then.
+// trimmed describes the deleted segments of a log and its new start offset.
 type trimmed struct {
 	logdir.Target
 	segments   []seglog.SegmentInfo
@@ -238,13 +240,13 @@ func (o *trimOptions) warnOfFuture(log *seglog.Log, base, timestamp int64) error
 	return nil
 }
 
-// ask asks the person at the terminal, unless a flag has answered.
+// ask prompts for confirmation, unless --yes or --dry-run is set.
 func (o *trimOptions) ask(ctx context.Context, plans []trimmed) error {
 	switch {
 	case o.DryRun || o.Yes:
 		return nil
 	case !o.app.StdinTerminal:
-		return app.UsageErrorf("nobody can be asked: say --yes to delete, or --dry-run to see what")
+		return app.UsageErrorf("stdin is not a terminal: pass --yes to delete, or --dry-run to preview")
 	}
 	var lines []string
 	for _, plan := range plans {
@@ -267,7 +269,7 @@ func (o *trimOptions) ask(ctx context.Context, plans []trimmed) error {
 func (o *trimOptions) trim(plan trimmed) (trimmed, error) {
 	done, err := o.openAndDelete(plan)
 	if errors.Is(err, seglog.ErrNoSpace) && plan.removed > 0 && plan.removed == len(plan.segments) && !o.before.IsSet() {
-		o.app.WarnOnce("the disk is still full: free more before you start a writer")
+		o.app.WarnOnce("the disk is still full: free more space before you start a writer")
 		return plan, nil
 	}
 	return done, err
@@ -292,7 +294,7 @@ func (o *trimOptions) openAndDelete(plan trimmed) (trimmed, error) {
 	return done, errors.Join(err, failed, log.Close())
 }
 
-func (o *trimOptions) tell(t trimmed, partition string) error {
+func (o *trimOptions) print(t trimmed, partition string) error {
 	o.app.LogHeading(partition)
 	out := o.app.Out
 	deleted, is := "deleted", "is now"
@@ -327,7 +329,7 @@ func (o *trimOptions) tell(t trimmed, partition string) error {
 	return out.Linef("start offset %s %d", is, t.start)
 }
 
-// planFree chooses the oldest segments of all logs until they add up to --free.
+// planFree selects the oldest segments across all logs until their sizes add up to --free.
 func (o *trimOptions) planFree(ctx context.Context, s *logdir.Selection) ([]trimmed, error) {
 	type candidate struct {
 		plan     int
@@ -377,25 +379,25 @@ func (o *trimOptions) planFree(ctx context.Context, s *logdir.Selection) ([]trim
 		}
 	}
 	if freed < o.free {
-		reason := fmt.Sprintf("only %s can be freed, by deleting every record of the topics with the policy delete", app.SizeText(freed))
-		err = o.Refuse(o.app, reason, "a smaller --free; logtool top "+s.String()+" shows what takes the space")
+		reason := fmt.Sprintf("only %s can be freed, even by deleting every record of the topics with cleanup.policy=delete", app.SizeText(freed))
+		err = o.Refuse(o.app, reason, "a smaller --free; logtool top "+s.String()+" shows what uses the space")
 	}
 	return slices.DeleteFunc(plans, func(p trimmed) bool { return !p.changes }), err
 }
 
-// mayFree reports whether --free may delete from a log. Where the policy is unknown, the
-// user vouches for a topic by naming it.
+// mayFree reports whether --free may delete from a log. A topic with an unknown policy must be named
+// explicitly.
 func (o *trimOptions) mayFree(t logdir.Target) bool {
 	settings := t.Settings()
 	if t.Internal() || settings.CleanupPolicy != seglog.CleanupDelete {
 		return false
 	}
 	if !settings.PolicyKnown && t.Implicit && len(o.topics) == 0 {
-		o.app.WarnOnce("%s is left alone because its cleanup.policy is unknown: name it with --topic, or give --metadata-dir", t.Topic)
+		o.app.WarnOnce("%s is skipped because its cleanup.policy is unknown: select it with --topic, or pass --metadata-dir", t.Topic)
 		return false
 	}
 	if err := o.CheckEnd(t); err != nil {
-		o.app.Warnf("left alone: %v", err)
+		o.app.Warnf("skipped: %v", err)
 		return false
 	}
 	return true
@@ -454,7 +456,7 @@ func (o *trimOptions) removeUnopened(plan trimmed) (int, error) {
 	return min(n, len(plan.segments)), err
 }
 
-// stillAsPlanned looks again under the lock: a writer may have run while the person was asked.
+// stillAsPlanned rechecks the plan under the lock, because a writer may have run during the prompt.
 func (o *trimOptions) stillAsPlanned(plan trimmed) error {
 	log, err := o.app.OpenLog(plan.Path)
 	if err != nil {
@@ -463,7 +465,7 @@ func (o *trimOptions) stillAsPlanned(plan trimmed) error {
 	defer log.Close()
 	now, err := log.Segments()
 	if err == nil && !slices.Equal(now[:min(len(now), len(plan.segments))], plan.segments) {
-		return fmt.Errorf("%s has changed meanwhile: run the command again", plan.Path)
+		return fmt.Errorf("%s changed after the plan was made: run the command again", plan.Path)
 	}
 	return err
 }

@@ -95,7 +95,7 @@ func (o *verifyOptions) run(ctx context.Context, args []string) error {
 	if report.Damage == 0 {
 		return nil
 	}
-	return app.Told(app.ErrDamage)
+	return app.Silent(app.ErrDamage)
 }
 
 // errWriting marks a failure to print results.

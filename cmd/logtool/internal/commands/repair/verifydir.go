@@ -156,7 +156,7 @@ func (o *verifyOptions) all(ctx context.Context, s *logdir.Selection) error {
 func (r *DirReport) Result() error {
 	switch {
 	case r.Problems > 0:
-		return app.Told(app.ErrDamage)
+		return app.Silent(app.ErrDamage)
 	case r.Failed > 0:
 		return fmt.Errorf("%s could not be checked", app.Plural(int64(r.Failed), "partition", "partitions"))
 	}

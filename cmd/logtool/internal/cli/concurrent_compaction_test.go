@@ -17,7 +17,7 @@ import (
 	"github.com/seglog/seglog/internal/vfs/faultfs"
 )
 
-// The writer replaces every segment, and merges some, before one call of the command.
+// The writer replaces every segment, and merges some, just before one file system call of the command.
 func TestCommandsMissNothingBesideACompaction(t *testing.T) {
 	number := func(t *testing.T, v any) int64 {
 		n, err := v.(json.Number).Int64()

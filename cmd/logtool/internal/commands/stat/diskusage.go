@@ -83,7 +83,7 @@ func measureDiskUse(ctx context.Context, s *logdir.Selection) (*diskUse, error) 
 	for _, topic := range use.topics {
 		for _, l := range topic.logs {
 			if err == nil {
-				err = s.Settle(ctx, l.Target, addGrowth(ctx, s.App, topic, l, use.until))
+				err = s.HandleError(ctx, l.Target, addGrowth(ctx, s.App, topic, l, use.until))
 			}
 		}
 	}
