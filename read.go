@@ -9,6 +9,7 @@ import (
 	"github.com/seglog/seglog/internal/lookup"
 	"github.com/seglog/seglog/internal/replay"
 	"github.com/seglog/seglog/internal/segmentset"
+	"github.com/seglog/seglog/internal/trace"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
@@ -49,6 +50,9 @@ func (l *Log) seekBy(seek func(*segment.Segment, *segment.Scanner, int64, segmen
 		}
 		if err := l.acquire(s); err != nil {
 			return err
+		}
+		if c.Trace != nil {
+			c.Trace.Segment(s.Name(), s.Base(), record.NoTimestamp)
 		}
 		err := seek(s, c, offset, l.boundOf(set, s))
 		if err == nil || errors.Is(err, io.EOF) {
@@ -144,6 +148,9 @@ func (l *Log) get(r *lookup.Reader, offset int64, buf []byte) (Record, []byte, e
 	if rec, buf, ok := l.getCached(r, offset, buf); ok {
 		return rec, buf, nil
 	}
+	if t := r.Scan.Trace; t != nil {
+		t.Cache(trace.CacheUnusable)
+	}
 	// The decompression budget covers the copy too. Release it before waiting for another segment.
 	r.Records.SetOptions(l.decodeOptions(true))
 	for from := offset; ; {
@@ -196,6 +203,14 @@ func (l *Log) getCached(r *lookup.Reader, offset int64, buf []byte) (rec Record,
 	}
 	defer s.Release()
 	rec, buf, found, unknown := s.RecordAt(&r.Records, offset, buf)
+	if t := r.Scan.Trace; t != nil {
+		t.Segment(s.Name(), s.Base(), record.NoTimestamp)
+		if found {
+			t.Cache(trace.CacheHit)
+		} else if unknown {
+			t.Cache(trace.CacheMiss)
+		}
+	}
 	if unknown {
 		return s.RememberRecord(&r.Scan, &r.Records, offset, l.boundOf(set, s), buf)
 	}

@@ -31,6 +31,9 @@ func (s *Segment) seek(c *Scanner, offset int64, b Bound, until int64) error {
 	c.Reset(s, entry.Position, end)
 	c.Bound(b)
 	c.readUpTo(until)
+	if c.Trace != nil {
+		c.traceEntry(offset, entry)
+	}
 	if end == 0 && b.Sealed && s.open.index != nil && s.open.index.Len() > 0 {
 		// Compaction leaves no entries in the index of a segment that it has emptied.
 		return s.corrupt(0, 0, s.base, b.Upper-1, errEmptied)
@@ -38,12 +41,22 @@ func (s *Segment) seek(c *Scanner, offset int64, b Bound, until int64) error {
 	if entry.Position > 0 && !c.holds(entry.Offset) {
 		c.Reset(s, 0, end)
 		c.Bound(b)
+		if c.Trace != nil {
+			c.Trace.RejectOffsetEntry()
+			c.Trace.Scan(0)
+		}
 	}
 	err := c.skipBelow(offset)
 	if err == nil || !errors.Is(err, ErrCorrupt) {
 		return err
 	}
 	return s.SeekBehind(c, offset, err)
+}
+
+// traceEntry records that the search for offset starts a scan at the index entry e.
+func (c *Scanner) traceEntry(offset int64, e index.Entry) {
+	c.Trace.OffsetIndex(c.seg.open.index, offset, e)
+	c.Trace.Scan(c.pos)
 }
 
 var errEmptied = errors.New("the log is empty, but its index is not")
@@ -146,12 +159,19 @@ func (s *Segment) timeBelow(timestamp int64) timeindex.Entry {
 // The time index gives an offset below which all records are older. If the entry does not match its
 // batch, the scan begins at start instead.
 func (s *Segment) SeekTime(c *Scanner, timestamp, start int64, b Bound) error {
+	e := timeindex.Entry{Timestamp: record.NoTimestamp, Offset: s.base}
 	if s.open.time != nil {
-		e := s.timeBelow(timestamp)
-		if e.Offset > start && e.Timestamp >= 0 {
-			if h, err := s.seekHeader(c, e.Offset, b); err == nil && h.MaxTimestamp == e.Timestamp {
-				return c.SkipOlder(timestamp)
-			}
+		e = s.timeBelow(timestamp)
+	}
+	if c.Trace != nil {
+		c.Trace.TimeIndex(s.open.time, timestamp, e.Offset)
+	}
+	if e.Offset > start && e.Timestamp >= 0 {
+		if h, err := s.seekHeader(c, e.Offset, b); err == nil && h.MaxTimestamp == e.Timestamp {
+			return c.SkipOlder(timestamp)
+		}
+		if c.Trace != nil {
+			c.Trace.RejectTimeEntry()
 		}
 	}
 	if err := s.SeekBelow(c, start, b); err != nil {

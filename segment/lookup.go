@@ -148,7 +148,7 @@ func (s *Segment) remember(c *Scanner, it *record.Iterator, offset int64, b Boun
 	}
 	w := placeWalks.Get().(*placeWalk)
 	defer placeWalks.Put(w)
-	if !s.seekInterval(c, slot, b, size) || !w.walk(c, it, size, to) {
+	if !s.seekInterval(c, offset, slot, b, size) || !w.walk(c, it, size, to) {
 		*w = placeWalk{places: w.places[:0], batches: w.batches[:0], checks: w.checks[:0]}
 	}
 	v := newInterval(owner, slot, s.opts.ReadOnly, w)

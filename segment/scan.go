@@ -7,6 +7,7 @@ import (
 	"io"
 	"iter"
 
+	"github.com/seglog/seglog/internal/trace"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 )
@@ -46,6 +47,9 @@ type Scanner struct {
 
 	walk    *Walker // finds batches after damage; created on first use
 	walking bool    // walk has been reset for the current range
+
+	// Trace, if not nil, records the steps of a look-up for logtool. Reset keeps it.
+	Trace *trace.Trace
 }
 
 // Reset positions the scanner at pos in s and makes it stop at end. It discards the read-ahead
@@ -106,6 +110,9 @@ func (c *Scanner) Header() (record.Summary, error) {
 		return record.Summary{}, err
 	}
 	c.head, c.seen = h, true
+	if c.Trace != nil {
+		c.Trace.Batch(c.pos, h)
+	}
 	return h, nil
 }
 

@@ -48,7 +48,7 @@ func (c *Scanner) readUpTo(position int64) {
 // seekIndexedBatch guesses that the interval is a single batch, positions c at it, and reports whether
 // the guess was right. The previous batch is not read, so the index must confirm both the base
 // offset and the last offset.
-func (s *Segment) seekIndexedBatch(c *Scanner, p span, b Bound, size int64) bool {
+func (s *Segment) seekIndexedBatch(c *Scanner, offset int64, p span, b Bound, size int64) bool {
 	if p.from.Position == 0 || p.to.Position-p.from.Position <= 2*s.opts.IndexIntervalBytes || p.to.Position >= size {
 		return false
 	}
@@ -60,6 +60,9 @@ func (s *Segment) seekIndexedBatch(c *Scanner, p span, b Bound, size int64) bool
 	c.Bound(b)
 	c.readUpTo(p.next)
 	c.last = p.from.Offset
+	if c.Trace != nil {
+		c.traceEntry(offset, p.to)
+	}
 	if h, err := c.Header(); err == nil && h.BaseOffset == p.from.Offset+1 && h.LastOffset == p.to.Offset {
 		return true
 	}
@@ -69,14 +72,17 @@ func (s *Segment) seekIndexedBatch(c *Scanner, p span, b Bound, size int64) bool
 
 // seekInterval positions c at the first batch of the interval that ends with index entry slot. It
 // returns false if the log does not match the index.
-func (s *Segment) seekInterval(c *Scanner, slot int, b Bound, size int64) bool {
+func (s *Segment) seekInterval(c *Scanner, offset int64, slot int, b Bound, size int64) bool {
 	p := s.spanOf(slot, size)
-	if s.seekIndexedBatch(c, p, b, size) {
+	if s.seekIndexedBatch(c, offset, p, b, size) {
 		return true
 	}
 	c.Reset(s, p.from.Position, size)
 	c.Bound(b)
 	c.readUpTo(p.next)
+	if c.Trace != nil {
+		c.traceEntry(offset, p.from)
+	}
 	if p.from.Position > 0 {
 		if !c.holds(p.from.Offset) {
 			return false
@@ -94,7 +100,7 @@ func (s *Segment) SeekBatch(c *Scanner, offset int64, b Bound) error {
 	size := s.size.Load()
 	slot, _ := s.open.index.SlotAbove(offset)
 	p := s.spanOf(slot, size)
-	if p.from.Offset < offset && offset <= p.to.Offset && s.seekIndexedBatch(c, p, b, size) {
+	if p.from.Offset < offset && offset <= p.to.Offset && s.seekIndexedBatch(c, offset, p, b, size) {
 		return nil
 	}
 	return s.seek(c, offset, b, p.next)

@@ -33,6 +33,9 @@ func (r *Reader) RecordFrom(offset int64) (rec *record.Record, next int64, err e
 		b, err := r.Scan.Checked()
 		if err == nil {
 			rec, err = r.recordIn(b, offset)
+			if r.Scan.Trace != nil {
+				r.traceBatch(b, rec, offset)
+			}
 		}
 		switch {
 		case errors.Is(err, segment.ErrCorrupt):
@@ -46,6 +49,24 @@ func (r *Reader) RecordFrom(offset int64) (rec *record.Record, next int64, err e
 		}
 		next = b.LastOffset() + 1
 		r.Scan.Advance()
+	}
+}
+
+// traceBatch records the current batch, and the answer if it is rec or a control record at offset.
+func (r *Reader) traceBatch(b record.Batch, rec *record.Record, offset int64) {
+	t := r.Scan.Trace
+	t.Batch(r.Scan.Position(), b.Summary()) // the fast path of Checked does not trace
+	if rec != nil {
+		t.Found(rec.Offset, rec.Timestamp, nil)
+	}
+	if !b.IsControl() {
+		return
+	}
+	for control, err := range b.Records(nil) {
+		if err == nil && control.Offset == offset {
+			kind, _, _ := record.ParseControl(control.Key)
+			t.Found(offset, control.Timestamp, &kind)
+		}
 	}
 }
 

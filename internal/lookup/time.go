@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/seglog/seglog/internal/segmentset"
+	"github.com/seglog/seglog/internal/trace"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
@@ -50,8 +51,15 @@ func (r TimeSearch) firstInSegment(s *segment.Segment, timestamp, start int64, b
 	if err != nil || largest.Timestamp < timestamp {
 		return none, false, err
 	}
+	t := r.Scan.Trace
+	if t != nil {
+		t.Segment(s.Name(), s.Base(), largest.Timestamp)
+	}
 	if at, found := r.cachedAt(s, timestamp, start, b); found {
 		return at, true, nil
+	}
+	if t != nil {
+		t.Cache(trace.CacheUnusable)
 	}
 	err = s.SeekTime(&r.Scan, timestamp, start, b)
 	for err == nil {
@@ -74,6 +82,14 @@ func (r TimeSearch) firstInSegment(s *segment.Segment, timestamp, start int64, b
 func (r TimeSearch) cachedAt(s *segment.Segment, timestamp, start int64, b segment.Bound) (at segment.TimestampOffset, found bool) {
 	for last := int64(-1); ; {
 		at, found, unknown := s.TimeAt(&r.Records, timestamp, start)
+		if t := r.Scan.Trace; t != nil && last < 0 {
+			if found {
+				t.Cache(trace.CacheHit)
+			} else if unknown >= 0 {
+				t.Cache(trace.CacheMiss)
+				t.TimeIndex(s.View().Time, timestamp, unknown)
+			}
+		}
 		if found || unknown <= last { // or Remember failed to cache that offset
 			return at, found
 		}

@@ -16,7 +16,16 @@ import (
 
 // OpenLog opens the log in dir for reading: without a lock, without changing a
 // byte, beside a live writer if there is one. The caller closes it.
-func (a *App) OpenLog(dir string) (*seglog.Log, error) {
+func (a *App) OpenLog(dir string) (*seglog.Log, error) { return a.openLog(dir, a.ReadOptions()) }
+
+// OpenLogWithCache is OpenLog with the position cache that a program gets by default.
+func (a *App) OpenLogWithCache(dir string) (*seglog.Log, error) {
+	opts := a.ReadOptions()
+	opts.LookupBytes = 0
+	return a.openLog(dir, opts)
+}
+
+func (a *App) openLog(dir string, opts seglog.Options) (*seglog.Log, error) {
 	a.Verbosef("opening %s read-only", dir)
 	info, err := a.FS.Stat(dir)
 	if err != nil {
@@ -26,7 +35,7 @@ func (a *App) OpenLog(dir string) (*seglog.Log, error) {
 		return nil, Hint(fmt.Errorf("%s is a file, not the directory of a log", dir), "logtool dump "+dir)
 	}
 	a.WarnIfJournalPending(filepath.Join(dir, ".."))
-	log, err := seglog.Open(dir, a.ReadOptions())
+	log, err := seglog.Open(dir, opts)
 	if errors.Is(err, seglog.ErrNotALog) {
 		return nil, Hint(fmt.Errorf("%s: %w", dir, err), "name the directory of one partition, the one that holds the .log files")
 	}

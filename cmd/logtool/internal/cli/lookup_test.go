@@ -14,7 +14,9 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/internal/testkit/effort"
+	"github.com/seglog/seglog/internal/vfs"
 )
 
 const kafkaRoot = "../../../../testdata/kafka/4.3.1"
@@ -50,6 +52,16 @@ func (l lookedUp) last() (step string, offset int64) {
 	return s.Step, s.Offset
 }
 
+// requirePosition compares the position of the answer with that of a separate search.
+func (l lookedUp) requirePosition(t *testing.T, dir string) {
+	t.Helper()
+	found, locator := l.Steps[len(l.Steps)-1], logdir.NewLocator(vfs.OS, dir)
+	defer locator.Close()
+	position, err := locator.Position(found.Offset)
+	require.NoError(t, err)
+	require.Equal(t, position, found.Position, "%s offset %d", dir, found.Offset)
+}
+
 func lookUp(t *testing.T, args ...string) (lookedUp, result) {
 	t.Helper()
 	r := run(t, append([]string{"lookup", "-o", "json"}, args...)...)
@@ -80,6 +92,7 @@ func TestLookupFindsWhatTheLibraryFinds(t *testing.T) {
 				step, found := l.last()
 				require.Equal(t, "found", step)
 				require.Equal(t, rec.Offset, found, what)
+				l.requirePosition(t, dir)
 			case errors.As(err, &gap):
 				require.Equal(t, app.StatusNotFound, r.status, what)
 				require.False(t, l.Found)
@@ -117,6 +130,7 @@ func TestLookupByTimeFindsWhatTheLibraryFinds(t *testing.T) {
 			require.Equal(t, app.StatusOK, r.status, "%s: %s", what, r.stderr)
 			_, offset := l.last()
 			require.Equal(t, at.Offset, offset, what)
+			l.requirePosition(t, dir)
 		}
 		require.NoError(t, log.Close())
 	}

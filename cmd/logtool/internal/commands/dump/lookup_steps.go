@@ -1,0 +1,173 @@
+package dump
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/trace"
+	"github.com/seglog/seglog/record"
+)
+
+// stepPrinter prints the steps of a look-up.
+type stepPrinter struct {
+	app      *app.App
+	segments int64      // in the log
+	segment  trace.Step // the latest Segment step
+	lines    []stepLine
+}
+
+// stepLine is one step, as text and as JSON.
+type stepLine struct {
+	name, text string
+	fields     func(o *app.Object)
+}
+
+func (p *stepPrinter) add(name string, fields func(o *app.Object), format string, args ...any) {
+	p.lines = append(p.lines, stepLine{name, fmt.Sprintf(format, args...), fields})
+}
+
+func (p *stepPrinter) print(steps []trace.Step, found bool) error {
+	for _, s := range steps {
+		p.describe(s)
+	}
+	out := p.app.Out
+	if !out.JSON() {
+		for _, line := range p.lines {
+			if err := out.Linef("%-9s%s", line.name, line.text); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	obj := out.Object("lookup")
+	obj.Array("steps", func() {
+		for _, line := range p.lines {
+			obj.Element(func() { line.fields(obj.String("step", line.name)) })
+		}
+	})
+	return out.Emit(obj.Bool("found", found))
+}
+
+func (p *stepPrinter) describe(s trace.Step) {
+	cache := func(result, text string) {
+		p.add("cache", func(o *app.Object) { o.String("result", result) }, "%s", text)
+	}
+	switch s.Kind {
+	case trace.Segment:
+		p.enter(s)
+	case trace.CacheHit:
+		cache("hit", "hit in the position cache")
+	case trace.CacheMiss:
+		cache("miss", "miss: reading the index interval into the position cache")
+	case trace.CacheUnusable:
+		cache("unusable", "the position cache cannot answer: searching the files")
+	case trace.TimeIndex:
+		p.timeIndex(s)
+	case trace.OffsetIndex:
+		p.offsetIndex(s)
+	case trace.BadOffsetEntry:
+		p.warnOfIndex(layout.OffsetIndexName(p.segment.Base), fmt.Sprintf(": entry %d does not lead to a batch of that offset", s.Entry))
+	case trace.BadTimeEntry:
+		p.warnOfIndex(layout.TimeIndexName(p.segment.Base), fmt.Sprintf(": entry %d does not lead to a batch of that time", s.Entry))
+	case trace.Scan:
+		p.scan(s)
+	case trace.Found:
+		p.found(s)
+	}
+}
+
+func (p *stepPrinter) warnOfIndex(name, problem string) {
+	p.app.Warnf("%s%s: reading %s from its start", name, problem, p.segment.File)
+}
+
+func (p *stepPrinter) enter(s trace.Step) {
+	first, of := p.segment.File == "", app.Plural(p.segments, "segment", "segments")
+	p.segment = s
+	fields := func(o *app.Object) *app.Object { return o.String("file", s.File).Int("base_offset", s.Base) }
+	switch {
+	case s.Timestamp != record.NoTimestamp:
+		p.add("segment", func(o *app.Object) { fields(o).Int("segments", p.segments).Time("largest_time", s.Timestamp) },
+			"%s: the first of %s whose largest timestamp is late enough, %s", s.File, of, app.TimeText(s.Timestamp))
+	case first:
+		p.add("segment", func(o *app.Object) { fields(o).Int("segments", p.segments).Int("relative_offset", s.Target-s.Base) },
+			"%s: of %s the last that begins at or below %d (skip list)", s.File, of, s.Target)
+	default:
+		p.add("segment", func(o *app.Object) { fields(o) }, "%s, the next one", s.File)
+	}
+}
+
+func (p *stepPrinter) timeIndex(s trace.Step) {
+	name, entries := layout.TimeIndexName(p.segment.Base), int64(s.Entries)
+	switch {
+	case s.Entries == trace.None:
+		p.warnOfIndex(name, " is missing or damaged")
+		p.add("times", func(o *app.Object) { o.String("file", name).Null("entry") }, "no time index to use: from offset %d", s.Offset)
+	case s.Entry == trace.None:
+		p.add("times", func(o *app.Object) { o.String("file", name).Int("entries", entries).Null("entry") },
+			"none of %s is earlier: from offset %d", app.Plural(entries, "entry", "entries"), s.Offset)
+	default:
+		p.add("times", func(o *app.Object) {
+			o.String("file", name).Int("entries", entries).Int("entry", int64(s.Entry)).Time("time", s.Timestamp).Int("entry_offset", s.Offset)
+		}, "entry %d of %d: no record up to offset %d is later than %s", s.Entry, entries, s.Offset, app.TimeText(s.Timestamp))
+	}
+}
+
+func (p *stepPrinter) offsetIndex(s trace.Step) {
+	name, entries, relative := layout.OffsetIndexName(p.segment.Base), int64(s.Entries), max(0, s.Target-p.segment.Base)
+	switch {
+	case s.Entries == trace.None:
+		p.warnOfIndex(name, " is missing or damaged")
+		p.add("index", func(o *app.Object) { o.String("file", name).Null("entry").Int("position", 0) }, "none to use: from position 0")
+	case s.Entries == 0:
+		p.add("index", func(o *app.Object) { o.String("file", name).Int("entries", 0).Null("entry").Int("position", 0) }, "no entries: from position 0")
+	case s.Entry == trace.None:
+		p.add("index", func(o *app.Object) {
+			o.String("file", name).Int("entries", entries).Int("relative_offset", relative).Null("entry").Int("position", 0)
+		}, "relative offset %d: no earlier entry among %d: from position 0", relative, entries)
+	default:
+		p.add("index", func(o *app.Object) {
+			o.String("file", name).Int("entries", entries).Int("relative_offset", relative).
+				Int("entry", int64(s.Entry)).Int("entry_offset", s.Offset).Int("position", s.Position)
+		}, "relative offset %d: entry %d of %d: offset %d at position %d", relative, s.Entry, entries, s.Offset, s.Position)
+	}
+}
+
+// maxListedBatches is how many batches of a scan the JSON lists. A good index keeps scans far shorter.
+const maxListedBatches = 1000
+
+func (p *stepPrinter) scan(s trace.Step) {
+	var spans []string
+	for i, b := range s.Batches {
+		if i < 2 || i == len(s.Batches)-1 {
+			spans = append(spans, fmt.Sprintf("[%d, %d)", b.BaseOffset, b.LastOffset+1))
+		} else if i == 2 {
+			spans = append(spans, "...")
+		}
+	}
+	text, file := "no batches from there", p.segment.File
+	if s.Count > 0 {
+		text = fmt.Sprintf("%s from there: %s", app.Plural(s.Count, "batch", "batches"), strings.Join(spans, ", "))
+	}
+	p.add("scan", func(o *app.Object) {
+		o.String("file", file).Int("position", s.Position).Int("batches", s.Count)
+		o.Array("offsets", func() {
+			for _, b := range s.Batches[:min(len(s.Batches), maxListedBatches)] {
+				o.Element(func() { o.Int("base_offset", b.BaseOffset).Int("last_offset", b.LastOffset) })
+			}
+		})
+	}, "%s", text)
+}
+
+func (p *stepPrinter) found(s trace.Step) {
+	var what string
+	switch {
+	case s.Control != nil:
+		what = fmt.Sprintf("a control record, %v: ", *s.Control)
+	case p.segment.Timestamp == record.NoTimestamp && s.Offset != p.segment.Target:
+		what = "the next one: "
+	}
+	p.add("found", func(o *app.Object) { o.Int("offset", s.Offset).Int("position", s.Position).Time("time", s.Timestamp) },
+		"%soffset %d in the batch at position %d, time %s", what, s.Offset, s.Position, app.TimeText(s.Timestamp))
+}

@@ -1,0 +1,52 @@
+package seglog
+
+import (
+	"fmt"
+
+	"github.com/seglog/seglog/internal/lookup"
+	"github.com/seglog/seglog/internal/trace"
+)
+
+func init() {
+	trace.Get = func(l any, offset int64) ([]trace.Step, error) { return l.(*Log).traceGet(offset) }
+	trace.OffsetForTime = func(l any, timestamp int64) ([]trace.Step, error) { return l.(*Log).traceTime(timestamp) }
+}
+
+// traceGet runs the search of Get and returns its steps.
+func (l *Log) traceGet(offset int64) ([]trace.Step, error) {
+	return l.traced(func(r *lookup.Reader) error {
+		r.Scan.Trace.Target = offset
+		rec, _, err := l.get(r, offset, nil)
+		if err == nil {
+			r.Scan.Trace.Found(rec.Offset, rec.Timestamp, nil)
+		}
+		return err
+	})
+}
+
+// traceTime runs the search of OffsetForTime for a timestamp from 0 up, and returns its steps.
+func (l *Log) traceTime(timestamp int64) ([]trace.Step, error) {
+	if timestamp < 0 {
+		return nil, &OptionError{Field: "timestamp", Value: fmt.Sprint(timestamp), Want: "0 or above"}
+	}
+	return l.traced(func(r *lookup.Reader) error {
+		r.Records.SetOptions(l.decodeOptions(false))
+		at, found, err := l.publishedAt(lookup.TimeSearch{Reader: r, Log: readSegments{l}, Markers: true}, timestamp)
+		if found {
+			r.Scan.Trace.Found(at.Offset, at.Timestamp, nil)
+		}
+		return err
+	})
+}
+
+// traced returns the steps of the last attempt of search. Its Reader is not from the pool, so no
+// other look-up can inherit the trace.
+func (l *Log) traced(search func(*lookup.Reader) error) ([]trace.Step, error) {
+	var r lookup.Reader
+	defer r.Records.Close()
+	err := l.retrying(func() error {
+		r.Scan.Trace = new(trace.Trace)
+		return search(&r)
+	})
+	return r.Scan.Trace.Steps(), err
+}
