@@ -1,0 +1,146 @@
+package s3test
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/xml"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+)
+
+// Mock serves the four S3 requests that seglog makes, from memory. It checks no signature.
+// Set its fields before the first request.
+type Mock struct {
+	Endpoint
+	// Page, if not 0, is the most keys in one page of a listing.
+	Page int
+	// EmptyPages puts an empty page, with a token, at the start of each listing.
+	EmptyPages bool
+	// Unconditional ignores If-None-Match, as some servers do.
+	Unconditional bool
+
+	mu      sync.Mutex
+	objects map[string][]byte
+}
+
+// NewMock starts a server with an empty Bucket. It ends with the test.
+func NewMock(tb testing.TB) *Mock {
+	m := &Mock{objects: map[string][]byte{}}
+	m.Endpoint = Serve(tb, m.ServeHTTP)
+	return m
+}
+
+// Serve starts an HTTP server that ends with the test.
+func Serve(tb testing.TB, handler http.HandlerFunc) Endpoint {
+	server := httptest.NewServer(handler)
+	tb.Cleanup(server.Close)
+	return Endpoint(server.URL)
+}
+
+// Fail sends an error in the form of S3.
+func Fail(w http.ResponseWriter, status int, code string) {
+	w.WriteHeader(status)
+	fmt.Fprintf(w, "<Error><Code>%s</Code><Message>The server's text.</Message></Error>", code)
+}
+
+// Keys returns the keys of all objects, sorted.
+func (m *Mock) Keys() []string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.Sorted(maps.Keys(m.objects))
+}
+
+func (m *Mock) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	bucket, key, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
+	switch body, err := io.ReadAll(r.Body); {
+	case err != nil:
+		Fail(w, http.StatusBadRequest, "IncompleteBody")
+	case bucket != Bucket:
+		Fail(w, http.StatusNotFound, "NoSuchBucket")
+	case r.Method == http.MethodPut && r.ContentLength < 0:
+		Fail(w, http.StatusLengthRequired, "MissingContentLength")
+	case r.Method == http.MethodPut:
+		m.put(w, r, key, body)
+	case r.Method == http.MethodGet && key != "":
+		m.get(w, r, key)
+	case r.Method == http.MethodGet:
+		m.list(w, r)
+	default:
+		m.delete(w, body)
+	}
+}
+
+func (m *Mock) put(w http.ResponseWriter, r *http.Request, key string, body []byte) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if _, exists := m.objects[key]; exists && r.Header.Get("If-None-Match") == "*" && !m.Unconditional {
+		Fail(w, http.StatusPreconditionFailed, "PreconditionFailed")
+		return
+	}
+	m.objects[key] = body
+}
+
+func (m *Mock) get(w http.ResponseWriter, r *http.Request, key string) {
+	m.mu.Lock()
+	data, found := m.objects[key]
+	m.mu.Unlock()
+	if !found {
+		Fail(w, http.StatusNotFound, "NoSuchKey")
+		return
+	}
+	http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(data))
+}
+
+type object struct {
+	Key  string
+	Size int
+}
+
+func (m *Mock) list(w http.ResponseWriter, r *http.Request) {
+	var page struct {
+		XMLName               xml.Name `xml:"ListBucketResult"`
+		IsTruncated           bool
+		NextContinuationToken string `xml:",omitempty"`
+		Contents              []object
+	}
+	query, size := r.URL.Query(), cmp.Or(m.Page, 1000)
+	after, continued := strings.CutPrefix(query.Get("continuation-token"), "after ")
+	if !continued {
+		after = query.Get("start-after")
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	page.IsTruncated = m.EmptyPages && !continued
+	for _, key := range slices.Sorted(maps.Keys(m.objects)) {
+		if key > after && strings.HasPrefix(key, query.Get("prefix")) && !page.IsTruncated {
+			page.Contents, after = append(page.Contents, object{key, len(m.objects[key])}), key
+			page.IsTruncated = len(page.Contents) == size
+		}
+	}
+	if page.IsTruncated {
+		page.NextContinuationToken = "after " + after
+	}
+	_ = xml.NewEncoder(w).Encode(page) // the client may have gone
+}
+
+func (m *Mock) delete(w http.ResponseWriter, body []byte) {
+	var request struct{ Object []object }
+	if xml.Unmarshal(body, &request) != nil || len(request.Object) == 0 || len(request.Object) > 1000 {
+		Fail(w, http.StatusBadRequest, "MalformedXML")
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, o := range request.Object {
+		delete(m.objects, o.Key)
+	}
+	fmt.Fprint(w, "<DeleteResult></DeleteResult>")
+}
