@@ -148,8 +148,13 @@ func (b *Broker) writeProperties(opts BrokerOptions) {
 // freePorts returns three loopback addresses nobody listens on. Another process
 // may take one before Kafka does; the start then fails and says so.
 func freePorts(tb testing.TB) (string, string, string) {
+	addrs := freeAddresses(tb, 3)
+	return addrs[0], addrs[1], addrs[2]
+}
+
+func freeAddresses(tb testing.TB, n int) []string {
 	tb.Helper()
-	var addrs [3]string
+	addrs := make([]string, n)
 	for i := range addrs {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
@@ -158,7 +163,7 @@ func freePorts(tb testing.TB) (string, string, string) {
 		defer l.Close() // kept until all are known, so that they differ
 		addrs[i] = l.Addr().String()
 	}
-	return addrs[0], addrs[1], addrs[2]
+	return addrs
 }
 
 // Start runs the broker over the files it has and waits until it serves.
