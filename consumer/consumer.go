@@ -35,15 +35,15 @@ type Consumer struct {
 	end        context.CancelFunc
 	background sync.WaitGroup
 
-	turn    chan struct{} // held by who polls
-	sending chan struct{} // held by who commits
+	turn    chan struct{} // held during a poll
+	sending chan struct{} // held during a commit
 	wake    chan struct{} // has Poll look again
 
 	lastPoll atomic.Int64 // nanoseconds since began, or polling
 	began    time.Time
 
 	refreshAt time.Time // of a read-only Dir; guarded by turn
-	errorDue  bool      // an error was held back for records, and comes next; of who holds turn
+	errorDue  bool      // an error was held back for records, and comes next; guarded by turn
 
 	mu struct {
 		sync.Mutex
@@ -52,7 +52,7 @@ type Consumer struct {
 		topics     []string
 		assigned   map[offsetslog.TopicPartition]*partition
 		order      []*partition // those assigned, in the order of the next Poll
-		retired    []*reader    // of partitions that went, for who holds turn to close
+		retired    []*reader    // of revoked partitions; the holder of turn closes them
 		calls      int64        // counts commits, in the order in which they were called for
 		queue      []*commit    // asynchronous commits
 		draining   bool         // somebody sends them
@@ -87,7 +87,7 @@ type partition struct {
 	// sent is the latest commit, by its number, that has reached the coordinator.
 	sent int64
 
-	reader reader // of who holds turn
+	reader reader // guarded by turn
 }
 
 // New makes a consumer of the partitions of dir, which stays the caller's. It does

@@ -105,8 +105,8 @@ type remembered struct {
 
 // OpenDedup begins, or goes on, to remember in a log. It is the log's only writer from
 // then on: a Dedup that was opened before, by an owner of the partition that has lost it,
-// can remember nothing more. The group decides who owns the partition; two who open at
-// the same moment are not told apart. The log stays the caller's.
+// can remember nothing more. The group decides who owns the partition; Dedup cannot detect two
+// opens at the same moment. The log stays the caller's.
 //
 // It reads the log from its start.
 func OpenDedup(log *seglog.Log, opts DedupOptions) (*Dedup, error) {
@@ -233,7 +233,7 @@ func (d *Dedup) Done(records []seglog.Record, position int64) error {
 	trim := d.trimLocked()
 	d.mu.Unlock()
 	if trim >= 0 {
-		_ = d.log.DeleteBefore(trim) // it is only about room, and tried again
+		_ = d.log.DeleteBefore(trim) // it only frees disk space, and is retried
 	}
 	return nil
 }

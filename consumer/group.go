@@ -51,7 +51,7 @@ type joined struct {
 // stranger is a member that is none.
 var stranger = offsetslog.Member{Generation: -1}
 
-// actingLocked is who commits: nil for a consumer that was given its partitions by hand.
+// actingLocked returns the member that commits, or nil for a consumer that uses Assign.
 func (c *Consumer) actingLocked() (*offsetslog.Member, error) {
 	if !c.mu.subscribed {
 		return nil, nil
@@ -270,7 +270,7 @@ func (c *Consumer) tryJoin(ctx context.Context) error {
 }
 
 // storageFault reports whether the coordinator's log is the cause of err. Retrying in silence
-// would hide what only an operator can mend.
+// would hide what only an operator can repair.
 func storageFault(err error) bool {
 	var file *fs.PathError
 	return errors.As(err, &file) || errors.Is(err, seglog.ErrNoSpace) || errors.Is(err, seglog.ErrFull) ||
@@ -412,7 +412,7 @@ func (c *Consumer) dropOut(ctx context.Context, m offsetslog.Member) {
 }
 
 // leave gives up all partitions and the membership. The caller holds turn. The error is
-// that of the commit: who is not let go is forgotten when its session ends.
+// that of the commit: if leaving fails, the coordinator removes the member when its session expires.
 func (c *Consumer) leave(ctx context.Context) error {
 	err := c.giveUp(ctx)
 	c.mu.Lock()

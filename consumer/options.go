@@ -10,7 +10,7 @@ import (
 	"github.com/seglog/seglog/offsetslog"
 )
 
-// Coordinator is what a consumer needs of whoever coordinates groups and keeps their
+// Coordinator is what a consumer needs of the service that coordinates groups and keeps their
 // offsets. An *offsetslog.Store is one; its methods of these names say what they do.
 type Coordinator interface {
 	Commit(context.Context, offsetslog.CommitRequest) error
@@ -119,7 +119,7 @@ type Options struct {
 	// MaxInFlight, if above 0, has each partition track the records that it has delivered
 	// and that are not finished, in a SafePosition: only what Batch.Complete, or
 	// Record.Complete, has been called for is committed, in whatever order. Poll delivers
-	// no more from a partition than it has room for.
+	// no records of a partition that would exceed this limit.
 	MaxInFlight int
 
 	// MaxPollRecords is max.poll.records. 0 means 500.

@@ -52,7 +52,7 @@ func (d *delivery) complete(offset int64) error {
 		return err
 	}
 	if d.safe.Position() != before {
-		d.c.wakeUp() // there may be room
+		d.c.wakeUp() // the in-flight limit may admit more records
 	}
 	return nil
 }
@@ -350,7 +350,7 @@ func (f *fetched) registerLocked() error {
 	for i := range f.records {
 		offsets[i] = f.records[i].Offset
 	}
-	_, err := f.p.safe.register(f.p.generation, offsets, f.to.position) // there is room
+	_, err := f.p.safe.register(f.p.generation, offsets, f.to.position) // within the in-flight limit
 	return err
 }
 

@@ -48,7 +48,7 @@ func (c *Consumer) SeekToEnd(partitions ...offsetslog.TopicPartition) error {
 	return c.each(partitions, func(p *partition) { p.needLocked(Latest) })
 }
 
-// needLocked forgets the place, to be found anew.
+// needLocked discards the position, so that it is looked up again.
 func (p *partition) needLocked(r OffsetReset) {
 	p.setLocked(place{-1, -1})
 	p.reset = &r

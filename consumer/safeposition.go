@@ -132,7 +132,7 @@ func (s *SafePosition) Generation() Generation {
 // that does not follow. No record has the largest offset there is, since no position
 // would be behind it: it is refused with ErrOrder as well.
 //
-// While there is no room Register waits, for completions to move the position, or for
+// While the bound is reached, Register waits, for completions to move the position, or for
 // ctx. A batch that is larger than the bound waits until nothing is in flight. An error
 // says that nothing was registered; ErrStale, that the generation g has ended. The slice
 // is not kept.
@@ -150,7 +150,7 @@ func (s *SafePosition) Register(ctx context.Context, g Generation, offsets []int
 	}
 }
 
-// register returns what to wait for if there is no room.
+// register returns what to wait for if the bound is reached.
 func (s *SafePosition) register(g Generation, offsets []int64, next int64) (<-chan struct{}, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

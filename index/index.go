@@ -14,7 +14,7 @@
 // AbstractIndex.java). The differences, none of which another reader of the
 // file can trip over: the file grows in steps and not at once to MaxBytes;
 // zeros at its end are not taken for entries; an index opened for appending
-// has room up to MaxBytes, while Kafka's is full until resized; and Append also
+// can grow to MaxBytes, while Kafka's is full until resized; and Append also
 // refuses a position below the one before it.
 package index
 
@@ -38,7 +38,7 @@ var (
 
 // Categories of errors. Those of opening are the file system's.
 var (
-	// ErrFull means that there is no room for another entry.
+	// ErrFull means that the index cannot take another entry.
 	ErrFull = mapped.ErrFull
 	// ErrOrder means that an entry is not above the last one.
 	ErrOrder = mapped.ErrOrder
@@ -157,8 +157,8 @@ func (e Entry) words(base int64) (offset, position uint32) {
 	return uint32(e.Offset - base), uint32(e.Position)
 }
 
-// Reserve makes room in the file for one more entry and tries the memory, so
-// that the next Append fails neither for want of disk space nor by a fault.
+// Reserve preallocates one more entry in the file and touches its mapped page, so
+// that the next Append fails neither with ENOSPC nor with a memory fault.
 // Calling it before the batch is written to the log keeps a full disk from
 // leaving the two apart.
 func (x *Index) Reserve() error { return x.table.Reserve() }
@@ -249,8 +249,8 @@ func (x *Index) Full() bool { return x.Len() >= x.Cap() }
 // found: none in an index that was trimmed, as it is when a segment is sealed.
 func (x *Index) Padding() int { return x.table.Padding() }
 
-// Faulted reports whether the mapped memory has failed. Only opening the file
-// anew helps, or rebuilding it.
+// Faulted reports whether the mapped memory has failed. To recover, reopen
+// or rebuild the file.
 func (x *Index) Faulted() bool { return x.table.Faulted() }
 
 // Base returns the base offset.
@@ -266,7 +266,7 @@ func (x *Index) At(i int) Entry {
 	return e
 }
 
-// IfAt is At for a caller beside whom the index may become shorter. It reports false, with
+// IfAt is At for an index that may be truncated concurrently. It reports false, with
 // {base, 0}, if there is no entry i, or the index is faulted.
 func (x *Index) IfAt(i int) (e Entry, found bool) {
 	e = x.none()

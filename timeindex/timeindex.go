@@ -15,7 +15,7 @@
 // AbstractIndex.java). The differences, none of which another reader of the
 // file can trip over: the file grows in steps and not at once to MaxBytes;
 // zeros at its end are not taken for entries, which would make 1970 the
-// newest time of the segment; and an index opened for appending has room up to
+// newest time of the segment; and an index opened for appending can grow to
 // MaxBytes, while Kafka's is full until resized.
 package timeindex
 
@@ -42,7 +42,7 @@ var (
 
 // Categories of errors. Those of opening are the file system's.
 var (
-	// ErrFull means that there is no room for another entry.
+	// ErrFull means that the index cannot take another entry.
 	ErrFull = mapped.ErrFull
 	// ErrOrder means that an entry is below the last one.
 	ErrOrder = mapped.ErrOrder
@@ -173,8 +173,8 @@ func (e Entry) words(base int64) (high, low, offset uint32) {
 	return uint32(e.Timestamp >> 32), uint32(e.Timestamp), uint32(e.Offset - base)
 }
 
-// Reserve makes room in the file for one more entry and tries the memory, so
-// that the next MaybeAppend fails neither for want of disk space nor by a fault.
+// Reserve preallocates one more entry in the file and touches its mapped page, so
+// that the next MaybeAppend fails neither with ENOSPC nor with a memory fault.
 func (x *Index) Reserve() error { return x.table.Reserve() }
 
 // Lookup returns the last entry at or below timestamp, or {-1, base}. Records up
@@ -225,8 +225,8 @@ func (x *Index) Full() bool { return x.Len() >= x.Cap()-1 }
 // found: none in an index that was trimmed, as it is when a segment is sealed.
 func (x *Index) Padding() int { return x.table.Padding() }
 
-// Faulted reports whether the mapped memory has failed. Only opening the file
-// anew helps, or rebuilding it.
+// Faulted reports whether the mapped memory has failed. To recover, reopen
+// or rebuild the file.
 func (x *Index) Faulted() bool { return x.table.Faulted() }
 
 // Base returns the base offset.

@@ -19,8 +19,8 @@ var synonyms = sync.OnceValue(func() map[string][]*Setting {
 	return all
 })
 
-// DefaultsIn translates the valid settings of a broker to the topic settings whose defaults
-// they are. names says which of the broker's settings gave each value.
+// DefaultsIn returns the topic defaults that the valid settings of a broker
+// define. names says which of the broker's settings gave each value.
 func DefaultsIn(broker map[string]string) (defaults, names map[string]string) {
 	defaults, names = map[string]string{}, map[string]string{}
 	for _, s := range OfDirs().Rows {
@@ -35,7 +35,7 @@ func DefaultsIn(broker map[string]string) (defaults, names map[string]string) {
 	return defaults, names
 }
 
-// translate returns the value that the topic's setting has.
+// translate converts the value of a broker setting to that of its topic setting.
 func (s *Setting) translate(value string) string {
 	switch n := s.number(value); {
 	case s.Topic == "retention.ms" && n < 0: // as KafkaConfig.logRetentionTimeMillis

@@ -9,12 +9,12 @@ import (
 	"time"
 )
 
-// Zero stands for Kafka's 0 in a field that has no other way to hold it.
+// Zero represents Kafka's 0 in a field where 0 selects the default.
 const Zero = math.MinInt32
 
 const millisecond = int64(time.Millisecond)
 
-// zeroAs stores a number of 0 or below as another.
+// zeroAs returns a Store function that replaces numbers of 0 or below.
 func zeroAs(instead int64) func(int64) int64 {
 	return func(n int64) int64 {
 		if n <= 0 {
@@ -57,7 +57,7 @@ func (s *Setting) scale(f reflect.Value) int64 {
 	return 1
 }
 
-// times saturates where the product would overflow.
+// times multiplies, and saturates on overflow.
 func times(n, factor int64) int64 {
 	switch {
 	case n > math.MaxInt64/factor:
@@ -79,7 +79,7 @@ func (s *Setting) Set(options any, path, value string) {
 		f.SetString(value)
 	case f.CanFloat():
 		n, _ := parseDouble(value)
-		if s.In == (Range{}) { // a share that Kafka does not check
+		if s.In == (Range{}) { // a ratio whose range Kafka does not check
 			n = min(max(n, 0.01), 1)
 		}
 		f.SetFloat(cmp.Or(n, -1))
@@ -109,7 +109,7 @@ func (s *Setting) number(value string) int64 {
 // policies are the values of seglog.CleanupPolicy, in its order.
 var policies = []string{"delete", "compact", "compact,delete", ""}
 
-// enum returns the values of a field that numbers its choices.
+// enum returns the names of an enumerated field's values.
 func (s *Setting) enum() []string {
 	if s.Type == List {
 		return policies

@@ -28,16 +28,16 @@ type Setting struct {
 	In Range
 	// Choices limits a text, or the items of a list.
 	Choices []string
-	// Doc says what the setting does. Inert says instead why it has no effect.
+	// Doc says what the setting does. If it has no effect, Inert says why.
 	Doc, Inert string
 	Origin     Origin
 	// Dynamic marks a broker setting that Kafka can change at run time.
 	Dynamic bool
 
-	// Topic is the topic setting whose default this broker setting is. Of several rows for one
-	// default, the first that is set counts.
+	// Topic is the topic setting for which this broker setting gives the default. If several
+	// rows give one default, the first that is set wins.
 	Topic string
-	// Unit is the milliseconds of a time that is not in milliseconds.
+	// Unit is the length of the setting's time unit in milliseconds, if that is not 1.
 	Unit int64
 
 	// Log, Dir and Server are paths of fields in seglog.Options, seglog.DirOptions and
@@ -51,7 +51,7 @@ type Setting struct {
 	// Negative is the value that a negative field stands for. Default: 0.
 	Negative string
 
-	// check, if set, replaces In and Choices. It returns what it wants, and whether value is that.
+	// check, if set, replaces In and Choices. It describes the valid values, and reports whether value is one.
 	check func(value string) (want string, ok bool)
 }
 
@@ -122,7 +122,7 @@ const (
 	minute, hour = 60_000, 3_600_000
 )
 
-// Check reports whether the setting accepts a value, and says what it wants.
+// Check reports whether the setting accepts a value, and describes the valid values.
 func (s *Setting) Check(value string) (want string, ok bool) {
 	value = strings.TrimSpace(value)
 	switch bounds := s.Bounds(); {
@@ -187,7 +187,7 @@ func (s *Setting) Normal(value string) string {
 	return value
 }
 
-// parseDouble also takes the suffixes that Java allows, as in 0.5d. NaN is no number.
+// parseDouble also takes the suffixes that Java allows, as in 0.5d. It rejects NaN.
 func parseDouble(value string) (float64, bool) {
 	f, err := strconv.ParseFloat(value, 64)
 	if n := len(value) - 1; err != nil && n > 0 && strings.Contains("dDfF", value[n:]) {

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// Similar returns up to three names that a mistyped key may be meant for: few edits
-// away, or with the same words in another order.
+// Similar returns up to three names to suggest for a mistyped key: those within a small edit
+// distance, or with the same words in another order.
 func (t *Table) Similar(key string) []string {
 	if len(key) > maxKey {
 		return nil
@@ -40,18 +40,17 @@ func (t *Table) Similar(key string) []string {
 	return names
 }
 
-// words are the words of a key in one order, whatever stands between them.
+// words returns the sorted words of a key, without their separators.
 func words(key string) string {
 	parts := strings.FieldsFunc(strings.ToLower(key), func(r rune) bool { return r == '.' || r == '_' || r == '-' })
 	slices.Sort(parts)
 	return strings.Join(parts, ".")
 }
 
-// maxKey bounds the work for a key that is not one.
+// maxKey bounds the work for an overlong key.
 const maxKey = 100
 
-// edits counts the characters to insert, remove or replace to make b of a
-// (Levenshtein).
+// edits returns the Levenshtein distance between a and b.
 func edits(a, b string) int {
 	row := make([]int, len(b)+1)
 	for j := range row {

@@ -7,8 +7,8 @@ const MaxRecoveryThreads = 1 << 16
 
 func anything(string) (string, bool) { return "", true }
 
-// dirRows are the broker settings about a log directory. A Dir ignores those of the server
-// among them, because its caller names the directory and creates the partitions.
+// dirRows are the broker settings about a log directory. A Dir ignores the server-only
+// ones, because its caller names the directory and creates the partitions.
 func dirRows() []*Setting {
 	often := zeroAs(millisecond)
 	return []*Setting{

@@ -11,7 +11,7 @@ const (
 	MaxPartitions    = 10_000 // of one topic
 	MaxInFlight      = 10_000
 	MaxRequestMemory = 1 << 50
-	// MaxFetchBytes leaves space in the 31 bits of a response's size.
+	// MaxFetchBytes keeps a whole response within its 31-bit size field.
 	MaxFetchBytes = 1 << 30
 )
 

@@ -102,15 +102,15 @@ func gzipLevel(value string) (string, bool) {
 	return "-1 or 1 to 9", err == nil && (n == -1 || n >= 1 && n <= 9)
 }
 
-// noRemoteStorage refuses true: a log of which a part lies elsewhere begins before its
-// first segment, and that is not kept.
+// noRemoteStorage refuses true: a log with remote segments starts below its first local
+// segment, and seglog does not preserve that start.
 func noRemoteStorage(value string) (string, bool) {
 	return "false", strings.EqualFold(value, "false")
 }
 
 // defaultRows are the broker settings that give topics their defaults.
 func defaultRows() []*Setting {
-	// same takes the values of the topic's setting.
+	// same makes a row that accepts the same values as the topic setting.
 	same := func(name, topic string) *Setting {
 		t := OfTopics().Get(topic)
 		return &Setting{Name: name, Topic: topic, Type: t.Type, Default: t.Default, In: t.In, Choices: t.Choices, check: t.check,

@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// RequireSame tells null from empty.
+// RequireSame compares two records, and distinguishes null from empty.
 func RequireSame(t TB, want, got seglog.Record) {
 	t.Helper()
 	require.Equal(t, want.Offset, got.Offset)
@@ -43,7 +43,7 @@ func Marker(t TB, offset, producer int64, kind record.ControlType) []byte {
 	return b
 }
 
-// stamped is a record whose value and timestamp tell its offset, so that any
+// stamped is a record whose value and timestamp encode its offset, so that any
 // reader can see whether it got what was asked for.
 func stamped(offset int64) seglog.Record {
 	return seglog.Record{Timestamp: 1 + offset, Value: fmt.Appendf(nil, "value of %d", offset)}
@@ -123,7 +123,7 @@ func PlainBatch(t TB, first, last int64) []byte {
 	return BatchAt(t, record.BuilderOptions{BaseOffset: first}, records...)
 }
 
-// BatchOfSize is a batch of one record with exactly so many bytes.
+// BatchOfSize is a batch of one record with exactly size bytes.
 func BatchOfSize(t TB, size int, offset, timestamp int64) []byte {
 	t.Helper()
 	b := plainOfValue(t, size-record.HeaderSize-12, offset, timestamp)
@@ -168,8 +168,7 @@ func Gzipped(t TB, data []byte) []byte {
 	return out.Bytes()
 }
 
-// SetCRC puts the checksum of a batch of magic 2 right, whatever it claims its
-// length to be.
+// SetCRC recomputes the checksum of a batch of magic 2, and ignores its length field.
 func SetCRC(batch []byte) []byte {
 	crc := crc32.Checksum(batch[21:], crc32.MakeTable(crc32.Castagnoli))
 	binary.BigEndian.PutUint32(batch[17:], crc)

@@ -30,8 +30,8 @@ func Known(err error) bool {
 	return false
 }
 
-// SnapshotHook is called before a producer snapshot is made, with no lock of the log
-// held that an append takes.
+// SnapshotHook is called before a producer snapshot is created. The log then holds no lock
+// that an append needs.
 type SnapshotHook struct {
 	vfs.FS
 	Hook func()
@@ -63,8 +63,8 @@ func RollOften(t *testing.T, l *seglog.Log, from, to int64) {
 	}
 }
 
-// Gate is a file system on which the first call of a kind for a file waits until it is let
-// through, and those behind it with it.
+// Gate is a file system on which the first call of a kind for a file blocks until Open is called.
+// Later matching calls block too.
 type Gate struct {
 	vfs.FS
 	kind    logtest.Kind // Rename, Remove, Read or Sync

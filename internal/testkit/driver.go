@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Driver does things to a log and tells the model.
+// Driver runs operations on a log and records them in the model.
 type Driver struct {
 	T     testing.TB
 	Disk  *logtest.Disk
@@ -63,7 +63,7 @@ func (d *Driver) Append(n int, policy seglog.SyncPolicy) {
 	d.tick()
 }
 
-// tick makes a crash point, which a store into memory is not.
+// tick adds a crash point, because a write through mmap is not one.
 func (d *Driver) tick() {
 	if d.Opts.AheadBytes <= 0 {
 		return
@@ -131,8 +131,8 @@ func RequireSurvived(t testing.TB, c logtest.Crash, opts seglog.Options, what st
 
 var Small = seglog.Options{SegmentBytes: 2000, SegmentIndexBytes: 256, IndexIntervalBytes: 200}
 
-// BothWays is opts for a log that is written by calls, and for one that is written
-// through memory from the first few bytes on.
+// BothWays returns opts for a log that is written with pwrite, and for one that is written
+// through mmap from the first few bytes on.
 func BothWays(opts seglog.Options) []seglog.Options {
 	calls, memory := opts, opts
 	calls.AheadBytes, memory.AheadBytes = -1, 4096

@@ -21,8 +21,8 @@ func CopyDir(t TB, from, to string) string {
 	require.NoError(t, os.MkdirAll(to, 0o755))
 	entries, err := os.ReadDir(from)
 	require.NoError(t, err)
-	// The state first: who flushes meanwhile moves the recovery point when the files below
-	// are as they stay, and not before.
+	// Copy the state first: a concurrent flush moves the recovery point only after the files
+	// below it are final.
 	slices.SortStableFunc(entries, func(a, b fs.DirEntry) int {
 		state := func(e fs.DirEntry) bool { return strings.HasPrefix(e.Name(), "seglog.state") }
 		switch {
@@ -93,7 +93,7 @@ func FileSize(t TB, path string) int64 {
 	return info.Size()
 }
 
-// Names lists a directory without the files every log has for itself.
+// Names lists a directory without the lock and state files.
 func Names(t TB, dir string) []string {
 	t.Helper()
 	entries, err := os.ReadDir(dir)
@@ -113,7 +113,7 @@ type Trace struct {
 	Data string
 }
 
-// Traces are those of every file of a directory, but for the two of every log.
+// Traces returns the Trace of every file of a directory, except the lock and state files.
 func Traces(t TB, dir string) map[string]Trace {
 	t.Helper()
 	all := map[string]Trace{}
@@ -153,7 +153,7 @@ func Age(t TB, dir string, by time.Duration) {
 	}
 }
 
-// RemoveState removes what a log remembers of itself, both copies.
+// RemoveState removes both copies of a log's state file.
 func RemoveState(t TB, dir string) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(dir, "seglog.state*"))

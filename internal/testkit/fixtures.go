@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// AheadLog is a log on a disk in memory, where there can be room ahead on every system.
+// AheadLog is a log on a simulated disk, which supports preallocation on every system.
 type AheadLog struct {
 	*seglog.Log
 	t    *testing.T
@@ -111,8 +111,8 @@ func Noise(n int) []byte {
 	return b
 }
 
-// Meanwhile is a context that has something done when it is asked for the second time
-// whether it has ended: while a log is being read.
+// Meanwhile is a context that calls Do during the second call of Err, which is while a log is
+// being read.
 type Meanwhile struct {
 	context.Context
 	Asked int
@@ -126,7 +126,7 @@ func (m *Meanwhile) Err() error {
 	return m.Context.Err()
 }
 
-// OpenBeside opens a log once more, as another process does that only reads.
+// OpenBeside opens a log a second time, read-only, as another process would.
 func OpenBeside(t *testing.T, l *seglog.Log, opts seglog.Options) *seglog.Log {
 	t.Helper()
 	opts.ReadOnly = true
@@ -144,7 +144,7 @@ func FiveSegments(t *testing.T, l *seglog.Log) {
 	}
 }
 
-// SegmentsIn is how many segments of a directory are there that were not removed.
+// SegmentsIn counts the segments of a directory that were not removed.
 func SegmentsIn(t *testing.T, disk *logtest.Disk, dir string) (n int) {
 	t.Helper()
 	names, err := disk.ReadDir(dir)

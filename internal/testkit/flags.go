@@ -39,8 +39,8 @@ func init() {
 	}
 }
 
-// Ahead is for running the tests with every log written through memory from the first
-// few bytes on, or none written to or read through memory.
+// Ahead is for running the tests with every log written through mmap from the first
+// few bytes on, or with mmap off for reads and writes.
 var Ahead = flag.Int64("ahead", 0, "what Options.AheadBytes is unless a test says: 4096, or -1 for never, and no LookupBytes then")
 
 // InSample reports whether this run tries case i of a long list.

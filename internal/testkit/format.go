@@ -67,7 +67,7 @@ func BatchesOf(t TB, dir string, base int64) []Stored {
 func ParseAll(t TB, data []byte) []Stored {
 	t.Helper()
 	var all []Stored
-	for pos := 0; pos < len(data) && len(bytes.Trim(data[pos:], "\x00")) > 0; { // behind are zeros, if it was not closed
+	for pos := 0; pos < len(data) && len(bytes.Trim(data[pos:], "\x00")) > 0; { // zeros follow if the log was not closed
 		b, err := record.Parse(data[pos:])
 		require.NoError(t, err)
 		require.NoError(t, b.Check())
@@ -151,7 +151,7 @@ func requireSoundTimes(t TB, dir string, base int64, batches []Stored) {
 	}
 }
 
-// rebuilt returns what the indexes of a segment are when they are made anew,
+// rebuilt returns the indexes of a segment as the library rebuilds them,
 // by opening a copy of the directory that has none.
 func rebuilt(t testing.TB, dir string, base int64, opts seglog.Options) (index, timeIndex []byte) {
 	t.Helper()
@@ -165,8 +165,7 @@ func rebuilt(t testing.TB, dir string, base int64, opts seglog.Options) (index, 
 	return ReadFile(t, SegmentFile(fresh, base, ".index")), ReadFile(t, SegmentFile(fresh, base, ".timeindex"))
 }
 
-// RequireRebuiltAlike compares the indexes of a closed log's segment with ones
-// made anew.
+// RequireRebuiltAlike compares the indexes of a closed log's segment with rebuilt ones.
 func RequireRebuiltAlike(t testing.TB, dir string, base int64, opts seglog.Options) {
 	t.Helper()
 	index, timeIndex := rebuilt(t, dir, base, opts)

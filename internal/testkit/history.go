@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TxnHistory writes a log from words: pN:a,b is data of producer N, tN:a,b of a transaction of his, rN:a,b
-// the same as a coordinator writes it, with sequences from 0 each time, d:a,b of nobody;
+// TxnHistory writes a log from words: pN:a,b is data of producer N, tN:a,b of its transaction, rN:a,b
+// the same as a coordinator writes it, with sequences from 0 each time, d:a,b without a producer;
 // "a-" is a tombstone. commit:N and abort:N are markers, | is a roll. "clean" rolls and
 // compacts everything, "sealed" without the roll, and "twice" sets horizons and comes
 // again when they have passed.
@@ -79,7 +79,7 @@ func producerOf(id string) (n int64) {
 }
 
 // data appends a batch: "t3" is of a transaction of producer 3, "p3" of the producer
-// without one, "d" of nobody.
+// outside a transaction, "d" without a producer.
 func (h *TxnHistory) data(who, keys string) {
 	h.t.Helper()
 	var records []seglog.Record

@@ -36,7 +36,7 @@ func OpenLog(t TB, dir string, opts seglog.Options) *seglog.Log {
 	return l
 }
 
-// OpenSized is OpenLog for tests that go by the size of a log's file while it is open.
+// OpenSized is OpenLog for tests that depend on the size of a log's file while it is open.
 func OpenSized(t TB, dir string, opts seglog.Options) *seglog.Log {
 	t.Helper()
 	opts.AheadBytes = -1
@@ -55,8 +55,8 @@ func CloseLog(t TB, l *seglog.Log) {
 	require.NoError(t, l.Close())
 }
 
-// Crash returns a copy of the directory as it is while l is open: what a
-// process leaves behind that is killed now.
+// Crash returns a copy of the directory while l is open, as a process killed now
+// would leave it.
 func Crash(t testing.TB, l *seglog.Log) string {
 	t.Helper()
 	return CopyDir(t, l.Dir(), filepath.Join(t.TempDir(), filepath.Base(l.Dir())))

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Producer is a producer that counts by itself.
+// Producer is an idempotent producer that tracks its own sequence numbers.
 type Producer struct {
 	T     TB
 	Log   *seglog.Log
@@ -43,8 +43,8 @@ func (w *Producer) End(result seglog.TransactionResult) seglog.AppendResult {
 	return at
 }
 
-// Recent are records of now: those of producers that have been silent for a day are
-// forgotten.
+// Recent returns records with the current time, because a log expires producers that have been idle
+// for a day.
 func Recent(n int) []seglog.Record {
 	records := make([]seglog.Record, n)
 	for i := range records {

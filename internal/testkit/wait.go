@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// WaitForRecoveryPoint waits for what runs behind a roll: until a crash would
-// have the next open scan only what begins at base or later.
+// WaitForRecoveryPoint waits for the background flush after a roll, until the recovery point
+// has reached base.
 func WaitForRecoveryPoint(t TB, l *seglog.Log, base int64) {
 	t.Helper()
 	Eventually(t, func() bool {
@@ -22,8 +22,8 @@ func WaitForRecoveryPoint(t TB, l *seglog.Log, base int64) {
 	})
 }
 
-// WaitForTail waits for what runs behind the open of a log that was not closed: until all
-// that was found is durable, and known to be.
+// WaitForTail waits for the background fsync after the open of a log that was not closed, until
+// the durable offset covers all recovered records.
 func WaitForTail(t TB, l *seglog.Log) {
 	t.Helper()
 	end := l.Offsets().End
@@ -39,7 +39,7 @@ func Eventually(t TB, condition func() bool) {
 	}
 }
 
-// RequireNoLeak checks, when the test ends, that no goroutine has stayed.
+// RequireNoLeak checks, when the test ends, that no goroutine has leaked.
 func RequireNoLeak(t *testing.T) {
 	t.Helper()
 	before := runtime.NumGoroutine()

@@ -6,7 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// tempInMemory points TMPDIR to /dev/shm, unless it is set or there is too little room. Tests
+// tempInMemory points TMPDIR to /dev/shm, unless it is set or /dev/shm has too little space. Tests
 // would otherwise spend much of their time in syncs, whose effect only a simulated disk shows.
 func tempInMemory() {
 	const dir, room = "/dev/shm", 4 << 30

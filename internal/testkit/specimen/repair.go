@@ -58,7 +58,7 @@ func (v Log) Recovered(o seglog.RecoverOptions) (Log, seglog.RecoverReport) {
 }
 
 // Contents is the content of the files of a directory whose names match, but not
-// that of the lock, and without how often a state was written.
+// that of the lock, and without the state file's write counter.
 func Contents(t testing.TB, dir, pattern string) map[string]string {
 	t.Helper()
 	paths, err := filepath.Glob(filepath.Join(dir, pattern))
@@ -88,7 +88,7 @@ func NoDamage(t testing.TB, dir string) seglog.VerifyReport {
 	return r
 }
 
-// Repaired repairs v, and holds what was done against what was announced.
+// Repaired repairs v, and compares the result with that of a dry run.
 func (v Log) Repaired() seglog.RepairReport {
 	v.T.Helper()
 	before := Contents(v.T, v.Dir, "*")
