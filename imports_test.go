@@ -111,6 +111,7 @@ func TestImportsPointDown(t *testing.T) {
 		}
 		require.NoError(t, err)
 		name := strings.TrimPrefix(strings.TrimPrefix(p.ImportPath, module), "/")
+		// imports_logtool_test.go has the rules for cmd/, which may use package os and cobra.
 		if strings.HasPrefix(name, "cmd/") || strings.HasPrefix(name, "internal/vfs/") || strings.HasPrefix(name, "examples") || strings.HasPrefix(name, "bench") ||
 			strings.HasPrefix(name, "internal/testkit") || name == "internal/tuning" || len(p.GoFiles) == 0 {
 			continue

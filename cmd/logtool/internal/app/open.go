@@ -14,8 +14,8 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// OpenLog opens the log in dir for reading: without a lock, without changing a
-// byte, beside a live writer if there is one. The caller closes it.
+// OpenLog opens the log in dir read-only. It takes no lock and changes nothing, so a writer may be
+// running. The caller closes the log.
 func (a *App) OpenLog(dir string) (*seglog.Log, error) { return a.openLog(dir, a.ReadOptions()) }
 
 // OpenLogWithCache is OpenLog with the position cache that a program gets by default.
@@ -37,7 +37,7 @@ func (a *App) openLog(dir string, opts seglog.Options) (*seglog.Log, error) {
 	a.WarnIfJournalPending(filepath.Join(dir, ".."))
 	log, err := seglog.Open(dir, opts)
 	if errors.Is(err, seglog.ErrNotALog) {
-		return nil, Hint(fmt.Errorf("%s: %w", dir, err), "name the directory of one partition, the one that holds the .log files")
+		return nil, Hint(fmt.Errorf("%s: %w", dir, err), "pass the directory of one partition, which contains the .log files")
 	}
 	return log, err
 }
@@ -47,9 +47,9 @@ func (a *App) ReadOptions() seglog.Options {
 	return seglog.Options{FS: a.FS, ReadOnly: true, LookupBytes: -1}
 }
 
-// Pin is for a command that reads segment files by name. Until release is called, app.FS and
-// OpenLog show the segments in dir as they are now, whatever a writer removes or replaces. If dir
-// holds no log it does nothing, and the command meets the error itself.
+// Pin serves commands that open segment files by name. Until release is called, a.FS and OpenLog see
+// the current segments of dir, even if a writer deletes or replaces them. If dir is not a log, Pin does
+// nothing and the command's own open reports the error.
 func (a *App) Pin(dir string) (release func()) {
 	pinned, err := logfiles.Pin(a.FS, dir, 0, math.MaxInt64)
 	if err != nil {
@@ -63,7 +63,8 @@ func (a *App) Pin(dir string) (release func()) {
 	}
 }
 
-// WarnIfJournalPending is for commands that only read, and so replay nothing.
+// WarnIfJournalPending warns if a stopped writer left a journal in dir. Read-only commands do not
+// replay it.
 func (a *App) WarnIfJournalPending(dir string) {
 	if _, err := a.FS.Stat(filepath.Join(dir, layout.JournalDirName)); err != nil {
 		return
@@ -73,15 +74,14 @@ func (a *App) WarnIfJournalPending(dir string) {
 	}
 }
 
-// OpenToWrite opens the log in dir for writing, and says on stderr what recovery has
-// done to it. One from which good batches would be cut is refused, unless opts say
-// otherwise.
+// OpenToWrite opens the log in dir for writing and reports on stderr what recovery did. It fails if
+// recovery would truncate valid batches, unless opts allow that.
 func (a *App) OpenToWrite(dir string, opts seglog.Options) (*seglog.Log, error) {
 	a.Verbosef("opening %s for writing", dir)
 	opts.FS = a.FS
 	log, err := seglog.Open(dir, opts)
 	if errors.Is(err, seglog.ErrCorrupt) {
-		return nil, Hint(err, "logtool repair "+dir+", which tells what can be done about it, or logtool verify "+dir)
+		return nil, Hint(err, "logtool repair "+dir+" to see the possible repairs, or logtool verify "+dir)
 	}
 	if err != nil {
 		return nil, err
@@ -92,7 +92,7 @@ func (a *App) OpenToWrite(dir string, opts seglog.Options) (*seglog.Log, error) 
 	return log, nil
 }
 
-// ReportRecovery says what was found and done when a log was opened for writing.
+// ReportRecovery prints what recovery found and changed when the log was opened for writing.
 func (a *App) ReportRecovery(dir string, log *seglog.Log) error {
 	s, err := log.Stats()
 	if err != nil {
@@ -108,43 +108,43 @@ func (a *App) ReportRecovery(dir string, log *seglog.Log) error {
 		f, ok := layout.CutOf(name)
 		switch {
 		case ok && f.Kind == layout.Log:
-			what = "good batches that were cut off"
+			what = "valid batches that were cut off"
 		case ok && f.Kind.Segment():
 			what = fmt.Sprintf("the %s of a segment that was cut off", f.Kind)
 		case ok:
-			what = fmt.Sprintf("the %s as it was, which is damaged", f.Kind)
+			what = fmt.Sprintf("a copy of the damaged %s", f.Kind)
 		}
 		ended = ended || f.Kind.Segment()
-		a.Warnf("%s keeps %s", filepath.Join(dir, name), what)
+		a.Warnf("%s contains %s", filepath.Join(dir, name), what)
 	}
 	if ended {
-		a.Warnf("%s: the log goes on at offset %d", dir, s.End)
+		a.Warnf("%s: the log continues at offset %d", dir, s.End)
 	}
 	for _, damage := range r.Damaged {
-		a.Warnf("%s: left as it is: %v", dir, damage)
+		a.Warnf("%s: not repaired: %v", dir, damage)
 	}
 	for _, m := range r.Missing {
 		a.Warnf("%s: %v are missing: the segment that held them is lost", dir, m)
 	}
 	if r.StateLost {
-		a.Warnf("%s: the state file is lost: records that were deleted at the start of the log may be back", dir)
+		a.Warnf("%s: the state file is lost: records that were deleted from the start of the log may reappear", dir)
 	}
 	if r.Restarted {
-		a.Warnf("%s: the segments are gone: the log goes on at offset %d", dir, s.End)
+		a.Warnf("%s: all segments are missing: the log continues at offset %d", dir, s.End)
 	}
 	for _, base := range r.Split {
-		a.Warnf("%s: the segment at offset %d was split: it had more than its indexes can address", dir, base)
+		a.Warnf("%s: the segment at offset %d was split: it was too large for its indexes", dir, base)
 	}
 	for _, name := range r.Swapped {
-		a.Verbosef("put %s in place", filepath.Join(dir, name))
+		a.Verbosef("completed the swap of %s", filepath.Join(dir, name))
 	}
 	for _, name := range r.Removed {
-		a.Verbosef("removed %s, a leftover", filepath.Join(dir, name))
+		a.Verbosef("removed the leftover file %s", filepath.Join(dir, name))
 	}
 	return nil
 }
 
-// reasonText is why bytes were cut, and which offsets they claim.
+// reasonText formats the reason for a truncation, with the first affected offset if it is known.
 func reasonText(err error) string {
 	var damage *seglog.CorruptionError
 	switch {
@@ -158,8 +158,7 @@ func reasonText(err error) string {
 	return fmt.Sprintf(", from offset %d on: %v", damage.FirstOffset, damage.Err)
 }
 
-// open opens a file for reading and fixes its size.
-// OpenFile opens a regular file for reading, and returns its size. The caller closes it.
+// OpenFile opens a regular file for reading and returns its current size. The caller closes it.
 func (a *App) OpenFile(path string) (vfs.File, int64, error) {
 	a.Verbosef("reading %s", path)
 	f, err := a.FS.OpenFile(path, os.O_RDONLY, 0)

@@ -73,7 +73,7 @@ func lookUp(t *testing.T, args ...string) (lookedUp, result) {
 }
 
 // What lookup shows is what the library does: for every offset of every log both
-// find the same record, or the same one behind it.
+// find the same record, or the same next one.
 func TestLookupFindsWhatTheLibraryFinds(t *testing.T) {
 	for _, dir := range kafkaPartitions(t) {
 		log, err := seglog.Open(dir, seglog.Options{ReadOnly: true})

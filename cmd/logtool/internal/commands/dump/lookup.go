@@ -19,7 +19,7 @@ func newLookupCommand(a *app.App) *cobra.Command {
 	opts := lookupOptions{app: a}
 	cmd := &cobra.Command{
 		Use:   "lookup DIR",
-		Short: "how an offset or a time is found",
+		Short: "show how an offset or a time is found",
 		Long: `Find an offset or a time and show each step of the library's search: the segment, the
 position cache, the index entries, the batches read, and the record. The cache starts
 empty, as in a program that has just opened the log.`,
@@ -27,7 +27,7 @@ empty, as in a program that has just opened the log.`,
 		GroupID:           app.GroupInspect,
 		Args:              app.OneArg("DIR"),
 		ValidArgsFunction: app.CompleteDirs,
-		Annotations:       app.ExitStatus("0 found, 1 could not read, 2 usage, 3 damage met, 4 no such offset or time."),
+		Annotations:       app.ExitStatus("0 found, 1 could not read, 2 usage, 3 damage found, 4 no such offset or time."),
 		RunE:              func(_ *cobra.Command, args []string) error { return opts.run(args[0]) },
 	}
 	cmd.Flags().Var(app.NewOffsetFlag(&opts.offset, a.Now), "offset", "the `OFFSET` to find: N, start, or -N from the end")
@@ -62,12 +62,11 @@ func (o *lookupOptions) run(dir string) error {
 		if !logdir.ChangedConcurrently(err) || again == 0 {
 			return err
 		}
-		o.app.Verbosef("looking again: %v", err)
+		o.app.Verbosef("retrying: %v", err)
 	}
 }
 
-// maxLooks is how often a log is looked at again, of which a writer removes or cuts
-// files meanwhile.
+// maxLooks is how often the lookup is retried if a writer deletes or truncates files concurrently.
 const maxLooks = 10
 
 func (o *lookupOptions) look(dir string, byTime bool, timestamp int64) error {
@@ -110,7 +109,7 @@ func (o *lookupOptions) findOffset(log *seglog.Log) ([]trace.Step, error) {
 	case !ok:
 		return steps, app.NotFoundf("no record at or after offset %d", offset)
 	case answer.Control != nil:
-		return steps, app.NotFoundf("offset %d is that of a control record: readers skip it", offset)
+		return steps, app.NotFoundf("offset %d is a control record: consumers skip it", offset)
 	default:
 		return steps, app.NotFoundf("no record at offset %d: the next one is at %d", offset, answer.Offset)
 	}
@@ -135,7 +134,7 @@ func findTime(log *seglog.Log, segments []seglog.SegmentInfo, timestamp int64) (
 	for _, s := range segments {
 		newest = max(newest, s.MaxTimestamp)
 	}
-	return nil, app.NotFoundf("no record at or after %s: the latest is of %s", app.TimeText(timestamp), app.TimeText(newest))
+	return nil, app.NotFoundf("no record at or after %s: the latest timestamp is %s", app.TimeText(timestamp), app.TimeText(newest))
 }
 
 func answerOf(steps []trace.Step) (trace.Step, bool) {

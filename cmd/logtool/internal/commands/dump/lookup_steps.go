@@ -92,7 +92,7 @@ func (p *stepPrinter) enter(s trace.Step) {
 			"%s: the first of %s whose largest timestamp is late enough, %s", s.File, of, app.TimeText(s.Timestamp))
 	case first:
 		p.add("segment", func(o *app.Object) { fields(o).Int("segments", p.segments).Int("relative_offset", s.Target-s.Base) },
-			"%s: of %s the last that begins at or below %d (skip list)", s.File, of, s.Target)
+			"%s: the last of %s that begins at or below %d (skip list)", s.File, of, s.Target)
 	default:
 		p.add("segment", func(o *app.Object) { fields(o) }, "%s, the next one", s.File)
 	}
@@ -103,7 +103,7 @@ func (p *stepPrinter) timeIndex(s trace.Step) {
 	switch {
 	case s.Entries == trace.None:
 		p.warnOfIndex(name, " is missing or damaged")
-		p.add("times", func(o *app.Object) { o.String("file", name).Null("entry") }, "no time index to use: from offset %d", s.Offset)
+		p.add("times", func(o *app.Object) { o.String("file", name).Null("entry") }, "no usable time index: from offset %d", s.Offset)
 	case s.Entry == trace.None:
 		p.add("times", func(o *app.Object) { o.String("file", name).Int("entries", entries).Null("entry") },
 			"none of %s is earlier: from offset %d", app.Plural(entries, "entry", "entries"), s.Offset)
@@ -119,7 +119,7 @@ func (p *stepPrinter) offsetIndex(s trace.Step) {
 	switch {
 	case s.Entries == trace.None:
 		p.warnOfIndex(name, " is missing or damaged")
-		p.add("index", func(o *app.Object) { o.String("file", name).Null("entry").Int("position", 0) }, "none to use: from position 0")
+		p.add("index", func(o *app.Object) { o.String("file", name).Null("entry").Int("position", 0) }, "no usable index: from position 0")
 	case s.Entries == 0:
 		p.add("index", func(o *app.Object) { o.String("file", name).Int("entries", 0).Null("entry").Int("position", 0) }, "no entries: from position 0")
 	case s.Entry == trace.None:
