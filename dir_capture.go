@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"time"
 
@@ -145,6 +146,9 @@ func (f captureFiles) segmentSource(s *segment.Segment, size int64) backup.Sourc
 			// A segment leaves the set before its name can pass to another file.
 			if err == nil && (!l.set().Has(s) || l.closed() != f.closed) {
 				return nil, errors.Join(backup.ErrChanged, file.Close())
+			}
+			if err == nil && runtime.GOOS == "windows" { // an open file would keep DeletePartition from renaming
+				return vfs.Detach(l.opts.FS, file)
 			}
 			return file, err
 		},

@@ -217,7 +217,12 @@ func (r *Restore) prepare(ctx context.Context, s *State, dir string) (*targetFol
 		if dir == "." && (s.Folders[name] != nil || isIgnored(name) || name == layout.RestoringName || name == layout.RemoteStateName) {
 			continue
 		}
-		if err := vfs.RemoveTree(r.FS, filepath.Join(path, name)); err != nil {
+		if e.IsDir() {
+			err = vfs.RemoveTree(r.FS, filepath.Join(path, name))
+		} else {
+			err = r.FS.Remove(filepath.Join(path, name))
+		}
+		if err != nil {
 			return nil, nil, err
 		}
 	}

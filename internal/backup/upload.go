@@ -178,40 +178,54 @@ func (s *shipment) uploadLarge(ctx context.Context) error {
 	for _, u := range uploads {
 		p.total += totalSize(u.pieces)
 	}
-	var mu sync.Mutex // makes the goroutines take turns with the writer's state
-	var changed error
-	unrecorded, recorded := map[string]File{}, time.Now()
-	err := inParallel(ctx, parallelTransfers, len(uploads), func(ctx context.Context, i int) error {
-		err := s.put(ctx, uploads[i], p.add)
-		mu.Lock()
-		defer mu.Unlock()
-		if errors.Is(err, ErrChanged) {
-			changed = err
-			return nil
-		} else if err != nil {
-			return err
+	finished := make(chan *upload, len(uploads))
+	var changed atomic.Pointer[error]
+	err := inParallel(ctx, 2, 2, func(ctx context.Context, part int) error {
+		if part == 1 {
+			return s.record(ctx, finished, items)
 		}
-		for j, pc := range uploads[i].pieces {
-			it := items[pc.from]
-			if pc.position == 0 {
+		defer close(finished)
+		return inParallel(ctx, parallelTransfers, len(uploads), func(ctx context.Context, i int) error {
+			switch err := s.put(ctx, uploads[i], p.add); {
+			case err == nil:
+				finished <- uploads[i]
+			case errors.Is(err, ErrChanged):
+				changed.Store(&err)
+			default:
+				return err
+			}
+			return nil
+		})
+	})
+	if err == nil && changed.Load() != nil {
+		return *changed.Load()
+	}
+	return err
+}
+
+// record stages the files of finished uploads, and from time to time lists them in an entry.
+func (s *shipment) record(ctx context.Context, finished <-chan *upload, items map[*reader]*item) error {
+	unrecorded, recorded := map[string]File{}, time.Now()
+	for u := range finished {
+		for i, p := range u.pieces {
+			it := items[p.from]
+			if p.position == 0 {
 				it.stored.Extents = nil
 			}
-			it.stored.Size, it.stored.Extents = it.Size, slices.Concat(it.stored.Extents, uploads[i].extents[j])
+			it.stored.Size, it.stored.Extents = it.Size, slices.Concat(it.stored.Extents, u.extents[i])
 			it.close()
 			s.stage(it)
 			unrecorded[path.Join(it.cut.Path, it.Name)] = it.stored
 		}
-		if time.Since(recorded) < stagingInterval {
-			return nil
+		if time.Since(recorded) < stagingInterval || len(finished) > 0 {
+			continue
 		}
-		e := &entry{Staged: unrecorded}
+		if err := s.commit(ctx, &entry{Staged: unrecorded}, nil); err != nil {
+			return err
+		}
 		unrecorded, recorded = map[string]File{}, time.Now()
-		return s.commit(ctx, e, nil)
-	})
-	if err != nil {
-		return err
 	}
-	return changed
+	return nil
 }
 
 // Preload uploads segments that a compaction is about to swap in, so that the point which shows

@@ -1,0 +1,251 @@
+package remote_test
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit/effort"
+	"github.com/seglog/seglog/internal/testkit/simstore"
+	"github.com/seglog/seglog/logtest"
+)
+
+// runHistory changes and ships a directory for longer than the window. After a kill it goes on,
+// with the same disk or with an empty one. At the end it checks every promised point, and that the
+// clean-up leaves only what the last one needs. It returns the number of the first process's requests.
+func runHistory(t *testing.T, seed uint64, steps int, losesDisk bool, faults func(simstore.Request) simstore.Fault) int {
+	w := newWorld(t, seed, nil)
+	w.store.Page = 3
+	first := w.client
+	first.SetFaults(faults)
+	var promises []promise
+	var tried picture // of the last call of Ship, whether it returned or not
+	restart := func() {
+		w.abandon()
+		requireKept(t, w.store, promises)
+		if losesDisk {
+			w.disk = logtest.NewDisk(logtest.DiskOptions{})
+		}
+		require.NoError(t, w.takeOver())
+		if got := pictureOf(t, w.Dir); len(promises) > 0 {
+			require.Contains(t, []picture{promises[len(promises)-1].want, tried}, got)
+		}
+	}
+	if err := w.open(); err != nil {
+		require.True(t, first.Killed(), err)
+		restart()
+	}
+	for range steps {
+		w.step()
+		tried = pictureOf(t, w.Dir)
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+		err := w.Ship(ctx)
+		cancel()
+		if err == nil {
+			promises = append(promises, promise{time.Now(), tried})
+		} else {
+			require.True(t, w.client.Killed(), err)
+		}
+		if pass(5*time.Second + time.Millisecond); w.client.Killed() {
+			restart()
+		}
+	}
+	requests := len(first.Requests())
+	first.SetFaults(nil)
+	if w.client.Killed() {
+		restart()
+	}
+	w.ship()
+	promises = append(promises, promise{time.Now(), pictureOf(t, w.Dir)})
+	requireKept(t, w.store, promises)
+	requireSound(t, w.store)
+
+	w.write(w.log("last", 0), 1) // an upload that failed after the last change goes with the next one
+	last := pictureOf(t, w.Dir)
+	pass(4 * window)
+	require.NoError(t, w.RemoteStats().CleanupErr)
+	require.Equal(t, last, restored(t, w.store.Client(), time.Time{}))
+	requireOnlyNeeded(t, w.store)
+	return requests
+}
+
+// requireOnlyNeeded checks that a restore of the only point that is left reads every object, apart
+// from the small entries that fence a killed writer.
+func requireOnlyNeeded(t *testing.T, store *simstore.Store) {
+	t.Helper()
+	require.EqualValues(t, 1, requireSound(t, store).Points)
+	reader, unread := store.Client(), store.Objects()
+	restored(t, reader, time.Time{})
+	for _, r := range reader.Requests() {
+		delete(unread, r.Key)
+	}
+	require.LessOrEqual(t, len(unread), 4)
+	for key, data := range unread {
+		require.Regexp(t, `^entries/\d+$`, key)
+		require.Less(t, len(data), 400, key)
+	}
+}
+
+func TestEveryPromisedPointSurvivesAFaultAtAnyRequest(t *testing.T) {
+	const steps = 14
+	var requests int
+	synctest.Test(t, func(t *testing.T) { requests = runHistory(t, 1, steps, false, nil) })
+	require.Greater(t, requests, 100)
+	kinds := []simstore.Fault{simstore.Fail, simstore.FailAfter, simstore.OwnConflict, simstore.Late, simstore.Hang, simstore.Kill, simstore.KillAfter}
+	every := effort.Size(211, *faultsEvery)
+	for i := 0; i < requests*len(kinds); i += every {
+		at, kind := i/len(kinds), kinds[i%len(kinds)]
+		t.Run(fmt.Sprintf("request %d fault %d", at, kind), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				runHistory(t, 1, steps, at%2 == 0, func(r simstore.Request) simstore.Fault {
+					if r.N == at {
+						return kind
+					}
+					return simstore.None
+				})
+			})
+		})
+	}
+}
+
+// Here faults come in runs that outlast the retries, so that the writer gives an entry up while it
+// may still succeed.
+func TestEveryPromisedPointSurvivesRandomFaults(t *testing.T) {
+	for seed := range uint64(effort.Size(2, 200 / *faultsEvery)) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var mu sync.Mutex
+				random, run := rand.New(rand.NewPCG(seed, 2)), 0
+				runHistory(t, seed, 25, seed%2 == 0, func(r simstore.Request) simstore.Fault {
+					mu.Lock()
+					defer mu.Unlock()
+					switch n := random.IntN(400); {
+					case run > 0:
+						run--
+						return simstore.Fail
+					case r.N > 20 && n < 8:
+						run = 30
+						return []simstore.Fault{simstore.FailAfter, simstore.Late}[n%2]
+					case n < 60:
+						return simstore.Fail + simstore.Fault(n%4)
+					case n == 60:
+						return simstore.KillAfter
+					}
+					return simstore.None
+				})
+			})
+		})
+	}
+}
+
+func TestARestoreSurvivesAFaultAtAnyRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := started(t, nil)
+		for range 25 {
+			w.step()
+			pass(700 * time.Millisecond)
+		}
+		w.ship()
+		want, counting := pictureOf(t, w.Dir), w.store.Client()
+		w.abandon()
+		require.Equal(t, want, restored(t, counting, time.Time{}))
+		for at := range counting.Requests() {
+			for _, kind := range []simstore.Fault{simstore.Fail, simstore.FailAfter, simstore.Hang, simstore.Kill} {
+				if !effort.Tries(at*4 + int(kind)) {
+					continue
+				}
+				client, disk := w.store.Client(), logtest.NewDisk(logtest.DiskOptions{})
+				client.SetFaults(func(r simstore.Request) simstore.Fault {
+					if r.N == at {
+						return kind
+					}
+					return simstore.None
+				})
+				opts := seglog.RestoreFromOptions{FS: disk.FS()}
+				_, err := seglog.RestoreFrom(t.Context(), client, "copy", opts)
+				if kind == simstore.Kill && err != nil {
+					_, err = seglog.RestoreFrom(t.Context(), w.store.Client(), "copy", opts)
+				}
+				require.NoError(t, err)
+				require.Equal(t, want, pictureAt(t, disk, "copy"), "request %d, fault %d", at, kind)
+			}
+		}
+	})
+}
+
+// A power loss leaves a directory that does not open, or the whole copy. A second restore completes it.
+func TestARestoreSurvivesAPowerLoss(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := started(t, nil)
+		for range 6 {
+			w.step()
+		}
+		w.ship()
+		want, disk := pictureOf(t, w.Dir), logtest.NewDisk(logtest.DiskOptions{})
+		var mu sync.Mutex
+		var crashes []*logtest.Disk
+		disk.OnCrash(1, 1, nil, func(c logtest.Crash) {
+			mu.Lock()
+			defer mu.Unlock()
+			crashes = append(crashes, c.Disk)
+		})
+		_, err := seglog.RestoreFrom(t.Context(), w.store.Client(), "copy", seglog.RestoreFromOptions{FS: disk.FS()})
+		require.NoError(t, err)
+		for state := range disk.States(3, 1) {
+			require.Equal(t, want, pictureAt(t, state, "copy"))
+		}
+		require.Greater(t, len(crashes), 50)
+		for i, crashed := range crashes {
+			if !effort.Tries(i) {
+				continue
+			}
+			if names, _ := crashed.ReadDir("copy"); len(names) > 0 {
+				d, err := seglog.OpenDir("copy", dirOptions(crashed, nil))
+				if err == nil {
+					require.Equal(t, want, pictureOf(t, d))
+					require.NoError(t, d.Close())
+					continue
+				}
+				require.ErrorContains(t, err, "restore")
+			}
+			_, err := seglog.RestoreFrom(t.Context(), w.store.Client(), "copy", seglog.RestoreFromOptions{FS: crashed.FS()})
+			require.NoError(t, err)
+			require.Equal(t, want, pictureAt(t, crashed, "copy"))
+		}
+	})
+}
+
+// After a power loss the store may have more than the disk, and the offsets are given out again.
+func TestShippingFollowsTheDirectoryAfterAPowerLoss(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := started(t, nil)
+		var promises []promise
+		for range effort.Size(4, 20) {
+			for range 4 {
+				w.step()
+				w.ship()
+				promises = append(promises, promise{time.Now(), pictureOf(t, w.Dir)})
+				pass(time.Second)
+			}
+			var after *logtest.Disk
+			for state := range w.disk.States(3, w.rand.Uint64()) {
+				after = state
+			}
+			w.abandon()
+			w.disk = after
+			w.client.SetFaults(func(simstore.Request) simstore.Fault { return simstore.Fail })
+			require.NoError(t, w.open())
+			w.step()
+			w.client.SetFaults(nil)
+		}
+		requireKept(t, w.store, promises)
+		requireSound(t, w.store)
+	})
+}

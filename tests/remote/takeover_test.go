@@ -1,0 +1,259 @@
+package remote_test
+
+import (
+	"errors"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit/simstore"
+	"github.com/seglog/seglog/remote"
+)
+
+func syncRemote(o *seglog.DirOptions) { o.Remote.Sync, o.Log.Sync = true, seglog.SyncAlways }
+
+func TestAnEmptyOrForeignDirectoryIsRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := started(t, nil)
+		w.step()
+		w.ship()
+		before := w.store.Objects()
+
+		empty := w.other()
+		require.ErrorIs(t, empty.open(), seglog.ErrInvalidBackup)
+		names, err := empty.disk.ReadDir("data")
+		require.NoError(t, err)
+		require.Equal(t, []string{".lock"}, names, "a restore still finds it empty")
+
+		foreign := started(t, nil)
+		foreign.step()
+		foreign.abandon()
+		foreign.client = w.store.Client()
+		require.ErrorContains(t, foreign.open(), "holds the backup of")
+		require.ErrorContains(t, foreign.takeOver(), "holds the backup of")
+		require.Equal(t, before, w.store.Objects())
+
+		used := newWorld(t, 1, nil)
+		used.store.Set("photos/cat.jpg", []byte("x"))
+		require.ErrorContains(t, used.open(), "photos/cat.jpg")
+	})
+}
+
+func TestAStoreWithoutConditionalWritesIsRefused(t *testing.T) {
+	w := newWorld(t, 1, nil)
+	w.store.Unconditional = true
+	err := w.open()
+	require.ErrorIs(t, err, remote.ErrRefused)
+	require.ErrorContains(t, err, "conditional writes")
+	require.Empty(t, w.store.Objects())
+}
+
+// The old writer is idle until the clean-up has passed the entry that took the store over.
+func TestTheOldWriterAddsNothingAfterATakeOver(t *testing.T) {
+	for _, idle := range []time.Duration{0, 5 * window} {
+		synctest.Test(t, func(t *testing.T) {
+			old := started(t, syncRemote)
+			l := old.log("orders", 0)
+			old.write(l, 30)
+			pass(4 * window)
+			next := old.other()
+			require.NoError(t, next.takeOver())
+			require.Equal(t, pictureOf(t, old.Dir), pictureOf(t, next.Dir))
+			next.write(next.log("orders", 0), 30)
+			pass(idle)
+
+			durable := l.Offsets().Durable
+			for range 2 {
+				_, err := l.Append(old.records(1), nil)
+				require.ErrorIs(t, err, seglog.ErrTakenOver)
+			}
+			require.Equal(t, durable, l.Offsets().Durable)
+			require.ErrorIs(t, l.WaitDurable(t.Context(), durable+1), seglog.ErrTakenOver)
+			require.ErrorIs(t, old.Ship(t.Context()), seglog.ErrTakenOver)
+			require.ErrorContains(t, old.RemoteStats().Err, "claimed it at")
+			require.ErrorIs(t, old.Close(), seglog.ErrNotShipped)
+			require.ErrorIs(t, old.open(), seglog.ErrTakenOver)
+			require.ErrorIs(t, old.takeOver(), seglog.ErrTakenOver, "a stale directory never wins the store back")
+
+			next.write(next.log("orders", 0), 1)
+			require.Equal(t, pictureOf(t, next.Dir), restored(t, next.store.Client(), time.Time{}))
+			requireSound(t, next.store)
+		})
+	}
+}
+
+// A fenced writer that has not noticed still cleans up. That must not harm the new one's history.
+func TestTheOldWritersCleanUpSparesTheNewHistory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		old := started(t, nil)
+		for range 20 {
+			old.step()
+			pass(time.Second)
+		}
+		pass(5 * time.Second)
+		next := old.other()
+		require.NoError(t, next.takeOver())
+		requests := len(old.client.Requests())
+		var promises []promise
+		for range 20 {
+			next.step()
+			next.ship()
+			promises = append(promises, promise{time.Now(), pictureOf(t, next.Dir)})
+			pass(3 * time.Second)
+		}
+		require.Greater(t, len(old.client.Requests()), requests)
+		requireKept(t, next.store, promises)
+		requireSound(t, next.store)
+	})
+}
+
+func TestOfRacingWritersNoAcknowledgedRecordIsLost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		first := newWorld(t, 1, syncRemote)
+		first.store.Latency = time.Millisecond
+		var mu sync.Mutex
+		acknowledged := map[int64]string{}
+		var racers sync.WaitGroup
+		for i := range 12 {
+			w := first.other()
+			racers.Go(func() {
+				time.Sleep(time.Duration(i/2*(20+i/2*9)) * time.Millisecond) // pairs start together, while others write
+				err := w.takeOver()
+				var l *seglog.Log
+				if err == nil {
+					l, err = w.EnsurePartition("orders", 0)
+				}
+				for n := 0; err == nil && n < 100; n++ {
+					records := w.records(1)
+					var at seglog.AppendResult
+					if at, err = l.Append(records, nil); err == nil {
+						mu.Lock()
+						assert.NotContains(t, acknowledged, at.BaseOffset)
+						acknowledged[at.BaseOffset] = string(records[0].Value)
+						mu.Unlock()
+					}
+				}
+				assert.True(t, err == nil || errors.Is(err, seglog.ErrTakenOver), err)
+			})
+		}
+		racers.Wait()
+		require.Greater(t, len(acknowledged), 100)
+		records := restored(t, first.store.Client(), time.Time{})["orders-0"].Records
+		require.Len(t, records, len(acknowledged))
+		for _, r := range records {
+			require.Equal(t, acknowledged[r.Offset], string(r.Value))
+		}
+	})
+}
+
+func TestGoingOnFromAnEarlierTimeKeepsTheLaterHistory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := started(t, nil)
+		var promises []promise
+		advance := func(w *world, steps int) {
+			for range steps {
+				w.step()
+				w.ship()
+				promises = append(promises, promise{time.Now(), pictureOf(t, w.Dir)})
+				pass(time.Second)
+			}
+		}
+		advance(w, 20)
+		earlier, stale := w.other(), w.other()
+		_, err := seglog.RestoreFrom(t.Context(), earlier.client, "data", seglog.RestoreFromOptions{At: promises[7].at, FS: earlier.disk.FS()})
+		require.NoError(t, err)
+		_, err = seglog.RestoreFrom(t.Context(), stale.client, "data", seglog.RestoreFromOptions{FS: stale.disk.FS()})
+		require.NoError(t, err)
+		advance(w, 2) // a restore does not disturb the writer
+
+		require.ErrorContains(t, stale.takeOver(), "restore it again")
+		require.ErrorContains(t, earlier.open(), "take the store over")
+		require.NoError(t, earlier.takeOver())
+		require.Equal(t, promises[7].want, pictureOf(t, earlier.Dir))
+		advance(earlier, 15)
+		requireKept(t, w.store, promises)
+		requireSound(t, w.store)
+	})
+}
+
+func TestARestoredCopyContinuesAnUnchangedStore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := started(t, nil)
+		w.write(w.log("orders", 0), 200)
+		require.NoError(t, w.Close())
+		next := w.other()
+		point, err := seglog.RestoreFrom(t.Context(), next.client, "data", seglog.RestoreFromOptions{FS: next.disk.FS()})
+		require.NoError(t, err)
+		require.NoError(t, next.open())
+		next.ship()
+		require.Less(t, next.RemoteStats().UploadedBytes, point.Bytes/20)
+		next.write(next.log("orders", 0), 1)
+		next.ship()
+		require.Equal(t, pictureOf(t, next.Dir), restored(t, w.store.Client(), time.Time{}))
+		require.ErrorIs(t, w.open(), seglog.ErrTakenOver)
+	})
+}
+
+func TestAnOldCopyOfTheDirectoryIsRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := started(t, nil)
+		w.step()
+		require.NoError(t, w.Close())
+		clone := w.other()
+		clone.disk = w.disk.Kill()
+		require.NoError(t, w.open())
+		require.ErrorIs(t, clone.open(), seglog.ErrTakenOver)
+	})
+}
+
+// The directory must recognize its own claim, whether the kill came before or after it.
+func TestAKillDuringTheStartDoesNotLockTheDirectoryOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := started(t, syncRemote)
+		w.step()
+		w.ship()
+		for _, kind := range []simstore.Fault{simstore.Kill, simstore.KillAfter} {
+			for at := 0; ; at++ {
+				w.abandon()
+				var writes atomic.Int64
+				w.client.SetFaults(func(r simstore.Request) simstore.Fault {
+					if r.Verb != "read" && writes.Add(1) == int64(at+1) {
+						return kind
+					}
+					return simstore.None
+				})
+				err := w.open()
+				if err == nil {
+					require.Greater(t, at, 7)
+					break
+				}
+				require.True(t, w.client.Killed(), err)
+			}
+		}
+	})
+}
+
+func TestClientsOfAnEarlierPointSeeAHigherLeaderEpoch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := started(t, nil)
+		require.NoError(t, w.disk.WriteFile("data/seglog.server", []byte(`{"version":1}`)))
+		l := w.log("orders", 0)
+		w.write(l, 3)
+		w.ship()
+		at := time.Now()
+		pass(time.Second)
+		require.NoError(t, l.SetLeaderEpoch(7))
+		w.ship()
+		o := w.other()
+		_, err := seglog.RestoreFrom(t.Context(), o.client, "data", seglog.RestoreFromOptions{At: at, FS: o.disk.FS()})
+		require.NoError(t, err)
+		require.NoError(t, o.takeOver())
+		require.EqualValues(t, 8, o.log("orders", 0).LeaderEpoch())
+	})
+}

@@ -1,0 +1,253 @@
+// Package remote_test ships directories on a simulated disk to a simulated store. Most tests run
+// on the fake clock of testing/synctest, where a sleep takes no time and ends only when all
+// background work is idle.
+package remote_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/simstore"
+	"github.com/seglog/seglog/logtest"
+	"github.com/seglog/seglog/remote"
+)
+
+// window gives a snapshot every two seconds.
+const window = 48 * time.Second
+
+// pass lets time go by on the fake clock.
+func pass(d time.Duration) {
+	time.Sleep(d) // takes no real time
+	synctest.Wait()
+}
+
+func dirOptions(disk *logtest.Disk, store remote.Store) seglog.DirOptions {
+	opts := seglog.AppDirOptions()
+	opts.FS, opts.ManualMaintenance = disk.FS(), true
+	opts.Log.SegmentBytes, opts.Log.SegmentIndexBytes, opts.Log.Sync, opts.Log.FileDeleteDelay = 3000, 1024, seglog.SyncNever, -1
+	opts.Cleaner.MapBytes = 1 << 20
+	opts.Remote = seglog.RemoteOptions{Store: store, Window: window}
+	return opts
+}
+
+// picture is all that a program can see of a directory.
+type picture map[string]partitionPicture
+
+type partitionPicture struct {
+	Start, End, Stable int64
+	Records            []seglog.Record
+	Committed          []int64
+	Producers          []string
+	Settings           map[string]string
+	TopicID            [16]byte
+}
+
+func pictureOf(t *testing.T, d *seglog.Dir) picture {
+	t.Helper()
+	all := picture{}
+	for _, p := range d.Partitions() {
+		if p.Name != fmt.Sprintf("%s-%d", p.Topic, p.Partition) {
+			continue // deleted
+		}
+		l := testkit.Partition(t, d, p.Topic, p.Partition)
+		at := l.Offsets()
+		pic := partitionPicture{
+			Start: at.Start, End: at.End, Stable: testkit.Stable(t, l), Records: testkit.ReadAll(t, l, at.Start),
+			Committed: testkit.ReadCommitted(t, l, at.Start), Settings: d.TopicSettings(p.Topic), TopicID: d.Incarnation(p.Topic, p.Partition).TopicID,
+		}
+		producers, err := l.Producers()
+		require.NoError(t, err)
+		for _, p := range producers {
+			pic.Producers = append(pic.Producers, fmt.Sprint(p.ID, p.Epoch, p.LastSequence, p.TransactionStart))
+		}
+		all[p.Name] = pic
+	}
+	return all
+}
+
+// restored returns the picture of the point at a time.
+func restored(t *testing.T, store remote.Store, at time.Time) picture {
+	t.Helper()
+	disk := logtest.NewDisk(logtest.DiskOptions{})
+	_, err := seglog.RestoreFrom(t.Context(), store, "copy", seglog.RestoreFromOptions{At: at, FS: disk.FS()})
+	require.NoError(t, err)
+	return pictureAt(t, disk, "copy")
+}
+
+func pictureAt(t *testing.T, disk *logtest.Disk, path string) picture {
+	t.Helper()
+	d, err := seglog.OpenDir(path, dirOptions(disk, nil))
+	require.NoError(t, err)
+	defer func() { require.NoError(t, d.Close()) }()
+	return pictureOf(t, d)
+}
+
+func requireSound(t *testing.T, store *simstore.Store) seglog.BackupReport {
+	t.Helper()
+	report, err := seglog.VerifyBackup(t.Context(), store.Client(), seglog.VerifyBackupOptions{})
+	require.NoError(t, err)
+	require.Empty(t, report.Damage)
+	return report
+}
+
+func storeBytes(store *simstore.Store, prefix string) (objects, size int) {
+	for key, data := range store.Objects() {
+		if strings.HasPrefix(key, prefix) {
+			objects, size = objects+1, size+len(data)
+		}
+	}
+	return objects, size
+}
+
+// world is a directory that ships to a store.
+type world struct {
+	*testing.T
+	*seglog.Dir
+	store  *simstore.Store
+	client *simstore.Client
+	disk   *logtest.Disk
+	change func(*seglog.DirOptions) // may be nil
+	rand   *rand.Rand
+}
+
+func newWorld(t *testing.T, seed uint64, change func(*seglog.DirOptions)) *world {
+	w := &world{T: t, store: simstore.New(), disk: logtest.NewDisk(logtest.DiskOptions{}), change: change, rand: rand.New(rand.NewPCG(seed, 1))}
+	w.client = w.store.Client()
+	t.Cleanup(w.abandon)
+	return w
+}
+
+func started(t *testing.T, change func(*seglog.DirOptions)) *world {
+	w := newWorld(t, 1, change)
+	require.NoError(t, w.open())
+	return w
+}
+
+// other returns another machine with an empty disk, for the same store.
+func (w *world) other() *world {
+	o := newWorld(w.T, w.rand.Uint64(), w.change)
+	o.store, o.client = w.store, w.store.Client()
+	return o
+}
+
+func (w *world) open() (err error) {
+	opts := dirOptions(w.disk, w.client)
+	if w.change != nil {
+		w.change(&opts)
+	}
+	w.Dir, err = seglog.OpenDir("data", opts)
+	return err
+}
+
+func (w *world) takeOver() error {
+	_, err := seglog.TakeOver(w.Context(), w.client, "data", seglog.RestoreFromOptions{FS: w.disk.FS()})
+	if err != nil {
+		return err
+	}
+	return w.open()
+}
+
+// abandon ends the process. The disk and the store stay as they were at that moment.
+func (w *world) abandon() {
+	w.client.Kill()
+	after := w.disk.Kill()
+	if w.Dir != nil {
+		_ = w.Close() // it cannot reach the store
+	}
+	w.Dir, w.disk, w.client = nil, after, w.store.Client()
+}
+
+func (w *world) log(topic string, n int32) *seglog.Log {
+	l, err := w.Partition(topic, n)
+	if err != nil {
+		var id [16]byte
+		copy(id[:], fmt.Sprint(topic, time.Now().Unix()))
+		l, err = w.CreatePartition(topic, n, &seglog.CreateOptions{TopicID: id})
+	}
+	require.NoError(w, err)
+	return l
+}
+
+func (w *world) records(n int) (records []seglog.Record) {
+	for range n {
+		records = append(records, seglog.Record{Key: fmt.Append(nil, w.rand.IntN(12)), Value: fmt.Appendf(nil, "%0*d", 20+w.rand.IntN(150), w.rand.Uint64())})
+	}
+	return records
+}
+
+func (w *world) write(l *seglog.Log, batches int) {
+	for range batches {
+		_, err := l.Append(w.records(1+w.rand.IntN(3)), nil)
+		require.NoError(w, err)
+	}
+}
+
+func (w *world) ship() { require.NoError(w, w.Ship(w.Context())) }
+
+// step makes one random change of the kinds that a history must follow.
+func (w *world) step() {
+	topic := []string{"plain", "keyed", "txn"}[w.rand.IntN(3)]
+	l := w.log(topic, w.rand.Int32N(2))
+	w.write(l, 1+w.rand.IntN(12))
+	at := l.Offsets()
+	switch n := w.rand.IntN(8); {
+	case topic == "txn":
+		w.transact(l)
+	case n < 4 && topic == "keyed":
+		require.NoError(w, w.StoreTopicSettings(topic, map[string]string{"cleanup.policy": "compact", "segment.ms": fmt.Sprint(1e9 + w.rand.IntN(9))}))
+		_, err := l.Compact(w.Context(), nil)
+		require.NoError(w, err)
+	case n < 2:
+		require.NoError(w, l.DeleteBefore(at.Start+w.rand.Int64N(at.End-at.Start)))
+	case n == 4 && topic == "plain":
+		require.NoError(w, l.TruncateTo(at.Start+w.rand.Int64N(at.End-at.Start)))
+		w.write(l, 3)
+	case n == 5:
+		w.log(topic, 0)
+		require.NoError(w, w.DeletePartition(topic, 0))
+	case n == 6:
+		require.NoError(w, l.Close()) // the Dir opens it again
+	}
+}
+
+// transact continues the transaction of a producer, and may end it.
+func (w *world) transact(l *seglog.Log) {
+	p := seglog.Producer{ID: w.rand.Int64N(2), Transactional: true}
+	known, err := l.Producers()
+	require.NoError(w, err)
+	for _, k := range known {
+		if k.ID == p.ID {
+			p.Sequence = k.LastSequence + 1
+		}
+	}
+	_, err = l.Append(w.records(2), &seglog.AppendOptions{Producer: &p})
+	require.NoError(w, err)
+	if n := w.rand.IntN(3); n < 2 {
+		_, err = l.EndTransaction(p, []seglog.TransactionResult{seglog.Commit, seglog.Abort}[n], nil)
+		require.NoError(w, err)
+	}
+}
+
+// promise is a point that Ship has confirmed.
+type promise struct {
+	at   time.Time
+	want picture
+}
+
+// requireKept restores every promise of the window, and the newest one whatever its age.
+func requireKept(t *testing.T, store *simstore.Store, promises []promise) {
+	t.Helper()
+	for i, p := range promises {
+		if time.Since(p.at) < window || i == len(promises)-1 {
+			require.Equal(t, p.want, restored(t, store.Client(), p.at), "point %d at %v", i, p.at)
+		}
+	}
+}
