@@ -190,7 +190,7 @@ func (r *DirReport) Starts() (word, text string) {
 	case r.running:
 		return "running", "a broker or another writer is running"
 	case r.doubt != "":
-		return "unknown", "cannot determine whether the broker will start: " + r.doubt
+		return "unknown", "cannot determine whether the broker starts: " + r.doubt
 	case len(r.lost.List) > 0:
 		return "yes", "the broker will start, but may truncate damaged logs and reuse offsets: repair them first"
 	}
