@@ -230,7 +230,10 @@ func TestACleanRestartReadsAndUploadsNoRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		large := func(o *seglog.DirOptions) { defaults(o); o.Log.SegmentIndexBytes = 1 << 16 }
 		w := started(t, large)
-		w.write(w.log("orders", 0), 7000)
+		for range 70 {
+			w.write(w.log("orders", 0), 100)
+			pass(time.Millisecond) // if all records had one timestamp, the open would scan them
+		}
 		pass(3 * time.Second)
 		require.NoError(t, w.Close())
 		counting := &countingFS{FS: w.disk.FS()}
