@@ -1,0 +1,53 @@
+package remote_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/remote"
+)
+
+func appendOne(ctx context.Context, path, backupPath string) error {
+	store, err := remote.NewDirectory(backupPath, nil) // or s3.Open(ctx, "s3://bucket/prefix")
+	if err != nil {
+		return err
+	}
+	// This restores the directory if it is empty, and otherwise does nothing.
+	if _, err := seglog.TakeOver(ctx, store, path, seglog.RestoreFromOptions{}); err != nil {
+		return err
+	}
+	opts := seglog.AppDirOptions()
+	opts.Remote = seglog.RemoteOptions{Store: store, Sync: true}
+	dir, err := seglog.OpenDir(path, opts)
+	if err != nil {
+		return err
+	}
+	orders, err := dir.EnsurePartition("orders", 0)
+	if err == nil {
+		var at seglog.AppendResult
+		at, err = orders.Append([]seglog.Record{{Value: []byte("created")}}, nil)
+		fmt.Println("offset", at.BaseOffset)
+	}
+	return errors.Join(err, dir.Close())
+}
+
+func Example_lostDisk() {
+	home, err := os.MkdirTemp("", "example")
+	if err != nil {
+		panic(err)
+	}
+	defer os.RemoveAll(home)
+	path := filepath.Join(home, "data")
+	for range 2 {
+		if err := errors.Join(appendOne(context.Background(), path, filepath.Join(home, "backup")), os.RemoveAll(path)); err != nil {
+			panic(err)
+		}
+	}
+	// Output:
+	// offset 0
+	// offset 1
+}
