@@ -1,7 +1,7 @@
 // Package remote defines the object store to which seglog ships its backups.
 //
 // [Directory] is a store in a local or mounted directory. Package
-// [github.com/seglog/seglog/remote/s3] has one for S3 and compatible services.
+// [github.com/seglog/seglog/remote/s3] has a store for S3 and compatible services.
 package remote
 
 import (
@@ -10,30 +10,30 @@ import (
 	"io"
 )
 
-// Store holds immutable objects by key. A key is a path with slashes. Methods are called from
-// many goroutines, and return soon after ctx ends.
+// Store holds immutable objects by key. A key is a path with slashes. The methods are called from many
+// goroutines, and must return soon after ctx is done.
 //
-// A Store makes one attempt per call. seglog repeats a call after any error that does not match
-// one of this package's, and ends a transfer that makes no progress.
+// A Store makes one attempt per call. seglog retries a call after any error other than ErrExists,
+// ErrNotFound and ErrRefused, and cancels a transfer that makes no progress.
 type Store interface {
-	// Create stores size bytes from body under key, unless the key exists: then it returns
-	// ErrExists. Of two concurrent calls for one key, at most one succeeds.
+	// Create stores `size` bytes from body under key. If the key exists, Create returns ErrExists. Of
+	// two concurrent calls for the same key, at most one succeeds.
 	//
-	// The object appears whole or not at all, and is durable when Create returns nil. If body
-	// returns an error, the object must not appear. After any other error it may exist. A killed
-	// call may leave an object whose key is key, a dot and any suffix.
+	// The object appears whole or not at all, and is durable when Create returns nil. If reading body
+	// fails, the object must not appear. After any other error the object may or may not exist. If the
+	// process is killed, Create may leave a temporary object named key + "." + any suffix.
 	Create(ctx context.Context, key string, body io.Reader, size int64) error
 
-	// Read returns length bytes of an object from position on, or fewer if the object ends
-	// before. length is above 0. A missing object is ErrNotFound.
+	// Read returns `length` bytes of an object, starting at `position`, or fewer bytes if the object
+	// ends earlier. length is greater than 0. If the object does not exist, Read returns ErrNotFound.
 	Read(ctx context.Context, key string, position, length int64) (io.ReadCloser, error)
 
-	// List returns the first objects whose keys begin with prefix and sort after the key after,
-	// in byte order. prefix is empty or ends with a slash. If more is true, the page is not empty
-	// and other objects may follow.
+	// List returns one page of objects, in byte order of their keys. The page has the first keys that
+	// begin with prefix and are greater than the argument `after`. prefix is empty or ends with a
+	// slash. If the result `more` is true, the page is not empty and further objects may follow.
 	List(ctx context.Context, prefix, after string) (page []Object, more bool, err error)
 
-	// Delete removes up to MaxDelete objects. A missing one is no error.
+	// Delete removes up to MaxDelete objects. It is not an error if an object does not exist.
 	Delete(ctx context.Context, keys ...string) error
 
 	// String returns the URL of the store, without credentials.

@@ -17,22 +17,24 @@ import (
 	"github.com/seglog/seglog/remote"
 )
 
-// ties is the content of seglog.remote: the histories that a directory may continue, by id.
+// ties is the content of the file seglog.remote. It lists, by history id, the histories that the
+// directory may continue.
 type ties struct {
 	Version   int            `json:"version"`
 	Histories map[string]tie `json:"histories"`
 }
 
+// tie is the directory's relation to one history.
 type tie struct {
-	// Owners has the Claim.Owner of the directory's last claim, and of any later one that it has
-	// begun. The store's newest claim must be among them.
+	// Owners has the Claim.Owner of the directory's last completed claim, and of each claim that the
+	// directory has attempted since. The owner of the store's newest claim must be in this list.
 	Owners []string `json:"owners,omitempty"`
-	// Restored is set in a copy that has not claimed the store yet.
+	// Restored is set in a restored directory that has not claimed the store yet.
 	Restored *restored `json:"restored,omitempty"`
 }
 
 type restored struct {
-	Head    int64 `json:"head"`              // the newest entry at the time of the restore
+	Head    int64 `json:"head"`              // the number of the newest entry at the time of the restore
 	Earlier bool  `json:"earlier,omitempty"` // the user chose a point by its time
 }
 
@@ -71,8 +73,8 @@ func HasShipped(fsys vfs.FS, dir string) bool {
 	return false
 }
 
-// identityOf names the cluster and node of a directory, if it has any. It tells apart the
-// directories that several machines have at one path.
+// identityOf describes the cluster and node of a directory, or returns "" if they are unknown. The
+// result distinguishes directories that have the same path on different machines.
 func identityOf(fsys vfs.FS, dir string) string {
 	if m, err := checkpoint.ReadMetaProperties(fsys, filepath.Join(dir, layout.MetaPropertiesName)); err == nil {
 		return fmt.Sprintf("cluster %s, node %d", m.ClusterID, m.NodeID)
@@ -87,18 +89,19 @@ func identityOf(fsys vfs.FS, dir string) string {
 	return "cluster " + server.ClusterID
 }
 
-// Mode says who writes to a store, and so which histories it may continue.
+// Mode is the kind of a writer. It determines which histories the writer may continue.
 type Mode int
 
 const (
-	// Continuous ships until it is closed, and ties the directory to the store in seglog.remote.
+	// Continuous ships until the directory is closed, and records the history in seglog.remote.
 	Continuous Mode = iota
-	// OnceOpen is a single backup by the process that has the directory open. It never continues a
-	// continuous history, whose writer may be the same process.
+	// OnceOpen is a single backup by the process that has the directory open. Such a backup never
+	// continues a continuous history, because the same process may be writing that history.
 	OnceOpen
 	// OnceClosed is a single backup of a directory that nobody has open. It changes no local file.
 	OnceClosed
-	// takeOver ends the store's writer, on behalf of a directory that is or will be restored.
+	// takeOver only fences the store's current writer, on behalf of a directory that has been or will
+	// be restored.
 	takeOver
 )
 
@@ -125,14 +128,17 @@ func (w *Writer) claim(ctx context.Context) error {
 		if err == nil {
 			err = w.addClaim(ctx, s, t)
 		}
-		if err != nil && !errors.Is(err, remote.ErrExists) { // otherwise the chain has grown: read it again
+		// ErrExists means that another writer has extended the chain, so the loop reads the chain
+		// again.
+		if err != nil && !errors.Is(err, remote.ErrExists) {
 			return err
 		}
 	}
 	return nil
 }
 
-// addClaim writes the claim after the state s, and sets w.state if it counts.
+// addClaim writes a claim as the next entry after the state s. It sets w.state if the claim has made w
+// the store's writer.
 func (w *Writer) addClaim(ctx context.Context, s *State, t ties) error {
 	claim := w.newClaim()
 	e := &entry{History: s.History, Seq: s.Seq + 1, Writer: w.id, ID: randomHex(8), Time: claim.Time, Claim: &claim}
@@ -142,7 +148,8 @@ func (w *Writer) addClaim(ctx context.Context, s *State, t ties) error {
 	tied := w.Mode == Continuous || w.Mode == takeOver
 	if claim.Owner = s.Claim.Owner; tied {
 		claim.Owner = w.id
-		// The file comes first, so that the directory recognizes its claim after a crash.
+		// Write seglog.remote before the entry, so that the directory recognizes its own claim after a
+		// crash.
 		next := t.Histories[e.History]
 		if !slices.Contains(next.Owners, w.id) {
 			next.Owners = append(next.Owners, w.id)
@@ -161,8 +168,9 @@ func (w *Writer) addClaim(ctx context.Context, s *State, t ties) error {
 	if err := s.apply(e); err != nil {
 		return err
 	}
-	// If this process was paused for long, the number may have been free only because the
-	// clean-up had removed its entry. Then there is a newer snapshot.
+	// If this process was paused for a long time, the entry's number may have been free only because
+	// the clean-up had removed an older entry with that number. In that case the store has a snapshot
+	// that is newer than s.
 	h, err := w.listHistory(ctx)
 	if err != nil {
 		return err
@@ -179,7 +187,8 @@ func (w *Writer) addClaim(ctx context.Context, s *State, t ties) error {
 }
 
 func (w *Writer) newClaim() Claim {
-	source := strings.ToValidUTF8(w.Source, "?") // as JSON keeps it
+	// JSON cannot hold invalid UTF-8, and the path must equal the path that is read back from a claim.
+	source := strings.ToValidUTF8(w.Source, "?")
 	return Claim{Source: source, Identity: identityOf(w.FS, w.Source), Directory: w.Directory, Time: time.Now().UTC()}
 }
 
@@ -227,8 +236,8 @@ func heldBy(c Claim) error {
 		errForeign, strings.TrimSuffix(c.Source+" ("+c.Identity+")", " ()"))
 }
 
-// hasLogsOf reports whether the directory has every log of a state. One that has only the same
-// path may have been emptied.
+// hasLogsOf reports whether the directory has every folder of the state s. A matching path is not
+// enough, because the directory may have been emptied since the backup.
 func (w *Writer) hasLogsOf(s *State) bool {
 	for dir := range s.Folders {
 		if _, err := w.FS.Stat(filepath.Join(w.Source, dir)); err != nil {
@@ -238,8 +247,9 @@ func (w *Writer) hasLogsOf(s *State) bool {
 	return true
 }
 
-// admitToEmpty judges a store that has no point. It may hold a backup of version 1 of the same
-// directory, and what a killed start has left. claimed says that a history has begun there.
+// admitToEmpty is admit for a store that has no point. Such a store may hold a version 1 backup of the
+// same directory, and objects left by a writer that was killed while starting. The argument `claimed`
+// is true if the store already has a claim.
 func (w *Writer) admitToEmpty(ctx context.Context, claimed bool) error {
 	old, err := w.readVersion1(ctx)
 	if err != nil && err != errEmpty {
@@ -258,7 +268,8 @@ func (w *Writer) admitToEmpty(ctx context.Context, claimed bool) error {
 	err = w.list(ctx, "", "", func(o remote.Object) bool {
 		_, _, isPack := seqIn(o.Key, packsPrefix)
 		_, _, isEntry := seqIn(o.Key, entriesPrefix)
-		_, _, isSnapshot := seqIn(o.Key, snapshotsPrefix) // these two are a rival's, whose claim will win
+		// Entries and snapshots here come from a concurrent writer, whose claim will win.
+		_, _, isSnapshot := seqIn(o.Key, snapshotsPrefix)
 		if !isPack && !isEntry && !isSnapshot && !isVersion1(o.Key) {
 			other = o.Key
 		}

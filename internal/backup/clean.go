@@ -12,23 +12,24 @@ import (
 	"github.com/seglog/seglog/remote"
 )
 
-// snapshotEntries is how many entries a restore has to read, about, at most.
+// snapshotEntries is the number of entries after which a snapshot is written. So it is roughly the most
+// entries that a restore has to replay.
 const snapshotEntries = 1000
 
 // tidying is the state of merging, snapshots and clean-up.
 type tidying struct {
 	snapshots []snapshotRef // in the store, oldest first
 	changed   time.Time     // when Tidy first saw an entry after the newest snapshot
-	cleaned   time.Time
-	topicIDs  sync.Map // by folder
+	cleaned   time.Time     // when the last clean-up finished
+	topicIDs  sync.Map      // the topic id of each folder, by the folder's path
 }
 
-// period is the time between two snapshots or clean-ups. Objects outlive the window by up to
-// twice as long.
+// period is the time between two snapshots, and between two clean-ups. An object can outlive the window
+// by up to two periods.
 func (w *Writer) period() time.Duration { return w.Window / 24 }
 
-// Tidy does the background work that is due: merging, a snapshot, the clean-up. It makes no
-// request if there is none.
+// Tidy does any background work that is pending: merging, a snapshot and the clean-up. If no work is
+// pending, Tidy makes no request.
 func (w *Writer) Tidy(ctx context.Context) error {
 	var snapshot, clean bool
 	err := w.inTurn(ctx, func() error {
@@ -42,7 +43,8 @@ func (w *Writer) Tidy(ctx context.Context) error {
 		} else if t.changed.IsZero() {
 			t.changed = now
 		}
-		// A writer that never runs for a whole period takes its snapshots by their age.
+		// A writer that is always restarted within one period would never write a snapshot. So until
+		// the first clean-up, the age of the newest snapshot also triggers a snapshot.
 		old := t.cleaned.IsZero() && now.Sub(t.snapshots[len(t.snapshots)-1].written) >= w.period()
 		snapshot = entries >= snapshotEntries || entries > 0 && (now.Sub(t.changed) >= w.period() || old)
 		clean = (snapshot || w.horizon(t.snapshots, now) > 0) && now.Sub(t.cleaned) >= w.period()
@@ -63,7 +65,9 @@ func (w *Writer) Tidy(ctx context.Context) error {
 func (w *Writer) snapshot(ctx context.Context) error {
 	var s *State
 	err := w.inTurn(ctx, func() error {
-		if err := w.settle(ctx); err != nil { // an entry in doubt may use any earlier upload
+		// An entry whose write has an unknown outcome may refer to any earlier upload, so resolve it
+		// first.
+		if err := w.settle(ctx); err != nil {
 			return err
 		}
 		s = w.state.clone()
@@ -96,14 +100,14 @@ func (w *Writer) writeSnapshot(ctx context.Context, s *State) (snapshotRef, erro
 	if err == nil {
 		err = w.createBytes(ctx, ref.key, data)
 	}
-	if isExists(err) { // from an earlier attempt
+	if isExists(err) { // an earlier attempt has written the snapshot
 		err = nil
 	}
 	return ref, err
 }
 
-// horizon returns the index of the snapshot from which all points of the window can be reached.
-// It passes over snapshots from the future, which a wrong clock has left.
+// horizon returns the index of the newest snapshot from which all points of the window can be reached.
+// It skips snapshots that a wrong clock has dated more than one window into the future.
 func (w *Writer) horizon(snapshots []snapshotRef, now time.Time) (n int) {
 	if w.Window <= 0 {
 		return len(snapshots) - 1
@@ -118,11 +122,12 @@ func (w *Writer) horizon(snapshots []snapshotRef, now time.Time) (n int) {
 	return n
 }
 
-// clean removes what no point since the horizon needs.
+// clean removes the objects that no point since the horizon snapshot needs.
 //
-// A point uses only the objects of the point before it, and new ones. So an object is needed if
-// the horizon's snapshot uses it, or if it was uploaded later. That holds for the entries of later
-// writers too, so a writer that has been fenced and does not know it yet does no harm here.
+// A point uses only objects that the previous point uses, and newly uploaded objects. So an object is
+// needed only if the horizon snapshot uses it, or if it was uploaded after that snapshot. The entries
+// of later writers follow the same rule, so the clean-up is safe even in a writer that has been fenced
+// and has not noticed yet.
 func (w *Writer) clean(ctx context.Context) error {
 	h, err := w.listHistory(ctx)
 	if err != nil {
@@ -131,7 +136,8 @@ func (w *Writer) clean(ctx context.Context) error {
 	var now *State
 	err = w.inTurn(ctx, func() error {
 		now = w.state.clone()
-		h.snapshots = slices.DeleteFunc(h.snapshots, func(ref snapshotRef) bool { return ref.seq > now.Seq }) // of a later writer
+		// Ignore the snapshots of a later writer.
+		h.snapshots = slices.DeleteFunc(h.snapshots, func(ref snapshotRef) bool { return ref.seq > now.Seq })
 		return nil
 	})
 	if err != nil {
@@ -154,15 +160,16 @@ func (w *Writer) clean(ctx context.Context) error {
 	}
 	return w.inTurn(ctx, func() error {
 		w.tidy.cleaned = time.Now()
-		emptied := h.snapshots[0].seq > w.tidy.snapshots[0].seq && n == 0 // by somebody else, with the entries
+		// If somebody else has removed our oldest snapshots, assume that the entries were removed too.
+		emptied := h.snapshots[0].seq > w.tidy.snapshots[0].seq && n == 0
 		w.tidy.snapshots = slices.DeleteFunc(h.snapshots, func(ref snapshotRef) bool { return ref.seq < s.Seq })
 		w.noteMissing(now, sizes, emptied)
 		return nil
 	})
 }
 
-// removeBefore removes the snapshots before s first, so that no point loses its objects while it
-// still seems restorable.
+// removeBefore removes the objects that neither the snapshot s nor a later point needs. It removes the
+// older snapshots first, so that no point loses its objects while it still seems restorable.
 func (w *Writer) removeBefore(ctx context.Context, s *State, uploads map[string]int64) error {
 	needed := map[string]bool{}
 	for _, f := range s.files {
@@ -192,7 +199,7 @@ func (w *Writer) removeBefore(ctx context.Context, s *State, uploads map[string]
 	return w.removeVersion1(ctx)
 }
 
-// removeUpTo removes the objects below prefix whose number is at most last.
+// removeUpTo removes the objects under prefix whose number is <= last, except the keys in `needed`.
 func (w *Writer) removeUpTo(ctx context.Context, prefix string, last int64, needed map[string]bool) error {
 	var keys []string
 	var failed error
@@ -238,8 +245,9 @@ func (c *client) listUploads(ctx context.Context) (map[string]int64, error) {
 	return sizes, c.list(ctx, segmentsPrefix, "", add)
 }
 
-// noteMissing makes the next point upload again what the store has lost. s is a state from before
-// the listing. noEntries says that the entries are lost too.
+// noteMissing finds the objects that s uses and the store has lost, and makes the next point upload
+// their files again. `uploads` is the result of listUploads, and s must be older than that listing. If
+// noEntries is true, all entry objects count as lost too.
 func (w *Writer) noteMissing(s *State, uploads map[string]int64, noEntries bool) {
 	missing := map[string]bool{}
 	for _, f := range s.files {

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// DefaultTimeout is how long a request may make no progress.
+	// DefaultTimeout is how long a request may go without progress before it is cancelled.
 	DefaultTimeout = 30 * time.Second
 
 	firstBackoff = 10 * time.Millisecond
@@ -27,13 +27,14 @@ const (
 	parallelTransfers = 8
 )
 
-// client calls a store. It repeats failed requests, and ends those that stall.
+// client makes the requests to a store. It retries failed requests, and cancels stalled requests.
 type client struct {
 	store   remote.Store
 	timeout time.Duration
-	// impatient is set for a local directory, whose errors do not pass within seconds.
+	// impatient turns retries off. It is set for a local directory, whose errors are unlikely to clear
+	// within seconds.
 	impatient bool
-	failed    func(error) // if not nil, gets the error of each attempt that is repeated
+	failed    func(error) // if not nil, is called with the error of each attempt that the store has failed
 
 	requests, failures atomic.Int64
 }
@@ -46,18 +47,19 @@ func newClient(store remote.Store, timeout time.Duration) *client {
 	return &client{store: store, timeout: timeout, impatient: local}
 }
 
-// localError is a failure on this side of a transfer, which another attempt would meet again.
+// localError is a failure that is not retried because it would recur, such as an error of a local file
+// or a checksum mismatch.
 type localError struct{ error }
 
 func (e localError) Unwrap() error { return e.error }
 
 var errStalled = errors.New("the store does not answer")
 
-// attempt is one request. It calls alive whenever bytes have moved.
+// attempt makes one request. It must call alive whenever it transfers bytes, to reset the stall timer.
 type attempt func(ctx context.Context, alive func()) error
 
-// do repeats a request, with growing pauses, until it succeeds, fails for good, or has failed for
-// the length of the timeout.
+// do retries a request with exponential backoff until the request succeeds, fails permanently, or has
+// been failing for c.timeout.
 func (c *client) do(ctx context.Context, verb, key string, try attempt) error {
 	var giveUp time.Time
 	for pause := firstBackoff; ; pause = min(2*pause, maxBackoff) {
@@ -106,13 +108,14 @@ func (c *client) once(ctx context.Context, try attempt) error {
 	return err
 }
 
-// body is what a store reads in one attempt. An HTTP client may still read it after the request
-// has returned, so end cuts it off from the files.
+// body wraps the data stream of one attempt, and calls alive on each read. An HTTP client may still
+// read an upload's body after the request has returned, so the method end disconnects the body from the
+// local files.
 type body struct {
 	mu    sync.Mutex
-	from  io.Reader // nil after end
+	from  io.Reader // nil once end has been called
 	alive func()
-	err   error // of from
+	err   error // the last error of the underlying reader, other than io.EOF
 }
 
 func (b *body) Read(p []byte) (int, error) {
@@ -152,7 +155,8 @@ func (c *client) createBytes(ctx context.Context, key string, data []byte) error
 	})
 }
 
-// read passes a range of an object to use, which starts from the beginning in each attempt.
+// read calls the function `use` with a range of an object. Each retry calls `use` again, from the start
+// of the range.
 func (c *client) read(ctx context.Context, key string, position, length int64, use func(io.Reader) error) error {
 	return c.do(ctx, "read", key, func(ctx context.Context, alive func()) error {
 		r, err := c.store.Read(ctx, key, position, length)
@@ -172,7 +176,8 @@ func (c *client) readAll(ctx context.Context, key string, position, length int64
 	return data, err
 }
 
-// list visits the objects below prefix that follow the key after, until visit returns false.
+// list calls visit, in key order, for each object under prefix whose key is greater than the argument
+// `after`. It stops when visit returns false.
 func (c *client) list(ctx context.Context, prefix, after string, visit func(remote.Object) bool) error {
 	for more := true; more; {
 		var page []remote.Object
@@ -206,10 +211,10 @@ func (c *client) delete(ctx context.Context, keys []string) error {
 	return nil
 }
 
-// probe refuses a store that lets a second Create replace an object. Two writers could both
-// extend the chain there.
+// probe returns an error if the store lets a second Create replace an object, because two writers could
+// then both extend the chain.
 func (c *client) probe(ctx context.Context, from int64) error {
-	key := packKey(from) // so that the clean-up removes it after a kill
+	key := packKey(from) // named like a pack, so that the clean-up removes the object after a kill
 	if err := c.createBytes(ctx, key, []byte("first")); err != nil && !errors.Is(err, remote.ErrExists) {
 		return err
 	}
@@ -222,7 +227,8 @@ func (c *client) probe(ctx context.Context, from int64) error {
 	return errors.Join(err, c.delete(ctx, []string{key}))
 }
 
-// inParallel calls do for 0 to n-1, limit at a time. The first error ends the others.
+// inParallel calls the function `do` for each i in [0, n), with at most `limit` calls at a time. The
+// first error cancels the other calls.
 func inParallel(ctx context.Context, limit, n int, do func(ctx context.Context, i int) error) error {
 	ctx, stop := waiting.WithStop(ctx)
 	defer stop(nil)

@@ -18,7 +18,8 @@ import (
 const (
 	// maxFetch bounds one request, so that a large object is downloaded in parallel.
 	maxFetch = 16 << 20
-	// maxSkip is how many unneeded bytes between two extents cost less than another request.
+	// maxSkip is the most unneeded bytes that a request reads between two extents. Reading that many
+	// bytes is cheaper than making another request.
 	maxSkip = 256 << 10
 )
 
@@ -29,8 +30,8 @@ type wanted struct {
 	position int64
 }
 
-// requests groups extents into ranges that one request each reads. Objects keep the order in which
-// they first appear.
+// requests groups extents into ranges, each of which is read with one request. The ranges are ordered
+// by the first appearance of their object in the argument.
 func requests(all []wanted) (ranges [][]wanted) {
 	order := map[string]int{}
 	for _, x := range all {
@@ -55,14 +56,14 @@ func requests(all []wanted) (ranges [][]wanted) {
 
 var fetchBuffers = sync.Pool{New: func() any { return new([256 << 10]byte) }}
 
-// fetch downloads one range, checks its extents and writes them to their files. It calls fetched
-// once for each extent that is complete.
+// fetch downloads one range, checks its extents and writes them to their files. It calls the function
+// `fetched` once for each complete extent.
 func (c *client) fetch(ctx context.Context, extents []wanted, fetched func(wanted)) error {
 	buf := fetchBuffers.Get().(*[256 << 10]byte)
 	defer fetchBuffers.Put(buf)
 	key, last := extents[0].Object, extents[len(extents)-1]
 	return c.do(ctx, "read", key, func(ctx context.Context, alive func()) error {
-		at := extents[0].At // an attempt continues after the extents that the last one finished
+		at := extents[0].At // a retry starts at the first extent that is not complete yet
 		r, err := c.store.Read(ctx, key, at, last.At+last.Size-at)
 		if err != nil {
 			return err
@@ -74,7 +75,9 @@ func (c *client) fetch(ctx context.Context, extents []wanted, fetched func(wante
 			if err == nil {
 				err = x.copy(from, buf[:])
 			}
-			if errors.Is(err, io.EOF) && from.err == nil { // a broken connection is another error
+			// If the response has ended cleanly, the object is too short. A broken connection sets
+			// from.err instead, and is retried.
+			if errors.Is(err, io.EOF) && from.err == nil {
 				return localError{&DamageError{key, fmt.Errorf("it ends before position %d", x.At+x.Size)}}
 			} else if err != nil {
 				return err
@@ -120,7 +123,7 @@ func (x wanted) copy(from io.Reader, buf []byte) (err error) {
 	return nil
 }
 
-// extentSum computes the checksum that an extent has.
+// extentSum computes a checksum of the kind that an extent has: CRC-32C, or SHA-256 in version 1.
 type extentSum struct {
 	want Extent
 	crc  uint32

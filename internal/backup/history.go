@@ -27,7 +27,8 @@ func (c *client) listHistory(ctx context.Context) (history, error) {
 	return h, err
 }
 
-// lastEntry returns the number of the newest entry, or after if there is none above it.
+// lastEntry returns the number of the newest entry. If no entry has a number greater than the argument
+// `after`, it returns `after`.
 func (c *client) lastEntry(ctx context.Context, after int64) (int64, error) {
 	err := c.list(ctx, entriesPrefix, entryKey(after), func(o remote.Object) bool {
 		if seq, rest, ok := seqIn(o.Key, entriesPrefix); ok && rest == "" {
@@ -41,8 +42,8 @@ func (c *client) lastEntry(ctx context.Context, after int64) (int64, error) {
 // parallelHeaders is how many entries are read at a time.
 const parallelHeaders = 32
 
-// replay applies the entries after s.Seq up to last. It stops before one for which accept returns
-// false. After a *DamageError, s is the state before that entry if the entry could not be read.
+// replay applies the entries s.Seq+1 through `last` to s. It stops before the first entry for which
+// accept returns false. If an entry cannot be read, s is left at the state before that entry.
 func (c *client) replay(ctx context.Context, s *State, last int64, accept func(*entry) bool) error {
 	for s.Seq < last {
 		entries := make([]*entry, min(last-s.Seq, parallelHeaders))
@@ -69,8 +70,9 @@ func (c *client) replay(ctx context.Context, s *State, last int64, accept func(*
 	return nil
 }
 
-// base returns the state of the newest readable one among the first n snapshots. Without one it
-// returns the empty state, from which the entries lead on if the clean-up has removed none.
+// base returns the state of the newest undamaged snapshot among the first n, and in `skipped` the
+// errors of the damaged snapshots that it tried. If none is usable, base returns the empty state.
+// Replaying from the empty state works only if the clean-up has not removed any entry.
 func (h history) base(ctx context.Context, n int) (s *State, skipped, err error) {
 	for _, ref := range slices.Backward(h.snapshots[:n]) {
 		s, err := h.readSnapshot(ctx, ref)
@@ -87,7 +89,7 @@ func isDamage(err error) bool {
 	return errors.As(err, &damage)
 }
 
-// state returns the state at the last point up to the time at. With a zero time it returns the
+// state returns the state of the newest point whose time is <= at. If `at` is zero, it returns the
 // state after the newest entry.
 func (h history) state(ctx context.Context, at time.Time) (*State, error) {
 	n := len(h.snapshots)
@@ -140,15 +142,17 @@ func FormatTime(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) }
 // Point is a state that can be restored.
 type Point struct {
 	*State
-	// Head is the state after the newest entry. It is nil if damage hides it.
+	// Head is the state after the newest entry. It is nil if damage makes that state unreadable.
 	Head *State
-	// Oldest is the time of the first point of the history, or zero if damage hides it.
+	// Oldest is the time of the first point of the history, or zero if damage makes that point
+	// unreadable.
 	Oldest time.Time
 
 	client *client
 }
 
-// Find returns the last point up to the time at, or the newest one for a zero time.
+// Find returns the newest point whose time is <= at. If `at` is zero, it returns the newest point of
+// all.
 func Find(ctx context.Context, store remote.Store, timeout time.Duration, at time.Time) (*Point, error) {
 	h, err := newClient(store, timeout).listHistory(ctx)
 	if err != nil {

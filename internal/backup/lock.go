@@ -13,8 +13,9 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// LockDirectory keeps a second backup out of a directory, which it creates if needed. It refuses
-// one that holds other files, and leaves it unchanged.
+// LockDirectory locks a backup directory against a concurrent backup, and creates the directory if
+// needed. If the directory holds files that are not a backup, LockDirectory returns an error and
+// changes nothing.
 func LockDirectory(fsys vfs.FS, dir string) (io.Closer, error) {
 	if err := vfs.MakeDirectory(fsys, dir); err != nil {
 		return nil, err
@@ -35,7 +36,7 @@ func LockDirectory(fsys vfs.FS, dir string) (io.Closer, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The lock file marks the directory as ours, so it reaches the disk first.
+	// The lock file marks the directory as a backup, so the file must be durable before any object is.
 	if err := fsys.SyncDir(dir); err != nil {
 		return nil, errors.Join(err, lock.Close())
 	}

@@ -18,9 +18,10 @@ import (
 const (
 	// smallExtent is the size below which an extent is worth merging with its neighbours.
 	smallExtent = 256 << 10
-	// maxMerged bounds the sealed segments of one entry.
+	// maxMerged is the most sealed segments that one entry moves to objects of their own.
 	maxMerged = 256
-	// mergeTransfers is low, to leave the network to the entries.
+	// mergeTransfers is the number of parallel uploads of a merge. It is low, to leave bandwidth for
+	// the entries.
 	mergeTransfers = 2
 )
 
@@ -30,8 +31,8 @@ type move struct {
 	piece
 }
 
-// merge gives each sealed segment an object of its own. With repack it also merges the extents of
-// the other files.
+// merge uploads each sealed segment as an object of its own. If repack is true, it also merges the
+// extents of the other files.
 func (w *Writer) merge(ctx context.Context, repack bool) error {
 	for {
 		var moves map[*reader]move
@@ -65,7 +66,7 @@ func (w *Writer) planSealed() (moves map[*reader]move, uploads []*upload) {
 	for key := range w.unmerged {
 		f, _ := w.state.file(key.dir, key.name)
 		if source := w.local[key.dir][key.name]; !source.Sealed || source.Size != f.Size || f.isWhole() {
-			delete(w.unmerged, key) // the next cut adds it again if w.local was reset
+			delete(w.unmerged, key) // if w.local was reset, the next cut adds the key again
 			continue
 		}
 		m := w.newMove(key, 0, f.Extents)
@@ -80,8 +81,8 @@ func (w *Writer) planSealed() (moves map[*reader]move, uploads []*upload) {
 	return moves, uploads
 }
 
-// planRepack moves the small extents out of entries, and all extents out of objects that are more
-// than a quarter unused.
+// planRepack plans to move the small extents out of entries, and all extents out of objects that are
+// more than a quarter unused.
 func (w *Writer) planRepack() (moves map[*reader]move, uploads []*upload) {
 	used := map[string]int64{}
 	for _, f := range w.state.files {
@@ -114,12 +115,12 @@ func (w *Writer) planRepack() (moves map[*reader]move, uploads []*upload) {
 	return moves, w.naming().packs(pieces)
 }
 
-// toRepack marks the extents of a file that are to move. A small extent also moves if the ones
-// after it add up to its size. So a file keeps a logarithmic number of small extents, and each byte
-// moves a logarithmic number of times.
+// toRepack marks the extents of a file that planRepack moves. It also marks a small extent if the small
+// or marked extents that directly follow it total at least its size. So a file keeps a logarithmic
+// number of small extents, and each byte moves a logarithmic number of times.
 func toRepack(extents []Extent, used map[string]int64) []bool {
 	marked := make([]bool, len(extents))
-	var after int64 // the bytes of the small or moving extents that follow
+	var after int64 // total size of the small or marked extents that directly follow e
 	for i, e := range slices.Backward(extents) {
 		small := e.Size < smallExtent
 		marked[i] = 4*used[e.Object] < 3*e.Of || small && (strings.HasPrefix(e.Object, entriesPrefix) || after >= e.Size)
@@ -127,14 +128,14 @@ func toRepack(extents []Extent, used map[string]int64) []bool {
 			after = 0
 		}
 	}
-	// An extent that stays between two runs would keep them apart.
+	// Also mark a small extent that follows a marked extent. Otherwise it could split one run into two.
 	for i := 1; i < len(extents); i++ {
 		marked[i] = marked[i] || marked[i-1] && extents[i].Size < smallExtent
 	}
 	return marked
 }
 
-// moveAll makes the uploads, and commits those whose files still have the old extents.
+// moveAll performs the uploads, and then commits each move whose file still has the old extents.
 func (w *Writer) moveAll(ctx context.Context, moves map[*reader]move, uploads []*upload) error {
 	failed := make([]error, len(uploads))
 	err := inParallel(ctx, mergeTransfers, len(uploads), func(ctx context.Context, i int) error {
@@ -145,7 +146,8 @@ func (w *Writer) moveAll(ctx context.Context, moves map[*reader]move, uploads []
 			if !errors.As(err, &bad) {
 				return err
 			}
-			// The store keeps the good copy of a file that the local disk has damaged.
+			// Drop the piece and retry without it. If the local file is damaged, the store thus keeps
+			// its good copy.
 			if from := bad.from; (errors.Is(err, errMismatch) || !errors.Is(err, ErrChanged)) && from.check() == nil {
 				failed[i] = fmt.Errorf("%s: %w", moves[from].key.dir, err)
 			}
@@ -189,7 +191,7 @@ func (w *Writer) addMove(e *entry, m move, to []Extent) {
 	if first < 0 || !slices.Equal(f.Extents[first:min(first+len(m.want), len(f.Extents))], m.want) {
 		return
 	}
-	delete(w.staged, m.key) // it may have the old extents
+	delete(w.staged, m.key) // the staged version may refer to the old extents
 	sp := splice{Name: m.key.name, From: m.position, To: m.position + m.size, Extents: to, Stamp: f.Stamp}
 	e.Changes = append(e.Changes, change{Path: m.key.dir, Splices: []splice{sp}})
 }

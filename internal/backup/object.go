@@ -40,12 +40,12 @@ func snapshotKey(s *State) string {
 	return fmt.Sprintf("%s%0*d-%d", snapshotsPrefix, seqDigits, s.Seq, max(0, s.Written.UnixMilli()))
 }
 
-// packKey names a new pack. from is the number of the next entry.
+// packKey returns the key for a new pack. The argument `from` is the number of the next entry.
 func packKey(from int64) string {
 	return fmt.Sprintf("%s%0*d-%s", packsPrefix, seqDigits, from, randomHex(8))
 }
 
-// seqIn returns the number with which a key below prefix begins, and the rest of the key.
+// seqIn parses a key that consists of prefix, a number of seqDigits digits, and a rest.
 func seqIn(key, prefix string) (seq int64, rest string, ok bool) {
 	name, ok := strings.CutPrefix(key, prefix)
 	if !ok || len(name) < seqDigits {
@@ -55,7 +55,7 @@ func seqIn(key, prefix string) (seq int64, rest string, ok bool) {
 	return int64(n), name[seqDigits:], err == nil
 }
 
-// snapshotRef is a snapshot as a listing shows it.
+// snapshotRef is what the key of a snapshot says about the snapshot.
 type snapshotRef struct {
 	key     string
 	seq     int64
@@ -81,12 +81,13 @@ func isHistory(id string) bool {
 	return err == nil && len(b) == historyBytes
 }
 
-// A segment's id has 16 bytes: the start of the history's id, the number of the next entry when
-// the upload began, and random ones. The clean-up reads the first two.
+// The id of a segment object has 16 bytes. Bytes [0, 4) are the start of the history's id, bytes [4,
+// 10) are the number of the next entry when the upload began, and the remaining bytes are random. The
+// clean-up reads the first two fields.
 const segmentTagBytes, segmentSeqEnd = 4, 10
 
-// segmentKey names a new object for a whole segment, as Aiven's plugin for Kafka's tiered storage
-// does. dir is the name of the log's directory.
+// segmentKey returns the key for a new object that holds a whole segment. The key has the format of
+// Aiven's plugin for Kafka's tiered storage. dir is the name of the log's directory.
 func segmentKey(history string, from int64, dir string, topicID checkpoint.UUID, file string) string {
 	var id checkpoint.UUID
 	rand.Read(id[:])
@@ -102,7 +103,8 @@ func segmentKey(history string, from int64, dir string, topicID checkpoint.UUID,
 	return fmt.Sprintf("%s%s-%s/%d/%s-%s.log", segmentsPrefix, name.Topic, encode(topicID[:]), name.Partition, base, encode(id[:]))
 }
 
-// uploadedFrom returns the entry number in the key of a pack, or of a segment of this history.
+// uploadedFrom returns the entry number that is encoded in a key. ok is false unless the key belongs to
+// a pack, or to a segment of the given history.
 func uploadedFrom(history, key string) (seq int64, ok bool) {
 	if !strings.HasPrefix(key, segmentsPrefix) {
 		seq, _, ok = seqIn(key, packsPrefix)
@@ -158,7 +160,7 @@ func encodeHeader(v any) ([]byte, error) {
 	return b, nil
 }
 
-// readHeader decodes the header of an object into v, and returns its size.
+// readHeader decodes the header of an object into v, and returns the size of the header.
 func (c *client) readHeader(ctx context.Context, key string, v any) (size int64, err error) {
 	b, err := c.readAll(ctx, key, 0, headerGuess)
 	if err != nil {
@@ -201,7 +203,8 @@ func (c *client) readEntry(ctx context.Context, seq int64) (*entry, error) {
 	return e, nil
 }
 
-// locate completes the extents that lie in the entry's own payload, which follows its header.
+// locate fills in the object and the absolute position of each extent that lies in the entry's own
+// payload. The payload follows the entry's header.
 func (e *entry) locate(key string, headerSize int64) {
 	var payload int64
 	for x := range e.extents {

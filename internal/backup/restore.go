@@ -22,15 +22,15 @@ import (
 
 // Restore writes a point to a directory.
 //
-// It works in place, so the target can be a mount point. Until it has finished, the directory
-// seglog.restoring in the target keeps seglog and Kafka from opening it. A second restore keeps the
-// bytes of the first that match.
+// It works in place, so the target can be a mount point. Until the restore has finished, the target
+// contains the marker directory seglog.restoring, which keeps seglog and Kafka from opening the target.
+// A restore that follows an interrupted restore keeps the bytes that match their checksums.
 type Restore struct {
 	FS     vfs.FS
 	Target string // an absolute path
 	// Finish completes a log whose files are in place. dir is the path of its Folder.
 	Finish func(ctx context.Context, dir string, log Log) error
-	// Progress, if not nil, gets the bytes that are in place. Calls do not overlap.
+	// Progress, if not nil, is called with the number of bytes restored so far. Calls do not overlap.
 	Progress func(done, total int64)
 
 	// Downloaded is how many bytes of files the restore has fetched.
@@ -40,8 +40,8 @@ type Restore struct {
 	progress progress
 }
 
-// IsVacant reports whether a restore may write to a directory: it is missing, is empty, or holds an
-// unfinished restore. Otherwise found is the name of something in it.
+// IsVacant reports whether a restore may write to a directory, which is so if the directory is missing,
+// is empty, or holds an unfinished restore. Otherwise `found` is the name of one of its entries.
 func IsVacant(fsys vfs.FS, dir string) (vacant bool, found string, err error) {
 	entries, err := fsys.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -58,12 +58,12 @@ func IsVacant(fsys vfs.FS, dir string) (vacant bool, found string, err error) {
 	return found == "", found, nil
 }
 
-// isIgnored reports whether a name is one that an empty directory may have.
+// isIgnored reports whether a directory that has an entry with this name still counts as empty.
 func isIgnored(name string) bool {
 	return name == "lost+found" || strings.HasPrefix(name, ".") && name != layout.CleanShutdownName && name != layout.StoreLockName
 }
 
-// Begin marks the target as being restored, and locks it. The caller calls Close.
+// Begin creates the marker directory in the target, and locks the target. The caller must call Close.
 func (r *Restore) Begin() error {
 	vacant, found, err := IsVacant(r.FS, r.Target)
 	if err != nil {
@@ -80,7 +80,7 @@ func (r *Restore) Begin() error {
 	return err
 }
 
-// Close releases the target.
+// Close releases the lock on the target.
 func (r *Restore) Close() error {
 	lock := r.lock
 	if r.lock = nil; lock == nil {
@@ -89,7 +89,7 @@ func (r *Restore) Close() error {
 	return lock.Close()
 }
 
-// End removes the mark.
+// End releases the lock and removes the marker directory, so that the target can be opened.
 func (r *Restore) End() error {
 	if err := errors.Join(r.FS.SyncDir(r.Target), r.Close()); err != nil {
 		return err
@@ -97,7 +97,7 @@ func (r *Restore) End() error {
 	return errors.Join(vfs.RemoveTree(r.FS, filepath.Join(r.Target, layout.RestoringName)), r.FS.SyncDir(r.Target))
 }
 
-// EndIfEmpty removes the mark if no restore has written a file.
+// EndIfEmpty calls End if no restore has written a file to the target.
 func (r *Restore) EndIfEmpty() error {
 	entries, err := r.FS.ReadDir(r.Target)
 	if err != nil || slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() != layout.RestoringName && !isIgnored(e.Name()) }) {
@@ -125,13 +125,13 @@ type targetFolder struct {
 	dir     string
 	log     *Log
 	files   []*target
-	missing atomic.Int64 // extents
+	missing atomic.Int64 // the number of extents that are not downloaded yet
 }
 
-// Run writes the folders of p between Begin and End.
+// Run writes the folders of p to the target. Call it after Begin and before End.
 func (r *Restore) Run(ctx context.Context, p *Point) error {
 	r.progress = progress{total: p.Bytes(), report: r.Progress}
-	// Opening a log reads the files of the directory above it, so those come first.
+	// Opening a log reads files in its parent directory, so the folders that are not logs come first.
 	var others, logs []string
 	for _, dir := range slices.Sorted(maps.Keys(p.Folders)) {
 		if p.Folders[dir].Log == nil {
@@ -155,7 +155,7 @@ func (r *Restore) Run(ctx context.Context, p *Point) error {
 	return r.restore(ctx, p, logs)
 }
 
-// restore downloads folders. It completes each as soon as it has all its bytes.
+// restore downloads the given folders. It finishes each folder as soon as the folder has all its bytes.
 func (r *Restore) restore(ctx context.Context, p *Point, dirs []string) error {
 	folders, needs := make([]*targetFolder, len(dirs)), make([][]wanted, len(dirs))
 	err := inParallel(ctx, parallelTransfers, len(dirs), func(ctx context.Context, i int) (err error) {
@@ -197,8 +197,8 @@ func (r *Restore) restore(ctx context.Context, p *Point, dirs []string) error {
 	})
 }
 
-// prepare removes from a folder what an earlier restore has left and the state lacks. It returns
-// the extents that the files do not have yet.
+// prepare removes the files of a folder that are not in the state s, which an earlier restore may have
+// left. It returns the extents that still have to be downloaded.
 func (r *Restore) prepare(ctx context.Context, s *State, dir string) (*targetFolder, []wanted, error) {
 	folder, path := s.Folders[dir], filepath.Join(r.Target, dir)
 	if err := r.FS.MkdirAll(path, 0o755); err != nil {
@@ -278,7 +278,7 @@ func (r *Restore) finish(ctx context.Context, f *targetFolder, hasState bool) er
 		if err := errors.Join(file.Truncate(t.Size), file.Sync(), file.Close()); err != nil {
 			return err
 		}
-		// Retention goes by this time if records have no timestamps.
+		// Retention uses the modification time if the records have no timestamps.
 		if err := r.FS.SetModTime(t.path, time.Unix(0, t.Modified)); err != nil {
 			return err
 		}
@@ -322,8 +322,8 @@ func (r *Restore) writeCheckpoints(s *State, logs []string) error {
 	return nil
 }
 
-// Tie lets the restored directory continue the history of p. With a nil p it removes what an
-// earlier restore has tied.
+// Tie writes seglog.remote, so that the restored directory may continue the history of p. If p is nil
+// or cannot be continued, Tie removes any seglog.remote that an earlier restore has written.
 func (r *Restore) Tie(p *Point, earlier bool) error {
 	if p == nil || p.Head == nil || p.version1 || !p.Claim.Directory {
 		if err := r.FS.Remove(filepath.Join(r.Target, layout.RemoteStateName)); !errors.Is(err, fs.ErrNotExist) {
@@ -334,9 +334,9 @@ func (r *Restore) Tie(p *Point, earlier bool) error {
 	return ties{1, map[string]tie{}}.write(r.FS, r.Target, p.History, tie{Restored: &restored{p.Head.Seq, earlier}})
 }
 
-// TakeOver ends the store's writer. With restoring, the directory is about to be restored, and
-// may take over any history. Otherwise it does so only if it is a restored copy that has not
-// shipped yet.
+// TakeOver fences the store's current writer by adding a claim. If `restoring` is true, the directory
+// is about to be restored, and may take over any history. Otherwise TakeOver does nothing unless the
+// directory is a restored copy that has not claimed the store yet.
 func TakeOver(ctx context.Context, c Config, restoring bool) error {
 	c.Mode, c.Directory = takeOver, true
 	w := NewWriter(c)

@@ -12,18 +12,21 @@ import (
 )
 
 const (
-	// maxPayload bounds the bytes in an entry. More go up first, in parallel, as other objects.
+	// maxPayload is the most bytes of files in one entry. A larger shipment first uploads its bytes in
+	// parallel, as packs and segment objects.
 	maxPayload = 128 << 20
 	// maxHeld bounds the bytes of a shipment that are read into memory, to save a second read.
 	maxHeld = 4 << 20
-	// maxPinned bounds the files that a shipment keeps open, so that their removal does not matter.
+	// maxPinned is the most files that a shipment keeps open. An open file stays readable even if the
+	// log removes it.
 	maxPinned = 64
-	// maxCuts is how often in a row Ship cuts again because a file has changed.
+	// maxCuts is the most cuts that one call of Ship takes. Ship takes a new cut whenever a file has
+	// changed since the last cut.
 	maxCuts = 200
 )
 
-// Ship adds the present state of live to the history as a point, unless it equals the last one.
-// With closes, the entry says that it is the writer's last.
+// Ship adds the current state of `live` to the history as a point, unless that state equals the last
+// point. If `closes` is true, the entry is marked as the writer's last entry.
 func (w *Writer) Ship(ctx context.Context, live Live, closes bool) error {
 	return w.inTurn(ctx, func() error {
 		err := w.claim(ctx)
@@ -41,13 +44,14 @@ func (w *Writer) Ship(ctx context.Context, live Live, closes bool) error {
 type shipment struct {
 	*Writer
 	Moment
-	items [][]*item // for each of Cuts
+	items [][]*item // items[i] has the files of Cuts[i]
 	buf   []byte
 	held  int64
 	pins  int
 }
 
-// item is a file of a shipment. Its content is the extents in stored, and then the bytes up to Size.
+// item is a file of a shipment. The field `stored` is the prefix of the file that the store already
+// has. The bytes from stored.Size to Size remain to be uploaded.
 type item struct {
 	reader
 	cut    *Cut
@@ -58,7 +62,7 @@ func (it *item) key() fileKey     { return fileKey{it.cut.Path, it.Name} }
 func (it *item) remaining() int64 { return it.Size - it.stored.Size }
 
 func (w *Writer) shipOnce(ctx context.Context, live Live, closes bool) error {
-	var used []fileKey // preloaded files whose swap precedes this cut
+	var used []fileKey // preloaded segments that compaction has swapped in or abandoned before this cut
 	for key, p := range w.preloads {
 		if p.released.Load() {
 			used = append(used, key)
@@ -80,7 +84,8 @@ func (w *Writer) shipOnce(ctx context.Context, live Live, closes bool) error {
 	if err != nil {
 		return err
 	}
-	// A single backup is a point even if nothing has changed: its time is what the caller asked for.
+	// A single backup adds a point even if nothing has changed, because the caller has asked for a
+	// backup with the current time.
 	if e.Closes = closes; len(e.Changes) > 0 || closes || w.doubt || w.Mode != Continuous || w.state.Time.IsZero() {
 		if err := w.commit(ctx, e, payload); err != nil {
 			return err
@@ -112,7 +117,8 @@ func (s *shipment) close() {
 	}
 }
 
-// compare finds out how much of each file the store has, and gets hold of the rest.
+// compare finds out how much of each file the store already has, and calls hold for the remaining
+// bytes.
 func (s *shipment) compare(ctx context.Context) error {
 	s.items = make([][]*item, len(s.Cuts))
 	for i := range s.Cuts {
@@ -153,7 +159,8 @@ func (s *shipment) buffer() []byte {
 	return s.buf
 }
 
-// match sets it.stored to the longest known prefix of the file, with the file's present stamp.
+// match sets it.stored to the longest prefix of the file that the store is known to have, and gives
+// it.stored the file's current stamp.
 func (s *shipment) match(ctx context.Context, it *item) (err error) {
 	key := it.key()
 	current, _ := s.state.file(key.dir, key.name)
@@ -181,7 +188,9 @@ func (s *shipment) match(ctx context.Context, it *item) (err error) {
 	if err != nil {
 		return err
 	}
-	if !it.Closed && !it.Sealed && stamp != it.stored.Stamp { // it may change within one step of its time
+	// A file that is still being written can change without getting a new modification time, so its
+	// stamp is not reliable.
+	if !it.Closed && !it.Sealed && stamp != it.stored.Stamp {
 		stamp = Stamp{}
 	}
 	if stamp.Modified == 0 && it.remaining() == 0 && it.stored.Size == current.Size {
@@ -190,13 +199,15 @@ func (s *shipment) match(ctx context.Context, it *item) (err error) {
 	if stamp.Modified == 0 {
 		stamp.Modified = s.Time.UnixNano()
 	}
-	if it.stored.Stamp = stamp; !known && it.ID != nil { // for the next cut, should this one fail
+	// Stage the result, so that the next cut need not compare the file again if this shipment fails.
+	if it.stored.Stamp = stamp; !known && it.ID != nil {
 		s.stage(it)
 	}
 	return nil
 }
 
-// compareContent returns the longest prefix of the file among the versions that the store has.
+// compareContent compares the local file with each version of the file that the store has, and returns
+// the longest matching prefix.
 func (s *shipment) compareContent(ctx context.Context, it *item, stamp Stamp, current File) (best File, err error) {
 	key := it.key()
 	versions := []File{current, s.state.Staged[path.Join(key.dir, key.name)]}
@@ -236,7 +247,8 @@ func (s *shipment) compareContent(ctx context.Context, it *item, stamp Stamp, cu
 	return best, nil
 }
 
-// hold reads the new bytes of a file, or keeps it open, within the shipment's limits.
+// hold protects the new bytes of a file against the file's removal. It reads them into memory if they
+// fit within maxHeld, and otherwise keeps the file open if maxPinned allows that.
 func (s *shipment) hold(it *item) (err error) {
 	defer it.release()
 	switch n := it.remaining(); {
@@ -296,7 +308,7 @@ func (s *shipment) entry() (e *entry, payload []piece, err error) {
 	return e, payload, nil
 }
 
-// absent returns the keys of have that name no element of present.
+// absent returns, sorted, the keys of the map `have` that are not the name of any element of `present`.
 func absent[V, E any](have map[string]V, present []E, name func(E) string) []string {
 	gone := maps.Clone(have)
 	for _, e := range present {
@@ -305,12 +317,13 @@ func absent[V, E any](have map[string]V, present []E, name func(E) string) []str
 	return slices.Sorted(maps.Keys(gone))
 }
 
-// spliceOf turns the file in the state into it.stored. changed also counts the remaining bytes.
+// spliceOf returns the splice that turns the state's version of the file into it.stored. `changed` is
+// true if the splice changes anything, or if the file has bytes that remain to be uploaded.
 func (s *shipment) spliceOf(it *item) (sp splice, changed bool) {
 	old, exists := s.state.file(it.cut.Path, it.Name)
 	sp = splice{Name: it.Name, To: old.Size, Stamp: it.stored.Stamp}
 	rest := it.stored.Extents
-	if len(rest) > 0 && len(rest) == len(old.Extents) && &rest[0] == &old.Extents[0] { // as after an append
+	if len(rest) > 0 && len(rest) == len(old.Extents) && &rest[0] == &old.Extents[0] { // the same slice: fast path for appends
 		sp.From, rest = old.Size, nil
 	}
 	for i := 0; len(rest) > 0 && i < len(old.Extents) && rest[0] == old.Extents[i]; i++ {
@@ -320,7 +333,8 @@ func (s *shipment) spliceOf(it *item) (sp splice, changed bool) {
 	return sp, !exists || sp.From != sp.To || len(rest) > 0 || it.remaining() > 0 || sp.Stamp != old.Stamp
 }
 
-// checksums returns the extents for the remaining bytes of a file, at a position of the payload.
+// checksums returns the extents for the remaining bytes of a file. The argument `at` is the position of
+// those bytes in the entry's payload.
 func (s *shipment) checksums(it *item, at int64) (extents []Extent, err error) {
 	defer it.release()
 	for position := it.stored.Size; position < it.Size; position += maxExtent {
@@ -330,13 +344,13 @@ func (s *shipment) checksums(it *item, at int64) (extents []Extent, err error) {
 		}
 		extents = append(extents, e)
 	}
-	if it.held != nil { // checked when it was read
+	if it.held != nil { // hold has called check after it read the bytes
 		return extents, nil
 	}
 	return extents, it.check()
 }
 
-// finish notes that the state matches the shipment's sources.
+// finish records that the writer's state now matches the shipment's local files.
 func (s *shipment) finish(e *entry) {
 	if s.local == nil {
 		s.local = map[string]map[string]Source{}

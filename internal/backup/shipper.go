@@ -13,15 +13,16 @@ import (
 const (
 	// maxGatherDelay bounds the pause before a shipment that was requested during the previous one.
 	maxGatherDelay = 2 * time.Millisecond
-	// minPreload is the size below which a compacted segment goes into the entry.
+	// minPreload is the size below which a compacted segment is not preloaded, but shipped in the
+	// entry.
 	minPreload = 1 << 20
-	// outageReport is how often the log repeats that shipping fails.
+	// outageReport is the interval between two warnings that shipping fails.
 	outageReport = time.Minute
-	// lastTry is how long Finish tries a store that has been failing.
+	// lastTry is how long Finish keeps trying if shipping has been failing.
 	lastTry = 3 * time.Second
 )
 
-// Shipper runs a Writer in the background: it ships at an interval and on request, and tidies.
+// Shipper runs a Writer in the background. It calls Ship at an interval and on request, and calls Tidy.
 type Shipper struct {
 	*Writer
 	live     Live
@@ -36,26 +37,28 @@ type Shipper struct {
 	mu struct {
 		sync.Mutex
 		Status
-		next     *round // the shipment that has not begun
-		reported time.Time
+		next     *round    // the next round, which has not begun yet
+		reported time.Time // when the current outage was last logged
 	}
 }
 
-// round is one successful call of Writer.Ship.
+// round is one shipment that callers can wait for. It retries Writer.Ship until a call succeeds.
 type round struct {
 	done chan struct{}
-	err  error // only if the shipper has stopped
+	err  error // not nil only if the shipper has stopped
 }
 
 // Status describes a Shipper.
 type Status struct {
-	// Current is a time at which the directory had nothing that the store lacks now.
+	// Current is when the last successful shipment began: the store has everything that the directory
+	// held at that time. Before the first shipment it is when the Shipper was created.
 	Current time.Time
 	// Point is the time of the newest point, or zero if it is not known yet.
 	Point   time.Time
 	Entries int64 // the number of the newest entry
 	Gaps    []Gap
-	// Err is why shipping has failed since it last succeeded. TidyErr is that of the clean-up.
+	// Err is the latest error of shipping, or nil if a shipment has succeeded since. TidyErr is the
+	// error of the latest call of Tidy.
 	Err, TidyErr error
 
 	Requests, Failures, Uploaded int64
@@ -69,7 +72,7 @@ func NewShipper(c Config, live Live, interval time.Duration) *Shipper {
 	return s
 }
 
-// Start begins to ship. The first shipment claims the store, unless Claim has.
+// Start starts the background work. The first shipment claims the store, unless Claim has done so.
 func (s *Shipper) Start() {
 	var ctx context.Context
 	ctx, s.stop = waiting.WithStop(context.Background())
@@ -102,7 +105,7 @@ func (s *Shipper) Wait(ctx context.Context) error {
 	}
 }
 
-// WithCause adds to err why shipping fails, if it does.
+// WithCause adds the current error of shipping to err, if shipping is failing.
 func (s *Shipper) WithCause(err error) error {
 	if cause := s.Status().Err; cause != nil && !errors.Is(err, cause) {
 		return fmt.Errorf("%w: %w", err, cause)
@@ -110,7 +113,7 @@ func (s *Shipper) WithCause(err error) error {
 	return err
 }
 
-// Status describes the shipper now. It makes no request, and waits for none.
+// Status returns the current status. It makes no request, and does not wait for a running request.
 func (s *Shipper) Status() Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -132,7 +135,8 @@ func (s *Shipper) keepShipping(ctx context.Context) {
 		began := time.Now()
 		s.shipRound(ctx)
 		signal(s.tidyDue)
-		if len(s.requested) > 0 { // let the writers that were just acknowledged join the next one
+		// Pause briefly, so that producers that were just acknowledged can join the next shipment.
+		if len(s.requested) > 0 {
 			_ = waiting.Sleep(ctx, min(time.Since(began)/10, maxGatherDelay))
 		}
 	}
@@ -146,7 +150,7 @@ func (s *Shipper) keepShipping(ctx context.Context) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.next.err = err
-	close(s.mu.next.done) // it stays, so that later calls of Wait return too
+	close(s.mu.next.done) // this round is never replaced, so later calls of Wait return too
 	if s.Fenced() != nil {
 		s.mu.Err = err
 	}
@@ -192,7 +196,8 @@ func (s *Shipper) ship(ctx context.Context, closes bool) error {
 	return nil
 }
 
-// observed calls shipped, in the writer's turn, when the store has a moment.
+// observed is a Live that also calls the function `shipped` once the store has a Moment. The call
+// happens while Writer.turn is held.
 type observed struct {
 	Live
 	shipped func()
@@ -209,7 +214,8 @@ func (o observed) Cut(full bool) (Moment, error) {
 	return m, err
 }
 
-// noteFailure keeps the error for Status. It logs failures that last for some intervals.
+// noteFailure records the error for Status. It logs a warning if no shipment has succeeded for three
+// intervals.
 func (s *Shipper) noteFailure(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -236,7 +242,7 @@ func (s *Shipper) keepTidy(ctx context.Context) {
 		before := s.mu.TidyErr
 		s.mu.TidyErr = err
 		s.mu.Unlock()
-		pause := s.interval // many shipments in a row share one look
+		pause := s.interval // so that Tidy runs at most once per interval, however frequent shipments are
 		if err != nil {
 			pause = max(pause, min(s.period(), outageReport))
 		}
@@ -247,7 +253,7 @@ func (s *Shipper) keepTidy(ctx context.Context) {
 	}
 }
 
-// Preload is Writer.Preload for large segments, as long as shipping works.
+// Preload is like Writer.Preload, but skips small segments, and uploads nothing while shipping fails.
 func (s *Shipper) Preload(ctx context.Context, cut Cut) (release func()) {
 	var large []Source
 	for _, source := range cut.Files {
@@ -262,13 +268,13 @@ func (s *Shipper) Preload(ctx context.Context, cut Cut) (release func()) {
 	return release
 }
 
-// Stop ends the background work. Waiting calls return reason.
+// Stop ends the background work. Pending calls of Wait return the error `reason`.
 func (s *Shipper) Stop(reason error) {
 	s.stop(reason)
 	s.running.Wait()
 }
 
-// ShipNow ships one point before Start.
+// ShipNow ships one point. It may be called only before Start.
 func (s *Shipper) ShipNow(ctx context.Context) error { return s.ship(ctx, false) }
 
 // Finish ships the last point, after Stop. It tries only briefly if shipping has been failing.

@@ -13,13 +13,13 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// ErrChanged means that a file was removed or truncated after the cut. The writer cuts again.
+// ErrChanged means that a file was removed or truncated after the cut. The writer then takes a new cut.
 var ErrChanged = errors.New("the files have changed since the cut")
 
 // Live is a directory or a log that may be written to while it is shipped.
 type Live interface {
-	// Cut describes all logs as they are at one moment. Unless full is set, it may leave out
-	// what is as it was at the last Moment that was shipped.
+	// Cut describes all logs as they are at one moment. Unless `full` is true, Cut may omit whatever
+	// has not changed since the last Moment that was shipped.
 	Cut(full bool) (Moment, error)
 }
 
@@ -27,8 +27,8 @@ type Live interface {
 type Moment struct {
 	Time time.Time
 	Cuts []Cut
-	// Folders has the path of every folder, or is nil if none was removed. A folder that has no
-	// Cut stays as it is in the store.
+	// Folders has the path of every folder. It may be nil if no folder was removed. A folder that has
+	// no element in Cuts stays unchanged in the store.
 	Folders []string
 	// Shipped, if not nil, is called once the store has the moment.
 	Shipped func()
@@ -37,7 +37,7 @@ type Moment struct {
 // Cut is a folder at one moment.
 type Cut struct {
 	Path    string // "." or the name of a subdirectory
-	Log     *Log   // nil unless it is a log
+	Log     *Log   // nil unless the folder is a log
 	TopicID checkpoint.UUID
 	Files   []Source
 	// Grown says that Files has only the active segment, and that nothing else has changed.
@@ -50,29 +50,30 @@ type Cut struct {
 type Source struct {
 	Name string
 	Size int64
-	// ID is nil, or a comparable value. Of two sources with the same name and ID, one is a prefix
-	// of the other.
+	// ID is nil, or a comparable value. If two sources have the same name and the same non-nil ID, then
+	// the content of one source is a prefix of the content of the other.
 	ID any
-	// Open opens the file. It returns ErrChanged or fs.ErrNotExist if the name leads to another
-	// file than at the cut. If it is nil, Data is the content.
+	// Open opens the file. It returns ErrChanged or fs.ErrNotExist if the file has been replaced or
+	// removed since the cut. If Open is nil, Data is the content.
 	Open func() (vfs.File, error)
 	Data []byte
 	// Valid, if not nil, reports whether the file has not been truncated since the cut.
 	Valid func() bool
 	// Sealed marks a segment that is no longer appended to. It gets an object of its own.
 	Sealed bool
-	// Closed marks another file that nothing writes to.
+	// Closed marks a file that nothing writes to, other than a sealed segment.
 	Closed bool
 }
 
-// reader reads a Source. It opens the file at the first use, and keeps it open until close.
+// reader reads a Source. It opens the file on first use, and keeps the file open until release or close
+// is called.
 type reader struct {
 	Source
 	file vfs.File
-	// held, if not nil, has the bytes from heldFrom on.
+	// held, if not nil, is a copy in memory of the file's bytes from position heldFrom to Size.
 	held     []byte
 	heldFrom int64
-	pinned   bool // release leaves the file open
+	pinned   bool // if true, the method release does not close the file
 }
 
 func (r *reader) open() (err error) {
@@ -84,8 +85,8 @@ func (r *reader) open() (err error) {
 	return r.failure(err)
 }
 
-// failure returns the error of a read. A file that is gone or short counts as changed: the next
-// cut shows whether the log has removed it.
+// failure wraps the error of a read. A missing or short file becomes ErrChanged, because the log may
+// have removed or truncated the file. The next cut shows whether it has.
 func (r *reader) failure(err error) error {
 	switch {
 	case err == nil:
@@ -113,7 +114,8 @@ func (r *reader) readAt(p []byte, position int64) error {
 	return r.failure(err)
 }
 
-// check must follow the reads whose bytes are used.
+// check returns ErrChanged if the file was truncated since the cut. Call it after reading, and before
+// relying on the bytes that were read.
 func (r *reader) check() error {
 	if r.Valid != nil && !r.Valid() {
 		return fmt.Errorf("%w: %s was truncated", ErrChanged, r.Name)
@@ -134,7 +136,7 @@ func (r *reader) close() {
 	r.release()
 }
 
-// checksum returns the CRC of size bytes. buf is memory for the reads.
+// checksum returns the CRC-32C of `size` bytes at `position`. buf is scratch space for the reads.
 func (r *reader) checksum(buf []byte, position, size int64) (sum uint32, err error) {
 	for end := position + size; position < end && err == nil; position += int64(len(buf)) {
 		chunk := buf[:min(int64(len(buf)), end-position)]
@@ -146,8 +148,8 @@ func (r *reader) checksum(buf []byte, position, size int64) (sum uint32, err err
 
 const edgeBytes = 4096
 
-// stamp describes the file now. It returns the zero Stamp unless the source is the whole file: a
-// segment keeps its preallocated space for a moment after a roll.
+// stamp returns the file's current Stamp. It returns the zero Stamp if the file's size differs from
+// r.Size. That happens briefly after a roll, while the segment still has its preallocated space.
 func (r *reader) stamp(buf []byte) (Stamp, error) {
 	if err := r.open(); err != nil || r.file == nil {
 		return Stamp{}, err
@@ -178,7 +180,7 @@ func totalSize(pieces []piece) (size int64) {
 	return size
 }
 
-// errMismatch means that a file does not have the bytes that were read from it before.
+// errMismatch means that the bytes of a file differ from the bytes that were read from it earlier.
 var errMismatch = fmt.Errorf("%w: it differs from what was shipped", ErrChanged)
 
 // pieceError says which file of an object could not be read.
@@ -189,19 +191,21 @@ type pieceError struct {
 
 func (e *pieceError) Unwrap() error { return e.error }
 
-// pieceReader joins pieces. It returns an error in place of the last bytes of a range that has
-// the wrong checksum or was truncated, so that the store does not create the object.
+// pieceReader reads the concatenation of pieces. If a range has the wrong checksum or its file was
+// truncated, Read returns an error instead of the last bytes of the range, so that the store does not
+// create the object.
 type pieceReader struct {
 	pieces []piece
-	moved  func(n int64) // may be nil
-	// extents has, for each piece that was begun, its extents without an Object.
+	moved  func(n int64) // if not nil, is called with the number of bytes of each Read
+	// extents has the new extents of each piece that has been read so far. Their field Object is not
+	// set.
 	extents [][]Extent
 
-	total      int64 // bytes returned
-	inPiece    int64
-	wanted     int // extents of want that are complete
-	inWant     int64
-	sumOfWant  uint32
+	total      int64  // bytes read from all pieces
+	inPiece    int64  // bytes read from the current piece
+	wanted     int    // index of the current extent in the current piece's `want`
+	inWant     int64  // bytes read from that extent
+	sumOfWant  uint32 // CRC-32C of those bytes
 	pieceIndex int
 }
 
@@ -223,7 +227,8 @@ func (r *pieceReader) Read(p []byte) (n int, err error) {
 	return n, nil
 }
 
-// readPart reads up to the next boundary of an extent, new or wanted.
+// readPart reads from the current piece. It stops at the next boundary of either a new extent or an
+// extent in the piece's `want`.
 func (r *pieceReader) readPart(p []byte) (int, error) {
 	pc := r.pieces[r.pieceIndex]
 	if r.inPiece == 0 {

@@ -1,10 +1,10 @@
 // Package backup keeps the history of a log directory, or of one log, in a remote store.
 //
-// The history is a chain of numbered entries. Each is one immutable object with the changes
-// since the entry before it, and usually with the new bytes too. An entry is written only if its
-// number is free, so the chain has one writer at a time. Applying the entries in order gives a
-// State: every file, as a list of byte ranges in objects. Snapshots of the state let a reader
-// skip old entries, and let the clean-up remove them.
+// The history is a chain of numbered entries. Each entry is one immutable object that holds the changes
+// since the previous entry, and usually the new bytes too. An entry is written only if no object has
+// its number yet, so the chain has one writer at a time. Applying the entries in order gives a State,
+// which describes every file as a list of byte ranges in objects. Snapshots of the state let a reader
+// skip old entries, and let the clean-up remove those entries.
 //
 // docs/format/remote-store.md describes the objects.
 package backup
@@ -30,7 +30,7 @@ var (
 	ErrNoPoint = errors.New("nothing to restore")
 )
 
-// DamageError is an object that is missing or has the wrong content. It matches ErrInvalid.
+// DamageError reports an object that is missing or has the wrong content. It matches ErrInvalid.
 type DamageError struct {
 	Object string // its key
 	Err    error
@@ -45,7 +45,7 @@ type Extent struct {
 	At     int64  `json:"at"`
 	Size   int64  `json:"size"`
 	CRC    uint32 `json:"crc"`
-	Of     int64  `json:"of,omitempty"` // how many bytes of files the whole object holds
+	Of     int64  `json:"of,omitempty"` // the object's total size, not counting a header
 
 	sha256 string // replaces CRC in a backup of version 1
 }
@@ -60,14 +60,16 @@ func sizeOf(extents []Extent) (size int64) {
 	return size
 }
 
-// Stamp recognizes a local file without reading all of it.
+// Stamp lets a writer recognize an unchanged local file without reading the whole file.
 type Stamp struct {
 	Modified int64 `json:"modified"` // nanoseconds since the epoch
-	// Edges is a checksum of both ends of the file. It is empty while the file is written to.
+	// Edges has the checksums of the first and the last edgeBytes of the file. It is empty while the
+	// file is still being written.
 	Edges string `json:"edges,omitempty"`
 }
 
-// File is the content of a file: its extents, joined. No element of Extents is ever overwritten.
+// File describes a file, whose content is the concatenation of its extents. No element of Extents is
+// ever overwritten, so copies of a File can share the slice.
 type File struct {
 	Stamp
 	Size    int64    `json:"size"`
@@ -88,20 +90,21 @@ type Log struct {
 	LeaderEpoch   int32 `json:"leader_epoch,omitempty"`
 }
 
-// Folder is one directory: the top one with the path ".", or one directly below it.
+// Folder is one directory: either the top directory, whose path is ".", or a direct subdirectory.
 type Folder struct {
-	Log   *Log            `json:"log,omitempty"` // nil unless it is a log
+	Log   *Log            `json:"log,omitempty"` // nil unless the folder is a log
 	Files map[string]File `json:"files"`
 }
 
-// Claim describes a writer of the history. Its first entry holds it.
+// Claim describes a writer of the history. It is stored in the writer's first entry.
 type Claim struct {
-	// Owner is what seglog.remote must list for a directory to continue the history. It is empty
-	// if the history consists of single backups, and then Source and Identity must match.
+	// Owner is the id that a directory's seglog.remote must list for the directory to continue the
+	// history. Owner is empty if the history consists of single backups. Source and Identity must then
+	// match instead.
 	Owner     string    `json:"owner,omitempty"`
 	Source    string    `json:"source"`             // the path of the directory
-	Identity  string    `json:"identity,omitempty"` // its cluster and node, if it has any
-	Directory bool      `json:"directory"`          // a log directory, not a single log
+	Identity  string    `json:"identity,omitempty"` // the directory's cluster and node, if known
+	Directory bool      `json:"directory"`          // true for a log directory, false for a single log
 	Time      time.Time `json:"time"`
 }
 
@@ -110,29 +113,30 @@ type Gap struct {
 	Log  string    `json:"log"`
 	From int64     `json:"from"`
 	To   int64     `json:"to"`
-	Time time.Time `json:"time"` // of the first point after it
+	Time time.Time `json:"time"` // the time of the first point after the gap
 }
 
 // maxGaps is how many of the newest gaps a state lists.
 const maxGaps = 1000
 
-// State is the result of the entries up to Seq. A snapshot holds one.
+// State is the result of applying the entries up to Seq. A snapshot holds one State.
 type State struct {
 	History string    `json:"history"` // a random id; empty if there is no entry
 	Seq     int64     `json:"seq"`
-	Written time.Time `json:"written"`       // of the entry Seq
-	Time    time.Time `json:"time,omitzero"` // of the last point; zero before the first
+	Written time.Time `json:"written"`       // the time of the entry Seq
+	Time    time.Time `json:"time,omitzero"` // the time of the last point; zero if there is none
 	Claim   Claim     `json:"claim"`
-	Closed  bool      `json:"closed,omitempty"` // the writer has said that it adds nothing more
-	// Fences are the claims that ended a writer which may still run. They are never removed: that
-	// writer's next entry has the same number, and must fail.
+	Closed  bool      `json:"closed,omitempty"` // the writer has marked the entry Seq as its last
+	// Fences has the numbers of the claims that displaced a writer which may still be running. The
+	// clean-up never removes these entries, because the displaced writer's next entry has the same
+	// number, and creating that entry must fail.
 	Fences  []int64            `json:"fences,omitempty"`
 	Folders map[string]*Folder `json:"folders"`
 	// Staged are files that were uploaded for the next point, by path.
 	Staged map[string]File `json:"staged,omitempty"`
 	Gaps   []Gap           `json:"gaps,omitempty"`
-	// UploadsFrom, in a snapshot, is the lowest number in the key of an object that the snapshot
-	// does not use and a later entry may.
+	// UploadsFrom is set in a snapshot. A later entry may use a pack or segment object that the
+	// snapshot does not use only if the entry number in the object's key is >= UploadsFrom.
 	UploadsFrom int64 `json:"uploads_from,omitempty"`
 
 	version1 bool // read from the manifest of a backup of version 1
@@ -143,7 +147,7 @@ type entry struct {
 	History string    `json:"history"`
 	Seq     int64     `json:"seq"`
 	Writer  string    `json:"writer"` // random for each claim
-	ID      string    `json:"id"`     // random: tells a writer whether an entry is its own attempt
+	ID      string    `json:"id"`     // random; lets a writer recognize its own earlier attempt
 	Time    time.Time `json:"time"`
 	Claim   *Claim    `json:"claim,omitempty"`
 	// Point says that the state after this entry is the directory as it was at Time.
@@ -163,7 +167,7 @@ type change struct {
 	Splices []splice `json:"splices,omitempty"`
 }
 
-// splice replaces the bytes [From, To) of a file, which it creates if needed. Both are
+// splice replaces the bytes [From, To) of a file, and creates the file if needed. From and To must be
 // boundaries of extents.
 type splice struct {
 	Name    string   `json:"name"`
@@ -175,7 +179,7 @@ type splice struct {
 
 func newState() *State { return &State{Folders: map[string]*Folder{}} }
 
-// apply moves the state to the next entry. After an error the state is unusable.
+// apply applies the next entry to the state. After an error the state is unusable.
 func (s *State) apply(e *entry) error {
 	switch {
 	case e.Seq != s.Seq+1:
@@ -258,7 +262,8 @@ func (f File) with(sp splice) (File, error) {
 	return File{sp.Stamp, f.Size - (sp.To - sp.From) + added.Size, slices.Concat(f.Extents[:from], sp.Extents, f.Extents[to:])}, nil
 }
 
-// boundary returns the number of extents before a position, or -1 if it lies inside one.
+// boundary returns the number of extents before a position, or -1 if the position is not a boundary of
+// extents.
 func (f File) boundary(position int64) int {
 	for i, e := range f.Extents {
 		if position == 0 {
@@ -307,12 +312,12 @@ func (s *State) check() error {
 	return nil
 }
 
-// isName reports whether name is one element of a path, so that it stays in its directory.
+// isName reports whether name is a single path element, which cannot lead out of its directory.
 func isName(name string) bool {
 	return name != "." && filepath.IsLocal(name) && filepath.Base(name) == name && !strings.Contains(name, "/")
 }
 
-// files yields every file with its path, the staged ones too.
+// files yields every file with its path, including the staged files.
 func (s *State) files(yield func(string, File) bool) {
 	for dir, folder := range s.Folders {
 		for name, f := range folder.Files {

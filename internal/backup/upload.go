@@ -15,19 +15,19 @@ import (
 )
 
 const (
-	// packBytes is the size at which a pack takes no further file.
+	// packBytes is the size limit of a pack. A single larger piece gets a pack of its own.
 	packBytes = 64 << 20
-	// stagingInterval is how often a long upload records in the chain what it has finished, so
-	// that it need not start over after a kill.
+	// stagingInterval is how often a long upload writes an entry that lists the finished files, so that
+	// the upload need not start over after a kill.
 	stagingInterval = 3 * time.Second
 )
 
-// staged is a version of a file that the store has and no point uses yet.
+// staged is a version of a file that has been uploaded, but that no point uses yet.
 type staged struct {
 	File
-	id       any   // Source.ID
-	from     int64 // no object of it that the state lacks has a lower number in its key
-	released atomic.Bool
+	id       any         // Source.ID
+	from     int64       // lower bound of the entry numbers in the keys of its uncommitted objects
+	released atomic.Bool // for a preload: the swap has happened or was abandoned
 }
 
 func (s *shipment) stage(it *item) {
@@ -38,13 +38,13 @@ func (s *shipment) stage(it *item) {
 		}
 	}
 	f := it.stored
-	if it.remaining() > 0 { // the stamp describes the whole file
+	if it.remaining() > 0 { // Edges is valid only for the whole file
 		f.Edges = ""
 	}
 	s.staged[it.key()] = &staged{File: f, id: it.ID, from: from}
 }
 
-// isWhole reports whether a file is all of one segment object, or empty.
+// isWhole reports whether a file is empty, or is exactly the content of one segment object.
 func (f File) isWhole() bool {
 	for _, e := range f.Extents {
 		if e.Object != f.Extents[0].Object || e.Of != f.Size || !strings.HasPrefix(e.Object, segmentsPrefix) {
@@ -54,7 +54,7 @@ func (f File) isWhole() bool {
 	return true
 }
 
-// upload is one object beside the chain: a segment or a pack.
+// upload is one object that is not part of the chain: a segment or a pack.
 type upload struct {
 	newKey  func() string
 	pieces  []piece
@@ -89,8 +89,8 @@ func (n naming) packs(pieces []piece) (uploads []*upload) {
 	return uploads
 }
 
-// put stores an upload. Each attempt has a key of its own, so its checksums are those of the
-// object. The clean-up removes what the other attempts leave.
+// put stores an upload. Each attempt uses a new key, so the checksums that the successful attempt
+// computed are certain to describe the object. The clean-up removes any objects of failed attempts.
 func (w *Writer) put(ctx context.Context, u *upload, moved func(int64)) error {
 	key, size := u.newKey(), totalSize(u.pieces)
 	return w.do(ctx, "write", path.Dir(key), func(ctx context.Context, alive func()) error {
@@ -98,7 +98,7 @@ func (w *Writer) put(ctx context.Context, u *upload, moved func(int64)) error {
 		defer r.close()
 		key = u.newKey()
 		err := w.send(ctx, alive, key, r, size)
-		if isExists(err) { // the store's own client has repeated the request
+		if isExists(err) { // the key is new, so the store's own client must have retried the request
 			err = errors.New("the object exists already")
 		}
 		if err != nil {
@@ -141,13 +141,14 @@ func (p *progress) left() int64 {
 	return p.total - p.done
 }
 
-// planLarge chooses the files that do not go into the entry.
+// planLarge chooses the files that are uploaded as packs or segment objects instead of in the entry.
 func (s *shipment) planLarge() (uploads []*upload, items map[*reader]*item) {
 	var size int64
 	for it := range s.all {
 		size += it.remaining()
 	}
-	// A single backup leaves nothing in entries, so that the next one can remove them.
+	// A single backup puts no bytes of files into entries, so that the next backup can remove the
+	// entries.
 	everything := size > maxPayload || s.Mode != Continuous
 	names, items := s.naming(), map[*reader]*item{}
 	var packed []piece
@@ -167,8 +168,8 @@ func (s *shipment) planLarge() (uploads []*upload, items map[*reader]*item) {
 	return append(names.packs(packed), uploads...), items
 }
 
-// uploadLarge stores what is too large for the entry. A file that has changed does not stop the
-// others, so each cut leaves less to do for the next.
+// uploadLarge uploads the files that planLarge chooses. If a file has changed, the other uploads still
+// finish, so that the next cut has less to upload.
 func (s *shipment) uploadLarge(ctx context.Context) error {
 	uploads, items := s.planLarge()
 	if len(uploads) == 0 {
@@ -203,7 +204,8 @@ func (s *shipment) uploadLarge(ctx context.Context) error {
 	return err
 }
 
-// record stages the files of finished uploads, and from time to time lists them in an entry.
+// record stages the files of finished uploads. At most once per stagingInterval it also writes an entry
+// that lists the newly staged files.
 func (s *shipment) record(ctx context.Context, finished <-chan *upload, items map[*reader]*item) error {
 	unrecorded, recorded := map[string]File{}, time.Now()
 	for u := range finished {
@@ -228,9 +230,9 @@ func (s *shipment) record(ctx context.Context, finished <-chan *upload, items ma
 	return nil
 }
 
-// Preload uploads segments that a compaction is about to swap in, so that the point which shows
-// the swap does not have to wait for them. Call release after the swap, or if it is given up.
-// After an error that point uploads them.
+// Preload uploads the segments that a compaction is about to swap in, so that the first point after the
+// swap does not have to wait for their upload. Call release after the swap, or when the swap is
+// abandoned. If Preload fails, that point uploads the segments.
 func (w *Writer) Preload(ctx context.Context, cut Cut) (release func(), err error) {
 	var held []*staged
 	release = func() {

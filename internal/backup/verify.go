@@ -17,9 +17,9 @@ const verifyBatch = 50_000
 
 // Report is the result of Verify.
 type Report struct {
-	Oldest, Newest time.Time // of the first and the last point that were read
+	Oldest, Newest time.Time // the times of the first and the last point that were read
 	Points         int64
-	Objects, Bytes int64 // that were read
+	Objects, Bytes int64 // how many objects and bytes were read
 	Damage         []*DamageError
 	Gaps           []Gap
 }
@@ -31,7 +31,7 @@ type verifying struct {
 
 	mu     sync.Mutex
 	report Report
-	seen   map[string]bool // packs and segments
+	seen   map[string]bool // the keys of the packs and segments that were counted
 	damage map[string]*DamageError
 }
 
@@ -45,7 +45,7 @@ func Verify(ctx context.Context, store remote.Store, timeout time.Duration, repo
 	v.progress.report = report
 	if report != nil {
 		err = v.list(ctx, "", "", func(o remote.Object) bool {
-			v.progress.total += o.Size // a little more than is read: headers and unused bytes count
+			v.progress.total += o.Size // an overestimate, because it includes headers and unused bytes
 			return true
 		})
 	}
@@ -64,7 +64,7 @@ func Verify(ctx context.Context, store remote.Store, timeout time.Duration, repo
 	return v.report, err
 }
 
-// note keeps a *DamageError, and returns any other error.
+// note records err and returns nil if err is a *DamageError. It returns any other error unchanged.
 func (v *verifying) note(err error) error {
 	var damage *DamageError
 	if !errors.As(err, &damage) {
@@ -78,7 +78,7 @@ func (v *verifying) note(err error) error {
 	return nil
 }
 
-// run walks the chain from snapshot to snapshot. After damage it continues at the next one.
+// run walks the chain from snapshot to snapshot. After damage it continues at the next snapshot.
 func (v *verifying) run(ctx context.Context) error {
 	last, err := v.lastEntry(ctx, v.newest().seq)
 	if err != nil {
@@ -140,7 +140,8 @@ func (v *verifying) walk(ctx context.Context, s *State, last int64) (*State, err
 	return s, nil
 }
 
-// snapshot compares a snapshot with the state that the entries gave, or starts from it.
+// snapshot compares a snapshot with the state that replaying the entries has produced. If `replayed` is
+// nil, verification restarts from the snapshot.
 func (v *verifying) snapshot(ctx context.Context, replayed *State, ref snapshotRef) (*State, error) {
 	s, err := v.readSnapshot(ctx, ref)
 	if err != nil {
@@ -196,16 +197,17 @@ func (v *verifying) flush(ctx context.Context) error {
 	})
 }
 
-// errCleanedUp means that the writer's clean-up has removed points while they were checked.
+// errCleanedUp means that the writer's clean-up has removed points while Verify was checking them.
 var errCleanedUp = errors.New("the clean-up has removed old points meanwhile; verify again")
 
-// dropCleanedUp keeps the objects that a running clean-up has removed from counting as damage.
+// dropCleanedUp verifies the store again if a concurrent clean-up has run, so that the objects which
+// the clean-up removed do not count as damage.
 func (v *verifying) dropCleanedUp(ctx context.Context) error {
 	now, err := v.listHistory(ctx)
 	if err != nil || len(v.snapshots) == 0 || len(now.snapshots) == 0 || now.snapshots[0].seq <= v.snapshots[0].seq {
 		return err
 	}
-	// Check again what is left. A second clean-up in that time is unlikely.
+	// Verify the remaining history. A second clean-up during this run is unlikely.
 	*v = verifying{history: now, seen: map[string]bool{}, damage: map[string]*DamageError{}}
 	if err := v.run(ctx); err != nil || len(v.damage) == 0 {
 		return err

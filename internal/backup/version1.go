@@ -16,8 +16,9 @@ import (
 	"github.com/seglog/seglog/remote"
 )
 
-// A backup of version 1, which seglog 0.2.0 wrote, is a manifest and one object for each distinct
-// content, named by its SHA-256. It is read as a State, and so restored like any other.
+// A version 1 backup, as seglog 0.2.0 wrote it, consists of a manifest and one object for each distinct
+// file content, named by its SHA-256. The manifest is converted to a State, so the usual code restores
+// such a backup.
 
 const (
 	version1Prefix = "objects/"
@@ -42,7 +43,7 @@ type manifest struct {
 		SHA256   string `json:"sha256"`
 		Edges    string `json:"edges,omitempty"`
 	} `json:"files"`
-	SHA256 string `json:"sha256"` // of the compact JSON with this field empty
+	SHA256 string `json:"sha256"` // hash of the compact JSON of the manifest with this field empty
 }
 
 func (m manifest) hash() string {

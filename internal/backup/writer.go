@@ -22,17 +22,17 @@ type Config struct {
 	Source    string // an absolute path
 	Directory bool   // Source is a log directory, not one log
 	Mode      Mode
-	// Window is how long a point stays restorable after a newer one.
+	// Window is how long a point stays restorable after a newer point has been written.
 	Window time.Duration
-	// Timeout is how long a request may stall, and how long a failing one is repeated.
+	// Timeout is how long a request may stall, and how long a failing request is retried.
 	Timeout time.Duration
-	// Progress, if not nil, gets the bytes of large uploads. Calls do not overlap.
+	// Progress, if not nil, is called with the byte counts of large uploads. Calls do not overlap.
 	Progress func(done, total int64)
 	Logger   *slog.Logger
 }
 
-// Writer adds entries to the history in a store. One goroutine calls Ship, another may call Tidy,
-// and any may call Preload.
+// Writer adds entries to the history in a store. One goroutine calls Ship, a second goroutine may call
+// Tidy, and any goroutine may call Preload.
 type Writer struct {
 	Config
 	*client
@@ -42,17 +42,18 @@ type Writer struct {
 	uploaded atomic.Int64 // bytes of files
 	fenced   atomic.Pointer[error]
 
-	// turn holds a token while the fields below are used, and so while an entry is written.
+	// turn is a mutex whose wait can be cancelled; see inTurn. It guards the fields below, and is held
+	// while an entry is written.
 	turn  chan struct{}
 	state *State // nil before the claim
-	// doubt is set while the last attempt to write an entry may or may not have succeeded.
+	// doubt is true while it is unknown whether the last attempt to write an entry has succeeded.
 	doubt bool
-	// local has the sources that state was made from. If it is nil, the next cut lists every file,
-	// and each is compared with the state.
+	// local has, by folder and name, the local files that w.state describes. If local is nil, the next
+	// cut lists every file, and each file is compared with w.state.
 	local    map[string]map[string]Source
 	staged   map[fileKey]*staged
 	preloads map[fileKey]*staged
-	missing  map[string]bool  // objects that state uses and the store has lost
+	missing  map[string]bool  // objects that w.state uses but the store has lost
 	unmerged map[fileKey]bool // sealed segments that have no object of their own yet
 	tidy     tidying
 }
@@ -101,7 +102,7 @@ func (w *Writer) inTurn(ctx context.Context, do func() error) error {
 
 // begin adopts the state after the writer's claim.
 func (w *Writer) begin(ctx context.Context, s *State, h history) error {
-	if len(h.snapshots) == 0 { // the oldest snapshot is where the history begins
+	if len(h.snapshots) == 0 { // every history begins with a snapshot
 		s.UploadsFrom = s.Seq + 1
 		ref, err := w.writeSnapshot(ctx, s)
 		if err != nil {
@@ -120,8 +121,8 @@ func (w *Writer) begin(ctx context.Context, s *State, h history) error {
 	return nil
 }
 
-// createEntry writes an entry with its payload. It returns the entry that has this number in the
-// store: e itself, or one that was there first.
+// createEntry writes an entry with its payload. It returns the entry that the store has under the
+// number e.Seq: either e itself, or another entry that was written first.
 func (w *Writer) createEntry(ctx context.Context, e *entry, payload []piece) (*entry, error) {
 	header, err := encodeHeader(e)
 	if err != nil {
@@ -138,7 +139,7 @@ func (w *Writer) createEntry(ctx context.Context, e *entry, payload []piece) (*e
 		if other, err = w.readEntry(ctx, e.Seq); err == nil && other.ID != e.ID {
 			return other, nil
 		}
-		// Otherwise an attempt succeeded, and its answer was lost.
+		// If the ids match, an earlier attempt to write e has succeeded, but its response was lost.
 	}
 	if err != nil {
 		return nil, err
@@ -148,8 +149,9 @@ func (w *Writer) createEntry(ctx context.Context, e *entry, payload []piece) (*e
 	return e, nil
 }
 
-// commit adds an entry to the chain and applies it. It returns ErrChanged if an earlier attempt
-// turns out to have succeeded, since e then rests on an outdated state.
+// commit adds an entry to the chain and applies it to w.state. If an earlier commit with an unknown
+// outcome turns out to have succeeded, commit applies that entry instead and returns ErrChanged,
+// because e was computed from an outdated state.
 func (w *Writer) commit(ctx context.Context, e *entry, payload []piece) error {
 	e.History, e.Seq, e.Writer, e.ID = w.state.History, w.state.Seq+1, w.id, randomHex(8)
 	if e.Time.IsZero() {
@@ -176,13 +178,14 @@ func (w *Writer) commit(ctx context.Context, e *entry, payload []piece) error {
 	return nil
 }
 
-// compareAgain forgets which local files the state matches.
+// compareAgain makes the next shipment compare every local file with w.state.
 func (w *Writer) compareAgain() {
 	w.local = nil
 	clear(w.staged)
 }
 
-// settle finds out whether the last attempt to write an entry succeeded, if that is in doubt.
+// settle resolves w.doubt by trying to write an empty entry. That write shows whether the previous
+// entry is in the store.
 func (w *Writer) settle(ctx context.Context) error {
 	if !w.doubt {
 		return nil
