@@ -11,14 +11,15 @@ import (
 
 // admission is what a log needs to admit appends.
 type admission struct {
-	// These belong to the check that is atomic with an append, so the append lock guards them.
+	// The next four fields are used by the checks that are atomic with an append. The append lock
+	// guards them.
 	watches     keyindex.Watches
 	aborts      int64           // transactions aborted while a key was watched
 	counted     *segmentset.Set // the set for which sealedBytes was computed
 	sealedBytes int64
 
-	// queue lets one writer at a time wait for free space, so that a reader's progress wakes only
-	// one.
+	// queue lets one writer at a time wait for free space, so that a reader's progress wakes only one
+	// writer.
 	queue     chan struct{}
 	makeQueue sync.Once
 }
@@ -27,8 +28,9 @@ type admission struct {
 // state of the log, the leader epoch, the producer's epoch and sequence, the condition and MaxBytes.
 // It sets the batch's offsets, and describes the batch in w.
 //
-// If the producer has sent the batch before, the result is that of the first copy, with Duplicate
-// set. The condition is not checked then, since that copy has made it false.
+// If the producer has sent the batch before, the result describes the original batch and has
+// Duplicate set. The condition is not checked then, because appending the original batch has made the
+// condition false.
 func (l *Log) admitLocked(w *write, b record.Batch, opts *AppendOptions, key *keyLookup) (AppendResult, error) {
 	if err := opts.check(); err != nil {
 		return AppendResult{}, err
@@ -42,7 +44,8 @@ func (l *Log) admitLocked(w *write, b record.Batch, opts *AppendOptions, key *ke
 	base := l.end.Load()
 	b.SetBaseOffset(base)
 	b.SetLeaderEpoch(l.epochs.Current())
-	if b.TimestampType() == record.LogAppendTime { // ask the batch: the setting may have changed since validation
+	if b.TimestampType() == record.LogAppendTime {
+		// Use the batch's type, because the setting may have changed since validation.
 		if err := l.stampLocked(b); err != nil {
 			return AppendResult{}, err
 		}
@@ -69,8 +72,8 @@ func (l *Log) admitLocked(w *write, b record.Batch, opts *AppendOptions, key *ke
 	return AppendResult{}, nil
 }
 
-// admitProducerLocked checks a batch against the state of its producer. Its result is that of
-// admitLocked.
+// admitProducerLocked checks a batch against the state of its producer. It reports a duplicate in the
+// same way as admitLocked.
 func (l *Log) admitProducerLocked(w *write, b record.Batch, opts *AppendOptions) (AppendResult, error) {
 	origin := producerstate.Client
 	if b.IsControl() {

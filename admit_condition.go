@@ -21,22 +21,23 @@ type Condition struct {
 	offset       int64
 }
 
-// EndsAt holds if the log end is offset, so that the first new record gets that offset. Aborted
-// records and transaction markers take offsets too.
+// EndsAt returns a condition that holds if the log end equals offset, so that the first new record
+// gets that offset. Aborted records and transaction markers occupy offsets too.
 func EndsAt(offset int64) Condition { return Condition{onEnd: true, offset: offset} }
 
-// KeyAt holds if the last record with key is at offset. With NoOffset it holds if the log
-// has no record with key. Tombstones count. A record of a transaction counts from the moment it is
-// appended, for every writer, and stops counting when the transaction is aborted.
+// KeyAt returns a condition that holds if the last record with the given key is at offset. If offset
+// is NoOffset, the condition holds if the log has no record with the key. Tombstones count as
+// records. A transactional record counts for all writers as soon as it is appended, and stops
+// counting if its transaction is aborted.
 //
-// Set Options.KeyIndex, or each check reads the log back to the key's last record.
+// Set Options.KeyIndex; otherwise each check scans the log backwards to the key's last record.
 func KeyAt(key []byte, offset int64) Condition {
 	return Condition{onKey: true, key: string(key), offset: offset}
 }
 
 // ConflictError says what a Condition found. It matches ErrConflict.
 type ConflictError struct {
-	// Key is that of KeyAt, or nil for EndsAt.
+	// Key is the key that was passed to KeyAt, or nil for EndsAt.
 	Key []byte
 	// Expected is the offset of the condition. Actual is the log end, or the offset of
 	// the key's last record, or NoOffset.
@@ -58,7 +59,8 @@ func (e *ConflictError) Error() string {
 // Unwrap returns ErrConflict.
 func (e *ConflictError) Unwrap() error { return ErrConflict }
 
-// keyLookup is the last offset of a key, with the counters that detect whether it has become stale.
+// keyLookup holds the last offset of a key, and counters that detect whether that offset has become
+// stale.
 type keyLookup struct {
 	offset                      int64
 	unstable                    bool // the record's transaction may still be aborted
@@ -67,7 +69,7 @@ type keyLookup struct {
 }
 
 // lookUpKey finds the last record of a key without holding the append lock. The result has a watch,
-// which records concurrent appends of the key. Unless there is an error, the caller must remove it.
+// which records concurrent appends of the key. On success the caller must remove the watch.
 func (l *Log) lookUpKey(ctx context.Context, key string) (keyLookup, error) {
 	a := &l.admission
 	l.append.Lock()
@@ -92,8 +94,9 @@ func (l *Log) lookUpKey(ctx context.Context, key string) (keyLookup, error) {
 	return k, nil
 }
 
-// lastUnstableOfKey returns the newest record of a key in [stable, end) that no marker below end
-// has aborted. A ReadCommitted search cannot do that, since it stops at the last stable offset.
+// lastUnstableOfKey returns the newest record of a key in [stable, end). It skips records whose ABORT
+// marker has an offset < end. A ReadCommitted search cannot be used, because it stops at the last
+// stable offset.
 func (l *Log) lastUnstableOfKey(ctx context.Context, key []byte, stable, end int64) (Record, bool, error) {
 	swaps := l.view.Load().swaps
 	for to := end; ; {
@@ -116,7 +119,7 @@ func (l *Log) lastUnstableOfKey(ctx context.Context, key []byte, stable, end int
 	}
 }
 
-// notAborted reports whether no marker below end has aborted the record at offset.
+// notAborted returns false if the record at offset was aborted by a marker with an offset < end.
 func (l *Log) notAborted(offset, end int64) (bool, error) {
 	r := lookup.Get()
 	defer r.Put()

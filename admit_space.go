@@ -39,7 +39,8 @@ func (l *Log) checkSpaceLocked(n int) (size int64, err error) {
 	return size, fmt.Errorf("%w: the log has %d bytes, the batch has %d, and Options.MaxBytes is %d", ErrFull, size, n, limit)
 }
 
-// reclaimSpace removes segments that all holds have passed, until n more bytes fit.
+// reclaimSpace removes the oldest segments until n more bytes fit. It removes only segments that
+// every hold has moved past.
 func (l *Log) reclaimSpace(ctx context.Context, n int) error {
 	for progress := true; ; {
 		l.append.Lock()
@@ -67,8 +68,9 @@ func (l *Log) reclaimSpace(ctx context.Context, n int) error {
 }
 
 // removePassed detaches segments for reclaimSpace, and removes their files in the background. A
-// removal costs two fsyncs for any number of segments, so removePassed waits for earlier removals
-// only once they exceed half of MaxBytes, or are urgent.
+// removal costs two fsyncs regardless of the number of segments, so it pays to let removals
+// accumulate. removePassed waits for the queued removals only if they exceed MaxBytes/2 or are
+// urgent.
 func (l *Log) removePassed(ctx context.Context, n int) (RetentionResult, error) {
 	l.maintain.Lock()
 	defer l.maintain.Unlock()
@@ -92,12 +94,13 @@ func (l *Log) removePassed(ctx context.Context, n int) (RetentionResult, error) 
 	return removed, err
 }
 
-// spaceCheckInterval is how soon a waiting writer notices a compaction or a new limit.
+// spaceCheckInterval is how often a writer that waits for space checks whether a compaction or a new
+// limit has made space available.
 const spaceCheckInterval = 250 * time.Millisecond
 
-// WaitForRoom returns when a batch of the given size fits within Options.MaxBytes. It
-// reserves nothing. If ctx ends first, the error matches both ErrFull and that of ctx.
-// AppendContext calls it for you.
+// WaitForRoom blocks until a batch of the given size fits within Options.MaxBytes. It does not
+// reserve the space. If ctx ends first, the error matches both ErrFull and ctx.Err(). AppendContext
+// calls WaitForRoom for you.
 func (l *Log) WaitForRoom(ctx context.Context, bytes int) error {
 	a := &l.admission
 	a.makeQueue.Do(func() { a.queue = make(chan struct{}, 1) })

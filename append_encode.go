@@ -29,7 +29,7 @@ func (l *Log) encode(b *encoder, records []Record, p *Producer) (record.Batch, e
 		Level:         settings.CompressionLevel,
 		TimestampType: settings.TimestampType,
 		LogAppendTime: rules.now,
-		LeaderEpoch:   l.opts.LeaderEpoch, // admitLocked sets the current one
+		LeaderEpoch:   l.opts.LeaderEpoch, // admitLocked overwrites this with the current epoch
 	}
 	if p != nil {
 		b.producer = record.Producer{ID: p.ID, Epoch: p.Epoch, BaseSequence: p.Sequence}
@@ -64,9 +64,9 @@ func (l *Log) encode(b *encoder, records []Record, p *Producer) (record.Batch, e
 	return batch, settings.batchFits(batch)
 }
 
-// clock returns the current time in milliseconds. Reading the clock costs as much as the checksum
-// of a small batch, so clock reuses the last reading if no record is newer than it, no record needs
-// a timestamp assigned, and TimestampBeforeMax is unlimited.
+// clock returns the current time in milliseconds. Reading the clock costs as much as the checksum of
+// a small batch, so clock reuses its previous reading when that is safe: no record is newer than that
+// reading, no record needs a timestamp assigned, and TimestampBeforeMax is unlimited.
 func (l *Log) clock(o *Options, records []Record) int64 {
 	last := l.append.lastClock.Load()
 	known := o.TimestampType == record.CreateTime && o.TimestampBeforeMax == noTimeLimit
@@ -124,5 +124,5 @@ func (o *Options) compressedRecordFits(r *Record) error {
 	return nil
 }
 
-// maxRecordOverhead is the most that the lengths, deltas and attributes of a record take.
+// maxRecordOverhead is the maximum encoded size of a record's lengths, deltas and attributes.
 const maxRecordOverhead = 36

@@ -12,13 +12,14 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// AppendLater checks and copies records, and appends them within Options.Linger, in one batch
-// with those of other calls. That makes small appends nearly as cheap as large ones. Until
-// then readers do not see them, and a crash of the process loses them. Other appends, Flush,
-// Sync and Close write them first.
+// AppendLater validates records and copies them into a buffer. Within Options.Linger the log appends
+// them in one batch together with the records of other AppendLater calls. This makes small appends
+// nearly as cheap as large appends. Buffered records are invisible to readers, and a crash of the
+// process loses them. The other append methods, Flush, Sync and Close write the buffered records
+// first.
 //
-// If their batch cannot be written, Pending.Wait returns the error. So do AppendLater, Sync
-// and Close, until Flush has returned it.
+// If the batch cannot be written, Pending.Wait returns the error. AppendLater, Sync and Close return
+// the error too, until a call of Flush has reported it.
 func (l *Log) AppendLater(records []Record) (Pending, error) {
 	o := l.settings()
 	now, size := l.clock(o, records), linger.Size(records)
@@ -35,8 +36,8 @@ func (l *Log) AppendLater(records []Record) (Pending, error) {
 	return p, nil
 }
 
-// Flush writes the records of AppendLater now, as durably as Options.Sync says. It returns an
-// error if any were lost since the last Flush.
+// Flush immediately writes the records that AppendLater has buffered, and syncs them if Options.Sync
+// requires it. It returns an error if any buffered records were lost since the last Flush.
 //
 // Flush is unrelated to flush.ms (Options.FlushInterval). To fsync the log, call Sync.
 func (l *Log) Flush() error {
@@ -46,15 +47,15 @@ func (l *Log) Flush() error {
 	return nil
 }
 
-// Pending stands for the records of one AppendLater. You need not wait for it.
+// Pending represents the records of one AppendLater call. Calling Wait is optional.
 type Pending struct {
 	log          *Log
 	batch        *linger.Batch
 	index, count int
 }
 
-// Wait returns the offsets of the records once they are as durable as Options.Sync says. If
-// ctx ends first, they are still appended.
+// Wait returns the offsets of the records once they are as durable as Options.Sync requires. If ctx
+// ends first, the records are still appended.
 func (p Pending) Wait(ctx context.Context) (at AppendResult, err error) {
 	if p.batch == nil {
 		return at, errors.New("append later: nothing is pending")
@@ -75,7 +76,7 @@ type lingering struct{ *Log }
 
 func (l lingering) Settings() (linger.Settings, error) {
 	o := l.settings()
-	// Half, since a codec can make records larger.
+	// Use only half of the size limit, because compression can make records larger.
 	most := min(int64(o.joinedBytes()/2), cmp.Or(o.MaxBytes, math.MaxInt64)/8)
 	l.append.Lock()
 	defer l.append.Unlock()

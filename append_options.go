@@ -8,28 +8,31 @@ type AppendOptions struct {
 	Sync *SyncPolicy
 	// Producer makes Append idempotent or transactional. AppendBatch reads it from the batch.
 	Producer *Producer
-	// LeaderEpoch, if not nil, must be the log's current epoch, or the error is an
-	// *EpochError. AppendReplicated also accepts a newer one.
+	// LeaderEpoch, if not nil, must equal the log's current epoch; otherwise the error is an
+	// *EpochError. AppendReplicated also accepts a newer epoch.
 	LeaderEpoch *int32
-	// CoordinatorEpoch is for transaction markers. The log refuses an epoch older than the
-	// last one that it saw for the producer.
+	// CoordinatorEpoch applies to transaction markers. The log refuses a marker if this epoch is
+	// older than the last coordinator epoch recorded for the producer.
 	CoordinatorEpoch int32
-	// If makes the append conditional; see EndsAt and KeyAt. If the condition does not
-	// hold, the error is a *ConflictError. AppendReplicated and transaction markers take none.
+	// If makes the append conditional; see EndsAt and KeyAt. When the condition does not hold, the
+	// error is a *ConflictError. AppendReplicated and transaction markers do not accept a condition.
 	If Condition
-	// MaxProducers, if above 0, refuses a new idempotent producer with ErrTooManyProducers
-	// when the log knows so many. The log first forgets those idle for 15 minutes.
+	// MaxProducers, if above 0, limits the number of producers that the log tracks. At the limit the
+	// log first forgets producers that have been idle for 15 minutes. If it is still at the limit, it
+	// refuses a new idempotent producer with ErrTooManyProducers.
 	MaxProducers int
-	// FirstSequence, if not nil, is the sequence at which a producer that the log does not know
-	// must begin. By default that is 0 in a log that never had a record, and any in others.
+	// FirstSequence, if not nil, is the sequence number that the first batch of an unknown producer
+	// must have. By default, a log that never had a record requires sequence 0, and any other log
+	// accepts any sequence.
 	FirstSequence *int32
-	// Recompress makes AppendBatch store the batch as a broker does: in the codec of
-	// Options.Compression, or in none with Options.Uncompressed. MaxMessageBytes then applies to
-	// the batch both before and after. If the log sets neither option, the batch stays as it is.
+	// Recompress makes AppendBatch re-encode the batch as a broker does: with the codec
+	// Options.Compression, or without compression if Options.Uncompressed is set. MaxMessageBytes
+	// then applies to both the original and the re-encoded batch. If the log sets neither option, the
+	// batch is stored unchanged.
 	Recompress bool
 }
 
-// unconditional rejects If, for the kinds of append that do not check conditions.
+// unconditional returns an error if o.If is set. Appends that do not support conditions call it.
 func (o *AppendOptions) unconditional() error {
 	if o == nil || o.If == (Condition{}) {
 		return nil

@@ -14,8 +14,9 @@ func (o *Options) recompresses(b record.Batch) bool {
 	return (o.Compression != record.None || o.Uncompressed) && b.Codec() != o.Compression
 }
 
-// largeRebuildBytes is the size of records above which the process rebuilds only one batch at
-// a time. A small request can decompress to Options.MaxDecompressedBytes.
+// largeRebuildBytes is a threshold for the decompressed size of a batch. The process rebuilds only
+// one larger batch at a time. This bounds memory, because a small request can decompress to
+// Options.MaxDecompressedBytes.
 const largeRebuildBytes = 8 << 20
 
 var (
@@ -23,7 +24,7 @@ var (
 	errLargeRebuild = errors.New("the batch is too large to recompress concurrently")
 )
 
-// recompress returns a valid batch in the codec of o. The result may point into e.
+// recompress re-encodes the valid batch b with the codec o.Compression. The result may point into e.
 func (l *Log) recompress(e *encoder, o *Options, b record.Batch) (record.Batch, error) {
 	encoded, err := l.rebuild(&e.Builder, o, b, largeRebuildBytes)
 	if errors.Is(err, errLargeRebuild) {
@@ -43,7 +44,8 @@ func (l *Log) recompress(e *encoder, o *Options, b record.Batch) (record.Batch, 
 	return record.Parse(encoded)
 }
 
-// rebuild keeps the producer, the sequence and the timestamps, as Kafka's LogValidator.java does.
+// rebuild encodes the records of b into a new batch. It preserves the producer, the sequence and the
+// timestamps, as Kafka's LogValidator.java does.
 func (l *Log) rebuild(to *record.Builder, o *Options, b record.Batch, mostBytes int64) ([]byte, error) {
 	opts := record.BuilderOptions{
 		Codec: o.Compression, Level: o.CompressionLevel, Transactional: b.IsTransactional(),
@@ -59,7 +61,7 @@ func (l *Log) rebuild(to *record.Builder, o *Options, b record.Batch, mostBytes 
 		if err != nil {
 			return nil, invalid(err)
 		}
-		size := int64(to.RecordsSize()) + int64(record.RecordSize(*r, 0, 0)) // at least
+		size := int64(to.RecordsSize()) + int64(record.RecordSize(*r, 0, 0)) // a lower bound
 		switch {
 		case o.Compression == record.None && record.HeaderSize+size > int64(o.MaxMessageBytes):
 			return nil, tooLarge(record.HeaderSize+size, int64(o.MaxMessageBytes), "MaxMessageBytes")
@@ -73,7 +75,8 @@ func (l *Log) rebuild(to *record.Builder, o *Options, b record.Batch, mostBytes 
 			return nil, invalid(err)
 		}
 	}
-	if size := int64(to.RecordsSize()); o.Compression != record.None && size > o.MaxDecompressedBytes { // it could not be read
+	if size := int64(to.RecordsSize()); o.Compression != record.None && size > o.MaxDecompressedBytes {
+		// Readers would refuse the batch.
 		return nil, tooLarge(size, o.MaxDecompressedBytes, "MaxDecompressedBytes")
 	}
 	encoded, err := to.Build()

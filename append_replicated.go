@@ -9,13 +9,13 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// AppendReplicated writes batches with the offsets and leader epochs that they have, for
-// followers and restores. Their offsets must rise, from the log end or above. It writes all of
-// them or none.
+// AppendReplicated writes batches and preserves their offsets and leader epochs. It is meant for
+// followers and restores. The offsets must increase, and the first offset must be >= the log end.
+// Either all batches are written or none is.
 //
-// It refuses a partial batch at the end of b, unlike a Kafka follower, and a batch that
-// decompresses to more than MaxDecompressedBytes (record.ErrTooLarge). It checks nothing else
-// about records, sequences or transactions.
+// Unlike a Kafka follower, AppendReplicated refuses a partial batch at the end of b. It also refuses
+// a batch that decompresses to more than MaxDecompressedBytes (record.ErrTooLarge). It checks nothing
+// else about records, sequences or transactions.
 func (l *Log) AppendReplicated(b []byte, opts *AppendOptions) (AppendResult, error) {
 	at, err := l.appendReplicated(b, opts)
 	if err != nil {

@@ -63,8 +63,8 @@ func (l *Log) validateContents(o *Options, b record.Batch) error {
 		return err
 	}
 	newest, err := o.validateRecords(b, it)
-	// Verify decodes the batch a second time. It runs only to name what is wrong, or
-	// for a base offset that could overflow.
+	// b.Verify decodes the batch a second time, so it runs only when needed: to get a more precise
+	// error, or to check a base offset that could overflow.
 	if base := b.BaseOffset(); err != nil || base < 0 || base > math.MaxInt64/2 {
 		err = cmp.Or(b.Verify(it), err)
 	}

@@ -18,8 +18,8 @@ type write struct {
 	segment.Set
 	first     int64                 // offset of the first record
 	waits     bool                  // the caller may wait for durability
-	producers []producerstate.Batch // those of its batches that have a producer id
-	epochs    leaderepoch.Starts    // of a replicated set
+	producers []producerstate.Batch // the batches that have a producer id
+	epochs    leaderepoch.Starts    // where leader epochs start; only for replicated batches
 }
 
 // writeLocked rolls the segment if needed, writes the set and publishes it. The log must be writable.
@@ -52,7 +52,8 @@ func (l *Log) writeLocked(w *write) error {
 // fits refuses a set that no segment can hold.
 func (w *write) fits(segmentBytes int64) error {
 	switch {
-	case w.LastOffset < w.first || w.LastOffset == math.MaxInt64: // the log end must be an offset too
+	case w.LastOffset < w.first || w.LastOffset == math.MaxInt64:
+		// The new log end, LastOffset+1, must fit in an int64 too.
 		return fmt.Errorf("%w: the offsets after %d would overflow", ErrUnexpectedOffset, w.first)
 	case int64(len(w.Bytes)) > segmentBytes:
 		return fmt.Errorf("%w (Options.SegmentBytes)", &SizeError{ErrSetTooLarge, len(w.Bytes), int(segmentBytes)})

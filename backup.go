@@ -18,9 +18,10 @@ import (
 
 // BackupResult describes a backup that was made or restored.
 type BackupResult struct {
-	// Time is the moment that the backup shows.
+	// Time is the moment at which the backed-up state was captured.
 	Time time.Time
-	// Logs has the bounds of each log by the name of its directory, such as "orders-0".
+	// Logs has the offsets of each log. The key is the name of the log's directory, such as
+	// "orders-0".
 	Logs map[string]Offsets
 	// Bytes is the size of the backup. Copied is how much this call has written.
 	Bytes, Copied int64
@@ -40,16 +41,17 @@ func backupResult(s *backup.State, copied int64) BackupResult {
 // Restore turns the backup into a log again.
 //
 // If target holds an earlier backup of this log, Backup copies only what has changed, and then
-// replaces it in one step. After an error or a crash, target still holds a complete backup.
+// replaces the earlier backup atomically. After an error or a crash, target still holds a complete
+// backup.
 //
-// Appends, reads and maintenance go on. The log must be open for writing.
+// Appends, reads and maintenance continue during the backup. The log must be open for writing.
 func (l *Log) Backup(ctx context.Context, target string) (BackupResult, error) {
 	return backupInto(ctx, target, l.opts.ReadOnly, backup.Config{FS: l.opts.FS, Source: l.files.Path}, logSource{l})
 }
 
-// Backup is Log.Backup for all partitions, which it opens. It shows them at the same
-// moment, so committed offsets and transactions match the records. It fails if a partition
-// cannot be opened. To back up continuously, or to S3, set DirOptions.Remote.
+// Backup is like Log.Backup, but opens and saves all partitions. It captures all partitions at the
+// same moment, so committed offsets and transactions are consistent with the records. It fails if a
+// partition cannot be opened. To back up continuously, or to S3, set DirOptions.Remote.
 func (d *Dir) Backup(ctx context.Context, target string) (BackupResult, error) {
 	if err := d.begin(); err != nil {
 		return BackupResult{}, fmt.Errorf("backup to %s: %w", target, err)
@@ -104,7 +106,8 @@ func (l logSource) Cut(bool) (m backup.Moment, err error) {
 	if err != nil {
 		return m, err
 	}
-	meta, _ := checkpoint.ReadPartitionMetadata(l.opts.FS, filepath.Join(l.files.Path, layout.PartitionMetadataName)) // only names objects
+	// The error can be ignored, because the topic id is used only in object names.
+	meta, _ := checkpoint.ReadPartitionMetadata(l.opts.FS, filepath.Join(l.files.Path, layout.PartitionMetadataName))
 	cut, err := captures[0].cut(".", meta.TopicID, false)
 	return backup.Moment{Time: at, Cuts: []backup.Cut{cut}}, err
 }
@@ -115,17 +118,20 @@ type BackupOptions struct {
 	Window time.Duration
 	// Timeout is how long a request may stall, or keep failing. Default: 30 seconds.
 	Timeout time.Duration
-	// Progress, if not nil, gets the bytes that are uploaded. Calls do not overlap.
+	// Progress, if not nil, is called with the bytes uploaded so far and the total. Calls do not
+	// overlap.
 	Progress func(done, total int64)
-	// FS holds the directory. Default: that of the operating system.
+	// FS is the file system of the log directory. Default: the operating system's.
 	FS FS
 }
 
-// BackupTo adds a closed log directory to the history in a store, as one point. The directory may
-// be that of a stopped Kafka broker. BackupTo changes no file in it, and returns ErrLocked while it
-// is in use. The store must be empty, or have earlier points of this directory.
+// BackupTo adds one restore point for a closed log directory to the history in a store. The directory
+// may belong to a stopped Kafka broker. BackupTo changes no file in the directory, and returns
+// ErrLocked if the directory is in use. The store must be empty, or hold earlier points of this
+// directory.
 //
-// It uploads only what the store lacks, so a call that was interrupted continues where it was.
+// BackupTo uploads only the data that the store lacks, so repeating an interrupted call resumes the
+// upload.
 func BackupTo(ctx context.Context, dir string, store remote.Store, opts BackupOptions) (BackupResult, error) {
 	res, err := backupTo(ctx, dir, store, opts)
 	if err != nil {
@@ -147,7 +153,8 @@ func backupTo(ctx context.Context, dir string, store remote.Store, opts BackupOp
 	if err := refuseStoreInside(fsys, d.path, store, "store"); err != nil {
 		return res, err
 	}
-	if _, err := fsys.Stat(d.file(layout.LockFileName)); err == nil { // without the file, nobody has had it open
+	if _, err := fsys.Stat(d.file(layout.LockFileName)); err == nil {
+		// if there is no lock file, the directory has never been opened.
 		lock, err := fsys.Lock(d.file(layout.LockFileName), vfs.Shared)
 		if errors.Is(err, ErrLocked) {
 			return res, err
@@ -158,7 +165,8 @@ func backupTo(ctx context.Context, dir string, store remote.Store, opts BackupOp
 	if journal.Exists(fsys, d.path) {
 		return res, errors.New(`its journal holds records that the logs may lack; open the directory once, or run "logtool replay"`)
 	}
-	if err := d.Refresh(); err != nil { // the lock came after the listing
+	if err := d.Refresh(); err != nil {
+		// List the directory again, because OpenDir listed it before the lock was taken.
 		return res, err
 	}
 	if len(d.all()) == 0 && d.metadata == nil {

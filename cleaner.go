@@ -14,27 +14,27 @@ import (
 
 // CleanerOptions are the settings of a Cleaner.
 type CleanerOptions struct {
-	// MapBytes, log.cleaner.dedupe.buffer.size, and BytesPerSecond,
-	// log.cleaner.io.max.bytes.per.second, are those of CompactOptions, for all logs
-	// together.
+	// MapBytes is log.cleaner.dedupe.buffer.size, and BytesPerSecond is
+	// log.cleaner.io.max.bytes.per.second. They work as in CompactOptions, but are shared by all
+	// logs.
 	MapBytes, BytesPerSecond int64
 	// LoadFactor is log.cleaner.io.buffer.load.factor: how full the map of keys may get. A
 	// fuller map holds more keys and is slower. Default: 0.9.
 	LoadFactor float64
 }
 
-// Cleaner compacts many logs with one piece of memory, the dirtiest first. Call CleanWorst
-// in a loop, and pause when it finds nothing. A Dir has its own Cleaner. It is safe for
-// concurrent use.
+// Cleaner compacts many logs, the dirtiest first, and reuses one key map for all of them. Call
+// CleanWorst in a loop, and pause when it finds nothing to compact. A Dir has its own Cleaner. A
+// Cleaner is safe for concurrent use.
 type Cleaner struct {
 	working chan struct{} // semaphore: one compaction at a time
 	cleaner *compaction.Cleaner
 
-	// retry is the delay before a log that was set aside is retried, unless it is damaged. 0 means
-	// never.
+	// retry is the delay before an uncleanable log is retried. 0 means never. A damaged log is not
+	// retried.
 	retry time.Duration
-	// report is called when a log was compacted or, with an error, set aside. It may be
-	// nil.
+	// report is called after a log was compacted, or with an error after a log was marked
+	// uncleanable. It may be nil.
 	report func(*Log, CompactResult, error)
 
 	mu    sync.Mutex
@@ -45,31 +45,32 @@ type Cleaner struct {
 type putAside struct {
 	err       error
 	at        time.Time
-	succeeded int64 // compactions of the log until then
+	succeeded int64 // the log's count of successful compactions when it was set aside
 }
 
 // stands reports whether l is still set aside. A later successful compaction clears that state, and
 // so does a reopen, which creates another Log.
 func (a putAside) stands(l *Log) bool { return !l.closed() && l.rewriter.Compactions() == a.succeeded }
 
-// CleanerStats are figures of a Cleaner since it was made.
+// CleanerStats are the statistics of a Cleaner since it was created.
 type CleanerStats struct {
-	// Runs counts the logs that were compacted, Failed those that could not be.
+	// Runs counts the successful compactions, and Failed counts the failed attempts.
 	Runs, Failed int64
-	// Read and Kept are what the runs have read and left.
+	// Read is the total volume that the compactions have read, and Kept is the volume that they
+	// retained.
 	Read, Kept Volume
-	// Looked is when the logs were last checked, and Cleaned when one of them was last compacted,
-	// which took LastRun. They are zero if that has not happened yet.
+	// Looked is when the logs were last checked. Cleaned is when the last compaction finished, and
+	// LastRun is how long that compaction took. Each field is zero until the first such event.
 	Looked, Cleaned time.Time
 	LastRun         time.Duration
-	// DirtiestRatio is the largest dirty ratio at the last check, and MostOverdue the longest that
-	// Options.MaxCompactionLag was exceeded.
+	// DirtiestRatio is the largest dirty ratio at the last check. MostOverdue is the longest time by
+	// which a log exceeded Options.MaxCompactionLag at that check.
 	DirtiestRatio float64
 	MostOverdue   time.Duration
-	// MapFill is the share of the memory for keys that was used last.
+	// MapFill is the fraction of the key map that the most recent compaction filled, from 0 to 1.
 	MapFill float64
-	// Uncleanable are the directories of the logs that are set aside, with the reason. In
-	// a Dir they are the names of partitions, such as "orders-0".
+	// Uncleanable has the error of each log that is set aside because its compaction failed. The key
+	// is the log's directory or, in a Dir, the partition name, such as "orders-0".
 	Uncleanable map[string]error
 }
 
@@ -82,10 +83,11 @@ func NewCleaner(o CleanerOptions) (*Cleaner, error) {
 	return &Cleaner{working: make(chan struct{}, 1), cleaner: c, aside: map[*Log]putAside{}}, nil
 }
 
-// CleanWorst compacts the dirtiest of the logs that are due, and returns it, or nil if none
-// is due. If a log fails, CleanWorst sets it aside until Retry and tries the next. It skips
-// logs that are closed, paused, being compacted or not meant to be, and one whose
-// compaction is aborted. The only error is that of ctx.
+// CleanWorst compacts the dirtiest log that needs compaction, and returns that log. It returns nil if
+// no log needs compaction. If a compaction fails, CleanWorst sets the log aside until Retry is
+// called, and tries the next log. It skips a log that is closed, paused, already being compacted or
+// not configured for compaction, and a log whose compaction is aborted. It returns an error only if
+// ctx ends.
 func (c *Cleaner) CleanWorst(ctx context.Context, logs []*Log) (*Log, error) {
 	select {
 	case c.working <- struct{}{}:
@@ -119,8 +121,8 @@ func (c *Cleaner) CleanWorst(ctx context.Context, logs []*Log) (*Log, error) {
 	}
 }
 
-// worst returns the dirtiest log that is due. It sets aside a log whose dirtiness cannot be
-// determined.
+// worst returns the dirtiest log that needs compaction. If the dirtiness of a log cannot be
+// determined, worst sets that log aside.
 func (c *Cleaner) worst(ctx context.Context, logs []*Log, passed map[*Log]bool) *Log {
 	now := time.Now()
 	c.takeBack()
@@ -173,7 +175,7 @@ func (c *Cleaner) setAside(l *Log, err error) {
 	}
 }
 
-// takeBack forgets the logs that are not set aside any more.
+// takeBack removes from c.aside the logs that have since been closed or compacted successfully.
 func (c *Cleaner) takeBack() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -194,7 +196,7 @@ func (c *Cleaner) count(l *Log, r CompactResult) {
 	}
 }
 
-// release gives back the memory for keys, unless it is in use.
+// release frees the key map, unless a compaction is using it.
 func (c *Cleaner) release() {
 	select {
 	case c.working <- struct{}{}:
@@ -211,7 +213,7 @@ func (c *Cleaner) Retry(l *Log) {
 	delete(c.aside, l)
 }
 
-// Stats returns figures of the cleaner. The caller owns them.
+// Stats returns a copy of the cleaner's statistics.
 func (c *Cleaner) Stats() CleanerStats {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -12,8 +12,8 @@ import (
 // Close syncs the log and releases its directory. If it returns nil, every record is on
 // disk and the next Open needs no recovery. A failed log returns ErrFailed.
 //
-// Close waits for running appends, reads and removals. Iterations and waits end with
-// ErrClosed. Later calls return the result of the first.
+// Close waits for running appends, reads and removals. Iterations and blocked calls end with
+// ErrClosed. Calling Close again returns the result of the first call.
 func (l *Log) Close() error {
 	if l.owner != nil {
 		return l.owner.closeLog(l)
@@ -72,7 +72,9 @@ func (l *Log) closeLocked() error {
 	if err := errors.Join(err, l.sealAllLocked(active), l.retireAll(), l.keepProducersLocked(), l.epochs.Save()); err != nil {
 		return err
 	}
-	if l.epochs.Unsaved() { // the disk is full, and the next open has to begin that epoch again
+	if l.epochs.Unsaved() {
+		// The disk is full; omit the clean-close mark, so that the next open begins the unsaved epoch
+		// again.
 		return nil
 	}
 	return l.markCleanLocked(active)
@@ -89,14 +91,15 @@ func (l *Log) sealAllLocked(active *segment.Segment) error {
 	for _, s := range append(l.append.sealed, active) {
 		err = errors.Join(err, trimmed(s))
 	}
-	if err == nil { // for a crash soon after the next open
+	if err == nil { // record a point, to shorten recovery after a crash soon after the next open
 		err = l.files.Points.Take(l.pointLocked())()
 	}
 	return err
 }
 
-// keepProducersLocked writes the last snapshot. On a full disk there is none, and the next open
-// reads more of the log. A broker does not look for producers in a clean log without any.
+// keepProducersLocked writes the final producer snapshot. If the disk is full, the snapshot is
+// skipped, and the next open reads more of the log. A broker would not do that: it assumes that a
+// cleanly closed log without any snapshot has no producers.
 func (l *Log) keepProducersLocked() error {
 	if !l.producers.any {
 		return nil

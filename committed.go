@@ -5,10 +5,10 @@ import (
 	"fmt"
 )
 
-// SetHighWatermark moves the high watermark of a log with Options.Replicated to
-// offset, or to the nearest one inside the log, and returns where it is then. It
-// wakes readers. It is not kept on disk: a log is opened with the high watermark at
-// its start, unless it lies in a Dir.
+// SetHighWatermark sets the high watermark of a log with Options.Replicated, and wakes readers. It
+// clamps offset to the range from the log start to the log end, and returns the new high watermark.
+// Only a Dir stores high watermarks on disk. A standalone log opens with its high watermark at the
+// log start.
 func (l *Log) SetHighWatermark(offset int64) (int64, error) {
 	if !l.opts.Replicated {
 		return l.end.Load(), fmt.Errorf("set high watermark: %w", &OptionError{Field: "Replicated", Value: "false", Want: "true"})
@@ -27,9 +27,9 @@ func (l *Log) SetHighWatermark(offset int64) (int64, error) {
 	return offset, nil
 }
 
-// LastStableOffset is the offset that readers of committed records stop at: the
-// high watermark, or the start of the oldest transaction that has not ended below
-// it.
+// LastStableOffset returns the offset at which ReadCommitted readers stop. It is the smaller of the
+// high watermark and the first offset of the oldest unfinished transaction. A transaction is
+// unfinished until its marker is below the high watermark.
 func (l *Log) LastStableOffset() (int64, error) {
 	if l.opts.ReadOnly {
 		if err := l.lockProducers(); err != nil {
@@ -40,8 +40,8 @@ func (l *Log) LastStableOffset() (int64, error) {
 	return l.lastStable(), nil
 }
 
-// stableAsIs is LastStableOffset without a refresh, for a caller that holds maintain, which Refresh
-// takes.
+// stableAsIs is like LastStableOffset, but never calls Refresh. It is for callers that hold the
+// maintain lock, because Refresh takes that lock.
 func (l *Log) stableAsIs() (int64, error) {
 	if l.opts.ReadOnly {
 		l.append.Lock()
@@ -53,9 +53,9 @@ func (l *Log) stableAsIs() (int64, error) {
 	return l.lastStable(), nil
 }
 
-// Notify sends to ch whenever the log may have more to read, was truncated or was closed,
-// until StopNotify. It never blocks, so give ch a buffer of one. One goroutine can wait
-// for many logs this way.
+// Notify sends to ch whenever the log may have more to read, was truncated or was closed, until
+// StopNotify is called. The send never blocks, so give ch a buffer of size 1. One goroutine can wait
+// for many logs by passing the same channel to each.
 func (l *Log) Notify(ch chan<- struct{}) { l.arrivals.Watch(ch, true) }
 
 // StopNotify undoes Notify.
@@ -68,8 +68,8 @@ func (l *Log) Wait(ctx context.Context, offset int64) error {
 	return err
 }
 
-// waitFor waits until the limit lies above offset. With a generation of 0 or
-// above it also returns when the log was truncated since, and says so.
+// waitFor waits until the read limit b is above offset. If generation >= 0, waitFor also returns when
+// the log has been truncated since that generation, and sets the result `truncated`.
 func (l *Log) waitFor(ctx context.Context, offset, generation int64, b readLimit) (truncated bool, err error) {
 	for {
 		w := l.arrivals.offsets.Add(b, offset)

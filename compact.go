@@ -12,47 +12,49 @@ import (
 
 // CompactOptions are choices for Compact. nil means none.
 type CompactOptions struct {
-	// DryRun reads and counts, and changes nothing. It does the first pass only, which
-	// is all there is unless the keys do not fit the map. A read-only log can do
-	// nothing else.
+	// DryRun reads and counts, but changes nothing. It performs only the first pass; more passes are
+	// needed only if the keys do not fit in MapBytes. A read-only log allows only a dry run.
 	DryRun bool
-	// Full cleans the whole log again, not only what is dirty and what it supersedes.
+	// Full treats the whole log as dirty. By default compaction collects keys only from the dirty
+	// part.
 	Full bool
-	// MapBytes bounds the memory for keys: 24 bytes for each different key in the dirty
-	// part of the log. If they do not fit it takes more passes. 0 means 128 MiB.
+	// MapBytes limits the memory of the key map, which needs 24 bytes for each distinct key in the
+	// dirty part of the log. If the keys do not fit, compaction takes more passes. 0 means 128 MiB.
 	MapBytes int64
-	// BytesPerSecond limits what is read and written, together. 0 means no limit.
+	// BytesPerSecond limits the combined rate of reads and writes. 0 means no limit.
 	BytesPerSecond int64
-	// Progress, if not nil, is called at the beginning of each half of a pass, and now and
-	// then.
+	// Progress, if not nil, is called periodically, and at the start of each of the two phases of a
+	// pass: collecting keys and rewriting segments.
 	Progress func(CompactProgress)
-	// Now is the time that tombstones and lags are judged by. The zero value means the
-	// present.
+	// Now is the time against which tombstone expiry and compaction lags are measured. The zero value
+	// means the current time.
 	Now time.Time
 }
 
 // CompactProgress says how far a compaction is.
 type CompactProgress struct {
-	// Pass counts from 1; Rewriting is true in the second half of it.
+	// Pass counts from 1. Rewriting is false while the pass collects keys, and true while it rewrites
+	// segments.
 	Pass      int
 	Rewriting bool
-	// Done of Total bytes of log have been read in this half.
+	// Done is the number of bytes read so far in the current phase, and Total is the number to read.
 	Done, Total int64
 }
 
-// Dirtiness is what there is to compact in a log.
+// Dirtiness describes how much of a log needs compaction.
 type Dirtiness struct {
 	// The offsets [FirstDirty, FirstUncleanable) wait for compaction. The range may be empty.
 	FirstDirty, FirstUncleanable int64
-	// CleanBytes and DirtyBytes are the sizes of the segments before and between the
-	// two. The one that FirstDirty lies in counts on both.
+	// CleanBytes is the size of the segments below FirstDirty. DirtyBytes is the size of the segments
+	// from FirstDirty to FirstUncleanable. The segment that contains FirstDirty counts towards both
+	// sizes.
 	CleanBytes, DirtyBytes int64
-	// Ratio is the share of the dirty part, 0 to 1, and Overdue by how much its oldest
-	// record is older than Options.MaxCompactionLag.
+	// Ratio is the dirty fraction of the log, from 0 to 1. Overdue is the time by which the age of
+	// the oldest dirty record exceeds Options.MaxCompactionLag.
 	Ratio   float64
 	Overdue time.Duration
-	// Due: by Options.MinCleanableDirtyRatio and MaxCompactionLag it is time, or
-	// Options.DeleteRetention has passed for the tombstones of the clean part.
+	// Due is true if the log needs compaction: it exceeds Options.MinCleanableDirtyRatio or
+	// MaxCompactionLag, or Options.DeleteRetention has passed for the tombstones in the clean part.
 	Due bool
 	// Uncleanable is why the last Compact failed, or nil.
 	Uncleanable error
@@ -60,19 +62,20 @@ type Dirtiness struct {
 	Paused bool
 }
 
-// Compact keeps only the last record of each key, by Kafka's rules. Options.CleanupPolicy
-// must include compaction. A Dir compacts its logs on its own; call Compact for a log that
-// you opened alone. It runs however little there is to do: ask Dirtiness first.
+// Compact keeps only the last record of each key, by Kafka's rules. Options.CleanupPolicy must
+// include compaction. A Dir compacts its logs automatically; call Compact for a standalone log.
+// Compact runs even if very little of the log is dirty, so check Dirtiness first.
 //
-// It leaves out the active segment, records from the last stable offset on, and records
-// younger than Options.MinCompactionLag. Offsets do not change. A tombstone, a record
-// without a value, stays for Options.DeleteRetention after compaction first sees it. A
-// later truncation does not bring removed records back.
+// Compact skips the active segment, records at or above the last stable offset, and records younger
+// than Options.MinCompactionLag. Offsets do not change. A tombstone (a record with a nil value) stays
+// for Options.DeleteRetention after compaction first sees it. A later truncation does not bring
+// removed records back.
 //
-// Appends and reads continue meanwhile, and a second Compact waits. A truncation,
-// DeleteBefore, or retention that removes something ends it with ErrCompactionAborted. The
-// end of ctx stops it within a batch. After any error or crash, each segment is the old one
-// or the new one. A *CorruptionError leaves that segment and later ones unchanged.
+// Appends and reads continue during a compaction, and a second Compact call waits. Compact returns
+// ErrCompactionAborted if a truncation, DeleteBefore or retention removes records meanwhile. If ctx
+// ends, Compact stops within one batch. After any error or crash, each segment is either entirely old
+// or entirely new. After a *CorruptionError, the damaged segment and all later segments are
+// unchanged.
 //
 // Compact reads the dirty part twice and the clean part once, and writes what is left.
 // CompactOptions limits memory and speed.
@@ -102,16 +105,17 @@ func (l *Log) compact(ctx context.Context, c *compaction.Cleaner, opts CompactOp
 	return res, nil
 }
 
-// PauseCompaction stops a running Compact or Pack and waits for it. That one and later ones
-// return ErrCompactionPaused, until each pause has had its ResumeCompaction.
+// PauseCompaction stops a running Compact or Pack and waits for it to return. The stopped call and
+// all later calls return ErrCompactionPaused, until ResumeCompaction has been called once for each
+// PauseCompaction.
 func (l *Log) PauseCompaction() { l.rewriter.Pause() }
 
 // ResumeCompaction undoes one call of PauseCompaction.
 func (l *Log) ResumeCompaction() { l.rewriter.Resume() }
 
-// Dirtiness reports what there is to compact. It reads each segment's size and, if a compaction lag
-// is set, the ends of the dirty segments. If nothing else is due, it reads the clean part of a
-// writable log once, to learn when its tombstones expire.
+// Dirtiness reports how much of the log needs compaction. It reads each segment's size and, if a
+// compaction lag is set, the ends of the dirty segments. If a writable log has no other reason for
+// compaction, Dirtiness also reads the clean part once, to learn when its tombstones expire.
 func (l *Log) Dirtiness() (Dirtiness, error) {
 	d, err := l.rewriter.Dirtiness(context.Background(), time.Now(), false)
 	return Dirtiness(d), err

@@ -1,17 +1,17 @@
 // Package seglog is an embeddable commit log that stores its data in Apache
 // Kafka's own on-disk format.
 //
-// A [Log] is one partition: a directory of segments, each a file of record
-// batches with two sparse indexes. What it writes, a Kafka broker and Kafka's
-// tools read; what they write, it reads.
+// A [Log] is one partition: a directory of segments, each a file of record batches with two sparse
+// indexes. A Kafka broker and Kafka's tools can read a log that seglog wrote, and seglog can read a
+// log that Kafka wrote.
 //
 //	log, err := seglog.Open("orders-0", seglog.AppOptions())
 //	at, err := log.Append([]seglog.Record{{Key: key, Value: value}}, nil)
 //	rec, err := log.Get(at.BaseOffset)
 //	for rec, err := range log.Records(ctx, seglog.FromStart, nil) { ... }
 //
-// A [Dir] is a log directory, as a broker has it: many partitions that share one lock,
-// one limit of open files, one goroutine that maintains and one that compacts them.
+// A [Dir] is a log directory like a broker's. Its partitions share one lock, one limit on open files,
+// one maintenance goroutine and one compaction goroutine.
 //
 //	dir, err := seglog.OpenDir("kafka-logs", seglog.AppDirOptions())
 //	log, err := dir.CreatePartition("orders", 0, nil) // and later dir.Partition("orders", 0)
@@ -66,13 +66,12 @@
 //
 // # Contexts
 //
-// When a context ends a call of any package of seglog, errors.Is matches the error with
-// both ctx.Err() and context.Cause(ctx).
+// When a call in any package of seglog fails because its context ended, the error matches both
+// ctx.Err() and context.Cause(ctx) under errors.Is.
 //
 // # Bytes
 //
-// Slices passed in are not kept after a call returns. Slices handed out belong
-// to the caller where the documentation says so (Get), and are otherwise valid
-// until the next step of the iteration that yielded them; Record.Clone makes a
-// copy to keep.
+// seglog does not retain the slices that you pass in after the call returns. A returned slice belongs
+// to the caller if the method's documentation says so, as for Get. Otherwise the slice is valid only
+// until the next step of the iteration that yielded it. Use Record.Clone to keep a copy.
 package seglog

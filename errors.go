@@ -23,44 +23,42 @@ var (
 	ErrNoRecord = errors.New("no record at this offset")
 	// ErrCorrupt: stored bytes are damaged. See CorruptionError.
 	ErrCorrupt = segment.ErrCorrupt
-	// ErrTruncated ends an iteration that has read what was truncated away. See
-	// TruncationError.
+	// ErrTruncated ends an iteration if a truncation removed records that the iteration had already
+	// read. See TruncationError.
 	ErrTruncated = errors.New("log was truncated below the read position")
 	// ErrClosed: the log was closed.
 	ErrClosed = errors.New("log is closed")
 	// ErrReadOnly: the log was opened with Options.ReadOnly.
 	ErrReadOnly = errors.New("log is read-only")
-	// ErrFailed: an earlier write or sync failed in a way that leaves the
-	// state of the files unknown. Reading goes on; writing needs a new Open.
-	// The first cause is wrapped.
+	// ErrFailed: an earlier write or sync failed and left the state of the files unknown. Reads still
+	// work. To write, close the log and open it again. The error wraps the first cause.
 	ErrFailed = errors.New("log failed, open it again to write")
-	// ErrNoSpace: the disk, or the user's quota of it, is full. Nothing was
-	// half-written. Opening, reading, DeleteBefore and ApplyRetention work, and appends
-	// do again once there is free space. DeleteBefore may need a little free space if the new
-	// start lies inside a segment.
+	// ErrNoSpace: the disk is full, or the user's quota is exhausted. Nothing was partly written.
+	// Opening, reading, DeleteBefore and ApplyRetention still work, and appends work again once there
+	// is free space. DeleteBefore may need a little free space if the new log start lies inside a
+	// segment.
 	ErrNoSpace = vfs.ErrNoSpace
-	// ErrLocked: another process, or another Log in this one, has the
-	// directory open for writing.
+	// ErrLocked: another process, or another Log in this process, has the directory open for writing.
 	ErrLocked = vfs.ErrLocked
-	// ErrMoved: the directory of an open log was moved, or its lock file removed, and
-	// its path leads elsewhere now, perhaps to another log. Nothing was written there.
-	// Close the log, and open it where it is. If its files were deleted, the error also
-	// matches ErrFailed.
+	// ErrMoved: the directory of an open log was moved, or its lock file was removed. The original
+	// path may now lead to another log; nothing was written at that path. Close the log, and open it
+	// at its new location. If the log's files were deleted, the error also matches ErrFailed.
 	ErrMoved = fault.ErrMoved
-	// ErrNotShipped: the remote store does not have the records yet. After an append or a sync under
-	// RemoteOptions.Sync they stay in the log, and become durable when the store is back.
+	// ErrNotShipped: the remote store does not have the records yet. If an append or a sync returns
+	// this error under RemoteOptions.Sync, the records stay in the local log, and become durable when
+	// the store is reachable again.
 	ErrNotShipped = errors.New("the records have not reached the remote store")
-	// ErrTakenOver: another directory has become the writer of the remote store. This one can add
-	// nothing to its history, and under RemoteOptions.Sync refuses all writes.
+	// ErrTakenOver: another directory has become the writer of the remote store. This directory can
+	// add nothing to the store's history. Under RemoteOptions.Sync it also refuses all local writes.
 	ErrTakenOver = backup.ErrTakenOver
-	// ErrInvalidBackup: a directory or store holds no backup, a damaged one, or for a writer that of
-	// another log.
+	// ErrInvalidBackup: a directory or store holds no backup, or a damaged backup. A writer also gets
+	// this error if the store holds the backup of a different log.
 	ErrInvalidBackup = backup.ErrInvalid
-	// ErrNoPoint: a history has no point at the given time, or none with the given topic.
+	// ErrNoPoint: a backup history has no restore point at the given time, or the point lacks the
+	// given topic.
 	ErrNoPoint = backup.ErrNoPoint
-	// ErrMessageTooLarge: a batch is larger than MaxMessageBytes, or its records
-	// are larger, before compression, than readers take. Kafka: MESSAGE_TOO_LARGE
-	// (10).
+	// ErrMessageTooLarge: a batch is larger than MaxMessageBytes, or its uncompressed records exceed
+	// a limit such as MaxDecompressedBytes. Kafka: MESSAGE_TOO_LARGE (10).
 	ErrMessageTooLarge = errors.New("batch too large")
 	// ErrSetTooLarge: a set of batches does not fit one segment. Kafka:
 	// RECORD_LIST_TOO_LARGE (18).
@@ -71,14 +69,14 @@ var (
 	// ErrUnexpectedOffset: a replicated batch does not follow the log end, or
 	// the batches of a set do not follow each other. See AppendOffsetError.
 	ErrUnexpectedOffset = errors.New("unexpected offset")
-	// ErrOutOfOrderSequence: a producer's batch does not follow its last one. See
-	// ProducerError. Kafka: OUT_OF_ORDER_SEQUENCE_NUMBER (45).
+	// ErrOutOfOrderSequence: a batch's sequence number does not follow the producer's previous batch.
+	// See ProducerError. Kafka: OUT_OF_ORDER_SEQUENCE_NUMBER (45).
 	ErrOutOfOrderSequence = producerstate.ErrOutOfOrderSequence
 	// ErrInvalidProducerEpoch: a newer instance of the producer has taken over.
 	// See ProducerError. Kafka: INVALID_PRODUCER_EPOCH (47).
 	ErrInvalidProducerEpoch = producerstate.ErrInvalidProducerEpoch
-	// ErrInvalidTxnState: a batch outside of the transaction that its producer has
-	// open. See ProducerError. Kafka: INVALID_TXN_STATE (48).
+	// ErrInvalidTxnState: a producer with an open transaction sent a batch that is not part of the
+	// transaction. See ProducerError. Kafka: INVALID_TXN_STATE (48).
 	ErrInvalidTxnState = producerstate.ErrInvalidTxnState
 	// ErrCoordinatorFenced: a newer transaction coordinator has taken over. See
 	// ProducerError. Kafka: TRANSACTION_COORDINATOR_FENCED (52).
@@ -90,7 +88,7 @@ var (
 	// ErrFencedLeaderEpoch: a newer leader has taken over. See EpochError. Kafka:
 	// FENCED_LEADER_EPOCH (74).
 	ErrFencedLeaderEpoch = errors.New("leader epoch is fenced")
-	// ErrUnknownLeaderEpoch: a leader epoch that this log has not heard of. See
+	// ErrUnknownLeaderEpoch: the given leader epoch is newer than the log's current epoch. See
 	// EpochError. Kafka: UNKNOWN_LEADER_EPOCH (75).
 	ErrUnknownLeaderEpoch = errors.New("leader epoch is not known yet")
 	// ErrInvalidTimestamp: a record is too old or too far in the future for
@@ -99,13 +97,13 @@ var (
 	ErrInvalidTimestamp = errors.New("timestamp out of range")
 	// ErrCommitted: a truncation that was not forced would remove committed records. See Log.TruncateTo.
 	ErrCommitted = errors.New("below the high watermark")
-	// ErrCompactionAborted: while it was being compacted the log was truncated, records
-	// were removed from its beginning, or its topic is no longer one that is compacted.
-	// What was done so far stays; call Compact again.
+	// ErrCompactionAborted: during a compaction the log was truncated, records were removed from its
+	// beginning, or compaction was turned off for its topic. The work completed so far is kept; call
+	// Compact again.
 	ErrCompactionAborted = rewrite.ErrAborted
 	// ErrCompactionPaused: see Log.PauseCompaction.
 	ErrCompactionPaused = rewrite.ErrPaused
-	// ErrNotALog: the directory holds no segment and none may be made.
+	// ErrNotALog: the directory holds no segment, and the call is not allowed to create a segment.
 	ErrNotALog = fault.ErrNotALog
 	// ErrNoPartition: the log directory has no such partition.
 	ErrNoPartition = errors.New("no such partition")
@@ -124,19 +122,18 @@ var (
 	ErrOption = fault.ErrOption
 )
 
-// CorruptionError reports damaged bytes. It matches ErrCorrupt, and its field Err, the cause.
-// File, BaseOffset, Position and Length name the segment and the bytes. FirstOffset and
-// LastOffset bound the affected records, or are -1. See [segment.CorruptionError].
+// CorruptionError reports damaged bytes. It matches ErrCorrupt and the cause in its field Err. File,
+// BaseOffset, Position and Length identify the segment and the bytes. FirstOffset and LastOffset
+// bound the affected records, or are -1. See [segment.CorruptionError].
 type CorruptionError = segment.CorruptionError
 
-// SegmentExistsError reports a file, in its field Path, that has the name of a new segment.
-// The file is left alone. It matches fs.ErrExist.
+// SegmentExistsError reports that a new segment cannot be created, because a file with its name
+// exists. The field Path names the file, which is left unchanged. The error matches fs.ErrExist.
 type SegmentExistsError = segment.ExistsError
 
-// GapError is an offset inside the log that no record has. It matches
-// ErrNoRecord.
+// GapError reports that an offset lies inside the log but has no record. It matches ErrNoRecord.
 type GapError struct {
-	Offset int64 // what was asked for
+	Offset int64 // the requested offset
 	Next   int64 // the next offset that has a record, or the log end
 }
 
@@ -147,14 +144,14 @@ func (e *GapError) Error() string {
 // Unwrap returns ErrNoRecord.
 func (e *GapError) Unwrap() error { return ErrNoRecord }
 
-// TruncationError ends an iteration that has read records that a truncation took
-// away. It matches ErrTruncated.
+// TruncationError ends an iteration if a truncation removed records that the iteration had already
+// read. It matches ErrTruncated.
 type TruncationError struct {
-	Offset int64 // the next one the iteration would have read
-	// TruncatedTo is the lowest offset that was cut. Discard what you have read from there on,
-	// and continue there.
+	Offset int64 // the next offset that the iteration would have read
+	// TruncatedTo is the lowest offset that was removed. Discard the records that you have read at or
+	// above this offset, and resume reading at it.
 	TruncatedTo int64
-	End         int64 // the log end now, which others may have moved up again
+	End         int64 // the current log end; later appends may have moved it above TruncatedTo
 }
 
 func (e *TruncationError) Error() string {
@@ -164,8 +161,8 @@ func (e *TruncationError) Error() string {
 // Unwrap returns ErrTruncated.
 func (e *TruncationError) Unwrap() error { return ErrTruncated }
 
-// AppendOffsetError is a batch that may not be stored at the offsets it
-// claims. It matches ErrUnexpectedOffset.
+// AppendOffsetError reports that a batch cannot be stored at the offsets in its header. It matches
+// ErrUnexpectedOffset.
 type AppendOffsetError struct {
 	FirstOffset, LastOffset int64 // of the refused batch
 	Want                    int64 // the smallest first offset that is accepted
@@ -184,7 +181,7 @@ func (e *AppendOffsetError) Unwrap() error { return ErrUnexpectedOffset }
 // Expected are the sequences, epochs or numbers that disagree.
 type ProducerError = producerstate.Error
 
-// EpochError is a leader epoch other than the present one. It matches Err.
+// EpochError reports a leader epoch that differs from the log's current epoch. It matches Err.
 type EpochError struct {
 	Err            error // ErrFencedLeaderEpoch or ErrUnknownLeaderEpoch
 	Epoch, Current int32
@@ -197,8 +194,8 @@ func (e *EpochError) Error() string {
 // Unwrap returns Err.
 func (e *EpochError) Unwrap() error { return e.Err }
 
-// RecordsError lists the records for which a batch was refused; none of it was
-// written. It matches ErrInvalidBatch, and what each record's error matches.
+// RecordsError lists the records that caused a batch to be refused. No part of the batch was written.
+// The error matches ErrInvalidBatch and the error of each listed record.
 type RecordsError struct {
 	Records []RecordError
 }
@@ -232,7 +229,7 @@ func (e *RecordsError) Unwrap() []error {
 	return errs
 }
 
-// SizeError is a batch or set of batches over a limit. It matches Err.
+// SizeError reports that a batch or a set of batches exceeds a size limit. It matches Err.
 type SizeError struct {
 	Err         error // ErrMessageTooLarge or ErrSetTooLarge
 	Size, Limit int   // bytes
@@ -245,11 +242,11 @@ func (e *SizeError) Error() string {
 // Unwrap returns Err.
 func (e *SizeError) Unwrap() error { return e.Err }
 
-// OverlapError is two segments that claim the same offsets. It matches
-// ErrOverlap and ErrCorrupt.
+// OverlapError reports two segments whose offset ranges overlap. It matches ErrOverlap and
+// ErrCorrupt.
 type OverlapError struct {
 	Segment    int64 // base offset of the earlier segment
-	LastOffset int64 // of its last batch
+	LastOffset int64 // last offset of the earlier segment
 	Next       int64 // base offset of the next segment
 }
 
@@ -260,12 +257,13 @@ func (e *OverlapError) Error() string {
 // Unwrap returns ErrOverlap and ErrCorrupt.
 func (e *OverlapError) Unwrap() []error { return []error{ErrOverlap, ErrCorrupt} }
 
-// MissingEndError means that synced records are missing at the end of a log. Open refuses
-// to give their offsets out again. You can read the rest with Options.ReadOnly, copy it
-// with Recover, or let Repair continue the log at Want. It matches ErrCorrupt.
+// MissingEndError means that synced records are missing at the end of a log. Open fails, because
+// continuing would assign the missing offsets a second time. You can read the remaining records with
+// Options.ReadOnly, copy them with Recover, or run Repair, which continues the log at offset Want.
+// The error matches ErrCorrupt.
 type MissingEndError struct {
-	File string // the last segment there is
-	End  int64  // where it ends: the first offset that is missing
+	File string // the last segment that exists
+	End  int64  // the end of that segment: the first missing offset
 	Want int64  // the log was durable below this offset
 }
 
@@ -290,15 +288,15 @@ type (
 	Header = record.Header
 )
 
-// OffsetError says that the log holds the offsets [Start, End), and not the Offset that you
-// asked for. It matches ErrOffsetOutOfRange. See [fault.OffsetError].
+// OffsetError reports that the requested Offset is outside the log's range [Start, End). It matches
+// ErrOffsetOutOfRange. See [fault.OffsetError].
 type OffsetError = fault.OffsetError
 
-// OptionError reports a bad option: the name of its Field, its Value, and in Want what is
-// allowed. It matches ErrOption. See [fault.OptionError].
+// OptionError reports an invalid option. Field is the option's name, Value is the rejected value, and
+// Want describes the allowed values. The error matches ErrOption. See [fault.OptionError].
 type OptionError = fault.OptionError
 
-// KafkaError is an error of Kafka's protocol, as a broker answers with it.
+// KafkaError is an error code of Kafka's protocol, as a broker returns it to clients.
 type KafkaError struct {
 	Code int16
 	Name string

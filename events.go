@@ -16,9 +16,9 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// Events are callbacks for what an operator may want to know. Any may be nil. They may run
-// concurrently. They may block for a while without holding up appends, and may use the log,
-// but must not close it. In a Dir the rules of [DirEvents] apply too.
+// Events are callbacks for events that an operator may want to know about. Any callback may be nil.
+// Callbacks may run concurrently, and may block for a while without delaying appends. They may use
+// the log, but must not close it. In a Dir the rules of [DirEvents] apply too.
 type Events struct {
 	// Opened is called at the end of Open. For a read-only log, use Stats.Recovery.
 	Opened func(Recovery)
@@ -28,30 +28,30 @@ type Events struct {
 	// Removed is called after DeleteBefore or retention has taken segments out of the log.
 	// Their files may still exist.
 	Removed func(RetentionResult)
-	// Compacted is called after Compact has replaced segments, with its result so far if
-	// it failed.
+	// Compacted is called after Compact has replaced segments. If Compact failed, the argument is the
+	// partial result.
 	Compacted func(CompactResult)
 	// Packed is called after Pack, or packing in the background, has replaced segments.
 	Packed func(PackResult)
-	// LateTransaction is called once for a hanging transaction: one that has been silent for five
-	// minutes longer than Options.TransactionMaxTimeout. The call comes within a minute of that.
-	// See Log.AbortTransaction.
+	// LateTransaction is called once for each hanging transaction, within a minute of it becoming
+	// late. A transaction is late when it has written nothing for Options.TransactionMaxTimeout plus
+	// five minutes. See Log.AbortTransaction.
 	LateTransaction func(Transaction)
 	// Failed is called once, when the log enters the failed state.
 	Failed func(cause error)
 	// Damaged is called when a read finds damage, unless an earlier call is still running.
 	Damaged func(*CorruptionError)
-	// ReplicaChanged is called by the first append to a partition of a stopped broker
-	// whose metadata names replicas on other nodes. Unless you copy the partition to
-	// those nodes, the cluster truncates the change away or its replicas differ.
+	// ReplicaChanged is called by the first append to a partition of a stopped broker, if the
+	// broker's metadata lists replicas on other nodes. You must then copy the partition to those
+	// nodes. Otherwise the cluster truncates the change away, or the replicas diverge.
 	ReplicaChanged func(otherNodes []int32)
 }
 
-// notifiedEvents keeps a log from reporting one thing twice.
+// notifiedEvents is the state that keeps a log from reporting the same event twice.
 type notifiedEvents struct {
 	damage   sync.Mutex   // held while Events.Damaged runs
 	replicas atomic.Bool  // see notifyReplicaChanged
-	sealed   atomic.Int64 // the last argument of Events.Sealed, or the active segment at the open
+	sealed   atomic.Int64 // the last argument of Events.Sealed; initially the active segment's base offset
 }
 
 func (l *Log) logger() *slog.Logger {
@@ -161,35 +161,35 @@ type Recovery struct {
 	// Clean: the log was closed properly and nothing was changed since.
 	Clean bool
 	// StateLost is true if both state files were damaged or deleted. Records that DeleteBefore
-	// removed from the first segment may then be back; in a Dir, only those since its last
-	// checkpoint. The loss goes unnoticed if a broker wrote last, or the lock file is gone
-	// too.
+	// removed from the first segment may then reappear. In a Dir this affects only deletions since
+	// the Dir's last checkpoint. Open cannot detect the loss if a broker was the last writer, or if
+	// the lock file is missing too.
 	StateLost bool
-	// Scanned counts the segments whose every batch was checked.
+	// Scanned counts the segments in which Open checked every batch.
 	Scanned int
-	// Cut lists what was removed from segment files, because a crash left it
-	// incomplete.
+	// Cut lists the byte ranges that were cut off segment files because a crash left them incomplete.
 	Cut []Cut
 	// Split lists the base offsets of segments that were split, because an
 	// old broker had put more into them than their indexes can address.
 	Split []int64
-	// Damaged lists the damage that Open left in place: in sealed segments, and before good
-	// batches in the last segment of a read-only log.
+	// Damaged lists the damage that Open left in place: damage in sealed segments and, for a
+	// read-only log, damage in the last segment that is followed by valid batches.
 	Damaged []error
-	// Missing lists the offsets of lost segments. Open notices an emptied .log file, and an
-	// index without one. Verify finds the rest, and Repair accepts the loss.
+	// Missing lists the offset ranges of lost segments. Open detects a .log file that was emptied,
+	// and an index whose .log file is gone. Verify finds other lost segments, and Repair accepts the
+	// loss.
 	Missing []OffsetRange
-	// SetAside names the ".cut" files that Open made. They keep good batches and segments that
-	// followed damage, or a damaged file of leader epochs. None is ever overwritten.
+	// SetAside names the ".cut" files that Open created. They preserve valid batches and segments
+	// that followed damage, or a damaged leader epoch checkpoint. A ".cut" file is never overwritten.
 	SetAside []string
-	// Removed names the leftovers that Open deleted: ".deleted", ".cleaned" and temporary
-	// files, needless indexes, segments that a ".swap" set replaced, and those of a Restarted
-	// log.
+	// Removed names the leftover files that Open deleted: ".deleted", ".cleaned" and temporary files,
+	// unneeded indexes, and segments that ".swap" files replaced. If Restarted is true, it also names
+	// the files left over from the lost log.
 	Removed []string
-	// Swapped lists the files that a ".swap" set put in place.
+	// Swapped lists the files that Open installed by finishing an interrupted ".swap" replacement.
 	Swapped []string
-	// Restarted is true when a log whose segments are gone was begun again at
-	// the highest offset known from its state file.
+	// Restarted is true if the log's segments were gone, so that Open started an empty log at the
+	// highest offset recorded in the state file.
 	Restarted bool
 }
 

@@ -9,20 +9,23 @@ import (
 	"github.com/seglog/seglog/verify"
 )
 
-// Verify checks the log in a directory, or one file of it: checksums, records, the order of
-// offsets, every index entry, and the small files. Damage goes into the report. An error
-// means that something could not be checked; the report then covers the rest. ErrNotALog
-// means that there is nothing to check.
+// Verify checks the log in a directory, or a single file of a log. It checks checksums, records, the
+// order of offsets, every index entry, and the metadata files. Damage is returned in the report, not
+// as an error. An error means that something could not be checked; the report then covers everything
+// else. ErrNotALog means that there is nothing to check.
 //
-// Verify writes nothing and takes no lock, so a writer may be running. It checks each file
-// up to the size it had when Verify came to it, and holds the segments open, so that a compaction
-// hides none of them. An incomplete last batch is in_progress if a
-// writer has the lock, and otherwise a torn_tail, which Open cuts. A writer may start or stop
-// meanwhile. One that does both can go unseen, and its changes then look like faults: check again.
+// Verify writes nothing and takes no lock, so a writer may be running. Each file is checked up to the
+// size that it had when Verify reached it. Verify holds the segments open, so that a concurrent
+// compaction cannot hide a segment. An incomplete last batch is reported as in_progress if a writer
+// holds the lock, and otherwise as a torn_tail, which Open cuts off.
 //
-// After damage Verify continues at the next good batch. Offsets that compaction removed are
-// not missing. An index entry is right if it leads to a batch that begins at or below its
-// offset. A single index file is compared with the log beside it, if there is one.
+// A writer may start or stop during the check. If a writer both starts and stops, Verify may not
+// notice it, and may report its changes as faults. In that case run Verify again.
+//
+// After damage Verify continues at the next valid batch. Offsets that compaction removed are not
+// reported as missing. An index entry is valid if it points to a batch whose base offset is <= the
+// entry's offset. If path is an index file, the index is compared with its .log file, if that file
+// exists.
 func Verify(ctx context.Context, path string, opts VerifyOptions) (VerifyReport, error) {
 	report, err := verify.Verify(ctx, path, opts)
 	if err != nil {
@@ -37,28 +40,32 @@ func Verify(ctx context.Context, path string, opts VerifyOptions) (VerifyReport,
 //   - Quick checks only batch headers and indexes, and skips checksums and records.
 //   - Jobs is how many segments are checked at once. Default: one for each processor.
 //   - FailFast stops at the first Damage.
-//   - OnProblem is called with each Problem, in order, by your goroutine.
-//   - Progress is called with the bytes done and their total, by other goroutines.
+//   - OnProblem is called with each Problem, in order, on the goroutine that called Verify.
+//   - Progress is called with the bytes checked so far and the total, on other goroutines.
 //   - FS is the file system, as in Options.
 type VerifyOptions = verify.VerifyOptions
 
 // VerifyReport is what Verify found. Its fields are declared in [verify.VerifyReport]:
 //
-//   - Damage, Warnings and Notes count the problems. Problems lists the first thousand.
+//   - Damage, Warnings and Notes count the problems of each severity. Problems lists the first
+//     thousand problems.
 //   - ReadableBelow is the offset below which every record can be read.
-//   - Segments and Bytes count the .log files; DamagedSegments and Unreadable their bad part.
-//   - Batches and Records count the good ones.
+//   - Segments is the number of .log files, and Bytes is their total size.
+//   - DamagedSegments counts the segments with damage, and Unreadable counts the unusable bytes.
+//   - Batches and Records count the valid batches and records.
 //   - Stopped is true if FailFast or an error ended the check early.
 type VerifyReport = verify.VerifyReport
 
 // Problem is one thing that Verify found. Its fields are declared in [verify.Problem]:
 //
 //   - Severity and Kind are for programs. Detail says in words what is wrong.
-//   - File and Position name the byte. Position is -1 for the whole file.
-//   - Offset and Entry name the record and the index entry, or are -1.
+//   - File and Position locate the problem. Position is -1 if the problem concerns the whole file.
+//   - Offset is the affected record and Entry is the affected index entry. Each is -1 if it does not
+//     apply.
 //   - Length is how many bytes of a .log file cannot be used.
 //
-// Kinds never change. Those of indexes begin with index, timeindex or txnindex.
+// The values of Kind are stable. Kinds for index problems begin with index, timeindex or txnindex;
+// the * in this table is any of these prefixes.
 //
 //	crc_mismatch         the checksum of a batch does not hold
 //	bad_size bad_magic   what is there cannot be a batch, or claims too many bytes
@@ -109,33 +116,35 @@ type Severity = verify.Severity
 const (
 	// Note is harmless, but worth knowing.
 	Note Severity = verify.Note
-	// Warning costs no record: a crash may leave it, or opening the log for writing repairs it.
+	// Warning means that no record is lost: the problem is normal after a crash, or opening the log
+	// for writing repairs it.
 	Warning Severity = verify.Warning
 	// Damage means that bytes differ from what was written.
 	Damage Severity = verify.Damage
 )
 
-// Repair takes damage out of a log, in place. Without RepairOptions.Apply it only reports
-// what it would do. Good batches keep their offsets, and removed ones leave a gap. Consider
-// [Recover] first, which changes nothing. ErrLocked means that the log is open for writing,
-// also in a dry run.
+// Repair removes damage from a log, in place. Without RepairOptions.Apply it only reports what it
+// would do. Valid batches keep their offsets, and removed batches leave a gap. Consider [Recover]
+// first, which does not change the log. Repair returns ErrLocked if the log is open for writing, even
+// in a dry run.
 //
-// Repair first saves the bytes that it removes, under the segment's name, their position
-// and their hash:
+// Repair first saves the bytes that it removes in a file. The file name consists of the segment's
+// name, the position of the bytes and their hash:
 //
 //	00000000000000041022.log.786432.9f2c11d051a07be3.cut
 //
-// It then rewrites the segment, which needs as much free space as the segment has bytes.
-// After a crash you have the old segment or the new one: run Repair again. The log end
-// never falls below what was synced, so no offset is given out twice.
+// Repair then rewrites the segment, which needs free space equal to the segment's size. After a
+// crash, either the old or the new segment is in place; run Repair again. The log end never falls
+// below the synced offset, so no offset is assigned twice.
 //
 // Repair also splits a segment whose offsets span more than 31 bits, rebuilds wrong indexes
 // and unreadable leader epochs, and renames damaged snapshots and state files.
 //
-// It refuses a log that the disk cannot read: copy that with Recover. RepairReport.Left
-// lists what else stays: gaps, batches with an unknown codec or over the size limit, and a
-// damaged partition.metadata. Write the topic's id into that file yourself. A broker takes
-// the directory offline if the file is damaged, and drops the log if it is missing.
+// Repair refuses a log that has disk read errors; copy such a log with Recover. RepairReport.Left
+// lists the other problems that Repair does not fix: gaps, batches with an unknown codec or over the
+// size limit, and a damaged partition.metadata. To fix partition.metadata, write the topic's id into
+// it yourself. A broker takes the directory offline if that file is damaged, and drops the log if the
+// file is missing.
 func Repair(ctx context.Context, dir string, opts RepairOptions) (RepairReport, error) {
 	return repair.Repair(ctx, dir, opts)
 }
@@ -151,14 +160,14 @@ type RepairOptions = repair.RepairOptions
 // RepairReport is what Repair did, or would do. Its fields are declared in
 // [repair.RepairReport]:
 //
-//   - Applied is true if a file was changed. Damage counts the problems of that severity.
+//   - Applied is true if a file was changed. Damage counts the problems of severity Damage.
 //   - Removed lists each DamagedRange. Mended lists batches whose length was corrected.
-//   - Rebuilt and SetAside name the files that were rebuilt, or renamed to ".cut".
-//   - Missing and Gaps are the offsets lost at the end and with whole segments. Filled is the
-//     range of the empty batch that stands for a lost end.
-//   - Aborts are the offsets of rebuilt ABORT markers. Undecided are the producers whose
-//     marker may be lost.
-//   - Left lists the first thousand problems that stay.
+//   - Rebuilt names the files that were rebuilt. SetAside names the files renamed to ".cut".
+//   - Missing has the offsets lost at the end of the log, and Gaps has the offsets of lost segments.
+//     Filled is the offset range of the empty batch that Repair writes in place of a lost end.
+//   - Aborts lists the offsets of rebuilt ABORT markers. Undecided lists the producers whose
+//     transaction marker may have been lost.
+//   - Left lists the first thousand problems that remain after the repair.
 //   - Batches, Records and End describe the log afterwards.
 type RepairReport = repair.RepairReport
 
@@ -167,23 +176,23 @@ type RepairReport = repair.RepairReport
 //
 //   - File, Position and Length name the bytes. Kind and Reason say what is wrong.
 //   - FirstOffset to LastOffset are the lost offsets. LastOffset is -1 at the end of the log.
-//   - SHA256 and SavedAs are the hash of the bytes, and the file in which Repair keeps them.
+//   - SHA256 is the hash of the bytes. SavedAs is the file in which Repair saves the bytes.
 type DamagedRange = repair.DamagedRange
 
-// Recover copies the good batches of the log in dir to a new log. newDir must be empty or
-// missing. Inside a log directory it needs a partition's name, or no broker would start
-// there.
+// Recover copies the valid batches of the log in dir to a new log in newDir, which must be empty or
+// missing. If newDir is inside a log directory, it must be named like a partition, because otherwise
+// a broker would refuse to start on that log directory.
 //
-// Recover neither writes to the source nor locks it. Beside a running writer it copies the
-// batches that were complete at the start, also if a compaction replaces their segments. For a range of offsets it reads only their
-// segments.
+// Recover neither writes to the source nor locks it. If a writer is running, Recover copies the
+// batches that were complete when the call began, even if a compaction replaces their segments. If
+// the options give a range of offsets, Recover reads only the segments in that range.
 //
-// Batches are copied byte for byte, also those with an unknown codec or over the size
-// limit. The log start, leader epochs, topic id and producer snapshots are copied where
-// they are good. Indexes are rebuilt.
+// Batches are copied byte for byte, including batches with an unknown codec or over the size limit.
+// The log start, leader epochs, topic id and producer snapshots are copied if they are intact.
+// Indexes are rebuilt.
 //
-// On success the new log is on disk and closed. After an error it is removed. After a crash
-// files may be left, in which Open finds no records.
+// On success the new log is on disk and closed. After an error the new log is removed. A crash may
+// leave files in newDir, but Open finds no records in them.
 func Recover(ctx context.Context, dir, newDir string, opts RecoverOptions) (RecoverReport, error) {
 	return repair.Recover(ctx, dir, newDir, opts)
 }
@@ -200,16 +209,17 @@ type RecoverOptions = repair.RecoverOptions
 // RecoverReport is what Recover copied. Its fields are declared in [repair.RecoverReport]:
 //
 //   - Start, End, Segments, Batches, Records and Bytes describe the new log.
-//   - Kept lists each OffsetRange that was copied, and LeftOut each DamagedRange.
+//   - Kept lists each OffsetRange that was copied. LeftOut lists each DamagedRange that was not.
 //   - Stopped is true if the copy ended at damage. Behind counts the good batches after it.
 type RecoverReport = repair.RecoverReport
 
-// Reindex rebuilds the offset and time indexes of a log as a broker's recovery does, and
-// the transaction indexes that disagree with it. Each file is replaced in one step, so you
-// may interrupt it. ErrLocked means that the log is open for writing, also in a dry run.
+// Reindex rebuilds the offset and time indexes of a log, as a broker's recovery does. It also
+// rebuilds the transaction indexes that disagree with the log. Each file is replaced atomically, so
+// it is safe to interrupt Reindex. It returns ErrLocked if the log is open for writing, even in a dry
+// run.
 //
-// Open rebuilds indexes that are missing or malformed. You need Reindex only for indexes
-// that look sound and contradict the log.
+// Open rebuilds indexes that are missing or malformed. You need Reindex only for indexes that are
+// well-formed but contradict the log.
 func Reindex(ctx context.Context, dir string, opts ReindexOptions) (ReindexReport, error) {
 	return repair.Reindex(ctx, dir, opts)
 }
@@ -229,17 +239,18 @@ type ReindexReport = repair.ReindexReport
 // ReindexedSegment is a segment whose indexes were rebuilt. Its fields are declared in
 // [repair.ReindexedSegment]:
 //
-//   - BaseOffset and File name it. Index, TimeIndex and TxnIndex are EntryCounts.
+//   - BaseOffset and File identify the segment. Index, TimeIndex and TxnIndex are EntryCounts.
 //   - Damage is the error of its first bad batch, or nil. A damaged segment keeps its
 //     transaction index.
 type ReindexedSegment = repair.ReindexedSegment
 
-// EntryCounts has the number of entries of an index in its fields Before and After. -1 means
-// that there is no such file. See [repair.EntryCounts].
+// EntryCounts has the number of entries in an index Before and After the rebuild. A count of -1 means
+// that the index file does not exist. See [repair.EntryCounts].
 type EntryCounts = repair.EntryCounts
 
-// withReadersLimit corrects ReadableBelow for a log whose offsets overlap. Which of two
-// overlapping batches is wrong is a judgement, and the reader's is the one that counts.
+// withReadersLimit corrects report.ReadableBelow for a log with overlapping offsets. When two batches
+// overlap, either could be the wrong batch, so Verify and Log.Records may disagree. ReadableBelow
+// must match what Log.Records returns, so this function reads the log to find the limit.
 func withReadersLimit(ctx context.Context, path string, fsys vfs.FS, report VerifyReport) VerifyReport {
 	overlap := func(p Problem) bool {
 		return p.Kind == "offset_order" || p.Kind == "offset_range" || p.Kind == "segment_overlap"
@@ -259,7 +270,8 @@ func withReadersLimit(ctx context.Context, path string, fsys vfs.FS, report Veri
 		}
 		report.ReadableBelow = r.Offset + 1
 	}
-	for _, p := range report.Problems { // a reader steps over a lost segment
+	for _, p := range report.Problems {
+		// Records skips a lost segment without an error, so apply gaps separately.
 		if p.Kind == "segment_gap" && p.Severity == Damage {
 			report.ReadableBelow = min(report.ReadableBelow, p.Offset)
 		}

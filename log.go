@@ -32,13 +32,13 @@ import (
 //   - Look inside: [Log.Offsets], [Log.Stats], [Log.Size], [Log.Segments], [Log.Producers],
 //     [Log.Transactions].
 type Log struct {
-	// Lock order: keys, rewriter, maintain, removal.turn, tasks.turn, sync, append. Every other
-	// lock is a leaf: it is taken last, and no call is made under it. A name that ends in Locked
-	// means that the caller holds append.
+	// Lock order: keys, rewriter, maintain, removal.turn, tasks.turn, sync, append. Every other lock
+	// is a leaf: it is taken last, and no call is made while it is held. If a method's name ends in
+	// Locked, the caller must hold the append lock.
 
 	files *logfiles.Dir
-	owner dirServices              // nil for a log that was opened alone
-	opts  Options                  // as at the open; see settings
+	owner dirServices              // nil for a standalone log
+	opts  Options                  // the options at open time; settings() returns the current options
 	live  *atomic.Pointer[Options] // in a Dir: the current options of the topic
 
 	// Each part is declared in the file that owns it.
@@ -61,15 +61,15 @@ type Log struct {
 
 	rewriter     *rewrite.Rewriter
 	places       *segment.Places
-	recovery     Recovery // guarded by append once the log is open
-	writerClosed bool     // of a read-only log; guarded like recovery
+	recovery     Recovery // guarded by the append lock once the log is open
+	writerClosed bool     // read-only logs only: the writer closed the log; guarded by the append lock
 }
 
 // life tracks the log's stage from open to closed, and the goroutines that Close waits for.
 type life struct {
-	sync.Mutex               // no goroutine starts while the stage changes
-	stage      atomic.Int32  // changed with append held too
-	stop       chan struct{} // closed with stageClosing
+	sync.Mutex               // keeps goroutines from starting during a stage change
+	stage      atomic.Int32  // written with both this lock and the append lock held
+	stop       chan struct{} // closed when the stage becomes stageClosing
 	background sync.WaitGroup
 	close      sync.Once
 	closeErr   error
@@ -118,7 +118,7 @@ func (l *Log) settings() *Options {
 	return &l.opts
 }
 
-// Dir is the path of the log's directory, an absolute one.
+// Dir returns the absolute path of the log's directory.
 func (l *Log) Dir() string { return l.files.Path }
 
 // writableLocked returns the reason why the log refuses writes, or nil.
@@ -134,7 +134,8 @@ func (l *Log) writableLocked() error {
 	return l.storeRefusal()
 }
 
-// storeRefusal returns the reason why no record can become durable in the remote store any more.
+// storeRefusal returns an error if appends must reach the remote store but this writer has been
+// fenced.
 func (l *Log) storeRefusal() error {
 	if !l.shipping.sync {
 		return nil
@@ -145,7 +146,8 @@ func (l *Log) storeRefusal() error {
 func (l *Log) failLocked(cause error) error {
 	if l.append.failed == nil {
 		l.append.failed = cause
-		_ = l.files.Points.Forget() // the page cache may differ from the disk now, so the next open checks all
+		// The page cache may differ from the disk now, so make the next open check every batch.
+		_ = l.files.Points.Forget()
 		l.start(func() { l.notifyFailed(cause) })
 		l.arrivals.announce()
 	}
@@ -179,8 +181,8 @@ func (a *arrivals) announce() {
 	a.Ring()
 }
 
-// advanced is announce for when a read limit has risen and nothing else has changed. It does not
-// wake waiters whose offset has not been reached.
+// advanced is like announce, but for the case that only a read limit has increased. It does not wake
+// waiters whose offset has not been reached.
 func (l *Log) advanced() {
 	l.arrivals.offsets.Wake(l.limit)
 	l.arrivals.Ring()
@@ -197,12 +199,13 @@ type dirServices interface {
 	limitsRemovals() bool
 	removeLater(delay time.Duration, paths ...string)
 
-	// These keep the checkpoints of the directory in step with the log.
+	// The following methods keep the directory's checkpoints consistent with the log.
 	lowerCheckpoints(offset int64) error
 	lowerStart(offset int64) error
 	compacted()
 
-	// These say whether a recovery raises the leader epoch, and how far it may.
+	// served says whether recovery raises the leader epoch, and leaderEpochLimit bounds the new
+	// epoch.
 	served() bool
 	leaderEpochLimit() int32
 
@@ -211,7 +214,7 @@ type dirServices interface {
 	replicaChanged() (otherNodes []int32)
 }
 
-// newLog is a log that is not open yet. opts are resolved.
+// newLog returns a log that is not open yet. opts must already be resolved.
 func newLog(dir string, opts Options) *Log {
 	l := &Log{files: logfiles.New(opts.FS, dir, opts.ReadOnly), opts: opts, opened: new(handles.Log), places: newPositionCache(opts.LookupBytes, opts.MaxOpenSegments)}
 	l.files.SegmentOptions = l.segmentOptions
@@ -224,6 +227,6 @@ func newLog(dir string, opts Options) *Log {
 	return l
 }
 
-// abortCompaction stops a running compaction, and does not wait for it. While the caller holds
-// maintain, the compaction changes no file.
+// abortCompaction stops a running compaction, and does not wait for it. The compaction cannot change
+// any file while the caller holds the maintain lock.
 func (l *Log) abortCompaction(cause error) { l.rewriter.Abort(cause) }

@@ -15,8 +15,8 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// Options are the settings of a log. A field at zero means its default, which is Kafka's
-// wherever a comment names a setting of Kafka. [AppOptions] suits most applications better.
+// Options are the settings of a log. A zero field selects the default. If a field's comment names a
+// Kafka setting, the default is Kafka's. [AppOptions] suits most applications better.
 type Options struct {
 	// Sync says when appends reach the disk. Default: SyncAlways, before Append returns.
 	Sync SyncPolicy
@@ -24,12 +24,13 @@ type Options struct {
 	// Retention and compaction work on whole segments. Default: 1 GiB. Range: 14 to
 	// 2147483647.
 	SegmentBytes int64
-	// RetentionBytes is retention.bytes. Retention deletes the oldest segments as long as
-	// the rest keeps this size. A Dir checks it after each roll. Default, and -1: no limit.
+	// RetentionBytes is retention.bytes. Retention deletes the oldest segments as long as the
+	// remaining segments total at least this size. A Dir checks the limit after each roll. Default:
+	// -1, which means no limit.
 	RetentionBytes int64
-	// RetentionTime is retention.ms. Segments whose newest record is older are deleted: by
-	// a Dir on its own, by a lone Log when you call ApplyRetention. Default: 7 days.
-	// Forever, or any negative value, keeps all records.
+	// RetentionTime is retention.ms. Retention deletes a segment when its newest record is older than
+	// this. A Dir applies retention automatically; for a standalone Log, call ApplyRetention.
+	// Default: 7 days. Forever, or any negative value, keeps all records.
 	RetentionTime time.Duration
 	// CleanupPolicy is cleanup.policy: delete old segments, compact by key, or both.
 	// Default: CleanupDelete.
@@ -37,8 +38,8 @@ type Options struct {
 	// Compression is compression.type, for the batches that Append encodes. Default:
 	// record.None. AppendBatch applies it only with AppendOptions.Recompress.
 	Compression record.Codec
-	// ReadOnly opens an existing log without a lock, and changes nothing. Another process
-	// may write meanwhile. You see what was there at Open, or at the last Refresh.
+	// ReadOnly opens an existing log without locking or changing it. Another process may write to the
+	// log meanwhile. You see the log as it was at Open, or at the last Refresh.
 	ReadOnly bool
 	// Logger gets the events as text. Default: nothing is logged.
 	Logger *slog.Logger
@@ -46,44 +47,47 @@ type Options struct {
 	Events Events
 	// MaxBytes limits the size of the log, as Size counts it. Default: no limit.
 	//
-	// At the limit an append removes the oldest segments that every Hold has passed. If
-	// that is not enough, Append returns ErrFull and AppendContext waits. A log without
-	// holds, or one that is only compacted, removes nothing for this limit. Transaction
-	// markers and replicated batches are always accepted. Segments are sealed at an eighth
-	// of the limit, and FileDeleteDelay defaults to none. On a slow disk, removed segments
-	// can take about half the limit again until they are unlinked.
+	// When the log is at the limit, an append removes the oldest segments that every Hold has moved
+	// past. If that does not free enough space, Append returns ErrFull and AppendContext waits.
+	// Nothing is removed for this limit if the log has no holds, or if its CleanupPolicy does not
+	// delete. Transaction markers and replicated batches are always accepted.
+	//
+	// With MaxBytes set, segments are sealed at MaxBytes/8, and FileDeleteDelay defaults to no delay.
+	// On a slow disk, removed segments can occupy about MaxBytes/2 more until their files are
+	// unlinked.
 	MaxBytes int64
 	// KeyIndex keeps an index of keys beside the log, for RecordsByKey, LatestByKey and
 	// KeyAt. A background goroutine builds it. It takes 8 to 10 bytes of disk and up to 2 bytes
 	// of memory per record, and up to 4 MiB of memory for the newest records. You may delete
 	// its files at any time; they are rebuilt. A change applies when the log is next opened.
 	KeyIndex bool
-	// Pack runs [Log.Pack] in the background on each sealed segment. In a Dir the cleaner does
-	// that. The topic setting is seglog.pack. Default: off.
+	// Pack runs [Log.Pack] in the background on each sealed segment. In a Dir the cleaner does the
+	// packing. The topic setting is seglog.pack. Default: off.
 	Pack bool
-	// PackCompression is the codec of packed batches. Default: Compression, and without that
-	// the codec that the batches had.
+	// PackCompression is the codec of packed batches. Default: Compression if it is set, otherwise
+	// the codec of the original batches.
 	PackCompression record.Codec
 	// Linger and LingerBytes are the longest wait and the largest batch of [Log.AppendLater],
 	// like linger.ms and batch.size of Kafka's producer. Defaults: 5 ms and 16 KiB.
 	Linger      time.Duration
 	LingerBytes int
 
-	// FlushMessages is flush.messages, for appends that do not wait for the disk. The append
-	// that reaches this many unsynced records waits for a sync. Default: no limit.
+	// FlushMessages is flush.messages. It applies to appends that would not otherwise wait for the
+	// disk: an append waits for a sync if it brings the number of unsynced records to this value.
+	// Default: no limit.
 	FlushMessages int64
-	// FlushBytes is FlushMessages in bytes. Kafka has no such setting.
+	// FlushBytes is like FlushMessages, but counts bytes. Kafka has no such setting.
 	FlushBytes int64
 	// FlushInterval is flush.ms: the longest time between syncs in the background. Default:
 	// no such syncs.
 	FlushInterval time.Duration
 
-	// SegmentAge is segment.ms. The first append after this age seals the active segment.
-	// Age goes by the records' timestamps, from the segment's first batch on, or by the
-	// clock if they have none. Default: 7 days.
+	// SegmentAge is segment.ms. Once the active segment is this old, the next append seals it. The
+	// age is measured with record timestamps, starting at the segment's first batch. If the records
+	// have no timestamps, the wall clock is used. Default: 7 days.
 	SegmentAge time.Duration
-	// SegmentJitter is segment.jitter.ms. Each segment takes a random part of it off
-	// SegmentAge, so that many logs do not roll at once. Default: none.
+	// SegmentJitter is segment.jitter.ms. For each segment, a random duration of up to SegmentJitter
+	// is subtracted from SegmentAge, so that logs do not all roll at once. Default: none.
 	SegmentJitter time.Duration
 	// SegmentIndexBytes is segment.index.bytes. An index that grows to this size seals its
 	// segment. Default: 10 MiB.
@@ -95,9 +99,9 @@ type Options struct {
 	// MaxMessageBytes is max.message.bytes: the largest batch that Append and AppendBatch
 	// accept, as stored. Default: 1 MiB and 12 bytes.
 	MaxMessageBytes int
-	// MaxDecompressedBytes limits the size of a compressed batch once it is decompressed.
-	// Appends refuse a larger batch, and reads return record.ErrTooLarge for one.
-	// Default, and the most: 256 MiB.
+	// MaxDecompressedBytes limits the decompressed size of a compressed batch. Appends refuse a
+	// larger batch, and reading a larger batch returns record.ErrTooLarge. The default, 256 MiB, is
+	// also the maximum.
 	MaxDecompressedBytes int64
 	// MaxDecompressedRecordBytes is max.decompressed.message.bytes: Append and AppendBatch
 	// refuse a compressed batch that has a larger record. Default: no limit.
@@ -116,72 +120,75 @@ type Options struct {
 	// Negative: no limit.
 	TimestampBeforeMax, TimestampAfterMax time.Duration
 
-	// RetentionCapsTime makes retention use the file's time for a segment with a timestamp
-	// in the future. By default that segment and all newer ones stay, as in Kafka.
+	// RetentionCapsTime makes retention use the file's modification time for a segment whose largest
+	// timestamp is in the future. By default such a segment and all newer segments are kept, as in
+	// Kafka.
 	RetentionCapsTime bool
-	// FileDeleteDelay is file.delete.delay.ms: how long a Dir keeps the files of deleted
-	// segments for readers in other processes. A lone Log does not keep them. Default: a
-	// minute. Negative: no delay. A delay of exactly a minute does not apply to what
-	// RetentionBytes removes after a roll.
+	// FileDeleteDelay is file.delete.delay.ms: how long a Dir keeps the files of deleted segments, so
+	// that readers in other processes can finish. A standalone Log does not keep the files. Default:
+	// a minute. Negative: no delay. If the value is exactly one minute, as by default, segments that
+	// are removed after a roll to enforce RetentionBytes are deleted without the delay.
 	FileDeleteDelay time.Duration
-	// MinCleanableDirtyRatio is min.cleanable.dirty.ratio. Compaction is due when the
-	// uncompacted part of a log exceeds this share. Default: 0.5. Negative: any share.
+	// MinCleanableDirtyRatio is min.cleanable.dirty.ratio. A log needs compaction when its
+	// uncompacted part exceeds this fraction of the log. Default: 0.5. Negative: any fraction is
+	// enough.
 	MinCleanableDirtyRatio float64
-	// MinCompactionLag is min.compaction.lag.ms. Compaction skips segments with a younger
-	// record. Default: none. It must not exceed MaxCompactionLag.
+	// MinCompactionLag is min.compaction.lag.ms. Compaction skips segments that contain a record
+	// younger than this. Default: none. It must not exceed MaxCompactionLag.
 	MinCompactionLag time.Duration
-	// MaxCompactionLag is max.compaction.lag.ms. Compaction is due when an uncompacted
-	// record is older, whatever the ratio. The next append, or the cleaner of a Dir, seals
-	// an active segment of that age. Default: no limit.
+	// MaxCompactionLag is max.compaction.lag.ms. A log needs compaction when an uncompacted record is
+	// older than this, regardless of the dirty ratio. An active segment of this age is sealed by the
+	// next append, or by the cleaner of a Dir. Default: no limit.
 	MaxCompactionLag time.Duration
 	// DeleteRetention is delete.retention.ms: how long a tombstone, or the marker of an
 	// emptied transaction, stays after compaction first sees it. Default: a day. Negative:
 	// until the next compaction.
 	DeleteRetention time.Duration
 
-	// ProducerIDExpiration is producer.id.expiration.ms: how long the log remembers an idle
-	// producer. It goes by the records' timestamps, so a producer of old records may be
-	// forgotten at once. Default: a day.
+	// ProducerIDExpiration is producer.id.expiration.ms: how long the log remembers an idle producer.
+	// Idle time is measured from the timestamp of the producer's last record, so a producer that
+	// writes old timestamps may be forgotten immediately. Default: a day.
 	ProducerIDExpiration time.Duration
-	// TransactionMaxTimeout is transaction.max.timeout.ms. Events.LateTransaction reports a
-	// transaction that is silent for five minutes longer. Default: 15 minutes.
+	// TransactionMaxTimeout is transaction.max.timeout.ms. Events.LateTransaction reports an open
+	// transaction that has written nothing for this timeout plus five minutes. Default: 15 minutes.
 	TransactionMaxTimeout time.Duration
-	// Replicated makes the log one of several replicas. You move its high watermark with
-	// SetHighWatermark, and that limits reading, deleting and truncating. By default the
+	// Replicated makes the log one of several replicas. You advance its high watermark with
+	// SetHighWatermark. The high watermark limits reading, deleting and truncating. By default the
 	// high watermark is the log end.
 	Replicated bool
-	// LeaderEpoch is the lowest epoch that appends put on batches. A higher one in the log,
-	// or from SetLeaderEpoch, replaces it. Only replicas need it.
+	// LeaderEpoch is the lowest leader epoch that appends write into batches. If the log already has
+	// a higher epoch, or SetLeaderEpoch sets one, the higher epoch is used. Only replicas need this
+	// option.
 	LeaderEpoch int32
 	// StartOffset is the offset of the first record of a new log.
 	StartOffset int64
-	// RefuseCut makes Open fail with a *CorruptionError, and change nothing, if recovery
-	// would cut off good batches that follow damage. By default Open cuts unsynced ones and
-	// keeps them aside: see Recovery.SetAside.
+	// RefuseCut makes Open fail with a *CorruptionError, and change nothing, if recovery would cut
+	// off valid batches that follow damage. By default Open cuts off such batches if they were not
+	// synced, and saves them in a separate file: see Recovery.SetAside.
 	RefuseCut bool
 
-	// MaxOpenSegments limits how many segments keep their files open. Each takes one to
-	// three descriptors, and two or three mappings. The others are opened on demand. A
-	// writer waits if it fills segments much faster than they are synced. Default: an
-	// eighth of the files that the process may open, at most 1024. A
-	// Dir uses its own limit.
+	// MaxOpenSegments limits how many segments keep their files open. An open segment uses one to
+	// three file descriptors, and two or three memory mappings. Other segments are opened on demand.
+	// A writer waits if it fills segments much faster than they are synced. Default: an eighth of the
+	// process's limit on open files, at most 1024. A Dir uses DirOptions.MaxOpenSegments instead.
 	//
-	// Unless you lower it, up to 8,192 more segments in the process keep their mappings for
-	// look-ups, without a descriptor.
+	// Unless you lower MaxOpenSegments, up to 8,192 additional segments per process keep their
+	// mappings for look-ups, without holding a descriptor.
 	MaxOpenSegments int
-	// LookupBytes limits the memory that speeds up Get and OffsetForTime. It is taken on
-	// demand. Default: 48 MiB, enough for nine million records; the most is 64 GiB. Negative
-	// turns this and mapped reading off, as they always are on Windows and with 32 bits. A Dir
-	// uses its own limit.
+	// LookupBytes limits the memory that speeds up Get and OffsetForTime. The memory is allocated on
+	// demand. Default: 48 MiB, enough for nine million records. Maximum: 64 GiB. A negative value
+	// disables this cache and memory-mapped reads. Both are always disabled on Windows and on 32-bit
+	// platforms. A Dir uses DirOptions.LookupBytes instead.
 	LookupBytes int64
-	// AheadBytes lets seglog extend the active file by up to this many zeros, so that
-	// appends need no system call. A roll, Close, or Open after a crash removes them. Only
-	// ext4, xfs and tmpfs on Linux allow it; on Windows and macOS it is off. Default: 4 MiB, and
-	// at most an eighth of SegmentBytes. Negative, or below 4096, turns it off.
+	// AheadBytes is how many zero bytes seglog may preallocate at the end of the active segment, so
+	// that appends need no system call. A roll, Close, or an Open after a crash removes the zeros.
+	// Preallocation works only on ext4, xfs and tmpfs on Linux; on Windows and macOS it is off.
+	// Default: the smaller of 4 MiB and SegmentBytes/8. A negative value, or a value from 1 to 4095,
+	// turns preallocation off.
 	AheadBytes int64
 
-	// FS is the file system. Default: that of the operating system. Package logtest has one
-	// that fails and loses power.
+	// FS is the file system. Default: the operating system's. Package logtest provides an FS that
+	// simulates I/O errors and power loss.
 	FS FS
 
 	retentionUnset bool // RetentionTime was 0; see DirEvents.DefaultRetention
@@ -214,9 +221,9 @@ func OSFS() FS { return vfs.OS }
 // Forever as Options.RetentionTime keeps records regardless of their age.
 const Forever time.Duration = -1
 
-// AppOptions returns the settings that suit a log inside an application. Unlike Kafka's
-// defaults, which the zero Options have, they keep records for ever. Segments of 16 MiB
-// let compaction, DeleteBefore and Backup work on small logs.
+// AppOptions returns the settings that suit a log inside an application. They keep records for ever,
+// whereas the zero Options have Kafka's default retention. Segments are 16 MiB, so that compaction,
+// DeleteBefore and Backup work on small logs.
 func AppOptions() Options {
 	return Options{RetentionTime: Forever, SegmentBytes: 16 << 20, FileDeleteDelay: -1}
 }
@@ -225,13 +232,13 @@ func AppOptions() Options {
 type SyncPolicy int8
 
 const (
-	// SyncAlways waits until the batch and all before it are on disk. Concurrent appends share
+	// SyncAlways waits until the batch and all earlier batches are on disk. Concurrent appends share
 	// one sync.
 	SyncAlways SyncPolicy = iota
-	// SyncNever does not wait for the disk. Records are durable after Sync, WaitDurable,
-	// Close, or a sync by FlushMessages, FlushBytes or FlushInterval. A crash of the process
-	// loses nothing. A power loss may cut off any tail of the unsynced records, also of those
-	// that Open found after a crash.
+	// SyncNever does not wait for the disk. Records are durable after Sync, WaitDurable, Close, or a
+	// sync triggered by FlushMessages, FlushBytes or FlushInterval. A crash of the process loses
+	// nothing. A power loss may cut off any tail of the unsynced records. That includes unsynced
+	// records that Open recovered after a process crash.
 	SyncNever
 )
 
@@ -265,7 +272,7 @@ const (
 	minSegmentBytes = 14
 )
 
-// resolve puts defaults in place of zeros and refuses what cannot work.
+// resolve replaces zero fields with their defaults, and rejects invalid values.
 func (o Options) resolve() (Options, error) {
 	o = o.withDefaults()
 	return o, o.check()
@@ -361,9 +368,10 @@ func ratioFits(ratio float64) error {
 	return &OptionError{Field: "MinCleanableDirtyRatio", Value: fmt.Sprint(ratio), Want: "up to 1"}
 }
 
-// lagsFit is LogConfig.validateValues.
+// lagsFit checks that MinCompactionLag <= MaxCompactionLag, as Kafka's LogConfig.validateValues does.
 func lagsFit(least, most time.Duration) error {
-	if most <= 0 || least <= most { // there is no limit, or it has an error of its own
+	if most <= 0 || least <= most {
+		// A MaxCompactionLag of 0 means no limit, and a negative value gets its own error.
 		return nil
 	}
 	return &OptionError{Field: "MinCompactionLag", Value: fmt.Sprint(least), Want: fmt.Sprintf("at most MaxCompactionLag, %v", most)}
@@ -371,7 +379,7 @@ func lagsFit(least, most time.Duration) error {
 
 func levelFits(c record.Codec, level int) error {
 	if !c.Valid() || c.HasLevel(level) {
-		return nil // the codec has an error of its own
+		return nil // an invalid codec gets its own error
 	}
 	return &OptionError{Field: "CompressionLevel", Value: fmt.Sprint(level), Want: "0 or a level that " + c.String() + " has"}
 }

@@ -14,13 +14,12 @@ import (
 
 // SegmentInfo describes one segment.
 type SegmentInfo struct {
-	// BaseOffset is the offset in the file names; NextOffset is the base
-	// offset of the next segment, or the log end. Compaction may have left
-	// fewer records between the two than their difference.
+	// BaseOffset is the offset in the file names. NextOffset is the base offset of the next segment,
+	// or the log end. After compaction the segment may hold fewer than NextOffset-BaseOffset records.
 	BaseOffset, NextOffset int64
-	// LastOffset is that of the last batch, or BaseOffset-1 in an empty segment.
+	// LastOffset is the last offset of the last batch, or BaseOffset-1 in an empty segment.
 	LastOffset int64
-	// Size is the length of the log in bytes.
+	// Size is the size of the segment's batches in bytes.
 	Size int64
 	// IndexEntries and TimeIndexEntries count index entries; 0 where an index
 	// is missing or unusable in a read-only log.
@@ -41,8 +40,9 @@ func (l *Log) Segments() (infos []SegmentInfo, err error) {
 	return infos, err
 }
 
-// describeAll describes all segments. It skips sealed segments that an earlier attempt has put in
-// known, so that a writer that keeps replacing segments cannot starve it.
+// describeAll describes all segments. It reuses the descriptions of sealed segments that an earlier
+// attempt stored in the map `known`. Otherwise a writer that keeps replacing segments could force
+// endless retries.
 func (l *Log) describeAll(known map[[3]int64]SegmentInfo) ([]SegmentInfo, error) {
 	if l.closed() {
 		return nil, fmt.Errorf("segments: %w", ErrClosed)
@@ -60,7 +60,8 @@ func (l *Log) describeAll(known map[[3]int64]SegmentInfo) ([]SegmentInfo, error)
 				return nil, fmt.Errorf("segment %d: %w", s.Base(), err)
 			}
 			known[key] = info
-			if l.opts.ReadOnly && info.LastOffset >= next { // a writer has merged it with the next, or they overlap
+			if l.opts.ReadOnly && info.LastOffset >= next {
+				// A writer has merged s with the next segment, or the two segments overlap.
 				return nil, &fs.PathError{Op: "describe", Path: s.LogPath(), Err: fs.ErrNotExist}
 			}
 		}
@@ -107,12 +108,12 @@ type DiskUsage struct {
 	Records int64
 	// Removed is the size of removed segments that wait for Options.FileDeleteDelay.
 	Removed int64
-	// KeyIndex is the size of the key index, and Other that of all remaining files.
+	// KeyIndex is the size of the key index, and Other is the size of all remaining files.
 	KeyIndex, Other int64
 }
 
-// DiskUsage lists the log's directory. Unlike Size, it includes indexes and the files
-// that are marked for removal.
+// DiskUsage adds up the sizes of the files in the log's directory. Unlike Size, it includes indexes
+// and the files that are marked for removal.
 func (l *Log) DiskUsage() (u DiskUsage, err error) {
 	entries, err := l.opts.FS.ReadDir(l.files.Path)
 	if err != nil {
@@ -141,18 +142,18 @@ func (l *Log) DiskUsage() (u DiskUsage, err error) {
 	return u, nil
 }
 
-// Stats are figures of a log at one moment.
+// Stats are the statistics of a log at one moment.
 type Stats struct {
 	Offsets
 	Segments int
 	Size     int64 // bytes in the .log files
-	// HighWatermark and LastStable bound readers; see Isolation. A read-only log
-	// knows of transactions only once someone has asked for them.
+	// HighWatermark and LastStable are the offsets at which readers stop; see Isolation. A read-only
+	// log loads its transaction state on demand, so LastStable ignores transactions until a call such
+	// as Transactions has loaded that state.
 	HighWatermark, LastStable int64
 	// Producers counts the producers that are known.
 	Producers int
-	// OldestTransaction is the open transaction that readers of committed records
-	// wait for, or nil.
+	// OldestTransaction is the oldest open transaction, or nil. It blocks ReadCommitted readers.
 	OldestTransaction *Transaction
 	// Failed is the cause that put the log in the failed state, or nil.
 	Failed error
@@ -160,7 +161,7 @@ type Stats struct {
 	Recovery Recovery
 }
 
-// Stats returns figures of the log.
+// Stats returns the log's current statistics.
 func (l *Log) Stats() (Stats, error) {
 	if l.closed() {
 		return Stats{}, fmt.Errorf("stats: %w", ErrClosed)
@@ -190,21 +191,21 @@ func (l *Log) Stats() (Stats, error) {
 	return s, nil
 }
 
-// ProducerInfo is what a log knows of a producer. Offsets and sequences are -1
-// where there are none; timestamps are in milliseconds since the epoch.
+// ProducerInfo is a log's state for one producer. An offset or sequence that does not exist is -1.
+// Timestamps are in milliseconds since the Unix epoch.
 type ProducerInfo struct {
 	ID               int64
 	Epoch            int16
 	LastSequence     int32
-	LastOffset       int64 // of its last record with data in this epoch
+	LastOffset       int64 // offset of the producer's last data record in this epoch
 	LastTimestamp    int64
 	CoordinatorEpoch int32
-	// TransactionStart is the first offset of its open transaction.
+	// TransactionStart is the first offset of the producer's open transaction.
 	TransactionStart int64
 }
 
-// Producers returns what is known of the producers of the log, by id. One that
-// has not written for Options.ProducerIDExpiration is forgotten.
+// Producers returns the state of the log's producers, sorted by id. The log forgets a producer that
+// has not written for Options.ProducerIDExpiration.
 func (l *Log) Producers() ([]ProducerInfo, error) {
 	if err := l.lockProducers(); err != nil {
 		return nil, fmt.Errorf("producers: %w", err)
@@ -221,8 +222,8 @@ func (l *Log) Producers() ([]ProducerInfo, error) {
 	return infos, nil
 }
 
-// Transactions returns the open transactions, oldest first. Readers of committed records wait
-// for the first.
+// Transactions returns the open transactions, oldest first. The oldest transaction blocks
+// ReadCommitted readers.
 func (l *Log) Transactions() ([]Transaction, error) {
 	if err := l.lockProducers(); err != nil {
 		return nil, fmt.Errorf("transactions: %w", err)
