@@ -186,6 +186,7 @@ func TestARestoredCopyContinuesAnUnchangedStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := started(t, nil)
 		w.write(w.log("orders", 0), 200)
+		pass(3 * time.Second) // until each sealed segment has its own object
 		require.NoError(t, w.Close())
 		next := w.other()
 		point, err := seglog.RestoreFrom(t.Context(), next.client, "data", seglog.RestoreFromOptions{FS: next.disk.FS()})
