@@ -89,6 +89,8 @@ type RestoreFromOptions struct {
 // RestorePoint describes a point of a history.
 type RestorePoint struct {
 	BackupResult
+	// LogBytes has the size of each of Logs.
+	LogBytes map[string]int64
 	// Source is the path of the directory that was shipped.
 	Source string
 	// Oldest and Newest are the first and the last point of the history. Either is zero if damage
@@ -244,6 +246,16 @@ func (r *restoring) result() RestorePoint {
 		return RestorePoint{}
 	}
 	res := RestorePoint{BackupResult: backupResult(p.State, r.Downloaded.Load()), Source: p.Claim.Source, Oldest: p.Oldest, Gaps: p.Gaps}
+	res.LogBytes = map[string]int64{}
+	for dir, folder := range p.Folders {
+		if folder.Log == nil {
+			continue
+		}
+		name := filepath.Base(filepath.Join(res.Source, dir))
+		for _, f := range folder.Files {
+			res.LogBytes[name] += f.Size
+		}
+	}
 	if p.Head != nil {
 		res.Newest, res.Gaps = p.Head.Time, p.Head.Gaps
 	}

@@ -72,6 +72,7 @@ const (
 	GroupInspect = "inspect"
 	GroupCheck   = "check"
 	GroupChange  = "change"
+	GroupBackup  = "backup"
 	GroupOffsets = "offsets"
 	GroupOther   = "other"
 )

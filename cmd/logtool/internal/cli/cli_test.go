@@ -101,6 +101,7 @@ func TestScript(t *testing.T) {
 			"metadata":  scriptMetadata,
 			"hang":      scriptHang,
 			"pick":      scriptPick,
+			"fileurl":   scriptFileURL,
 		},
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/commands/backup"
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/cat"
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/dump"
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/edit"
@@ -25,6 +26,7 @@ import (
 // line here. It is a function because demo calls Run: a variable would be an initialization cycle.
 func commandPackages() []func(*app.App) []*cobra.Command {
 	return []func(*app.App) []*cobra.Command{
+		backup.Commands,
 		cat.Commands,
 		dump.Commands,
 		edit.Commands,
@@ -96,6 +98,7 @@ func newRoot(a *app.App) *cobra.Command {
 		&cobra.Group{ID: app.GroupInspect, Title: "Inspect"},
 		&cobra.Group{ID: app.GroupCheck, Title: "Check and repair"},
 		&cobra.Group{ID: app.GroupChange, Title: "Change"},
+		&cobra.Group{ID: app.GroupBackup, Title: "Back up and restore"},
 		&cobra.Group{ID: app.GroupOffsets, Title: "Offsets"},
 		&cobra.Group{ID: app.GroupOther, Title: "Other"},
 	)
@@ -109,7 +112,7 @@ func newRoot(a *app.App) *cobra.Command {
 }
 
 // wrap makes every command call App.Begin first, which applies the global flags and separates usage
-// errors from later ones.
+// errors from later ones, and then logdir.CheckPaths.
 func wrap(a *app.App, cmd *cobra.Command) {
 	for _, sub := range cmd.Commands() {
 		wrap(a, sub)
@@ -120,6 +123,9 @@ func wrap(a *app.App, cmd *cobra.Command) {
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		a.Begin(cmd)
+		if err := logdir.CheckPaths(a, cmd, args); err != nil {
+			return err
+		}
 		return run(cmd, args)
 	}
 }

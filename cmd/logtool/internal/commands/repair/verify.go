@@ -15,6 +15,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/commands/backup"
 	"github.com/seglog/seglog/cmd/logtool/internal/health"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/internal/layout"
@@ -23,7 +24,7 @@ import (
 func newVerifyCommand(a *app.App) *cobra.Command {
 	opts := verifyOptions{app: a}
 	cmd := &cobra.Command{
-		Use:   "verify PATH...",
+		Use:   "verify PATH...|URL",
 		Short: "check every checksum and index entry",
 		Long: `Check every checksum and index entry of a log, of one file, or of all logs of a log
 directory. Nothing is written.
@@ -35,18 +36,23 @@ checkpoints and the metadata, and checks meta.properties, names and owners.
 A finding is damage, a warning or a note. Only damage makes the exit status 3. A warning
 loses no record, and is repaired when the log is next opened for writing.
 After a bad batch the check continues at the next valid one. A writer may be running: an
-incomplete batch at the end of the log is then not reported as damage.`,
-		Example:           "  logtool verify orders-0\n  logtool verify /var/lib/kafka/data\n  logtool verify orders-0/00000000000000041022.index -o json",
+incomplete batch at the end of the log is then not reported as damage.
+
+With the URL of a store (see "logtool backup") it checks that the history has no hole, and
+downloads every object to compare its checksums. It also lists gaps: records that retention
+removed before they were shipped. They are not damage. The store's server may be running.`,
+		Example:           "  logtool verify orders-0\n  logtool verify /var/lib/kafka/data\n  logtool verify orders-0/00000000000000041022.index -o json\n  logtool verify s3://backups/prod",
 		GroupID:           app.GroupCheck,
 		Args:              app.SomeArgs("DIR or FILE"),
 		ValidArgsFunction: app.CompletePath,
-		Annotations:       app.ExitStatus("0 no damage, 1 could not check, 2 usage, 3 damage found, 4 no such topic."),
-		RunE:              func(cmd *cobra.Command, args []string) error { return opts.run(cmd.Context(), args) },
+		Annotations:       app.ExitStatus("0 no damage, 1 could not check, 2 usage, 3 damage found, 4 no such topic,\nor no backup in the store."),
+		RunE:              func(cmd *cobra.Command, args []string) error { return opts.dispatch(cmd, args) },
 	}
 	cmd.Flags().BoolVar(&opts.quick, "quick", false, "check only headers and indexes, not checksums or records")
 	cmd.Flags().IntVarP(&opts.jobs, "jobs", "j", 0, "number of segments to check in parallel (default: number of CPUs)")
 	cmd.Flags().BoolVar(&opts.failFast, "fail-fast", false, "stop at the first damage")
 	logdir.AddTopicFlag(cmd, &opts.topics)
+	backup.AddTimeoutFlag(cmd, &opts.timeout)
 	return cmd
 }
 
@@ -54,6 +60,7 @@ type verifyOptions struct {
 	app             *app.App
 	quick, failFast bool
 	jobs            int
+	timeout         time.Duration
 	// place labels the progress line with the current partition. began is when the first partition was
 	// started, so that progress also appears for many small partitions.
 	place string
@@ -62,6 +69,30 @@ type verifyOptions struct {
 	topics     []string
 	padded     int64 // number of index files that end in padding
 	lastPadded health.Finding
+}
+
+// dispatch checks a store if the argument is a URL, and otherwise files.
+func (o *verifyOptions) dispatch(cmd *cobra.Command, args []string) error {
+	if slices.ContainsFunc(args, func(arg string) bool { return logdir.IsURL(o.app, arg) }) {
+		if len(args) > 1 {
+			return app.UsageErrorf("a URL must be the only argument")
+		}
+		for _, name := range []string{"quick", "jobs", "fail-fast", "topic", "metadata-dir"} {
+			if cmd.Flags().Changed(name) {
+				return app.UsageErrorf("--%s does not apply to a store", name)
+			}
+		}
+		return backup.Verify(cmd.Context(), o.app, args[0], o.timeout)
+	}
+	if o.timeout != 0 {
+		return app.UsageErrorf("--timeout applies only to a URL")
+	}
+	for _, path := range args {
+		if err := cmp.Or(logdir.RefuseBackup(o.app, path), logdir.RefuseUnfinished(o.app, path)); err != nil {
+			return err
+		}
+	}
+	return o.run(cmd.Context(), args)
 }
 
 func (o *verifyOptions) run(ctx context.Context, args []string) error {

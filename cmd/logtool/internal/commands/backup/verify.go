@@ -1,0 +1,79 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/remote"
+)
+
+// Verify checks the history in the store at url, and prints the damage and the gaps.
+func Verify(ctx context.Context, a *app.App, url string, timeout time.Duration) error {
+	store, err := openToRead(ctx, a, url)
+	if err != nil {
+		return err
+	}
+	progress := a.Progress("checking")
+	report, err := seglog.VerifyBackup(ctx, store, seglog.VerifyBackupOptions{Timeout: timeout, Progress: progress.Update})
+	progress.Clear()
+	printDamage(a.Out, report.Damage)
+	switch {
+	case err == nil:
+	case ctx.Err() != nil:
+		a.Notef("the check was interrupted; another run starts from the beginning")
+		return app.Interrupted(ctx)
+	case len(report.Damage) == 0:
+		return explain(err, store)
+	default:
+		a.Notef("%v", oneLine{err})
+	}
+	printGaps(a.Out, report.Gaps)
+	if err := printSummary(a.Out, report, err == nil); err != nil || len(report.Damage) == 0 {
+		return err
+	}
+	a.Suggest("logtool restore " + shellURL(store) + " DIR, also with --at or --topic, works unless it needs a damaged object")
+	return app.Silent(app.ErrDamage)
+}
+
+// printDamage lists the damaged objects. A write error is returned by the next write.
+func printDamage(out *app.Output, damage []*seglog.BackupDamage) {
+	for _, d := range damage {
+		if !out.JSON() {
+			out.Linef("%s: %s", d.Object, out.Paint(app.Bad, d.Err.Error()))
+			continue
+		}
+		kind := "object_damaged"
+		if errors.Is(d, remote.ErrNotFound) {
+			kind = "object_missing"
+		}
+		out.Emit(out.Object("problem").String("severity", seglog.Damage.String()).String("kind", kind).
+			Text("object", d.Object).Text("detail", d.Err.Error()))
+	}
+}
+
+func printSummary(out *app.Output, r seglog.BackupReport, complete bool) error {
+	if out.JSON() {
+		obj := out.Object("summary").Int("points", r.Points)
+		addTime(obj, "oldest", r.Oldest)
+		addTime(obj, "newest", r.Newest)
+		return out.Emit(obj.Int("objects", r.Objects).Int("bytes", r.Bytes).
+			Int("problems", int64(len(r.Damage))).Int("gaps", int64(len(r.Gaps))).Bool("complete", complete))
+	}
+	points := app.Plural(r.Points, "point", "points")
+	if r.Points == 1 {
+		points += " at " + timeText(r.Oldest)
+	} else if r.Points > 1 {
+		points += " from " + timeText(r.Oldest) + " to " + timeText(r.Newest)
+	}
+	out.Linef("checked %s, %s, %s", app.Plural(r.Objects, "object", "objects"), out.Size(r.Bytes), points)
+	switch {
+	case len(r.Damage) > 0:
+		return out.Linef("%s", app.Plural(int64(len(r.Damage)), "object is damaged or missing", "objects are damaged or missing"))
+	case len(r.Gaps) > 0:
+		return out.Linef("%s, %s", out.Paint(app.Good, "ok"), app.Plural(int64(len(r.Gaps)), "gap", "gaps"))
+	}
+	return out.Linef("%s", out.Paint(app.Good, "ok"))
+}

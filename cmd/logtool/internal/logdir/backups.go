@@ -1,0 +1,92 @@
+package logdir
+
+import (
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/stores"
+	"github.com/seglog/seglog/cmd/logtool/internal/typed"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/remote"
+)
+
+// The names that usage lines give to files and directories, and to directories that hold logs.
+var (
+	pathName = regexp.MustCompile(`DIR|PATH|FILE`)
+	logsName = regexp.MustCompile(`DIR|PATH`)
+)
+
+// CheckPaths refuses a URL, the directory of a backup and an unfinished restore where a command needs
+// logs or files. It finds those arguments and flags by their names in the help. A command whose usage
+// line has a URL checks its arguments itself.
+func CheckPaths(a *app.App, cmd *cobra.Command, args []string) (err error) {
+	cmd.Flags().Visit(func(f *pflag.Flag) {
+		if name, _ := pflag.UnquoteUsage(f); pathName.MatchString(name) && IsURL(a, f.Value.String()) {
+			err = app.UsageErrorf("--%s needs a local path, not a URL", f.Name)
+		}
+	})
+	names := strings.Fields(cmd.Use)[1:]
+	if err != nil || len(names) == 0 || strings.Contains(cmd.Use, "URL") {
+		return err
+	}
+	for i, arg := range args {
+		name := names[min(i, len(names)-1)]
+		if pathName.MatchString(name) && IsURL(a, arg) { // the message omits it: it may contain credentials
+			return app.Hint(app.UsageErrorf("this command needs a local path, not a URL"),
+				"logtool restore URL --dry-run lists what a store holds, and logtool restore URL DIR makes a directory of it")
+		}
+		if !logsName.MatchString(name) {
+			continue
+		}
+		if err := RefuseBackup(a, arg); err != nil {
+			return err
+		}
+		if cmd.Flag("restore") == nil { // that flag finishes a restore
+			if err := RefuseUnfinished(a, arg); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// IsURL reports whether an argument is a URL, and not the path of an existing file.
+func IsURL(a *app.App, arg string) bool { return stores.IsURL(arg) && !exists(a, arg) }
+
+// RefuseBackup returns an error if path is the directory of a store.
+func RefuseBackup(a *app.App, path string) error {
+	has := func(name string) bool { return exists(a, filepath.Join(path, name)) }
+	// A copy of a bucket has no lock file. No partition has the name of its directories.
+	copied := func() bool { return has("snapshots") && (has("entries") || has("packs") || has("segments")) && At(a, path) == nil }
+	if !has(layout.StoreLockName) && !has(layout.BackupLockName) && !has(layout.BackupManifestName) && !copied() {
+		return nil
+	}
+	store, err := remote.NewDirectory(path, a.FS)
+	if err != nil {
+		return err
+	}
+	return app.Hint(fmt.Errorf("%s is a backup, not a log directory; its URL is %s", path, store),
+		fmt.Sprintf("logtool restore %s --dry-run, or logtool verify %[1]s", typed.ShellWord(store.String())))
+}
+
+// RefuseUnfinished returns an error if path is the target of a restore that has not finished, or is
+// directly inside one.
+func RefuseUnfinished(a *app.App, path string) error {
+	for _, dir := range []string{path, filepath.Join(path, "..")} {
+		if exists(a, filepath.Join(dir, layout.RestoringName)) {
+			return app.Hint(fmt.Errorf("the restore into %s has not finished", dir), "run the restore again; it continues where it stopped")
+		}
+	}
+	return nil
+}
+
+func exists(a *app.App, path string) bool {
+	_, err := a.FS.Stat(path)
+	return err == nil
+}
