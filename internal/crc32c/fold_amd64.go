@@ -2,12 +2,12 @@ package crc32c
 
 import "golang.org/x/sys/cpu"
 
-// canFold reports whether the processor has what fold needs.
+// canFold reports whether the processor supports the instructions that fold uses.
 func canFold() bool {
 	return cpu.X86.HasAVX512F && cpu.X86.HasAVX512VL && cpu.X86.HasAVX512VPCLMULQDQ && cpu.X86.HasSSE42
 }
 
-// fold brings the state of a checksum forward by b, which is a block long at least.
+// fold returns the CRC state after processing b. b must be at least blockSize bytes long.
 //
 //go:noescape
 func fold(state uint32, b []byte, k *[6]uint64) uint32

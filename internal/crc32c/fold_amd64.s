@@ -1,12 +1,14 @@
 #include "textflag.h"
 
-// FOLD folds the 64 bytes in x over next, by the factors in Z8. It uses tmp.
+// FOLD folds the 64 bytes in x into the 64 bytes in `next`, using the constants in Z8, and leaves the
+// result in x. It overwrites tmp.
 #define FOLD(next, tmp, x) \
 	VPCLMULQDQ $0x00, Z8, x, tmp    \
 	VPCLMULQDQ $0x11, Z8, x, x      \
 	VPTERNLOGQ $0x96, next, tmp, x
 
-// QUARTER folds the 16 bytes in X0 over those in next, by the factors in X8.
+// QUARTER folds the 16 bytes in X0 into the 16 bytes in `next`, using the constants in X8, and leaves
+// the result in X0.
 #define QUARTER(next) \
 	VPCLMULQDQ $0x00, X8, X0, X4 \
 	VPCLMULQDQ $0x11, X8, X0, X0 \
@@ -20,17 +22,18 @@ TEXT ·fold(SB), NOSPLIT, $0-44
 	MOVQ b_len+16(FP), CX
 	MOVQ k+32(FP), DX
 	MOVQ CX, R8
-	ANDQ $63, R8 // less than a block is left at the end
+	ANDQ $63, R8 // R8 is the number of bytes after the last whole block
 	ANDQ $~63, CX
 
-	// The state goes to the first bytes.
+	// XOR the initial CRC state into the first four bytes.
 	VMOVD     AX, X4
 	VMOVDQU64 (SI), Z0
 	VPXORQ    Z4, Z0, Z0
 	CMPQ      CX, $512
 	JLT       few
 
-	// Four blocks at once: a multiplication takes some eight cycles, and one can begin in each.
+	// Fold four blocks in parallel, because a multiplication has a latency of about eight cycles but
+	// the processor can start one in every cycle.
 	VBROADCASTI32X4 (DX), Z8
 	VMOVDQU64       64(SI), Z1
 	VMOVDQU64       128(SI), Z2
@@ -57,7 +60,8 @@ four:
 few:
 	VBROADCASTI32X4 16(DX), Z8
 
-	// Z0 stands for all up to the end of the block at SI, from which on CX counts.
+	// Z0 holds the folded value of all data up to the end of the block at SI. CX is the number of
+	// bytes in whole blocks from SI onward.
 one:
 	ADDQ $64, SI
 	SUBQ $64, CX
@@ -74,7 +78,8 @@ last:
 	QUARTER(X2)
 	QUARTER(X3)
 
-	// What is left has the remainder of all, and the processor can divide.
+	// The 16 bytes in X0 have the same remainder as all the folded data. The CRC32 instruction
+	// performs the final division.
 	VMOVQ   X0, AX
 	VPEXTRQ $1, X0, BX
 	XORL    DX, DX
@@ -82,7 +87,7 @@ last:
 	CRC32Q  BX, DX
 	VZEROUPPER
 
-	// And so it does with what is less than a block.
+	// Process the bytes after the last whole block with the CRC32 instruction too.
 	MOVQ R8, CX
 	ANDQ $7, CX
 	SHRQ $3, R8

@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// clock is a set with round-robin iteration. A new member comes last.
+// clock is a set with round-robin iteration. A new member is added at the end of the order.
 type clock[T comparable] struct {
 	mu      sync.Mutex
 	order   list.List
@@ -33,7 +33,7 @@ func (c *clock[T]) len() int {
 	return c.order.Len()
 }
 
-// next returns the member whose turn it is.
+// next returns the next member in round-robin order. ok is false if the set is empty.
 func (c *clock[T]) next() (v T, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -45,7 +45,8 @@ func (c *clock[T]) next() (v T, ok bool) {
 	return e.Value.(T), true
 }
 
-// all returns a copy, so that concurrent callers each see every member.
+// all returns a copy of the members. It does not advance the round-robin order, so concurrent callers
+// each see every member.
 func (c *clock[T]) all() []T {
 	c.mu.Lock()
 	defer c.mu.Unlock()

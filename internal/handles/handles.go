@@ -1,5 +1,5 @@
-// Package handles keeps track of the segments that have files open. The search for files to
-// close visits only those, however many segments and logs there are.
+// Package handles tracks which segments have open files. The search for files to close can then visit
+// only those segments, so its cost does not depend on the total number of segments and logs.
 package handles
 
 import (
@@ -13,12 +13,12 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// Dir tracks the logs that share one limit. The zero value is ready.
+// Dir tracks the logs that share one limit on open segments. The zero value is ready to use.
 type Dir struct {
 	Closing sync.Mutex // held while closing idle segments
 
 	count   atomic.Int64
-	logs    clock[*Log] // those with an open segment
+	logs    clock[*Log] // the logs that have at least one open segment
 	ceiling atomic.Pointer[ceiling]
 	random  rand.PCG // guarded by Closing
 }
@@ -26,8 +26,9 @@ type Dir struct {
 // Count is the number of open segments in all logs.
 func (d *Dir) Count() int64 { return d.count.Load() }
 
-// Limit returns configured, or less for a minute after the process ran short of descriptors.
-// Otherwise the logs would open files until the next shortage, and then close all of them again.
+// Limit returns the current limit on open segments. That is normally the argument `configured`, but
+// the limit is lowered for a minute after the process runs short of descriptors. Otherwise the logs
+// would keep opening files until the next shortage, and then close all of them again.
 func (d *Dir) Limit(configured int64) int64 {
 	c := d.ceiling.Load()
 	if c == nil {
@@ -44,17 +45,18 @@ type ceiling struct {
 	since time.Time
 }
 
-// sampleSize is how many logs Reclaim compares at a time.
+// sampleSize is the number of logs in each random sample that Reclaim takes.
 const sampleSize = 64
 
-// Reclaim closes the files of logs until at most target segments are open. The caller holds
-// Closing.
+// Reclaim closes the files of logs until at most target segments are open. The caller must hold
+// d.Closing.
 //
-// It takes random samples of the logs. LRU would be the worst choice for a writer that cycles
-// through all partitions: each append would find its files closed.
+// Reclaim picks logs in random samples rather than in LRU order. LRU would be the worst choice for a
+// writer that cycles through all partitions, because every append would find its files closed.
 //
-// In a sample, the first round closes segments that were not used since the last visit, and the
-// second all that are idle. With flush, a third syncs and closes the rest.
+// Reclaim makes up to three passes over each sample. The first pass closes the segments that have not
+// been used since their last visit. The second pass closes all idle segments. If flush is set, a third
+// pass syncs and closes the remaining segments.
 func (d *Dir) Reclaim(target int64, flush bool) {
 	for logs := d.logs.all(); len(logs) > 0 && d.Count() > target; {
 		n := min(sampleSize, len(logs))
@@ -90,7 +92,8 @@ func (d *Dir) reclaimFrom(sample []*Log, target int64, flush bool) {
 	}
 }
 
-// GiveUp makes all logs with open segments close what they can, because descriptors are short.
+// GiveUp makes every log close all files that are not in use. Call it when descriptors run short. If
+// many segments are open, it also lowers the limit temporarily; see Limit.
 func (d *Dir) GiveUp(flush bool) {
 	if open := d.Count(); open > sampleSize && d.ceiling.Load() == nil {
 		d.ceiling.Store(&ceiling{open - open/4, time.Now()})
@@ -100,11 +103,12 @@ func (d *Dir) GiveUp(flush bool) {
 	}
 }
 
-// Log tracks the segments of one log. It is a segment.Tracker. The zero value is ready.
+// Log tracks the open segments of one log. It implements segment.Tracker. The zero value is ready to
+// use.
 type Log struct {
 	Closing sync.Mutex // held while closing idle segments
 
-	counting      sync.Mutex // keeps count and dir.logs in step
+	counting      sync.Mutex // keeps count and dir.logs consistent with each other
 	count         atomic.Int64
 	open, resting clock[*segment.Segment]
 
@@ -112,8 +116,9 @@ type Log struct {
 	park, giveUp func(flush bool)
 }
 
-// Join makes the log count in d, which calls park to close its idle files, and giveUp to close
-// all that are not in use. Call it before the log opens a segment.
+// Join makes the log's open segments count toward the limit of d. d calls the function park to close
+// the log's idle files, and the function giveUp to close all its files that are not in use. Call Join
+// before the log opens a segment.
 func (l *Log) Join(d *Dir, park, giveUp func(flush bool)) { l.dir, l.park, l.giveUp = d, park, giveUp }
 
 // Count is the number of open segments.
@@ -137,8 +142,9 @@ func (l *Log) Track(s *segment.Segment, open, resting bool) {
 	l.resting.set(s, resting)
 }
 
-// Candidates yields each open segment once. After each it yields a resting segment (mapped, with
-// its descriptors closed), which may have to release its mappings for the former.
+// Candidates yields each open segment once. After each open segment it also yields one segment from
+// l.resting, if any remain. Those segments are still mapped but have closed their descriptors. One of
+// them may have to release its mappings so that the open segment can keep its own when it closes.
 func (l *Log) Candidates() iter.Seq[*segment.Segment] {
 	return func(yield func(*segment.Segment) bool) {
 		resting := l.resting.len()

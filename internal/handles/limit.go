@@ -6,15 +6,16 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// LogLimit is the default number of open segments for a standalone log. It leaves half of the
-// process's descriptors to the program: a segment takes up to four.
+// LogLimit returns the default limit on open segments for a standalone log. A segment uses up to four
+// descriptors, so the limit leaves half of the process's descriptors to the rest of the program.
 func LogLimit() int { return logLimit(vfs.FileLimit()) }
 
 func logLimit(descriptors int) int { return min(1024, max(2, descriptors/8)) }
 
-// DirLimit is the default for a directory, where each partition in use has an open segment.
+// DirLimit returns the default limit on open segments for a log directory, in which each partition in
+// use has an open segment.
 func DirLimit() int {
-	if !vfs.MapsFiles || bits.UintSize == 32 { // memory or addresses run out before descriptors do
+	if !vfs.MapsFiles || bits.UintSize == 32 { // memory or address space runs out before descriptors do
 		return LogLimit()
 	}
 	return dirLimit(vfs.FileLimit(), vfs.MapLimit())
@@ -22,8 +23,8 @@ func DirLimit() int {
 
 func dirLimit(descriptors, mappings int) int {
 	const (
-		spareDescriptors = 4096   // for connections, and the files of the program
-		spareMappings    = 32_768 // for idle segments that keep theirs, and for the program
+		spareDescriptors = 4096   // reserved for connections and for the program's own files
+		spareMappings    = 32_768 // reserved for idle segments that stay mapped, and for the program
 		most             = 32_768
 	)
 	// An active segment has three descriptors and up to four mappings.

@@ -10,8 +10,8 @@ import (
 const (
 	// maxTopic is the longest topic name that Kafka allows (Topic.java).
 	maxTopic = 249
-	// maxName is the longest name that the usual file systems allow. Kafka
-	// shortens the topic in the name of a directory it is about to remove.
+	// maxName is the longest file name that common file systems allow. To fit this limit, Kafka
+	// truncates the topic in the name of a directory that it is about to remove.
 	maxName = 255
 	// idDigits is the length of a UUID in hexadecimal without dashes.
 	idDigits = 32
@@ -21,11 +21,11 @@ const (
 	strayDirSuffix   = "-stray"
 )
 
-// ErrName is the category of every *NameError.
+// ErrName matches every *NameError with errors.Is.
 var ErrName = errors.New("name breaks a rule of the directory layout")
 
-// A NameError says which rule a name breaks, be it one that was parsed or one
-// that was to be built. It matches ErrName.
+// A NameError reports which rule a name violates. It is returned both when parsing and when building a
+// name. It matches ErrName.
 type NameError struct {
 	Name string
 	Rule Rule
@@ -36,7 +36,7 @@ func (e *NameError) Error() string { return fmt.Sprintf("name %.300q: %s", e.Nam
 // Unwrap returns ErrName.
 func (e *NameError) Unwrap() error { return ErrName }
 
-// Rule is a rule that names follow, in words.
+// Rule is a naming rule, as human-readable text.
 type Rule string
 
 // The rules for topics and for the directories of partitions.
@@ -55,13 +55,13 @@ const (
 	RuleLength          Rule = "a name has at most 255 characters"
 )
 
-// Dir is a parsed name of a partition's directory.
+// Dir is the parsed name of a partition directory.
 type Dir struct {
 	Topic     string
 	Partition int32
 	State     State
-	// ID is 32 hexadecimal digits that set apart the directories of one
-	// partition, unless State is Live: then it is "".
+	// ID is 32 hexadecimal digits that distinguish several directories of the same partition. It is ""
+	// if State is Live.
 	ID string
 }
 
@@ -73,13 +73,12 @@ type Dir struct {
 //	orders-3.0123456789abcdef0123456789abcdef-future         future
 //	orders-3.0123456789abcdef0123456789abcdef-stray          stray
 //
-// Any other name is a *NameError; such a directory is not ours to touch. We are
-// stricter than LocalLog.parseTopicPartitionName, which also takes partitions
-// like +3 or 007, ids that are not hexadecimal, and topics that Kafka would not
-// create: one partition must not have two directories.
+// For any other name ParseDir returns a *NameError, and seglog must not touch the directory. ParseDir
+// is stricter than Kafka's LocalLog.parseTopicPartitionName, so that two names can never refer to the
+// same partition. Kafka also accepts partition numbers such as +3 or 007, IDs that are not
+// hexadecimal, and topic names that it would not create.
 //
-// The topic of a deleted or stray directory may be the beginning of the real
-// one, see [Dir.Name].
+// In a deleted or stray directory, the topic name may have been truncated; see [Dir.Name].
 func ParseDir(name string) (Dir, error) {
 	dir, plain, err := cutMark(name)
 	if err != nil {
@@ -102,7 +101,7 @@ func ParseDir(name string) (Dir, error) {
 	return dir, nil
 }
 
-// cutMark splits a name into its mark (state and id) and the part before it.
+// cutMark splits a directory name into the state and ID in its suffix, and the topic-partition part.
 func cutMark(name string) (dir Dir, plain string, err error) {
 	for _, state := range []State{Deleted, Future, Stray} {
 		marked, found := strings.CutSuffix(name, dirSuffix(state))
@@ -122,10 +121,9 @@ func cutMark(name string) (dir Dir, plain string, err error) {
 	return Dir{}, name, nil
 }
 
-// Name returns the name of the directory. To stay within 255 characters the
-// topic of a deleted or stray directory is cut short; a live or future one
-// must be found again under its own name, so a long one is refused.
-// The error is a *NameError.
+// Name returns the name of the directory. If the name would exceed 255 characters, the topic of a
+// deleted or stray directory is truncated. For a live or future directory Name fails instead, because
+// the full topic must be recoverable from the name. The error is a *NameError.
 func (d Dir) Name() (string, error) {
 	tail := "-" + strconv.Itoa(int(d.Partition))
 	if d.State != Live {
@@ -166,13 +164,14 @@ func (d Dir) brokenRule() Rule {
 	return ""
 }
 
-// JournalDirName is the directory of a log directory's journal. A broker refuses to start if it
-// finds a directory that is not a partition, and prints its name. So a broker cannot silently miss
-// the journal's records.
+// JournalDirName is the subdirectory that holds a log directory's journal. A Kafka broker refuses to
+// start if it finds a directory that is not a partition, and prints that directory's name. A broker
+// therefore cannot silently miss the journal's records.
 const JournalDirName = "seglog.journal.run_logtool_replay"
 
-// ReservedDir reports whether a directory inside a log directory is no partition, whatever
-// ParseDir says: the log of the KRaft controller, indexes from remote storage, or our journal.
+// ReservedDir reports whether a subdirectory of a log directory is not an ordinary partition, even if
+// ParseDir accepts its name. The reserved directories are the KRaft metadata log, Kafka's cache of
+// remote indexes, and seglog's journal.
 func ReservedDir(name string) bool {
 	return name == "__cluster_metadata-0" || name == "remote-log-index-cache" || name == JournalDirName
 }
@@ -208,8 +207,8 @@ func isTopicByte(c byte) bool {
 		c == '.' || c == '_' || c == '-'
 }
 
-// ParsePartition reads a partition number as strconv.Itoa writes it: no sign,
-// no leading zeros. Anything else is a *NameError.
+// ParsePartition parses a partition number in the form that strconv.Itoa writes, without a sign or
+// leading zeros. For any other text it returns a *NameError.
 func ParsePartition(s string) (int32, error) {
 	n, ok := parseInt31(s)
 	if !ok || len(s) > 1 && s[0] == '0' {

@@ -5,8 +5,8 @@ import "fmt"
 // CorruptError reports a file that breaks a rule of its format.
 type CorruptError struct {
 	File  string
-	Entry int    // number of the entry, -1 if the file as a whole is wrong
-	Rule  string // what is wrong with it, as a phrase
+	Entry int    // the index of the entry, or -1 if the problem concerns the whole file
+	Rule  string // a phrase that describes the problem
 }
 
 func (e *CorruptError) Error() string {
@@ -16,8 +16,8 @@ func (e *CorruptError) Error() string {
 	return fmt.Sprintf("%s: entry %d: %s", e.File, e.Entry, e.Rule)
 }
 
-// Check reads all entries. It returns a *CorruptError for the first invalid one or for bytes after
-// the last whole slot, and a *FaultError if the entries cannot be read.
+// Check validates all entries. It returns a *CorruptError for the first invalid entry, or if the file
+// ends with a partial slot. It returns a *FaultError if the entries cannot be read.
 func (t *Table) Check() error {
 	if t.partial != 0 {
 		return t.partialError()
@@ -48,7 +48,8 @@ func (t *Table) checkEnds() error {
 	})
 }
 
-// firstBroken runs find on the entries, and returns an error for the rule that it reports, if any.
+// firstBroken runs the function `find` on the entries. If `find` reports a violated rule, firstBroken
+// returns it as a *CorruptError.
 func (t *Table) firstBroken(find func(View) (slot int, rule string)) error {
 	var slot int
 	var rule string

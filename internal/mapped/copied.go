@@ -10,11 +10,13 @@ import (
 const (
 	leastCopy = 256
 
-	// maxCopy is above the largest index: 12 bytes for each 61-byte batch of a 2 GiB segment.
+	// maxCopy exceeds the size of the largest possible index, which has a 12-byte entry for each
+	// 61-byte batch of a 2 GiB segment.
 	maxCopy = 512 << 20
 )
 
-// memory returns the mapping or the copy.
+// memory returns the bytes that hold the entries: the in-memory copy if there is one, and otherwise
+// the mapping.
 func (t *Table) memory() []byte {
 	if copied := t.copied.Load(); copied != nil {
 		return *copied
@@ -50,8 +52,9 @@ func (t *Table) growCopy() {
 	t.copied.Store(&larger)
 }
 
-// writeThrough writes the slots [from, to) of a copy to the file. After a failure the two
-// differ, so the table is faulted, like one whose mapping has failed.
+// writeThrough writes the slots [from, to) of the in-memory copy to the file. It does nothing for a
+// mapped table. After a failed write the copy and the file differ, so the table is marked as faulted,
+// just as after a fault in a mapping.
 func (t *Table) writeThrough(from, to int) error {
 	copied := t.copied.Load()
 	if copied == nil {

@@ -11,8 +11,7 @@ import (
 // ErrFault means that the memory of a mapped file could not be read or written.
 var ErrFault = errors.New("mapped memory fault")
 
-// FaultError reports mapped memory that is not, or no longer, backed by its
-// file. It matches ErrFault.
+// FaultError reports an access to mapped memory that is not backed by its file. It matches ErrFault.
 type FaultError struct {
 	File     string
 	Position int64 // byte offset in the file, or -1 if unknown
@@ -28,7 +27,7 @@ func (e *FaultError) Error() string {
 
 func (e *FaultError) Unwrap() error { return ErrFault }
 
-// The operating system raises the same signal for both causes.
+// faultReason names two causes, because the operating system raises the same signal for each.
 const faultReason = "the file was truncated or its disk failed"
 
 // memoryFault is the runtime's panic value for a fault at a non-nil address when
@@ -56,8 +55,9 @@ func (t *Table) firstFault() error {
 	return nil
 }
 
-// guarded calls access, which may touch mapped memory, and returns a new or earlier fault. All
-// access goes through guarded or Read. Other panics propagate.
+// guarded calls the function `access`, which may touch mapped memory, and converts a memory fault into
+// an error. Other panics propagate. If the table is already faulted, guarded returns that fault
+// without making the call. Every access to the mapping must go through guarded or Read.
 func (t *Table) guarded(access func()) (err error) {
 	if err := t.firstFault(); err != nil {
 		return err
@@ -85,7 +85,7 @@ func (t *Table) fail(position int64, reason string) error {
 	return t.firstFault()
 }
 
-// position converts an address to a byte in the file.
+// position converts a memory address to a position in the file, or -1 if it is outside the mapping.
 func (t *Table) position(address uintptr) int64 {
 	at := address - uintptr(unsafe.Pointer(unsafe.SliceData(t.bytes)))
 	if at >= uintptr(len(t.bytes)) {

@@ -12,22 +12,22 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// Create creates an empty table at path, or truncates an existing one, which must not be open
-// elsewhere. It writes nothing yet.
+// Create creates an empty table at path. If the file exists, Create truncates it, so the file must not
+// be open elsewhere. Create writes no data yet.
 func Create(path string, layout Layout, o Options) (*Table, error) {
 	return open(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, layout, o)
 }
 
-// Open opens an existing table for appending. Zeros at its end are cut off. It
-// returns a *CorruptError, and leaves the file alone, if the length is not a
-// whole number of entries or the first or last entry cannot be right; what lies
-// between is left to Check, so that opening does not read the file.
+// Open opens an existing table for appending, and truncates any zero padding at its end. It returns a
+// *CorruptError, without changing the file, if the length is not a whole number of entries or if the
+// first or last entry is invalid. To avoid reading the whole file, Open does not validate the other
+// entries; use Check for that.
 func Open(path string, layout Layout, o Options) (*Table, error) {
 	return open(path, os.O_RDWR, layout, o)
 }
 
-// OpenReadOnly opens an existing table for reading. It never changes the file,
-// needs no permission to, and accepts whatever is in it.
+// OpenReadOnly opens an existing table for reading. It never changes the file, needs no write
+// permission, and does not validate the entries.
 func OpenReadOnly(path string, layout Layout, o Options) (*Table, error) {
 	return open(path, os.O_RDONLY, layout, o)
 }
@@ -76,8 +76,7 @@ func (t *Table) openForReading(copyBelow int) error {
 		return err
 	}
 	t.mappable = t.mappable && t.length >= int64(copyBelow)
-	// Map only the entries, not the padding: a writer in another process may truncate the padding
-	// at any time.
+	// Map only the entries, because a writer in another process may truncate the padding at any time.
 	if err := t.mapFile(t.Len(), false); err != nil {
 		return err
 	}
@@ -97,17 +96,18 @@ func (t *Table) openForWriting(maxSlots int) error {
 	if err := t.checkFile(); err != nil {
 		return err
 	}
-	// Truncate the padding, also because in Kafka's files it is a hole without allocated blocks.
+	// Truncate the padding. It cannot be reused, because in files written by Kafka it is a hole
+	// without allocated blocks.
 	if err := t.cutFile(); err != nil {
 		return err
 	}
-	// A file may hold more entries than now allowed; it just takes no more.
+	// A file may hold more entries than the current limit allows. The table keeps them and is full.
 	t.capacity = max(t.Len(), maxSlots)
 	t.limit.Store(int64(t.capacity))
 	if err := t.mapFile(t.capacity, true); err != nil {
 		return err
 	}
-	info, err := t.file.Stat() // mapping may have extended it
+	info, err := t.file.Stat() // creating the mapping may have extended the file
 	if err != nil {
 		return err
 	}
@@ -115,7 +115,8 @@ func (t *Table) openForWriting(maxSlots int) error {
 	return nil
 }
 
-// checkFile is checkEnds before there is a writable mapping, which may extend the file.
+// checkFile runs checkEnds through a temporary read-only mapping, because a writable mapping could
+// extend a file that turns out to be corrupt.
 func (t *Table) checkFile() error {
 	if err := t.mapFile(t.Len(), false); err != nil {
 		return err
@@ -126,7 +127,7 @@ func (t *Table) checkFile() error {
 	return errors.Join(t.checkEnds(), t.mapping.Unmap())
 }
 
-// mapFile makes the entries readable through mmap, or else through a copy.
+// mapFile maps the file, or reads its entries into memory if the file cannot or should not be mapped.
 func (t *Table) mapFile(slots int, writable bool) error {
 	if t.copied.Load() != nil {
 		return nil
@@ -149,8 +150,8 @@ func (t *Table) mapFile(slots int, writable bool) error {
 	return nil
 }
 
-// findEnd sets count and padding, as the package comment says. It reads the file
-// and does not map it, so that a file that shrinks meanwhile is harmless.
+// findEnd sets t.count and t.padding, as described in the package comment. It reads the file instead
+// of mapping it, so that a concurrent truncation cannot cause a memory fault.
 func (t *Table) findEnd() error {
 	info, err := t.file.Stat()
 	if err != nil {
@@ -174,13 +175,13 @@ func (t *Table) countEntries(slots int) (int, error) {
 	padding := func(slot int) bool {
 		_, err := vfs.ReadFull(t.file, entry, int64(slot*len(entry)))
 		if err == io.EOF || err == io.ErrUnexpectedEOF {
-			return true // cut off meanwhile
+			return true // the file was truncated concurrently
 		}
 		failed = errors.Join(failed, err)
 		return t.layout.Key.decode(entry) == 0
 	}
 	if slots < 2 || !padding(slots-1) {
-		return slots, failed // trimmed
+		return slots, failed // the file has no padding
 	}
 	count := 1 + sort.Search(slots-2, func(i int) bool { return padding(i + 1) })
 	if count == 1 && padding(0) && allZero(entry) {
@@ -201,7 +202,7 @@ func allZero(b []byte) bool {
 // Opener is Create, Open or OpenReadOnly.
 type Opener func(path string, layout Layout, o Options) (*Table, error)
 
-// Index opens the table of an index whose segment begins at base.
+// Index opens the table for an index of the segment with the given base offset.
 func (open Opener) Index(path string, base int64, layout Layout, o Options) (*Table, error) {
 	if base < 0 {
 		return nil, fmt.Errorf("open %s: negative base offset %d", path, base)

@@ -2,8 +2,8 @@
 // index and the time index of a segment are such tables. This package stores the entries and does
 // not interpret them.
 //
-// A file is entries only, without header or checksum, sorted by a key that is
-// the first field of an entry. While it grows it ends in zeros:
+// A file contains only entries, with no header or checksum. The entries are sorted by their first
+// field, the key. While the file is being appended to, it ends in zero padding:
 //
 //	+---------+---------+-----+-----------+----------------+----------------+
 //	| entry 0 | entry 1 | ... | entry n-1 | zeros (blocks) | nothing so far |
@@ -11,44 +11,44 @@
 //	0                                  n*size       file length     capacity
 //	|<------------------------- mapped (on unix) -------------------------->|
 //
-// Apache Kafka sets the length to the capacity, 10 MiB by default, when it creates such a file.
-// This package maps the whole range at once, so that the mapping never moves under a reader, but
-// grows the file in steps that double from 16 KiB to 1 MiB. It preallocates each step before it
-// writes an entry there. Small logs stay small, and a full disk is an error from Append, never a
-// fault on a page without a disk block.
+// When Apache Kafka creates such a file, it sets the file's length to the capacity, 10 MiB by default.
+// This package maps the whole capacity at once, so that the mapping never moves while a reader uses
+// it, but grows the file in steps that double from 16 KiB to 1 MiB. It preallocates each step before
+// it writes an entry there. As a result, small logs use little disk space, and a full disk causes an
+// error from Append rather than a memory fault on a page that has no disk block.
 //
-// On Windows, and on a file system without mappings, a table keeps a copy of its
-// entries in ordinary memory and writes each change to the file. The file is the same.
+// On Windows, and on a file system without mmap, a table keeps a copy of its entries in ordinary
+// memory and writes each change to the file. The file's content is the same in either case.
 //
-// Trim, when a segment is sealed, and Close truncate the file to its entries. Neither touches a
-// file that already has the right length, so opening and closing an index keeps its modification
-// time.
+// Trim, which is called when a segment is sealed, truncates the file after its last entry. So does
+// Close. Neither touches a file that already has the right length, so opening and closing an index
+// does not change its modification time.
 //
 // # How many entries
 //
-// A process that dies leaves the zero padding in the file. Kafka counts it as entries until the
-// index is rebuilt; this package finds its start on open. Keys are relative, never negative and
-// strictly increasing, so a zero key after the first entry can only be padding. If the last slot
-// has a key the file was trimmed; otherwise a binary search finds the first slot without one.
+// If a process dies, the zero padding stays in the file. Kafka counts the padding as entries until the
+// index is rebuilt, whereas this package finds the start of the padding when it opens the file. Keys
+// are never negative and strictly increase, so a zero key after the first slot can only be padding. If
+// the last slot has a nonzero key, the file has no padding. Otherwise a binary search finds the first
+// slot with a zero key.
 //
-// An all-zero first entry is ambiguous, because a first batch may have relative offset 0, position
-// 0 and time 0. It is an entry if it is the only slot or if a slot with a key follows. If more
-// zeros follow, it is padding. A wrong guess is harmless: that entry means "start at the
-// beginning", as an empty index does.
+// An all-zero first slot is ambiguous, because the first batch may have relative offset 0, position 0
+// and timestamp 0. The slot counts as an entry if it is the only slot, or if the next slot has a
+// nonzero key. It counts as padding if it is followed by more zero slots. A wrong guess is harmless,
+// because such an entry means "start at the beginning", just as an empty index does.
 //
-// If pages reached the disk out of order, there may be entries after zeros. Either those entries
-// are not counted, or the zeros are, which Check reports. In both cases Floor returns an entry at
-// or below its target.
+// If pages reached the disk out of order, zero slots may be followed by more entries. Depending on
+// where the binary search ends, the table either ignores those later entries, or counts the zero slots
+// as entries, which Check reports as corruption. In either case Floor returns an entry <= its target.
 //
 // # Memory faults
 //
-// If another process truncates the file, or the disk cannot deliver a page, an access to the
-// mapping raises a signal, which by default kills a Go process. All access here uses
-// debug.SetPanicOnFault, so the call returns a *FaultError instead. From then on the table is
-// faulted: it does not touch the memory, does not truncate the file, and fails every call except
-// Close and Drop with the first fault. It does not retry, because a truncated index gives wrong
-// answers without a signal: the bytes between the end of the file and the end of its last page read
-// as zero.
+// If another process truncates the file, or the disk cannot read a page, an access to the mapping
+// raises a signal, which by default kills a Go process. Every access in this package runs with
+// debug.SetPanicOnFault, so the call returns a *FaultError instead. From then on the table is faulted:
+// it does not touch the memory or truncate the file, and every call except Close and Drop returns the
+// first fault. The table does not retry, because a truncated index can give wrong answers without
+// raising a signal: the bytes between the end of the file and the end of its last page read as zero.
 package mapped
 
 import (
@@ -69,14 +69,13 @@ const (
 )
 
 var (
-	// ErrFull means that the table has no slot left, or that it was trimmed and
-	// not grown since.
+	// ErrFull means that the table has no free slot, or that Trim was called without a later Grow.
 	ErrFull = errors.New("index full")
 
-	// ErrOrder means that an entry is not above the one before it.
+	// ErrOrder means that an entry is not greater than the previous entry.
 	ErrOrder = errors.New("index entry out of order")
 
-	// ErrOverflow means that a value does not fit its 32 bits.
+	// ErrOverflow means that a value does not fit in its 32-bit field.
 	ErrOverflow = errors.New("index entry overflow")
 
 	// ErrReadOnly means that the table was opened for reading.
@@ -91,81 +90,81 @@ type Layout struct {
 	// Key is the field that increases from entry to entry. It comes first.
 	Key Field
 
-	// Broken returns what is wrong with the entry in slot, or "" if it is valid. before is the slot
-	// of an earlier entry to compare it with, or -1.
+	// Broken describes what is wrong with the entry in the given slot, or returns "" if the entry is
+	// valid. The argument `before` is the slot of an earlier entry to compare with, or -1 for none.
 	Broken func(v View, slot, before int) string
 }
 
 // Options set the file system and the size of a table.
 type Options struct {
-	FS vfs.FS // nil is the operating system's
+	FS vfs.FS // nil means the operating system's file system
 
-	// MaxBytes bounds the file, rounded down to whole entries. 0 means
-	// DefaultMaxBytes.
+	// MaxBytes is the maximum file size. It is rounded down to whole entries. 0 means DefaultMaxBytes.
 	MaxBytes int
 
-	// CopyBelow makes OpenReadOnly copy a file of fewer bytes instead of mapping it.
+	// CopyBelow is a file size in bytes. OpenReadOnly reads a smaller file into memory instead of
+	// mapping it.
 	CopyBelow int
 }
 
 // Table is an open table.
 //
-// One goroutine at a time may call Append, Reserve, TruncateTo, Reset, Trim, Grow, Close and Drop.
-// Concurrently, any number may read, without locks, and one may Sync. Close and Drop unmap the
-// memory, so all reads and Sync must have returned first. Likewise, reads that began before a
-// TruncateTo must have returned before a later Trim.
+// Only one goroutine at a time may call Append, Reserve, TruncateTo, Reset, Trim, Grow, Close and
+// Drop. Concurrently with that goroutine, any number of goroutines may read without locks, and one
+// goroutine may call Sync. Close and Drop unmap the memory, so all reads and Sync must have returned
+// first. Likewise, reads that began before a TruncateTo must have returned before a later Trim.
 type Table struct {
 	path     string
 	layout   Layout
 	mapping  vfs.Mapping
-	bytes    []byte   // of mapping
-	file     vfs.File // nil if read-only: a mapping needs no open file
+	bytes    []byte   // mapping.Bytes()
+	file     vfs.File // nil if read-only, because a mapping needs no open file
 	capacity int      // slots that fit in the mapping
-	padding  int      // zero slots found by opening
-	partial  int      // bytes after the last whole slot, found by opening
+	padding  int      // zero slots found when the file was opened
+	partial  int      // bytes after the last whole slot when the file was opened
 	mappable bool
 	closed   bool
 
 	// copied holds the entries of a table that has no mapping; see copied.go.
 	copied atomic.Pointer[[]byte]
 
-	// length is the length of the file, all of it allocated. Invariant: count * EntrySize <=
+	// length is the length of the file. All its blocks are allocated. Invariant: count * EntrySize <=
 	// length.
 	length int64
 
-	// count is the number of entries. Append stores it after writing the entry, so a reader that
-	// loads it may read every entry below it.
+	// count is the number of entries. Append updates count only after writing the entry, so a reader
+	// may read every slot below the value that it loads.
 	count atomic.Int64
 
-	// limit is the slots Append may fill: capacity, or count when trimmed.
+	// limit is the number of slots that Append may fill. It equals capacity, or count after Trim.
 	limit atomic.Int64
 
-	// cuts counts truncations. TruncateTo increments it after it lowers count and before any slot
-	// is overwritten; see Read.
+	// cuts counts truncations. TruncateTo increments cuts after lowering count and before overwriting
+	// any slot; see Read.
 	cuts atomic.Uint64
 
-	// fault is the first fault of the mapped memory; once set, it stays.
+	// fault is the first fault of the mapped memory. It is never cleared.
 	fault atomic.Pointer[FaultError]
 }
 
 // Len returns the number of entries.
 func (t *Table) Len() int { return int(t.count.Load()) }
 
-// Cap returns the maximum number of entries: as many as fit MaxBytes, or Len if the table is
+// Cap returns the maximum number of entries: the number that fit in MaxBytes, or Len if the table is
 // trimmed or read-only.
 func (t *Table) Cap() int { return int(t.limit.Load()) }
 
-// Padding returns the number of zero slots that opening found after the entries. Open has truncated
-// them; OpenReadOnly has not.
+// Padding returns the number of zero slots that followed the entries when the file was opened. Open
+// truncates the padding, but OpenReadOnly does not.
 func (t *Table) Padding() int { return t.padding }
 
 // Path returns the name the table was opened with.
 func (t *Table) Path() string { return t.path }
 
-// Append adds the entry made of words, each stored big-endian. It does not
-// check their order. If there is no slot it fails with ErrFull; if the file
-// cannot grow, with the file system's error; if the memory cannot be written,
-// with a *FaultError; and nothing has changed.
+// Append adds one entry that consists of the given 32-bit words, each stored big-endian. It does not
+// check that the entries are in order. It returns ErrFull if there is no free slot, the file system's
+// error if the file cannot grow, and a *FaultError if the memory cannot be written. After an error, no
+// entry has been added.
 func (t *Table) Append(words ...uint32) error {
 	if err := t.Reserve(); err != nil {
 		return err
@@ -173,9 +172,9 @@ func (t *Table) Append(words ...uint32) error {
 	count := int(t.count.Load())
 	err := t.guarded(func() {
 		slot := t.memory()[count*t.layout.EntrySize:]
-		// Write the key first. A reader in another process finds the end by the zero padding. It
-		// then sees an unfinished entry as one that points to the start of the segment, which is
-		// always safe.
+		// Write the key first, because a reader in another process finds the end of the table by
+		// looking for a zero key. If that reader sees a half-written entry, the rest of the entry is
+		// zero and points to the start of the segment, which is always safe.
 		for i, word := range words {
 			storeWord(slot[i*wordSize:], word)
 		}
@@ -190,8 +189,8 @@ func (t *Table) Append(words ...uint32) error {
 	return nil
 }
 
-// Reserve preallocates the next slot and checks that it is writable, so that only a failing disk
-// can fail the next Append.
+// Reserve preallocates the next slot and checks that it is writable, so that the next Append can fail
+// only if the disk fails.
 func (t *Table) Reserve() error {
 	if err := t.extend(); err != nil {
 		return err
@@ -226,8 +225,9 @@ func (t *Table) probe() error {
 	v := t.view()
 	gone := false
 	err := t.guarded(func() {
-		// Access within the last page of a file never faults: past the end of the file, reads
-		// return zeros and writes are lost. So check the last key; only the first may be zero.
+		// Accessing the last page of a file never faults: past the end of the file, reads return zeros
+		// and writes are lost. So detect a truncation by checking whether the last key reads as zero.
+		// Only the first entry may have a zero key.
 		gone = v.Len > 1 && v.Int(v.Len-1, t.layout.Key) == 0
 		for at := range v.size / wordSize {
 			storeWord(v.bytes[v.Len*v.size+at*wordSize:], 0) // already zero; this only tests for a fault
@@ -239,16 +239,17 @@ func (t *Table) probe() error {
 	return err
 }
 
-// nextLength doubles a file until the step is maxStep. It ends with the last
-// whole entry before a multiple of firstStep, for a file that was trimmed too.
+// nextLength returns the length to which a file grows next. The length doubles, but grows by at least
+// firstStep and at most maxStep. The result is rounded up to a multiple of firstStep, which realigns a
+// file that was trimmed, and then down to a whole number of entries.
 func nextLength(length, entrySize int64) int64 {
 	length += min(max(length, firstStep), maxStep)
 	length = (length + firstStep - 1) / firstStep * firstStep
 	return length / entrySize * entrySize
 }
 
-// TruncateTo keeps the first count entries. It zeroes the later slots, so that they stay removed if
-// the process dies before the next Trim. The table keeps its capacity.
+// TruncateTo keeps the first count entries. It zeroes the later slots, so that the removed entries do
+// not reappear if the process dies before the next Trim. The table keeps its capacity.
 func (t *Table) TruncateTo(count int) error {
 	if err := t.writable(); err != nil {
 		return err
@@ -262,7 +263,8 @@ func (t *Table) TruncateTo(count int) error {
 	size, memory := t.layout.EntrySize, t.memory()
 	err := t.guarded(func() {
 		for at := count * size; at < old*size; at += wordSize {
-			// Skip zeros: in a damaged file they may be a hole, and a store would need a new block.
+			// Skip words that are already zero. In a damaged file they may lie in a hole, and a store
+			// there would need a new disk block.
 			if loadWord(memory[at:]) != 0 {
 				storeWord(memory[at:], 0)
 			}
@@ -277,8 +279,9 @@ func (t *Table) TruncateTo(count int) error {
 	if count > 0 || t.length >= 2*int64(size) {
 		return nil
 	}
-	// The next open would read a single zero slot as an entry, but two as padding. The second slot
-	// is in the same disk block as the first.
+	// The next open would treat a single zero slot as an entry, but two zero slots as padding, so
+	// extend the file to two slots. That needs no space, because both slots are in the same disk
+	// block.
 	return t.setLength(2 * int64(size))
 }
 
@@ -290,8 +293,8 @@ func (t *Table) Reset() error {
 	return t.Grow()
 }
 
-// Trim cuts the file to its entries. Afterwards Append fails with ErrFull until
-// Grow. Entries stay readable throughout.
+// Trim truncates the file after its last entry. Append then fails with ErrFull until Grow is called.
+// The entries stay readable during and after Trim.
 func (t *Table) Trim() error {
 	if err := t.writable(); err != nil {
 		return err
@@ -310,8 +313,8 @@ func (t *Table) Grow() error {
 	return nil
 }
 
-// cutFile truncates the file after its last entry, unless it already ends there. On systems that
-// cannot truncate a mapped file, Close does it later.
+// cutFile truncates the file after its last entry, unless the file already ends there. On systems that
+// cannot truncate a mapped file, the truncation is deferred until Close.
 func (t *Table) cutFile() error {
 	length := t.count.Load() * int64(t.layout.EntrySize)
 	if length == t.length {
@@ -332,7 +335,7 @@ func (t *Table) setLength(length int64) error {
 	return err
 }
 
-// Sync makes the entries durable, and the length of the file.
+// Sync makes the entries and the file's length durable.
 func (t *Table) Sync() error {
 	if err := t.writable(); err != nil {
 		if errors.Is(err, ErrReadOnly) {
@@ -346,12 +349,12 @@ func (t *Table) Sync() error {
 	return t.mapping.Flush()
 }
 
-// Close trims the file, if it is open for writing, and releases everything. It does not fsync. It
-// leaves the file of a faulted table unchanged, for the next open to check. A closed table looks
-// empty. Close is idempotent.
+// Close trims the file, if it is open for writing, and releases the mapping and the file. It does not
+// fsync. It leaves the file of a faulted table unchanged, so that the next open can check it. A closed
+// table has no entries. Close is idempotent.
 func (t *Table) Close() error { return t.close(true) }
 
-// Drop is Close without trimming, for a file that is about to be removed.
+// Drop is like Close, but does not trim. Use it for a file that is about to be removed.
 func (t *Table) Drop() error { return t.close(false) }
 
 func (t *Table) close(trim bool) error {

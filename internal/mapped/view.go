@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/cpu"
 )
 
-// warmBytes is how much of the end of a table Floor looks at first.
+// warmBytes is the size of the "warm" section at the end of a table, which Floor searches first.
 const warmBytes = 8192
 
 // wordSize is the unit of atomic reads and writes.
@@ -18,11 +18,11 @@ const wordSize = 4
 
 // Field is a signed big-endian integer in an entry.
 type Field struct {
-	At   int // byte in the entry, a multiple of 4
+	At   int // the byte offset within the entry, a multiple of 4
 	Size int // 4 or 8
 }
 
-// decode returns the field of an entry in ordinary memory.
+// decode returns the value of the field f in entry, which must not be mapped memory.
 func (f Field) decode(entry []byte) int64 {
 	if f.Size == wordSize {
 		return int64(int32(binary.BigEndian.Uint32(entry[f.At:])))
@@ -37,20 +37,21 @@ type View struct {
 	size  int
 }
 
-// Read calls f with the current entries. If a truncation runs concurrently, f may have seen
-// garbage, so Read calls it again. The result of the last call is valid if Read returns nil. The
-// view must not outlive f. Neither Read nor f as a function literal allocates.
+// Read calls f with a view of the current entries. If a truncation runs concurrently, f may have seen
+// garbage, so Read calls f again. If Read returns nil, the result of the last call to f is valid. The
+// view must not be used after f returns. Read does not allocate, even if f is a function literal.
 //
-// Read returns a *FaultError if the mapping faults, which interrupts f at any point. After an
-// earlier fault it does not call f.
+// If the mapping faults, f is interrupted at that point and Read returns a *FaultError. If the table
+// is already faulted, Read returns the error without calling f.
 func (t *Table) Read(f func(View)) (err error) {
 	if err := t.firstFault(); err != nil {
 		return err
 	}
-	// This duplicates guarded, because calling it would double the cost.
+	// This code duplicates the method guarded, because calling that method would double the cost of
+	// Read.
 	defer t.catch(debug.SetPanicOnFault(true), &err)
 	for {
-		// Load cuts first: a reader that sees its new value also sees the lowered count.
+		// Load cuts before count, so that a reader that sees the new cuts also sees the lowered count.
 		cuts := t.cuts.Load()
 		f(t.view())
 		if t.cuts.Load() == cuts {
@@ -60,7 +61,7 @@ func (t *Table) Read(f func(View)) (err error) {
 }
 
 func (t *Table) view() View {
-	count := t.Len() // load first: a copy grows before the count does
+	count := t.Len() // load the count before the memory, because the copy grows before the count does
 	return View{Len: count, bytes: t.memory(), size: t.layout.EntrySize}
 }
 
@@ -74,16 +75,15 @@ func (v *View) Int(slot int, f Field) int64 {
 	return int64(high)<<32 | int64(loadWord(b[wordSize:]))
 }
 
-// Floor returns the last slot whose field is at or below target, or -1. The
-// field must not decrease from slot to slot; if it does, the slot returned is
-// some slot at or below target.
+// Floor returns the last slot whose field f is <= target, or -1 if there is none. The field must not
+// decrease from slot to slot. If it does, Floor returns a slot whose field is <= target, but not
+// necessarily the last such slot.
 //
-// The search starts with the slot 8 KiB before the end and stays in that part
-// if it can. Consumers and replicas read near the end, so their searches touch
-// the same two or three pages each time, and those stay in memory: a plain
-// binary search would touch pages all over the file, another set whenever it
-// has grown by a page. The idea is Kafka's (AbstractIndex.java), the answers
-// are those of a plain search.
+// Floor first probes the slot 8 KiB before the end, and searches only that warm section if the target
+// lies in it. Consumers and replicas read near the end of the log, so their searches touch the same
+// two or three pages each time, and those pages stay in memory. A plain binary search would touch
+// pages all over the file, and a different set of pages whenever the file grew by a page. The idea
+// comes from Kafka (AbstractIndex.java). The results are the same as those of a plain binary search.
 func (v *View) Floor(f Field, target int64) int {
 	low, high := -1, v.Len // field(low) <= target < field(high)
 	if warm := v.Len - 1 - warmBytes/v.size; warm > 0 {
@@ -107,12 +107,12 @@ func (v *View) Floor(f Field, target int64) int {
 	return low
 }
 
-// near is the initial distance, in slots, at which narrow probes around its guess.
+// near is the initial distance, in slots, between the method narrow's estimate and its probes.
 const near = 4
 
-// narrow shrinks the search range by linear interpolation, since offsets and timestamps mostly rise
-// evenly. It probes on both sides of the estimated slot, and multiplies the distance by eight until
-// the probes enclose the target.
+// narrow shrinks the search range by linear interpolation, since offsets and timestamps usually
+// increase evenly. It probes on both sides of the estimated slot, and multiplies the distance by eight
+// until the probes enclose the target.
 func (v *View) narrow(f Field, target int64, low, high int) (int, int) {
 	first, last := max(low, 0), high-1
 	from, to := float64(v.Int(first, f)), float64(v.Int(last, f))
@@ -139,17 +139,17 @@ func (v *View) bound(f Field, target int64, low, high, slot int) (int, int) {
 	return low, high
 }
 
-// Below returns how many entries at the front have a field below target.
+// Below returns the number of leading entries whose field f is < target.
 func (v *View) Below(f Field, target int64) int {
 	if target < 0 {
-		return 0 // no field of a sound entry is negative
+		return 0 // a valid entry has no negative field
 	}
 	return v.Floor(f, target-1) + 1
 }
 
-// loadWord and storeWord are atomic. A reader that races with TruncateTo and Append sees whole
-// words, old or new, in the order they were written, until Read detects the truncation. On common
-// processors this costs nothing.
+// loadWord and storeWord are atomic. Read detects a concurrent truncation only afterwards, so a reader
+// can race with TruncateTo and Append. Atomic access ensures that such a reader sees each word either
+// old or new, and sees the writes in order. On common processors this costs nothing extra.
 func loadWord(b []byte) uint32 {
 	return bigEndian(atomic.LoadUint32((*uint32)(unsafe.Pointer((*[wordSize]byte)(b)))))
 }
@@ -158,7 +158,7 @@ func storeWord(b []byte, word uint32) {
 	atomic.StoreUint32((*uint32)(unsafe.Pointer((*[wordSize]byte)(b))), bigEndian(word))
 }
 
-// bigEndian converts between the processor's order and the file's.
+// bigEndian converts between the processor's byte order and the file's big-endian order.
 func bigEndian(word uint32) uint32 {
 	if cpu.IsBigEndian {
 		return word

@@ -1,10 +1,10 @@
 //go:build amd64 || arm64
 
-// Package prefetch asks the processor for memory that will be read soon.
+// Package prefetch asks the processor to load memory into its cache ahead of a read.
 package prefetch
 
-// Bytes prefetches the n bytes at address, and does not wait for them. It is a hint: an unmapped
-// address is ignored. About ten cache lines of 64 bytes can be in flight at once; asking for more
+// Bytes prefetches the n bytes at address, without waiting for them. It is only a hint, so an unmapped
+// address is ignored. About ten 64-byte cache lines can be in flight at once, and requesting more
 // stalls the caller.
 //
 //go:noescape

@@ -43,8 +43,8 @@ func Marker(t TB, offset, producer int64, kind record.ControlType) []byte {
 	return b
 }
 
-// stamped is a record whose value and timestamp encode its offset, so that any
-// reader can see whether it got what was asked for.
+// stamped returns a record whose value and timestamp are derived from its offset, so that any reader
+// can verify that it got the record it asked for.
 func stamped(offset int64) seglog.Record {
 	return seglog.Record{Timestamp: 1 + offset, Value: fmt.Appendf(nil, "value of %d", offset)}
 }
@@ -56,8 +56,8 @@ func StampedError(r seglog.Record) error {
 	return nil
 }
 
-// AppendStamped appends n records whose offsets are known in advance, since
-// there is one appender.
+// AppendStamped appends n records whose values and timestamps are derived from their offsets. It
+// predicts the offsets, so the log must have no other appender.
 func AppendStamped(l *seglog.Log, n int) (seglog.AppendResult, error) {
 	end := l.Offsets().End
 	records := make([]seglog.Record, n)
@@ -71,12 +71,12 @@ func AppendStamped(l *seglog.Log, n int) (seglog.AppendResult, error) {
 	return res, err
 }
 
-// One is a record with a timestamp of its own.
+// One returns a record with the given timestamp and value.
 func One(timestamp int64, value string) seglog.Record {
 	return seglog.Record{Timestamp: timestamp, Value: []byte(value)}
 }
 
-// Many are n small records, with rising timestamps from the given one on.
+// Many returns n small records with consecutive timestamps, starting at the given timestamp.
 func Many(n int, timestamp int64) []seglog.Record {
 	records := make([]seglog.Record, n)
 	for i := range records {
@@ -85,7 +85,7 @@ func Many(n int, timestamp int64) []seglog.Record {
 	return records
 }
 
-// AppendEach appends each record as a batch of its own.
+// AppendEach appends each record as a separate batch.
 func AppendEach(t TB, l *seglog.Log, records ...seglog.Record) {
 	t.Helper()
 	for _, r := range records {
@@ -94,13 +94,13 @@ func AppendEach(t TB, l *seglog.Log, records ...seglog.Record) {
 	}
 }
 
-// At is a record with a given offset, for batches made by hand.
+// At returns a record with the given offset, for hand-built batches.
 func At(offset, timestamp int64, value string) seglog.Record {
 	return seglog.Record{Offset: offset, Timestamp: timestamp, Value: []byte(value)}
 }
 
-// BatchAt encodes records at the offsets they carry. The base offset is that
-// of opts.
+// BatchAt encodes the records as one batch, keeping the Offset of each record. The batch's base offset
+// comes from opts.
 func BatchAt(t TB, opts record.BuilderOptions, records ...seglog.Record) []byte {
 	t.Helper()
 	b := record.NewBuilder(opts)
@@ -112,8 +112,8 @@ func BatchAt(t TB, opts record.BuilderOptions, records ...seglog.Record) []byte 
 	return slices.Clone(out)
 }
 
-// PlainBatch is a batch of the offsets [first, last], each with the timestamp
-// of its offset.
+// PlainBatch returns a batch with the offsets [first, last]. Each record's timestamp equals its
+// offset.
 func PlainBatch(t TB, first, last int64) []byte {
 	t.Helper()
 	var records []seglog.Record
@@ -123,7 +123,7 @@ func PlainBatch(t TB, first, last int64) []byte {
 	return BatchAt(t, record.BuilderOptions{BaseOffset: first}, records...)
 }
 
-// BatchOfSize is a batch of one record with exactly size bytes.
+// BatchOfSize returns a one-record batch whose encoded length is exactly size bytes.
 func BatchOfSize(t TB, size int, offset, timestamp int64) []byte {
 	t.Helper()
 	b := plainOfValue(t, size-record.HeaderSize-12, offset, timestamp)
@@ -138,7 +138,7 @@ func plainOfValue(t TB, n int, offset, timestamp int64) []byte {
 	return BatchAt(t, record.BuilderOptions{BaseOffset: offset}, At(offset, timestamp, strings.Repeat("v", n)))
 }
 
-// LegacyMessage is a message of magic 0 or 1; timestamp is ignored for 0.
+// LegacyMessage encodes a message with magic 0 or 1. The timestamp is ignored for magic 0.
 func LegacyMessage(magic byte, offset, timestamp int64, attributes byte, key, value []byte) []byte {
 	body := []byte{magic, attributes}
 	if magic == 1 {

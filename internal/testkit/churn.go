@@ -18,12 +18,12 @@ import (
 	"github.com/seglog/seglog/internal/vfs/faultfs"
 )
 
-// Churn is a writer that keeps replacing the segments of its log, with a model of the records
-// that no compaction removes. All its batches have one size, so a position in one file is the
-// start of a batch in every other.
+// Churn is a writer that keeps replacing the segments of its log by compacting it. It tracks the
+// records that compaction must never remove. All its batches have the same size, so a position at
+// which a batch starts in one file is also a batch boundary in every other file.
 type Churn struct {
 	Log *seglog.Log
-	// Pack makes rounds pack the log, too.
+	// Pack makes each Round also call Log.Pack.
 	Pack bool
 
 	doomed [][]string // for each segment, the keys that are still to be overwritten
@@ -32,7 +32,8 @@ type Churn struct {
 	kept []int64
 }
 
-// churnRounds is how many rounds rewrite a segment. After half of them, neighbours are merged.
+// churnRounds is the number of rounds in which each segment is rewritten. After half of these rounds,
+// segments have shrunk enough to be merged with their neighbours.
 const churnRounds = 5
 
 // ChurnOptions are the options for the log of a Churn.
@@ -42,14 +43,15 @@ func ChurnOptions() seglog.Options {
 	return o
 }
 
-// NewChurn fills l, which has ChurnOptions, with segments.
+// NewChurn appends the given number of segments to l, which must have been opened with ChurnOptions.
 func NewChurn(t testing.TB, l *seglog.Log, segments int) *Churn {
 	c := &Churn{Log: l}
 	require.NoError(t, c.add(segments))
 	return c
 }
 
-// ChurnValue is the value of the record at offset. A record that is new has it as its key, too.
+// ChurnValue returns the value of the record at offset. A record that introduces a new key uses the
+// same string as its key.
 func ChurnValue(offset int64) string { return fmt.Sprintf("%08d", offset) }
 
 func (c *Churn) put(key string, stays bool) error {
@@ -94,14 +96,15 @@ func (c *Churn) Round() error {
 	return err
 }
 
-// Kept returns the offsets of the records so far that stay for ever, in order.
+// Kept returns, in order, the offsets of the records written so far that compaction will never remove.
 func (c *Churn) Kept() []int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.Clip(c.kept)
 }
 
-// Complete returns an error unless the offsets that a reader found rise, and include all of kept.
+// Complete returns an error unless the offsets in `found` strictly increase and include every offset
+// in `kept`.
 func Complete(found, kept []int64) error {
 	for i := 1; i < len(found); i++ {
 		if found[i] <= found[i-1] {
@@ -120,7 +123,8 @@ func Complete(found, kept []int64) error {
 	return nil
 }
 
-// ScanChurn reads a log of a Churn, and returns an error unless it is Complete and has the right values.
+// ScanChurn reads the whole log of a Churn. It returns an error if a value is wrong, or if the offsets
+// fail the check of Complete.
 func ScanChurn(l *seglog.Log, kept []int64) error {
 	var found []int64
 	for r, err := range l.Records(context.Background(), seglog.FromStart, nil) {
@@ -135,7 +139,8 @@ func ScanChurn(l *seglog.Log, kept []int64) error {
 	return Complete(found, kept)
 }
 
-// Beside calls the readers in turn while the writer makes its rounds, each at least once.
+// Beside calls the readers round-robin in another goroutine while the writer runs the given number of
+// rounds. The writer runs extra rounds if needed, until each reader has been called at least once.
 func (c *Churn) Beside(t *testing.T, rounds int, readers ...func() error) {
 	var called atomic.Bool
 	stop, done := make(chan struct{}), make(chan struct{})
@@ -160,16 +165,18 @@ func (c *Churn) Beside(t *testing.T, rounds int, readers ...func() error) {
 	}
 }
 
-// Lockstep runs a Churn that never pauses on a simulated disk with non-atomic listings. It returns
-// a file system for one reader. Before each call of that reader, and within each listing, the writer
-// makes a number of operations that seed determines. The reader fails the test if it starves.
+// Lockstep runs a Churn continuously on a simulated disk whose directory listings are not atomic. It
+// returns the Churn and a file system for one reader. Before each of the reader's file system calls,
+// and between the pages of each listing, the writer performs a random number of operations, determined
+// by seed. The test fails if the reader starves, that is, if it is still running after 150 rounds.
 func Lockstep(t *testing.T, dir string, segments int, seed uint64) (*Churn, vfs.FS) {
 	disk, opts := crashfs.New(crashfs.Options{}), ChurnOptions()
 	opts.FS = disk
 	c := NewChurn(t, OpenLog(t, dir, opts), segments)
 	c.Pack = seed%3 == 2
 
-	// An operation takes two turns: one shows that the writer has come to it, and one starts it.
+	// Each operation of the writer receives twice from the channel `turn`. The first receive shows
+	// that the writer has reached the operation, and the second lets the operation run.
 	turn, stop, ended := make(chan struct{}), make(chan struct{}), make(chan struct{})
 	disk.OnOp(func(crashfs.Op) {
 		for range 2 {
@@ -202,7 +209,7 @@ func Lockstep(t *testing.T, dir string, segments int, seed uint64) (*Churn, vfs.
 	advance := func(most int) {
 		mu.Lock()
 		defer mu.Unlock()
-		if random.IntN(200) == 0 { // the reader is descheduled
+		if random.IntN(200) == 0 { // simulate a long pause, as if the reader were descheduled
 			most = 300
 		}
 		for range 2 * random.IntN(most+1) {

@@ -10,7 +10,7 @@ import (
 // Compacted are options of a compacted log.
 var Compacted = seglog.Options{Sync: seglog.SyncNever, TimestampAfterMax: -1, CleanupPolicy: seglog.CleanupCompact}
 
-// KV is a record of a compacted log. An empty value is a tombstone.
+// KV returns a record for a compacted log. An empty value gives a tombstone.
 func KV(key, value string) seglog.Record {
 	r := seglog.Record{Timestamp: 1000, Key: []byte(key)}
 	if value != "" {
@@ -32,7 +32,7 @@ func Compact(t TB, l *seglog.Log, opts *seglog.CompactOptions) seglog.CompactRes
 	return res
 }
 
-// Contents are the records as "offset key=value".
+// Contents returns all records of l, each formatted as "offset key=value".
 func Contents(t TB, l *seglog.Log) []string {
 	t.Helper()
 	all := []string{}

@@ -18,7 +18,7 @@ func OpenDir(t TB, path string, opts seglog.DirOptions) *seglog.Dir {
 	return d
 }
 
-// Manual is for tests in which nothing happens on its own.
+// Manual holds directory options for tests that want no background maintenance.
 var Manual = seglog.DirOptions{ManualMaintenance: true, Log: seglog.Options{Sync: seglog.SyncNever, RetentionTime: -1}}
 
 func Partition(t TB, d *seglog.Dir, topic string, n int32) *seglog.Log {
@@ -35,7 +35,7 @@ func Create(t TB, d *seglog.Dir, topic string, n int32) *seglog.Log {
 	return l
 }
 
-// Dirty appends n segments in which keys are superseded.
+// Dirty appends n segments that each overwrite the key "a", so that compaction has records to remove.
 func Dirty(t TB, l *seglog.Log, n int) {
 	t.Helper()
 	for i := range n {
@@ -52,8 +52,9 @@ func FirstDirty(t TB, l *seglog.Log) int64 {
 	return d.FirstDirty
 }
 
-// Maintain moves the clock of a synctest bubble, and waits until all that is due has happened.
+// Maintain advances the clock of a synctest bubble by d, and waits until the background work that was
+// scheduled for that period has finished.
 func Maintain(d time.Duration) {
-	time.Sleep(d) // in a bubble, where it takes no time
+	time.Sleep(d) // takes no real time in a bubble
 	synctest.Wait()
 }

@@ -17,9 +17,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Known reports whether a failure has a category that programs can test for. Background
-// work makes the order of calls differ from run to run, so that now and then a
-// read meets what was meant for a write.
+// Known reports whether err matches one of the error categories that programs can test for. The list
+// is broad because background work changes the order of calls between runs, so a fault that was meant
+// for a write sometimes hits a read.
 func Known(err error) bool {
 	for _, category := range []error{syscall.EIO, syscall.ENOSPC, syscall.EDQUOT, syscall.EINTR, syscall.ENOMEM,
 		seglog.ErrNoSpace, seglog.ErrFailed, seglog.ErrCorrupt, seglog.ErrOffsetOutOfRange} {
@@ -30,8 +30,8 @@ func Known(err error) bool {
 	return false
 }
 
-// SnapshotHook is called before a producer snapshot is created. The log then holds no lock
-// that an append needs.
+// SnapshotHook is a file system that calls Hook before a producer snapshot file is created. At that
+// point the log holds no lock that an append needs.
 type SnapshotHook struct {
 	vfs.FS
 	Hook func()
@@ -44,15 +44,16 @@ func (h *SnapshotHook) OpenFile(name string, flag int, perm fs.FileMode) (vfs.Fi
 	return h.FS.OpenFile(name, flag, perm)
 }
 
-// StuckFlush are options of a log that writes no producer snapshot before stuck is closed, and so
-// does not end a flush.
+// StuckFlush returns options for a log whose producer snapshot writes block until the channel `stuck`
+// is closed. Until then, no flush can finish.
 func StuckFlush(stuck chan struct{}) seglog.Options {
 	opts := Quick
 	opts.FS = &SnapshotHook{FS: vfs.OS, Hook: func() { <-stuck }}
 	return opts
 }
 
-// RollOften makes segments of one record, each of a producer of its own, at the offsets given.
+// RollOften creates one segment for each offset in [from, to). Each segment holds one record, and each
+// record has a different producer ID.
 func RollOften(t *testing.T, l *seglog.Log, from, to int64) {
 	t.Helper()
 	for i := from; i < to; i++ {
@@ -63,16 +64,16 @@ func RollOften(t *testing.T, l *seglog.Log, from, to int64) {
 	}
 }
 
-// Gate is a file system on which the first call of a kind for a file blocks until Open is called.
-// Later matching calls block too.
+// Gate is a file system that blocks calls of one kind on matching files until Open is called. The
+// channel Reached is closed when the first such call arrives.
 type Gate struct {
 	vfs.FS
 	kind    logtest.Kind // Rename, Remove, Read or Sync
-	name    string       // a pattern for the last element
+	name    string       // a path.Match pattern for the file's base name
 	Reached chan struct{}
 	once    sync.Once
 	opened  chan struct{}
-	Open    func() // lets all through
+	Open    func() // unblocks all current and future calls
 }
 
 func NewGate(fsys vfs.FS, kind logtest.Kind, name string) *Gate {

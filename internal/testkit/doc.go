@@ -1,3 +1,3 @@
-// Package testkit holds what the tests of whole logs share: ways to make, read and check
-// logs, disks that wait or fail, and the flags that say how much the tests try.
+// Package testkit holds helpers for tests of whole logs: functions that create, read and check logs,
+// file systems that block or fail, and the flags that control how thorough the tests are.
 package testkit

@@ -63,7 +63,7 @@ func (d *Driver) Append(n int, policy seglog.SyncPolicy) {
 	d.tick()
 }
 
-// tick adds a crash point, because a write through mmap is not one.
+// tick writes to a dummy file to add a crash point, because a write through mmap does not create one.
 func (d *Driver) tick() {
 	if d.Opts.AheadBytes <= 0 {
 		return
@@ -91,7 +91,8 @@ func (d *Driver) Truncate(offset int64) {
 	done(nil)
 }
 
-// DeleteBefore checks that the new log start is on disk when it returns.
+// DeleteBefore calls Log.DeleteBefore, and checks that the new log start offset is durable when that
+// call returns.
 func (d *Driver) DeleteBefore(offset int64) {
 	done := d.Model.Deleting(offset)
 	require.NoError(d.T, d.Log.DeleteBefore(offset))
@@ -106,9 +107,9 @@ func (d *Driver) DeleteBefore(offset int64) {
 	}
 }
 
-// RequireSurvived opens the log of a disk that lost power, or whose process was
-// killed, and compares it with the model: nothing durable is missing, nothing is
-// there that was never appended, and the log goes on.
+// RequireSurvived opens the log on a disk after a power loss or a process kill, and compares it with
+// the model. It requires that no durable record is missing, that every record found was really
+// appended, and that the log accepts new appends.
 func RequireSurvived(t testing.TB, c logtest.Crash, opts seglog.Options, what string) {
 	opts.FS = c.Disk.FS()
 	l, err := seglog.Open("log", opts)
@@ -131,8 +132,8 @@ func RequireSurvived(t testing.TB, c logtest.Crash, opts seglog.Options, what st
 
 var Small = seglog.Options{SegmentBytes: 2000, SegmentIndexBytes: 256, IndexIntervalBytes: 200}
 
-// BothWays returns opts for a log that is written with pwrite, and for one that is written
-// through mmap from the first few bytes on.
+// BothWays returns two variants of opts. With the first, the log is written with pwrite. With the
+// second, it is written through mmap almost from the first byte.
 func BothWays(opts seglog.Options) []seglog.Options {
 	calls, memory := opts, opts
 	calls.AheadBytes, memory.AheadBytes = -1, 4096

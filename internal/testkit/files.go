@@ -14,15 +14,16 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// CopyDir copies the plain files of a directory, without the lock, and with
-// their times.
+// CopyDir copies the files of a directory, except the lock file and subdirectories, and preserves
+// their modification times. It returns the destination path.
 func CopyDir(t TB, from, to string) string {
 	t.Helper()
 	require.NoError(t, os.MkdirAll(to, 0o755))
 	entries, err := os.ReadDir(from)
 	require.NoError(t, err)
-	// Copy the state first: a concurrent flush moves the recovery point only after the files
-	// below it are final.
+	// Copy the state files first. A concurrent flush advances the recovery point only after the
+	// segments before that point are final, so the copied recovery point is valid for the copied
+	// segments.
 	slices.SortStableFunc(entries, func(a, b fs.DirEntry) int {
 		state := func(e fs.DirEntry) bool { return strings.HasPrefix(e.Name(), "seglog.state") }
 		switch {
@@ -40,7 +41,7 @@ func CopyDir(t TB, from, to string) string {
 		path := filepath.Join(from, e.Name())
 		info, err := e.Info()
 		if errors.Is(err, fs.ErrNotExist) {
-			continue // a temporary file of a writer at work
+			continue // a concurrent writer has removed or renamed a temporary file
 		}
 		require.NoError(t, err)
 		data, err := os.ReadFile(path)
@@ -59,7 +60,7 @@ func SegmentFile(dir string, base int64, suffix string) string {
 	return filepath.Join(dir, fmt.Sprintf("%020d%s", base, suffix))
 }
 
-// WriteLog writes a .log of the given pieces.
+// WriteLog writes a .log file that consists of the concatenated pieces, and returns its path.
 func WriteLog(t TB, dir string, base int64, pieces ...[]byte) string {
 	t.Helper()
 	require.NoError(t, os.MkdirAll(dir, 0o755))
@@ -107,7 +108,7 @@ func Names(t TB, dir string) []string {
 	return list
 }
 
-// Trace is what must not change in a file that nobody wrote to.
+// Trace is a snapshot of a file's metadata and content, for checking later that the file is unchanged.
 type Trace struct {
 	Info fs.FileInfo
 	Data string
@@ -130,7 +131,8 @@ func Traces(t TB, dir string) map[string]Trace {
 	return all
 }
 
-// RequireUntouched compares names, bytes, times and identity of files.
+// RequireUntouched requires that the files of dir have the same names, contents, modification times
+// and identities as in the snapshot `before`.
 func RequireUntouched(t TB, dir string, before map[string]Trace) {
 	t.Helper()
 	after := Traces(t, dir)
@@ -144,7 +146,7 @@ func RequireUntouched(t TB, dir string, before map[string]Trace) {
 	require.Len(t, after, len(before), "files have come: %v", Names(t, dir))
 }
 
-// Age sets the modification time of every file back.
+// Age sets the modification time of each file that Names lists to the given duration before now.
 func Age(t TB, dir string, by time.Duration) {
 	t.Helper()
 	then := time.Now().Add(-by).Truncate(time.Second)

@@ -48,7 +48,8 @@ type ExpectedLookup struct {
 	Timestamp, Offset, Found int64
 }
 
-// FirstSince is the definition of a look-up by time.
+// FirstSince is the reference implementation of a lookup by time. It finds the first record whose
+// timestamp is >= the given timestamp and is not negative.
 func FirstSince(records []seglog.Record, timestamp int64) ExpectedLookup {
 	for _, r := range records {
 		if r.Timestamp >= timestamp && r.Timestamp >= 0 {
@@ -58,12 +59,12 @@ func FirstSince(records []seglog.Record, timestamp int64) ExpectedLookup {
 	return ExpectedLookup{timestamp, -1, -1}
 }
 
-// Dense indexes every batch but the first of a segment.
+// Dense holds options that give an index entry to every batch except the first of each segment.
 var Dense = seglog.Options{IndexIntervalBytes: 1, Sync: seglog.SyncNever, TimestampAfterMax: -1}
 
-// SealedAndActive is a closed log of two segments, 0 sealed and 10 active, ten
-// small batches each, every one indexed. Timestamps are those of the offsets
-// plus start.
+// SealedAndActive creates a closed log and returns its directory. The log has a sealed segment at
+// offset 0 and an active segment at offset 10. Each has ten one-record batches, indexed as with Dense.
+// Each record's timestamp is start + offset.
 func SealedAndActive(t testing.TB, start int64) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "orders-0")
@@ -77,7 +78,8 @@ func SealedAndActive(t testing.TB, start int64) string {
 	return dir
 }
 
-// RequireTwenty looks up all that SealedAndActive has written.
+// RequireTwenty checks that the 20 records written by SealedAndActive can be found by offset and by
+// time.
 func RequireTwenty(t testing.TB, l *seglog.Log, start int64) {
 	t.Helper()
 	require.Equal(t, Span(0, 19), OffsetsOf(ReadAll(t, l, 0)))
@@ -98,7 +100,7 @@ func OffsetsOf(records []seglog.Record) []int64 {
 	return list
 }
 
-// Noise looks random and is the same each time.
+// Noise returns n pseudo-random bytes, which are the same on every call.
 func Noise(n int) []byte {
 	b := make([]byte, n)
 	x := uint64(88172645463325252)
@@ -111,8 +113,8 @@ func Noise(n int) []byte {
 	return b
 }
 
-// Meanwhile is a context that calls Do during the second call of Err, which is while a log is
-// being read.
+// Meanwhile is a context that calls Do during the second call to Err. A log makes that call in the
+// middle of a read, so a test can use Do to change the log at that moment.
 type Meanwhile struct {
 	context.Context
 	Asked int
@@ -133,7 +135,7 @@ func OpenBeside(t *testing.T, l *seglog.Log, opts seglog.Options) *seglog.Log {
 	return OpenLog(t, l.Dir(), opts)
 }
 
-// FiveSegments appends 5 segments of 10 records to a log, the last one active.
+// FiveSegments appends 5 segments of 10 records each to a log. The last segment stays active.
 func FiveSegments(t *testing.T, l *seglog.Log) {
 	t.Helper()
 	for i := range int64(5) {
@@ -144,7 +146,7 @@ func FiveSegments(t *testing.T, l *seglog.Log) {
 	}
 }
 
-// SegmentsIn counts the segments of a directory that were not removed.
+// SegmentsIn counts the .log files in dir, not including those that are marked for deletion.
 func SegmentsIn(t *testing.T, disk *logtest.Disk, dir string) (n int) {
 	t.Helper()
 	names, err := disk.ReadDir(dir)
@@ -159,12 +161,13 @@ func SegmentsIn(t *testing.T, disk *logtest.Disk, dir string) (n int) {
 
 const Day = 24 * time.Hour
 
-// Kafka returns a path below testdata/kafka, where the files of real brokers are.
+// Kafka returns a path under testdata/kafka, which holds files written by real brokers.
 func Kafka(elem ...string) string {
 	return filepath.Join(moduleRoot(), "testdata", "kafka", filepath.Join(elem...))
 }
 
-// moduleRoot is the nearest directory above the test's own that has Kafka's files.
+// moduleRoot returns the nearest directory that contains testdata/kafka, searching upward from the
+// working directory.
 var moduleRoot = sync.OnceValue(func() string {
 	dir, _ := os.Getwd()
 	for ; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {

@@ -31,22 +31,23 @@ var KillRounds = flag.Int("kill.rounds", 4, "how often to kill a writing process
 
 var SoakTime = flag.Duration("soak", 500*time.Millisecond, "how long appenders, readers and all the rest work on one log")
 
-// The models do real I/O, so plain runs try fewer histories than in other packages.
-// The command line is parsed later, and overrides this.
+// The model tests do real I/O, so by default they try fewer histories than tests in other packages.
+// The command line is parsed later and overrides this default.
 func init() {
 	if err := flag.Set("rapid.checks", "5"); err != nil {
 		panic(err)
 	}
 }
 
-// Ahead is for running the tests with every log written through mmap from the first
-// few bytes on, or with mmap off for reads and writes.
+// Ahead is the flag -ahead. With 4096, every log is written through mmap almost from the first byte.
+// With -1, mmap is disabled for reads and writes.
 var Ahead = flag.Int64("ahead", 0, "what Options.AheadBytes is unless a test says: 4096, or -1 for never, and no LookupBytes then")
 
 // InSample reports whether this run tries case i of a long list.
 func InSample(i int) bool { return effort.Tries(i) }
 
-// SampleCrashes checks only the crashes at the operations that are in the sample.
+// SampleCrashes wraps the function `check` so that it runs only for the crash points that InSample
+// selects.
 func SampleCrashes(check func(logtest.Crash)) func(logtest.Crash) {
 	return func(c logtest.Crash) {
 		if InSample(int(c.Before.N)) {

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// IndexEntry is an entry of a .index file, timeEntry one of a .timeindex.
+// IndexEntry is an entry of a .index file. TimeEntry is an entry of a .timeindex file.
 type IndexEntry struct{ Offset, Position int64 }
 
 type TimeEntry struct{ Timestamp, Offset int64 }
@@ -52,13 +52,13 @@ func WriteIndex(t TB, dir string, base int64, entries ...IndexEntry) {
 	WriteFile(t, SegmentFile(dir, base, ".index"), data)
 }
 
-// Stored is a batch as it lies in a file.
+// Stored is a batch together with its position in a file.
 type Stored struct {
 	Position int64
 	record.Batch
 }
 
-// BatchesOf reads a .log with nothing but the codec.
+// BatchesOf parses a .log file directly with package record, without opening the log.
 func BatchesOf(t TB, dir string, base int64) []Stored {
 	t.Helper()
 	return ParseAll(t, ReadFile(t, SegmentFile(dir, base, ".log")))
@@ -77,9 +77,9 @@ func ParseAll(t TB, data []byte) []Stored {
 	return all
 }
 
-// RequireSound checks the files of a closed log against the rules of the
-// format: checksums, rising offsets within and across segments, and every index
-// entry against the batches. It knows nothing of the library but the codec.
+// RequireSound checks the files of a closed log against the rules of the format: checksums are valid,
+// offsets increase within and across segments, and every index entry matches the batches. These checks
+// use only package record, so they are independent of the log's own code.
 func RequireSound(t TB, dir string) {
 	t.Helper()
 	next := int64(0)
@@ -93,7 +93,7 @@ func RequireSound(t TB, dir string) {
 		require.GreaterOrEqual(t, base, next, "segment %d overlaps the one before", base)
 		next = RequireSoundSegment(t, dir, base)
 	}
-	// And the library's own check finds nothing either.
+	// Also require that seglog.Verify finds no damage.
 	report, err := seglog.Verify(t.Context(), dir, seglog.VerifyOptions{Jobs: 1})
 	require.NoError(t, err)
 	require.Zero(t, report.Damage, "%+v", report.Problems)
@@ -124,8 +124,8 @@ func RequireSoundSegment(t TB, dir string, base int64) (next int64) {
 	return next
 }
 
-// requireSoundTimes: up to the offset of an entry no record is newer than its
-// timestamp, and the last entry has the largest of all.
+// requireSoundTimes checks a time index. No record at or before an entry's offset may be newer than
+// the entry's timestamp, and the last entry must hold the segment's largest timestamp.
 func requireSoundTimes(t TB, dir string, base int64, batches []Stored) {
 	t.Helper()
 	entries := TimeEntries(t, dir, base)
@@ -151,8 +151,8 @@ func requireSoundTimes(t TB, dir string, base int64, batches []Stored) {
 	}
 }
 
-// rebuilt returns the indexes of a segment as the library rebuilds them,
-// by opening a copy of the directory that has none.
+// rebuilt returns the indexes that seglog rebuilds for a segment. It copies the directory, removes the
+// segment's index files from the copy, and opens the copy.
 func rebuilt(t testing.TB, dir string, base int64, opts seglog.Options) (index, timeIndex []byte) {
 	t.Helper()
 	fresh := CopyDir(t, dir, filepath.Join(t.TempDir(), "rebuilt"))
@@ -160,12 +160,13 @@ func rebuilt(t testing.TB, dir string, base int64, opts seglog.Options) (index, 
 	require.NoError(t, os.Remove(SegmentFile(fresh, base, ".timeindex")))
 	l, err := seglog.Open(fresh, opts)
 	require.NoError(t, err)
-	_ = Segments(t, l) // opens each
+	_ = Segments(t, l) // opens every segment, which rebuilds missing indexes
 	require.NoError(t, l.Close())
 	return ReadFile(t, SegmentFile(fresh, base, ".index")), ReadFile(t, SegmentFile(fresh, base, ".timeindex"))
 }
 
-// RequireRebuiltAlike compares the indexes of a closed log's segment with rebuilt ones.
+// RequireRebuiltAlike requires that rebuilding the indexes of a closed log's segment would produce
+// identical files.
 func RequireRebuiltAlike(t testing.TB, dir string, base int64, opts seglog.Options) {
 	t.Helper()
 	index, timeIndex := rebuilt(t, dir, base, opts)

@@ -13,11 +13,18 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TxnHistory writes a log from words: pN:a,b is data of producer N, tN:a,b of its transaction, rN:a,b
-// the same as a coordinator writes it, with sequences from 0 each time, d:a,b without a producer;
-// "a-" is a tombstone. commit:N and abort:N are markers, | is a roll. "clean" rolls and
-// compacts everything, "sealed" without the roll, and "twice" sets horizons and comes
-// again when they have passed.
+// TxnHistory writes a log from a script of space-separated words. N is a producer ID, and a,b is a
+// list of record keys. A key with a trailing dash, such as "a-", is a tombstone.
+//
+//   - "pN:a,b" appends a non-transactional batch from producer N.
+//   - "tN:a,b" appends a transactional batch from producer N.
+//   - "rN:a,b" is like tN, but every batch starts at sequence 0, as when a coordinator writes it.
+//   - "d:a,b" appends a batch without a producer.
+//   - "commit:N" and "abort:N" append a transaction marker.
+//   - "|" rolls the log.
+//   - "clean" rolls the log and compacts all of it.
+//   - "sealed" compacts the sealed segments without rolling.
+//   - "twice" cleans once to set the delete horizons, and again when they have passed.
 type TxnHistory struct {
 	t    *testing.T
 	Log  *seglog.Log
@@ -78,8 +85,8 @@ func producerOf(id string) (n int64) {
 	return n
 }
 
-// data appends a batch: "t3" is of a transaction of producer 3, "p3" of the producer
-// outside a transaction, "d" without a producer.
+// data appends a batch with the given keys. The argument `who` is the part of a script word before the
+// colon, such as "t3", "p3" or "d"; see TxnHistory.
 func (h *TxnHistory) data(who, keys string) {
 	h.t.Helper()
 	var records []seglog.Record
@@ -105,8 +112,8 @@ func (h *TxnHistory) data(who, keys string) {
 	require.NoError(h.t, err)
 }
 
-// Offsets are those of the data records that are left in sealed segments, ends the
-// last offsets of all batches.
+// Offsets returns the offsets of the data records that remain in the log, and the last offset of every
+// batch.
 func (h *TxnHistory) Offsets() (records, ends []int64) {
 	h.t.Helper()
 	records, ends = []int64{}, []int64{}

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// CongestionControl returns "": only Linux is asked.
+// CongestionControl returns "", because it is implemented only for Linux.
 func CongestionControl(testing.TB, *net.TCPConn) string { return "" }
 
-// ReceiveBuffer returns zeros: only Linux is asked.
+// ReceiveBuffer returns zeros, because it is implemented only for Linux.
 func ReceiveBuffer(testing.TB, *net.TCPConn) (size, lowWater int) { return 0, 0 }

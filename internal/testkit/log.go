@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TB is what a test and a check of package rapid have in common.
+// TB holds the methods that testing.TB and rapid.T have in common.
 type TB interface {
 	require.TestingT
 	Helper()
@@ -18,7 +18,7 @@ type TB interface {
 	Context() context.Context
 }
 
-// Quick is for tests that are not about durability, nor about the clock.
+// Quick holds options for tests that depend on neither durability nor the clock.
 var Quick = seglog.Options{Sync: seglog.SyncNever, TimestampAfterMax: -1}
 
 // OpenLog opens a log and closes it when the test ends.
@@ -36,7 +36,8 @@ func OpenLog(t TB, dir string, opts seglog.Options) *seglog.Log {
 	return l
 }
 
-// OpenSized is OpenLog for tests that depend on the size of a log's file while it is open.
+// OpenSized is like OpenLog, but disables preallocation, for tests that check the size of a log's file
+// while the log is open.
 func OpenSized(t TB, dir string, opts seglog.Options) *seglog.Log {
 	t.Helper()
 	opts.AheadBytes = -1
@@ -55,22 +56,22 @@ func CloseLog(t TB, l *seglog.Log) {
 	require.NoError(t, l.Close())
 }
 
-// Crash returns a copy of the directory while l is open, as a process killed now
-// would leave it.
+// Crash copies the directory of the open log l and returns the path of the copy. The copy holds what
+// the process would leave on disk if it were killed now.
 func Crash(t testing.TB, l *seglog.Log) string {
 	t.Helper()
 	return CopyDir(t, l.Dir(), filepath.Join(t.TempDir(), filepath.Base(l.Dir())))
 }
 
-// DeleteBefore moves the log start, and returns when the files are gone.
+// DeleteBefore advances the log start offset, and waits until the deleted segments' files are removed.
 func DeleteBefore(t TB, l *seglog.Log, offset int64) {
 	t.Helper()
 	require.NoError(t, l.DeleteBefore(offset))
 	require.NoError(t, l.DeleteBefore(offset), "there is nothing left to do but to wait")
 }
 
-// ReadAll returns the records from an offset on, copied, and requires that
-// their offsets rise.
+// ReadAll returns copies of all records from the given offset onward. It requires that their offsets
+// increase.
 func ReadAll(t TB, l *seglog.Log, from int64) []seglog.Record {
 	t.Helper()
 	all := []seglog.Record{}
@@ -84,8 +85,8 @@ func ReadAll(t TB, l *seglog.Log, from int64) []seglog.Record {
 	return all
 }
 
-// OffsetsFrom are the offsets that reading finds. Damage is stepped over and
-// returned.
+// OffsetsFrom returns the offsets of all readable records from the given offset onward. It skips
+// damaged ranges and returns their errors.
 func OffsetsFrom(t TB, l *seglog.Log, from int64) (found []int64, damage []*seglog.CorruptionError) {
 	t.Helper()
 	found = []int64{}
@@ -105,7 +106,7 @@ func OffsetsFrom(t TB, l *seglog.Log, from int64) (found []int64, damage []*segl
 	return found, damage
 }
 
-// Span is first, first+1, ... last.
+// Span returns the offsets from first to last, inclusive.
 func Span(first, last int64) []int64 {
 	s := []int64{}
 	for o := first; o <= last; o++ {
@@ -139,7 +140,7 @@ func Bases(t TB, l *seglog.Log) []int64 {
 	return list
 }
 
-// OffsetForTime returns -1 when there is none.
+// OffsetForTime returns the offset that Log.OffsetForTime finds, or -1 if it finds none.
 func OffsetForTime(t TB, l *seglog.Log, timestamp int64) int64 {
 	t.Helper()
 	at, found, err := l.OffsetForTime(timestamp)

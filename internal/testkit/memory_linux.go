@@ -14,12 +14,12 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// CapMemory has the kernel refuse the process more than 256 MiB of new memory until the test
-// ends, besides the stacks of threads. Go then dies with "out of memory". Call it in a serial
-// test, or at the start of a fuzz target: each worker runs that, too.
+// CapMemory limits the process to 256 MiB of additional memory, plus an allowance for thread stacks,
+// until the test ends. If the process exceeds the limit, Go dies with "out of memory". Call CapMemory
+// in a test that is not parallel, or at the start of a fuzz target, which every fuzz worker also runs.
 func CapMemory(tb testing.TB) {
 	const room, stack = 256 << 20, 8 << 20
-	percent := debug.SetGCPercent(100) // package effort lets more garbage pile up
+	percent := debug.SetGCPercent(100) // override the higher value that package effort sets
 	var before syscall.Rlimit
 	require.NoError(tb, syscall.Getrlimit(syscall.RLIMIT_DATA, &before))
 	limit := min(before.Cur, dataBytes(tb)+room+stack*uint64(runtime.NumCPU()+16))
@@ -27,7 +27,8 @@ func CapMemory(tb testing.TB) {
 	tb.Cleanup(func() {
 		debug.SetGCPercent(percent)
 		require.NoError(tb, syscall.Setrlimit(syscall.RLIMIT_DATA, &before))
-		// Go reserves addresses first, so Linux refuses only the mapping after the one that is too large.
+		// Check the limit explicitly too. Go reserves address space before it maps memory, so Linux
+		// allows the mapping that exceeds the limit and refuses only the next mapping.
 		require.LessOrEqual(tb, dataBytes(tb), limit, "out of memory")
 	})
 }

@@ -4,5 +4,6 @@ package testkit
 
 import "testing"
 
-// CapMemory does nothing here. It needs Linux, and the race detector's memory would count.
+// CapMemory does nothing in this build. It needs Linux, and under the race detector the detector's own
+// memory would count toward the limit.
 func CapMemory(testing.TB) {}

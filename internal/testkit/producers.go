@@ -43,8 +43,8 @@ func (w *Producer) End(result seglog.TransactionResult) seglog.AppendResult {
 	return at
 }
 
-// Recent returns records with the current time, because a log expires producers that have been idle
-// for a day.
+// Recent returns n records that get the current time as their timestamp. Producer tests need recent
+// timestamps, because a log expires producers that have been idle for a day.
 func Recent(n int) []seglog.Record {
 	records := make([]seglog.Record, n)
 	for i := range records {
@@ -66,7 +66,8 @@ func Stable(t TB, l *seglog.Log) int64 {
 	return at
 }
 
-// Committed reads in both ways, and requires them to agree.
+// Committed returns the offsets of the committed records. It reads them with Log.Records and with
+// ReadCommitted, and requires the two results to agree.
 func Committed(t TB, l *seglog.Log) []int64 {
 	t.Helper()
 	offsets := []int64{}
@@ -85,8 +86,9 @@ func SnapshotsOf(t TB, dir string) []int64 {
 	return list
 }
 
-// ReadCommitted reads as a Kafka consumer does: whole batches, and a list of the
-// aborted transactions to leave out (Fetcher.java, CompletedFetch.java).
+// ReadCommitted returns the offsets that a read_committed Kafka consumer would see. Like the consumer,
+// it reads whole batches and filters them with the list of aborted transactions (Fetcher.java,
+// CompletedFetch.java).
 func ReadCommitted(t TB, l *seglog.Log, from int64) []int64 {
 	t.Helper()
 	offsets := []int64{}

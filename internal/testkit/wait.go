@@ -22,8 +22,8 @@ func WaitForRecoveryPoint(t TB, l *seglog.Log, base int64) {
 	})
 }
 
-// WaitForTail waits for the background fsync after the open of a log that was not closed, until
-// the durable offset covers all recovered records.
+// WaitForTail waits for the background fsync that follows opening a log after an unclean shutdown. It
+// returns when the durable offset covers all recovered records.
 func WaitForTail(t TB, l *seglog.Log) {
 	t.Helper()
 	end := l.Offsets().End
@@ -31,7 +31,8 @@ func WaitForTail(t TB, l *seglog.Log) {
 	WaitForRecoveryPoint(t, l, end-1)
 }
 
-// Eventually is for conditions that another goroutine brings about.
+// Eventually polls until another goroutine makes the condition true. It fails the test after 10
+// seconds.
 func Eventually(t TB, condition func() bool) {
 	t.Helper()
 	for deadline := time.Now().Add(10 * time.Second); !condition(); runtime.Gosched() {

@@ -1,5 +1,5 @@
-// Package trace records the steps of one look-up, for logtool lookup. The search code carries a
-// *Trace that is normally nil, and checks it before each call.
+// Package trace records the steps of one lookup, for the command "logtool lookup". The search code
+// passes around a *Trace that is normally nil, and checks for nil before each call.
 package trace
 
 import (
@@ -10,8 +10,9 @@ import (
 	"github.com/seglog/seglog/timeindex"
 )
 
-// Get and OffsetForTime run the search of the Log method of that name on log, a *seglog.Log, and
-// return its steps and its error. Package seglog sets them, which keeps tracing out of its API.
+// Get and OffsetForTime run the same search as the seglog.Log methods with those names, and return the
+// steps and the error of the search. The argument `log` must be a *seglog.Log. Package seglog sets
+// these variables, so that tracing stays out of its public API.
 var (
 	Get           func(log any, offset int64) ([]Step, error)
 	OffsetForTime func(log any, timestamp int64) ([]Step, error)
@@ -21,33 +22,38 @@ var (
 type Kind int
 
 const (
-	// Segment: the search entered the segment File at Base. In a search by offset, Target is that
-	// offset and Timestamp is record.NoTimestamp. In a search by time, Timestamp is the segment's
-	// largest. The steps up to the next Segment are in this segment.
+	// Segment means that the search entered the segment with the name File and the base offset Base.
+	// In a search by offset, Target is the requested offset and Timestamp is record.NoTimestamp. In a
+	// search by time, Timestamp is the segment's largest timestamp. All steps up to the next Segment
+	// step take place in this segment.
 	Segment Kind = iota
-	// CacheHit: the position cache had the answer.
+	// CacheHit means that the position cache had the answer.
 	CacheHit
-	// CacheMiss: the position cache lacks the index interval. The next steps read it into the cache.
+	// CacheMiss means that the index interval is not in the position cache. The following steps read
+	// the interval into the cache.
 	CacheMiss
-	// CacheUnusable: the position cache cannot answer, so the search continues in the files.
+	// CacheUnusable means that the position cache cannot answer, so the search continues in the files.
 	CacheUnusable
-	// TimeIndex: the time index gave Entry of Entries, with Timestamp and Offset.
+	// TimeIndex is a lookup in the time index. Entry is the number of the entry found, Entries is the
+	// number of entries in the index, and Timestamp and Offset are the entry's values.
 	TimeIndex
-	// OffsetIndex: for the offset Target, the offset index gave Entry of Entries, with Offset and
-	// Position.
+	// OffsetIndex is a lookup of the offset Target in the offset index. Entry and Entries are as for
+	// TimeIndex, and Offset and Position are the entry's values.
 	OffsetIndex
-	// BadOffsetEntry and BadTimeEntry: the log contradicts Entry, so the search ignores it.
+	// BadOffsetEntry and BadTimeEntry mean that the index entry numbered Entry does not match the log,
+	// so the search ignores that entry.
 	BadOffsetEntry
 	BadTimeEntry
-	// Scan: the search read Count batch headers from Position on. Batches lists them.
+	// Scan means that the search read Count batch headers, starting at Position. Batches lists them.
 	Scan
-	// Found: the record with Offset and Timestamp, in the batch at Position. It is the last step.
-	// If the offset asked for has no record, this is its control record or else the next record.
+	// Found is the last step. The record found has the given Offset and Timestamp, and is in the batch
+	// at Position. If the requested offset has no data record, the step describes the control record
+	// at that offset or, if there is none, the next record.
 	Found
 )
 
-// None is the Entry if no entry applies, the Entries of a missing or damaged index, and the Position
-// of a batch that the search did not read.
+// None marks a Step field without a value. Entry is None if no index entry applies, Entries is None if
+// the index is missing or damaged, and Position is None if the search did not read the batch.
 const None = -1
 
 // Step is one step of a look-up.
@@ -62,7 +68,7 @@ type Step struct {
 	Offset, Position, Timestamp int64
 
 	Count   int64
-	Batches []Batch // beyond maxBatches, only the last one is kept
+	Batches []Batch // the first maxBatches batches and the last batch
 
 	Control *record.ControlType // nil for a data record
 }
@@ -70,8 +76,8 @@ type Step struct {
 // Batch is a batch whose header a Scan has read.
 type Batch struct{ Position, BaseOffset, LastOffset int64 }
 
-// maxBatches bounds the memory for a scan without an index. No interval of the position cache has
-// more batches.
+// maxBatches limits the memory used to trace a scan without an index. An interval of the position
+// cache never has more than maxBatches batches.
 const maxBatches = 1 << 16
 
 // Trace collects the steps of one look-up. It is not safe for concurrent use.
@@ -80,7 +86,7 @@ type Trace struct {
 
 	steps   []Step
 	segment string // the File of the last Segment step
-	found   []Step // at most one
+	found   []Step // the Found step, if there is one
 }
 
 // Steps returns the steps in order.
@@ -108,7 +114,8 @@ func (t *Trace) Segment(file string, base, largestTimestamp int64) {
 	}
 }
 
-// Cache adds a step of the position cache. It replaces a CacheMiss after which nothing was read.
+// Cache adds a step of one of the position cache kinds. If the previous step is a CacheMiss, nothing
+// was read after the miss, and the new step replaces it.
 func (t *Trace) Cache(kind Kind) {
 	if t.endsWith(CacheMiss) {
 		t.steps = t.steps[:len(t.steps)-1]
@@ -116,7 +123,7 @@ func (t *Trace) Cache(kind Kind) {
 	t.steps = append(t.steps, Step{Kind: kind})
 }
 
-// OffsetIndex notes that the search for target uses the entry e of x, which may be nil.
+// OffsetIndex records that the search for target uses entry e of the index x. x may be nil.
 func (t *Trace) OffsetIndex(x *index.Index, target int64, e index.Entry) {
 	s := Step{Kind: OffsetIndex, Entry: None, Entries: None, Target: target, Offset: e.Offset, Position: e.Position}
 	if x != nil {
@@ -129,7 +136,8 @@ func (t *Trace) OffsetIndex(x *index.Index, target int64, e index.Entry) {
 	t.steps = append(t.steps, s)
 }
 
-// TimeIndex notes that the search for timestamp starts at offset, according to x, which may be nil.
+// TimeIndex records that the time index x told the search for timestamp to start at offset. x may be
+// nil.
 func (t *Trace) TimeIndex(x *timeindex.Index, timestamp, offset int64) {
 	s := Step{Kind: TimeIndex, Entry: None, Entries: None, Offset: offset}
 	if x != nil {
@@ -155,7 +163,7 @@ func (t *Trace) RejectTimeEntry() {
 // Scan begins a Scan step.
 func (t *Trace) Scan(position int64) { t.steps = append(t.steps, Step{Kind: Scan, Position: position}) }
 
-// Batch adds a batch to the current Scan, unless the scan has passed it before.
+// Batch adds a batch to the current Scan step, unless that scan has already passed the position.
 func (t *Trace) Batch(position int64, h record.Summary) {
 	if !t.endsWith(Scan) {
 		t.Scan(position)
@@ -168,7 +176,7 @@ func (t *Trace) Batch(position int64, h record.Summary) {
 	s.Batches = append(s.Batches[:min(len(s.Batches), maxBatches)], Batch{position, h.BaseOffset, h.LastOffset})
 }
 
-// Found notes the answer. Only the first call counts.
+// Found records the result of the search. Calls after the first are ignored.
 func (t *Trace) Found(offset, timestamp int64, control *record.ControlType) {
 	if t.found != nil {
 		return

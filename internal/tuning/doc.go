@@ -1,3 +1,3 @@
-// Package tuning sets socket options that save a server CPU time. It acts only on Linux, and it
-// reports no error: a server works without it.
+// Package tuning sets socket options that reduce a server's CPU use. It has an effect only on Linux.
+// It reports no errors, because a server also works without these options.
 package tuning

@@ -10,9 +10,10 @@ import (
 // largeProduce is the largest request that Kafka's producers send by default.
 const largeProduce = 1 << 20
 
-// Listener tunes the connections of a loopback listener. They get the congestion control Reno:
-// loopback has no congestion, and where BBR is the default, its timers take up to a third of a
-// fetch. They also start with a receive buffer that holds a large produce.
+// Listener tunes the connections of a loopback listener, and returns any other listener unchanged. The
+// connections use Reno congestion control, because loopback has no congestion and, where BBR is the
+// default, BBR's timers take up to a third of the time of a fetch. The connections also start with a
+// receive buffer that can hold a large produce request.
 func Listener(l *net.TCPListener) net.Listener {
 	if !l.Addr().(*net.TCPAddr).IP.IsLoopback() {
 		return l
@@ -28,8 +29,9 @@ func (l loopback) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The kernel enlarges the buffer to fit a low-water mark, and leaves it so. SO_RCVBUF
-	// would stop it from enlarging the buffer later, and most machines cap that near 200 KiB.
+	// Enlarge the receive buffer by raising the low-water mark briefly: the kernel grows the buffer to
+	// fit the mark, and does not shrink it when the mark is reset. Setting SO_RCVBUF instead would
+	// disable automatic growth, and most machines cap SO_RCVBUF near 200 KiB.
 	control(c, func(fd int) {
 		_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVLOWAT, largeProduce)
 		_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVLOWAT, 1)

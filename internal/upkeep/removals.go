@@ -13,7 +13,7 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// Removals is a queue of files and directories to remove, each not before its time.
+// Removals is a queue of files and directories to remove. Each item has an earliest removal time.
 type Removals struct {
 	FS             vfs.FS
 	BytesPerSecond int64             // 0 for no limit
@@ -21,22 +21,22 @@ type Removals struct {
 	DirGone        func(name string) // called when a directory is removed
 
 	mu    sync.Mutex // never held during I/O or a callback
-	queue []removal  // in the order of their time
-	free  time.Time  // when the rate allows the next removal
+	queue []removal  // sorted by removal time
+	free  time.Time  // the earliest time at which the rate limit allows the next removal
 }
 
 // removal is a file or directory that is to be removed.
 type removal struct {
 	path   string
 	dir    bool
-	listed bool // the directory's entries were queued before it
+	listed bool // whether the directory's entries have already been queued
 	at     time.Time
 }
 
-// retryRemoval is how long a file that could not be removed is left alone.
+// retryRemoval is the delay before a failed removal is retried.
 const retryRemoval = time.Minute
 
-// AddFiles queues files for removal after a delay, limited by BytesPerSecond.
+// AddFiles queues files for removal after a delay. BytesPerSecond limits the rate of removal.
 func (q *Removals) AddFiles(delay time.Duration, paths ...string) {
 	at := time.Now().Add(max(0, delay))
 	list := make([]removal, len(paths))
@@ -46,7 +46,7 @@ func (q *Removals) AddFiles(delay time.Duration, paths ...string) {
 	q.add(list...)
 }
 
-// AddDir is AddFiles for a directory and all that is in it.
+// AddDir is like AddFiles, but queues a directory and everything in it.
 func (q *Removals) AddDir(delay time.Duration, path string) {
 	q.add(removal{path: path, dir: true, at: time.Now().Add(max(0, delay))})
 }
@@ -59,14 +59,14 @@ func (q *Removals) add(list ...removal) {
 	q.Added()
 }
 
-// Len counts what waits.
+// Len returns the number of queued files and directories.
 func (q *Removals) Len() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return len(q.queue)
 }
 
-// At says when the next removal is due. Zero means that nothing waits.
+// At returns the time at which the next removal can run, or the zero time if the queue is empty.
 func (q *Removals) At() time.Time {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -79,16 +79,17 @@ func (q *Removals) At() time.Time {
 	return q.free
 }
 
-// Due reports whether the time of a removal has come, and when the budget
-// allows it.
+// Due returns the earliest time at which the rate limit allows a removal, and reports whether the
+// delay of any queued item has expired.
 func (q *Removals) Due(now time.Time) (time.Time, bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.free, len(q.queue) > 0 && !q.queue[0].at.After(now)
 }
 
-// RemoveNext removes one file. A directory is replaced by what is in it, until it is
-// empty. One that cannot be removed has another try later.
+// RemoveNext processes the first item in the queue, if its delay has expired and the rate limit allows
+// it. It removes a file or an empty directory. For a non-empty directory it queues the entries,
+// followed by the directory itself. A failed removal is retried later.
 func (q *Removals) RemoveNext(_ context.Context, now time.Time) error {
 	q.mu.Lock()
 	if len(q.queue) == 0 || q.queue[0].at.After(now) || q.free.After(now) {
@@ -131,8 +132,8 @@ func removeFile(fsys vfs.FS, path string) (size int64, err error) {
 	return size, err
 }
 
-// removeDir removes an empty directory. For a non-empty one, it queues the entries and then the
-// directory again.
+// removeDir removes an empty directory. If the directory is not empty, removeDir queues its entries
+// and then queues the directory again.
 func (q *Removals) removeDir(r removal) error {
 	entries, err := q.FS.ReadDir(r.path)
 	if err == nil && len(entries) == 0 {
@@ -160,8 +161,9 @@ func (q *Removals) removeDir(r removal) error {
 	return nil
 }
 
-// RemoveAllNow removes the files and directories that wait for their time, and reports whether
-// one has gone. They stay in the queue, which reports those that cannot be removed.
+// RemoveAllNow immediately removes all queued files and directories, ignoring their delays and the
+// rate limit, and reports whether it removed any. It ignores errors and leaves the items in the queue,
+// so that RemoveNext later reports any item that cannot be removed.
 func (q *Removals) RemoveAllNow() (some bool) {
 	q.mu.Lock()
 	waiting := slices.Clone(q.queue)

@@ -1,5 +1,5 @@
-// Package upkeep runs the small tasks of a log directory, each at its time, and removes
-// files after a delay.
+// Package upkeep schedules the small background tasks of a log directory, and removes files after a
+// delay.
 package upkeep
 
 import (
@@ -9,16 +9,16 @@ import (
 	"time"
 )
 
-// Task is work that is done in small steps, so that it keeps no other task waiting.
+// Task is background work that is split into small steps, so that it does not delay other tasks.
 type Task struct {
 	Name string
-	// At says when the next step is due. Zero means never.
+	// At returns the time at which the next step should run. The zero time means never.
 	At func() time.Time
-	// Step does a little of the work. After a failure the task goes on at its next time.
+	// Step performs one step. If it fails, the task still runs again at the next time that At returns.
 	Step func(ctx context.Context, now time.Time) error
 }
 
-// Every returns a task of one step, done at intervals from now on.
+// Every returns a task that calls the function `do` once per interval, starting one interval from now.
 func Every(name string, interval time.Duration, do func() error) Task {
 	next := time.Now().Add(interval)
 	return Task{
@@ -31,7 +31,7 @@ func Every(name string, interval time.Duration, do func() error) Task {
 	}
 }
 
-// Scheduler does one step at a time.
+// Scheduler runs the steps of tasks, one step at a time.
 type Scheduler struct {
 	report func(name string, err error) error
 	turn   sync.Mutex // held during a step
@@ -43,7 +43,7 @@ func NewScheduler(report func(name string, err error) error) *Scheduler {
 	return &Scheduler{report: report, wake: make(chan struct{}, 1)}
 }
 
-// Run does the steps of the tasks in the order in which they are due, until ctx ends.
+// Run runs the steps of the tasks in the order of their scheduled times, until ctx is done.
 func (s *Scheduler) Run(ctx context.Context, tasks []Task) {
 	for ctx.Err() == nil {
 		now := time.Now()
@@ -71,14 +71,14 @@ func first(tasks []Task) (task Task, at time.Time) {
 	return task, at
 }
 
-// Do runs a step while no other runs.
+// Do runs one step, after waiting for any running step to finish.
 func (s *Scheduler) Do(name string, step func() error) error {
 	s.turn.Lock()
 	defer s.turn.Unlock()
 	return s.report(name, step())
 }
 
-// Wake notifies Run that a task may be due earlier than it last reported.
+// Wake notifies Run that a task's At function may now return an earlier time.
 func (s *Scheduler) Wake() {
 	select {
 	case s.wake <- struct{}{}:
@@ -86,13 +86,14 @@ func (s *Scheduler) Wake() {
 	}
 }
 
-// Alarm keeps the earliest of the times that it is given.
+// Alarm remembers the earliest time that was passed to Set.
 type Alarm struct {
 	mu sync.Mutex
 	at time.Time
 }
 
-// Set reports whether at is the earliest time now.
+// Set moves the alarm to the given time if the alarm is unset or set to a later time, and reports
+// whether it did.
 func (a *Alarm) Set(at time.Time) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -103,14 +104,14 @@ func (a *Alarm) Set(at time.Time) bool {
 	return earlier
 }
 
-// At returns the time, or zero if there is none.
+// At returns the time of the alarm, or the zero time if the alarm is unset.
 func (a *Alarm) At() time.Time {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.at
 }
 
-// Clear forgets the time.
+// Clear unsets the alarm.
 func (a *Alarm) Clear() {
 	a.mu.Lock()
 	defer a.mu.Unlock()

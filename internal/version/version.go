@@ -1,6 +1,6 @@
 // Package version holds the version of seglog.
 package version
 
-// Number is the version of this source tree. The Makefile reads it from this line. It is not part of
-// the public API, where a constant that changes its value is an incompatible change.
+// Number is the version of this source tree. The Makefile reads the value from the line below. The
+// constant is internal because changing the value of a public constant is an incompatible API change.
 const Number = "0.3.0"

@@ -2,9 +2,9 @@ package vfs
 
 import "path/filepath"
 
-// Abs returns a name for the file that does not depend on the working directory. Call it before
-// storing a name, since a relative one refers to another file after os.Chdir. A nil fsys is the
-// operating system's file system.
+// Abs returns a name for the file that does not depend on the working directory. Call Abs before
+// storing a name, because a relative name refers to a different file after os.Chdir. A nil fsys means
+// the operating system's file system.
 //
 // A file system without an Abs method has no working directory, so its names are returned
 // unchanged.
@@ -20,7 +20,7 @@ func Abs(fsys FS, name string) (string, error) {
 	return name, nil
 }
 
-// Abs returns the empty name unchanged: it names no file, not the working directory.
+// Abs returns an empty name unchanged, because "" means no file rather than the working directory.
 func (osFS) Abs(name string) (string, error) {
 	if name == "" {
 		return "", nil

@@ -7,8 +7,8 @@ import (
 	"os"
 )
 
-// allocateMapped is unsupported here: fsync is not known to cover a mapping on these systems, and
-// Windows cannot truncate a mapped file.
+// allocateMapped is unsupported outside Linux, because fsync is not known to flush writes made through
+// a mapping there, and because Windows cannot truncate a mapped file.
 func allocateMapped(*os.File, int64, int64) error { return errors.ErrUnsupported }
 
 func smallPages([]byte) {}

@@ -9,12 +9,12 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// busyPatience is the total of the pauses in whileBusy.
+// busyPatience is the total time that whileBusy sleeps between retries before it gives up.
 const busyPatience = 2 * time.Second
 
-// whileBusy repeats a call that Windows refuses because someone has the file open. Virus
-// scanners, indexers and readers do that for moments. Windows often reports it as
-// "access denied", so a missing permission takes the whole wait too.
+// whileBusy retries a call that Windows refuses because another program has the file open. Virus
+// scanners, indexers and log readers keep files open briefly. Windows often reports this conflict as
+// "access denied", so a real permission error is also retried for all of busyPatience.
 func whileBusy(call func() error) error {
 	for waited := time.Duration(0); ; {
 		err := call()

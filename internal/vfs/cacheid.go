@@ -1,8 +1,8 @@
 package vfs
 
-// CacheID identifies the page cache that holds the unsynced writes to a directory's files. It
-// changes when such writes may be lost: after a reboot, a new mount or a copy of the directory. It
-// is "" if the system cannot provide one.
+// CacheID identifies the page cache that holds the unsynced writes to a directory's files. The ID
+// changes whenever such writes may have been lost: after a reboot, after the file system is mounted
+// again, or when the directory is copied. CacheID returns "" if the system cannot provide an ID.
 func CacheID(fsys FS, dir string) string {
 	info, err := fsys.Stat(dir)
 	if err != nil {

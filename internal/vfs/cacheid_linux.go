@@ -24,8 +24,8 @@ func cacheID(dir string, info fs.FileInfo) string {
 	return fmt.Sprintf("%s %s %d %d", bytes.TrimSpace(boot), mount, stat.Dev, stat.Ino)
 }
 
-// mountID distinguishes the mounts within one boot. Network and FUSE file systems get none: they
-// can lose writes while they stay mounted.
+// mountID returns a string that distinguishes the mounts within one boot. It returns "" for network
+// and FUSE file systems, because they can lose writes while they stay mounted.
 func mountID(dir string, device uint64) string {
 	const zfsMagic = 0x2fc12fc1
 	var system unix.Statfs_t

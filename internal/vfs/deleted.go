@@ -5,8 +5,8 @@ import (
 	"io/fs"
 )
 
-// Deleted reports whether an open file has lost its last name. Writes and syncs still succeed
-// on such a file, but nobody can open it again. A file that was only moved is not deleted.
+// Deleted reports whether the last name of an open file has been removed. Writes and syncs still
+// succeed on such a file, but nobody can open it again. A renamed file does not count as deleted.
 func Deleted(fsys FS, f File) bool {
 	if !Unlinked(f) {
 		return false

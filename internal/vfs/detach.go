@@ -6,8 +6,9 @@ import (
 	"os"
 )
 
-// Detach closes a file that is open for reading, and returns one that opens it again for each
-// call. If another file takes the name, calls fail with fs.ErrNotExist. The result is never nil.
+// Detach closes f, which must be open for reading, and returns a File that reopens the file by name
+// for each call. If the name later refers to a different file, calls fail with fs.ErrNotExist. The
+// returned File is never nil, even when there is an error.
 func Detach(fsys FS, f File) (File, error) {
 	info, err := f.Stat()
 	if err != nil {

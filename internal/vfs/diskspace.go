@@ -5,7 +5,8 @@ func freeSpace(dir string) (int64, error) {
 	return free, err
 }
 
-// TotalSpace returns the size of the real file system that holds dir, or -1 if there is none.
+// TotalSpace returns the size in bytes of the operating system's file system that holds dir, or -1 if
+// the size cannot be determined.
 func TotalSpace(dir string) int64 {
 	if _, total, err := diskSpace(dir); err == nil {
 		return total

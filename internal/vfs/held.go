@@ -7,9 +7,10 @@ import (
 	"os"
 )
 
-// LockHeld reports whether the file name is locked exclusively, as a writer locks it. It creates no
-// file, and a missing one is not locked. On Linux it only queries the kernel; elsewhere it takes a
-// shared lock and releases it at once. The result may be stale by the time it is returned.
+// LockHeld reports whether the named file has an exclusive lock, which is the lock that a writer
+// takes. It does not create the file, and reports false if the file is missing. On Linux it only
+// queries the kernel; elsewhere it takes a shared lock and releases it at once. The result may be
+// stale by the time it is returned.
 //
 // A file system without a LockHeld method reports false.
 func LockHeld(fsys FS, name string) (bool, error) {
@@ -33,9 +34,9 @@ func (osFS) LockHeld(name string) (held bool, err error) {
 	return lockHeld(f)
 }
 
-// LockNamed reports whether the name of a lock from FS.Lock still refers to the locked file. If
-// not, the directory was moved or the file removed, and the path may now lead to files that another
-// process has locked. A lock without a Named method reports true.
+// LockNamed reports whether the path that was passed to FS.Lock still refers to the locked file. If it
+// does not, the directory was moved or the lock file was removed, and the path may now lead to files
+// that another process has locked. LockNamed reports true for a lock without a Named method.
 func LockNamed(lock io.Closer) (bool, error) {
 	if l, ok := lock.(interface{ Named() (bool, error) }); ok {
 		return l.Named()
@@ -55,8 +56,8 @@ func (l heldLock) Named() (bool, error) {
 	return err == nil && os.SameFile(locked, found), err
 }
 
-// SameFile reports whether two results of Stat describe the same file or directory. It reports true
-// for a file system without file identities, such as one in memory.
+// SameFile reports whether two results of Stat describe the same file or directory. It always reports
+// true for a file system without file identities, such as an in-memory file system.
 func SameFile(a, b fs.FileInfo) bool { return os.SameFile(a, b) || !isReal(a) }
 
 // isReal reports whether info comes from the operating system.

@@ -16,11 +16,11 @@ func lockHeld(f *os.File) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	return false, unlockFile(f) // Windows may release the lock of a closed file late
+	return false, unlockFile(f) // unlock explicitly, because Windows may be slow to do so on close
 }
 
-// takeLock tries for a fifth of a second. The holder may be only a reader in lockHeld, or
-// on Windows a process that has just died.
+// takeLock retries for about 200 ms, because the conflicting lock may be short-lived. It may belong to
+// a reader that is probing in lockHeld or, on Windows, to a process that has just died.
 func takeLock(f *os.File, mode LockMode) error {
 	err := lockFile(f, mode)
 	for pause := time.Millisecond; errors.Is(err, ErrLocked) && pause < 20*time.Millisecond; pause += time.Millisecond {

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// Package os takes a lock and three system calls for ReadAt and WriteAt, because it saves
-// and restores the file's cursor. A File has no cursor, so one call is enough.
+// In package os, ReadAt and WriteAt take a lock and make three system calls, because they save and
+// restore the file's cursor. A vfs.File has no cursor, so one direct system call is enough.
 var (
 	ntdll       = windows.NewLazySystemDLL("ntdll.dll")
 	ntReadFile  = ntdll.NewProc("NtReadFile")
@@ -27,7 +27,7 @@ func writeAt(f *os.File, b []byte, off int64) (int, error) {
 	return transferAll("write", ntWriteFile, f, b, off)
 }
 
-// Stat gives the usual error for a closed file, which package os does not on Windows.
+// Stat returns fs.ErrClosed for a closed file. On Windows, package os returns a different error.
 func (f *osFile) Stat() (fs.FileInfo, error) {
 	if windows.Handle(f.Fd()) == windows.InvalidHandle {
 		return nil, &fs.PathError{Op: "stat", Path: f.Name(), Err: fs.ErrClosed}
@@ -35,15 +35,15 @@ func (f *osFile) Stat() (fs.FileInfo, error) {
 	return f.File.Stat()
 }
 
-// transferAll reads or writes all of b. openFile makes synchronous handles, so each call
-// has finished with its memory when it returns.
+// transferAll reads or writes all of b. openFile creates synchronous handles, so the kernel has
+// finished using the buffers when each system call returns.
 func transferAll(op string, call *windows.LazyProc, f *os.File, b []byte, off int64) (n int, err error) {
 	defer runtime.KeepAlive(f)
 	handle := f.Fd()
 	switch {
 	case windows.Handle(handle) == windows.InvalidHandle:
 		err = fs.ErrClosed
-	case off < 0: // -1 and -2 have a meaning to Windows
+	case off < 0: // Windows gives the offsets -1 and -2 special meanings
 		err = fs.ErrInvalid
 	}
 	for err == nil && n < len(b) {

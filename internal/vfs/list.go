@@ -7,28 +7,29 @@ import (
 	"time"
 )
 
-// Listing is what List has found in a directory.
+// Listing is the result of List.
 type Listing struct {
-	// Entries are sorted by name. Unless Exact is set they come from several passes, and some
-	// may be gone.
+	// Entries are sorted by name. Unless Exact is set, they are the union of several passes over the
+	// directory, and some of the files may have been removed since.
 	Entries []fs.DirEntry
-	// Exact means that Entries are those of one moment.
+	// Exact means that Entries is a consistent snapshot of the directory.
 	Exact bool
-	// Late has the names that only the later passes found. Files that were created shortly
-	// before them may be missing.
+	// Late holds the names that were first seen in the second half of the passes. A file that was
+	// created shortly before one of these files may be missing from Entries.
 	Late map[string]bool
 }
 
-// passes is how often List reads a directory that keeps changing. A file that is replaced once
-// can hide from two passes. To hide from all, it must be replaced six times at the worst moments.
+// passes is the number of times that List reads a directory that keeps changing. Replacing a file once
+// can make two passes miss it. For all passes to miss a file, the file must be replaced six times,
+// each time at the worst moment.
 const passes = 12
 
-// List lists a directory that another process may be changing. One ReadDir is not enough for that:
-// it may miss both names of a file that is renamed between two of its system calls.
+// List lists a directory that another process may be changing. A single ReadDir is not enough, because
+// it makes several system calls and can miss both names of a file that is renamed between those calls.
 //
-// The local file systems of Linux give an exact listing in one pass. Elsewhere it is exact if two
-// passes agree and the directory was not modified meanwhile. List does not wait for a writer to
-// pause: it then returns all that it has seen.
+// On Linux's local file systems, one pass gives an exact listing. Elsewhere the listing is exact if
+// two passes agree and the directory's modification time did not change meanwhile. List does not wait
+// for a busy writer to pause. After a fixed number of passes it returns every entry that it has seen.
 func List(fsys FS, dir string) (Listing, error) {
 	if system, ok := fsys.(atomicLister); ok {
 		if entries, atomic, err := system.listAtOnce(dir); atomic || err != nil {
@@ -61,7 +62,8 @@ type atomicLister interface {
 	listAtOnce(dir string) (entries []fs.DirEntry, atomic bool, err error)
 }
 
-// listTwice also reports whether nothing shows that the directory has changed.
+// listTwice reads dir twice. quiet is true if both reads returned the same names and the directory's
+// modification time did not change.
 func listTwice(fsys FS, dir string) (first, second []fs.DirEntry, quiet bool, err error) {
 	modified := func() (t time.Time) {
 		var info fs.FileInfo

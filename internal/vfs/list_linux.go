@@ -13,11 +13,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// zfsMagic is missing in package unix.
+// zfsMagic is the statfs type of ZFS, which package unix does not define.
 const zfsMagic = 0x2fc12fc1
 
-// localTypes are file systems that only this kernel changes. It locks a directory against
-// renames for the length of one getdents call.
+// localTypes lists the file systems that only the local kernel can change. On these file systems, the
+// kernel blocks renames in a directory for the duration of one getdents call.
 var localTypes = []uint32{
 	unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.TMPFS_MAGIC, unix.BTRFS_SUPER_MAGIC,
 	unix.F2FS_SUPER_MAGIC, unix.OVERLAYFS_SUPER_MAGIC, zfsMagic,
@@ -29,18 +29,19 @@ func (o osFS) ReadDir(name string) ([]fs.DirEntry, error) {
 	return entries, err
 }
 
-// listAtOnce reads a directory with one system call, if it can.
+// listAtOnce reads a directory with a single system call if possible. The result `atomic` reports
+// whether it did.
 func (osFS) listAtOnce(dir string) (entries []fs.DirEntry, atomic bool, err error) {
 	entries, err = withDescriptor(func() (entries []fs.DirEntry, err error) {
 		if entries, atomic = getdentsOnce(dir); atomic {
 			return entries, nil
 		}
-		return readDir(dir) // which also has the error, if there is one
+		return readDir(dir) // if getdentsOnce hit an error, readDir reports it
 	})
 	return entries, atomic, err
 }
 
-// maxListingBytes bounds the buffer of getdentsOnce. It holds more than a million files.
+// maxListingBytes limits the buffer of getdentsOnce. It is enough for more than a million entries.
 const maxListingBytes = 64 << 20
 
 func getdentsOnce(dir string) (_ []fs.DirEntry, ok bool) {
@@ -54,7 +55,8 @@ func getdentsOnce(dir string) (_ []fs.DirEntry, ok bool) {
 	if errors.Join(unix.Fstatfs(fd, &system), unix.Fstat(fd, &stat)) != nil || !slices.Contains(localTypes, uint32(system.Type)) {
 		return nil, false
 	}
-	// The size of a directory is only a hint. A signal also ends the call early.
+	// Retry if one call does not return all entries. That can happen because the size of a directory
+	// is only a hint for the buffer size, or because a signal interrupted the call.
 	size := 4096 + 3*min(stat.Size, maxListingBytes)
 	for range 8 {
 		buf := make([]byte, min(size, maxListingBytes))
@@ -74,7 +76,7 @@ func getdentsOnce(dir string) (_ []fs.DirEntry, ok bool) {
 	return nil, false
 }
 
-// direntTypes are the usual values of d_type. For others, parseDirents calls lstat.
+// direntTypes maps the common d_type values to file modes. For other values, parseDirents calls lstat.
 var direntTypes = map[byte]fs.FileMode{unix.DT_REG: 0, unix.DT_DIR: fs.ModeDir, unix.DT_LNK: fs.ModeSymlink}
 
 // parseDirents reads records of struct linux_dirent64.

@@ -10,10 +10,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// lockFile takes a flock. Like Linux's open file description locks it belongs to f, so a second
-// open in this process conflicts with it. The BSD kernels, macOS among them, keep flock and fcntl
-// locks of a local file in one list, so a JVM's lock conflicts too. The holder's process is not
-// known.
+// lockFile locks f with flock. Like an open file description lock on Linux, the lock belongs to f, so
+// it also conflicts with a lock taken through a second open in this process. It conflicts with a JVM's
+// fcntl lock too, because the BSD kernels, including macOS, keep the flock and fcntl locks of a local
+// file in one list. The PID of a conflicting holder is not available.
 func lockFile(f *os.File, mode LockMode) error {
 	operation := unix.LOCK_EX
 	if mode == Shared {

@@ -12,10 +12,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// lockFile takes an open file description (OFD) lock. It belongs to f, so a second open in this
-// process conflicts with it, and closing another descriptor of the file does not release it.
-// Classic fcntl locks, which a JVM takes, have neither property. The two kinds conflict with each
-// other.
+// lockFile takes an open file description (OFD) lock. The lock belongs to f, so it also conflicts with
+// a lock taken through a second open in this process, and closing another descriptor of the file does
+// not release it. Classic fcntl locks, which a JVM takes, have neither property. OFD locks and classic
+// locks conflict with each other.
 func lockFile(f *os.File, mode LockMode) error {
 	lock := wholeFile(mode)
 	err := fcntl(f, unix.F_OFD_SETLK, &lock)
@@ -41,7 +41,7 @@ func wholeFile(mode LockMode) unix.Flock_t {
 	if mode == Shared {
 		kind = unix.F_RDLCK
 	}
-	return unix.Flock_t{Type: kind, Whence: io.SeekStart} // length 0: to the end, wherever that will be
+	return unix.Flock_t{Type: kind, Whence: io.SeekStart} // length 0 covers the whole file, even if it grows
 }
 
 func fcntl(f *os.File, command int, lock *unix.Flock_t) error {
@@ -50,9 +50,9 @@ func fcntl(f *os.File, command int, lock *unix.Flock_t) error {
 	})
 }
 
-// lockHolder returns the PID that holds the conflicting lock, or 0. The kernel reports the owner
-// only for a classic fcntl lock. An OFD lock has no single owner, so lockHolder searches /proc for
-// a process with one on the same file.
+// lockHolder returns the PID that holds the conflicting lock, or 0 if it is unknown. The kernel
+// reports the owner only for a classic fcntl lock. An OFD lock has no single owner, so lockHolder
+// searches /proc for a process that has an OFD lock on the same file.
 func lockHolder(f *os.File, mode LockMode) int {
 	lock := wholeFile(mode)
 	if err := fcntl(f, unix.F_OFD_GETLK, &lock); err != nil || lock.Type == unix.F_UNLCK {
@@ -66,7 +66,7 @@ func lockHolder(f *os.File, mode LockMode) int {
 	if err != nil {
 		return 0
 	}
-	// Comparing link texts, unlike stat, cannot hang on someone's dead mount.
+	// Compare symlink targets instead of calling stat, which could hang on an unresponsive mount.
 	descriptors, _ := filepath.Glob("/proc/[0-9]*/fd/*") // the pattern is well formed
 	for _, descriptor := range descriptors {
 		if link, err := os.Readlink(descriptor); err != nil || link != path {

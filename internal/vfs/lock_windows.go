@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// lockFile locks every byte the file could have, which is also what a JVM does.
-// The holder's process is not known.
+// lockFile locks the largest possible byte range of the file, as a JVM does. The PID of a conflicting
+// holder is not available.
 func lockFile(f *os.File, mode LockMode) error {
 	flags := uint32(windows.LOCKFILE_FAIL_IMMEDIATELY)
 	if mode == Exclusive {

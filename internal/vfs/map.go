@@ -14,8 +14,9 @@ import (
 // remove a mapped file, so a reader in one process would block the writer in another.
 const MapsFiles = runtime.GOOS != "windows"
 
-// ShouldMap is MapsFiles for one file, given what File.Stat says. A simulated disk answers
-// for itself, and so behaves alike on every system.
+// ShouldMap reports whether a particular file should be mapped, given the result of its File.Stat. For
+// a real file the answer is MapsFiles. For a simulated file the answer depends only on the simulation,
+// so that tests behave the same on every system.
 func ShouldMap(info fs.FileInfo) bool {
 	if _, ok := info.(interface{ WindowsLike() }); ok {
 		return false
@@ -29,7 +30,7 @@ func (f *osFile) Map(length int, writable bool) (Mapping, error) {
 	case length < 0:
 		return nil, &fs.PathError{Op: "map", Path: f.Name(), Err: fs.ErrInvalid}
 	case length == 0:
-		return &osMapping{}, nil // the system calls refuse it
+		return &osMapping{}, nil // the system calls reject a length of 0
 	}
 	prot := mmap.RDONLY
 	if writable {
@@ -42,13 +43,13 @@ func (f *osFile) Map(length int, writable bool) (Mapping, error) {
 	return &osMapping{file: f.File, memory: memory, writable: writable}, nil
 }
 
-// MapAhead preallocates f to at least to bytes, and maps [from, to) for writing. After a failure f
-// may have grown by zeros.
+// MapAhead preallocates f so that its length is at least `to`, and maps the range [from, to) for
+// writing. After a failure, f may have been extended with zeros.
 //
-// It makes appending through mmap as safe as File.WriteAt: a store into the mapping cannot run out
-// of space, File.Sync covers it, and the file can be truncated while mapped. These are known to
-// hold only on Linux with ext4, xfs or tmpfs. Elsewhere, and for a File without a MapAhead method,
-// it returns errors.ErrUnsupported and leaves f unchanged.
+// MapAhead makes appending through mmap as safe as File.WriteAt: a store into the mapping cannot run
+// out of space, File.Sync makes the store durable, and the file can be truncated while mapped. These
+// guarantees are known to hold only on Linux with ext4, xfs or tmpfs. Elsewhere, and for a File
+// without a MapAhead method, MapAhead returns errors.ErrUnsupported and leaves f unchanged.
 func MapAhead(f File, from, to int64) (Mapping, error) {
 	if f, ok := f.(interface {
 		MapAhead(from, to int64) (Mapping, error)
@@ -58,7 +59,7 @@ func MapAhead(f File, from, to int64) (Mapping, error) {
 	return nil, &fs.PathError{Op: "map", Path: f.Name(), Err: errors.ErrUnsupported}
 }
 
-// MapAhead implements the function MapAhead.
+// MapAhead implements the optional method that the package-level MapAhead calls.
 func (f *osFile) MapAhead(from, to int64) (Mapping, error) {
 	if from < 0 || to <= from {
 		return nil, &fs.PathError{Op: "map", Path: f.Name(), Err: fs.ErrInvalid}
@@ -100,8 +101,8 @@ func (m *osMapping) Flush() error {
 	if !m.writable || m.memory == nil {
 		return nil
 	}
-	// msync is an fdatasync of the file on Linux, and FlushFileBuffers is part
-	// of it on Windows. On macOS it stops at the drive's cache.
+	// On Linux, msync is equivalent to an fdatasync of the file. On Windows, Flush also calls
+	// FlushFileBuffers. On macOS, msync does not flush the drive's cache, so a full sync must follow.
 	if err := m.memory.Flush(); err != nil {
 		return &fs.PathError{Op: "flush mapping", Path: m.file.Name(), Err: MarkNoSpace(err)}
 	}

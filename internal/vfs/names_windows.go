@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// trashSuffix ends the name of a file that only waits to be removed.
+// trashSuffix is the suffix of a file that is waiting to be removed.
 const trashSuffix = ".deleted"
 
 func rename(oldname, newname string) error {
@@ -30,8 +30,8 @@ func rename(oldname, newname string) error {
 	})
 }
 
-// replaceOpen replaces a file that someone has open, within one directory. os.Rename cannot,
-// but os.Root asks for FILE_RENAME_POSIX_SEMANTICS, which NTFS has.
+// replaceOpen renames a file over another file in the same directory, even if the target is open.
+// os.Rename cannot do that, but os.Root requests FILE_RENAME_POSIX_SEMANTICS, which NTFS supports.
 func replaceOpen(oldname, newname string) error {
 	dir := filepath.Dir(oldname)
 	if dir != filepath.Dir(newname) {
@@ -45,19 +45,19 @@ func replaceOpen(oldname, newname string) error {
 	return root.Rename(filepath.Base(oldname), filepath.Base(newname))
 }
 
-// clearTrash frees the name of a removed file. Without POSIX semantics the name stays
-// taken until the last reader closes the file, which may be hours away.
+// clearTrash makes the name of a removed file available again, by renaming the file. Without POSIX
+// semantics, the name stays in use until the last reader closes the file, which may take hours.
 func clearTrash(name string) bool {
 	aside := filepath.Join(filepath.Dir(name), rand.Text()+trashSuffix)
 	if os.Rename(name, aside) != nil {
 		return false
 	}
-	_ = os.Remove(aside) // the name is free either way
+	_ = os.Remove(aside) // the original name is free even if this fails
 	return true
 }
 
-// remove first renames a file that someone has open. Without POSIX semantics it would keep
-// its name, and readers would take it for a part of the log.
+// remove removes a file. If the file is open, remove first renames it. Otherwise, on a file system
+// without POSIX semantics, the file would keep its name and readers would treat it as part of the log.
 func remove(name string) error {
 	if !strings.HasSuffix(name, trashSuffix) && isOpen(name) {
 		switch err := rename(name, name+trashSuffix); {
@@ -70,7 +70,7 @@ func remove(name string) error {
 	return whileBusy(func() error { return os.Remove(name) })
 }
 
-// isOpen reports whether anyone reads or writes the file.
+// isOpen reports whether any process has the file open for reading or writing.
 func isOpen(name string) bool {
 	path, err := windows.UTF16PtrFromString(name)
 	if err != nil {

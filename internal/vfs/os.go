@@ -28,7 +28,8 @@ func (osFS) MkdirAll(name string, perm fs.FileMode) error { return mkdirAll(name
 func (osFS) Rename(oldname, newname string) error         { return MarkNoSpace(rename(oldname, newname)) }
 func (osFS) Remove(name string) error                     { return MarkNoSpace(remove(name)) }
 
-// SyncDir waits longer for a descriptor than other calls, because a failed sync fails its log.
+// SyncDir waits longer for a free file descriptor than other calls do, because a failed sync puts the
+// log into the failed state.
 func (osFS) SyncDir(name string) error {
 	for began := time.Now(); ; {
 		_, err := withDescriptor(func() (any, error) { return nil, syncDir(name) })
@@ -38,7 +39,7 @@ func (osFS) SyncDir(name string) error {
 	}
 }
 
-// SetModTime leaves the time of the last access as it is.
+// SetModTime does not change the access time.
 func (osFS) SetModTime(name string, t time.Time) error {
 	return MarkNoSpace(os.Chtimes(name, time.Time{}, t))
 }
@@ -51,8 +52,8 @@ func (osFS) FreeSpace(dir string) (int64, error) {
 	return free, nil
 }
 
-// lockAttempts bounds how often Lock tries again because the file it has just
-// locked was removed. Each time takes another process that removes it.
+// lockAttempts limits how often Lock retries after finding that the file it has just locked was
+// removed. A retry happens only if another process has removed the file again.
 const lockAttempts = 16
 
 func (osFS) Lock(name string, mode LockMode) (io.Closer, error) {
@@ -64,8 +65,8 @@ func (osFS) Lock(name string, mode LockMode) (io.Closer, error) {
 		if err := takeLock(f, mode); err != nil {
 			return nil, errors.Join(err, f.Close())
 		}
-		// A Kafka broker removes its lock file when it stops. If that happened
-		// between our open and our lock, we hold a file no one else will find.
+		// A Kafka broker removes its lock file when it stops. If it did so between our open and our
+		// lock, then we have locked an unlinked file, which excludes no other process.
 		if sameFile(f, name) {
 			return heldLock{f}, nil
 		}
@@ -76,14 +77,15 @@ func (osFS) Lock(name string, mode LockMode) (io.Closer, error) {
 	return nil, &LockError{Name: name}
 }
 
-// heldLock is a locked file. Close unlocks it explicitly, because a child process that is being
-// started briefly holds a copy of the descriptor, and the lock lasts until the last copy is closed.
+// heldLock is a locked file. Close unlocks the file explicitly, because closing alone releases the
+// lock only when the last copy of the descriptor is closed, and a child process briefly holds a copy
+// between fork and exec.
 type heldLock struct{ *os.File }
 
 func (l heldLock) Close() error { return errors.Join(unlockFile(l.File), l.File.Close()) }
 
-// openLock opens for writing only where an exclusive lock demands it, so that a
-// shared one works on a file that may only be read.
+// openLock opens the lock file, creating it if needed. For a shared lock it opens an existing file
+// read-only, so that the lock works without write permission.
 func openLock(name string, mode LockMode) (*os.File, error) {
 	if mode == Exclusive {
 		return openFile(name, os.O_RDWR|os.O_CREATE, 0o644)
@@ -104,11 +106,11 @@ func sameFile(f *os.File, name string) bool {
 	return err == nil && os.SameFile(opened, named)
 }
 
-// osFile is an *os.File with our own idea of Sync and Truncate. Embedding
-// brings ReadAt, Name and Stat.
+// osFile implements File. It overrides methods of *os.File such as Sync and Truncate, and inherits
+// Name and, on Unix, ReadAt and Stat.
 type osFile struct {
 	*os.File
-	timed *timedOS // or nil
+	timed *timedOS // nil unless the file was opened through TimedOS
 }
 
 func (f *osFile) WriteAt(b []byte, off int64) (int, error) {
@@ -149,12 +151,12 @@ func (f *osFile) Preallocate(size int64) error {
 	if err == nil {
 		return nil
 	}
-	// A full disk can stop an allocation half way, with some blocks taken.
+	// On a full disk, an allocation can fail after taking some blocks, so restore the old length.
 	return errors.Join(&fs.PathError{Op: "preallocate", Path: f.Name(), Err: MarkNoSpace(err)}, f.File.Truncate(old))
 }
 
-// control runs call with f's descriptor, which stays open meanwhile even if f
-// is closed concurrently.
+// control runs the function `call` with f's descriptor. The descriptor stays open until the function
+// returns, even if f is closed concurrently.
 func control(f *os.File, call func(fd uintptr) error) error {
 	conn, err := f.SyscallConn()
 	if err != nil {
@@ -167,7 +169,7 @@ func control(f *os.File, call func(fd uintptr) error) error {
 	return result
 }
 
-// fillZeros writes zeros over [old, size). It never writes below old.
+// fillZeros writes zeros to the range [old, size). It never overwrites existing bytes.
 func fillZeros(f io.WriterAt, old, size int64) error {
 	if old >= size {
 		return nil

@@ -6,11 +6,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// syncFile uses F_FULLFSYNC, through package os, because fsync on macOS stops at the drive's cache.
+// syncFile uses F_FULLFSYNC, through package os, because fsync on macOS does not flush the drive's
+// cache.
 func syncFile(f *os.File) error { return f.Sync() }
 
-// allocate takes the blocks first and sets the length then, because
-// F_PREALLOCATE works beyond the end of the file and does not move it.
+// allocate reserves the blocks and then sets the length, because F_PREALLOCATE allocates space beyond
+// the end of the file without changing the file's length.
 func allocate(f *os.File, old, size int64) error {
 	if size <= old {
 		return nil

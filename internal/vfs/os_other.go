@@ -9,5 +9,5 @@ import (
 
 func syncFile(f *os.File) error { return f.Sync() }
 
-// allocate has no call of its own here; Preallocate writes zeros instead.
+// allocate is unsupported on this system, so Preallocate writes zeros instead.
 func allocate(*os.File, int64, int64) error { return errors.ErrUnsupported }

@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// openFile checks the file type before it opens. Opening a pipe without a writer would block the
-// caller, even on a signal, and opening a device may have any side effect.
+// openFile rejects pipes, sockets and devices without opening them. Opening a pipe that has no writer
+// would block, even if a signal arrives, and opening a device can have arbitrary side effects.
 func openFile(name string, flag int, perm fs.FileMode) (*os.File, error) {
 	const special = fs.ModeNamedPipe | fs.ModeSocket | fs.ModeDevice | fs.ModeIrregular
 	fi, err := os.Stat(name)
@@ -48,13 +48,13 @@ func diskSpace(dir string) (free, total int64, err error) {
 	return availableBytes(&stat), totalBytes(&stat), nil
 }
 
-// refusedWhileMapped is never true: unix lets a mapped file change its length.
+// refusedWhileMapped always returns false, because Unix allows truncating a mapped file.
 func refusedWhileMapped(error) bool { return false }
 
-// outOfMappings reports the error of a process that has used up its mappings.
+// outOfMappings reports whether err is the error that mmap returns at the process's mapping limit.
 func outOfMappings(err error) bool { return errors.Is(err, unix.ENOMEM) }
 
-// retry repeats a system call that a signal interrupted.
+// retry repeats a system call for as long as it fails with EINTR.
 func retry(call func() error) error {
 	for {
 		if err := call(); err != unix.EINTR {

@@ -11,8 +11,8 @@ import (
 
 const shareAll = windows.FILE_SHARE_READ | windows.FILE_SHARE_WRITE | windows.FILE_SHARE_DELETE
 
-// openFile differs from os.OpenFile in one flag: FILE_SHARE_DELETE, with which
-// an open segment can be renamed and removed, as on unix.
+// openFile is like os.OpenFile, but adds FILE_SHARE_DELETE, so that an open segment can be renamed and
+// removed as on Unix.
 func openFile(name string, flag int, perm fs.FileMode) (*os.File, error) {
 	var handle windows.Handle
 	err := whileBusy(func() (err error) {
@@ -53,7 +53,7 @@ func createFile(name string, flag int, perm fs.FileMode) (windows.Handle, error)
 		access = windows.GENERIC_READ | windows.GENERIC_WRITE
 	default:
 		access = windows.GENERIC_READ
-		attributes |= windows.FILE_FLAG_BACKUP_SEMANTICS // or a directory does not open
+		attributes |= windows.FILE_FLAG_BACKUP_SEMANTICS // required to open a directory
 	}
 	disposition := uint32(windows.OPEN_EXISTING)
 	switch {
@@ -68,7 +68,7 @@ func createFile(name string, flag int, perm fs.FileMode) (windows.Handle, error)
 	return windows.CreateFile(path, access, shareAll, nil, disposition, attributes, 0)
 }
 
-// openExisting opens a file or a directory without getting in anyone's way.
+// openExisting opens a file or a directory with all sharing modes, so that it blocks no other opener.
 func openExisting(name string, access uint32) (windows.Handle, error) {
 	path, err := windows.UTF16PtrFromString(name)
 	if err != nil {
@@ -77,7 +77,7 @@ func openExisting(name string, access uint32) (windows.Handle, error) {
 	return windows.CreateFile(path, access, shareAll, nil, windows.OPEN_EXISTING, windows.FILE_FLAG_BACKUP_SEMANTICS, 0)
 }
 
-// truncate waits for a mapping to end: virus scanners map what they read.
+// truncate retries while the file is mapped, because virus scanners briefly map the files they scan.
 func truncate(f *os.File, size int64) error {
 	if err := f.Truncate(size); !refusedWhileMapped(err) {
 		return err
@@ -85,7 +85,8 @@ func truncate(f *os.File, size int64) error {
 	return whileBusy(func() error { return f.Truncate(size) })
 }
 
-// allocate has Preallocate write zeros, which takes the space on every file system.
+// allocate returns ErrUnsupported so that Preallocate writes zeros, which reserves the space on every
+// file system.
 func allocate(*os.File, int64, int64) error { return errors.ErrUnsupported }
 
 func diskSpace(dir string) (free, total int64, err error) {

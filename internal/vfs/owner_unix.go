@@ -10,7 +10,7 @@ import (
 	"syscall"
 )
 
-// Owner returns the user and the group that own a file, if the system has such numbers.
+// Owner returns the numeric user and group IDs of a file's owner. ok is false if info has no such IDs.
 func Owner(info fs.FileInfo) (uid, gid int, ok bool) {
 	stat, ok := info.Sys().(*syscall.Stat_t)
 	if !ok {
@@ -19,10 +19,11 @@ func Owner(info fs.FileInfo) (uid, gid int, ok bool) {
 	return int(stat.Uid), int(stat.Gid), true
 }
 
-// createAsRoot creates a file that belongs to the owner of its directory. A file of
-// root's would stop the broker or the program that normally works there.
+// createAsRoot is used when the process runs as root. It creates a file and gives it the owner of its
+// directory, because the broker or program that normally uses the directory could not write to a file
+// owned by root.
 func createAsRoot(name string, flag int, perm fs.FileMode) (*os.File, error) {
-	// O_EXCL follows no symlink, so only a file created here changes its owner.
+	// O_EXCL does not follow symlinks, so the owner is changed only on a file that this call created.
 	f, err := os.OpenFile(name, flag|os.O_EXCL, perm)
 	if errors.Is(err, fs.ErrExist) {
 		return os.OpenFile(name, flag, perm)
@@ -44,7 +45,7 @@ func mkdirAll(name string, perm fs.FileMode) error {
 		}
 	}
 	if os.Mkdir(name, perm) != nil {
-		return os.MkdirAll(name, perm) // somebody else may have made it meanwhile
+		return os.MkdirAll(name, perm) // another process may have created it meanwhile
 	}
 	dir, err := os.OpenFile(name, os.O_RDONLY|syscall.O_NOFOLLOW|syscall.O_DIRECTORY, 0)
 	if err != nil {
@@ -54,8 +55,8 @@ func mkdirAll(name string, perm fs.FileMode) error {
 	return dir.Close()
 }
 
-// inheritOwner ignores errors: some file systems have no owners, or map root to
-// another user.
+// inheritOwner gives f the owner and group of its directory. It ignores errors, because some file
+// systems have no owners or map root to another user.
 func inheritOwner(f *os.File, perm fs.FileMode) {
 	dir, err := os.Stat(filepath.Dir(f.Name()))
 	if err != nil || dir.Mode()&fs.ModeSticky != 0 { // a shared directory, like /tmp
@@ -66,7 +67,8 @@ func inheritOwner(f *os.File, perm fs.FileMode) {
 		_ = f.Chown(uid, gid)
 	}
 	if uid == 0 && dir.Mode()&0o020 != 0 {
-		// A container's volume belongs to root, and the broker writes through the group.
+		// A container's volume is typically owned by root, and the broker has write access through its
+		// group. So give the group the same permissions as the owner.
 		if own, err := f.Stat(); err == nil {
 			_ = f.Chmod(own.Mode() | perm&0o700>>3)
 		}

@@ -2,5 +2,5 @@ package vfs
 
 import "io/fs"
 
-// Owner reports false: Windows has no numbers for users and groups.
+// Owner reports false, because Windows has no numeric user and group IDs.
 func Owner(fs.FileInfo) (uid, gid int, ok bool) { return 0, 0, false }

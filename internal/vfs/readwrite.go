@@ -10,9 +10,9 @@ import (
 	"syscall"
 )
 
-// ReadFull reads len(b) bytes at off into b, which the caller owns, and calls
-// ReadAt as often as that takes. Like io.ReadFull it returns io.EOF if it read
-// nothing and io.ErrUnexpectedEOF if the file ended in the middle.
+// ReadFull reads len(b) bytes at off into b, calling ReadAt as many times as needed. It does not
+// retain b. Like io.ReadFull, it returns io.EOF if it read nothing, and io.ErrUnexpectedEOF if the
+// file ended before b was full.
 func ReadFull(f io.ReaderAt, b []byte, off int64) (int, error) {
 	n := 0
 	for n < len(b) {
@@ -31,8 +31,8 @@ func ReadFull(f io.ReaderAt, b []byte, off int64) (int, error) {
 	return n, nil
 }
 
-// WriteFull writes all of b at off and calls WriteAt as often as that takes. On
-// an error it returns how many bytes are known to be written; more may be.
+// WriteFull writes all of b at off, calling WriteAt as many times as needed. On an error it returns
+// the number of bytes known to have been written. More bytes than that may have reached the file.
 func WriteFull(f io.WriterAt, b []byte, off int64) (int, error) {
 	n := 0
 	for n < len(b) {
@@ -48,10 +48,9 @@ func WriteFull(f io.WriterAt, b []byte, off int64) (int, error) {
 	return n, nil
 }
 
-// ReadFile returns the content of name, in memory the caller owns. A file
-// larger than limit is refused with ErrTooLarge, whatever part of it is a hole,
-// so it never allocates more than limit. A file that shrinks meanwhile is
-// returned as short as it became.
+// ReadFile returns the content of the named file in a new slice. If the file's length, including any
+// holes, exceeds limit, ReadFile fails with ErrTooLarge, so it never allocates more than limit bytes.
+// If the file shrinks during the read, ReadFile returns the shorter content without an error.
 func ReadFile(fsys FS, name string, limit int64) (_ []byte, err error) {
 	f, err := fsys.OpenFile(name, os.O_RDONLY, 0)
 	if err != nil {
@@ -62,7 +61,7 @@ func ReadFile(fsys FS, name string, limit int64) (_ []byte, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if info.IsDir() && isReal(info) { // on Windows it would pass for an empty file
+	if info.IsDir() && isReal(info) { // on Windows a directory would read as an empty file
 		return nil, &os.PathError{Op: "read", Path: name, Err: syscall.EISDIR}
 	}
 	if info.Size() > limit {
@@ -76,18 +75,20 @@ func ReadFile(fsys FS, name string, limit int64) (_ []byte, err error) {
 	return data[:n], err
 }
 
-// WriteFileAtomic makes data the durable content of name. It writes name.tmp,
-// syncs it, renames it and syncs the directory, so that at every moment, power
-// loss included, name is whole: the old content or the new. On failure name.tmp
-// is removed; name is then the old file, unless only the last step failed, when
-// it is the new one and may turn old again at a power loss.
+// WriteFileAtomic durably replaces the content of the named file with data. It writes name.tmp, syncs
+// it, renames it and syncs the directory. The file therefore always has either the complete old
+// content or the complete new content, even after a power loss.
+//
+// On failure, name.tmp is removed and the file keeps its old content. The exception is a failure of
+// the final directory sync: the file then has the new content, but a power loss may restore the old
+// content.
 func WriteFileAtomic(fsys FS, name string, data []byte) error {
 	return WriteCopiesAtomic(fsys, data, name)
 }
 
-// WriteCopiesAtomic is WriteFileAtomic for several files of one directory that hold
-// the same. Each is whole at every moment. They are the same when it succeeds;
-// otherwise, and after a crash meanwhile, some may be old and some new.
+// WriteCopiesAtomic is like WriteFileAtomic, but writes the same data to several files in one
+// directory. Each file is replaced atomically, but the set is not: after a failure or a crash, some
+// files may have the old content and others the new content.
 func WriteCopiesAtomic(fsys FS, data []byte, names ...string) error {
 	if err := writeTemporary(fsys, names, data); err != nil {
 		return errors.Join(err, removeTemporary(fsys, names))
@@ -108,8 +109,8 @@ func removeTemporary(fsys FS, names []string) error {
 	return errors.Join(errs...)
 }
 
-// writeTemporary writes data to the temporary file of each name and syncs them at the same
-// time, which takes a disk not much longer than one of them.
+// writeTemporary writes data to the temporary file of each name. It syncs the files concurrently,
+// which takes little longer than syncing one file.
 func writeTemporary(fsys FS, names []string, data []byte) (err error) {
 	files := make([]File, 0, len(names))
 	defer func() {

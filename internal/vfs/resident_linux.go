@@ -7,17 +7,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// KnowsResident says whether Resident ever says true on this system.
+// KnowsResident is true if Resident can detect cached pages on this system.
 const KnowsResident = true
 
-// mostResident is how many pages Resident looks at in one call.
+// mostResident is the maximum number of pages that Resident checks in one call.
 const mostResident = 320
 
-// Resident reports whether all of b, which is mapped memory, is in the page cache, so that reading
-// it does not wait for the disk. It costs one system call and does not allocate. It returns false
-// if it does not know: past the end of a file, on systems other than Linux, and for more than 319
-// pages. True is no guarantee: pages may be evicted at any time, and the kernel hides the real
-// state for a file that this process may not write (mincore(2)).
+// Resident reports whether all of b, which is mapped memory, is in the page cache, so that reading it
+// does not wait for the disk. It costs one system call and does not allocate. It returns false when it
+// cannot tell: past the end of a file, on systems other than Linux, and when b spans more than
+// mostResident pages. A true result is not a guarantee, because pages may be evicted at any time, and
+// because the kernel hides the real state of a file that this process may not write (see mincore(2)).
 func Resident(b []byte) bool {
 	if len(b) == 0 {
 		return true
@@ -47,6 +47,6 @@ func Resident(b []byte) bool {
 // half megabyte around it.
 func AdviseRandom(m Mapping) {
 	if m, ok := m.(*osMapping); ok {
-		_ = unix.Madvise(m.memory, unix.MADV_RANDOM) // it is only advice
+		_ = unix.Madvise(m.memory, unix.MADV_RANDOM) // only a hint, so errors are ignored
 	}
 }

@@ -1,8 +1,8 @@
 package vfs
 
-// Section is a range of a file that the kernel can send to a socket without a copy in
-// this process. It has its own descriptor, so it outlives the closing or removal of the
-// file. The zero value is empty. Close a section exactly once.
+// Section is a range of a file that the kernel can send to a socket without copying it through this
+// process. A Section has its own descriptor, so it stays valid after the file is closed or removed.
+// The zero value is empty. Close a section exactly once.
 type Section struct {
 	fd     int
 	offset int64

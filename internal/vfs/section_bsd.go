@@ -2,5 +2,5 @@
 
 package vfs
 
-// moreFollows is no flag: these systems have none for it.
+// moreFollows is 0 because these systems have no equivalent of Linux's MSG_MORE flag.
 const moreFollows = 0

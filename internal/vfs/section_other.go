@@ -6,7 +6,7 @@ import (
 	"io"
 )
 
-// OpenSection returns an empty section: this system has no sendfile.
+// OpenSection returns an empty section, because sendfile is not supported on this system.
 func OpenSection(File, int64, int) Section { return Section{} }
 
 // Close does nothing.

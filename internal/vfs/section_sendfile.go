@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// OpenSection returns a section of f. It is empty if f is not a file of the operating
-// system, or the process has no descriptor left. f must stay open during the call.
+// OpenSection returns a section of f. The section is empty if f is not an operating system file, or if
+// the process has run out of descriptors. f must stay open during the call.
 func OpenSection(f File, offset int64, length int) Section {
 	file, ok := f.(*osFile)
 	if !ok || length == 0 {
@@ -38,8 +38,8 @@ func (s Section) Close() error {
 // too short, the error is io.ErrUnexpectedEOF.
 func (s Section) WriteTo(w io.Writer) (int64, error) { return WriteSection(w, nil, s) }
 
-// WriteSection writes head and then the section, and counts the section's bytes. On Linux the
-// head needs no packet of its own.
+// WriteSection writes head and then the section s to w. The returned count includes only the bytes of
+// s. On Linux, head can share a packet with the start of the section.
 func WriteSection(w io.Writer, head []byte, s Section) (int64, error) {
 	t := transfers.Get().(*transfer)
 	defer transfers.Put(t)
@@ -54,7 +54,8 @@ func WriteSection(w io.Writer, head []byte, s Section) (int64, error) {
 	return int64(s.length - t.left.length), err
 }
 
-// transfer is pooled with its callback, which would cost an allocation each time.
+// transfer is the state of one WriteSection call. It is pooled together with its callback `writable`,
+// to avoid allocating a closure on each call.
 type transfer struct {
 	head     []byte
 	left     Section
@@ -68,7 +69,8 @@ var transfers = sync.Pool{New: func() any {
 	return t
 }}
 
-// send leaves the bytes unsent, without an error, where sendfile does not work.
+// send writes the transfer to w with sendfile. If sendfile does not work for w, send returns nil and
+// leaves the remaining bytes for the caller to copy.
 func (t *transfer) send(w io.Writer) error {
 	conn, ok := w.(syscall.Conn)
 	if !ok {
@@ -105,7 +107,7 @@ func (t *transfer) sendAll(socket uintptr) (done bool) {
 
 func (t *transfer) sendfile(socket uintptr) (done bool) {
 	for t.left.length > 0 {
-		offset := t.left.offset // only Linux moves it
+		offset := t.left.offset // a copy, because Sendfile advances the offset only on Linux
 		n, err := unix.Sendfile(int(socket), t.left.fd, &offset, t.left.length)
 		if errors.Is(err, errors.ErrUnsupported) { // ENOTSUP and EOPNOTSUPP differ on macOS
 			return true

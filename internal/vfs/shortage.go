@@ -12,19 +12,20 @@ import (
 	"weak"
 )
 
-// Descriptors belong to the whole process. When they run short, every log closes its idle
-// files, whichever log has noticed.
+// File descriptors are shared by the whole process. When they run short, every log closes its idle
+// files, regardless of which log detected the shortage.
 var (
-	closers sync.Map // of func(flush bool)
+	closers sync.Map // the values have type func(flush bool)
 	short   atomic.Bool
 )
 
-// headroom is how many descriptors are to stay free. Syncing a directory takes one, and a log
-// must sync before it can close its files.
+// headroom is the number of descriptors to keep free. A log must sync before it can close its files,
+// and syncing a directory needs a descriptor.
 const headroom = 24
 
 // OnShortage registers closeIdle to be called when descriptors run short, for as long as owner is
-// reachable. With flush false it is called from within an open, under any lock, and must not block.
+// reachable. When its argument `flush` is false, closeIdle is being called from within an open call,
+// whose caller may hold any lock, so closeIdle must not block.
 func OnShortage[T any](owner *T, closeIdle func(owner *T, flush bool)) {
 	ref := weak.Make(owner)
 	closers.Store(ref, func(flush bool) {
@@ -35,19 +36,19 @@ func OnShortage[T any](owner *T, closeIdle func(owner *T, flush bool)) {
 	runtime.AddCleanup(owner, closers.Delete, any(ref))
 }
 
-// Relieve fsyncs and closes idle files if descriptors ran short since the last call. The caller
-// holds no lock.
+// Relieve fsyncs and closes idle files if descriptors have run short since the last call. The caller
+// must not hold any lock.
 func Relieve() {
 	if short.Load() {
 		relieve()
 	}
 }
 
-// FreeDescriptors fsyncs and closes idle files, for a caller that got no descriptor for something
-// other than a file. The caller holds no lock.
+// FreeDescriptors fsyncs and closes idle files. Call it after failing to get a descriptor for
+// something other than a file, such as a socket. The caller must not hold any lock.
 func FreeDescriptors() { relieve() }
 
-// relieve is separate so that Relieve is inlined: every append calls it.
+// relieve is a separate function so that Relieve, which every append calls, can be inlined.
 func relieve() {
 	closeIdle(true)
 	short.Store(false)
@@ -74,21 +75,23 @@ func IsShortage(err error) bool {
 	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
 }
 
-// withDescriptor repeats a call that has found no descriptor, after closing idle files.
+// withDescriptor runs the function `call`. If the call fails for lack of descriptors, withDescriptor
+// closes idle files and retries.
 func withDescriptor[T any](call func() (T, error)) (T, error) {
 	v, err := call()
 	for try := range 8 {
 		if !IsShortage(err) {
 			break
 		}
-		time.Sleep(time.Duration(try*try) * time.Millisecond) // reads and flushes under way free theirs
+		// Give running reads and flushes time to release their descriptors.
+		time.Sleep(time.Duration(try*try) * time.Millisecond)
 		closeIdle(false)
 		v, err = call()
 	}
 	if IsShortage(err) {
 		return v, fmt.Errorf("%w (the process may open %d; raise ulimit -n, lower MaxOpenSegments or use fewer logs at once)", err, FileLimit())
 	}
-	// The system gives out the lowest free number, so a high one means that few are left.
+	// The kernel assigns the lowest free descriptor number, so a high number means that few are left.
 	if f, ok := any(v).(*os.File); ok && err == nil && nearLimit(f) {
 		closeIdle(false)
 	}

@@ -2,8 +2,7 @@ package vfs
 
 import "errors"
 
-// IsNoSpace reports whether err says that the disk, or the user's quota of it,
-// is full.
+// IsNoSpace reports whether err means that the disk is full or that the user's quota is exhausted.
 func IsNoSpace(err error) bool {
 	for _, e := range noSpace {
 		if errors.Is(err, e) {
@@ -16,8 +15,8 @@ func IsNoSpace(err error) bool {
 // ErrNoSpace matches the errors of a full disk or quota on every system.
 var ErrNoSpace = errors.New("no space")
 
-// MarkNoSpace makes the error of a full disk match ErrNoSpace, and returns others as they
-// are. Every FS passes the errors of the calls that may need space through it.
+// MarkNoSpace wraps a disk-full or quota error so that it matches ErrNoSpace. It returns other errors
+// unchanged. Every FS implementation applies it to the errors of calls that may need space.
 func MarkNoSpace(err error) error {
 	if err != nil && IsNoSpace(err) && !errors.Is(err, ErrNoSpace) {
 		return noSpaceError{err}

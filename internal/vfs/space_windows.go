@@ -6,5 +6,5 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// The last two are what file systems for tests return.
+// ENOSPC and EDQUOT are included because the simulated file systems in tests return them.
 var noSpace = [...]error{windows.ERROR_DISK_FULL, windows.ERROR_HANDLE_DISK_FULL, windows.ERROR_DISK_QUOTA_EXCEEDED, syscall.ENOSPC, syscall.EDQUOT}

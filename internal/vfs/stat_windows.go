@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// stat asks through a handle. os.Stat leaves the file's identity to be looked up by name
-// when os.SameFile needs it, so a file would be the same as the one that has replaced it.
+// stat opens the file and queries the handle. os.Stat would not record the file's identity:
+// os.SameFile would look it up by name later, and could not tell the file from its replacement.
 func stat(name string) (fs.FileInfo, error) {
 	handle, err := openExisting(name, windows.FILE_READ_ATTRIBUTES)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -30,7 +30,8 @@ func readDir(name string) ([]fs.DirEntry, error) {
 		entries, err = os.ReadDir(name)
 		return err
 	})
-	// Windows says "not found" of a file too. Callers would take its name for free, and remove it.
+	// Windows also reports "not found" when the path is a regular file. Return a different error then,
+	// or callers would assume that the name is unused and remove the file.
 	if errors.Is(err, fs.ErrNotExist) {
 		if info, missing := stat(name); missing == nil && !info.IsDir() {
 			return nil, &fs.PathError{Op: "list", Path: name, Err: windows.ERROR_DIRECTORY}
@@ -44,8 +45,8 @@ func readDir(name string) ([]fs.DirEntry, error) {
 	return entries, err
 }
 
-// freshEntry asks the file for its size. The size in an NTFS directory lags behind
-// while a writer has the file open.
+// freshEntry is a directory entry whose Info method queries the file itself, because the size recorded
+// in an NTFS directory is out of date while a writer has the file open.
 type freshEntry struct {
 	fs.DirEntry
 	dir string
@@ -53,12 +54,12 @@ type freshEntry struct {
 
 func (e freshEntry) Info() (fs.FileInfo, error) { return stat(filepath.Join(e.dir, e.Name())) }
 
-// Links returns the number of hard links of an open file, or 1 if it is unknown.
+// Links returns the number of hard links of an open file, or 1 if the number is unknown.
 func Links(f File, info fs.FileInfo) uint64 {
 	if !isReal(info) {
 		return 1
 	}
-	handle, err := openExisting(f.Name(), windows.FILE_READ_ATTRIBUTES) // f may be a wrapper
+	handle, err := openExisting(f.Name(), windows.FILE_READ_ATTRIBUTES) // by name, since f may be a wrapper
 	if err != nil {
 		return 1
 	}
@@ -70,7 +71,7 @@ func Links(f File, info fs.FileInfo) uint64 {
 	return uint64(about.NumberOfLinks)
 }
 
-// Unlinked asks the open handle, since Links needs a name.
+// Unlinked queries the open handle. It cannot use Links, which opens the file by name.
 func (f *osFile) Unlinked() bool {
 	var about windows.ByHandleFileInformation
 	err := control(f.File, func(fd uintptr) error { return windows.GetFileInformationByHandle(windows.Handle(fd), &about) })

@@ -23,7 +23,7 @@ func (osFS) Resolve(name string) string {
 
 // IsDir reports whether the entry e of dir is a directory or a symlink to one.
 func IsDir(fsys FS, dir string, e fs.DirEntry) bool {
-	if e.Type()&(fs.ModeSymlink|fs.ModeIrregular) == 0 { // a junction of Windows is irregular
+	if e.Type()&(fs.ModeSymlink|fs.ModeIrregular) == 0 { // a Windows junction has ModeIrregular
 		return e.IsDir()
 	}
 	info, err := fsys.Stat(filepath.Join(dir, e.Name()))

@@ -10,8 +10,8 @@ import (
 
 var reOpenFile = windows.NewLazySystemDLL("kernel32.dll").NewProc("ReOpenFile")
 
-// syncFile is FlushFileBuffers, which needs a handle that may write. For a file that was
-// opened for reading it takes a second handle; all handles share the file's cache.
+// syncFile calls FlushFileBuffers, which needs a handle with write access. If f was opened read-only,
+// syncFile flushes through a second handle. That works because all handles share the file's cache.
 func syncFile(f *os.File) error {
 	err := f.Sync()
 	if !errors.Is(err, windows.ERROR_ACCESS_DENIED) {
@@ -38,14 +38,15 @@ func flushReopened(fd uintptr) error {
 	return errors.Join(windows.FlushFileBuffers(handle), windows.CloseHandle(handle))
 }
 
-// syncDir flushes a directory, which NTFS does for a handle that may add to it. Where the
-// file system or the permissions do not allow that, nothing else can be done.
+// syncDir flushes a directory. NTFS supports this through a handle that has the right to add entries
+// to the directory. If the file system or the permissions do not allow the flush, syncDir returns nil,
+// because there is no alternative.
 func syncDir(name string) error {
 	const addFile, addDirectory = windows.FILE_WRITE_DATA, windows.FILE_APPEND_DATA
 	err := whileBusy(func() error {
 		handle, err := openExisting(name, addFile)
 		if err == windows.ERROR_ACCESS_DENIED {
-			handle, err = openExisting(name, addDirectory) // all that users may do in C:\
+			handle, err = openExisting(name, addDirectory) // the only such right that users have in C:\
 		}
 		if err == nil {
 			defer windows.CloseHandle(handle)
@@ -62,7 +63,7 @@ func syncDir(name string) error {
 	return nil
 }
 
-// isUnsupported reports the answers of file systems that lack a call.
+// isUnsupported reports whether err means that the file system does not implement the call.
 func isUnsupported(err error) bool {
 	return errors.Is(err, errors.ErrUnsupported) || err == windows.ERROR_INVALID_FUNCTION || err == windows.ERROR_INVALID_PARAMETER
 }

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// TimedOS is OS, and reports how long each sync takes. A wrapper outside this package
-// would lose sendfile and the optional methods.
+// TimedOS returns a file system that is like OS, but calls synced with the duration of each sync. It
+// is in this package because an external wrapper would lose sendfile and the optional methods.
 func TimedOS(synced func(took time.Duration)) FS { return &timedOS{synced: synced} }
 
 type timedOS struct {

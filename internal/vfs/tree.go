@@ -7,10 +7,10 @@ import (
 	"path/filepath"
 )
 
-// MakeDirectory makes the directory and, durably, its name and those of the
-// directories above that had to be made for it.
+// MakeDirectory creates a directory and any missing parents. It syncs the parent of each directory
+// that it creates, so that the new names are durable.
 func MakeDirectory(fsys FS, path string) error {
-	var made []string // whose parents must be synced
+	var made []string // the missing directories, whose parents must be synced
 	for dir := filepath.Clean(path); ; dir = filepath.Dir(dir) {
 		_, err := fsys.Stat(dir)
 		if err == nil || dir == filepath.Dir(dir) {

@@ -1,16 +1,16 @@
-// Package vfs is the layer through which all access to files, directories, mappings and locks goes.
+// Package vfs is the abstraction for all access to files, directories, mappings and locks.
 //
-// Everything above it takes an FS, so that a test can lose power, shorten a
-// write or fill the disk without touching the code it tests. OS is the real
-// one. The interfaces are small on purpose: positioned reads and writes only,
-// no shared file cursor, and every durability step is a call of its own:
+// Every higher layer takes an FS, so that a test can simulate a power loss, a short write or a full
+// disk without changing the code under test. OS is the real file system. The interfaces are
+// deliberately small: reads and writes are positioned, there is no shared file cursor, and every
+// durability step is a separate call:
 //
 //	File.Sync      the bytes of one file and its length
 //	Mapping.Flush  the same, for bytes written through a mapping
 //	FS.SyncDir     the names in one directory
 //
-// A position is a byte in a file. Errors are *fs.PathError or *os.LinkError and
-// keep errors.Is(err, fs.ErrNotExist) and its kind working.
+// A position is a byte offset in a file. Errors are of type *fs.PathError or *os.LinkError, so checks
+// such as errors.Is(err, fs.ErrNotExist) work.
 package vfs
 
 import (
@@ -23,43 +23,42 @@ import (
 
 // FS is a file system. Implementations are safe for concurrent use.
 type FS interface {
-	// OpenFile opens name with the flags of package os. O_APPEND is not
-	// supported: a File has no cursor and File.WriteAt refuses it.
+	// OpenFile opens the named file with the flags of package os. O_APPEND is not supported, because a
+	// File has no cursor and WriteAt fails on a file opened with that flag.
 	OpenFile(name string, flag int, perm fs.FileMode) (File, error)
 
-	// Stat describes name and follows symbolic links.
+	// Stat describes the named file, following symbolic links.
 	Stat(name string) (fs.FileInfo, error)
 
-	// ReadDir lists the directory name, sorted by name. It may miss entries that change meanwhile;
-	// with a concurrent writer, use List.
+	// ReadDir lists the named directory, sorted by file name. It may miss entries that change during
+	// the call, so use List if there may be a concurrent writer.
 	ReadDir(name string) ([]fs.DirEntry, error)
 
-	// MkdirAll creates name and its missing parents. It is not durable until
-	// SyncDir of each parent.
+	// MkdirAll creates the named directory and its missing parents. A new directory is not durable
+	// until SyncDir is called on its parent.
 	MkdirAll(name string, perm fs.FileMode) error
 
-	// Rename replaces newname, if it exists, in one step. It is not durable
-	// until SyncDir.
+	// Rename renames a file, atomically replacing newname if it exists. The rename is not durable
+	// until SyncDir is called.
 	Rename(oldname, newname string) error
 
-	// Remove removes a file or an empty directory. It is not durable until
-	// SyncDir.
+	// Remove removes a file or an empty directory. The removal is not durable until SyncDir is called.
 	Remove(name string) error
 
-	// SyncDir makes earlier creations, renames and removals in the directory
-	// name durable. On Windows it does nothing if the file system has no such call.
+	// SyncDir makes earlier creations, renames and removals in the named directory durable. On Windows
+	// it does nothing if the file system cannot flush directories.
 	SyncDir(name string) error
 
-	// Lock creates the file name if it is missing and locks all of it, waiting only briefly. It
-	// fails with a *LockError if the lock is held elsewhere, by another process or by this one.
-	// Closing the result releases the lock, as does any exit of the process. The file stays.
+	// Lock locks the whole named file, creating the file if it is missing. It waits only briefly, and
+	// fails with a *LockError if a conflicting lock is held, even by this process. The lock is
+	// released when the result is closed or the process exits. The file is not removed.
 	//
-	// The lock conflicts with the one a JVM takes with FileChannel.tryLock, which is how a Kafka
-	// broker guards its log directory with a file named .lock.
+	// The lock conflicts with a JVM's FileChannel.tryLock. A Kafka broker uses that call on the file
+	// .lock to guard its log directory.
 	Lock(name string, mode LockMode) (io.Closer, error)
 
-	// SetModTime sets the modification time of name. It is a hint for code that goes by file age,
-	// and is not synced.
+	// SetModTime sets the modification time of the named file. The time is only a hint for code that
+	// uses the age of files, and is not synced.
 	SetModTime(name string, t time.Time) error
 
 	// FreeSpace returns the bytes this user may still write on the file system
@@ -79,35 +78,32 @@ type File interface {
 
 	Stat() (fs.FileInfo, error)
 
-	// Truncate sets the file's length. Growing leaves a hole; Preallocate does
-	// not. Systems that cannot change the length of a mapped file fail with
-	// ErrMapped.
+	// Truncate sets the file's length. Unlike Preallocate, it leaves a hole when it extends the file.
+	// It fails with ErrMapped on systems that cannot change the length of a mapped file.
 	Truncate(size int64) error
 
-	// Sync makes the file's bytes and its length durable, down to the platter
-	// or the flash: fdatasync on Linux, F_FULLFSYNC on macOS. After an error
-	// nothing is known about earlier writes, and a second Sync that succeeds
-	// does not bring them back.
+	// Sync makes the file's bytes and its length durable on the storage medium. It uses fdatasync on
+	// Linux and F_FULLFSYNC on macOS. After an error, earlier writes may have been lost, even if a
+	// second Sync succeeds.
 	Sync() error
 
-	// Preallocate makes the file at least size bytes long and really allocates
-	// the blocks of [0, size), so that later writes there, through a mapping
-	// too, do not run out of space. New bytes read as zero; existing ones stay.
-	// If it fails the old length is restored.
+	// Preallocate makes the file at least size bytes long and allocates the blocks of [0, size), so
+	// that later writes to that range, including writes through a mapping, do not run out of space.
+	// New bytes read as zero, and existing bytes are unchanged. On failure the old length is restored.
 	//
-	// Where the file system has no such call, zeros are written beyond the old
-	// end, and holes below it stay holes. Copy-on-write file systems may still
-	// run out of space when a block is written again.
+	// If the file system does not support preallocation, Preallocate writes zeros after the old end of
+	// the file, and does not fill existing holes. Copy-on-write file systems may still run out of
+	// space when a block is overwritten.
 	Preallocate(size int64) error
 
-	// Map maps the bytes [0, length), shared with the file and with every
-	// other mapping of it. On unix length may exceed the file, but a page that
-	// lies wholly beyond the end must not be touched until the file has grown
-	// over it. On Windows a writable mapping extends the file to length, and a
-	// read-only one may not exceed it. Length 0 is an empty mapping.
+	// Map creates a shared mapping of the bytes [0, length). Changes are visible in the file and in
+	// all its other mappings. On Unix, length may exceed the file's length, but a page that lies
+	// entirely beyond the end must not be accessed until the file has grown to include it. On Windows,
+	// a writable mapping extends the file to length, and a read-only mapping must not be longer than
+	// the file. A length of 0 gives an empty mapping.
 	//
-	// Touching a page the disk cannot deliver, or cannot take, kills the
-	// process. Write only where Preallocate has been.
+	// Accessing a page kills the process if the disk cannot read the page or has no space for it. So
+	// write only to ranges that were preallocated.
 	//
 	// A file system without mappings returns errors.ErrUnsupported.
 	Map(length int, writable bool) (Mapping, error)
@@ -119,8 +115,8 @@ type Mapping interface {
 	// Bytes returns the mapped memory. It must not be used after Unmap.
 	Bytes() []byte
 
-	// Flush makes what was written through the mapping durable, with the length of the file. It may
-	// run concurrently with readers and writers.
+	// Flush makes the writes through the mapping, and the file's length, durable. It may run
+	// concurrently with readers and writers.
 	Flush() error
 
 	// Unmap releases the memory. Calling it again does nothing.
@@ -133,31 +129,30 @@ type LockMode int
 const (
 	// Exclusive excludes every other holder.
 	Exclusive LockMode = iota
-	// Shared excludes only Exclusive.
+	// Shared conflicts only with Exclusive locks.
 	Shared
 )
 
 var (
-	// ErrLocked is the category of every *LockError.
+	// ErrLocked matches every *LockError with errors.Is.
 	ErrLocked = errors.New("locked")
 
-	// ErrTooLarge means that a file is larger than its reader accepts.
+	// ErrTooLarge means that a file exceeds the size limit that the caller set for reading it.
 	ErrTooLarge = errors.New("file too large")
 
 	// ErrMapped means that the system refuses to change the length of a file
 	// while it is mapped. The same call works after Unmap.
 	ErrMapped = errors.New("file is mapped")
 
-	// ErrNotRegular means that a pipe, a socket or a device is where a file should be.
-	// It is not opened: that could wait for ever.
+	// ErrNotRegular means that a path refers to a pipe, a socket or a device instead of a regular
+	// file. Such a path is not opened, because the open could block forever.
 	ErrNotRegular = errors.New("not a regular file")
 )
 
-// LockError reports a lock that someone else holds. errors.Is(err, ErrLocked)
-// holds.
+// LockError reports that another owner holds a conflicting lock. It matches ErrLocked with errors.Is.
 type LockError struct {
 	Name string // the lock file
-	PID  int    // the process that holds it, or 0 if unknown
+	PID  int    // the process that holds the lock, or 0 if unknown
 }
 
 func (e *LockError) Error() string {

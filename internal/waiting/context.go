@@ -5,8 +5,9 @@ import (
 	"errors"
 )
 
-// Err is the error that a call returns once ctx has ended, and nil before. It matches both
-// ctx.Err() and context.Cause(ctx). Without a cause of its own it is ctx.Err() itself.
+// Err returns the error that a call should return when ctx is done, or nil if ctx is not done. The
+// error matches both ctx.Err() and context.Cause(ctx). If ctx has no separate cause, the error is
+// ctx.Err() itself.
 func Err(ctx context.Context) error {
 	err := ctx.Err()
 	if err == nil {
@@ -22,14 +23,15 @@ func Err(ctx context.Context) error {
 	return &ended{cause, err}
 }
 
-// ended has the text of the cause.
+// ended wraps both a context's cause and its Err. Its message is the message of the cause.
 type ended struct{ cause, err error }
 
 func (e *ended) Error() string   { return e.cause.Error() }
 func (e *ended) Unwrap() []error { return []error{e.cause, e.err} }
 
-// WithStop is context.WithCancelCause for a reason of seglog's own, such as a Close. Err
-// returns that reason alone, because the caller has canceled nothing.
+// WithStop is like context.WithCancelCause, but is for cancellations that seglog initiates, such as a
+// Close. Err then returns only the cause, which does not match context.Canceled, because the user did
+// not cancel anything.
 func WithStop(parent context.Context) (context.Context, context.CancelCauseFunc) {
 	ctx, cancel := context.WithCancelCause(parent)
 	return ctx, func(reason error) {

@@ -7,18 +7,18 @@ import (
 	"sync/atomic"
 )
 
-// Offsets wakes goroutines when a limit passes the offsets they wait for. L tells the
-// limits apart, such as the log end and the high watermark. The cost of Wake does not depend
-// on how many go on waiting. The zero value is ready to use.
+// Offsets lets goroutines wait until a limit, such as the log end offset or the high watermark,
+// exceeds a given offset. A value of type L identifies a limit. The cost of Wake does not depend on
+// the number of waiters that it leaves waiting. The zero value is ready to use.
 type Offsets[L comparable] struct {
 	count  atomic.Int64
-	spare  sync.Pool // not global: a channel must stay in its testing/synctest bubble
+	spare  sync.Pool // not global, because a channel must stay in its testing/synctest bubble
 	mu     sync.Mutex
 	limits []L
-	queues []*queue // one for each of limits
+	queues []*queue // queues[i] holds the waiters for limits[i]
 }
 
-// A Waiter is one wait for an offset. C receives when it is woken.
+// A Waiter represents one wait for an offset. A value is sent on C when the waiter is woken.
 type Waiter struct {
 	C      chan struct{}
 	offset int64
@@ -26,8 +26,8 @@ type Waiter struct {
 	index  int
 }
 
-// Add begins a wait until the limit is above offset. The caller checks its condition
-// after Add, and calls Remove once when it is done.
+// Add registers a waiter that is woken when the given limit is > offset. To avoid a lost wakeup, the
+// caller must check its condition after Add. It must call Remove exactly once when it is done.
 func (o *Offsets[L]) Add(limit L, offset int64) *Waiter {
 	w, ok := o.spare.Get().(*Waiter)
 	if !ok {
@@ -112,7 +112,8 @@ func (q *queue) Pop() any {
 	return w
 }
 
-// Sleep waits until w is woken, and removes it. If ctx ends first it returns the cause.
+// Sleep waits until w is woken or ctx is done, and then removes w. If ctx is done first, Sleep returns
+// Err(ctx).
 func (o *Offsets[L]) Sleep(ctx context.Context, w *Waiter) error {
 	defer o.Remove(w)
 	select {

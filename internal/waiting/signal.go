@@ -16,8 +16,8 @@ type Signal struct {
 	watchers map[chan<- struct{}]struct{}
 }
 
-// Subscribe returns a channel that the next Ring closes. The caller checks its condition after
-// subscribing, and unsubscribes when done.
+// Subscribe returns a channel that the next Ring closes. To avoid a lost wakeup, the caller must check
+// its condition after subscribing. It must call Unsubscribe when it is done.
 func (s *Signal) Subscribe() <-chan struct{} {
 	s.waiting.Add(1)
 	s.mu.Lock()
@@ -28,7 +28,7 @@ func (s *Signal) Subscribe() <-chan struct{} {
 	return s.ch
 }
 
-// Unsubscribe ends what Subscribe began.
+// Unsubscribe undoes one call to Subscribe.
 func (s *Signal) Unsubscribe() { s.waiting.Add(-1) }
 
 // Ring announces a change to all subscribers and watchers.
@@ -53,7 +53,7 @@ func (s *Signal) ring() {
 	}
 }
 
-// Watch adds a watcher, or removes it.
+// Watch adds the channel w as a watcher if the argument `on` is true, and removes w otherwise.
 func (s *Signal) Watch(w chan<- struct{}, on bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Sleep waits for a time, or until ctx ends: then it returns Err.
+// Sleep waits for the given duration. If ctx is done first, Sleep returns Err(ctx).
 func Sleep(ctx context.Context, wait time.Duration) error {
 	if wait <= 0 {
 		return Err(ctx)

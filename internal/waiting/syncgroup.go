@@ -6,20 +6,21 @@ import (
 	"sync/atomic"
 )
 
-// SyncGroup implements group commit. One caller, the leader, fsyncs everything appended so far
-// while the others sleep. Done wakes them all, and one whose records are not yet durable becomes
-// the next leader. There is no timer, and a single writer never waits.
+// SyncGroup implements group commit. One caller, the leader, fsyncs everything appended so far while
+// the other callers sleep. Done wakes all of them, and a caller whose records are not yet durable
+// becomes the next leader. There is no timer, and a lone writer never waits.
 type SyncGroup struct {
 	sync.Mutex
 	served  sync.Cond // uses the embedded mutex
 	leading bool
-	waiting int // callers that wait for the leader
-	waiters int // how many others waited for the last sync
+	waiting int // the number of callers that are waiting for the leader now
+	waiters int // the number of callers that waited for the previous fsync
 }
 
-// Lead returns true when the caller becomes the leader, which must fsync and then call Done. It
-// returns false if another leader has made offset durable. waiters is the number of callers that
-// waited for the last fsync and may be about to append again.
+// Lead waits until no other caller is the leader. It returns lead == false if another leader has made
+// offset durable in the meantime. Otherwise the caller becomes the leader, and must fsync and then
+// call Done. The result `waiters` is the number of callers that waited for the previous fsync and may
+// be about to append again.
 func (s *SyncGroup) Lead(durable *atomic.Int64, offset int64) (waiters int, lead bool) {
 	s.Lock()
 	defer s.Unlock()
@@ -44,9 +45,10 @@ func (s *SyncGroup) Done() {
 	s.served.Broadcast()
 }
 
-// YieldTo lets the waiters of the last fsync append again, for as long as progress advances.
-// Without it, every other fsync would cover only one record. It only calls runtime.Gosched, and
-// never blocks.
+// YieldTo gives the callers that waited for the previous fsync a chance to append again before the
+// next fsync starts. Otherwise every second fsync would cover only one record. YieldTo calls
+// runtime.Gosched up to once per waiter, and stops early when the counter `progress` stops changing.
+// It never blocks.
 func YieldTo(waiters int, progress *atomic.Int64) {
 	seen, idle := progress.Load(), 0
 	for ; waiters > 0 && idle < 3; waiters-- {

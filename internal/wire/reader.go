@@ -7,8 +7,9 @@ import (
 	"math"
 )
 
-// Reader decodes both encodings of Kafka's messages. After the first error every read
-// returns zero. It never allocates for a length that the bytes do not have.
+// Reader decodes the classic and the flexible encoding of Kafka's messages. After the first error,
+// every read returns a zero value. A length is checked against the remaining input before anything is
+// allocated for it.
 type Reader struct {
 	// Flexible selects the encoding with varint lengths and tagged fields (KIP-482).
 	Flexible bool
@@ -21,22 +22,22 @@ type Reader struct {
 	fault Fault
 }
 
-// Fault makes the error for a field that cannot be decoded.
+// Fault builds the error for a field that cannot be decoded.
 type Fault func(what, field string, position int, detail string) error
 
-// NewReader reads b. what names the message in errors.
+// NewReader returns a Reader for b. The argument `what` is the name of the message in errors.
 func NewReader(what string, b []byte, fault Fault) Reader {
 	return Reader{what: what, b: b, fault: fault}
 }
 
-// Fail ends the reading, unless it has ended already.
+// Fail records an error for the given field, unless the Reader already has an error.
 func (r *Reader) Fail(field, detail string) {
 	if r.Err == nil {
 		r.Err = r.fault(r.what, field, r.at, detail)
 	}
 }
 
-// Take returns the next n bytes, which are those of b.
+// Take returns the next n bytes. The result aliases the input.
 func (r *Reader) Take(field string, n int) []byte {
 	if r.Err == nil && (n < 0 || n > len(r.b)-r.at) {
 		r.Fail(field, fmt.Sprintf("need %d bytes, %d are left", n, len(r.b)-r.at))
@@ -87,8 +88,9 @@ func (r *Reader) uvarint(field string) uint32 {
 	return uint32(v)
 }
 
-// Length reads the length of a string (2 bytes), of bytes or of an array (4), or in
-// the flexible encoding of any of them. -1 is null.
+// Length reads a length prefix. In the classic encoding the prefix has `size` bytes: 2 for a string,
+// and 4 for bytes or an array. In the flexible encoding it is always a varint. A result of -1 means
+// null.
 func (r *Reader) Length(field string, size int) int {
 	switch {
 	case r.Flexible:
@@ -100,7 +102,8 @@ func (r *Reader) Length(field string, size int) int {
 	}
 }
 
-// Bytes returns nil for null, and never for empty.
+// Bytes reads a length prefix, as Length does, and then that many bytes. It returns nil for null, and
+// a non-nil slice for an empty value.
 func (r *Reader) Bytes(field string, size int) []byte {
 	n := r.Length(field, size)
 	if n == -1 {
@@ -109,7 +112,7 @@ func (r *Reader) Bytes(field string, size int) []byte {
 	return r.Take(field, n)
 }
 
-// View is a string that may not be null, as bytes of b.
+// View reads a non-nullable string. The result aliases the input.
 func (r *Reader) View(field string) []byte {
 	b := r.Bytes(field, 2)
 	if b == nil {
@@ -118,7 +121,7 @@ func (r *Reader) View(field string) []byte {
 	return b
 }
 
-// String is View as a copy.
+// String is like View, but returns a copy.
 func (r *Reader) String(field string) string { return string(r.View(field)) }
 
 // Nullable reads a string that may be null.
@@ -131,7 +134,8 @@ func (r *Reader) Nullable(field string) *string {
 	return &s
 }
 
-// Count reads the length of an array whose elements take at least so many bytes each.
+// Count reads the length of an array. It fails if the remaining input is too short for that many
+// elements of atLeast bytes each.
 func (r *Reader) Count(field string, atLeast int) int {
 	n := r.Length(field, 4)
 	if r.Err == nil && (n < 0 || n > (len(r.b)-r.at)/atLeast) {
@@ -143,8 +147,9 @@ func (r *Reader) Count(field string, atLeast int) int {
 	return n
 }
 
-// Tags reads the tagged fields at the end of a flexible structure. Those that known
-// does not want are passed over.
+// Tags reads the tagged fields at the end of a flexible structure. It passes each field to the
+// function `known`, which should ignore tags that it does not recognize. If the function is nil, all
+// fields are skipped.
 func (r *Reader) Tags(known func(tag uint32, b []byte)) {
 	if !r.Flexible {
 		return
@@ -158,7 +163,8 @@ func (r *Reader) Tags(known func(tag uint32, b []byte)) {
 	}
 }
 
-// End returns the first error. Leftover bytes are an error too.
+// End returns the first error. If there was none but unread bytes remain, it returns an error for
+// them.
 func (r *Reader) End() error {
 	if r.Err == nil && r.at != len(r.b) {
 		r.Fail("end", fmt.Sprintf("%d bytes are left over", len(r.b)-r.at))

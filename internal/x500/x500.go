@@ -1,5 +1,5 @@
-// Package x500 writes the subject of a certificate as Java's X500Principal.getName does. That
-// is the name which Kafka gives to the certificate's user.
+// Package x500 formats the subject of a certificate as Java's X500Principal.getName does. Kafka uses
+// that string as the principal name of a client that authenticates with the certificate.
 package x500
 
 import (
@@ -17,16 +17,18 @@ type attribute struct {
 	Value asn1.RawValue
 }
 
-// relativeNameSET is an RDN. The suffix makes package asn1 read a SET.
+// relativeNameSET is a relative distinguished name (RDN). The suffix SET in the type's name makes
+// package asn1 decode it as an ASN.1 SET.
 type relativeNameSET []attribute
 
-// keywords are those of RFC 2253. Other attributes appear as an OID with the hex of their value.
+// keywords maps OIDs to the attribute keywords of RFC 2253. Any other attribute is printed as its OID
+// and its value in hex.
 var keywords = map[string]string{
 	"2.5.4.3": "CN", "2.5.4.6": "C", "2.5.4.7": "L", "2.5.4.8": "ST", "2.5.4.9": "STREET", "2.5.4.10": "O", "2.5.4.11": "OU",
 	"0.9.2342.19200300.100.1.25": "DC", "0.9.2342.19200300.100.1.1": "UID",
 }
 
-// Name returns the RFC 2253 form of a name in DER, such as "CN=shop,DC=acme,DC=com".
+// Name converts a DER-encoded distinguished name to RFC 2253 form, such as "CN=shop,DC=acme,DC=com".
 func Name(der []byte) (string, error) {
 	var rdns []relativeNameSET
 	rest, err := asn1.Unmarshal(der, &rdns)
@@ -61,7 +63,7 @@ func isText(v asn1.RawValue) bool {
 	}, v.Tag)
 }
 
-// asUTF8 decodes as Java 17 does, which takes every type of text for UTF-8. Each broken
+// asUTF8 decodes b as Java 17 does, which treats every ASN.1 string type as UTF-8. Each invalid
 // sequence becomes one U+FFFD.
 func asUTF8(b []byte) string {
 	var text strings.Builder
@@ -76,10 +78,11 @@ func asUTF8(b []byte) string {
 	return text.String()
 }
 
-// brokenLength returns how many bytes at the start of b could begin a character.
+// brokenLength returns the length of the invalid UTF-8 sequence at the start of b: the longest prefix
+// that could begin a valid character, and at least 1.
 func brokenLength(b []byte) int {
 	b = slices.Clone(b[:min(len(b), 3)])
-	if b[0] == 0xed { // Java reads a surrogate to its end before it refuses it
+	if b[0] == 0xed { // Java consumes a whole encoded surrogate before rejecting it
 		if b[0] = 0xee; utf8.Valid(b) {
 			return 3
 		}

@@ -18,7 +18,7 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// Clean names the undamaged directory.
+// Clean is the name of the undamaged broker directory.
 const Clean = "broker-directory-clean-stop"
 
 // Path returns the path of a file in testdata/broker.
@@ -27,7 +27,7 @@ func Path(name string) string {
 	return filepath.Join(filepath.Dir(source), "../../../testdata/broker", name)
 }
 
-// Unpack writes the named directory to dir.
+// Unpack extracts the named broker directory from its archive into dir.
 func Unpack(name, dir string) error {
 	f, err := os.Open(Path(name + ".tar.gz"))
 	if err != nil {
@@ -56,7 +56,7 @@ func Unpack(name, dir string) error {
 	}
 }
 
-// A Change makes the value of a metadata record.
+// A Change builds the value of a KRaft metadata record.
 type Change func(*brokermeta.Metadata) []byte
 
 // Apply appends changes to the metadata log of dir.
@@ -83,13 +83,13 @@ func Apply(dir string, changes ...Change) error {
 	return errors.Join(err, f.Close())
 }
 
-// Raw is a record with the given bytes.
+// Raw returns a Change whose record value is the given bytes.
 func Raw(value ...byte) Change { return func(*brokermeta.Metadata) []byte { return value } }
 
-// SetTopic sets a setting of a topic.
+// SetTopic returns a Change that sets a topic config.
 func SetTopic(topic, key, value string) Change { return setting(2, topic, key, value) }
 
-// SetBroker sets a setting of a node, or of all nodes if node is "".
+// SetBroker returns a Change that sets a broker config for one node, or for all nodes if node is "".
 func SetBroker(node, key, value string) Change { return setting(4, node, key, value) }
 
 func setting(resource byte, texts ...string) Change {

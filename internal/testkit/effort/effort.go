@@ -1,6 +1,6 @@
-// Package effort keeps a plain "go test ./..." short. In a package of tests that imports it,
-// long lists of cases are sampled and temporary files lie in memory. CI runs the rest.
-// It imports nothing of seglog, so the tests of every package can use it.
+// Package effort keeps a plain "go test ./..." short. In a test package that imports it, only a sample
+// of each long list of cases is run, and temporary files are kept in memory. CI runs all cases.
+// Package effort imports no other seglog package, so the tests of every package can use it.
 package effort
 
 import (
@@ -14,21 +14,21 @@ import (
 var sample = flag.Int("sample", 11, "of long lists of cases, try every nth; 1 tries them all, at full size")
 
 func init() {
-	// The command line is parsed later, and overrides this.
+	// This only sets a default. The command line is parsed later and overrides it.
 	if err := flag.Set("rapid.checks", "15"); err != nil {
 		panic(err)
 	}
-	debug.SetGCPercent(400) // the heaps of tests are tiny, and would be collected all the time
+	debug.SetGCPercent(400) // test heaps are tiny, so the default would collect constantly
 	tempInMemory()
 }
 
 // Tries reports whether this run tries case i of a long list.
 func Tries(i int) bool { return i%*sample == 0 }
 
-// Share returns about how many of n cases this run tries.
+// Share returns the approximate number of cases that this run tries from a list of n.
 func Share(n int) int { return n / *sample }
 
-// Size returns full with -sample 1, and small otherwise.
+// Size returns the argument `full` if the tests run with -sample 1, and `small` otherwise.
 func Size[T any](small, full T) T {
 	if *sample == 1 {
 		return full

@@ -6,8 +6,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// tempInMemory points TMPDIR to /dev/shm, unless it is set or /dev/shm has too little space. Tests
-// would otherwise spend much of their time in syncs, whose effect only a simulated disk shows.
+// tempInMemory points TMPDIR to /dev/shm, unless TMPDIR is already set or /dev/shm has too little
+// space. Otherwise tests would spend much of their time in syncs, whose effect they can observe only
+// on a simulated disk anyway.
 func tempInMemory() {
 	const dir, room = "/dev/shm", 4 << 30
 	var stat unix.Statfs_t

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// MapFS hands out the memory of its mappings.
+// MapFS is a file system that passes the memory of each new mapping to the function Mapped.
 type MapFS struct {
 	vfs.FS
 	Mapped func(memory []byte)
@@ -37,7 +37,7 @@ func (f mapFile) Map(length int, writable bool) (vfs.Mapping, error) {
 	return m, err
 }
 
-// Faults are ways to lose the memory of an index, and to get it back.
+// Faults lists ways to make the mapped memory of an index inaccessible, and to restore access.
 var Faults = []struct {
 	Name       string
 	Lose, Mend func(path string, memory []byte) error

@@ -1,5 +1,5 @@
-// Package mappedtest holds what the tests of mapped files share. Its own tests are those
-// that hold for both kinds of index.
+// Package mappedtest holds helpers for tests of memory-mapped files. It also contains the tests that
+// apply to both the offset index and the time index.
 package mappedtest
 
 import (
@@ -16,11 +16,11 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// childEnv marks the process that InChild starts.
+// childEnv is the environment variable that marks a process started by InChild.
 const childEnv = "SEGLOG_TEST_CHILD"
 
-// InChild runs the rest of the test that calls it in a process of its own, since
-// a fault that nobody catches ends the process.
+// InChild runs the function `rest` in a child process, because an uncaught memory fault would kill the
+// whole test binary.
 func InChild(t *testing.T, rest func(t *testing.T)) {
 	t.Helper()
 	if os.Getenv(childEnv) != "" {
@@ -36,7 +36,7 @@ func InChild(t *testing.T, rest func(t *testing.T)) {
 	require.Contains(t, string(output), "--- PASS: "+t.Name())
 }
 
-// Unhex turns annotated bytes, one field a line, into bytes.
+// Unhex decodes an annotated hex dump. Each line has the form "label: hex digits # comment".
 func Unhex(t testing.TB, text string) []byte {
 	t.Helper()
 	var digits strings.Builder

@@ -20,7 +20,7 @@ import (
 
 // Authority signs certificates.
 type Authority struct {
-	// Path is the file of its certificate.
+	// Path is the file that holds the authority's certificate.
 	Path string
 
 	tb   testing.TB
@@ -28,7 +28,8 @@ type Authority struct {
 	key  *ecdsa.PrivateKey
 }
 
-// New makes an authority. All have the same name, so clients offer any of their certificates.
+// New creates a certificate authority. All authorities have the same name, so a TLS client offers its
+// certificate to a server even if the server trusts a different authority.
 func New(tb testing.TB) *Authority {
 	a := &Authority{tb: tb, key: newKey(tb), cert: template("authority", 365*24*time.Hour)}
 	a.cert.IsCA, a.cert.BasicConstraintsValid, a.cert.KeyUsage = true, true, x509.KeyUsageCertSign
@@ -36,13 +37,14 @@ func New(tb testing.TB) *Authority {
 	return a
 }
 
-// Issue returns a file with a key and its certificate for "CN=name,O=Acme" on loopback.
-// A negative lifetime gives one that has expired.
+// Issue returns the path of a file that holds a new key and its certificate. The certificate has the
+// subject "CN=name,O=Acme" and is valid for localhost. A negative lifetime gives an expired
+// certificate.
 func (a *Authority) Issue(name string, lifetime time.Duration) string {
 	return a.issue(template(name, lifetime))
 }
 
-// IssueFor is Issue for any subject, in DER.
+// IssueFor is like Issue, but takes an arbitrary DER-encoded subject.
 func (a *Authority) IssueFor(subject []byte) string {
 	cert := template("", time.Hour)
 	cert.RawSubject = subject
@@ -57,7 +59,8 @@ func (a *Authority) issue(cert *x509.Certificate) string {
 	return a.sign(cert, key, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}))
 }
 
-// Client trusts the authority. It shows the certificate at path, unless that is empty.
+// Client returns a TLS client configuration that trusts the authority. The client presents the
+// certificate at path, unless path is empty.
 func (a *Authority) Client(path string) *tls.Config {
 	config := &tls.Config{RootCAs: x509.NewCertPool(), ServerName: "localhost"}
 	text, err := os.ReadFile(a.Path)

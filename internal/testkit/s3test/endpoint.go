@@ -1,5 +1,5 @@
-// Package s3test has a mock of S3 for tests, and the settings that point the AWS SDK at a server on
-// loopback. interop.StartSeaweedFS starts a real one.
+// Package s3test provides a mock S3 server for tests, and the settings that point the AWS SDK at a
+// loopback server. To test against a real S3 implementation, use interop.StartSeaweedFS.
 package s3test
 
 import (
@@ -18,7 +18,8 @@ const (
 // Endpoint is the URL of a server.
 type Endpoint string
 
-// settings keep the SDK away from the user's files and from the metadata service.
+// settings returns the environment variables that point the SDK at e. They also prevent the SDK from
+// reading the user's AWS files or contacting the instance metadata service.
 func (e Endpoint) settings() []string {
 	return []string{
 		"AWS_ENDPOINT_URL=" + string(e),
@@ -30,8 +31,8 @@ func (e Endpoint) settings() []string {
 	}
 }
 
-// Environ returns the whole environment for a child process that uses the server: that of this
-// process, with all AWS settings replaced.
+// Environ returns the complete environment for a child process that uses the server. It is the
+// environment of this process, with all AWS settings replaced.
 func (e Endpoint) Environ() []string {
 	var env []string
 	for _, setting := range os.Environ() {
@@ -47,7 +48,7 @@ func (e Endpoint) Environ() []string {
 func (e Endpoint) Setenv(tb testing.TB) {
 	for _, setting := range os.Environ() {
 		if name, _, _ := strings.Cut(setting, "="); strings.HasPrefix(name, "AWS_") {
-			tb.Setenv(name, "") // restores the value at the end
+			tb.Setenv(name, "") // makes the test restore the value when it ends
 			os.Unsetenv(name)
 		}
 	}

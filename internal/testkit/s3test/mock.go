@@ -16,36 +16,36 @@ import (
 	"time"
 )
 
-// Mock serves the four S3 requests that seglog makes, from memory. It checks no signature.
-// Set its fields before the first request.
+// Mock is an in-memory server for the four S3 requests that seglog makes. It does not check
+// signatures. Set its fields before the first request.
 type Mock struct {
 	Endpoint
-	// Page, if not 0, is the most keys in one page of a listing.
+	// Page, if not 0, is the maximum number of keys in one page of a listing.
 	Page int
-	// EmptyPages puts an empty page, with a token, at the start of each listing.
+	// EmptyPages makes each listing start with an empty page that has a continuation token.
 	EmptyPages bool
-	// Unconditional ignores If-None-Match, as some servers do.
+	// Unconditional makes the mock ignore If-None-Match, as some servers do.
 	Unconditional bool
 
 	mu      sync.Mutex
 	objects map[string][]byte
 }
 
-// NewMock starts a server with an empty Bucket. It ends with the test.
+// NewMock starts a server with one empty bucket, named by Bucket. The server stops when the test ends.
 func NewMock(tb testing.TB) *Mock {
 	m := &Mock{objects: map[string][]byte{}}
 	m.Endpoint = Serve(tb, m.ServeHTTP)
 	return m
 }
 
-// Serve starts an HTTP server that ends with the test.
+// Serve starts an HTTP server that stops when the test ends.
 func Serve(tb testing.TB, handler http.HandlerFunc) Endpoint {
 	server := httptest.NewServer(handler)
 	tb.Cleanup(server.Close)
 	return Endpoint(server.URL)
 }
 
-// Fail sends an error in the form of S3.
+// Fail sends an error response in S3's XML format.
 func Fail(w http.ResponseWriter, status int, code string) {
 	w.WriteHeader(status)
 	fmt.Fprintf(w, "<Error><Code>%s</Code><Message>The server's text.</Message></Error>", code)
@@ -128,7 +128,7 @@ func (m *Mock) list(w http.ResponseWriter, r *http.Request) {
 	if page.IsTruncated {
 		page.NextContinuationToken = "after " + after
 	}
-	_ = xml.NewEncoder(w).Encode(page) // the client may have gone
+	_ = xml.NewEncoder(w).Encode(page) // the client may have disconnected
 }
 
 func (m *Mock) delete(w http.ResponseWriter, body []byte) {

@@ -1,4 +1,4 @@
-// Package simstore is a remote store in memory, in which a test can make any request fail.
+// Package simstore is an in-memory remote store in which a test can make any request fail.
 package simstore
 
 import (
@@ -15,7 +15,7 @@ import (
 	"github.com/seglog/seglog/remote"
 )
 
-// Fault is how one request goes wrong.
+// Fault is a way in which one request can fail.
 type Fault int
 
 const (
@@ -23,40 +23,43 @@ const (
 	None Fault = iota
 	// Fail returns an error, as a 503 or a refused connection does. The request has no effect.
 	Fail
-	// FailAfter carries the request out and then returns an error, as a timeout does. A read
-	// breaks off in the middle.
+	// FailAfter performs the request and then returns an error, as can happen with a timeout. A Read
+	// fails after returning half of its data.
 	FailAfter
-	// OwnConflict carries a Create out and returns remote.ErrExists, as an HTTP client does that
-	// has repeated the request. For other requests it is FailAfter.
+	// OwnConflict performs a Create and then returns remote.ErrExists. This simulates an HTTP client
+	// whose retry conflicts with its own successful first attempt. For other requests, OwnConflict
+	// acts like FailAfter.
 	OwnConflict
-	// Late returns an error, and carries a Create out only before the next Create.
+	// Late makes a Create return an error but take effect later, just before the store's next Create.
+	// For other requests, Late acts like FailAfter.
 	Late
-	// Hang answers only when the request's context ends.
+	// Hang blocks the request until its context is done.
 	Hang
-	// Kill fails this request and all later ones of the client. A Create leaves a partial object
-	// under a temporary key, and a Delete removes half of its objects.
+	// Kill fails this request and all later requests of the client. The interrupted request has a
+	// partial effect: a Create leaves half an object under a temporary key, and a Delete removes half
+	// of its objects.
 	Kill
-	// KillAfter carries the request out, and then is Kill.
+	// KillAfter is like Kill, but the request takes full effect before it fails.
 	KillAfter
 )
 
 // Request describes a call of a Client.
 type Request struct {
-	N    int    // counts the client's requests from 0
+	N    int    // the sequence number among the client's requests, starting at 0
 	Verb string // create, read, list or delete
 	Key  string
 }
 
-// ErrInjected is the error of a request that a Fault has failed.
+// ErrInjected is the error returned by a request that fails because of a Fault.
 var ErrInjected = errors.New("injected failure")
 
 // Store holds the objects. Clients share it.
 type Store struct {
-	// Page, if not 0, is the most objects in one page of a listing.
+	// Page, if not 0, is the maximum number of objects in one page of a listing.
 	Page int
 	// Latency is added to every request.
 	Latency time.Duration
-	// Unconditional makes Create replace objects, as some servers do.
+	// Unconditional makes Create overwrite existing objects, as some servers do.
 	Unconditional bool
 
 	mu      sync.Mutex
@@ -99,7 +102,8 @@ type Client struct {
 // Client returns a new client without faults.
 func (s *Store) Client() *Client { return &Client{store: s} }
 
-// SetFaults makes the client ask faults before each request. Calls may overlap. nil means none.
+// SetFaults sets a function that the client calls before each request to choose its Fault. The
+// function may be called concurrently. Passing nil disables faults.
 func (c *Client) SetFaults(faults func(Request) Fault) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -127,7 +131,7 @@ func (c *Client) Killed() bool {
 	return c.killed
 }
 
-// errKilled is permanent, so that the test does not wait for the retries of a process that has ended.
+// errKilled is a non-retryable error, so that a test does not wait for retries by a killed client.
 var errKilled = errors.Join(remote.ErrRefused, errors.New("the process was killed"))
 
 // begin returns the request's fault, or an error if the request has no effect at all.
@@ -157,7 +161,7 @@ func (c *Client) begin(ctx context.Context, verb, key string) (Fault, error) {
 	return fault, ctx.Err()
 }
 
-// end is the result of a request that was carried out.
+// end returns the error that the caller sees for a request that was performed with the result err.
 func end(fault Fault, err error) error {
 	switch fault {
 	case None:

@@ -24,15 +24,15 @@ func (v Log) RemoveSegment(base int64, kinds ...layout.Kind) {
 	}
 }
 
-// Shadow puts the files of one segment under a name that lies within another.
+// Shadow copies the files of the segment at `base` to the base offset `as`, which should lie within
+// another segment.
 func (v Log) Shadow(base, as int64) {
 	for _, kind := range []layout.Kind{layout.Log, layout.OffsetIndex, layout.TimeIndex} {
 		v.Write(layout.SegmentFileName(kind, as, layout.Live), v.Read(layout.SegmentFileName(kind, base, layout.Live)))
 	}
 }
 
-// Recovered runs Recover on v and returns the new log. The old one must stay as
-// it is.
+// Recovered runs seglog.Recover on v and returns the new log. It requires that v is left unchanged.
 func (v Log) Recovered(o seglog.RecoverOptions) (Log, seglog.RecoverReport) {
 	v.T.Helper()
 	before := Contents(v.T, v.Dir, "*")
@@ -57,8 +57,8 @@ func (v Log) Recovered(o seglog.RecoverOptions) (Log, seglog.RecoverReport) {
 	return out, r
 }
 
-// Contents is the content of the files of a directory whose names match, but not
-// that of the lock, and without the state file's write counter.
+// Contents returns the content of each file in dir whose name matches pattern. It omits the lock file,
+// and zeroes the write counter in state files.
 func Contents(t testing.TB, dir, pattern string) map[string]string {
 	t.Helper()
 	paths, err := filepath.Glob(filepath.Join(dir, pattern))
@@ -79,7 +79,7 @@ func Contents(t testing.TB, dir, pattern string) map[string]string {
 	return files
 }
 
-// NoDamage fails if Verify finds damage in a directory, and returns what it saw.
+// NoDamage runs seglog.Verify on dir and returns the report. It fails the test if there is damage.
 func NoDamage(t testing.TB, dir string) seglog.VerifyReport {
 	t.Helper()
 	r, err := seglog.Verify(t.Context(), dir, seglog.VerifyOptions{})

@@ -22,8 +22,8 @@ type Log struct {
 	Dir string
 }
 
-// New writes batches of records, each with the next timestamp. An
-// index has an entry for every batch but the first.
+// New creates a closed log with the given number of batches and of records per batch. The records have
+// consecutive timestamps. Every batch except the first of a segment has an index entry.
 func New(t testing.TB, batches, records int, segmentBytes int64) Log {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "orders-0")
@@ -81,7 +81,7 @@ func (v Log) Verify(opts seglog.VerifyOptions) seglog.VerifyReport {
 	return r
 }
 
-// Lines is the problems as they are shown, with what they are.
+// Lines returns one line for each problem in r, with its severity, kind and message.
 func Lines(r seglog.VerifyReport) []string {
 	var all []string
 	for _, p := range r.Problems {
@@ -98,7 +98,8 @@ func KindsOf(r seglog.VerifyReport) []string {
 	return all
 }
 
-// Positions returns where the batches of a log begin, and its end.
+// Positions returns the start position of each batch in the content of a .log file, followed by the
+// end position of the last batch.
 func Positions(t testing.TB, log []byte) []int64 {
 	t.Helper()
 	var all []int64
@@ -121,7 +122,7 @@ var (
 	FirstTimeIndex = layout.TimeIndexName(0)
 )
 
-// Flip inverts a bit.
+// Flip returns an edit that inverts one bit of the byte at the given position.
 func Flip(at int64, bit int) func([]byte) []byte {
 	return func(data []byte) []byte {
 		data[at] ^= 1 << bit
@@ -140,7 +141,7 @@ func Grow(n int) func([]byte) []byte {
 	return func(data []byte) []byte { return append(data, make([]byte, n)...) }
 }
 
-// Seal stores the right checksum for what a batch of magic 2 at pos now holds.
+// Seal returns an edit that recomputes the checksum of the magic 2 batch at pos.
 func Seal(pos int64) func([]byte) []byte {
 	return func(data []byte) []byte {
 		size := int64(binary.BigEndian.Uint32(data[pos+8:])) + record.LogOverhead

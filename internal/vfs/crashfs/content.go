@@ -1,18 +1,19 @@
 package crashfs
 
-// Sizes a disk and a kernel write in. A power loss tears a write at the first, a
-// kernel writes back in units of the second.
+// The units in which the disk and the kernel write. A power loss can tear a write at a sector
+// boundary. The kernel writes dirty data back in whole pages.
 const (
 	sectorSize = 512
 	pageSize   = 4096
 )
 
-// maxFile is the largest position that can hold bytes. A file can be longer, by
-// a hole.
+// maxFile limits the positions at which a file can hold data. A file can be longer than maxFile, but
+// the excess is a hole.
 const maxFile = 1 << 34
 
-// token grants ownership of pages, for copy-on-write. A file system that shares its pages with a
-// copy takes a new token, so that each side copies a page before it changes it.
+// token marks the owner of a page, for copy-on-write. When a file system shares its pages with a copy
+// of itself, it takes a new token. Neither file system then owns the shared pages, so each must copy a
+// page before changing it.
 type token struct{ _ byte }
 
 type page struct {
@@ -20,22 +21,22 @@ type page struct {
 	data  [pageSize]byte
 }
 
-// zeroPage is an allocated page no one has written to. It has no owner and
-// never changes.
+// zeroPage represents a page that is allocated but was never written. It has no owner and never
+// changes.
 var zeroPage = new(page)
 
-// content is the bytes of a file. Copying the struct copies the file; a writer then needs a new
-// token.
+// content holds the bytes of a file. Copying the struct takes a snapshot of the file, provided that
+// all later writes use a new token.
 type content struct {
 	size   int64
-	pages  []*page // nil is a hole, as is everything after the last page
-	owner  *token  // the token that may change the slice
-	blocks int64   // pages that are not nil
+	pages  []*page // a nil element is a hole, and so is everything after the last page
+	owner  *token  // the token whose holder may modify the pages slice in place
+	blocks int64   // the number of non-nil pages
 }
 
 func pages(size int64) int64 { return (size + pageSize - 1) / pageSize }
 
-// page returns page i, and zeroPage for a hole.
+// page returns page i, or zeroPage if page i is a hole.
 func (c *content) page(i int64) *page {
 	if i < int64(len(c.pages)) && c.pages[i] != nil {
 		return c.pages[i]
@@ -45,8 +46,8 @@ func (c *content) page(i int64) *page {
 
 func (c *content) hole(i int64) bool { return i >= int64(len(c.pages)) || c.pages[i] == nil }
 
-// readAt returns how many bytes of b it filled, less than all of them at the
-// end of the file.
+// readAt reads into b and returns the number of bytes read, which is less than len(b) if the read
+// reaches the end of the file.
 func (c *content) readAt(b []byte, off int64) int {
 	if off >= c.size {
 		return 0
@@ -59,7 +60,7 @@ func (c *content) readAt(b []byte, off int64) int {
 	return len(b)
 }
 
-// writeAt writes b and lets the file grow.
+// writeAt writes b at off, extending the file if necessary.
 func (c *content) writeAt(t *token, b []byte, off int64) {
 	c.size = max(c.size, off+int64(len(b)))
 	for n := 0; n < len(b); {
@@ -68,7 +69,7 @@ func (c *content) writeAt(t *token, b []byte, off int64) {
 	}
 }
 
-// own returns page i for writing.
+// own returns page i for writing. It first allocates or copies the page unless t already owns it.
 func (c *content) own(t *token, i int64) *page {
 	c.ownSlice(t, i+1)
 	switch p := c.pages[i]; {
@@ -81,7 +82,7 @@ func (c *content) own(t *token, i int64) *page {
 	return c.pages[i]
 }
 
-// ownSlice makes the slice the owner's, and at least n long.
+// ownSlice copies the slice c.pages unless t already owns it, and extends it to at least n elements.
 func (c *content) ownSlice(t *token, n int64) {
 	if c.owner != t {
 		c.owner = t

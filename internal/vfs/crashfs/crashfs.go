@@ -1,17 +1,17 @@
-// Package crashfs is a file system in memory that knows what a disk would hold
-// if the power went out now.
+// Package crashfs is an in-memory file system that can compute what the disk would hold if the power
+// failed now.
 //
-// It is a whole vfs.FS: directories, files, mappings, locks, free space. Beside
-// what the running system sees it keeps what has been made durable, and between
-// the two a list of the operations that have not:
+// It implements all of vfs.FS: directories, files, mappings, locks and free space. It keeps the state
+// that the running program sees, the state that is durable, and a list of the operations that are not
+// yet durable:
 //
 //	operation                          made durable by
 //	write, truncate, preallocate       File.Sync or Mapping.Flush of that file
-//	store through a mapping            the same; seen by comparing pages
+//	store through a mapping            the same calls
 //	create, mkdir, rename, remove      SyncDir of the directory
 //
-// A power loss keeps any subset of that list. States lists the disks that can
-// come of it, and each can be opened as a file system of its own:
+// After a power loss, any subset of that list may have survived. States enumerates the possible disk
+// states, and each state can be opened as a separate file system:
 //
 //	disk := crashfs.New(crashfs.Options{})
 //	disk.OnOp(func(op crashfs.Op) {
@@ -23,41 +23,40 @@
 //
 // # What a state is
 //
-// Operations of a file apply in their order, those kept. A write is kept whole,
-// not at all, or torn at multiples of 512 and 4096 bytes of the file: a first
-// part, a last part, all but a hole. Where it made the file longer, the length
-// counts separately: it may have grown without the bytes, which are then zeros,
-// or to a tear only. The length of a file is one field of its inode, so what is
-// kept of it is what one of the operations set it to. A truncation not kept
-// leaves the old bytes. A mapped page is a write of that page.
+// The surviving operations on a file are applied in their original order. A write survives completely,
+// is lost completely, or is torn at file positions that are multiples of 512 or 4096. A torn write
+// leaves a prefix, a suffix, or everything except one sector or page. If the write extended the file,
+// the new length survives independently of the data: the file may have grown without the data, which
+// then reads as zeros, or may have grown only up to the tear. The length of a file is a single inode
+// field, so the surviving length is the one set by the last operation whose length survived. A lost
+// truncation leaves the old bytes in place. A store to a mapped page counts as a write of that page.
 //
-// A name operation is kept or not, whole: a rename never leaves neither name,
-// nor both. Operations on different names are independent of each other. One
-// that relies on another which was not kept has no effect: the rename of a file
-// whose creation was lost, or to a name that was not given up before. So a file
-// is never lost by moving it. A file is there if a name is; File.Sync makes no
-// name durable. A rename between two directories becomes durable by syncing
-// either.
+// A name operation (create, mkdir, rename or remove) is atomic: after a rename, exactly one of the two
+// names refers to the file. Operations on different names survive independently. An operation has no
+// effect if it depends on an operation that was lost. Examples are renaming a file whose creation was
+// lost, and renaming to a name whose previous file was never moved away. So renaming never loses a
+// file. A file exists only if one of its names survived, and File.Sync does not make a name durable. A
+// rename between two directories becomes durable when either directory is synced.
 //
-// This is more than one disk or file system will do: ext4, for one, keeps name
-// operations in order, and a page holds all that was written to it before. Code
-// that survives all of it depends on nothing but the calls it makes.
+// This model allows more outcomes than any real disk or file system. For example, ext4 keeps name
+// operations in order, and a written-back page includes all earlier writes to that page. Code that
+// survives every state relies only on the guarantees of the calls that it makes.
 //
 // # Mappings
 //
-// Mappings of a file share memory, and stores into it are found by comparing
-// pages before each operation of the file system. What is stored and stored
-// over between two of them is not seen. A mapping that is longer than all
-// others the file has at that time gets memory of its own, which follows the
-// others at each operation; only one of them may be stored to. Mappings cost
-// real memory for their full length, so keep maximum sizes small in tests.
+// The mappings of a file share memory. Stores to that memory are detected by comparing pages before
+// each file system operation, so a value that is stored and overwritten between two operations is not
+// seen. A new mapping that does not fit within the file's existing mappings gets separate memory,
+// which is synchronized with the other mappings at each operation. In that case, store to only one of
+// the overlapping mappings. A mapping uses real memory for its full length, so keep maximum sizes
+// small in tests.
 //
-// Storing to a page beyond the end of the file, to a hole for which there is no
-// space, or through a read-only mapping would end the process on a real system.
-// Here it panics, when it is noticed: at the next operation, at the latest when
-// the file grows over the place or at Unmap.
+// Three kinds of store would kill the process on a real system: a store to a page beyond the end of
+// the file, a store to a hole when the disk is full, and a store through a read-only mapping. crashfs
+// panics when it detects such a store. That is usually at the next operation, and at the latest when
+// the file grows to include the page, or at Unmap.
 //
-// A file system and all that comes of it are safe for concurrent use.
+// An FS, and the files, mappings and states obtained from it, are safe for concurrent use.
 package crashfs
 
 import (
@@ -70,18 +69,18 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// DefaultCapacity is the size of a disk whose Options do not name one.
+// DefaultCapacity is the size of the disk when Options.Capacity is 0.
 const DefaultCapacity = 1 << 40
 
-// ErrInUse means that a file or directory is open or mapped, and that
-// Options.WindowsLike is set.
+// ErrInUse is returned when Options.WindowsLike is set and the file or directory to be renamed or
+// removed is open, mapped or locked.
 var ErrInUse = errors.New("file is in use")
 
-// Options describe a file system. The zero value is a unix one.
+// Options configure a file system. The zero value gives Unix behaviour.
 type Options struct {
-	// WindowsLike refuses to rename and remove what is open, mapped or locked,
-	// with ErrInUse, and to truncate what is mapped, with vfs.ErrMapped. A
-	// writable mapping extends its file; a read-only one must lie inside.
+	// WindowsLike simulates the restrictions of Windows. Renaming or removing a file that is open,
+	// mapped or locked fails with ErrInUse. Truncating a mapped file fails with vfs.ErrMapped. A
+	// writable mapping extends its file, and a read-only mapping must lie within its file.
 	WindowsLike bool
 
 	// Capacity is the size of the disk in bytes. 0 means DefaultCapacity.
@@ -91,12 +90,12 @@ type Options struct {
 	Now func() time.Time
 }
 
-// FS is a file system in memory. Relative names start at its root, which is the
-// only directory it has at first.
+// FS is an in-memory file system. Relative names are resolved from the root directory. A new FS
+// contains only the root.
 type FS struct {
 	options Options
-	boot    uint64     // a kill keeps it, a power loss does not
-	hooks   sync.Mutex // held while hook runs; before mu
+	boot    uint64     // identifies the simulated boot: unchanged by Kill, new after a power loss
+	hooks   sync.Mutex // held while the hook runs; acquired before mu
 
 	mu struct {
 		sync.Mutex
@@ -104,10 +103,10 @@ type FS struct {
 		ops      int
 		token    *token
 		root     *node
-		mapped   []*node // have regions, in the order of their first
+		mapped   []*node // the nodes that have regions, in the order in which they were mapped
 		pending  []*change
 		capacity int64
-		used     int64 // bytes of the nodes that are linked or in use
+		used     int64 // bytes used by the nodes that are linked or in use
 	}
 }
 
@@ -136,25 +135,24 @@ func blank(o Options) *FS {
 }
 
 // OnOp sets a hook that is called before each operation that changes the disk or makes a change
-// durable, whether it will succeed or not. Calls do not overlap, and operations of other goroutines
-// continue meanwhile. The hook may read f and call States and Kill, but it deadlocks if it changes
-// f. nil removes the hook.
+// durable, even if the operation then fails. Calls of the hook never overlap, but other goroutines can
+// keep using f while the hook runs. The hook may read f and call States and Kill, but it deadlocks if
+// it changes f. Passing nil removes the hook.
 func (f *FS) OnOp(hook func(Op)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.mu.hook = hook
 }
 
-// Ops returns how many operations there have been of the kind OnOp sees.
+// Ops returns the number of operations so far. It counts the operations that OnOp reports.
 func (f *FS) Ops() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.mu.ops
 }
 
-// Unsynced returns the operations that a power loss may undo, in their order.
-// Stores through a mapping are among them, with the number of the operation at
-// which they were noticed.
+// Unsynced returns the operations that a power loss may undo, oldest first. The list includes stores
+// through a mapping. Each store has the number of the operation at which it was detected.
 func (f *FS) Unsynced() []Op {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -166,7 +164,7 @@ func (f *FS) Unsynced() []Op {
 	return ops
 }
 
-// SyncAll makes everything durable. It is for setting up, and not an operation.
+// SyncAll makes everything durable. It is meant for test setup, and does not count as an operation.
 func (f *FS) SyncAll() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -184,18 +182,17 @@ func (n *node) storeAll() {
 	}
 }
 
-// SetCapacity changes the size of the disk. If it is less than what is used,
-// nothing can be added until enough has been removed.
+// SetCapacity changes the size of the disk. If the new size is less than the space in use, nothing can
+// be added until enough space has been freed.
 func (f *FS) SetCapacity(bytes int64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.mu.capacity = bytes
 }
 
-// Kill returns the file system as it is after the process was killed, or just as
-// a copy: all that was written is there, and no less likely to be lost to a
-// power cut than before. Nothing is open, mapped or locked, and there is no
-// hook. f stays as it is.
+// Kill returns a copy of the file system as it would be after the process was killed. The copy
+// contains everything that was written, and a power loss can still undo the unsynced operations. In
+// the copy nothing is open, mapped or locked, and no hook is set. f is not changed.
 func (f *FS) Kill() *FS {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -205,7 +202,7 @@ func (f *FS) Kill() *FS {
 	options.Capacity = f.mu.capacity
 	g := blank(options)
 	g.boot = f.boot
-	f.mu.token = new(token) // from here on the pages belong to neither
+	f.mu.token = new(token) // from now on neither f nor g owns the shared pages
 
 	copies := map[*node]*node{}
 	g.mu.root = f.mu.root.copyInto(copies)
@@ -225,7 +222,8 @@ func (f *FS) Kill() *FS {
 	return g
 }
 
-// copyInto returns the copy of n and adds it, and what it leads to, to copies.
+// copyInto returns a copy of n. It records that copy, and the copies of all nodes below n, in the map
+// `copies`.
 func (n *node) copyInto(copies map[*node]*node) *node {
 	if n == nil {
 		return nil
@@ -251,7 +249,7 @@ func copyNames(names map[string]*node, copies map[*node]*node) map[string]*node 
 	return c
 }
 
-// begin announces an operation, numbers it, and returns with f.mu held.
+// begin assigns op its number, runs the hook, and returns with f.mu held.
 func (f *FS) begin(op Op) Op {
 	f.mu.Lock()
 	f.mu.ops++
@@ -268,9 +266,9 @@ func (f *FS) begin(op Op) Op {
 
 func (f *FS) runHook(hook func(Op), op Op) {
 	f.hooks.Lock()
-	defer f.hooks.Unlock() // a failing test leaves by runtime.Goexit
+	defer f.hooks.Unlock() // deferred, because a failing test exits through runtime.Goexit
 	hook(op)
 }
 
-// roomLocked reports whether that many bytes are free.
+// roomLocked reports whether the disk has at least the given number of bytes free.
 func (f *FS) roomLocked(bytes int64) bool { return bytes <= f.mu.capacity-f.mu.used }

@@ -32,7 +32,7 @@ func (f *file) Name() string { return f.name }
 
 func (f *file) fail(op string, err error) error { return &fs.PathError{Op: op, Path: f.name, Err: err} }
 
-// openLocked returns the error of using a closed file.
+// openLocked returns an error if f is closed, and nil otherwise.
 func (f *file) openLocked(op string) error {
 	if f.closed {
 		return f.fail(op, fs.ErrClosed)
@@ -125,7 +125,7 @@ func (f *FS) fitLocked(n *node, off, size int64) int64 {
 	return end - off
 }
 
-// writeLocked takes over data.
+// writeLocked writes data to n and records the change. It takes ownership of data.
 func (f *FS) writeLocked(op Op, n *node, data []byte) {
 	c := &change{Op: op, node: n, data: data, before: n.content.size, overOld: op.Off < n.peak}
 	n.growRegions(op.Off + op.Size)
@@ -226,10 +226,10 @@ func (f *file) Sync() error {
 	return nil
 }
 
-// Forget drops what has not been synced from what can become durable, as a
-// kernel does after a failed sync: reads go on to see it, the next sync
-// succeeds without it, and a power loss shows that it is gone. Wrappers call it
-// by asserting interface{ Forget() }.
+// Forget ensures that the file's unsynced changes never become durable, as a kernel does after a
+// failed sync. Reads still return the data and the next sync succeeds without writing it, so the data
+// is missing after a power loss. Wrappers call Forget through a type assertion to interface{ Forget()
+// }.
 func (f *file) Forget() {
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()

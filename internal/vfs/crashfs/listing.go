@@ -18,12 +18,14 @@ type Paged struct {
 	between func()
 }
 
-// InPages returns a view of f that reads a directory as a real system does: size entries at a
-// time, in an order that seed determines, while other goroutines go on. Its ReadDir calls between,
-// if not nil, after each page but the last. A size of 0 means one page.
+// InPages returns a view of f that reads a directory in pages, as a real system does. Each page has at
+// most `size` entries, the seed determines their order, and other goroutines can change the directory
+// between pages. The view's ReadDir calls the function `between`, if it is not nil, after each page
+// except the last. A size of 0 puts all entries in one page.
 //
-// An entry that stays untouched is listed once. Any other may be missing: both names of a file
-// that is renamed, and even a name that exists throughout, if another file takes it.
+// An entry that does not change during the listing is listed once. An entry that changes may be
+// missing. A listing can miss both names of a renamed file. It can even miss a name that exists
+// throughout, if another file is renamed to that name.
 func (f *FS) InPages(size int, seed uint64, between func()) Paged {
 	return Paged{f, size, rand.New(rand.NewPCG(seed, 0)), between}
 }
@@ -52,13 +54,14 @@ func (f Paged) ReadDir(name string) ([]fs.DirEntry, error) {
 	return slices.CompactFunc(c.entries, func(a, b fs.DirEntry) bool { return a.Name() == b.Name() }), nil
 }
 
-// link is a name for one file.
+// link is a directory entry: a name and the file that it refers to.
 type link struct {
 	name string
 	node *node
 }
 
-// cursor is a listing in progress. Each link has a random slot, and those below next were passed.
+// cursor is the state of a listing in progress. Each link is assigned a random slot. The listing has
+// already passed every slot < c.next.
 type cursor struct {
 	dir     *node
 	slots   map[link]uint64

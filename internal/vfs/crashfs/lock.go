@@ -9,7 +9,7 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// Lock implements vfs.FS. It does not report the holder's process.
+// Lock implements vfs.FS. Its LockError does not include the PID of the holder.
 func (f *FS) Lock(name string, mode vfs.LockMode) (io.Closer, error) {
 	n, err := f.openLock(name, mode)
 	if err != nil {
@@ -39,7 +39,7 @@ func (f *FS) openLock(name string, mode vfs.LockMode) (*node, error) {
 	return f.open(name, os.O_RDWR|os.O_CREATE, 0o644)
 }
 
-// LockHeld is what vfs.LockHeld calls.
+// LockHeld implements the optional method that vfs.LockHeld calls.
 func (f *FS) LockHeld(name string) (bool, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -11,21 +11,22 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// region is memory that is a part of a file, most often its beginning. Mappings are
-// slices of it.
+// region is the memory that mirrors a range of a file, usually starting at position 0. Each mapping is
+// a slice of a region.
 type region struct {
-	name    string // of the file, as the first mapping's was opened
-	start   int64  // where in the file, a multiple of a page
+	name    string // the name with which the file was opened for the first mapping
+	start   int64  // the position in the file, a multiple of the page size
 	memory  []byte // whole pages
 	maps    int
-	writers int // of maps
+	writers int // how many of the mappings are writable
 }
 
-// storesKept is how many unsynced versions of one mapped page a power loss may restore, in addition
-// to the synced one. It keeps the first ones and the last.
+// storesKept is how many unsynced versions of one mapped page a power loss may restore, in addition to
+// the synced version. The versions kept are the first storesKept-1 and the most recent.
 const storesKept = 4
 
-// Map implements vfs.File. It is an operation only where it may extend the file.
+// Map implements vfs.File. It counts as an operation only if it can extend the file, which is the case
+// for a writable mapping with Options.WindowsLike.
 func (f *file) Map(length int, writable bool) (vfs.Mapping, error) {
 	switch {
 	case length < 0:
@@ -50,7 +51,7 @@ func (f *file) Map(length int, writable bool) (vfs.Mapping, error) {
 	return m, nil
 }
 
-// MapAhead is what vfs.MapAhead calls.
+// MapAhead implements the optional method that vfs.MapAhead calls.
 func (f *file) MapAhead(from, to int64) (vfs.Mapping, error) {
 	if from < 0 || to <= from {
 		return nil, f.fail("map", fs.ErrInvalid)
@@ -104,7 +105,7 @@ func (f *file) mapLocked(op Op, from, to int64, writable bool) (*mapping, error)
 	return &mapping{file: f, region: r, bytes: r.memory[from-r.start : to-r.start : to-r.start], writable: writable}, nil
 }
 
-// regionFor returns memory that is the bytes [from, to) of n, and perhaps more.
+// regionFor returns a region that covers at least the bytes [from, to) of n, creating it if needed.
 func (n *node) regionFor(name string, from, to int64) *region {
 	for _, r := range n.regions {
 		if r.start <= from && to <= r.end() {
@@ -120,7 +121,7 @@ func (n *node) regionFor(name string, from, to int64) *region {
 
 func (r *region) end() int64 { return r.start + int64(len(r.memory)) }
 
-// absorbAllLocked finds out what was stored through mappings.
+// absorbAllLocked detects the stores made through all mappings, and records them as changes.
 func (f *FS) absorbAllLocked() {
 	for _, n := range f.mu.mapped {
 		f.absorbLocked(n)
@@ -141,7 +142,7 @@ func (f *FS) absorbLocked(n *node) {
 	}
 }
 
-// absorbPageLocked makes a store an operation.
+// absorbPageLocked records the modified page at position off as a Store operation.
 func (f *FS) absorbPageLocked(n *node, r *region, stored []byte, off int64) {
 	if r.writers == 0 {
 		panic("crashfs: store through a read-only mapping, where a real system raises a segmentation fault")
@@ -150,7 +151,7 @@ func (f *FS) absorbPageLocked(n *node, r *region, stored []byte, off int64) {
 		panic("crashfs: store to a mapped hole on a full disk, where a real system raises a bus error")
 	}
 	data := make([]byte, len(stored))
-	copyMemory(data, stored) // it may change again meanwhile
+	copyMemory(data, stored) // copied, because the program may keep changing the page
 	f.editLocked(n, func() { n.content.writeAt(f.mu.token, data, off) })
 	n.copyToRegions(data, off, r)
 
@@ -169,14 +170,14 @@ func (f *FS) absorbPageLocked(n *node, r *region, stored []byte, off int64) {
 	})
 }
 
-// between returns the memory of [from, to) as far as there is some.
+// between returns the part of r's memory that lies within the file range [from, to).
 func (r *region) between(from, to int64) []byte {
 	length := int64(len(r.memory))
 	from = max(0, min(from-r.start, length))
 	return r.memory[from:max(from, min(to-r.start, length))]
 }
 
-// growRegions prepares for a file that becomes size bytes long.
+// growRegions updates the regions of n before the file is extended to size bytes.
 func (n *node) growRegions(size int64) {
 	old := n.content.size
 	if size <= old {
@@ -189,7 +190,7 @@ func (n *node) growRegions(size int64) {
 	}
 }
 
-// clearRegions prepares for a truncation to size bytes.
+// clearRegions zeroes the mapped memory that a truncation to size bytes is about to cut off.
 func (n *node) clearRegions(size int64) {
 	for _, r := range n.regions {
 		if size < n.content.size {
@@ -198,8 +199,8 @@ func (n *node) clearRegions(size int64) {
 	}
 }
 
-// copyToRegions shows data to all mappings, except those of the region it comes
-// from, where there may be something newer already.
+// copyToRegions makes data visible in every region of n other than `except`. That region is the source
+// of the data, and may already hold newer stores.
 func (n *node) copyToRegions(data []byte, off int64, except *region) {
 	for _, r := range n.regions {
 		if r != except {
@@ -219,10 +220,10 @@ func requireUntouched(memory []byte) {
 	}
 }
 
-// The race detector is kept away from what only a kernel would do: it looks at
-// mapped memory and changes it whenever it likes. Stores and loads of the
-// program under test are still checked against each other. copy, clear and
-// comparing as strings are not kept away by the directive, hence the loops.
+// The following functions play the part of the kernel, which reads and changes mapped memory at any
+// time, so go:norace excludes them from race detection. The loads and stores of the program under test
+// are still checked against each other. The functions use explicit loops because the race detector
+// instruments copy, clear and string comparison even under go:norace.
 
 //go:norace
 func equalMemory(a, b []byte) bool {
@@ -261,7 +262,7 @@ func clearMemory(memory []byte) {
 	}
 }
 
-// mapping is one call of Map. The zero value is an empty one.
+// mapping is the result of one call to Map or MapAhead. The zero value is an empty mapping.
 type mapping struct {
 	file     *file
 	region   *region
@@ -271,7 +272,7 @@ type mapping struct {
 
 func (m *mapping) Bytes() []byte { return m.bytes }
 
-// Flush implements vfs.Mapping. It is a sync of the whole file.
+// Flush implements vfs.Mapping. It syncs the whole file.
 func (m *mapping) Flush() error {
 	if m.bytes == nil || !m.writable {
 		return nil
@@ -286,7 +287,7 @@ func (m *mapping) Flush() error {
 	return nil
 }
 
-// Forget is that of the file.
+// Forget calls Forget on the mapped file.
 func (m *mapping) Forget() {
 	if m.bytes != nil {
 		m.file.Forget()

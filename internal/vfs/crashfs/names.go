@@ -13,14 +13,14 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// clean returns name as seen from the root, without a slash in front. The root
-// is the empty string.
+// clean returns name as a path relative to the root, without a leading slash. For the root itself it
+// returns "".
 func clean(name string) string {
 	name = filepath.ToSlash(name[len(filepath.VolumeName(name)):])
 	return path.Clean("/" + name)[1:]
 }
 
-// findLocked returns what name names.
+// findLocked returns the node at the given path.
 func (f *FS) findLocked(name string) (*node, error) {
 	if name == "" {
 		return nil, syscall.ENOENT
@@ -44,7 +44,7 @@ func (f *FS) walkLocked(cleaned string) (*node, error) {
 	return n, nil
 }
 
-// entryLocked returns the place for name. The file itself need not exist.
+// entryLocked returns the parent directory and base name of a path. The file itself need not exist.
 func (f *FS) entryLocked(name string) (entry, error) {
 	if name == "" {
 		return entry{}, syscall.ENOENT
@@ -65,7 +65,7 @@ func (f *FS) entryLocked(name string) (entry, error) {
 
 func (e entry) node() *node { return e.dir.names[e.name] }
 
-// writable returns the error of adding and removing names in e.dir.
+// writable returns EACCES if the permissions of e.dir forbid adding and removing names.
 func (e entry) writable() error {
 	if e.dir.mode.Perm()&0o200 == 0 {
 		return syscall.EACCES
@@ -73,7 +73,7 @@ func (e entry) writable() error {
 	return nil
 }
 
-// Stat implements vfs.FS. Sys is nil, so os.SameFile does not work on it.
+// Stat implements vfs.FS. The result's Sys method returns nil, so os.SameFile does not work on it.
 func (f *FS) Stat(name string) (fs.FileInfo, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -84,7 +84,7 @@ func (f *FS) Stat(name string) (fs.FileInfo, error) {
 	return bootInfo{n.info(filepath.Base(name)), f.boot}, nil
 }
 
-// MkdirAll implements vfs.FS. Each directory made is an operation.
+// MkdirAll implements vfs.FS. Each directory that it creates counts as one operation.
 func (f *FS) MkdirAll(name string, perm fs.FileMode) error {
 	if name == "" {
 		return &fs.PathError{Op: "mkdir", Path: name, Err: syscall.ENOENT}
@@ -120,7 +120,7 @@ func (f *FS) mkdir(name string, perm fs.FileMode) error {
 		return err
 	}
 	if n := at.node(); n != nil && n.mode.IsDir() {
-		return nil // someone else was faster
+		return nil // another goroutine created the directory first
 	}
 	_, err = f.createLocked(op, at, dirMode(perm))
 	return err
@@ -261,7 +261,7 @@ func (f *FS) unlinkLocked(n *node) {
 	f.freeLocked(n)
 }
 
-// freeLocked gives back the space of what has neither a name nor a user.
+// freeLocked releases the space of n if n has no name and is not in use.
 func (f *FS) freeLocked(n *node) {
 	if !n.linked && n.users == 0 {
 		f.mu.used -= n.bytes()
@@ -288,8 +288,8 @@ func (f *FS) SyncDir(name string) error {
 	return nil
 }
 
-// SetModTime implements vfs.FS. It is durable at once, and no operation: a time is
-// nothing that a power loss could tear.
+// SetModTime implements vfs.FS. The new time is durable immediately, and the call does not count as an
+// operation, because a power loss cannot tear a timestamp.
 func (f *FS) SetModTime(name string, t time.Time) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -311,8 +311,8 @@ func (f *FS) FreeSpace(dir string) (int64, error) {
 	return max(0, f.mu.capacity-f.mu.used), nil
 }
 
-// OpenFile implements vfs.FS. Permissions are those of an ordinary user who
-// owns everything, without a umask.
+// OpenFile implements vfs.FS. It checks permissions as for a non-root user who owns every file. No
+// umask is applied.
 func (f *FS) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
 	n, err := f.open(name, flag, perm)
 	if err != nil {
@@ -321,8 +321,8 @@ func (f *FS) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error)
 	return &file{fs: f, node: n, name: name, flag: flag}, nil
 }
 
-// open returns the node with one user more. It is an operation only if it
-// changes the disk.
+// open returns the named node and increments its user count. The call counts as an operation only if
+// it creates or truncates the file.
 func (f *FS) open(name string, flag int, perm fs.FileMode) (*node, error) {
 	f.mu.Lock()
 	n, err := f.findLocked(name)
@@ -349,7 +349,7 @@ func (f *FS) open(name string, flag int, perm fs.FileMode) (*node, error) {
 		op.Kind = Create
 		n, err := f.createLocked(op, at, perm.Perm())
 		if err == nil {
-			n.users++ // whatever perm says
+			n.users++ // the call that creates a file may use it regardless of perm
 		}
 		return n, err
 	}
@@ -366,7 +366,8 @@ func (f *FS) open(name string, flag int, perm fs.FileMode) (*node, error) {
 	return n, nil
 }
 
-// useLocked counts a user of the existing n, if flag allows it.
+// useLocked increments the user count of the existing node n, if n may be opened with flag. If the
+// lookup error err is not nil, useLocked only returns err.
 func (f *FS) useLocked(n *node, err error, flag int) error {
 	if err != nil {
 		return err

@@ -8,32 +8,32 @@ import (
 	"time"
 )
 
-// nodeBytes is what a file or directory costs without its content.
+// nodeBytes is the disk space that a file or directory uses in addition to its content.
 const nodeBytes = pageSize
 
-// node is a file or a directory, whatever its names.
+// node is a file or a directory, independent of its names, like an inode.
 type node struct {
 	mode     fs.FileMode
 	modified time.Time
-	linked   bool // has a name in the running system
-	users    int  // open files, mappings and locks
+	linked   bool // whether the node has a name in the running system
+	users    int  // the number of open files, mappings and locks
 
-	// Of a file. stored is what is durable.
+	// For a file: `content` is the data that reads see, and `stored` is the data that is durable.
 	content, stored content
 
-	// forgot means that changes were dropped from the list without becoming
-	// durable. Then content is not what stored becomes by a sync.
+	// forgot is set once Forget has dropped pending changes without making them durable. From then on,
+	// a sync cannot simply copy `content` to `stored`.
 	forgot bool
 
-	// peak is the greatest length since the last sync.
+	// peak is the greatest length that the file has had since the last sync.
 	// Invariant: peak >= content.size, peak >= stored.size.
 	peak int64
 
 	regions   []*region
-	exclusive bool // locked
+	exclusive bool // whether the file is locked exclusively
 	shared    int
 
-	// Of a directory. storedNames is what is durable.
+	// For a directory: `names` holds the current entries, and storedNames the durable entries.
 	names, storedNames map[string]*node
 }
 
@@ -69,35 +69,35 @@ type entry struct {
 // change is an operation that a power loss may undo.
 type change struct {
 	Op
-	node *node // the file; of a name operation, what is named
+	node *node // the changed file; for a name operation, the node that the name refers to
 
-	// Of a file. before and after are its length; data are the bytes written
-	// at Off, which no one changes.
+	// For a change to a file's content: `before` and `after` are the file's old and new length, and
+	// `data` holds the bytes written at Off. The bytes are never modified.
 	data          []byte
 	before, after int64
 
-	// overOld means that bytes may be seen even if the length of this change
-	// is not kept, because the file was longer before.
+	// overOld is set if the write starts within a length that the file had earlier. Its bytes may then
+	// be visible after a power loss even if its new length is lost.
 	overOld bool
 
-	// For a name operation: from is the removed entry and to the added one (a nil dir means none),
-	// and over is the file that to replaces.
+	// For a name operation: `from` is the removed entry and `to` is the added entry. A nil dir means
+	// that there is no such entry. `over` is the file that the added entry replaces.
 	from, to entry
 	over     *node
 }
 
 func (c *change) isName() bool { return c.from.dir != nil || c.to.dir != nil }
 
-// moves reports whether something goes from one directory to another.
+// moves reports whether c is a rename from one directory to another.
 func (c *change) moves() bool {
 	return c.from.dir != nil && c.to.dir != nil && c.from.dir != c.to.dir
 }
 
-// view is the names on a disk: the stored ones of each directory, or what has
-// been edited of them.
+// view is the directory tree on a disk. A directory's entries come from v.edited if the directory is
+// in that map, and from its storedNames otherwise.
 type view struct {
 	root   *node
-	edited map[*node]map[string]*node // nil: the stored ones are edited themselves
+	edited map[*node]map[string]*node // if nil, edits modify storedNames directly
 }
 
 func sketch(root *node) view { return view{root: root, edited: map[*node]map[string]*node{}} }
@@ -121,7 +121,8 @@ func (v view) edit(dir *node) map[string]*node {
 	return names
 }
 
-// apply carries out a name operation if it makes sense.
+// apply performs the name operation c on v and returns true. If c depends on an operation that is
+// missing from v, apply changes nothing and returns false.
 func (c *change) apply(v view) bool {
 	if c.from.dir != nil && v.names(c.from.dir)[c.from.name] != c.node {
 		return false
@@ -134,13 +135,13 @@ func (c *change) apply(v view) bool {
 		return true
 	}
 	if there := v.names(c.to.dir)[c.to.name]; there != nil && there != c.over {
-		return false // it would replace what was moved away before
+		return false // c would overwrite a file whose earlier rename or removal was lost
 	}
 	if c.node.mode.IsDir() && v.inside(c.node, c.to.dir) {
 		return false
 	}
 	if c.moves() && !v.inside(v.root, c.to.dir) {
-		return false // it would take the file out of the tree
+		return false // the target directory is unreachable, so the file would be lost
 	}
 	if c.from.dir != nil {
 		delete(v.edit(c.from.dir), c.from.name)
@@ -149,7 +150,7 @@ func (c *change) apply(v view) bool {
 	return true
 }
 
-// inside reports whether dir is top or lies below it.
+// inside reports whether dir is the directory `top` or one of its descendants.
 func (v view) inside(top, dir *node) bool {
 	if top == dir {
 		return true
@@ -162,7 +163,7 @@ func (v view) inside(top, dir *node) bool {
 	return false
 }
 
-// recordLocked adds to what a power loss may undo.
+// recordLocked adds c to the list of changes that a power loss may undo.
 func (f *FS) recordLocked(c *change) { f.mu.pending = append(f.mu.pending, c) }
 
 // storeLocked makes a file durable.
@@ -180,7 +181,7 @@ func (f *FS) storeLocked(n *node) {
 	f.dropLocked(n)
 }
 
-// dropLocked removes the changes of a file from the list.
+// dropLocked removes the changes to n's content from the pending list.
 func (f *FS) dropLocked(n *node) {
 	f.mu.pending = slices.DeleteFunc(f.mu.pending, func(c *change) bool { return c.node == n && !c.isName() })
 	n.peak = max(n.content.size, n.stored.size)
@@ -194,7 +195,8 @@ func (f *FS) forgetLocked(n *node) {
 	f.dropLocked(n)
 }
 
-// storeNamesLocked makes the names in dir durable, and what they depend on.
+// storeNamesLocked makes the name operations in dir durable, together with the earlier name operations
+// that they depend on.
 func (f *FS) storeNamesLocked(dir *node) {
 	d := dependencies{dirs: map[*node]bool{dir: true}, entries: map[entry]bool{}, nodes: map[*node]bool{}}
 	var durable []*change
@@ -214,12 +216,12 @@ func (f *FS) storeNamesLocked(dir *node) {
 	f.dropUnreachableLocked()
 }
 
-// dependencies collects, from the last to the first, the name operations that
-// make no sense unless others are durable before them.
+// dependencies determines which earlier name operations must become durable together with those of a
+// synced directory. It is built by scanning the pending list from newest to oldest.
 type dependencies struct {
-	dirs    map[*node]bool // all there is in them
-	entries map[entry]bool // of other directories: where a file came from
-	nodes   map[*node]bool // directories that must be there
+	dirs    map[*node]bool // every operation in these directories is needed
+	entries map[entry]bool // operations on these entries, such as a rename's source, are needed
+	nodes   map[*node]bool // these directories must exist
 }
 
 func (d *dependencies) include(c *change) bool {
@@ -234,15 +236,15 @@ func (d *dependencies) add(c *change) {
 		d.entries[c.to] = true
 	}
 	if c.to.dir == nil && c.node.mode.IsDir() {
-		d.dirs[c.node] = true // was emptied before it was removed
+		d.dirs[c.node] = true // the operations that emptied the removed directory are needed too
 	}
 	if c.moves() || d.nodes[c.node] {
 		d.nodes[c.to.dir] = true
 	}
 }
 
-// dropUnreachableLocked removes the changes of files that no name on the disk
-// leads to, nor one that is yet to be durable.
+// dropUnreachableLocked discards the pending changes of each file that cannot be reached through any
+// durable or pending name.
 func (f *FS) dropUnreachableLocked() {
 	reached := map[*node]bool{}
 	var reach func(n *node)
@@ -266,7 +268,7 @@ func (f *FS) dropUnreachableLocked() {
 	f.mu.pending = slices.DeleteFunc(f.mu.pending, func(c *change) bool { return !c.isName() && !reached[c.node] })
 }
 
-// bootInfo answers vfs.CacheID.
+// bootInfo is an fs.FileInfo with the optional method that vfs.CacheID calls.
 type bootInfo struct {
 	fs.FileInfo
 	boot uint64

@@ -12,7 +12,7 @@ const (
 	Remove
 	SyncDir
 	Write
-	Store // to a page of a mapping
+	Store // a store to a page of a mapping
 	Truncate
 	Preallocate
 	Sync
@@ -31,12 +31,12 @@ func (k Kind) String() string {
 
 // Op is one operation.
 type Op struct {
-	N       int // counts operations of a file system, from 1
+	N       int // the sequence number of the operation in its file system, starting at 1
 	Kind    Kind
-	Name    string // as the caller gave it; of a Store or a Sync, as the file was opened
-	NewName string // of a Rename
-	Off     int64  // of a Write or a Store: where
-	Size    int64  // of a Write or a Store: how many bytes; Truncate, Preallocate: to what length
+	Name    string // the name that the caller passed, or with which the file was opened
+	NewName string // for Rename: the new name
+	Off     int64  // for Write and Store: the position in the file
+	Size    int64  // for Write and Store: the byte count; for Truncate and Preallocate: the length
 }
 
 func (o Op) String() string {

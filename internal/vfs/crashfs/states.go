@@ -9,29 +9,35 @@ import (
 	"strings"
 )
 
-// State is what a disk may hold after a power loss.
+// State is one possible content of the disk after a power loss.
 type State struct {
-	// N counts the states of one call of States, from 1.
+	// N is the sequence number of the state within one call to States, starting at 1.
 	N int
 
-	image   *FS      // the file system at that moment; never changes
-	choices []choice // one for each pending change of image
+	image   *FS      // a snapshot of the file system taken by States; never modified
+	choices []choice // one choice for each pending change of the snapshot
 	limit   int
 	seed    uint64
 }
 
-// States returns at most limit of the states a disk may be in if the power goes
-// out now, none twice; what happens to f afterwards has no influence on them.
+// States returns up to `limit` distinct states that the disk could be in if the power failed now.
+// Later changes to f do not affect the states.
 //
-// If there are no more than limit they are all there, where of a torn write all
-// but one part, or only one end, is kept. Otherwise they are a sample, which the
-// seed and what was done to f determine. It begins with the extremes: nothing of
-// what is not durable; all of it; then, to three quarters of limit, all up to
-// each operation, all but each, each alone, and the last write of each file torn
-// at each place. The rest is random, torn sectors in any mix.
+// If the possible states fit within the limit, States returns all of them, with each torn write
+// keeping a prefix, a suffix, or everything except one sector or page. Otherwise States returns a
+// sample, which is determined by the seed and the history of f. The sample starts with the state in
+// which every unsynced operation is lost, and the state in which every one survives. Up to three
+// quarters of the limit is then filled with these edge cases:
 //
-// A state costs little more than its names and the bytes not yet durable,
-// because states share the pages of the files. They may be used concurrently.
+//   - the operations survive up to a given operation;
+//   - all operations survive except one;
+//   - only one name operation, or only one change to file content, survives;
+//   - the last write to a file is torn, at each possible position.
+//
+// The remaining states are random, and may keep any subset of the sectors of a write.
+//
+// States share the pages of their files, so a state needs little memory beyond its directory entries
+// and unsynced bytes. States may be used concurrently.
 func (f *FS) States(limit int, seed uint64) iter.Seq[State] {
 	image := f.Kill()
 	return func(yield func(State) bool) {
@@ -49,8 +55,8 @@ func (f *FS) States(limit int, seed uint64) iter.Seq[State] {
 	}
 }
 
-// FS returns a new file system on a disk in that state. Nothing is open, mapped,
-// locked or unsynced. Its Options are those of the original.
+// FS returns a new file system whose disk is in state s. Nothing in it is open, mapped, locked or
+// unsynced. It has the same Options as the original file system.
 func (s State) FS() *FS {
 	options := s.image.options
 	g := blank(options)
@@ -75,7 +81,7 @@ func (s State) FS() *FS {
 	return g
 }
 
-// build returns the durable copy of n and all below it.
+// build returns a copy of the durable state of n and of all nodes below n.
 func (v view) build(n *node, built map[*node]*node) *node {
 	c := &node{mode: n.mode, modified: n.modified, linked: true, content: n.stored}
 	built[n] = c
@@ -89,7 +95,7 @@ func (v view) build(n *node, built map[*node]*node) *node {
 	return c
 }
 
-// String says how to get the state again and what was kept, shortly.
+// String briefly describes how to reproduce the state and which operations survived.
 func (s State) String() string {
 	var text strings.Builder
 	fmt.Fprintf(&text, "crash state %d of States(%d, %d): ", s.N, s.limit, s.seed)
@@ -117,9 +123,9 @@ func (s State) String() string {
 	return text.String()
 }
 
-// sampler makes states.
+// sampler generates the states for one call to States.
 type sampler struct {
-	State // the next one, without choices
+	State // the template for the next state; its choices are not set
 	yield func(State) bool
 	done  bool
 	seen  map[string]bool
@@ -128,7 +134,8 @@ type sampler struct {
 
 func (s *sampler) changes() []*change { return s.image.mu.pending }
 
-// combinations returns the number of all choices, or a huge number.
+// combinations returns the number of ways to combine the choices of all pending changes. It stops
+// counting once the number exceeds 2^31.
 func (s *sampler) combinations() uint64 {
 	n := uint64(1)
 	for _, c := range s.changes() {
@@ -139,8 +146,8 @@ func (s *sampler) combinations() uint64 {
 	return n
 }
 
-// emit yields a state, unless the same disk was yielded before. It takes over
-// choices.
+// emit yields the state for the given choices, unless the same state was already yielded. It takes
+// ownership of the slice.
 func (s *sampler) emit(choices []choice) {
 	if s.done || s.N >= s.limit {
 		s.done = true
@@ -161,8 +168,9 @@ func (s *sampler) emit(choices []choice) {
 	s.done = !s.yield(state)
 }
 
-// settle sets to lost what has no effect: a name operation that makes no sense
-// without others, the bytes of a file that has no name.
+// settle marks every change that has no effect as lost, so that equal states have equal choices. A
+// name operation has no effect if it depends on a lost operation. A change to a file's content has no
+// effect if the file has no name.
 func (s *sampler) settle(choices []choice) {
 	v := sketch(s.image.mu.root)
 	for i, c := range s.changes() {
@@ -188,7 +196,7 @@ func (v view) reach(n *node, reached map[*node]bool) {
 	}
 }
 
-// enumerate yields all there is, by counting.
+// enumerate yields every combination of choices, by counting with one digit per change.
 func (s *sampler) enumerate() {
 	digits := make([]choice, len(s.changes()))
 	for !s.done {
@@ -206,8 +214,8 @@ func (s *sampler) enumerate() {
 	}
 }
 
-// sample yields the extremes and then random states. It gives up where few are
-// different.
+// sample yields the edge cases and then random states. It makes a bounded number of attempts, so it
+// yields fewer states than the limit if most attempts are duplicates.
 func (s *sampler) sample() {
 	s.emit(s.fill(lost, lost))
 	s.emit(s.fill(whole, whole))
@@ -215,7 +223,7 @@ func (s *sampler) sample() {
 	for _, group := range groups {
 		s.rand.Shuffle(len(group), func(i, j int) { group[i], group[j] = group[j], group[i] })
 	}
-	// One of each group in turn, so that no long one crowds out the others.
+	// Take one case from each group in turn, so that a large group cannot crowd out the others.
 	for i, left := 0, true; left && !s.done && s.N < s.limit/4*3; i++ {
 		left = false
 		for _, group := range groups {
@@ -233,7 +241,8 @@ func (s *sampler) sample() {
 	}
 }
 
-// fill returns the same choice for all name operations, and for all others.
+// fill returns a list that assigns the choice `names` to every name operation and the choice `files`
+// to every other change.
 func (s *sampler) fill(names, files choice) []choice {
 	choices := make([]choice, len(s.changes()))
 	for i, c := range s.changes() {
@@ -245,12 +254,13 @@ func (s *sampler) fill(names, files choice) []choice {
 	return choices
 }
 
-// extreme is all up to a change, names and files for those from there on, and
-// one exception.
+// extreme describes an edge case. The first upTo changes survive completely. Later changes get the
+// choice `names` if they are name operations, and `files` otherwise. As an exception, the change at
+// index `except` gets `choice`.
 type extreme struct {
 	upTo         int
 	names, files choice
-	except       int // -1: none
+	except       int // -1 means no exception
 	choice       choice
 }
 
@@ -291,11 +301,11 @@ func (s *sampler) extremes() [][]extreme {
 	return [][]extreme{upTo, without, alone, torn}
 }
 
-// random returns a state as a busy disk leaves it: mostly what is old is there,
-// and of the rest few, half or most.
+// random returns choices that resemble what a busy disk leaves: nearly all old changes survive, and
+// each newer change survives with a probability of 1/8, 4/8 or 7/8.
 func (s *sampler) random() []choice {
 	choices := make([]choice, len(s.changes()))
-	old := s.rand.IntN(2 * (len(choices) + 1)) // half of the time all is
+	old := s.rand.IntN(2 * (len(choices) + 1)) // about half of the time, no change counts as old
 	if old > len(choices) {
 		old = 0
 	}
@@ -314,7 +324,7 @@ func (s *sampler) random() []choice {
 	return choices
 }
 
-// part returns a choice other than lost.
+// part returns a random choice for c that keeps all or part of c.
 func (s *sampler) part(c *change) choice {
 	n := c.choices()
 	if sectors, _ := c.cuts(sectorSize); c.hasBytes() && sectors > 1 && s.rand.IntN(6) == 0 {

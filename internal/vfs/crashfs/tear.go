@@ -2,25 +2,25 @@ package crashfs
 
 import "fmt"
 
-// choice says what a disk kept of one change: nothing, all, or a certain part of
-// it.
+// choice says how much of one change survived a power loss: nothing, everything, or a specific part.
 type choice uint64
 
 const (
 	lost  choice = 0
 	whole choice = 1
 
-	// scattered, with a seed in its lower bits, keeps sectors at random.
+	// scattered is a flag for a choice that keeps a random subset of the sectors. The lower bits of
+	// the choice are the seed.
 	scattered choice = 1 << 63
 )
 
 // span is the bytes [from, to) of a file.
 type span struct{ from, to int64 }
 
-// picture is a choice in full: of a change to bytes, the bytes and the length
-// that were kept.
+// picture is the decoded form of a choice for a write or store: the file length and the byte ranges
+// that survived.
 type picture struct {
-	length int64 // -1: as it was
+	length int64 // -1 means that the length is unchanged
 	bytes  [2]span
 }
 
@@ -29,28 +29,28 @@ func (c *change) grows() bool { return c.after > c.before }
 
 func (c *change) end() int64 { return c.Off + c.Size }
 
-// cuts returns how many multiples of unit lie inside the change, not at its
-// ends, and the first of them.
+// cuts returns how many multiples of unit lie strictly inside the byte range of c, and the first such
+// multiple. These are the positions at which the write can be torn.
 func (c *change) cuts(unit int64) (n, first int64) {
 	return (c.end()-1)/unit - c.Off/unit, (c.Off/unit + 1) * unit
 }
 
 func (c *change) hasBytes() bool { return c.Kind == Write || c.Kind == Store }
 
-// The parts a change to bytes may be kept in.
+// The ways in which a write or store can survive partially.
 const (
-	partLength         = iota // the length, no bytes
-	partBytes                 // the bytes, as far as the old length goes
+	partLength         = iota // the new length, but none of the bytes
+	partBytes                 // the bytes that lie within the old length, but not the new length
 	partFirst                 // the bytes before a cut
-	partFirstAndLength        // the same, with a length that ends there
+	partFirstAndLength        // the bytes before a cut, with the file ending at the cut
 	partLast                  // the bytes after a cut
 	partWithoutSector
 	partWithoutPage
 	parts
 )
 
-// parts returns how many parts there are of each kind. Choices from 2 on number
-// them in this order.
+// parts returns, for each of the constants above, the number of ways in which c can survive in that
+// manner. The choices from 2 upward number these outcomes in the same order.
 func (c *change) parts() (counts [parts]int64) {
 	sectors, _ := c.cuts(sectorSize)
 	pages, _ := c.cuts(pageSize)
@@ -68,7 +68,7 @@ func (c *change) parts() (counts [parts]int64) {
 	return counts
 }
 
-// choices returns how many there are, without scattered ones.
+// choices returns the number of possible choices for c, not counting scattered choices.
 func (c *change) choices() uint64 {
 	n := uint64(2)
 	if c.hasBytes() {
@@ -79,7 +79,7 @@ func (c *change) choices() uint64 {
 	return n
 }
 
-// picture resolves a choice that is not scattered.
+// picture decodes ch, which must not have the scattered flag.
 func (c *change) picture(ch choice) picture {
 	p := picture{length: -1}
 	if c.grows() {
@@ -123,7 +123,7 @@ func (c *change) picture(ch choice) picture {
 	return p
 }
 
-// keep applies what was kept of a change to the content of its file.
+// keep applies the part of c that survives under ch to the file content `to`.
 func (c *change) keep(to *content, t *token, ch choice) {
 	switch {
 	case ch == lost:
@@ -174,7 +174,7 @@ func mix(x uint64) uint64 {
 	return x ^ x>>31
 }
 
-// describe says what was kept, for a person.
+// describe returns a human-readable description of the part of c that survives under ch.
 func (c *change) describe(ch choice) string {
 	switch {
 	case ch == lost:

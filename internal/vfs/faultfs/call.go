@@ -23,7 +23,7 @@ const (
 	Map
 	Flush
 	Unmap
-	Stat // of a name or a file
+	Stat // FS.Stat or File.Stat
 	ReadDir
 	Mkdir
 	Rename
@@ -47,17 +47,17 @@ func (k Kind) String() string {
 	return fmt.Sprintf("kind %d", int(k))
 }
 
-// transfers reports whether calls of this kind move bytes.
+// transfers reports whether k is Read or Write.
 func (k Kind) transfers() bool { return k == Read || k == Write }
 
-// Call is one call.
+// Call describes one file system call.
 type Call struct {
-	N       int // counts calls of all kinds, from 1
+	N       int // the sequence number among the calls of all kinds, starting at 1
 	Kind    Kind
-	Name    string // of a file, the name it was opened with
-	NewName string // of a Rename
-	Off     int64  // of a Read or a Write: where
-	Size    int64  // of a Read or a Write: how many bytes; Truncate, Preallocate, Map: what length
+	Name    string // the path; for an open file, the name with which it was opened
+	NewName string // for Rename: the new name
+	Off     int64  // for Read and Write: the position in the file
+	Size    int64  // for Read and Write: the byte count; for Truncate, Preallocate and Map: the length
 }
 
 func (c Call) String() string {
@@ -77,15 +77,15 @@ type Match struct {
 	kinds    []Kind
 	pattern  string
 	since    int
-	from, to int // range of matching calls, counted from 1; to is 0 for no end
+	from, to int // the range of matching calls, counted from 1; to == 0 means no upper limit
 }
 
-// Op matches calls of any of these kinds, or of all if there are none.
+// Op matches calls of any of the given kinds. With no arguments it matches every call.
 func Op(kinds ...Kind) Match { return Match{kinds: kinds} }
 
-// Name narrows m to files whose name matches the pattern of path.Match. Without
-// a slash it is compared with the last element of the name, else with all of it.
-// Of a rename either name will do. It panics if the pattern is malformed.
+// Name narrows m to files whose name matches pattern, in the syntax of path.Match. A pattern without a
+// slash is compared with the base name, and any other pattern with the whole path. A rename matches if
+// its old or its new name matches. Name panics if the pattern is malformed.
 func (m Match) Name(pattern string) Match {
 	pattern = filepath.ToSlash(pattern)
 	if _, err := path.Match(pattern, ""); err != nil {
@@ -95,26 +95,25 @@ func (m Match) Name(pattern string) Match {
 	return m
 }
 
-// Nth narrows m to its nth call, counting from 1.
+// Nth narrows m to the nth matching call, counting from 1.
 func (m Match) Nth(n int) Match {
 	m.from, m.to = n, n
 	return m
 }
 
-// From narrows m to its nth call and all later ones.
+// From narrows m to the nth matching call and all later matching calls.
 func (m Match) From(n int) Match {
 	m.from, m.to = n, 0
 	return m
 }
 
-// Since narrows m to calls whose number, as in Call.N, is n or more. Nth and
-// From count from there.
+// Since narrows m to calls with Call.N >= n. Nth and From then count only those calls.
 func (m Match) Since(n int) Match {
 	m.since = n
 	return m
 }
 
-// about reports whether m counts c.
+// about reports whether c matches m, ignoring the limits set by Nth and From.
 func (m Match) about(c Call) bool {
 	if c.N < m.since || len(m.kinds) > 0 && !slices.Contains(m.kinds, c.Kind) {
 		return false

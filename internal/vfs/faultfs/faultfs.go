@@ -1,15 +1,14 @@
-// Package faultfs makes a file system fail where a test wants it to.
+// Package faultfs injects failures into a file system at the calls that a test chooses.
 //
-// It wraps any vfs.FS and passes every call through, unless a rule says
-// otherwise. A rule is a match, which calls it is about, and what becomes of
-// them:
+// It wraps any vfs.FS and passes every call through, unless a rule applies to the call. A rule
+// consists of a Match, which selects calls, and an effect on those calls:
 //
 //	disk := faultfs.New(inner)
 //	disk.Fail(faultfs.Op(faultfs.Sync).Name("*.index").Nth(3), syscall.EIO)
 //	disk.Shorten(faultfs.Op(faultfs.Read), 7)
 //
-// To have every call of a workload fail once, in every way it can, record the
-// calls of a good run and go through them:
+// To make each call of a workload fail in every possible way, record the calls of a successful run and
+// iterate over their faults:
 //
 //	calls := faultfs.Record(newDisk(), workload)
 //	for fault := range faultfs.Faults(calls) {
@@ -22,11 +21,10 @@
 //		})
 //	}
 //
-// That needs a workload that makes the same calls in the same order each time,
-// until something fails.
+// For this to work, the workload must make the same calls in the same order on every run, up to the
+// first failure.
 //
-// It also counts what is open and mapped, so that a test can see what a failure
-// leaves behind.
+// The wrapper also counts open files and mappings, so that a test can detect leaks after a failure.
 package faultfs
 
 import (
@@ -36,8 +34,8 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// FS is a file system that fails by rules. It is safe for concurrent use if the
-// one it wraps is.
+// FS is a file system that injects failures according to rules. It is safe for concurrent use if the
+// wrapped file system is.
 type FS struct {
 	inner vfs.FS
 
@@ -56,7 +54,7 @@ type FS struct {
 
 var _ vfs.FS = (*FS)(nil)
 
-// New wraps inner. Without rules it changes nothing.
+// New wraps inner. Until a rule is added, every call is passed through unchanged.
 func New(inner vfs.FS) *FS { return &FS{inner: inner} }
 
 // Fail makes the matching calls fail with err, without running them. Close, Unmap and Unlock still
@@ -67,14 +65,16 @@ func (f *FS) Fail(m Match, err error) *FS {
 	return f.add(m, func(Call) outcome { return outcome{err: err} })
 }
 
-// FailAfter makes the matching reads and writes fail with err after n bytes were transferred. If n
-// covers the whole call, it completes and still fails. Other calls fail as with Fail.
+// FailAfter makes the matching reads and writes fail with err after n bytes were transferred. If n is
+// at least the size of the call, all bytes are transferred and the call still returns err. Calls other
+// than reads and writes fail as with Fail.
 func (f *FS) FailAfter(m Match, n int, err error) *FS {
 	return f.add(m, func(Call) outcome { return outcome{limited: true, limit: n, err: err} })
 }
 
-// Shorten makes the matching reads and writes transfer at most n bytes, without an error.
-// io.ReaderAt and io.WriterAt forbid that; network file systems and old kernels do it.
+// Shorten makes the matching reads and writes transfer at most n bytes, without an error. io.ReaderAt
+// and io.WriterAt forbid such short transfers, but they occur with network file systems and old
+// kernels.
 func (f *FS) Shorten(m Match, n int) *FS {
 	return f.add(m, func(c Call) outcome {
 		if !c.Kind.transfers() || c.Size <= int64(n) {
@@ -84,17 +84,18 @@ func (f *FS) Shorten(m Match, n int) *FS {
 	})
 }
 
-// FailAndForget makes the matching syncs and flushes fail with err, and permanently drops what they
-// would have made durable: reads still see it, later syncs succeed, and a power loss shows that it
-// is gone. Kernels do that with dirty pages they could not write. For other calls, and over a file
-// system without a Forget method (crashfs has one), it acts like Fail.
+// FailAndForget makes the matching syncs and flushes fail with err, and ensures that the unsynced data
+// never becomes durable. Reads still return the data and later syncs succeed, but the data is missing
+// after a power loss. Kernels behave this way when they fail to write dirty pages. FailAndForget acts
+// like Fail for other kinds of call, and when the wrapped files have no Forget method (crashfs files
+// have the method).
 func (f *FS) FailAndForget(m Match, err error) *FS {
 	return f.add(m, func(Call) outcome { return outcome{err: err, forget: true} })
 }
 
-// Do runs call before the matching calls. If it returns an error, they fail with
-// that. It may wait, and so hold up the caller at a certain point; it may use f
-// too.
+// Do runs the function `call` before each matching call. If the function returns an error, the
+// matching call fails with that error. The function may block, to pause the caller at a chosen point,
+// and it may use f.
 func (f *FS) Do(m Match, call func(Call) error) *FS {
 	return f.add(m, func(c Call) outcome { return outcome{before: call} })
 }
@@ -106,14 +107,14 @@ func (f *FS) Clear() {
 	f.mu.rules = nil
 }
 
-// Calls returns how many there have been, of all kinds.
+// Calls returns the number of calls so far, of all kinds.
 func (f *FS) Calls() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.mu.calls
 }
 
-// Fired returns how many calls a rule had an effect on.
+// Fired returns the number of calls that were affected by a rule.
 func (f *FS) Fired() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -127,7 +128,7 @@ func (f *FS) Open() int {
 	return f.mu.open
 }
 
-// Mapped returns how many mappings there are, without empty ones.
+// Mapped returns the number of current mappings, not counting empty mappings.
 func (f *FS) Mapped() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -141,7 +142,7 @@ func (f *FS) Locked() int {
 	return f.mu.locked
 }
 
-// rule is a match, how often it matched, and what it does.
+// rule holds a Match, the number of calls that have matched so far, and the effect on those calls.
 type rule struct {
 	match   Match
 	matched int
@@ -155,10 +156,10 @@ func (f *FS) add(m Match, effect func(Call) outcome) *FS {
 	return f
 }
 
-// outcome is what becomes of a call. The zero value is: nothing special.
+// outcome is the effect of the rules on one call. The zero value lets the call run normally.
 type outcome struct {
 	err     error
-	limited bool // read or write only limit bytes, before err
+	limited bool // if set, transfer at most `limit` bytes and then return err
 	limit   int
 	forget  bool
 	before  func(Call) error
@@ -166,8 +167,8 @@ type outcome struct {
 
 func (o outcome) isNothing() bool { return o.err == nil && !o.limited && o.before == nil }
 
-// call numbers a call and asks the rules, oldest first. The first with an effect
-// decides; all of them count.
+// call assigns c its number and evaluates the rules, oldest first. The first rule that has an effect
+// determines the outcome, but every matching rule increments its count of matches.
 func (f *FS) call(c Call) outcome {
 	c, o := f.judge(c)
 	if o.before != nil {

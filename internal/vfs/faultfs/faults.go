@@ -6,30 +6,31 @@ import (
 	"syscall"
 )
 
-// Fault is one thing that goes wrong.
+// Fault is one failure that can be injected into one call.
 type Fault struct {
-	Call Call   // where
-	What string // how, for a person
+	Call Call   // the call that fails
+	What string // a human-readable description of the failure
 	arm  func(*FS)
 }
 
 func (f Fault) String() string { return f.Call.String() + ": " + f.What }
 
-// Arm adds the rule to a file system that has seen no call yet.
+// Arm adds the rule for this fault to fsys. fsys must not have received any calls yet, because the
+// rule identifies the call by its number.
 func (f Fault) Arm(fsys *FS) { f.arm(fsys) }
 
-// Faults goes through calls, and for each through the ways it can go wrong:
+// Faults yields, for each of the calls, every way in which that call can fail:
 //
 //	every kind but Unmap    EIO
-//	Read, Write             half of it without an error; EINTR
-//	Write                   EIO, ENOSPC and EDQUOT after half of it
+//	Read, Write             half of the bytes without an error; EINTR
+//	Write                   EIO, ENOSPC and EDQUOT after half of the bytes
 //	Create, Mkdir, Rename,
 //	Preallocate, Lock       ENOSPC, EDQUOT
-//	Sync, Flush             ENOSPC; EIO, with what was not durable forgotten
+//	Sync, Flush             ENOSPC; EIO that also drops the unsynced data
 //	Map                     ENOMEM in place of EIO
 //
-// A disk that fills up at a call that needs space stays full: there is one more
-// fault with ENOSPC for all such calls from there on.
+// For each call that needs space, one more fault simulates a disk that fills up and stays full: that
+// call and all later calls that need space fail with ENOSPC.
 func Faults(calls []Call) iter.Seq[Fault] {
 	return func(yield func(Fault) bool) {
 		for _, c := range calls {

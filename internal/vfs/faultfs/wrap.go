@@ -95,7 +95,7 @@ func (f *FS) FreeSpace(dir string) (int64, error) {
 	return f.inner.FreeSpace(dir)
 }
 
-// Lock implements vfs.FS. A failure with vfs.ErrLocked is a *vfs.LockError.
+// Lock implements vfs.FS. An injected vfs.ErrLocked is returned as a *vfs.LockError.
 func (f *FS) Lock(name string, mode vfs.LockMode) (io.Closer, error) {
 	if o := f.call(Call{Kind: Lock, Name: name}); o.err == vfs.ErrLocked {
 		return nil, &vfs.LockError{Name: name}
@@ -110,13 +110,15 @@ func (f *FS) Lock(name string, mode vfs.LockMode) (io.Closer, error) {
 	return &lock{Closer: inner, fs: f, name: name}, nil
 }
 
-// LockHeld is what vfs.LockHeld calls. It is no call by itself.
+// LockHeld forwards vfs.LockHeld to the wrapped file system. It does not count as a call for fault
+// injection.
 func (f *FS) LockHeld(name string) (bool, error) { return vfs.LockHeld(f.inner, name) }
 
-// Abs is what vfs.Abs calls. It is no call by itself.
+// Abs forwards vfs.Abs to the wrapped file system. It does not count as a call for fault injection.
 func (f *FS) Abs(name string) (string, error) { return vfs.Abs(f.inner, name) }
 
-// Resolve is what vfs.Resolve calls. It is no call by itself.
+// Resolve forwards vfs.Resolve to the wrapped file system. It does not count as a call for fault
+// injection.
 func (f *FS) Resolve(name string) string { return vfs.Resolve(f.inner, name) }
 
 type lock struct {
@@ -125,7 +127,7 @@ type lock struct {
 	name string
 }
 
-// Named is what vfs.LockNamed calls. It is no call by itself.
+// Named forwards vfs.LockNamed to the wrapped lock. It does not count as a call for fault injection.
 func (l *lock) Named() (bool, error) { return vfs.LockNamed(l.Closer) }
 
 func (l *lock) Close() error {
@@ -144,7 +146,7 @@ func finish(op, name string, injected, err error, ended func()) error {
 	return err
 }
 
-// file is an open file. The method it does not wrap is Name.
+// file wraps an open file. It injects faults into every vfs.File method except Name.
 type file struct {
 	vfs.File
 	fs *FS
@@ -174,7 +176,7 @@ func (f *file) WriteAt(b []byte, off int64) (int, error) {
 	return o.transfer("write", f.Name(), b, func(b []byte) (int, error) { return f.File.WriteAt(b, off) })
 }
 
-// transfer moves as many bytes as o allows.
+// transfer performs a read or write by calling move, and applies the byte limit and error of o.
 func (o outcome) transfer(op, name string, b []byte, move func([]byte) (int, error)) (int, error) {
 	n, err := 0, error(nil)
 	switch {
@@ -211,7 +213,7 @@ func (f *file) Sync() error {
 	return f.File.Sync()
 }
 
-// drop makes a file or a mapping forget its unsynced writes.
+// drop makes the wrapped file or mapping forget its unsynced writes, if o.forget is set.
 func (o outcome) drop(inner any) {
 	if forgetful, ok := inner.(interface{ Forget() }); ok && o.forget {
 		forgetful.Forget()
@@ -236,8 +238,8 @@ func (f *file) Map(length int, writable bool) (vfs.Mapping, error) {
 	return m, nil
 }
 
-// MapAhead is what vfs.MapAhead calls, and two calls here: if the second fails the first
-// was carried out.
+// MapAhead implements the optional method that vfs.MapAhead calls. For fault injection it counts as
+// two calls, Preallocate and then Map. If the Map call fails, the file has still been preallocated.
 func (f *file) MapAhead(from, to int64) (vfs.Mapping, error) {
 	if o := f.call(Call{Kind: Preallocate, Size: to}); o.err != nil {
 		return nil, pathError("preallocate", f.Name(), o.err)
@@ -255,15 +257,14 @@ func (f *file) MapAhead(from, to int64) (vfs.Mapping, error) {
 	return m, nil
 }
 
-// mapping is one mapping. The method it does not wrap is Bytes.
+// mapping wraps a mapping. It injects faults into every vfs.Mapping method except Bytes.
 type mapping struct {
 	vfs.Mapping
 	fs   *FS
 	name string
 }
 
-// weight is what m adds to the count: an empty mapping, and one that was
-// unmapped, is none.
+// weight returns how much m contributes to FS.Mapped: 0 if m is empty or unmapped, and 1 otherwise.
 func (m *mapping) weight() int { return min(1, len(m.Bytes())) }
 
 func (m *mapping) Flush() error {
