@@ -51,7 +51,7 @@ func (d *decoder) uvarint() uint64 {
 	return n
 }
 
-// text returns false for null.
+// text decodes a nullable compact string. It returns false for null.
 func (d *decoder) text() (string, bool) {
 	n := d.uvarint()
 	if n == 0 {

@@ -17,7 +17,7 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// The topics that Kafka keeps for itself.
+// Kafka's internal topics.
 const (
 	MetadataTopic     = "__cluster_metadata"
 	OffsetsTopic      = "__consumer_offsets"
@@ -50,7 +50,7 @@ type Topic struct {
 	Name       string
 	ID         checkpoint.UUID
 	Partitions map[int32]*Partition
-	// Settings are those that were set for this topic, known to seglog or not.
+	// Settings holds the topic's config overrides, including the configs that seglog does not know.
 	Settings map[string]string
 }
 
@@ -62,7 +62,8 @@ type Partition struct {
 	LeaderEpoch int32
 }
 
-// BrokerSettings returns the dynamic settings of this node on top of the cluster's.
+// BrokerSettings returns the cluster-wide dynamic broker configs, overridden by this node's dynamic
+// configs.
 func (m *Metadata) BrokerSettings() map[string]string {
 	settings := map[string]string{}
 	maps.Copy(settings, m.brokers[""])

@@ -18,14 +18,14 @@ import (
 var (
 	// ErrNone says that the log directory has no metadata log.
 	ErrNone = errors.New("the directory has no " + DirName)
-	// ErrNoBeginning says that neither a snapshot nor the log has the first records.
-	// A broker does not start over such a directory.
+	// ErrNoBeginning says that neither a snapshot nor the log has the first records. A broker refuses
+	// to start with such a directory.
 	ErrNoBeginning = errors.New("no snapshot covers the records before the first segment")
 )
 
-// Read reads the metadata in a log directory. It fails if any of it is missing or
-// damaged, because the lost record may be the one that changed a setting. An
-// unfinished batch at the end is no damage: the broker may be running, or was killed.
+// Read reads the metadata in a log directory. It fails if any of it is missing or damaged, because
+// the lost record may be the one that changed a setting. An unfinished batch at the end does not
+// count as damage, because the broker may be running or may have been killed.
 func Read(fsys vfs.FS, logDir string) (*Metadata, error) {
 	var m *Metadata
 	var err error
@@ -53,12 +53,14 @@ func Read(fsys vfs.FS, logDir string) (*Metadata, error) {
 	return m, nil
 }
 
-// files are those of a metadata log, each kind by rising offset.
+// files lists the files of a metadata log. Each slice is sorted by ascending offset.
 type files struct {
 	fsys                vfs.FS
 	dir                 string
 	snapshots, segments []layout.File
-	reached             int64 // the log once ended here, as a producer snapshot shows
+	// reached is an offset that the log is known to have reached, for example from a producer
+	// snapshot.
+	reached int64
 }
 
 func list(fsys vfs.FS, dir string) (files, error) {
@@ -78,7 +80,8 @@ func list(fsys vfs.FS, dir string) (files, error) {
 	return found, err
 }
 
-// read starts from the newest snapshot that works, or from none.
+// read replays the log on top of the newest usable snapshot, or from offset 0 if no snapshot is
+// usable.
 func (f files) read() (*Metadata, error) {
 	var first error
 	for _, snapshot := range slices.Backward(append([]layout.File{{}}, f.snapshots...)) {
@@ -153,8 +156,8 @@ func (r *replay) snapshotPart(w *segment.Walker) error {
 	return r.batch(w, 0)
 }
 
-// logPart tolerates damage that lies wholly below the snapshot. The next good batch
-// shows whether it does.
+// logPart applies one part of a segment. It tolerates damage that is entirely below the snapshot's
+// offset. The base offset of the next valid batch shows whether that is the case.
 func (r *replay) logPart(w *segment.Walker) error {
 	part := w.Part()
 	switch {
@@ -175,7 +178,7 @@ func (r *replay) logPart(w *segment.Walker) error {
 	return r.batch(w, from)
 }
 
-// batch applies the records of the walker's batch from an offset on.
+// batch applies the records of the walker's current batch whose offsets are >= the argument `from`.
 func (r *replay) batch(w *segment.Walker, from int64) error {
 	b, err := w.Batch()
 	if err != nil {

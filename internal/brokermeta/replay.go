@@ -27,9 +27,9 @@ type replay struct {
 	*Metadata
 	it     record.Iterator
 	footer bool  // the last control record ended a snapshot
-	damage error // after the last good batch
+	damage error // the damage found after the last valid batch, if any
 
-	// Records of a metadata transaction count only once it has ended.
+	// The records of a metadata transaction are applied only when the transaction ends.
 	inTransaction bool
 	pending       [][]byte
 }
@@ -87,7 +87,7 @@ func (m *Metadata) apply(kind, version uint64, d *decoder) {
 	case configRecord:
 		m.configure(d)
 	case producerIDsRecord:
-		d.take(4 + 8) // the broker and its epoch
+		d.take(4 + 8) // skip the broker id and the broker epoch
 		m.NextProducerID = d.int64()
 	}
 }
@@ -95,7 +95,7 @@ func (m *Metadata) apply(kind, version uint64, d *decoder) {
 func (m *Metadata) addPartition(version uint64, d *decoder) {
 	n, t := d.int32(), m.byID[d.uuid()]
 	p := &Partition{Replicas: array(d, d.int32)}
-	for range 3 { // replicas in sync, being removed and being added
+	for range 3 { // skip the ISR, the removing replicas and the adding replicas
 		array(d, d.int32)
 	}
 	d.int32() // the leader

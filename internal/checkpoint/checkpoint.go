@@ -9,14 +9,14 @@
 //	orders 0 41022         an entry on each line
 //	orders.eu-west 3 7
 //
-// Lines end with a newline, the last one too; a carriage return before it, as
-// Kafka writes on Windows, is taken as part of it. A file that is empty or ends
-// after the version has no entries: Kafka creates it that way.
+// Every line ends with a newline, including the last line. A carriage return before the newline,
+// which Kafka writes on Windows, is treated as part of the line ending. A file that is empty or ends
+// after the version has no entries; Kafka creates such files.
 //
-// All of these files are derived or optional. A reader of a damaged one gets a *CorruptError,
-// treats the content as unknown, and writes a new one. Writing goes through a temporary file and a
-// rename, so that a full disk or a crash leaves the previous content in place. StateFiles is the
-// exception: it overwrites two copies in turn.
+// All of these files are derived or optional. A caller that reads a damaged file gets a
+// *CorruptError, treats the content as unknown, and writes a new file. Writing goes through a
+// temporary file and a rename, so that a full disk or a crash leaves the previous content in place.
+// StateFiles is the exception: it overwrites two copies in turn.
 //
 // The functions keep no state and may be called concurrently. Slices passed in
 // are not kept.
@@ -34,7 +34,7 @@ import (
 const version = 0
 
 var (
-	// ErrCorrupt is the category of every *CorruptError.
+	// ErrCorrupt is the error that every *CorruptError matches with errors.Is.
 	ErrCorrupt = errors.New("corrupt checkpoint")
 
 	// ErrInvalid means that a value cannot be written, because reading it back
@@ -45,9 +45,9 @@ var (
 // A CorruptError says what is wrong with a file. It matches ErrCorrupt.
 type CorruptError struct {
 	File     string // "" if the bytes were not read from a file
-	Line     int    // counted from 1; 0 if it is not about one line
-	Expected string // what the place should hold, in words
-	Found    string // what it holds
+	Line     int    // 1-based; 0 if the problem is not in a particular line
+	Expected string // a description of the expected content
+	Found    string // the actual content
 }
 
 func (e *CorruptError) Error() string {
@@ -65,8 +65,8 @@ func (e *CorruptError) Error() string {
 // Unwrap returns ErrCorrupt.
 func (e *CorruptError) Unwrap() error { return ErrCorrupt }
 
-// In returns err after setting the file of the *CorruptError in it, if there
-// is one. Codecs do not know where their bytes come from; readers do.
+// In sets the File field of the *CorruptError that err wraps, if there is one, and returns err. The
+// functions that read files call it, because the parsers do not know the file name.
 func In(file string, err error) error {
 	var corrupt *CorruptError
 	if errors.As(err, &corrupt) {
@@ -75,9 +75,9 @@ func In(file string, err error) error {
 	return err
 }
 
-// ReadFile returns the content of a file, in memory the caller owns. A file
-// larger than limit, which is above what any of its kind reaches, is a
-// *CorruptError and is not read. A missing file is fs.ErrNotExist.
+// ReadFile returns the content of a file, in memory that the caller owns. If the file is larger than
+// limit, ReadFile returns a *CorruptError without reading it, so limit must exceed the size of any
+// valid file. It returns fs.ErrNotExist if the file is missing.
 func ReadFile(fsys vfs.FS, path string, limit int64) ([]byte, error) {
 	data, err := vfs.ReadFile(fsys, path, limit)
 	if errors.Is(err, vfs.ErrTooLarge) {
@@ -90,9 +90,9 @@ func ReadFile(fsys vfs.FS, path string, limit int64) ([]byte, error) {
 type Format[T any] struct {
 	// Entry describes a line in words, such as "topic partition offset".
 	Entry string
-	// Parse reads one line, without its end. It is false for a malformed one.
+	// Parse parses one line, without the line ending. It returns false if the line is malformed.
 	Parse func(line string) (T, bool)
-	// Append writes one line, without its end.
+	// Append appends the line for one entry to dst, without the line ending.
 	Append func(dst []byte, entry T) []byte
 }
 
@@ -108,8 +108,8 @@ func (f Format[T]) Encode(dst []byte, entries []T) []byte {
 	return dst
 }
 
-// Decode reads a whole file, as strictly as Kafka does: any line that is
-// malformed, missing or too many is a *CorruptError.
+// Decode parses a whole file, as strictly as Kafka does. It returns a *CorruptError for any
+// malformed, missing or extra line.
 func (f Format[T]) Decode(data []byte) ([]T, error) {
 	entries, problems, err := f.Salvage(data)
 	if err != nil {
@@ -121,11 +121,12 @@ func (f Format[T]) Decode(data []byte) ([]T, error) {
 	return entries, nil
 }
 
-// Salvage returns the well-formed entries and, in line order, the problems with the rest. It
-// returns an error, a *CorruptError, only if the version is unknown or the entry count is missing,
+// Salvage returns the well-formed entries and, in line order, the problems found in the other lines.
+// It returns an error, a *CorruptError, only if the version is unknown or the entry count is missing,
 // because no line of such a file can be trusted.
 //
-// The declared number of entries is only compared, never used to allocate.
+// The declared number of entries is only compared with the number of lines; it never determines the
+// size of an allocation.
 func (f Format[T]) Salvage(data []byte) (entries []T, problems []*CorruptError, err error) {
 	if len(data) == 0 {
 		return nil, nil, nil
@@ -160,8 +161,8 @@ func (f Format[T]) Salvage(data []byte) (entries []T, problems []*CorruptError, 
 	return entries, problems, nil
 }
 
-// Fields splits a line at runs of ASCII white space and reports whether that makes n fields. As in
-// Kafka, leading white space is an error and trailing white space is not.
+// Fields splits a line at runs of ASCII white space and reports whether there are exactly n fields.
+// As in Kafka, leading white space is an error and trailing white space is not.
 func Fields(line string, n int) ([]string, bool) {
 	if line == "" || isSpace(rune(line[0])) {
 		return nil, false
@@ -172,8 +173,8 @@ func Fields(line string, n int) ([]string, bool) {
 
 func isSpace(r rune) bool { return r == ' ' || r >= '\t' && r <= '\r' }
 
-// ParseCount reads a decimal number from 0 to the largest of bits, such as an
-// offset, an epoch or a size.
+// ParseCount parses a non-negative decimal number, such as an offset, an epoch or a size. The number
+// must fit in a signed integer with the given number of bits.
 func ParseCount(s string, bits int) (int64, bool) {
 	n, err := strconv.ParseInt(s, 10, bits)
 	return n, err == nil && n >= 0

@@ -11,9 +11,9 @@ import (
 //
 //	{"version":0,"brokerEpoch":5}            no newline
 //
-// That the file exists says that the last shutdown was clean. The epoch is a
-// bonus: a file that is empty, as older brokers left it, or damaged has known
-// false and no error. A missing file is fs.ErrNotExist.
+// The existence of the file means that the last shutdown was clean. The epoch is optional: if the
+// file is empty (older brokers left it empty) or damaged, the result `known` is false and there is no
+// error. The error is fs.ErrNotExist if the file is missing.
 func ReadCleanShutdown(fsys vfs.FS, path string) (brokerEpoch int64, known bool, err error) {
 	data, err := vfs.ReadFile(fsys, path, maxSmallFile)
 	if err != nil {
@@ -28,8 +28,8 @@ func ReadCleanShutdown(fsys vfs.FS, path string) (brokerEpoch int64, known bool,
 	return *content.BrokerEpoch, true, nil
 }
 
-// WriteCleanShutdown creates .kafka_cleanshutdown. It comes last in a shutdown:
-// a broker that finds it does not look for damage.
+// WriteCleanShutdown creates .kafka_cleanshutdown. It must be the last step of a shutdown, because a
+// broker that finds the file skips log recovery.
 func WriteCleanShutdown(fsys vfs.FS, path string, brokerEpoch int64) error {
 	return vfs.WriteFileAtomic(fsys, path, fmt.Appendf(nil, `{"version":0,"brokerEpoch":%d}`, brokerEpoch))
 }

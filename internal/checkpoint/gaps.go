@@ -8,8 +8,8 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// GapsName is the file that lists the gaps which a log has left between its segments on
-// purpose. Without it Verify warns that those offsets may be lost; nothing else reads it.
+// GapsName is the name of the file that lists the intentional offset gaps between a log's segments.
+// If the file is missing, Verify warns that those offsets may be lost.
 const GapsName = "seglog.gaps"
 
 const maxGaps = 10_000
@@ -38,7 +38,8 @@ func ReadGaps(fsys vfs.FS, dir string) []Gap {
 	return all
 }
 
-// AddGap notes a gap at the end of a log that starts at start. A full disk is no error.
+// AddGap records a gap at the end of the log in dir, and forgets the gaps below the log start offset,
+// `start`. It returns nil if the disk is full.
 func AddGap(fsys vfs.FS, dir string, start int64, gap Gap) error {
 	all := slices.DeleteFunc(ReadGaps(fsys, dir), func(g Gap) bool { return g.To <= start || g.To > gap.From })
 	all = append(all[max(0, len(all)+1-maxGaps):], gap)

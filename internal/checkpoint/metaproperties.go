@@ -31,8 +31,7 @@ type MetaProperties struct {
 // NoNodeID is the NodeID if meta.properties has none.
 const NoNodeID int32 = -1
 
-// ParseMetaProperties reads meta.properties. Whatever is wrong with it is a
-// *CorruptError.
+// ParseMetaProperties parses the contents of meta.properties. Every error is a *CorruptError.
 func ParseMetaProperties(data []byte) (MetaProperties, error) {
 	properties, err := ParseProperties(data)
 	if err != nil {
@@ -73,8 +72,8 @@ func ParseMetaProperties(data []byte) (MetaProperties, error) {
 	return m, nil
 }
 
-// ReadMetaProperties is ParseMetaProperties of a file. A missing file is
-// fs.ErrNotExist.
+// ReadMetaProperties reads a file and parses it with ParseMetaProperties. It returns fs.ErrNotExist
+// if the file is missing.
 func ReadMetaProperties(fsys vfs.FS, path string) (MetaProperties, error) {
 	data, err := ReadFile(fsys, path, maxSmallFile)
 	if err != nil {
@@ -84,9 +83,9 @@ func ReadMetaProperties(fsys vfs.FS, path string) (MetaProperties, error) {
 	return m, In(path, err)
 }
 
-// AppendMetaProperties appends meta.properties of version 1 to dst, dated as Java
-// does it (PropertiesUtils.java). A node id below 0 and a cluster id with other
-// characters than those of a topic are ErrInvalid.
+// AppendMetaProperties appends a version 1 meta.properties file to dst, with the date comment that
+// Java writes (PropertiesUtils.java). It returns ErrInvalid if the node id is negative, or if the
+// cluster id contains characters that are illegal in a topic name.
 func AppendMetaProperties(dst []byte, m MetaProperties, now time.Time) ([]byte, error) {
 	if m.Version != 1 || m.NodeID < 0 || layout.CheckTopic(m.ClusterID) != nil {
 		return nil, fmt.Errorf("meta.properties of version %d, node %d, cluster %q: %w", m.Version, m.NodeID, m.ClusterID, ErrInvalid)
@@ -98,8 +97,8 @@ func AppendMetaProperties(dst []byte, m MetaProperties, now time.Time) ([]byte, 
 	return fmt.Appendf(dst, "version=1\ncluster.id=%s\n", m.ClusterID), nil
 }
 
-// WriteMetaProperties makes m the durable content of meta.properties. If writing
-// fails the old file is intact.
+// WriteMetaProperties atomically and durably replaces the file at path with m. If writing fails, the
+// old file is intact.
 func WriteMetaProperties(fsys vfs.FS, path string, m MetaProperties, now time.Time) error {
 	data, err := AppendMetaProperties(nil, m, now)
 	if err != nil {

@@ -8,7 +8,8 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// maxOffsetsFile holds some hundred thousand partitions with the longest names.
+// maxOffsetsFile is the size limit of an offset checkpoint. It allows a few hundred thousand
+// partitions with topic names of the maximum length.
 const maxOffsetsFile = 64 << 20
 
 // An OffsetEntry is a line of an offset checkpoint (OffsetCheckpointFile.java):
@@ -53,12 +54,11 @@ func appendOffsetEntry(dst []byte, e OffsetEntry) []byte {
 	return strconv.AppendInt(dst, e.Offset, 10)
 }
 
-// ParseOffsets reads an offset checkpoint and makes the best of a damaged one:
-// it returns the well-formed entries in the order of the file, and what is
-// wrong with the others, so that one bad line does not cost the offsets of every
-// other partition. If a partition is listed twice, Kafka uses the last entry.
+// ParseOffsets parses an offset checkpoint, even a damaged one. It returns the well-formed entries in
+// file order, and a problem for each malformed line, so that one bad line does not lose the offsets
+// of every other partition. If a partition is listed twice, Kafka uses the last entry.
 //
-// The error is a *CorruptError for a file without a known version or a count.
+// The error is a *CorruptError if the file's version is unknown or its entry count is missing.
 func ParseOffsets(data []byte) (entries []OffsetEntry, problems []*CorruptError, err error) {
 	return offsets().Salvage(data)
 }
@@ -68,7 +68,8 @@ func AppendOffsets(dst []byte, entries []OffsetEntry) []byte {
 	return offsets().Encode(dst, entries)
 }
 
-// ReadOffsets is ParseOffsets of a file. A missing file is fs.ErrNotExist.
+// ReadOffsets reads a file and parses it with ParseOffsets. It returns fs.ErrNotExist if the file is
+// missing.
 func ReadOffsets(fsys vfs.FS, path string) (entries []OffsetEntry, problems []*CorruptError, err error) {
 	data, err := ReadFile(fsys, path, maxOffsetsFile)
 	if err != nil {
@@ -81,9 +82,8 @@ func ReadOffsets(fsys vfs.FS, path string) (entries []OffsetEntry, problems []*C
 	return entries, problems, In(path, err)
 }
 
-// WriteOffsets makes entries the durable content of an offset checkpoint. An
-// entry that could not be read back is ErrInvalid. If writing fails the old
-// file is intact.
+// WriteOffsets atomically and durably replaces the offset checkpoint at path. It returns ErrInvalid
+// for an entry that could not be parsed back. If writing fails, the old file is intact.
 func WriteOffsets(fsys vfs.FS, path string, entries []OffsetEntry) error {
 	for _, e := range entries {
 		if layout.CheckTopic(e.Topic) != nil || e.Partition < 0 || e.Offset < 0 {

@@ -9,16 +9,16 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// OffsetsFile is an offset checkpoint together with what it is known to hold. It is not
-// safe for concurrent use.
+// OffsetsFile is an offset checkpoint file together with a cache of its entries. It is not safe for
+// concurrent use.
 type OffsetsFile struct {
 	FS   vfs.FS
 	Path string
 
 	lines []OffsetEntry
 	at    map[partition]int64 // a broker uses the last of duplicate lines
-	known bool                // the file holds the lines and nothing else
-	read  stamp               // at the last ReadAgain
+	known bool                // the file holds exactly the cached lines
+	read  stamp               // the file's stamp at the last ReadAgain
 }
 
 type partition struct {
@@ -44,7 +44,7 @@ func byPartition(lines []OffsetEntry) map[partition]int64 {
 	return at
 }
 
-// Read reads the file as ReadOffsets does. The good lines of a damaged file count.
+// Read reads the file as ReadOffsets does. It uses the valid lines of a damaged file.
 func (f *OffsetsFile) Read() (problems []error, err error) {
 	lines, bad, err := ReadOffsets(f.FS, f.Path)
 	for _, problem := range bad {
@@ -54,8 +54,8 @@ func (f *OffsetsFile) Read() (problems []error, err error) {
 	return problems, err
 }
 
-// ReadAgain reads the file if another process has replaced it. A file that cannot be read
-// lists nothing.
+// ReadAgain reads the file if another process has replaced it. A file that cannot be read is treated
+// as empty.
 func (f *OffsetsFile) ReadAgain() {
 	var now stamp
 	if fi, err := f.FS.Stat(f.Path); err == nil {
@@ -73,11 +73,12 @@ func (f *OffsetsFile) Find(topic string, n int32) (offset int64, listed bool) {
 	return offset, listed
 }
 
-// Known is false if the file may disagree with Find: it is damaged, or a Write failed.
+// Known returns false if the file's contents may differ from the results of Find, because the file is
+// damaged or a Write failed.
 func (f *OffsetsFile) Known() bool { return f.known }
 
-// Write makes the file hold the entries, unless it does already. Lines keep their order in
-// the file, and new ones follow.
+// Write replaces the file's contents with the entries, unless the contents would not change. Existing
+// partitions keep their order in the file, and new partitions are added at the end.
 func (f *OffsetsFile) Write(entries []OffsetEntry) error {
 	want := byPartition(entries)
 	lines := make([]OffsetEntry, 0, len(want))
@@ -93,7 +94,7 @@ func (f *OffsetsFile) Write(entries []OffsetEntry) error {
 		return nil
 	}
 	if err := WriteOffsets(f.FS, f.Path, lines); err != nil {
-		f.set(slices.Concat(f.lines, lines), false) // the file is the old or the new one
+		f.set(slices.Concat(f.lines, lines), false) // the file holds either the old or the new lines
 		return err
 	}
 	f.set(lines, true)

@@ -7,7 +7,8 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// maxSmallFile is far above anything that files of a few lines reach.
+// maxSmallFile is the size limit for files that have only a few lines. No valid file comes close to
+// it.
 const maxSmallFile = 64 << 10
 
 // PartitionMetadata is the content of partition.metadata, which identifies a directory's topic even
@@ -22,8 +23,7 @@ type PartitionMetadata struct {
 	TopicID UUID // never zero
 }
 
-// ParsePartitionMetadata reads partition.metadata. Whatever is wrong with it is
-// a *CorruptError.
+// ParsePartitionMetadata parses the contents of partition.metadata. Every error is a *CorruptError.
 func ParsePartitionMetadata(data []byte) (PartitionMetadata, error) {
 	first, rest := cutLine(string(data))
 	version, ok := ParseCount(colonValue(first, "version"), 32)
@@ -38,8 +38,8 @@ func ParsePartitionMetadata(data []byte) (PartitionMetadata, error) {
 	return PartitionMetadata{Version: int32(version), TopicID: id}, nil
 }
 
-// colonValue returns what follows "key:" and white space, "" if line is not of
-// that form.
+// colonValue returns the value from a line of the form "key: value", or "" if the line has another
+// form.
 func colonValue(line, key string) string {
 	value, found := strings.CutPrefix(line, key+":")
 	if !found || value == "" || !isSpace(rune(value[0])) {
@@ -53,8 +53,8 @@ func AppendPartitionMetadata(dst []byte, m PartitionMetadata) []byte {
 	return fmt.Appendf(dst, "version: %d\ntopic_id: %s", m.Version, m.TopicID)
 }
 
-// ReadPartitionMetadata is ParsePartitionMetadata of a file. A missing file is
-// fs.ErrNotExist.
+// ReadPartitionMetadata reads a file and parses it with ParsePartitionMetadata. It returns
+// fs.ErrNotExist if the file is missing.
 func ReadPartitionMetadata(fsys vfs.FS, path string) (PartitionMetadata, error) {
 	data, err := ReadFile(fsys, path, maxSmallFile)
 	if err != nil {
@@ -64,8 +64,8 @@ func ReadPartitionMetadata(fsys vfs.FS, path string) (PartitionMetadata, error) 
 	return m, In(path, err)
 }
 
-// WritePartitionMetadata makes m the durable content of a file. A zero id is
-// ErrInvalid. If writing fails the old file is intact.
+// WritePartitionMetadata atomically and durably replaces the file at path with m. It returns
+// ErrInvalid if the topic id is zero. If writing fails, the old file is intact.
 func WritePartitionMetadata(fsys vfs.FS, path string, m PartitionMetadata) error {
 	if m.TopicID.IsZero() || m.Version < 0 {
 		return fmt.Errorf("write %s: version %d, topic id %s: %w", path, m.Version, m.TopicID, ErrInvalid)

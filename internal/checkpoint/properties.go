@@ -16,8 +16,8 @@ import (
 //	escapes=\t \n \r \f \\ \: \u00e4         a backslash before any other
 //	                                         character only protects it
 //
-// Bytes are ISO-8859-1; escaped UTF-16 pairs are joined. The last of equal keys
-// counts. An escape \u without four hex digits is a *CorruptError.
+// Bytes are ISO-8859-1; escaped UTF-16 pairs are joined. If a key is repeated, its last value is
+// used. A \u escape without four hex digits causes a *CorruptError.
 func ParseProperties(data []byte) (map[string]string, error) {
 	properties := make(map[string]string)
 	lines := propertyLines{rest: data}
@@ -36,12 +36,12 @@ func ParseProperties(data []byte) (map[string]string, error) {
 	return properties, nil
 }
 
-// propertyLines joins continued lines and drops blank ones and comments.
+// propertyLines joins continued lines and drops blank lines and comments.
 type propertyLines struct {
 	rest    []byte
-	line    int    // number of lines taken from rest
-	first   int    // line on which logical starts
-	logical []byte // valid until the next call of next
+	line    int    // number of lines consumed so far
+	first   int    // number of the line on which the current logical line starts
+	logical []byte // the current logical line; valid until the method `next` is called again
 }
 
 func (p *propertyLines) next() bool {
@@ -58,7 +58,7 @@ func (p *propertyLines) next() bool {
 				return true
 			}
 			if len(p.logical) == 0 {
-				break // a backslash alone: what follows may be a comment
+				break // the line was only a backslash, so the next line may be a comment
 			}
 			p.logical = append(p.logical, p.cut()...)
 		}
@@ -69,7 +69,7 @@ func (p *propertyLines) next() bool {
 	return false
 }
 
-// cut takes a line, ended by \n, \r or \r\n, and drops white space before it.
+// cut consumes one line, terminated by \n, \r or \r\n, and returns it without leading white space.
 func (p *propertyLines) cut() []byte {
 	p.line++
 	line := p.rest
@@ -113,7 +113,7 @@ func splitProperty(line []byte) (key, value []byte) {
 	return line[:end], value
 }
 
-// unescape decodes ISO-8859-1 text with escapes. It is false for a bad \u.
+// unescape decodes ISO-8859-1 text with escapes. It returns false for a malformed \u escape.
 func unescape(text []byte) (string, bool) {
 	units := make([]uint16, 0, len(text))
 	for i := 0; i < len(text); i++ {

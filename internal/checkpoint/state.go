@@ -30,7 +30,8 @@ const (
 )
 
 const (
-	// stateFileSize is one sector, which fits the largest numbers in all lines.
+	// stateFileSize is the size of one disk sector. The state fits even if every number has its
+	// maximum value.
 	stateFileSize = 512
 	// maxStateFile allows for keys that later versions may add.
 	maxStateFile = 64 << 10
@@ -57,24 +58,24 @@ const (
 //	padding ........                up to 512 bytes in all
 //	crc 43d7bb79                    CRC-32C of everything above, 8 hex digits
 //
-// The three clean lines are all there or all missing. The durable end, the sequence (0)
-// and the padding may be missing. A key that we do not know is skipped: a later version
-// wrote it.
+// The three clean-* lines are either all present or all missing. The lines durable-end-offset,
+// sequence (default 0) and padding are optional. Unknown keys are skipped, because a later version
+// may have written them.
 //
-// Kafka keeps the same facts in one checkpoint for a whole log directory. Ours is in the log's own
-// directory, because a log may be opened standalone. A broker ignores it.
+// Kafka keeps the same facts in one checkpoint for a whole log directory. seglog's state file is in
+// the log's own directory, because a log may be opened standalone. A broker ignores the file.
 type State struct {
 	// LogStartOffset is the first offset that readers may see.
 	LogStartOffset int64
 	// RecoveryPoint is the offset below which the log was known to be on disk.
 	RecoveryPoint int64
-	// Producers is true once a producer with an id has written below the recovery
-	// point: then there are producer snapshots, or were. A log that never had one
-	// need not be searched for them.
+	// Producers is true once a producer with a producer id has written below the recovery point,
+	// which means that producer snapshots exist or once existed. If it is false, there is no need to
+	// search the log for producer state.
 	Producers bool
-	// DurableEnd is an offset that the log was known to reach on disk: if it ends below, durable
-	// records are missing. It is at or below the recovery point, which may lie in a gap. 0 means
-	// unknown.
+	// DurableEnd is an offset that the log is known to have reached on disk, so durable records are
+	// missing if the log ends below it. DurableEnd <= RecoveryPoint; the two can differ because the
+	// recovery point may be in a gap. 0 means unknown.
 	DurableEnd int64
 	// FirstDirty is the offset below which the log was compacted; 0 if it never was.
 	FirstDirty int64
@@ -82,22 +83,22 @@ type State struct {
 	// from another writer or was repaired, or compaction or replication skipped offsets. It is 0 if
 	// there is no such gap, and any gap then means a lost segment.
 	KnownGaps int64
-	// Joined is the offset below which packing may have joined batches. Below Packed, packing
-	// in the background has nothing left to do.
+	// Joined is the offset below which packing may have merged batches. Packed is the offset below
+	// which background packing is complete.
 	Joined, Packed int64
 	// Clean is set by a clean close, nil otherwise.
 	Clean *CleanMark
 
-	// Sequence is for StateFiles, which sets it: the number of the change.
+	// Sequence numbers the changes of the state. StateFiles sets it.
 	Sequence int64
 }
 
-// A CleanMark records where the log ended when it was closed. It is valid only until the next
-// write, which the size of the segment reveals.
+// A CleanMark records where the log ended when it was closed. The next write invalidates the mark.
+// Such a write is detected because it changes the size of the segment.
 type CleanMark struct {
 	EndOffset int64 // log end offset
 	Segment   int64 // base offset of the active segment
-	Size      int64 // of its log, in bytes
+	Size      int64 // size of the active segment's log file, in bytes
 }
 
 type stateLine struct {
@@ -118,7 +119,7 @@ func stateLines() Format[stateLine] {
 	}
 }
 
-// ParseState reads a state file. Whatever is wrong with it is a *CorruptError.
+// ParseState parses the contents of a state file. Every error is a *CorruptError.
 func ParseState(data []byte) (State, error) {
 	body, err := cutChecksum(data)
 	if err != nil {
@@ -153,7 +154,7 @@ func knownStateKey(key string) bool {
 	return false
 }
 
-// stateOf checks that the keys that belong together are there.
+// stateOf builds a State from parsed values, and checks that all required keys are present.
 func stateOf(values map[string]int64) (State, error) {
 	for _, key := range []string{keyLogStartOffset, keyRecoveryPoint} {
 		if _, found := values[key]; !found {
@@ -187,7 +188,7 @@ func stateOf(values map[string]int64) (State, error) {
 	return s, nil
 }
 
-// cutChecksum verifies the last line and returns what stands before it.
+// cutChecksum verifies the checksum in the last line, and returns the data before that line.
 func cutChecksum(data []byte) ([]byte, error) {
 	at := len(data) - crcLineLen
 	if at < 0 {
@@ -200,13 +201,13 @@ func cutChecksum(data []byte) ([]byte, error) {
 	return body, nil
 }
 
-// appendChecksum appends the line that guards body to dst.
+// appendChecksum appends the checksum line for body to dst.
 func appendChecksum(dst, body []byte) []byte {
 	crc := crc32.Checksum(body, crc32.MakeTable(crc32.Castagnoli))
 	return fmt.Appendf(dst, "%s%08x\n", crcWord, crc)
 }
 
-// AppendState appends the state file of s to dst, stateFileSize bytes.
+// AppendState appends the encoding of s to dst. The encoding is always stateFileSize bytes long.
 func AppendState(dst []byte, s State) []byte {
 	number := func(n int64) string { return strconv.FormatInt(n, 10) }
 	lines := []stateLine{
@@ -245,8 +246,9 @@ func AppendState(dst []byte, s State) []byte {
 	return appendChecksum(dst, dst[start:])
 }
 
-// ReadState is ParseState of a file. A missing file is fs.ErrNotExist. A read that races with a
-// writer may see a torn file, so it tries a damaged one up to three times.
+// ReadState reads a file and parses it with ParseState. It returns fs.ErrNotExist if the file is
+// missing. It reads a damaged file up to three times, because a read that races with a writer may see
+// a torn write.
 func ReadState(fsys vfs.FS, path string) (State, error) {
 	const tries = 3
 	for i := 1; ; i++ {

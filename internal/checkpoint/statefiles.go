@@ -12,9 +12,10 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// StateFiles stores a State in two copies in one directory. Only the state hides the records below
-// a log start offset inside a segment, and Kafka's log format has no field for it. A one-sector
-// file is easily lost, to a worn cell or a careless command.
+// StateFiles stores two copies of a State in one directory. The state must not be lost: if the log
+// start offset is inside a segment, only the state hides the records below that offset, because
+// Kafka's log format has no field for it. And a single one-sector file is easily lost, to a worn
+// flash cell or a careless command.
 //
 // The state changes when a log rolls, opens, closes or removes records. To limit each change to one
 // fsync, the copies are overwritten in place, in alternating order:
@@ -22,26 +23,26 @@ import (
 //	change 7    copy 1 written, copy 1 synced, copy 0 written
 //	change 8    copy 0 written, copy 0 synced, copy 1 written
 //
-// While the first copy is written, the other is the one that was synced last, and holds the
-// previous state. So a crash leaves at least one copy intact, and the higher sequence identifies
-// the newer. The unsynced copy reaches the disk by kernel writeback, with the next change, or with
-// Sync.
+// While one copy is being overwritten and synced, the other copy still holds the previous state. So a
+// crash leaves at least one copy intact, and the copy with the higher sequence number is the newer.
+// The unsynced copy reaches the disk through kernel writeback, the next change, or a call of Sync.
 //
-// This requires that both copies are known to be equal, and that the first-written copy and both
-// names are durable. That is unknown if an open finds the copies different, missing or damaged, and
-// after an error. Both are then recreated, synced and renamed. The names of existing files, and of
-// their neighbours, may not be durable, because the process that created or copied them may have
-// been killed. So the first change fsyncs the directory.
+// Overwriting in place is safe only if both copies are known to be equal, and if the first-written
+// copy and both directory entries are durable. That is not known after an error, or if Read finds the
+// copies different, missing or damaged. In those cases both copies are recreated: written to
+// temporary files, synced and renamed. Even the directory entries of existing files (the copies and
+// the log's other files) may not be durable, because the process that created or copied the files may
+// have been killed. So the first change fsyncs the directory.
 //
-// It is not safe for concurrent use.
+// StateFiles is not safe for concurrent use.
 type StateFiles struct {
 	FS  vfs.FS
 	Dir string
 
-	sequence int64 // no copy has a higher one
+	sequence int64 // no copy has a higher sequence number
 	now      State // what both copies hold
-	known    bool  // now is valid, and the files may be overwritten in place
-	unnamed  bool  // the names of the files may not be on disk
+	known    bool  // the field `now` is valid, and the files may be overwritten in place
+	unnamed  bool  // the directory entries of the files may not be durable
 	owed     bool  // the copy that was written last is not synced
 }
 
@@ -49,8 +50,8 @@ func (f *StateFiles) paths() []string {
 	return []string{filepath.Join(f.Dir, layout.SeglogStateName), filepath.Join(f.Dir, layout.SeglogStateCopyName)}
 }
 
-// Read returns the newer intact copy. If neither is intact, it returns the *CorruptError of the
-// first damaged one, or fs.ErrNotExist if both are missing.
+// Read returns the newer intact copy. If neither is intact, it returns the *CorruptError of the first
+// damaged copy, or fs.ErrNotExist if both are missing.
 func (f *StateFiles) Read() (State, error) {
 	var states [2]State
 	var errs [2]error
@@ -91,8 +92,9 @@ func (s State) same(t State) bool {
 	return s == t
 }
 
-// Says compares s with the files. same is true if both hold s, perhaps not durably. Otherwise
-// closed is true if the only difference is that they have a clean mark and s does not.
+// Says compares s with the state in the files. The result `same` is true if both files hold s, though
+// perhaps not durably. The result `closed` is true if the only difference is that the files have a
+// CleanMark and s does not.
 func (f *StateFiles) Says(s State) (same, closed bool) {
 	if !f.known || s.same(f.now) {
 		return f.known, false
@@ -102,9 +104,9 @@ func (f *StateFiles) Says(s State) (same, closed bool) {
 	return false, closed && s.same(f.now)
 }
 
-// Write makes s the durable content of one copy, and the content of the other. It does
-// nothing if that is so already. A negative number is ErrInvalid. If writing fails one
-// copy may be damaged, and the other is the old one or the new.
+// Write stores s in both copies, and fsyncs at least one of them. It writes nothing if the copies
+// already hold s. It returns ErrInvalid if s contains a negative number. If writing fails, one copy
+// may be damaged, and the other copy holds either the old or the new state.
 func (f *StateFiles) Write(s State) error {
 	if f.known && s.same(f.now) {
 		return f.syncNames()

@@ -2,15 +2,15 @@ package checkpoint
 
 import "encoding/base64"
 
-// A UUID is the id of a topic or a log directory. The zero value means none; Kafka never assigns
-// it.
+// A UUID is the id of a topic or a log directory. The zero value means "no id"; Kafka never assigns
+// the zero id.
 type UUID [16]byte
 
 const uuidText = 22 // characters: 16 bytes in base64 without padding
 
-// ParseUUID reads the 22 characters that String writes. It is false for
-// anything else, padding included. (Uuid.java also takes padding and stray bits
-// in the last character; it writes neither.)
+// ParseUUID parses the 22-character form that String returns. It returns false for any other input,
+// including padded base64. (Uuid.java also accepts padding and stray bits in the last character, but
+// never writes either.)
 func ParseUUID(s string) (id UUID, ok bool) {
 	if len(s) != uuidText {
 		return UUID{}, false

@@ -1,6 +1,7 @@
-// Package deletions remembers the deleted partitions of a log directory until the offsets
-// committed to them are removed. Without it a crash, or a deletion while no store is open,
-// would leave a new partition of the same name with the old one's offsets.
+// Package deletions remembers the deleted partitions of a log directory until their committed
+// consumer offsets have been removed. Otherwise, after a crash or after a deletion while no offset
+// store is open, a new partition with the same name would inherit the offsets of the deleted
+// partition.
 package deletions
 
 import (
@@ -20,12 +21,13 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// FileName is the list's file. It exists only while offsets wait to be removed.
+// FileName is the name of the file that stores the List. The file exists only while there are
+// committed offsets to remove.
 const FileName = "seglog.deleted-partitions"
 
 const (
 	header     = "version 1"
-	lineFormat = "%q %d %d %t" // topic, partition, time, note.certain; then the ends
+	lineFormat = "%q %d %d %t" // topic, partition, time, note.certain; the Ends follow
 )
 
 // ErrDamaged says that the file has lines that cannot be read.
@@ -37,38 +39,39 @@ type Partition struct {
 	N     int32
 }
 
-// Forget removes the offsets that were committed to a partition. If until is math.MaxInt64 it
-// removes all. Otherwise until is the time of List.At, and it removes the commits before that
-// moment.
+// Forget removes the committed offsets of a partition. If the argument `until` is math.MaxInt64, it
+// removes all of them. Otherwise `until` is the Time of the Moment that List.At returns, and Forget
+// removes only the commits made before that moment.
 type Forget func(topic string, n int32, until int64) error
 
 type note struct {
 	at *Moment
-	// certain is set before the name is used again. Without it, a partition that exists
-	// means that a crash came before the deletion.
+	// certain means that the deletion definitely happened. It is set before the partition's name is
+	// reused. If it is false and the partition still exists, the process crashed before the deletion.
 	certain bool
 }
 
-// List is safe for concurrent use.
+// List records the deleted partitions of one log directory. It is safe for concurrent use.
 type List struct {
-	// Ends returns the ends of __consumer_offsets, once they are on disk. Set it before the
-	// first Deleting or Creating.
+	// Ends returns the log end offsets of __consumer_offsets, after they have become durable. Set
+	// this field before the first call of Deleting or Creating.
 	Ends func() Ends
 
 	fsys vfs.FS
 	path string
-	// notes is replaced under mu, so that At waits for no disk.
+	// notes is copied on write under mu, so that At takes no lock and never waits for disk I/O.
 	notes atomic.Pointer[map[Partition]note]
 
 	mu     sync.Mutex
 	forget *Forget
-	// absent has the time of deletion for the partitions that were deleted lately and not
-	// created again. A slow consumer may still commit to them. Creating reads it without mu.
+	// absent maps each partition that was recently deleted, and not recreated, to its deletion time.
+	// A slow consumer may still commit offsets for such a partition. Creating reads the map without
+	// holding mu.
 	absent sync.Map
 	swept  time.Time
 }
 
-// lateCommits is how long a deleted partition is remembered at least.
+// lateCommits is the minimum time for which a deleted partition is remembered.
 const lateCommits = time.Hour
 
 // New returns the list of a log directory. It is empty until Load.
@@ -78,7 +81,7 @@ func New(fsys vfs.FS, dir string) *List {
 	return l
 }
 
-// Load reads the file. With ErrDamaged the readable lines count.
+// Load reads the file. If it returns ErrDamaged, the readable lines have still been loaded.
 func (l *List) Load(exists func(Partition) bool) error {
 	b, err := vfs.ReadFile(l.fsys, l.path, 1<<30)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -94,7 +97,7 @@ func (l *List) Load(exists func(Partition) bool) error {
 	notes := map[Partition]note{}
 	var ends Ends
 	for i, line := range lines[1:] {
-		fields := append(strings.Fields(line), "", "", "", "", "") // a topic has no space
+		fields := append(strings.Fields(line), "", "", "", "", "") // topic names contain no spaces
 		if fields[4] != sameEnds {
 			ends = parseEnds(fields[4])
 		}
@@ -110,10 +113,11 @@ func (l *List) Load(exists func(Partition) bool) error {
 	return err
 }
 
-// At is when p was deleted, or nil if no offsets wait to be removed.
+// At returns the moment at which p was deleted, or nil if p has no offsets waiting to be removed.
 func (l *List) At(p Partition) *Moment { return (*l.notes.Load())[p].at }
 
-// Deleting notes that p is about to be deleted. Call undo if that fails, or else Deleted.
+// Deleting records that p is about to be deleted. The caller must call Deleted if the deletion
+// succeeds, and the returned function `undo` if it fails.
 func (l *List) Deleting(p Partition) (undo func(), err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -146,7 +150,8 @@ func (l *List) Deleted(p Partition) error {
 	return l.settle(p, math.MaxInt64)
 }
 
-// sweep removes the late commits of old deletions, and then forgets those.
+// sweep handles the partitions that were deleted more than lateCommits ago. It removes any offsets
+// committed for them since the deletion, and then drops them from l.absent.
 func (l *List) sweep() {
 	if time.Since(l.swept) < lateCommits/60 {
 		return
@@ -159,9 +164,11 @@ func (l *List) sweep() {
 	}
 }
 
-// Creating makes sure that the offsets of an earlier p do not count for the new one.
+// Creating ensures that a new partition p does not inherit the offsets of a deleted partition with
+// the same name.
 func (l *List) Creating(p Partition) error {
-	// No lock yet: the store creates its own partitions while forget waits for it.
+	// Do not lock yet, because that could deadlock: the offset store creates its own partitions while
+	// l.forget, which runs under l.mu, waits for the store.
 	if _, absent := l.absent.Load(p); !absent && l.At(p) == nil {
 		return nil
 	}
@@ -177,14 +184,14 @@ func (l *List) Creating(p Partition) error {
 	return nil
 }
 
-// Attach sets the store and lets it remove the offsets that wait.
+// Attach registers the offset store's Forget function, and calls it for each pending deletion.
 func (l *List) Attach(forget Forget) (release func(), err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.forget = &forget
 	for p, n := range *l.notes.Load() {
 		until := int64(math.MaxInt64)
-		if n.certain { // a broker may have served the new partition meanwhile: later commits stay
+		if n.certain { // keep later commits, because a broker may have served the new partition meanwhile
 			until = n.at.Time
 		}
 		err = errors.Join(err, l.settle(p, until))

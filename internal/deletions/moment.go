@@ -7,19 +7,20 @@ import (
 	"strings"
 )
 
-// Ends has the log end offset of each partition of __consumer_offsets. One that is left out
-// did not exist.
+// Ends maps each partition of __consumer_offsets to its log end offset. A partition that is not in
+// the map did not exist.
 type Ends map[int32]int64
 
-// Moment is when a partition was deleted. It does not change.
+// Moment identifies when a partition was deleted. It is immutable.
 type Moment struct {
 	Time int64 // milliseconds since the epoch, at least 1
 	ends Ends  // nil if the file has only the time
 }
 
-// Follows reports whether m came after the commit that is stored at an offset of a partition
-// of __consumer_offsets. The clock may have stepped between the two, so the commit's
-// timestamp counts only if the ends are unknown. A nil Moment follows nothing.
+// Follows reports whether the deletion m happened after the offset commit that is stored at the given
+// partition and offset of __consumer_offsets. It compares timestamps only if the log end offsets are
+// unknown, because the clock may have been adjusted between the commit and the deletion. It returns
+// false if m is nil.
 func (m *Moment) Follows(partition int32, offset, timestamp int64) bool {
 	switch {
 	case m == nil:
@@ -30,10 +31,10 @@ func (m *Moment) Follows(partition int32, offset, timestamp int64) bool {
 	return offset < m.ends[partition]
 }
 
-// sameEnds stands for the ends of the line before.
+// sameEnds is written in place of a line's Ends if they equal the Ends of the previous line.
 const sameEnds = "same"
 
-// String returns "9:120,49:0", or "" for nil.
+// String formats e as partition:offset pairs, such as "9:120,49:0". It returns "" for nil.
 func (e Ends) String() string {
 	var pairs []string
 	for _, n := range slices.Sorted(maps.Keys(e)) {
@@ -42,7 +43,7 @@ func (e Ends) String() string {
 	return strings.Join(pairs, ",")
 }
 
-// parseEnds returns nil for text that String has not written.
+// parseEnds is the inverse of Ends.String. It returns nil for malformed text.
 func parseEnds(text string) Ends {
 	ends := Ends{}
 	for pair := range strings.SplitSeq(text, ",") {

@@ -22,28 +22,31 @@ const (
 	TimeEntrySize   = 12
 )
 
-// Reader reads the entries of an index in order. It does not use mmap or the look-up code, because
-// an index check must neither fault on a writer's truncation nor share the bugs that it should
-// detect. The number of entries is fixed when it is opened.
+// Reader reads the entries of an index in order. It does not use mmap or the look-up code, because an
+// index check must neither fault on a writer's truncation nor share the bugs that it should detect.
+// The number of entries is fixed when the Reader is opened.
 type Reader struct {
-	File    vfs.File // nil: there is none
+	File    vfs.File // nil if the index file does not exist
 	Name    string
-	Size    int   // of an entry
-	Length  int64 // of the file
-	Count   int64 // of entries, without padding
-	Padding int64 // of zero entries at the end
-	// TooLong is true if the file has more than its log could fill. Count leaves the rest out.
+	Size    int   // size of one entry, in bytes
+	Length  int64 // size of the file, in bytes
+	Count   int64 // number of entries, excluding padding
+	Padding int64 // number of all-zero entries at the end
+	// TooLong is true if the file has more entries than its log file could need. Count excludes the
+	// excess.
 	TooLong bool
 
 	buf   []byte
 	first int64 // number of the entry at buf[0]
 }
 
-// Open opens the file if it is there. Zeros at its end are padding if padded is
-// set; a lone entry of zeros is an entry, see package mapped.
+// Open opens the index file. A missing file is not an error, and leaves e.File nil. If the argument
+// `padded` is set, trailing all-zero entries count as padding. The exception is a file with a single
+// all-zero entry, which counts as a real entry; see package mapped.
 func (e *Reader) Open(fsys vfs.FS, path, name string, size int, padded bool) error {
 	f, err := fsys.OpenFile(path, os.O_RDONLY, 0)
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, vfs.ErrNotRegular) { // the check of the directory listing reports it
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, vfs.ErrNotRegular) {
+		// The directory listing check reports these.
 		return nil
 	}
 	if err != nil {
@@ -51,7 +54,7 @@ func (e *Reader) Open(fsys vfs.FS, path, name string, size int, padded bool) err
 	}
 	info, err := f.Stat()
 	if err == nil && !info.Mode().IsRegular() {
-		return f.Close() // likewise
+		return f.Close() // the directory listing check reports this too
 	}
 	if err != nil {
 		return errors.Join(err, f.Close())
@@ -72,8 +75,8 @@ func (e *Reader) Open(fsys vfs.FS, path, name string, size int, padded bool) err
 	return nil
 }
 
-// Of returns a Reader of all entries of an open file of the given length. Zeros at its end are
-// padding. Closing the Reader closes f.
+// Of returns a Reader for all entries of the open file f, which has the given length. Trailing
+// all-zero entries count as padding. Closing the Reader closes f.
 func Of(f vfs.File, name string, size int, length int64) (*Reader, error) {
 	slots := length / int64(size)
 	e := &Reader{File: f, Name: name, Size: size, Length: length, Count: slots}
@@ -116,8 +119,9 @@ func (e *Reader) Floor(base, target int64) (offset, position int64, _ error) {
 	return offset, position, nil
 }
 
-// mostBytes is how much of an index is worth reading: an entry is smaller than the batch that
-// it stands for. Files of usual sizes are read whole, so that reports can name their entries.
+// mostBytes returns how many bytes of an index are worth reading. A valid index is smaller than its
+// log file, because an entry is smaller than the batch that it points to. The limit is never so low
+// that an index of normal size is cut short, so that reports can refer to its entries.
 func mostBytes(fsys vfs.FS, path string, padded bool) int64 {
 	name := strings.Split(filepath.Base(path), ".") // base offset, kind, and perhaps "swap"
 	name[min(1, len(name)-1)] = "log"
@@ -131,9 +135,9 @@ func mostBytes(fsys vfs.FS, path string, padded bool) int64 {
 	return max(log.Size(), 64<<10)
 }
 
-const EntryChunk = 24 << 10 // a multiple of every entry size but txnindex's
+const EntryChunk = 24 << 10 // a multiple of the offset and time index entry sizes
 
-// used returns how many entries there are up to the last that is not zero.
+// used returns the number of entries up to and including the last nonzero entry.
 func (e *Reader) used() (int64, error) {
 	buf := make([]byte, EntryChunk)
 	for end := e.Count * int64(e.Size); end > 0; end -= int64(len(buf)) {
@@ -142,7 +146,7 @@ func (e *Reader) used() (int64, error) {
 		if err != nil && !IsEOF(err) {
 			return 0, err
 		}
-		clear(buf[n:]) // a writer cut the padding off meanwhile
+		clear(buf[n:]) // a writer has truncated the padding meanwhile
 		for i := len(buf) - 1; i >= 0; i-- {
 			if buf[i] != 0 {
 				return (end-int64(len(buf))+int64(i))/int64(e.Size) + 1, nil

@@ -12,11 +12,11 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// maxGrowth is the most that the file is preallocated past its entries.
+// maxGrowth is the maximum number of bytes that are preallocated beyond the last entry.
 const maxGrowth = 1 << 20
 
-// file is the journal on disk. Each open of a directory has its own, so one that could not be
-// replayed stays as it is.
+// file is the journal file on disk. A new file is used each time the log directory is opened, so an
+// earlier file that could not be replayed is left untouched.
 type file struct {
 	fsys  vfs.FS
 	root  string
@@ -27,7 +27,8 @@ type file struct {
 	size     int64
 }
 
-// create makes the file and its name durable, unless that is done.
+// create creates the file and makes its directory entry durable. It does nothing if the file already
+// exists.
 func (f *file) create() error {
 	f.creating.Lock()
 	defer f.creating.Unlock()
@@ -67,7 +68,8 @@ func (f *file) write(b []byte, at int64) error {
 	return err
 }
 
-// sync fails for a file that someone has deleted, since no replay would find it.
+// sync fsyncs the file. It fails if the file has been deleted, because a replay could not find the
+// file.
 func (f *file) sync() error {
 	err := f.handle.Sync()
 	if err == nil && vfs.Deleted(f.fsys, f.handle) {
@@ -86,7 +88,8 @@ func (f *file) close(keep bool) error {
 	return removeFiles(f.fsys, f.root, f.handle.Name())
 }
 
-// removeFiles removes files of the journal, and its directory if no other such file is left.
+// removeFiles removes the given journal files, and also the journal directory if no journal file
+// remains.
 func removeFiles(fsys vfs.FS, root string, paths ...string) error {
 	for _, path := range paths {
 		if err := fsys.Remove(path); err != nil {

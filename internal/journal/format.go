@@ -41,15 +41,15 @@ func appendEntry(b []byte, id uint64, position int64, data []byte) []byte {
 	return b
 }
 
-// entry is bytes and their position in a segment.
+// An entry holds the bytes of one write and their position in the segment file.
 type entry struct {
 	position int64
 	data     []byte
 }
 
-// collect appends each intact entry in b to found, if its id is a key of found. It searches for
-// each entry's magic, so damage loses only the entries that it hits. Record data cannot be mistaken
-// for an entry, because producers do not know the ids.
+// collect appends each intact entry in b to the map `found`, but only if the entry's id is already a
+// key of that map. It locates entries by searching for their magic bytes, so only the damaged entries
+// are lost. Record data cannot be mistaken for an entry, because producers do not know the ids.
 func collect(b []byte, found map[uint64][]entry) {
 	for {
 		at := bytes.Index(b, []byte(magic))
@@ -68,14 +68,15 @@ func collect(b []byte, found map[uint64][]entry) {
 	}
 }
 
-// tag says that the entries with an id belong to a segment.
+// A tag assigns the journal entries that have a given id to a segment.
 type tag struct {
 	segment int64
 	id      uint64
 }
 
-// A tag is named like an unfinished KRaft snapshot of an impossible epoch. Releases without a
-// journal remove such a file before they write to a log, so no replay overwrites their records.
+// A tag file is named like an unfinished KRaft snapshot with an impossible epoch. Releases of seglog
+// that have no journal remove such files before they write to a log, so a later replay cannot
+// overwrite the records that those releases wrote.
 const tagInfix, tagSuffix = "-2147483647-", ".checkpoint.part"
 
 func (t tag) name() string { return fmt.Sprintf("%020d%s%d%s", t.segment, tagInfix, t.id, tagSuffix) }
@@ -87,13 +88,14 @@ func parseTag(name string) (t tag, ok bool) {
 	if !found {
 		return t, false
 	}
-	// A number that does not parse gives another name.
+	// Parse errors can be ignored, because t.name() then differs from the original name.
 	t.segment, _ = strconv.ParseInt(segment, 10, 64)
 	t.id, _ = strconv.ParseUint(id, 10, 64)
 	return t, t.segment >= 0 && t.name() == name
 }
 
-// IsTag reports whether a file in a log's directory says that a journal may have records of it.
+// IsTag reports whether name is the name of a tag file. A tag file means that a journal may hold
+// records of the log.
 func IsTag(name string) bool {
 	_, ok := parseTag(name)
 	return ok

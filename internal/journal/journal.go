@@ -1,16 +1,15 @@
-// Package journal implements group commit across the partitions of a log directory: they share one
-// fsync.
+// Package journal implements group commit across the partitions of a log directory, so that appends
+// to different partitions share one fsync.
 //
 // A log copies each small write into the journal, and the appender waits only for the journal's
 // fsync. After a crash, Replay writes the same bytes to the same positions again, and the log then
-// recovers as it does after a kill.
+// recovers as it would after its process was killed.
 //
 // An entry identifies its segment by a tag: an empty file next to the segment, with a random id in
-// its name. A log fsyncs the segment and removes the tag before it truncates or replaces the
-// segment. So an entry whose tag exists is always valid, and entries need no ordering and no
-// erasing.
+// its name. A log fsyncs the segment and removes the tag before it truncates or replaces the segment.
+// So an entry whose tag exists is always valid, and entries never need to be ordered or erased.
 //
-// The journal never fails an append. Whenever it cannot take a write, the log fsyncs its own files.
+// The journal never fails an append. Whenever it cannot accept a write, the log fsyncs its own files.
 package journal
 
 import (
@@ -28,34 +27,37 @@ import (
 const (
 	// maxGroupBytes bounds the entries that wait in memory.
 	maxGroupBytes = 4 << 20
-	// syncRetry is the pause after a log could not be synced.
+	// syncRetry is the delay before retrying a log whose fsync failed.
 	syncRetry = time.Second
 )
 
-// Journal is the journal of one open log directory. Its file has two halves. While one fills, the
-// logs with entries in the other are synced, which frees it.
+// Journal is the journal of one open log directory. Its file has two halves. While one half is being
+// filled, the logs that have entries in the other half are fsynced, so that the other half can be
+// reused.
 type Journal struct {
 	fsys   vfs.FS
 	file   file
 	report func(error)
 
-	turn    waiting.SyncGroup // its leader writes the file
+	turn    waiting.SyncGroup // elects the goroutine that writes the file
 	written atomic.Int64      // the number of the last group that was synced or abandoned
-	entries atomic.Int64      // added so far
+	entries atomic.Int64      // number of entries added so far
 	stopped atomic.Bool
 
 	mu          sync.Mutex // never held during I/O
 	open, spare group
-	position    int64                // of the next group in the file
-	half        int64                // the one that fills: 0 or 1
-	users       map[*Stream]struct{} // with entries in that half
-	earlier     []*Stream            // with entries in the other, and not known to be synced
-	syncing     bool
-	retryAt     time.Time
-	background  sync.WaitGroup
+	position    int64                // file position of the next group
+	half        int64                // the half that is being filled: 0 or 1
+	users       map[*Stream]struct{} // the streams with entries in the current half
+	// earlier lists the streams that have entries in the other half and whose logs may not be synced
+	// yet.
+	earlier    []*Stream
+	syncing    bool
+	retryAt    time.Time
+	background sync.WaitGroup
 }
 
-// group is the entries that share a sync.
+// A group is a set of entries that share one fsync.
 type group struct {
 	number  int64
 	bytes   []byte
@@ -63,8 +65,9 @@ type group struct {
 	full    bool // an entry did not fit
 }
 
-// New returns a journal of at most size bytes for a log directory. It creates its file on first
-// use. report gets the error that makes it stop.
+// New returns a journal for the log directory at root. The journal's file is created on first use and
+// holds at most `size` bytes. If an error stops the journal, the function `report` is called with
+// that error.
 func New(fsys vfs.FS, root string, size int64, report func(error)) *Journal {
 	return &Journal{
 		fsys: fsys, file: file{fsys: fsys, root: root, limit: size}, report: report,
@@ -130,8 +133,8 @@ func (j *Journal) store(b []byte, at int64) bool {
 	return err == nil
 }
 
-// placeLocked picks the file position for a group, and switches halves if needed. It never waits,
-// so a stuck log blocks no other.
+// placeLocked picks the file position for a group, and switches halves if needed. It never waits, so
+// a stuck log does not block the other logs.
 func (j *Journal) placeLocked(g group) (at int64, ok bool) {
 	if j.stopped.Load() {
 		return 0, false
@@ -170,8 +173,8 @@ func (j *Journal) syncEarlierLocked() {
 	})
 }
 
-// Close is called after all logs are closed. It removes the file, unless a failed log still needs
-// it. Close of a nil Journal does nothing.
+// Close must be called after all logs are closed. It removes the journal file, unless a failed log
+// still needs the file. Closing a nil Journal does nothing.
 func (j *Journal) Close() error {
 	if j == nil {
 		return nil

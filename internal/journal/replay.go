@@ -20,9 +20,9 @@ type Replayed struct {
 	Dir string
 	// Writes counts the appends that the log had lost, and Bytes is their size.
 	Writes, Bytes int64
-	// Stranded counts those of them that follow an append which neither the log nor the journal
-	// has. Recovery ends the log there. A power cut can do that to appends that were never
-	// acknowledged, and damage to the journal to any.
+	// Stranded counts the lost appends that come after a hole, that is, after an append that is in
+	// neither the log nor the journal. Recovery ends the log at the hole. A power loss can strand
+	// only appends that were never acknowledged, but damage to the journal can strand any append.
 	Stranded int64
 	// Overtaken is true if a broker has loaded the log without a replay of the journal. Nothing is
 	// restored, since the broker may have assigned the same offsets to other records.
@@ -39,8 +39,8 @@ func Exists(fsys vfs.FS, root string) bool {
 }
 
 // Replay restores the writes that the partitions of a log directory have lost, and removes the
-// journal. If a partition fails, the others continue and the journal is kept. With dryRun it only
-// counts. The caller has locked the directory.
+// journal. If a partition fails, the other partitions are still replayed and the journal is kept. If
+// dryRun is set, Replay only counts the lost writes. The caller must have locked the directory.
 func Replay(fsys vfs.FS, root string, dryRun bool) ([]Replayed, error) {
 	if !Exists(fsys, root) {
 		return nil, nil
@@ -70,7 +70,8 @@ func Replay(fsys vfs.FS, root string, dryRun bool) ([]Replayed, error) {
 	return logs, removeFiles(fsys, root, files...)
 }
 
-// ReplayOne is Replay for the log in dir, which the caller has locked. The journal stays.
+// ReplayOne is like Replay, but replays only the log in dir, and keeps the journal. The caller must
+// have locked that log.
 func ReplayOne(fsys vfs.FS, root, dir string) error {
 	if !Exists(fsys, root) {
 		return nil
@@ -106,7 +107,7 @@ func listFiles(fsys vfs.FS, root string) (paths []string, err error) {
 	return paths, err
 }
 
-// replay applies one file of the journal at a time, and returns their paths.
+// replay applies the journal files one at a time, and returns their paths.
 func replay(fsys vfs.FS, root string, logs []Replayed, dryRun bool) ([]string, error) {
 	files, err := listFiles(fsys, root)
 	if err != nil {
@@ -161,7 +162,7 @@ func (r *Replayed) restore(fsys vfs.FS, t tag, entries []entry, countOnly bool) 
 	}
 	f, err := fsys.OpenFile(filepath.Join(r.Dir, layout.LogName(t.segment)), mode, 0)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil // retention has removed it
+		return nil // retention has removed the segment
 	} else if err != nil {
 		return err
 	}
@@ -171,7 +172,7 @@ func (r *Replayed) restore(fsys vfs.FS, t tag, entries []entry, countOnly bool) 
 	for _, e := range entries {
 		stranded = stranded || e.position > end && nothingAt(f, end)
 		end = e.position + int64(len(e.data))
-		// What cannot be read counts as lost.
+		// An entry whose bytes cannot be read from the segment counts as lost.
 		if n, _ := vfs.ReadFull(f, present[:len(e.data)], e.position); !bytes.Equal(present[:n], e.data) {
 			r.Writes, r.Bytes = r.Writes+1, r.Bytes+int64(len(e.data))
 			if stranded {
@@ -191,7 +192,8 @@ func (r *Replayed) restore(fsys vfs.FS, t tag, entries []entry, countOnly bool) 
 	return f.Sync()
 }
 
-// nothingAt reports whether a segment ends, or has zeros, where a batch should begin.
+// nothingAt reports whether the segment file ends, or contains zeros, at a position where a batch
+// should begin.
 func nothingAt(f vfs.File, position int64) bool {
 	var offsetAndLength [12]byte
 	_, err := vfs.ReadFull(f, offsetAndLength[:], position)

@@ -14,28 +14,29 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// maxUnawaited is how many bytes a log may add between calls of Commit. Writing more than that
-// twice costs more than an fsync of the log.
+// maxUnawaited is the maximum number of bytes that a log may add between calls of Commit. Beyond that
+// size, writing the data twice (to the log and to the journal) costs more than an fsync of the log.
 const maxUnawaited = 128 << 10
 
-// noRun is the end of a run that has no entries.
+// noRun is the value of Stream.to when the run is empty.
 const noRun = -1
 
-// Stream is one open log's use of the journal. A nil Stream is that of a log without a journal.
+// Stream connects one open log to the journal. A log without a journal has a nil Stream.
 type Stream struct {
 	journal *Journal
 	dir     string
 	syncLog func() error
 
 	safe    atomic.Int64
-	current atomic.Pointer[tag] // of the segment whose writes are copied
+	current atomic.Pointer[tag] // the tag of the segment whose writes are being copied
 
 	files  sync.Mutex // guards tags and closed; acquired before Journal.mu
 	tags   []tag
 	closed bool
 
-	// Journal.mu guards the remaining fields. The run is the offset range [from, to) for which the
-	// journal has every write. Commit can use it once the log's own files are synced up to from.
+	// Journal.mu guards the remaining fields. The "run" is the offset range [from, to) for which the
+	// journal has every write. Commit can rely on the run once the log's own files are synced up to
+	// the start of the run.
 	from, to  int64
 	group     int64 // the number of the group with the last entry
 	voided    int64 // counts abandoned runs
@@ -43,8 +44,8 @@ type Stream struct {
 	skipNext  bool
 }
 
-// Stream connects the log in dir. syncLog syncs all of that log's own files. A nil Journal
-// returns nil.
+// Stream returns a new Stream for the log in dir, or nil if j is nil. The function syncLog must fsync
+// all of that log's own files.
 func (j *Journal) Stream(dir string, syncLog func() error) *Stream {
 	if j == nil {
 		return nil
@@ -52,16 +53,16 @@ func (j *Journal) Stream(dir string, syncLog func() error) *Stream {
 	return &Stream{journal: j, dir: dir, syncLog: syncLog, to: noRun}
 }
 
-// Write is bytes that a log has written to a segment.
+// Write describes bytes that a log has written to a segment.
 type Write struct {
-	Segment  int64 // its base offset
+	Segment  int64 // base offset of the segment
 	Position int64
 	Bytes    []byte
-	From, To int64 // the log end before and after
+	From, To int64 // the log end offset before and after the write
 }
 
-// Add copies a write into the journal's memory, if that is worthwhile. The log calls it in the
-// order of its writes. s is not nil.
+// Add copies a write into the journal's memory, if that is worthwhile. The log must call Add in the
+// order of its writes. s must not be nil.
 func (s *Stream) Add(w Write) {
 	t, j := s.current.Load(), s.journal
 	if t == nil || t.segment != w.Segment {
@@ -90,8 +91,9 @@ func (s *Stream) Add(w Write) {
 	j.entries.Add(1)
 }
 
-// Interrupt keeps the next write out of the journal, so that it needs the log's own fsync. The log
-// calls it after it rolls back a failed write, which no entry can express.
+// Interrupt excludes the next write from the journal, so that the log must fsync its own files for
+// that write. The log calls Interrupt after rolling back a failed write, because a journal entry
+// cannot represent a rollback.
 func (s *Stream) Interrupt() {
 	if s != nil {
 		s.journal.mu.Lock()
@@ -100,11 +102,12 @@ func (s *Stream) Interrupt() {
 	}
 }
 
-// Commit returns true once the journal's fsync has made all records below offset durable. synced is
-// the offset up to which the log's own files are on disk. After false, the log must fsync them. s
-// is not nil.
+// Commit returns true once the journal's fsync has made all records below offset durable. If it
+// returns false, the log must fsync its own files. The argument `synced` is the offset up to which
+// those files are already durable. s must not be nil.
 //
-// exists fails if the log's segment was deleted: a replay would then ignore the entries.
+// The function `exists` must return an error if the log's segment was deleted, because a replay would
+// then ignore the entries.
 func (s *Stream) Commit(synced *atomic.Int64, offset int64, exists func() error) bool {
 	j := s.journal
 	j.mu.Lock()
@@ -140,14 +143,16 @@ func (s *Stream) Safe() int64 {
 	return s.safe.Load()
 }
 
-// voidLocked abandons the run. Its waiters in Commit return false and fsync the log instead.
+// voidLocked abandons the run. Calls of Commit that are waiting for the run return false, and their
+// callers fsync the log instead.
 func (s *Stream) voidLocked() {
 	s.to = noRun
 	s.voided++
 }
 
 // Follow creates a tag for a segment, so that Add copies its writes from now on. On failure the log
-// continues to fsync its own files. checkPath fails if the log's directory was moved. s is not nil.
+// continues to fsync its own files. The function checkPath must return an error if the log's
+// directory was moved. s must not be nil.
 func (s *Stream) Follow(segment int64, checkPath func() error) {
 	follows := func() bool { t := s.current.Load(); return t != nil && t.segment == segment }
 	if follows() || s.journal.stopped.Load() || !s.files.TryLock() {
@@ -163,7 +168,7 @@ func (s *Stream) Follow(segment int64, checkPath func() error) {
 	}
 	t := tag{segment: segment, id: rand.Uint64()}
 	if vfs.MakeEmpty(fsys, t.path(s.dir)) != nil || fsys.SyncDir(s.dir) != nil {
-		_ = fsys.Remove(t.path(s.dir)) // one that stays has no entries, and the next open removes it
+		_ = fsys.Remove(t.path(s.dir)) // a leftover tag has no entries, and the next open removes it
 		return
 	}
 	s.tags = append(s.tags, t)
@@ -180,8 +185,8 @@ func (s *Stream) Tagged() bool {
 	return len(s.tags) > 0
 }
 
-// Release removes the tags of the segments below a base offset, which invalidates their entries.
-// The log has synced those segments, and may change them afterwards.
+// Release removes the tags of the segments with a base offset < `below`, which invalidates their
+// journal entries. The log must have fsynced those segments, and may modify them afterwards.
 func (s *Stream) Release(below int64) error {
 	if s == nil {
 		return nil
@@ -199,8 +204,8 @@ func (s *Stream) Release(below int64) error {
 	return nil
 }
 
-// Reset releases all segments of a synced log whose end offset may decrease. No write may run
-// concurrently.
+// Reset releases all segments. The log calls it, after an fsync, before an operation that may
+// decrease the log end offset. No write may run concurrently.
 func (s *Stream) Reset() error {
 	if s == nil {
 		return nil
@@ -225,7 +230,8 @@ func (s *Stream) Close() {
 	s.voidLocked()
 }
 
-// hasTagOnDisk turns false when a failed log is opened again or deleted.
+// hasTagOnDisk reports whether any tag file of the stream still exists. The tags of a failed log
+// disappear when the log is reopened or deleted.
 func (s *Stream) hasTagOnDisk() bool {
 	s.files.Lock()
 	defer s.files.Unlock()

@@ -62,8 +62,9 @@ func (x *Index) read(r *run, from, to int, visit func(entry)) error {
 	return r.readBlocks(f, x.buf[:], from, to, visit)
 }
 
-// reopen reports whether a run is open, after loading a sealed one back into memory.
-// Without it every restart would leave one more small file.
+// reopen makes r an open run, by loading its entries back into memory if r is sealed, and reports
+// whether that succeeded. Reopening lets the last run keep growing; otherwise every restart would
+// leave one more small file.
 func (x *Index) reopen(r *run) bool {
 	if r.open != nil {
 		return true
@@ -76,8 +77,8 @@ func (x *Index) reopen(r *run) bool {
 	return true
 }
 
-// save writes the sealed runs that are only in memory. A run that cannot be written
-// stays there until the next call. Nothing is synced: checksums find a torn file.
+// save writes the sealed runs that exist only in memory. A run that cannot be written stays in memory
+// until the next call. The files are not fsynced, because their checksums detect a torn write.
 func (x *Index) save() {
 	for _, r := range x.runs {
 		if r.image == nil {
@@ -99,7 +100,7 @@ func (x *Index) save() {
 	}
 }
 
-// remove ignores errors: the next load rejects the file again.
+// remove deletes an index file. It ignores errors, because the next load will reject the file again.
 func (x *Index) remove(name string) {
 	if x.log.Writable() {
 		_ = x.fs.Remove(filepath.Join(x.dir, name))

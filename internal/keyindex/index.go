@@ -1,10 +1,10 @@
-// Package keyindex maps the keys of a log to the offsets that may have them.
+// Package keyindex maps each key of a log to the offsets of the records that may have that key.
 //
-// The index reads the log like any other reader, so appends do no work for it. It
-// consists of runs, one file each, that cover consecutive ranges of offsets. A run
-// that is missing, damaged or does not match the log is built again.
+// The index reads the log like any other reader, so appends do no work for it. It consists of runs,
+// one file each, that cover consecutive ranges of offsets. A run that is missing, damaged or does not
+// match the log is rebuilt.
 //
-// An answer may name too many offsets, never too few: the caller compares keys.
+// A lookup may return false positives but never misses a record, so the caller must compare the keys.
 package keyindex
 
 import (
@@ -22,23 +22,23 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// Log is what an Index needs of its log. The Index makes one call at a time.
+// Log is the interface through which an Index reads the log. The Index never makes concurrent calls.
 type Log interface {
-	// Look describes the log now.
+	// Look returns the current state of the log.
 	Look() View
 	// Records yields all records in [from, to), committed or not.
 	Records(ctx context.Context, from, to int64) iter.Seq2[record.Record, error]
-	// Mark identifies the first batch that ends at or after offset; it is zero if
-	// there is none. It fails if the log was truncated since the last Look.
+	// Mark returns the Mark of the first batch whose last offset is >= offset, or the zero Mark if
+	// there is no such batch. It fails if the log was truncated since the last call of Look.
 	Mark(offset int64) (Mark, error)
 	// Writable reports whether files may be changed.
 	Writable() bool
 }
 
-// View is the state of a log, and what happened to it since the last look.
+// View describes the current state of a log, and the changes since the previous call of Log.Look.
 type View struct {
 	Start, End int64
-	// Cut is the lowest offset that was truncated, or math.MaxInt64.
+	// Cut is the lowest offset that was truncated, or math.MaxInt64 if there was no truncation.
 	Cut int64
 	// Rewritten is true if segments may have been replaced.
 	Rewritten bool
@@ -58,13 +58,13 @@ type Index struct {
 	log Log
 
 	turn    chan struct{} // a cancelable lock that guards the fields below
-	runs    []*run        // by offset, without overlap; only the last may be open
+	runs    []*run        // sorted by offset and disjoint; only the last run may be open
 	loaded  bool
 	checked bool // the marks of the runs were compared with the log
 	buf     [blockEntries * entrySize]byte
 }
 
-// New returns the index whose files lie in dir. It reads nothing yet.
+// New returns the index whose files are in dir. It reads nothing yet.
 func New(fsys vfs.FS, dir string, log Log) *Index {
 	return &Index{fs: fsys, dir: dir, log: log, turn: make(chan struct{}, 1)}
 }
@@ -80,7 +80,8 @@ func (x *Index) lock(ctx context.Context) error {
 
 func (x *Index) unlock() { <-x.turn }
 
-// Step indexes up to one run, and reports whether the index now covers the log.
+// Step indexes at most one run's worth of records, and reports whether the index now covers the whole
+// log.
 func (x *Index) Step(ctx context.Context) (done bool, err error) {
 	if err := x.lock(ctx); err != nil {
 		return false, err
@@ -104,7 +105,8 @@ func (x *Index) Flush() {
 	x.save()
 }
 
-// look drops the runs that truncation and retention have outdated.
+// look returns the current View of the log, and drops the runs that truncation or retention has made
+// obsolete.
 func (x *Index) look() (View, error) {
 	if !x.loaded {
 		if err := x.load(); err != nil {
@@ -127,7 +129,7 @@ func (x *Index) drop(outdated func(*run) bool) {
 	})
 }
 
-// check drops the runs whose last batch is not where it was.
+// check drops each run whose last batch has been moved or replaced since the run was built.
 func (x *Index) check() (err error) {
 	x.drop(func(r *run) bool {
 		var mark Mark
@@ -140,7 +142,7 @@ func (x *Index) check() (err error) {
 	return err
 }
 
-// update indexes the uncovered offsets, filling at most the given number of runs.
+// update indexes the offsets that no run covers yet. It fills at most the given number of runs.
 func (x *Index) update(ctx context.Context, runs int) (done bool, err error) {
 	v, err := x.look()
 	if err == nil && !x.checked {
@@ -162,8 +164,8 @@ func (x *Index) update(ctx context.Context, runs int) (done bool, err error) {
 	return err == nil, err
 }
 
-// fill indexes as much of [from, to), the gap before run i, as one run takes. It
-// returns the position of that run.
+// fill indexes the offsets [from, to), which are the gap before x.runs[i], and stops early if the run
+// becomes full. It returns the index in x.runs of the run that it filled.
 func (x *Index) fill(ctx context.Context, i int, from, to int64) (int, error) {
 	if i > 0 && x.runs[i-1].takes(from) && x.reopen(x.runs[i-1]) {
 		i--
@@ -199,12 +201,13 @@ type Query struct {
 	Key         []byte
 	From, To    int64
 	NewestFirst bool
-	// Enough, if above 0, lets a search for the newest stop at that many offsets.
+	// Enough, if > 0, allows a NewestFirst search to stop once it has found that many offsets.
 	Enough int
 }
 
-// Find updates the index and returns the first offsets that may answer q, in its
-// order. The caller asks again for the range after them, until there are none.
+// Find brings the index up to date and returns the first few offsets that may match q, in the order
+// that q requests. To get more offsets, the caller repeats the query for the remaining range until
+// the result is empty.
 func (x *Index) Find(ctx context.Context, q Query) (offsets []int64, err error) {
 	if err := x.lock(ctx); err != nil {
 		return nil, err
@@ -215,7 +218,7 @@ func (x *Index) Find(ctx context.Context, q Query) (offsets []int64, err error) 
 			return nil, err
 		}
 		offsets, bad, err := x.search(q)
-		if err == nil || failed[bad.From] { // even the new file cannot be read
+		if err == nil || failed[bad.From] { // even the rebuilt file cannot be read
 			return offsets, err
 		}
 		failed[bad.From] = true
@@ -223,7 +226,8 @@ func (x *Index) Find(ctx context.Context, q Query) (offsets []int64, err error) 
 	}
 }
 
-// search returns the offsets of the first run that has any, or the run that failed.
+// search returns the matching offsets from the first run that has a match. On an error it returns the
+// run that could not be read.
 func (x *Index) search(q Query) ([]int64, *run, error) {
 	runs := x.runs[sort.Search(len(x.runs), func(i int) bool { return x.runs[i].To > q.From }):]
 	runs = runs[:sort.Search(len(runs), func(i int) bool { return runs[i].From >= q.To })]
@@ -267,8 +271,8 @@ func (x *Index) searchRun(r *run, hash uint32, q Query) (offsets []int64, err er
 	return offsets, err
 }
 
-// followInterval is how often the index catches up. Appends do not wake the indexer, which
-// would cost them time.
+// followInterval is how often the index catches up. Appends do not wake the indexer, because that
+// would slow them down.
 const followInterval = 250 * time.Millisecond
 
 // Follow keeps the index up to date until stop is closed. logEnd returns the log end offset.

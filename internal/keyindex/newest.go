@@ -14,10 +14,10 @@ type Newest struct {
 	full    bool // some keys did not fit
 }
 
-// newestEntry is about what an entry of a map takes, at its worst load.
+// newestEntry is the approximate size in bytes of one map entry, at the map's worst load factor.
 const newestEntry = 60
 
-// NewNewest returns a table that takes about budget bytes when it is full.
+// NewNewest returns a table that uses about `budget` bytes of memory when it is full.
 func NewNewest(budget int64) *Newest {
 	return &Newest{
 		limit: int(min(math.MaxInt, max(0, budget/newestEntry))), offsets: map[[2]uint64]int64{},
@@ -29,7 +29,7 @@ func (n *Newest) hash(key []byte) [2]uint64 {
 	return [2]uint64{maphash.Bytes(n.seeds[0], key), maphash.Bytes(n.seeds[1], key)}
 }
 
-// Add notes a record. It ignores one without a key.
+// Add stores offset as the newest offset of key. It ignores a nil key.
 func (n *Newest) Add(key []byte, offset int64) {
 	if key == nil {
 		return
@@ -48,7 +48,7 @@ func (n *Newest) Find(key []byte) (offset int64, known bool) {
 	return offset, known
 }
 
-// Complete reports whether every key has fit.
+// Complete reports whether all added keys fit within the memory limit.
 func (n *Newest) Complete() bool { return !n.full }
 
 // Remove forgets a key.

@@ -20,8 +20,8 @@ const (
 	entrySize    = 8
 	blockEntries = 512
 
-	// A run ends at either limit. They bound the memory of the open run, and how
-	// much of the log is read again after a crash.
+	// A run is sealed when it reaches either limit. The limits bound the memory used by the open run,
+	// and how much of the log must be read again after a crash.
 	runEntries = 1 << 17
 	runBytes   = 64 << 20
 )
@@ -44,21 +44,21 @@ type header struct {
 	Magic, Version uint32
 	From, To       int64 // the run covers the offsets [From, To)
 	Base           int64
-	Bytes          int64 // of the keys and values covered
-	Mark           Mark  // of the batch at To-1
+	Bytes          int64 // total size of the keys and values that the run covers
+	Mark           Mark  // identifies the batch at offset To-1
 	Entries, Words uint32
 }
 
 type block struct{ FirstHash, CRC uint32 }
 
-// A run indexes a range of offsets. An open run takes entries in memory. A sealed
-// one has them sorted in a file.
+// A run indexes a range of offsets. An open run collects entries in memory. A sealed run stores its
+// entries, sorted, in a file.
 type run struct {
 	header
 	open   *table
 	filter filter
 	blocks []block
-	image  []byte // the file, as long as it is not written
+	image  []byte // the contents of the file, kept until the file has been written
 }
 
 func newRun(from int64) *run {
@@ -89,7 +89,7 @@ func blocksFor(entries uint32) []block {
 	return make([]block, (entries+blockEntries-1)/blockEntries)
 }
 
-// seal turns an open run into the image of its file.
+// seal closes an open run and encodes the contents of its file into r.image.
 func (r *run) seal() {
 	entries := r.open.sorted()
 	r.open, r.filter, r.blocks = nil, newFilter(entries), blocksFor(r.Entries)
@@ -109,7 +109,7 @@ func (r *run) seal() {
 	be.PutUint32(r.image[len(head):], checksum(head))
 }
 
-// readRun reads all of a file except its entries.
+// readRun reads a run's header, filter and block list from its file, but not the entries.
 func readRun(f io.ReaderAt) (*run, error) {
 	r, sum := new(run), crc32.New(castagnoli)
 	in := io.TeeReader(io.NewSectionReader(f, 0, math.MaxInt64), sum)

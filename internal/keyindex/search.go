@@ -10,7 +10,8 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// Search finds the records of a key, with an Index or without.
+// Search finds the records that have a given key. It uses an Index if it has one, and otherwise scans
+// the log.
 type Search struct {
 	Log   Reader
 	Index *Index // may be nil
@@ -18,7 +19,7 @@ type Search struct {
 	Committed bool
 }
 
-// Reader is what a Search needs of its log.
+// Reader is the interface through which a Search reads the log.
 type Reader interface {
 	// Start returns the log start offset.
 	Start() int64
@@ -26,19 +27,21 @@ type Reader interface {
 	Segment(offset int64) (from, to int64)
 	// Records yields the records in [from, to).
 	Records(ctx context.Context, from, to int64, committed bool) iter.Seq2[record.Record, error]
-	// Changed reports whether err comes from retention or a truncation.
+	// Changed reports whether err was caused by retention or a truncation.
 	Changed(err error) bool
-	// Err returns why the search must end: the log was closed, or the range truncated.
+	// Err returns an error if the search must stop, because the log was closed or the searched range
+	// was truncated.
 	Err() error
 }
 
-// nearOffsets is the widest range that is read in one go. Records of a key often share a
-// batch, which is then checked and decompressed once.
+// nearOffsets is the widest offset range that is fetched with a single read. Records with the same
+// key often share a batch, and a single read validates and decompresses that batch only once.
 const nearOffsets = 64
 
-// Run passes on the records that answer q while yield returns true. yield owns them.
+// Run calls yield for each record that matches q, until yield returns false. yield may keep the
+// records.
 func (s Search) Run(ctx context.Context, q Query, yield func(record.Record) bool) error {
-	for q.Enough = 1; ; q.Enough = 0 { // most callers want only the newest
+	for q.Enough = 1; ; q.Enough = 0 { // most callers want only the newest record
 		offsets, err := s.offsets(ctx, q)
 		if err != nil || len(offsets) == 0 {
 			return cmp.Or(s.Log.Err(), err)
@@ -70,7 +73,8 @@ func (s Search) Run(ctx context.Context, q Query, yield func(record.Record) bool
 	}
 }
 
-// offsets returns the next offsets that may answer q, or none at the end.
+// offsets returns the next offsets that may match q. An empty result means that the search is
+// finished.
 func (s Search) offsets(ctx context.Context, q Query) (offsets []int64, err error) {
 	if err := s.Log.Err(); err != nil {
 		return nil, err
@@ -99,7 +103,8 @@ func (s Search) offsets(ctx context.Context, q Query) (offsets []int64, err erro
 	return offsets, err
 }
 
-// scan visits the records of a key in what retention has left of [from, to).
+// scan visits the records with the given key in [from, to). It skips offsets that retention has
+// deleted.
 func (s Search) scan(ctx context.Context, key []byte, from, to int64, committed bool, visit func(record.Record)) error {
 	if from = max(from, s.Log.Start()); from >= to {
 		return nil

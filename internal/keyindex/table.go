@@ -1,11 +1,11 @@
 package keyindex
 
-// A table holds the entries of the open run. Entries of one hash are in the order
-// of their offsets.
+// A table holds the entries of the open run. Entries with the same hash are in offset order.
 type table struct {
 	entries []entry
-	// newest and before chain the entries of each hash, as positions counted from 1.
-	// Look-ups build the chains, so a log that is only written does not pay for them.
+	// The fields `newest` and `before` form a linked list of the entries for each hash. The links are
+	// 1-based indexes into `entries`. Lookups build the lists lazily, so a log that is only written
+	// does not pay for them.
 	newest map[uint32]int32
 	before []int32
 }
@@ -24,7 +24,8 @@ func (t *table) backwards(hash uint32, visit func(entry) bool) {
 	}
 }
 
-// sorted uses up the table. A radix sort is stable, so it only needs to look at hashes.
+// sorted returns the entries sorted by hash and then by offset. The table must not be used
+// afterwards. Sorting by hash alone is enough, because a radix sort is stable.
 func (t *table) sorted() []entry {
 	from, to := t.entries, make([]entry, len(t.entries))
 	for shift := 32; shift < 64; shift += 8 {
@@ -44,8 +45,8 @@ func (t *table) sorted() []entry {
 	return from
 }
 
-// A filter is a Bloom filter of 16 bits per hash that sets four bits in one word.
-// It saves reading the runs that do not have a key.
+// A filter is a Bloom filter with 16 bits per distinct hash. Each hash sets four bits in a single
+// word. The filter lets a lookup skip the runs that do not contain the key.
 type filter []uint64
 
 func newFilter(sorted []entry) filter {

@@ -2,24 +2,24 @@ package keyindex
 
 import "github.com/seglog/seglog/record"
 
-// Watches notes where certain keys are appended. A conditional append looks its key up
-// without blocking other appends, and learns here what it missed meanwhile. The caller
-// serializes all use. The zero value watches nothing.
+// Watches tracks appends of selected keys. A conditional append looks up its key without blocking
+// other appends, and then uses a Watch to learn whether that key was appended during the lookup. The
+// caller must serialize all calls. The zero value watches nothing.
 type Watches struct {
 	byKey map[string]*Watch
 }
 
 // Watch is the state of one watched key.
 type Watch struct {
-	// Changes counts the records seen, and Last is the offset of the newest. Last is -1
-	// after a batch that could not be decoded.
+	// Changes counts the appended records that have this key, and Last is the offset of the newest
+	// such record. Last is -1 after a batch that could not be decoded.
 	Changes, Last int64
 
 	key   string
 	users int
 }
 
-// Any reports whether a key is watched.
+// Any reports whether at least one key is being watched.
 func (ws *Watches) Any() bool { return len(ws.byKey) > 0 }
 
 // Add watches a key until Remove.
@@ -43,7 +43,7 @@ func (ws *Watches) Remove(w *Watch) {
 	}
 }
 
-// Note takes in batches that were appended.
+// Note updates the watches from batches that were just appended.
 func (ws *Watches) Note(batches []byte, it *record.Iterator) {
 	for len(batches) > 0 {
 		b, err := record.Parse(batches)

@@ -1,10 +1,10 @@
 // Package leaderepoch remembers at which offset each leader epoch of a log
 // began.
 //
-// A follower that comes back asks the leader where its own last epoch ended and
-// cuts what it has beyond that (KIP-101, KIP-279). The entries are kept in
-// memory and in the file leader-epoch-checkpoint, a line for each epoch
-// (LeaderEpochCheckpointFile.java; see package checkpoint for the shape):
+// A follower that rejoins asks the leader for the end offset of the follower's last epoch, and
+// truncates its log to that offset (KIP-101, KIP-279). The entries are kept in memory and in the file
+// leader-epoch-checkpoint, a line for each epoch (LeaderEpochCheckpointFile.java; see package
+// checkpoint for the format):
 //
 //	0                      version, always 0
 //	2                      number of entries
@@ -25,13 +25,13 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// NoEpoch and NoOffset are how Kafka says that it does not know.
+// NoEpoch and NoOffset are Kafka's values for an unknown epoch and an unknown offset.
 const (
 	NoEpoch  int32 = -1
 	NoOffset int64 = -1
 )
 
-// ErrNegative means that an epoch or a start offset below 0 was to be assigned.
+// ErrNegative is returned on an attempt to assign a negative epoch or start offset.
 var ErrNegative = errors.New("negative leader epoch or start offset")
 
 // An Entry says that the records from StartOffset on, up to the next entry, were
@@ -41,26 +41,25 @@ type Entry struct {
 	StartOffset int64
 }
 
-// A Cache is the list of the epochs of one log. All methods may be called
-// concurrently. None but Flush touches a file.
+// A Cache is the list of the epochs of one log. All methods may be called concurrently. Only Flush
+// does file I/O.
 type Cache struct {
 	mu struct {
 		sync.Mutex
-		// entries grow strictly in both fields. No element is ever overwritten, so a slice of
-		// them is a snapshot.
+		// entries is strictly increasing in both epoch and start offset. No element is ever
+		// overwritten, so a copy of the slice header is a snapshot.
 		entries []Entry
 		// version counts the changes of entries.
 		version uint64
 	}
 
-	latest atomic.Pointer[Entry] // the last of the entries, nil for none; changed with them
+	latest atomic.Pointer[Entry] // the last entry, or nil if there are no entries; updated under mu
 
-	// flush is held while the file is written, so that the file never goes
-	// back to older entries. It is taken before mu, which is not held while
-	// writing.
+	// flush is held while the file is written, so that older entries never overwrite newer entries.
+	// It is acquired before mu. mu is not held during the write.
 	flush struct {
 		sync.Mutex
-		version uint64 // of what the file holds
+		version uint64 // the version of the entries that are in the file
 		encoder encoder
 	}
 }
@@ -80,13 +79,13 @@ func New(entries []Entry) (*Cache, error) {
 	return c, nil
 }
 
-// Assign records that epoch begins at startOffset. It does nothing if that is already the latest
-// epoch and began no later. Otherwise it first removes conflicting entries from the end: those with
-// this epoch or a later one, or with this start offset or a later one.
+// Assign records that epoch begins at startOffset. It does nothing if the latest entry already has
+// this epoch and a start offset <= startOffset. Otherwise it first removes the conflicting entries:
+// every entry with Epoch >= epoch or StartOffset >= startOffset.
 //
-// It reports whether it changed anything, and costs little when not: it may be
-// called for every batch. A change has to be flushed before the records count as
-// durable. A negative argument is ErrNegative.
+// Assign reports whether it changed anything. It is cheap if nothing changes, so it may be called for
+// every batch. A change must be flushed before the records count as durable. Assign returns
+// ErrNegative if an argument is negative.
 func (c *Cache) Assign(epoch int32, startOffset int64) (changed bool, err error) {
 	if epoch < 0 || startOffset < 0 {
 		return false, fmt.Errorf("assign leader epoch %d from offset %d: %w", epoch, startOffset, ErrNegative)
@@ -118,7 +117,7 @@ func (c *Cache) changedLocked() {
 	c.latest.Store(latest)
 }
 
-// Snapshot is Entries without the copy. The caller must not change the result.
+// Snapshot is like Entries, but does not copy. The caller must not modify the result.
 func (c *Cache) Snapshot() []Entry {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -134,12 +133,11 @@ func (c *Cache) Restore(entries []Entry) {
 	c.changedLocked()
 }
 
-// TruncateFromEnd removes the epochs that began at endOffset or later, after the
-// log was cut there. A negative offset removes nothing. It reports whether it
-// changed anything.
+// TruncateFromEnd removes the epochs that began at endOffset or later, after the log was truncated to
+// that offset. A negative offset removes nothing. It reports whether it changed anything.
 //
-// Losing this change in a crash does no harm, as long as the owner truncates to
-// the log end when it opens the log again. The same goes for TruncateFromStart.
+// Losing this change in a crash does no harm, as long as the caller truncates the cache to the log
+// end offset when it opens the log again. The same goes for TruncateFromStart.
 func (c *Cache) TruncateFromEnd(endOffset int64) (changed bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -153,9 +151,9 @@ func (c *Cache) TruncateFromEnd(endOffset int64) (changed bool) {
 	return true
 }
 
-// TruncateFromStart moves the start of the list to startOffset, after the log
-// start moved there: the epoch of that offset begins there and earlier ones are
-// removed. It reports whether it changed anything.
+// TruncateFromStart is called after the log start offset has advanced to startOffset. It makes the
+// epoch that contains startOffset begin at startOffset, and removes all earlier epochs. It reports
+// whether it changed anything.
 func (c *Cache) TruncateFromStart(startOffset int64) (changed bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -181,11 +179,11 @@ func (c *Cache) Clear() (changed bool) {
 	return true
 }
 
-// EndOffsetFor answers OffsetsForLeaderEpoch: the largest known epoch that is
-// not above epoch, and the offset where it ended. For the latest epoch that is
-// logEndOffset. For an epoch below the first one it is epoch itself and the
-// start of the first one: what it wrote is no longer here. For an epoch above
-// the latest it is NoEpoch and NoOffset.
+// EndOffsetFor answers an OffsetsForLeaderEpoch request. It returns the largest known epoch <= the
+// requested epoch, and the end offset of that epoch. The end offset of the latest epoch is
+// logEndOffset. If the requested epoch is below the first known epoch, its records are gone, and the
+// result is the requested epoch and the start offset of the first known epoch. If the requested epoch
+// is above the latest epoch, the result is NoEpoch and NoOffset.
 func (c *Cache) EndOffsetFor(epoch int32, logEndOffset int64) (int32, int64) {
 	if epoch == NoEpoch {
 		return NoEpoch, NoOffset
@@ -207,8 +205,8 @@ func (c *Cache) EndOffsetFor(epoch int32, logEndOffset int64) (int32, int64) {
 	return c.mu.entries[higher-1].Epoch, end
 }
 
-// EpochForOffset returns the epoch of the record at offset. It is false for an
-// offset before the first entry.
+// EpochForOffset returns the epoch of the record at offset. It returns false for an offset before the
+// first entry.
 func (c *Cache) EpochForOffset(offset int64) (int32, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -258,12 +256,11 @@ func (c *Cache) Dirty() bool {
 	return c.flush.version != c.mu.version
 }
 
-// Flush makes the entries the durable content of the file path, unless they are
-// that already. What was assigned before the call is in the file when it
-// returns, be it by this call or by another that ran at the same time. If it
-// fails the old file is intact and the cache stays dirty.
+// Flush durably writes the entries to the file at path, unless the file is up to date. When Flush
+// returns, every entry assigned before the call is in the file, written either by this call or by a
+// concurrent call. If Flush fails, the old file is intact and the cache stays dirty.
 //
-// It waits for the disk, so it should be called without the locks of a log.
+// Flush waits for the disk, so the caller should not hold a log's locks.
 func (c *Cache) Flush(fsys vfs.FS, path string) error {
 	c.flush.Lock()
 	defer c.flush.Unlock()
@@ -282,8 +279,9 @@ func (c *Cache) Flush(fsys vfs.FS, path string) error {
 	return nil
 }
 
-// firstLocked returns the index of the first entry for which reached is true, or the number of
-// entries. reached must stay true for all later entries.
+// firstLocked returns the index of the first entry that satisfies the predicate, or the number of
+// entries if no entry does. Once the predicate is true for an entry, it must be true for all later
+// entries.
 func (c *Cache) firstLocked(reached func(Entry) bool) int {
 	return sort.Search(len(c.mu.entries), func(i int) bool { return reached(c.mu.entries[i]) })
 }

@@ -9,25 +9,25 @@ import (
 // epoch, but epochs never decrease. So the Collector trusts the longest non-decreasing subsequence
 // of batches, and prefers the lower epoch on a tie. The zero value is ready.
 type Collector struct {
-	// best holds, in ascending epoch order, the best history that ends in each epoch. Their batch
-	// counts ascend too.
+	// best holds, for each epoch, the best history that ends in that epoch. It is sorted by ascending
+	// epoch, and the batch counts ascend too.
 	best  []*history
 	first int64 // offset of the first batch
 }
 
-// history is a list of entries, from the latest back.
+// A history is a linked list of entries, from the latest entry to the earliest.
 type history struct {
 	Entry
 	before    *history
-	batches   int64 // that agree with it
+	batches   int64 // number of batches that are consistent with this history
 	confirmed bool  // more than one batch has the latest epoch
 }
 
-// maxLoneStep is how far the last batch alone can raise the epoch. Nothing follows that
-// could contradict it, and a wrong epoch would fence every later leader.
+// maxLoneStep is the largest epoch increase that is trusted if only the last batch shows it. No later
+// batch can contradict such an epoch, and a wrong epoch would fence every later leader.
 const maxLoneStep = 1 << 20
 
-// Add takes the next batch. One without an epoch does not count.
+// Add processes the epoch and offset of the next batch. It ignores a batch without an epoch.
 func (c *Collector) Add(epoch int32, offset int64) {
 	if epoch < 0 || offset < 0 {
 		return

@@ -7,7 +7,7 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// maxFile holds a million leader changes and more.
+// maxFile is the size limit of the checkpoint file. It allows more than a million leader changes.
 const maxFile = 64 << 20
 
 func format() checkpoint.Format[Entry] {
@@ -37,16 +37,15 @@ func appendEntry(dst []byte, e Entry) []byte {
 	return strconv.AppendInt(dst, e.StartOffset, 10)
 }
 
-// Parse reads a leader-epoch-checkpoint. Whatever is wrong with it is a
-// *checkpoint.CorruptError. The entries come in the order of the file; New
-// settles those that contradict each other.
+// Parse parses the contents of a leader-epoch-checkpoint. Every error is a *checkpoint.CorruptError.
+// The entries are returned in file order; New resolves any conflicts between them.
 func Parse(data []byte) ([]Entry, error) { return format().Decode(data) }
 
 // Append appends a leader-epoch-checkpoint with these entries to dst.
 func Append(dst []byte, entries []Entry) []byte { return format().Encode(dst, entries) }
 
-// ReadFile is Parse of a file. A missing file is fs.ErrNotExist: the epochs are
-// then to be found in the headers of the batches.
+// ReadFile reads a file and parses it with Parse. It returns fs.ErrNotExist if the file is missing;
+// the caller must then recover the epochs from the batch headers.
 func ReadFile(fsys vfs.FS, path string) ([]Entry, error) {
 	data, err := checkpoint.ReadFile(fsys, path, maxFile)
 	if err != nil {
@@ -56,15 +55,17 @@ func ReadFile(fsys vfs.FS, path string) ([]Entry, error) {
 	return entries, checkpoint.In(path, err)
 }
 
-// encoder is Append for a list that mostly grows at its end. It formats only the new entries.
+// encoder produces the same output as Append, but caches it and formats only the entries that were
+// added since the previous call.
 type encoder struct {
 	done []Entry
-	buf  []byte // headRoom bytes, then the lines of done
+	buf  []byte // headRoom bytes, then one line for each entry in `done`
 }
 
-const headRoom = 24 // for the lines of version and count
+const headRoom = 24 // bytes reserved for the version line and the count line
 
-// encode returns the file, valid until the next call. entries is a snapshot of a Cache.
+// encode returns the contents of the file, which are valid until the next call. The entries must be a
+// snapshot of a Cache.
 func (e *encoder) encode(entries []Entry) []byte {
 	if len(e.done) == 0 || len(entries) < len(e.done) || &entries[0] != &e.done[0] {
 		e.done, e.buf = nil, append(e.buf[:0], make([]byte, headRoom)...)

@@ -8,17 +8,17 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// History keeps the epochs of an open log in step with its batches and its file. Apart from
-// the methods of Cache, it is not safe for concurrent use.
+// History keeps the epochs of an open log consistent with its batches and its checkpoint file. Apart
+// from the methods of Cache, it is not safe for concurrent use.
 type History struct {
 	FS         vfs.FS
-	Path       string // of the file
+	Path       string // path of the checkpoint file
 	ReadOnly   bool
 	Replicated bool
 	Least      int32 // the lowest epoch for new batches
 
 	*Cache // nil before Read
-	// Found has the epochs of the batches that opening has read.
+	// Found collects the epochs of the batches that were read while the log was being opened.
 	Found Collector
 
 	current  int32
@@ -30,10 +30,12 @@ type History struct {
 // Current returns the epoch that new batches get.
 func (h *History) Current() int32 { return h.current }
 
-// Lost reports whether Read found no epochs. Found must then get those of all batches.
+// Lost reports whether Read found no epochs. In that case the caller must add every batch of the log
+// to Found.
 func (h *History) Lost() bool { return h.lost }
 
-// Read reads the file. A writer passes a damaged one to setAside.
+// Read reads the checkpoint file. If the file is damaged and the log is writable, Read calls setAside
+// on the file.
 func (h *History) Read(setAside func(path string) error) error {
 	entries, err := ReadFile(h.FS, h.Path)
 	damaged := errors.Is(err, checkpoint.ErrCorrupt)
@@ -56,7 +58,7 @@ func (h *History) Read(setAside func(path string) error) error {
 func (h *History) AddFound() {
 	for _, e := range h.Found.Entries() {
 		if latest, ok := h.Latest(); !ok || e.Epoch > latest.Epoch {
-			h.Assign(e.Epoch, e.StartOffset) // neither is negative
+			h.Assign(e.Epoch, e.StartOffset) // cannot fail, because neither argument is negative
 		}
 	}
 	h.Found = Collector{}
@@ -68,7 +70,8 @@ func (h *History) Settle(start, end int64) error {
 	if !h.Replicated {
 		h.raise()
 	}
-	// In this order an empty log has no epochs, whether they were read or found.
+	// Truncating in this order leaves an empty log without epochs, whether the epochs came from the
+	// file or from batches.
 	h.TruncateFromStart(start)
 	h.TruncateFromEnd(end)
 	if h.raise(); h.ReadOnly {
@@ -77,11 +80,11 @@ func (h *History) Settle(start, end int64) error {
 	return h.Truncate(end)
 }
 
-// Truncate drops the epochs from end on, and saves the rest.
+// Truncate drops the epochs that start at or after the offset `end`, and saves the remaining epochs.
 //
-// A log without replicas continues its current epoch there. A replica falls back to the last epoch
-// of which it has records, because only the leader's end offset for that epoch shows where to
-// truncate (KIP-101).
+// An unreplicated log continues its current epoch at `end`. A replica falls back to the last epoch
+// for which it has records, because only the leader's end offset for that epoch shows where the
+// replica must truncate (KIP-101).
 func (h *History) Truncate(end int64) error {
 	h.TruncateFromEnd(end)
 	if h.Replicated {
@@ -92,8 +95,8 @@ func (h *History) Truncate(end int64) error {
 	return h.Save()
 }
 
-// Advance begins the next epoch at the end of a log without replicas. On a full disk the file
-// is written later: see Unsaved.
+// Advance starts the next epoch at the end of an unreplicated log. If the disk is full, the file is
+// written later; see Unsaved.
 func (h *History) Advance(end int64) error {
 	h.current, h.advanced = h.current+1, true
 	return h.Truncate(end)
@@ -113,7 +116,8 @@ func (h *History) fallBack() {
 	h.raise()
 }
 
-// Save writes changed epochs. On a full disk it leaves that to the next append.
+// Save writes the file if the epochs have changed. If the disk is full, it returns nil and the next
+// append writes the file.
 func (h *History) Save() error {
 	if err := h.write(); !vfs.IsNoSpace(err) {
 		return err
@@ -127,8 +131,9 @@ func (h *History) write() error {
 	return err
 }
 
-// Begin records that epoch begins at offset. It makes that durable before any record of the epoch
-// is written, since a follower's truncation depends on it. For a known epoch it costs nothing.
+// Begin records that epoch begins at offset. It makes that durable before any record of the epoch is
+// written, since a follower's truncation depends on it. Begin does no I/O if the epoch is already
+// recorded.
 func (h *History) Begin(epoch int32, offset int64) error {
 	if h.knows(epoch, offset) {
 		return nil
@@ -153,7 +158,7 @@ func (h *History) knows(epoch int32, offset int64) bool {
 // Starts lists where each epoch begins in a set of batches.
 type Starts []Entry
 
-// With adds the next batch.
+// With returns s updated for the next batch. It adds an entry only if the batch starts a new epoch.
 func (s Starts) With(epoch int32, offset int64) Starts {
 	if epoch >= 0 && (len(s) == 0 || epoch != s[len(s)-1].Epoch) {
 		return append(s, Entry{epoch, offset})
@@ -161,14 +166,14 @@ func (s Starts) With(epoch int32, offset int64) Starts {
 	return s
 }
 
-// Replicate begins the epochs of a leader's batches, and calls write to append them at end.
-// After an error the epochs are as before.
+// Replicate records the epochs of batches fetched from the leader, and then calls the function
+// `write` to append the batches at the offset `end`. On an error it restores the previous epochs.
 func (h *History) Replicate(starts Starts, end int64, write func() error) (err error) {
 	if len(starts) == 0 || len(starts) == 1 && h.knows(starts[0].Epoch, end-1) {
 		return write()
 	}
 	before, current := h.Snapshot(), h.current
-	h.TruncateFromEnd(end) // an epoch without records does not count against the leader's
+	h.TruncateFromEnd(end) // an epoch without records must not conflict with the leader's epochs
 	for i := 0; err == nil && i < len(starts); i++ {
 		err = h.beginReplicated(starts[i])
 	}
@@ -183,8 +188,9 @@ func (h *History) Replicate(starts Starts, end int64, write func() error) (err e
 	return err
 }
 
-// beginReplicated forgets the latest epoch if e continues the one before it. The latest then
-// came from a damaged header.
+// beginReplicated is like Begin, but first drops the latest epoch if it is the only epoch greater
+// than e.Epoch. The leader is then continuing an earlier epoch, so the latest epoch must have come
+// from a damaged batch header.
 func (h *History) beginReplicated(e Entry) error {
 	latest, _ := h.Latest()
 	if above, ok := h.Next(e.Epoch); ok && above == latest {

@@ -15,17 +15,17 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// Log is what a Queue needs of the log that it writes to.
+// Log is the interface through which a Queue writes to the log.
 type Log interface {
 	// Settings is called once for each batch.
 	Settings() (Settings, error)
-	// Write appends the batch and sets its offsets. The queue's lock is held, so it must not
-	// call the user's code. It is not held for the methods below.
+	// Write appends the batch and sets its offsets. It is called with the queue's lock held, so it
+	// must not call the user's code. MakeRoom and Finish are called without the lock.
 	Write(record.Batch) error
 	// MakeRoom returns nil if a failed Write should be retried.
 	MakeRoom(cause error, bytes int) error
-	// Finish is called after a write. With sync, it waits for the fsync if the log's policy
-	// requires one.
+	// Finish is called after a write. If the argument `sync` is set, it waits for the fsync if the
+	// log's policy requires one.
 	Finish(lastOffset int64, sync bool) error
 }
 
@@ -36,7 +36,8 @@ type Settings struct {
 	Batch  record.BuilderOptions
 }
 
-// Batch is the result for the records that were joined. Its fields are set when Wait returns nil.
+// Batch is the result of writing one batch of joined records. Its fields are valid once Wait has
+// returned nil.
 type Batch struct {
 	BaseOffset, Timestamp int64
 
@@ -44,7 +45,8 @@ type Batch struct {
 	err  error
 }
 
-// Wait returns when the batch is written, or why it is not.
+// Wait blocks until the batch has been written. It returns an error if the write failed or ctx is
+// done.
 func (b *Batch) Wait(ctx context.Context) error {
 	select {
 	case <-b.done:
@@ -54,28 +56,29 @@ func (b *Batch) Wait(ctx context.Context) error {
 	}
 }
 
-// Queue holds the records that wait. Set Log before the first use.
+// Queue holds the records that are waiting to be written. Set Log before the first use.
 type Queue struct {
 	Log Log
 
-	open atomic.Pointer[Batch] // the batch that takes records, or nil; set under mu
-	last atomic.Int64          // the end of what was written
+	open atomic.Pointer[Batch] // the batch that accepts new records, or nil; set under mu
+	last atomic.Int64          // the offset after the last record written
 
 	mu        sync.Mutex
-	settings  Settings // of the open batch
+	settings  Settings // the settings of the open batch
 	builder   *record.Builder
-	timer     *time.Timer    // nil if none runs
-	timers    sync.WaitGroup // for Close
+	timer     *time.Timer    // nil if no timer is running
+	timers    sync.WaitGroup // lets Close wait for the timer's callback
 	lost      error          // why a batch was lost; kept until Flush returns it
 	lostBatch *Batch
 	closed    error
 }
 
-// builders lets thousands of idle logs do without a buffer and a compressor each.
+// builders pools the batch builders, so that thousands of idle logs do not each hold a buffer and a
+// compressor.
 var builders = sync.Pool{New: func() any { return new(record.Builder) }}
 
-// Size is the most that records take as a batch. It is rougher and quicker than
-// record.SizeUpperBound.
+// Size returns an upper bound on the size of a batch that holds the records. It is faster but less
+// tight than record.SizeUpperBound.
 func Size(records []record.Record) int64 {
 	const overhead = 36 // lengths, deltas and attributes
 	size := int64(record.HeaderSize)
@@ -89,8 +92,10 @@ func Size(records []record.Record) int64 {
 	return size
 }
 
-// Add copies valid records into one batch, and returns it and the index of the first in it.
-// size is their Size. A timestamp of 0 becomes now. After an error none of them is appended.
+// Add copies the records, which must be valid, into a single batch. It returns that batch and the
+// index of the first added record within the batch. The argument `size` must be Size(records). A
+// timestamp of 0 is replaced by the argument `now`. If Add returns an error, none of the records is
+// appended.
 func (q *Queue) Add(records []record.Record, size, now int64) (*Batch, int, error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -127,7 +132,7 @@ func (q *Queue) beginLocked() (err error) {
 	if q.closed != nil {
 		return q.closed
 	}
-	if q.lost != nil { // later records would hide the hole
+	if q.lost != nil { // appending later records would hide the loss
 		return fmt.Errorf("%w; call Flush to continue", q.lost)
 	}
 	if q.settings, err = q.Log.Settings(); err != nil {
@@ -136,7 +141,7 @@ func (q *Queue) beginLocked() (err error) {
 	q.builder = builders.Get().(*record.Builder)
 	q.builder.Reset(q.settings.Batch)
 	q.open.Store(&Batch{done: make(chan struct{})})
-	if q.timer == nil { // one that runs for an earlier batch is early enough for this one
+	if q.timer == nil { // a timer already running for an earlier batch fires early enough for this batch
 		q.timers.Add(1)
 		q.timer = time.AfterFunc(q.settings.Linger, q.expire)
 	}
@@ -177,10 +182,11 @@ func (q *Queue) writeLocked() {
 			b.BaseOffset, b.Timestamp = batch.BaseOffset(), batch.MaxTimestamp()
 			q.last.Store(last + 1)
 			q.endLocked(nil)
-			q.unlocked(func() { _ = q.Log.Finish(last, false) }) // as in expire
+			// The error is ignored for the same reason as in expire.
+			q.unlocked(func() { _ = q.Log.Finish(last, false) })
 			return
 		}
-		if vfs.IsShortage(err) && !relieved { // of descriptors
+		if vfs.IsShortage(err) && !relieved { // out of file descriptors
 			q.unlocked(vfs.Relieve)
 			relieved = true
 			continue
@@ -209,8 +215,8 @@ func (q *Queue) endLocked(err error) {
 	close(b.done)
 }
 
-// Push writes the records that wait, so that they come before another append. A failure is
-// kept for Flush.
+// Push writes the pending records, so that they precede a later append. If the write fails, the error
+// is saved and Flush returns it.
 func (q *Queue) Push() {
 	if q.open.Load() != nil {
 		q.push()
@@ -224,7 +230,8 @@ func (q *Queue) push() {
 	q.writeLocked()
 }
 
-// Drain writes the records that wait, and reports those that were lost since the last Flush.
+// Drain writes the pending records. It returns an error if any records were lost since the last
+// Flush.
 func (q *Queue) Drain() error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -232,7 +239,8 @@ func (q *Queue) Drain() error {
 	return q.lost
 }
 
-// Flush is Drain, after which Add works again. It waits for the disk if the policy says so.
+// Flush is like Drain, but also clears the error, so that Add accepts records again. It waits for an
+// fsync if the log's policy requires one.
 func (q *Queue) Flush() error {
 	q.mu.Lock()
 	q.writeLocked()
@@ -242,7 +250,7 @@ func (q *Queue) Flush() error {
 	return cmp.Or(err, q.sync())
 }
 
-// Close is the last Drain. Add and Flush return cause from now on.
+// Close drains the queue for the last time. From then on, Add and Flush return the error `cause`.
 func (q *Queue) Close(cause error) error {
 	defer q.timers.Wait()
 	q.mu.Lock()

@@ -12,11 +12,11 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// LowerLines lowers this log's entries in the named checkpoint files of its log directory to at
-// most offset. A standalone log calls it during a truncation, as a Dir does. Otherwise the next
-// broker would treat records appended after the truncation as durable and clean, and drop
-// tombstones before the records they delete. Lower entries stay and none is added, which only costs
-// a broker time.
+// LowerLines lowers this log's entries in the named checkpoint files of its log directory to at most
+// offset. A standalone log calls it during a truncation, as a Dir does. Otherwise the next broker
+// would treat records appended after the truncation as durable and clean, and drop tombstones before
+// the records they delete. Entries that are already lower are kept, and missing entries are not
+// added; both cases only cost a broker extra time.
 func (d *Dir) LowerLines(offset int64, names ...string) error {
 	root := filepath.Dir(d.Path)
 	dir, err := layout.ParseDir(filepath.Base(d.Path))
@@ -52,7 +52,7 @@ func (d *Dir) linesAbove(path string, dir layout.Dir, offset int64) (lines []che
 }
 
 // lowerLine rewrites a checkpoint under the checkpoint lock. The log directory's lock excludes a
-// broker and a Dir, but not other standalone logs, which share it.
+// broker and a Dir, but not other standalone logs, because they share that lock.
 func (d *Dir) lowerLine(path string, dir layout.Dir, offset int64) error {
 	lock, err := d.lockCheckpoints(filepath.Dir(path))
 	if err != nil {

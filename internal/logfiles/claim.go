@@ -14,8 +14,9 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// Claim creates the directory if needed, and locks it. It calls plan, which reads the log and may
-// reject it. A rejected directory gets no lock file, unless a journal replay had to lock it first.
+// Claim creates the directory if needed, and locks it. It calls the function `plan`, which reads the
+// log and may reject it. No lock file is created in a rejected directory, unless a journal replay had
+// to lock the directory first.
 func (d *Dir) Claim(plan func() error) error {
 	if err := d.lockParent(); err != nil {
 		return err
@@ -33,7 +34,8 @@ func (d *Dir) Claim(plan func() error) error {
 		return plan()
 	}
 	if !d.hadLockFile {
-		// A concurrent writer invalidates this plan. It leaves a lock file, so check for one again.
+		// A concurrent writer would invalidate this plan. Such a writer creates a lock file, so check
+		// for the lock file again.
 		err := errors.Join(plan(), d.noteLockFile())
 		if err != nil && !d.hadLockFile {
 			return err
@@ -53,8 +55,8 @@ func (d *Dir) noteLockFile() (err error) {
 	return err
 }
 
-// checkDirectory rejects a directory that is not a log: a backup, a log directory, or one that
-// holds only unrelated files.
+// checkDirectory rejects a directory that is not a log: a backup, a log directory, or a directory
+// that holds only unrelated files.
 func (d *Dir) checkDirectory() error {
 	if ours, err := d.has(layout.SeglogStateName); ours || err != nil {
 		return err
@@ -94,8 +96,9 @@ func RefuseBackup(entries []fs.DirEntry) error {
 	return nil
 }
 
-// refuseLogDirectory returns an error for a directory of partitions. One that has a segment is a
-// log, whatever else was copied into it.
+// refuseLogDirectory returns an error if the entries belong to a log directory (a parent of partition
+// directories). A directory that contains a segment counts as a log, whatever else was copied into
+// it.
 func refuseLogDirectory(entries []fs.DirEntry) (err error) {
 	for _, e := range entries {
 		f, _ := layout.ParseFile(e.Name())
@@ -138,7 +141,8 @@ func (d *Dir) journalRoots() []string {
 	return d.logDirectories
 }
 
-// ServedDirectory returns the log directory of this log if a server has served it, or else "".
+// ServedDirectory returns the enclosing log directory if a server has ever run on that directory.
+// Otherwise it returns "".
 func (d *Dir) ServedDirectory() (string, error) {
 	for _, root := range d.journalRoots() {
 		if _, err := d.FS.Stat(filepath.Join(root, layout.ServerStateName)); !errors.Is(err, fs.ErrNotExist) {
@@ -184,7 +188,7 @@ func (d *Dir) lockOwn() error {
 	if len(d.locks) > 1 {
 		return nil
 	}
-	return d.lockParent() // a first Dir may have opened the parent and checked this lock before we took it
+	return d.lockParent() // a new Dir may have opened the parent and checked this lock before we took it
 }
 
 // checkAlone fails if a standalone log holds the partition's lock. Such a log was opened before a
@@ -217,10 +221,10 @@ func (d *Dir) LockedElsewhere() bool {
 	return false
 }
 
-// CheckPath verifies that the log's path still leads to the locked directory or, in a Dir, whose
-// logs share one lock, to the directory that was opened. Call it before creating, replacing or
-// removing files by name, since the same names could now belong to another log. It costs two or
-// three file system calls.
+// CheckPath verifies that the log's path still leads to the locked directory. The logs of a Dir share
+// one lock, so for these logs it verifies that the path leads to the directory that was opened. Call
+// CheckPath before creating, replacing or removing files by name, because the same names could now
+// belong to another log. It costs two or three file system calls.
 func (d *Dir) CheckPath() error {
 	lock := d.own
 	if d.Host != nil {

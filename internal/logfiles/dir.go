@@ -1,8 +1,9 @@
 // Package logfiles manages the directory of one log: its locks, its state files, and the files that
 // a crash leaves. Opening, verify and repair share it.
 //
-// A writer opens a log with [Dir.Claim], [Dir.Survey] and [Dir.Prepare]. A reader needs only
-// Survey.
+// A writer opens a log with [Dir.Claim], [Dir.Survey] and [Dir.Prepare]. A reader needs only Survey.
+// In the comments of this package, "a Dir" that owns or locks a log means seglog.Dir, the open log
+// directory (see [Host]).
 package logfiles
 
 import (
@@ -25,7 +26,7 @@ type Dir struct {
 	Path     string
 	readOnly bool
 	Host     Host // nil for a standalone log
-	// SegmentOptions returns the options that its segments are opened with.
+	// SegmentOptions returns the options for opening the log's segments.
 	SegmentOptions func() segment.Options
 	Findings       Findings
 	Points         resume.Files // guarded by the log's append lock
@@ -37,17 +38,20 @@ type Dir struct {
 	mode       writeMode
 	pending    atomic.Bool // the state files are stale, and must be written before the next write to the log
 
-	hadLockFile   bool // a seglog had the directory open before
+	hadLockFile   bool // seglog has opened the directory for writing before
 	lastWriter    writer
 	noBrokerSince bool // the marker file of markNoBrokerSince exists
 	// GapsBelow is the offset up to which seglog or a broker has synced the log. Gaps between
 	// segments below it come from compaction, not from a crash.
 	GapsBelow int64
 
-	locks          []io.Closer
-	own            io.Closer   // the lock of this directory itself; nil in a Dir, unless the path is a symlink
-	dirInfo        fs.FileInfo // of the directory, in a Dir
-	logDirectories []string    // the enclosing log directories that this log locked; excludes its Dir's
+	locks []io.Closer
+	// own is this directory's own lock. It is nil for a log of a Dir, unless the path is a symlink.
+	own     io.Closer
+	dirInfo fs.FileInfo // identifies the directory; set only for a log of a Dir
+	// logDirectories lists the enclosing log directories that this log locked, except Host's
+	// directory.
+	logDirectories []string
 	markerRemoved  bool        // the parent directory had a clean shutdown marker
 	listed         *dirEntries // the cached listing during open; nil once the directory changes
 }
@@ -55,21 +59,21 @@ type Dir struct {
 type writer uint8
 
 const (
-	byUnknown writer = iota // there is no state file of ours
-	byBroker                // there is one, but a broker may have written since
+	byUnknown writer = iota // there is no intact seglog state file
+	byBroker                // there is a state file, but a broker may have written to the log since
 	bySeglog
 )
 
 // HasOwnState reports whether the log has an intact seglog state file.
 func (d *Dir) HasOwnState() bool { return d.lastWriter != byUnknown }
 
-// Foreign reports whether someone else may have written to the log last.
+// Foreign reports whether the last writer of the log may have been a program other than seglog.
 func (d *Dir) Foreign() bool { return d.lastWriter != bySeglog }
 
 // writeMode says when ChangeState may skip writing the state files. It may only do so during open.
 type writeMode uint8
 
-// The modes. Each allows what the one before it does.
+// The write modes. Each mode also allows everything that the previous mode allows.
 const (
 	writeNow      writeMode = iota
 	allowFullDisk           // a log must open on a full disk
@@ -78,17 +82,18 @@ const (
 
 // Host is the open log directory that owns a log.
 type Host interface {
-	// LogDirectory returns its path. DirectoryLock returns the lock that it holds for all its logs.
+	// LogDirectory returns the path of the log directory. DirectoryLock returns the single lock that
+	// covers all logs in the directory.
 	LogDirectory() string
 	DirectoryLock() io.Closer
-	// CheckpointState returns the log's entries in its checkpoint files.
+	// CheckpointState returns the log's entries in the log directory's checkpoint files.
 	CheckpointState() checkpoint.State
-	// BrokerClosed reports whether the last writer shut it down cleanly.
+	// BrokerClosed reports whether the last writer shut the log directory down cleanly.
 	BrokerClosed() bool
 }
 
-// Findings are what opening found among the files, and did to them. The fields are
-// those of seglog.Recovery.
+// Findings records the problems that opening the log found in its files, and the repairs that it
+// made. The fields have the same meaning as in seglog.Recovery.
 type Findings struct {
 	StateLost                  bool
 	Missing                    []segment.OffsetRange
@@ -111,7 +116,7 @@ func New(fsys vfs.FS, path string, readOnly bool) *Dir {
 	return d
 }
 
-// has reports whether the directory has a file.
+// has reports whether the directory contains the named file.
 func (d *Dir) has(name string) (bool, error) {
 	_, err := d.FS.Stat(filepath.Join(d.Path, name))
 	if errors.Is(err, fs.ErrNotExist) {

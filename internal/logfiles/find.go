@@ -15,19 +15,21 @@ import (
 // Found is a reader's listing of the directory.
 type Found struct {
 	Segments
-	Entries   []fs.DirEntry
-	Exact     bool          // Entries and Segments show the same moment; otherwise some entries may be gone
-	Leftovers []layout.File // what the next writer removes
+	Entries []fs.DirEntry
+	// Exact is true if Entries and Segments show the same moment. Otherwise some entries may be gone.
+	Exact     bool
+	Leftovers []layout.File // files that the next writer will remove
 }
 
-// Find lists the segments for a reader, concurrently with a writer: seglog of any release, or a
-// broker. No segment is missing below the last one. known are base offsets that the caller has seen
-// before. With despiteDamage, a swap log that cannot be read to its end replaces nothing.
+// Find lists the segments for a reader while a writer may be running. The writer may be any release
+// of seglog, or a broker. The result omits no segment below the last segment that it lists. The
+// argument `known` holds the base offsets that the caller has seen before. If despiteDamage is set, a
+// .swap log that cannot be read to its end is ignored.
 //
-// Find relies on the order of a swap: the writer renames the new log to .swap, removes the old
-// segments in ascending order, and then gives the new log the name of the first. So a segment
-// always has one of two names. If it has neither, the preceding segment's name refers either to a
-// file that holds its records or to no file.
+// Find relies on the order of a swap: the writer renames the new log file to .swap, removes the old
+// segments in ascending order, and then gives the new file the name of the first old segment. So a
+// segment always has either its .log name or its .swap name. If neither name exists, the preceding
+// segment's name refers either to a file that holds the missing segment's records, or to no file.
 func (d *Dir) Find(known []int64, despiteDamage bool) (Found, error) {
 	listing, err := vfs.List(d.FS, d.Path)
 	if err != nil {
@@ -74,9 +76,10 @@ func (d *Dir) statLog(base int64, suffix string) (fs.FileInfo, error) {
 	return d.FS.Stat(filepath.Join(d.Path, layout.LogName(base)+suffix))
 }
 
-// candidates returns the base offsets that may have a segment, and those among them that may be in
-// a swap. Any file of a segment counts, under any name. It omits trailing segments that were
-// created late in the listing, since the listing may have missed a segment below them.
+// candidates returns the base offsets at which a segment may exist, and marks the offsets that have a
+// .swap file. Any file of a segment counts, whatever its suffix. Trailing segments that were created
+// while the directory was being listed are omitted, because the listing may have missed an earlier
+// segment.
 func candidates(listing vfs.Listing, known []int64) (bases []int64, swapping map[int64]bool) {
 	bases, swapping = slices.Clone(known), map[int64]bool{}
 	last := slices.Max(append(bases, -1))
@@ -100,7 +103,8 @@ func (d *Dir) probe(bases []int64, swapping map[int64]bool) (Segments, error) {
 		if base < covered {
 			continue
 		}
-		// A swap renames the segment to the other name and back, so one stat of each is not enough.
+		// A concurrent swap can move the segment from the .log name to the .swap name and back, so
+		// each name is tried more than once.
 		names := []string{layout.SwapSuffix, "", layout.SwapSuffix, "", layout.SwapSuffix, ""}
 		if !swapping[base] {
 			names = names[1:]
@@ -123,8 +127,8 @@ func (d *Dir) probe(bases []int64, swapping map[int64]bool) (Segments, error) {
 	return s, nil
 }
 
-// Outdated reports whether last, which a reader has opened as the last segment, was sealed and
-// rewritten since the listing. It may then end below offsets that the reader has seen.
+// Outdated reports whether the segment that a reader opened as the last segment has been sealed and
+// rewritten since the listing. Such a segment may end below offsets that the reader has already seen.
 func (d *Dir) Outdated(last *segment.Segment) (bool, error) {
 	info, err := d.FS.Stat(last.LogPath())
 	if err != nil || !segment.Rewritten(info) {
@@ -138,8 +142,9 @@ func (d *Dir) Outdated(last *segment.Segment) (bool, error) {
 // maxAttempts bounds Retry when the directory keeps changing but the error has another cause.
 const maxAttempts = 1000
 
-// Retry calls read again while it reports that a file has gone, as long as a writer can be the
-// cause: it gives up when the directory has stayed the same for ten attempts.
+// Retry calls the function `read` until it returns false. `read` should return true if a file has
+// disappeared. Only a concurrent writer justifies a retry, so Retry gives up once the directory has
+// been unchanged for ten attempts.
 func (d *Dir) Retry(read func() (again bool)) {
 	var before fs.FileInfo
 	for n, quiet := 0, 0; read() && n < maxAttempts && quiet < 10; n++ {

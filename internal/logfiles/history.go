@@ -8,15 +8,15 @@ import (
 	"github.com/seglog/seglog/internal/layout"
 )
 
-// History is what is known of a log's past that explains missing offsets.
+// History holds the facts about a log's past that can explain missing offsets.
 type History struct {
 	// CleanedTo is the offset up to which seglog or a broker has compacted the log. Compaction
 	// explains missing offsets below it.
 	CleanedTo int64
 	// Explained is the offset below which gaps between segments are known not to be data loss.
 	Explained int64
-	// Closed is the offset up to which seglog wrote the log with no gaps other than the explained
-	// ones. A gap above it is what a power loss leaves. It is 0 if unknown.
+	// Closed is the offset up to which seglog wrote the log without unexplained gaps. A gap above
+	// Closed is the result of a power loss. Closed is 0 if unknown.
 	Closed int64
 	// Left is true if seglog wrote the log and did not close it. The log may then end in
 	// preallocated space (Options.AheadBytes).

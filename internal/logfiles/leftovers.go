@@ -16,15 +16,15 @@ import (
 
 // Segments lists the segments of a partition directory, with crash leftovers resolved.
 type Segments struct {
-	Bases   []int64 // of the segments, ascending
+	Bases   []int64 // base offsets of the segments, ascending
 	Suffix  map[int64]string
-	Logs    map[int64]fs.FileInfo // their log files, if Find has listed them
+	Logs    map[int64]fs.FileInfo // the segments' log files; set only by Find
 	Orphans []layout.File         // index files whose log file is missing for no known reason
 	Begun   []int64               // the base offsets that withoutBegun removed from Bases
 }
 
-// WithoutBegun is Dir.withoutBegun for a caller that has not read the state. On an error it keeps
-// all segments.
+// WithoutBegun is like Dir.withoutBegun, but reads the state itself. On an error it keeps all
+// segments.
 func (s Segments) WithoutBegun(fsys vfs.FS, path string) Segments {
 	d := New(fsys, path, true)
 	if d.ReadState() == nil {
@@ -35,9 +35,9 @@ func (s Segments) WithoutBegun(fsys vfs.FS, path string) Segments {
 	return s
 }
 
-// withoutBegun omits empty segments whose base offset is below the end of the previous segment.
-// They arise when a roll creates its files and fails, the log continues in the old segment, and a
-// crash undoes the removal of the files.
+// withoutBegun omits empty segments whose base offset is below the end of the previous segment. Such
+// a segment is left when a roll fails after creating its files, the log continues in the old segment,
+// and a crash undoes the removal of the files.
 func (d *Dir) withoutBegun(s Segments) (Segments, error) {
 	for i := 1; i < len(s.Bases); i++ {
 		base, clean := s.Bases[i], d.State.Clean
@@ -94,7 +94,8 @@ func (d *Dir) Open(s Segments) []*segment.Segment {
 		o.Suffix = s.Suffix[base]
 		all[i] = segment.Open(d.Path, base, o)
 		if log := s.Logs[base]; log != nil {
-			// Before a gap, trimming preallocated space would look like data loss.
+			// If a gap follows the segment, do not pass the next base offset, because trimming the
+			// preallocated space would then look like data loss.
 			var next int64
 			if i+1 < len(all) && !slices.ContainsFunc(gaps, func(g checkpoint.Gap) bool { return g.To == s.Bases[i+1] }) {
 				next = s.Bases[i+1]
@@ -114,21 +115,21 @@ func (s *Segments) neighbours(offset int64) (below, above int64, between bool) {
 	return s.Bases[i-1], s.Bases[i], true
 }
 
-// Verdict is what to do with the files of a directory. Kafka's LogLoader.java
-// decides the same way: leftovers are judged as a set, never file by file.
+// Verdict says which files of a directory to keep, rename and remove. As in Kafka's LogLoader.java,
+// crash leftovers are judged as a set, never file by file.
 type Verdict struct {
-	Remove []layout.File // leftovers, and what a swap replaces
+	Remove []layout.File // leftovers, and the files that a swap replaces
 	rename []layout.File // swap files of a committed swap
 	keep   []layout.File // live files that stay
 }
 
-// decide classifies a listing. covered returns the offsets [from, to) that the given swap logs
-// hold.
+// decide classifies the files of a listing. The function `covered` returns the offset range [from,
+// to) of the given .swap logs.
 //
-// A .cleaned file is never complete. Its presence means that the renames from .cleaned to .swap,
-// which run from the last segment down, did not finish, so a .swap at or above it belongs to the
-// same unfinished round. Otherwise the .swap files are the round's complete result and replace what
-// they cover.
+// A .cleaned file is never treated as complete. The renames from .cleaned to .swap start with the
+// last segment, so a remaining .cleaned file means that they did not finish, and any .swap file at or
+// above its base offset belongs to the same unfinished swap. All other .swap files are complete, and
+// replace the segments in their offset range.
 func decide(found Listing, covered func(swap []layout.File) (from, to int64, err error)) (Verdict, error) {
 	var v Verdict
 	v.Remove = append(v.Remove, found.deleted...)
@@ -170,8 +171,8 @@ func decide(found Listing, covered func(swap []layout.File) (from, to int64, err
 
 func isLog(f layout.File) bool { return f.Kind == layout.Log }
 
-// covered returns the offset range of the swap logs. An empty one still replaces the segment at its
-// base offset.
+// covered returns the offset range of the swap logs. An empty swap log still replaces the segment at
+// its base offset.
 func (d *Dir) covered(swap []layout.File) (from, to int64, err error) {
 	from, to = int64(1<<63-1), 0
 	for _, f := range swap {
@@ -189,7 +190,7 @@ func (d *Dir) covered(swap []layout.File) (from, to int64, err error) {
 	return from, to, nil
 }
 
-// endOf is the last offset of a segment + 1, read from its headers.
+// endOf returns the last offset of a segment + 1. It reads only the batch headers.
 func endOf(s *segment.Segment) (int64, error) {
 	defer s.Retire()
 	if err := s.Acquire(); err != nil {
@@ -244,7 +245,7 @@ func (d *Dir) CleanUpAfterCrash() (Segments, error) {
 
 func isSwap(f layout.File) bool { return f.State == layout.Swap }
 
-// RemoveFiles durably removes the files for which meant returns true.
+// RemoveFiles durably removes the files for which the function `meant` returns true.
 func (d *Dir) RemoveFiles(files []layout.File, meant func(layout.File) bool) error {
 	removed := len(d.Findings.Removed)
 	for _, f := range files {
@@ -274,9 +275,9 @@ func (d *Dir) ListSegments() (Segments, error) {
 	return dir, err
 }
 
-// findMissing records the offsets lost with segments of which only an index remains, and returns
-// those indexes. Offsets below the log start or in known gaps are not lost. It does no I/O unless
-// an index has no log file.
+// findMissing looks for segments of which only an index file remains. It records their offsets as
+// lost, and returns the index files. Offsets below the log start offset or in known gaps do not count
+// as lost. findMissing does no I/O unless an index has no log file.
 func (d *Dir) findMissing(dir *Segments) (lost []layout.File, err error) {
 	d.Findings.Missing = nil
 	for _, f := range dir.Orphans {
@@ -295,7 +296,7 @@ func (d *Dir) findMissing(dir *Segments) (lost []layout.File, err error) {
 			return nil, fmt.Errorf("check files left by a crash: %w", err)
 		}
 		if f.Base < end {
-			continue // compaction merged it into the previous segment
+			continue // compaction merged this segment into the previous segment
 		}
 		lost = append(lost, f)
 		d.NoteMissing(segment.OffsetRange{First: end, Next: above})
@@ -303,7 +304,7 @@ func (d *Dir) findMissing(dir *Segments) (lost []layout.File, err error) {
 	return lost, nil
 }
 
-// NoteMissing adds offsets to those that are known to be lost.
+// NoteMissing adds an offset range to Findings.Missing.
 func (d *Dir) NoteMissing(r segment.OffsetRange) {
 	at, found := slices.BinarySearchFunc(d.Findings.Missing, r.First, func(m segment.OffsetRange, first int64) int { return cmp.Compare(m.First, first) })
 	if !found {
@@ -326,7 +327,8 @@ func (v Verdict) Segments() Segments {
 		}
 	}
 	slices.Sort(d.Bases)
-	// An index is no orphan if its log file is among the leftovers: the segment was being removed.
+	// An index is not an orphan if its log file is among the leftovers, because the segment was being
+	// removed.
 	for _, f := range orphans(v) {
 		if !slices.ContainsFunc(v.Remove, func(gone layout.File) bool { return isLog(gone) && gone.Base == f.Base }) {
 			d.Orphans = append(d.Orphans, f)
@@ -335,7 +337,7 @@ func (v Verdict) Segments() Segments {
 	return d
 }
 
-// orphans are index files whose log is gone.
+// orphans returns the index files that have no log file.
 func orphans(v Verdict) []layout.File {
 	logs := make(map[int64]bool, len(v.keep)/3) // about one file in three is a log
 	for _, files := range [][]layout.File{v.keep, v.rename} {

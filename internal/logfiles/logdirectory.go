@@ -9,8 +9,8 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// IsLogDirectory reports whether path is a log directory, the parent of partition directories.
-// Kafka at startup and OpenDir both create the files that it checks for.
+// IsLogDirectory reports whether path is a log directory, the parent of partition directories. Kafka
+// at startup and OpenDir both create the files that IsLogDirectory checks for.
 func IsLogDirectory(fsys vfs.FS, path string) bool {
 	for _, name := range []string{layout.MetaPropertiesName, layout.RecoveryPointName} {
 		if _, err := fsys.Stat(filepath.Join(path, name)); err == nil {
@@ -56,14 +56,14 @@ func (d *Dir) inLogDirectory() bool {
 }
 
 // markNoBrokerSince creates the marker that lets the next open trust the state files over the log
-// directory's checkpoints. The checkpoints lag the state files by up to a minute. But if a broker
-// has loaded the log meanwhile, it may have truncated and appended, so the checkpoints win, and
-// nothing else reveals that. The marker is therefore a file that a broker always removes: when it
-// loads a log, it deletes every file ending in ".deleted"
+// directory's checkpoints. The checkpoints lag the state files by up to a minute. But if a broker has
+// loaded the log meanwhile, it may have truncated and appended, so the checkpoints must take
+// precedence. No other file shows that a broker has loaded the log. The marker is therefore a file
+// that a broker always removes: when it loads a log, it deletes every file ending in ".deleted"
 // (LogLoader.removeTempFilesAndCollectSwapFiles).
 //
-// The marker is written after the state files have absorbed the broker's state. On a full disk it
-// is skipped, and the next open is as cautious as this one.
+// The marker is written after the state files have been merged with the broker's state. On a full
+// disk no marker is written, so the next open consults the checkpoints again.
 func (d *Dir) markNoBrokerSince() error {
 	if d.noBrokerSince || d.Foreign() && d.pending.Load() || !d.inLogDirectory() {
 		return nil
@@ -94,8 +94,8 @@ func (d *Dir) BrokerClosed() bool {
 
 // RemoveCleanMarker removes the clean shutdown marker of the enclosing log directories. Call it
 // before the first change to the log, and only if there is a change. A broker that found the marker
-// after a seglog crash would skip recovery. Without it, a broker checks all its logs and truncates
-// the damaged ones. The call is idempotent.
+// after a seglog crash would skip recovery. Without the marker, a broker checks all its logs and
+// truncates the damaged ones. The call is idempotent.
 func (d *Dir) RemoveCleanMarker() error {
 	if len(d.logDirectories) == 0 {
 		return nil

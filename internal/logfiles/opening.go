@@ -35,7 +35,8 @@ func (d *Dir) surveyReadOnly(known []int64) (Segments, error) {
 	if err != nil {
 		return Segments{}, err
 	}
-	if len(found.Bases) > 0 && found.Bases[0] > d.State.LogStartOffset { // the start may have moved since
+	if len(found.Bases) > 0 && found.Bases[0] > d.State.LogStartOffset {
+		// The log start offset may have advanced since ReadState.
 		later := New(d.FS, d.Path, true)
 		later.Host = d.Host
 		if err := later.ReadState(); err != nil {
@@ -47,7 +48,7 @@ func (d *Dir) surveyReadOnly(known []int64) (Segments, error) {
 	return found.Segments, err
 }
 
-// checkExists is what a reader does in place of Claim.
+// checkExists verifies that the directory exists. A reader calls it instead of Claim.
 func (d *Dir) checkExists() error {
 	fi, err := d.FS.Stat(d.Path)
 	if err != nil {
@@ -59,8 +60,8 @@ func (d *Dir) checkExists() error {
 	return d.noteLockFile()
 }
 
-// cacheListing reads the directory once for the whole open. With thousands of segments each
-// reading takes milliseconds.
+// cacheListing lists the directory once and caches the result until the log is open, because each
+// listing takes milliseconds if there are thousands of segments.
 func (d *Dir) cacheListing() error {
 	entries, err := d.FS.ReadDir(d.Path)
 	if err == nil {
@@ -69,11 +70,13 @@ func (d *Dir) cacheListing() error {
 	return err
 }
 
-// Prepare removes the clean shutdown markers and crash leftovers, then calls open to make the log
-// writable. open gets the entries of the directory, or nil if they have changed.
+// Prepare removes the clean shutdown markers and crash leftovers, and then calls the function `open`
+// to make the log writable. `open` receives the directory's entries, or nil if the directory has
+// changed since it was listed.
 //
-// During Prepare, state changes may stay in memory: on a full disk, and for a cleanly closed log
-// that may only be read. Call BeforeWrite before writing to the log.
+// During Prepare, a state change may be kept in memory only. That happens if the disk is full, or if
+// the log was closed cleanly, because the caller might only read it. Call BeforeWrite before writing
+// to the log.
 func (d *Dir) Prepare(found Segments, open func(entries []fs.DirEntry) error) error {
 	defer func() { d.mode, d.listed = writeNow, nil }()
 	if d.mode = deferWrite; d.Foreign() {
@@ -106,7 +109,8 @@ func (d *Dir) cleanUp(found Segments) error {
 	return d.RemoveBegun(found)
 }
 
-// BeforeWrite writes a state that Prepare has left in memory. Usually it costs nothing.
+// BeforeWrite writes the state files if Prepare deferred writing them. Usually there is nothing to
+// write.
 func (d *Dir) BeforeWrite() error {
 	if !d.pending.Load() {
 		return nil
@@ -121,17 +125,20 @@ func (d *Dir) finishOpening() error {
 	return d.markNoBrokerSince()
 }
 
-// Unwritten reports whether the state files are still as our last writer left them.
+// Unwritten reports whether seglog was the last writer and this open has so far deferred writing the
+// state files.
 func (d *Dir) Unwritten() bool { return !d.Foreign() && d.pending.Load() }
 
-// Adopt gives a reader the state of a later Survey.
+// Adopt refreshes the state of a read-only Dir. It copies the state from the argument, a Dir on which
+// Survey was called more recently.
 func (d *Dir) Adopt(later *Dir) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.State, d.lastWriter = later.State, later.lastWriter
 }
 
-// AcceptGapsBelow notes that gaps below offset are no loss. The next ChangeState saves that.
+// AcceptGapsBelow records that gaps below offset are not data loss. The next ChangeState persists
+// this.
 func (d *Dir) AcceptGapsBelow(offset int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -13,9 +13,9 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// Pinned is a file system that keeps one log's segments as they were listed, for tools that read
-// them by name while a writer runs. It holds their files open, so their disk space is not freed
-// before Close. Appends and truncations remain visible.
+// Pinned is a file system that presents one log's segments as they were when they were listed. It
+// lets tools open segments by name while a writer is running. Pinned holds the segment files open, so
+// their disk space is not freed until Close. Appends and truncations remain visible.
 type Pinned struct {
 	vfs.FS
 	Found
@@ -26,19 +26,19 @@ type Pinned struct {
 	free     int // remaining budget of file descriptors
 }
 
-// pin is one segment.
+// A pin is the state that Pinned keeps for one segment.
 type pin struct {
 	next  int64                    // base offset of the following segment, or -1
-	name  string                   // the path of its log
-	info  fs.FileInfo              // of its log
-	files map[layout.Kind]vfs.File // nil if they are not held
+	name  string                   // path of the segment's log file
+	info  fs.FileInfo              // describes the segment's log file
+	files map[layout.Kind]vfs.File // nil if the segment's files are not held open
 }
 
 var errNotHeld = errors.New("a writer replaced the segment, and the limit of open files is too low to keep all segments open: try again, or raise the limit")
 
-// Pin finds the segments in the directory path, and holds those with offsets in [from, to). It
-// takes at most half of the descriptors of the process. If a segment that is not held is replaced,
-// opening it fails.
+// Pin lists the segments in the directory at path, and holds open the segments that have offsets in
+// [from, to). It uses at most half of the process's file descriptor limit. If a writer replaces a
+// segment that is not held open, opening that segment fails.
 func Pin(fsys vfs.FS, path string, from, to int64) (_ *Pinned, err error) {
 	p := &Pinned{FS: fsys, dir: New(fsys, path, true), pins: map[int64]*pin{}, free: vfs.FileLimit() / 2}
 	if p.dirInfo, err = fsys.Stat(path); err != nil {
@@ -64,8 +64,8 @@ func Pin(fsys vfs.FS, path string, from, to int64) (_ *Pinned, err error) {
 	return p, nil
 }
 
-// hold pins the segments that were found. It keeps what earlier calls hold of the same offsets, so
-// each attempt has less to do.
+// hold opens the files of the listed segments. It reuses the files that earlier calls opened for the
+// same offset ranges, so each retry has less work to do.
 func (p *Pinned) hold(from, to int64) (gone error) {
 	earlier := p.pins
 	p.pins = map[int64]*pin{}
@@ -86,7 +86,7 @@ func (p *Pinned) hold(from, to int64) (gone error) {
 					p.release(p.pins[base])
 				}
 				p.free = 0
-			} // the caller meets any other error when it opens the file
+			} // the caller will get any other error when it opens the file itself
 		}
 		p.pins[base] = s
 	}
@@ -131,7 +131,7 @@ func (p *Pinned) openRenamed(path string, base int64) (vfs.File, error) {
 	if err != nil {
 		return p.FS.OpenFile(path, os.O_RDONLY, 0)
 	}
-	if _, err := p.dir.statLog(base, layout.SwapSuffix); err == nil { // it belongs to the next swap
+	if _, err := p.dir.statLog(base, layout.SwapSuffix); err == nil { // the index belongs to a later swap
 		return nil, errors.Join(fs.ErrNotExist, f.Close())
 	}
 	return f, nil
@@ -167,7 +167,8 @@ func (p *Pinned) Left(base int64) bool {
 	return s != nil && p.check(s) != nil
 }
 
-// isLog reports whether a path is that of the log: as it was given, or as Open resolves it.
+// isLog reports whether path names the log's directory, either as passed to Pin or as Open resolves
+// it.
 func (p *Pinned) isLog(path string) bool {
 	path = filepath.Clean(path)
 	return path == filepath.Clean(p.dir.Path) || path == p.resolved
@@ -222,7 +223,7 @@ func (p *Pinned) Stat(name string) (fs.FileInfo, error) {
 	return p.FS.Stat(name)
 }
 
-// ReadDir implements vfs.FS. The log has the segments that were found, and no others.
+// ReadDir implements vfs.FS. For the log's directory, it lists exactly the segments that Pin found.
 func (p *Pinned) ReadDir(name string) ([]fs.DirEntry, error) {
 	if !p.isLog(name) {
 		return p.FS.ReadDir(name)
@@ -241,7 +242,8 @@ func (p *Pinned) ReadDir(name string) ([]fs.DirEntry, error) {
 	return entries, nil
 }
 
-// namedEntry is a file that was held under another name.
+// namedEntry overrides the name of an entry, because a held file may have been opened under another
+// name.
 type namedEntry struct {
 	fs.DirEntry
 	name string
@@ -258,7 +260,7 @@ func (p *Pinned) Abs(name string) (string, error) { return vfs.Abs(p.FS, name) }
 // Resolve implements vfs.Resolve.
 func (p *Pinned) Resolve(name string) string { return vfs.Resolve(p.FS, name) }
 
-// heldFile stays open when its user closes it.
+// heldFile is a file whose Close does nothing, so that Pinned can keep the file open.
 type heldFile struct{ vfs.File }
 
 func (heldFile) Close() error { return nil }

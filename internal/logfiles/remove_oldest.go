@@ -9,9 +9,10 @@ import (
 	"github.com/seglog/seglog/internal/layout"
 )
 
-// RemoveOldest removes the segments below next from a log that is not open, and returns how many
-// are gone. next is the base offset of a later segment, or the log end offset. It is for a disk too
-// full to open the log, which may have to create an index: it writes no data. The caller holds Lock.
+// RemoveOldest removes the segments below the offset `next` from a log that is not open, and returns
+// how many it removed. `next` must be the base offset of a segment, or the log end offset.
+// RemoveOldest writes no data, so it works on a disk that is too full to open the log (opening may
+// have to create an index). The caller must have called Lock.
 //
 // A crash leaves a valid log without some of its oldest segments. The next Open updates the state
 // and removes stale producer snapshots.
@@ -19,13 +20,13 @@ func (d *Dir) RemoveOldest(next int64) (removed int, err error) {
 	if err := errors.Join(d.ReadState(), d.RemoveCleanMarker()); err != nil {
 		return 0, err
 	}
-	// Finish an interrupted swap first. Otherwise the next Open would restore its records.
+	// Finish an interrupted swap first. Otherwise the next Open would restore the swap's records.
 	found, err := d.CleanUpAfterCrash()
 	if err != nil {
 		return 0, err
 	}
-	// After the removal, only the name of the next segment records the log's offsets. A killed
-	// writer may not have synced it.
+	// After the removal, only the name of the next segment records the log's offsets. A killed writer
+	// may not have fsynced that directory entry.
 	if err := d.FS.SyncDir(d.Path); err != nil {
 		return 0, err
 	}

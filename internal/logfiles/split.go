@@ -11,10 +11,10 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// Split replaces a segment whose relative offsets overflow 32 bits, as brokers before 1.1 wrote
-// them (KIP-263), with segments that hold the same batches byte for byte and have new indexes. It
-// follows the steps of Kafka's LocalLog.splitOverflowedSegment, so CleanUpAfterCrash can handle a
-// crash at any point. It returns the base offsets of the new segments.
+// Split replaces a segment whose relative offsets overflow 32 bits. Brokers before 1.1 could write
+// such segments (KIP-263). The new segments hold the same batches byte for byte, and have new
+// indexes. Split follows the steps of Kafka's LocalLog.splitOverflowedSegment, so CleanUpAfterCrash
+// can handle a crash at any point. It returns the base offsets of the new segments.
 func (d *Dir) Split(s *segment.Segment) ([]int64, error) {
 	bases, damage, err := d.splitInto(s, layout.CleanedSuffix)
 	if err != nil {
@@ -31,10 +31,10 @@ func (d *Dir) Split(s *segment.Segment) ([]int64, error) {
 	return bases, nil
 }
 
-// splitInto copies the batches of s, up to the first damage if there is any, to
-// new segments whose file names end in suffix. The first has the base offset of s,
-// even if nothing fits it: files are replaced by their names, and a crash may leave
-// those of s beside the new ones.
+// splitInto copies the batches of s to new segments whose file names end in suffix. It stops at the
+// first damaged batch. The first new segment always has the base offset of s, even if no batch fits
+// into it, because files are replaced by name: otherwise a crash could leave the files of s next to
+// the new files.
 func (d *Dir) splitInto(s *segment.Segment, suffix string) (bases []int64, damage, err error) {
 	if err := s.Acquire(); err != nil {
 		return nil, nil, err
@@ -78,9 +78,9 @@ func (d *Dir) splitInto(s *segment.Segment, suffix string) (bases []int64, damag
 	return bases, damage, finish(out, aborted, math.MaxInt64)
 }
 
-// firstOffset is the offset of the first record of b, which is at least next. The header of
-// an old-format wrapper has only the last offset. If the wrapper cannot be decompressed, the
-// result is the lowest base offset of a segment that can hold it.
+// firstOffset returns the offset of the first record of b, but no less than the argument `next`. The
+// header of an old-format wrapper message has only the last offset. If the wrapper cannot be
+// decompressed, the result is the lowest base offset with which a segment can hold b.
 func firstOffset(b record.Batch, next int64) int64 {
 	lowest := max(next, b.LastOffset()-math.MaxInt32)
 	if first, err := b.FirstOffset(nil); err == nil {
@@ -103,7 +103,7 @@ func SetOf(b record.Batch) segment.Set {
 	}
 }
 
-// abortedList holds a segment's aborted transactions. lost means that they are unknown.
+// abortedList holds a segment's aborted transactions. If the field `lost` is set, they are unknown.
 type abortedList struct {
 	txns []segment.AbortedTxn
 	lost bool
@@ -117,8 +117,9 @@ func abortedOf(s *segment.Segment) (abortedList, error) {
 	return abortedList{txns: txns}, err
 }
 
-// finish fsyncs and closes a new segment that ends below upper. Its transaction index gets the
-// aborted transactions whose markers it holds. A lost list stays lost, and is rebuilt from the log
+// finish fsyncs and closes a new segment whose offsets are all < upper. It adds to the segment's
+// transaction index every aborted transaction whose marker is in the segment. If the original
+// segment's list was lost, the new segment's list is marked as lost too, and is rebuilt from the log
 // on demand.
 func finish(s *segment.Segment, aborted abortedList, upper int64) error {
 	if aborted.lost {

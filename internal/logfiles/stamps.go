@@ -8,18 +8,19 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// Stamps describe the log files at one moment, by base offset. A reader compares two to learn
-// what a writer in another process has done.
+// Stamps describe the log files at one moment, by base offset. A reader compares two Stamps values to
+// learn what a writer in another process has done.
 type Stamps []stamp
 
 type stamp struct {
 	suffix string
 	base   int64
 	info   fs.FileInfo
-	end    int64 // of its batches, or -1 if the reader has not read it
+	end    int64 // end position of the file's batches, or -1 if the reader has not read the file
 }
 
-// Stamps describes the log files. set has the segments that the reader knows.
+// Stamps returns the current stamps of the log files. The argument `set` holds the segments that the
+// reader already knows.
 func (d *Dir) Stamps(set *segmentset.Set) (all Stamps, err error) {
 	var found Found
 	d.Retry(func() bool {
@@ -42,8 +43,8 @@ func (d *Dir) Stamps(set *segmentset.Set) (all Stamps, err error) {
 // SealedAbove reports whether a sealed segment may have offsets at or above offset.
 func (s Stamps) SealedAbove(offset int64) bool { return len(s) > 0 && s[len(s)-1].base > offset }
 
-// Extends reports whether the writer has only appended and rolled since before. A roll may
-// shorten a file by the zeros after its last batch.
+// Extends reports whether the writer has only appended and rolled since the stamps in `before` were
+// taken. A file may still have shrunk, because a roll trims the zeros after the last batch.
 func (s Stamps) Extends(before Stamps) bool {
 	if len(s) < len(before) {
 		return false
@@ -66,8 +67,8 @@ func (s Stamps) Extends(before Stamps) bool {
 	return true
 }
 
-// GrewAt reports whether a segment at or below base is new or was written to. A truncation with
-// appends after it looks like that.
+// GrewAt reports whether a segment with a base offset <= base was created or written to since the
+// stamps in `before` were taken. A truncation followed by appends has that effect.
 func (s Stamps) GrewAt(base int64, before Stamps) bool {
 	for i := max(0, len(before)-1); i < len(s) && s[i].base <= base; i++ {
 		if i == len(before) {

@@ -13,13 +13,14 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// UnknownOffset stands for an unknown recovery point.
+// UnknownOffset is the value of a recovery point that is not known.
 const UnknownOffset = math.MaxInt64
 
-// ReadState reads the state files. A log without an intact one is new, was written by Kafka, or has
-// lost them. The state then comes from the log directory's checkpoints, or is unknown if there are
-// none. If no broker has loaded the log since seglog, a Dir wrote the checkpoints and they may be
-// stale, so the state files win.
+// ReadState reads the state files. A log without an intact state file is new, was written by Kafka,
+// or has lost its state files. The state then comes from the log directory's checkpoints, or is
+// unknown if there are no checkpoints. If no broker has loaded the log since seglog last wrote it,
+// the state files take precedence, because the checkpoints were then written by a Dir and may be
+// stale.
 func (d *Dir) ReadState() (err error) {
 	if d.noBrokerSince, err = d.has(layout.UntouchedName); err != nil {
 		return err
@@ -64,17 +65,18 @@ func (d *Dir) ReadState() (err error) {
 	return nil
 }
 
-// brokerMayHaveWritten reports whether the log lies in a broker's directory, or has a line
-// in the checkpoints around it.
+// brokerMayHaveWritten reports whether the log is in a broker's log directory, or has an entry in the
+// parent directory's recovery point checkpoint.
 func (d *Dir) brokerMayHaveWritten(broker checkpoint.State) bool {
 	_, err := d.FS.Stat(filepath.Join(filepath.Dir(d.Path), layout.MetaPropertiesName))
 	return err == nil || broker.RecoveryPoint < UnknownOffset
 }
 
 // firstDirty returns the offset below which the log is certainly clean. After a clean shutdown by a
-// broker or a Dir, the checkpoint is accurate. Otherwise either source may be stale (ours, if a
-// broker has truncated and appended since), so the lower one wins. Treating dirty records as clean
-// would drop tombstones before the records they delete, whereas cleaning twice only costs time.
+// broker or a Dir, the checkpoint is accurate. Otherwise either source may be stale (seglog's state
+// is stale if a broker has truncated and appended since), so the lower offset is used. Treating dirty
+// records as clean would drop tombstones before the records they delete, whereas cleaning twice only
+// costs time.
 func (d *Dir) firstDirty(ours, broker checkpoint.State) int64 {
 	switch {
 	case broker == checkpoint.State{RecoveryPoint: UnknownOffset}:
@@ -119,12 +121,12 @@ func (d *Dir) BrokerState() checkpoint.State {
 	return state
 }
 
-// MaxCheckpoint bounds a checkpoint file: one line for each of a few hundred
+// MaxCheckpoint is the maximum size of a checkpoint file in bytes. It is enough for a few hundred
 // thousand partitions.
 const MaxCheckpoint = 64 << 20
 
-// ChangeState applies change to the state and writes the state files, both under d.mu. During open,
-// d.mode may defer the write.
+// ChangeState applies the function `change` to the state and writes the state files, both under d.mu.
+// During open, d.mode may defer the write.
 func (d *Dir) ChangeState(change func(*checkpoint.State)) error {
 	if err := d.CheckPath(); err != nil {
 		return err
@@ -150,7 +152,7 @@ func (d *Dir) ChangeState(change func(*checkpoint.State)) error {
 	return nil
 }
 
-// WritePending writes a state that an open has deferred.
+// WritePending writes the state files if writing them was deferred while the log was being opened.
 func (d *Dir) WritePending() error {
 	if !d.pending.Load() {
 		return nil
@@ -174,9 +176,9 @@ func (d *Dir) StateNow() checkpoint.State {
 	return d.State
 }
 
-// OnDiskBelow returns the offset below which the log is durable: the recovery point or, if seglog
-// wrote last, a higher log start offset, since seglog fsyncs the records below that before it moves
-// it.
+// OnDiskBelow returns the offset below which the log is durable. That is the recovery point or, if
+// seglog was the last writer, max(recovery point, log start offset), because seglog fsyncs the
+// records below a new log start offset before it advances that offset.
 func (d *Dir) OnDiskBelow() int64 {
 	if d.Foreign() {
 		return d.State.RecoveryPoint

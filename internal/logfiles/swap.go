@@ -9,10 +9,11 @@ import (
 	"github.com/seglog/seglog/internal/layout"
 )
 
-// Replace swaps in the .cleaned segments with the given base offsets; dispose removes the old ones.
-// The order of the renames makes it atomic. It renames .cleaned to .swap from the last segment
-// down. While any .cleaned remains, recovery keeps the old files. Once all are .swap, recovery uses
-// the new ones, which replace every file in their range. Kafka: LocalLog.replaceSegments.
+// Replace swaps in the .cleaned segments with the given base offsets, and calls `dispose` to remove
+// the old segments. The order of the renames makes the swap atomic. Replace renames .cleaned to
+// .swap, starting with the last segment. As long as any .cleaned file remains, recovery keeps the old
+// segments. Once all files are .swap, recovery uses the new segments, which replace every file in
+// their offset range. Kafka: LocalLog.replaceSegments.
 func (d *Dir) Replace(bases []int64, dispose func() error) error {
 	if err := d.CommitSwap(bases); err != nil {
 		return err
@@ -20,8 +21,9 @@ func (d *Dir) Replace(bases []int64, dispose func() error) error {
 	if err := dispose(); err != nil {
 		return err
 	}
-	// In recovery the .swap logs replace all live files in their combined range, including those
-	// between them. So rename the logs in order, each durably, and the indexes only after all logs.
+	// During recovery, the .swap logs replace all live files in their combined offset range,
+	// including any live file between two .swap logs. So rename the logs in ascending order with an
+	// fsync after each rename, and rename the indexes only after all the logs.
 	for _, base := range bases {
 		if err := d.RenameSegment(base, layout.Swap, layout.Live, layout.Log); err != nil {
 			return err
@@ -41,7 +43,7 @@ func (d *Dir) Replace(bases []int64, dispose func() error) error {
 // CommitSwap durably renames .cleaned segments to .swap. From then on, recovery completes the swap.
 func (d *Dir) CommitSwap(bases []int64) error {
 	for i, base := range slices.Backward(bases) {
-		// The .cleaned files mark an unfinished round, so a crash must not lose them. Fsync the
+		// The .cleaned files mark an unfinished swap, so a crash must not lose them. Fsync the
 		// directory before the first rename, and again before renaming the lowest segment.
 		if i == 0 || i == len(bases)-1 {
 			if err := d.FS.SyncDir(d.Path); err != nil {
@@ -59,7 +61,7 @@ func (d *Dir) CommitSwap(bases []int64) error {
 // them.
 var SegmentKinds = []layout.Kind{layout.Log, layout.OffsetIndex, layout.TimeIndex, layout.TxnIndex}
 
-// RenameSegment renames the files of a segment. It skips those that are missing.
+// RenameSegment renames the files of a segment. It skips missing files.
 func (d *Dir) RenameSegment(base int64, from, to layout.State, kinds ...layout.Kind) error {
 	for _, kind := range kinds {
 		err := d.FS.Rename(

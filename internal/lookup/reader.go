@@ -1,5 +1,5 @@
-// Package lookup finds records in segments, by offset or by time, and checks what no checksum
-// covers.
+// Package lookup finds records in segments, by offset or by time, and validates the fields that no
+// checksum covers.
 package lookup
 
 import (
@@ -39,7 +39,7 @@ func (r *Reader) RecordFrom(offset int64) (rec *record.Record, next int64, err e
 		}
 		switch {
 		case errors.Is(err, segment.ErrCorrupt):
-			// The header of the damaged batch may claim offsets of others.
+			// The header of the damaged batch may claim offsets that belong to other batches.
 			if err := r.Scan.Segment().SeekBehind(&r.Scan, next, err); err != nil {
 				return nil, next, err
 			}
@@ -52,7 +52,8 @@ func (r *Reader) RecordFrom(offset int64) (rec *record.Record, next int64, err e
 	}
 }
 
-// traceBatch records the current batch, and the answer if it is rec or a control record at offset.
+// traceBatch adds the current batch to the trace. It also traces the result of the lookup, which is
+// rec if rec is not nil, or a control record at offset if the batch has one.
 func (r *Reader) traceBatch(b record.Batch, rec *record.Record, offset int64) {
 	t := r.Scan.Trace
 	t.Batch(r.Scan.Position(), b.Summary()) // the fast path of Checked does not trace
@@ -70,7 +71,7 @@ func (r *Reader) traceBatch(b record.Batch, rec *record.Record, offset int64) {
 	}
 }
 
-// recordIn is RecordFrom for one batch. It returns nil if that has no such record.
+// recordIn is like RecordFrom, but searches only b. It returns nil if b has no matching record.
 func (r *Reader) recordIn(b record.Batch, offset int64) (*record.Record, error) {
 	if b.IsControl() || b.Count() == 0 {
 		return nil, nil
@@ -95,7 +96,7 @@ func (r *Reader) recordIn(b record.Batch, offset int64) (*record.Record, error) 
 	return nil, nil
 }
 
-// damaged is Damaged for the current batch.
+// damaged calls Damaged with the scanner's current segment and position.
 func (r *Reader) damaged(b record.Batch, err error) error {
 	return Damaged(r.Scan.Segment(), r.Scan.Position(), b, err)
 }
@@ -108,8 +109,8 @@ func Damaged(s *segment.Segment, pos int64, b record.Batch, err error) error {
 	}
 }
 
-// InOrder checks that the offsets of records rise, and stay within their batch. A legacy
-// wrapper may name a wrong last offset.
+// InOrder checks that a record's offset is >= `want` and does not exceed the last offset of its
+// batch. The second check is skipped for a legacy wrapper message, whose last offset may be wrong.
 func InOrder(b record.Batch, offset, want int64) error {
 	if offset >= want && (offset <= b.LastOffset() || b.Magic() < record.MagicV2) {
 		return nil
@@ -117,8 +118,8 @@ func InOrder(b record.Batch, offset, want int64) error {
 	return fmt.Errorf("record at offset %d, want %d to %d: %w", offset, want, b.LastOffset(), record.ErrInvalid)
 }
 
-// Above checks that a legacy wrapper's records begin after the previous batch. The wrapper
-// names only its last offset, and no checksum covers that.
+// Above checks that a legacy wrapper's records begin after the previous batch. The check is needed
+// because a wrapper stores only its last offset, and no checksum covers that offset.
 func Above(b record.Batch, it *record.Iterator, before int64) error {
 	if b.Magic() == record.MagicV2 {
 		return nil
@@ -134,8 +135,8 @@ func legacyAbove(it *record.Iterator, before int64) error {
 	return nil
 }
 
-// BeginsBelow reports whether b has records below offset. It decompresses a legacy wrapper for
-// that, and reports true if it cannot.
+// BeginsBelow reports whether b has records below offset. A legacy wrapper must be decompressed to
+// find out; if decompression fails, the result is true.
 func BeginsBelow(b record.Batch, offset int64) bool {
 	if b.BaseOffset() < offset {
 		return true
@@ -147,16 +148,17 @@ func BeginsBelow(b record.Batch, offset int64) bool {
 	return err != nil || first < offset
 }
 
-// Extent is a run of whole batches.
+// Extent describes a sequence of consecutive whole batches.
 type Extent struct {
 	Bytes         int
-	Next          int64 // the offset after them, if there are any
-	Transactional bool  // one of them belongs to a transaction
-	Needed        int   // the size of a first batch that was too large
+	Next          int64 // the offset after the last batch; valid only if Bytes > 0
+	Transactional bool  // at least one of the batches is transactional
+	Needed        int   // the size of the first batch, if it exceeded a hard limit
 }
 
-// Measure takes the batches from the current one on that end below limit and fit maxBytes.
-// Unless hard is set, the first batch may be larger.
+// Measure returns the extent of the batches, starting at the current batch, that end below the offset
+// `limit` and total at most maxBytes. The first batch may exceed maxBytes unless the argument `hard`
+// is set.
 func (r *Reader) Measure(maxBytes int, limit int64, hard bool) (e Extent, err error) {
 	for {
 		switch h, err := r.Scan.Header(); {

@@ -13,21 +13,23 @@ import (
 
 // Log gives access to the segments of a log.
 type Log interface {
-	// Acquire is Segment.Acquire, within the log's limit of open files.
+	// Acquire is like Segment.Acquire, but respects the log's limit on open files.
 	Acquire(*segment.Segment) error
 	// Bound returns the upper bound on the offsets of a segment in the set.
 	Bound(*segmentset.Set, *segment.Segment) segment.Bound
 }
 
-// TimeSearch is one look-up by time. It ignores the records below start, the log start offset.
+// TimeSearch is one look-up by time. Its methods ignore the records below their argument `start`,
+// which is the log start offset.
 type TimeSearch struct {
 	*Reader
 	Log     Log
 	Markers bool // transaction markers count as records
 }
 
-// First finds the first record at or after timestamp. Kafka asks only the first segment whose
-// largest timestamp reaches it. First continues if that record lies below the log start.
+// First finds the first record with a timestamp >= the given timestamp. Kafka searches only the first
+// segment whose largest timestamp is high enough. First also searches later segments if the matching
+// records of that segment are below the log start offset.
 func (r TimeSearch) First(set *segmentset.Set, start, timestamp int64) (segment.TimestampOffset, bool, error) {
 	for s := range set.From(start) {
 		if newest, known := s.KnownNewest(); known && newest.Timestamp < timestamp {
@@ -77,8 +79,8 @@ func (r TimeSearch) firstInSegment(s *segment.Segment, timestamp, start int64, b
 	return none, false, err
 }
 
-// cachedAt answers from the position cache. It ignores errors, which the search in the files then
-// reports.
+// cachedAt answers from the position cache. It ignores errors, because the caller falls back to
+// searching the files, which reports them.
 func (r TimeSearch) cachedAt(s *segment.Segment, timestamp, start int64, b segment.Bound) (at segment.TimestampOffset, found bool) {
 	for last := int64(-1); ; {
 		at, found, unknown := s.TimeAt(&r.Records, timestamp, start)
@@ -90,7 +92,7 @@ func (r TimeSearch) cachedAt(s *segment.Segment, timestamp, start int64, b segme
 				t.TimeIndex(s.View().Time, timestamp, unknown)
 			}
 		}
-		if found || unknown <= last { // or Remember failed to cache that offset
+		if found || unknown <= last { // unknown <= last means that Remember failed to cache that offset
 			return at, found
 		}
 		s.Remember(&r.Scan, &r.Records, unknown, b)
@@ -98,7 +100,7 @@ func (r TimeSearch) cachedAt(s *segment.Segment, timestamp, start int64, b segme
 	}
 }
 
-// firstInBatch looks in the present batch.
+// firstInBatch searches the scanner's current batch.
 func (r TimeSearch) firstInBatch(timestamp, start int64) (segment.TimestampOffset, bool, error) {
 	b, err := r.Scan.Checked()
 	if err != nil || b.IsControl() && !r.Markers {
@@ -122,7 +124,7 @@ func (r TimeSearch) firstInBatch(timestamp, start int64) (segment.TimestampOffse
 func (r TimeSearch) Newest(set *segmentset.Set, start int64) (segment.TimestampOffset, bool, error) {
 	var newest *segment.Segment
 	largest := int64(-1)
-	// Newest first: as a rule the older segments then need no closer look.
+	// Start with the newest segment, because the older segments then usually need not be scanned.
 	for _, s := range slices.Backward(slices.Collect(set.From(start))) {
 		at, err := r.largestFrom(s, start, largest, r.Log.Bound(set, s))
 		if err != nil {
@@ -138,8 +140,8 @@ func (r TimeSearch) Newest(set *segmentset.Set, start int64) (segment.TimestampO
 	return r.firstInSegment(newest, largest, start, r.Log.Bound(set, newest))
 }
 
-// largestFrom is the largest timestamp of the records of s at or above start. If that is
-// below least, it may return any value below least.
+// largestFrom returns the largest timestamp among the records of s with offset >= start. If that
+// timestamp is < `least`, it may instead return any value < `least`.
 func (r TimeSearch) largestFrom(s *segment.Segment, start, least int64, bound segment.Bound) (int64, error) {
 	if err := r.Log.Acquire(s); err != nil {
 		return -1, err
@@ -174,8 +176,8 @@ func (r TimeSearch) largestFrom(s *segment.Segment, start, least int64, bound se
 	return largest, err
 }
 
-// skips reports whether the batch at offset is a marker that does not count. The search
-// that follows reports any damage.
+// skips reports whether the batch at offset is a transaction marker that the search must ignore. It
+// ignores damage, because the subsequent search reports it.
 func (r TimeSearch) skips(s *segment.Segment, offset int64, bound segment.Bound) bool {
 	if r.Markers || s.SeekBelow(&r.Scan, offset, bound) != nil {
 		return false

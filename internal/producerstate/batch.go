@@ -11,10 +11,10 @@ import (
 type Origin uint8
 
 const (
-	// Client is a producer: everything is checked.
+	// Client means that the batch comes from a producer. All checks apply.
 	Client Origin = iota
-	// Coordinator is a transaction coordinator, which writes markers, or a group
-	// coordinator, whose batches have no sequence numbers: epochs are checked.
+	// Coordinator means that the batch is a marker from a transaction coordinator, or a batch without
+	// sequence numbers from a group coordinator. Only epochs are checked.
 	Coordinator
 	// Replication is a batch from another log, or from replaying this one. Nothing is checked,
 	// since the records are already in a log.
@@ -26,15 +26,15 @@ type Kind uint8
 
 const (
 	Data   Kind = iota // records
-	Commit             // a marker that ends a transaction
-	Abort              // likewise
-	// Neutral is any other control batch: of another type, or a marker that the
-	// cleaner has emptied. It changes nothing.
+	Commit             // a marker that commits a transaction
+	Abort              // a marker that aborts a transaction
+	// Neutral is any other control batch: either a control record of another type, or a marker that
+	// the cleaner has emptied. It does not change the state.
 	Neutral
 )
 
-// A Batch is what a Manager needs to know about a record batch. Its offsets are
-// the final ones.
+// A Batch is what a Manager needs to know about a record batch. Its offsets must already have been
+// assigned.
 type Batch struct {
 	BaseOffset, LastOffset int64
 
@@ -42,13 +42,13 @@ type Batch struct {
 	ProducerEpoch int16
 	BaseSequence  int32 // record.NoSequence in markers and from group coordinators
 
-	// Timestamp is the largest in a batch with data, that of the record in a
-	// marker.
+	// Timestamp is the maximum timestamp of a data batch, or the timestamp of a marker's control
+	// record.
 	Timestamp int64
 
 	Kind             Kind
 	Transactional    bool
-	CoordinatorEpoch int32 // of a marker
+	CoordinatorEpoch int32 // set only for a marker
 
 	// TransactionVersion is the writer's transaction protocol version, which the log does not
 	// store. From version 2 each transaction has its own epoch (KIP-890), and the checks are
@@ -60,10 +60,10 @@ type Batch struct {
 	FirstSequence    int32
 }
 
-// Describe returns what a Manager needs to know about b, and does not retain b. It decodes a
-// control record with the iterator it. A control record of an unknown type is Neutral. An
-// undecodable one is Neutral and also returns an error: it must not be appended, but a caller that
-// finds it in a log can continue.
+// Describe returns what a Manager needs to know about b, and does not retain b. It uses the given
+// iterator to decode a control record. A control record of an unknown type is Neutral. If the control
+// record cannot be decoded, Describe returns a Neutral batch and an error. Such a batch must not be
+// appended, but a caller that finds it in a log can continue.
 func Describe(b record.Batch, it *record.Iterator) (Batch, error) {
 	d := Batch{
 		BaseOffset: b.BaseOffset(), LastOffset: b.LastOffset(),
@@ -102,7 +102,7 @@ func (b *Batch) control(r *record.Record) error {
 	return nil
 }
 
-// concerns reports whether the batch changes what is known of a producer.
+// concerns reports whether the batch changes a producer's state.
 func (b *Batch) concerns() bool { return b.ProducerID >= 0 && b.Kind != Neutral }
 
 func (b *Batch) marker() bool { return b.Kind == Commit || b.Kind == Abort }

@@ -19,19 +19,19 @@ type Verdict struct {
 // is an *Error and says why the batch must not be written.
 //
 // A client's batch must continue its producer's sequence, in the same epoch, or begin a newer epoch
-// at sequence 0. If it matches one of the producer's last five batches it is a duplicate. An
-// unknown producer, new or expired, may begin at any sequence, since its first batches may be gone;
-// Kafka no longer returns UNKNOWN_PRODUCER_ID (KIP-360). In two cases nothing can be gone and it
-// must begin at 0: in a log that has never held a record (KAFKA-15591), and in transactions of
-// version 2 (KAFKA-18202). Batch.FirstSequence replaces these rules.
+// at sequence 0. If it matches one of the producer's last five batches it is a duplicate. An unknown
+// producer, new or expired, may begin at any sequence, since its first batches may be gone; Kafka no
+// longer returns UNKNOWN_PRODUCER_ID (KIP-360). In two cases no earlier batch can have been deleted,
+// so the producer must begin at sequence 0: in a log that has never held a record (KAFKA-15591), and
+// in transactions of version 2 (KAFKA-18202). If Batch.HasFirstSequence is set, an unknown producer
+// must begin at Batch.FirstSequence instead.
 //
-// A marker must not come from an older producer epoch, nor from an older
-// coordinator epoch, than what the log has seen. In version 2 it must raise the
-// producer epoch; if it has the same, and no transaction is open, it was sent
-// twice and is a duplicate (KAFKA-19446, KAFKA-19999).
+// A marker's producer epoch and coordinator epoch must not be lower than the epochs that the log has
+// already seen. In transaction version 2, a marker must bump the producer epoch. A version 2 marker
+// with the current epoch is a duplicate if no transaction is open (KAFKA-19446, KAFKA-19999).
 //
-// With Replication nothing is refused, not even what Kafka refuses there: non-transactional records
-// from a producer with an open transaction.
+// If the origin is Replication, nothing is rejected. Kafka differs here: even during replication it
+// rejects non-transactional records from a producer with an open transaction.
 func (m *Manager) Check(b Batch, origin Origin) (Verdict, error) {
 	if origin == Replication {
 		return Verdict{}, nil
@@ -69,8 +69,8 @@ func (m *Manager) Check(b Batch, origin Origin) (Verdict, error) {
 }
 
 // writableByClient reports whether a client may write b. Only coordinators write markers, and a
-// producer's batch needs a sequence (LogValidator.validateBatch). Kafka accepts a negative epoch,
-// and then treats the producer as unknown.
+// producer's batch needs a sequence (LogValidator.validateBatch). A negative epoch is rejected too,
+// whereas Kafka accepts it and treats the producer as unknown.
 func (b *Batch) writableByClient() bool {
 	return b.Kind == Data && (b.ProducerID < 0 || b.BaseSequence >= 0 && b.ProducerEpoch >= 0)
 }

@@ -5,36 +5,38 @@ import (
 	"fmt"
 )
 
-// Why a batch is refused; see Error.
+// The reasons for which a batch is rejected; see Error.
 var (
-	// ErrOutOfOrderSequence: the batch does not follow the last one of its producer. It arrived
-	// early, or it repeats a batch too old to be detected as a duplicate.
+	// ErrOutOfOrderSequence means that the batch's sequence does not follow the producer's last
+	// batch. Either the batch arrived early, or it is a retry that is too old to be detected as a
+	// duplicate.
 	ErrOutOfOrderSequence = errors.New("out of order sequence number")
-	// ErrInvalidProducerEpoch: a newer instance of the producer has taken over.
+	// ErrInvalidProducerEpoch means that a newer instance of the producer has taken over.
 	ErrInvalidProducerEpoch = errors.New("producer epoch is no longer valid")
-	// ErrInvalidTxnState: a batch that belongs to no transaction, from a producer
-	// that has one open.
+	// ErrInvalidTxnState means that a producer with an open transaction sent a non-transactional
+	// batch.
 	ErrInvalidTxnState = errors.New("a transaction is open")
-	// ErrCoordinatorFenced: another transaction coordinator has taken over.
+	// ErrCoordinatorFenced means that another transaction coordinator has taken over.
 	ErrCoordinatorFenced = errors.New("transaction coordinator is fenced")
-	// ErrTooManyProducers: the log has reached its limit of producers.
+	// ErrTooManyProducers means that the log has reached its limit of producers.
 	ErrTooManyProducers = errors.New("too many producers")
-	// ErrInvalidRecord: clients may not write such a batch.
+	// ErrInvalidRecord means that clients may not write such a batch.
 	ErrInvalidRecord = errors.New("clients may not write such a batch")
 )
 
-// An Error says why a batch is refused. It matches its Reason. Nothing was
-// changed by it.
+// An Error says why a batch was rejected. It matches its Reason with errors.Is. A rejected batch does
+// not change the state.
 type Error struct {
 	Reason        error // one of the errors above
 	ProducerID    int64
-	ProducerEpoch int16 // of the batch
-	BaseOffset    int64 // that the batch would have had
+	ProducerEpoch int16 // the producer epoch in the batch
+	BaseOffset    int64 // the base offset that the batch would have had
 
-	// Got and Expected depend on Reason. In the order of the errors above, they are: the base
-	// sequence and the expected one; the producer epoch and the lowest valid one; -1 and the first
-	// offset of the open transaction; the coordinator epoch and the lowest valid one; the number of
-	// producers and its limit; -1 and -1.
+	// Got and Expected depend on Reason. For ErrOutOfOrderSequence they are the actual and the
+	// expected base sequence. For ErrInvalidProducerEpoch and ErrCoordinatorFenced they are the
+	// actual epoch and the lowest valid epoch. For ErrInvalidTxnState they are -1 and the first
+	// offset of the open transaction. For ErrTooManyProducers they are the number of producers and
+	// the limit. For ErrInvalidRecord both are -1.
 	Got, Expected int64
 }
 

@@ -11,10 +11,10 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// maxFile is the size of a snapshot of five million producers.
+// maxFile is the size limit of a snapshot file. It is enough for five million producers.
 const maxFile = 256 << 20
 
-// ReadFile is Parse of a file. A missing file is fs.ErrNotExist.
+// ReadFile reads a file and parses it with Parse. It returns fs.ErrNotExist if the file is missing.
 func ReadFile(fsys vfs.FS, path string) ([]Entry, error) {
 	data, err := vfs.ReadFile(fsys, path, maxFile)
 	if errors.Is(err, vfs.ErrTooLarge) {
@@ -61,10 +61,10 @@ func snapshotsAmong(files []fs.DirEntry) []int64 {
 	return offsets
 }
 
-// Stray returns the snapshots that a log has no use for when it is opened, given
-// the offsets of all snapshots and the base offsets of the segments. Those taken
-// at a base offset are kept, and of the others the latest, if it is not below the
-// last segment: it was taken at the log end, by a clean close.
+// Stray returns the snapshots that a log does not need when it is opened, given the offsets of all
+// snapshots and the base offsets of the segments. A snapshot at a segment's base offset is needed. Of
+// the other snapshots, only the latest is needed, and only if its offset is >= the last segment's
+// base offset, because a clean close then took it at the log end.
 func Stray(snapshots, bases []int64) []int64 {
 	var stray []int64
 	for _, offset := range snapshots {

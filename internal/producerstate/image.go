@@ -9,8 +9,9 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// An image is the whole state, for a recovery that starts within a segment. Kafka's snapshot
-// would forget four of the five batches that a producer may send again. All numbers are varints:
+// An image is an encoding of the complete state, for a recovery that starts in the middle of a
+// segment. Kafka's snapshot format is not enough for that, because it keeps only the last of the five
+// batches that a producer may retry. All numbers are varints:
 //
 //	producers  { id  epoch  coordinator epoch  timestamp  first offset and timestamp of the
 //	             transaction  batches { last offset  timestamp  last sequence  offset delta } }
@@ -44,7 +45,7 @@ func (m *Manager) AppendImage(dst []byte, unwritten []*Snapshot) []byte {
 	return dst
 }
 
-// Image is a parsed image. It serves one Restore.
+// Image is a parsed image. It can be passed to Restore only once.
 type Image struct {
 	of        Manager
 	unwritten []*Snapshot
@@ -90,8 +91,8 @@ func ParseImage(data []byte) (*Image, error) {
 	return image, nil
 }
 
-// Restore loads the state from an image taken at end. It removes the snapshots above end, and
-// writes the image's unwritten snapshots, as far as disk space allows.
+// Restore loads the state from an image that was taken at the offset `end`. It removes the snapshots
+// above that offset, and writes the image's unwritten snapshots if disk space allows.
 func (m *Manager) Restore(image *Image, end int64) error {
 	m.generation++
 	err := m.removeDurably(func(offset int64) bool { return offset > end })

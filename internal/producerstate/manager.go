@@ -12,16 +12,16 @@ import (
 
 // Options are the settings of a Manager. The zero value is ready to use.
 type Options struct {
-	// FS holds the snapshots. nil means the operating system's.
+	// FS is the file system that holds the snapshots. nil means the operating system's file system.
 	FS vfs.FS
-	// Entries are those of the directory, if they are known.
+	// Entries is an optional listing of the log's directory. If it is nil, New lists the directory.
 	Entries []fs.DirEntry
 	// ReadOnly means that no file is written, renamed or removed. Snapshots that
 	// would be removed are ignored instead.
 	ReadOnly bool
 
-	// ProducerIDExpiration is producer.id.expiration.ms: for how many milliseconds
-	// a producer that does not write is remembered. 0 means a day.
+	// ProducerIDExpiration is producer.id.expiration.ms: how long an idle producer is remembered, in
+	// milliseconds. 0 means a day.
 	ProducerIDExpiration int64
 	// MaxTransactionTimeout is transaction.max.timeout.ms, in milliseconds. 0 means
 	// 15 minutes. It is used by HasLateTransaction only.
@@ -34,8 +34,8 @@ const (
 	lateBuffer        = 5 * 60 * 1000
 )
 
-// A Manager is what a log knows about its producers at one offset, the end. It is
-// not safe for concurrent use: the owner of the log holds its append lock.
+// A Manager holds a log's producer state as of one offset, the Manager's end offset. It is not safe
+// for concurrent use; the caller must hold the log's append lock.
 type Manager struct {
 	dir  string
 	opts Options
@@ -43,9 +43,10 @@ type Manager struct {
 	// end is the offset below which the state reflects every record.
 	end       int64
 	producers map[int64]*producer
-	all       []*producer // in no order
-	swept     int         // all[swept:] was looked at in this pass of RemoveExpired
-	// began is the origin of searched and of producer.safeUntil, on the monotonic clock.
+	all       []*producer // all producers, unordered
+	swept     int         // the current pass of RemoveExpired has examined all[swept:]
+	// began is the monotonic clock reading from which the fields `searched` and producer.safeUntil
+	// are measured.
 	began    time.Time
 	searched time.Duration // MakeRoom does not search for idle producers again before this time
 
@@ -54,15 +55,16 @@ type Manager struct {
 
 	// snapshots are the offsets of the snapshot files, ascending.
 	snapshots []int64
-	// lastSnapshot is the offset of the last snapshot. No snapshot is taken until end exceeds it.
+	// lastSnapshot is the offset of the last snapshot. No snapshot is taken until m.end >
+	// lastSnapshot.
 	lastSnapshot int64
-	// generation counts truncations. A snapshot from before one is not published
-	// after it.
+	// generation counts truncations. A snapshot that was captured before a truncation is not
+	// published after that truncation.
 	generation uint64
 }
 
-// New returns an empty Manager that has only listed the snapshots in the log's directory.
-// TruncateAndReload loads them.
+// New returns an empty Manager. It lists the snapshots in the log's directory, but does not load any;
+// TruncateAndReload does that.
 func New(dir string, o Options) (*Manager, error) {
 	if o.FS == nil {
 		o.FS = vfs.OS
@@ -92,11 +94,11 @@ func (m *Manager) clear(n int) {
 	m.unreplicated = completed{}
 }
 
-// Apply updates the state with a batch that is in the log. The caller passes the batches in log
-// order, each once, and omits none that affects the state; see Advance. Apply cannot fail: the log
-// is authoritative, even where Check would refuse the batch.
+// Apply updates the state with a batch that is in the log. The caller must pass each batch exactly
+// once, in log order. It may skip only batches that do not affect the state; see Advance. Apply
+// cannot fail: the log is authoritative, even where Check would refuse the batch.
 //
-// Before a marker that ends a transaction, call Ends.
+// Call Ends before applying a marker that ends a transaction.
 func (m *Manager) Apply(b Batch) {
 	m.end = b.LastOffset + 1
 	if !b.concerns() {
@@ -123,8 +125,8 @@ func (m *Manager) Apply(b Batch) {
 	}
 }
 
-// Advance moves the end up to offset, over records that change nothing, or over a
-// gap.
+// Advance raises the Manager's end offset to offset. Use it to skip a gap, or records that do not
+// affect the state.
 func (m *Manager) Advance(offset int64) { m.end = max(m.end, offset) }
 
 // End returns the offset below which the state reflects every record.
@@ -149,19 +151,19 @@ func (m *Manager) remove(p *producer) {
 	m.all = m.all[:last]
 }
 
-// RemoveExpired removes producers whose last record timestamp is ProducerIDExpiration or more
-// before now, except those with an open transaction. A producer whose records have no timestamp
-// expires at once. It returns the number removed.
+// RemoveExpired removes the producers whose last timestamp is <= now - ProducerIDExpiration, except
+// producers with an open transaction. A producer whose records have no timestamp expires immediately.
+// It returns the number of producers removed.
 //
-// It examines at most limit producers, so that the caller can release its lock between calls:
-// removing a million takes most of a second. Call it until done is true, which ends a pass. Kafka
-// runs a pass every 10 minutes.
+// One call examines at most `limit` producers, so that the caller can release its lock between calls;
+// removing a million producers takes most of a second. To make a full pass, call RemoveExpired until
+// the result `done` is true. Kafka runs a pass every 10 minutes.
 func (m *Manager) RemoveExpired(now int64, limit int) (removed int, done bool) {
 	return m.sweep(now, math.MaxInt64, limit)
 }
 
-// RemoveIdle is RemoveExpired, but keeps the producers that may still retry a batch, however
-// old their records look.
+// RemoveIdle is like RemoveExpired, but keeps any producer that may still retry a batch, no matter
+// how old its record timestamps are.
 func (m *Manager) RemoveIdle(now int64, limit int) (removed int, done bool) {
 	return m.sweep(now, time.Since(m.began), limit)
 }
@@ -172,7 +174,7 @@ func (m *Manager) sweep(now int64, running time.Duration, limit int) (removed in
 	}
 	for ; m.swept > 0 && limit > 0; limit-- {
 		m.swept--
-		// remove fills the slot with the last element, which this pass has already examined or
+		// m.remove fills the slot with the last element, which this pass has already examined or
 		// which was added after the pass began.
 		if p := m.all[m.swept]; !p.open() && p.safeUntil <= running && m.expired(p.lastTimestamp, now) {
 			m.remove(p)
@@ -191,7 +193,7 @@ func (m *Manager) IsEmpty() bool { return len(m.all) == 0 && m.unreplicated.empt
 // Len returns the number of producers.
 func (m *Manager) Len() int { return len(m.all) }
 
-// Producer returns what is known of a producer, and whether anything is.
+// Producer returns the state of a producer, or false if the producer is unknown.
 func (m *Manager) Producer(id int64) (Entry, bool) {
 	p := m.producers[id]
 	if p == nil {
@@ -200,8 +202,8 @@ func (m *Manager) Producer(id int64) (Entry, bool) {
 	return p.entry(), true
 }
 
-// Producers returns every producer, in no order. The Manager must not be changed
-// meanwhile.
+// Producers yields all producers, in no particular order. The Manager must not be modified during the
+// iteration.
 func (m *Manager) Producers() iter.Seq[Entry] {
 	return func(yield func(Entry) bool) {
 		for _, p := range m.all {

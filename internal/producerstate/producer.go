@@ -5,36 +5,36 @@ import (
 	"time"
 )
 
-// remembered is how many recent batches of a producer are kept to detect duplicates. It is also how
-// many a client may have in flight.
+// remembered is the number of recent batches that are kept per producer to detect duplicates. It
+// equals the number of batches that a client may have in flight.
 const remembered = 5
 
-// A producer is what is known of one producer id.
+// A producer holds the state of one producer id.
 type producer struct {
 	id int64
 
-	// txnFirst is the first offset of the open transaction, or NoOffset, and
-	// txnStart the timestamp of its first batch, or record.NoTimestamp if that was
-	// before a snapshot that was loaded.
+	// txnFirst is the first offset of the open transaction, or NoOffset. txnStart is the timestamp of
+	// the transaction's first batch, or record.NoTimestamp if that batch precedes the loaded
+	// snapshot.
 	txnFirst, txnStart int64
-	before, after      *producer // in the list of open transactions
+	before, after      *producer // links in the list of open transactions
 
-	// safeUntil is how long after Manager.began a retry of the last batch can arrive. It is 0
-	// for a producer from a snapshot.
+	// safeUntil is the time, measured from Manager.began, until which a retry of the last batch may
+	// still arrive. It is 0 for a producer that was loaded from a snapshot.
 	safeUntil time.Duration
 
-	lastTimestamp    int64 // of the last batch or marker
-	index            int   // Invariant: m.all[index] is this one
+	lastTimestamp    int64 // timestamp of the last batch or marker
+	index            int   // position of this producer in Manager.all
 	coordinatorEpoch int32
 	epoch            int16
 
-	// batches[:known] are the last ones with data in this epoch, oldest first.
+	// batches[:known] are the most recent data batches in this epoch, oldest first.
 	known   uint8
 	batches [remembered]batch
 }
 
-// A batch that is remembered. The sequence of its first record follows from
-// lastSequence and offsetDelta.
+// A batch describes one remembered batch. Its first sequence is derived from lastSequence and
+// offsetDelta.
 type batch struct {
 	lastOffset, timestamp     int64
 	lastSequence, offsetDelta int32
@@ -42,8 +42,8 @@ type batch struct {
 
 func (p *producer) open() bool { return p.txnFirst >= 0 }
 
-// adopt forgets the batches of another epoch: their sequences do not count in
-// this one.
+// adopt sets the producer's epoch. If the epoch changes, it forgets the remembered batches, because
+// sequences restart in each epoch.
 func (p *producer) adopt(epoch int16) {
 	if p.epoch != epoch {
 		p.epoch, p.known = epoch, 0
@@ -59,7 +59,7 @@ func (p *producer) remember(b *Batch) {
 	p.known++
 }
 
-// duplicate looks for a batch of the same epoch and sequences.
+// duplicate looks for a remembered batch with the same epoch, first sequence and last sequence as b.
 func (p *producer) duplicate(b *Batch) Verdict {
 	if b.ProducerEpoch != p.epoch {
 		return Verdict{}
@@ -73,7 +73,7 @@ func (p *producer) duplicate(b *Batch) Verdict {
 	return Verdict{}
 }
 
-// lastSequence is that of the last batch in this epoch, or NoSequence.
+// lastSequence returns the last sequence of the most recent batch in this epoch, or NoSequence.
 func (p *producer) lastSequence() int32 {
 	if p.known == 0 {
 		return NoSequence
@@ -94,7 +94,7 @@ func (p *producer) entry() Entry {
 	return e
 }
 
-// restore is the inverse of entry. It restores only the last batch.
+// restore is the inverse of producer.entry. It restores only the last batch.
 func (p *producer) restore(e Entry) {
 	p.epoch, p.coordinatorEpoch, p.lastTimestamp = e.ProducerEpoch, e.CoordinatorEpoch, e.Timestamp
 	if e.HasBatch() {

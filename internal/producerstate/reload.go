@@ -14,23 +14,24 @@ import (
 // A Reload is the result of TruncateAndReload.
 type Reload struct {
 	// From is the offset from which the caller must apply batches, up to the log end. A batch that
-	// ends below it is already reflected in the state, or no longer matters.
+	// ends below From is already reflected in the state, or no longer matters.
 	From int64
-	// Damaged are the snapshots that were removed since they cannot be used.
+	// Damaged lists the errors of the snapshots that were removed as unusable.
 	Damaged []*CorruptError
 }
 
-// TruncateAndReload resets the state for a log from start to end. It durably removes the snapshots
-// above end and those at or below start. Unless the state is already at end, it then loads the
-// newest snapshot, without the producers that have expired by now, or starts empty if there is
-// none. The caller applies the batches from Reload.From on.
+// TruncateAndReload resets the state for a log with the offset range [start, end). It durably removes
+// the snapshots with an offset > end or <= start. Unless the state is already at the offset `end`, it
+// then loads the newest snapshot, or starts empty if there is no snapshot. Producers that have
+// expired at the time `now` are not loaded. The caller must then apply the batches from Reload.From
+// on.
 //
 // Like Kafka, it keeps producers that wrote below the log start, as long as the process runs or a
 // snapshot above the log start contains them.
 //
-// Completed transactions that wait for the high watermark keep waiting if their markers are still
-// in the log. As in Kafka, those completed before the snapshot that a log is opened with are
-// unknown. Call OnHighWatermark after applying the batches.
+// Completed transactions that are waiting for the high watermark keep waiting if their markers are
+// still in the log. As in Kafka, a newly opened log does not know about transactions that completed
+// before the snapshot that it loaded. Call OnHighWatermark after applying the batches.
 //
 // An error comes from reading or removing a snapshot. The state is then empty and does not match
 // the log.
@@ -93,7 +94,7 @@ func (m *Manager) load(offset, now int64) error {
 	return nil
 }
 
-// linkAll makes the list of open transactions.
+// linkAll rebuilds the linked list of open transactions.
 func (m *Manager) linkAll() {
 	var open []*producer
 	for _, p := range m.all {
@@ -131,8 +132,8 @@ func plausible(entries []Entry, offset int64) *CorruptError {
 	return nil
 }
 
-// TruncateFullyAndStartAt makes the state that of an empty log at offset. All
-// snapshots are removed, durably.
+// TruncateFullyAndStartAt resets the state for an empty log that starts at offset. It durably removes
+// all snapshots.
 func (m *Manager) TruncateFullyAndStartAt(offset int64) error {
 	m.generation++
 	m.clear(0)
@@ -141,10 +142,10 @@ func (m *Manager) TruncateFullyAndStartAt(offset int64) error {
 }
 
 // OnLogStart is called when the log start has moved up to offset. Producers and open transactions
-// stay, even if all their records are gone: a producer must continue its sequence.
+// stay, even if all their records are gone, because a producer must continue its sequence.
 //
-// Kafka does not take a missing snapshot at the new log start, so it loses that producer state on
-// restart.
+// If there is no snapshot at the new log start offset, Kafka does not create one, so it loses the
+// state of those producers on restart.
 func (m *Manager) OnLogStart(offset int64) {
 	m.unreplicated.below(offset)
 	m.end = max(m.end, offset)

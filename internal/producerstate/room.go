@@ -5,24 +5,26 @@ import (
 	"time"
 )
 
-// longestRetry bounds the time in which a client sends a batch again. Clients give up far
-// sooner: Java's after 2 minutes, librdkafka after 5.
+// longestRetry is an upper bound on how long a client keeps retrying a batch. Clients give up much
+// sooner: the Java client after 2 minutes, and librdkafka after 5.
 const longestRetry = 15 * time.Minute
 
 func (m *Manager) retryWindow() time.Duration {
 	return time.Duration(min(longestRetry.Milliseconds(), m.opts.ProducerIDExpiration)) * time.Millisecond
 }
 
-// MakeRoom refuses a new producer's batch if there are already limit producers. It first evicts
-// idle ones. It keeps those that wrote recently, because their retries would be stored twice. A
-// limit of 0 means no limit. Transactional producers are exempt: coordinators limit them.
+// MakeRoom rejects the batch of a new producer if there are already `limit` producers, even after
+// evicting idle producers. It never evicts a producer that wrote recently, because a retry from that
+// producer would then be stored twice. A limit of 0 means no limit. Transactional producers are
+// exempt, because the transaction coordinator limits their number.
 func (m *Manager) MakeRoom(b Batch, limit int) error {
 	if limit <= 0 || len(m.all) < limit || b.Transactional || m.producers[b.ProducerID] != nil {
 		return nil
 	}
 	if running := time.Since(m.began); running >= m.searched {
-		m.searched = running + time.Second // a flood of refusals must stay cheap
-		// Of a producer from a snapshot only the timestamp is known, which may lie in the future.
+		m.searched = running + time.Second // search at most once a second, so that rejections stay cheap
+		// For a producer loaded from a snapshot, only the record timestamp is known, and it may be in
+		// the future. So use timestamps only until the Manager has run for a whole retry window.
 		idle := int64(math.MaxInt64)
 		if running < m.retryWindow() {
 			idle = time.Now().Add(-m.retryWindow()).UnixMilli()

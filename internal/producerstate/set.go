@@ -1,8 +1,8 @@
 package producerstate
 
 // Completes returns the transactions that a set of batches would end if applied in order, in the
-// order of their markers. It changes nothing: the caller writes the result to the transaction index
-// along with the set, before Apply.
+// order of their markers. It changes nothing. The caller writes the aborted transactions to the
+// transaction index together with the batches, before it calls Apply.
 func (m *Manager) Completes(set []Batch) []CompletedTxn {
 	if len(set) == 1 {
 		if txn, ok := m.Ends(set[0]); ok {
@@ -33,7 +33,7 @@ func (m *Manager) Completes(set []Batch) []CompletedTxn {
 // An overlay holds the changes that a set of batches would make to the open transactions of m.
 type overlay struct {
 	m     *Manager
-	first map[int64]int64 // by producer id: the first offset, or NoOffset
+	first map[int64]int64 // producer id -> first offset of its open transaction, or NoOffset
 }
 
 func (o *overlay) of(id int64) int64 {
@@ -46,7 +46,8 @@ func (o *overlay) of(id int64) int64 {
 	return NoOffset
 }
 
-// stable is the first offset of the oldest open transaction, or none.
+// stable returns the first offset of the oldest open transaction, or the argument `none` if no
+// transaction is open.
 func (o *overlay) stable(none int64) int64 {
 	for p := o.m.oldest; p != nil; p = p.after {
 		if first, ok := o.first[p.id]; !ok || first == p.txnFirst {

@@ -29,8 +29,8 @@ import (
 //	|    | (i64)    | (i16)    | (i32)    | (i64)  | (i32)  | (i64)     | (i32)       | (i64)       |
 //	+----+----------+----------+----------+--------+--------+-----------+-------------+-------------+
 //
-// All numbers are big-endian. The checksum is CRC-32C over everything from byte 6
-// on. The order of the entries means nothing; Kafka's is that of a hash map.
+// All numbers are big-endian. The checksum is CRC-32C over everything from byte 6 on. The order of
+// the entries is not significant; Kafka writes them in hash map order.
 //
 // These values are written to disk and never change.
 const (
@@ -43,22 +43,22 @@ const (
 	entriesAt = headerSize
 )
 
-// What an Entry holds in place of a number that is not known.
+// The values that an Entry uses for unknown numbers.
 const (
 	NoSequence         int32 = -1
 	NoOffset           int64 = -1
 	NoCoordinatorEpoch int32 = -1
 )
 
-// ErrCorrupt is the category of every *CorruptError.
+// ErrCorrupt is the error that every *CorruptError matches with errors.Is.
 var ErrCorrupt = errors.New("corrupt producer snapshot")
 
-// A CorruptError says what is wrong with a snapshot. It matches ErrCorrupt.
-// Nothing in a damaged snapshot is used: the next older one is, or the log.
+// A CorruptError says what is wrong with a snapshot. It matches ErrCorrupt. No part of a damaged
+// snapshot is used; the state is rebuilt from the next older snapshot, or from the log.
 type CorruptError struct {
 	File     string // "" if the bytes were not read from a file
-	Position int    // of the field that is wrong
-	Rule     string // what does not hold, in words
+	Position int    // byte position of the invalid field
+	Rule     string // a description of the violation
 }
 
 func (e *CorruptError) Error() string {
@@ -71,20 +71,20 @@ func (e *CorruptError) Error() string {
 // Unwrap returns ErrCorrupt.
 func (e *CorruptError) Unwrap() error { return ErrCorrupt }
 
-// An Entry is the state of one producer. Of the batches that a running log
-// remembers for each producer, a snapshot holds only the last.
+// An Entry is the state of one producer. An open log remembers several batches for each producer, but
+// a snapshot holds only the last batch.
 type Entry struct {
 	ProducerID    int64
 	ProducerEpoch int16
-	// LastSequence to OffsetDelta describe the last batch with data:
-	// LastSequence and LastOffset are those of its last record, OffsetDelta is
-	// the distance from its first. NoSequence, NoOffset and 0 without a batch.
+	// The next three fields describe the producer's last data batch. LastSequence and LastOffset
+	// belong to the batch's last record, and OffsetDelta is LastOffset minus the batch's base offset.
+	// If there is no such batch, they are NoSequence, NoOffset and 0.
 	LastSequence int32
 	LastOffset   int64
 	OffsetDelta  int32
-	// Timestamp is that of the last batch or marker, in milliseconds.
+	// Timestamp is the timestamp of the last batch or marker, in milliseconds.
 	Timestamp int64
-	// CoordinatorEpoch is that of the last marker, or NoCoordinatorEpoch.
+	// CoordinatorEpoch is the coordinator epoch in the last marker, or NoCoordinatorEpoch.
 	CoordinatorEpoch int32
 	// CurrentTxnFirstOffset is where the open transaction starts, or NoOffset.
 	CurrentTxnFirstOffset int64
@@ -116,7 +116,8 @@ func Append(dst []byte, entries []Entry) []byte {
 	return dst
 }
 
-// appendHeader leaves the checksum to seal.
+// appendHeader appends a snapshot header with a zero checksum. The function seal fills in the
+// checksum later.
 func appendHeader(dst []byte, entries int) []byte {
 	dst = binary.BigEndian.AppendUint16(dst, version)
 	dst = binary.BigEndian.AppendUint32(dst, 0)
@@ -134,7 +135,7 @@ func appendEntry(dst []byte, e Entry) []byte {
 	return binary.BigEndian.AppendUint64(dst, uint64(e.CurrentTxnFirstOffset))
 }
 
-// seal puts the checksum in.
+// seal computes the checksum and stores it in the snapshot's header.
 func seal(snapshot []byte) { binary.BigEndian.PutUint32(snapshot[crcAt:], checksum(snapshot)) }
 
 // Parse reads a snapshot and does not retain data. Every error is a *CorruptError. It checks the

@@ -26,9 +26,10 @@ func (s *Snapshot) Offset() int64 { return s.offset }
 // Bytes returns the content of the snapshot's file. The caller must not change it.
 func (s *Snapshot) Bytes() []byte { return s.data }
 
-// Capture advances the end to offset, if it is lower, and copies the state: 46 bytes for each
-// producer, a tenth of a second for a million. It returns nil if the end has not moved since the
-// last snapshot, or if the Manager is read-only. The caller then runs
+// Capture advances the Manager's end offset to at least offset, and copies the state. The copy takes
+// 46 bytes per producer, and a tenth of a second for a million producers. Capture returns nil if the
+// end offset has not moved since the last snapshot, or if the Manager is read-only. The caller then
+// runs
 //
 //	s.Write(sync)     // without the lock: makes <offset>.snapshot.tmp
 //	m.Publish(s)      // with the lock: renames it
@@ -42,8 +43,9 @@ func (m *Manager) Capture(offset int64) *Snapshot {
 	return m.captured(m)
 }
 
-// CaptureOf captures another Manager of the same log, to recreate a missing snapshot at that
-// Manager's end. It returns nil if other is empty or m is read-only. The end of m does not move.
+// CaptureOf captures the state of `other`, a second Manager for the same log, in order to recreate a
+// missing snapshot at the end offset of `other`. It returns nil if `other` is empty or m is
+// read-only. The end offset of m does not change.
 func (m *Manager) CaptureOf(other *Manager) *Snapshot {
 	if other.IsEmpty() || m.opts.ReadOnly {
 		return nil
@@ -63,13 +65,13 @@ func (m *Manager) captured(of *Manager) *Snapshot {
 	}
 }
 
-// Current reports whether the log has not been truncated since s was captured. If so, a failed
-// Write may be retried.
+// Current reports whether s is still valid, that is, the log has not been truncated since s was
+// captured. A failed Write may be retried as long as s is valid.
 func (m *Manager) Current(s *Snapshot) bool { return s.generation == m.generation }
 
 // Write writes the snapshot under a temporary name, and fsyncs it if sync is set. Without sync, a
-// power loss may leave an unparsable snapshot, which costs a replay from the previous one. Only one
-// snapshot per offset may be in progress. After an error there is no file.
+// power loss may leave an unparsable snapshot, which costs a replay from the previous snapshot. Only
+// one snapshot per offset may be in progress. After an error there is no file.
 func (s *Snapshot) Write(sync bool) error {
 	temp := s.path + layout.TempSuffix
 	if err := writeTemp(s.fs, temp, s.data, sync); err != nil {
@@ -103,8 +105,8 @@ func (m *Manager) Publish(s *Snapshot) (published bool, err error) {
 	return true, nil
 }
 
-// Take is Capture, Write and Publish, and with sync the directory is synced too.
-// It reports whether a snapshot was taken.
+// Take calls Capture, Write and Publish. If the argument `sync` is set, it fsyncs the file and the
+// directory. It reports whether a snapshot was taken.
 func (m *Manager) Take(offset int64, sync bool) (taken bool, err error) {
 	s := m.Capture(offset)
 	if s == nil {
@@ -133,16 +135,17 @@ func (m *Manager) LatestSnapshot() (int64, bool) {
 	return 0, false
 }
 
-// RemoveStraySnapshots removes the snapshots that a log with segments at these base
-// offsets has no use for (see Stray). It is called once, when a log is opened and
-// its segments are known.
+// RemoveStraySnapshots removes the snapshots that the log does not need (see Stray), given the base
+// offsets of its segments. It is called once while the log is being opened, as soon as the segments
+// are known.
 func (m *Manager) RemoveStraySnapshots(bases []int64) error {
 	stray := Stray(m.snapshots, bases)
 	return m.removeDurably(func(offset int64) bool { return slices.Contains(stray, offset) })
 }
 
-// DeleteSnapshots removes the snapshots at the given offsets, if they exist, such as the one at the
-// base offset of a segment that retention removes. After a truncation, use TruncateAndReload.
+// DeleteSnapshots removes the snapshots at the given offsets, if they exist. For example, when
+// retention removes a segment, it removes the snapshot at the segment's base offset. After a
+// truncation, use TruncateAndReload.
 func (m *Manager) DeleteSnapshots(offsets ...int64) error {
 	return m.removeSnapshots(func(o int64) bool { return slices.Contains(offsets, o) })
 }
@@ -158,7 +161,8 @@ func (m *Manager) removeDurably(drop func(offset int64) bool) error {
 	return err
 }
 
-// removeSnapshots removes the snapshots that drop selects. One that cannot be removed stays listed.
+// removeSnapshots removes the snapshots for which the function `drop` returns true. A snapshot that
+// cannot be removed stays in m.snapshots.
 func (m *Manager) removeSnapshots(drop func(offset int64) bool) error {
 	var errs []error
 	m.snapshots = slices.DeleteFunc(m.snapshots, func(offset int64) bool {

@@ -6,12 +6,12 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// A CompletedTxn is a transaction that has ended (CompletedTxn.java). An aborted
-// one belongs in the transaction index of the segment that holds its marker.
+// A CompletedTxn is a transaction that has ended (CompletedTxn.java). An aborted transaction belongs
+// in the transaction index of the segment that holds its marker.
 type CompletedTxn struct {
 	ProducerID  int64
 	FirstOffset int64
-	LastOffset  int64 // of the marker
+	LastOffset  int64 // offset of the marker
 	Aborted     bool
 	// LastStableOffset is the last stable offset right after the marker, ignoring the high
 	// watermark: the first offset of the oldest open transaction, or else the offset after the
@@ -19,9 +19,9 @@ type CompletedTxn struct {
 	LastStableOffset int64
 }
 
-// Ends returns the transaction that a batch ends, and false if it ends none: if it
-// is no marker, or its producer has no transaction open. It changes nothing. Call
-// it before Apply, for each batch of a set in turn.
+// Ends returns the transaction that b completes. It returns false if b is not a marker, or if b's
+// producer has no open transaction. Ends changes nothing. For each batch in turn, call Ends before
+// Apply.
 func (m *Manager) Ends(b Batch) (CompletedTxn, bool) {
 	if !b.marker() {
 		return CompletedTxn{}, false
@@ -39,9 +39,9 @@ func (m *Manager) Ends(b Batch) (CompletedTxn, bool) {
 	return CompletedTxn{p.id, p.txnFirst, b.BaseOffset, b.Kind == Abort, stable}, true
 }
 
-// FirstUnstableOffset returns the first offset of the first transaction that is
-// open, or whose marker is not below the high watermark, and false if there is
-// none. It may lie below the log start.
+// FirstUnstableOffset returns the first offset of the earliest unstable transaction, or false if
+// there is no such transaction. A transaction is unstable while it is open or its marker is at or
+// above the high watermark. The result may be below the log start offset.
 func (m *Manager) FirstUnstableOffset() (int64, bool) {
 	first, ok := m.unreplicated.first()
 	if m.oldest != nil && (!ok || m.oldest.txnFirst < first) {
@@ -50,9 +50,9 @@ func (m *Manager) FirstUnstableOffset() (int64, bool) {
 	return first, ok
 }
 
-// LastStableOffset returns the offset at which readers of committed data stop: the
-// high watermark, or the first unstable offset if that is lower. Where that lies
-// below the log start, the log start takes its place.
+// LastStableOffset returns the offset at which readers of committed data stop: the high watermark, or
+// the first unstable offset if that is lower. If the result is below the log start offset, the caller
+// must use the log start offset instead.
 func (m *Manager) LastStableOffset(highWatermark int64) int64 {
 	if first, ok := m.FirstUnstableOffset(); ok {
 		return min(first, highWatermark)
@@ -61,7 +61,7 @@ func (m *Manager) LastStableOffset(highWatermark int64) int64 {
 }
 
 // OnHighWatermark drops the completed transactions whose markers are below the high watermark. A
-// lower value later does not restore them.
+// later call with a lower high watermark does not restore them.
 func (m *Manager) OnHighWatermark(highWatermark int64) { m.unreplicated.below(highWatermark) }
 
 // An OpenTxn is a transaction without a marker.
@@ -69,14 +69,14 @@ type OpenTxn struct {
 	ProducerID    int64
 	ProducerEpoch int16
 	FirstOffset   int64
-	// StartTimestamp is that of the first batch, or record.NoTimestamp if that was
-	// before the snapshot that was loaded.
+	// StartTimestamp is the timestamp of the transaction's first batch, or record.NoTimestamp if that
+	// batch precedes the loaded snapshot.
 	StartTimestamp int64
-	LastTimestamp  int64 // of the last batch
+	LastTimestamp  int64 // timestamp of the last batch
 }
 
-// OpenTransactions returns the open transactions by first offset. The Manager must
-// not be changed meanwhile.
+// OpenTransactions yields the open transactions in order of first offset. The Manager must not be
+// modified during the iteration.
 func (m *Manager) OpenTransactions() iter.Seq[OpenTxn] {
 	return func(yield func(OpenTxn) bool) {
 		for p := m.oldest; p != nil; p = p.after {
@@ -88,7 +88,7 @@ func (m *Manager) OpenTransactions() iter.Seq[OpenTxn] {
 }
 
 // HasLateTransaction reports whether the oldest open transaction has been idle for five minutes
-// longer than the maximum transaction timeout, so that no coordinator will end it.
+// longer than the maximum transaction timeout. No coordinator will end such a transaction.
 func (m *Manager) HasLateTransaction(now int64) bool {
 	p := m.oldest
 	return p != nil && p.lastTimestamp > 0 && p.lastTimestamp < now-m.opts.MaxTransactionTimeout-lateBuffer
@@ -101,7 +101,8 @@ func (m *Manager) complete(p *producer, offset int64) {
 	p.txnFirst, p.txnStart = NoOffset, record.NoTimestamp
 }
 
-// link appends p to the list of open transactions. They begin in offset order, so it stays sorted.
+// link appends p to the list of open transactions. Transactions begin in offset order, so the list
+// stays sorted.
 func (m *Manager) link(p *producer) {
 	p.before = m.newest
 	if m.newest == nil {
@@ -127,10 +128,10 @@ func (m *Manager) unlink(p *producer) {
 }
 
 // completed holds the transactions whose markers are not yet below the high watermark. Only the
-// lowest first offset matters, so a transaction is dropped once another began earlier and ends
-// later.
+// lowest first offset matters, so a transaction is dropped as soon as another transaction is added
+// that has a lower first offset and a later marker.
 type completed struct {
-	// txns[gone:] ascend in both offsets.
+	// txns[gone:] is sorted by first offset, and also by last offset.
 	txns []span
 	gone int
 }
@@ -152,14 +153,14 @@ func (c *completed) add(first, last int64) {
 		c.txns = c.txns[:len(c.txns)-1]
 	}
 	if len(c.txns) == cap(c.txns) && c.gone > len(c.txns)/2 {
-		// Rather than grow, use what is free at the front.
+		// Reuse the free space at the front of the slice instead of growing it.
 		c.txns = c.txns[:copy(c.txns, c.txns[c.gone:])]
 		c.gone = 0
 	}
 	c.txns = append(c.txns, span{first, last})
 }
 
-// before returns those with markers before offset.
+// before returns the transactions whose markers are below offset.
 func (c *completed) before(offset int64) completed {
 	var kept completed
 	for _, t := range c.txns[c.gone:] {

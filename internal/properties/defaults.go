@@ -6,7 +6,8 @@ import (
 	"sync"
 )
 
-// Synonyms returns the broker settings that give a topic setting its default, strongest first.
+// Synonyms returns the broker settings that give a topic setting its default, in descending order of
+// precedence.
 func Synonyms(topic string) []*Setting { return synonyms()[topic] }
 
 var synonyms = sync.OnceValue(func() map[string][]*Setting {
@@ -19,8 +20,8 @@ var synonyms = sync.OnceValue(func() map[string][]*Setting {
 	return all
 })
 
-// DefaultsIn returns the topic defaults that the valid settings of a broker
-// define. names says which of the broker's settings gave each value.
+// DefaultsIn returns the topic defaults that a broker's settings define, ignoring invalid values. The
+// result `names` maps each topic setting to the broker setting that supplied its value.
 func DefaultsIn(broker map[string]string) (defaults, names map[string]string) {
 	defaults, names = map[string]string{}, map[string]string{}
 	for _, s := range OfDirs().Rows {
@@ -35,7 +36,7 @@ func DefaultsIn(broker map[string]string) (defaults, names map[string]string) {
 	return defaults, names
 }
 
-// translate converts the value of a broker setting to that of its topic setting.
+// translate converts the value of a broker setting to the value of the corresponding topic setting.
 func (s *Setting) translate(value string) string {
 	switch n := s.number(value); {
 	case s.Topic == "retention.ms" && n < 0: // as KafkaConfig.logRetentionTimeMillis

@@ -9,12 +9,13 @@ import (
 	"time"
 )
 
-// Zero represents Kafka's 0 in a field where 0 selects the default.
+// Zero is stored in a field to represent an explicit Kafka value of 0, because a field value of 0
+// selects the default.
 const Zero = math.MinInt32
 
 const millisecond = int64(time.Millisecond)
 
-// zeroAs returns a Store function that replaces numbers of 0 or below.
+// zeroAs returns a Store function that replaces any number <= 0 with the given value.
 func zeroAs(instead int64) func(int64) int64 {
 	return func(n int64) int64 {
 		if n <= 0 {
@@ -30,7 +31,8 @@ func within(low, high int64) func(int64) int64 {
 
 func atLeast(low int64) func(int64) int64 { return within(low, math.MaxInt64) }
 
-// neverAsZero is for a field whose default is Kafka's "never".
+// neverAsZero is a Store function for a field whose default (0) means "never". It maps math.MaxInt64,
+// which is Kafka's "never", to 0, and raises other values to at least 1.
 func neverAsZero(n int64) int64 {
 	if n == math.MaxInt64 {
 		return 0
@@ -49,7 +51,7 @@ func field(options any, path string) (f reflect.Value, negated bool) {
 	return f, negated
 }
 
-// scale returns how many of a field's units make one of the setting's.
+// scale returns the factor that converts a value from the setting's unit to the field's unit.
 func (s *Setting) scale(f reflect.Value) int64 {
 	if f.Type() == reflect.TypeFor[time.Duration]() {
 		return cmp.Or(s.Unit, 1) * millisecond
@@ -68,8 +70,8 @@ func times(n, factor int64) int64 {
 	return n * factor
 }
 
-// Set stores a value that has passed Check. path is one of the setting's paths, and options
-// points to the struct that has it.
+// Set stores a value in the field at path, in the struct that `options` points to. The value must
+// have passed Check, and path must be s.Log, s.Dir or s.Server.
 func (s *Setting) Set(options any, path, value string) {
 	value = strings.TrimSpace(value)
 	switch f, negated := field(options, path); {
@@ -106,7 +108,7 @@ func (s *Setting) number(value string) int64 {
 	return int64(max(f, 0))
 }
 
-// policies are the values of seglog.CleanupPolicy, in its order.
+// policies are the values of seglog.CleanupPolicy, in the order of its constants.
 var policies = []string{"delete", "compact", "compact,delete", ""}
 
 // enum returns the names of an enumerated field's values.
@@ -135,7 +137,7 @@ func IsZero(options any, path string) bool {
 	return f.IsZero()
 }
 
-// Get is the reverse of Set.
+// Get returns the value of the field at path, formatted as a Kafka setting. It is the inverse of Set.
 func (s *Setting) Get(options any, path string) string {
 	f, negated := field(options, path)
 	switch {

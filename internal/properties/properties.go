@@ -5,7 +5,8 @@
 //
 //	go test . -run ThePageOfSettings -update.config
 //
-// in the root. A row names the Go field that holds its value; field.go stores and reads it.
+// in the repository root. A row names the Go field that holds its value; field.go stores and reads
+// it.
 package properties
 
 import (
@@ -24,44 +25,47 @@ type Setting struct {
 	Type Type
 	// Default is seglog's default, written as Kafka writes values, or Null.
 	Default string
-	// In limits a number. The zero value is the range of Type.
+	// In is the valid range of a numeric setting. The zero value means the whole range of Type.
 	In Range
-	// Choices limits a text, or the items of a list.
+	// Choices lists the valid values of a string, or the valid items of a list.
 	Choices []string
-	// Doc says what the setting does. If it has no effect, Inert says why.
+	// Doc says what the setting does. If the setting has no effect, Inert says why.
 	Doc, Inert string
 	Origin     Origin
 	// Dynamic marks a broker setting that Kafka can change at run time.
 	Dynamic bool
 
-	// Topic is the topic setting for which this broker setting gives the default. If several
-	// rows give one default, the first that is set wins.
+	// Topic is the topic setting for which this broker setting gives the default. If several rows
+	// name the same topic setting, the first row that has a value takes precedence.
 	Topic string
 	// Unit is the length of the setting's time unit in milliseconds, if that is not 1.
 	Unit int64
 
 	// Log, Dir and Server are paths of fields in seglog.Options, seglog.DirOptions and
-	// server.Options. A setting with an effect but no path is applied by its name.
+	// server.Options. If a setting has an effect but no path, the code that needs the setting looks
+	// it up by name.
 	Log, Dir, Server string
-	// OfServer marks a setting that only a server applies. Server implies it.
+	// OfServer marks a setting that only a server applies. It is set automatically if the field
+	// Server is set.
 	OfServer bool
-	// Store converts a number for its field, in the field's unit. It is needed where Kafka allows
-	// 0, which in a field means the default.
+	// Store adjusts a number, already in the field's unit, before it is stored in the field. It is
+	// needed where Kafka allows 0, because a field value of 0 selects the default.
 	Store func(int64) int64
-	// Negative is the value that a negative field stands for. Default: 0.
+	// Negative is the setting value that Get reports for a negative field. The default is "0".
 	Negative string
 
-	// check, if set, replaces In and Choices. It describes the valid values, and reports whether value is one.
+	// check, if set, replaces In and Choices. It describes the valid values, and reports whether the
+	// given value is valid.
 	check func(value string) (want string, ok bool)
 }
 
 // Null is the Default of a setting that has no value until it is set.
 const Null = "\x00"
 
-// Type is a ConfigDef.Type of Kafka, with its number in DescribeConfigs.
+// Type is Kafka's ConfigDef.Type. Its numeric values are the type codes used in DescribeConfigs.
 type Type int8
 
-// The types. No setting that seglog applies is a password.
+// The types. Kafka's PASSWORD type is omitted, because no setting that seglog applies has that type.
 const (
 	Boolean Type = iota + 1
 	String
@@ -79,22 +83,22 @@ func (t Type) String() string {
 
 func (t Type) whole() bool { return t == Int || t == Short || t == Long }
 
-// Origin says which Kafka has a setting.
+// Origin says which Kafka versions have a setting.
 type Origin int8
 
 // The origins.
 const (
-	Kafka    Origin = iota // every Kafka 4
+	Kafka    Origin = iota // in every Kafka 4.x
 	Kafka44                // since Kafka 4.4
 	Kafka3                 // removed in Kafka 4.0
-	Internal               // Kafka has it, but does not describe it
-	Seglog                 // no Kafka
+	Internal               // an internal, undocumented Kafka setting
+	Seglog                 // only in seglog
 )
 
-// Range includes both of its ends.
+// Range is an inclusive range of integers.
 type Range struct{ Low, High int64 }
 
-// Bounds returns the whole numbers that the setting accepts.
+// Bounds returns the range of integers that the setting accepts.
 func (s *Setting) Bounds() Range {
 	if s.In != (Range{}) {
 		return s.In
@@ -160,7 +164,8 @@ func Items(list string) []string {
 	return items
 }
 
-// Normal writes a value as Kafka describes it: " TRUE" as "true", and "1" as "1.0" for a double.
+// Normal returns a value in the canonical form in which Kafka reports it. For example, " TRUE"
+// becomes "true", and "1" becomes "1.0" for a double.
 func (s *Setting) Normal(value string) string {
 	value = strings.TrimSpace(value)
 	switch {
@@ -187,7 +192,8 @@ func (s *Setting) Normal(value string) string {
 	return value
 }
 
-// parseDouble also takes the suffixes that Java allows, as in 0.5d. It rejects NaN.
+// parseDouble parses a floating-point number. It accepts Java's type suffixes, as in 0.5d, and
+// rejects NaN.
 func parseDouble(value string) (float64, bool) {
 	f, err := strconv.ParseFloat(value, 64)
 	if n := len(value) - 1; err != nil && n > 0 && strings.Contains("dDfF", value[n:]) {
@@ -196,7 +202,7 @@ func parseDouble(value string) (float64, bool) {
 	return f, (err == nil || math.IsInf(f, 0)) && !math.IsNaN(f)
 }
 
-// formatDouble is Java's Double.toString.
+// formatDouble formats f like Java's Double.toString.
 func formatDouble(f float64) string {
 	if math.IsInf(f, 0) {
 		return strings.TrimPrefix(fmt.Sprint(f), "+") + "inity"
@@ -242,7 +248,7 @@ func newTable(rows []*Setting) *Table {
 	return t
 }
 
-// Get returns nil for an unknown name.
+// Get returns the setting with the given name, or nil if the name is unknown.
 func (t *Table) Get(name string) *Setting { return t.byName[name] }
 
 var (
@@ -250,6 +256,6 @@ var (
 	OfTopics = sync.OnceValue(func() *Table { return newTable(topicRows()) })
 	// OfDirs returns the broker settings that a Dir accepts.
 	OfDirs = sync.OnceValue(func() *Table { return newTable(slices.Concat(defaultRows(), dirRows())) })
-	// OfBrokers returns those of OfDirs, and the broker settings that only a server accepts.
+	// OfBrokers returns the settings of OfDirs, plus the broker settings that only a server accepts.
 	OfBrokers = sync.OnceValue(func() *Table { return newTable(slices.Concat(defaultRows(), dirRows(), serverRows())) })
 )

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// Similar returns up to three names to suggest for a mistyped key: those within a small edit
-// distance, or with the same words in another order.
+// Similar returns up to three names to suggest for a mistyped key: names within a small edit
+// distance, or names with the same words in another order.
 func (t *Table) Similar(key string) []string {
 	if len(key) > maxKey {
 		return nil
@@ -19,7 +19,7 @@ func (t *Table) Similar(key string) []string {
 	var near []candidate
 	for _, s := range t.Rows {
 		k, most := s.Name, max(2, len(s.Name)/4)
-		if s.OfServer { // Kafka has many more settings with names like these
+		if s.OfServer { // be strict, because Kafka has many unlisted settings with similar names
 			most = 2
 		}
 		d := edits(strings.ToLower(key), k)
@@ -47,7 +47,7 @@ func words(key string) string {
 	return strings.Join(parts, ".")
 }
 
-// maxKey bounds the work for an overlong key.
+// maxKey is the longest key for which Similar makes suggestions. It bounds the cost of the search.
 const maxKey = 100
 
 // edits returns the Levenshtein distance between a and b.

@@ -2,13 +2,13 @@ package properties
 
 import "math"
 
-// MaxRecoveryThreads is the most that DirOptions.RecoveryThreads can be.
+// MaxRecoveryThreads is the maximum value of DirOptions.RecoveryThreads.
 const MaxRecoveryThreads = 1 << 16
 
 func anything(string) (string, bool) { return "", true }
 
-// dirRows are the broker settings about a log directory. A Dir ignores the server-only
-// ones, because its caller names the directory and creates the partitions.
+// dirRows are the broker settings about a log directory. A Dir ignores the server-only settings,
+// because its caller names the directory and creates the partitions.
 func dirRows() []*Setting {
 	often := zeroAs(millisecond)
 	return []*Setting{

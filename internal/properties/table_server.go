@@ -8,7 +8,7 @@ import (
 
 // Limits of the server's options.
 const (
-	MaxPartitions    = 10_000 // of one topic
+	MaxPartitions    = 10_000 // per topic
 	MaxInFlight      = 10_000
 	MaxRequestMemory = 1 << 50
 	// MaxFetchBytes keeps a whole response within its 31-bit size field.
@@ -169,7 +169,7 @@ func securityRows() []*Setting {
 
 const principalBuilder = "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder"
 
-// oneOf ignores the case of letters.
+// oneOf returns a check function that accepts any of the choices, ignoring case.
 func oneOf(choices ...string) func(string) (string, bool) {
 	return func(value string) (string, bool) {
 		want := strings.TrimPrefix(strings.Join(choices, " or "), " or ")

@@ -14,7 +14,8 @@ const (
 	inertRemote      = "there is no remote storage"
 )
 
-// topicRows are those of Kafka's LogConfig.java. They are applied in this order.
+// topicRows returns the topic settings, which follow Kafka's LogConfig.java. They are applied in this
+// order.
 func topicRows() []*Setting {
 	return []*Setting{
 		{Name: "cleanup.policy", Type: List, Default: "delete", Choices: []string{"compact", "delete"}, Log: "CleanupPolicy",
@@ -102,15 +103,16 @@ func gzipLevel(value string) (string, bool) {
 	return "-1 or 1 to 9", err == nil && (n == -1 || n >= 1 && n <= 9)
 }
 
-// noRemoteStorage refuses true: a log with remote segments starts below its first local
-// segment, and seglog does not preserve that start.
+// noRemoteStorage accepts only "false". The log start offset of a log with remote segments is below
+// its first local segment, and seglog would not preserve that offset.
 func noRemoteStorage(value string) (string, bool) {
 	return "false", strings.EqualFold(value, "false")
 }
 
 // defaultRows are the broker settings that give topics their defaults.
 func defaultRows() []*Setting {
-	// same makes a row that accepts the same values as the topic setting.
+	// The function `same` builds a broker setting that accepts the same values as the given topic
+	// setting.
 	same := func(name, topic string) *Setting {
 		t := OfTopics().Get(topic)
 		return &Setting{Name: name, Topic: topic, Type: t.Type, Default: t.Default, In: t.In, Choices: t.Choices, check: t.check,

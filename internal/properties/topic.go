@@ -12,12 +12,13 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// MinIndexBytes holds two time index entries. One is reserved for sealing the segment.
+// MinIndexBytes is the smallest index size. It fits two time index entries, one of which is reserved
+// for sealing the segment.
 const MinIndexBytes = 24
 
-// ApplyTopic stores topic settings in the seglog.Options that options points to. It skips
-// unknown keys and values that fail Check. It returns an error for values that contradict
-// each other.
+// ApplyTopic stores topic settings in the seglog.Options that the argument `options` points to. It
+// skips unknown keys and values that fail Check. It returns an error for values that contradict each
+// other.
 func ApplyTopic(options any, settings map[string]string) error {
 	valid := map[string]string{}
 	for key, value := range settings {
@@ -39,7 +40,7 @@ func ApplyTopic(options any, settings map[string]string) error {
 	}
 	applyCompression(compressionOf(options), valid)
 
-	// As LogConfig.randomSegmentJitter.
+	// Cap the jitter at segment.ms, as LogConfig.randomSegmentJitter does.
 	jitter, age := pointer[time.Duration](options, "SegmentJitter"), numberOf(options, valid, "segment.ms")
 	*jitter = min(*jitter, time.Duration(times(age, millisecond)))
 
@@ -54,7 +55,8 @@ func pointer[T any](options any, path string) *T {
 	return f.Addr().Interface().(*T)
 }
 
-// numberOf prefers the given value, since a field holds only 292 years.
+// numberOf returns the numeric value of a topic setting. It prefers the value in the map `given` over
+// the field in `options`, because a time.Duration field saturates at 292 years.
 func numberOf(options any, given map[string]string, key string) int64 {
 	s := OfTopics().Get(key)
 	if value, ok := given[key]; ok {
@@ -63,10 +65,11 @@ func numberOf(options any, given map[string]string, key string) int64 {
 	if n := s.number(s.Get(options, s.Log)); n > 0 || s.Bounds().Low == 0 {
 		return n
 	}
-	return math.MaxInt64 // Open refuses the field
+	return math.MaxInt64 // the field is invalid, and Open will reject it
 }
 
-// compression has the fields that compression.type and the three levels share.
+// compression points to the option fields that compression.type and the three compression level
+// settings control.
 type compression struct {
 	codec        *record.Codec
 	level        *int
@@ -97,8 +100,9 @@ func applyCompression(c compression, given map[string]string) {
 	}
 }
 
-// FormatTopic is the reverse of ApplyTopic, for the settings that have an effect. It leaves out
-// the default of a setting that some Kafka 4 would refuse, since tools copy settings to Kafka.
+// FormatTopic is the inverse of ApplyTopic, for the settings that have an effect. If not every Kafka
+// 4.x knows a setting, FormatTopic omits the setting while it has its default value, because tools
+// copy these settings to Kafka.
 func FormatTopic(options any) map[string]string {
 	settings := map[string]string{}
 	for _, s := range OfTopics().Rows {

@@ -40,7 +40,7 @@ func (l *Log) Prepare(p *Plan, segments []*segment.Segment) (unlisted []*segment
 	return unlisted, err
 }
 
-// Apply cuts segment i and writes its indexes.
+// Apply truncates segment i as planned, and writes its indexes.
 func (l *Log) Apply(plan SegmentPlan, segments []*segment.Segment, i int) (r segment.Recovery, err error) {
 	if l.Files.Foreign() && i+1 < len(segments) && plan.NextOffset < segments[i+1].Base() {
 		if _, err = l.noteLostEnd(segments, i); err != nil {
@@ -60,8 +60,8 @@ func (l *Log) Apply(plan SegmentPlan, segments []*segment.Segment, i int) (r seg
 	return r, nil
 }
 
-// Producers applies the producers' batches to m, and records the aborted transactions. log must
-// hold only this segment.
+// Producers applies the segment's producer batches to m, and records the aborted transactions in the
+// segment. The argument `log` must contain only this segment.
 func (p SegmentPlan) Producers(m *producerstate.Manager, log replay.Log) (found resume.Flags, err error) {
 	s := log.Segments[0]
 	var unlisted error
@@ -82,8 +82,8 @@ func (p SegmentPlan) Producers(m *producerstate.Manager, log replay.Log) (found 
 	return found, errors.Join(err, unlisted)
 }
 
-// Seal durably seals a segment other than the last. If the disk has no space for all of its
-// indexes, the segment gets none, because a partial index would look complete.
+// Seal durably seals a segment other than the last. If the disk has no space for all of its indexes,
+// the segment is left without any index, because a partial index would look complete.
 func Seal(s *segment.Segment, noSpace, transactional bool) error {
 	defer closeUnused(s)
 	if err := s.Sync(); err != nil {
@@ -104,8 +104,8 @@ func Seal(s *segment.Segment, noSpace, transactional bool) error {
 	return s.Unindex()
 }
 
-// EndAt makes segment i the last one. Later segments are set aside, not deleted, so that an
-// operator can inspect them.
+// EndAt makes segment i the last segment of the log. Later segments are set aside, not deleted, so
+// that an operator can inspect them.
 func (l *Log) EndAt(segments []*segment.Segment, i int) error {
 	for _, s := range slices.Backward(segments[i+1:]) {
 		if err := l.Files.SetAside(s); err != nil {

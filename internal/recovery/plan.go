@@ -1,8 +1,8 @@
 // Package recovery reads a log after a crash, and repairs it.
 //
-// It reads before it changes anything. Plan checks the segments from the recovery point on, and
-// rejects damage that a crash cannot explain. Only then does recovery truncate a torn tail, set
-// later segments aside and write indexes.
+// Recovery reads before it changes anything. Plan checks the segments from the recovery point on, and
+// rejects damage that a crash cannot explain. Only then does recovery truncate a torn tail, set later
+// segments aside and write indexes.
 package recovery
 
 import (
@@ -18,37 +18,37 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// Log is what recovery needs of the log that is being opened.
+// Log gives recovery access to the log that is being opened.
 type Log struct {
 	Files     *logfiles.Dir
 	RefuseCut bool
-	// Publish gets the segments when they have changed.
+	// Publish is called with the new list of segments whenever the list changes.
 	Publish func([]*segment.Segment)
-	// NoteEpoch gets every batch that is read, and collects in Epochs.
+	// NoteEpoch is called for every batch that is read. It collects the leader epochs in Epochs.
 	NoteEpoch func(epoch int32, first, last int64)
 	Epochs    *leaderepoch.Collector
 
-	// These fill in the recovery report of Open.
+	// These fields fill in the recovery report of Open.
 	Scanned *int
 	Damaged *[]error
 	NoteCut func(*segment.Segment, segment.Recovery)
 
-	// These construct the public errors.
+	// These functions construct the public error types.
 	Overlap    func(base, lastOffset, next int64) error
 	MissingEnd func(file string, end, want int64) error
 }
 
-// Plan is what recovery has read.
+// Plan is the result of recovery's read-only pass over the log.
 type Plan struct {
 	options  segment.RecoverOptions
-	Point    *resume.Point // where reading began; nil for the start of the first segment
-	First    int           // the segment that holds the recovery point
-	Segments []SegmentPlan // from First on; the log ends with the last of them
-	overflow bool          // the segment after them has to be split before it can be read
+	Point    *resume.Point // where reading began; nil means the start of segment First
+	First    int           // index of the segment that holds the recovery point
+	Segments []SegmentPlan // one plan per segment, from index First to the segment that ends the log
+	overflow bool          // the next segment must be split before it can be read
 	kept     int           // producer batches seen in all segments
 }
 
-// SegmentPlan is what recovery has read of one segment.
+// SegmentPlan is the result of the read-only pass over one segment.
 type SegmentPlan struct {
 	*segment.Plan
 	Options   segment.RecoverOptions
@@ -56,12 +56,12 @@ type SegmentPlan struct {
 	tooMany   bool // too many producer batches to keep, so Producers reads them again
 }
 
-// maxPlannedBatches bounds the memory that a plan takes for batches of producers.
+// maxPlannedBatches is the maximum number of producer batches that a Plan keeps in memory.
 const maxPlannedBatches = 1 << 18
 
-// Plan reads the segments up to the first damage, which ends the log: nothing after it was reported
-// as durable. Without a recovery point only the last segment may be cut, since each roll fsyncs the
-// sealed ones.
+// Plan reads the segments up to the first damage. The log ends at that damage, because no later
+// record was ever reported as durable. If the recovery point is unknown, only the last segment may be
+// truncated, because each roll fsyncs the segment that it seals.
 //
 // One goroutine is enough, because memory bandwidth is the limit.
 func (l *Log) Plan(segments []*segment.Segment) (*Plan, error) {
@@ -113,16 +113,17 @@ func (l *Log) planSegment(p *Plan, s *segment.Segment) (found SegmentPlan, err e
 	return found, err
 }
 
-// endsWith reports whether the log ends with segment i, which was read with the result r.
-// seglog leaves no gap after the recovery point (see rollAfterGapLocked), so there a gap is
-// a lost tail. A broker does leave gaps, as a cleaner or as a follower.
+// endsWith reports whether the log ends with segment i, given the result r of reading that segment.
+// seglog leaves no gap above the recovery point (see rollAfterGapLocked), so such a gap means that
+// the segment lost its tail. A broker, however, does leave gaps, when it compacts or acts as a
+// follower.
 func (l *Log) endsWith(segments []*segment.Segment, i int, r segment.Recovery) (bool, error) {
 	s, later := segments[i], segments[i+1:]
 	if len(later) > 0 {
 		switch end, next := s.NextOffset(), later[0].Base(); {
 		case end > next:
 			return false, l.Overlap(s.Base(), end-1, next)
-		case end == next: // what is cut off was never part of the log
+		case end == next: // no offsets are missing, so any truncated bytes were never part of the log
 			return false, nil
 		case l.Files.Foreign() || next <= l.Files.GapsBelow:
 			if r.Cut == 0 {
@@ -176,10 +177,11 @@ func (l *Log) refuseCut(s *segment.Segment, r segment.Recovery, later []*segment
 	return fmt.Errorf("recovery would truncate valid batches after the damage: %w", r.Reason)
 }
 
-// reaches rejects a log that ends with s below its durable end, which means that a segment is
-// missing or a file was shortened. A crash cannot cause that, because truncation lowers DurableEnd
-// before it cuts. Continuing would assign offsets twice. Offsets below the log start are no loss. A
-// single partial batch has already been reported as a cut.
+// reaches returns an error if ending the log with s would put the log end below DurableEnd. That
+// means a segment is missing or a file was shortened. A crash cannot cause it, because a truncation
+// lowers DurableEnd before it removes data. Continuing would assign offsets twice. There are two
+// exceptions: missing offsets below the log start offset are not a loss, and a single partial batch
+// at the end has already been reported as a truncation.
 func (l *Log) reaches(s *segment.Segment, r segment.Recovery) error {
 	want := l.Files.State.DurableEnd
 	if end := max(s.NextOffset(), r.Reach); end < want && l.Files.State.LogStartOffset < want {

@@ -10,15 +10,15 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// reindex scans the sealed segments of a log without a recovery point, and rebuilds their
-// indexes. It leaves damage where it is, and splits what does not fit one segment. It returns
-// all segments, and those that hold transaction markers.
+// reindex scans the sealed segments of a log without a recovery point, and rebuilds their indexes. It
+// leaves damage in place, and splits any segment whose relative offsets overflow. It returns the
+// resulting list of segments, and the subset that contains transaction markers.
 func (l *Log) reindex(segments []*segment.Segment) (_, unlisted []*segment.Segment, _ error) {
 	for i := 0; i < len(segments)-1; i++ {
 		markers, err := l.reindexSegment(segments, i)
 		if errors.Is(err, segment.ErrOffsetOverflow) {
 			segments, err = l.splitOne(segments, i)
-			i-- // the first part is still to be scanned
+			i-- // the first of the new segments must still be scanned
 		} else if markers {
 			unlisted = append(unlisted, segments[i])
 		}
@@ -35,12 +35,12 @@ func (l *Log) reindexSegment(segments []*segment.Segment, i int) (markers bool, 
 		markers = markers || b.IsControl() && b.IsTransactional()
 		return nil
 	}}
-	// Keep indexes that prove data loss, so that readers get an error.
+	// If the indexes prove that data was lost, do not rebuild them, so that readers get an error.
 	if o.DryRun, err = l.noteLostEnd(segments, i); err != nil {
 		return false, err
 	}
 	r, err := s.Reindex(o)
-	if vfs.IsNoSpace(err) { // no space for new indexes, and the old ones cannot be trusted
+	if vfs.IsNoSpace(err) { // no space for new indexes, and the old indexes cannot be trusted
 		if err = s.Unindex(); err == nil {
 			r, err = s.Reindex(segment.ReindexOptions{DryRun: true, Visit: o.Visit})
 		}
@@ -59,8 +59,8 @@ func (l *Log) reindexSegment(segments []*segment.Segment, i int) (markers bool, 
 	return markers, errors.Join(err, s.ForgetAborted())
 }
 
-// splitOne splits segment i, whose offsets do not fit, and returns what the segments
-// are then.
+// splitOne splits segment i, whose relative offsets overflow, and returns the updated list of
+// segments.
 func (l *Log) splitOne(segments []*segment.Segment, i int) ([]*segment.Segment, error) {
 	bases, err := l.Files.Split(segment.Open(l.Files.Path, segments[i].Base(), l.Files.SegmentOptions()))
 	if err != nil {
@@ -81,8 +81,8 @@ func (l *Log) splitOne(segments []*segment.Segment, i int) ([]*segment.Segment, 
 	return segments, nil
 }
 
-// noteLostEnd reports whether the indexes of sealed segment i prove that it has lost its last
-// batches, and lists their offsets as missing.
+// noteLostEnd reports whether the indexes of sealed segment i prove that the segment has lost its
+// last batches. If so, it records their offsets as missing.
 func (l *Log) noteLostEnd(segments []*segment.Segment, i int) (bool, error) {
 	upper := segments[i+1].Base()
 	first, lost, err := segments[i].LostEnd(upper)
@@ -118,9 +118,9 @@ func (l *Log) overlapped(segments []*segment.Segment) error {
 	return nil
 }
 
-// lastOf returns the last offset of a segment, which should be below upper. If exactly one batch
-// exceeds upper, and its offsets would have fit below, its base offset is corrupt: lastOf ignores
-// it and returns it as damage.
+// lastOf returns the last offset of a segment, which should be < upper. If exactly one batch ends at
+// or above upper, and that batch would have fit between the previous batch and upper, then its base
+// offset is corrupt. lastOf ignores such a batch, and reports it in the result `moved`.
 func lastOf(s *segment.Segment, upper int64) (last int64, moved, err error) {
 	if err := s.Acquire(); err != nil {
 		return 0, nil, err
@@ -135,7 +135,8 @@ func lastOf(s *segment.Segment, upper int64) (last int64, moved, err error) {
 		}
 		if above++; above == 1 && upper-below > h.LastOffset-h.BaseOffset+1 {
 			moved = &segment.CorruptionError{
-				File: s.Name(), BaseOffset: s.Base(), Position: s.View().Size - int64(h.Size), Length: int64(h.Size), // it is the last one
+				// This is the last batch.
+				File: s.Name(), BaseOffset: s.Base(), Position: s.View().Size - int64(h.Size), Length: int64(h.Size),
 				FirstOffset: h.BaseOffset, LastOffset: h.LastOffset,
 				Err: fmt.Errorf("offsets up to %d, want them below %d", h.LastOffset, upper),
 			}

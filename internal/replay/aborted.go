@@ -15,17 +15,17 @@ import (
 type Aborted struct {
 	from, to int64
 	found    []segment.AbortedTxn
-	spans    map[int64][]span // by producer, in rising order
+	spans    map[int64][]span // by producer id; each slice is sorted by offset
 }
 
 type span struct{ first, last int64 }
 
-// Knows reports whether the batch lies in the range.
+// Knows reports whether b is within the offset range that was collected.
 func (a *Aborted) Knows(b record.Batch) bool {
 	return a.from <= b.BaseOffset() && b.LastOffset() < a.to
 }
 
-// Forget empties the range, and keeps the memory.
+// Forget resets the range to empty, but keeps the allocated memory for reuse.
 func (a *Aborted) Forget() { a.to = a.from }
 
 // Holds reports whether a batch in the range belongs to an aborted transaction.
@@ -35,8 +35,8 @@ func (a *Aborted) Holds(b record.Batch) bool {
 	return i < len(spans) && spans[i].first <= b.BaseOffset() && b.LastOffset() <= spans[i].last
 }
 
-// Collect makes [from, to) the range, which must lie below the last stable offset. The
-// arguments are those of Listed.
+// Collect loads the aborted transactions for the offset range [from, to), which must be below the
+// last stable offset. The arguments have the same meaning as for Listed.
 func (a *Aborted) Collect(set *segmentset.Set, s *segment.Segment, from, to int64, acquire func(*segment.Segment) error) (err error) {
 	a.Forget()
 	clear(a.spans)
@@ -53,9 +53,10 @@ func (a *Aborted) Collect(set *segmentset.Set, s *segment.Segment, from, to int6
 	return nil
 }
 
-// Listed appends the aborted transactions with records in [from, to), as the transaction
-// indexes list them (UnifiedLog.collectAbortedTransactions). s holds from, and the caller has
-// acquired it. If a later segment has left the log, the error matches segment.ErrRetired.
+// Listed appends to dst the aborted transactions that have records in [from, to), according to the
+// transaction indexes (UnifiedLog.collectAbortedTransactions). s must be the segment that contains
+// the offset `from`, and the caller must have acquired s. If a later segment has been removed from
+// the log, the error matches segment.ErrRetired.
 func Listed(dst []segment.AbortedTxn, set *segmentset.Set, s *segment.Segment, from, to int64, acquire func(*segment.Segment) error) ([]segment.AbortedTxn, error) {
 	dst, complete, err := s.Aborted(dst, from, to)
 	for err == nil && !complete {
@@ -73,8 +74,8 @@ func Listed(dst []segment.AbortedTxn, set *segmentset.Set, s *segment.Segment, f
 	return dst, err
 }
 
-// UnlistedError names a segment whose transaction index must be rebuilt. The reader does that
-// when it has released all segments.
+// UnlistedError names a segment whose transaction index must be rebuilt. The reader rebuilds the
+// index after it has released all segments.
 type UnlistedError struct{ Segment *segment.Segment }
 
 func (e *UnlistedError) Error() string { return e.Segment.Name() + ": " + segment.ErrUnlisted.Error() }

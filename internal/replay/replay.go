@@ -15,13 +15,14 @@ import (
 // Log is the segments of a log, oldest first.
 type Log struct {
 	Segments []*segment.Segment
-	// Acquire is Segment.Acquire, within the owner's limit of open files.
+	// Acquire is like Segment.Acquire, but respects the log's limit on open files.
 	Acquire func(*segment.Segment) error
 }
 
-// Reload gives m the state at offset: from the newest usable snapshot, and the batches after it.
-// With none set, a log without snapshots counts as one without producers, and is not read.
-// transactional reports whether it met a transaction.
+// Reload rebuilds in m the producer state at offset, from the newest usable snapshot and the later
+// batches. If the argument `none` is set and the log has no snapshots, Reload assumes that there are
+// no producers and does not read the log. The result `transactional` reports whether Reload
+// encountered a transaction.
 func (l Log) Reload(m *producerstate.Manager, offset int64, none bool) (damaged []error, transactional bool, err error) {
 	r, err := m.TruncateAndReload(l.below(offset), offset, time.Now().UnixMilli())
 	if err != nil {
@@ -41,8 +42,8 @@ func (l Log) Reload(m *producerstate.Manager, offset int64, none bool) (damaged 
 	return damaged, transactional || open, err
 }
 
-// FindAborted returns the transactions that markers in [from, to) abort. m has the state at
-// from, and is advanced.
+// FindAborted returns the transactions that are aborted by markers in [from, to). m must hold the
+// state at the start of that range, and FindAborted applies the range's batches to m.
 func (l Log) FindAborted(m *producerstate.Manager, from, to int64) (txns []segment.AbortedTxn, err error) {
 	err = l.Run(from, to, func(b producerstate.Batch) {
 		txns = append(txns, AbortedIn(m, []producerstate.Batch{b})...)
@@ -51,8 +52,8 @@ func (l Log) FindAborted(m *producerstate.Manager, from, to int64) (txns []segme
 	return txns, err
 }
 
-// Run passes on the producers' batches that end in [from, to). It skips damage, which readers
-// report.
+// Run calls the function `apply` for each batch that has a producer id and ends in [from, to). It
+// skips damaged batches; readers report that damage.
 func (l Log) Run(from, to int64, apply func(producerstate.Batch)) error {
 	for i, s := range l.Segments {
 		if s.Base() >= to {
@@ -95,8 +96,8 @@ func (l Log) runSegment(s *segment.Segment, from, to int64, apply func(producers
 	return nil
 }
 
-// Describe returns the effect of a stored batch on its producer's state. An unreadable control
-// record has none.
+// Describe returns the effect of a stored batch on its producer's state. An unreadable control record
+// has no effect.
 func Describe(b record.Batch, it *record.Iterator) producerstate.Batch {
 	d, err := producerstate.Describe(b, it)
 	if err != nil {
@@ -105,7 +106,7 @@ func Describe(b record.Batch, it *record.Iterator) producerstate.Batch {
 	return d
 }
 
-// AbortedIn returns the transactions that are aborted by markers in a set.
+// AbortedIn returns the transactions that are aborted by markers in a set of batches.
 func AbortedIn(m *producerstate.Manager, set []producerstate.Batch) []segment.AbortedTxn {
 	var aborted []segment.AbortedTxn
 	for _, t := range m.Completes(set) {
@@ -118,9 +119,9 @@ func AbortedIn(m *producerstate.Manager, set []producerstate.Batch) []segment.Ab
 	return aborted
 }
 
-// below returns the bound above which snapshots are usable for the state at offset. Unlike
-// Kafka it admits the snapshot at the first base offset, which is all that is left of
-// producers whose records are gone.
+// below returns the exclusive lower bound on the offsets of the snapshots that can be used to rebuild
+// the state at offset. Unlike Kafka, it allows the snapshot at the first segment's base offset,
+// because that snapshot may be the only trace of producers whose records were deleted.
 func (l Log) below(offset int64) int64 {
 	return max(0, min(l.Segments[0].Base(), offset)-1)
 }

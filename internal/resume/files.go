@@ -24,8 +24,9 @@ const (
 	maxFile    = 256 << 20
 )
 
-// names are two files for unsynced points, written alternately, and one for a synced point. They
-// end in .deleted so that a broker, which may change the log, removes them when it loads it.
+// names lists the resume point files: two for unsynced points, which are written alternately, and one
+// for a synced point. The names end in .deleted so that a broker removes the files when it loads the
+// log, because the broker may then change the log.
 var names = [...]string{
 	"seglog.resume.0" + layout.DeletedSuffix,
 	"seglog.resume.1" + layout.DeletedSuffix,
@@ -34,14 +35,14 @@ var names = [...]string{
 
 const syncedFile = 2
 
-// IsFile reports whether name is that of a point.
+// IsFile reports whether name is the name of a resume point file.
 func IsFile(name string) bool { return slices.Contains(names[:], name) }
 
-// Files are the points of one log. The log's append lock guards them.
+// Files manages the resume point files of one log. It is guarded by the log's append lock.
 type Files struct {
 	FS  vfs.FS
 	Dir string
-	// CheckPath fails if Dir no longer leads to the log.
+	// CheckPath returns an error if the path Dir does not lead to the log's directory any more.
 	CheckPath func() error
 
 	left  int64 // bytes until the next point
@@ -68,7 +69,7 @@ func (f *Files) cacheID() string {
 	return *f.cache
 }
 
-// Due counts appended bytes, and reports whether it is time for Save.
+// Due adds to the count of appended bytes, and reports whether it is time to call Save.
 func (f *Files) Due(appended int) bool {
 	f.left -= int64(appended)
 	return f.left <= 0
@@ -99,8 +100,8 @@ func (f *Files) Save(of Source) {
 	}
 }
 
-// marksOf marks the segments, and flags the last Interval bytes as unsure: the process may die
-// during a failing fsync of them.
+// marksOf returns a mark for each segment. It flags the last Interval bytes as unsure, because an
+// fsync of those bytes could be failing at the moment when the process dies.
 func marksOf(segments []*segment.Segment) (marks []segment.Mark, _ error) {
 	unsure := Interval
 	for i, s := range slices.Backward(segments) {
@@ -118,8 +119,9 @@ func marksOf(segments []*segment.Segment) (marks []segment.Mark, _ error) {
 }
 
 // Take captures a point of the active segment that must survive a power cut. The returned function
-// fsyncs the segment and saves the point. It does not need the append lock, but the log must not be
-// truncated between the two calls. Its only error is a failed fsync of the log.
+// fsyncs the segment and saves the point. That function does not need the append lock, but the log
+// must not be truncated between Take and the call of the function. The function returns an error only
+// if the fsync of the log fails.
 func (f *Files) Take(of Source) (save func() error) {
 	nothing := func() error { return nil }
 	if of.Active.End() < Interval {
@@ -143,7 +145,7 @@ func (f *Files) Take(of Source) (save func() error) {
 	}
 }
 
-// write writes in place, since a rename would wait for the file system's journal.
+// write overwrites file i in place, because a rename would wait for the file system's journal.
 func (f *Files) write(i int, data []byte, sync bool) error {
 	if err := f.CheckPath(); err != nil {
 		return err

@@ -1,8 +1,8 @@
-// Package resume lets a recovery start within a segment, so that its cost does not grow with the
-// segment. A writer saves a Point after every few megabytes. docs/format/resume-points.md has the
-// bytes, and says when a point is trusted.
+// Package resume lets a recovery start within a segment, so that the recovery time does not grow with
+// the segment size. A writer saves a Point after every few megabytes. docs/format/resume-points.md
+// describes the file format, and says when a point is trusted.
 //
-// A point is only a short cut. Without one, recovery reads from the start of the segment.
+// A point is only an optimization. Without a point, recovery reads from the start of the segment.
 package resume
 
 import (
@@ -15,12 +15,13 @@ import (
 
 const version = 1
 
-// Flags say what a log knows of its producers, beyond their state.
+// Flags record whether the log has had any producers with an id, and any transactional producers.
 type Flags struct{ Any, Transactional bool }
 
-// header begins a file. The cache's name, the marks and the image of the producers follow.
+// header is the start of a resume point file. It is followed by the page cache id, the marks, and the
+// image of the producer state.
 type header struct {
-	CRC           uint32 // of all that follows, up to Length
+	CRC           uint32 // covers the rest of the file, up to byte Length
 	Version       uint16
 	Length, Marks uint32
 	CacheLength   uint16
@@ -29,7 +30,8 @@ type header struct {
 
 // Point is the state of a log at one offset.
 type Point struct {
-	// Marks are those of the sealed segments that were not flushed, and last that of the active one.
+	// Marks has one mark for each sealed segment that was not yet flushed, followed by the mark of
+	// the active segment.
 	Marks     []segment.Mark
 	Producers *producerstate.Image
 	Flags
@@ -40,7 +42,7 @@ type Point struct {
 // Offset is the log end at the point.
 func (p *Point) Offset() int64 { return p.Marks[len(p.Marks)-1].NextOffset }
 
-// Mark returns mark i, or nil. A nil Point has none.
+// Mark returns p.Marks[i], or nil if there is no such mark or p is nil.
 func (p *Point) Mark(i int) *segment.Mark {
 	if p == nil || i >= len(p.Marks) {
 		return nil
@@ -61,7 +63,7 @@ func encode(cache string, marks []segment.Mark, of Source) []byte {
 	return data
 }
 
-// decode returns nil for anything but a whole point of this version.
+// decode parses a point. It returns nil if the data is incomplete, damaged or of another version.
 func decode(data []byte) *Point {
 	var h header
 	n, err := binary.Decode(data, be, &h)
@@ -80,7 +82,8 @@ func decode(data []byte) *Point {
 	return p
 }
 
-// fits drops the marks of segments before the first, and reports whether the others match.
+// fits drops the marks that precede segments[0], and reports whether the remaining marks match the
+// segments.
 func (p *Point) fits(segments []*segment.Segment) bool {
 	for len(p.Marks) > 0 && p.Marks[0].Base < segments[0].Base() {
 		p.Marks = p.Marks[1:]

@@ -8,7 +8,8 @@ import (
 	"github.com/seglog/seglog/internal/waiting"
 )
 
-// Holds are the offsets that readers of a log still need. They are safe for concurrent use.
+// Holds is the set of holds on a log. A hold marks the offset from which a reader still needs the
+// records. Holds is safe for concurrent use.
 type Holds struct {
 	// Moved is signaled when a hold is added, advanced or released.
 	Moved waiting.Signal
@@ -25,13 +26,13 @@ type Info struct {
 	Lost     bool
 }
 
-// Hold is one of the Holds.
+// Hold is a handle for one entry of Holds.
 type Hold struct {
 	holds *Holds
 	place *list.Element
 }
 
-// Add makes a hold.
+// Add registers a new hold.
 func (h *Holds) Add(info Info) Hold {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -56,14 +57,14 @@ func (h Hold) Release() {
 	h.holds.Moved.Ring()
 }
 
-// Info describes the hold, also after Release.
+// Info describes the hold. It may be called after Release.
 func (h Hold) Info() Info {
 	h.holds.mu.Lock()
 	defer h.holds.mu.Unlock()
 	return *h.place.Value.(*Info)
 }
 
-// All yields the holds, oldest first. It holds the lock meanwhile.
+// All yields the holds, oldest first. h.mu is locked during the iteration.
 func (h *Holds) All(yield func(*Info) bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -72,8 +73,9 @@ func (h *Holds) All(yield func(*Info) bool) {
 	}
 }
 
-// keep returns a hold that keeps the segment that ends below upper, and whether there are
-// holds at all. bytes is the size of the log from that segment on.
+// keep looks for a hold that protects the segment whose exclusive end offset is `upper`. The argument
+// `bytes` is the total size of that segment and all later segments. The result `kept` reports whether
+// there is such a hold, and `some` whether there are any holds at all.
 func (h *Holds) keep(upper, bytes int64) (by Info, kept, some bool) {
 	for info := range h.All {
 		if some = true; info.Offset < upper && (info.MaxBytes == 0 || bytes <= info.MaxBytes) {
@@ -83,8 +85,9 @@ func (h *Holds) keep(upper, bytes int64) (by Info, kept, some bool) {
 	return by, false, some
 }
 
-// Passed reports whether there are holds, and none keeps the segment that ends below upper.
-// bytes is the size of the log from that segment on.
+// Passed reports whether there is at least one hold, and no hold protects the segment whose exclusive
+// end offset is `upper`. The argument `bytes` is the total size of that segment and all later
+// segments.
 func (h *Holds) Passed(upper, bytes int64) bool {
 	_, kept, some := h.keep(upper, bytes)
 	return some && !kept

@@ -1,5 +1,6 @@
-// Package retention decides which of a log's oldest segments may be removed, and when. It works on
-// facts about segments and removes none, so Log.ApplyRetention, logtool trim and logtool top share it.
+// Package retention decides which of a log's oldest segments may be removed, and when. It only
+// examines descriptions of segments and removes nothing, so Log.ApplyRetention, logtool trim and
+// logtool top can all use it.
 package retention
 
 import (
@@ -26,8 +27,8 @@ type Log struct {
 	Segments iter.Seq2[Segment, error]
 	Start    int64 // the log start offset
 
-	// In a Replicated log, segments with records at or above HighWatermark stay: other replicas
-	// may still need them.
+	// In a Replicated log, segments with records at or above HighWatermark are kept, because other
+	// replicas may still need them.
 	Replicated    bool
 	HighWatermark int64
 
@@ -39,15 +40,16 @@ type Log struct {
 	ModTime func(Segment) (int64, error)
 }
 
-// Policy holds the limits of a log. A negative limit means none.
+// Policy holds the limits of a log. A negative limit means no limit.
 type Policy struct {
 	Bytes int64         // retention.bytes
 	Time  time.Duration // retention.ms
-	// CapsTime uses the file's modification time in place of a timestamp in the future.
+	// CapsTime makes the planner use the file's modification time if a segment's largest timestamp is
+	// in the future.
 	CapsTime bool
 }
 
-// Unlimited removes only the segments below the log start offset.
+// Unlimited is the policy without limits. It removes only the segments below the log start offset.
 var Unlimited = Policy{Bytes: -1, Time: -1}
 
 // Reason says which rule removes a segment.
@@ -64,15 +66,16 @@ const (
 // Plan lists the segments to remove.
 type Plan struct {
 	Segments []Segment // the oldest segments of the log
-	Reason   Reason    // for the last of them
-	Start    int64     // the log start offset without them
-	// HeldBy is set if a timestamp more than an hour in the future keeps the next segment.
+	Reason   Reason    // the rule that removes the last of these segments
+	Start    int64     // the log start offset after their removal
+	// HeldBy is set if the first remaining segment is kept by a timestamp more than an hour in the
+	// future. It identifies the record with that timestamp.
 	HeldBy *segment.TimestampOffset
 }
 
-// Plan returns the segments that the policy removes at now, in milliseconds since the epoch. It
-// stops at the first segment that must stay. If it cannot read the facts of a segment, it returns
-// the plan up to that segment together with the error.
+// Plan returns the segments that the policy removes at the time `now`, given in milliseconds since
+// the epoch. It stops at the first segment that must stay. If it cannot read a segment's size or age,
+// it returns the plan up to that segment together with the error.
 func (l Log) Plan(ctx context.Context, p Policy, now int64) (Plan, error) {
 	plan, r := Plan{Start: l.Start}, rules{log: l, policy: p, now: now}
 	var err error
@@ -96,9 +99,10 @@ func (l Log) Plan(ctx context.Context, p Policy, now int64) (Plan, error) {
 	return plan, err
 }
 
-// Choose returns the oldest segments, up to the first that remove rejects or that no rule may
-// remove: an empty active segment, or one that is not replicated yet. After an error it returns
-// the segments chosen until then, or none if ctx has ended.
+// Choose returns the oldest segments for which the function `remove` returns true. It stops at the
+// first segment for which `remove` returns false, and at any segment that must never be removed: an
+// empty active segment, or a segment that is not fully replicated. On an error it returns the
+// segments chosen so far, or no segments if ctx is done.
 func (l Log) Choose(ctx context.Context, remove func(Segment) (bool, error)) (chosen []Segment, _ error) {
 	for s, err := range l.Segments {
 		if err := waiting.Err(ctx); err != nil {
@@ -127,14 +131,15 @@ const (
 
 // Outlook says when retention will remove a segment.
 type Outlook struct {
-	// Deadline is the last millisecond in which the segment stays, Immediately or Never.
+	// Deadline is the last time, in milliseconds since the epoch, at which the segment is still
+	// retained. It may also be Immediately or Never.
 	Deadline int64
 	// Unreplicated means that the deadline has passed, but the high watermark keeps the segment.
 	Unreplicated bool
 }
 
-// Forecast returns the outlook of every segment, assuming that nothing more is appended. It
-// ignores Holds, which their readers advance.
+// Forecast returns the outlook of every segment, assuming that nothing more is appended. It ignores
+// Holds, because readers keep advancing them.
 func (l Log) Forecast(p Policy, now int64) (all []Outlook, _ error) {
 	r, deadline := rules{log: l, policy: p, now: now}, Immediately
 	for s, err := range l.Segments {
@@ -145,7 +150,7 @@ func (l Log) Forecast(p Policy, now int64) (all []Outlook, _ error) {
 		if err != nil {
 			return nil, err
 		}
-		deadline = max(deadline, v.deadline) // no segment is removed before an older one
+		deadline = max(deadline, v.deadline) // no segment is removed before an older segment
 		all = append(all, Outlook{Deadline: deadline, Unreplicated: now > deadline && l.unreplicated(s)})
 	}
 	return all, nil
@@ -158,7 +163,7 @@ type rules struct {
 	now    int64
 
 	measured bool
-	bytes    int64 // of the segments that apply has not seen yet, if measured
+	bytes    int64 // total size of the segments not yet passed to apply; valid if `measured` is set
 }
 
 // verdict is the result of the rules for one segment, regardless of older segments.
@@ -166,7 +171,7 @@ type verdict struct {
 	reason   Reason
 	deadline int64                    // as in Outlook
 	bytes    int64                    // the size of the log from this segment on
-	future   *segment.TimestampOffset // its timestamp, if that is over an hour in the future
+	future   *segment.TimestampOffset // the largest timestamp, if over an hour in the future
 }
 
 func (r *rules) apply(s Segment) (verdict, error) {
@@ -202,7 +207,8 @@ func (r *rules) apply(s Segment) (verdict, error) {
 	return v, nil
 }
 
-// measureFrom sums the sizes of first and all later segments, once.
+// measureFrom sums the sizes of the given segment and all later segments. Only the first call has an
+// effect.
 func (r *rules) measureFrom(first Segment) error {
 	if r.measured {
 		return nil

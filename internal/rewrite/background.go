@@ -12,23 +12,25 @@ import (
 )
 
 const (
-	// The background rewrites a segment only if more than one byte in worthwhileShare would
-	// be in a new batch.
+	// Background packing rewrites a segment only if more than 1/worthwhileShare of its bytes would go
+	// into new batches.
 	worthwhileShare = 16
 	// retryAfter is the pause after a failure, such as a full disk.
 	retryAfter = time.Minute
 )
 
-// backlog tracks the remaining work of background packing. The state file keeps only its lowest
-// offset.
+// backlog tracks the remaining work of background packing. The state file keeps only the lowest
+// offset that still has work (State.Packed).
 type backlog struct {
 	sync.Mutex // held for a whole run; acquired before Rewriter.turn
 	now        time.Time
 	patience   time.Duration
 
-	era     [2]int64            // counts of truncations and compactions; a change resets next and waiting
-	next    int64               // segments from this base offset on were not looked at
-	waiting map[int64]time.Time // when to look again, by base offset
+	// era holds the counts of truncations and compactions. A change resets the fields `next` and
+	// `waiting`.
+	era     [2]int64
+	next    int64               // segments with a base offset >= next have not been examined yet
+	waiting map[int64]time.Time // base offset -> when to examine that segment again
 	retryAt time.Time
 }
 
@@ -37,7 +39,7 @@ func (b *backlog) has(base int64) bool {
 	return base >= b.next || waits && !b.now.Before(at)
 }
 
-// first is the lowest offset that is due.
+// first returns the lowest offset that needs to be examined now.
 func (b *backlog) first() int64 {
 	first := b.next
 	for base := range b.waiting {
@@ -64,14 +66,16 @@ func (b *backlog) looked(base int64, waits bool) {
 	}
 }
 
-// PackDue is Pack for the background task. It examines each segment once, and again after patience
-// if producer state kept much of it from being packed. With nothing to do, it reads nothing.
+// PackDue is like Pack, but for the background task. It examines each segment once. If producer state
+// prevented much of a segment from being packed, it examines that segment again after the duration
+// `patience`. If there is nothing to do, it reads nothing.
 func (w *Rewriter) PackDue(ctx context.Context, bytesPerSecond int64, patience time.Duration) (PackResult, error) {
 	b := &w.backlog
 	b.Lock()
 	defer b.Unlock()
 	p := packRun{Rewriter: w, due: b, opts: PackOptions{BytesPerSecond: bytesPerSecond}}
-	v, upper, err := w.packable(PackOptions{DryRun: true}) // the run flushes
+	// DryRun ignores the recovery point; the run will flush
+	v, upper, err := w.packable(PackOptions{DryRun: true})
 	if era := [2]int64{v.Generation, w.Compactions()}; b.waiting == nil || b.era != era {
 		b.era, b.next, b.waiting = era, w.files.StateNow().Packed, map[int64]time.Time{}
 	}
@@ -89,7 +93,7 @@ func (w *Rewriter) PackDue(ctx context.Context, bytesPerSecond int64, patience t
 		return res, err
 	}
 	b.next = max(b.next, res.NextOffset)
-	// If this fails, the next open looks at more segments.
+	// If this fails, the only cost is that some segments are examined again after the next open.
 	_ = w.note(ctx, v.Generation, func(st *checkpoint.State) { st.Packed = b.settled() })
 	return res, err
 }

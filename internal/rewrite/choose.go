@@ -25,8 +25,8 @@ func (w *Rewriter) resetFirstDirty(start int64) error {
 	return w.files.ChangeState(func(st *checkpoint.State) { st.FirstDirty = start })
 }
 
-// chooseLocked computes the cleanable range. With ready, the range also ends at the recovery point;
-// see prepare. The caller holds the log's lock.
+// chooseLocked computes the cleanable range. If the argument `ready` is set, the range is also capped
+// at the recovery point; see Rewriter.prepare. The caller holds the log's lock.
 func (w *Rewriter) chooseLocked(now time.Time, ready bool) (compaction.Choice, error) {
 	stable, err := w.log.Stable()
 	if err != nil {
@@ -44,7 +44,7 @@ func (w *Rewriter) chooseLocked(now time.Time, ready bool) (compaction.Choice, e
 		b.LastStable = min(stable, point)
 	}
 	if firstDirty == 0 {
-		firstDirty = b.Start // it was never compacted
+		firstDirty = b.Start // the log was never compacted
 	}
 	for s := range set.Ascending() {
 		if s == set.Active {
@@ -93,7 +93,8 @@ func withTimes(e compaction.Extent, s *segment.Segment) (compaction.Extent, erro
 	return e, nil
 }
 
-// choose finds out what may be cleaned.
+// choose computes the cleanable range under the log's lock. If the argument `reset` is set, it also
+// corrects an out-of-range first dirty offset.
 func (w *Rewriter) choose(now time.Time, reset bool) (compaction.Choice, error) {
 	w.log.Lock()
 	defer w.log.Unlock()
@@ -104,8 +105,8 @@ func (w *Rewriter) choose(now time.Time, reset bool) (compaction.Choice, error) 
 	return choice, err
 }
 
-// Dirtiness reports what there is to compact at a given time. With reset, it also corrects an
-// out-of-range first dirty offset on disk.
+// Dirtiness reports what there is to compact at a given time. If the argument `reset` is set, it also
+// corrects an out-of-range first dirty offset on disk.
 func (w *Rewriter) Dirtiness(ctx context.Context, now time.Time, reset bool) (Dirtiness, error) {
 	var choice compaction.Choice
 	err := w.log.Retrying(func() (err error) {
@@ -129,8 +130,8 @@ func (w *Rewriter) Dirtiness(ctx context.Context, now time.Time, reset bool) (Di
 	}, nil
 }
 
-// SealIfDue seals the active segment if compaction waits for that. It leaves errors to
-// the cleaner and the next append, which meet them too.
+// SealIfDue rolls the active segment if compaction is waiting for that segment to be sealed. It
+// ignores errors, because the cleaner or the next append will hit the same errors and report them.
 func (w *Rewriter) SealIfDue(now time.Time) {
 	choice, err := w.choose(now, false)
 	if err != nil {

@@ -18,10 +18,10 @@ type compactRun struct {
 	cleaner *compaction.Cleaner
 	res     CompactResult
 
-	generation int64 // of the log, when the segments of the present pass were taken
+	generation int64 // the log's generation when the current pass chose its segments
 }
 
-// Compact cleans the log with the given cleaner, or with one of its own if that is nil.
+// Compact compacts the log with the given cleaner. If the cleaner is nil, Compact creates one.
 func (w *Rewriter) Compact(ctx context.Context, cleaner *compaction.Cleaner, opts CompactOptions) (CompactResult, error) {
 	c, began := compactRun{Rewriter: w, opts: opts, cleaner: cleaner}, time.Now()
 	if opts.Now.IsZero() {
@@ -70,7 +70,8 @@ func (c *compactRun) reportProgress(p compaction.Progress) {
 	}
 }
 
-// passes cleans up to the last offset that was cleanable when it began.
+// passes runs cleaning passes until the log is clean up to the offset that was cleanable at the
+// start.
 func (c *compactRun) passes(ctx context.Context) error {
 	target, expired := int64(-1), int64(0)
 	for {
@@ -104,7 +105,8 @@ func (c *compactRun) passes(ctx context.Context) error {
 	}
 }
 
-// round is the part of the log that may be cleaned now.
+// round returns the range of the log that may be cleaned now. Unless this is a dry run, it also
+// updates the state file for that range.
 func (c *compactRun) round(full bool) (compaction.Choice, error) {
 	c.log.Lock()
 	defer c.log.Unlock()
@@ -122,7 +124,8 @@ func (c *compactRun) round(full bool) (compaction.Choice, error) {
 		d.FirstDirty = c.log.Look().Start
 	}
 	if !c.opts.DryRun && d.FirstDirty < d.FirstUncleanable {
-		// Record the gaps before replacing any segment: a crash may come before FirstDirty moves.
+		// Record the gaps before replacing any segment, because a crash may happen before FirstDirty
+		// advances.
 		err = c.files.ChangeState(func(st *checkpoint.State) { st.KnownGaps = max(st.KnownGaps, d.FirstUncleanable) })
 	}
 	return d, err

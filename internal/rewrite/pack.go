@@ -15,19 +15,19 @@ import (
 
 const defaultBatchBytes = 16 << 10
 
-// packRun is one packing.
+// packRun holds the state of one run of Pack or PackDue.
 type packRun struct {
 	*Rewriter
 	opts   PackOptions
-	due    *backlog // nil outside of the background
+	due    *backlog // nil unless this is a background run
 	packer compaction.Packer
 	res    PackResult
 
 	generation int64
 }
 
-// Pack joins the small batches of all segments that may be rewritten. It goes on after a
-// damaged segment, and then returns the first damage.
+// Pack joins the small batches of all segments that may be rewritten. It skips damaged segments, and
+// at the end returns the error for the first damaged segment.
 func (w *Rewriter) Pack(ctx context.Context, opts PackOptions) (PackResult, error) {
 	var wrong *fault.OptionError
 	switch {
@@ -63,8 +63,8 @@ func (p *packRun) do(ctx context.Context) (PackResult, error) {
 	return p.res, err
 }
 
-// packable returns the end of the segments that may be packed: they are flushed, and all
-// their transactions have ended.
+// packable returns the offset below which segments may be packed. A segment may be packed once it is
+// flushed and all its transactions have ended.
 func (w *Rewriter) packable(o PackOptions) (v View, upper int64, err error) {
 	w.log.Lock()
 	defer w.log.Unlock()

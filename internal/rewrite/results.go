@@ -7,7 +7,8 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// Package seglog has types of the same names, and explains their fields.
+// These types mirror the types of the same names in package seglog, where their fields are
+// documented.
 type (
 	CompactOptions struct {
 		DryRun         bool

@@ -1,6 +1,7 @@
 // Package rewrite replaces sealed segments of an open log, concurrently with appends and reads.
-// Package compaction writes the new segments. This package chooses the old ones, serializes the
-// runs, and swaps the files so that a crash leaves either the old segment or the new one.
+// Package compaction writes the new segments. This package chooses the segments to replace,
+// serializes the runs, and swaps the files so that a crash leaves either the old segment or the new
+// segment.
 package rewrite
 
 import (
@@ -22,17 +23,17 @@ import (
 )
 
 var (
-	// ErrAborted ends a run because the log has changed under it.
+	// ErrAborted means that a run was aborted because the log changed during the run.
 	ErrAborted = errors.New("compaction was aborted")
-	// ErrPaused ends or refuses a run between Pause and Resume.
+	// ErrPaused is returned by a run that Pause interrupts, or that starts between Pause and Resume.
 	ErrPaused = errors.New("compaction is paused")
 
-	// ErrTruncated and ErrRemoved are the causes of ErrAborted.
+	// ErrTruncated and ErrRemoved wrap ErrAborted and give the reason for the abort.
 	ErrTruncated = fmt.Errorf("%w: the log was truncated", ErrAborted)
 	ErrRemoved   = fmt.Errorf("%w: records were removed", ErrAborted)
 )
 
-// Log is all that a Rewriter asks of its log.
+// Log is the interface through which a Rewriter uses the log.
 type Log interface {
 	// While the lock is held, nobody truncates the log or removes a segment.
 	sync.Locker
@@ -47,28 +48,33 @@ type Log interface {
 	Acquire(*segment.Segment) error
 	// Stored yields the batches of the offsets [from, to).
 	Stored(ctx context.Context, from, to int64) iter.Seq2[record.Batch, error]
-	// Retrying calls read again if another process has changed the log under it.
+	// Retrying calls the function `read`, and calls it again if another process changed the log
+	// during the call.
 	Retrying(read func() error) error
-	// LastRecords returns the function for Round.Producers, or nil if the log never had any.
+	// LastRecords returns the function for Round.Producers, or nil if the log never had any
+	// producers.
 	LastRecords() (func() map[int64]compaction.LastRecord, error)
-	// Packing returns the rules for a codec, or for the log's own with record.None.
+	// Packing returns the packing parameters for a codec. record.None selects the log's own codec.
 	Packing(record.Codec) (compaction.Packing, error)
-	// Aborted returns the aborted transactions that overlap the offsets from a segment up to upper.
+	// Aborted returns the aborted transactions that overlap the offset range [from.Base(), upper).
 	Aborted(set *segmentset.Set, from *segment.Segment, upper int64) ([]segment.AbortedTxn, error)
 
 	Roll() (int64, error)
 	// FlushSealed tries to move the recovery point past the sealed segments.
 	FlushSealed() error
 	// Announce is called, without the lock, when the .cleaned segments with these base offsets are
-	// about to be swapped in. done is called after the swap, or when it is given up.
+	// about to be swapped in. The returned function is called when the swap has finished or been
+	// abandoned.
 	Announce(ctx context.Context, bases []int64) (done func())
-	// Publish shows readers the fresh segments in place of the old.
+	// Publish replaces the segments in `old` with the segments in `fresh`, and makes the change
+	// visible to readers.
 	Publish(old, fresh []*segment.Segment)
 	// Dispose removes replaced files, and the producer snapshots at the given offsets.
 	Dispose(paths []string, snapshots []int64) error
 	// Cleaned is called after the first dirty offset changes.
 	Cleaned()
-	// Fail ends all writing until the next open, and returns the error for the caller.
+	// Fail marks the log as failed, which blocks all writes until the log is reopened. It returns the
+	// error to pass on to the caller.
 	Fail(cause error) error
 }
 
@@ -98,10 +104,10 @@ type Rewriter struct {
 	backlog backlog
 
 	mu          sync.Mutex
-	abort       context.CancelCauseFunc // nil if nothing runs
-	paused      int                     // pauses without a resume
+	abort       context.CancelCauseFunc // cancels the current run; nil if there is no run
+	paused      int                     // number of Pause calls not yet matched by Resume
 	uncleanable error                   // why the last compaction failed
-	succeeded   int64                   // compactions
+	succeeded   int64                   // number of successful compactions
 	tombstones  tombstones
 }
 
@@ -112,15 +118,16 @@ func New(log Log, files *logfiles.Dir) *Rewriter {
 	return w
 }
 
-// Close ends the present run and waits for it. That run and later ones return cause.
+// Close aborts the current run and waits for it to finish. That run and all later runs return the
+// error `cause`.
 func (w *Rewriter) Close(cause error) {
 	w.end(cause)
 	w.Abort(cause)
 	w.turn <- struct{}{}
 }
 
-// Abort ends the present run within a batch, and does not wait. If the caller holds the lock
-// of the log, the run changes nothing more.
+// Abort cancels the current run, without waiting for it. The run stops before its next batch. If the
+// caller holds the log's lock, the run makes no further change to the log.
 func (w *Rewriter) Abort(cause error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -129,7 +136,7 @@ func (w *Rewriter) Abort(cause error) {
 	}
 }
 
-// Pause ends the present run and waits for it. No other begins until Resume.
+// Pause aborts the current run and waits for it to finish. No new run starts until Resume is called.
 func (w *Rewriter) Pause() {
 	w.mu.Lock()
 	w.paused++
@@ -140,7 +147,7 @@ func (w *Rewriter) Pause() {
 	}
 }
 
-// Resume takes back one Pause.
+// Resume undoes one call of Pause.
 func (w *Rewriter) Resume() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -161,7 +168,8 @@ func (w *Rewriter) takeTurn(ctx context.Context) error {
 	}
 }
 
-// run waits for its turn and calls do, with a context that Abort ends.
+// run waits until no other run is active, and then calls the function `do` with a context that Abort
+// cancels.
 func (w *Rewriter) run(ctx context.Context, dry bool, do func(context.Context) error) error {
 	if err := w.takeTurn(ctx); err != nil {
 		return err
@@ -189,13 +197,13 @@ func (w *Rewriter) run(ctx context.Context, dry bool, do func(context.Context) e
 		return err
 	}
 	if err := do(ctx); err != nil {
-		return cmp.Or(waiting.Err(ctx), err) // an abort causes other errors
+		return cmp.Or(waiting.Err(ctx), err) // prefer the abort's cause to the errors that it triggered
 	}
 	return nil
 }
 
-// onOneView calls do. On a read-only log it restarts the dry run if another process changed the
-// log.
+// onOneView calls the function `do`. On a read-only log, where only dry runs are possible, it calls
+// `do` again if another process changed the log meanwhile.
 func (w *Rewriter) onOneView(do func() error) error {
 	if w.log.Settings().ReadOnly {
 		return w.log.Retrying(do)
@@ -203,7 +211,8 @@ func (w *Rewriter) onOneView(do func() error) error {
 	return do()
 }
 
-// newRound describes the segments from the one that holds from up to upper.
+// newRound builds a compaction.Round. Its sources start with the segment that contains the offset
+// `from`, and include all later segments with a base offset < upper.
 func (w *Rewriter) newRound(v View, from, upper int64) (r compaction.Round, err error) {
 	o := w.log.Settings()
 	r = compaction.Round{

@@ -11,10 +11,10 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// LockToCut calls lock, which locks the log and aborts the current run, and returns with the lock
-// held once mustSplit reports false. While mustSplit reports true, it unlocks and splits the batch
-// that holds offset, since a truncation removes whole batches. mustSplit is called with the log
-// locked.
+// LockToCut prepares a truncation at offset, and returns with the log locked. The function `lock`
+// must lock the log and abort the current run. The function mustSplit, which is called with the log
+// locked, reports whether offset is inside a batch. Because a truncation removes only whole batches,
+// LockToCut then unlocks the log, splits that batch, and tries again.
 func (w *Rewriter) LockToCut(offset int64, lock func() (unlock func(), err error), mustSplit func() (bool, error)) (func(), error) {
 	for hasTurn := false; ; hasTurn = true {
 		unlock, err := lock()
@@ -28,7 +28,7 @@ func (w *Rewriter) LockToCut(offset int64, lock func() (unlock func(), err error
 		if unlock(); err != nil {
 			return nil, err
 		}
-		if !hasTurn { // hold the turn until return, so that packing cannot rejoin the halves
+		if !hasTurn { // hold w.turn until return, so that packing cannot rejoin the halves
 			if err := w.takeTurn(context.Background()); err != nil {
 				return nil, err
 			}
@@ -82,8 +82,8 @@ func (w *Rewriter) flushBelow(offset int64) error {
 	return cmp.Or(w.files.ChangeState(func(*checkpoint.State) {}), errors.New("the recovery point did not advance past the segment"))
 }
 
-// Truncated lowers the Joined and Packed offsets to end. If that fails, the only effect is that
-// later records count as packed.
+// Truncated lowers State.Joined and State.Packed to the new log end offset. If that fails, the only
+// effect is that records appended later are treated as already packed.
 func (w *Rewriter) Truncated(end int64) {
 	if st := w.files.StateNow(); max(st.Joined, st.Packed) > end {
 		_ = w.files.ChangeState(func(st *checkpoint.State) { st.Joined, st.Packed = min(st.Joined, end), min(st.Packed, end) })

@@ -17,9 +17,10 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// prepare does two things that a swap needs. It removes .cleaned files of an earlier swap,
-// which recovery would take for part of the next. And it flushes the sealed segments: above
-// the recovery point, recovery takes a gap at the end of a segment for a lost tail.
+// prepare makes the log ready for a swap. It removes the .cleaned files of an earlier swap, because
+// recovery would mistake them for part of the next swap. It also flushes the sealed segments, because
+// above the recovery point, recovery would mistake a gap at the end of a compacted segment for a lost
+// tail.
 func (w *Rewriter) prepare() error {
 	if err := w.log.Writable(); err != nil {
 		return err
@@ -47,7 +48,7 @@ func (w *Rewriter) mayChange(ctx context.Context, generation int64) error {
 	return w.log.Writable()
 }
 
-// note changes the state file, if the run may still change the log.
+// note applies a change to the state file, unless mayChange returns an error.
 func (w *Rewriter) note(ctx context.Context, generation int64, change func(*checkpoint.State)) error {
 	w.log.Lock()
 	defer w.log.Unlock()
@@ -57,9 +58,10 @@ func (w *Rewriter) note(ctx context.Context, generation int64, change func(*chec
 	return w.files.ChangeState(change)
 }
 
-// swap puts the new segments of a group, if it has any, in place of its sources. A failure
-// before the commit is undone. One after it fails the log, and the next open ends the swap.
-// first, if not nil, changes the state file before the commit.
+// swap replaces the source segments of g with its new segments. It does nothing if g has no new
+// segments. If a step fails before the commit, the swap is undone. If a step fails after the commit,
+// the log is marked as failed, and the next open completes the swap. The function `first`, if not
+// nil, is applied to the state file before the commit.
 func (w *Rewriter) swap(ctx context.Context, generation int64, g compaction.Group, first func(*checkpoint.State)) error {
 	if len(g.Bases) == 0 {
 		return nil
@@ -89,7 +91,8 @@ func (w *Rewriter) swap(ctx context.Context, generation int64, g compaction.Grou
 	return nil
 }
 
-// hasSealed reports whether the log still has these very segments.
+// hasSealed reports whether all the given segments are still sealed segments of the log. It compares
+// identity, not base offsets.
 func (w *Rewriter) hasSealed(segments []*segment.Segment) bool {
 	set := w.log.Look().Set
 	for _, s := range segments {
@@ -100,7 +103,7 @@ func (w *Rewriter) hasSealed(segments []*segment.Segment) bool {
 	return true
 }
 
-// undoSwap removes what CommitSwap has left when it failed.
+// undoSwap removes the files that a failed CommitSwap left behind.
 func (w *Rewriter) undoSwap() error {
 	found, err := w.files.List()
 	if err == nil {
@@ -113,8 +116,8 @@ func (w *Rewriter) undoSwap() error {
 	return w.log.Fail(err)
 }
 
-// dropUnswapped removes .cleaned and .swap files of an unfinished swap. It first renames the
-// lowest log back to .cleaned, so that recovery ignores what a crash leaves of the others.
+// dropUnswapped removes .cleaned and .swap files of an unfinished swap. It first renames the lowest
+// .swap log back to .cleaned, so that after a crash, recovery ignores any remaining .swap files.
 func (w *Rewriter) dropUnswapped(found logfiles.Listing) error {
 	remove := func(files []layout.File) error {
 		for _, f := range files {
@@ -144,7 +147,7 @@ func (w *Rewriter) dropUnswapped(found logfiles.Listing) error {
 	return remove(found.Cleaned)
 }
 
-// finishSwap publishes the new segments to readers, then removes the old ones. The new files get
+// finishSwap publishes the new segments to readers, then removes the old segments. The new files get
 // their final names while readers use them.
 func (w *Rewriter) finishSwap(g compaction.Group) error {
 	fresh, err := w.openSwapped(g.Bases)
@@ -207,7 +210,8 @@ func (w *Rewriter) openSwapped(bases []int64) (fresh []*segment.Segment, err err
 	return fresh, err
 }
 
-// merged returns the base offsets that no segment has after the swap.
+// merged returns the base offsets of the source segments that do not exist as base offsets after the
+// swap.
 func merged(g compaction.Group) (gone []int64) {
 	for _, s := range g.Sources {
 		if !slices.Contains(g.Bases, s.Base()) {

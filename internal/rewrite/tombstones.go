@@ -14,13 +14,14 @@ import (
 // idle log never becomes dirty, so their expiry must trigger compaction. Times are in milliseconds
 // since the epoch.
 type tombstones struct {
-	lookAt  int64 // when to read the log for horizon
+	lookAt  int64 // when to scan the log for its latest delete horizon
 	horizon int64 // the latest delete horizon; 0 for none
-	swept   int64 // the horizon that the log was last cleaned for
+	swept   int64 // the latest horizon whose expiry has been handled by a compaction
 }
 
-// noteCleaned is called after a compaction, which may have set new delete horizons. If the log is
-// compacted again before they expire, it is never scanned for them.
+// noteCleaned is called after a compaction, which may have set new delete horizons. It schedules a
+// scan for the time at which those horizons expire, so no scan is needed if the log is compacted
+// again before then.
 func (w *Rewriter) noteCleaned(now time.Time, swept int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -28,8 +29,8 @@ func (w *Rewriter) noteCleaned(now time.Time, swept int64) {
 	*t = tombstones{lookAt: now.Add(w.log.Settings().DeleteRetention).UnixMilli(), swept: max(t.swept, swept)}
 }
 
-// expiredHorizon returns the latest delete horizon of the log, if it has passed and the log was
-// not cleaned for it yet; else 0.
+// expiredHorizon returns the latest delete horizon of the log if that horizon has passed and has not
+// yet been handled by a compaction. Otherwise it returns 0.
 func (w *Rewriter) expiredHorizon(ctx context.Context, now time.Time) int64 {
 	w.mu.Lock()
 	t := w.tombstones
@@ -37,7 +38,7 @@ func (w *Rewriter) expiredHorizon(ctx context.Context, now time.Time) int64 {
 	if !w.log.Settings().ReadOnly && now.UnixMilli() >= t.lookAt {
 		horizon, err := w.latestHorizon(ctx)
 		if err != nil && !errors.Is(err, segment.ErrCorrupt) {
-			return 0 // the next call looks again
+			return 0 // the next call scans again
 		}
 		w.mu.Lock()
 		if w.tombstones == t {
@@ -52,8 +53,9 @@ func (w *Rewriter) expiredHorizon(ctx context.Context, now time.Time) int64 {
 	return t.horizon
 }
 
-// latestHorizon reads the clean part. A batch keeps its horizon after its tombstones have gone,
-// so the records decide.
+// latestHorizon scans the clean part of the log for the latest delete horizon. A batch keeps its
+// horizon after its tombstones have been removed, so a batch counts only if it still contains a
+// tombstone or a marker.
 func (w *Rewriter) latestHorizon(ctx context.Context) (latest int64, err error) {
 	start, clean := w.log.Look().Start, w.files.StateNow().FirstDirty
 	if clean <= start {

@@ -1,4 +1,4 @@
-// Package segmentset holds the segments of a log as a value that never changes.
+// Package segmentset holds the segments of a log as an immutable value.
 package segmentset
 
 import (
@@ -18,39 +18,38 @@ import (
 type Set struct {
 	runs   []*run // ascending
 	len    int
-	Active *segment.Segment // the last one
+	Active *segment.Segment // the last segment
 }
 
-// A run is a skip list of neighbouring segments. Sets share the runs that a change leaves
-// alone, so a change costs about the same in a log of any length.
+// A run is a skip list of adjacent segments. A new Set shares all unchanged runs with the previous
+// Set, so the cost of a change barely depends on the length of the log.
 type run struct {
-	base int64              // of its first segment
+	base int64              // base offset of the run's first segment
 	list *skiplist.SkipList // *offsetKey -> *segment.Segment, descending
 }
 
 const maxRun = 64
 
-// offsetKey is a skip list key. Keys are pointers because a pointer fits an
-// interface value without an allocation, which a look-up with a plain int64
-// would cost.
+// offsetKey is a skip list key. Keys are passed as pointers because converting a pointer to an
+// interface does not allocate, whereas converting a plain int64 would allocate on every lookup.
 type offsetKey struct{ offset int64 }
 
-// byOffsetDescending makes Find(offset) answer with the floor: the first
-// element that does not come before it is the largest base at or below it.
+// byOffsetDescending sorts the skip list by descending base offset. The list's Find returns the first
+// element at or after a key, so in this order Find(offset) returns the largest base <= offset.
 type byOffsetDescending struct{}
 
 func (byOffsetDescending) Compare(l, r any) int {
 	return cmp.Compare(r.(*offsetKey).offset, l.(*offsetKey).offset)
 }
 
-// CalcScore is a monotonic hint. Above 2^53 neighbouring offsets share a
-// score, and then Compare decides.
+// CalcScore returns the float64 that the skip list compares before it calls Compare. Above 2^53,
+// adjacent offsets round to the same score, and Compare breaks the tie.
 func (byOffsetDescending) CalcScore(key any) float64 {
 	return -float64(key.(*offsetKey).offset)
 }
 
-// New takes segments in ascending order of base offset; there must
-// be at least one.
+// New returns a Set of the given segments, which must be sorted by ascending base offset. There must
+// be at least one segment.
 func New(segments []*segment.Segment) *Set { return ofRuns(newRuns(segments), len(segments)) }
 
 func ofRuns(runs []*run, segments int) *Set {
@@ -68,13 +67,13 @@ func newRuns(segments []*segment.Segment) (runs []*run) {
 	return runs
 }
 
-// With is the set with one more segment at its end.
+// With returns a copy of s with one more segment appended.
 func (s *Set) With(next *segment.Segment) *Set {
 	return s.Replace([]*segment.Segment{s.Active}, s.Active, next)
 }
 
-// Replace is the set with fresh in place of old, which are one or more neighbours in s. At least
-// one segment must remain.
+// Replace returns a copy of s in which the segments in `old` are replaced by the segments in `fresh`.
+// `old` must be one or more adjacent segments of s. At least one segment must remain.
 func (s *Set) Replace(old []*segment.Segment, fresh ...*segment.Segment) *Set {
 	from, to := s.runOf(old[0].Base()), s.runOf(old[len(old)-1].Base())+1
 	touched := (&Set{runs: s.runs[from:to]}).Slice()
@@ -85,8 +84,8 @@ func (s *Set) Replace(old []*segment.Segment, fresh ...*segment.Segment) *Set {
 
 var probes = sync.Pool{New: func() any { return new(offsetKey) }}
 
-// Floor is the segment with the largest base offset at or below offset, or
-// nil if all lie above.
+// Floor returns the segment with the largest base offset <= offset, or nil if there is no such
+// segment.
 func (s *Set) Floor(offset int64) *segment.Segment {
 	if offset >= s.Active.Base() {
 		return s.Active
@@ -94,10 +93,10 @@ func (s *Set) Floor(offset int64) *segment.Segment {
 	return segmentOf(s.runs[s.runOf(offset)].find(offset))
 }
 
-// Has reports whether this very segment is in the set.
+// Has reports whether the set contains seg itself, not just a segment with the same base offset.
 func (s *Set) Has(seg *segment.Segment) bool { return s.Floor(seg.Base()) == seg }
 
-// runOf returns the index of the run that has the floor of offset, or 0 if there is no floor.
+// runOf returns the index of the run that contains Floor(offset), or 0 if Floor(offset) is nil.
 func (s *Set) runOf(offset int64) int {
 	return sort.Search(len(s.runs)-1, func(i int) bool { return s.runs[i+1].base > offset })
 }
@@ -110,8 +109,8 @@ func (r *run) find(offset int64) *skiplist.Element {
 	return e
 }
 
-// After is the segment that follows the one with the given base, or nil. That one may be gone
-// from this set: then it is what follows its floor.
+// After returns the first segment whose base offset is > base, or nil if there is no such segment.
+// The set need not contain a segment that starts at base.
 func (s *Set) After(base int64) *segment.Segment {
 	if base >= s.Active.Base() {
 		return nil
@@ -124,8 +123,8 @@ func (s *Set) After(base int64) *segment.Segment {
 	return nil
 }
 
-// Replaced reports whether compaction has replaced old, a segment of an earlier set, with another
-// segment. The replacement may also hold the records that followed old.
+// Replaced reports whether compaction has replaced the segment `old`, which comes from an earlier
+// Set. The replacement may also contain the records of the segments that followed `old`.
 func (s *Set) Replaced(old *segment.Segment) bool {
 	now := s.Floor(old.Base())
 	return now != nil && now != old
@@ -145,7 +144,7 @@ func (s *Set) Len() int { return s.len }
 // Ascending yields the segments from the oldest to the active one.
 func (s *Set) Ascending() iter.Seq[*segment.Segment] { return s.From(math.MinInt64) }
 
-// From yields the segment that holds offset, if any, and all later ones.
+// From yields the segment that holds offset, if any, and all later segments.
 func (s *Set) From(offset int64) iter.Seq[*segment.Segment] {
 	return func(yield func(*segment.Segment) bool) {
 		for _, r := range s.runs[s.runOf(offset):] {
@@ -156,13 +155,13 @@ func (s *Set) From(offset int64) iter.Seq[*segment.Segment] {
 	}
 }
 
-// from is From within a run, and reports whether yield wants more.
+// from is like Set.From, but covers a single run. It returns false if yield stopped the iteration.
 func (r *run) from(offset int64, yield func(*segment.Segment) bool) bool {
 	e := r.list.Back()
 	if offset > r.base {
 		e = r.find(offset)
 	}
-	// The list is descending: what follows in the log precedes in the list.
+	// The list is sorted in descending order, so Prev moves to the next segment of the log.
 	for ; e != nil; e = e.Prev() {
 		if !yield(segmentOf(e)) {
 			return false
@@ -189,8 +188,8 @@ func (s *Set) Bases() (bases []int64) {
 	return bases
 }
 
-// Around returns the base offsets at or below offset and above it. Where there is no such
-// segment, it returns 0 and math.MaxInt64.
+// Around returns the largest base offset <= offset (0 if there is none) and the smallest base offset
+// > offset (math.MaxInt64 if there is none).
 func (s *Set) Around(offset int64) (from, to int64) {
 	if floor := s.Floor(offset); floor != nil {
 		from = floor.Base()

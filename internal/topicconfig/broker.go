@@ -13,15 +13,16 @@ import (
 
 const policy = "cleanup.policy"
 
-// Partition is a partition that lies in a broker's directory.
+// Partition describes a partition in a broker's log directory.
 type Partition struct {
 	Topic, Path string
 	Compacted   bool // according to the cleaner's checkpoint
 }
 
-// AdoptBroker gives the topics the settings that a broker had for them. metadata may be nil.
-// hasRetention says that the program has chosen a retention or policy for the directory.
-// It returns the topics, sorted, whose retention nobody knows.
+// AdoptBroker applies the topic settings that a broker had. The metadata may be nil. The argument
+// `here` lists the partitions in the directory, and hasRetention says whether the program has set a
+// retention limit or cleanup policy for the directory. AdoptBroker returns the sorted names of the
+// topics whose retention is unknown.
 func (s *Set[O]) AdoptBroker(metadata *brokermeta.Metadata, here []Partition, hasRetention bool) (unknown []string) {
 	s.metadata = metadata
 	settings := s.brokerSettings()
@@ -59,7 +60,7 @@ func (s *Set[O]) brokerDefaults() (defaults Settings) {
 	return defaults
 }
 
-// brokerSettings returns the settings of Kafka's internal topics, and of those in the metadata.
+// brokerSettings returns the settings of Kafka's internal topics, and of the topics in the metadata.
 func (s *Set[O]) brokerSettings() map[string]Settings {
 	settings, defaults := brokermeta.InternalTopics(), s.brokerDefaults()
 	if s.metadata != nil {
@@ -70,9 +71,9 @@ func (s *Set[O]) brokerSettings() map[string]Settings {
 	return settings
 }
 
-// contradicts reports whether a partition shows that the metadata is not the whole truth: it
-// has the id of another topic of that name, or the broker has compacted it by a default in its
-// server.properties.
+// contradicts reports whether a partition shows that the metadata is outdated or incomplete. Either
+// the partition's topic id differs from the id in the metadata, or the broker compacted the partition
+// although no cleanup policy is known, so the policy must have come from its server.properties.
 func (s *Set[O]) contradicts(p Partition, policyKnown bool) bool {
 	t := s.metadata.Topic(p.Topic)
 	if t == nil || brokermeta.IsInternal(p.Topic) {
@@ -82,7 +83,8 @@ func (s *Set[O]) contradicts(p Partition, policyKnown bool) bool {
 	return err == nil && own.TopicID != t.ID || p.Compacted && !policyKnown
 }
 
-// saysRetention reports whether valid settings say what is to be removed.
+// saysRetention reports whether the settings, which must be valid, determine which records retention
+// deletes.
 func saysRetention(props Settings) bool {
 	_, byTime := props["retention.ms"]
 	_, bySize := props["retention.bytes"]
@@ -90,9 +92,10 @@ func saysRetention(props Settings) bool {
 	return byTime || bySize || hasPolicy && !strings.Contains(policies, "delete")
 }
 
-// lenient applies settings that a newer Kafka may have written, and refuses nothing. kept are
-// those that O cannot hold. safe is false if a known setting has a value that seglog cannot
-// follow, such as remote.storage.enable=true: removing records could then be wrong.
+// lenient applies settings that a newer Kafka may have written, and never rejects a setting. The
+// result `kept` holds the settings that O cannot represent. The result `safe` is false if a known
+// setting has a value that seglog cannot honor, such as remote.storage.enable=true, because removing
+// records could then be wrong.
 func (s *Set[O]) lenient(topic string, props Settings) (o O, kept Settings, safe bool) {
 	usable := Settings{}
 	kept, safe = Settings{}, true

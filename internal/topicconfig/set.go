@@ -1,7 +1,7 @@
-// Package topicconfig decides which settings each topic of a log directory has. From the
-// weakest to the strongest, they come from the directory's defaults, Kafka's settings for
-// its internal topics, a broker's metadata, the file seglog.topics, the program's options for
-// the topic, and changes at run time.
+// Package topicconfig decides which settings each topic of a log directory has. In increasing order
+// of precedence, the settings come from the directory's defaults, Kafka's settings for its internal
+// topics, a broker's metadata, the file seglog.topics, the program's options for the topic, and
+// changes at run time.
 package topicconfig
 
 import (
@@ -17,26 +17,28 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// Settings have Kafka's names and values.
+// Settings maps Kafka's config names to values in Kafka's format.
 type Settings = map[string]string
 
-// Owner is the directory that has the topics. O is its type for the options of a log.
+// Owner is the log directory that contains the topics. O is the type that it uses for a log's
+// options.
 type Owner[O any] interface {
-	// With returns base with the settings applied, or says what is wrong with them.
+	// With returns base with the settings applied, or an error if the settings are invalid.
 	With(base O, settings Settings) (O, error)
-	// Format is the reverse of With.
+	// Format converts options back to settings. It is the inverse of With.
 	Format(O) Settings
 	// Internal returns the defaults with the settings that Kafka gives an internal topic.
 	Internal(defaults O, settings Settings) O
 	// KeepingAll returns options that neither delete nor compact.
 	KeepingAll(O) O
-	// Changed is called after each change, one call at a time.
+	// Changed is called after each change. Calls are never concurrent.
 	Changed(topic string, before, now *O)
-	// IfUnused calls forget if the topic has no partition, and lets none appear meanwhile.
+	// IfUnused calls the function `forget` if the topic has no partition. No partition can be created
+	// during that call.
 	IfUnused(topic string, forget func())
 }
 
-// Set holds the settings of all topics. Call AdoptBroker and Load first; after them it is safe
+// Set holds the settings of all topics. Call AdoptBroker and Load first; after that, the Set is safe
 // for concurrent use.
 type Set[O any] struct {
 	fs       vfs.FS
@@ -49,7 +51,7 @@ type Set[O any] struct {
 	metadata *brokermeta.Metadata
 
 	mu      sync.Mutex // held during a change
-	configs sync.Map   // of *config[O] by topic, made on demand
+	configs sync.Map   // topic -> *config[O], created on demand
 	stored  map[string]topicfile.Topic
 }
 
@@ -58,7 +60,7 @@ type config[O any] struct {
 
 	// Guarded by Set.mu.
 	base  O
-	given Settings // by Alter, on top of base
+	given Settings // the settings passed to Alter, which override base
 	kept  Settings // a broker's settings that O cannot hold
 }
 
@@ -78,7 +80,8 @@ func (s *Set[O]) defaultsOf(topic string) O {
 	return s.defaults
 }
 
-// initial returns the options of a topic without stored settings and changes.
+// initial returns the options that a topic has before stored settings and run-time changes are
+// applied.
 func (s *Set[O]) initial(topic string) O {
 	if o, ok := s.fixed[topic]; ok {
 		return o
@@ -100,10 +103,11 @@ func (s *Set[O]) config(topic string) *config[O] {
 	return c.(*config[O])
 }
 
-// Live returns the pointer that all logs of a topic share, so a change reaches them in one step.
+// Live returns the pointer that all logs of a topic share, so that a change applies to all of those
+// logs atomically.
 func (s *Set[O]) Live(topic string) *atomic.Pointer[O] { return &s.config(topic).live }
 
-// Options returns the current options of a topic, which need not exist.
+// Options returns the current options of a topic. The topic need not exist.
 func (s *Set[O]) Options(topic string) O {
 	if c, ok := s.configs.Load(topic); ok {
 		return *c.(*config[O]).live.Load()
@@ -111,7 +115,7 @@ func (s *Set[O]) Options(topic string) O {
 	return s.initial(topic)
 }
 
-// All returns every setting of a topic, with defaults and with those that have no effect.
+// All returns every setting of a topic, including defaults and settings that have no effect.
 func (s *Set[O]) All(topic string) Settings {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -122,7 +126,7 @@ func (s *Set[O]) All(topic string) Settings {
 	return applied
 }
 
-// merged returns a new map. Later layers win.
+// merged merges the layers into a new map. Later layers override earlier layers.
 func merged(layers ...Settings) Settings {
 	all := Settings{}
 	for _, layer := range layers {
@@ -131,7 +135,7 @@ func merged(layers ...Settings) Settings {
 	return all
 }
 
-// Alter changes settings in memory. The keys in unset go back to the directory's defaults.
+// Alter changes settings in memory. The keys listed in `unset` revert to the directory's defaults.
 func (s *Set[O]) Alter(topic string, set Settings, unset []string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -146,7 +150,7 @@ func (s *Set[O]) Alter(topic string, set Settings, unset []string) error {
 		known := properties.OfTopics().Get(key) != nil
 		switch value, ok := defaults[key]; {
 		case !known && !kept:
-			given[key] = "" // With refuses it, and suggests other names
+			given[key] = "" // makes owner.With reject the key and suggest similar names
 		case ok && base[key] != value:
 			given[key] = value
 		default:
@@ -166,7 +170,7 @@ func (s *Set[O]) Alter(topic string, set Settings, unset []string) error {
 	return nil
 }
 
-// Replace gives a topic other options in memory, in place of earlier changes.
+// Replace sets a topic's options in memory, and discards earlier run-time changes.
 func (s *Set[O]) Replace(topic string, o O) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

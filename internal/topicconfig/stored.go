@@ -24,8 +24,9 @@ func (s *Set[O]) Load() (err error) {
 	return err
 }
 
-// optionsWith puts a topic's own settings on top of the directory's defaults. It refuses
-// nothing, since a newer seglog may have stored them. In doubt it removes no records.
+// optionsWith applies a topic's own settings on top of the directory's defaults. It never rejects a
+// setting, because a newer seglog may have stored it. If it is unsure which records may be removed,
+// it returns options that keep all records.
 func (s *Set[O]) optionsWith(topic string, own Settings) (o O, kept Settings) {
 	o, kept, safe := s.lenient(topic, merged(s.brokerDefaults(), brokermeta.InternalTopics()[topic], own))
 	if _, hasPolicy := own[policy]; !safe || !hasPolicy && s.owner.Format(s.initial(topic))[policy] == "" {
@@ -54,7 +55,7 @@ func (s *Set[O]) own(topic string) Settings {
 	return nil
 }
 
-// Check returns the options that Store would give a topic, or why it would refuse.
+// Check returns the options that Store would give a topic, or the error that Store would return.
 func (s *Set[O]) Check(topic string, settings Settings) (O, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -71,7 +72,7 @@ func (s *Set[O]) check(topic string, settings Settings) (o O, kept Settings, err
 	}
 	o, kept = s.optionsWith(topic, settings)
 	before, checked := s.own(topic), maps.Clone(settings)
-	for key, value := range kept { // what a newer Kafka has set may stay
+	for key, value := range kept { // accept unchanged settings that a newer Kafka has set
 		if old, ok := before[key]; ok && old == value {
 			delete(checked, key)
 		}

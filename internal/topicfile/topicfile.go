@@ -37,7 +37,7 @@ type file struct {
 	Topics  map[string]Topic `json:"topics"`
 }
 
-// Fingerprint identifies a broker's topic with its settings. It is empty for nil.
+// Fingerprint returns a hash of the id and the settings of a broker's topic, or "" if t is nil.
 func Fingerprint(t *brokermeta.Topic) string {
 	if t == nil {
 		return ""
@@ -46,8 +46,8 @@ func Fingerprint(t *brokermeta.Topic) string {
 	return fmt.Sprintf("%x", sum[:8])
 }
 
-// Read returns the stored topics of a log directory. It leaves out those that a broker has
-// changed since. broker may be nil.
+// Read returns the stored topics of a log directory. It omits the topics that a broker has changed
+// since they were stored. The argument `broker` may be nil.
 func Read(fsys vfs.FS, dir string, broker *brokermeta.Metadata) (map[string]Topic, error) {
 	path := filepath.Join(dir, Name)
 	b, err := vfs.ReadFile(fsys, path, maxBytes)
@@ -70,7 +70,7 @@ func Read(fsys vfs.FS, dir string, broker *brokermeta.Metadata) (map[string]Topi
 	return f.Topics, nil
 }
 
-// Write replaces the file in one durable step. topics must not be nil.
+// Write replaces the file atomically and durably. The map `topics` must not be nil.
 func Write(fsys vfs.FS, dir string, topics map[string]Topic) error {
 	b, err := json.MarshalIndent(file{version, topics}, "", "  ")
 	if err != nil {

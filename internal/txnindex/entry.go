@@ -12,14 +12,14 @@
 //	|    | (i16)   | (i64)       | (i64)       | (i64)       | (i64)              |
 //	+----+---------+-------------+-------------+-------------+--------------------+
 //
-// All numbers are big-endian. First offset is that of the transaction's first
-// record, which may be in an earlier segment. Last offset is that of the ABORT
-// marker, which is in this one, so it is never below base and grows from entry to
-// entry. Last stable offset is what it was right after the marker, the high
-// watermark left aside: the start of the oldest transaction that was still open.
+// All numbers are big-endian. The first offset is the offset of the transaction's first record, which
+// may be in an earlier segment. The last offset is the offset of the ABORT marker. The marker is in
+// this segment, so the last offset is never below the base offset, and increases from entry to entry.
+// The last stable offset is the value right after the marker was appended, ignoring the high
+// watermark: the first offset of the oldest transaction that was still open.
 //
-// The file exists from the first abort on; a missing file means that there was
-// none. It has no checksum and can always be rebuilt from the log.
+// The file is created at the first abort, so a missing file means that the segment has no aborted
+// transactions. The file has no checksum, and can always be rebuilt from the log.
 package txnindex
 
 import (
@@ -41,15 +41,14 @@ const (
 	lastStableOffsetAt = 26
 )
 
-// ErrCorrupt is the category of every *CorruptError.
+// ErrCorrupt is the error that every *CorruptError matches with errors.Is.
 var ErrCorrupt = errors.New("corrupt transaction index")
 
-// A CorruptError says which entry of an index cannot be right. It matches
-// ErrCorrupt.
+// A CorruptError says which entry of an index is invalid. It matches ErrCorrupt.
 type CorruptError struct {
 	File  string // "" if the bytes were not read from a file
-	Entry int    // counted from 0; the place in the file is Entry * EntrySize
-	Rule  string // what does not hold, in words
+	Entry int    // 0-based index; the byte position in the file is Entry * EntrySize
+	Rule  string // a description of the violation
 }
 
 func (e *CorruptError) Error() string {
@@ -65,9 +64,9 @@ func (e *CorruptError) Unwrap() error { return ErrCorrupt }
 // An Entry is an aborted transaction of one producer.
 type Entry struct {
 	ProducerID       int64
-	FirstOffset      int64 // of the transaction's first record
-	LastOffset       int64 // of its ABORT marker
-	LastStableOffset int64 // right after the marker
+	FirstOffset      int64 // offset of the transaction's first record
+	LastOffset       int64 // offset of the ABORT marker
+	LastStableOffset int64 // the last stable offset right after the marker
 }
 
 // AppendEntry appends the EntrySize bytes of e to dst.
@@ -79,9 +78,9 @@ func AppendEntry(dst []byte, e Entry) []byte {
 	return binary.BigEndian.AppendUint64(dst, uint64(e.LastStableOffset))
 }
 
-// ParseEntry reads the entry that b starts with and keeps nothing of b. Too few
-// bytes or another version are a *CorruptError. Kafka looks at one byte of the
-// version only, and would take 7 for 0.
+// ParseEntry parses the entry at the start of b, and does not retain b. It returns a *CorruptError if
+// b is too short or the version is not 0. Kafka checks only one byte of the version, and would read
+// version 7 as version 0.
 func ParseEntry(b []byte) (Entry, error) {
 	if len(b) < EntrySize {
 		return Entry{}, &CorruptError{Rule: fmt.Sprintf("%d bytes, an entry has %d", len(b), EntrySize)}
@@ -103,8 +102,9 @@ func (e Entry) overlaps(fetchOffset, upperBound int64) bool {
 	return e.LastOffset >= fetchOffset && e.FirstOffset < upperBound
 }
 
-// brokenRule says what cannot be right about an entry of segment base that
-// follows one with the last offset previous (-1: it is the first).
+// brokenRule describes why e is invalid, or returns "" if e is valid. The argument `base` is the
+// segment's base offset, and `previous` is the LastOffset of the preceding entry, or -1 for the first
+// entry.
 func (e Entry) brokenRule(base, previous int64) string {
 	switch {
 	case e.LastOffset < base:

@@ -14,11 +14,12 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// chunkEntries is how many entries one read brings in: about a page.
+// chunkEntries is the number of entries fetched by one read, which is about one page.
 const chunkEntries = 120
 
 var (
-	// ErrOrder means that an entry does not follow the last one.
+	// ErrOrder means that a new entry's LastOffset is not greater than the LastOffset of the previous
+	// entry.
 	ErrOrder = errors.New("last offset does not increase")
 	// ErrReadOnly means that the index was opened with OpenReadOnly.
 	ErrReadOnly = errors.New("transaction index is read-only")
@@ -28,7 +29,7 @@ var (
 
 // Options are the settings of an index. The zero value is ready to use.
 type Options struct {
-	// FS holds the file. nil means the operating system's.
+	// FS is the file system that holds the index. nil means the operating system's file system.
 	FS vfs.FS
 }
 
@@ -43,38 +44,38 @@ type Index struct {
 	readOnly bool
 	path     string
 
-	// These belong to the writer.
-	exists  bool // there is a file
-	unnamed bool // the file was created, and its directory not synced since
+	// Only the writer uses these fields.
+	exists  bool // the file exists
+	unnamed bool // the file was created, but its directory has not been fsynced yet
 	closed  bool
 	failed  error // set if a failed Append could not be undone; later appends return it
 
-	// last is the last offset of the last entry, -1 if there is none. It is
-	// not known before lastKnown. Both belong to the writer.
+	// last is the LastOffset of the last entry, or -1 if the index is empty. It is valid only if
+	// lastKnown is set. Only the writer uses these two fields.
 	last      int64
 	lastKnown bool
 
-	// file is set when the file exists, at the latest before count goes above
-	// 0 for the first time, and not changed while there are readers.
+	// file is the open index file, or nil. It is set before x.count first becomes positive, and does
+	// not change while there are readers.
 	file vfs.File
 	// count is the number of entries that readers may see. The writer stores it
 	// after the bytes are in the file.
 	count atomic.Int64
 
-	// chunks holds buffers of chunkEntries for readers.
+	// chunks pools the read buffers, each of which holds chunkEntries entries.
 	chunks sync.Pool
 }
 
-// Open opens the index of segment base for reading and writing. If the file is missing the index is
-// empty, and the first Append creates it. A partial entry at the end, which a crash may leave, is
-// ignored; Check reports it, and the next change of the index removes it.
+// Open opens the index of the segment with the given base offset, for reading and writing. If the
+// file is missing the index is empty, and the first Append creates the file. A partial entry at the
+// end, which a crash may leave, is ignored; Check reports the partial entry, and the next change of
+// the index removes it.
 func Open(path string, base int64, o Options) (*Index, error) {
 	return open(path, base, o, os.O_RDWR)
 }
 
-// OpenReadOnly opens the index of segment base without touching the file. If it
-// is missing the index is empty. It shows the entries that there were when it
-// was opened, whatever is appended later.
+// OpenReadOnly is like Open, but never modifies the file. If the file is missing, the index is empty.
+// The index shows only the entries that existed when it was opened.
 func OpenReadOnly(path string, base int64, o Options) (*Index, error) {
 	return open(path, base, o, os.O_RDONLY)
 }
@@ -100,7 +101,7 @@ func open(path string, base int64, o Options, flag int) (*Index, error) {
 	x.count.Store(info.Size() / EntrySize)
 	x.lastKnown = info.Size() < EntrySize
 	x.exists = true
-	if info.Size() == 0 && x.readOnly { // as good as none, and takes no descriptor
+	if info.Size() == 0 && x.readOnly { // an empty file is not worth a file descriptor
 		return x, file.Close()
 	}
 	x.file = file
@@ -122,7 +123,7 @@ func (x *Index) Base() int64 { return x.base }
 // Len returns the number of entries.
 func (x *Index) Len() int { return int(x.count.Load()) }
 
-// Exists reports whether there was a file, or is one by now.
+// Exists reports whether the index file existed at open or has been created since.
 func (x *Index) Exists() bool { return x.exists }
 
 // Create makes the file if there is none yet.
@@ -136,11 +137,10 @@ func (x *Index) Create() error {
 	return x.create()
 }
 
-// Append adds an entry and creates the file if this is the first one. Its last
-// offset must be above that of the last entry, else ErrOrder; Kafka checks that
-// within one run only. After an error the index is as it was; if it could not be
-// put back, every later Append returns the first error until Reset or
-// TruncateTo succeed.
+// Append adds an entry, and creates the file if necessary. It returns ErrOrder unless e.LastOffset is
+// greater than the LastOffset of the previous entry. (Kafka checks this only against entries appended
+// since it opened the index.) After an error the index is unchanged. If a failed write cannot be
+// undone, every later Append returns the same error until Reset or TruncateTo succeeds.
 func (x *Index) Append(e Entry) error {
 	if err := x.writable(); err != nil {
 		return err
@@ -176,8 +176,8 @@ func (x *Index) create() error {
 	if x.file != nil {
 		return nil
 	}
-	// There was none when the index was opened: one that appeared since is not
-	// ours to write over.
+	// The file did not exist when the index was opened. If it exists now, someone else created it, so
+	// O_EXCL prevents overwriting it.
 	file, err := x.fs.OpenFile(x.path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o644)
 	if err != nil {
 		return err
@@ -202,20 +202,19 @@ func (x *Index) lastOffset() (int64, error) {
 	return x.last, nil
 }
 
-// All returns every entry in order. It ends after an error, which comes with a
-// zero entry and is a *CorruptError if the entry is of another version.
+// All yields every entry in order. On an error it yields a zero Entry with the error, and stops. The
+// error is a *CorruptError if an entry has an unknown version.
 func (x *Index) All() iter.Seq2[Entry, error] { return x.from(0) }
 
-// Collect appends to dst, which the caller owns, the transactions that
-// read_committed readers of [fetchOffset, upperBound) have to leave out: those
-// that end at fetchOffset or later and start before upperBound. If complete is
-// false, following segments may list more.
+// Collect appends to dst the aborted transactions that a read_committed reader of [fetchOffset,
+// upperBound) must skip: the entries with LastOffset >= fetchOffset and FirstOffset < upperBound. If
+// the result `complete` is false, later segments may list more such transactions.
 //
-// It reads what it needs of the file, and nothing of what ends before
-// fetchOffset but a few entries of a binary search. Kafka reads them all, and may
-// take the answer of one of them for complete. That is wrong if a follower got an
-// abort and the next transaction of the same producer in one append, because that
-// transaction is left out of the last stable offset of the entry.
+// Collect uses a binary search to skip the entries that end before fetchOffset. Kafka scans those
+// entries too, and may conclude from the last stable offset of such an entry that the result is
+// complete. That conclusion is wrong if a follower received an abort marker and the same producer's
+// next transaction in one append, because the entry's last stable offset then ignores that next
+// transaction.
 func (x *Index) Collect(dst []Entry, fetchOffset, upperBound int64) (entries []Entry, complete bool, err error) {
 	first, err := x.search(fetchOffset)
 	if err != nil {
@@ -229,7 +228,7 @@ func (x *Index) Collect(dst []Entry, fetchOffset, upperBound int64) (entries []E
 			dst = append(dst, e)
 		}
 		if e.LastStableOffset >= upperBound {
-			// Whatever was open after this abort starts no earlier.
+			// Every transaction that was aborted later starts at or above upperBound.
 			return dst, true, nil
 		}
 	}
@@ -248,7 +247,7 @@ func (x *Index) TruncateTo(offset int64) error {
 	return x.truncate(n)
 }
 
-// Reset removes every entry. The file, if there is one, stays.
+// Reset removes every entry. It truncates the file, but does not delete it.
 func (x *Index) Reset() error {
 	if err := x.writable(); err != nil {
 		return err
@@ -269,13 +268,13 @@ func (x *Index) truncate(n int64) error {
 	return nil
 }
 
-// Check reads the whole index and returns a *CorruptError for the first violation: a length that is
-// not a whole number of entries, another version, a last offset below the base offset or not above
-// the previous one, or a first offset above the last. Without the log it cannot detect an entry
-// that is missing or wrong in another way.
+// Check reads the whole index and returns a *CorruptError for the first violation. The file length
+// must be a whole number of entries. Each entry must have version 0, a LastOffset that is >= the base
+// offset and > the previous LastOffset, and a FirstOffset <= its LastOffset. Check does not read the
+// log, so it cannot detect an entry that is missing or wrong in another way.
 //
-// Kafka's sanityCheck, which decides whether a segment is recovered when a log
-// is opened, compares with the base offset only.
+// Kafka's sanityCheck, which decides whether a segment is recovered when a log is opened, only
+// compares each last offset with the base offset.
 func (x *Index) Check() error {
 	previous := int64(-1)
 	n := 0
@@ -302,8 +301,8 @@ func (x *Index) Check() error {
 	return nil
 }
 
-// Sync makes the entries durable, and the name of the file if it is new. Without
-// a file it does nothing.
+// Sync fsyncs the file, and also its directory if the file is new. It does nothing if there is no
+// file.
 func (x *Index) Sync() error {
 	if err := x.writable(); err != nil {
 		return err
@@ -346,8 +345,8 @@ func (x *Index) writable() error {
 	return nil
 }
 
-// search returns the number of the first entry that ends at offset or later, or
-// the number of entries.
+// search returns the index of the first entry with LastOffset >= offset, or the number of entries if
+// there is no such entry.
 func (x *Index) search(offset int64) (int64, error) {
 	chunk := x.chunk()
 	defer x.chunks.Put(chunk)
@@ -367,7 +366,7 @@ func (x *Index) search(offset int64) (int64, error) {
 	return low, nil
 }
 
-// from returns the entries from number first on.
+// from yields the entries, starting at the index `first`.
 func (x *Index) from(first int64) iter.Seq2[Entry, error] {
 	return func(yield func(Entry, error) bool) {
 		count := x.count.Load()
@@ -390,7 +389,7 @@ func (x *Index) from(first int64) iter.Seq2[Entry, error] {
 	}
 }
 
-// entry reads one entry by way of the beginning of chunk.
+// entry reads entry n, using chunk as the read buffer.
 func (x *Index) entry(chunk *[chunkEntries * EntrySize]byte, n int64) (Entry, error) {
 	if err := x.read(chunk[:EntrySize], n); err != nil {
 		return Entry{}, err
