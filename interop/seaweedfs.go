@@ -30,7 +30,7 @@ type SeaweedFS struct {
 	Client *awss3.Client
 }
 
-// StartSeaweedFS starts a server that ends with the test. That takes a few seconds, so subtests
+// StartSeaweedFS starts a server that ends with the test. That takes 17 s, so subtests
 // should share one, each with its own prefix.
 func StartSeaweedFS(tb testing.TB) *SeaweedFS {
 	tb.Helper()
@@ -39,7 +39,7 @@ func StartSeaweedFS(tb testing.TB) *SeaweedFS {
 		s3test.AccessKey, s3test.SecretKey)
 	require.NoError(tb, os.WriteFile(filepath.Join(dir, "s3.json"), []byte(identities), 0o600))
 	cmd := exec.Command(seaweedProgram(tb), "server", "-dir=.", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false",
-		"-master.peers=none", "-master.volumeSizeLimitMB=1024", "-volume.max=64", "-volume.minFreeSpace=0",
+		"-master.peers=none", "-volume.minFreeSpace=0",
 		"-filer.localSocket=filer.sock", "-s3", "-s3.config=s3.json", "-s3.localSocket=s3.sock", "-s3.iam=false", "-s3.port.iceberg=0")
 	flags := []string{"s3.port", "s3.port.grpc", "master.port", "master.port.grpc", "volume.port", "volume.port.grpc", "filer.port", "filer.port.grpc"}
 	addrs := freeAddresses(tb, len(flags))
@@ -52,6 +52,7 @@ func StartSeaweedFS(tb testing.TB) *SeaweedFS {
 	}
 	// It would take proxies and credentials from the environment, and settings from the home directory.
 	cmd.Dir, cmd.Env = dir, []string{"HOME=" + dir, "TMPDIR=" + dir, "AWS_EC2_METADATA_DISABLED=true"}
+	cmd.Env = append(cmd.Env, "WEED_MASTER_VOLUME_GROWTH_COPY_1=1") // one volume file for the bucket, instead of seven
 
 	s := &SeaweedFS{Endpoint: s3test.Endpoint("http://" + addrs[0]), Process: StartProcess(tb, cmd)}
 	s.Client = awss3.New(awss3.Options{
@@ -62,11 +63,14 @@ func StartSeaweedFS(tb testing.TB) *SeaweedFS {
 		_, err := s.Client.CreateBucket(tb.Context(), &awss3.CreateBucketInput{Bucket: aws.String(s3test.Bucket)})
 		return err == nil
 	})
+	// This release takes one object, and then stalls all writes until 15 s after its start.
 	store := s.Store(tb, "")
-	s.Await("SeaweedFS stores an object", func() bool {
-		err := store.Create(tb.Context(), "ready", strings.NewReader("ready"), 5)
-		return store.Delete(tb.Context(), "ready") == nil && err == nil
-	})
+	for range 2 {
+		s.Await("SeaweedFS stores an object", func() bool {
+			err := store.Create(tb.Context(), "ready", strings.NewReader("ready"), 5)
+			return store.Delete(tb.Context(), "ready") == nil && err == nil
+		})
+	}
 	return s
 }
 
