@@ -62,7 +62,7 @@ func (d *Directory) String() string {
 }
 
 func (d *Directory) file(key string) (string, error) {
-	if !fs.ValidPath(key) || !filepath.IsLocal(filepath.FromSlash(key)) {
+	if key == "." || !fs.ValidPath(key) || !filepath.IsLocal(filepath.FromSlash(key)) {
 		return "", fmt.Errorf("%w: invalid key %q", ErrRefused, key)
 	}
 	return filepath.Join(d.path, filepath.FromSlash(key)), nil
@@ -125,10 +125,10 @@ func (d *Directory) createFile(name string) (vfs.File, error) {
 
 // checkPresent keeps a store that was moved or unmounted from passing for an empty one.
 func (d *Directory) checkPresent() error {
-	if !d.used.Load() {
-		return nil
-	}
-	if _, err := d.fs.Stat(filepath.Join(d.path, layout.StoreLockName)); err != nil {
+	used := d.used.Load()
+	if _, err := d.fs.Stat(filepath.Join(d.path, layout.StoreLockName)); err == nil {
+		d.used.Store(true)
+	} else if used {
 		return fmt.Errorf("the directory of the store was removed or unmounted: %v", err)
 	}
 	return nil
@@ -144,6 +144,9 @@ func (d *Directory) makeDirectory(dir string) error {
 	if dir == d.path {
 		// The lock file marks the directory as a backup, so it comes before any object.
 		if err = vfs.MakeDirectory(d.fs, dir); err == nil {
+			for above := dir; !d.used.Load() && above != filepath.Dir(above); above = filepath.Dir(above) {
+				_ = d.fs.SyncDir(filepath.Dir(above)) // fails for one that is unreadable or read-only, which is not ours
+			}
 			err = d.locked(context.Background(), func() error { return d.fs.SyncDir(dir) })
 		}
 	} else if err = d.makeDirectory(filepath.Dir(dir)); err == nil {
@@ -199,6 +202,9 @@ func (d *Directory) Read(_ context.Context, key string, position, length int64) 
 		return nil, cmp.Or(d.checkPresent(), ErrNotFound)
 	} else if err != nil {
 		return nil, classified(err)
+	}
+	if !d.used.Load() {
+		_ = d.checkPresent() // only notes that the directory has existed
 	}
 	return struct {
 		io.Reader
@@ -280,7 +286,7 @@ func (d *Directory) Delete(ctx context.Context, keys ...string) error {
 			return classified(err)
 		}
 	}
-	return nil
+	return d.checkPresent()
 }
 
 // classified marks the errors that do not pass by themselves.
