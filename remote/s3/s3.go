@@ -17,6 +17,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"sync/atomic"
 	"unicode"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -78,26 +79,40 @@ func oneAttempt(o *s3.Options) {
 // cover the body.
 func (s *Store) Create(ctx context.Context, key string, body io.Reader, size int64) error {
 	in := &s3.PutObjectInput{Bucket: &s.bucket, Key: aws.String(s.prefix + key), ContentLength: &size, IfNoneMatch: aws.String("*")}
+	sent := &upload{from: io.LimitReader(body, size)}
 	if size > 0 {
-		in.Body = upload{io.LimitReader(body, size)}
+		in.Body = sent
 	}
 	_, err := s.client.PutObject(ctx, in, oneAttempt, s3.WithAPIOptions(v4.SwapComputePayloadSHA256ForUnsignedPayloadMiddleware))
-	switch a := answerIn(err); a.status {
-	case http.StatusPreconditionFailed:
+	switch a := answerIn(err); {
+	case a.status == http.StatusPreconditionFailed:
 		return remote.ErrExists
-	case http.StatusNotImplemented:
+	case a.status == 0 && err != nil && sent.healthy.Load():
+		// A server that rejects a PUT may close the connection while the body arrives. Its answer
+		// is then lost, in every attempt, so ask for the cause.
+		if r, cause := s.Read(ctx, key, 0, 1); cause == nil {
+			_ = r.Close()
+			return remote.ErrExists
+		} else if errors.Is(cause, remote.ErrRefused) {
+			return cause
+		}
+	case a.status == http.StatusNotImplemented:
 		return fmt.Errorf("%w: it does not support conditional writes (If-None-Match), so it cannot keep a second writer out (%v)", remote.ErrRefused, a)
 	}
 	return s.explain(ctx, err)
 }
 
-// upload drops the bytes that come with an error. They could complete the object.
-type upload struct{ from io.Reader }
+// upload is the body of a PUT.
+type upload struct {
+	from    io.Reader
+	healthy atomic.Bool // reading has begun, and has not failed
+}
 
-func (u upload) Read(p []byte) (int, error) {
+func (u *upload) Read(p []byte) (int, error) {
 	n, err := u.from.Read(p)
-	if err != nil && err != io.EOF {
-		return 0, err
+	failed := err != nil && err != io.EOF
+	if u.healthy.Store(!failed); failed {
+		n = 0 // these bytes could complete the object
 	}
 	return n, err
 }
