@@ -11,8 +11,8 @@ type Extent struct {
 	// Largest is the largest timestamp of the segment. It is looked at only if
 	// Policy.MinLag is set.
 	Largest int64
-	// First is the largest timestamp of its first batch. It is looked at only if
-	// Policy.MaxLag is set.
+	// First is the largest timestamp of the segment's first batch. It is used only if Policy.MaxLag is
+	// set.
 	First int64
 }
 
@@ -28,11 +28,11 @@ type Bounds struct {
 type Policy struct {
 	// MinDirtyRatio is min.cleanable.dirty.ratio: a log is cleaned only if its dirty ratio is higher.
 	MinDirtyRatio float64
-	// MinLag is min.compaction.lag.ms: cleaning stops before the first segment with a younger record.
-	// 0 means none.
+	// MinLag is min.compaction.lag.ms: cleaning stops before the first segment that has a record
+	// younger than MinLag. 0 means no minimum.
 	MinLag time.Duration
-	// MaxLag is max.compaction.lag.ms: a log with a dirty record that is older is
-	// cleaned whatever the ratio. 0 means no limit.
+	// MaxLag is max.compaction.lag.ms: a log that has a dirty record older than MaxLag is cleaned
+	// regardless of its dirty ratio. 0 means no limit.
 	MaxLag time.Duration
 }
 
@@ -42,13 +42,13 @@ type Choice struct {
 	// the start of the part that must not be touched. Nothing is cleanable unless FirstDirty is below
 	// FirstUncleanable.
 	FirstDirty, FirstUncleanable int64
-	// CleanBytes and CleanableBytes are the sizes of the segments on either side of
-	// FirstDirty. The one it lies in counts on both, as in Kafka.
+	// CleanBytes and CleanableBytes are the total sizes of the segments below and above FirstDirty. A
+	// segment that straddles FirstDirty counts toward both totals, as in Kafka.
 	CleanBytes, CleanableBytes int64
 	// Reset is true if the checkpoint was outside the log, so FirstDirty is the log start instead. The
-	// caller should write it back to the checkpoint.
+	// caller should then write FirstDirty to the checkpoint.
 	Reset bool
-	// Overdue is by how much the oldest dirty record is older than Policy.MaxLag.
+	// Overdue is the amount by which the age of the oldest dirty record exceeds Policy.MaxLag.
 	Overdue time.Duration
 }
 
@@ -56,8 +56,8 @@ type Choice struct {
 // if unknown. now is in milliseconds since 1970. It corresponds to LogCleanerManager.cleanableOffsets
 // and the arithmetic of LogToClean.
 //
-// It differs in one thing: a segment that holds the log start, and nothing clean
-// above it, does not count as clean as well as dirty.
+// There is one difference from Kafka: if FirstDirty equals the log start offset, the segment that
+// holds this offset counts only as dirty, and not also as clean.
 func Choose(b Bounds, checkpoint int64, p Policy, now int64) Choice {
 	c := Choice{FirstDirty: checkpoint}
 	if checkpoint < b.Start || checkpoint > b.End {
@@ -139,8 +139,9 @@ func (c Choice) Due(p Policy) bool {
 // minSealBytes keeps a tiny log from being sealed and rewritten after every few appends.
 const minSealBytes = 64 << 10
 
-// WaitsFor reports whether the log would be due once its active segment is sealed, and no
-// earlier segment holds cleaning back.
+// WaitsFor reports whether cleaning is waiting only for the active segment to be sealed. That is the
+// case if no earlier segment is uncleanable, and the log would be due for cleaning once the active
+// segment is sealed.
 func (c Choice) WaitsFor(active Extent, p Policy, now int64) bool {
 	if active.Size == 0 || c.FirstUncleanable < active.Base || p.MinLag > 0 && active.First > now-p.MinLag.Milliseconds() {
 		return false
@@ -150,8 +151,8 @@ func (c Choice) WaitsFor(active Extent, p Policy, now int64) bool {
 		p.MaxLag > 0 && active.First > 0 && active.First < now-p.MaxLag.Milliseconds()
 }
 
-// Dirtiest returns which of the choices that are due has the largest ratio, the first
-// among equals; -1 if none is due. As in Kafka, one that is overdue has no precedence.
+// Dirtiest returns the index of the choice with the largest ratio among those for which Due is true,
+// or -1 if there is none. The lowest index wins a tie. As in Kafka, an overdue log gets no priority.
 //
 // Deprecated: Use seglog.Dir.Clean, which chooses the log itself, or compare [Choice.Ratio].
 func Dirtiest(choices []Choice, policy func(i int) Policy) int {

@@ -12,15 +12,15 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// Options are the settings of a Cleaner. Those that a log may change are in Round.
+// Options are the settings of a Cleaner. Settings that can differ between logs are in Round.
 type Options struct {
-	// MapBytes is how much memory the key map takes at most, at SlotBytes a key.
-	// Kafka: log.cleaner.dedupe.buffer.size. 0 means 128 MiB.
+	// MapBytes is the maximum memory of the key map. Each key takes SlotBytes. Kafka:
+	// log.cleaner.dedupe.buffer.size. 0 means 128 MiB.
 	MapBytes int64
 	// LoadFactor is the share of the map that is used. Kafka:
 	// log.cleaner.io.buffer.load.factor. 0 means 0.9.
 	LoadFactor float64
-	// BytesPerSecond limits what is read and written, together. Kafka:
+	// BytesPerSecond limits the combined rate of reads and writes. Kafka:
 	// log.cleaner.io.max.bytes.per.second. 0 means no limit.
 	BytesPerSecond int64
 	// DryRun reads and counts, and writes nothing.
@@ -36,8 +36,8 @@ const (
 
 // Progress says how far a round is.
 type Progress struct {
-	Rewriting   bool  // it is in the second pass
-	Done, Total int64 // bytes of log, in the present pass
+	Rewriting   bool  // the round is in its second pass
+	Done, Total int64 // bytes of log processed and to process in the current pass
 }
 
 // Round is a part of a log that is to be cleaned.
@@ -45,15 +45,15 @@ type Round struct {
 	Dir string
 	// Segment holds the options for new segments. Suffix is ignored.
 	Segment segment.Options
-	// Sources are the sealed segments of the log from the first on. Those above
-	// FirstUncleanable may be missing.
+	// Sources are the sealed segments of the log, in order, starting with the first segment. Segments
+	// at or above FirstUncleanable may be omitted.
 	Sources []*segment.Segment
 	// Next is the base offset of the segment after the last source.
 	Next int64
 	// Start is the log start offset.
 	Start int64
-	// FirstDirty is where the dirty part begins, and FirstUncleanable, the base offset
-	// of a segment, where it ends.
+	// The dirty part is the offset range [FirstDirty, FirstUncleanable). FirstUncleanable is the base
+	// offset of a segment.
 	FirstDirty, FirstUncleanable int64
 	// Aborted are the aborted transactions that began below FirstUncleanable, wherever
 	// they ended.
@@ -65,10 +65,10 @@ type Round struct {
 	SegmentBytes, IndexBytes int64
 	// DeleteRetention is delete.retention.ms.
 	DeleteRetention time.Duration
-	// Now is the time that delete horizons are judged by.
+	// Now is the time against which delete horizons are compared.
 	Now time.Time
-	// Producers returns, by id, what active producers have written last. It is called
-	// once for each group. nil means that there are none.
+	// Producers returns the last record of each active producer, by producer id. It is called once for
+	// each group. If Producers is nil, no producer is active.
 	Producers func() map[int64]LastRecord
 	// Acquire, if not nil, replaces Segment.Acquire.
 	Acquire func(*segment.Segment) error
@@ -79,10 +79,10 @@ type Group struct {
 	Sources []*segment.Segment
 	// Next is the base offset of the segment after the last of Sources.
 	Next int64
-	// Bases are the base offsets of the segments that were written, under .cleaned
-	// names, durable and closed. The first is that of the first source. There is more
-	// than one only if what is left does not fit. There is none if the only source stays
-	// as it is, or in a dry run.
+	// Bases are the base offsets of the new segments, which have .cleaned names and are fsynced and
+	// closed. Bases[0] is the base offset of the first source. There are several new segments only if
+	// the remaining records do not fit in one segment. Bases is empty in a dry run, and if the group
+	// has a single source that needs no change.
 	Bases         []int64
 	Before, After Volume
 }
@@ -104,38 +104,38 @@ func (v Volume) Plus(o Volume) Volume {
 	return v
 }
 
-// Result is what a round did, or would.
+// Result describes what a round did, or what it would have done in a dry run.
 type Result struct {
 	// End is the offset below which the log is clean now: the next FirstDirty. It is
 	// below FirstUncleanable if the map got full.
 	End int64
-	// Mapped is what the first pass read, Read what the second did, and Kept what it
-	// wrote or left as it was.
+	// Mapped is the volume that the first pass read, and Read is the volume that the second pass read.
+	// Kept is the volume that the second pass retained, whether rewritten or unchanged.
 	Mapped, Read, Kept Volume
-	// Dropped counts the records that are gone, by their fate.
+	// These fields count the removed records by the reason for their removal; see Fate.
 	Superseded, Expired, Aborted, Keyless, Markers int64
-	// Keys is how many keys the map held, and Slots how many fit.
+	// Keys is the number of keys that the map held, and Slots is the capacity of the map.
 	Keys, Slots int
 }
 
-// A Cleaner cleans one log after the other, and keeps its memory from one to the next.
-// It is not safe for concurrent use.
+// A Cleaner cleans one log at a time, and reuses its memory from log to log. It is not safe for
+// concurrent use.
 type Cleaner struct {
 	opts    Options
 	keys    *KeyMap
-	hashes  []keyHash // of the keys about to be put in the map
-	offsets []int64   // of the same keys
+	hashes  []keyHash // hashes of the keys that are about to be put in the map
+	offsets []int64   // offsets of the same keys
 	pace    pace
 	w       rewriter
-	buf     []byte // of the writer
+	buf     []byte // the writer's buffer, reused from group to group
 
 	legacyHorizon int64
-	segmentBytes  int64 // segment.MaxBytes, but for tests
+	segmentBytes  int64 // segment.MaxBytes, except in tests
 
 	unreported int64 // bytes since the last call of Progress
 }
 
-// New returns a Cleaner. Options out of their range are an error.
+// New returns a Cleaner, or an error if an option is out of range.
 func New(o Options) (*Cleaner, error) {
 	if o.MapBytes == 0 {
 		o.MapBytes = defaultMapBytes
@@ -158,7 +158,7 @@ func New(o Options) (*Cleaner, error) {
 // Release frees the key map. The next round allocates a new one.
 func (c *Cleaner) Release() { c.keys = nil }
 
-// limit is how many keys the map takes.
+// limit returns the maximum number of keys to put in the map.
 func (c *Cleaner) limit() int {
 	return int(float64(c.opts.MapBytes/SlotBytes) * c.opts.LoadFactor)
 }
@@ -322,7 +322,8 @@ func (c *Cleaner) mapBatch(b record.Batch, firstDirty int64, limit int, txns *tr
 			}
 			none = false
 		}
-		// This pass has not seen the batches below its starting offset.
+		// errUnlisted is ignored here, because the first pass has not seen the batches below its
+		// starting offset.
 		if _, _, err = txns.control(b, kind, none); errors.Is(err, errUnlisted) {
 			err = nil
 		}
@@ -366,7 +367,7 @@ func (c *Cleaner) mapRecords(firstDirty int64, limit int, res *Result) (full boo
 // atOnce is how many keys are looked up together.
 const atOnce = 256
 
-// seek positions scan at the batch of s that holds offset, or the next one, and returns that batch.
+// seek positions scan at the first batch of s whose last offset is >= offset, and returns that batch.
 func (r *Round) seek(scan *segment.Scanner, s source, offset int64) (record.Batch, error) {
 	if err := r.Acquire(s.seg); err != nil {
 		return record.Batch{}, err
@@ -384,8 +385,8 @@ func (r *Round) seek(scan *segment.Scanner, s source, offset int64) (record.Batc
 	return scan.Checked()
 }
 
-// next returns the scanner's current batch. The scanner owns it, and it stays valid until the next
-// call. The segment is released in between, so truncation and removal do not wait.
+// next returns the scanner's current batch. The scanner owns the batch, which stays valid until the
+// next call. The segment is released between calls, so that truncation and removal need not wait.
 func (r *Round) next(scan *segment.Scanner, s source) (record.Batch, error) {
 	if err := r.Acquire(s.seg); err != nil {
 		return record.Batch{}, err
@@ -437,8 +438,8 @@ func (c *Cleaner) prepare(r *Round, all []source) error {
 	return err
 }
 
-// legacyHorizon returns the delete horizon for magic 0 and 1, whose batches have no field for one.
-// Their tombstones stay only in segments that were modified after it.
+// legacyHorizon returns the delete horizon for batches of magic 0 and 1, which have no delete horizon
+// field. Tombstones in such batches are kept only if their segment was modified after the horizon.
 func (r *Round) legacyHorizon(all []source) (int64, error) {
 	horizon := int64(0)
 	for _, s := range all {

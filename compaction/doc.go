@@ -16,14 +16,14 @@
 //     its offsets, sequence numbers, epochs and codec. A batch that loses
 //     nothing is copied byte for byte.
 //
-// Tombstones, which are records without a value, and transaction markers go in two steps
-// (KIP-534). One round writes a delete horizon into their batch. A round after that time
-// removes them.
+// Tombstones (records with a null value) and transaction markers are removed in two steps (KIP-534).
+// One round writes a delete horizon into their batch. A later round removes them once the horizon has
+// passed.
 //
-// The rules are those of Kafka's LogCleaner.scala, LogCleanerManager.scala and
-// MemoryRecords.filterTo. The decisions are pure functions (choose.go, group.go,
-// retain.go, transactions.go); rewrite.go and write.go carry them out. New segments
-// are written under .cleaned names, which recovery throws away. The caller swaps them in.
+// The rules are those of Kafka's LogCleaner.scala, LogCleanerManager.scala and MemoryRecords.filterTo.
+// The decisions are pure functions (choose.go, group.go, retain.go, transactions.go); rewrite.go and
+// write.go apply the decisions. New segments are written under .cleaned names, and recovery deletes
+// files with such names. The caller swaps the new segments in.
 //
 // A [Packer] writes segments in the same way, but keeps every record and joins small batches.
 //

@@ -11,13 +11,13 @@ type source struct {
 	seg              *segment.Segment
 	base             int64
 	next             int64 // base offset of the next segment
-	size             int64 // of its log, in bytes
-	index, timeIndex int64 // of its indexes, in bytes
+	size             int64 // size of the log file, in bytes
+	index, timeIndex int64 // sizes of the two indexes, in bytes
 }
 
-// group gathers neighbouring segments that together fit the limits for one: they are
-// cleaned into one, so that segments do not get ever smaller. A segment that is larger
-// than a limit is a group of its own. Kafka: groupSegmentsBySize.
+// group splits sources into runs of adjacent segments that together fit the size limits of a single
+// segment. Each run is cleaned into one segment, so that segments do not keep getting smaller. A
+// segment that exceeds a limit by itself forms its own group. Kafka: groupSegmentsBySize.
 func group(sources []source, maxBytes, maxIndexBytes int64) [][]source {
 	var groups [][]source
 	for len(sources) > 0 {

@@ -7,31 +7,32 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// Packing says which batches of a log may be joined, and into what.
+// Packing says which batches of a log may be joined, and how the joined batches are encoded.
 type Packing struct {
-	// Codec compresses the new batches, at Level. With record.None they keep the codec of
-	// the old ones.
+	// Codec compresses the new batches, at Level. If Codec is record.None, a new batch keeps the codec
+	// of the batches that it replaces.
 	Codec record.Codec
 	Level int
 	// BatchBytes is the target size of the records in a new batch, before compression. MaxBytes is the
 	// hard limit.
 	BatchBytes, MaxBytes int
-	// Resendable has, by producer id, the last offset of the oldest batch that the producer
-	// may send again. That batch and its later ones stay as they are.
+	// Resendable maps a producer id to the last offset of the oldest batch that the producer may
+	// resend. That batch and the producer's later batches are left unchanged.
 	Resendable map[int64]int64
-	// KeepFirst leaves the first batch of a segment alone. Its time starts the
-	// maximum compaction lag.
+	// KeepFirst leaves the first batch of a segment unchanged, because the maximum compaction lag is
+	// measured from the timestamp of that batch.
 	KeepFirst bool
 }
 
-// deltaGrowth is the most that a record grows by when it moves to another batch.
+// deltaGrowth is the maximum number of bytes by which a record grows when it moves to another batch,
+// where its offset and timestamp deltas may be larger.
 const deltaGrowth = 14
 
 // joiner cuts the batches of a segment into runs that can become one batch.
 type joiner struct {
 	Packing
 	round *Round
-	done  func(*run) error // gets every run, in order
+	done  func(*run) error // called for every run, in order
 
 	run      run
 	begun    bool  // a batch was seen
@@ -41,19 +42,19 @@ type joiner struct {
 	producer record.Producer
 }
 
-// run is one batch, or neighbours that can be joined.
+// run is a single batch, or several adjacent batches that can be joined.
 type run struct {
 	Volume
 	bytes       []byte // the batches as they are stored
-	size        int    // of their records, decompressed
+	size        int    // decompressed size of the batches' records
 	first, last record.BatchHeader
 	newest      int64
 	codec       record.Codec // of the new batch
-	mixed       bool         // not one unbroken sequence of one producer
-	changes     bool         // rewriting may make it smaller
+	mixed       bool         // the batches are not one unbroken sequence from one producer
+	changes     bool         // rewriting may make the run smaller
 }
 
-// add takes the next batch, which was checked.
+// add processes the next batch, which must already be validated.
 func (j *joiner) add(b record.Batch) error {
 	size, free, err := j.measure(b)
 	if err != nil {
@@ -80,7 +81,8 @@ func (j *joiner) add(b record.Batch) error {
 	return nil
 }
 
-// measure reports whether b may be rewritten, and then the size of its records.
+// measure sets `free` if b may be rewritten. In that case it also returns the decompressed size of the
+// records of b.
 func (j *joiner) measure(b record.Batch) (size int, free bool, err error) {
 	first := !j.begun
 	j.begun = true
@@ -123,9 +125,10 @@ func (j *joiner) continues(b record.Batch, size int) bool {
 	case hasHorizon && h.BaseTimestamp != r.first.BaseTimestamp:
 	case b.TimestampType() == record.LogAppendTime && h.MaxTimestamp != r.newest:
 	case b.IsTransactional() && !inSequence(r.first, h):
-	// A fetch at the log start must not return deleted records.
+	// Do not join across the log start offset, because a fetch there would return deleted records.
 	case r.first.BaseOffset < j.round.Start && b.LastOffset() >= j.round.Start:
-	// Only compaction explains a gap inside a batch.
+	// Do not join across an offset gap in the dirty part, because a gap inside a batch is legitimate
+	// only after compaction.
 	case h.BaseOffset != r.lastOffset()+1 && b.LastOffset() >= j.round.FirstDirty:
 	default:
 		return true
@@ -135,8 +138,8 @@ func (j *joiner) continues(b record.Batch, size int) bool {
 
 func (r *run) lastOffset() int64 { return r.last.BaseOffset + int64(r.last.LastOffsetDelta) }
 
-// inSequence reports whether the records of h keep their producer and sequence numbers in a
-// batch that begins as first does.
+// inSequence reports whether the records of batch h would keep their producer and sequence numbers if
+// they were moved into a batch that starts with the header `first`.
 func inSequence(first, h record.BatchHeader) bool {
 	return h.ProducerID == first.ProducerID && h.ProducerEpoch == first.ProducerEpoch &&
 		int64(h.BaseSequence)-int64(first.BaseSequence) == h.BaseOffset-first.BaseOffset
@@ -151,8 +154,9 @@ func (j *joiner) flush() error {
 	return err
 }
 
-// join returns the run as one batch. It returns nil if that saves nothing, or would change
-// what readers see. Records that do not decode stay as they are, for verify to report.
+// join returns the run encoded as one batch. It returns nil if joining saves no space or would change
+// what readers see. It also returns nil if a record does not decode, so that the damage stays in place
+// for package verify to report.
 func (j *joiner) join(r *run) []byte {
 	joined := j.build(r, r.codec)
 	if r.codec != record.None && len(joined) > record.HeaderSize+j.builder.RecordsSize() {

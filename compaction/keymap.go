@@ -21,11 +21,11 @@ import (
 //
 // It is not safe for concurrent use.
 type KeyMap struct {
-	slots []slot // as many as there may be keys
-	// homes is the number of slots that hashes map to. If a hash's home slot is taken, it goes into
-	// the next free slot, which may be past the homes.
+	slots []slot // one slot for each key that the map can hold
+	// homes is the number of slots that hashes map to directly. If a hash's home slot is taken, the
+	// hash goes into the next free slot, whose index may be >= homes.
 	homes  int
-	used   int // slots from here on are empty
+	used   int // all slots at index >= used are empty
 	seeds  [2]maphash.Seed
 	len    int
 	latest int64
@@ -38,14 +38,14 @@ type slot struct {
 	place int64
 }
 
-// keyHash stands for a key.
+// keyHash is the 128-bit hash that the map stores in place of a key.
 type keyHash [2]uint64
 
 // SlotBytes is how much memory each key of a KeyMap takes.
 const SlotBytes = int64(unsafe.Sizeof(slot{}))
 
-// fewHomes is the approximate initial number of homes, if that many fit. A table of this size fits in
-// any processor's fastest caches.
+// fewHomes is the approximate initial value of KeyMap.homes, unless the map has fewer slots. A table
+// of this size fits in any processor's fastest caches.
 const fewHomes = 1024
 
 // NewKeyMap returns an empty map for at most slots keys. Fill it to 90% or less: probing is slow above
@@ -90,8 +90,8 @@ func (m *KeyMap) put(h keyHash, offset int64) bool {
 	return true
 }
 
-// Get returns the offset of key, -1 if there is none. It looks at each slot at most
-// once, and on average at five when nine of ten are taken.
+// Get returns the offset of key, or -1 if the key is not in the map. It probes each slot at most once,
+// and about five slots on average when the map is 90% full.
 func (m *KeyMap) Get(key []byte) int64 { return m.get(m.hash(key)) }
 
 func (m *KeyMap) get(h keyHash) int64 {
@@ -125,9 +125,10 @@ func home(h keyHash, homes int) int {
 	return int(high)
 }
 
-// grow doubles the homes and rehashes in place. Since home preserves order, nearly all entries move
-// up. Going from last to first, an entry therefore probes only slots that were already rehashed. The
-// few exceptions are reinserted at the end.
+// grow doubles m.homes and rehashes in place. Because the function `home` preserves order, nearly all
+// entries move to a higher index. Entries are moved from last to first, so each entry probes only
+// slots that were already rehashed. The few entries that cannot be placed this way are reinserted at
+// the end.
 func (m *KeyMap) grow() {
 	m.homes = min(2*m.homes, len(m.slots))
 	var late []slot
@@ -172,7 +173,7 @@ func (m *KeyMap) hash(key []byte) keyHash {
 // Latest returns the offset up to which the map holds every key, or -1.
 func (m *KeyMap) Latest() int64 { return m.latest }
 
-// SetLatest declares that no key lies between the last one put and offset.
+// SetLatest sets Latest to offset. The caller guarantees that every key up to offset has been put.
 func (m *KeyMap) SetLatest(offset int64) { m.latest = offset }
 
 // Len returns the number of keys.

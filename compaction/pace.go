@@ -11,7 +11,7 @@ import (
 // of the disk. The zero value has no limit.
 type pace struct {
 	bytesPerSecond int64
-	due            time.Time // when the bytes so far are within the limit
+	due            time.Time // the time at which the bytes transferred so far no longer exceed the rate
 }
 
 const (

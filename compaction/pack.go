@@ -11,15 +11,16 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// A Packer rewrites segments with the same records in other batches. It takes one segment at
-// a time, so retention removes the same records as before. It is not safe for concurrent use.
+// A Packer rewrites a segment with the same records, regrouped into different batches. It never merges
+// segments, so packing does not change which records retention removes. It is not safe for concurrent
+// use.
 type Packer struct {
-	// Round has the segments. Its Aborted must be in the order of their markers.
+	// Round describes the segments. Round.Aborted must be sorted by marker offset.
 	Round Round
 	Packing
 	// DryRun counts, and writes nothing.
 	DryRun bool
-	// BytesPerSecond limits what is read and written, together. 0 means no limit.
+	// BytesPerSecond limits the combined rate of reads and writes. 0 means no limit.
 	BytesPerSecond int64
 	// Progress, if not nil, is called periodically with the bytes of the segment rewritten so far.
 	Progress func(done int64)
@@ -30,11 +31,12 @@ type Packer struct {
 
 var errWorthIt = errors.New("the segment is worth packing")
 
-// Pack joins the small batches of Round.Sources[i], if that affects more than least bytes. The group's
-// After equals its Before if the segment is unchanged. waiting is the size of the small batches that
-// are left alone because their producers may resend them. Damage is a *segment.CorruptionError.
+// Pack joins the small batches of Round.Sources[i], but only if the batches to be joined total more
+// than `least` bytes. If the segment is unchanged, g.After equals g.Before. The result `waiting` is
+// the size of the small batches that are left alone because their producers may resend them. Damage is
+// returned as a *segment.CorruptionError.
 func (p *Packer) Pack(ctx context.Context, i int, least int64) (g Group, waiting int64, err error) {
-	// A first look writes nothing, and ends as soon as the answer is known.
+	// The first pass writes nothing. It stops as soon as it finds that the segment is worth packing.
 	changing := int64(0)
 	err = p.eachRun(ctx, i, func(r *run) error {
 		g.Before.add(r.Volume)
@@ -149,10 +151,11 @@ func (p *Packer) eachBatch(ctx context.Context, i int, do func(record.Batch) err
 type packed struct {
 	Group
 	writer  writer
-	aborted []segment.AbortedTxn // whose markers are still to come
+	aborted []segment.AbortedTxn // aborted transactions whose markers have not been written yet
 }
 
-// rewrite makes a .cleaned segment of what fill puts in it. An error leaves no file.
+// rewrite creates a .cleaned segment and calls fill to write its batches. After an error no file is
+// left.
 func (p *Packer) rewrite(i int, fill func(*packed) error) (Group, error) {
 	s, err := p.source(i)
 	if err != nil {

@@ -2,17 +2,17 @@ package compaction
 
 import "github.com/seglog/seglog/record"
 
-// Fate is what becomes of a record.
+// Fate says whether compaction keeps a record and, if not, why the record is removed.
 type Fate uint8
 
 // The fates.
 const (
 	Kept       Fate = iota
-	Superseded      // a later record has its key
+	Superseded      // a later record has the same key
 	Expired         // a tombstone past its delete horizon
 	Aborted         // it belongs to an aborted transaction
 	Keyless         // it has no key, so it cannot be compacted
-	Done            // a marker of a transaction of which nothing is left
+	Done            // the marker of a transaction whose batches have all been removed
 	fates
 )
 
@@ -22,23 +22,24 @@ func (f Fate) String() string {
 
 // verdict is the decision about a whole batch, made before its records are examined.
 type verdict struct {
-	discard Fate // not Kept: every record has this fate
-	// keepEmpty leaves the header of the batch if no record is left.
+	discard Fate // unless this is Kept, every record is removed with this fate
+	// keepEmpty means that the batch header is kept even if all records are removed.
 	keepEmpty bool
-	// horizon: set a delete horizon, if it has none, though no record is a tombstone.
+	// horizon means that the batch needs a delete horizon even if it holds no tombstone. An existing
+	// delete horizon is not changed.
 	horizon bool
 }
 
-// LastRecord is the end of what an active producer has written to a log.
+// LastRecord identifies the last record that an active producer has written to a log.
 type LastRecord struct {
-	// Offset is that of its last record with data, or -1.
+	// Offset is the offset of the producer's last data record, or -1 if there is none.
 	Offset int64
 	Epoch  int16
 }
 
-// judgeBatch decides about a batch. done means that the batch belongs to an aborted transaction, or is
-// a control batch that is no longer needed. last is its producer's last record, if the producer is
-// active. Kafka: checkBatchRetention. The header of an emptied batch is kept in these cases:
+// judgeBatch returns the verdict for b. `done` means that b belongs to an aborted transaction, or is a
+// control batch that is no longer needed. If `active` is set, b's producer is active and `last` is its
+// last record. Kafka: checkBatchRetention. The header of an emptied batch is kept in these cases:
 //
 //   - The last batch of an active producer holds its sequence number. If there is no
 //     such batch, a marker holds its epoch. Without them the producer would be refused.
@@ -59,9 +60,9 @@ func judgeBatch(b record.Batch, done bool, last LastRecord, active bool, roundEn
 	return v
 }
 
-// keep decides the fate of a record in a data batch that is not discarded. latest is the offset up to
-// which keys are mapped, and found is the key's last offset in the map, or -1. tombstones is false if
-// the batch's tombstones may be removed. Kafka: shouldRetainRecord.
+// keep decides the fate of a record in a data batch that is not discarded. `latest` is the offset up
+// to which keys are mapped, and `found` is the key's last offset in the map, or -1. `tombstones` is
+// false if the batch's tombstones may be removed. Kafka: shouldRetainRecord.
 func keep(q *question, latest, found int64, tombstones bool) Fate {
 	switch {
 	case q.offset > latest:
@@ -76,8 +77,8 @@ func keep(q *question, latest, found int64, tombstones bool) Fate {
 	return Kept
 }
 
-// keepsTombstones reports whether the tombstones of a batch must stay. legacy is the answer for
-// formats without a delete horizon field.
+// keepsTombstones reports whether the tombstones of a batch must be kept. For magic 0 and 1, which
+// have no delete horizon field, it returns the argument `legacy`.
 func keepsTombstones(b record.Batch, legacy bool, now int64) bool {
 	if b.Magic() < record.MagicV2 {
 		return legacy

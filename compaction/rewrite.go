@@ -7,7 +7,8 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// rewriter filters the records of a batch and encodes the rest. Kafka: MemoryRecords.filterTo.
+// rewriter filters the records of a batch and encodes the records that are kept. Kafka:
+// MemoryRecords.filterTo.
 type rewriter struct {
 	keys      *KeyMap
 	txns      *transactions
@@ -21,27 +22,27 @@ type rewriter struct {
 	it      record.Iterator
 	builder record.Builder
 	legacy  record.LegacyBuilder
-	fates   []Fate     // of the records of the present batch
+	fates   []Fate     // the fate of each record of the current batch
 	asked   []question // the current chunk of records
-	hashes  []keyHash  // of their keys
+	hashes  []keyHash  // hashes of the keys in that chunk
 	first   int64      // offset of the batch's first record
 	header  []byte
-	counts  [fates]int64 // records, over all batches
+	counts  [fates]int64 // number of records with each fate, over all batches
 }
 
 // outcome is what is left of a batch.
 type outcome struct {
 	bytes []byte // nil if nothing is left; owned by the batch or the rewriter
-	same  bool   // bytes are those of the batch
+	same  bool   // the batch is unchanged
 
-	first, last  int64 // offsets
+	first, last  int64 // first and last offset
 	maxTimestamp int64
 	records      int64
-	aborts       *segment.AbortedTxn // the entry that its marker needs in the index
+	aborts       *segment.AbortedTxn // for an ABORT marker, the entry to add to the transaction index
 }
 
-// rewrite decides about b, which was checked, and encodes what is left. The outcome is
-// valid until the next call.
+// rewrite decides which records of b to keep, and encodes them. b must already be validated. The
+// outcome is valid until the next call.
 func (r *rewriter) rewrite(b record.Batch) (outcome, error) {
 	if err := r.it.Reset(b); err != nil {
 		return outcome{}, err
@@ -139,7 +140,7 @@ func (r *rewriter) judgeRecords(b record.Batch, v verdict) (kept int, stamp, sam
 type question struct {
 	offset           int64
 	keyed, tombstone bool
-	foreign          bool // its format is not that of its batch
+	foreign          bool // the message's magic differs from its wrapper's magic
 }
 
 // ask reads the next chunk of b's records into r.asked and prefetches their slots: see KeyMap.touch.
@@ -149,7 +150,7 @@ func (r *rewriter) ask(b record.Batch) bool {
 	for len(r.asked) < atOnce && r.it.Next() {
 		rec := r.it.Record()
 		q := question{offset: rec.Offset, keyed: rec.Key != nil, tombstone: rec.Value == nil}
-		// KAFKA-4298: some versions have wrapped messages of another magic.
+		// KAFKA-4298: some Kafka versions wrote wrappers whose inner messages have a different magic.
 		if m := r.it.LegacyMessage(); m != nil && m[magicPosition] != byte(b.Magic()) {
 			q.foreign = true
 		}
@@ -176,8 +177,8 @@ func emptied(b record.Batch) record.BatchHeader {
 	}
 }
 
-// rebuild encodes the records of b that are kept, in a batch that is otherwise what it
-// was. With stamp it gets a delete horizon.
+// rebuild encodes the kept records of b into a new batch with the same header fields as b. If `stamp`
+// is set, the new batch gets a delete horizon.
 func (r *rewriter) rebuild(b record.Batch, stamp bool, o *outcome) error {
 	opts := optionsOf(b, new(record.Producer))
 	if stamp {
@@ -199,7 +200,8 @@ func (r *rewriter) rebuild(b record.Batch, stamp bool, o *outcome) error {
 	return o.setTimestamp()
 }
 
-// rewrap is rebuild for a wrapper of magic 0 or 1, which ends with its last message.
+// rewrap is like rebuild, but for a wrapper of magic 0 or 1. It cannot preserve the last offset of b,
+// because a wrapper's offset is always the offset of its last message.
 func (r *rewriter) rewrap(b record.Batch, o *outcome) error {
 	if err := r.legacy.Reset(b); err != nil {
 		return err

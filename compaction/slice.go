@@ -6,8 +6,8 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// Slice returns a new batch with the offsets [from, to) of b, a batch of magic 2 that covers
-// them. The records keep their times and sequence numbers.
+// Slice returns a new batch that holds the records of b in the offset range [from, to). b must have
+// magic 2 and cover that range. The records keep their timestamps and sequence numbers.
 func Slice(b record.Batch, from, to int64) (record.Batch, error) {
 	o := optionsOf(b, new(record.Producer))
 	if o.BaseOffset = from; b.BaseSequence() >= 0 {
@@ -31,9 +31,10 @@ func Slice(b record.Batch, from, to int64) (record.Batch, error) {
 	return record.Parse(bytes)
 }
 
-// optionsOf describes a batch with the header of b. p is memory for its producer.
+// optionsOf returns the options for building a batch with the same header as b. It stores the producer
+// in *p, and the options point to p.
 func optionsOf(b record.Batch, p *record.Producer) record.BuilderOptions {
-	// Some clients number a batch that has no producer, too.
+	// Copy the sequence number even if there is no producer id, because some clients set it anyway.
 	*p = record.Producer{ID: b.ProducerID(), Epoch: b.ProducerEpoch(), BaseSequence: b.BaseSequence()}
 	o := record.BuilderOptions{
 		BaseOffset: b.BaseOffset(), LeaderEpoch: b.LeaderEpoch(), Codec: b.Codec(),
@@ -44,7 +45,7 @@ func optionsOf(b record.Batch, p *record.Producer) record.BuilderOptions {
 	return o
 }
 
-// copyRecords adds the offsets [from, to) of b to a new batch.
+// copyRecords appends the records of b in the offset range [from, to) to the builder `into`.
 func copyRecords(into *record.Builder, it *record.Iterator, b record.Batch, from, to int64) error {
 	if err := it.Reset(b); err != nil {
 		return err

@@ -9,12 +9,12 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// transactions follows the transactions of a log while it is read from front to back,
-// across segments and groups of them. It says which batches belong to aborted ones and
-// which markers have nothing left to mark. Kafka: CleanedTransactionMetadata.
+// transactions tracks the transactions of a log while the log is read from front to back, across
+// segments and groups. It determines which batches belong to aborted transactions, and which markers
+// end a transaction that has no batches left. Kafka: CleanedTransactionMetadata.
 type transactions struct {
-	aborted []segment.AbortedTxn  // that have not begun yet, by first offset
-	open    map[int64]*abortedTxn // by producer, those that have
+	aborted []segment.AbortedTxn  // aborted transactions not reached yet, by first offset
+	open    map[int64]*abortedTxn // aborted transactions in progress, by producer id
 	// committed holds the producers that have written batches of a non-aborted transaction since their
 	// last marker. The value is true if one of those batches is readable.
 	committed map[int64]bool
@@ -27,11 +27,11 @@ type abortedTxn struct {
 }
 
 // errUnlisted stops the cleaning of a log that lost its transaction index. Without the index, aborted
-// records would appear committed and supersede records that really are.
+// records would appear committed, and would supersede records that really are committed.
 var errUnlisted = errors.New("the transaction that the marker aborts is not in the transaction index")
 
-// newTransactions takes the aborted transactions of a log whose markers are at from or
-// above, and its log start. It keeps no part of txns.
+// newTransactions returns a tracker for a pass that begins at the offset `from`. It copies the aborted
+// transactions in txns whose marker offset is >= from. `start` is the log start offset.
 func newTransactions(txns []segment.AbortedTxn, from, start int64) *transactions {
 	t := &transactions{open: map[int64]*abortedTxn{}, committed: map[int64]bool{}, start: start}
 	for _, a := range txns {
@@ -68,9 +68,10 @@ func (t *transactions) data(b record.Batch) (aborted bool) {
 	return false
 }
 
-// control processes a control batch of the given kind; none is true if the batch was emptied. done
-// means that the batch is no longer needed and may eventually be removed. For an ABORT marker whose
-// batches still exist, keep is its entry for the transaction index.
+// control processes a control batch of the given kind. The argument `none` is true if the batch has no
+// records. The result `done` means that the batch is no longer needed and may eventually be removed.
+// If b is an ABORT marker and batches of its transaction still exist, `keep` is the entry for the
+// transaction index.
 func (t *transactions) control(b record.Batch, kind record.ControlType, none bool) (done bool, keep *segment.AbortedTxn, err error) {
 	t.begin(b.LastOffset())
 	if none {

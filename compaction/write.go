@@ -12,8 +12,8 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// setBytes is how much is written at once. At most one index entry is made for each
-// set, so it is also how far a look-up may have to scan.
+// setBytes is the target size of one write (a segment.Set). Each write adds at most one index entry,
+// so setBytes is also the distance that a look-up may have to scan.
 const setBytes = 16 << 10
 
 // cleanGroup is the second pass over a group.
@@ -89,21 +89,21 @@ func (c *Cleaner) cleanSegment(ctx context.Context, r *Round, s source, out *wri
 	return err
 }
 
-// writer puts what is left of a group into new segments: one, unless offsets or bytes
-// do not fit it.
+// writer writes the kept batches of a group to a new segment. It starts further segments only if the
+// offsets or the size would overflow a single segment.
 type writer struct {
 	round   *Round
 	sources []source
 	dry     bool
-	most    int64 // bytes of a segment
-	changed bool  // what is written is not what was read
+	most    int64 // maximum size of a segment, in bytes
+	changed bool  // the output differs from the input
 
 	out  *segment.Segment
 	done []*segment.Segment
-	set  segment.Set // not written yet
+	set  segment.Set // batches that are buffered but not written yet
 }
 
-// begin makes a segment, under a name that recovery throws away.
+// begin creates a segment under a .cleaned name. Recovery deletes files with such names.
 func (w *writer) begin(base int64) error {
 	if w.dry {
 		return nil
@@ -111,7 +111,8 @@ func (w *writer) begin(base int64) error {
 	o := w.round.Segment
 	o.Suffix, o.ReadOnly = layout.CleanedSuffix, false
 	o.Open = nil
-	// Widen the interval so that the entries fit, however the sources were indexed.
+	// Widen the index interval if necessary, so that the new indexes fit in IndexBytes regardless of
+	// how the sources were indexed.
 	entries := max(1, w.round.IndexBytes/timeIndexEntrySize-2)
 	o.IndexIntervalBytes = max(o.IndexIntervalBytes, 2*w.bytes()/entries)
 	var err error

@@ -23,8 +23,8 @@ func AppendAnnotatedHeader(dst []byte, b Batch) []byte {
 	return a.dst
 }
 
-// AppendAnnotated is AppendAnnotatedHeader for all bytes of b. Records that are
-// compressed, and what comes after a damaged one, are left as bytes.
+// AppendAnnotated is like AppendAnnotatedHeader, but covers all bytes of b. Compressed records, and
+// any bytes after a damaged record, are printed without being decoded.
 func AppendAnnotated(dst []byte, b Batch) []byte {
 	a := annotator{dst: dst, b: b.b}
 	if b.legacy() {
@@ -50,8 +50,7 @@ type annotator struct {
 	pos int
 }
 
-// field writes the next n bytes, eight to the line, with the meaning on the
-// first.
+// field writes the next n bytes, eight per line, and puts their meaning on the first line.
 func (a *annotator) field(n int, meaning string, args ...any) {
 	comment := "  # " + fmt.Sprintf(meaning, args...)
 	for end := a.pos + n; a.pos < end; comment = "" {
@@ -110,7 +109,7 @@ func annotateAttributes(b Batch) string {
 	return strings.Join(words, ", ")
 }
 
-// varint writes a varint field and returns its value and whether there is one.
+// varint writes a varint field. It returns the value, and false if the varint is unreadable.
 func (a *annotator) varint(meaning string) (int32, bool) {
 	v, end := varint(a.b, a.pos)
 	if end < 0 {

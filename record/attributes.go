@@ -15,14 +15,14 @@ const (
 	legacyAttributes = codecMask | appendTimeBit
 )
 
-// Attributes are the flags of a batch. Bits 7 and up mean nothing today; they
-// are ignored and, as long as the batch is copied as it is, kept.
+// Attributes are the flags of a batch. Bits 7 and up are unused. They are ignored, and are preserved
+// as long as the batch is copied unchanged.
 type Attributes uint16
 
-// Codec returns how the records are compressed. It may be one that is not Valid.
+// Codec returns the compression codec of the records. The result may be unknown; see Codec.Valid.
 func (a Attributes) Codec() Codec { return Codec(a & codecMask) }
 
-// TimestampType returns what the timestamps of the records are.
+// TimestampType returns which event the timestamps of the records refer to.
 func (a Attributes) TimestampType() TimestampType { return TimestampType(a >> 3 & 1) }
 
 // Transactional reports whether the batch belongs to a transaction.
@@ -39,8 +39,8 @@ func (a Attributes) DeleteHorizon() bool { return a&deleteHorizonBit != 0 }
 // TimestampType says which event a record's timestamp refers to.
 type TimestampType int8
 
-// The timestamp types. These values are written to disk and never change, save
-// the first, which is what messages of magic 0 have.
+// The timestamp types. CreateTime and LogAppendTime are written to disk and never change.
+// NoTimestampType is not stored: it is reported for messages of magic 0.
 const (
 	NoTimestampType TimestampType = -1 // there are no timestamps
 	CreateTime      TimestampType = 0  // when the producer created the record

@@ -9,8 +9,8 @@ import (
 	"github.com/seglog/seglog/internal/crc32c"
 )
 
-// Where the fields of a batch of magic 2 are. These values are written to disk
-// and never change.
+// Byte positions of the header fields of a magic 2 batch. They are part of the on-disk format and
+// never change.
 const (
 	baseOffsetPos      = 0
 	lengthPos          = 8
@@ -33,18 +33,17 @@ const (
 // read and write the bytes it was parsed from, which belong to the caller of Parse. The zero Batch is
 // not usable.
 //
-// A legacy batch (magic 0 or 1) is a single message, or a wrapper around a
-// compressed set of them. It has no producer, no leader epoch, no count and no
-// control records, and its methods say so.
+// A legacy batch (magic 0 or 1) is a single message, or a wrapper around a compressed set of messages.
+// It has no producer, no leader epoch, no count and no control records, so the methods for those
+// fields return placeholder values such as NoProducerID.
 type Batch struct{ b []byte }
 
-// Parse returns the batch at the start of b, leaving alone what follows it. It
-// looks at the frame only: no checksum is verified, see Check, and no record is
-// decoded. It copies nothing.
+// Parse returns the batch at the start of b, and ignores any bytes after the batch. It reads only the
+// frame: it does not verify the checksum (see Check), decode records or copy bytes.
 //
-// A batch that b does not hold in full is ErrShort. A size that the batch's
-// magic does not allow, and a magic other than 0, 1 and 2, is ErrCorrupt; the
-// latter is ErrUnsupported as well.
+// Parse returns ErrShort if b does not hold the whole batch. It returns ErrCorrupt if the size is
+// impossible for the batch's magic, or if the magic is not 0, 1 or 2. The error for an unknown magic
+// also matches ErrUnsupported.
 func Parse(b []byte) (Batch, error) {
 	f, err := ParseFrame(b)
 	if err != nil {
@@ -75,7 +74,7 @@ func (b Batch) legacy() bool { return b.b[magicPos] < magicV2 }
 // BaseOffset returns the offset the batch starts at. The record there may be
 // gone if the batch has been compacted.
 //
-// A legacy wrapper says only where it ends, and for it BaseOffset returns the
+// The header of a legacy wrapper stores only the last offset, so for a wrapper BaseOffset returns the
 // last offset. See FirstOffset.
 func (b Batch) BaseOffset() int64 { return int64(be.Uint64(b.b[baseOffsetPos:])) }
 
@@ -96,8 +95,8 @@ func (b Batch) LastOffsetDelta() int32 {
 }
 
 // FirstOffset returns the offset of the first record in a legacy batch, which may require
-// decompressing it. The iterator it is used for that and is left on b; it may be nil. For a batch of
-// magic 2 the result is BaseOffset.
+// decompressing the batch. In that case the iterator `it` is reset to b; if `it` is nil, a temporary
+// iterator is used. For a batch of magic 2 the result is BaseOffset.
 func (b Batch) FirstOffset(it *Iterator) (int64, error) {
 	if !b.legacy() || b.Codec() == None {
 		return b.BaseOffset(), nil
@@ -115,9 +114,9 @@ func (b Batch) FirstOffset(it *Iterator) (int64, error) {
 	return it.Record().Offset, nil
 }
 
-// Count returns the number of records the header claims. It is 0 for a batch
-// that compaction has emptied, 1 for a legacy message and -1 for a legacy
-// wrapper, which does not say. A claim below 0 is returned as it is.
+// Count returns the record count in the header. The count is 0 for a batch that compaction has
+// emptied, 1 for a legacy message, and -1 for a legacy wrapper, which stores no count. A negative
+// count in the header is returned unchanged.
 func (b Batch) Count() int32 {
 	if !b.legacy() {
 		return int32(be.Uint32(b.b[countPos:]))
@@ -128,7 +127,7 @@ func (b Batch) Count() int32 {
 	return -1
 }
 
-// Attributes returns the flags. A legacy batch has only the lower four.
+// Attributes returns the flags. A legacy batch has only the lowest four bits.
 func (b Batch) Attributes() Attributes {
 	if b.legacy() {
 		return Attributes(b.b[legacyAttributesPos] & legacyAttributes)
@@ -136,7 +135,7 @@ func (b Batch) Attributes() Attributes {
 	return Attributes(be.Uint16(b.b[attributesPos:]))
 }
 
-// Codec returns how the records are compressed. It may be one that is not Valid.
+// Codec returns the compression codec of the records. The result may be unknown; see Codec.Valid.
 func (b Batch) Codec() Codec { return b.Attributes().Codec() }
 
 // TimestampType returns which event the timestamps of the records refer to.
@@ -150,8 +149,8 @@ func (b Batch) TimestampType() TimestampType {
 // IsTransactional reports whether the batch belongs to a transaction.
 func (b Batch) IsTransactional() bool { return b.Attributes().Transactional() }
 
-// IsControl reports whether the batch holds control records. Consumers skip
-// them, although they take up offsets.
+// IsControl reports whether the batch holds control records. Consumers skip control records, although
+// these records occupy offsets.
 func (b Batch) IsControl() bool { return b.Attributes().Control() }
 
 // DeleteHorizon returns the time, in milliseconds since 1970, after which tombstones in the batch may
@@ -163,8 +162,8 @@ func (b Batch) DeleteHorizon() (int64, bool) {
 	return b.BaseTimestamp(), true
 }
 
-// BaseTimestamp returns the timestamp that those of the records are stored
-// relative to. For a legacy batch it is MaxTimestamp.
+// BaseTimestamp returns the timestamp to which each record's timestamp delta is added. For a legacy
+// batch it returns MaxTimestamp.
 func (b Batch) BaseTimestamp() int64 {
 	if b.legacy() {
 		return b.MaxTimestamp()
@@ -230,8 +229,8 @@ func (b Batch) LastSequence() int32 {
 	return IncrementSequence(base, b.LastOffsetDelta())
 }
 
-// IncrementSequence returns the sequence number n after seq. They count up to
-// 2147483647 and start again at 0.
+// IncrementSequence returns the sequence number seq + n. Sequence numbers wrap around to 0 after
+// 2147483647.
 func IncrementSequence(seq, n int32) int32 {
 	if seq > math.MaxInt32-n {
 		return n - (math.MaxInt32 - seq) - 1
@@ -255,9 +254,9 @@ func (b Batch) CRC() uint32 {
 	return be.Uint32(b.b[crcPos:])
 }
 
-// ComputeCRC returns the checksum the batch should have, from reading all of
-// it: CRC-32C from the attributes on, or for a legacy batch CRC-32 from the
-// magic on.
+// ComputeCRC reads the whole batch and returns the checksum that the batch should have. The checksum
+// is the CRC-32C of the bytes from the attributes to the end. For a legacy batch it is the CRC-32 of
+// the bytes from the magic to the end.
 func (b Batch) ComputeCRC() uint32 {
 	if b.legacy() {
 		return crc32.ChecksumIEEE(b.b[magicPos:])
@@ -276,7 +275,8 @@ func (b Batch) putCRC() {
 // IsValid reports whether the checksum matches.
 func (b Batch) IsValid() bool { return b.CRC() == b.ComputeCRC() }
 
-// Check is IsValid as an error, which is ErrCorrupt and holds both checksums.
+// Check is like IsValid, but reports a mismatch as an ErrCorrupt error that includes the stored and
+// the computed checksum.
 func (b Batch) Check() error {
 	stored, computed := b.CRC(), b.ComputeCRC()
 	if stored == computed {
@@ -292,9 +292,9 @@ func crcMismatch(stored, computed uint32) string {
 	return fmt.Sprintf("mismatch (stored %08x, computed %08x)", stored, computed)
 }
 
-// Verify checks the checksum, that every record decodes, and that the offsets increase within the
-// range in the header. It decodes with the iterator it, and leaves it exhausted; nil allocates a new
-// one.
+// Verify checks that the checksum matches, that every record decodes, and that the offsets increase
+// and stay within the range in the header. It decodes with the iterator `it`, which is exhausted
+// afterwards. If `it` is nil, a temporary iterator is used.
 //
 // Verify is stricter than Kafka is when reading a log, and about as strict as Kafka's validation of a
 // produced batch (LogValidator.java). It may reject a batch that Iterator accepts.
@@ -351,9 +351,9 @@ func (b Batch) fault(kind error, field, detail string, err error) error {
 	return &Error{Kind: kind, BaseOffset: b.BaseOffset(), Record: -1, Field: field, Detail: detail, Err: err}
 }
 
-// Records returns the records in b for a range statement, decoded with it; nil
-// makes a new Iterator. Each record is valid as Iterator.Record says. If the
-// batch is bad the last pair holds the error, and no record.
+// Records returns the records of b, for use in a range statement. It decodes with the iterator `it`,
+// or with a temporary iterator if `it` is nil. See Iterator.Record for how long each record stays
+// valid. If the batch is damaged, the last pair holds a nil record and the error.
 func (b Batch) Records(it *Iterator) iter.Seq2[*Record, error] {
 	return func(yield func(*Record, error) bool) {
 		it := it
@@ -376,15 +376,15 @@ func (b Batch) Records(it *Iterator) iter.Seq2[*Record, error] {
 	}
 }
 
-// SetBaseOffset moves the batch, and with it every record, to start at offset.
-// The checksum does not cover it. A legacy wrapper is moved to end there.
+// SetBaseOffset sets the base offset of the batch, which shifts the offset of every record. The
+// checksum does not cover the base offset. For a legacy wrapper it sets the last offset instead.
 func (b Batch) SetBaseOffset(offset int64) { be.PutUint64(b.b[baseOffsetPos:], uint64(offset)) }
 
-// SetLastOffset moves the batch, and with it every record, to end at offset.
+// SetLastOffset shifts the offsets of the batch and its records so that the batch ends at offset.
 func (b Batch) SetLastOffset(offset int64) { b.SetBaseOffset(offset - int64(b.LastOffsetDelta())) }
 
-// SetLeaderEpoch sets the epoch of the leader that appends the batch. The checksum does not cover it.
-// A legacy batch has no such field, and returns ErrUnsupported.
+// SetLeaderEpoch sets the epoch of the leader that appends the batch. The checksum does not cover the
+// epoch. For a legacy batch, which has no such field, it returns ErrUnsupported.
 func (b Batch) SetLeaderEpoch(epoch int32) error {
 	if b.legacy() {
 		return b.fault(ErrUnsupported, "leader epoch", fmt.Sprintf("in magic %d", b.Magic()), nil)
@@ -393,14 +393,13 @@ func (b Batch) SetLeaderEpoch(epoch int32) error {
 	return nil
 }
 
-// SetMaxTimestamp sets the type and the largest of the batch's timestamps and
-// stores the new checksum. If both are what they were it touches nothing, so a
-// batch with a wrong checksum keeps it. Unused attribute bits are cleared, as
-// Kafka does. With LogAppendTime all records have that timestamp from here on,
-// whatever theirs were.
+// SetMaxTimestamp sets the timestamp type and the maximum timestamp of the batch, and recomputes the
+// checksum. If neither value changes, it writes nothing, so a wrong checksum stays wrong. Unused
+// attribute bits are cleared, as in Kafka. With LogAppendTime, every record is then read with the
+// given timestamp instead of its own.
 //
-// NoTimestampType is ErrInvalid, and a batch of magic 0, which has no
-// timestamps, is ErrUnsupported.
+// It returns ErrInvalid if t is NoTimestampType, and ErrUnsupported for a batch of magic 0, which has
+// no timestamps.
 func (b Batch) SetMaxTimestamp(t TimestampType, timestamp int64) error {
 	if b.Magic() == 0 {
 		return b.fault(ErrUnsupported, "timestamp", "in magic 0", nil)

@@ -7,7 +7,7 @@ import "sync"
 // already returned do not count; see DecodeOptions.KeepBudget.
 const DecompressionBudget = 256 << 20
 
-// budget serves its waiters in turn.
+// budget tracks the use of DecompressionBudget. It serves waiting goroutines one at a time.
 type budget struct {
 	turn  sync.Mutex // held by the first waiter
 	mu    sync.Mutex
@@ -41,8 +41,9 @@ func (b *budget) give(n int) {
 	}
 }
 
-// borrow ensures that the iterator holds n bytes of the budget, plus what a codec needs. It returns
-// its current share before waiting, because waiting while holding it could deadlock.
+// borrow ensures that the iterator holds n bytes of the budget, plus the memory that a codec needs.
+// The iterator gives back its current share before it waits, because waiting while holding a share
+// could deadlock.
 func (it *Iterator) borrow(n int) {
 	if n = min(n, DecompressionBudget-codecMemory) + codecMemory; n > it.borrowed {
 		it.repay()
@@ -64,11 +65,12 @@ func (it *Iterator) repayUnlessKept() {
 	}
 }
 
-// SetOptions changes the options from the next Reset on.
+// SetOptions changes the options. The change takes effect at the next Reset.
 func (it *Iterator) SetOptions(opts DecodeOptions) { it.opts = opts }
 
-// Release gives up the memory and the budget that a batch of more than 4 MiB has taken, and
-// ends the iteration of such a batch. It keeps the buffers for smaller ones.
+// Release ends the iteration of a batch that decompresses to more than 4 MiB, and frees the memory and
+// the budget that the batch used. If the current batch is smaller, Release does nothing and the
+// buffers are kept for reuse.
 func (it *Iterator) Release() {
 	if it.large {
 		it.releaseLarge()
@@ -81,8 +83,9 @@ func (it *Iterator) releaseLarge() {
 	*it = Iterator{opts: it.opts, err: it.err, batch: it.batch}
 }
 
-// Take returns the present record for the caller to keep, as Record.CloneInto does. A record
-// that was decompressed into memory of its own is not copied, unless it fits buf.
+// Take returns the current record in a form that the caller may keep, like Record.CloneInto. A large
+// record that was decompressed into a buffer of its own is handed over without a copy, unless it fits
+// in buf.
 func (it *Iterator) Take(buf []byte) (Record, []byte) {
 	r := it.Record()
 	if n := len(r.Key) + len(r.Value); !it.large || n <= cap(buf) || n < max(wholeBytes, len(it.data)/2) {

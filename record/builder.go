@@ -12,7 +12,7 @@ import (
 type Producer struct {
 	ID           int64
 	Epoch        int16
-	BaseSequence int32 // of the record at the base offset; NoSequence in a control batch
+	BaseSequence int32 // sequence number at the base offset; NoSequence in a control batch
 }
 
 // BuilderOptions holds the header fields of a batch. The zero value is valid: offsets from 0, no
@@ -25,19 +25,19 @@ type BuilderOptions struct {
 	// LeaderEpoch is the epoch of the partition's leader, or NoLeaderEpoch.
 	LeaderEpoch int32
 
-	// Codec compresses the records, at the given level. Level 0 is the codec's
-	// default in Kafka: 6 for gzip, 9 for lz4, 3 for zstd. The levels are 1 to 9,
-	// 1 to 17 and -131072 to 22; -1 is the default of gzip as well.
+	// Codec compresses the records at the given Level. Level 0 selects Kafka's default: 6 for gzip, 9
+	// for lz4 and 3 for zstd. Valid levels are 1 to 9 for gzip (or -1 for its default), 1 to 17 for
+	// lz4, and -131072 to 22 for zstd.
 	Codec Codec
 	Level int
 
-	// TimestampType says what the timestamps are. With LogAppendTime readers see
-	// LogAppendTime, in milliseconds since 1970, in place of every record's own.
+	// TimestampType says which event the timestamps refer to. If the type is LogAppendTime, readers
+	// see the field LogAppendTime (milliseconds since 1970) as the timestamp of every record.
 	TimestampType TimestampType
 	LogAppendTime int64
 
-	// Producer is nil for a batch that no idempotent producer wrote. It is read
-	// at once and not kept.
+	// Producer identifies the idempotent producer, or is nil if there is none. The Builder copies the
+	// value and does not retain the pointer.
 	Producer *Producer
 
 	// Transactional batches need a Producer. Control batches hold control
@@ -45,31 +45,30 @@ type BuilderOptions struct {
 	Transactional bool
 	Control       bool
 
-	// DeleteHorizon, if there is one, is the time in milliseconds since 1970 after which tombstones in
-	// the batch may be removed (KIP-534).
+	// If HasDeleteHorizon is set, DeleteHorizon is the time in milliseconds since 1970 after which
+	// tombstones in the batch may be removed (KIP-534).
 	HasDeleteHorizon bool
 	DeleteHorizon    int64
 }
 
-// Builder encodes one batch of magic 2. It keeps its buffers and compressors
-// for the next, as large as the largest batch has made them: after the first
-// few batches it allocates nothing. The zero Builder is ready for a batch of
-// zero BuilderOptions.
+// Builder encodes one batch of magic 2 at a time. It reuses its buffers and compressors from batch to
+// batch and never shrinks them, so after the first few batches it allocates nothing. The zero Builder
+// is ready to use, with the zero BuilderOptions.
 type Builder struct {
 	opts     BuilderOptions
 	producer Producer
 	started  bool
-	err      error // what is wrong with opts; Append and Build refuse with it
+	err      error // set if opts is invalid; returned by Append and Build
 
 	// buf holds space for the header, followed by the uncompressed records.
 	buf        []byte
 	count      int32
-	lastOffset int64 // of the last record, or what SetLastOffset made of it
+	lastOffset int64 // offset of the last record, unless SetLastOffset has raised it
 
-	baseTimestamp int64 // of the first record, unless there is a horizon
+	baseTimestamp int64 // the delete horizon if set, otherwise the first record's timestamp
 	maxTimestamp  int64
 
-	packed  []byte // the batch, if it is compressed
+	packed  []byte // the encoded batch, if a codec is used
 	encoder compressor
 }
 
@@ -81,8 +80,7 @@ func NewBuilder(opts BuilderOptions) *Builder {
 	return b
 }
 
-// Reset starts a new batch. What Build returned for the last one is no longer
-// valid.
+// Reset starts a new batch. It invalidates the bytes that Build returned for the previous batch.
 func (b *Builder) Reset(opts BuilderOptions) {
 	b.opts = opts
 	b.opts.Producer = nil
@@ -133,7 +131,7 @@ func (b *Builder) recordFault(kind error, field, detail string) error {
 	return &Error{Kind: kind, BaseOffset: b.opts.BaseOffset, Record: int(b.count), Field: field, Detail: detail}
 }
 
-// Append adds r at the offset after the last one. See AppendAt.
+// Append adds r at the offset that follows the previous record. See AppendAt.
 func (b *Builder) Append(r Record) error { return b.appendNext(&r) }
 
 func (b *Builder) appendNext(r *Record) error {
@@ -143,14 +141,12 @@ func (b *Builder) appendNext(r *Record) error {
 	return b.appendAt(b.lastOffset+1, r)
 }
 
-// AppendAt adds r at the given offset, whatever r.Offset is. It copies all that
-// it keeps of r.
+// AppendAt adds r at the given offset, and ignores r.Offset. It copies the contents of r.
 //
-// Offsets must rise; gaps are fine. An offset that does not is ErrInvalid. A timestamp
-// may lie before 1970; the largest timestamp of the batch is then at least NoTimestamp, as
-// a broker sets it. If the batch would outgrow the 31
-// bits of its size or of an offset relative to its base, that is ErrTooLarge.
-// After any of these the batch is as it was, and other records can be appended.
+// Offsets must increase, but may have gaps; otherwise AppendAt returns ErrInvalid. A timestamp may be
+// negative (before 1970), but the batch's maximum timestamp is never set below NoTimestamp, as in a
+// broker. AppendAt returns ErrTooLarge if the batch size or the offset delta would not fit in 31 bits.
+// After either error the batch is unchanged, and other records can still be appended.
 func (b *Builder) AppendAt(offset int64, r Record) error { return b.appendAt(offset, &r) }
 
 func (b *Builder) appendAt(offset int64, r *Record) error {
@@ -212,7 +208,7 @@ func appendRecord(dst []byte, size, offsetDelta int32, timestampDelta int64, r *
 	return dst
 }
 
-// lengthOf is -1 for null.
+// lengthOf returns the value of the length field for b: len(b), or -1 if b is nil (null).
 func lengthOf(b []byte) int64 {
 	if b == nil {
 		return -1
@@ -220,8 +216,8 @@ func lengthOf(b []byte) int64 {
 	return int64(len(b))
 }
 
-// sizeBody returns the size of a record without its length field. The result is exact if it fits in 32
-// bits, and otherwise exceeds that range, even where int has 32 bits.
+// sizeBody returns the size of a record without its length field. The result is exact if the size fits
+// in 32 bits. A larger size never wraps around to a small result, even where int has 32 bits.
 func sizeBody(offsetDelta int32, timestampDelta int64, r *Record) int64 {
 	n := 1 + sizeVarlong(timestampDelta) + sizeVarint(offsetDelta) + sizeVarint(int32(len(r.Headers)))
 	total := int64(n) + sizeBytes(r.Key) + sizeBytes(r.Value)
@@ -239,15 +235,15 @@ func sizeBytes(b []byte) int64 {
 	return int64(sizeVarint(int32(len(b)))) + int64(len(b))
 }
 
-// RecordSize returns how many bytes r takes in a batch, before compression, if
-// its offset and timestamp are that far from the batch's base.
+// RecordSize returns the uncompressed size of r in a batch, given the deltas of its offset and
+// timestamp from the batch's base offset and base timestamp.
 func RecordSize(r Record, offsetDelta int32, timestampDelta int64) int {
 	body := int(sizeBody(offsetDelta, timestampDelta, &r))
 	return sizeVarint(int32(body)) + body
 }
 
-// SizeUpperBound returns a size that a batch of recs, not compressed, will not
-// exceed. It is at most 20 bytes a record too much.
+// SizeUpperBound returns an upper bound on the size of an uncompressed batch of recs. It overestimates
+// by at most 20 bytes per record.
 func SizeUpperBound(recs []Record) int {
 	n := HeaderSize
 	for i := range recs {
@@ -256,9 +252,9 @@ func SizeUpperBound(recs []Record) int {
 	return n
 }
 
-// SetLastOffset makes the batch end at offset, beyond its last record.
-// Compaction does so when it drops the last records of a batch, to keep the
-// offsets the batch covers. An offset the batch already exceeds is ErrInvalid.
+// SetLastOffset makes the batch end at offset, which may be beyond its last record. Compaction uses it
+// to preserve a batch's offset range after dropping the batch's last records. It returns ErrInvalid if
+// offset is below the current last offset.
 func (b *Builder) SetLastOffset(offset int64) error {
 	if !b.started {
 		b.Reset(BuilderOptions{})
@@ -292,13 +288,11 @@ func (b *Builder) Size() int {
 // what readers limit with DecodeOptions.MaxDecompressed.
 func (b *Builder) RecordsSize() int { return max(0, len(b.buf)-HeaderSize) }
 
-// Build returns the encoded batch, which stays the Builder's and is valid until
-// the next Append, Build or Reset. The caller may change it until then, as
-// Batch.SetBaseOffset does. Build may be called again when more records have
-// been appended.
+// Build returns the encoded batch. The Builder owns the bytes, which are valid until the next Append,
+// Build or Reset. Until then the caller may modify them, for example with Batch.SetBaseOffset. Build
+// may be called again after more records have been appended.
 //
-// Without records it returns ErrEmpty. It also reports what is wrong with the
-// options.
+// Build returns an error if the options are invalid, and ErrEmpty if there are no records.
 func (b *Builder) Build() ([]byte, error) {
 	if !b.started || b.err == nil && b.count == 0 {
 		return nil, ErrEmpty
@@ -345,8 +339,8 @@ func (b *Builder) putHeader(batch []byte) {
 	putHeader(batch, &h)
 }
 
-// BatchHeader is the header of a batch of magic 2 without what follows from its
-// bytes: length, magic and checksum.
+// BatchHeader is the header of a batch of magic 2, without the fields that encoding fills in: length,
+// magic and checksum.
 type BatchHeader struct {
 	BaseOffset      int64
 	LastOffsetDelta int32
@@ -360,7 +354,7 @@ type BatchHeader struct {
 	Count           int32
 }
 
-// Header returns the header of b, as its methods report it one by one.
+// Header returns all header fields of b, with the same values as the individual accessor methods.
 func (b Batch) Header() BatchHeader {
 	return BatchHeader{
 		BaseOffset:      b.BaseOffset(),
@@ -376,7 +370,7 @@ func (b Batch) Header() BatchHeader {
 	}
 }
 
-// putHeader writes the header of batch, whose records are in place.
+// putHeader writes h to the start of batch. The records must already be encoded in batch.
 func putHeader(batch []byte, h *BatchHeader) {
 	_ = batch[HeaderSize-1]
 	be.PutUint64(batch[baseOffsetPos:], uint64(h.BaseOffset))
@@ -394,9 +388,9 @@ func putHeader(batch []byte, h *BatchHeader) {
 	be.PutUint32(batch[crcPos:], crc32c.Sum(batch[attributesPos:]))
 }
 
-// AppendEmptyBatch appends a batch without records. Compaction leaves one when it removes all records
-// of a batch whose offsets or producer state are still needed. It uses every field of h except the
-// codec, the delete horizon, the base timestamp and the count.
+// AppendEmptyBatch appends a batch without records to dst. Compaction writes such a batch when it
+// removes all records of a batch but must preserve the offsets or the producer state. Every field of h
+// is used except the codec, the delete horizon, the base timestamp and the count.
 func AppendEmptyBatch(dst []byte, h BatchHeader) []byte {
 	h.Attributes &= appendTimeBit | transactionalBit | controlBit
 	h.BaseTimestamp = NoTimestamp

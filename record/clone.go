@@ -1,13 +1,14 @@
 package record
 
-// CloneInto is Clone with memory from the caller: keys and values are copied to the start of buf if it
-// is large enough, and otherwise to a new buffer. It returns the buffer, which the copy aliases.
+// CloneInto is like Clone, but uses the caller's memory: keys and values are copied to the start of
+// buf if buf is large enough, and otherwise to a new buffer. It returns the copy and the buffer that
+// the copy points into.
 func (r *Record) CloneInto(buf []byte) (Record, []byte) {
 	size := len(r.Key) + len(r.Value)
 	for i := range r.Headers {
 		size += len(r.Headers[i].Value)
 	}
-	// An empty slice of nil would be nil, and empty is not null.
+	// Allocate even if size is 0: slicing a nil buf would turn an empty key or value into null.
 	if buf == nil || cap(buf) < size {
 		buf = make([]byte, 0, size)
 	}
@@ -25,7 +26,8 @@ func (r *Record) CloneInto(buf []byte) (Record, []byte) {
 	return c, buf
 }
 
-// place appends b to buf, which must have the capacity. nil stays nil, and empty stays empty.
+// place appends b to buf, which must have the capacity, and returns the copy and the extended buf. The
+// copy is nil only if b is nil.
 func place(buf, b []byte) (placed, rest []byte) {
 	if b == nil {
 		return nil, buf

@@ -47,8 +47,7 @@ func (c Codec) String() string {
 // Valid reports whether c is one of the five codecs.
 func (c Codec) Valid() bool { return c >= None && c <= Zstd }
 
-// ParseCodec returns the codec with the given name. For any other it returns
-// ErrUnsupported.
+// ParseCodec returns the codec with the given name, or ErrUnsupported if the name is unknown.
 func ParseCodec(name string) (Codec, error) {
 	for c := range codecs {
 		if codecs[c].name == name {
@@ -58,8 +57,8 @@ func ParseCodec(name string) (Codec, error) {
 	return None, fmt.Errorf("codec %q: %w", name, ErrUnsupported)
 }
 
-// HasLevel reports whether the codec has such a compression level; 0, the
-// default, is one of every codec.
+// HasLevel reports whether level is a valid compression level for the codec. Level 0, which selects
+// the default, is valid for every codec.
 func (c Codec) HasLevel(level int) bool {
 	if !c.Valid() {
 		return false
@@ -77,7 +76,7 @@ func (c Codec) level(level int) (int, bool) {
 	return level, level >= d.lowest && level <= d.highest
 }
 
-// maxEncoded returns what n bytes grow to at most under codec c.
+// maxEncoded returns the worst-case size of n bytes after compression with codec c.
 func maxEncoded(c Codec, n int) int {
 	switch c {
 	case Snappy:
@@ -92,8 +91,8 @@ func maxEncoded(c Codec, n int) int {
 	return n
 }
 
-// compressor compresses the records of batches. It makes each codec's state
-// when that is first needed, and keeps it.
+// compressor compresses the records of batches. It creates the state of each codec on first use, and
+// then reuses that state.
 type compressor struct {
 	gzip      *gzip.Writer
 	gzipOut   appender
@@ -103,7 +102,7 @@ type compressor struct {
 	lz4       lz4Compressor
 }
 
-// appender is an io.Writer to the end of a slice.
+// appender is an io.Writer that appends to a slice.
 type appender struct{ b []byte }
 
 func (a *appender) Write(p []byte) (int, error) {
@@ -147,14 +146,14 @@ func (c *compressor) appendGzip(dst, src []byte, level int) ([]byte, error) {
 }
 
 func (c *compressor) appendZstd(dst, src []byte, level int) ([]byte, error) {
-	// The library has four levels in place of Kafka's 131095. They differ in
-	// speed and size only: every reader reads them all.
+	// The library maps Kafka's 131095 levels to four. The level affects only speed and size: any
+	// reader can decode the output of any level.
 	if l := zstd.EncoderLevelFromZstd(level); c.zstd == nil || c.zstdLevel != l {
 		e, err := zstd.NewWriter(nil,
 			zstd.WithEncoderLevel(l),
 			zstd.WithEncoderConcurrency(1),
 			zstd.WithLowerEncoderMem(true),
-			zstd.WithEncoderCRC(false)) // Kafka's frames have none, the batch has one
+			zstd.WithEncoderCRC(false)) // as in Kafka: the batch's checksum covers the frame
 		if err != nil {
 			return dst, err
 		}
@@ -172,16 +171,15 @@ func (c *compressor) appendZstd(dst, src []byte, level int) ([]byte, error) {
 // output once more, by a quarter, for the block at which a crafted frame exceeds the limit.
 type decompressor struct {
 	gzip             *gzip.Reader
-	src              bytes.Reader // what gzip and zstdStream read
+	src              bytes.Reader // the input of gzip and zstdStream
 	zstd, zstdStream *zstd.Decoder
 }
 
-// errTooLarge is what the decoders of the codecs return instead of more than
-// limit bytes.
+// errTooLarge is returned by a decoder when its output would exceed the limit.
 var errTooLarge = errors.New("more than the limit")
 
-// decode returns src, decompressed to buf or, if that is too small, to new
-// memory. It returns errTooLarge if that is more than limit bytes.
+// decode decompresses src into buf, or into a new buffer if buf is too small. It returns errTooLarge
+// if the output exceeds limit bytes.
 func (d *decompressor) decode(buf, src []byte, codec Codec, magic int8, limit int) ([]byte, error) {
 	switch codec {
 	case Gzip:
@@ -206,8 +204,8 @@ func (d *decompressor) close() {
 	*d = decompressor{}
 }
 
-// withCapacity returns buf emptied, or new memory, with a capacity of at least n. It grows by at least
-// a quarter, so that slightly larger batches do not each reallocate.
+// withCapacity returns an empty slice with a capacity of at least n, reusing buf if possible. A new
+// slice is at least 25% larger than buf, so that slightly larger batches do not each reallocate.
 func withCapacity(buf []byte, n int) []byte {
 	if cap(buf) >= n {
 		return buf[:0]
@@ -215,12 +213,13 @@ func withCapacity(buf []byte, n int) []byte {
 	return make([]byte, 0, max(n, cap(buf)+cap(buf)/4))
 }
 
-// maxDeflate is the most one byte of deflate data can stand for, in bytes.
+// maxDeflate is the maximum compression ratio of deflate.
 const maxDeflate = 1032
 
 func (d *decompressor) decodeGzip(buf, src []byte, limit int) ([]byte, error) {
-	// The last four bytes are the size modulo 2^32, unless they lie or there is
-	// more than one member. Kafka writes one, yet reads as many as there are.
+	// The last four bytes hold the decompressed size modulo 2^32. That is only a hint, because the
+	// bytes may be wrong or src may have several gzip members. Kafka writes one member, but reads any
+	// number.
 	size := 0
 	if len(src) >= 4 {
 		size = int(min(int64(le.Uint32(src[len(src)-4:])), int64(len(src))*maxDeflate, math.MaxInt32-1))
@@ -263,7 +262,7 @@ func (d *decompressor) gunzip(buf, src []byte) (_ []byte, full bool, err error) 
 	return nil, false, err
 }
 
-// gzipSize returns how much src decompresses to, in constant memory.
+// gzipSize returns the decompressed size of src. It uses a constant amount of memory.
 func (d *decompressor) gzipSize(src []byte, limit int) (int, error) {
 	scratch := make([]byte, 32<<10)
 	size, err := 0, d.openGzip(src)
@@ -305,19 +304,19 @@ func (d *decompressor) nextMember() bool {
 }
 
 const (
-	// maxZstdWindow is the largest window that any level of zstd uses, 22 with
-	// its 27 bits, and the largest that the library Kafka uses accepts.
+	// maxZstdWindow is the largest window that any zstd level uses (level 22 uses 2^27 bytes). It is
+	// also the largest window that Kafka's zstd library accepts.
 	maxZstdWindow = 1 << 27
 
-	// maxZstdBlock is the most that one block can hold.
+	// maxZstdBlock is the maximum decompressed size of one block.
 	maxZstdBlock = 128 << 10
 
 	// zstdSlack is spare capacity after the data, which lets the library copy whole words up to the
 	// end.
 	zstdSlack = 32
 
-	// zstdSizeCap stands for all sizes beyond it. Sums below it do not overflow
-	// even an int of 32 bits.
+	// zstdSizeCap is the value to which size estimates are clamped, so that adding two estimates
+	// cannot overflow a 32-bit int.
 	zstdSizeCap = math.MaxInt32 / 2
 )
 
@@ -388,8 +387,8 @@ func zstdSize(src []byte, limit int) (least, most int, err error) {
 	return least, most, nil
 }
 
-// zstdBlocks walks the blocks of one frame. It returns bounds on their decompressed size, and their
-// encoded size.
+// zstdBlocks walks the blocks of one frame. It returns a lower and an upper bound on their
+// decompressed size, and their encoded size n.
 func zstdBlocks(src []byte) (least, most, n int, err error) {
 	for {
 		if len(src)-n < 3 {
@@ -400,8 +399,8 @@ func zstdBlocks(src []byte) (least, most, n int, err error) {
 		length := header >> 3
 		lo, hi, takes := length, length, length
 		switch header >> 1 & 3 {
-		case 0: // as it is
-		case 1: // one byte, repeated
+		case 0: // raw block
+		case 1: // RLE block: one byte, repeated
 			takes = 1
 		default:
 			lo, hi = 0, maxZstdBlock
@@ -410,7 +409,7 @@ func zstdBlocks(src []byte) (least, most, n int, err error) {
 		if n += takes; n > len(src) {
 			return 0, 0, 0, io.ErrUnexpectedEOF
 		}
-		if header&1 != 0 { // the last
+		if header&1 != 0 { // last block of the frame
 			return least, most, n, nil
 		}
 	}

@@ -8,10 +8,9 @@ import (
 // ControlType says what a control record is for.
 type ControlType int16
 
-// The control types. These values are written to disk and never change, save
-// the last, which stands for any other. Only the first two, the end markers of
-// transactions, appear in the logs of topics; the rest belong to the metadata
-// log of a KRaft cluster.
+// The control types. These values are written to disk and never change, except for UnknownControl,
+// which represents any unrecognized type. Only Abort and Commit, the end markers of transactions,
+// appear in the logs of topics. The other types belong to the metadata log of a KRaft cluster.
 const (
 	Abort          ControlType = 0
 	Commit         ControlType = 1
@@ -44,10 +43,10 @@ func (t ControlType) String() string {
 	return "ControlType(" + strconv.Itoa(int(t)) + ")"
 }
 
-// The key of a control record is its version, 0, and its type, two bytes each.
-// The value of an end marker is its version, 0, in two bytes and the epoch of
-// the coordinator in four. Higher versions begin the same way, so that they can
-// be read without being known (ControlRecordType.java, EndTransactionMarker.java).
+// The key of a control record is a 2-byte version (0) and a 2-byte type. The value of an end marker is
+// a 2-byte version (0) and the 4-byte coordinator epoch. Higher versions begin with the same fields,
+// so a reader can parse a version that it does not know (ControlRecordType.java,
+// EndTransactionMarker.java).
 const (
 	controlKeySize  = 4
 	markerValueSize = 6
@@ -73,12 +72,11 @@ func ParseControl(key []byte) (t ControlType, stored int16, err error) {
 // EndTxnMarker is what a control record says about the transaction it ends.
 type EndTxnMarker struct {
 	Type             ControlType // Abort or Commit
-	CoordinatorEpoch int32       // of the coordinator that wrote it
+	CoordinatorEpoch int32       // epoch of the transaction coordinator that wrote the marker
 }
 
-// ParseEndTxnMarker returns the marker with the given key and value. Any other
-// control record, and a value that is too short or has a negative version, is
-// ErrInvalid.
+// ParseEndTxnMarker returns the marker with the given key and value. It returns ErrInvalid if the
+// control record is not an end marker, or if the value is too short or has a negative version.
 func ParseEndTxnMarker(key, value []byte) (EndTxnMarker, error) {
 	t, stored, err := ParseControl(key)
 	if err != nil {
@@ -106,10 +104,9 @@ type EndTxnBatch struct {
 	Marker        EndTxnMarker
 }
 
-// AppendEndTxnMarker appends the batch that e describes to dst: 78 bytes, with
-// a single record. A type other than Abort and Commit, a producer id or epoch
-// below 0 and a timestamp below NoTimestamp are ErrInvalid, and dst is returned
-// as it was.
+// AppendEndTxnMarker appends the batch that e describes to dst. The batch has 78 bytes and a single
+// record. It returns dst unchanged and ErrInvalid if the type is neither Abort nor Commit, if the
+// producer id or epoch is negative, or if the timestamp is below NoTimestamp.
 func AppendEndTxnMarker(dst []byte, e EndTxnBatch) ([]byte, error) {
 	switch {
 	case e.Marker.Type != Abort && e.Marker.Type != Commit:

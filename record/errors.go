@@ -5,11 +5,11 @@ import (
 	"strconv"
 )
 
-// What can be wrong with a batch, for errors.Is. Where a batch is to blame the
-// error returned is an *Error, which says which batch and what about it.
+// Sentinel errors, for use with errors.Is. An error caused by a particular batch is an *Error, which
+// identifies the batch and the faulty field.
 var (
-	// ErrShort means that the bytes end before the batch does. At the end of a
-	// log it is how an unfinished write looks.
+	// ErrShort means that the input ends before the batch does. At the end of a log, this indicates an
+	// unfinished write.
 	ErrShort = errors.New("incomplete batch")
 
 	// ErrCorrupt means that the bytes are not what was written: a size no batch
@@ -24,18 +24,18 @@ var (
 	// the batch's magic does not allow.
 	ErrUnsupported = errors.New("unsupported format")
 
-	// ErrTooLarge means that a batch would not fit: decompressed, in
-	// DecodeOptions.MaxDecompressed; encoded, in the 31 bits of its size.
+	// ErrTooLarge means that the decompressed size of a batch would exceed
+	// DecodeOptions.MaxDecompressed, or that its encoded size would not fit in 31 bits.
 	ErrTooLarge = errors.New("batch too large")
 
-	// ErrEmpty means that a Builder has no records to build a batch of.
+	// ErrEmpty means that Build was called on a Builder that has no records.
 	ErrEmpty = errors.New("no records")
 )
 
-// Error says what is wrong with which batch. It unwraps to both Kind and Err.
+// Error describes a fault in a batch. It unwraps to both Kind and Err.
 type Error struct {
 	Kind       error  // one of the sentinels of this package
-	BaseOffset int64  // the first field of the batch; as unreliable as the batch
+	BaseOffset int64  // as stored in the batch, so it may be wrong if the batch is damaged
 	Record     int    // the record in question, counted from 0, or -1 for the batch
 	Field      string // the field in question, such as "crc" or "key length"
 	Detail     string // what was found there

@@ -8,12 +8,11 @@ import (
 
 // Sizes of the format. These values are written to disk and never change.
 const (
-	// LogOverhead is what precedes the part of a batch that its size counts: the
-	// offset and the size itself.
+	// LogOverhead is the size of the offset and size fields at the start of a batch. The value of the
+	// size field does not include these bytes.
 	LogOverhead = 12
 
-	// MinFrame is how many bytes it takes to know where a batch ends and which
-	// format it has.
+	// MinFrame is the number of bytes needed to determine the size and the magic of a batch.
 	MinFrame = 17
 
 	// HeaderSize is the size of the header of a batch of magic 2, and so of the
@@ -27,7 +26,7 @@ const (
 
 var be = binary.BigEndian
 
-// Frame is what the first 17 bytes of a batch say, whichever its magic:
+// Frame holds the fields in the first 17 bytes of a batch, which have the same layout for every magic:
 //
 //	position  size
 //	       0     8  offset
@@ -35,31 +34,29 @@ var be = binary.BigEndian
 //	      12     4  leader epoch (magic 2) or CRC-32 (magic 0 and 1)
 //	      16     1  magic
 type Frame struct {
-	// Offset is the base offset of a batch of magic 2, and the offset of the
-	// last message of a legacy one.
+	// Offset is the base offset for a batch of magic 2. For a legacy batch it is the offset of the
+	// last message.
 	Offset int64
 
-	// Size is the size of the whole batch, with the 12 bytes its size field
-	// does not count.
+	// Size is the size of the whole batch: the size field plus LogOverhead.
 	Size int
 
-	// Magic is the format. It may be an unknown one.
+	// Magic is the format version. ParseFrame does not check that the version is known.
 	Magic int8
 }
 
 // ParseFrame reads the frame at the start of b. It costs two loads and looks at
 // nothing beyond the first 17 bytes, so b need not hold the whole batch.
 //
-// With fewer than 17 bytes it returns ErrShort. A size that no batch can have,
-// as in a stretch of zeros, is ErrCorrupt. An unknown magic is no error here,
-// nor is it to Kafka when it walks over a file (FileLogInputStream.java).
+// It returns ErrShort if b has fewer than 17 bytes, and ErrCorrupt if the size is impossible, as in a
+// run of zeros. An unknown magic is not an error here. Kafka also accepts an unknown magic while it
+// scans a file (FileLogInputStream.java).
 func ParseFrame(b []byte) (Frame, error) {
 	if len(b) < MinFrame {
 		return Frame{}, ErrShort
 	}
 	offset, size := int64(be.Uint64(b)), int32(be.Uint32(b[8:]))
-	// A position in a log is an int32 to Kafka. A batch that ends beyond that
-	// cannot have been written.
+	// Kafka stores file positions as int32, so it cannot have written a batch larger than MaxInt32.
 	if size < minSizeField || size > math.MaxInt32-LogOverhead {
 		return Frame{}, &Error{
 			Kind: ErrCorrupt, BaseOffset: offset, Record: -1, Field: "size",
@@ -77,8 +74,8 @@ const (
 	MagicV2 int8 = 2 // Kafka 0.11 and later
 )
 
-// headerSize returns the header size for this magic, which is also the smallest batch size. An unknown
-// magic or a smaller batch is ErrCorrupt.
+// headerSize returns the header size for this magic, which is also the minimum batch size. It returns
+// ErrCorrupt if the magic is unknown or the batch is smaller than the header.
 func (f Frame) headerSize() (int, error) {
 	var least int
 	switch f.Magic {

@@ -8,25 +8,23 @@ import (
 	"unsafe"
 )
 
-// DefaultMaxDecompressed is the default of DecodeOptions.MaxDecompressed. Producers limit a batch
-// before they compress it (Kafka's to 1 MiB by default), so a batch that reaches this limit was most
-// likely crafted.
+// DefaultMaxDecompressed is the default of DecodeOptions.MaxDecompressed. Producers limit the size of
+// a batch before they compress it (Kafka's producer to 1 MiB by default), so a batch that reaches this
+// limit was most likely crafted.
 const DefaultMaxDecompressed = 256 << 20
 
 // DecodeOptions are the limits of an Iterator. The zero value is fine.
 type DecodeOptions struct {
-	// MaxDecompressed is how many bytes the records of one compressed batch may
-	// take when decompressed; a batch with more is ErrTooLarge. 0 means
-	// DefaultMaxDecompressed.
+	// MaxDecompressed limits the decompressed size of the records of one batch, in bytes. A larger
+	// batch fails with ErrTooLarge. 0 means DefaultMaxDecompressed.
 	//
-	// An Iterator takes the memory a batch needs, and never what a batch merely
-	// claims to need. To find that a batch is too large it takes no more than
-	// the limit and a few MiB, or, with a zstd frame made for the purpose, about
-	// twice as much for a moment.
+	// An Iterator allocates for the actual contents of a batch, never for a size that the batch merely
+	// claims. Detecting that a batch is too large takes at most the limit plus a few MiB of memory. A
+	// crafted zstd frame can briefly take about twice as much.
 	MaxDecompressed int64
-	// KeepBudget keeps an Iterator's part of DecompressionBudget until Release, Close or the
-	// next Reset, instead of only while it decompresses. Until then the caller must not wait
-	// for another reader.
+	// KeepBudget makes an Iterator hold its share of DecompressionBudget until Release, Close or the
+	// next Reset, instead of only while it decompresses. While the share is held, the caller must not
+	// wait for another reader, because that could deadlock.
 	KeepBudget bool
 }
 
@@ -38,10 +36,9 @@ func (o DecodeOptions) limit() int {
 	return int(min(limit, math.MaxInt-1<<26))
 }
 
-// Iterator decodes the records of a batch, one by one and in order. It serves
-// any number of batches, one after the other, and keeps its buffers for the
-// next. After the first few it allocates nothing. A batch that decompresses to more
-// than 4 MiB is the exception: it is decompressed piece by piece into new memory.
+// Iterator decodes the records of a batch, one by one and in order. It can be reused for any number of
+// batches and keeps its buffers, so after the first few batches it allocates nothing. The exception is
+// a batch that decompresses to more than 4 MiB, which is decompressed piece by piece into new memory.
 //
 //	for it.Next() {
 //		use(it.Record())
@@ -60,25 +57,25 @@ type Iterator struct {
 	buf     []byte // the records of the last compressed batch
 
 	batch Batch
-	data  []byte // the records: of batch itself, or buf
-	pos   int    // in data, where the record after rec starts
-	index int    // of the record after rec
-	count int    // of all records
+	data  []byte // the encoded records; points into batch or into buf
+	pos   int    // position in data of the next record
+	index int    // index of the next record
+	count int    // number of records in the batch
 
 	baseOffset    int64 // what the offset of each record is relative to
 	baseTimestamp int64
-	hasAppendTime bool // all records have appendTime, whatever theirs is
+	hasAppendTime bool // appendTime overrides the timestamp of every record
 	appendTime    int64
 
-	slots [2]slot // of the records with even and odd indexes
+	slots [2]slot // indexed by record index % 2
 	entry []byte  // the whole of the legacy message that was decoded last
 	err   error
 
 	large    bool      // the batch decompresses to more than wholeBytes
-	borrowed int       // of the shared budget
-	stream   io.Reader // not nil if data is a window of the records
-	size     int       // of all records in stream
-	unread   int       // of them, after data
+	borrowed int       // bytes held of the shared budget
+	stream   io.Reader // the decompressed records, if data holds only a window of them
+	size     int       // total bytes in stream
+	unread   int       // bytes of stream that have not been read into data yet
 }
 
 // slot holds one decoded record. There are two, so that the next record can be decoded before the
@@ -94,15 +91,14 @@ func NewIterator(opts DecodeOptions) *Iterator {
 	return &Iterator{opts: opts}
 }
 
-// Reset starts on the records of b, of any magic, after decompressing them if
-// they are compressed. The bytes of b must not change until the next Reset, or
-// for as long as records decoded from them are in use.
+// Reset positions the Iterator before the first record of b, which may have any magic. It decompresses
+// the records if necessary. The bytes of b must not change until the next Reset, nor while records
+// decoded from b are in use.
 //
-// An error, which Err repeats, concerns the batch as a whole; there are no
-// records then. It is ErrUnsupported for an unknown codec, ErrTooLarge for too
-// many bytes, ErrCorrupt for a message inside a legacy wrapper whose size none
-// can have, and ErrInvalid otherwise, also when the codec finds its data
-// damaged.
+// An error from Reset concerns the whole batch: the Iterator then yields no records, and Err returns
+// the same error. The error is ErrUnsupported for an unknown codec, ErrTooLarge if the records exceed
+// the limit, and ErrCorrupt if a message inside a legacy wrapper has an impossible size. All other
+// errors, including damaged compressed data, are ErrInvalid.
 func (it *Iterator) Reset(b Batch) error {
 	it.Release()
 	it.batch, it.err = b, nil
@@ -130,8 +126,8 @@ func (it *Iterator) resetV2() error {
 		return b.fault(ErrInvalid, "record count", fmt.Sprintf("%d is negative", count), nil)
 	}
 	data := b.b[HeaderSize:]
-	// Batches that compaction has emptied have no codec. One without records
-	// that has one is still empty: there is nothing to decompress.
+	// A batch that compaction has emptied has no codec. If an empty batch does name a codec, there is
+	// still nothing to decompress.
 	if codec := attributes.Codec(); codec != None && (count > 0 || len(data) > 0) {
 		var err error
 		if data, err = it.decompress(codec, data); err != nil {
@@ -145,14 +141,14 @@ func (it *Iterator) resetV2() error {
 	return nil
 }
 
-// decompress returns src as the codec of the batch decompresses it, in buf.
+// decompress decompresses src with the given codec, reusing it.buf for the output.
 func (it *Iterator) decompress(codec Codec, src []byte) ([]byte, error) {
 	if !codec.Valid() {
 		return nil, it.batch.fault(ErrUnsupported, "codec", fmt.Sprint(int(codec)), nil)
 	}
 	limit := it.opts.limit()
 	buf := it.buf
-	it.buf = nil // let it be collected before a larger one is allocated
+	it.buf = nil // let the old buffer be collected before a larger buffer is allocated
 	out, err := it.decoder.decode(buf, src, codec, it.batch.Magic(), min(limit, wholeBytes))
 	if err == nil {
 		it.buf = out
@@ -168,10 +164,10 @@ func (it *Iterator) decompress(codec Codec, src []byte) ([]byte, error) {
 	return nil, it.batch.fault(ErrInvalid, "records", fmt.Sprintf("do not decompress from %s", codec), err)
 }
 
-// CheckSize returns ErrTooLarge if the records of b decompress to more than the limit. Use it before
-// storing b, to be sure that readers can decode it. It does not report other decompression errors.
-// Most batches are too small, or have too few blocks, to exceed the limit. Only the others are
-// decompressed, which has the effect of a Reset.
+// CheckSize returns ErrTooLarge if the records of b decompress to more than the limit. Call it before
+// storing b, to be sure that readers can decode b. It does not report other decompression errors. Most
+// batches are too small, or have too few blocks, to exceed the limit, and are not decompressed. For
+// any other batch CheckSize calls Reset.
 func (it *Iterator) CheckSize(b Batch) error {
 	if b.Codec() == None || mostDecompressed(b) <= int64(it.opts.limit()) {
 		return nil
@@ -182,31 +178,31 @@ func (it *Iterator) CheckSize(b Batch) error {
 	return nil
 }
 
-// mostDecompressed returns how many bytes the records of b can decompress to at most.
+// mostDecompressed returns an upper bound on the decompressed size of the records of b.
 func mostDecompressed(b Batch) int64 {
 	n := int64(b.Size())
 	switch b.Codec() {
 	case Gzip:
 		return n * maxDeflate
 	case Snappy:
-		return n * 32 // a copy makes 64 bytes of 3
+		return n * 32 // a 3-byte copy element produces at most 64 bytes
 	case LZ4:
-		return n * 256 // a byte makes a match longer by 255
+		return n * 256 // each length byte extends a match by at most 255 bytes
 	case Zstd:
 		if b.legacy() {
-			return 0 // it is not allowed there
+			return 0 // zstd is not allowed in legacy batches
 		}
 		if _, most, err := zstdSize(b.b[HeaderSize:], math.MaxInt32); err == nil {
 			return int64(most)
 		}
 	}
-	return math.MaxInt64 // let the decoder say
+	return math.MaxInt64 // no bound is known, so the caller must decompress
 }
 
 // Origin holds the header fields that are needed to decode a record of a batch.
 type Origin struct {
 	BaseOffset int64
-	Timestamp  int64 // what the timestamps of records are relative to or, with AppendTime, all of them
+	Timestamp  int64 // the base timestamp; if AppendTime is set, the timestamp of every record
 	AppendTime bool
 }
 
@@ -218,10 +214,10 @@ func (b Batch) Origin() Origin {
 	return Origin{b.BaseOffset(), b.BaseTimestamp(), false}
 }
 
-// ResetWithin is Reset for a single record of an uncompressed batch of magic 2. data must start at a
-// record boundary, as reported by Position, and o is the batch's Origin. Next then decodes that
-// record, and Position returns HeaderSize plus its size. The rest of the batch is not read and need
-// not be present.
+// ResetWithin is like Reset, but for a single record of an uncompressed batch of magic 2. data must
+// start at a record boundary, as reported by Position, and o is the batch's Origin. Next then decodes
+// that record, after which Position returns HeaderSize plus the record's size. The rest of the batch
+// is not read and need not be present.
 func (it *Iterator) ResetWithin(data []byte, o Origin) {
 	it.Release()
 	it.batch, it.err = nowhere, nil
@@ -257,19 +253,20 @@ func (it *Iterator) Next() bool {
 	return it.nextV2()
 }
 
-// Record returns the record that Next or SkipTo decoded. The Iterator owns it: the second following
-// call of either overwrites it and its headers. Key and values share the bytes of the batch or, if the
-// batch is compressed, are valid until the next Reset or Close. Record.Clone makes a record to keep.
+// Record returns the record that Next or SkipTo decoded. The Iterator owns the record and its headers:
+// they survive one more call of Next or SkipTo, and the call after that overwrites them. The key and
+// the values point into the bytes of the batch. If the batch is compressed, they point into a buffer
+// that is valid until the next Reset or Close. Use Record.Clone to keep a record.
 func (it *Iterator) Record() *Record { return &it.slots[(it.index-1)&1].rec }
 
-// slot is where the record at index is to be decoded.
+// slot returns the slot into which the next record is decoded.
 func (it *Iterator) slot() *slot { return &it.slots[it.index&1] }
 
-// Err returns what ended the iteration before the last record, or nil.
+// Err returns the error that ended the iteration early, or nil.
 func (it *Iterator) Err() error { return it.err }
 
-// Rewind starts again on the records of the batch of the last Reset, which must have
-// succeeded, and so must the iteration so far. Only a batch above 4 MiB is decompressed again.
+// Rewind restarts the iteration at the first record of the current batch. It may be called only if Err
+// returns nil. The batch is not decompressed again, unless it decompresses to more than 4 MiB.
 func (it *Iterator) Rewind() {
 	it.pos, it.index, it.entry = 0, 0, nil
 	if it.stream != nil {
@@ -277,13 +274,12 @@ func (it *Iterator) Rewind() {
 	}
 }
 
-// SkipTo is Next until a record has an offset of at least the given one, without
-// decoding the ones before. They are skipped by their length, and a damaged one
-// among them may go unnoticed. It never goes back, which is why it is not
-// called Seek.
+// SkipTo advances to the next record whose offset is >= offset, and returns true or false like Next.
+// Earlier records are skipped by their length without being decoded, so damage in them may go
+// unnoticed. SkipTo never moves backward.
 func (it *Iterator) SkipTo(offset int64) bool {
 	if it.index < it.count && offset <= it.baseOffset && !it.batch.legacy() {
-		for it.Next() { // there is nothing to skip, as a rule
+		for it.Next() { // usually the first record matches
 			if it.Record().Offset >= offset {
 				return true
 			}
@@ -319,8 +315,8 @@ func (it *Iterator) Peek() (offset int64, ok bool) {
 	return offset, end >= 0
 }
 
-// peek returns the offset of the record at pos and where the one after it
-// starts, or -1 for that.
+// peek returns the offset of the record at it.pos and the position at which that record ends. end is
+// -1 if the record is unreadable.
 func (it *Iterator) peek() (offset int64, end int) {
 	if it.batch.legacy() {
 		size := int(be.Uint32(it.data[it.pos+8:]))
@@ -353,7 +349,7 @@ func (it *Iterator) failLeft() bool {
 	return it.fail("record count", fmt.Sprintf("%d leaves %d bytes", it.count, len(it.data)+it.unread-it.pos))
 }
 
-// fail ends the iteration with a fault of the record at index.
+// fail ends the iteration with an ErrInvalid error for the record at it.index.
 func (it *Iterator) fail(field, detail string) bool {
 	return it.failWith(ErrInvalid, field, detail, nil)
 }
@@ -368,8 +364,8 @@ func (it *Iterator) failWith(kind error, field, detail string, cause error) bool
 	return false
 }
 
-// failVarint is fail for the varint at b[p:], which is either unreadable or a length that exceeds the
-// remaining bytes.
+// failVarint calls fail for the varint at b[p:], which is either unreadable or a length that exceeds
+// the remaining bytes.
 func (it *Iterator) failVarint(field string, b []byte, p int) bool {
 	length, end := varint(b, p)
 	if end < 0 {
@@ -483,7 +479,7 @@ func (it *Iterator) decodeHeaders(b []byte, p int, count int32) int {
 			it.failVarint("header key length", b, at)
 			return -1
 		}
-		// The slice grows with what is there, not to a count that may be a lie.
+		// Grow the slice one header at a time, because count is untrusted.
 		if i == len(slot.headers) {
 			slot.headers = append(slot.headers, Header{})
 		}
@@ -502,9 +498,8 @@ func (it *Iterator) decodeHeaders(b []byte, p int, count int32) int {
 	return p
 }
 
-// Close releases the memory of the Iterator and of its codecs. What it decoded
-// from compressed batches is no longer valid. It can be used again after
-// Reset, which starts from nothing.
+// Close releases the memory of the Iterator and of its codecs. Records decoded from compressed batches
+// become invalid. The Iterator can be used again after Reset, which allocates new buffers.
 func (it *Iterator) Close() {
 	it.repay()
 	it.decoder.close()

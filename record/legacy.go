@@ -19,14 +19,12 @@ import (
 //	                     4  value length, -1 for null
 //	                        value
 //
-// A message with a codec is a wrapper: its value, decompressed, is a sequence
-// of such messages, themselves not compressed. The offset of the wrapper is
-// that of the last message inside. Inside magic 0 the offsets are absolute.
-// Inside magic 1 only their differences count, so that a broker can assign
-// offsets without compressing again; an offset of 0 for the wrapper, which some
-// versions of librdkafka sent whatever they wrapped, means that they start at
-// 0. Append time, in magic 1, is the wrapper's for all. See Kafka's
-// AbstractLegacyRecordBatch.java and LegacyRecord.java.
+// A message with a codec is a wrapper: its value decompresses to a sequence of uncompressed inner
+// messages. The offset of the wrapper is the offset of the last inner message. In magic 0 the inner
+// offsets are absolute. In magic 1 they are relative, so that a broker can assign offsets without
+// recompressing. Some versions of librdkafka always sent 0 as the wrapper's offset; the inner offsets
+// are then used unchanged. In magic 1 with LogAppendTime, the wrapper's timestamp applies to all inner
+// messages. See Kafka's AbstractLegacyRecordBatch.java and LegacyRecord.java.
 //
 // The positions are written to disk and never change.
 const (
@@ -39,8 +37,8 @@ const (
 	legacySizeV1        = legacyKeyPosV1 + 8
 )
 
-// resetLegacy makes data a sequence of messages that are not compressed and fit
-// their sizes.
+// resetLegacy sets it.data to the uncompressed messages of a legacy batch. Each message is known to
+// lie completely within it.data.
 func (it *Iterator) resetLegacy() error {
 	b := it.batch
 	it.baseOffset = 0
@@ -67,8 +65,8 @@ func (it *Iterator) resetLegacy() error {
 	return it.resetInner(data)
 }
 
-// resetInner scans the messages of a wrapper, because their base offset can only be derived from the
-// last one.
+// resetInner scans all messages of a wrapper, because the base offset can be derived only from the
+// last message.
 func (it *Iterator) resetInner(data []byte) error {
 	count, end := 0, 0
 	last := int64(0)
@@ -133,7 +131,8 @@ func (it *Iterator) nextLegacy() bool {
 }
 
 // legacyKeyValue returns the key and value of a message of magic 0 or 1, which must have at least the
-// minimum size for its magic. bad names a length field that runs past the end.
+// minimum size for its magic. If a length field points past the end of the message, `bad` is the name
+// of that field.
 func legacyKeyValue(b []byte) (key, value []byte, bad string) {
 	p := legacyKeyPosV0
 	if b[magicPos] == 1 {
@@ -164,8 +163,8 @@ func legacyBytes(b []byte, p int) ([]byte, int) {
 	return b[p:end:end], end
 }
 
-// checkInner verifies the checksum of the message the current record came from,
-// if it has one of its own that Batch.Check has not seen.
+// checkInner verifies the checksum of the current message if the message is inside a wrapper.
+// Batch.Check verifies only the wrapper's checksum.
 func (it *Iterator) checkInner() bool {
 	if it.entry == nil || it.batch.Codec() == None {
 		return true

@@ -10,8 +10,8 @@ import (
 // of its messages, the rest must be wrapped again in the same format. Nothing else writes these
 // formats.
 //
-// It keeps its buffers and compressors for the next batch. The zero LegacyBuilder
-// needs a Reset. It is not safe for concurrent use.
+// A LegacyBuilder reuses its buffers and compressors from batch to batch. Call Reset before the first
+// use. It is not safe for concurrent use.
 type LegacyBuilder struct {
 	magic         int8
 	codec         Codec
@@ -19,15 +19,15 @@ type LegacyBuilder struct {
 	appendTime    int64
 
 	count        int
-	inner        []byte // the messages
-	first, last  int64  // offsets
+	inner        []byte // the inner messages, uncompressed
+	first, last  int64  // offsets of the first and the last inner message
 	maxTimestamp int64
 	out          []byte
 	encoder      compressor
 }
 
-// Reset starts a batch in the format of b, which is a wrapper: with its magic, codec
-// and timestamp type and, if that is LogAppendTime, its timestamp.
+// Reset starts a batch with the same magic, codec and timestamp type as b, which must be a wrapper. If
+// the type is LogAppendTime, the new batch also gets the timestamp of b.
 func (l *LegacyBuilder) Reset(b Batch) error {
 	if b.Magic() >= MagicV2 {
 		return b.fault(ErrUnsupported, "magic", fmt.Sprintf("%d is not a legacy format", b.Magic()), nil)
@@ -42,8 +42,8 @@ func (l *LegacyBuilder) Reset(b Batch) error {
 	return nil
 }
 
-// AppendAt adds r at the given offset, which must be above the last one. Headers are
-// dropped: there are none in these formats. It copies all that it keeps of r.
+// AppendAt adds a copy of r at the given offset, which must be above the previous offset. Headers are
+// dropped, because the legacy formats have none.
 func (l *LegacyBuilder) AppendAt(offset int64, r Record) error {
 	switch {
 	case l.count > 0 && offset <= l.last:
@@ -61,7 +61,7 @@ func (l *LegacyBuilder) AppendAt(offset int64, r Record) error {
 	if l.timestampType == LogAppendTime {
 		timestamp = l.appendTime
 	}
-	// Inside magic 1 only the differences of the offsets count.
+	// In magic 1 the inner offsets are relative.
 	if l.magic == MagicV1 {
 		offset -= l.first
 	}
@@ -69,8 +69,8 @@ func (l *LegacyBuilder) AppendAt(offset int64, r Record) error {
 	return nil
 }
 
-// Build returns the wrapper, which stays the builder's until the next Reset or Build.
-// Without messages it returns ErrEmpty.
+// Build returns the encoded wrapper. The builder owns the bytes, which are valid until the next Reset
+// or Build. If there are no messages, Build returns ErrEmpty.
 func (l *LegacyBuilder) Build() ([]byte, error) {
 	if l.count == 0 {
 		return nil, ErrEmpty
@@ -87,8 +87,8 @@ func (l *LegacyBuilder) Build() ([]byte, error) {
 	return l.out, nil
 }
 
-// encode compresses the messages. LZ4 frames of magic 0 have a wrong checksum in
-// their header, which readers of it expect.
+// encode compresses the messages. For magic 0 it writes the incorrect LZ4 header checksum that readers
+// of magic 0 expect; see lz4.go.
 func (l *LegacyBuilder) encode() ([]byte, error) {
 	dst := make([]byte, 0, maxEncoded(l.codec, len(l.inner)))
 	if l.codec == LZ4 && l.magic == MagicV0 {

@@ -11,9 +11,9 @@ import (
 	"github.com/pierrec/lz4/v4"
 )
 
-// Kafka's LZ4 data is one frame of the LZ4 frame format, read and written by
-// code of its own (Lz4BlockInputStream.java, Lz4BlockOutputStream.java) that
-// allows only some of what the format does. Numbers are little endian:
+// Kafka's LZ4 data is one frame of the LZ4 frame format. Kafka has its own implementation
+// (Lz4BlockInputStream.java, Lz4BlockOutputStream.java), which supports only a subset of the format.
+// Numbers are little endian:
 //
 //	size
 //	   4  magic: 04 22 4d 18
@@ -34,11 +34,11 @@ import (
 //	   4  end mark, 0
 //	  (4) content checksum, not looked at
 //
-// What is written has FLG 60 and BD 40, and so HC 82.
+// This package writes FLG 0x60 and BD 0x40, which gives HC 0x82.
 //
-// In messages of magic 0, HC is the hash of the magic and the flags. It was a
-// mistake, and by the time it was found it was the format. Such a frame, HC 1a,
-// must be written for magic 0, and any HC must be read.
+// In messages of magic 0, Kafka mistakenly included the frame's magic number in the hash for HC, and
+// the mistake became part of the format. So for magic 0 a writer must write HC 0x1a, and a reader must
+// accept any HC.
 const (
 	lz4Magic       = 0x184d2204
 	lz4Flags       = 0x60
@@ -49,8 +49,8 @@ const (
 	lz4Checksum    = 0x82
 	lz4ChecksumOld = 0x1a
 
-	// lz4FastLevel is the default level and, being the default, selects the
-	// fast compressor and not the ninth of the thorough ones.
+	// lz4FastLevel is Kafka's default level. It selects the fast compressor rather than level 9 of the
+	// high-compression (HC) compressor.
 	lz4FastLevel = 9
 )
 
@@ -64,21 +64,21 @@ var (
 
 var le = binary.LittleEndian
 
-// lz4Compressor makes frames, with the two compressors it needs at most.
+// lz4Compressor writes LZ4 frames. It creates each of its two block compressors on first use.
 type lz4Compressor struct {
 	fast *lz4.Compressor
 	high *lz4.CompressorHC
 }
 
-// maxLZ4 returns the most that a frame of n bytes takes: that of blocks none of
-// which can be compressed.
+// maxLZ4 returns the worst-case size of a frame for n bytes of input, which is reached when no block
+// is compressible.
 func maxLZ4(n int) int {
 	blocks := (n + lz4Block - 1) / lz4Block
 	return lz4HeaderSize + 4*blocks + n + 4
 }
 
-// appendFrame appends a frame of src to dst, with the header checksum of magic
-// 0 if old is set.
+// appendFrame compresses src into one frame and appends the frame to dst. If `old` is set, it writes
+// the header checksum of magic 0.
 func (c *lz4Compressor) appendFrame(dst, src []byte, level int, old bool) []byte {
 	dst = le.AppendUint32(dst, lz4Magic)
 	if old {
@@ -98,7 +98,7 @@ func (c *lz4Compressor) appendBlock(dst, src []byte, level int) []byte {
 	at := len(dst)
 	dst = slices.Grow(dst, 4+len(src))
 	block := dst[at : at+4+len(src)]
-	// Data that does not shrink is stored raw, so the output needs only one byte less than the input.
+	// Data that does not shrink is stored raw, so limit the output to len(src)-1 bytes.
 	n, err := c.compress(src, block[4:len(block)-1], level)
 	if err != nil || n == 0 {
 		n = copy(block[4:], src)
@@ -123,7 +123,7 @@ func (c *lz4Compressor) compress(src, dst []byte, level int) (int, error) {
 	return c.high.CompressBlock(src, dst)
 }
 
-// lz4Frame is what the header of a frame says about the rest of it.
+// lz4Frame holds the parameters from a frame header.
 type lz4Frame struct {
 	maxBlock        int
 	blockChecksum   bool
@@ -166,7 +166,7 @@ type lz4Part struct {
 	sum    []byte // the checksum of data, if there is one
 }
 
-// next returns the block that src starts with and what follows it.
+// next returns the first block of src and the bytes after that block.
 func (f *lz4Frame) next(src []byte) (p lz4Part, rest []byte, err error) {
 	if len(src) < 4 {
 		return p, nil, io.ErrUnexpectedEOF
@@ -193,7 +193,7 @@ func (f *lz4Frame) next(src []byte) (p lz4Part, rest []byte, err error) {
 	return lz4Part{data: src[:n], stored: head&lz4Stored != 0, sum: src[n:end]}, src[end:], nil
 }
 
-// bound returns the most that p can decompress to.
+// bound returns an upper bound on the decompressed size of p.
 func (f *lz4Frame) bound(p lz4Part) int {
 	if p.stored {
 		return len(p.data)
@@ -222,7 +222,7 @@ func decodeLZ4(buf, src []byte, old bool, limit int) ([]byte, error) {
 	}
 	buf = withCapacity(buf, bound)
 	for {
-		p, rest, _ := f.next(blocks) // cannot fail: the first pass has been here
+		p, rest, _ := f.next(blocks) // cannot fail: the first pass parsed the same blocks
 		if p.data == nil {
 			return buf, nil
 		}

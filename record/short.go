@@ -21,7 +21,7 @@ func (it *Iterator) short() bool {
 	rec := &it.slot().rec
 	rec.Key = nil
 	p += int(i)
-	if key&1 == 0 { // else the length is below zero
+	if key&1 == 0 { // an odd zigzag value is a negative length, which means null
 		from := p
 		p += int(key >> 1)
 		if p >= len(data) {
@@ -70,7 +70,8 @@ func (it *Iterator) short() bool {
 	return true
 }
 
-// shortHead is more than what comes before the key of a short record.
+// shortHead is an upper bound on the bytes that precede the key in a record that Iterator.short
+// handles.
 const shortHead = 16
 
 // pair reads a varint of one or two bytes at b[i], still zigzag encoded, and returns it with the

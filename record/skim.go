@@ -2,17 +2,18 @@ package record
 
 import "math"
 
-// Skimmed is what Skim finds out about all records of a batch.
+// Skimmed is the summary of a batch's records that Skim returns.
 type Skimmed struct {
-	// Oldest and Newest are the extremes of the timestamps.
+	// Oldest and Newest are the smallest and the largest record timestamp.
 	Oldest, Newest int64
 	// Keyless says that some record has no key.
 	Keyless bool
 }
 
-// Skim checks the records of the last Reset faster than Next, because it hands none out. If
-// it returns true, all records decode and have the offset deltas 0, 1, 2 and so on. false is
-// no verdict: it also gives up on unusual batches, so ask Next then. It does not move the Iterator.
+// Skim checks the records of the current batch. It is faster than Next because it returns no records.
+// If ok is true, all records decode and have the offset deltas 0, 1, 2 and so on. If ok is false, the
+// batch may be damaged or merely unusual, and the caller must use Next to find out. Skim does not
+// advance the Iterator.
 func (it *Iterator) Skim() (s Skimmed, ok bool) {
 	base := it.baseTimestamp
 	if it.count == 0 || it.err != nil || it.stream != nil || it.batch.legacy() || it.hasAppendTime || base < 0 || base > math.MaxInt64/2 {
@@ -38,7 +39,8 @@ func (it *Iterator) Skim() (s Skimmed, ok bool) {
 	return Skimmed{base + int64(oldest), base + int64(newest), keys&1 != 0}, len(data) == 0
 }
 
-// skimShort is skimAny for a record without headers whose numbers take two bytes at most.
+// skimShort is the fast path of skimAny. It handles only records that have no headers and no varint
+// longer than two bytes.
 func skimShort(b []byte, index uint32) (timestamp, key uint32, end int) {
 	if len(b) < shortHead {
 		return 0, 0, 0
@@ -60,13 +62,15 @@ func skimShort(b []byte, index uint32) (timestamp, key uint32, end int) {
 	return timestamp, key, end
 }
 
-// leastAlike is the shortest run that pays for a call of alike. After a shorter one, Skim
-// tries again only at the next multiple of 64.
+// leastAlike is the shortest run of similar records for which calling `alike` saves time. After a
+// shorter run, Skim does not call `alike` again until the record index reaches the next multiple of
+// 64.
 const leastAlike = 4
 
-// alike counts the records after a sound one of size bytes that have its timestamp and its
-// lengths, the next offsets, and no headers. That takes three comparisons each. It stops at limit,
-// which must come before the second byte of the offset delta changes.
+// alike counts the similar records that follow the first record of b, which must be valid and `size`
+// bytes long. A record is similar if it has the same timestamp, key length and value length, the next
+// offset, and no headers. This takes three comparisons per record. The count stops at limit, which the
+// caller must choose so that only the first byte of the offset delta changes.
 func alike(b []byte, size int, limit uint32) (n uint32) {
 	_, p := small(b, 0)
 	_, offsetAt := small(b, p+1)
@@ -77,7 +81,7 @@ func alike(b []byte, size int, limit uint32) (n uint32) {
 	if size < 8 || keyAt > 8 || past(valueAt, value) != size-1 {
 		return 0
 	}
-	// The length of the value is compared in the four bytes that end with it.
+	// To compare the value length, load the four bytes that end with that field and mask off the rest.
 	headMask, lengthMask := uint64(math.MaxUint64)>>(64-8*keyAt), uint32(math.MaxUint32)<<(32-8*(valueAt-lengthAt))
 	head, length, step := le.Uint64(b)&headMask, le.Uint32(b[valueAt-4:])&lengthMask, uint64(2)<<(8*offsetAt)
 	for b = b[size:]; n < limit && len(b) >= size; b, n = b[size:], n+1 {
@@ -88,8 +92,8 @@ func alike(b []byte, size int, limit uint32) (n uint32) {
 	return n
 }
 
-// skimAny checks the record that b begins with. It returns its timestamp delta and key
-// length, both zigzag encoded, and its end. An end of 0 gives up.
+// skimAny checks the first record of b. It returns the record's timestamp delta and key length, both
+// zigzag encoded, and its end position. end is 0 if the record is damaged or too unusual to skim.
 func (it *Iterator) skimAny(b []byte, index uint32) (timestamp, key uint32, end int) {
 	length, p := small(b, 0)
 	end = p + int(length>>1)
@@ -103,7 +107,7 @@ func (it *Iterator) skimAny(b []byte, index uint32) (timestamp, key uint32, end 
 	return timestamp, key, end
 }
 
-// skimHeaders reports whether b is a count and exactly so many headers.
+// skimHeaders reports whether b consists of a header count followed by exactly that many headers.
 func (it *Iterator) skimHeaders(b []byte) bool {
 	count, p := small(b, 0)
 	if count&1 != 0 || int64(count>>1)*sizeOfHeader > int64(it.opts.limit()) {
@@ -119,8 +123,9 @@ func (it *Iterator) skimHeaders(b []byte) bool {
 	return p == len(b)
 }
 
-// small reads a number of up to four bytes at b[p], still zigzag encoded. If it cannot, next
-// is so far below zero that all following reads fail too. So one check serves a whole record.
+// small reads a varint of up to four bytes at b[p], and returns it still zigzag encoded. On failure,
+// the position `next` is so negative that all following reads fail too, so the caller needs only one
+// check per record.
 func small(b []byte, p int) (u uint32, next int) {
 	for shift := uint(0); shift < 28 && uint(p) < uint(len(b)); shift, p = shift+7, p+1 {
 		c := uint32(b[p])
@@ -131,7 +136,8 @@ func small(b []byte, p int) (u uint32, next int) {
 	return 0, math.MinInt32
 }
 
-// past is the position after a field at p with a zigzag encoded length. An odd one means null.
+// past returns the position after a field that starts at p and has the given zigzag encoded length. An
+// odd length is negative when decoded, and means null.
 func past(p int, length uint32) int {
 	if length&1 != 0 {
 		return p

@@ -8,8 +8,7 @@ import (
 	"github.com/klauspost/compress/s2"
 )
 
-// Kafka compresses with the SnappyOutputStream of snappy-java, whose framing is
-// its own:
+// Kafka compresses with the SnappyOutputStream of snappy-java, which uses a non-standard framing:
 //
 //	position  size
 //	       0     8  magic: 82 53 4e 41 50 50 59 00
@@ -27,8 +26,8 @@ const (
 	snappyHeaderSize = 16
 	snappyBlock      = 32 << 10
 
-	// snappyRatio is more than what one byte of Snappy data can stand for: the
-	// densest element copies 64 bytes and takes 3.
+	// snappyRatio is an upper bound on Snappy's compression ratio: at best, a 3-byte copy element
+	// produces 64 bytes.
 	snappyRatio = 22
 )
 
@@ -38,7 +37,7 @@ var (
 	errSnappyShort  = errors.New("snappy block is truncated")
 )
 
-// maxSnappy returns the most that n bytes take, framed.
+// maxSnappy returns the worst-case size of n bytes after compression and framing.
 func maxSnappy(n int) int {
 	size := snappyHeaderSize + n/snappyBlock*(4+s2.MaxEncodedLen(snappyBlock))
 	if rest := n % snappyBlock; rest > 0 {
@@ -93,7 +92,7 @@ func decodeSnappy(buf, src []byte, limit int) ([]byte, error) {
 	}
 	buf = withCapacity(buf, total)
 	for {
-		// Neither can fail: the first pass has been here.
+		// Neither call can fail, because the first pass parsed the same blocks.
 		block, rest, _ := nextSnappyBlock(src)
 		if block == nil {
 			return buf, nil
@@ -107,9 +106,8 @@ func decodeSnappy(buf, src []byte, limit int) ([]byte, error) {
 	}
 }
 
-// nextSnappyBlock returns the first block in src, past any headers, and what
-// follows it. At the end, which is where less than four bytes are left, the
-// block is nil.
+// nextSnappyBlock skips any headers and returns the first block of src and the bytes after that block.
+// If fewer than four bytes remain, the data has ended and block is nil.
 func nextSnappyBlock(src []byte) (block, rest []byte, err error) {
 	for len(src) >= 4 {
 		if string(src[:4]) == snappyMagic[:4] {
@@ -131,8 +129,8 @@ func nextSnappyBlock(src []byte) (block, rest []byte, err error) {
 	return nil, nil, nil
 }
 
-// snappySize returns the size that a block claims to decompress to, if that is
-// within the limit and not more than its bytes can stand for.
+// snappySize returns the decompressed size that a block declares. It fails if that size exceeds limit
+// or is impossible for a block of this length.
 func snappySize(block []byte, limit int) (int, error) {
 	size, n := binary.Uvarint(block)
 	if n <= 0 {
@@ -168,11 +166,11 @@ func repeats(block []byte) bool {
 		tag := int(block[p])
 		p++
 		switch tag & 3 {
-		case 0: // bytes as they are; above 60 their number follows, in 1 to 4 bytes
+		case 0: // literal; a length above 60 is stored in the next 1 to 4 bytes
 			length := tag >> 2
 			if more := length - 59; more > 0 {
 				if more > len(block)-p {
-					return false // the decoder says what is wrong
+					return false // truncated: let the decoder report the error
 				}
 				length = 0
 				for i := range more {

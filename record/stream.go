@@ -7,22 +7,23 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// A batch that decompresses to more than wholeBytes is streamed: Iterator.data is then a window
-// of its records. A window that records were handed out from is never overwritten, so they stay
-// valid as long as those of any batch.
+// A batch that decompresses to more than wholeBytes is streamed: Iterator.data then holds only a
+// window of its records. Once a record has been returned from a window, that window is never
+// overwritten. So streamed records stay valid for as long as the records of any other batch.
 const (
 	wholeBytes  = 4 << 20
 	windowBytes = 256 << 10
-	// maxStreamWindow is the most history that a zstd frame may need to be streamed.
+	// maxStreamWindow is the largest zstd window size for which a frame is streamed.
 	maxStreamWindow = 16 << 20
 	codecMemory     = 2 * maxStreamWindow
-	// maxRecordHead is the most that a record takes up to the end of its offset delta.
+	// maxRecordHead is the maximum size of a record's leading fields, up to and including the offset
+	// delta.
 	maxRecordHead = 2*maxVarint + 1 + maxVarlong
 )
 
-// decodeLarge starts on a batch above wholeBytes. It decompresses the batch once without
-// keeping anything. So Reset reports all that is wrong with the compressed data, and no length
-// inside is believed beyond the true size.
+// decodeLarge starts decoding a batch that decompresses to more than wholeBytes. It first decompresses
+// the whole batch and discards the output. This lets Reset report any error in the compressed data,
+// and gives the true size, against which record lengths are checked.
 func (it *Iterator) decodeLarge(codec Codec, src []byte, limit int) ([]byte, error) {
 	it.large = true
 	it.borrow(0)
@@ -36,7 +37,7 @@ func (it *Iterator) decodeLarge(codec Codec, src []byte, limit int) ([]byte, err
 		return nil, err
 	case size > int64(limit):
 		return nil, errTooLarge
-	case !it.batch.legacy(): // a wrapper's offsets depend on its last message
+	case !it.batch.legacy(): // a wrapper cannot be streamed: its offsets depend on its last message
 		it.stream, it.size, it.unread = it.decoder.stream(codec, src, old, limit), int(size), int(size)
 		return nil, nil
 	}
@@ -49,8 +50,8 @@ func (it *Iterator) rewindStream() {
 	it.data, it.unread = nil, it.size
 }
 
-// want makes the window hold n bytes from pos on, or all that are left. It moves the window to
-// spare if that is large enough.
+// want ensures that the window holds at least n bytes starting at it.pos, or all remaining bytes if
+// there are fewer. If a new window is needed, it uses the buffer `spare` if that is large enough.
 func (it *Iterator) want(n int, spare []byte) {
 	rest := it.data[it.pos:]
 	if len(rest) >= n || it.unread == 0 {
@@ -60,12 +61,14 @@ func (it *Iterator) want(n int, spare []byte) {
 	it.borrow(n)
 	defer it.repayUnlessKept()
 	window := append(withCapacity(spare, n), rest...)
-	// The first pass has read these bytes. Were they missing, the record would not decode.
+	// The error is ignored because decodeLarge has already read these bytes once. If the read were
+	// short anyway, decoding the record would fail.
 	read, _ := io.ReadFull(it.stream, window[len(rest):n])
 	it.data, it.pos, it.unread = window[:len(rest)+read], 0, it.unread-read
 }
 
-// wantRecord makes the window hold the record at pos, if the batch does.
+// wantRecord ensures that the window holds the whole record at it.pos, unless the record's length is
+// invalid.
 func (it *Iterator) wantRecord() {
 	it.want(maxRecordHead, nil)
 	if length, p := varint(it.data, it.pos); p >= 0 && length > 0 && int(length) <= len(it.data)-p+it.unread {
@@ -73,7 +76,8 @@ func (it *Iterator) wantRecord() {
 	}
 }
 
-// skipStream is SkipTo in one window of memory, however large the skipped records are.
+// skipStream implements SkipTo for a streamed batch. It allocates only one window, however large the
+// skipped records are.
 func (it *Iterator) skipStream(offset int64) bool {
 	var spare []byte
 	for it.index < it.count {
@@ -86,7 +90,7 @@ func (it *Iterator) skipStream(offset int64) bool {
 			return it.Next()
 		}
 		if it.pos = min(end, len(it.data)); end > it.pos {
-			n, _ := io.CopyN(io.Discard, it.stream, int64(end-it.pos)) // as in want
+			n, _ := io.CopyN(io.Discard, it.stream, int64(end-it.pos)) // see Iterator.want on the ignored error
 			it.unread -= int(n)
 		}
 		if it.index++; !it.complete() {
@@ -96,12 +100,12 @@ func (it *Iterator) skipStream(offset int64) bool {
 	return false
 }
 
-// readFunc is an io.Reader.
+// readFunc adapts a function to io.Reader.
 type readFunc func([]byte) (int, error)
 
 func (f readFunc) Read(p []byte) (int, error) { return f(p) }
 
-// stream returns a reader of src, decompressed. It ends the one before.
+// stream returns a reader that decompresses src. It invalidates the reader from the previous call.
 func (d *decompressor) stream(codec Codec, src []byte, old bool, limit int) io.Reader {
 	var r readFunc
 	var err error
@@ -143,7 +147,7 @@ func (d *decompressor) streamZstd(src []byte, limit int) (readFunc, error) {
 	return d.zstdStream.Read, d.zstdStream.Reset(&d.src)
 }
 
-// readBlocks reads what next decompresses, one block at a time.
+// readBlocks returns a reader that calls the function `next` to decompress one block at a time.
 func readBlocks(next func(buf []byte) ([]byte, error)) readFunc {
 	var block, rest []byte
 	return func(p []byte) (n int, err error) {

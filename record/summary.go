@@ -1,7 +1,7 @@
 package record
 
-// Summary is what a scan over a log needs to know of a batch: it takes the
-// batch's header only, not its records.
+// Summary holds the facts about a batch that a scan over a log needs. They all come from the batch's
+// header.
 type Summary struct {
 	Magic        int8
 	Size         int   // of the whole batch
@@ -14,9 +14,9 @@ type Summary struct {
 	Transactional bool
 }
 
-// Summarize reads the header at the start of b, which need not hold more than
-// the first HeaderSize bytes of the batch, or less where the batch is smaller.
-// Errors are those of Parse; ErrShort when b does not hold the header.
+// Summarize reads the batch header at the start of b. b needs to hold only the first HeaderSize bytes
+// of the batch, or the whole batch if the batch is smaller. The errors are the same as for Parse,
+// except that ErrShort means that b does not hold the whole header.
 func Summarize(b []byte) (Summary, error) {
 	f, err := ParseFrame(b)
 	if err != nil {
@@ -34,7 +34,7 @@ func Summarize(b []byte) (Summary, error) {
 	return s, nil
 }
 
-// Summary returns what Summarize does.
+// Summary returns the summary of b, like Summarize.
 func (b Batch) Summary() Summary {
 	return Summary{
 		Magic: b.Magic(), Size: b.Size(),

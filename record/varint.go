@@ -2,12 +2,11 @@ package record
 
 import "math/bits"
 
-// Records use the varints of Protocol Buffers: seven bits a byte, the lowest
-// first, the top bit set on all bytes but the last. Signed numbers are zigzag
-// encoded first, so that small negative ones stay short. A number of 32 bits
-// takes at most 5 bytes, one of 64 at most 10. See Kafka's ByteUtils.java, with
-// which the decoders here agree on the odd inputs too: a longer encoding than
-// needed is accepted, and bits beyond the width of the number are dropped.
+// Records use the varints of Protocol Buffers: seven bits per byte, least significant first, with the
+// top bit set on all bytes but the last. Signed numbers are zigzag encoded first, so that small
+// negative numbers stay short. A 32-bit number takes at most 5 bytes, and a 64-bit number at most 10.
+// The decoders here treat unusual input as Kafka's ByteUtils.java does: they accept an encoding that
+// is longer than necessary, and drop bits beyond the width of the number.
 
 const (
 	maxVarint  = 5
@@ -45,7 +44,7 @@ func varintSlow(b []byte, p int) (int32, int) {
 
 func zigzag(u uint32) int32 { return int32(u>>1) ^ -int32(u&1) }
 
-// varlong is varint for 64 bits and ten bytes.
+// varlong is like varint, but reads a 64-bit number of up to ten bytes.
 func varlong(b []byte, p int) (int64, int) {
 	if uint(p) < uint(len(b)) && b[p] < 0x80 {
 		return int64(zigzag(uint32(b[p]))), p + 1
@@ -65,8 +64,8 @@ func varlong(b []byte, p int) (int64, int) {
 	return 0, -1
 }
 
-// varintFault says why varint or varlong with the given maximum of bytes failed
-// at b[p:].
+// varintFault describes why varint or varlong failed at b[p:]. `most` is the maximum length of the
+// encoding.
 func varintFault(b []byte, p, most int) string {
 	if len(b)-p < most {
 		return "is truncated"
@@ -112,12 +111,12 @@ func sizeVarlong(v int64) int {
 	return sizeUvarint(uint64(v<<1) ^ uint64(v>>63))
 }
 
-// sizeUvarint is ceil(bits/7) without the division: 9/64 is close enough to 1/7
-// for all of the 64 possible lengths. Most values are small, and counting bits is slow on
-// AMD's processors.
+// sizeUvarint returns the encoded size of u, which is ceil(bits/7). It avoids the division by
+// multiplying by 9/64, which gives the same result for all 64 bit lengths. Small values have a fast
+// path, because they are common and counting bits is slow on AMD processors.
 func sizeUvarint(u uint64) int {
 	if u < 1<<14 {
-		return int(u+2<<14-1<<7) >> 14 // 1 below 128, and else 2
+		return int(u+2<<14-1<<7) >> 14 // 1 if u < 128, otherwise 2
 	}
 	return (bits.Len64(u|1)*9 + 64) >> 6
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// batch checks a batch whose checksum holds.
+// batch checks a batch whose checksum is valid.
 func (s *segmentCheck) batch(b record.Batch, pos int64) error {
 	flaw, err := s.checkBatch(b, pos)
 	if err != nil {
@@ -91,7 +91,7 @@ func (s *segmentCheck) checkBatch(b record.Batch, pos int64) (*Problem, error) {
 // order checks that the batch at pos begins above the previous one, and updates the segment's state.
 func (s *segmentCheck) order(b record.Batch, pos int64) error {
 	first, last := s.present.first, b.LastOffset()
-	begins := first // for the index: where the batch begins if all is well
+	begins := first // the first offset that an index entry for this batch is compared with
 	if s.v.opts.Quick && b.Magic() < record.MagicV2 {
 		begins = min(first, s.next) // a wrapper's header holds its last offset
 	}
@@ -124,8 +124,10 @@ func (s *segmentCheck) order(b record.Batch, pos int64) error {
 	return s.enter(b, pos, begins)
 }
 
-// blameLast reports whether the earlier of two contradicting batches is the wrong one. It is if its
-// offsets would exactly fill the gap between its neighbours, or if the third batch contradicts it too.
+// blameLast is called when b overlaps the offsets of the previous batch. It reports whether the
+// previous batch, rather than b, has the wrong base offset. The previous batch is blamed if its offset
+// range has exactly the size of the gap between its neighbours, or if it also overlaps the batch after
+// b.
 func (s *segmentCheck) blameLast(b record.Batch, pos int64) (bool, error) {
 	var third [8]byte
 	pos += int64(b.Size())
@@ -144,9 +146,10 @@ func (s *segmentCheck) blameLast(b record.Batch, pos int64) (bool, error) {
 	return offset < s.next && offset > b.LastOffset(), nil
 }
 
-// epochCheck checks that the leader epochs of batches never decrease. No checksum covers them.
+// epochCheck checks that leader epochs never decrease from batch to batch. This is the only way to
+// detect a damaged epoch, because the batch checksum does not cover that field.
 type epochCheck struct {
-	first, last, before epochAt // of the segment, and the one before the last
+	first, last, before epochAt // the segment's first, latest and second latest epoch seen
 }
 
 type epochAt struct {
@@ -182,7 +185,7 @@ func (e *epochCheck) batch(s *segmentCheck, b record.Batch, pos int64) error {
 	return nil
 }
 
-// damageKind names what is wrong with a frame or a checksum.
+// damageKind returns the Problem.Kind for an error in a batch's frame or checksum.
 func damageKind(err error) string {
 	var r *record.Error
 	if !errors.As(err, &r) {
@@ -223,8 +226,8 @@ type decoded struct {
 	newest int64 // largest timestamp
 }
 
-// decodeAll decodes every record. Besides what the iterator finds, offsets must
-// rise within those of the batch.
+// decodeAll decodes every record. In addition to the iterator's checks, it checks that the record
+// offsets increase and stay within the batch's offset range.
 func decodeAll(b record.Batch, it *record.Iterator) (decoded, error) {
 	d := decoded{first: b.BaseOffset(), newest: record.NoTimestamp}
 	if b.Magic() < record.MagicV2 {

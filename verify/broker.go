@@ -14,13 +14,15 @@ import (
 	"github.com/seglog/seglog/internal/logfiles"
 )
 
-// brokerFacts is what a broker's log directory proves about a log that the broker wrote last.
+// brokerFacts holds what the broker's files in the log directory say about a log. It is filled in only
+// if the log's last writer was a broker.
 type brokerFacts struct {
 	// flushed is the checkpointed recovery point: all lower offsets were on disk. 0 if unknown.
 	flushed int64
-	start   int64 // in the checkpoint
-	stopped bool  // cleanly
-	// dense reports whether no offset can have been compacted away or moved to remote storage.
+	start   int64 // the checkpointed log start offset
+	stopped bool  // the broker shut down cleanly
+	// dense reports whether the log must have every offset, because neither compaction nor remote
+	// storage can have removed any.
 	dense func() bool
 }
 
@@ -37,8 +39,9 @@ func (v *verification) readBrokerFacts() brokerFacts {
 	return brokerFacts{flushed: state.RecoveryPoint, start: state.LogStartOffset, stopped: err == nil, dense: sync.OnceValue(v.isDense)}
 }
 
-// isDense asks the metadata too, since a follower copies the gaps of a compacted topic
-// without having cleaned anything itself.
+// isDense computes brokerFacts.dense. It consults the topic's settings in the cluster metadata as well
+// as the cleaner checkpoint, because a follower replicates the gaps of a compacted topic without
+// having cleaned anything itself.
 func (v *verification) isDense() bool {
 	root := filepath.Dir(v.dir)
 	name, _ := layout.ParseDir(filepath.Base(v.dir))

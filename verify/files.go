@@ -87,7 +87,8 @@ func (v *verification) others(found logfiles.Found) error {
 		var err error
 		switch {
 		case !ours && strings.HasPrefix(e.Name(), "."), e.IsDir() && e.Name() == "lost+found":
-		case keyindex.IsFile(e.Name()), resume.IsFile(e.Name()), e.Name() == checkpoint.GapsName: // a damaged one costs no record
+		// Damage to these files loses no records.
+		case keyindex.IsFile(e.Name()), resume.IsFile(e.Name()), e.Name() == checkpoint.GapsName:
 		case journal.IsTag(e.Name()) && v.writer():
 		case journal.IsTag(e.Name()):
 			err = v.fileProblem(Warning, "journal_pending", e.Name(), "the newest records may be only in the journal of the log directory: run logtool replay there")
@@ -115,7 +116,7 @@ func (v *verification) others(found logfiles.Found) error {
 func (v *verification) irregular(e fs.DirEntry) error {
 	severity := Note
 	if !e.IsDir() {
-		severity = Warning // it is where a file should be
+		severity = Warning // a regular file is expected under this name
 	}
 	return v.fileProblem(severity, "foreign_name", e.Name(), "not a regular file: ignored")
 }
@@ -130,7 +131,7 @@ func (v *verification) other(f layout.File, found logfiles.Segments) error {
 		switch {
 		case slices.Contains(v.lostBases, f.Base):
 			return v.fileProblem(Warning, "orphan", f.Name, "its .log file is lost")
-		case !slices.Contains(found.Bases, f.Base) && !v.writer(): // a writer removes the log first
+		case !slices.Contains(found.Bases, f.Base) && !v.writer(): // a writer deletes the .log before its indexes
 			return v.fileProblem(Warning, "orphan", f.Name, "it has no .log file: removed when the log is next opened for writing")
 		}
 		return nil
@@ -161,7 +162,8 @@ func (v *verification) small(f layout.File) error {
 	return v.parsed(f, err)
 }
 
-// parsed turns the error of reading a checkpoint into a problem, if it is one.
+// parsed handles the error from reading the checkpoint f. It reports corruption as a problem, and
+// collects other errors in v.errs.
 func (v *verification) parsed(f layout.File, err error) error {
 	var corrupt *checkpoint.CorruptError
 	switch {
@@ -183,7 +185,7 @@ func (v *verification) checkpointBad(f layout.File, e *checkpoint.CorruptError) 
 	return v.fileProblem(Damage, "checkpoint_bad", f.Name, "%swant %s, found %s", where, e.Expected, e.Found)
 }
 
-// state checks one of the two state files. The first time it finds a valid one, it compares the state
+// state checks one of the two state files. For the first valid state file, it also compares the state
 // with the end of the log.
 func (v *verification) state(f layout.File, path string) error {
 	state, err := checkpoint.ReadState(v.opts.FS, path)
@@ -196,7 +198,7 @@ func (v *verification) state(f layout.File, path string) error {
 		return v.parsed(f, err)
 	}
 	v.ended = true
-	if v.damaged[tail.base] || tail.torn { // but its log is sound up to there
+	if v.damaged[tail.base] || tail.torn { // skip the comparison with the clean-close mark
 		return v.missing(state)
 	}
 	if mark := state.Clean; mark != nil && mark.Segment == tail.base && mark.Size == tail.bytes && mark.EndOffset != tail.next {
@@ -209,8 +211,9 @@ func (v *verification) state(f layout.File, path string) error {
 	return v.missing(state)
 }
 
-// missing compares the end of the log with the durable end. It ignores a single torn batch, which was
-// already reported, and a log with a writer, which may truncate concurrently.
+// missing reports a log that ends before the durable end offset in the state file. It does not report
+// a single torn batch, which was already reported. It also skips a log that has a writer, because the
+// writer may be truncating the log.
 func (v *verification) missing(state checkpoint.State) error {
 	tail := v.tail
 	want := state.DurableEnd
@@ -237,7 +240,8 @@ func (v *verification) offsetCheckpoint(f layout.File, path string) error {
 	return v.parsed(f, err)
 }
 
-// epochs checks that the epochs and where they begin rise together.
+// epochs checks the leader epoch checkpoint: from entry to entry, the epoch must increase and the
+// start offset must not decrease.
 func (v *verification) epochs(f layout.File, path string) error {
 	entries, err := leaderepoch.ReadFile(v.opts.FS, path)
 	if err != nil {
@@ -291,7 +295,7 @@ func (v *verification) file(name string) error {
 		return fmt.Errorf("%w: %s is not a file that belongs to a log", fault.ErrNotALog, name)
 	}
 	v.still = f.State != layout.Live
-	v.writer() // now, since it may stop before anything looks odd
+	v.writer() // look for a writer now, because it may exit before a problem is found
 	switch f.Kind {
 	case layout.Log, layout.OffsetIndex, layout.TimeIndex, layout.TxnIndex:
 		return v.segmentFile(f)
@@ -299,8 +303,8 @@ func (v *verification) file(name string) error {
 	return v.small(f)
 }
 
-// segmentFile checks one file of a segment: the log alone, or an index against
-// the log beside it.
+// segmentFile checks one file of a segment. A log file is checked by itself, and an index is checked
+// against the log file in the same directory.
 func (v *verification) segmentFile(f layout.File) error {
 	job := v.newSegmentCheck(f.Base, f.State.Suffix())
 	job.only = f.Kind
@@ -319,11 +323,11 @@ func (v *verification) segmentFile(f layout.File) error {
 		"%s is not in the same directory: length and order were checked, but not whether the entries match the log", job.name)
 }
 
-// lastLog is the largest base offset of a log in the directory.
+// lastLog returns the largest base offset of any .log file in the directory.
 func (v *verification) lastLog() int64 {
 	entries, err := v.opts.FS.ReadDir(v.dir)
 	if err != nil {
-		return math.MaxInt64 // a directory that may be passed through but not listed
+		return math.MaxInt64 // the directory may have search permission but no read permission
 	}
 	last := int64(-1)
 	for _, e := range entries {

@@ -12,7 +12,7 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// openIndexes opens the files that are there.
+// openIndexes opens those index files of the segment that exist.
 func (s *segmentCheck) openIndexes() error {
 	open := func(e *indexfile.Reader, kind layout.Kind, size int, padded bool) error {
 		name := layout.SegmentFileName(kind, s.base, layout.Live) + s.suffix
@@ -36,13 +36,13 @@ func (s *segmentCheck) openIndexes() error {
 }
 
 func (s *segmentCheck) closeIndexes() {
-	// They were only read: closing them cannot lose anything.
+	// The files were only read, so errors from Close can be ignored.
 	_, _, _ = s.offsets.Close(), s.times.Close(), s.txns.Close()
 	s.times.again.Close()
 	s.txns.it.Close()
 }
 
-// readIndexes goes through the indexes without a log to compare them with.
+// readIndexes checks the indexes by themselves, when there is no log file to compare them with.
 func (s *segmentCheck) readIndexes() error {
 	for _, x := range []interface {
 		ended() bool
@@ -66,7 +66,7 @@ func (s *segmentCheck) finishIndexes() error {
 	return s.times.finish()
 }
 
-// entries is what the checks of the three kinds of index have in common.
+// entries holds the state and methods that the checks of all three kinds of index share.
 type entries struct {
 	indexfile.Reader
 	s    *segmentCheck
@@ -74,15 +74,17 @@ type entries struct {
 	kind string // prefix of Problem.Kind
 
 	parse func(b []byte) pair
-	words string // a format for a pair
+	words string // format string that describes a pair in messages
 
-	// entry is the current entry, valid if have is true. next is the number of the following entry.
+	// `entry` is the current entry, valid if `have` is true. `next` is the number of the following
+	// entry.
 	entry pair
 	have  bool
 	next  int64
 
-	// last is the last accepted entry, lastNumber its number, and before the accepted entry before it.
-	// sound counts accepted entries: last is valid from 1, and before from 2.
+	// `last` is the latest accepted entry, and lastNumber is its number. `before` is the accepted
+	// entry that precedes `last`. `sound` counts the accepted entries, so `last` is valid if sound >=
+	// 1, and `before` is valid if sound >= 2.
 	last, before pair
 	lastNumber   int64
 	sound        int64
@@ -90,8 +92,8 @@ type entries struct {
 	alike map[string]int
 }
 
-// pair is an index entry: the sort key and its value, which also increases. Both are absolute.
-// Negative numbers are invalid.
+// pair is an index entry: a sort key and a value. Keys increase from entry to entry, and values never
+// decrease. Offsets in a pair are absolute, not relative to the segment. Negative numbers are invalid.
 type pair struct{ key, value int64 }
 
 func (p pair) follows(last pair) bool { return p.key > last.key && p.value >= last.value }
@@ -133,11 +135,12 @@ func (e *entries) read(i int64) (pair, error) {
 	return e.parse(b), nil
 }
 
-// admit makes p, entry number e.next, the current entry if it is valid and in order. When two entries
-// contradict each other, the first is blamed if it also contradicts the third.
+// admit makes p, entry number e.next, the current entry if p is valid and in order. If p is out of
+// order with the previous entry, either entry may be the damaged one. The previous entry is blamed if
+// it is also out of order with the entry after p.
 func (e *entries) admit(p pair) error {
 	if e.next == e.Count-1 && e.sound > 0 && !(e.sensible(p) && p.follows(e.last)) && e.s.live() {
-		return nil // it is being written, a word at a time
+		return nil // a writer may have stored only part of the last entry so far
 	}
 	switch {
 	case !e.sensible(p):
@@ -259,7 +262,8 @@ func count(n int64, one, many string) string {
 }
 
 // pastEnd returns the severity of an entry that points past the end of the log, and whether to report
-// it. A crash may have kept the entry and lost the batch.
+// the entry. After a torn tail this is only a warning, because a crash may have kept the entry and
+// lost the batch.
 func (e *entries) pastEnd() (severity Severity, emit bool) {
 	if e.s.last && e.s.torn {
 		return Warning, !e.s.live()
@@ -280,7 +284,8 @@ func newIndexCheck(s *segmentCheck) indexCheck {
 	}}
 }
 
-// batch compares the entries up to a good batch that begins at offset begins.
+// batch checks the entries whose position is <= pos against b, a valid batch at position pos. `begins`
+// is the first offset of b.
 func (x *indexCheck) batch(pos, begins int64, b record.Batch) error {
 	for x.have && x.entry.value <= pos {
 		var err error
@@ -324,7 +329,7 @@ func (x *indexCheck) hole(pos, end int64) error {
 	return nil
 }
 
-// finish compares the rest with the end of the log.
+// finish checks the remaining entries against the end of the log.
 func (x *indexCheck) finish() error {
 	if x.File == nil {
 		if x.s.bytes == 0 {
@@ -350,7 +355,7 @@ func (x *indexCheck) finish() error {
 			return err
 		}
 	}
-	// The default interval: below it there need not be an entry.
+	// An empty index is normal if the segment is no larger than the default index interval.
 	if x.Count == 0 && x.s.lastPos > defaultIndexInterval && !x.s.live() {
 		err := x.whole(Warning, "empty", "no entries for a segment of %d bytes: look-ups scan the segment from its start", x.s.bytes)
 		if err != nil {

@@ -7,7 +7,7 @@ import (
 	"github.com/seglog/seglog/internal/logfiles"
 )
 
-// Part names what package repair wants checked. Other callers use Verify.
+// Part selects the part of a log to check. It exists for package repair; other callers use Verify.
 type Part struct {
 	Dir    string // an absolute path
 	Locked bool   // the caller has the lock, so nobody else writes

@@ -10,10 +10,10 @@ type Severity int8
 const (
 	// Note is harmless, but worth knowing.
 	Note Severity = iota
-	// Warning is something that is not as it should be and costs no record:
-	// what a crash may leave, or what opening the log for writing repairs.
+	// Warning is an irregularity that loses no records, such as a leftover from a crash, or a fault
+	// that is repaired when the log is next opened for writing.
 	Warning
-	// Damage is bytes that are not what was written.
+	// Damage means that the bytes on disk differ from the bytes that were written.
 	Damage
 )
 
@@ -36,24 +36,24 @@ type Problem struct {
 	Severity Severity
 	Kind     string
 	File     string // name, without its directory
-	Position int64  // byte in File, -1 if it is about the whole file
-	Offset   int64  // of the records concerned, as far as known, else -1
+	Position int64  // byte position in File, or -1 if the whole file is concerned
+	Offset   int64  // offset of the affected records, or -1 if unknown
 	Entry    int    // number of the index entry, from 0; -1 if there is none
 	Length   int64  // bytes of a .log that cannot be used, else 0
 	Detail   string // what is wrong there, in words
 }
 
-// String is the problem on one line:
+// String formats the problem on one line:
 //
 //	00000000000000041022.log: position 786432, offset 41496: crc mismatch
 func (p Problem) String() string { return p.File + ": " + p.Text() }
 
-// Text is String without the name of the file.
+// Text is like String, but omits the file name.
 func (p Problem) Text() string {
 	switch {
 	case p.Entry >= 0:
 		return fmt.Sprintf("entry %d: %s", p.Entry, p.Detail)
-	case p.Position < 0, p.Kind == "zero_tail": // says where by itself
+	case p.Position < 0, p.Kind == "zero_tail": // a zero_tail's Detail includes the position
 		return p.Detail
 	case p.Offset < 0:
 		return fmt.Sprintf("position %d: %s", p.Position, p.Detail)

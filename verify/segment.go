@@ -20,18 +20,18 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// segmentCheck is the check of one segment: a walk over its log, with the
-// entries of its indexes alongside, so that each file is read once and in order.
+// segmentCheck checks one segment. It walks the log file and advances through the indexes in step, so
+// that each file is read once, sequentially.
 type segmentCheck struct {
 	v      *verification
 	ctx    context.Context
 	base   int64
-	suffix string      // of the files' names, "" or ".swap"
-	name   string      // of the log
+	suffix string      // suffix of the file names: "" or ".swap"
+	name   string      // name of the log file
 	last   bool        // the active segment
 	left   bool        // the log was not closed cleanly, so the file may still be preallocated
-	only   layout.Kind // if not Unknown, problems of other files are not reported
-	alone  bool        // there is no log file, just the index selected by only
+	only   layout.Kind // unless Unknown, report only problems in this kind of file
+	alone  bool        // there is no log file, just the index that `only` selects
 
 	doubts     []Problem // damage that a second pass must confirm before it is reported
 	confirming bool      // this is the second pass, which reports nothing
@@ -45,18 +45,18 @@ type segmentCheck struct {
 	next              int64 // offset after the last batch; base if there is none
 	lastPos           int64 // position of the last batch
 	damagedFrom       int64 // first offset that may be unreadable, -1 if none
-	thinned           bool  // offsets are missing inside: compaction has been here
+	thinned           bool  // the segment has offset gaps, as after compaction
 	gone              bool  // removed before it could be opened
 	txns              txnCheck
-	err               error // the file system's, or the context's
+	err               error // error from the file system or the context
 
 	// The walk.
 	walker     segment.Walker
 	it         record.Iterator
 	log        vfs.File
-	end        int64 // of the log, fixed when it was opened
-	before     int64 // what next was before the last batch
-	span       int64 // how many offsets the last batch takes
+	end        int64 // size of the log file when it was opened
+	before     int64 // value of `next` before the last batch
+	span       int64 // number of offsets that the last batch covers
 	newest     int64 // largest timestamp so far
 	torn       bool  // the log ends in bytes that are not a batch
 	reach      int64 // if torn: segment.Part.Reach, or 0
@@ -118,7 +118,7 @@ func (s *segmentCheck) confirm() error {
 	return nil
 }
 
-// attempt looks at the files once.
+// attempt makes one pass over the segment's files.
 func (s *segmentCheck) attempt() {
 	// Open the indexes first. A writer appends to the log before it adds an entry, so every entry seen
 	// now refers to data that is in the log file when that is opened.
@@ -131,7 +131,7 @@ func (s *segmentCheck) attempt() {
 		return
 	}
 	if s.err = s.open(); s.err != nil {
-		// A writer may have removed it since the directory was listed.
+		// A writer may have removed the segment since the directory was listed.
 		if s.gone = errors.Is(s.err, fs.ErrNotExist); s.gone && s.v.writer() {
 			s.err = nil
 		}
@@ -247,7 +247,7 @@ func (s *segmentCheck) part(part segment.Part) error {
 // preallocated space follows it.
 func (s *segmentCheck) unfinished(part segment.Part) (bool, error) {
 	if part.Kind == segment.Zeros && s.v.writer() {
-		return true, nil // a sealed segment is about to be trimmed
+		return true, nil // the writer has yet to trim the preallocated space
 	}
 	if !s.live() {
 		return false, nil
@@ -255,8 +255,9 @@ func (s *segmentCheck) unfinished(part segment.Part) (bool, error) {
 	return s.zeros(part.Position+part.Size, s.end)
 }
 
-// crashed downgrades damage to a warning if it looks like an append that a crash interrupted: it is
-// last in a log that was not closed, and above the known durable offset. The next open truncates it.
+// crashed downgrades damage to a warning if it looks like an append that a crash interrupted. That
+// requires that the log was not closed cleanly, and that the damaged part is at the end of the log and
+// above the known durable offset. The next open truncates such a part.
 func (s *segmentCheck) crashed(part segment.Part, p *Problem) error {
 	if p.Severity != Damage || part.Kind != segment.Damaged && part.Kind != segment.Unreadable ||
 		!s.last || !s.left || s.next < s.v.Closed {
@@ -338,8 +339,8 @@ func (s *segmentCheck) damage(part segment.Part) Problem {
 	return p
 }
 
-// shortened ends the walk when the file became shorter since it was opened.
-// Only a writer may do that.
+// shortened ends the walk because the file has become shorter since it was opened. This is an error
+// unless the log has a writer.
 func (s *segmentCheck) shortened(pos int64, err error) error {
 	if !s.v.writer() {
 		return fmt.Errorf("%s became shorter while it was read, so check it again: %w", s.name, err)
@@ -391,7 +392,7 @@ func (s *segmentCheck) send(p Problem) error {
 	}
 }
 
-// enter compares a good batch with the indexes.
+// enter compares a valid batch with the indexes.
 func (s *segmentCheck) enter(b record.Batch, pos, begins int64) error {
 	if err := s.offsets.batch(pos, begins, b); err != nil {
 		return err
@@ -403,7 +404,7 @@ func (s *segmentCheck) enter(b record.Batch, pos, begins int64) error {
 	return s.txns.batch(b)
 }
 
-// suspect notes that records from offset on may not be where they belong.
+// suspect notes that the records at or above offset may be missing or have wrong offsets.
 func (s *segmentCheck) suspect(offset int64) {
 	if s.damagedFrom < 0 || offset < s.damagedFrom {
 		s.damagedFrom = offset

@@ -6,8 +6,8 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// timeIndexCheck compares a time index with the log: no record up to the offset
-// of an entry may be later than its timestamp.
+// timeIndexCheck compares a time index with the log. For each entry, all records at or below the
+// entry's offset must have a timestamp <= the entry's timestamp.
 type timeIndexCheck struct {
 	entries
 	again record.Iterator
@@ -39,8 +39,8 @@ func (x *timeIndexCheck) batch(b record.Batch, newest int64) error {
 	return nil
 }
 
-// newestUpTo is the largest timestamp of the records up to offset in a batch
-// that has been decoded before.
+// newestUpTo returns the largest timestamp among the records of b at or below offset. b must already
+// have been decoded successfully.
 func (x *timeIndexCheck) newestUpTo(b record.Batch, offset int64) int64 {
 	newest := record.NoTimestamp
 	for r, err := range b.Records(&x.again) {
@@ -52,8 +52,8 @@ func (x *timeIndexCheck) newestUpTo(b record.Batch, offset int64) int64 {
 	return newest
 }
 
-// compare compares the present entry with the largest timestamp up to its
-// offset, and advances.
+// compare checks the current entry against `newest`, the largest timestamp at or below the entry's
+// offset, and advances to the next entry.
 func (x *timeIndexCheck) compare(newest int64) error {
 	if newest > x.entry.key {
 		err := x.bad(Damage, "timestamp", x.next-1, x.entry.value, "a record up to offset %d has timestamp %d, above the entry's %d",
@@ -68,7 +68,7 @@ func (x *timeIndexCheck) compare(newest int64) error {
 func (x *timeIndexCheck) finish() error {
 	if x.File == nil {
 		if x.s.newest < 0 {
-			return nil // records without timestamps need none
+			return nil // records without timestamps need no time index
 		}
 		return x.whole(Warning, "missing", "missing for a segment of %d bytes: look-ups by time scan the segment from its start", x.s.bytes)
 	}
@@ -86,8 +86,8 @@ func (x *timeIndexCheck) finish() error {
 	return x.more()
 }
 
-// largest checks the last entry. Look-ups by time use it to choose a segment, and it gives the age of
-// a sealed segment.
+// largest checks that the last entry holds the segment's largest timestamp. Look-ups by time use that
+// entry to choose a segment, and the age of a sealed segment is computed from it.
 func (x *timeIndexCheck) largest() error {
 	severity, _ := x.pastEnd()
 	if x.s.left { // sealed but not flushed yet: the next open rebuilds its indexes

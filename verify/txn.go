@@ -11,13 +11,13 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// txnCheck compares the index of aborted transactions with the markers in the
-// log. An entry is due for every ABORT marker of a transaction that has batches
-// in the log; those of a transaction that compaction has emptied may be there or
-// not. A transaction may have begun in an earlier segment: what depends on that
-// is left to openTxns.
+// txnCheck compares the index of aborted transactions with the markers in the log. Every ABORT marker
+// requires an index entry if its transaction still has batches in the log. If compaction has removed
+// all of the batches, the entry is optional. Checks of a transaction that may have begun in an earlier
+// segment are left to openTxns.
 //
-// After damage nothing is known any more about which transactions were open.
+// After damage it is unknown which transactions were open, so the checks that depend on this are
+// skipped.
 type txnCheck struct {
 	entries
 	it       record.Iterator
@@ -25,7 +25,7 @@ type txnCheck struct {
 	reported bool // the missing file was already reported
 
 	present  txnindex.Entry
-	previous int64 // last offset of the entry before
+	previous int64 // last offset of the previous entry
 
 	producers map[int64]txnState
 	carried   []carriedAbort
@@ -33,15 +33,15 @@ type txnCheck struct {
 
 // txnState is what is known of a producer in the segment so far.
 type txnState struct {
-	first  int64 // of its open transaction, -1 if none
-	marker int64 // its last marker, -1 if there was none
+	first  int64 // first offset of the producer's open transaction, or -1
+	marker int64 // offset of the producer's last marker, or -1
 }
 
-// carriedAbort is the first marker of a producer in a segment, an ABORT: its
-// transaction may have begun earlier.
+// carriedAbort is an ABORT marker that is its producer's first marker in the segment, so its
+// transaction may have begun in an earlier segment.
 type carriedAbort struct {
 	producer, marker int64
-	first            int64 // in this segment, -1 if nothing of it is here
+	first            int64 // first offset of the transaction in this segment, or -1 if it has no batch here
 	entry            int64 // number of the index entry, -1 if there is none
 	entryFirst       int64
 }
@@ -64,7 +64,7 @@ func (x *txnCheck) begin() error {
 	return x.advance()
 }
 
-// advance moves to the next entry that makes sense by itself and is in order.
+// advance moves to the next entry that is valid and in order.
 func (x *txnCheck) advance() error {
 	for x.have = false; x.next < x.Count && !x.have; x.next++ {
 		b, err := x.At(x.next)
@@ -158,8 +158,9 @@ func (x *txnCheck) abort(producer, marker int64, state txnState) error {
 	return nil
 }
 
-// checkAborted checks the index entry of an aborted transaction whose history is known. before is the
-// producer's previous marker, and first is the transaction's first batch, or -1 if none remains.
+// checkAborted checks the index entry of an aborted transaction whose history is known. `before` is
+// the offset of the producer's previous marker. `first` is the offset of the transaction's first
+// batch, or -1 if no batch remains.
 func (x *txnCheck) checkAborted(a carriedAbort, before, first int64) (Problem, bool) {
 	p := Problem{Severity: Damage, File: x.fileName(), Position: -1, Offset: a.marker, Entry: int(a.entry)}
 	switch {
@@ -199,7 +200,7 @@ func (x *txnCheck) skipTo(offset int64) error {
 
 func (x *txnCheck) finish() error {
 	if x.s.v.opts.Quick || x.s.live() {
-		x.unsure = true // nothing is known of markers, or more may have come
+		x.unsure = true // a quick check reads no markers, and a writer may have added markers
 	}
 	if err := x.skipTo(math.MaxInt64); err != nil {
 		return err
