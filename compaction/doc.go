@@ -8,11 +8,11 @@
 //
 // A round cleans in two passes that read the log from front to back:
 //
-//  1. The dirty part is read, and for each key the offset of its last record put in
-//     a KeyMap of bounded size. If the map gets full the round ends there, even in the
-//     middle of a segment, and the next one continues from there.
-//  2. Every segment below that end is read and written again without the records that
-//     the map has a later offset for. Small segments are merged. Each batch keeps
+//  1. The first pass reads the dirty part, and puts the offset of each key's last record in
+//     a KeyMap of bounded size. If the map fills up, the pass stops at that offset, even in the
+//     middle of a segment, and the next round continues from there.
+//  2. The second pass rewrites every segment below the end of the first pass. It drops a record
+//     if the map has a later offset for its key. Small segments are merged. Each batch keeps
 //     its offsets, sequence numbers, epochs and codec. A batch that loses
 //     nothing is copied byte for byte.
 //

@@ -41,8 +41,9 @@ type LastRecord struct {
 // control batch that is no longer needed. If `active` is set, b's producer is active and `last` is its
 // last record. Kafka: checkBatchRetention. The header of an emptied batch is kept in these cases:
 //
-//   - The last batch of an active producer holds its sequence number. If there is no
-//     such batch, a marker holds its epoch. Without them the producer would be refused.
+//   - The last data batch of an active producer holds the producer's sequence number. If there is no
+//     such batch, a marker holds the producer's epoch. If this state were lost, the producer's next
+//     batch would be rejected.
 //   - The last batch of the part that is being cleaned marks where that part ends.
 func judgeBatch(b record.Batch, done bool, last LastRecord, active bool, roundEnd, now int64) verdict {
 	var v verdict

@@ -13,9 +13,9 @@ type Subscriber struct {
 	Topics         []string
 }
 
-// Assignor gives each partition to one of the members that subscribe to its topic. partitions holds
-// the partition count of each topic; topics without partitions are skipped. Every member is in the
-// result.
+// Assignor assigns each partition to one of the members that subscribe to its topic. The argument
+// `partitions` holds the partition count of each topic; topics without partitions are skipped. The
+// result has an entry for every member.
 type Assignor func(members []Subscriber, partitions map[string]int32) map[string][]TopicPartition
 
 // The protocol names of the built-in assignors.
@@ -24,9 +24,9 @@ const (
 	RoundRobinProtocol = "roundrobin"
 )
 
-// AssignRange gives each member a run of the partitions of each topic, so that
-// partitions of the same number of several topics go to the same member. It is Kafka's
-// RangeAssignor, without racks.
+// AssignRange gives each member a contiguous range of each topic's partitions, so that co-partitioned
+// topics have the same partition numbers on the same member. It is Kafka's RangeAssignor, without rack
+// awareness.
 func AssignRange(members []Subscriber, partitions map[string]int32) map[string][]TopicPartition {
 	assigned := emptyAssignments(members)
 	for _, topic := range slices.Sorted(maps.Keys(partitions)) {
@@ -80,8 +80,8 @@ func emptyAssignments(members []Subscriber) map[string][]TopicPartition {
 	return assigned
 }
 
-// sortedMembers has static members first, by instance id, then the others by id
-// (AbstractPartitionAssignor.MemberInfo).
+// sortedMembers returns the static members sorted by instance id, followed by the dynamic members
+// sorted by member id (AbstractPartitionAssignor.MemberInfo).
 func sortedMembers(members []Subscriber) []Subscriber {
 	return slices.SortedFunc(slices.Values(members), func(a, b Subscriber) int {
 		switch {

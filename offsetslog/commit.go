@@ -9,23 +9,23 @@ import (
 // Member identifies a member of a group, as returned by JoinGroup.
 type Member struct {
 	ID string
-	// InstanceID is that of a static member, "" for others.
+	// InstanceID is the group.instance.id of a static member, or "" for a dynamic member.
 	InstanceID string
-	// Generation is that of the group when it joined, or in a group of the new
-	// protocol the member's epoch; -1 if it has none.
+	// Generation is the group generation that the member joined, or the member epoch in a KIP-848
+	// group. -1 means none.
 	Generation int32
 }
 
 // Commit is one offset to be committed.
 type Commit struct {
 	TopicPartition
-	// Offset is the next one to be read, not that of the last record read. A negative one
+	// Offset is the offset of the next record to read, not of the last record read. A negative offset
 	// is stored, as in Kafka, and makes consumers apply their reset policy.
 	Offset int64
-	// LeaderEpoch is that of the last record read; -1 if it is not known.
+	// LeaderEpoch is the leader epoch of the last record read, or -1 if unknown.
 	LeaderEpoch int32
 	Metadata    string
-	// TopicID is that of the topic, zero if it is not known.
+	// TopicID is the id of the topic, or zero if unknown.
 	TopicID [16]byte
 }
 
@@ -33,7 +33,7 @@ type Commit struct {
 type CommitRequest struct {
 	Group string
 	// Member is nil for a caller outside the group: an operator, or a consumer with manually assigned
-	// partitions. That is allowed while the group has no members.
+	// partitions. Such a caller may commit only while the group has no members.
 	Member  *Member
 	Offsets []Commit
 	// Retention, if above 0, makes the offsets expire that long from now, regardless of the group's
@@ -44,13 +44,14 @@ type CommitRequest struct {
 	Version int16
 }
 
-// Commit commits offsets, and returns when they are on disk and Fetch shows them, or as
-// Options.Sync says. One may be lower than what was committed before.
+// Commit commits offsets. It returns once they are on disk (unless Options.Sync relaxes this) and
+// visible to Fetch. An offset may be lower than the previously committed offset.
 //
-// It validates the member as Kafka does. After ErrNotCoordinator or the error of ctx, the outcome is
-// unknown. A *PartitionsError lists offsets that were rejected individually (ErrMetadataTooLarge,
-// ErrInvalidTopic, ErrInvalidRequest, ErrUnknownTopicID); all others were committed. Any other error
-// means that nothing was committed. A share group takes no commits: ErrGroupNotFound.
+// Commit validates the member as Kafka does. If it returns ErrNotCoordinator or the error of ctx, the
+// outcome is unknown. A *PartitionsError lists offsets that were rejected individually
+// (ErrMetadataTooLarge, ErrInvalidTopic, ErrInvalidRequest, ErrUnknownTopicID); all other offsets were
+// committed. Any other error means that nothing was committed. A commit to a share group fails with
+// ErrGroupNotFound.
 //
 // The offsets form one batch of the log, so a crash leaves all of them or none. Concurrent commits
 // share one fsync (group commit).
@@ -127,7 +128,7 @@ func (p *partition) mayCommitLocked(r *CommitRequest, transactional bool) error 
 	return err
 }
 
-// nobody stands for a caller that is not a member.
+// nobody is the Member value used for a caller that is not a member.
 var nobody = Member{Generation: -1}
 
 // mayCommit is ClassicGroup.validateOffsetCommit. Transactional commits are checked leniently, since
@@ -171,10 +172,10 @@ func (c *classic) check(m *Member) error {
 	return nil
 }
 
-// maxTopic is how long the name of a topic may be (Topic.java).
+// maxTopic is the maximum length of a topic name (Topic.java).
 const maxTopic = 249
 
-// encode adds the records of offsets to e, without those that are refused.
+// encode adds a record to e for each valid offset, and returns the errors of the invalid offsets.
 func (s *Store) encode(e *encoder, group string, offsets []Commit, now, expire int64) (refused refusals) {
 	for i := range offsets {
 		c := &offsets[i]

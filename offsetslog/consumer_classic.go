@@ -9,10 +9,12 @@ import (
 	"github.com/seglog/seglog/offsetslog/internal/consumergroup"
 )
 
-// This file serves the classic members of a consumer group. None of them is the leader, and none waits
-// for the others. A member's generation is its epoch. p.order and p.mu must be held.
+// This file serves the classic-protocol members of a KIP-848 consumer group. Such a group has no
+// leader, and a joining member does not wait for the other members. The member epoch serves as the
+// generation. p.order and p.mu must be held.
 
-// joinConsumer takes the step that a heartbeat takes for other members.
+// joinConsumer handles JoinGroup in a consumer group. It moves the member one step toward its target
+// assignment, as ConsumerHeartbeat does for KIP-848 members.
 func (p *partition) joinConsumer(g *group, r *JoinRequest) (result JoinResult, err error) {
 	s := p.store
 	err = p.changeConsumer(g, func(c *consumergroup.Group) error {
@@ -25,12 +27,12 @@ func (p *partition) joinConsumer(g *group, r *JoinRequest) (result JoinResult, e
 			return err
 		}
 		if !slices.ContainsFunc(r.Protocols, func(p Protocol) bool { return knownToAll(c, p.Name) }) {
-			return ErrInconsistentProtocol // the group could not become a classic one again
+			return ErrInconsistentProtocol // a downgrade to a classic group needs a common protocol
 		}
 		c.Refresh(m, s.lookup, time.Now())
 		c.Reconcile(m, owned, time.Now())
 		if m.State != consumergroup.Unrevoked {
-			m.Due = time.Now().Add(m.RebalanceTimeout) // to sync
+			m.Due = time.Now().Add(m.RebalanceTimeout) // deadline for SyncGroup
 		}
 		result = JoinResult{Member: Member{m.ID, m.InstanceID, m.Epoch}, ProtocolType: ConsumerProtocol, Protocol: r.Protocols[0].Name}
 		return nil
@@ -78,7 +80,7 @@ func knownToAll(c *consumergroup.Group, protocol string) bool {
 	return true
 }
 
-// asClassic checks a classic member, renews its session and calls do.
+// asClassic validates a classic member, renews its session and calls the function `do`.
 func (p *partition) asClassic(g *group, who Member, do func(*consumergroup.Group, *consumergroup.Member)) error {
 	return p.changeConsumer(g, func(c *consumergroup.Group) error {
 		m, err := editMember(c, who)
@@ -103,7 +105,7 @@ func (p *partition) syncConsumer(g *group, r *SyncRequest) (assignment []byte, e
 	var answer error
 	err = p.asClassic(g, r.Member, func(c *consumergroup.Group, m *consumergroup.Member) {
 		switch {
-		case m.State == consumergroup.Unrevoked: // its time to revoke keeps running
+		case m.State == consumergroup.Unrevoked: // keep the deadline for revoking partitions
 		case m.Epoch != c.TargetEpoch:
 			answer = ErrRebalancing
 		default:
@@ -125,7 +127,8 @@ func (p *partition) heartbeatConsumer(g *group, who Member) error {
 	return cmp.Or(err, answer)
 }
 
-// leaveConsumer also removes members of the consumer protocol, as admin clients expect.
+// leaveConsumer handles LeaveGroup in a consumer group. It removes KIP-848 members as well as classic
+// members, because admin clients expect that.
 func (p *partition) leaveConsumer(g *group, who Member) error {
 	return p.changeConsumer(g, func(c *consumergroup.Group) error {
 		if m := c.Static(who.InstanceID); m != nil && who.ID == "" {

@@ -19,7 +19,8 @@ func (g *group) consumer() *consumergroup.Group {
 	return g.modern.consumer
 }
 
-// replayConsumer follows replayModern, which has made or removed the group.
+// replayConsumer applies a stored record to the state of a consumer group. It must be called after
+// replayModern, which creates or removes the group.
 func (s *state) replayConsumer(k keyView, value []byte) error {
 	g := s.groups[string(k.group)]
 	if g == nil || g.modern == nil || value == nil && g.consumer() == nil {
@@ -31,8 +32,8 @@ func (s *state) replayConsumer(k keyView, value []byte) error {
 	return g.consumer().Replay(consumergroup.Record{KeyType: int16(k.kind), Name: string(k.member), Value: value}, decodeError)
 }
 
-// changeConsumer applies change to a consumer group and appends the difference. After an error the
-// group is unchanged. p.order and p.mu must be held.
+// changeConsumer calls the function `change` on a consumer group, and appends records for whatever
+// changed. After an error the group is unchanged. p.order and p.mu must be held.
 func (p *partition) changeConsumer(g *group, change func(*consumergroup.Group) error) error {
 	c := g.consumer()
 	c.Begin()
@@ -49,7 +50,8 @@ func (p *partition) changeConsumer(g *group, change func(*consumergroup.Group) e
 	return nil
 }
 
-// storeConsumer appends e and the change of next as one batch, and makes next the group's state.
+// storeConsumer appends one batch with the records in e and the records for the pending changes of the
+// argument `next`. It then makes `next` the state of g.
 func (p *partition) storeConsumer(g *group, e *encoder, next *consumergroup.Group) error {
 	for _, r := range next.Records(time.Now()) {
 		e.record(Key{Type: KeyType(r.KeyType), Group: g.id, Member: r.Name, Regex: r.Name}, r.Value)
@@ -63,7 +65,7 @@ func (p *partition) storeConsumer(g *group, e *encoder, next *consumergroup.Grou
 	}
 	for _, r := range e.records {
 		if k, _ := viewKey(r.Key); k.kind != GroupKey {
-			p.mu.replayModern(k, r.Key, r.Value) // our own records decode
+			p.mu.replayModern(k, r.Key, r.Value) // cannot fail: the records were just encoded
 		}
 	}
 	g.modern.consumer = next
@@ -73,10 +75,11 @@ func (p *partition) storeConsumer(g *group, e *encoder, next *consumergroup.Grou
 	return nil
 }
 
-// expiryRetry is the pause after the removal of a member could not be written.
+// expiryRetry is the delay before retrying the removal of an expired member after a failed write.
 const expiryRetry = time.Second
 
-// watchMember sets a member's timer to its deadline, or drops the timer of one that is gone.
+// watchMember sets a member's timer to the member's deadline. If the member has left the group, it
+// only stops the timer.
 func (p *partition) watchMember(g *group, id string) {
 	watched := g.modern
 	if timer := watched.timers[id]; timer != nil {
@@ -94,7 +97,7 @@ func (p *partition) watchMember(g *group, id string) {
 		p.lock()
 		defer p.unlock()
 		if p.mu.closed || g.modern != watched || watched.consumer.Members[id] != m {
-			return // an edit makes a new Member, with a new timer
+			return // stale timer: every edit creates a new Member and a new timer
 		}
 		if p.leaveConsumer(g, Member{ID: id}) != nil {
 			watched.timers[id].Reset(expiryRetry)
@@ -102,7 +105,7 @@ func (p *partition) watchMember(g *group, id string) {
 	})
 }
 
-// stopTimers also works on nil.
+// stopTimers stops the timers of all members. g may be nil.
 func (g *modern) stopTimers() {
 	if g == nil {
 		return
@@ -135,7 +138,7 @@ func (s *Store) renew(m *consumergroup.Member) {
 	m.SessionEnd = time.Now().Add(timeout)
 }
 
-// editMember returns an existing member, ready for changes.
+// editMember validates `who` and returns an editable copy of that member; see Group.Edit.
 func editMember(c *consumergroup.Group, who Member) (*consumergroup.Member, error) {
 	if err := checkMember(c, who); err != nil {
 		return nil, err
@@ -153,7 +156,7 @@ func checkMember(c *consumergroup.Group, who Member) error {
 	return ErrUnknownMember
 }
 
-// admit returns the member for a client that joins, ready for changes.
+// admit returns an editable member for a joining client, and adds the member if it is new.
 func (s *Store) admit(c *consumergroup.Group, who Member) (*consumergroup.Member, error) {
 	switch m := c.Members[who.ID]; {
 	case m != nil && m.InstanceID != who.InstanceID:

@@ -12,33 +12,36 @@ import (
 	"github.com/seglog/seglog/offsetslog/internal/consumergroup"
 )
 
-// The epochs with which a heartbeat joins or leaves.
+// Special member epochs that a heartbeat sends in order to join or leave the group.
 const (
 	JoinEpoch  = 0
 	LeaveEpoch = -1
-	// StaticLeaveEpoch keeps a static member's partitions for it until its session ends.
+	// StaticLeaveEpoch makes a static member leave temporarily. Its partitions stay reserved until its
+	// session expires.
 	StaticLeaveEpoch = consumergroup.Away
 )
 
-// ConsumerHeartbeatRequest is a heartbeat of the consumer protocol (KIP-848). After the
-// join, you can leave out what has not changed.
+// ConsumerHeartbeatRequest is a heartbeat of the consumer protocol (KIP-848). After the first
+// heartbeat, which joins the group, you can omit fields that have not changed.
 type ConsumerHeartbeatRequest struct {
 	Group string
-	// Member.Generation is the epoch of the last result, or one that joins or leaves.
-	// A member that joins without an ID gets one.
+	// Member identifies the sender. Member.Generation is the member epoch from the previous result, or
+	// JoinEpoch, LeaveEpoch or StaticLeaveEpoch. If a joining member has no ID, the Store generates an
+	// ID.
 	Member Member
 	// ClientID, ClientHost and Rack are shown to operators.
 	ClientID, ClientHost, Rack string
-	// RebalanceTimeout is the time that the member has to give up partitions.
+	// RebalanceTimeout is how long the member may take to revoke partitions before it is removed from
+	// the group.
 	RebalanceTimeout time.Duration
-	// Topics and Pattern are the subscription. Pattern is a regular expression that
-	// matches whole names. nil means unchanged, and empty means none.
+	// Topics and Pattern are the subscription. Pattern is a regular expression that must match the
+	// whole topic name. For each field, nil means unchanged, and an empty value clears the field.
 	Topics  []string
 	Pattern *string
 	// Visible, if set, limits the topics that the member's pattern matches. Set it in
 	// every heartbeat. It must not call the Store.
 	Visible func(topic string) bool
-	// Assignor is "uniform" or "range". The group uses the one that most members name.
+	// Assignor is "uniform" or "range". The group uses the assignor that most members request.
 	Assignor string
 	// Owned are the partitions that the member reads now. nil means unchanged.
 	Owned []TopicPartitions
@@ -46,22 +49,24 @@ type ConsumerHeartbeatRequest struct {
 
 // ConsumerHeartbeatResult answers a heartbeat.
 type ConsumerHeartbeatResult struct {
-	// Member is for the next heartbeat, and for commits.
+	// Member is the identity to pass in the next heartbeat and in commits.
 	Member Member
 	// Interval is the time until the next heartbeat.
 	Interval time.Duration
-	// Assignment is what the member may read. nil means unchanged. Stop reading all other
-	// partitions, and then report Owned.
+	// Assignment lists the partitions that the member may read. nil means unchanged. Stop reading all
+	// other partitions, and then report the remaining partitions in the next request's Owned.
 	Assignment []TopicPartitions
 }
 
-// waitingInterval is the longest heartbeat interval of a member that waits for partitions.
-// Nobody reads them between their release and its next heartbeat.
+// waitingInterval caps the heartbeat interval of a member that is waiting for other members to release
+// partitions. It is short because a released partition is not consumed until the waiting member's next
+// heartbeat.
 const waitingInterval = 500 * time.Millisecond
 
-// ConsumerHeartbeat joins, stays in or leaves a group whose partitions the Store assigns.
-// It needs Options.Topics. It returns when the result is on disk, or as Options.Sync says.
-// After ErrFencedMemberEpoch or ErrUnknownMember, give up all partitions and join again.
+// ConsumerHeartbeat sends a KIP-848 heartbeat, which joins a group, keeps the membership alive, or
+// leaves the group. The Store assigns the partitions, so Options.Topics must be set. The call returns
+// once the result is on disk, unless Options.Sync relaxes this. After ErrFencedMemberEpoch or
+// ErrUnknownMember, revoke all partitions and join again.
 //
 // Members that use JoinGroup can be in the same group. The group is a ConsumerGroup while
 // it has a member that uses ConsumerHeartbeat.
@@ -115,13 +120,13 @@ func (r *ConsumerHeartbeatRequest) check() error {
 	return nil
 }
 
-// full reports a request with all fields. A client sends one after any error.
+// full reports whether the request has all fields set. A client sends a full request after any error.
 func (r *ConsumerHeartbeatRequest) full() bool {
 	return r.RebalanceTimeout > 0 && (r.Topics != nil || r.Pattern != nil) && r.Owned != nil
 }
 
-// consumerHeartbeat finds or makes the consumer group, and applies answer to it. It returns
-// the offset of the group's last record.
+// consumerHeartbeat finds or creates the consumer group, and calls the function `answer` on it. It
+// returns the offset of the group's last record.
 func (p *partition) consumerHeartbeat(r *ConsumerHeartbeatRequest, answer func(*consumergroup.Group) error) (written int64, err error) {
 	p.lock()
 	defer p.unlock()
@@ -179,7 +184,7 @@ func (s *Store) answerHeartbeat(c *consumergroup.Group, r *ConsumerHeartbeatRequ
 	return result, nil
 }
 
-// sender returns the member that sent a heartbeat, ready for changes, and renews its session.
+// sender returns the member that sent a heartbeat as an editable copy, and renews its session.
 func (s *Store) sender(c *consumergroup.Group, who Member) (m *consumergroup.Member, err error) {
 	holder := c.Static(who.InstanceID)
 	switch {

@@ -6,8 +6,9 @@ import (
 	"github.com/seglog/seglog/offsetslog/internal/consumergroup"
 )
 
-// upgrade turns a new or classic group into a consumer group, if join succeeds in it. Classic members
-// keep their partitions. p.order and p.mu must be held. (GroupMetadataManager.convertToConsumerGroup)
+// upgrade converts a new or classic group to a consumer group, provided that the function `join`
+// succeeds on the converted group. Classic members keep their partitions. p.order and p.mu must be
+// held. (GroupMetadataManager.convertToConsumerGroup)
 func (p *partition) upgrade(g *group, join func(*consumergroup.Group) error) error {
 	e := newEncoder()
 	defer e.free()
@@ -57,7 +58,7 @@ func (s *Store) adopt(c *consumergroup.Group, old *classic) error {
 		if len(from.assignment) > 0 && (err != nil || len(assignment.UserData) > 0) {
 			return fmt.Errorf("their assignor %q uses custom user data", orEmpty(old.protocol))
 		}
-		// During a rebalance, a cooperative member reads partitions that no assignment lists.
+		// During a rebalance, a cooperative member may still own partitions that no assignment lists.
 		for p := range owned {
 			if owners[p] == nil {
 				owners[p] = m
@@ -74,7 +75,7 @@ func (s *Store) adopt(c *consumergroup.Group, old *classic) error {
 	return nil
 }
 
-// joinRequest repeats the member's last join.
+// joinRequest reconstructs the member's last JoinRequest.
 func (m *member) joinRequest() *JoinRequest {
 	return &JoinRequest{
 		MemberID: m.id, InstanceID: m.instanceID, ClientID: m.clientID, ClientHost: m.clientHost,
@@ -82,8 +83,8 @@ func (m *member) joinRequest() *JoinRequest {
 	}
 }
 
-// maybeDowngrade turns a consumer group that has only classic members into a classic group.
-// If that cannot be written, the members go on in the consumer group.
+// maybeDowngrade converts a consumer group that has only classic members to a classic group. If the
+// records for the conversion cannot be written, the group remains a consumer group.
 // (GroupMetadataManager.convertToClassicGroup)
 func (p *partition) maybeDowngrade(g *group) {
 	if !readyToDowngrade(g.consumer()) {
@@ -106,7 +107,7 @@ func (p *partition) maybeDowngrade(g *group) {
 	for _, m := range c.members {
 		p.beginSession(g, m)
 	}
-	p.prepareRebalance(g) // a member has to learn that it leads
+	p.prepareRebalance(g) // only a rebalance can tell a member that it is the leader
 }
 
 // readyToDowngrade reports whether all members are classic and idle at the same epoch. That epoch

@@ -18,12 +18,13 @@ type GroupOffset struct {
 	Offset int64
 }
 
-// WriteCSV writes offsets as "kafka-consumer-groups.sh --export" does: lines of
-// topic,partition,offset, with the group in front of them if there are several.
+// WriteCSV writes offsets as "kafka-consumer-groups.sh --export" does. Each line is
+// topic,partition,offset. If the offsets belong to several groups, each line is
+// group,topic,partition,offset.
 //
-// A name that a spreadsheet would take for a formula, or that has control characters, gets
-// an apostrophe in front and the escapes of a Go string: '=1+2, 'a\nb. ReadCSV undoes that;
-// Kafka's tool does not.
+// If a name has control characters or a spreadsheet would interpret it as a formula, the name is
+// prefixed with an apostrophe and escaped like a Go string: '=1+2, 'a\nb. ReadCSV reverses this
+// escaping, but Kafka's tool does not.
 func WriteCSV(w io.Writer, offsets []GroupOffset) error {
 	groups := false
 	for _, o := range offsets {
@@ -39,7 +40,8 @@ func WriteCSV(w io.Writer, offsets []GroupOffset) error {
 	return out.Flush()
 }
 
-// csvField also quotes spaces at either end, which ReadCSV would drop.
+// csvField quotes s if necessary. It also quotes a field with leading or trailing spaces, because
+// ReadCSV would otherwise trim them.
 func csvField(s string) string {
 	if s == strings.TrimSpace(s) && !strings.ContainsAny(s, ",;\t\"\r\n\ufeff") {
 		return s
@@ -47,20 +49,21 @@ func csvField(s string) string {
 	return `"` + strings.ReplaceAll(s, `"`, `""`) + `"`
 }
 
-// The limits of a file of offsets. A line holds the longest names that can be stored.
+// Size limits for an offsets file. maxCSVLine is large enough for the longest names that can be
+// stored.
 const (
 	maxCSVBytes   = 128 << 20
 	maxCSVLine    = 256 << 10
 	maxCSVOffsets = 2_000_000
 )
 
-// ReadCSV reads what WriteCSV, Kafka's tool or a spreadsheet has written. Lines that name no group
-// belong to the given one.
+// ReadCSV reads offsets written by WriteCSV, Kafka's tool or a spreadsheet. Lines without a group
+// column belong to the argument `group`.
 //
-// Fields may be parted by commas, semicolons or tabs. The text may be UTF-8, UTF-16 with a
-// byte order mark, or Latin-1. Empty rows and spaces outside of quotes are dropped. A title
-// line may name the columns in any order. It refuses a line above 256 KiB, a file above
-// 128 MiB, and more than two million offsets.
+// Fields may be separated by commas, semicolons or tabs. The text may be UTF-8, UTF-16 with a byte
+// order mark, or Latin-1. Empty rows are skipped, and unquoted fields are trimmed. An optional header
+// line may name the columns in any order. ReadCSV rejects a line longer than 256 KiB, a file larger
+// than 128 MiB, and more than two million offsets.
 func ReadCSV(r io.Reader, group string) ([]GroupOffset, error) {
 	text, err := readText(r)
 	if err != nil {
@@ -87,7 +90,7 @@ func ReadCSV(r io.Reader, group string) ([]GroupOffset, error) {
 // sheet collects the rows of a file.
 type sheet struct {
 	group   string
-	columns []int // of group (if any), topic, partition and offset, by the title line
+	columns []int // indexes of group (if any), topic, partition and offset, from the header line
 	caption bool  // a line of one field was skipped
 	offsets []GroupOffset
 }
@@ -130,7 +133,8 @@ func (s *sheet) add(fields []string) error {
 	return nil
 }
 
-// parseWhole also takes 12.0 and 12.00, as spreadsheets write 12. 12.000 may mean 12000.
+// parseWhole parses an integer. It accepts 12.0 and 12.00, because spreadsheets may write 12 that way.
+// It rejects 12.000, which means 12000 in some locales.
 func parseWhole(field string, bits int) (int64, error) {
 	field = strings.TrimSpace(field)
 	if whole, zeros, _ := strings.Cut(field, "."); zeros == "0" || zeros == "00" {
@@ -165,7 +169,7 @@ func (s *sheet) title(fields []string) bool {
 		s.columns = columns
 		return true
 	}
-	return len(fields) == 3 || len(fields) == 4 // titles in another language: the usual order counts
+	return len(fields) == 3 || len(fields) == 4 // assume a header in another language, with the default column order
 }
 
 var separators = strings.NewReplacer(" ", "", "-", "", "_", "", ".", "")

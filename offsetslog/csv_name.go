@@ -7,11 +7,11 @@ import (
 	"unicode/utf8"
 )
 
-// textMark in front of a field makes it text to a spreadsheet.
+// textMark is the prefix that makes a spreadsheet treat a field as text.
 const textMark = "'"
 
-// needsMark reports whether a name could act as a formula or on a terminal, or be taken for
-// a marked name.
+// needsMark reports whether a name must be escaped: because a spreadsheet could run it as a formula,
+// because it could control a terminal, or because it looks like an already escaped name.
 func needsMark(name string) bool {
 	first, _ := utf8.DecodeRuneInString(strings.TrimLeftFunc(strings.TrimLeft(name, textMark), unicode.IsSpace))
 	return strings.ContainsRune("=+-@＝＋－＠", first) || !utf8.ValidString(name) || strings.ContainsFunc(name, isControl) ||
@@ -22,7 +22,8 @@ func isControl(r rune) bool {
 	return r == '\ufeff' || unicode.In(r, unicode.Cc, unicode.Bidi_Control, unicode.Zl, unicode.Zp)
 }
 
-// markName returns most names as they are. The others get textMark, and Go's escapes.
+// markName escapes a name if needsMark says so, by prefixing textMark and applying Go's string
+// escapes. Other names are returned unchanged.
 func markName(name string) string {
 	if !needsMark(name) {
 		return name
@@ -31,7 +32,8 @@ func markName(name string) string {
 	return textMark + strings.ReplaceAll(quoted[1:len(quoted)-1], `\"`, `"`)
 }
 
-// unmarkName undoes markName. Any other field is a name as it is, like those of Kafka's tool.
+// unmarkName reverses markName. A field that markName cannot have escaped, such as a name written by
+// Kafka's tool, is returned unchanged.
 func unmarkName(field string) string {
 	if text, marked := strings.CutPrefix(field, textMark); marked {
 		if name, err := strconv.Unquote(`"` + strings.ReplaceAll(text, `"`, `\"`) + `"`); err == nil && needsMark(name) {

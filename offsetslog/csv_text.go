@@ -14,7 +14,7 @@ import (
 
 // readText reads a file within the limits and returns it as UTF-8 with \n for line ends.
 func readText(r io.Reader) (string, error) {
-	var pieces []string // not one growing buffer, which would take several times the limit
+	var pieces []string // a single growing buffer could allocate several times the limit
 	buf := make([]byte, 32<<10)
 	for total, line := 0, 0; ; {
 		n, err := r.Read(buf)
@@ -53,7 +53,7 @@ func decodeText(text string) (string, error) {
 	if !strings.Contains(text, "\n") {
 		text = strings.ReplaceAll(text, "\r", "\n")
 	}
-	// Files that were joined have a mark at the start of each part.
+	// Concatenated files have a byte order mark at the start of each part.
 	return strings.ReplaceAll(strings.TrimPrefix(text, "\ufeff"), "\n\ufeff", "\n"), nil
 }
 
@@ -71,7 +71,8 @@ func newCSVReader(text string, delimiter rune) *csv.Reader {
 	return in
 }
 
-// delimiterOf returns the delimiter that gives most of the first rows three fields or more.
+// delimiterOf guesses the delimiter. It picks the delimiter that splits the largest number of the
+// first 20 rows into at least three fields.
 func delimiterOf(text string) rune {
 	best, most := ',', 0
 	for _, delimiter := range ",;\t" {
@@ -88,7 +89,8 @@ func delimiterOf(text string) rune {
 	return best
 }
 
-// tidy drops empty fields at the end of a row, and spaces that its text does not quote.
+// tidy drops the empty fields at the end of a row, and trims spaces from fields that are not quoted in
+// `text`, the raw row.
 func tidy(fields []string, text string) []string {
 	const mostColumns = 100 // bounds the searches in text
 	for i, field := range fields {

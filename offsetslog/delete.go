@@ -5,10 +5,10 @@ import (
 	"slices"
 )
 
-// DeleteOffsets removes committed offsets of a group, and those that open transactions
-// have committed there, and returns when that is on disk. Where there is none it does
-// nothing. ErrGroupNotFound and ErrNonEmptyGroup refuse everything; a *PartitionsError
-// lists partitions whose topic the group is subscribed to (ErrSubscribed).
+// DeleteOffsets removes a group's offsets for the given partitions, including pending offsets of open
+// transactions, and returns once the removal is on disk. Partitions without an offset are ignored. If
+// it returns ErrGroupNotFound or ErrNonEmptyGroup, nothing was removed. A *PartitionsError lists the
+// partitions that were kept because the group is subscribed to their topic (ErrSubscribed).
 func (s *Store) DeleteOffsets(ctx context.Context, group string, partitions []TopicPartition) error {
 	p, err := s.group(ctx, Delete, group)
 	if err != nil {
@@ -40,9 +40,9 @@ func (g *group) deleteOffsets(e *encoder, partitions []TopicPartition) (refused 
 	return refused, nil
 }
 
-// mayDelete is validateOffsetDelete or validateDeleteGroup of ClassicGroup, and of ConsumerGroup. g
-// may be nil, for a group that does not exist. The subscriptions of a group that the Store does not
-// coordinate are unknown.
+// mayDelete is validateOffsetDelete or validateDeleteGroup of Kafka's ClassicGroup and ConsumerGroup.
+// g is nil if the group does not exist. If the Store does not coordinate the group, the subscriptions
+// are unknown, so no offset may be deleted while the group has members.
 func (g *group) mayDelete(onlyOffsets bool) error {
 	switch {
 	case g == nil:
@@ -64,8 +64,8 @@ func (g *group) mayDelete(onlyOffsets bool) error {
 	}
 }
 
-// isSubscribed is ClassicGroup.isSubscribedToTopic. If it is not known which topics a
-// group of consumers is subscribed to, it may be any.
+// isSubscribed is ClassicGroup.isSubscribedToTopic. If the subscriptions of a group of consumers are
+// unknown, it returns true for every topic.
 func (g *group) isSubscribed(topic string) bool {
 	if c := g.consumer(); c != nil {
 		return c.Subscribed(topic)
@@ -98,7 +98,7 @@ func (s *Store) DeleteGroup(ctx context.Context, group string) error {
 	})
 }
 
-// tombstones adds tombstones for all records of a group, with the group's own last.
+// tombstones adds tombstones for all records of a group: first the offsets, then the group's metadata.
 func (g *group) tombstones(e *encoder) {
 	for _, tp := range g.all(func(TopicPartition) bool { return true }) {
 		e.remove(g, tp)
@@ -117,7 +117,7 @@ func (g *group) ownTombstones(e *encoder) {
 	}
 }
 
-// all lists the partitions that have a committed or pending offset, and are wanted.
+// all lists the partitions that have a committed or pending offset and satisfy the predicate `wanted`.
 func (g *group) all(wanted func(TopicPartition) bool) []TopicPartition {
 	var tps []TopicPartition
 	for tp := range g.offsets.all() {

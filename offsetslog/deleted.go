@@ -8,15 +8,15 @@ import (
 	"github.com/seglog/seglog"
 )
 
-// PartitionsDeleted removes what all groups have committed to the given partitions.
-// seglog.Dir.DeletePartition does this by itself. Call it for partitions that were deleted
-// elsewhere. It loads all partitions of the store, and goes on when one fails.
-// (OffsetMetadataManager.onPartitionsDeleted)
+// PartitionsDeleted removes the committed offsets of all groups for the given partitions.
+// seglog.Dir.DeletePartition does this automatically, so call PartitionsDeleted only for partitions
+// that were deleted elsewhere. It loads all partitions of __consumer_offsets, and continues if one of
+// them fails. (OffsetMetadataManager.onPartitionsDeleted)
 func (s *Store) PartitionsDeleted(ctx context.Context, deleted []TopicPartition) error {
 	return s.forget(ctx, deleted, func(int32, entry) bool { return true })
 }
 
-// forgetDeleted is what the Dir calls for a partition that it has deleted.
+// forgetDeleted is the callback that the Dir invokes for a partition that it has deleted.
 func (s *Store) forgetDeleted(topic string, n int32, until int64) error {
 	now := s.dir.Incarnation(topic, n)
 	return s.forget(context.Background(), []TopicPartition{{topic, n}}, func(partition int32, e entry) bool {
@@ -24,8 +24,9 @@ func (s *Store) forgetDeleted(topic string, n int32, until int64) error {
 	})
 }
 
-// forget removes those offsets of the deleted partitions for which outdated returns true. outdated
-// receives the number of the __consumer_offsets partition that holds the entry.
+// forget removes the offsets of the deleted partitions, but only where the predicate `outdated`
+// returns true. The predicate receives the entry and the number of the __consumer_offsets partition
+// that holds the entry.
 func (s *Store) forget(ctx context.Context, deleted []TopicPartition, outdated func(int32, entry) bool) error {
 	deleted = slices.Compact(slices.SortedFunc(slices.Values(deleted), comparePartitions))
 	return s.each(ctx, func(p *partition) error {
@@ -42,14 +43,15 @@ func (s *Store) forget(ctx context.Context, deleted []TopicPartition, outdated f
 			return nil
 		})
 		if err == nil && removed && s.opts.Sync == seglog.SyncNever {
-			// A lost commit repeats records, but a lost removal would skip some.
+			// Sync even with SyncNever. A lost commit only makes consumers reread records, but a lost
+			// removal would make them skip records of a recreated partition.
 			err = p.log.Load().Sync()
 		}
 		return err
 	})
 }
 
-// lastCommit is the group's committed offset in a partition or, without one, the latest
+// lastCommit returns the group's committed offset for tp. If there is none, it returns the latest
 // pending offset.
 func (g *group) lastCommit(tp TopicPartition) (last entry, ok bool) {
 	if e, ok := g.offsets.get(tp); ok {
@@ -63,7 +65,7 @@ func (g *group) lastCommit(tp TopicPartition) (last entry, ok bool) {
 	return last, ok
 }
 
-// incarnation returns zero if the store's Logs does not track incarnations.
+// incarnation returns the current incarnation of tp, or zero if s.logs does not track incarnations.
 func (s *Store) incarnation(tp TopicPartition) seglog.Incarnation {
 	if dir, ok := s.logs.(interface {
 		Incarnation(topic string, n int32) seglog.Incarnation

@@ -17,18 +17,18 @@
 //	key    type 1 (2)  group  topic  partition (4)
 //	value  version (2)  offset (8)  leader epoch (4)  metadata  commit timestamp (8)
 //
-// A record without a value removes its key. A group with members also has a record of its
-// own. A Store reads what a broker wrote, and a broker reads what a Store wrote. A Store
-// coordinates classic groups and, with Options.Topics, the consumer groups of KIP-848. It
-// only keeps the records of share and streams groups.
+// A tombstone removes its key. A group with members also has a group metadata record. A Store can read
+// what a broker wrote, and a broker can read what a Store wrote. A Store coordinates classic groups
+// and, with Options.Topics, the consumer groups of KIP-848. It preserves the records of share and
+// streams groups, but does not coordinate those groups.
 //
 // # Promises
 //
 //   - Commit returns when its records are on disk. Fetch shows them only then, so a crash
 //     never takes back an offset that you have seen.
 //   - Concurrent commits share syncs.
-//   - Of two commits the later record in the log wins, even if the earlier one belongs to a
-//     transaction that ends later.
+//   - If two commits are for the same partition, the commit that is later in the log wins, even
+//     if the earlier commit belongs to a transaction that ends later.
 //   - Deleting a partition from the Dir removes its offsets.
 //   - A Store checks requests as Kafka does, and returns Kafka's errors: see Error.
 //

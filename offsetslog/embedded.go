@@ -8,13 +8,14 @@ func AppOptions() Options {
 	return Options{Retention: -1, InitialRebalanceDelay: -1}
 }
 
-// InProcess as JoinRequest.ClientHost marks a member that lives in the process of the
-// Store. The next Store of the directory drops such a member at once, unless it is static.
-// Package consumer sets it.
+// InProcess is a value for JoinRequest.ClientHost. It marks a member that runs in the same process as
+// the Store. Such a member cannot outlive the Store, so the next Store that opens the directory
+// removes the member immediately, unless the member is static. Package consumer sets this value.
 const InProcess = "in-process"
 
-// dropInProcess removes the loaded members that have ended with their process. It writes
-// nothing, because every later load decides the same.
+// dropInProcess removes the InProcess members of a freshly loaded group, except static members,
+// because they ended with the previous Store. The removal is not written to the log, because every
+// later load removes the same members.
 func (p *partition) dropInProcess(g *group) {
 	c := g.classic
 	before := len(c.members)
@@ -32,8 +33,8 @@ func (p *partition) dropInProcess(g *group) {
 	}
 }
 
-// HoldOffsets keeps the offsets of a group from expiring until release is called. It is for
-// readers that commit without being members. A consumer that uses Assign calls it.
+// HoldOffsets keeps the offsets of a group from expiring until the returned function is called. It is
+// for readers that commit without being members, such as a consumer that uses Assign.
 func (s *Store) HoldOffsets(group string) (release func()) {
 	p := s.partitions[PartitionFor(group, s.Partitions())]
 	add := func(n int) {

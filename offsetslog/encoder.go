@@ -6,11 +6,11 @@ import (
 	"github.com/seglog/seglog"
 )
 
-// encoder holds the records of one append in one buffer, until their effect was
-// applied.
+// encoder holds the records of one append in a single buffer, until they have been applied to the
+// in-memory state.
 type encoder struct {
 	buf     []byte
-	ends    []int // of each record's key and value in buf; -1 is null
+	ends    []int // end position in buf of each record's key and value; -1 for a null value
 	records []seglog.Record
 }
 
@@ -18,7 +18,7 @@ var encoders = sync.Pool{New: func() any { return new(encoder) }}
 
 func newEncoder() *encoder { return encoders.Get().(*encoder) }
 
-// free gives the encoder back. Large ones are left to the garbage collector.
+// free returns the encoder to the pool. A large encoder is left to the garbage collector instead.
 func (e *encoder) free() {
 	const keep = 64 << 10
 	if cap(e.buf) > keep || cap(e.ends) > keep/8 {
@@ -47,7 +47,7 @@ func (e *encoder) group(id string, v GroupValue) {
 	e.ends = append(e.ends, len(e.buf))
 }
 
-// record adds an encoded value, or a tombstone if that is nil.
+// record adds a record with the key k and an already encoded value. A nil value adds a tombstone.
 func (e *encoder) record(k Key, value []byte) {
 	if e.tombstone(k); value != nil {
 		e.buf = append(e.buf, value...)
@@ -61,7 +61,7 @@ func (e *encoder) tombstone(k Key) {
 	e.ends = append(e.ends, len(e.buf), -1)
 }
 
-// remove adds the removal of a committed offset.
+// remove adds the tombstones that remove a committed offset.
 func (e *encoder) remove(g *group, tp TopicPartition) {
 	if _, ok := g.old[tp]; ok {
 		e.tombstone(Key{Type: OffsetKeyV0, Group: g.id, TopicPartition: tp})
@@ -74,7 +74,7 @@ func (e *encoder) rawTombstone(key string) {
 	e.ends = append(e.ends, len(e.buf), -1)
 }
 
-// build returns the records, which are valid until free.
+// build returns the records, which are valid until e.free is called.
 func (e *encoder) build(timestamp int64) []seglog.Record {
 	e.records = e.records[:0]
 	at := 0

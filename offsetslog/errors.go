@@ -8,14 +8,14 @@ import (
 	"github.com/seglog/seglog"
 )
 
-// Error is an error that Kafka has a number for. Those of this package match one of
-// them with errors.Is; KafkaErrorOf finds it.
+// Error is a Kafka protocol error code. Use errors.Is to match an error from this package against a
+// code, or KafkaErrorOf to extract the code.
 type Error int16
 
 // The errors, with Kafka's numbers (Errors.java).
 const (
-	// ErrUnknownServer: the records were refused for a reason that a client knows
-	// nothing about, such as their size.
+	// ErrUnknownServer: the log rejected the records for a reason that the client cannot act on, such
+	// as their size.
 	ErrUnknownServer Error = -1
 	// ErrOutOfRange: the log of a partition does not hold the offset.
 	ErrOutOfRange Error = 1
@@ -28,25 +28,27 @@ const (
 	ErrLoading Error = 14
 	// ErrNotAvailable: the group is going away, or the store is closed. Retriable.
 	ErrNotAvailable Error = 15
-	// ErrNotCoordinator: the log of the group's partition cannot be written or read.
-	// Retriable, after the Dir was opened again.
+	// ErrNotCoordinator: the log of the group's partition cannot be written or read. Retriable once
+	// the Dir has been reopened.
 	ErrNotCoordinator Error = 16
 	// ErrInvalidTopic: the name of a topic is empty or longer than 249 bytes.
 	ErrInvalidTopic Error = 17
 	// ErrIllegalGeneration: the member has missed a rebalance.
 	ErrIllegalGeneration Error = 22
-	// ErrInconsistentProtocol: the member supports no protocol that all others do.
+	// ErrInconsistentProtocol: the member has no protocol in common with all other members.
 	ErrInconsistentProtocol Error = 23
-	// ErrInvalidGroupID: empty where it may not be, or longer than 32767 bytes.
+	// ErrInvalidGroupID: the group id is longer than 32767 bytes, or is empty in a request that
+	// requires an id.
 	ErrInvalidGroupID Error = 24
-	// ErrUnknownMember: no such member, or none given while the group has members.
+	// ErrUnknownMember: the member does not exist, or the request names no member although the group
+	// has members.
 	ErrUnknownMember Error = 25
-	// ErrInvalidSessionTimeout: outside of Options.MinSessionTimeout and
-	// MaxSessionTimeout.
+	// ErrInvalidSessionTimeout: the session timeout is below Options.MinSessionTimeout or above
+	// Options.MaxSessionTimeout.
 	ErrInvalidSessionTimeout Error = 26
 	// ErrRebalancing: join the group again.
 	ErrRebalancing Error = 27
-	// ErrGroupAuthorization: Options.Authorize has refused.
+	// ErrGroupAuthorization: Options.Authorize rejected the operation.
 	ErrGroupAuthorization Error = 30
 	// ErrUnsupportedVersion: the Store or the request cannot use the consumer protocol.
 	ErrUnsupportedVersion Error = 35
@@ -63,8 +65,7 @@ const (
 	ErrFencedInstance Error = 82
 	// ErrSubscribed: a member of the group is subscribed to the topic.
 	ErrSubscribed Error = 86
-	// ErrUnstable: a transaction has committed an offset there, and not ended yet.
-	// Retriable.
+	// ErrUnstable: an open transaction has a pending offset for the partition. Retriable.
 	ErrUnstable Error = 88
 	// ErrUnknownTopicID: the commit names the id of an earlier topic of that name.
 	ErrUnknownTopicID Error = 100
@@ -74,14 +75,13 @@ const (
 	ErrUnreleasedInstance Error = 111
 	// ErrUnsupportedAssignor: the assignor is neither uniform nor range.
 	ErrUnsupportedAssignor Error = 112
-	// ErrStaleMemberEpoch: the member of a group of the new protocol has missed a
-	// change.
+	// ErrStaleMemberEpoch: a member of a KIP-848 group sent an outdated member epoch.
 	ErrStaleMemberEpoch Error = 113
-	// ErrInvalidPattern: the subscription is not a regular expression of RE2.
+	// ErrInvalidPattern: the subscription pattern is not a valid RE2 regular expression.
 	ErrInvalidPattern Error = 128
 )
 
-// name is Kafka's.
+// name returns Kafka's name for the error.
 func (e Error) name() string {
 	switch e {
 	case ErrUnknownServer:
@@ -147,7 +147,7 @@ func (e Error) name() string {
 	}
 }
 
-// Error is Kafka's name in small letters.
+// Error returns Kafka's name for the error, in lower case and with spaces.
 func (e Error) Error() string {
 	return strings.ToLower(strings.ReplaceAll(e.name(), "_", " "))
 }
@@ -167,8 +167,8 @@ func (e Error) Retriable() bool {
 	return false
 }
 
-// KafkaErrorOf returns what a Kafka broker would answer for an error of this package, or
-// of a log below it: see seglog.KafkaErrorOf.
+// KafkaErrorOf returns the error that a Kafka broker would send for err, which may come from this
+// package or from an underlying log. See seglog.KafkaErrorOf.
 func KafkaErrorOf(err error) seglog.KafkaError {
 	var e Error
 	if errors.As(err, &e) {
@@ -177,14 +177,17 @@ func KafkaErrorOf(err error) seglog.KafkaError {
 	return seglog.KafkaErrorOf(err)
 }
 
-// MisplacedError reports that the groups found in a partition of the topic do not hash to it. The
-// topic then has a different partition count than assumed, and Options.Partitions must give the right
-// one. Nothing is read or written, since groups would be looked up in the wrong partition.
+// MisplacedError reports that groups found in a partition of __consumer_offsets do not hash to that
+// partition. This means that the assumed partition count is wrong; set Options.Partitions to the real
+// count. The partition is neither served nor written, because groups would be looked up in the wrong
+// partition.
 type MisplacedError struct {
-	// Group is one that belongs elsewhere, and Misplaced counts them among Groups.
+	// Group is an example of a misplaced group. Groups is the number of groups in the partition, and
+	// Misplaced is how many of them are misplaced.
 	Group             string
 	Groups, Misplaced int
-	// Partition is where they were found, and Partitions is the assumed partition count.
+	// Partition is the partition in which the groups were found. Partitions is the assumed partition
+	// count.
 	Partition, Partitions int32
 }
 
@@ -193,14 +196,14 @@ func (e *MisplacedError) Error() string {
 		Topic, e.Partitions, e.Group, PartitionFor(e.Group, e.Partitions), e.Partition, e.Misplaced, e.Groups)
 }
 
-// PartitionError is why one partition was refused.
+// PartitionError gives the reason why one partition of a request was rejected.
 type PartitionError struct {
 	TopicPartition
 	Err error
 }
 
-// PartitionsError lists the partitions that were rejected; the call succeeded for all others. With
-// errors.Is it matches the error of any of them.
+// PartitionsError lists the partitions that were rejected; the call succeeded for all other
+// partitions. errors.Is matches the error of any listed partition.
 type PartitionsError struct {
 	Partitions []PartitionError
 }
@@ -232,7 +235,7 @@ func (e *PartitionsError) Unwrap() []error {
 	return errs
 }
 
-// refusals gathers a PartitionsError.
+// refusals collects the entries of a PartitionsError.
 type refusals []PartitionError
 
 func (r *refusals) add(tp TopicPartition, err error) { *r = append(*r, PartitionError{tp, err}) }

@@ -15,21 +15,22 @@ type Expired struct {
 	Offsets, Groups int
 }
 
-// Expire removes expired offsets, and groups that have neither members nor offsets left, and returns
-// when that is on disk. It loads every partition, and continues if one fails. A Store calls it every
-// Options.RetentionCheckInterval.
+// Expire removes expired offsets, and groups that have neither members nor offsets left. It returns
+// once the removals are on disk. It loads every partition, and continues if a partition fails. A Store
+// calls Expire every Options.RetentionCheckInterval.
 //
-// An offset expires Options.Retention after
+// An offset expires when Options.Retention has elapsed since
 //
-//   - its group became empty, if that had members, or the commit, if that is not known;
+//   - the group became empty, if the group had members (or since the commit, if that time is unknown);
 //   - the commit, if the group never had members;
 //   - the commit, if the group is stable and not subscribed to the topic.
 //
-// An offset with an expire timestamp expires at that time. No offset expires while an open transaction
-// has committed to its partition. Nothing expires in a group that is rebalancing, in a group with
-// members whose protocol type is not "consumer", in a share group, or in a group under HoldOffsets. A
-// forward step of the wall clock while the Store is open does not age offsets.
-// (ClassicGroup.offsetExpirationCondition, OffsetMetadataManager.cleanupExpiredOffsets)
+// An offset that has its own expire timestamp expires at that time. An offset does not expire while an
+// open transaction has a pending offset for the same partition. Nothing expires in a group that is
+// rebalancing, in a group with members whose protocol type is not "consumer", in a share group, or in
+// a group under HoldOffsets. If the wall clock jumps forward while the Store is open, the jump does
+// not count toward the age of offsets. (ClassicGroup.offsetExpirationCondition,
+// OffsetMetadataManager.cleanupExpiredOffsets)
 func (s *Store) Expire(ctx context.Context) (Expired, error) {
 	var all Expired
 	now := s.clock.now(max(s.retention(""), leastRetention))
@@ -44,7 +45,8 @@ func (s *Store) Expire(ctx context.Context) (Expired, error) {
 // leastRetention is Kafka's default of offsets.retention.minutes.
 const leastRetention = 7 * 24 * time.Hour
 
-// retention is Options.Retention for the offsets of a topic. It is negative for ever.
+// retention returns the effective Options.Retention for the offsets of a topic. A negative result
+// means that they never expire.
 func (s *Store) retention(topic string) time.Duration {
 	if s.opts.Retention != 0 || s.dir == nil {
 		return cmp.Or(s.opts.Retention, leastRetention)
@@ -130,7 +132,7 @@ func (n *Expired) add(m Expired) {
 	n.Groups += m.Groups
 }
 
-// expire adds the tombstones of what has expired.
+// expire adds tombstones to e for the expired offsets, and for the group itself if nothing remains.
 func (g *group) expire(e *encoder, now int64, retention func(topic string) time.Duration) (n Expired) {
 	base := g.expiryBase()
 	if base == nil {
@@ -158,7 +160,7 @@ func (g *group) expiryBase() func(Committed) int64 {
 	case g.consumer() != nil:
 		return committed
 	case g.modern != nil && len(g.modern.members) > 0:
-		return nil // it is not known which topics they are subscribed to
+		return nil // the members' subscriptions are unknown
 	case c == nil || c.protocolType == "" && c.state == Empty:
 		return committed
 	case c.state == Empty && c.stateTimestamp >= 0:

@@ -6,22 +6,23 @@ import (
 	"time"
 )
 
-// expiryClock is the wall clock without its recent steps forward. A commit that was stamped
-// before such a step would otherwise expire early, and its records be read again.
+// expiryClock is the wall clock minus its recent forward jumps. Without this correction, an offset
+// committed before a jump would expire early, and consumers would reread records.
 type expiryClock struct {
-	began time.Time // with a monotonic reading
+	began time.Time // has a monotonic clock reading
 
 	mu     sync.Mutex
-	origin int64 // the wall clock minus the time since began, at the last reading
+	origin int64 // wall clock minus time.Since(c.began), at the last reading
 	steps  []clockStep
 }
 
 type clockStep struct {
 	millis int64
-	seen   time.Duration // since began
+	seen   time.Duration // when the jump was seen, relative to expiryClock.began
 }
 
-// leastStep is far above what a clock drifts between two rounds of Expire.
+// leastStep is the smallest change that counts as a jump. It is far more than a clock drifts between
+// two rounds of Expire.
 const leastStep = time.Minute
 
 func (c *expiryClock) start() {
@@ -29,8 +30,8 @@ func (c *expiryClock) start() {
 	c.origin = c.began.UnixMilli()
 }
 
-// now returns milliseconds since the epoch. A forward step is subtracted for the duration retention:
-// by then, offsets committed before it have expired anyway.
+// now returns the corrected time in milliseconds since 1970. A forward jump is subtracted only until
+// `retention` has elapsed, because by then the offsets committed before the jump have expired anyway.
 func (c *expiryClock) now(retention time.Duration) int64 {
 	now := time.Now()
 	return c.at(now.UnixMilli(), now.Sub(c.began), retention)

@@ -8,17 +8,18 @@ import (
 // FetchRequest says which offsets are asked for.
 type FetchRequest struct {
 	Group string
-	// Partitions are those asked for; nil means all that have one.
+	// Partitions lists the partitions to fetch. nil means all partitions that have a committed offset.
 	Partitions []TopicPartition
 	// RequireStable returns ErrUnstable for a partition to which an open transaction has committed an
 	// offset, since the older offset would make the consumer reprocess records. Use it with
 	// read-committed consumers.
 	RequireStable bool
-	// Member, if not nil, is checked in a consumer group: ErrUnknownMember, ErrStaleMemberEpoch.
+	// Member, if not nil, is validated when the group is a ConsumerGroup. Fetch then may return
+	// ErrUnknownMember or ErrStaleMemberEpoch.
 	Member *Member
 }
 
-// Fetched is what is known of a partition.
+// Fetched is the result of Fetch for one partition.
 type Fetched struct {
 	TopicPartition
 	// Committed has an Offset of -1, and a LeaderEpoch of -1, if nothing is committed.
@@ -27,9 +28,9 @@ type Fetched struct {
 	Err error
 }
 
-// Fetch returns the committed offsets of a group, in the order in which they are asked
-// for, or sorted. A group that does not exist has none, which is no error. An offset of an
-// earlier topic with the same name counts as none.
+// Fetch returns the committed offsets of a group, in the order of r.Partitions, or sorted if
+// r.Partitions is nil. A group that does not exist has no offsets; this is not an error. An offset
+// that was committed for an earlier topic with the same name is treated as absent.
 func (s *Store) Fetch(ctx context.Context, r FetchRequest) ([]Fetched, error) {
 	p, err := s.group(ctx, Describe, r.Group)
 	if err != nil {
@@ -89,7 +90,7 @@ func (p *partition) fetch(r FetchRequest) []Fetched {
 	return fetched
 }
 
-// fetch also works on nil, a group that does not exist.
+// fetch returns the offset for tp. g is nil if the group does not exist.
 func (g *group) fetch(tp TopicPartition, stable bool) Fetched {
 	f := Fetched{TopicPartition: tp, Committed: none}
 	if g == nil {
@@ -103,8 +104,8 @@ func (g *group) fetch(tp TopicPartition, stable bool) Fetched {
 	return f
 }
 
-// fetchAll returns all offsets of the group. With stable it includes partitions that have only a
-// pending offset, since omitting them would mean that they have none.
+// fetchAll returns all offsets of the group. If `stable` is set, it includes the partitions that have
+// only a pending offset, because the caller would take an omitted partition to have no offset.
 func (g *group) fetchAll(stable bool) []Fetched {
 	if g == nil {
 		return nil

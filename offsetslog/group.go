@@ -7,24 +7,25 @@ import (
 	"time"
 )
 
-// State is where a group is in its life.
+// State is the lifecycle state of a group.
 type State int8
 
 // The states of a group, with the names Kafka shows (ClassicGroupState.java).
 const (
-	// Empty has no members, and maybe offsets.
+	// Empty means that the group has no members. It may have offsets.
 	Empty State = iota
-	// PreparingRebalance waits for the members to join.
+	// PreparingRebalance means that the group is waiting for its members to join.
 	PreparingRebalance
-	// CompletingRebalance waits for the assignment of the leader.
+	// CompletingRebalance means that the group is waiting for the leader's assignment.
 	CompletingRebalance
-	// Stable has members that know their assignments.
+	// Stable means that the members have their assignments.
 	Stable
-	// Dead is being removed.
+	// Dead means that the group is being removed.
 	Dead
-	// Assigning is a ConsumerGroup that has changed. The next heartbeat computes its targets.
+	// Assigning means that a ConsumerGroup has changed and needs a new target assignment, which the
+	// next heartbeat computes.
 	Assigning
-	// Reconciling is a ConsumerGroup whose members are on the way to their targets.
+	// Reconciling means that members of a ConsumerGroup have not yet reached their target assignments.
 	Reconciling
 )
 
@@ -36,8 +37,8 @@ func (s State) String() string {
 // write a record must also hold partition.order.
 type classic struct {
 	state  State
-	before State // the state it was in before
-	// stateTimestamp is when it came into its state, -1 if that is not known.
+	before State // the previous state
+	// stateTimestamp is the time of the last state change, or -1 if unknown.
 	stateTimestamp int64
 	protocolType   string
 	protocol       *string
@@ -46,8 +47,7 @@ type classic struct {
 	members        map[string]*member
 	static         map[string]string // member ids by instance id
 	totals         totals
-	// subscribed are the topics that any member is subscribed to; nil if it is not
-	// known which.
+	// subscribed is the union of the members' subscribed topics, or nil if unknown.
 	subscribed map[string]struct{}
 
 	// leaderless means that the group was loaded with members but without a leader.
@@ -56,20 +56,20 @@ type classic struct {
 	newcomer bool
 	// toSync are the members that have not asked for their assignment.
 	toSync map[string]struct{}
-	// phase is the timeout of the join or sync phase. phases increases whenever a phase ends, so that
-	// a timer that fires late can be ignored.
+	// `phase` is the timer for the timeout of the join or sync phase. `phases` is incremented whenever
+	// a phase ends, so that a timer that fires late can be ignored.
 	phase  *time.Timer
 	phases int
 }
 
-// totals are sums over the members, so that a join need not visit the others.
+// totals holds sums over all members, so that a join need not iterate over the members.
 type totals struct {
 	joining int            // members that wait in JoinGroup
 	bytes   int            // see member.size
-	knowing map[string]int // members by protocol
+	knowing map[string]int // number of members that support each protocol
 }
 
-// count adds the member to the totals of its group, or takes it out if sign is -1.
+// count adds the member to its group's totals if sign is 1, and subtracts the member if sign is -1.
 func (m *member) count(sign int) {
 	t := m.totals
 	if t == nil {
@@ -78,7 +78,7 @@ func (m *member) count(sign int) {
 	if t.bytes += sign * m.size(); m.join != nil {
 		t.joining += sign
 	}
-	names := map[string]bool{} // a client can repeat one
+	names := map[string]bool{} // a client may list a protocol twice
 	for _, p := range m.protocols {
 		names[p.Name] = true
 	}
@@ -101,15 +101,16 @@ func largestMetadata(protocols []Protocol) (n int) {
 	return n
 }
 
-// member is one of a classic group.
+// member is a member of a classic group.
 type member struct {
 	id, instanceID, clientID, clientHost string
 	sessionTimeout, rebalanceTimeout     time.Duration
 	protocols                            []Protocol
 	assignment                           []byte
-	totals                               *totals // nil until a group adds it
+	totals                               *totals // nil until the member is added to a group
 
-	// join and sync are not nil while the member waits there. They take one reply.
+	// `join` and `sync` are non-nil while the member is waiting in JoinGroup or SyncGroup. Each
+	// channel buffers one reply.
 	join chan joinReply
 	sync chan syncReply
 
@@ -176,7 +177,7 @@ func orNil(s string) *string {
 	return &s
 }
 
-// value is the group as it is stored, with the given assignments.
+// value returns the group's metadata in its stored form, with the given assignments.
 func (c *classic) value(assignments map[string][]byte) GroupValue {
 	v := GroupValue{
 		ProtocolType: c.protocolType, Generation: c.generation, Protocol: c.protocol,
@@ -205,7 +206,7 @@ func (c *classic) add(m *member) {
 	if c.leader == "" {
 		c.leader = m.id
 	}
-	if twin := c.members[m.id]; twin != nil { // a stored record can repeat a member
+	if twin := c.members[m.id]; twin != nil { // a stored record may list a member twice
 		twin.count(-1)
 	}
 	c.members[m.id], m.totals = m, &c.totals
@@ -215,8 +216,8 @@ func (c *classic) add(m *member) {
 	}
 }
 
-// remove removes a member, and fails its pending join or sync with why. If it was the leader, another
-// member takes over.
+// remove removes a member, and fails its pending join or sync with the error `why`. If the member was
+// the leader, another member becomes the leader.
 func (c *classic) remove(m *member, why error) {
 	m.reply(JoinResult{}, why)
 	m.replySync(nil, why)
@@ -238,7 +239,7 @@ func (c *classic) remove(m *member, why error) {
 
 func (c *classic) allJoined() bool { return c.totals.joining == len(c.members) }
 
-// rebalanceTimeout is the longest of all members.
+// rebalanceTimeout returns the longest rebalance timeout of any member.
 func (c *classic) rebalanceTimeout() (d time.Duration) {
 	for _, m := range c.members {
 		d = max(d, m.rebalanceTimeout)
@@ -246,8 +247,8 @@ func (c *classic) rebalanceTimeout() (d time.Duration) {
 	return d
 }
 
-// supports reports whether a joining member with these protocols shares one with all current members.
-// (ClassicGroup.supportsProtocols)
+// supports reports whether at least one of a joining member's protocols is supported by all current
+// members. (ClassicGroup.supportsProtocols)
 func (c *classic) supports(protocolType string, protocols []Protocol) bool {
 	if c.state == Empty {
 		return protocolType != "" && len(protocols) > 0
@@ -255,11 +256,12 @@ func (c *classic) supports(protocolType string, protocols []Protocol) bool {
 	return protocolType == c.protocolType && slices.ContainsFunc(protocols, func(p Protocol) bool { return c.common(p.Name) })
 }
 
-// common reports whether all members have a protocol.
+// common reports whether all members support the protocol.
 func (c *classic) common(protocol string) bool { return c.totals.knowing[protocol] == len(c.members) }
 
-// choose returns the protocol that most members prefer, among those that all support. Ties go to the
-// first by name. (ClassicGroup.selectProtocol)
+// choose selects the group's protocol. Each member votes for its most preferred protocol among the
+// protocols that all members support. A tie goes to the name that sorts first.
+// (ClassicGroup.selectProtocol)
 func (c *classic) choose() string {
 	votes := map[string]int{}
 	for _, m := range c.members {
@@ -311,7 +313,7 @@ func (c *classic) learnSubscriptions() {
 	c.subscribed = topics
 }
 
-// subscribedTopics decodes no more than all versions have in common.
+// subscribedTopics decodes only the topic list of a subscription, which is the same in all versions.
 func subscribedTopics(b []byte) (topics []string, err error) {
 	r := newReader("subscription", b)
 	r.protocolVersion()

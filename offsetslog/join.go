@@ -24,8 +24,8 @@ type JoinRequest struct {
 	Group string
 	// MemberID is "" for a new member.
 	MemberID string
-	// NewMemberID is the id for a new member, if a server has already offered it one (KIP-394). The
-	// default, and the fallback if the id is taken, is a random one.
+	// NewMemberID is the id to give a new member, if a server has already offered that id to the
+	// client (KIP-394). If NewMemberID is empty or already in use, a random id is generated.
 	NewMemberID string
 	// InstanceID makes the member static: it keeps its assignment if it rejoins within the session
 	// timeout (KIP-345).
@@ -40,41 +40,41 @@ type JoinRequest struct {
 	RebalanceTimeout time.Duration
 	// ProtocolType is "consumer" if left empty.
 	ProtocolType string
-	// Protocols are those the member knows, the best first. There must be one that all
-	// members know.
+	// Protocols lists the protocols that the member supports, in order of preference. At least one of
+	// them must be supported by all members.
 	Protocols []Protocol
 }
 
 // JoinResult describes the generation that a member has joined.
 type JoinResult struct {
 	Member
-	// Protocol is the one that was chosen.
+	// ProtocolType is the group's protocol type, and Protocol is the protocol that was selected.
 	ProtocolType, Protocol string
-	// Leader is the id of the member that assigns.
+	// Leader is the id of the member that computes the assignment.
 	Leader string
 	// Members lists all members of the group. Only the leader gets it.
 	Members []JoinedMember
-	// SkipAssignment: the leader is a static member that came back, and nothing is to
-	// be assigned again (KIP-814).
+	// SkipAssignment means that the leader is a static member that has rejoined, and must not compute
+	// a new assignment (KIP-814).
 	SkipAssignment bool
-	// Replaced is the id that such a leader had before.
+	// Replaced is the leader's previous member id, if SkipAssignment is set.
 	Replaced string
 }
 
-// JoinedMember is a member that the leader assigns to.
+// JoinedMember describes a member to the leader, which assigns partitions to the member.
 type JoinedMember struct {
 	ID, InstanceID string
 	Metadata       []byte // for the protocol that was chosen
 }
 
-// IsLeader reports whether the member has to assign.
+// IsLeader reports whether the member is the leader, and so must compute the assignment.
 func (r JoinResult) IsLeader() bool { return r.ID == r.Leader }
 
 // JoinGroup joins or rejoins a group of the classic protocol. It waits until all other members have
-// joined, or until the rebalance timeout removes those that have not. The member must then call
-// SyncGroup; the leader passes the assignments. If ctx ends, a new member is removed. An empty
-// consumer or streams group becomes a classic one. In a consumer group with members, there is no wait
-// and no leader: see ConsumerHeartbeat.
+// joined, or until the rebalance timeout removes the members that have not. The member must then call
+// SyncGroup; the leader passes the assignments in that call. If ctx ends, a new member is removed. An
+// empty consumer or streams group is converted to a classic group. In a consumer group that has
+// members, JoinGroup does not wait and there is no leader: see ConsumerHeartbeat.
 //
 // A member must rejoin whenever Heartbeat, Commit or SyncGroup returns ErrRebalancing or
 // ErrIllegalGeneration, and join as a new member after ErrUnknownMember. Unlike a broker (KIP-394),
@@ -108,7 +108,7 @@ func (s *Store) JoinGroup(ctx context.Context, r JoinRequest) (JoinResult, error
 	select {
 	case reply := <-wait:
 		if r.InstanceID != "" && r.MemberID == "" && reply.err == nil {
-			reply.err = p.awaitAllApplied(ctx) // its new id may have been written
+			reply.err = p.awaitAllApplied(ctx) // wait for the record with a static member's new id, if any
 		}
 		return reply.result, reply.err
 	case <-ctx.Done():
@@ -119,8 +119,9 @@ func (s *Store) JoinGroup(ctx context.Context, r JoinRequest) (JoinResult, error
 	}
 }
 
-// CheckJoin returns the error with which JoinGroup would refuse a new member's timeouts or
-// protocols, or nil. It changes nothing. A server calls it before it offers a member id (KIP-394).
+// CheckJoin validates a new member's timeouts and protocols, and returns the error that JoinGroup
+// would return for them, or nil. It changes nothing. A server calls CheckJoin before it offers a
+// member id (KIP-394).
 func (s *Store) CheckJoin(ctx context.Context, r JoinRequest) error {
 	p, err := s.group(ctx, Read, r.Group)
 	if err == nil {
@@ -141,7 +142,7 @@ func (s *Store) CheckJoin(ctx context.Context, r JoinRequest) error {
 	return nil
 }
 
-// maxTimeout is the longest that can be stored: 32 bits of milliseconds.
+// maxTimeout is the longest timeout that can be stored, as an int32 of milliseconds.
 const maxTimeout = math.MaxInt32 * time.Millisecond
 
 // complete validates the request and fills in defaults.
@@ -193,7 +194,7 @@ func (p *partition) join(r *JoinRequest) (*member, chan joinReply, error) {
 		g.classic = newClassic()
 		defer func() {
 			if len(g.classic.members) == 0 {
-				g.classic = nil // refused
+				g.classic = nil // the join was rejected
 				p.mu.tidy(g)
 			}
 		}()
@@ -235,15 +236,15 @@ func (p *partition) join(r *JoinRequest) (*member, chan joinReply, error) {
 	return m, wait, nil
 }
 
-// answered is for a join that need not wait.
+// answered returns a channel that already holds result, for a join that need not wait.
 func answered(result JoinResult) chan joinReply {
 	wait := make(chan joinReply, 1)
 	wait <- joinReply{result: result}
 	return wait
 }
 
-// checkRecordSize rejects a member whose metadata would not fit the record of the group. That record
-// could not be written, and no member would get an assignment.
+// checkRecordSize rejects a member whose metadata would make the group's record exceed limit.
+// Otherwise the record could not be written, and no member would get an assignment.
 func (c *classic) checkRecordSize(r *JoinRequest, limit int) error {
 	total := c.totals.bytes + largestMetadata(r.Protocols) + 2*(len(r.ClientID)+len(r.InstanceID))
 	if replaced := cmp.Or(c.members[r.MemberID], c.members[c.static[r.InstanceID]]); replaced != nil {
@@ -265,7 +266,7 @@ func newMemberID(r *JoinRequest) string {
 
 // update copies a join request into the member, and marks it as waiting for a reply.
 func (m *member) update(r *JoinRequest) chan joinReply {
-	m.reply(JoinResult{}, ErrRebalancing) // to an earlier call, which nobody waits for
+	m.reply(JoinResult{}, ErrRebalancing) // fail any earlier JoinGroup call of this member
 	m.count(-1)
 	m.protocols, m.sessionTimeout, m.rebalanceTimeout = r.Protocols, r.SessionTimeout, r.RebalanceTimeout
 	wait := make(chan joinReply, 1)
@@ -287,9 +288,9 @@ func (c *classic) accepts(id string, most int) bool {
 	}
 }
 
-// rejoin handles a join from an existing member. If the generation has begun and the member's
-// protocols are unchanged, it gets the current generation. The leader of a stable group always
-// triggers a rebalance.
+// rejoin handles a join from an existing member. If the join phase is over and the member's protocols
+// are unchanged, the member gets the current generation without a rebalance. The exception is the
+// leader of a stable group, which always triggers a rebalance.
 func (p *partition) rejoin(g *group, r *JoinRequest) (*member, chan joinReply, error) {
 	c := g.classic
 	if err := c.check(&Member{ID: r.MemberID, InstanceID: r.InstanceID}); err != nil {
@@ -307,9 +308,9 @@ func (p *partition) rejoin(g *group, r *JoinRequest) (*member, chan joinReply, e
 	}
 }
 
-// comeBack replaces a static member that rejoins without its id. It gets a new id and keeps its
-// assignment. The generation stays if nothing else changes.
-// (GroupMetadataManager.updateStaticMemberThenRebalanceOrCompleteJoin)
+// comeBack replaces a static member that rejoins without a member id. The member gets a new id and
+// keeps its assignment. There is no rebalance if the group is stable and its selected protocol stays
+// the same. (GroupMetadataManager.updateStaticMemberThenRebalanceOrCompleteJoin)
 func (p *partition) comeBack(g *group, old *member, r *JoinRequest) (*member, chan joinReply, error) {
 	c := g.classic
 	leads := c.leader == old.id
@@ -360,8 +361,8 @@ func (c *classic) joined(m *member) JoinResult {
 	return r
 }
 
-// giveUp cancels a join whose caller has stopped waiting. If the reply has already arrived, it returns
-// that instead.
+// giveUp cancels a join whose caller has stopped waiting. If the reply has already arrived, giveUp
+// cancels nothing and returns the reply.
 func (p *partition) giveUp(id string, m *member, wait chan joinReply, isNew bool) (reply joinReply, ok bool) {
 	p.lock()
 	defer p.unlock()
@@ -374,7 +375,7 @@ func (p *partition) giveUp(id string, m *member, wait chan joinReply, isNew bool
 	if g == nil || g.classic == nil || g.classic.members[m.id] != m || m.join != wait {
 		return reply, false
 	}
-	m.reply(JoinResult{}, context.Canceled) // nobody reads it
+	m.reply(JoinResult{}, context.Canceled) // clears the pending join; the reply is never read
 	m.renewSession()
 	if isNew && m.instanceID == "" {
 		p.removeMember(g, m, ErrUnknownMember)

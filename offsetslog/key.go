@@ -11,14 +11,14 @@ import (
 type KeyType int16
 
 const (
-	// OffsetKeyV0 and OffsetKey are commits. 1 is written; the two are read alike,
-	// but are different keys to compaction.
+	// OffsetKeyV0 and OffsetKey are the key types of offset commits. This package writes OffsetKey and
+	// reads both types the same way, but compaction treats them as different keys.
 	OffsetKeyV0 KeyType = 0
 	OffsetKey   KeyType = 1
 	// GroupKey is the metadata of a group of the classic protocol.
 	GroupKey KeyType = 2
-	// ConsumerGroupKey to StreamsGroupTopologyKey are those of groups of newer
-	// protocols (KIP-848, KIP-932, KIP-1071), as in CoordinatorRecordType.
+	// The key types from ConsumerGroupKey to StreamsGroupTopologyKey belong to the newer group
+	// protocols (KIP-848, KIP-932, KIP-1071), as in Kafka's CoordinatorRecordType.
 	ConsumerGroupKey                  KeyType = 3
 	ConsumerGroupPartitionsKey        KeyType = 4
 	ConsumerGroupMemberKey            KeyType = 5
@@ -41,15 +41,15 @@ const (
 	StreamsGroupTopologyKey           KeyType = 23
 )
 
-// IsOffset reports whether the record is a commit, or the removal of one.
+// IsOffset reports whether t is the key type of an offset commit or its tombstone.
 func (t KeyType) IsOffset() bool { return t == OffsetKeyV0 || t == OffsetKey }
 
-// Known reports whether ParseKey decodes such keys. Others are of newer brokers.
+// Known reports whether ParseKey can decode keys of this type. Unknown types come from newer brokers.
 func (t KeyType) Known() bool {
 	return t >= OffsetKeyV0 && t <= StreamsGroupKey || t >= StreamsGroupMemberKey && t <= StreamsGroupTopologyKey
 }
 
-// hasMember reports whether there is one for each member of a group.
+// hasMember reports whether keys of this type include a member id.
 func (t KeyType) hasMember() bool {
 	switch t {
 	case ConsumerGroupMemberKey, ConsumerGroupTargetMemberKey, ConsumerGroupCurrentAssignmentKey,
@@ -86,13 +86,13 @@ func (t KeyType) isAssignment() bool {
 //	19, 21, 22)                        type (2) group member
 //	a regular expression (16)          type (2) group expression
 //
-// A string is two bytes of length and UTF-8.
+// A string is a two-byte length followed by UTF-8 bytes.
 type Key struct {
 	Type  KeyType
 	Group string
-	// TopicPartition is that of a commit.
+	// TopicPartition is set for an offset commit.
 	TopicPartition
-	// Member is that of records about a member, Regex the expression of a
+	// Member is the member id, in a record about a member. Regex is the regular expression of a
 	// ConsumerGroupRegexKey.
 	Member, Regex string
 }
@@ -104,7 +104,7 @@ type TopicPartition struct {
 }
 
 func (tp TopicPartition) String() string {
-	const most = 300 // more than any valid name; messages do not repeat megabytes
+	const most = 300 // longer than any valid name; keeps huge names out of error messages
 	return tp.Topic[:min(len(tp.Topic), most)] + "-" + strconv.Itoa(int(tp.Partition))
 }
 
@@ -123,7 +123,8 @@ func ParseKey(b []byte) (Key, error) {
 	return key, nil
 }
 
-// keyView is a Key whose strings are bytes of the record's. member may be an expression.
+// keyView is like Key, but its fields point into the record's bytes. For a ConsumerGroupRegexKey, the
+// field `member` holds the regular expression.
 type keyView struct {
 	kind                 KeyType
 	group, topic, member []byte
@@ -201,7 +202,7 @@ func PartitionFor(group string, partitions int32) int32 {
 	return h % partitions
 }
 
-// utf16Length is the length that Java's String has.
+// utf16Length returns the length of s in UTF-16 code units, like Java's String.length.
 func utf16Length(s string) int {
 	n := 0
 	for _, c := range s {

@@ -4,9 +4,9 @@ import (
 	"context"
 )
 
-// LeaveGroup ends a membership. If the group is empty then, it returns when that is on
-// disk. For a static member the instance id is enough; if you restart soon, do not leave.
-// The generation does not matter.
+// LeaveGroup removes a member from a group. If the group becomes empty, the call returns once that
+// change is on disk. m.Generation is ignored, and a static member may be identified by its instance id
+// alone. A static member that will restart soon should not leave, so that it keeps its assignment.
 func (s *Store) LeaveGroup(ctx context.Context, group string, m Member) error {
 	p, err := s.group(ctx, Read, group)
 	if err != nil {
@@ -54,10 +54,11 @@ func (p *partition) removeMember(g *group, m *member, why error) {
 }
 
 // RemoveMembers removes all members from a group of any type, as if their sessions had expired, and
-// returns when that is on disk. Use it for members that are known to be gone, such as those of a
-// stopped broker: until their sessions expire, they keep the group from being reset or deleted. A
-// member that is still alive learns of its removal on its next request, rejoins, and resumes from the
-// committed offsets. It returns ErrGroupNotFound if the group does not exist.
+// returns once the removal is on disk. Use it for members that are known to be gone, such as the
+// members stored by a broker that has stopped. Until their sessions expire, such members prevent the
+// group from being reset or deleted. A member that is still alive learns of its removal on its next
+// request, rejoins, and resumes from the committed offsets. RemoveMembers returns ErrGroupNotFound if
+// the group does not exist.
 func (s *Store) RemoveMembers(ctx context.Context, group string) error {
 	p, err := s.group(ctx, Read, group)
 	if err != nil {
@@ -66,7 +67,7 @@ func (s *Store) RemoveMembers(ctx context.Context, group string) error {
 	return p.update(func(e *encoder) error { return p.mu.groups[group].removeMembers(e) })
 }
 
-// removeMembers empties the group and adds the records that say so. g may be nil.
+// removeMembers empties the group and adds the records for that change to e. g may be nil.
 func (g *group) removeMembers(e *encoder) error {
 	if g == nil {
 		return ErrGroupNotFound

@@ -14,7 +14,7 @@ type GroupType int8
 
 // The types of groups.
 const (
-	ClassicGroup  GroupType = iota // joins and syncs, or only commits
+	ClassicGroup  GroupType = iota // uses JoinGroup and SyncGroup, or only commits offsets
 	ConsumerGroup                  // of KIP-848
 	ShareGroup                     // of KIP-932
 	StreamsGroup                   // of KIP-1071
@@ -24,24 +24,24 @@ func (t GroupType) String() string {
 	return [...]string{"Classic", "Consumer", "Share", "Streams"}[t]
 }
 
-// GroupListing is a group in short.
+// GroupListing is the summary of a group.
 type GroupListing struct {
 	Group string
-	// State is Empty for a group that never had members. Of a group that the Store does
-	// not coordinate it says no more than whether it has members.
+	// State is Empty for a group that never had members. For a group that the Store does not
+	// coordinate, State shows only whether the group has members.
 	State State
 	Type  GroupType
 	// ProtocolType is "consumer" for consumers, and "" for a group that never had
 	// members.
 	ProtocolType string
-	// MemberCount counts the members, Offsets the partitions that have a committed
+	// MemberCount is the number of members. Offsets is the number of partitions that have a committed
 	// offset.
 	MemberCount, Offsets int
 }
 
-// Groups lists all groups, by name. It loads every partition there is, and returns what
-// it could with the error if one fails. Groups that Options.Authorize refuses are left
-// out.
+// Groups lists all groups, sorted by name. It loads every partition. If a partition fails to load,
+// Groups returns the groups of the other partitions together with the error. Groups that
+// Options.Authorize rejects are omitted.
 func (s *Store) Groups(ctx context.Context) ([]GroupListing, error) {
 	var all []GroupListing
 	err := s.each(ctx, func(p *partition) error {
@@ -88,7 +88,7 @@ func (g *group) state() State {
 type GroupDescription struct {
 	GroupListing
 	Generation int32
-	// Protocol is the assignor that was chosen, Leader the member that assigns.
+	// Protocol is the selected assignor. Leader is the id of the member that computes the assignment.
 	Protocol, Leader string
 	Members          []MemberDescription
 	// TargetEpoch is the Generation for which the targets of a ConsumerGroup were computed.
@@ -99,22 +99,23 @@ type GroupDescription struct {
 // only the id is known.
 type MemberDescription struct {
 	ID, InstanceID, ClientID, ClientHost string
-	// Topics are those it is subscribed to, and Partitions those it has, as far as they
-	// can be decoded.
+	// Topics are the member's subscribed topics, and Partitions are its assigned partitions. Either
+	// may be incomplete if the member's data cannot be decoded.
 	Topics     []string
 	Partitions []TopicPartition
-	// Metadata and Assignment are the same as the member and the leader encoded them.
+	// Metadata and Assignment are the subscription and the assignment in encoded form, as the member
+	// and the leader sent them.
 	Metadata, Assignment []byte
 
-	// The rest is set only in a ConsumerGroup. Target is what the member will have, and
-	// Classic says that it uses JoinGroup.
+	// The remaining fields are set only in a ConsumerGroup. Target is the member's target assignment.
+	// Classic is true if the member uses JoinGroup.
 	Epoch         int32
 	Rack, Pattern string
 	Target        []TopicPartition
 	Classic       bool
 }
 
-// DescribeGroup describes a group. ErrGroupNotFound says that there is none.
+// DescribeGroup describes a group. It returns ErrGroupNotFound if the group does not exist.
 func (s *Store) DescribeGroup(ctx context.Context, group string) (GroupDescription, error) {
 	p, err := s.group(ctx, Describe, group)
 	if err != nil {
@@ -147,7 +148,7 @@ func (s *Store) DescribeGroup(ctx context.Context, group string) (GroupDescripti
 func (m *member) description(protocol string) MemberDescription {
 	d := MemberDescription{ID: m.id, InstanceID: m.instanceID, ClientID: m.clientID, ClientHost: m.clientHost}
 	d.Metadata, d.Assignment = slices.Clone(m.metadata(protocol)), slices.Clone(m.assignment)
-	d.Topics, _ = subscribedTopics(m.metadata(protocol)) // as far as it goes
+	d.Topics, _ = subscribedTopics(m.metadata(protocol)) // on an error, keep the topics decoded so far
 	if a, err := ParseAssignment(m.assignment); err == nil {
 		d.Partitions = a.Partitions
 	}
@@ -157,23 +158,23 @@ func (m *member) description(protocol string) MemberDescription {
 // Lag says how far a group is behind the end of a partition.
 type Lag struct {
 	TopicPartition
-	// Committed is what is committed; its Offset is -1 if nothing is.
+	// Committed is the committed offset. Its Offset field is -1 if nothing is committed.
 	Committed
 	// Start and End are the bounds of the log; -1 if Err is not nil.
 	Start, End int64
-	// Lag is how many offsets of the log are left: what was removed below its start does
-	// not count. -1 if that is not known, as after a negative commit; otherwise 0 at the least.
+	// Lag is the number of offsets left to read, not counting offsets below the log start. It is -1 if
+	// unknown, for example if the committed offset is negative, and is otherwise >= 0.
 	Lag int64
-	// OutOfRange: the log does not hold the committed offset. It is below the start, or
-	// above the end of a log that was truncated, or made again. A consumer would reset
-	// it as auto.offset.reset says.
+	// OutOfRange means that the committed offset is below the log start, or above the end of a log
+	// that was truncated or recreated. A consumer would reset its position according to
+	// auto.offset.reset.
 	OutOfRange bool
-	// Err is ErrUnknownPartition, or why the log cannot be opened.
+	// Err is ErrUnknownPartition or the error from opening the log, or nil.
 	Err error
 }
 
-// Lags lists what a group has committed, and how far that is behind the logs of the Dir.
-// A group that does not exist has nothing.
+// Lags lists a group's committed offsets, and how far each offset is behind the end of its log. The
+// list is empty if the group does not exist.
 func (s *Store) Lags(ctx context.Context, group string) ([]Lag, error) {
 	fetched, err := s.Fetch(ctx, FetchRequest{Group: group})
 	if err != nil {

@@ -9,15 +9,15 @@ import (
 	"github.com/seglog/seglog/offsetslog/internal/consumergroup"
 )
 
-// modern is what we know of a group of a newer protocol (KIP-848, KIP-932, KIP-1071).
+// modern is the state of a group that uses one of the newer protocols (KIP-848, KIP-932, KIP-1071).
 type modern struct {
-	members map[string]int32    // epoch of each, -1 until it is known
-	keys    map[string]struct{} // of the records that are there
+	members map[string]int32    // member epoch by member id; -1 until the epoch is known
+	keys    map[string]struct{} // encoded keys of the group's live records
 
 	// consumer is set for a consumer group in a Store with Options.Topics. The records of
 	// other groups are kept and not interpreted further.
 	consumer *consumergroup.Group
-	timers   map[string]*time.Timer // each removes a member of consumer when it is overdue
+	timers   map[string]*time.Timer // by member id; each removes its member at the member's deadline
 }
 
 // kind derives the group's type from the keys of its records.
@@ -67,7 +67,7 @@ func removalRank(key string) KeyType {
 // and a broker's expiry fails on a share group that has offsets.
 var errShareGroup = fmt.Errorf("%w: it is a share group, which has no committed offsets", ErrGroupNotFound)
 
-// isShare also works on nil.
+// isShare reports whether g is a share group. g may be nil.
 func (g *group) isShare() bool { return g != nil && g.modern != nil && g.modern.kind() == ShareGroup }
 
 // mayCommit is validateOffsetCommit of ConsumerGroup, StreamsGroup and ShareGroup.
@@ -95,7 +95,7 @@ func (g *group) convertible() bool {
 	return g != nil && g.modern != nil && len(g.modern.members) == 0 && !g.isShare()
 }
 
-// convert turns an empty consumer or streams group into a classic one. Its offsets stay.
+// convert turns an empty consumer or streams group into a classic group, and keeps its offsets.
 // (GroupMetadataManager.maybeDeleteEmptyConsumerGroup)
 func (p *partition) convert(id string) error {
 	p.mu.RLock()

@@ -13,11 +13,12 @@ const ConsumerProtocol = "consumer"
 type Subscription struct {
 	Topics   []string
 	UserData []byte // nil is null
-	// Owned are the partitions it still has, from version 1 on.
+	// Owned lists the partitions that the consumer still owns (version 1 and later).
 	Owned []TopicPartition
-	// Generation is the generation in which it got them, from version 2 on, else -1.
+	// Generation is the generation in which the consumer was assigned the Owned partitions (version 2
+	// and later), or -1.
 	Generation int32
-	// Rack is where it is, from version 3 on; nil is not known.
+	// Rack is the consumer's rack (version 3 and later), or nil if unknown.
 	Rack *string
 }
 
@@ -80,8 +81,8 @@ func (a Assignment) AppendTo(dst []byte) []byte {
 	return appendNullableBytes(dst, a.UserData)
 }
 
-// protocolVersion reads a version. Unknown newer versions are accepted: they begin with the fields of
-// the newest known one.
+// protocolVersion reads a version number. Newer, unknown versions are accepted, because they begin
+// with the fields of the newest known version.
 func (r *reader) protocolVersion() int16 {
 	version := r.Int16("version")
 	if r.Err == nil && version < 0 {
@@ -100,7 +101,7 @@ func (r *reader) partitions() (tps []TopicPartition) {
 	return tps
 }
 
-// appendPartitions writes each topic once.
+// appendPartitions encodes tps grouped by topic.
 func appendPartitions(dst []byte, tps []TopicPartition) []byte {
 	tps = slices.Clone(tps)
 	slices.SortFunc(tps, comparePartitions)

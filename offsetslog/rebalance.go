@@ -38,8 +38,8 @@ func (p *partition) prepareRebalance(g *group) {
 	}
 }
 
-// delayInitial waits a while for more members, and once more after each, up to the
-// rebalance timeout. (tryCompleteInitialRebalanceElseSchedule)
+// delayInitial waits for more members to join. If a member joins during the wait, it waits again, up
+// to the rebalance timeout in total. (tryCompleteInitialRebalanceElseSchedule)
 func (p *partition) delayInitial(g *group, delay, remaining time.Duration) {
 	p.schedule(g, delay, func(g *group) {
 		if !g.classic.newcomer || remaining == 0 {
@@ -51,8 +51,8 @@ func (p *partition) delayInitial(g *group, delay, remaining time.Duration) {
 	})
 }
 
-// schedule calls do after a delay, on a timer goroutine with p.order and p.mu held, unless the group's
-// phase ends first.
+// schedule calls the function `do` after a delay, unless the group's phase ends first. The call runs
+// on a timer goroutine with p.order and p.mu held.
 func (p *partition) schedule(g *group, after time.Duration, do func(*group)) {
 	c := g.classic
 	c.endPhase()
@@ -79,12 +79,12 @@ func (p *partition) maybeCompleteJoin(g *group) {
 	}
 }
 
-// completeJoin starts a generation with the members that have joined, plus the static members, which
-// only the session timeout removes.
+// completeJoin starts a new generation with the members that have joined. Static members stay even if
+// they have not joined, because only the session timeout removes them.
 func (p *partition) completeJoin(g *group) {
 	c := g.classic
 	c.endPhase()
-	for _, m := range slices.Backward(c.sorted()) { // the first one succeeds a removed leader
+	for _, m := range slices.Backward(c.sorted()) { // in reverse, so the leader is not replaced repeatedly
 		if m.join == nil && m.instanceID == "" {
 			c.remove(m, ErrUnknownMember)
 		}
@@ -107,7 +107,8 @@ func (p *partition) completeJoin(g *group) {
 	p.schedule(g, c.rebalanceTimeout(), p.expireSync)
 }
 
-// electJoined finds a leader among those that have joined, if there are any.
+// electJoined ensures that the leader is a member that has joined. It returns false if no member has
+// joined.
 func (c *classic) electJoined() bool {
 	if m := c.members[c.leader]; m != nil && m.join != nil {
 		return true
@@ -121,8 +122,7 @@ func (c *classic) electJoined() bool {
 	return false
 }
 
-// expireSync removes the members that have joined and then not asked for their
-// assignment. (expirePendingSync)
+// expireSync removes the members that joined but did not call SyncGroup in time. (expirePendingSync)
 func (p *partition) expireSync(g *group) {
 	c := g.classic
 	if c.state != CompletingRebalance && c.state != Stable || len(c.toSync) == 0 {
@@ -146,8 +146,8 @@ func (p *partition) writeGroup(g *group, assignments map[string][]byte) (last in
 	return g.written, err
 }
 
-// appendMembership appends records as one batch. They are not replayed: the caller changes the group
-// itself. p.order and p.mu must be held.
+// appendMembership appends the records of e as one batch. The records are not replayed, because the
+// caller updates the in-memory group directly. p.order and p.mu must be held.
 func (p *partition) appendMembership(g *group, e *encoder) error {
 	log, err := p.writable()
 	if err != nil {

@@ -28,7 +28,7 @@ func ToLatest() Target {
 	return Target{"to latest", func(_ *seglog.Log, at Lag) (int64, error) { return at.End, nil }}
 }
 
-// ToCurrent is what is committed, or the end of the log if nothing is.
+// ToCurrent is the committed offset, or the end of the log if nothing is committed.
 func ToCurrent() Target {
 	return Target{"to current", func(_ *seglog.Log, at Lag) (int64, error) {
 		if at.Offset < 0 {
@@ -67,7 +67,7 @@ func ToTime(t time.Time) Target {
 	}}
 }
 
-// ByDuration is ToTime for d before now.
+// ByDuration is equivalent to ToTime(time.Now().Add(-d)).
 func ByDuration(d time.Duration) Target {
 	t := ToTime(time.Now().Add(-d))
 	t.name = "by duration " + d.String()
@@ -90,21 +90,21 @@ type ResetRequest struct {
 	// Partitions selects the partitions; nil means all that have a committed offset.
 	Partitions []TopicPartition
 	To         Target
-	// Clamp replaces an offset outside the log with the nearest valid one, as Kafka's tool does.
-	// Otherwise such an offset is ErrOutOfRange.
+	// Clamp replaces an offset outside the log with the nearest valid offset, as Kafka's tool does.
+	// Without Clamp, such a partition fails with ErrOutOfRange.
 	Clamp bool
 	// Execute commits the offsets. Otherwise Reset only says what they would be.
 	Execute bool
 }
 
-// ResetRow is what becomes of one partition.
+// ResetRow is the result of Reset for one partition.
 type ResetRow struct {
-	// Before is the lag before the reset. If Err below is set, the partition is left unchanged.
+	// Before is the lag before the reset. If ResetRow.Err is set, the partition is left unchanged.
 	Before Lag
-	// Offset is the new one, and Lag what will be left then; -1 with Err.
+	// Offset is the new offset, and Lag is the lag after the reset. Both are -1 if Err is set.
 	Offset, Lag int64
-	// Clamped: the log does not hold the offset that was asked for, but this is the
-	// nearest one.
+	// Clamped means that the requested offset is outside the log, and Offset is the nearest valid
+	// offset instead.
 	Clamped bool
 	Err     error
 }

@@ -13,13 +13,14 @@ import (
 // concurrent use.
 type state struct {
 	groups map[string]*group
-	// open has the groups in which a producer has pending offsets.
+	// `open` maps a producer id to the groups in which the producer has pending offsets.
 	open map[int64]map[string]struct{}
 	// topics keeps one copy of each topic's name.
 	topics  map[string]string
-	offsets int // committed ones
+	offsets int // number of committed offsets
 	skipped map[KeyType]int64
-	// assigns: the Store coordinates consumer groups, so their records are decoded.
+	// `assigns` is true if the Store coordinates KIP-848 consumer groups, and so must decode their
+	// records.
 	assigns bool
 }
 
@@ -36,27 +37,27 @@ type group struct {
 	offsets table
 	// pending has the offsets that open transactions have committed, by producer id.
 	pending map[int64]*table
-	// old holds the partitions that have a record of type OffsetKeyV0 in the log. Compaction treats
-	// that as a different key, so it needs its own tombstone. Otherwise the old offset would reappear
-	// once the newer key's tombstone is removed.
+	// `old` holds the partitions that have a record of type OffsetKeyV0 in the log. Compaction treats
+	// the V0 key and the current key as different keys, so the V0 key needs its own tombstone.
+	// Otherwise the old offset would reappear once the current key's tombstone is removed.
 	old map[TopicPartition]struct{}
-	// classic is nil for a group that only commits ("simple"), modern for all but
-	// those of the newer protocols.
+	// `classic` is nil for a group that only commits offsets (a "simple" group). `modern` is nil
+	// unless the group uses one of the newer protocols.
 	classic *classic
 	modern  *modern
 	// written is the offset of the last record that appendMembership wrote.
 	written int64
 }
 
-// entry is a committed offset and the offset of the record that says so.
+// entry is a committed offset, together with the offset of its commit record in __consumer_offsets.
 type entry struct {
 	Committed
 	record int64
 }
 
-// replay applies one record. What cannot be decoded changes nothing and is a
-// *DecodeError. Key and value are not kept.
-// (GroupCoordinatorShard.replay, OffsetMetadataManager.replay)
+// replay applies one record. If the record cannot be decoded, replay changes nothing and returns a
+// *DecodeError. It does not retain key or value. (GroupCoordinatorShard.replay,
+// OffsetMetadataManager.replay)
 func (s *state) replay(offset, producerID int64, key, value []byte) error {
 	k, err := viewKey(key)
 	switch {
@@ -123,7 +124,7 @@ func (s *state) replayOffset(offset, producerID int64, k keyView, value []byte) 
 	return nil
 }
 
-// remove forgets a committed offset, and what open transactions have committed there.
+// remove drops the committed offset for tp, and any pending transactional offsets for tp.
 func (s *state) remove(g *group, tp TopicPartition) {
 	if g.offsets.delete(tp) {
 		s.offsets--
@@ -214,7 +215,8 @@ func (s *state) replayModern(k keyView, key, value []byte) error {
 	return nil
 }
 
-// group returns a group, which is made if there is none. It copies the id then.
+// group returns the group with the given id, and creates the group if necessary. It does not retain
+// id.
 func (s *state) group(id []byte) *group {
 	if g := s.groups[string(id)]; g != nil {
 		return g
@@ -249,14 +251,14 @@ func (s *state) forgetMembers() {
 	}
 }
 
-// tidy forgets a group of which nothing is left.
+// tidy drops g if g has no offsets and no membership state left.
 func (s *state) tidy(g *group) {
 	if g.offsets.len() == 0 && len(g.pending) == 0 && g.classic == nil && g.modern == nil && s.groups[g.id] == g {
 		delete(s.groups, g.id)
 	}
 }
 
-// isPending reports whether an open transaction has committed an offset there.
+// isPending reports whether an open transaction has a pending offset for tp.
 func (g *group) isPending(tp TopicPartition) bool {
 	for _, offsets := range g.pending {
 		if offsets.has(tp) {

@@ -11,15 +11,15 @@ import (
 type SyncRequest struct {
 	Group  string
 	Member Member
-	// Assignments are those of all members, by their ids, from the leader. See
+	// Assignments maps each member id to its assignment. Only the leader sets this field. See
 	// JoinResult.Assign.
 	Assignments map[string][]byte
-	// ProtocolType and Protocol, if set, must be those of the group.
+	// ProtocolType and Protocol, if set, must match the group's protocol type and protocol.
 	ProtocolType, Protocol string
 }
 
-// SyncGroup returns what the leader has assigned to a member. It waits until the leader
-// has called it, and the assignments are on disk. The caller owns the bytes; for
+// SyncGroup returns the assignment that the leader computed for a member. It waits until the leader
+// has called SyncGroup and the assignments are on disk. The caller owns the returned bytes. For
 // consumers they are an encoded Assignment, or empty.
 func (s *Store) SyncGroup(ctx context.Context, r SyncRequest) ([]byte, error) {
 	p, err := s.group(ctx, Read, r.Group)
@@ -31,7 +31,7 @@ func (s *Store) SyncGroup(ctx context.Context, r SyncRequest) ([]byte, error) {
 		return nil, err
 	}
 	if finish != nil {
-		finish(context.WithoutCancel(ctx)) // others wait for it, too
+		finish(context.WithoutCancel(ctx)) // other members depend on this, so ignore cancellation
 	}
 	select {
 	case reply := <-wait:
@@ -71,7 +71,7 @@ func (p *partition) sync(r *SyncRequest) (wait chan syncReply, finish func(conte
 		return wait, nil, nil
 	}
 	delete(c.toSync, m.id)
-	m.replySync(nil, ErrRebalancing) // to an earlier call, which nobody waits for
+	m.replySync(nil, ErrRebalancing) // fail any earlier SyncGroup call of this member
 	m.sync = wait
 	if m.id != c.leader {
 		return wait, nil, nil
@@ -90,8 +90,8 @@ func (p *partition) sync(r *SyncRequest) (wait chan syncReply, finish func(conte
 	}, nil
 }
 
-// finishSync gives all members their assignments, unless the group has gone on
-// meanwhile.
+// finishSync gives all members their assignments, unless the group's state or generation has changed
+// in the meantime.
 func (p *partition) finishSync(g *group, c *classic, generation int32, assignments map[string][]byte, err error) {
 	p.lock()
 	defer p.unlock()
@@ -107,7 +107,7 @@ func (p *partition) finishSync(g *group, c *classic, generation int32, assignmen
 	c.become(Stable)
 }
 
-// propagate answers all that wait for their assignments.
+// propagate sets every member's assignment, and replies to the members waiting in SyncGroup.
 func (c *classic) propagate(assignments map[string][]byte, err error) {
 	for id, m := range c.members {
 		m.assignment = assignments[id]

@@ -6,11 +6,11 @@ import (
 )
 
 // table maps partitions to offsets. Most groups read few partitions, and a Go map allocates eight
-// slots for its first entry, so small tables use a list. The zero value is empty. It must not be
-// changed during an iteration with all.
+// slots for its first entry, so small tables use a list. The zero value is empty. A table must not be
+// modified while table.all is iterating over it.
 type table struct {
 	few  []row
-	many map[TopicPartition]entry // instead of few, once there are more than maxFew
+	many map[TopicPartition]entry // replaces the list once there are more than maxFew entries
 }
 
 type row struct {
@@ -77,7 +77,7 @@ func (t *table) delete(tp TopicPartition) (had bool) {
 	return i >= 0
 }
 
-// all yields what there is, in no order.
+// all yields every entry, in unspecified order.
 func (t *table) all() iter.Seq2[TopicPartition, entry] {
 	return func(yield func(TopicPartition, entry) bool) {
 		for _, r := range t.few {

@@ -6,18 +6,18 @@ import (
 	"github.com/seglog/seglog/offsetslog/internal/consumergroup"
 )
 
-// Topics tells a Store which partitions it can assign. The Store calls it from many
-// goroutines and under its locks, so it must not call the Store.
+// Topics tells a Store which partitions exist to be assigned. The Store calls these methods from many
+// goroutines while holding its locks, so an implementation must not call back into the Store.
 type Topics interface {
 	// Names lists all topics.
 	Names() []string
-	// Lookup returns zeros for a topic that does not exist.
+	// Lookup returns a topic's id and partition count, or zero values if the topic does not exist.
 	Lookup(name string) (id [16]byte, partitions int32)
-	// Name returns "" if no topic has the id.
+	// Name returns the name of the topic with the given id, or "" if there is no such topic.
 	Name(id [16]byte) string
 }
 
-// TopicPartitions are some partitions of the topic with an id.
+// TopicPartitions lists partitions of one topic, which is identified by its id.
 type TopicPartitions struct {
 	TopicID    [16]byte
 	Partitions []int32
@@ -32,7 +32,7 @@ func (s *Store) byID(tp TopicPartition) consumergroup.Partition {
 	return consumergroup.Partition{Topic: s.lookup(tp.Topic).ID, N: tp.Partition}
 }
 
-// byIDs leaves out the partitions of deleted topics.
+// byIDs converts topic names to topic ids. It omits the partitions of deleted topics.
 func (s *Store) byIDs(tps []TopicPartition) consumergroup.Set {
 	set := consumergroup.Set{}
 	for _, tp := range tps {
@@ -43,7 +43,7 @@ func (s *Store) byIDs(tps []TopicPartition) consumergroup.Set {
 	return set
 }
 
-// byNames leaves out the partitions of deleted topics.
+// byNames converts topic ids to topic names. It omits the partitions of deleted topics.
 func (s *Store) byNames(set consumergroup.Set) (tps []TopicPartition) {
 	for _, t := range set.ByTopic() {
 		if name := s.opts.Topics.Name(t.TopicID); name != "" {
@@ -56,7 +56,7 @@ func (s *Store) byNames(set consumergroup.Set) (tps []TopicPartition) {
 	return tps
 }
 
-// setOf keeps nil apart from empty.
+// setOf converts topics to a Set. The result is nil only if topics is nil.
 func setOf(topics []TopicPartitions) consumergroup.Set {
 	if topics == nil {
 		return nil

@@ -5,21 +5,21 @@ import (
 	"fmt"
 )
 
-// Committed is a committed offset with all that is kept of it.
+// Committed is a committed offset together with its stored metadata.
 type Committed struct {
-	// Offset is the next one to be read.
+	// Offset is the offset of the next record to read.
 	Offset int64
-	// LeaderEpoch is that of the record before, by which a consumer notices that
-	// the log was truncated; -1 if it is not known.
+	// LeaderEpoch is the leader epoch of the record before Offset, or -1 if unknown. A consumer uses
+	// it to detect log truncation.
 	LeaderEpoch int32
 	// Metadata is whatever the committer wants to remember.
 	Metadata string
-	// CommitTimestamp is when it was committed, in milliseconds since the epoch.
+	// CommitTimestamp is the time of the commit, in milliseconds since 1970.
 	CommitTimestamp int64
-	// ExpireTimestamp is when it expires whatever the settings say, or -1. Only old
-	// clients ask for that.
+	// ExpireTimestamp is an explicit expiry time that overrides the retention settings, or -1. Only
+	// old clients set an expiry time.
 	ExpireTimestamp int64
-	// TopicID is that of the topic, if it is known; brokers since 4.2 write it.
+	// TopicID is the id of the topic, or zero if unknown. Brokers write it since version 4.2.
 	TopicID [16]byte
 }
 
@@ -37,8 +37,8 @@ const topicIDTag = 0
 //	3     version (2) offset (8) leader epoch (4) metadata commit timestamp (8)
 //	4     as 3, flexible, with the topic id as tagged field 0
 //
-// It returns the version, too. Unknown tagged fields are passed over; any other
-// version is a *DecodeError.
+// It also returns the version. Unknown tagged fields are skipped. An unknown version is a
+// *DecodeError.
 func ParseOffsetValue(b []byte) (c Committed, version int16, err error) {
 	c, metadata, version, err := viewOffsetValue(b)
 	c.Metadata = string(metadata)
@@ -116,11 +116,11 @@ type GroupValue struct {
 	// ProtocolType is "consumer" for groups of consumers; "" is none.
 	ProtocolType string
 	Generation   int32
-	// Protocol is the assignor that was chosen, Leader the member that assigns. nil
-	// is none.
+	// Protocol is the selected assignor, and Leader is the member id of the group's leader. Each is
+	// nil if not set.
 	Protocol, Leader *string
-	// StateTimestamp is when the group came into its state, in milliseconds since
-	// the epoch; -1 before version 2.
+	// StateTimestamp is the time of the group's last state change, in milliseconds since 1970. It is
+	// -1 before version 2.
 	StateTimestamp int64
 	Members        []MemberValue
 }
@@ -131,11 +131,11 @@ type MemberValue struct {
 	InstanceID *string // of a static member, from version 3 on
 	ClientID   string
 	ClientHost string
-	// RebalanceTimeout and SessionTimeout are in milliseconds. Before version 1 the
-	// former is the latter.
+	// RebalanceTimeout and SessionTimeout are in milliseconds. Version 0 stores no rebalance timeout,
+	// so RebalanceTimeout then equals SessionTimeout.
 	RebalanceTimeout, SessionTimeout int32
-	// Subscription and Assignment are the group protocol's own: see
-	// ParseSubscription and ParseAssignment.
+	// Subscription and Assignment are encoded according to the group's protocol type. For consumers,
+	// see ParseSubscription and ParseAssignment.
 	Subscription, Assignment []byte
 }
 
@@ -156,7 +156,7 @@ func ParseGroupValue(b []byte) (g GroupValue, version int16, err error) {
 	if version >= 2 {
 		g.StateTimestamp = r.Int64("state timestamp")
 	}
-	// the smallest member has six empty fields with a length, and a timeout
+	// A member takes at least 9 bytes: the lengths of its empty fields, and a timeout.
 	for n := r.Count("members", 9); n > 0 && r.Err == nil; n-- {
 		g.Members = append(g.Members, r.member(version))
 	}

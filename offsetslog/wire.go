@@ -13,7 +13,7 @@ import (
 // knows. Loading counts such records and passes over them.
 var ErrUndecodable = errors.New("not decodable")
 
-// DecodeError says what of a record could not be decoded. It matches ErrUndecodable.
+// DecodeError says which field of a record could not be decoded. It matches ErrUndecodable.
 type DecodeError struct {
 	What     string // "offset commit value", ...
 	Field    string

@@ -1,5 +1,5 @@
-// Package verify says what is wrong with a log, and changes nothing. Programs use it
-// through package seglog, whose names for it are stable.
+// Package verify reports what is wrong with a log, and changes nothing. Programs should use it through
+// package seglog, which exports the same API under stable names.
 package verify
 
 import (
@@ -21,17 +21,17 @@ import (
 
 // VerifyOptions are choices for Verify. The zero value checks everything.
 type VerifyOptions struct {
-	// Quick checks headers, their order, and indexes. It leaves out checksums
-	// and records, and what is only seen in records: timestamps above that of
-	// their batch, and transaction markers.
+	// Quick checks only batch headers, batch order and indexes. It skips checksums and does not decode
+	// records. So it does not check transaction markers, and misses a record timestamp that exceeds
+	// the maximum timestamp of its batch.
 	Quick bool
-	// Jobs is how many segments are checked at the same time, each with memory
-	// for its largest batch. 0 means one for each processor.
+	// Jobs is the number of segments that are checked concurrently. Each job needs memory for the
+	// largest batch of its segment. 0 means one job per processor.
 	Jobs int
 	// FailFast ends the check at the first problem that is Damage.
 	FailFast bool
-	// OnProblem is called with each problem soon after it was found, segment
-	// after segment, by the goroutine that called Verify.
+	// OnProblem is called with each problem soon after the problem is found. The calls are made in
+	// segment order, on the goroutine that called Verify.
 	OnProblem func(Problem)
 	// Progress is called periodically with the bytes of .log files checked so far and their total.
 	// Calls come from other goroutines, but are never concurrent.
@@ -47,17 +47,17 @@ const maxProblems = 1000
 // VerifyReport is what Verify did and found.
 type VerifyReport struct {
 	Segments        int
-	DamagedSegments int   // with a problem that is Damage, in whichever of their files
-	Batches         int64 // good ones
-	Records         int64 // in good batches; what legacy wrappers hold does not count if Quick
-	Bytes           int64 // of the .log files
-	Unreadable      int64 // of them, those that are in no good batch
-	// ReadableBelow: every record below that offset can be read, from the
-	// first segment on. Without damage it is the log end.
+	DamagedSegments int   // segments with a Damage problem in any of their files
+	Batches         int64 // valid batches
+	Records         int64 // records in valid batches; with Quick, excludes legacy wrappers
+	Bytes           int64 // total size of the .log files
+	Unreadable      int64 // bytes of the .log files that are not part of a valid batch
+	// ReadableBelow is the offset below which every record can be read, starting from the first
+	// segment. If there is no damage, it is the log end offset.
 	ReadableBelow int64
 	// Damage, Warnings and Notes count problems by severity.
 	Damage, Warnings, Notes int
-	// Problems are the first thousand. VerifyOptions.OnProblem gets all.
+	// Problems holds the first 1000 problems. VerifyOptions.OnProblem receives every problem.
 	Problems []Problem
 	// Stopped is true if FailFast or an error ended the check early.
 	Stopped bool
@@ -83,22 +83,22 @@ type verification struct {
 	ctx    context.Context
 	dir    string
 	report VerifyReport
-	errs   []error // of files that could not be checked
+	errs   []error // errors from files that could not be checked
 
 	still      bool        // no writer can change the files: the caller has the lock, or they are not in use
 	writerSeen atomic.Bool // see writer
 
-	logfiles.History               // of the log, which explains gaps
+	logfiles.History               // the log's history, used to explain gaps
 	orphans          []layout.File // index files whose log is gone
 	lostBases        []int64       // base offsets of the orphans that prove a lost segment
 
 	broker     brokerFacts
 	endMissing bool // missing_end was already reported
 
-	tail    *segmentCheck  // of the last segment, when a directory is checked
+	tail    *segmentCheck  // the check of the last segment, when a directory is checked
 	ended   bool           // tail was compared with a state file
 	damaged map[int64]bool // base offsets of damaged segments
-	broken  bool           // ReadableBelow is where the first damage is, and final
+	broken  bool           // damage was found, so ReadableBelow is final
 
 	progress struct {
 		sync.Mutex
@@ -119,7 +119,7 @@ func newVerification(ctx context.Context, opts VerifyOptions) (*verification, er
 	return &verification{opts: opts, ctx: ctx, damaged: map[int64]bool{}}, nil
 }
 
-// errFailFast ends a check that is to end at the first damage.
+// errFailFast ends the check at the first damage if FailFast is set.
 var errFailFast = errors.New("first problem found")
 
 func (v *verification) run(path string) error {
@@ -183,7 +183,7 @@ func (v *verification) fileProblem(severity Severity, kind, file, detail string,
 	})
 }
 
-// read adds to what has been checked.
+// read adds bytes to the progress and calls the Progress callback.
 func (v *verification) read(bytes int64) {
 	if v.opts.Progress == nil {
 		return
@@ -195,8 +195,8 @@ func (v *verification) read(bytes int64) {
 }
 
 // segments checks the segments on up to Jobs goroutines, and collects their problems in segment order
-// on the calling goroutine. A later segment blocks when its channel is full; earlier segments never
-// wait for it.
+// on the calling goroutine. The check of a later segment blocks when its channel is full. This cannot
+// deadlock, because an earlier segment never waits for a later segment.
 func (v *verification) segments(jobs []*segmentCheck) error {
 	ctx, cancel := context.WithCancel(v.ctx)
 	var workers sync.WaitGroup
@@ -232,7 +232,7 @@ func (v *verification) segments(jobs []*segmentCheck) error {
 		case job.gone:
 			before = nil
 			continue
-		case job.err != nil: // nothing is known from here on
+		case job.err != nil: // this segment's offsets and transactions are unknown
 			before, txns.unsure = nil, true
 			v.readableUpTo(job.base, true)
 			continue
@@ -245,7 +245,7 @@ func (v *verification) segments(jobs []*segmentCheck) error {
 	return nil
 }
 
-// takeProblems receives what a segment's check finds, until it is done.
+// takeProblems records the problems that job finds, until job is done.
 func (v *verification) takeProblems(job *segmentCheck) error {
 	for {
 		select {
@@ -282,8 +282,8 @@ func (v *verification) count(job *segmentCheck) error {
 	return nil
 }
 
-// join checks two adjacent segments against each other, and the transactions that began in an earlier
-// segment.
+// join checks two adjacent segments against each other. It also checks the transactions that began in
+// an earlier segment and are aborted in the segment of job.
 func (v *verification) join(before, job *segmentCheck, txns *openTxns) error {
 	for _, p := range txns.enter(job) {
 		if job.only != layout.Unknown && job.only != layout.TxnIndex {
@@ -294,7 +294,7 @@ func (v *verification) join(before, job *segmentCheck, txns *openTxns) error {
 		}
 	}
 	if before != nil && before.next != job.base && v.left(job) {
-		before = nil // a truncation has removed this segment, and changed the one before
+		before = nil // a truncation removed this segment and changed the previous segment
 	}
 	if err := v.gap(before, job); err != nil {
 		return err
@@ -325,7 +325,7 @@ func (v *verification) join(before, job *segmentCheck, txns *openTxns) error {
 	return nil
 }
 
-// left reports whether a writer has taken a segment out of the log since the listing.
+// left reports whether a writer has removed the segment from the log since the directory was listed.
 func (v *verification) left(job *segmentCheck) bool {
 	pinned, ok := v.opts.FS.(*logfiles.Pinned)
 	return ok && pinned.Left(job.base)
@@ -380,16 +380,16 @@ func (v *verification) loss(before *segmentCheck, missing segment.OffsetRange) s
 	return ""
 }
 
-// readableUpTo advances ReadableBelow. After a call with final set, it no longer changes.
+// readableUpTo advances ReadableBelow. After a call with `final` set, later calls have no effect.
 func (v *verification) readableUpTo(offset int64, final bool) {
 	if !v.broken {
 		v.report.ReadableBelow, v.broken = offset, final
 	}
 }
 
-// writer reports whether the directory has been open for writing at any time during the check. Until
-// it sees a writer it probes the lock on every call, since a server may start at any moment. Put it
-// last in a condition.
+// writer reports whether the directory has been open for writing at any time during the check. Until a
+// writer is seen, every call probes the lock, because a server may start at any moment. The probe is
+// expensive, so call this method last in a condition.
 func (v *verification) writer() bool {
 	if !v.still && !v.writerSeen.Load() && v.files().LockedElsewhere() {
 		v.writerSeen.Store(true)

@@ -9,9 +9,9 @@ import (
 
 // The assignors, by Kafka's names.
 const (
-	// Uniform evens out the number of partitions per member, and moves few of them.
+	// Uniform balances the number of partitions per member, while moving few partitions.
 	Uniform = "uniform"
-	// Range gives a member the same partition numbers of topics that are equally large.
+	// Range gives a member the same partition numbers in all topics with equal partition counts.
 	Range = "range"
 )
 
@@ -27,13 +27,13 @@ func (g *Group) Assignor() string {
 	return Uniform
 }
 
-// share is what one member gets.
+// share holds the partitions assigned to one member while an assignment is computed.
 type share struct {
 	*Member
 	held     map[*offer][]int32
 	load     int
-	place    int  // in Group.Sorted
-	spent    bool // it has nothing to give in this pass of level
+	place    int  // index in Group.Sorted
+	spent    bool // has no partition to give away in the current call of level()
 	rankings []*ranking
 }
 
@@ -41,7 +41,7 @@ type share struct {
 type offer struct {
 	Topic
 	takers   []*share
-	emptiest *ranking // of takers
+	emptiest *ranking // the takers, ranked by fewest partitions
 }
 
 func (s *share) give(o *offer, n int32) {
@@ -62,7 +62,8 @@ func (s *share) takeBack(o *offer) int32 {
 
 func byLoad(a, b *share) int { return cmp.Compare(a.load, b.load) }
 
-// assign returns each member's target. Given its own result, it changes nothing.
+// assign computes each member's target assignment. It is idempotent: if the members already have these
+// targets, it returns the same targets.
 func (g *Group) assign() map[string]Set {
 	shares, offers := g.offers()
 	if g.Assignor() == Range {
@@ -85,7 +86,8 @@ func (g *Group) assign() map[string]Set {
 	return targets
 }
 
-// offers puts the topics with the fewest subscribers first, because they leave least choice.
+// offers returns an empty share for each member and an offer for each subscribed topic. Topics with
+// the fewest subscribers come first, because their partitions have the fewest possible owners.
 func (g *Group) offers() (shares []*share, offers []*offer) {
 	byName := map[string]*offer{}
 	for _, m := range g.Sorted() {
@@ -111,7 +113,8 @@ func assignRanges(offers []*offer) {
 	}
 }
 
-// rankTakers lets topics with the same subscribers share a ranking. Most groups need one.
+// rankTakers ranks the subscribers of each topic by load. Topics with the same subscribers share a
+// ranking, so most groups need only one ranking.
 func rankTakers(offers []*offer) {
 	rankings := map[string]*ranking{}
 	for _, o := range offers {
@@ -126,8 +129,8 @@ func rankTakers(offers []*offer) {
 	}
 }
 
-// keepOrDeal leaves partitions where they are. Each of the rest goes to the subscriber
-// that has least.
+// keepOrDeal leaves each partition with its current target member, if that member is still subscribed.
+// Every other partition goes to the subscriber with the fewest partitions.
 func keepOrDeal(shares []*share, offers []*offer) {
 	owners := map[Partition]*share{}
 	for _, s := range shares {
@@ -152,7 +155,7 @@ func keepOrDeal(shares []*share, offers []*offer) {
 	}
 }
 
-// donorKey ranks the fullest member first, and spent ones last.
+// donorKey ranks the member with the most partitions first, and members marked `spent` last.
 func donorKey(s *share) int {
 	if s.spent {
 		return 1
@@ -160,8 +163,8 @@ func donorKey(s *share) int {
 	return -s.load
 }
 
-// level moves partitions from the fullest members to those that have at least two fewer.
-// It reports whether it moved any, because a move can make another one possible.
+// level moves partitions from the most loaded members to members that have at least two partitions
+// fewer. It reports whether it moved any partition, because one move can make further moves possible.
 func level(shares []*share, fullest *ranking) (moved bool) {
 	for from := fullest.first(); !from.spent; from = fullest.first() {
 		if o, to := from.bestMove(); to != nil {
@@ -179,8 +182,8 @@ func level(shares []*share, fullest *ranking) (moved bool) {
 	return moved
 }
 
-// bestMove finds the emptiest member that can take a partition of s. Among topics it
-// prefers the one of which s has most, so that a busy topic is spread too.
+// bestMove finds the least loaded member that can take a partition from s. On a tie it picks the topic
+// in which s holds the most partitions, so that each topic is also spread across the members.
 func (s *share) bestMove() (best *offer, to *share) {
 	most := 0
 	for o, held := range s.held {

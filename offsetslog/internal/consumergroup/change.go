@@ -43,7 +43,8 @@ func (g *Group) Commit() (ids []string) {
 	return ids
 }
 
-// Index prepares a group whose members were replayed, or taken over from a classic group.
+// Index builds the indexes of a group whose members were replayed from the log or converted from a
+// classic group.
 func (g *Group) Index() {
 	for _, m := range g.Members {
 		g.index(m)

@@ -9,7 +9,8 @@ import (
 
 func epochValue(epoch int32) []byte { return value().int32(epoch).noTags() }
 
-// patternValue has metadata version 0, so a broker matches the pattern again.
+// patternValue encodes the topics that a pattern matches. It writes metadata version 0, which makes a
+// broker evaluate the pattern again.
 func patternValue(topics []string, now time.Time) []byte {
 	return value().strings(topics).int64(0).int64(now.UnixMilli()).noTags()
 }
@@ -18,7 +19,7 @@ func (m *Member) memberValue() []byte {
 	w := value().nullable(m.InstanceID).nullable(m.Rack).string(m.ClientID).string(m.ClientHost)
 	w = w.strings(m.Topics).string(m.Pattern).millis(m.RebalanceTimeout).nullable(m.Assignor)
 	if m.Classic == nil {
-		return w.tagZero(writer{null}) // without the tag, a broker takes the member for a classic one
+		return w.tagZero(writer{null}) // without the tag, a broker treats the member as classic
 	}
 	classic := writer{notNull}.millis(m.Classic.SessionTimeout).length(len(m.Classic.Protocols))
 	for _, p := range m.Classic.Protocols {
@@ -34,7 +35,7 @@ func (m *Member) currentValue() []byte {
 	return w.set(m.Assigned, true).set(m.Revoking, true).noTags()
 }
 
-// One of these bytes precedes a structure that could be null.
+// One of these bytes precedes every nullable struct.
 const null, notNull = 0, 1
 
 type writer []byte

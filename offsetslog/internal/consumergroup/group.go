@@ -1,9 +1,10 @@
-// Package consumergroup is the state of a group of KIP-848: its members, the target
-// assignment, each member's way there, and the records that store it. It has no locks,
+// Package consumergroup holds the state of a KIP-848 group: its members, the target assignment, each
+// member's reconciliation toward its target, and the records that store this state. It has no locks,
 // timers or I/O.
 //
-// To change a group, call Begin, change it, and append its Records. Then call Commit or, if
-// the append failed, Rollback. These cost only as much as the members that changed.
+// To change a group, call Begin, make the changes, and append the result of Records to the log. Then
+// call Commit or, if the append failed, Rollback. The cost of these calls is proportional to the
+// number of changed members, not to the size of the group.
 package consumergroup
 
 import (
@@ -13,7 +14,7 @@ import (
 	"time"
 )
 
-// Topic is a topic at one moment. A missing topic has no partitions.
+// Topic is a snapshot of a topic's metadata. A topic that does not exist has 0 partitions.
 type Topic struct {
 	Name       string
 	ID         [16]byte
@@ -22,20 +23,21 @@ type Topic struct {
 
 // Group is a consumer group.
 type Group struct {
-	// Epoch rises when the members, their subscriptions or their topics change.
-	// TargetEpoch is the epoch for which the members' targets were computed.
+	// Epoch increases when the members, their subscriptions or their topics change. TargetEpoch is the
+	// epoch for which the members' targets were computed.
 	Epoch, TargetEpoch int32
 	// Members change only through Edit.
 	Members map[string]*Member
 
 	patterns    map[string][]string // the topics that each regular expression matches
 	topics      map[string]Topic    // what the targets were computed from; not stored
-	assigned    time.Time           // when they were computed; not stored
-	assignments int                 // how often; not stored
+	assigned    time.Time           // when the targets were computed; not stored
+	assignments int                 // how many times targets were computed; not stored
 
-	before *Group             // during a change: the fields at Begin
-	edited map[string]*Member // during a change: the changed members as they were, nil for new ones
-	// The indexes give member ids. They follow at Commit, so check a hit against Members.
+	before *Group             // during a change: a copy of the Group as of Begin
+	edited map[string]*Member // during a change: old value of each changed member, nil if new
+	// These indexes map to member ids. They are updated only at Commit, so during a change an entry
+	// may be stale and must be checked against Members.
 	instances map[string]string
 	holders   map[Partition]string
 }
@@ -45,8 +47,9 @@ func New() *Group {
 	return &Group{Members: map[string]*Member{}, patterns: map[string][]string{}, instances: map[string]string{}, holders: map[Partition]string{}}
 }
 
-// Edit returns the group's own copy of a member, which it adds if needed. You may replace
-// the copy's sets and slices, but not change them.
+// Edit replaces the member with a copy that the caller may modify, and returns the copy. It adds the
+// member if necessary. The copy is shallow, so you may replace its sets and slices, but must not
+// modify them in place.
 func (g *Group) Edit(id string) *Member {
 	m := &Member{ID: id}
 	if old := g.Members[id]; old != nil {
@@ -56,8 +59,8 @@ func (g *Group) Edit(id string) *Member {
 	return m
 }
 
-// Admit returns the member for a client that joins. The client takes over the partitions
-// of a member with its instance id, and the others notice nothing.
+// Admit returns an editable member for a joining client. If an existing member has the same instance
+// id, the client replaces that member and keeps its partitions, without a rebalance.
 func (g *Group) Admit(id, instanceID string) *Member {
 	old := g.Static(instanceID)
 	if old != nil {
@@ -91,7 +94,8 @@ func (g *Group) Static(instanceID string) *Member {
 	return nil
 }
 
-// Sorted returns the members in an order in which static members keep their places.
+// Sorted returns the members sorted by instance id and then by member id, so that a static member
+// keeps its position when its member id changes.
 func (g *Group) Sorted() []*Member {
 	return slices.SortedFunc(maps.Values(g.Members), func(a, b *Member) int {
 		return cmp.Or(cmp.Compare(a.InstanceID, b.InstanceID), cmp.Compare(a.ID, b.ID))

@@ -10,9 +10,9 @@ type State int8
 
 // The states of a member.
 const (
-	Stable     State = iota // it has the target of its epoch
-	Unrevoked               // it must give up partitions
-	Unreleased              // it waits for partitions that others hold
+	Stable     State = iota // the member has its whole target assignment for its epoch
+	Unrevoked               // the member must revoke partitions
+	Unreleased              // the member waits for other members to release partitions
 )
 
 // Away is the epoch of a static member that has left and will be back.
@@ -32,15 +32,16 @@ type Member struct {
 	State                      State
 	Target, Assigned, Revoking Set
 
-	// The member is removed at SessionEnd. It is also removed at Due, if that is set: by
-	// then it must have revoked, joined or synced. Neither is stored.
+	// The member is removed at SessionEnd. Due, if set, is the deadline for the member to revoke
+	// partitions, join or sync; the member is also removed if it misses that deadline. Neither time is
+	// stored.
 	SessionEnd, Due time.Time
 
 	compiled *regexp.Regexp // nil until Match
 	matched  []string
 }
 
-// Classic is what a member of the classic protocol said when it joined.
+// Classic holds the join parameters of a member that uses the classic protocol.
 type Classic struct {
 	SessionTimeout time.Duration
 	Protocols      []Protocol
@@ -60,20 +61,21 @@ func (m *Member) Deadline() time.Time {
 	return m.SessionEnd
 }
 
-// Hurry starts the member's rebalance timeout, unless it runs already.
+// Hurry starts the member's rebalance timeout, unless the timeout is already running.
 func (m *Member) Hurry(now time.Time) {
 	if m.Due.IsZero() {
 		m.Due = now.Add(m.RebalanceTimeout)
 	}
 }
 
-// AcceptsEpoch reports whether a heartbeat may carry the epoch. The previous epoch means
-// that a response was lost. That is harmless if the client owns only what is still its own.
+// AcceptsEpoch reports whether a heartbeat with the given epoch is valid. A heartbeat with the
+// previous epoch means that a response was lost. It is accepted if all partitions that the client owns
+// are still assigned to the member.
 func (m *Member) AcceptsEpoch(epoch int32, owned Set) bool {
 	return epoch == m.Epoch || epoch < m.Epoch && epoch == m.PreviousEpoch && owned != nil && owned.Within(m.Assigned)
 }
 
-// HeldSince reports whether the member has held p from the epoch until now.
+// HeldSince reports whether the member has held p continuously since the given epoch.
 func (m *Member) HeldSince(p Partition, epoch int32) bool {
 	since, ok := m.Assigned[p]
 	if !ok {
@@ -82,10 +84,10 @@ func (m *Member) HeldSince(p Partition, epoch int32) bool {
 	return ok && since <= epoch
 }
 
-// Reconcile moves an edited member a step toward its target. owned is what the client
-// says that it has, or nil if it did not say. A member first gives up what it must. Only
-// then does its epoch rise, and it gets the partitions that nobody else holds.
-// (CurrentAssignmentBuilder)
+// Reconcile moves m, which must come from Edit, one step toward its target. `owned` is the set of
+// partitions that the client reports, or nil if it sent no report. The member first revokes the
+// partitions that are not in its target. Only then does its epoch increase, and it receives the target
+// partitions that no other member holds. (CurrentAssignmentBuilder)
 func (g *Group) Reconcile(m *Member, owned Set, now time.Time) {
 	if m.State == Stable && m.Epoch == g.TargetEpoch || mayOwn(owned, m.Revoking) {
 		return
@@ -129,7 +131,8 @@ func (g *Group) freeFor(m *Member) Set {
 	return free
 }
 
-// MustRejoin reports whether a classic member has a step to take. It can do so only in a join.
+// MustRejoin reports whether a classic member has a reconciliation step to take. A classic member can
+// take that step only by rejoining.
 func (g *Group) MustRejoin(m *Member) bool {
 	return m.Epoch != g.TargetEpoch || m.State == Unrevoked ||
 		m.State != Stable && len(m.Assigned)+len(g.freeFor(m)) == len(m.Target)

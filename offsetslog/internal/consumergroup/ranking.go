@@ -1,9 +1,9 @@
 package consumergroup
 
-// ranking is a tournament among shares. It knows the one with the lowest key, and the
-// earliest among equals. A change of a key costs log n steps.
+// ranking is a tournament tree that tracks the share with the lowest key. A tie goes to the earliest
+// share. Updating a key takes O(log n) steps.
 type ranking struct {
-	tree []*share // node i has the better of nodes 2i and 2i+1; the second half is all shares
+	tree []*share // node i is the winner of nodes 2i and 2i+1; the second half holds the leaves
 	leaf map[*share]int
 	key  func(*share) int
 }
@@ -32,7 +32,7 @@ func (r *ranking) play(i int) {
 	r.tree[i] = a
 }
 
-// rerank follows a change of the share's keys.
+// rerank updates every ranking that contains s. Call it after the key of s has changed.
 func (s *share) rerank() {
 	for _, r := range s.rankings {
 		for i := r.leaf[s] / 2; i > 0; i /= 2 {

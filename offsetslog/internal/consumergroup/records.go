@@ -24,8 +24,9 @@ type Record struct {
 	Value   []byte // nil removes the key
 }
 
-// Records returns what stores the change. Removals come first, in the order that a broker
-// insists on, so that a partition never has two owners while the log is replayed.
+// Records returns the records that store the current change. Tombstones come first, so that a
+// partition never has two owners while the log is replayed. They are in the order that a broker
+// requires.
 func (g *Group) Records(now time.Time) (records []Record) {
 	for id, old := range g.edited {
 		if old != nil && g.Members[id] == nil {
@@ -63,7 +64,7 @@ func (g *Group) diffPatterns(records []Record, now time.Time) []Record {
 	return records
 }
 
-// diff adds the member's records that differ from those of old, which may be nil.
+// diff appends a record for each part of m that differs from `old`, which may be nil.
 func (m *Member) diff(records []Record, old *Member) []Record {
 	if value := m.memberValue(); old == nil || !bytes.Equal(value, old.memberValue()) {
 		records = append(records, Record{memberKey, m.ID, value})

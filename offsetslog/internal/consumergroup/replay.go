@@ -7,9 +7,8 @@ import (
 	"github.com/seglog/seglog/internal/wire"
 )
 
-// Replay applies a stored record. After compaction, records can come in any order. A member
-// whose record cannot be decoded is added all the same, so that its session ends and its
-// records are removed.
+// Replay applies a stored record. After compaction, records can come in any order. A member is added
+// even if its record cannot be decoded, so that its session expires and its records get removed.
 func (g *Group) Replay(record Record, fault wire.Fault) error {
 	if record.Value == nil {
 		g.replayRemoval(record)
@@ -38,7 +37,8 @@ func (g *Group) Replay(record Record, fault wire.Fault) error {
 	return r.Err
 }
 
-// replayRemoval ignores the tombstones of assignments: that of their member follows.
+// replayRemoval applies a tombstone. It ignores the tombstones of a member's assignments, because the
+// tombstone of the member itself always follows.
 func (g *Group) replayRemoval(record Record) {
 	switch record.KeyType {
 	case groupKey:
@@ -81,7 +81,8 @@ func (r *reader) member(m *Member) {
 	})
 }
 
-// set reads partitions. Older brokers store no epochs with them: they get since.
+// set reads a set of partitions with their assignment epochs. Older brokers store no assignment
+// epochs; every partition then gets the epoch in the argument `since`.
 func (r *reader) set(since int32) Set {
 	s := Set{}
 	for range r.Count("topics", 18) {

@@ -13,8 +13,8 @@ type Partition struct {
 	N     int32
 }
 
-// Set is a set of partitions. For partitions that a member holds, the value is the epoch
-// at which it got them (KIP-1251). Elsewhere it is 0.
+// Set is a set of partitions. In a set of partitions that a member holds, each value is the epoch at
+// which the member received the partition (KIP-1251). In other sets the values are 0.
 type Set map[Partition]int32
 
 // Has reports whether p is in the set.
@@ -23,7 +23,7 @@ func (s Set) Has(p Partition) bool {
 	return ok
 }
 
-// Within reports whether other has every partition of s.
+// Within reports whether s is a subset of `other`.
 func (s Set) Within(other Set) bool {
 	for p := range s {
 		if !other.Has(p) {
@@ -33,7 +33,7 @@ func (s Set) Within(other Set) bool {
 	return true
 }
 
-// split returns the partitions that other has, and those that it lacks.
+// split divides s into the partitions that are in `other` and the partitions that are not.
 func (s Set) split(other Set) (in, out Set) {
 	in, out = Set{}, Set{}
 	for p, epoch := range s {
@@ -52,7 +52,7 @@ type TopicPartitions struct {
 	Partitions []int32
 }
 
-// ByTopic lists the partitions in order.
+// ByTopic returns the partitions grouped by topic, sorted by topic id and partition number.
 func (s Set) ByTopic() (topics []TopicPartitions) {
 	sorted := slices.SortedFunc(maps.Keys(s), func(a, b Partition) int {
 		return cmp.Or(bytes.Compare(a.Topic[:], b.Topic[:]), cmp.Compare(a.N, b.N))

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Subscribe sets the topics that an edited member names.
+// Subscribe sets the topics that m subscribes to by name. m must come from Edit.
 func (g *Group) Subscribe(m *Member, topics []string) {
 	if topics = union(topics); !slices.Equal(topics, m.Topics) {
 		m.Topics = topics
@@ -15,7 +15,7 @@ func (g *Group) Subscribe(m *Member, topics []string) {
 	}
 }
 
-// SubscribePattern sets the regular expression of an edited member. Call Match afterwards.
+// SubscribePattern sets the regular expression of m, which must come from Edit. Call Match afterwards.
 func (g *Group) SubscribePattern(m *Member, pattern string) {
 	if pattern != m.Pattern {
 		m.Pattern, m.compiled, m.matched = pattern, nil, nil
@@ -23,8 +23,8 @@ func (g *Group) SubscribePattern(m *Member, pattern string) {
 	}
 }
 
-// Match finds the topics whose whole name matches an edited member's pattern. Each member
-// has its own matches, because two members may be allowed to see different topics.
+// Match finds the topics whose whole name matches the pattern of m, which must come from Edit. Each
+// member has its own matches, because two members may be allowed to see different topics.
 func (g *Group) Match(m *Member, topics []string, visible func(string) bool) (err error) {
 	before := g.matches(m)
 	if m.compiled == nil {
@@ -45,7 +45,8 @@ func (g *Group) Match(m *Member, topics []string, visible func(string) bool) (er
 	return nil
 }
 
-// matches falls back to the stored matches until a loaded member sends a heartbeat.
+// matches returns the topics that match m's pattern. For a member that was loaded from the log, it
+// returns the stored matches until the member sends a heartbeat.
 func (g *Group) matches(m *Member) []string {
 	if m.compiled == nil {
 		return g.patterns[m.Pattern]
@@ -70,16 +71,17 @@ func (g *Group) Subscribed(topic string) bool {
 	return false
 }
 
-// A group above smallGroup members gets new targets once in assignmentInterval, as every
-// group does in Kafka. Otherwise n joins would cost n assignments of n members.
+// A group with more than smallGroup members gets new targets at most once per assignmentInterval.
+// (Kafka applies such a limit to every group.) Otherwise n joins would cause n assignments of n
+// members each.
 const (
 	smallGroup         = 16
 	assignmentInterval = time.Second
 )
 
-// Refresh computes new targets if the group or a topic of the edited member has changed.
-// Each member thus watches its own topics. A large group keeps its targets until they
-// are assignmentInterval old.
+// Refresh computes new targets if the group has changed, or if a topic that the member `edited`
+// subscribes to has changed. So each member's heartbeat detects changes in that member's topics. A
+// large group keeps its targets until they are assignmentInterval old.
 func (g *Group) Refresh(edited *Member, lookup func(name string) Topic, now time.Time) {
 	changed := func(name string) bool { return g.topics[name] != lookup(name) }
 	if g.topics != nil && g.Epoch == g.TargetEpoch && !slices.ContainsFunc(g.subscription(edited), changed) {
@@ -106,7 +108,7 @@ func (g *Group) Refresh(edited *Member, lookup func(name string) Topic, now time
 	g.TargetEpoch = g.Epoch
 }
 
-// survey notes the topics and patterns of all members.
+// survey records the current metadata of all subscribed topics, and the matches of all patterns.
 func (g *Group) survey(lookup func(name string) Topic) {
 	topics, patterns := map[string]Topic{}, map[string][]string{}
 	for _, m := range g.Members {
