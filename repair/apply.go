@@ -17,8 +17,8 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// apply makes the repairs. The order matters: whenever it is interrupted, the log
-// can be opened, and repaired again to the same result.
+// apply makes the repairs. The steps are ordered so that after an interruption at any point, the log
+// can be opened, and a second repair gives the same result.
 func (r *repairing) apply() error {
 	served, err := r.log.ServedDirectory()
 	if err != nil {
@@ -159,8 +159,8 @@ func (r *repairing) rewrite(i int) error {
 	return l.Replace(w.bases, segment.Open(l.Path, base, l.SegmentOptions()).Remove)
 }
 
-// keep saves the bytes that will be removed to files in the log's directory. The directory fsync for
-// the new segment makes their names durable before the swap takes effect.
+// keep saves the bytes that will be removed to files in the log's directory. The names of these files
+// become durable with the directory fsync for the new segment, before the swap takes effect.
 func (r *repairing) keep(i int) error {
 	log, err := r.openAsFound(i)
 	if err != nil {

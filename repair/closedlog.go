@@ -15,7 +15,7 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// closedLog is a log that is worked on without being opened.
+// closedLog gives access to the files of a log without opening it as a seglog.Log.
 type closedLog struct{ *logfiles.Dir }
 
 // aheadBytes is how much a copy preallocates at a time, so that it can write through mmap.
@@ -42,8 +42,8 @@ func newForRepair(dir string, fsys vfs.FS, indexInterval int) (*closedLog, error
 	return &closedLog{files}, nil
 }
 
-// lockAndList lists the segments of a log that has no other writer. If change is true, it takes the
-// lock, which the caller must release, and cleans up after a crash as Open does.
+// lockAndList lists the segments of a log that has no other writer. If the argument `change` is true,
+// it takes the lock, which the caller must release, and cleans up after a crash as Open does.
 func (l *closedLog) lockAndList(change bool) (logfiles.Segments, error) {
 	found, err := l.ListSegments()
 	if err != nil {
@@ -84,7 +84,7 @@ func (l *closedLog) lockAndList(change bool) (logfiles.Segments, error) {
 // repairOptions returns the options for a segment whose log file has the given size. The indexes are
 // preallocated no larger than necessary, because they stay mapped while they grow.
 func (l *closedLog) repairOptions(bytes int64) segment.Options {
-	const spare = 2 + 1 // the closing entry, and one that is never used
+	const spare = 2 + 1 // slots for the closing entry, and a slot that is never used
 	o := l.SegmentOptions()
 	o.IndexMaxBytes = int(min(int64(o.IndexMaxBytes), indexfile.TimeEntrySize*(spare+bytes/o.IndexIntervalBytes)))
 	return o

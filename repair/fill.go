@@ -33,7 +33,7 @@ func (r *repairing) planFiller() {
 	r.report.Batches++
 }
 
-// addFiller passes on the segment's empty batch, if it gets one.
+// addFiller passes the segment's filler batch to the function `add`, if the plan has a filler.
 func (o *outline) addFiller(add func(record.Batch, int64) error) error {
 	if o.filler == nil {
 		return nil

@@ -12,12 +12,12 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// batchFilter separates the good batches of a segment from the rest, based on Verify's findings.
-// Regardless of those, every batch that passes has a valid checksum, and offsets above the previous
-// batch and below the next segment.
+// batchFilter separates the good batches of a segment from the bad ranges, based on Verify's findings.
+// It also checks for itself that every batch it passes has a valid checksum, and has offsets above the
+// previous batch and below the next segment.
 type batchFilter struct {
 	f *findings
-	i int // which segment
+	i int // index of the segment
 
 	// good is called with each good batch and the offset of its first record. The batch is valid only
 	// during the call.
@@ -79,7 +79,7 @@ func (s *batchFilter) run() error {
 	return s.report(s.limit - 1)
 }
 
-// region reads bytes that hold good batches only.
+// region reads the byte range [from, to), in which Verify found only good batches.
 func (s *batchFilter) region(from, to int64) error {
 	s.walk.Reset(s.log, s.f.dir.Bases[s.i], from, to)
 	for s.walk.Next() {
@@ -108,7 +108,7 @@ func (s *batchFilter) region(from, to int64) error {
 func (s *batchFilter) batch(b record.Batch, pos int64) error {
 	first, err := b.FirstOffset(&s.it)
 	if err != nil {
-		first = b.BaseOffset() // of an old batch that we cannot decompress
+		first = b.BaseOffset() // a legacy batch that cannot be decompressed
 	}
 	last, size := b.LastOffset(), int64(b.Size())
 	switch {
@@ -153,9 +153,10 @@ func (s *batchFilter) badRange(bad badRange) error {
 	return s.reject(bad.pos, bad.end-bad.pos, bad.kind, bad.reason)
 }
 
-// rising reports whether a batch really lies as far above the base offset as it claims.
-// No checksum covers that claim, so the next batch or the next segment decides. At the log
-// end the rule is that of Open: only an old broker writes such a batch.
+// rising reports whether a batch whose offsets overflow its segment has a genuine base offset. No
+// checksum covers the base offset, so it is checked against the next batch or the next segment. At the
+// log end, Open's rule applies: the offset is accepted only if an old broker may have written the
+// batch.
 func (s *batchFilter) rising(bad badRange) (bool, error) {
 	base := s.f.dir.Bases[s.i]
 	s.walk.Reset(s.log, base, bad.pos, s.f.sizes[s.i])
@@ -171,7 +172,7 @@ func (s *batchFilter) rising(bad badRange) (bool, error) {
 	if s.limit < math.MaxInt64 {
 		return last < s.limit, s.walk.Err()
 	}
-	// A repair that was interrupted has left its state, with the recovery point at the end.
+	// An interrupted repair leaves a state file whose recovery point is the log end.
 	believed := !s.f.log.HasOwnState() || last < s.f.log.State.RecoveryPoint
 	return believed && last-base < segment.MaxSpan, s.walk.Err()
 }

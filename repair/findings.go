@@ -16,7 +16,7 @@ import (
 	"github.com/seglog/seglog/verify"
 )
 
-// findings are what Verify finds in a log, sorted by what can be done about it.
+// findings holds the problems that Verify found in a log, grouped by how they can be repaired.
 type findings struct {
 	ctx        context.Context
 	log        *closedLog
@@ -39,7 +39,7 @@ type findings struct {
 	damage      int     // number of problems with severity Damage
 	goodBatches int64   // by Verify's count
 
-	bad      map[int64][]badRange // of logs, by base offset, in order
+	bad      map[int64][]badRange // bad ranges of each log file, by base offset, in file order
 	stale    map[int64]bool       // base offsets of segments whose indexes must be rebuilt
 	aside    []string             // files to be put aside
 	noEpochs bool                 // the leader epochs cannot be read
@@ -54,12 +54,12 @@ type findings struct {
 
 // badRange is a byte range of a log file that holds no valid batch.
 type badRange struct {
-	pos, end     int64 // end is pos if it is not known where the batch ends
+	pos, end     int64 // end == pos if the end of the batch is unknown
 	kind, reason string
 	problem      verify.Problem
 }
 
-// checkOnce checks the directory. The caller will read the logs a second time.
+// checkOnce runs Verify on the directory. The caller will then read the logs a second time.
 func (f *findings) checkOnce() error {
 	f.bad, f.stale = map[int64][]badRange{}, map[int64]bool{}
 	part := verify.Part{Dir: f.log.Path, Locked: f.mine, Segments: f.dir, First: f.scope.first, End: f.scope.end}
@@ -141,7 +141,8 @@ func (f *findings) resolve() error {
 	return nil
 }
 
-// goodRanges visits the offsets of each good batch of segment i, looked at alone.
+// goodRanges calls visit with the offset range of each good batch of segment i, ignoring any overlap
+// with later segments.
 func (f *findings) goodRanges(i int, visit func(segment.OffsetRange)) error {
 	s := &batchFilter{f: f, i: i, next: f.floor(i), limit: math.MaxInt64, good: func(b record.Batch, first int64) error {
 		visit(segment.OffsetRange{First: first, Next: b.LastOffset() + 1})
@@ -168,7 +169,8 @@ func (f *findings) baseAt(i int) int64 {
 	return math.MaxInt64
 }
 
-// shadowed reports whether the offsets at which segment i begins are in an earlier one.
+// shadowed reports whether the first offsets of segment i are kept in an earlier, overlapping segment
+// instead.
 func (f *findings) shadowed(i int) bool { return f.floors[i] > f.dir.Bases[i] }
 
 // sort decides what is to be done about a problem.
@@ -223,8 +225,8 @@ func (f *findings) inLog(base int64, p verify.Problem) bool {
 	return true
 }
 
-// sortBadRanges sorts the bad ranges of segment i, and finds the end of those for which Verify gave no
-// length.
+// sortBadRanges sorts the bad ranges of segment i. If Verify gave no length for a range, it also finds
+// the end of that range.
 func (f *findings) sortBadRanges(i int) error {
 	base := f.dir.Bases[i]
 	all, err := f.reorder(i, f.bad[base])
@@ -256,9 +258,9 @@ func (f *findings) sortBadRanges(i int) error {
 	return nil
 }
 
-// reorder replaces Verify's offset_order findings with those of the read path. When two batches
-// contradict each other, Verify always blames one, but a reader returns neither if it cannot determine
-// which is wrong. A batch that readers do not get is not kept.
+// reorder replaces Verify's offset_order findings with the findings of the read path. When two batches
+// contradict each other, Verify always blames one of them. A reader, however, returns neither batch if
+// it cannot determine which is wrong, and a repair keeps only the batches that readers return.
 func (f *findings) reorder(i int, all []badRange) ([]badRange, error) {
 	inOrder := func(s badRange) bool { return s.kind != "offset_order" }
 	if !slices.ContainsFunc(all, func(s badRange) bool { return !inOrder(s) }) {

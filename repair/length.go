@@ -17,8 +17,8 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// MendedBatch is a batch whose length field was wrong. No checksum covers that field, and
-// the batch's checksum proves that the rest is whole.
+// MendedBatch is a batch whose length field was wrong. No checksum covers that field, and the batch's
+// checksum proves that the rest of the batch is intact.
 type MendedBatch struct {
 	File           string // name, without its directory
 	Position, Size int64  // in bytes
@@ -31,8 +31,8 @@ const (
 	magicPos  = 16
 )
 
-// checkLog checks the directory. If batches have only a wrong length, it checks again as
-// if their lengths were right, and all later reading sees them so.
+// checkLog checks the directory. If it finds batches whose only fault is a wrong length field, it
+// checks again with those lengths corrected. All later reads also see the corrected lengths.
 func (f *findings) checkLog() error {
 	f.view = f.log.FS
 	again := *f
@@ -83,8 +83,8 @@ func (f *findings) wrongLengths(i int) (found []MendedBatch, err error) {
 			if err != nil {
 				return nil, err
 			}
-			// An append writes the length last. Like Open, treat a batch without one as never
-			// appended.
+			// An append writes the length field last. Like Open, treat a batch whose length is still
+			// zero as never appended.
 			unfinished := stated == lengthEnd && bad.kind == "torn_tail" && !f.log.Foreign() && f.log.State.Clean == nil
 			if size == 0 || unfinished {
 				break
@@ -113,8 +113,8 @@ func provenSize(data *io.SectionReader) (size, stated int64, err error) {
 	}
 	want, sum := ^binary.BigEndian.Uint32(head[sumPos:]), ^uint32(0)
 	in.Discard(sumPos + 4)
-	// A checksum matches by chance about once in 4 GiB. More matches are not chance, so limit the
-	// tries.
+	// A checksum matches by chance about once in 4 GiB. Many matches indicate crafted data, so limit
+	// the number of tries.
 	for size, tries := int64(sumPos+5), 3; tries > 0; size++ {
 		b, err := in.ReadByte()
 		if err != nil {
@@ -192,7 +192,8 @@ func (f *findings) openAsFound(i int) (vfs.File, error) {
 	return f.log.FS.OpenFile(f.path(i), os.O_RDONLY, 0)
 }
 
-// keptOf leaves out the batches that are removed for another fault, such as a wrong offset.
+// keptOf returns the corrected batches, except those that are removed because of another fault, such
+// as a wrong offset.
 func keptOf(corrected []MendedBatch, removed []DamagedRange) (kept []MendedBatch) {
 	for _, b := range corrected {
 		for len(removed) > 0 && removed[0].Position+removed[0].Length <= b.Position {

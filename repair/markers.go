@@ -13,9 +13,10 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// lostAborts rebuilds the ABORT markers that the old transaction index lists after the last batch and
-// before the offset below. Without them, aborted records would appear committed. take must pass each
-// marker to t.batch.
+// lostAborts rebuilds ABORT markers that are missing from the log but listed in the old transaction
+// index. It covers the marker offsets in the range [t.next, below), where t.next is the offset after
+// the last batch seen. Without these markers, aborted records would appear committed. The callback
+// `take` receives each rebuilt marker, and must pass it to t.batch.
 func (t *abortedTxns) lostAborts(below int64, take func(record.Batch, int64) error) error {
 	if t.next >= below || len(t.open) == 0 {
 		return nil
@@ -48,7 +49,8 @@ func (t *abortedTxns) lostAborts(below int64, take func(record.Batch, int64) err
 	return nil
 }
 
-// markerLimit is the offset below which segment i may have lost a marker at its end.
+// markerLimit returns the exclusive upper bound on the offsets of markers that segment i may have lost
+// at its end.
 func (l *closedLog) markerLimit(bases []int64, i int) int64 {
 	if i+1 < len(bases) {
 		return bases[i+1]
@@ -59,8 +61,9 @@ func (l *closedLog) markerLimit(bases []int64, i int) int64 {
 	return l.State.DurableEnd
 }
 
-// withMarkers returns an add that first adds the rebuilt markers below its batch, and a
-// function that adds the rest.
+// withMarkers merges rebuilt markers into a sequence of batches. The first result wraps the function
+// `add`: before each batch, it adds the markers with lower offsets. The second result adds the markers
+// that remain at the end.
 func withMarkers(markers []record.Batch, add func(record.Batch, int64) error) (func(record.Batch, int64) error, func() error) {
 	upTo := func(offset int64) (err error) {
 		for ; err == nil && len(markers) > 0 && markers[0].BaseOffset() < offset; markers = markers[1:] {

@@ -57,8 +57,8 @@ type RecoverReport struct {
 	Kept []segment.OffsetRange
 	// LeftOut lists the damaged ranges that the copy encountered, in order.
 	LeftOut []DamagedRange
-	// Stopped is true if the copy ended at the last range in LeftOut. Behind is then the number of
-	// good batches after that range in the selected segments.
+	// Stopped is true if the copy ended at the last range in LeftOut. In that case, the field Behind
+	// is the number of good batches after that range in the selected segments.
 	Stopped bool
 	Behind  int64
 }
@@ -86,7 +86,7 @@ type recovering struct {
 	it     record.Iterator
 	seen   int64 // good batches
 	next   int64 // offset after the last good batch
-	parted bool  // something was left out since then
+	parted bool  // something was left out after the last good batch
 }
 
 // errStop ends a copy early. It is not a failure.
@@ -180,13 +180,13 @@ func (r *recovering) bounds() error {
 		n, _ := slices.BinarySearch(r.dir.Bases, offset)
 		return n
 	}
-	r.scope.first = max(0, above(r.from+1)-1) // the last that begins at or below it
+	r.scope.first = max(0, above(r.from+1)-1) // the last segment with base <= r.from
 	r.scope.end = above(r.to)
 	return nil
 }
 
 // emptyOutput checks that the new directory is empty or missing, and reports whether it is missing.
-// given is the source path as the caller passed it, which may be a symlink.
+// The argument `given` is the source path as the caller passed it, which may be a symlink.
 func (r *recovering) emptyOutput(given string) (missing bool, err error) {
 	dir, fsys := r.out.Path, r.out.FS
 	resolved := filepath.Join(vfs.Resolve(fsys, filepath.Dir(dir)), filepath.Base(dir))
@@ -367,8 +367,8 @@ func (r *recovering) kept(first, next int64) {
 	r.report.Kept = append(r.report.Kept, segment.OffsetRange{First: first, Next: next})
 }
 
-// leaveOut notes damage, and stops at the first that may have held records that
-// are wanted.
+// leaveOut records a damaged range. Unless SkipBadBatches is set, it stops the copy if the range may
+// have held requested records.
 func (r *recovering) leaveOut(d DamagedRange) error {
 	switch {
 	case d.FirstOffset >= r.to:
@@ -420,7 +420,7 @@ func (r *recovering) leaderEpochs() error {
 	entries, err := leaderepoch.ReadFile(fsys, filepath.Join(r.log.Path, layout.LeaderEpochCheckpointName))
 	switch {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, checkpoint.ErrCorrupt):
-		return nil // a broker finds them in the batches
+		return nil // a broker rebuilds the epochs from the batches
 	case err != nil:
 		return err
 	}

@@ -24,7 +24,7 @@ import (
 type ReindexOptions struct {
 	// Only selects segments by base offset. Empty means all segments.
 	Only []int64
-	// DryRun writes nothing, and reports the same.
+	// DryRun produces the same report, but writes nothing.
 	DryRun bool
 	// IndexIntervalBytes is how many bytes of log lie between two entries; see
 	// Options.IndexIntervalBytes.
@@ -36,7 +36,7 @@ type ReindexOptions struct {
 	FS vfs.FS
 }
 
-// ReindexReport is what Reindex did, or would do, segment after segment.
+// ReindexReport lists, for each segment, what Reindex did or would do in a dry run.
 type ReindexReport struct {
 	Segments []ReindexedSegment
 }
@@ -45,7 +45,7 @@ type ReindexReport struct {
 type ReindexedSegment struct {
 	BaseOffset int64
 	File       string // name of the log
-	// How many entries its indexes had and have.
+	// The number of entries in each index, before and after the rebuild.
 	Index, TimeIndex, TxnIndex EntryCounts
 	// Damage is the first damage in the log file, or nil. Batches after it are still indexed, but the
 	// transaction index is left unchanged.
@@ -74,7 +74,7 @@ type reindexing struct {
 
 	log         *closedLog
 	dir         logfiles.Segments
-	txns        *abortedTxns // nil: there are none
+	txns        *abortedTxns // nil if transactions are not tracked
 	done, total int64
 }
 
@@ -147,10 +147,10 @@ func (r *reindexing) needed() ([]int64, error) {
 	return bases[first:end], nil
 }
 
-// transactional reports whether to track transactions. That is free when all segments are read. For
-// selected segments it can mean reading all earlier ones, so it is done only if the log has a
-// transaction index or a producer snapshot. A broker writes snapshots in every log, from the second
-// segment on.
+// transactional reports whether to track transactions. Tracking costs nothing extra when all segments
+// are read. If only some segments are selected, it can require reading all earlier segments, so it is
+// done only if the log has a transaction index or a producer snapshot. (A broker writes snapshots in
+// every log that has more than one segment.)
 func (r *reindexing) transactional() (bool, error) {
 	if len(r.opts.Only) == 0 {
 		return true, nil
@@ -161,7 +161,8 @@ func (r *reindexing) transactional() (bool, error) {
 	}), err
 }
 
-// snapshot reports whether it is known which transactions were open at base.
+// snapshot reports whether there is a valid producer snapshot at base, which lists the transactions
+// that were open there.
 func (r *reindexing) snapshot(base int64) bool {
 	_, err := producerstate.ReadFile(r.log.FS, filepath.Join(r.log.Path, layout.SnapshotName(base)))
 	return err == nil

@@ -1,5 +1,6 @@
-// Package repair makes a damaged log usable: in place, by a copy, or by new indexes.
-// Programs use it through package seglog, whose names for it are stable.
+// Package repair makes a damaged log usable: by repairing it in place, by copying its readable
+// batches, or by rebuilding its indexes. Programs should use it through package seglog, which exports
+// the same API under stable names.
 package repair
 
 import (
@@ -41,7 +42,7 @@ type RepairOptions struct {
 type RepairReport struct {
 	// Applied is true if something was changed.
 	Applied bool
-	// Removed is what is taken out of logs, in order.
+	// Removed lists the byte ranges that are removed from .log files, in order.
 	Removed []DamagedRange
 	// Rebuilt names the derived files that are rebuilt: indexes, transaction indexes, and the leader
 	// epoch checkpoint.
@@ -57,8 +58,8 @@ type RepairReport struct {
 	Gaps []segment.OffsetRange
 	// Mended are the batches that are kept with their length corrected.
 	Mended []MendedBatch
-	// Filled is the offsets of the empty batch that stands for a lost end, so that consumers
-	// reach the log end; none if First is Next.
+	// Filled is the offset range of the empty batch that replaces lost records at the end of the log,
+	// so that consumers can reach the log end offset. If First equals Next, no such batch is added.
 	Filled segment.OffsetRange
 	// Aborts are the offsets of lost ABORT markers that are rebuilt from the transaction index.
 	Aborts []int64
@@ -80,8 +81,8 @@ func (r *RepairReport) Needed() bool {
 	return len(r.Removed)+len(r.Rebuilt)+len(r.SetAside)+len(r.Gaps) > 0 || r.Missing.First < r.Missing.Next
 }
 
-// DamagedRange is a stretch of a .log file without a good batch, from one good
-// batch to the next, or to the beginning or the end of the file.
+// DamagedRange is a byte range of a .log file that holds no good batch. On each side it is bounded by
+// a good batch, or by the start or end of the file.
 type DamagedRange struct {
 	File             string // name, without its directory
 	Position, Length int64  // in bytes
@@ -89,10 +90,10 @@ type DamagedRange struct {
 	// was lost. LastOffset is below FirstOffset if no offset lies between those batches. It is -1 at
 	// the end of the log, where it is unknown.
 	FirstOffset, LastOffset int64
-	// Kind is that of a Problem, and Reason says in words what is wrong.
+	// Kind has the same values as Problem.Kind. Reason describes the damage in words.
 	Kind, Reason string
-	// SHA256 is the hash of the bytes, in hex, and SavedAs names the file that
-	// keeps them. Only Repair sets them, and not for bytes that are all zero.
+	// SHA256 is the hash of the range's bytes, in hex. SavedAs is the name of the file that holds a
+	// copy of the bytes. Only Repair sets these fields, and only if the bytes are not all zero.
 	SHA256, SavedAs string
 }
 
@@ -136,7 +137,7 @@ type repairing struct {
 
 	segments []outline
 	epochs   leaderepoch.Collector // collected from the batches
-	lastTime int64                 // of the last good batch
+	lastTime int64                 // timestamp of the last good batch
 }
 
 // outline is the repair plan for one segment.
@@ -144,9 +145,9 @@ type outline struct {
 	ranges       []DamagedRange // to be taken out
 	next         int64          // offset after the last good batch
 	filler       []byte         // an empty batch to be added, or nil
-	markers      []record.Batch // rebuilt
+	markers      []record.Batch // rebuilt ABORT markers
 	aborted      []txnindex.Entry
-	rewritten    bool // it is written again: without the ranges, and split where offsets do not fit
+	rewritten    bool // the segment is rewritten without the bad ranges, and split if offsets overflow
 	reindexed    bool // the offset and time indexes are rebuilt
 	txnReindexed bool // the transaction index is rebuilt
 }
@@ -306,7 +307,7 @@ func (r *repairing) end() int64 {
 	last, state := r.segments[len(r.segments)-1], &r.log.State
 	durable := state.DurableEnd
 	if broker := r.log.BrokerState().RecoveryPoint; broker < logfiles.UnknownOffset && !r.log.Untouched() && (r.endMissing || len(last.ranges) > 0) {
-		durable = broker // a state file of ours may be older
+		durable = broker // seglog's own state file may be older
 	}
 	if len(last.ranges) > 0 && state.RecoveryPoint < logfiles.UnknownOffset {
 		return max(last.next, state.RecoveryPoint, durable)

@@ -15,25 +15,25 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// abortedTxns makes transaction indexes from a log, as a broker does when it
-// recovers one (ProducerStateManager.java): an entry for each ABORT marker of a
-// producer that has an open transaction.
+// abortedTxns builds transaction indexes from a log, as a broker does during recovery
+// (ProducerStateManager.java). It creates an entry for each ABORT marker of a producer that has an
+// open transaction.
 //
 // An entry may describe batches that compaction or retention has removed, so an old entry that is
 // consistent with the log is kept unchanged.
 type abortedTxns struct {
 	it    record.Iterator
-	open  map[int64]int64 // producer to where its open transaction begins
-	ended map[int64]int64 // producer to its last marker
+	open  map[int64]int64 // first offset of the open transaction, by producer id
+	ended map[int64]int64 // offset of the last marker, by producer id
 
-	// What a marker is rebuilt from; see lostAborts.
+	// The state needed to rebuild a marker; see lostAborts.
 	epochs       map[int64]int16
 	coordinators map[int64]int32
 	last         record.Summary
 	next         int64
 
 	old      []txnindex.Entry         // entries of the segment's existing index
-	byMarker map[int64]txnindex.Entry // the same, by its last offset
+	byMarker map[int64]txnindex.Entry // the same entries, by marker offset
 	sound    bool                     // the file holds only valid entries
 	entries  []txnindex.Entry         // the correct entries so far
 }
@@ -124,7 +124,8 @@ func (t *abortedTxns) batch(b record.Batch) {
 	}
 }
 
-// stable is where the oldest open transaction begins, or end.
+// stable returns the last stable offset: the first offset of the oldest open transaction, or `end` if
+// no transaction is open.
 func (t *abortedTxns) stable(end int64) int64 {
 	for _, first := range t.open {
 		end = min(end, first)
@@ -165,7 +166,7 @@ func writeWhole(fsys vfs.FS, path string, data []byte) error {
 	return errors.Join(err, f.Close())
 }
 
-// takeEntries returns the entries since it was last called, or since begin.
+// takeEntries returns the entries collected since the last call of takeEntries or t.begin.
 func (t *abortedTxns) takeEntries() []txnindex.Entry {
 	all := t.entries
 	t.entries = nil

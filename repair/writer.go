@@ -18,8 +18,8 @@ type segmentWriter struct {
 	log     *closedLog // nil for a dry run, which only notes the bases
 	out     *segment.Segment
 	bytes   int64            // upper bound on the size of out
-	bases   []int64          // of the segments so far
-	aborted []txnindex.Entry // of the batches so far, not yet written
+	bases   []int64          // base offsets of the segments so far
+	aborted []txnindex.Entry // index entries for the batches so far, not yet written
 }
 
 // begin finishes the current segment and starts one of at most the given size.
@@ -40,8 +40,8 @@ func (w *segmentWriter) begin(base, bytes int64) error {
 	return err
 }
 
-// add appends a batch whose first record has offset first. It starts a new segment if the batch does
-// not fit the current one.
+// add appends a batch; `first` is the offset of its first record. It starts a new segment if the batch
+// does not fit in the current segment.
 func (w *segmentWriter) add(b record.Batch, first int64) error {
 	if w.log == nil {
 		return nil

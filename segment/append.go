@@ -70,7 +70,7 @@ func (s *Segment) Append(set Set) error {
 			return s.undoWrite(pos, err)
 		}
 	}
-	before := s.newest.TimestampOffset // no lock: only the writer changes it while the segment is active
+	before := s.newest.TimestampOffset // no lock needed: only the writer changes s.newest in an active segment
 	newest := before
 	newest.raise(set.MaxTimestamp, set.OffsetOfMaxTimestamp)
 	if indexed {
@@ -144,7 +144,7 @@ func (s *Segment) Seal() error {
 		s.become(sealed)
 		return nil
 	}
-	_ = s.completeIndexes() // if they stay short, the next open of the log rebuilds them
+	_ = s.completeIndexes() // if this fails, the next open of the log rebuilds the indexes
 	err := s.closingEntry()
 	if errors.Is(err, index.ErrFault) {
 		if err = s.rebuildFaultedIndexes(); err == nil {
@@ -196,7 +196,7 @@ func (s *Segment) Trim() error {
 		return fmt.Errorf("trim segment %d: %w", s.base, err)
 	}
 	if s.open.index == nil || s.open.time == nil {
-		return nil // a full disk kept it from being rebuilt; the next open of the files tries again
+		return nil // a full disk prevented the index rebuild; the next open retries
 	}
 	if s.open.index.Faulted() || s.open.time.Faulted() {
 		return nil // nothing to trim: closing removes the faulted index, and it is rebuilt later
@@ -294,8 +294,8 @@ func (s *Segment) openForWritingLocked() error {
 	return nil
 }
 
-// TruncateTo waits for reads in progress, then removes every batch that holds offset or a later
-// one. A batch that contains offset is removed entirely. The file is fsynced: if a crash undid the
+// TruncateTo waits for reads in progress, then removes every batch whose last offset is >= offset. A
+// batch that contains offset is removed entirely. The file is fsynced, because if a crash undid the
 // truncation, a later append and an old batch could claim the same offsets.
 func (s *Segment) TruncateTo(offset int64) error {
 	s.open.Lock()

@@ -35,7 +35,7 @@ type source uint8
 const (
 	fromFile   source = iota // pread
 	fromWindow               // the mapped file, by copyWindow
-	fromAhead                // the mapped file, by copyAhead; only Held uses it
+	fromAhead                // the mapped file, by copyAhead; only Scanner.Held uses these bytes
 )
 
 // copying is a Scanner's state for copying from the mapping.
@@ -50,10 +50,10 @@ type copying struct {
 	askable int64   // prefetch limit: bytes below this position are mapped
 }
 
-// Ahead takes the number of bytes of the current batch the caller has decoded. It prefetches
-// the same amount past the copied range, so the next copy hits the CPU cache and memory latency
-// overlaps with decoding. Infrequent calls prefetch too much at once and stall. For a compressed
-// batch, decoded may far exceed the batch size.
+// Ahead prefetches data for the next copy. `decoded` is the number of bytes of the current batch that
+// the caller has decoded, and Ahead prefetches the same amount past the copied range. The next copy
+// then hits the CPU cache, and memory latency overlaps with decoding. Call Ahead often, because a
+// large prefetch stalls. For a compressed batch, `decoded` may far exceed the batch size.
 func (c *Scanner) Ahead(decoded int) {
 	to := min(c.pos+min(int64(decoded), c.size)+copyChunk, c.askable)
 	if c.source == fromAhead && to > c.asked {
@@ -103,9 +103,9 @@ func (c *Scanner) fill(memory []byte, from source) bool {
 // batches.
 const leastCopied = 2 << 10
 
-// copyWindow serves window from the mapping, if the file is already mapped: for a few bytes, a
-// system call costs more than the copy. It is not used if a writer in another process may truncate
-// the file.
+// copyWindow serves Scanner.window from the mapping, if the file is already mapped, because for a few
+// bytes a system call costs more than the copy. It is not used if a writer in another process may
+// truncate the file.
 func (c *Scanner) copyWindow(n int64) bool {
 	memory := c.mapped(c.pos, n)
 	if memory == nil {

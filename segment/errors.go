@@ -12,10 +12,10 @@ var (
 	// ErrRetired is returned by Acquire when the segment was closed, removed
 	// or replaced. The caller looks it up again.
 	ErrRetired = errors.New("segment is retired")
-	// ErrOffsetOverflow is a batch whose last offset does not fit the 32-bit
-	// relative form of the indexes.
+	// ErrOffsetOverflow means that the last offset of a batch does not fit the 32-bit relative offsets
+	// of the indexes.
 	ErrOffsetOverflow = errors.New("offset does not fit the segment")
-	// ErrFull is an append that would push the file past MaxBytes.
+	// ErrFull means that an append would grow the file past MaxBytes.
 	ErrFull = errors.New("segment is full")
 	// ErrCorrupt is the category of every CorruptionError.
 	ErrCorrupt = errors.New("log is corrupt")
@@ -51,7 +51,7 @@ func (e *CorruptionError) Error() string {
 	if e.FirstOffset >= 0 {
 		at := fmt.Sprintf("offset %d", e.FirstOffset)
 		msg += ", " + at
-		cause = strings.TrimPrefix(cause, at+": ") // a codec's error names it too
+		cause = strings.TrimPrefix(cause, at+": ") // the cause may repeat the offset
 	}
 	return msg + ": " + cause
 }

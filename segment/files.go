@@ -57,9 +57,9 @@ func (s *Segment) openForReading() error {
 	return s.openFilesLocked(false)
 }
 
-// openFilesLocked opens the log and both indexes read-only. With toWrite, both indexes are
-// required. The size is fixed here: later appends by a writer in another process are not visible
-// until the segment is refreshed.
+// openFilesLocked opens the log and both indexes read-only. If toWrite is set, both indexes are
+// required. The segment's size is determined here, so later appends by a writer in another process are
+// not visible until the segment is refreshed.
 func (s *Segment) openFilesLocked(toWrite bool) error {
 	if s.absent {
 		s.setOpen(true)
@@ -275,7 +275,7 @@ func (s *Segment) RenameLog(suffix string) error {
 	return s.rename(&s.logSuffix, suffix, s.LogPath)
 }
 
-// RenameIndexes is RenameLog for the other files of a segment.
+// RenameIndexes is like RenameLog, but renames the segment's index files.
 func (s *Segment) RenameIndexes(suffix string) error {
 	return s.rename(&s.indexSuffix, suffix, s.indexPath, s.timeIndexPath, s.txnIndexPath)
 }
@@ -335,8 +335,8 @@ func (s *Segment) MarkDeleted() (marked []string, err error) {
 	return marked, nil
 }
 
-// RenameDeleted is MarkDeleted for a caller that removes several segments, and syncs the
-// directory when all have been renamed.
+// RenameDeleted is like MarkDeleted, but does not fsync the directory. It is for a caller that removes
+// several segments and fsyncs the directory once at the end.
 func (s *Segment) RenameDeleted() (marked []string, err error) {
 	if err := s.Retire(); err != nil {
 		return nil, err
@@ -364,9 +364,9 @@ func (s *Segment) Paths() []string {
 	return []string{s.LogPath(), s.indexPath(), s.timeIndexPath(), s.txnIndexPath()}
 }
 
-// Sync fsyncs the log file, but not the indexes: those of a segment after the recovery point are
-// rebuilt after a crash, and Trim fsyncs those of a sealed segment. Sync fails if the file was
-// deleted or truncated externally.
+// Sync fsyncs the log file, but not the indexes. The indexes need no fsync here: above the recovery
+// point they are rebuilt after a crash, and Trim fsyncs the indexes of a sealed segment. Sync fails if
+// the file was deleted or truncated externally.
 func (s *Segment) Sync() error {
 	if err := s.Acquire(); err != nil {
 		return err
@@ -431,8 +431,8 @@ func (s *Segment) syncLog() error {
 
 var oneByte = sync.Pool{New: func() any { return new([1]byte) }}
 
-// ModTime is the log file's modification time, the age of a segment whose
-// records carry no timestamp.
+// ModTime returns the log file's modification time, in milliseconds since 1970. It determines the age
+// of a segment whose records have no timestamps.
 func (s *Segment) ModTime() (int64, error) {
 	fi, err := s.opts.FS.Stat(s.LogPath())
 	if err != nil {

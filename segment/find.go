@@ -21,10 +21,11 @@ func (s *Segment) SeekOffset(c *Scanner, offset int64) error {
 	return s.SeekBelow(c, offset, Unbounded)
 }
 
-// SeekBelow is SeekOffset for a caller that knows an upper bound of the segment's offsets.
+// SeekBelow is like SeekOffset, but also takes an upper bound b on the segment's offsets.
 func (s *Segment) SeekBelow(c *Scanner, offset int64, b Bound) error { return s.seek(c, offset, b, 0) }
 
-// seek implements SeekBelow. If until is not 0, the first read extends to that position.
+// seek implements SeekBelow. If the argument `until` is not 0, the first read extends to that
+// position.
 func (s *Segment) seek(c *Scanner, offset int64, b Bound, until int64) error {
 	end := s.size.Load()
 	entry := s.floor(offset)
@@ -72,9 +73,10 @@ func (c *Scanner) holds(offset int64) bool {
 }
 
 // SeekBehind moves c from a damaged batch to the later batch that holds offset. If no valid batch
-// after the damage begins at or below offset, the damaged bytes may have held it; SeekBehind then
-// returns damage and leaves c where it was. The segment must be acquired. The cost is that of
-// reading the segment up to the target, however much damage there is.
+// after the damage begins at or below offset, the offset may have been in the damaged bytes.
+// SeekBehind then returns the argument `damage` and leaves c where it was. The segment must be
+// acquired. The cost is at most that of reading the segment up to the target, however much damage
+// there is.
 func (s *Segment) SeekBehind(c *Scanner, offset int64, damage error) error {
 	pos, at := c.pos, c.neighbours
 	for {
@@ -199,7 +201,7 @@ func (s *Segment) checkNewest() (contradicted, pastEnd bool) {
 	var c Scanner
 	h, err := s.seekHeader(&c, last.Offset, Unbounded)
 	if errors.Is(err, io.EOF) {
-		return !s.opts.ReadOnly, true // a writer may have added it since the end was fixed
+		return !s.opts.ReadOnly, true // a writer may have added the entry after the size was determined
 	}
 	return err == nil && h.MaxTimestamp != last.Timestamp, false
 }
@@ -246,9 +248,9 @@ func (s *Segment) LargestTimestamp(c *Scanner) (TimestampOffset, error) {
 	return newest, nil
 }
 
-// newestAfter updates newest, the last time index entry, with the batches after it. They are newer
-// only if the index has lost trailing entries, which leaves it looking complete. If timestamps
-// rise, this reads only the last batches.
+// newestAfter updates *newest, which holds the last time index entry, from the batches after that
+// entry. Those batches can have larger timestamps only if the index has lost trailing entries, a loss
+// that the index itself does not reveal. If timestamps increase, this reads only the last few batches.
 func (s *Segment) newestAfter(c *Scanner, newest *TimestampOffset) error {
 	if err := s.SeekOffset(c, newest.Offset); err != nil && err != io.EOF && !errors.Is(err, ErrCorrupt) {
 		return err
@@ -256,9 +258,8 @@ func (s *Segment) newestAfter(c *Scanner, newest *TimestampOffset) error {
 	return c.eachGood(func(h record.Summary) { newest.raise(h.MaxTimestamp, h.LastOffset) })
 }
 
-// LastOffset is the last offset of the last batch, one below the base if there is none.
-// The segment must be acquired. Headers are read from the last entry of the index on;
-// what cannot be a batch is stepped over.
+// LastOffset returns the last offset of the last batch, or base-1 if the segment is empty. The segment
+// must be acquired. It reads the headers from the last index entry on, and skips damage.
 func (s *Segment) LastOffset(c *Scanner) (int64, error) {
 	size := s.size.Load()
 	c.Reset(s, s.floor(math.MaxInt64).Position, size)
@@ -295,7 +296,7 @@ func (s *Segment) setNewest(t TimestampOffset) {
 	s.newest.Unlock()
 }
 
-// scanNewest raises newest by the batches from pos on.
+// scanNewest updates *newest from the batches at position pos and later.
 func (s *Segment) scanNewest(c *Scanner, pos int64, newest *TimestampOffset) error {
 	c.Reset(s, pos, s.size.Load())
 	for h, err := range c.All() {

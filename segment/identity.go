@@ -38,8 +38,8 @@ func (s *Segment) Listed(info fs.FileInfo, next int64) {
 	s.listed, s.open.id = info, identity{next: next, whole: info, size: info.Size()}
 }
 
-// Follows carries evidence of lost data over to s from earlier, the same segment in a previous
-// listing. Call it after Listed.
+// Follows copies evidence of lost data to s from the argument `earlier`, which is the same segment in
+// a previous listing. Call it after Listed.
 func (s *Segment) Follows(earlier *Segment) {
 	earlier.open.RLock()
 	was := earlier.open.id
@@ -53,8 +53,8 @@ func (s *Segment) Follows(earlier *Segment) {
 	}
 }
 
-// Equals reports whether the open files of earlier can serve in place of s, which Listed has
-// described: both are sealed, and have the same file.
+// Equals reports whether the already opened segment `earlier` can be used in place of s. That is the
+// case if both segments are sealed and have the same file. Call Listed on s first.
 func (s *Segment) Equals(earlier *Segment) bool {
 	earlier.open.RLock()
 	defer earlier.open.RUnlock()
@@ -63,7 +63,7 @@ func (s *Segment) Equals(earlier *Segment) bool {
 		unchanged(was.opened, s.listed) && !earlier.outdated.Load()
 }
 
-// lostIn reports whether now is the same file with fewer bytes.
+// lostIn reports whether `now` describes the same file as id, but with fewer bytes.
 func (id *identity) lostIn(now fs.FileInfo) bool {
 	return id.next > 0 && now.Size() < id.size && vfs.SameFile(id.whole, now) && !Rewritten(now)
 }
@@ -73,7 +73,8 @@ func (id *identity) lostIn(now fs.FileInfo) bool {
 // a rewrite, because ext4 reuses a removed file's inode for the next file.
 func Rewritten(log fs.FileInfo) bool { return log.ModTime().Nanosecond()%int(time.Millisecond) == 0 }
 
-// SameLog reports whether now is the log file that was describes, perhaps appended to or truncated.
+// SameLog reports whether `was` and `now` describe the same log file, which may have been appended to
+// or truncated in between.
 func SameLog(was, now fs.FileInfo) bool {
 	return unchanged(was, now) || vfs.SameFile(was, now) && !Rewritten(now)
 }
@@ -103,8 +104,8 @@ func (s *Segment) replaced() error {
 	return &fs.PathError{Op: "reopen", Path: s.LogPath(), Err: fs.ErrNotExist}
 }
 
-// identifyLocked is the last step of opening a read-only segment. It records the identity of the
-// log file, described by now, on the first open and verifies it on later opens.
+// identifyLocked is the last step of opening a read-only segment. The argument `now` describes the log
+// file. The first open records the file's identity, and later opens verify that identity.
 func (s *Segment) identifyLocked(now fs.FileInfo, first bool) (err error) {
 	id := &s.open.id
 	if !first {
@@ -134,7 +135,7 @@ func (s *Segment) identifyLocked(now fs.FileInfo, first bool) (err error) {
 	}
 	if id.shortened = id.lostIn(now); id.shortened {
 		s.newest.Lock()
-		s.newest.known = false // opening has looked only at what is left
+		s.newest.known = false // the cached value covers only the remaining batches
 		s.newest.Unlock()
 		var c Scanner
 		id.lostFrom = s.base
@@ -144,7 +145,7 @@ func (s *Segment) identifyLocked(now fs.FileInfo, first bool) (err error) {
 		id.whole, id.size = now, s.size.Load()
 	}
 	id.opened = now
-	return errors.Join(err, s.noteTailLocked(), s.CheckName()) // else the indexes may be another file's
+	return errors.Join(err, s.noteTailLocked(), s.CheckName()) // CheckName ensures that the indexes belong to this file
 }
 
 // noteTailLocked updates the tail checksum. Call it whenever the end of a read-only segment

@@ -106,8 +106,8 @@ func (s *Segment) checkUnchanged() error {
 	return nil
 }
 
-// trimParked is Trim for a segment that was sealed while parked. Its indexes are already trimmed
-// but may still need an fsync.
+// trimParked implements Trim for a segment that was sealed while parked. Its indexes are already
+// trimmed but may still need an fsync.
 func (s *Segment) trimParked() (parked bool, err error) {
 	s.open.RLock()
 	defer s.open.RUnlock()

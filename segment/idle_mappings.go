@@ -25,8 +25,8 @@ var restingInProcess atomic.Int64
 // p is used.
 func (p *Places) KeepMappings() { p.mayRest = true }
 
-// addResting adds n to the counts of resting segments and reports whether both are within their
-// limits.
+// addResting adds n to two counts of resting segments: the count of this cache, and the count of the
+// whole process. It reports whether each count is still within its limit.
 func (p *Places) addResting(n int64) bool {
 	own, all := p.resting.Add(n), restingInProcess.Add(n)
 	return own <= p.budget/budgetPerResting && all <= maxResting

@@ -13,9 +13,9 @@ import (
 	"github.com/seglog/seglog/timeindex"
 )
 
-// openIndexesLocked opens both indexes for reading, and rebuilds one that is missing,
-// damaged or, at the first open, short. A read-only segment, or one on a full disk, does
-// without a bad index: look-ups then scan the log.
+// openIndexesLocked opens both indexes for reading. It rebuilds an index that is missing or damaged,
+// and on the first open also an index that lacks trailing entries. If the segment is read-only or the
+// disk is full, a bad index is left unused, and look-ups scan the log.
 func (s *Segment) openIndexesLocked(toWrite, first bool) error {
 	if err := s.loadIndexes(); err != nil {
 		return err
@@ -24,7 +24,7 @@ func (s *Segment) openIndexesLocked(toWrite, first bool) error {
 	if !toWrite {
 		s.open.lostOffset = s.indexedPastEnd(pastEnd)
 	}
-	if contradicted && s.open.lostOffset == 0 { // if kept, a look-up by time reports the loss
+	if contradicted && s.open.lostOffset == 0 { // otherwise keep the index, so look-ups by time report the loss
 		s.dropTimes()
 	}
 	if s.opts.ReadOnly || s.open.lostOffset > 0 { // the indexes are the only proof of the loss
@@ -105,8 +105,9 @@ func usable[T anyIndex](x T, err error, padded bool) (none T) {
 	return x
 }
 
-// indexedPastEnd returns an offset that an index lists and the log does not reach, or 0.
-// Both fields of the entry must lie past the end, so one flipped bit proves nothing.
+// indexedPastEnd returns an offset that an index lists but that lies past the end of the log, or 0 if
+// there is none. Both fields of the entry must lie past the end, so that a single flipped bit is not
+// mistaken for lost data.
 func (s *Segment) indexedPastEnd(newestPastEnd bool) int64 {
 	var c Scanner
 	if s.open.index != nil {

@@ -14,8 +14,8 @@ import (
 )
 
 // RecordAt returns the record at offset if it is in the position cache, copied into buf as by
-// record.Record.CloneInto. unknown reports a cache miss that Remember may fill. The segment must be
-// acquired.
+// record.Record.CloneInto. The result `unknown` reports a cache miss that Remember may fill. The
+// segment must be acquired.
 func (s *Segment) RecordAt(it *record.Iterator, offset int64, buf []byte) (rec record.Record, _ []byte, found, unknown bool) {
 	p := s.opts.Places
 	if p == nil || s.open.index == nil || s.memory.failed.Load() {
@@ -186,8 +186,8 @@ func (b walkedBatch) appendTo(table []byte, first int64) []byte {
 	return le.AppendUint32(table, b.crc)
 }
 
-// walk reads the batches after one index entry's batch, up to and including the next entry's, and
-// reports whether they can be cached.
+// walk reads one index interval: the batches after the previous index entry's batch, up to and
+// including the batch of the entry `to`. It reports whether these batches can be cached.
 func (w *placeWalk) walk(c *Scanner, it *record.Iterator, size int64, to index.Entry) bool {
 	*w = placeWalk{places: w.places[:0], batches: w.batches[:0], checks: w.checks[:0]}
 	w.start = c.Position()

@@ -17,7 +17,7 @@ import (
 
 // neighbours is what a Scanner knows about the batches around the current one.
 type neighbours struct {
-	last  int64 // last offset of the good batch before it, or the segment's base - 1
+	last  int64 // last offset of the previous good batch, or the segment's base - 1
 	bound Bound
 
 	// suspect is the position of a later batch that conflicts with an earlier one, when either
@@ -25,7 +25,7 @@ type neighbours struct {
 	suspect int64
 
 	passed int64 // position of the most recently passed good batch
-	before int64 // value of last when that batch was current
+	before int64 // value of `last` when that batch was current
 }
 
 // Before returns the last offset of the previous good batch in this scan, or a value below the
@@ -132,15 +132,16 @@ func (c *Scanner) compare(h record.Summary) error {
 	return nil
 }
 
-// contradicted decides whether batch p has wrong offsets. before is the last offset before p, after
-// holds the good batches after p, and upper is above all valid offsets. n is the index in after of
-// the batch that conflicts with p. A batch can be the wrong one only if its offsets would fit in
-// the gap where it belongs. If that holds for both, both are suspect, and other is true.
+// contradicted decides whether batch p has wrong offsets. The argument `before` is the last offset
+// before p, `after` holds the good batches that follow p, and `upper` is above all valid offsets. The
+// batch that conflicts with p is after[n]. The result `present` blames p, and `other` blames after[n].
+// A batch is blamed only if its offsets would fit in the gap where it belongs. If that is true of both
+// batches, both are blamed.
 func contradicted(before int64, p record.Summary, after []record.Summary, upper int64) (n int, present, other bool) {
 	rest, limit := 0, upper
 	for i, b := range after {
 		if b.BaseOffset <= before || b.LastOffset >= upper {
-			continue // that one is wrong, whatever p is
+			continue // b is wrong regardless of p
 		}
 		if rest++; rest == 1 {
 			n = i

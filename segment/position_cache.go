@@ -81,8 +81,8 @@ func NewPlaces(bytes int64) *Places {
 }
 
 // interval is the cache entry for the records between two index entries. Once published it is
-// immutable, except for used. Its table follows it in the same pointer-free allocation, so reaching
-// the table needs no indirection and the garbage collector scans neither.
+// immutable, except for the field `used`. Its table follows it in the same pointer-free allocation, so
+// reaching the table needs no indirection, and the garbage collector does not scan the allocation.
 type interval struct {
 	used atomic.Bool
 	known
@@ -106,8 +106,8 @@ type known struct {
 	records, batches int32
 }
 
-// Layout of an interval's table, with sizes in bytes. Positions are relative to start, and offsets
-// to first.
+// Layout of an interval's table, with sizes in bytes. Positions are relative to known.start, and
+// offsets are relative to known.first.
 //
 //	record:  position 2 or, if wide, 4; 0 for an offset gap | checksum 2, if there are batches
 //	batch:   position 4 (top bit: LogAppendTime) | base offset 4 | timestamp 8 | checksum 4

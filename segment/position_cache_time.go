@@ -10,10 +10,10 @@ import (
 // Timestamps usually rise from record to record. In that case a look-up by time is a binary search
 // over the records in the position cache.
 
-// TimeAt returns the first record at or after offset start whose timestamp is at least timestamp.
-// It succeeds only if the interval is in the position cache and its timestamps rise. The caller can
-// skip a segment that has no timestamp that large. After a cache miss, unknown is the offset to
-// pass to Remember; otherwise it is -1. The segment must be acquired.
+// TimeAt returns the first record at or after the offset `start` whose timestamp is at least
+// timestamp. It succeeds only if the interval is in the position cache and its timestamps increase.
+// The caller can skip a segment that has no timestamp that large. After a cache miss, the result
+// `unknown` is the offset to pass to Remember; otherwise it is -1. The segment must be acquired.
 func (s *Segment) TimeAt(it *record.Iterator, timestamp, start int64) (at TimestampOffset, found bool, unknown int64) {
 	p := s.opts.Places
 	if p == nil || s.open.index == nil || s.open.time == nil || s.memory.failed.Load() {

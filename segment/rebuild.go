@@ -15,18 +15,19 @@ import (
 type ReindexOptions struct {
 	// DryRun counts entries and writes nothing.
 	DryRun bool
-	// OverflowBelow is the base offset of the next segment, if an old broker may have written this
-	// one. A batch below it whose offset does not fit is then valid, and ends the call with
-	// ErrOffsetOverflow. Otherwise, and if OverflowBelow is 0, such a batch is damage.
+	// OverflowBelow is the base offset of the next segment if an old broker may have written this
+	// segment, and otherwise 0. It applies to a batch whose relative offset overflows 32 bits. If the
+	// batch's offsets are below OverflowBelow, the batch is valid and the call ends with
+	// ErrOffsetOverflow. Otherwise the batch counts as damage.
 	OverflowBelow int64
 	// Visit, if not nil, sees every good batch. Its error ends the call, and the
 	// indexes stay as they are.
 	Visit func(pos int64, b record.Batch) error
 }
 
-// Reindex rebuilds both indexes from the log of a segment that is not open,
-// and leaves it sealed and not open. Damage in the log is stepped over, not cut;
-// Reason in the result is the first.
+// Reindex rebuilds both indexes from the log of a segment that is not open, and leaves the segment
+// sealed and closed. Damage in the log is skipped, not truncated. The result's Reason describes the
+// first damage.
 func (s *Segment) Reindex(o ReindexOptions) (Recovery, error) {
 	s.open.Lock()
 	defer s.open.Unlock()
@@ -121,7 +122,7 @@ func (p *replay) rebuild(offsets, times bool) error {
 	return err
 }
 
-// count is rebuild without the files.
+// count is like rebuild, but only counts the entries and writes no files.
 func (p *replay) count() error {
 	limit := p.s.opts.IndexMaxBytes
 	if limit == 0 {
@@ -165,8 +166,8 @@ func (c *countedOffsets) Append(_, _ int64) error {
 	return nil
 }
 
-// countedTimes is the same for a time index, whose last slot is for the closing
-// entry.
+// countedTimes is like countedOffsets, but for a time index, whose last slot is reserved for the
+// closing entry.
 type countedTimes struct {
 	n, max int
 	last   int64

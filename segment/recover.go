@@ -184,9 +184,10 @@ func (s *Segment) cutLocked(r *Recovery, o RecoverOptions) error {
 		}
 	}
 	if err := s.open.log.Truncate(r.Bytes); err != nil || r.Zeros {
-		return err // no fsync: zeros that reappear after a crash follow any appends and end the log
+		return err // no fsync: zeros that reappear after a crash lie past any appends, so they are harmless
 	}
-	// The next append must not end up after bytes that a second recovery stops at.
+	// Make the truncation durable. Otherwise a crash could restore the bad bytes, and a second
+	// recovery would stop at them and lose later appends.
 	return s.syncLog()
 }
 
@@ -227,7 +228,7 @@ func (s *Segment) Rewrite(from, end int64) error {
 		return err
 	}
 	defer s.Release()
-	f, err := s.opts.FS.OpenFile(s.LogPath(), os.O_RDWR, 0) // a sealed one is open for reading
+	f, err := s.opts.FS.OpenFile(s.LogPath(), os.O_RDWR, 0) // a sealed segment's file is open read-only
 	if err != nil {
 		return err
 	}
@@ -273,7 +274,7 @@ func (s *Segment) WriteAgain(from int64) error {
 	if err := s.trimLog(); err != nil {
 		return err
 	}
-	f, err := s.opts.FS.OpenFile(s.LogPath(), os.O_RDWR, 0) // a sealed one is open for reading
+	f, err := s.opts.FS.OpenFile(s.LogPath(), os.O_RDWR, 0) // a sealed segment's file is open read-only
 	if err != nil {
 		return err
 	}

@@ -23,8 +23,9 @@ type Mark struct {
 	LastIndexed                int64 // position in the last entry of the offset index
 	// Unsure is the lowest position at which Recovery.Unsure can begin.
 	Unsure int64
-	// Ending covers the last bytes of the log before Position. The others cover each index file
-	// from its start. Aborted.Length is -1 if the segment has no list of aborted transactions.
+	// Ending is the checksum of the last bytes of the log before Position. Offsets, Times and Aborted
+	// are the checksums of the three index files, each from its start. Aborted.Length is -1 if the
+	// segment has no list of aborted transactions.
 	Ending, Offsets, Times, Aborted Checksum
 	// Sealed means that only unused preallocated space follows Position.
 	Sealed bool

@@ -93,8 +93,8 @@ func (p *replay) finish() error {
 	return nil
 }
 
-// fault returns the defect of a part as bad, or nil for a good batch. A non-nil err ends the
-// replay.
+// fault returns the defect of a part in the result `bad`, which is nil for a good batch. A non-nil err
+// ends the replay.
 func (p *replay) fault(part Part) (bad, err error) {
 	s, h := p.s, part.Summary
 	switch {
@@ -127,10 +127,10 @@ func (p *replay) fault(part Part) (bad, err error) {
 	return nil, s.corrupt(part.Position, part.Size, h.BaseOffset, h.LastOffset, ErrOffsetOverflow)
 }
 
-// moved detects a corrupt base offset, which no checksum covers. The batch begins at first, and
-// want is the expected offset. If first is below want, the batch overlaps the previous one. If it
-// leaves a gap, its base offset is too high if the next batch begins inside that gap or inside this
-// batch.
+// moved detects a corrupt base offset, which no checksum covers. `first` is the batch's first offset,
+// and `want` is the expected offset. If first < want, the batch overlaps the previous batch. If first
+// > want, there is a gap, and the base offset is corrupt if the next batch begins inside that gap or
+// inside this batch.
 func (s *Segment) moved(w *Walker, part Part, first, want int64) (bad, err error) {
 	h := part.Summary
 	if first == want {
@@ -147,8 +147,8 @@ func (s *Segment) moved(w *Walker, part Part, first, want int64) (bad, err error
 		fmt.Errorf("base offset %d, but the next batch begins at %d", h.BaseOffset, next.BaseOffset)), nil
 }
 
-// firstOffset returns the offset of the first record of the current batch. That requires
-// decompressing an old-format wrapper; if decompression fails, it returns the argument.
+// firstOffset returns the offset of the first record of the current batch. A legacy wrapper must be
+// decompressed for this; if decompression fails, the result is the argument `otherwise`.
 func (w *Walker) firstOffset(otherwise int64) (int64, error) {
 	if h := w.part.Summary; h.Magic == record.MagicV2 {
 		return h.BaseOffset, nil

@@ -39,8 +39,8 @@ func (w *Walker) plausible(offset int64) bool {
 // offsets are consistent.
 const lookAhead = 1 << 20
 
-// search returns the position of the next good batch from pos on, or the end if
-// there is none. Bytes are searched once.
+// search returns the position of the first good batch at or after pos, or w.end if there is none. It
+// remembers its last result, so that the same bytes are not searched twice.
 func (w *Walker) search(pos int64) (int64, error) {
 	if pos >= w.barren && pos <= w.found {
 		return w.found, nil

@@ -42,8 +42,8 @@ type Scanner struct {
 	buf   []byte
 	start int64 // position of buf[0] in the file
 	copying
-	frame [record.HeaderSize]byte // of the next batch
-	ahead int64                   // its position, if frame has its whole header; see Skip
+	frame [record.HeaderSize]byte // header bytes of the next batch
+	ahead int64                   // position of the next batch, if `frame` holds its whole header; see Skip
 
 	walk    *Walker // finds batches after damage; created on first use
 	walking bool    // walk has been reset for the current range
@@ -91,10 +91,10 @@ func (c *Scanner) End() int64 { return c.end }
 // Segment is what is being scanned.
 func (c *Scanner) Segment() *Segment { return c.seg }
 
-// Header returns what the current batch's header says. io.EOF at the end. Bytes
-// that cannot be a batch, one that claims more bytes than there are, or offsets
-// that do not lie between those of its neighbours, give a *CorruptionError; a batch
-// that claims too many bytes matches record.ErrShort as well.
+// Header returns the summary of the current batch's header, or io.EOF at the end. It returns a
+// *CorruptionError if the bytes are not a batch, if the batch claims more bytes than remain, or if its
+// offsets do not lie between the offsets of its neighbours. The error for a batch that claims too many
+// bytes also matches record.ErrShort.
 func (c *Scanner) Header() (record.Summary, error) {
 	if c.seen {
 		return c.head, nil
@@ -209,8 +209,8 @@ func (c *Scanner) Batch() (record.Batch, error) {
 	return batch, nil
 }
 
-// Checked returns the whole current batch with its checksum verified. A wrong
-// one is a *CorruptionError; Advance steps over it.
+// Checked returns the whole current batch with its checksum verified. A checksum mismatch is a
+// *CorruptionError, after which Advance skips the batch.
 func (c *Scanner) Checked() (record.Batch, error) {
 	if batch, ok := c.Held(); ok {
 		return batch, nil
@@ -219,7 +219,7 @@ func (c *Scanner) Checked() (record.Batch, error) {
 		if batch, ok := c.Held(); ok {
 			return batch, nil
 		}
-		c.calls = c.pos + callChunk // it is too large, or not good
+		c.calls = c.pos + callChunk // the batch is too large to copy, or is invalid
 		c.uncopied = c.calls
 	}
 	batch, err := c.Batch()
@@ -260,8 +260,8 @@ func (c *Scanner) Held() (record.Batch, bool) {
 	return batch, true
 }
 
-// Advance moves on to the next batch. Header, Batch or Checked must have
-// returned the current one, or a *CorruptionError for its checksum.
+// Advance moves to the next batch. Header, Batch or Checked must first have returned the current
+// batch, or a *CorruptionError for its checksum.
 func (c *Scanner) Advance() {
 	if c.seen {
 		c.passed, c.before = c.pos, c.last
@@ -304,8 +304,8 @@ func (c *Scanner) window(n int64) ([]byte, error) {
 	return nil, fmt.Errorf("read %s at position %d: %w", c.seg.Name(), c.pos, err)
 }
 
-// Skip is Advance for a caller that needs only headers. After a large batch it reads just the next
-// header. That takes a system call, which costs as much as copying about 14 KiB.
+// Skip is like Advance, but for a caller that needs only headers. After a large batch it reads just
+// the next header. That takes a system call, which costs as much as copying about 14 KiB.
 func (c *Scanner) Skip() {
 	if c.pass() {
 		c.chunk, c.calls = 2*record.HeaderSize, c.pos+scanChunk

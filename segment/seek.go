@@ -12,8 +12,8 @@ import (
 //	| batch | .. | .. | batch | .. | .. |
 //	        |<-- interval --->|
 //
-// The interval lies between from and next. If batches are large, each has its own index entry, and
-// the interval consists only of the batch that the entry "to" points at.
+// The interval lies between the entries `from` and `next`. If batches are large, each batch has its
+// own index entry, and the interval consists only of the batch that the entry `to` points at.
 const (
 	// maxFirstRead limits the bytes that a look-up reads needlessly if the index is damaged or very
 	// sparse.

@@ -142,24 +142,26 @@ type Segment struct {
 		failed error // the first fsync error
 	}
 
-	memory logMemory // changed by readers, released with open held exclusively
+	memory logMemory // changed by readers; released with s.open held exclusively
 
 	noGuess atomic.Int32 // see seekIndexedBatch
 
-	mode        atomic.Int32 // a mode; see is and become
-	trimming    sync.Mutex   // held while files are trimmed
-	cutUnsynced bool         // trimmed, not fsynced; needs open exclusive, or open shared and trimming
-	used        atomic.Bool  // acquired or appended to since the last CloseIdle or Park
+	mode     atomic.Int32 // a mode; see is and become
+	trimming sync.Mutex   // held while files are trimmed
+	// cutUnsynced means that the log was trimmed but not fsynced. To access it, hold s.open
+	// exclusively, or hold s.open shared together with s.trimming.
+	cutUnsynced bool
+	used        atomic.Bool // acquired or appended to since the last CloseIdle or Park
 
 	listDoubted     bool  // see syncAborted; guarded by trimming
 	indexesUnsynced error // see syncIndexes; guarded by trimming
 
 	// Only the writer uses the remaining fields.
-	marked      *Mark     // last Mark, whose checksums the next extends; nil after a truncation or rebuild
+	marked      *Mark     // the last Mark, reused for its checksums; nil after a truncation or rebuild
 	indexesOwed bool      // see completeIndexes
 	sinceIndex  int64     // bytes since the last index entry
 	nextOffset  int64     // last offset + 1, when writable
-	anchor      int64     // max timestamp of the first batch, -1 unknown: the start of segment.ms
+	anchor      int64     // see RollAnchor
 	created     time.Time // when this process created or opened it
 }
 
@@ -214,8 +216,8 @@ func Open(dir string, base int64, opts Options) *Segment {
 	return s
 }
 
-// OpenAbsent is Open for a read-only segment that has no files, or not yet: it is empty,
-// and stays so.
+// OpenAbsent is like Open, but for a read-only segment whose files do not exist. The segment is empty,
+// and stays empty even if the files are created later.
 func OpenAbsent(dir string, base int64, opts Options) *Segment {
 	s := Open(dir, base, opts)
 	s.absent = true
@@ -257,7 +259,7 @@ func Create(dir string, base int64, opts Options) (*Segment, error) {
 	return s, nil
 }
 
-// startEmpty makes a segment whose files are open and empty writable.
+// startEmpty makes the segment writable. Its files must be open and empty.
 func (s *Segment) startEmpty() {
 	s.setOpen(true)
 	s.open.aborted = listOnDisk
@@ -332,7 +334,7 @@ func (s *Segment) Size() (int64, error) {
 	return fi.Size(), nil
 }
 
-// End is Size, or -1 for a segment that was not opened yet.
+// End is like Size, but returns -1 for a segment that was not opened yet.
 func (s *Segment) End() int64 { return s.size.Load() }
 
 // NextOffset is the last offset of the segment + 1, or the base offset while

@@ -124,8 +124,8 @@ type tail struct {
 	newest     TimestampOffset
 	out        Recovery
 
-	// Set when out.Reason is not nil. end is the end of the damage after the last valid batch, and
-	// begun is the batch being written there, or nil.
+	// These fields are set when out.Reason is not nil. `end` is the end position of the damage after
+	// the last valid batch. `begun` is the batch that is being written there, or nil.
 	end   int64
 	begun *half
 }

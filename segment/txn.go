@@ -27,7 +27,7 @@ type listPlace uint8
 const (
 	listOnDisk   listPlace = iota
 	listEmpty              // the segment is parked, has no file for it, and needs none
-	listInMemory           // it was lost, and the new one cannot be written
+	listInMemory           // the list was lost, and the rebuilt list cannot be written
 	listLost               // missing, damaged or not to be trusted
 )
 
@@ -157,7 +157,7 @@ func (s *Segment) ListAborted(txns []AbortedTxn) error {
 	if err == nil {
 		err = s.openTxnIndex(s.is(active))
 	}
-	if err == nil && s.open.resting { // it must not keep the list's descriptor
+	if err == nil && s.open.resting { // a resting segment must not hold a descriptor
 		err = s.closeFilesLocked()
 	}
 	if err != nil {

@@ -43,9 +43,10 @@ type Part struct {
 	Err error
 }
 
-// Reach returns a lower bound on the end offset of a log that ends in this part, where next is the
-// expected next offset. For a torn batch the header gives the end; without a header the batch held
-// at least one record. Other damage may hide any offset, so the result is math.MaxInt64.
+// Reach returns a lower bound on the end offset of a log that ends in this part. The argument `next`
+// is the offset at which the part was expected to begin. For a torn batch, the header gives the end
+// offset; if the header is missing, the batch is assumed to hold one record. Other damage may hide any
+// offset, so the result is then math.MaxInt64.
 func (p *Part) Reach(next int64) int64 {
 	switch p.Kind {
 	case Zeros:
@@ -76,22 +77,24 @@ type Walker struct {
 
 	log      io.ReaderAt
 	base     int64
-	pos, end int64 // of the part after part
+	pos, end int64 // start of the next part, and end of the walk
 	part     Part
 	err      error
 
-	last  int64 // offset of the last whole batch
+	last  int64 // last offset of the latest Whole batch
 	buf   []byte
 	start int64 // position of buf[0]
 	chunk int64 // how much is read at once
 
-	// No good batch begins in [barren, found). One may at found, or it is the end.
+	// The cached result of the last search: no good batch begins in [barren, found), and `found` is
+	// the position of a good batch or the end.
 	barren, found int64
 
-	// budget keeps a walk linear in the bytes that it covers. Reads that may not advance the walk,
-	// as in a search for the next batch, are charged to it. Batch-like headers in ordinary data
-	// cost far less than the budget. Once it is used up, only candidates followed by a plausible
-	// batch are checked; at -allowed, none are.
+	// budget keeps the cost of a walk linear in the bytes that it covers. Reads that may not advance
+	// the walk, as in a search for the next batch, are charged to the budget. Batch-like headers in
+	// ordinary data cost far less than the budget. Once the budget is used up, only candidates that
+	// are followed by a plausible batch are checked. Once budget <= -allowed, no candidates are
+	// checked.
 	budget, allowed int64
 }
 
@@ -193,8 +196,8 @@ func (w *Walker) begun() (*half, error) {
 	return h, nil
 }
 
-// halfAt reads the header of a batch whose length field is zero. With anything set, it accepts any
-// length.
+// halfAt reads the header of a batch whose length field is zero. If the argument `anything` is true,
+// it accepts any length.
 func (w *Walker) halfAt(pos int64, anything bool) (*half, error) {
 	const (
 		attributesAt, codecMask = 21, 7
@@ -341,8 +344,8 @@ func (w *Walker) damaged(p Part, bad error) (Part, error) {
 	if err != nil || found == w.end {
 		return p, err
 	}
-	// The size is too large if the batch overlaps the next good one. It is too small if the
-	// checksum matches the bytes up to that one.
+	// The size field is too large if the batch overlaps the next good batch. It is too small if the
+	// checksum matches all the bytes up to the next good batch.
 	s := p.Summary
 	s.Size = int(found - p.Position)
 	short := found > next
@@ -354,9 +357,10 @@ func (w *Walker) damaged(p Part, bad error) (Part, error) {
 	return Part{Kind: Unreadable, Position: p.Position, Size: found - p.Position, Err: bad}, nil
 }
 
-// followed reports whether position next, after a batch with the given last offset, is the end or a
-// plausible next batch. That batch may be damaged too, so it is enough that either its offset is
-// the expected one or the rest of its frame is valid.
+// followed reports whether the position `next` is the end of the file or the start of a plausible
+// batch. lastOffset is the last offset of the preceding batch. The batch at `next` may be damaged too,
+// so it is plausible if either its base offset is the expected offset or the rest of its frame is
+// valid.
 func (w *Walker) followed(next, lastOffset int64) (bool, error) {
 	left := w.end - next
 	if left < record.MinFrame {
@@ -410,8 +414,8 @@ func (w *Walker) unreadable(bad error, short bool) (Part, error) {
 	return p, nil
 }
 
-// checksum verifies the checksum of the batch at pos. A large batch is not kept:
-// its size is only known to be right when its checksum is.
+// checksum verifies the checksum of the batch at pos. A large batch is read in chunks instead of being
+// loaded, because its size cannot be trusted until the checksum matches.
 func (w *Walker) checksum(pos int64, s record.Summary) (bad, err error) {
 	size := int64(s.Size)
 	if size <= loadLimit {

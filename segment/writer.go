@@ -47,14 +47,14 @@ type logWriter struct {
 	last    int   // index in memory of the last set's first length field, or -1
 
 	written int64  // bytes written since the file was opened
-	wait    int64  // do not preallocate until written reaches this value
+	wait    int64  // do not preallocate until w.written reaches this value
 	fault   error  // once set, the mapping is not accessed and the file is not truncated
 	fence   uint32 // see store
 }
 
 // preallocThreshold returns how many bytes must be written with pwrite, since the file was opened,
-// before preallocation starts; ahead is the preallocation limit. A rarely written log thus
-// preallocates nothing. Each step then preallocates as much as was written so far, and enough for
+// before preallocation starts. The argument `ahead` is the preallocation limit. A rarely written log
+// thus preallocates nothing. Each step then preallocates as much as was written so far, and enough for
 // at least minPreallocSets sets. A single set that reaches the threshold triggers preallocation
 // immediately, which saves the file one extent.
 func preallocThreshold(ahead int64) int64 { return min(warmPiece, ahead/16) }
