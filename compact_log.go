@@ -59,7 +59,7 @@ func (l rewritten) Retrying(read func() error) error {
 func (l rewritten) FlushSealed() error {
 	base, err := l.flushSealed()
 	if err == nil && base != l.notified.sealed.Load() {
-		l.startFlush() // for the event, which must not run here: it may compact
+		l.startFlush() // raise Events.Sealed in the background, because the callback may call Compact
 	}
 	return err
 }
@@ -84,7 +84,8 @@ func (l rewritten) LastRecords() (func() map[int64]compaction.LastRecord, error)
 	}, nil
 }
 
-// Aborted rebuilds a list that is lost.
+// Aborted lists the aborted transactions in the segment `from` and later segments, up to the offset
+// `upper`. If the transaction index of a segment is missing, Aborted rebuilds it.
 func (l rewritten) Aborted(set *segmentset.Set, from *segment.Segment, upper int64) ([]segment.AbortedTxn, error) {
 	for {
 		if err := l.acquire(from); err != nil {
@@ -105,13 +106,14 @@ func (l rewritten) Aborted(set *segmentset.Set, from *segment.Segment, upper int
 	}
 }
 
-// Announce uploads the new segments before the swap. Otherwise the next shipment would have to, and
-// the records appended meanwhile would wait for it.
+// Announce uploads the new segments before the swap. Otherwise the next shipment would have to upload
+// them, which would delay the upload of records appended meanwhile.
 func (l rewritten) Announce(ctx context.Context, bases []int64) (done func()) {
 	if l.shipping.to == nil {
 		return func() {}
 	}
-	meta, _ := checkpoint.ReadPartitionMetadata(l.opts.FS, filepath.Join(l.files.Path, layout.PartitionMetadataName)) // only names objects
+	// The error can be ignored, because the topic id is used only in object names.
+	meta, _ := checkpoint.ReadPartitionMetadata(l.opts.FS, filepath.Join(l.files.Path, layout.PartitionMetadataName))
 	cut := backup.Cut{Path: filepath.Base(l.files.Path), TopicID: meta.TopicID}
 	for _, base := range bases {
 		path := filepath.Join(l.files.Path, layout.SegmentFileName(layout.Log, base, layout.Cleaned))
@@ -140,7 +142,8 @@ func (l rewritten) Dispose(paths []string, snapshots []int64) error {
 	return errors.Join(err, l.producers.DeleteSnapshots(snapshots...))
 }
 
-// Cleaned updates the checkpoint of the Dir. If that fails, the log is only cleaned again.
+// Cleaned updates the Dir's cleaner checkpoint. If the update fails, the only cost is that the log
+// may be compacted again.
 func (l rewritten) Cleaned() {
 	if l.owner != nil {
 		l.owner.compacted()
@@ -153,7 +156,8 @@ func (l rewritten) Packing(codec record.Codec) (compaction.Packing, error) {
 	if p.Codec == o.Compression {
 		p.Level = o.CompressionLevel
 	}
-	_, _ = l.expireIdleProducers() // an idle log has not done so; if it fails, more batches stay
+	// An idle log has not expired its producers; a failure only leaves more batches unpacked.
+	_, _ = l.expireIdleProducers()
 	l.append.Lock()
 	defer l.append.Unlock()
 	err := l.knowProducersLocked()

@@ -13,30 +13,32 @@ import (
 
 // PackOptions are choices for Pack. nil means none.
 type PackOptions struct {
-	// DryRun works out the result and changes nothing. A read-only log can do nothing else.
+	// DryRun computes the result and changes nothing. A read-only log allows only a dry run.
 	DryRun bool
 	// Active seals the active segment first, so that it is packed too.
 	Active bool
 	// Compression is the codec of the new batches. Default: Options.PackCompression.
 	Compression record.Codec
-	// BatchBytes is the size of a new batch before compression. Larger ones compress better,
-	// and make a Get slower. Default: 16 KiB. Options.MaxMessageBytes limits it.
+	// BatchBytes is the size of a new batch before compression. Larger batches compress better, but
+	// make Get slower. Default: 16 KiB. The size is capped by Options.MaxMessageBytes.
 	BatchBytes int
-	// BytesPerSecond limits what is read and written, together. Default: no limit.
+	// BytesPerSecond limits the combined rate of reads and writes. Default: no limit.
 	BytesPerSecond int64
 	// Progress, if not nil, is called periodically with the number of bytes done. It must not
 	// truncate, compact or close the log.
 	Progress func(done, total int64)
 }
 
-// Pack rewrites the small batches of sealed segments as large ones, which take less disk and
-// are read faster. Every record keeps its offset, time, key, value, headers and leader epoch.
-// Batches that a producer may send again stay as they are, and so do segments from the first
-// open transaction on. Each call reads the whole log; Options.Pack reads each segment once.
+// Pack merges the small batches of sealed segments into large batches, which use less disk space and
+// are faster to read. Every record keeps its offset, timestamp, key, value, headers and leader epoch.
+// Pack does not change batches that a producer may still retry, and it stops at the segment in which
+// the first open transaction begins. Each call reads the whole log, whereas background packing
+// (Options.Pack) reads each segment only once.
 //
-// Pack and Compact exclude each other. Like Compact, Pack runs concurrently with appends and reads,
-// and ends with the same errors. It skips a damaged segment, packs the rest, and returns the
-// damage. It refuses a log with Options.Replicated: followers need the batches of their leader.
+// Pack and Compact never run at the same time. Like Compact, Pack runs concurrently with appends and
+// reads, and can fail with the same errors. Pack skips a damaged segment, packs the other segments,
+// and returns the damage as its error. It refuses a log with Options.Replicated, because followers
+// must have the same batches as their leader.
 func (l *Log) Pack(ctx context.Context, opts *PackOptions) (PackResult, error) {
 	if err := packFits(true, l.opts.Replicated); err != nil {
 		return PackResult{}, fmt.Errorf("pack: %w", err)
@@ -73,7 +75,8 @@ func (l *Log) packDue(ctx context.Context, bytesPerSecond int64) error {
 	return err
 }
 
-// keepPacked is for a log without a Dir. It polls, so that appends need not wake it.
+// keepPacked runs background packing for a log without a Dir. It polls, so that appends need not wake
+// it.
 func (l *Log) keepPacked() {
 	for {
 		if err := l.packDue(context.Background(), 0); err != nil {

@@ -14,7 +14,7 @@ import (
 // ErrUnknownProperty: Kafka has no setting of that name.
 var ErrUnknownProperty = errors.New("unknown property")
 
-// UnknownPropertyError reports a key that names no setting, and suggests similar ones.
+// UnknownPropertyError reports a key that is not the name of a setting, and suggests similar names.
 // It matches ErrUnknownProperty and ErrOption.
 type UnknownPropertyError struct {
 	Key  string
@@ -31,12 +31,13 @@ func (e *UnknownPropertyError) Error() string {
 // Unwrap returns ErrUnknownProperty and ErrOption.
 func (e *UnknownPropertyError) Unwrap() []error { return []error{ErrUnknownProperty, ErrOption} }
 
-// OptionsFromProperties returns base with the topic settings in props, which has Kafka's
-// names and values. docs/settings.md lists them. flush.messages and flush.ms never
-// weaken base.Sync.
+// OptionsFromProperties returns base with the topic settings in props applied. props uses Kafka's
+// names and values, which docs/settings.md lists. flush.messages and flush.ms never make the sync
+// policy weaker than base.Sync.
 //
-// An unknown key is an *UnknownPropertyError. A value that Kafka refuses or seglog cannot
-// follow is an *OptionError with the key as its field. The error joins all of them.
+// An unknown key gives an *UnknownPropertyError. A value that Kafka rejects or seglog does not
+// support gives an *OptionError whose Field is the key. The returned error joins the errors for all
+// keys.
 func OptionsFromProperties(base Options, props map[string]string) (Options, error) {
 	o := base
 	errs := checkProperties(properties.OfTopics(), props)

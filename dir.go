@@ -33,32 +33,32 @@ import (
 //   - List: [Dir.Topics], [Dir.Partitions], [Dir.Leftovers], [Dir.Refresh].
 //   - Read settings: [Dir.TopicOptions], [Dir.TopicProperties], [Dir.TopicSettings].
 //   - Change settings: [Dir.AlterTopic] and [Dir.SetTopicOptions] until Close,
-//     [Dir.StoreTopicSettings] for good.
+//     [Dir.StoreTopicSettings] permanently.
 //   - Make smaller: [Dir.DeletePartition], [Dir.Maintain], [Dir.Clean].
 //   - Operate: [Dir.Stats], [Dir.CleanerStats], [Dir.CheckFiles], [Dir.KeepSynced],
 //     [Dir.Close].
-//   - Outlive the disk: [Dir.Backup], [Dir.Ship], [Dir.RemoteStats].
+//   - Back up: [Dir.Backup], [Dir.Ship], [Dir.RemoteStats].
 type Dir struct {
 	path string
 	opts DirOptions // resolved
 
-	// Lock order: a step of maintenance, topics, partition.mu, a log's own locks, checkpoints,
-	// mu. The cleaner's turn also comes before a log's locks, and is never held together with
-	// the first three. The holder of open.Closing may wait for a lock of a log or a segment, so
-	// hold neither when you wait for it.
+	// Lock order: the lock for a maintenance step, topics, partition.mu, a log's own locks,
+	// checkpoints, mu. The cleaner's semaphore is also taken before a log's locks, and is never held
+	// together with the first three locks in this list. The holder of open.Closing may wait for the
+	// lock of a log or of a segment, so do not hold such a lock while you wait for open.Closing.
 	mu struct {
 		sync.RWMutex
 		partitions map[topicPartition]*partition
-		sorted     []*partition   // of partitions; nil after a change
-		perTopic   map[string]int // counts partitions
-		perFolded  map[string]int // the same, by the topic in lower case
+		sorted     []*partition   // cache of the sorted partitions; nil after a change
+		perTopic   map[string]int // number of partitions per topic
+		perFolded  map[string]int // like perTopic, but keyed by the lower-case topic
 		revision   int64
 		others     []PartitionInfo
 		closed     bool
 		// doubtful is set while the deletion of a partition is not known to be durable.
 		doubtful bool
 	}
-	// ending is the state of Close; err is its result.
+	// ending makes Close run only once, and stores its result in err.
 	ending struct {
 		sync.Once
 		err error
@@ -70,7 +70,7 @@ type Dir struct {
 	topics      *topicconfig.Set[Options]
 	journal     *journal.Journal // nil without DirOptions.Journal
 	deletions   *deletions.List
-	serial      atomic.Int64 // of the newest partition
+	serial      atomic.Int64 // the serial number of the newest partition
 
 	places   *segment.Places
 	open     handles.Dir
@@ -81,21 +81,21 @@ type Dir struct {
 	wasClean    bool  // the clean-shutdown marker existed at the open
 	brokerEpoch int64 // from that marker, or -1
 	findings    []error
-	metadata    *brokermeta.Metadata // nil unless a broker has left it
+	metadata    *brokermeta.Metadata // nil unless the directory has a broker's metadata
 
 	stop       context.CancelCauseFunc
-	running    context.Context // ends with Close
+	running    context.Context // cancelled by Close
 	background sync.WaitGroup
 	working    sync.WaitGroup // calls that Close waits for; see begin
 }
 
-// OpenDir opens a log directory, and creates it if needed. It may be that of a stopped
-// Kafka broker, which can use it again after Close. ErrLocked means that a broker, another
-// Dir or a Log is writing there; DirOptions.ReadOnly opens it anyway.
+// OpenDir opens a log directory, and creates it if needed. The directory may belong to a stopped
+// Kafka broker, which can use it again after Close. ErrLocked means that a broker, another Dir or a
+// Log is writing there; with DirOptions.ReadOnly you can open the directory anyway.
 //
-// OpenDir only lists the partitions, so the size of the logs does not matter. After a crash
-// it recovers them in the background, or on first use. A log that cannot be opened is set
-// aside, and the others work.
+// OpenDir only lists the partitions, so its duration does not depend on the size of the logs. After a
+// crash the logs are recovered in the background, or on first use. A log that cannot be opened is set
+// aside (taken offline), and the other logs keep working.
 func OpenDir(path string, opts DirOptions) (*Dir, error) {
 	d, err := openDir(path, opts)
 	if err != nil {
@@ -142,7 +142,7 @@ func openDir(path string, opts DirOptions) (*Dir, error) {
 		return nil, errors.Join(err, d.lock.Close())
 	}
 	if err := d.startShipping(); err != nil {
-		_ = d.Close() // it meets the same error
+		_ = d.Close() // Close would only report the same error
 		return nil, err
 	}
 	return d, nil
@@ -150,7 +150,7 @@ func openDir(path string, opts DirOptions) (*Dir, error) {
 
 func (d *Dir) file(name string) string { return filepath.Join(d.path, name) }
 
-// checkDirectory refuses the directory of a partition, and a backup.
+// checkDirectory returns an error if d.path is a partition directory or a backup.
 func (d *Dir) checkDirectory() error {
 	entries, err := d.opts.FS.ReadDir(d.path)
 	if err != nil {
@@ -213,8 +213,8 @@ func (d *Dir) readCleanMarker() error {
 	return nil
 }
 
-// identify checks meta.properties against DirOptions.Identity, or writes it. Nothing else here
-// depends on its content.
+// identify checks meta.properties against DirOptions.Identity, or writes the file if it is missing.
+// Nothing else here depends on the file's content.
 func (d *Dir) identify() error {
 	path := d.file(layout.MetaPropertiesName)
 	found, err := checkpoint.ReadMetaProperties(d.opts.FS, path)
@@ -245,8 +245,9 @@ func (d *Dir) identify() error {
 	return nil
 }
 
-// reserved reports whether id is one of the 100 that Kafka never assigns to a directory
-// (DirectoryId.reserved). The first of them means "unassigned".
+// reserved reports whether id is one of the 100 ids that Kafka never assigns to a directory
+// (DirectoryId.reserved). It returns false for the first of those ids, zero, which means
+// "unassigned".
 func reserved(id checkpoint.UUID) bool {
 	last := len(id) - 1
 	return !id.IsZero() && id[last] < 100 && checkpoint.UUID(append(make([]byte, last, len(id)), id[last])) == id
@@ -299,10 +300,11 @@ func (d *Dir) addEntryLocked(e fs.DirEntry) {
 	d.mu.others = append(d.mu.others, info)
 }
 
-// Path is the path of the directory, an absolute one.
+// Path returns the absolute path of the directory.
 func (d *Dir) Path() string { return d.path }
 
-// begin returns an error after Close. Otherwise Close waits until the caller calls working.Done.
+// begin registers a call that Close must wait for; the caller must call d.working.Done when it
+// finishes. begin returns ErrClosed if the Dir is closed.
 func (d *Dir) begin() error {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
@@ -319,7 +321,7 @@ func (d *Dir) EnsurePartition(topic string, n int32) (*Log, error) {
 	if errors.Is(err, ErrNoPartition) {
 		l, err = d.CreatePartition(topic, n, nil)
 	}
-	if errors.Is(err, ErrPartitionExists) { // another goroutine was faster
+	if errors.Is(err, ErrPartitionExists) { // another goroutine created the partition first
 		return d.Partition(topic, n)
 	}
 	return l, err
@@ -346,16 +348,17 @@ func (d *Dir) all() []*partition {
 	return d.mu.sorted
 }
 
-// Close stops maintenance, closes all logs, writes the checkpoints and releases the
-// directory. If all logs are sound it marks the shutdown as clean, so the next broker or Dir
-// needs no recovery. Later calls return the result of the first.
+// Close stops maintenance, closes all logs, writes the checkpoints and releases the directory. If all
+// logs closed cleanly, Close writes the clean-shutdown marker, so that the next broker or Dir needs
+// no recovery. Calling Close again returns the result of the first call.
 //
-// Unless ManualMaintenance is set, Close first applies the retention that you have set, and
-// opens the logs for that. It never applies the default of 7 days. It also
-// spends up to 5 seconds compacting logs of up to 256 MiB that were appended to and are due.
+// Unless ManualMaintenance is set, Close first applies the retention limits that you have set
+// explicitly, and opens logs to do so. It never applies the default retention of 7 days. Close also
+// spends up to 5 seconds on compaction, of logs that this Dir appended to, that need compaction, and
+// that are at most 256 MiB.
 //
-// With a remote store, Close ships the rest. ErrNotShipped means that this has failed: the directory
-// is closed all the same, and the next OpenDir catches up.
+// With a remote store, Close uploads the remaining changes. ErrNotShipped means that this upload
+// failed. The directory is still closed, and the upload resumes after the next OpenDir.
 func (d *Dir) Close() error {
 	d.ending.Do(func() { d.ending.err = d.closeOnce() })
 	return d.ending.err
@@ -420,8 +423,8 @@ func (d *Dir) isSound() bool {
 	return true
 }
 
-// inParallel calls do for 0 to n-1, a few at a time, and returns when all have
-// returned.
+// inParallel calls do(i) for i in [0, n), on at most limit goroutines, and waits for all calls to
+// return.
 func inParallel(limit, n int, do func(i int)) {
 	var next atomic.Int64
 	var wg sync.WaitGroup

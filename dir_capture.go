@@ -19,22 +19,24 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// capture is a log at one moment, for a backup. Its files are read later without a lock, and each
-// read then checks that the file is still the one that was captured.
+// capture is the state of a log at one moment, for a backup. The log's files are read later without a
+// lock, so each read checks that the file has not been replaced since the capture.
 type capture struct {
 	captureMark
 	queued    []*producerstate.Snapshot // not yet on disk
 	overtaken bool
 }
 
-// captureMark changes whenever a backup of the log would.
+// captureMark is compared between captures. It changes whenever the content of the log's backup would
+// change.
 type captureMark struct {
 	files      captureFiles
 	activeSize int64
 	state      backup.Log
 }
 
-// captureFiles changes whenever a file other than the active segment may have.
+// captureFiles is compared between captures. It changes whenever a file other than the active segment
+// may have changed.
 type captureFiles struct {
 	log    *Log
 	view   *view
@@ -43,9 +45,10 @@ type captureFiles struct {
 	closed bool
 }
 
-// captureAll stops the appends to all logs for a moment, and notes where each one is. No append
-// that it misses precedes one that it includes. Unless closed is set, a closed log is an error.
-// still, if not nil, is called while the appends are stopped.
+// captureAll briefly blocks appends to all logs, and captures the state of each log. The result is a
+// consistent cut: if it includes an append, it includes all earlier appends to any log. A closed log
+// is an error unless the argument `closed` is true. The function `still`, if not nil, is called while
+// appends are blocked, and returns false if the list of partitions has changed.
 func captureAll(logs []*Log, closed bool, still func() bool) (at time.Time, all []capture, err error) {
 	all = make([]capture, len(logs))
 	for _, l := range logs {
@@ -80,34 +83,36 @@ func (l *Log) captureLocked() (c capture, err error) {
 		Start: min(v.start, end), End: end, HighWatermark: l.HighWatermark(), RecoveryPoint: v.set.Active.Base(),
 		Producers: l.producers.any, LeaderEpoch: c.files.epoch,
 	}
-	if l.opts.ReadOnly { // it has not looked for producers
+	if l.opts.ReadOnly { // a read-only log may not have loaded its producers
 		c.state.Producers = !l.noProducers() || !l.writerClosed
 	}
 	c.activeSize, err = v.set.Active.Size()
 	return c, err
 }
 
-// addStoredState adds the values of the state file. Reading them may wait for an fsync, so it
-// happens while appends go on.
+// addStoredState adds the values from the state file. Reading them may have to wait for an fsync, so
+// addStoredState runs after appends have resumed.
 func (c *capture) addStoredState() {
 	l := c.files.log
 	st := l.files.StateNow()
 	c.state.KnownGaps, c.state.Joined, c.state.Producers = st.KnownGaps, st.Joined, c.state.Producers || st.Producers
-	if l.files.Foreign() && l.opts.ReadOnly { // as a writer's open would decide
+	if l.files.Foreign() && l.opts.ReadOnly { // compute KnownGaps as opening the log for writing would
 		c.state.KnownGaps = l.unexplained(c.state.End)
 	}
-	if l.view.Load().swaps == c.files.view.swaps { // otherwise they describe newer segments
+	if l.view.Load().swaps == c.files.view.swaps {
+		// After a swap, FirstDirty and Packed describe newer segments than the captured set.
 		c.state.FirstDirty, c.state.Packed = min(st.FirstDirty, c.state.End), min(st.Packed, c.state.End)
 	}
 }
 
-// valid reports whether the bytes of the captured segments are unchanged. A log that is opened
-// again may be truncated by its recovery.
+// valid reports whether the bytes of the captured segments are unchanged. Closing the log invalidates
+// the capture, because recovery may truncate the log when it is reopened.
 func (f captureFiles) valid() bool {
 	return f.log.generation() == f.view.generation && f.log.closed() == f.closed
 }
 
-// cut lists the files for a backup. With grown it lists only the active segment.
+// cut lists the files for a backup. If the argument `grown` is true, it lists only the active
+// segment.
 func (c *capture) cut(path string, topicID [16]byte, grown bool) (backup.Cut, error) {
 	state, set := c.state, c.files.view.set
 	cut := backup.Cut{Path: path, Log: &state, TopicID: topicID, Grown: grown, Overtaken: c.overtaken}
@@ -143,7 +148,8 @@ func (f captureFiles) segmentSource(s *segment.Segment, size int64) backup.Sourc
 		Sealed: sealed, Closed: !sealed && (f.closed || l.opts.ReadOnly),
 		Open: func() (vfs.File, error) {
 			file, err := l.opts.FS.OpenFile(s.LogPath(), os.O_RDONLY, 0)
-			// A segment leaves the set before its name can pass to another file.
+			// A segment is removed from the set before another file can take its name. So if s is
+			// still in the set, the opened file is the right file.
 			if err == nil && (!l.set().Has(s) || l.closed() != f.closed) {
 				return nil, errors.Join(backup.ErrChanged, file.Close())
 			}
@@ -196,7 +202,7 @@ func (c *capture) appendSmallFiles(files []backup.Source) ([]backup.Source, erro
 	return files, err
 }
 
-// shipped notifies the log that the remote store has this capture.
+// shipped notifies the log that this capture has been uploaded to the remote store.
 func (c *capture) shipped() {
 	l := c.files.log
 	if c.overtaken && l.logStart() <= c.state.End {

@@ -8,12 +8,13 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// deletionCheckInterval is how long a log that is never synced can append to a deleted file.
+// deletionCheckInterval is the time between checks for deleted segment files. It bounds how long a
+// log that is never synced can keep appending to a deleted file.
 const deletionCheckInterval = 5 * time.Second
 
-// CheckFiles is for a health check. It returns ErrMoved if someone has deleted or moved the
-// directory, or an open partition of it. A log whose active segment was deleted enters the
-// failed state, as it would at its next sync. It takes a few system calls for each open log.
+// CheckFiles is meant for health checks. It returns ErrMoved if the directory, or the directory of an
+// open partition, was deleted or moved. A log whose active segment was deleted enters the failed
+// state, as it would at its next sync. CheckFiles makes a few system calls for each open log.
 func (d *Dir) CheckFiles() error {
 	if d.opts.ReadOnly {
 		return fmt.Errorf("check files: %w", ErrReadOnly)
@@ -34,14 +35,16 @@ func (d *Dir) CheckFiles() error {
 			}
 		}
 	}
-	if named, err := vfs.LockNamed(d.lock); err == nil && !named { // one cause for all of them
+	if named, err := vfs.LockNamed(d.lock); err == nil && !named {
+		// This one cause explains the errors of all partitions.
 		return fmt.Errorf("%w: %s or its lock file was deleted or moved", ErrMoved, d.path)
 	}
 	return errors.Join(errs...)
 }
 
-// checkUnsyncedFiles fails the logs that have unsynced records and whose file was deleted, as their
-// next sync would. Each log reports its own failure.
+// checkUnsyncedFiles checks each log that has unsynced records. If the log's active segment was
+// deleted, the log enters the failed state, as it would at its next sync. Each log reports its own
+// failure.
 func (d *Dir) checkUnsyncedFiles() error {
 	for _, p := range d.all() {
 		if l := p.log.Load(); l != nil && !l.closed() && l.safeOffset() < l.end.Load() {

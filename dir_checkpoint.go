@@ -11,30 +11,32 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// checkpoints are the four offset checkpoints of a log directory. A log stores its own recovery
-// point and start in seglog.state. A broker uses the checkpoints, and they are the only such state
-// for a log that a broker has written. These rules keep the two consistent:
+// checkpoints are the four offset checkpoint files of a log directory. seglog also stores each log's
+// recovery point and log start in the log's seglog.state file. A broker uses only the checkpoints, so
+// a log that a broker wrote has no other record of these offsets. The following rules keep the
+// checkpoints and the state files consistent:
 //
-//   - a log that no broker has loaded since (see internal/logfiles) uses its own state,
-//     which is written when it changes, and not checkpoints that may be a minute old;
-//   - otherwise it takes from a checkpoint only the more conservative values, the lower
-//     recovery point and the higher start (see ReadState), unless a broker wrote last
-//     and says where the log ends (see open.go);
-//   - the first dirty offset of such a log comes from the checkpoint if the directory
-//     was shut down properly, and else the lower of the two (see firstDirty);
-//   - a truncation lowers the checkpoints before it cuts anything, except the start, which
-//     it lowers after the cut; so does a log that was opened alone (see LowerLines);
-//   - the lines of a deleted partition are dropped before one of the same name is created.
+//   - If no broker has loaded a log since its state file was written (see internal/logfiles), the log
+//     uses the state file. That file is written on every change, whereas the checkpoints may be a
+//     minute old.
+//   - Otherwise the log uses the more conservative value of the two sources: the lower recovery point
+//     and the higher log start (see ReadState). The exception is a log that a broker wrote last, if
+//     the broker recorded where the log ends (see open.go).
+//   - If a broker has loaded the log, the first dirty offset comes from the checkpoint after a clean
+//     shutdown. After a crash it is the lower of the two values (see firstDirty).
+//   - A truncation lowers the checkpoints before it cuts any file, except for the log start
+//     checkpoint, which it lowers afterwards. A standalone log does the same (see LowerLines).
+//   - The lines of a deleted partition are dropped before a new partition of that name is created.
 //
-// Lines of partitions that are not here are dropped when a file is written, as Kafka
-// does; those of partitions that were not opened, or cannot be, stay as they are.
+// When a checkpoint is written, the lines of partitions that are not in this directory are dropped,
+// as in Kafka. The lines of partitions that have not been opened, or cannot be opened, are unchanged.
 type checkpoints struct {
 	sync.Mutex
 	recovery, start, high, cleaned checkpoint.OffsetsFile
 }
 
-// readCheckpoints reads all four, and keeps the good lines of a damaged one. Like Kafka it
-// creates missing ones, by which a lone Log recognizes a log directory.
+// readCheckpoints reads the four checkpoint files, and keeps the valid lines of a damaged file. Like
+// Kafka, it creates missing files. A standalone Log uses these files to recognize a log directory.
 func (d *Dir) readCheckpoints() error {
 	c := &d.checkpoints
 	c.recovery.Path, c.start.Path = d.file(layout.RecoveryPointName), d.file(layout.LogStartName)
@@ -93,8 +95,9 @@ func recoveryPoint(p *partition) (int64, bool) {
 	return state.RecoveryPoint, true
 }
 
-// logStart lists, as Kafka does, only logs that start above the base offset of their
-// first segment. The state has the start that is on disk: see lowerStart.
+// logStart returns a partition's entry for the log start checkpoint. As in Kafka, a log is listed
+// only if its start is above the base offset of its first segment. The value comes from the state
+// file, which has the durable log start; see lowerStart.
 func logStart(p *partition) (int64, bool) {
 	l := p.log.Load()
 	if l == nil {
@@ -129,8 +132,8 @@ func (d *Dir) writeLocked(f *checkpoint.OffsetsFile, of values) error {
 	return f.Write(entries)
 }
 
-// cleanedTo returns how far a log is compacted. As in Kafka, a log gets a line at its first
-// compaction, and keeps it. The lock is held.
+// cleanedTo returns the offset up to which a log is compacted. As in Kafka, a log gets a line in the
+// cleaner checkpoint at its first compaction, and keeps the line. The caller holds c's lock.
 func (c *checkpoints) cleanedTo(p *partition) (int64, bool) {
 	offset, listed := c.cleaned.Find(p.topic, p.partition)
 	if l := p.log.Load(); l != nil {
@@ -139,7 +142,7 @@ func (c *checkpoints) cleanedTo(p *partition) (int64, bool) {
 	return offset, listed || offset > 0
 }
 
-// firstDirty is what the cleaner checkpoint says of a log; 0 if it says nothing.
+// firstDirty returns the partition's offset in the cleaner checkpoint, or 0 if it is not listed.
 func (c *checkpoints) firstDirty(p *partition) int64 {
 	c.Lock()
 	defer c.Unlock()
@@ -147,7 +150,7 @@ func (c *checkpoints) firstDirty(p *partition) int64 {
 	return offset
 }
 
-// writeCheckpoints writes all that have changed.
+// writeCheckpoints writes each checkpoint file whose content has changed.
 func (d *Dir) writeCheckpoints() error {
 	c := &d.checkpoints
 	return errors.Join(
@@ -160,7 +163,8 @@ func (d *Dir) writeCheckpoints() error {
 
 func (d *Dir) writeCleaned() error { return d.write(&d.checkpoints.cleaned, d.checkpoints.cleanedTo) }
 
-// forget drops every line of a partition that is not here, durably.
+// forget durably removes the lines of tp, which was deleted or is about to be created, from all
+// checkpoints.
 func (d *Dir) forget(tp topicPartition) error {
 	c := &d.checkpoints
 	c.Lock()
@@ -168,7 +172,7 @@ func (d *Dir) forget(tp topicPartition) error {
 	absent := func(of values) values {
 		return func(p *partition) (int64, bool) {
 			if p.topicPartition == tp {
-				return 0, false // it is being created
+				return 0, false // tp may be registered already, because it is being created
 			}
 			return of(p)
 		}

@@ -9,8 +9,8 @@ import (
 	"github.com/seglog/seglog/internal/waiting"
 )
 
-// retryAside is the delay before a log that could not be opened or compacted is retried, since
-// causes such as a full disk pass. A damaged log is not retried.
+// retryAside is the delay before the Dir retries a log that it could not open or compact. Retrying is
+// useful because causes such as a full disk are temporary. A damaged log is not retried.
 const retryAside = 5 * time.Minute
 
 func (d *Dir) newCleaner() (*Cleaner, error) {
@@ -32,9 +32,9 @@ func (d *Dir) notifyCleaner(l *Log, r CompactResult, err error) {
 	}
 }
 
-// keepClean compacts logs until the Dir is closed. It has its own goroutine, because a log of many
-// gigabytes takes minutes and must not delay flushes. Its first check waits as long as the first
-// round of retention, so that opening a directory briefly does not compact it.
+// keepClean compacts logs until the Dir is closed. It has its own goroutine, because compacting a log
+// of many gigabytes takes minutes and must not delay flushes. Like retention, it first waits for
+// InitialTaskDelay, so that opening a directory briefly does not compact it.
 func (d *Dir) keepClean() {
 	for wait := d.opts.InitialTaskDelay; waiting.Sleep(d.running, wait) == nil; {
 		seal := wait > 0
@@ -47,15 +47,16 @@ func (d *Dir) keepClean() {
 	}
 }
 
-// Clean compacts the logs that are due, the dirtiest first, until none is. A Dir does so on its
-// own, unless DirOptions.ManualCleaning is set. A log that cannot be compacted is set aside and
-// does not affect the others; CleanerStats and DirEvents report it. The error is that of ctx, or
-// ErrClosed.
+// Clean compacts the logs that need compaction, the dirtiest first, until no such log is left. A Dir
+// does this automatically unless DirOptions.ManualCleaning is set. A log that cannot be compacted is
+// set aside and does not affect the other logs; CleanerStats and DirEvents report the failure. Clean
+// itself fails only if ctx ends, or the Dir is closed or read-only.
 //
-// An active segment is sealed first if it makes its log due: by the dirty ratio once it has
-// 64 KiB, and by MaxCompactionLag at any size.
+// Clean first seals an active segment if the log would then need compaction. For the dirty ratio this
+// applies once the segment has 64 KiB. For MaxCompactionLag it applies at any size.
 //
-// Then Clean packs the logs that have Options.Pack. It opens every log of both kinds.
+// After compacting, Clean packs the logs that have Options.Pack. Clean opens every log that is
+// configured for compaction or packing.
 func (d *Dir) Clean(ctx context.Context) error {
 	if d.opts.ReadOnly {
 		return fmt.Errorf("clean: %w", ErrReadOnly)
@@ -77,7 +78,7 @@ func (d *Dir) Clean(ctx context.Context) error {
 	}
 }
 
-// CleanerStats returns the statistics of the Dir's cleaner. The caller owns them.
+// CleanerStats returns a copy of the statistics of the Dir's cleaner.
 func (d *Dir) CleanerStats() CleanerStats {
 	s := d.cleaner.Stats()
 	partitions := make(map[string]error, len(s.Uncleanable))
@@ -88,8 +89,8 @@ func (d *Dir) CleanerStats() CleanerStats {
 	return s
 }
 
-// cleanWorst compacts one log; nil if none is due. Only the first call of a round seals, or
-// a busy writer would keep the round from ending.
+// cleanWorst compacts one log and returns it, or returns nil if no log needs compaction. Only the
+// first call of a round should set `seal`; otherwise a busy writer would keep the round from ending.
 func (d *Dir) cleanWorst(ctx context.Context, seal bool) (*Log, error) {
 	var logs []*Log
 	now := time.Now()
@@ -127,13 +128,13 @@ func (d *Dir) packDue(ctx context.Context) {
 	}
 }
 
-// These bound the compaction that Close does.
+// Limits on the compaction that Close performs.
 const (
 	closeCleaningTime  = 5 * time.Second
 	closeCleaningBytes = 256 << 20
 )
 
-// cleanBriefly compacts the small logs that this Dir has appended to, if they are due.
+// cleanBriefly compacts the small logs that this Dir has appended to, if they need compaction.
 func (d *Dir) cleanBriefly() {
 	if d.opts.ManualCleaning || d.opts.Cleaner.BytesPerSecond > 0 {
 		return
@@ -147,7 +148,7 @@ func (d *Dir) cleanBriefly() {
 		}
 		if size, err := l.Size(); err == nil && size <= closeCleaningBytes && ctx.Err() == nil {
 			l.rewriter.SealIfDue(time.Now())
-			_, _ = d.cleaner.CleanWorst(ctx, []*Log{l}) // the error is the timeout
+			_, _ = d.cleaner.CleanWorst(ctx, []*Log{l}) // the only possible error is the timeout
 		}
 	}
 }

@@ -12,24 +12,25 @@ import (
 	"github.com/seglog/seglog/internal/layout"
 )
 
-// Incarnation distinguishes a partition from earlier ones of the same name.
+// Incarnation distinguishes a partition from earlier, deleted partitions with the same name.
 type Incarnation struct {
 	// TopicID is the id in partition.metadata, or zero.
 	TopicID [16]byte
-	// Serial changes when the partition is deleted and created again. It holds until the
-	// Dir is closed. It is 0 if the partition does not exist.
+	// Serial changes when the partition is deleted and created again. Serial numbers are valid only
+	// until the Dir is closed. Serial is 0 if the partition does not exist.
 	Serial int64
-	// DeletedAt is when an earlier partition of this name was deleted, in milliseconds
-	// since the epoch. It is 0 once the offsets committed to that partition are removed.
-	// To order a commit and the deletion, use Outdates.
+	// DeletedAt is when an earlier partition of this name was deleted, in milliseconds since the Unix
+	// epoch. It becomes 0 once the offsets committed to that partition have been removed. To find out
+	// whether a commit preceded the deletion, use Outdates.
 	DeletedAt int64
 
 	deleted *deletions.Moment
 }
 
-// Outdates reports whether a commit was made to an earlier partition of this name. partition
-// and offset locate its record in __consumer_offsets, and timestamp is its commit time. The
-// offset decides, unless the directory has stored only the time of the deletion.
+// Outdates reports whether an offset commit was made to an earlier partition of this name. The
+// arguments partition and offset locate the commit's record in __consumer_offsets, and timestamp is
+// the commit time. Outdates compares offsets. It compares timestamps only if the directory has stored
+// nothing but the time of the deletion.
 func (in Incarnation) Outdates(partition int32, offset, timestamp int64) bool {
 	return in.deleted.Follows(partition, offset, timestamp)
 }
@@ -58,14 +59,15 @@ func (p *partition) readTopicID() [16]byte {
 	return id
 }
 
-// KeepOffsets connects the store of committed offsets to the Dir. offsetslog.Open calls
-// it. A Dir has one store at a time, until release is called.
+// KeepOffsets registers a store of committed offsets with the Dir. offsetslog.Open calls it. A Dir
+// has one store at a time; call the returned function to unregister the store.
 //
-// The Dir calls forget for each partition that it deletes, and at once for those that were
-// deleted without a store. If until is math.MaxInt64, forget removes all offsets of the
-// partition. Otherwise until is Incarnation.DeletedAt, and forget removes those that
-// Incarnation.Outdates reports. If it fails, DirEvents.MaintenanceFailed gets the error
-// and the next store is asked again.
+// The Dir calls forget for each partition that it deletes. KeepOffsets also calls forget immediately
+// for partitions that were deleted while no store was registered. If the argument `until` is
+// math.MaxInt64, forget must remove all offsets of the partition. Otherwise `until` is
+// Incarnation.DeletedAt, and forget must remove the commits for which Incarnation.Outdates is true.
+// If forget fails, DirEvents.MaintenanceFailed gets the error, and the call is repeated when the next
+// store registers.
 func (d *Dir) KeepOffsets(forget func(topic string, partition int32, until int64) error) (release func()) {
 	if d.opts.ReadOnly {
 		return func() {}
@@ -96,8 +98,9 @@ func (d *Dir) loadDeletions() error {
 	return err
 }
 
-// offsetsEnds syncs __consumer_offsets, so that no later commit gets an offset below the ends
-// that it returns. Of a log that cannot be opened, all commits count as earlier.
+// offsetsEnds returns the log end of each partition of __consumer_offsets. It syncs those logs, so
+// that no later commit can get an offset below the returned end. For a log that cannot be opened it
+// returns math.MaxInt64, so all commits in that log count as older than the deletion.
 func (d *Dir) offsetsEnds() deletions.Ends {
 	ends := deletions.Ends{}
 	for _, p := range d.all() {
@@ -107,7 +110,8 @@ func (d *Dir) offsetsEnds() deletions.Ends {
 		ends[p.partition] = math.MaxInt64
 		if l, err := p.open(); err == nil {
 			ends[p.partition] = l.end.Load()
-			_ = l.syncTo(ends[p.partition]) // the log reports it, and deleting must work on a full disk
+			// The log reports a failure itself, and deleting must work on a full disk.
+			_ = l.syncTo(ends[p.partition])
 		}
 	}
 	return ends
@@ -122,8 +126,8 @@ func (p *partition) noteDeletion() (undo func(), err error) {
 	return p.dir.deletions.Deleting(p.key())
 }
 
-// Revision rises by one for each partition that is added or removed, and by more at a
-// Refresh. While it stays the same, you need not list the partitions again.
+// Revision returns a counter that increases by one for each partition that is added or removed, and
+// by more at a Refresh. While the counter is unchanged, you need not list the partitions again.
 func (d *Dir) Revision() int64 {
 	d.mu.RLock()
 	defer d.mu.RUnlock()

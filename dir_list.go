@@ -10,22 +10,24 @@ import (
 	"github.com/seglog/seglog/internal/waiting"
 )
 
-// PartitionState says what is known of a directory inside a log directory.
+// PartitionState is the state of a subdirectory of a log directory.
 type PartitionState int8
 
 const (
 	// PartitionLive is a partition that Dir.Partition returns.
 	PartitionLive PartitionState = iota
-	// PartitionSetAside was live, and could not be opened.
+	// PartitionSetAside is a partition that is offline because its log could not be opened.
 	PartitionSetAside
-	// PartitionDeleted is what DeletePartition, or a broker, has left to be removed.
+	// PartitionDeleted is a partition that DeletePartition or a broker has deleted. Its files await
+	// removal.
 	PartitionDeleted
-	// PartitionFuture is what a broker was moving here from another log directory,
-	// to become the live one.
+	// PartitionFuture is a future replica: a copy that a broker was moving here from another log
+	// directory.
 	PartitionFuture
-	// PartitionStray is what a broker has found to belong to no topic, and kept.
+	// PartitionStray is a partition that a broker marked as stray, because it belongs to no known
+	// topic.
 	PartitionStray
-	// PartitionUnknown has a name that is not that of a partition.
+	// PartitionUnknown is a directory whose name is not a valid partition name.
 	PartitionUnknown
 )
 
@@ -49,20 +51,20 @@ func (s PartitionState) String() string {
 
 // PartitionInfo describes a directory inside a log directory.
 type PartitionInfo struct {
-	// Topic and Partition come from the name. A deleted or stray topic may be cut short.
+	// Topic and Partition are parsed from Name. For a deleted or stray partition, Topic may be
+	// truncated.
 	Topic     string
 	Partition int32
-	// Name is that of the directory.
+	// Name is the name of the directory.
 	Name  string
 	State PartitionState
-	// Open: its log was opened by this Dir.
+	// Open is true if this Dir has the partition's log open.
 	Open bool
-	// Err is why it was set aside, or what is wrong with the name.
+	// Err is the reason why the partition was set aside, or why its name is invalid.
 	Err error
 }
 
-// Partitions lists the live partitions and those that were set aside, by topic and
-// number.
+// Partitions lists the live and the set-aside partitions, sorted by topic and partition number.
 func (d *Dir) Partitions() []PartitionInfo {
 	all := d.all()
 	infos := make([]PartitionInfo, len(all))
@@ -78,15 +80,15 @@ func (d *Dir) Partitions() []PartitionInfo {
 	return infos
 }
 
-// Leftovers lists, by name, the directories that are no live partitions. Maintenance removes
-// those of deleted partitions, and leaves the others alone.
+// Leftovers lists the subdirectories that are not live partitions, sorted by name. Maintenance
+// removes the directories of deleted partitions, and does not touch the other directories.
 func (d *Dir) Leftovers() []PartitionInfo {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
 	return slices.SortedFunc(slices.Values(d.mu.others), func(a, b PartitionInfo) int { return strings.Compare(a.Name, b.Name) })
 }
 
-// Topics lists the topics of the partitions that Partitions lists.
+// Topics lists the topics that have a live or set-aside partition.
 func (d *Dir) Topics() []string {
 	var topics []string
 	for _, p := range d.all() {
@@ -97,10 +99,10 @@ func (d *Dir) Topics() []string {
 	return topics
 }
 
-// DirStats are figures of a Dir at one moment.
+// DirStats are the statistics of a Dir at one moment.
 type DirStats struct {
-	// Partitions counts those that Partitions lists; Open those of them whose logs
-	// were opened, SetAside those that could not be.
+	// Partitions counts the partitions that Dir.Partitions lists. Open counts the partitions whose
+	// log is open, and SetAside counts the partitions whose log could not be opened.
 	Partitions, Open, SetAside int
 	// LateTransactions counts the open logs whose oldest transaction is late; see
 	// DirEvents.LateTransaction. Kafka: PartitionsWithLateTransactionsCount.
@@ -117,7 +119,7 @@ type DirStats struct {
 	ToRemove int
 }
 
-// Stats returns figures of the directory.
+// Stats returns the directory's current statistics.
 func (d *Dir) Stats() DirStats {
 	all := d.all()
 	st := DirStats{
@@ -141,16 +143,16 @@ func (d *Dir) Stats() DirStats {
 // LoadProgress is how far Dir.Load has come.
 type LoadProgress struct {
 	Done, Total int
-	// Topic and Partition are those of the log that was opened last, and Err is why
-	// it could not be.
+	// Topic and Partition identify the log that Load has just tried to open. Err is the error from
+	// opening that log, or nil.
 	Topic     string
 	Partition int32
 	Err       error
 }
 
-// Load opens all partitions, RecoveryThreads at a time. It sets aside those that fail, and
-// stops only for ctx or Close. It calls progress after each, one call at a time. progress
-// may be nil.
+// Load opens all partitions, RecoveryThreads at a time. It sets aside a partition that fails to open,
+// and stops early only if ctx ends or the Dir is closed. If progress is not nil, Load calls it after
+// each partition. The calls do not overlap.
 func (d *Dir) Load(ctx context.Context, progress func(LoadProgress)) error {
 	all := d.all()
 	var mu sync.Mutex

@@ -43,19 +43,19 @@ type partition struct {
 	topicID atomic.Pointer[[16]byte] // nil until partition.metadata was read
 
 	mu   sync.Mutex          // held while the log is opened, closed or deleted
-	log  atomic.Pointer[Log] // the last one opened; written under mu
+	log  atomic.Pointer[Log] // the most recently opened log; written under mu
 	gone bool                // deleted, or its creation failed; guarded by mu
 
-	// SetAside is why the log cannot be opened; written under mu.
+	// setAside holds the reason why the log cannot be opened, or nil. It is written under mu.
 	setAside atomic.Pointer[setAside]
 
-	// The checkpointed values when the Dir was opened. Once the log has been opened, its own state
-	// supersedes them.
+	// The fields `given` and highWatermark hold the checkpointed values from when the Dir was opened.
+	// Once the log has been opened, the log's own state supersedes them.
 	given         checkpoint.State
 	highWatermark int64 // -1 if there is none
 	brokerClosed  bool  // the last writer shut down cleanly; guarded by mu
 
-	warned    bool      // of the default retention; guarded by maintenance
+	warned    bool      // the default retention warning was given; guarded by maintenance
 	lastFlush time.Time // guarded by maintenance
 }
 
@@ -71,12 +71,12 @@ func (d *Dir) newPartition(tp topicPartition) *partition {
 	}
 }
 
-// Partition returns the log of a partition, or ErrNoPartition. The first call opens it, and
-// later calls return the same log. You can keep it until the Dir is closed.
+// Partition returns the log of a partition, or ErrNoPartition. The first call opens the log, and
+// later calls return the same *Log. You can keep using the log until the Dir is closed.
 //
-// A damaged log is set aside: every call returns its error until you open the Dir again.
-// After any other error the next call tries again. To recover a log that returns ErrFailed,
-// close it and call Partition again.
+// A damaged log is set aside: every call returns the same error until you open the Dir again. After
+// any other error, the next call tries to open the log again. To recover a log that returns
+// ErrFailed, close the log and call Partition again.
 func (d *Dir) Partition(topic string, n int32) (*Log, error) {
 	p, err := d.partition(topicPartition{topic, n})
 	if err == nil {
@@ -134,7 +134,8 @@ func (p *partition) openLocked(opts Options) (*Log, error) {
 		return nil, err
 	}
 	if before, known := highWatermark(p); known && opts.Replicated && !opts.ReadOnly {
-		l.SetHighWatermark(min(before, l.end.Load())) // as a broker finds it in its checkpoint
+		// Restore the previous high watermark, as a broker does from its checkpoint.
+		l.SetHighWatermark(min(before, l.end.Load()))
 	}
 	p.setAside.Store(nil)
 	p.log.Store(l)
@@ -155,8 +156,9 @@ func (p *partition) put(cause error) {
 	}
 }
 
-// openForMaintenance returns the log, or nil if it cannot be opened. A partition that was set
-// aside has been reported, and is tried again only after a while, unless it is damaged.
+// openForMaintenance returns the log, or nil if it cannot be opened. It returns no error, because the
+// failure is reported when the partition is set aside. A set-aside partition is retried after
+// retryAside. A damaged partition is never retried.
 func (p *partition) openForMaintenance() *Log {
 	if aside := p.setAside.Load(); aside != nil && (isDamage(aside.err) || time.Since(aside.at) < retryAside) {
 		return nil
@@ -165,20 +167,20 @@ func (p *partition) openForMaintenance() *Log {
 	return l
 }
 
-// isDamage reports whether an open that failed would fail again.
+// isDamage reports whether err, from opening a log, is permanent, so that a retry would fail too.
 func isDamage(err error) bool {
 	return errors.Is(err, ErrCorrupt) || errors.Is(err, ErrNotALog)
 }
 
 // CreateOptions are choices for CreatePartition. nil means none.
 type CreateOptions struct {
-	// TopicID is written to partition.metadata, if it is not zero. A broker in KRaft
-	// mode wants one, the same in all partitions of a topic.
+	// TopicID is written to partition.metadata, unless it is zero. A broker in KRaft mode requires a
+	// topic id, which must be the same in all partitions of a topic.
 	TopicID [16]byte
 }
 
-// CreatePartition makes a new, empty partition and opens it. ErrPartitionExists says
-// that there is one. When it returns the partition is on disk.
+// CreatePartition creates an empty partition and opens it. It returns ErrPartitionExists if the
+// partition already exists. On success the new partition is durable.
 func (d *Dir) CreatePartition(topic string, n int32, opts *CreateOptions) (*Log, error) {
 	l, err := d.create(topicPartition{topic, n}, opts)
 	if err != nil {
@@ -223,7 +225,7 @@ func (d *Dir) create(tp topicPartition, opts *CreateOptions) (*Log, error) {
 
 // add registers p, so that no other goroutine creates it.
 func (d *Dir) add(p *partition) error {
-	if !filepath.IsLocal(p.String()) { // such as aux.events-0
+	if !filepath.IsLocal(p.String()) { // Windows reserves device names, as in aux.events-0
 		return &layout.NameError{Name: p.topic, Rule: layout.RuleTopicDevice}
 	}
 	ignoresCase := vfs.IgnoresCase(d.opts.FS, d.file(layout.LockFileName))
@@ -272,8 +274,8 @@ func (p *partition) createLocked(opts *CreateOptions) (*Log, error) {
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	// Drop the checkpoint lines of an earlier partition of this name. After a crash they would be
-	// applied to this one.
+	// Drop the checkpoint lines of an earlier partition of this name. Otherwise they would be applied
+	// to the new partition after a crash.
 	if err := p.dir.forget(p.topicPartition); err != nil {
 		return nil, err
 	}
@@ -298,10 +300,10 @@ func (p *partition) createLocked(opts *CreateOptions) (*Log, error) {
 	return l, nil
 }
 
-// DeletePartition deletes a partition, as Kafka does: its log is closed and its
-// directory renamed, and maintenance removes it after the file.delete.delay.ms of the
-// directory's default settings. A partition that was set aside can be deleted too.
-// The offsets that groups have committed to it in this directory are removed.
+// DeletePartition deletes a partition as Kafka does: it closes the log and renames the partition's
+// directory. Maintenance removes that directory after DirOptions.Log.FileDeleteDelay
+// (file.delete.delay.ms). A partition that was set aside can be deleted too. The offsets that
+// consumer groups have committed for the partition in this Dir are removed.
 func (d *Dir) DeletePartition(topic string, n int32) error {
 	p, err := d.partition(topicPartition{topic, n})
 	if err == nil {

@@ -49,7 +49,7 @@ func (d *Dir) Refresh() error {
 	defer d.working.Done()
 	errs := []error{d.listAndForget()}
 	for _, p := range d.all() {
-		p.setAside.Store(nil) // it may open now
+		p.setAside.Store(nil) // opening the partition may succeed now
 		p.topicID.Store(nil)
 		l := p.log.Load()
 		if l == nil || l.closed() {
@@ -67,7 +67,7 @@ func (d *Dir) Refresh() error {
 	return nil
 }
 
-// listAndForget lists the partitions, and closes the logs of those that are gone.
+// listAndForget lists the partitions again, and closes the logs of partitions that have been removed.
 func (d *Dir) listAndForget() error {
 	gone, err := d.listAgain()
 	errs := []error{err, d.deletions.Load(d.has)}
@@ -77,7 +77,7 @@ func (d *Dir) listAndForget() error {
 	return errors.Join(errs...)
 }
 
-// deletedMeanwhile reports whether err comes from another process having deleted the partition.
+// deletedMeanwhile reports whether err occurred because another process deleted the partition.
 func (p *partition) deletedMeanwhile(err error) bool {
 	if err == nil || !p.dir.opts.ReadOnly {
 		return false
@@ -86,14 +86,14 @@ func (p *partition) deletedMeanwhile(err error) bool {
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-// listAgain replaces the list of partitions, and returns those that are gone. The others keep their
-// instances.
+// listAgain replaces the list of partitions, and returns the partitions that have been removed. A
+// partition that still exists keeps its *partition value.
 func (d *Dir) listAgain() ([]*partition, error) {
 	entries, err := d.opts.FS.ReadDir(d.path)
 	if err != nil {
 		return nil, err
 	}
-	d.checkpoints.Lock() // the logs that are open may read them again
+	d.checkpoints.Lock() // open logs may reread the checkpoints concurrently
 	defer d.checkpoints.Unlock()
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -116,7 +116,7 @@ func (d *Dir) listAgain() ([]*partition, error) {
 	return gone, nil
 }
 
-// forget closes the log of a partition that is not here any more.
+// forget closes the log of a partition that has been removed from the directory.
 func (p *partition) forget() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -127,13 +127,14 @@ func (p *partition) forget() error {
 	return nil
 }
 
-// CheckpointState returns the partition's checkpointed offsets. A writable Dir owns the files, so
-// it uses the values from when it was opened. A read-only Dir reads the current ones.
+// CheckpointState returns the partition's checkpointed offsets. A writable Dir owns the checkpoint
+// files, so it uses the values that it read in OpenDir. A read-only Dir rereads the files.
 func (p *partition) CheckpointState() checkpoint.State {
 	c := &p.dir.checkpoints
 	if !p.dir.opts.ReadOnly {
 		state := p.given
-		// A log that its user has closed is opened again with what was cleaned since.
+		// Use the current FirstDirty, so that a log that is closed and reopened keeps the progress of
+		// compactions since OpenDir.
 		state.FirstDirty = c.firstDirty(p)
 		return state
 	}

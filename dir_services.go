@@ -27,10 +27,10 @@ func (p *partition) openLog(opts Options) (*Log, error) {
 	return l, nil
 }
 
-// onLog returns a function that closes files of the partition's present log.
+// onLog returns a function that calls closeFiles on the partition's current log.
 func (p *partition) onLog(closeFiles func(l *Log, flush bool)) func(flush bool) {
 	return func(flush bool) {
-		if l := p.log.Load(); l != nil { // none while it is first opened
+		if l := p.log.Load(); l != nil { // nil while the log is being opened for the first time
 			closeFiles(l, flush)
 		}
 	}
@@ -78,15 +78,16 @@ func (p *partition) closeLog(l *Log) error {
 	return l.close()
 }
 
-// reclaimBatch is how far below its limit a Dir closes segments. Few, because each one that is
-// needed again costs a reopen, and perhaps a sync.
+// reclaimBatch is how many segments a Dir closes beyond what its limit requires, at most. The number
+// is small, because a closed segment that is needed again costs a reopen, and perhaps a sync.
 const reclaimBatch = 16
 
-// closeExcessFiles closes idle segments if too many are open, and reports whether there still
-// are. With wait it may sync logs and wait for another caller, so hold no segment and no lock
-// of a log then.
+// closeExcessFiles closes idle segments if too many are open, and reports whether too many are still
+// open. If the argument `wait` is true, it may sync logs and wait for another caller. In that case
+// the caller must not hold a segment or any lock of a log.
 //
-// As in a page cache, a read sets a bit in its segment without a lock, and this function clears it.
+// Idle segments are found as in a page cache's clock algorithm: a read sets a "used" bit in its
+// segment without a lock, and this function clears the bit.
 func (d *Dir) closeExcessFiles(wait bool) (tooMany bool) {
 	limit := d.open.Limit(int64(d.opts.MaxOpenSegments))
 	open := d.open.Count()
@@ -103,9 +104,9 @@ func (d *Dir) closeExcessFiles(wait bool) (tooMany bool) {
 	return d.open.Count() > limit
 }
 
-// freeSpace immediately removes the files that can no longer be read, ignoring the removal delay
-// and rate limit. If there are none, it applies the retention that waits for the remote store. It
-// reports whether it has removed anything.
+// freeSpace immediately removes the files of deleted data, ignoring the removal delay and rate limit.
+// If there are no such files, it removes the segments that retention has kept only because they were
+// not shipped yet. It reports whether it has removed anything.
 func (d *Dir) freeSpace() (some bool) {
 	for _, p := range d.all() {
 		if l := p.log.Load(); l != nil {
@@ -123,8 +124,8 @@ func (d *Dir) freeSpace() (some bool) {
 	return some && d.maintenance.removals.RemoveAllNow()
 }
 
-// startJournal replays the journal that a crash has left, whatever the options say now. A log that
-// fails here tries again when it is opened.
+// startJournal replays a journal left by a crash, even if DirOptions.Journal is off now. If the
+// replay fails for a log, it is retried when that log is opened.
 func (d *Dir) startJournal() error {
 	logs, err := journal.Replay(d.opts.FS, d.path, false)
 	for _, l := range logs {
@@ -143,8 +144,8 @@ func (d *Dir) startJournal() error {
 	return err
 }
 
-// replicaChanged raises the Dir's event if the partition has other replicas, and
-// returns their nodes.
+// replicaChanged calls DirEvents.ReplicaChanged if the partition has replicas on other nodes, and
+// returns the ids of those nodes.
 func (p *partition) replicaChanged() []int32 {
 	others := p.dir.metadata.OtherReplicas(p.topic, p.partition)
 	if f := p.dir.opts.Events.ReplicaChanged; f != nil && len(others) > 0 {

@@ -6,15 +6,16 @@ import (
 )
 
 const (
-	// backgroundSyncDelay lets appends share a sync, and lets a writer that is about to sync do so itself.
+	// backgroundSyncDelay is the wait before a background sync. It lets several appends share the
+	// sync, and avoids the sync if a writer is about to sync anyway.
 	backgroundSyncDelay = 2 * time.Millisecond
 	// backgroundSyncs is how many logs are synced at a time.
 	backgroundSyncs = 16
 )
 
-// KeepSynced syncs every record that no writer waits for, in all partitions, starting about
-// 2 ms after its append. Readers that set Durable then see it promptly, whatever the sync
-// policy of its append. A server with SyncAlways calls it.
+// KeepSynced syncs appended records in the background, in all partitions, if no writer is waiting to
+// sync them. A sync starts about 2 ms after the append. Readers that set Durable then see each record
+// promptly, regardless of the sync policy of its append. A server with SyncAlways calls KeepSynced.
 //
 // It returns when ctx ends or the Dir is closed. It also works with ManualMaintenance.
 func (d *Dir) KeepSynced(ctx context.Context) {

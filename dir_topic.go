@@ -26,17 +26,17 @@ func (d *Dir) Options() DirOptions {
 // TopicOptions returns the settings for the logs of a topic. The topic need not exist.
 func (d *Dir) TopicOptions(topic string) Options { return d.topics.Options(topic) }
 
-// TopicProperties returns all settings of a topic with Kafka's names and values, as
-// "kafka-configs --describe --all" does. It includes settings without effect, if AlterTopic
-// or a broker has set them.
+// TopicProperties returns all settings of a topic with Kafka's names and values, as "kafka-configs
+// --describe --all" does. Settings that have no effect in seglog are included if AlterTopic or a
+// broker has set them.
 func (d *Dir) TopicProperties(topic string) map[string]string { return d.topics.All(topic) }
 
-// AlterTopic changes a topic's settings by Kafka's names, until Close. Use
-// StoreTopicSettings to keep them. The keys in unset go back to DirOptions.Log. After an
-// error nothing has changed; see [OptionsFromProperties].
+// AlterTopic changes a topic's settings, using Kafka's names. The change lasts until Close; use
+// StoreTopicSettings to make it permanent. The keys in unset revert to their values in
+// DirOptions.Log. After an error nothing has changed. For the errors, see [OptionsFromProperties].
 //
-// All logs of the topic follow the change from the next append and the next round of
-// maintenance. index.interval.bytes and segment.index.bytes apply from the next segment.
+// The change applies to all logs of the topic, starting with the next append and the next round of
+// maintenance. index.interval.bytes and segment.index.bytes apply starting with the next segment.
 func (d *Dir) AlterTopic(topic string, set map[string]string, unset ...string) error {
 	return d.changeTopic("alter", topic, func() error { return d.topics.Alter(topic, set, unset) })
 }
@@ -55,10 +55,10 @@ func (d *Dir) changeTopic(verb, topic string, change func() error) error {
 	return nil
 }
 
-// SetTopicOptions is AlterTopic with complete Options. It replaces earlier changes. Start
-// from TopicOptions, because these fields cannot change: LeaderEpoch, Replicated,
-// ProducerIDExpiration, TransactionMaxTimeout, StartOffset, MaxOpenSegments and
-// LookupBytes. It ignores Events and Logger.
+// SetTopicOptions is like AlterTopic, but takes complete Options, which replace earlier changes.
+// Start from the result of TopicOptions, because these fields must not change: LeaderEpoch,
+// Replicated, ProducerIDExpiration, TransactionMaxTimeout, StartOffset, MaxOpenSegments and
+// LookupBytes. Events and Logger are ignored.
 func (d *Dir) SetTopicOptions(topic string, o Options) error {
 	return d.changeTopic("set options of", topic, func() error { return d.set(topic, o) })
 }
@@ -90,23 +90,25 @@ func stays[T comparable](field string, is, want T) error {
 	return &OptionError{Field: field, Value: fmt.Sprint(want), Want: fmt.Sprintf("%v: it does not change while the directory is open", is)}
 }
 
-// TopicSettings returns the settings that the directory stores for a topic, without
-// defaults: those of StoreTopicSettings, or else those in a broker's metadata. The caller
-// owns the map, which is never nil.
+// TopicSettings returns the settings that the directory stores for a topic, without defaults. These
+// are the settings from StoreTopicSettings if there are any, and otherwise the settings in a broker's
+// metadata. The caller owns the map, which is never nil.
 func (d *Dir) TopicSettings(topic string) map[string]string { return d.topics.Own(topic) }
 
-// CheckTopicSettings returns the options that StoreTopicSettings would give a topic, or
-// the reason why it would refuse. It changes nothing.
+// CheckTopicSettings is a dry run of StoreTopicSettings. It returns the options that the topic would
+// get, or the error that StoreTopicSettings would return.
 func (d *Dir) CheckTopicSettings(topic string, settings map[string]string) (Options, error) {
 	return d.topics.Check(topic, settings)
 }
 
-// StoreTopicSettings replaces a topic's own settings, under Kafka's names, and writes them
-// to the directory. They apply at once, in place of any AlterTopic, and to every later
-// OpenDir. DirOptions.Log fills in the rest. nil removes them.
+// StoreTopicSettings replaces a topic's own settings, using Kafka's names, and writes them to the
+// directory. The settings apply immediately, replacing any AlterTopic changes, and again after every
+// later OpenDir. Settings that are not given come from DirOptions.Log. A nil map removes the stored
+// settings.
 //
-// They replace the topic's settings in a broker's metadata until the broker changes those.
-// A topic in DirOptions.Topics ignores stored settings and takes no new ones.
+// Stored settings override the topic's settings in a broker's metadata, until the broker changes the
+// topic's settings. For a topic listed in DirOptions.Topics, stored settings are ignored and new
+// settings are refused.
 func (d *Dir) StoreTopicSettings(topic string, settings map[string]string) error {
 	return d.changeTopic("store settings of", topic, func() error { return d.topics.Store(topic, settings) })
 }
@@ -123,8 +125,8 @@ func (d *Dir) isBrokers() bool {
 	return d.opts.Identity == nil || found != d.opts.Identity.properties()
 }
 
-// adoptSettings applies what the directory says about its topics, before any maintenance.
-// given is DirOptions.Log before defaults were filled in.
+// adoptSettings loads the topic settings stored in the directory. It must run before any maintenance.
+// The argument `given` is DirOptions.Log before defaults were filled in.
 func (d *Dir) adoptSettings(given Options) error {
 	if !d.isBrokers() {
 		d.topics = topicconfig.New(d.opts.FS, d.path, topicOwner{d}, d.opts.Log, d.opts.Topics)
@@ -141,13 +143,15 @@ func (d *Dir) adoptSettings(given Options) error {
 
 func (d *Dir) adoptBrokerSettings(given Options) (err error) {
 	defaults := d.opts.Log
-	// The broker's server.properties is out of reach, so Kafka's seven days would be a guess.
+	// The broker's server.properties is not available, so assuming Kafka's default of seven days
+	// would be a guess. Keep records for ever instead.
 	defaults.RetentionTime = cmp.Or(given.RetentionTime, Forever)
 	hasRetention := given.RetentionTime != 0 || given.RetentionBytes != 0 || given.CleanupPolicy != CleanupDelete
 	switch d.metadata, err = brokermeta.Read(d.opts.FS, cmp.Or(d.opts.MetadataDir, d.path)); {
 	case err == nil:
 	case !errors.Is(err, brokermeta.ErrNone):
-		// The unreadable metadata may configure a longer retention for any topic.
+		// Delete nothing, because the unreadable metadata may configure a longer retention for any
+		// topic.
 		d.findings = append(d.findings, err)
 		defaults.CleanupPolicy, hasRetention = CleanupNone, false
 	case d.opts.MetadataDir != "":
@@ -184,7 +188,8 @@ func (d topicOwner) With(base Options, settings map[string]string) (Options, err
 
 func (topicOwner) Format(o Options) map[string]string { return properties.FormatTopic(&o) }
 
-// Internal also drops what suits only the program's own records.
+// Internal returns the options for one of Kafka's internal topics. It also clears MaxBytes, KeyIndex
+// and compression, which are meant only for the application's own topics.
 func (d topicOwner) Internal(o Options, settings map[string]string) Options {
 	o.MaxBytes, o.KeyIndex = 0, false
 	o.Compression, o.CompressionLevel = record.None, 0
@@ -219,7 +224,8 @@ func (d topicOwner) Changed(topic string, before, now *Options) {
 	}
 }
 
-// IfUnused relies on a new partition being listed before its log asks for the settings.
+// IfUnused calls forget if the topic has no partition. This is safe because a new partition is
+// registered before its log asks for the topic's settings.
 func (d topicOwner) IfUnused(topic string, forget func()) {
 	d.mu.RLock()
 	defer d.mu.RUnlock()

@@ -13,23 +13,23 @@ import (
 
 // EpochEnd is where the records of a leader epoch end.
 type EpochEnd struct {
-	// Epoch is the largest epoch of the log up to the one asked for. It is -1 if you asked for
-	// one above all of them.
+	// Epoch is the log's largest epoch <= the requested epoch. It is -1 if the requested epoch is
+	// greater than every epoch in the log.
 	Epoch int32
-	// EndOffset is where the next epoch begins, or the log end; -1 with Epoch.
+	// EndOffset is the start offset of the next epoch, or the log end. It is -1 if Epoch is -1.
 	EndOffset int64
 }
 
-// LeaderEpoch returns the epoch that new batches get. On a follower it is the latest in the
-// log.
+// LeaderEpoch returns the leader epoch that new batches get. On a follower it is the latest epoch in
+// the log.
 func (l *Log) LeaderEpoch() int32 {
 	l.append.Lock()
 	defer l.append.Unlock()
 	return l.epochs.Current()
 }
 
-// SetLeaderEpoch begins a leader epoch at the log end (KIP-101), and returns when that is on
-// disk. An epoch below the current one is an *EpochError that matches ErrFencedLeaderEpoch.
+// SetLeaderEpoch begins a leader epoch at the log end (KIP-101), and returns when the new epoch is on
+// disk. An epoch below the current epoch gives an *EpochError that matches ErrFencedLeaderEpoch.
 func (l *Log) SetLeaderEpoch(epoch int32) error {
 	l.append.Lock()
 	defer l.append.Unlock()
@@ -46,8 +46,8 @@ func (l *Log) SetLeaderEpoch(epoch int32) error {
 	return nil
 }
 
-// EndOffsetForEpoch answers a follower that asks where an epoch ended, so that it
-// can cut off what it has beyond that (KIP-101, KIP-279; OffsetsForLeaderEpoch).
+// EndOffsetForEpoch returns the offset at which a leader epoch ended. A follower uses the answer to
+// truncate its diverging records (KIP-101, KIP-279; OffsetsForLeaderEpoch).
 func (l *Log) EndOffsetForEpoch(epoch int32) EpochEnd {
 	l.append.Lock()
 	epochs := l.epochs.Cache
@@ -56,8 +56,8 @@ func (l *Log) EndOffsetForEpoch(epoch int32) EpochEnd {
 	return EpochEnd{e, offset}
 }
 
-// fenceLocked refuses a caller whose epoch is older than the log's, or newer unless that is
-// allowed.
+// fenceLocked returns an *EpochError if epoch is older than the log's epoch. A newer epoch is an
+// error too, unless the argument `newer` is true. A nil epoch is always accepted.
 func (l *Log) fenceLocked(epoch *int32, newer bool) error {
 	switch {
 	case epoch == nil || *epoch == l.epochs.Current():
@@ -70,9 +70,9 @@ func (l *Log) fenceLocked(epoch *int32, newer bool) error {
 	return nil
 }
 
-// beginEpochAfterCrash raises the leader epoch of a recovered log that Kafka clients read. The
-// crash may have taken records that they have seen. With the new epoch they find out where the
-// log ended, and do not skip the records that get those offsets again (KIP-320).
+// beginEpochAfterCrash raises the leader epoch of a recovered log that Kafka clients read. The crash
+// may have lost records that clients have already fetched. The new epoch lets the clients detect the
+// truncation, so that they do not skip the new records that reuse those offsets (KIP-320).
 func (l *Log) beginEpochAfterCrash() error {
 	if l.opts.Replicated {
 		return nil
@@ -95,7 +95,8 @@ func (l *Log) beginEpochAfterCrash() error {
 	return l.epochs.Advance(l.end.Load())
 }
 
-// readEpochs reads the file of leader epochs. collectEpochs rebuilds a lost or damaged one.
+// readEpochs reads the leader epoch checkpoint. If the file is lost or damaged, collectEpochs
+// rebuilds it later.
 func (l *Log) readEpochs() error {
 	e := &l.epochs
 	e.FS, e.Path = l.opts.FS, filepath.Join(l.files.Path, layout.LeaderEpochCheckpointName)
@@ -103,7 +104,7 @@ func (l *Log) readEpochs() error {
 	return e.Read(l.files.PutAside)
 }
 
-// collectEpochs finds lost epochs in the headers of the batches.
+// collectEpochs rebuilds the leader epochs from the batch headers, if the checkpoint was lost.
 func (l *Log) collectEpochs(segments []*segment.Segment) error {
 	if !l.epochs.Lost() {
 		return nil
@@ -122,8 +123,8 @@ func (l *Log) collectEpochs(segments []*segment.Segment) error {
 	return nil
 }
 
-// noteEpoch notes the epoch of a stored batch. It ignores one below the log start: a log that
-// was emptied forgets its epochs, and may have continued with a lower one.
+// noteEpoch records the epoch of a stored batch. It ignores a batch below the log start, because a
+// log that was emptied forgets its epochs, and may have continued with a lower epoch.
 func (l *Log) noteEpoch(epoch int32, first, last int64) {
 	if last >= l.files.State.LogStartOffset {
 		l.epochs.Found.Add(epoch, first)

@@ -30,8 +30,8 @@ func (l *Log) segmentOptions() segment.Options {
 	}
 }
 
-// tryCloseExcessFiles closes idle files without waiting, so the caller may hold a segment or a
-// lock. If it reports true, call closeExcessFiles after releasing them.
+// tryCloseExcessFiles closes idle files without waiting, so the caller may hold a segment or a lock.
+// If it returns true, release all segments and locks, and then call closeExcessFiles.
 func (l *Log) tryCloseExcessFiles() (tooMany bool) {
 	if l.owner != nil {
 		return l.owner.closeExcessFiles(false)
@@ -64,8 +64,8 @@ func (l *Log) checkExists() error {
 	return nil
 }
 
-// acquireHere is acquire for a caller that has acquired another segment, or holds a lock of the
-// log. It does not wait for other files to be closed.
+// acquireHere is like acquire, but does not wait for other files to be closed. Use it if the caller
+// has acquired another segment or holds a lock of the log.
 func (l *Log) acquireHere(s *segment.Segment) error {
 	err := s.Acquire()
 	if err == nil && !l.opts.ReadOnly {
@@ -74,9 +74,9 @@ func (l *Log) acquireHere(s *segment.Segment) error {
 	return err
 }
 
-// closeIdle does nothing within the limit on open segments. Above it, closeIdle closes segments
-// that were not used since its previous pass, until an eighth of the limit is free. It never waits
-// for a reader.
+// closeIdle does nothing unless the number of open segments exceeds the limit. It then closes
+// segments that were not used since its previous pass, until the number is down to 7/8 of the limit.
+// It never waits for a reader.
 func (l *Log) closeIdle() {
 	limit := int64(l.opts.MaxOpenSegments)
 	if l.opened.Count() <= limit || !l.opened.Closing.TryLock() {
@@ -89,7 +89,7 @@ func (l *Log) closeIdle() {
 			return
 		}
 		if set.Has(s) {
-			s.CloseIdle() // an error closing a file that was only read costs nothing
+			s.CloseIdle() // ignore the error: the file was only read, so no data can be lost
 		}
 	}
 }

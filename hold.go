@@ -6,31 +6,31 @@ import (
 	"github.com/seglog/seglog/internal/retention"
 )
 
-// Hold keeps retention away from records that you have still to read. [Log.Hold] makes one.
-// It lives in memory, and is for one goroutine at a time.
+// Hold prevents retention from deleting records that you have not read yet. Create a Hold with
+// [Log.Hold]. A Hold exists only in memory, and is not safe for concurrent use.
 type Hold struct{ hold retention.Hold }
 
 // HoldInfo describes a hold.
 type HoldInfo struct {
 	Name   string
-	Offset int64 // the first one that is held
-	// MaxBytes is how much of the log the hold may keep: 0 for any amount.
+	Offset int64 // the first protected offset
+	// MaxBytes is the maximum size of the log that the hold protects. 0 means no limit.
 	MaxBytes int64
-	// Lost is true once retention removed something at or above Offset, because
-	// more than MaxBytes would have had to stay.
+	// Lost is true once retention has removed records at or above Offset, because keeping them would
+	// have exceeded MaxBytes.
 	Lost bool
 }
 
-// Hold keeps retention away from the records at or above offset, until you advance or
-// release the hold. The offset may be FromStart; one outside the log is an *OffsetError.
-// The name is for people, and need not be unique.
+// Hold prevents retention from deleting the records at or above offset, until you advance or release
+// the hold. The offset may be FromStart. An offset outside the log gives an *OffsetError. The name is
+// only a label, and need not be unique.
 //
-// maxBytes limits what the hold keeps, counted up to the log end. 0 means no limit. Beyond
-// it, retention removes segments and marks the hold as lost. DeleteBefore, truncation and
-// compaction ignore holds.
+// maxBytes limits the size of the protected range, from the hold's offset to the log end. 0 means no
+// limit. If the range grows larger, retention may remove its segments, and then marks the hold as
+// lost. DeleteBefore, truncation and compaction ignore holds.
 //
-// With Options.MaxBytes, appends remove what all holds have passed. Holds are not stored,
-// so after a restart make all of them before you append.
+// With Options.MaxBytes, an append to a full log removes the segments that every hold has moved past.
+// Holds are not stored on disk, so after a restart create all holds before you append.
 func (l *Log) Hold(name string, offset, maxBytes int64) (*Hold, error) {
 	if maxBytes < 0 {
 		return nil, fmt.Errorf("hold %q: %w", name, &OptionError{Field: "maxBytes", Value: fmt.Sprint(maxBytes), Want: "0 or above"})
@@ -44,8 +44,8 @@ func (l *Log) Hold(name string, offset, maxBytes int64) (*Hold, error) {
 	return &Hold{l.holds.Add(retention.Info{Name: name, Offset: offset, MaxBytes: maxBytes})}, nil
 }
 
-// Advance releases the records below offset, also those that are not yet appended. A hold never
-// moves back.
+// Advance moves the hold to offset, which releases the records below offset. The offset may be beyond
+// the log end. A hold never moves backwards.
 func (h *Hold) Advance(offset int64) { h.hold.Advance(offset) }
 
 // Release ends the hold. A second call does nothing.

@@ -24,7 +24,7 @@ func (l *Log) traceGet(offset int64) ([]trace.Step, error) {
 	})
 }
 
-// traceTime runs the search of OffsetForTime for a timestamp from 0 up, and returns its steps.
+// traceTime runs the search of OffsetForTime for a timestamp >= 0, and returns its steps.
 func (l *Log) traceTime(timestamp int64) ([]trace.Step, error) {
 	if timestamp < 0 {
 		return nil, &OptionError{Field: "timestamp", Value: fmt.Sprint(timestamp), Want: "0 or above"}
@@ -39,8 +39,8 @@ func (l *Log) traceTime(timestamp int64) ([]trace.Step, error) {
 	})
 }
 
-// traced returns the steps of the last attempt of search. Its Reader is not from the pool, so no
-// other look-up can inherit the trace.
+// traced runs search with tracing on, and returns the steps of the last attempt. It does not use a
+// pooled Reader, so that no other look-up can inherit the trace.
 func (l *Log) traced(search func(*lookup.Reader) error) ([]trace.Step, error) {
 	var r lookup.Reader
 	defer r.Records.Close()

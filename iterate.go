@@ -20,9 +20,9 @@ import (
 
 // IterOptions are choices for Records and Batches. nil means none.
 type IterOptions struct {
-	// Follow waits at the log end for more, until the context ends. Without
-	// it the iteration ends where the log ended when it began. The end of a read-only log
-	// moves when Refresh is called.
+	// Follow makes the iteration wait at the log end for new records, until the context ends. Without
+	// Follow, the iteration stops at the offset that was the log end when the iteration began. The
+	// end of a read-only log moves when Refresh is called.
 	Follow bool
 	// To ends the iteration before that offset. 0 means no such limit.
 	To int64
@@ -38,18 +38,19 @@ type IterOptions struct {
 	Control bool
 }
 
-// Records yields the records from an offset on, or FromStart, in order. It skips gaps and
-// control records. A record is valid until the next step; keep it with Record.Clone.
+// Records yields records in offset order, starting at the offset `from`, which may be FromStart. It
+// skips gaps and control records. A record is valid until the next step of the iteration; use
+// Record.Clone to keep it.
 //
 // An error ends the iteration, except damage with SkipDamaged:
 //
-//   - *OffsetError: from is outside the log, or retention has overtaken you. The log end
-//     itself is valid.
+//   - *OffsetError: `from` is outside the log, or retention has removed records that you had not read
+//     yet. Starting exactly at the log end is valid.
 //   - *CorruptionError: a batch is damaged.
 //   - ErrTruncated: records that you have read were truncated away.
 //   - ErrClosed, or the error of ctx.
 //
-// An iteration holds no lock between steps, so it may take any time.
+// An iteration holds no lock between steps, so the loop body may take as long as it needs.
 func (l *Log) Records(ctx context.Context, from int64, opts *IterOptions) iter.Seq2[Record, error] {
 	if opts == nil {
 		opts = &IterOptions{}
@@ -93,7 +94,9 @@ func (w *walk) yieldRecords(it *record.Iterator, yield func(Record, error) bool)
 		if r.Offset >= w.to {
 			return false
 		}
-		ok = it.Next() // placed here to hide the delay before r can be copied again
+		// Advance before the yield, so that this work hides the CPU stall before r can be copied
+		// again.
+		ok = it.Next()
 		if r.Offset%4 == 0 {
 			w.scan.Ahead(it.Position())
 		}
@@ -111,11 +114,11 @@ func (w *walk) yieldRecords(it *record.Iterator, yield func(Record, error) bool)
 	return yield(Record{}, fmt.Errorf("records: %w", err)) && w.opts.SkipDamaged
 }
 
-// Batches yields the batches as they are stored, from the one that holds the
-// given offset on; the first may begin below it. Their checksums are verified. A
-// batch is valid until the next one is asked for. Everything else is as with
-// Records; control batches are included. If Pack joins a batch that you have read with
-// later ones, you get a batch of only the later records.
+// Batches yields the batches as they are stored, starting with the batch that contains the offset
+// `from`. So the first batch may begin below `from`. Checksums are verified, and control batches are
+// included. A batch is valid until the next step of the iteration. In all other respects Batches is
+// like Records. If Pack merges a batch that you have already read with later batches, you get a batch
+// that contains only the later records.
 func (l *Log) Batches(ctx context.Context, from int64, opts *IterOptions) iter.Seq2[record.Batch, error] {
 	if opts == nil {
 		opts = &IterOptions{}
@@ -131,7 +134,8 @@ func (l *Log) Batches(ctx context.Context, from int64, opts *IterOptions) iter.S
 				continue
 			}
 			b, err := w.batch, error(nil)
-			if !first && b.BaseOffset() < w.from && b.Magic() == record.MagicV2 { // packed meanwhile
+			if !first && b.BaseOffset() < w.from && b.Magic() == record.MagicV2 {
+				// Pack has merged b with batches that were already yielded.
 				b, err = compaction.Slice(b, w.from, b.NextOffset())
 			}
 			if !yield(b, err) || err != nil {
@@ -151,18 +155,18 @@ type walk struct {
 	from, to   int64 // to is exclusive
 	generation int64
 	phase      phase
-	atStart    bool            // FromStart, and nothing was yielded yet
+	atStart    bool            // the walk began at FromStart, and has yielded nothing yet
 	sealed     bool            // the current segment is sealed
-	boundIn    *segmentset.Set // the set from which the scan's bound was taken
+	boundIn    *segmentset.Set // the segment set that the scanner's bound came from
 
 	scan     segment.Scanner
-	batch    record.Batch // the present one, if loaded
-	position int64        // of batch
-	err      error        // in place of a batch
+	batch    record.Batch // the current batch, if phase is loaded
+	position int64        // the file position of the current batch
+	err      error        // the error to yield instead of a batch
 	aborted  replay.Aborted
 }
 
-// phase is where a walk stands between two calls.
+// phase is the state of a walk between two calls of walk.next.
 type phase uint8
 
 const (
@@ -181,7 +185,7 @@ func (l *Log) walk(ctx context.Context, from int64, opts *IterOptions) *walk {
 	return w
 }
 
-// walks keeps the buffers of ended iterations.
+// walks pools finished walks, to reuse their buffers.
 var walks = sync.Pool{New: func() any { return new(walk) }}
 
 // start fixes the bounds at the first step of the iteration, not when the iterator is created.
@@ -275,9 +279,9 @@ func (w *walk) reach() readLimit {
 
 func (w *walk) limit() int64 { return w.log.limit(w.reach()) }
 
-// loadOrWait loads the next batch. If a walk has already waited and still finds none, it
-// sleeps until the log changes. The limit may lie above from with nothing to read: inside a
-// batch, or after a gap.
+// loadOrWait loads the next batch. If the walk has already waited and still finds no batch,
+// loadOrWait sleeps until the log changes. That avoids a busy loop when the read limit is above
+// w.from but there is nothing to read, because the limit lies inside a batch or after a gap.
 func (w *walk) loadOrWait(waited bool) error {
 	if !waited {
 		return w.load()
@@ -325,7 +329,7 @@ func (w *walk) noticeTruncation() error {
 	return nil
 }
 
-// load reads the batch that holds w.from, or the next one there is.
+// load reads the batch that contains w.from or, if that offset is in a gap, the next batch.
 func (w *walk) load() error {
 	if w.phase == positioned && w.loadHeld() {
 		return nil
@@ -355,12 +359,13 @@ func (w *walk) load() error {
 	}
 }
 
-// leaveSegment moves to the next segment once the current one is fully read. Seeking the next
-// offset in the current one could run into damage that was already skipped.
+// leaveSegment moves to the next segment once the current segment is fully read. It advances w.from
+// to the next segment's base, because a seek in the current segment could hit damage that was already
+// skipped.
 func (w *walk) leaveSegment() {
 	w.phase = seeking
 	if w.scan.Behind() {
-		return // more was appended before it was sealed
+		return // more batches were appended to the segment before it was sealed
 	}
 	set := w.log.set()
 	next := set.After(w.scan.Segment().Base())
@@ -385,7 +390,7 @@ func (w *walk) loadHere() error {
 	}
 	defer s.Release()
 	if s.Base() < w.log.set().First().Base() {
-		return errStale // it has left the log, although its files may still exist
+		return errStale // s was removed from the log, although its files may still exist
 	}
 	if w.log.generation() != w.generation {
 		w.scan.Forget()
@@ -441,8 +446,8 @@ func (w *walk) loadBySeek() error {
 	return w.takeBatch()
 }
 
-// takeBatch reads the current batch, and skips any that lie wholly below from. So no offset is
-// returned twice, even if the files are inconsistent.
+// takeBatch reads the batch at the scanner's position, and skips batches that end below w.from. So no
+// offset is returned twice, even if the files are inconsistent.
 func (w *walk) takeBatch() error {
 	for {
 		b, err := w.scan.Checked()
@@ -467,8 +472,8 @@ func (w *walk) takeBatch() error {
 	}
 }
 
-// leftOut reports whether b has records of an aborted transaction, which readers of
-// committed records do not get. The segment of scan is acquired.
+// leftOut reports whether b must be skipped, because it belongs to an aborted transaction and the
+// walk is ReadCommitted. The caller has acquired the scanner's segment.
 func (w *walk) leftOut(b record.Batch) (bool, error) {
 	if w.opts.Isolation != ReadCommitted || !b.IsTransactional() || b.IsControl() {
 		return false, nil
@@ -478,15 +483,18 @@ func (w *walk) leftOut(b record.Batch) (bool, error) {
 			return false, err
 		}
 		if !w.aborted.Knows(b) {
-			return false, errNotVisible // a truncation has opened its transaction again
+			return false, errNotVisible // a truncation removed the marker, so b's transaction is open again
 		}
 	}
 	return w.aborted.Holds(b), nil
 }
 
-// collectAborted finds the aborted transactions from an offset of the present segment
-// on. A truncation lowers the stable offset before it publishes a view, and a refresh raises it
-// afterwards. So the lower of the two readings holds for the segments that are seen between them.
+// collectAborted loads the aborted transactions of the current segment, starting at the offset
+// `from`.
+//
+// It reads the last stable offset both before and after it loads the segment set, and uses the lower
+// value. That value is valid for the set, because a truncation lowers the stable offset before it
+// publishes a new set, and a refresh raises the stable offset only after it publishes a new set.
 func (w *walk) collectAborted(from int64) error {
 	l, s := w.log, w.scan.Segment()
 	to := l.lastStable()
@@ -497,7 +505,8 @@ func (w *walk) collectAborted(from int64) error {
 	}
 	err := w.aborted.Collect(set, s, from, to, l.acquireHere)
 	if err == nil {
-		// Later segments stop listing a transaction once compaction has removed its records.
+		// Check that compaction has not replaced s. Once compaction has removed a transaction's
+		// records, the indexes of later segments stop listing that transaction.
 		if err = s.CheckName(); err != nil {
 			w.aborted.Forget()
 		}
@@ -525,13 +534,14 @@ func (w *walk) stepOver() bool {
 	set := w.log.set()
 	s := set.Floor(damage.BaseOffset)
 	if s == nil || s.Base() != damage.BaseOffset || w.scan.Segment() != s {
-		return true // gone meanwhile: seek again
+		return true // the segment was removed or replaced meanwhile, so seek again
 	}
 	end := w.limit()
 	switch err := w.seekPastDamage(s, set, damage.Position); {
 	case err == nil, errors.Is(err, segment.ErrRetired), w.log.opts.ReadOnly && errors.Is(err, fs.ErrNotExist):
 		return true
-	case !errors.Is(err, io.EOF) && !errors.Is(err, ErrCorrupt): // all of it is damaged
+	case !errors.Is(err, io.EOF) && !errors.Is(err, ErrCorrupt):
+		// EOF and ErrCorrupt mean that the rest of s is damaged; report any other error.
 		w.phase, w.err = failing, fmt.Errorf("records: %w", err)
 		return true
 	}

@@ -68,7 +68,8 @@ func (l *Log) searchKey(ctx context.Context, q keyindex.Query, isolation Isolati
 	return s.Run(ctx, q, yield)
 }
 
-// searchedLog implements keyindex.Reader for one search, which ends at the offset to.
+// searchedLog implements keyindex.Reader for one search. The field `to` is the offset at which the
+// search ends.
 type searchedLog struct {
 	log            *Log
 	generation, to int64
@@ -99,8 +100,8 @@ func recordsWentAway(err error) bool {
 	return errors.Is(err, ErrOffsetOutOfRange) || errors.Is(err, ErrTruncated)
 }
 
-// keys is the key index of a log, made on first use. The index has its own lock, which
-// comes before all locks of the log.
+// keys holds the key index of a log, which is created on first use. The index has its own lock, which
+// is taken before any lock of the log.
 type keys struct {
 	once  sync.Once
 	index *keyindex.Index
@@ -111,10 +112,11 @@ func (l *Log) keyIndex() *keyindex.Index {
 	return l.keys.index
 }
 
-// keepKeyIndex runs until the log is closed.
+// keepKeyIndex keeps the key index up to date until the log is closed.
 func (l *Log) keepKeyIndex() { l.keyIndex().Follow(l.life.stop, l.end.Load) }
 
-// indexedLog implements keyindex.Log. Its other fields are those of the last Look.
+// indexedLog implements keyindex.Log. The fields generation, swaps and set record what the last call
+// of Look saw.
 type indexedLog struct {
 	log               *Log
 	generation, swaps int64
@@ -158,9 +160,9 @@ func (x *indexedLog) Mark(offset int64) (mark keyindex.Mark, err error) {
 
 func (x *indexedLog) Writable() bool { return !x.log.opts.ReadOnly && x.log.files.CheckPath() == nil }
 
-// LatestByKey returns the last committed record with a key, which may be a tombstone. You
-// own the record. Aborted records and those from the last stable offset on do not count.
-// The answer was true at some moment of the call.
+// LatestByKey returns the last committed record with the given key. That record may be a tombstone,
+// and the caller owns it. Aborted records, and records at or above the last stable offset, are
+// ignored. With concurrent appends, the result was the latest record at some moment during the call.
 //
 // A read-only log refreshes itself if another process has replaced segments. It sees new
 // appends only after a refresh.
@@ -173,8 +175,8 @@ func (l *Log) LatestByKey(ctx context.Context, key []byte) (last Record, found b
 		if generation != l.generation() {
 			from, found, generation = 0, false, l.generation()
 		}
-		// Compaction works from the oldest record on. So while this record exists, no later record
-		// of the key has been dropped.
+		// Compaction proceeds from the oldest record to the newest. So if the record found by the
+		// previous attempt still exists, no later record of the key has been dropped.
 		if found && l.stillHas(last.Offset) {
 			return math.MaxInt64, nil
 		} else if found {
@@ -199,10 +201,11 @@ func (l *Log) stillHas(offset int64) bool {
 	return err == nil
 }
 
-// onOneFileSet calls read again if segments were replaced or removed meanwhile. Compaction may have
-// dropped the newest record of a key in favour of one at or above to, where read has stopped.
-// Compaction considers only sealed segments, so a second call is enough unless the writer has
-// rolled too.
+// onOneFileSet calls read, and calls it again if segments were replaced or removed meanwhile. The
+// function read returns `to`, the offset at which it stopped. A retry is needed because compaction
+// may have dropped the key's newest record below `to` in favour of a record at or above `to`.
+// Compaction considers only sealed segments, so one retry is enough unless the writer has also
+// rolled.
 func (l *Log) onOneFileSet(ctx context.Context, read func() (to int64, err error)) error {
 	again := false
 	for {
@@ -232,10 +235,10 @@ func (l *Log) onOneFileSet(ctx context.Context, read func() (to int64, err error
 	}
 }
 
-// KeyTable remembers where the last record of each key is, so a look-up costs about one
-// Log.Get. A read-only log also checks each segment's file. The first look-up reads the
-// whole log, and later ones read what is new. It is safe for concurrent use, and does one
-// look-up at a time.
+// KeyTable remembers the offset of the last record of each key, so a look-up costs about one Log.Get.
+// For a read-only log, a look-up also checks each segment's file for changes. The first look-up reads
+// the whole log, and later look-ups read only new records. A KeyTable is safe for concurrent use, but
+// does one look-up at a time.
 //
 // A key takes about 60 bytes. When the table is full, it searches for further keys as
 // Log.LatestByKey does. It always compares the record's key, not only a hash.
@@ -246,8 +249,8 @@ type KeyTable struct {
 
 	mu         sync.Mutex
 	newest     *keyindex.Newest
-	next       int64 // the table covers the offsets below it
-	generation int64 // of the log, when the table read them
+	next       int64 // the table covers the offsets below this one
+	generation int64 // the log's generation when the table was filled
 }
 
 // NewKeyTable returns a table for the keys of a log. It grows to about budget bytes.
@@ -257,7 +260,7 @@ func NewKeyTable(l *Log, budget int64) *KeyTable {
 	return &KeyTable{log: l, newest: keyindex.NewNewest(budget)}
 }
 
-// Latest is Log.LatestByKey. The first call reads the whole log.
+// Latest is like Log.LatestByKey, but uses the table. The first call reads the whole log.
 func (k *KeyTable) Latest(ctx context.Context, key []byte) (Record, bool, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -285,7 +288,7 @@ func (k *KeyTable) Latest(ctx context.Context, key []byte) (Record, bool, error)
 	return r, found, err
 }
 
-// follow adds the records that are new. After a truncation it starts over.
+// follow adds newly appended records to the table. After a truncation it rebuilds the table.
 func (k *KeyTable) follow(ctx context.Context) error {
 	l := k.log
 	return l.onOneFileSet(ctx, func() (int64, error) {

@@ -11,16 +11,16 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// visible is what readers see of a log, without a lock. The offsets only grow, except in a
-// truncation.
+// visible is the state of a log that readers access without a lock. The offsets only increase, except
+// in a truncation.
 type visible struct {
 	view      atomic.Pointer[view]
-	end       atomic.Int64 // log end offset: the next to be given out
-	durable   atomic.Int64 // all below it is on disk in the log's own files
+	end       atomic.Int64 // log end offset: the next offset to be assigned
+	durable   atomic.Int64 // all records below this offset are synced in the log's own files
 	watermark atomic.Int64 // high watermark, if Options.Replicated
 	unstable  atomic.Int64 // first unstable offset, or noTransaction
 
-	lastFileSet atomic.Pointer[fileSet] // of a read-only log; see refreshIfChanged
+	lastFileSet atomic.Pointer[fileSet] // read-only logs only; see refreshIfChanged
 }
 
 // view is the part of the visible state that appends do not change. A published view is immutable,
@@ -28,7 +28,7 @@ type visible struct {
 type view struct {
 	set        *segmentset.Set
 	start      int64       // log start offset
-	swaps      int64       // counts the compactions' swaps
+	swaps      int64       // counts segment replacements by compaction or packing
 	generation int64       // counts truncations
 	cuts       truncations // the lowest offset that each generation truncated
 }
@@ -41,8 +41,8 @@ func (l *Log) generation() int64    { return l.view.Load().generation }
 // the journal.
 func (l *Log) safeOffset() int64 { return max(l.durable.Load(), l.sync.journal.Safe()) }
 
-// durableOffset is what callers know as durable: safeOffset, and with RemoteOptions.Sync no more
-// than the remote store has.
+// durableOffset is the durable offset that the API reports. It equals safeOffset, but with
+// RemoteOptions.Sync it is capped at the end of the records in the remote store.
 func (l *Log) durableOffset() int64 {
 	if l.shipping.sync {
 		return min(l.safeOffset(), l.shipping.end.Load())
@@ -75,13 +75,14 @@ func (l *Log) publishBounds(at Offsets, watermark int64) {
 
 // Offsets are the bounds of a log at one moment.
 type Offsets struct {
-	// Start is the log start offset, the first that can be read. It may lie
-	// inside a segment, even inside a batch.
+	// Start is the log start offset: the first offset that can be read. It may lie inside a segment,
+	// even inside a batch.
 	Start int64
-	// Durable is the offset below which every record is on disk, and with RemoteOptions.Sync in the
-	// remote store too. A read-only log does not know what its writer has synced, and reports its end.
+	// Durable is the offset below which every record is on disk and, with RemoteOptions.Sync, also in
+	// the remote store. A read-only log does not know what its writer has synced, so it reports
+	// Durable = End.
 	Durable int64
-	// End is the log end offset, the one the next record gets.
+	// End is the log end offset: the offset that the next record gets.
 	End int64
 }
 
@@ -96,8 +97,8 @@ func (l *Log) Offsets() Offsets {
 	return Offsets{Start: start, Durable: max(start, min(durable, end)), End: end}
 }
 
-// HighWatermark is the offset below which records are on enough replicas to be
-// kept. It is the log end, unless Options.Replicated is set.
+// HighWatermark returns the offset below which records count as committed, because enough replicas
+// have them. It is the log end, unless Options.Replicated is set.
 func (l *Log) HighWatermark() int64 {
 	if !l.opts.Replicated {
 		return l.end.Load()
@@ -105,9 +106,10 @@ func (l *Log) HighWatermark() int64 {
 	return min(l.watermark.Load(), l.end.Load())
 }
 
-// truncations lists the lowest offset that each generation has cut, for iterations that missed
-// it. Generations and offsets rise, since a deeper cut replaces earlier ones. A published list
-// never changes.
+// truncations lists, for each generation, the lowest offset that was truncated. An iteration uses the
+// list to learn about truncations since its last step. Both generations and offsets increase along
+// the list, because a truncation replaces earlier entries with the same or a higher offset. A
+// published list never changes.
 type truncations []truncation
 
 type truncation struct{ generation, offset int64 }
@@ -139,7 +141,7 @@ func (t truncations) since(generation int64) int64 {
 	return math.MaxInt64
 }
 
-// truncate begins a generation in which all offsets from lowest on are removed.
+// truncate begins a new generation, and records that all offsets >= lowest were removed.
 func (v *view) truncate(lowest int64) {
 	v.generation++
 	v.cuts = v.cuts.with(v.generation, lowest)
@@ -148,7 +150,7 @@ func (v *view) truncate(lowest int64) {
 // truncatedSince returns the lowest offset that was truncated after the given generation.
 func (l *Log) truncatedSince(generation int64) int64 { return l.view.Load().cuts.since(generation) }
 
-// readLimit is what limits a reader besides the log end.
+// readLimit selects the offset at which a reader must stop; see Log.limit.
 type readLimit struct {
 	isolation Isolation
 	durable   bool
@@ -202,11 +204,11 @@ func (l *Log) upperOf(next *segment.Segment) int64 {
 	return next.Base()
 }
 
-// FromStart stands for the log start in Records, Batches, Read and Hold. Use it instead of
-// 0, which is out of range once old records have been removed.
-const FromStart int64 = -1 << 62 // far from anything that arithmetic on offsets gives
+// FromStart means the log start offset when passed to Records, Batches, Read or Hold. Use it instead
+// of 0, which is out of range once old records have been removed.
+const FromStart int64 = -1 << 62 // far from any result of offset arithmetic
 
-// NoOffset is the offset of the last record of a key that has none.
+// NoOffset means that a key has no record. See KeyAt and ConflictError.
 const NoOffset int64 = -1
 
 // noTransaction is the first unstable offset when every transaction has ended.
@@ -219,15 +221,15 @@ type TimestampOffset = segment.TimestampOffset
 type Isolation int8
 
 const (
-	// ReadUncommitted reads up to the high watermark, which is the log end unless
-	// Options.Replicated is set. Records of transactions are read as they come.
-	// Kafka: isolation.level=read_uncommitted.
+	// ReadUncommitted reads up to the high watermark, which is the log end unless Options.Replicated
+	// is set. It includes the records of open and aborted transactions. Kafka:
+	// isolation.level=read_uncommitted.
 	ReadUncommitted Isolation = iota
 	// ReadCommitted reads up to the last stable offset, where the oldest open transaction begins,
 	// and leaves out the records of aborted transactions. Non-transactional records after that
 	// offset are held back too. Kafka: isolation.level=read_committed.
 	ReadCommitted
-	// ReadLogEnd reads all there is, as a follower does.
+	// ReadLogEnd reads up to the log end, as a follower does.
 	ReadLogEnd
 )
 
@@ -243,8 +245,8 @@ func (i Isolation) String() string {
 	return fmt.Sprintf("Isolation(%d)", int8(i))
 }
 
-// fileSet changes whenever records are removed or replaced. A writer counts such changes itself.
-// A read-only log has to look at the files.
+// fileSet is a fingerprint that changes whenever records are removed or replaced. A writable log
+// counts such changes itself. A read-only log has to check the files on disk.
 type fileSet struct {
 	swaps, generation, start int64
 	files                    logfiles.Stamps

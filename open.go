@@ -14,23 +14,24 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// Open opens the log in dir, and creates it if needed. Any name works; Kafka wants
-// "<topic>-<partition>". A relative path is resolved once.
+// Open opens the log in dir, and creates it if needed. seglog accepts any directory name, but Kafka
+// requires "<topic>-<partition>". A relative path is made absolute once, during Open.
 //
-// If the log was not closed, Open recovers it. It finishes or undoes interrupted changes,
-// checks the records since the last resume point, cuts a torn tail and rebuilds
-// indexes. It does not read the whole log. Stats reports what it did. A log opens on a full
-// disk.
+// If the log was not closed cleanly, Open recovers it: Open finishes or undoes interrupted changes,
+// checks the records written since the last resume point, cuts off a torn tail and rebuilds indexes.
+// It does not read the whole log. Stats.Recovery reports what was done. Open works even if the disk
+// is full.
 //
-// Unsynced records that Open finds can be read at once. It syncs them in the background; if
-// that fails, writes return ErrFailed. Call WaitDurable before you report the log's end to
-// another replica. A Dir syncs them before it returns the log.
+// If Open finds unsynced records, they can be read immediately, and are synced in the background. If
+// that sync fails, writes return ErrFailed. Call WaitDurable before you report the log end to another
+// replica. A Dir syncs such records before it returns the log.
 //
 // If it finds synced records damaged or missing, Open changes nothing and returns a
 // *CorruptionError or a *MissingEndError. Use [Recover] or [Repair] then.
 //
-// For a partition of one of Kafka's internal topics, CleanupDelete stands for Kafka's policy:
-// retention deletes nothing from __consumer_offsets-3.
+// If dir is named like a partition of one of Kafka's internal topics, CleanupDelete (the zero value)
+// selects Kafka's policy for that topic. For example, retention deletes nothing from
+// __consumer_offsets-3.
 //
 // ErrLocked means that another Log, a Dir or a Kafka broker has the directory open for
 // writing.
@@ -61,7 +62,8 @@ func open(dir string, opts Options) (*Log, error) {
 func (l *Log) open() (opened *Log, err error) {
 	vfs.Relieve()
 	defer func() {
-		if err == nil && l.owner == nil { // a Dir handles shortages itself, for its logs with open files
+		if err == nil && l.owner == nil {
+			// For a log in a Dir, the Dir handles shortages of file descriptors.
 			vfs.OnShortage(opened, (*Log).giveUpFiles)
 		}
 	}()
@@ -106,7 +108,7 @@ func (l *Log) open() (opened *Log, err error) {
 type opening struct {
 	*Log
 	found     logfiles.Segments
-	clean     *checkpoint.CleanMark // of the last close, or nil
+	clean     *checkpoint.CleanMark // the mark written by the last clean close, or nil
 	toRecover *recovery.Plan        // nil for a log that is new, or was closed cleanly
 }
 
@@ -159,8 +161,8 @@ func (o *opening) openSegments(entries []fs.DirEntry) error {
 	return errors.Join(o.producers.RemoveStraySnapshots(o.found.Bases), o.readEpochs())
 }
 
-// createFirstSegment makes the first segment, of a log that is new or has lost all of them; see
-// NextBase.
+// createFirstSegment creates the first segment of a log that is new or has lost all its segments. See
+// NextBase for the base offset.
 func (l *Log) createFirstSegment() error {
 	base, err := l.files.NextBase()
 	if err != nil {
@@ -174,9 +176,9 @@ func (l *Log) createFirstSegment() error {
 	if err != nil {
 		return err
 	}
-	// Fsync the parent directory too: the process that created the log's directory may have been
-	// killed before its entry was durable. Ignore a parent that we may not read, since we did not
-	// create it.
+	// Fsync the parent directory too, because the process that created the log's directory may have
+	// been killed before the directory entry was durable. Ignore a permission error: if this process
+	// cannot read the parent, it did not create the parent.
 	if err := l.opts.FS.SyncDir(filepath.Dir(l.files.Path)); err != nil && !errors.Is(err, fs.ErrPermission) {
 		return errors.Join(err, s.Retire())
 	}
@@ -184,7 +186,7 @@ func (l *Log) createFirstSegment() error {
 	if err := l.forgetProducers(base); err != nil {
 		return err
 	}
-	l.files.Findings.StateLost = false // there was nothing to forget
+	l.files.Findings.StateLost = false // a log without segments had no state to lose
 	err = l.files.ChangeState(func(st *checkpoint.State) {
 		st.LogStartOffset, st.RecoveryPoint, st.DurableEnd, st.Producers = base, base, base, false
 		st.FirstDirty, st.KnownGaps = 0, 0
@@ -204,8 +206,8 @@ func (l *Log) createFirstSegment() error {
 	return nil
 }
 
-// openClosedTail activates the last segment of a log that seglog or a broker has closed. If the
-// segment is not as they left it, it plans a recovery.
+// openClosedTail activates the last segment of a log that seglog or a broker has closed cleanly. If
+// the segment has changed since that close, openClosedTail plans a recovery.
 func (o *opening) openClosedTail() error {
 	segments, active := o.set().Slice(), o.set().Active
 	ours, end := o.closedCleanly(active, o.clean), int64(-1)
@@ -225,7 +227,8 @@ func (o *opening) openClosedTail() error {
 		return err
 	case err == nil && ours:
 		err = endsElsewhere(active, o.clean)
-	case err == nil, errors.Is(err, ErrCorrupt), vfs.IsNoSpace(err): // no space for an index
+	case err == nil, errors.Is(err, ErrCorrupt), vfs.IsNoSpace(err):
+		// Recover the segment; ENOSPC here means that an index could not be written.
 		segments[len(segments)-1] = segment.Open(o.files.Path, active.Base(), o.segmentOptions())
 		o.publishSegments(segments)
 		if err = active.Retire(); err == nil {
@@ -239,7 +242,8 @@ func (o *opening) openClosedTail() error {
 }
 
 // endsElsewhere returns the error for a log that has the same size as at its clean close, but a
-// different end offset. A base offset must have changed, which no checksum covers.
+// different end offset. The base offset of a batch must have been corrupted, since the checksum does
+// not cover that field.
 func endsElsewhere(active *segment.Segment, clean *checkpoint.CleanMark) error {
 	return &CorruptionError{
 		File: active.Name(), BaseOffset: active.Base(), Position: clean.Size, FirstOffset: -1, LastOffset: -1,
@@ -247,8 +251,8 @@ func endsElsewhere(active *segment.Segment, clean *checkpoint.CleanMark) error {
 	}
 }
 
-// publishRecovered makes the recovered data durable, unless makeTailDurable will, and sets the
-// offsets.
+// publishRecovered syncs the recovered data, unless that is left to makeTailDurable, and publishes
+// the log's offsets.
 func (l *Log) publishRecovered() error {
 	l.epochs.AddFound()
 	set := l.set()
@@ -288,8 +292,8 @@ func (l *Log) publishRecovered() error {
 	})
 }
 
-// syncRecovered fsyncs the last segment, unless makeTailDurable will. It also fsyncs the directory,
-// which a killed process may not have done.
+// syncRecovered fsyncs the last segment, unless that is left to makeTailDurable. It also fsyncs the
+// directory, because a killed process may not have synced it.
 func (l *Log) syncRecovered(active *segment.Segment) error {
 	later := l.append.tail.segment != nil
 	if l.recovery.Clean || later && active.Base() <= l.files.State.RecoveryPoint {
@@ -318,8 +322,9 @@ func (l *Log) onDiskOf(active *segment.Segment) (point, durable int64) {
 	return max(known, recoveryPointIn(active, end)), end
 }
 
-// unexplained returns the offset below which gaps count as the previous owner's work: the
-// first known loss, or the log end.
+// unexplained returns the value for State.KnownGaps in a log that another program wrote. Gaps below
+// this offset are assumed to be intentional, for example from a broker's compaction. The result is
+// the first offset known to be lost, or the log end if nothing is lost.
 func (l *Log) unexplained(end int64) int64 {
 	if missing := l.files.Findings.Missing; len(missing) > 0 {
 		return min(missing[0].First, end)

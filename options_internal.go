@@ -2,14 +2,15 @@ package seglog
 
 import "github.com/seglog/seglog/internal/brokermeta"
 
-// forTopic keeps the default policy from deleting the state in Kafka's internal topics. Any
-// other policy is the program's choice.
+// forTopic adjusts o if topic is one of Kafka's internal topics, so that the default CleanupDelete
+// does not delete the state stored there. Any other policy was chosen by the application, and is
+// kept.
 func (o Options) forTopic(topic string) Options {
 	switch {
 	case o.CleanupPolicy != CleanupDelete || !brokermeta.IsInternal(topic):
 	case topic == brokermeta.OffsetsTopic || topic == brokermeta.TransactionsTopic:
 		o.CleanupPolicy = CleanupCompact
-	default: // Kafka trims these by offset
+	default: // Kafka trims the other internal topics by offset, not by time or size
 		o.RetentionTime, o.RetentionBytes, o.retentionUnset = Forever, -1, false
 	}
 	return o

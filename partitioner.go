@@ -9,8 +9,8 @@ import (
 // a key: the key's murmur2 hash without its sign bit, modulo the number of partitions. It returns -1
 // if partitions is not positive. Adding partitions to a topic moves most keys.
 //
-// A nil key is hashed like an empty one. Kafka's producers spread records without a key over all
-// partitions instead, so choose any partition for those.
+// A nil key is hashed like an empty key. Kafka's producers instead spread records without a key over
+// all partitions, so you may choose any partition for such a record.
 func PartitionFor(key []byte, partitions int32) int32 {
 	if partitions <= 0 {
 		return -1

@@ -16,32 +16,34 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// producers is what a log knows of producers with an id. The append lock guards it.
+// producers is a log's state for idempotent and transactional producers. The append lock guards it.
 type producers struct {
 	*producerstate.Manager      // nil in a read-only log until first use
 	any                    bool // a producer with an id has written to this log
-	transactional          bool // so segments keep a list of aborted transactions, even an empty one
-	closedWithoutSnapshot  bool
-	snapshots              []*producerstate.Snapshot // for the next flush to write
-	late                   int64                     // first offset of the transaction that was warned of, or -1
-	control                record.Iterator           // memory for an append
-	one                    [1]producerstate.Batch    // memory for an append
+	// The log has had transactions, so segments keep a transaction index even if it is empty.
+	transactional         bool
+	closedWithoutSnapshot bool
+	snapshots             []*producerstate.Snapshot // queued; the next flush writes them
+	// First offset of the last transaction reported as late, or -1.
+	late    int64
+	control record.Iterator        // scratch space, reused by each append
+	one     [1]producerstate.Batch // scratch space, reused by each append
 }
 
-// Producer identifies the writer of a batch, so that a batch sent twice is stored once
-// (KIP-98). A producer numbers its records in sequence, and may have five batches in
-// flight. If you do not know whether one arrived, send it again.
+// Producer identifies the writer of a batch, so that a batch sent twice is stored once (KIP-98). A
+// producer gives its records consecutive sequence numbers, and may have five batches in flight. If
+// you do not know whether a batch was stored, send it again.
 type Producer struct {
-	// ID is 0 or above. Give each writer its own.
+	// ID must be 0 or above. Give each writer its own ID.
 	ID int64
-	// Epoch distinguishes the instances of one producer: a newer one, which begins at sequence 0
-	// again, fences the older ones. 0 or above.
+	// Epoch distinguishes the instances of one producer, and must be 0 or above. An instance with a
+	// higher epoch fences the older instances, and starts again at sequence 0.
 	Epoch int16
-	// Sequence is the number of the batch's first record, 0 to 2147483647, where
-	// it wraps.
+	// Sequence is the sequence number of the batch's first record. It ranges from 0 to 2147483647,
+	// and then wraps to 0.
 	Sequence int32
-	// Transactional puts the batch in the producer's transaction, which begins
-	// with its first such batch and ends with EndTransaction.
+	// Transactional makes the batch part of the producer's transaction. A transaction begins with the
+	// producer's first transactional batch, and ends with EndTransaction.
 	Transactional bool
 }
 
@@ -50,10 +52,12 @@ func transactionOf(t producerstate.OpenTxn) Transaction {
 }
 
 // ExpireProducers forgets producers that have no open transaction and have been idle for
-// Options.ProducerIDExpiration. It returns their number. It blocks appends only briefly.
+// Options.ProducerIDExpiration. It returns the number of expired producers. It blocks appends only
+// briefly.
 //
-// A log does this itself after each roll, and a Dir at intervals. They also keep the producers
-// that have appended in the last 15 minutes, however old the timestamps of their records are.
+// Producers also expire automatically: after each roll and, in a Dir, periodically. Automatic expiry
+// keeps any producer that has appended in the last 15 minutes, even if its records have old
+// timestamps.
 func (l *Log) ExpireProducers() (int, error) {
 	return l.removeProducers((*producerstate.Manager).RemoveExpired)
 }
@@ -81,7 +85,8 @@ func (l *Log) removeProducers(sweep func(m *producerstate.Manager, now int64, li
 }
 
 // applyLocked applies a written set of batches to the producer and transaction state, and publishes
-// the first unstable offset. It must run before the log end advances to end.
+// the first unstable offset. The argument `end` is the new log end. applyLocked must run before that
+// offset is stored in l.end.
 func (l *Log) applyLocked(set []producerstate.Batch, end int64) {
 	m := l.producers.Manager
 	for _, b := range set {
@@ -100,8 +105,8 @@ func (l *Log) applyLocked(set []producerstate.Batch, end int64) {
 	l.publishStableLocked(watermark)
 }
 
-// publishStableLocked publishes the first offset of the oldest transaction that has not ended below
-// the high watermark.
+// publishStableLocked publishes the first unstable offset: the start of the oldest transaction that
+// is open, or whose marker is not yet below the high watermark.
 func (l *Log) publishStableLocked(watermark int64) {
 	l.producers.OnHighWatermark(watermark)
 	l.unstable.Store(l.firstUnstableLocked())
@@ -115,7 +120,8 @@ func (l *Log) firstUnstableLocked() int64 {
 	return noTransaction
 }
 
-// newProducers starts with an empty state. entries are those of the directory, or nil.
+// newProducers creates an empty producer state. entries is the listing of the log's directory, or
+// nil.
 func (l *Log) newProducers(entries []fs.DirEntry) error {
 	m, err := producerstate.New(l.files.Path, producerstate.Options{
 		FS: l.opts.FS, ReadOnly: l.opts.ReadOnly, Entries: entries,
@@ -126,9 +132,9 @@ func (l *Log) newProducers(entries []fs.DirEntry) error {
 	return err
 }
 
-// noProducers reports whether it is known that no producer with an id has written to this log.
-// Existing snapshots override the answer. Kafka assumes the same of any log without snapshots after
-// a clean shutdown (UnifiedLog.rebuildProducerState).
+// noProducers reports whether the log is known to have had no idempotent or transactional producer.
+// If snapshot files exist, they take precedence over this result. Kafka makes the same assumption for
+// a log that has no snapshots after a clean shutdown (UnifiedLog.rebuildProducerState).
 func (l *Log) noProducers() bool {
 	if l.files.HasOwnState() {
 		return !l.files.StateNow().Producers
@@ -136,7 +142,7 @@ func (l *Log) noProducers() bool {
 	return l.files.BrokerClosed()
 }
 
-// reloadProducers makes the producer state that of the log below offset. See replay.Log.Reload.
+// reloadProducers rebuilds the producer state from the records below offset. See replay.Log.Reload.
 func (l *Log) reloadProducers(segments []*segment.Segment, offset int64, none bool) error {
 	p := &l.producers
 	damaged, transactional, err := l.replay(segments).Reload(p.Manager, offset, none)
@@ -162,8 +168,8 @@ func (l *Log) producersAt(segments []*segment.Segment, base int64) (*producersta
 	return m, err
 }
 
-// reloadForRecovery loads the producer state at the base of segment i, which is recovered next.
-// first is the index of the first recovered segment.
+// reloadForRecovery loads the producer state at the base of segment i, which is recovered next. The
+// argument `first` is the index of the first recovered segment.
 func (l *Log) reloadForRecovery(segments []*segment.Segment, i, first int) error {
 	m, base := l.producers.Manager, segments[i].Base()
 	if i > first {
@@ -175,7 +181,7 @@ func (l *Log) reloadForRecovery(segments []*segment.Segment, i, first int) error
 	if !l.producers.any {
 		return nil
 	}
-	_, err := m.Take(base, true) // synced, since the recovery point is about to pass it
+	_, err := m.Take(base, true) // sync the snapshot, because the recovery point is about to move past it
 	if vfs.IsNoSpace(err) {
 		return nil
 	}
@@ -267,7 +273,7 @@ func (l *Log) notifyLate(t Transaction) {
 // transactionCheckInterval is how often logs are checked for hanging transactions.
 const transactionCheckInterval = time.Minute
 
-// watchForLateTransactions runs that check periodically, for a log without a Dir.
+// watchForLateTransactions periodically checks for a late transaction, in a log without a Dir.
 func (l *Log) watchForLateTransactions() {
 	ticker := time.NewTicker(transactionCheckInterval)
 	defer ticker.Stop()
@@ -313,8 +319,8 @@ func (l *Log) checkProducerLocked(b record.Batch, origin producerstate.Origin, f
 	return d, verdict, err
 }
 
-// listAborted rebuilds a lost list of aborted transactions. It reads the log from the newest
-// snapshot below the segment. The caller has no segment acquired.
+// listAborted rebuilds the lost transaction index of s. It replays the log starting at the newest
+// producer snapshot below s. The caller must not have a segment acquired.
 func (l *Log) listAborted(s *segment.Segment) error {
 	l.maintain.Lock() // excludes truncation, retention and Refresh
 	defer l.maintain.Unlock()
@@ -322,7 +328,7 @@ func (l *Log) listAborted(s *segment.Segment) error {
 	if l.closed() || set.Floor(s.Base()) != s {
 		return nil // the caller tries again
 	}
-	if s == set.Active && !l.opts.ReadOnly { // only the active segment needs appends to wait
+	if s == set.Active && !l.opts.ReadOnly { // block appends only if s is the active segment
 		l.append.Lock()
 		defer l.append.Unlock()
 	}
@@ -346,7 +352,8 @@ func (l *Log) listActiveLocked() error {
 		if _, _, err := set.Active.Aborted(nil, 0, 0); !errors.Is(err, segment.ErrUnlisted) {
 			return err
 		}
-		// maintain is not held, so an older segment may be removed while it is read.
+		// The maintain lock is not held, so an older segment may be removed during the replay. Retry
+		// if the segment set has changed.
 		if err := l.rebuildAborted(set, set.Active); err == nil || l.set() == set {
 			return err
 		}
@@ -363,19 +370,21 @@ func (l *Log) rebuildAborted(set *segmentset.Set, s *segment.Segment) error {
 	if err != nil {
 		return err
 	}
-	if err := l.acquireHere(s); err != nil { // reading may have closed it
+	if err := l.acquireHere(s); err != nil {
+		// The replay may have closed s to stay within the limit on open segments.
 		return err
 	}
 	s.Release()
 	l.logger().Info("rebuilt the transaction index", "segment", s.Name(), "transactions", len(txns))
 	if err = s.ListAborted(txns); err == nil && s == set.Active && !l.opts.ReadOnly {
-		l.savePointLocked() // the previous resume point records that there is no list
+		l.savePointLocked() // the previous resume point says that the segment has no transaction index
 	}
 	return err
 }
 
 // savePointLocked saves a resume point, so that recovery after a process kill can start at the
-// current end. It does nothing while a rewrite is pending, since a point must not pass those bytes.
+// current log end. It does nothing while recovered bytes still await their rewrite (see the type
+// unwritten), because a resume point must not lie beyond those bytes.
 func (l *Log) savePointLocked() {
 	if l.append.failed == nil && l.append.tail.segment == nil && len(l.append.unwritten) == 0 {
 		l.files.Points.Save(l.pointLocked())

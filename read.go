@@ -36,7 +36,7 @@ func (l *Log) seek(c *segment.Scanner, offset int64) error {
 }
 
 func (l *Log) seekBy(seek func(*segment.Segment, *segment.Scanner, int64, segment.Bound) error, c *segment.Scanner, offset int64) error {
-	var passed *segment.Segment // it held nothing at or above offset
+	var passed *segment.Segment // the last segment that had nothing at or above offset
 	for {
 		set := l.set()
 		s := set.Floor(offset)
@@ -82,9 +82,9 @@ func (l *Log) boundOf(set *segmentset.Set, s *segment.Segment) segment.Bound {
 	return segment.Bound{Upper: l.end.Load()}
 }
 
-// checkFound checks the result of a seek that missed offset: a damaged header before it may
-// name a wrong last offset. A batch at or above the log end is not published yet, and counts
-// as io.EOF. found is the error of the seek.
+// checkFound double-checks a seek that found no batch containing offset. The seek may have skipped
+// the right batch, if a damaged header gives a wrong last offset. A batch at or above the log end is
+// not published yet, and counts as io.EOF. The argument `found` is the error that the seek returned.
 func (l *Log) checkFound(c *segment.Scanner, offset int64, found error) error {
 	if found == nil {
 		h, err := c.Header()
@@ -105,7 +105,7 @@ func (l *Log) checkFound(c *segment.Scanner, offset int64, found error) error {
 	return found
 }
 
-// Get returns the record at offset. The caller owns it.
+// Get returns the record at offset. The caller owns the record.
 //
 // An offset outside the log, or at the log end, gives an *OffsetError. An offset without a record,
 // because it was compacted away or holds a transaction marker, gives a *GapError with the offset of
@@ -117,9 +117,9 @@ func (l *Log) Get(offset int64) (Record, error) {
 	return rec, err
 }
 
-// GetBuffer is like Get, but reuses your buffer. It puts the key, the value and the header values
-// into buf, or into a larger buffer, and returns the one it used. Pass that again when you no
-// longer need the record.
+// GetBuffer is like Get, but reuses your buffer. It stores the key, the value and the header values
+// in buf, or in a new buffer if buf is too small, and returns the buffer that it used. You can pass
+// that buffer to another call once you are done with the record.
 func (l *Log) GetBuffer(offset int64, buf []byte) (Record, []byte, error) {
 	r := lookup.Get()
 	defer r.Put()
@@ -151,7 +151,8 @@ func (l *Log) get(r *lookup.Reader, offset int64, buf []byte) (Record, []byte, e
 	if t := r.Scan.Trace; t != nil {
 		t.Cache(trace.CacheUnusable)
 	}
-	// The decompression budget covers the copy too. Release it before waiting for another segment.
+	// Keep the decompression memory budget until the record has been copied. Release the budget
+	// before waiting for another segment.
 	r.Records.SetOptions(l.decodeOptions(true))
 	for from := offset; ; {
 		err := l.seekBy((*segment.Segment).SeekBatch, &r.Scan, from)
@@ -179,7 +180,7 @@ func (l *Log) get(r *lookup.Reader, offset int64, buf []byte) (Record, []byte, e
 		case !errors.Is(err, io.EOF):
 			return Record{}, buf, err
 		}
-		// No more records in this segment, whatever damaged headers in it claim.
+		// This segment has no more records, even if a damaged header in it claims higher offsets.
 		set := l.set()
 		following := set.After(s.Base())
 		switch {
@@ -217,8 +218,8 @@ func (l *Log) getCached(r *lookup.Reader, offset int64, buf []byte) (rec Record,
 	return rec, buf, found
 }
 
-// gap returns the error for an offset that has no record. next is the offset that was found
-// instead.
+// gap returns the error for an offset that has no record. The argument `next` is the offset of the
+// next record.
 func (l *Log) gap(offset, next int64) error {
 	if err := l.overtaken(offset); err != nil {
 		return err
@@ -226,8 +227,9 @@ func (l *Log) gap(offset, next int64) error {
 	return &GapError{Offset: offset, Next: next}
 }
 
-// overtaken returns an error if retention has passed offset. Call it after a seek: the start moves
-// before segments are removed, so it detects a seek that skipped removed records.
+// overtaken returns an *OffsetError if offset is below the log start. Call it after a seek, to detect
+// that the seek skipped records that retention removed concurrently. This works because the log start
+// moves before segments are removed.
 func (l *Log) overtaken(offset int64) error {
 	if at := l.Offsets(); offset < at.Start {
 		return &OffsetError{Offset: offset, Start: at.Start, End: at.End}
@@ -242,27 +244,28 @@ type ReadOptions struct {
 	// Isolation says how far to read. With ReadCommitted the batches of aborted
 	// transactions are returned too, and ReadResult.Aborted says which they are.
 	Isolation Isolation
-	// Durable leaves out what is not on disk yet.
+	// Durable excludes records that are not durable yet.
 	Durable bool
-	// HardLimit enforces the limit even if the first batch is larger. The read then returns no
+	// HardLimit enforces maxBytes even if the first batch is larger. The read then returns no
 	// batches, and sets ReadResult.Needed. By default a read returns at least one batch, so that a
-	// large one cannot block a reader for ever.
+	// large batch cannot block a reader for ever.
 	HardLimit bool
-	// SectionBytes, if above 0, lets Read return batches of at least this total size as
-	// ReadResult.Section, without copying them. Systems without sendfile ignore it.
+	// SectionBytes, if above 0, enables zero-copy reads. If the batches total at least this many
+	// bytes, Read may return them as ReadResult.Section instead of copying them. The option is
+	// ignored on systems without sendfile.
 	SectionBytes int
 }
 
-// Section is a range of a segment file. WriteTo sends it to a socket with sendfile, and
-// Len is its size. It stays readable when retention or compaction removes the segment,
-// and delays neither. It does not survive a truncation. Close it exactly once.
+// Section is a byte range of a segment file. Its method WriteTo sends the range to a socket with
+// sendfile, and Len returns the size. A Section stays readable when retention or compaction removes
+// the segment, and does not delay the removal. A truncation invalidates it. Close it exactly once.
 type Section = vfs.Section
 
 // ReadResult is what Read found.
 type ReadResult struct {
-	// Batches are whole batches as they are stored, back to back. The first one may begin below the
-	// requested offset. The caller owns them; they are in ReadOptions.Buffer if that was large
-	// enough.
+	// Batches holds whole batches as they are stored, back to back. The first batch may begin below
+	// the requested offset. The caller owns the slice, which uses ReadOptions.Buffer if that buffer
+	// was large enough.
 	Batches []byte
 	// Section takes the place of Batches if its Len is above 0. See
 	// ReadOptions.SectionBytes.
@@ -273,21 +276,22 @@ type ReadResult struct {
 	// NextOffset, in the order of their markers. Skip a producer's transactional batches from
 	// FirstOffset up to its next ABORT marker.
 	Aborted []AbortedTransaction
-	// Needed is the size of the batch that HardLimit kept back, else 0.
+	// Needed is the size of the first batch if HardLimit prevented returning it, and otherwise 0.
 	Needed int
 	// Offsets are the bounds of the log at the time of the read.
 	Offsets
 }
 
-// AbortedTransaction is the beginning of a transaction that was aborted.
+// AbortedTransaction identifies an aborted transaction by its producer and first offset.
 type AbortedTransaction struct {
 	ProducerID  int64
 	FirstOffset int64
 }
 
-// Read returns up to maxBytes of whole batches as they are stored. It begins with the batch
-// that holds offset, or the next one. At the log end it returns nothing, and outside the log
-// an *OffsetError. It does not verify checksums: the receiver does, as a Kafka client would.
+// Read returns up to maxBytes of whole batches as they are stored. It begins with the batch that
+// contains offset or, if offset is in a gap, with the next batch. At the log end it returns no
+// batches. An offset outside the log gives an *OffsetError. Read does not verify checksums; the
+// receiver should verify them, as a Kafka client does.
 func (l *Log) Read(offset int64, maxBytes int, opts *ReadOptions) (ReadResult, error) {
 	if opts == nil {
 		opts = &ReadOptions{}
@@ -316,15 +320,16 @@ func (l *Log) read(r *lookup.Reader, offset int64, maxBytes int, opts *ReadOptio
 	return res, err
 }
 
-// readOnce is one attempt. errStale means that the log was truncated meanwhile, so the result may
-// be past this reader's limit. segment.ErrRetired means that a segment has left the set.
+// readOnce is one attempt of Read. errStale means that the log was truncated meanwhile, so the result
+// may be past this reader's limit. segment.ErrRetired means that a segment was removed from the log.
 func (l *Log) readOnce(r *lookup.Reader, offset int64, maxBytes int, opts *ReadOptions) (ReadResult, error) {
 	generation := l.generation()
 	// Load the limit before the log end, so that it cannot exceed the end.
 	b := readLimit{isolation: opts.Isolation, durable: opts.Durable}
 	limit := l.limit(b)
 	res := ReadResult{NextOffset: offset, Offsets: l.Offsets()}
-	if offset == res.End || offset >= limit { // a fetch that waits for a sync is woken by the append too
+	if offset == res.End || offset >= limit {
+		// An append also wakes fetches that wait for a sync, so offset >= limit is common.
 		return res, nil
 	}
 	err := l.seek(&r.Scan, offset)
@@ -361,7 +366,7 @@ func (l *Log) readOnce(r *lookup.Reader, offset int64, maxBytes int, opts *ReadO
 			res.Aborted = append(res.Aborted, AbortedTransaction{t.ProducerID, t.FirstOffset})
 		}
 	}
-	// In this order, for the reasons of walk.collectAborted.
+	// Check the limit first and the generation second. See walk.collectAborted for the reason.
 	if l.limit(b) < res.NextOffset || l.generation() != generation {
 		return res, errStale
 	}

@@ -20,8 +20,8 @@ func (l *Log) recoverer() *recovery.Log {
 	}
 }
 
-// recover carries out a plan, and returns the sealed segments that need a new list of aborted
-// transactions.
+// recover executes a recovery plan, and returns the sealed segments whose transaction index must be
+// rebuilt.
 func (l *Log) recover(p *recovery.Plan) (unlisted []*segment.Segment, err error) {
 	unlisted, err = l.recoverer().Prepare(p, l.set().Slice())
 	if err == nil && p.Point != nil {
@@ -68,9 +68,10 @@ func (l *Log) noteProducers(found resume.Flags) {
 }
 
 // writeRecovered rewrites the bytes of a recovered segment that may be only in the page cache. For
-// the last segment of a log that was opened alone, it leaves that to makeTailDurable: the range may
-// be large, and Open need not wait for it. A Dir rewrites here, since it already opens its logs in
-// the background, a few at a time. On a full disk the range is queued for writeAgainLocked.
+// the last segment of a standalone log it leaves the rewrite to makeTailDurable, because the range
+// may be large and Open need not wait for it. In a Dir the rewrite happens here, because a Dir
+// already opens its logs in the background, a few at a time. On a full disk the range is queued for
+// writeAgainLocked.
 func (l *Log) writeRecovered(u unwritten, full, last bool) error {
 	if last && !full && l.owner == nil && u.from < u.end {
 		l.append.tail = u
@@ -86,8 +87,8 @@ func (l *Log) writeRecovered(u unwritten, full, last bool) error {
 	return nil
 }
 
-// closedCleanly reports whether the clean-close mark still matches the active segment. A broker may
-// have written to the log since.
+// closedCleanly reports whether the clean-close mark still matches the active segment. The mark can
+// be outdated if a broker has written to the log since the close.
 func (l *Log) closedCleanly(active *segment.Segment, clean *checkpoint.CleanMark) bool {
 	if clean == nil || clean.Segment != active.Base() {
 		return false
@@ -96,15 +97,15 @@ func (l *Log) closedCleanly(active *segment.Segment, clean *checkpoint.CleanMark
 	return err == nil && size == clean.Size
 }
 
-// nothingLost clears StateLost for an empty log. Such a log has no start offset to lose, and a
-// crash during the first open leaves one without a state file.
+// nothingLost clears StateLost for an empty log. An empty log has no start offset to lose, and a
+// crash during the first Open normally leaves an empty log without a state file.
 func (l *Log) nothingLost(end int64) {
 	if end == l.set().First().Base() {
 		l.files.Findings.StateLost = false
 	}
 }
 
-// addFileFindings completes the report of an open.
+// addFileFindings copies the findings of l.files into the Recovery report.
 func (l *Log) addFileFindings() {
 	r, f := &l.recovery, &l.files.Findings
 	r.StateLost, r.Missing, r.Split = f.StateLost, f.Missing, f.Split

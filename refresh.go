@@ -11,12 +11,13 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// Refresh shows a read-only log what another process has appended, removed or truncated.
-// Following iterations continue. It misses no segment that the writer is replacing.
+// Refresh updates a read-only log with what another process has appended, removed or truncated.
+// Iterations with IterOptions.Follow then continue into the new records. Refresh does not miss a
+// segment even if the writer is replacing that segment at the same time.
 //
-// Refresh recognizes a truncation by a lower log end or a new leader epoch. It misses one
-// if the writer has appended as much again in the same epoch. An iteration then continues
-// in the new records.
+// Refresh detects a truncation by a lower log end or a new leader epoch. It does not detect a
+// truncation if, within the same epoch, the writer has since appended up to the old log end or
+// beyond. An iteration then continues in the new records without an error.
 func (l *Log) Refresh() error {
 	if !l.opts.ReadOnly {
 		return fmt.Errorf("refresh: %w", &OptionError{Field: "ReadOnly", Value: "false", Want: "true"})
@@ -41,7 +42,8 @@ func (l *Log) refresh() error {
 	}
 	l.append.Lock()
 	defer l.append.Unlock()
-	if l.producers.Manager != nil && fresh.producers.Manager == nil { // another goroutine has just loaded them
+	if l.producers.Manager != nil && fresh.producers.Manager == nil {
+		// Another goroutine has just loaded l's producers.
 		if err := fresh.knowProducersLocked(); err != nil {
 			return errors.Join(err, fresh.retireAll())
 		}
@@ -58,7 +60,7 @@ func (l *Log) refresh() error {
 			v.truncate(cut)
 		}
 	})
-	l.unstable.Store(fresh.unstable.Load()) // before the end, as with an append
+	l.unstable.Store(fresh.unstable.Load()) // store this before the log end, as an append does
 	l.watermark.Store(fresh.watermark.Load())
 	l.end.Store(fresh.end.Load())
 	l.durable.Store(fresh.durable.Load())
@@ -70,9 +72,9 @@ func (l *Log) refresh() error {
 	return errors.Join(errs...)
 }
 
-// keepUnchanged returns fresh, with each unchanged segment replaced by its instance from old, so
-// that a call that restarts after a refresh need not reopen every file. unused has the remaining
-// instances of both sets.
+// keepUnchanged returns the set `fresh`, but reuses the *Segment from the set `old` for each
+// unchanged segment. So a call that restarts after a refresh need not reopen every file. The result
+// `unused` lists the segments of both sets that are not in the returned set.
 func keepUnchanged(old, fresh *segmentset.Set) (_ *segmentset.Set, unused []*segment.Segment) {
 	all := fresh.Slice()
 	for s := range old.Ascending() {
@@ -85,12 +87,13 @@ func keepUnchanged(old, fresh *segmentset.Set) (_ *segmentset.Set, unused []*seg
 	return segmentset.New(all), unused
 }
 
-// cutBefore returns the offset to which the writer has truncated the log since the last
-// refresh, or one at or above the old end. append is held.
+// cutBefore returns the offset to which the writer has truncated the log since the last refresh. If
+// there was no truncation, the result is >= the old log end. The caller holds the append lock.
 func (l *Log) cutBefore(fresh *Log) int64 {
 	end := fresh.end.Load()
 	if latest, ok := l.epochs.Latest(); ok {
-		if next, ok := fresh.epochs.Next(latest.Epoch); ok { // it begins where the log ended then
+		if next, ok := fresh.epochs.Next(latest.Epoch); ok {
+			// The new epoch starts where the log ended after any truncation.
 			return min(end, next.StartOffset)
 		}
 	}
@@ -138,8 +141,8 @@ func (l *Log) retireAll() error {
 	return errors.Join(errs...)
 }
 
-// openReadOnly opens what is there without changing it. earlier has the segments of the last
-// refresh, or is nil.
+// openReadOnly opens the log's files without changing them. The argument `earlier` has the segments
+// of the last refresh, or is nil.
 func (l *Log) openReadOnly(earlier *segmentset.Set) error {
 	found, err := l.files.Survey(earlier.Bases()...)
 	if err != nil {
@@ -165,9 +168,9 @@ func (l *Log) openReadOnly(earlier *segmentset.Set) error {
 	return err
 }
 
-// openEmpty opens a read-only log without segments. A full truncation removes the old segments
-// before it creates one, and its state file names the new start. Without that file this is no
-// log.
+// openEmpty opens a read-only log that has no segments. That happens during a full truncation, which
+// removes the old segments before it creates the new segment; the state file then has the new log
+// start. Without a state file, openEmpty returns ErrNotALog.
 func (l *Log) openEmpty() error {
 	if err := l.files.ReadState(); err != nil {
 		return err
@@ -185,7 +188,8 @@ func (l *Log) openEmpty() error {
 		return err
 	}
 	l.writerClosed = l.files.BrokerClosed()
-	l.recovery.Restarted = base > l.files.State.LogStartOffset // what lay between is lost
+	// The records between the log start and base are lost.
+	l.recovery.Restarted = base > l.files.State.LogStartOffset
 	l.publishBounds(Offsets{base, base, base}, base)
 	return l.epochs.Settle(base, base)
 }
@@ -204,7 +208,7 @@ func (l *Log) findEnd() error {
 	if l.writerClosed && !l.stillClosed(r.Bytes+r.Cut) {
 		return errStale
 	}
-	preallocated := r.Zeros && r.Damage == nil // by a writer, for its next appends
+	preallocated := r.Zeros && r.Damage == nil // a writer preallocates zeros for its next appends
 	l.recovery.Clean = r.Damage == nil && (r.Cut == 0 || preallocated)
 	l.recovery.Cut, l.recovery.Damaged = nil, nil
 	if r.Damage != nil {
@@ -225,8 +229,9 @@ func (l *Log) findEnd() error {
 	return l.epochs.Settle(start, end)
 }
 
-// stillClosed reports whether the log was still closed when size bytes of its last segment were
-// read: a writer may have opened it since the state file was read.
+// stillClosed reports whether the log was still closed when its last segment was found to have the
+// given size. The check is needed because a writer may have opened the log after the state file was
+// read.
 func (l *Log) stillClosed(size int64) bool {
 	clean := l.files.State.Clean
 	return clean != nil && clean.Size == size || l.files.BrokerClosed()

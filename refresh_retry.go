@@ -12,8 +12,9 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// A reader holds no lock, so the log can change under it. Files then disappear, and the rest can
-// look like damage or a gap. After any error a reader calls retry, which detects this case.
+// A reader holds no lock, so the log can change during a read. Files may then disappear, and the
+// remaining files can look damaged or seem to have a gap. After any error a reader calls retry, which
+// detects this case.
 
 // errStale means that the reader has detected a concurrent change itself.
 var errStale = errors.New("the log changed during the read")
@@ -27,7 +28,7 @@ type attempt struct {
 	set        *segmentset.Set
 	generation int64
 	retries    int
-	cause      string // the error that retries counts
+	cause      string // the text of the error that is being retried
 }
 
 func (l *Log) newAttempt() attempt {
@@ -48,8 +49,8 @@ func (l *Log) retrying(read func() error) error {
 	}
 }
 
-// retry returns nil if the read is to be tried again, and else the error to report. The caller
-// holds no lock and no segment.
+// retry returns nil if the read should be tried again. Otherwise it returns the error to report. The
+// caller holds no lock and no segment.
 func (l *Log) retry(a *attempt, err error) error {
 	var lost *replay.UnlistedError
 	if errors.As(err, &lost) {
@@ -70,13 +71,14 @@ func (l *Log) retry(a *attempt, err error) error {
 	return err
 }
 
-// fileWentAway reports whether err is about a file that another process has removed or cut.
+// fileWentAway reports whether err suggests that another process has removed or truncated a file.
 func fileWentAway(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, io.ErrUnexpectedEOF)
 }
 
-// awaitOtherSet waits for the successor of a set that has a retired segment. Code that retires a
-// segment has either published a set without it, or holds the append lock until it does.
+// awaitOtherSet waits until set, which contains a retired segment, has been replaced. Taking the
+// append lock is enough: code that retires a segment has either already published a new set, or holds
+// the append lock until it has published the new set.
 func (l *Log) awaitOtherSet(set *segmentset.Set) error {
 	if l.set() == set {
 		l.append.Lock()
@@ -91,8 +93,8 @@ func (l *Log) awaitOtherSet(set *segmentset.Set) error {
 	return nil
 }
 
-// refreshAfter refreshes a read-only log whose files have changed. If they have not, it returns
-// cause.
+// refreshAfter refreshes a read-only log after a failed read, if the log's files have changed. If the
+// files are unchanged, it returns the original error, cause.
 func (l *Log) refreshAfter(a *attempt, cause error) error {
 	if text := cause.Error(); text != a.cause {
 		a.cause, a.retries = text, 0
@@ -105,7 +107,7 @@ func (l *Log) refreshAfter(a *attempt, cause error) error {
 	var err error
 	gone := errors.Is(cause, fs.ErrNotExist)
 	if gone {
-		limit *= maxRetries // a writer may replace one segment all the time
+		limit *= maxRetries // a writer may replace the same segment repeatedly
 	}
 	switch a.retries++; {
 	case a.retries > limit:
@@ -132,13 +134,14 @@ func (l *Log) currentFileSet() (now fileSet, err error) {
 	return now, err
 }
 
-// same reports whether the log has only grown since before.
+// same reports whether s differs from the earlier file set `before` only by appends.
 func (s *fileSet) same(before *fileSet) bool {
 	return s.swaps == before.swaps && s.generation == before.generation && s.start == before.start && s.files.Extends(before.files)
 }
 
-// refreshIfChanged refreshes a read-only log if its files have changed since the last check.
-// Appends count as a change only if they can affect the segment whose base offset is concerns.
+// refreshIfChanged refreshes a read-only log if its files have changed since the last check. The
+// argument `concerns` is the base offset of a segment. Appends count as a change only if they can
+// affect that segment.
 func (l *Log) refreshIfChanged(concerns int64) (fileSet, error) {
 	now, err := l.currentFileSet()
 	if !l.opts.ReadOnly || err != nil {

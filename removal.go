@@ -13,8 +13,9 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// removalQueue holds the segments that have left the log and are still on disk. Removing a
-// large file takes long, so DeleteBefore leaves that to a goroutine. The append lock guards it.
+// removalQueue holds the segments that were detached from the log but are still on disk. Removing a
+// large file is slow, so DeleteBefore leaves the removal to a goroutine. The append lock guards the
+// queue.
 type removalQueue struct {
 	segments  []*segment.Segment // oldest first
 	failed    bool               // the last attempt failed
@@ -22,7 +23,7 @@ type removalQueue struct {
 	undelayed atomic.Bool        // skip FileDeleteDelay; see applyRetentionBytes
 
 	turn  sync.Mutex  // held while files are removed; taken before tasks.turn
-	asked atomic.Bool // a removal goroutine has started and does not hold turn yet
+	asked atomic.Bool // a removal goroutine has started, but does not hold the turn lock yet
 }
 
 // maxPendingRemovals is how many segments may be queued. Their files are open, so a caller that
@@ -62,9 +63,9 @@ func (l *Log) startRemoval() {
 	})
 }
 
-// queuedForRemoval returns the queued segments, the offset at which they end, and whether the
-// producer snapshot at that offset is still unwritten. Only that snapshot preserves their producer
-// state.
+// queuedForRemoval returns the queued segments and the offset at which they end. The result `owed` is
+// true if the producer snapshot at that offset has not been written yet. Once the segments are
+// removed, that snapshot is the only record of their producer state.
 func (l *Log) queuedForRemoval() (gone []*segment.Segment, start int64, owed bool) {
 	l.append.Lock()
 	defer l.append.Unlock()
@@ -73,8 +74,8 @@ func (l *Log) queuedForRemoval() (gone []*segment.Segment, start int64, owed boo
 	return gone, start, owed
 }
 
-// finishRemoval removes the files of the queued segments. In a Dir it renames them to .deleted and
-// hands them to the Dir. It waits for readers that have acquired one of the segments.
+// finishRemoval removes the files of the queued segments. In a Dir it renames the files to .deleted,
+// and the Dir removes them later. It waits for readers that have acquired one of the segments.
 func (l *Log) finishRemoval() error {
 	l.removal.turn.Lock()
 	defer l.removal.turn.Unlock()
@@ -84,7 +85,7 @@ func (l *Log) finishRemoval() error {
 		return nil
 	}
 	// Take tasks.turn only if needed, so that removing flushed segments does not wait for the flush
-	// of later ones, which may be slow.
+	// of later segments, which may be slow.
 	var snapshot error
 	if owed || l.files.StateNow().RecoveryPoint < start || l.tasks.snapshotsUnnamed.Load() {
 		l.tasks.turn.Lock()
@@ -92,12 +93,14 @@ func (l *Log) finishRemoval() error {
 		snapshot = l.writeSnapshots(start)
 	}
 	err := l.takeOffDisk(gone, start)
-	if err != nil { // close the remaining segments, and keep a reopen from restoring them
+	if err != nil {
+		// Close the remaining segments, and save the log start so that a reopen does not restore
+		// them.
 		for _, s := range gone {
 			err = errors.Join(err, s.Retire())
 		}
 		err = errors.Join(err, l.saveStart(start))
-	} else if snapshot != nil { // there may be space now
+	} else if snapshot != nil { // retry the snapshot, because the removal may have freed space
 		l.warnOfSnapshot(l.writeSnapshots(start))
 	}
 	l.append.Lock()
@@ -115,8 +118,9 @@ func (l *Log) saveStart(start int64) error {
 	return l.files.ChangeState(func(st *checkpoint.State) { st.LogStartOffset = max(st.LogStartOffset, start) })
 }
 
-// takeOffDisk removes segments that end at start. If the saved log start and recovery point are
-// both past them, the order does not matter: a power loss may safely restore any of them.
+// takeOffDisk deletes the files of the segments in `gone`, which end at the offset `start`. If the
+// saved log start and recovery point are both >= start, the order of deletion does not matter,
+// because it is harmless if a power loss restores any of the segments.
 func (l *Log) takeOffDisk(gone []*segment.Segment, start int64) (err error) {
 	if len(gone) == 0 {
 		return nil
@@ -130,11 +134,13 @@ func (l *Log) takeOffDisk(gone []*segment.Segment, start int64) (err error) {
 	return errors.Join(err, l.opts.FS.SyncDir(l.files.Path))
 }
 
-// takeOffDiskInOrder removes segments oldest first, with a directory fsync after each. A crash then
-// leaves no hole and no short segment, at which recovery would end the log. It needs no free space.
+// takeOffDiskInOrder removes segments oldest first, with a directory fsync after each removal. So a
+// crash cannot leave a hole or an incomplete segment, which recovery would treat as the end of the
+// log. It needs no free space.
 func (l *Log) takeOffDiskInOrder(gone []*segment.Segment, start int64) error {
 	work := unsynced{unnamed: true}
-	if l.durable.Load() < start { // a concurrent fsync would count a removed segment as synced
+	if l.durable.Load() < start {
+		// Sync the segments first, or a concurrent fsync would count a removed segment as synced.
 		work.segments = gone
 	}
 	if err := l.syncFiles(work); err != nil {
@@ -165,8 +171,8 @@ func (l *Log) removeSegment(s *segment.Segment) error {
 	return l.producers.DeleteSnapshots(s.Base())
 }
 
-// removeFiles removes files at once. A Dir does it after file.delete.delay.ms, and at a bounded
-// rate, so there they must have .deleted names.
+// removeFiles removes files. A standalone log removes them immediately. A Dir removes them after
+// file.delete.delay.ms and at a limited rate, so in a Dir the files must already have .deleted names.
 func (l *Log) removeFiles(paths []string) error {
 	if undelayed := l.removal.undelayed.Load(); l.owner != nil && (!undelayed || l.owner.limitsRemovals()) {
 		delay := l.settings().FileDeleteDelay
@@ -177,7 +183,8 @@ func (l *Log) removeFiles(paths []string) error {
 		return nil
 	}
 	for _, p := range paths {
-		if err := l.files.CheckPath(); err != nil { // the previous removal may have taken long
+		if err := l.files.CheckPath(); err != nil {
+			// Check the path each time, because the previous removal may have been slow.
 			return err
 		}
 		if err := l.opts.FS.Remove(p); err != nil && !errors.Is(err, fs.ErrNotExist) {

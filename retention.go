@@ -21,20 +21,20 @@ type maintaining struct {
 	sync.Mutex
 	blockedBy TimestampOffset // the future timestamp that was last reported
 
-	rolled   atomic.Bool   // since RetentionBytes was last checked; see retainAfterRoll
-	checking chan struct{} // holds a token during that check
+	rolled   atomic.Bool   // the log has rolled since the last RetentionBytes check; see retainAfterRoll
+	checking chan struct{} // semaphore, held during a RetentionBytes check
 }
 
-// DeleteBefore moves the log start to offset, as Kafka's DeleteRecords does. Records below
-// it can no longer be read. An offset below 0 or above the log end is an *OffsetError.
+// DeleteBefore moves the log start to offset, as Kafka's DeleteRecords does. Records below offset
+// become unreadable. An offset below 0 or above the high watermark gives an *OffsetError.
 //
-// It returns when the new start is on disk. That costs a sync of the records below offset
-// and one of the state, however much you delete.
+// DeleteBefore returns when the new log start is on disk. That costs one sync of the records below
+// offset and one sync of the state file, regardless of how much you delete.
 //
-// Segments wholly below the start are removed shortly after, in a Dir after
-// Options.FileDeleteDelay. The active segment stays, unless you call Roll first. If the
-// disk is full, everything below the start is freed at once. DeleteBefore also waits for
-// the removal if earlier ones have failed or piled up, or still lack their producer snapshot.
+// Segments entirely below the new start are removed in the background; a Dir first waits for
+// Options.FileDeleteDelay. The active segment is kept, unless you call Roll first. If the disk is
+// full, everything below the start is freed immediately. DeleteBefore also waits for the removal if
+// earlier removals have failed, have piled up, or still need their producer snapshot written.
 //
 // To wait for the removal and get its error, call DeleteBefore again with the same offset.
 // ApplyRetention, a truncation and Close wait for it too.
@@ -54,8 +54,8 @@ func (l *Log) DeleteBefore(offset int64) error {
 	return nil
 }
 
-// freeSpace handles a full disk: it immediately removes the files that can no longer be read, in a
-// Dir from all logs. It reports whether there were any. The caller holds no lock.
+// freeSpace handles a full disk: it immediately removes the files of deleted data. In a Dir it does
+// so for all logs. It reports whether it removed any file. The caller holds no lock.
 func (l *Log) freeSpace() bool {
 	if l.owner != nil {
 		return l.owner.freeSpace()
@@ -63,12 +63,14 @@ func (l *Log) freeSpace() bool {
 	return l.removeUnreadable()
 }
 
-// freedSpaceFor reports whether an append that failed with err may fit now.
+// freedSpaceFor tries to free disk space if err is ENOSPC, and reports whether the failed append
+// should be retried.
 func (l *Log) freedSpaceFor(err error) bool {
 	return vfs.IsNoSpace(err) && !errors.Is(err, ErrFailed) && l.freeSpace()
 }
 
-// removeUnreadable removes the segments below the log start, the active one too.
+// removeUnreadable removes the segments that are entirely below the log start, including the active
+// segment.
 func (l *Log) removeUnreadable() bool {
 	l.append.Lock()
 	owed := len(l.removal.segments) > 0
@@ -91,8 +93,9 @@ func (l *Log) removeUnreadable() bool {
 	return err == nil && (owed || removed.Segments > 0) // if an error persists, the next removal reports it
 }
 
-// deleteBefore saves the new start and detaches the segments below it. On a full disk it removes
-// them first, to free space for the state file. A start at a segment's base need not be saved.
+// deleteBefore saves the new log start and detaches the segments below it. On a full disk it removes
+// the segments first, to free space for the state file. If the new start equals the first segment's
+// base offset, a failure to save it for lack of space is harmless.
 func (l *Log) deleteBefore(offset int64) (removed RetentionResult, err error) {
 	l.maintain.Lock()
 	defer l.maintain.Unlock()
@@ -150,16 +153,17 @@ func (l *Log) mayMaintain() error {
 	return l.files.CheckPath()
 }
 
-// ApplyRetention removes segments below the log start. If CleanupPolicy deletes, it also
-// removes those beyond RetentionTime and RetentionBytes. It begins with the oldest, and
-// stops at the first that must stay or that a Hold keeps. The log end never changes.
+// ApplyRetention removes the segments below the log start. If CleanupPolicy includes deletion, it
+// also removes the segments that exceed RetentionTime or RetentionBytes. It begins with the oldest
+// segment, and stops at the first segment that is within the limits or protected by a Hold. The log
+// end never changes.
 //
-// A segment is as old as its newest record, or as its file if records have no timestamps.
-// One timestamp in the future keeps its segment and all later ones: see
-// RetentionResult.HeldBy.
+// The age of a segment is the age of its newest record or, if the records have no timestamps, the age
+// of its file. A single timestamp in the future keeps its segment and all later segments from
+// expiring: see RetentionResult.HeldBy.
 //
-// A Dir calls it every 5 minutes, and applies RetentionBytes after each roll too. Call it
-// yourself for a log that you opened alone.
+// A Dir calls ApplyRetention every 5 minutes by default, and also applies RetentionBytes after each
+// roll. For a standalone log, call it yourself.
 func (l *Log) ApplyRetention(ctx context.Context) (RetentionResult, error) {
 	return l.applyLimits(ctx, true)
 }
@@ -205,7 +209,8 @@ func (l *Log) nearsRetentionTime() bool {
 	l.maintain.Lock()
 	defer l.maintain.Unlock()
 	facts := l.retentionFacts(l.set())
-	facts.Holds, facts.Replicated = nil, false // either may stop protecting a segment at any moment
+	// Ignore holds and the high watermark, which may stop protecting a segment at any moment.
+	facts.Holds, facts.Replicated = nil, false
 	soon := time.Now().Add(time.Minute).UnixMilli()
 	plan, _ := facts.Plan(context.Background(), l.settings().retentionPolicy(), soon) // ApplyRetention reports the error
 	return plan.Reason == retention.ByTime
@@ -228,7 +233,8 @@ func (l *Log) retentionFacts(set *segmentset.Set) retention.Log {
 	}
 }
 
-// newestOf returns the largest timestamp of s. It opens the segment only if that is not cached.
+// newestOf returns the largest timestamp of s. It opens the segment only if the timestamp is not
+// cached.
 func (l *Log) newestOf(s *segment.Segment) (TimestampOffset, error) {
 	if newest, known := s.KnownNewest(); known {
 		return newest, nil
@@ -240,8 +246,8 @@ func (l *Log) newestOf(s *segment.Segment) (TimestampOffset, error) {
 	return s.LargestTimestamp(new(segment.Scanner))
 }
 
-// retain removes the segments that the policy selects, and returns when they are off the disk.
-// maintain is held.
+// retain removes the segments that the policy selects, and returns after finishRemoval has processed
+// their files. The caller holds the maintain lock.
 func (l *Log) retain(ctx context.Context, policy retention.Policy) (RetentionResult, error) {
 	if err := l.finishRemoval(); err != nil {
 		return RetentionResult{Start: l.logStart()}, err
@@ -255,7 +261,8 @@ func (l *Log) retain(ctx context.Context, policy retention.Policy) (RetentionRes
 	res.Start, res.HeldBy = l.logStart(), plan.HeldBy
 	removeErr := l.finishRemoval()
 	if vfs.IsNoSpace(err) && res.Segments > 0 && removeErr == nil {
-		// Removing the active segment takes a roll, which may fit now that the others are gone.
+		// Removing the active segment requires a roll, which failed for lack of space. Retry, because
+		// removing the other segments has freed space.
 		more, err := l.retain(ctx, policy)
 		more.Segments, more.Bytes = more.Segments+res.Segments, more.Bytes+res.Bytes
 		return more, err
@@ -263,8 +270,9 @@ func (l *Log) retain(ctx context.Context, policy retention.Policy) (RetentionRes
 	return res, errors.Join(planErr, err, removeErr)
 }
 
-// detachLeading takes segments out of the log, from the oldest on while decide says so, and leaves
-// their files to finishRemoval. next is nil for the active segment. maintain is held.
+// detachLeading detaches segments from the log, oldest first, as long as decide returns true. It
+// leaves their files for finishRemoval to delete. decide gets a segment and its successor, which is
+// nil for the active segment. The caller holds the maintain lock.
 func (l *Log) detachLeading(ctx context.Context, decide func(s, next *segment.Segment) (bool, error)) (RetentionResult, error) {
 	set := l.set()
 	chosen, chooseErr := l.retentionFacts(set).Choose(ctx, func(s retention.Segment) (bool, error) {
@@ -274,7 +282,7 @@ func (l *Log) detachLeading(ctx context.Context, decide func(s, next *segment.Se
 	return res, errors.Join(chooseErr, err)
 }
 
-// detach takes the chosen segments of set out of the log. maintain is held.
+// detach removes the chosen segments of set from the log. The caller holds the maintain lock.
 func (l *Log) detach(set *segmentset.Set, chosen []retention.Segment) (res RetentionResult, err error) {
 	if len(chosen) == 0 {
 		return res, nil
@@ -291,15 +299,17 @@ func (l *Log) detach(set *segmentset.Set, chosen []retention.Segment) (res Reten
 	return res, err
 }
 
-// detachOldest removes the given oldest segments from the set, and queues them for finishRemoval.
-// planned describes the last of them when it was chosen. It returns how many it detached.
+// detachOldest removes the oldest segments, given in `gone`, from the set, and queues them for
+// finishRemoval. The argument `planned` describes the last of these segments at the time when it was
+// chosen. The result is the number of segments detached.
 func (l *Log) detachOldest(gone []*segment.Segment, planned retention.Segment) (int, error) {
-	// An earlier removal needs its snapshot, and secureProducers would drop that.
+	// Finish an earlier removal that still needs its snapshot, because secureProducers would drop
+	// that snapshot from the queue.
 	if earlier, _, owed := l.queuedForRemoval(); owed && len(earlier) > 0 {
-		_ = l.finishRemoval() // what fails stays queued, and the next removal reports it
+		_ = l.finishRemoval() // segments that fail stay queued, and the next removal reports the error
 	}
-	// If all segments are removed, publishWithout rolls, and the roll captures the snapshot for the
-	// new segment before their files are removed.
+	// If all segments are removed, secureProducers is not needed: publishWithout rolls, and the roll
+	// captures a snapshot before any file is removed.
 	if stays := l.set().After(gone[len(gone)-1].Base()); stays != nil {
 		l.warnOfSnapshot(l.secureProducers(stays.Base()))
 	}
@@ -310,9 +320,9 @@ func (l *Log) detachOldest(gone []*segment.Segment, planned retention.Segment) (
 	return n, err
 }
 
-// publishWithout publishes the set without the given segments, and returns how many it dropped. It
-// keeps a segment that was active when it was chosen and has grown since, even if it is sealed by
-// now. Dropping the active segment takes a roll.
+// publishWithout publishes the segment set without the given segments, and returns how many it
+// dropped. If the last segment was active when it was chosen and has grown since, it is kept, even if
+// it is sealed by now. Dropping the active segment requires a roll.
 func (l *Log) publishWithout(gone []*segment.Segment, planned retention.Segment) (int, error) {
 	l.append.Lock()
 	defer l.append.Unlock()
@@ -347,9 +357,9 @@ func (l *Log) publishWithout(gone []*segment.Segment, planned retention.Segment)
 	return n, err
 }
 
-// emptyAndRollLocked truncates the active segment and then rolls, for a disk too full to create an
-// empty file. The saved log start is already past this only segment, so a crash in between loses no
-// offset.
+// emptyAndRollLocked truncates the active segment and then rolls. It is for a disk that is too full
+// to create even an empty file. The active segment is the only segment, and the saved log start is
+// already at its end, so a crash between the two steps does not lose the log end offset.
 func (l *Log) emptyAndRollLocked(active *segment.Segment) error {
 	err := l.sync.journal.Reset()
 	if err == nil {
@@ -380,7 +390,7 @@ func (l *Log) size() (int64, error) {
 	for s := range set.Ascending() {
 		n, err := s.Size()
 		if errors.Is(err, fs.ErrNotExist) && l.set() != set {
-			return l.size() // removed meanwhile
+			return l.size() // a segment was removed meanwhile, so start again
 		}
 		if err != nil {
 			return 0, err

@@ -7,8 +7,9 @@ import (
 	"github.com/seglog/seglog/internal/retention"
 )
 
-// shippedOf returns those of the planned segments that retention may remove without leaving a gap
-// in the remote history. maintain is held.
+// shippedOf returns the prefix of the planned segments that retention may remove now. Normally it
+// excludes segments that are not shipped yet, because removing them would leave a gap in the remote
+// history. The caller holds the maintain lock.
 func (l *Log) shippedOf(planned []retention.Segment, policy retention.Policy) []retention.Segment {
 	s := &l.shipping
 	if s.to == nil {
@@ -29,8 +30,8 @@ func (l *Log) shippedOf(planned []retention.Segment, policy retention.Policy) []
 	return planned
 }
 
-// overtakeShipping handles a full disk: it applies the retention that waits for the remote store.
-// It reports whether that removed anything. The caller holds no lock.
+// overtakeShipping handles a full disk: it removes the segments that retention has kept only because
+// they were not shipped yet. It reports whether it removed anything. The caller holds no lock.
 func (l *Log) overtakeShipping() bool {
 	if !l.shipping.holdsBack.Load() {
 		return false

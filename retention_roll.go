@@ -6,8 +6,8 @@ import (
 )
 
 // retainAfterRoll applies RetentionBytes in the background, so that a burst does not fill the disk
-// between two rounds of a Dir's maintenance. It first waits for the check of the previous roll:
-// a writer cannot outrun the removals. The caller holds no lock.
+// between two rounds of a Dir's maintenance. It first waits for the check that the previous roll
+// started, so that a writer cannot outrun the removals. The caller holds no lock.
 func (l *Log) retainAfterRoll() {
 	o := l.settings()
 	if !l.maintain.rolled.Swap(false) || o.RetentionBytes < 0 || !o.CleanupPolicy.Deletes() || l.owner == nil || !l.owner.maintains() {
@@ -20,7 +20,7 @@ func (l *Log) retainAfterRoll() {
 	}
 	l.start(func() {
 		removed, err := l.applyRetentionBytes()
-		<-l.maintain.checking // before the event, which may append
+		<-l.maintain.checking // release the semaphore before the event, because the callback may append
 		l.notifyRemoved(removed)
 		if err != nil && !errors.Is(err, ErrFailed) {
 			l.owner.reportFailure("retention", err)

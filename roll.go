@@ -53,7 +53,7 @@ func (l *Log) maybeRollLocked(set *segment.Set, first int64) error {
 // clock only for records without timestamps.
 func (l *Log) tooOldLocked(active *segment.Segment, incoming int64) bool {
 	limit := l.settings().segmentAge().Milliseconds()
-	if l.append.jitter != 0 { // spares most logs a division in each append
+	if l.append.jitter != 0 { // avoids a division per append in the usual case of no jitter
 		limit -= l.append.jitter % max(1, limit)
 	}
 	if anchor := active.RollAnchor(); anchor >= 0 {
@@ -62,8 +62,8 @@ func (l *Log) tooOldLocked(active *segment.Segment, incoming int64) bool {
 	return time.Since(active.Created()).Milliseconds() > limit
 }
 
-// segmentAge is SegmentAge, but for a compacted log no more than MaxCompactionLag: the
-// active segment is not compacted (LogConfig.maxSegmentMs).
+// segmentAge returns SegmentAge. For a compacted log the result is capped at MaxCompactionLag,
+// because the active segment is never compacted (LogConfig.maxSegmentMs).
 func (o *Options) segmentAge() time.Duration {
 	if o.CleanupPolicy.Compacts() && o.MaxCompactionLag > 0 {
 		return min(o.SegmentAge, o.MaxCompactionLag)
@@ -71,8 +71,8 @@ func (o *Options) segmentAge() time.Duration {
 	return o.SegmentAge
 }
 
-// rollLocked starts a new active segment at base. It keeps an empty active segment that already has
-// that base, since the two would have the same file name.
+// rollLocked starts a new active segment at base. It does nothing if the active segment is empty and
+// already has that base offset, because the new segment would have the same file name.
 func (l *Log) rollLocked(base int64) error {
 	set := l.set()
 	old := set.Active
@@ -95,7 +95,8 @@ func (l *Log) rollLocked(base int64) error {
 	if base != old.NextOffset() {
 		return l.rollAfterGapLocked(old, base)
 	}
-	l.append.pending.set(pendingNames, true) // even if the roll fails: the file's removal must be durable too
+	// set this even if the roll fails, because removing the new file must be durable too.
+	l.append.pending.set(pendingNames, true)
 	next, err := l.nextSegmentLocked(base)
 	if errors.Is(err, segment.ErrAppendNotUndone) {
 		return l.cannotRollLocked(err)
@@ -114,8 +115,8 @@ func (l *Log) rollLocked(base int64) error {
 }
 
 // syncUndoneLocked fsyncs the active segment if an append to it was rolled back. It must precede a
-// roll: otherwise a power loss could keep the new segment and restore the rolled-back bytes in the
-// old one. Without a roll, the next regular fsync covers the rollback.
+// roll. Otherwise a power loss could keep the new segment and restore the rolled-back bytes in the
+// old segment. Without a roll, the next regular fsync covers the rollback.
 func (l *Log) syncUndoneLocked(active *segment.Segment) error {
 	if !l.append.pending.has(pendingUndo) {
 		return nil
@@ -158,11 +159,11 @@ func (l *Log) cannotRollLocked(err error) error {
 	return l.failLocked(err)
 }
 
-// rollAfterGapLocked starts a segment above the end of the old one. It first makes everything
-// durable and moves the recovery point to base, because recovery reads a gap above the recovery
-// point as a power loss that dropped the end of one segment and kept the next. Gaps are rare: they
-// come from replicated batches that skip offsets, and from truncation inside a batch that cannot be
-// split.
+// rollAfterGapLocked starts a segment whose base is above the end of the old segment. It first makes
+// everything durable and moves the recovery point to base. Otherwise recovery would find a gap above
+// the recovery point, and conclude that a power loss had dropped the end of the old segment. Gaps are
+// rare: they come from replicated batches that skip offsets, and from truncation inside a batch that
+// cannot be split.
 func (l *Log) rollAfterGapLocked(old *segment.Segment, base int64) error {
 	if err := errors.Join(l.writeTailLocked(), l.writeAgainLocked()); err != nil {
 		return err
@@ -175,7 +176,7 @@ func (l *Log) rollAfterGapLocked(old *segment.Segment, base int64) error {
 		err = errors.Join(err, trimmed(s))
 	}
 	if err == nil {
-		// A group commit may be syncing some of these right now. A second fsync is harmless.
+		// A group commit may be syncing some of these segments right now. A second fsync is harmless.
 		err = l.syncFiles(unsynced{segments: slices.Concat(l.append.unsynced, l.append.syncing), unnamed: true})
 	}
 	if err == nil {
@@ -217,8 +218,8 @@ func (l *Log) withdrawLocked() error {
 }
 
 // unrollLocked removes the segment that was started after a gap, if it was created, and reactivates
-// the old one. It lowers the recovery point first. After a crash from then on, recovery treats the
-// gap as a lost tail (although nothing was lost) and not as an intended gap.
+// the old segment. It lowers the recovery point first. If the process crashes after that step,
+// recovery treats the gap as a lost tail (although nothing was lost) and not as an intended gap.
 func (l *Log) unrollLocked(old, next *segment.Segment) error {
 	end := l.end.Load()
 	lower := func(st *checkpoint.State) { st.RecoveryPoint = min(st.RecoveryPoint, end) }
@@ -242,7 +243,8 @@ func (l *Log) unrollLocked(old, next *segment.Segment) error {
 	return nil
 }
 
-// trimmed trims a sealed segment, which retention may have removed meanwhile.
+// trimmed calls s.Trim on a sealed segment. It is not an error if retention has removed the segment
+// meanwhile.
 func trimmed(s *segment.Segment) error {
 	if err := s.Trim(); !errors.Is(err, segment.ErrRetired) {
 		return err
@@ -270,8 +272,8 @@ func (l *Log) createSegment(base int64) (*segment.Segment, error) {
 	return s, nil
 }
 
-// warnOfSnapshot reports a producer snapshot that could not be written. The next flush tries
-// again. Retention goes on meanwhile, or the disk would fill up.
+// warnOfSnapshot logs that a producer snapshot could not be written. The next flush tries again.
+// Retention continues meanwhile, because otherwise the disk would fill up.
 func (l *Log) warnOfSnapshot(err error) {
 	if err != nil {
 		l.logger().Warn("cannot write a producer snapshot: a crash would lose the state of producers whose records were deleted", "cause", err)
@@ -319,9 +321,9 @@ func (l *Log) drawJitterLocked() {
 	}
 }
 
-// reactivate makes a sealed segment the active one again, and drops it from the list of segments to
-// trim. Otherwise a flush would skip it because it is writable, count it as trimmed, and not
-// revisit it when it is sealed again.
+// reactivate makes the sealed segment s active again, and removes it from the list of segments to
+// trim. If s stayed on the list, a flush would skip s because it is writable but count it as trimmed,
+// and s would not be trimmed when it is sealed again.
 func (l *Log) reactivate(s *segment.Segment) error {
 	l.append.sealed = slices.DeleteFunc(l.append.sealed, func(other *segment.Segment) bool { return other == s })
 	l.drawJitterLocked()

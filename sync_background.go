@@ -32,7 +32,8 @@ func (q *syncQueue) add(s queuedSync) {
 	}
 }
 
-// take empties the queue. It keeps spare as memory for the next entries.
+// take empties the queue and returns its entries. It reuses the slice `spare` to store future
+// entries.
 func (q *syncQueue) take(spare []queuedSync) []queuedSync {
 	clear(spare)
 	q.mu.Lock()
@@ -60,10 +61,10 @@ func (l *Log) queueUnsynced() {
 	}
 }
 
-// fullDiskRetry is the pause after a background sync that needed space.
+// fullDiskRetry is the delay before retrying a background sync that failed on a full disk.
 const fullDiskRetry = time.Second
 
-// needed is false if a writer has synced the record itself, as most do.
+// needed reports whether the record is still unsynced. Usually the writer has already synced it.
 func (s queuedSync) needed() bool { return s.log.safeOffset() <= s.offset }
 
 // run syncs the log if needed, and queues it again if more was appended meanwhile.
@@ -78,7 +79,8 @@ func (s queuedSync) run() {
 	l.append.Unlock()
 	if err == nil {
 		l.queueUnsynced()
-	} else if !errors.Is(err, ErrFailed) && !errors.Is(err, ErrClosed) { // a failed log reports that itself
+	} else if !errors.Is(err, ErrFailed) && !errors.Is(err, ErrClosed) {
+		// A failed log reports its own failure.
 		time.AfterFunc(fullDiskRetry, l.queueUnsynced)
 	}
 }

@@ -11,11 +11,11 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// tasks is the log's background work. One goroutine runs the tasks, and exits when none is due. A
-// caller that needs a task done now runs it itself, under the turn lock.
+// tasks is the log's background work. One goroutine runs the tasks, and exits when no task is
+// pending. A caller that needs a task done immediately runs the task itself, under the turn lock.
 type tasks struct {
-	// turn is held during a task. A truncation holds it too, since it would invalidate the offsets
-	// and segments that a running task has read.
+	// The turn lock is held while a task runs. A truncation holds it too, because a truncation would
+	// invalidate the offsets and segments that a running task has read.
 	turn             sync.Mutex
 	snapshotsUnnamed atomic.Bool // new snapshots need a directory fsync; changed under turn
 
@@ -59,8 +59,8 @@ func (c *tasks) run() {
 	}
 }
 
-// startFlush schedules flushSealed after a roll. If it fails, the next flush or Close does its
-// work.
+// startFlush schedules flushSealed after a roll. If that flush fails, the next flush or Close retries
+// the work.
 func (l *Log) startFlush() {
 	l.schedule(taskFlush, func() {
 		base, err := l.flushSealed()
@@ -68,7 +68,8 @@ func (l *Log) startFlush() {
 			return
 		}
 		if l.notified.sealed.Swap(base) != base {
-			// The event may block or use the log. Close waits for this task, and so for the event.
+			// Run the callback in its own goroutine, because it may block or use the log. Close is
+			// waiting for this task, if it has begun, so it also waits for the new goroutine.
 			l.life.background.Go(func() { l.notifySealed(base) })
 		}
 		l.expireIdleProducers()
@@ -84,7 +85,8 @@ func (l *Log) flushSealed() (base int64, err error) {
 	sealed, base := slices.Clone(l.append.sealed), l.set().Active.Base()
 	l.append.Unlock()
 	for _, s := range sealed {
-		if err := trimmed(s); errors.Is(err, segment.ErrSyncFailed) { // of unsynced records too
+		if err := trimmed(s); errors.Is(err, segment.ErrSyncFailed) {
+			// The failed fsync covered unsynced records too, so the log must fail.
 			return base, l.fail(err)
 		} else if err != nil {
 			return base, err
@@ -99,7 +101,8 @@ func (l *Log) flushSealed() (base int64, err error) {
 	if l.durable.Load() >= base { // otherwise the roll skipped offsets and has moved the point itself
 		l.raiseRecoveryPoint(base)
 	}
-	// Last, since a resume point needs every segment from the recovery point on.
+	// Remove the segments from the sealed list last, because a resume point must cover every segment
+	// at or above the recovery point.
 	l.append.Lock()
 	l.append.sealed = slices.Delete(l.append.sealed, 0, len(sealed))
 	l.append.Unlock()
@@ -115,7 +118,7 @@ func (l *Log) startMovingPoint() {
 		defer l.tasks.turn.Unlock()
 		l.append.Lock()
 		active, durable := l.set().Active, l.durable.Load()
-		if len(l.append.sealed) > 0 || l.append.failed != nil { // a flush comes first
+		if len(l.append.sealed) > 0 || l.append.failed != nil { // the sealed segments must be flushed first
 			l.append.Unlock()
 			return
 		}
@@ -129,9 +132,10 @@ func (l *Log) startMovingPoint() {
 	})
 }
 
-// recoveryPointIn returns the highest recovery point in an active segment that is durable up to
-// end. It stays one below end: a roll may begin the next segment at end, and the point must not
-// pass a segment until that segment is trimmed.
+// recoveryPointIn returns the highest valid recovery point for an active segment that is durable
+// below the offset `end`. The result is end-1 rather than end, because a roll may begin the next
+// segment at `end`, and the recovery point must not move past a segment until that segment is
+// trimmed.
 func recoveryPointIn(active *segment.Segment, end int64) int64 { return max(active.Base(), end-1) }
 
 // raiseRecoveryPoint saves a higher recovery point. It ignores errors, since a stale point only

@@ -22,25 +22,27 @@ const (
 	MaxTimestamp int64 = -3
 )
 
-// OffsetForTime returns the first record, by offset, whose timestamp is at or
-// above timestamp (milliseconds since the epoch). found is false when there is
-// none, which is not an error. It finds no record without a timestamp or from before 1970
-// (see OffsetAtOrAfter). Timestamps need not be in order.
-// As on a broker, the answer may be a transaction marker:
-// Records can start there, but Get has no record. RecordForTime skips markers.
+// OffsetForTime returns the lowest offset whose record has a timestamp >= the given timestamp, in
+// milliseconds since the Unix epoch. If there is no such record, found is false and err is nil.
+// Timestamps need not be in order. Records without a timestamp or from before 1970 are never found
+// (see OffsetAtOrAfter). As on a broker, the result may be the offset of a transaction marker.
+// Log.Records can start at such an offset, but Get returns no record for it. RecordForTime skips
+// markers.
 //
-// The special timestamps ask for the bounds of the log (found is true, the
-// Timestamp returned is -1) and for the record with the largest timestamp.
+// With EarliestTimestamp or LatestTimestamp the result is the log start or the log end; found is
+// true, and the returned Timestamp is -1. With MaxTimestamp the result is the record with the largest
+// timestamp.
 //
-// The search picks the segment by its largest timestamp, and the position in it by the time index.
-// It then reads one index interval and one batch. If timestamps rise and the position cache covers
-// the segment (see Options.LookupBytes), it does a binary search instead.
+// The search picks the segment by its largest timestamp, and uses the time index to find a position
+// in the segment. It then reads one index interval and one batch. If timestamps are in increasing
+// order and the position cache covers the segment (see Options.LookupBytes), it does a binary search
+// instead.
 func (l *Log) OffsetForTime(timestamp int64) (at TimestampOffset, found bool, err error) {
 	return l.searchTime(timestamp, true)
 }
 
-// OffsetAtOrAfter is OffsetForTime for any time, without the special timestamps. As in Kafka,
-// the indexes hold no time before 1970. For such a time it reads the log up to the answer.
+// OffsetAtOrAfter is like OffsetForTime, but accepts any time and has no special timestamps. As in
+// Kafka, the indexes hold no time before 1970, so for such a time it scans the log from the start.
 func (l *Log) OffsetAtOrAfter(t time.Time) (at TimestampOffset, found bool, err error) {
 	timestamp := t.UnixMilli()
 	if timestamp >= 0 {
@@ -57,9 +59,9 @@ func (l *Log) OffsetAtOrAfter(t time.Time) (at TimestampOffset, found bool, err 
 	return at, false, nil
 }
 
-// RecordForTime returns the first record whose timestamp is at or above timestamp, or with
-// MaxTimestamp the first that has the largest. It skips transaction markers. The caller owns
-// the record.
+// RecordForTime returns the first record whose timestamp is >= the given timestamp. With MaxTimestamp
+// it returns the first record that has the largest timestamp. It skips transaction markers. The
+// caller owns the record.
 func (l *Log) RecordForTime(timestamp int64) (rec Record, found bool, err error) {
 	if timestamp < 0 && timestamp != MaxTimestamp {
 		return rec, false, fmt.Errorf("record for time: %w", &OptionError{
@@ -106,9 +108,10 @@ func (l *Log) searchTime(timestamp int64, markers bool) (at TimestampOffset, fou
 	return at, found, nil
 }
 
-// publishedAt looks a timestamp up and ensures that the answer is below the log end. An offset past
-// the end was either just written and is about to be published, or was just truncated. Both happen
-// under the append lock, so publishedAt takes that lock to wait for them.
+// publishedAt looks up a timestamp and ensures that the resulting offset is below the log end. An
+// offset at or past the end was either just written and is about to be published, or was just
+// truncated. Appends and truncations hold the append lock, so publishedAt takes that lock to wait for
+// them.
 func (l *Log) publishedAt(r lookup.TimeSearch, timestamp int64) (at TimestampOffset, found bool, err error) {
 	for {
 		v := l.view.Load()
@@ -127,7 +130,7 @@ func (l *Log) publishedAt(r lookup.TimeSearch, timestamp int64) (at TimestampOff
 			return at, true, nil
 		}
 		if l.generation() == v.generation {
-			return TimestampOffset{}, false, nil // the files claim more than the log
+			return TimestampOffset{}, false, nil // the files contain offsets beyond the log end
 		}
 	}
 }

@@ -14,7 +14,7 @@ type TransactionResult int8
 const (
 	// Abort hides the records of the transaction from readers of committed records.
 	Abort TransactionResult = iota
-	// Commit makes the records visible to them.
+	// Commit makes the records of the transaction visible to readers of committed records.
 	Commit
 )
 
@@ -28,10 +28,10 @@ func (r TransactionResult) String() string {
 	return fmt.Sprintf("TransactionResult(%d)", int8(r))
 }
 
-// EndTransaction ends the open transaction of a producer, by its ID and Epoch, and
-// returns where the marker is. If none is open the marker is written all the same,
-// as on a broker. It is refused if the producer was fenced by a newer epoch, or if
-// a coordinator of a newer epoch has written before.
+// EndTransaction writes the marker that ends the open transaction of producer p, and returns the
+// marker's offset. Only p.ID and p.Epoch are used. As on a broker, the marker is written even if no
+// transaction is open. The call is refused if the producer was fenced by a newer epoch, or if a
+// coordinator with a newer epoch has already written a marker for the producer.
 func (l *Log) EndTransaction(p Producer, result TransactionResult, opts *AppendOptions) (AppendResult, error) {
 	marker, err := l.endMarker(p.ID, p.Epoch, result, opts.coordinatorEpoch())
 	if err == nil {
@@ -75,9 +75,9 @@ func (l *Log) endMarker(id int64, epoch int16, result TransactionResult, coordin
 	return b, err
 }
 
-// AbortTransaction aborts a hanging transaction: one that blocks readers of committed
-// records and that nobody is going to end. Be sure of that first. It returns
-// ErrNoTransaction if the producer has none open.
+// AbortTransaction aborts a hanging transaction, which would otherwise block ReadCommitted readers
+// for ever. First make sure that no producer or coordinator is going to end the transaction.
+// AbortTransaction returns ErrNoTransaction if the producer has no open transaction.
 func (l *Log) AbortTransaction(producerID int64, opts *AppendOptions) (AppendResult, error) {
 	l.append.Lock()
 	at, err := l.abortTransactionLocked(producerID, opts)
@@ -91,8 +91,8 @@ func (l *Log) AbortTransaction(producerID int64, opts *AppendOptions) (AppendRes
 	return at, nil
 }
 
-// abortTransactionLocked uses the epoch of the coordinator that wrote last, unless opts has a newer
-// one.
+// abortTransactionLocked writes the ABORT marker. It uses the producer's last coordinator epoch,
+// unless opts has a newer coordinator epoch.
 func (l *Log) abortTransactionLocked(producerID int64, opts *AppendOptions) (AppendResult, error) {
 	if err := l.writableLocked(); err != nil {
 		return AppendResult{}, err

@@ -12,26 +12,31 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// TruncateTo removes every record at or above offset; the next record gets offset. At or above
-// the log end nothing is removed. Below the first segment the log becomes empty and starts at offset.
+// TruncateTo removes every record at or above offset, so that offset becomes the log end. If offset
+// is at or above the log end, nothing is removed. If offset is below the first segment, the log
+// becomes empty and starts at offset.
 //
-// A batch that holds offset in its middle is split. That copies its segment, so it needs disk
-// space, and fails on a damaged segment. Three kinds of batches cannot be split: one with a
-// producer id, unless Pack has rewritten its part of the log; one in an old format; and one
-// that AppendReplicated has written since the log was opened. If such a batch has records below
-// both offset and the high watermark, TruncateTo returns ErrCommitted and changes nothing.
-// Otherwise it removes the whole batch, which leaves a gap below offset.
+// If offset falls inside a batch, the batch is split. Splitting copies the segment, so it needs disk
+// space, and fails on a damaged segment. Three kinds of batches cannot be split:
 //
-// When it returns the cut is on disk. Iterations beyond offset end with
-// ErrTruncated; those below go on and do not see the old records.
+//   - a batch with a producer id, unless Pack has rewritten its part of the log;
+//   - a batch in an old message format;
+//   - a batch that AppendReplicated has written since the log was opened.
 //
-// In a log with Options.Replicated an offset below the high watermark is refused
-// with ErrCommitted: other replicas rely on what is there. In any other log the high
-// watermark is the log end, and only protects records below offset. See ForceTruncateTo.
+// If such a batch has records below both offset and the high watermark, TruncateTo returns
+// ErrCommitted and changes nothing. Otherwise it removes the whole batch, which leaves a gap below
+// offset.
+//
+// When TruncateTo returns, the truncation is on disk. Iterations that have read beyond offset end
+// with ErrTruncated. Other iterations continue, and do not see the removed records.
+//
+// With Options.Replicated, an offset below the high watermark is refused with ErrCommitted, because
+// other replicas rely on those records. Without that option any offset is allowed: the high watermark
+// is the log end, and matters only for a batch that cannot be split. See ForceTruncateTo.
 func (l *Log) TruncateTo(offset int64) error { return l.truncateTo(offset, false) }
 
-// ForceTruncateTo is TruncateTo that never returns ErrCommitted. It lowers the high watermark if
-// needed, and removes a batch that cannot be split with all of its records.
+// ForceTruncateTo is like TruncateTo, but never returns ErrCommitted. It lowers the high watermark if
+// needed. If a batch cannot be split, it removes the whole batch.
 func (l *Log) ForceTruncateTo(offset int64) error { return l.truncateTo(offset, true) }
 
 func (l *Log) truncateTo(offset int64, force bool) error {
@@ -58,9 +63,9 @@ func (l *Log) truncateTo(offset int64, force bool) error {
 	return nil
 }
 
-// forgetEmptyEpochsLocked handles a truncation that removes no records. It still drops a leader
-// epoch that begins at the log end, which remains when another leader was elected before this one
-// wrote anything (UnifiedLog.truncateTo).
+// forgetEmptyEpochsLocked handles a truncation that removes no records. It still drops a leader epoch
+// that begins at the log end. Such an empty epoch is left when a leader is replaced before it writes
+// anything (UnifiedLog.truncateTo).
 func (l *Log) forgetEmptyEpochsLocked() error {
 	if !l.opts.Replicated {
 		return nil
@@ -68,8 +73,8 @@ func (l *Log) forgetEmptyEpochsLocked() error {
 	return l.epochs.Truncate(l.end.Load())
 }
 
-// TruncateFullyAndStartAt removes every record; the log is then empty and
-// starts at offset, which may lie anywhere.
+// TruncateFullyAndStartAt removes every record. The log is then empty and starts at offset, which may
+// be below or above the old log's range.
 func (l *Log) TruncateFullyAndStartAt(offset int64) error {
 	if offset < 0 {
 		return fmt.Errorf("truncate: %w", &OptionError{Field: "offset", Value: fmt.Sprint(offset), Want: "0 or above"})
@@ -117,7 +122,7 @@ func (l *Log) lockForTruncation() (unlock func(), err error) {
 // truncateLocked truncates at an offset inside the log. It removes segments from last to first, so
 // that a crash midway leaves no hole.
 func (l *Log) truncateLocked(set *segmentset.Set, offset int64) error {
-	// Rewrite the tail now, while all of it is still where recovery found it.
+	// Rewrite the recovered tail first, because the truncation may cut off part of its byte range.
 	if err := errors.Join(l.writeTailLocked(), l.leaveJournalLocked(), l.files.Points.Forget()); err != nil {
 		return err
 	}
@@ -143,8 +148,8 @@ func (l *Log) truncateLocked(set *segmentset.Set, offset int64) error {
 	return nil
 }
 
-// lowerState lowers the offsets in the state file and the checkpoints that exceed offset, which
-// lies in the segment last.
+// lowerState caps the offsets in the state file and in the checkpoints at offset. The argument `last`
+// is the segment that contains offset.
 func (l *Log) lowerState(last *segment.Segment, offset int64) error {
 	l.lowerDurable(offset)
 	err := l.files.ChangeState(func(st *checkpoint.State) {
@@ -160,7 +165,7 @@ func (l *Log) lowerState(last *segment.Segment, offset int64) error {
 	return l.lowerCheckpoints(offset)
 }
 
-// cutFiles removes the later segments, and cuts last at offset.
+// cutFiles removes the segments in `later`, and truncates the segment `last` at offset.
 func (l *Log) cutFiles(last *segment.Segment, later []*segment.Segment, offset int64) error {
 	if err := removeBackwards(later); err != nil {
 		return err
@@ -173,13 +178,14 @@ func (l *Log) cutFiles(last *segment.Segment, later []*segment.Segment, offset i
 	if err := last.TruncateTo(offset); err != nil {
 		return err
 	}
-	// A reader may have loaded the new generation and then positioned itself in the truncated
-	// bytes.
+	// Increment the generation again, because a reader may have loaded the previous increment and
+	// then positioned itself in the bytes that were just truncated.
 	l.publish(func(v *view) { v.generation++ })
 	return l.lowerStart(offset)
 }
 
-// keepGapLocked rolls at offset: only the name of the next segment records a gap at the end.
+// keepGapLocked rolls at offset, because the file name of a new segment is the only way to record a
+// gap at the end of the log.
 func (l *Log) keepGapLocked(offset int64) error {
 	err := l.rollLocked(offset)
 	if err == nil && l.captureProducersLocked(offset) {
@@ -189,7 +195,7 @@ func (l *Log) keepGapLocked(offset int64) error {
 }
 
 // removeBackwards removes segments from last to first. After a failure it closes the remaining
-// ones: only the next open can determine which of their files still exist.
+// segments, because only the next open can determine which of their files still exist.
 func removeBackwards(segments []*segment.Segment) error {
 	for i, s := range slices.Backward(segments) {
 		if err := s.Remove(); err != nil {
@@ -203,8 +209,8 @@ func removeBackwards(segments []*segment.Segment) error {
 }
 
 // truncateProducers resets producers, transactions and leader epochs to their state at offset, and
-// removes the snapshots above it. An open log knows if it has never had a batch with a producer id,
-// and then needs no replay.
+// removes the snapshots above offset. It skips the replay if the log has never had a batch with a
+// producer id.
 func (l *Log) truncateProducers(segments []*segment.Segment, offset int64) error {
 	l.producers.snapshots = nil
 	if err := l.reloadProducers(segments, offset, !l.producers.any); err != nil {
@@ -237,15 +243,16 @@ func (l *Log) lowerStart(offset int64) error {
 	return l.owner.lowerStart(offset)
 }
 
-// lowerUnstable must run before readers can see that transaction markers are gone. It hides from
-// read-committed readers everything above the truncation, and the records of transactions that are
-// open again. The offset is raised again once the new log end is published.
+// lowerUnstable lowers the first unstable offset. It must run before readers can see that a
+// truncation has removed transaction markers. This hides two things from ReadCommitted readers:
+// everything above the truncation point, and the records of transactions that are open again. The
+// first unstable offset is raised again once the new log end is published.
 func (l *Log) lowerUnstable(offset int64) { l.unstable.Store(min(l.unstable.Load(), offset)) }
 
 func (l *Log) lowerDurable(offset int64) { l.durable.Store(min(l.durable.Load(), offset)) }
 
-// publishTruncated notifies readers, before the files change, that the log now ends at offset and
-// that anything they have read from lowest on is invalid.
+// publishTruncated notifies readers, before the files change, that the log now ends at offset.
+// Records that they have read at or above the offset `lowest` are invalid.
 func (l *Log) publishTruncated(keep []*segment.Segment, offset, lowest int64) {
 	l.watermark.Store(min(l.watermark.Load(), offset))
 	l.end.Store(offset)
@@ -308,7 +315,7 @@ func (l *Log) restartLocked(offset int64) error {
 	return l.epochs.Settle(offset, offset)
 }
 
-// replaceAll removes the old segments, and creates an empty one at offset.
+// replaceAll removes the old segments, and creates an empty segment at offset.
 func (l *Log) replaceAll(old []*segment.Segment, offset int64) (*segment.Segment, error) {
 	if err := removeBackwards(old); err != nil {
 		return nil, err
@@ -329,7 +336,7 @@ func (l *Log) publishEmpty(s *segment.Segment) {
 }
 
 // publishRemains keeps the log readable after replaceAll has failed and closed all old segments. It
-// reopens, read-only, those whose files still exist.
+// reopens, read-only, the old segments whose files still exist.
 func (l *Log) publishRemains(old []*segment.Segment, offset int64) {
 	o := l.segmentOptions()
 	o.ReadOnly = true
@@ -353,7 +360,8 @@ func (l *Log) publishRemains(old []*segment.Segment, offset int64) {
 	l.publishTruncated(left, end, end)
 }
 
-// moveStart sets the log start offset, on disk first. maintain is held.
+// moveStart saves the new log start offset on disk, and then publishes it. The caller holds the
+// maintain lock.
 func (l *Log) moveStart(offset int64) error {
 	if err := l.files.ChangeState(func(st *checkpoint.State) { st.LogStartOffset = offset }); err != nil {
 		return err
@@ -370,7 +378,7 @@ func (l *Log) raiseStart(offset int64) {
 	l.append.Lock()
 	defer l.append.Unlock()
 	l.producers.OnLogStart(offset)
-	// An epoch list that begins too early is still correct, so it is saved only with its next
-	// change.
+	// An epoch list that begins below the log start is still correct, so the checkpoint file is not
+	// rewritten until the list changes again.
 	l.epochs.TruncateFromStart(offset)
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// judgeCutLocked reports whether a batch must be split before the log is truncated to offset, or
-// refuses the truncation.
+// judgeCutLocked reports whether a batch must be split before the log is truncated to offset. It
+// returns an error if the truncation is not allowed.
 func (l *Log) judgeCutLocked(offset int64, force bool) (split bool, err error) {
 	start, watermark := l.logStart(), l.HighWatermark()
 	switch {
@@ -70,12 +70,12 @@ func batchAround(s *segment.Segment, offset int64) (b record.Batch, found bool, 
 	return b, found && err == nil, err
 }
 
-// whyWholeLocked says why a batch cannot be split at offset, or returns "".
+// whyWholeLocked returns the reason why b cannot be split at offset, or "" if it can be split.
 func (l *Log) whyWholeLocked(b record.Batch, offset int64) string {
 	switch copied := l.append.replicated; {
 	case b.Magic() != record.MagicV2:
 		return "it has an old format"
-	case offset < l.files.StateNow().Joined: // no producer sends a packed batch again
+	case offset < l.files.StateNow().Joined: // producers never retry a batch that has been packed
 		return ""
 	case b.ProducerID() >= 0:
 		return "its producer may send it again"

@@ -16,10 +16,10 @@ const (
 	CleanupDelete CleanupPolicy = iota
 	// CleanupCompact keeps the last record of each key. Records need keys.
 	CleanupCompact
-	// CleanupCompactDelete does both.
+	// CleanupCompactDelete both compacts the log and removes old segments.
 	CleanupCompactDelete
-	// CleanupNone does neither: only records below the log start go. Kafka has an
-	// empty list for it.
+	// CleanupNone neither compacts nor applies retention. Only records below the log start are
+	// removed. In Kafka this is an empty cleanup.policy list.
 	CleanupNone
 )
 
@@ -44,10 +44,10 @@ func (p CleanupPolicy) String() string {
 	return fmt.Sprintf("CleanupPolicy(%d)", int8(p))
 }
 
-// rules are what every record of an append must keep to (LogValidator.java).
+// rules are the checks that every record of an append must pass (LogValidator.java).
 type rules struct {
 	keyed            bool
-	oldest, youngest int64 // timestamps, for record.CreateTime
+	oldest, youngest int64 // the range of allowed timestamps, with record.CreateTime
 	now              int64
 	timed            bool
 	broken           []RecordError
@@ -55,7 +55,8 @@ type rules struct {
 
 func (r *rules) set(o *Options, now int64) {
 	r.keyed, r.timed, r.now = o.CleanupPolicy.Compacts(), o.TimestampType == record.CreateTime, now
-	r.oldest, r.youngest = max(now, 0)-math.MaxInt64, math.MaxInt64 // as in Kafka, an age must fit 64 bits
+	// As in Kafka, now - timestamp must fit in an int64.
+	r.oldest, r.youngest = max(now, 0)-math.MaxInt64, math.MaxInt64
 	if limit := o.TimestampBeforeMax; limit != noTimeLimit {
 		r.oldest = r.now - limit.Milliseconds()
 	}
@@ -64,7 +65,7 @@ func (r *rules) set(o *Options, now int64) {
 	}
 }
 
-// allow reports that check would find nothing in any record.
+// allow reports whether the summary of a batch proves that all its records would pass rules.check.
 func (r *rules) allow(all record.Skimmed) bool {
 	return !(r.keyed && all.Keyless) && all.Oldest >= max(0, r.oldest) && all.Newest <= r.youngest
 }
@@ -79,9 +80,9 @@ func (r *rules) check(i int, rec *Record) {
 	}
 }
 
-// stamped records that a client's batch claims LogAppendTime, which only the log may set. For a
-// topic with record.CreateTime, Kafka accepts such a batch if it has a timestamp, and then does not
-// know the times of its records.
+// stamped rejects a client's batch that is marked as LogAppendTime, because only the log may set that
+// type. For a topic with record.CreateTime, Kafka accepts such a batch if it has a timestamp, but
+// then does not know the timestamps of the batch's records.
 func (r *rules) stamped() {
 	r.broken = append(r.broken, RecordError{0, fmt.Errorf("%w: a client's batch with log append time", ErrInvalidTimestamp)})
 }
@@ -95,7 +96,8 @@ func (r *rules) err() error {
 	return &RecordsError{r.broken}
 }
 
-// joinedBytes is the most that the records of a batch may take if the log itself joins them.
+// joinedBytes returns the maximum size of the records in a batch that the log builds by merging, for
+// AppendLater or Pack.
 func (o *Options) joinedBytes() int {
 	stored := min(int64(o.MaxMessageBytes), o.SegmentBytes, 16<<20) - record.HeaderSize
 	return int(min(stored, o.MaxDecompressedBytes, int64(cmp.Or(o.MaxDecompressedRecordBytes, math.MaxInt32))))
@@ -108,8 +110,8 @@ func packFits(pack, replicated bool) error {
 	return nil
 }
 
-// readable refuses a batch whose records could not be read, as far as it can check that without
-// decompression. Uncompressed records must have rising offsets.
+// readable returns an error if readers could not read the records of b. It checks only what it can
+// without decompressing. In an uncompressed batch, the record offsets must increase.
 func readable(b record.Batch, it *record.Iterator) error {
 	if b.Codec() != record.None {
 		return it.CheckSize(b)
