@@ -20,14 +20,14 @@ import (
 
 // RestoreOptions are choices for Restore. nil means none.
 type RestoreOptions struct {
-	// FS holds both the backup and the target. Default: that of the operating system.
+	// FS is the file system of both the backup and the target. Default: the operating system's.
 	FS FS
 }
 
-// Restore makes the log or log directory that the backup in from holds, at target. The
-// target must be missing or empty. Restore checks every byte and rebuilds the indexes.
-// It works in a directory beside the target and renames that at the end, so a failed
-// restore leaves no partial log. [RestoreFrom] has more choices.
+// Restore reads the backup in the directory `from`, and recreates the log or log directory at target.
+// The target must be missing or empty. Restore checks every byte and rebuilds the indexes. It writes
+// to a temporary directory next to the target and renames that directory at the end, so a failed
+// restore leaves no partial log. [RestoreFrom] has more options.
 func Restore(ctx context.Context, from, target string, opts *RestoreOptions) (BackupResult, error) {
 	res, err := restoreBeside(ctx, cmp.Or(cmp.Or(opts, &RestoreOptions{}).FS, FS(vfs.OS)), from, target)
 	if err != nil {
@@ -71,18 +71,19 @@ func restoreBeside(ctx context.Context, fsys FS, from, target string) (res Backu
 
 // RestoreFromOptions are choices for RestoreFrom. The zero value restores the newest point.
 type RestoreFromOptions struct {
-	// At selects the last point up to that time. Zero means the newest one.
+	// At selects the last restore point at or before this time. Zero selects the newest point.
 	At time.Time
-	// Topics, if not empty, leaves out all other topics except those of groups and transactions.
-	// The result cannot continue the store's history.
+	// Topics, if not empty, restricts the restore to these topics, __consumer_offsets and
+	// __transaction_state. A directory restored this way cannot continue the store's history.
 	Topics []string
 	// DryRun only describes the point. It does not look at the target.
 	DryRun bool
 	// Timeout is how long a request may stall, or keep failing. Default: 30 seconds.
 	Timeout time.Duration
-	// Progress, if not nil, gets the bytes that are in place. Calls do not overlap.
+	// Progress, if not nil, is called with the bytes restored so far and the total. Calls do not
+	// overlap.
 	Progress func(done, total int64)
-	// FS holds the target. Default: that of the operating system.
+	// FS is the file system of the target. Default: the operating system's.
 	FS FS
 }
 
@@ -93,8 +94,8 @@ type RestorePoint struct {
 	LogBytes map[string]int64
 	// Source is the path of the directory that was shipped.
 	Source string
-	// Oldest and Newest are the first and the last point of the history. Either is zero if damage
-	// hides it.
+	// Oldest and Newest are the times of the first and the last point in the history. A field is zero
+	// if damage makes that point unreadable.
 	Oldest, Newest time.Time
 	// Gaps are the ranges of offsets that retention removed before they were shipped.
 	Gaps []BackupGap
@@ -104,8 +105,9 @@ type RestorePoint struct {
 // Offsets are unchanged, and groups, producers and transactions match the records. It checks every
 // byte, and changes nothing in the store, so a running writer does not notice it.
 //
-// It works in place. Until it has succeeded the target cannot be opened, and another call keeps
-// what is there already. ErrNoPoint means that the history has no point at that time.
+// RestoreFrom writes directly into target, which cannot be opened until the restore has succeeded. If
+// you repeat an interrupted call, the data already restored is kept. ErrNoPoint means that the
+// history has no point at the time opts.At.
 func RestoreFrom(ctx context.Context, store remote.Store, target string, opts RestoreFromOptions) (RestorePoint, error) {
 	point, err := restoreFrom(ctx, store, target, opts)
 	if err != nil {
@@ -139,14 +141,16 @@ func restoreFrom(ctx context.Context, store remote.Store, target string, opts Re
 // TakeOver prepares the directory dir to continue the history in a store. Call it before OpenDir
 // with the same store.
 //
-//   - If dir is missing or empty, it ends the store's writer, and then restores the newest point,
-//     if there is one. It also finishes such a restore.
-//   - If RestoreFrom has made dir and it has not shipped since, it ends the store's writer. The
-//     points after the restored one stay restorable for the length of the window.
-//   - It does nothing to any other directory, which OpenDir accepts only if it is the store's writer.
+//   - If dir is missing or empty, TakeOver fences the store's current writer, and then restores the
+//     newest point, if there is one. If such a restore was interrupted, TakeOver finishes it.
+//   - If RestoreFrom created dir, and dir has not uploaded anything since, TakeOver fences the
+//     store's current writer. The points after the restored point stay restorable for the length of
+//     the window.
+//   - TakeOver does nothing to any other directory. OpenDir accepts such a directory only if it is
+//     the store's current writer.
 //
-// A writer that is ended can add nothing to the history. restored is nil unless TakeOver has restored
-// a point. Of opts it uses Timeout, Progress and FS.
+// A fenced writer can add nothing to the history. The result `restored` is nil unless TakeOver has
+// restored a point. TakeOver uses only the fields Timeout, Progress and FS of opts.
 func TakeOver(ctx context.Context, store remote.Store, dir string, opts RestoreFromOptions) (restored *RestorePoint, err error) {
 	r := &restoring{opts: RestoreFromOptions{Timeout: opts.Timeout, Progress: opts.Progress, FS: opts.FS}}
 	if restored, err = r.takeOver(ctx, store, dir); err != nil {
@@ -164,7 +168,8 @@ func (r *restoring) takeOver(ctx context.Context, store remote.Store, dir string
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, r.Close()) }()
-	// The claim comes first: whatever the old writer has acknowledged is then in the newest point.
+	// Fence the old writer first, so that the newest point contains everything that it has
+	// acknowledged.
 	if err := backup.TakeOver(ctx, c, true); err != nil {
 		return nil, errors.Join(err, r.EndIfEmpty())
 	}
@@ -285,8 +290,9 @@ func (r *restoring) finishLog(ctx context.Context, dir string, want backup.Log) 
 	return nil
 }
 
-// passEpoch raises the leader epoch of a served log above one that a later point has. Clients that
-// have seen that epoch ignore a leader with a lower one.
+// passEpoch raises the leader epoch of a served log above the argument `seen`, which is the epoch in
+// the newest restore point. Clients may have seen that epoch, and they ignore a leader with a lower
+// epoch.
 func (l *Log) passEpoch(seen int32) error {
 	root, err := l.files.ServedDirectory()
 	if err != nil || root == "" || l.LeaderEpoch() > seen || seen >= brokermeta.LeaderEpochLimit(l.opts.FS, root, filepath.Base(l.files.Path)) {
@@ -299,13 +305,15 @@ func (l *Log) passEpoch(seen int32) error {
 type VerifyBackupOptions struct {
 	// Timeout is how long a request may stall, or keep failing. Default: 30 seconds.
 	Timeout time.Duration
-	// Progress, if not nil, gets the bytes that were checked. Calls do not overlap.
+	// Progress, if not nil, is called with the bytes checked so far and the total. Calls do not
+	// overlap.
 	Progress func(done, total int64)
 }
 
 // BackupReport is what VerifyBackup has found.
 type BackupReport struct {
-	// Oldest and Newest are the first and the last of the Points that were read.
+	// Points counts the restore points that were read. Oldest and Newest are the times of the first
+	// and the last point.
 	Oldest, Newest time.Time
 	Points         int64
 	// Objects and Bytes count what was read and checked.
@@ -320,9 +328,9 @@ type BackupReport struct {
 // Object has the key, and Err the cause. It matches ErrInvalidBackup.
 type BackupDamage = backup.DamageError
 
-// VerifyBackup checks the history in a store: that its chain has no hole, and that every byte of
-// every point matches its checksum. It downloads all of them. Damage is no error, and is in the
-// report. A writer may run meanwhile.
+// VerifyBackup checks the history in a store: that its chain has no gap, and that every byte of every
+// point matches its checksum. It downloads all points. Damage is returned in the report, not as an
+// error. A writer may run meanwhile.
 func VerifyBackup(ctx context.Context, store remote.Store, opts VerifyBackupOptions) (BackupReport, error) {
 	report, err := backup.Verify(ctx, store, opts.Timeout, opts.Progress)
 	if err != nil {

@@ -51,7 +51,8 @@ type VerifyOptions = verify.VerifyOptions
 //     thousand problems.
 //   - ReadableBelow is the offset below which every record can be read.
 //   - Segments is the number of .log files, and Bytes is their total size.
-//   - DamagedSegments counts the segments with damage, and Unreadable counts the unusable bytes.
+//   - DamagedSegments counts the segments with damage, and Unreadable counts the bytes that are not
+//     part of a valid batch.
 //   - Batches and Records count the valid batches and records.
 //   - Stopped is true if FailFast or an error ended the check early.
 type VerifyReport = verify.VerifyReport

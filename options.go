@@ -257,7 +257,7 @@ const (
 	defaultSegmentAge         = 7 * 24 * time.Hour
 	defaultMaxMessageBytes    = 1<<20 + 12
 	defaultLookupBytes        = 48 << 20
-	maxLookupBytes            = 64 << 30 // up to a sixteenth is for a table of them
+	maxLookupBytes            = 64 << 30 // the cache's hash table can take up to a sixteenth of this size
 	defaultAheadBytes         = 4 << 20
 	defaultRetentionTime      = 7 * 24 * time.Hour
 	defaultTimestampAfterMax  = time.Hour
