@@ -201,8 +201,11 @@ func (l *Log) finishAppend(lastOffset int64, opts *AppendOptions) error {
 	if l.maintain.rolled.Load() {
 		l.retainAfterRoll()
 	}
-	if opts.sync(l.settings().Sync) == SyncNever && !l.syncDue(lastOffset) {
-		return nil
+	if opts.sync(l.settings().Sync) != SyncNever {
+		return l.commitDurably(lastOffset + 1)
 	}
-	return l.commitDurably(lastOffset + 1)
+	if l.syncDue(lastOffset) { // the flush limits are about the local disk
+		return l.commitLocally(lastOffset + 1)
+	}
+	return nil
 }

@@ -62,6 +62,9 @@ func (d *Dir) report(what string, err error) error {
 		return nil
 	}
 	err = fmt.Errorf("%s: %w", what, err)
+	if errors.Is(err, ErrTakenOver) { // the shipper has logged it
+		return err
+	}
 	d.logger().Error("maintenance", "cause", err)
 	if f := d.opts.Events.MaintenanceFailed; f != nil {
 		f(err)

@@ -152,6 +152,9 @@ type DirEvents struct {
 	UnknownRetention func(topics []string)
 	// ReplicaChanged is Events.ReplicaChanged of any log.
 	ReplicaChanged func(topic string, partition int32, otherNodes []int32)
+	// ShippingEnded is called once if the Dir can never ship to its remote store again, as after
+	// ErrTakenOver. It must not call Close.
+	ShippingEnded func(cause error)
 }
 
 // Identity names the cluster and node that own a log directory (meta.properties,

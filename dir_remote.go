@@ -97,11 +97,14 @@ func (d *Dir) claimStore() error {
 	d.remote.Shipper = backup.NewShipper(backup.Config{
 		Store: o.Store, FS: d.opts.FS, Source: d.path, Directory: true, Window: o.Window, Timeout: o.Timeout, Progress: o.Progress, Logger: logger,
 	}, d.remote.source, o.Interval)
-	d.remote.Stopped = func(error) {
+	d.remote.Stopped = func(cause error) {
 		for _, p := range d.all() {
 			if l := p.log.Load(); l != nil {
 				l.arrivals.announce() // wake the callers that wait for the store
 			}
+		}
+		if f := d.opts.Events.ShippingEnded; f != nil {
+			f(cause)
 		}
 	}
 	ctx, optional := context.Background(), !o.Sync && backup.HasShipped(d.opts.FS, d.path)
@@ -181,6 +184,9 @@ func (d *Dir) Ship(ctx context.Context) error {
 	}
 	return nil
 }
+
+// RemoteOptions returns DirOptions.Remote, with its defaults filled in if it has a store.
+func (d *Dir) RemoteOptions() RemoteOptions { return d.opts.Remote }
 
 // RemoteStats describes the shipping of a Dir.
 type RemoteStats struct {

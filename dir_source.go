@@ -4,10 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"sync/atomic"
 
 	"github.com/seglog/seglog/internal/backup"
 	"github.com/seglog/seglog/internal/brokermeta"
+	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
@@ -108,7 +110,7 @@ func (s *dirSource) ownFolders(full bool) (cuts []backup.Cut, folders []string, 
 			return nil, nil, fmt.Errorf("%w: %s or its lock file was deleted or moved", ErrMoved, s.path)
 		}
 	}
-	cuts, folders = []backup.Cut{s.top.Cut()}, []string{"."}
+	cuts, folders = []backup.Cut{s.topCut()}, []string{"."}
 	metadata, err := backup.StaticFolder(s.opts.FS, s.path, brokermeta.DirName)
 	if metadata != nil {
 		if folders = append(folders, metadata.Path); full {
@@ -116,6 +118,17 @@ func (s *dirSource) ownFolders(full bool) (cuts []backup.Cut, folders []string, 
 		}
 	}
 	return cuts, folders, err
+}
+
+// topCut returns the files of the top directory. If writes are acknowledged before they are shipped,
+// it adds a file that exists only in the store, and so in every restored copy.
+func (s *dirSource) topCut() backup.Cut {
+	cut := s.top.Cut()
+	if s.continuous && !s.opts.Remote.Sync && slices.ContainsFunc(s.all(), func(p *partition) bool { return p.topic == brokermeta.TransactionsTopic }) &&
+		!slices.ContainsFunc(cut.Files, func(f backup.Source) bool { return f.Name == layout.RewoundName }) {
+		cut.Files = append(cut.Files, backup.Source{Name: layout.RewoundName, Data: []byte{}, ID: layout.RewoundName})
+	}
+	return cut
 }
 
 // openAll returns the logs of the partitions. skipped has the errors of those that are left out.

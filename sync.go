@@ -64,6 +64,11 @@ func (l *Log) syncUndone() error {
 // commit returns once everything below offset is on disk, in the journal or in the log's files.
 func (l *Log) commit(offset int64) error {
 	l.requestShipment(offset)
+	return l.commitLocally(offset)
+}
+
+// commitLocally is commit without asking for a shipment.
+func (l *Log) commitLocally(offset int64) error {
 	stream, bytes, end := l.sync.journal, l.append.bytes.Load(), l.end.Load()
 	switch {
 	case stream == nil:

@@ -30,6 +30,17 @@ func (l *Log) commitDurably(offset int64) error {
 	return l.awaitShipped(offset)
 }
 
+// SyncLocal returns once the records below offset that the log has are on the local disk. Unlike
+// WaitDurable it never waits for the remote store. Use it to order two writes: each shipment is
+// one moment of the whole Dir, so the store never has a later write without an earlier one.
+func (l *Log) SyncLocal(offset int64) error {
+	at := l.Offsets()
+	if offset = min(offset, at.End); offset <= at.Durable {
+		return nil
+	}
+	return l.commitLocally(offset)
+}
+
 // requestShipment lets the upload of the records below offset run beside their fsync.
 func (l *Log) requestShipment(offset int64) {
 	if l.shipping.sync && l.shipping.end.Load() < offset {

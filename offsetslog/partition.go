@@ -50,6 +50,8 @@ type change struct {
 	// ends marks the end of a transaction.
 	ends   bool
 	result seglog.TransactionResult
+	// decided means that a coordinator has stored the result, and repeats the marker if it is lost.
+	decided bool
 }
 
 func newPartition(s *Store, n int32, exists bool) *partition {
@@ -310,7 +312,9 @@ func (p *partition) awaitApplied(ctx context.Context, last int64) error {
 	if p.store.opts.Sync == seglog.SyncNever {
 		return nil // applied when it was appended
 	}
-	if err := p.log.Load().WaitDurable(ctx, last+1); err != nil {
+	bounded, release := p.store.remote.Bound(ctx)
+	defer release()
+	if err := p.log.Load().WaitDurable(bounded, last+1); err != nil {
 		if ctx.Err() != nil {
 			return waiting.Err(ctx)
 		}
@@ -427,8 +431,23 @@ func (p *partition) write(e *encoder) error {
 	}
 	if err = p.drain(); err == nil {
 		e.free()
+	} else if errors.Is(err, seglog.ErrNotShipped) {
+		p.applyUnshipped()
 	}
 	return err
+}
+
+// applyUnshipped applies the removals that write has queued, although the remote store lacks them.
+// If they were applied later, they could remove a group that members have joined meanwhile. An
+// empty change stays queued, so that a retry still waits for the store. order must be held.
+func (p *partition) applyUnshipped() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if n := len(p.mu.queue); n > 0 {
+		last := p.mu.queue[n-1].last
+		p.applyLocked(last)
+		p.mu.queue = append(p.mu.queue, change{base: last, last: last})
+	}
 }
 
 // coordinatorError maps an error of the log to Kafka's coordinator error.

@@ -10,6 +10,7 @@ import (
 	"weak"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/waiting"
 )
 
 // Topic is the name of the topic.
@@ -180,6 +181,7 @@ type Store struct {
 	opts       Options
 	partitions []*partition
 	clock      expiryClock
+	remote     *waiting.Limit // nil unless the Dir has Remote.Sync
 
 	closed atomic.Bool
 	// ending runs Close once and keeps its result.
@@ -204,6 +206,9 @@ func Open(dir *seglog.Dir, opts Options) (*Store, error) {
 	}
 	s := &Store{logs: dir, dir: dir, opts: opts}
 	s.clock.start()
+	if remote := dir.RemoteOptions(); remote.Sync {
+		s.remote = waiting.NewLimit(remote.Timeout, seglog.ErrNotShipped)
+	}
 	if _, taken := inUse.LoadOrStore(weak.Make(dir), nil); taken {
 		return nil, fmt.Errorf("open offsets: %w: the Dir has a Store already; share that one, or close it first", seglog.ErrLocked)
 	}
@@ -326,9 +331,13 @@ func (s *Store) Close() error {
 	return s.ending.err
 }
 
+// closeGrace is how long Close lets calls wait for the remote store.
+const closeGrace = time.Second
+
 func (s *Store) closeOnce() error {
 	defer inUse.Delete(weak.Make(s.dir))
 	s.stop()
+	s.remote.EndAfter(closeGrace)
 	s.closed.Store(true)
 	s.done.Wait()
 	var errs []error

@@ -111,11 +111,18 @@ func (s *Store) EndTransaction(ctx context.Context, group string, producer Produ
 	if err != nil {
 		return err
 	}
-	return s.EndTransactionIn(ctx, p.n, producer, result, coordinatorEpoch)
+	last, err := p.endTransaction(producer, result, coordinatorEpoch, false)
+	if err != nil {
+		return err
+	}
+	return p.awaitApplied(ctx, last)
 }
 
 // EndTransactionIn is EndTransaction for a transaction coordinator, which knows the number
 // of the partition and not the group. It waits while the partition is loading.
+//
+// With seglog.RemoteOptions.Sync it does not wait until the remote store has the marker. The
+// coordinator's decision must be there already.
 func (s *Store) EndTransactionIn(ctx context.Context, partition int32, producer Producer, result seglog.TransactionResult, coordinatorEpoch int32) error {
 	if partition < 0 || partition >= s.Partitions() {
 		return ErrUnknownPartition
@@ -124,14 +131,42 @@ func (s *Store) EndTransactionIn(ctx context.Context, partition int32, producer 
 	if err := p.ready(ctx, true); err != nil {
 		return err
 	}
-	last, err := p.endTransaction(producer, result, coordinatorEpoch)
+	last, err := p.endTransaction(producer, result, coordinatorEpoch, true)
 	if err != nil {
 		return err
 	}
-	return p.awaitApplied(ctx, last)
+	if s.remote == nil || s.opts.Sync == seglog.SyncNever {
+		return p.awaitApplied(ctx, last)
+	}
+	return p.applyDecided(ctx, last)
 }
 
-func (p *partition) endTransaction(producer Producer, result seglog.TransactionResult, coordinatorEpoch int32) (last int64, err error) {
+// applyDecided applies the marker at last once it is on the local disk. Changes are applied in log
+// order, so it waits until the remote store has the other changes before it.
+func (p *partition) applyDecided(ctx context.Context, last int64) error {
+	if err := p.log.Load().SyncLocal(last + 1); err != nil {
+		return coordinatorError(err)
+	}
+	before := int64(-1)
+	p.mu.RLock()
+	for _, c := range p.mu.queue {
+		if c.last < last && !c.decided {
+			before = c.last
+		}
+	}
+	p.mu.RUnlock()
+	if before >= 0 {
+		if err := p.awaitApplied(ctx, before); err != nil {
+			return err
+		}
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.applyLocked(last)
+	return nil
+}
+
+func (p *partition) endTransaction(producer Producer, result seglog.TransactionResult, coordinatorEpoch int32, decided bool) (last int64, err error) {
 	p.order.Lock()
 	defer p.order.Unlock()
 	log, err := p.writable()
@@ -144,6 +179,6 @@ func (p *partition) endTransaction(producer Producer, result seglog.TransactionR
 		return 0, coordinatorError(err)
 	}
 	delete(p.sequences, producer.ID)
-	p.enqueue(change{base: at.BaseOffset, last: at.LastOffset, producerID: producer.ID, ends: true, result: result})
+	p.enqueue(change{base: at.BaseOffset, last: at.LastOffset, producerID: producer.ID, ends: true, result: result, decided: decided})
 	return at.LastOffset, nil
 }

@@ -27,6 +27,10 @@ type ack struct {
 	req    kmsg.ProduceRequest
 	resp   kmsg.ProduceResponse
 	writes []write
+	// wait bounds the wait for the remote store. It begins with the request, so that the timeouts
+	// of pipelined requests do not add up.
+	wait    context.Context
+	release func()
 }
 
 // write is a batch that must be on disk before the response goes out.
@@ -46,7 +50,7 @@ func newAck(h header) *ack {
 
 func (a *ack) free() {
 	clear(a.writes)
-	a.writes = a.writes[:0]
+	a.writes, a.wait, a.release = a.writes[:0], nil, nil
 	ackPool.Put(a)
 }
 
@@ -61,6 +65,7 @@ func (c *conn) acknowledge(a *ack) error {
 		c.acks.queue = make(chan *ack, max(0, c.opts.Limits.InFlight-2)) // each of the two goroutines holds one more
 		go c.sendAcks()
 	}
+	a.wait, a.release = c.store.Bound(context.Background())
 	c.acks.pending.Add(1)
 	c.acks.queue <- a // the connection reads no further while this waits
 	if c.opts.Limits.InFlight == 1 {
@@ -71,7 +76,8 @@ func (c *conn) acknowledge(a *ack) error {
 
 func (c *conn) sendAcks() {
 	for a := range c.acks.queue {
-		c.syncAll(a.writes)
+		c.syncAll(a.wait, a.writes)
+		a.release()
 		if err := c.respond(a.header, &a.resp); err != nil {
 			c.logClosing(err)
 			c.abort()
@@ -81,30 +87,25 @@ func (c *conn) sendAcks() {
 	}
 }
 
-func (s *Server) syncAll(writes []write) {
+func (s *Server) syncAll(ctx context.Context, writes []write) {
 	writes = slices.DeleteFunc(writes, func(w write) bool { return w.log.Offsets().Durable >= w.end })
 	if len(writes) <= 1 {
-		s.syncEach(writes)
+		s.syncEach(ctx, writes)
 		return
 	}
 	var syncs sync.WaitGroup
 	for share := range slices.Chunk(writes, (len(writes)+parallelSyncs-1)/parallelSyncs) {
-		syncs.Go(func() { s.syncEach(share) })
+		syncs.Go(func() { s.syncEach(ctx, share) })
 	}
 	syncs.Wait()
 }
 
-func (s *Server) syncEach(writes []write) {
+func (s *Server) syncEach(ctx context.Context, writes []write) {
 	for _, w := range writes {
-		if err := syncTo(w.log, w.end); err != nil && w.result != nil {
+		if err := w.log.WaitDurable(ctx, min(w.end, w.log.Offsets().End)); err != nil && w.result != nil {
 			refuseBatch(w.result, s.code(err), err)
 		}
 	}
-}
-
-// syncTo returns when the records below end that the log has are on disk.
-func syncTo(log *seglog.Log, end int64) error {
-	return log.WaitDurable(context.Background(), min(end, log.Offsets().End))
 }
 
 // wait returns when all produces are answered, and the socket is free for another response.

@@ -23,6 +23,9 @@ func (c *conn) deleteTopics(req *kmsg.DeleteTopicsRequest, resp *kmsg.DeleteTopi
 		}
 		resp.Topics = append(resp.Topics, out)
 	}
+	c.shipChanges(resultsOf(resp.Topics, func(r *kmsg.DeleteTopicsResponseTopic) result {
+		return result{&r.ErrorCode, &r.ErrorMessage}
+	}), unknownTopicOrPartition, unknownTopicID)
 }
 
 // deleteTopic keeps a topic that the request names more than once, as Kafka does.

@@ -20,6 +20,7 @@ const (
 	unknownTopicOrPartition  int16 = 3
 	leaderNotAvailable       int16 = 5
 	notLeaderOrFollower      int16 = 6
+	requestTimedOut          int16 = 7
 	messageTooLarge          int16 = 10
 	coordinatorNotAvailable  int16 = 15
 	invalidTopic             int16 = 17
@@ -98,6 +99,10 @@ func (s *Server) translate(err error) int16 {
 		return policyViolation
 	case errors.Is(err, context.Canceled):
 		return coordinatorNotAvailable
+	case code == kafkaStorageError && errors.Is(err, seglog.ErrNotShipped):
+		return requestTimedOut // as when Kafka's replicas do not answer: the outcome is unknown
+	case errors.Is(err, seglog.ErrNotShipped), errors.Is(err, seglog.ErrTakenOver):
+		return code // the Dir logs the cause, once
 	case code == kafkaStorageError && errors.Is(err, seglog.ErrClosed):
 		return notLeaderOrFollower // the topic is being deleted
 	case code == unknownServerError && errors.Is(err, seglog.ErrOption):

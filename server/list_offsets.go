@@ -2,6 +2,7 @@ package server
 
 import (
 	"cmp"
+	"context"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -54,8 +55,8 @@ func (c *conn) listOffsets(req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffsetsR
 }
 
 // syncListed waits until the records that are acknowledged by now are on disk, so that the
-// answer counts them, as that of a single Kafka broker does. After a failed sync the answer
-// is the end of what consumers can read.
+// answer counts them, as that of a single Kafka broker does. After a failed sync, or while the
+// remote store is away, the answer is the end of what consumers can read.
 func (c *conn) syncListed(req *kmsg.ListOffsetsRequest) {
 	var writes []write
 	for _, in := range req.Topics {
@@ -69,7 +70,14 @@ func (c *conn) syncListed(req *kmsg.ListOffsetsRequest) {
 			}
 		}
 	}
-	c.syncAll(writes)
+	ctx, release := c.store.Bound(context.Background())
+	defer release()
+	if c.store != nil {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, listWait)
+		defer cancel()
+	}
+	c.syncAll(ctx, writes)
 }
 
 // listOffset leaves result at -1 if no record matches.

@@ -50,10 +50,11 @@ func (c *conn) offsetCommit(req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetComm
 
 // prepareCommit syncs the records that a commit covers. Otherwise a power loss could keep
 // the commit and take the records, and the group would skip those that get their offsets.
+// A remote store gets the records no later than the commit.
 func (s *Server) prepareCommit(t *catalog.Topic, n int32, offset int64) error {
 	log, err := s.topics.Log(t, n)
 	if err == nil && s.opts.Sync == seglog.SyncAlways {
-		err = syncTo(log, offset)
+		err = log.SyncLocal(offset)
 	}
 	return err
 }

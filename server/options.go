@@ -23,6 +23,9 @@ type Options struct {
 	// Sync says what a produce with acks=all and an offset commit wait for. With
 	// seglog.SyncAlways, the default, the records are on disk. With seglog.SyncNever the
 	// operating system has them, as with Kafka: a power loss can take them.
+	//
+	// If the Dir has Remote.Sync, they are in the remote store too, as are the ends of
+	// transactions and changes of topics. New then refuses seglog.SyncNever.
 	Sync seglog.SyncPolicy
 	// Partitions is num.partitions: what a new topic gets unless the client says. Default: 1.
 	Partitions int32

@@ -48,6 +48,7 @@ type Server struct {
 	referrals    referrals
 	usage        *usage
 	sessionIDs   atomic.Int32
+	store        *waiting.Limit // nil unless the Dir has Remote.Sync
 
 	running context.Context // ends with Shutdown
 	stop    context.CancelFunc
@@ -83,6 +84,9 @@ func New(dir *seglog.Dir, opts Options) (*Server, error) {
 func (s *Server) open() (err error) {
 	if s.dir.TopicOptions(txn.Topic).ReadOnly {
 		return seglog.ErrReadOnly
+	}
+	if err := s.openRemote(); err != nil {
+		return err
 	}
 	if s.topics, err = catalog.Open(s.dir); err != nil {
 		return err
@@ -152,8 +156,9 @@ func (s *Server) CloseConnections() {
 }
 
 // Shutdown closes the listeners, answers the requests that have begun, and closes the
-// connections. Waiting fetches and joins return at once. If ctx ends first, Shutdown cuts
-// the connections and returns ctx's error. Either way the server is done with the Dir.
+// connections. Waiting fetches and joins return at once, and requests that wait for a remote
+// store get a retriable error within a few seconds. If ctx ends first, Shutdown cuts the
+// connections and returns ctx's error. Either way the server is done with the Dir.
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.mu.Lock()
 	s.stop()
@@ -161,6 +166,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 		c.interrupt()
 	}
 	s.mu.Unlock()
+	defer s.endStoreWaits()()
 	inTime := context.AfterFunc(ctx, s.CloseConnections)
 	s.serving.Wait()
 	var err error

@@ -102,5 +102,8 @@ func (c *Coordinator) WriteMarker(ctx context.Context, tp TopicPartition, m Mark
 	if err := c.appendMarker(log, tp, m); err != nil {
 		return err
 	}
+	if err := c.awaitStore(log, log.Offsets().End); err != nil {
+		return unavailable(err)
+	}
 	return log.Sync()
 }

@@ -18,12 +18,14 @@ import (
 	"weak"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/offsetslog"
 )
 
 // Coordinator runs the transactions of a Dir. A Dir must have only one. You may call its
 // methods from any goroutine. A context can stop a call before it begins; a call that has
-// begun waits for the disk.
+// begun waits for the disk. With seglog.RemoteOptions.Sync it also waits for the remote store, and
+// returns ErrNotAvailable after that option's Timeout.
 type Coordinator struct {
 	dir     *seglog.Dir
 	store   *offsetslog.Store // nil in AbortStored
@@ -32,6 +34,7 @@ type Coordinator struct {
 	ids     *ProducerIDs
 	state   *stateLog
 	cluster cluster
+	remote  *waiting.Limit // nil unless the Dir has Remote.Sync
 
 	// Lock order: alarms.turn, entry.mu, then mu or the locks of the state log, the store
 	// and the logs.
@@ -61,6 +64,8 @@ type entry struct {
 	// the wall clock neither ends a transaction nor keeps it open.
 	started, updated time.Time
 	idle             *list.Element // in Coordinator.idle, whose lock guards it
+	// summary is for Stats, which must not wait for mu during an outage of the remote store.
+	summary summary
 
 	// written holds what must be on disk before the next step: the records of an ongoing
 	// transaction, or the markers of a prepared one.
@@ -80,6 +85,9 @@ type entry struct {
 // and those that a Producer of an earlier process left open. Kafka clients may continue
 // theirs. A transaction that cannot be finished yet does not fail Open: see Events.Failed.
 //
+// In a restored directory that may lack acknowledged writes, Open aborts all transactions, forgets
+// all ids and removes the members of all groups, so that no client builds on a lost write.
+//
 // Close the Coordinator first, then the store, then the Dir.
 func Open(dir *seglog.Dir, store *offsetslog.Store, opts Options) (*Coordinator, error) {
 	if store == nil {
@@ -89,6 +97,9 @@ func Open(dir *seglog.Dir, store *offsetslog.Store, opts Options) (*Coordinator,
 		return nil, fmt.Errorf("open transactions: %w: the Dir has a Coordinator already; share that one, or close it first", seglog.ErrLocked)
 	}
 	c, err := load(dir, store, opts)
+	if err == nil {
+		err = c.resetAfterRestore()
+	}
 	if err != nil {
 		inUse.Delete(weak.Make(dir))
 		return nil, fmt.Errorf("open transactions: %w", err)
@@ -122,6 +133,9 @@ func load(dir *seglog.Dir, store *offsetslog.Store, opts Options) (*Coordinator,
 		dir: dir, store: store, opts: opts, ids: ids, state: state, cluster: cluster, entries: map[string]*entry{},
 		logger: cmp.Or(topic.Logger, slog.New(slog.DiscardHandler)),
 	}
+	if remote := dir.RemoteOptions(); remote.Sync {
+		c.remote = waiting.NewLimit(remote.Timeout, seglog.ErrNotShipped)
+	}
 	slices.SortFunc(loaded, func(a, b Metadata) int { return cmp.Or(cmp.Compare(a.Updated, b.Updated), compareIDs(a, b)) })
 	now := time.Now()
 	for _, m := range loaded {
@@ -130,6 +144,7 @@ func load(dir *seglog.Dir, store *offsetslog.Store, opts Options) (*Coordinator,
 		e := &entry{Metadata: m, log: log, end: log.Offsets().End, started: monotonic(now, m.Started), updated: monotonic(now, m.Updated)}
 		c.entries[m.ID] = e
 		c.idle.update(e)
+		e.summarize()
 	}
 	return c, nil
 }
@@ -159,6 +174,7 @@ func (c *Coordinator) Close() error { return c.close() }
 func (c *Coordinator) closeOnce() error {
 	defer inUse.Delete(weak.Make(c.Dir()))
 	c.stop()
+	c.remote.EndAfter(closeGrace)
 	c.background.Wait()
 	c.closed.Store(true)
 	return errors.Join(c.each(c.abortLocal), c.state.ends().sync())
@@ -271,6 +287,7 @@ func (c *Coordinator) append(e *entry, next Metadata) (err error) {
 	}
 	e.Metadata, e.renewed, e.updated = next, Session{}, now
 	c.idle.update(e)
+	e.summarize()
 	return nil
 }
 
@@ -286,6 +303,17 @@ func (c *Coordinator) write(e *entry, next Metadata) error {
 
 func (c *Coordinator) settle(e *entry) error {
 	if e.end == 0 || c.opts.Sync == seglog.SyncNever {
+		return nil
+	}
+	if err := c.awaitStore(e.log, e.end); err != nil {
+		return unavailable(err)
+	}
+	return c.settleLocally(e)
+}
+
+// settleLocally is settle for a record that no client relies on before a later write is shipped.
+func (c *Coordinator) settleLocally(e *entry) error {
+	if c.opts.Sync == seglog.SyncNever {
 		return nil
 	}
 	if err := syncTo(e.log, e.end); err != nil {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/seglog/seglog"
 )
@@ -18,7 +19,8 @@ const maxSyncs = 32
 // positions holds an end offset for each of some logs.
 type positions map[*seglog.Log]int64
 
-// sync returns when all logs are on disk up to their positions. It syncs them side by side.
+// sync returns when all logs are on the local disk up to their positions. It syncs them side by
+// side. It only orders writes, so it need not wait for a remote store.
 func (p positions) sync() error {
 	if len(p) == 1 {
 		for log, end := range p {
@@ -55,5 +57,18 @@ func syncTo(log *seglog.Log, end int64) error {
 	case at.End < end:
 		return fmt.Errorf("%s: %w", log.Dir(), seglog.ErrTruncated)
 	}
-	return log.WaitDurable(context.Background(), end)
+	return log.SyncLocal(end)
+}
+
+// closeGrace is how long Close lets calls wait for the remote store.
+const closeGrace = time.Second
+
+// awaitStore returns when the remote store has a log up to end, if the Dir has Remote.Sync.
+func (c *Coordinator) awaitStore(log *seglog.Log, end int64) error {
+	if c.remote == nil || log.Offsets().End < end { // syncTo reports a truncation
+		return nil
+	}
+	ctx, release := c.remote.Bound(context.Background())
+	defer release()
+	return log.WaitDurable(ctx, end)
 }

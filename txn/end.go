@@ -74,6 +74,9 @@ func (c *Coordinator) decide(e *entry, result seglog.TransactionResult, version 
 }
 
 // finish is the second phase. Without a decision it only waits for the id's last record.
+//
+// A marker releases records to readers, so the remote store must have the decision first. The
+// markers need not be there: Open writes them again after a restore.
 func (c *Coordinator) finish(e *entry) error {
 	if e.State == PrepareEpochFence {
 		return c.fence(e)
@@ -155,7 +158,9 @@ func (c *Coordinator) mark(e *entry, tp TopicPartition, m Marker) error {
 func (c *Coordinator) appendMarker(log *seglog.Log, tp TopicPartition, m Marker) error {
 	if tp.Topic == offsetslog.Topic && c.store != nil {
 		producer := offsetslog.Producer{ID: m.ProducerID, Epoch: m.Epoch}
-		return c.store.EndTransactionIn(context.Background(), tp.Partition, producer, m.Result, m.CoordinatorEpoch)
+		ctx, release := c.remote.Bound(context.Background())
+		defer release()
+		return c.store.EndTransactionIn(ctx, tp.Partition, producer, m.Result, m.CoordinatorEpoch)
 	}
 	opts := seglog.AppendOptions{Sync: &never, CoordinatorEpoch: m.CoordinatorEpoch}
 	_, err := log.EndTransaction(seglog.Producer{ID: m.ProducerID, Epoch: m.Epoch}, m.Result, &opts)

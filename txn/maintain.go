@@ -70,6 +70,10 @@ func (c *Coordinator) Maintain(ctx context.Context) error {
 }
 
 func (c *Coordinator) maintain(e *entry, now time.Time) error {
+	if c.remote != nil && e.end > 0 && e.log.Offsets().Durable < e.end {
+		// Waiting for the remote store would hold up the id's requests. A later round goes on.
+		return syncTo(e.log, e.end)
+	}
 	if err := c.finish(e); err != nil {
 		return err
 	}
@@ -184,25 +188,45 @@ type Stats struct {
 	Problems []error
 }
 
-// Stats returns the figures of the coordinator.
+// Stats returns the figures of the coordinator. It waits for no request.
 func (c *Coordinator) Stats() Stats {
 	st := Stats{
 		Committed: c.committed.Load(), Aborted: c.aborted.Load(), TimedOut: c.timedOut.Load(),
 		Stalled: int(c.alarms.stalled.Load()), Problems: c.problems(),
 	}
 	now := time.Now()
-	_ = c.each(func(e *entry) error {
-		st.IDs++
-		if e.State.Open() {
-			st.Open++
-			st.OldestOpen = max(st.OldestOpen, now.Sub(e.started))
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	for _, e := range c.entries {
+		e.summary.Lock()
+		exists, open, age := e.summary.exists, e.summary.open, now.Sub(e.summary.started)
+		e.summary.Unlock()
+		if exists {
+			st.IDs++
 		}
-		if c.isLong(e, now) {
+		if open {
+			st.Open++
+			st.OldestOpen = max(st.OldestOpen, age)
+		}
+		if open && c.opts.AlarmAfter > 0 && age >= c.opts.AlarmAfter {
 			st.Long++
 		}
-		return nil
-	})
+	}
 	return st
+}
+
+// summary is what Stats needs of an entry.
+type summary struct {
+	sync.Mutex
+	exists, open bool
+	started      time.Time
+}
+
+// summarize follows each change of e, which is locked.
+func (e *entry) summarize() {
+	e.summary.Lock()
+	defer e.summary.Unlock()
+	e.summary.exists, e.summary.open, e.summary.started = e.exists() && e.State != Dead, e.State.Open(), e.started
 }
 
 func (c *Coordinator) problems() []error {

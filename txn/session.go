@@ -167,7 +167,8 @@ func (c *Coordinator) offsetsOf(group string) TopicPartition {
 }
 
 // add waits for the disk: records in a partition that the coordinator has forgotten would
-// never get a marker.
+// never get a marker. With V2 it does not wait for the remote store: if this record is lost, so are
+// all later writes, and the next write adds its partition again.
 func (c *Coordinator) add(e *entry, s Session, partitions ...TopicPartition) error {
 	next := e.Metadata
 	if e.State != Ongoing {
@@ -186,7 +187,14 @@ func (c *Coordinator) add(e *entry, s Session, partitions ...TopicPartition) err
 	added = append(added, next.Partitions...)
 	slices.SortFunc(added, comparePartitions)
 	next.Partitions, next.version, next.local = slices.Compact(added), s.version(), s.local
-	return c.write(e, next)
+	if !s.V2 {
+		return c.write(e, next)
+	}
+	if err := c.append(e, next); err != nil {
+		return err
+	}
+	e.end = e.log.Offsets().End
+	return c.settleLocally(e)
 }
 
 // admit makes sure that tp is part of the open transaction.
@@ -237,7 +245,9 @@ func (c *Coordinator) CommitOffsets(ctx context.Context, s Session, group string
 		if err := c.admit(e, s, tp); err != nil {
 			return err
 		}
-		err := c.store.CommitTransactional(context.WithoutCancel(ctx), offsetslog.TransactionalCommitRequest{
+		ctx, release := c.remote.Bound(context.WithoutCancel(ctx))
+		defer release()
+		err := c.store.CommitTransactional(ctx, offsetslog.TransactionalCommitRequest{
 			Group: group, Member: member, Offsets: offsets, Producer: offsetslog.Producer{ID: s.ProducerID, Epoch: s.Epoch},
 		})
 		// The store may be one that does not sync. The input must reach the disk too: an
@@ -245,6 +255,9 @@ func (c *Coordinator) CommitOffsets(ctx context.Context, s Session, group string
 		c.dependOn(e, tp, math.MaxInt64)
 		for _, o := range offsets {
 			c.dependOn(e, o.TopicPartition, o.Offset)
+		}
+		if errors.Is(err, seglog.ErrNotShipped) {
+			return unavailable(err)
 		}
 		return err
 	})

@@ -322,9 +322,26 @@ func (r *Restore) writeCheckpoints(s *State, logs []string) error {
 	return nil
 }
 
+// markRewound writes layout.RewoundName to a target that has transactions.
+func (r *Restore) markRewound() error {
+	entries, err := r.FS.ReadDir(r.Target)
+	for _, e := range entries {
+		if d, err := layout.ParseDir(e.Name()); err == nil && d.Topic == "__transaction_state" {
+			return vfs.WriteFileAtomic(r.FS, filepath.Join(r.Target, layout.RewoundName), nil)
+		}
+	}
+	return err
+}
+
 // Tie writes seglog.remote, so that the restored directory may continue the history of p. If p is nil
 // or cannot be continued, Tie removes any seglog.remote that an earlier restore has written.
+// earlier says that the user chose the point by its time.
 func (r *Restore) Tie(p *Point, earlier bool) error {
+	if earlier {
+		if err := r.markRewound(); err != nil {
+			return err
+		}
+	}
 	if p == nil || p.Head == nil || p.version1 || !p.Claim.Directory {
 		if err := r.FS.Remove(filepath.Join(r.Target, layout.RemoteStateName)); !errors.Is(err, fs.ErrNotExist) {
 			return err

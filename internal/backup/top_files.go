@@ -20,6 +20,7 @@ import (
 // replace them by renaming, so each is always whole.
 var ownFiles = []string{
 	"seglog.topics", layout.ServerStateName, "seglog.producer-ids", "seglog.deleted-partitions", layout.MetaPropertiesName,
+	layout.RewoundName,
 }
 
 const (

@@ -465,4 +465,7 @@ const (
 	RemoteStateName = "seglog.remote"
 	// RestoringName is the directory that marks a restore as unfinished.
 	RestoringName = "seglog.restoring"
+	// RewoundName is the empty file that marks a restored directory which may lack acknowledged
+	// writes. The transaction coordinator resets its clients, and removes the file.
+	RewoundName = "seglog.rewound"
 )
