@@ -102,6 +102,7 @@ func (m *Monitor) health(w http.ResponseWriter, _ *http.Request) {
 		if err = s.dir.CheckFiles(); err == nil {
 			err = errors.Join(append(s.failedPartitions(), s.srv.Transactions().Stats().Problems...)...)
 		}
+		err = errors.Join(err, remoteHealth(s.dir.RemoteStats(), s.dir.RemoteOptions().Interval))
 	}
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)

@@ -63,6 +63,7 @@ func (m *Monitor) Collect(metrics chan<- prometheus.Metric) {
 	if s, out := m.watched.Load(), scrape(metrics); s != nil {
 		out.gauge(connections, float64(s.srv.Connections()))
 		out.gauge(requestMemory, float64(s.srv.RequestMemory()))
+		collectRemote(out, s.dir.RemoteStats())
 		s.collectLogs(out)
 		s.collectGroups(out)
 		s.collectTransactions(out)
