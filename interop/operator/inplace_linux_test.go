@@ -2,6 +2,7 @@ package operator
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -45,6 +46,9 @@ func TestABrokersDirectoryLosesNothing(t *testing.T) {
 	n.refused("logtool trim data --topic __share_group_state --before end --yes", "internal topic")
 	n.refused("logtool compact data/events-0", "not a compacted topic")
 	require.Regexp(t, `payments-0 .* running +open\n`, n.shell("logtool transactions data"))
+
+	t.Log("a backup of it is restored, and the broker serves the copy")
+	n.serveRestoredCopy(topics, before)
 
 	t.Log("it is opened with default options and written to")
 	n.useWithDefaults()
@@ -135,6 +139,45 @@ func (n *node) describe() (lines []string) {
 	require.NoError(t, err)
 	require.EqualValues(t, 4, stable["payments"][0].Offset)
 	return lines
+}
+
+// serveRestoredCopy starts the broker on a restored backup, and then gives it its own directory back.
+func (n *node) serveRestoredCopy(topics, described []string) {
+	t, original := n.t, n.data
+	n.shell(`logtool backup data "file://$PWD/store"; logtool verify "file://$PWD/store"; logtool restore "file://$PWD/store" restored`)
+	require.Contains(t, n.shell("logtool verify restored"), "the broker will start")
+	n.data = filepath.Join(n.home, "restored")
+	n.config["log.dirs"] = n.data
+	n.start(topics...)
+	require.Equal(t, described, n.describe())
+
+	// Ending the open transaction needs the coordinator's state, and lets a consumer reach a new record.
+	client := n.client(kgo.TransactionalID("open"), kgo.DefaultProduceTopic("payments"))
+	require.NoError(t, client.BeginTransaction())
+	require.NoError(t, client.ProduceSync(t.Context(), kgo.StringRecord("after")).FirstErr())
+	require.NoError(t, client.EndTransaction(t.Context(), kgo.TryCommit))
+	want := []string{"events 0 -9=v", "events 1 -8=v", "events 2 0=v", "payments 0 =committed", "payments 6 =after", "users 0 -9=v", "users 1 -8=v", "users 2 0=v"}
+	require.Equal(t, want, n.readCommitted(len(want), "events", "payments", "users"))
+
+	n.process.Kill()
+	n.data, n.config["log.dirs"] = original, original
+}
+
+// readCommitted returns at least count committed records, sorted.
+func (n *node) readCommitted(count int, topics ...string) (records []string) {
+	client := n.client(kgo.ConsumeTopics(topics...), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(100*time.Millisecond))
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(n.t.Context(), 2*time.Minute)
+	defer cancel()
+	for len(records) < count {
+		fetches := client.PollFetches(ctx)
+		require.NoError(n.t, fetches.Err(), "after %q", records)
+		for r := range fetches.RecordsAll() {
+			records = append(records, fmt.Sprintf("%s %d %s=%s", r.Topic, r.Offset, r.Key, r.Value))
+		}
+	}
+	slices.Sort(records)
+	return records
 }
 
 func (n *node) useWithDefaults() {
