@@ -20,6 +20,8 @@ const (
 	// stagingInterval is how often a long upload writes an entry that lists the finished files, so that
 	// the upload need not start over after a kill.
 	stagingInterval = 3 * time.Second
+	// interruptedTimeout is how long such an entry may delay the end of an interrupted backup.
+	interruptedTimeout = 2 * time.Second
 )
 
 // staged is a version of a file that has been uploaded, but that no point uses yet.
@@ -204,30 +206,50 @@ func (s *shipment) uploadLarge(ctx context.Context) error {
 	return err
 }
 
-// record stages the files of finished uploads. At most once per stagingInterval it also writes an entry
-// that lists the newly staged files.
+// record stages the files of finished uploads. Once per stagingInterval it also writes an entry that
+// lists the newly staged files, if there are any.
 func (s *shipment) record(ctx context.Context, finished <-chan *upload, items map[*reader]*item) error {
-	unrecorded, recorded := map[string]File{}, time.Now()
-	for u := range finished {
-		for i, p := range u.pieces {
-			it := items[p.from]
-			if p.position == 0 {
-				it.stored.Extents = nil
+	unrecorded := map[string]File{}
+	ticker := time.NewTicker(stagingInterval)
+	defer ticker.Stop()
+	for {
+		select {
+		case u, more := <-finished:
+			if !more {
+				s.recordInterrupted(ctx, unrecorded)
+				return nil
 			}
-			it.stored.Size, it.stored.Extents = it.Size, slices.Concat(it.stored.Extents, u.extents[i])
-			it.close()
-			s.stage(it)
-			unrecorded[path.Join(it.cut.Path, it.Name)] = it.stored
+			for i, p := range u.pieces {
+				it := items[p.from]
+				if p.position == 0 {
+					it.stored.Extents = nil
+				}
+				it.stored.Size, it.stored.Extents = it.Size, slices.Concat(it.stored.Extents, u.extents[i])
+				it.close()
+				s.stage(it)
+				unrecorded[path.Join(it.cut.Path, it.Name)] = it.stored
+			}
+		case <-ticker.C:
+			if len(unrecorded) == 0 || ctx.Err() != nil {
+				continue
+			}
+			if err := s.commit(ctx, &entry{Staged: unrecorded}, nil); err != nil {
+				return err
+			}
+			unrecorded = map[string]File{}
 		}
-		if time.Since(recorded) < stagingInterval || len(finished) > 0 {
-			continue
-		}
-		if err := s.commit(ctx, &entry{Staged: unrecorded}, nil); err != nil {
-			return err
-		}
-		unrecorded, recorded = map[string]File{}, time.Now()
 	}
-	return nil
+}
+
+// recordInterrupted lists the files that an interrupted backup of a closed directory has finished since
+// its last entry. If that fails, the next backup uploads them again.
+func (s *shipment) recordInterrupted(ctx context.Context, unrecorded map[string]File) {
+	if ctx.Err() == nil || s.Mode != OnceClosed || len(unrecorded) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), interruptedTimeout)
+	defer cancel()
+	_ = s.commit(ctx, &entry{Staged: unrecorded}, nil)
 }
 
 // Preload uploads the segments that a compaction is about to swap in, so that the first point after the

@@ -182,6 +182,7 @@ func TestAnInterruptedTransferContinues(t *testing.T) {
 	require.Equal(t, "logtool: the backup was interrupted; run the same command again to continue it\n", interrupted("backup", data, url))
 	require.Equal(t, app.StatusNotFound, run(t, "verify", url).status)
 	saved := runTransfer(t, app.Env{}, "backup", data, url)
+	require.Less(t, saved.Copied, saved.Bytes)
 	require.Contains(t, interrupted("verify", url), "the check was interrupted")
 	require.Zero(t, run(t, "verify", url).status)
 
