@@ -63,7 +63,9 @@ func IsURL(a *app.App, arg string) bool { return stores.IsURL(arg) && !exists(a,
 func RefuseBackup(a *app.App, path string) error {
 	has := func(name string) bool { return exists(a, filepath.Join(path, name)) }
 	// A copy of a bucket has no lock file. No partition has the name of its directories.
-	copied := func() bool { return has("snapshots") && (has("entries") || has("packs") || has("segments")) && At(a, path) == nil }
+	copied := func() bool {
+		return has("snapshots") && (has("entries") || has("packs") || has("segments")) && At(a, path) == nil
+	}
 	if !has(layout.StoreLockName) && !has(layout.BackupLockName) && !has(layout.BackupManifestName) && !copied() {
 		return nil
 	}
