@@ -22,19 +22,20 @@ import (
 	"github.com/seglog/seglog/internal/waiting"
 )
 
-// Directory is a Store that keeps each object in a file. It outlives a lost disk only if it lies
-// on another one, or on a network file system with working locks. It ignores files whose names
-// begin with a dot.
+// Directory is a Store that keeps each object in a file. The store survives the loss of the log's disk
+// only if it is on another disk, or on a network file system with working locks. Directory ignores
+// the names at its top level that begin with a dot.
 type Directory struct {
 	fs   vfs.FS
 	path string
 
 	publishing sync.Mutex  // keeps the goroutines of this process from competing for the lock file
-	used       atomic.Bool // the directory has existed
+	used       atomic.Bool // this Directory has created or written to the directory
 	made       sync.Map    // the subdirectories that are known to be durable
 }
 
-// directoryPage is how many objects List returns at most. Each call reads its directories again.
+// directoryPage is the most objects that List returns. It is large because each call reads the
+// directories again.
 const directoryPage = 50_000
 
 // NewDirectory returns the store at path. The first Create makes the directory. fsys is a
@@ -80,9 +81,11 @@ func (d *Directory) Create(ctx context.Context, key string, body io.Reader, size
 		err = d.publish(ctx, temp, name)
 	}
 	if err != nil {
-		_ = d.fs.Remove(temp) // if it stays, List shows it and the clean-up removes it
+		_ = d.fs.Remove(temp) // if this fails, List shows the file and the clean-up removes it
 	}
-	if err == nil || errors.Is(err, ErrExists) { // the existing file may be that of a call that failed here
+	// Also fsync after ErrExists, because an earlier call may have renamed the file and then failed in
+	// this fsync.
+	if err == nil || errors.Is(err, ErrExists) {
 		if err := d.fs.SyncDir(filepath.Dir(name)); err != nil {
 			return classified(err)
 		}
@@ -92,7 +95,7 @@ func (d *Directory) Create(ctx context.Context, key string, body io.Reader, size
 
 func (d *Directory) write(ctx context.Context, name string, body io.Reader, size int64) error {
 	f, err := d.createFile(name)
-	if errors.Is(err, fs.ErrNotExist) { // Delete removes empty directories, in other processes too
+	if errors.Is(err, fs.ErrNotExist) { // Delete, here or in another process, may have removed the parent
 		d.made.Clear()
 		f, err = d.createFile(name)
 	}
@@ -120,10 +123,11 @@ func (d *Directory) createFile(name string) (vfs.File, error) {
 	if err := d.makeDirectory(filepath.Dir(name)); err != nil {
 		return nil, err
 	}
-	return d.fs.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+	return d.fs.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o640)
 }
 
-// checkPresent keeps a store that was moved or unmounted from passing for an empty one.
+// checkPresent returns an error if the directory was removed or unmounted after its first use.
+// Otherwise such a store would look empty.
 func (d *Directory) checkPresent() error {
 	used := d.used.Load()
 	if _, err := d.fs.Stat(filepath.Join(d.path, layout.StoreLockName)); err == nil {
@@ -134,15 +138,16 @@ func (d *Directory) checkPresent() error {
 	return nil
 }
 
-// makeDirectory creates dir and its parents in the store, and fsyncs their names. It also fsyncs
-// those that exist, because a killed process may have created them.
+// makeDirectory creates dir and its parents in the store, and fsyncs their directory entries. It does
+// so for existing directories too, because a process may have been killed between creating a directory
+// and the fsync.
 func (d *Directory) makeDirectory(dir string) error {
 	if _, ok := d.made.Load(dir); ok {
 		return nil
 	}
 	var err error
 	if dir == d.path {
-		// The lock file marks the directory as a backup, so it comes before any object.
+		// The lock file marks the directory as a backup, so it is created before any object.
 		if err = vfs.MakeDirectory(d.fs, dir); err == nil {
 			for above := dir; !d.used.Load() && above != filepath.Dir(above); above = filepath.Dir(above) {
 				_ = d.fs.SyncDir(filepath.Dir(above)) // fails for one that is unreadable or read-only, which is not ours
@@ -235,7 +240,7 @@ func (d *Directory) walk(ctx context.Context, prefix, after string, page *[]Obje
 	var keys []string // a directory ends with a slash, so that it sorts as its objects do
 	for _, e := range entries {
 		switch name := e.Name(); {
-		case strings.HasPrefix(name, "."), prefix == "" && (name == "lost+found" || name == layout.BackupLockName):
+		case prefix == "" && (strings.HasPrefix(name, ".") || name == "lost+found" || name == layout.BackupLockName):
 		case e.IsDir():
 			keys = append(keys, prefix+name+"/")
 		default:
@@ -278,7 +283,7 @@ func (d *Directory) Delete(ctx context.Context, keys ...string) error {
 		}
 	}
 	for dir := range dirs {
-		for dir != d.path && d.fs.Remove(dir) == nil { // fails unless it is empty
+		for dir != d.path && d.fs.Remove(dir) == nil { // Remove fails unless dir is empty
 			d.made.Delete(dir)
 			dir = filepath.Dir(dir)
 		}
@@ -289,7 +294,7 @@ func (d *Directory) Delete(ctx context.Context, keys ...string) error {
 	return d.checkPresent()
 }
 
-// classified marks the errors that do not pass by themselves.
+// classified wraps ErrRefused around the errors that a retry cannot fix.
 func classified(err error) error {
 	if errors.Is(err, fs.ErrPermission) {
 		return fmt.Errorf("%w: %w", ErrRefused, err)

@@ -29,6 +29,11 @@ type tie struct {
 	// Owners has the Claim.Owner of the directory's last completed claim, and of each claim that the
 	// directory has attempted since. The owner of the store's newest claim must be in this list.
 	Owners []string `json:"owners,omitempty"`
+	// Mark increases every few seconds while the directory ships, and entries repeat it. A directory
+	// with a lower Mark than the store's is an outdated copy, such as a snapshot of its disk.
+	Mark int64 `json:"mark,omitempty"`
+	// Store is the URL of the store at the last completed claim.
+	Store string `json:"store,omitempty"`
 	// Restored is set in a restored directory that has not claimed the store yet.
 	Restored *restored `json:"restored,omitempty"`
 }
@@ -179,11 +184,29 @@ func (w *Writer) addClaim(ctx context.Context, s *State, t ties) error {
 		return remote.ErrExists
 	}
 	if tied {
-		if err := t.write(w.FS, w.Source, e.History, tie{Owners: []string{w.id}}); err != nil {
+		if err := t.write(w.FS, w.Source, e.History, tie{Owners: []string{w.id}, Store: w.Store.String()}); err != nil {
 			return err
 		}
 	}
 	return w.begin(ctx, s, h)
+}
+
+// markInterval is how often a writer that adds entries increases tie.Mark.
+const markInterval = 5 * time.Second
+
+// advanceMark returns the mark for the next entry. It first stores a higher one in seglog.remote if
+// markInterval has passed, or if the entry is the writer's last. On a full disk the mark stays.
+func (w *Writer) advanceMark(history string, last bool) int64 {
+	if w.Mode != Continuous || !last && time.Since(w.marked) < markInterval {
+		return w.mark
+	}
+	t, err := readTies(w.FS, w.Source)
+	next := t.Histories[history]
+	next.Mark, w.marked = w.mark+1, time.Now()
+	if err == nil && slices.Contains(next.Owners, w.id) && t.write(w.FS, w.Source, history, next) == nil {
+		w.mark++
+	}
+	return w.mark
 }
 
 func (w *Writer) newClaim() Claim {
@@ -199,6 +222,12 @@ func (w *Writer) admit(ctx context.Context, s *State) (t ties, err error) {
 			return t, err
 		}
 	}
+	for _, tie := range t.Histories {
+		if s.History == "" && tie.Store == w.Store.String() {
+			return t, fmt.Errorf("it is empty, although this directory has shipped to it; mount it, or remove %s to begin a new history",
+				filepath.Join(w.Source, layout.RemoteStateName))
+		}
+	}
 	tie, related := t.Histories[s.History]
 	if s.Time.IsZero() && len(s.Staged) == 0 && !related {
 		return t, w.admitToEmpty(ctx, s.History != "")
@@ -206,6 +235,9 @@ func (w *Writer) admit(ctx context.Context, s *State) (t ties, err error) {
 	last, ours := s.Claim, w.newClaim()
 	switch copied := tie.Restored; {
 	case last.Directory != w.Directory:
+	case slices.Contains(tie.Owners, last.Owner) && tie.Mark < s.Mark && !w.restoring:
+		return t, fmt.Errorf("%w: this directory is an outdated copy of the one that wrote to it until %s; restore into an empty directory",
+			ErrTakenOver, s.Written.Format(time.RFC3339))
 	case slices.Contains(tie.Owners, last.Owner), w.restoring:
 		return t, nil
 	case copied != nil && w.Mode != OnceClosed && (copied.Head == s.Seq || copied.Earlier && w.Mode == takeOver):
@@ -261,16 +293,13 @@ func (w *Writer) admitToEmpty(ctx context.Context, claimed bool) error {
 	if claimed {
 		return nil
 	}
-	if w.Mode == Continuous && HasShipped(w.FS, w.Source) {
-		w.Logger.Warn("the store is empty, although this directory has shipped before; a new history begins")
-	}
 	var other string
 	err = w.list(ctx, "", "", func(o remote.Object) bool {
 		_, _, isPack := seqIn(o.Key, packsPrefix)
 		_, _, isEntry := seqIn(o.Key, entriesPrefix)
 		// Entries and snapshots here come from a concurrent writer, whose claim will win.
 		_, _, isSnapshot := seqIn(o.Key, snapshotsPrefix)
-		if !isPack && !isEntry && !isSnapshot && !isVersion1(o.Key) {
+		if !isPack && !isEntry && !isSnapshot && !(isVersion1(o.Key) && (old != nil || w.Mode == OnceOpen)) {
 			other = o.Key
 		}
 		return other == ""

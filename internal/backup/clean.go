@@ -29,12 +29,13 @@ type tidying struct {
 func (w *Writer) period() time.Duration { return w.Window / 24 }
 
 // Tidy does any background work that is pending: merging, a snapshot and the clean-up. If no work is
-// pending, Tidy makes no request.
-func (w *Writer) Tidy(ctx context.Context) error {
+// pending, Tidy makes no request. If shipping is failing, Tidy only cleans up, which may be what a
+// full store needs.
+func (w *Writer) Tidy(ctx context.Context, failing bool) error {
 	var snapshot, clean bool
 	err := w.inTurn(ctx, func() error {
 		t, now := &w.tidy, time.Now()
-		if w.local == nil {
+		if w.state == nil {
 			return nil
 		}
 		entries := w.state.Seq - t.snapshots[len(t.snapshots)-1].seq
@@ -47,17 +48,21 @@ func (w *Writer) Tidy(ctx context.Context) error {
 		// the first clean-up, the age of the newest snapshot also triggers a snapshot.
 		old := t.cleaned.IsZero() && now.Sub(t.snapshots[len(t.snapshots)-1].written) >= w.period()
 		snapshot = entries >= snapshotEntries || entries > 0 && (now.Sub(t.changed) >= w.period() || old)
+		snapshot = snapshot && w.local != nil && !failing
 		clean = (snapshot || w.horizon(t.snapshots, now) > 0) && now.Sub(t.cleaned) >= w.period()
 		return nil
 	})
-	if err == nil {
+	if err != nil {
+		return err
+	}
+	if !failing {
 		err = w.merge(ctx, snapshot)
 	}
 	if err == nil && snapshot {
 		err = w.snapshot(ctx)
 	}
-	if err == nil && clean {
-		err = w.clean(ctx)
+	if clean {
+		err = errors.Join(err, w.clean(ctx))
 	}
 	return err
 }
@@ -223,7 +228,9 @@ func (w *Writer) removeUpTo(ctx context.Context, prefix string, last int64, need
 func (w *Writer) removeVersion1(ctx context.Context) error {
 	var keys []string
 	err := w.list(ctx, version1Prefix, "", func(o remote.Object) bool {
-		keys = append(keys, o.Key)
+		if isVersion1(o.Key) {
+			keys = append(keys, o.Key)
+		}
 		return true
 	})
 	if err != nil || len(keys) == 0 {

@@ -200,6 +200,11 @@ func (c *client) readEntry(ctx context.Context, seq int64) (*entry, error) {
 		return nil, err
 	}
 	e.locate(entryKey(seq), size)
+	for x := range e.extents {
+		if err := (File{Size: x.Size, Extents: []Extent{*x}}).check(); err != nil {
+			return nil, &DamageError{entryKey(seq), err}
+		}
+	}
 	return e, nil
 }
 

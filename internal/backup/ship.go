@@ -293,8 +293,8 @@ func (s *shipment) entry() (e *entry, payload []piece, err error) {
 		if folder != nil && !cut.Grown {
 			c.Removed = absent(folder.Files, cut.Files, func(s Source) string { return s.Name })
 		}
-		if folder != nil && folder.Log != nil && cut.Log != nil && cut.Overtaken && cut.Log.Start > folder.Log.End {
-			e.Gaps = append(e.Gaps, Gap{cut.Path, folder.Log.End, cut.Log.Start, e.Time})
+		if gap, found := s.gapOf(cut); found {
+			e.Gaps = append(e.Gaps, gap)
 		}
 		if folder == nil || c.Log != nil || len(c.Splices) > 0 || len(c.Removed) > 0 {
 			e.Changes = append(e.Changes, c)
@@ -378,4 +378,18 @@ func (s *shipment) finish(e *entry) {
 	if s.Shipped != nil {
 		s.Shipped()
 	}
+}
+
+// gapOf returns the offsets of a log that were removed before they were shipped. It ignores what
+// DeleteBefore removes while the writer runs, because the caller wanted those records gone.
+func (s *shipment) gapOf(cut Cut) (gap Gap, found bool) {
+	if cut.Log == nil {
+		return gap, false
+	}
+	gap, found = Gap{Log: cut.Path, To: cut.Log.Start, Time: s.Time.UTC()}, cut.Overtaken
+	if folder := s.state.Folders[cut.Path]; folder != nil && folder.Log != nil {
+		// After a restart nothing says why the log starts past the shipped end.
+		gap.From, found = folder.Log.End, found || s.Mode == Continuous && s.local == nil
+	}
+	return gap, found && gap.From < gap.To
 }

@@ -169,6 +169,7 @@ func (s *Shipper) shipRound(ctx context.Context) {
 			return
 		}
 		s.noteFailure(r.err)
+		signal(s.tidyDue)
 		if r.err = waiting.Sleep(ctx, pause); r.err != nil {
 			return
 		}
@@ -233,7 +234,7 @@ func (s *Shipper) keepTidy(ctx context.Context) {
 			return
 		case <-s.tidyDue:
 		}
-		err := s.Tidy(ctx)
+		err := s.Tidy(ctx, s.Status().Err != nil)
 		if ctx.Err() != nil || s.Fenced() != nil {
 			s.Request() // so that keepShipping reports it
 			return
@@ -261,7 +262,8 @@ func (s *Shipper) Preload(ctx context.Context, cut Cut) (release func()) {
 			large = append(large, source)
 		}
 	}
-	if cut.Files = large; s.Status().Err != nil {
+	cut.Files = large
+	if status := s.Status(); status.Err != nil || status.Point.IsZero() {
 		cut.Files = nil
 	}
 	release, _ = s.Writer.Preload(ctx, cut) // the next point uploads what is missing

@@ -126,6 +126,7 @@ type State struct {
 	Written time.Time `json:"written"`       // the time of the entry Seq
 	Time    time.Time `json:"time,omitzero"` // the time of the last point; zero if there is none
 	Claim   Claim     `json:"claim"`
+	Mark    int64     `json:"mark,omitempty"`   // the highest tie.Mark of Claim.Owner
 	Closed  bool      `json:"closed,omitempty"` // the writer has marked the entry Seq as its last
 	// Fences has the numbers of the claims that displaced a writer which may still be running. The
 	// clean-up never removes these entries, because the displaced writer's next entry has the same
@@ -150,6 +151,7 @@ type entry struct {
 	ID      string    `json:"id"`     // random; lets a writer recognize its own earlier attempt
 	Time    time.Time `json:"time"`
 	Claim   *Claim    `json:"claim,omitempty"`
+	Mark    int64     `json:"mark,omitempty"` // see tie.Mark
 	// Point says that the state after this entry is the directory as it was at Time.
 	Point   bool            `json:"point,omitempty"`
 	Closes  bool            `json:"closes,omitempty"`
@@ -193,8 +195,12 @@ func (s *State) apply(e *entry) error {
 		if s.History != "" && !s.Closed {
 			s.Fences = append(s.Fences, e.Seq)
 		}
+		if e.Claim.Owner != s.Claim.Owner {
+			s.Mark = 0
+		}
 		s.Claim = *e.Claim
 	}
+	s.Mark = max(s.Mark, e.Mark)
 	s.History, s.Seq, s.Written, s.Closed = e.History, e.Seq, e.Time, e.Closes
 	if e.Point {
 		s.Time, s.Staged = e.Time, nil

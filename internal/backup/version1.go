@@ -54,7 +54,9 @@ func (m manifest) hash() string {
 }
 
 func isVersion1(key string) bool {
-	return strings.HasPrefix(key, version1Prefix) || slices.Contains(version1Manifests, key)
+	name, isObject := strings.CutPrefix(key, version1Prefix)
+	sum, err := hex.DecodeString(name)
+	return isObject && (name == "incoming.tmp" || err == nil && len(sum) == sha256.Size) || slices.Contains(version1Manifests, key)
 }
 
 var errEmpty = fmt.Errorf("%w: %w: the store holds no backup", ErrInvalid, ErrNoPoint)

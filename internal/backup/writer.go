@@ -48,6 +48,11 @@ type Writer struct {
 	state *State // nil before the claim
 	// doubt is true while it is unknown whether the last attempt to write an entry has succeeded.
 	doubt bool
+	// attempts counts the requests that have tried to create the entry after state.
+	attempts int
+	// mark is the value of tie.Mark in seglog.remote, which was written at the time marked.
+	mark   int64
+	marked time.Time
 	// local has, by folder and name, the local files that w.state describes. If local is nil, the next
 	// cut lists every file, and each file is compared with w.state.
 	local    map[string]map[string]Source
@@ -117,7 +122,7 @@ func (w *Writer) begin(ctx context.Context, s *State, h history) error {
 		}
 		w.noteMissing(s, sizes, false)
 	}
-	w.state, w.tidy.snapshots = s, h.snapshots
+	w.state, w.tidy.snapshots, w.attempts, w.marked = s, h.snapshots, 0, time.Now()
 	return nil
 }
 
@@ -130,6 +135,7 @@ func (w *Writer) createEntry(ctx context.Context, e *entry, payload []piece) (*e
 	}
 	key, size := entryKey(e.Seq), totalSize(payload)
 	err = w.do(ctx, "write", key, func(ctx context.Context, alive func()) error {
+		w.attempts++
 		r := &pieceReader{pieces: payload}
 		defer r.close()
 		return w.send(ctx, alive, key, io.MultiReader(bytes.NewReader(header), r), int64(len(header))+size)
@@ -157,7 +163,7 @@ func (w *Writer) commit(ctx context.Context, e *entry, payload []piece) error {
 	if e.Time.IsZero() {
 		e.Time = time.Now().UTC()
 	}
-	w.doubt = true
+	e.Mark, w.doubt = w.advanceMark(e.History, e.Closes), true
 	stored, err := w.createEntry(ctx, e, payload)
 	switch {
 	case err != nil:
@@ -167,15 +173,31 @@ func (w *Writer) commit(ctx context.Context, e *entry, payload []piece) error {
 	case stored.Writer != w.id:
 		return w.fence(fmt.Errorf("%w: it has written %s", ErrTakenOver, entryKey(e.Seq)))
 	}
+	if w.attempts > 1 {
+		if err := w.checkNotCleanedUp(ctx, e.Seq); err != nil {
+			return err
+		}
+	}
 	if err := w.state.apply(stored); err != nil {
 		return w.fence(&DamageError{entryKey(e.Seq), err})
 	}
-	w.doubt = false
+	w.doubt, w.attempts = false, 0
 	if stored != e {
 		w.compareAgain()
 		return ErrChanged
 	}
 	return nil
+}
+
+// checkNotCleanedUp must follow an entry that took several attempts. The first attempt may have
+// succeeded long ago, another writer may have claimed the next number, and its clean-up may have
+// removed the entry. A later attempt then creates an entry that no reader applies.
+func (w *Writer) checkNotCleanedUp(ctx context.Context, seq int64) error {
+	h, err := w.listHistory(ctx)
+	if err == nil && h.newest().seq >= seq {
+		return w.fence(fmt.Errorf("%w: it has written %s", ErrTakenOver, h.newest().key))
+	}
+	return err
 }
 
 // compareAgain makes the next shipment compare every local file with w.state.
