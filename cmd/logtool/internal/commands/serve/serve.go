@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"os"
 	"strings"
@@ -42,10 +43,11 @@ type serve struct {
 	tls                    server.TLSFiles
 	metrics                string
 	openMetrics            bool
+	remote                 remoteFlags
 }
 
 func newServeCommand(a *app.App) *cobra.Command {
-	s := serve{app: a, sync: app.NewEnum("always", "always", "never"), logFormat: app.NewEnum("text", "text", "json")}
+	s := serve{app: a, sync: app.NewEnum("always", "always", "never", "remote"), logFormat: app.NewEnum("text", "text", "json")}
 	cmd := &cobra.Command{
 		Use:   "serve [DIR]",
 		Short: "run a Kafka-compatible broker on a log directory",
@@ -63,22 +65,28 @@ A non-loopback address requires --tls-cert, and --users or --tls-client-ca. Thes
 to every --listen, unless a prefix sets its protocol: PLAINTEXT://, SSL://,
 SASL_PLAINTEXT:// or SASL_SSL://. Their files are reloaded without a restart.
 
+With --remote the server uploads its changes to a store once a second. With --sync
+remote it acknowledges a write only when the store has it. After the loss of DIR,
+--restore brings it back, and ends any other server that writes to the store.
+
 The server logs to stderr. -v logs every request.`,
 		Example: "  logtool serve data\n  logtool serve data --listen 127.0.0.1:19092 --set num.partitions=6\n" +
 			"  logtool serve data --listen :9093 --users users.json --tls-cert cert.pem --tls-key key.pem\n" +
+			"  logtool serve data --remote s3://bucket/prefix --restore --sync remote\n" +
 			"  logtool serve --config server.properties",
 		GroupID:           app.GroupOther,
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: app.CompleteDirs,
-		Annotations:       app.ExitStatus("0 stopped cleanly, 1 could not start or stop, 2 usage, 3 a log has lost its end."),
-		RunE:              func(cmd *cobra.Command, args []string) error { return s.run(cmd.Context(), args) },
+		Annotations:       app.ExitStatus("0 stopped cleanly, 1 could not start, stop or ship the last records, or was taken over, 2 usage, or the store belongs to another directory, 3 a log has lost its end, or the store is damaged."),
+		RunE:              func(cmd *cobra.Command, args []string) error { return s.run(cmd, args) },
 	}
 	flags := cmd.Flags()
 	flags.StringSliceVar(&s.listen, "listen", nil, "listen on `HOST:PORT` (default "+defaultListen+")")
 	flags.StringSliceVar(&s.advertise, "advertise", nil, "advertise `HOST:PORT` to a listener's clients")
 	flags.StringVar(&s.config, "config", "", "read Kafka's broker settings from `FILE`")
 	flags.StringArrayVar(&s.set, "set", nil, "a broker setting as `KEY=VALUE`; overrides --config")
-	app.AddEnumFlag(cmd, flags, s.sync, "sync", "", "whether acks=all waits for fsync")
+	app.AddEnumFlag(cmd, flags, s.sync, "sync", "", "whether acks=all waits for fsync, and for --remote")
+	s.remote.add(cmd)
 	flags.BoolVar(&s.journal, "journal", false, "let all partitions share one fsync")
 	flags.BoolVar(&s.network, networkFlag, false, "allow non-loopback listeners without authentication")
 	flags.BoolVar(&s.unencrypted, unencryptedFlag, false, "allow non-loopback listeners with passwords but no TLS")
@@ -95,17 +103,30 @@ The server logs to stderr. -v logs every request.`,
 	return cmd
 }
 
-func (s *serve) run(ctx context.Context, args []string) (err error) {
+func (s *serve) run(cmd *cobra.Command, args []string) (err error) {
 	if s.logFormat.Value == "json" {
 		s.app.Stderr = monitor.JSONLog{To: s.app.Stderr}
 	}
-	config, err := s.configure(args)
-	if err == nil {
-		err = s.protect(&config)
+	ctx := cmd.Context()
+	if err := s.openStore(cmd); err != nil {
+		return err
 	}
+	hooks := server.Config{Server: server.Options{Logger: s.logger(slog.LevelInfo)}}
+	watcher, err := s.startMonitor(&hooks)
 	if err != nil {
 		return err
 	}
+	defer watcher.Close()
+	if dir := s.dirToRestoreFirst(args); dir != "" {
+		if err := s.takeOver(ctx, dir); err != nil {
+			return err
+		}
+	}
+	config, err := s.configure(args)
+	if err != nil {
+		return err
+	}
+	config.Server.Observer, config.Dir.FS = hooks.Server.Observer, hooks.Dir.FS
 	var sockets []net.Listener
 	for _, l := range config.Listeners {
 		socket, err := s.bind(l, config.Server)
@@ -115,11 +136,12 @@ func (s *serve) run(ctx context.Context, args []string) (err error) {
 		defer socket.Close()
 		sockets = append(sockets, socket)
 	}
-	watcher, err := s.startMonitor(&config)
-	if err != nil {
+	if err := s.takeOver(ctx, config.Path); err != nil {
 		return err
 	}
-	defer watcher.Close()
+	if err := s.protect(&config); err != nil {
+		return err
+	}
 	if config.Path == "" {
 		if config.Path, err = os.MkdirTemp("", "seglog-"); err != nil {
 			return err
@@ -130,18 +152,28 @@ func (s *serve) run(ctx context.Context, args []string) (err error) {
 	return s.serve(ctx, config, sockets, watcher)
 }
 
+var errTakenOver = errors.New("stopped, because another server has taken the remote store over")
+
 // serve opens the directory and serves it until ctx ends.
 func (s *serve) serve(ctx context.Context, config server.Config, sockets []net.Listener, watcher *monitor.Monitor) (err error) {
-	dir, err := seglog.OpenDir(config.Path, config.Dir)
+	ended := make(chan error, len(sockets)+1)
+	if config.Dir.Remote.Sync { // clients must not read from a server that can acknowledge nothing
+		config.Dir.Events.ShippingEnded = func(error) { ended <- errTakenOver }
+	}
+	dir, err := s.openDir(ctx, config)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, dir.Close()) }()
+	defer func() {
+		// After a takeover the store lacks only records that were never acknowledged.
+		if closed := s.closeDir(ctx, dir); !errors.Is(err, errTakenOver) || !errors.Is(closed, seglog.ErrNotShipped) {
+			err = errors.Join(err, closed)
+		}
+	}()
 	srv, err := server.New(dir, config.Server)
 	if err != nil {
 		return err
 	}
-	ended := make(chan error, len(sockets))
 	for i, socket := range sockets {
 		go func() { ended <- srv.ServeListener(socket, config.Listeners[i].ListenerOptions) }()
 	}
@@ -224,12 +256,23 @@ func (s *serve) announce(path string, sockets []net.Listener, listeners []server
 		}
 		switch advertised := listeners[i].Advertise; {
 		case out.JSON():
-			json.NewEncoder(out).Encode(map[string]string{"dir": path, "listen": socket.Addr().String(), "advertise": advertised, "protocol": protocol, "metrics": s.metrics})
+			line := map[string]string{"dir": path, "listen": socket.Addr().String(), "advertise": advertised, "protocol": protocol, "metrics": s.metrics}
+			if s.remote.store != nil {
+				line["remote"] = s.remote.store.String()
+			}
+			json.NewEncoder(out).Encode(line)
 		case advertised != "":
 			fmt.Fprintf(out, "serving %s on %s, advertised as %s\n", app.VisibleLines(path), where, advertised)
 		default:
 			fmt.Fprintf(out, "serving %s on %s\n", app.VisibleLines(path), where)
 		}
+	}
+	if store := s.remote.store; store != nil && !out.JSON() {
+		when := "every " + s.remote.interval.String()
+		if s.sync.Value == "remote" {
+			when = "before each acknowledgement"
+		}
+		fmt.Fprintf(out, "shipping to %s %s\n", app.VisibleLines(store.String()), when)
 	}
 	if s.metrics != "" && !out.JSON() {
 		fmt.Fprintf(out, "metrics on http://%s/metrics\n", s.metrics)

@@ -51,6 +51,9 @@ func (s *serve) configure(args []string) (server.Config, error) {
 		}
 		config.Server.Sync = seglog.SyncNever
 	}
+	if err := s.configureRemote(&config); err != nil {
+		return config, err
+	}
 	config.Server.AllowUnauthenticatedNetwork = s.network
 	config.Server.AllowUnencryptedNetwork = s.unencrypted
 	config.Server.Logger, config.Dir.Logger = s.logger(slog.LevelInfo), s.logger(slog.LevelWarn)

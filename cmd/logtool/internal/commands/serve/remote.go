@@ -1,0 +1,234 @@
+package serve
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"path/filepath"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/stores"
+	"github.com/seglog/seglog/internal/backup"
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/internal/waiting"
+	"github.com/seglog/seglog/remote"
+	"github.com/seglog/seglog/server"
+)
+
+const (
+	// remoteTimeout is below the 30 seconds after which clients give a request up.
+	remoteTimeout = 10 * time.Second
+	// progressEvery is the time between two log lines about a long transfer.
+	progressEvery = 3 * time.Second
+)
+
+// remoteFlags are the flags for a remote store, and the store that they name.
+type remoteFlags struct {
+	url              string
+	restore          bool
+	interval, window time.Duration
+
+	store remote.Store // nil without --remote
+}
+
+func (r *remoteFlags) add(cmd *cobra.Command) {
+	r.interval, r.window = time.Second, 24*time.Hour
+	flags := cmd.Flags()
+	flags.StringVar(&r.url, "remote", "", "back up continuously to `URL`: file:///path or s3://bucket/prefix")
+	flags.BoolVar(&r.restore, "restore", false, "restore an empty DIR from --remote, and take the store over")
+	flags.Var((*app.AgeFlag)(&r.interval), "remote-interval", "time between two uploads")
+	flags.Var((*app.AgeFlag)(&r.window), "remote-window", "how long a point in time stays restorable")
+}
+
+// openStore checks the flags for a remote store, and opens it. It makes no request.
+func (s *serve) openStore(cmd *cobra.Command) (err error) {
+	r, flags := &s.remote, cmd.Flags()
+	if !flags.Changed("remote") {
+		for _, name := range []string{"restore", "remote-interval", "remote-window"} {
+			if flags.Changed(name) && cmd.Flag(name).Value.String() != "false" {
+				return app.UsageErrorf("--%s needs --remote URL", name)
+			}
+		}
+		if s.sync.Value == "remote" {
+			return app.UsageErrorf("--sync remote needs --remote URL")
+		}
+		return nil
+	}
+	switch {
+	case strings.TrimSpace(r.url) == "": // an unset shell variable must not disable the backup
+		return app.UsageErrorf("--remote is empty, want a URL")
+	case r.interval < time.Millisecond || r.interval > 24*time.Hour:
+		return app.UsageErrorf("--remote-interval is %v, want 1ms to 24h", r.interval)
+	}
+	if r.store, err = stores.Open(cmd.Context(), r.url); err != nil {
+		return app.UsageErrorf("%v", err)
+	}
+	return nil
+}
+
+// configureRemote adds the store to a configuration.
+func (s *serve) configureRemote(config *server.Config) error {
+	if s.remote.store == nil {
+		return nil
+	}
+	if config.Path == "" {
+		return app.UsageErrorf("--remote needs DIR or log.dirs")
+	}
+	config.Dir.Remote = seglog.RemoteOptions{
+		Store: s.remote.store, Sync: s.sync.Value == "remote", Interval: s.remote.interval, Window: s.remote.window,
+		Timeout: remoteTimeout, Progress: s.progress("uploading to the remote store"),
+	}
+	return nil
+}
+
+// dirToRestoreFirst returns the directory if --restore is to fill it, and the configuration needs a
+// file in it. Otherwise the restore comes after all checks, so that a mistake in the command line
+// does not end the store's writer.
+func (s *serve) dirToRestoreFirst(args []string) string {
+	if !s.remote.restore {
+		return ""
+	}
+	props, _ := s.properties() // configure reports the error
+	files := []string{s.config}
+	for key, value := range props {
+		if strings.HasSuffix(key, ".file") || strings.HasSuffix(key, ".location") {
+			files = append(files, strings.TrimSpace(value))
+		}
+	}
+	var dir string
+	if len(args) > 0 {
+		dir = args[0]
+	} else {
+		config, _ := server.ConfigFromProperties(props)
+		dir = config.Path
+	}
+	if vacant, _, _ := backup.IsVacant(vfs.OS, dir); dir == "" || !vacant {
+		return ""
+	}
+	top, _ := filepath.Abs(dir)
+	for _, file := range files {
+		if abs, err := filepath.Abs(file); err == nil && file != "" && vfs.Resolve(vfs.OS, filepath.Dir(abs)) == vfs.Resolve(vfs.OS, top) {
+			return dir
+		}
+	}
+	return ""
+}
+
+// takeOver does the work of --restore, once.
+func (s *serve) takeOver(ctx context.Context, dir string) error {
+	if !s.remote.restore {
+		return nil
+	}
+	s.remote.restore = false
+	vacant, _, _ := backup.IsVacant(vfs.OS, dir) // TakeOver reports the error
+	point, err := seglog.TakeOver(ctx, s.remote.store, dir, seglog.RestoreFromOptions{Progress: s.progress("restoring")})
+	log := s.logger(slog.LevelInfo).With("store", s.remote.store.String())
+	switch {
+	case err != nil && ctx.Err() != nil:
+		log.Info("the restore was interrupted; the same command resumes it")
+		return waiting.Err(ctx)
+	case err != nil:
+		return s.explainRefusal(err, dir)
+	case point != nil:
+		log.Info("restored the directory", "point", backup.FormatTime(point.Time), "partitions", len(point.Logs), "size", app.SizeText(point.Bytes))
+	case vacant:
+		log.Info("the store is empty, so there is nothing to restore")
+	}
+	return nil
+}
+
+// explainRefusal adds advice if the store belongs to another directory. That is a usage error, so
+// that a service manager does not retry it.
+func (s *serve) explainRefusal(err error, dir string) error {
+	var damage *seglog.BackupDamage
+	switch vacant, _, _ := backup.IsVacant(vfs.OS, dir); {
+	case s.remote.store == nil || err == nil:
+		return err
+	case errors.As(err, &damage):
+		return app.Hint(app.Damagef("%w", err), "logtool verify "+s.remote.store.String())
+	case errors.Is(err, seglog.ErrOption):
+		return app.UsageErrorf("%w", err)
+	case !errors.Is(err, seglog.ErrTakenOver) && !errors.Is(err, seglog.ErrInvalidBackup):
+		return err
+	case vacant:
+		return app.Hint(app.UsageErrorf("%w", err), "--restore to continue the store's history, or another --remote")
+	}
+	return app.Hint(app.UsageErrorf("%w", err), "--restore with an empty DIR to continue the store's history, or another --remote for this directory")
+}
+
+// openDir opens the directory. With --sync remote that includes its upload, which a signal may end.
+func (s *serve) openDir(ctx context.Context, config server.Config) (*seglog.Dir, error) {
+	if !config.Dir.Remote.Sync {
+		ctx = context.WithoutCancel(ctx)
+	}
+	var dir *seglog.Dir
+	err := unlessInterrupted(ctx, func() (err error) {
+		dir, err = seglog.OpenDir(config.Path, config.Dir)
+		return err
+	})
+	if err != nil {
+		return nil, s.explainRefusal(err, config.Path)
+	}
+	return dir, nil
+}
+
+// closeDir closes the directory, which ships the rest. It does not wait for a first upload, which
+// may take hours.
+func (s *serve) closeDir(ctx context.Context, dir *seglog.Dir) error {
+	if stats := dir.RemoteStats(); stats.Store == "" || !stats.Point.IsZero() {
+		ctx = context.WithoutCancel(ctx)
+	}
+	err := unlessInterrupted(ctx, dir.Close)
+	if err == errInterrupted || errors.Is(err, seglog.ErrNotShipped) && !errors.Is(err, seglog.ErrTakenOver) {
+		return app.Hint(err, "keep "+dir.Path()+", and start the server again: it then ships the rest")
+	}
+	return err
+}
+
+var errInterrupted = errors.New("stopped before the remote store had the whole directory; the next start resumes the upload")
+
+// unlessInterrupted runs work, and waits for it until stopPatience after the end of ctx. The process
+// then exits beside it, which the directory and the store survive as they survive a kill.
+func unlessInterrupted(ctx context.Context, work func() error) error {
+	done := make(chan error, 1)
+	go func() { done <- work() }()
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+	}
+	select {
+	case err := <-done:
+		return err
+	case <-time.After(stopPatience):
+		return errInterrupted
+	}
+}
+
+// progress returns a callback that logs a transfer which takes longer than progressEvery. Log lines
+// also reach a service manager's journal, unlike the progress line of other commands.
+func (s *serve) progress(what string) func(done, total int64) {
+	var mu sync.Mutex
+	var last time.Time // zero between transfers
+	log := s.logger(slog.LevelInfo)
+	return func(done, total int64) {
+		mu.Lock()
+		defer mu.Unlock()
+		switch now := s.app.Now(); {
+		case done >= total:
+			last = time.Time{}
+		case last.IsZero():
+			last = now
+		case now.Sub(last) >= progressEvery:
+			last = now
+			log.Info(what, "done", fmt.Sprintf("%d%%", done*100/total), "of", app.SizeText(total))
+		}
+	}
+}
