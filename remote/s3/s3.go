@@ -174,6 +174,9 @@ func (d *download) Read(p []byte) (int, error) {
 func (s *Store) List(ctx context.Context, prefix, after string) (page []remote.Object, more bool, err error) {
 	in := &s3.ListObjectsV2Input{Bucket: &s.bucket, Prefix: aws.String(s.prefix + prefix)}
 	if after > prefix {
+		if !strings.HasPrefix(after, prefix) { // no key can follow, and SeaweedFS would list others
+			return nil, false, nil
+		}
 		in.StartAfter = aws.String(s.prefix + after)
 	}
 	for {
