@@ -39,6 +39,7 @@ var floors = map[string][]string{
 	"internal/producerstate": {"record", "internal/vfs", "internal/layout"},
 	"internal/keyindex":      {"internal/waiting", "record", "segment", "internal/vfs"},
 	"remote":                 {"internal/waiting", "internal/vfs", "internal/layout"},
+	"remote/s3":              {"internal/waiting", "remote"},
 	"internal/backup":        {"internal/waiting", "fault", "remote", "internal/crc32c", "internal/vfs", "internal/layout", "internal/checkpoint"},
 	"internal/journal":       {"internal/crc32c", "internal/layout", "internal/vfs", "internal/waiting"},
 	"internal/waiting":       {},
@@ -172,4 +173,18 @@ func requireNoBareCause(t *testing.T, path string) {
 			require.Contains(t, code, "errors.Is(", "%s: use waiting.Err", path)
 		}
 	}
+}
+
+func TestOnlyTheS3PackageLinksTheAWSSDK(t *testing.T) {
+	out, err := exec.Command("go", "list", "-f", "{{.ImportPath}} {{.Deps}}", "./...").Output()
+	require.NoError(t, err)
+	var linking []string
+	for line := range strings.Lines(string(out)) {
+		path, deps, _ := strings.Cut(line, " ")
+		name := strings.TrimPrefix(strings.TrimPrefix(path, module), "/")
+		if _, library := floors[name]; library && strings.Contains(deps, "github.com/aws/") {
+			linking = append(linking, name)
+		}
+	}
+	require.Equal(t, []string{"remote/s3"}, linking)
 }
