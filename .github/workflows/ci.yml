@@ -40,6 +40,7 @@ jobs:
           apt-get update -qq
           apt-get install -y -qq --no-install-recommends openjdk-17-jdk-headless maven python3-pip
           git config --global --add safe.directory '*'
+      - uses: mamba-org/setup-micromamba@v2 # the step "remote" installs SeaweedFS with it
       - run: .ci/run
 
   dist:

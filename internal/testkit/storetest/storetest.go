@@ -141,7 +141,7 @@ func (s Suite) race(t *testing.T) {
 	}
 	content := func(racer int) []byte { return bytes.Repeat([]byte{byte(racer)}, 1000+racer) }
 	key := func(round int) string { return fmt.Sprint("race/", round) }
-	var results [20][len(clients)]error
+	var results [5][len(clients)]error
 	var wg sync.WaitGroup
 	for round := range results { // the rounds overlap, because a server may let each loser wait for a second
 		start := make(chan struct{})

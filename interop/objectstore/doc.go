@@ -1,0 +1,2 @@
+// Package objectstore tests the S3 store, and the library on it, against SeaweedFS.
+package objectstore
