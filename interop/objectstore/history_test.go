@@ -212,11 +212,14 @@ func cleanUp(t *testing.T, url string) {
 	})
 	require.NoError(t, w.Dir().RemoteStats().CleanupErr)
 	require.NoError(t, w.Close())
-	require.Equal(t, w.want, restore(t, store, time.Time{}))
+	watched := &distant{Store: store}
+	require.Equal(t, w.want, restore(t, watched, time.Time{}))
 	require.Empty(t, verify(t, store).Damage)
 
-	segments := keys("segments/")
-	victim := segments[len(segments)-1] // the newest of the events
+	// Close may have interrupted a merge, whose objects no point needs.
+	needed := slices.DeleteFunc(keys("segments/"), func(key string) bool { _, read := watched.read.Load(key); return !read })
+	require.NotEmpty(t, needed)
+	victim := needed[0]
 	require.NoError(t, store.Delete(t.Context(), victim))
 	damage := verify(t, store).Damage
 	require.Len(t, damage, 1)
