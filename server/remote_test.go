@@ -144,12 +144,14 @@ func TestATransactionEndsOnlyInTheStore(t *testing.T) {
 
 		s.away.Store(false)
 		is(t, 0, retried(t, end))
-		want := seen{1, 2, 2, map[bool]int64{true: 1, false: -1}[commit]}
+		want := seen{records: 1, committed: map[bool]int64{true: 1, false: -1}[commit]}
 		is(t, want.committed, s.committed().Offset)
 		next := s.successor(t)
 		p.client = next.client
 		is(t, 0, end())
-		next.seen() // its ListOffsets waits for the marker
+		next.seen()                                    // its ListOffsets waits for the marker
+		want.listed = logOf(t, next.dir).Offsets().End // the restored coordinator may repeat the marker
+		want.stable = want.listed
 		is(t, want, next.seen())
 	}
 }

@@ -70,7 +70,7 @@ func loseDisks(t *testing.T, store remote.Store, policy string) {
 		b.awaitBooked(b.total())
 		known := []acknowledged{b.acknowledged()}
 		work := func() {
-			b.feed(20)
+			b.feed(partitions)
 			known = append(known, b.acknowledged())
 		}
 		interop.Await(t, "the store has this round's first bookings", func() bool {

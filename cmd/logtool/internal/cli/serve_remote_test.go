@@ -107,14 +107,14 @@ func (s *served) produce(value string) int16 {
 	return resp.Topics[0].Partitions[0].ErrorCode
 }
 
-func storeAt(t *testing.T, path string) string {
+func urlOfStore(t *testing.T, path string) string {
 	store, err := remote.NewDirectory(path, nil)
 	require.NoError(t, err)
 	return store.String()
 }
 
 func TestServeRestoresAndTakesOver(t *testing.T) {
-	url, first, second := storeAt(t, t.TempDir()), filepath.Join(t.TempDir(), "data"), filepath.Join(t.TempDir(), "data")
+	url, first, second := urlOfStore(t, t.TempDir()), filepath.Join(t.TempDir(), "data"), filepath.Join(t.TempDir(), "data")
 	old := startServing(t, first, "--remote", url, "--restore", "--sync", "remote")
 	require.Zero(t, old.produce("acknowledged"))
 	require.Contains(t, old.text(), "the store is empty")
@@ -143,7 +143,7 @@ func TestServeRestoresAndTakesOver(t *testing.T) {
 }
 
 func TestServeRestoresItsUsersAndSettings(t *testing.T) {
-	url, data := storeAt(t, t.TempDir()), t.TempDir()
+	url, data := urlOfStore(t, t.TempDir()), t.TempDir()
 	users, config := filepath.Join(data, "users.json"), filepath.Join(data, "server.properties")
 	require.NoError(t, os.WriteFile(users, []byte(`{"version": 1}`), 0o600))
 	require.NoError(t, os.WriteFile(config, []byte("num.partitions=3\n"), 0o600))
@@ -158,7 +158,7 @@ func TestServeRestoresItsUsersAndSettings(t *testing.T) {
 
 func TestServeReportsAStopThatCannotShip(t *testing.T) {
 	mount, data := filepath.Join(t.TempDir(), "mount"), t.TempDir()
-	flags := []string{data, "--remote", storeAt(t, filepath.Join(mount, "store")), "--remote-interval", "1h"}
+	flags := []string{data, "--remote", urlOfStore(t, filepath.Join(mount, "store")), "--remote-interval", "1h"}
 	require.Zero(t, startServing(t, flags...).stop())
 	s := startServing(t, flags...)
 	require.Eventually(t, func() bool { return os.Rename(mount, mount+".away") == nil }, time.Minute, time.Millisecond)
@@ -169,7 +169,7 @@ func TestServeReportsAStopThatCannotShip(t *testing.T) {
 }
 
 func TestServeRefusesWrongRemoteFlags(t *testing.T) {
-	data, url := filepath.Join(t.TempDir(), "data"), storeAt(t, t.TempDir())
+	data, url := filepath.Join(t.TempDir(), "data"), urlOfStore(t, t.TempDir())
 	for reason, args := range map[string][]string{
 		"--restore needs --remote":         {data, "--restore"},
 		"--sync remote needs --remote":     {data, "--sync", "remote"},
@@ -180,7 +180,7 @@ func TestServeRefusesWrongRemoteFlags(t *testing.T) {
 		"want an age":                      {data, "--remote", url, "--remote-window", "0s"},
 		"want file:///path":                {data, "--remote", "backup"},
 		"--remote needs DIR":               {"--remote", url},
-		"a directory outside of":           {data, "--restore", "--remote", storeAt(t, filepath.Join(data, "store"))},
+		"a directory outside of":           {data, "--restore", "--remote", urlOfStore(t, filepath.Join(data, "store"))},
 	} {
 		s := startServing(t, args...)
 		require.Equal(t, app.StatusUsage, s.stop(), s.text())
