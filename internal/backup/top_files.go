@@ -16,29 +16,30 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// ownFiles are the files at the top of a log directory that must match its logs. Their writers
-// replace them by renaming, so each is always whole.
+// ownFiles are the files at the top of a log directory that must be consistent with the directory's
+// logs. Each file is replaced by a rename, so a reader never sees a partial file.
 var ownFiles = []string{
 	"seglog.topics", layout.ServerStateName, "seglog.producer-ids", "seglog.deleted-partitions", layout.MetaPropertiesName,
 	layout.RewoundName,
 }
 
 const (
-	// maxOwnFile bounds one of ownFiles. maxOtherFile bounds any other file that is kept in memory.
+	// maxOwnFile is the size limit for a file in ownFiles. maxOtherFile is the size limit for any other
+	// file that is kept in memory.
 	maxOwnFile, maxOtherFile = 256 << 20, 4 << 20
 	// otherFilesInterval is how often the directory is listed for other files.
 	otherFilesInterval = time.Second
-	// modTimeStep is the coarsest step of modification times. A file that was read so soon after
-	// its change may change again and keep its time.
+	// modTimeStep is the coarsest resolution of modification times. If a file was read within
+	// modTimeStep of its last change, it may change again without getting a new modification time.
 	modTimeStep = 2 * time.Second
 )
 
-// TopFiles follows the files at the top of a log directory: seglog's own, and any other, such as a
-// server's users file. The offset checkpoints are left out, because a restore writes them.
+// TopFiles tracks the files at the top of a log directory: seglog's own files, and any others, such as
+// a server's users file. It omits the offset checkpoints, because a restore generates them.
 type TopFiles struct {
 	fs         vfs.FS
 	dir        string
-	continuous bool // leave out other files that are large or cannot be read
+	continuous bool // skip a file that is not in ownFiles if it is too large or unreadable
 	logger     *slog.Logger
 
 	files   map[string]*topFile
@@ -58,8 +59,9 @@ func NewTopFiles(fsys vfs.FS, dir string, continuous bool, logger *slog.Logger) 
 	return &TopFiles{fs: fsys, dir: dir, continuous: continuous, logger: logger, files: map[string]*topFile{}, warned: map[string]bool{}}
 }
 
-// Refresh reads the files that have changed. It returns a number that changes when any has. Unless
-// all is set, it looks for files other than seglog's own only from time to time.
+// Refresh reads the files that have changed. It returns a version that increases whenever a file has
+// changed. Unless `all` is true, it checks the files that are not in ownFiles at most once per
+// otherFilesInterval.
 func (t *TopFiles) Refresh(all bool) (version int64, err error) {
 	if !all && time.Since(t.listed) < otherFilesInterval {
 		return t.RefreshOwn()
@@ -89,7 +91,7 @@ func (t *TopFiles) Refresh(all bool) (version int64, err error) {
 	return t.RefreshOwn()
 }
 
-// RefreshOwn is Refresh for seglog's own files.
+// RefreshOwn is like Refresh, but checks only seglog's own files.
 func (t *TopFiles) RefreshOwn() (version int64, err error) {
 	for _, name := range ownFiles {
 		if err := t.refresh(name, maxOwnFile); err != nil {
@@ -160,7 +162,8 @@ func StaticSource(fsys vfs.FS, path string, size int64) Source {
 	return Source{Name: filepath.Base(path), Size: size, Closed: true, Open: open}
 }
 
-// StaticFolder describes a subdirectory that nothing writes to. It returns nil if there is none.
+// StaticFolder describes a subdirectory that nothing writes to. It returns nil if the subdirectory does
+// not exist.
 func StaticFolder(fsys vfs.FS, parent, name string) (*Cut, error) {
 	dir := filepath.Join(parent, name)
 	entries, err := fsys.ReadDir(dir)

@@ -6,13 +6,11 @@ import (
 	"strings"
 )
 
-// Names of the files of which a directory holds at most one.
+// Names of the files that occur at most once in a directory.
 //
-// They come from Kafka's LeaderEpochCheckpointFile, PartitionMetadataFile,
-// LogManager, ReplicaManager, LogCleanerManager, MetaPropertiesEnsemble,
-// CleanShutdownFileHandler, BootstrapDirectory and FileQuorumStateStore;
-// SeglogStateName is ours, and so are its copy, UntouchedName, CheckpointLockName and
-// ServerStateName.
+// Most come from Kafka's LeaderEpochCheckpointFile, PartitionMetadataFile, LogManager, ReplicaManager,
+// LogCleanerManager, MetaPropertiesEnsemble, CleanShutdownFileHandler, BootstrapDirectory and
+// FileQuorumStateStore. The names that start with "seglog." are specific to seglog.
 const (
 	LeaderEpochCheckpointName = "leader-epoch-checkpoint"
 	PartitionMetadataName     = "partition.metadata"
@@ -32,15 +30,15 @@ const (
 	ServerStateName           = "seglog.server"
 )
 
-// Names of the files of a preallocated segment that has no base offset yet. Only seglog creates
-// them, and an open treats them as leftovers.
+// Names of the files of a preallocated segment that has no base offset yet. Only seglog creates these
+// files, and opening a log treats them as leftover temporary files.
 const (
 	SpareLogName         = "seglog.spare.log" + TempSuffix
 	SpareOffsetIndexName = "seglog.spare.index" + TempSuffix
 	SpareTimeIndexName   = "seglog.spare.timeindex" + TempSuffix
 )
 
-// Suffixes for the state of a file; they follow the suffix of its kind.
+// Suffixes that give the state of a file. They follow the suffix for its kind, as in ".log.deleted".
 const (
 	DeletedSuffix = ".deleted" // waiting to be removed
 	CleanedSuffix = ".cleaned" // output of the cleaner, not yet complete
@@ -48,21 +46,21 @@ const (
 	TempSuffix    = ".tmp"     // being written, to be renamed over the real name
 )
 
-// CutSuffix marks a file that preserves data removed from a log, for an operator to inspect. The
-// log ignores it.
+// CutSuffix marks a file that preserves data removed from a log, for an operator to inspect. The log
+// ignores such files.
 const CutSuffix = ".cut"
 
-// CutName names the file that keeps bytes cut out of another: after that file,
-// the position the bytes had in it, and the first 16 digits of their SHA-256 in hex,
-// so that no content ever replaces another.
+// CutName returns the name for a file that preserves bytes cut out of another file. The name consists
+// of the original file's name, the position of the bytes in that file, and the first 16 hex digits of
+// their SHA-256. The hash ensures that different contents never overwrite each other.
 //
 //	00000000000000041022.log.786432.9f2c11d051a07be3.cut
 func CutName(file string, position int64, sha256 string) string {
 	return file + "." + strconv.FormatInt(position, 10) + "." + sha256[:min(len(sha256), 16)] + CutSuffix
 }
 
-// AsideName names a whole file that is put aside, the nth of that name. The caller
-// takes the first n, counted from 1, of which there is none yet.
+// AsideName returns the name for a whole file that is set aside. n distinguishes files that had the
+// same original name: the caller uses the smallest n >= 1 for which the result does not exist yet.
 func AsideName(file string, n int) string {
 	if n > 1 {
 		file += "." + strconv.Itoa(n)
@@ -70,14 +68,15 @@ func AsideName(file string, n int) string {
 	return file + CutSuffix
 }
 
-// CutOf parses a name that CutName or AsideName gives, and returns the file of which it
-// keeps a part, or all.
+// CutOf parses a name built by CutName or AsideName, and returns the original file that the preserved
+// bytes came from.
 func CutOf(name string) (f File, ok bool) {
 	whole, found := strings.CutSuffix(name, CutSuffix)
 	if !found {
 		return File{Name: name}, false
 	}
-	for parts := range 3 { // after the name: nothing; a number or a hash; or a position and a hash
+	// The original name is followed by nothing, by a number or a hash, or by a position and a hash.
+	for parts := range 3 {
 		if f, ok = ParseFile(whole); ok && (f.Kind.Segment() || parts < 2 && f.Kind.aside()) {
 			return f, true
 		}
@@ -86,8 +85,8 @@ func CutOf(name string) (f File, ok bool) {
 	return File{Name: name}, false
 }
 
-// aside reports whether a damaged file of this kind, which belongs to no segment, is set aside.
-// Such a file is always set aside whole.
+// aside reports whether k is a non-segment kind whose files are set aside when they are damaged. Such
+// a file is always set aside whole.
 func (k Kind) aside() bool {
 	return k == LeaderEpochCheckpoint || k == SeglogState
 }
@@ -100,19 +99,19 @@ const (
 	kraftPartSuffix = ".checkpoint.part"
 )
 
-// Kind is what a file holds.
+// Kind is the type of a file in a log directory.
 type Kind uint8
 
-// The kinds of file. Log to Snapshot are numbered by an offset and belong to a
-// segment; KRaftCheckpoint is numbered by an offset and an epoch; of the others
-// a directory has at most one.
+// The kinds of file. The kinds from Log through Snapshot belong to a segment and have an offset in
+// their name. KRaftCheckpoint has an offset and an epoch in its name. The other kinds have fixed
+// names.
 const (
-	Unknown Kind = iota // not a name of ours: leave the file alone
+	Unknown Kind = iota // an unrecognized name; the file must be left alone
 	Log
 	OffsetIndex
 	TimeIndex
 	TxnIndex
-	Snapshot // producer state; its number is the first offset it does not cover
+	Snapshot // producer state; the name holds the first offset that the snapshot does not cover
 	LeaderEpochCheckpoint
 	PartitionMetadata
 	RecoveryPoint
@@ -195,8 +194,8 @@ func (k Kind) Suffix() string {
 	return ""
 }
 
-// Segment reports whether files of this kind come and go with a segment and
-// carry its base offset (for a Snapshot: an offset) in their name.
+// Segment reports whether files of this kind are created and deleted with a segment. Their names
+// contain the segment's base offset or, for a Snapshot, the offset at which it was taken.
 func (k Kind) Segment() bool { return k.Suffix() != "" }
 
 // State is the lifecycle state of a file or directory, as encoded in its name.
@@ -209,7 +208,7 @@ const (
 	Swap                 // files: complete replacement, not yet in place
 	Temp                 // files: being written
 	Future               // directories: target of a move between log directories
-	Stray                // directories: found at start, belongs to no known replica
+	Stray                // directories: found at startup, but not part of any known replica
 )
 
 // String returns the state in one word, for messages.
@@ -233,8 +232,8 @@ func (s State) String() string {
 	return "unknown"
 }
 
-// Suffix returns what the state adds to the name of a file, "" when that is
-// nothing. Directories are named by [Dir.Name].
+// Suffix returns the suffix that the state adds to a file name, or "" if it adds none. For directory
+// names, see [Dir.Name].
 func (s State) Suffix() string {
 	switch s {
 	case Deleted:
@@ -249,21 +248,20 @@ func (s State) Suffix() string {
 	return ""
 }
 
-// LogName returns the name of the log of the segment that starts at base.
-// No name takes a negative offset, and ParseFile knows none that has one.
+// LogName returns the name of the .log file of the segment with the given base offset. Here and in the
+// functions below, the offset must not be negative, because ParseFile would reject the name.
 func LogName(base int64) string { return SegmentFileName(Log, base, Live) }
 
-// OffsetIndexName returns the name of the offset index of segment base.
+// OffsetIndexName returns the name of the offset index for the given base offset.
 func OffsetIndexName(base int64) string { return SegmentFileName(OffsetIndex, base, Live) }
 
-// TimeIndexName returns the name of the time index of segment base.
+// TimeIndexName returns the name of the time index for the given base offset.
 func TimeIndexName(base int64) string { return SegmentFileName(TimeIndex, base, Live) }
 
-// TxnIndexName returns the name of the transaction index of segment base.
+// TxnIndexName returns the name of the transaction index for the given base offset.
 func TxnIndexName(base int64) string { return SegmentFileName(TxnIndex, base, Live) }
 
-// SnapshotName returns the name of the producer snapshot that covers every
-// offset below end.
+// SnapshotName returns the name of the producer snapshot that covers all offsets < end.
 func SnapshotName(end int64) string { return SegmentFileName(Snapshot, end, Live) }
 
 // SegmentFileName returns the name of a file for which kind.Segment is true.
@@ -275,20 +273,20 @@ func SegmentFileName(kind Kind, offset int64, state State) string {
 type File struct {
 	Kind  Kind
 	State State
-	// Base is the number in the name: the base offset of the segment, or the
-	// end offset (exclusive) of a Snapshot or KRaftCheckpoint; else 0.
+	// Base is the number in the name: the base offset of the segment, or the end offset (exclusive) of
+	// a Snapshot or KRaftCheckpoint. It is 0 for other kinds.
 	Base int64
-	// Epoch is the second number in the name of a KRaftCheckpoint; else 0.
+	// Epoch is the second number in the name of a KRaftCheckpoint. It is 0 for other kinds.
 	Epoch int32
 	// Name is the whole name as it was given.
 	Name string
 }
 
-// ParseFile parses a file name without its directory. A name that this package would not have built
-// has Kind Unknown and ok false; such a file is not ours to read, move or remove. That includes a
-// number shorter or longer than 20 digits, or above int64.
+// ParseFile parses a file name without its directory. For a name that this package would not build, it
+// returns Kind Unknown and false, and seglog must not read, move or remove the file. That includes a
+// name whose number does not have exactly 20 digits, or overflows int64.
 //
-// It looks only at the name. The caller must check that the file is a regular one.
+// ParseFile looks only at the name. The caller must check that the file is a regular file.
 func ParseFile(name string) (f File, ok bool) {
 	if f, ok = parseSegmentFile(name); ok {
 		return f, true
@@ -320,9 +318,9 @@ func parseSegmentFile(name string) (File, bool) {
 	return File{}, false
 }
 
-// segmentState returns the state for a suffix. It accepts only combinations that some writer
-// creates: no log is written through a temporary file, and the cleaner writes no producer
-// snapshots.
+// segmentState returns the state that a suffix denotes. It rejects combinations of kind and suffix
+// that no writer creates: a .log is never written through a .tmp file, and the cleaner never writes
+// producer snapshots.
 func segmentState(kind Kind, suffix string) (State, bool) {
 	switch suffix {
 	case "":
@@ -388,7 +386,7 @@ func singleKind(name string) Kind {
 	return Unknown
 }
 
-// parseKRaftCheckpoint knows three forms (Kafka's Snapshots.java):
+// parseKRaftCheckpoint accepts three forms (Kafka's Snapshots.java):
 //
 //	<end>-<epoch>.checkpoint
 //	<end>-<epoch>.checkpoint.deleted
@@ -438,7 +436,7 @@ func parseInt31(digits string) (int32, bool) {
 	return int32(n), err == nil
 }
 
-// allDigits keeps out the signs that strconv would take.
+// allDigits reports whether s is one or more digits. Unlike strconv, it rejects a leading sign.
 func allDigits(s string) bool {
 	for i := range len(s) {
 		if s[i] < '0' || s[i] > '9' {
