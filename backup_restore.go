@@ -174,6 +174,9 @@ func (r *restoring) takeOver(ctx context.Context, store remote.Store, dir string
 		return nil, errors.Join(err, r.EndIfEmpty())
 	}
 	if err := r.find(ctx, store); errors.Is(err, ErrNoPoint) {
+		if empty, lerr := r.IsEmpty(); lerr != nil || !empty {
+			return nil, errors.Join(fmt.Errorf("%s holds an unfinished restore from another store: %w", dir, err), lerr)
+		}
 		return nil, r.End()
 	} else if err != nil {
 		return nil, err

@@ -22,6 +22,9 @@ func (p *partition) openLog(opts Options) (*Log, error) {
 	if err != nil {
 		return nil, err
 	}
+	if earlier := p.log.Load(); earlier != nil { // recovery may have shortened the log, but changes no record
+		l.shipping.end.Store(min(earlier.shipping.end.Load(), l.end.Load()))
+	}
 	l.sync.queue = &p.dir.unsynced
 	l.queueUnsynced() // a full disk can keep recovered records from being synced
 	return l, nil

@@ -74,7 +74,7 @@ func (s *dirSource) Cut(full bool) (m backup.Moment, err error) {
 		if !full && c.captureMark == last {
 			continue
 		}
-		c.overtaken = s.continuous && (c.overtaken || s.marks == nil) // or before this process began
+		c.overtaken = c.overtaken && s.continuous
 		cut, err := c.cut(filepath.Base(p.path), p.readTopicID(), !full && c.files == last.files)
 		if err != nil {
 			return m, err

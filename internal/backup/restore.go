@@ -60,7 +60,8 @@ func IsVacant(fsys vfs.FS, dir string) (vacant bool, found string, err error) {
 
 // isIgnored reports whether a directory that has an entry with this name still counts as empty.
 func isIgnored(name string) bool {
-	return name == "lost+found" || strings.HasPrefix(name, ".") && name != layout.CleanShutdownName && name != layout.StoreLockName
+	_, notPartition := layout.ParseDir(name)
+	return name == "lost+found" || strings.HasPrefix(name, ".") && notPartition != nil && name != layout.CleanShutdownName && name != layout.StoreLockName
 }
 
 // Begin creates the marker directory in the target, and locks the target. The caller must call Close.
@@ -97,10 +98,17 @@ func (r *Restore) End() error {
 	return errors.Join(vfs.RemoveTree(r.FS, filepath.Join(r.Target, layout.RestoringName)), r.FS.SyncDir(r.Target))
 }
 
-// EndIfEmpty calls End if no restore has written a file to the target.
-func (r *Restore) EndIfEmpty() error {
+// IsEmpty reports whether no restore has written a file of a point to the target yet.
+func (r *Restore) IsEmpty() (bool, error) {
 	entries, err := r.FS.ReadDir(r.Target)
-	if err != nil || slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() != layout.RestoringName && !isIgnored(e.Name()) }) {
+	return !slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
+		return e.Name() != layout.RestoringName && !strings.HasPrefix(e.Name(), layout.RemoteStateName) && !isIgnored(e.Name())
+	}), err
+}
+
+// EndIfEmpty calls End if the target is empty.
+func (r *Restore) EndIfEmpty() error {
+	if empty, err := r.IsEmpty(); err != nil || !empty {
 		return err
 	}
 	return r.End()
@@ -114,7 +122,15 @@ type target struct {
 	folder *targetFolder
 }
 
-func (t *target) open() (vfs.File, error) { return t.fs.OpenFile(t.path, os.O_RDWR|os.O_CREATE, 0o644) }
+// open creates a file that is neither seglog's nor Kafka's for its owner only, because it may hold
+// secrets, as a users file does.
+func (t *target) open() (vfs.File, error) {
+	name, mode := filepath.Base(t.path), fs.FileMode(0o644)
+	if t.folder.dir == "." && t.folder.log == nil && !slices.Contains(ownFiles, name) && !strings.HasSuffix(name, "checkpoint") {
+		mode = 0o600
+	}
+	return t.fs.OpenFile(t.path, os.O_RDWR|os.O_CREATE, mode)
+}
 
 func writeFull(to io.WriterAt, b []byte, position int64) error {
 	_, err := vfs.WriteFull(to, b, position)
@@ -130,6 +146,9 @@ type targetFolder struct {
 
 // Run writes the folders of p to the target. Call it after Begin and before End.
 func (r *Restore) Run(ctx context.Context, p *Point) error {
+	if err := r.spareHidden(p.State); err != nil {
+		return err
+	}
 	r.progress = progress{total: p.Bytes(), report: r.Progress}
 	// Opening a log reads files in its parent directory, so the folders that are not logs come first.
 	var others, logs []string
@@ -364,4 +383,20 @@ func TakeOver(ctx context.Context, c Config, restoring bool) error {
 		}
 	}
 	return w.Claim(ctx)
+}
+
+// spareHidden drops from s the hidden files and folders that the target has already. They do not
+// keep a directory from counting as empty, so they may be the user's own.
+func (r *Restore) spareHidden(s *State) error {
+	entries, err := r.FS.ReadDir(r.Target)
+	for _, e := range entries {
+		if !isIgnored(e.Name()) {
+			continue
+		}
+		delete(s.Folders, e.Name())
+		if top := s.Folders["."]; top != nil {
+			delete(top.Files, e.Name())
+		}
+	}
+	return err
 }

@@ -72,7 +72,7 @@ func (t *TopFiles) Refresh(all bool) (version int64, err error) {
 	}
 	names := slices.Collect(maps.Keys(t.files))
 	for _, e := range found.Entries {
-		if isBackedUp(t.fs, t.dir, e) && t.files[e.Name()] == nil {
+		if isBackedUp(t.fs, t.dir, e) && t.files[e.Name()] == nil && !(t.continuous && isIgnored(e.Name())) {
 			names = append(names, e.Name())
 		}
 	}

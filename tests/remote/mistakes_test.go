@@ -1,0 +1,234 @@
+package remote_test
+
+import (
+	"context"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/simstore"
+	"github.com/seglog/seglog/logtest"
+)
+
+// The old writer does not learn that its entry was stored. When it reaches the store again, the new
+// writer's clean-up has removed that entry, so its number is free.
+func TestAWriterThatWasCutOffForLongAcknowledgesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		old := started(t, syncRemote)
+		l := old.log("orders", 0)
+		old.write(l, 1)
+		pass(4 * window)
+		var cutOff atomic.Bool
+		old.client.SetFaults(func(simstore.Request) simstore.Fault {
+			if cutOff.Swap(true) {
+				return simstore.Fail
+			}
+			return simstore.FailAfter
+		})
+		for range 2 {
+			_, err := l.Append(old.records(1), nil)
+			require.ErrorIs(t, err, seglog.ErrNotShipped)
+		}
+		next := old.other()
+		require.NoError(t, next.takeOver())
+		next.write(next.log("orders", 0), 30)
+		pass(4 * window)
+		old.client.SetFaults(nil)
+		require.ErrorIs(t, l.WaitDurable(t.Context(), l.Offsets().End), seglog.ErrTakenOver)
+		require.Equal(t, pictureOf(t, next.Dir), restored(t, next.store.Client(), time.Time{}))
+	})
+}
+
+func TestASnapshotOfTheWritersDiskIsRefused(t *testing.T) {
+	for _, closes := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			w := started(t, syncRemote)
+			w.write(w.log("orders", 0), 1)
+			snapshot := w.other()
+			snapshot.disk = w.disk.Kill()
+			if !closes {
+				pass(6 * time.Second)
+			}
+			w.write(w.log("orders", 0), 5)
+			want := pictureOf(t, w.Dir)
+			if closes {
+				require.NoError(t, w.Close())
+			}
+			w.abandon()
+			require.ErrorContains(t, snapshot.open(), "outdated copy")
+			require.ErrorIs(t, snapshot.takeOver(), seglog.ErrTakenOver)
+			require.NoError(t, w.open())
+			require.Equal(t, want, restored(t, w.store.Client(), time.Time{}))
+		})
+	}
+}
+
+func TestAStoreThatHasVanishedIsNotTakenForANewOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := started(t, nil)
+		w.step()
+		require.NoError(t, w.Close())
+		unmounted := simstore.New()
+		w.client = unmounted.Client()
+		require.NoError(t, w.open(), "it is an outage")
+		pass(time.Minute)
+		require.ErrorContains(t, w.RemoteStats().Err, "mount it")
+		require.ErrorIs(t, w.Close(), seglog.ErrNotShipped)
+		w.change = syncRemote
+		require.ErrorContains(t, w.open(), "mount it")
+		require.Empty(t, unmounted.Objects())
+
+		require.NoError(t, w.disk.FS().Remove("data/seglog.remote"))
+		require.NoError(t, w.open())
+		require.Equal(t, pictureOf(t, w.Dir), restored(t, unmounted.Client(), time.Time{}))
+	})
+}
+
+func TestAnUnfinishedRestoreStaysMarkedWhenTheStoreIsEmpty(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := started(t, nil)
+		w.write(w.log("orders", 0), 100)
+		want := pictureOf(t, w.Dir)
+		require.NoError(t, w.Close())
+		next := w.other()
+		ctx, cancel := context.WithCancel(t.Context())
+		_, err := seglog.RestoreFrom(ctx, next.client, "data", seglog.RestoreFromOptions{FS: next.disk.FS(), Progress: func(_, _ int64) { cancel() }})
+		require.ErrorIs(t, err, context.Canceled)
+
+		next.client = simstore.New().Client()
+		require.ErrorContains(t, next.takeOver(), "unfinished restore from another store")
+		_, err = seglog.OpenDir("data", dirOptions(next.disk, nil))
+		require.ErrorContains(t, err, "has not finished")
+		next.client = w.store.Client()
+		require.NoError(t, next.takeOver())
+		require.Equal(t, want, pictureOf(t, next.Dir))
+	})
+}
+
+func TestObjectsOfOtherProgramsAreNeverRemoved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		others := []string{"objects/cat.jpg", "objects/" + strings.Repeat("ab", 32), "segments/t-AAAAAAAAAAAAAAAAAAAAAA/0/00000000000000000000-AAAAAAAAAAAAAAAAAAAAAA.log"}
+		for _, key := range others {
+			w := newWorld(t, 1, nil)
+			w.store.Set(key, []byte("x"))
+			require.ErrorContains(t, w.open(), key)
+		}
+		w := started(t, nil)
+		w.store.Set(others[0], []byte("x"))
+		w.store.Set(others[2], []byte("x"))
+		w.step()
+		pass(4 * window)
+		require.Contains(t, w.store.Objects(), others[0])
+		require.Contains(t, w.store.Objects(), others[2])
+	})
+}
+
+func TestAFullStoreIsStillCleanedUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := started(t, nil)
+		for range 20 {
+			w.step()
+			pass(time.Second)
+		}
+		full, _ := storeBytes(w.store, "")
+		w.client.SetFaults(func(r simstore.Request) simstore.Fault {
+			if objects, _ := storeBytes(w.store, ""); r.Verb == "create" && objects > full*3/4 {
+				return simstore.Fail
+			}
+			return simstore.None
+		})
+		w.step()
+		pass(window / 2)
+		require.Error(t, w.RemoteStats().Err)
+		pass(6 * window)
+		require.NoError(t, w.RemoteStats().Err)
+		require.Equal(t, pictureOf(t, w.Dir), restored(t, w.store.Client(), time.Time{}))
+	})
+}
+
+func TestATopicThatBeginsWithADotIsLikeAnyOther(t *testing.T) {
+	w := started(t, func(o *seglog.DirOptions) { o.Remote = seglog.RemoteOptions{} })
+	w.write(w.log(".hidden", 0), 50)
+	_, err := w.Backup(t.Context(), "backup")
+	require.NoError(t, err)
+	again, err := w.Backup(t.Context(), "backup")
+	require.NoError(t, err)
+	require.Zero(t, again.Copied)
+
+	require.NoError(t, w.disk.FS().MkdirAll("copy/.hidden-0", 0o755))
+	_, err = seglog.RestoreFrom(t.Context(), handMade(soundChanges()).Client(), "copy", seglog.RestoreFromOptions{FS: w.disk.FS()})
+	require.ErrorIs(t, err, fs.ErrExist)
+}
+
+func TestARestoreSparesHiddenFilesAndKeepsOthersPrivate(t *testing.T) {
+	source, target, store := t.TempDir(), t.TempDir(), simstore.New()
+	d := testkit.OpenDir(t, source, seglog.DirOptions{})
+	testkit.Create(t, d, "orders", 0)
+	require.NoError(t, d.Close())
+	for _, name := range []string{".env", "users.json"} {
+		testkit.WriteFile(t, filepath.Join(source, name), []byte("shipped"))
+	}
+	testkit.WriteFile(t, filepath.Join(target, ".env"), []byte("mine"))
+	_, err := seglog.BackupTo(t.Context(), source, store.Client(), seglog.BackupOptions{})
+	require.NoError(t, err)
+	_, err = seglog.RestoreFrom(t.Context(), store.Client(), target, seglog.RestoreFromOptions{})
+	require.NoError(t, err)
+	require.Equal(t, "mine", string(testkit.ReadFile(t, filepath.Join(target, ".env"))))
+	require.Equal(t, "shipped", string(testkit.ReadFile(t, filepath.Join(target, "users.json"))))
+	info, err := os.Stat(filepath.Join(target, "users.json"))
+	require.NoError(t, err)
+	require.True(t, runtime.GOOS == "windows" || info.Mode().Perm() == 0o600, info.Mode())
+
+	disk := logtest.NewDisk(logtest.DiskOptions{})
+	require.NoError(t, disk.FS().MkdirAll("copy/.ssh", 0o755))
+	require.NoError(t, disk.WriteFile("copy/.ssh/key", []byte("mine")))
+	_, err = seglog.RestoreFrom(t.Context(), handMade(`[{"path": ".ssh"}]`).Client(), "copy", seglog.RestoreFromOptions{FS: disk.FS()})
+	require.NoError(t, err)
+	_, err = disk.ReadFile("copy/.ssh/key")
+	require.NoError(t, err)
+}
+
+func TestTheDurableOffsetSurvivesTheReopeningOfALog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := started(t, syncRemote)
+		l := w.log("orders", 0)
+		w.write(l, 10)
+		want := l.Offsets()
+		w.client.SetFaults(away)
+		_, err := l.Append(w.records(1), nil)
+		require.ErrorIs(t, err, seglog.ErrNotShipped)
+		require.NoError(t, l.Close())
+		want.End++
+		require.Equal(t, want, w.log("orders", 0).Offsets())
+	})
+}
+
+func TestAGapInAPartitionThatWasNeverShippedIsListed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := started(t, func(o *seglog.DirOptions) { o.Log.RetentionBytes = 5000 })
+		w.ship()
+		w.client.SetFaults(away)
+		l := w.log("orders", 0)
+		w.disk.SetCapacity(1 << 20)
+		for range 100 {
+			w.write(l, 60)
+			_, err := l.ApplyRetention(t.Context())
+			require.NoError(t, err)
+		}
+		w.client.SetFaults(nil)
+		w.ship()
+		gaps := w.RemoteStats().Gaps
+		require.Len(t, gaps, 1)
+		require.Equal(t, []int64{0, l.Offsets().Start}, []int64{gaps[0].From, gaps[0].To})
+	})
+}
