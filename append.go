@@ -14,7 +14,8 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// An append is one pass of these steps. This file calls them in order, and no step calls back.
+// An append goes through the following steps. This file calls them in order, and no step calls an
+// earlier step.
 //
 //  1. Parse and validate, without a lock: append_validate.go for an encoded batch,
 //     append_encode.go for records.
@@ -28,17 +29,17 @@ type appending struct {
 	sync.Mutex
 	failed     error // first cause; once set, writing is refused
 	pending    pending
-	unsynced   []*segment.Segment  // may hold bytes that are not on disk
-	syncing    []*segment.Segment  // taken by the running fsync; reused for the next one
-	sealed     []*segment.Segment  // their indexes may not be trimmed and on disk
+	unsynced   []*segment.Segment  // segments that may hold bytes that are not on disk
+	syncing    []*segment.Segment  // segments in the running fsync; the slice is reused
+	sealed     []*segment.Segment  // sealed segments whose indexes may still need a trim and a sync
 	tail       unwritten           // recovered; durable only after writeTail and an fsync
 	unwritten  []unwritten         // rewrites that failed on a full disk; see writeAgainLocked
-	replicated segment.OffsetRange // spans what AppendReplicated has written since the open
-	jitter     int64               // ms taken off segment.ms for the active segment
-	lastStamp  int64               // last append time given out
+	replicated segment.OffsetRange // covers all offsets that AppendReplicated has written since Open
+	jitter     int64               // milliseconds subtracted from segment.ms for the active segment
+	lastStamp  int64               // the last LogAppendTime that was assigned
 	lastClock  atomic.Int64        // see clock
-	bytes      atomic.Int64        // appended since the open
-	later      linger.Queue        // has its own lock, which is taken before this one
+	bytes      atomic.Int64        // bytes appended since Open
+	later      linger.Queue        // has its own lock, which is taken before the append lock
 }
 
 // Append writes records as one batch, all of them or none, and gives them consecutive offsets. It
@@ -46,23 +47,23 @@ type appending struct {
 // and you may retry, unless the error matches ErrFailed: then the records may or may not be present
 // after the log is reopened.
 //
-// A batch larger than MaxMessageBytes is refused with a *SizeError. With Compression, so is one
-// whose uncompressed records exceed MaxDecompressedBytes. A log that has reached MaxBytes returns
-// ErrFull; AppendContext waits instead.
+// A batch larger than MaxMessageBytes is refused with a *SizeError. With Compression, a batch is also
+// refused if its uncompressed records exceed MaxDecompressedBytes. A log that has reached MaxBytes
+// returns ErrFull; AppendContext waits instead.
 //
-// A Timestamp of 0 is replaced by the current time; record.NoTimestamp stays.
-// Offset is ignored. The slices are not kept.
+// A record's Timestamp of 0 is replaced by the current time; record.NoTimestamp is stored as it is. A
+// record's Offset is ignored. Append does not retain the slices.
 //
-// With AppendOptions.Producer the batch is stored once, however often it is sent, and only in
-// sequence order: otherwise the error is a *ProducerError. Records that the log's options do not
-// allow give a *RecordsError.
+// With AppendOptions.Producer, a batch that is sent several times is stored only once, and a batch
+// that is out of sequence is refused with a *ProducerError. Records that violate the log's options
+// are refused with a *RecordsError.
 func (l *Log) Append(records []Record, opts *AppendOptions) (AppendResult, error) {
 	return l.appendRecords(context.Background(), false, records, opts)
 }
 
-// AppendContext is like Append, but waits for free space in a log that has reached
-// Options.MaxBytes. ctx ends that wait and the look-up of a KeyAt condition; nothing is appended
-// then. It does not interrupt a write or a sync.
+// AppendContext is like Append, but waits for free space in a log that has reached Options.MaxBytes.
+// Cancelling ctx interrupts that wait and the look-up for a KeyAt condition; in both cases nothing is
+// appended. Cancelling ctx does not interrupt a write or a sync.
 func (l *Log) AppendContext(ctx context.Context, records []Record, opts *AppendOptions) (AppendResult, error) {
 	if ctx.Err() != nil {
 		return AppendResult{}, fmt.Errorf("append: %w", waiting.Err(ctx))
@@ -88,12 +89,12 @@ func (l *Log) appendRecords(ctx context.Context, wait bool, records []Record, op
 	return at, nil
 }
 
-// AppendAsync is Append without the wait for the disk, under any sync policy. The ticket's
-// Durable method waits, and many tickets share a sync. Only an append that reaches
-// Options.FlushMessages or FlushBytes waits itself.
+// AppendAsync is like Append, but does not wait for the disk, regardless of the sync policy. To wait,
+// call the ticket's Durable method; many tickets share one sync. AppendAsync itself waits for a sync
+// only when it reaches Options.FlushMessages or FlushBytes.
 func (l *Log) AppendAsync(records []Record) (Ticket, error) { return l.AppendAsyncWith(records, nil) }
 
-// AppendAsyncWith is AppendAsync with options. It ignores AppendOptions.Sync.
+// AppendAsyncWith is like AppendAsync, but takes options. It ignores AppendOptions.Sync.
 func (l *Log) AppendAsyncWith(records []Record, opts *AppendOptions) (Ticket, error) {
 	var o AppendOptions
 	if opts != nil {
@@ -134,8 +135,8 @@ func (l *Log) AppendBatch(b []byte, opts *AppendOptions) (AppendResult, error) {
 	return at, nil
 }
 
-// admitAndWrite takes a valid batch through the remaining steps. It tries again after an error
-// whose cause it can remove. It waits for free space only if wait is set.
+// admitAndWrite performs steps 2 to 4 for a valid batch. After an error it tries to remove the cause,
+// and then retries. It waits for free space only if the argument `wait` is true.
 func (l *Log) admitAndWrite(ctx context.Context, wait bool, b record.Batch, opts *AppendOptions) (at AppendResult, err error) {
 	for relieved := false; ; {
 		var key keyLookup

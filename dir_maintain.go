@@ -12,7 +12,7 @@ import (
 	"github.com/seglog/seglog/internal/waiting"
 )
 
-// maintenance is what a Dir does on its own, in one goroutine.
+// maintenance is the state of a Dir's background tasks, which run in one goroutine.
 type maintenance struct {
 	*upkeep.Scheduler
 	removals upkeep.Removals
@@ -56,7 +56,8 @@ func (d *Dir) startMaintenance() {
 	}
 }
 
-// report passes on the error of a maintenance task.
+// report logs the error of a maintenance task and passes it to DirEvents.MaintenanceFailed. It
+// ignores ErrClosed, and returns ErrTakenOver without reporting it.
 func (d *Dir) report(what string, err error) error {
 	if err == nil || errors.Is(err, ErrClosed) {
 		return nil
@@ -72,10 +73,10 @@ func (d *Dir) report(what string, err error) error {
 	return err
 }
 
-// Maintain does one round of all background work, for use with ManualMaintenance. It
-// compacts unless ManualCleaning is set, applies retention, syncs logs whose FlushInterval
-// has passed, writes checkpoints and removes the files that are due. It opens every log. It
-// continues after an error, and returns all errors joined.
+// Maintain does one round of all background work, for use with ManualMaintenance. It compacts unless
+// ManualCleaning is set, applies retention, syncs logs whose FlushInterval has passed, writes
+// checkpoints, and removes deleted files whose delay has expired. It opens every log. It continues
+// after an error, and returns all errors joined.
 func (d *Dir) Maintain(ctx context.Context) error {
 	if d.opts.ReadOnly {
 		return fmt.Errorf("maintain: %w", ErrReadOnly)
@@ -91,8 +92,8 @@ func (d *Dir) Maintain(ctx context.Context) error {
 	if !d.opts.ManualCleaning {
 		errs = append(errs, d.Clean(ctx))
 	}
-	// Work in small steps, so that tasks that become due meanwhile run on time: a flush must not
-	// wait for the rate limit of a removal.
+	// Work in small steps, so that other scheduled tasks can run on time in between. For example, a
+	// flush must not wait for a rate-limited removal.
 	for _, p := range d.all() {
 		errs = append(errs, d.maintenance.Do("retention", func() error { return d.retain(ctx, p) }))
 	}
@@ -143,14 +144,15 @@ func (d *Dir) retention(first time.Time) upkeep.Task {
 	}
 }
 
-// retain applies retention to one log. It skips a log in the failed state, which has
-// reported that itself.
+// retain applies retention to one log. It ignores ErrFailed, because a failed log has already
+// reported its failure.
 func (d *Dir) retain(ctx context.Context, p *partition) error {
 	l := p.openForMaintenance()
 	if l == nil {
 		return nil
 	}
-	closing := d.running.Err() != nil // opening old data for a moment must not delete it
+	// Skip the default retention on Close, so that briefly opening old data does not delete it.
+	closing := d.running.Err() != nil
 	if !closing {
 		d.warnOfDefaultRetention(p, l)
 	}
@@ -177,8 +179,8 @@ func (d *Dir) warnOfDefaultRetention(p *partition, l *Log) {
 	}
 }
 
-// finishMaintenance is for Close: a process that lives for a second never reaches the first
-// round of maintenance. Failures go to the events, as at any other time.
+// finishMaintenance runs maintenance during Close, because a short-lived process never reaches the
+// first scheduled round. Failures are reported through the events, as usual.
 func (d *Dir) finishMaintenance() {
 	if d.opts.ReadOnly || d.opts.ManualMaintenance {
 		return
@@ -235,8 +237,8 @@ func (d *Dir) forgetLeftover(name string) {
 	d.mu.others = slices.DeleteFunc(d.mu.others, func(i PartitionInfo) bool { return i.Name == name })
 }
 
-// expireProducers expires the idle producers of every open log. Other logs do so when they are
-// opened.
+// expireProducers expires the idle producers of every open log. A log that is not open expires its
+// producers when it is opened.
 func (d *Dir) expireProducers() error {
 	var errs []error
 	for _, p := range d.all() {
@@ -252,8 +254,8 @@ func (d *Dir) expireProducers() error {
 	return errors.Join(errs...)
 }
 
-// watchTransactions checks every open log for a late transaction. A log that is not open has no
-// readers that one could block.
+// watchTransactions checks every open log for a late transaction. It skips logs that are not open,
+// because they have no readers that a transaction could block.
 func (d *Dir) watchTransactions() error {
 	for _, p := range d.all() {
 		if l := p.log.Load(); l != nil {

@@ -15,45 +15,49 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// DirOptions are the settings of a Dir. The zero value is useful: every field left
-// at zero means Kafka's default for the broker setting it is named after, if there
-// is one. That deletes records after 7 days; applications start from AppDirOptions.
+// DirOptions are the settings of a Dir. The zero value is ready to use. If a field's comment names a
+// broker setting, zero selects Kafka's default for that setting. Kafka's defaults delete records
+// after 7 days, so applications should start from AppDirOptions.
 type DirOptions struct {
-	// Log are the settings of every topic that Topics does not name.
+	// Log holds the settings of every topic that has no entry in Topics.
 	//
 	// In a broker's directory the broker's metadata overrides them, and RetentionTime
 	// has no default: see DirEvents.UnknownRetention.
 	//
-	// Kafka's internal topics get Kafka's settings on top, in every directory. So
-	// __consumer_offsets and __transaction_state are compacted, and retention spares them.
+	// In every directory, Kafka's settings for its internal topics override Log. So
+	// __consumer_offsets and __transaction_state are compacted, and retention does not apply to them.
 	Log Options
-	// Topics are the settings of single topics, which inherit nothing from Log.
-	// To change a few settings, start from a copy of Log, or use OptionsFromProperties.
-	// For an internal topic, CleanupDelete stands for Kafka's policy.
+	// Topics holds the settings of individual topics. An entry inherits nothing from Log. To change
+	// only a few settings, start from a copy of Log, or use OptionsFromProperties. For an internal
+	// topic, CleanupDelete (the zero value) selects Kafka's policy for that topic.
 	Topics map[string]Options
-	// MetadataDir is metadata.log.dir: the directory that holds __cluster_metadata-0,
-	// for a broker that has several. It is only read. "" means this directory.
+	// MetadataDir is metadata.log.dir: the directory that holds __cluster_metadata-0. Set it for a
+	// broker that has several directories. seglog only reads MetadataDir. "" means the Dir's own
+	// directory.
 	MetadataDir string
 
-	// Journal makes synced appends to all partitions share one sync, offset commits and
-	// transaction ends too. Set it if many partitions get small appends at once. After a crash,
-	// a Kafka broker refuses the directory until OpenDir or "logtool replay" has run.
+	// Journal makes the synced appends to all partitions share one fsync. That includes offset
+	// commits and transaction markers. Set it if many partitions receive small appends concurrently.
+	// After a crash, a Kafka broker refuses the directory until OpenDir or "logtool replay" has run.
 	Journal bool
-	// JournalBytes is the most that the journal takes on disk, from 1 KiB to 256 MiB. The
-	// partitions are synced each time that half of it is full. Default: 16 MiB.
+	// JournalBytes is the maximum size of the journal on disk, from 1 KiB to 256 MiB. The partitions
+	// are synced each time half of the journal fills up. Default: 16 MiB.
 	JournalBytes int64
 
-	// Remote ships the directory to a remote store, so that it outlives its disk.
+	// Remote continuously uploads the directory to a remote store, so that the data survives the loss
+	// of the disk.
 	Remote RemoteOptions
 
-	// MaxOpenSegments is how many segments of all logs together keep their files
-	// open. One that is sealed costs a descriptor and two mappings; the active one
-	// of a log that is in use, three descriptors. Above the limit some are closed,
-	// idle ones first and active ones too, and opened again when they are used.
-	// Default: as many active ones as leave 4,096 of the process's descriptors free, and at
-	// least the default of Options. docs/limits.md has the details.
+	// MaxOpenSegments limits how many segments keep their files open, across all logs. A sealed
+	// segment uses one file descriptor and two memory mappings. The active segment of a log in use
+	// takes three descriptors. Above the limit the Dir closes segments, starting with idle segments,
+	// and reopens them on demand. Active segments can be closed too.
+	//
+	// Default: the number of active segments that can be open while 4,096 of the process's
+	// descriptors remain free, but at least the default of Options.MaxOpenSegments. See
+	// docs/limits.md.
 	MaxOpenSegments int
-	// LookupBytes is that of Options, for all logs together.
+	// LookupBytes is like Options.LookupBytes, but is one limit shared by all logs.
 	LookupBytes int64
 	// RecoveryThreads is num.recovery.threads.per.data.dir: how many logs are
 	// opened or closed at a time. Default: 2.
@@ -62,9 +66,8 @@ type DirOptions struct {
 	// RetentionCheckInterval is log.retention.check.interval.ms: the time between
 	// two rounds of ApplyRetention over all logs. Default: 5 minutes.
 	RetentionCheckInterval time.Duration
-	// InitialTaskDelay is log.initial.task.delay.ms: the time from OpenDir to the
-	// first of these rounds, and to the first look for logs to compact. Default: 30
-	// seconds.
+	// InitialTaskDelay is log.initial.task.delay.ms: the time from OpenDir to the first round of
+	// retention, and to the first check for logs to compact. Default: 30 seconds.
 	InitialTaskDelay time.Duration
 	// RecoveryCheckpointInterval is log.flush.offset.checkpoint.interval.ms. Default:
 	// a minute.
@@ -79,9 +82,9 @@ type DirOptions struct {
 	// time between two rounds of ExpireProducers over the logs that are open. Default:
 	// 10 minutes.
 	ProducerExpirationCheckInterval time.Duration
-	// Cleaner is how much memory and disk the compaction of all logs may take. A Dir
-	// compacts those whose Options.CleanupPolicy says so, one at a time, when
-	// MinCleanableDirtyRatio or MaxCompactionLag says that it is time.
+	// Cleaner limits the memory and disk bandwidth that compaction uses, across all logs. A Dir
+	// compacts the logs whose Options.CleanupPolicy includes compaction, one at a time, when they
+	// exceed MinCleanableDirtyRatio or MaxCompactionLag.
 	Cleaner CleanerOptions
 	// CleanerBackoff is log.cleaner.backoff.ms: the pause after the cleaner has found no log
 	// to compact. Default: 15 seconds.
@@ -106,51 +109,52 @@ type DirOptions struct {
 	// that a server has used before counts as served without this option.
 	Served bool
 
-	// Identity, if not nil, is what meta.properties must say, and is written to a
-	// directory that has none, as "kafka-storage format" does. A broker opens no
-	// directory without one.
+	// Identity, if not nil, must match the directory's meta.properties. If the file is missing,
+	// OpenDir writes it, as "kafka-storage format" does. A broker refuses a directory without
+	// meta.properties.
 	Identity *Identity
 
-	// Events are the callbacks for the directory. Those of a log are in its Options.
+	// Events are the callbacks for the directory. The callbacks for a single log are in
+	// Options.Events.
 	Events DirEvents
 	// Logger gets the same events as text, and is the default for logs without a Logger. nil means
 	// that nothing is logged.
 	Logger *slog.Logger
 
-	// FS is where the files live, those of the logs too. nil means the file system
-	// of the operating system.
+	// FS is the file system of the directory and all its logs. nil means the operating system's.
 	FS FS
 
-	// levels are a broker's compression levels by codec, for topics that choose another
-	// codec than Log has.
+	// levels holds a broker's compression level for each codec. It is used for topics whose codec
+	// differs from Log.Compression.
 	levels [record.Zstd + 1]string
 }
 
-// DirEvents are callbacks for what an operator may want to know. Any may be nil. They may
-// run concurrently, and the Dir waits for them. So they must not close or maintain the Dir,
-// and must not ask for or delete the partition that they report.
+// DirEvents are callbacks for events that an operator may want to know about. Any callback may be
+// nil. Callbacks may run concurrently, and the Dir waits for them to return. So a callback must not
+// close the Dir or run its maintenance, and must not open or delete the partition that the event is
+// about.
 type DirEvents struct {
 	// SetAside is called when a partition cannot be opened.
 	SetAside func(topic string, partition int32, cause error)
 	// Cleaned is called when the Dir has compacted a log.
 	Cleaned func(topic string, partition int32, result CompactResult)
-	// Uncleanable is called when a log cannot be compacted. It is tried again after a few
-	// minutes, or if it is damaged when it has been opened again.
+	// Uncleanable is called when a log cannot be compacted. Compaction is retried after a few
+	// minutes. A damaged log is retried only after it has been reopened.
 	Uncleanable func(topic string, partition int32, cause error)
-	// LateTransaction is Events.LateTransaction of any log that is open.
+	// LateTransaction is like Events.LateTransaction, but is called for every open log of the Dir.
 	LateTransaction func(topic string, partition int32, t Transaction)
-	// MaintenanceFailed is called when a part of maintenance fails. It is tried
-	// again at its next turn.
+	// MaintenanceFailed is called when a maintenance task fails. The task is retried at its next
+	// scheduled time.
 	MaintenanceFailed func(cause error)
-	// DefaultRetention is called before the Dir first deletes records of a partition because
-	// they are older than 7 days, if nobody has set a RetentionTime. To keep them, call
-	// AlterTopic or SetTopicOptions before you return. Logger gets a warning too.
+	// DefaultRetention is called if no RetentionTime was set, before the Dir first deletes records of
+	// a partition for being older than 7 days. To keep the records, call AlterTopic or
+	// SetTopicOptions before the callback returns. Logger gets a warning too.
 	DefaultRetention func(topic string, partition int32)
-	// UnknownRetention is called once, by OpenDir, with the topics of a broker's directory
-	// for which neither DirOptions nor the broker's metadata gives a retention. No
-	// retention is applied to them.
+	// UnknownRetention is called once, by OpenDir, for a broker's directory. It lists the topics
+	// whose retention is set neither in DirOptions nor in the broker's metadata. No retention is
+	// applied to these topics.
 	UnknownRetention func(topics []string)
-	// ReplicaChanged is Events.ReplicaChanged of any log.
+	// ReplicaChanged is like Events.ReplicaChanged, but is called for every log of the Dir.
 	ReplicaChanged func(topic string, partition int32, otherNodes []int32)
 	// ShippingEnded is called once if the Dir can never ship to its remote store again, as after
 	// ErrTakenOver. It must not call Close.
@@ -266,15 +270,15 @@ func AppDirOptions() DirOptions {
 	return DirOptions{Log: AppOptions(), Topics: map[string]Options{}, InitialTaskDelay: time.Second}
 }
 
-// DirOptionsFromProperties returns base with a broker's settings for log directories, and
-// for the defaults of topics, such as "log.retention.hours". Of several names for one
-// setting, the finest unit counts. The errors are those of [OptionsFromProperties]. Other
-// settings of a broker, such as its listeners, are unknown keys.
+// DirOptionsFromProperties returns base with broker settings applied: the settings for log
+// directories, and topic defaults such as "log.retention.hours". If a setting is given in several
+// units, the finest unit takes precedence. The errors are the same as for [OptionsFromProperties].
+// Other broker settings, such as listeners, are rejected as unknown keys.
 func DirOptionsFromProperties(base DirOptions, props map[string]string) (DirOptions, error) {
 	o := base
 	errs := checkProperties(properties.OfDirs(), props)
 	defaults, names := properties.DefaultsIn(props)
-	if defaults["retention.ms"] == "0" { // a topic may have it, and a broker may not
+	if defaults["retention.ms"] == "0" { // 0 is valid as a topic setting, but not as a broker setting
 		errs = append(errs, &OptionError{Field: names["retention.ms"], Value: `"0"`, Want: "-1, or 1 or more"})
 	}
 	settings, err := OptionsFromProperties(o.Log, defaults)
@@ -295,7 +299,8 @@ func DirOptionsFromProperties(base DirOptions, props map[string]string) (DirOpti
 	return o, nil
 }
 
-// brokerNames puts the names that the caller used in place of the topic's.
+// brokerNames replaces the topic setting names in err with the broker setting names that the caller
+// used.
 func brokerNames(err error, names map[string]string) []error {
 	joined, ok := err.(interface{ Unwrap() []error })
 	if !ok {

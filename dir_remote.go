@@ -13,33 +13,37 @@ import (
 	"github.com/seglog/seglog/remote"
 )
 
-// RemoteOptions make a Dir ship its changes to a remote store, from which [RestoreFrom] brings the
-// directory back as it was at any point of a window. docs/backup.md has the guarantees and costs.
+// RemoteOptions make a Dir ship (upload) its changes to a remote store. Each shipment adds a restore
+// point to the store's history. [RestoreFrom] can restore the directory to any point within Window.
+// docs/backup.md describes the guarantees and costs.
 //
-// The store must be empty, or have this directory's own history. OpenDir refuses any other with
-// ErrInvalidBackup or ErrTakenOver. See [TakeOver] for a directory that replaces a lost one.
+// The store must be empty, or hold this directory's own history. OpenDir refuses any other store with
+// ErrInvalidBackup or ErrTakenOver. To replace a lost directory, see [TakeOver].
 type RemoteOptions struct {
 	// Store is where the history goes. nil means that nothing is shipped.
 	Store remote.Store
-	// Sync makes "durable" mean on disk and in the store, in all partitions: for SyncAlways,
-	// Log.Sync, Log.WaitDurable, Offsets.Durable and readers that set Durable. Concurrent callers
-	// share one upload. OpenDir then returns only when the store has the whole directory.
+	// With Sync, a record counts as durable only when it is both on disk and in the store. This
+	// applies in all partitions to SyncAlways, Log.Sync, Log.WaitDurable, Offsets.Durable and readers
+	// that set Durable. Concurrent callers share one upload. With Sync, OpenDir returns only when the
+	// store has the whole directory.
 	Sync bool
 	// Interval is the time between two shipments. Default: a second.
 	Interval time.Duration
-	// Window is how long a point stays restorable. The newest one always does. Default: 24 hours.
+	// Window is how long a point stays restorable. The newest point never expires. Default: 24 hours.
 	Window time.Duration
 	// Timeout is how long a request may stall. With Sync it is also how long a call without a
 	// context waits before it returns ErrNotShipped. Default: 30 seconds.
 	Timeout time.Duration
-	// Progress, if not nil, gets the bytes of large uploads, such as the first. Calls do not overlap.
+	// Progress, if not nil, reports the progress in bytes of large uploads, such as the initial
+	// upload. Calls do not overlap.
 	Progress func(done, total int64)
 }
 
 const (
 	defaultRemoteInterval = time.Second
 	defaultRemoteWindow   = 24 * time.Hour
-	// claimWait is how long OpenDir waits for a store that it can do without.
+	// claimWait is how long OpenDir waits for an unreachable store, in cases where it can continue
+	// without the store.
 	claimWait = 3 * time.Second
 )
 
@@ -63,7 +67,8 @@ func (o *RemoteOptions) resolve(readOnly bool) error {
 	)
 }
 
-// refuseStoreInside returns an error for a store that lies in the directory that it is to outlive.
+// refuseStoreInside returns an error if the store is a local directory inside dir, because the backup
+// would be lost together with dir.
 func refuseStoreInside(fsys vfs.FS, dir string, store remote.Store, field string) error {
 	local, ok := store.(*remote.Directory)
 	if !ok {
@@ -77,13 +82,14 @@ func refuseStoreInside(fsys vfs.FS, dir string, store remote.Store, field string
 	return nil
 }
 
-// dirShipping is the shipping of a Dir. Its fields are nil without a remote store.
+// dirShipping is a Dir's state for uploads to the remote store. Its fields are nil without a store.
 type dirShipping struct {
 	*backup.Shipper
 	source *dirSource
 }
 
-// claimStore runs before the Dir creates any file, so that a refused directory stays empty.
+// claimStore claims the remote store for this directory. It runs before the Dir creates any file, so
+// that a new directory stays empty if the claim is refused.
 func (d *Dir) claimStore() error {
 	o := d.opts.Remote
 	if o.Store == nil {
@@ -122,7 +128,8 @@ func (d *Dir) claimStore() error {
 	return nil
 }
 
-// startShipping returns, with RemoteOptions.Sync, once the store has the whole directory.
+// startShipping starts the background uploads. With RemoteOptions.Sync it first uploads the whole
+// directory.
 func (d *Dir) startShipping() error {
 	if d.remote.Shipper == nil {
 		return nil
@@ -137,16 +144,16 @@ func (d *Dir) startShipping() error {
 	return err
 }
 
-// stopShipping ends the background work. It opens the logs that the last point needs.
+// stopShipping stops the background uploads, and opens the logs that the final shipment needs.
 func (d *Dir) stopShipping() {
 	if d.remote.Shipper != nil {
 		d.remote.Stop(ErrClosed)
-		_, _, _, _ = d.remote.source.openAll(d.all()) // finishShipping meets the same errors
+		_, _, _, _ = d.remote.source.openAll(d.all()) // finishShipping reports the same errors
 	}
 }
 
-// finishShipping ships the last point, after the logs are closed. It fails only if that leaves
-// records that the store does not have.
+// finishShipping ships the last point, after the logs are closed. It returns an error only if the
+// shipment fails and the store lacks some records.
 func (d *Dir) finishShipping() error {
 	if d.remote.Shipper == nil {
 		return nil
@@ -171,9 +178,9 @@ func (d *Dir) hasUnshipped() bool {
 	return false
 }
 
-// Ship returns once the remote store has everything that the directory holds at the call: records,
-// topics and settings. While the store is away it waits until ctx ends. Its other errors are
-// ErrTakenOver, ErrClosed, and an *OptionError for a Dir without a store.
+// Ship waits until the remote store has everything that the directory held when Ship was called:
+// records, topics and settings. While the store is unreachable, Ship keeps waiting until ctx ends.
+// The other possible errors are ErrTakenOver, ErrClosed, and an *OptionError if the Dir has no store.
 func (d *Dir) Ship(ctx context.Context) error {
 	var err error = &OptionError{Field: "Remote.Store", Value: "nil", Want: "a store"}
 	if d.remote.Shipper != nil {
@@ -192,26 +199,28 @@ func (d *Dir) RemoteOptions() RemoteOptions { return d.opts.Remote }
 type RemoteStats struct {
 	// Store is the URL of the store, or "" if the Dir has none.
 	Store string
-	// Lag is the age of the oldest change that the store may lack, or 0 if it has all records and
-	// shipping works. It counts from the last shipment, or from OpenDir, so it may be too high by
-	// one interval.
+	// Lag is the age of the oldest change that the store may lack. It is 0 if the store has all
+	// records and shipping works. Lag is measured from the last shipment, or from OpenDir, so it may
+	// be too high by up to RemoteOptions.Interval.
 	Lag time.Duration
 	// Point is the time of the newest point. It is zero until the first shipment after OpenDir.
 	Point time.Time
-	// Err is why shipping fails, or leaves out a partition. With ErrTakenOver it has ended for good.
-	// CleanupErr is why the last clean-up failed.
+	// Err is the reason why shipping fails or skips a partition. If Err is ErrTakenOver, shipping has
+	// stopped permanently. CleanupErr is the reason why the last clean-up of the store failed.
 	Err, CleanupErr error
 	// Gaps are the ranges of offsets that retention removed before they were shipped.
 	Gaps []BackupGap
-	// Requests, FailedRequests and UploadedBytes count since OpenDir.
+	// Requests, FailedRequests and UploadedBytes are totals since OpenDir.
 	Requests, FailedRequests, UploadedBytes int64
 }
 
-// BackupGap says that no point of a history has the offsets [From, To) of the log whose directory
-// has the name Log. Time is that of the first point after the loss.
+// BackupGap describes offsets that are missing from every point of a history. Log is the name of the
+// log's directory, and [From, To) is the missing range. Time is the time of the first point after the
+// loss.
 type BackupGap = backup.Gap
 
-// RemoteStats describes the shipping now. It makes no request, and waits for none.
+// RemoteStats returns the current state of shipping. It sends no request to the store, and does not
+// wait for requests in progress.
 func (d *Dir) RemoteStats() RemoteStats {
 	if d.remote.Shipper == nil {
 		return RemoteStats{}

@@ -13,32 +13,33 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// maxSmallFile bounds a file of a log that a backup reads into memory.
+// maxSmallFile is the size limit for the metadata files that a backup reads into memory.
 const maxSmallFile = 64 << 20
 
 // dirSource implements backup.Live for a Dir. One goroutine at a time calls Cut.
 type dirSource struct {
 	*Dir
-	// continuous leaves a partition that cannot be opened as it is in the store. Otherwise such a
-	// partition is an error.
+	// If continuous is true, a partition that cannot be opened is skipped, and its copy in the store
+	// stays unchanged. Otherwise such a partition is an error.
 	continuous bool
-	closed     bool // the logs are closed for good
+	closed     bool // Dir.Close has closed the logs; do not reopen them
 	top        *backup.TopFiles
 
-	// What the store has, as of the last moment that was shipped.
+	// The next three fields describe the state that was last shipped to the store.
 	marks    map[*partition]captureMark
 	revision int64
 	topFiles int64
 
-	skipped atomic.Pointer[error] // why the last moment left out partitions
+	skipped atomic.Pointer[error] // why the last shipment skipped partitions
 }
 
 func newDirSource(d *Dir, continuous bool) *dirSource {
 	return &dirSource{Dir: d, continuous: continuous, top: backup.NewTopFiles(d.opts.FS, d.path, continuous, d.logger())}
 }
 
-// Cut reads the directory's own files before and after it captures the logs. If they are the same
-// both times, they belong to that moment.
+// Cut captures the directory at one moment. It reads the directory's top-level files before and after
+// it captures the logs. If the files did not change in between, they are consistent with the captured
+// logs.
 func (s *dirSource) Cut(full bool) (m backup.Moment, err error) {
 	revision := s.Revision()
 	all := s.all()
@@ -131,7 +132,8 @@ func (s *dirSource) topCut() backup.Cut {
 	return cut
 }
 
-// openAll returns the logs of the partitions. skipped has the errors of those that are left out.
+// openAll opens and returns the logs of the partitions. The result `skipped` joins the errors of the
+// partitions that are left out.
 func (s *dirSource) openAll(all []*partition) (parts []*partition, logs []*Log, skipped, err error) {
 	var unopened []*partition
 	for _, p := range all {

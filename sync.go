@@ -22,16 +22,16 @@ type syncing struct {
 	sync.Mutex
 	group        waiting.SyncGroup
 	journal      *journal.Stream // nil without DirOptions.Journal
-	queue        *syncQueue      // nil for a log that was opened alone
-	queued       bool            // the log is in queue; guarded by append
-	journalBytes atomic.Int64    // how many of appending.bytes are durable in the journal
-	durableBytes atomic.Int64    // how many of appending.bytes are on disk
+	queue        *syncQueue      // nil for a standalone log
+	queued       bool            // the log is in the sync queue; guarded by the append lock
+	journalBytes atomic.Int64    // the value of appending.bytes that is durable in the journal
+	durableBytes atomic.Int64    // the value of appending.bytes that is durable in the segments
 	pointBytes   int64           // durableBytes when a recovery point update was last scheduled
 }
 
-// Sync puts every record appended so far on disk. Concurrent calls share one sync. After a
-// failed sync the log refuses writes: see ErrFailed. If the error is only ErrNoSpace, after
-// an Open on a full disk, make space and call Sync again.
+// Sync writes every record appended so far to disk. Concurrent calls share one sync. After a failed
+// sync the log refuses writes: see ErrFailed. If the log was opened on a full disk, Sync may return
+// ErrNoSpace without ErrFailed. In that case free some space and call Sync again.
 func (l *Log) Sync() error {
 	if l.opts.ReadOnly {
 		return fmt.Errorf("sync: %w", ErrReadOnly)
@@ -90,8 +90,8 @@ func (l *Log) commitLocally(offset int64) error {
 }
 
 // leaveJournalLocked fsyncs the journaled records in the log's own files and resets the journal
-// stream. It must precede a truncation, which a journal replay would undo. The caller also holds
-// sync.
+// stream. It must precede a truncation, because a journal replay would otherwise undo the truncation.
+// The caller holds the sync lock as well as the append lock.
 func (l *Log) leaveJournalLocked() error {
 	if l.sync.journal.Tagged() {
 		if err := l.syncLocked(); err != nil {
@@ -165,17 +165,17 @@ func (l *Log) markRewritesDirty() {
 }
 
 // makeTailDurable runs in the background after Open. It rewrites and fsyncs the recovered tail, and
-// then advances the recovery point. An earlier sync by any caller does the rewrite and fsync
-// instead.
+// then advances the recovery point. If another caller syncs the log first, that sync does the rewrite
+// and the fsync.
 func (l *Log) makeTailDurable() {
 	if l.syncTo(l.end.Load()) == nil { // a failure is stored, and the next append returns it
 		l.startMovingPoint()
 	}
 }
 
-// writeTail rewrites the recovered tail, if there is one. It releases append during the I/O, which
-// is safe: appends and reads do not change these bytes. The caller holds sync, which blocks
-// truncation and any other goroutine that would report records as durable.
+// writeTail rewrites the recovered tail, if there is one. It releases the append lock during the I/O,
+// which is safe because appends and reads do not change these bytes. The caller holds the sync lock,
+// which blocks truncation and any other goroutine that would report records as durable.
 func (l *Log) writeTail() error {
 	l.append.Lock()
 	tail := l.append.tail
@@ -186,8 +186,8 @@ func (l *Log) writeTail() error {
 	return tail.write()
 }
 
-// writeTailLocked is writeTail for a caller that holds append. It may run concurrently with
-// writeTail, which is harmless because both write the same bytes.
+// writeTailLocked is like writeTail, but the caller holds the append lock. It may run concurrently
+// with writeTail, which is harmless because both write the same bytes.
 func (l *Log) writeTailLocked() error {
 	return l.tailWrittenLocked(l.append.tail.write())
 }
@@ -198,7 +198,7 @@ func (u unwritten) write() error {
 	}
 	err := u.segment.Rewrite(u.from, u.end)
 	if errors.Is(err, segment.ErrRetired) || errors.Is(err, fs.ErrNotExist) {
-		return nil // it was removed
+		return nil // the segment was removed
 	}
 	return err
 }
@@ -239,7 +239,8 @@ func (l *Log) writeAgainLocked() error {
 	return nil
 }
 
-// syncTaken fsyncs work, advances the durable offset and wakes waiters. The caller holds sync.
+// syncTaken fsyncs the files listed in `work`, advances the durable offset and wakes waiters. The
+// caller holds the sync lock.
 func (l *Log) syncTaken(work unsynced) error {
 	if err := l.syncFiles(work); err != nil {
 		return l.fail(err)
@@ -257,7 +258,8 @@ func (l *Log) syncTaken(work unsynced) error {
 // maxPointInterval is how many bytes may be synced before the recovery point is advanced.
 const maxPointInterval = 24 << 20
 
-// syncLocked is syncTo(end) for a caller that holds sync and append.
+// syncLocked syncs the log up to its end. Unlike with syncTo, the caller holds the sync and append
+// locks.
 func (l *Log) syncLocked() error {
 	if err := l.failureLocked(); err != nil {
 		return err
@@ -273,12 +275,12 @@ func (l *Log) syncLocked() error {
 	return nil
 }
 
-// unsynced is what must reach the disk for everything below end to be durable.
+// unsynced lists the files that must be fsynced to make all records below the offset `end` durable.
 type unsynced struct {
 	segments []*segment.Segment
 	unnamed  bool
 	end      int64
-	bytes    int64 // appended by this Log so far
+	bytes    int64 // total bytes that this Log has appended so far
 }
 
 func (l *Log) takeUnsyncedLocked() unsynced {
@@ -288,9 +290,9 @@ func (l *Log) takeUnsyncedLocked() unsynced {
 	return work
 }
 
-// syncDue reports whether the append that ends at lastOffset must fsync although its sync policy
-// does not require it. FlushMessages (flush.messages) and FlushBytes bound what a power loss can
-// lose.
+// syncDue reports whether the append that ends at lastOffset has reached FlushMessages
+// (flush.messages) or FlushBytes, and so must fsync regardless of its sync policy. These limits bound
+// what a power loss can lose.
 func (l *Log) syncDue(lastOffset int64) bool {
 	o := l.settings()
 	return o.FlushMessages > 0 && lastOffset+1-l.safeOffset() >= o.FlushMessages ||
@@ -311,11 +313,11 @@ func (l *Log) flushEvery(interval time.Duration) {
 	}
 }
 
-// WaitDurable returns once every record below offset is on disk, syncing if
-// need be. It ends with ctx's error, ErrClosed, or ErrFailed: then it is not
-// known whether the records will be found after the log was opened again. ErrNoSpace is as
-// with Sync.
-// Waiting for an offset above the log end waits for it to be appended.
+// WaitDurable returns once every record below offset is on disk, and starts a sync if needed. If
+// offset is above the log end, it first waits for those records to be appended.
+//
+// WaitDurable can fail with the error of ctx, ErrClosed or ErrFailed. After such an error, the
+// records may or may not be present when the log is reopened. For ErrNoSpace, see Sync.
 func (l *Log) WaitDurable(ctx context.Context, offset int64) error {
 	if ctx.Done() == nil && offset <= l.end.Load() {
 		return l.commitDurably(offset)
@@ -391,8 +393,8 @@ func (l *Log) syncFiles(work unsynced) error {
 // share one limit. The caller holds no lock of the log and no acquired segment.
 //
 // A sealed segment cannot be closed until it is flushed, and a writer may seal segments faster than
-// the background task flushes them. So if they exceed an eighth of the limit, the caller flushes
-// them here.
+// the background task flushes them. So if the unflushed sealed segments exceed an eighth of the
+// limit, the caller flushes them here.
 func (l *Log) closeExcessFiles() {
 	vfs.Relieve()
 	if l.owner != nil {
@@ -411,20 +413,20 @@ func (l *Log) closeExcessFiles() {
 		return
 	}
 	if _, err := l.flushSealed(); err == nil { // otherwise the next append reports the error
-		for range 2 { // the first pass only marks them as idle
+		for range 2 { // the first pass only marks the segments as idle
 			l.closeIdle()
 		}
 	}
 }
 
 // park closes the files of segments that were not used since the previous call. The active segment
-// must be synced first: park does that if flush is set, and otherwise leaves an unsynced one open.
-// Without flush park never blocks, so the caller may hold any lock.
+// can be closed only when it is synced. If the argument `flush` is true, park syncs it. Otherwise
+// park leaves an unsynced active segment open and never blocks, so the caller may hold any lock.
 func (l *Log) park(flush bool) {
 	set := l.set()
 	for s := range l.opened.Candidates() {
 		if set.Has(s) && (s != set.Active || l.opts.ReadOnly) {
-			s.CloseIdle() // an error closing a file that was only read costs nothing
+			s.CloseIdle() // ignore the error: the file was only read, so no data can be lost
 		}
 	}
 	if l.opts.ReadOnly || !l.sync.TryLock() {
@@ -444,13 +446,13 @@ func (l *Log) park(flush bool) {
 	}
 	// Errors are ignored: if one persists, the next append reports it.
 	active.Park()
-	if flush { // the sync has counted as a use, which the first call only clears
+	if flush { // the sync marked the segment as used, so the first Park call only cleared that mark
 		active.Park()
 	}
 }
 
-// flushIdle fsyncs all unsynced data and reports success. It gives up if append is contended, the
-// log has failed or a rewrite is pending. The caller holds sync.
+// flushIdle fsyncs all unsynced data and reports success. It gives up if the append lock is
+// contended, the log has failed or a rewrite is pending. The caller holds the sync lock.
 func (l *Log) flushIdle() bool {
 	if !l.append.TryLock() {
 		return false
@@ -481,14 +483,16 @@ func (l *Log) giveUpFiles(flush bool) {
 	if l.closed() || l.opened.Count() == 0 {
 		return
 	}
-	if flush && !vfs.HasDescriptor() { // a directory fsync needs a descriptor, or the log fails
+	if flush && !vfs.HasDescriptor() {
+		// Without a free descriptor, a directory fsync would fail and put the log in the failed
+		// state.
 		l.append.Lock()
 		flush = !l.append.pending.has(pendingNames) && len(l.append.sealed) == 0
 		l.append.Unlock()
 	}
 	if flush && !l.opts.ReadOnly {
 		done := make(chan struct{})
-		l.start(func() { // so that Close waits for it
+		l.start(func() { // use l.start, so that Close waits for the flush
 			defer close(done)
 			_, _ = l.flushSealed() // the next append reports a failure
 		})
@@ -498,17 +502,17 @@ func (l *Log) giveUpFiles(flush bool) {
 			return
 		}
 	}
-	l.park(false) // the first pass only marks them as idle
+	l.park(false) // the first pass only marks the segments as idle
 	l.park(flush)
 }
 
-// Ticket is an append that was ordered and written but may not be durable yet.
+// Ticket represents an append that has been written and has its offsets, but may not be durable yet.
 type Ticket struct {
 	AppendResult
 	log *Log
 }
 
-// Durable waits until the records are on disk. Its errors are those of [Log.WaitDurable].
+// Durable waits until the records are on disk. It returns the same errors as [Log.WaitDurable].
 func (t Ticket) Durable(ctx context.Context) error {
 	return t.log.WaitDurable(ctx, t.LastOffset+1)
 }

@@ -9,20 +9,20 @@ import (
 	"github.com/seglog/seglog/internal/backup"
 )
 
-// shipping is what a log knows of the remote store of its Dir.
+// shipping is a log's state for uploads to the remote store of its Dir.
 type shipping struct {
 	to      *backup.Shipper // nil without a remote store
 	sync    bool            // RemoteOptions.Sync
 	timeout time.Duration
 
-	end       atomic.Int64 // the store has all records below it; changed with append held
-	holdsBack atomic.Bool  // retention has last kept a segment only because it was not shipped
-	byTime    atomic.Bool  // it has done so with a limit on time
-	overtake  atomic.Bool  // the disk is full, so retention does not wait
-	overtaken atomic.Bool  // retention has not waited, since the last shipment
+	end       atomic.Int64 // the store has all records below this offset; written under the append lock
+	holdsBack atomic.Bool  // the last retention run kept a segment only because it was not shipped
+	byTime    atomic.Bool  // a retention run that kept such a segment had a time limit
+	overtake  atomic.Bool  // the disk is full, so retention must not wait for uploads
+	overtaken atomic.Bool  // retention has removed unshipped records since the last shipment
 }
 
-// commitDurably is commit. With RemoteOptions.Sync it also waits for the store.
+// commitDurably is like commit, but with RemoteOptions.Sync it also waits for the remote store.
 func (l *Log) commitDurably(offset int64) error {
 	if err := l.commit(offset); err != nil || !l.shipping.sync {
 		return err
@@ -41,14 +41,16 @@ func (l *Log) SyncLocal(offset int64) error {
 	return l.commitLocally(offset)
 }
 
-// requestShipment lets the upload of the records below offset run beside their fsync.
+// requestShipment requests the upload of the records below offset, so that the upload runs
+// concurrently with their fsync. It does nothing without RemoteOptions.Sync.
 func (l *Log) requestShipment(offset int64) {
 	if l.shipping.sync && l.shipping.end.Load() < offset {
 		l.shipping.to.Request()
 	}
 }
 
-// awaitShipped returns once the store has the records below offset that the log still has.
+// awaitShipped waits until the store has all records below offset. If the log is truncated meanwhile,
+// it waits only for the remaining records.
 func (l *Log) awaitShipped(offset int64) error {
 	if l.shipping.end.Load() >= offset {
 		return nil
@@ -71,7 +73,8 @@ func (l *Log) awaitShipped(offset int64) error {
 	}
 }
 
-// noteShipped records that the store has the log up to end, as it was in the given generation.
+// noteShipped records that the store has the log's records below the offset `end`, as of the given
+// generation. Records that were truncated since that generation do not count as shipped.
 func (l *Log) noteShipped(end, generation int64) {
 	l.append.Lock()
 	l.shipping.end.Store(min(end, l.truncatedSince(generation)))
