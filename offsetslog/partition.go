@@ -17,14 +17,15 @@ import (
 type partition struct {
 	store *Store
 	n     int32
-	log   atomic.Pointer[seglog.Log] // nil until it is opened, or made
+	log   atomic.Pointer[seglog.Log] // nil until the log is opened or created
 
-	// loading is held by the goroutine that loads the partition; loaded is set once.
+	// `loading` is held by the goroutine that loads the partition. `loaded` is set once loading has
+	// succeeded.
 	loading sync.Mutex
 	loaded  atomic.Bool
 
-	// order is held from deciding a change until it is appended, so that each decision
-	// sees the earlier ones. Lock order: order, mu, the locks of the log.
+	// `order` is held from the validation of a change until its append, so that each change is
+	// validated after all earlier changes. Lock order: p.order, then p.mu, then the locks of the log.
 	order     sync.Mutex
 	sequences map[int64]sequence // of producers with an open transaction; guarded by order
 
@@ -47,7 +48,7 @@ type change struct {
 	base, last int64
 	producerID int64
 	records    *encoder // nil if there is nothing to replay
-	// ends marks the end of a transaction.
+	// `ends` is true if the batch is a transaction marker.
 	ends   bool
 	result seglog.TransactionResult
 	// decided means that a coordinator has stored the result, and repeats the marker if it is lost.
@@ -73,8 +74,8 @@ func (p *partition) unlock() {
 	p.order.Unlock()
 }
 
-// ready loads the partition if necessary. If another goroutine is loading it, ready waits if wait is
-// set, and returns ErrLoading otherwise.
+// ready loads the partition if necessary. If another goroutine is loading the partition, the call
+// blocks if the argument `wait` is true, and otherwise returns ErrLoading.
 func (p *partition) ready(ctx context.Context, wait bool) error {
 	if p.store.closed.Load() {
 		return ErrNotAvailable
@@ -157,7 +158,7 @@ func (p *partition) checkPlace(s *state) error {
 	for id := range s.groups {
 		if PartitionFor(id, e.Partitions) != p.n {
 			e.Misplaced++
-			e.Group = max(e.Group, id) // any, but the same each time
+			e.Group = max(e.Group, id) // pick an example deterministically
 		}
 	}
 	if 4*e.Misplaced > e.Groups {
@@ -175,9 +176,9 @@ type loader struct {
 	problems    []error
 }
 
-// catchUp replays the log up to its end. If another process may be writing, it repeats until the end
-// stops moving: compaction may have removed an unread commit in favour of a later one past the old
-// end. (CoordinatorLoaderImpl.load)
+// catchUp replays the log up to its end. If another process may be writing (`others`), it repeats
+// until the end stops moving. This is necessary because compaction may have removed a commit that was
+// not read yet, in favour of a later commit beyond the old end. (CoordinatorLoaderImpl.load)
 func (l *loader) catchUp(ctx context.Context, log *seglog.Log, others bool) error {
 	from := log.Offsets().Start
 	for {
@@ -185,7 +186,7 @@ func (l *loader) catchUp(ctx context.Context, log *seglog.Log, others bool) erro
 		if err := l.replay(ctx, log, from, to); err != nil || !others {
 			return err
 		}
-		if err := log.Refresh(); err != nil && !errors.Is(err, seglog.ErrOption) { // of our own process
+		if err := log.Refresh(); err != nil && !errors.Is(err, seglog.ErrOption) { // ErrOption: this process is the writer
 			return err
 		}
 		if log.Offsets().End <= to {
@@ -256,7 +257,7 @@ func (l *loader) control(b record.Batch, r *record.Record) {
 	}
 }
 
-// writable returns the log, which is made if there is none. order must be held.
+// writable returns the log, and creates the log if it does not exist. p.order must be held.
 func (p *partition) writable() (*seglog.Log, error) {
 	if log := p.log.Load(); log != nil && p.store.dir != nil {
 		return log, nil
@@ -279,7 +280,7 @@ func (p *partition) writable() (*seglog.Log, error) {
 var never = seglog.SyncNever
 
 // append writes the records of e as one batch, queues their effect, and takes ownership of e. It
-// returns the last offset, for awaitApplied. order must be held.
+// returns the last offset, to be passed to awaitApplied. p.order must be held.
 func (p *partition) append(e *encoder, producer *seglog.Producer) (last int64, err error) {
 	log, err := p.writable()
 	if err != nil {
@@ -307,7 +308,8 @@ func (p *partition) enqueue(c change) {
 	}
 }
 
-// awaitApplied waits until everything up to last is on disk, and applies it.
+// awaitApplied waits until the log is on disk up to and including the offset `last`, and then applies
+// the queued changes up to that offset.
 func (p *partition) awaitApplied(ctx context.Context, last int64) error {
 	if p.store.opts.Sync == seglog.SyncNever {
 		return nil // applied when it was appended
@@ -326,7 +328,8 @@ func (p *partition) awaitApplied(ctx context.Context, last int64) error {
 	return nil
 }
 
-// applyLocked applies what was queued, up to last. It is on disk, as all below last is.
+// applyLocked applies the queued changes up to and including the offset `last`. Unless Options.Sync is
+// SyncNever, they must already be on disk.
 func (p *partition) applyLocked(last int64) {
 	n := 0
 	for n < len(p.mu.queue) && p.mu.queue[n].last <= last {
@@ -347,18 +350,18 @@ func (p *partition) applyOneLocked(c change) {
 	}
 	for i, r := range c.records.records {
 		if err := p.mu.replay(c.base+int64(i), c.producerID, r.Key, r.Value); err != nil {
-			p.mu.undecodable++ // our own: a bug, to be seen in Stats
+			p.mu.undecodable++ // the Store wrote this record, so this is a bug; show it in Stats
 			p.mu.problems = append(p.mu.problems, err)
 		}
 	}
 	c.records.free()
 }
 
-// drain waits until everything appended is durable and applied. order must be held, so that no new
+// drain waits until everything appended is durable and applied. p.order must be held, so that no new
 // append can follow.
 func (p *partition) drain() error { return p.awaitAllApplied(context.Background()) }
 
-// awaitAllApplied is awaitApplied for everything that was appended so far.
+// awaitAllApplied calls awaitApplied for everything that has been appended so far.
 func (p *partition) awaitAllApplied(ctx context.Context) error {
 	p.mu.RLock()
 	n := len(p.mu.queue)
@@ -373,8 +376,8 @@ func (p *partition) awaitAllApplied(ctx context.Context) error {
 	return p.awaitApplied(ctx, last)
 }
 
-// update drains the queue, calls decide with p.order and p.mu held, and writes the records that decide
-// adds to e.
+// update drains the queue, calls the function `decide` with p.order and p.mu held, and writes the
+// records that `decide` adds to e.
 func (p *partition) update(decide func(e *encoder) error) error {
 	p.order.Lock()
 	defer p.order.Unlock()
@@ -398,9 +401,9 @@ func (p *partition) update(decide func(e *encoder) error) error {
 // maxRemoval limits the bytes in a batch of tombstones, whose number is unbounded.
 const maxRemoval = 256 << 10
 
-// write appends records in as many batches as needed, waits for the disk, applies them
-// and frees e, unless it fails. order must be held, and the queue drained. If a batch
-// fails those before it stay.
+// write appends the records of e in as many batches as needed, waits until they are on disk, and
+// applies them. On success it frees e. If a batch fails, the earlier batches remain in the log.
+// p.order must be held, and the queue must be drained.
 func (p *partition) write(e *encoder) error {
 	if e.len() == 0 {
 		e.free()

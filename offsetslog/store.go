@@ -13,57 +13,60 @@ import (
 	"github.com/seglog/seglog/internal/waiting"
 )
 
-// Topic is the name of the topic.
+// Topic is the name of the topic that stores offsets and group metadata.
 const Topic = "__consumer_offsets"
 
 // Options are the settings of a Store. The zero value is useful: every field left at
 // zero means Kafka's default for the broker setting it is named after.
 type Options struct {
-	// Partitions is offsets.topic.num.partitions: the partition count of a new topic. 0 means 50, or
-	// the count of an existing topic, unless missing partitions make that ambiguous. It can never
-	// change, because it determines the partition of each group.
+	// Partitions is offsets.topic.num.partitions: the partition count of a new topic. 0 means 50 for a
+	// new topic. For an existing topic, 0 means its current count, and Open fails if missing
+	// partitions make that count ambiguous. The count can never change, because it determines the
+	// partition of each group.
 	Partitions int32
 	// Elsewhere means that missing partitions of the topic are in another log directory or on another
-	// broker, and not merely unused. They are not created, and their groups get ErrNotCoordinator.
-	// Partitions must be set.
+	// broker, and not merely unused. The Store does not create those partitions, and requests for
+	// their groups fail with ErrNotCoordinator. Elsewhere requires Options.Partitions to be set.
 	Elsewhere bool
 	// MembersGone makes OpenReadOnly show groups without their stored members, for a caller that knows
 	// that the broker has stopped. In a writable Store, use RemoveMembers.
 	MembersGone bool
 	// TopicID is the topic id for newly created partitions. A broker in KRaft mode requires one.
 	TopicID [16]byte
-	// Sync says what is on disk when a commit returns. The zero value is
-	// seglog.SyncAlways. With seglog.SyncNever a power loss may take the last commits;
-	// consumers then read again what they had committed.
+	// Sync determines whether a commit is on disk when the call returns. The zero value is
+	// seglog.SyncAlways. With seglog.SyncNever, a power loss may lose the latest commits, and
+	// consumers then reread the records that those commits covered.
 	Sync seglog.SyncPolicy
 
 	// MaxMetadata is offset.metadata.max.bytes, in UTF-16 code units as in Kafka. 0
 	// means 4096, and NoMetadata allows only empty metadata.
 	MaxMetadata int
-	// Retention is offsets.retention.minutes: how long offsets are kept after the
-	// group became empty, or, where it has no members ever, after the commit. A
-	// negative value means for ever.
+	// Retention is offsets.retention.minutes: how long offsets are kept after the group becomes empty.
+	// If the group never had members, the time counts from the commit. A negative value keeps offsets
+	// forever.
 	//
-	// 0 means as long as the records, and at least 7 days: the longer of the RetentionTime of
-	// DirOptions.Log and that of the offset's topic. If either keeps records for ever, by
-	// its RetentionTime or its CleanupPolicy, the offset does not expire.
+	// 0 keeps an offset for as long as records are retained. The retention is then the largest of 7
+	// days, the RetentionTime of DirOptions.Log, and the RetentionTime of the offset's topic. If
+	// DirOptions.Log or the topic keeps records forever, through RetentionTime or CleanupPolicy, the
+	// offset never expires.
 	Retention time.Duration
-	// RetentionCheckInterval is offsets.retention.check.interval.ms: the time between
-	// two rounds of Expire. 0 means 10 minutes, a negative value that only the caller
-	// calls Expire.
+	// RetentionCheckInterval is offsets.retention.check.interval.ms: the time between two background
+	// rounds of Expire. 0 means 10 minutes. A negative value disables the background rounds, so the
+	// caller must call Expire.
 	RetentionCheckInterval time.Duration
 
 	// MinSessionTimeout and MaxSessionTimeout are group.min.session.timeout.ms and
-	// group.max.session.timeout.ms. 0 means 6 seconds, and 30 minutes.
+	// group.max.session.timeout.ms. The defaults are 6 seconds and 30 minutes.
 	MinSessionTimeout, MaxSessionTimeout time.Duration
-	// InitialRebalanceDelay is group.initial.rebalance.delay.ms: how long an empty
-	// group waits for more members after the first. 0 means 3 seconds, a negative
-	// value not at all.
+	// InitialRebalanceDelay is group.initial.rebalance.delay.ms: how long an empty group waits for
+	// more members after the first member joins. 0 means 3 seconds. A negative value disables the
+	// delay.
 	InitialRebalanceDelay time.Duration
 	// MaxGroupSize is group.max.size. 0 means 2147483647.
 	MaxGroupSize int
-	// MaxGroups refuses a join or commit that would add a group once the loaded partitions
-	// have so many. Concurrent requests can each add one more. Default: no limit.
+	// MaxGroups limits the number of groups in the loaded partitions. At the limit, a join or commit
+	// that would add a group is rejected. Concurrent requests can each exceed the limit by one group.
+	// Default: no limit.
 	MaxGroups int
 
 	// Topics lets the Store coordinate groups of KIP-848: see ConsumerHeartbeat. Without
@@ -83,7 +86,8 @@ type Options struct {
 	ExpireFailed func(error)
 }
 
-// NoMetadata as Options.MaxMetadata is offset.metadata.max.bytes=0.
+// NoMetadata is a value for Options.MaxMetadata that allows only empty metadata, like
+// offset.metadata.max.bytes=0.
 const NoMetadata = -1 << 31
 
 // Operation is a kind of access to a group, for Options.Authorize.
@@ -92,12 +96,12 @@ type Operation int8
 // The operations, as Kafka's ACLs name them.
 const (
 	Read     Operation = iota // commit, or be a member
-	Describe                  // fetch offsets, and look
+	Describe                  // fetch offsets, or list or describe the group
 	Delete                    // remove offsets, or the group
 )
 
-// maxPartitions is far above any real count. It is limited because each partition takes memory from
-// the start.
+// maxPartitions limits the partition count, because Open allocates memory for every partition. The
+// limit is far above any real count.
 const maxPartitions = 100_000
 
 func (o Options) withDefaults() (Options, error) {
@@ -149,10 +153,11 @@ func (o Options) withDefaults() (Options, error) {
 	return o, nil
 }
 
-// Configure returns opts with the settings that the topic has on a broker, unless there
-// are some for it already: those of opts.Log, compacted, with segments of 100 MiB
-// (offsets.topic.segment.bytes) and no compression. A Dir gives the topic these
-// settings by itself. Configure also makes it ignore what the directory has stored for the topic.
+// Configure returns opts with an entry for __consumer_offsets in opts.Topics, unless that entry
+// already exists. The entry has a broker's settings for the topic: opts.Log, but compacted, with
+// segments of 100 MiB (offsets.topic.segment.bytes) and no compression. A Dir uses these settings by
+// default. The effect of Configure is that the Dir also ignores any settings stored in the directory
+// for the topic.
 func Configure(opts seglog.DirOptions) seglog.DirOptions {
 	if _, ok := opts.Topics[Topic]; ok {
 		return opts
@@ -177,7 +182,7 @@ func Configure(opts seglog.DirOptions) seglog.DirOptions {
 // A Dir has one Store at a time: a second Open returns seglog.ErrLocked.
 type Store struct {
 	logs       Logs
-	dir        *seglog.Dir // the same; nil if nothing may be changed
+	dir        *seglog.Dir // the same object as s.logs; nil for a read-only Store
 	opts       Options
 	partitions []*partition
 	clock      expiryClock
@@ -193,12 +198,11 @@ type Store struct {
 	done sync.WaitGroup
 }
 
-// Open opens the store of a Dir. It refuses a Dir in which the topic was given another policy
-// than compaction: with retention offsets would be lost.
-// The topic is made if there is none. Partitions are loaded when they are first used:
-// see Load.
+// Open opens the Store of a Dir, and creates __consumer_offsets if the topic does not exist. It fails
+// if the topic's cleanup policy is anything other than compact, because retention would delete
+// offsets. Partitions are loaded when they are first used; see Load.
 //
-// The Dir is not closed by the Store, and must be closed after it.
+// Closing the Store does not close the Dir. Close the Store first, and then the Dir.
 func Open(dir *seglog.Dir, opts Options) (*Store, error) {
 	opts, err := opts.withDefaults()
 	if err != nil {
@@ -265,10 +269,11 @@ func (s *Store) open() error {
 	return nil
 }
 
-// count infers the topic's partition count from the number of partitions present and the highest of
-// them. A broker's directory need not hold the last partition, and a wrong count would send every
-// group to the wrong partition. So from an incomplete set only the default count is inferred. (Loading
-// checks the count too: see MisplacedError.)
+// count infers the topic's partition count from the number of partitions present (`are`) and the
+// highest partition number (`last`). A broker's directory need not hold the topic's last partition,
+// and a wrong count would send every group to the wrong partition. So if partitions are missing, the
+// inferred count is accepted only if it equals the default. (Loading checks the count too: see
+// MisplacedError.)
 func (o Options) count(are, last int32) (int32, error) {
 	n := last + 1
 	unfit := func(want string) (int32, error) {
@@ -292,8 +297,9 @@ func (o Options) count(are, last int32) (int32, error) {
 	}
 }
 
-// Logs is where a Store finds logs: those of its own topic, and those that the offsets refer to. For a
-// missing partition it returns seglog.ErrNoPartition. *seglog.Dir implements it.
+// Logs gives a Store access to logs: the partitions of __consumer_offsets, and the partitions that
+// committed offsets refer to. Partition returns seglog.ErrNoPartition for a missing partition.
+// *seglog.Dir implements Logs.
 type Logs interface {
 	Partition(topic string, n int32) (*seglog.Log, error)
 }
@@ -357,8 +363,8 @@ func (s *Store) Load(ctx context.Context) error {
 	return s.each(ctx, func(*partition) error { return nil })
 }
 
-// each loads every partition of this directory and calls do with it. It goes on when one
-// fails, until ctx ends.
+// each loads every partition of this directory and calls the function `do` with the partition. It
+// continues after a failure, but stops when ctx ends.
 func (s *Store) each(ctx context.Context, do func(*partition) error) error {
 	var errs []error
 	for _, p := range s.partitions {
@@ -376,22 +382,22 @@ func (s *Store) each(ctx context.Context, do func(*partition) error) error {
 	return errors.Join(errs...)
 }
 
-// Stats are figures of a Store at one moment, about the partitions that were loaded.
+// Stats is a snapshot of a Store's statistics. It covers only the loaded partitions.
 type Stats struct {
-	Loaded int // partitions
+	Loaded int // number of loaded partitions
 	Groups int
-	// Offsets counts the committed ones, Pending those of open transactions.
+	// Offsets counts the committed offsets, and Pending counts the offsets of open transactions.
 	Offsets, Pending int
 	// Skipped counts, by type, the loaded records that are not interpreted.
 	Skipped map[KeyType]int64
-	// Undecodable counts the records that could not be decoded, and Damaged the
-	// stretches of the log that could not be read; both were passed over.
-	// Problems are the first few of them.
+	// Undecodable counts the records that could not be decoded, and Damaged counts the ranges of the
+	// log that could not be read. Loading skipped these records and ranges. Problems holds the first
+	// few of their errors.
 	Undecodable, Damaged int
 	Problems             []error
 }
 
-// Stats returns figures of the store.
+// Stats returns the Store's current statistics.
 func (s *Store) Stats() Stats {
 	st := Stats{Skipped: map[KeyType]int64{}}
 	for _, p := range s.partitions {
@@ -420,7 +426,8 @@ func (s *Store) group(ctx context.Context, op Operation, group string) (*partiti
 	return p, nil
 }
 
-// groupOrNew is group for the requests that can add a group.
+// groupOrNew is like Store.group, but also enforces Options.MaxGroups. It is for requests that can
+// create a group.
 func (s *Store) groupOrNew(ctx context.Context, group string) (*partition, error) {
 	p, err := s.group(ctx, Read, group)
 	if err != nil || s.opts.MaxGroups == 0 {
@@ -444,8 +451,8 @@ func (s *Store) countGroups() (n int) {
 	return n
 }
 
-// Options returns the options in effect, with their defaults filled in. A default Retention
-// is that for a topic without settings of its own.
+// Options returns the options in effect, with their defaults filled in. If Retention was left at 0,
+// the result has the retention that applies to a topic without settings of its own.
 func (s *Store) Options() Options {
 	o := s.opts
 	o.Partitions, o.Retention = s.Partitions(), s.retention("")

@@ -19,23 +19,23 @@ type Producer struct {
 // a producer.
 type TransactionalCommitRequest struct {
 	Group string
-	// Member is nil if the producer does not know it. Then nothing fences a producer that has lost its
-	// partitions to another (KIP-447).
+	// Member is nil if the producer does not know the consumer's membership. In that case, a producer
+	// whose partitions have been reassigned is not fenced (KIP-447).
 	Member   *Member
 	Producer Producer
 	Offsets  []Commit
 }
 
-// sequence is what a producer with an open transaction sends next.
+// sequence holds the epoch and the next sequence number of a producer with an open transaction.
 type sequence struct {
 	epoch int16
 	next  int32
 }
 
-// CommitTransactional commits offsets within a transaction, and returns when they are on disk. They
-// take effect once EndTransaction ends it with seglog.Commit; until then Fetch returns the previous
-// offsets, or ErrUnstable. Errors are those of Commit, and those that fence a producer:
-// seglog.ErrInvalidProducerEpoch.
+// CommitTransactional commits offsets within a transaction, and returns when they are on disk. The
+// offsets take effect once EndTransaction ends the transaction with seglog.Commit. Until then Fetch
+// returns the previous offsets, or ErrUnstable. It returns the same errors as Commit, plus
+// seglog.ErrInvalidProducerEpoch if the producer is fenced.
 func (s *Store) CommitTransactional(ctx context.Context, r TransactionalCommitRequest) error {
 	if r.Group == "" {
 		return ErrInvalidGroupID
@@ -80,7 +80,8 @@ func (p *partition) commitTransactional(r *TransactionalCommitRequest, e *encode
 }
 
 // sequence returns the sequence number of the producer's next record. A broker always writes 0 and
-// does not check it, but our log does. The log never expires a producer with an open transaction.
+// skips the sequence check, but a seglog.Log does check sequence numbers. The log never expires a
+// producer with an open transaction.
 func (p *partition) sequence(log *seglog.Log, producer Producer) (int32, error) {
 	if s, ok := p.sequences[producer.ID]; ok {
 		if s.epoch == producer.Epoch {
@@ -100,12 +101,13 @@ func (p *partition) sequence(log *seglog.Log, producer Producer) (int32, error) 
 	return 0, nil
 }
 
-// EndTransaction ends a producer's transaction in the partition of a group, and returns when that is
-// on disk. On commit its offsets take effect, except where a later offset was committed meanwhile; on
-// abort they are dropped. This covers all groups in that partition. It is the only way to end a
-// transaction: a marker appended directly to the log, as by Log.AbortTransaction, is seen only when
-// the Store is reopened. coordinatorEpoch is the epoch of the transaction coordinator, or 0 for a
-// standalone one. Errors are those of seglog.Log.EndTransaction.
+// EndTransaction ends a producer's transaction in the __consumer_offsets partition of a group, and
+// returns once the marker is on disk. The marker applies to all groups in that partition. On commit,
+// the transaction's offsets take effect, except where an offset was committed later. On abort they are
+// dropped. Always end transactions through the Store: a marker appended directly to the log, as by
+// Log.AbortTransaction, is seen only when the Store is reopened. coordinatorEpoch is the epoch of the
+// transaction coordinator, or 0 for a standalone coordinator. The errors are the same as for
+// seglog.Log.EndTransaction.
 func (s *Store) EndTransaction(ctx context.Context, group string, producer Producer, result seglog.TransactionResult, coordinatorEpoch int32) error {
 	p, err := s.group(ctx, Read, group)
 	if err != nil {
@@ -118,8 +120,8 @@ func (s *Store) EndTransaction(ctx context.Context, group string, producer Produ
 	return p.awaitApplied(ctx, last)
 }
 
-// EndTransactionIn is EndTransaction for a transaction coordinator, which knows the number
-// of the partition and not the group. It waits while the partition is loading.
+// EndTransactionIn is like EndTransaction, but takes a partition number instead of a group, because a
+// transaction coordinator knows only the partition. It waits while the partition is loading.
 //
 // With seglog.RemoteOptions.Sync it does not wait until the remote store has the marker. The
 // coordinator's decision must be there already.
