@@ -117,29 +117,61 @@ func (w *Writer) Claim(ctx context.Context) error {
 }
 
 func (w *Writer) claim(ctx context.Context) error {
+	var s *State
+	lost := 0
 	for probed := false; w.state == nil; probed = true {
-		h, err := w.listHistory(ctx)
-		if err != nil {
-			return err
-		}
-		s, err := h.state(ctx, time.Time{})
-		if err != nil {
+		var err error
+		if s, err = w.newestState(ctx, s); err != nil {
 			return err
 		}
 		t, err := w.admit(ctx, s)
 		if err == nil && !probed {
 			err = w.probe(ctx, s.Seq+1)
 		}
+		if err == nil && lost > 1 {
+			err = w.askToYield(ctx)
+		}
 		if err == nil {
 			err = w.addClaim(ctx, s, t)
 		}
-		// ErrExists means that another writer has extended the chain, so the loop reads the chain
-		// again.
-		if err != nil && !errors.Is(err, remote.ErrExists) {
+		switch {
+		case errors.Is(err, errNumberTaken):
+			lost++
+		case errors.Is(err, errOutdated):
+			s = nil
+		case err != nil:
 			return err
 		}
 	}
+	if lost > 1 {
+		_ = w.delete(ctx, []string{yieldKey}) // if the object stays, this writer pauses once
+	}
 	return nil
+}
+
+// These errors of addClaim make claim try again.
+var (
+	errNumberTaken = errors.New("another entry has the number")
+	errOutdated    = errors.New("the clean-up has removed the entries after the state")
+)
+
+// newestState returns the state after the newest entry. If known is not nil, it reads only the
+// entries after that state.
+func (w *Writer) newestState(ctx context.Context, known *State) (*State, error) {
+	if known != nil {
+		last, err := w.lastEntry(ctx, known.Seq)
+		if err == nil {
+			err = w.replay(ctx, known, last, nil)
+		}
+		if !isDamage(err) { // the clean-up may have removed an entry
+			return known, err
+		}
+	}
+	h, err := w.listHistory(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return h.state(ctx, time.Time{})
 }
 
 // addClaim writes a claim as the next entry after the state s. It sets w.state if the claim has made w
@@ -168,7 +200,7 @@ func (w *Writer) addClaim(ctx context.Context, s *State, t ties) error {
 		return err
 	}
 	if stored != e {
-		return remote.ErrExists
+		return errNumberTaken
 	}
 	if err := s.apply(e); err != nil {
 		return err
@@ -181,7 +213,7 @@ func (w *Writer) addClaim(ctx context.Context, s *State, t ties) error {
 		return err
 	}
 	if h.newest().seq > s.Seq {
-		return remote.ErrExists
+		return errOutdated
 	}
 	if tied {
 		if err := t.write(w.FS, w.Source, e.History, tie{Owners: []string{w.id}, Store: w.Store.String()}); err != nil {
@@ -264,7 +296,7 @@ func takenOverBy(c Claim) error {
 var errForeign = fmt.Errorf("%w", ErrInvalid)
 
 func heldBy(c Claim) error {
-	return fmt.Errorf("%w: it holds the backup of %s, and this directory is not the one that wrote it; restore that backup, or choose another store",
+	return fmt.Errorf("%w: it holds the backup of %s, and this directory is not the one that wrote it; go on from a restore of that backup, or choose an empty store",
 		errForeign, strings.TrimSuffix(c.Source+" ("+c.Identity+")", " ()"))
 }
 

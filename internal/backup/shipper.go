@@ -79,6 +79,7 @@ func (s *Shipper) Start() {
 	s.Request()
 	s.running.Go(func() { s.keepShipping(ctx) })
 	s.running.Go(func() { s.keepTidy(ctx) })
+	s.running.Go(func() { s.keepYielding(ctx) })
 }
 
 // Request makes the next shipment begin as soon as possible.

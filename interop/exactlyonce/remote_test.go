@@ -162,9 +162,6 @@ func raceForStore(t *testing.T, store remote.Store) {
 	}
 	produce := func(r *rival) {
 		for n := 0; ctx.Err() == nil && !r.Exited(); n++ {
-			if n%10 == 9 { // a claim gets its turn only in a pause between the writer's uploads
-				time.Sleep(min(time.Duration(n)*10*time.Millisecond, 2*time.Second))
-			}
 			value, done := fmt.Sprint(r.Pid(), "-", n), make(chan struct{})
 			r.client.Produce(ctx, &kgo.Record{Topic: "race", Value: []byte(value)}, func(_ *kgo.Record, err error) {
 				mu.Lock()

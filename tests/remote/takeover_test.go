@@ -1,6 +1,7 @@
 package remote_test
 
 import (
+	"context"
 	"errors"
 	"sync"
 	"sync/atomic"
@@ -22,7 +23,7 @@ func TestAnEmptyOrForeignDirectoryIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := started(t, nil)
 		w.step()
-		w.ship()
+		pass(3 * window) // until the writer has nothing left to do
 		before := w.store.Objects()
 
 		empty := w.other()
@@ -256,5 +257,35 @@ func TestClientsOfAnEarlierPointSeeAHigherLeaderEpoch(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, o.takeOver())
 		require.EqualValues(t, 8, o.log("orders", 0).LeaderEpoch())
+	})
+}
+
+// The old writer begins each entry as soon as the one before is stored.
+func TestATakeOverSucceedsAgainstAWriterThatNeverPauses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		old := newWorld(t, 1, func(o *seglog.DirOptions) { syncRemote(o); defaults(o) })
+		old.store.Latency = 30 * time.Millisecond
+		require.NoError(t, old.open())
+		l, record := old.log("orders", 0), old.records(1)
+		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+		defer cancel()
+		var acknowledged int64
+		var writer sync.WaitGroup
+		writer.Go(func() {
+			for ctx.Err() == nil {
+				if _, err := l.Append(record, nil); err != nil {
+					assert.ErrorIs(t, err, seglog.ErrTakenOver)
+					return
+				}
+				acknowledged++
+			}
+		})
+		pass(5 * time.Second)
+		next := old.other()
+		point, err := seglog.TakeOver(ctx, next.client, "data", seglog.RestoreFromOptions{FS: next.disk.FS()})
+		writer.Wait()
+		require.NoError(t, err)
+		require.Greater(t, acknowledged, int64(100))
+		require.Equal(t, acknowledged, point.Logs["orders-0"].End)
 	})
 }
