@@ -18,7 +18,7 @@ import (
 	"github.com/seglog/seglog/remote"
 )
 
-// RestoreOptions are choices for Restore. nil means none.
+// RestoreOptions are the options of Restore. A nil *RestoreOptions selects the defaults.
 type RestoreOptions struct {
 	// FS is the file system of both the backup and the target. Default: the operating system's.
 	FS FS
@@ -69,14 +69,16 @@ func restoreBeside(ctx context.Context, fsys FS, from, target string) (res Backu
 	return point.BackupResult, fsys.SyncDir(filepath.Dir(work))
 }
 
-// RestoreFromOptions are choices for RestoreFrom. The zero value restores the newest point.
+// RestoreFromOptions are the options of RestoreFrom. The zero value selects the newest restore point.
 type RestoreFromOptions struct {
 	// At selects the last restore point at or before this time. Zero selects the newest point.
 	At time.Time
-	// Topics, if not empty, restricts the restore to these topics, __consumer_offsets and
-	// __transaction_state. A directory restored this way cannot continue the store's history.
+	// Topics, if not empty, restricts the restore to these topics. __consumer_offsets and
+	// __transaction_state are always restored as well. A directory that was restored with Topics cannot
+	// take over shipping to the same store.
 	Topics []string
-	// DryRun only describes the point. It does not look at the target.
+	// DryRun makes RestoreFrom return a description of the restore point without restoring it. The
+	// target is not accessed.
 	DryRun bool
 	// Timeout is how long a request may stall, or keep failing. Default: 30 seconds.
 	Timeout time.Duration
@@ -87,10 +89,10 @@ type RestoreFromOptions struct {
 	FS FS
 }
 
-// RestorePoint describes a point of a history.
+// RestorePoint describes one restore point in the history that a store holds.
 type RestorePoint struct {
 	BackupResult
-	// LogBytes has the size of each of Logs.
+	// LogBytes maps the name of each log in BackupResult.Logs to the log's size in bytes.
 	LogBytes map[string]int64
 	// Source is the path of the directory that was shipped.
 	Source string
@@ -101,13 +103,14 @@ type RestorePoint struct {
 	Gaps []BackupGap
 }
 
-// RestoreFrom writes a point of the history in a store to target, which must be missing or empty.
-// Offsets are unchanged, and groups, producers and transactions match the records. It checks every
-// byte, and changes nothing in the store, so a running writer does not notice it.
+// RestoreFrom downloads one restore point from a store into the directory `target`, which must be
+// missing or empty. Records keep their offsets. The state of groups, producers and transactions is
+// consistent with the restored records. RestoreFrom verifies every byte. It changes nothing in the
+// store, so it does not disturb a Dir that is shipping to the store.
 //
-// RestoreFrom writes directly into target, which cannot be opened until the restore has succeeded. If
-// you repeat an interrupted call, the data already restored is kept. ErrNoPoint means that the
-// history has no point at the time opts.At.
+// RestoreFrom writes directly into the target directory. That directory cannot be opened until the
+// restore has succeeded. If you repeat an interrupted call, the data already restored is kept.
+// ErrNoPoint means that the history has no restore point at or before opts.At.
 func RestoreFrom(ctx context.Context, store remote.Store, target string, opts RestoreFromOptions) (RestorePoint, error) {
 	point, err := restoreFrom(ctx, store, target, opts)
 	if err != nil {
@@ -138,14 +141,14 @@ func restoreFrom(ctx context.Context, store remote.Store, target string, opts Re
 	return r.result(), r.End()
 }
 
-// TakeOver prepares the directory dir to continue the history in a store. Call it before OpenDir
-// with the same store.
+// TakeOver prepares the directory dir to become the writer of a store, so that dir's shipments continue
+// the store's history. Call TakeOver first, and then call OpenDir with the same store.
 //
 //   - If dir is missing or empty, TakeOver fences the store's current writer, and then restores the
 //     newest point, if there is one. If such a restore was interrupted, TakeOver finishes it.
 //   - If RestoreFrom created dir, and dir has not uploaded anything since, TakeOver fences the
-//     store's current writer. The points after the restored point stay restorable for the length of
-//     the window.
+//     store's current writer. Restore points that are newer than the restored point stay
+//     available for RemoteOptions.Window.
 //   - TakeOver does nothing to any other directory. OpenDir accepts such a directory only if it is
 //     the store's current writer.
 //
@@ -168,7 +171,7 @@ func (r *restoring) takeOver(ctx context.Context, store remote.Store, dir string
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, r.Close()) }()
-	// Fence the old writer first, so that the newest point contains everything that it has
+	// Fence the old writer first, so that the newest point contains every write that the old writer has
 	// acknowledged.
 	if err := backup.TakeOver(ctx, c, true); err != nil {
 		return nil, errors.Join(err, r.EndIfEmpty())
@@ -188,7 +191,7 @@ func (r *restoring) takeOver(ctx context.Context, store remote.Store, dir string
 	return &point, r.End()
 }
 
-// restoring is one call of RestoreFrom or TakeOver.
+// restoring holds the state of one call of RestoreFrom or TakeOver.
 type restoring struct {
 	backup.Restore
 	opts  RestoreFromOptions
@@ -209,7 +212,8 @@ func (r *restoring) find(ctx context.Context, store remote.Store) error {
 	return nil
 }
 
-// selectTopics keeps the coordinators' topics too: without them an open transaction would never end.
+// selectTopics returns a copy of the state that has only the given topics, plus __consumer_offsets and
+// __transaction_state. Without those two topics, an open transaction would never end.
 func selectTopics(all *backup.State, topics []string) (*backup.State, error) {
 	some, found := *all, map[string]bool{}
 	some.Folders = maps.Clone(all.Folders)
@@ -270,7 +274,8 @@ func (r *restoring) result() RestorePoint {
 	return res
 }
 
-// finishLog builds the indexes, and proves that the log opens with the right bounds.
+// finishLog builds the indexes of a restored log. It then checks that the log opens and has the
+// expected start and end offsets.
 func (r *restoring) finishLog(ctx context.Context, dir string, want backup.Log) error {
 	path := filepath.Join(r.Target, dir)
 	if _, err := Reindex(ctx, path, ReindexOptions{FS: r.FS}); err != nil {
@@ -293,9 +298,10 @@ func (r *restoring) finishLog(ctx context.Context, dir string, want backup.Log) 
 	return nil
 }
 
-// passEpoch raises the leader epoch of a served log above the argument `seen`, which is the epoch in
-// the newest restore point. Clients may have seen that epoch, and they ignore a leader with a lower
-// epoch.
+// passEpoch raises the log's leader epoch above the argument `seen`, which is the log's epoch in the
+// newest restore point. This is necessary because clients may have seen that epoch, and they ignore a
+// leader with a lower epoch. passEpoch does nothing if no server has ever run on the log's directory,
+// or if the new epoch would exceed the limit in a broker's metadata.
 func (l *Log) passEpoch(seen int32) error {
 	root, err := l.files.ServedDirectory()
 	if err != nil || root == "" || l.LeaderEpoch() > seen || seen >= brokermeta.LeaderEpochLimit(l.opts.FS, root, filepath.Base(l.files.Path)) {
@@ -304,7 +310,7 @@ func (l *Log) passEpoch(seen int32) error {
 	return l.SetLeaderEpoch(seen + 1)
 }
 
-// VerifyBackupOptions are choices for VerifyBackup. The zero value is useful.
+// VerifyBackupOptions are the options of VerifyBackup. The zero value is useful.
 type VerifyBackupOptions struct {
 	// Timeout is how long a request may stall, or keep failing. Default: 30 seconds.
 	Timeout time.Duration
@@ -327,13 +333,14 @@ type BackupReport struct {
 	Gaps []BackupGap
 }
 
-// BackupDamage is the error for an object that is missing or has the wrong content. Its field
-// Object has the key, and Err the cause. It matches ErrInvalidBackup.
+// BackupDamage is the error for an object that is missing or has the wrong content. Its field Object
+// holds the object's key, and its field Err holds the cause. It matches ErrInvalidBackup.
 type BackupDamage = backup.DamageError
 
-// VerifyBackup checks the history in a store: that its chain has no gap, and that every byte of every
-// point matches its checksum. It downloads all points. Damage is returned in the report, not as an
-// error. A writer may run meanwhile.
+// VerifyBackup checks the history in a store. It verifies that no link is missing from the chain of
+// restore points, and that all data of every point matches its checksums. To do so, it downloads all
+// restore points. Damage is returned in the report, not as an error. A Dir may keep shipping to the
+// store during the call.
 func VerifyBackup(ctx context.Context, store remote.Store, opts VerifyBackupOptions) (BackupReport, error) {
 	report, err := backup.Verify(ctx, store, opts.Timeout, opts.Progress)
 	if err != nil {

@@ -20,30 +20,32 @@ import (
 // The store must be empty, or hold this directory's own history. OpenDir refuses any other store with
 // ErrInvalidBackup or ErrTakenOver. To replace a lost directory, see [TakeOver].
 type RemoteOptions struct {
-	// Store is where the history goes. nil means that nothing is shipped.
+	// Store is the remote store that receives the shipments. nil means that nothing is shipped.
 	Store remote.Store
 	// With Sync, a record counts as durable only when it is both on disk and in the store. This
 	// applies in all partitions to SyncAlways, Log.Sync, Log.WaitDurable, Offsets.Durable and readers
 	// that set Durable. Concurrent callers share one upload. With Sync, OpenDir returns only when the
 	// store has the whole directory.
 	Sync bool
-	// Interval is the time between two shipments. Default: a second.
+	// Interval is the time between two shipments. Default: 1 second.
 	Interval time.Duration
-	// Window is how long a point stays restorable. The newest point never expires. Default: 24 hours.
+	// Window is how long a restore point is kept. The newest restore point never expires. Default: 24
+	// hours.
 	Window time.Duration
-	// Timeout is how long a request may stall. With Sync it is also how long a call without a
-	// context waits before it returns ErrNotShipped. Default: 30 seconds.
+	// Timeout is how long a request to the store may stall. With Sync, Timeout also limits calls that
+	// take no context: such a call returns ErrNotShipped if it has waited this long for the store.
+	// Default: 30 seconds.
 	Timeout time.Duration
-	// Progress, if not nil, reports the progress in bytes of large uploads, such as the initial
-	// upload. Calls do not overlap.
+	// Progress, if not nil, is called during large uploads, such as the initial upload, with the bytes
+	// uploaded so far and the total. Calls do not overlap.
 	Progress func(done, total int64)
 }
 
 const (
 	defaultRemoteInterval = time.Second
 	defaultRemoteWindow   = 24 * time.Hour
-	// claimWait is how long OpenDir waits for an unreachable store, in cases where it can continue
-	// without the store.
+	// claimWait is how long OpenDir waits for an unreachable store, if OpenDir can continue without the
+	// store. It can continue if RemoteOptions.Sync is off and the directory has shipped before.
 	claimWait = 3 * time.Second
 )
 
@@ -88,8 +90,8 @@ type dirShipping struct {
 	source *dirSource
 }
 
-// claimStore claims the remote store for this directory. It runs before the Dir creates any file, so
-// that a new directory stays empty if the claim is refused.
+// claimStore registers this directory as the writer of the remote store. It runs before the Dir creates
+// any file, so that a new directory stays empty if the claim is refused.
 func (d *Dir) claimStore() error {
 	o := d.opts.Remote
 	if o.Store == nil {
@@ -152,8 +154,8 @@ func (d *Dir) stopShipping() {
 	}
 }
 
-// finishShipping ships the last point, after the logs are closed. It returns an error only if the
-// shipment fails and the store lacks some records.
+// finishShipping ships the final restore point, after the logs are closed. It returns an error only if
+// the shipment fails and the store lacks some records.
 func (d *Dir) finishShipping() error {
 	if d.remote.Shipper == nil {
 		return nil
@@ -203,7 +205,7 @@ type RemoteStats struct {
 	// records and shipping works. Lag is measured from the last shipment, or from OpenDir, so it may
 	// be too high by up to RemoteOptions.Interval.
 	Lag time.Duration
-	// Point is the time of the newest point. It is zero until the first shipment after OpenDir.
+	// Point is the time of the newest restore point. It is zero until the first shipment after OpenDir.
 	Point time.Time
 	// Err is the reason why shipping fails or skips a partition. If Err is ErrTakenOver, shipping has
 	// stopped permanently. CleanupErr is the reason why the last clean-up of the store failed.
@@ -214,9 +216,9 @@ type RemoteStats struct {
 	Requests, FailedRequests, UploadedBytes int64
 }
 
-// BackupGap describes offsets that are missing from every point of a history. Log is the name of the
-// log's directory, and [From, To) is the missing range. Time is the time of the first point after the
-// loss.
+// BackupGap describes offsets that are missing from every restore point in a store. Log is the name of
+// the log's directory, and [From, To) is the missing range. Time is the time of the first restore point
+// after the loss.
 type BackupGap = backup.Gap
 
 // RemoteStats returns the current state of shipping. It sends no request to the store, and does not

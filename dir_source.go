@@ -16,11 +16,12 @@ import (
 // maxSmallFile is the size limit for the metadata files that a backup reads into memory.
 const maxSmallFile = 64 << 20
 
-// dirSource implements backup.Live for a Dir. One goroutine at a time calls Cut.
+// dirSource implements backup.Live for a Dir. Cut must not be called concurrently.
 type dirSource struct {
 	*Dir
-	// If continuous is true, a partition that cannot be opened is skipped, and its copy in the store
-	// stays unchanged. Otherwise such a partition is an error.
+	// `continuous` is true for background shipping, and false for a one-time backup. Background
+	// shipping skips a partition that cannot be opened, and leaves the partition's copy in the store
+	// unchanged. A one-time backup fails on such a partition.
 	continuous bool
 	closed     bool // Dir.Close has closed the logs; do not reopen them
 	top        *backup.TopFiles
@@ -37,9 +38,9 @@ func newDirSource(d *Dir, continuous bool) *dirSource {
 	return &dirSource{Dir: d, continuous: continuous, top: backup.NewTopFiles(d.opts.FS, d.path, continuous, d.logger())}
 }
 
-// Cut captures the directory at one moment. It reads the directory's top-level files before and after
-// it captures the logs. If the files did not change in between, they are consistent with the captured
-// logs.
+// Cut takes a point-in-time snapshot of the directory. It reads the directory's top-level files before
+// and after it captures the logs. If the files did not change in between, they are consistent with the
+// captured logs.
 func (s *dirSource) Cut(full bool) (m backup.Moment, err error) {
 	revision := s.Revision()
 	all := s.all()
@@ -104,9 +105,10 @@ func (s *dirSource) Cut(full bool) (m backup.Moment, err error) {
 	return m, nil
 }
 
-// ownFolders describes the top directory, and a broker's metadata log.
+// ownFolders describes the folders that are not partitions: the top-level directory and, if present, a
+// broker's metadata log.
 func (s *dirSource) ownFolders(full bool) (cuts []backup.Cut, folders []string, err error) {
-	if s.lock != nil && !s.closed { // a directory that is being deleted must not be shipped as empty
+	if s.lock != nil && !s.closed { // if the directory is being deleted, do not ship it as an empty directory
 		if named, err := vfs.LockNamed(s.lock); err == nil && !named {
 			return nil, nil, fmt.Errorf("%w: %s or its lock file was deleted or moved", ErrMoved, s.path)
 		}
@@ -121,8 +123,11 @@ func (s *dirSource) ownFolders(full bool) (cuts []backup.Cut, folders []string, 
 	return cuts, folders, err
 }
 
-// topCut returns the files of the top directory. If writes are acknowledged before they are shipped,
-// it adds a file that exists only in the store, and so in every restored copy.
+// topCut returns the files of the top-level directory. Without RemoteOptions.Sync, writes are
+// acknowledged before they are shipped, so a restored copy may lack acknowledged writes. In that case,
+// if the Dir has a transaction log, topCut adds the marker file layout.RewoundName. The marker is added
+// only in the store, not locally. Every restored copy then contains the marker, which makes the
+// transaction coordinator reset its clients.
 func (s *dirSource) topCut() backup.Cut {
 	cut := s.top.Cut()
 	if s.continuous && !s.opts.Remote.Sync && slices.ContainsFunc(s.all(), func(p *partition) bool { return p.topic == brokermeta.TransactionsTopic }) &&
@@ -133,7 +138,7 @@ func (s *dirSource) topCut() backup.Cut {
 }
 
 // openAll opens and returns the logs of the partitions. The result `skipped` joins the errors of the
-// partitions that are left out.
+// partitions that were skipped because they could not be opened.
 func (s *dirSource) openAll(all []*partition) (parts []*partition, logs []*Log, skipped, err error) {
 	var unopened []*partition
 	for _, p := range all {

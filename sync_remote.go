@@ -15,9 +15,9 @@ type shipping struct {
 	sync    bool            // RemoteOptions.Sync
 	timeout time.Duration
 
-	end       atomic.Int64 // the store has all records below this offset; written under the append lock
-	holdsBack atomic.Bool  // the last retention run kept a segment only because it was not shipped
-	byTime    atomic.Bool  // a retention run that kept such a segment had a time limit
+	end       atomic.Int64 // the remote store has all records below this offset; written under the append lock
+	holdsBack atomic.Bool  // the last retention run kept a segment only because the segment was not shipped
+	byTime    atomic.Bool  // a retention run kept an unshipped segment while applying the time limit
 	overtake  atomic.Bool  // the disk is full, so retention must not wait for uploads
 	overtaken atomic.Bool  // retention has removed unshipped records since the last shipment
 }
@@ -30,9 +30,11 @@ func (l *Log) commitDurably(offset int64) error {
 	return l.awaitShipped(offset)
 }
 
-// SyncLocal returns once the records below offset that the log has are on the local disk. Unlike
-// WaitDurable it never waits for the remote store. Use it to order two writes: each shipment is
-// one moment of the whole Dir, so the store never has a later write without an earlier one.
+// SyncLocal returns once all records below `offset` are on the local disk. An offset beyond the log end
+// is clamped to the log end. Unlike WaitDurable, SyncLocal never waits for the remote store. Use it
+// between two writes that must become durable in order. The order also holds in the remote store: each
+// shipment is a point-in-time snapshot of the whole Dir, so the store never has the later write without
+// the earlier write.
 func (l *Log) SyncLocal(offset int64) error {
 	at := l.Offsets()
 	if offset = min(offset, at.End); offset <= at.Durable {
@@ -73,8 +75,9 @@ func (l *Log) awaitShipped(offset int64) error {
 	}
 }
 
-// noteShipped records that the store has the log's records below the offset `end`, as of the given
-// generation. Records that were truncated since that generation do not count as shipped.
+// noteShipped updates l.shipping.end after a shipment. The shipment covered the records below the
+// offset `end`, and was captured when the log had the given generation. If the log has been truncated
+// since then, the offsets from the truncation point onward do not count as shipped.
 func (l *Log) noteShipped(end, generation int64) {
 	l.append.Lock()
 	l.shipping.end.Store(min(end, l.truncatedSince(generation)))

@@ -24,8 +24,8 @@ const (
 	RoundRobinProtocol = "roundrobin"
 )
 
-// AssignRange gives each member a contiguous range of each topic's partitions, so that co-partitioned
-// topics have the same partition numbers on the same member. It is Kafka's RangeAssignor, without rack
+// AssignRange gives each member a contiguous range of each topic's partitions, so that a member gets
+// the same partition numbers in all co-partitioned topics. It is Kafka's RangeAssignor, without rack
 // awareness.
 func AssignRange(members []Subscriber, partitions map[string]int32) map[string][]TopicPartition {
 	assigned := emptyAssignments(members)
@@ -50,7 +50,7 @@ func AssignRange(members []Subscriber, partitions map[string]int32) map[string][
 	return assigned
 }
 
-// AssignRoundRobin deals the partitions of all topics out to the members in turn. It is
+// AssignRoundRobin assigns the partitions of all topics to the members in round-robin order. It is
 // Kafka's RoundRobinAssignor.
 func AssignRoundRobin(members []Subscriber, partitions map[string]int32) map[string][]TopicPartition {
 	assigned := emptyAssignments(members)

@@ -39,13 +39,13 @@ type CommitRequest struct {
 	// Retention, if above 0, makes the offsets expire that long from now, regardless of the group's
 	// state (OffsetCommit versions 2 to 4).
 	Retention time.Duration
-	// Version is the version of the OffsetCommit request being served, if any. It selects which errors
-	// are returned. 0 means the newest.
+	// Version is the version of the OffsetCommit request being served, if any. It determines which
+	// error codes are returned. 0 means the newest version.
 	Version int16
 }
 
-// Commit commits offsets. It returns once they are on disk (unless Options.Sync relaxes this) and
-// visible to Fetch. An offset may be lower than the previously committed offset.
+// Commit commits offsets. It returns once they are on disk (unless Options.Sync is seglog.SyncNever)
+// and visible to Fetch. An offset may be lower than the previously committed offset.
 //
 // Commit validates the member as Kafka does. If it returns ErrNotCoordinator or the error of ctx, the
 // outcome is unknown. A *PartitionsError lists offsets that were rejected individually
@@ -71,7 +71,8 @@ func (s *Store) Commit(ctx context.Context, r CommitRequest) error {
 	return p.finishCommit(ctx, e, last, refused, err)
 }
 
-// finishCommit waits for an appended commit, or frees e if nothing was appended.
+// finishCommit waits until an appended commit is durable and applied. If nothing was appended, it frees
+// e instead.
 func (p *partition) finishCommit(ctx context.Context, e *encoder, last int64, refused refusals, err error) error {
 	if err != nil || last < 0 {
 		e.free()
@@ -83,8 +84,8 @@ func (p *partition) finishCommit(ctx context.Context, e *encoder, last int64, re
 	return refused.err()
 }
 
-// commit validates the request and appends it, under p.order. last is -1 if there was nothing to
-// append.
+// commit validates the request and appends its records, while holding p.order. The result `last` is -1
+// if there was nothing to append.
 func (p *partition) commit(r *CommitRequest, e *encoder) (last int64, err error) {
 	p.order.Lock()
 	defer p.order.Unlock()
@@ -98,7 +99,7 @@ func (p *partition) commit(r *CommitRequest, e *encoder) (last int64, err error)
 }
 
 // mayCommitLocked is validateOffsetCommit and validateTransactionalOffsetCommit of
-// OffsetMetadataManager. A plain commit also counts as the member's heartbeat.
+// OffsetMetadataManager. A non-transactional commit also counts as the member's heartbeat.
 func (p *partition) mayCommitLocked(r *CommitRequest, transactional bool) error {
 	m := r.Member
 	if m == nil {
@@ -128,7 +129,7 @@ func (p *partition) mayCommitLocked(r *CommitRequest, transactional bool) error 
 	return err
 }
 
-// nobody is the Member value used for a caller that is not a member.
+// `nobody` is the Member value used for a caller that is not a member.
 var nobody = Member{Generation: -1}
 
 // mayCommit is ClassicGroup.validateOffsetCommit. Transactional commits are checked leniently, since

@@ -9,9 +9,9 @@ import (
 	"github.com/seglog/seglog/offsetslog/internal/consumergroup"
 )
 
-// This file serves the classic-protocol members of a KIP-848 consumer group. Such a group has no
-// leader, and a joining member does not wait for the other members. The member epoch serves as the
-// generation. p.order and p.mu must be held.
+// This file handles requests from the classic-protocol members of a KIP-848 consumer group. Such a
+// group has no leader, and a joining member does not wait for the other members. The member epoch
+// serves as the generation. Callers of these functions must hold p.order and p.mu.
 
 // joinConsumer handles JoinGroup in a consumer group. It moves the member one step toward its target
 // assignment, as ConsumerHeartbeat does for KIP-848 members.

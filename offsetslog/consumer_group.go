@@ -10,8 +10,8 @@ import (
 	"github.com/seglog/seglog/offsetslog/internal/consumergroup"
 )
 
-// consumer returns the state of a consumer group that this Store coordinates, or nil.
-// g may be nil.
+// consumer returns the KIP-848 state of g. It returns nil unless g is a consumer group that this Store
+// coordinates. g may be nil.
 func (g *group) consumer() *consumergroup.Group {
 	if g == nil || g.modern == nil {
 		return nil
@@ -50,8 +50,9 @@ func (p *partition) changeConsumer(g *group, change func(*consumergroup.Group) e
 	return nil
 }
 
-// storeConsumer appends one batch with the records in e and the records for the pending changes of the
-// argument `next`. It then makes `next` the state of g.
+// storeConsumer writes a change of a consumer group to the log. The argument `next` is the changed
+// state. The batch holds the records already in e, followed by the records for the change. After the
+// append, `next` becomes the state of g.
 func (p *partition) storeConsumer(g *group, e *encoder, next *consumergroup.Group) error {
 	for _, r := range next.Records(time.Now()) {
 		e.record(Key{Type: KeyType(r.KeyType), Group: g.id, Member: r.Name, Regex: r.Name}, r.Value)
@@ -75,7 +76,8 @@ func (p *partition) storeConsumer(g *group, e *encoder, next *consumergroup.Grou
 	return nil
 }
 
-// expiryRetry is the delay before retrying the removal of an expired member after a failed write.
+// expiryRetry is how long to wait before trying again if the removal of an expired member could not be
+// written.
 const expiryRetry = time.Second
 
 // watchMember sets a member's timer to the member's deadline. If the member has left the group, it
@@ -115,7 +117,7 @@ func (g *modern) stopTimers() {
 	}
 }
 
-// resumeConsumer starts the sessions of a loaded group.
+// resumeConsumer starts the members' session timers after a consumer group has been loaded.
 func (p *partition) resumeConsumer(g *group) {
 	for _, m := range g.consumer().Members {
 		p.store.renew(m)
@@ -138,7 +140,8 @@ func (s *Store) renew(m *consumergroup.Member) {
 	m.SessionEnd = time.Now().Add(timeout)
 }
 
-// editMember validates `who` and returns an editable copy of that member; see Group.Edit.
+// editMember checks that the argument `who` identifies a member of c, and returns an editable copy of
+// that member; see Group.Edit.
 func editMember(c *consumergroup.Group, who Member) (*consumergroup.Member, error) {
 	if err := checkMember(c, who); err != nil {
 		return nil, err
@@ -167,9 +170,9 @@ func (s *Store) admit(c *consumergroup.Group, who Member) (*consumergroup.Member
 	return c.Admit(who.ID, who.InstanceID), nil
 }
 
-// mayCommitAs checks a commit that names a member of a consumer group. A commit can race with the
-// heartbeat that raises the epoch, so an older epoch is accepted for the partitions that the member
-// has held since that epoch (KIP-1251).
+// mayCommitAs validates a commit from a member of a consumer group. A commit can race with the
+// heartbeat that raises the member's epoch. So a commit with an older epoch is accepted if the member
+// has held all the commit's partitions since that epoch (KIP-1251).
 func (s *Store) mayCommitAs(c *consumergroup.Group, r *CommitRequest, transactional bool) error {
 	if err := checkMember(c, *r.Member); err != nil {
 		return err

@@ -12,7 +12,7 @@ import (
 	"github.com/seglog/seglog/offsetslog/internal/consumergroup"
 )
 
-// Special member epochs that a heartbeat sends in order to join or leave the group.
+// A member sends one of these special epochs in a heartbeat to join or leave the group.
 const (
 	JoinEpoch  = 0
 	LeaveEpoch = -1
@@ -38,23 +38,25 @@ type ConsumerHeartbeatRequest struct {
 	// whole topic name. For each field, nil means unchanged, and an empty value clears the field.
 	Topics  []string
 	Pattern *string
-	// Visible, if set, limits the topics that the member's pattern matches. Set it in
-	// every heartbeat. It must not call the Store.
+	// Visible, if not nil, filters the topics for Pattern: a topic matches only if Visible returns true
+	// for it. The Store does not remember the function, so set it in every heartbeat. The function must
+	// not call the Store.
 	Visible func(topic string) bool
 	// Assignor is "uniform" or "range". The group uses the assignor that most members request.
 	Assignor string
-	// Owned are the partitions that the member reads now. nil means unchanged.
+	// Owned lists the partitions that the member is currently reading. nil means unchanged.
 	Owned []TopicPartitions
 }
 
-// ConsumerHeartbeatResult answers a heartbeat.
+// ConsumerHeartbeatResult is the response to a heartbeat.
 type ConsumerHeartbeatResult struct {
 	// Member is the identity to pass in the next heartbeat and in commits.
 	Member Member
-	// Interval is the time until the next heartbeat.
+	// Interval is how long the member should wait before its next heartbeat.
 	Interval time.Duration
-	// Assignment lists the partitions that the member may read. nil means unchanged. Stop reading all
-	// other partitions, and then report the remaining partitions in the next request's Owned.
+	// Assignment is nil if the member's assignment has not changed. Otherwise it lists all partitions
+	// that the member may read. The member must then stop reading any partition that is not listed.
+	// Once it has stopped, it must acknowledge the assignment by setting Owned in its next request.
 	Assignment []TopicPartitions
 }
 
@@ -65,11 +67,11 @@ const waitingInterval = 500 * time.Millisecond
 
 // ConsumerHeartbeat sends a KIP-848 heartbeat, which joins a group, keeps the membership alive, or
 // leaves the group. The Store assigns the partitions, so Options.Topics must be set. The call returns
-// once the result is on disk, unless Options.Sync relaxes this. After ErrFencedMemberEpoch or
+// once the result is on disk, unless Options.Sync is seglog.SyncNever. After ErrFencedMemberEpoch or
 // ErrUnknownMember, revoke all partitions and join again.
 //
-// Members that use JoinGroup can be in the same group. The group is a ConsumerGroup while
-// it has a member that uses ConsumerHeartbeat.
+// A group can mix members that use ConsumerHeartbeat with members that use JoinGroup. The group is a
+// ConsumerGroup while it has a member that uses ConsumerHeartbeat.
 func (s *Store) ConsumerHeartbeat(ctx context.Context, r ConsumerHeartbeatRequest) (ConsumerHeartbeatResult, error) {
 	var result ConsumerHeartbeatResult
 	if s.opts.Topics == nil {
@@ -120,7 +122,8 @@ func (r *ConsumerHeartbeatRequest) check() error {
 	return nil
 }
 
-// full reports whether the request has all fields set. A client sends a full request after any error.
+// full reports whether the request includes the rebalance timeout, the subscription and the owned
+// partitions. A client sends such a full request when it joins, and after any error.
 func (r *ConsumerHeartbeatRequest) full() bool {
 	return r.RebalanceTimeout > 0 && (r.Topics != nil || r.Pattern != nil) && r.Owned != nil
 }
@@ -184,7 +187,8 @@ func (s *Store) answerHeartbeat(c *consumergroup.Group, r *ConsumerHeartbeatRequ
 	return result, nil
 }
 
-// sender returns the member that sent a heartbeat as an editable copy, and renews its session.
+// sender finds the member that sent a heartbeat, or adds the member if it is joining. It renews the
+// member's session and returns an editable copy of the member.
 func (s *Store) sender(c *consumergroup.Group, who Member) (m *consumergroup.Member, err error) {
 	holder := c.Static(who.InstanceID)
 	switch {

@@ -6,9 +6,9 @@ import (
 	"github.com/seglog/seglog/offsetslog/internal/consumergroup"
 )
 
-// upgrade converts a new or classic group to a consumer group, provided that the function `join`
-// succeeds on the converted group. Classic members keep their partitions. p.order and p.mu must be
-// held. (GroupMetadataManager.convertToConsumerGroup)
+// upgrade converts a new or classic group to a consumer group, and calls the function `join` on the
+// result. If `join` fails, the group is left unchanged. Classic members keep their partitions. p.order
+// and p.mu must be held. (GroupMetadataManager.convertToConsumerGroup)
 func (p *partition) upgrade(g *group, join func(*consumergroup.Group) error) error {
 	e := newEncoder()
 	defer e.free()
@@ -110,8 +110,9 @@ func (p *partition) maybeDowngrade(g *group) {
 	p.prepareRebalance(g) // only a rebalance can tell a member that it is the leader
 }
 
-// readyToDowngrade reports whether all members are classic and idle at the same epoch. That epoch
-// becomes the generation, so every member can still commit.
+// readyToDowngrade reports whether all members use the classic protocol, have the same epoch, and have
+// no revocation, join or sync outstanding. The common epoch becomes the classic group's generation, so
+// every member can still commit.
 func readyToDowngrade(c *consumergroup.Group) bool {
 	var last *consumergroup.Member
 	for _, m := range c.Members {

@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// GroupOffset is a line of a file of offsets.
+// GroupOffset is one line of a CSV file of offsets.
 type GroupOffset struct {
 	Group string
 	TopicPartition
@@ -22,9 +22,9 @@ type GroupOffset struct {
 // topic,partition,offset. If the offsets belong to several groups, each line is
 // group,topic,partition,offset.
 //
-// If a name has control characters or a spreadsheet would interpret it as a formula, the name is
-// prefixed with an apostrophe and escaped like a Go string: '=1+2, 'a\nb. ReadCSV reverses this
-// escaping, but Kafka's tool does not.
+// A group or topic name is escaped if it has control characters, or if a spreadsheet would interpret it
+// as a formula. Such a name is prefixed with an apostrophe and escaped like a Go string: '=1+2, 'a\nb.
+// ReadCSV reverses this escaping, but Kafka's tool does not.
 func WriteCSV(w io.Writer, offsets []GroupOffset) error {
 	groups := false
 	for _, o := range offsets {
@@ -91,7 +91,7 @@ func ReadCSV(r io.Reader, group string) ([]GroupOffset, error) {
 type sheet struct {
 	group   string
 	columns []int // indexes of group (if any), topic, partition and offset, from the header line
-	caption bool  // a line of one field was skipped
+	caption bool  // a line with only one field was skipped as a caption
 	offsets []GroupOffset
 }
 
@@ -143,7 +143,8 @@ func parseWhole(field string, bits int) (int64, error) {
 	return strconv.ParseInt(field, 10, bits)
 }
 
-// title reports whether a row before the first offset is a caption or names the columns.
+// title reports whether a row is a caption or a header line. It is called only for rows before the
+// first offset. If the row names the columns, title saves their positions in s.columns.
 func (s *sheet) title(fields []string) bool {
 	if len(fields) == 1 && strings.Count(fields[0], ",")+strings.Count(fields[0], ";") < 2 {
 		s.caption = true

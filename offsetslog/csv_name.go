@@ -10,8 +10,8 @@ import (
 // textMark is the prefix that makes a spreadsheet treat a field as text.
 const textMark = "'"
 
-// needsMark reports whether a name must be escaped: because a spreadsheet could run it as a formula,
-// because it could control a terminal, or because it looks like an already escaped name.
+// needsMark reports whether a name must be escaped. That is the case if a spreadsheet could run the
+// name as a formula, if the name could control a terminal, or if it looks already escaped.
 func needsMark(name string) bool {
 	first, _ := utf8.DecodeRuneInString(strings.TrimLeftFunc(strings.TrimLeft(name, textMark), unicode.IsSpace))
 	return strings.ContainsRune("=+-@＝＋－＠", first) || !utf8.ValidString(name) || strings.ContainsFunc(name, isControl) ||

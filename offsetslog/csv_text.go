@@ -12,7 +12,8 @@ import (
 	"unicode/utf8"
 )
 
-// readText reads a file within the limits and returns it as UTF-8 with \n for line ends.
+// readText reads all of r and returns the text as UTF-8, with lines that end in \n. It enforces
+// maxCSVLine and maxCSVBytes.
 func readText(r io.Reader) (string, error) {
 	var pieces []string // a single growing buffer could allocate several times the limit
 	buf := make([]byte, 32<<10)
@@ -71,8 +72,8 @@ func newCSVReader(text string, delimiter rune) *csv.Reader {
 	return in
 }
 
-// delimiterOf guesses the delimiter. It picks the delimiter that splits the largest number of the
-// first 20 rows into at least three fields.
+// delimiterOf guesses the delimiter. It parses the first 20 rows with each candidate, and counts the
+// rows that have at least three fields. The candidate with the highest count wins.
 func delimiterOf(text string) rune {
 	best, most := ',', 0
 	for _, delimiter := range ",;\t" {
@@ -89,10 +90,10 @@ func delimiterOf(text string) rune {
 	return best
 }
 
-// tidy drops the empty fields at the end of a row, and trims spaces from fields that are not quoted in
-// `text`, the raw row.
+// tidy drops the empty fields at the end of a row, and trims spaces from unquoted fields. The argument
+// `text` is the raw row, which shows whether a field was quoted.
 func tidy(fields []string, text string) []string {
-	const mostColumns = 100 // bounds the searches in text
+	const mostColumns = 100 // limits how many times the raw row is searched
 	for i, field := range fields {
 		if trimmed := strings.TrimSpace(field); trimmed != field && (i > mostColumns || !strings.Contains(text, csvField(field))) {
 			fields[i] = trimmed

@@ -64,8 +64,8 @@ func (g *group) mayDelete(onlyOffsets bool) error {
 	}
 }
 
-// isSubscribed is ClassicGroup.isSubscribedToTopic. If the subscriptions of a group of consumers are
-// unknown, it returns true for every topic.
+// isSubscribed is ClassicGroup.isSubscribedToTopic. If the group's members are consumers but their
+// subscriptions are unknown, it returns true for every topic.
 func (g *group) isSubscribed(topic string) bool {
 	if c := g.consumer(); c != nil {
 		return c.Subscribed(topic)
@@ -80,9 +80,9 @@ func (g *group) isSubscribed(topic string) bool {
 	return ok
 }
 
-// DeleteGroup removes a group and its offsets, and returns when that is on disk. It returns
-// ErrNonEmptyGroup if the group has members, and ErrGroupNotFound if it does not exist. A crash during
-// the call may leave the group with some of its offsets.
+// DeleteGroup removes a group and its offsets, and returns once the removal is on disk. It returns
+// ErrNonEmptyGroup if the group has members, and ErrGroupNotFound if the group does not exist. A crash
+// during the call may leave the group with some of its offsets.
 func (s *Store) DeleteGroup(ctx context.Context, group string) error {
 	p, err := s.group(ctx, Delete, group)
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 // PartitionsDeleted removes the committed offsets of all groups for the given partitions.
 // seglog.Dir.DeletePartition does this automatically, so call PartitionsDeleted only for partitions
 // that were deleted elsewhere. It loads all partitions of __consumer_offsets, and continues if one of
-// them fails. (OffsetMetadataManager.onPartitionsDeleted)
+// those partitions fails to load or write. (OffsetMetadataManager.onPartitionsDeleted)
 func (s *Store) PartitionsDeleted(ctx context.Context, deleted []TopicPartition) error {
 	return s.forget(ctx, deleted, func(int32, entry) bool { return true })
 }
@@ -24,9 +24,9 @@ func (s *Store) forgetDeleted(topic string, n int32, until int64) error {
 	})
 }
 
-// forget removes the offsets of the deleted partitions, but only where the predicate `outdated`
-// returns true. The predicate receives the entry and the number of the __consumer_offsets partition
-// that holds the entry.
+// forget removes committed offsets for the deleted partitions. It removes an offset only if the
+// predicate `outdated` returns true. The predicate receives the number of the __consumer_offsets
+// partition that stores the offset, and the offset's entry.
 func (s *Store) forget(ctx context.Context, deleted []TopicPartition, outdated func(int32, entry) bool) error {
 	deleted = slices.Compact(slices.SortedFunc(slices.Values(deleted), comparePartitions))
 	return s.each(ctx, func(p *partition) error {
@@ -65,7 +65,8 @@ func (g *group) lastCommit(tp TopicPartition) (last entry, ok bool) {
 	return last, ok
 }
 
-// incarnation returns the current incarnation of tp, or zero if s.logs does not track incarnations.
+// incarnation returns the seglog.Incarnation of tp, which distinguishes tp from deleted partitions of
+// the same name. The result is zero if s.logs does not track incarnations.
 func (s *Store) incarnation(tp TopicPartition) seglog.Incarnation {
 	if dir, ok := s.logs.(interface {
 		Incarnation(topic string, n int32) seglog.Incarnation
@@ -75,7 +76,8 @@ func (s *Store) incarnation(tp TopicPartition) seglog.Incarnation {
 	return seglog.Incarnation{}
 }
 
-// outdated reports whether an offset belongs to an earlier partition of the same name.
+// outdated reports whether an offset was committed for a partition that has since been deleted, and
+// possibly recreated with the same name.
 func (p *partition) outdated(group string, f Fetched) bool {
 	if f.Committed == none {
 		return false

@@ -1,5 +1,5 @@
-// Package offsetslog stores the offsets of consumer groups and coordinates their members.
-// It keeps Kafka's topic __consumer_offsets in a seglog.Dir.
+// Package offsetslog stores the offsets of consumer groups and coordinates their members. It keeps this
+// data in Kafka's topic __consumer_offsets, in a seglog.Dir.
 //
 //	dir, err := seglog.OpenDir(path, seglog.AppDirOptions())
 //	store, err := offsetslog.Open(dir, offsetslog.AppOptions())
@@ -24,12 +24,12 @@
 //
 // # Promises
 //
-//   - Commit returns when its records are on disk. Fetch shows them only then, so a crash
-//     never takes back an offset that you have seen.
-//   - Concurrent commits share syncs.
+//   - Commit returns when its records are on disk. Fetch does not show the new offsets before
+//     then, so a crash never loses an offset that you have fetched.
+//   - Concurrent commits share fsyncs.
 //   - If two commits are for the same partition, the commit that is later in the log wins, even
 //     if the earlier commit belongs to a transaction that ends later.
-//   - Deleting a partition from the Dir removes its offsets.
+//   - Deleting a partition from the Dir removes the offsets committed for that partition.
 //   - A Store checks requests as Kafka does, and returns Kafka's errors: see Error.
 //
 // You may call all methods from any goroutine.

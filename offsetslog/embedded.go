@@ -9,12 +9,13 @@ func AppOptions() Options {
 }
 
 // InProcess is a value for JoinRequest.ClientHost. It marks a member that runs in the same process as
-// the Store. Such a member cannot outlive the Store, so the next Store that opens the directory
-// removes the member immediately, unless the member is static. Package consumer sets this value.
+// the Store. Such a member cannot outlive the Store, so the next Store that opens the directory does
+// not wait for the session timeout. It removes the member immediately, unless the member is static.
+// Package consumer sets this value.
 const InProcess = "in-process"
 
-// dropInProcess removes the InProcess members of a freshly loaded group, except static members,
-// because they ended with the previous Store. The removal is not written to the log, because every
+// dropInProcess removes the dynamic InProcess members of a group that has just been loaded. Those
+// members stopped when the previous Store did. The removal is not written to the log, because every
 // later load removes the same members.
 func (p *partition) dropInProcess(g *group) {
 	c := g.classic

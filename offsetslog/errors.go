@@ -26,7 +26,7 @@ const (
 	ErrMetadataTooLarge Error = 12
 	// ErrLoading: the group's partition is being loaded. Retriable.
 	ErrLoading Error = 14
-	// ErrNotAvailable: the group is going away, or the store is closed. Retriable.
+	// ErrNotAvailable: the group is being removed, or the Store is closed. Retriable.
 	ErrNotAvailable Error = 15
 	// ErrNotCoordinator: the log of the group's partition cannot be written or read. Retriable once
 	// the Dir has been reopened.
@@ -46,11 +46,12 @@ const (
 	// ErrInvalidSessionTimeout: the session timeout is below Options.MinSessionTimeout or above
 	// Options.MaxSessionTimeout.
 	ErrInvalidSessionTimeout Error = 26
-	// ErrRebalancing: join the group again.
+	// ErrRebalancing: the group is rebalancing, so the member must join again.
 	ErrRebalancing Error = 27
 	// ErrGroupAuthorization: Options.Authorize rejected the operation.
 	ErrGroupAuthorization Error = 30
-	// ErrUnsupportedVersion: the Store or the request cannot use the consumer protocol.
+	// ErrUnsupportedVersion: the KIP-848 consumer protocol cannot be used, because Options.Topics is
+	// nil or the request's version is too old.
 	ErrUnsupportedVersion Error = 35
 	// ErrInvalidRequest: a malformed request, such as a partition number below 0.
 	ErrInvalidRequest Error = 42
@@ -67,9 +68,11 @@ const (
 	ErrSubscribed Error = 86
 	// ErrUnstable: an open transaction has a pending offset for the partition. Retriable.
 	ErrUnstable Error = 88
-	// ErrUnknownTopicID: the commit names the id of an earlier topic of that name.
+	// ErrUnknownTopicID: the topic id in the commit differs from the topic's current id, for example
+	// because the topic was recreated.
 	ErrUnknownTopicID Error = 100
-	// ErrFencedMemberEpoch: give up all partitions and join again.
+	// ErrFencedMemberEpoch: the heartbeat has the wrong member epoch. The member must revoke all its
+	// partitions and join again.
 	ErrFencedMemberEpoch Error = 110
 	// ErrUnreleasedInstance: another member still has the instance id.
 	ErrUnreleasedInstance Error = 111
@@ -152,7 +155,8 @@ func (e Error) Error() string {
 	return strings.ToLower(strings.ReplaceAll(e.name(), "_", " "))
 }
 
-// limits names the limit that causes an error.
+// limits maps an error code to text that names the exceeded limit. PartitionsError adds the text to its
+// message.
 var limits = map[Error]string{
 	ErrMetadataTooLarge: " (Options.MaxMetadata)",
 	ErrInvalidTopic:     " (a name has 1 to 249 characters)",

@@ -26,10 +26,10 @@ type Expired struct {
 //   - the commit, if the group is stable and not subscribed to the topic.
 //
 // An offset that has its own expire timestamp expires at that time. An offset does not expire while an
-// open transaction has a pending offset for the same partition. Nothing expires in a group that is
-// rebalancing, in a group with members whose protocol type is not "consumer", in a share group, or in
-// a group under HoldOffsets. If the wall clock jumps forward while the Store is open, the jump does
-// not count toward the age of offsets. (ClassicGroup.offsetExpirationCondition,
+// open transaction has a pending offset for the same partition. Nothing expires while a group is
+// rebalancing, has members whose protocol type is not "consumer", or is held by HoldOffsets. Share
+// groups never expire. If the wall clock jumps forward while the Store is open, the jump does not count
+// toward the age of offsets. (ClassicGroup.offsetExpirationCondition,
 // OffsetMetadataManager.cleanupExpiredOffsets)
 func (s *Store) Expire(ctx context.Context) (Expired, error) {
 	var all Expired
@@ -45,14 +45,14 @@ func (s *Store) Expire(ctx context.Context) (Expired, error) {
 // leastRetention is Kafka's default of offsets.retention.minutes.
 const leastRetention = 7 * 24 * time.Hour
 
-// retention returns the effective Options.Retention for the offsets of a topic. A negative result
-// means that they never expire.
+// retention returns the effective Options.Retention for the offsets of a topic. A negative result means
+// that the offsets never expire.
 func (s *Store) retention(topic string) time.Duration {
 	if s.opts.Retention != 0 || s.dir == nil {
 		return cmp.Or(s.opts.Retention, leastRetention)
 	}
 	longest := leastRetention
-	for _, name := range [...]string{"", topic} { // no topic has the name "", so it gets the defaults
+	for _, name := range [...]string{"", topic} { // no topic is named "", so "" selects the Dir's defaults
 		o := s.dir.TopicOptions(name)
 		if o.RetentionTime < 0 || !o.CleanupPolicy.Deletes() {
 			return seglog.Forever
@@ -79,7 +79,7 @@ func (s *Store) expireOnTheClock(ctx context.Context) {
 }
 
 // expire scans the groups in chunks under the read lock, so that no request waits long. It blocks
-// commits only for a chunk that has something to remove.
+// commits only while it processes a chunk that has something to remove.
 func (p *partition) expire(now int64) (n Expired, err error) {
 	p.mu.RLock()
 	ids := slices.Collect(maps.Keys(p.mu.groups))
@@ -100,7 +100,8 @@ func (p *partition) expire(now int64) (n Expired, err error) {
 	return n, nil
 }
 
-// removeExpired repeats the scan with no commit in flight, and writes the tombstones.
+// removeExpired scans the given groups again while commits are blocked, and writes tombstones for
+// whatever has expired.
 func (p *partition) removeExpired(ids []string, now int64) (n Expired, err error) {
 	err = p.update(func(e *encoder) error {
 		n = p.findExpiredLocked(e, ids, now)
@@ -151,8 +152,8 @@ func (g *group) expire(e *encoder, now int64, retention func(topic string) time.
 	return n
 }
 
-// expiryBase returns a function that gives the time from which an offset's age counts, or nil if no
-// offset expires.
+// expiryBase returns a function that gives the start of an offset's retention period. It returns nil if
+// none of the group's offsets can expire at present.
 func (g *group) expiryBase() func(Committed) int64 {
 	committed := func(c Committed) int64 { return c.CommitTimestamp }
 	c := g.classic

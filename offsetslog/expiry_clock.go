@@ -6,8 +6,9 @@ import (
 	"time"
 )
 
-// expiryClock is the wall clock minus its recent forward jumps. Without this correction, an offset
-// committed before a jump would expire early, and consumers would reread records.
+// expiryClock is the clock for offset expiry. It follows the wall clock, but subtracts recent forward
+// jumps of the wall clock. Without this correction, an offset committed before a jump would expire
+// early, and consumers would reread records.
 type expiryClock struct {
 	began time.Time // has a monotonic clock reading
 
@@ -21,8 +22,8 @@ type clockStep struct {
 	seen   time.Duration // when the jump was seen, relative to expiryClock.began
 }
 
-// leastStep is the smallest change that counts as a jump. It is far more than a clock drifts between
-// two rounds of Expire.
+// leastStep is the smallest forward change of the wall clock that counts as a jump. It is far larger
+// than normal clock drift between two rounds of Expire.
 const leastStep = time.Minute
 
 func (c *expiryClock) start() {

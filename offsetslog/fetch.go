@@ -5,14 +5,14 @@ import (
 	"slices"
 )
 
-// FetchRequest says which offsets are asked for.
+// FetchRequest specifies which committed offsets to fetch.
 type FetchRequest struct {
 	Group string
 	// Partitions lists the partitions to fetch. nil means all partitions that have a committed offset.
 	Partitions []TopicPartition
-	// RequireStable returns ErrUnstable for a partition to which an open transaction has committed an
-	// offset, since the older offset would make the consumer reprocess records. Use it with
-	// read-committed consumers.
+	// RequireStable makes Fetch report ErrUnstable for a partition that has a pending offset in an open
+	// transaction. Without RequireStable, Fetch returns the previous offset, which could make the
+	// consumer reprocess records. Set RequireStable with read-committed consumers.
 	RequireStable bool
 	// Member, if not nil, is validated when the group is a ConsumerGroup. Fetch then may return
 	// ErrUnknownMember or ErrStaleMemberEpoch.
@@ -104,8 +104,9 @@ func (g *group) fetch(tp TopicPartition, stable bool) Fetched {
 	return f
 }
 
-// fetchAll returns all offsets of the group. If `stable` is set, it includes the partitions that have
-// only a pending offset, because the caller would take an omitted partition to have no offset.
+// fetchAll returns all offsets of the group. If the argument `stable` is true, the result also includes
+// partitions that have only a pending offset. Otherwise the caller would wrongly conclude that such a
+// partition has no offset.
 func (g *group) fetchAll(stable bool) []Fetched {
 	if g == nil {
 		return nil

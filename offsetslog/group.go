@@ -33,8 +33,8 @@ func (s State) String() string {
 	return [...]string{"Empty", "PreparingRebalance", "CompletingRebalance", "Stable", "Dead", "Assigning", "Reconciling"}[s]
 }
 
-// classic is the membership of a group of the classic protocol. partition.mu guards it. Code that may
-// write a record must also hold partition.order.
+// classic is the membership state of a group that uses the classic protocol. It is guarded by
+// partition.mu. Code that may write a record must also hold partition.order.
 type classic struct {
 	state  State
 	before State // the previous state
@@ -54,7 +54,7 @@ type classic struct {
 	leaderless bool
 	// newcomer means that a member joined during the initial delay.
 	newcomer bool
-	// toSync are the members that have not asked for their assignment.
+	// toSync holds the ids of the members that have not yet called SyncGroup in this generation.
 	toSync map[string]struct{}
 	// `phase` is the timer for the timeout of the join or sync phase. `phases` is incremented whenever
 	// a phase ends, so that a timer that fires late can be ignored.
@@ -64,8 +64,8 @@ type classic struct {
 
 // totals holds sums over all members, so that a join need not iterate over the members.
 type totals struct {
-	joining int            // members that wait in JoinGroup
-	bytes   int            // see member.size
+	joining int            // number of members that are waiting in JoinGroup
+	bytes   int            // sum of member.size
 	knowing map[string]int // number of members that support each protocol
 }
 
@@ -89,7 +89,7 @@ func (m *member) count(sign int) {
 	}
 }
 
-// size estimates the member's bytes in the group's record.
+// size estimates how many bytes the member takes up in the group's metadata record.
 func (m *member) size() int {
 	return largestMetadata(m.protocols) + len(m.id) + len(m.clientID) + len(m.instanceID)
 }
@@ -313,7 +313,8 @@ func (c *classic) learnSubscriptions() {
 	c.subscribed = topics
 }
 
-// subscribedTopics decodes only the topic list of a subscription, which is the same in all versions.
+// subscribedTopics decodes only the topic list of a subscription, because that list is encoded the same
+// way in all versions.
 func subscribedTopics(b []byte) (topics []string, err error) {
 	r := newReader("subscription", b)
 	r.protocolVersion()
@@ -332,7 +333,7 @@ func (m *member) metadata(protocol string) []byte {
 	return nil
 }
 
-// matches reports whether the member's protocols and metadata are unchanged.
+// matches reports whether the given protocols, including their metadata, equal the member's protocols.
 func (m *member) matches(protocols []Protocol) bool {
 	return slices.EqualFunc(m.protocols, protocols, func(a, b Protocol) bool {
 		return a.Name == b.Name && string(a.Metadata) == string(b.Metadata)

@@ -12,8 +12,8 @@ import (
 	"github.com/seglog/seglog/internal/waiting"
 )
 
-// Protocol is an assignment protocol that a member supports, with its metadata. For consumers the name
-// is that of an assignor and the metadata an encoded Subscription.
+// Protocol is an assignment protocol that a member supports, with its metadata. For consumers, Name is
+// the name of an assignor, and Metadata is an encoded Subscription.
 type Protocol struct {
 	Name     string
 	Metadata []byte
@@ -52,7 +52,7 @@ type JoinResult struct {
 	ProtocolType, Protocol string
 	// Leader is the id of the member that computes the assignment.
 	Leader string
-	// Members lists all members of the group. Only the leader gets it.
+	// Members lists all members of the group. It is set only in the leader's result.
 	Members []JoinedMember
 	// SkipAssignment means that the leader is a static member that has rejoined, and must not compute
 	// a new assignment (KIP-814).
@@ -61,25 +61,26 @@ type JoinResult struct {
 	Replaced string
 }
 
-// JoinedMember describes a member to the leader, which assigns partitions to the member.
+// JoinedMember is what the leader learns about a member in order to compute the assignment.
 type JoinedMember struct {
 	ID, InstanceID string
-	Metadata       []byte // for the protocol that was chosen
+	Metadata       []byte // the member's metadata for the selected protocol
 }
 
 // IsLeader reports whether the member is the leader, and so must compute the assignment.
 func (r JoinResult) IsLeader() bool { return r.ID == r.Leader }
 
 // JoinGroup joins or rejoins a group of the classic protocol. It waits until all other members have
-// joined, or until the rebalance timeout removes the members that have not. The member must then call
-// SyncGroup; the leader passes the assignments in that call. If ctx ends, a new member is removed. An
-// empty consumer or streams group is converted to a classic group. In a consumer group that has
-// members, JoinGroup does not wait and there is no leader: see ConsumerHeartbeat.
+// joined, or until the rebalance timeout removes the members that have not joined. The caller must then
+// call SyncGroup; the leader passes the assignments in that call. If ctx ends while a new dynamic
+// member is waiting, that member is removed. An empty consumer or streams group is converted to a
+// classic group. In a consumer group that has members, JoinGroup does not wait and there is no leader:
+// see ConsumerHeartbeat.
 //
 // A member must rejoin whenever Heartbeat, Commit or SyncGroup returns ErrRebalancing or
-// ErrIllegalGeneration, and join as a new member after ErrUnknownMember. Unlike a broker (KIP-394),
-// JoinGroup does not ask a new member to retry with an assigned id: a caller that waits here is known
-// to be alive. (GroupMetadataManager.classicGroupJoin)
+// ErrIllegalGeneration. After ErrUnknownMember, it must join as a new member. Unlike a broker
+// (KIP-394), JoinGroup does not ask a new member to retry with an assigned id, because a caller that is
+// waiting in JoinGroup is known to be alive. (GroupMetadataManager.classicGroupJoin)
 func (s *Store) JoinGroup(ctx context.Context, r JoinRequest) (JoinResult, error) {
 	if r.Group == "" {
 		return JoinResult{}, ErrInvalidGroupID
@@ -108,7 +109,7 @@ func (s *Store) JoinGroup(ctx context.Context, r JoinRequest) (JoinResult, error
 	select {
 	case reply := <-wait:
 		if r.InstanceID != "" && r.MemberID == "" && reply.err == nil {
-			reply.err = p.awaitAllApplied(ctx) // wait for the record with a static member's new id, if any
+			reply.err = p.awaitAllApplied(ctx) // a static member's new id may have been written; wait until it is durable
 		}
 		return reply.result, reply.err
 	case <-ctx.Done():
@@ -243,8 +244,8 @@ func answered(result JoinResult) chan joinReply {
 	return wait
 }
 
-// checkRecordSize rejects a member whose metadata would make the group's record exceed limit.
-// Otherwise the record could not be written, and no member would get an assignment.
+// checkRecordSize rejects a join if the member's metadata would make the group's record larger than
+// `limit` bytes. Such a record could not be written, so no member would get an assignment.
 func (c *classic) checkRecordSize(r *JoinRequest, limit int) error {
 	total := c.totals.bytes + largestMetadata(r.Protocols) + 2*(len(r.ClientID)+len(r.InstanceID))
 	if replaced := cmp.Or(c.members[r.MemberID], c.members[c.static[r.InstanceID]]); replaced != nil {
@@ -308,9 +309,10 @@ func (p *partition) rejoin(g *group, r *JoinRequest) (*member, chan joinReply, e
 	}
 }
 
-// comeBack replaces a static member that rejoins without a member id. The member gets a new id and
-// keeps its assignment. There is no rebalance if the group is stable and its selected protocol stays
-// the same. (GroupMetadataManager.updateStaticMemberThenRebalanceOrCompleteJoin)
+// comeBack handles a known static member that rejoins without a member id, as after a restart. The
+// member gets a new id and keeps its assignment. There is no rebalance if the group is stable and its
+// selected protocol stays the same.
+// (GroupMetadataManager.updateStaticMemberThenRebalanceOrCompleteJoin)
 func (p *partition) comeBack(g *group, old *member, r *JoinRequest) (*member, chan joinReply, error) {
 	c := g.classic
 	leads := c.leader == old.id

@@ -15,7 +15,7 @@ const (
 	// reads both types the same way, but compaction treats them as different keys.
 	OffsetKeyV0 KeyType = 0
 	OffsetKey   KeyType = 1
-	// GroupKey is the metadata of a group of the classic protocol.
+	// GroupKey is the key type of the metadata record of a classic group.
 	GroupKey KeyType = 2
 	// The key types from ConsumerGroupKey to StreamsGroupTopologyKey belong to the newer group
 	// protocols (KIP-848, KIP-932, KIP-1071), as in Kafka's CoordinatorRecordType.
@@ -60,8 +60,9 @@ func (t KeyType) hasMember() bool {
 	return false
 }
 
-// isMember reports whether the key is a member's metadata record, in any of the newer protocols.
-// isGroup and isAssignment do the same for a group and for a member's current assignment.
+// isMember reports whether t is the key type of a member's metadata record, in any of the newer
+// protocols. Similarly, isGroup tests for a group's metadata record, and isAssignment tests for a
+// member's current assignment record.
 func (t KeyType) isMember() bool {
 	return t == ConsumerGroupMemberKey || t == ShareGroupMemberKey || t == StreamsGroupMemberKey
 }
@@ -109,8 +110,8 @@ func (tp TopicPartition) String() string {
 }
 
 // ParseKey decodes a key. For a type that is not Known it decodes only the type, and returns no error.
-// A malformed key is a *DecodeError. (OffsetCommitKey.json, GroupMetadataKey.json and their
-// neighbours)
+// For a malformed key it returns a *DecodeError. (OffsetCommitKey.json, GroupMetadataKey.json and
+// Kafka's other key schemas)
 func ParseKey(b []byte) (Key, error) {
 	k, err := viewKey(b)
 	if err != nil {
@@ -180,9 +181,10 @@ func (k Key) Append(dst []byte) []byte {
 	return dst
 }
 
-// PartitionFor returns the partition of __consumer_offsets that holds a group's records: the absolute
-// value of Java's String.hashCode (over UTF-16 code units), modulo the number of partitions, which
-// must be above 0. (GroupCoordinatorService.partitionFor, Utils.abs)
+// PartitionFor returns the partition of __consumer_offsets that holds a group's records. The result is
+// the absolute value of Java's String.hashCode of the group id (over UTF-16 code units), modulo
+// `partitions`. The argument `partitions` must be above 0. (GroupCoordinatorService.partitionFor,
+// Utils.abs)
 func PartitionFor(group string, partitions int32) int32 {
 	var h int32
 	for _, c := range group {
@@ -194,7 +196,7 @@ func PartitionFor(group string, partitions int32) int32 {
 		h = 31*h + c
 	}
 	if h < 0 {
-		h = -h // MinInt32 stays negative: see below
+		h = -h // MinInt32 stays negative; the next check maps it to 0, as Utils.abs does
 	}
 	if h < 0 {
 		h = 0

@@ -40,7 +40,7 @@ func (p *partition) leave(group string, m Member) error {
 	return nil
 }
 
-// removeMember removes a member, and starts or continues a rebalance for the others.
+// removeMember removes a member, and starts or continues a rebalance for the remaining members.
 // (removeMemberAndUpdateClassicGroup)
 func (p *partition) removeMember(g *group, m *member, why error) {
 	c := g.classic
@@ -54,11 +54,11 @@ func (p *partition) removeMember(g *group, m *member, why error) {
 }
 
 // RemoveMembers removes all members from a group of any type, as if their sessions had expired, and
-// returns once the removal is on disk. Use it for members that are known to be gone, such as the
-// members stored by a broker that has stopped. Until their sessions expire, such members prevent the
-// group from being reset or deleted. A member that is still alive learns of its removal on its next
-// request, rejoins, and resumes from the committed offsets. RemoveMembers returns ErrGroupNotFound if
-// the group does not exist.
+// returns once the removal is on disk. Use it for members that are known to be gone, such as members
+// that a broker stored in the log before the broker stopped. Until their sessions expire, such members
+// prevent the group from being reset or deleted. A member that is still alive learns of its removal on
+// its next request, rejoins, and resumes from the committed offsets. RemoveMembers returns
+// ErrGroupNotFound if the group does not exist.
 func (s *Store) RemoveMembers(ctx context.Context, group string) error {
 	p, err := s.group(ctx, Read, group)
 	if err != nil {

@@ -15,9 +15,9 @@ type GroupType int8
 // The types of groups.
 const (
 	ClassicGroup  GroupType = iota // uses JoinGroup and SyncGroup, or only commits offsets
-	ConsumerGroup                  // of KIP-848
-	ShareGroup                     // of KIP-932
-	StreamsGroup                   // of KIP-1071
+	ConsumerGroup                  // the consumer protocol of KIP-848
+	ShareGroup                     // the share protocol of KIP-932
+	StreamsGroup                   // the streams protocol of KIP-1071
 )
 
 func (t GroupType) String() string {
@@ -28,7 +28,7 @@ func (t GroupType) String() string {
 type GroupListing struct {
 	Group string
 	// State is Empty for a group that never had members. For a group that the Store does not
-	// coordinate, State shows only whether the group has members.
+	// coordinate, State is Stable if the group has members, and Empty otherwise.
 	State State
 	Type  GroupType
 	// ProtocolType is "consumer" for consumers, and "" for a group that never had
@@ -91,7 +91,8 @@ type GroupDescription struct {
 	// Protocol is the selected assignor. Leader is the id of the member that computes the assignment.
 	Protocol, Leader string
 	Members          []MemberDescription
-	// TargetEpoch is the Generation for which the targets of a ConsumerGroup were computed.
+	// TargetEpoch is set for a ConsumerGroup. It is the group epoch (Generation) for which the target
+	// assignment was computed.
 	TargetEpoch int32
 }
 
@@ -160,13 +161,13 @@ type Lag struct {
 	TopicPartition
 	// Committed is the committed offset. Its Offset field is -1 if nothing is committed.
 	Committed
-	// Start and End are the bounds of the log; -1 if Err is not nil.
+	// Start is the log start offset, and End is the high watermark. Both are -1 if Err is not nil.
 	Start, End int64
 	// Lag is the number of offsets left to read, not counting offsets below the log start. It is -1 if
 	// unknown, for example if the committed offset is negative, and is otherwise >= 0.
 	Lag int64
-	// OutOfRange means that the committed offset is below the log start, or above the end of a log
-	// that was truncated or recreated. A consumer would reset its position according to
+	// OutOfRange means that the committed offset is below Start or above End. It can be above End if
+	// the log was truncated or recreated. A consumer would then reset its position according to
 	// auto.offset.reset.
 	OutOfRange bool
 	// Err is ErrUnknownPartition or the error from opening the log, or nil.
@@ -201,7 +202,7 @@ func (l *Lag) measure(log *seglog.Log) {
 	}
 }
 
-// data returns the log of the partition that an offset refers to.
+// data returns the log of tp, a partition for which offsets are committed.
 func (s *Store) data(tp TopicPartition) (*seglog.Log, error) {
 	log, err := s.logs.Partition(tp.Topic, tp.Partition)
 	if errors.Is(err, seglog.ErrNoPartition) {

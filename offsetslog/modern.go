@@ -14,10 +14,10 @@ type modern struct {
 	members map[string]int32    // member epoch by member id; -1 until the epoch is known
 	keys    map[string]struct{} // encoded keys of the group's live records
 
-	// consumer is set for a consumer group in a Store with Options.Topics. The records of
-	// other groups are kept and not interpreted further.
+	// The field `consumer` is set only for a KIP-848 consumer group, and only if the Store has
+	// Options.Topics. For any other group, the Store tracks only the members and keys above.
 	consumer *consumergroup.Group
-	timers   map[string]*time.Timer // by member id; each removes its member at the member's deadline
+	timers   map[string]*time.Timer // by member id; a timer removes its member at Member.Deadline
 }
 
 // kind derives the group's type from the keys of its records.
@@ -36,10 +36,11 @@ func (g *modern) kind() GroupType {
 	return ConsumerGroup
 }
 
-// removals lists the keys to tombstone in order to remove a group, or only its members. The order is
-// the one that a broker requires to load the log: a member's assignments before the member, and the
-// group itself last. (ConsumerGroup.createGroupTombstoneRecords and those of ShareGroup and
-// StreamsGroup, GroupMetadataManager.replay)
+// removals lists the keys that need a tombstone when the group is removed. If onlyMembers is true, it
+// lists only the keys for removing the members. A broker can load the log only if the tombstones are in
+// the returned order: a member's assignments before the member, and the group itself last.
+// (ConsumerGroup.createGroupTombstoneRecords and the same method of ShareGroup and StreamsGroup,
+// GroupMetadataManager.replay)
 func (g *modern) removals(onlyMembers bool) []string {
 	var keys []string
 	for key := range g.keys {
@@ -63,8 +64,9 @@ func removalRank(key string) KeyType {
 	return k.kind
 }
 
-// errShareGroup refuses offsets for a share group. Its progress is in __share_group_state,
-// and a broker's expiry fails on a share group that has offsets.
+// errShareGroup is the error for an operation on the offsets of a share group. A share group keeps its
+// progress in __share_group_state instead. It must not get offsets, because a broker's offset
+// expiration fails on a share group that has offsets.
 var errShareGroup = fmt.Errorf("%w: it is a share group, which has no committed offsets", ErrGroupNotFound)
 
 // isShare reports whether g is a share group. g may be nil.
@@ -90,7 +92,8 @@ func (g *modern) mayCommit(m *Member, transactional bool) error {
 	return ErrStaleMemberEpoch
 }
 
-// convertible reports whether a classic member may take the group over. g may be nil.
+// convertible reports whether g is an empty consumer or streams group, which JoinGroup may convert to a
+// classic group. g may be nil.
 func (g *group) convertible() bool {
 	return g != nil && g.modern != nil && len(g.modern.members) == 0 && !g.isShare()
 }

@@ -27,13 +27,13 @@ type partition struct {
 	// `order` is held from the validation of a change until its append, so that each change is
 	// validated after all earlier changes. Lock order: p.order, then p.mu, then the locks of the log.
 	order     sync.Mutex
-	sequences map[int64]sequence // of producers with an open transaction; guarded by order
+	sequences map[int64]sequence // by producer id, for open transactions; guarded by p.order
 
 	mu struct {
 		sync.RWMutex
 		*state
-		// queue holds the changes that are appended but not yet known to be durable, in log order.
-		// They are not applied to state yet.
+		// queue holds the changes that are appended but not yet known to be durable, in log order. They
+		// have not been applied to the field `state` yet.
 		queue       []change
 		undecodable int
 		damaged     int
@@ -43,7 +43,7 @@ type partition struct {
 	}
 }
 
-// change is the effect of a batch that was appended.
+// change describes how an appended batch changes the in-memory state.
 type change struct {
 	base, last int64
 	producerID int64
@@ -51,7 +51,8 @@ type change struct {
 	// `ends` is true if the batch is a transaction marker.
 	ends   bool
 	result seglog.TransactionResult
-	// decided means that a coordinator has stored the result, and repeats the marker if it is lost.
+	// `decided` is true if a transaction coordinator has stored the transaction's result. If the marker
+	// is lost, that coordinator writes the marker again.
 	decided bool
 }
 
@@ -63,7 +64,7 @@ func newPartition(s *Store, n int32, exists bool) *partition {
 	return p
 }
 
-// lock takes p.order and then p.mu, for code that may write a record.
+// lock acquires p.order and then p.mu. Code that may write a record needs both locks.
 func (p *partition) lock() {
 	p.order.Lock()
 	p.mu.Lock()
@@ -101,10 +102,10 @@ func (p *partition) ready(ctx context.Context, wait bool) error {
 	return nil
 }
 
-// maxProblems is how many problems are kept for Stats.
+// maxProblems is the maximum number of errors that are kept for Stats.Problems.
 const maxProblems = 20
 
-// load replays the log. It counts and skips damage and undecodable records.
+// load replays the log. It skips damaged ranges and undecodable records, and counts them.
 func (p *partition) load(ctx context.Context) error {
 	log, err := p.store.logs.Partition(Topic, p.n)
 	if errors.Is(err, seglog.ErrNoPartition) {
@@ -150,9 +151,10 @@ func (p *partition) load(ctx context.Context) error {
 // errElsewhere means that the partition exists, but not in this directory.
 var errElsewhere = errors.New("the partition is not in this directory")
 
-// checkPlace checks that the groups of a log hash to this partition. If more than a quarter do not,
-// the topic has a different partition count: even a count that is off by a factor of two misplaces
-// half the groups. A few misplaced groups are tolerated, so that they do not block the others.
+// checkPlace checks that the loaded groups hash to this partition. If more than a quarter of the groups
+// do not, the assumed partition count must be wrong. (For comparison, assuming twice the real count
+// misplaces half of the groups.) A few misplaced groups are tolerated, so that they do not make the
+// other groups unavailable.
 func (p *partition) checkPlace(s *state) error {
 	e := MisplacedError{Partition: p.n, Partitions: int32(len(p.store.partitions)), Groups: len(s.groups)}
 	for id := range s.groups {
@@ -167,7 +169,7 @@ func (p *partition) checkPlace(s *state) error {
 	return nil
 }
 
-// loader gathers the state of a log.
+// loader builds the in-memory state of a partition by replaying its log.
 type loader struct {
 	state       *state
 	it          record.Iterator
@@ -176,9 +178,10 @@ type loader struct {
 	problems    []error
 }
 
-// catchUp replays the log up to its end. If another process may be writing (`others`), it repeats
-// until the end stops moving. This is necessary because compaction may have removed a commit that was
-// not read yet, in favour of a later commit beyond the old end. (CoordinatorLoaderImpl.load)
+// catchUp replays the log up to its end. The argument `others` is true if another process may be
+// writing to the log. In that case catchUp repeats until the log end stops moving. Otherwise it could
+// miss an offset: compaction may remove a commit before catchUp reads it, because a later commit was
+// appended after the old log end. (CoordinatorLoaderImpl.load)
 func (l *loader) catchUp(ctx context.Context, log *seglog.Log, others bool) error {
 	from := log.Offsets().Start
 	for {
@@ -279,8 +282,9 @@ func (p *partition) writable() (*seglog.Log, error) {
 
 var never = seglog.SyncNever
 
-// append writes the records of e as one batch, queues their effect, and takes ownership of e. It
-// returns the last offset, to be passed to awaitApplied. p.order must be held.
+// append writes the records of e as one batch, and queues the corresponding change to the in-memory
+// state. On success it takes ownership of e. It returns the batch's last offset, to be passed to
+// awaitApplied. p.order must be held.
 func (p *partition) append(e *encoder, producer *seglog.Producer) (last int64, err error) {
 	log, err := p.writable()
 	if err != nil {
@@ -329,7 +333,7 @@ func (p *partition) awaitApplied(ctx context.Context, last int64) error {
 }
 
 // applyLocked applies the queued changes up to and including the offset `last`. Unless Options.Sync is
-// SyncNever, they must already be on disk.
+// SyncNever, those changes must already be on disk.
 func (p *partition) applyLocked(last int64) {
 	n := 0
 	for n < len(p.mu.queue) && p.mu.queue[n].last <= last {
@@ -376,8 +380,8 @@ func (p *partition) awaitAllApplied(ctx context.Context) error {
 	return p.awaitApplied(ctx, last)
 }
 
-// update drains the queue, calls the function `decide` with p.order and p.mu held, and writes the
-// records that `decide` adds to e.
+// update first waits until all queued changes are applied. It then calls the function `decide` with
+// p.order and p.mu held, and writes the records that `decide` has added to the encoder.
 func (p *partition) update(decide func(e *encoder) error) error {
 	p.order.Lock()
 	defer p.order.Unlock()
@@ -398,7 +402,8 @@ func (p *partition) update(decide func(e *encoder) error) error {
 	return p.write(e)
 }
 
-// maxRemoval limits the bytes in a batch of tombstones, whose number is unbounded.
+// maxRemoval is the approximate size limit, in bytes, for a batch of tombstones. A limit is needed
+// because one removal can produce any number of tombstones.
 const maxRemoval = 256 << 10
 
 // write appends the records of e in as many batches as needed, waits until they are on disk, and
@@ -440,9 +445,10 @@ func (p *partition) write(e *encoder) error {
 	return err
 }
 
-// applyUnshipped applies the removals that write has queued, although the remote store lacks them.
-// If they were applied later, they could remove a group that members have joined meanwhile. An
-// empty change stays queued, so that a retry still waits for the store. order must be held.
+// applyUnshipped applies the removals that partition.write has queued, even though they have not
+// reached the remote store. They cannot be left in the queue: if they were applied later, they could
+// remove a group that members have joined in the meantime. applyUnshipped leaves an empty change in the
+// queue, so that a retried request still waits for the remote store. p.order must be held.
 func (p *partition) applyUnshipped() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

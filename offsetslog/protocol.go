@@ -12,7 +12,7 @@ const ConsumerProtocol = "consumer"
 // Subscription is the metadata that a consumer sends when it joins a group.
 type Subscription struct {
 	Topics   []string
-	UserData []byte // nil is null
+	UserData []byte // nil is encoded as null
 	// Owned lists the partitions that the consumer still owns (version 1 and later).
 	Owned []TopicPartition
 	// Generation is the generation in which the consumer was assigned the Owned partitions (version 2
@@ -22,9 +22,8 @@ type Subscription struct {
 	Rack *string
 }
 
-// ParseSubscription decodes the subscription of a member of a group of consumers
-// (ConsumerProtocolSubscription.json). For versions above 3 it decodes the fields of version 3.
-// UserData aliases b.
+// ParseSubscription decodes a consumer's subscription (ConsumerProtocolSubscription.json). For versions
+// above 3 it decodes the fields of version 3. UserData aliases b.
 func ParseSubscription(b []byte) (s Subscription, err error) {
 	r := newReader("subscription", b)
 	version := r.protocolVersion()
@@ -58,14 +57,14 @@ func (s Subscription) AppendTo(dst []byte) []byte {
 	return appendNullable(dst, s.Rack)
 }
 
-// Assignment is what the leader of a group of consumers gives to a member.
+// Assignment is the data that the group leader sends to a consumer through SyncGroup.
 type Assignment struct {
 	Partitions []TopicPartition
-	UserData   []byte // nil is null
+	UserData   []byte // nil is encoded as null
 }
 
-// ParseAssignment decodes the assignment of a member of a group of consumers
-// (ConsumerProtocolAssignment.json), of any version. UserData aliases b.
+// ParseAssignment decodes a consumer's assignment (ConsumerProtocolAssignment.json), of any version.
+// UserData aliases b.
 func ParseAssignment(b []byte) (a Assignment, err error) {
 	r := newReader("assignment", b)
 	r.protocolVersion()

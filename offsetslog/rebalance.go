@@ -8,7 +8,8 @@ import (
 	"github.com/seglog/seglog"
 )
 
-// rebalance is maybePrepareRebalanceOrCompleteJoin.
+// rebalance starts a rebalance. If a rebalance is already in its join phase, it completes that phase if
+// possible. (maybePrepareRebalanceOrCompleteJoin)
 func (p *partition) rebalance(g *group) {
 	if g.classic.state == PreparingRebalance {
 		p.maybeCompleteJoin(g)
@@ -17,8 +18,8 @@ func (p *partition) rebalance(g *group) {
 	}
 }
 
-// prepareRebalance asks all members to rejoin. A group that was empty first waits the initial delay
-// for more members.
+// prepareRebalance asks all members to rejoin. If the group was empty, it waits for
+// Options.InitialRebalanceDelay so that more members can join.
 func (p *partition) prepareRebalance(g *group) {
 	c := g.classic
 	if c.state == CompletingRebalance {
@@ -38,8 +39,8 @@ func (p *partition) prepareRebalance(g *group) {
 	}
 }
 
-// delayInitial waits for more members to join. If a member joins during the wait, it waits again, up
-// to the rebalance timeout in total. (tryCompleteInitialRebalanceElseSchedule)
+// delayInitial waits for more members to join. If a member joins during the wait, delayInitial waits
+// again. The total wait is limited to the rebalance timeout. (tryCompleteInitialRebalanceElseSchedule)
 func (p *partition) delayInitial(g *group, delay, remaining time.Duration) {
 	p.schedule(g, delay, func(g *group) {
 		if !g.classic.newcomer || remaining == 0 {
@@ -51,8 +52,8 @@ func (p *partition) delayInitial(g *group, delay, remaining time.Duration) {
 	})
 }
 
-// schedule calls the function `do` after a delay, unless the group's phase ends first. The call runs
-// on a timer goroutine with p.order and p.mu held.
+// schedule calls the function `do` after a delay, unless the group's current join or sync phase ends
+// first. The call runs on a timer goroutine with p.order and p.mu held.
 func (p *partition) schedule(g *group, after time.Duration, do func(*group)) {
 	c := g.classic
 	c.endPhase()
@@ -137,7 +138,8 @@ func (p *partition) expireSync(g *group) {
 }
 
 // writeGroup writes the record of a group, and returns the last offset for awaitApplied. If the write
-// fails, the log keeps an earlier generation, whose members time out after the next load.
+// fails, the log still holds an earlier generation. After the next load, the sessions of that
+// generation's members expire.
 func (p *partition) writeGroup(g *group, assignments map[string][]byte) (last int64, err error) {
 	e := newEncoder()
 	defer e.free()

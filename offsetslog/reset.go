@@ -10,25 +10,27 @@ import (
 	"github.com/seglog/seglog"
 )
 
-// Target is a position that offsets can be reset to. The functions that return one are named after the
-// options of kafka-consumer-groups.sh.
+// Target is a position that offsets can be reset to. The functions that return a Target are named after
+// the options of kafka-consumer-groups.sh.
 type Target struct {
 	name string
-	// find returns the offset for a log, before it is compared with the log's bounds.
+	// The function `find` computes the new offset for one partition. The argument `at` holds the
+	// partition's committed offset and the bounds of its log. The result may be outside those bounds;
+	// the caller checks the result.
 	find func(l *seglog.Log, at Lag) (int64, error)
 }
 
-// ToEarliest is the start of the log.
+// ToEarliest resets to the start of the log.
 func ToEarliest() Target {
 	return Target{"to earliest", func(_ *seglog.Log, at Lag) (int64, error) { return at.Start, nil }}
 }
 
-// ToLatest is the end of the log.
+// ToLatest resets to the end of the log.
 func ToLatest() Target {
 	return Target{"to latest", func(_ *seglog.Log, at Lag) (int64, error) { return at.End, nil }}
 }
 
-// ToCurrent is the committed offset, or the end of the log if nothing is committed.
+// ToCurrent resets to the committed offset, or to the end of the log if nothing is committed.
 func ToCurrent() Target {
 	return Target{"to current", func(_ *seglog.Log, at Lag) (int64, error) {
 		if at.Offset < 0 {
@@ -38,12 +40,13 @@ func ToCurrent() Target {
 	}}
 }
 
-// ToOffset is a given offset.
+// ToOffset resets to the given offset.
 func ToOffset(offset int64) Target {
 	return Target{fmt.Sprintf("to offset %d", offset), func(*seglog.Log, Lag) (int64, error) { return offset, nil }}
 }
 
-// ShiftBy is the committed offset plus n, which may be negative. It fails if nothing is committed.
+// ShiftBy resets to the committed offset plus n. n may be negative. The reset fails for a partition
+// that has no committed offset.
 func ShiftBy(n int64) Target {
 	return Target{fmt.Sprintf("shift by %d", n), func(_ *seglog.Log, at Lag) (int64, error) {
 		if at.Offset < 0 {
@@ -56,7 +59,8 @@ func ShiftBy(n int64) Target {
 	}}
 }
 
-// ToTime is the first record at t or later, or the end of the log if there is none.
+// ToTime resets to the first record whose timestamp is t or later. If there is no such record, it
+// resets to the end of the log.
 func ToTime(t time.Time) Target {
 	return Target{"to " + t.UTC().Format("2006-01-02T15:04:05.000Z"), func(l *seglog.Log, at Lag) (int64, error) {
 		found, ok, err := l.OffsetAtOrAfter(t)
@@ -74,7 +78,8 @@ func ByDuration(d time.Duration) Target {
 	return t
 }
 
-// ToOffsets is a given offset for each partition, as ReadCSV returns them.
+// ToOffsets resets each partition to the offset given for it in the map. The offsets can come from
+// ReadCSV, for example.
 func ToOffsets(offsets map[TopicPartition]int64) Target {
 	return Target{"to given offsets", func(_ *seglog.Log, at Lag) (int64, error) {
 		if offset, ok := offsets[at.TopicPartition]; ok {
@@ -84,16 +89,17 @@ func ToOffsets(offsets map[TopicPartition]int64) Target {
 	}}
 }
 
-// ResetRequest says which offsets of a group are moved where.
+// ResetRequest specifies a group, the partitions to reset, and the position to reset them to.
 type ResetRequest struct {
 	Group string
-	// Partitions selects the partitions; nil means all that have a committed offset.
+	// Partitions selects the partitions; nil means all partitions that have a committed offset.
 	Partitions []TopicPartition
 	To         Target
 	// Clamp replaces an offset outside the log with the nearest valid offset, as Kafka's tool does.
 	// Without Clamp, such a partition fails with ErrOutOfRange.
 	Clamp bool
-	// Execute commits the offsets. Otherwise Reset only says what they would be.
+	// Execute makes Reset commit the new offsets. Without Execute, Reset is a dry run that only returns
+	// the new offsets.
 	Execute bool
 }
 
@@ -110,8 +116,9 @@ type ResetRow struct {
 }
 
 // Reset moves the committed offsets of a group. It returns ErrNonEmptyGroup if the group has members.
-// It returns a row for each partition. Rows with an Err are left unchanged; all others form one
-// commit, whose metadata marks it as a reset.
+// Otherwise it returns a row for each partition. If a row has an Err, that partition is left unchanged.
+// The offsets of all other partitions are written in one commit, with metadata that begins with
+// "reset".
 func (s *Store) Reset(ctx context.Context, r ResetRequest) ([]ResetRow, error) {
 	if r.To.find == nil {
 		return nil, fmt.Errorf("%w: no target", ErrInvalidRequest)

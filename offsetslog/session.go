@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Heartbeat keeps a member's session alive, as commits do. ErrRebalancing means that the member must
-// rejoin; the session is renewed in that case too.
+// Heartbeat renews a member's session. In a classic group, a commit also renews the session.
+// ErrRebalancing means that the member must rejoin; the session is renewed in that case too.
 func (s *Store) Heartbeat(ctx context.Context, group string, m Member) error {
 	p, err := s.group(ctx, Read, group)
 	if err != nil {
@@ -46,7 +46,8 @@ func (p *partition) beginSession(g *group, m *member) {
 	})
 }
 
-// beginSessionsLocked gives each loaded member one session timeout to show that it is alive.
+// beginSessionsLocked starts the session timers of the members that were loaded from the log. Each
+// member then has one session timeout in which to send a heartbeat.
 func (p *partition) beginSessionsLocked() {
 	for _, g := range p.mu.groups {
 		if g.consumer() != nil {

@@ -8,14 +8,14 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// state is the result of replaying one partition of __consumer_offsets. Loading and committing both go
-// through replay, so the Store serves the same after a commit as after a restart. Not safe for
-// concurrent use.
+// state is the result of replaying one partition of __consumer_offsets. Both loading and committing
+// update the state through state.replay, so the Store returns the same offsets before and after a
+// restart. A state is not safe for concurrent use.
 type state struct {
 	groups map[string]*group
 	// `open` maps a producer id to the groups in which the producer has pending offsets.
 	open map[int64]map[string]struct{}
-	// topics keeps one copy of each topic's name.
+	// `topics` interns topic names, so that memory holds only one copy of each name.
 	topics  map[string]string
 	offsets int // number of committed offsets
 	skipped map[KeyType]int64
@@ -35,17 +35,17 @@ func newState() *state {
 type group struct {
 	id      string
 	offsets table
-	// pending has the offsets that open transactions have committed, by producer id.
+	// `pending` holds the offsets committed within open transactions, by producer id.
 	pending map[int64]*table
 	// `old` holds the partitions that have a record of type OffsetKeyV0 in the log. Compaction treats
 	// the V0 key and the current key as different keys, so the V0 key needs its own tombstone.
-	// Otherwise the old offset would reappear once the current key's tombstone is removed.
+	// Otherwise the old offset would reappear once compaction removes the current key's tombstone.
 	old map[TopicPartition]struct{}
 	// `classic` is nil for a group that only commits offsets (a "simple" group). `modern` is nil
 	// unless the group uses one of the newer protocols.
 	classic *classic
 	modern  *modern
-	// written is the offset of the last record that appendMembership wrote.
+	// `written` is the offset of the last record that appendMembership wrote.
 	written int64
 }
 
@@ -56,7 +56,7 @@ type entry struct {
 }
 
 // replay applies one record. If the record cannot be decoded, replay changes nothing and returns a
-// *DecodeError. It does not retain key or value. (GroupCoordinatorShard.replay,
+// *DecodeError. It keeps no reference to the slices `key` and `value`. (GroupCoordinatorShard.replay,
 // OffsetMetadataManager.replay)
 func (s *state) replay(offset, producerID int64, key, value []byte) error {
 	k, err := viewKey(key)
@@ -178,8 +178,9 @@ func (s *state) replayGroup(k keyView, value []byte) error {
 	return nil
 }
 
-// replayModern tracks the members of groups of newer protocols. The key names the group and the
-// member, and an assignment value begins with the member's epoch.
+// replayModern tracks the members of groups of newer protocols. It needs little decoding: the key holds
+// the group id and the member id, and the value of a current assignment record has the member epoch
+// right after the version.
 func (s *state) replayModern(k keyView, key, value []byte) error {
 	if value == nil {
 		g := s.groups[string(k.group)]
@@ -215,8 +216,8 @@ func (s *state) replayModern(k keyView, key, value []byte) error {
 	return nil
 }
 
-// group returns the group with the given id, and creates the group if necessary. It does not retain
-// id.
+// group returns the group with the given id, and creates the group if necessary. It keeps no reference
+// to the slice `id`.
 func (s *state) group(id []byte) *group {
 	if g := s.groups[string(id)]; g != nil {
 		return g

@@ -16,20 +16,21 @@ import (
 // Topic is the name of the topic that stores offsets and group metadata.
 const Topic = "__consumer_offsets"
 
-// Options are the settings of a Store. The zero value is useful: every field left at
-// zero means Kafka's default for the broker setting it is named after.
+// Options are the settings of a Store. The zero value is useful. Most fields correspond to a broker
+// setting, and a field left at zero generally gets Kafka's default for that setting.
 type Options struct {
 	// Partitions is offsets.topic.num.partitions: the partition count of a new topic. 0 means 50 for a
-	// new topic. For an existing topic, 0 means its current count, and Open fails if missing
-	// partitions make that count ambiguous. The count can never change, because it determines the
+	// new topic. For an existing topic, 0 means its current count, but Open fails if that count cannot
+	// be inferred because partitions are missing. The count can never change, because it determines the
 	// partition of each group.
 	Partitions int32
-	// Elsewhere means that missing partitions of the topic are in another log directory or on another
-	// broker, and not merely unused. The Store does not create those partitions, and requests for
-	// their groups fail with ErrNotCoordinator. Elsewhere requires Options.Partitions to be set.
+	// Elsewhere means that any partition of the topic that is missing from the Dir exists in another
+	// log directory or on another broker. (By default, a missing partition is assumed not to have been
+	// created yet.) The Store does not create such partitions, and requests for their groups fail with
+	// ErrNotCoordinator. Elsewhere requires Options.Partitions to be set.
 	Elsewhere bool
-	// MembersGone makes OpenReadOnly show groups without their stored members, for a caller that knows
-	// that the broker has stopped. In a writable Store, use RemoveMembers.
+	// MembersGone makes OpenReadOnly ignore the stored members, so that groups appear empty. Set it if
+	// you know that the broker has stopped. In a writable Store, use RemoveMembers.
 	MembersGone bool
 	// TopicID is the topic id for newly created partitions. A broker in KRaft mode requires one.
 	TopicID [16]byte
@@ -45,10 +46,10 @@ type Options struct {
 	// If the group never had members, the time counts from the commit. A negative value keeps offsets
 	// forever.
 	//
-	// 0 keeps an offset for as long as records are retained. The retention is then the largest of 7
-	// days, the RetentionTime of DirOptions.Log, and the RetentionTime of the offset's topic. If
-	// DirOptions.Log or the topic keeps records forever, through RetentionTime or CleanupPolicy, the
-	// offset never expires.
+	// 0 keeps an offset at least as long as the records of its topic are retained. The retention is
+	// then the largest of 7 days, the RetentionTime of DirOptions.Log, and the RetentionTime of the
+	// offset's topic. If DirOptions.Log or the topic keeps records forever, through RetentionTime or
+	// CleanupPolicy, the offset never expires.
 	Retention time.Duration
 	// RetentionCheckInterval is offsets.retention.check.interval.ms: the time between two background
 	// rounds of Expire. 0 means 10 minutes. A negative value disables the background rounds, so the
@@ -65,12 +66,12 @@ type Options struct {
 	// MaxGroupSize is group.max.size. 0 means 2147483647.
 	MaxGroupSize int
 	// MaxGroups limits the number of groups in the loaded partitions. At the limit, a join or commit
-	// that would add a group is rejected. Concurrent requests can each exceed the limit by one group.
-	// Default: no limit.
+	// that would add a group is rejected. The limit is not exact, because several concurrent requests
+	// can pass the check and each add a group. Default: no limit.
 	MaxGroups int
 
-	// Topics lets the Store coordinate groups of KIP-848: see ConsumerHeartbeat. Without
-	// it, the Store leaves such groups alone while they have members.
+	// Topics lets the Store coordinate groups of KIP-848: see ConsumerHeartbeat. If Topics is nil, the
+	// Store does not modify such a group while the group has members.
 	Topics Topics
 	// ConsumerSessionTimeout is group.consumer.session.timeout.ms. Default: 45 seconds.
 	ConsumerSessionTimeout time.Duration
@@ -95,9 +96,9 @@ type Operation int8
 
 // The operations, as Kafka's ACLs name them.
 const (
-	Read     Operation = iota // commit, or be a member
+	Read     Operation = iota // commit offsets, or take part in the group as a member
 	Describe                  // fetch offsets, or list or describe the group
-	Delete                    // remove offsets, or the group
+	Delete                    // delete offsets, or delete the group
 )
 
 // maxPartitions limits the partition count, because Open allocates memory for every partition. The
@@ -153,11 +154,11 @@ func (o Options) withDefaults() (Options, error) {
 	return o, nil
 }
 
-// Configure returns opts with an entry for __consumer_offsets in opts.Topics, unless that entry
-// already exists. The entry has a broker's settings for the topic: opts.Log, but compacted, with
+// Configure returns opts with an entry for __consumer_offsets in opts.Topics, unless that entry already
+// exists. The entry is a copy of opts.Log with a broker's overrides for this topic: compaction,
 // segments of 100 MiB (offsets.topic.segment.bytes) and no compression. A Dir uses these settings by
-// default. The effect of Configure is that the Dir also ignores any settings stored in the directory
-// for the topic.
+// default even without Configure. The only difference is that with Configure, the Dir ignores any
+// settings that are stored in the directory for the topic.
 func Configure(opts seglog.DirOptions) seglog.DirOptions {
 	if _, ok := opts.Topics[Topic]; ok {
 		return opts
@@ -189,7 +190,7 @@ type Store struct {
 	remote     *waiting.Limit // nil unless the Dir has Remote.Sync
 
 	closed atomic.Bool
-	// ending runs Close once and keeps its result.
+	// `ending` ensures that the Store is closed only once, and holds the result of Close.
 	ending struct {
 		sync.Once
 		err error
@@ -230,14 +231,16 @@ func Open(dir *seglog.Dir, opts Options) (*Store, error) {
 	return s, nil
 }
 
-// inUse has a key for each Dir with an open Store. Two stores would undo each other's commits.
+// inUse has a key for each Dir with an open Store. It prevents a second Store on the same Dir, because
+// two Stores would undo each other's commits.
 var inUse sync.Map
 
 // defaultPartitions is offsets.topic.num.partitions.
 const defaultPartitions = 50
 
-// open determines the partition count. The last partition is created immediately, so that the
-// directory always shows the count. The others are created on their first write.
+// open determines the partition count. It creates the highest-numbered partition immediately, so that
+// the count can always be inferred from the directory. The other partitions are created on their first
+// write.
 func (s *Store) open() error {
 	topic := s.dir.TopicOptions(Topic)
 	if topic.ReadOnly {
@@ -270,10 +273,10 @@ func (s *Store) open() error {
 }
 
 // count infers the topic's partition count from the number of partitions present (`are`) and the
-// highest partition number (`last`). A broker's directory need not hold the topic's last partition,
-// and a wrong count would send every group to the wrong partition. So if partitions are missing, the
-// inferred count is accepted only if it equals the default. (Loading checks the count too: see
-// MisplacedError.)
+// highest partition number (`last`). The inference can be wrong, because a broker's directory may lack
+// the topic's last partition. A wrong count would map groups to the wrong partitions. So if partitions
+// are missing, the inferred count is accepted only if it equals the default. (Loading checks the count
+// too: see MisplacedError.)
 func (o Options) count(are, last int32) (int32, error) {
 	n := last + 1
 	unfit := func(want string) (int32, error) {
@@ -304,13 +307,13 @@ type Logs interface {
 	Partition(topic string, n int32) (*seglog.Log, error)
 }
 
-// OpenReadOnly opens a store that reads logs and changes nothing. Use it next to a running broker or
-// another process, on logs opened with seglog.Options.ReadOnly. Changes are rejected with an error
-// that matches ErrNotCoordinator and seglog.ErrReadOnly. Members are shown as stored, alive or not,
-// unless Options.MembersGone is set.
+// OpenReadOnly opens a Store that only reads. Use it while a broker or another process is writing to
+// the logs, and open the logs with seglog.Options.ReadOnly. Calls that would change anything are
+// rejected with an error that matches ErrNotCoordinator and seglog.ErrReadOnly. The Store shows the
+// members that are stored in the log, whether or not they are alive, unless Options.MembersGone is set.
 //
-// Each partition is a snapshot from the time it was loaded. The caller gives the partition count,
-// since some partitions may be elsewhere. The Store does not close the logs.
+// Each partition is a snapshot from the time it was loaded. The caller must pass the partition count,
+// because some partitions may be in another directory. The Store does not close the logs.
 func OpenReadOnly(logs Logs, partitions int32, opts Options) (*Store, error) {
 	opts, err := opts.withDefaults()
 	if err == nil && (partitions < 1 || partitions > maxPartitions) {
@@ -330,14 +333,15 @@ func OpenReadOnly(logs Logs, partitions int32, opts Options) (*Store, error) {
 var errReadOnly = fmt.Errorf("%w: %w", ErrNotCoordinator, seglog.ErrReadOnly)
 
 // Close stops the Store's background tasks. A caller that waits in JoinGroup or SyncGroup gets
-// ErrNotAvailable, and so do later calls. Close writes nothing, but fsyncs what Options.Sync has left
-// unsynced. A second Close waits for the first and returns the same result.
+// ErrNotAvailable, and so do later calls. Close appends no records. If Options.Sync is
+// seglog.SyncNever, Close fsyncs the logs. A second Close waits for the first call and returns the same
+// result.
 func (s *Store) Close() error {
 	s.ending.Do(func() { s.ending.err = s.closeOnce() })
 	return s.ending.err
 }
 
-// closeGrace is how long Close lets calls wait for the remote store.
+// closeGrace is how long calls in progress may keep waiting for the remote store after Close is called.
 const closeGrace = time.Second
 
 func (s *Store) closeOnce() error {
@@ -353,12 +357,13 @@ func (s *Store) closeOnce() error {
 	return errors.Join(errs...)
 }
 
-// Partitions is how many partitions the topic has.
+// Partitions returns the partition count of __consumer_offsets.
 func (s *Store) Partitions() int32 { return int32(len(s.partitions)) }
 
-// Load loads all partitions. It is optional: the first call that uses a partition loads it, and
-// concurrent calls get ErrLoading. Loading reads the whole log, and takes memory for its live records.
-// Load continues if a partition fails, stops when ctx ends, and joins the errors.
+// Load loads all partitions. Calling Load is optional. Without it, a partition is loaded by the first
+// call that uses the partition, and concurrent calls get ErrLoading. Loading reads the whole log, and
+// keeps the log's live records in memory. If a partition fails to load, Load continues with the others
+// and returns all errors joined. It stops early when ctx ends.
 func (s *Store) Load(ctx context.Context) error {
 	return s.each(ctx, func(*partition) error { return nil })
 }
@@ -388,7 +393,7 @@ type Stats struct {
 	Groups int
 	// Offsets counts the committed offsets, and Pending counts the offsets of open transactions.
 	Offsets, Pending int
-	// Skipped counts, by type, the loaded records that are not interpreted.
+	// Skipped counts, by key type, the records that the Store has read but does not interpret.
 	Skipped map[KeyType]int64
 	// Undecodable counts the records that could not be decoded, and Damaged counts the ranges of the
 	// log that could not be read. Loading skipped these records and ranges. Problems holds the first
@@ -406,7 +411,8 @@ func (s *Store) Stats() Stats {
 	return st
 }
 
-// group runs the checks common to all requests, and returns the group's partition, loaded.
+// group runs the checks common to all requests, and returns the group's partition. It loads the
+// partition if necessary.
 func (s *Store) group(ctx context.Context, op Operation, group string) (*partition, error) {
 	if len(group) > maxString {
 		return nil, fmt.Errorf("%w: %d bytes, the limit is %d", ErrInvalidGroupID, len(group), maxString)
@@ -451,8 +457,8 @@ func (s *Store) countGroups() (n int) {
 	return n
 }
 
-// Options returns the options in effect, with their defaults filled in. If Retention was left at 0,
-// the result has the retention that applies to a topic without settings of its own.
+// Options returns the options in effect, with their defaults filled in. If Retention was left at 0, the
+// returned Retention is the value for topics that have no settings of their own.
 func (s *Store) Options() Options {
 	o := s.opts
 	o.Partitions, o.Retention = s.Partitions(), s.retention("")

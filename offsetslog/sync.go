@@ -18,9 +18,9 @@ type SyncRequest struct {
 	ProtocolType, Protocol string
 }
 
-// SyncGroup returns the assignment that the leader computed for a member. It waits until the leader
-// has called SyncGroup and the assignments are on disk. The caller owns the returned bytes. For
-// consumers they are an encoded Assignment, or empty.
+// SyncGroup returns the assignment that the leader computed for a member. It waits until the leader has
+// called SyncGroup and the assignments are on disk. The caller owns the returned bytes. For consumers,
+// the bytes are an encoded Assignment, or empty.
 func (s *Store) SyncGroup(ctx context.Context, r SyncRequest) ([]byte, error) {
 	p, err := s.group(ctx, Read, r.Group)
 	if err != nil {
@@ -31,7 +31,7 @@ func (s *Store) SyncGroup(ctx context.Context, r SyncRequest) ([]byte, error) {
 		return nil, err
 	}
 	if finish != nil {
-		finish(context.WithoutCancel(ctx)) // other members depend on this, so ignore cancellation
+		finish(context.WithoutCancel(ctx)) // ignore cancellation, because other members wait for this step
 	}
 	select {
 	case reply := <-wait:

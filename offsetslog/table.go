@@ -5,12 +5,12 @@ import (
 	"slices"
 )
 
-// table maps partitions to offsets. Most groups read few partitions, and a Go map allocates eight
-// slots for its first entry, so small tables use a list. The zero value is empty. A table must not be
-// modified while table.all is iterating over it.
+// table maps partitions to offsets. A small table uses a slice instead of a map to save memory: most
+// groups read only a few partitions, and a Go map allocates eight slots for its first entry. The zero
+// value is empty. A table must not be modified while table.all is iterating over it.
 type table struct {
 	few  []row
-	many map[TopicPartition]entry // replaces the list once there are more than maxFew entries
+	many map[TopicPartition]entry // replaces the slice once there are more than maxFew entries
 }
 
 type row struct {

@@ -6,8 +6,9 @@ import (
 	"github.com/seglog/seglog/offsetslog/internal/consumergroup"
 )
 
-// Topics tells a Store which partitions exist to be assigned. The Store calls these methods from many
-// goroutines while holding its locks, so an implementation must not call back into the Store.
+// Topics provides the topic metadata that a Store needs in order to assign partitions. The Store calls
+// these methods from many goroutines while holding its locks, so an implementation must not call back
+// into the Store.
 type Topics interface {
 	// Names lists all topics.
 	Names() []string

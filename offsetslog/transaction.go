@@ -9,7 +9,7 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// Producer is a transactional producer, as its transaction coordinator knows it.
+// Producer identifies a transactional producer by the id and epoch from its transaction coordinator.
 type Producer struct {
 	ID    int64
 	Epoch int16
@@ -19,8 +19,8 @@ type Producer struct {
 // a producer.
 type TransactionalCommitRequest struct {
 	Group string
-	// Member is nil if the producer does not know the consumer's membership. In that case, a producer
-	// whose partitions have been reassigned is not fenced (KIP-447).
+	// Member is nil if the producer does not know the consumer's membership. In that case the commit is
+	// accepted even if the consumer's partitions have been reassigned: there is no KIP-447 fencing.
 	Member   *Member
 	Producer Producer
 	Offsets  []Commit
@@ -34,8 +34,8 @@ type sequence struct {
 
 // CommitTransactional commits offsets within a transaction, and returns when they are on disk. The
 // offsets take effect once EndTransaction ends the transaction with seglog.Commit. Until then Fetch
-// returns the previous offsets, or ErrUnstable. It returns the same errors as Commit, plus
-// seglog.ErrInvalidProducerEpoch if the producer is fenced.
+// returns the previous offsets, or ErrUnstable. CommitTransactional returns the same errors as Commit,
+// plus seglog.ErrInvalidProducerEpoch if the producer is fenced.
 func (s *Store) CommitTransactional(ctx context.Context, r TransactionalCommitRequest) error {
 	if r.Group == "" {
 		return ErrInvalidGroupID
@@ -80,8 +80,8 @@ func (p *partition) commitTransactional(r *TransactionalCommitRequest, e *encode
 }
 
 // sequence returns the sequence number of the producer's next record. A broker always writes 0 and
-// skips the sequence check, but a seglog.Log does check sequence numbers. The log never expires a
-// producer with an open transaction.
+// skips the sequence check, but a seglog.Log does check sequence numbers. The number cached in
+// p.sequences stays valid, because the log never expires a producer with an open transaction.
 func (p *partition) sequence(log *seglog.Log, producer Producer) (int32, error) {
 	if s, ok := p.sequences[producer.ID]; ok {
 		if s.epoch == producer.Epoch {
@@ -103,11 +103,11 @@ func (p *partition) sequence(log *seglog.Log, producer Producer) (int32, error) 
 
 // EndTransaction ends a producer's transaction in the __consumer_offsets partition of a group, and
 // returns once the marker is on disk. The marker applies to all groups in that partition. On commit,
-// the transaction's offsets take effect, except where an offset was committed later. On abort they are
-// dropped. Always end transactions through the Store: a marker appended directly to the log, as by
-// Log.AbortTransaction, is seen only when the Store is reopened. coordinatorEpoch is the epoch of the
-// transaction coordinator, or 0 for a standalone coordinator. The errors are the same as for
-// seglog.Log.EndTransaction.
+// the transaction's offsets take effect, except for partitions that have a later commit. On abort, the
+// transaction's offsets are dropped. Always end transactions through the Store. If you append a marker
+// directly to the log, for example with Log.AbortTransaction, the Store does not see the marker until
+// the Store is reopened. coordinatorEpoch is the epoch of the transaction coordinator, or 0 for a
+// standalone coordinator. The errors are the same as for seglog.Log.EndTransaction.
 func (s *Store) EndTransaction(ctx context.Context, group string, producer Producer, result seglog.TransactionResult, coordinatorEpoch int32) error {
 	p, err := s.group(ctx, Read, group)
 	if err != nil {
@@ -123,8 +123,9 @@ func (s *Store) EndTransaction(ctx context.Context, group string, producer Produ
 // EndTransactionIn is like EndTransaction, but takes a partition number instead of a group, because a
 // transaction coordinator knows only the partition. It waits while the partition is loading.
 //
-// With seglog.RemoteOptions.Sync it does not wait until the remote store has the marker. The
-// coordinator's decision must be there already.
+// Even with seglog.RemoteOptions.Sync, EndTransactionIn does not wait for the marker to reach the
+// remote store. So before the call, the coordinator's decision to commit or abort must already be in
+// the remote store.
 func (s *Store) EndTransactionIn(ctx context.Context, partition int32, producer Producer, result seglog.TransactionResult, coordinatorEpoch int32) error {
 	if partition < 0 || partition >= s.Partitions() {
 		return ErrUnknownPartition
@@ -143,8 +144,10 @@ func (s *Store) EndTransactionIn(ctx context.Context, partition int32, producer 
 	return p.applyDecided(ctx, last)
 }
 
-// applyDecided applies the marker at last once it is on the local disk. Changes are applied in log
-// order, so it waits until the remote store has the other changes before it.
+// applyDecided applies the transaction marker at the offset `last`, once the marker is on the local
+// disk. It does not wait for the marker to reach the remote store. But changes are applied in log
+// order, so it does wait for earlier queued changes to reach the remote store, unless those changes are
+// also marked `decided`.
 func (p *partition) applyDecided(ctx context.Context, last int64) error {
 	if err := p.log.Load().SyncLocal(last + 1); err != nil {
 		return coordinatorError(err)

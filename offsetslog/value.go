@@ -12,7 +12,7 @@ type Committed struct {
 	// LeaderEpoch is the leader epoch of the record before Offset, or -1 if unknown. A consumer uses
 	// it to detect log truncation.
 	LeaderEpoch int32
-	// Metadata is whatever the committer wants to remember.
+	// Metadata is an arbitrary string that the client stores with the offset.
 	Metadata string
 	// CommitTimestamp is the time of the commit, in milliseconds since 1970.
 	CommitTimestamp int64
@@ -26,7 +26,7 @@ type Committed struct {
 // none is the result for a partition that has no committed offset.
 var none = Committed{Offset: -1, LeaderEpoch: -1, CommitTimestamp: -1, ExpireTimestamp: -1}
 
-// topicIDTag is the tagged field of the topic id in an offset commit value.
+// topicIDTag is the tag number of the topic id field in an offset commit value.
 const topicIDTag = 0
 
 // ParseOffsetValue decodes the value of a commit, of version 0 to 4
@@ -37,7 +37,7 @@ const topicIDTag = 0
 //	3     version (2) offset (8) leader epoch (4) metadata commit timestamp (8)
 //	4     as 3, flexible, with the topic id as tagged field 0
 //
-// It also returns the version. Unknown tagged fields are skipped. An unknown version is a
+// It also returns the version. Unknown tagged fields are skipped. For an unknown version it returns a
 // *DecodeError.
 func ParseOffsetValue(b []byte) (c Committed, version int16, err error) {
 	c, metadata, version, err := viewOffsetValue(b)
@@ -111,16 +111,16 @@ func (c Committed) version() int16 {
 	}
 }
 
-// GroupValue is the metadata of a group of the classic protocol as it is stored.
+// GroupValue is the stored metadata of a group that uses the classic protocol.
 type GroupValue struct {
-	// ProtocolType is "consumer" for groups of consumers; "" is none.
+	// ProtocolType is "consumer" for groups of consumers, or "" if the group has no protocol type.
 	ProtocolType string
 	Generation   int32
 	// Protocol is the selected assignor, and Leader is the member id of the group's leader. Each is
 	// nil if not set.
 	Protocol, Leader *string
-	// StateTimestamp is the time of the group's last state change, in milliseconds since 1970. It is
-	// -1 before version 2.
+	// StateTimestamp is the time of the group's last state change, in milliseconds since 1970. It is -1
+	// if the value has version 0 or 1.
 	StateTimestamp int64
 	Members        []MemberValue
 }
@@ -128,7 +128,7 @@ type GroupValue struct {
 // MemberValue is a member of a group as it is stored.
 type MemberValue struct {
 	ID         string
-	InstanceID *string // of a static member, from version 3 on
+	InstanceID *string // set for a static member, in version 3 and later
 	ClientID   string
 	ClientHost string
 	// RebalanceTimeout and SessionTimeout are in milliseconds. Version 0 stores no rebalance timeout,
@@ -140,7 +140,7 @@ type MemberValue struct {
 }
 
 // ParseGroupValue decodes the metadata of a group, of version 0 to 4 (GroupMetadataValue.json), and
-// returns the version, too. Byte slices alias b.
+// returns the version, too. The byte slices in the result alias b.
 func ParseGroupValue(b []byte) (g GroupValue, version int16, err error) {
 	r := newReader("group metadata value", b)
 	version = r.Int16("version")
@@ -188,8 +188,8 @@ func (r *reader) member(version int16) (m MemberValue) {
 	return m
 }
 
-// AppendValue appends the encoded value to dst, in version 3, which is the one Kafka
-// writes. Strings must not be longer than 32767 bytes.
+// AppendValue appends the encoded value to dst, in version 3, which is the version that Kafka writes.
+// Strings must not be longer than 32767 bytes.
 func (g GroupValue) AppendValue(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint16(dst, 3)
 	dst = appendString(dst, g.ProtocolType)

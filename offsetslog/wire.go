@@ -9,15 +9,15 @@ import (
 	"github.com/seglog/seglog/internal/wire"
 )
 
-// ErrUndecodable: the bytes of a record are not a key or value that this package
-// knows. Loading counts such records and passes over them.
+// ErrUndecodable means that the key or value of a record is not in a format that this package knows.
+// When the Store loads a log, it skips such records and counts them.
 var ErrUndecodable = errors.New("not decodable")
 
 // DecodeError says which field of a record could not be decoded. It matches ErrUndecodable.
 type DecodeError struct {
-	What     string // "offset commit value", ...
+	What     string // what was being decoded, such as "offset commit value"
 	Field    string
-	Position int // byte in the key or value
+	Position int // byte position in the key or value
 	Detail   string
 }
 

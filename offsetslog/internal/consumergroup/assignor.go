@@ -7,11 +7,13 @@ import (
 	"slices"
 )
 
-// The assignors, by Kafka's names.
+// The server-side assignors. The names are the same as in Kafka.
 const (
-	// Uniform balances the number of partitions per member, while moving few partitions.
+	// Uniform balances the number of partitions per member, and tries to leave partitions where they
+	// are.
 	Uniform = "uniform"
-	// Range gives a member the same partition numbers in all topics with equal partition counts.
+	// Range assigns contiguous ranges of partitions. If topics have equal partition counts, a member
+	// gets the same partition numbers in each topic.
 	Range = "range"
 )
 
@@ -33,15 +35,15 @@ type share struct {
 	held     map[*offer][]int32
 	load     int
 	place    int  // index in Group.Sorted
-	spent    bool // has no partition to give away in the current call of level()
+	spent    bool // the member has nothing more to give away in the current call of level()
 	rankings []*ranking
 }
 
-// offer is a topic with its subscribers.
+// offer is a topic to be assigned, together with its subscribers (the field `takers`).
 type offer struct {
 	Topic
 	takers   []*share
-	emptiest *ranking // the takers, ranked by fewest partitions
+	emptiest *ranking // the subscribers; the subscriber with the fewest partitions is first
 }
 
 func (s *share) give(o *offer, n int32) {
@@ -113,8 +115,8 @@ func assignRanges(offers []*offer) {
 	}
 }
 
-// rankTakers ranks the subscribers of each topic by load. Topics with the same subscribers share a
-// ranking, so most groups need only one ranking.
+// rankTakers ranks the subscribers of each topic by their number of partitions. Topics with the same
+// subscribers share a ranking, so most groups need only one ranking.
 func rankTakers(offers []*offer) {
 	rankings := map[string]*ranking{}
 	for _, o := range offers {
@@ -129,8 +131,9 @@ func rankTakers(offers []*offer) {
 	}
 }
 
-// keepOrDeal leaves each partition with its current target member, if that member is still subscribed.
-// Every other partition goes to the subscriber with the fewest partitions.
+// keepOrDeal makes the initial assignment. A partition that is already in a member's target stays with
+// that member, if the member still subscribes to the topic. Every other partition goes to the
+// subscriber with the fewest partitions.
 func keepOrDeal(shares []*share, offers []*offer) {
 	owners := map[Partition]*share{}
 	for _, s := range shares {
@@ -155,7 +158,8 @@ func keepOrDeal(shares []*share, offers []*offer) {
 	}
 }
 
-// donorKey ranks the member with the most partitions first, and members marked `spent` last.
+// donorKey is the sort key for choosing the member that gives up a partition. The member with the most
+// partitions comes first, and members marked `spent` come last.
 func donorKey(s *share) int {
 	if s.spent {
 		return 1

@@ -1,6 +1,6 @@
 package consumergroup
 
-// Begin starts a change.
+// Begin starts a change to the group. End the change with Commit or Rollback.
 func (g *Group) Begin() {
 	before := *g
 	g.before, g.edited = &before, map[string]*Member{}
@@ -16,7 +16,7 @@ func (g *Group) set(id string, m *Member) {
 	}
 }
 
-// Rollback undoes the change. After Commit it does nothing.
+// Rollback undoes everything since Begin. After Commit it does nothing.
 func (g *Group) Rollback() {
 	if g.before == nil {
 		return
@@ -43,8 +43,8 @@ func (g *Group) Commit() (ids []string) {
 	return ids
 }
 
-// Index builds the indexes of a group whose members were replayed from the log or converted from a
-// classic group.
+// Index builds the lookup maps Group.instances and Group.holders. Call it after replaying the members
+// from the log, or after converting them from a classic group.
 func (g *Group) Index() {
 	for _, m := range g.Members {
 		g.index(m)

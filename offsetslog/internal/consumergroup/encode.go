@@ -9,8 +9,8 @@ import (
 
 func epochValue(epoch int32) []byte { return value().int32(epoch).noTags() }
 
-// patternValue encodes the topics that a pattern matches. It writes metadata version 0, which makes a
-// broker evaluate the pattern again.
+// patternValue encodes the topics that a pattern matches. It writes 0 as the version of the topic
+// metadata, so that a broker that loads the record evaluates the pattern again.
 func patternValue(topics []string, now time.Time) []byte {
 	return value().strings(topics).int64(0).int64(now.UnixMilli()).noTags()
 }

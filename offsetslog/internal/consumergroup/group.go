@@ -26,18 +26,19 @@ type Group struct {
 	// Epoch increases when the members, their subscriptions or their topics change. TargetEpoch is the
 	// epoch for which the members' targets were computed.
 	Epoch, TargetEpoch int32
-	// Members change only through Edit.
+	// Members maps member ids to members. To modify a member, call Edit first.
 	Members map[string]*Member
 
 	patterns    map[string][]string // the topics that each regular expression matches
-	topics      map[string]Topic    // what the targets were computed from; not stored
+	topics      map[string]Topic    // the topic metadata used to compute the targets; not stored
 	assigned    time.Time           // when the targets were computed; not stored
 	assignments int                 // how many times targets were computed; not stored
 
 	before *Group             // during a change: a copy of the Group as of Begin
-	edited map[string]*Member // during a change: old value of each changed member, nil if new
-	// These indexes map to member ids. They are updated only at Commit, so during a change an entry
-	// may be stale and must be checked against Members.
+	edited map[string]*Member // during a change: each changed member as of Begin, or nil if it is new
+	// `instances` maps an instance id to its member id, and `holders` maps a partition to the id of the
+	// member that holds the partition. These indexes are updated only at Commit, so during a change an
+	// entry may be stale and must be checked against Members.
 	instances map[string]string
 	holders   map[Partition]string
 }
@@ -48,7 +49,7 @@ func New() *Group {
 }
 
 // Edit replaces the member with a copy that the caller may modify, and returns the copy. It adds the
-// member if necessary. The copy is shallow, so you may replace its sets and slices, but must not
+// member if necessary. The copy is shallow, so the caller may replace its sets and slices, but must not
 // modify them in place.
 func (g *Group) Edit(id string) *Member {
 	m := &Member{ID: id}
@@ -74,7 +75,7 @@ func (g *Group) Admit(id, instanceID string) *Member {
 	return m
 }
 
-// Remove takes a member out and frees its partitions.
+// Remove removes a member from the group and frees the member's partitions.
 func (g *Group) Remove(id string) {
 	g.set(id, nil)
 	g.Outdate()
@@ -83,10 +84,10 @@ func (g *Group) Remove(id string) {
 	}
 }
 
-// Outdate makes the next Refresh compute new targets.
+// Outdate marks the target assignment as out of date, so that Refresh recomputes it.
 func (g *Group) Outdate() { g.Epoch = max(g.Epoch, g.TargetEpoch+1) }
 
-// Static returns the member with an instance id, or nil.
+// Static returns the static member that has the given instance id, or nil.
 func (g *Group) Static(instanceID string) *Member {
 	if id, ok := g.instances[instanceID]; ok {
 		return g.Members[id]
@@ -102,7 +103,7 @@ func (g *Group) Sorted() []*Member {
 	})
 }
 
-// Reconciled reports whether every member has its target.
+// Reconciled reports whether every member has reached its target assignment.
 func (g *Group) Reconciled() bool {
 	for _, m := range g.Members {
 		if m.State != Stable || m.Epoch != g.TargetEpoch {

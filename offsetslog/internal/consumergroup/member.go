@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// State says how far a member is from its target. The numbers are stored (MemberState.java).
+// State says how far a member is from its target. The numeric values are written to the log
+// (MemberState.java).
 type State int8
 
 // The states of a member.
@@ -15,7 +16,7 @@ const (
 	Unreleased              // the member waits for other members to release partitions
 )
 
-// Away is the epoch of a static member that has left and will be back.
+// Away is the epoch of a static member that has left temporarily.
 const Away = -2
 
 // Member is a member of a Group.
@@ -26,18 +27,18 @@ type Member struct {
 	Pattern          string
 	Assignor         string
 	RebalanceTimeout time.Duration
-	Classic          *Classic // nil unless it uses JoinGroup and SyncGroup
+	Classic          *Classic // nil unless the member uses JoinGroup and SyncGroup
 
 	Epoch, PreviousEpoch       int32
 	State                      State
 	Target, Assigned, Revoking Set
 
-	// The member is removed at SessionEnd. Due, if set, is the deadline for the member to revoke
-	// partitions, join or sync; the member is also removed if it misses that deadline. Neither time is
-	// stored.
+	// SessionEnd is the time at which the member's session expires. Due, if not zero, is the time by
+	// which the member must revoke partitions, or call JoinGroup or SyncGroup. The member is removed at
+	// the earlier of the two times. Neither time is written to the log.
 	SessionEnd, Due time.Time
 
-	compiled *regexp.Regexp // nil until Match
+	compiled *regexp.Regexp // the compiled Pattern; nil until Match is called
 	matched  []string
 }
 
@@ -47,13 +48,13 @@ type Classic struct {
 	Protocols      []Protocol
 }
 
-// Protocol is an assignor that a classic member knows, with its encoded subscription.
+// Protocol is an assignor that a classic member supports, with the member's encoded subscription.
 type Protocol struct {
 	Name     string
 	Metadata []byte
 }
 
-// Deadline is when the member is to be removed.
+// Deadline returns the time at which the member will be removed: the earlier of SessionEnd and Due.
 func (m *Member) Deadline() time.Time {
 	if !m.Due.IsZero() && m.Due.Before(m.SessionEnd) {
 		return m.Due
@@ -68,9 +69,9 @@ func (m *Member) Hurry(now time.Time) {
 	}
 }
 
-// AcceptsEpoch reports whether a heartbeat with the given epoch is valid. A heartbeat with the
-// previous epoch means that a response was lost. It is accepted if all partitions that the client owns
-// are still assigned to the member.
+// AcceptsEpoch reports whether a heartbeat with the given epoch is valid. A heartbeat with the previous
+// epoch means that a response was lost. Such a heartbeat is accepted if all partitions that the client
+// owns are still assigned to the member.
 func (m *Member) AcceptsEpoch(epoch int32, owned Set) bool {
 	return epoch == m.Epoch || epoch < m.Epoch && epoch == m.PreviousEpoch && owned != nil && owned.Within(m.Assigned)
 }
@@ -84,10 +85,10 @@ func (m *Member) HeldSince(p Partition, epoch int32) bool {
 	return ok && since <= epoch
 }
 
-// Reconcile moves m, which must come from Edit, one step toward its target. `owned` is the set of
-// partitions that the client reports, or nil if it sent no report. The member first revokes the
-// partitions that are not in its target. Only then does its epoch increase, and it receives the target
-// partitions that no other member holds. (CurrentAssignmentBuilder)
+// Reconcile moves m one step toward its target assignment. m must come from Edit. The argument `owned`
+// is the set of partitions that the client says it owns, or nil if the client did not say. The member
+// first revokes the partitions that are not in its target. After that, the member's epoch increases,
+// and the member receives the target partitions that no other member holds. (CurrentAssignmentBuilder)
 func (g *Group) Reconcile(m *Member, owned Set, now time.Time) {
 	if m.State == Stable && m.Epoch == g.TargetEpoch || mayOwn(owned, m.Revoking) {
 		return

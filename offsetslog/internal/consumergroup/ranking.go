@@ -1,7 +1,7 @@
 package consumergroup
 
-// ranking is a tournament tree that tracks the share with the lowest key. A tie goes to the earliest
-// share. Updating a key takes O(log n) steps.
+// ranking is a tournament tree over values of type `share`. It tracks which share has the lowest key. A
+// tie goes to the share with the lowest share.place. Updating a key takes O(log n) steps.
 type ranking struct {
 	tree []*share // node i is the winner of nodes 2i and 2i+1; the second half holds the leaves
 	leaf map[*share]int

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// The key types of __consumer_offsets that store a group.
+// The key types of the __consumer_offsets records that store a consumer group.
 const (
 	groupKey       = 3
 	memberKey      = 5
@@ -24,9 +24,9 @@ type Record struct {
 	Value   []byte // nil removes the key
 }
 
-// Records returns the records that store the current change. Tombstones come first, so that a
-// partition never has two owners while the log is replayed. They are in the order that a broker
-// requires.
+// Records returns the records that store the current change. The tombstones of removed members come
+// first, so that a partition never has two owners while the log is replayed. Each member's tombstones
+// are in the order that a broker requires.
 func (g *Group) Records(now time.Time) (records []Record) {
 	for id, old := range g.edited {
 		if old != nil && g.Members[id] == nil {

@@ -8,7 +8,8 @@ import (
 )
 
 // Replay applies a stored record. After compaction, records can come in any order. A member is added
-// even if its record cannot be decoded, so that its session expires and its records get removed.
+// even if its record cannot be decoded, so that the member's session can expire, which removes the
+// member's records from the log.
 func (g *Group) Replay(record Record, fault wire.Fault) error {
 	if record.Value == nil {
 		g.replayRemoval(record)
@@ -37,8 +38,8 @@ func (g *Group) Replay(record Record, fault wire.Fault) error {
 	return r.Err
 }
 
-// replayRemoval applies a tombstone. It ignores the tombstones of a member's assignments, because the
-// tombstone of the member itself always follows.
+// replayRemoval applies a tombstone. It ignores a tombstone for a member's target or current
+// assignment, because a tombstone for the member itself always follows.
 func (g *Group) replayRemoval(record Record) {
 	switch record.KeyType {
 	case groupKey:

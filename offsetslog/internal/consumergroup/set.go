@@ -7,13 +7,13 @@ import (
 	"slices"
 )
 
-// Partition names a partition by the id of its topic.
+// Partition identifies a partition by topic id and partition number.
 type Partition struct {
 	Topic [16]byte
 	N     int32
 }
 
-// Set is a set of partitions. In a set of partitions that a member holds, each value is the epoch at
+// Set is a set of partitions. In Member.Assigned and Member.Revoking, each map value is the epoch at
 // which the member received the partition (KIP-1251). In other sets the values are 0.
 type Set map[Partition]int32
 
@@ -46,7 +46,7 @@ func (s Set) split(other Set) (in, out Set) {
 	return in, out
 }
 
-// TopicPartitions are some partitions of one topic.
+// TopicPartitions lists partitions of one topic.
 type TopicPartitions struct {
 	TopicID    [16]byte
 	Partitions []int32

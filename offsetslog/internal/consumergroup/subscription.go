@@ -23,8 +23,9 @@ func (g *Group) SubscribePattern(m *Member, pattern string) {
 	}
 }
 
-// Match finds the topics whose whole name matches the pattern of m, which must come from Edit. Each
-// member has its own matches, because two members may be allowed to see different topics.
+// Match updates the list of topics that match m's pattern. The pattern must match the whole topic name.
+// m must come from Edit. Each member has its own list, because two members may be allowed to see
+// different topics.
 func (g *Group) Match(m *Member, topics []string, visible func(string) bool) (err error) {
 	before := g.matches(m)
 	if m.compiled == nil {
@@ -71,17 +72,20 @@ func (g *Group) Subscribed(topic string) bool {
 	return false
 }
 
-// A group with more than smallGroup members gets new targets at most once per assignmentInterval.
-// (Kafka applies such a limit to every group.) Otherwise n joins would cause n assignments of n
-// members each.
+// For a group with more than smallGroup members, the target assignment is computed at most once per
+// assignmentInterval. Without this limit, n joins would cause n computations, each over up to n
+// members. (Kafka applies such a limit to every group.)
 const (
 	smallGroup         = 16
 	assignmentInterval = time.Second
 )
 
-// Refresh computes new targets if the group has changed, or if a topic that the member `edited`
-// subscribes to has changed. So each member's heartbeat detects changes in that member's topics. A
-// large group keeps its targets until they are assignmentInterval old.
+// Refresh recomputes the target assignments of all members if they are out of date. They are out of
+// date if the group has changed, or if the metadata of a subscribed topic has changed. The argument
+// `edited` is the member whose request is being handled, and must come from Edit. Refresh checks only
+// the topics of that member; the other members' heartbeats check the remaining topics. In a group with
+// more than smallGroup members, Refresh does nothing until assignmentInterval has passed since the last
+// computation.
 func (g *Group) Refresh(edited *Member, lookup func(name string) Topic, now time.Time) {
 	changed := func(name string) bool { return g.topics[name] != lookup(name) }
 	if g.topics != nil && g.Epoch == g.TargetEpoch && !slices.ContainsFunc(g.subscription(edited), changed) {
@@ -108,7 +112,8 @@ func (g *Group) Refresh(edited *Member, lookup func(name string) Topic, now time
 	g.TargetEpoch = g.Epoch
 }
 
-// survey records the current metadata of all subscribed topics, and the matches of all patterns.
+// survey saves in g the current metadata of all subscribed topics, and the topics that each pattern
+// matches.
 func (g *Group) survey(lookup func(name string) Topic) {
 	topics, patterns := map[string]Topic{}, map[string][]string{}
 	for _, m := range g.Members {
@@ -124,7 +129,7 @@ func (g *Group) survey(lookup func(name string) Topic) {
 	g.topics, g.patterns = topics, patterns
 }
 
-// union returns a sorted copy without duplicates.
+// union returns the strings of all the lists in a new slice, sorted and without duplicates.
 func union(lists ...[]string) []string {
 	all := slices.Concat(lists...)
 	slices.Sort(all)
