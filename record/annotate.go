@@ -151,7 +151,8 @@ func (a *annotator) bytes(name string) bool {
 	return true
 }
 
-// text writes n bytes, quoted in the comment if they are few.
+// text writes the next n bytes as one field. The field's annotation shows the name and the bytes as a
+// quoted string, which is shortened to the first 32 bytes.
 func (a *annotator) text(name string, n int) {
 	const few = 32
 	if n <= few {

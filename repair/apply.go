@@ -50,15 +50,15 @@ func (r *repairing) apply() error {
 			return err
 		}
 	}
-	if crashed && served != "" { // the next open has to see the crash, and raise the leader epoch
+	if crashed && served != "" { // the next open must detect the crash and bump the leader epoch
 		return nil
 	}
 	return r.log.markClosed(r.report.End)
 }
 
-// secure fsyncs the existing segments and records that in the state file. Open treats a gap above the
-// recovery point as the result of a power loss, so the recovery point must move before the repair
-// creates gaps.
+// secure fsyncs the existing segments, and then advances the recovery point in the state file to the
+// log end. This must happen before the repair creates gaps, because Open treats a gap above the
+// recovery point as the result of a power loss.
 func (r *repairing) secure() error {
 	l := r.log
 	for i := range r.dir.Bases {
@@ -68,7 +68,8 @@ func (r *repairing) secure() error {
 	}
 	last := r.segments[len(r.segments)-1]
 	if r.report.End > last.next {
-		// Only a segment's name can record that these offsets were in use.
+		// The last offsets have no batches. Create an empty segment at the log end, because only a
+		// segment's file name can show that those offsets were used.
 		s, err := segment.Create(l.Path, r.report.End, l.repairOptions(0))
 		if err != nil {
 			return err
@@ -79,7 +80,9 @@ func (r *repairing) secure() error {
 	}
 	return l.ChangeState(func(st *checkpoint.State) {
 		st.RecoveryPoint, st.Clean = r.report.End, nil
-		st.Producers = st.Producers || len(r.report.Undecided) > 0 // there may be no snapshot left that records it
+		// The repair may leave no snapshot that shows the undecided producers, so note them in the
+		// state file.
+		st.Producers = st.Producers || len(r.report.Undecided) > 0
 		rewritten := slices.ContainsFunc(r.segments, func(o outline) bool { return o.rewritten })
 		if l.Foreign() || r.report.End > last.next || rewritten || len(r.report.Gaps) > 0 {
 			st.KnownGaps = r.report.End
@@ -87,16 +90,16 @@ func (r *repairing) secure() error {
 	})
 }
 
-// dropOrphans removes the remaining files of lost segments. It runs after the state file has recorded
-// their offsets as missing.
+// dropOrphans removes the remaining files of lost segments. It runs after the offsets of those segments
+// have been saved in the state file as known gaps.
 func (r *repairing) dropOrphans() error {
 	return r.log.RemoveFiles(r.dir.Orphans, func(f layout.File) bool {
 		return slices.ContainsFunc(r.report.Gaps, func(gap segment.OffsetRange) bool { return f.Base >= gap.First && f.Base < gap.Next })
 	})
 }
 
-// syncLog fsyncs the log file of segment i. If the segment extends above the recovery point, it is
-// rewritten first; segment.RecoverOptions.Rewrite explains why.
+// syncLog fsyncs the log file of segment i. If the segment extends above the recovery point, its bytes
+// are first written again in place; segment.Segment.Rewrite explains why.
 func (r *repairing) syncLog(i int) error {
 	f, err := r.log.FS.OpenFile(r.path(i), os.O_RDWR, 0)
 	if err != nil {
@@ -114,7 +117,8 @@ func (r *repairing) syncLog(i int) error {
 	return errors.Join(err, f.Close())
 }
 
-// rewrite saves the bad ranges of segment i, then replaces the segment with a copy without them.
+// rewrite saves the bad ranges of segment i, and then replaces the segment with a copy that omits those
+// ranges.
 func (r *repairing) rewrite(i int) error {
 	l, base, out := r.log, r.dir.Bases[i], r.segments[i]
 	if err := r.keep(i); err != nil {
@@ -159,8 +163,9 @@ func (r *repairing) rewrite(i int) error {
 	return l.Replace(w.bases, segment.Open(l.Path, base, l.SegmentOptions()).Remove)
 }
 
-// keep saves the bytes that will be removed to files in the log's directory. The names of these files
-// become durable with the directory fsync for the new segment, before the swap takes effect.
+// keep saves a copy of each byte range that the repair will remove from segment i. Each copy is a file
+// in the log's directory. keep does not fsync the directory: the fsync for the new segment makes these
+// file names durable too, before the new segment replaces the old segment.
 func (r *repairing) keep(i int) error {
 	log, err := r.openAsFound(i)
 	if err != nil {
@@ -178,8 +183,8 @@ func (r *repairing) keep(i int) error {
 	return nil
 }
 
-// save writes one range to its file. Overwriting is safe: an existing file of that name holds the same
-// bytes, or a part of them after a crash.
+// save copies the range d to the file d.SavedAs. It is safe to overwrite an existing file of that name,
+// because that file holds the same bytes, or a part of them after a crash.
 func (r *repairing) save(from io.Reader, d DamagedRange) error {
 	path := filepath.Join(r.log.Path, d.SavedAs)
 	f, err := r.log.FS.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o644)

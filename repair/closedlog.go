@@ -18,7 +18,8 @@ import (
 // closedLog gives access to the files of a log without opening it as a seglog.Log.
 type closedLog struct{ *logfiles.Dir }
 
-// aheadBytes is how much a copy preallocates at a time, so that it can write through mmap.
+// aheadBytes is the number of bytes preallocated at a time for a new segment, so that the segment can
+// be written through mmap.
 const aheadBytes = 4 << 20
 
 func newForRepair(dir string, fsys vfs.FS, indexInterval int) (*closedLog, error) {
@@ -43,7 +44,8 @@ func newForRepair(dir string, fsys vfs.FS, indexInterval int) (*closedLog, error
 }
 
 // lockAndList lists the segments of a log that has no other writer. If the argument `change` is true,
-// it takes the lock, which the caller must release, and cleans up after a crash as Open does.
+// it also locks the log and cleans up after a crash, as Open does. The caller must then release the
+// lock.
 func (l *closedLog) lockAndList(change bool) (logfiles.Segments, error) {
 	found, err := l.ListSegments()
 	if err != nil {

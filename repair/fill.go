@@ -8,8 +8,9 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// planFiller closes the gap between the last batch and the log end with an empty batch, as Kafka's
-// cleaner does. Without it a consumer stalls before the gap, and shows lag, until the next append.
+// planFiller plans an empty batch that fills the gap between the last batch and the log end offset, as
+// Kafka's cleaner does. Without this batch, a consumer would stall before the gap and show lag until
+// the next append.
 func (r *repairing) planFiller() {
 	end, state := r.report.End, &r.log.State
 	i, _ := slices.BinarySearch(r.dir.Bases, end)

@@ -13,8 +13,8 @@ import (
 )
 
 // batchFilter separates the good batches of a segment from the bad ranges, based on Verify's findings.
-// It also checks for itself that every batch it passes has a valid checksum, and has offsets above the
-// previous batch and below the next segment.
+// It also checks each good batch again: the checksum must be valid, and the offsets must be above those
+// of the previous batch and below those of the next segment.
 type batchFilter struct {
 	f *findings
 	i int // index of the segment
@@ -33,7 +33,7 @@ type batchFilter struct {
 	limit  int64         // where the next segment begins
 	damage *DamagedRange // the range being collected, or nil
 	parts  int           // number of bad ranges merged into damage
-	split  bool          // offsets do not fit the segment
+	split  bool          // offsets overflow the segment, so it must be split
 }
 
 // errChanged means that a second read of the log returned different data.
@@ -126,8 +126,8 @@ func (s *batchFilter) batch(b record.Batch, pos int64) error {
 	return s.good(b, first)
 }
 
-// badRange skips a bad range. The exception is a valid batch that an old broker wrote to a segment
-// whose offset range it overflows.
+// badRange skips a bad range. There is one exception: an old broker may have written a valid batch
+// whose relative offset overflows 32 bits. Such a batch is kept, and the segment is split.
 func (s *batchFilter) badRange(bad badRange) error {
 	if bad.kind == "offset_range" {
 		rising, err := s.rising(bad)
@@ -153,10 +153,10 @@ func (s *batchFilter) badRange(bad badRange) error {
 	return s.reject(bad.pos, bad.end-bad.pos, bad.kind, bad.reason)
 }
 
-// rising reports whether a batch whose offsets overflow its segment has a genuine base offset. No
-// checksum covers the base offset, so it is checked against the next batch or the next segment. At the
-// log end, Open's rule applies: the offset is accepted only if an old broker may have written the
-// batch.
+// rising reports whether the base offset is correct in a batch whose offsets overflow its segment. No
+// checksum covers the base offset, so rising compares it with the next batch or the next segment. For
+// the last batch of the log, rising applies the same rule as Open: the offset is accepted only if an
+// old broker may have written the batch.
 func (s *batchFilter) rising(bad badRange) (bool, error) {
 	base := s.f.dir.Bases[s.i]
 	s.walk.Reset(s.log, base, bad.pos, s.f.sizes[s.i])
@@ -188,8 +188,8 @@ func (s *batchFilter) reject(pos, length int64, kind, reason string) error {
 	return nil
 }
 
-// report passes the current damaged range to s.bad. lastOffset is the highest offset that its records
-// may have had.
+// report passes the current damaged range to s.bad. lastOffset is the highest offset that a record in
+// the range may have had.
 func (s *batchFilter) report(lastOffset int64) error {
 	d := s.damage
 	if d == nil {

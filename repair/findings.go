@@ -21,7 +21,7 @@ type findings struct {
 	ctx        context.Context
 	log        *closedLog
 	dir        logfiles.Segments
-	mine       bool // the caller holds the lock
+	mine       bool // this process holds the log's lock
 	jobs       int
 	onProgress func(done, total int64) // may be nil
 
@@ -29,15 +29,15 @@ type findings struct {
 	// 0 means the whole directory.
 	scope struct{ first, end int }
 
-	view       vfs.FS                   // for reading logs; applies the corrected lengths
+	view       vfs.FS                   // used to read the log files; shows the corrected lengths
 	corrected  map[string][]MendedBatch // by file name
 	endMissing bool
 
-	sizes       []int64 // of the log files; later appends are ignored
-	done, total int64   // bytes read, and to be read
+	sizes       []int64 // sizes of the log files; later appends are ignored
+	done, total int64   // bytes read so far, and total bytes to read
 	writer      bool    // someone else is writing
 	damage      int     // number of problems with severity Damage
-	goodBatches int64   // by Verify's count
+	goodBatches int64   // number of good batches, as counted by Verify
 
 	bad      map[int64][]badRange // bad ranges of each log file, by base offset, in file order
 	stale    map[int64]bool       // base offsets of segments whose indexes must be rebuilt
@@ -47,8 +47,9 @@ type findings struct {
 	gaps     []segment.OffsetRange // offsets lost with a whole segment
 	overlap  []int64               // base offsets of segments that overlap the next one
 
-	// floors and limits resolve overlaps: segment i keeps the batches in [floors[i], limits[i]). The
-	// defaults are its base offset and that of the next segment.
+	// floors and limits resolve overlaps between segments: segment i keeps the batches with offsets in
+	// [floors[i], limits[i]). Without an entry, the floor is the base offset of segment i, and the
+	// limit is the base offset of the next segment.
 	floors, limits map[int]int64
 }
 
@@ -94,9 +95,10 @@ func (f *findings) checkOnce() error {
 	return f.resolve()
 }
 
-// resolve decides which batches to keep where segments overlap. The segment with more offsets in the
-// overlap wins, so that a stray file or a single wrong base offset cannot hide records. On a tie the
-// later segment wins, because its file name matches those offsets.
+// resolve decides which batches to keep where segments overlap. It keeps the batches of the segment
+// that has more offsets in the overlap, so that a stray file or a single wrong base offset cannot hide
+// records. On a tie it keeps the batches of the later segment, because the file name of that segment
+// matches those offsets.
 func (f *findings) resolve() error {
 	f.floors, f.limits = map[int]int64{}, map[int]int64{}
 	for _, base := range f.overlap {
@@ -173,7 +175,7 @@ func (f *findings) baseAt(i int) int64 {
 // instead.
 func (f *findings) shadowed(i int) bool { return f.floors[i] > f.dir.Bases[i] }
 
-// sort decides what is to be done about a problem.
+// sort classifies the problem p by the repair that it needs, and stores it in the matching field of f.
 func (f *findings) sort(p verify.Problem) {
 	file, _ := layout.ParseFile(p.File)
 	switch {
@@ -197,7 +199,7 @@ func (f *findings) sort(p verify.Problem) {
 	}
 }
 
-// maxLeft is how many problems RepairReport.Left keeps.
+// maxLeft is the maximum number of problems in RepairReport.Left.
 const maxLeft = 1000
 
 func (f *findings) leave(p verify.Problem) {
@@ -258,9 +260,10 @@ func (f *findings) sortBadRanges(i int) error {
 	return nil
 }
 
-// reorder replaces Verify's offset_order findings with the findings of the read path. When two batches
-// contradict each other, Verify always blames one of them. A reader, however, returns neither batch if
-// it cannot determine which is wrong, and a repair keeps only the batches that readers return.
+// reorder replaces Verify's offset_order findings with the errors that a reader gets. The two can
+// differ when the offsets of two batches conflict. Verify always reports just one of the batches as
+// wrong. A reader returns neither batch if it cannot determine which is wrong. A repair must keep only
+// the batches that readers return.
 func (f *findings) reorder(i int, all []badRange) ([]badRange, error) {
 	inOrder := func(s badRange) bool { return s.kind != "offset_order" }
 	if !slices.ContainsFunc(all, func(s badRange) bool { return !inOrder(s) }) {

@@ -74,7 +74,7 @@ func (f *findings) wrongLengths(i int) (found []MendedBatch, err error) {
 		if !slices.Contains([]string{"crc_mismatch", "bad_size", "bad_magic", "torn_tail"}, bad.kind) {
 			continue
 		}
-		end := bad.end // a length that is too small makes the rest a separate bad range
+		end := bad.end // if the length is too small, the rest of the batch is the next bad range
 		if n+1 < len(ranges) && ranges[n+1].pos == end && ranges[n+1].kind != "read_error" {
 			end = ranges[n+1].end
 		}
@@ -98,8 +98,9 @@ func (f *findings) wrongLengths(i int) (found []MendedBatch, err error) {
 	return found, waiting.Err(f.ctx)
 }
 
-// provenSize returns the size at which the batch at the start of data passes its checksum and decodes,
-// or 0 if there is none. It also returns the size that the length field states.
+// provenSize returns the true size of the batch at the start of data: the size at which the checksum
+// matches and the batch can be decoded. It returns 0 if there is no such size. The result `stated` is
+// the size according to the length field.
 func provenSize(data *io.SectionReader) (size, stated int64, err error) {
 	in := bufio.NewReader(data)
 	head, err := in.Peek(magicPos + 5)
@@ -192,8 +193,8 @@ func (f *findings) openAsFound(i int) (vfs.File, error) {
 	return f.log.FS.OpenFile(f.path(i), os.O_RDONLY, 0)
 }
 
-// keptOf returns the corrected batches, except those that are removed because of another fault, such
-// as a wrong offset.
+// keptOf returns the corrected batches that the repair keeps. It omits a batch that is removed because
+// of another fault, such as a wrong offset.
 func keptOf(corrected []MendedBatch, removed []DamagedRange) (kept []MendedBatch) {
 	for _, b := range corrected {
 		for len(removed) > 0 && removed[0].Position+removed[0].Length <= b.Position {

@@ -49,8 +49,8 @@ func (t *abortedTxns) lostAborts(below int64, take func(record.Batch, int64) err
 	return nil
 }
 
-// markerLimit returns the exclusive upper bound on the offsets of markers that segment i may have lost
-// at its end.
+// markerLimit returns an exclusive upper bound for lost markers: any marker that was lost from the end
+// of segment i had a lower offset.
 func (l *closedLog) markerLimit(bases []int64, i int) int64 {
 	if i+1 < len(bases) {
 		return bases[i+1]
@@ -79,8 +79,8 @@ func withMarkers(markers []record.Batch, add func(record.Batch, int64) error) (f
 	}, func() error { return upTo(math.MaxInt64) }
 }
 
-// markUndecided adds the producers with an open transaction to Undecided. It is called where offsets
-// were lost.
+// markUndecided adds each producer that has an open transaction to the report's Undecided list. It is
+// called at each point of the log where offsets were lost.
 func (r *repairing) markUndecided(txns *abortedTxns) {
 	for _, producer := range slices.Sorted(maps.Keys(txns.open)) {
 		if !slices.Contains(r.report.Undecided, producer) {
@@ -89,8 +89,9 @@ func (r *repairing) markUndecided(txns *abortedTxns) {
 	}
 }
 
-// reopenUndecided sets aside the snapshots that record the end of a transaction whose marker is lost.
-// The transaction is then open again, so its records do not appear committed.
+// reopenUndecided handles transactions whose marker is lost. It sets aside the producer snapshots that
+// may show such a transaction as ended. The transaction is then open again, so its records do not
+// appear committed.
 func (r *repairing) reopenUndecided(txns *abortedTxns) error {
 	first := int64(math.MaxInt64)
 	for _, producer := range r.report.Undecided {

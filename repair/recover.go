@@ -25,8 +25,9 @@ import (
 // RecoverOptions are choices for Recover. The zero value copies everything up to
 // the first damage.
 type RecoverOptions struct {
-	// SkipBadBatches continues after damage, which leaves a gap in the offsets. Without it the copy
-	// ends at the first point where records may be missing, as in a broker's log recovery.
+	// SkipBadBatches makes the copy continue after damage, and leaves a gap in the offsets there. If it
+	// is false, the copy ends at the first point where records may be missing, as a broker's log
+	// recovery does.
 	SkipBadBatches bool
 	// DryRun reports what would be copied, and writes nothing.
 	DryRun bool
@@ -52,8 +53,8 @@ type RecoverReport struct {
 	Batches, Records, Bytes int64
 	// Start and End are the bounds of the new log.
 	Start, End int64
-	// Kept lists the offsets that were copied, with a gap wherever something was left out. Gaps from
-	// compaction do not split a range.
+	// Kept lists the offset ranges that were copied. A new range starts wherever damage was left out. A
+	// gap caused by compaction does not start a new range.
 	Kept []segment.OffsetRange
 	// LeftOut lists the damaged ranges that the copy encountered, in order.
 	LeftOut []DamagedRange
@@ -63,8 +64,8 @@ type RecoverReport struct {
 	Behind  int64
 }
 
-// Recover copies what can be read of a log to a new one.
-// [github.com/seglog/seglog.Recover] has the details.
+// Recover copies the readable batches of a log to a new log. [github.com/seglog/seglog.Recover] has the
+// details.
 func Recover(ctx context.Context, dir, newDir string, opts RecoverOptions) (RecoverReport, error) {
 	r := &recovering{opts: opts}
 	if err := r.run(ctx, dir, newDir); err != nil {
@@ -84,7 +85,7 @@ type recovering struct {
 	writer segmentWriter
 	txns   *abortedTxns
 	it     record.Iterator
-	seen   int64 // good batches
+	seen   int64 // number of good batches read so far
 	next   int64 // offset after the last good batch
 	parted bool  // something was left out after the last good batch
 }
@@ -124,7 +125,8 @@ func (r *recovering) run(ctx context.Context, dir, newDir string) error {
 	return err
 }
 
-// openSource lists the segments to copy, and pins them against changes by a writer.
+// openSource lists the segments to copy, and pins them so that a concurrent writer's changes do not
+// affect the copy.
 func (r *recovering) openSource(ctx context.Context, dir string) (*logfiles.Pinned, error) {
 	fsys := r.opts.FS
 	if fsys == nil {
@@ -210,8 +212,8 @@ func (r *recovering) emptyOutput(given string) (missing bool, err error) {
 	return false, nil
 }
 
-// checkOutputName rejects a directory that would keep a broker from starting: every directory in a
-// broker's log directory must be named like a partition.
+// checkOutputName returns an error if creating dir would prevent a broker from starting. A broker
+// requires every directory in its log directory to be named like a partition.
 func checkOutputName(fsys vfs.FS, dir string) error {
 	for parent := filepath.Dir(dir); parent != dir; dir, parent = parent, filepath.Dir(parent) {
 		name, err := layout.ParseDir(filepath.Base(dir))
@@ -268,8 +270,8 @@ func (r *recovering) copy() (err error) {
 	return r.out.markClosed(r.report.End)
 }
 
-// knownGaps returns the offset below which the copy may have gaps between segments: gaps in the
-// source, ranges that were left out, or points where a segment was split.
+// knownGaps returns the offset below which the new log may have gaps between segments. Such a gap can
+// come from the source log, from a range that was left out, or from the split of a segment.
 func (r *recovering) knownGaps() int64 {
 	parted := func(base int64) bool { return !slices.Contains(r.dir.Bases, base) }
 	if r.log.Foreign() || len(r.report.LeftOut) > 0 || slices.ContainsFunc(r.writer.bases, parted) {
@@ -298,7 +300,7 @@ func (r *recovering) segments() error {
 			return err
 		}
 		if !r.shadowed(i) { // the rest of a shadowed segment is appended to the previous one
-			if err := r.writer.begin(base, r.sizes[i]); err != nil { // even if compaction has emptied it
+			if err := r.writer.begin(base, r.sizes[i]); err != nil { // even if compaction emptied the segment
 				return err
 			}
 		}
@@ -426,9 +428,9 @@ func (r *recovering) leaderEpochs() error {
 	}
 	epochs, err := leaderepoch.New(entries)
 	if err != nil {
-		return nil // likewise
+		return nil // the epochs are invalid, so a broker rebuilds them too
 	}
-	epochs.TruncateFromEnd(r.report.End + 1) // an epoch may have begun without a record yet
+	epochs.TruncateFromEnd(r.report.End + 1) // keep an epoch that starts at the log end and has no record yet
 	epochs.TruncateFromStart(r.report.Start)
 	path := filepath.Join(r.out.Path, layout.LeaderEpochCheckpointName)
 	return writeWhole(fsys, path, leaderepoch.Append(nil, epochs.Entries()))

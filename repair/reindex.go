@@ -44,7 +44,7 @@ type ReindexReport struct {
 // ReindexedSegment is a segment whose indexes were rebuilt.
 type ReindexedSegment struct {
 	BaseOffset int64
-	File       string // name of the log
+	File       string // name of the .log file
 	// The number of entries in each index, before and after the rebuild.
 	Index, TimeIndex, TxnIndex EntryCounts
 	// Damage is the first damage in the log file, or nil. Batches after it are still indexed, but the
@@ -111,8 +111,9 @@ func (r *reindexing) wanted(base int64) bool {
 	return len(r.opts.Only) == 0 || slices.Contains(r.opts.Only, base)
 }
 
-// needed returns the segments to read. If the log may have transactions, the list starts at a segment
-// for which the open transactions are known.
+// needed returns the base offsets of the segments to read. If the log may have transactions, the list
+// starts early enough that the open transactions are known: at a segment with a producer snapshot, or
+// at the first segment.
 func (r *reindexing) needed() ([]int64, error) {
 	for _, base := range r.opts.Only {
 		if !slices.Contains(r.dir.Bases, base) {
@@ -161,8 +162,8 @@ func (r *reindexing) transactional() (bool, error) {
 	}), err
 }
 
-// snapshot reports whether there is a valid producer snapshot at base, which lists the transactions
-// that were open there.
+// snapshot reports whether there is a valid producer snapshot at the offset base. Such a snapshot lists
+// the transactions that were open at that offset.
 func (r *reindexing) snapshot(base int64) bool {
 	_, err := producerstate.ReadFile(r.log.FS, filepath.Join(r.log.Path, layout.SnapshotName(base)))
 	return err == nil
@@ -220,7 +221,8 @@ func (r *reindexing) txnIndex(base int64, damaged bool) (EntryCounts, error) {
 	if _, err := r.log.FS.Stat(r.path(layout.TxnIndex, base)); errors.Is(err, fs.ErrNotExist) {
 		count.Before = -1
 	}
-	// Repair needs the entries of markers that were cut off.
+	// If ABORT markers were lost from the end of the segment, keep the old index, because Repair
+	// rebuilds the markers from its entries.
 	err := r.txns.lostAborts(r.log.markerLimit(r.dir.Bases, slices.Index(r.dir.Bases, base)), func(record.Batch, int64) error {
 		damaged = true
 		return nil

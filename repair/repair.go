@@ -50,13 +50,13 @@ type RepairReport struct {
 	// SetAside names the damaged small files that are not rebuilt. They are renamed with the suffix
 	// ".cut".
 	SetAside []string
-	// Missing is the range of offsets at the log end that were durable and have vanished. It is empty
-	// if First equals Next. The log continues after it.
+	// Missing is the range of offsets at the log end that were once durable but are not in the log. The
+	// range is empty if First equals Next. After the repair, new records get offsets after this range.
 	Missing segment.OffsetRange
 	// Gaps lists the offsets that were lost with a segment in the middle of the log. After the repair
 	// they no longer count as damage.
 	Gaps []segment.OffsetRange
-	// Mended are the batches that are kept with their length corrected.
+	// Mended lists the batches whose length field was wrong. They are kept, with the length corrected.
 	Mended []MendedBatch
 	// Filled is the offset range of the empty batch that replaces lost records at the end of the log,
 	// so that consumers can reach the log end offset. If First equals Next, no such batch is added.
@@ -66,7 +66,7 @@ type RepairReport struct {
 	// Undecided lists the producers whose transaction marker may have been lost. Such a transaction
 	// ends with the producer's next marker, or stays open.
 	Undecided []int64
-	// Left lists the first thousand problems that Repair does not fix.
+	// Left lists the problems that Repair does not fix, up to a limit of 1000.
 	Left []verify.Problem
 	// Damage is the number of problems that Verify classifies as damage. If it is 0, the repair loses
 	// no record, and opening the log for writing makes the same repairs.
@@ -86,9 +86,9 @@ func (r *RepairReport) Needed() bool {
 type DamagedRange struct {
 	File             string // name, without its directory
 	Position, Length int64  // in bytes
-	// FirstOffset to LastOffset are the offsets between the surrounding good batches, which bound what
-	// was lost. LastOffset is below FirstOffset if no offset lies between those batches. It is -1 at
-	// the end of the log, where it is unknown.
+	// FirstOffset and LastOffset are the first and last offset between the surrounding good batches.
+	// Any lost records had offsets in this range. LastOffset < FirstOffset if no offset lies between
+	// those batches. At the end of the log, LastOffset is unknown and is set to -1.
 	FirstOffset, LastOffset int64
 	// Kind has the same values as Problem.Kind. Reason describes the damage in words.
 	Kind, Reason string
@@ -104,7 +104,7 @@ func (r DamagedRange) String() string {
 	return fmt.Sprintf("%s: position %d, %d bytes, %s: %s", r.File, r.Position, r.Length, r.Offsets(), r.Reason)
 }
 
-// Offsets is FirstOffset and LastOffset in words.
+// Offsets formats FirstOffset and LastOffset as text, such as "offsets 41496 to 41505".
 func (r DamagedRange) Offsets() string {
 	switch {
 	case r.LastOffset < 0:
@@ -142,7 +142,7 @@ type repairing struct {
 
 // outline is the repair plan for one segment.
 type outline struct {
-	ranges       []DamagedRange // to be taken out
+	ranges       []DamagedRange // the byte ranges to remove
 	next         int64          // offset after the last good batch
 	filler       []byte         // an empty batch to be added, or nil
 	markers      []record.Batch // rebuilt ABORT markers
@@ -182,8 +182,8 @@ func (r *repairing) run(ctx context.Context, dir string) error {
 	return nil
 }
 
-// readable rejects a log with a read error. The unread bytes could hold anything, and they cannot be
-// saved before removal.
+// readable returns an error if any part of the log could not be read. Repair must not remove such
+// bytes, because they could hold anything and no copy of them can be saved first.
 func (r *repairing) readable() error {
 	for _, ranges := range r.bad {
 		for _, s := range ranges {
@@ -233,7 +233,7 @@ func (r *repairing) plan() (err error) {
 	return nil
 }
 
-// outline reads segment i.
+// outline reads segment i and returns its repair plan.
 func (r *repairing) outline(i int, txns *abortedTxns) (outline, error) {
 	var out outline
 	log, err := r.openAsFound(i)
@@ -319,7 +319,7 @@ func (r *repairing) end() int64 {
 	return last.next
 }
 
-// hashOf is the SHA-256 of bytes of a file, in hex.
+// hashOf returns the SHA-256, in hex, of the bytes [pos, pos+length) of f.
 func hashOf(f io.ReaderAt, pos, length int64) (string, error) {
 	h := sha256.New()
 	n, err := io.Copy(h, io.NewSectionReader(f, pos, length))

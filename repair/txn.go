@@ -38,8 +38,9 @@ type abortedTxns struct {
 	entries  []txnindex.Entry         // the correct entries so far
 }
 
-// newAbortedTxns starts at the segment base, and loads the open transactions from the snapshot there.
-// Without a snapshot, an earlier transaction is taken to begin at its first batch seen.
+// newAbortedTxns returns an abortedTxns that starts at the offset `base`. It loads the open
+// transactions from the producer snapshot at that offset. If there is no snapshot, a transaction that
+// began earlier is assumed to begin at the first of its batches that is read.
 func newAbortedTxns(fsys vfs.FS, dir string, base int64) (*abortedTxns, error) {
 	t := &abortedTxns{open: map[int64]int64{}, ended: map[int64]int64{}, epochs: map[int64]int16{}, coordinators: map[int64]int32{}}
 	producers, err := producerstate.ReadFile(fsys, filepath.Join(dir, layout.SnapshotName(base)))
@@ -54,7 +55,8 @@ func newAbortedTxns(fsys vfs.FS, dir string, base int64) (*abortedTxns, error) {
 	return t, nil
 }
 
-// begin reads the index of the segment whose batches come next.
+// begin loads the existing transaction index of a segment. Call it before passing the segment's batches
+// to t.batch.
 func (t *abortedTxns) begin(fsys vfs.FS, path string) (err error) {
 	t.old, t.entries, t.sound = nil, nil, true
 	t.byMarker = map[int64]txnindex.Entry{}

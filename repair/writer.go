@@ -11,18 +11,18 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// segmentWriter writes batches, byte for byte and at their offsets, to new
-// segments with fresh indexes. Their files are durable and named .cleaned until
-// logfiles.Dir.Replace puts them in place.
+// segmentWriter writes batches to new segments and builds their indexes. The batches keep their bytes
+// and their offsets. The new files are fsynced, and have the suffix .cleaned until logfiles.Dir.Replace
+// renames them.
 type segmentWriter struct {
-	log     *closedLog // nil for a dry run, which only notes the bases
+	log     *closedLog // nil for a dry run, which only collects the base offsets
 	out     *segment.Segment
 	bytes   int64            // upper bound on the size of out
 	bases   []int64          // base offsets of the segments so far
 	aborted []txnindex.Entry // index entries for the batches so far, not yet written
 }
 
-// begin finishes the current segment and starts one of at most the given size.
+// begin finishes the current segment and starts a new segment of at most the given size.
 func (w *segmentWriter) begin(base, bytes int64) error {
 	if err := w.end(); err != nil {
 		return err

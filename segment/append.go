@@ -19,7 +19,7 @@ type Set struct {
 	// OffsetOfMaxTimestamp the last offset of the earliest batch that has it.
 	MaxTimestamp         int64
 	OffsetOfMaxTimestamp int64
-	// Aborted are the transactions that markers in the set abort.
+	// Aborted lists the transactions that are ended by ABORT markers in the set.
 	Aborted []AbortedTxn
 }
 
@@ -30,11 +30,10 @@ func (s *Segment) Fits(lastOffset int64) bool {
 	return d >= 0 && d <= math.MaxInt32
 }
 
-// Append writes a set at the end of the log and, when more than the index
-// interval was written since the last entry, adds one entry to each index. The
-// accounting is Kafka's (LogSegment.append): the check comes before the set's
-// own bytes are counted, the entry names the set's last offset and start
-// position, and so the first set of a segment never gets an entry.
+// Append writes a set at the end of the log. If more than IndexIntervalBytes were written since the
+// last index entry, it also adds one entry to each index. The bytes are counted as in Kafka
+// (LogSegment.append): the check runs before the set's own bytes are counted, so the first set of a
+// segment never gets an entry. An entry holds the set's last offset and its start position.
 //
 // Append is atomic: after a failed or short write it truncates the file to its previous length, and
 // the caller may retry. The error matches ErrAppendNotUndone if that truncation fails too, or if
@@ -85,15 +84,15 @@ func (s *Segment) Append(set Set) error {
 	s.sinceIndex += int64(len(set.Bytes))
 	s.nextOffset = set.LastOffset + 1
 	s.size.Store(pos + int64(len(set.Bytes)))
-	// Publish this last: a reader that sees the newest timestamp must be able to find its batch.
+	// Publish the newest timestamp last, because a reader that sees it must be able to find its batch.
 	if newest != before {
 		s.setNewest(newest)
 	}
 	return nil
 }
 
-// logFault converts a logWriter error that reports an external change to the file into a
-// *CorruptionError.
+// logFault converts err into a *CorruptionError if err is the logWriter's report that the file was
+// changed externally. It returns other errors unchanged.
 func (s *Segment) logFault(err error) error {
 	if errors.Is(err, index.ErrFault) {
 		return s.corrupt(s.size.Load(), 0, -1, -1, err)
@@ -124,9 +123,9 @@ func (s *Segment) addIndexEntry(lastOffset, pos int64, newest TimestampOffset) e
 	return nil
 }
 
-// Newest returns a consistent pair of the largest timestamp appended to this segment so far and its
-// offset, or {-1, base} if there is none. It is complete only for a writable segment; readers use
-// LargestTimestamp.
+// Newest returns the largest timestamp appended to this segment so far, and the offset that belongs to
+// that timestamp. It returns {-1, base} if there is no timestamp. The result covers all batches only if
+// the segment is writable, so readers must use LargestTimestamp instead.
 func (s *Segment) Newest() TimestampOffset {
 	s.newest.Lock()
 	defer s.newest.Unlock()
@@ -199,7 +198,7 @@ func (s *Segment) Trim() error {
 		return nil // a full disk prevented the index rebuild; the next open retries
 	}
 	if s.open.index.Faulted() || s.open.time.Faulted() {
-		return nil // nothing to trim: closing removes the faulted index, and it is rebuilt later
+		return nil // the faulted index is removed on close and rebuilt later, so do not trim
 	}
 	err := errors.Join(s.open.index.Trim(), s.open.time.Trim())
 	if err == nil {
@@ -212,8 +211,9 @@ func (s *Segment) Trim() error {
 	return nil
 }
 
-// syncIndexes fsyncs both indexes. A failure is never retried; see ErrSyncFailed. The segment then
-// never becomes trimmed, so the next open rebuilds its indexes. The caller holds s.trimming.
+// syncIndexes fsyncs both indexes. A failed fsync is never retried; see ErrSyncFailed. After a failure
+// the segment never reaches the mode `trimmed`, so the next open rebuilds its indexes. The caller holds
+// s.trimming.
 func (s *Segment) syncIndexes(offsets, times func() error) error {
 	if s.indexesUnsynced == nil {
 		s.indexesUnsynced = errors.Join(offsets(), times())
@@ -234,9 +234,9 @@ func (s *Segment) trimLog() error {
 	return s.logFault(err)
 }
 
-// Activate makes the segment writable: it opens the files for writing and preallocates the indexes.
-// It finds the end by reading only the batches from the last index entry on. A caller that cannot
-// trust the tail calls Recover instead.
+// Activate makes the segment writable: it opens the files for writing and preallocates the indexes. To
+// find the end of the log, it reads only the batches that start at or after the last index entry. If
+// the tail of the file cannot be trusted, call Recover instead.
 func (s *Segment) Activate() error {
 	s.open.Lock()
 	defer s.open.Unlock()
@@ -333,8 +333,9 @@ func (s *Segment) truncateLocked(offset int64) error {
 	return s.findEndLocked()
 }
 
-// truncateIndex removes the entries at or above offset, and those at or after pos. An entry may
-// name any offset of its batch, so an entry below offset may still refer to a truncated batch.
+// truncateIndex removes the offset index entries whose offset is >= offset or whose position is >= pos.
+// Both tests are needed because an entry may hold any offset of its batch. An entry with a lower offset
+// may therefore still point at a truncated batch.
 func (s *Segment) truncateIndex(offset, pos int64) error {
 	for {
 		if err := s.open.index.TruncateTo(offset); err != nil {

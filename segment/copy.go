@@ -9,9 +9,10 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// A long scan copies from the mmap of the log file instead of calling pread. That takes half the
-// time, although both copy the same bytes from the page cache, and reading dominates the cost of
-// scanning small records. The mapping is used only where it is safe and does no harm:
+// A long scan copies from the mmap of the log file instead of calling pread. Both methods copy the same
+// bytes from the page cache, but the copy from the mapping takes half the time. This matters because
+// reading dominates the cost of scanning small records. The mapping is used only where it is safe and
+// does no harm:
 //
 //   - A copied batch is used only if its checksum and its offset order are valid. Otherwise (the
 //     file was truncated, or the disk failed) it is read again with pread, which reports the error.
@@ -41,7 +42,7 @@ const (
 // copying is a Scanner's state for copying from the mapping.
 type copying struct {
 	source   source
-	calls    int64 // copyAhead is disabled below this position
+	calls    int64 // copyAhead is disabled below this position, so pread is used
 	resident int64 // bytes below this position were recently in the page cache
 	uncopied int64 // copyWindow is disabled below this position
 
@@ -99,13 +100,13 @@ func (c *Scanner) fill(memory []byte, from source) bool {
 	return true
 }
 
-// leastCopied is the minimum that copyWindow copies: enough for the headers of several small
-// batches.
+// leastCopied is the minimum number of bytes that copyWindow copies. It is enough for the headers of
+// several small batches.
 const leastCopied = 2 << 10
 
-// copyWindow serves Scanner.window from the mapping, if the file is already mapped, because for a few
-// bytes a system call costs more than the copy. It is not used if a writer in another process may
-// truncate the file.
+// copyWindow fills the buffer for Scanner.window from the mapping, and reports whether it did. For a
+// few bytes, the copy is cheaper than a system call. copyWindow returns false if the file is not mapped
+// yet, or if a writer in another process may truncate the file.
 func (c *Scanner) copyWindow(n int64) bool {
 	memory := c.mapped(c.pos, n)
 	if memory == nil {
@@ -115,8 +116,9 @@ func (c *Scanner) copyWindow(n int64) bool {
 	return c.fill(memory[c.pos:to], fromWindow)
 }
 
-// mayBeCut is called after damage is found. It reports whether the bytes came from copyWindow. If
-// so, it discards them so that the retry uses pread, which detects the current end of the file.
+// mayBeCut is called after damage is found, and reports whether the damaged bytes came from copyWindow.
+// If they did, the file may have been truncated. mayBeCut then discards the bytes, so that the caller's
+// retry uses pread, which detects the current end of the file.
 func (c *Scanner) mayBeCut() bool {
 	if c.source != fromWindow {
 		return false
@@ -160,9 +162,9 @@ func (c *Scanner) mapped(pos, n int64) []byte {
 	return *memory
 }
 
-// resident reports whether b, a part of the mapping, is in the page cache. After a run of hits it
-// asks the kernel only for a sample of the calls; a wrong answer costs only an occasional wait for
-// the disk.
+// resident reports whether b, a part of the mapping, is in the page cache. After many consecutive hits,
+// it asks the kernel in only a random sample of the calls, and otherwise assumes a hit. A wrong
+// assumption costs only an occasional wait for the disk.
 func (m *logMemory) resident(b []byte) bool {
 	const sure, oneOf = 64, 16
 	n := m.found.Load()
@@ -179,8 +181,8 @@ func (m *logMemory) resident(b []byte) bool {
 	return true
 }
 
-// copyMapped copies from the mapping and returns false on a memory fault. The mapping is then no
-// longer used, and pread reports the cause.
+// copyMapped copies from the mapping, and returns false on a memory fault. After a fault the mapping is
+// not used again, so the next read uses pread, which reports the cause.
 func (s *Segment) copyMapped(dst, memory []byte) (ok bool) {
 	defer s.memory.catch(debug.SetPanicOnFault(true), &ok)
 	copy(dst, memory)

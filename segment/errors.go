@@ -9,22 +9,22 @@ import (
 )
 
 var (
-	// ErrRetired is returned by Acquire when the segment was closed, removed
-	// or replaced. The caller looks it up again.
+	// ErrRetired is returned by Acquire if the segment was closed, removed or replaced. The caller
+	// should look the segment up again in the log's current segment list.
 	ErrRetired = errors.New("segment is retired")
 	// ErrOffsetOverflow means that the last offset of a batch does not fit the 32-bit relative offsets
 	// of the indexes.
 	ErrOffsetOverflow = errors.New("offset does not fit the segment")
 	// ErrFull means that an append would grow the file past MaxBytes.
 	ErrFull = errors.New("segment is full")
-	// ErrCorrupt is the category of every CorruptionError.
+	// ErrCorrupt is matched by every CorruptionError.
 	ErrCorrupt = errors.New("log is corrupt")
-	// ErrAppendNotUndone marks a failed append whose bytes could not be cut
-	// off again. Nothing may be written to the segment until it was recovered.
+	// ErrAppendNotUndone means that an append failed and its bytes could not be removed from the file.
+	// Nothing may be written to the segment until the segment has been recovered.
 	ErrAppendNotUndone = errors.New("failed append could not be undone")
-	// ErrSyncFailed marks a failed fsync of the log file and every later sync of it. The kernel may
-	// have dropped the pages that it could not write, and would report the next fsync as
-	// successful.
+	// ErrSyncFailed is matched by the error of a failed fsync of the log file. Every later sync of that
+	// file returns the same error without a retry, because the kernel may have dropped the pages that
+	// it could not write, and would report the next fsync as successful.
 	ErrSyncFailed = errors.New("a sync of the log failed")
 )
 
@@ -33,12 +33,13 @@ type syncError struct{ error }
 
 func (e syncError) Unwrap() []error { return []error{ErrSyncFailed, e.error} }
 
-// CorruptionError locates corrupt bytes in a file. It matches both ErrCorrupt and Err.
+// CorruptionError describes corrupt bytes in a file. With errors.Is, it matches both ErrCorrupt and the
+// error in its field Err.
 type CorruptionError struct {
 	File       string // file name, without its directory
-	BaseOffset int64  // of the segment
+	BaseOffset int64  // base offset of the segment
 	Position   int64  // where the damage starts in File, in bytes
-	Length     int64  // bytes that cannot be used, 0 when unknown
+	Length     int64  // number of unusable bytes, or 0 if unknown
 	// FirstOffset and LastOffset bound the affected records according to the damaged header; -1 if
 	// unknown.
 	FirstOffset, LastOffset int64
@@ -59,8 +60,8 @@ func (e *CorruptionError) Error() string {
 // Unwrap makes errors.Is match ErrCorrupt and the cause.
 func (e *CorruptionError) Unwrap() []error { return []error{ErrCorrupt, e.Err} }
 
-// ExistsError reports that the log file of a new segment already exists, so it belongs to a segment
-// unknown to the caller. It matches fs.ErrExist.
+// ExistsError reports that the log file for a new segment already exists. The file must belong to a
+// segment that the caller does not know about. ExistsError matches fs.ErrExist.
 type ExistsError struct {
 	Path string
 }

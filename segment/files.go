@@ -17,10 +17,9 @@ import (
 	"github.com/seglog/seglog/timeindex"
 )
 
-// Acquire makes the segment's files usable until Release: they are neither
-// truncated nor closed in between. It opens them on first use, rebuilding an
-// index that is missing or damaged unless the segment is read-only. Keep the
-// time between Acquire and Release short; truncation and removal wait for it.
+// Acquire makes the segment's files usable, and prevents them from being truncated or closed until
+// Release is called. It opens the files on first use. Unless the segment is read-only, it then also
+// rebuilds a missing or damaged index. Call Release soon, because truncation and removal wait for it.
 func (s *Segment) Acquire() error {
 	for {
 		s.open.RLock()
@@ -45,7 +44,7 @@ func (s *Segment) touch() {
 	}
 }
 
-// Release ends the use of the files that Acquire began.
+// Release undoes one successful call of Acquire.
 func (s *Segment) Release() { s.open.RUnlock() }
 
 func (s *Segment) openForReading() error {
@@ -103,8 +102,8 @@ func (s *Segment) openFilesLocked(toWrite bool) error {
 func (s *Segment) beside() bool { return s.opts.ReadOnly && s.opts.Suffix == "" }
 
 // excludePreallocLocked reduces the size of a read-only segment to exclude the space that its writer
-// preallocated. A segment sealed a moment ago, or just before a crash, may still have that space,
-// and the writer may truncate it concurrently.
+// preallocated. A segment may still have that space if it was sealed a moment ago, or just before a
+// crash. The writer may truncate the file while this function runs.
 func (s *Segment) excludePreallocLocked() error {
 	for {
 		size := s.size.Load()
@@ -164,9 +163,9 @@ func (s *Segment) trackLocked() {
 	}
 }
 
-// CloseIdle closes the files of a sealed or parked segment that was not acquired since the last
-// call. It does not wait for readers. The next Acquire reopens the files. A segment that has served
-// look-ups may keep its mappings.
+// CloseIdle closes the files of a sealed or parked segment, if the segment was not acquired since the
+// previous call of CloseIdle. It does not wait for readers. The next Acquire reopens the files. A
+// segment that has served look-ups may keep its mappings.
 func (s *Segment) CloseIdle() error {
 	if s.used.Swap(false) || !s.open.TryLock() {
 		return nil
@@ -178,9 +177,9 @@ func (s *Segment) CloseIdle() error {
 	return s.idleLocked()
 }
 
-// Changed reports whether another process has appended to, truncated or replaced the log file of a
-// read-only segment since its end was determined. It returns false for a segment that was never
-// opened.
+// Changed reports whether another process has changed the log file of a read-only segment since the end
+// of the segment was determined. An append, a truncation and a replacement all count as changes.
+// Changed returns false for a segment that was never opened.
 func (s *Segment) Changed() (bool, error) {
 	s.open.RLock()
 	seen := s.open.seen
@@ -212,8 +211,8 @@ func (s *Segment) Unindex() error {
 	return nil
 }
 
-// Retire waits for reads in progress and closes the files. Later calls of Acquire fail. An active
-// segment first gets its closing time index entry and is trimmed.
+// Retire waits for reads in progress and closes the files. Later calls of Acquire fail. If the segment
+// is active, Retire first adds the closing time index entry and trims the files.
 func (s *Segment) Retire() error {
 	s.open.Lock()
 	defer s.open.Unlock()
@@ -232,7 +231,7 @@ func (s *Segment) retireLocked() error {
 	if wasActive && !s.open.parked {
 		err = s.closingEntry()
 		if errors.Is(err, index.ErrFault) {
-			err = nil // closing removes that index
+			err = nil // closeFilesLocked removes the faulted index
 		}
 	}
 	return errors.Join(err, s.closeFilesLocked()) // closing an index trims it
@@ -259,8 +258,8 @@ func (s *Segment) closeFilesLocked() error {
 	return errors.Join(errs...)
 }
 
-// dropFaulted removes an index that was truncated externally while mapped, because the remainder
-// may look complete. The next use rebuilds it.
+// dropFaulted removes an index file that was truncated externally while it was mapped, because the rest
+// of the file could be mistaken for a complete index. The next use of the segment rebuilds the index.
 func (s *Segment) dropFaulted(faulted bool, path string) error {
 	if !faulted || s.opts.ReadOnly {
 		return nil
@@ -321,9 +320,10 @@ func (s *Segment) Remove() error {
 	return nil
 }
 
-// MarkDeleted retires the segment and renames its files to .deleted, the log first. A crash
-// part-way thus leaves only files that the next open cleans up, never a log whose offsets are
-// unaccounted for. It returns the paths that the caller must remove; some may not exist.
+// MarkDeleted retires the segment and adds the suffix .deleted to its file names. It renames the .log
+// file first. A crash during the renames therefore leaves only files that the next open cleans up, and
+// never a .log file whose offsets are unaccounted for. MarkDeleted returns the paths that the caller
+// must remove; some of these files may not exist.
 func (s *Segment) MarkDeleted() (marked []string, err error) {
 	marked, err = s.RenameDeleted()
 	if err == nil {
@@ -343,7 +343,7 @@ func (s *Segment) RenameDeleted() (marked []string, err error) {
 	}
 	for _, p := range s.Paths() {
 		err := s.opts.FS.Rename(p, p+deletedSuffix)
-		if vfs.IsNoSpace(err) { // a longer name may need a block that the disk does not have
+		if vfs.IsNoSpace(err) { // on a full disk, there may be no block for the longer name
 			err = s.opts.FS.Remove(p)
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -441,12 +441,12 @@ func (s *Segment) ModTime() (int64, error) {
 	return fi.ModTime().UnixMilli(), nil
 }
 
-// SetModTime sets what ModTime returns.
+// SetModTime sets the log file's modification time, in milliseconds since 1970.
 func (s *Segment) SetModTime(milliseconds int64) error {
 	return s.opts.FS.SetModTime(s.LogPath(), time.UnixMilli(milliseconds))
 }
 
-// View is what a reader needs of an acquired segment.
+// View holds the open files and the size of an acquired segment.
 type View struct {
 	Log   vfs.File // nil if Size is 0 and there is no file; see OpenAbsent
 	Size  int64
@@ -454,14 +454,15 @@ type View struct {
 	Time  *timeindex.Index // may be nil
 }
 
-// View returns the open files. Call it between Acquire and Release, and do
-// not keep what it returns beyond that.
+// View returns the open files. Call it between Acquire and Release, and do not use the result after
+// Release.
 func (s *Segment) View() View {
 	return View{Log: s.open.log, Size: s.size.Load(), Index: s.open.index, Time: s.open.time}
 }
 
-// removeFiles removes the files of a segment that never became part of the log. A leftover file
-// would hide records of the previous segment, so a failure matches ErrAppendNotUndone.
+// removeFiles removes the files of a segment that never became part of the log. If a removal fails, the
+// error matches ErrAppendNotUndone, because the leftover file would hide records that are later
+// appended to the previous segment.
 func (s *Segment) removeFiles() error {
 	var errs []error
 	for _, path := range s.Paths() {

@@ -14,9 +14,9 @@ import (
 // io.EOF if the segment has no such batch; the caller then continues with the next segment. The
 // segment must be acquired.
 //
-// The index gives a position at or before that batch, and headers are scanned from there. If the
-// index entry does not lead to a batch with its offset, the scan starts at the beginning of the
-// segment instead. Damage on the way is skipped as SeekBehind describes.
+// The index gives a position at or before that batch, and headers are scanned from there. If the index
+// entry does not lead to a batch that holds the entry's offset, the scan starts at the beginning of the
+// segment instead. The scan skips damaged bytes; see SeekBehind.
 func (s *Segment) SeekOffset(c *Scanner, offset int64) error {
 	return s.SeekBelow(c, offset, Unbounded)
 }
@@ -36,7 +36,7 @@ func (s *Segment) seek(c *Scanner, offset int64, b Bound, until int64) error {
 		c.traceEntry(offset, entry)
 	}
 	if end == 0 && b.Sealed && s.open.index != nil && s.open.index.Len() > 0 {
-		// Compaction leaves no entries in the index of a segment that it has emptied.
+		// The file was emptied externally. If compaction had emptied it, the index would be empty too.
 		return s.corrupt(0, 0, s.base, b.Upper-1, errEmptied)
 	}
 	if entry.Position > 0 && !c.holds(entry.Offset) {
@@ -62,8 +62,9 @@ func (c *Scanner) traceEntry(offset int64, e index.Entry) {
 
 var errEmptied = errors.New("the log is empty, but its index is not")
 
-// holds moves to the batch that holds the offset of an index entry, and reports whether it exists.
-// That is the current batch, or a later one if several batches were appended as one set.
+// holds moves c to the batch that holds offset, which comes from an index entry. It reports whether
+// there is such a batch. This is the current batch, or a later batch if several batches were appended
+// as one set.
 func (c *Scanner) holds(offset int64) bool {
 	if c.skipBelow(offset) != nil {
 		return false
@@ -102,8 +103,8 @@ func (s *Segment) SeekBehind(c *Scanner, offset int64, damage error) error {
 	}
 }
 
-// beginsAbove returns io.EOF if all records of the current batch are above offset. For a legacy
-// wrapper, that requires decompression.
+// beginsAbove returns io.EOF if all records of the current batch have offsets greater than offset. A
+// legacy wrapper message must be decompressed for this check.
 func (c *Scanner) beginsAbove(offset int64) error {
 	h, err := c.Header()
 	if err != nil || h.BaseOffset <= offset {
@@ -122,7 +123,7 @@ func (c *Scanner) beginsAbove(offset int64) error {
 	return nil
 }
 
-// skipBelow advances to the first batch whose last offset reaches offset.
+// skipBelow advances to the first batch whose last offset is >= offset.
 func (c *Scanner) skipBelow(offset int64) error {
 	for {
 		h, err := c.Header()
@@ -147,9 +148,10 @@ func (s *Segment) floor(offset int64) index.Entry {
 	return e
 }
 
-// timeBelow returns the last time index entry strictly below timestamp; all records up to its
-// offset are older. It avoids an entry with exactly that timestamp, because a flipped bit in its
-// offset would go undetected if several batches share the timestamp.
+// timeBelow returns the last time index entry whose timestamp is strictly less than timestamp. All
+// records up to the entry's offset are older than timestamp. An entry with an equal timestamp is not
+// used, because a flipped bit in its offset would go undetected if several batches share that
+// timestamp.
 func (s *Segment) timeBelow(timestamp int64) timeindex.Entry {
 	return s.open.time.Lookup(max(timestamp, math.MinInt64+1) - 1)
 }
@@ -158,8 +160,8 @@ func (s *Segment) timeBelow(timestamp int64) timeindex.Entry {
 // whose last offset is at or above start. It returns io.EOF if there is none. The segment must be
 // acquired.
 //
-// The time index gives an offset below which all records are older. If the entry does not match its
-// batch, the scan begins at start instead.
+// The time index gives an offset below which all records are older than timestamp, and the scan begins
+// there. If the index entry does not match its batch, the scan begins at the offset `start` instead.
 func (s *Segment) SeekTime(c *Scanner, timestamp, start int64, b Bound) error {
 	e := timeindex.Entry{Timestamp: record.NoTimestamp, Offset: s.base}
 	if s.open.time != nil {
@@ -190,9 +192,10 @@ func (s *Segment) seekHeader(c *Scanner, offset int64, b Bound) (record.Summary,
 	return c.Header()
 }
 
-// checkNewest reports whether the last time index entry disagrees with its batch, and whether it
-// lies past the end of the log. That entry represents the whole segment, so a wrong one could make
-// look-ups skip the segment or make retention delete it. An unreadable batch is not a disagreement.
+// checkNewest reports whether the last time index entry contradicts its batch, and whether the entry
+// lies past the end of the log. This entry gives the largest timestamp of the whole segment. If it is
+// wrong, look-ups could skip the segment, or retention could delete it. An unreadable batch does not
+// count as a contradiction.
 func (s *Segment) checkNewest() (contradicted, pastEnd bool) {
 	last, ok := s.lastTimeEntry()
 	if !ok {
@@ -221,10 +224,11 @@ func (c *Scanner) SkipOlder(timestamp int64) error {
 	}
 }
 
-// LargestTimestamp returns the largest timestamp in the segment and the last offset of the earliest
-// batch that carries it, or {-1, base} if no record has one. The segment must be acquired. A sealed
-// segment uses the last time index entry, and also scans the headers after it in case the index is
-// incomplete. Without an entry, all headers are scanned once.
+// LargestTimestamp returns the largest timestamp in the segment, and the last offset of the earliest
+// batch with that timestamp. It returns {-1, base} if no record has a timestamp. The segment must be
+// acquired. For a sealed segment, LargestTimestamp uses the last time index entry. It also scans the
+// headers after that entry, in case the index is incomplete. If the index has no entry, it scans all
+// headers once.
 func (s *Segment) LargestTimestamp(c *Scanner) (TimestampOffset, error) {
 	if newest, known := s.KnownNewest(); known {
 		return newest, nil

@@ -11,29 +11,29 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// A read-only segment opens its files by name, and a writer in another process may replace the file
-// under that name. The first open accepts any version. After that, positions in the file are known,
-// so a reopen must find the same file. Otherwise it fails with fs.ErrNotExist, and the owning log
-// lists the directory again.
+// A read-only segment opens its files by name, and a writer in another process may replace a file under
+// the same name. The first open accepts any version of the log file. From then on readers hold
+// positions in that file, so a reopen must find the same file. If it finds a different file, the reopen
+// fails with fs.ErrNotExist, and the owning log lists the directory again.
 
 // identity identifies the log file of a read-only segment. Segment.open guards it.
 type identity struct {
-	next int64 // see Listed
+	next int64 // base offset of the next segment, or 0; see Listed
 
 	whole fs.FileInfo // the file's state before any truncation, or nil
 	size  int64       // total size of its batches at that time
 
-	opened fs.FileInfo // at the first open
+	opened fs.FileInfo // the file's state at the first open
 	tail   uint32      // see tailChecksum
 
 	shortened bool
 	lostFrom  int64 // if shortened: the offset after the last batch that is left
 }
 
-// Listed records the state of a read-only segment's log file from a directory listing. Call it
-// before the segment is used. next is the base offset of the following segment, or 0 if there is
-// none. With a following segment this one is sealed: if its file shrinks, readers get a
-// *CorruptionError for the lost offsets.
+// Listed stores info, the state of a read-only segment's log file in a directory listing. Call it
+// before the segment is used. The argument `next` is the base offset of the following segment, or 0 if
+// there is none. If there is a following segment, s is sealed and its file must not shrink. If the file
+// does shrink, readers get a *CorruptionError for the lost offsets.
 func (s *Segment) Listed(info fs.FileInfo, next int64) {
 	s.listed, s.open.id = info, identity{next: next, whole: info, size: info.Size()}
 }
@@ -68,9 +68,10 @@ func (id *identity) lostIn(now fs.FileInfo) bool {
 	return id.next > 0 && now.Size() < id.size && vfs.SameFile(id.whole, now) && !Rewritten(now)
 }
 
-// Rewritten reports whether a log file may be the output of compaction or packing. Both, like
-// Kafka's cleaner, set the modification time to a whole millisecond. The inode number cannot detect
-// a rewrite, because ext4 reuses a removed file's inode for the next file.
+// Rewritten reports whether a log file may be the output of compaction or packing. Like Kafka's
+// cleaner, these operations set the file's modification time to a whole millisecond, and Rewritten
+// tests for that. A rewrite cannot be detected from the inode number, because ext4 reuses a removed
+// file's inode for the next new file.
 func Rewritten(log fs.FileInfo) bool { return log.ModTime().Nanosecond()%int(time.Millisecond) == 0 }
 
 // SameLog reports whether `was` and `now` describe the same log file, which may have been appended to
@@ -91,7 +92,8 @@ func (s *Segment) CheckName() error {
 	}
 	now, err := s.opts.FS.Stat(s.LogPath())
 	if err == nil && !SameLog(s.open.id.opened, now) {
-		// The same file may have been written on a file system with millisecond timestamps.
+		// It may still be the same file: on a file system with millisecond timestamps, an append looks
+		// like a rewrite.
 		if held, _ := s.open.log.Stat(); held == nil || !SameLog(held, now) {
 			return s.replaced()
 		}
@@ -122,8 +124,8 @@ func (s *Segment) identifyLocked(now fs.FileInfo, first bool) (err error) {
 		}
 		return s.CheckName()
 	}
-	// A rewrite may have split a segment this large, and the owning log has not listed the other
-	// parts.
+	// The file was replaced after the listing. A segment this large may have been split by the rewrite,
+	// and the owning log has not listed the other parts.
 	if id.next > 0 && !SameLog(s.listed, now) && (id.next-s.base > math.MaxInt32 || now.Size() > MaxBytes/2) {
 		return s.replaced()
 	}
@@ -157,7 +159,8 @@ func (s *Segment) noteTailLocked() (err error) {
 	return err
 }
 
-// tailChecksum distinguishes two rewrites of a segment, which may have the same inode, size and
+// tailChecksum returns a checksum of the last bytes of a rewritten log file, or 0 for other files. The
+// checksum distinguishes two rewrites of a segment, which may have the same inode, size and
 // modification time.
 func (s *Segment) tailChecksum() (uint32, error) {
 	if !Rewritten(s.open.id.opened) {

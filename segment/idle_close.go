@@ -14,8 +14,8 @@ import (
 // Append reopens them through Wake. The segment's size and next offset stay in memory. Only the
 // writer may call Park.
 //
-// The caller must fsync the segment first: a later writeback error is reported only to a process
-// that has the file open.
+// The caller must fsync the segment first, because the kernel reports a later writeback error only to a
+// process that has the file open.
 func (s *Segment) Park() error {
 	if s.used.Swap(false) || !s.open.TryLock() {
 		return nil
@@ -24,12 +24,12 @@ func (s *Segment) Park() error {
 	if !s.open.isOpen || !s.is(active) {
 		return nil
 	}
-	if s.open.parked { // a reader has reopened it
+	if s.open.parked { // a reader has reopened the files
 		return s.idleLocked()
 	}
 	err := s.closingEntry()
 	if errors.Is(err, index.ErrFault) {
-		err = nil // closing removes that index
+		err = nil // closeFilesLocked removes the faulted index
 	}
 	if err == nil {
 		err = s.trimLog()
@@ -47,12 +47,12 @@ func (s *Segment) Park() error {
 	return nil
 }
 
-// Wake reopens the files of a parked segment for writing. Only the writer may call it, and must do
-// so before it checks whether the segment is full. If Wake fails, the segment stays parked and the
-// caller may retry, unless the error matches ErrAppendNotUndone, which means that the files changed
-// while they were closed.
+// Wake reopens the files of a parked segment for writing. Only the writer may call Wake, and must do so
+// before checking whether the segment is full. If Wake fails, the segment stays parked and the caller
+// may retry. The exception is an error that matches ErrAppendNotUndone, which means that the files
+// changed while they were closed.
 func (s *Segment) Wake() error {
-	if !s.open.parked { // only the writer changes it
+	if !s.open.parked { // no lock needed: only the writer changes this field
 		return nil
 	}
 	return s.wake()

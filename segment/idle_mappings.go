@@ -7,15 +7,18 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// Opening and validating a segment takes a hundred times as long as a look-up in it. So an idle
-// segment that has served look-ups is not closed completely. It closes its descriptors but keeps
-// its mappings and its position cache entries; Tracker calls this state "resting". A read that
-// needs a descriptor opens one for that call.
+// Opening and validating a segment takes a hundred times as long as a look-up in it. So a segment that
+// has served look-ups is not closed completely when it goes unused. It stays idle, with its files
+// closed and its mappings kept, and it also keeps its position cache entries. A read that needs a file
+// descriptor opens the file for that one call. Identifiers that contain `rest` or `resting` refer to
+// this state.
 const (
-	// maxResting limits the resting segments in the process. Each uses up to three mappings, and
-	// Linux allows 65,530.
+	// maxResting limits how many segments in the process may be idle, with their files closed and their
+	// mappings kept. Each such segment uses up to three mappings, and Linux allows 65,530 mappings per
+	// process.
 	maxResting = 8192
-	// budgetPerResting is the position cache budget, in bytes, required per resting segment.
+	// budgetPerResting sets the same kind of limit for one position cache: one idle segment may keep
+	// its mappings for every budgetPerResting bytes of the cache's budget.
 	budgetPerResting = 6 << 10
 )
 
@@ -25,8 +28,9 @@ var restingInProcess atomic.Int64
 // p is used.
 func (p *Places) KeepMappings() { p.mayRest = true }
 
-// addResting adds n to two counts of resting segments: the count of this cache, and the count of the
-// whole process. It reports whether each count is still within its limit.
+// addResting adds n to the number of segments that are idle, with their files closed and their mappings
+// kept. That number is counted both for this cache and for the whole process. addResting reports
+// whether both counts are still within their limits.
 func (p *Places) addResting(n int64) bool {
 	own, all := p.resting.Add(n), restingInProcess.Add(n)
 	return own <= p.budget/budgetPerResting && all <= maxResting

@@ -13,9 +13,9 @@ import (
 	"github.com/seglog/seglog/timeindex"
 )
 
-// openIndexesLocked opens both indexes for reading. It rebuilds an index that is missing or damaged,
-// and on the first open also an index that lacks trailing entries. If the segment is read-only or the
-// disk is full, a bad index is left unused, and look-ups scan the log.
+// openIndexesLocked opens both indexes for reading. It rebuilds an index that is missing or damaged. On
+// the first open, it also rebuilds an index whose last entries are missing. If the segment is read-only
+// or the disk is full, a bad index is left unused, and look-ups scan the log.
 func (s *Segment) openIndexesLocked(toWrite, first bool) error {
 	if err := s.loadIndexes(); err != nil {
 		return err
@@ -24,10 +24,11 @@ func (s *Segment) openIndexesLocked(toWrite, first bool) error {
 	if !toWrite {
 		s.open.lostOffset = s.indexedPastEnd(pastEnd)
 	}
-	if contradicted && s.open.lostOffset == 0 { // otherwise keep the index, so look-ups by time report the loss
+	if contradicted && s.open.lostOffset == 0 {
+		// The time index is kept if records were lost, so that look-ups by time report the loss.
 		s.dropTimes()
 	}
-	if s.opts.ReadOnly || s.open.lostOffset > 0 { // the indexes are the only proof of the loss
+	if s.opts.ReadOnly || s.open.lostOffset > 0 { // a rebuild would erase the only proof of lost records
 		return nil
 	}
 	offsets, times := s.open.index == nil, s.open.time == nil
@@ -65,7 +66,7 @@ func (s *Segment) loadIndexes() error {
 	return nil
 }
 
-// closeIndexes closes indexes that were only read, so an error costs nothing.
+// closeIndexes closes both indexes. It ignores errors, because the indexes were only read.
 func (s *Segment) closeIndexes() {
 	if s.open.index != nil {
 		s.open.index.Close()
@@ -92,8 +93,8 @@ type anyIndex interface {
 	Close() error
 }
 
-// usable returns x if it was opened and is consistent, and nil otherwise. padded allows the zeros
-// that a writer preallocates after the last entry.
+// usable returns the index x if it was opened and is consistent, and nil otherwise. If the argument
+// `padded` is true, x may end in the zeros that a writer preallocates after the last entry.
 func usable[T anyIndex](x T, err error, padded bool) (none T) {
 	if err != nil {
 		return none
@@ -105,9 +106,9 @@ func usable[T anyIndex](x T, err error, padded bool) (none T) {
 	return x
 }
 
-// indexedPastEnd returns an offset that an index lists but that lies past the end of the log, or 0 if
-// there is none. Both fields of the entry must lie past the end, so that a single flipped bit is not
-// mistaken for lost data.
+// indexedPastEnd looks for an index entry that lies past the end of the log. It returns the entry's
+// offset, or 0 if there is no such entry. Both fields of the entry must be past the end, so that a
+// single flipped bit is not mistaken for lost data.
 func (s *Segment) indexedPastEnd(newestPastEnd bool) int64 {
 	var c Scanner
 	if s.open.index != nil {
@@ -129,8 +130,9 @@ var (
 	errShortened = errors.New("the file ends here, but had later records while the log was open")
 )
 
-// atEnd returns io.EOF, or a *CorruptionError if a sealed segment was truncated at a batch
-// boundary. Compaction also leaves offset gaps, but no index entries in them.
+// atEnd returns the error for a scan that has reached its end. This is io.EOF, or a *CorruptionError if
+// a sealed segment was truncated at a batch boundary. A gap left by compaction is not mistaken for a
+// truncation, because no index entry points into such a gap.
 func (c *Scanner) atEnd() error {
 	if lost := c.seg.open.lostOffset; lost > 0 && c.bound.Sealed && lost < c.bound.Upper && !c.Behind() {
 		return c.damage(0, c.last+1, c.bound.Upper-1, errCutShort)
@@ -141,8 +143,9 @@ func (c *Scanner) atEnd() error {
 	return io.EOF
 }
 
-// LostEnd reports whether the indexes prove that the log has lost its last batches, and the
-// first offset that is lost. upper is the base offset of the next segment. It changes no file.
+// LostEnd reports whether the indexes prove that the log file has lost its last batches. If so, it also
+// returns the first lost offset. The argument `upper` is the base offset of the next segment. LostEnd
+// changes no file.
 func (s *Segment) LostEnd(upper int64) (first int64, lost bool, err error) {
 	twin := Open(s.dir, s.base, Options{FS: s.opts.FS, ReadOnly: true, Suffix: *s.logSuffix.Load()})
 	defer twin.Retire()
@@ -157,15 +160,16 @@ func (s *Segment) LostEnd(upper int64) (first int64, lost bool, err error) {
 	return last + 1, err == nil, err
 }
 
-// indexesShort reports which indexes lack entries at their end. It reads the batches after the last
-// entry of the offset index: a few kilobytes if that index is complete.
+// indexesShort reports, for each index, whether entries are missing at its end. It reads the batches
+// after the last entry of the offset index. If that index is complete, this is only a few kilobytes.
 func (s *Segment) indexesShort(toWrite bool) (offsets, times bool) {
 	var c Scanner
 	last, indexed := s.open.index.Last()
 	allowed := s.opts.IndexIntervalBytes
 	if indexed {
-		// Each open restarts the interval count. For the active segment, that must not trigger a
-		// rebuild every few opens.
+		// Each open resets the count of bytes since the last entry, so entries can be further apart
+		// than the interval. Allow for this, or the indexes of the active segment would be rebuilt
+		// every few opens.
 		if allowed *= 4; toWrite {
 			allowed = max(allowed, s.size.Load()/8)
 		}
@@ -177,7 +181,7 @@ func (s *Segment) indexesShort(toWrite bool) (offsets, times bool) {
 	newest, timed := s.lastTimeEntry()
 	for from := c.pos; ; c.Advance() {
 		b, err := c.Checked()
-		if err != nil { // readers report damage
+		if err != nil { // damage is left for readers to report
 			return false, times
 		}
 		times = times || b.MaxTimestamp() >= 0 && (!timed || b.MaxTimestamp() > newest.Timestamp)
@@ -187,8 +191,8 @@ func (s *Segment) indexesShort(toWrite bool) (offsets, times bool) {
 	}
 }
 
-// completeIndexes adds the entries that recovery could not write on a full disk. It must run before
-// any later entry is added, which would hide the gap.
+// completeIndexes adds the index entries that recovery could not write because the disk was full. It
+// must run before any later entry is added, because a later entry would hide that entries are missing.
 func (s *Segment) completeIndexes() error {
 	if !s.indexesOwed {
 		return nil

@@ -13,9 +13,9 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// RecordAt returns the record at offset if it is in the position cache, copied into buf as by
-// record.Record.CloneInto. The result `unknown` reports a cache miss that Remember may fill. The
-// segment must be acquired.
+// RecordAt returns the record at offset if the record's position is in the position cache. The record
+// is copied into buf, as by record.Record.CloneInto. The result `unknown` is true after a cache miss;
+// the caller may then call Remember. The segment must be acquired.
 func (s *Segment) RecordAt(it *record.Iterator, offset int64, buf []byte) (rec record.Record, _ []byte, found, unknown bool) {
 	p := s.opts.Places
 	if p == nil || s.open.index == nil || s.memory.failed.Load() {
@@ -55,8 +55,8 @@ func (s *Segment) manyFaults(v *interval, memory []byte, i int) bool {
 	return !s.memory.resident(memory[from:min(v.end, from+copyChunk)])
 }
 
-// RememberRecord is Remember followed by RecordAt. It takes the record from the bytes that it has
-// just read, which saves a page fault.
+// RememberRecord is like Remember followed by RecordAt, but it takes the record from the bytes that it
+// has just read instead of from the mapping. This saves a page fault.
 func (s *Segment) RememberRecord(c *Scanner, it *record.Iterator, offset int64, b Bound, buf []byte) (rec record.Record, _ []byte, found bool) {
 	v := s.remember(c, it, offset, b)
 	if v == nil {
@@ -76,8 +76,8 @@ const likelyRecord = 128
 
 func addressOf(memory []byte) uintptr { return uintptr(unsafe.Pointer(unsafe.SliceData(memory))) }
 
-// copyAt copies record i out of memory. After a memory fault the mapping is no longer used, and the
-// regular read path reports the cause.
+// copyAt copies record i from `memory`, which holds the bytes of the interval. After a memory fault the
+// mapping is not used again, and the regular read path reports the cause.
 func (s *Segment) copyAt(it *record.Iterator, v *interval, memory []byte, i int, buf []byte) (rec record.Record, _ []byte, ok bool) {
 	defer s.memory.catch(debug.SetPanicOnFault(true), &ok)
 	r := v.decode(it, memory, i, true)
@@ -88,9 +88,10 @@ func (s *Segment) copyAt(it *record.Iterator, v *interval, memory []byte, i int,
 	return rec, buf, true
 }
 
-// decode returns record i, or nil if it is no longer there. memory holds the bytes of the interval.
-// If the table has batch entries, decode reads only the record's bytes; otherwise the record is
-// alone in its batch, and decode parses that batch.
+// decode returns record i of the interval, or nil if the bytes at the cached position are not that
+// record. The argument `memory` holds the bytes of the interval. If the table has batch entries, decode
+// reads only the record's bytes. Otherwise the record is alone in its batch, and decode parses that
+// batch.
 func (v *interval) decode(it *record.Iterator, memory []byte, i int, check bool) *record.Record {
 	place := v.at(i)
 	data := memory[place:]
@@ -117,10 +118,10 @@ func (v *interval) decode(it *record.Iterator, memory []byte, i int, check bool)
 // checkOf is a small checksum of the bytes of a record.
 func checkOf(b []byte) uint16 { return uint16(crc32c.Sum(b)) }
 
-// Remember adds the index interval that contains offset to the position cache, and reports whether
+// Remember caches the record positions of the index interval that contains offset, and reports whether
 // it did. b is the upper bound of the segment's offsets. The segment must be acquired. When the
-// cache is full, an insertion costs more than it saves, so only one call in crowdedOneOf inserts;
-// frequently read records are still cached soon.
+// position cache is full, an insertion costs more time than it saves. Remember then caches the interval
+// only with a probability of 1/16 (crowdedOneOf). A frequently read interval is still cached soon.
 func (s *Segment) Remember(c *Scanner, it *record.Iterator, offset int64, b Bound) bool {
 	return s.remember(c, it, offset, b) != nil
 }
@@ -186,8 +187,9 @@ func (b walkedBatch) appendTo(table []byte, first int64) []byte {
 	return le.AppendUint32(table, b.crc)
 }
 
-// walk reads one index interval: the batches after the previous index entry's batch, up to and
-// including the batch of the entry `to`. It reports whether these batches can be cached.
+// walk reads one index interval, and reports whether its batches can be cached. The interval starts
+// after the batch that the previous index entry points at. It ends with the batch that the entry `to`
+// points at.
 func (w *placeWalk) walk(c *Scanner, it *record.Iterator, size int64, to index.Entry) bool {
 	*w = placeWalk{places: w.places[:0], batches: w.batches[:0], checks: w.checks[:0]}
 	w.start = c.Position()
@@ -204,7 +206,8 @@ func (w *placeWalk) walk(c *Scanner, it *record.Iterator, size int64, to index.E
 			return false
 		}
 		if batch.IsControl() {
-			w.falls = true // its timestamp matters to look-ups by time, but its position is not cached
+			// Look-ups by time need the timestamp of a control batch, but its position is not cached.
+			w.falls = true
 		} else if !w.take(batch, it, c.Position()) {
 			return false
 		}

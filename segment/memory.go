@@ -16,7 +16,7 @@ type logMemory struct {
 	current atomic.Pointer[[]byte]
 	failed  atomic.Bool
 
-	found atomic.Int32 // see resident
+	found atomic.Int32 // number of consecutive page cache hits; see resident
 
 	mu   sync.Mutex // held while a mapping is created
 	maps []vfs.Mapping
@@ -42,8 +42,9 @@ func (s *Segment) mappedTo(end int64) []byte {
 	}
 	length := s.size.Load()
 	if s.is(active) {
-		// Map past the end to cover future appends. A system that forbids this also forbids
-		// truncating a mapped file, which undoing a failed append may require.
+		// Map past the end of the file to cover future appends. Some systems forbid this, and the
+		// mapping then fails. That is intended: those systems also forbid truncating a mapped file, and
+		// undoing a failed append may require a truncation.
 		length = min(max(2*length, 64<<10), MaxBytes)
 	}
 	mapping, err := s.open.log.Map(int(length), false)
@@ -74,8 +75,8 @@ func (m *logMemory) reset() error {
 	return first
 }
 
-// catch recovers from a memory fault, marks the mapping as failed and clears ok. Defer it around
-// reads of the mapping, passing the previous SetPanicOnFault setting, which it restores.
+// catch recovers from a memory fault, marks the mapping as failed and sets *ok to false. Defer it
+// before reading from the mapping. Pass the previous SetPanicOnFault setting, which catch restores.
 func (m *logMemory) catch(panicOnFault bool, ok *bool) {
 	debug.SetPanicOnFault(panicOnFault)
 	if p := recover(); p != nil {

@@ -10,18 +10,18 @@ import (
 )
 
 // A batch's CRC does not cover its base offset, because offsets are assigned after the batch is
-// encoded. A flipped bit there would return records under the wrong offsets. Only the neighbouring
-// batches can reveal this: offsets rise from batch to batch and stay below the next segment's base
-// offset. A change that preserves this order, by moving a batch into a gap left by compaction,
-// cannot be detected.
+// encoded. If a bit of the base offset flips, readers would get records with the wrong offsets. Only
+// the neighbouring batches can reveal such damage: offsets must increase from batch to batch, and must
+// stay below the next segment's base offset. Damage that preserves this order cannot be detected. That
+// happens if the wrong offsets fall into a gap left by compaction.
 
 // neighbours is what a Scanner knows about the batches around the current one.
 type neighbours struct {
 	last  int64 // last offset of the previous good batch, or the segment's base - 1
 	bound Bound
 
-	// suspect is the position of a later batch that conflicts with an earlier one, when either
-	// could be the wrong one; 0 for none.
+	// suspect is the position of a later batch whose offsets conflict with those of an earlier batch.
+	// It is set only if either of the two batches could be wrong, and is 0 otherwise.
 	suspect int64
 
 	passed int64 // position of the most recently passed good batch
@@ -60,8 +60,9 @@ func (c *Scanner) inOrder(h record.Summary) error {
 	case h.LastOffset-c.seg.base >= MaxSpan:
 		return c.misplaced(h, fmt.Errorf("offsets up to %d, want them below %d", h.LastOffset, c.seg.base+MaxSpan))
 	case c.bound.Sealed && h.LastOffset >= upper && (h.BaseOffset >= upper || width(h) < upper-c.last):
-		// A batch that crosses upper and could not fit below it has a correct base offset. That
-		// case means overlapping segments, which are reported elsewhere.
+		// A batch that begins below `upper` and has too many offsets to fit below `upper` does not get
+		// here, because its base offset is correct. In that case the segments overlap, which is
+		// reported elsewhere.
 		return c.misplaced(h, fmt.Errorf("offsets up to %d, want them below %d", h.LastOffset, upper))
 	case c.suspect != 0 && c.suspect == c.pos:
 		return c.misplaced(h, fmt.Errorf("base offset %d contradicts the previous batch", h.BaseOffset))
@@ -97,11 +98,12 @@ func (c *Scanner) nextOffset() (int64, bool) {
 	return f.Offset, ok
 }
 
-// witnesses is the number of good batches after a suspect one that compare examines.
+// witnesses is how many good batches compare examines after a suspect batch.
 const witnesses = 4
 
-// compare decides which batch is wrong when the current one conflicts with the next, or when no
-// valid frame follows. It skips damage and uses the next good batch.
+// compare decides which batch is wrong when the offsets of the current batch conflict with those of the
+// next batch, or when no valid frame follows. It skips damaged bytes and compares with the next good
+// batch.
 func (c *Scanner) compare(h record.Summary) error {
 	w := c.walker()
 	if !w.Next() {
@@ -133,10 +135,11 @@ func (c *Scanner) compare(h record.Summary) error {
 }
 
 // contradicted decides whether batch p has wrong offsets. The argument `before` is the last offset
-// before p, `after` holds the good batches that follow p, and `upper` is above all valid offsets. The
-// batch that conflicts with p is after[n]. The result `present` blames p, and `other` blames after[n].
-// A batch is blamed only if its offsets would fit in the gap where it belongs. If that is true of both
-// batches, both are blamed.
+// before p, `after` holds the good batches that follow p, and `upper` is greater than all valid
+// offsets. The batch that conflicts with p is after[n]. The result `present` is true if p is considered
+// wrong, and `other` is true if after[n] is considered wrong too. A batch can be the wrong one if its
+// offsets would fit in the gap between its neighbours. If only after[n] would fit, both results are
+// false. If both batches would fit, both results are true. Otherwise only `present` is true.
 func contradicted(before int64, p record.Summary, after []record.Summary, upper int64) (n int, present, other bool) {
 	rest, limit := 0, upper
 	for i, b := range after {
@@ -151,7 +154,7 @@ func contradicted(before int64, p record.Summary, after []record.Summary, upper 
 		}
 	}
 	if rest == 0 {
-		return 0, len(after) == witnesses, false // all witnesses cannot be wrong at once
+		return 0, len(after) == witnesses, false // p is wrong if all the witnesses seem wrong
 	}
 	next := after[n]
 	if next.BaseOffset > p.LastOffset {
@@ -165,9 +168,9 @@ func contradicted(before int64, p record.Summary, after []record.Summary, upper 
 // width returns the number of offsets that a batch spans. It is unknown for a legacy wrapper.
 func width(s record.Summary) int64 { return s.LastOffset - s.BaseOffset + 1 }
 
-// SkipDamage moves from the current, damaged batch to the first valid batch after it, or returns
-// io.EOF if there is none. All calls for one segment together cost no more than reading it a few
-// times.
+// SkipDamage moves from the current, damaged batch to the first valid batch after it, or returns io.EOF
+// if there is none. The total cost of all calls for one segment is at most that of reading the segment
+// a few times.
 func (c *Scanner) SkipDamage() error {
 	w := c.walker()
 	w.Next() // the damage
@@ -183,8 +186,8 @@ func (c *Scanner) SkipDamage() error {
 	return io.EOF
 }
 
-// walked returns the error that ended a walk. It ignores a truncated file, which the read of the
-// missing bytes reports.
+// walked returns the error that ended a walk. It returns nil if the file was truncated, because the
+// later read of the missing bytes reports that error.
 func (c *Scanner) walked(w *Walker) error {
 	if err := w.Err(); err != nil && !errors.Is(err, io.ErrUnexpectedEOF) {
 		return fmt.Errorf("%s: %w", c.seg.Name(), err)
@@ -192,7 +195,8 @@ func (c *Scanner) walked(w *Walker) error {
 	return nil
 }
 
-// walker returns a Walker at the current position. It keeps its earlier search results.
+// walker returns a Walker that starts at the scanner's current position. The Walker is reused within a
+// scan, so it keeps the results of its earlier searches.
 func (c *Scanner) walker() *Walker {
 	if c.walk == nil {
 		c.walk = new(Walker)

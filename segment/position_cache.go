@@ -12,20 +12,20 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// The sparse index narrows a record's position down to a few kilobytes. Finding the record there
-// means scanning the batches and records before it, each of which gives the position of the next:
-// one CPU cache miss after another. For the index intervals that were looked up, the position cache
-// (Places) stores the record positions, in two to six bytes each, and the batch header fields
-// needed to decode the records. A look-up then touches only the record itself.
+// The sparse index narrows a record's position down to a few kilobytes. To find the record in that
+// range, a look-up must scan the batches and records before it. Each of them gives the position of the
+// next, so the scan causes one CPU cache miss after another. The position cache (Places) avoids this
+// scan for index intervals that were looked up before. It stores the position of each record, in two to
+// six bytes, and the batch header fields needed to decode the records. A look-up then touches only the
+// record itself.
 //
-// Entries are dropped whenever they might become stale. An interval is cached only after its
-// checksums, its batch order and all its records are validated, and only while the segment's files
-// stay open and are not truncated. A file may also be truncated externally, or a disk may return
-// different bytes, so each look-up verifies what it reads: with the batch CRC if the record is
-// alone in its batch, otherwise with a two-byte checksum of the record. If another process may
-// truncate and rewrite the log, the batch's CRC field must also equal the cached one. Compressed
-// batches, control batches and old message formats are not cached. On a cache miss the look-up
-// scans the interval.
+// Entries are dropped whenever they might become stale. An interval is cached only after its checksums,
+// its batch order and all its records are validated. It stays cached only until the segment is closed
+// or truncated. A file may also be truncated externally, or a disk may return different bytes, so each
+// look-up verifies what it reads. It uses the batch CRC if the record is alone in its batch, and a
+// two-byte checksum of the record otherwise. If another process may truncate and rewrite the log, the
+// batch's CRC field must also equal the cached CRC. Compressed batches, control batches and old message
+// formats are not cached. On a cache miss the look-up scans the interval.
 //
 // Huge pages for this memory give no measurable gain, and the kernel offers none for a mapped file
 // that is being written.
@@ -40,9 +40,13 @@ type Places struct {
 
 	crowded atomic.Bool // the last insertion caused an eviction
 
-	mayRest    bool
-	resting    atomic.Int64 // number of resting segments; see idle_mappings.go
-	restWanted atomic.Bool  // a segment hit the resting limit, so an idle resting one should close
+	mayRest bool
+	// resting counts the segments that are idle, with their files closed and their mappings kept. See
+	// idle_mappings.go.
+	resting atomic.Int64
+	// restWanted is set when a segment could not keep its mappings because the limit was reached. The
+	// next idle segment that is checked then releases its mappings.
+	restWanted atomic.Bool
 
 	mu    sync.Mutex // serializes insertions and evictions
 	bytes int64      // total size of the cached intervals
@@ -60,14 +64,16 @@ const (
 	placeWays = 4
 	// initialGroupBits is the base-2 logarithm of the initial number of groups.
 	initialGroupBits = 4
-	// minIntervalBytes underestimates the size of an interval, so that most groups have a free slot.
+	// minIntervalBytes is the assumed size of an interval when the table's size limit is computed. It
+	// is deliberately too low, so that most groups have a free slot.
 	minIntervalBytes = 128
 	crowdedOneOf     = 16 // see Remember
-	// maxSpared limits the slots in which one eviction pass spares recently used entries. A full
-	// sweep would block other insertions for tens of milliseconds.
+	// maxSpared is the number of slots after which an eviction pass stops skipping recently used
+	// entries. Without this limit, a sweep of the whole table would block other insertions for tens of
+	// milliseconds.
 	maxSpared = 1024
-	// maxIntervalBytes is the largest table cached for an interval. A larger one (many small records in
-	// one batch) would evict too much.
+	// maxIntervalBytes is the maximum size of an interval's table. A larger table, which results from
+	// many small records in one batch, is not cached because it would evict too many other entries.
 	maxIntervalBytes = 64 << 10
 )
 
@@ -91,7 +97,7 @@ type interval struct {
 // known is the fixed-size header of an interval, without the table.
 type known struct {
 	owner  uint64
-	rising bool  // timestamps rise from record to record, and there is no control batch
+	rising bool  // timestamps never decrease, and there is no control batch
 	wide   bool  // positions take four bytes, not two
 	shared bool  // another process may write to the log
 	slot   int32 // slot of the index entry that ends the interval
@@ -184,8 +190,8 @@ func (v *interval) at(i int) uint32 {
 // check returns the checksum of record i. The table must have batch entries.
 func (v *interval) check(i int) uint16 { return le.Uint16(v.table()[v.width()*(i+1)-2:]) }
 
-// batchOf returns the position, origin and CRC of the last batch that begins at or before the
-// relative position place. The table must have batch entries.
+// batchOf returns the position, origin and CRC of the last batch that begins at or before `place`, a
+// position relative to the start of the interval. The table must have batch entries.
 func (v *interval) batchOf(place uint32) (at uint32, o record.Origin, crc uint32) {
 	table := v.table()[v.width()*int(v.records):]
 	low, high := 0, int(v.batches)
@@ -209,16 +215,18 @@ func (v *interval) size() int64 {
 	return n + n/16
 }
 
-// ways returns the group of slots for an interval. Owners and index slots are both sequential, and
-// multiples of √2 and of the golden ratio spread such numbers evenly.
+// ways returns the group of hash table slots for an interval. The hash multiplies the owner and the
+// index slot by constants derived from √2 and the golden ratio. Both inputs are sequential numbers,
+// which these constants spread evenly.
 func (t *placeTable) ways(owner uint64, slot int) []atomic.Pointer[interval] {
 	h := (owner*0x6a09e667f3bcc909 + uint64(slot)*0x9e3779b97f4a7c15) >> t.shift
 	return t.slots[h*placeWays:][:placeWays]
 }
 
-// find returns the cached interval that ends with index entry slot, or nil. i is the record that
-// the caller will look up. find prefetches that table entry without waiting for the interval's
-// header to load, so it assumes the most common entry width, four bytes.
+// find returns the cached interval that ends with the index entry number `slot`, or nil. i is the
+// number of the record that the caller will look up, and find prefetches the table entry of that
+// record. The prefetch does not wait for the interval's header to load, so it assumes the most common
+// entry width, four bytes.
 func (p *Places) find(owner uint64, slot int, i int64) *interval {
 	t := p.table.Load()
 	if t == nil || owner == 0 {

@@ -7,7 +7,7 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// Timestamps usually rise from record to record. In that case a look-up by time is a binary search
+// Timestamps usually increase from record to record. In that case a look-up by time is a binary search
 // over the records in the position cache.
 
 // TimeAt returns the first record at or after the offset `start` whose timestamp is at least
@@ -38,7 +38,7 @@ func (s *Segment) TimeAt(it *record.Iterator, timestamp, start int64) (at Timest
 		case v == nil:
 			return at, false, offset
 		case v.records == 0 || !v.rising, n == 0 && entry.Timestamp >= 0 && (v.newest > entry.Timestamp || v.first > entry.Offset):
-			return at, false, -1 // nothing to bisect, or an entry is wrong
+			return at, false, -1 // the interval cannot be searched, or an index entry is wrong
 		case v.newest >= timestamp:
 			at, found = s.bisect(it, v, timestamp)
 			return at, found && at.Offset >= start, -1
@@ -53,7 +53,7 @@ func (s *Segment) TimeAt(it *record.Iterator, timestamp, start int64) (at Timest
 	return at, false, -1
 }
 
-// maxTimeIntervals is how many intervals TimeAt looks into.
+// maxTimeIntervals is the maximum number of intervals that TimeAt examines.
 const maxTimeIntervals = 4
 
 // bisect finds the first record of v whose timestamp is at least timestamp; v.rising must be set.

@@ -20,8 +20,8 @@ type ReindexOptions struct {
 	// batch's offsets are below OverflowBelow, the batch is valid and the call ends with
 	// ErrOffsetOverflow. Otherwise the batch counts as damage.
 	OverflowBelow int64
-	// Visit, if not nil, sees every good batch. Its error ends the call, and the
-	// indexes stay as they are.
+	// Visit, if not nil, is called for every good batch. If it returns an error, Reindex stops and
+	// leaves the indexes unchanged.
 	Visit func(pos int64, b record.Batch) error
 }
 
@@ -57,8 +57,8 @@ func (s *Segment) Reindex(o ReindexOptions) (Recovery, error) {
 	return r, nil
 }
 
-// CutZeros truncates the log file of a segment that is not open to end, and fsyncs it. Reindex must
-// have found only zeros after end.
+// CutZeros truncates the log file to `end` bytes and fsyncs it. The segment must not be open. Reindex
+// must have found only zeros after the position `end`.
 func (s *Segment) CutZeros(end int64) error {
 	s.open.Lock()
 	defer s.open.Unlock()
@@ -83,9 +83,9 @@ func (s *Segment) hasEntries() bool {
 	return ix.Len() > 0
 }
 
-// rebuild writes the indexes to temporary files, fsyncs them and renames them into place, because a
-// partial index left by a crash would look complete. It skips damage in the log, so the index still
-// covers the batches after it.
+// rebuild writes the indexes to temporary files, fsyncs them and renames them into place. It does not
+// write in place, because a partial index left by a crash would look complete. Damage in the log is
+// skipped, so the indexes also cover the batches after the damage.
 func (p *replay) rebuild(offsets, times bool) error {
 	s := p.s
 	var err error
@@ -141,7 +141,7 @@ const (
 	defaultIndexMaxBytes = 10 << 20
 )
 
-// offsetEntries and timeEntries are what a replay needs of an index.
+// offsetEntries and timeEntries are the index methods that a replay uses.
 type (
 	offsetEntries interface {
 		Append(offset, position int64) error
@@ -153,7 +153,8 @@ type (
 	}
 )
 
-// countedOffsets counts the entries that an index of its size would take.
+// countedOffsets replaces an offset index in a dry run. It only counts the entries, up to the capacity
+// of a real index.
 type countedOffsets struct{ n, max int }
 
 func (c *countedOffsets) Len() int { return c.n }

@@ -15,8 +15,8 @@ import (
 
 // Recovery describes what Recover found and did.
 type Recovery struct {
-	Batches int64 // good batches
-	Bytes   int64 // their length
+	Batches int64 // number of good batches
+	Bytes   int64 // total length of the good batches
 	// Cut is the number of bytes removed after the last good batch. Reason is why the scan stopped
 	// there, or nil if nothing was cut.
 	Cut    int64
@@ -24,13 +24,13 @@ type Recovery struct {
 	// Zeros is true if only zeros were cut: preallocated space (Options.AheadBytes), or blocks that
 	// a crash left unwritten.
 	Zeros bool
-	// Reach is a lower bound on the log end offset before the cut, judging by the removed bytes.
-	// See Part.Reach.
+	// Reach is a lower bound on the log end offset before the truncation. It is derived from the
+	// removed bytes; see Part.Reach.
 	Reach int64
-	// Stranded is true if there are good batches among what was cut.
+	// Stranded is true if the removed bytes contain good batches.
 	Stranded bool
-	// SetAside is the name of the file that the removed bytes were copied to,
-	// because there were good batches among them; else empty.
+	// SetAside is the name of the file that holds a copy of the removed bytes. A copy is made only if
+	// those bytes contain good batches; otherwise SetAside is empty.
 	SetAside string
 	// Damage is the first damage that was left in place because it lies inside the log, or nil.
 	Damage error
@@ -40,8 +40,8 @@ type Recovery struct {
 	// scan from the last entry. Before such a segment is sealed, space must be freed or its indexes
 	// must be removed; see Unindex.
 	NoRoom bool
-	// Unsure is the start of the range [Unsure, Bytes) that may not be on disk: the batches at or
-	// above RecoverOptions.Durable. See Rewrite.
+	// Unsure is the position of the first batch that reaches the offset RecoverOptions.Durable. The
+	// bytes in the range [Unsure, Bytes) may not be on disk. See Rewrite.
 	Unsure int64
 	// NotResized is true if RecoverOptions.Resize failed because the disk is full. See WriteAgain.
 	NotResized bool
@@ -57,12 +57,12 @@ type RecoverOptions struct {
 	// and leaves the log unchanged. A torn or zeroed tail is still truncated, since its data is
 	// already lost.
 	Durable int64
-	// Resize sets the file size again to its current value, so that the next fsync covers it.
-	// Rewrite explains why.
+	// Resize makes recovery set the file's size to its current value, so that the next fsync writes the
+	// size to disk. Rewrite explains why this is needed.
 	Resize bool
-	// MayOverflow is set for a segment that an old broker may have written: a
-	// batch whose offset does not fit is then good, and ends the recovery with
-	// ErrOffsetOverflow. Otherwise it is damage.
+	// MayOverflow is set if an old broker may have written the segment. A batch whose relative offset
+	// overflows 32 bits is then valid, and ends the recovery with ErrOffsetOverflow. Without
+	// MayOverflow, such a batch counts as damage.
 	MayOverflow bool
 	// From, if not nil, is a checkpoint for which Matches returned true. Recovery does not read the
 	// batches before it, and keeps their index entries.
@@ -72,18 +72,18 @@ type RecoverOptions struct {
 	Visit func(h record.Summary, load func() (record.Batch, error)) error
 }
 
-// Recover reads the whole log of the segment, checks every batch, truncates the file after the last
-// good one and rebuilds both indexes, exactly as Kafka does after an unclean shutdown
-// (LogSegment.recover): each batch that starts more than the index interval after the last indexed
-// one gets an entry, regardless of the sets in which the batches were appended. The segment is
-// writable afterwards.
+// Recover reads the segment's whole log file, checks every batch, truncates the file after the last
+// good batch and rebuilds both indexes. This is exactly what Kafka does after an unclean shutdown
+// (LogSegment.recover). A batch gets an index entry if it starts more than the index interval after the
+// last indexed batch, regardless of how the batches were grouped into sets when they were appended. The
+// segment is writable afterwards.
 //
 // Records are not decoded: a batch with a matching checksum is accepted. An error that matches
 // ErrOffsetOverflow means that the segment must be split.
 //
-// Recover does not make the recovered batches durable. That takes Rewrite and then Sync, during
-// which the segment can be read and appended to. It does fsync a truncation, unless only zeros were
-// removed.
+// Recover does not make the recovered batches durable. To do that, call Rewrite and then Sync; the
+// segment can be read and appended to during those calls. Recover does fsync a truncation, unless only
+// zeros were removed.
 func (s *Segment) Recover(o RecoverOptions) (Recovery, error) { return s.Apply(nil, o) }
 
 // A Plan is the result of scanning a segment for recovery, before any file is changed.
@@ -184,7 +184,9 @@ func (s *Segment) cutLocked(r *Recovery, o RecoverOptions) error {
 		}
 	}
 	if err := s.open.log.Truncate(r.Bytes); err != nil || r.Zeros {
-		return err // no fsync: zeros that reappear after a crash lie past any appends, so they are harmless
+		// Zeros need no fsync. If they reappear after a crash, they come after any appended batches, so
+		// they are harmless.
+		return err
 	}
 	// Make the truncation durable. Otherwise a crash could restore the bad bytes, and a second
 	// recovery would stop at them and lose later appends.
@@ -212,11 +214,12 @@ func resize(f vfs.File, size int64) error {
 	return errors.Join(f.Truncate(size+1), f.Truncate(size))
 }
 
-// Rewrite writes the batches at positions [from, end) again in place, so that the next Sync covers
-// them. An fsync in the previous process may have failed. The kernel then marks the unwritten pages
-// clean: it keeps serving them from the page cache, but no later fsync writes them. It may also
-// evict them and return what the disk holds. So Rewrite writes only batches that it has validated,
-// and returns a *CorruptionError for anything else.
+// Rewrite writes the batches at positions [from, end) back to the same positions, so that the next Sync
+// writes them to disk. This is needed because an fsync in the previous process may have failed. After a
+// failed fsync, the kernel marks the unwritten pages as clean. It keeps serving them from the page
+// cache, but no later fsync writes them. The kernel may also evict these pages and return what the disk
+// holds instead. So Rewrite writes only batches that it has validated, and returns a *CorruptionError
+// for any other bytes.
 //
 // Reads and appends may run concurrently; truncation waits. The cost is that of reading, checking
 // and copying the bytes once.
@@ -246,7 +249,7 @@ func (s *Segment) rewrite(f vfs.File, from, end int64) error {
 		batchEnd := part.Position + part.Size
 		b, ok := w.held(from, batchEnd)
 		switch {
-		case !ok: // a large batch, of which the walk keeps only the end
+		case !ok: // the batch is large, so only its last bytes are still buffered
 			if err := writeAgain(f, from, batchEnd); err != nil {
 				return err
 			}
@@ -262,8 +265,9 @@ func (s *Segment) rewrite(f vfs.File, from, end int64) error {
 	return s.CutShort(w.Err())
 }
 
-// WriteAgain is Rewrite up to the current end of the segment. It also performs the resize that
-// Recover skipped on a full disk. The caller must prevent concurrent appends.
+// WriteAgain is like Rewrite, but always continues to the current end of the segment. It also performs
+// the resize (RecoverOptions.Resize) that Recover skips on a full disk. The caller must prevent
+// concurrent appends.
 func (s *Segment) WriteAgain(from int64) error {
 	if err := s.Acquire(); err != nil {
 		return err
@@ -319,9 +323,10 @@ func (s *Segment) openForRecoveryLocked(from *Mark) error {
 	return s.beginAborted()
 }
 
-// WriteAgain sets the size of the log file f again to end, its current size, and rewrites the bytes
-// [from, end) in place, so that the next fsync covers both. It does not validate the bytes: it
-// serves package repair, which syncs a damaged file before it repairs it. See Rewrite.
+// WriteAgain marks data of the log file f as dirty, so that the next fsync writes it to disk;
+// Segment.Rewrite explains why. The argument `end` must be the current size of f. WriteAgain sets the
+// file's size to that same value, and writes the bytes in [from, end) back to the same positions. It
+// does not validate the bytes, because package repair uses it to sync a damaged file before the repair.
 func WriteAgain(f vfs.File, from, end int64) error {
 	if err := resize(f, end); err != nil {
 		return err
@@ -336,10 +341,11 @@ func writeAgain(f vfs.File, from, end int64) error {
 	})
 }
 
-// setAside copies the bytes about to be truncated to a file next to the log. A crash that loses the
-// middle of the last writes leaves good batches after the hole. They were never reported durable,
-// but an operator may want to inspect them. An existing file of the same name holds the same bytes,
-// or a part of them left by a crash, so it is safe to overwrite.
+// setAside saves a copy of the bytes that are about to be truncated. The copy is a file in the log's
+// directory. If a crash loses the middle of the last writes, good batches remain after the hole. These
+// batches were never reported as durable, but an operator may want to inspect them. It is safe to
+// overwrite an existing file of the same name, because that file holds the same bytes, or a part of
+// them after a crash.
 func (s *Segment) setAside(r *Recovery, end int64) error {
 	h := sha256.New()
 	hash := func(b []byte, _ int64) error {
@@ -383,10 +389,10 @@ func eachChunk(f vfs.File, pos, end int64, do func(b []byte, pos int64) error) e
 	return nil
 }
 
-// Examine reports what Recover would find, truncate or reject, and changes nothing. It reads up to
-// the first batch that reaches the offset until, or everything if until is 0. The segment must not
-// be open, and is closed afterwards. NextOffset then returns the offset after the last good batch
-// read.
+// Examine reports what Recover would find, truncate or reject, and changes nothing. It stops after the
+// first batch that reaches the offset `until`. If `until` is 0, it reads the whole file. The segment
+// must not be open, and is closed afterwards. NextOffset then returns the offset after the last good
+// batch that was read.
 //
 // Deprecated: Use seglog.Verify or package verify, which also change nothing.
 func (s *Segment) Examine(o RecoverOptions, until int64) (Recovery, error) {

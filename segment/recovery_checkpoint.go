@@ -41,8 +41,8 @@ const endingBytes = 4 << 10
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// extend updates c to cover length bytes of the file from start. It reads only the bytes that c
-// does not cover yet.
+// extend updates c to be the checksum of the file's bytes in [start, start+length). It reads only the
+// bytes that c does not cover yet.
 func (c *Checksum) extend(fsys vfs.FS, path string, start, length int64) error {
 	if length < c.Length {
 		*c = Checksum{}
@@ -67,7 +67,8 @@ func (c *Checksum) extend(fsys vfs.FS, path string, start, length int64) error {
 
 var sumBuffers = sync.Pool{New: func() any { return new([seekChunk]byte) }}
 
-// sumFiles extends the checksums of m to m.Position in the log and to the given index lengths.
+// sumFiles updates the checksums in m. The log's checksum then ends at m.Position, and each index
+// checksum covers the given number of bytes.
 func (s *Segment) sumFiles(m *Mark, offsets, times, aborted int64) error {
 	ending := min(m.Position, endingBytes)
 	m.Aborted.Length = max(m.Aborted.Length, 0)
@@ -84,9 +85,9 @@ func (s *Segment) sumFiles(m *Mark, offsets, times, aborted int64) error {
 
 var errNoMark = errors.New("the indexes are incomplete")
 
-// Mark returns a checkpoint for the end of a segment that this process has written or recovered.
-// unsure is the number of trailing bytes that must be rewritten after a crash. Only the writer may
-// call Mark. It does not fsync.
+// Mark returns a checkpoint for the current end of the segment. This process must have written or
+// recovered the segment. The argument `unsure` is the number of bytes at the end of the log that must
+// be rewritten after a crash. Only the writer may call Mark. Mark does not fsync.
 func (s *Segment) Mark(unsure int64) (Mark, error) {
 	if err := s.Acquire(); err != nil {
 		return Mark{}, err
@@ -142,8 +143,8 @@ func (s *Segment) SyncMarked() error {
 	return err
 }
 
-// Matches reports whether the files still begin as they did when m was taken. It reads the
-// indexes and one page of the log.
+// Matches reports whether the parts of the files that m covers are unchanged since m was created. It
+// reads the indexes and one page of the log.
 func (s *Segment) Matches(m Mark) bool {
 	if m.Base != s.base || m.NextOffset < s.base || min(m.Unsure, m.Offsets.Length, m.Times.Length) < 0 || m.Unsure > m.Position {
 		return false
@@ -179,7 +180,7 @@ func (p *replay) startAt(m *Mark, end int64) {
 	if m.NextOffset <= p.recovery.Durable {
 		p.out.Unsure = m.Position
 	}
-	if m.Sealed { // reading the preallocated space of many segments would add up
+	if m.Sealed { // skip the preallocated space, which is slow to read for many segments
 		end = min(end, m.Position+endingBytes)
 	}
 	p.walk.Reset(p.s.open.log, p.s.base, m.Position, end)

@@ -17,7 +17,7 @@ type replay struct {
 	offsets  offsetEntries                         // nil: this index is not rebuilt
 	times    timeEntries                           // nil: likewise
 	recovery *RecoverOptions                       // nil: step over damage instead of stopping there
-	visit    func(pos int64, b record.Batch) error // of ReindexOptions
+	visit    func(pos int64, b record.Batch) error // ReindexOptions.Visit
 
 	overflowBelow int64 // see ReindexOptions
 
@@ -26,7 +26,7 @@ type replay struct {
 	out         Recovery
 	newest      TimestampOffset
 	lastIndexed int64
-	planned     []plannedEntry // of a recovery
+	planned     []plannedEntry // the index entries that a recovery will write
 	walk        Walker
 	load        func() (record.Batch, error) // loads the current batch
 }
@@ -128,9 +128,9 @@ func (p *replay) fault(part Part) (bad, err error) {
 }
 
 // moved detects a corrupt base offset, which no checksum covers. `first` is the batch's first offset,
-// and `want` is the expected offset. If first < want, the batch overlaps the previous batch. If first
-// > want, there is a gap, and the base offset is corrupt if the next batch begins inside that gap or
-// inside this batch.
+// and `want` is the expected offset. If `first` is lower, the batch overlaps the previous batch. If
+// `first` is higher, there is a gap. The base offset is then corrupt if the next batch begins inside
+// that gap or inside this batch.
 func (s *Segment) moved(w *Walker, part Part, first, want int64) (bad, err error) {
 	h := part.Summary
 	if first == want {
@@ -163,8 +163,8 @@ func (w *Walker) firstOffset(otherwise int64) (int64, error) {
 	return otherwise, nil
 }
 
-// stop handles the first bad part in a recovery. It records whether good batches would be
-// truncated, and fails instead of truncating durable bytes.
+// stop handles the first bad part that a recovery finds. It notes in p.out whether the truncation would
+// remove good batches. It returns an error if the truncation would remove durable bytes.
 func (p *replay) stop(part Part, bad error) error {
 	if p.s.nextOffset >= p.recovery.Durable {
 		part = p.walk.EndBegun()
@@ -215,9 +215,9 @@ func (p *replay) take(part Part) error {
 	return p.visit(part.Position, b)
 }
 
-// index adds an entry to each index. A rebuild may produce more entries than the appends did,
-// because they indexed each set at most once and the settings may have changed. A full index
-// accepts no more entries, and look-ups scan from its last one.
+// index adds an entry to each index. A rebuild may produce more entries than the original appends did,
+// because an append adds at most one entry per set, and because the settings may have changed. So an
+// index may fill up. Further entries are then dropped, and look-ups scan from the last entry.
 func (p *replay) index(lastOffset, pos int64) error {
 	if p.out.NoRoom {
 		return nil
@@ -236,8 +236,9 @@ func (p *replay) index(lastOffset, pos int64) error {
 	return nil
 }
 
-// tolerateNoSpace records a full disk during recovery and suppresses the error. Recovery must
-// succeed on a full disk, because a log must be open before any of it can be deleted.
+// tolerateNoSpace returns err, unless err reports a full disk during a recovery. In that case it sets
+// p.out.NoRoom and returns nil. Recovery must succeed on a full disk, because a log must be open before
+// any of its segments can be deleted.
 func (p *replay) tolerateNoSpace(err error) error {
 	if p.recovery == nil || !vfs.IsNoSpace(err) {
 		return err

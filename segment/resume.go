@@ -8,8 +8,8 @@ import (
 	"github.com/seglog/seglog/record"
 )
 
-// resume returns the position of the next good batch after an invalid frame, or the end. It tries
-// the frame's size field first, since that may be intact.
+// resume returns the position of the next good batch after an invalid frame, or w.end if there is none.
+// It first tries the position that the frame's size field gives, because that field may be intact.
 func (w *Walker) resume() (int64, error) {
 	if w.end-w.pos >= record.MinFrame {
 		b, err := w.peek(w.pos)
@@ -26,8 +26,8 @@ func (w *Walker) resume() (int64, error) {
 	return w.search(w.pos + 1)
 }
 
-// MaxSpan is how far above its base a segment's offsets can lie and still be read. A segment
-// spans 31 bits, but brokers before 1.1 made some that span more.
+// MaxSpan is the exclusive limit on offset - base for a readable batch. Relative offsets normally fit
+// in 31 bits, but Kafka brokers before version 1.1 wrote some segments with larger relative offsets.
 const MaxSpan int64 = 1 << 33
 
 // plausible reports whether a batch of this segment could start at offset.
@@ -35,8 +35,8 @@ func (w *Walker) plausible(offset int64) bool {
 	return offset >= w.base && offset-w.base < MaxSpan
 }
 
-// lookAhead is how far past a candidate batch a search looks for the next one, to check that their
-// offsets are consistent.
+// lookAhead is the number of bytes after a candidate batch in which a search looks for the next batch.
+// The search then checks that the offsets of the two batches are consistent.
 const lookAhead = 1 << 20
 
 // search returns the position of the first good batch at or after pos, or w.end if there is none. It
@@ -68,8 +68,8 @@ func (w *Walker) search(pos int64) (int64, error) {
 	}
 }
 
-// between reports whether the offsets of the batch at pos, which is followed by damage, lie between
-// those of the good batches before and after it.
+// between is called for a batch at pos that is followed by damage. It reports whether the batch's
+// offsets are above those of the previous good batch and below those of the next good batch.
 func (w *Walker) between(pos int64, s record.Summary) (bool, error) {
 	if s.BaseOffset <= w.last {
 		return false, nil

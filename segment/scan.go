@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// seekChunk is how much a look-up reads first: an index interval, its
-	// batch, and a little more. Each further read doubles, up to scanChunk.
+	// seekChunk is the size of a look-up's first read. It covers an index interval, the batch that ends
+	// the interval, and a little more. Each further read is twice as large, up to scanChunk.
 	seekChunk = 16 << 10
 	scanChunk = 256 << 10
 )
@@ -22,20 +22,20 @@ const (
 // Scanner walks the batches of a segment in file order. The zero value is
 // ready for Reset; it keeps its buffer from one segment to the next.
 //
-// It checks that offsets rise from batch to batch, because the CRC does not cover the base offset.
-// See order.go.
+// A Scanner checks that offsets increase from batch to batch, because the CRC does not cover the base
+// offset. See order.go.
 //
 // The segment must be acquired during every call of Header, Batch, Checked and
 // SkipDamage. What they return aliases the scanner's buffer and is valid until the
 // next call of Header, Batch or Reset.
 type Scanner struct {
 	seg   *Segment
-	pos   int64 // of the current batch
-	end   int64 // nothing at or beyond it is read
-	size  int64 // of the current batch, 0 before Header
+	pos   int64 // position of the current batch
+	end   int64 // the scan reads nothing at or after this position
+	size  int64 // size of the current batch; 0 until its header is read
 	chunk int
 
-	head record.Summary // of the current batch, if seen
+	head record.Summary // header of the current batch; valid if `seen` is true
 	seen bool
 	neighbours
 
@@ -46,7 +46,7 @@ type Scanner struct {
 	ahead int64                   // position of the next batch, if `frame` holds its whole header; see Skip
 
 	walk    *Walker // finds batches after damage; created on first use
-	walking bool    // walk has been reset for the current range
+	walking bool    // the field `walk` has been reset for the current range
 
 	// Trace, if not nil, records the steps of a look-up for logtool. Reset keeps it.
 	Trace *trace.Trace
@@ -69,8 +69,8 @@ func (c *Scanner) Forget() {
 	c.source, c.seen, c.walking, c.ahead = fromFile, false, false, 0
 }
 
-// Extend sets a new end for the scan: a later one after appends, or an earlier one after a
-// truncation. An earlier end discards the read-ahead buffer.
+// Extend sets a new end position for the scan. The end moves forward after appends, and backward after
+// a truncation. Moving it backward discards the read-ahead buffer.
 func (c *Scanner) Extend(end int64) {
 	if end < c.end {
 		c.Forget()
@@ -88,7 +88,7 @@ func (c *Scanner) Position() int64 { return c.pos }
 // End is where the scan stops.
 func (c *Scanner) End() int64 { return c.end }
 
-// Segment is what is being scanned.
+// Segment returns the segment that is being scanned.
 func (c *Scanner) Segment() *Segment { return c.seg }
 
 // Header returns the summary of the current batch's header, or io.EOF at the end. It returns a
@@ -167,7 +167,8 @@ func (c *Scanner) All() iter.Seq2[record.Summary, error] {
 	}
 }
 
-// eachGood calls visit for the headers from the current batch on, and leaves damage to readers.
+// eachGood calls visit for the header of the current batch and of each later batch. It skips damage,
+// which is left for readers to report.
 func (c *Scanner) eachGood(visit func(record.Summary)) error {
 	for h, err := range c.All() {
 		if err == nil {
@@ -260,8 +261,8 @@ func (c *Scanner) Held() (record.Batch, bool) {
 	return batch, true
 }
 
-// Advance moves to the next batch. Header, Batch or Checked must first have returned the current
-// batch, or a *CorruptionError for its checksum.
+// Advance moves to the next batch. Before the call, Header, Batch or Checked must have returned the
+// current batch, or Checked must have returned a *CorruptionError for the batch's checksum.
 func (c *Scanner) Advance() {
 	if c.seen {
 		c.passed, c.before = c.pos, c.last
@@ -276,9 +277,8 @@ func (c *Scanner) damage(length, first, last int64, err error) error {
 	return c.seg.corrupt(c.pos, length, first, last, err)
 }
 
-// window returns n bytes from the current position, which must not reach
-// beyond the end: what is read is bounded by the file, not by what a header
-// claims.
+// window returns n bytes that start at the current position. The caller must ensure that they do not
+// extend past c.end, so that the size of a read is limited by the file and not by what a header claims.
 func (c *Scanner) window(n int64) ([]byte, error) {
 	off := c.pos - c.start
 	if off >= 0 && off+n <= int64(len(c.buf)) && c.source != fromAhead {
@@ -304,16 +304,17 @@ func (c *Scanner) window(n int64) ([]byte, error) {
 	return nil, fmt.Errorf("read %s at position %d: %w", c.seg.Name(), c.pos, err)
 }
 
-// Skip is like Advance, but for a caller that needs only headers. After a large batch it reads just
-// the next header. That takes a system call, which costs as much as copying about 14 KiB.
+// Skip is like Advance, but for a caller that needs only headers. After a large batch, the scanner
+// reads just the next header instead of a whole chunk. Each such read takes a system call, which costs
+// as much as copying about 14 KiB, so a batch counts as large from that size on.
 func (c *Scanner) Skip() {
 	if c.pass() {
 		c.chunk, c.calls = 2*record.HeaderSize, c.pos+scanChunk
 	}
 }
 
-// pass calls Advance and reports whether the batch was large. If so, it buffers the next header,
-// provided that the order check has already read it.
+// pass calls Advance and reports whether the batch that it left was large. After a large batch, it puts
+// the next header in the buffer if inOrder has already read that header.
 func (c *Scanner) pass() (large bool) {
 	large = c.size >= 14<<10
 	c.Advance()

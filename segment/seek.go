@@ -18,14 +18,15 @@ const (
 	// maxFirstRead limits the bytes that a look-up reads needlessly if the index is damaged or very
 	// sparse.
 	maxFirstRead = 2 << 20
-	// guessPause is the number of look-ups that skip the single-batch guess after a wrong guess.
+	// guessPause is the number of look-ups for which seekIndexedBatch makes no guess after it has
+	// guessed wrong.
 	guessPause = 32
 )
 
 // span holds the three index entries in the diagram above.
 type span struct {
 	from, to index.Entry
-	next     int64 // position
+	next     int64 // position in the third entry, or the size of the log
 }
 
 func (s *Segment) spanOf(slot int, size int64) span {
@@ -70,8 +71,8 @@ func (s *Segment) seekIndexedBatch(c *Scanner, offset int64, p span, b Bound, si
 	return false
 }
 
-// seekInterval positions c at the first batch of the interval that ends with index entry slot. It
-// returns false if the log does not match the index.
+// seekInterval positions c at the first batch of the interval that ends with the index entry number
+// `slot`. It returns false if the log does not match the index.
 func (s *Segment) seekInterval(c *Scanner, offset int64, slot int, b Bound, size int64) bool {
 	p := s.spanOf(slot, size)
 	if s.seekIndexedBatch(c, offset, p, b, size) {

@@ -70,11 +70,12 @@ type Counter interface {
 	Add(delta int64) int64
 }
 
-// Tracker is a Counter that also learns which segments CloseIdle may close.
+// Tracker is a Counter that is also notified of the segments that CloseIdle may close.
 type Tracker interface {
 	Counter
-	// Track records the state of s: open if its files are open, resting if it keeps only its
-	// mappings. The lock of s is held, so Track must not call methods of s.
+	// Track is called when the state of s changes. The argument `open` is true if the files of s are
+	// open. The argument `resting` is true if s is idle, with its files closed and its mappings kept.
+	// The lock of s is held during the call, so Track must not call methods of s.
 	Track(s *Segment, open, resting bool)
 }
 
@@ -87,10 +88,11 @@ type TimestampOffset struct {
 
 // Segment is one segment of a log. The package comment says which goroutine may call which method.
 //
-// Programs use a Segment to read one file on its own. The methods that manage it as part of a log
-// are for the seglog package's own use: those for recovery (Plan, Apply, Mark, Rewrite), idle files
-// (Park, Wake, CloseIdle), the position cache (Remember, RecordAt, TimeAt), the transaction index
-// (DistrustAborted, ListAborted) and renaming. Use seglog.Log, or packages verify and repair.
+// Programs use a Segment to read a single segment, outside any log. The following methods manage a
+// segment as part of a log, and are meant only for package seglog: recovery (Plan, Apply, Mark,
+// Rewrite), idle files (Park, Wake, CloseIdle), the position cache (Remember, RecordAt, TimeAt), the
+// transaction index (DistrustAborted, ListAborted) and renaming. For those tasks, programs should use
+// seglog.Log, or packages verify and repair.
 type Segment struct {
 	base int64
 	dir  string
@@ -99,26 +101,27 @@ type Segment struct {
 	// File name suffixes. They change only when the segment replaces others; see RenameLog.
 	logSuffix, indexSuffix atomic.Pointer[string]
 
-	// size is the length of the whole batches in the log file. The writer
-	// publishes it after the bytes are written, so that a reader never sees
-	// part of a batch below it. -1 until a lazily opened segment is opened.
+	// size is the total length of the complete batches in the log file. The writer updates size only
+	// after it has written the bytes, so a reader never sees a partial batch below this position. For a
+	// lazily opened segment, size is -1 until the files are opened.
 	size atomic.Int64
 	// synced is the size at the last Sync. It only affects the choice of write strategy.
 	synced atomic.Int64
 
-	// open guards the open files. A reader holds it shared for the duration of one read, so no read
-	// is in progress while it is held exclusively (to open, truncate or close).
+	// open holds the open files and the lock that guards them. A reader holds the lock in shared mode
+	// for the duration of one read. Opening, truncating and closing hold it exclusively, so no read is
+	// in progress during those operations.
 	open struct {
 		sync.RWMutex
 		files
 		isOpen  bool
-		resting bool      // open and mapped, but without descriptors; see idle_mappings.go
+		resting bool      // idle, with its files closed and its mappings kept; see idle_mappings.go
 		seen    fileState // state of the log file when its end was last determined
-		parked  bool      // writable, but closed or open read-only; only the writer changes it
+		parked  bool      // closed by Park and not reopened for writing; only the writer changes it
 		id      identity
 
 		aborted listPlace
-		list    []AbortedTxn // with listInMemory
+		list    []AbortedTxn // the aborted transactions, if aborted == listInMemory
 	}
 
 	// newest is the largest timestamp in the segment and the last offset of
@@ -129,8 +132,8 @@ type Segment struct {
 		known bool
 	}
 
-	listed   fs.FileInfo // see Listed; or nil
-	outdated atomic.Bool // its path was found to refer to a different file
+	listed   fs.FileInfo // the log file's state in a directory listing, or nil; see Listed
+	outdated atomic.Bool // the segment's path was found to refer to a different file
 
 	absent      bool        // see OpenAbsent
 	distrusted  bool        // see DistrustAborted
@@ -158,11 +161,11 @@ type Segment struct {
 
 	// Only the writer uses the remaining fields.
 	marked      *Mark     // the last Mark, reused for its checksums; nil after a truncation or rebuild
-	indexesOwed bool      // see completeIndexes
+	indexesOwed bool      // recovery left index entries unwritten; see completeIndexes
 	sinceIndex  int64     // bytes since the last index entry
 	nextOffset  int64     // last offset + 1, when writable
 	anchor      int64     // see RollAnchor
-	created     time.Time // when this process created or opened it
+	created     time.Time // when this process created or opened the segment
 }
 
 // mode is the lifecycle state of a segment.
@@ -192,9 +195,9 @@ type fileState struct {
 
 type files struct {
 	log    vfs.File
-	writer logWriter        // of log
-	index  *index.Index     // nil: missing or unusable, and read-only
-	time   *timeindex.Index // nil: likewise
+	writer logWriter        // appends to the log file
+	index  *index.Index     // nil if the index is missing or unusable and was not rebuilt
+	time   *timeindex.Index // nil in the same cases as index
 	txn    *txnindex.Index
 
 	onlyRead   bool  // no file is open for writing
@@ -205,7 +208,7 @@ type files struct {
 // Acquire, so the cost of opening a log does not grow with the number of its segments. A relative
 // dir is resolved again on each access.
 func Open(dir string, base int64, opts Options) *Segment {
-	if opts.Suffix != "" { // written once, in large pieces
+	if opts.Suffix != "" { // such a segment is written once, in large pieces
 		opts.AheadBytes = 0
 	}
 	s := &Segment{base: base, dir: dir, opts: opts, anchor: -1, created: time.Now()}
@@ -228,10 +231,10 @@ func OpenAbsent(dir string, base int64, opts Options) *Segment {
 	return s
 }
 
-// Create makes a new, empty, writable segment. It never overwrites a live .log file with that base
-// offset, but returns an *ExistsError: the caller knows its segments and has already handled the
-// files left by a crash. Any other existing files of a live segment, and all existing files of a
-// segment with a suffix, are leftovers and are replaced.
+// Create makes a new, empty, writable segment. If a live .log file with that base offset exists, Create
+// does not overwrite it and returns an *ExistsError. Such a file is unexpected, because the caller
+// knows its segments and has already handled the files left by a crash. Existing index files are
+// leftovers and are replaced. If opts.Suffix is set, an existing log file is replaced too.
 func Create(dir string, base int64, opts Options) (*Segment, error) {
 	s := Open(dir, base, opts)
 	flag := os.O_EXCL
@@ -286,7 +289,8 @@ func (s *Segment) createIndexes() error {
 	return nil
 }
 
-// smallIndex is the size below which a copy of an index is quicker to open and to search than a mapping.
+// smallIndex is the size below which an index is copied into memory instead of being mapped, because a
+// small copy is quicker to open and to search.
 const smallIndex = 1 << 10
 
 func (s *Segment) indexOptions() index.Options {
@@ -337,16 +341,16 @@ func (s *Segment) Size() (int64, error) {
 // End is like Size, but returns -1 for a segment that was not opened yet.
 func (s *Segment) End() int64 { return s.size.Load() }
 
-// NextOffset is the last offset of the segment + 1, or the base offset while
-// it is empty. For the writer, and only while the segment is writable.
+// NextOffset returns the last offset of the segment + 1, or the base offset if the segment is empty.
+// Only the writer may call it, and only while the segment is writable.
 func (s *Segment) NextOffset() int64 { return s.nextOffset }
 
-// Created is when this process created or opened the segment; segment.ms
-// counts from it while no batch has a timestamp.
+// Created returns the time at which this process created or opened the segment. As long as no batch has
+// a timestamp, segment.ms is measured from this time.
 func (s *Segment) Created() time.Time { return s.created }
 
-// RollAnchor is the largest timestamp of the segment's first batch, from
-// which segment.ms counts; -1 while there is none.
+// RollAnchor returns the timestamp from which segment.ms is measured: the largest timestamp of the
+// segment's first batch. It returns -1 if there is no such timestamp.
 func (s *Segment) RollAnchor() int64 { return s.anchor }
 
 // IndexesFull reports whether one more index entry might not fit, which is a
@@ -372,5 +376,5 @@ func Prepare(dir string, opts Options) (*Spare, error) { return &Spare{dir, opts
 // Adopt creates the segment; see Create.
 func (p *Spare) Adopt(base int64) (*Segment, error) { return Create(p.dir, base, p.opts) }
 
-// Discard gives up the spare.
+// Discard does nothing, because a Spare has no files.
 func (p *Spare) Discard() error { return nil }

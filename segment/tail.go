@@ -53,8 +53,8 @@ func (s *Segment) findEndLocked() error {
 	return nil
 }
 
-// positionLocked is where the first batch with a last offset at or above
-// offset starts, or the size of the log.
+// positionLocked returns the position of the first batch whose last offset is >= offset. If there is no
+// such batch, it returns the size of the log.
 func (s *Segment) positionLocked(offset int64) (int64, error) {
 	var c Scanner
 	err := s.SeekOffset(&c, offset)
@@ -64,14 +64,15 @@ func (s *Segment) positionLocked(offset int64) (int64, error) {
 	return c.pos, err
 }
 
-// BoundTail limits a read-only segment, the last of its log, to the complete and valid batches
-// currently in the file. A writer may be in the middle of the next batch, and an unclean shutdown
-// may have left arbitrary bytes. A later call picks up what was appended since. The result
-// describes the bytes past the end.
+// BoundTail sets the end of a read-only segment that is the last segment of its log. The segment then
+// includes only the complete and valid batches that are currently in the file. Other bytes may follow,
+// because a writer may be in the middle of the next batch, or an unclean shutdown may have left
+// arbitrary bytes. The result describes those bytes. Call BoundTail again to include batches that were
+// appended later.
 //
-// Damage followed by valid batches is part of the log, which then extends to the last valid batch;
-// the log must not appear to end earlier. Trailing damage is also part of the log if it lies below
-// durable, the offset up to which everything was fsynced.
+// If valid batches follow damaged bytes, the segment extends to the last valid batch and includes the
+// damage, because the log must not appear to end early. Damage at the end of the file is also included
+// if it lies below the offset `durable`, up to which everything was fsynced.
 func (s *Segment) BoundTail(durable int64) (Recovery, error) {
 	s.open.Lock()
 	defer s.open.Unlock()
@@ -189,9 +190,9 @@ func (t *tail) stop(w *Walker, part Part, bad error) (err error) {
 	return err
 }
 
-// resume continues at a valid batch after invalid bytes. It returns false if that batch lies inside
-// a partly written one: record data may contain bytes that parse as batches, but those do not
-// belong to the log.
+// resume is called for each valid batch, and continues the log there if invalid bytes came before it.
+// It returns false if the batch lies inside a partly written batch. This can happen because record data
+// may contain bytes that parse as a batch. Such bytes are not a batch of the log.
 func (t *tail) resume(w *Walker, next Part) (bool, error) {
 	if t.out.Reason != nil && t.begun != nil && t.nextOffset >= t.durable {
 		if in, err := w.holds(t.begun, next.Position); in || err != nil {
@@ -203,8 +204,8 @@ func (t *tail) resume(w *Walker, next Part) (bool, error) {
 	return true, nil
 }
 
-// newestBelow updates newest with the batches before position from. The last time index entry
-// covers the batches up to it, and the remaining ones are scanned.
+// newestBelow updates *newest from the batches before the position `from`. It uses the last time index
+// entry, and scans the batches that this entry does not cover.
 func (s *Segment) newestBelow(from int64, newest *TimestampOffset) error {
 	var unknown int64 // the time index does not cover the log from this position on
 	if last, ok := s.lastTimeEntry(); ok && last.Offset < s.nextOffset {
@@ -224,8 +225,8 @@ func (s *Segment) newestBelow(from int64, newest *TimestampOffset) error {
 	return nil
 }
 
-// trustedPosition is the position of the last index entry if a sound batch
-// starts there, else 0.
+// trustedPosition returns the position in the last index entry that points at a valid batch, or 0 if
+// there is no such entry.
 func (s *Segment) trustedPosition() int64 {
 	if s.open.index == nil {
 		return 0

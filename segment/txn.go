@@ -26,12 +26,13 @@ type listPlace uint8
 
 const (
 	listOnDisk   listPlace = iota
-	listEmpty              // the segment is parked, has no file for it, and needs none
+	listEmpty              // the list is empty, and the segment is parked and needs no .txnindex file
 	listInMemory           // the list was lost, and the rebuilt list cannot be written
 	listLost               // missing, damaged or not to be trusted
 )
 
-// usesFile reports whether the file is the list, and has to be kept up to date.
+// usesFile reports whether the list is stored in the .txnindex file, which must then be kept up to
+// date.
 func (p listPlace) usesFile() bool { return p <= listEmpty }
 
 // KeepAborted makes Trim create the .txnindex file even if the list is empty. Call it before Trim
@@ -49,9 +50,10 @@ func (s *Segment) NoneAborted() {
 	}
 }
 
-// appendAborted adds transactions whose markers are written but not yet published. That is safe,
-// because no reader looks for a transaction before its marker is readable. On error it adds none.
-// It skips a lost list, which will be rebuilt from the log.
+// appendAborted adds transactions to the list. Their markers are written but not yet visible to
+// readers. Adding them early is safe, because no reader looks for a transaction before its marker is
+// readable. On error, no transaction is added. If the list is lost, appendAborted does nothing, because
+// the list will be rebuilt from the log.
 func (s *Segment) appendAborted(txns []AbortedTxn) error {
 	if !s.open.aborted.usesFile() {
 		return nil
@@ -97,9 +99,10 @@ func (s *Segment) NoteAborted(t AbortedTxn) error {
 	return errors.Join(s.open.txn.Close(), removeIfThere(s.opts.FS, s.txnIndexPath()))
 }
 
-// Aborted appends to dst the transactions listed in this segment that read_committed readers of
-// [from, upper) must skip. If complete is false, later segments may list more. It returns
-// ErrUnlisted if the list is lost. The segment must be acquired.
+// Aborted appends to dst the aborted transactions in this segment's list that overlap the offsets
+// [from, upper). A read_committed reader must skip these transactions. If the result `complete` is
+// false, later segments may list more. Aborted returns ErrUnlisted if the list is lost. The segment
+// must be acquired.
 func (s *Segment) Aborted(dst []AbortedTxn, from, upper int64) (txns []AbortedTxn, complete bool, err error) {
 	if s.open.aborted == listInMemory {
 		for _, t := range s.open.list {
@@ -157,7 +160,9 @@ func (s *Segment) ListAborted(txns []AbortedTxn) error {
 	if err == nil {
 		err = s.openTxnIndex(s.is(active))
 	}
-	if err == nil && s.open.resting { // a resting segment must not hold a descriptor
+	if err == nil && s.open.resting {
+		// The segment is idle, with its files closed and its mappings kept, so it must not keep the
+		// file descriptor that was just opened.
 		err = s.closeFilesLocked()
 	}
 	if err != nil {
@@ -183,7 +188,7 @@ func (s *Segment) syncAborted() error {
 	return err
 }
 
-// syncParkedList is syncAborted for a segment that was sealed while it was parked.
+// syncParkedList is like syncAborted, but for a segment that was sealed while it was parked.
 func (s *Segment) syncParkedList() error {
 	if s.listDoubted {
 		return errors.Join(s.ForgetAborted(), s.opts.FS.SyncDir(s.dir))
@@ -202,7 +207,7 @@ func (s *Segment) syncList() error {
 	if err := s.open.txn.Sync(); !errors.Is(err, txnindex.ErrReadOnly) {
 		return err
 	}
-	return nil // ListAborted has written it, durably
+	return nil // the file is open read-only, and ListAborted has already fsynced it
 }
 
 // SyncAborted fsyncs the entries that NoteAborted added.
@@ -232,8 +237,8 @@ func (s *Segment) openTxnIndex(writable bool) error {
 	return nil
 }
 
-// beginAborted begins an empty list, for a segment that is empty or about to be read
-// from its start.
+// beginAborted resets the list to empty. It is for a segment that is empty, or that recovery is about
+// to read from the start.
 func (s *Segment) beginAborted() error {
 	s.open.aborted = listOnDisk
 	return s.open.txn.Reset()

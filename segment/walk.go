@@ -18,8 +18,8 @@ type PartKind uint8
 const (
 	// Whole is a batch whose checksum matches.
 	Whole PartKind = iota
-	// Damaged is a batch whose header and successor are plausible, but whose checksum does not
-	// match.
+	// Damaged is a batch whose checksum does not match, although its header and the bytes that follow
+	// the batch are plausible.
 	Damaged
 	// Unreadable is a range that is not a batch. It extends to the next batch or the end.
 	Unreadable
@@ -31,15 +31,16 @@ const (
 	Zeros
 )
 
-// Part is a stretch of a log file. The parts of a file follow each other without
-// a gap from where the walk began.
+// Part is a byte range of a log file. The parts of a walk are contiguous, starting at the position
+// where the walk began.
 type Part struct {
 	Kind           PartKind
 	Position, Size int64
-	// Summary is what the header says, for Whole and Damaged, and for a batch that claims
-	// more bytes than there are, whose Err matches record.ErrShort.
+	// Summary holds the fields of the batch header. It is set if Kind is Whole or Damaged. It is also
+	// set if the batch's length field points past the end of the file; in that case Err matches
+	// record.ErrShort.
 	Summary record.Summary
-	// Err says what is wrong; nil for Whole.
+	// Err describes the damage. It is nil if Kind is Whole.
 	Err error
 }
 
@@ -71,8 +72,9 @@ func (p *Part) Reach(next int64) int64 {
 // Memory use depends on the largest valid batch, not on the size that a header claims. The zero
 // value is ready for Reset. A Walker is not safe for concurrent use.
 type Walker struct {
-	// SkipChecksums treats every batch with a valid header as Whole, if a plausible batch follows
-	// at its stated end.
+	// SkipChecksums makes the Walker treat a batch as Whole without verifying its checksum. This
+	// applies only if the header is valid and a plausible batch starts where the length field says that
+	// the batch ends.
 	SkipChecksums bool
 
 	log      io.ReaderAt
@@ -90,11 +92,11 @@ type Walker struct {
 	// the position of a good batch or the end.
 	barren, found int64
 
-	// budget keeps the cost of a walk linear in the bytes that it covers. Reads that may not advance
-	// the walk, as in a search for the next batch, are charged to the budget. Batch-like headers in
-	// ordinary data cost far less than the budget. Once the budget is used up, only candidates that
-	// are followed by a plausible batch are checked. Once budget <= -allowed, no candidates are
-	// checked.
+	// budget keeps the cost of a walk linear in the number of bytes walked. A read is charged to the
+	// budget if it might not advance the walk, such as a read during a search for the next batch. In
+	// ordinary data, bytes that merely look like batch headers use only a small part of the budget.
+	// Once budget <= 0, a candidate batch is checked only if a plausible batch follows it. Once budget
+	// <= -allowed, no candidates are checked.
 	budget, allowed int64
 }
 
@@ -102,8 +104,8 @@ type Walker struct {
 // verified.
 const loadLimit = 4 << 20
 
-// Reset begins a walk over the bytes [pos, end) of log. base is the base offset
-// of its segment, below which no batch starts; 0 if it is not known.
+// Reset begins a walk over the bytes [pos, end) of log. The argument `base` is the segment's base
+// offset, or 0 if that is unknown. No batch of the segment starts at a lower offset.
 func (w *Walker) Reset(log io.ReaderAt, base, pos, end int64) {
 	w.log, w.base, w.pos, w.end = log, base, pos, end
 	w.part, w.err, w.last = Part{}, nil, base-1
@@ -130,8 +132,7 @@ func (w *Walker) afford(n int64) bool {
 // Part is the part that Next has found.
 func (w *Walker) Part() Part { return w.part }
 
-// Err is the error of reading the file that ended the walk, or nil. Damage is
-// not an error here.
+// Err returns the read error that ended the walk, or nil. Damage is reported as a Part, not by Err.
 func (w *Walker) Err() error { return w.err }
 
 // Next finds the next part, and returns false at the end.
@@ -161,14 +162,14 @@ func (w *Walker) Batch() (record.Batch, error) {
 	return record.Parse(b)
 }
 
-// Bytes returns the n first bytes of the current part, or all of it if it has
-// fewer. They are valid until the next call of a method.
+// Bytes returns the first n bytes of the current part, or the whole part if it is shorter. The bytes
+// are valid until the next call of a Walker method.
 func (w *Walker) Bytes(n int64) ([]byte, error) {
 	return w.read(w.part.Position, min(n, w.part.Size))
 }
 
-// half is an apparently partly written batch: either its end is missing, or only its length field,
-// which logWriter stores last.
+// half is a batch that appears to be partly written. Either its last bytes are missing, or only its
+// length field is missing, because logWriter stores that field last.
 type half struct {
 	Part
 	at     int64 // its position
@@ -219,8 +220,9 @@ func (w *Walker) halfAt(pos int64, anything bool) (*half, error) {
 	}, nil
 }
 
-// holds reports whether the good batch at pos lies inside a record of h, or of a partly written
-// batch after h, judging by the record lengths. pos must increase from call to call.
+// holds reports whether the good batch at pos lies inside a record of h, or inside a record of a partly
+// written batch after h. It finds the records by following their length fields. pos must increase from
+// call to call.
 func (w *Walker) holds(h *half, pos int64) (bool, error) {
 	for h.next < pos {
 		if h.left <= 0 {
@@ -241,7 +243,7 @@ func (w *Walker) holds(h *half, pos int64) (bool, error) {
 		length, n := binary.Varint(b[:])
 		end := h.next + int64(n) + length
 		if n <= 0 || length < 0 || length > math.MaxInt32 || end > w.end && !errors.Is(h.Err, record.ErrShort) {
-			return false, nil // this is no record
+			return false, nil // these bytes are not a record
 		}
 		if end > pos {
 			return true, nil
@@ -252,9 +254,10 @@ func (w *Walker) holds(h *half, pos int64) (bool, error) {
 	return false, nil
 }
 
-// EndBegun turns the current part into a final Torn part if it is a partly written batch and all
-// good batches after its header lie inside its record values. Use it only for data that is not
-// known to be durable.
+// EndBegun checks whether the current part is a partly written batch that extends to the end of the
+// file. That is the case if all good batches after its header lie inside its record values. If so,
+// EndBegun changes the part to Torn and ends the walk. It returns the current part. Use it only for
+// data that is not known to be durable.
 func (w *Walker) EndBegun() Part {
 	h, err := w.begun()
 	if w.err = err; h == nil {
@@ -314,8 +317,8 @@ func (w *Walker) classify() (Part, error) {
 // errTooMuchDamage marks a batch that was not checked because the budget is exhausted.
 var errTooMuchDamage = errors.New("not checked, because there is too much damage before it")
 
-// tooLong describes a batch that claims more bytes than remain. The CRC does not cover the size
-// field, so if it matches the remaining bytes, the batch is complete and only its size is wrong.
+// tooLong describes a batch that claims more bytes than remain. The CRC does not cover the size field.
+// So if the CRC matches the remaining bytes, the batch is complete and only its size field is wrong.
 func (w *Walker) tooLong(s record.Summary, left int64) (Part, error) {
 	claim := s.Size
 	s.Size = int(left)
@@ -394,8 +397,8 @@ func (w *Walker) peek(pos int64) (b [record.MinFrame]byte, err error) {
 	return b, nil
 }
 
-// unreadable describes bytes of unknown length. short means that they may be the start of an
-// incomplete batch.
+// unreadable returns the part for invalid bytes of unknown length at w.pos. The argument `short` is
+// true if the bytes may be the start of an incomplete batch.
 func (w *Walker) unreadable(bad error, short bool) (Part, error) {
 	p := Part{Kind: Unreadable, Position: w.pos, Size: w.end - w.pos, Err: bad}
 	zeros, err := w.allZeros(w.pos)
@@ -489,7 +492,8 @@ func (w *Walker) held(from, to int64) ([]byte, bool) {
 	return w.buf[off : off+n], true
 }
 
-// holdsBatch reports whether all of the batch at pos is in memory, by what its frame says.
+// holdsBatch reports whether the whole batch at pos is in the buffer, according to the batch's length
+// field.
 func (w *Walker) holdsBatch(pos int64) bool {
 	b, ok := w.held(pos, pos+record.MinFrame)
 	if !ok {
@@ -511,13 +515,13 @@ func (w *Walker) ahead(pos, n int64) ([]byte, error) {
 	return w.buf[pos-w.start:], nil
 }
 
-// read returns n bytes from pos, which must not reach beyond the end.
+// read returns n bytes that start at pos. They must not extend past w.end.
 func (w *Walker) read(pos, n int64) ([]byte, error) {
 	if off := pos - w.start; off >= 0 && off+n <= int64(len(w.buf)) {
 		return w.buf[off : off+n : off+n], nil
 	}
 	want := min(max(n, w.chunk), w.end-pos)
-	w.chunk = min(2*w.chunk, scanChunk) // a look-up needs little, a walk much
+	w.chunk = min(2*w.chunk, scanChunk) // start small for look-ups, and grow for long walks
 	if int64(cap(w.buf)) < want {
 		w.buf = make([]byte, want)
 	}

@@ -52,27 +52,27 @@ type logWriter struct {
 	fence   uint32 // see store
 }
 
-// preallocThreshold returns how many bytes must be written with pwrite, since the file was opened,
-// before preallocation starts. The argument `ahead` is the preallocation limit. A rarely written log
-// thus preallocates nothing. Each step then preallocates as much as was written so far, and enough for
-// at least minPreallocSets sets. A single set that reaches the threshold triggers preallocation
-// immediately, which saves the file one extent.
+// preallocThreshold returns how many bytes must be written with pwrite after the file is opened, before
+// preallocation starts. Because of this threshold, a rarely written log preallocates nothing. The
+// argument `ahead` is the preallocation limit. Past the threshold, each step preallocates as many bytes
+// as were written so far, and at least enough for minPreallocSets sets. If a single set is as large as
+// the threshold, preallocation starts immediately, so the file needs one extent fewer.
 func preallocThreshold(ahead int64) int64 { return min(warmPiece, ahead/16) }
 
 // minPrealloc is one page: a smaller area is not worth a mapping.
 const minPrealloc = 4 << 10
 
-// minPreallocSets is the minimum number of sets of the current size to preallocate for. Each step
-// takes several system calls and adds an extent to the file, and more extents make each fsync write
-// more.
+// minPreallocSets is the minimum number of sets, each as large as the current set, that one
+// preallocation must hold. Small steps are costly: each step takes several system calls and adds an
+// extent to the file, and more extents make each fsync write more data.
 const minPreallocSets = 16
 
-// largeSet is the size from which pwrite is as fast as a copy into a mapping that must fault its
-// pages in.
+// largeSet is the set size at which pwrite becomes as fast as a copy into the mapping, if the copy
+// causes page faults.
 const largeSet = 8 << 10
 
-// write writes b at pos, the end of the log. synced is the log size at the last fsync, and ahead is
-// the preallocation limit. If write fails, no part of b belongs to the log; see undo.
+// write writes b at pos, the end of the log. The argument `synced` is the log size at the last fsync,
+// and `ahead` is the preallocation limit. If write fails, no part of b belongs to the log; see undo.
 func (w *logWriter) write(f vfs.File, b []byte, pos, synced, ahead int64) error {
 	if w.fault != nil {
 		return w.fault
@@ -132,8 +132,8 @@ func quickSize(f vfs.File) (size int64, known bool) {
 	return size, err == nil
 }
 
-// advance preallocates and maps [pos, end) and some space after it, and reports whether it
-// succeeded. A failed preallocation is not an error; an error means that the file is unusable.
+// advance preallocates and maps [pos, end) and some space after it, and reports whether it succeeded.
+// If only the preallocation fails, the error is nil. A non-nil error means that the file is unusable.
 func (w *logWriter) advance(f vfs.File, pos, end, ahead int64) (bool, error) {
 	if err := w.unmap(); err != nil {
 		return false, err
@@ -177,10 +177,10 @@ const smallPage = 4 << 10
 // writes cost even less per page, because the kernel then allocates larger pages, which later
 // readers also map faster.
 //
-// However, fsync writes a whole large page if any byte of it is dirty. So the page size is limited
-// to a fraction of unsynced, the bytes written since the last fsync. If every set is fsynced, small
-// pages still help: the first fsync makes the file system mark all their blocks as in use, which
-// would otherwise take a journal write for each new page.
+// However, fsync writes a whole large page if any byte of it is dirty. So the page size is limited to a
+// fraction of the argument `unsynced`, the number of bytes written since the last fsync. Even if every
+// set is fsynced, populating small pages helps: the first fsync makes the file system mark the blocks
+// of all these pages as in use. Otherwise each new page would require a journal write.
 //
 // piece is the minimum number of bytes to populate at a time. warmUp is only an optimization, so it
 // ignores errors; the write of the set reports them.
@@ -227,8 +227,8 @@ func (w *logWriter) checkLength(f vfs.File, pos int64) error {
 	return err
 }
 
-// Bounds of the length field of a batch. The base offset precedes it, and it counts the bytes that
-// follow it.
+// The length field of a batch occupies the bytes [lengthAt, lengthEnd), after the base offset. Its
+// value is the number of bytes that follow the field.
 const (
 	lengthAt  = 8
 	lengthEnd = 12
@@ -254,8 +254,9 @@ func (w *logWriter) store(f vfs.File, b []byte, at int) (err error) {
 		copy(to[header:], b[header:next])
 		i = next
 	}
-	// Memory barrier: a CPU that sees a length must also see its batch. On ARMv8.0 later stores may
-	// overtake an atomic add, but not an atomic load after it.
+	// This is a memory barrier: a CPU that sees a length field must also see the rest of the batch. The
+	// load is needed because on ARMv8.0, later stores may be reordered before an atomic add, but not
+	// before an atomic load that follows the add.
 	atomic.AddUint32(&w.fence, 1)
 	atomic.LoadUint32(&w.fence)
 	for i := 0; i < len(b); i = batchEnd(b, i) {
@@ -314,7 +315,7 @@ func (w *logWriter) unmap() error {
 	return err
 }
 
-// fail records a fault unless one is already recorded, and returns the first.
+// fail sets w.fault unless it is already set, and returns w.fault.
 func (w *logWriter) fail(f vfs.File, pos int64, reason string) error {
 	if w.fault == nil {
 		w.fault = &mapped.FaultError{File: f.Name(), Position: pos, Reason: reason}
@@ -325,8 +326,8 @@ func (w *logWriter) fail(f vfs.File, pos int64, reason string) error {
 // errFault reports a memory fault during a write to the mapping.
 var errFault = errors.New("mapped memory fault")
 
-// catch converts a memory fault into errFault. Defer it around writes to the mapping, passing the
-// previous SetPanicOnFault setting, which it restores.
+// catch converts a memory fault into errFault. Defer it before writing to the mapping. Pass the
+// previous SetPanicOnFault setting, which catch restores.
 func catch(panicOnFault bool, err *error) {
 	debug.SetPanicOnFault(panicOnFault)
 	if p := recover(); p != nil {

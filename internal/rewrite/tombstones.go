@@ -10,9 +10,9 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// tombstones tracks the expiry of tombstones and transaction markers in the clean part of a log. An
-// idle log never becomes dirty, so their expiry must trigger compaction. Times are in milliseconds
-// since the epoch.
+// tombstones tracks when the tombstones and transaction markers in the clean part of a log expire. An
+// idle log never becomes dirty, so an expired tombstone or marker must itself trigger a compaction.
+// Times are in milliseconds since the epoch.
 type tombstones struct {
 	lookAt  int64 // when to scan the log for its latest delete horizon
 	horizon int64 // the latest delete horizon; 0 for none

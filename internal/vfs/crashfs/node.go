@@ -76,8 +76,9 @@ type change struct {
 	data          []byte
 	before, after int64
 
-	// overOld is set if the write starts within a length that the file had earlier. Its bytes may then
-	// be visible after a power loss even if its new length is lost.
+	// overOld is set if the write starts at a position that was inside the file at some earlier time.
+	// In that case the written bytes may be visible after a power loss, even if the change to the
+	// file's length is lost.
 	overOld bool
 
 	// For a name operation: `from` is the removed entry and `to` is the added entry. A nil dir means
