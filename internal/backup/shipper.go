@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/seglog/seglog/internal/waiting"
@@ -31,6 +32,7 @@ type Shipper struct {
 	Stopped func(error)
 
 	requested, tidyDue chan struct{}
+	callers            atomic.Int64 // counts the calls of Request since the end of the last shipment
 	stop               context.CancelCauseFunc
 	running            sync.WaitGroup
 
@@ -83,7 +85,10 @@ func (s *Shipper) Start() {
 }
 
 // Request makes the next shipment begin as soon as possible.
-func (s *Shipper) Request() { signal(s.requested) }
+func (s *Shipper) Request() {
+	s.callers.Add(1)
+	signal(s.requested)
+}
 
 func signal(c chan struct{}) {
 	select {
@@ -136,8 +141,9 @@ func (s *Shipper) keepShipping(ctx context.Context) {
 		began := time.Now()
 		s.shipRound(ctx)
 		signal(s.tidyDue)
-		// Pause briefly, so that producers that were just acknowledged can join the next shipment.
-		if len(s.requested) > 0 {
+		// If several producers were waiting, pause briefly. Otherwise the first one to append again
+		// would get a shipment to itself, and the others would wait for two.
+		if s.callers.Swap(0) > 2 || len(s.requested) > 0 {
 			_ = waiting.Sleep(ctx, min(time.Since(began)/10, maxGatherDelay))
 		}
 	}

@@ -9,7 +9,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"runtime/debug"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -79,9 +78,6 @@ func discardDir(t *testing.T, d *seglog.Dir) {
 	require.Zero(t, stats.FailedRequests)
 }
 
-// noSync is the default policy: no append waits for the disk.
-var noSync seglog.SyncPolicy
-
 func benchAppends(t *testing.T, server *interop.SeaweedFS) {
 	const bytesPerSecond, perAppend = 50_000_000, 10
 	names := []string{"none", "none again", "discards the bytes", "SeaweedFS"}
@@ -96,9 +92,9 @@ func benchAppends(t *testing.T, server *interop.SeaweedFS) {
 			shipping.Store = emptyStore(t, server)
 		}
 		took := make([]time.Duration, length/pause)
-		debug.FreeOSMemory()
+		touchFreeMemory(size(1<<20, 1<<30))
 		peak := watchMemory()
-		d, logs := openDir(t, 1, noSync, shipping)
+		d, logs := openDir(t, 1, seglog.SyncNever, shipping)
 		start, ours, its := time.Now(), cpuTime(os.Getpid()), cpuTime(server.Pid())
 		for n := range took {
 			time.Sleep(time.Until(start.Add(time.Duration(n) * pause))) // keeps the rate
@@ -136,7 +132,7 @@ func benchRequests(t *testing.T, server *interop.SeaweedFS) {
 	var logs [][]*seglog.Log
 	var before []seglog.RemoteStats
 	for _, n := range partitions {
-		d, its := openDir(t, n, noSync, seglog.RemoteOptions{Store: emptyStore(t, server), Interval: size(10*time.Millisecond, 0)})
+		d, its := openDir(t, n, seglog.SyncNever, seglog.RemoteOptions{Store: emptyStore(t, server), Interval: size(10*time.Millisecond, 0)})
 		dirs, logs = append(dirs, d), append(logs, its)
 	}
 	for _, d := range dirs {
@@ -221,7 +217,7 @@ func benchAcknowledgements(t *testing.T, server *interop.SeaweedFS) {
 
 func benchRestore(t *testing.T, server *interop.SeaweedFS) {
 	source, records, appends := emptyStore(t, server), noise(100), size(5, 1000)
-	d, logs := openDir(t, 4, noSync, seglog.RemoteOptions{})
+	d, logs := openDir(t, 4, seglog.SyncNever, seglog.RemoteOptions{})
 	for i := range appends * len(logs) {
 		_, err := logs[i%len(logs)].Append(records, nil)
 		require.NoError(t, err)

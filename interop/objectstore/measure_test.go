@@ -8,6 +8,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"os"
+	"runtime/debug"
 	"runtime/metrics"
 	"slices"
 	"strconv"
@@ -182,4 +183,14 @@ func (d *discarding) List(ctx context.Context, prefix, after string) ([]remote.O
 		page[i].Size = size.(int64)
 	}
 	return page, more, err
+}
+
+// touchFreeMemory makes a virtual machine's host back n bytes of free memory. Otherwise each new page
+// of the page cache waits for the host, which takes longer than the append that needs it.
+func touchFreeMemory(n int) {
+	memory := make([]byte, n)
+	for i := 0; i < n; i += 4 << 10 {
+		memory[i] = 1
+	}
+	debug.FreeOSMemory()
 }
