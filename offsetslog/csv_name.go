@@ -32,8 +32,8 @@ func markName(name string) string {
 	return textMark + strings.ReplaceAll(quoted[1:len(quoted)-1], `\"`, `"`)
 }
 
-// unmarkName reverses markName. A field that markName cannot have escaped, such as a name written by
-// Kafka's tool, is returned unchanged.
+// unmarkName reverses markName. If the field is not an escaped name in markName's format, unmarkName
+// returns it unchanged. An example is a name written by Kafka's tool.
 func unmarkName(field string) string {
 	if text, marked := strings.CutPrefix(field, textMark); marked {
 		if name, err := strconv.Unquote(`"` + strings.ReplaceAll(text, `"`, `\"`) + `"`); err == nil && needsMark(name) {

@@ -80,8 +80,8 @@ func (r *repairing) secure() error {
 	}
 	return l.ChangeState(func(st *checkpoint.State) {
 		st.RecoveryPoint, st.Clean = r.report.End, nil
-		// The repair may leave no snapshot that shows the undecided producers, so note them in the
-		// state file.
+		// After the repair, the undecided producers might not appear in any snapshot. So set the flag
+		// in the state file that says that the log has producers.
 		st.Producers = st.Producers || len(r.report.Undecided) > 0
 		rewritten := slices.ContainsFunc(r.segments, func(o outline) bool { return o.rewritten })
 		if l.Foreign() || r.report.End > last.next || rewritten || len(r.report.Gaps) > 0 {

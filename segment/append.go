@@ -55,7 +55,9 @@ func (s *Segment) Append(set Set) error {
 		err := errors.Join(s.completeIndexes(), s.open.index.Reserve(), s.open.time.Reserve())
 		if errors.Is(err, index.ErrFault) {
 			err = s.rebuildFaultedIndexes()
-			indexed = false // a rebuilt index restarts the interval, as after opening
+			// After a rebuild, the bytes since the last index entry are counted from 0, so this set
+			// gets no entry.
+			indexed = false
 		}
 		if err != nil {
 			return fmt.Errorf("append to segment %d: %w", s.base, err)
@@ -123,18 +125,18 @@ func (s *Segment) addIndexEntry(lastOffset, pos int64, newest TimestampOffset) e
 	return nil
 }
 
-// Newest returns the largest timestamp appended to this segment so far, and the offset that belongs to
-// that timestamp. It returns {-1, base} if there is no timestamp. The result covers all batches only if
-// the segment is writable, so readers must use LargestTimestamp instead.
+// Newest returns the largest timestamp appended to this segment so far, and the last offset of the
+// earliest batch with that timestamp. It returns {-1, base} if there is no timestamp. The result covers
+// all batches only if the segment is writable, so readers must use LargestTimestamp instead.
 func (s *Segment) Newest() TimestampOffset {
 	s.newest.Lock()
 	defer s.newest.Unlock()
 	return s.newest.TimestampOffset
 }
 
-// Seal ends writing and adds the closing entry to the time index. It does not wait for readers, and
-// it fsyncs only if the disk is full, so it can run under the append lock. Trim does the remaining
-// work.
+// Seal makes the segment reject further appends. It also adds the closing entry to the time index,
+// which is the entry for the segment's largest timestamp. Seal can run under the append lock, because
+// it does not wait for readers and fsyncs only if the disk is full. Trim does the remaining work.
 func (s *Segment) Seal() error {
 	if !s.is(active) {
 		return nil
@@ -198,7 +200,8 @@ func (s *Segment) Trim() error {
 		return nil // a full disk prevented the index rebuild; the next open retries
 	}
 	if s.open.index.Faulted() || s.open.time.Faulted() {
-		return nil // the faulted index is removed on close and rebuilt later, so do not trim
+		// Do not trim. An index that had a memory fault is removed on close and rebuilt later.
+		return nil
 	}
 	err := errors.Join(s.open.index.Trim(), s.open.time.Trim())
 	if err == nil {
@@ -334,8 +337,8 @@ func (s *Segment) truncateLocked(offset int64) error {
 }
 
 // truncateIndex removes the offset index entries whose offset is >= offset or whose position is >= pos.
-// Both tests are needed because an entry may hold any offset of its batch. An entry with a lower offset
-// may therefore still point at a truncated batch.
+// Both conditions are needed because an entry may hold any offset of its batch. So an entry may point
+// at a removed batch even though the entry's offset is below the argument `offset`.
 func (s *Segment) truncateIndex(offset, pos int64) error {
 	for {
 		if err := s.open.index.TruncateTo(offset); err != nil {

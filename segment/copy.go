@@ -53,8 +53,9 @@ type copying struct {
 
 // Ahead prefetches data for the next copy. `decoded` is the number of bytes of the current batch that
 // the caller has decoded, and Ahead prefetches the same amount past the copied range. The next copy
-// then hits the CPU cache, and memory latency overlaps with decoding. Call Ahead often, because a
-// large prefetch stalls. For a compressed batch, `decoded` may far exceed the batch size.
+// then hits the CPU cache, and memory latency overlaps with decoding. Call Ahead often, because
+// prefetching many bytes at once stalls the CPU. For a compressed batch, `decoded` may far exceed the
+// batch size.
 func (c *Scanner) Ahead(decoded int) {
 	to := min(c.pos+min(int64(decoded), c.size)+copyChunk, c.askable)
 	if c.source == fromAhead && to > c.asked {
@@ -116,9 +117,9 @@ func (c *Scanner) copyWindow(n int64) bool {
 	return c.fill(memory[c.pos:to], fromWindow)
 }
 
-// mayBeCut is called after damage is found, and reports whether the damaged bytes came from copyWindow.
-// If they did, the file may have been truncated. mayBeCut then discards the bytes, so that the caller's
-// retry uses pread, which detects the current end of the file.
+// mayBeCut reports whether the buffered bytes came from copyWindow. It is called when those bytes
+// appear to be damaged. If they came from copyWindow, the file may have been truncated. mayBeCut then
+// discards the bytes, so that the caller's retry uses pread, which detects the current end of the file.
 func (c *Scanner) mayBeCut() bool {
 	if c.source != fromWindow {
 		return false
@@ -128,7 +129,8 @@ func (c *Scanner) mayBeCut() bool {
 	return true
 }
 
-// readFrame reads the frame at pos. If that needs a system call, it reads the whole header.
+// readFrame reads the frame at pos. A frame is the first bytes of a batch, up to and including the
+// magic byte. If the read needs a system call, readFrame reads the whole batch header.
 func (c *Scanner) readFrame(pos int64) error {
 	c.ahead = 0
 	memory := c.mapped(pos, record.MinFrame)

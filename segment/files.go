@@ -56,9 +56,9 @@ func (s *Segment) openForReading() error {
 	return s.openFilesLocked(false)
 }
 
-// openFilesLocked opens the log and both indexes read-only. If toWrite is set, both indexes are
-// required. The segment's size is determined here, so later appends by a writer in another process are
-// not visible until the segment is refreshed.
+// openFilesLocked opens the log and both indexes read-only. If toWrite is set, it fails unless both
+// indexes can be opened or rebuilt. The segment's size is determined here, so later appends by a writer
+// in another process are not visible until the segment is refreshed.
 func (s *Segment) openFilesLocked(toWrite bool) error {
 	if s.absent {
 		s.setOpen(true)
@@ -87,7 +87,8 @@ func (s *Segment) openFilesLocked(toWrite bool) error {
 		err = s.identifyLocked(fi, first)
 	}
 	if err != nil {
-		if first && s.listed != nil { // the next attempt may find another file
+		// Forget the size, because the file may be replaced before the next attempt to open it.
+		if first && s.listed != nil {
 			s.size.Store(-1)
 		}
 		s.closeFilesLocked()
@@ -164,8 +165,8 @@ func (s *Segment) trackLocked() {
 }
 
 // CloseIdle closes the files of a sealed or parked segment, if the segment was not acquired since the
-// previous call of CloseIdle. It does not wait for readers. The next Acquire reopens the files. A
-// segment that has served look-ups may keep its mappings.
+// previous call of CloseIdle. It does not wait for readers. The next Acquire reopens the files. If the
+// segment has served look-ups, its files might stay memory-mapped; see idle_mappings.go.
 func (s *Segment) CloseIdle() error {
 	if s.used.Swap(false) || !s.open.TryLock() {
 		return nil
@@ -267,9 +268,9 @@ func (s *Segment) dropFaulted(faulted bool, path string) error {
 	return removeIfThere(s.opts.FS, path)
 }
 
-// RenameLog waits for reads in progress and changes the suffix of a sealed segment's log file. The
-// next Acquire opens it under the new name. Together with RenameIndexes it lets a segment replace
-// others while readers use it. The names are durable once the caller has fsynced the directory.
+// RenameLog waits for reads in progress and changes the suffix of a sealed segment's log file. The next
+// Acquire opens it under the new name. With RenameLog and RenameIndexes, a segment that is being read
+// can replace other segments. The names are durable once the caller has fsynced the directory.
 func (s *Segment) RenameLog(suffix string) error {
 	return s.rename(&s.logSuffix, suffix, s.LogPath)
 }
@@ -343,7 +344,8 @@ func (s *Segment) RenameDeleted() (marked []string, err error) {
 	}
 	for _, p := range s.Paths() {
 		err := s.opts.FS.Rename(p, p+deletedSuffix)
-		if vfs.IsNoSpace(err) { // on a full disk, there may be no block for the longer name
+		// On a full disk, the rename can fail because the directory has no space for the longer name.
+		if vfs.IsNoSpace(err) {
 			err = s.opts.FS.Remove(p)
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -380,8 +382,9 @@ func (s *Segment) Sync() error {
 	if vfs.Deleted(s.opts.FS, s.open.log) {
 		return s.deletedError()
 	}
-	// If the file was truncated externally within its last page, writes through the mapping are
-	// lost without an error. Detect that from the size or the last byte; neither check allocates.
+	// If the file was truncated externally within its last page, writes through the mapping are lost
+	// without an error. Detect such a truncation by checking the file's size or by reading the log's
+	// last byte. Neither check allocates memory.
 	if length, _ := quickSize(s.open.log); length >= size {
 		return nil
 	}

@@ -62,9 +62,9 @@ func (c *Scanner) traceEntry(offset int64, e index.Entry) {
 
 var errEmptied = errors.New("the log is empty, but its index is not")
 
-// holds moves c to the batch that holds offset, which comes from an index entry. It reports whether
-// there is such a batch. This is the current batch, or a later batch if several batches were appended
-// as one set.
+// holds moves c to the batch that contains the given offset, and reports whether there is such a batch.
+// The offset comes from an index entry, and c starts at that entry's position. The offset is in the
+// batch at that position, or in a later batch if several batches were appended as one set.
 func (c *Scanner) holds(offset int64) bool {
 	if c.skipBelow(offset) != nil {
 		return false
@@ -142,7 +142,7 @@ func (s *Segment) floor(offset int64) index.Entry {
 		return index.Entry{Offset: s.base}
 	}
 	e := s.open.index.Lookup(offset)
-	if e.Position >= s.size.Load() { // an index that is ahead of the log
+	if e.Position >= s.size.Load() { // the entry points past the end of the log
 		return index.Entry{Offset: s.base}
 	}
 	return e
@@ -192,10 +192,10 @@ func (s *Segment) seekHeader(c *Scanner, offset int64, b Bound) (record.Summary,
 	return c.Header()
 }
 
-// checkNewest reports whether the last time index entry contradicts its batch, and whether the entry
-// lies past the end of the log. This entry gives the largest timestamp of the whole segment. If it is
-// wrong, look-ups could skip the segment, or retention could delete it. An unreadable batch does not
-// count as a contradiction.
+// checkNewest reports whether the timestamp in the last time index entry differs from the largest
+// timestamp of the entry's batch, and whether the entry lies past the end of the log. This entry gives
+// the largest timestamp of the whole segment. If it is wrong, look-ups could skip the segment, or
+// retention could delete it. An unreadable batch does not count as a contradiction.
 func (s *Segment) checkNewest() (contradicted, pastEnd bool) {
 	last, ok := s.lastTimeEntry()
 	if !ok {
@@ -234,7 +234,8 @@ func (s *Segment) LargestTimestamp(c *Scanner) (TimestampOffset, error) {
 		return newest, nil
 	}
 	newest := TimestampOffset{-1, s.base}
-	if id := &s.open.id; id.shortened && id.lostFrom < id.next { // a lost record may have had any time
+	// Records were lost, and any of them could have had the largest timestamp.
+	if id := &s.open.id; id.shortened && id.lostFrom < id.next {
 		return newest, s.corrupt(s.size.Load(), 0, id.lostFrom, id.next-1, errShortened)
 	}
 	last, ok := s.lastTimeEntry()

@@ -21,13 +21,13 @@ type identity struct {
 	next int64 // base offset of the next segment, or 0; see Listed
 
 	whole fs.FileInfo // the file's state before any truncation, or nil
-	size  int64       // total size of its batches at that time
+	size  int64       // total size of the batches before any truncation
 
 	opened fs.FileInfo // the file's state at the first open
 	tail   uint32      // see tailChecksum
 
 	shortened bool
-	lostFrom  int64 // if shortened: the offset after the last batch that is left
+	lostFrom  int64 // first lost offset; valid if `shortened` is true
 }
 
 // Listed stores info, the state of a read-only segment's log file in a directory listing. Call it
@@ -38,8 +38,8 @@ func (s *Segment) Listed(info fs.FileInfo, next int64) {
 	s.listed, s.open.id = info, identity{next: next, whole: info, size: info.Size()}
 }
 
-// Follows copies evidence of lost data to s from the argument `earlier`, which is the same segment in
-// a previous listing. Call it after Listed.
+// Follows carries over to s any evidence that the segment has lost data. The argument `earlier`
+// represents the same segment in a previous directory listing. Call Follows after Listed.
 func (s *Segment) Follows(earlier *Segment) {
 	earlier.open.RLock()
 	was := earlier.open.id
@@ -49,7 +49,9 @@ func (s *Segment) Follows(earlier *Segment) {
 	case id.next == was.next && was.lostIn(s.listed):
 		id.whole, id.size = was.whole, was.size
 	case id.next > was.next && unchanged(earlier.listed, s.listed):
-		id.size = math.MaxInt64 // the next segment is gone, and no compaction has moved its records here
+		// The next segment has disappeared. The file of s is unchanged, so compaction did not merge the
+		// next segment's records into s.
+		id.size = math.MaxInt64
 	}
 }
 
@@ -124,8 +126,9 @@ func (s *Segment) identifyLocked(now fs.FileInfo, first bool) (err error) {
 		}
 		return s.CheckName()
 	}
-	// The file was replaced after the listing. A segment this large may have been split by the rewrite,
-	// and the owning log has not listed the other parts.
+	// The file was replaced after the directory was listed. If the segment is this large, the rewrite
+	// may have split it into several segments, and the listing would not include the additional
+	// segments.
 	if id.next > 0 && !SameLog(s.listed, now) && (id.next-s.base > math.MaxInt32 || now.Size() > MaxBytes/2) {
 		return s.replaced()
 	}

@@ -17,8 +17,8 @@ const (
 	// mappings kept. Each such segment uses up to three mappings, and Linux allows 65,530 mappings per
 	// process.
 	maxResting = 8192
-	// budgetPerResting sets the same kind of limit for one position cache: one idle segment may keep
-	// its mappings for every budgetPerResting bytes of the cache's budget.
+	// budgetPerResting limits the idle segments that keep their mappings, per position cache. The limit
+	// is the cache's size in bytes divided by budgetPerResting.
 	budgetPerResting = 6 << 10
 )
 

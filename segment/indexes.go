@@ -167,9 +167,10 @@ func (s *Segment) indexesShort(toWrite bool) (offsets, times bool) {
 	last, indexed := s.open.index.Last()
 	allowed := s.opts.IndexIntervalBytes
 	if indexed {
-		// Each open resets the count of bytes since the last entry, so entries can be further apart
-		// than the interval. Allow for this, or the indexes of the active segment would be rebuilt
-		// every few opens.
+		// The count of bytes since the last index entry restarts at 0 whenever the log is opened, so
+		// entries can be further apart than the index interval. Accept a larger distance, because
+		// otherwise the indexes of the active segment would be rebuilt every few times that the log is
+		// opened.
 		if allowed *= 4; toWrite {
 			allowed = max(allowed, s.size.Load()/8)
 		}

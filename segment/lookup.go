@@ -145,7 +145,8 @@ func (s *Segment) remember(c *Scanner, it *record.Iterator, offset int64, b Boun
 		to = index.Entry{Offset: b.Upper - 1, Position: size}
 	}
 	if to.Offset < offset || slot > 0 && from.Offset >= offset || inside && to.Position >= size || s.open.index.Faulted() {
-		return nil // the index was truncated concurrently, or is ahead of the published size
+		// The index was truncated concurrently, or its entry points past the size that readers can see.
+		return nil
 	}
 	w := placeWalks.Get().(*placeWalk)
 	defer placeWalks.Put(w)

@@ -52,7 +52,9 @@ func (s *Segment) mappedTo(end int64) []byte {
 		m.failed.Store(true)
 		return nil
 	}
-	vfs.AdviseRandom(mapping) // scans use only resident pages
+	// Disable read-ahead. Scans do not need it, because they copy only pages that are in the page
+	// cache.
+	vfs.AdviseRandom(mapping)
 	b := mapping.Bytes()
 	m.maps = append(m.maps, mapping) // readers may still use the older mappings
 	m.current.Store(&b)

@@ -21,11 +21,11 @@ type neighbours struct {
 	bound Bound
 
 	// suspect is the position of a later batch whose offsets conflict with those of an earlier batch.
-	// It is set only if either of the two batches could be wrong, and is 0 otherwise.
+	// It is set only if there is no way to tell which of the two batches is wrong. Otherwise it is 0.
 	suspect int64
 
-	passed int64 // position of the most recently passed good batch
-	before int64 // value of `last` when that batch was current
+	passed int64 // position of the last good batch that the scan has moved past
+	before int64 // value of `last` when the scan was at the position `passed`
 }
 
 // Before returns the last offset of the previous good batch in this scan, or a value below the
@@ -60,9 +60,9 @@ func (c *Scanner) inOrder(h record.Summary) error {
 	case h.LastOffset-c.seg.base >= MaxSpan:
 		return c.misplaced(h, fmt.Errorf("offsets up to %d, want them below %d", h.LastOffset, c.seg.base+MaxSpan))
 	case c.bound.Sealed && h.LastOffset >= upper && (h.BaseOffset >= upper || width(h) < upper-c.last):
-		// A batch that begins below `upper` and has too many offsets to fit below `upper` does not get
-		// here, because its base offset is correct. In that case the segments overlap, which is
-		// reported elsewhere.
+		// This case excludes a batch that begins below `upper` but spans more offsets than there are
+		// between the previous batch and `upper`. A corrupt base offset cannot explain such a batch.
+		// Instead the two segments overlap, which is reported elsewhere.
 		return c.misplaced(h, fmt.Errorf("offsets up to %d, want them below %d", h.LastOffset, upper))
 	case c.suspect != 0 && c.suspect == c.pos:
 		return c.misplaced(h, fmt.Errorf("base offset %d contradicts the previous batch", h.BaseOffset))
@@ -91,14 +91,15 @@ func (c *Scanner) nextOffset() (int64, bool) {
 		return math.MaxInt64, true // a read of that batch will report the error
 	}
 	if [record.MinFrame]byte(b) == [record.MinFrame]byte{} {
-		return math.MaxInt64, true // unused preallocated space, possibly a gigabyte
+		// Zeros are unused preallocated space. Do not search it, because it can be a gigabyte long.
+		return math.MaxInt64, true
 	}
 	f, err := record.ParseFrame(b)
 	ok := err == nil && f.Magic >= record.MagicV0 && f.Magic <= record.MagicV2 && int64(f.Size) <= c.end-pos
 	return f.Offset, ok
 }
 
-// witnesses is how many good batches compare examines after a suspect batch.
+// witnesses is the number of good batches that the method `compare` examines after a suspect batch.
 const witnesses = 4
 
 // compare decides which batch is wrong when the offsets of the current batch conflict with those of the
@@ -110,7 +111,9 @@ func (c *Scanner) compare(h record.Summary) error {
 		return c.walked(w)
 	}
 	if p := w.Part(); p.Kind != Whole {
-		return c.misplaced(h, p.Err) // the CRC also covers the last offset delta
+		// The batch itself is damaged. Its last offset may be wrong, and the CRC does cover the last
+		// offset delta.
+		return c.misplaced(h, p.Err)
 	}
 	var after [witnesses]record.Summary
 	var at [witnesses]int64
@@ -144,7 +147,7 @@ func contradicted(before int64, p record.Summary, after []record.Summary, upper 
 	rest, limit := 0, upper
 	for i, b := range after {
 		if b.BaseOffset <= before || b.LastOffset >= upper {
-			continue // b is wrong regardless of p
+			continue // the offsets of b are out of range, so b says nothing about p
 		}
 		if rest++; rest == 1 {
 			n = i
@@ -154,7 +157,9 @@ func contradicted(before int64, p record.Summary, after []record.Summary, upper 
 		}
 	}
 	if rest == 0 {
-		return 0, len(after) == witnesses, false // p is wrong if all the witnesses seem wrong
+		// Every following batch is out of range. If the full number (`witnesses`) was examined, blame
+		// p.
+		return 0, len(after) == witnesses, false
 	}
 	next := after[n]
 	if next.BaseOffset > p.LastOffset {

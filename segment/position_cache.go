@@ -68,9 +68,9 @@ const (
 	// is deliberately too low, so that most groups have a free slot.
 	minIntervalBytes = 128
 	crowdedOneOf     = 16 // see Remember
-	// maxSpared is the number of slots after which an eviction pass stops skipping recently used
-	// entries. Without this limit, a sweep of the whole table would block other insertions for tens of
-	// milliseconds.
+	// maxSpared limits how long an eviction pass spares recently used entries. After the pass has
+	// visited this many slots, it evicts those entries too. Without this limit, a sweep of the whole
+	// table would block other insertions for tens of milliseconds.
 	maxSpared = 1024
 	// maxIntervalBytes is the maximum size of an interval's table. A larger table, which results from
 	// many small records in one batch, is not cached because it would evict too many other entries.
@@ -287,7 +287,8 @@ func forget(way *atomic.Pointer[interval]) int64 {
 	return 0
 }
 
-// home returns the slot that holds v's key or is free, or nil if the group is full.
+// home returns the first slot in v's group that either is free or holds an interval with v's key. It
+// returns nil if there is no such slot.
 func (t *placeTable) home(v *interval) *atomic.Pointer[interval] {
 	ways := t.ways(v.owner, int(v.slot))
 	for i := range ways {

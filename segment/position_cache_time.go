@@ -10,10 +10,11 @@ import (
 // Timestamps usually increase from record to record. In that case a look-up by time is a binary search
 // over the records in the position cache.
 
-// TimeAt returns the first record at or after the offset `start` whose timestamp is at least
-// timestamp. It succeeds only if the interval is in the position cache and its timestamps increase.
-// The caller can skip a segment that has no timestamp that large. After a cache miss, the result
-// `unknown` is the offset to pass to Remember; otherwise it is -1. The segment must be acquired.
+// TimeAt finds the first record whose offset is >= start and whose timestamp is >= the given timestamp.
+// It succeeds only if the record's index interval is in the position cache and the timestamps in that
+// interval never decrease. The caller can skip a segment that has no timestamp that large. After a
+// cache miss, the result `unknown` is the offset to pass to Remember; otherwise it is -1. The segment
+// must be acquired.
 func (s *Segment) TimeAt(it *record.Iterator, timestamp, start int64) (at TimestampOffset, found bool, unknown int64) {
 	p := s.opts.Places
 	if p == nil || s.open.index == nil || s.open.time == nil || s.memory.failed.Load() {
@@ -68,7 +69,8 @@ func (s *Segment) bisect(it *record.Iterator, v *interval, timestamp int64) (at 
 	defer s.memory.catch(debug.SetPanicOnFault(true), &ok)
 	ok = true
 	i := sort.Search(int(v.records), func(i int) bool {
-		// Treat an offset gap as the next record. The last entry is never a gap.
+		// If offset i has no record, use the next record instead. The table's last entry always has a
+		// record.
 		for v.at(i) == 0 {
 			i++
 		}

@@ -17,7 +17,7 @@ type ReindexOptions struct {
 	DryRun bool
 	// OverflowBelow is the base offset of the next segment if an old broker may have written this
 	// segment, and otherwise 0. It applies to a batch whose relative offset overflows 32 bits. If the
-	// batch's offsets are below OverflowBelow, the batch is valid and the call ends with
+	// batch's offsets are below OverflowBelow, the batch is valid and Reindex returns
 	// ErrOffsetOverflow. Otherwise the batch counts as damage.
 	OverflowBelow int64
 	// Visit, if not nil, is called for every good batch. If it returns an error, Reindex stops and
@@ -44,7 +44,9 @@ func (s *Segment) Reindex(o ReindexOptions) (Recovery, error) {
 		p := replay{s: s, visit: o.Visit, overflowBelow: min(o.OverflowBelow, s.base+MaxSpan)}
 		if o.DryRun {
 			err = p.count()
-			s.newest.known = false // the existing time index remains authoritative
+			// Discard the largest timestamp that the dry run found, so that it is read from the
+			// existing time index.
+			s.newest.known = false
 		} else {
 			err = p.rebuild(true, true)
 		}
@@ -134,7 +136,7 @@ func (p *replay) count() error {
 }
 
 // Index sizes in bytes. The entry sizes are part of the disk format and never change; the default
-// may.
+// maximum size may change.
 const (
 	indexEntrySize       = 8
 	timeIndexEntrySize   = 12

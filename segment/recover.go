@@ -40,8 +40,8 @@ type Recovery struct {
 	// scan from the last entry. Before such a segment is sealed, space must be freed or its indexes
 	// must be removed; see Unindex.
 	NoRoom bool
-	// Unsure is the position of the first batch that reaches the offset RecoverOptions.Durable. The
-	// bytes in the range [Unsure, Bytes) may not be on disk. See Rewrite.
+	// Unsure is the position of the first batch that has an offset >= RecoverOptions.Durable. The bytes
+	// in the range [Unsure, Bytes) might not be on disk yet. See Rewrite.
 	Unsure int64
 	// NotResized is true if RecoverOptions.Resize failed because the disk is full. See WriteAgain.
 	NotResized bool
@@ -97,7 +97,7 @@ type Plan struct {
 	anchor  int64
 }
 
-// plannedEntry is one entry for each index.
+// plannedEntry holds the values for one offset index entry and one time index entry.
 type plannedEntry struct {
 	lastOffset, position int64
 	newest               TimestampOffset
@@ -209,8 +209,9 @@ func (s *Segment) resize(r *Recovery, o RecoverOptions) error {
 
 // resize marks the size of f dirty without changing it, so that the next fsync persists it.
 func resize(f vfs.File, size int64) error {
-	// Truncating to the current size would be a no-op. A crash between the two calls leaves one
-	// extra byte, which the next recovery removes.
+	// Extend the file by one byte and then shrink it again, because truncating to the current size
+	// would be a no-op. A crash between the two calls leaves one extra byte, which the next recovery
+	// removes.
 	return errors.Join(f.Truncate(size+1), f.Truncate(size))
 }
 
@@ -368,7 +369,8 @@ func (s *Segment) setAside(r *Recovery, end int64) error {
 		err = f.Sync()
 	}
 	if err = errors.Join(err, f.Close()); err != nil {
-		return errors.Join(err, s.opts.FS.Remove(f.Name())) // the log still has the bytes
+		// Remove the incomplete copy. Nothing is lost, because the log has not been truncated yet.
+		return errors.Join(err, s.opts.FS.Remove(f.Name()))
 	}
 	r.SetAside = name
 	return s.opts.FS.SyncDir(s.dir)

@@ -21,7 +21,7 @@ type Mark struct {
 	Anchor                     int64 // see RollAnchor
 	Newest                     TimestampOffset
 	LastIndexed                int64 // position in the last entry of the offset index
-	// Unsure is the lowest position at which Recovery.Unsure can begin.
+	// Unsure is a lower bound on Recovery.Unsure for a recovery that resumes from this checkpoint.
 	Unsure int64
 	// Ending is the checksum of the last bytes of the log before Position. Offsets, Times and Aborted
 	// are the checksums of the three index files, each from its start. Aborted.Length is -1 if the
@@ -129,7 +129,9 @@ func (s *Segment) SyncMarked() error {
 	defer s.Release()
 	s.trimming.Lock()
 	defer s.trimming.Unlock()
-	if s.is(trimmed) || s.open.onlyRead { // a parked segment has a synced log, and Matches checks its indexes
+	// A parked segment needs no fsync: its log was fsynced before parking, and Matches verifies its
+	// indexes.
+	if s.is(trimmed) || s.open.onlyRead {
 		return nil
 	}
 	if err := s.syncLog(); err != nil {
@@ -149,7 +151,9 @@ func (s *Segment) Matches(m Mark) bool {
 	if m.Base != s.base || m.NextOffset < s.base || min(m.Unsure, m.Offsets.Length, m.Times.Length) < 0 || m.Unsure > m.Position {
 		return false
 	}
-	if m.Aborted.Length < 0 { // a list created after the mark may be incomplete
+	// The segment had no .txnindex file when m was created. If it has one now, that file may be
+	// incomplete.
+	if m.Aborted.Length < 0 {
 		if _, err := s.opts.FS.Stat(s.txnIndexPath()); !errors.Is(err, fs.ErrNotExist) {
 			return false
 		}
@@ -180,7 +184,8 @@ func (p *replay) startAt(m *Mark, end int64) {
 	if m.NextOffset <= p.recovery.Durable {
 		p.out.Unsure = m.Position
 	}
-	if m.Sealed { // skip the preallocated space, which is slow to read for many segments
+	// Skip the preallocated space, because reading it in each of many segments would be slow.
+	if m.Sealed {
 		end = min(end, m.Position+endingBytes)
 	}
 	p.walk.Reset(p.s.open.log, p.s.base, m.Position, end)
@@ -218,7 +223,8 @@ func (s *Segment) cutIndex(path string, flag int, length int64) error {
 	if err != nil {
 		return err
 	}
-	if err = writeAgain(f, 0, length); vfs.IsNoSpace(err) { // a log must open on a full disk
+	// Ignore a full disk, because opening a log must succeed even then.
+	if err = writeAgain(f, 0, length); vfs.IsNoSpace(err) {
 		err = nil
 	}
 	return errors.Join(err, f.Truncate(length), f.Close())

@@ -10,13 +10,13 @@ import (
 	"github.com/seglog/seglog/timeindex"
 )
 
-// replay walks the good batches of a log from the start and feeds the indexes
-// that are to be rebuilt.
+// replay reads the good batches of a log from the start, and adds entries for them to the indexes that
+// are being rebuilt.
 type replay struct {
 	s        *Segment
-	offsets  offsetEntries                         // nil: this index is not rebuilt
-	times    timeEntries                           // nil: likewise
-	recovery *RecoverOptions                       // nil: step over damage instead of stopping there
+	offsets  offsetEntries                         // nil if the offset index is not being rebuilt
+	times    timeEntries                           // nil if the time index is not being rebuilt
+	recovery *RecoverOptions                       // if nil, the replay skips damage instead of stopping
 	visit    func(pos int64, b record.Batch) error // ReindexOptions.Visit
 
 	overflowBelow int64 // see ReindexOptions
@@ -93,8 +93,8 @@ func (p *replay) finish() error {
 	return nil
 }
 
-// fault returns the defect of a part in the result `bad`, which is nil for a good batch. A non-nil err
-// ends the replay.
+// fault checks whether the argument `part` is a good batch. If so, the result `bad` is nil; otherwise
+// `bad` describes the defect. If the result `err` is not nil, the replay must stop.
 func (p *replay) fault(part Part) (bad, err error) {
 	s, h := p.s, part.Summary
 	switch {
@@ -114,9 +114,10 @@ func (p *replay) fault(part Part) (bad, err error) {
 		}
 		return s.moved(&p.walk, part, first, s.nextOffset)
 	}
-	// The CRC does not cover the base offset. An offset that does not fit is damage if the next
-	// batch continues at a lower offset. Otherwise an old broker let the segment's offsets grow
-	// beyond 32 bits.
+	// The batch's last offset is too far above the segment's base offset for a 32-bit index entry. The
+	// batch's base offset may be corrupt, because the CRC does not cover it. The batch counts as damage
+	// if its last offset is >= p.overflowBelow, or if the next batch continues at a lower offset.
+	// Otherwise the offset is real: old brokers let relative offsets grow beyond 32 bits.
 	damage := s.corrupt(part.Position, part.Size, h.BaseOffset, h.LastOffset, errors.New(ErrOffsetOverflow.Error()))
 	if h.LastOffset >= p.overflowBelow {
 		return damage, nil
@@ -163,8 +164,9 @@ func (w *Walker) firstOffset(otherwise int64) (int64, error) {
 	return otherwise, nil
 }
 
-// stop handles the first bad part that a recovery finds. It notes in p.out whether the truncation would
-// remove good batches. It returns an error if the truncation would remove durable bytes.
+// stop is called when a recovery finds the first bytes that are not a good batch. The log would be
+// truncated there. stop sets p.out.Stranded if the truncation would remove good batches, and returns an
+// error if the truncation would remove durable bytes.
 func (p *replay) stop(part Part, bad error) error {
 	if p.s.nextOffset >= p.recovery.Durable {
 		part = p.walk.EndBegun()

@@ -35,8 +35,8 @@ func (w *Walker) plausible(offset int64) bool {
 	return offset >= w.base && offset-w.base < MaxSpan
 }
 
-// lookAhead is the number of bytes after a candidate batch in which a search looks for the next batch.
-// The search then checks that the offsets of the two batches are consistent.
+// lookAhead limits how many bytes a search reads past a candidate batch to find the following batch.
+// The search needs the following batch to check that the offsets of the two batches are consistent.
 const lookAhead = 1 << 20
 
 // search returns the position of the first good batch at or after pos, or w.end if there is none. It
@@ -89,7 +89,7 @@ func (w *Walker) valid(pos, limit int64) (int64, record.Summary, error) {
 		if err != nil {
 			return 0, record.Summary{}, err
 		}
-		// Walk the chunk without a call for each byte.
+		// Scan the whole chunk in one call of `candidate`, to avoid a function call for each byte.
 		skip := int64(candidate(chunk))
 		if skip < 0 {
 			pos += int64(len(chunk)) - record.MinFrame
@@ -99,7 +99,8 @@ func (w *Walker) valid(pos, limit int64) (int64, record.Summary, error) {
 			break
 		}
 		if !w.afford(0) {
-			break // budget exhausted: this many batch-like headers are no accident
+			// The budget is exhausted. Ordinary data does not contain this many false batch headers.
+			break
 		}
 		s, ok, err := w.batchAt(pos)
 		if ok || err != nil {

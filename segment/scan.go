@@ -129,7 +129,7 @@ func (c *Scanner) header() (record.Summary, error) {
 	h, err := record.Summarize(b)
 	if err != nil {
 		if left < record.MinFrame && c.seg.beside() && len(bytes.Trim(b, "\x00")) == 0 {
-			return record.Summary{}, io.EOF // a remnant of preallocated space
+			return record.Summary{}, io.EOF // these zeros are left over from preallocation
 		}
 		return record.Summary{}, c.damage(left, -1, -1, err)
 	}
@@ -277,8 +277,9 @@ func (c *Scanner) damage(length, first, last int64, err error) error {
 	return c.seg.corrupt(c.pos, length, first, last, err)
 }
 
-// window returns n bytes that start at the current position. The caller must ensure that they do not
-// extend past c.end, so that the size of a read is limited by the file and not by what a header claims.
+// window returns n bytes that start at the current position. The caller must ensure that these bytes do
+// not extend past c.end. Otherwise a corrupt length in a header could cause a read that is larger than
+// the file.
 func (c *Scanner) window(n int64) ([]byte, error) {
 	off := c.pos - c.start
 	if off >= 0 && off+n <= int64(len(c.buf)) && c.source != fromAhead {
@@ -313,8 +314,8 @@ func (c *Scanner) Skip() {
 	}
 }
 
-// pass calls Advance and reports whether the batch that it left was large. After a large batch, it puts
-// the next header in the buffer if inOrder has already read that header.
+// pass advances past the current batch, and reports whether that batch was large. If it was large and
+// inOrder has already read the next batch's header, pass copies that header into the buffer.
 func (c *Scanner) pass() (large bool) {
 	large = c.size >= 14<<10
 	c.Advance()

@@ -18,8 +18,7 @@ const (
 	// maxFirstRead limits the bytes that a look-up reads needlessly if the index is damaged or very
 	// sparse.
 	maxFirstRead = 2 << 20
-	// guessPause is the number of look-ups for which seekIndexedBatch makes no guess after it has
-	// guessed wrong.
+	// guessPause is the number of look-ups that skip the guess in seekIndexedBatch after a wrong guess.
 	guessPause = 32
 )
 
@@ -46,8 +45,8 @@ func (c *Scanner) readUpTo(position int64) {
 	}
 }
 
-// seekIndexedBatch guesses that the interval is a single batch, positions c at it, and reports whether
-// the guess was right. The previous batch is not read, so the index must confirm both the base
+// seekIndexedBatch guesses that the interval is a single batch, moves c to that batch, and reports
+// whether the guess was right. The previous batch is not read, so the index must confirm both the base
 // offset and the last offset.
 func (s *Segment) seekIndexedBatch(c *Scanner, offset int64, p span, b Bound, size int64) bool {
 	if p.from.Position == 0 || p.to.Position-p.from.Position <= 2*s.opts.IndexIntervalBytes || p.to.Position >= size {

@@ -30,7 +30,8 @@ func (s *Segment) findEndLocked() error {
 			return s.corrupt(size, 0, -1, -1, fmt.Errorf("the index has an entry at position %d, past the end of the log", from))
 		}
 	}
-	// The time index may lag the offset index: its last entry does not cover later batches.
+	// The last time index entry may be older than the last offset index entry. The batches after it may
+	// have larger timestamps, so the scan must include them.
 	if timed {
 		from = min(from, s.floor(newest.Offset).Position)
 	} else {
@@ -89,7 +90,8 @@ func (s *Segment) BoundTail(durable int64) (Recovery, error) {
 	s.open.seen = fileState{fi.Size(), fi.ModTime()}
 	from := s.size.Load()
 	if first {
-		s.size.Store(fi.Size()) // for the bounds check of the index
+		// Set the size provisionally, because index entries are checked against it.
+		s.size.Store(fi.Size())
 		s.nextOffset = s.base
 		from = s.trustedPosition()
 	}
@@ -162,7 +164,8 @@ func (t *tail) walk(pos, end int64) error {
 	return t.s.CutShort(w.Err())
 }
 
-// fault returns the defect of a part, or nil for a valid batch.
+// fault checks whether the argument `part` is a valid batch. If so, the result `bad` is nil; otherwise
+// `bad` describes the defect.
 func (t *tail) fault(w *Walker, part Part) (bad, err error) {
 	s, h := t.s, part.Summary
 	switch {
@@ -177,7 +180,7 @@ func (t *tail) fault(w *Walker, part Part) (bad, err error) {
 	return s.moved(w, part, h.BaseOffset, t.nextOffset)
 }
 
-// stop records a part that is not a valid batch.
+// stop updates t after the walk has found bytes that are not a valid batch.
 func (t *tail) stop(w *Walker, part Part, bad error) (err error) {
 	if t.out.Reason == nil {
 		t.out.Reason, t.end = bad, 0
@@ -190,9 +193,10 @@ func (t *tail) stop(w *Walker, part Part, bad error) (err error) {
 	return err
 }
 
-// resume is called for each valid batch, and continues the log there if invalid bytes came before it.
-// It returns false if the batch lies inside a partly written batch. This can happen because record data
-// may contain bytes that parse as a batch. Such bytes are not a batch of the log.
+// resume is called for each valid batch. If invalid bytes precede the batch, resume treats them as
+// damage inside the log, not as the end of the log. It returns false if the batch lies inside a partly
+// written batch. This can happen because record data may contain bytes that parse as a batch. Such
+// bytes are not a batch of the log.
 func (t *tail) resume(w *Walker, next Part) (bool, error) {
 	if t.out.Reason != nil && t.begun != nil && t.nextOffset >= t.durable {
 		if in, err := w.holds(t.begun, next.Position); in || err != nil {

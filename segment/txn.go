@@ -15,11 +15,11 @@ type AbortedTxn = txnindex.Entry
 // ListAborted replaces the list.
 var ErrUnlisted = errors.New("transaction index is missing or damaged")
 
-// A segment's list of aborted transactions is its .txnindex file. In a log with transactions the
-// file exists even if the list is empty; see KeepAborted. A Kafka broker writes no file for an
-// empty list, which is indistinguishable from a lost file. So when a transactional reader reaches a
-// segment whose list is missing or invalid, the owning log rebuilds the list once and writes it.
-// Other readers never need the list.
+// A segment's list of aborted transactions is its .txnindex file. In a log with transactions the file
+// exists even if the list is empty; see KeepAborted. A Kafka broker writes no file for an empty list,
+// so a missing file can mean either an empty list or a lost list. So when a transactional reader
+// reaches a segment whose list is missing or invalid, the owning log rebuilds the list once and writes
+// it. Other readers never need the list.
 
 // listPlace says where the list of aborted transactions is.
 type listPlace uint8
@@ -138,7 +138,7 @@ func (s *Segment) ListAborted(txns []AbortedTxn) error {
 	s.open.Lock()
 	defer s.open.Unlock()
 	if s.is(retired) || !s.open.isOpen {
-		return nil // the next reader detects the lost list again
+		return nil // the next reader will find the list missing, and rebuild it
 	}
 	if s.opts.ReadOnly {
 		s.open.list, s.open.aborted = txns, listInMemory

@@ -44,10 +44,10 @@ type Part struct {
 	Err error
 }
 
-// Reach returns a lower bound on the end offset of a log that ends in this part. The argument `next`
-// is the offset at which the part was expected to begin. For a torn batch, the header gives the end
-// offset; if the header is missing, the batch is assumed to hold one record. Other damage may hide any
-// offset, so the result is then math.MaxInt64.
+// Reach returns a lower bound on the log end offset, assuming that p is the last Part of the log. The
+// argument `next` is the offset at which the part was expected to begin. For a torn batch, the header
+// gives the end offset; if the header is missing, the batch is assumed to hold one record. Other
+// damaged bytes could have held any offset, so the result is then math.MaxInt64.
 func (p *Part) Reach(next int64) int64 {
 	switch p.Kind {
 	case Zeros:
@@ -174,7 +174,7 @@ type half struct {
 	Part
 	at     int64 // its position
 	opaque bool  // its records are compressed
-	left   int32 // number of records not yet passed
+	left   int32 // number of records that remain to be skipped
 	next   int64 // position of the next record
 }
 
@@ -232,7 +232,9 @@ func (w *Walker) holds(h *half, pos int64) (bool, error) {
 			}
 			h.at, h.opaque, h.left, h.next = more.at, more.opaque, more.left, more.next
 		}
-		if h.opaque { // compressed: the checksum shows whether only the length is wrong
+		if h.opaque {
+			// Compressed records cannot be followed by their lengths. Use the checksum to test whether
+			// the batch ends at pos, in which case only its length field is wrong.
 			endsBefore, err := w.sumMatches(h.at, record.Summary{Magic: record.MagicV2, Size: int(pos - h.at)})
 			return !endsBefore, err
 		}

@@ -54,9 +54,9 @@ type logWriter struct {
 
 // preallocThreshold returns how many bytes must be written with pwrite after the file is opened, before
 // preallocation starts. Because of this threshold, a rarely written log preallocates nothing. The
-// argument `ahead` is the preallocation limit. Past the threshold, each step preallocates as many bytes
-// as were written so far, and at least enough for minPreallocSets sets. If a single set is as large as
-// the threshold, preallocation starts immediately, so the file needs one extent fewer.
+// argument `ahead` is the preallocation limit. After the threshold is reached, each preallocation is as
+// large as all the bytes written so far, and holds at least minPreallocSets sets. If a single set is as
+// large as the threshold, preallocation starts immediately, so the file needs one extent fewer.
 func preallocThreshold(ahead int64) int64 { return min(warmPiece, ahead/16) }
 
 // minPrealloc is one page: a smaller area is not worth a mapping.
@@ -158,9 +158,9 @@ func (w *logWriter) advance(f vfs.File, pos, end, ahead int64) (bool, error) {
 }
 
 // warmUp populates warmPiece bytes of the page cache at a time, or largePiece bytes when more than
-// muchUnsynced bytes were written since the last fsync. Larger pieces slow single appends down,
-// because a fault then dirties a whole huge page. Writing the zeros in a second goroutine gains
-// nothing: the pages would be in another CPU's cache.
+// muchUnsynced bytes were written since the last fsync. Even larger pieces would make individual
+// appends slower, because a fault then dirties a whole huge page. Writing the zeros in a second
+// goroutine gains nothing: the pages would be in another CPU's cache.
 const (
 	warmPiece    = 64 << 10
 	largePiece   = 256 << 10
@@ -190,7 +190,7 @@ func (w *logWriter) warmUp(f vfs.File, pos, end, unsynced, piece int64) {
 	case unsynced > muchUnsynced && piece == warmPiece:
 		piece, unit = largePiece, largePiece
 	case unsynced <= piece && size > piece/4:
-		return // warming would write every byte twice
+		return // writing zeros first would write every byte twice
 	case unsynced <= piece:
 		unit = min(piece, smallPage)
 	}
@@ -249,7 +249,8 @@ func (w *logWriter) store(f vfs.File, b []byte, at int) (err error) {
 	for i := 0; i < len(b); {
 		next := batchEnd(b, i)
 		*(*[lengthAt]byte)(to[i:]) = [lengthAt]byte(b[i:])
-		header := min(i+record.HeaderSize, next) // a large copy may write its first bytes last
+		// Copy the header before the records, because one large copy might write its first bytes last.
+		header := min(i+record.HeaderSize, next)
 		copy(to[i+lengthEnd:], b[i+lengthEnd:header])
 		copy(to[header:], b[header:next])
 		i = next
