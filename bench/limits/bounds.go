@@ -60,8 +60,9 @@ func aboveSegment(t *trial, n int) {
 func hugeFiles(t *trial, n int) {
 	l, saved := t.open(seglog.Options{LeaderEpoch: 7}), filepath.Join(t.dir, "backup")
 	must(l.Append(one, nil))
-	must(l.Backup(ctx, saved))
 	check(l.Close())
+	check(os.Mkdir(saved, 0o755)) // a backup of version 1
+	check(os.WriteFile(filepath.Join(saved, layout.BackupManifestName), nil, 0o644))
 	check(os.Truncate(filepath.Join(l.Dir(), "leader-epoch-checkpoint"), int64(n)<<20))
 	check(os.Truncate(filepath.Join(saved, layout.BackupManifestName), int64(n)<<20))
 	t.measure(func() {

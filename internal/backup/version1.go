@@ -62,10 +62,16 @@ func isVersion1(key string) bool {
 var errEmpty = fmt.Errorf("%w: %w: the store holds no backup", ErrInvalid, ErrNoPoint)
 
 func (c *client) readVersion1(ctx context.Context) (*State, error) {
-	data, err := c.readAll(ctx, layout.BackupManifestName, 0, maxManifest)
-	if errors.Is(err, remote.ErrNotFound) {
+	data, err := c.readAll(ctx, layout.BackupManifestName, maxManifest, 1)
+	switch {
+	case errors.Is(err, remote.ErrNotFound):
 		return nil, errEmpty
-	} else if err != nil {
+	case err != nil:
+		return nil, err
+	case len(data) > 0:
+		return nil, &DamageError{layout.BackupManifestName, fmt.Errorf("it is larger than the limit of %d bytes", maxManifest)}
+	}
+	if data, err = c.readAll(ctx, layout.BackupManifestName, 0, maxManifest); err != nil {
 		return nil, err
 	}
 	s, err := parseManifest(data)

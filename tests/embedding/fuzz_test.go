@@ -35,7 +35,10 @@ func FuzzDirectory(f *testing.F) {
 	ok(f)(d.Backup(f.Context(), "backup"))
 	require.NoError(f, d.Close())
 	names := []string{"data/seglog.topics", "data/seglog.deleted-partitions", "data/t-0/seglog.gaps", "data/t-0/partition.metadata"}
-	for _, dir := range []string{"data", "data/t-0", "backup"} {
+	manifest := testkit.ReadFile(f, "../remote/testdata/version1/backup/seglog-backup.json")
+	require.NoError(f, sound.FS().MkdirAll("version1", 0o755))
+	require.NoError(f, sound.WriteFile("version1/seglog-backup.json", manifest))
+	for _, dir := range []string{"data", "data/t-0", "backup/snapshots", "backup/packs", "version1"} {
 		entries, err := sound.FS().ReadDir(dir)
 		require.NoError(f, err)
 		for _, e := range entries {
@@ -52,8 +55,8 @@ func FuzzDirectory(f *testing.F) {
 		if disk.WriteFile(name, data) != nil {
 			return // a directory, or no name
 		}
-		if strings.HasPrefix(name, "backup/seglog-backup.json") {
-			_, _ = seglog.Restore(t.Context(), "backup", "restored", &seglog.RestoreOptions{FS: disk.FS()})
+		if top, _, _ := strings.Cut(name, "/"); top != "data" {
+			_, _ = seglog.Restore(t.Context(), top, "restored", &seglog.RestoreOptions{FS: disk.FS()})
 		}
 		testkit.RequireLittleMemory(t, func() {
 			_, _ = seglog.Verify(t.Context(), "data/t-0", seglog.VerifyOptions{FS: disk.FS()})
