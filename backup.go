@@ -102,7 +102,7 @@ func (l logSource) Cut(bool) (m backup.Moment, err error) {
 	if err := l.mayMaintain(); err != nil {
 		return m, err
 	}
-	at, captures, err := captureAll([]*Log{l.Log}, false, nil)
+	at, captures, err := captureAll([]*Log{l.Log}, func(int) bool { return false }, nil)
 	if err != nil {
 		return m, err
 	}

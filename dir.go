@@ -64,13 +64,14 @@ type Dir struct {
 		err error
 	}
 
-	checkpoints checkpoints
-	maintenance maintenance
-	cleaner     *Cleaner
-	topics      *topicconfig.Set[Options]
-	journal     *journal.Journal // nil without DirOptions.Journal
-	deletions   *deletions.List
-	serial      atomic.Int64 // the serial number of the newest partition
+	checkpoints  checkpoints
+	maintenance  maintenance
+	cleaner      *Cleaner
+	topics       *topicconfig.Set[Options]
+	journal      *journal.Journal // nil without DirOptions.Journal
+	deletions    *deletions.List
+	serial       atomic.Int64 // the serial number of the newest partition
+	phaseChanges atomic.Int64 // counts the calls of partition.setPhase
 
 	places   *segment.Places
 	open     handles.Dir

@@ -47,16 +47,16 @@ type captureFiles struct {
 
 // captureAll briefly blocks appends to all logs, and captures the state of each log. The result is a
 // consistent cut: if it includes an append, it includes all earlier appends to any log. A closed log
-// is an error unless the argument `closed` is true. The function `still`, if not nil, is called while
+// is an error unless mayBeClosed accepts its index. The function `still`, if not nil, is called while
 // appends are blocked, and returns false if the list of partitions has changed.
-func captureAll(logs []*Log, closed bool, still func() bool) (at time.Time, all []capture, err error) {
+func captureAll(logs []*Log, mayBeClosed func(i int) bool, still func() bool) (at time.Time, all []capture, err error) {
 	all = make([]capture, len(logs))
 	for _, l := range logs {
 		l.append.Lock()
 	}
 	at = time.Now()
 	for i, l := range logs {
-		if all[i], err = l.captureLocked(); err == nil && l.closed() && !closed {
+		if all[i], err = l.captureLocked(); err == nil && l.closed() && !mayBeClosed(i) {
 			err = fmt.Errorf("%w: %s was closed", backup.ErrChanged, l.files.Path)
 		}
 		if err != nil {

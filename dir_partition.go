@@ -40,6 +40,7 @@ type partition struct {
 	path string
 
 	serial  int64
+	phase   atomic.Int32             // see setPhase
 	topicID atomic.Pointer[[16]byte] // nil until partition.metadata was read
 
 	mu   sync.Mutex          // held while the log is opened, closed or deleted
@@ -62,6 +63,20 @@ type partition struct {
 type setAside struct {
 	err error
 	at  time.Time
+}
+
+// The phases of a partition, as a backup sees them.
+const (
+	phaseLive     int32 = iota
+	phaseDeleting       // the log is closed or closing, and its directory is still in place
+	phaseAbsent         // the directory is not created yet, or has been renamed for removal
+)
+
+// setPhase lets a backup capture the Dir without taking p.mu. A creation or deletion holds that lock
+// while it removes committed offsets, which under RemoteOptions.Sync waits for a shipment.
+func (p *partition) setPhase(phase int32) {
+	p.phase.Store(phase)
+	p.dir.phaseChanges.Add(1)
 }
 
 func (d *Dir) newPartition(tp topicPartition) *partition {
@@ -205,6 +220,7 @@ func (d *Dir) create(tp topicPartition, opts *CreateOptions) (*Log, error) {
 	defer d.working.Done()
 	p, id := d.newPartition(tp), cmp.Or(opts, &CreateOptions{}).TopicID
 	p.topicID.Store(&id) // before anyone can list p
+	p.setPhase(phaseAbsent)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if err := d.add(p); err != nil {
@@ -218,6 +234,7 @@ func (d *Dir) create(tp topicPartition, opts *CreateOptions) (*Log, error) {
 		p.gone = true
 		d.drop(p)
 	} else {
+		p.setPhase(phaseLive)
 		p.put(err) // partly created: a later Partition call may complete it
 	}
 	return nil, err
@@ -282,6 +299,7 @@ func (p *partition) createLocked(opts *CreateOptions) (*Log, error) {
 	if err := p.dir.deletions.Creating(p.key()); err != nil {
 		return nil, err
 	}
+	p.setPhase(phaseLive)
 	err := vfs.MakeDirectory(fsys, p.path)
 	if err == nil && opts != nil && opts.TopicID != [16]byte{} {
 		m := checkpoint.PartitionMetadata{TopicID: opts.TopicID}
@@ -329,6 +347,12 @@ func (p *partition) delete() error {
 	if p.gone {
 		return ErrNoPartition
 	}
+	p.setPhase(phaseDeleting)
+	defer func() {
+		if !p.gone {
+			p.setPhase(phaseLive)
+		}
+	}()
 	if l := p.log.Load(); l != nil {
 		l.close() // ignore the error: the data is about to be deleted
 	}
@@ -347,6 +371,7 @@ func (p *partition) delete() error {
 		return err
 	}
 	p.gone = true
+	p.setPhase(phaseAbsent)
 	err = d.opts.FS.SyncDir(d.path)
 	d.report(forgetOffsets, d.deletions.Deleted(p.key()))
 	d.drop(p)

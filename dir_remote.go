@@ -76,7 +76,7 @@ func refuseStoreInside(fsys vfs.FS, dir string, store remote.Store, field string
 	if !ok {
 		return nil
 	}
-	for _, pair := range [][2]string{{dir, local.Path()}, {vfs.Resolve(fsys, dir), vfs.Resolve(fsys, local.Path())}} {
+	for _, pair := range [][2]string{{dir, local.Path()}, {vfs.ResolveExisting(fsys, dir), vfs.ResolveExisting(fsys, local.Path())}} {
 		if rel, err := filepath.Rel(pair[0], pair[1]); err == nil && filepath.IsLocal(rel) {
 			return &OptionError{Field: field, Value: local.Path(), Want: "a directory outside of " + dir}
 		}
@@ -150,7 +150,7 @@ func (d *Dir) startShipping() error {
 func (d *Dir) stopShipping() {
 	if d.remote.Shipper != nil {
 		d.remote.Stop(ErrClosed)
-		_, _, _, _ = d.remote.source.openAll(d.all()) // finishShipping reports the same errors
+		_, _, _, _ = d.remote.source.openAll(d.remote.source.present()) // finishShipping reports the same errors
 	}
 }
 

@@ -42,8 +42,8 @@ func newDirSource(d *Dir, continuous bool) *dirSource {
 // and after it captures the logs. If the files did not change in between, they are consistent with the
 // captured logs.
 func (s *dirSource) Cut(full bool) (m backup.Moment, err error) {
-	revision := s.Revision()
-	all := s.all()
+	revision := s.changes()
+	all := s.present()
 	parts, logs, skipped, err := s.openAll(all)
 	if err != nil {
 		return m, err
@@ -52,7 +52,7 @@ func (s *dirSource) Cut(full bool) (m backup.Moment, err error) {
 	if err != nil {
 		return m, err
 	}
-	at, captures, err := captureAll(logs, s.closed, func() bool { return s.Revision() == revision })
+	at, captures, err := captureAll(logs, func(i int) bool { return s.closed || parts[i].phase.Load() == phaseDeleting }, func() bool { return s.changes() == revision })
 	if err != nil {
 		return m, err
 	}
@@ -78,7 +78,9 @@ func (s *dirSource) Cut(full bool) (m backup.Moment, err error) {
 		}
 		c.overtaken = c.overtaken && s.continuous
 		cut, err := c.cut(filepath.Base(p.path), p.readTopicID(), !full && c.files == last.files)
-		if err != nil {
+		if err != nil && p.phase.Load() != phaseLive {
+			return m, fmt.Errorf("%w: %v", backup.ErrChanged, err)
+		} else if err != nil {
 			return m, err
 		}
 		m.Cuts, changed[p] = append(m.Cuts, cut), c
@@ -142,7 +144,7 @@ func (s *dirSource) topCut() backup.Cut {
 func (s *dirSource) openAll(all []*partition) (parts []*partition, logs []*Log, skipped, err error) {
 	var unopened []*partition
 	for _, p := range all {
-		if l := p.log.Load(); !s.closed && (l == nil || l.closed()) {
+		if l := p.log.Load(); !s.closed && (l == nil || l.closed()) && p.phase.Load() == phaseLive {
 			unopened = append(unopened, p)
 		}
 	}
@@ -162,6 +164,7 @@ func (s *dirSource) openAll(all []*partition) (parts []*partition, logs []*Log, 
 		switch l, aside := p.log.Load(), p.setAside.Load(); {
 		case aside != nil && s.continuous:
 			skipped = errors.Join(skipped, fmt.Errorf("partition %s is not shipped: %w", p.topicPartition, aside.err))
+		case l == nil && p.phase.Load() == phaseDeleting: // it was never opened, so it has not changed
 		case l == nil:
 			return nil, nil, nil, fmt.Errorf("%w: partition %s is not open", backup.ErrChanged, p.topicPartition)
 		default:
@@ -169,4 +172,16 @@ func (s *dirSource) openAll(all []*partition) (parts []*partition, logs []*Log, 
 		}
 	}
 	return parts, logs, skipped, nil
+}
+
+// changes increases whenever a partition is added or removed, or enters another phase.
+func (s *dirSource) changes() int64 { return s.Revision() + s.phaseChanges.Load() }
+
+// present returns the partitions whose directories exist.
+func (s *dirSource) present() []*partition {
+	all, absent := s.all(), func(p *partition) bool { return p.phase.Load() == phaseAbsent }
+	if !slices.ContainsFunc(all, absent) {
+		return all
+	}
+	return slices.DeleteFunc(slices.Clone(all), absent)
 }

@@ -218,8 +218,8 @@ func (p *replay) take(part Part) error {
 }
 
 // index adds an entry to each index. A rebuild may produce more entries than the original appends did,
-// because an append adds at most one entry per set, and because the settings may have changed. So an
-// index may fill up. Further entries are then dropped, and look-ups scan from the last entry.
+// because an append adds at most one entry however many batches it writes, and because the settings
+// may have changed. So an index may fill up. Further entries are then dropped, and look-ups scan from the last entry.
 func (p *replay) index(lastOffset, pos int64) error {
 	if p.out.NoRoom {
 		return nil

@@ -257,7 +257,8 @@ func (w *Walker) holds(h *half, pos int64) (bool, error) {
 }
 
 // EndBegun checks whether the current part is a partly written batch that extends to the end of the
-// file. That is the case if all good batches after its header lie inside its record values. If so,
+// file. A record value can contain bytes that look like a valid batch, so the part counts as partly
+// written if every such apparent batch lies inside one of the part's record values. If so,
 // EndBegun changes the part to Torn and ends the walk. It returns the current part. Use it only for
 // data that is not known to be durable.
 func (w *Walker) EndBegun() Part {

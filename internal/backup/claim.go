@@ -275,7 +275,7 @@ func (w *Writer) admit(ctx context.Context, s *State) (t ties, err error) {
 	case copied != nil && w.Mode != OnceClosed && (copied.Head == s.Seq || copied.Earlier && w.Mode == takeOver):
 		return t, nil
 	case copied != nil && w.Mode != OnceClosed && copied.Earlier:
-		return t, fmt.Errorf("%w: the store has changed since this directory was restored; take the store over to go on from the earlier time", ErrTakenOver)
+		return t, ErrNeedsTakeOver
 	case copied != nil && w.Mode != OnceClosed:
 		return t, fmt.Errorf("%w: the store has changed since this directory was restored; restore it again, into an empty directory", ErrTakenOver)
 	case related && copied == nil:
@@ -286,6 +286,16 @@ func (w *Writer) admit(ctx context.Context, s *State) (t ties, err error) {
 		}
 	}
 	return t, heldBy(last)
+}
+
+// ErrNeedsTakeOver refuses a copy that was restored to an earlier time. It matches ErrTakenOver.
+var ErrNeedsTakeOver error = needsTakeOver{}
+
+type needsTakeOver struct{}
+
+func (needsTakeOver) Unwrap() error { return ErrTakenOver }
+func (needsTakeOver) Error() string {
+	return "the store has changed since this directory was restored; take the store over to go on from the earlier time"
 }
 
 func takenOverBy(c Claim) error {

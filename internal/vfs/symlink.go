@@ -21,6 +21,14 @@ func (osFS) Resolve(name string) string {
 	return name
 }
 
+// ResolveExisting is like Resolve, but also follows the symlinks above a name that does not exist.
+func ResolveExisting(fsys FS, name string) string {
+	if _, err := fsys.Stat(name); err != nil && filepath.Dir(name) != name {
+		return filepath.Join(ResolveExisting(fsys, filepath.Dir(name)), filepath.Base(name))
+	}
+	return Resolve(fsys, name)
+}
+
 // IsDir reports whether the entry e of dir is a directory or a symlink to one.
 func IsDir(fsys FS, dir string, e fs.DirEntry) bool {
 	if e.Type()&(fs.ModeSymlink|fs.ModeIrregular) == 0 { // a Windows junction has ModeIrregular

@@ -99,7 +99,7 @@ func TestEveryPromisedPointSurvivesAFaultAtAnyRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { requests = runHistory(t, 1, steps, false, nil) })
 	require.Greater(t, requests, 100)
 	kinds := []simstore.Fault{simstore.Fail, simstore.FailAfter, simstore.OwnConflict, simstore.Late, simstore.Hang, simstore.Kill, simstore.KillAfter}
-	every := effort.Size(211, *faultsEvery)
+	every := effort.Size(211, 1)
 	for i := 0; i < requests*len(kinds); i += every {
 		at, kind := i/len(kinds), kinds[i%len(kinds)]
 		t.Run(fmt.Sprintf("request %d fault %d", at, kind), func(t *testing.T) {
@@ -118,7 +118,7 @@ func TestEveryPromisedPointSurvivesAFaultAtAnyRequest(t *testing.T) {
 // Here faults come in runs that outlast the retries, so that the writer gives an entry up while it
 // may still succeed.
 func TestEveryPromisedPointSurvivesRandomFaults(t *testing.T) {
-	for seed := range uint64(effort.Size(2, 200 / *faultsEvery)) {
+	for seed := range uint64(effort.Size(2, 200)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var mu sync.Mutex

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -18,6 +19,8 @@ import (
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/testkit/simstore"
 	"github.com/seglog/seglog/logtest"
+	"github.com/seglog/seglog/offsetslog"
+	"github.com/seglog/seglog/remote"
 )
 
 // The old writer does not learn that its entry was stored. When it reaches the store again, the new
@@ -231,4 +234,52 @@ func TestAGapInAPartitionThatWasNeverShippedIsListed(t *testing.T) {
 		require.Len(t, gaps, 1)
 		require.Equal(t, []int64{0, l.Offsets().Start}, []int64{gaps[0].From, gaps[0].To})
 	})
+}
+
+// A deletion waits until the removal of the partition's commits is shipped, and a creation may too.
+// The shipment must not wait for them in turn.
+func TestPartitionsWithCommitsAreDeletedAndCreatedUnderSync(t *testing.T) {
+	w := started(t, func(o *seglog.DirOptions) { syncRemote(o); defaults(o); o.Remote.Timeout = 5 * time.Second })
+	groups, err := offsetslog.Open(w.Dir, offsetslog.AppOptions())
+	require.NoError(t, err)
+	defer groups.Close()
+	const partitions = 4
+	commit := func(n int32) {
+		offsets := []offsetslog.Commit{{TopicPartition: offsetslog.TopicPartition{Topic: "orders", Partition: n}, Offset: 1}}
+		require.NoError(t, groups.Commit(t.Context(), offsetslog.CommitRequest{Group: "g", Offsets: offsets}))
+	}
+	for n := range int32(partitions) {
+		w.write(w.log("orders", n), 1)
+		commit(n)
+	}
+	var failures atomic.Int64
+	var changes sync.WaitGroup
+	for n := range int32(partitions) {
+		changes.Go(func() {
+			began := time.Now()
+			if w.DeletePartition("orders", n) != nil || time.Since(began) >= w.RemoteOptions().Timeout {
+				failures.Add(1)
+			}
+		})
+	}
+	changes.Wait()
+	require.Zero(t, failures.Load(), "deletions that ran into the timeout")
+	commit(0) // as a slow consumer does
+	w.write(w.log("orders", 0), 1)
+	left, err := groups.Fetch(t.Context(), offsetslog.FetchRequest{Group: "g"})
+	require.NoError(t, err)
+	require.Empty(t, left)
+	w.ship()
+	require.Equal(t, pictureOf(t, w.Dir), restored(t, w.store.Client(), time.Time{}))
+}
+
+func TestAStoreInsideTheDirectoryIsRefusedThroughASymlink(t *testing.T) {
+	dir, link := t.TempDir(), filepath.Join(t.TempDir(), "link")
+	if err := os.Symlink(dir, link); err != nil { // Windows needs a privilege for it
+		link = dir
+	}
+	store, err := remote.NewDirectory(filepath.Join(link, "not", "yet"), nil)
+	require.NoError(t, err)
+	_, err = seglog.OpenDir(dir, seglog.DirOptions{Remote: seglog.RemoteOptions{Store: store}})
+	require.ErrorIs(t, err, seglog.ErrOption)
 }

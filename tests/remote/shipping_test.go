@@ -3,7 +3,6 @@ package remote_test
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"math/rand/v2"
 	"strings"
@@ -22,8 +21,6 @@ import (
 	"github.com/seglog/seglog/internal/testkit/simstore"
 	"github.com/seglog/seglog/logtest"
 )
-
-var faultsEvery = flag.Int("remote.every", 37, "with -sample 1, try every nth pair of request and fault")
 
 func away(simstore.Request) simstore.Fault { return simstore.Fail }
 

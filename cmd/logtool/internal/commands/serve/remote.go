@@ -139,7 +139,7 @@ func (s *serve) takeOver(ctx context.Context, dir string) error {
 	case point != nil:
 		log.Info("restored the directory", "point", backup.FormatTime(point.Time), "partitions", len(point.Logs), "size", app.SizeText(point.Bytes))
 	case vacant:
-		log.Info("the store is empty, so there is nothing to restore")
+		log.Warn("the store is empty, so there is nothing to restore")
 	}
 	return nil
 }
@@ -157,8 +157,10 @@ func (s *serve) explainRefusal(err error, dir string) error {
 		return app.UsageErrorf("%w", err)
 	case !errors.Is(err, seglog.ErrTakenOver) && !errors.Is(err, seglog.ErrInvalidBackup):
 		return err
+	case errors.Is(err, backup.ErrNeedsTakeOver):
+		return app.Hint(app.UsageErrorf("%w", err), "the same command with --restore")
 	case vacant:
-		return app.Hint(app.UsageErrorf("%w", err), "--restore to continue the store's history, or another --remote")
+		return app.Hint(app.UsageErrorf("%w", err), "--restore to continue the store's history, or another --remote; --restore takes the store from a server that still runs")
 	}
 	return app.Hint(app.UsageErrorf("%w", err), "--restore with an empty DIR to continue the store's history, or another --remote for this directory")
 }

@@ -67,7 +67,7 @@ SASL_PLAINTEXT:// or SASL_SSL://. Their files are reloaded without a restart.
 
 With --remote the server uploads its changes to a store once a second. With --sync
 remote it acknowledges a write only when the store has it. After the loss of DIR,
---restore brings it back, and ends any other server that writes to the store.
+--restore brings it back, and takes the store over from any other server.
 
 The server logs to stderr. -v logs every request.`,
 		Example: "  logtool serve data\n  logtool serve data --listen 127.0.0.1:19092 --set num.partitions=6\n" +
