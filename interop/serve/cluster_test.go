@@ -122,7 +122,7 @@ func TestHandOver(t *testing.T) {
 		epochs = append(epochs, c.leaderEpoch("known"))
 	}
 	require.Equal(t, []int32{1, 2, 2, 2, 2}, epochs)
-	require.Contains(t, served.Output(), "the leader epoch stays")
+	require.Contains(t, served.Output(), "the leader epoch is not bumped")
 	halfRead(c, "inside")
 	require.Zero(t, served.Stop())
 
