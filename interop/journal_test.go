@@ -44,5 +44,5 @@ func (r *roundTrip) powerCutWithAJournal(topic string) {
 
 	replayed := BuildLogtool(t).Run(dir, "replay", ".")
 	require.Zero(t, replayed.Exit, replayed.Stderr)
-	require.Contains(t, replayed.Stdout, "put back 9 appends")
+	require.Contains(t, replayed.Stdout, "restored 9 appends")
 }
