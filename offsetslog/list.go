@@ -174,7 +174,7 @@ type Lag struct {
 	Err error
 }
 
-// Lags lists a group's committed offsets, and how far each offset is behind the end of its log. The
+// Lags lists a group's committed offsets, and the distance from each offset to the end of its log. The
 // list is empty if the group does not exist.
 func (s *Store) Lags(ctx context.Context, group string) ([]Lag, error) {
 	fetched, err := s.Fetch(ctx, FetchRequest{Group: group})

@@ -730,7 +730,7 @@ func TestDamagedSnapshotIsRemovedAndTheOneBeforeUsed_K046(t *testing.T) { // row
 		{"a producer twice", snapshot(plain, plain), "producer 1 has two entries"},
 		{"a batch behind it", snapshot(beyond), "last offset 2 in a snapshot at 2"},
 		{"a batch below 0", snapshot(below), "offset delta 2, last offset 1"},
-		{"a transaction behind it", snapshot(open), "a transaction starts at offset 2 in a snapshot at 2"},
+		{"a transaction after it", snapshot(open), "a transaction starts at offset 2 in a snapshot at 2"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

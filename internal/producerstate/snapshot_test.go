@@ -132,7 +132,7 @@ func TestParseRefusesDamage(t *testing.T) {
 		{"the most entries announced", claims(math.MaxInt32), countAt, "2147483647 entries do not match a size of 56 bytes"},
 		{"negative number of entries", claims(math.MaxUint32), countAt, "-1 entries do not match a size of 56 bytes"},
 		{"fewer entries than there are", claims(0), countAt, "0 entries do not match a size of 56 bytes"},
-		{"bytes behind the last entry", sealed(append(goldenBytes(t), 0)), countAt, "1 entries do not match a size of 57 bytes"},
+		{"bytes after the last entry", sealed(append(goldenBytes(t), 0)), countAt, "1 entries do not match a size of 57 bytes"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
