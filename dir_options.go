@@ -237,6 +237,9 @@ func (o DirOptions) ofLog(l Options) (Options, error) {
 	if l.FS != nil {
 		err = errors.Join(err, &OptionError{Field: "FS", Value: "set", Want: "nil for a log in a Dir; set DirOptions.FS instead"})
 	}
+	if l.Remote.Store != nil || l.Remote.Sync {
+		err = errors.Join(err, &OptionError{Field: "Remote", Value: "set", Want: "none for a log in a Dir; set DirOptions.Remote instead"})
+	}
 	l.FS, l.ReadOnly = o.FS, o.ReadOnly
 	if l.Logger == nil {
 		l.Logger = o.Logger

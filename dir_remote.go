@@ -4,85 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
-	"path/filepath"
 	"time"
 
 	"github.com/seglog/seglog/internal/backup"
-	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/remote"
 )
-
-// RemoteOptions make a Dir ship (upload) its changes to a remote store. Each shipment adds a restore
-// point to the store's history. [RestoreFrom] can restore the directory to any point within Window.
-// docs/backup.md describes the guarantees and costs.
-//
-// The store must be empty, or hold this directory's own history. OpenDir refuses any other store with
-// ErrInvalidBackup or ErrTakenOver. To replace a lost directory, see [TakeOver].
-type RemoteOptions struct {
-	// Store is the remote store that receives the shipments. nil means that nothing is shipped.
-	Store remote.Store
-	// With Sync, a record counts as durable only when it is both on disk and in the store. This
-	// applies in all partitions to SyncAlways, Log.Sync, Log.WaitDurable, Offsets.Durable and readers
-	// that set Durable. Concurrent callers share one upload. With Sync, OpenDir returns only when the
-	// store has the whole directory.
-	Sync bool
-	// Interval is the time between two shipments. Default: 1 second.
-	Interval time.Duration
-	// Window is how long a restore point is kept. The newest restore point never expires. Default: 24
-	// hours.
-	Window time.Duration
-	// Timeout is how long a request to the store may stall. With Sync, Timeout also limits calls that
-	// take no context: such a call returns ErrNotShipped if it has waited this long for the store.
-	// Default: 30 seconds.
-	Timeout time.Duration
-	// Progress, if not nil, is called during large uploads, such as the initial upload, with the bytes
-	// uploaded so far and the total. Calls do not overlap.
-	Progress func(done, total int64)
-}
-
-const (
-	defaultRemoteInterval = time.Second
-	defaultRemoteWindow   = 24 * time.Hour
-	// claimWait is how long OpenDir waits for an unreachable store, if OpenDir can continue without the
-	// store. It can continue if RemoteOptions.Sync is off and the directory has shipped before.
-	claimWait = 3 * time.Second
-)
-
-func (o *RemoteOptions) resolve(readOnly bool) error {
-	if o.Store == nil && !o.Sync {
-		return nil
-	}
-	setDefault(&o.Interval, defaultRemoteInterval)
-	setDefault(&o.Window, defaultRemoteWindow)
-	setDefault(&o.Timeout, backup.DefaultTimeout)
-	var err error
-	if o.Store == nil {
-		err = &OptionError{Field: "Remote.Sync", Value: "true", Want: "false without Remote.Store"}
-	} else if readOnly {
-		err = &OptionError{Field: "Remote.Store", Value: o.Store.String(), Want: "nil with ReadOnly"}
-	}
-	return errors.Join(err,
-		inRange("Remote.Interval", o.Interval, time.Millisecond, math.MaxInt64/4),
-		inRange("Remote.Window", o.Window, time.Millisecond, math.MaxInt64),
-		inRange("Remote.Timeout", o.Timeout, time.Millisecond, math.MaxInt64),
-	)
-}
-
-// refuseStoreInside returns an error if the store is a local directory inside dir, because the backup
-// would be lost together with dir.
-func refuseStoreInside(fsys vfs.FS, dir string, store remote.Store, field string) error {
-	local, ok := store.(*remote.Directory)
-	if !ok {
-		return nil
-	}
-	for _, pair := range [][2]string{{dir, local.Path()}, {vfs.ResolveExisting(fsys, dir), vfs.ResolveExisting(fsys, local.Path())}} {
-		if rel, err := filepath.Rel(pair[0], pair[1]); err == nil && filepath.IsLocal(rel) {
-			return &OptionError{Field: field, Value: local.Path(), Want: "a directory outside of " + dir}
-		}
-	}
-	return nil
-}
 
 // dirShipping is a Dir's state for uploads to the remote store. Its fields are nil without a store.
 type dirShipping struct {
@@ -94,7 +20,7 @@ type dirShipping struct {
 // any file, so that a new directory stays empty if the claim is refused.
 func (d *Dir) claimStore() error {
 	o := d.opts.Remote
-	if o.Store == nil {
+	if !o.ships() {
 		return nil
 	}
 	if err := refuseStoreInside(d.opts.FS, d.path, o.Store, "Remote.Store"); err != nil {

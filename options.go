@@ -72,6 +72,26 @@ type Options struct {
 	Linger      time.Duration
 	LingerBytes int
 
+	// Remote ships a standalone log to a remote store, and gives the log access to its remote
+	// segments. A log in a Dir uses DirOptions.Remote instead.
+	Remote RemoteOptions
+	// Tiered is remote.storage.enable. Sealed segments get a readable copy in the remote store, and
+	// local retention may then remove (offload) their local files. Reads cover both tiers, and so do
+	// RetentionBytes and RetentionTime. A tiered log cannot be compacted, and cannot have MaxBytes.
+	// docs/tiered-storage.md has the details.
+	Tiered bool
+	// LocalRetentionBytes and LocalRetentionTime are local.retention.bytes and local.retention.ms: the
+	// limits for the local segments of a tiered log. They are applied in the background, and only to
+	// segments that have a remote copy. Defaults: RetentionBytes and RetentionTime. -1 means no limit.
+	LocalRetentionBytes int64
+	LocalRetentionTime  time.Duration
+	// RemoteCopyDisabled is remote.log.copy.disable: no further segment is tiered or offloaded. The
+	// remote segments stay readable.
+	RemoteCopyDisabled bool
+	// RemoteDeleteOnDisable is remote.log.delete.on.disable: if Tiered is false, the remote segments
+	// are deleted, and the log starts at its first local segment. By default they stay readable.
+	RemoteDeleteOnDisable bool
+
 	// FlushMessages is flush.messages. It applies to appends that would not otherwise wait for the
 	// disk: an append waits for a sync if it brings the number of unsynced records to this value.
 	// Default: no limit.
@@ -325,6 +345,8 @@ func (o *Options) check() error {
 		inRange("Compression", o.Compression, record.None, record.Zstd),
 		inRange("PackCompression", o.PackCompression, record.None, record.Zstd),
 		packFits(o.Pack, o.Replicated),
+		o.tiersFit(),
+		inRange("LocalRetentionBytes", o.LocalRetentionBytes, sameAsTotal, math.MaxInt64),
 		inRange("Linger", o.Linger, 0, math.MaxInt64),
 		inRange("LingerBytes", o.LingerBytes, 0, math.MaxInt32),
 		levelFits(o.Compression, o.CompressionLevel),
