@@ -214,18 +214,26 @@ func (o DirOptions) resolve() (DirOptions, error) {
 		o.Remote.resolve(o.ReadOnly),
 	}
 	logs, err := o.ofLog(o.Log)
-	errs = append(errs, err)
+	errs = append(errs, err, o.storeFits(logs))
 	o.Log = logs
 	topics := make(map[string]Options, len(o.Topics))
 	for topic, settings := range o.Topics {
 		settings, err := o.ofLog(settings.forTopic(topic))
-		if err != nil {
+		if err := errors.Join(err, o.storeFits(settings)); err != nil {
 			errs = append(errs, fmt.Errorf("topic %q: %w", topic, err))
 		}
 		topics[topic] = settings
 	}
 	o.Topics = topics
 	return o, errors.Join(errs...)
+}
+
+// storeFits refuses a program's options that ask for tiers without a store.
+func (o DirOptions) storeFits(l Options) error {
+	if l.Tiered && o.Remote.Store == nil && !o.ReadOnly {
+		return &OptionError{Field: "Tiered", Value: "true", Want: "false without DirOptions.Remote.Store"}
+	}
+	return nil
 }
 
 // ofLog returns the settings of a log in this directory.

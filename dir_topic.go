@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"slices"
+	"strings"
 
 	"github.com/seglog/seglog/internal/brokermeta"
 	"github.com/seglog/seglog/internal/checkpoint"
@@ -67,7 +69,7 @@ func (d *Dir) set(topic string, o Options) error {
 	now := d.TopicOptions(topic)
 	o.FS, o.Events, o.Logger = nil, now.Events, now.Logger
 	next, err := d.opts.ofLog(o.forTopic(topic))
-	if err := errors.Join(err,
+	if err := errors.Join(err, topicOwner{d}.CheckChange(topic, now, next),
 		stays("LeaderEpoch", now.LeaderEpoch, next.LeaderEpoch),
 		stays("Replicated", now.Replicated, next.Replicated),
 		stays("ProducerIDExpiration", now.ProducerIDExpiration, next.ProducerIDExpiration),
@@ -138,7 +140,25 @@ func (d *Dir) adoptSettings(given Options) error {
 		d.findings = append(d.findings, err)
 		return nil
 	}
+	if err == nil && d.opts.Remote.Store == nil && !d.opts.ReadOnly {
+		d.warnOfTiersWithoutStore()
+	}
 	return err
+}
+
+// warnOfTiersWithoutStore names the topics whose stored settings ask for tiers. The settings stay, and
+// apply again when the directory has its store.
+func (d *Dir) warnOfTiersWithoutStore() {
+	tiered := map[string]bool{}
+	for _, p := range d.all() {
+		if d.topics.Options(p.topic).Tiered {
+			tiered[p.topic] = true
+		}
+	}
+	if len(tiered) > 0 {
+		d.logger().Warn("these topics have remote.storage.enable=true, but there is no remote store, so their segments stay on disk",
+			"topics", slices.Sorted(maps.Keys(tiered)))
+	}
 }
 
 func (d *Dir) adoptBrokerSettings(given Options) (err error) {
@@ -176,6 +196,9 @@ func (d *Dir) adoptBrokerSettings(given Options) (err error) {
 type topicOwner struct{ *Dir }
 
 func (d topicOwner) With(base Options, settings map[string]string) (Options, error) {
+	if _, given := settings[properties.Tiered]; !given && strings.Contains(settings["cleanup.policy"], "compact") && d.opts.Log.Tiered {
+		base.Tiered = false // DirOptions.Log.Tiered applies only to the topics that can have tiers
+	}
 	o, err := OptionsFromProperties(base, settings)
 	if s := properties.LevelOf(o.Compression); err == nil && o.Compression != base.Compression && s != nil && settings[s.Name] == "" {
 		o, err = OptionsFromProperties(o, map[string]string{s.Name: cmp.Or(d.opts.levels[o.Compression], s.Default)})
@@ -188,10 +211,10 @@ func (d topicOwner) With(base Options, settings map[string]string) (Options, err
 
 func (topicOwner) Format(o Options) map[string]string { return properties.FormatTopic(&o) }
 
-// Internal returns the options for one of Kafka's internal topics. It also clears MaxBytes, KeyIndex
-// and compression, which are meant only for the application's own topics.
+// Internal returns the options for one of Kafka's internal topics. It also clears MaxBytes, KeyIndex,
+// Tiered and compression, which are meant only for the application's own topics.
 func (d topicOwner) Internal(o Options, settings map[string]string) Options {
-	o.MaxBytes, o.KeyIndex = 0, false
+	o.MaxBytes, o.KeyIndex, o.Tiered = 0, false, false
 	o.Compression, o.CompressionLevel = record.None, 0
 	with, err := d.With(o, settings)
 	if err != nil {
@@ -201,8 +224,20 @@ func (d topicOwner) Internal(o Options, settings map[string]string) Options {
 }
 
 func (topicOwner) KeepingAll(o Options) Options {
-	o.CleanupPolicy = CleanupNone
+	o.CleanupPolicy, o.RemoteDeleteOnDisable = CleanupNone, false
 	return o
+}
+
+// CheckChange applies Kafka's rules for turning tiered storage on and off. A topic without partitions
+// is being created or deleted, so its earlier options do not count.
+func (d topicOwner) CheckChange(topic string, before, now Options) error {
+	switch was := before.Tiered && d.hasTopic(topic); {
+	case now.Tiered && !was && d.opts.Remote.Store == nil:
+		return properties.RefuseTiersWithoutStore()
+	case was && !now.Tiered && !now.RemoteDeleteOnDisable:
+		return properties.RefuseTiersOff()
+	}
+	return nil
 }
 
 var errPolicyChanged = fmt.Errorf("%w: the topic is not compacted any more", ErrCompactionAborted)

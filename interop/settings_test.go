@@ -132,8 +132,6 @@ func TestEveryValueThatKafkaAcceptsIsAccepted(t *testing.T) {
 		_, err := seglog.OptionsFromProperties(seglog.Options{}, map[string]string{key: value})
 		n, notWhole := strconv.ParseInt(value, 10, 32)
 		switch {
-		case key == "remote.storage.enable" && value == "true": // a broker without remote storage refuses it too
-			assert.Error(t, err, probe)
 		case strings.HasSuffix(key, "segment.bytes") && notWhole == nil: // small segments are allowed
 			assert.Equal(t, n >= 14, err == nil, probe)
 		default:

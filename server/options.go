@@ -49,6 +49,12 @@ type Options struct {
 	// IdleTimeout is connections.max.idle.ms: the time that a client has to send its next
 	// request. Default: 10 minutes.
 	IdleTimeout time.Duration
+	// RemoteFetchWait is remote.fetch.max.wait.ms: how long a fetch without any records waits for
+	// the remote store, if its own limit is shorter. Default: 500 ms.
+	RemoteFetchWait time.Duration
+	// RemoteListTimeout is remote.list.offsets.request.timeout.ms: how long a look-up by time
+	// waits for the remote store, unless the request has a timeout. Default: 30 seconds.
+	RemoteListTimeout time.Duration
 	// Limits has the other limits. The server also has defaults for Groups.MaxGroups
 	// (10,000), Groups.MaxGroupSize (1,000) and Transactions.MaxIDs (100,000).
 	Limits Limits
@@ -105,6 +111,8 @@ func (o Options) withDefaults() (Options, error) {
 	o.MaxRequestBytes = cmp.Or(o.MaxRequestBytes, 100<<20)
 	o.MaxFetchBytes = min(cmp.Or(o.MaxFetchBytes, 55<<20), properties.MaxFetchBytes)
 	o.IdleTimeout = cmp.Or(o.IdleTimeout, 10*time.Minute)
+	o.RemoteFetchWait = cmp.Or(o.RemoteFetchWait, 500*time.Millisecond)
+	o.RemoteListTimeout = cmp.Or(o.RemoteListTimeout, 30*time.Second)
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	o.Groups.InitialRebalanceDelay = cmp.Or(o.Groups.InitialRebalanceDelay, -1)
 	o.Groups.Sync = o.Sync
@@ -122,6 +130,8 @@ func (o Options) withDefaults() (Options, error) {
 		inRange("MaxRequestBytes", o.MaxRequestBytes, 1, math.MaxInt32),
 		inRange("MaxFetchBytes", o.MaxFetchBytes, 1, properties.MaxFetchBytes),
 		inRange("IdleTimeout", o.IdleTimeout, time.Millisecond, math.MaxInt64),
+		inRange("RemoteFetchWait", o.RemoteFetchWait, time.Millisecond, math.MaxInt64),
+		inRange("RemoteListTimeout", o.RemoteListTimeout, time.Millisecond, math.MaxInt64),
 	)
 }
 

@@ -97,6 +97,10 @@ func (c *conn) addSettingsWithoutField(static map[string]string) {
 		"listeners":            protocol + "://" + c.socket.LocalAddr().String(),
 		"advertised.listeners": protocol + "://" + c.advertised.String(),
 	})
+	const hasStore = "remote.log.storage.system.enable"
+	if has := c.dir.RemoteOptions().Store != nil; has || static[hasStore] != "" {
+		static[hasStore] = strconv.FormatBool(has)
+	}
 	var mechanisms, admins, overrides []string
 	for _, m := range c.opts.Security.Mechanisms {
 		mechanisms = append(mechanisms, string(m))

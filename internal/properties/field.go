@@ -143,7 +143,7 @@ func (s *Setting) Get(options any, path string) string {
 	switch {
 	case f.Kind() == reflect.Bool:
 		return strconv.FormatBool(f.Bool() != negated)
-	case f.IsZero():
+	case f.IsZero(), f.Type() == reflect.TypeFor[int64]() && f.Int() == sameAsTotal && s.Default == "-2":
 		return s.Default
 	case f.Kind() == reflect.String:
 		return f.String()

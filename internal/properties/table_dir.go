@@ -30,6 +30,8 @@ func dirRows() []*Setting {
 			Doc: "Logs that are opened or closed at a time."},
 		{Name: "seglog.max.open.segments", Type: Int, Default: "32768", In: ints(1), Dir: "MaxOpenSegments", Origin: Seglog,
 			Doc: "Segments with open files. A partition in use has at least one, which takes three descriptors. The default is lower where the limits of open files and of mappings demand it."},
+		{Name: "remote.log.index.file.cache.total.size.bytes", Type: Long, Default: "1073741824", In: longs(1), Dir: "Remote.CacheBytes", Store: within(1<<20, math.MaxInt64/8), Dynamic: true,
+			Doc: "Disk space for what was read from remote segments. Unlike in Kafka, it covers records as well as indexes. Less than 1 MiB counts as 1 MiB."},
 		{Name: "log.flush.offset.checkpoint.interval.ms", Type: Int, Default: "60000", In: longs(0), Dir: "RecoveryCheckpointInterval", Store: often,
 			Doc: "Time between checkpoints of the recovery points."},
 		{Name: "log.flush.start.offset.checkpoint.interval.ms", Type: Int, Default: "60000", In: longs(0), Dir: "StartCheckpointInterval", Store: often,

@@ -48,6 +48,12 @@ func nodeRows() []*Setting {
 			Doc: "Listeners that the server does not open."},
 		{Name: "delete.topic.enable", Type: Boolean, Default: "true", Server: "!NoDeleteTopics",
 			Doc: "Whether clients can delete topics."},
+		{Name: "remote.log.storage.system.enable", Type: Boolean, Default: "false",
+			Doc: "Reports whether the server has a remote store. Only --remote turns it on."},
+		{Name: "remote.fetch.max.wait.ms", Type: Int, Default: "500", In: ints(1), Server: "RemoteFetchWait", Dynamic: true,
+			Doc: "How long a fetch without any records waits for the remote store, if its own limit is shorter."},
+		{Name: "remote.list.offsets.request.timeout.ms", Type: Long, Default: "30000", In: longs(1), Server: "RemoteListTimeout", Dynamic: true,
+			Doc: "How long a look-up by time waits for the remote store, unless the request has a timeout."},
 
 		{Name: "default.replication.factor", Type: Int, Default: "1", Inert: inertReplication},
 		{Name: "offsets.topic.replication.factor", Type: Short, Default: "1", Inert: inertReplication},

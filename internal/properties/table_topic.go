@@ -4,14 +4,13 @@ import (
 	"cmp"
 	"math"
 	"strconv"
-	"strings"
 
 	"github.com/seglog/seglog/record"
 )
 
 const (
 	inertReplication = "nothing is replicated"
-	inertRemote      = "there is no remote storage"
+	inertCopyLag     = "sealed segments are uploaded at once, for the backup"
 )
 
 // topicRows returns the topic settings, which follow Kafka's LogConfig.java. They are applied in this
@@ -28,6 +27,17 @@ func topicRows() []*Setting {
 			Doc:   "Size of a partition down to which old segments are deleted. -1 means no limit, and 0 keeps only the newest segment."},
 		{Name: "file.delete.delay.ms", Type: Long, Default: "60000", In: longs(0), Log: "FileDeleteDelay", Store: zeroAs(-1),
 			Doc: "How long the files of deleted segments stay. At the default value, segments that retention.bytes removes after a roll are deleted immediately."},
+
+		{Name: Tiered, Type: Boolean, Default: "false", Log: "Tiered",
+			Doc: "Whether sealed segments may leave the disk for the remote store. retention.ms and retention.bytes then cover both tiers."},
+		{Name: "local.retention.ms", Type: Long, Default: "-2", In: longs(-2), Log: "LocalRetentionTime", Store: localLimit(millisecond), Negative: "-1",
+			Doc: "Age at which a tiered segment leaves the disk. -2 means retention.ms, and -1 no limit."},
+		{Name: "local.retention.bytes", Type: Long, Default: "-2", In: longs(-2), Log: "LocalRetentionBytes", Store: localLimit(1), Negative: "-1",
+			Doc: "Size on disk down to which the tiered segments of a partition leave the disk. -2 means retention.bytes, and -1 no limit."},
+		{Name: "remote.log.copy.disable", Type: Boolean, Default: "false", Log: "RemoteCopyDisabled",
+			Doc: "Tier no more segments. Remote segments stay readable, and the backup continues."},
+		{Name: "remote.log.delete.on.disable", Type: Boolean, Default: "false", Log: "RemoteDeleteOnDisable",
+			Doc: "Allows remote.storage.enable to change to false, which deletes the records that are only in the store."},
 
 		{Name: "segment.bytes", Type: Int, Default: "1073741824", In: ints(14), Log: "SegmentBytes",
 			Doc: "Size at which a segment is sealed."},
@@ -88,25 +98,14 @@ func topicRows() []*Setting {
 		{Name: "min.insync.replicas", Type: Int, Default: "1", In: ints(1), Inert: inertReplication},
 		{Name: "leader.replication.throttled.replicas", Type: List, Inert: inertReplication},
 		{Name: "follower.replication.throttled.replicas", Type: List, Inert: inertReplication},
-		{Name: "remote.storage.enable", Type: Boolean, Default: "false", check: noRemoteStorage, Inert: inertRemote},
-		{Name: "remote.log.copy.disable", Type: Boolean, Default: "false", Inert: inertRemote},
-		{Name: "remote.log.delete.on.disable", Type: Boolean, Default: "false", Inert: inertRemote},
-		{Name: "remote.copy.lag.ms", Type: Long, Default: "0", In: longs(-1), Origin: Kafka44, Inert: inertRemote},
-		{Name: "remote.copy.lag.bytes", Type: Long, Default: "-1", In: longs(-1), Origin: Kafka44, Inert: inertRemote},
-		{Name: "local.retention.ms", Type: Long, Default: "-2", In: longs(-2), Inert: inertRemote},
-		{Name: "local.retention.bytes", Type: Long, Default: "-2", In: longs(-2), Inert: inertRemote},
+		{Name: "remote.copy.lag.ms", Type: Long, Default: "0", In: longs(-1), Origin: Kafka44, Inert: inertCopyLag},
+		{Name: "remote.copy.lag.bytes", Type: Long, Default: "-1", In: longs(-1), Origin: Kafka44, Inert: inertCopyLag},
 	}
 }
 
 func gzipLevel(value string) (string, bool) {
 	n, err := strconv.Atoi(value)
 	return "-1 or 1 to 9", err == nil && (n == -1 || n >= 1 && n <= 9)
-}
-
-// noRemoteStorage accepts only "false". The log start offset of a log with remote segments is below
-// its first local segment, and seglog would not preserve that offset.
-func noRemoteStorage(value string) (string, bool) {
-	return "false", strings.EqualFold(value, "false")
 }
 
 // defaultRows are the broker settings that give topics their defaults.

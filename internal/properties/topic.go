@@ -47,7 +47,7 @@ func ApplyTopic(options any, settings map[string]string) error {
 	if least, most := numberOf(options, valid, "min.compaction.lag.ms"), numberOf(options, valid, "max.compaction.lag.ms"); least > most {
 		return &fault.OptionError{Field: "min.compaction.lag.ms", Value: fmt.Sprint(least), Want: fmt.Sprintf("at most max.compaction.lag.ms, %d", most)}
 	}
-	return nil
+	return checkTiers(options, valid)
 }
 
 func pointer[T any](options any, path string) *T {

@@ -94,7 +94,7 @@ func saysRetention(props Settings) bool {
 
 // lenient applies settings that a newer Kafka may have written, and never rejects a setting. The
 // result `kept` holds the settings that O cannot represent. The result `safe` is false if a known
-// setting has a value that seglog cannot honor, such as remote.storage.enable=true, because removing
+// setting has a value that seglog cannot honor, or if a broker tiers the topic, because removing
 // records could then be wrong.
 func (s *Set[O]) lenient(topic string, props Settings) (o O, kept Settings, safe bool) {
 	usable := Settings{}
@@ -104,6 +104,7 @@ func (s *Set[O]) lenient(topic string, props Settings) (o O, kept Settings, safe
 		ok := p != nil
 		if ok {
 			_, ok = p.Check(value)
+			ok = ok && s.checkTiers(topic, Settings{key: value}) == nil
 			safe = safe && ok
 		}
 		if ok && p.Inert == "" {
@@ -113,6 +114,9 @@ func (s *Set[O]) lenient(topic string, props Settings) (o O, kept Settings, safe
 		}
 	}
 	o, err := s.owner.With(s.defaultsOf(topic), usable)
+	if err != nil { // the default retention may have dropped below the topic's local retention
+		o, err = s.owner.With(s.defaultsOf(topic), merged(usable, withoutLocalLimits))
+	}
 	if err != nil {
 		return s.defaultsOf(topic), kept, false
 	}

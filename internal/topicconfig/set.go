@@ -5,6 +5,7 @@
 package topicconfig
 
 import (
+	"cmp"
 	"errors"
 	"maps"
 	"sync"
@@ -31,6 +32,8 @@ type Owner[O any] interface {
 	Internal(defaults O, settings Settings) O
 	// KeepingAll returns options that neither delete nor compact.
 	KeepingAll(O) O
+	// CheckChange returns an error if a topic may not go from one valid set of options to another.
+	CheckChange(topic string, before, now O) error
 	// Changed is called after each change. Calls are never concurrent.
 	Changed(topic string, before, now *O)
 	// IfUnused calls the function `forget` if the topic has no partition. No partition can be created
@@ -121,7 +124,11 @@ func (s *Set[O]) All(topic string) Settings {
 	defer s.mu.Unlock()
 	applied := s.owner.Format(s.Options(topic))
 	if c, ok := s.configs.Load(topic); ok {
-		return merged(c.(*config[O]).kept, c.(*config[O]).given, applied)
+		c := c.(*config[O])
+		if _, kept := c.kept[properties.Tiered]; kept { // a broker's tiers, which the options do not show
+			delete(applied, properties.Tiered)
+		}
+		return merged(c.kept, c.given, applied)
 	}
 	return applied
 }
@@ -159,6 +166,9 @@ func (s *Set[O]) Alter(topic string, set Settings, unset []string) error {
 	}
 	maps.Copy(given, set)
 	next, err := s.owner.With(c.base, given)
+	if err == nil {
+		err = cmp.Or(s.checkTiers(topic, set), s.owner.CheckChange(topic, *c.live.Load(), next))
+	}
 	if err := errors.Join(append(errs, err)...); err != nil {
 		return err
 	}

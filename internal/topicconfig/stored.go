@@ -1,6 +1,7 @@
 package topicconfig
 
 import (
+	"cmp"
 	"errors"
 	"maps"
 
@@ -78,6 +79,9 @@ func (s *Set[O]) check(topic string, settings Settings) (o O, kept Settings, err
 		}
 	}
 	_, err = s.owner.With(s.defaultsOf(topic), checked)
+	if err == nil {
+		err = cmp.Or(s.checkTiers(topic, checked), s.owner.CheckChange(topic, s.Options(topic), o))
+	}
 	return o, kept, errors.Join(layout.CheckTopic(topic), err)
 }
 

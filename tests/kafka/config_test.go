@@ -61,6 +61,14 @@ func TestTopicPropertiesAreAppliedWithKafkasMeanings(t *testing.T) {
 		{"min.cleanable.dirty.ratio", "0", seglog.Options{MinCleanableDirtyRatio: -1}},
 		{"min.cleanable.dirty.ratio", "0.5", seglog.Options{MinCleanableDirtyRatio: 0.5}},
 		{"remote.storage.enable", "false", seglog.Options{}},
+		{"local.retention.ms", "-2", seglog.Options{}},
+		{"local.retention.ms", "-1", seglog.Options{LocalRetentionTime: -time.Millisecond}},
+		{"local.retention.ms", "0", seglog.Options{LocalRetentionTime: time.Millisecond}},
+		{"local.retention.bytes", "-2", seglog.Options{}},
+		{"local.retention.bytes", "-1", seglog.Options{LocalRetentionBytes: -1}},
+		{"local.retention.bytes", "0", seglog.Options{LocalRetentionBytes: 1}},
+		{"remote.log.copy.disable", "true", seglog.Options{RemoteCopyDisabled: true}},
+		{"remote.log.delete.on.disable", "true", seglog.Options{RemoteDeleteOnDisable: true}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.key+"="+tt.value, func(t *testing.T) {
@@ -95,7 +103,7 @@ func TestValuesThatKafkaRefusesAreRefused(t *testing.T) {
 		"cleanup.policy": {"Compact", ",", "delete,truncate"}, "min.insync.replicas": {"0"},
 		"compression.type": {"none", "brotli"}, "compression.gzip.level": {"0", "10"}, "compression.lz4.level": {"0", "18"},
 		"compression.zstd.level": {"23", "-131073"}, "preallocate": {"yes"}, "message.timestamp.type": {"createtime"},
-		"message.timestamp.before.max.ms": {"-1"}, "local.retention.ms": {"-3"}, "remote.storage.enable": {"true"},
+		"message.timestamp.before.max.ms": {"-1"}, "local.retention.ms": {"-3"}, "remote.storage.enable": {"1"},
 	} {
 		for _, value := range values {
 			base := seglog.Options{SegmentBytes: 77}

@@ -83,7 +83,7 @@ func (s *serve) configureRemote(config *server.Config) error {
 	}
 	config.Dir.Remote = seglog.RemoteOptions{
 		Store: s.remote.store, Sync: s.sync.Value == "remote", Interval: s.remote.interval, Window: s.remote.window,
-		Timeout: remoteTimeout, Progress: s.progress("uploading to the remote store"),
+		Timeout: remoteTimeout, CacheBytes: config.Dir.Remote.CacheBytes, Progress: s.progress("uploading to the remote store"),
 	}
 	return nil
 }
