@@ -40,7 +40,7 @@ func (c *client) lastEntry(ctx context.Context, after int64) (int64, error) {
 }
 
 // parallelHeaders is how many entries are read at a time.
-const parallelHeaders = 32
+const parallelHeaders = 64
 
 // replay applies the entries s.Seq+1 through `last` to s. It stops before the first entry for which
 // accept returns false. If an entry cannot be read, s is left at the state before that entry.

@@ -115,6 +115,11 @@ func (w *Writer) begin(ctx context.Context, s *State, h history) error {
 		}
 		h.snapshots = append(h.snapshots, ref)
 	}
+	if w.restoring && s.Seq-h.snapshots[len(h.snapshots)-1].seq > parallelHeaders {
+		// The restore and the next claim would each replay the same entries, as they do if this fails.
+		s.UploadsFrom = s.Seq + 1
+		_, _ = w.writeSnapshot(ctx, s)
+	}
 	if w.Mode != takeOver {
 		sizes, err := w.listUploads(ctx)
 		if err != nil {

@@ -55,6 +55,36 @@ func TestAStoreWithoutConditionalWritesIsRefused(t *testing.T) {
 	require.Empty(t, w.store.Objects())
 }
 
+func TestATakeOverReadsALongHistoryOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const points = 300
+		old := started(t, nil)
+		l := old.log("orders", 0)
+		for range points {
+			old.write(l, 1)
+			old.ship()
+		}
+		next := old.other()
+		require.NoError(t, next.takeOver())
+		reads := map[string]int{}
+		for _, r := range next.client.Requests() {
+			if r.Verb == "read" {
+				reads[r.Key]++
+			}
+		}
+		var often int // an entry is read for its header, and for its records
+		for _, n := range reads {
+			often += min(1, max(0, n-2))
+		}
+		require.Greater(t, len(reads), points)
+		require.Less(t, often, points/3)
+		want := pictureOf(t, old.Dir)
+		pass(5 * window)
+		require.Equal(t, want, restored(t, next.client, time.Time{}))
+		requireSound(t, next.store)
+	})
+}
+
 // The old writer is idle until the clean-up has passed the entry that took the store over.
 func TestTheOldWriterAddsNothingAfterATakeOver(t *testing.T) {
 	for _, idle := range []time.Duration{0, 5 * window} {
