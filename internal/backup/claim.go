@@ -78,6 +78,18 @@ func HasShipped(fsys vfs.FS, dir string) bool {
 	return false
 }
 
+// ShippedTo returns the sorted URLs of the stores that a directory has claimed.
+func ShippedTo(fsys vfs.FS, dir string) (urls []string) {
+	t, _ := readTies(fsys, dir) // Claim reports the error
+	for _, tie := range t.Histories {
+		if tie.Store != "" {
+			urls = append(urls, tie.Store)
+		}
+	}
+	slices.Sort(urls)
+	return slices.Compact(urls)
+}
+
 // identityOf describes the cluster and node of a directory, or returns "" if they are unknown. The
 // result distinguishes directories that have the same path on different machines.
 func identityOf(fsys vfs.FS, dir string) string {

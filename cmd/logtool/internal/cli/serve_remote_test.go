@@ -140,6 +140,11 @@ func TestServeRestoresAndTakesOver(t *testing.T) {
 	require.Equal(t, app.StatusUsage, stale.stop())
 	require.Contains(t, stale.text(), "try: --restore with an empty DIR")
 	require.Zero(t, startServing(t, second, "--remote", url, "--restore").stop())
+
+	alone := startServing(t, second, "--set", "remote.log.storage.system.enable=true")
+	require.Zero(t, alone.stop())
+	require.Contains(t, alone.text(), "has shipped to "+url+", but without --remote nothing is backed up")
+	require.Contains(t, alone.text(), "remote.log.storage.system.enable=true has no effect")
 }
 
 func TestServeRestoresItsUsersAndSettings(t *testing.T) {

@@ -54,6 +54,10 @@ func (s *serve) configure(args []string) (server.Config, error) {
 	if err := s.configureRemote(&config); err != nil {
 		return config, err
 	}
+	const hasStore = "remote.log.storage.system.enable"
+	if value := strings.TrimSpace(props[hasStore]); value != "" && strings.EqualFold(value, "true") != (s.remote.store != nil) {
+		s.app.Warnf("%s=%s has no effect: --remote URL gives the server its remote store", hasStore, value)
+	}
 	config.Server.AllowUnauthenticatedNetwork = s.network
 	config.Server.AllowUnencryptedNetwork = s.unencrypted
 	config.Server.Logger, config.Dir.Logger = s.logger(slog.LevelInfo), s.logger(slog.LevelWarn)
