@@ -9,7 +9,7 @@ import (
 
 	"github.com/seglog/seglog/internal/keyindex"
 	"github.com/seglog/seglog/internal/lookup"
-	"github.com/seglog/seglog/internal/replay"
+	"github.com/seglog/seglog/internal/tier"
 	"github.com/seglog/seglog/segment"
 )
 
@@ -126,18 +126,16 @@ func (l *Log) notAborted(offset, end int64) (bool, error) {
 	if err := l.seek(&r.Scan, offset); err != nil {
 		return false, err
 	}
-	s, set := r.Scan.Segment(), l.set()
+	s := r.Scan.Segment()
 	defer s.Release()
 	b, err := r.Scan.Checked()
 	switch {
 	case err != nil:
 		return false, err
-	case set.Floor(s.Base()) != s:
-		return false, errStale
 	case !b.IsTransactional():
 		return true, nil
 	}
-	aborted, err := replay.Listed(nil, set, s, offset, offset+1, l.acquireHere)
+	aborted, err := l.abortedFrom(nil, l.view.Load(), s, offset, offset+1, tier.Access{})
 	return err == nil && !slices.ContainsFunc(aborted, func(t segment.AbortedTxn) bool {
 		return t.ProducerID == b.ProducerID() && t.FirstOffset <= offset && offset < t.LastOffset && t.LastOffset < end
 	}), err

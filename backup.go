@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/backup"
-	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/journal"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/vfs"
@@ -44,9 +43,10 @@ func backupResult(s *backup.State, copied int64) BackupResult {
 // replaces the earlier backup atomically. After an error or a crash, target still holds a complete
 // backup.
 //
-// Appends, reads and maintenance continue during the backup. The log must be open for writing.
+// Appends, reads and maintenance continue during the backup. The log must be open for writing. Offloaded
+// segments are downloaded, so the backup does not depend on the remote store.
 func (l *Log) Backup(ctx context.Context, target string) (BackupResult, error) {
-	return backupInto(ctx, target, l.opts.ReadOnly, backup.Config{FS: l.opts.FS, Source: l.files.Path}, logSource{l})
+	return backupInto(ctx, target, l.opts.ReadOnly, backup.Config{FS: l.opts.FS, Source: l.files.Path}, &logSource{Log: l})
 }
 
 // Backup is like Log.Backup, but opens and saves all partitions. It captures all partitions at the
@@ -57,7 +57,7 @@ func (d *Dir) Backup(ctx context.Context, target string) (BackupResult, error) {
 		return BackupResult{}, fmt.Errorf("backup to %s: %w", target, err)
 	}
 	defer d.working.Done()
-	return backupInto(ctx, target, d.opts.ReadOnly, backup.Config{FS: d.opts.FS, Source: d.path, Directory: true}, newDirSource(d, false))
+	return backupInto(ctx, target, d.opts.ReadOnly, backup.Config{FS: d.opts.FS, Source: d.path, Directory: true}, newDirSource(d, backup.OnceOpen))
 }
 
 // backupInto replaces the backup in the directory target.
@@ -95,23 +95,6 @@ func backupOnce(ctx context.Context, c backup.Config, live backup.Live) (BackupR
 	return backupResult(s, w.Uploaded()), nil
 }
 
-// logSource implements backup.Live for one log.
-type logSource struct{ *Log }
-
-func (l logSource) Cut(bool) (m backup.Moment, err error) {
-	if err := l.mayMaintain(); err != nil {
-		return m, err
-	}
-	at, captures, err := captureAll([]*Log{l.Log}, func(int) bool { return false }, nil)
-	if err != nil {
-		return m, err
-	}
-	// The error can be ignored, because the topic id is used only in object names.
-	meta, _ := checkpoint.ReadPartitionMetadata(l.opts.FS, filepath.Join(l.files.Path, layout.PartitionMetadataName))
-	cut, err := captures[0].cut(".", meta.TopicID, false)
-	return backup.Moment{Time: at, Cuts: []backup.Cut{cut}}, err
-}
-
 // BackupOptions are choices for BackupTo. The zero value is useful.
 type BackupOptions struct {
 	// Window is how long the earlier points in the store stay restorable. Default: 24 hours.
@@ -128,7 +111,7 @@ type BackupOptions struct {
 // BackupTo adds one restore point for a closed log directory to the history in a store. The directory
 // may belong to a stopped Kafka broker. BackupTo changes no file in the directory, and returns
 // ErrLocked if the directory is in use. The store must be empty, or hold earlier points of this
-// directory.
+// directory. A directory with offloaded segments can be backed up only to the store that has them.
 //
 // BackupTo uploads only the data that the store lacks, so repeating an interrupted call resumes the
 // upload.
@@ -144,7 +127,7 @@ func backupTo(ctx context.Context, dir string, store remote.Store, opts BackupOp
 	if opts.Window < 0 {
 		return res, &OptionError{Field: "Window", Value: opts.Window.String(), Want: "0 or above"}
 	}
-	d, err := OpenDir(dir, DirOptions{ReadOnly: true, FS: opts.FS})
+	d, err := OpenDir(dir, DirOptions{ReadOnly: true, FS: opts.FS, Remote: RemoteOptions{Store: store}})
 	if err != nil {
 		return res, err
 	}
@@ -173,7 +156,7 @@ func backupTo(ctx context.Context, dir string, store remote.Store, opts BackupOp
 		return res, fmt.Errorf("%w: it holds no partition", ErrNotALog)
 	}
 	return backupOnce(ctx, backup.Config{
-		Store: store, FS: fsys, Source: d.path, Directory: true, Mode: backup.OnceClosed,
+		Store: store, FS: fsys, Source: d.path, Directory: true, Mode: backup.OnceClosed, Needs: d.remote.needs,
 		Window: cmp.Or(opts.Window, defaultRemoteWindow), Timeout: opts.Timeout, Progress: opts.Progress,
-	}, newDirSource(d, false))
+	}, newDirSource(d, backup.OnceClosed))
 }

@@ -77,6 +77,10 @@ type RestoreFromOptions struct {
 	// __transaction_state are always restored as well. A directory that was restored with Topics cannot
 	// take over shipping to the same store.
 	Topics []string
+	// KeepRemote leaves tiered segments in the store, as TakeOver does. The restored directory then needs
+	// the store, and can read those segments only as long as the store's writer keeps them. Use it if the
+	// directory will take the store over. By default the copy is complete and independent.
+	KeepRemote bool
 	// DryRun makes RestoreFrom return a description of the restore point without restoring it. The
 	// target is not accessed.
 	DryRun bool
@@ -142,10 +146,11 @@ func restoreFrom(ctx context.Context, store remote.Store, target string, opts Re
 }
 
 // TakeOver prepares the directory dir to become the writer of a store, so that dir's shipments continue
-// the store's history. Call TakeOver first, and then call OpenDir with the same store.
+// the store's history. Call TakeOver first, and then call OpenDir or Open with the same store.
 //
 //   - If dir is missing or empty, TakeOver fences the store's current writer, and then restores the
-//     newest point, if there is one. If such a restore was interrupted, TakeOver finishes it.
+//     newest point, if there is one. If such a restore was interrupted, TakeOver finishes it. Tiered
+//     segments stay in the store, and are read from there.
 //   - If RestoreFrom created dir, and dir has not uploaded anything since, TakeOver fences the
 //     store's current writer. Restore points that are newer than the restored point stay
 //     available for RemoteOptions.Window.
@@ -155,7 +160,7 @@ func restoreFrom(ctx context.Context, store remote.Store, target string, opts Re
 // A fenced writer can add nothing to the history. The result `restored` is nil unless TakeOver has
 // restored a point. TakeOver uses only the fields Timeout, Progress and FS of opts.
 func TakeOver(ctx context.Context, store remote.Store, dir string, opts RestoreFromOptions) (restored *RestorePoint, err error) {
-	r := &restoring{opts: RestoreFromOptions{Timeout: opts.Timeout, Progress: opts.Progress, FS: opts.FS}}
+	r := &restoring{opts: RestoreFromOptions{Timeout: opts.Timeout, Progress: opts.Progress, FS: opts.FS, KeepRemote: true}}
 	if restored, err = r.takeOver(ctx, store, dir); err != nil {
 		return nil, fmt.Errorf("take over %s: %w", store, err)
 	}
@@ -195,6 +200,7 @@ func (r *restoring) takeOver(ctx context.Context, store remote.Store, dir string
 type restoring struct {
 	backup.Restore
 	opts  RestoreFromOptions
+	store remote.Store
 	point *backup.Point
 }
 
@@ -208,7 +214,12 @@ func (r *restoring) find(ctx context.Context, store remote.Store) error {
 			return err
 		}
 	}
-	r.point = point
+	if r.opts.KeepRemote {
+		point.State = point.AllOffloaded()
+	} else {
+		point.State = point.AllLocal()
+	}
+	r.store, r.point = store, point
 	return nil
 }
 
@@ -281,7 +292,7 @@ func (r *restoring) finishLog(ctx context.Context, dir string, want backup.Log) 
 	if _, err := Reindex(ctx, path, ReindexOptions{FS: r.FS}); err != nil {
 		return err
 	}
-	l, err := Open(path, Options{FS: r.FS, ProducerIDExpiration: noTimeLimit})
+	l, err := Open(path, Options{FS: r.FS, ProducerIDExpiration: noTimeLimit, Remote: RemoteOptions{Store: r.store, NoShipping: true}})
 	if err != nil {
 		return err
 	}

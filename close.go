@@ -22,11 +22,19 @@ func (l *Log) Close() error {
 }
 
 func (l *Log) close() error {
-	l.life.close.Do(func() { l.life.closeErr = errors.Join(l.append.later.Close(ErrClosed), l.closeOnce()) })
+	l.life.close.Do(func() {
+		err := l.append.later.Close(ErrClosed)
+		if l.source != nil && l.source.Shipper != nil {
+			l.life.closeErr = errors.Join(err, l.source.closeStandalone())
+		} else {
+			l.life.closeErr = errors.Join(err, l.closeOnce(l.files.Unlock))
+		}
+	})
 	return l.life.closeErr
 }
 
-func (l *Log) closeOnce() error {
+// closeOnce closes the log, and then calls the function `unlock`.
+func (l *Log) closeOnce(unlock func() error) error {
 	l.append.Lock()
 	l.life.Lock()
 	l.life.stage.Store(stageClosing)
@@ -36,6 +44,9 @@ func (l *Log) closeOnce() error {
 	l.arrivals.announce()
 	l.rewriter.Close(ErrClosed)
 	l.life.background.Wait() // nothing new starts now
+	if l.owner == nil {
+		l.tiers.cache.Close()
+	}
 
 	l.maintain.Lock()
 	defer l.maintain.Unlock()
@@ -46,7 +57,7 @@ func (l *Log) closeOnce() error {
 	defer l.sync.Unlock()
 	l.append.Lock()
 	defer l.append.Unlock()
-	if err := errors.Join(left, l.closeLocked(), l.files.Unlock()); err != nil {
+	if err := errors.Join(left, l.closeLocked(), unlock()); err != nil {
 		return fmt.Errorf("close log %s: %w", l.files.Path, err)
 	}
 	return nil

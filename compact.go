@@ -87,6 +87,9 @@ func (l *Log) compact(ctx context.Context, c *compaction.Cleaner, opts CompactOp
 	if policy := l.settings().CleanupPolicy; !policy.Compacts() {
 		return CompactResult{}, fmt.Errorf("compact: %w", &OptionError{Field: "CleanupPolicy", Value: policy.String(), Want: "compact or compact,delete"})
 	}
+	if l.view.Load().remote != nil { // a removed tombstone would bring back the remote records of its key
+		return CompactResult{}, fmt.Errorf("compact: %w: the log has remote segments; see Options.RemoteDeleteOnDisable", ErrOffloaded)
+	}
 	o := rewrite.CompactOptions{DryRun: opts.DryRun, Full: opts.Full, MapBytes: opts.MapBytes, BytesPerSecond: opts.BytesPerSecond, Now: opts.Now}
 	if opts.Progress != nil {
 		o.Progress = func(p rewrite.CompactProgress) { opts.Progress(CompactProgress(p)) }

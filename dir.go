@@ -142,7 +142,7 @@ func openDir(path string, opts DirOptions) (*Dir, error) {
 	if err := d.start(given); err != nil {
 		return nil, errors.Join(err, d.lock.Close())
 	}
-	if err := d.startShipping(); err != nil {
+	if err := d.remote.startShipping(); err != nil {
 		_ = d.Close() // Close would only report the same error
 		return nil, err
 	}
@@ -168,7 +168,7 @@ func (d *Dir) checkDirectory() error {
 // start reads the directory. It durably removes the clean-shutdown marker before any log is
 // touched, so that the marker is absent after any later crash (KAFKA-10471).
 func (d *Dir) start(given Options) error {
-	if err := d.claimStore(); err != nil {
+	if err := d.linkStore(); err != nil {
 		return err
 	}
 	if err := d.identify(); err != nil {
@@ -375,6 +375,7 @@ func (d *Dir) closeOnce() error {
 	d.mu.Unlock()
 	d.working.Wait()
 	errs := d.closeLogs()
+	d.remote.cache.Close()
 	if d.opts.ReadOnly {
 		return d.closed(errs)
 	}
@@ -422,19 +423,4 @@ func (d *Dir) isSound() bool {
 		}
 	}
 	return true
-}
-
-// inParallel calls do(i) for i in [0, n), on at most limit goroutines, and waits for all calls to
-// return.
-func inParallel(limit, n int, do func(i int)) {
-	var next atomic.Int64
-	var wg sync.WaitGroup
-	for range min(limit, n) {
-		wg.Go(func() {
-			for i := int(next.Add(1)) - 1; i < n; i = int(next.Add(1)) - 1 {
-				do(i)
-			}
-		})
-	}
-	wg.Wait()
 }

@@ -21,6 +21,9 @@ func (d *Dir) startReadOnly() error {
 	if err := d.checkDirectory(); err != nil {
 		return err
 	}
+	if err := d.linkStore(); err != nil {
+		return err
+	}
 	if err := d.identify(); err != nil {
 		return err
 	}

@@ -4,34 +4,34 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
+	"path/filepath"
 
 	"github.com/seglog/seglog/internal/backup"
-	"github.com/seglog/seglog/remote"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/tier"
+	"github.com/seglog/seglog/internal/vfs"
 )
 
-// dirShipping is a Dir's state for uploads to the remote store. Its fields are nil without a store.
+// dirShipping is a Dir's state for its remote store.
 type dirShipping struct {
-	*backup.Shipper
-	source *dirSource
+	link
+	source *dirSource  // nil unless the Dir ships
+	needs  tier.Origin // where the offloaded segments are, if there are any
 }
 
-// claimStore registers this directory as the writer of the remote store. It runs before the Dir creates
-// any file, so that a new directory stays empty if the claim is refused.
-func (d *Dir) claimStore() error {
-	o := d.opts.Remote
-	if !o.ships() {
-		return nil
-	}
-	if err := refuseStoreInside(d.opts.FS, d.path, o.Store, "Remote.Store"); err != nil {
+// linkStore refuses a directory with offloaded segments unless it has a store, and registers the directory
+// as the writer of that store. It runs before the Dir creates any file, so that a new directory stays
+// empty if the claim is refused.
+func (d *Dir) linkStore() error {
+	if err := d.findOffloaded(); err != nil {
 		return err
 	}
-	logger := d.logger().With("store", o.Store.String())
-	d.remote.source = newDirSource(d, true)
-	d.remote.Shipper = backup.NewShipper(backup.Config{
-		Store: o.Store, FS: d.opts.FS, Source: d.path, Directory: true, Window: o.Window, Timeout: o.Timeout, Progress: o.Progress, Logger: logger,
-	}, d.remote.source, o.Interval)
-	d.remote.Stopped = func(cause error) {
+	r := &d.remote
+	if r.link = newLink(d.opts.Remote, d.opts.FS, d.path, d.opts.ReadOnly, d.logger()); !r.opts.ships() {
+		return nil
+	}
+	r.source = newDirSource(d, backup.Continuous)
+	return r.claim(backup.Config{FS: d.opts.FS, Source: d.path, Directory: true, Needs: r.needs, Tier: d.keepTiers}, r.source, func(cause error) {
 		for _, p := range d.all() {
 			if l := p.log.Load(); l != nil {
 				l.arrivals.announce() // wake the callers that wait for the store
@@ -40,36 +40,36 @@ func (d *Dir) claimStore() error {
 		if f := d.opts.Events.ShippingEnded; f != nil {
 			f(cause)
 		}
-	}
-	ctx, optional := context.Background(), !o.Sync && backup.HasShipped(d.opts.FS, d.path)
-	if optional {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, min(claimWait, o.Timeout))
-		defer cancel()
-	}
-	err := d.remote.Claim(ctx)
-	if err != nil && optional && !errors.Is(err, ErrInvalidBackup) && !errors.Is(err, ErrTakenOver) && !errors.Is(err, remote.ErrRefused) {
-		logger.Warn("cannot reach the remote store; shipping begins when it answers", "cause", err)
-	} else if err != nil {
-		return fmt.Errorf("remote store %s: %w", o.Store, err)
-	}
-	return nil
+	})
 }
 
-// startShipping starts the background uploads. With RemoteOptions.Sync it first uploads the whole
-// directory.
-func (d *Dir) startShipping() error {
-	if d.remote.Shipper == nil {
-		return nil
-	}
-	var err error
-	if d.opts.Remote.Sync {
-		if err = d.remote.ShipNow(context.Background()); err != nil {
-			err = fmt.Errorf("remote store %s: %w", d.opts.Remote.Store, err)
+// findOffloaded looks for a partition with offloaded segments, and notes where they are. It ignores the
+// errors of a single partition, which the open of that partition reports.
+func (d *Dir) findOffloaded() error {
+	entries, err := d.opts.FS.ReadDir(d.path)
+	for _, e := range entries {
+		if name, err := layout.ParseDir(e.Name()); err != nil || name.State != layout.Live || !vfs.IsDir(d.opts.FS, d.path, e) {
+			continue
+		}
+		if marked, _ := tier.IsMarked(d.opts.FS, d.file(e.Name())); !marked {
+			continue
+		}
+		if list, _ := tier.ReadList(d.opts.FS, d.file(e.Name())); list != nil {
+			if d.remote.needs = list.Origin; d.opts.Remote.Store == nil {
+				return &NeedsStoreError{Path: d.file(e.Name()), Store: list.Store}
+			}
+			return nil
 		}
 	}
-	d.remote.Start()
 	return err
+}
+
+func (d *Dir) keepTiers(ctx context.Context) {
+	for _, p := range d.all() {
+		if l := p.log.Load(); l != nil && ctx.Err() == nil {
+			l.keepTiers(ctx, filepath.Base(p.path))
+		}
+	}
 }
 
 // stopShipping stops the background uploads, and opens the logs that the final shipment needs.
@@ -80,26 +80,19 @@ func (d *Dir) stopShipping() {
 	}
 }
 
-// finishShipping ships the final restore point, after the logs are closed. It returns an error only if
-// the shipment fails and the store lacks some records.
+// finishShipping ships the final restore point, after the logs are closed.
 func (d *Dir) finishShipping() error {
 	if d.remote.Shipper == nil {
 		return nil
 	}
 	d.remote.source.closed = true
-	err := d.remote.Finish()
-	if err != nil && d.hasUnshipped() {
-		return fmt.Errorf("%w: remote store %s: %w", ErrNotShipped, d.opts.Remote.Store, err)
-	} else if err != nil {
-		d.logger().Warn("cannot write the last point to the remote store, which has all records", "cause", err)
-	}
-	return nil
+	return d.remote.finishShipping(d.hasUnshipped)
 }
 
 // hasUnshipped reports whether any open log has records that the store is not known to have.
 func (d *Dir) hasUnshipped() bool {
 	for _, p := range d.all() {
-		if l := p.log.Load(); l != nil && p.setAside.Load() == nil && max(l.shipping.end.Load(), l.logStart()) < l.end.Load() {
+		if l := p.log.Load(); l != nil && p.setAside.Load() == nil && l.hasUnshipped() {
 			return true
 		}
 	}
@@ -108,62 +101,31 @@ func (d *Dir) hasUnshipped() bool {
 
 // Ship waits until the remote store has everything that the directory held when Ship was called:
 // records, topics and settings. While the store is unreachable, Ship keeps waiting until ctx ends.
-// The other possible errors are ErrTakenOver, ErrClosed, and an *OptionError if the Dir has no store.
-func (d *Dir) Ship(ctx context.Context) error {
-	var err error = &OptionError{Field: "Remote.Store", Value: "nil", Want: "a store"}
-	if d.remote.Shipper != nil {
-		err = d.remote.Wait(ctx)
-	}
-	if err != nil {
-		return fmt.Errorf("ship: %w", err)
-	}
-	return nil
-}
+// The other possible errors are ErrTakenOver, ErrClosed, and an *OptionError if the Dir does not ship.
+func (d *Dir) Ship(ctx context.Context) error { return shipNow(ctx, d.remote.Shipper) }
 
 // RemoteOptions returns DirOptions.Remote, with its defaults filled in if it has a store.
 func (d *Dir) RemoteOptions() RemoteOptions { return d.opts.Remote }
 
-// RemoteStats describes the shipping of a Dir.
-type RemoteStats struct {
-	// Store is the URL of the store, or "" if the Dir has none.
-	Store string
-	// Lag is the age of the oldest change that the store may lack. It is 0 if the store has all
-	// records and shipping works. Lag is measured from the last shipment, or from OpenDir, so it may
-	// be too high by up to RemoteOptions.Interval.
-	Lag time.Duration
-	// Point is the time of the newest restore point. It is zero until the first shipment after OpenDir.
-	Point time.Time
-	// Err is the reason why shipping fails or skips a partition. If Err is ErrTakenOver, shipping has
-	// stopped permanently. CleanupErr is the reason why the last clean-up of the store failed.
-	Err, CleanupErr error
-	// Gaps are the ranges of offsets that retention removed before they were shipped.
-	Gaps []BackupGap
-	// Requests, FailedRequests and UploadedBytes are totals since OpenDir.
-	Requests, FailedRequests, UploadedBytes int64
-}
-
-// BackupGap describes offsets that are missing from every restore point in a store. Log is the name of
-// the log's directory, and [From, To) is the missing range. Time is the time of the first restore point
-// after the loss.
-type BackupGap = backup.Gap
-
-// RemoteStats returns the current state of shipping. It sends no request to the store, and does not
-// wait for requests in progress.
+// RemoteStats returns the current state of shipping and tiering. It sends no request to the store, and
+// does not wait for requests in progress.
 func (d *Dir) RemoteStats() RemoteStats {
-	if d.remote.Shipper == nil {
+	r := &d.remote
+	if r.opts.Store == nil {
 		return RemoteStats{}
 	}
-	unshipped := d.hasUnshipped()
-	s := d.remote.Status()
-	stats := RemoteStats{
-		Store: d.opts.Remote.Store.String(), Point: s.Point, Err: s.Err, CleanupErr: s.TidyErr, Gaps: s.Gaps,
-		Requests: s.Requests, FailedRequests: s.Failures, UploadedBytes: s.Uploaded,
+	stats := remoteStats(r.opts.Store.String(), r.Shipper, r.cache, d.hasUnshipped())
+	if r.source != nil {
+		if skipped := r.source.skipped.Load(); skipped != nil {
+			stats.Err = errors.Join(stats.Err, *skipped)
+		}
 	}
-	if unshipped || s.Err != nil || s.Point.IsZero() {
-		stats.Lag = time.Since(s.Current)
-	}
-	if skipped := d.remote.source.skipped.Load(); skipped != nil {
-		stats.Err = errors.Join(stats.Err, *skipped)
+	for _, p := range d.all() {
+		if l := p.log.Load(); l != nil && stats.TierErr == nil {
+			if err := l.tiers.failed.Load(); err != nil {
+				stats.TierErr = fmt.Errorf("partition %s: %w", p.topicPartition, *err)
+			}
+		}
 	}
 	return stats
 }

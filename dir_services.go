@@ -15,7 +15,7 @@ func (p *partition) openLog(opts Options) (*Log, error) {
 	l.owner, l.files.Host = p, p
 	l.places = p.dir.places
 	l.opened.Join(&p.dir.open, p.onLog((*Log).park), p.onLog((*Log).giveUpFiles))
-	l.shipping.to, l.shipping.sync, l.shipping.timeout = p.dir.remote.Shipper, p.dir.opts.Remote.Sync, p.dir.opts.Remote.Timeout
+	p.dir.remote.attach(l)
 	l.live = p.dir.topics.Live(p.topic)
 	l.sync.journal = p.dir.journal.Stream(p.path, func() error { return l.syncTo(l.end.Load()) })
 	l, err := l.open()
@@ -107,10 +107,11 @@ func (d *Dir) closeExcessFiles(wait bool) (tooMany bool) {
 	return d.open.Count() > limit
 }
 
-// freeSpace immediately removes the files of deleted data, ignoring the removal delay and rate limit.
+// freeSpace immediately removes the cache of remote segments and the files of deleted data, ignoring the removal delay and rate limit.
 // If there are no such files, it removes the segments that retention has kept only because they were
 // not shipped yet. It reports whether it has removed anything.
 func (d *Dir) freeSpace() (some bool) {
+	some = d.remote.cache.Empty()
 	for _, p := range d.all() {
 		if l := p.log.Load(); l != nil {
 			some = l.removeUnreadable() || some

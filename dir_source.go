@@ -13,18 +13,16 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 )
 
-// maxSmallFile is the size limit for the metadata files that a backup reads into memory.
-const maxSmallFile = 64 << 20
-
 // dirSource implements backup.Live for a Dir. Cut must not be called concurrently.
 type dirSource struct {
 	*Dir
 	// `continuous` is true for background shipping, and false for a one-time backup. Background
 	// shipping skips a partition that cannot be opened, and leaves the partition's copy in the store
 	// unchanged. A one-time backup fails on such a partition.
-	continuous bool
-	closed     bool // Dir.Close has closed the logs; do not reopen them
-	top        *backup.TopFiles
+	continuous  bool
+	independent bool // see capture.independent
+	closed      bool // Dir.Close has closed the logs; do not reopen them
+	top         *backup.TopFiles
 
 	// The next three fields describe the state that was last shipped to the store.
 	marks    map[*partition]captureMark
@@ -34,8 +32,9 @@ type dirSource struct {
 	skipped atomic.Pointer[error] // why the last shipment skipped partitions
 }
 
-func newDirSource(d *Dir, continuous bool) *dirSource {
-	return &dirSource{Dir: d, continuous: continuous, top: backup.NewTopFiles(d.opts.FS, d.path, continuous, d.logger())}
+func newDirSource(d *Dir, mode backup.Mode) *dirSource {
+	continuous := mode == backup.Continuous
+	return &dirSource{Dir: d, continuous: continuous, independent: mode == backup.OnceOpen, top: backup.NewTopFiles(d.opts.FS, d.path, continuous, d.logger())}
 }
 
 // Cut takes a point-in-time snapshot of the directory. It reads the directory's top-level files before
@@ -76,7 +75,7 @@ func (s *dirSource) Cut(full bool) (m backup.Moment, err error) {
 		if !full && c.captureMark == last {
 			continue
 		}
-		c.overtaken = c.overtaken && s.continuous
+		c.overtaken, c.independent = c.overtaken && s.continuous, s.independent
 		cut, err := c.cut(filepath.Base(p.path), p.readTopicID(), !full && c.files == last.files)
 		if err != nil && p.phase.Load() != phaseLive {
 			return m, fmt.Errorf("%w: %v", backup.ErrChanged, err)

@@ -8,6 +8,7 @@ import (
 	"github.com/seglog/seglog/internal/backup"
 	"github.com/seglog/seglog/internal/producerstate"
 	"github.com/seglog/seglog/internal/rewrite"
+	"github.com/seglog/seglog/internal/tier"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
@@ -57,6 +58,15 @@ var (
 	// ErrNoPoint: a backup history has no restore point at the given time, or the point lacks the
 	// given topic.
 	ErrNoPoint = backup.ErrNoPoint
+	// ErrRemoteUnavailable: the remote store has not delivered offloaded records in time. The records
+	// are not lost, so try again. Kafka: KAFKA_STORAGE_ERROR (56).
+	ErrRemoteUnavailable = tier.ErrUnavailable
+	// ErrNeedsStore: a log has offloaded segments, and was opened without its remote store. See
+	// NeedsStoreError.
+	ErrNeedsStore = errors.New("the remote store is needed")
+	// ErrOffloaded: a truncation or a compaction would have to change segments that are only in the
+	// remote store.
+	ErrOffloaded = errors.New("offloaded segments cannot be changed")
 	// ErrMessageTooLarge: a batch is larger than MaxMessageBytes, or its uncompressed records exceed
 	// a limit such as MaxDecompressedBytes. Kafka: MESSAGE_TOO_LARGE (10).
 	ErrMessageTooLarge = errors.New("batch too large")
@@ -130,6 +140,20 @@ type CorruptionError = segment.CorruptionError
 // SegmentExistsError reports that a new segment cannot be created, because a file with its name
 // exists. The field Path names the file, which is left unchanged. The error matches fs.ErrExist.
 type SegmentExistsError = segment.ExistsError
+
+// NeedsStoreError reports that a log has offloaded segments, and was opened without its remote store. It
+// matches ErrNeedsStore.
+type NeedsStoreError struct {
+	Path  string // the log's directory
+	Store string // the URL that the store had when the last segment was tiered
+}
+
+func (e *NeedsStoreError) Error() string {
+	return fmt.Sprintf("%s has segments that are only in the remote store %.300q; pass that store as Remote.Store, or to logtool with --remote", e.Path, e.Store)
+}
+
+// Unwrap returns ErrNeedsStore.
+func (e *NeedsStoreError) Unwrap() error { return ErrNeedsStore }
 
 // GapError reports that an offset lies inside the log but has no record. It matches ErrNoRecord.
 type GapError struct {
@@ -340,6 +364,8 @@ var kafkaErrors = []struct {
 	{ErrNoSpace, kafkaStorageError},
 	{ErrFull, kafkaStorageError},
 	{ErrNotShipped, kafkaStorageError},
+	{ErrRemoteUnavailable, kafkaStorageError},
+	{ErrNeedsStore, kafkaStorageError},
 	{ErrTakenOver, kafkaStorageError},
 	{ErrOutOfOrderSequence, kafkaOutOfOrderSequence},
 	{ErrInvalidProducerEpoch, kafkaInvalidProducerEpoch},

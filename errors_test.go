@@ -42,6 +42,8 @@ func TestEveryErrorHasItsKafkaCode(t *testing.T) {
 		"ErrNoSpace":              {seglog.ErrNoSpace, 56, "KAFKA_STORAGE_ERROR", true},
 		"ErrFull":                 {seglog.ErrFull, 56, "KAFKA_STORAGE_ERROR", true},
 		"ErrNotShipped":           {seglog.ErrNotShipped, 56, "KAFKA_STORAGE_ERROR", true},
+		"ErrRemoteUnavailable":    {seglog.ErrRemoteUnavailable, 56, "KAFKA_STORAGE_ERROR", true},
+		"ErrNeedsStore":           {seglog.ErrNeedsStore, 56, "KAFKA_STORAGE_ERROR", true},
 		"ErrTakenOver":            {seglog.ErrTakenOver, 56, "KAFKA_STORAGE_ERROR", true},
 		"ErrLocked":               {seglog.ErrLocked, 56, "KAFKA_STORAGE_ERROR", true},
 		"ErrOverlap":              {&seglog.OverlapError{}, 2, "CORRUPT_MESSAGE", true},
@@ -52,7 +54,7 @@ func TestEveryErrorHasItsKafkaCode(t *testing.T) {
 		"ErrUnknownProperty":      {seglog.ErrUnknownProperty, 40, "INVALID_CONFIG", false},
 		"ErrInvalidBatch":         {seglog.ErrInvalidBatch, 87, "INVALID_RECORD", false},
 	}
-	none := []string{"ErrCompactionAborted", "ErrCompactionPaused", "ErrIdentity", "ErrTruncated", "ErrUnexpectedOffset", "ErrCommitted", "ErrMoved", "ErrConflict", "ErrInvalidBackup", "ErrNoPoint", "ErrNotALog", "ErrOption"}
+	none := []string{"ErrCompactionAborted", "ErrCompactionPaused", "ErrIdentity", "ErrTruncated", "ErrUnexpectedOffset", "ErrCommitted", "ErrMoved", "ErrConflict", "ErrInvalidBackup", "ErrNoPoint", "ErrOffloaded", "ErrNotALog", "ErrOption"}
 	for name, row := range rows {
 		got := seglog.KafkaErrorOf(fmt.Errorf("append: %w", row.err))
 		require.Equal(t, seglog.KafkaError{Code: row.code, Name: row.name, Retriable: row.retriable}, got, name)

@@ -1,6 +1,7 @@
 package seglog
 
 import (
+	"context"
 	"fmt"
 
 	"github.com/seglog/seglog/internal/lookup"
@@ -31,7 +32,7 @@ func (l *Log) traceTime(timestamp int64) ([]trace.Step, error) {
 	}
 	return l.traced(func(r *lookup.Reader) error {
 		r.Records.SetOptions(l.decodeOptions(false))
-		at, found, err := l.publishedAt(lookup.TimeSearch{Reader: r, Log: readSegments{l}, Markers: true}, timestamp)
+		at, found, err := l.publishedAt(context.Background(), lookup.TimeSearch{Reader: r, Log: readSegments{l}, Markers: true}, timestamp)
 		if found {
 			r.Scan.Trace.Found(at.Offset, at.Timestamp, nil)
 		}

@@ -7,12 +7,14 @@ import (
 	"io"
 	"io/fs"
 	"iter"
+	"strings"
 	"sync"
 
 	"github.com/seglog/seglog/compaction"
 	"github.com/seglog/seglog/internal/lookup"
 	"github.com/seglog/seglog/internal/replay"
 	"github.com/seglog/seglog/internal/segmentset"
+	"github.com/seglog/seglog/internal/tier"
 	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
@@ -48,6 +50,7 @@ type IterOptions struct {
 //     yet. Starting exactly at the log end is valid.
 //   - *CorruptionError: a batch is damaged.
 //   - ErrTruncated: records that you have read were truncated away.
+//   - ErrRemoteUnavailable: the store has not delivered offloaded records. Try again from that offset.
 //   - ErrClosed, or the error of ctx.
 //
 // An iteration holds no lock between steps, so the loop body may take as long as it needs.
@@ -367,10 +370,10 @@ func (w *walk) leaveSegment() {
 	if w.scan.Behind() {
 		return // more batches were appended to the segment before it was sealed
 	}
-	set := w.log.set()
-	next := set.After(w.scan.Segment().Base())
-	if next == nil || set.Replaced(w.scan.Segment()) || w.log.overtaken(w.from) != nil {
-		return // the next records may have been removed; loadBySeek reports that
+	v := w.log.view.Load()
+	next := v.set.After(w.scan.Segment().Base())
+	if next == nil || v.set.Replaced(w.scan.Segment()) || w.from < v.localStart() {
+		return // the next records may have been removed or offloaded; loadBySeek finds that out
 	}
 	w.from = max(w.from, next.Base())
 }
@@ -383,6 +386,9 @@ var (
 // loadHere continues in the segment of the previous batch.
 func (w *walk) loadHere() error {
 	s := w.scan.Segment()
+	if f := tier.FileOf(s); f != nil {
+		return w.loadRemote(f)
+	}
 	if err := w.log.acquire(s); errors.Is(err, segment.ErrRetired) {
 		return errStale
 	} else if err != nil {
@@ -434,7 +440,7 @@ func (w *walk) loadBySeek() error {
 	if err := w.log.overtaken(w.from); err != nil {
 		return err
 	}
-	if err := w.log.seek(&w.scan, w.from); err != nil {
+	if err := w.log.seekBy((*segment.Segment).SeekBelow, &w.scan, w.from, w.access()); err != nil {
 		return err
 	}
 	defer w.scan.Segment().Release()
@@ -442,6 +448,9 @@ func (w *walk) loadBySeek() error {
 		return err
 	}
 	w.phase = positioned
+	if f := tier.FileOf(w.scan.Segment()); f != nil {
+		return w.loadRemote(f)
+	}
 	w.limitScan(w.log.set(), w.scan.Segment())
 	return w.takeBatch()
 }
@@ -498,19 +507,11 @@ func (w *walk) leftOut(b record.Batch) (bool, error) {
 func (w *walk) collectAborted(from int64) error {
 	l, s := w.log, w.scan.Segment()
 	to := l.lastStable()
-	set := l.set()
-	to = min(to, l.lastStable(), l.boundOf(set, s).Upper)
-	if set.Floor(s.Base()) != s {
-		return errStale
-	}
-	err := w.aborted.Collect(set, s, from, to, l.acquireHere)
-	if err == nil {
-		// Check that compaction has not replaced s. Once compaction has removed a transaction's
-		// records, the indexes of later segments stop listing that transaction.
-		if err = s.CheckName(); err != nil {
-			w.aborted.Forget()
-		}
-	}
+	v := l.view.Load()
+	to = min(to, l.lastStable(), l.boundOf(v.set, s).Upper)
+	err := w.aborted.Collect(from, to, func(dst []segment.AbortedTxn) ([]segment.AbortedTxn, error) {
+		return l.abortedFrom(dst, v, s, from, to, w.access())
+	})
 	if err == nil && l.generation() != w.generation {
 		w.aborted.Forget()
 		return errStale
@@ -531,7 +532,14 @@ func (w *walk) stepOver() bool {
 		return false
 	}
 	w.phase = seeking
-	set := w.log.set()
+	v := w.log.view.Load()
+	for s := range v.offloaded(damage.BaseOffset) {
+		if strings.HasPrefix(damage.File, s.Key) {
+			w.stepOverRemote(v, s, damage)
+		}
+		return true
+	}
+	set := v.set
 	s := set.Floor(damage.BaseOffset)
 	if s == nil || s.Base() != damage.BaseOffset || w.scan.Segment() != s {
 		return true // the segment was removed or replaced meanwhile, so seek again

@@ -28,6 +28,7 @@ var layers = []struct{ name, files string }{
 	{"reading", "read iterate timestamp committed keys stats"},
 	{"appending", "append admit transact"},
 	{"compacting", "compact cleaner"},
+	{"shipping", "capture tiering"},
 	{"opening and closing", "open close"},
 	{"many logs", "dir partitioner"},
 	{"tools", "inspect backup doc"},

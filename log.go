@@ -25,12 +25,12 @@ import (
 //   - Find: [Log.RecordForTime], [Log.OffsetForTime], [Log.LatestByKey],
 //     [Log.RecordsByKey].
 //   - Make smaller: [Log.DeleteBefore], [Log.ApplyRetention], [Log.Hold], [Log.Compact],
-//     [Log.Pack], [Log.Roll], [Log.TruncateTo].
+//     [Log.Pack], [Log.Offload], [Log.Roll], [Log.TruncateTo].
 //   - Transactions: [Log.EndTransaction], [Log.AbortTransaction], [Log.LastStableOffset].
 //   - Replicate and copy: [Log.AppendReplicated], [Log.SetHighWatermark],
-//     [Log.SetLeaderEpoch], [Log.EndOffsetForEpoch], [Log.Backup].
+//     [Log.SetLeaderEpoch], [Log.EndOffsetForEpoch], [Log.Backup], [Log.Ship].
 //   - Look inside: [Log.Offsets], [Log.Stats], [Log.Size], [Log.Segments], [Log.Producers],
-//     [Log.Transactions].
+//     [Log.Transactions], [Log.Tiers], [Log.RemoteStats].
 type Log struct {
 	// Lock order: keys, rewriter, maintain, removal.turn, tasks.turn, sync, append. Every other lock
 	// is a leaf: it is taken last, and no call is made while it is held. If a method's name ends in
@@ -51,6 +51,7 @@ type Log struct {
 	epochs    leaderepoch.History // epochs.go
 	sync      syncing             // sync.go
 	shipping  shipping            // sync_remote.go
+	tiers     tiers               // offsets_tiers.go
 	tasks     tasks               // sync_tasks.go
 	maintain  maintaining         // retention.go
 	removal   removalQueue        // removal.go
@@ -59,6 +60,7 @@ type Log struct {
 	opened    *handles.Log        // handles.go
 	notified  notifiedEvents      // events.go
 
+	source       *logSource // nil unless the log is standalone, writable and has a store
 	rewriter     *rewrite.Rewriter
 	places       *segment.Places
 	recovery     Recovery // guarded by the append lock once the log is open
@@ -173,6 +175,7 @@ func (l *Log) fail(cause error) error {
 type arrivals struct {
 	waiting.Signal
 	offsets waiting.Offsets[readLimit]
+	ring    func() // Signal.Ring, as a value that a Read need not allocate
 }
 
 // announce wakes all waiters, whatever offset they wait for.
@@ -219,6 +222,7 @@ func newLog(dir string, opts Options) *Log {
 	l := &Log{files: logfiles.New(opts.FS, dir, opts.ReadOnly), opts: opts, opened: new(handles.Log), places: newPositionCache(opts.LookupBytes, opts.MaxOpenSegments)}
 	l.files.SegmentOptions = l.segmentOptions
 	l.view.Store(new(view))
+	l.arrivals.ring = l.arrivals.Ring
 	l.append.later.Log = lingering{l}
 	l.unstable.Store(noTransaction)
 	l.producers.late = -1
@@ -230,3 +234,18 @@ func newLog(dir string, opts Options) *Log {
 // abortCompaction stops a running compaction, and does not wait for it. The compaction cannot change
 // any file while the caller holds the maintain lock.
 func (l *Log) abortCompaction(cause error) { l.rewriter.Abort(cause) }
+
+// inParallel calls do(i) for i in [0, n), on at most limit goroutines, and waits for all calls to
+// return.
+func inParallel(limit, n int, do func(i int)) {
+	var next atomic.Int64
+	var wg sync.WaitGroup
+	for range min(limit, n) {
+		wg.Go(func() {
+			for i := int(next.Add(1)) - 1; i < n; i = int(next.Add(1)) - 1 {
+				do(i)
+			}
+		})
+	}
+	wg.Wait()
+}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/seglog/seglog/internal/logfiles"
 	"github.com/seglog/seglog/internal/segmentset"
+	"github.com/seglog/seglog/internal/tier"
 	"github.com/seglog/seglog/segment"
 )
 
@@ -28,6 +29,8 @@ type visible struct {
 type view struct {
 	set        *segmentset.Set
 	start      int64       // log start offset
+	remote     *tier.List  // the segments that have a remote copy
+	local      int64       // if above start: the records below it are read from remote segments
 	swaps      int64       // counts segment replacements by compaction or packing
 	generation int64       // counts truncations
 	cuts       truncations // the lowest offset that each generation truncated

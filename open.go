@@ -10,6 +10,7 @@ import (
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/logfiles"
 	"github.com/seglog/seglog/internal/recovery"
+	"github.com/seglog/seglog/internal/tier"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/segment"
 )
@@ -48,6 +49,9 @@ func open(dir string, opts Options) (*Log, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := opts.resolveRemote(); err != nil {
+		return nil, err
+	}
 	if dir, err = vfs.Abs(opts.FS, dir); err != nil {
 		return nil, err
 	}
@@ -68,10 +72,16 @@ func (l *Log) open() (opened *Log, err error) {
 		}
 	}()
 	if l.opts.ReadOnly {
+		if l.owner == nil {
+			store := newLink(l.opts.Remote, l.opts.FS, l.files.Path, true, l.logger())
+			store.attach(l)
+		}
 		return l.openAgain(false)
 	}
 	o := opening{Log: l}
-	err = l.files.Claim(o.plan)
+	if err = l.files.Claim(o.plan); err == nil {
+		err = l.claimStore(o.remote, l.lacksLocally(o.remote, o.found))
+	}
 	if err == nil {
 		if err = l.files.Prepare(o.found, o.apply); err != nil && o.toRecover != nil { // a sync may have failed
 			err = errors.Join(err, l.files.Points.Forget())
@@ -101,6 +111,12 @@ func (l *Log) open() (opened *Log, err error) {
 	if l.owner == nil && (l.opts.Events.LateTransaction != nil || l.opts.Logger != nil) {
 		l.start(l.watchForLateTransactions)
 	}
+	if l.source != nil {
+		if err := l.source.startShipping(); err != nil {
+			_ = l.close() // Close would only report the same error
+			return nil, err
+		}
+	}
 	return l, nil
 }
 
@@ -108,13 +124,16 @@ func (l *Log) open() (opened *Log, err error) {
 type opening struct {
 	*Log
 	found     logfiles.Segments
+	remote    *tier.List
 	clean     *checkpoint.CleanMark // the mark written by the last clean close, or nil
 	toRecover *recovery.Plan        // nil for a log that is new, or was closed cleanly
 }
 
 // plan reads the log and decides whether it needs recovery or must be refused. It changes no file.
 func (o *opening) plan() (err error) {
-	o.found, err = o.files.Survey()
+	if o.found, err = o.files.Survey(); err == nil {
+		o.remote, err = o.readRemote(o.found)
+	}
 	if o.clean, o.toRecover = o.files.State.Clean, nil; err != nil || len(o.found.Bases) == 0 {
 		return err
 	}
@@ -128,7 +147,10 @@ func (o *opening) plan() (err error) {
 // apply makes the log ready for appends.
 func (o *opening) apply(entries []fs.DirEntry) (err error) {
 	if len(o.found.Bases) == 0 {
-		return o.createFirstSegment()
+		if err := o.createFirstSegment(o.remote.End()); err != nil {
+			return err
+		}
+		return o.adoptRemote(o.remote)
 	}
 	if err = o.openSegments(entries); err == nil && o.toRecover == nil {
 		err = o.openClosedTail()
@@ -138,7 +160,10 @@ func (o *opening) apply(entries []fs.DirEntry) (err error) {
 		unlisted, err = o.recover(o.toRecover)
 	}
 	if err == nil {
-		err = o.publishRecovered()
+		err = o.publishRecovered(o.remote)
+	}
+	if err == nil {
+		err = o.adoptRemote(o.remote)
 	}
 	// A seglog reader would rebuild a missing list of aborted transactions, but a Kafka broker
 	// treats it as empty.
@@ -162,12 +187,13 @@ func (o *opening) openSegments(entries []fs.DirEntry) error {
 }
 
 // createFirstSegment creates the first segment of a log that is new or has lost all its segments. See
-// NextBase for the base offset.
-func (l *Log) createFirstSegment() error {
+// NextBase for the base offset, which is at least remoteEnd.
+func (l *Log) createFirstSegment(remoteEnd int64) error {
 	base, err := l.files.NextBase()
 	if err != nil {
 		return err
 	}
+	base = max(base, remoteEnd)
 	l.recovery.Restarted = base > 0
 	if base == 0 {
 		base = l.opts.StartOffset
@@ -253,7 +279,7 @@ func endsElsewhere(active *segment.Segment, clean *checkpoint.CleanMark) error {
 
 // publishRecovered syncs the recovered data, unless that is left to makeTailDurable, and publishes
 // the log's offsets.
-func (l *Log) publishRecovered() error {
+func (l *Log) publishRecovered(remote *tier.List) error {
 	l.epochs.AddFound()
 	set := l.set()
 	end := set.Active.NextOffset()
@@ -277,7 +303,7 @@ func (l *Log) publishRecovered() error {
 	l.markRewritesDirty()
 	l.publishStableLocked(l.HighWatermark())
 	l.drawJitterLocked()
-	if err := l.epochs.Settle(start, end); err != nil {
+	if err := l.epochs.Settle(startOf(remote, start), end); err != nil {
 		return err
 	}
 	return l.files.ChangeState(func(st *checkpoint.State) {
@@ -320,14 +346,4 @@ func (l *Log) onDiskOf(active *segment.Segment) (point, durable int64) {
 		return max(known, base), max(known, base)
 	}
 	return max(known, recoveryPointIn(active, end)), end
-}
-
-// unexplained returns the value for State.KnownGaps in a log that another program wrote. Gaps below
-// this offset are assumed to be intentional, for example from a broker's compaction. The result is
-// the first offset known to be lost, or the log end if nothing is lost.
-func (l *Log) unexplained(end int64) int64 {
-	if missing := l.files.Findings.Missing; len(missing) > 0 {
-		return min(missing[0].First, end)
-	}
-	return end
 }

@@ -98,6 +98,14 @@ func refuseStoreInside(fsys vfs.FS, dir string, store remote.Store, field string
 // sameAsTotal is Kafka's value for a local retention limit that equals the limit of the whole log.
 const sameAsTotal = -2
 
+// resolveRemote checks the options that only a standalone log has.
+func (o *Options) resolveRemote() error {
+	if o.Tiered && o.Remote.Store == nil && !o.ReadOnly {
+		return &OptionError{Field: "Tiered", Value: "true", Want: "false without Remote.Store"}
+	}
+	return o.Remote.resolve(o.ReadOnly)
+}
+
 func (o *Options) tiersFit() error {
 	switch {
 	case o.Tiered && o.CleanupPolicy.Compacts():
@@ -107,3 +115,5 @@ func (o *Options) tiersFit() error {
 	}
 	return nil
 }
+
+var errNoShipping error = &OptionError{Field: "Remote.Store", Value: "nil", Want: "a store to ship to"}

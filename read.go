@@ -7,8 +7,8 @@ import (
 	"sync"
 
 	"github.com/seglog/seglog/internal/lookup"
-	"github.com/seglog/seglog/internal/replay"
 	"github.com/seglog/seglog/internal/segmentset"
+	"github.com/seglog/seglog/internal/tier"
 	"github.com/seglog/seglog/internal/trace"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
@@ -32,10 +32,32 @@ func (l *Log) acquire(s *segment.Segment) error {
 // seek positions c at the first batch whose last offset is at or above offset, or returns io.EOF.
 // On success the segment stays acquired, and the caller releases c.Segment().
 func (l *Log) seek(c *segment.Scanner, offset int64) error {
-	return l.seekBy((*segment.Segment).SeekBelow, c, offset)
+	return l.seekBy((*segment.Segment).SeekBelow, c, offset, tier.Access{})
 }
 
-func (l *Log) seekBy(seek func(*segment.Segment, *segment.Scanner, int64, segment.Bound) error, c *segment.Scanner, offset int64) error {
+type segmentSeek func(*segment.Segment, *segment.Scanner, int64, segment.Bound) error
+
+// seekBy is like seek. It searches a local segment with the function `seek`, and an offloaded segment
+// with the access a.
+func (l *Log) seekBy(seek segmentSeek, c *segment.Scanner, offset int64, a tier.Access) error {
+	if v := l.view.Load(); offset < v.local && v.offloads() {
+		if err := l.seekRemote(v, c, offset, a); !errors.Is(err, io.EOF) {
+			return err
+		}
+		offset = v.local
+	}
+	err := l.seekLocal(seek, c, offset)
+	if v := l.view.Load(); offset < v.local && v.offloads() && (err == nil || errors.Is(err, io.EOF)) {
+		// The segment was offloaded meanwhile, so the seek may have skipped it.
+		if err == nil {
+			c.Segment().Release()
+		}
+		return errStale
+	}
+	return err
+}
+
+func (l *Log) seekLocal(seek segmentSeek, c *segment.Scanner, offset int64) error {
 	var passed *segment.Segment // the last segment that had nothing at or above offset
 	for {
 		set := l.set()
@@ -76,6 +98,9 @@ func (l *Log) seekBy(seek func(*segment.Segment, *segment.Scanner, int64, segmen
 
 // boundOf returns the upper offset bound of s in set, and whether s is sealed.
 func (l *Log) boundOf(set *segmentset.Set, s *segment.Segment) segment.Bound {
+	if f := tier.FileOf(s); f != nil {
+		return segment.Bound{Upper: f.Next, Sealed: true}
+	}
 	if next := set.After(s.Base()); next != nil {
 		return segment.Bound{Upper: next.Base(), Sealed: true}
 	}
@@ -155,7 +180,7 @@ func (l *Log) get(r *lookup.Reader, offset int64, buf []byte) (Record, []byte, e
 	// before waiting for another segment.
 	r.Records.SetOptions(l.decodeOptions(true))
 	for from := offset; ; {
-		err := l.seekBy((*segment.Segment).SeekBatch, &r.Scan, from)
+		err := l.seekBy((*segment.Segment).SeekBatch, &r.Scan, from, tier.Access{})
 		if errors.Is(err, io.EOF) {
 			return Record{}, buf, l.gap(offset, at.End)
 		}
@@ -181,10 +206,12 @@ func (l *Log) get(r *lookup.Reader, offset int64, buf []byte) (Record, []byte, e
 			return Record{}, buf, err
 		}
 		// This segment has no more records, even if a damaged header in it claims higher offsets.
-		set := l.set()
-		following := set.After(s.Base())
-		switch {
-		case set.Replaced(s):
+		v := l.view.Load()
+		following := v.set.After(s.Base())
+		switch f := tier.FileOf(s); {
+		case f != nil:
+			from = max(next, f.Next)
+		case v.isOffloaded(next), v.set.Replaced(s):
 			from = next // after a compaction the following records may be in the same segment
 		case following == nil:
 			return Record{}, buf, l.gap(offset, at.End)
@@ -197,9 +224,10 @@ func (l *Log) get(r *lookup.Reader, offset int64, buf []byte) (Record, []byte, e
 // getCached is the fast path of get. It uses the position cache, and fills it on a miss. On any
 // problem it reports not found, and get's slow path determines the error.
 func (l *Log) getCached(r *lookup.Reader, offset int64, buf []byte) (rec Record, _ []byte, found bool) {
-	set := l.set()
+	v := l.view.Load()
+	set := v.set
 	s := set.Floor(offset)
-	if s == nil || l.acquire(s) != nil {
+	if s == nil || offset < v.local || l.acquire(s) != nil {
 		return rec, buf, false
 	}
 	defer s.Release()
@@ -254,6 +282,10 @@ type ReadOptions struct {
 	// bytes, Read may return them as ReadResult.Section instead of copying them. The option is
 	// ignored on systems without sendfile.
 	SectionBytes int
+	// NoWait keeps Read from waiting for the remote store. If offloaded records are not in the cache,
+	// Read starts their download, and returns no batches and ReadResult.Pending. The channels of
+	// [Log.Notify] get a signal when the download ends. A Read after that returns the records or the error.
+	NoWait bool
 }
 
 // Section is a byte range of a segment file. Its method WriteTo sends the range to a socket with
@@ -278,6 +310,8 @@ type ReadResult struct {
 	Aborted []AbortedTransaction
 	// Needed is the size of the first batch if HardLimit prevented returning it, and otherwise 0.
 	Needed int
+	// Pending is true if there are no batches only because of ReadOptions.NoWait.
+	Pending bool
 	// Offsets are the bounds of the log at the time of the read.
 	Offsets
 }
@@ -290,8 +324,8 @@ type AbortedTransaction struct {
 
 // Read returns up to maxBytes of whole batches as they are stored. It begins with the batch that
 // contains offset or, if offset is in a gap, with the next batch. At the log end it returns no
-// batches. An offset outside the log gives an *OffsetError. Read does not verify checksums; the
-// receiver should verify them, as a Kafka client does.
+// batches. An offset outside the log gives an *OffsetError. Read verifies checksums only in
+// offloaded segments; the receiver should verify them, as a Kafka client does.
 func (l *Log) Read(offset int64, maxBytes int, opts *ReadOptions) (ReadResult, error) {
 	if opts == nil {
 		opts = &ReadOptions{}
@@ -315,6 +349,9 @@ func (l *Log) read(r *lookup.Reader, offset int64, maxBytes int, opts *ReadOptio
 		if err = l.check(offset); err == nil {
 			res, err = l.readOnce(r, offset, maxBytes, opts)
 		}
+		if err != nil && errors.Is(err, tier.ErrPending) {
+			res, err = ReadResult{NextOffset: offset, Pending: true, Offsets: res.Offsets}, nil
+		}
 		return err
 	})
 	return res, err
@@ -332,7 +369,11 @@ func (l *Log) readOnce(r *lookup.Reader, offset int64, maxBytes int, opts *ReadO
 		// An append also wakes fetches that wait for a sync, so offset >= limit is common.
 		return res, nil
 	}
-	err := l.seek(&r.Scan, offset)
+	a := tier.Access{Scan: tier.ScanFor(maxBytes), Until: limit}
+	if opts.NoWait {
+		a.Wake = l.arrivals.ring
+	}
+	err := l.seekBy((*segment.Segment).SeekBelow, &r.Scan, offset, a)
 	if errors.Is(err, io.EOF) {
 		return res, nil
 	}
@@ -345,20 +386,19 @@ func (l *Log) readOnce(r *lookup.Reader, offset int64, maxBytes int, opts *ReadO
 		return res, err
 	}
 	from := r.Scan.Position()
-	e, err := r.Measure(maxBytes, limit, opts.HardLimit)
+	var e lookup.Extent
+	var remote []byte
+	if s.Source() == nil {
+		e, err = r.Measure(maxBytes, limit, opts.HardLimit)
+	} else {
+		e, remote, err = copyChecked(&r.Scan, opts.Buffer[:0], maxBytes, limit, opts.HardLimit)
+	}
 	if res.Needed = e.Needed; err != nil || e.Bytes == 0 {
 		return res, err
 	}
 	res.NextOffset = e.Next
 	if opts.Isolation == ReadCommitted && e.Transactional {
-		set := l.set()
-		if set.Floor(s.Base()) != s {
-			return res, errStale
-		}
-		txns, err := replay.Listed(nil, set, s, offset, res.NextOffset, l.acquireHere)
-		if err == nil {
-			err = s.CheckName() // see walk.collectAborted
-		}
+		txns, err := l.abortedFrom(nil, l.view.Load(), s, offset, res.NextOffset, a)
 		if err != nil {
 			return res, err
 		}
@@ -369,6 +409,9 @@ func (l *Log) readOnce(r *lookup.Reader, offset int64, maxBytes int, opts *ReadO
 	// Check the limit first and the generation second. See walk.collectAborted for the reason.
 	if l.limit(b) < res.NextOffset || l.generation() != generation {
 		return res, errStale
+	}
+	if res.Batches = remote; remote != nil {
+		return res, nil
 	}
 	if opts.SectionBytes > 0 && e.Bytes >= opts.SectionBytes {
 		if res.Section = vfs.OpenSection(s.View().Log, from, e.Bytes); res.Section.Len() > 0 {

@@ -111,3 +111,13 @@ func (l *Log) addFileFindings() {
 	r.StateLost, r.Missing, r.Split = f.StateLost, f.Missing, f.Split
 	r.Removed, r.Swapped, r.SetAside = f.Removed, f.Swapped, f.SetAside
 }
+
+// unexplained returns the value for State.KnownGaps in a log that another program wrote. Gaps below
+// this offset are assumed to be intentional, for example from a broker's compaction. The result is
+// the first offset known to be lost, or the log end if nothing is lost.
+func (l *Log) unexplained(end int64) int64 {
+	if missing := l.files.Findings.Missing; len(missing) > 0 {
+		return min(missing[0].First, end)
+	}
+	return end
+}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/seglog/seglog/internal/logfiles"
 	"github.com/seglog/seglog/internal/segmentset"
+	"github.com/seglog/seglog/internal/tier"
 	"github.com/seglog/seglog/segment"
 )
 
@@ -55,7 +56,8 @@ func (l *Log) refresh() error {
 	l.files.Adopt(fresh.files)
 	l.end.Store(min(before, fresh.end.Load()))
 	l.publish(func(v *view) {
-		v.set, v.start = set, fresh.logStart()
+		now := fresh.view.Load()
+		v.set, v.start, v.remote, v.local = set, now.start, now.remote, now.local
 		if cut < before {
 			v.truncate(cut)
 		}
@@ -114,6 +116,7 @@ func (l *Log) openAgain(producers bool) (fresh *Log, err error) {
 	l.files.Retry(func() bool {
 		fresh = newLog(l.files.Path, l.opts)
 		fresh.opened, fresh.places = l.opened, l.places
+		fresh.tiers.store, fresh.tiers.cache = l.tiers.store, l.tiers.cache
 		fresh.owner, fresh.files.Host, fresh.live = l.owner, l.owner, l.live
 		if err = fresh.openReadOnly(l.set()); err == nil && producers {
 			err = fresh.knowProducersLocked()
@@ -148,8 +151,15 @@ func (l *Log) openReadOnly(earlier *segmentset.Set) error {
 	if err != nil {
 		return err
 	}
+	remote, err := l.readRemote(found)
+	if err != nil {
+		return err
+	}
 	if len(found.Bases) == 0 {
-		return l.openEmpty()
+		if err := l.openEmpty(remote); err != nil {
+			return err
+		}
+		return l.adoptRemote(remote)
 	}
 	segments := l.files.Open(found)
 	for i := 0; earlier != nil && i < len(segments); i++ {
@@ -158,7 +168,10 @@ func (l *Log) openReadOnly(earlier *segmentset.Set) error {
 		}
 	}
 	l.publishSegments(segments)
-	if err := l.findEnd(); err != nil {
+	if err := l.findEnd(remote); err != nil {
+		return err
+	}
+	if err := l.adoptRemote(remote); err != nil {
 		return err
 	}
 	outdated, err := l.files.Outdated(l.set().Active)
@@ -171,7 +184,7 @@ func (l *Log) openReadOnly(earlier *segmentset.Set) error {
 // openEmpty opens a read-only log that has no segments. That happens during a full truncation, which
 // removes the old segments before it creates the new segment; the state file then has the new log
 // start. Without a state file, openEmpty returns ErrNotALog.
-func (l *Log) openEmpty() error {
+func (l *Log) openEmpty(remote *tier.List) error {
 	if err := l.files.ReadState(); err != nil {
 		return err
 	}
@@ -182,6 +195,7 @@ func (l *Log) openEmpty() error {
 	if err != nil {
 		return err
 	}
+	base = max(base, remote.End())
 	s := segment.OpenAbsent(l.files.Path, base, l.segmentOptions())
 	l.publishSegments([]*segment.Segment{s})
 	if err := l.readEpochs(); err != nil {
@@ -191,11 +205,11 @@ func (l *Log) openEmpty() error {
 	// The records between the log start and base are lost.
 	l.recovery.Restarted = base > l.files.State.LogStartOffset
 	l.publishBounds(Offsets{base, base, base}, base)
-	return l.epochs.Settle(base, base)
+	return l.epochs.Settle(startOf(remote, base), base)
 }
 
 // findEnd finds the end of a read-only log.
-func (l *Log) findEnd() error {
+func (l *Log) findEnd(remote *tier.List) error {
 	set := l.set()
 	l.writerClosed = l.closedCleanly(set.Active, l.files.State.Clean) || l.files.BrokerClosed()
 	if !l.writerClosed {
@@ -226,7 +240,7 @@ func (l *Log) findEnd() error {
 	if err := l.readEpochs(); err != nil {
 		return err
 	}
-	return l.epochs.Settle(start, end)
+	return l.epochs.Settle(startOf(remote, start), end)
 }
 
 // stillClosed reports whether the log was still closed when its last segment was found to have the

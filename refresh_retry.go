@@ -9,6 +9,8 @@ import (
 
 	"github.com/seglog/seglog/internal/replay"
 	"github.com/seglog/seglog/internal/segmentset"
+	"github.com/seglog/seglog/internal/tier"
+	"github.com/seglog/seglog/remote"
 	"github.com/seglog/seglog/segment"
 )
 
@@ -29,6 +31,7 @@ type attempt struct {
 	generation int64
 	retries    int
 	cause      string // the text of the error that is being retried
+	distrusted bool   // see judgeRemote
 }
 
 func (l *Log) newAttempt() attempt {
@@ -56,6 +59,9 @@ func (l *Log) retry(a *attempt, err error) error {
 	if errors.As(err, &lost) {
 		err = l.listAborted(lost.Segment)
 	}
+	if l.tiers.cache != nil {
+		err = l.judgeRemote(a, err)
+	}
 	switch damaged := errors.Is(err, ErrCorrupt); {
 	case errors.Is(err, errStale):
 		err = nil
@@ -68,6 +74,22 @@ func (l *Log) retry(a *attempt, err error) error {
 	}
 	v := l.view.Load()
 	a.set, a.generation = v.set, v.generation
+	return err
+}
+
+// judgeRemote returns the error to report for a read of a log that has a store. It returns errStale if
+// another attempt may find the damage gone.
+func (l *Log) judgeRemote(a *attempt, err error) error {
+	err = tier.Reported(err)
+	var damage *CorruptionError
+	if !errors.As(err, &damage) || a.distrusted {
+		return err
+	}
+	// Retention may have dropped the segment, and the clean-up its objects, since the read began.
+	if l.tiers.cache.Distrust(damage) || errors.Is(err, remote.ErrNotFound) && damage.BaseOffset < l.logStart() {
+		a.distrusted = true
+		return errStale
+	}
 	return err
 }
 

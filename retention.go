@@ -60,7 +60,8 @@ func (l *Log) freeSpace() bool {
 	if l.owner != nil {
 		return l.owner.freeSpace()
 	}
-	return l.removeUnreadable()
+	cached := l.tiers.cache.Empty()
+	return l.removeUnreadable() || cached || l.overtakeShipping()
 }
 
 // freedSpaceFor tries to free disk space if err is ENOSPC, and reports whether the failed append
@@ -80,6 +81,11 @@ func (l *Log) removeUnreadable() bool {
 	err := l.mayMaintain()
 	if err == nil {
 		err = l.finishRemoval()
+	}
+	if err == nil {
+		var copies RetentionResult
+		copies, err = l.removeOffloaded()
+		owed = owed || copies.Segments > 0
 	}
 	if err == nil {
 		removed, err = l.detachLeading(context.Background(), func(_, next *segment.Segment) (bool, error) {
@@ -172,6 +178,9 @@ func (l *Log) ApplyRetention(ctx context.Context) (RetentionResult, error) {
 // defaultTime is set.
 func (l *Log) applyLimits(ctx context.Context, defaultTime bool) (RetentionResult, error) {
 	res, err := l.applyRetention(ctx, defaultTime)
+	if err == nil && defaultTime {
+		err = l.rollForLocalRetention(ctx)
+	}
 	res.Start = l.logStart()
 	l.notifyRemoved(res)
 	if err != nil {
@@ -208,7 +217,7 @@ func (o *Options) retentionPolicy() retention.Policy {
 func (l *Log) nearsRetentionTime() bool {
 	l.maintain.Lock()
 	defer l.maintain.Unlock()
-	facts := l.retentionFacts(l.set())
+	facts := l.bothTiers(l.view.Load())
 	// Ignore holds and the high watermark, which may stop protecting a segment at any moment.
 	facts.Holds, facts.Replicated = nil, false
 	soon := time.Now().Add(time.Minute).UnixMilli()
@@ -216,10 +225,10 @@ func (l *Log) nearsRetentionTime() bool {
 	return plan.Reason == retention.ByTime
 }
 
-// retentionFacts describes set to the planner. The caller holds maintain while it uses the result.
+// retentionFacts describes the local segments in set to the planner. The caller holds maintain while it uses the result.
 func (l *Log) retentionFacts(set *segmentset.Set) retention.Log {
 	return retention.Log{
-		Start: l.logStart(), Replicated: l.opts.Replicated, HighWatermark: l.HighWatermark(), Holds: &l.holds,
+		Start: l.view.Load().localStart(), Replicated: l.opts.Replicated, HighWatermark: l.HighWatermark(), Holds: &l.holds,
 		Segments: func(yield func(retention.Segment, error) bool) {
 			for s := range set.Ascending() {
 				size, err := s.Size()
@@ -252,11 +261,14 @@ func (l *Log) retain(ctx context.Context, policy retention.Policy) (RetentionRes
 	if err := l.finishRemoval(); err != nil {
 		return RetentionResult{Start: l.logStart()}, err
 	}
-	set := l.set()
-	plan, planErr := l.retentionFacts(set).Plan(ctx, policy, time.Now().UnixMilli())
-	res, err := l.detach(set, l.shippedOf(plan.Segments, policy))
+	if _, err := l.removeOffloaded(); err != nil {
+		return RetentionResult{Start: l.logStart()}, err
+	}
+	v := l.view.Load()
+	plan, planErr := l.bothTiers(v).Plan(ctx, policy, time.Now().UnixMilli())
+	res, err := l.detachFromBoth(v, l.shippedOf(plan.Segments, policy))
 	if res.Segments > 0 && plan.Reason != retention.BelowStart {
-		l.holds.Lose(l.set().First().Base())
+		l.holds.Lose(min(l.logStart(), l.set().First().Base()))
 	}
 	res.Start, res.HeldBy = l.logStart(), plan.HeldBy
 	removeErr := l.finishRemoval()
@@ -315,6 +327,7 @@ func (l *Log) detachOldest(gone []*segment.Segment, planned retention.Segment) (
 	}
 	n, err := l.publishWithout(gone, planned)
 	if n > 0 {
+		err = errors.Join(err, l.dropRemoteBelow(l.logStart()))
 		l.raiseStart(l.logStart())
 	}
 	return n, err
@@ -352,7 +365,11 @@ func (l *Log) publishWithout(gone []*segment.Segment, planned retention.Segment)
 		return 0, err
 	}
 	rest := l.set().Replace(gone[:n])
-	l.publish(func(v *view) { v.set, v.start = rest, max(v.start, rest.First().Base()) })
+	l.publish(func(v *view) {
+		if v.set = rest; rest.First().Base() > v.localStart() { // otherwise the records are offloaded or deleted
+			v.start = rest.First().Base()
+		}
+	})
 	l.removal.segments = append(l.removal.segments, gone[:n]...)
 	return n, err
 }
@@ -375,8 +392,8 @@ func (l *Log) emptyAndRollLocked(active *segment.Segment) error {
 	return nil
 }
 
-// Size is the number of bytes in the segments of the log. DiskUsage also counts indexes, and
-// the files that a Dir has marked for removal.
+// Size is the number of bytes in the local segments of the log. DiskUsage also counts indexes, and
+// the files that a Dir has marked for removal. Tiers counts the remote segments.
 func (l *Log) Size() (int64, error) {
 	if l.closed() {
 		return 0, fmt.Errorf("size: %w", ErrClosed)

@@ -15,7 +15,7 @@ func (l *Log) shippedOf(planned []retention.Segment, policy retention.Policy) []
 	if s.to == nil {
 		return planned
 	}
-	safe := max(s.end.Load(), l.logStart())
+	safe := max(s.end.Load(), l.view.Load().localStart())
 	first := slices.IndexFunc(planned, func(p retention.Segment) bool { return p.Next > safe })
 	waits := first >= 0 && !s.overtake.Load() && s.to.Fenced() == nil
 	if s.holdsBack.Store(waits); waits {

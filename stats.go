@@ -4,11 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"path/filepath"
 	"slices"
 
 	"github.com/seglog/seglog/internal/keyindex"
 	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/tier"
 	"github.com/seglog/seglog/segment"
 )
 
@@ -28,9 +30,14 @@ type SegmentInfo struct {
 	MaxTimestamp int64
 	// Active is true for the segment that is appended to.
 	Active bool
+	// Remote is true if the segment has a copy in the remote tier, and Object is then the key of that
+	// copy. Offloaded is true if the segment has no local files. Its index entries are then those of the copy.
+	Remote, Offloaded bool
+	Object            string
 }
 
-// Segments describes the segments from the oldest on. It opens each of them.
+// Segments describes the segments from the oldest on. It opens each local segment, and sends no request to
+// the remote store.
 func (l *Log) Segments() (infos []SegmentInfo, err error) {
 	known := map[[3]int64]SegmentInfo{}
 	err = l.retrying(func() (err error) {
@@ -50,7 +57,15 @@ func (l *Log) describeAll(known map[[3]int64]SegmentInfo) ([]SegmentInfo, error)
 	var infos []SegmentInfo
 	v := l.view.Load()
 	set, end := v.set, l.end.Load()
-	for s := range set.Ascending() {
+	from := int64(math.MinInt64)
+	for s := range v.offloaded(v.start) {
+		offsets, times := s.Entries()
+		from, infos = v.local, append(infos, SegmentInfo{
+			BaseOffset: s.BaseOffset, NextOffset: s.Next, LastOffset: s.LastOffset, Size: s.Size, IndexEntries: offsets, TimeIndexEntries: times,
+			MaxTimestamp: s.MaxTimestamp, Remote: true, Offloaded: true, Object: s.Key + tier.LogSuffix,
+		})
+	}
+	for s := range set.From(from) {
 		_, next := set.Around(s.Base())
 		key := [3]int64{v.generation, s.Base(), next}
 		info, ok := known[key]
@@ -64,6 +79,9 @@ func (l *Log) describeAll(known map[[3]int64]SegmentInfo) ([]SegmentInfo, error)
 				// A writer has merged s with the next segment, or the two segments overlap.
 				return nil, &fs.PathError{Op: "describe", Path: s.LogPath(), Err: fs.ErrNotExist}
 			}
+		}
+		for r := range v.remote.Between(s.Base(), s.Base()+1) {
+			info.Remote, info.Object = true, r.Key+tier.LogSuffix
 		}
 		info.Active = s == set.Active
 		info.NextOffset = end
@@ -145,8 +163,8 @@ func (l *Log) DiskUsage() (u DiskUsage, err error) {
 // Stats are the statistics of a log at one moment.
 type Stats struct {
 	Offsets
-	Segments int
-	Size     int64 // bytes in the .log files
+	Segments int   // local segments; see Log.Tiers for the others
+	Size     int64 // bytes in their .log files
 	// HighWatermark and LastStable are the offsets at which readers stop; see Isolation. A read-only
 	// log loads its transaction state on demand, so LastStable ignores transactions until a call such
 	// as Transactions has loaded that state.

@@ -9,7 +9,7 @@ import (
 	"github.com/seglog/seglog/internal/backup"
 )
 
-// shipping is a log's state for uploads to the remote store of its Dir.
+// shipping is a log's state for uploads to the remote store.
 type shipping struct {
 	to      *backup.Shipper // nil without a remote store
 	sync    bool            // RemoteOptions.Sync
@@ -20,6 +20,11 @@ type shipping struct {
 	byTime    atomic.Bool  // a retention run kept an unshipped segment while applying the time limit
 	overtake  atomic.Bool  // the disk is full, so retention must not wait for uploads
 	overtaken atomic.Bool  // retention has removed unshipped records since the last shipment
+}
+
+// hasUnshipped reports whether the log has records that the store is not known to have.
+func (l *Log) hasUnshipped() bool {
+	return max(l.shipping.end.Load(), l.view.Load().localStart()) < l.end.Load()
 }
 
 // commitDurably is like commit, but with RemoteOptions.Sync it also waits for the remote store.

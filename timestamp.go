@@ -20,6 +20,12 @@ const (
 	EarliestTimestamp int64 = -2
 	// MaxTimestamp asks for the first record with the largest timestamp.
 	MaxTimestamp int64 = -3
+	// EarliestLocalTimestamp asks for the lowest offset that is read from the local disk.
+	EarliestLocalTimestamp int64 = -4
+	// LatestTieredTimestamp asks for the last offset that has a remote copy.
+	LatestTieredTimestamp int64 = -5
+	// EarliestPendingUploadTimestamp asks for the first offset of a tiered log that has no remote copy.
+	EarliestPendingUploadTimestamp int64 = -6
 )
 
 // OffsetForTime returns the lowest offset whose record has a timestamp >= the given timestamp, in
@@ -31,14 +37,19 @@ const (
 //
 // With EarliestTimestamp or LatestTimestamp the result is the log start or the log end; found is
 // true, and the returned Timestamp is -1. With MaxTimestamp the result is the record with the largest
-// timestamp.
+// timestamp. The other special timestamps give an offset of [Log.Tiers], and the Timestamp -1.
 //
 // The search picks the segment by its largest timestamp, and uses the time index to find a position
 // in the segment. It then reads one index interval and one batch. If timestamps are in increasing
 // order and the position cache covers the segment (see Options.LookupBytes), it does a binary search
 // instead.
 func (l *Log) OffsetForTime(timestamp int64) (at TimestampOffset, found bool, err error) {
-	return l.searchTime(timestamp, true)
+	return l.searchTime(context.Background(), timestamp, true)
+}
+
+// OffsetForTimeContext is like OffsetForTime, but stops waiting for the remote store when ctx ends.
+func (l *Log) OffsetForTimeContext(ctx context.Context, timestamp int64) (at TimestampOffset, found bool, err error) {
+	return l.searchTime(ctx, timestamp, true)
 }
 
 // OffsetAtOrAfter is like OffsetForTime, but accepts any time and has no special timestamps. As in
@@ -68,7 +79,7 @@ func (l *Log) RecordForTime(timestamp int64) (rec Record, found bool, err error)
 			Field: "timestamp", Value: fmt.Sprint(timestamp), Want: "0 or above, or MaxTimestamp"})
 	}
 	for tried := NoOffset; ; {
-		at, found, err := l.searchTime(timestamp, false)
+		at, found, err := l.searchTime(context.Background(), timestamp, false)
 		if err != nil || !found {
 			return Record{}, false, err
 		}
@@ -81,7 +92,7 @@ func (l *Log) RecordForTime(timestamp int64) (rec Record, found bool, err error)
 	}
 }
 
-func (l *Log) searchTime(timestamp int64, markers bool) (at TimestampOffset, found bool, err error) {
+func (l *Log) searchTime(ctx context.Context, timestamp int64, markers bool) (at TimestampOffset, found bool, err error) {
 	if l.closed() {
 		return at, false, fmt.Errorf("offset for time: %w", ErrClosed)
 	}
@@ -94,12 +105,15 @@ func (l *Log) searchTime(timestamp int64, markers bool) (at TimestampOffset, fou
 		return TimestampOffset{Timestamp: -1, Offset: l.end.Load()}, true, nil
 	case timestamp == EarliestTimestamp:
 		return TimestampOffset{Timestamp: -1, Offset: l.logStart()}, true, nil
+	case timestamp <= EarliestLocalTimestamp && timestamp >= EarliestPendingUploadTimestamp:
+		at, found = l.tierOffset(timestamp)
+		return at, found, nil
 	case timestamp < 0 && timestamp != MaxTimestamp:
 		return at, false, fmt.Errorf("offset for time: %w", &OptionError{
-			Field: "timestamp", Value: fmt.Sprint(timestamp), Want: "0 or above, or -1, -2 or -3"})
+			Field: "timestamp", Value: fmt.Sprint(timestamp), Want: "0 or above, or -1 to -6"})
 	}
 	err = l.retrying(func() (err error) {
-		at, found, err = l.publishedAt(r, timestamp)
+		at, found, err = l.publishedAt(ctx, r, timestamp)
 		return err
 	})
 	if err != nil {
@@ -112,14 +126,10 @@ func (l *Log) searchTime(timestamp int64, markers bool) (at TimestampOffset, fou
 // offset at or past the end was either just written and is about to be published, or was just
 // truncated. Appends and truncations hold the append lock, so publishedAt takes that lock to wait for
 // them.
-func (l *Log) publishedAt(r lookup.TimeSearch, timestamp int64) (at TimestampOffset, found bool, err error) {
+func (l *Log) publishedAt(ctx context.Context, r lookup.TimeSearch, timestamp int64) (at TimestampOffset, found bool, err error) {
 	for {
 		v := l.view.Load()
-		if timestamp == MaxTimestamp {
-			at, found, err = r.Newest(v.set, v.start)
-		} else {
-			at, found, err = r.First(v.set, v.start, timestamp)
-		}
+		at, found, err = l.searchTiers(ctx, r, v, timestamp)
 		if err != nil || !found || at.Offset < l.end.Load() {
 			return at, found, err
 		}
@@ -133,6 +143,41 @@ func (l *Log) publishedAt(r lookup.TimeSearch, timestamp int64) (at TimestampOff
 			return TimestampOffset{}, false, nil // the files contain offsets beyond the log end
 		}
 	}
+}
+
+func (l *Log) searchTiers(ctx context.Context, r lookup.TimeSearch, v *view, timestamp int64) (at TimestampOffset, found bool, err error) {
+	if timestamp != MaxTimestamp {
+		if v.offloads() {
+			at, found, err = l.firstOffloaded(ctx, r, v, timestamp)
+		}
+		if found || err != nil {
+			return at, found, err
+		}
+		return r.First(v.set, v.localStart(), timestamp)
+	}
+	if at, found, err = r.Newest(v.set, v.localStart()); err != nil || !v.offloads() {
+		return at, found, err
+	}
+	if older, ok, err := l.newestOffloaded(ctx, r, v, at.Timestamp); ok || err != nil {
+		return older, ok, err
+	}
+	return at, found, nil
+}
+
+// tierOffset answers the special timestamps of tiered storage.
+func (l *Log) tierOffset(timestamp int64) (at TimestampOffset, found bool) {
+	v := l.view.Load()
+	switch at.Timestamp = -1; {
+	case timestamp == EarliestLocalTimestamp:
+		at.Offset = min(v.localStart(), l.end.Load())
+	case timestamp == LatestTieredTimestamp && v.remote != nil:
+		at.Offset = v.remote.End() - 1
+	case timestamp == EarliestPendingUploadTimestamp && (v.remote != nil || l.settings().Tiered):
+		at.Offset = max(v.remote.End(), v.start)
+	default:
+		return TimestampOffset{}, false
+	}
+	return at, true
 }
 
 // readSegments implements lookup.Log.

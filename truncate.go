@@ -27,6 +27,8 @@ import (
 // ErrCommitted and changes nothing. Otherwise it removes the whole batch, which leaves a gap below
 // offset.
 //
+// An offset between the log start and Tiers.LocalStart is refused with ErrOffloaded.
+//
 // When TruncateTo returns, the truncation is on disk. Iterations that have read beyond offset end
 // with ErrTruncated. Other iterations continue, and do not see the removed records.
 //
@@ -51,10 +53,12 @@ func (l *Log) truncateTo(offset int64, force bool) error {
 	switch set := l.set(); {
 	case offset >= l.end.Load():
 		err = l.forgetEmptyEpochsLocked()
-	case offset < set.First().Base():
-		err = l.restartLocked(offset)
+	case offset < set.First().Base() || offset < l.view.Load().local:
+		err = l.restartWithoutRemote(offset)
 	default:
-		err = l.truncateLocked(set, offset)
+		if err = l.truncateRemote(offset); err == nil {
+			err = l.truncateLocked(set, offset)
+		}
 	}
 	if err != nil {
 		err = l.failLocked(err)
@@ -84,7 +88,7 @@ func (l *Log) TruncateFullyAndStartAt(offset int64) error {
 		return fmt.Errorf("truncate fully: %w", err)
 	}
 	defer unlock()
-	if err := l.restartLocked(offset); err != nil {
+	if err := l.restartWithoutRemote(offset); err != nil {
 		return fmt.Errorf("truncate fully and start at offset %d: %w", offset, l.failLocked(err))
 	}
 	return nil
@@ -259,7 +263,9 @@ func (l *Log) publishTruncated(keep []*segment.Segment, offset, lowest int64) {
 	l.lowerDurable(offset)
 	l.shipping.end.Store(min(l.shipping.end.Load(), lowest))
 	l.publish(func(v *view) {
-		v.set, v.start = segmentset.New(keep), max(keep[0].Base(), min(v.start, offset))
+		if v.set = segmentset.New(keep); !v.offloads() {
+			v.start, v.local = max(keep[0].Base(), min(v.start, offset)), 0
+		}
 		v.truncate(lowest)
 	})
 	l.notified.sealed.Store(-1)
@@ -268,6 +274,18 @@ func (l *Log) publishTruncated(keep []*segment.Segment, offset, lowest int64) {
 	l.append.unsynced = slices.DeleteFunc(l.append.unsynced, func(s *segment.Segment) bool {
 		return !slices.Contains(keep, s)
 	})
+}
+
+// restartWithoutRemote is like restartLocked, and also drops the remote segments.
+func (l *Log) restartWithoutRemote(offset int64) error {
+	start := l.logStart()
+	if err := l.truncateRemote(start); err != nil {
+		return err
+	}
+	if start < l.logStart() { // iterations in the offloaded segments must learn of the truncation too
+		l.publish(func(v *view) { v.truncate(min(offset, start)) })
+	}
+	return l.restartLocked(offset)
 }
 
 // restartLocked makes the log empty, starting at offset.
@@ -363,11 +381,16 @@ func (l *Log) publishRemains(old []*segment.Segment, offset int64) {
 // moveStart saves the new log start offset on disk, and then publishes it. The caller holds the
 // maintain lock.
 func (l *Log) moveStart(offset int64) error {
-	if err := l.files.ChangeState(func(st *checkpoint.State) { st.LogStartOffset = offset }); err != nil {
+	if old := l.view.Load().remote; old != nil || l.tiers.unsaved.Load() {
+		if err := l.saveRemote(old.From(offset)); err != nil {
+			return err
+		}
+	}
+	if err := l.saveStart(offset); err != nil {
 		return err
 	}
-	l.publish(func(v *view) { v.start = offset })
-	l.raiseStart(offset)
+	l.publish(func(v *view) { v.start = max(v.start, offset) })
+	l.raiseStart(l.logStart())
 	return nil
 }
 

@@ -21,6 +21,9 @@ func (l *Log) judgeCutLocked(offset int64, force bool) (split bool, err error) {
 	case offset <= start:
 		return false, nil
 	}
+	if err := l.view.Load().refuseOffloaded(offset); err != nil {
+		return false, err
+	}
 	s := l.set().Floor(offset)
 	if err := l.acquireHere(s); err != nil {
 		return false, err

@@ -47,11 +47,7 @@ func (s *Segment) seek(c *Scanner, offset int64, b Bound, until int64) error {
 			c.Trace.Scan(0)
 		}
 	}
-	err := c.skipBelow(offset)
-	if err == nil || !errors.Is(err, ErrCorrupt) {
-		return err
-	}
-	return s.SeekBehind(c, offset, err)
+	return c.SkipTo(offset)
 }
 
 // traceEntry records that the search for offset starts a scan at the index entry e.

@@ -8,7 +8,6 @@ import (
 	"iter"
 
 	"github.com/seglog/seglog/internal/trace"
-	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 )
 
@@ -294,7 +293,7 @@ func (c *Scanner) window(n int64) ([]byte, error) {
 	}
 	c.buf = c.buf[:want]
 	c.chunk = min(2*c.chunk, scanChunk)
-	got, err := vfs.ReadFull(c.seg.open.log, c.buf, c.pos)
+	got, err := c.seg.readAtLeast(c.buf, c.pos, int(n))
 	c.buf, c.start, c.source = c.buf[:got], c.pos, fromFile
 	if int64(got) >= n {
 		return c.buf[:n], nil

@@ -135,6 +135,7 @@ type Segment struct {
 	listed   fs.FileInfo // the log file's state in a directory listing, or nil; see Listed
 	outdated atomic.Bool // the segment's path was found to refer to a different file
 
+	source      Source      // see OpenSource
 	absent      bool        // see OpenAbsent
 	distrusted  bool        // see DistrustAborted
 	keepAborted atomic.Bool // see KeepAborted
@@ -305,7 +306,12 @@ func (s *Segment) timeIndexOptions() timeindex.Options {
 func (s *Segment) Base() int64 { return s.base }
 
 // Name is the file name of the log, for messages.
-func (s *Segment) Name() string { return layout.LogName(s.base) + *s.logSuffix.Load() }
+func (s *Segment) Name() string {
+	if s.source != nil {
+		return s.source.Name()
+	}
+	return layout.LogName(s.base) + *s.logSuffix.Load()
+}
 
 // LogPath is the path of the .log file.
 func (s *Segment) LogPath() string { return filepath.Join(s.dir, s.Name()) }

@@ -136,6 +136,9 @@ func (w *Writer) claim(ctx context.Context) error {
 		if s, err = w.newestState(ctx, s); err != nil {
 			return err
 		}
+		if w.Mode == takeOver && s.History != "" {
+			w.Directory = s.Claim.Directory
+		}
 		t, err := w.admit(ctx, s)
 		if err == nil && !probed {
 			err = w.probe(ctx, s.Seq+1)
@@ -266,6 +269,12 @@ func (w *Writer) admit(ctx context.Context, s *State) (t ties, err error) {
 			return t, err
 		}
 	}
+	if w.Needs.History != "" && w.Needs.History != s.History {
+		if s.History == "" && w.Needs.Store == w.Store.String() {
+			return t, errors.New("it is empty, although this directory has segments that are only there; mount it")
+		}
+		return t, fmt.Errorf("%w: this directory %w, %.300q", errForeign, ErrOtherStore, w.Needs.Store)
+	}
 	for _, tie := range t.Histories {
 		if s.History == "" && tie.Store == w.Store.String() {
 			return t, fmt.Errorf("it is empty, although this directory has shipped to it; mount it, or remove %s to begin a new history",
@@ -278,7 +287,7 @@ func (w *Writer) admit(ctx context.Context, s *State) (t ties, err error) {
 	}
 	last, ours := s.Claim, w.newClaim()
 	switch copied := tie.Restored; {
-	case last.Directory != w.Directory:
+	case last.Directory != w.Directory && !s.Time.IsZero():
 	case slices.Contains(tie.Owners, last.Owner) && tie.Mark < s.Mark && !w.restoring:
 		return t, fmt.Errorf("%w: this directory is an outdated copy of the one that wrote to it until %s; restore into an empty directory",
 			ErrTakenOver, s.Written.Format(time.RFC3339))

@@ -4,11 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/seglog/seglog/internal/tier"
+	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/remote"
 )
 
@@ -32,6 +35,21 @@ func (w *Writer) period() time.Duration { return w.Window / 24 }
 // pending, Tidy makes no request. If shipping is failing, Tidy only cleans up, which may be what a
 // full store needs.
 func (w *Writer) Tidy(ctx context.Context, failing bool) error {
+	return w.whileTidying(ctx, func() error { return w.tidyUp(ctx, failing) })
+}
+
+// whileTidying excludes other merging, tiering and clean-up during the call of the function `do`.
+func (w *Writer) whileTidying(ctx context.Context, do func() error) error {
+	select {
+	case w.tidying <- struct{}{}:
+	case <-ctx.Done():
+		return waiting.Err(ctx)
+	}
+	defer func() { <-w.tidying }()
+	return do()
+}
+
+func (w *Writer) tidyUp(ctx context.Context, failing bool) error {
 	var snapshot, clean bool
 	err := w.inTurn(ctx, func() error {
 		t, now := &w.tidy, time.Now()
@@ -132,7 +150,7 @@ func (w *Writer) horizon(snapshots []snapshotRef, now time.Time) (n int) {
 // A point uses only objects that the previous point uses, and newly uploaded objects. So an object is
 // needed only if the horizon snapshot uses it, or if it was uploaded after that snapshot. The entries
 // of later writers follow the same rule, so the clean-up is safe even in a writer that has been fenced
-// and has not noticed yet.
+// and has not noticed yet. The exception is an entry that revives remote segments; see mayBeRevived.
 func (w *Writer) clean(ctx context.Context) error {
 	h, err := w.listHistory(ctx)
 	if err != nil {
@@ -157,8 +175,12 @@ func (w *Writer) clean(ctx context.Context) error {
 		return errors.Join(err, skipped)
 	}
 	sizes, err := w.listUploads(ctx)
+	var keepTiered bool
 	if err == nil {
-		err = w.removeBefore(ctx, s, sizes)
+		keepTiered, err = w.mayBeRevived(ctx, s, now, sizes)
+	}
+	if err == nil {
+		err = w.removeBefore(ctx, s, sizes, keepTiered)
 	}
 	if err != nil {
 		return err
@@ -173,13 +195,42 @@ func (w *Writer) clean(ctx context.Context) error {
 	})
 }
 
+// mayBeRevived reports whether a point after the horizon snapshot s may use tiered segments that s does not
+// use, although they are older than s. That is so if an entry after s has revived segments, or if another
+// writer has added entries that this writer has not seen.
+func (w *Writer) mayBeRevived(ctx context.Context, s, now *State, uploads map[string]int64) (bool, error) {
+	tiered := false
+	for key := range uploads {
+		tiered = tiered || strings.HasSuffix(key, tier.IndexesSuffix)
+	}
+	if !tiered || now.Revived > s.Seq {
+		return tiered, nil
+	}
+	last, err := w.lastEntry(ctx, now.Seq)
+	if err == nil {
+		err = w.inTurn(ctx, func() error {
+			tiered = last > w.state.Seq || w.state.Revived > s.Seq
+			return nil
+		})
+	}
+	return tiered, err
+}
+
 // removeBefore removes the objects that neither the snapshot s nor a later point needs. It removes the
 // older snapshots first, so that no point loses its objects while it still seems restorable.
-func (w *Writer) removeBefore(ctx context.Context, s *State, uploads map[string]int64) error {
+func (w *Writer) removeBefore(ctx context.Context, s *State, uploads map[string]int64, keepTiered bool) error {
 	needed := map[string]bool{}
 	for _, f := range s.files {
 		for _, e := range f.Extents {
 			needed[e.Object] = true
+		}
+	}
+	for r := range s.remoteSegments {
+		needed[r.Key+tier.LogSuffix] = true
+	}
+	for key := range uploads {
+		if keepTiered && strings.HasSuffix(key, tier.IndexesSuffix) {
+			needed[logKeyOf(key)] = true
 		}
 	}
 	for _, seq := range s.Fences {
@@ -193,7 +244,7 @@ func (w *Writer) removeBefore(ctx context.Context, s *State, uploads map[string]
 	}
 	var keys []string
 	for key := range uploads {
-		if from, ours := uploadedFrom(s.History, key); ours && from < s.UploadsFrom && !needed[key] {
+		if from, ours := uploadedFrom(s.History, key); ours && from < s.UploadsFrom && !needed[logKeyOf(key)] {
 			keys = append(keys, key)
 		}
 	}
@@ -264,8 +315,22 @@ func (w *Writer) noteMissing(s *State, uploads map[string]int64, noEntries bool)
 			}
 		}
 	}
+	var lost []string
+	for _, folder := range s.Folders {
+		for _, r := range folder.Remote {
+			for _, e := range objectsOf(r) {
+				if folder.Log != nil && r.BaseOffset < folder.Log.LocalStart && uploads[e.Object] != e.Size {
+					lost = append(lost, e.Object)
+				}
+			}
+		}
+	}
+	if len(lost) > 0 {
+		w.Logger.Error("the store has lost objects of offloaded segments, which cannot be read any more", "objects", len(lost), "first", slices.Min(lost))
+	}
 	if len(missing) > 0 {
 		w.Logger.Warn("the store has lost objects; their files are shipped again", "objects", len(missing))
+		maps.Copy(missing, w.missing)
 		w.missing = missing
 		w.compareAgain()
 	}

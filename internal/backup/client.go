@@ -31,10 +31,10 @@ const (
 type client struct {
 	store   remote.Store
 	timeout time.Duration
-	// impatient turns retries off. It is set for a local directory, whose errors are unlikely to clear
-	// within seconds.
-	impatient bool
-	failed    func(error) // if not nil, is called with the error of each attempt that the store has failed
+	// patience is how long a failing request is retried. It is 0 for a local directory, whose errors
+	// are unlikely to clear within seconds.
+	patience time.Duration
+	failed   func(error) // if not nil, is called with the error of each attempt that the store has failed
 
 	requests, failures atomic.Int64
 }
@@ -43,8 +43,11 @@ func newClient(store remote.Store, timeout time.Duration) *client {
 	if timeout <= 0 {
 		timeout = DefaultTimeout
 	}
-	_, local := store.(*remote.Directory)
-	return &client{store: store, timeout: timeout, impatient: local}
+	c := &client{store: store, timeout: timeout, patience: timeout}
+	if _, local := store.(*remote.Directory); local {
+		c.patience = 0
+	}
+	return c
 }
 
 // localError is a failure that is not retried because it would recur, such as an error of a local file
@@ -59,7 +62,7 @@ var errStalled = errors.New("the store does not answer")
 type attempt func(ctx context.Context, alive func()) error
 
 // do retries a request with exponential backoff until the request succeeds, fails permanently, or has
-// been failing for c.timeout.
+// been failing for c.patience.
 func (c *client) do(ctx context.Context, verb, key string, try attempt) error {
 	var giveUp time.Time
 	for pause := firstBackoff; ; pause = min(2*pause, maxBackoff) {
@@ -84,9 +87,9 @@ func (c *client) do(ctx context.Context, verb, key string, try attempt) error {
 			c.failed(err)
 		}
 		if giveUp.IsZero() {
-			giveUp = time.Now().Add(c.timeout)
+			giveUp = time.Now().Add(c.patience)
 		}
-		if c.impatient || errors.Is(err, remote.ErrRefused) || time.Now().After(giveUp) {
+		if c.patience == 0 || errors.Is(err, remote.ErrRefused) || time.Now().After(giveUp) {
 			return err
 		}
 		if ended := waiting.Sleep(ctx, pause/2+rand.N(pause/2)); ended != nil {

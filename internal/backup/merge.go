@@ -47,10 +47,13 @@ func (w *Writer) merge(ctx context.Context, repack bool) error {
 			}
 			return nil
 		})
-		if err != nil || len(uploads) == 0 {
-			return err
+		if err == nil && len(uploads) > 0 {
+			err = w.moveAll(ctx, moves, uploads)
 		}
-		if err := w.moveAll(ctx, moves, uploads); err != nil {
+		if err == nil && w.Tier != nil {
+			w.Tier(ctx)
+		}
+		if err != nil || len(uploads) == 0 {
 			return err
 		}
 	}
@@ -63,7 +66,8 @@ func (w *Writer) newMove(key fileKey, position int64, extents []Extent) move {
 func (w *Writer) planSealed() (moves map[*reader]move, uploads []*upload) {
 	moves = map[*reader]move{}
 	var size int64
-	for key := range w.unmerged {
+	// Begin with the oldest segments, because a log is tiered in order.
+	for _, key := range slices.SortedFunc(maps.Keys(w.unmerged), func(a, b fileKey) int { return strings.Compare(a.name, b.name) }) {
 		f, _ := w.state.file(key.dir, key.name)
 		if source := w.local[key.dir][key.name]; !source.Sealed || source.Size != f.Size || f.isWhole() {
 			delete(w.unmerged, key) // if w.local was reset, the next cut adds the key again

@@ -16,6 +16,7 @@ import (
 
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/tier"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/internal/waiting"
 )
@@ -203,7 +204,7 @@ func (r *Restore) restore(ctx context.Context, p *Point, dirs []string) error {
 	finish := func(ctx context.Context, _ int) error {
 		select {
 		case f := <-complete:
-			return r.finish(ctx, f, p.version1)
+			return r.finish(ctx, f, p)
 		case <-ctx.Done():
 			return waiting.Err(ctx)
 		}
@@ -288,7 +289,7 @@ func hasExtent(f vfs.File, position int64, e Extent) bool {
 }
 
 // finish makes the files of a folder durable, and completes its log.
-func (r *Restore) finish(ctx context.Context, f *targetFolder, hasState bool) error {
+func (r *Restore) finish(ctx context.Context, f *targetFolder, p *Point) error {
 	for _, t := range f.files {
 		file, err := t.open()
 		if err != nil {
@@ -303,12 +304,17 @@ func (r *Restore) finish(ctx context.Context, f *targetFolder, hasState bool) er
 		}
 	}
 	path := filepath.Join(r.Target, f.dir)
-	if l := f.log; l != nil && !hasState {
+	if l := f.log; l != nil && !p.version1 { // version 1 has the state files
 		state := checkpoint.AppendState(nil, checkpoint.State{
-			LogStartOffset: l.Start, RecoveryPoint: l.RecoveryPoint, DurableEnd: l.RecoveryPoint, Producers: l.Producers,
+			LogStartOffset: max(l.Start, l.LocalStart), RecoveryPoint: l.RecoveryPoint, DurableEnd: l.RecoveryPoint, Producers: l.Producers,
 			FirstDirty: l.FirstDirty, KnownGaps: l.KnownGaps, Joined: l.Joined, Packed: l.Packed,
 		})
 		if err := vfs.WriteCopiesAtomic(r.FS, state, filepath.Join(path, layout.SeglogStateName), filepath.Join(path, layout.SeglogStateCopyName)); err != nil {
+			return err
+		}
+	}
+	if list := p.RemoteList(f.dir); list != nil {
+		if err := tier.WriteList(r.FS, path, list); err != nil {
 			return err
 		}
 	}
@@ -361,7 +367,7 @@ func (r *Restore) Tie(p *Point, earlier bool) error {
 			return err
 		}
 	}
-	if p == nil || p.Head == nil || p.version1 || !p.Claim.Directory {
+	if p == nil || p.Head == nil || p.version1 || !p.Claim.Directory && p.Claim.Owner == "" {
 		if err := r.FS.Remove(filepath.Join(r.Target, layout.RemoteStateName)); !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}

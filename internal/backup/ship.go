@@ -293,10 +293,16 @@ func (s *shipment) entry() (e *entry, payload []piece, err error) {
 		if folder != nil && !cut.Grown {
 			c.Removed = absent(folder.Files, cut.Files, func(s Source) string { return s.Name })
 		}
+		if !cut.Grown {
+			revives, err := s.diffRemote(&c, cut)
+			if e.Revives = e.Revives || revives; err != nil {
+				return nil, nil, err
+			}
+		}
 		if gap, found := s.gapOf(cut); found {
 			e.Gaps = append(e.Gaps, gap)
 		}
-		if folder == nil || c.Log != nil || len(c.Splices) > 0 || len(c.Removed) > 0 {
+		if folder == nil || c.Log != nil || len(c.Splices)+len(c.Removed)+len(c.Tiered)+len(c.Untiered) > 0 {
 			e.Changes = append(e.Changes, c)
 		}
 	}
@@ -358,6 +364,9 @@ func (s *shipment) finish(e *entry) {
 	for _, cut := range s.Cuts {
 		if !cut.Grown || s.local[cut.Path] == nil {
 			s.local[cut.Path] = make(map[string]Source, len(cut.Files))
+		}
+		if folder := s.state.Folders[cut.Path]; !cut.Grown && len(folder.Remote) > 0 {
+			folder.Remote = cut.Remote.Slice() // equal, but shares its memory with the log
 		}
 		for _, source := range cut.Files {
 			s.local[cut.Path][source.Name] = source

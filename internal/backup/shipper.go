@@ -32,7 +32,8 @@ type Shipper struct {
 	Stopped func(error)
 
 	requested, tidyDue chan struct{}
-	callers            atomic.Int64 // counts the calls of Request since the end of the last shipment
+	callers            atomic.Int64    // counts the calls of Request since the end of the last shipment
+	ctx                context.Context // ends with Stop
 	stop               context.CancelCauseFunc
 	running            sync.WaitGroup
 
@@ -71,13 +72,13 @@ func NewShipper(c Config, live Live, interval time.Duration) *Shipper {
 	s := &Shipper{Writer: NewWriter(c), live: live, interval: interval, requested: make(chan struct{}, 1), tidyDue: make(chan struct{}, 1)}
 	s.mu.Current, s.mu.next = time.Now(), &round{done: make(chan struct{})}
 	s.failed = s.noteFailure
+	s.ctx, s.stop = waiting.WithStop(context.Background())
 	return s
 }
 
 // Start starts the background work. The first shipment claims the store, unless Claim has done so.
 func (s *Shipper) Start() {
-	var ctx context.Context
-	ctx, s.stop = waiting.WithStop(context.Background())
+	ctx := s.ctx
 	s.Request()
 	s.running.Go(func() { s.keepShipping(ctx) })
 	s.running.Go(func() { s.keepTidy(ctx) })
@@ -281,6 +282,7 @@ func (s *Shipper) Preload(ctx context.Context, cut Cut) (release func()) {
 func (s *Shipper) Stop(reason error) {
 	s.stop(reason)
 	s.running.Wait()
+	_ = s.whileTidying(context.Background(), func() error { return nil }) // wait for TierNow
 }
 
 // ShipNow ships one point. It may be called only before Start.

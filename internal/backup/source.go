@@ -10,6 +10,7 @@ import (
 
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/crc32c"
+	"github.com/seglog/seglog/internal/tier"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
@@ -40,6 +41,7 @@ type Cut struct {
 	Log     *Log   // nil unless the folder is a log
 	TopicID checkpoint.UUID
 	Files   []Source
+	Remote  *tier.List // the tiered segments
 	// Grown says that Files has only the active segment, and that nothing else has changed.
 	Grown bool
 	// Overtaken says that retention may have removed records which were not shipped.

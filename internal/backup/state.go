@@ -19,6 +19,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/seglog/seglog/internal/tier"
 )
 
 var (
@@ -88,12 +90,17 @@ type Log struct {
 	Packed        int64 `json:"packed,omitempty"`
 	Producers     bool  `json:"producers,omitempty"`
 	LeaderEpoch   int32 `json:"leader_epoch,omitempty"`
+	// LocalStart is 0, or the offset below which the records are only in remote segments.
+	LocalStart int64 `json:"local_start,omitempty"`
 }
 
 // Folder is one directory: either the top directory, whose path is ".", or a direct subdirectory.
 type Folder struct {
 	Log   *Log            `json:"log,omitempty"` // nil unless the folder is a log
 	Files map[string]File `json:"files"`
+	// Remote has the tiered segments in order. Those that are not offloaded are also in Files. The
+	// slice is never modified, so copies of a Folder can share it.
+	Remote []*tier.Segment `json:"remote,omitempty"`
 }
 
 // Claim describes a writer of the history. It is stored in the writer's first entry.
@@ -139,6 +146,8 @@ type State struct {
 	// UploadsFrom is set in a snapshot. A later entry may use a pack or segment object that the
 	// snapshot does not use only if the entry number in the object's key is >= UploadsFrom.
 	UploadsFrom int64 `json:"uploads_from,omitempty"`
+	// Revived is the number of the last entry that has Revives set.
+	Revived int64 `json:"revived,omitempty"`
 
 	version1 bool // read from the manifest of a backup of version 1
 }
@@ -158,6 +167,9 @@ type entry struct {
 	Changes []change        `json:"changes,omitempty"`
 	Staged  map[string]File `json:"staged,omitempty"`
 	Gaps    []Gap           `json:"gaps,omitempty"`
+	// Revives says that the entry adds remote segments which the previous point does not use, and which
+	// are not new. That happens when a writer goes on from an earlier point.
+	Revives bool `json:"revives,omitempty"`
 }
 
 // change is what an entry does to one folder.
@@ -167,6 +179,10 @@ type change struct {
 	Log     *Log     `json:"log,omitempty"`
 	Removed []string `json:"removed,omitempty"`
 	Splices []splice `json:"splices,omitempty"`
+	// Untiered has the base offsets of the remote segments that are removed, in order. Tiered has those
+	// that are then added.
+	Untiered []int64         `json:"untiered,omitempty"`
+	Tiered   []*tier.Segment `json:"tiered,omitempty"`
 }
 
 // splice replaces the bytes [From, To) of a file, and creates the file if needed. From and To must be
@@ -202,6 +218,9 @@ func (s *State) apply(e *entry) error {
 	}
 	s.Mark = max(s.Mark, e.Mark)
 	s.History, s.Seq, s.Written, s.Closed = e.History, e.Seq, e.Time, e.Closes
+	if e.Revives {
+		s.Revived = e.Seq
+	}
 	if e.Point {
 		s.Time, s.Staged = e.Time, nil
 	}
@@ -250,7 +269,7 @@ func (s *State) change(c change) error {
 		}
 		folder.Files[sp.Name] = f
 	}
-	return nil
+	return folder.changeRemote(c)
 }
 
 func (f File) with(sp splice) (File, error) {
@@ -303,6 +322,9 @@ func (s *State) check() error {
 	for dir, folder := range s.Folders {
 		if dir != "." && !isName(dir) || folder == nil || folder.Files == nil {
 			return fmt.Errorf("invalid folder %.300q", dir)
+		}
+		if err := tier.CheckAll(folder.Remote); err != nil {
+			return err
 		}
 		for name := range folder.Files {
 			if !isName(name) {
@@ -358,7 +380,7 @@ func (s *State) clone() *State {
 	c := *s
 	c.Staged, c.Folders = maps.Clone(s.Staged), make(map[string]*Folder, len(s.Folders))
 	for dir, folder := range s.Folders {
-		c.Folders[dir] = &Folder{Log: folder.Log, Files: maps.Clone(folder.Files)}
+		c.Folders[dir] = &Folder{Log: folder.Log, Files: maps.Clone(folder.Files), Remote: folder.Remote}
 	}
 	return &c
 }

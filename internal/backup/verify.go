@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/tier"
 	"github.com/seglog/seglog/remote"
 )
 
@@ -126,6 +128,11 @@ func (v *verifying) walk(ctx context.Context, s *State, last int64) (*State, err
 			for x := range e.extents {
 				v.pending = append(v.pending, wanted{Extent: *x})
 			}
+			for _, c := range e.Changes {
+				for _, r := range c.Tiered {
+					v.addRemote(r, !e.Revives) // unless it is revived, the segment was checked as a file
+				}
+			}
 			return true
 		})
 		if err != nil {
@@ -153,6 +160,7 @@ func (v *verifying) snapshot(ctx context.Context, replayed *State, ref snapshotR
 	}
 	same := maps.EqualFunc(s.Folders, replayed.Folders, func(a, b *Folder) bool {
 		return (a.Log == b.Log || a.Log != nil && b.Log != nil && *a.Log == *b.Log) &&
+			slices.EqualFunc(a.Remote, b.Remote, func(a, b *tier.Segment) bool { return *a == *b }) &&
 			maps.EqualFunc(a.Files, b.Files, func(a, b File) bool { return slices.Equal(a.Extents, b.Extents) })
 	})
 	if !same || s.History != replayed.History {
@@ -171,6 +179,21 @@ func (v *verifying) adopt(s *State) {
 				v.pending = append(v.pending, wanted{Extent: e})
 			}
 		}
+		for _, r := range folder.Remote {
+			f := folder.Files[layout.LogName(r.BaseOffset)]
+			v.addRemote(r, len(f.Extents) > 0 && f.Extents[0].Object == r.Key+tier.LogSuffix)
+		}
+	}
+}
+
+// addRemote queues the objects of a tiered segment, except a .log object that is `queued` already.
+func (v *verifying) addRemote(r *tier.Segment, queued bool) {
+	if r.Check() != nil { // applying the entry reports it
+		return
+	}
+	objects := objectsOf(r)
+	if v.pending = append(v.pending, wanted{Extent: objects[1]}); !queued {
+		v.pending = append(v.pending, wanted{Extent: objects[0]})
 	}
 }
 

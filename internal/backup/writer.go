@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/seglog/seglog/internal/tier"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/remote"
@@ -29,6 +30,11 @@ type Config struct {
 	// Progress, if not nil, is called with the byte counts of large uploads. Calls do not overlap.
 	Progress func(done, total int64)
 	Logger   *slog.Logger
+	// Needs, if not zero, is where the source's offloaded segments are. Any other history is refused.
+	Needs tier.Origin
+	// Tier, if not nil, is called whenever merging may have given sealed segments objects of their own,
+	// and at least once for each Tidy. Calls do not overlap.
+	Tier func(context.Context)
 }
 
 // Writer adds entries to the history in a store. One goroutine calls Ship, a second goroutine may call
@@ -41,6 +47,8 @@ type Writer struct {
 
 	uploaded atomic.Int64 // bytes of files
 	fenced   atomic.Pointer[error]
+
+	tidying chan struct{} // a mutex that is taken before turn; see whileTidying
 
 	// turn is a mutex whose wait can be cancelled; see inTurn. It guards the fields below, and is held
 	// while an entry is written.
@@ -71,7 +79,7 @@ func NewWriter(c Config) *Writer {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
 	return &Writer{
-		Config: c, client: newClient(c.Store, c.Timeout), id: randomHex(historyBytes), turn: make(chan struct{}, 1),
+		Config: c, client: newClient(c.Store, c.Timeout), id: randomHex(historyBytes), turn: make(chan struct{}, 1), tidying: make(chan struct{}, 1),
 		staged: map[fileKey]*staged{}, preloads: map[fileKey]*staged{}, unmerged: map[fileKey]bool{},
 	}
 }

@@ -173,7 +173,7 @@ const JournalDirName = "seglog.journal.run_logtool_replay"
 // ParseDir accepts its name. The reserved directories are the KRaft metadata log, Kafka's cache of
 // remote indexes, and seglog's journal.
 func ReservedDir(name string) bool {
-	return name == "__cluster_metadata-0" || name == "remote-log-index-cache" || name == JournalDirName
+	return name == "__cluster_metadata-0" || name == RemoteCacheName || name == JournalDirName
 }
 
 // CheckTopic returns a *NameError unless Kafka would create a topic of this

@@ -466,4 +466,13 @@ const (
 	// RewoundName is the empty file that marks a restored directory which may lack acknowledged
 	// writes. The transaction coordinator resets its clients, and removes the file.
 	RewoundName = "seglog.rewound"
+
+	// TiersName is the file that lists the remote segments of a log.
+	TiersName = "seglog.tiers"
+	// OffloadedName is the empty file that marks a log with segments that are only in the remote store.
+	// Kafka takes it for an index with an invalid name, and refuses to load the log.
+	OffloadedName = "seglog-needs-remote-store.index"
+	// RemoteCacheName is the directory of the cache of remote segments. Kafka has the same name for its
+	// own cache, and so ignores the directory.
+	RemoteCacheName = "remote-log-index-cache"
 )

@@ -63,7 +63,12 @@ func (r TimeSearch) firstInSegment(s *segment.Segment, timestamp, start int64, b
 	if t != nil {
 		t.Cache(trace.CacheUnusable)
 	}
-	err = s.SeekTime(&r.Scan, timestamp, start, b)
+	return r.FirstFrom(s.SeekTime(&r.Scan, timestamp, start, b), timestamp, start)
+}
+
+// FirstFrom searches the rest of the scanner's segment. err is the result of the seek that has positioned
+// the scanner.
+func (r TimeSearch) FirstFrom(err error, timestamp, start int64) (none segment.TimestampOffset, _ bool, _ error) {
 	for err == nil {
 		var at segment.TimestampOffset
 		var found bool
@@ -151,8 +156,14 @@ func (r TimeSearch) largestFrom(s *segment.Segment, start, least int64, bound se
 	if err != nil || at.Timestamp < max(0, least) || at.Offset >= start && s.Base() >= start && !r.skips(s, at.Offset, bound) {
 		return at.Timestamp, err
 	}
+	return r.LargestFrom(s.SeekBelow(&r.Scan, start, bound), start)
+}
+
+// LargestFrom returns the largest timestamp in the rest of the scanner's segment, or -1. err is the result
+// of the seek that has positioned the scanner.
+func (r TimeSearch) LargestFrom(err error, start int64) (int64, error) {
 	largest := int64(-1)
-	for err = s.SeekBelow(&r.Scan, start, bound); err == nil; r.Scan.Advance() {
+	for ; err == nil; r.Scan.Advance() {
 		var b record.Batch
 		if b, err = r.Scan.Checked(); err != nil {
 			break

@@ -36,11 +36,11 @@ func (a *Aborted) Holds(b record.Batch) bool {
 }
 
 // Collect loads the aborted transactions for the offset range [from, to), which must be below the
-// last stable offset. The arguments have the same meaning as for Listed.
-func (a *Aborted) Collect(set *segmentset.Set, s *segment.Segment, from, to int64, acquire func(*segment.Segment) error) (err error) {
+// last stable offset. The function `list` appends them to its argument, as Listed does.
+func (a *Aborted) Collect(from, to int64, list func([]segment.AbortedTxn) ([]segment.AbortedTxn, error)) (err error) {
 	a.Forget()
 	clear(a.spans)
-	if a.found, err = Listed(a.found[:0], set, s, from, to, acquire); err != nil {
+	if a.found, err = list(a.found[:0]); err != nil {
 		return err
 	}
 	if len(a.found) > 0 && a.spans == nil {

@@ -13,19 +13,29 @@ import (
 	"github.com/seglog/seglog/segment"
 )
 
-// Set is an immutable snapshot of a log's segments: adding or removing a segment publishes a new
+// Set holds the local segments of a log.
+type Set = Of[*segment.Segment]
+
+// Member is a pointer to a local or a remote segment.
+type Member interface {
+	comparable
+	Base() int64
+}
+
+// Of is an immutable snapshot of a log's segments: adding or removing a segment publishes a new
 // set. Readers find the segment of an offset in O(log n) without a lock.
-type Set struct {
-	runs   []*run // ascending
+type Of[S Member] struct {
+	runs   []*run[S] // ascending
 	len    int
-	Active *segment.Segment // the last segment
+	Active S     // the last segment
+	last   int64 // its base offset
 }
 
 // A run is a skip list of adjacent segments. A new Set shares all unchanged runs with the previous
 // Set, so the cost of a change barely depends on the length of the log.
-type run struct {
+type run[S Member] struct {
 	base int64              // base offset of the run's first segment
-	list *skiplist.SkipList // *offsetKey -> *segment.Segment, descending
+	list *skiplist.SkipList // *offsetKey -> S, descending
 }
 
 const maxRun = 64
@@ -50,33 +60,34 @@ func (byOffsetDescending) CalcScore(key any) float64 {
 
 // New returns a Set of the given segments, which must be sorted by ascending base offset. There must
 // be at least one segment.
-func New(segments []*segment.Segment) *Set { return ofRuns(newRuns(segments), len(segments)) }
+func New[S Member](segments []S) *Of[S] { return ofRuns(newRuns(segments), len(segments)) }
 
-func ofRuns(runs []*run, segments int) *Set {
-	return &Set{runs: runs, len: segments, Active: segmentOf(runs[len(runs)-1].list.Front())}
+func ofRuns[S Member](runs []*run[S], segments int) *Of[S] {
+	active := segmentOf[S](runs[len(runs)-1].list.Front())
+	return &Of[S]{runs: runs, len: segments, Active: active, last: active.Base()}
 }
 
-func newRuns(segments []*segment.Segment) (runs []*run) {
+func newRuns[S Member](segments []S) (runs []*run[S]) {
 	for chunk := range slices.Chunk(segments, maxRun) {
 		list := skiplist.New(byOffsetDescending{})
 		for _, s := range chunk {
 			list.Set(&offsetKey{s.Base()}, s)
 		}
-		runs = append(runs, &run{chunk[0].Base(), list})
+		runs = append(runs, &run[S]{chunk[0].Base(), list})
 	}
 	return runs
 }
 
 // With returns a copy of s with one more segment appended.
-func (s *Set) With(next *segment.Segment) *Set {
-	return s.Replace([]*segment.Segment{s.Active}, s.Active, next)
+func (s *Of[S]) With(next S) *Of[S] {
+	return s.Replace([]S{s.Active}, s.Active, next)
 }
 
 // Replace returns a copy of s in which the segments in `old` are replaced by the segments in `fresh`.
 // `old` must be one or more adjacent segments of s. At least one segment must remain.
-func (s *Set) Replace(old []*segment.Segment, fresh ...*segment.Segment) *Set {
+func (s *Of[S]) Replace(old []S, fresh ...S) *Of[S] {
 	from, to := s.runOf(old[0].Base()), s.runOf(old[len(old)-1].Base())+1
-	touched := (&Set{runs: s.runs[from:to]}).Slice()
+	touched := (&Of[S]{runs: s.runs[from:to]}).Slice()
 	at := slices.Index(touched, old[0])
 	changed := newRuns(slices.Replace(touched, at, at+len(old), fresh...))
 	return ofRuns(slices.Concat(s.runs[:from], changed, s.runs[to:]), s.len-len(old)+len(fresh))
@@ -86,22 +97,22 @@ var probes = sync.Pool{New: func() any { return new(offsetKey) }}
 
 // Floor returns the segment with the largest base offset <= offset, or nil if there is no such
 // segment.
-func (s *Set) Floor(offset int64) *segment.Segment {
-	if offset >= s.Active.Base() {
+func (s *Of[S]) Floor(offset int64) S {
+	if offset >= s.last {
 		return s.Active
 	}
-	return segmentOf(s.runs[s.runOf(offset)].find(offset))
+	return segmentOf[S](s.runs[s.runOf(offset)].find(offset))
 }
 
 // Has reports whether the set contains seg itself, not just a segment with the same base offset.
-func (s *Set) Has(seg *segment.Segment) bool { return s.Floor(seg.Base()) == seg }
+func (s *Of[S]) Has(seg S) bool { return s.Floor(seg.Base()) == seg }
 
 // runOf returns the index of the run that contains Floor(offset), or 0 if Floor(offset) is nil.
-func (s *Set) runOf(offset int64) int {
+func (s *Of[S]) runOf(offset int64) int {
 	return sort.Search(len(s.runs)-1, func(i int) bool { return s.runs[i+1].base > offset })
 }
 
-func (r *run) find(offset int64) *skiplist.Element {
+func (r *run[S]) find(offset int64) *skiplist.Element {
 	probe := probes.Get().(*offsetKey)
 	probe.offset = offset
 	e := r.list.Find(probe)
@@ -111,42 +122,43 @@ func (r *run) find(offset int64) *skiplist.Element {
 
 // After returns the first segment whose base offset is > base, or nil if there is no such segment.
 // The set need not contain a segment that starts at base.
-func (s *Set) After(base int64) *segment.Segment {
-	if base >= s.Active.Base() {
-		return nil
+func (s *Of[S]) After(base int64) (none S) {
+	if base >= s.last {
+		return none
 	}
 	for next := range s.From(base) {
 		if next.Base() > base {
 			return next
 		}
 	}
-	return nil
+	return none
 }
 
 // Replaced reports whether compaction has replaced the segment `old`, which comes from an earlier
 // Set. The replacement may also contain the records of the segments that followed `old`.
-func (s *Set) Replaced(old *segment.Segment) bool {
+func (s *Of[S]) Replaced(old S) bool {
+	var none S
 	now := s.Floor(old.Base())
-	return now != nil && now != old
+	return now != none && now != old
 }
 
-func (s *Set) First() *segment.Segment { return segmentOf(s.runs[0].list.Back()) }
+func (s *Of[S]) First() S { return segmentOf[S](s.runs[0].list.Back()) }
 
-func segmentOf(e *skiplist.Element) *segment.Segment {
+func segmentOf[S Member](e *skiplist.Element) (none S) {
 	if e == nil {
-		return nil
+		return none
 	}
-	return e.Value.(*segment.Segment)
+	return e.Value.(S)
 }
 
-func (s *Set) Len() int { return s.len }
+func (s *Of[S]) Len() int { return s.len }
 
 // Ascending yields the segments from the oldest to the active one.
-func (s *Set) Ascending() iter.Seq[*segment.Segment] { return s.From(math.MinInt64) }
+func (s *Of[S]) Ascending() iter.Seq[S] { return s.From(math.MinInt64) }
 
 // From yields the segment that holds offset, if any, and all later segments.
-func (s *Set) From(offset int64) iter.Seq[*segment.Segment] {
-	return func(yield func(*segment.Segment) bool) {
+func (s *Of[S]) From(offset int64) iter.Seq[S] {
+	return func(yield func(S) bool) {
 		for _, r := range s.runs[s.runOf(offset):] {
 			if !r.from(offset, yield) {
 				return
@@ -156,22 +168,22 @@ func (s *Set) From(offset int64) iter.Seq[*segment.Segment] {
 }
 
 // from is like Set.From, but covers a single run. It returns false if yield stopped the iteration.
-func (r *run) from(offset int64, yield func(*segment.Segment) bool) bool {
+func (r *run[S]) from(offset int64, yield func(S) bool) bool {
 	e := r.list.Back()
 	if offset > r.base {
 		e = r.find(offset)
 	}
 	// The list is sorted in descending order, so Prev moves to the next segment of the log.
 	for ; e != nil; e = e.Prev() {
-		if !yield(segmentOf(e)) {
+		if !yield(segmentOf[S](e)) {
 			return false
 		}
 	}
 	return true
 }
 
-func (s *Set) Slice() []*segment.Segment {
-	all := make([]*segment.Segment, 0, s.Len())
+func (s *Of[S]) Slice() []S {
+	all := make([]S, 0, s.Len())
 	for seg := range s.Ascending() {
 		all = append(all, seg)
 	}
@@ -179,7 +191,7 @@ func (s *Set) Slice() []*segment.Segment {
 }
 
 // Bases returns the base offsets in order. A nil Set has none.
-func (s *Set) Bases() (bases []int64) {
+func (s *Of[S]) Bases() (bases []int64) {
 	if s != nil {
 		for seg := range s.Ascending() {
 			bases = append(bases, seg.Base())
@@ -190,11 +202,12 @@ func (s *Set) Bases() (bases []int64) {
 
 // Around returns the largest base offset <= offset (0 if there is none) and the smallest base offset
 // > offset (math.MaxInt64 if there is none).
-func (s *Set) Around(offset int64) (from, to int64) {
-	if floor := s.Floor(offset); floor != nil {
+func (s *Of[S]) Around(offset int64) (from, to int64) {
+	var none S
+	if floor := s.Floor(offset); floor != none {
 		from = floor.Base()
 	}
-	if next := s.After(offset); next != nil {
+	if next := s.After(offset); next != none {
 		return from, next.Base()
 	}
 	return from, math.MaxInt64

@@ -3,6 +3,7 @@
 package trace
 
 import (
+	"slices"
 	"sort"
 
 	"github.com/seglog/seglog/index"
@@ -50,6 +51,9 @@ const (
 	// at Position. If the requested offset has no data record, the step describes the control record
 	// at that offset or, if there is none, the next record.
 	Found
+	// Request means that the search asked the remote store for Count bytes at Position of the object
+	// File.
+	Request
 )
 
 // None marks a Step field without a value. Entry is None if no index entry applies, Entries is None if
@@ -158,6 +162,18 @@ func (t *Trace) RejectOffsetEntry() {
 // RejectTimeEntry notes that the log contradicts the entry of the latest TimeIndex step.
 func (t *Trace) RejectTimeEntry() {
 	t.steps = append(t.steps, Step{Kind: BadTimeEntry, Entry: t.last(TimeIndex).Entry})
+}
+
+// Add adds a step.
+func (t *Trace) Add(s Step) { t.steps = append(t.steps, s) }
+
+// Request adds a Request step. A request within a scan is listed before that scan.
+func (t *Trace) Request(key string, position, bytes int64) {
+	at := len(t.steps)
+	if t.endsWith(Scan) {
+		at--
+	}
+	t.steps = slices.Insert(t.steps, at, Step{Kind: Request, File: key, Position: position, Count: bytes})
 }
 
 // Scan begins a Scan step.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -15,9 +16,13 @@ import (
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/producerstate"
+	"github.com/seglog/seglog/internal/tier"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/segment"
 )
+
+// maxSmallFile is the size limit for the metadata files that a backup reads into memory.
+const maxSmallFile = 64 << 20
 
 // capture is the state of a log at one moment, for a backup. The log's files are read later without a
 // lock, so each read checks that the file has not been replaced since the capture.
@@ -25,6 +30,8 @@ type capture struct {
 	captureMark
 	queued    []*producerstate.Snapshot // not yet on disk
 	overtaken bool
+	// independent makes the cut list offloaded segments as files, for a backup in another store.
+	independent bool
 }
 
 // captureMark is compared between captures. It changes whenever the content of the log's backup would
@@ -83,6 +90,9 @@ func (l *Log) captureLocked() (c capture, err error) {
 		Start: min(v.start, end), End: end, HighWatermark: l.HighWatermark(), RecoveryPoint: v.set.Active.Base(),
 		Producers: l.producers.any, LeaderEpoch: c.files.epoch,
 	}
+	if v.offloads() {
+		c.state.LocalStart = v.local
+	}
 	if l.opts.ReadOnly { // a read-only log may not have loaded its producers
 		c.state.Producers = !l.noProducers() || !l.writerClosed
 	}
@@ -121,7 +131,16 @@ func (c *capture) cut(path string, topicID [16]byte, grown bool) (backup.Cut, er
 		return cut, nil
 	}
 	err := c.files.log.files.CheckPath()
-	for s := range set.Ascending() {
+	from := int64(math.MinInt64)
+	if v := c.files.view; !c.independent {
+		cut.Remote = v.remote
+	} else if v.offloads() {
+		from, state.LocalStart = v.local, 0
+		for s := range v.offloaded(v.start) {
+			cut.Files = append(cut.Files, c.files.remoteSource(s))
+		}
+	}
+	for s := range set.From(from) {
 		if s != set.Active && err == nil {
 			var size int64
 			size, err = s.Size()
@@ -158,6 +177,14 @@ func (f captureFiles) segmentSource(s *segment.Segment, size int64) backup.Sourc
 			}
 			return file, err
 		},
+	}
+}
+
+func (f captureFiles) remoteSource(s *tier.Segment) backup.Source {
+	a := tier.Access{Closed: f.log.life.stop, Scan: tier.ScanBytes, Until: s.Next}
+	return backup.Source{
+		Name: layout.LogName(s.BaseOffset), Size: s.Size, ID: s, Sealed: true,
+		Open: func() (vfs.File, error) { return f.log.tiers.cache.Open(a, f.view.remote, s), nil },
 	}
 }
 
@@ -208,5 +235,6 @@ func (c *capture) shipped() {
 	if c.overtaken && l.logStart() <= c.state.End {
 		l.shipping.overtaken.Store(false)
 	}
+	l.tiers.recorded.Store(c.files.view.remote)
 	l.noteShipped(c.state.End, c.files.view.generation)
 }

@@ -1,0 +1,330 @@
+package tier
+
+import (
+	"container/list"
+	"context"
+	"io"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/segment"
+)
+
+// Store reads ranges of objects. It retries a failed request, and then calls `use` again from the start
+// of the range. If the object does not exist, the error matches remote.ErrNotFound.
+type Store interface {
+	Read(ctx context.Context, key string, position, length int64, use func(io.Reader) error) error
+	// Requests returns how many requests were made, and how many of them failed.
+	Requests() (all, failed int64)
+}
+
+// CacheConfig configures a Cache.
+type CacheConfig struct {
+	Store Store
+	FS    vfs.FS
+	// Dir is the directory for the cache's files, which the cache creates and removes. If Dir is empty,
+	// the cache is in memory.
+	Dir   string
+	Bytes int64
+	// Timeout is how long a reader waits for a download.
+	Timeout time.Duration
+}
+
+const (
+	// maxInMemory is the size of a cache that is in memory, or that cannot write its files.
+	maxInMemory = 64 << 20
+	// leastCost is the size that a smaller piece counts as. It bounds the number of pieces.
+	leastCost = 64 << 10
+	// unreadFor is how long a piece is protected from eviction while it waits for its reader.
+	unreadFor = 10 * time.Second
+	// The numbers of parallel downloads that a reader waits for, and that read ahead. The limits are
+	// separate, so that scans do not delay look-ups.
+	parallelDemands, parallelAhead = 64, 16
+)
+
+// Cache holds ranges of remote objects, and evicts the least recently used. Indexes and records share
+// it. Nothing in it outlives the process. Its methods may be called from any goroutine.
+type Cache struct {
+	CacheConfig
+	ctx            context.Context // ends the downloads
+	stop           context.CancelFunc
+	downloads      sync.WaitGroup
+	demands, ahead chan struct{} // semaphores
+
+	downloaded, hits atomic.Int64
+
+	mu       sync.Mutex
+	pieces   map[object][]*piece
+	lru      list.List // of the *piece that are ready, least recently used first
+	unread   map[*piece]struct{}
+	used     int64 // the cost of all pieces
+	inMemory int   // the number of ready pieces that are not in a file
+	serial   int64
+}
+
+// object is the .log object or the indexes object of a segment.
+type object struct{ key, suffix string }
+
+// piece is the range [from, to) of an object. For a compressed object it is a range of the original
+// file. Pieces may overlap.
+type piece struct {
+	object
+	segment  *Segment
+	from, to int64
+	name     string        // of its file
+	done     chan struct{} // closed when the download has ended
+
+	// The download sets data and err before it closes done. data is nil if the bytes are in the file.
+	data []byte
+	err  error
+
+	// Cache.mu guards the remaining fields.
+	ended   bool
+	loaded  time.Time     // when the download ended
+	at      time.Time     // when the download ended, or the piece was last read
+	element *list.Element // in Cache.lru
+	pins    int           // readers that use the piece or wait for it
+	dropped bool
+	wake    func() // called when the download ends
+	// run is how many bytes a scan has read in sequence when it reaches the end of the piece. continued
+	// says that the read-ahead after the piece has begun.
+	run       int64
+	continued bool
+}
+
+func (p *piece) cost() int64 { return max(p.to-p.from, leastCost) }
+
+// NewCache returns an empty cache. It removes the files that an earlier process has left in c.Dir.
+func NewCache(c CacheConfig) *Cache {
+	cache := &Cache{
+		CacheConfig: c, pieces: map[object][]*piece{}, unread: map[*piece]struct{}{},
+		demands: make(chan struct{}, parallelDemands), ahead: make(chan struct{}, parallelAhead),
+	}
+	cache.ctx, cache.stop = context.WithCancel(context.Background())
+	cache.removeDir()
+	return cache
+}
+
+// removeDir ignores errors, because a file that stays is never read, and is removed at the next open.
+func (c *Cache) removeDir() {
+	if c.Dir != "" {
+		_ = vfs.RemoveTree(c.FS, c.Dir)
+	}
+}
+
+// Close ends the downloads and removes the cache's files. c may be nil.
+func (c *Cache) Close() {
+	if c == nil {
+		return
+	}
+	c.mu.Lock()
+	c.stop() // under the lock, so that no download begins after it
+	c.mu.Unlock()
+	c.downloads.Wait()
+	c.Empty()
+	c.removeDir()
+}
+
+// Empty evicts all that is not being read, and reports whether that has freed disk space. c may be nil.
+func (c *Cache) Empty() (freed bool) {
+	if c == nil {
+		return false
+	}
+	return c.dropAll(func(*piece) bool { return true })
+}
+
+// Distrust evicts the bytes in which a reader has found damage, because the damage may be the cache's
+// own, or the object may have been repaired. It keeps what was downloaded just now, so that a client
+// which retries does not cause a download each time. It reports whether it has evicted anything.
+func (c *Cache) Distrust(damage *segment.CorruptionError) (evicted bool) {
+	key, from, to := strings.TrimSuffix(damage.File, LogSuffix), damage.Position, damage.Position+damage.Length
+	c.dropAll(func(p *piece) bool {
+		matches := p.object == object{key, LogSuffix} && p.from <= to && from < p.to && time.Since(p.loaded) > distrustAfter
+		evicted = evicted || matches
+		return matches
+	})
+	return evicted
+}
+
+const distrustAfter = 5 * time.Second
+
+func (c *Cache) dropAll(matches func(*piece) bool) (freed bool) {
+	var files []string
+	c.mu.Lock()
+	for e := c.lru.Front(); e != nil; {
+		p := e.Value.(*piece)
+		if e = e.Next(); matches(p) {
+			files = c.dropLocked(files, p)
+		}
+	}
+	c.mu.Unlock()
+	c.remove(files)
+	return len(files) > 0
+}
+
+// Stats are the totals of a Cache, and its current size.
+type Stats struct {
+	// Requests and FailedRequests count the requests to the store, and Bytes counts what they returned.
+	Requests, FailedRequests, Bytes int64
+	// CacheHits counts the ranges that readers found in the cache. CachedBytes is the cache's size.
+	CacheHits, CachedBytes int64
+}
+
+// Stats returns the current statistics. c may be nil.
+func (c *Cache) Stats() (s Stats) {
+	if c == nil {
+		return s
+	}
+	s.Requests, s.FailedRequests = c.Store.Requests()
+	s.Bytes, s.CacheHits = c.downloaded.Load(), c.hits.Load()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s.CachedBytes = c.used
+	return s
+}
+
+func (c *Cache) limitLocked() int64 {
+	if c.Dir == "" || c.inMemory > 0 {
+		return min(c.Bytes, maxInMemory)
+	}
+	return c.Bytes
+}
+
+// findLocked returns a piece that holds the position, or nil. It prefers a piece that is ready, and then
+// the piece that reaches furthest.
+func (c *Cache) findLocked(o object, position int64) (best *piece) {
+	for _, p := range c.pieces[o] {
+		if p.from > position || position >= p.to {
+			continue
+		}
+		if ready := p.element != nil; best == nil || ready && best.element == nil || ready == (best.element != nil) && p.to > best.to {
+			best = p
+		}
+	}
+	return best
+}
+
+// unreadLocked returns the cost of the pieces that wait for their readers. It ends the protection of the
+// pieces that have waited for too long, and drops old failures.
+func (c *Cache) unreadLocked() (cost int64) {
+	for p := range c.unread {
+		switch {
+		case !p.ended || time.Since(p.at) < unreadFor:
+			cost += p.cost()
+		case p.err != nil:
+			c.dropLocked(nil, p)
+		default:
+			delete(c.unread, p)
+		}
+	}
+	return cost
+}
+
+// startLocked adds a piece, and starts its download.
+func (c *Cache) startLocked(s *Segment, suffix string, from, to int64, slots chan struct{}) *piece {
+	c.serial++
+	p := &piece{object: object{s.Key, suffix}, segment: s, from: from, to: to, done: make(chan struct{}), run: to - from}
+	if c.Dir != "" {
+		p.name = filepath.Join(c.Dir, strconv.FormatInt(c.serial, 10))
+	}
+	c.pieces[p.object], c.used = append(c.pieces[p.object], p), c.used+p.cost()
+	c.downloads.Go(func() {
+		select {
+		case slots <- struct{}{}:
+			c.evict()
+			p.data, p.err = c.download(p)
+			<-slots
+		case <-c.ctx.Done():
+			p.err = errClosed
+		}
+		c.finish(p)
+	})
+	return p
+}
+
+// finish publishes the result of a download. A failure stays only for a reader that does not wait.
+func (c *Cache) finish(p *piece) {
+	c.mu.Lock()
+	p.ended, p.at, p.loaded = true, time.Now(), time.Now()
+	if p.err == nil {
+		if p.element = c.lru.PushBack(p); p.data != nil {
+			c.inMemory++
+		}
+	} else if p.wake == nil {
+		c.dropLocked(nil, p)
+	}
+	wake := p.wake
+	c.mu.Unlock()
+	close(p.done)
+	if wake != nil {
+		wake()
+	}
+	c.evict()
+}
+
+// evict drops pieces until the cache is within its limit.
+func (c *Cache) evict() {
+	var files []string
+	c.mu.Lock()
+	limit := c.limitLocked()
+	for e := c.lru.Front(); e != nil && c.used > limit; {
+		p := e.Value.(*piece)
+		_, unread := c.unread[p]
+		if e = e.Next(); p.pins == 0 && (!unread || time.Since(p.at) >= unreadFor) {
+			files = c.dropLocked(files, p)
+		}
+	}
+	c.mu.Unlock()
+	c.remove(files)
+}
+
+// dropLocked takes a piece whose download has ended out of the cache. If the caller must remove the
+// piece's file, dropLocked appends its name to `files`. Otherwise the last reader removes the file.
+func (c *Cache) dropLocked(files []string, p *piece) []string {
+	if p.dropped {
+		return files
+	}
+	p.dropped, c.used = true, c.used-p.cost()
+	delete(c.unread, p)
+	if c.pieces[p.object] = slices.DeleteFunc(c.pieces[p.object], func(q *piece) bool { return q == p }); len(c.pieces[p.object]) == 0 {
+		delete(c.pieces, p.object)
+	}
+	if p.element == nil {
+		return files
+	}
+	if c.lru.Remove(p.element); p.data != nil {
+		c.inMemory--
+	} else if p.pins == 0 {
+		files = append(files, p.name)
+	}
+	return files
+}
+
+// unpin ends a use of p. If `broken` is true, it also drops p.
+func (c *Cache) unpin(p *piece, broken bool) {
+	c.mu.Lock()
+	if broken {
+		c.dropLocked(nil, p)
+	}
+	p.pins--
+	last, over := p.pins == 0 && p.dropped && p.element != nil && p.data == nil, c.used > c.limitLocked()
+	c.mu.Unlock()
+	if last {
+		c.remove([]string{p.name})
+	}
+	if over {
+		c.evict()
+	}
+}
+
+func (c *Cache) remove(files []string) {
+	for _, name := range files {
+		_ = c.FS.Remove(name) // see removeDir
+	}
+}

@@ -1,0 +1,198 @@
+package tier
+
+import (
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"path"
+	"strconv"
+	"strings"
+
+	"github.com/seglog/seglog/internal/crc32c"
+	"github.com/seglog/seglog/internal/leaderepoch"
+	"github.com/seglog/seglog/internal/txnindex"
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/internal/waiting"
+	"github.com/seglog/seglog/record"
+	"github.com/seglog/seglog/segment"
+)
+
+// The indexes of a remote segment have Kafka's format, but are built for ranged requests, whatever the
+// log's index.interval.bytes is. A batch gets an entry
+//
+//   - if it begins indexInterval bytes or more after the last entry,
+//   - if it is large, which means that it has indexInterval bytes or more, or
+//   - if the next batch is large.
+//
+// So two entries are 2*indexInterval bytes or more apart only if the first one is a large batch, and
+// the second one is the batch that follows it. A look-up then knows which of the two it needs.
+const indexInterval = 16 << 10
+
+// The sizes of index entries.
+const (
+	offsetEntrySize = 8
+	timeEntrySize   = 12
+)
+
+var be = binary.BigEndian
+
+// Description is a sealed segment on its way to the remote tier. Describe fills in what the .log file
+// says, and the caller adds the other exported fields.
+type Description struct {
+	Segment
+	Transactional bool // the segment has batches or markers of transactions
+
+	Aborted   []txnindex.Entry
+	Producers []byte              // the producer snapshot at the offset Next
+	Epochs    []leaderepoch.Entry // all leader epochs of the log
+
+	offsets, times []byte
+}
+
+// localFile implements segment.Source.
+type localFile struct{ vfs.File }
+
+func (f localFile) Name() string { return path.Base(strings.ReplaceAll(f.File.Name(), `\`, "/")) }
+
+func (f localFile) ReadAtLeast(p []byte, position int64, _ int) (int, error) {
+	return vfs.ReadFull(f, p, position)
+}
+
+// Describe reads the first `size` bytes of a sealed segment's .log file, checks every batch, and builds
+// the indexes. The segment holds the offsets [base, next). All bytes are also written to `to`.
+func Describe(ctx context.Context, log vfs.File, base, next, size int64, to io.Writer) (*Description, error) {
+	d := &Description{Segment: Segment{BaseOffset: base, Next: next, Size: size, AbortedFrom: NoAborts}}
+	x := indexer{Description: d, newest: segment.TimestampOffset{Timestamp: record.NoTimestamp}, timed: record.NoTimestamp}
+	var c segment.Scanner
+	c.Reset(segment.OpenSource(localFile{log}, base, size), 0, size)
+	c.Bound(segment.Bound{Upper: next, Sealed: true})
+	for ; c.Position() < size; c.Advance() {
+		b, err := c.Checked()
+		if err == nil {
+			_, err = to.Write(b.Bytes())
+		}
+		if err := errors.Join(err, waiting.Err(ctx)); err != nil {
+			return nil, err
+		}
+		d.LogCRC = crc32c.Update(d.LogCRC, b.Bytes())
+		d.Transactional = d.Transactional || b.IsTransactional()
+		x.add(b.Summary(), c.Position())
+	}
+	x.indexTime()
+	d.MaxTimestamp = x.newest.Timestamp
+	return d, nil
+}
+
+// indexer builds the two indexes of a Description.
+type indexer struct {
+	*Description
+	previous int64 // the position of the previous batch, whose last offset is LastOffset
+	indexed  int64 // the position in the last entry
+	newest   segment.TimestampOffset
+	timed    int64 // the timestamp in the last entry of the time index
+}
+
+func (x *indexer) add(h record.Summary, position int64) {
+	large := h.Size >= indexInterval
+	if large && position > 0 {
+		x.index(x.previous)
+	}
+	if x.LastOffset, x.previous = h.LastOffset, position; h.MaxTimestamp > x.newest.Timestamp {
+		x.newest = segment.TimestampOffset{Timestamp: h.MaxTimestamp, Offset: h.LastOffset}
+	}
+	if large || position-x.indexed >= indexInterval {
+		x.index(position)
+	}
+}
+
+// index adds entries for the batch that was added last, unless it has them. A first batch with one
+// offset gets no entry in the offset index, because an entry of zeros ends an index.
+func (x *indexer) index(position int64) {
+	relative := uint32(x.LastOffset - x.BaseOffset)
+	if relative > 0 && (position > x.indexed || len(x.offsets) == 0) {
+		x.offsets, x.indexed = be.AppendUint32(be.AppendUint32(x.offsets, relative), uint32(position)), position
+	}
+	x.indexTime()
+}
+
+func (x *indexer) indexTime() {
+	if x.newest.Timestamp > x.timed {
+		x.times = be.AppendUint32(be.AppendUint64(x.times, uint64(x.newest.Timestamp)), uint32(x.newest.Offset-x.BaseOffset))
+		x.timed = x.newest.Timestamp
+	}
+}
+
+// plainChunk is the chunk size in a manifest. The plugin downloads whole chunks.
+const plainChunk = 4 << 20
+
+// Objects returns the finished segment, and the content of its indexes object and its manifest. logKey
+// is the key of the .log object.
+func (d *Description) Objects(logKey string) (_ *Segment, indexes, manifest []byte) {
+	s := d.Segment
+	s.Key = strings.TrimSuffix(logKey, LogSuffix)
+	var txns []byte
+	for _, t := range d.Aborted {
+		txns, s.AbortedFrom = txnindex.AppendEntry(txns, t), min(s.AbortedFrom, t.FirstOffset)
+	}
+	checkpoint, epochs := d.epochs()
+	for i, content := range [Sections][]byte{d.offsets, d.times, d.Producers, checkpoint, txns} {
+		s.Sections[i], indexes = Section{int32(len(indexes)), int32(len(content))}, append(indexes, content...)
+	}
+	s.IndexCRC = crc32c.Sum(indexes)
+	manifest, _ = json.Marshal(s.manifest(epochs)) // the type always encodes
+	return &s, indexes, manifest
+}
+
+// epochs returns the leader epoch checkpoint up to the end of the segment, and the first offset of each
+// epoch within the segment.
+func (d *Description) epochs() (checkpoint []byte, within map[int32]int64) {
+	var lines []byte
+	count := 0
+	within = map[int32]int64{}
+	for _, e := range d.Epochs {
+		if e.StartOffset >= d.Next {
+			break
+		}
+		if e.StartOffset <= d.BaseOffset {
+			clear(within)
+		}
+		within[e.Epoch] = max(e.StartOffset, d.BaseOffset)
+		lines, count = fmt.Appendf(lines, "%d %d\n", e.Epoch, e.StartOffset), count+1
+	}
+	if count == 0 { // Kafka requires an epoch
+		within[0], lines, count = d.BaseOffset, fmt.Appendf(nil, "0 %d\n", d.BaseOffset), 1
+	}
+	return fmt.Appendf(nil, "0\n%d\n%s", count, lines), within
+}
+
+// idLength is the length of a topic id or a segment id in a key.
+const idLength = 22
+
+func (s *Segment) manifest(epochs map[int32]int64) Manifest {
+	section := func(i int) *ManifestSection { return (*ManifestSection)(&s.Sections[i]) }
+	m := Manifest{
+		Version: "1",
+		ChunkIndex: ChunkIndex{
+			Type: "fixed", OriginalChunkSize: plainChunk, OriginalFileSize: s.Size,
+			TransformedChunkSize: plainChunk, FinalTransformedChunkSize: (s.Size-1)%plainChunk + 1,
+		},
+		Indexes: ManifestIndexes{section(OffsetIndex), section(TimeIndex), section(ProducerSnapshot), section(LeaderEpochs), nil},
+		Metadata: &Metadata{
+			StartOffset: s.BaseOffset, EndOffset: s.Next - 1, MaxTimestamp: s.MaxTimestamp, EventTimestamp: s.Modified,
+			LeaderEpochs: epochs, TxnIndexEmpty: s.Sections[TxnIndex].Size == 0,
+		},
+	}
+	if !m.Metadata.TxnIndexEmpty {
+		m.Indexes.Transaction = section(TxnIndex)
+	}
+	// The key ends with TOPIC-TOPICID/PARTITION/BASE-ID.
+	id, dir := &m.Metadata.ID, path.Dir(s.Key)
+	topic := path.Base(path.Dir(dir))
+	partition, _ := strconv.ParseInt(path.Base(dir), 10, 32)
+	id.ID, id.Partition.TopicID = s.Key[len(s.Key)-idLength:], topic[len(topic)-idLength:]
+	id.Partition.Name.Topic, id.Partition.Name.Partition = topic[:len(topic)-idLength-1], int32(partition)
+	return m
+}

@@ -1,0 +1,279 @@
+package tier
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"time"
+
+	"github.com/seglog/seglog/internal/trace"
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/internal/waiting"
+	"github.com/seglog/seglog/segment"
+)
+
+// ErrPending means that a reader which does not wait needs a download that has not ended.
+var ErrPending = errors.New("the download is in progress")
+
+// Access says how one reader uses the cache. The zero value is a look-up that waits.
+type Access struct {
+	// Ctx and Closed, if not nil, end a wait. Closed gives an error that matches segment.ErrRetired.
+	Ctx    context.Context
+	Closed <-chan struct{}
+	// Scan is 0 for a look-up. Otherwise the reader reads in sequence, and Scan is the size of its first
+	// request. The cache then reads ahead, as far as the offset Until.
+	Scan, Until int64
+	// Wake, if not nil, makes the reader get ErrPending instead of waiting. Wake is called when the
+	// download ends.
+	Wake  func()
+	Trace *trace.Trace // may be nil
+}
+
+const (
+	// maxPiece is the most bytes of records that one request reads.
+	maxPiece = 4 << 20
+	// maxAhead is how far the cache reads ahead of one scan, and maxAheadPieces limits the requests for
+	// that distance. The distance begins small, and grows with what the scan has read.
+	maxAhead, maxAheadPieces, aheadFactor = 48 << 20, 24, 4
+	// ScanBytes suits Access.Scan if the reader does not know how much it will read.
+	ScanBytes = 256 << 10
+)
+
+// File is the .log object of a segment, for one reader. It implements segment.Source. It holds nothing
+// between two calls, so it need not be closed.
+type File struct {
+	*Segment
+	cache  *Cache
+	list   *List
+	access Access
+	// The index says that the batch which the reader seeks lies in the range [from, to).
+	from, to int64
+	// more is the size of a look-up's next request outside that range.
+	more int64
+	// failed is the error of a download that the reader has waited for. A scanner ignores an error when
+	// it looks ahead, and must not wait a second time for the same range.
+	failed error
+}
+
+// File returns the .log object of s, which is a segment of the list.
+func (c *Cache) File(a Access, list *List, s *Segment) *File {
+	return &File{Segment: s, cache: c, list: list, access: a, more: 2 * indexInterval}
+}
+
+// Open is like File, but returns a read-only vfs.File. It is not safe for concurrent use.
+func (c *Cache) Open(a Access, list *List, s *Segment) vfs.File {
+	f := c.File(a, list, s)
+	return vfs.ReadOnlyFile(f.Name(), s.Size, time.UnixMilli(s.Modified), f)
+}
+
+// Name returns the key of the object.
+func (f *File) Name() string { return f.Key + LogSuffix }
+
+// ReadAt implements io.ReaderAt.
+func (f *File) ReadAt(b []byte, position int64) (int, error) {
+	n, err := f.ReadAtLeast(b, position, len(b))
+	f.failed = nil // the next call tries again
+	return n, Reported(err)
+}
+
+// ReadAtLeast reads up to len(b) bytes. It downloads only what it needs for the first `least` bytes.
+func (f *File) ReadAtLeast(b []byte, position int64, least int) (n int, err error) {
+	for n < len(b) && position < f.Size {
+		var m int64
+		err := f.use(LogSuffix, position, int64(least-n), func(p *piece, r io.ReaderAt) error {
+			m = min(int64(len(b)-n), p.to-position)
+			f.cache.passed(f, p, position+m)
+			_, err := vfs.ReadFull(r, b[n:n+int(m)], position-p.from)
+			return err
+		})
+		if err != nil || m == 0 {
+			return n, err
+		}
+		n, position = n+int(m), position+m
+	}
+	if n < least {
+		return n, io.EOF
+	}
+	return n, nil
+}
+
+// use calls the function `read` with a piece that holds the position. If no such piece is ready and the
+// argument `need` is 0 or less, it does nothing. If the piece's file cannot be read, it downloads the
+// piece once more.
+func (f *File) use(suffix string, position, need int64, read func(*piece, io.ReaderAt) error) error {
+	for again := true; ; again = false {
+		p, err := f.pin(suffix, position, need)
+		if p == nil {
+			return err
+		}
+		if p.data != nil {
+			err = read(p, bytes.NewReader(p.data))
+		} else if file, oerr := f.cache.FS.OpenFile(p.name, os.O_RDONLY, 0); oerr != nil {
+			err = oerr
+		} else {
+			err = errors.Join(read(p, file), file.Close())
+		}
+		if f.cache.unpin(p, err != nil); err == nil {
+			return nil
+		} else if !again {
+			return unavailable(fmt.Errorf("read the cache: %w", err))
+		}
+	}
+}
+
+// pin returns a piece that is ready and holds the position. The caller must unpin it.
+func (f *File) pin(suffix string, position, need int64) (*piece, error) {
+	p, ready, err := f.reserve(suffix, position, need)
+	if p == nil || ready {
+		return p, err
+	}
+	if f.failed = f.wait(p); f.failed != nil {
+		f.cache.unpin(p, false)
+		return nil, f.failed
+	}
+	return p, nil
+}
+
+// reserve is the part of pin that does not wait.
+func (f *File) reserve(suffix string, position, need int64) (p *piece, ready bool, err error) {
+	c := f.cache
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch p = c.findLocked(object{f.Key, suffix}, position); {
+	case p != nil && p.element != nil:
+		c.hits.Add(1)
+		c.lru.MoveToBack(p.element)
+		if p.pins, p.at = p.pins+1, time.Now(); suffix == IndexesSuffix {
+			delete(c.unread, p)
+		}
+		return p, true, nil
+	case need <= 0:
+		return nil, false, nil
+	case f.failed != nil:
+		return nil, false, f.failed
+	case c.ctx.Err() != nil:
+		return nil, false, errClosed
+	case p != nil && p.ended: // the download has failed
+		if c.dropLocked(nil, p); f.access.Wake != nil && time.Since(p.at) < unreadFor {
+			f.failed = p.err
+			return nil, false, p.err
+		}
+		p = nil
+	}
+	if p == nil {
+		// A reader that does not wait must find its bytes when it comes back, so they must fit.
+		if f.access.Wake != nil && c.unreadLocked() > c.limitLocked()*3/4 {
+			return nil, false, ErrPending
+		}
+		from, to := f.request(suffix, position, need)
+		if p = c.startLocked(f.Segment, suffix, from, to, c.demands); f.access.Trace != nil {
+			f.access.Trace.Request(f.Key+suffix, from, to-from)
+		}
+	}
+	if f.access.Wake != nil {
+		p.wake, c.unread[p] = f.access.Wake, struct{}{}
+		return nil, false, ErrPending
+	}
+	p.pins++
+	return p, false, nil
+}
+
+// request returns the range to download for a reader that needs `need` bytes at the position.
+func (f *File) request(suffix string, position, need int64) (from, to int64) {
+	if suffix == IndexesSuffix {
+		return 0, f.IndexesSize()
+	}
+	switch {
+	case f.access.Scan > 0:
+		to = max(position+f.access.Scan, f.to)
+	case f.from <= position && position < f.to:
+		to = f.to
+	default:
+		to, f.more = position+f.more, min(2*f.more, maxPiece)
+	}
+	// Only a look-up may exceed maxPiece, so that it reads a large batch with one request.
+	if to = max(to, position+need); f.access.Scan > 0 || to-position > 4*maxPiece {
+		to = min(to, position+maxPiece)
+	}
+	return f.rangeOf(position, to)
+}
+
+func (f *File) wait(p *piece) error {
+	ctx := f.access.Ctx
+	if ctx == nil {
+		ctx = context.Background()
+	}
+	timeout := time.NewTimer(f.cache.Timeout)
+	defer timeout.Stop()
+	select {
+	case <-p.done:
+		return p.err
+	case <-ctx.Done():
+		return waiting.Err(ctx)
+	case <-f.access.Closed:
+		return errClosed
+	case <-timeout.C:
+		return unavailable(fmt.Errorf("read %s: no result within %v", p.key+p.suffix, f.cache.Timeout))
+	}
+}
+
+// passed notes that f reads p up to the position. Once a scan has read half of a piece, the cache reads
+// ahead of that piece.
+func (c *Cache) passed(f *File, p *piece, position int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	// The first piece of a scan is a little larger than the scan may need.
+	if p.to-position <= 4*indexInterval {
+		delete(c.unread, p)
+	}
+	if f.access.Scan > 0 && !p.continued && position-p.from > (p.to-p.from)/2 && c.ctx.Err() == nil {
+		p.continued = c.readAheadLocked(f, p)
+	}
+}
+
+// readAheadLocked starts the downloads that follow p, also in later segments. It reports false if the
+// cache has no room for all of them.
+func (c *Cache) readAheadLocked(f *File, p *piece) bool {
+	distance := min(aheadFactor*p.run, maxAhead, c.limitLocked()/4)
+	size := min(max(distance/4, ScanBytes), maxPiece)
+	room := c.limitLocked()/2 - c.unreadLocked()
+	position, run, pieces := p.to, p.run, 0
+	for s := range f.list.Between(f.BaseOffset, f.access.Until) {
+		// A scan that goes on needs no index, but each fetch of a consumer begins with a look-up.
+		if s != f.Segment && f.access.Wake != nil && s.IndexesSize() <= room && c.findLocked(object{s.Key, IndexesSuffix}, 0) == nil {
+			c.startLocked(s, IndexesSuffix, 0, s.IndexesSize(), c.ahead)
+		}
+		for position < s.Size {
+			next := c.findLocked(object{s.Key, LogSuffix}, position)
+			if next == nil {
+				from, to := s.rangeOf(position, position+size)
+				if room -= max(to-from, leastCost); room < 0 {
+					return false
+				}
+				next = c.startLocked(s, LogSuffix, from, to, c.ahead)
+				next.run, c.unread[next] = run+to-position, struct{}{}
+			}
+			run, position, pieces = run+next.to-position, next.to, pieces+1
+			if run-p.run >= distance || pieces == maxAheadPieces {
+				return true
+			}
+		}
+		position = 0
+	}
+	return true
+}
+
+// FileOf returns the File from which s is read, or nil if s is a local segment.
+func FileOf(s *segment.Segment) *File {
+	if s == nil {
+		return nil
+	}
+	f, _ := s.Source().(*File)
+	return f
+}
+
+// ScanFor returns the Access.Scan of a reader that wants up to maxBytes from the batch that it seeks.
+func ScanFor(maxBytes int) int64 { return int64(min(max(maxBytes, 0), maxPiece)) + 4*indexInterval }

@@ -1,0 +1,258 @@
+package tier
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"iter"
+	"math"
+	"path/filepath"
+
+	"github.com/seglog/seglog/internal/crc32c"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/segmentset"
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/segment"
+)
+
+// Origin says where remote segments are.
+type Origin struct {
+	History string `json:"history"` // the id of the history that keeps the objects
+	Store   string `json:"store"`   // the URL of the store when the list was last extended
+}
+
+// List is the remote segments of a log. It never changes. A nil *List is the empty list.
+type List struct {
+	Origin
+	// Start is the log start offset. It may lie inside the first segment.
+	Start int64
+	set   *segmentset.Of[*Segment]
+}
+
+// NewList returns the list of the segments, which must pass CheckAll.
+func NewList(origin Origin, start int64, segments []*Segment) *List {
+	if len(segments) == 0 {
+		return nil
+	}
+	return &List{origin, start, segmentset.New(segments)}
+}
+
+// Len returns the number of segments.
+func (l *List) Len() int {
+	if l == nil {
+		return 0
+	}
+	return l.set.Len()
+}
+
+// End returns the offset after the last segment, or -1 if the list is empty.
+func (l *List) End() int64 {
+	if l == nil {
+		return -1
+	}
+	return l.set.Active.Next
+}
+
+// Slice returns all segments in order.
+func (l *List) Slice() []*Segment {
+	if l == nil {
+		return nil
+	}
+	return l.set.Slice()
+}
+
+// Has reports whether s itself is in the list.
+func (l *List) Has(s *Segment) bool { return l != nil && l.set.Has(s) }
+
+// Between yields, in order, the segments that overlap the offsets [from, to).
+func (l *List) Between(from, to int64) iter.Seq[*Segment] {
+	return func(yield func(*Segment) bool) {
+		if l == nil || from >= to {
+			return
+		}
+		for s := range l.set.From(from) {
+			if s.BaseOffset >= to || s.Next > from && !yield(s) {
+				return
+			}
+		}
+	}
+}
+
+// Covers reports whether the segments hold all offsets in [from, to).
+func (l *List) Covers(from, to int64) bool {
+	for s := range l.Between(from, to) {
+		if s.BaseOffset > from {
+			return false
+		}
+		from = s.Next
+	}
+	return from >= to
+}
+
+// With returns the list with more segments at its end.
+func (l *List) With(origin Origin, start int64, more []*Segment) *List {
+	if l == nil {
+		return NewList(origin, start, more)
+	}
+	last := []*Segment{l.set.Active}
+	return &List{origin, start, l.set.Replace(last, append(last, more...)...)}
+}
+
+// From returns the list for a log that starts at the offset `start`.
+func (l *List) From(start int64) *List {
+	if l == nil || start <= l.Start {
+		return l
+	}
+	var gone []*Segment
+	for s := range l.set.Ascending() {
+		if s.Next > start {
+			break
+		}
+		gone = append(gone, s)
+	}
+	return l.without(gone, start)
+}
+
+// Below returns the list without the segments that have offsets at or above the offset `end`.
+func (l *List) Below(end int64) *List {
+	if l.End() <= end {
+		return l
+	}
+	var gone []*Segment
+	for s := range l.Between(end, math.MaxInt64) {
+		gone = append(gone, s)
+	}
+	return l.without(gone, l.Start)
+}
+
+func (l *List) without(gone []*Segment, start int64) *List {
+	switch len(gone) {
+	case l.Len():
+		return nil
+	case 0:
+		return &List{l.Origin, start, l.set}
+	}
+	return &List{l.Origin, start, l.set.Replace(gone)}
+}
+
+const (
+	listVersion = 1
+	maxListFile = 1 << 30
+	crcLine     = "crc %08x\n"
+)
+
+// listHeader is the first line of the file. Each further line is a Segment, and the last is crcLine.
+type listHeader struct {
+	Version int `json:"version"`
+	Origin
+	Start int64 `json:"start"`
+}
+
+// Encode returns the content of the file seglog.tiers. l must not be empty.
+func (l *List) Encode() []byte {
+	var buf bytes.Buffer
+	lines := json.NewEncoder(&buf)
+	_ = lines.Encode(listHeader{listVersion, l.Origin, l.Start}) // these types always encode
+	for s := range l.set.Ascending() {
+		_ = lines.Encode(s)
+	}
+	return fmt.Appendf(buf.Bytes(), crcLine, crc32c.Sum(buf.Bytes()))
+}
+
+// ParseList parses the content of the file seglog.tiers.
+func ParseList(data []byte) (*List, error) {
+	body := data[:max(0, len(data)-len("crc 00000000\n"))]
+	if string(data[len(body):]) != fmt.Sprintf(crcLine, crc32c.Sum(body)) {
+		return nil, errors.New("it does not match its checksum")
+	}
+	lines := json.NewDecoder(bytes.NewReader(body))
+	var h listHeader
+	if err := lines.Decode(&h); err != nil || h.Version != listVersion {
+		return nil, fmt.Errorf("it is not of version %d", listVersion)
+	}
+	var segments []*Segment
+	for lines.More() {
+		s := new(Segment)
+		if err := lines.Decode(s); err != nil {
+			return nil, fmt.Errorf("line %d: %.200s", len(segments)+2, err.Error())
+		}
+		segments = append(segments, s)
+	}
+	if err := CheckAll(segments); err != nil {
+		return nil, err
+	}
+	if len(segments) == 0 || h.Start >= segments[0].Next {
+		return nil, errors.New("its first segment does not reach the log start")
+	}
+	return NewList(h.Origin, max(h.Start, segments[0].BaseOffset), segments), nil
+}
+
+// ReadList reads the list of the log in dir. A damaged list gives a *segment.CorruptionError. So does a
+// missing list, if the log has the marker of offloaded segments.
+func ReadList(fsys vfs.FS, dir string) (*List, error) {
+	name := filepath.Join(dir, layout.TiersName)
+	data, err := vfs.ReadFile(fsys, name, maxListFile)
+	if errors.Is(err, fs.ErrNotExist) {
+		if marked, err := IsMarked(fsys, dir); !marked {
+			return nil, err
+		}
+		// A writer in another process creates the marker after the list, and removes it first.
+		if data, err = vfs.ReadFile(fsys, name, maxListFile); errors.Is(err, fs.ErrNotExist) {
+			if marked, err := IsMarked(fsys, dir); !marked {
+				return nil, err
+			}
+			return nil, listDamage(errors.New("it is missing"))
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	l, err := ParseList(data)
+	if err != nil {
+		return nil, listDamage(err)
+	}
+	return l, nil
+}
+
+func listDamage(cause error) error {
+	return &segment.CorruptionError{
+		File: layout.TiersName, FirstOffset: -1, LastOffset: -1,
+		Err: fmt.Errorf("the list of remote segments is unusable: %w; restore the directory from its store", cause),
+	}
+}
+
+// WriteList replaces the list of the log in dir, or removes the file if l is empty. The marker must have
+// been removed before the list is.
+func WriteList(fsys vfs.FS, dir string, l *List) error {
+	if l == nil {
+		return removeDurably(fsys, dir, layout.TiersName)
+	}
+	return vfs.WriteFileAtomic(fsys, filepath.Join(dir, layout.TiersName), l.Encode())
+}
+
+// IsMarked reports whether the log in dir has the marker of offloaded segments.
+func IsMarked(fsys vfs.FS, dir string) (bool, error) {
+	_, err := fsys.Stat(filepath.Join(dir, layout.OffloadedName))
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// Mark durably creates the marker of offloaded segments. The marker is empty, so that it needs no free
+// block on a full disk.
+func Mark(fsys vfs.FS, dir string) error {
+	return vfs.WriteFileAtomic(fsys, filepath.Join(dir, layout.OffloadedName), nil)
+}
+
+// Unmark durably removes the marker of offloaded segments.
+func Unmark(fsys vfs.FS, dir string) error { return removeDurably(fsys, dir, layout.OffloadedName) }
+
+func removeDurably(fsys vfs.FS, dir, name string) error {
+	if err := fsys.Remove(filepath.Join(dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return fsys.SyncDir(dir)
+}

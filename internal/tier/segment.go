@@ -1,0 +1,148 @@
+// Package tier has the remote segments of a log: their objects, the local file that lists them, and
+// the cache through which they are read.
+//
+// A remote segment is three objects, in the layout of Aiven's plugin for Kafka's tiered storage: the
+// unchanged .log file, all indexes joined, and a manifest. Package backup uploads and deletes these
+// objects. docs/format/remote-segments.md describes the objects and the local files.
+package tier
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"math"
+	"slices"
+
+	"github.com/seglog/seglog/segment"
+)
+
+// The suffixes of the keys of a segment's objects.
+const (
+	LogSuffix      = ".log"
+	IndexesSuffix  = ".indexes"
+	ManifestSuffix = ".rsm-manifest"
+)
+
+// The sections of the indexes object, in the order in which they are stored.
+const (
+	OffsetIndex = iota
+	TimeIndex
+	ProducerSnapshot // the state at the base offset of the next segment
+	LeaderEpochs
+	TxnIndex
+	Sections
+)
+
+// Section is a range of the indexes object.
+type Section struct {
+	At   int32 `json:"at"`
+	Size int32 `json:"size"`
+}
+
+// NoAborts is the AbortedFrom of a segment without ABORT markers.
+const NoAborts = math.MaxInt64
+
+// Segment describes a remote segment. It is all that stays in memory, and it never changes.
+type Segment struct {
+	Key        string `json:"key"` // of its objects, without a suffix
+	BaseOffset int64  `json:"base"`
+	LastOffset int64  `json:"last"`
+	Next       int64  `json:"next"` // the base offset of the segment that followed it
+	Size       int64  `json:"size"` // of the .log file
+
+	MaxTimestamp int64 `json:"max_timestamp"` // -1 if no record has a timestamp
+	Modified     int64 `json:"modified"`      // the time of the .log file, in milliseconds
+	// AbortedFrom is at most the lowest first offset in the segment's transaction index. A reader of
+	// lower offsets need not download that index.
+	AbortedFrom int64 `json:"aborted_from"`
+
+	Sections [Sections]Section `json:"sections"`
+	LogCRC   uint32            `json:"log_crc"`
+	IndexCRC uint32            `json:"indexes_crc"`
+
+	// Foreign marks a segment that Aiven's plugin has written. It has Kafka's indexes and no checksums.
+	Foreign bool    `json:"foreign,omitempty"`
+	Chunks  *Chunks `json:"chunks,omitempty"` // nil unless the plugin has compressed the .log object
+}
+
+// Chunks describes a .log object that consists of zstd frames. Each frame but the last holds Size
+// bytes of the file. Frame i ends at position Ends[i] of the object.
+type Chunks struct {
+	Size int64   `json:"size"`
+	Ends []int64 `json:"ends"`
+}
+
+// Limits for the sizes that a description may claim.
+const (
+	maxIndexes = 256 << 20
+	maxChunk   = 1 << 30
+)
+
+// Base returns the base offset.
+func (s *Segment) Base() int64 { return s.BaseOffset }
+
+// IndexesSize returns the size of the indexes object.
+func (s *Segment) IndexesSize() (size int64) {
+	for _, x := range s.Sections {
+		size = max(size, int64(x.At)+int64(x.Size))
+	}
+	return size
+}
+
+// Entries returns the numbers of entries in the offset index and the time index.
+func (s *Segment) Entries() (offsets, times int) {
+	return int(s.Sections[OffsetIndex].Size / offsetEntrySize), int(s.Sections[TimeIndex].Size / timeEntrySize)
+}
+
+// Check returns an error if s cannot describe a segment.
+func (s *Segment) Check() error {
+	switch {
+	case s == nil || !fs.ValidPath(s.Key):
+		return errors.New("a remote segment has an invalid key")
+	case s.BaseOffset < 0 || s.LastOffset < s.BaseOffset || s.Next <= s.LastOffset:
+		return fmt.Errorf("%.300q has invalid offsets", s.Key)
+	case s.Size <= 0 || s.Size > segment.MaxBytes:
+		return fmt.Errorf("%.300q has an invalid size", s.Key)
+	case s.IndexesSize() > maxIndexes || slices.ContainsFunc(s.Sections[:], func(x Section) bool { return x.At < 0 || x.Size < 0 }):
+		return fmt.Errorf("%.300q has invalid indexes", s.Key)
+	}
+	if c := s.Chunks; c != nil {
+		if c.Size <= 0 || c.Size > maxChunk || int64(len(c.Ends)) != (s.Size+c.Size-1)/c.Size || c.Ends[0] <= 0 || !slices.IsSorted(c.Ends) {
+			return fmt.Errorf("%.300q has invalid chunks", s.Key)
+		}
+	}
+	return nil
+}
+
+// CheckAll is like Check, and also requires that the segments are in order and do not overlap.
+func CheckAll(segments []*Segment) error {
+	for i, s := range segments {
+		if err := s.Check(); err != nil {
+			return err
+		}
+		if i > 0 && s.BaseOffset < segments[i-1].Next {
+			return fmt.Errorf("%.300q overlaps the previous segment", s.Key)
+		}
+	}
+	return nil
+}
+
+// objectError reports an object that is missing, too short or otherwise unreadable. It does not match
+// segment.ErrCorrupt while it passes through a scanner. Reported converts it.
+type objectError struct{ damage *segment.CorruptionError }
+
+func (e objectError) Error() string { return e.damage.Error() }
+
+func (s *Segment) damage(suffix string, position int64, cause error) error {
+	return objectError{&segment.CorruptionError{File: s.Key + suffix, BaseOffset: s.BaseOffset, Position: position, FirstOffset: -1, LastOffset: -1, Err: cause}}
+}
+
+// Reported returns the error that a reader of a File must report. An unreadable object becomes a
+// *segment.CorruptionError that has the object's key as its File.
+func Reported(err error) error {
+	var unreadable objectError
+	if errors.As(err, &unreadable) {
+		return unreadable.damage
+	}
+	return err
+}

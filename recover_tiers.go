@@ -1,0 +1,73 @@
+package seglog
+
+import (
+	"github.com/seglog/seglog/internal/logfiles"
+	"github.com/seglog/seglog/internal/tier"
+	"github.com/seglog/seglog/internal/vfs"
+)
+
+// readRemote reads the list of remote segments, and refuses a log that needs a store and has none. It
+// must run after the segments were listed: a writer in another process adds a segment to the list before
+// it removes the segment's files.
+func (l *Log) readRemote(found logfiles.Segments) (*tier.List, error) {
+	list, err := tier.ReadList(l.opts.FS, l.files.Path)
+	if l.tiers.cache == nil && l.opts.Remote.Store == nil && l.lacksLocally(list, found) {
+		return nil, &NeedsStoreError{Path: l.files.Path, Store: list.Store}
+	}
+	return list, err
+}
+
+// lacksLocally reports whether the list has records below the local segments that were found.
+func (l *Log) lacksLocally(list *tier.List, found logfiles.Segments) bool {
+	return list != nil && (len(found.Bases) == 0 || list.Start < max(found.Bases[0], l.files.State.LogStartOffset))
+}
+
+// startOf returns the log start of a log that has the list, and whose local segments start at `local`.
+func startOf(list *tier.List, local int64) int64 {
+	if list == nil {
+		return local
+	}
+	return min(list.Start, local)
+}
+
+// adoptRemote adds the remote segments to a log whose local segments are open.
+func (l *Log) adoptRemote(stored *tier.List) error {
+	if stored == nil {
+		return nil
+	}
+	// A repair may have shortened the log. A reader may instead have listed the segments before the writer
+	// rolled.
+	v := l.view.Load()
+	list := stored.Below(max(v.set.Active.Base(), v.start))
+	l.publish(func(v *view) {
+		if v.remote = list; list != nil && list.Start < v.start {
+			v.local = v.start
+		}
+		if list != nil {
+			v.start = list.Start
+		}
+	})
+	if l.opts.ReadOnly {
+		return nil
+	}
+	err := l.settleRemoteFiles(list != stored)
+	if vfs.IsNoSpace(err) { // a log must open on a full disk
+		return nil
+	}
+	return err
+}
+
+// settleRemoteFiles completes the changes of the list and the marker that a crash has interrupted.
+func (l *Log) settleRemoteFiles(changed bool) (err error) {
+	v := l.view.Load()
+	if l.tiers.marked, err = tier.IsMarked(l.opts.FS, l.files.Path); err != nil {
+		return err
+	}
+	if changed || l.tiers.marked != v.offloads() {
+		err = l.writeRemote(v.remote)
+	}
+	if err == nil {
+		err = l.saveStart(v.start)
+	}
+	return err
+}

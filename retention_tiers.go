@@ -1,0 +1,253 @@
+package seglog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/seglog/seglog/internal/retention"
+	"github.com/seglog/seglog/internal/tier"
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/segment"
+)
+
+// This file keeps the list of remote segments consistent with the log, and removes local copies. The
+// callers of its functions hold the maintain lock, unless a comment says otherwise.
+//
+// While a log has remote segments, seglog.tiers has its log start, and seglog.state has the local start.
+// So recovery needs to know nothing of tiers.
+
+// saveRemote writes the list of remote segments, and then publishes it. If the list starts later than the
+// log, or leaves no offloaded segment, the log start moves.
+func (l *Log) saveRemote(list *tier.List) error {
+	err := l.writeRemote(list)
+	if err == nil {
+		l.publishRemote(list)
+	}
+	return err
+}
+
+func (l *Log) writeRemote(list *tier.List) error {
+	if err := l.files.CheckPath(); err != nil {
+		return err
+	}
+	// After an error the file may hold either list.
+	l.tiers.unsaved.Store(true)
+	offloads := l.view.Load().offloadsIn(list)
+	if l.tiers.marked && !offloads {
+		l.tiers.marked = false
+		if err := tier.Unmark(l.opts.FS, l.files.Path); err != nil {
+			return err
+		}
+	}
+	if err := tier.WriteList(l.opts.FS, l.files.Path, list); err != nil {
+		return err
+	}
+	if offloads {
+		if err := l.markOffloaded(); err != nil {
+			return err
+		}
+	}
+	l.tiers.unsaved.Store(false)
+	return nil
+}
+
+func (l *Log) markOffloaded() (err error) {
+	if !l.tiers.marked {
+		err = tier.Mark(l.opts.FS, l.files.Path)
+		l.tiers.marked = err == nil
+	}
+	return err
+}
+
+func (l *Log) publishRemote(list *tier.List) {
+	l.publish(func(v *view) {
+		if v.offloadsIn(list) {
+			v.start = max(v.start, list.Start)
+		} else {
+			v.start, v.local = v.localStart(), 0
+		}
+		v.remote = list
+	})
+}
+
+// dropRemoteBelow removes the remote segments below a new log start, for retention. The log start moves
+// even if the list cannot be written, because retention must work on a full disk. The tiering task then
+// writes the list later.
+func (l *Log) dropRemoteBelow(start int64) error {
+	old := l.view.Load().remote
+	list := old.From(start)
+	if list == old {
+		return nil
+	}
+	err := l.writeRemote(list)
+	if l.publishRemote(list); vfs.IsNoSpace(err) {
+		return nil
+	}
+	return err
+}
+
+// truncateRemote removes the remote segments that a truncation to offset affects. It must run before any
+// local file changes. The caller also holds the append lock.
+func (l *Log) truncateRemote(offset int64) error {
+	v := l.view.Load()
+	list := v.remote.Below(offset)
+	if offset <= v.start {
+		list = nil
+	}
+	if list == v.remote && !l.tiers.unsaved.Load() {
+		return nil
+	}
+	return l.saveRemote(list)
+}
+
+// refuseOffloaded returns an error if a truncation to offset would have to shorten an offloaded segment.
+func (v *view) refuseOffloaded(offset int64) error {
+	if v.start < offset && offset < v.localStart() {
+		return fmt.Errorf("%w: the local segments begin at offset %d", ErrOffloaded, v.localStart())
+	}
+	return nil
+}
+
+// bothTiers describes the offloaded segments and then the local segments to the retention planner.
+func (l *Log) bothTiers(v *view) retention.Log {
+	local := l.retentionFacts(v.set)
+	if !v.offloads() {
+		return local
+	}
+	remoteOf := func(s retention.Segment) *tier.Segment {
+		for r := range v.remote.Between(s.Base, v.localStart()) {
+			return r
+		}
+		return nil
+	}
+	all := local
+	all.Start = v.start
+	all.Segments = func(yield func(retention.Segment, error) bool) {
+		for r := range v.offloaded(v.start) {
+			if !yield(retention.Segment{Base: r.BaseOffset, Next: r.Next, Size: r.Size}, nil) {
+				return
+			}
+		}
+		for s, err := range local.Segments {
+			if (s.Active || s.Next > v.localStart()) && !yield(s, err) {
+				return
+			}
+		}
+	}
+	all.Newest = func(s retention.Segment) (TimestampOffset, error) {
+		if r := remoteOf(s); r != nil {
+			return TimestampOffset{Timestamp: r.MaxTimestamp, Offset: r.LastOffset}, nil
+		}
+		return local.Newest(s)
+	}
+	all.ModTime = func(s retention.Segment) (int64, error) {
+		if r := remoteOf(s); r != nil {
+			return r.Modified, nil
+		}
+		return local.ModTime(s)
+	}
+	return all
+}
+
+// detachFromBoth is like detach, for segments that the planner has chosen from bothTiers.
+func (l *Log) detachFromBoth(v *view, chosen []retention.Segment) (res RetentionResult, err error) {
+	for v.offloads() && res.Segments < len(chosen) && chosen[res.Segments].Base < v.localStart() {
+		res.Segments, res.Bytes = res.Segments+1, res.Bytes+chosen[res.Segments].Size
+	}
+	if res.Segments > 0 {
+		err = l.dropRemoteBelow(chosen[res.Segments-1].Next)
+		if l.raiseStart(l.logStart()); err != nil {
+			return res, err
+		}
+	}
+	local, err := l.detach(v.set, chosen[res.Segments:])
+	res.Segments, res.Bytes = res.Segments+local.Segments, res.Bytes+local.Bytes
+	return res, err
+}
+
+// removeOffloaded removes the local copies of the offloaded segments. A crash may have left some.
+func (l *Log) removeOffloaded() (RetentionResult, error) {
+	v := l.view.Load()
+	if !v.offloads() || v.set.First().Base() >= v.localStart() {
+		return RetentionResult{}, nil
+	}
+	// During the default delay of a minute, a writer can append many times the local limit.
+	delay := l.settings().FileDeleteDelay
+	defer l.removal.undelayed.Store(l.removal.undelayed.Swap(delay == defaultFileDeleteDelay || delay < 0))
+	res, err := l.detachLeading(context.Background(), func(_, next *segment.Segment) (bool, error) {
+		return next != nil && next.Base() <= v.localStart(), nil
+	})
+	return res, errors.Join(err, l.finishRemoval())
+}
+
+// offloadsMore reports whether the log copies sealed segments and applies local retention.
+func (o *Options) offloadsMore() bool { return o.Tiered && !o.RemoteCopyDisabled }
+
+func (o *Options) localPolicy() retention.Policy {
+	p := o.retentionPolicy()
+	if o.LocalRetentionBytes != 0 && o.LocalRetentionBytes != sameAsTotal {
+		p.Bytes = o.LocalRetentionBytes
+	}
+	if o.LocalRetentionTime != 0 {
+		p.Time = o.LocalRetentionTime
+	}
+	return p
+}
+
+// pastLocalRetention returns the oldest segments that exceed the local limits. Holds do not count, because
+// offloaded records stay readable.
+func (l *Log) pastLocalRetention(ctx context.Context, v *view) ([]retention.Segment, error) {
+	facts := l.retentionFacts(v.set)
+	facts.Holds = nil
+	plan, err := facts.Plan(ctx, l.settings().localPolicy(), time.Now().UnixMilli())
+	return plan.Segments, err
+}
+
+// rollForLocalRetention seals the active segment if it exceeds the local limits, so that the segment can be
+// tiered. The caller holds no lock.
+func (l *Log) rollForLocalRetention(ctx context.Context) error {
+	if !l.settings().offloadsMore() || l.shipping.to == nil {
+		return nil
+	}
+	l.maintain.Lock()
+	past, err := l.pastLocalRetention(ctx, l.view.Load())
+	l.maintain.Unlock()
+	if err == nil && len(past) > 0 && past[len(past)-1].Active {
+		_, err = l.Roll()
+	}
+	return err
+}
+
+// planOffload returns the remote copies of the segments that local retention may remove, and the local
+// start after their removal. A copy counts only if the store's history has recorded it.
+func (l *Log) planOffload(ctx context.Context, v *view) (copies []*tier.Segment, local int64, err error) {
+	past, err := l.pastLocalRetention(ctx, v)
+	recorded, local := l.tiers.recorded.Load(), v.localStart()
+	for _, s := range past {
+		more := slices.Collect(v.remote.Between(local, s.Next))
+		switch {
+		case s.Next <= local:
+		case s.Active, s.Size > 0 && !v.remote.Covers(local, s.Next), slices.ContainsFunc(more, func(r *tier.Segment) bool { return !recorded.Has(r) }):
+			return copies, local, err
+		default:
+			copies, local = append(copies, more...), s.Next
+		}
+	}
+	return copies, local, err
+}
+
+// offloadBelow makes readers use the remote copies below the offset `local`, and removes the local files.
+func (l *Log) offloadBelow(local int64) error {
+	if err := l.markOffloaded(); err != nil {
+		return err
+	}
+	l.publish(func(v *view) { v.local = local })
+	res, err := l.removeOffloaded()
+	if res.Segments > 0 {
+		l.logger().Info("offloaded segments", "segments", res.Segments, "bytes", res.Bytes, "local_start", local)
+	}
+	return err
+}

@@ -1,0 +1,69 @@
+package tiered_test
+
+import (
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit"
+)
+
+func TestReadsEqualThoseOfALocalLog(t *testing.T) {
+	for seed, maxBatch := range []int{300, 20_000, 90_000} {
+		w := newTwins(t, uint64(seed), int64(8*maxBatch))
+		w.write(300, maxBatch)
+		tiers := w.offload()
+		require.Greater(t, tiers.OffloadedSegments, 1)
+		local, err := filepath.Glob(filepath.Join(w.tiered.Dir(), "*.log"))
+		require.NoError(t, err)
+		require.Len(t, local, 1)
+		w.requireSameReads(w.tiered)
+
+		w.both(func(l *seglog.Log) error { return l.DeleteBefore(tiers.LocalStart / 2) })
+		w.reopen()
+		w.requireSameReads(w.tiered)
+		w.requireSameReads(testkit.OpenLog(t, w.tiered.Dir(), seglog.Options{ReadOnly: true, Remote: w.opts.Remote}))
+	}
+}
+
+func TestALookUpTakesOneRequestAfterTheIndex(t *testing.T) {
+	for seed, maxBatch := range []int{2_000, 40_000, 300_000} {
+		w := newTwins(t, uint64(seed), int64(30*maxBatch+200_000))
+		w.write(600, maxBatch)
+		local := w.offload().LocalStart
+		require.Positive(t, local)
+		for b, err := range w.local.Batches(t.Context(), seglog.FromStart, &seglog.IterOptions{To: local}) {
+			require.NoError(t, err)
+			if b.IsControl() || w.random.IntN(4) > 0 {
+				continue
+			}
+			r, err := w.local.Get(b.LastOffset())
+			require.NoError(t, err)
+			first, _, err := w.tiered.OffsetForTime(r.Timestamp)
+			require.NoError(t, err)
+			w.requireOneRange(b.LastOffset(), func(l *seglog.Log) (err error) { _, err = l.Get(b.LastOffset()); return err })
+			w.requireOneRange(first.Offset, func(l *seglog.Log) (err error) { _, _, err = l.OffsetForTime(r.Timestamp); return err })
+		}
+	}
+}
+
+// requireOneRange checks the requests of a look-up that ends at offset, with an empty cache.
+func (w *twins) requireOneRange(offset int64, lookUp func(*seglog.Log) error) {
+	t := w.t
+	batch, err := w.local.Read(offset, 1, nil)
+	require.NoError(t, err)
+	l, err := seglog.Open(w.tiered.Dir(), seglog.Options{ReadOnly: true, Remote: w.opts.Remote})
+	require.NoError(t, err)
+	defer l.Close()
+	before := len(w.client.Requests())
+	require.NoError(t, lookUp(l))
+	requests := w.client.Requests()[before:]
+	require.Len(t, requests, 2, "offset %d", offset)
+	require.Equal(t, []string{".indexes", ".log"}, []string{filepath.Ext(requests[0].Key), filepath.Ext(requests[1].Key)})
+	records := l.RemoteStats().Reads.Bytes - int64(len(w.store.Objects()[requests[0].Key]))
+	require.LessOrEqual(t, records, int64(64<<10+len(batch.Batches)), "offset %d", offset)
+	require.NoError(t, lookUp(l))
+	require.Len(t, w.client.Requests(), before+2, "the cache has both ranges")
+}

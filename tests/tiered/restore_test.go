@@ -1,0 +1,56 @@
+package tiered_test
+
+import (
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit"
+)
+
+func TestATakeOverLeavesTieredSegmentsInTheStore(t *testing.T) {
+	w := newTwins(t, 1, 100_000)
+	w.opts.LocalRetentionBytes = 300_000
+	w.reopen()
+	w.write(600, 8_000)
+	before := w.offload()
+	require.Greater(t, before.RemoteSegments, before.OffloadedSegments)
+	require.Positive(t, before.OffloadedSegments)
+
+	path := filepath.Join(t.TempDir(), "orders-0")
+	point, err := seglog.TakeOver(t.Context(), w.client, path, seglog.RestoreFromOptions{})
+	require.NoError(t, err)
+	require.Less(t, point.Copied, int64(110_000))
+	require.ErrorIs(t, w.tiered.Close(), nil, "the store has all records")
+	w.tiered = testkit.OpenLog(t, path, w.opts)
+	require.Equal(t, before.RemoteSegments, w.tiered.Tiers().OffloadedSegments)
+	w.requireSameReads(w.tiered)
+
+	w.write(200, 8_000) // with the sequence numbers that the producers have reached
+	w.offload()
+	w.requireSameReads(w.tiered)
+	report, err := seglog.VerifyBackup(t.Context(), w.client, seglog.VerifyBackupOptions{})
+	require.NoError(t, err)
+	require.Empty(t, report.Damage)
+}
+
+func TestCopiesDoNotNeedTheStore(t *testing.T) {
+	w := newTwins(t, 2, 100_000)
+	w.write(400, 8_000)
+	start := w.offload().LocalStart / 3
+	w.both(func(l *seglog.Log) error { return l.DeleteBefore(start) })
+	require.NoError(t, w.tiered.Ship(t.Context()))
+
+	restored, saved, unpacked := t.TempDir(), t.TempDir(), t.TempDir()
+	_, err := seglog.RestoreFrom(t.Context(), w.client, restored, seglog.RestoreFromOptions{})
+	require.NoError(t, err)
+	_, err = w.tiered.Backup(t.Context(), saved)
+	require.NoError(t, err)
+	_, err = seglog.Restore(t.Context(), saved, unpacked, nil)
+	require.NoError(t, err)
+	for _, dir := range []string{restored, unpacked} {
+		w.requireSameReads(testkit.OpenLog(t, dir, seglog.Options{}))
+	}
+}

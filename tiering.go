@@ -1,0 +1,300 @@
+package seglog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/seglog/seglog/internal/backup"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/producerstate"
+	"github.com/seglog/seglog/internal/replay"
+	"github.com/seglog/seglog/internal/tier"
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/segment"
+)
+
+const (
+	// maxTieredSegments and maxTieredBytes limit one round of a log, so that other logs get their turn.
+	maxTieredSegments, maxTieredBytes = 256, 4 << 30
+	// parallelTiering is how many segments of a log are read and completed at a time.
+	parallelTiering = 8
+	// tieringPause is how many intervals pass before a log that has not changed checks its local limits
+	// again, or repeats work that has failed.
+	tieringPause = 10
+)
+
+// Offload does now what a tiered log does in the background: it uploads the sealed segments, records them
+// as remote segments, and applies local retention. It skips the segments from the oldest open transaction
+// on. While the store is unreachable, Offload keeps waiting until ctx ends.
+func (l *Log) Offload(ctx context.Context) error {
+	if err := l.offload(ctx); err != nil {
+		return fmt.Errorf("offload: %w", err)
+	}
+	return nil
+}
+
+func (l *Log) offload(ctx context.Context) error {
+	err := l.mayMaintain()
+	if err == nil && l.shipping.to == nil {
+		err = errNoShipping
+	}
+	if err == nil {
+		err = l.rollForLocalRetention(ctx)
+	}
+	if err == nil {
+		_, err = l.flushSealed()
+	}
+	// A round that finds an object lost changes nothing, so it takes two such rounds to be sure.
+	for target, idle := l.set().Active.Base(), 0; err == nil && idle < 2; {
+		before := l.view.Load()
+		if err = l.shipping.to.Wait(ctx); err == nil {
+			l.tiers.asked.Store(true)
+			err = l.shipping.to.TierNow(ctx)
+		}
+		if failed := l.tiers.failed.Load(); err == nil && failed != nil {
+			err = *failed
+		}
+		if idle++; before.remote.End() < target && l.view.Load().remote != before.remote {
+			idle = 0
+		}
+	}
+	return err
+}
+
+// keepTiers runs one round of tiering. `folder` is the log's path in the store. The shipper calls it, from
+// one goroutine at a time.
+func (l *Log) keepTiers(ctx context.Context, folder string) {
+	t, v := &l.tiers, l.view.Load()
+	if !l.settings().Tiered && v.remote == nil && !t.unsaved.Load() {
+		t.failed.Store(nil)
+		return
+	}
+	due := t.asked.Swap(false) || time.Since(t.checked) >= tieringPause*t.interval || t.settings != l.settings()
+	if t.failed.Load() != nil && !due || l.mayMaintain() != nil {
+		return
+	}
+	if due {
+		t.checked, t.settings = time.Now(), l.settings()
+	}
+	err := l.tierOnce(ctx, folder, due)
+	if err == nil {
+		t.failed.Store(nil)
+	} else if ctx.Err() == nil && !l.closed() && !errors.Is(err, backup.ErrChanged) {
+		t.checked = time.Now()
+		if before := t.failed.Swap(&err); before == nil || (*before).Error() != err.Error() {
+			l.logger().Error("cannot tier segments", "cause", err)
+		}
+	}
+}
+
+func (l *Log) tierOnce(ctx context.Context, folder string, due bool) error {
+	origin, err := l.shipping.to.Origin(ctx)
+	if err != nil || origin.History == "" {
+		return err
+	}
+	// Go on after an error: on a full disk the list cannot be written until segments are offloaded.
+	err = l.reconcileRemote(origin)
+	if !l.settings().offloadsMore() {
+		return err
+	}
+	if t := &l.tiers; due || t.planned != t.recorded.Load() || t.plannedFor != l.set().Active {
+		t.planned, t.plannedFor = t.recorded.Load(), l.set().Active
+		err = errors.Join(err, l.applyLocalRetention(ctx))
+	}
+	return errors.Join(err, l.copySealed(ctx, folder, origin))
+}
+
+// reconcileRemote drops a list that the settings or the store have made obsolete, and writes a list that
+// is not saved yet.
+func (l *Log) reconcileRemote(origin tier.Origin) error {
+	obsolete := func(v *view) bool {
+		o := l.settings()
+		return v.remote != nil && (!o.Tiered && o.RemoteDeleteOnDisable || v.remote.History != origin.History && !v.offloads())
+	}
+	if !obsolete(l.view.Load()) && !l.tiers.unsaved.Load() {
+		return nil
+	}
+	return l.maintaining(func(v *view) error {
+		if !obsolete(v) {
+			return l.saveRemote(v.remote)
+		}
+		if _, err := l.removeOffloaded(); err != nil {
+			return err
+		}
+		err := l.saveRemote(nil)
+		if l.raiseStart(l.logStart()); err == nil {
+			l.holds.Lose(l.logStart())
+			l.logger().Info("dropped the remote segments", "segments", v.remote.Len(), "start", l.logStart())
+		}
+		return err
+	})
+}
+
+// maintaining calls the function `do` with the maintain lock held, if the log may change its files.
+func (l *Log) maintaining(do func(*view) error) error {
+	l.maintain.Lock()
+	defer l.maintain.Unlock()
+	if err := l.mayMaintain(); err != nil {
+		return err
+	}
+	return do(l.view.Load())
+}
+
+// applyLocalRetention offloads the segments that exceed the local limits. It first asks the store whether
+// it still has their objects, because the upload may have been long ago.
+func (l *Log) applyLocalRetention(ctx context.Context) error {
+	var copies []*tier.Segment
+	var local int64
+	planErr := l.maintaining(func(v *view) (err error) {
+		copies, local, err = l.planOffload(ctx, v)
+		return err
+	})
+	if len(copies) == 0 {
+		return planErr
+	}
+	lost, err := l.shipping.to.FindLost(ctx, copies)
+	if err != nil {
+		return err
+	}
+	return errors.Join(planErr, l.maintaining(func(v *view) error {
+		if slices.ContainsFunc(copies, func(r *tier.Segment) bool { return !v.remote.Has(r) }) || local <= v.localStart() {
+			l.tiers.asked.Store(true) // retention or a truncation has changed the log, so plan again
+			return nil
+		}
+		if lost == nil {
+			return l.offloadBelow(local)
+		}
+		l.logger().Warn("the store has lost a tiered segment; it is uploaded again", "object", lost.Key)
+		return l.saveRemote(v.remote.Below(max(v.set.Floor(max(lost.BaseOffset, v.localStart())).Base(), v.localStart())))
+	}))
+}
+
+// sealed is a segment that is ready to be tiered.
+type sealed struct {
+	*segment.Segment
+	next int64
+}
+
+// untiered returns the next segments to tier. They are on disk, and have no open transaction.
+func (l *Log) untiered(v *view) (ready []sealed, sources []backup.Source, err error) {
+	state := l.files.StateNow()
+	limit := min(l.lastStable(), state.RecoveryPoint)
+	if l.settings().Pack {
+		limit = min(limit, state.Packed)
+	}
+	var bytes int64
+	for s := range v.set.From(max(v.remote.End(), v.localStart())) {
+		next := v.set.After(s.Base())
+		if next == nil || next.Base() > limit || len(ready) == maxTieredSegments || bytes > maxTieredBytes {
+			break
+		}
+		size, err := s.Size()
+		if err != nil {
+			return nil, nil, fmt.Errorf("%w: %v", backup.ErrChanged, err)
+		}
+		if bytes += size; size > 0 {
+			ready = append(ready, sealed{s, next.Base()})
+			sources = append(sources, captureFiles{log: l, view: v}.segmentSource(s, size))
+		}
+	}
+	return ready, sources, nil
+}
+
+// copySealed gives indexes and a manifest to the segments that the shipper has uploaded whole, and adds
+// those segments to the list.
+func (l *Log) copySealed(ctx context.Context, folder string, origin tier.Origin) error {
+	v, w := l.view.Load(), l.shipping.to
+	ready, sources, err := l.untiered(v)
+	if err != nil || len(ready) == 0 {
+		return err
+	}
+	files, err := w.Whole(ctx, folder, sources)
+	copies, errs := make([]*tier.Segment, len(files)), make([]error, len(files))
+	inParallel(parallelTiering, len(files), func(i int) {
+		var d *tier.Description
+		if d, errs[i] = l.describeSealed(ctx, ready[i], sources[i], files[i]); errs[i] == nil {
+			copies[i], errs[i] = w.Complete(ctx, d, files[i])
+		}
+	})
+	if first := slices.Index(copies, nil); first >= 0 {
+		if copies, err = copies[:first], errs[first]; !l.set().Has(ready[first].Segment) {
+			err = nil // the segment was removed or replaced meanwhile
+		}
+	}
+	if len(copies) == 0 {
+		return err
+	}
+	defer w.Request() // the next point records the list
+	return errors.Join(err, l.maintaining(func(now *view) error {
+		for len(copies) > 0 && copies[0].Next <= now.start {
+			copies, ready = copies[1:], ready[1:]
+		}
+		if len(copies) == 0 || now.generation != v.generation || slices.ContainsFunc(ready[:len(copies)], func(s sealed) bool { return !now.set.Has(s.Segment) }) {
+			return nil // the next round plans again
+		}
+		// If packing has joined segments, the new copy replaces those of its parts.
+		return l.saveRemote(now.remote.Below(copies[0].BaseOffset).With(origin, now.start, copies))
+	}))
+}
+
+func (l *Log) describeSealed(ctx context.Context, s sealed, source backup.Source, f backup.File) (*tier.Description, error) {
+	d, err := backup.Describe(ctx, source, f, s.Base(), s.next)
+	if errors.Is(err, ErrCorrupt) {
+		return nil, fmt.Errorf("%w; repair the log to go on", l.notifyDamaged(err))
+	}
+	if err == nil && d.Transactional {
+		d.Aborted, err = l.abortedIn(s.Segment)
+	}
+	if err == nil {
+		d.Epochs = l.epochs.Entries()
+		d.Producers, err = l.snapshotAt(s.next)
+	}
+	return d, err
+}
+
+// abortedIn returns the transaction index of a sealed segment.
+func (l *Log) abortedIn(s *segment.Segment) (txns []segment.AbortedTxn, err error) {
+	err = l.retrying(func() (err error) {
+		if !l.set().Has(s) {
+			return backup.ErrChanged
+		}
+		if err := l.acquire(s); err != nil {
+			return err
+		}
+		defer s.Release()
+		if txns, _, err = s.Aborted(nil, s.Base(), math.MaxInt64); errors.Is(err, segment.ErrUnlisted) {
+			return &replay.UnlistedError{Segment: s}
+		}
+		return err
+	})
+	return txns, err
+}
+
+// snapshotAt returns the producer snapshot at the base offset of a segment.
+func (l *Log) snapshotAt(base int64) ([]byte, error) {
+	l.append.Lock()
+	some := l.producers.any
+	l.append.Unlock()
+	if !some {
+		return producerstate.Append(nil, nil), nil
+	}
+	if data, err := vfs.ReadFile(l.opts.FS, filepath.Join(l.files.Path, layout.SnapshotName(base)), maxSmallFile); err == nil {
+		if _, err := producerstate.Parse(data); err == nil {
+			return data, nil
+		}
+	}
+	var entries []producerstate.Entry
+	err := l.maintaining(func(v *view) error {
+		m, err := l.producersAt(v.set.Slice(), base)
+		if err == nil {
+			entries = slices.Collect(m.Producers())
+		}
+		return err
+	})
+	return producerstate.Append(nil, entries), err
+}
