@@ -32,7 +32,7 @@ func TestALookupByTimeFindsTheFirstRecordAtOrAfter(t *testing.T) {
 	require.Equal(t, int64(4), testkit.OffsetForTime(t, l, seglog.LatestTimestamp))
 	require.Equal(t, int64(0), testkit.OffsetForTime(t, l, seglog.EarliestTimestamp))
 	require.Equal(t, int64(3), testkit.OffsetForTime(t, l, seglog.MaxTimestamp))
-	for _, ts := range []int64{-7, -5, math.MinInt64} {
+	for _, ts := range []int64{-7, -8, math.MinInt64} {
 		_, _, err := l.OffsetForTime(ts)
 		require.ErrorIs(t, err, seglog.ErrOption, "timestamp %d means nothing here", ts)
 	}
