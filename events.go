@@ -52,6 +52,32 @@ type notifiedEvents struct {
 	damage   sync.Mutex   // held while Events.Damaged runs
 	replicas atomic.Bool  // see notifyReplicaChanged
 	sealed   atomic.Int64 // the last argument of Events.Sealed; initially the active segment's base offset
+	logged   loggedDamage
+}
+
+// loggedDamage keeps a reader that retries from filling the disk with the same warning.
+type loggedDamage struct {
+	mu     sync.Mutex
+	since  time.Time
+	places map[damagePlace]bool
+}
+
+type damagePlace struct {
+	file     string
+	position int64
+}
+
+// isNew reports whether the damage has not been logged recently, and notes it.
+func (d *loggedDamage) isNew(damage *CorruptionError) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if time.Since(d.since) >= time.Minute || len(d.places) >= 1000 {
+		d.since, d.places = time.Now(), map[damagePlace]bool{}
+	}
+	place := damagePlace{damage.File, damage.Position}
+	seen := d.places[place]
+	d.places[place] = true
+	return !seen
 }
 
 func (l *Log) logger() *slog.Logger {
@@ -146,7 +172,9 @@ func (l *Log) notifyFailed(cause error) {
 func (l *Log) notifyDamaged(err error) error {
 	var damage *CorruptionError
 	if errors.As(err, &damage) {
-		l.logger().Warn("damage in the log", "cause", damage)
+		if l.notified.logged.isNew(damage) {
+			l.logger().Warn("damage in the log", "cause", damage)
+		}
 		// TryLock, because a callback that reads the log may hit the same damage.
 		if f := l.opts.Events.Damaged; f != nil && l.notified.damage.TryLock() {
 			defer l.notified.damage.Unlock()

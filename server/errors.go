@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"log/slog"
 	"strings"
 
 	"github.com/seglog/seglog"
@@ -103,6 +104,11 @@ func (s *Server) translate(err error) int16 {
 		return requestTimedOut // as when Kafka's replicas do not answer: the outcome is unknown
 	case errors.Is(err, seglog.ErrNotShipped), errors.Is(err, seglog.ErrTakenOver):
 		return code // the Dir logs the cause, once
+	case errors.Is(err, seglog.ErrRemoteUnavailable):
+		s.warn(&s.usage.outages, "cannot read from the remote store", "cause", err)
+		return kafkaStorageError
+	case code == corruptMessage && !errors.Is(err, seglog.ErrInvalidBatch): // clients ask again and again
+		s.logLimited(&s.usage.damage, slog.LevelError, "a request failed", "cause", err)
 	case code == kafkaStorageError && errors.Is(err, seglog.ErrClosed):
 		return notLeaderOrFollower // the topic is being deleted
 	case code == unknownServerError && errors.Is(err, seglog.ErrOption):
@@ -110,8 +116,7 @@ func (s *Server) translate(err error) int16 {
 	case code == unknownServerError && errors.As(err, &file):
 		code = kafkaStorageError
 	}
-	if code == unknownServerError || code == kafkaStorageError || code == int16(offsetslog.ErrNotCoordinator) ||
-		errors.Is(err, txn.ErrNotAvailable) || code == corruptMessage && !errors.Is(err, seglog.ErrInvalidBatch) {
+	if code == unknownServerError || code == kafkaStorageError || code == int16(offsetslog.ErrNotCoordinator) || errors.Is(err, txn.ErrNotAvailable) {
 		s.log.Error("a request failed", "cause", err)
 	}
 	return code

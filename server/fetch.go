@@ -2,6 +2,7 @@ package server
 
 import (
 	"cmp"
+	"errors"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -65,15 +66,21 @@ type fetched struct {
 	section  seglog.Section
 	from, to int  // where the batches lie in the copy buffer, without a section
 	more     bool // the log has records that did not fit
+	pending  bool // the records are being downloaded
+	away     bool // the remote store has failed, and code says so
 	splice   int  // where the section belongs in the response
 }
 
 func (f *fetched) size() int { return f.section.Len() + f.to - f.from }
 
+func (f *fetched) release() {
+	f.section.Close()
+	*f = fetched{}
+}
+
 func release(parts []fetchPartition) {
 	for i := range parts {
-		parts[i].section.Close()
-		parts[i].fetched = fetched{}
+		parts[i].release()
 	}
 }
 
@@ -88,7 +95,7 @@ func (c *conn) fetch(body []byte) error {
 	defer release(r.parts)
 	copied := borrow(&responses, &c.lease)
 	defer copied.free()
-	if r.code == 0 && !c.readAll(r.parts, copied) && f.req.MaxWaitMillis > 0 && len(r.parts) > 0 {
+	if r.code == 0 && c.readAll(r.parts, copied) > 0 && len(r.parts) > 0 {
 		c.awaitRecords(r.parts, copied)
 	}
 	if err := cmp.Or(copied.hold(&c.lease), c.chargeFetch(&r)); err != nil {
@@ -101,31 +108,33 @@ func (c *conn) fetch(body []byte) error {
 	return err
 }
 
-// awaitRecords reads again whenever a log changes, until there is enough or time is up.
+// awaitRecords reads again whenever a log changes or a download ends, until there is enough or time
+// is up.
 func (c *conn) awaitRecords(parts []fetchPartition, copied *buffer) {
 	f := &c.fetcher
-	wait := min(time.Duration(f.req.MaxWaitMillis)*time.Millisecond, c.opts.IdleTimeout)
 	f.watch(parts)
 	defer f.unwatch()
-	if !c.readWithin(min(wait, longWait), parts, copied) && wait > longWait {
-		defer c.watchPeer()()
-		c.readWithin(wait-longWait, parts, copied)
-	}
-}
-
-func (c *conn) readWithin(wait time.Duration, parts []fetchPartition, copied *buffer) (done bool) {
-	f := &c.fetcher
-	f.timer.Reset(wait)
-	for !c.readAll(parts, copied) {
+	began, watchesPeer := time.Now(), false
+	for wait := c.readAll(parts, copied); ; {
+		waited, until := time.Since(began), min(wait, c.opts.IdleTimeout)
+		switch {
+		case waited >= until:
+			return
+		case waited < longWait:
+			until = min(until, longWait)
+		case !watchesPeer:
+			watchesPeer = true
+			defer c.watchPeer()()
+		}
+		f.timer.Reset(until - waited)
 		select {
 		case <-f.changed:
+			wait = c.readAll(parts, copied)
 		case <-f.timer.C:
-			return false
 		case <-c.ctx.Done():
-			return true
+			return
 		}
 	}
-	return true
 }
 
 func (f *fetcher) watch(parts []fetchPartition) {
@@ -147,21 +156,27 @@ func (f *fetcher) unwatch() {
 	f.watched = f.watched[:0]
 }
 
-// readAll reads every partition, and reports whether the response should go out now.
-func (c *conn) readAll(parts []fetchPartition, copied *buffer) (ready bool) {
+// readAll reads every partition without waiting for the remote store. It returns how long after the
+// request's arrival the response should go out, if nothing changes.
+func (c *conn) readAll(parts []fetchPartition, copied *buffer) (wait time.Duration) {
 	req := &c.fetcher.req
-	release(parts)
 	copied.b = copied.b[:0]
-	opts := seglog.ReadOptions{Isolation: isolation(req.IsolationLevel), Durable: c.durableReads(), SectionBytes: sectionBytes}
+	opts := seglog.ReadOptions{Isolation: isolation(req.IsolationLevel), Durable: c.durableReads(), SectionBytes: sectionBytes, NoWait: true}
 	limit, total, sections := int(max(0, min(req.MaxBytes, c.fetchLimit()))), 0, 0
 	refused := cmp.Or(refuseReplica(max(req.ReplicaID, req.ReplicaState.ID)), c.injected())
 	var t *catalog.Topic
 	var missing error
+	var ready, pending, away bool
 	for i := range parts {
 		p := &parts[i]
 		if i == 0 || p.fetchTopic != parts[i-1].fetchTopic {
 			t, missing = c.topic(p.name, p.id, req.Version >= 13)
 		}
+		if p.away { // another read would start another download, and hide the error
+			away = true
+			continue
+		}
+		p.release()
 		err := cmp.Or(refused, missing)
 		if err == nil {
 			p.log, err = c.partition(t, p.partition, p.epoch)
@@ -171,7 +186,7 @@ func (c *conn) readAll(parts []fetchPartition, copied *buffer) (ready bool) {
 			err = c.read(p, min(int(p.maxBytes), limit-total), &opts, copied)
 		}
 		if err != nil {
-			p.code, p.bounds = c.code(err), noBounds
+			p.code, p.bounds, p.away = c.fetchCode(err), noBounds, errors.Is(err, seglog.ErrRemoteUnavailable)
 		}
 		if p.section.Len() > 0 {
 			if sections++; sections == maxSections {
@@ -179,9 +194,30 @@ func (c *conn) readAll(parts []fetchPartition, copied *buffer) (ready bool) {
 			}
 		}
 		total += p.size()
-		ready = ready || err != nil || p.more || p.diverged != nil
+		ready = ready || err != nil && !p.away || p.more || p.diverged != nil
+		pending, away = pending || p.pending, away || p.away
 	}
-	return copied.hold(&c.lease) != nil || ready || total >= int(req.MinBytes)
+	wait = millis(int64(req.MaxWaitMillis))
+	switch {
+	case copied.hold(&c.lease) != nil || ready:
+		return 0
+	case total == 0 && away: // the Java client retries at once, so the error waits
+		return c.opts.RemoteFetchWait
+	case total == 0 && pending:
+		return max(wait, c.opts.RemoteFetchWait)
+	case away || total >= int(req.MinBytes):
+		return 0
+	}
+	return wait
+}
+
+// fetchCode is code, but avoids the storage error in the versions whose clients do not retry it.
+func (c *conn) fetchCode(err error) int16 {
+	code := c.code(err)
+	if code == kafkaStorageError && c.fetcher.req.Version < 6 {
+		return notLeaderOrFollower
+	}
+	return code
 }
 
 func (s *Server) read(p *fetchPartition, maxBytes int, opts *seglog.ReadOptions, copied *buffer) error {
@@ -199,7 +235,7 @@ func (s *Server) read(p *fetchPartition, maxBytes int, opts *seglog.ReadOptions,
 	p.from = len(copied.b)
 	copied.b = append(copied.b, res.Batches...) // copies nothing if they fitted
 	p.to, p.section, p.aborted = len(copied.b), res.Section, res.Aborted
-	p.more = p.size() > 0 && res.NextOffset < end
+	p.more, p.pending = p.size() > 0 && res.NextOffset < end, res.Pending
 	p.bounds = s.boundsOf(p.log, res.Start)
 	return nil
 }

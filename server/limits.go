@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math"
 	"net"
 	"net/netip"
@@ -80,6 +81,7 @@ type usage struct {
 	produced, fetched limit.Rates
 	closings, denials limit.Lines
 	refusals          limit.Lines
+	damage, outages   limit.Lines
 }
 
 func newUsage(l Limits) *usage {
@@ -110,12 +112,16 @@ func (s *Server) RequestMemory() int64 { return s.usage.memory.Used() }
 
 // warn logs something that any client can cause.
 func (s *Server) warn(lines *limit.Lines, message string, args ...any) {
+	s.logLimited(lines, slog.LevelWarn, message, args...)
+}
+
+func (s *Server) logLimited(lines *limit.Lines, level slog.Level, message string, args ...any) {
 	ok, skipped := lines.Allow()
 	if skipped > 0 {
 		args = append(args, "skipped_lines", skipped)
 	}
 	if ok {
-		s.log.Warn(message, args...)
+		s.log.Log(context.Background(), level, message, args...)
 	}
 }
 

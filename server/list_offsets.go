@@ -3,6 +3,8 @@ package server
 import (
 	"cmp"
 	"context"
+	"errors"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -10,20 +12,70 @@ import (
 	"github.com/seglog/seglog/offsetslog"
 )
 
-// The special timestamps of tiered storage. Here every record is local.
-const (
-	earliestLocal         = -4
-	latestTiered          = -5
-	earliestPendingUpload = -6
-)
-
 // knownTimestamps has the first version that may ask for a special timestamp.
-var knownTimestamps = map[int64]int16{seglog.MaxTimestamp: 7, earliestLocal: 8, latestTiered: 9, earliestPendingUpload: 11}
+var knownTimestamps = map[int64]int16{
+	seglog.MaxTimestamp: 7, seglog.EarliestLocalTimestamp: 8, seglog.LatestTieredTimestamp: 9, seglog.EarliestPendingUploadTimestamp: 11,
+}
+
+// parallelSearches is how many look-ups of one request may wait for the remote store at a time.
+const parallelSearches = 256
+
+// listing is the question and the answer for one partition.
+type listing struct {
+	log       *seglog.Log
+	timestamp int64
+	result    *kmsg.ListOffsetsResponseTopicPartition
+	err       error
+}
 
 func (c *conn) listOffsets(req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffsetsResponse) {
+	timeout := c.opts.RemoteListTimeout
+	if req.Version >= 10 && req.TimeoutMillis > 0 {
+		timeout = millis(int64(req.TimeoutMillis))
+	}
+	ctx, cancel := context.WithTimeout(c.ctx, timeout)
+	defer cancel()
 	if c.durableReads() {
 		c.syncListed(req)
 	}
+	all := c.planListings(req, resp)
+	var searches sync.WaitGroup
+	var slots chan struct{}
+	for i := range all {
+		l := &all[i]
+		list := func() { l.err = c.listOffset(ctx, l, isolation(req.IsolationLevel)) }
+		switch {
+		case l.err != nil:
+		case l.timestamp < 0 && l.timestamp != seglog.MaxTimestamp, localStart(l.log) <= l.log.Offsets().Start:
+			list()
+		default:
+			if slots == nil {
+				slots = make(chan struct{}, parallelSearches)
+			}
+			slots <- struct{}{}
+			searches.Go(func() {
+				defer func() { <-slots }()
+				list()
+			})
+		}
+	}
+	searches.Wait()
+	for _, l := range all {
+		if ctx.Err() != nil && errors.Is(l.err, ctx.Err()) {
+			l.err = refuse(requestTimedOut, "the remote store has not answered within %v", timeout)
+		}
+		l.result.ErrorCode = c.code(l.err)
+	}
+}
+
+// localStart is Tiers.LocalStart, without the time that it takes to count the segments.
+func localStart(log *seglog.Log) int64 {
+	at, _, _ := log.OffsetForTime(seglog.EarliestLocalTimestamp) // it fails only for a log that is being deleted
+	return at.Offset
+}
+
+// planListings adds an entry to resp for each partition, and returns what must be looked up for it.
+func (c *conn) planListings(req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffsetsResponse) (all []listing) {
 	named, answered := map[offsetslog.TopicPartition]int{}, once[offsetslog.TopicPartition]{}
 	for _, in := range req.Topics {
 		for _, p := range in.Partitions {
@@ -32,9 +84,8 @@ func (c *conn) listOffsets(req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffsetsR
 	}
 	for _, in := range req.Topics {
 		t, missing := c.topicNamed(in.Topic)
-		out := kmsg.ListOffsetsResponseTopic{Topic: in.Topic}
+		results := make([]kmsg.ListOffsetsResponseTopicPartition, 0, len(in.Partitions)) // never moves
 		for _, p := range in.Partitions {
-			result := kmsg.NewListOffsetsResponseTopicPartition()
 			log, err := c.partition(t, p.Partition, p.CurrentLeaderEpoch)
 			if tp := (offsetslog.TopicPartition{Topic: in.Topic, Partition: p.Partition}); named[tp] > 1 {
 				if answered.repeats(tp) {
@@ -44,14 +95,14 @@ func (c *conn) listOffsets(req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffsetsR
 			} else if since := knownTimestamps[p.Timestamp]; req.Version < since {
 				err = refuse(unsupportedVersion, "the special timestamp %d needs version %d", p.Timestamp, since)
 			}
-			if err == nil {
-				err = c.listOffset(log, p.Timestamp, isolation(req.IsolationLevel), &result)
-			}
-			result.Partition, result.ErrorCode = p.Partition, c.code(cmp.Or(missing, err))
-			out.Partitions = append(out.Partitions, result)
+			result := kmsg.NewListOffsetsResponseTopicPartition()
+			result.Partition = p.Partition
+			results = append(results, result)
+			all = append(all, listing{log, p.Timestamp, &results[len(results)-1], cmp.Or(missing, err)})
 		}
-		resp.Topics = append(resp.Topics, out)
+		resp.Topics = append(resp.Topics, kmsg.ListOffsetsResponseTopic{Topic: in.Topic, Partitions: results})
 	}
+	return all
 }
 
 // syncListed waits until the records that are acknowledged by now are on disk, so that the
@@ -62,7 +113,7 @@ func (c *conn) syncListed(req *kmsg.ListOffsetsRequest) {
 	for _, in := range req.Topics {
 		t, _ := c.topicNamed(in.Topic) // listOffsets reports the errors
 		for _, p := range in.Partitions {
-			if p.Timestamp == seglog.EarliestTimestamp || p.Timestamp <= earliestLocal {
+			if p.Timestamp == seglog.EarliestTimestamp || p.Timestamp <= seglog.EarliestLocalTimestamp {
 				continue
 			}
 			if log, err := c.topics.Log(t, p.Partition); err == nil {
@@ -80,19 +131,20 @@ func (c *conn) syncListed(req *kmsg.ListOffsetsRequest) {
 	c.syncAll(ctx, writes)
 }
 
-// listOffset leaves result at -1 if no record matches.
-func (s *Server) listOffset(log *seglog.Log, timestamp int64, level seglog.Isolation, result *kmsg.ListOffsetsResponseTopicPartition) error {
+// listOffset leaves the result at -1 if no record matches.
+func (s *Server) listOffset(ctx context.Context, l *listing, level seglog.Isolation) error {
+	log, timestamp, result := l.log, l.timestamp, l.result
 	switch {
 	case timestamp == seglog.LatestTimestamp:
 		result.Offset = s.visibleEnd(log, level)
-	case timestamp == seglog.EarliestTimestamp, timestamp == earliestLocal:
+	case timestamp == seglog.EarliestTimestamp:
 		result.Offset = log.Offsets().Start
-	case timestamp == latestTiered, timestamp == earliestPendingUpload:
-		return nil
-	case timestamp < earliestPendingUpload:
+	case timestamp == seglog.EarliestLocalTimestamp:
+		result.Offset = max(localStart(log), log.Offsets().Start)
+	case timestamp < seglog.EarliestPendingUploadTimestamp:
 		return refuse(unsupportedVersion, "unknown special timestamp %d", timestamp)
 	default:
-		at, found, err := log.OffsetForTime(timestamp)
+		at, found, err := log.OffsetForTimeContext(ctx, timestamp)
 		if err != nil || !found || at.Offset >= s.visibleEnd(log, level) {
 			return err
 		}

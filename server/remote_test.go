@@ -30,14 +30,14 @@ type shipped struct {
 }
 
 // startShipped takes the store over. Without remote.Sync only Dir.Ship ships.
-func startShipped(t *testing.T, store *simstore.Store, remote seglog.RemoteOptions) *shipped {
+func startShipped(t *testing.T, store *simstore.Store, remote seglog.RemoteOptions, edits ...func(*server.Options)) *shipped {
 	path := t.TempDir()
 	_, err := seglog.TakeOver(t.Context(), store.Client(), path, seglog.RestoreFromOptions{})
 	require.NoError(t, err)
-	return serveShipped(t, path, store, remote)
+	return serveShipped(t, path, store, remote, edits...)
 }
 
-func serveShipped(t *testing.T, path string, store *simstore.Store, remote seglog.RemoteOptions) *shipped {
+func serveShipped(t *testing.T, path string, store *simstore.Store, remote seglog.RemoteOptions, edits ...func(*server.Options)) *shipped {
 	s := &shipped{store: store, link: store.Client()}
 	s.link.SetFaults(func(simstore.Request) simstore.Fault {
 		if s.away.Load() {
@@ -52,6 +52,9 @@ func serveShipped(t *testing.T, path string, store *simstore.Store, remote seglo
 	require.NoError(t, err)
 	opts := server.Options{Logger: logger}
 	opts.Groups.Partitions, opts.Transactions.Partitions = 1, 1
+	for _, edit := range edits {
+		edit(&opts)
+	}
 	s.srv, err = server.New(s.dir, opts)
 	require.NoError(t, err)
 	t.Cleanup(func() {
@@ -68,8 +71,8 @@ func serveShipped(t *testing.T, path string, store *simstore.Store, remote seglo
 }
 
 // successor serves what the store has now, as after the loss of the machine. s does not notice.
-func (s *shipped) successor(t *testing.T) *shipped {
-	return startShipped(t, s.store.Clone(), seglog.RemoteOptions{Sync: true})
+func (s *shipped) successor(t *testing.T, edits ...func(*server.Options)) *shipped {
+	return startShipped(t, s.store.Clone(), seglog.RemoteOptions{Sync: true}, edits...)
 }
 
 func (s *shipped) another(t *testing.T) *client { return dial(t, s.RemoteAddr().String()) }
