@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/testkit/simstore"
 	"github.com/seglog/seglog/server"
 )
@@ -33,6 +34,8 @@ func TestWhenShippingIsUnhealthy(t *testing.T) {
 		{seglog.RemoteStats{Lag: time.Hour}, time.Second, "<nil>"},
 		{seglog.RemoteStats{Lag: time.Hour, Err: away}, time.Second, "remote store s is 1h0m0s behind, and the limit is 1m0s\nno route"},
 		{seglog.RemoteStats{Point: now, Err: errors.New("partition t-0 is not shipped")}, time.Second, "remote store s: partition t-0 is not shipped"},
+		{seglog.RemoteStats{Point: now, TierErr: away}, time.Second, "remote store s: segments cannot leave the disk: no route"},
+		{seglog.RemoteStats{Point: now, Lag: time.Second, Err: away, TierErr: away}, time.Second, "<nil>"},
 	} {
 		c.stats.Store = "s"
 		require.Equal(t, c.want, fmt.Sprint(remoteHealth(c.stats, c.interval)))
@@ -64,6 +67,26 @@ func TestHealthAndMetricsFollowTheRemoteStore(t *testing.T) {
 		`uploaded_bytes_total [1-9]\d*`, "gaps 0", "cleanup_failed 0", "taken_over 0",
 	} {
 		require.Regexp(t, "\nseglog_remote_"+line+"\n", get(metrics))
+	}
+
+	require.NoError(t, srv.CreateTopic("tiered", 1, map[string]string{"remote.storage.enable": "true", "local.retention.bytes": "1"}))
+	log := testkit.Partition(t, dir, "tiered", 0)
+	testkit.Plain(t, log, 1)
+	testkit.Roll(t, log)
+	testkit.Plain(t, log, 2)
+	require.NoError(t, log.Offload(t.Context()))
+	require.Len(t, testkit.ReadAll(t, log, 0), 3)
+	require.Len(t, testkit.ReadAll(t, log, 0), 3)
+	segments, page := testkit.Segments(t, log), get(metrics)
+	for name, n := range map[string]int64{
+		"remote_segments": 1, "remote_size_bytes": segments[0].Size, "offloaded_size_bytes": segments[0].Size, "remote_copy_lag_bytes": segments[1].Size,
+	} {
+		require.Contains(t, page, fmt.Sprintf("\nseglog_log_%s{partition=\"0\",topic=\"tiered\"} %d\n", name, n))
+	}
+	for _, line := range []string{
+		"tiering_failed 0", `read_requests_total [1-9]`, "failed_read_requests_total 0", `read_bytes_total [1-9]\d*`, `cache_hits_total [1-9]\d*`, `cache_bytes [1-9]\d*`,
+	} {
+		require.Regexp(t, "\nseglog_remote_"+line+"\n", page)
 	}
 
 	_, err = seglog.TakeOver(t.Context(), store.Client(), t.TempDir(), seglog.RestoreFromOptions{})

@@ -79,6 +79,7 @@ func (s *watched) collectLogs(out scrape) {
 			n := strconv.Itoa(int(p.Partition))
 			out.gauge(logSize, float64(stats.Size), p.Topic, n)
 			out.gauge(logEnd, float64(stats.End), p.Topic, n)
+			s.collectTiers(out, p, stats.Size)
 		}
 	}
 	out.gauge(failed, float64(len(s.failedPartitions())))
