@@ -39,6 +39,9 @@ only exception is the oldest point, which the second that contains it also selec
 --topic also restores the internal topics of groups and transactions. The result cannot
 continue the store's history. A Kafka broker that starts on it has the other topics, empty.
 
+Segments that tiered storage has moved to the store are downloaded too, so DIR needs room
+for all records. With --keep-remote they stay in the store, and DIR cannot be opened without it.
+
 ` + urlHelp + `
 A directory that Dir.Backup or Log.Backup wrote is a store too.`,
 		Example: `  logtool restore s3://backups/prod data
@@ -54,6 +57,7 @@ A directory that Dir.Backup or Log.Backup wrote is a store too.`,
 	cmd.Flags().StringVar(&opts.at, "at", "", "restore the last point up to this `TIME` (default: the newest point)")
 	app.CompleteFlag(cmd, "at")
 	cmd.Flags().BoolVar(&opts.DryRun, "dry-run", false, "show what would be restored, and write nothing")
+	cmd.Flags().BoolVar(&opts.KeepRemote, "keep-remote", false, "leave the segments of tiered topics in the store")
 	logdir.AddTopicFlag(cmd, &opts.Topics)
 	AddTimeoutFlag(cmd, &opts.Timeout)
 	return cmd
@@ -169,7 +173,7 @@ func (o *restoreOptions) restore(ctx context.Context) (seglog.RestorePoint, erro
 // in that second may contain the accident, so it is only mentioned, unless there is no earlier one.
 func (o *restoreOptions) choosePoint(ctx context.Context) (seglog.RestorePoint, error) {
 	find := func(at time.Time) (seglog.RestorePoint, error) {
-		return seglog.RestoreFrom(ctx, o.store, "", seglog.RestoreFromOptions{At: at, DryRun: true, Timeout: o.Timeout})
+		return seglog.RestoreFrom(ctx, o.store, "", seglog.RestoreFromOptions{At: at, DryRun: true, Timeout: o.Timeout, KeepRemote: o.KeepRemote})
 	}
 	point, err := find(o.At)
 	if o.At.IsZero() {

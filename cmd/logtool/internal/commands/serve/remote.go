@@ -15,6 +15,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/stores"
+	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/backup"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/internal/waiting"
@@ -147,11 +148,14 @@ func (s *serve) takeOver(ctx context.Context, dir string) error {
 	return nil
 }
 
-// explainRefusal adds advice if the store belongs to another directory. That is a usage error, so
-// that a service manager does not retry it.
+// explainRefusal adds advice if the store is missing, or belongs to another directory. That is a usage
+// error, so that a service manager does not retry it.
 func (s *serve) explainRefusal(err error, dir string) error {
 	var damage *seglog.BackupDamage
+	var needs *seglog.NeedsStoreError
 	switch vacant, _, _ := backup.IsVacant(vfs.OS, dir); {
+	case errors.As(err, &needs):
+		return app.Hint(app.UsageErrorf("%s has segments that are only in a remote store", needs.Path), "the same command with --remote "+typed.ShellWord(needs.Store))
 	case s.remote.store == nil || err == nil:
 		return err
 	case errors.As(err, &damage):

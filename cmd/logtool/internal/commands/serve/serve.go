@@ -67,7 +67,9 @@ SASL_PLAINTEXT:// or SASL_SSL://. Their files are reloaded without a restart.
 
 With --remote the server uploads its changes to a store once a second. With --sync
 remote it acknowledges a write only when the store has it. After the loss of DIR,
---restore brings it back, and takes the store over from any other server.
+--restore brings it back, and takes the store over from any other server. A topic with
+remote.storage.enable=true keeps its older segments only in the store. --restore leaves
+them there, and DIR then cannot be served without --remote.
 
 The server logs to stderr. -v logs every request.`,
 		Example: "  logtool serve data\n  logtool serve data --listen 127.0.0.1:19092 --set num.partitions=6\n" +
@@ -77,7 +79,7 @@ The server logs to stderr. -v logs every request.`,
 		GroupID:           app.GroupOther,
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: app.CompleteDirs,
-		Annotations:       app.ExitStatus("0 stopped cleanly, 1 could not start, stop or ship the last records, or was taken over, 2 usage, or the store belongs to another directory, 3 a log has lost its end, or the store is damaged."),
+		Annotations:       app.ExitStatus("0 stopped cleanly, 1 could not start, stop or ship the last records, or was taken over, 2 usage, or the store is missing or belongs to another directory, 3 a log has lost its end, or the store is damaged."),
 		RunE:              func(cmd *cobra.Command, args []string) error { return s.run(cmd, args) },
 	}
 	flags := cmd.Flags()
