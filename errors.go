@@ -63,7 +63,7 @@ var (
 	ErrRemoteUnavailable = tier.ErrUnavailable
 	// ErrNeedsStore: a log has offloaded segments, and was opened without its remote store. See
 	// NeedsStoreError.
-	ErrNeedsStore = errors.New("the remote store is needed")
+	ErrNeedsStore = fault.ErrNeedsStore
 	// ErrOffloaded: a truncation or a compaction would have to change segments that are only in the
 	// remote store.
 	ErrOffloaded = errors.New("offloaded segments cannot be changed")
@@ -141,19 +141,10 @@ type CorruptionError = segment.CorruptionError
 // exists. The field Path names the file, which is left unchanged. The error matches fs.ErrExist.
 type SegmentExistsError = segment.ExistsError
 
-// NeedsStoreError reports that a log has offloaded segments, and was opened without its remote store. It
-// matches ErrNeedsStore.
-type NeedsStoreError struct {
-	Path  string // the log's directory
-	Store string // the URL that the store had when the last segment was tiered
-}
-
-func (e *NeedsStoreError) Error() string {
-	return fmt.Sprintf("%s has segments that are only in the remote store %.300q; pass that store as Remote.Store, or to logtool with --remote", e.Path, e.Store)
-}
-
-// Unwrap returns ErrNeedsStore.
-func (e *NeedsStoreError) Unwrap() error { return ErrNeedsStore }
+// NeedsStoreError reports that a log has offloaded segments, and was opened without its remote store. The
+// field Path is the log's directory, and Store is the URL that the store had when the last segment was
+// tiered. The error matches ErrNeedsStore.
+type NeedsStoreError = fault.NeedsStoreError
 
 // GapError reports that an offset lies inside the log but has no record. It matches ErrNoRecord.
 type GapError struct {

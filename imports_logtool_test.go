@@ -19,7 +19,7 @@ import (
 // those of lower layers. A name is a pattern, so a new package in commands/ needs no entry.
 var toolLayers = [][]string{
 	{"interrupt", "typed", "profile", "schema", "users", "monitor", "kafkadump", "bench", "stores"},
-	{"health", "htmlreport"},
+	{"health", "htmlreport", "storefs"},
 	{"app"},
 	{"logdir"},
 	{"commands/*"},

@@ -26,6 +26,9 @@ import (
 // reported as missing. An index entry is valid if it points to a batch whose base offset is <= the
 // entry's offset. If path is an index file, the index is compared with its .log file, if that file
 // exists.
+//
+// Verify reads no remote store. It checks the list of remote segments, and reports the offloaded ones
+// in a Note. [VerifyBackup] checks their objects.
 func Verify(ctx context.Context, path string, opts VerifyOptions) (VerifyReport, error) {
 	report, err := verify.Verify(ctx, path, opts)
 	if err != nil {
@@ -51,6 +54,7 @@ type VerifyOptions = verify.VerifyOptions
 //     thousand problems.
 //   - ReadableBelow is the offset below which every record can be read.
 //   - Segments is the number of .log files, and Bytes is their total size.
+//   - Offloaded counts the segments that are only in the remote store, and were not checked.
 //   - DamagedSegments counts the segments with damage, and Unreadable counts the bytes that are not
 //     part of a valid batch.
 //   - Batches and Records count the valid batches and records.
@@ -84,7 +88,9 @@ type VerifyReport = verify.VerifyReport
 //	in_progress          the last batch is being written, or space preallocated for the next (Note)
 //	end_offset           the log ends at another offset than when it was closed
 //	missing_end          the log ends below an offset up to which it was on disk
-//	missing_start        a broker's first segments are gone, and it has not removed them
+//	missing_start        the first local segments are gone, and no broker or tier explains it
+//	offloaded            segments are only in the remote store, and were not checked (Note)
+//	tiers_bad            the list of remote segments is damaged or missing
 //	segment_overlap      two segments have the same offsets
 //	empty_batch          offsets without records, where no compaction is known (Note)
 //	segment_gap          offsets are missing between two segments (Warning if compaction or a broker may have left them out)
@@ -141,6 +147,8 @@ const (
 // Repair also splits a segment whose offsets span more than 31 bits, rebuilds wrong indexes
 // and unreadable leader epochs, and renames damaged snapshots and state files.
 //
+// Repair reads and changes only local segments. It cannot rebuild a damaged list of remote segments.
+//
 // Repair refuses a log that has disk read errors; copy such a log with Recover. RepairReport.Left
 // lists the other problems that Repair does not fix: gaps, batches with an unknown codec or over the
 // size limit, and a damaged partition.metadata. To fix partition.metadata, write the topic's id into
@@ -191,6 +199,9 @@ type DamagedRange = repair.DamagedRange
 // Batches are copied byte for byte, including batches with an unknown codec or over the size limit.
 // The log start, leader epochs, topic id and producer snapshots are copied if they are intact.
 // Indexes are rebuilt.
+//
+// Recover reads no remote store. If the range includes offloaded segments, it returns a
+// *NeedsStoreError. Set From to the local start to copy only the local segments.
 //
 // On success the new log is on disk and closed. After an error the new log is removed. A crash may
 // leave files in newDir, but Open finds no records in them.

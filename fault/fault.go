@@ -13,6 +13,7 @@ var (
 	ErrOption           = errors.New("invalid option")
 	ErrNotALog          = errors.New("not a log directory")
 	ErrMoved            = errors.New("the log was moved or deleted")
+	ErrNeedsStore       = errors.New("the remote store is needed")
 )
 
 // OffsetError is an offset outside of what the log holds. It matches
@@ -40,3 +41,17 @@ func (e *OptionError) Error() string {
 
 // Unwrap returns ErrOption.
 func (e *OptionError) Unwrap() error { return ErrOption }
+
+// NeedsStoreError is a log whose offloaded segments were needed without its remote store. It matches
+// ErrNeedsStore.
+type NeedsStoreError struct {
+	Path  string // the log's directory
+	Store string // the URL that the store had when the last segment was tiered
+}
+
+func (e *NeedsStoreError) Error() string {
+	return fmt.Sprintf("%s has segments that are only in the remote store %.300q; pass that store as Remote.Store, or to logtool with --remote", e.Path, e.Store)
+}
+
+// Unwrap returns ErrNeedsStore.
+func (e *NeedsStoreError) Unwrap() error { return ErrNeedsStore }

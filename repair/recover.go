@@ -17,6 +17,7 @@ import (
 	"github.com/seglog/seglog/internal/leaderepoch"
 	"github.com/seglog/seglog/internal/logfiles"
 	"github.com/seglog/seglog/internal/producerstate"
+	"github.com/seglog/seglog/internal/tier"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
@@ -171,6 +172,15 @@ func (r *recovering) writeOutput() error {
 // bounds determines the offsets and the segments to copy.
 func (r *recovering) bounds() error {
 	start := max(r.log.State.LogStartOffset, r.dir.Bases[0])
+	if r.opts.From < start { // the copy must not pass for the whole log
+		list, err := tier.ReadList(r.log.FS, r.log.Path)
+		if err == nil && list != nil && list.Start < start {
+			err = &fault.NeedsStoreError{Path: r.log.Path, Store: list.Store}
+		}
+		if err != nil {
+			return fmt.Errorf("%w; the local segments begin at offset %d", err, start)
+		}
+	}
 	r.from, r.to = max(r.opts.From, start), r.opts.To
 	if r.to == 0 {
 		r.to = math.MaxInt64

@@ -46,6 +46,9 @@ func (v *verification) directory() error {
 		return err
 	}
 	v.tail = jobs[len(jobs)-1]
+	if err := v.tiers(found.Bases[0]); err != nil {
+		return err
+	}
 	if err := v.segments(jobs); err != nil {
 		return err
 	}
@@ -87,6 +90,7 @@ func (v *verification) others(found logfiles.Found) error {
 		var err error
 		switch {
 		case !ours && strings.HasPrefix(e.Name(), "."), e.IsDir() && e.Name() == "lost+found":
+		case e.Name() == layout.TiersName, e.Name() == layout.OffloadedName, e.Name() == layout.RemoteCacheName: // see tiers
 		// Damage to these files loses no records.
 		case keyindex.IsFile(e.Name()), resume.IsFile(e.Name()), e.Name() == checkpoint.GapsName:
 		case journal.IsTag(e.Name()) && v.writer():
@@ -290,6 +294,10 @@ func (v *verification) snapshot(f layout.File, path string) error {
 
 // file checks one file of v.dir.
 func (v *verification) file(name string) error {
+	if name == layout.TiersName {
+		_, err := v.readTiers()
+		return err
+	}
 	f, ok := layout.ParseFile(name)
 	if !ok {
 		return fmt.Errorf("%w: %s is not a file that belongs to a log", fault.ErrNotALog, name)

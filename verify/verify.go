@@ -47,6 +47,7 @@ const maxProblems = 1000
 // VerifyReport is what Verify did and found.
 type VerifyReport struct {
 	Segments        int
+	Offloaded       int   // segments that are only in the remote store, and were not checked
 	DamagedSegments int   // segments with a Damage problem in any of their files
 	Batches         int64 // valid batches
 	Records         int64 // records in valid batches; with Quick, excludes legacy wrappers
@@ -83,6 +84,7 @@ type verification struct {
 	ctx    context.Context
 	dir    string
 	report VerifyReport
+	view   view    // nil for an ordinary directory
 	errs   []error // errors from files that could not be checked
 
 	still      bool        // no writer can change the files: the caller has the lock, or they are not in use
@@ -116,7 +118,8 @@ func newVerification(ctx context.Context, opts VerifyOptions) (*verification, er
 	if opts.FS == nil {
 		opts.FS = vfs.OS
 	}
-	return &verification{opts: opts, ctx: ctx, damaged: map[int64]bool{}}, nil
+	shown, _ := opts.FS.(view)
+	return &verification{opts: opts, ctx: ctx, view: shown, damaged: map[int64]bool{}}, nil
 }
 
 // errFailFast ends the check at the first damage if FailFast is set.
@@ -151,6 +154,9 @@ func (v *verification) run(path string) error {
 
 // found records a problem. base is the base offset of the affected segment, or -1.
 func (v *verification) found(base int64, p Problem) error {
+	if v.view != nil && v.view.Expects(p.File, p.Kind) {
+		return nil
+	}
 	r := &v.report
 	switch p.Severity {
 	case Damage:

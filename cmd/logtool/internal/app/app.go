@@ -79,6 +79,7 @@ type App struct {
 	color                           *EnumFlag
 
 	Broker BrokerConfig
+	Stores
 	// LogDirs is the cache of package logdir: the log directories that this run has listed, by
 	// real path. A path that is no log directory maps to nil.
 	LogDirs map[string]io.Closer
@@ -90,7 +91,7 @@ type App struct {
 
 // Begin applies the global flags. It is called after parsing and before the command runs.
 func (a *App) Begin(cmd *cobra.Command) {
-	a.Began = true
+	a.Began, a.ctx = true, cmd.Context()
 	a.Out.format = cmd.Flag("output").Value.String()
 	a.Out.Color = a.useColor()
 	a.Out.header = !a.noHeader
@@ -163,7 +164,7 @@ type afterOut struct{ app *App }
 
 func (w afterOut) Write(p []byte) (int, error) {
 	w.app.Out.Flush()
-	if _, err := io.WriteString(w.app.Stderr, VisibleLines(string(p))); err != nil {
+	if _, err := io.WriteString(w.app.Stderr, VisibleLines(w.app.Shown(string(p)))); err != nil {
 		return 0, err
 	}
 	return len(p), nil
@@ -185,6 +186,7 @@ func New(env Env) *App {
 		Out:   newOutput(env.Stdout),
 		color: NewEnum("auto", "auto", "always", "never"),
 
+		Stores:  Stores{ctx: context.Background()},
 		LogDirs: map[string]io.Closer{},
 		warned:  map[string]bool{},
 	}
@@ -200,6 +202,8 @@ func (a *App) AddGlobalFlags(root *cobra.Command) {
 	flags.BoolVarP(&a.Quiet, "quiet", "q", false, "print only results: no progress, no warnings")
 	flags.BoolVarP(&a.Verbose, "verbose", "v", false, "log each file and log that is opened")
 	flags.StringVar(&a.Broker.MetadataDir, "metadata-dir", "", "the `DIR` that contains the broker's __cluster_metadata-0, if it is stored separately")
+	flags.StringVar(&a.remoteURL, "remote", "", "the `URL` of the store that has the offloaded segments of a tiered log")
+	CompleteFlag(root, "remote")
 	flags.BoolVar(&a.bytes, "bytes", false, "print sizes in bytes")
 	flags.BoolVar(&a.noHeader, "no-header", false, "omit the header row of tables")
 }
@@ -211,8 +215,11 @@ type BrokerConfig struct {
 	Defaults    seglog.Options    // topic defaults derived from Properties
 }
 
-// Close closes the log directories that the run has opened for reading.
+// Close closes the log directories and the stores that the run has opened for reading.
 func (a *App) Close() {
+	for _, v := range a.views {
+		v.Close()
+	}
 	for _, d := range a.LogDirs {
 		if d != nil {
 			d.Close()

@@ -16,11 +16,11 @@ import (
 
 // OpenLog opens the log in dir read-only. It takes no lock and changes nothing, so a writer may be
 // running. The caller closes the log.
-func (a *App) OpenLog(dir string) (*seglog.Log, error) { return a.openLog(dir, a.ReadOptions()) }
+func (a *App) OpenLog(dir string) (*seglog.Log, error) { return a.openLog(dir, a.ReadOptions(dir)) }
 
 // OpenLogWithCache is OpenLog with the position cache that a program gets by default.
 func (a *App) OpenLogWithCache(dir string) (*seglog.Log, error) {
-	opts := a.ReadOptions()
+	opts := a.ReadOptions(dir)
 	opts.LookupBytes = 0
 	return a.openLog(dir, opts)
 }
@@ -35,6 +35,7 @@ func (a *App) openLog(dir string, opts seglog.Options) (*seglog.Log, error) {
 		return nil, Hint(fmt.Errorf("%s is a file, not the directory of a log", dir), "logtool dump "+dir)
 	}
 	a.WarnIfJournalPending(filepath.Join(dir, ".."))
+	a.CheckRemote(dir)
 	log, err := seglog.Open(dir, opts)
 	if errors.Is(err, seglog.ErrNotALog) {
 		return nil, Hint(fmt.Errorf("%s: %w", dir, err), "pass the directory of one partition, which contains the .log files")
@@ -42,9 +43,9 @@ func (a *App) openLog(dir string, opts seglog.Options) (*seglog.Log, error) {
 	return log, err
 }
 
-// ReadOptions returns the options with which OpenLog opens a log.
-func (a *App) ReadOptions() seglog.Options {
-	return seglog.Options{FS: a.FS, ReadOnly: true, LookupBytes: -1}
+// ReadOptions returns the options with which OpenLog opens the log in dir.
+func (a *App) ReadOptions(dir string) seglog.Options {
+	return seglog.Options{FS: a.FS, ReadOnly: true, LookupBytes: -1, Remote: a.ReadRemote(dir)}
 }
 
 // Pin serves commands that open segment files by name. Until release is called, a.FS and OpenLog see
@@ -78,7 +79,8 @@ func (a *App) WarnIfJournalPending(dir string) {
 // recovery would truncate valid batches, unless opts allow that.
 func (a *App) OpenToWrite(dir string, opts seglog.Options) (*seglog.Log, error) {
 	a.Verbosef("opening %s for writing", dir)
-	opts.FS = a.FS
+	opts.FS, opts.Remote = a.FS, a.WriteRemote(dir)
+	opts.Tiered = opts.Tiered && opts.Remote.Store != nil
 	log, err := seglog.Open(dir, opts)
 	if errors.Is(err, seglog.ErrCorrupt) {
 		return nil, Hint(err, "logtool repair "+dir+" to see the possible repairs, or logtool verify "+dir)

@@ -4,6 +4,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -76,7 +77,7 @@ func newRoot(a *app.App) *cobra.Command {
 	root := &cobra.Command{
 		Use:     "logtool",
 		Short:   "Inspect and repair commit logs in Kafka's format, or serve them as a broker",
-		Long:    "Inspect and repair commit logs in Kafka's format, or serve them as a broker.\n\n" + logdir.PathsHelp + "\n\n" + app.ValuesHelp,
+		Long:    "Inspect and repair commit logs in Kafka's format, or serve them as a broker.\n\n" + logdir.PathsHelp + "\n\n" + logdir.URLHelp + "\n\n" + app.ValuesHelp,
 		Example: "  logtool demo\n  logtool serve data\n  logtool ls orders-0",
 		Args:    app.NoCommand,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -126,6 +127,7 @@ func wrap(a *app.App, cmd *cobra.Command) {
 		if err := logdir.CheckPaths(a, cmd, args); err != nil {
 			return err
 		}
-		return run(cmd, args)
+		err := run(cmd, args)
+		return cmp.Or(err, a.StoreDamage())
 	}
 }

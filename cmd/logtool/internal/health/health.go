@@ -40,6 +40,8 @@ func OfLog(p seglog.Problem, path string, cluster *brokermeta.Metadata) Finding 
 	case file.Kind == layout.OffsetIndex, file.Kind == layout.TimeIndex, file.Kind == layout.TxnIndex:
 		f.Fix = "logtool reindex " + typed.ShellWord(path)
 	case !damage:
+	case p.File == layout.TiersName:
+		f.Lost, f.Fix = true, RestoreTiered
 	case file.Kind == layout.PartitionMetadata:
 		f.Stops, f.Fix = true, writeTopicID(path, cluster)
 	case file.Kind == layout.Log && f.Partition == brokermeta.DirName:
@@ -51,6 +53,9 @@ func OfLog(p seglog.Problem, path string, cluster *brokermeta.Metadata) Finding 
 	}
 	return f
 }
+
+// RestoreTiered is the advice for a tiered log that cannot be used where it is.
+const RestoreTiered = "logtool restore URL NEW_DIR makes a complete directory from the store"
 
 const restoreMetadata = "restore " + brokermeta.DirName + " from a backup or from another controller"
 

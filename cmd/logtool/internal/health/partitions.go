@@ -86,6 +86,9 @@ func (c *check) files(partition string) (segments bool) {
 		switch {
 		case ours && f.State == layout.Live && f.Kind.Segment():
 			usable = usable && c.access(name, f.Kind != layout.Snapshot) // one finding is enough
+		case e.Name() == layout.OffloadedName && c.Broker:
+			// For seglog the log is sound, so this is not damage.
+			c.add(seglog.Warning, "needs_store", name, RestoreTiered, "the oldest records are only in the remote store, which Kafka cannot read").Stops = true
 		case !ours && c.Broker && !e.IsDir() && lacksOffset(e.Name()):
 			c.stops("foreign_segment", name, c.moveOut(name), "it has the extension of a segment file, but its name is not an offset")
 		}

@@ -36,13 +36,14 @@ type Finding struct{ Severity, File, Text, Fix string }
 
 // Figures have the keys of stat -o json.
 type Figures struct {
-	Partitions int              `json:"partitions"`
-	Segments   int              `json:"segments"`
-	Size       int64            `json:"size"`
-	Records    int64            `json:"records"`
-	CleanSize  int64            `json:"clean_size"`
-	DirtySize  int64            `json:"dirty_size"`
-	Scan       *profile.Summary `json:"scan"`
+	Partitions    int              `json:"partitions"`
+	Segments      int              `json:"segments"`
+	Size          int64            `json:"size"`
+	OffloadedSize int64            `json:"offloaded_size,omitempty"`
+	Records       int64            `json:"records"`
+	CleanSize     int64            `json:"clean_size"`
+	DirtySize     int64            `json:"dirty_size"`
+	Scan          *profile.Summary `json:"scan"`
 }
 
 // Topic is one topic's part of the page.

@@ -128,7 +128,7 @@
   function drawSegments(id, logs, span, axis) {
     const segments = logs.flatMap((log) => log.segments.filter((s) => s.size && span(s)).map((s) => ({ ...s, x: span(s), y: log.name })));
     if (!reset(id, segments, "No segment to show.")) return;
-    const datasets = Object.entries({ sealed: "blue", clean: "green", "partly clean": "red", dirty: "amber", active: "grey" })
+    const datasets = Object.entries({ offloaded: "violet", "local and remote": "teal", sealed: "blue", clean: "green", "partly clean": "red", dirty: "amber", active: "grey" })
       .map(([label, tint]) => ({
         label, data: segments.filter((s) => s.state === label), grouped: false, minBarLength: 4, maxBarThickness: 18,
         backgroundColor: color(tint), borderColor: color("card"), borderWidth: { right: 1 }, borderSkipped: false,
@@ -163,14 +163,16 @@
 
   function drawDisk() {
     const { total } = data;
-    tiles("totals", [["Size", total.size, size], ["Records", total.records], ["Topics", topics.length], ["Partitions", total.partitions],
+    const tiered = (...parts) => (total.offloaded_size ? parts : []), offloaded = (t) => t.offloaded_size ?? 0;
+    tiles("totals", [["Size", total.size, size], ...tiered(["Offloaded", total.offloaded_size, size]), ["Records", total.records], ["Topics", topics.length], ["Partitions", total.partitions],
       ["Segments", total.segments], ["Last hour", sum(topics, (t) => t.last_hour), size]]);
-    bars("sizes", topics, "No topics.", size, [["size", "blue", (t) => t.size]]);
+    bars("sizes", largest(topics, (t) => t.size + offloaded(t)), "No topics.", size,
+      [[total.offloaded_size ? "local" : "size", "blue", (t) => t.size], ...tiered(["offloaded", "violet", offloaded])], { stacked: true });
     bars("growth", largest(topics.filter((t) => t.last_hour + t.per_hour), (t) => t.last_hour + t.per_hour), "Nothing was written in the last day.", size,
       [["last hour", "blue", (t) => t.last_hour], ["per hour, last day", "grey", (t) => t.per_hour]]);
     hint("growth", `Counted back from ${time(data.until_ms)}.`);
-    table("topics", topics, "No topics.", [["Topic", (t) => t.name, "text"], ["Size", (t) => size(t.size)], ["Records", (t) => count(t.records)],
-      ["Partitions", (t) => count(t.partitions)], ["Per hour", (t) => size(t.per_hour)], ["Retention", (t) => t.retention], ["Freed in 24 h", (t) => size(t.due_in_24h)]]);
+    table("topics", topics, "No topics.", [["Topic", (t) => t.name, "text"], ["Size", (t) => size(t.size)], ...tiered(["Offloaded", (t) => size(offloaded(t))]),
+      ["Records", (t) => count(t.records)], ["Partitions", (t) => count(t.partitions)], ["Per hour", (t) => size(t.per_hour)], ["Retention", (t) => t.retention], ["Freed in 24 h", (t) => size(t.due_in_24h)]]);
     if (topics.some((t) => t.retention.includes("?"))) hint("topics", "? marks a retention that is assumed, because the directory does not say it.");
     for (const t of topics.filter((t) => t.held)) hint("topics", `Held up: ${t.held}.`);
 

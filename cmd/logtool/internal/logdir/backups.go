@@ -13,6 +13,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/stores"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/remote"
 )
 
@@ -22,10 +23,31 @@ var (
 	logsName = regexp.MustCompile(`DIR|PATH`)
 )
 
+// ReadsStores marks a command that reads a store in place of a log. CheckPaths then replaces each URL
+// argument with a path in App.FS.
+func ReadsStores(cmd *cobra.Command) *cobra.Command {
+	cmd.Annotations[readsStoresKey] = "true"
+	return cmd
+}
+
+const readsStoresKey = "reads-stores"
+
+// openRemote opens the store of the global flag --remote. serve has a flag of that name of its own.
+func openRemote(a *app.App, cmd *cobra.Command) error {
+	switch {
+	case !cmd.Root().PersistentFlags().Changed("remote"):
+		return nil
+	case !logsName.MatchString(cmd.Use) || cmd.GroupID == app.GroupBackup:
+		return app.UsageErrorf("--remote does not apply to %s", cmd.Name())
+	}
+	return a.OpenRemote()
+}
+
 // CheckPaths refuses a URL, the directory of a backup and an unfinished restore where a command needs
 // logs or files. It finds those arguments and flags by their names in the help. A command whose usage
 // line has a URL checks its arguments itself.
 func CheckPaths(a *app.App, cmd *cobra.Command, args []string) (err error) {
+	err = openRemote(a, cmd)
 	cmd.Flags().Visit(func(f *pflag.Flag) {
 		if name, _ := pflag.UnquoteUsage(f); pathName.MatchString(name) && IsURL(a, f.Value.String()) {
 			err = app.UsageErrorf("--%s needs a local path, not a URL", f.Name)
@@ -35,11 +57,22 @@ func CheckPaths(a *app.App, cmd *cobra.Command, args []string) (err error) {
 	if err != nil || len(names) == 0 || strings.Contains(cmd.Use, "URL") {
 		return err
 	}
+	disk := a.FS
 	for i, arg := range args {
 		name := names[min(i, len(names)-1)]
+		if cmd.Annotations[readsStoresKey] != "" && isURLOn(disk, arg) {
+			view, err := a.OpenURL(arg)
+			if err == nil {
+				args[i], err = view.Path, a.Mount(view)
+			}
+			if err != nil {
+				return err
+			}
+			continue
+		}
 		if pathName.MatchString(name) && IsURL(a, arg) { // the message omits it: it may contain credentials
 			return app.Hint(app.UsageErrorf("this command needs a local path, not a URL"),
-				"logtool restore URL --dry-run lists what a store holds, and logtool restore URL DIR makes a directory of it")
+				"logtool ls URL lists what a store holds, and logtool restore URL DIR makes a directory of it")
 		}
 		if !logsName.MatchString(name) {
 			continue
@@ -57,7 +90,15 @@ func CheckPaths(a *app.App, cmd *cobra.Command, args []string) (err error) {
 }
 
 // IsURL reports whether an argument is a URL, and not the path of an existing file.
-func IsURL(a *app.App, arg string) bool { return stores.IsURL(arg) && !exists(a, arg) }
+func IsURL(a *app.App, arg string) bool { return isURLOn(a.FS, arg) }
+
+func isURLOn(fsys vfs.FS, arg string) bool {
+	if !stores.IsURL(arg) {
+		return false
+	}
+	_, err := fsys.Stat(arg)
+	return err != nil
+}
 
 // RefuseBackup returns an error if path is the directory of a store.
 func RefuseBackup(a *app.App, path string) error {

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/vfs"
 )
@@ -42,7 +43,7 @@ func LogPath(fsys vfs.FS, dir string, s seglog.SegmentInfo) string {
 // IsLogFile reports whether a path names a file of a log and not its directory.
 func IsLogFile(path string) bool {
 	_, ours := layout.ParseFile(filepath.Base(path))
-	return ours
+	return ours || filepath.Base(path) == layout.TiersName
 }
 
 // ChangedConcurrently reports whether err means that a file was deleted or truncated while being read.
@@ -56,4 +57,15 @@ func TotalSize(segments []seglog.SegmentInfo) (n int64) {
 		n += s.Size
 	}
 	return n
+}
+
+// FirstLocal returns the lowest base offset among the segments of a log that are not offloaded.
+func FirstLocal(a *app.App, dir string) int64 {
+	entries, _ := a.Disk().ReadDir(dir) // in order; an unreadable directory has none
+	for _, e := range entries {
+		if f, _ := layout.ParseFile(e.Name()); f.Kind == layout.Log && f.State == layout.Live {
+			return f.Base
+		}
+	}
+	return 0
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/interrupt"
+	"github.com/seglog/seglog/cmd/logtool/internal/stores"
 	"github.com/seglog/seglog/internal/brokermeta"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/vfs"
@@ -94,7 +95,7 @@ func (d *Dir) Target(p layout.Dir) Target {
 func (d *Dir) Open() (err error) {
 	if d.Logs == nil {
 		d.App.WarnIfJournalPending(d.Path)
-		opts := seglog.DirOptions{ReadOnly: true, LookupBytes: -1, MetadataDir: d.MetadataDir(), Log: d.App.Broker.Defaults}
+		opts := seglog.DirOptions{ReadOnly: true, LookupBytes: -1, MetadataDir: d.MetadataDir(), Log: d.App.Broker.Defaults, Remote: d.App.ReadRemote(d.Path)}
 		opts.Log.RetentionTime = cmp.Or(opts.Log.RetentionTime, kafkaRetention)
 		d.Logs, err = seglog.OpenDir(d.Path, opts)
 	}
@@ -103,13 +104,14 @@ func (d *Dir) Open() (err error) {
 
 // OpenTarget opens a log for reading. The caller closes it.
 func OpenTarget(a *app.App, t Target) (*seglog.Log, error) {
-	if !t.Implicit || t.Topic == brokermeta.MetadataTopic {
+	if !t.Implicit || t.Topic == brokermeta.MetadataTopic || stores.IsURL(t.Path) {
 		return a.OpenLog(t.Path)
 	}
 	if err := t.Home.Open(); err != nil {
 		return nil, err
 	}
 	a.Verbosef("opening %s read-only", t.Path)
+	a.CheckRemote(t.Path)
 	return t.Home.Logs.Partition(t.Topic, t.Partition)
 }
 

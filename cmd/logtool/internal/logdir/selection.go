@@ -21,6 +21,11 @@ const PathsHelp = `A PATH is a log directory, a partition's directory, a file in
 a glob ('data/orders-*'), a list as in log.dirs (/disk1,/disk2), or a broker's
 server.properties.`
 
+// URLHelp is the paragraph of the help that explains URL arguments.
+const URLHelp = `ls, stat, cat, dump, lookup, verify and bench also read a store in place: seglog's own, or
+that of a Kafka cluster with Aiven's plugin. A URL names the store, a partition or a file:
+s3://bucket/prefix, s3://bucket/prefix/orders-0, file:///path/orders-0.`
+
 // Target is one log that a command works on.
 type Target struct {
 	layout.Dir        // topic and partition, if the directory name has them
@@ -88,8 +93,12 @@ func compareDirs(a, b layout.Dir) int {
 }
 
 func (s *Selection) add(path string, several bool) error {
-	info, err := s.App.FS.Stat(path)
+	release, err := s.App.FlattenFor(path)
 	if err != nil {
+		return err
+	}
+	info, err := s.App.FS.Stat(path)
+	if release(); err != nil {
 		return err
 	}
 	if !info.IsDir() {
@@ -198,7 +207,7 @@ func (s *Selection) Label(t Target) string {
 }
 
 func realPath(a *app.App, path string) string {
-	if abs, err := filepath.Abs(path); err == nil {
+	if abs, err := vfs.Abs(a.FS, path); err == nil {
 		path = abs
 	}
 	return vfs.Resolve(a.FS, path)

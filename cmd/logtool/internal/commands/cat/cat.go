@@ -11,6 +11,7 @@ import (
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/stores"
 	"github.com/seglog/seglog/record"
 )
 
@@ -50,10 +51,14 @@ and null is <null>. -o raw prints only the unescaped values. -o json prints one
 object per record, which append --input json accepts.
 
 Records in a damaged batch are skipped and reported on stderr, and the exit
-status is 3.`,
+status is 3.
+
+A PATH may be the URL of a partition in a store. A cluster's store lacks the newest
+transaction markers, so --committed stops at the first transaction that is open in it.`,
 		Example: "  logtool cat orders-0 --from -10\n" +
 			`  logtool cat orders-0 --from @-1h --follow --format '%o %T %k %v\n'` + "\n" +
 			"  logtool cat /var/lib/kafka/data --key user-42 --last\n" +
+			"  logtool cat s3://bucket/prefix/orders-0 --from @2026-09-01 -n 10\n" +
 			"  logtool cat orders-0 -o json | jq .key",
 		GroupID:           app.GroupInspect,
 		Args:              app.SomeArgs("DIR"),
@@ -122,6 +127,9 @@ func (o *catOptions) run(cmd *cobra.Command, args []string) (err error) {
 	s, err := logdir.Select(o.app, args, o.topics)
 	if err != nil {
 		return err
+	}
+	if o.follow && slices.ContainsFunc(s.Logs, func(t logdir.Target) bool { return stores.IsURL(t.Path) }) {
+		return app.UsageErrorf("--follow does not apply to a store")
 	}
 	c.selection = s
 	s.Logs = slices.DeleteFunc(s.Logs, func(t logdir.Target) bool { return t.Implicit && t.Internal() && len(o.topics) == 0 })

@@ -13,6 +13,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/storefs"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/record"
@@ -24,6 +25,7 @@ type source struct {
 	logdir.Target
 	log      *seglog.Log
 	locator  logdir.Locator
+	flat     *storefs.Flat // may be nil
 	outcomes outcomes
 
 	next, to     int64 // the remaining offset range
@@ -52,15 +54,27 @@ func (c *catter) openSource(t logdir.Target) (*source, error) {
 	}
 	s := &source{catter: c, Target: t, log: log, locator: logdir.NewLocator(c.app.FS, t.Path),
 		outcomes: outcomes{log: log}, since: math.MinInt64, until: math.MaxInt64, stride: 64}
-	if err := s.bound(); err != nil {
+	if err := cmp.Or(s.bound(), s.locateOffloaded()); err != nil {
 		s.close()
 		return nil, err
 	}
 	return s, nil
 }
 
+// locateOffloaded lets the locator find the positions in offloaded segments, if the format shows positions.
+func (s *source) locateOffloaded() (err error) {
+	if !s.text.position {
+		return nil
+	}
+	if s.flat, err = s.app.Flat(s.Path); s.flat != nil {
+		s.locator = logdir.NewLocator(s.flat, s.Path)
+	}
+	return err
+}
+
 func (s *source) close() {
 	s.locator.Close()
+	s.flat.Close()
 	s.outcomes.it.Close()
 	s.log.Close()
 }
@@ -88,7 +102,7 @@ func (s *source) bound() (err error) {
 		return err
 	}
 	f, _ := layout.ParseFile(filepath.Base(s.File))
-	segments, err := s.log.Segments()
+	segments, err := s.app.Segments(s.log)
 	i := slices.IndexFunc(segments, func(info seglog.SegmentInfo) bool { return info.BaseOffset == f.Base })
 	if i < 0 || f.Kind != layout.Log || f.State != layout.Live {
 		return cmp.Or(err, app.Hint(fmt.Errorf("%s is not a .log segment", s.File), "logtool dump "+typed.ShellWord(s.File)))
@@ -105,7 +119,13 @@ func (s *source) end() (int64, error) {
 	}
 	stable, err := s.log.LastStableOffset()
 	if err == nil && stable < end && !s.follow {
-		s.app.WarnOnce("%s: an open transaction hides the offsets from %d on; see logtool transactions", s.Name(), stable)
+		why := "see logtool transactions"
+		if p := s.app.InStore(s.Path); p != nil && p.Cluster {
+			why = "its marker may be on the brokers"
+		} else if p != nil {
+			why = "the store does not have its end"
+		}
+		s.app.WarnOnce("%s: an open transaction hides the offsets from %d on; %s", s.Name(), stable, why)
 	}
 	return min(end, stable), err
 }

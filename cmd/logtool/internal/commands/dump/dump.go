@@ -47,7 +47,10 @@ applies to each.
 
 Damage is shown at its position, and the dump continues after it. An incomplete batch at
 the end of the last segment is not damage: a writer is still writing it, or a crash
-interrupted the write.`,
+interrupted the write.
+
+DIR or FILE may be a URL, such as s3://bucket/prefix/orders-0/00000000000000041022.index.
+The offloaded segments of a local log need --remote.`,
 		Example: `  logtool dump orders-0 --from 41022 -n 2 --records
   logtool dump orders-0/00000000000000041022.index -n 2
   logtool dump --kafka orders-0/*.index`,
@@ -133,10 +136,18 @@ type dumped struct {
 // read calls dump with the file, or with the directory's .log files, which are pinned against
 // concurrent deletion.
 func (t dumped) read(a *app.App, dump func(files []string) error) error {
-	if !t.isDir {
+	flatten := a.FlattenFor
+	if t.isDir {
+		flatten = a.Flatten
+		defer a.Pin(t.path)()
+	}
+	release, err := flatten(t.path)
+	defer release()
+	if err != nil {
+		return err
+	} else if !t.isDir {
 		return dump([]string{t.path})
 	}
-	defer a.Pin(t.path)()
 	files, err := logsOf(a, t.path)
 	if err != nil {
 		return err
@@ -145,6 +156,11 @@ func (t dumped) read(a *app.App, dump func(files []string) error) error {
 }
 
 func (o *dumpOptions) find(a *app.App, path string) (dumped, error) {
+	release, err := a.FlattenFor(path)
+	defer release()
+	if err != nil {
+		return dumped{}, err
+	}
 	info, err := a.FS.Stat(path)
 	if err != nil {
 		return dumped{}, err
@@ -253,7 +269,7 @@ type dumper struct {
 func (d *dumper) all(thing dumped) error {
 	d.from, d.to = 0, math.MaxInt64
 	if !thing.isDir {
-		return d.file(thing.path)
+		return thing.read(d.app, func([]string) error { return d.file(thing.path) })
 	}
 	if d.opts.span.IsSet() {
 		log, err := d.app.OpenLog(thing.path)
@@ -297,6 +313,9 @@ func baseOf(path string) int64 {
 
 // file dumps a single file, according to the type that its name indicates.
 func (d *dumper) file(path string) error {
+	if filepath.Base(path) == layout.TiersName {
+		return d.tiers(path)
+	}
 	f, err := d.identify(path)
 	if err != nil {
 		return err

@@ -2,6 +2,7 @@ package dump
 
 import (
 	"errors"
+	"path/filepath"
 	"strconv"
 	"strings"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/leaderepoch"
 	"github.com/seglog/seglog/internal/producerstate"
+	"github.com/seglog/seglog/internal/tier"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
@@ -178,6 +180,29 @@ func (d *dumper) text(path string) error {
 		return d.out.Emit(d.out.Object("text").Text("file", path).Bytes("content", []byte(content)))
 	}
 	return d.out.Linef("%s", app.Escaped(content))
+}
+
+// tiers dumps the list of remote segments.
+func (d *dumper) tiers(path string) error {
+	list, err := tier.ReadList(d.app.FS, filepath.Dir(path))
+	if list == nil {
+		return err
+	}
+	table := d.out.Table(app.Right("BASE OFFSET"), app.Right("NEXT OFFSET"), app.Right("SIZE"), app.Left("MAX TIME"), app.Left("OBJECT"))
+	if d.out.JSON() {
+		d.out.Emit(d.out.Object("tiers").Text("file", path).Text("store", list.Store).Int("start_offset", list.Start))
+	} else {
+		d.out.Linef("store %s, log start %d", app.Escaped(list.Store), list.Start)
+	}
+	for _, s := range list.Slice()[:min(int64(list.Len()), d.left)] {
+		if d.out.JSON() {
+			d.out.Emit(d.out.Object("remote_segment").Int("base_offset", s.BaseOffset).Int("next_offset", s.Next).Int("size", s.Size).
+				Time("max_time", s.MaxTimestamp).Text("object", s.Key+tier.LogSuffix))
+		} else {
+			table.Row(s.BaseOffset, s.Next, s.Size, app.TimeText(s.MaxTimestamp), app.Escaped(s.Key+tier.LogSuffix))
+		}
+	}
+	return app.EndTable(d.out, table, list.Len(), nil)
 }
 
 // pair is a line of a small file: a name, and a string, an int64 or nil.

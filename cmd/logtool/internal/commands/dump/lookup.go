@@ -3,6 +3,7 @@ package dump
 import (
 	"cmp"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
@@ -22,8 +23,11 @@ func newLookupCommand(a *app.App) *cobra.Command {
 		Short: "show how an offset or a time is found",
 		Long: `Find an offset or a time and show each step of the library's search: the segment, the
 position cache, the index entries, the batches read, and the record. The cache starts
-empty, as in a program that has just opened the log.`,
-		Example:           "  logtool lookup orders-0 --offset 41500\n  logtool lookup orders-0 --time 2026-09-01T12:00:00Z",
+empty, as in a program that has just opened the log.
+
+For an offloaded segment, and for the URL of a partition in a store, it also shows each
+request to the store with its bytes.`,
+		Example:           "  logtool lookup orders-0 --offset 41500\n  logtool lookup orders-0 --time 2026-09-01T12:00:00Z\n  logtool lookup s3://bucket/prefix/orders-0 --offset 41500",
 		GroupID:           app.GroupInspect,
 		Args:              app.OneArg("DIR"),
 		ValidArgsFunction: app.CompleteDirs,
@@ -76,20 +80,32 @@ func (o *lookupOptions) look(dir string, byTime bool, timestamp int64) error {
 		return err
 	}
 	defer log.Close()
-	segments, err := log.Segments()
+	segments, err := o.app.Segments(log)
 	if err != nil {
 		return err
 	}
 	var steps []trace.Step
-	if byTime {
-		steps, err = findTime(log, segments, timestamp)
-	} else {
-		steps, err = o.findOffset(log)
+	search := func() {
+		if byTime {
+			steps, err = findTime(log, segments, timestamp)
+		} else {
+			steps, err = o.findOffset(log)
+		}
+	}
+	stored := o.app.InStore(dir)
+	if stored == nil {
+		search()
+	} else if requests := stored.Requests(search); len(steps) > 0 {
+		at := len(steps) // they belong before the last scan
+		for at > 0 && (steps[at-1].Kind == trace.Found || steps[at-1].Kind == trace.Scan) {
+			at--
+		}
+		steps = slices.Insert(steps, at, requests...)
 	}
 	if len(steps) == 0 || logdir.ChangedConcurrently(err) {
 		return err
 	}
-	p := stepPrinter{app: o.app, segments: int64(len(segments))}
+	p := stepPrinter{app: o.app, segments: int64(len(segments)), inStore: stored != nil}
 	return cmp.Or(p.print(steps, err == nil), err)
 }
 

@@ -15,7 +15,10 @@ type stepPrinter struct {
 	app      *app.App
 	segments int64      // in the log
 	segment  trace.Step // the latest Segment step
+	inStore  bool       // a segment that is not tiered has no indexes there
 	lines    []stepLine
+
+	requests, bytes int64
 }
 
 // stepLine is one step, as text and as JSON.
@@ -39,9 +42,15 @@ func (p *stepPrinter) print(steps []trace.Step, found bool) error {
 				return err
 			}
 		}
+		if p.requests > 0 {
+			return out.Linef("%-9s%s, %s", "total", app.Plural(p.requests, "request", "requests"), app.Plural(p.bytes, "byte", "bytes"))
+		}
 		return nil
 	}
 	obj := out.Object("lookup")
+	if p.requests > 0 {
+		obj.Int("requests", p.requests).Int("request_bytes", p.bytes)
+	}
 	obj.Array("steps", func() {
 		for _, line := range p.lines {
 			obj.Element(func() { line.fields(obj.String("step", line.name)) })
@@ -73,17 +82,25 @@ func (p *stepPrinter) describe(s trace.Step) {
 		p.warnOfIndex(layout.TimeIndexName(p.segment.Base), fmt.Sprintf(": entry %d does not lead to a batch of that time", s.Entry))
 	case trace.Scan:
 		p.scan(s)
+	case trace.Request:
+		p.requests, p.bytes = p.requests+1, p.bytes+s.Count
+		p.add("request", func(o *app.Object) { o.Text("object", s.File).Int("position", s.Position).Int("bytes", s.Count) },
+			"%s at position %d of %s", app.Plural(s.Count, "byte", "bytes"), s.Position, app.Visible(s.File))
 	case trace.Found:
 		p.found(s)
 	}
 }
 
 func (p *stepPrinter) warnOfIndex(name, problem string) {
+	if p.inStore && !strings.Contains(p.segment.File, "/") {
+		return
+	}
 	p.app.Warnf("%s%s: reading %s from its start", name, problem, p.segment.File)
 }
 
 func (p *stepPrinter) enter(s trace.Step) {
 	first, of := p.segment.File == "", app.Plural(p.segments, "segment", "segments")
+	s.File = app.Visible(s.File) // the key of an object
 	p.segment = s
 	fields := func(o *app.Object) *app.Object { return o.String("file", s.File).Int("base_offset", s.Base) }
 	switch {

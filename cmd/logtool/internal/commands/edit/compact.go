@@ -122,7 +122,7 @@ func (o *compactOptions) one(ctx context.Context, s *logdir.Selection, t logdir.
 // openInDir opens a log through its log directory, so that the cleaner checkpoint is updated.
 func (o *compactOptions) openInDir(s *logdir.Selection, t logdir.Target) (*seglog.Log, error) {
 	if o.opened[t.Home] == nil {
-		opts := seglog.DirOptions{ManualMaintenance: true, Topics: map[string]seglog.Options{}}
+		opts := seglog.DirOptions{ManualMaintenance: true, Topics: map[string]seglog.Options{}, Remote: o.app.WriteRemote(t.Home.Path)}
 		for _, t := range s.Logs {
 			opts.Topics[t.Topic] = o.options(t)
 		}
@@ -191,6 +191,7 @@ func openExisting(a *app.App, path string, opts seglog.Options) (*seglog.Log, er
 		return nil, err
 	}
 	if opts.ReadOnly {
+		opts.Remote = a.ReadRemote(path)
 		return seglog.Open(path, opts)
 	}
 	return a.OpenToWrite(path, opts)

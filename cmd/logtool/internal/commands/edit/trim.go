@@ -37,6 +37,10 @@ stop at the first segment that must be kept.
 only topics with cleanup.policy=delete, and never internal topics. If they hold less than
 SIZE, it deletes nothing. In a log directory, the other limits need --topic.
 
+In a tiered log the limits cover both tiers, and no store is needed. The objects of deleted
+segments are removed by the next server that uses the store. To give up a store that is lost,
+pass the local start (see stat) to --before. --free skips tiered logs.
+
 Internal topics are refused without --force. On a terminal it asks for confirmation. In a
 script, pass --yes.`,
 		Example:           "  logtool trim orders-0 --before 41022 --dry-run\n  logtool trim orders-0 --older-than 7d --yes\n  logtool trim /var/lib/kafka/data --free 20GB",
@@ -96,7 +100,7 @@ func (o *trimOptions) run(ctx context.Context, args []string) error {
 			done, err = o.trim(plan)
 		}
 		if err == nil {
-			total.segments = append(total.segments, done.segments...)
+			total.segments = append(total.segments, done.local().segments...)
 			err = o.print(done, s.Label(plan.Target))
 		}
 		if err = s.HandleError(ctx, plan.Target, err); err != nil {
@@ -199,6 +203,12 @@ type trimmed struct {
 
 func (t trimmed) bytes() int64 { return logdir.TotalSize(t.segments) }
 
+// local returns t without its offloaded segments, whose deletion frees no disk space.
+func (t trimmed) local() trimmed {
+	t.segments = slices.DeleteFunc(slices.Clone(t.segments), func(s seglog.SegmentInfo) bool { return s.Offloaded })
+	return t
+}
+
 // plan asks the library's retention planner what to delete. It changes nothing.
 func (o *trimOptions) plan(ctx context.Context, t logdir.Target, log *seglog.Log) (trimmed, error) {
 	all, err := log.Segments()
@@ -232,7 +242,10 @@ func (o *trimOptions) plan(ctx context.Context, t logdir.Target, log *seglog.Log
 // warnOfFuture names the record whose future timestamp keeps the segment at base and all later ones.
 func (o *trimOptions) warnOfFuture(log *seglog.Log, base, timestamp int64) error {
 	at, found, err := log.OffsetForTime(timestamp)
-	if err != nil || !found {
+	if errors.Is(err, seglog.ErrRemoteUnavailable) {
+		o.app.Warnf("%020d and all later segments stay: it has a timestamp in the future, %s", base, app.TimeTextSeconds(timestamp))
+		return nil
+	} else if err != nil || !found {
 		return err
 	}
 	o.app.Warnf("%020d and all later segments stay: offset %d has a timestamp in the future, %s", base, at.Offset,
@@ -252,6 +265,9 @@ func (o *trimOptions) ask(ctx context.Context, plans []trimmed) error {
 	for _, plan := range plans {
 		line := fmt.Sprintf("%s, %s, and every record below offset %d",
 			app.Plural(int64(len(plan.segments)), "segment", "segments"), o.app.Out.Size(plan.bytes()), plan.start)
+		if n := len(plan.segments) - len(plan.local().segments); n > 0 {
+			line += fmt.Sprintf(" (%s of the segments are offloaded)", app.Commas(int64(n)))
+		}
 		if plan.Implicit || len(plans) > 1 {
 			line += " of " + plan.Name()
 		}
@@ -306,7 +322,9 @@ func (o *trimOptions) print(t trimmed, partition string) error {
 		var err error
 		if out.JSON() {
 			err = out.Emit(o.app.LogObject("deleted_segment", partition).Int("base_offset", s.BaseOffset).Int("next_offset", s.NextOffset).
-				Int("records", records).Int("size", s.Size))
+				Int("records", records).Int("size", s.Size).Flag("offloaded", s.Offloaded))
+		} else if s.Offloaded {
+			err = out.Linef("%s %020d (%s, %s, offloaded)", deleted, s.BaseOffset, app.Plural(records, "record", "records"), out.Size(s.Size))
 		} else {
 			err = out.Linef("%s %020d (%s, %s)", deleted, s.BaseOffset, app.Plural(records, "record", "records"), out.Size(s.Size))
 		}
@@ -392,6 +410,10 @@ func (o *trimOptions) mayFree(t logdir.Target) bool {
 	if t.Internal() || settings.CleanupPolicy != seglog.CleanupDelete {
 		return false
 	}
+	if o.app.IsTiered(t.Path) { // deleting a local segment would delete all older remote segments too
+		o.app.WarnOnce("%s is skipped because it is tiered: lower its local.retention.bytes instead", cmp.Or(t.Topic, t.Path))
+		return false
+	}
 	if !settings.PolicyKnown && t.Implicit && len(o.topics) == 0 {
 		o.app.WarnOnce("%s is skipped because its cleanup.policy is unknown: select it with --topic, or pass --metadata-dir", t.Topic)
 		return false
@@ -427,7 +449,8 @@ const spaceToOpen = 1 << 20
 func (o *trimOptions) freeFullDisks(plans []trimmed) error {
 	for i, plan := range plans {
 		free, err := o.app.FS.FreeSpace(plan.Path)
-		if o.DryRun || len(plan.segments) == 0 || err != nil || free >= spaceToOpen {
+		// The list of remote segments must change before the files do, and only the library does that.
+		if o.DryRun || len(plan.segments) == 0 || o.app.IsTiered(plan.Path) || err != nil || free >= spaceToOpen {
 			continue
 		}
 		// After ENOSPC the next log may still free space, and trim tries this one again.

@@ -69,12 +69,20 @@ func (o *recoverOptions) run(ctx context.Context, dir string) error {
 		return err
 	}
 	o.app.Verbosef("copying %s to %s", dir, o.output)
+	fsys, release, err := withOffloaded(o.app, dir)
+	if err != nil {
+		release()
+		return err
+	}
 	progress := o.app.Progress("copying")
 	report, err := seglog.Recover(ctx, dir, o.output, seglog.RecoverOptions{
-		SkipBadBatches: o.skip, From: from, To: to, DryRun: o.DryRun, Progress: progress.Update,
+		SkipBadBatches: o.skip, From: from, To: to, DryRun: o.DryRun, Progress: progress.Update, FS: fsys,
 	})
 	progress.Clear()
+	release()
 	switch {
+	case errors.Is(err, seglog.ErrNeedsStore):
+		return app.Hint(err, "--remote URL to copy the whole log, or --from with that offset to copy only the local segments")
 	case errors.Is(err, seglog.ErrOption):
 		return app.UsageErrorf("%v", err)
 	case errors.Is(err, fs.ErrExist):

@@ -40,8 +40,12 @@ incomplete batch at the end of the log is then not reported as damage.
 
 With the URL of a store (see "logtool backup") it checks that the history has no hole, and
 downloads every object to compare its checksums. It also lists gaps: records that retention
-removed before they were shipped. They are not damage. The store's server may be running.`,
-		Example:           "  logtool verify orders-0\n  logtool verify /var/lib/kafka/data\n  logtool verify orders-0/00000000000000041022.index -o json\n  logtool verify s3://backups/prod",
+removed before they were shipped. They are not damage. The store's server may be running.
+
+With the URL of a partition or a file in a store, or of a Kafka cluster's store, it downloads
+the segments and checks them like local ones. The offloaded segments of a local log are
+checked only with --remote.`,
+		Example:           "  logtool verify orders-0\n  logtool verify /var/lib/kafka/data\n  logtool verify orders-0/00000000000000041022.index -o json\n  logtool verify s3://backups/prod\n  logtool verify s3://backups/prod/orders-0",
 		GroupID:           app.GroupCheck,
 		Args:              app.SomeArgs("DIR or FILE"),
 		ValidArgsFunction: app.CompletePath,
@@ -77,15 +81,21 @@ func (o *verifyOptions) dispatch(cmd *cobra.Command, args []string) error {
 		if len(args) > 1 {
 			return app.UsageErrorf("a URL must be the only argument")
 		}
-		for _, name := range []string{"quick", "jobs", "fail-fast", "topic", "metadata-dir"} {
+		o.app.StoreTimeout = o.timeout
+		if path, err := o.mount(args[0]); err != nil {
+			return err
+		} else if path != "" {
+			return o.run(cmd.Context(), []string{path})
+		}
+		for _, name := range []string{"quick", "jobs", "fail-fast", "topic", "metadata-dir", "remote"} {
 			if cmd.Flags().Changed(name) {
 				return app.UsageErrorf("--%s does not apply to a store", name)
 			}
 		}
 		return backup.Verify(cmd.Context(), o.app, args[0], o.timeout)
 	}
-	if o.timeout != 0 {
-		return app.UsageErrorf("--timeout applies only to a URL")
+	if o.app.StoreTimeout = o.timeout; o.timeout != 0 && o.app.Remote == nil {
+		return app.UsageErrorf("--timeout applies only to a URL or to --remote")
 	}
 	for _, path := range args {
 		if err := cmp.Or(logdir.RefuseBackup(o.app, path), logdir.RefuseUnfinished(o.app, path)); err != nil {
@@ -141,7 +151,13 @@ func (o *verifyOptions) check(ctx context.Context, path string, found func(seglo
 	if !o.began.IsZero() {
 		progress.Began = o.began
 	}
+	fsys, release, err := withOffloaded(o.app, path)
+	defer release()
+	if err != nil && !app.IsDamage(err) { // Verify reports a damaged list
+		return seglog.VerifyReport{}, err
+	}
 	report, err := seglog.Verify(ctx, path, seglog.VerifyOptions{
+		FS:    fsys,
 		Quick: o.quick, Jobs: o.jobs, FailFast: o.failFast,
 		OnProblem: func(p seglog.Problem) {
 			mu.Lock()
@@ -235,7 +251,7 @@ func (o *verifyOptions) summary(path string, r seglog.VerifyReport, complete boo
 			Int("batches", r.Batches).Int("records", r.Records).
 			Int("bytes", r.Bytes).Int("unreadable_bytes", r.Unreadable).
 			Int("problems", int64(r.Damage)).Int("warnings", int64(r.Warnings)).Int("notes", int64(r.Notes)).
-			Int("readable_below", r.ReadableBelow).Bool("complete", complete && !r.Stopped && !partly))
+			Int("readable_below", r.ReadableBelow).Bool("complete", complete && !r.Stopped && !partly && r.Offloaded == 0))
 	}
 	if r.Damage > 0 {
 		return out.Linef("%s", damageSummary(r))
@@ -271,8 +287,11 @@ func damageSummary(r seglog.VerifyReport) string {
 
 // suggest prints the command that fixes the findings.
 func (o *verifyOptions) suggest(path string, r seglog.VerifyReport) {
+	r.Problems = slices.DeleteFunc(slices.Clone(r.Problems), func(p seglog.Problem) bool { return isRemote(o.app, path, p) })
 	if try := o.advise(path, r); try != "" {
 		o.app.Suggest(try)
+	} else if r.Offloaded > 0 && r.Damage == 0 {
+		o.app.Suggest("--remote URL checks the offloaded segments too")
 	}
 }
 
@@ -293,6 +312,8 @@ func (o *verifyOptions) advise(path string, r seglog.VerifyReport) string {
 		}
 	}
 	switch {
+	case file == layout.TiersName:
+		return health.RestoreTiered
 	case filepath.Base(path) == file:
 		return "logtool dump " + path
 	case inLog:

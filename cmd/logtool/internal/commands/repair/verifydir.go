@@ -13,6 +13,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/health"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/stores"
 	"github.com/seglog/seglog/internal/brokermeta"
 	"github.com/seglog/seglog/internal/layout"
 )
@@ -29,6 +30,7 @@ type DirReport struct {
 	broker, running bool
 	repaired        bool   // there are .cut files from an earlier repair
 	doubt           string // why it is unknown whether the broker will start
+	offloaded       bool   // some segments are only in a remote store, and were not checked
 	journal         bool   // a journal awaits replay
 }
 
@@ -45,6 +47,7 @@ func (r *DirReport) take(f health.Finding) {
 		r.gaps++
 	}
 	r.journal = r.journal || f.Kind == "journal_pending"
+	r.offloaded = r.offloaded || f.Kind == "offloaded"
 	r.repaired = r.repaired || f.Kind == "set_aside"
 	if f.Kind == "metadata_bad" {
 		r.doubt = "its metadata is damaged, and it may lose topics"
@@ -94,11 +97,23 @@ func (o *verifyOptions) checkAll(ctx context.Context, s *logdir.Selection, found
 			cluster, _ = t.Home.Cluster()
 		}
 		o.place = fmt.Sprintf(" %s (%d of %d)", t.Name(), i+1, len(logs))
-		one, err := o.check(ctx, cmp.Or(t.File, t.Path), func(p seglog.Problem) error { return take(health.OfLog(p, t.Path, cluster)) })
+		one, err := o.check(ctx, cmp.Or(t.File, t.Path), func(p seglog.Problem) error {
+			f := health.OfLog(p, t.Path, cluster)
+			if f.Dir = o.app.Shown(f.Dir); isRemote(o.app, t.Path, p) {
+				f.Fix = ""
+			}
+			return take(f)
+		})
 		if errors.Is(err, errWriting) || errors.Is(err, context.Canceled) {
 			return nil, err
 		}
-		if err != nil {
+		if app.IsDamage(err) { // an object of a store is missing
+			f := health.Finding{Dir: o.app.Shown(filepath.Dir(t.Path)), Partition: t.Name(), Lost: true}
+			f.Problem = seglog.Problem{Severity: seglog.Damage, Kind: "read_error", Position: -1, Offset: -1, Entry: -1, Detail: app.Visible(err.Error())}
+			if err := take(f); err != nil {
+				return nil, err
+			}
+		} else if err != nil {
 			r.Failed++
 			r.doubt = "not all partitions could be checked"
 			o.app.Notef("%s: %v", t.Name(), err)
@@ -115,6 +130,9 @@ func (o *verifyOptions) checkAll(ctx context.Context, s *logdir.Selection, found
 func (o *verifyOptions) checkDirs(s *logdir.Selection, r *DirReport, take func(health.Finding) error) error {
 	var dirs []health.Directory
 	for _, d := range s.Dirs {
+		if stores.IsURL(d.Path) {
+			continue
+		}
 		dir := health.Directory{Path: d.Path, Broker: d.BelongsToBroker() || o.app.Broker.Properties != nil, Running: logdir.HeldByWriter(o.app.FS, d.Path)}
 		if dir.Cluster, dir.ClusterErr = d.Cluster(); errors.Is(dir.ClusterErr, brokermeta.ErrNone) {
 			r.doubt = "no " + brokermeta.DirName + " was found; pass all log directories of the broker"
@@ -172,6 +190,8 @@ func (r *DirReport) MissingText() string {
 		return "records may be missing in the partitions that could not be checked"
 	case r.journal:
 		return "the newest records may be only in the journal: run logtool replay first"
+	case r.offloaded:
+		return "no local records are missing; the offloaded segments are checked only with --remote"
 	case r.repaired:
 		return "no new loss; .cut files show an earlier repair"
 	case r.gaps > 0:
@@ -205,7 +225,7 @@ func (o *verifyOptions) print(r *DirReport) error {
 			Int("damaged_partitions", int64(len(r.damaged.List))).Int("unchecked_partitions", int64(r.Failed)).
 			Int("segments", r.segments).Int("batches", r.batches).Int("records", r.records).Int("bytes", r.bytes).
 			Int("problems", r.Problems).Int("warnings", r.Warnings).Int("notes", r.notes).Bool("records_missing", len(r.lost.List) > 0)
-		if word != "" {
+		if obj.Flag("offloaded_unchecked", r.offloaded); word != "" {
 			obj.String("broker_starts", word)
 		}
 		return out.Emit(obj)

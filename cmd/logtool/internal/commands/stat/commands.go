@@ -5,9 +5,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 )
 
 // Commands returns the commands of this package.
 func Commands(a *app.App) []*cobra.Command {
-	return []*cobra.Command{newLsCommand(a), newStatCommand(a), newTopCommand(a), newReportCommand(a)}
+	return []*cobra.Command{logdir.ReadsStores(newLsCommand(a)), logdir.ReadsStores(newStatCommand(a)), newTopCommand(a), newReportCommand(a)}
 }

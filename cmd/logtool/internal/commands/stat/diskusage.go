@@ -22,10 +22,11 @@ const never = record.NoTimestamp
 // segmentUse is a segment with its retention forecast.
 type segmentUse struct {
 	seglog.SegmentInfo
-	first   int64  // the time of its first record
-	due     int64  // when retention deletes it, or never
-	expired bool   // retention deletes it in its next round
-	part    string // see listing.part
+	first    int64  // the time of its first record
+	due      int64  // when retention deletes it, or never
+	expired  bool   // retention deletes it in its next round
+	offloads bool   // at the time `due`, only the local files are removed
+	part     string // see listing.part
 }
 
 // logUse is how one partition uses the disk.
@@ -37,10 +38,11 @@ type logUse struct {
 
 // topicUse is how a topic uses the disk.
 type topicUse struct {
-	name     string
-	settings logdir.TopicSettings
-	logs     []logUse
-	size     int64
+	name      string
+	settings  logdir.TopicSettings
+	logs      []logUse
+	size      int64 // on the local disk
+	offloaded int64 // the size of the segments that are only in the store
 
 	lastHour, perHour int64 // bytes written
 	dueNow, dueInDay  int64 // bytes that retention frees
@@ -71,7 +73,10 @@ func measureDiskUse(ctx context.Context, s *logdir.Selection) (*diskUse, error) 
 		}
 		topics[name].add(l, now)
 		for _, segment := range l.segments {
-			if use.size += segment.Size; segment.MaxTimestamp <= now {
+			if !segment.Offloaded {
+				use.size += segment.Size
+			}
+			if segment.MaxTimestamp <= now {
 				use.until = max(use.until, segment.MaxTimestamp)
 			}
 		}
@@ -95,6 +100,10 @@ func (u *topicUse) add(l logUse, now int64) {
 	u.logs = append(u.logs, l)
 	u.held.AddIf(l.held != "", l.Name()+": "+l.held)
 	for _, s := range l.segments {
+		if s.Offloaded {
+			u.offloaded += s.Size
+			continue
+		}
 		u.size += s.Size
 		switch {
 		case s.due == never:
@@ -135,13 +144,29 @@ func forecastOf(a *app.App, t logdir.Target, log *seglog.Log, o logdir.TopicSett
 	if err != nil {
 		return l, err
 	}
+	first := slices.IndexFunc(infos, func(s seglog.SegmentInfo) bool { return !s.Offloaded })
+	var local []retention.Outlook // when the segments from `first` on are offloaded
+	if o.Tiered && !o.RemoteCopyDisabled {
+		if local, err = logdir.RetentionFacts(a, log, infos[first:]).Forecast(localPolicy(o.Options), now); err != nil {
+			return l, err
+		}
+	}
 	var heldByReplicas string
 	for i, info := range infos {
 		s := segmentUse{SegmentInfo: info, due: never, part: list.part(info)}
 		if s.first, err = list.firstTime(info); err != nil {
 			return l, err
 		}
-		switch deadline := outlook[i].Deadline; {
+		if info.Offloaded && i > 0 { // an estimate that needs no request
+			s.first = min(infos[i-1].MaxTimestamp, info.MaxTimestamp)
+		} else if info.Offloaded {
+			s.first = info.MaxTimestamp
+		}
+		deadline := outlook[i].Deadline
+		if local != nil && i >= first && local[i-first].Deadline < deadline {
+			deadline, s.offloads = local[i-first].Deadline, true
+		}
+		switch {
 		case outlook[i].Unreplicated:
 			heldByReplicas = fmt.Sprintf("the high watermark is at %d: a replica is lagging", facts.HighWatermark)
 		case deadline == retention.Immediately:
@@ -161,8 +186,11 @@ func (l *logUse) heldByTimes(log *seglog.Log, o logdir.TopicSettings, now int64)
 	expired := func(ms int64) bool { return ms >= 0 && ms < now-o.RetentionTime.Milliseconds() }
 	for i, s := range l.segments {
 		if s.due > now && s.MaxTimestamp > now+hourMs {
-			at, _, _ := log.OffsetForTime(s.MaxTimestamp)
-			return fmt.Sprintf("offset %d has a time in the future, %s, which keeps %s", at.Offset, app.TimeTextSeconds(s.MaxTimestamp),
+			what := fmt.Sprint("segment ", s.BaseOffset)
+			if at, found, _ := log.OffsetForTime(s.MaxTimestamp); found {
+				what = fmt.Sprint("offset ", at.Offset)
+			}
+			return fmt.Sprintf("%s has a time in the future, %s, which keeps %s", what, app.TimeTextSeconds(s.MaxTimestamp),
 				app.Plural(int64(len(l.segments)-i), "segment", "segments"))
 		}
 	}
@@ -220,6 +248,10 @@ func bytesSince(ctx context.Context, a *app.App, log *seglog.Log, s segmentUse, 
 		return 0, nil
 	case s.first >= from && s.first <= future:
 		return s.Size, nil
+	case s.Offloaded && s.MaxTimestamp > future:
+		return 0, nil
+	case s.Offloaded: // assume a constant rate
+		return int64(float64(s.Size) * float64(s.MaxTimestamp-from) / float64(s.MaxTimestamp-s.first)), nil
 	}
 	if at, found, _ := log.OffsetForTime(from); found && at.Offset >= s.BaseOffset && at.Offset < s.NextOffset && at.Timestamp <= future {
 		p := logdir.NewLocator(a.FS, log.Dir())
@@ -265,5 +297,15 @@ func (u *topicUse) retentionText() string {
 	if o.CleanupPolicy.Deletes() && o.RetentionBytes >= 0 {
 		words = append(words, app.SizeText(o.RetentionBytes))
 	}
-	return cmp.Or(strings.Join(words, ", "), "forever")
+	text := cmp.Or(strings.Join(words, ", "), "forever")
+	if words = nil; o.Tiered && o.LocalRetentionTime > 0 {
+		words = append(words, durationText(o.LocalRetentionTime.Milliseconds()))
+	}
+	if o.Tiered && o.LocalRetentionBytes > 0 {
+		words = append(words, app.SizeText(o.LocalRetentionBytes))
+	}
+	if words != nil {
+		text += "; local " + strings.Join(words, ", ")
+	}
+	return text
 }

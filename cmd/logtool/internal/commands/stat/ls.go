@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"math"
 	"path/filepath"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -36,9 +37,14 @@ RECORDS is the number of offsets that a segment spans, up to its last record. Co
 and transactions make the real count lower; stat reports that. LAST TIME is the largest
 timestamp. INDEX and TIMEINDEX are numbers of entries. For a compacted log, STATE shows
 which segments are clean and which are dirty. For a log directory, CLEANED TO is the first
-dirty offset and DIRTY is the size that awaits compaction.`,
+dirty offset and DIRTY is the size that awaits compaction.
+
+For a tiered log, TIER says where each segment is: local, both or remote. SEGMENTS and SIZE
+count the local disk, and OFFLOADED is the size that is only in the store. A PATH may be the
+URL of a store or of a partition in it. There, TIER is backup for a segment that is not tiered.`,
 		Example: `  logtool ls orders-0
   logtool ls /var/lib/kafka/data
+  logtool ls s3://bucket/prefix/orders-0
   logtool ls orders-0 -o json | jq -s 'map(.size) | add'`,
 		GroupID:           app.GroupInspect,
 		Args:              app.SomeArgs("DIR"),
@@ -73,7 +79,7 @@ func (o *lsOptions) segments(a *app.App, dir string) error {
 		return err
 	}
 	defer log.Close()
-	segments, err := log.Segments()
+	segments, err := a.Segments(log)
 	if err != nil {
 		return err
 	}
@@ -90,7 +96,7 @@ func (o *lsOptions) segments(a *app.App, dir string) error {
 	if err := l.segments(segments, from, to); err != nil {
 		return err
 	}
-	if o.all {
+	if o.all && a.InStore(dir) == nil {
 		if err := l.files(segments); err != nil {
 			return err
 		}
@@ -119,8 +125,13 @@ type listing struct {
 
 func (l *listing) segments(segments []seglog.SegmentInfo, from, to int64) error {
 	out := l.app.Out
-	table := out.Table(app.Right("BASE OFFSET"), app.Right("NEXT OFFSET"), app.Right("RECORDS"), app.Right("SIZE"), app.Right("INDEX"),
-		app.Right("TIMEINDEX"), app.Left("FIRST TIME"), app.Left("LAST TIME"), app.Left("STATE"))
+	columns := []app.Column{app.Right("BASE OFFSET"), app.Right("NEXT OFFSET"), app.Right("RECORDS"), app.Right("SIZE"), app.Right("INDEX"),
+		app.Right("TIMEINDEX"), app.Left("FIRST TIME"), app.Left("LAST TIME"), app.Left("STATE")}
+	tiered := slices.ContainsFunc(segments, func(s seglog.SegmentInfo) bool { return s.Remote || s.Offloaded })
+	if tiered {
+		columns = append(columns, app.Left("TIER"))
+	}
+	table := out.Table(columns...)
 	for _, s := range segments {
 		empty := s.NextOffset == s.BaseOffset
 		if s.BaseOffset >= to || s.NextOffset <= from && !empty || empty && s.BaseOffset < from {
@@ -143,13 +154,19 @@ func (l *listing) segments(segments []seglog.SegmentInfo, from, to int64) error 
 			if part != "" {
 				obj.String("compaction", part)
 			}
+			if tiered {
+				obj.String("tier", tierOf(s))
+			}
+			if s.Remote {
+				obj.Text("object", s.Object)
+			}
 			err = out.Emit(obj)
 		} else {
 			if part != "" {
 				state += ", " + part
 			}
-			err = table.Row(s.BaseOffset, s.NextOffset, s.LastOffset+1-s.BaseOffset, out.Size(s.Size), s.IndexEntries,
-				s.TimeIndexEntries, app.TimeTextSeconds(first), app.TimeTextSeconds(s.MaxTimestamp), state)
+			err = table.Row([]any{s.BaseOffset, s.NextOffset, s.LastOffset + 1 - s.BaseOffset, out.Size(s.Size), s.IndexEntries,
+				s.TimeIndexEntries, app.TimeTextSeconds(first), app.TimeTextSeconds(s.MaxTimestamp), state, tierOf(s)}[:len(columns)]...)
 		}
 		if err != nil {
 			return err
@@ -174,8 +191,11 @@ func (l *listing) part(s seglog.SegmentInfo) string {
 	return "dirty"
 }
 
-// firstTime is the timestamp of the first record of a segment, if there is one.
+// firstTime is the timestamp of the first record of a segment, if there is one on the local disk.
 func (l *listing) firstTime(s seglog.SegmentInfo) (int64, error) {
+	if s.Offloaded {
+		return record.NoTimestamp, nil
+	}
 	path := logdir.LogPath(l.app.FS, l.dir, s)
 	f, size, err := l.app.OpenFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -249,6 +269,12 @@ func describe(e fs.DirEntry, live map[int64]bool) (what, class string) {
 	f, ok := layout.ParseFile(e.Name())
 	_, cut := layout.CutOf(e.Name())
 	switch {
+	case e.Name() == layout.TiersName:
+		return "list of remote segments", "state"
+	case e.Name() == layout.OffloadedName:
+		return "keeps Kafka from loading a log with offloaded segments", "state"
+	case e.Name() == layout.RemoteCacheName:
+		return "cache of remote segments", "state"
 	case !e.Type().IsRegular():
 		return "not a regular file: ignored", "foreign"
 	case !ok && cut:
@@ -268,6 +294,7 @@ func describe(e fs.DirEntry, live map[int64]bool) (what, class string) {
 // partitionFigures is what ls and stat print for one partition.
 type partitionFigures struct {
 	seglog.Stats
+	tiers    seglog.Tiers
 	lastTime int64
 
 	compacted bool
@@ -275,14 +302,19 @@ type partitionFigures struct {
 }
 
 // figuresOf returns what is known of a log without reading its batches.
-func figuresOf(log *seglog.Log) (f partitionFigures, err error) {
+func figuresOf(a *app.App, log *seglog.Log) (f partitionFigures, err error) {
 	f.lastTime = record.NoTimestamp
-	if f.Stats, err = log.Stats(); err != nil {
+	if f.Stats, f.tiers, err = statsOf(a, log); err != nil {
 		return f, err
 	}
-	newest, found, err := log.OffsetForTime(seglog.MaxTimestamp)
-	if found {
+	if f.tiers.OffloadedSegments > 0 || a.InStore(log.Dir()) != nil { // a search might need the store
+		var segments []seglog.SegmentInfo
+		segments, err = a.Segments(log)
+		f.lastTime = lastTimeOf(segments)
+	} else if newest, found, failed := log.OffsetForTime(seglog.MaxTimestamp); found {
 		f.lastTime = newest.Timestamp
+	} else {
+		err = failed
 	}
 	// Ignore the error here: verify and compact report it.
 	if d, derr := log.Dirtiness(); derr == nil && d.FirstDirty > f.Start {
@@ -307,12 +339,16 @@ func listPartitions(s *logdir.Selection, all bool) error {
 	out := s.App.Out
 	columns := []app.Column{app.Left("TOPIC"), app.Right("PARTITION"), app.Right("START"), app.Right("END"), app.Right("SEGMENTS"), app.Right("SIZE"),
 		app.Right("CLEANED TO"), app.Right("DIRTY"), app.Left("LAST TIME"), app.Left("STATE")}
+	tiered := slices.ContainsFunc(s.Logs, func(t logdir.Target) bool { return s.App.IsTiered(t.Path) })
+	if tiered {
+		columns = append(columns, app.Right("LOCAL START"), app.Right("OFFLOADED"))
+	}
 	if len(s.Dirs) > 1 {
 		columns = append(columns, app.Left("DIRECTORY"))
 	}
 	table := out.Table(columns...)
 	for _, t := range s.Logs {
-		if err := listPartition(s, table, t); err != nil {
+		if err := listPartition(s, table, t, tiered); err != nil {
 			return err
 		}
 	}
@@ -328,11 +364,11 @@ func listPartitions(s *logdir.Selection, all bool) error {
 	return app.EndTable(out, table, len(s.Logs), s.Unread())
 }
 
-func listPartition(s *logdir.Selection, table *app.Table, t logdir.Target) error {
+func listPartition(s *logdir.Selection, table *app.Table, t logdir.Target, tiered bool) error {
 	f := partitionFigures{lastTime: record.NoTimestamp}
 	log, err := logdir.OpenTarget(s.App, t)
 	if err == nil {
-		f, err = figuresOf(log)
+		f, err = figuresOf(s.App, log)
 		log.Close()
 	}
 	state, style := layout.Live.String(), app.Style("")
@@ -343,11 +379,15 @@ func listPartition(s *logdir.Selection, table *app.Table, t logdir.Target) error
 	}
 	out, topic, directory := s.App.Out, cmp.Or(t.Topic, t.Path), ""
 	if len(s.Dirs) > 1 {
-		directory = filepath.Dir(t.Path)
+		directory = s.App.Shown(filepath.Dir(t.Path))
 	}
 	if !out.JSON() {
 		to, dirty := f.clean(out)
-		return table.Row(topic, t.Partition, f.Start, f.End, f.Segments, out.Size(f.Size), to, dirty, app.TimeTextSeconds(f.lastTime), app.Styled(style, state), directory)
+		cells := []any{topic, t.Partition, f.Start, f.End, f.Segments, out.Size(f.Size), to, dirty, app.TimeTextSeconds(f.lastTime), app.Styled(style, state)}
+		if tiered {
+			cells = append(cells, f.tiers.LocalStart, out.Size(f.tiers.OffloadedBytes))
+		}
+		return table.Row(append(cells, directory)...)
 	}
 	obj := out.Object("partition").String("topic", topic).Int("partition", int64(t.Partition)).
 		Int("start_offset", f.Start).Int("end_offset", f.End).Int("segments", int64(f.Segments)).
@@ -357,7 +397,7 @@ func listPartition(s *logdir.Selection, table *app.Table, t logdir.Target) error
 	} else {
 		obj.Null("cleaned_to")
 	}
-	if directory != "" {
+	if addTierKeys(obj, f.tiers); directory != "" {
 		obj.Text("directory", directory)
 	}
 	return out.Emit(obj)

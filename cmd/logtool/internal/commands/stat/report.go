@@ -42,7 +42,8 @@ minute, batch sizes, compression, the heaviest keys and the lag of each group. O
 transactions are listed.
 
 The page holds names of topics and groups, and the heaviest keys. It holds no values
-unless you pass --values. Every record is read, and nothing in the logs is changed.`,
+unless you pass --values. Every record is read, and nothing in the logs is changed.
+The records of offloaded segments are read only with --remote.`,
 		Example:           "  logtool report /var/lib/kafka/data --html report.html\n  logtool report /var/lib/kafka/data --topic orders --values --html orders.html",
 		GroupID:           app.GroupInspect,
 		Args:              app.SomeArgs("DIR"),
@@ -141,7 +142,7 @@ func (o *reportOptions) addFindings(ctx context.Context, s *logdir.Selection) (*
 
 func pageFigures(sum *logSums) htmlreport.Figures {
 	return htmlreport.Figures{Partitions: sum.partitions, Segments: sum.segments, Size: sum.size, Records: sum.records,
-		CleanSize: sum.clean, DirtySize: sum.dirty, Scan: sum.scan}
+		OffloadedSize: sum.offloadedSize, CleanSize: sum.clean, DirtySize: sum.dirty, Scan: sum.scan}
 }
 
 func (o *reportOptions) addTopics(ctx context.Context, s *logdir.Selection) error {
@@ -150,6 +151,9 @@ func (o *reportOptions) addTopics(ctx context.Context, s *logdir.Selection) erro
 		return err
 	}
 	o.incomplete("figures", s.Unread())
+	if sums.unread > 0 {
+		o.page.Notes = append(o.page.Notes, fmt.Sprintf("the figures of records leave out %s; --remote reads them", app.Plural(sums.unread, "offloaded segment", "offloaded segments")))
+	}
 	use, err := measureDiskUse(ctx, s)
 	if err != nil {
 		return err
@@ -167,6 +171,10 @@ func (o *reportOptions) addTopics(ctx context.Context, s *logdir.Selection) erro
 				state := cmp.Or(s.part, "sealed")
 				if s.Active {
 					state = "active"
+				} else if s.Offloaded {
+					state = "offloaded"
+				} else if s.Remote {
+					state = "local and remote"
 				}
 				log.Segments = append(log.Segments, htmlreport.Segment{Base: s.BaseOffset, Next: s.LastOffset + 1, FirstMs: s.first, LastMs: s.MaxTimestamp, Size: s.Size, State: state})
 			}

@@ -40,7 +40,10 @@ header. Nothing is written, so a writer or a broker may be running.
 --scan reads every record and verifies checksums. It adds size histograms, compression
 savings, the number of distinct keys (an estimate, typically within 1%), the heaviest
 keys, and the number of out-of-order timestamps. Only --scan counts the records in
-compressed batches of the formats before Kafka 0.11.`,
+compressed batches of the formats before Kafka 0.11.
+
+The records of offloaded segments are counted only with both --scan and --remote. A PATH
+may be the URL of a store or of a partition in it; only --scan then downloads records.`,
 		Example: `  logtool stat orders-0
   logtool stat orders-0 --scan -o json`,
 		GroupID:           app.GroupInspect,
@@ -106,6 +109,8 @@ type figures struct {
 	it      record.Iterator
 
 	stats            seglog.Stats
+	tiers            seglog.Tiers
+	unread           int64 // offloaded segments whose records are not counted
 	records, control int64
 	batches          int64
 	uncounted        int64 // batches whose number of records is not in their header
@@ -128,10 +133,10 @@ func newFigures(a *app.App, dir string, p *profile.Profile) *figures {
 
 // read collects the figures of all segments of a log.
 func (s *figures) read(ctx context.Context, log *seglog.Log) (segments []seglog.SegmentInfo, err error) {
-	if s.stats, err = log.Stats(); err != nil {
+	if s.stats, s.tiers, err = statsOf(s.app, log); err != nil {
 		return nil, err
 	}
-	if segments, err = log.Segments(); err != nil {
+	if segments, err = s.app.Segments(log); err != nil {
 		return nil, err
 	}
 	if err := s.count(ctx, segments); err != nil {
@@ -156,14 +161,27 @@ func (s *figures) damaged() error {
 // count reads the headers of all batches. It uses the segment sizes from when the log was opened, so
 // concurrent appends are not counted.
 func (s *figures) count(ctx context.Context, segments []seglog.SegmentInfo) error {
-	progress := s.app.Progress("reading " + s.dir)
+	download, total := s.profile != nil && s.app.HasStore(s.dir), s.stats.Size
+	if download {
+		release, err := s.app.Flatten(s.dir)
+		defer release()
+		if err != nil {
+			return err
+		}
+		total += s.tiers.OffloadedBytes
+	}
+	progress := s.app.Progress("reading " + s.app.Shown(s.dir))
 	defer progress.Clear()
 	w := segment.Walker{SkipChecksums: s.profile == nil}
 	defer s.it.Close()
 	done := int64(0)
 	for _, info := range segments {
+		if info.Offloaded && !download {
+			s.unread++
+			continue
+		}
 		path := logdir.LogPath(s.app.FS, s.dir, info)
-		err := s.segment(ctx, &w, path, info, func(pos int64) { progress.Update(done+pos, s.stats.Size) })
+		err := s.segment(ctx, &w, path, info, func(pos int64) { progress.Update(done+pos, total) })
 		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, io.ErrUnexpectedEOF) {
 			s.app.Verbosef("%s was deleted or truncated while it was read", path)
 			continue
@@ -177,6 +195,9 @@ func (s *figures) count(ctx context.Context, segments []seglog.SegmentInfo) erro
 		}
 		done += info.Size
 		s.last = max(s.last, info.MaxTimestamp)
+	}
+	if s.unread > 0 {
+		s.first, s.last = record.NoTimestamp, lastTimeOf(segments)
 	}
 	return nil
 }
@@ -215,6 +236,9 @@ func (s *figures) part(w *segment.Walker) error {
 		return err
 	}
 	s.batches++
+	if s.profile != nil { // a backup has no index that would say it
+		s.last = max(s.last, p.Summary.MaxTimestamp)
+	}
 	s.magics[p.Summary.Magic]++
 	attributes := attributesOf(head, p.Summary.Magic)
 	s.codecs[attributes.Codec()&7]++
@@ -296,6 +320,9 @@ func (s *figures) surroundings(active seglog.SegmentInfo) {
 
 // lastClose describes how the log was last closed.
 func (s *figures) lastClose(active seglog.SegmentInfo) string {
+	if s.app.InStore(s.dir) != nil {
+		return "unknown: it is in a store"
+	}
 	if logdir.HeldByWriter(s.app.FS, s.dir) {
 		return "open: a writer is at work"
 	}
@@ -328,10 +355,18 @@ func (s *figures) print() error {
 	table.Row("records", s.recordsText())
 	table.Row("segments", s.segmentsText())
 	table.Row("log size", out.Size(s.stats.Size))
+	if sumOf(s.tiers).addRows(out, table); s.tiers.RemoteSegments > 0 {
+		table.Row("local start", s.tiers.LocalStart)
+		table.Row("store", app.Escaped(s.tiers.Store))
+	}
 	table.Row("times", s.timesText())
 	table.Row("codecs", s.codecsText())
 	table.Row("cleaned to", s.cleanedText())
-	table.Row("last close", s.close)
+	if p := s.app.InStore(s.dir); p != nil {
+		table.Row("store", storeText(p))
+	} else {
+		table.Row("last close", s.close)
+	}
 	if s.topicID != "" {
 		table.Row("topic id", s.topicID)
 	}
@@ -345,6 +380,9 @@ func (s *figures) print() error {
 }
 
 func (s *figures) recordsText() string {
+	if s.unread > 0 && s.app.InStore(s.dir) != nil {
+		return "not counted (--scan downloads them)"
+	}
 	text := fmt.Sprintf("%s in %s", app.Commas(s.records), app.Plural(s.batches, "batch", "batches"))
 	if s.control > 0 {
 		text += fmt.Sprintf(", and %s", app.Plural(s.control, "control record", "control records"))
@@ -352,16 +390,24 @@ func (s *figures) recordsText() string {
 	if s.uncounted > 0 {
 		text += fmt.Sprintf(", not counting %s (use --scan)", app.Plural(s.uncounted, "old batch", "old batches"))
 	}
+	if s.unread > 0 {
+		text += fmt.Sprintf(", not counting %s (use --scan and --remote)", app.Plural(s.unread, "offloaded segment", "offloaded segments"))
+	}
 	return text
 }
 
 func (s *figures) segmentsText() string {
+	if p := s.app.InStore(s.dir); p != nil && p.Cluster {
+		return app.Commas(int64(s.stats.Segments))
+	}
 	return fmt.Sprintf("%s (%s sealed, 1 active)", app.Commas(int64(s.stats.Segments)), app.Commas(int64(s.stats.Segments-1)))
 }
 
 func (s *figures) timesText() string {
 	if s.first == record.NoTimestamp && s.last == record.NoTimestamp {
 		return "-"
+	} else if s.unread > 0 {
+		return "up to " + app.TimeText(s.last)
 	}
 	return app.TimeText(s.first) + " to " + app.TimeText(s.last)
 }
@@ -397,6 +443,9 @@ func (s *figures) emit() error {
 	obj := out.Object("log").Text("directory", s.dir).Int("start_offset", s.stats.Start).Int("end_offset", s.stats.End)
 	obj.Int("records", s.records).Int("control_records", s.control).Int("batches", s.batches).Int("uncounted_batches", s.uncounted)
 	obj.Int("segments", int64(s.stats.Segments)).Int("size", s.stats.Size).Int("damaged_places", s.damage)
+	if addTierKeys(obj, s.tiers); s.unread > 0 {
+		obj.Int("uncounted_segments", s.unread)
+	}
 	obj.Time("first_time", s.first).Time("last_time", s.last)
 	obj.Array("codecs", func() {
 		for codec, n := range s.codecs {

@@ -10,6 +10,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/profile"
+	"github.com/seglog/seglog/cmd/logtool/internal/stores"
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/layout"
 )
@@ -21,16 +22,21 @@ type logSums struct {
 	compacted            int
 	clean, dirty         int64 // bytes of those that were compacted
 
+	tierSums
+	unread int64 // offloaded segments that a scan has not read
+
 	records int64 // counted one by one, if scan is set
 	scan    *profile.Summary
 }
 
-func (sum *logSums) add(one partitionFigures, records int64) {
+func (sum *logSums) add(one partitionFigures, counted *figures) {
+	sum.addTiers(one.tiers)
+	sum.unread += counted.unread
 	sum.partitions++
 	sum.segments += one.Segments
 	sum.size += one.Size
 	sum.offsets += one.End - one.Start
-	sum.records += records
+	sum.records += counted.records
 	if one.compacted {
 		sum.compacted++
 		sum.clean += one.CleanBytes
@@ -63,7 +69,7 @@ func surveyAll(ctx context.Context, s *logdir.Selection, scan, values bool) (dir
 		}
 		for _, t := range logs {
 			progress.Update(f.size, 0)
-			one, records, err := surveyLog(ctx, s, t, p)
+			one, counted, err := surveyLog(ctx, s, t, p)
 			if err := app.Interrupted(ctx); err != nil {
 				return f, err
 			}
@@ -72,8 +78,8 @@ func surveyAll(ctx context.Context, s *logdir.Selection, scan, values bool) (dir
 					continue
 				}
 			}
-			sum.add(one, records)
-			f.add(one, records)
+			sum.add(one, counted)
+			f.add(one, counted)
 		}
 		if scan {
 			sum.scan = p.Summary()
@@ -88,24 +94,24 @@ func surveyAll(ctx context.Context, s *logdir.Selection, scan, values bool) (dir
 }
 
 // surveyLog returns the figures that it could read from a log, and an error for any damage.
-func surveyLog(ctx context.Context, s *logdir.Selection, t logdir.Target, p *profile.Profile) (one partitionFigures, records int64, err error) {
+func surveyLog(ctx context.Context, s *logdir.Selection, t logdir.Target, p *profile.Profile) (one partitionFigures, counted *figures, err error) {
+	counted = newFigures(s.App, t.Path, p)
 	log, err := logdir.OpenTarget(s.App, t)
 	if err != nil {
-		return one, 0, err
+		return one, counted, err
 	}
 	defer log.Close()
-	if one, err = figuresOf(log); p == nil {
-		return one, 0, err
+	if one, err = figuresOf(s.App, log); p == nil {
+		return one, counted, err
 	}
 	p.BeginLog()
-	counted := newFigures(s.App, t.Path, p)
 	defer s.App.Pin(t.Path)()
-	pinned, unread := seglog.Open(t.Path, s.App.ReadOptions())
+	pinned, unread := seglog.Open(t.Path, s.App.ReadOptions(t.Path))
 	if unread == nil {
 		defer pinned.Close()
 		_, unread = counted.read(ctx, pinned)
 	}
-	return one, counted.records, cmp.Or(err, unread, counted.damaged())
+	return one, counted, cmp.Or(err, unread, counted.damaged())
 }
 
 func surroundingsOf(s *logdir.Selection, f *dirFigures) {
@@ -116,6 +122,8 @@ func surroundingsOf(s *logdir.Selection, f *dirFigures) {
 		}
 		f.others += len(d.Others)
 		switch {
+		case stores.IsURL(d.Path):
+			closes = append(closes, "unknown: it is in a store")
 		case logdir.HeldByWriter(d.App.FS, d.Path):
 			closes = append(closes, "open: a writer or a broker is at work")
 		case d.Has(layout.CleanShutdownName):
@@ -136,8 +144,11 @@ func printFigures(s *logdir.Selection, f dirFigures) error {
 			Int("offsets", f.offsets).Int("size", f.size).
 			Int("compacted_partitions", int64(f.compacted)).Int("clean_size", f.clean).Int("dirty_size", f.dirty).
 			Text("last_close", f.close)
-		if f.scan != nil {
+		if f.addKeys(obj); f.scan != nil {
 			obj.Int("records", f.records)
+		}
+		if f.unread > 0 {
+			obj.Int("uncounted_segments", f.unread)
 		}
 		if f.hasIdentity {
 			obj.String("cluster_id", f.identity.ClusterID).Int("node_id", int64(f.identity.NodeID))
@@ -163,10 +174,13 @@ func printFigures(s *logdir.Selection, f dirFigures) error {
 	}
 	table.Row("segments", app.Commas(int64(f.segments)))
 	table.Row("offsets", app.Commas(f.offsets))
-	if f.scan != nil {
+	if f.unread > 0 {
+		table.Row("records", app.Commas(f.records)+", not counting the offloaded segments (use --remote)")
+	} else if f.scan != nil {
 		table.Row("records", app.Commas(f.records))
 	}
 	table.Row("log size", out.Size(f.size))
+	f.addRows(out, table)
 	if f.compacted > 0 {
 		table.Row("compacted", fmt.Sprintf("%s, %s clean, %s dirty", app.Plural(int64(f.compacted), "partition", "partitions"), out.Size(f.clean), out.Size(f.dirty)))
 	}

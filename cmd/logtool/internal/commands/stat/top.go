@@ -37,6 +37,9 @@ timestamps, and PER HOUR is the average over the last day. If no writer is runni
 count back from the last write. DUE NOW is what the next retention check deletes. IN 24H
 includes DUE NOW. NEXT is the first deletion after that, if nothing more is written.
 
+For a tiered topic, SIZE and what is due count the local disk, and include what local
+retention offloads. OFFLOADED is the size that is only in the store, which top does not read.
+
 A broker's default retention is in its server.properties. Pass that file as PATH;
 otherwise top assumes Kafka's 7 days and marks the value with a question mark.`,
 		Example:           "  logtool top /var/lib/kafka/data\n  logtool top /etc/kafka/server.properties --topic orders --segments",
@@ -86,15 +89,27 @@ func (o *topOptions) run(ctx context.Context, args []string) error {
 
 func (o *topOptions) print(shown []*topicUse, use *diskUse) {
 	out := o.app.Out
-	table := out.Table(app.Left("TOPIC"), app.Right("SIZE"), app.Right("SHARE"), app.Right("LAST HOUR"), app.Right("PER HOUR"), app.Left("RETENTION"),
-		app.Right("DUE NOW"), app.Right("IN 24H"), app.Left("NEXT"))
+	columns := []app.Column{app.Left("TOPIC"), app.Right("SIZE"), app.Right("SHARE"), app.Right("LAST HOUR"), app.Right("PER HOUR"), app.Left("RETENTION"),
+		app.Right("DUE NOW"), app.Right("IN 24H"), app.Left("NEXT")}
+	var offloaded int64
+	for _, u := range use.topics {
+		offloaded += u.offloaded
+	}
+	if offloaded > 0 {
+		columns = slices.Insert(columns, 3, app.Right("OFFLOADED"))
+	}
+	table := out.Table(columns...)
 	for _, u := range shown {
 		next := "-"
 		if u.nextDue != never {
 			next = out.Size(u.nextSize) + " at " + app.TimeTextSeconds(u.nextDue)
 		}
-		table.Row(u.name, out.Size(u.size), percent(u.size, use.size), out.Size(u.lastHour), out.Size(u.perHour), u.retentionText(),
-			out.Size(u.dueNow), out.Size(u.dueInDay), next)
+		cells := []any{u.name, out.Size(u.size), percent(u.size, use.size), out.Size(u.lastHour), out.Size(u.perHour), u.retentionText(),
+			out.Size(u.dueNow), out.Size(u.dueInDay), next}
+		if offloaded > 0 {
+			cells = slices.Insert(cells, 3, any(out.Size(u.offloaded)))
+		}
+		table.Row(cells...)
 	}
 	table.Flush()
 	out.Linef("")
@@ -105,10 +120,20 @@ func (o *topOptions) print(shown []*topicUse, use *diskUse) {
 		}
 	}
 	out.Linef("%s in total; %s written in the hour before %s; %s due now", out.Size(use.size), out.Size(lastHour), app.TimeTextSeconds(use.until), out.Size(dueNow))
+	if offloaded > 0 {
+		out.Linef("%s more is only in the remote store", out.Size(offloaded))
+	}
 	freeable := int64(0)
 	for _, u := range use.topics {
 		if u.settings.PolicyKnown && u.settings.CleanupPolicy == seglog.CleanupDelete && !brokermeta.IsInternal(u.name) {
-			freeable += u.size
+			for _, l := range u.logs {
+				for _, s := range l.segments {
+					if s.Remote { // trim --free skips tiered logs
+						break
+					}
+					freeable += s.Size
+				}
+			}
 		}
 	}
 	out.Linef("trim --free can free at most %s, the total of the topics with cleanup.policy=delete", out.Size(freeable))
@@ -127,6 +152,9 @@ func (o *topOptions) emit(shown []*topicUse, use *diskUse) {
 			Int("last_hour", u.lastHour).Int("per_hour", u.perHour).Time("measured_until", use.until).
 			String("retention", u.retentionText()).Bool("retention_assumed", u.assumed()).
 			Int("due_now", u.dueNow).Int("due_in_24h", u.dueInDay).Time("next_due", u.nextDue).Int("next_size", u.nextSize)
+		if u.offloaded > 0 {
+			obj.Int("offloaded_size", u.offloaded)
+		}
 		o.app.Out.Emit(obj.Value("held_by", append([]string{}, u.held.List...)))
 	}
 }
@@ -141,9 +169,15 @@ func (o *topOptions) listSegments(shown []*topicUse) {
 				if s.expired {
 					due = "now"
 				}
+				if s.offloads {
+					due += ", to the store"
+				} else if s.Offloaded {
+					due += " (offloaded)"
+				}
 				if out.JSON() {
 					out.Emit(o.app.LogObject("segment_due", l.Name()).Int("base_offset", s.BaseOffset).Int("next_offset", s.NextOffset).
-						Int("size", s.Size).Time("last_time", s.MaxTimestamp).Time("due", s.due).Bool("retention_assumed", u.assumed()))
+						Int("size", s.Size).Time("last_time", s.MaxTimestamp).Time("due", s.due).Bool("retention_assumed", u.assumed()).
+						Flag("offloaded", s.Offloaded).Flag("due_to_offload", s.offloads))
 				} else {
 					table.Row(l.Name(), s.BaseOffset, s.NextOffset, out.Size(s.Size), app.TimeTextSeconds(s.MaxTimestamp), u.retentionText(), due)
 				}

@@ -1,0 +1,56 @@
+package storefs
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"path/filepath"
+
+	"github.com/seglog/seglog/internal/tier"
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/remote"
+)
+
+// Absent stands in for the store of the log or log directory at Dir, if the user has named no store.
+// With it a log opens, and knows its remote segments. Every request fails with an error that says what
+// to pass. The URL in seglog.tiers is only shown: a file must not decide which host is contacted.
+type Absent struct {
+	FS  vfs.FS
+	Dir string
+}
+
+// String implements remote.Store.
+func (Absent) String() string { return "none" }
+
+// Create implements remote.Store.
+func (a Absent) Create(context.Context, string, io.Reader, int64) error { return a.refuse() }
+
+// Delete implements remote.Store.
+func (a Absent) Delete(context.Context, ...string) error { return a.refuse() }
+
+// Read implements remote.Store.
+func (a Absent) Read(context.Context, string, int64, int64) (io.ReadCloser, error) {
+	return nil, a.refuse()
+}
+
+// List implements remote.Store.
+func (a Absent) List(context.Context, string, string) ([]remote.Object, bool, error) {
+	return nil, false, a.refuse()
+}
+
+func (a Absent) refuse() error {
+	dirs := []string{a.Dir}
+	entries, _ := a.FS.ReadDir(a.Dir) // without them the message lacks the URL
+	for _, e := range entries {
+		if vfs.IsDir(a.FS, a.Dir, e) {
+			dirs = append(dirs, filepath.Join(a.Dir, e.Name()))
+		}
+	}
+	var url string
+	for i := 0; i < len(dirs) && url == ""; i++ {
+		if list, _ := tier.ReadList(a.FS, dirs[i]); list != nil {
+			url = fmt.Sprintf(" %.300q", list.Store)
+		}
+	}
+	return marked{fmt.Errorf("the segment is only in the remote store%s; pass that store with --remote", url), remote.ErrRefused}
+}

@@ -1,0 +1,119 @@
+package storefs
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"io"
+	"math"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/seglog/seglog/internal/backup"
+	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/logfiles"
+	"github.com/seglog/seglog/internal/tier"
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/remote"
+)
+
+func newCache(from backup.Reader, timeout time.Duration) *tier.Cache {
+	return tier.NewCache(tier.CacheConfig{Store: from, Bytes: math.MaxInt32, Timeout: cmp.Or(timeout, backup.DefaultTimeout)})
+}
+
+// Flat is a file system in which one log has no offloaded segments: they are ordinary files.
+type Flat struct {
+	overlay
+	cache     *tier.Cache
+	files     folder
+	partition *Partition // nil for a local log
+}
+
+// Flatten returns fsys with the offloaded segments of the log in dir as files, or nil if the log needs
+// no such view. p is the log if it is in a store, and otherwise nil. If a writer may be running, the
+// segments in fsys must be pinned. The caller closes the result.
+func Flatten(ctx context.Context, fsys vfs.FS, dir string, p *Partition, store remote.Store, timeout time.Duration) (*Flat, error) {
+	list, err := tier.ReadList(fsys, dir)
+	if err != nil || list == nil && p == nil {
+		return nil, err
+	}
+	entries, err := fsys.ReadDir(dir)
+	if err != nil {
+		return nil, err
+	}
+	f := &Flat{cache: newCache(backup.NewReader(store, timeout), timeout), files: folder{layout.TiersName: nil, layout.OffloadedName: nil}, partition: p}
+	if p != nil && p.padded && len(p.Segments) > 0 {
+		f.files[layout.LogName(p.End)] = nil
+	}
+	local := int64(math.MaxInt64)
+	for _, e := range entries {
+		if file, _ := layout.ParseFile(e.Name()); file.Kind == layout.Log && (file.State == layout.Live || file.State == layout.Swap) {
+			local = min(local, file.Base)
+		}
+	}
+	for s := range list.Between(0, local) {
+		f.addSegment(ctx, list, s, local)
+	}
+	for _, name := range []string{layout.SeglogStateName, layout.SeglogStateCopyName} {
+		// The state has the local start. A damaged copy stays visible.
+		if state, err := checkpoint.ReadState(fsys, filepath.Join(dir, name)); err == nil && list != nil {
+			state.LogStartOffset = min(state.LogStartOffset, list.Start)
+			f.files[name] = nodeOf(checkpoint.AppendState(nil, state))
+		}
+	}
+	f.overlay = overlay{FS: fsys, dirs: map[string]func() (folder, error){}, adds: true}
+	abs, _ := vfs.Abs(fsys, dir)
+	for _, spelling := range []string{dir, cmp.Or(abs, dir), logfiles.Located(fsys, cmp.Or(abs, dir))} {
+		f.dirs[key(spelling)] = func() (folder, error) { return f.files, nil }
+	}
+	return f, nil
+}
+
+func (f *Flat) addSegment(ctx context.Context, list *tier.List, s *tier.Segment, until int64) {
+	f.files[layout.LogName(s.BaseOffset)] = &node{s.Size, time.UnixMilli(s.Modified), func() (io.ReaderAt, error) {
+		return f.cache.File(tier.Access{Ctx: ctx, Scan: tier.ScanBytes, Until: until}, list, s), nil
+	}}
+	f.files[layout.OffsetIndexName(s.BaseOffset)] = sectionNode(ctx, f.cache, s, tier.OffsetIndex)
+	f.files[layout.TimeIndexName(s.BaseOffset)] = sectionNode(ctx, f.cache, s, tier.TimeIndex)
+	if s.Sections[tier.TxnIndex].Size > 0 {
+		f.files[layout.TxnIndexName(s.BaseOffset)] = sectionNode(ctx, f.cache, s, tier.TxnIndex)
+	}
+	if s.Sections[tier.ProducerSnapshot].Size > 0 && (s.Next < until || f.partition != nil) {
+		f.files[layout.SnapshotName(s.Next)] = sectionNode(ctx, f.cache, s, tier.ProducerSnapshot)
+	}
+}
+
+func sectionNode(ctx context.Context, cache *tier.Cache, s *tier.Segment, section int) *node {
+	return &node{int64(s.Sections[section].Size), time.UnixMilli(s.Modified), func() (io.ReaderAt, error) {
+		return readerFunc(func(p []byte, position int64) (int, error) {
+			// The bytes are not kept here, because a command holds the files of all segments open.
+			data, err := cache.Section(tier.Access{Ctx: ctx}, s, section)
+			if err != nil {
+				return 0, err
+			}
+			return bytes.NewReader(data).ReadAt(p, position)
+		}), nil
+	}}
+}
+
+type readerFunc func([]byte, int64) (int, error)
+
+func (f readerFunc) ReadAt(p []byte, position int64) (int, error) { return f(p, position) }
+
+// Expects tells package verify that a finding is a property of the view, and not of the log. A backup
+// has no indexes, and the time index of a shortened segment lacks its closing entry.
+func (f *Flat) Expects(name, kind string) bool {
+	file, _ := layout.ParseFile(name)
+	tiered := f.files[layout.LogName(file.Base)] != nil
+	return f.partition != nil && (!tiered && strings.HasSuffix(kind, "index_missing") ||
+		f.partition.shortened[file.Base] && (kind == "timeindex_largest" || kind == "timeindex_empty"))
+}
+
+// Close ends the downloads. f may be nil.
+func (f *Flat) Close() {
+	if f != nil {
+		f.cache.Close()
+	}
+}

@@ -1,0 +1,56 @@
+package verify
+
+import (
+	"errors"
+	"math"
+
+	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/tier"
+	"github.com/seglog/seglog/segment"
+)
+
+// view is a file system that shows a remote store as a directory. Expects reports whether a problem is
+// only a property of that view.
+type view interface {
+	Expects(file, kind string) bool
+}
+
+// readTiers checks the list of remote segments. The result is nil if the list is missing or damaged.
+func (v *verification) readTiers() (*tier.List, error) {
+	list, err := tier.ReadList(v.opts.FS, v.dir)
+	if damage := (*segment.CorruptionError)(nil); errors.As(err, &damage) {
+		return nil, v.fileProblem(Damage, "tiers_bad", layout.TiersName, "%v", damage.Err)
+	} else if err != nil {
+		v.errs = append(v.errs, err)
+	}
+	return list, nil
+}
+
+// tiers reports the offloaded segments, and checks that they reach the first local segment. A writer
+// lists a segment before it removes the segment's files, so tiers must run after those were listed.
+func (v *verification) tiers(firstBase int64) error {
+	list, err := v.readTiers()
+	if list == nil || list.Start >= firstBase {
+		return err
+	}
+	var count int
+	end := list.Start
+	for s := range list.Between(list.Start, math.MaxInt64) {
+		if s.BaseOffset < firstBase {
+			count, end = count+1, min(s.Next, firstBase)
+		}
+	}
+	v.report.Offloaded = count
+	err = v.fileProblem(Note, "offloaded", layout.TiersName, "%v are only in the remote store %.300q, and were not checked",
+		segment.OffsetRange{First: list.Start, Next: end}, list.Store)
+	state, _ := (&checkpoint.StateFiles{FS: v.opts.FS, Dir: v.dir}).Read() // a damaged state is reported elsewhere
+	if err != nil || end >= firstBase || firstBase <= max(state.KnownGaps, v.CleanedTo) || v.LeftOut(end, firstBase) || v.writer() {
+		return err
+	}
+	v.readableUpTo(end, true)
+	return v.found(-1, Problem{
+		Severity: Damage, Kind: "missing_start", File: layout.TiersName, Position: -1, Offset: end, Entry: -1,
+		Detail: segment.OffsetRange{First: end, Next: firstBase}.String() + " are in neither tier: a local segment is lost",
+	})
+}
