@@ -45,6 +45,7 @@ func benchmarks(t *testing.T, server *interop.SeaweedFS) {
 	t.Run("requests", func(t *testing.T) { benchRequests(t, server) })
 	t.Run("acknowledgements", func(t *testing.T) { benchAcknowledgements(t, server) })
 	t.Run("restore", func(t *testing.T) { benchRestore(t, server) })
+	t.Run("tiers", func(t *testing.T) { tieredBenchmarks(t, server) })
 }
 
 var prefixes atomic.Int64
@@ -247,7 +248,7 @@ func benchRestore(t *testing.T, server *interop.SeaweedFS) {
 
 		read := slices.DeleteFunc(slices.Clone(objects), func(o remote.Object) bool { _, ok := store.read.Load(o.Key); return !ok })
 		target, start = t.TempDir(), time.Now()
-		total, err := download(t.Context(), store, read, target)
+		total, err := download(t.Context(), store, read, target, true)
 		plain := time.Since(start)
 		require.NoError(t, errors.Join(err, os.RemoveAll(target)))
 		require.Greater(t, total, int64(appends*len(logs)*len(records)*recordBytes))
@@ -260,8 +261,8 @@ func benchRestore(t *testing.T, server *interop.SeaweedFS) {
 	out.print()
 }
 
-// download copies objects into fsynced files, eight at a time as a restore does.
-func download(ctx context.Context, store remote.Store, objects []remote.Object, dir string) (int64, error) {
+// download copies objects into files, eight at a time as a restore does.
+func download(ctx context.Context, store remote.Store, objects []remote.Object, dir string, fsync bool) (int64, error) {
 	var next, total atomic.Int64
 	one := func(i int64, buf []byte) error {
 		r, err := store.Read(ctx, objects[i].Key, 0, objects[i].Size)
@@ -275,7 +276,10 @@ func download(ctx context.Context, store remote.Store, objects []remote.Object, 
 		}
 		n, err := io.CopyBuffer(struct{ io.Writer }{f}, r, buf) // File.ReadFrom would take a smaller buffer
 		total.Add(n)
-		return errors.Join(err, f.Sync(), f.Close())
+		if err == nil && fsync {
+			err = f.Sync()
+		}
+		return errors.Join(err, f.Close())
 	}
 	var errs [8]error
 	var wg sync.WaitGroup

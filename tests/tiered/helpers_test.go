@@ -38,7 +38,9 @@ type twins struct {
 }
 
 func newTwins(t *testing.T, seed uint64, segmentBytes int64) *twins {
-	w := &twins{t: t, store: simstore.New(), random: rand.New(rand.NewPCG(seed, 1)), now: time.Now().UnixMilli() - 3_600_000, sequences: map[int64]int32{}}
+	w := &twins{t: t, store: simstore.New(), random: rand.New(rand.NewPCG(seed, 1)), sequences: map[int64]int32{}}
+	// Markers get the current time. With an odd seed they are newer than the records, and otherwise older.
+	w.now = time.Now().UnixMilli() + []int64{1_800_000, -1_800_000}[seed%2]
 	w.client = w.store.Client()
 	w.opts = tieredOptions(w.client, segmentBytes)
 	w.tiered = testkit.OpenLog(t, filepath.Join(t.TempDir(), "orders-0"), w.opts)

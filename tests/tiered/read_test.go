@@ -30,7 +30,7 @@ func TestReadsEqualThoseOfALocalLog(t *testing.T) {
 
 func TestALookUpTakesOneRequestAfterTheIndex(t *testing.T) {
 	for seed, maxBatch := range []int{2_000, 40_000, 300_000} {
-		w := newTwins(t, uint64(seed), int64(30*maxBatch+200_000))
+		w := newTwins(t, uint64(2*seed), int64(30*maxBatch+200_000))
 		w.write(600, maxBatch)
 		local := w.offload().LocalStart
 		require.Positive(t, local)
