@@ -26,7 +26,7 @@ const (
 // the method.
 func tieredBenchmarks(t *testing.T, server *interop.SeaweedFS) {
 	large := newOffloaded(t, server, 8, size(200<<10, 128<<20))
-	many := newOffloaded(t, server, size(20, 5000), 70<<10)
+	many := newOffloaded(t, server, size(10, 5000), 130<<10)
 	t.Run("look-ups", func(t *testing.T) { benchLookUps(t, large, many) })
 	t.Run("scan", func(t *testing.T) { benchScan(t, large) })
 	t.Run("memory", func(t *testing.T) { benchMemory(t, large, many) })
