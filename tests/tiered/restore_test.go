@@ -8,6 +8,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/simstore"
 )
 
 func TestATakeOverLeavesTieredSegmentsInTheStore(t *testing.T) {
@@ -23,7 +24,7 @@ func TestATakeOverLeavesTieredSegmentsInTheStore(t *testing.T) {
 	point, err := seglog.TakeOver(t.Context(), w.client, path, seglog.RestoreFromOptions{})
 	require.NoError(t, err)
 	require.Less(t, point.Copied, int64(110_000))
-	require.ErrorIs(t, w.tiered.Close(), nil, "the store has all records")
+	require.NoError(t, w.tiered.Close(), "the store has all records")
 	w.tiered = testkit.OpenLog(t, path, w.opts)
 	require.Equal(t, before.RemoteSegments, w.tiered.Tiers().OffloadedSegments)
 	w.requireSameReads(w.tiered)
@@ -53,4 +54,25 @@ func TestCopiesDoNotNeedTheStore(t *testing.T) {
 	for _, dir := range []string{restored, unpacked} {
 		w.requireSameReads(testkit.OpenLog(t, dir, seglog.Options{}))
 	}
+}
+
+func TestALogFollowsACopyOfItsStoreAndRefusesAnyOther(t *testing.T) {
+	w := newTwins(t, 3, 20_000)
+	w.write(100, 2_000)
+	w.offload()
+	require.NoError(t, w.tiered.Close())
+
+	other, opts := simstore.New(), w.opts
+	opts.Remote.Store = other.Client()
+	require.NoError(t, testkit.OpenLog(t, t.TempDir(), opts).Close())
+	_, err := seglog.Open(w.tiered.Dir(), opts)
+	require.ErrorIs(t, err, seglog.ErrInvalidBackup)
+	require.ErrorContains(t, err, "only in another store")
+
+	w.opts.Remote.Store = w.store.Clone().Client()
+	w.client.Kill()
+	w.reopen()
+	w.write(100, 2_000)
+	w.offload()
+	w.requireSameReads(w.tiered)
 }
