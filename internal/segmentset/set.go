@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"iter"
 	"math"
+	"math/rand/v2"
 	"slices"
 	"sort"
 	"sync"
@@ -67,9 +68,16 @@ func ofRuns[S Member](runs []*run[S], segments int) *Of[S] {
 	return &Of[S]{runs: runs, len: segments, Active: active, last: active.Base()}
 }
 
+// sharedSource replaces the random source that each skip list would otherwise keep, which takes 5 KB.
+type sharedSource struct{}
+
+func (sharedSource) Int63() int64 { return rand.Int64() }
+func (sharedSource) Seed(int64)   {}
+
 func newRuns[S Member](segments []S) (runs []*run[S]) {
 	for chunk := range slices.Chunk(segments, maxRun) {
 		list := skiplist.New(byOffsetDescending{})
+		list.SetRandSource(sharedSource{})
 		for _, s := range chunk {
 			list.Set(&offsetKey{s.Base()}, s)
 		}
