@@ -15,9 +15,13 @@ type tiers struct {
 	store string      // the URL of the store
 	cache *tier.Cache // nil without a store
 
+	opening  *tier.List                // the stored list, until the open has added it to the view
 	recorded atomic.Pointer[tier.List] // the list in the store's newest point
 	unsaved  atomic.Bool               // the file seglog.tiers may differ from the view
-	marked   bool                      // the marker of offloaded segments exists; guarded by maintain
+
+	// marked says that the marker of offloaded segments exists, unless its last change has failed. The
+	// maintain lock guards both fields.
+	marked, markerInDoubt bool
 
 	failed atomic.Pointer[error] // why the last round of tiering has failed
 	asked  atomic.Bool           // the next round must not skip anything

@@ -1,6 +1,7 @@
 package seglog
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -11,6 +12,7 @@ import (
 	"github.com/seglog/seglog/internal/replay"
 	"github.com/seglog/seglog/internal/resume"
 	"github.com/seglog/seglog/internal/segmentset"
+	"github.com/seglog/seglog/internal/tier"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
@@ -154,7 +156,19 @@ func (l *Log) reloadProducers(segments []*segment.Segment, offset int64, none bo
 }
 
 func (l *Log) replay(segments []*segment.Segment) replay.Log {
-	return replay.Log{Segments: segments, Acquire: l.acquireHere}
+	return replay.Log{Segments: segments, Acquire: l.acquireHere, Offloaded: l.offloadedProducers}
+}
+
+// offloadedProducers implements replay.Log.Offloaded. It sends a request only if there are producers.
+func (l *Log) offloadedProducers(base int64) ([]byte, error) {
+	var last *tier.Segment
+	for s := range cmp.Or(l.view.Load().remote, l.tiers.opening).Between(0, base) {
+		last = s
+	}
+	if last == nil || last.Next > base || int(last.Sections[tier.ProducerSnapshot].Size) <= len(producerstate.Append(nil, nil)) || l.tiers.cache == nil {
+		return nil, nil
+	}
+	return l.tiers.cache.Section(tier.Access{Closed: l.life.stop}, last, tier.ProducerSnapshot)
 }
 
 // producersAt returns a separate copy of the producer state at the base of a segment.

@@ -1,7 +1,13 @@
 package seglog
 
 import (
+	"errors"
+	"io/fs"
+	"path/filepath"
+
+	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/logfiles"
+	"github.com/seglog/seglog/internal/producerstate"
 	"github.com/seglog/seglog/internal/tier"
 	"github.com/seglog/seglog/internal/vfs"
 )
@@ -14,6 +20,7 @@ func (l *Log) readRemote(found logfiles.Segments) (*tier.List, error) {
 	if l.tiers.cache == nil && l.opts.Remote.Store == nil && l.lacksLocally(list, found) {
 		return nil, &NeedsStoreError{Path: l.files.Path, Store: list.Store}
 	}
+	l.tiers.opening = list
 	return list, err
 }
 
@@ -32,7 +39,7 @@ func startOf(list *tier.List, local int64) int64 {
 
 // adoptRemote adds the remote segments to a log whose local segments are open.
 func (l *Log) adoptRemote(stored *tier.List) error {
-	if stored == nil {
+	if l.tiers.opening = nil; stored == nil {
 		return nil
 	}
 	// A repair may have shortened the log. A reader may instead have listed the segments before the writer
@@ -50,11 +57,33 @@ func (l *Log) adoptRemote(stored *tier.List) error {
 	if l.opts.ReadOnly {
 		return nil
 	}
+	l.warnOfSnapshot(l.restoreFirstSnapshot())
 	err := l.settleRemoteFiles(list != stored)
 	if vfs.IsNoSpace(err) { // a log must open on a full disk
 		return nil
 	}
 	return err
+}
+
+// restoreFirstSnapshot replaces a lost or damaged producer snapshot at the first local segment. Reindex,
+// and with it a restore, has no other source for the transactions that began in offloaded segments.
+func (l *Log) restoreFirstSnapshot() error {
+	v := l.view.Load()
+	if !v.offloads() || !l.producers.any {
+		return nil
+	}
+	base := v.set.First().Base()
+	_, err := producerstate.ReadFile(l.opts.FS, filepath.Join(l.files.Path, layout.SnapshotName(base)))
+	if !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, producerstate.ErrCorrupt) {
+		return err
+	}
+	if err := l.producers.DeleteSnapshots(base); err != nil {
+		return err
+	}
+	if err := l.secureProducers(base); err != nil {
+		return err
+	}
+	return l.writeSnapshots(base)
 }
 
 // settleRemoteFiles completes the changes of the list and the marker that a crash has interrupted.

@@ -325,9 +325,13 @@ func (l *Log) detachOldest(gone []*segment.Segment, planned retention.Segment) (
 	if stays := l.set().After(gone[len(gone)-1].Base()); stays != nil {
 		l.warnOfSnapshot(l.secureProducers(stays.Base()))
 	}
+	if planned.Next > l.view.Load().localStart() { // the log start moves
+		if err := l.dropRemoteBelow(planned.Next); err != nil {
+			return 0, err
+		}
+	}
 	n, err := l.publishWithout(gone, planned)
 	if n > 0 {
-		err = errors.Join(err, l.dropRemoteBelow(l.logStart()))
 		l.raiseStart(l.logStart())
 	}
 	return n, err

@@ -35,30 +35,31 @@ func (l *Log) writeRemote(list *tier.List) error {
 	}
 	// After an error the file may hold either list.
 	l.tiers.unsaved.Store(true)
-	offloads := l.view.Load().offloadsIn(list)
-	if l.tiers.marked && !offloads {
-		l.tiers.marked = false
-		if err := tier.Unmark(l.opts.FS, l.files.Path); err != nil {
+	if list == nil { // a marker without a list means damage
+		if err := l.setMarker(false); err != nil {
 			return err
 		}
 	}
 	if err := tier.WriteList(l.opts.FS, l.files.Path, list); err != nil {
 		return err
 	}
-	if offloads {
-		if err := l.markOffloaded(); err != nil {
-			return err
-		}
+	if err := l.setMarker(l.view.Load().offloadsIn(list)); err != nil {
+		return err
 	}
 	l.tiers.unsaved.Store(false)
 	return nil
 }
 
-func (l *Log) markOffloaded() (err error) {
-	if !l.tiers.marked {
-		err = tier.Mark(l.opts.FS, l.files.Path)
-		l.tiers.marked = err == nil
+// setMarker creates or removes the marker of offloaded segments.
+func (l *Log) setMarker(marked bool) error {
+	t, change := &l.tiers, tier.Unmark
+	if marked == t.marked && !t.markerInDoubt {
+		return nil
+	} else if marked {
+		change = tier.Mark
 	}
+	err := change(l.opts.FS, l.files.Path)
+	t.marked, t.markerInDoubt = marked, err != nil
 	return err
 }
 
@@ -73,18 +74,20 @@ func (l *Log) publishRemote(list *tier.List) {
 	})
 }
 
-// dropRemoteBelow removes the remote segments below a new log start, for retention. The log start moves
-// even if the list cannot be written, because retention must work on a full disk. The tiering task then
-// writes the list later.
+// dropRemoteBelow removes the remote segments below a new log start, for retention. The list on disk must
+// change first. Otherwise a crash could bring back segments whose objects the clean-up has removed.
+//
+// Retention must be able to remove local segments on a full disk. If no offloaded segment remains,
+// dropRemoteBelow then removes the whole list, which needs no space. The segments are tiered again later.
 func (l *Log) dropRemoteBelow(start int64) error {
-	old := l.view.Load().remote
-	list := old.From(start)
-	if list == old {
+	v := l.view.Load()
+	list := v.remote.From(start)
+	if list == v.remote && !l.tiers.unsaved.Load() {
 		return nil
 	}
-	err := l.writeRemote(list)
-	if l.publishRemote(list); vfs.IsNoSpace(err) {
-		return nil
+	err := l.saveRemote(list)
+	if vfs.IsNoSpace(err) && list != nil && !v.offloadsIn(list) {
+		err = l.saveRemote(nil)
 	}
 	return err
 }
@@ -158,10 +161,10 @@ func (l *Log) detachFromBoth(v *view, chosen []retention.Segment) (res Retention
 		res.Segments, res.Bytes = res.Segments+1, res.Bytes+chosen[res.Segments].Size
 	}
 	if res.Segments > 0 {
-		err = l.dropRemoteBelow(chosen[res.Segments-1].Next)
-		if l.raiseStart(l.logStart()); err != nil {
-			return res, err
+		if err := l.dropRemoteBelow(chosen[res.Segments-1].Next); err != nil {
+			return RetentionResult{}, err
 		}
+		l.raiseStart(l.logStart())
 	}
 	local, err := l.detach(v.set, chosen[res.Segments:])
 	res.Segments, res.Bytes = res.Segments+local.Segments, res.Bytes+local.Bytes
@@ -224,6 +227,10 @@ func (l *Log) rollForLocalRetention(ctx context.Context) error {
 // planOffload returns the remote copies of the segments that local retention may remove, and the local
 // start after their removal. A copy counts only if the store's history has recorded it.
 func (l *Log) planOffload(ctx context.Context, v *view) (copies []*tier.Segment, local int64, err error) {
+	if _, err := l.removeOffloaded(); err != nil { // a crash or a failure has left local copies
+		return nil, 0, err
+	}
+	v = l.view.Load()
 	past, err := l.pastLocalRetention(ctx, v)
 	recorded, local := l.tiers.recorded.Load(), v.localStart()
 	for _, s := range past {
@@ -241,7 +248,7 @@ func (l *Log) planOffload(ctx context.Context, v *view) (copies []*tier.Segment,
 
 // offloadBelow makes readers use the remote copies below the offset `local`, and removes the local files.
 func (l *Log) offloadBelow(local int64) error {
-	if err := l.markOffloaded(); err != nil {
+	if err := l.setMarker(true); err != nil {
 		return err
 	}
 	l.publish(func(v *view) { v.local = local })

@@ -82,6 +82,25 @@ func (m *Manager) load(offset, now int64) error {
 		err.File = path
 		return err
 	}
+	m.adopt(entries, offset, now)
+	m.lastSnapshot = offset
+	return nil
+}
+
+// Load replaces the state with a snapshot at offset that is not in the log's directory.
+func (m *Manager) Load(snapshot []byte, offset, now int64) error {
+	entries, err := Parse(snapshot)
+	if err != nil {
+		return err
+	}
+	if err := plausible(entries, offset); err != nil {
+		return err
+	}
+	m.adopt(entries, offset, now)
+	return nil
+}
+
+func (m *Manager) adopt(entries []Entry, offset, now int64) {
 	m.clear(len(entries))
 	for _, e := range entries {
 		if !e.HasOpenTxn() && m.expired(e.Timestamp, now) {
@@ -90,8 +109,7 @@ func (m *Manager) load(offset, now int64) error {
 		m.add(e.ProducerID).restore(e)
 	}
 	m.linkAll()
-	m.end, m.lastSnapshot = offset, offset
-	return nil
+	m.end = offset
 }
 
 // linkAll rebuilds the linked list of open transactions.

@@ -17,6 +17,9 @@ type Log struct {
 	Segments []*segment.Segment
 	// Acquire is like Segment.Acquire, but respects the log's limit on open files.
 	Acquire func(*segment.Segment) error
+	// Offloaded, if not nil, returns the producer snapshot at the base offset of the first segment from
+	// the remote tier, or nil if the offloaded segments have no producers.
+	Offloaded func(base int64) ([]byte, error)
 }
 
 // Reload rebuilds in m the producer state at offset, from the newest usable snapshot and the later
@@ -32,14 +35,35 @@ func (l Log) Reload(m *producerstate.Manager, offset int64, none bool) (damaged 
 		damaged = append(damaged, snapshot)
 	}
 	if _, snapshot := m.LatestSnapshot(); r.From < offset && (snapshot || len(damaged) > 0 || !none) {
-		err = l.Run(r.From, offset, func(b producerstate.Batch) {
-			m.Apply(b)
-			transactional = transactional || b.Transactional
-		})
+		if base := l.Segments[0].Base(); r.From < base && base <= offset {
+			err = l.loadOffloaded(m, base)
+		}
+		if errors.Is(err, segment.ErrCorrupt) || errors.Is(err, producerstate.ErrCorrupt) {
+			damaged, err = append(damaged, err), nil
+		}
+		if err == nil {
+			err = l.Run(r.From, offset, func(b producerstate.Batch) {
+				m.Apply(b)
+				transactional = transactional || b.Transactional
+			})
+		}
 	}
 	m.Advance(offset)
 	_, open := m.FirstUnstableOffset()
 	return damaged, transactional || open, err
+}
+
+// loadOffloaded replaces a lost snapshot at the base offset of the first segment. A transaction that began
+// in an offloaded segment would otherwise seem to begin later, and its abort would not hide all its records.
+func (l Log) loadOffloaded(m *producerstate.Manager, base int64) error {
+	if l.Offloaded == nil {
+		return nil
+	}
+	data, err := l.Offloaded(base)
+	if err != nil || data == nil {
+		return err
+	}
+	return m.Load(data, base, time.Now().UnixMilli())
 }
 
 // FindAborted returns the transactions that are aborted by markers in [from, to). m must hold the

@@ -1,0 +1,116 @@
+package tiered_test
+
+import (
+	"fmt"
+	"syscall"
+	"testing"
+	"testing/synctest"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/logtest"
+)
+
+// simulated is a tiered log on a simulated disk. It needs the fake clock.
+type simulated struct {
+	*seglog.Log
+	t      *testing.T
+	disk   *logtest.Disk
+	remote *testkit.Remote
+	opts   seglog.Options
+}
+
+func newSimulated(t *testing.T) *simulated {
+	s := &simulated{t: t, disk: logtest.NewDisk(logtest.DiskOptions{}), remote: testkit.NewRemote(1), opts: testkit.Small}
+	s.opts.Tiered, s.opts.LocalRetentionBytes, s.opts.RetentionBytes, s.opts.RetentionTime = true, 1, 200, seglog.Forever
+	s.open()
+	return s
+}
+
+func (s *simulated) open() {
+	s.opts.FS = s.disk.FS()
+	s.remote.Connect(&s.opts)
+	s.Log = testkit.OpenLog(s.t, "log", s.opts)
+}
+
+func (s *simulated) kill() {
+	synctest.Wait()
+	s.remote.Disconnect()
+	s.disk = s.disk.Kill()
+	_ = s.Close() // it cannot reach the store
+}
+
+// offloadEach appends n records, and offloads each in a segment of its own. The last one stays local.
+func (s *simulated) offloadEach(n int) {
+	for _, r := range testkit.Many(n, 1) {
+		testkit.Roll(s.t, s.Log)
+		testkit.AppendEach(s.t, s.Log, r)
+	}
+	require.NoError(s.t, s.Offload(s.t.Context()))
+	require.Equal(s.t, s.Offsets().End-1, s.Tiers().LocalStart)
+}
+
+func TestRetentionOnAFullDiskDropsNoRemoteSegmentThatACrashBringsBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSimulated(t)
+		s.offloadEach(8)
+		s.disk.Fail(logtest.Calls{Name: layout.TiersName + ".tmp", Kind: logtest.Write}, syscall.ENOSPC)
+		_, err := s.ApplyRetention(t.Context())
+		require.ErrorIs(t, err, syscall.ENOSPC)
+		testkit.Pass(2 * testkit.RemoteWindow)
+		s.kill()
+		s.open()
+		require.Len(t, testkit.ReadAll(t, s.Log, 0), 8)
+
+		// Removing a local segment needs no space.
+		testkit.Roll(t, s.Log)
+		testkit.AppendEach(t, s.Log, testkit.One(9, "stays"))
+		s.disk.Fail(logtest.Calls{Name: layout.TiersName + ".tmp", Kind: logtest.Write}, syscall.ENOSPC)
+		require.NoError(t, s.DeleteBefore(8))
+		s.kill()
+		s.open()
+		require.EqualValues(t, 8, s.Offsets().Start)
+	})
+}
+
+func TestAMarkerThatWasNotRemovedDoesNotOutliveTheList(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSimulated(t)
+		s.offloadEach(3)
+		s.disk.Fail(logtest.Calls{Name: layout.OffloadedName, Kind: logtest.Remove, Nth: 1}, syscall.EIO)
+		require.ErrorIs(t, s.DeleteBefore(2), syscall.EIO)
+		require.NoError(t, s.DeleteBefore(2))
+		s.kill()
+		s.open()
+		require.EqualValues(t, 2, s.Offsets().Start)
+	})
+}
+
+func TestALostSnapshotRevealsNoAbortedRecordOfAnOffloadedSegment(t *testing.T) {
+	for _, damaged := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newSimulated(t)
+			p := seglog.Producer{ID: 1, Transactional: true}
+			_, err := s.Append(testkit.Many(2, 1), &seglog.AppendOptions{Producer: &p})
+			require.NoError(t, err)
+			testkit.Roll(t, s.Log)
+			_, err = s.EndTransaction(p, seglog.Abort, nil)
+			require.NoError(t, err)
+			testkit.AppendEach(t, s.Log, testkit.One(9, "committed"))
+			require.NoError(t, s.Offload(t.Context()))
+			require.EqualValues(t, 2, s.Tiers().LocalStart)
+			s.kill()
+
+			snapshot := fmt.Sprint("log/", layout.SnapshotName(2))
+			if require.NoError(t, s.disk.FS().Remove(snapshot)); damaged {
+				require.NoError(t, s.disk.WriteFile(snapshot, []byte("damaged")))
+			}
+			s.open()
+			require.Equal(t, []int64{3}, testkit.ReadCommitted(t, s.Log, 0))
+			s.remote.RequireRestores(t, s.Log)
+		})
+	}
+}
