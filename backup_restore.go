@@ -292,7 +292,11 @@ func (r *restoring) finishLog(ctx context.Context, dir string, want backup.Log) 
 	if _, err := Reindex(ctx, path, ReindexOptions{FS: r.FS}); err != nil {
 		return err
 	}
-	l, err := Open(path, Options{FS: r.FS, ProducerIDExpiration: noTimeLimit, Remote: RemoteOptions{Store: r.store, NoShipping: true}})
+	opts := Options{FS: r.FS, ProducerIDExpiration: noTimeLimit, Remote: RemoteOptions{Store: r.store, NoShipping: true}}
+	if offsets := want.End - want.RecoveryPoint; offsets >= 0 && offsets < 1<<16 {
+		opts.SegmentIndexBytes = 16 * int(offsets+4) // nothing is appended, and an index has at most one entry per offset
+	}
+	l, err := Open(path, opts)
 	if err != nil {
 		return err
 	}
