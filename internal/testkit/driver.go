@@ -20,6 +20,8 @@ type Driver struct {
 	Model *logtest.Model
 	next  int
 	Opts  seglog.Options
+	// Remote is the store of a tiered log, or nil.
+	Remote *Remote
 }
 
 func (d *Driver) record() seglog.Record {
@@ -41,6 +43,7 @@ func (d *Driver) Replicate(offset int64) {
 
 func (d *Driver) Reopen() {
 	require.NoError(d.T, d.Log.Close())
+	d.Remote.Connect(&d.Opts)
 	l, err := seglog.Open("log", d.Opts)
 	require.NoError(d.T, err)
 	d.Log = l
@@ -85,7 +88,28 @@ func (d *Driver) Roll() {
 	require.NoError(d.T, err)
 }
 
+// Offload seals the active segment, and calls Log.Offload.
+func (d *Driver) Offload() {
+	d.Roll()
+	require.NoError(d.T, d.Log.Offload(d.T.Context()))
+	d.Model.Durable(d.Log.Offsets().Durable)
+}
+
+// Retain ships a tiered log, because retention keeps what is not shipped, and applies retention.
+func (d *Driver) Retain() {
+	require.NoError(d.T, d.Log.Ship(d.T.Context()))
+	done := d.Model.Deleting(d.Log.Offsets().End)
+	res, err := d.Log.ApplyRetention(d.T.Context())
+	require.NoError(d.T, err)
+	done(res.Start)
+}
+
 func (d *Driver) Truncate(offset int64) {
+	d.Remote.Settle()
+	if d.Log.Offsets().Start < offset && offset < d.Log.Tiers().LocalStart {
+		require.ErrorIs(d.T, d.Log.TruncateTo(offset), seglog.ErrOffloaded)
+		return
+	}
 	done := d.Model.Truncating(offset)
 	require.NoError(d.T, d.Log.TruncateTo(offset))
 	done(nil)
@@ -99,7 +123,7 @@ func (d *Driver) DeleteBefore(offset int64) {
 	done(offset)
 	for state := range d.Disk.States(5, 1) {
 		opts := d.Opts
-		opts.FS = state.FS()
+		opts.FS, opts.Remote.NoShipping = state.FS(), true
 		l, err := seglog.Open("log", opts)
 		require.NoError(d.T, err)
 		require.GreaterOrEqual(d.T, l.Offsets().Start, offset, "%s", state)

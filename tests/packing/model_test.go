@@ -3,10 +3,12 @@ package packing_test
 import (
 	"fmt"
 	"math"
+	"math/rand/v2"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -46,6 +48,48 @@ func TestPackingChangesNoAnswerInAnyHistory(t *testing.T) {
 			h.truncateTwice()
 			require.NoError(t, h.Close())
 			requireSound(t, h.disk, "")
+		})
+	}
+}
+
+// The model is a log without tiers that gets the same history. Pack replaces local segments that have a
+// remote copy, and readers then move from the packed segments to that copy.
+func TestPackingATieredLogChangesNoAnswer(t *testing.T) {
+	t.Parallel()
+	for i := range uint64(max(1, *testkit.Histories/100)) {
+		seed := *testkit.HistorySeeds + i
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				remote, local := testkit.NewRemote(seed), newHistory(t, seed, nil)
+				h := newHistory(t, seed, func(o *seglog.Options) {
+					o.Tiered, o.LocalRetentionBytes, o.RetentionTime = true, 3000, seglog.Forever
+					o.Pack, o.PackCompression = seed%2 == 0, record.Snappy
+					remote.Connect(o)
+				})
+				random := rand.New(rand.NewPCG(seed, 2))
+				for range 4 {
+					// No time passes here, so the markers of both logs get the same timestamps.
+					for _, h := range []*history{local, h} {
+						h.write(15)
+						h.end(3)
+						h.end(4)
+					}
+					for _, action := range random.Perm(3) {
+						switch action {
+						case 0:
+							require.NoError(t, h.Offload(ctx))
+						case 1:
+							must(h.Pack(ctx, &seglog.PackOptions{Active: true}))
+						case 2:
+							h.reopen()
+						}
+						require.Equal(t, answersOf(local.Log), answersOf(h.Log))
+					}
+					remote.RequireRestores(t, h.Log)
+				}
+				remote.RequireTidy(t, h.Log)
+				require.Positive(t, h.Tiers().OffloadedSegments)
+			})
 		})
 	}
 }

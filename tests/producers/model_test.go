@@ -27,7 +27,7 @@ func TestProducersAnyHistoryIsThatOfTheRules(t *testing.T) {
 	t.Parallel()
 	root := t.TempDir()
 	rapid.Check(t, func(t *rapid.T) {
-		m := newProducersModel(t, root)
+		m := newProducersModel(t, root, nil)
 		defer m.clear()
 		t.Repeat(rapid.StateMachineActions(m))
 		m.Reopen(t)
@@ -120,6 +120,7 @@ type producersModel struct {
 	root, dir string
 	opts      seglog.Options
 	log       *seglog.Log
+	remote    *testkit.Remote // nil without tiers
 
 	history           []pBatch // all that were written and not truncated, removed or not
 	known             map[int64]*pState
@@ -127,6 +128,7 @@ type producersModel struct {
 	timestamps        map[int64]int64 // of producers, when the log last had to find out
 	start, end, first int64
 	firsts            []int64 // where the log has begun so far
+	local             int64   // where the local segments began at the last check, if others were offloaded
 	watermark         int64
 	vague             bool // what completed transactions wait for the watermark is not known
 	epochs            []pEpoch
@@ -135,24 +137,30 @@ type producersModel struct {
 	clock             int64
 }
 
-func newProducersModel(t *rapid.T, root string) *producersModel {
+func newProducersModel(t *rapid.T, root string, remote *testkit.Remote) *producersModel {
 	dir, err := os.MkdirTemp(root, "model")
 	require.NoError(t, err)
-	m := &producersModel{firsts: []int64{0}, root: dir, dir: filepath.Join(dir, "0"), known: map[int64]*pState{}, certain: map[int64]int{}, opts: seglog.Options{
+	m := &producersModel{remote: remote, firsts: []int64{0}, root: dir, dir: filepath.Join(dir, "0"), known: map[int64]*pState{}, certain: map[int64]int{}, opts: seglog.Options{
 		SegmentBytes:       rapid.SampledFrom([]int64{400, 900, 1 << 20}).Draw(t, "segment bytes"),
 		IndexIntervalBytes: rapid.SampledFrom([]int{1, 4096}).Draw(t, "index interval"),
 		Replicated:         rapid.Bool().Draw(t, "replicated"),
 		MaxOpenSegments:    rapid.SampledFrom([]int{1, 0}).Draw(t, "open segments"),
 		Sync:               seglog.SyncNever,
 	}, clock: time.Now().UnixMilli()}
+	if remote != nil {
+		m.opts.Tiered, m.opts.LocalRetentionBytes = true, rapid.SampledFrom([]int64{1, 1, 500}).Draw(t, "local retention bytes")
+		m.opts.SegmentBytes, m.opts.SegmentIndexBytes = min(m.opts.SegmentBytes, 900), 4096
+	}
 	m.open(t)
 	m.begin()
 	return m
 }
 
 func (m *producersModel) open(t *rapid.T) {
+	m.remote.Connect(&m.opts)
 	l, err := seglog.Open(m.dir, m.opts)
 	require.NoError(t, err)
+	m.remote.Settle()
 	m.log, m.replicated = l, seglog.OffsetRange{}
 }
 
@@ -483,8 +491,14 @@ func (m *producersModel) Roll(t *rapid.T) {
 func (m *producersModel) Truncate(t *rapid.T) {
 	to := rapid.Int64Range(max(0, m.end-8), m.end).Draw(t, "to")
 	force := rapid.Bool().Draw(t, "force")
+	local := m.log.Tiers().LocalStart
 	err := m.log.TruncateTo(to)
 	refused := m.opts.Replicated && to < m.watermark && to < m.end
+	if m.start < to && to < local {
+		require.True(t, errors.Is(err, seglog.ErrOffloaded) || refused && errors.Is(err, seglog.ErrCommitted), err)
+		require.ErrorIs(t, m.log.ForceTruncateTo(to), seglog.ErrOffloaded)
+		return
+	}
 	var split *pBatch
 	if i := slices.IndexFunc(m.history, func(b pBatch) bool { return b.base < to && to <= b.last }); i >= 0 && to > m.start {
 		if b := &m.history[i]; b.pid < 0 && (b.base < m.replicated.First || b.base >= m.replicated.Next) {
@@ -508,7 +522,7 @@ func (m *producersModel) Truncate(t *rapid.T) {
 		}
 		return
 	}
-	if to < m.first {
+	if to < m.first || to < local && m.start < local {
 		m.restart(to)
 		return
 	}
@@ -603,8 +617,12 @@ func (m *producersModel) Reopen(t *rapid.T) {
 		m.copies++
 		next := filepath.Join(m.root, fmt.Sprint(m.copies))
 		testkit.WaitForRecoveryPoint(t, m.log, slices.Max(testkit.Bases(t, m.log)))
+		m.remote.Disconnect()
+		m.remote.Settle()
 		testkit.CopyDir(t, m.dir, next)
-		require.NoError(t, m.log.Close())
+		if err := m.log.Close(); m.remote == nil || !errors.Is(err, seglog.ErrNotShipped) {
+			require.NoError(t, err)
+		}
 		require.NoError(t, os.RemoveAll(m.dir))
 		m.dir = next
 	} else {
@@ -626,12 +644,12 @@ func (m *producersModel) Reopen(t *rapid.T) {
 	m.end = at.End
 	m.watermark = m.end
 	if m.opts.Replicated {
-		m.watermark = m.start
+		m.watermark = m.log.Tiers().LocalStart // the log start, unless segments are offloaded
 	}
 	if lost == "epochs" {
 		m.epochs = nil
 		m.leader = 0
-		for _, b := range m.present() {
+		for _, b := range m.since(max(m.first, m.local)) {
 			if b.last < m.start {
 				continue
 			}
@@ -749,6 +767,10 @@ func (m *producersModel) stable() (strict, loose int64) {
 
 // Check is what holds after every step.
 func (m *producersModel) Check(t *rapid.T) {
+	m.remote.Settle()
+	if m.local = 0; m.log.Tiers().OffloadedSegments > 0 {
+		m.local = m.log.Tiers().LocalStart
+	}
 	at := m.log.Offsets()
 	require.Equal(t, m.start, at.Start)
 	require.Equal(t, m.end, at.End)

@@ -29,7 +29,14 @@ func crashAtEveryOperation(t *testing.T, opts seglog.Options, seed uint64, workl
 		states.Add(1)
 		testkit.RequireSurvived(t, c, opts, c.String())
 	}))
+	runWorkload(d, workload)
+	t.Logf("%d crash points, %d disk states", points.Load(), states.Load())
+}
+
+func runWorkload(d *testkit.Driver, workload func(d *testkit.Driver)) {
+	t := d.T
 	d.Opts.FS = d.Disk.FS()
+	d.Remote.Connect(&d.Opts)
 	l, err := seglog.Open("log", d.Opts)
 	require.NoError(t, err)
 	d.Log = l
@@ -37,7 +44,6 @@ func crashAtEveryOperation(t *testing.T, opts seglog.Options, seed uint64, workl
 	require.NoError(t, d.Model.Check(t.Context(), d.Log))
 	require.NoError(t, d.Log.Close())
 	d.Disk.OnOp(nil)
-	t.Logf("%d crash points, %d disk states", points.Load(), states.Load())
 }
 
 func TestNothingDurableIsLostInAPowerCut(t *testing.T) {

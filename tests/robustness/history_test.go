@@ -1,12 +1,15 @@
 package robustness_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -24,6 +27,7 @@ type troubled struct {
 	disk   *logtest.Disk
 	log    *seglog.Log
 	model  *logtest.Model
+	remote *testkit.Remote // nil without tiers
 	opts   seglog.Options
 	next   int
 	faulty bool // something was made to fail since the disk was last healed
@@ -37,22 +41,91 @@ func TestRandomHistoriesOfFailuresAndCrashes(t *testing.T) {
 	for seed := *testkit.HistorySeeds; seed < *testkit.HistorySeeds+uint64(*testkit.Histories); seed++ {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
-			h := &troubled{t: t, random: rand.New(rand.NewPCG(seed, 77)), model: &logtest.Model{}}
-			h.disk = logtest.NewDisk(logtest.DiskOptions{WindowsLike: h.oneIn(4)})
-			h.opts = seglog.Options{
-				RetentionTime: -1, RetentionBytes: 3000 + h.random.Int64N(5000),
-				FlushMessages: h.random.Int64N(3) * h.random.Int64N(5), MaxOpenSegments: h.random.IntN(3) * h.random.IntN(3),
-			}
-			h.mustOpen()
-			for range 60 {
-				h.step()
-				if h.oneIn(12) {
-					h.crash()
-				}
-			}
-			h.heal()
-			h.close()
+			runTroubled(t, seed, nil)
 		})
+	}
+}
+
+func TestRandomHistoriesOfFailuresAndCrashesWithTiers(t *testing.T) {
+	for seed := *testkit.HistorySeeds; seed < *testkit.HistorySeeds+uint64(*testkit.Histories/10); seed++ {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) { runTroubled(t, seed, testkit.NewRemote(seed)) })
+		})
+	}
+}
+
+func runTroubled(t *testing.T, seed uint64, remote *testkit.Remote) {
+	h := &troubled{t: t, random: rand.New(rand.NewPCG(seed, 77)), model: &logtest.Model{}, remote: remote}
+	h.disk = logtest.NewDisk(logtest.DiskOptions{WindowsLike: h.oneIn(4)})
+	h.opts = seglog.Options{
+		RetentionTime: -1, RetentionBytes: 3000 + h.random.Int64N(5000),
+		FlushMessages: h.random.Int64N(3) * h.random.Int64N(5), MaxOpenSegments: h.random.IntN(3) * h.random.IntN(3),
+	}
+	if remote != nil {
+		h.opts.Tiered, h.opts.LocalRetentionBytes = true, 1+h.random.Int64N(2)*1000
+		t.Cleanup(h.abandon)
+	}
+	h.mustOpen()
+	for range 60 {
+		if h.step(); remote != nil && h.oneIn(3) {
+			h.stepOfTiers()
+		}
+		if h.oneIn(12) {
+			h.crash()
+		}
+	}
+	h.heal()
+	if remote != nil {
+		h.crash()
+		remote.RequireTidy(t, h.log)
+	}
+	h.close()
+}
+
+// stepOfTiers may also crash at any operation of the background work.
+func (h *troubled) stepOfTiers() {
+	switch h.random.IntN(8) {
+	case 0:
+		_, err := h.log.Pack(h.t.Context(), &seglog.PackOptions{Compression: record.Snappy})
+		h.say("pack: %v", err)
+	case 1:
+		testkit.Pass(testkit.RemoteWindow)
+		h.say("a window has passed")
+	case 2:
+		if !h.faulty {
+			testkit.RequireNeedsStore(h.t, h.log, h.opts.FS)
+			h.remote.RequireRestores(h.t, h.log)
+		}
+	case 3, 4:
+		claims := h.model.Claims()
+		h.goOnAfter(claims, h.crashDuring(60, func(<-chan remains) { h.offload() }))
+	default:
+		h.offload()
+	}
+	h.look()
+}
+
+func (h *troubled) offload() {
+	ctx, cancel := context.WithTimeout(h.t.Context(), 20*time.Second) // shipping waits for a failing disk
+	defer cancel()
+	_, err := h.log.Roll()
+	if err == nil {
+		err = h.log.Offload(ctx)
+	}
+	h.say("offload: %v, %+v", err, h.log.Tiers())
+	// After a failed sync of an index, no later segment counts as flushed until the log is opened again.
+	h.require(err == nil || h.faulty || strings.Contains(err.Error(), "trim indexes"), "%v", err)
+	if err == nil && !h.faulty && !h.opts.RemoteCopyDisabled {
+		testkit.RequireAllTiered(h.t, h.log)
+	}
+}
+
+// abandon ends the background work of a tiered log whose disk is no longer used.
+func (h *troubled) abandon() {
+	if h.remote != nil && h.log != nil {
+		h.remote.Disconnect()
+		_ = h.log.Close()
 	}
 }
 
@@ -115,7 +188,12 @@ func (h *troubled) open() bool {
 		h.opts.AheadBytes = []int64{-1, 256, 4096}[h.random.IntN(3)]
 	}
 	h.opts.FS = h.disk.FS()
+	if h.remote != nil {
+		h.opts.RemoteCopyDisabled = h.oneIn(8)
+		h.remote.Connect(&h.opts)
+	}
 	l, err := seglog.Open("log", h.opts)
+	h.remote.Settle()
 	h.log = l
 	if err != nil {
 		h.say("open: %v", err)
@@ -153,6 +231,11 @@ func (h *troubled) step() {
 	within := at.Start + h.random.Int64N(at.End-at.Start+1)
 	switch h.random.IntN(22) {
 	case 0:
+		if at.Start < within && within < l.Tiers().LocalStart {
+			err := l.TruncateTo(within)
+			h.require(errors.Is(err, seglog.ErrOffloaded) || err != nil && h.faulty, "truncate to %d: %v", within, err)
+			break
+		}
 		done := h.model.Truncating(within)
 		err := l.TruncateTo(within)
 		done(err)
@@ -238,6 +321,7 @@ func (h *troubled) replicate(offset int64) {
 
 // look compares the log with the model, and opens it again if it failed.
 func (h *troubled) look() {
+	h.remote.Settle()
 	h.model.Durable(h.log.Offsets().Durable)
 	if h.faulty && h.oneIn(3) {
 		h.heal()
@@ -275,17 +359,20 @@ func (h *troubled) survived(claims logtest.Claims, killed bool) {
 // remains is what a crash left, and what the log was doing then.
 type remains struct {
 	disk   *logtest.Disk
+	remote *testkit.Remote
 	killed bool
 	during logtest.Op
 }
 
 // left is a disk as a crash may leave it.
-func left(disk *logtest.Disk, random *rand.Rand) remains {
+// The store is copied first, because it must not have what the log did after the copy of the disk.
+func left(disk *logtest.Disk, remote *testkit.Remote, random *rand.Rand) remains {
+	r := remains{remote: remote.Clone()}
 	if random.IntN(3) == 0 {
-		return remains{disk: disk.Kill(), killed: true}
+		r.disk, r.killed = disk.Kill(), true
+		return r
 	}
 	n := random.IntN(8)
-	var r remains
 	for r.disk = range disk.States(n+1, random.Uint64()) {
 		if n == 0 {
 			break
@@ -296,50 +383,61 @@ func left(disk *logtest.Disk, random *rand.Rand) remains {
 }
 
 // crash ends the process, and perhaps once more the ones that open the log then.
-func (h *troubled) crash() {
-	claims := h.model.Claims()
-	crashed := left(h.disk, h.random)
-	killed := crashed.killed
-	h.disk = crashed.disk
-	h.heal()
-	h.say("crash, killed %v", killed)
-	for h.oneIn(2) {
-		crashed = h.crashWhileOpening()
-		killed = killed && crashed.killed
-		h.disk = crashed.disk
+func (h *troubled) crash() { h.goOnAfter(h.model.Claims(), left(h.disk, h.remote, h.random)) }
+
+func (h *troubled) goOnAfter(claims logtest.Claims, crashed remains) {
+	killed := true
+	for {
+		if h.abandon(); h.remote != nil {
+			h.remote.Store = crashed.remote.Store
+		}
+		h.disk, killed = crashed.disk, killed && crashed.killed
 		h.heal()
 		h.say("crash at %v, killed %v", crashed.during, crashed.killed)
+		if !h.oneIn(2) {
+			break
+		}
+		crashed = h.crashWhileOpening()
 	}
 	h.mustOpen()
 	h.survived(claims, killed)
 }
 
 // crashWhileOpening ends the process at some operation of an open, or of what the log
-// does in the background right after it: the hook shares nothing with the test but a
-// channel.
+// does in the background right after it.
 func (h *troubled) crashWhileOpening() remains {
-	disk, random, operations := h.disk, rand.New(rand.NewPCG(h.random.Uint64(), 0)), 1+h.random.IntN(25)
+	return h.crashDuring(25, func(crashed <-chan remains) {
+		if h.oneIn(4) {
+			h.fail()
+		}
+		if opened := h.open(); !opened {
+			h.require(h.faulty, "the log does not open")
+		} else if len(crashed) == 0 && h.oneIn(2) {
+			_ = h.close()
+		}
+	})
+}
+
+// crashDuring ends the process at one of the first operations of the function `do`, or after it. The hook
+// shares nothing with the test but a channel.
+func (h *troubled) crashDuring(most int, do func(crashed <-chan remains)) remains {
+	disk, random, operations := h.disk, rand.New(rand.NewPCG(h.random.Uint64(), 0)), 1+h.random.IntN(most)
+	remote := h.remote
 	crashed := make(chan remains, 1)
 	disk.OnOp(func(op logtest.Op) {
 		if operations--; operations == 0 {
-			r := left(disk, random)
+			r := left(disk, remote, random)
 			r.during = op
 			crashed <- r
 		}
 	})
 	defer disk.OnOp(nil)
-	if h.oneIn(4) {
-		h.fail()
-	}
-	if opened := h.open(); !opened {
-		h.require(h.faulty, "the log does not open")
-	} else if len(crashed) == 0 && h.oneIn(2) {
-		_ = h.close()
-	}
+	do(crashed)
+	remote.Settle()
 	select {
 	case r := <-crashed:
 		return r
 	default:
-		return remains{disk: disk.Kill(), killed: true}
+		return remains{remote: remote.Clone(), disk: disk.Kill(), killed: true}
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
@@ -28,7 +29,7 @@ func TestAnyHistoryIsThatOfASliceOfRecords(t *testing.T) {
 	t.Parallel()
 	root := t.TempDir()
 	rapid.Check(t, func(t *rapid.T) {
-		m := newModel(t, root)
+		m := newModel(t, root, nil)
 		defer m.clear()
 		t.Repeat(rapid.StateMachineActions(m))
 		m.CleanReopen(t)
@@ -54,6 +55,7 @@ type model struct {
 	root, dir string
 	opts      seglog.Options
 	log       *seglog.Log
+	remote    *testkit.Remote // nil without tiers
 
 	start, end int64
 	first      int64 // base offset of the first segment
@@ -63,10 +65,10 @@ type model struct {
 	emptied    bool               // an index was, which is legal and stays so
 }
 
-func newModel(t *rapid.T, root string) *model {
+func newModel(t *rapid.T, root string, remote *testkit.Remote) *model {
 	dir, err := os.MkdirTemp(root, "model")
 	require.NoError(t, err)
-	m := &model{root: dir, dir: filepath.Join(dir, "0"), opts: seglog.Options{
+	m := &model{remote: remote, root: dir, dir: filepath.Join(dir, "0"), opts: seglog.Options{
 		SegmentBytes:       rapid.SampledFrom([]int64{400, 1500, 1 << 20}).Draw(t, "segment bytes"),
 		SegmentIndexBytes:  rapid.SampledFrom([]int{0, 0, 24, 100}).Draw(t, "segment index bytes"),
 		IndexIntervalBytes: rapid.SampledFrom([]int{1, 100, 4096}).Draw(t, "index interval"),
@@ -79,14 +81,20 @@ func newModel(t *rapid.T, root string) *model {
 		TimestampAfterMax:  -1,
 		AheadBytes:         rapid.SampledFrom([]int64{-1, 1000, 8192}).Draw(t, "ahead bytes"),
 	}}
+	if remote != nil {
+		drawTiers(t, &m.opts)
+		m.opts.Compression = remote.Codec(m.opts.Compression)
+	}
 	m.open(t)
 	m.start, m.end, m.first = m.opts.StartOffset, m.opts.StartOffset, m.opts.StartOffset
 	return m
 }
 
 func (m *model) open(t *rapid.T) {
+	m.remote.Connect(&m.opts)
 	l, err := seglog.Open(m.dir, m.opts)
 	require.NoError(t, err)
+	m.remote.Settle()
 	m.log, m.replicated = l, seglog.OffsetRange{}
 }
 
@@ -108,6 +116,10 @@ var (
 			Value: blobs.Draw(t, "value"), Headers: headers.Draw(t, "headers")}
 	})
 )
+
+func (m *model) codec(t *rapid.T) record.Codec {
+	return m.remote.Codec(record.Codec(rapid.IntRange(0, 4).Draw(t, "codec")))
+}
 
 // add notes a batch whose records have their offsets.
 func (m *model) add(base, last, newest int64, list []seglog.Record, control bool) {
@@ -153,7 +165,7 @@ func (m *model) Append(t *rapid.T) {
 
 func (m *model) AppendBatch(t *rapid.T) {
 	list := rapid.SliceOfN(records, 1, 5).Draw(t, "records")
-	b := record.NewBuilder(record.BuilderOptions{Codec: record.Codec(rapid.IntRange(0, 4).Draw(t, "codec"))})
+	b := record.NewBuilder(record.BuilderOptions{Codec: m.codec(t)})
 	for _, r := range list {
 		require.NoError(t, b.Append(r))
 	}
@@ -184,7 +196,7 @@ func (m *model) AppendReplicated(t *rapid.T) {
 			bytes = testkit.Marker(t, base, 5, record.Abort)
 			b = modelBatch{base, base, 20, []seglog.Record{{Offset: base, Timestamp: 20}}, true, true}
 		default:
-			b, bytes = sparseBatch(t, base)
+			b, bytes = sparseBatch(t, base, m.codec(t))
 		}
 		set = append(set, bytes...)
 		added = append(added, b)
@@ -206,8 +218,8 @@ func (m *model) AppendReplicated(t *rapid.T) {
 }
 
 // sparseBatch is a batch that compaction has been at.
-func sparseBatch(t *rapid.T, base int64) (modelBatch, []byte) {
-	b := record.NewBuilder(record.BuilderOptions{BaseOffset: base, Codec: record.Codec(rapid.IntRange(0, 4).Draw(t, "codec"))})
+func sparseBatch(t *rapid.T, base int64, codec record.Codec) (modelBatch, []byte) {
+	b := record.NewBuilder(record.BuilderOptions{BaseOffset: base, Codec: codec})
 	out := modelBatch{base: base, newest: record.NoTimestamp}
 	offset := base + int64(rapid.IntRange(0, 1).Draw(t, "removed first"))
 	for _, r := range rapid.SliceOfN(records, 1, 4).Draw(t, "records") {
@@ -249,7 +261,12 @@ func (m *model) Sync(t *rapid.T) {
 
 func (m *model) Truncate(t *rapid.T) {
 	to := max(0, rapid.Int64Range(m.first-2, m.end+2).Draw(t, "to"))
+	local := m.log.Tiers().LocalStart
 	err := m.log.TruncateTo(to)
+	if m.start < to && to < local {
+		require.ErrorIs(t, err, seglog.ErrOffloaded)
+		return
+	}
 	if i := slices.IndexFunc(m.batches, func(b modelBatch) bool { return b.base < to && to <= b.last }); i >= 0 && to > m.start {
 		b := &m.batches[i]
 		below := slices.DeleteFunc(slices.Clone(b.records), func(r seglog.Record) bool { return r.Offset >= to })
@@ -268,7 +285,7 @@ func (m *model) Truncate(t *rapid.T) {
 	require.NoError(t, err)
 	switch {
 	case to >= m.end:
-	case to < m.first:
+	case to < m.first, to < local && m.start < local:
 		m.restart(to)
 	default:
 		m.cutFrom(to)
@@ -316,6 +333,10 @@ func (m *model) forgetLeading(t *rapid.T) {
 
 // Retention follows the three rules over the segments as they are.
 func (m *model) Retention(t *rapid.T) {
+	if m.remote != nil { // retention keeps what is not shipped
+		require.NoError(t, m.log.Ship(t.Context()))
+		m.remote.Settle()
+	}
 	all := testkit.Segments(t, m.log)
 	total, excess := int64(0), int64(0)
 	for _, s := range all {
@@ -464,8 +485,12 @@ func (m *model) kill(t *rapid.T) {
 	testkit.WaitForRecoveryPoint(t, m.log, m.active(t))
 	m.copies++
 	next := filepath.Join(m.root, fmt.Sprint(m.copies))
+	m.remote.Disconnect()
+	m.remote.Settle()
 	testkit.CopyDir(t, m.dir, next)
-	require.NoError(t, m.log.Close())
+	if err := m.log.Close(); m.remote == nil || !errors.Is(err, seglog.ErrNotShipped) {
+		require.NoError(t, err)
+	}
 	require.NoError(t, os.RemoveAll(m.dir))
 	m.dir = next
 }
@@ -479,6 +504,7 @@ func (m *model) harmIndexes(t *rapid.T) {
 	}
 	paths, err := filepath.Glob(filepath.Join(m.dir, "*"+suffix))
 	require.NoError(t, err)
+	paths = slices.DeleteFunc(paths, func(path string) bool { return filepath.Base(path) == layout.OffloadedName })
 	if len(paths) == 0 {
 		return
 	}
@@ -659,6 +685,7 @@ func (m *model) MaxTimestamp(t *rapid.T) {
 
 // Check is what holds after every step.
 func (m *model) Check(t *rapid.T) {
+	m.remote.Settle()
 	at := m.log.Offsets()
 	require.Equal(t, m.start, at.Start)
 	require.Equal(t, m.end, at.End)
@@ -685,7 +712,9 @@ func (m *model) Check(t *rapid.T) {
 			}
 		}
 		require.Equal(t, newest, s.MaxTimestamp, "segment %d", s.BaseOffset)
-		total += s.Size
+		if !s.Offloaded {
+			total += s.Size
+		}
 	}
 	require.Equal(t, m.first, all[0].BaseOffset)
 	size, err := m.log.Size()

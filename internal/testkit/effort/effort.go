@@ -6,6 +6,7 @@ package effort
 import (
 	"flag"
 	"iter"
+	"os"
 	"runtime/debug"
 
 	_ "pgregory.net/rapid" // so that every package of tests accepts its flags
@@ -47,4 +48,12 @@ func Some[T any](cases iter.Seq[T]) iter.Seq[T] {
 			i++
 		}
 	}
+}
+
+// Long returns the argument `full` if SEGLOG_LONG is set, as .ci/long does, and `short` otherwise.
+func Long[T any](short, full T) T {
+	if os.Getenv("SEGLOG_LONG") != "" {
+		return full
+	}
+	return short
 }
