@@ -170,6 +170,7 @@ func (c *Cleaner) setAside(l *Log, err error) {
 		return
 	}
 	l.logger().Error("compaction failed; the log is marked uncleanable", "cause", err)
+	l.tellOwnerOfDamage(err)
 	if c.report != nil {
 		c.report(l, CompactResult{}, err)
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/seglog/seglog/internal/journal"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/logfiles"
+	"github.com/seglog/seglog/internal/scrub"
 	"github.com/seglog/seglog/internal/topicconfig"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/internal/waiting"
@@ -37,6 +38,7 @@ import (
 //   - Make smaller: [Dir.DeletePartition], [Dir.Maintain], [Dir.Clean].
 //   - Operate: [Dir.Stats], [Dir.CleanerStats], [Dir.CheckFiles], [Dir.KeepSynced],
 //     [Dir.Close].
+//   - Find damage: [Dir.Scrub], [Dir.Damage], [Dir.ScrubStats].
 //   - Back up: [Dir.Backup], [Dir.Ship], [Dir.RemoteStats].
 type Dir struct {
 	path string
@@ -67,6 +69,7 @@ type Dir struct {
 	checkpoints  checkpoints
 	maintenance  maintenance
 	cleaner      *Cleaner
+	scrubber     *scrub.Scrubber
 	topics       *topicconfig.Set[Options]
 	journal      *journal.Journal // nil without DirOptions.Journal
 	deletions    *deletions.List
@@ -120,6 +123,7 @@ func openDir(path string, opts DirOptions) (*Dir, error) {
 	d.unsynced.added = make(chan struct{}, 1)
 	d.deletions = deletions.New(opts.FS, path)
 	d.initMaintenance()
+	d.scrubber = d.newScrubber()
 	if d.cleaner, err = d.newCleaner(); err != nil {
 		return nil, err
 	}
@@ -196,6 +200,7 @@ func (d *Dir) start(given Options) error {
 		return err
 	}
 	d.startMaintenance()
+	d.startScrubber()
 	d.logger().Info("opened", "clean", d.wasClean, "partitions", len(d.mu.partitions))
 	return nil
 }

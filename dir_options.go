@@ -95,8 +95,14 @@ type DirOptions struct {
 	// RemovalBytesPerSecond limits how fast the files of deleted segments and
 	// partitions are removed. Default: no limit.
 	RemovalBytesPerSecond int64
+	// ScrubInterval is seglog.scrub.interval.ms: the time between the beginnings of two rounds of the
+	// background scrub, which reads all local segments to find damage. See Dir.Scrub. A negative
+	// value turns the background scrub off. Default: 7 days.
+	ScrubInterval time.Duration
+	// ScrubBytesPerSecond is seglog.scrub.bytes.per.second: how fast the scrub reads. Default: 8 MiB.
+	ScrubBytesPerSecond int64
 	// ManualMaintenance turns all background work off, Options.FlushInterval included.
-	// You call Maintain or Clean instead.
+	// You call Maintain, Clean and Scrub instead.
 	ManualMaintenance bool
 
 	// ReadOnly opens an existing directory without taking its lock or changing a byte, even while a
@@ -136,6 +142,8 @@ type DirOptions struct {
 type DirEvents struct {
 	// SetAside is called when a partition cannot be opened.
 	SetAside func(topic string, partition int32, cause error)
+	// Damaged is called when a segment is added to Dir.Damage.
+	Damaged func(SegmentDamage)
 	// Cleaned is called when the Dir has compacted a log.
 	Cleaned func(topic string, partition int32, result CompactResult)
 	// Uncleanable is called when a log cannot be compacted. Compaction is retried after a few
@@ -180,6 +188,8 @@ const (
 	defaultHighWatermarkCheckpoint = 5 * time.Second
 	defaultProducerExpirationCheck = 10 * time.Minute
 	defaultCleanerBackoff          = 15 * time.Second
+	defaultScrubInterval           = 7 * 24 * time.Hour
+	defaultScrubBytesPerSecond     = 8 << 20
 )
 
 func (o DirOptions) resolve() (DirOptions, error) {
@@ -194,6 +204,8 @@ func (o DirOptions) resolve() (DirOptions, error) {
 	setDefault(&o.HighWatermarkCheckpointInterval, defaultHighWatermarkCheckpoint)
 	setDefault(&o.ProducerExpirationCheckInterval, defaultProducerExpirationCheck)
 	setDefault(&o.CleanerBackoff, defaultCleanerBackoff)
+	setDefault(&o.ScrubInterval, defaultScrubInterval)
+	setDefault(&o.ScrubBytesPerSecond, defaultScrubBytesPerSecond)
 	if o.FS == nil {
 		o.FS = vfs.OS
 	}
@@ -210,6 +222,7 @@ func (o DirOptions) resolve() (DirOptions, error) {
 		inRange("ProducerExpirationCheckInterval", o.ProducerExpirationCheckInterval, time.Millisecond, math.MaxInt64),
 		inRange("CleanerBackoff", o.CleanerBackoff, time.Millisecond, math.MaxInt64),
 		inRange("RemovalBytesPerSecond", o.RemovalBytesPerSecond, 0, math.MaxInt64),
+		inRange("ScrubBytesPerSecond", o.ScrubBytesPerSecond, 1, math.MaxInt64),
 		identityFits(o.Identity),
 		o.Remote.resolve(o.ReadOnly),
 	}

@@ -100,6 +100,7 @@ func (l *Log) notifyOpened() {
 	}
 	for _, err := range r.Damaged {
 		attrs = append(attrs, "damaged", err.Error())
+		l.tellOwnerOfDamage(err)
 	}
 	for _, m := range r.Missing {
 		attrs = append(attrs, "missing", m.String())
@@ -175,6 +176,7 @@ func (l *Log) notifyDamaged(err error) error {
 		if l.notified.logged.isNew(damage) {
 			l.logger().Warn("damage in the log", "cause", damage)
 		}
+		l.tellOwnerOfDamage(damage)
 		// TryLock, because a callback that reads the log may hit the same damage.
 		if f := l.opts.Events.Damaged; f != nil && l.notified.damage.TryLock() {
 			defer l.notified.damage.Unlock()
@@ -182,6 +184,13 @@ func (l *Log) notifyDamaged(err error) error {
 		}
 	}
 	return err
+}
+
+// tellOwnerOfDamage adds err to Dir.Damage, if err is a *CorruptionError and the log has a Dir.
+func (l *Log) tellOwnerOfDamage(err error) {
+	if damage := (*CorruptionError)(nil); l.owner != nil && errors.As(err, &damage) {
+		l.owner.reportDamage(l, damage)
+	}
 }
 
 // Recovery is what Open found in the directory and did about it.

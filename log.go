@@ -214,6 +214,7 @@ type dirServices interface {
 
 	reportFailure(what string, err error)
 	reportLate(Transaction)
+	reportDamage(*Log, *CorruptionError)
 	replicaChanged() (otherNodes []int32)
 }
 

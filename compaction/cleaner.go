@@ -8,6 +8,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
@@ -125,7 +126,7 @@ type Cleaner struct {
 	keys    *KeyMap
 	hashes  []keyHash // hashes of the keys that are about to be put in the map
 	offsets []int64   // offsets of the same keys
-	pace    pace
+	pace    waiting.Pace
 	w       rewriter
 	buf     []byte // the writer's buffer, reused from group to group
 
@@ -143,7 +144,7 @@ func New(o Options) (*Cleaner, error) {
 	if o.LoadFactor == 0 {
 		o.LoadFactor = defaultLoadFactor
 	}
-	c := &Cleaner{opts: o, pace: pace{bytesPerSecond: o.BytesPerSecond}, segmentBytes: segment.MaxBytes}
+	c := &Cleaner{opts: o, pace: waiting.Pace{BytesPerSecond: o.BytesPerSecond}, segmentBytes: segment.MaxBytes}
 	switch {
 	case !(o.LoadFactor > 0 && o.LoadFactor <= 1):
 		return nil, fmt.Errorf("load factor %v, want above 0, up to 1", o.LoadFactor)
@@ -402,7 +403,7 @@ func (c *Cleaner) step(ctx context.Context, n int, p Progress) error {
 	if c.unreported >= progressBytes {
 		c.reportProgress(p)
 	}
-	return c.pace.take(ctx, n)
+	return c.pace.Take(ctx, n)
 }
 
 func (c *Cleaner) reportProgress(p Progress) {

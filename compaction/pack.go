@@ -7,6 +7,7 @@ import (
 	"io"
 	"slices"
 
+	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
@@ -25,7 +26,7 @@ type Packer struct {
 	// Progress, if not nil, is called periodically with the bytes of the segment rewritten so far.
 	Progress func(done int64)
 
-	pace   pace
+	pace   waiting.Pace
 	joiner joiner
 }
 
@@ -69,7 +70,7 @@ func (p *Packer) write(ctx context.Context, r *run, out *packed) error {
 	if err := out.put(bytes); err != nil {
 		return err
 	}
-	return p.pace.take(ctx, len(bytes))
+	return p.pace.Take(ctx, len(bytes))
 }
 
 // Split rewrites Round.Sources[i] so that no batch has offsets on both sides of offset.
@@ -125,7 +126,7 @@ func (p *Packer) eachBatch(ctx context.Context, i int, do func(record.Batch) err
 	if err != nil {
 		return err
 	}
-	if p.pace.bytesPerSecond = p.BytesPerSecond; p.Round.Acquire == nil {
+	if p.pace.BytesPerSecond = p.BytesPerSecond; p.Round.Acquire == nil {
 		p.Round.Acquire = (*segment.Segment).Acquire
 	}
 	var scan segment.Scanner
@@ -136,7 +137,7 @@ func (p *Packer) eachBatch(ctx context.Context, i int, do func(record.Batch) err
 			return damaged(s.seg, &scan, b, bad.error)
 		}
 		// A dry run may read the active segment, which grows meanwhile.
-		if err = cmp.Or(err, p.pace.take(ctx, b.Size())); err != nil || p.DryRun && b.NextOffset() == p.Round.Next {
+		if err = cmp.Or(err, p.pace.Take(ctx, b.Size())); err != nil || p.DryRun && b.NextOffset() == p.Round.Next {
 			return err
 		}
 		scan.Advance()

@@ -33,6 +33,9 @@ type segmentCheck struct {
 	only   layout.Kind // unless Unknown, report only problems in this kind of file
 	alone  bool        // there is no log file, just the index that `only` selects
 
+	// size, if not nil, returns the bytes that the writer has completed. See Segment.Size.
+	size func() (int64, error)
+
 	doubts     []Problem // damage that a second pass must confirm before it is reported
 	confirming bool      // this is the second pass, which reports nothing
 
@@ -99,7 +102,7 @@ func (s *segmentCheck) confirm() error {
 	}
 	again := s.v.newSegmentCheck(s.base, s.suffix)
 	again.last, again.left, again.only, again.alone = s.last, s.left, s.only, s.alone
-	again.ctx, again.confirming = s.ctx, true
+	again.ctx, again.size, again.confirming = s.ctx, s.size, true
 	again.attempt()
 	if again.err != nil {
 		return again.err
@@ -132,7 +135,9 @@ func (s *segmentCheck) attempt() {
 	}
 	if s.err = s.open(); s.err != nil {
 		// A writer may have removed the segment since the directory was listed.
-		if s.gone = errors.Is(s.err, fs.ErrNotExist); s.gone && s.v.writer() {
+		if s.gone = errors.Is(s.err, fs.ErrNotExist); s.gone && s.size != nil {
+			s.err = s.report(Damage, "read_error", -1, s.base, 0, "the file of the segment is missing")
+		} else if s.gone && s.v.writer() {
 			s.err = nil
 		}
 		return
@@ -154,7 +159,13 @@ func (s *segmentCheck) open() error {
 	if err != nil {
 		return errors.Join(err, f.Close())
 	}
-	s.log, s.bytes, s.end = f, info.Size(), info.Size()
+	size := info.Size()
+	if s.size != nil {
+		if size, err = s.size(); err != nil {
+			return errors.Join(err, f.Close())
+		}
+	}
+	s.log, s.bytes, s.end = f, size, size
 	return nil
 }
 
@@ -211,7 +222,7 @@ func (s *segmentCheck) part(part segment.Part) error {
 		}
 		return s.batch(b, part.Position)
 	}
-	if s.last && s.left && s.next >= s.v.Closed {
+	if s.last && s.left && s.size == nil && s.next >= s.v.Closed {
 		part = s.walker.EndBegun()
 	}
 	unfinished, err := s.unfinished(part)
@@ -232,7 +243,9 @@ func (s *segmentCheck) part(part segment.Part) error {
 		err = s.report(Note, "in_progress", part.Position, s.next, part.Size, "the last %d bytes %s", part.Size, what)
 	} else {
 		p := s.damage(part)
-		if err := s.crashed(part, &p); err != nil {
+		if s.size != nil { // the writer has completed these bytes, so no crash explains them
+			p.Severity = Damage
+		} else if err := s.crashed(part, &p); err != nil {
 			return err
 		}
 		err = s.emit(layout.Log, p)
@@ -246,6 +259,9 @@ func (s *segmentCheck) part(part segment.Part) error {
 // unfinished reports whether a writer may still be writing the part: it is last in the file, or only
 // preallocated space follows it.
 func (s *segmentCheck) unfinished(part segment.Part) (bool, error) {
+	if s.size != nil {
+		return false, nil
+	}
 	if part.Kind == segment.Zeros && s.v.writer() {
 		return true, nil // the writer has yet to trim the preallocated space
 	}
@@ -319,7 +335,7 @@ func (s *segmentCheck) damage(part segment.Part) Problem {
 	case part.Kind == segment.Zeros:
 		s.torn, s.reach = true, part.Reach(s.next)
 		p.Kind, p.Detail = "zero_tail", fmt.Sprintf("%d zero bytes at position %d", part.Size, part.Position)
-		if s.left {
+		if s.left && s.size == nil {
 			p.Severity = Warning
 			p.Detail += ", preallocated or left by a crash; the next open truncates them"
 		}
@@ -346,6 +362,10 @@ func (s *segmentCheck) shortened(pos int64, err error) error {
 		return fmt.Errorf("%s became shorter while it was read, so check it again: %w", s.name, err)
 	}
 	s.torn = true
+	if s.size != nil {
+		s.suspect(s.next)
+		return s.report(Damage, "missing_end", pos, s.next, 0, "the file is shorter than the %d bytes that were written", s.end)
+	}
 	return s.report(Note, "in_progress", pos, s.next, 0, "the log was truncated while it was read")
 }
 

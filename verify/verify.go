@@ -322,13 +322,7 @@ func (v *verification) join(before, job *segmentCheck, txns *openTxns) error {
 			return err
 		}
 	}
-	if before.next > job.base {
-		return v.found(before.base, Problem{
-			Severity: Damage, Kind: "segment_overlap", File: before.name, Position: before.lastPos, Offset: before.next - 1, Entry: -1,
-			Detail: fmt.Sprintf("the segment ends at offset %d, but the next one begins at %d", before.next-1, job.base),
-		})
-	}
-	return nil
+	return v.overlap(before, job.base)
 }
 
 // left reports whether a writer has removed the segment from the log since the directory was listed.

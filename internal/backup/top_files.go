@@ -35,7 +35,8 @@ const (
 )
 
 // TopFiles tracks the files at the top of a log directory: seglog's own files, and any others, such as
-// a server's users file. It omits the offset checkpoints, because a restore generates them.
+// a server's users file. It omits the offset checkpoints, because a restore generates them,
+// and the state of the scrub, which describes this disk only.
 type TopFiles struct {
 	fs         vfs.FS
 	dir        string
@@ -149,7 +150,8 @@ func isBackedUp(fsys vfs.FS, dir string, e fs.DirEntry) bool {
 	name := e.Name()
 	f, _ := layout.ParseFile(name)
 	switch name {
-	case layout.LogStartName, layout.HighWatermarkName, layout.RecoveryPointName, layout.CleanerOffsetName, layout.CleanShutdownName, layout.RemoteStateName:
+	case layout.LogStartName, layout.HighWatermarkName, layout.RecoveryPointName, layout.CleanerOffsetName, layout.CleanShutdownName, layout.RemoteStateName,
+		layout.ScrubStateName:
 		return false
 	}
 	return e.Type()&^fs.ModeSymlink == 0 && f.State == layout.Live && !vfs.IsDir(fsys, dir, e) && isName(name) && name == strings.ToValidUTF8(name, "") &&

@@ -21,6 +21,9 @@ const (
 	strayDirSuffix   = "-stray"
 )
 
+// ScrubStateName is the file in which a log directory keeps the progress and findings of its scrub.
+const ScrubStateName = "seglog.scrub"
+
 // ErrName matches every *NameError with errors.Is.
 var ErrName = errors.New("name breaks a rule of the directory layout")
 

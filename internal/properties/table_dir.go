@@ -1,6 +1,9 @@
 package properties
 
-import "math"
+import (
+	"cmp"
+	"math"
+)
 
 // MaxRecoveryThreads is the maximum value of DirOptions.RecoveryThreads.
 const MaxRecoveryThreads = 1 << 16
@@ -11,6 +14,7 @@ func anything(string) (string, bool) { return "", true }
 // because its caller names the directory and creates the partitions.
 func dirRows() []*Setting {
 	often := zeroAs(millisecond)
+	offOrOften := func(n int64) int64 { return cmp.Or(n, millisecond) }
 	return []*Setting{
 		{Name: "log.initial.task.delay.ms", Type: Long, Default: "30000", In: longs(0), Dir: "InitialTaskDelay", Store: often, Origin: Internal,
 			Doc: "Time from the start to the first retention and compaction."},
@@ -30,6 +34,10 @@ func dirRows() []*Setting {
 			Doc: "Logs that are opened or closed at a time."},
 		{Name: "seglog.max.open.segments", Type: Int, Default: "32768", In: ints(1), Dir: "MaxOpenSegments", Origin: Seglog,
 			Doc: "Segments with open files. A partition in use has at least one, which takes three descriptors. The default is lower where the limits of open files and of mappings demand it."},
+		{Name: "seglog.scrub.interval.ms", Type: Long, Default: "604800000", In: longs(-1), Dir: "ScrubInterval", Store: offOrOften, Negative: "-1", Origin: Seglog,
+			Doc: "Time between rounds of the scrub, which reads all local segments to find damage. -1 turns the scrub off."},
+		{Name: "seglog.scrub.bytes.per.second", Type: Long, Default: "8388608", In: longs(1), Dir: "ScrubBytesPerSecond", Origin: Seglog,
+			Doc: "Speed of the scrub."},
 		{Name: "remote.log.index.file.cache.total.size.bytes", Type: Long, Default: "1073741824", In: longs(1), Dir: "Remote.CacheBytes", Store: within(1<<20, math.MaxInt64/8), Dynamic: true,
 			Doc: "Disk space for what was read from remote segments. Unlike in Kafka, it covers records as well as indexes. Less than 1 MiB counts as 1 MiB."},
 		{Name: "log.flush.offset.checkpoint.interval.ms", Type: Int, Default: "60000", In: longs(0), Dir: "RecoveryCheckpointInterval", Store: often,
