@@ -193,6 +193,7 @@ func (d *Dir) start(given Options) error {
 	if err := d.list(); err != nil {
 		return err
 	}
+	d.warnOfMissingPartitions()
 	if err := d.loadDeletions(); err != nil {
 		return err
 	}

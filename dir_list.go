@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/waiting"
 )
 
@@ -86,6 +87,27 @@ func (d *Dir) Leftovers() []PartitionInfo {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
 	return slices.SortedFunc(slices.Values(d.mu.others), func(a, b PartitionInfo) int { return strings.Compare(a.Name, b.Name) })
+}
+
+// warnOfMissingPartitions logs the partitions that the checkpoints list but that have no directory. The
+// next checkpoints drop their lines, so the warning appears at one start only.
+func (d *Dir) warnOfMissingPartitions() {
+	d.checkpoints.Lock()
+	listed := slices.Concat(d.checkpoints.high.Lines(), d.checkpoints.recovery.Lines())
+	d.checkpoints.Unlock()
+	leftovers, warned := d.Leftovers(), map[topicPartition]bool{}
+	for _, line := range listed {
+		tp := topicPartition{line.Topic, line.Partition}
+		// A crash may have come between the renaming of a deleted partition and the next checkpoint.
+		renamed := func(i PartitionInfo) bool {
+			truncated := len(i.Name) == layout.MaxName && strings.HasPrefix(tp.topic, i.Topic)
+			return i.State != PartitionUnknown && i.Partition == tp.partition && (i.Topic == tp.topic || truncated)
+		}
+		if _, err := d.partition(tp); err != nil && !warned[tp] && !slices.ContainsFunc(leftovers, renamed) {
+			warned[tp] = true
+			d.logger().Warn("the directory of a partition is missing, with all its records", "topic", tp.topic, "partition", tp.partition, "checkpointed_offset", line.Offset)
+		}
+	}
 }
 
 // Topics lists the topics that have a live or set-aside partition.

@@ -10,9 +10,9 @@ import (
 const (
 	// maxTopic is the longest topic name that Kafka allows (Topic.java).
 	maxTopic = 249
-	// maxName is the longest file name that common file systems allow. To fit this limit, Kafka
+	// MaxName is the longest file name that common file systems allow. To fit this limit, Kafka
 	// truncates the topic in the name of a directory that it is about to remove.
-	maxName = 255
+	MaxName = 255
 	// idDigits is the length of a UUID in hexadecimal without dashes.
 	idDigits = 32
 
@@ -98,7 +98,7 @@ func ParseDir(name string) (Dir, error) {
 	if dir.Partition, err = ParsePartition(plain[dash+1:]); err != nil {
 		return Dir{}, &NameError{name, RulePartition}
 	}
-	if len(name) > maxName {
+	if len(name) > MaxName {
 		return Dir{}, &NameError{name, RuleLength}
 	}
 	return dir, nil
@@ -136,13 +136,13 @@ func (d Dir) Name() (string, error) {
 	if rule := d.brokenRule(); rule != "" {
 		return "", &NameError{name, rule}
 	}
-	if len(name) <= maxName {
+	if len(name) <= MaxName {
 		return name, nil
 	}
 	if d.State == Live || d.State == Future {
 		return "", &NameError{name, RuleLength}
 	}
-	return d.Topic[:maxName-len(tail)] + tail, nil
+	return d.Topic[:MaxName-len(tail)] + tail, nil
 }
 
 func (d Dir) brokenRule() Rule {
