@@ -137,6 +137,9 @@ func (c *capture) cut(path string, topicID [16]byte, grown bool) (backup.Cut, er
 	} else if v.offloads() {
 		from, state.LocalStart = v.local, 0
 		for s := range v.offloaded(v.start) {
+			if len(cut.Files) == 1 { // an empty first segment has no remote copy
+				state.Start = max(state.Start, s.BaseOffset)
+			}
 			cut.Files = append(cut.Files, c.files.remoteSource(s))
 		}
 	}

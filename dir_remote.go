@@ -64,12 +64,16 @@ func (d *Dir) findOffloaded() error {
 	return err
 }
 
+// keepTiers runs one round of tiering in each log. A round mostly waits for the store, so several run at a
+// time.
 func (d *Dir) keepTiers(ctx context.Context) {
+	var logs []*Log
 	for _, p := range d.all() {
-		if l := p.log.Load(); l != nil && ctx.Err() == nil {
-			l.keepTiers(ctx, filepath.Base(p.path))
+		if l := p.log.Load(); l != nil && l.hasTiering() {
+			logs = append(logs, l)
 		}
 	}
+	inParallel(parallelTiering, len(logs), func(i int) { logs[i].keepTiers(ctx, filepath.Base(logs[i].files.Path)) })
 }
 
 // stopShipping stops the background uploads, and opens the logs that the final shipment needs.

@@ -75,9 +75,19 @@ type searchedLog struct {
 	generation, to int64
 }
 
-func (s searchedLog) Start() int64                          { return s.log.logStart() }
-func (s searchedLog) Segment(offset int64) (from, to int64) { return s.log.set().Around(offset) }
-func (s searchedLog) Changed(err error) bool                { return recordsWentAway(err) }
+func (s searchedLog) Start() int64           { return s.log.logStart() }
+func (s searchedLog) Changed(err error) bool { return recordsWentAway(err) }
+
+func (s searchedLog) Segment(offset int64) (from, to int64) {
+	v := s.log.view.Load()
+	for r := range v.offloaded(offset) {
+		if r.BaseOffset > offset {
+			return 0, r.BaseOffset
+		}
+		return r.BaseOffset, r.Next
+	}
+	return v.set.Around(offset)
+}
 
 func (s searchedLog) Records(ctx context.Context, from, to int64, committed bool) iter.Seq2[Record, error] {
 	if committed {

@@ -102,7 +102,7 @@ func copyChecked(c *segment.Scanner, buf []byte, maxBytes int, limit int64, hard
 			return e, buf, err
 		}
 		if e.Bytes == 0 {
-			buf = slices.Grow(buf, int(min(int64(maxBytes), c.End()-c.Position(), maxRemoteRead)))
+			buf = slices.Grow(buf, int(min(int64(max(maxBytes, 0)), c.End()-c.Position(), maxRemoteRead)))
 		}
 		buf = append(buf, b.Bytes()...)
 		if e.Bytes, e.Next, e.Transactional = len(buf), h.LastOffset+1, e.Transactional || h.Transactional; e.Bytes >= maxRemoteRead {

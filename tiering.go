@@ -21,7 +21,7 @@ import (
 const (
 	// maxTieredSegments and maxTieredBytes limit one round of a log, so that other logs get their turn.
 	maxTieredSegments, maxTieredBytes = 256, 4 << 30
-	// parallelTiering is how many segments of a log are read and completed at a time.
+	// parallelTiering is how many logs are tiered at a time, and how many segments of each log.
 	parallelTiering = 8
 	// tieringPause is how many intervals pass before a log that has not changed checks its local limits
 	// again, or repeats work that has failed.
@@ -49,7 +49,8 @@ func (l *Log) offload(ctx context.Context) error {
 	if err == nil {
 		_, err = l.flushSealed()
 	}
-	// A round that finds an object lost changes nothing, so it takes two such rounds to be sure.
+	// Repeat until two rounds in a row have tiered nothing. The first of them may have found an object
+	// lost, which the second then replaces.
 	for target, idle := l.set().Active.Base(), 0; err == nil && idle < 2; {
 		before := l.view.Load()
 		if err = l.shipping.to.Wait(ctx); err == nil {
@@ -66,16 +67,22 @@ func (l *Log) offload(ctx context.Context) error {
 	return err
 }
 
+// hasTiering reports whether keepTiers may have work to do, or an earlier error to clear.
+func (l *Log) hasTiering() bool {
+	return l.settings().Tiered || l.view.Load().remote != nil || l.tiers.unsaved.Load() || l.tiers.failed.Load() != nil
+}
+
 // keepTiers runs one round of tiering. `folder` is the log's path in the store. The shipper calls it, from
 // one goroutine at a time.
 func (l *Log) keepTiers(ctx context.Context, folder string) {
-	t, v := &l.tiers, l.view.Load()
-	if !l.settings().Tiered && v.remote == nil && !t.unsaved.Load() {
-		t.failed.Store(nil)
+	l.append.Lock()
+	t, refusal := &l.tiers, l.writableLocked()
+	l.append.Unlock()
+	if refusal != nil || ctx.Err() != nil || !l.hasTiering() {
 		return
 	}
 	due := t.asked.Swap(false) || time.Since(t.checked) >= tieringPause*t.interval || t.settings != l.settings()
-	if t.failed.Load() != nil && !due || l.mayMaintain() != nil {
+	if t.failed.Load() != nil && !due {
 		return
 	}
 	if due {
@@ -93,20 +100,29 @@ func (l *Log) keepTiers(ctx context.Context, folder string) {
 }
 
 func (l *Log) tierOnce(ctx context.Context, folder string, due bool) error {
-	origin, err := l.shipping.to.Origin(ctx)
-	if err != nil || origin.History == "" {
-		return err
+	origin := l.shipping.to.Origin()
+	if origin.History == "" {
+		return nil
 	}
-	// Go on after an error: on a full disk the list cannot be written until segments are offloaded.
-	err = l.reconcileRemote(origin)
-	if !l.settings().offloadsMore() {
+	// Offloading goes on after an error, because it may free the space that the list needs.
+	err := l.reconcileRemote(origin)
+	before := l.view.Load()
+	if !l.settings().offloadsMore() || before.remote != nil && before.remote.History != origin.History {
 		return err
 	}
 	if t := &l.tiers; due || t.planned != t.recorded.Load() || t.plannedFor != l.set().Active {
 		t.planned, t.plannedFor = t.recorded.Load(), l.set().Active
 		err = errors.Join(err, l.applyLocalRetention(ctx))
 	}
+	if due || l.view.Load().local != before.local { // before appends have used up the freed space
+		l.keepSpare()
+	}
 	return errors.Join(err, l.copySealed(ctx, folder, origin))
+}
+
+// keepSpare reserves the disk space for the next list. If that fails, a later round tries again.
+func (l *Log) keepSpare() {
+	_ = l.maintaining(func(*view) error { return tier.KeepSpare(l.opts.FS, l.files.Path) })
 }
 
 // reconcileRemote drops a list that the settings or the store have made obsolete, and writes a list that
@@ -130,6 +146,7 @@ func (l *Log) reconcileRemote(origin tier.Origin) error {
 		if l.raiseStart(l.logStart()); err == nil {
 			l.holds.Lose(l.logStart())
 			l.logger().Info("dropped the remote segments", "segments", v.remote.Len(), "start", l.logStart())
+			_ = tier.RemoveSpare(l.opts.FS, l.files.Path) // a file that stays is never read
 		}
 		return err
 	})
@@ -180,17 +197,42 @@ type sealed struct {
 	next int64
 }
 
-// untiered returns the next segments to tier. They are on disk, and have no open transaction.
-func (l *Log) untiered(v *view) (ready []sealed, sources []backup.Source, err error) {
+// tieringLimit returns the offset below which segments may be tiered. They are on disk, and have no open
+// transaction. With Options.Pack a segment also waits for packing, but only while it is within the local
+// limits: packing may have to wait a day for a producer to expire.
+func (l *Log) tieringLimit(ctx context.Context, v *view) (int64, error) {
 	state := l.files.StateNow()
 	limit := min(l.lastStable(), state.RecoveryPoint)
-	if l.settings().Pack {
-		limit = min(limit, state.Packed)
+	if !l.settings().Pack || state.Packed >= min(limit, v.set.Active.Base()) {
+		return limit, nil
+	}
+	err := l.maintaining(func(v *view) error {
+		past, err := l.pastLocalRetention(ctx, v)
+		if len(past) > 0 {
+			state.Packed = max(state.Packed, past[len(past)-1].Next)
+		}
+		return err
+	})
+	return min(limit, state.Packed), err
+}
+
+// untiered returns the next segments to tier.
+func (l *Log) untiered(ctx context.Context, v *view) (ready []sealed, sources []backup.Source, err error) {
+	limit, err := l.tieringLimit(ctx, v)
+	if err != nil {
+		return nil, nil, err
+	}
+	// After a failure, do not repeat the work for many segments that may again be in vain.
+	most := maxTieredSegments
+	if failed := l.tiers.failed.Load(); failed != nil && vfs.IsNoSpace(*failed) {
+		most = tier.SpareSegments
+	} else if failed != nil {
+		most = 1
 	}
 	var bytes int64
 	for s := range v.set.From(max(v.remote.End(), v.localStart())) {
 		next := v.set.After(s.Base())
-		if next == nil || next.Base() > limit || len(ready) == maxTieredSegments || bytes > maxTieredBytes {
+		if next == nil || next.Base() > limit || len(ready) == most || bytes > maxTieredBytes {
 			break
 		}
 		size, err := s.Size()
@@ -209,7 +251,7 @@ func (l *Log) untiered(v *view) (ready []sealed, sources []backup.Source, err er
 // those segments to the list.
 func (l *Log) copySealed(ctx context.Context, folder string, origin tier.Origin) error {
 	v, w := l.view.Load(), l.shipping.to
-	ready, sources, err := l.untiered(v)
+	ready, sources, err := l.untiered(ctx, v)
 	if err != nil || len(ready) == 0 {
 		return err
 	}
@@ -230,6 +272,7 @@ func (l *Log) copySealed(ctx context.Context, folder string, origin tier.Origin)
 		return err
 	}
 	defer w.Request() // the next point records the list
+	defer l.keepSpare()
 	return errors.Join(err, l.maintaining(func(now *view) error {
 		for len(copies) > 0 && copies[0].Next <= now.start {
 			copies, ready = copies[1:], ready[1:]
@@ -237,7 +280,6 @@ func (l *Log) copySealed(ctx context.Context, folder string, origin tier.Origin)
 		if len(copies) == 0 || now.generation != v.generation || slices.ContainsFunc(ready[:len(copies)], func(s sealed) bool { return !now.set.Has(s.Segment) }) {
 			return nil // the next round plans again
 		}
-		// If packing has joined segments, the new copy replaces those of its parts.
 		return l.saveRemote(now.remote.Below(copies[0].BaseOffset).With(origin, now.start, copies))
 	}))
 }

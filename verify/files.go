@@ -90,7 +90,7 @@ func (v *verification) others(found logfiles.Found) error {
 		var err error
 		switch {
 		case !ours && strings.HasPrefix(e.Name(), "."), e.IsDir() && e.Name() == "lost+found":
-		case e.Name() == layout.TiersName, e.Name() == layout.OffloadedName, e.Name() == layout.RemoteCacheName: // see tiers
+		case e.Name() == layout.TiersName, e.Name() == layout.TiersSpareName, e.Name() == layout.OffloadedName, e.Name() == layout.RemoteCacheName: // see tiers
 		// Damage to these files loses no records.
 		case keyindex.IsFile(e.Name()), resume.IsFile(e.Name()), e.Name() == checkpoint.GapsName:
 		case journal.IsTag(e.Name()) && v.writer():

@@ -32,15 +32,18 @@ type move struct {
 }
 
 // merge uploads each sealed segment as an object of its own. If repack is true, it also merges the
-// extents of the other files.
+// extents of the other files. Segments that are sealed meanwhile wait for the next call, so that a busy
+// log cannot keep snapshots and the clean-up from running.
 func (w *Writer) merge(ctx context.Context, repack bool) error {
-	for {
+	var sealed []fileKey
+	for first := true; ; first = false {
 		var moves map[*reader]move
 		var uploads []*upload
 		err := w.inTurn(ctx, func() error {
-			if w.state != nil {
-				moves, uploads = w.planSealed()
+			if first { // begin with the oldest segments, because a log is tiered in order
+				sealed = slices.SortedFunc(maps.Keys(w.unmerged), func(a, b fileKey) int { return strings.Compare(a.name, b.name) })
 			}
+			moves, uploads, sealed = w.planSealed(sealed)
 			if len(uploads) == 0 && repack && w.state != nil {
 				moves, uploads = w.planRepack()
 				repack = false
@@ -63,11 +66,11 @@ func (w *Writer) newMove(key fileKey, position int64, extents []Extent) move {
 	return move{key, piece{&reader{Source: w.local[key.dir][key.name]}, position, sizeOf(extents), extents}}
 }
 
-func (w *Writer) planSealed() (moves map[*reader]move, uploads []*upload) {
+// planSealed plans the uploads of the first of the sealed segments, and returns the remaining segments.
+func (w *Writer) planSealed(sealed []fileKey) (moves map[*reader]move, uploads []*upload, rest []fileKey) {
 	moves = map[*reader]move{}
 	var size int64
-	// Begin with the oldest segments, because a log is tiered in order.
-	for _, key := range slices.SortedFunc(maps.Keys(w.unmerged), func(a, b fileKey) int { return strings.Compare(a.name, b.name) }) {
+	for i, key := range sealed {
 		f, _ := w.state.file(key.dir, key.name)
 		if source := w.local[key.dir][key.name]; !source.Sealed || source.Size != f.Size || f.isWhole() {
 			delete(w.unmerged, key) // if w.local was reset, the next cut adds the key again
@@ -79,10 +82,10 @@ func (w *Writer) planSealed() (moves map[*reader]move, uploads []*upload) {
 		moves[m.from] = m
 		uploads = append(uploads, &upload{newKey: w.naming().segment(key, topicID), pieces: []piece{m.piece}})
 		if size += f.Size; len(uploads) == maxMerged || size > 16*packBytes {
-			break
+			return moves, uploads, sealed[i+1:]
 		}
 	}
-	return moves, uploads
+	return moves, uploads, nil
 }
 
 // planRepack plans to move the small extents out of entries, and all extents out of objects that are

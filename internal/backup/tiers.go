@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -51,27 +52,23 @@ func (r Reader) Read(ctx context.Context, key string, position, length int64, us
 func (r Reader) Requests() (all, failed int64) { return r.c.requests.Load(), r.c.failures.Load() }
 
 // Origin returns the origin of the segments that w tiers. It is zero before the claim.
-func (w *Writer) Origin(ctx context.Context) (o tier.Origin, err error) {
-	err = w.inTurn(ctx, func() error {
-		if w.state != nil {
-			o = tier.Origin{History: w.state.History, Store: w.Store.String()}
-		}
-		return nil
-	})
-	return o, err
-}
+func (w *Writer) Origin() tier.Origin { return *cmp.Or(w.origin.Load(), &tier.Origin{}) }
 
-// Whole returns, for as long a prefix of the sources as possible, the files that have objects of their
-// own. The sources are sealed segments of the folder dir, and are not empty.
+// Whole returns the stored files of the sources, and stops at the first source that has no object of its
+// own. It also returns an error if merging has given up on that source. The sources are sealed segments
+// of the folder dir, and are not empty.
 func (w *Writer) Whole(ctx context.Context, dir string, sources []Source) (files []File, err error) {
 	err = w.inTurn(ctx, func() error {
 		for _, s := range sources {
-			if w.local[dir][s.Name].ID != s.ID {
-				break
-			}
+			shipped := w.local[dir][s.Name]
 			f, _ := w.state.file(dir, s.Name)
-			if f.Size != s.Size || !f.isWhole() {
-				break
+			switch {
+			case shipped.ID != s.ID || !shipped.Sealed || f.Size != s.Size || w.unmerged[fileKey{dir, s.Name}]:
+				return nil
+			case !f.isWhole() && s.Valid != nil && !s.Valid():
+				return ErrChanged
+			case !f.isWhole():
+				return fmt.Errorf("%s cannot be read, or differs from its copy in the store; run logtool verify", s.Name)
 			}
 			files = append(files, f)
 		}
@@ -125,13 +122,17 @@ func (c *comparer) Write(b []byte) (int, error) {
 // An earlier attempt may have left other indexes, which earlier points may use. Complete then has the
 // segment uploaded again under a new key, and returns ErrChanged.
 func (w *Writer) Complete(ctx context.Context, d *tier.Description, f File) (*tier.Segment, error) {
-	s, indexes, manifest := d.Objects(f.Extents[0].Object)
+	key := f.Extents[0].Object
+	if !segmentKeys.MatchString(key) { // the history is damaged, or another program has written it
+		return nil, errors.Join(ErrChanged, w.uploadAgain(ctx, key))
+	}
+	s, indexes, manifest := d.Objects(key)
 	err := w.createBytes(ctx, s.Key+tier.IndexesSuffix, indexes)
 	if isExists(err) {
 		var found []byte
 		found, err = w.readAll(ctx, s.Key+tier.IndexesSuffix, 0, int64(len(indexes))+1)
 		if err == nil && !bytes.Equal(found, indexes) {
-			return nil, errors.Join(ErrChanged, w.uploadAgain(ctx, s))
+			return nil, errors.Join(ErrChanged, w.uploadAgain(ctx, key))
 		}
 	}
 	if err == nil {
@@ -143,13 +144,16 @@ func (w *Writer) Complete(ctx context.Context, d *tier.Description, f File) (*ti
 	return s, nil
 }
 
-// uploadAgain makes the next point upload the local file of s under a new key.
-func (w *Writer) uploadAgain(ctx context.Context, s *tier.Segment) error {
+// segmentKeys matches the results of segmentKey.
+var segmentKeys = regexp.MustCompile(`^segments/[^/]+-[\w-]{22}/\d+/\d{20}-[\w-]{22}\.log$`)
+
+// uploadAgain makes the next point upload the local file of an object under a new key.
+func (w *Writer) uploadAgain(ctx context.Context, key string) error {
 	return w.inTurn(ctx, func() error {
 		if w.missing == nil {
 			w.missing = map[string]bool{}
 		}
-		w.missing[s.Key+tier.LogSuffix] = true
+		w.missing[key] = true
 		w.compareAgain()
 		return nil
 	})
@@ -163,7 +167,7 @@ func (w *Writer) FindLost(ctx context.Context, segments []*tier.Segment) (*tier.
 		for _, x := range objectsOf(segments[i]) {
 			last, err := w.readAll(ctx, x.Object, x.Size-1, 1)
 			if lost[i] = isDamage(err) || err == nil && len(last) == 0; lost[i] {
-				return w.uploadAgain(ctx, segments[i])
+				return w.uploadAgain(ctx, segments[i].Key+tier.LogSuffix)
 			} else if err != nil {
 				return err
 			}
@@ -182,6 +186,11 @@ func objectsOf(s *tier.Segment) [2]Extent {
 		{Object: s.Key + tier.LogSuffix, Size: s.Size, Of: s.Size, CRC: s.LogCRC},
 		{Object: s.Key + tier.IndexesSuffix, Size: s.IndexesSize(), Of: s.IndexesSize(), CRC: s.IndexCRC},
 	}
+}
+
+// isStoredAs reports whether the bytes of f are in the .log object of s.
+func (f File) isStoredAs(s *tier.Segment) bool {
+	return len(f.Extents) > 0 && f.Extents[0].Object == s.Key+tier.LogSuffix
 }
 
 // logKeyOf returns the key of the .log object to which an indexes object or a manifest belongs. It
@@ -252,7 +261,7 @@ func (s *shipment) diffRemote(c *change, cut Cut) (revives bool, err error) {
 			c.Untiered, old = append(c.Untiered, old[0].BaseOffset), old[1:]
 		default:
 			f, _ := s.state.file(cut.Path, layout.LogName(now[0].BaseOffset))
-			revives = revives || len(f.Extents) == 0 || f.Extents[0].Object != now[0].Key+tier.LogSuffix
+			revives = revives || !f.isStoredAs(now[0])
 			c.Tiered, now = append(c.Tiered, now[0]), now[1:]
 		}
 	}
@@ -309,6 +318,9 @@ func (s *State) AllLocal() *State {
 				f.Files[layout.LogName(r.BaseOffset)] = File{Stamp{Modified: time.UnixMilli(r.Modified).UnixNano()}, r.Size, whole[:1]}
 			}
 		}
+		if f.Log.LocalStart > 0 { // an empty first segment has no remote copy
+			f.Log.Start = max(f.Log.Start, f.Remote[0].BaseOffset)
+		}
 		f.Remote, f.Log.LocalStart = nil, 0
 	})
 }
@@ -324,7 +336,10 @@ func (s *State) AllOffloaded() *State {
 			if base <= from {
 				continue
 			}
-			if !list.Covers(from, base) {
+			// A file that is in another object was packed, or was uploaded again because the store has lost
+			// the remote copy.
+			copies := slices.Collect(list.Between(from, base))
+			if !list.Covers(from, base) || !f.Files[layout.LogName(copies[0].BaseOffset)].isStoredAs(copies[0]) {
 				break
 			}
 			if _, ok := f.Files[layout.SnapshotName(base)]; ok || !f.Log.Producers {

@@ -47,6 +47,7 @@ type Writer struct {
 
 	uploaded atomic.Int64 // bytes of files
 	fenced   atomic.Pointer[error]
+	origin   atomic.Pointer[tier.Origin] // nil before the claim
 
 	tidying chan struct{} // a mutex that is taken before turn; see whileTidying
 
@@ -136,6 +137,7 @@ func (w *Writer) begin(ctx context.Context, s *State, h history) error {
 		w.noteMissing(s, sizes, false)
 	}
 	w.state, w.tidy.snapshots, w.attempts, w.marked = s, h.snapshots, 0, time.Now()
+	w.origin.Store(&tier.Origin{History: s.History, Store: w.Store.String()})
 	return nil
 }
 

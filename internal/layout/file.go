@@ -469,6 +469,8 @@ const (
 
 	// TiersName is the file that lists the remote segments of a log.
 	TiersName = "seglog.tiers"
+	// TiersSpareName is the file that reserves disk space for the next version of that list.
+	TiersSpareName = "seglog.tiers.spare"
 	// OffloadedName is the empty file that marks a log with segments that are only in the remote store.
 	// Kafka takes it for an index with an invalid name, and refuses to load the log.
 	OffloadedName = "seglog-needs-remote-store.index"

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"iter"
 	"math"
+	"os"
 	"path/filepath"
 
 	"github.com/seglog/seglog/internal/crc32c"
@@ -26,7 +27,8 @@ type Origin struct {
 // List is the remote segments of a log. It never changes. A nil *List is the empty list.
 type List struct {
 	Origin
-	// Start is the log start offset. It may lie inside the first segment.
+	// Start is the log start offset. It may lie inside the first segment, or below it if the log began with
+	// an empty segment.
 	Start int64
 	set   *segmentset.Of[*Segment]
 }
@@ -183,10 +185,10 @@ func ParseList(data []byte) (*List, error) {
 	if err := CheckAll(segments); err != nil {
 		return nil, err
 	}
-	if len(segments) == 0 || h.Start >= segments[0].Next {
+	if len(segments) == 0 || h.Start < 0 || h.Start >= segments[0].Next {
 		return nil, errors.New("its first segment does not reach the log start")
 	}
-	return NewList(h.Origin, max(h.Start, segments[0].BaseOffset), segments), nil
+	return NewList(h.Origin, h.Start, segments), nil
 }
 
 // ReadList reads the list of the log in dir. A damaged list gives a *segment.CorruptionError. So does a
@@ -229,7 +231,71 @@ func WriteList(fsys vfs.FS, dir string, l *List) error {
 	if l == nil {
 		return removeDurably(fsys, dir, layout.TiersName)
 	}
-	return vfs.WriteFileAtomic(fsys, filepath.Join(dir, layout.TiersName), l.Encode())
+	data := l.Encode()
+	err := vfs.WriteFileAtomic(fsys, filepath.Join(dir, layout.TiersName), data)
+	if vfs.IsNoSpace(err) && writeIntoSpare(fsys, dir, data) == nil {
+		return nil
+	}
+	return err
+}
+
+// A segment is offloaded only after the list has it, so a disk that filled up during an outage of the store
+// could never be freed. The spare file therefore holds the space for the next list.
+const (
+	// SpareSegments is how many segments can be added to a list on a full disk.
+	SpareSegments = 32
+	maxLine       = 1 << 10
+)
+
+// KeepSpare gives the spare file of the log in dir the size that the next list needs.
+func KeepSpare(fsys vfs.FS, dir string) error {
+	name, size := filepath.Join(dir, layout.TiersSpareName), int64(SpareSegments*maxLine)
+	if list, err := fsys.Stat(filepath.Join(dir, layout.TiersName)); err == nil {
+		size += list.Size()
+	}
+	f, err := fsys.OpenFile(name, os.O_WRONLY|os.O_CREATE, 0o644)
+	if err != nil {
+		return err
+	}
+	info, err := f.Stat()
+	if err == nil && info.Size() < size {
+		_, err = vfs.WriteFull(f, make([]byte, size-info.Size()), info.Size())
+	}
+	return errors.Join(err, f.Close())
+}
+
+// writeIntoSpare overwrites the spare file with the list, and renames it.
+func writeIntoSpare(fsys vfs.FS, dir string, data []byte) error {
+	name := filepath.Join(dir, layout.TiersSpareName)
+	f, err := fsys.OpenFile(name, os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	info, err := f.Stat()
+	if err == nil && vfs.Links(f, info) > 1 { // a copy of the directory could overwrite the list
+		err = fs.ErrPermission
+	}
+	if err == nil {
+		_, err = vfs.WriteFull(f, data, 0)
+	}
+	if err == nil {
+		err = f.Truncate(int64(len(data)))
+	}
+	if err == nil {
+		err = f.Sync()
+	}
+	if err := errors.Join(err, f.Close()); err != nil {
+		return err
+	}
+	if err := fsys.Rename(name, filepath.Join(dir, layout.TiersName)); err != nil {
+		return err
+	}
+	return fsys.SyncDir(dir)
+}
+
+// RemoveSpare removes the spare file of a log that is not tiered any more.
+func RemoveSpare(fsys vfs.FS, dir string) error {
+	return removeDurably(fsys, dir, layout.TiersSpareName)
 }
 
 // IsMarked reports whether the log in dir has the marker of offloaded segments.
