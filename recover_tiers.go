@@ -42,10 +42,13 @@ func (l *Log) adoptRemote(stored *tier.List) error {
 	if l.tiers.opening = nil; stored == nil {
 		return nil
 	}
-	// A repair may have shortened the log. A reader may instead have listed the segments before the writer
-	// rolled.
+	// Only sealed segments can have a remote copy. The list may have more if a repair has shortened the log,
+	// or if the writer has rolled since this reader listed the segments.
 	v := l.view.Load()
 	list := stored.Below(max(v.set.Active.Base(), v.start))
+	if l.files.Foreign() && !l.opts.ReadOnly { // a broker may have rewritten the local segments
+		list = list.Below(v.start)
+	}
 	l.publish(func(v *view) {
 		if v.remote = list; list != nil && list.Start < v.start {
 			v.local = v.start

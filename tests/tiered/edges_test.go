@@ -9,6 +9,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/testkit/simstore"
+	"github.com/seglog/seglog/record"
 )
 
 func TestANegativeLimitReadsOneOffloadedBatch(t *testing.T) {
@@ -70,4 +71,25 @@ func TestAnEmptyFirstSegmentIsOffloadedWithoutMovingTheStart(t *testing.T) {
 		require.NoError(t, err)
 	}
 	require.Equal(t, start, testkit.Reopen(t, l, opts).Offsets().Start)
+}
+
+func TestAnotherProgramMayRewriteSegmentsThatAreTieredAndLocal(t *testing.T) {
+	opts := tieredOptions(simstore.New().Client(), 1<<20)
+	opts.LocalRetentionBytes = -1
+	l := testkit.OpenLog(t, t.TempDir(), opts)
+	seal(t, l, 3, 10)
+	require.NoError(t, l.Offload(t.Context()))
+	require.NoError(t, l.Close())
+
+	// As a broker does that truncates the log, and then copies other records from its leader.
+	testkit.WriteLog(t, l.Dir(), 2, testkit.BatchAt(t, record.BuilderOptions{}, testkit.At(2, 1, "other")))
+	testkit.WriteLog(t, l.Dir(), 3, testkit.PlainBatch(t, 3, 4))
+	testkit.RemoveState(t, l.Dir())
+	opts.LocalRetentionBytes = 1
+	l = testkit.OpenLog(t, l.Dir(), opts)
+	require.NoError(t, l.Offload(t.Context()))
+	require.Equal(t, int64(3), l.Tiers().LocalStart)
+	r, err := l.Get(2)
+	require.NoError(t, err)
+	require.Equal(t, "other", string(r.Value))
 }
