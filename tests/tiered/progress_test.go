@@ -37,8 +37,8 @@ func damageKeepingTime(t *testing.T, path string, position int) {
 	require.NoError(t, os.Chtimes(path, info.ModTime(), info.ModTime()))
 }
 
-// simulated returns the options of a tiered log that works in the background, on a simulated disk.
-func simulated(client *simstore.Client, disk *logtest.Disk) seglog.Options {
+// inBackground returns the options of a tiered log that works in the background, on a simulated disk.
+func inBackground(client *simstore.Client, disk *logtest.Disk) seglog.Options {
 	opts := tieredOptions(client, 1<<20)
 	opts.FS, opts.Remote.Interval = disk.FS(), time.Second
 	return opts
@@ -48,7 +48,7 @@ func TestAWriterThatNeverPausesDoesNotStopSnapshots(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := simstore.New()
 		store.Latency = 300 * time.Millisecond
-		opts := simulated(store.Client(), logtest.NewDisk(logtest.DiskOptions{}))
+		opts := inBackground(store.Client(), logtest.NewDisk(logtest.DiskOptions{}))
 		opts.Remote.Window = time.Minute
 		l := testkit.OpenLog(t, "/orders-0", opts)
 		var newest []string
@@ -95,7 +95,7 @@ func TestADiskThatAnOutageHasFilledIsOffloaded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const capacity = 1 << 30
 		client, disk := simstore.New().Client(), logtest.NewDisk(logtest.DiskOptions{Capacity: capacity})
-		l := testkit.OpenLog(t, "/orders-0", simulated(client, disk))
+		l := testkit.OpenLog(t, "/orders-0", inBackground(client, disk))
 		require.NoError(t, l.Offload(t.Context()))
 		client.SetFaults(func(simstore.Request) simstore.Fault { return simstore.Fail })
 		seal(t, l, 100, 2000)
@@ -109,7 +109,7 @@ func TestADiskThatAnOutageHasFilledIsOffloaded(t *testing.T) {
 		require.NoError(t, l.RemoteStats().TierErr)
 		require.Equal(t, 100, l.Tiers().OffloadedSegments)
 
-		opts := simulated(client, disk.Kill())
+		opts := inBackground(client, disk.Kill())
 		opts.ReadOnly = true
 		require.Equal(t, testkit.Span(0, 100), testkit.OffsetsOf(testkit.ReadAll(t, testkit.OpenLog(t, "/orders-0", opts), 0)))
 	})
