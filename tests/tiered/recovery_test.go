@@ -53,11 +53,17 @@ func (s *simulated) offloadEach(n int) {
 	require.Equal(s.t, s.Offsets().End-1, s.Tiers().LocalStart)
 }
 
+func (s *simulated) leaveNoRoomForTheList() {
+	for _, name := range []string{layout.TiersName + ".tmp", layout.TiersSpareName} {
+		s.disk.Fail(logtest.Calls{Name: name, Kind: logtest.Write}, syscall.ENOSPC)
+	}
+}
+
 func TestRetentionOnAFullDiskDropsNoRemoteSegmentThatACrashBringsBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSimulated(t)
 		s.offloadEach(8)
-		s.disk.Fail(logtest.Calls{Name: layout.TiersName + ".tmp", Kind: logtest.Write}, syscall.ENOSPC)
+		s.leaveNoRoomForTheList()
 		_, err := s.ApplyRetention(t.Context())
 		require.ErrorIs(t, err, syscall.ENOSPC)
 		testkit.Pass(2 * testkit.RemoteWindow)
@@ -68,7 +74,7 @@ func TestRetentionOnAFullDiskDropsNoRemoteSegmentThatACrashBringsBack(t *testing
 		// Removing a local segment needs no space.
 		testkit.Roll(t, s.Log)
 		testkit.AppendEach(t, s.Log, testkit.One(9, "stays"))
-		s.disk.Fail(logtest.Calls{Name: layout.TiersName + ".tmp", Kind: logtest.Write}, syscall.ENOSPC)
+		s.leaveNoRoomForTheList()
 		require.NoError(t, s.DeleteBefore(8))
 		s.kill()
 		s.open()
