@@ -183,19 +183,24 @@ func (s *Store) Lags(ctx context.Context, group string) ([]Lag, error) {
 	}
 	lags := make([]Lag, len(fetched))
 	for i, f := range fetched {
-		lags[i] = Lag{TopicPartition: f.TopicPartition, Committed: f.Committed, Start: -1, End: -1, Lag: -1}
-		log, err := s.data(f.TopicPartition)
-		if err != nil {
-			lags[i].Err = err
-			continue
-		}
-		lags[i].measure(log)
+		lags[i], _ = s.lagOf(f)
 	}
 	return lags, nil
 }
 
-func (l *Lag) measure(log *seglog.Log) {
-	l.Start, l.End = log.Offsets().Start, log.HighWatermark()
+// lagOf also returns the partition's log, unless the lag has an error.
+func (s *Store) lagOf(f Fetched) (Lag, *seglog.Log) {
+	log, err := s.data(f.TopicPartition)
+	l := Lag{TopicPartition: f.TopicPartition, Committed: f.Committed, Start: -1, End: -1, Lag: -1, Err: err}
+	if err == nil {
+		l.Measure(log.Offsets().Start, log.HighWatermark())
+	}
+	return l, log
+}
+
+// Measure sets Start and End, and computes Lag and OutOfRange from them and from the committed offset.
+func (l *Lag) Measure(start, end int64) {
+	l.Start, l.End, l.Lag, l.OutOfRange = start, end, -1, false
 	if l.Offset >= 0 {
 		l.Lag = max(l.End-max(l.Offset, l.Start), 0)
 		l.OutOfRange = l.Offset < l.Start || l.Offset > l.End

@@ -17,22 +17,25 @@ type Target struct {
 	// The function `find` computes the new offset for one partition. The argument `at` holds the
 	// partition's committed offset and the bounds of its log. The result may be outside those bounds;
 	// the caller checks the result.
-	find func(l *seglog.Log, at Lag) (int64, error)
+	find func(search timeSearch, at Lag) (int64, error)
 }
+
+// timeSearch finds the first record of one partition at or after a time.
+type timeSearch func(time.Time) (seglog.TimestampOffset, bool, error)
 
 // ToEarliest resets to the start of the log.
 func ToEarliest() Target {
-	return Target{"to earliest", func(_ *seglog.Log, at Lag) (int64, error) { return at.Start, nil }}
+	return Target{"to earliest", func(_ timeSearch, at Lag) (int64, error) { return at.Start, nil }}
 }
 
 // ToLatest resets to the end of the log.
 func ToLatest() Target {
-	return Target{"to latest", func(_ *seglog.Log, at Lag) (int64, error) { return at.End, nil }}
+	return Target{"to latest", func(_ timeSearch, at Lag) (int64, error) { return at.End, nil }}
 }
 
 // ToCurrent resets to the committed offset, or to the end of the log if nothing is committed.
 func ToCurrent() Target {
-	return Target{"to current", func(_ *seglog.Log, at Lag) (int64, error) {
+	return Target{"to current", func(_ timeSearch, at Lag) (int64, error) {
 		if at.Offset < 0 {
 			return at.End, nil
 		}
@@ -42,13 +45,13 @@ func ToCurrent() Target {
 
 // ToOffset resets to the given offset.
 func ToOffset(offset int64) Target {
-	return Target{fmt.Sprintf("to offset %d", offset), func(*seglog.Log, Lag) (int64, error) { return offset, nil }}
+	return Target{fmt.Sprintf("to offset %d", offset), func(timeSearch, Lag) (int64, error) { return offset, nil }}
 }
 
 // ShiftBy resets to the committed offset plus n. n may be negative. The reset fails for a partition
 // that has no committed offset.
 func ShiftBy(n int64) Target {
-	return Target{fmt.Sprintf("shift by %d", n), func(_ *seglog.Log, at Lag) (int64, error) {
+	return Target{fmt.Sprintf("shift by %d", n), func(_ timeSearch, at Lag) (int64, error) {
 		if at.Offset < 0 {
 			return 0, errors.New("there is no committed offset to shift")
 		}
@@ -62,8 +65,8 @@ func ShiftBy(n int64) Target {
 // ToTime resets to the first record whose timestamp is t or later. If there is no such record, it
 // resets to the end of the log.
 func ToTime(t time.Time) Target {
-	return Target{"to " + t.UTC().Format("2006-01-02T15:04:05.000Z"), func(l *seglog.Log, at Lag) (int64, error) {
-		found, ok, err := l.OffsetAtOrAfter(t)
+	return Target{"to " + t.UTC().Format("2006-01-02T15:04:05.000Z"), func(search timeSearch, at Lag) (int64, error) {
+		found, ok, err := search(t)
 		if err != nil || !ok {
 			return at.End, err
 		}
@@ -81,7 +84,7 @@ func ByDuration(d time.Duration) Target {
 // ToOffsets resets each partition to the offset given for it in the map. The offsets can come from
 // ReadCSV, for example.
 func ToOffsets(offsets map[TopicPartition]int64) Target {
-	return Target{"to given offsets", func(_ *seglog.Log, at Lag) (int64, error) {
+	return Target{"to given offsets", func(_ timeSearch, at Lag) (int64, error) {
 		if offset, ok := offsets[at.TopicPartition]; ok {
 			return offset, nil
 		}
@@ -115,13 +118,15 @@ type ResetRow struct {
 	Err     error
 }
 
+var errNoTarget = fmt.Errorf("%w: no target", ErrInvalidRequest)
+
 // Reset moves the committed offsets of a group. It returns ErrNonEmptyGroup if the group has members.
 // Otherwise it returns a row for each partition. If a row has an Err, that partition is left unchanged.
 // The offsets of all other partitions are written in one commit, with metadata that begins with
 // "reset".
 func (s *Store) Reset(ctx context.Context, r ResetRequest) ([]ResetRow, error) {
 	if r.To.find == nil {
-		return nil, fmt.Errorf("%w: no target", ErrInvalidRequest)
+		return nil, errNoTarget
 	}
 	if err := s.mayReset(ctx, &r); err != nil {
 		return nil, err
@@ -130,17 +135,11 @@ func (s *Store) Reset(ctx context.Context, r ResetRequest) ([]ResetRow, error) {
 	if err != nil {
 		return nil, err
 	}
-	rows := make([]ResetRow, len(fetched))
-	commit := CommitRequest{Group: r.Group}
+	lags, logs := make([]Lag, len(fetched)), make([]*seglog.Log, len(fetched))
 	for i, f := range fetched {
-		rows[i] = s.resetRow(f, &r)
-		if rows[i].Err == nil {
-			commit.Offsets = append(commit.Offsets, Commit{
-				TopicPartition: f.TopicPartition, Offset: rows[i].Offset, LeaderEpoch: -1,
-				Metadata: "reset " + r.To.name, TopicID: f.TopicID,
-			})
-		}
+		lags[i], logs[i] = s.lagOf(f)
 	}
+	rows, commit := r.Plan(lags, func(i int, t time.Time) (seglog.TimestampOffset, bool, error) { return logs[i].OffsetAtOrAfter(t) })
 	if !r.Execute || len(commit.Offsets) == 0 {
 		return rows, nil
 	}
@@ -170,17 +169,32 @@ func (s *Store) mayReset(ctx context.Context, r *ResetRequest) error {
 	return nil
 }
 
-func (s *Store) resetRow(f Fetched, r *ResetRequest) ResetRow {
-	at := Lag{TopicPartition: f.TopicPartition, Committed: f.Committed, Start: -1, End: -1, Lag: -1}
-	row := ResetRow{Before: at, Offset: -1, Lag: -1}
-	log, err := s.data(f.TopicPartition)
-	if err != nil {
-		row.Err = err
+// Plan computes what Reset does, for partitions that need not be in a Dir. It returns a row for each lag,
+// and the commit that applies the rows without an error. search finds the first record at or after a
+// time in the partition of lags[i].
+func (r *ResetRequest) Plan(lags []Lag, search func(i int, t time.Time) (seglog.TimestampOffset, bool, error)) ([]ResetRow, CommitRequest) {
+	rows, commit := make([]ResetRow, len(lags)), CommitRequest{Group: r.Group}
+	for i, at := range lags {
+		rows[i] = r.row(at, func(t time.Time) (seglog.TimestampOffset, bool, error) { return search(i, t) })
+		if rows[i].Err == nil {
+			commit.Offsets = append(commit.Offsets, Commit{
+				TopicPartition: at.TopicPartition, Offset: rows[i].Offset, LeaderEpoch: -1,
+				Metadata: "reset " + r.To.name, TopicID: at.TopicID,
+			})
+		}
+	}
+	return rows, commit
+}
+
+func (r *ResetRequest) row(at Lag, search timeSearch) ResetRow {
+	row := ResetRow{Before: at, Offset: -1, Lag: -1, Err: at.Err}
+	if row.Before.Err = nil; r.To.find == nil {
+		row.Err = errNoTarget
+	}
+	if row.Err != nil {
 		return row
 	}
-	at.measure(log)
-	row.Before = at
-	offset, err := r.To.find(log, at)
+	offset, err := r.To.find(search, at)
 	if err != nil {
 		row.Err = err
 		return row

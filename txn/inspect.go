@@ -130,20 +130,25 @@ func classify(ctx context.Context, dirs []*seglog.Dir, open []OpenTransaction) e
 	for i := range open {
 		o := &open[i]
 		owner, known := owners[o.ProducerID]
-		switch o.ID = owner.ID; {
-		case !known && !complete:
-			o.Status = Unknown
-		case !owner.State.Open() || !owner.has(o.TopicPartition) || owner.Epoch < o.ProducerEpoch:
-			o.Status = Hanging
-		case owner.State == Ongoing:
-			o.Status = Running
-		case owner.State == PrepareCommit:
-			o.Status = Committing
-		default:
-			o.Status = Aborting
+		if o.ID, o.Status = owner.ID, Unknown; known || complete {
+			o.Status = owner.StatusIn(o.TopicPartition, o.ProducerEpoch)
 		}
 	}
 	return errors.Join(refreshed, err)
+}
+
+// StatusIn says what will become of a transaction that the id's producer has open in a partition, with the
+// given epoch.
+func (m Metadata) StatusIn(tp TopicPartition, epoch int16) Status {
+	switch {
+	case !m.State.Open() || !m.has(tp) || m.Epoch < epoch:
+		return Hanging
+	case m.State == Ongoing:
+		return Running
+	case m.State == PrepareCommit:
+		return Committing
+	}
+	return Aborting
 }
 
 func openIn(dir *seglog.Dir, tp TopicPartition) ([]seglog.Transaction, error) {

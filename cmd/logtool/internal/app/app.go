@@ -19,6 +19,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/kafka"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
@@ -80,6 +81,7 @@ type App struct {
 
 	Broker BrokerConfig
 	Stores
+	Clients
 	// LogDirs is the cache of package logdir: the log directories that this run has listed, by
 	// real path. A path that is no log directory maps to nil.
 	LogDirs map[string]io.Closer
@@ -187,6 +189,7 @@ func New(env Env) *App {
 		color: NewEnum("auto", "auto", "always", "never"),
 
 		Stores:  Stores{ctx: context.Background()},
+		Clients: Clients{Connected: map[string]*kafka.Client{}, Dialers: map[string]kafka.DialFunc{}},
 		LogDirs: map[string]io.Closer{},
 		warned:  map[string]bool{},
 	}
@@ -206,6 +209,7 @@ func (a *App) AddGlobalFlags(root *cobra.Command) {
 	CompleteFlag(root, "remote")
 	flags.BoolVar(&a.bytes, "bytes", false, "print sizes in bytes")
 	flags.BoolVar(&a.noHeader, "no-header", false, "omit the header row of tables")
+	a.Clients.addFlags(root, flags)
 }
 
 // BrokerConfig holds the broker settings that the user has supplied by flag or in server.properties.
@@ -215,8 +219,11 @@ type BrokerConfig struct {
 	Defaults    seglog.Options    // topic defaults derived from Properties
 }
 
-// Close closes the log directories and the stores that the run has opened for reading.
+// Close closes the log directories, the stores and the connections that the run has opened.
 func (a *App) Close() {
+	for _, c := range a.Connected {
+		c.Close()
+	}
 	for _, v := range a.views {
 		v.Close()
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 )
 
 // addHelp replaces cobra's help with one that prints the description, then examples, then usage and
@@ -56,6 +57,9 @@ func writeHelp(w io.Writer, cmd *cobra.Command) {
 	}
 	if cmd.HasParent() {
 		fmt.Fprint(w, "\nGlobal flags: -o/--output, -q/--quiet, -v/--verbose, --color, --bytes, --no-header, --metadata-dir\n")
+		if logdir.TakesBrokers(cmd) {
+			fmt.Fprintf(w, "For kafka://: --%s\n", strings.Join(app.ClientFlags, ", --"))
+		}
 	} else {
 		fmt.Fprintf(w, "\nGlobal flags:\n%s", cmd.PersistentFlags().FlagUsages())
 		fmt.Fprintf(w, "\nRun %s COMMAND --help for details.\n", cmd.Name())

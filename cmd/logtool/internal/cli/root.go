@@ -19,6 +19,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/repair"
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/serve"
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/stat"
+	"github.com/seglog/seglog/cmd/logtool/internal/commands/topics"
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/txn"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 )
@@ -35,6 +36,7 @@ func commandPackages() []func(*app.App) []*cobra.Command {
 		repair.Commands,
 		serve.Commands,
 		stat.Commands,
+		topics.Commands,
 		txn.Commands,
 		ownCommands,
 	}
@@ -77,7 +79,7 @@ func newRoot(a *app.App) *cobra.Command {
 	root := &cobra.Command{
 		Use:     "logtool",
 		Short:   "Inspect and repair commit logs in Kafka's format, or serve them as a broker",
-		Long:    "Inspect and repair commit logs in Kafka's format, or serve them as a broker.\n\n" + logdir.PathsHelp + "\n\n" + logdir.URLHelp + "\n\n" + app.ValuesHelp,
+		Long:    "Inspect and repair commit logs in Kafka's format, or serve them as a broker.\n\n" + logdir.PathsHelp + "\n\n" + logdir.URLHelp + "\n\n" + logdir.BrokerHelp + "\n\n" + app.ValuesHelp,
 		Example: "  logtool demo\n  logtool serve data\n  logtool ls orders-0",
 		Args:    app.NoCommand,
 		RunE: func(cmd *cobra.Command, _ []string) error {

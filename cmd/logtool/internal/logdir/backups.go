@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/kafka"
 	"github.com/seglog/seglog/cmd/logtool/internal/stores"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/layout"
@@ -47,6 +48,9 @@ func openRemote(a *app.App, cmd *cobra.Command) error {
 // logs or files. It finds those arguments and flags by their names in the help. A command whose usage
 // line has a URL checks its arguments itself.
 func CheckPaths(a *app.App, cmd *cobra.Command, args []string) (err error) {
+	if err := checkBrokers(a, cmd, args); err != nil {
+		return err
+	}
 	err = openRemote(a, cmd)
 	cmd.Flags().Visit(func(f *pflag.Flag) {
 		if name, _ := pflag.UnquoteUsage(f); pathName.MatchString(name) && IsURL(a, f.Value.String()) {
@@ -60,6 +64,9 @@ func CheckPaths(a *app.App, cmd *cobra.Command, args []string) (err error) {
 	disk := a.FS
 	for i, arg := range args {
 		name := names[min(i, len(names)-1)]
+		if logsName.MatchString(name) && kafka.IsURL(arg) {
+			continue
+		}
 		if cmd.Annotations[readsStoresKey] != "" && isURLOn(disk, arg) {
 			view, err := a.OpenURL(arg)
 			if err == nil {

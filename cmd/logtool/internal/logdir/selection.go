@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/kafka"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/brokermeta"
 	"github.com/seglog/seglog/internal/layout"
@@ -32,7 +33,9 @@ type Target struct {
 	Path       string // the log's directory
 	File       string // set if the argument named a file of the log
 	Home       *Dir   // its log directory; nil for a standalone log
-	Implicit   bool   // it was selected by naming its log directory
+	Implicit   bool   // it was selected by naming its log directory, or its broker
+	// Broker is set for a partition of a running broker. Path is then its URL.
+	Broker *kafka.Partition
 }
 
 // Name is "topic-partition", or the path if the directory is not named like a partition.
@@ -44,7 +47,9 @@ func (t Target) Name() string {
 }
 
 // Internal reports whether the log belongs to one of Kafka's internal topics.
-func (t Target) Internal() bool { return t.Home != nil && brokermeta.IsInternal(t.Topic) }
+func (t Target) Internal() bool {
+	return (t.Home != nil || t.Broker != nil) && brokermeta.IsInternal(t.Topic)
+}
 
 // Selection is the set of logs that a command's arguments name.
 type Selection struct {
@@ -55,6 +60,8 @@ type Selection struct {
 	Single bool   // exactly one log or file was named, so results need no label
 
 	Damaged, Unreadable int // logs that could not be read
+
+	wholeBroker bool // a broker was named without a topic
 }
 
 // AddTopicFlag adds --topic, whose values are the topics argument of Select.
@@ -64,7 +71,7 @@ func AddTopicFlag(cmd *cobra.Command, topics *[]string) {
 }
 
 // Select finds the logs that args name, and filters them by topics unless that is empty. A log
-// directory selects all its partitions except the metadata log.
+// directory selects all its partitions except the metadata log. The partitions of brokers are refreshed.
 func Select(a *app.App, args, topics []string) (*Selection, error) {
 	s := &Selection{App: a, Args: args}
 	paths, err := ExpandAll(a, args)
@@ -84,8 +91,11 @@ func Select(a *app.App, args, topics []string) (*Selection, error) {
 		return twice
 	})
 	slices.SortStableFunc(s.Logs, func(a, b Target) int { return compareDirs(a.Dir, b.Dir) })
-	s.Single = len(s.Dirs) == 0 && len(s.Logs) == 1
-	return s, s.keep(topics)
+	s.Single = len(s.Dirs) == 0 && len(s.Logs) == 1 && !s.wholeBroker
+	if err := s.keep(topics); err != nil {
+		return s, err
+	}
+	return s, RefreshBrokers(a, s.Logs)
 }
 
 func compareDirs(a, b layout.Dir) int {
@@ -93,6 +103,9 @@ func compareDirs(a, b layout.Dir) int {
 }
 
 func (s *Selection) add(path string, several bool) error {
+	if kafka.IsURL(path) {
+		return s.addBroker(path)
+	}
 	release, err := s.App.FlattenFor(path)
 	if err != nil {
 		return err
@@ -122,13 +135,15 @@ func (s *Selection) add(path string, several bool) error {
 	return nil
 }
 
-// keep drops the logs of other topics. A glob matches internal topics only if it begins
-// with an underscore.
+// matchesTopic matches a glob. It matches an internal topic only if it begins with an underscore.
+func matchesTopic(pattern, topic string, internal bool) bool {
+	ok, _ := filepath.Match(pattern, topic)
+	return ok && (!internal || strings.HasPrefix(pattern, "_"))
+}
+
+// keep drops the logs of other topics.
 func (s *Selection) keep(topics []string) error {
-	matches := func(pattern string, t Target) bool {
-		ok, _ := filepath.Match(pattern, t.Topic)
-		return ok && (!t.Internal() || strings.HasPrefix(pattern, "_"))
-	}
+	matches := func(pattern string, t Target) bool { return matchesTopic(pattern, t.Topic, t.Internal()) }
 	for _, pattern := range topics {
 		if !slices.ContainsFunc(s.Logs, func(t Target) bool { return matches(pattern, t) }) {
 			return app.Hint(app.NotFoundf("there is no topic %q in %s", pattern, s), "logtool ls "+s.String())
@@ -148,7 +163,7 @@ func (s *Selection) wholeLogs() error {
 		}
 	}
 	s.Logs = slices.CompactFunc(s.Logs, func(a, b Target) bool { return a.Path == b.Path })
-	s.Single = len(s.Dirs) == 0 && len(s.Logs) == 1
+	s.Single = len(s.Dirs) == 0 && len(s.Logs) == 1 && !s.wholeBroker
 	return nil
 }
 
@@ -246,6 +261,9 @@ func ExpandAll(a *app.App, args []string) (paths []string, err error) {
 // expand returns the paths that an argument stands for. An argument that exists, or that matches
 // nothing, is returned unchanged.
 func expand(a *app.App, arg string) ([]string, error) {
+	if kafka.IsURL(arg) {
+		return []string{arg}, nil
+	}
 	info, err := a.FS.Stat(arg)
 	switch {
 	case err == nil && !info.IsDir() && filepath.Ext(arg) == ".properties" && !IsLogFile(arg):

@@ -9,5 +9,5 @@ import (
 
 // Commands returns the commands of this package.
 func Commands(a *app.App) []*cobra.Command {
-	return []*cobra.Command{newServeCommand(a), newUsersCommand(a)}
+	return []*cobra.Command{newServeCommand(a), newHealthCommand(a), newUsersCommand(a)}
 }

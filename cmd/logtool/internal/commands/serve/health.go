@@ -1,0 +1,123 @@
+package serve
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/kafka"
+	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+)
+
+const healthTimeout = 5 * time.Second
+
+func newHealthCommand(a *app.App) *cobra.Command {
+	return logdir.ReachesBrokers(&cobra.Command{
+		Use:   "health URL",
+		Short: "ask a running server whether it is healthy",
+		Long: `Ask a running server whether it is healthy. Print "ok", or each reason why it is not.
+
+http://HOST:PORT is the --metrics address of logtool serve. That server reports every cause,
+such as a full disk, a damaged segment or a failing backup.
+
+kafka://HOST:PORT works with any broker, but checks only what a client can see: the login
+succeeds, each broker answers at its advertised address, and each partition has a leader.
+
+A server that does not answer within --timeout, here 5s by default, is unhealthy.`,
+		Example:           "  logtool health http://127.0.0.1:9404\n  logtool health kafka://localhost:9092",
+		GroupID:           app.GroupCheck,
+		Args:              app.OneArg("URL"),
+		ValidArgsFunction: app.CompleteOnce(),
+		Annotations:       app.ExitStatus("0 healthy, 1 unhealthy or unreachable, 2 usage."),
+		RunE:              func(cmd *cobra.Command, args []string) error { return checkHealth(cmd.Context(), a, args[0]) },
+	})
+}
+
+func checkHealth(ctx context.Context, a *app.App, target string) error {
+	a.Timeout = cmp.Or(a.Timeout, healthTimeout)
+	ask := askMonitor
+	if kafka.IsURL(target) {
+		ask = askBroker
+	}
+	reasons, err := ask(ctx, a, target)
+	switch {
+	case errors.Is(err, app.ErrUsage) || ctx.Err() != nil:
+		return cmp.Or(app.Interrupted(ctx), err)
+	case err != nil:
+		reasons = []string{err.Error()}
+	}
+	out := a.Out
+	switch {
+	case out.JSON():
+		err = out.Emit(out.Object("health").Bool("healthy", len(reasons) == 0).Value("reasons", append([]string{}, reasons...)))
+	case len(reasons) == 0:
+		err = out.Linef("%s", out.Paint(app.Good, "ok"))
+	default:
+		for _, reason := range reasons {
+			err = out.Linef("%s %s", out.Paint(app.Bad, "unhealthy:"), reason)
+		}
+	}
+	if len(reasons) > 0 { // also if the output is a closed pipe
+		return app.Silent(errors.New("unhealthy"))
+	}
+	return err
+}
+
+func askBroker(ctx context.Context, a *app.App, target string) (reasons []string, err error) {
+	c, err := logdir.ConnectWhole(a, target)
+	if err != nil {
+		return nil, err
+	}
+	problems, err := c.Problems(ctx)
+	for _, problem := range problems {
+		reasons = append(reasons, problem.Error())
+	}
+	return reasons, err
+}
+
+// askMonitor asks /healthz, unless the URL has another path. It uses no proxy and follows no redirect,
+// because the answer must be that of this server.
+func askMonitor(ctx context.Context, a *app.App, target string) (reasons []string, err error) {
+	u, err := url.Parse(target)
+	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" {
+		return nil, app.UsageErrorf("want http://HOST:PORT of --metrics, or kafka://HOST:PORT")
+	}
+	if u.Path == "" || u.Path == "/" || u.Path == "/metrics" { // logtool serve prints the last
+		u.Path = "/healthz"
+	}
+	ctx, cancel := context.WithTimeout(ctx, a.Timeout)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), nil)
+	if err != nil {
+		return nil, app.UsageErrorf("%w", err)
+	}
+	var body []byte
+	resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req)
+	if err == nil {
+		defer resp.Body.Close()
+		body, err = io.ReadAll(io.LimitReader(resp.Body, 1<<20))
+	}
+	text := strings.TrimSpace(string(body))
+	switch {
+	case err != nil && ctx.Err() != nil:
+		return nil, fmt.Errorf("%s: no answer within %v", u.Host, a.Timeout)
+	case errors.Is(err, io.EOF):
+		return nil, fmt.Errorf("%s closed the connection; if this is the port for Kafka clients, pass kafka://%[1]s", u.Host)
+	case err != nil:
+		return nil, fmt.Errorf("cannot ask %s: %w", u.Host, err)
+	case resp.StatusCode == http.StatusOK && text == "ok":
+		return nil, nil
+	case resp.StatusCode == http.StatusServiceUnavailable && text != "":
+		return strings.Split(text, "\n"), nil
+	}
+	return nil, fmt.Errorf("%s%s is not the health check of logtool serve: it answers %s, %.100q", u.Host, u.Path, resp.Status, text)
+}

@@ -1,0 +1,123 @@
+package topics
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"net"
+	"slices"
+	"sync"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/kafka"
+	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/internal/brokermeta"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/offsetslog"
+	"github.com/seglog/seglog/server"
+)
+
+// check refuses a change that would harm the directory, before anything is written.
+func (c *change) check(create bool) error {
+	entries, err := c.app.FS.ReadDir(c.where)
+	home := logdir.At(c.app, c.where)
+	switch {
+	case create && errors.Is(err, fs.ErrNotExist):
+		return layout.CheckTopic(c.name)
+	case err != nil:
+		return err
+	case home == nil && slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return logdir.IsLogFile(e.Name()) && e.Name() != layout.LockFileName }):
+		return notALogDirectory(c.where)
+	case !create && (home == nil || !slices.ContainsFunc(home.Partitions, func(p layout.Dir) bool { return p.Topic == c.name })):
+		return &kafka.MissingError{Topic: c.name, Partition: -1}
+	case home == nil || !home.BelongsToBroker():
+		return nil
+	}
+	var opened []logdir.Target
+	for _, p := range home.Partitions {
+		if p.Topic == c.name || brokermeta.IsInternal(p.Topic) {
+			opened = append(opened, home.Target(p))
+		}
+	}
+	if !home.Has(layout.ServerStateName) {
+		const reason = "the directory belongs to a Kafka broker, whose metadata would not have the change; make it through the running broker"
+		if err := c.UnlessForced(home.Target(layout.Dir{Topic: c.name}), reason); err != nil {
+			return err
+		}
+	}
+	return c.Allow(opened, c.CheckEnd)
+}
+
+// inDirectory serves the directory within this process while do runs, so that a change follows the
+// server's rules. The server has no socket, and runs neither retention nor compaction.
+func (c *change) inDirectory(create bool, do func(*kafka.Client) error) (err error) {
+	if err := c.check(create); err != nil {
+		return err
+	}
+	opts := seglog.DirOptions{Served: true, ManualMaintenance: true, Log: seglog.Options{RefuseCut: true}, Remote: c.app.WriteRemote(c.where)}
+	if c.app.Remote != nil {
+		opts.Remote = c.app.ReadRemote(c.where)
+	}
+	if home := logdir.At(c.app, c.where); home != nil {
+		if home.BelongsToBroker() {
+			opts.MetadataDir = home.MetadataDir()
+		}
+		home.Close() // Windows cannot change the files while they are open for reading
+	}
+	c.app.Verbosef("opening %s for writing", c.where)
+	dir, err := seglog.OpenDir(c.where, opts)
+	if errors.Is(err, seglog.ErrLocked) {
+		return app.Hint(err, "kafka://HOST:PORT of the running broker in place of the directory")
+	} else if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, dir.Close()) }()
+	srv, err := server.New(dir, server.Options{NoAutoCreate: true, Groups: offsetslog.Options{Retention: -1, RetentionCheckInterval: -1}})
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, srv.Shutdown(context.Background())) }()
+	pipes := &pipeListener{conns: make(chan net.Conn), closed: make(chan struct{})}
+	go srv.ServeListener(pipes, server.ListenerOptions{Advertise: "directory:9092"})
+	client, err := logdir.ConnectWhole(c.app, logdir.Through(c.app, "directory", pipes.dial))
+	if err != nil {
+		return err
+	}
+	return do(client)
+}
+
+// pipeListener is a listener whose connections are in memory.
+type pipeListener struct {
+	conns  chan net.Conn
+	closed chan struct{}
+	once   sync.Once
+}
+
+func (l *pipeListener) dial(ctx context.Context, _ string) (net.Conn, error) {
+	near, far := net.Pipe()
+	select {
+	case l.conns <- far:
+		return near, nil
+	case <-l.closed:
+		return nil, net.ErrClosed
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+func (l *pipeListener) Accept() (net.Conn, error) {
+	select {
+	case conn := <-l.conns:
+		return conn, nil
+	case <-l.closed:
+		return nil, net.ErrClosed
+	}
+}
+
+func (l *pipeListener) Close() error {
+	l.once.Do(func() { close(l.closed) })
+	return nil
+}
+
+func (*pipeListener) Addr() net.Addr { return &net.UnixAddr{Name: "pipe", Net: "pipe"} }

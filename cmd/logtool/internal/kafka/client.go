@@ -1,0 +1,349 @@
+// Package kafka is logtool's client for a running broker: seglog's server, or any Kafka cluster. It
+// returns the library's types, so that a command prints them as it does for a directory.
+//
+// franz-go provides the connections, the logins and the routing to coordinators. Records travel as
+// encoded batches, which package record builds and decodes. Every call ends within Options.Timeout.
+package kafka
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
+)
+
+const (
+	connectTimeout = 10 * time.Second
+	requestTimeout = 30 * time.Second
+	// MaxTimeout is the largest Options.Timeout.
+	MaxTimeout = 15 * time.Minute
+	retryPause = 100 * time.Millisecond
+)
+
+// DialFunc opens a connection to the broker at host:port.
+type DialFunc func(ctx context.Context, address string) (net.Conn, error)
+
+// Options are the settings of a Client.
+type Options struct {
+	Security
+	// Timeout limits each call, with its retries. Default: 10 seconds for Connect, and 30 for the others.
+	Timeout time.Duration
+	// Dial replaces TCP.
+	Dial DialFunc
+}
+
+// Client is a connection to a cluster. One goroutine at a time may use it and its partitions.
+type Client struct {
+	// URL names the cluster.
+	URL string
+
+	kgo      *kgo.Client
+	timeout  time.Duration
+	dialer   *dialer
+	producer *producer // nil before the first append
+}
+
+// Connect connects to one of the URL's brokers, and logs in.
+func Connect(ctx context.Context, u URL, opts Options) (*Client, error) {
+	config, err := opts.tlsConfig()
+	if err != nil {
+		return nil, settingsError{err}
+	}
+	mechanisms, err := opts.mechanisms()
+	if err != nil {
+		return nil, settingsError{err}
+	}
+	patience := cmp.Or(opts.Timeout, connectTimeout)
+	c := &Client{URL: u.Cluster(), timeout: cmp.Or(opts.Timeout, requestTimeout)}
+	c.dialer = &dialer{open: opts.Dial, tls: config, timeout: patience / time.Duration(len(u.Seeds)), reached: map[string]bool{}}
+	for i, mechanism := range mechanisms {
+		if c.kgo, err = kgo.NewClient(c.options(u, &opts.Security, mechanism)...); err != nil {
+			return nil, settingsError{err}
+		}
+		if err = c.greet(ctx, patience); err == nil {
+			return c, nil
+		}
+		c.Close()
+		if ctx.Err() != nil {
+			return nil, ctx.Err()
+		}
+		if !errors.Is(err, kerr.UnsupportedSaslMechanism) || i == len(mechanisms)-1 {
+			err = c.explainGreeting(err, &opts.Security, mechanism, patience)
+			break
+		}
+	}
+	return nil, fmt.Errorf("cannot connect to %s: %w", strings.Join(u.Seeds, ","), err)
+}
+
+func (c *Client) options(u URL, s *Security, mechanism string) []kgo.Opt {
+	// Later versions of these requests name topics only by id.
+	versions := kversion.Stable()
+	for key, version := range map[kmsg.Key]int16{kmsg.Produce: 12, kmsg.Fetch: 12, kmsg.OffsetCommit: 9, kmsg.OffsetFetch: 9} {
+		versions.SetMaxKeyVersion(key.Int16(), version)
+	}
+	opts := []kgo.Opt{
+		kgo.SeedBrokers(u.Seeds...), kgo.ClientID("logtool"), kgo.Dialer(c.dialer.dial), kgo.MaxVersions(versions), kgo.DisableClientMetrics(),
+		kgo.RequestTimeoutOverhead(max(c.timeout, time.Second)), kgo.ProduceRequestTimeout(max(c.timeout, time.Second)),
+		kgo.RequestRetries(2), kgo.RetryBackoffFn(func(int) time.Duration { return retryPause / 4 }),
+		// The first bytes of an HTTP or TLS answer, read as a length, are above this limit.
+		kgo.BrokerMaxReadBytes(300 << 20),
+	}
+	switch login := (scram.Auth{User: s.User, Pass: s.Password}); mechanism {
+	case Plain:
+		return append(opts, kgo.SASL(plain.Auth{User: s.User, Pass: s.Password}.AsMechanism()))
+	case ScramSHA256:
+		return append(opts, kgo.SASL(login.AsSha256Mechanism()))
+	case ScramSHA512:
+		return append(opts, kgo.SASL(login.AsSha512Mechanism()))
+	}
+	return opts
+}
+
+// greet asks the seeds for the list of brokers, until one answers or refuses the login.
+func (c *Client) greet(ctx context.Context, patience time.Duration) (err error) {
+	seeds := c.kgo.SeedBrokers()
+	for _, seed := range seeds {
+		req := kmsg.NewPtrMetadataRequest()
+		req.Topics = []kmsg.MetadataRequestTopic{}
+		limited, cancel := context.WithTimeout(ctx, patience/time.Duration(len(seeds)))
+		_, err = seed.Request(limited, req)
+		cancel()
+		if code := (*kerr.Error)(nil); err == nil || errors.As(err, &code) {
+			break
+		}
+	}
+	return err
+}
+
+// explainGreeting names the likely cause. A broker that expects another protocol only closes the connection.
+func (c *Client) explainGreeting(err error, s *Security, mechanism string, patience time.Duration) error {
+	var unverified *tls.CertificateVerificationError
+	var notTLS tls.RecordHeaderError
+	failed := c.dialer.lastFailure()
+	if failed != nil {
+		err = failed.err
+	}
+	switch {
+	case errors.Is(err, kerr.SaslAuthenticationFailed):
+		return fmt.Errorf("the broker refused the login of %.100q with %s: the user or the password is wrong", s.User, mechanism)
+	case errors.Is(err, kerr.UnsupportedSaslMechanism):
+		return fmt.Errorf("the broker does not offer %s; choose another --mechanism", mechanism)
+	case errors.Is(err, kerr.IllegalSaslState):
+		return errors.New("this listener takes no SASL login; omit the user")
+	case errors.As(err, &unverified):
+		return fmt.Errorf("%w; the certificate must name this host, and come from an authority of the system or of --tls-ca", err)
+	case isTimeout(err):
+		return fmt.Errorf("no answer within %v", patience)
+	case failed != nil && !failed.handshake:
+		return err
+	case failed != nil && (errors.As(err, &notTLS) || isBroken(err)):
+		return errors.New("the TLS handshake failed; this listener may not use TLS")
+	case strings.Contains(err.Error(), "tls alert record"):
+		return errors.New("this listener uses TLS; pass --tls or --tls-ca")
+	case strings.Contains(err.Error(), "'HTTP'"):
+		return errors.New("this is an HTTP server, not a broker")
+	case strings.Contains(err.Error(), "remote error: tls"):
+		return fmt.Errorf("%w; the broker may require another certificate (--client-cert)", err)
+	case !isBroken(err):
+		return err
+	}
+	var lacking []string
+	if !s.TLS {
+		lacking = append(lacking, "TLS (--tls)")
+	} else if s.Cert == (PEM{}) {
+		lacking = append(lacking, "a certificate (--client-cert)")
+	}
+	if !s.SASL {
+		lacking = append(lacking, "a login (--user)")
+	}
+	if lacking == nil {
+		return errors.New("the broker closed the connection; its log may name the cause")
+	}
+	return fmt.Errorf("the broker closed the connection; it may require %s", strings.Join(lacking, " or "))
+}
+
+// Close closes the connections.
+func (c *Client) Close() error {
+	c.kgo.Close()
+	return nil
+}
+
+// dialer opens connections, and remembers the last failure, because franz-go may report another error
+// in its place.
+type dialer struct {
+	open    DialFunc // nil for TCP
+	tls     *tls.Config
+	timeout time.Duration
+
+	mu      sync.Mutex
+	reached map[string]bool
+	failure *dialFailure
+}
+
+type dialFailure struct {
+	address   string
+	err       error
+	handshake bool // the error is from the TLS handshake
+	reached   bool // an earlier connection to this address succeeded
+}
+
+func (d *dialer) dial(ctx context.Context, network, address string) (conn net.Conn, err error) {
+	ctx, cancel := context.WithTimeout(ctx, d.timeout)
+	defer cancel()
+	if d.open != nil {
+		conn, err = d.open(ctx, address)
+	} else {
+		conn, err = new(net.Dialer).DialContext(ctx, network, address)
+	}
+	handshake := err == nil && d.tls != nil
+	if handshake {
+		config := d.tls.Clone()
+		config.ServerName, _, _ = net.SplitHostPort(address)
+		secure := tls.Client(conn, config)
+		if err = secure.HandshakeContext(ctx); err != nil {
+			conn.Close()
+		}
+		conn = secure
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if err == nil {
+		d.reached[address], d.failure = true, nil
+		return conn, nil
+	}
+	d.failure = &dialFailure{address, err, handshake, d.reached[address]}
+	if op := (*net.OpError)(nil); !handshake && errors.As(err, &op) {
+		d.failure.err = op.Err // without the address
+	}
+	return nil, err
+}
+
+// lastFailure returns the failure of the last dial, or nil, and forgets it.
+func (d *dialer) lastFailure() *dialFailure {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	failure := d.failure
+	d.failure = nil
+	return failure
+}
+
+func isTimeout(err error) bool {
+	var timeout interface{ Timeout() bool }
+	return errors.As(err, &timeout) && timeout.Timeout()
+}
+
+// isBroken reports whether a connection was closed or has failed.
+func isBroken(err error) bool {
+	var op *net.OpError
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.ErrClosedPipe) || errors.As(err, &op) ||
+		strings.Contains(err.Error(), "has died") || err.Error() == "unknown broker" // franz-go does not export these errors
+}
+
+// errAgain makes retry repeat an attempt that no error code has ended.
+var errAgain = errors.New("not ready")
+
+// passing reports whether an error of a request usually ends by itself, as when a leader changes or a
+// coordinator loads. Kafka also calls damage, a failed disk and a missing topic retriable, but a user
+// wants to know of those at once.
+func passing(err error) bool {
+	var code *kerr.Error
+	if !errors.As(err, &code) {
+		return errors.Is(err, errAgain) || isBroken(err)
+	}
+	switch code {
+	case kerr.UnknownTopicOrPartition, kerr.CorruptMessage, kerr.KafkaStorageError:
+		return errors.Is(err, errAgain)
+	}
+	return code.Retriable || code == kerr.ConcurrentTransactions
+}
+
+// retry repeats attempt while it fails with a passing error, for at most the client's timeout. It waits
+// for a broker that restarts, but not for an address that it has never reached.
+func (c *Client) retry(ctx context.Context, attempt func(context.Context) error) error {
+	limited, cancel := context.WithTimeout(ctx, c.timeout)
+	defer cancel()
+	var last error
+	for pause := retryPause / 4; ; pause = min(2*pause, 5*retryPause) {
+		err := attempt(limited)
+		failed := c.dialer.lastFailure()
+		var code *kerr.Error
+		switch {
+		case err == nil:
+			return nil
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case limited.Err() != nil && last == nil:
+			return fmt.Errorf("%s: no answer within %v", c.URL, c.timeout)
+		case limited.Err() != nil:
+			return fmt.Errorf("%w; gave up after %v", last, c.timeout)
+		case failed != nil && !errors.As(err, &code):
+			if !failed.reached {
+				return fmt.Errorf("cannot connect to %s, which %s advertises: %w", failed.address, c.URL, failed.err)
+			}
+			err = fmt.Errorf("lost the connection to %s: %w", failed.address, failed.err)
+		case !passing(err):
+			return err
+		}
+		last = err
+		select {
+		case <-time.After(pause):
+		case <-limited.Done():
+			return cmp.Or(ctx.Err(), fmt.Errorf("%w; gave up after %v", last, c.timeout))
+		}
+	}
+}
+
+// ask sends a request to the broker that is responsible for it. check returns the error in a response.
+func ask[Resp kmsg.Response](ctx context.Context, c *Client, req kmsg.Request, check func(Resp) error) (resp Resp, err error) {
+	err = c.retry(ctx, func(ctx context.Context) error {
+		answer, err := c.kgo.Request(ctx, req)
+		if err != nil {
+			return explainVersion(req, err)
+		}
+		resp = answer.(Resp)
+		return check(resp)
+	})
+	return resp, err
+}
+
+// errUnsupported is the error for a request that the broker does not know.
+var errUnsupported = errors.New("the broker does not support the request")
+
+func explainVersion(req kmsg.Request, err error) error {
+	if err != nil && strings.Contains(err.Error(), "broker is too old") { // franz-go does not export this error
+		return fmt.Errorf("%w %s", errUnsupported, kmsg.NameForKey(req.Key()))
+	}
+	return err
+}
+
+// only returns the error of the single entry that a response must have.
+func only[T any](entries []T, check func(*T) error) error {
+	if len(entries) != 1 {
+		return fmt.Errorf("the broker's response has %d entries, want 1", len(entries))
+	}
+	return check(&entries[0])
+}
+
+// Lingering returns a context that ends two seconds after ctx. It lets an interrupted command send its
+// last records or offsets.
+func Lingering(ctx context.Context) (context.Context, context.CancelFunc) {
+	late, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	stop := context.AfterFunc(ctx, func() { time.AfterFunc(2*time.Second, cancel) })
+	return late, func() {
+		stop()
+		cancel()
+	}
+}

@@ -1,0 +1,173 @@
+package kafka
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"iter"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/record"
+)
+
+const (
+	// The first fetch of an iteration is small, because a caller may want one record. A broker always
+	// sends at least one whole batch.
+	minFetchBytes = 64 << 10
+	maxFetchBytes = 4 << 20
+	fetchWaitMs   = 500
+)
+
+// Batches yields the batches from the one that holds the offset from, up to opts.To or the end. Those of
+// aborted and open transactions are included. A batch with a wrong checksum gives an error that matches
+// seglog.ErrCorrupt, and the iteration continues. Any other error ends it.
+func (p *Partition) Batches(ctx context.Context, from int64, opts *seglog.IterOptions) iter.Seq2[record.Batch, error] {
+	end := p.end
+	if opts != nil && opts.To > 0 {
+		end = min(end, opts.To)
+	}
+	return func(yield func(record.Batch, error) bool) {
+		for next, size := from, int32(minFetchBytes); next < end; size = min(4*size, maxFetchBytes) {
+			batches, err := p.fetch(ctx, next, size)
+			if err != nil {
+				yield(record.Batch{}, fmt.Errorf("read offset %d: %w", next, err))
+				return
+			}
+			for _, b := range batches {
+				if next >= end || b.Magic() >= 2 && b.BaseOffset() >= end {
+					return
+				}
+				if err := b.Check(); err != nil {
+					if !yield(record.Batch{}, fmt.Errorf("%w: the batch at offset %d: %v", seglog.ErrCorrupt, b.BaseOffset(), err)) {
+						return
+					}
+					next = max(next, b.BaseOffset()) + 1 // the checksum covers the batch's last offset
+					continue
+				}
+				if next = b.NextOffset(); !yield(b, nil) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// fetch returns at least one batch that ends after offset.
+func (p *Partition) fetch(ctx context.Context, offset int64, size int32) (batches []record.Batch, err error) {
+	in := kmsg.NewFetchRequestTopicPartition()
+	in.Partition, in.FetchOffset, in.PartitionMaxBytes = p.Number, offset, size
+	req := kmsg.NewPtrFetchRequest()
+	req.MaxWaitMillis, req.MinBytes, req.MaxBytes = fetchWaitMs, 1, size
+	req.Topics = []kmsg.FetchRequestTopic{{Topic: p.Topic, Partitions: []kmsg.FetchRequestTopicPartition{in}}}
+	// A broker sends nothing while it throttles the user, or waits for a remote store.
+	nothing := again{errors.New("the broker sends no records, although its log ends after that offset")}
+	err = askLeader(ctx, p, req, func(resp *kmsg.FetchResponse) error {
+		if err := refused(resp.ErrorCode, nil); err != nil {
+			return err
+		}
+		if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+			return nothing
+		}
+		out := &resp.Topics[0].Partitions[0]
+		if err := refused(out.ErrorCode, nil); err != nil {
+			return err
+		}
+		for rest := out.RecordBatches; ; {
+			b, err := record.Parse(rest)
+			switch {
+			case err == nil:
+				if rest = rest[b.Size():]; b.NextOffset() > offset {
+					batches = append(batches, b)
+				}
+			case len(batches) > 0: // a response may end within a batch
+				return nil
+			case errors.Is(err, record.ErrShort):
+				return nothing
+			default:
+				return err
+			}
+		}
+	})
+	return batches, err
+}
+
+// FirstTime returns the timestamp of the first record at or after an offset that is no control record, or
+// record.NoTimestamp if it cannot be read.
+func (p *Partition) FirstTime(ctx context.Context, offset int64) int64 {
+	var it record.Iterator
+	defer it.Close()
+	for b, err := range p.Batches(ctx, offset, nil) {
+		if err != nil || b.IsControl() {
+			continue
+		}
+		for r, err := range b.Records(&it) {
+			if err == nil && r.Offset >= offset {
+				return r.Timestamp
+			}
+		}
+	}
+	return record.NoTimestamp
+}
+
+// producer is the identity with which a client appends.
+type producer struct {
+	id    int64
+	epoch int16
+}
+
+// The positions of fields in a batch of magic 2.
+const crcAt, producerIDAt, producerEpochAt, baseSequenceAt = 17, 43, 51, 53
+
+// Append sends a batch of magic 2, and waits until all in-sync replicas have it. It writes an idempotent
+// producer's id into the batch, so that a retry stores nothing twice. After an error, append no more.
+func (p *Partition) Append(ctx context.Context, batch []byte) (seglog.AppendResult, error) {
+	c := p.Client
+	b, err := record.Parse(batch)
+	if err == nil && c.producer == nil {
+		err = c.initProducer(ctx)
+	}
+	if err != nil {
+		return seglog.AppendResult{}, fmt.Errorf("append to %s: %w", p, err)
+	}
+	binary.BigEndian.PutUint64(batch[producerIDAt:], uint64(c.producer.id))
+	binary.BigEndian.PutUint16(batch[producerEpochAt:], uint16(c.producer.epoch))
+	binary.BigEndian.PutUint32(batch[baseSequenceAt:], uint32(p.sequence))
+	binary.BigEndian.PutUint32(batch[crcAt:], b.ComputeCRC())
+	req := &kmsg.ProduceRequest{Acks: -1, TimeoutMillis: c.timeoutMillis(), Topics: []kmsg.ProduceRequestTopic{{
+		Topic: p.Topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: p.Number, Records: batch}},
+	}}}
+	var base int64
+	err = askLeader(ctx, p, req, func(resp *kmsg.ProduceResponse) error {
+		return only(resp.Topics, func(t *kmsg.ProduceResponseTopic) error {
+			return only(t.Partitions, func(out *kmsg.ProduceResponseTopicPartition) error {
+				if base = out.BaseOffset; len(out.ErrorRecords) > 0 && out.ErrorRecords[0].ErrorMessage != nil {
+					return refused(out.ErrorCode, out.ErrorRecords[0].ErrorMessage)
+				}
+				return refused(out.ErrorCode, out.ErrorMessage)
+			})
+		})
+	})
+	var code *kerr.Error
+	switch {
+	case err == nil:
+		p.sequence = record.IncrementSequence(p.sequence, b.Count())
+		return seglog.AppendResult{BaseOffset: base, LastOffset: base + int64(b.LastOffsetDelta())}, nil
+	case errors.As(err, new(*MissingError)), errors.As(err, &code) && !passing(err):
+		return seglog.AppendResult{}, fmt.Errorf("append to %s: %w", p, err)
+	}
+	return seglog.AppendResult{}, fmt.Errorf("append to %s: %w; the last batch may or may not be stored", p, err)
+}
+
+func (c *Client) initProducer(ctx context.Context) error {
+	resp, err := ask(ctx, c, kmsg.NewPtrInitProducerIDRequest(), func(resp *kmsg.InitProducerIDResponse) error { return refused(resp.ErrorCode, nil) })
+	if IsDenied(err) {
+		return fmt.Errorf("the user may write to no topic: %w", err)
+	} else if err == nil {
+		c.producer = &producer{resp.ProducerID, resp.ProducerEpoch}
+	}
+	return err
+}

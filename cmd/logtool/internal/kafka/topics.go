@@ -1,0 +1,250 @@
+package kafka
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Topic is a topic as the cluster's metadata describes it.
+type Topic struct {
+	Name       string
+	ID         [16]byte
+	Partitions []*Partition // in order
+}
+
+// Topics returns all topics that the user may see, sorted by name.
+func (c *Client) Topics(ctx context.Context) ([]Topic, error) {
+	resp, err := ask(ctx, c, kmsg.NewPtrMetadataRequest(), func(*kmsg.MetadataResponse) error { return nil })
+	if err != nil {
+		return nil, err
+	}
+	var topics []Topic
+	for i := range resp.Topics {
+		if t := &resp.Topics[i]; t.Topic != nil && len(t.Partitions) > 0 {
+			topics = append(topics, c.topicOf(t))
+		}
+	}
+	slices.SortFunc(topics, func(a, b Topic) int { return cmp.Compare(a.Name, b.Name) })
+	return topics, nil
+}
+
+// Topic returns one topic, or a *MissingError. It never creates the topic.
+func (c *Client) Topic(ctx context.Context, name string) (Topic, error) {
+	resp, err := ask(ctx, c, metadataRequest(name), func(resp *kmsg.MetadataResponse) error {
+		return only(resp.Topics, func(t *kmsg.MetadataResponseTopic) error { return topicError(name, t.ErrorCode, nil) })
+	})
+	if err != nil {
+		return Topic{}, err
+	}
+	resp.Topics[0].Topic = &name
+	return c.topicOf(&resp.Topics[0]), nil
+}
+
+func metadataRequest(topics ...string) *kmsg.MetadataRequest {
+	req := kmsg.NewPtrMetadataRequest()
+	req.AllowAutoTopicCreation = false
+	for _, name := range topics {
+		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &name})
+	}
+	return req
+}
+
+func topicError(topic string, code int16, message *string) error {
+	switch code {
+	case 0:
+		return nil
+	case kerr.UnknownTopicOrPartition.Code:
+		return &MissingError{topic, -1}
+	}
+	return fmt.Errorf("topic %.249q: %w", topic, refused(code, message))
+}
+
+func (c *Client) topicOf(in *kmsg.MetadataResponseTopic) Topic {
+	t := Topic{Name: *in.Topic, ID: in.TopicID}
+	for _, p := range in.Partitions {
+		t.Partitions = append(t.Partitions, &Partition{
+			Client: c, Topic: t.Name, Number: p.Partition, Leader: p.Leader, Replicas: p.Replicas, InSync: p.ISR, topicID: t.ID,
+		})
+	}
+	slices.SortFunc(t.Partitions, func(a, b *Partition) int { return cmp.Compare(a.Number, b.Number) })
+	return t
+}
+
+// Setting is a topic's setting.
+type Setting struct {
+	Name, Value string
+	Own         bool // it is set for this topic, and not inherited from the broker
+}
+
+// Settings returns the settings of topics, each list sorted by name. If the broker refuses some topics,
+// it returns the settings of the others with the first error.
+func (c *Client) Settings(ctx context.Context, topics ...string) (map[string][]Setting, error) {
+	all := map[string][]Setting{}
+	var refusal error
+	for some := range slices.Chunk(topics, 500) {
+		req := kmsg.NewPtrDescribeConfigsRequest()
+		for _, name := range some {
+			req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: name})
+		}
+		resp, err := ask(ctx, c, req, func(*kmsg.DescribeConfigsResponse) error { return nil })
+		if err != nil {
+			return nil, err
+		}
+		for _, r := range resp.Resources {
+			if r.ErrorCode != 0 {
+				refusal = cmp.Or(refusal, topicError(r.ResourceName, r.ErrorCode, r.ErrorMessage))
+				continue
+			}
+			settings := []Setting{}
+			for _, s := range r.Configs {
+				if s.Value != nil {
+					settings = append(settings, Setting{s.Name, *s.Value, s.Source == kmsg.ConfigSourceDynamicTopicConfig})
+				}
+			}
+			slices.SortFunc(settings, func(a, b Setting) int { return cmp.Compare(a.Name, b.Name) })
+			all[r.ResourceName] = settings
+		}
+	}
+	return all, refusal
+}
+
+func (c *Client) timeoutMillis() int32 { return int32(c.timeout.Milliseconds()) }
+
+// CreateTopic creates a topic, and waits until the metadata has it. -1 for partitions or replicas selects
+// the broker's default.
+func (c *Client) CreateTopic(ctx context.Context, name string, partitions int32, replicas int16, settings map[string]string) (Topic, error) {
+	in := kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: partitions, ReplicationFactor: replicas}
+	for _, key := range slices.Sorted(maps.Keys(settings)) {
+		in.Configs = append(in.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: kmsg.StringPtr(settings[key])})
+	}
+	req := &kmsg.CreateTopicsRequest{Topics: []kmsg.CreateTopicsRequestTopic{in}, TimeoutMillis: c.timeoutMillis()}
+	_, err := ask(ctx, c, req, func(resp *kmsg.CreateTopicsResponse) error {
+		return only(resp.Topics, func(t *kmsg.CreateTopicsResponseTopic) error { return topicError(name, t.ErrorCode, t.ErrorMessage) })
+	})
+	if err != nil {
+		return Topic{}, err
+	}
+	t := Topic{Name: name}
+	c.await(ctx, func(ctx context.Context) bool {
+		found, err := c.Topic(ctx, name)
+		if err == nil {
+			t = found
+		}
+		return err == nil || IsDenied(err)
+	})
+	return t, nil
+}
+
+// await waits a few seconds until a change is visible. Kafka's brokers learn of a change after its
+// controller has confirmed it, and the user's next command must see it. The change is made in any case.
+func (c *Client) await(ctx context.Context, visible func(context.Context) bool) {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	for !visible(ctx) && ctx.Err() == nil {
+		time.Sleep(retryPause / 4)
+	}
+}
+
+// AlterTopic changes the settings in set, and removes those in unset. It changes all or none.
+func (c *Client) AlterTopic(ctx context.Context, name string, set map[string]string, unset []string) error {
+	in := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: name}
+	for _, key := range slices.Sorted(maps.Keys(set)) {
+		in.Configs = append(in.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: key, Op: kmsg.IncrementalAlterConfigOpSet, Value: kmsg.StringPtr(set[key])})
+	}
+	for _, key := range unset {
+		in.Configs = append(in.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: key, Op: kmsg.IncrementalAlterConfigOpDelete})
+	}
+	before, _ := c.Settings(ctx, name) // only for await
+	req := &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{in}}
+	_, err := ask(ctx, c, req, func(resp *kmsg.IncrementalAlterConfigsResponse) error {
+		return only(resp.Resources, func(r *kmsg.IncrementalAlterConfigsResponseResource) error {
+			return topicError(name, r.ErrorCode, r.ErrorMessage)
+		})
+	})
+	differs := func(s Setting) bool {
+		value, changed := set[s.Name]
+		return changed && (!s.Own || s.Value != value) || s.Own && slices.Contains(unset, s.Name)
+	}
+	if err == nil && slices.ContainsFunc(before[name], differs) {
+		c.await(ctx, func(ctx context.Context) bool {
+			now, err := c.Settings(ctx, name)
+			return err != nil || !slices.Equal(now[name], before[name])
+		})
+	}
+	return err
+}
+
+// AddPartitions raises the number of a topic's partitions to total.
+func (c *Client) AddPartitions(ctx context.Context, name string, total int32) error {
+	req := &kmsg.CreatePartitionsRequest{Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: name, Count: total}}, TimeoutMillis: c.timeoutMillis()}
+	_, err := ask(ctx, c, req, func(resp *kmsg.CreatePartitionsResponse) error {
+		return only(resp.Topics, func(t *kmsg.CreatePartitionsResponseTopic) error {
+			return topicError(name, t.ErrorCode, t.ErrorMessage)
+		})
+	})
+	if err == nil {
+		c.await(ctx, func(ctx context.Context) bool {
+			t, err := c.Topic(ctx, name)
+			return err != nil || len(t.Partitions) >= int(total)
+		})
+	}
+	return err
+}
+
+// DeleteTopic deletes a topic.
+func (c *Client) DeleteTopic(ctx context.Context, t Topic) error {
+	req := &kmsg.DeleteTopicsRequest{TopicNames: []string{t.Name}, Topics: []kmsg.DeleteTopicsRequestTopic{{Topic: &t.Name}}, TimeoutMillis: c.timeoutMillis()}
+	_, err := ask(ctx, c, req, func(resp *kmsg.DeleteTopicsResponse) error {
+		return only(resp.Topics, func(r *kmsg.DeleteTopicsResponseTopic) error { return topicError(t.Name, r.ErrorCode, r.ErrorMessage) })
+	})
+	if err == nil {
+		c.await(ctx, func(ctx context.Context) bool {
+			now, err := c.Topic(ctx, t.Name)
+			return err != nil || now.ID != t.ID
+		})
+	}
+	return err
+}
+
+// Problems returns what keeps clients from using the cluster: brokers that do not answer at their
+// advertised address, failed log directories, and partitions without a leader.
+func (c *Client) Problems(ctx context.Context) ([]error, error) {
+	resp, err := ask(ctx, c, kmsg.NewPtrMetadataRequest(), func(*kmsg.MetadataResponse) error { return nil })
+	if err != nil {
+		return nil, err
+	}
+	var problems []error
+	for _, b := range resp.Brokers {
+		err := c.retry(ctx, func(ctx context.Context) error {
+			answer, err := c.kgo.Broker(int(b.NodeID)).Request(ctx, &kmsg.DescribeLogDirsRequest{Topics: []kmsg.DescribeLogDirsRequestTopic{}})
+			if err != nil {
+				return err
+			}
+			for _, dir := range answer.(*kmsg.DescribeLogDirsResponse).Dirs {
+				if err := refused(dir.ErrorCode, nil); errors.Is(err, kerr.KafkaStorageError) {
+					return fmt.Errorf("%s: %w", dir.Dir, err)
+				}
+			}
+			return nil
+		})
+		if err != nil {
+			problems = append(problems, fmt.Errorf("broker %d: %w", b.NodeID, err))
+		}
+	}
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			if t.Topic != nil && p.Leader < 0 {
+				problems = append(problems, fmt.Errorf("%s-%d has no leader", *t.Topic, p.Partition))
+			}
+		}
+	}
+	return problems, ctx.Err()
+}

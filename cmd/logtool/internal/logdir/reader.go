@@ -1,0 +1,50 @@
+package logdir
+
+import (
+	"context"
+	"iter"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/kafka"
+	"github.com/seglog/seglog/record"
+)
+
+// Reader is a log that is open for reading: a *seglog.Log, or a partition of a broker.
+type Reader interface {
+	Offsets() seglog.Offsets
+	LastStableOffset() (int64, error)
+	OffsetForTime(timestamp int64) (seglog.TimestampOffset, bool, error)
+	Batches(ctx context.Context, from int64, opts *seglog.IterOptions) iter.Seq2[record.Batch, error]
+	Transactions() ([]seglog.Transaction, error)
+	// Refresh picks up what was written meanwhile. For a broker, call RefreshBrokers first.
+	Refresh() error
+	Close() error
+}
+
+// OpenReader is OpenTarget for a log that may be on a broker. The caller closes the result.
+func OpenReader(a *app.App, t Target) (Reader, error) {
+	if t.Broker != nil {
+		return BrokerReader(a, t.Broker), t.Broker.Err
+	}
+	return OpenTarget(a, t)
+}
+
+// BrokerReader returns the Reader of a partition that has been refreshed.
+func BrokerReader(a *app.App, p *kafka.Partition) Reader { return brokerReader{p, a.Context()} }
+
+type brokerReader struct {
+	*kafka.Partition
+	ctx context.Context
+}
+
+func (r brokerReader) OffsetForTime(timestamp int64) (seglog.TimestampOffset, bool, error) {
+	return r.Partition.OffsetForTime(r.ctx, timestamp)
+}
+
+func (r brokerReader) Transactions() ([]seglog.Transaction, error) {
+	return r.Partition.Transactions(r.ctx)
+}
+
+func (r brokerReader) Refresh() error { return r.Err }
+func (brokerReader) Close() error     { return nil }
