@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"sync/atomic"
 	"time"
 
 	"github.com/seglog/seglog"
@@ -27,6 +28,7 @@ type Stores struct {
 	ctx       context.Context
 	remoteURL string
 	views     []*storefs.View
+	needed    atomic.Pointer[seglog.NeedsStoreError] // see storefs.Absent
 }
 
 // OpenRemote opens the store of --remote. It makes no request.
@@ -81,9 +83,9 @@ func (a *App) HasStore(dir string) bool { return a.Remote != nil || a.InStore(di
 func (a *App) StoreDamage() error {
 	var n int64
 	for _, v := range a.views {
-		for _, err := range v.Damage() {
+		for _, p := range v.TakeDamage() {
 			n++
-			a.Notef("%s", Visible(err.Error()))
+			a.Notef("%s: %s", p.File, Visible(p.Detail))
 		}
 	}
 	if n == 0 {
@@ -108,7 +110,7 @@ func (a *App) ReadRemote(dir string) seglog.RemoteOptions {
 	if p := a.InStore(dir); p != nil {
 		o.Store = p.Store
 	} else if o.Store == nil {
-		o.Store = storefs.Absent{FS: a.FS, Dir: dir}
+		o.Store = storefs.Absent{FS: a.FS, Dir: dir, Needed: &a.needed}
 	}
 	return o
 }

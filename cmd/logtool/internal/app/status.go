@@ -4,9 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"strings"
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/interrupt"
+	"github.com/seglog/seglog/cmd/logtool/internal/storefs"
+	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/index"
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/producerstate"
@@ -60,7 +63,7 @@ func Status(err error) int {
 		return StatusUsage
 	case errors.Is(err, seglog.ErrLocked):
 		return statusLocked
-	case errors.Is(err, ErrDamage), errors.Is(err, seglog.ErrCorrupt), errors.Is(err, seglog.ErrOverlap),
+	case errors.Is(err, ErrDamage), errors.Is(err, storefs.ErrDamaged), errors.Is(err, seglog.ErrCorrupt), errors.Is(err, seglog.ErrOverlap),
 		errors.Is(err, record.ErrCorrupt), errors.Is(err, record.ErrInvalid),
 		errors.Is(err, checkpoint.ErrCorrupt), errors.Is(err, producerstate.ErrCorrupt), errors.Is(err, txnindex.ErrCorrupt),
 		errors.As(err, &badIndex):
@@ -132,6 +135,10 @@ func (a *App) Report(err error) {
 	if err == nil || interrupt.ClosedPipe(err) || errors.As(err, &silent) || errors.As(err, &sig) {
 		return
 	}
+	if needs := a.needed.Load(); needs != nil && errors.Is(err, seglog.ErrRemoteUnavailable) && strings.Contains(err.Error(), needs.Error()) {
+		err = Hint(fmt.Errorf("%s: this needs offloaded records, which are only in the remote store %.300q", needs.Path, needs.Store),
+			"--remote "+Visible(typed.ShellWord(needs.Store))+", if that is your store")
+	}
 	a.Notef("%v", err)
 	if try := a.advice(err); try != "" {
 		fmt.Fprintf(a.StderrAfterOut(), "try: %s\n", try)
@@ -149,6 +156,8 @@ func (a *App) advice(err error) string {
 		return a.UsageHint
 	case errors.As(err, &lock):
 		return "stop that process first; ls, stat, dump, cat, lookup and verify need no lock"
+	case errors.Is(err, seglog.ErrOffloaded):
+		return "logtool recover with --remote copies a tiered log to a local one"
 	case errors.Is(err, fs.ErrNotExist):
 		return "check the path for a typo"
 	case errors.Is(err, fs.ErrPermission):

@@ -16,7 +16,7 @@ import (
 	"github.com/seglog/seglog"
 )
 
-// Options configure a run. All fields except Only and Started are required.
+// Options configure a run. All fields except Only, Started and Reopen are required.
 type Options struct {
 	// Time is how long each workload runs. An append workload also stops after maxAppended bytes.
 	Time time.Duration
@@ -33,6 +33,8 @@ type Options struct {
 	Only func(name string) bool
 	// Started is called when a workload begins.
 	Started func(name string)
+	// Reopen has the options that open the log again with its remote store, or is nil without a store.
+	Reopen *seglog.Options
 }
 
 // A Workload is one way to use a log.
@@ -63,6 +65,8 @@ type Result struct {
 	// includes only keys and values.
 	Ops, Records, Bytes int64
 	Elapsed             time.Duration
+	// Requests and Downloaded count the requests to a remote store, and their bytes.
+	Requests, Downloaded int64
 	// Latency is the time per operation in nanoseconds, including one clock read. It is nil for a scan.
 	Latency *hdrhistogram.Histogram
 	// NotPossible says why the workload was skipped for this log, which is not an error. The
@@ -91,13 +95,14 @@ var workloads = slices.Concat([]workload{
 	{Workload{"time-random", "by time, uniform over the sample"}, byTime(random)},
 	{Workload{"time-zipf", "by time, skewed: Zipf, s = 1.1"}, byTime(zipf)},
 	{Workload{"scan", "all records in order, verifying checksums"}, scan},
-}, appends)
+}, appends, remotes)
 
 // bench is one run.
 type bench struct {
 	opts    Options
 	log     *seglog.Log
-	targets []target
+	targets []target        // local records
+	remote  []target        // offloaded records
 	records []seglog.Record // to append
 }
 
@@ -114,14 +119,19 @@ func Run(ctx context.Context, l *seglog.Log, o Options) ([]Result, error) {
 		if o.Started != nil {
 			o.Started(w.Name)
 		}
-		if err := b.draw(ctx); err != nil {
-			return results, err
+		var err error
+		var reason notPossible
+		if !IsRemote(w.Name) {
+			if err = b.draw(ctx); err != nil && !errors.As(err, &reason) {
+				return results, err
+			}
 		}
 		r := Result{Workload: w.Workload}
-		err := w.run(ctx, b, &r)
-		var reason notPossible
+		if err == nil {
+			err = w.run(ctx, b, &r)
+		}
 		if errors.As(err, &reason) {
-			r.NotPossible, err = string(reason), nil
+			r, err = Result{Workload: w.Workload, NotPossible: string(reason)}, nil
 		}
 		if err != nil {
 			return results, fmt.Errorf("%s: %w", w.Name, err)

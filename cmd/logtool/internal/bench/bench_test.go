@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -33,8 +34,12 @@ func opened(t *testing.T, dir string) *seglog.Log {
 	return l
 }
 
+// localNames omits the remote workloads, which the tests of package cli run on a store.
+func localNames() []string { return slices.DeleteFunc(Names(), IsRemote) }
+
 func quick(t *testing.T) Options {
-	return Options{Time: 2 * time.Millisecond, Goroutines: 2, Sample: 50, Seed: 1, Scratch: t.TempDir()}
+	local := func(name string) bool { return !IsRemote(name) }
+	return Options{Time: 2 * time.Millisecond, Goroutines: 2, Sample: 50, Seed: 1, Scratch: t.TempDir(), Only: local}
 }
 
 func TestEachWorkloadIsMeasured(t *testing.T) {
@@ -43,10 +48,10 @@ func TestEachWorkloadIsMeasured(t *testing.T) {
 	o.Started = func(name string) { started = append(started, name) }
 	results, err := Run(t.Context(), l, o)
 	require.NoError(t, err)
-	require.Equal(t, Names(), started)
-	require.Len(t, results, len(Names()))
+	require.Equal(t, localNames(), started)
+	require.Len(t, results, len(localNames()))
 	for i, r := range results {
-		require.Equal(t, Names()[i], r.Name)
+		require.Equal(t, localNames()[i], r.Name)
 		require.NotEmpty(t, r.What)
 		require.Positive(t, r.Ops, r.Name)
 		require.Positive(t, r.Elapsed, r.Name)
@@ -132,7 +137,7 @@ func TestRecordsWithoutATimeAreNotLookedUpByTime(t *testing.T) {
 		require.NoError(t, l.Close())
 		results, err := Run(t.Context(), opened(t, dir), quick(t))
 		require.NoError(t, err, name)
-		require.Len(t, results, len(Names()), name)
+		require.Len(t, results, len(localNames()), name)
 		for _, r := range results {
 			if name == "none" && strings.HasPrefix(r.Name, "time-") {
 				require.Contains(t, r.NotPossible, "timestamp", r.Name)
@@ -150,7 +155,7 @@ func TestWhatWasMeasuredBeforeAFailureIsReturned(t *testing.T) {
 	o.Scratch = filepath.Join(o.Scratch, "missing")
 	results, err := Run(t.Context(), l, o)
 	require.ErrorIs(t, err, fs.ErrNotExist)
-	require.Len(t, results, len(Names())-4, "all but the appends")
+	require.Len(t, results, len(localNames())-4, "all but the appends")
 }
 
 func TestTheScratchDirectoryIsDescribed(t *testing.T) {
@@ -224,13 +229,13 @@ func TestThePageIsWellFormedAndHasAllThereIs(t *testing.T) {
 	text := page.String()
 	require.Contains(t, text, "a &lt;log&gt;")
 	require.NotContains(t, text, "http", "it needs nothing else")
-	for _, name := range Names() {
+	for _, name := range localNames() {
 		require.Contains(t, text, "<td>"+name+"<td>")
 	}
 	require.NotContains(t, text, "scratch")
 	require.NotContains(t, text, "ended early")
 	require.Equal(t, 4, strings.Count(text, "<svg "), "a picture of each kind")
-	require.Equal(t, len(Names())-1, strings.Count(text, "<polyline "), "a line of each with single operations")
+	require.Equal(t, len(localNames())-1, strings.Count(text, "<polyline "), "a line of each with single operations")
 	for _, picture := range strings.SplitAfter(text, "</svg>")[:4] {
 		_, picture, _ = strings.Cut(picture, "<svg ")
 		d := xml.NewDecoder(strings.NewReader("<svg " + picture))

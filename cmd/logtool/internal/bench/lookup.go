@@ -15,21 +15,45 @@ type target struct {
 	size              int // of key and value
 }
 
+// get looks t up by its offset, and checks the result.
+func (t *target) get(l *seglog.Log, buf []byte) ([]byte, error) {
+	rec, buf, err := l.GetBuffer(t.offset, buf)
+	if got := (target{rec.Offset, rec.Timestamp, size(&rec)}); err == nil && got != *t {
+		err = fmt.Errorf("%w: offset %d of time %d with %d bytes, want offset %d of time %d with %d",
+			ErrWrong, got.offset, got.timestamp, got.size, t.offset, t.timestamp, t.size)
+	}
+	return buf, err
+}
+
+// find looks up the time of t, and checks the result.
+func (t *target) find(l *seglog.Log) error {
+	at, found, err := l.OffsetForTime(t.timestamp)
+	if err == nil && (!found || at.Offset > t.offset || at.Timestamp < t.timestamp) {
+		err = fmt.Errorf("%w: found %v, offset %d of time %d, want one from time %d on, up to offset %d",
+			ErrWrong, found, at.Offset, at.Timestamp, t.timestamp, t.offset)
+	}
+	return err
+}
+
 // hotRecords is the number of records in the hot workloads: few enough to fit any cache.
 const hotRecords = 1000
 
-// draw samples the targets on its first call: for each random offset, the first record at or after it.
+// draw samples the local targets on its first call: for each random offset, the first record at or after it.
 func (b *bench) draw(ctx context.Context) error {
 	if b.targets != nil {
 		return nil
 	}
 	bounds, random := b.log.Offsets(), b.rand(-1)
+	empty := ErrEmpty
+	if local := b.log.Tiers().LocalStart; local > bounds.Start {
+		bounds.Start, empty = local, notPossible("all records are offloaded")
+	}
 	if bounds.Start == bounds.End {
-		return ErrEmpty
+		return empty
 	}
 	for range b.opts.Sample {
 		from := bounds.Start + random.Int64N(bounds.End-bounds.Start)
-		t, found, err := firstFrom(ctx, b.log, from)
+		t, found, err := firstFrom(ctx, b.log, from, 0)
 		if err != nil {
 			return err
 		}
@@ -38,20 +62,21 @@ func (b *bench) draw(ctx context.Context) error {
 		}
 	}
 	if b.targets == nil { // every sampled offset was after the last record
-		t, found, err := firstFrom(ctx, b.log, bounds.Start)
+		t, found, err := firstFrom(ctx, b.log, bounds.Start, 0)
 		if err != nil {
 			return err
 		}
 		if !found {
-			return ErrEmpty
+			return empty
 		}
 		b.targets = append(b.targets, t)
 	}
 	return nil
 }
 
-func firstFrom(ctx context.Context, l *seglog.Log, offset int64) (t target, found bool, err error) {
-	for r, err := range l.Records(ctx, offset, nil) {
+// firstFrom returns the first record in [offset, to). A `to` of 0 means the log end.
+func firstFrom(ctx context.Context, l *seglog.Log, offset, to int64) (t target, found bool, err error) {
+	for r, err := range l.Records(ctx, offset, &seglog.IterOptions{To: to}) {
 		return target{r.Offset, r.Timestamp, size(&r)}, err == nil, err
 	}
 	return target{}, false, nil
@@ -95,15 +120,7 @@ func (b *bench) chosen(worker int, c choice) func() *target {
 // measured.
 func get(c choice) func(context.Context, *bench, *Result) error {
 	return func(ctx context.Context, b *bench, r *Result) error {
-		lookUp := func(t *target, buf []byte) ([]byte, error) {
-			rec, buf, err := b.log.GetBuffer(t.offset, buf)
-			if got := (target{rec.Offset, rec.Timestamp, size(&rec)}); err == nil && got != *t {
-				err = fmt.Errorf("%w: offset %d of time %d with %d bytes, want offset %d of time %d with %d",
-					ErrWrong, got.offset, got.timestamp, got.size, t.offset, t.timestamp, t.size)
-			}
-			return buf, err
-		}
-		if err := b.each(ctx, func(t *target) error { _, err := lookUp(t, nil); return err }); err != nil {
+		if err := b.each(ctx, func(t *target) error { _, err := t.get(b.log, nil); return err }); err != nil {
 			return err
 		}
 		return b.measure(ctx, r, 0, func(worker int) op {
@@ -112,7 +129,7 @@ func get(c choice) func(context.Context, *bench, *Result) error {
 			return func() (int64, int64, error) {
 				t := next()
 				var err error
-				buf, err = lookUp(t, buf)
+				buf, err = t.get(b.log, buf)
 				return 1, int64(t.size), err
 			}
 		})
@@ -123,17 +140,12 @@ func get(c choice) func(context.Context, *bench, *Result) error {
 func byTime(c choice) func(context.Context, *bench, *Result) error {
 	return func(ctx context.Context, b *bench, r *Result) error {
 		b = b.timed()
-		if len(b.targets) == 0 {
+		if len(b.targets) == 0 && b.log.Tiers().OffloadedSegments > 0 {
+			return notPossible("no sampled record is newer than the offloaded segments")
+		} else if len(b.targets) == 0 {
 			return notPossible("no sampled record has a timestamp")
 		}
-		lookUp := func(t *target) error {
-			at, found, err := b.log.OffsetForTime(t.timestamp)
-			if err == nil && (!found || at.Offset > t.offset || at.Timestamp < t.timestamp) {
-				err = fmt.Errorf("%w: found %v, offset %d of time %d, want one from time %d on, up to offset %d",
-					ErrWrong, found, at.Offset, at.Timestamp, t.timestamp, t.offset)
-			}
-			return err
-		}
+		lookUp := func(t *target) error { return t.find(b.log) }
 		if err := b.each(ctx, lookUp); err != nil {
 			return err
 		}
@@ -145,10 +157,18 @@ func byTime(c choice) func(context.Context, *bench, *Result) error {
 }
 
 // timed returns a copy of b without the targets that have no timestamp (magic 0), which a lookup by
-// time cannot find.
+// time cannot find, and without those whose lookup would end in an offloaded segment.
 func (b *bench) timed() *bench {
-	timed := *b
-	timed.targets = slices.DeleteFunc(slices.Clone(b.targets), func(t target) bool { return t.timestamp < 0 })
+	timed, newest := *b, int64(-1)
+	if b.log.Tiers().OffloadedSegments > 0 {
+		segments, _ := b.log.Segments() // the lookups report a log that cannot be read
+		for _, s := range segments {
+			if s.Offloaded {
+				newest = max(newest, s.MaxTimestamp)
+			}
+		}
+	}
+	timed.targets = slices.DeleteFunc(slices.Clone(b.targets), func(t target) bool { return t.timestamp <= newest })
 	return &timed
 }
 

@@ -20,7 +20,7 @@ func scan(ctx context.Context, b *bench, r *Result) error {
 	for {
 		r.Ops++
 		last := int64(-1)
-		for rec, err := range b.log.Records(ctx, b.log.Offsets().Start, nil) {
+		for rec, err := range b.log.Records(ctx, b.log.Tiers().LocalStart, nil) {
 			if err != nil {
 				return err
 			}

@@ -18,6 +18,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/bench"
+	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 )
 
 func newBenchCommand(a *app.App) *cobra.Command {
@@ -35,6 +36,10 @@ log to read is also created there.
 
 --sample records are chosen at random for the lookups. Each is read once before the
 measurement, so the results are for a warm page cache. Every result is checked.
+
+The remote workloads run if the log has offloaded segments, and need --remote. They make one
+lookup at a time, and also count its requests and bytes. The other workloads use the local
+segments. DIR may be the URL of a partition in a store; then only the remote workloads run.
 
 ` + benchWork(),
 		Example:     "  logtool bench orders-0\n  logtool bench --synthetic --scratch /var/tmp --html bench.html\n  logtool bench orders-0 --only 'get-*,scan' --goroutines 2",
@@ -63,7 +68,7 @@ measurement, so the results are for a warm page cache. Every result is checked.
 	for _, name := range []string{"time", "seed", "segment-bytes"} {
 		app.CompleteFlag(cmd, name)
 	}
-	return cmd
+	return logdir.ReadsStores(cmd)
 }
 
 // benchWork lists the workloads for the help.
@@ -71,7 +76,7 @@ func benchWork() string {
 	var b strings.Builder
 	b.WriteString("The workloads:\n")
 	for _, w := range bench.Workloads() {
-		fmt.Fprintf(&b, "  %-12s %s\n", w.Name, w.What)
+		fmt.Fprintf(&b, "  %-17s %s\n", w.Name, w.What)
 	}
 	return strings.TrimSuffix(b.String(), "\n")
 }
@@ -85,6 +90,8 @@ type benchOptions struct {
 	seed                                 uint64
 	records, batch, keyBytes, valueBytes int64
 	segmentBytes                         int64
+
+	inStore, offloaded bool // the log is in a store; it has offloaded segments
 }
 
 func (o *benchOptions) run(ctx context.Context, args []string) (err error) {
@@ -122,6 +129,12 @@ func (o *benchOptions) run(ctx context.Context, args []string) (err error) {
 	if err != nil {
 		return err
 	}
+	if stored := o.app.InStore(dir); stored != nil {
+		o.inStore, size = true, logdir.TotalSize(stored.Segments)
+	} else {
+		size += log.Tiers().OffloadedBytes
+	}
+	o.offloaded = log.Tiers().OffloadedSegments > 0
 	bounds := log.Offsets()
 	p := bench.Page{
 		Log:     fmt.Sprintf("%s: offsets [%d, %d), %s", what, bounds.Start, bounds.End, app.SizeText(size)),
@@ -191,14 +204,17 @@ func matchesAny(pattern string) bool {
 	return false
 }
 
-// chosen reports whether --only selects the workload.
+// chosen reports whether the workload runs. Without --only, those run that suit the log.
 func (o *benchOptions) chosen(name string) bool {
+	if o.inStore && !bench.IsRemote(name) {
+		return false
+	}
 	for _, pattern := range o.patterns() {
 		if ok, _ := path.Match(pattern, name); ok {
 			return true
 		}
 	}
-	return o.only == ""
+	return o.only == "" && (!bench.IsRemote(name) || o.offloaded || o.inStore)
 }
 
 // make creates the synthetic log.
@@ -235,15 +251,21 @@ func (o *benchOptions) measure(ctx context.Context, log *seglog.Log, p *bench.Pa
 			note = s
 		}
 	}
+	var reopen *seglog.Options
+	if opts := o.app.ReadOptions(log.Dir()); o.app.HasStore(log.Dir()) {
+		reopen = &opts
+	}
 	var err error
 	p.Results, err = bench.Run(ctx, log, bench.Options{
 		Time: o.time, Goroutines: int(o.goroutines), Sample: int(o.sample), Seed: o.seed, Scratch: o.scratch,
-		Only: o.chosen, Started: func(name string) { say("measuring " + name) },
+		Reopen: reopen, Only: o.chosen, Started: func(name string) { say("measuring " + name) },
 	})
 	if note != "" {
 		say("")
 	}
 	switch {
+	case err == nil && len(p.Results) == 0:
+		return app.UsageErrorf("--only %s: only the remote workloads run on a store", o.only)
 	case errors.Is(err, bench.ErrEmpty):
 		return app.NotFoundf("%s: %v", log.Dir(), err)
 	case errors.Is(err, bench.ErrWrong):
@@ -264,6 +286,9 @@ func (o *benchOptions) command(what string) string {
 	c += fmt.Sprintf(" --time %v --goroutines %d --sample %d --seed %d", o.time, o.goroutines, o.sample, o.seed)
 	if o.only != "" {
 		c += " --only '" + o.only + "'"
+	}
+	if o.app.Remote != nil {
+		c += " --remote " + shellWord(o.app.Remote.String())
 	}
 	if o.scratch != "" {
 		c += " --scratch " + shellWord(filepath.ToSlash(o.scratch))
@@ -318,6 +343,8 @@ func (o *benchOptions) showText(p *bench.Page) error {
 	for _, r := range p.Results {
 		if r.NotPossible != "" {
 			out.Linef("%s was skipped: %s", r.Name, r.NotPossible)
+		} else if bench.IsRemote(r.Name) {
+			out.Linef("%s: %s", r.Name, r.Traffic())
 		}
 	}
 	if p.Failed != "" {
@@ -347,6 +374,9 @@ func (o *benchOptions) showJSON(p *bench.Page) error {
 					return
 				}
 				obj.Int("operations", r.Ops).Int("records", r.Records).Int("bytes", r.Bytes).Int("elapsed_ns", r.Elapsed.Nanoseconds())
+				if bench.IsRemote(r.Name) {
+					obj.Int("requests", r.Requests).Int("request_bytes", r.Downloaded)
+				}
 				if h := r.Latency; h != nil {
 					obj.Int("min_ns", h.Min()).Int("mean_ns", int64(h.Mean())).Int("p50_ns", h.ValueAtQuantile(50)).Int("p90_ns", h.ValueAtQuantile(90)).
 						Int("p99_ns", h.ValueAtQuantile(99)).Int("p999_ns", h.ValueAtQuantile(99.9)).Int("max_ns", h.Max())

@@ -47,7 +47,7 @@ func OfLog(p seglog.Problem, path string, cluster *brokermeta.Metadata) Finding 
 	case file.Kind == layout.Log && f.Partition == brokermeta.DirName:
 		f.Lost, f.Fix = true, restoreMetadata
 	default:
-		f.Lost = file.Kind == layout.Log || p.Kind == "missing_start"
+		f.Lost = file.Kind == layout.Log || p.Kind == "missing_start" || p.Kind == "manifest_bad"
 		f.Stops = file.Kind == layout.LeaderEpochCheckpoint && !parsesAsEpochs(filepath.Join(path, p.File))
 		f.Fix = "logtool repair " + typed.ShellWord(path) + " --yes"
 	}

@@ -223,7 +223,7 @@ func (s *Selection) Label(t Target) string {
 
 func realPath(a *app.App, path string) string {
 	if abs, err := vfs.Abs(a.FS, path); err == nil {
-		path = abs
+		path = filepath.Clean(abs)
 	}
 	return vfs.Resolve(a.FS, path)
 }

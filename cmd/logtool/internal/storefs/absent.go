@@ -2,10 +2,11 @@ package storefs
 
 import (
 	"context"
-	"fmt"
 	"io"
 	"path/filepath"
+	"sync/atomic"
 
+	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/tier"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/remote"
@@ -17,6 +18,8 @@ import (
 type Absent struct {
 	FS  vfs.FS
 	Dir string
+	// Needed gets the error of a request, because a Log passes on only its text.
+	Needed *atomic.Pointer[seglog.NeedsStoreError]
 }
 
 // String implements remote.Store.
@@ -46,11 +49,12 @@ func (a Absent) refuse() error {
 			dirs = append(dirs, filepath.Join(a.Dir, e.Name()))
 		}
 	}
-	var url string
-	for i := 0; i < len(dirs) && url == ""; i++ {
+	needs := &seglog.NeedsStoreError{Path: a.Dir}
+	for i := 0; i < len(dirs) && needs.Store == ""; i++ {
 		if list, _ := tier.ReadList(a.FS, dirs[i]); list != nil {
-			url = fmt.Sprintf(" %.300q", list.Store)
+			needs.Store = list.Store
 		}
 	}
-	return marked{fmt.Errorf("the segment is only in the remote store%s; pass that store with --remote", url), remote.ErrRefused}
+	a.Needed.Store(needs)
+	return marked{needs, remote.ErrRefused}
 }

@@ -7,9 +7,12 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"path"
 	"regexp"
 	"slices"
+	"strings"
 
+	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/backup"
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/layout"
@@ -21,7 +24,7 @@ import (
 // parallelRequests is how many manifests are read at a time.
 const parallelRequests = 32
 
-// withTopicID matches the name under which the segments of a deleted topic are shown.
+// withTopicID matches TOPIC-ID: the folder of a topic, and the name under which a deleted topic is shown.
 var withTopicID = regexp.MustCompile(`^(.+)-[\w-]{22}$`)
 
 // findUploads finds the partitions in a cluster's store. If the argument `only` has a topic, other
@@ -121,7 +124,10 @@ func (v *View) readUploads(all []objects) ([]upload, error) {
 	})
 	for i, cause := range unusable {
 		if err == nil && cause != nil {
-			v.damaged(fmt.Errorf("%s: %w", all[i].key+tier.ManifestSuffix, cause))
+			v.damage = append(v.damage, seglog.Problem{
+				Severity: seglog.Damage, Kind: "manifest_bad", File: path.Base(all[i].key) + tier.ManifestSuffix, Position: -1, Offset: all[i].base, Entry: -1,
+				Detail: strings.ReplaceAll(cause.Error(), "\n", "; "),
+			})
 		}
 	}
 	return slices.DeleteFunc(uploads, func(u upload) bool { return u.Segment == nil }), err
@@ -158,7 +164,7 @@ func (v *View) loadUploads(name, topicID string, all []objects) (*Partition, err
 	}
 	last := segments[len(segments)-1]
 	p.Start, p.End = segments[0].BaseOffset, last.Next
-	if id, ok := checkpoint.ParseUUID(topicID); ok {
+	if id, ok := checkpoint.ParseUUID(topicID); ok && !id.IsZero() {
 		p.files[layout.PartitionMetadataName] = nodeOf(checkpoint.AppendPartitionMetadata(nil, checkpoint.PartitionMetadata{TopicID: id}))
 	}
 	if last.Sections[tier.ProducerSnapshot].Size > 0 { // it lists the transactions that are open at the end

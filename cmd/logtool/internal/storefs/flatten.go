@@ -7,9 +7,11 @@ import (
 	"io"
 	"math"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/backup"
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/layout"
@@ -102,13 +104,28 @@ type readerFunc func([]byte, int64) (int, error)
 
 func (f readerFunc) ReadAt(p []byte, position int64) (int, error) { return f(p, position) }
 
-// Expects tells package verify that a finding is a property of the view, and not of the log. A backup
-// has no indexes, and the time index of a shortened segment lacks its closing entry.
+// maxUnindexed is the most bytes that a segment can have whose remote index is rightly empty.
+const maxUnindexed = 32 << 10
+
+// Expects tells package verify that a finding is a property of the view, and not of the log.
 func (f *Flat) Expects(name, kind string) bool {
 	file, _ := layout.ParseFile(name)
-	tiered := f.files[layout.LogName(file.Base)] != nil
-	return f.partition != nil && (!tiered && strings.HasSuffix(kind, "index_missing") ||
-		f.partition.shortened[file.Base] && (kind == "timeindex_largest" || kind == "timeindex_empty"))
+	switch p := f.partition; {
+	case kind == "index_empty": // seglog's remote indexes are sparser than local ones
+		log := f.files[layout.LogName(file.Base)]
+		return log != nil && log.size <= maxUnindexed
+	case p == nil:
+		return false
+	case strings.HasSuffix(kind, "index_missing"): // a backup has no indexes
+		return f.files[layout.LogName(file.Base)] == nil
+	case kind == "timeindex_largest", kind == "timeindex_empty": // shorten has removed the closing entry
+		return p.shortened[file.Base]
+	case kind == "segment_gap": // the manifests have no gap, so the broker's log had it too
+		return p.Cluster && slices.ContainsFunc(p.Segments, func(s seglog.SegmentInfo) bool {
+			return s.BaseOffset == file.Base && s.LastOffset+1 == s.NextOffset
+		})
+	}
+	return false
 }
 
 // Close ends the downloads. f may be nil.

@@ -24,7 +24,7 @@ func (v *View) findLogs() error {
 	if errors.Is(err, backup.ErrNoPoint) {
 		return nil
 	} else if err != nil {
-		return asCorruption(err)
+		return markDamage(err)
 	}
 	point.State = point.AllOffloaded()
 	for name, f := range point.Folders {
@@ -59,10 +59,11 @@ func (v *View) loadLog(point *backup.Point, name string) *Partition {
 	return p
 }
 
-// asCorruption gives the damage of an object the type that the readers of a log know.
-func asCorruption(err error) error {
+// markDamage makes the damage of an object match ErrDamaged. It must not match seglog.ErrCorrupt: a Log
+// would try to skip it like a bad batch, and the file that it reads has no bytes there.
+func markDamage(err error) error {
 	if damage := (*backup.DamageError)(nil); errors.As(err, &damage) {
-		return marked{errors.New(err.Error()), &seglog.CorruptionError{File: damage.Object, FirstOffset: -1, LastOffset: -1, Err: errors.New(damage.Err.Error())}}
+		return marked{errors.New(err.Error()), ErrDamaged}
 	}
 	return err
 }
@@ -140,9 +141,9 @@ func (s *storedFile) download(position int64) ([]byte, error) {
 	}
 	first, last := holding(position), holding(position+s.ahead-1)
 	data, err := s.reader.ReadExtents(s.ctx, s.extents[first:last+1], s.windows.note)
-	switch err = asCorruption(err); {
+	switch err = markDamage(err); {
 	case err == nil:
-	case s.ctx.Err() != nil, errors.Is(err, seglog.ErrCorrupt):
+	case s.ctx.Err() != nil, errors.Is(err, ErrDamaged):
 		return nil, err
 	default: // only the text is kept, because a scanner would take io.EOF for the end of the file
 		return nil, fmt.Errorf("%s: %w: %s", s.name, seglog.ErrRemoteUnavailable, err.Error())

@@ -15,6 +15,9 @@ import (
 // cannot be told from the topic's name, and counts as part of that name.
 var segmentKey = regexp.MustCompile(`^(.*/)?([\w.-]+)-([\w-]{22})/(0|[1-9]\d{0,9})/(\d{20})-[\w-]{22}(\.log|\.indexes|\.rsm-manifest)$`)
 
+// idLength is the length of a topic id.
+const idLength = 22
+
 // noObject is the size of an object that does not exist.
 const noObject = -1
 
@@ -90,7 +93,7 @@ func (v *View) list(start string, partition int32) (*listing, error) {
 		if dir, _, ok := strings.Cut(after, "/"); ok {
 			// "0" is the character after the slash, so DIR0 sorts after all keys in DIR/.
 			switch own := fmt.Sprintf("%s/%d/", dir, partition); {
-			case strings.Count(after, "/") != 2:
+			case !withTopicID.MatchString(dir), start != "" && len(dir) != len(start)+idLength:
 				after = dir + "0"
 			case partition < 0 || strings.HasPrefix(after, own):
 			case after < own:

@@ -24,6 +24,8 @@ import (
 var (
 	// ErrURL means that a URL is invalid.
 	ErrURL = errors.New("invalid URL")
+	// ErrDamaged means that an object of a backup is missing, or does not match its checksum.
+	ErrDamaged = errors.New("damaged object")
 	// ErrNothing means that a store does not have what a URL names.
 	ErrNothing = errors.New("nothing at the URL")
 )
@@ -54,9 +56,7 @@ type View struct {
 	below      []string                              // the elements of Path after Root
 	partitions map[string]func() (*Partition, error) // by name; "." is the only log of its store
 	deeper     string                                // see listing
-
-	mu     sync.Mutex
-	damage []error
+	damage     []seglog.Problem                      // see TakeDamage
 }
 
 // Partition describes a log in a store.
@@ -194,17 +194,12 @@ func (v *View) Restore(text string) string {
 	return text
 }
 
-func (v *View) damaged(err error) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	v.damage = append(v.damage, err)
-}
-
-// Damage returns an error for each segment that was omitted because its objects are damaged.
-func (v *View) Damage() []error {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	return slices.Clone(v.damage)
+// TakeDamage returns a problem for each segment that was omitted, since the last call, because its
+// manifest is damaged or contradicts its other objects.
+func (v *View) TakeDamage() []seglog.Problem {
+	damage := v.damage
+	v.damage = nil
+	return damage
 }
 
 // complete adds the list of tiered segments and the state file to p. The caller has added the other

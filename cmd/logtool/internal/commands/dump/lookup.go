@@ -102,7 +102,7 @@ func (o *lookupOptions) look(dir string, byTime bool, timestamp int64) error {
 		}
 		steps = slices.Insert(steps, at, requests...)
 	}
-	if len(steps) == 0 || logdir.ChangedConcurrently(err) {
+	if len(steps) == 0 || logdir.ChangedConcurrently(err) || errors.Is(err, seglog.ErrRemoteUnavailable) && !o.app.HasStore(dir) {
 		return err
 	}
 	p := stepPrinter{app: o.app, segments: int64(len(segments)), inStore: stored != nil}

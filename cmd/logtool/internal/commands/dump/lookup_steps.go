@@ -2,6 +2,8 @@ package dump
 
 import (
 	"fmt"
+	"path"
+	"slices"
 	"strings"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
@@ -18,6 +20,7 @@ type stepPrinter struct {
 	inStore  bool       // a segment that is not tiered has no indexes there
 	lines    []stepLine
 
+	remote          bool // the search enters a remote segment
 	requests, bytes int64
 }
 
@@ -32,6 +35,7 @@ func (p *stepPrinter) add(name string, fields func(o *app.Object), format string
 }
 
 func (p *stepPrinter) print(steps []trace.Step, found bool) error {
+	p.remote = slices.ContainsFunc(steps, func(s trace.Step) bool { return s.Kind == trace.Segment && isObject(s.File) })
 	for _, s := range steps {
 		p.describe(s)
 	}
@@ -71,7 +75,9 @@ func (p *stepPrinter) describe(s trace.Step) {
 	case trace.CacheMiss:
 		cache("miss", "miss: reading the index interval into the position cache")
 	case trace.CacheUnusable:
-		cache("unusable", "the position cache cannot answer: searching the files")
+		if p.segment.File != "" || !p.remote { // the position cache has no remote segments
+			cache("unusable", "the position cache cannot answer: searching the files")
+		}
 	case trace.TimeIndex:
 		p.timeIndex(s)
 	case trace.OffsetIndex:
@@ -85,14 +91,17 @@ func (p *stepPrinter) describe(s trace.Step) {
 	case trace.Request:
 		p.requests, p.bytes = p.requests+1, p.bytes+s.Count
 		p.add("request", func(o *app.Object) { o.Text("object", s.File).Int("position", s.Position).Int("bytes", s.Count) },
-			"%s at position %d of %s", app.Plural(s.Count, "byte", "bytes"), s.Position, app.Visible(s.File))
+			"%s at position %d of %s", app.Plural(s.Count, "byte", "bytes"), s.Position, app.Visible(strings.TrimPrefix(s.File, path.Dir(p.segment.File)+"/")))
 	case trace.Found:
 		p.found(s)
 	}
 }
 
+// isObject reports whether the name of a segment is a key in a remote store.
+func isObject(name string) bool { return strings.Contains(name, "/") }
+
 func (p *stepPrinter) warnOfIndex(name, problem string) {
-	if p.inStore && !strings.Contains(p.segment.File, "/") {
+	if p.inStore && !isObject(p.segment.File) {
 		return
 	}
 	p.app.Warnf("%s%s: reading %s from its start", name, problem, p.segment.File)
@@ -125,9 +134,13 @@ func (p *stepPrinter) timeIndex(s trace.Step) {
 		p.add("times", func(o *app.Object) { o.String("file", name).Int("entries", entries).Null("entry") },
 			"none of %s is earlier: from offset %d", app.Plural(entries, "entry", "entries"), s.Offset)
 	default:
+		format := "entry %d of %d: no record up to offset %d is later than %s"
+		if isObject(p.segment.File) {
+			format = "entry %d of %d is the first that is late enough: offset %d has the time %s"
+		}
 		p.add("times", func(o *app.Object) {
 			o.String("file", name).Int("entries", entries).Int("entry", int64(s.Entry)).Time("time", s.Timestamp).Int("entry_offset", s.Offset)
-		}, "entry %d of %d: no record up to offset %d is later than %s", s.Entry, entries, s.Offset, app.TimeText(s.Timestamp))
+		}, format, s.Entry, entries, s.Offset, app.TimeText(s.Timestamp))
 	}
 }
 

@@ -144,7 +144,7 @@ func isCompacted(t logdir.Target, log *seglog.Log) bool {
 		return settings.CleanupPolicy.Compacts()
 	}
 	d, err := log.Dirtiness()
-	return err == nil && d.FirstDirty > log.Offsets().Start
+	return err == nil && d.FirstDirty > log.Tiers().LocalStart
 }
 
 // warnOfCompacted warns even with -q, because the old records of a compacted topic are current values.

@@ -156,6 +156,13 @@ func (o *verifyOptions) check(ctx context.Context, path string, found func(seglo
 	if err != nil && !app.IsDamage(err) { // Verify reports a damaged list
 		return seglog.VerifyReport{}, err
 	}
+	var omitted []seglog.Problem
+	if stored := o.app.InStore(path); stored != nil {
+		omitted = stored.TakeDamage()
+	}
+	for _, p := range omitted {
+		written = errors.Join(written, found(p))
+	}
 	report, err := seglog.Verify(ctx, path, seglog.VerifyOptions{
 		FS:    fsys,
 		Quick: o.quick, Jobs: o.jobs, FailFast: o.failFast,
@@ -172,6 +179,7 @@ func (o *verifyOptions) check(ctx context.Context, path string, found func(seglo
 		},
 	})
 	progress.Clear()
+	report.Damage += len(omitted)
 	if written != nil {
 		return report, fmt.Errorf("%w: %w", errWriting, written)
 	}

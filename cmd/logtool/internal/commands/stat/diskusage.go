@@ -130,7 +130,7 @@ func forecastOf(a *app.App, t logdir.Target, log *seglog.Log, o logdir.TopicSett
 	}
 	list := listing{app: a, dir: t.Path, compacted: o.CleanupPolicy.Compacts()}
 	defer list.it.Close()
-	if d, err := log.Dirtiness(); err == nil && d.FirstDirty > log.Offsets().Start {
+	if d, err := log.Dirtiness(); err == nil && d.FirstDirty > log.Tiers().LocalStart {
 		list.firstDirty, list.compacted = d.FirstDirty, true
 	}
 	facts, policy := logdir.RetentionFacts(a, log, infos), retention.Unlimited

@@ -90,7 +90,7 @@ func (o *lsOptions) segments(a *app.App, dir string) error {
 		}
 	}
 	l := listing{app: a, dir: dir}
-	if d, err := log.Dirtiness(); err == nil && d.FirstDirty > log.Offsets().Start {
+	if d, err := log.Dirtiness(); err == nil && d.FirstDirty > log.Tiers().LocalStart {
 		l.firstDirty, l.compacted = d.FirstDirty, true
 	}
 	if err := l.segments(segments, from, to); err != nil {
@@ -317,7 +317,7 @@ func figuresOf(a *app.App, log *seglog.Log) (f partitionFigures, err error) {
 		err = failed
 	}
 	// Ignore the error here: verify and compact report it.
-	if d, derr := log.Dirtiness(); derr == nil && d.FirstDirty > f.Start {
+	if d, derr := log.Dirtiness(); derr == nil && d.FirstDirty > log.Tiers().LocalStart {
 		f.Dirtiness, f.compacted = d, true
 	}
 	if damaged := f.Recovery.Damaged; err == nil && len(damaged) > 0 {

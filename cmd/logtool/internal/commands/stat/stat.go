@@ -87,7 +87,7 @@ func (o *statOptions) run(ctx context.Context, a *app.App, t logdir.Target) erro
 		return err
 	}
 	s.surroundings(segments[len(segments)-1])
-	if d, err := log.Dirtiness(); err == nil && d.FirstDirty > s.stats.Start {
+	if d, err := log.Dirtiness(); err == nil && d.FirstDirty > log.Tiers().LocalStart {
 		s.dirtiness, s.cleaned = d, true
 	}
 	if a.Out.JSON() {
