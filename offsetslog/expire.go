@@ -51,15 +51,51 @@ func (s *Store) retention(topic string) time.Duration {
 	if s.opts.Retention != 0 || s.dir == nil {
 		return cmp.Or(s.opts.Retention, leastRetention)
 	}
+	return followingRecords(topic, s.dir.TopicOptions)
+}
+
+// followingRecords is the retention of a topic's offsets if Options.Retention is 0.
+func followingRecords(topic string, options func(topic string) seglog.Options) time.Duration {
 	longest := leastRetention
 	for _, name := range [...]string{"", topic} { // no topic is named "", so "" selects the Dir's defaults
-		o := s.dir.TopicOptions(name)
+		o := options(name)
 		if o.RetentionTime < 0 || !o.CleanupPolicy.Deletes() {
 			return seglog.Forever
 		}
 		longest = max(longest, o.RetentionTime)
 	}
 	return longest
+}
+
+// ExpiryTimes returns when each offset of a group expires if the group does not change, in milliseconds
+// since 1970. It leaves out the offsets that cannot expire at present; see Expire. It is meant for a
+// read-only Store, so the caller gives the writer's settings: its Options.Retention, and the method
+// TopicOptions of its Dir.
+func (s *Store) ExpiryTimes(ctx context.Context, group string, retention time.Duration, topicOptions func(topic string) seglog.Options) (map[TopicPartition]int64, error) {
+	p, err := s.group(ctx, Describe, group)
+	if err != nil {
+		return nil, err
+	}
+	p.mu.RLock()
+	defer p.mu.RUnlock()
+	times, g := map[TopicPartition]int64{}, p.mu.groups[group]
+	if g == nil || p.mu.held[group] > 0 {
+		return times, nil
+	}
+	base := g.expiryBase()
+	for tp, o := range g.offsets.all() {
+		kept := retention
+		if kept == 0 {
+			kept = followingRecords(tp.Topic, topicOptions)
+		}
+		if base == nil || g.isSubscribed(tp.Topic) || g.isPending(tp) {
+			continue
+		}
+		if at, expires := expiryTime(o.Committed, base(o.Committed), kept); expires {
+			times[tp] = at
+		}
+	}
+	return times, nil
 }
 
 func (s *Store) expireOnTheClock(ctx context.Context) {
@@ -177,8 +213,14 @@ func (g *group) expiryBase() func(Committed) int64 {
 
 // hasExpired is OffsetExpirationConditionImpl.
 func hasExpired(c Committed, base, now int64, retention time.Duration) bool {
+	at, expires := expiryTime(c, base, retention)
+	return expires && now >= at
+}
+
+func expiryTime(c Committed, base int64, retention time.Duration) (at int64, expires bool) {
 	if c.ExpireTimestamp >= 0 {
-		return now >= c.ExpireTimestamp
+		return c.ExpireTimestamp, true
 	}
-	return retention >= 0 && now-base >= retention.Milliseconds()
+	at = base + retention.Milliseconds()
+	return at, retention >= 0 && at >= base // the sum may overflow
 }

@@ -136,7 +136,11 @@ func (s *Server) openGroups() (err error) {
 	if err := s.groups.Load(context.Background()); err != nil {
 		s.log.Error("some consumer groups are unavailable", "cause", err)
 	}
-	if err := s.topics.SetOffsetsPartitions(s.groups.Partitions()); err != nil {
+	var defaults catalog.Defaults
+	if s.opts.given != nil { // a program without Kafka's settings may set each topic's retention in its code
+		defaults = s.topics.DefaultsOf(opts.Retention)
+	}
+	if err := s.topics.Start(s.groups.Partitions(), defaults); err != nil {
 		return errors.Join(err, s.groups.Close())
 	}
 	return nil

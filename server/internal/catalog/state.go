@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"time"
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/checkpoint"
@@ -23,6 +24,32 @@ type state struct {
 	OffsetsPartitions int32 `json:"offsets_partitions,omitempty"`
 	// Unfinished is the topic that is being created or deleted.
 	Unfinished unfinished `json:"unfinished,omitzero"`
+	// Defaults are for tools that read the directory. The server itself never uses them.
+	Defaults Defaults `json:"defaults,omitzero"`
+}
+
+// Defaults are the server's settings that decide how long records and committed offsets stay.
+type Defaults struct {
+	Topics struct {
+		Policy     string `json:"cleanup.policy"`
+		Time       string `json:"retention.ms"`
+		Bytes      string `json:"retention.bytes"`
+		LocalTime  string `json:"local.retention.ms"`
+		LocalBytes string `json:"local.retention.bytes"`
+	} `json:"topics"`
+	// OffsetsMillis is offsetslog.Options.Retention, with -1 for any negative value.
+	OffsetsMillis int64 `json:"offsets_retention_ms"`
+}
+
+// DefaultsOf returns the defaults of a server on the Catalog's Dir.
+func (c *Catalog) DefaultsOf(offsetsRetention time.Duration) (d Defaults) {
+	all, t := c.dir.TopicProperties(""), &d.Topics // no topic is named "", so "" selects the Dir's defaults
+	t.Policy, t.Time, t.Bytes = all["cleanup.policy"], all["retention.ms"], all["retention.bytes"]
+	t.LocalTime, t.LocalBytes = all["local.retention.ms"], all["local.retention.bytes"]
+	if d.OffsetsMillis = offsetsRetention.Milliseconds(); offsetsRetention < 0 {
+		d.OffsetsMillis = -1
+	}
+	return d
 }
 
 type unfinished struct {
@@ -92,13 +119,17 @@ func (c *Catalog) Identity(node int32) (clusterID string, nodeID int32) {
 	return m.ClusterID, m.NodeID
 }
 
-// OffsetsPartitions returns what SetOffsetsPartitions stored, or 0. Call it before serving.
+// OffsetsPartitions returns what Start stored, or 0. Call it before serving.
 func (c *Catalog) OffsetsPartitions() int32 { return c.state.OffsetsPartitions }
 
-// SetOffsetsPartitions stores the number of partitions of __consumer_offsets, and with it
+// Start stores the number of partitions of __consumer_offsets and the defaults, and with them
 // the cluster id. Call it before serving.
-func (c *Catalog) SetOffsetsPartitions(n int32) error {
+func (c *Catalog) Start(offsetsPartitions int32, defaults Defaults) error {
 	next := c.state
-	next.OffsetsPartitions = n
-	return c.save(next)
+	next.OffsetsPartitions, next.Defaults = offsetsPartitions, defaults
+	err := c.save(next)
+	if vfs.IsNoSpace(err) && offsetsPartitions == c.state.OffsetsPartitions {
+		return nil // an operator may restart with a lower retention because the disk is full
+	}
+	return err
 }

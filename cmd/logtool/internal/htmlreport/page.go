@@ -25,10 +25,19 @@ type Page struct {
 	Findings        []Finding `json:"-"`
 	Notes           []string  `json:"-"`
 
+	// Free is the free space of each log directory's disk.
+	Free []Free `json:"free"`
+
 	Total        Figures       `json:"total"`
 	Topics       []Topic       `json:"topics"`
 	Lags         []Lag         `json:"lags"`
 	Transactions []Transaction `json:"transactions"`
+}
+
+// Free is the space that is left for a log directory.
+type Free struct {
+	Directory string `json:"directory"`
+	Bytes     int64  `json:"bytes"`
 }
 
 // Finding is something that verify has found.

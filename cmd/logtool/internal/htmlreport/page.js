@@ -144,7 +144,8 @@
     drawTimeline(scan);
 
     const all = topic?.logs ?? largest(topics.flatMap((t) => t.logs), (log) => sum(log.segments, (s) => s.size));
-    const logs = all.slice(0, topic ? 10 * LOGS : LOGS), clamp = (ms) => Math.min(ms, data.made_ms + DAY);
+    const inOrder = (a, b) => a.name.localeCompare(b.name, "en", { numeric: true });
+    const logs = all.slice(0, topic ? 10 * LOGS : LOGS).sort(inOrder), clamp = (ms) => Math.min(ms, data.made_ms + DAY);
     drawSegments("offsets", logs, (s) => [s.base, s.next], () => ({ ...numberAxis(count, 1), beginAtZero: false }));
     drawSegments("times", logs, (s) => s.last_ms >= 0 && [clamp(s.first_ms < 0 ? s.last_ms : s.first_ms), clamp(s.last_ms)], timeAxis);
     if (all.length > logs.length) hint("offsets", `${logs.length} of ${count(all.length)} partitions.` + (topic ? "" : " Choose a topic to see the others."));
@@ -165,7 +166,8 @@
     const { total } = data;
     const tiered = (...parts) => (total.offloaded_size ? parts : []), offloaded = (t) => t.offloaded_size ?? 0;
     tiles("totals", [["Size", total.size, size], ...tiered(["Offloaded", total.offloaded_size, size]), ["Records", total.records], ["Topics", topics.length], ["Partitions", total.partitions],
-      ["Segments", total.segments], ["Last hour", sum(topics, (t) => t.last_hour), size]]);
+      ["Segments", total.segments], ["Last hour", sum(topics, (t) => t.last_hour), size],
+      ...(data.free ?? []).map((f, _, all) => [all.length > 1 ? `Free in ${short(f.directory)}` : "Free on disk", f.bytes, size])]);
     bars("sizes", largest(topics, (t) => t.size + offloaded(t)), "No topics.", size,
       [[total.offloaded_size ? "local" : "size", "blue", (t) => t.size], ...tiered(["offloaded", "violet", offloaded])], { stacked: true });
     bars("growth", largest(topics.filter((t) => t.last_hour + t.per_hour), (t) => t.last_hour + t.per_hour), "Nothing was written in the last day.", size,

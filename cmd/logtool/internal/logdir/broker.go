@@ -136,7 +136,7 @@ func (t Target) Settings() TopicSettings {
 	if cluster.Topic(t.Topic) != nil {
 		broker, s.PolicyKnown = cluster.BrokerSettings(), true
 	}
-	s.TimeKnown = says("retention.ms") || s.PolicyKnown && d.App.Broker.Properties != nil
+	s.TimeKnown = says("retention.ms") || d.server != nil || s.PolicyKnown && d.App.Broker.Properties != nil
 	// A directory of logtool serve stores the settings of all topics.
 	s.PolicyKnown = s.PolicyKnown || s.CleanupPolicy.Compacts() || t.Internal() || len(own) > 0 || d.Has(layout.ServerStateName) && !d.BelongsToBroker()
 	s.TimeKnown = s.TimeKnown || s.RetentionTime != kafkaRetention

@@ -34,6 +34,7 @@ type Dir struct {
 
 	Cluster     func() (*brokermeta.Metadata, error) // read once
 	checkpoints map[string]map[layout.Dir]int64      // cache, by file name
+	server      *serverDefaults                      // nil until Open, and unless they are known
 }
 
 // otherDir is a directory that holds no live partition.
@@ -96,6 +97,9 @@ func (d *Dir) Open() (err error) {
 	if d.Logs == nil {
 		d.App.WarnIfJournalPending(d.Path)
 		opts := seglog.DirOptions{ReadOnly: true, LookupBytes: -1, MetadataDir: d.MetadataDir(), Log: d.App.Broker.Defaults, Remote: d.App.ReadRemote(d.Path)}
+		if d.server = d.readServerDefaults(); d.server != nil {
+			opts.Log = d.server.topics
+		}
 		opts.Log.RetentionTime = cmp.Or(opts.Log.RetentionTime, kafkaRetention)
 		d.Logs, err = seglog.OpenDir(d.Path, opts)
 	}

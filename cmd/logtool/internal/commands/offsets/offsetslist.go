@@ -79,7 +79,11 @@ func newOffsetsListCommand(a *app.App) *cobra.Command {
 OFFSET is the next offset that the group will read, NEXT is the log end offset, and LAG is
 the difference, not counting offsets below the log start offset. An offset committed in a
 transaction appears once the transaction commits. An offset below the start or past the
-end of the log is out of range: the consumer then applies its auto.offset.reset.`,
+end of the log is out of range: the consumer then applies its auto.offset.reset.
+
+In JSON, "expires" is when the offset is removed if its group stays as it is. It is null
+while the group consumes the topic, and if the retention is unlimited or unknown. For a Kafka
+broker 7 days are assumed, unless DIR is its server.properties.`,
 		Example:           "  logtool offsets list /var/lib/kafka --group billing\n  logtool offsets list /var/lib/kafka -o json | jq 'select(.lag > 1000)'",
 		Args:              args("DIR"),
 		ValidArgsFunction: app.CompleteDirs,
@@ -104,7 +108,7 @@ func (d *Dir) list(ctx context.Context, wanted []string, limit int64, behind boo
 	out := d.app.Out
 	table := out.Table(app.Left("GROUP"), app.Left("TOPIC"), app.Right("PARTITION"), app.Right("OFFSET"), app.Right("NEXT"), app.Right("LAG"), app.Left("COMMITTED"))
 	for _, g := range groups {
-		lags, err := d.Lags(ctx, g.Group)
+		lags, err := d.lagsWithExpiry(ctx, g.Group)
 		if err != nil {
 			return err
 		}
@@ -124,6 +128,27 @@ func (d *Dir) list(ctx context.Context, wanted []string, limit int64, behind boo
 		}
 	}
 	return app.EndTable(out, table, len(groups), unread)
+}
+
+// lagsWithExpiry is Lags, with the time at which each offset will expire as its ExpireTimestamp. Only
+// very old clients store such a time themselves.
+func (d *Dir) lagsWithExpiry(ctx context.Context, group string) ([]offsetslog.Lag, error) {
+	lags, err := d.Lags(ctx, group)
+	if err != nil || len(d.dirs) == 0 {
+		return lags, err
+	}
+	home := d.dirs[0]
+	retention, known := home.OffsetsRetention()
+	if !known || home.Open() != nil {
+		return lags, nil
+	}
+	times, err := d.ExpiryTimes(ctx, group, retention, home.Logs.TopicOptions)
+	for i, l := range lags {
+		if at, expires := times[l.TopicPartition]; expires {
+			lags[i].ExpireTimestamp = at
+		}
+	}
+	return lags, err
 }
 
 func (d *Dir) lagRow(ctx context.Context, table *app.Table, group string, l offsetslog.Lag, behind bool) error {
@@ -209,7 +234,7 @@ func newOffsetsGetCommand(a *app.App) *cobra.Command {
 }
 
 func (d *Dir) get(ctx context.Context, group string, tp offsetslog.TopicPartition) error {
-	lags, err := d.Lags(ctx, group)
+	lags, err := d.lagsWithExpiry(ctx, group)
 	if err != nil {
 		return err
 	}

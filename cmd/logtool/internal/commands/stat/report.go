@@ -37,9 +37,9 @@ func newReportCommand(a *app.App) *cobra.Command {
 		Use:   "report PATH...",
 		Short: "write an HTML page with findings and charts",
 		Long: `Write one HTML page that needs no network. It starts with the findings of verify and the
-commands that fix them. Charts show sizes and growth, segments, clean and dirty parts, records per
-minute, batch sizes, compression, the heaviest keys and the lag of each group. Open
-transactions are listed.
+commands that fix them. It shows the free disk space. Charts show sizes and growth, segments,
+clean and dirty parts, records per minute, batch sizes, compression, the heaviest keys and
+the lag of each group. Open transactions are listed.
 
 The page holds names of topics and groups, and the heaviest keys. It holds no values
 unless you pass --values. Every record is read, and nothing in the logs is changed.
@@ -81,6 +81,7 @@ func (o *reportOptions) run(ctx context.Context, args []string) error {
 	if err := o.addTopics(ctx, s); err != nil {
 		return err
 	}
+	o.addFreeSpace(s)
 	o.incomplete("lags", o.addLags(ctx, s))
 	o.incomplete("transactions", o.addTransactions(ctx, s))
 	if err := app.Interrupted(ctx); err != nil {
@@ -183,6 +184,14 @@ func (o *reportOptions) addTopics(ctx context.Context, s *logdir.Selection) erro
 		o.page.Topics = append(o.page.Topics, topic)
 	}
 	return nil
+}
+
+func (o *reportOptions) addFreeSpace(s *logdir.Selection) {
+	for _, d := range s.Homes() {
+		if free, err := o.app.FS.FreeSpace(d.Path); err == nil && o.app.InStore(d.Path) == nil {
+			o.page.Free = append(o.page.Free, htmlreport.Free{Directory: d.Path, Bytes: free})
+		}
+	}
 }
 
 // addLags sums the lags of each group by topic, over the selected partitions.

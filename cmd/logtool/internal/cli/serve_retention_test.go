@@ -1,0 +1,50 @@
+package cli
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/offsetslog"
+	"github.com/seglog/seglog/server/servertest"
+)
+
+func TestCommandsKnowTheServersOwnRetention(t *testing.T) {
+	data := t.TempDir()
+	t.Run("served", func(t *testing.T) {
+		servertest.Start(t, servertest.WithDir(data), servertest.WithTopic("orders", 1))
+	})
+	dir := testkit.OpenDir(t, data, testkit.Manual)
+	store, err := offsetslog.Open(dir, offsetslog.Options{})
+	require.NoError(t, err)
+	err = store.Commit(t.Context(), offsetslog.CommitRequest{Group: "billing", Offsets: []offsetslog.Commit{{TopicPartition: offsetslog.TopicPartition{Topic: "orders"}}}})
+	require.NoError(t, errors.Join(err, store.Close(), dir.Close()))
+
+	const day = 24 * time.Hour
+	for _, c := range []struct {
+		setting, records string
+		offsets          time.Duration
+	}{
+		{"", "7d?", 0}, // a program has served the directory
+		{"num.partitions=1", "7d", 7 * day},
+		{"log.retention.hours=720", "30d", 30 * day},
+		{"offsets.retention.minutes=60", "7d", time.Hour},
+		{"log.retention.ms=-1", "forever", 0},
+	} {
+		if c.setting != "" {
+			require.Zero(t, serveOnce(t, data, "--listen", "127.0.0.1:0", "--set", c.setting).status)
+		}
+		page := run(t, "report", data, "--topic", "orders", "--html", "-").stdout
+		require.True(t, strings.Contains(page, fmt.Sprintf(`"retention":%q`, c.records)), "%s: %s", c.setting, run(t, "top", data).stdout)
+		require.Regexp(t, `"free":\[\{"directory":"[^"]+","bytes":[1-9]\d*\}\]`, page)
+		var offset struct{ Committed, Expires time.Time }
+		require.NoError(t, json.Unmarshal([]byte(run(t, "offsets", "list", data, "-o", "json").stdout), &offset))
+		require.Equal(t, c.offsets, max(0, offset.Expires.Sub(offset.Committed)), c.setting)
+	}
+}

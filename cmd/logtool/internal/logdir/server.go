@@ -1,0 +1,68 @@
+package logdir
+
+import (
+	"encoding/json"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/vfs"
+)
+
+// serverDefaults are the settings with which logtool serve last ran on a directory.
+type serverDefaults struct {
+	topics  seglog.Options
+	offsets time.Duration // as offsetslog.Options.Retention
+}
+
+// readServerDefaults returns nil if the directory does not record them, or if a broker's settings or the
+// user's server.properties apply instead.
+func (d *Dir) readServerDefaults() *serverDefaults {
+	if d.App.Broker.Properties != nil || !d.Has(layout.ServerStateName) || d.BelongsToBroker() {
+		return nil
+	}
+	var state struct {
+		Defaults struct {
+			Topics  map[string]string
+			Offsets int64 `json:"offsets_retention_ms"`
+		}
+	}
+	data, err := vfs.ReadFile(d.App.FS, filepath.Join(d.Path, layout.ServerStateName), 1<<16)
+	if err != nil || json.Unmarshal(data, &state) != nil || state.Defaults.Topics == nil {
+		return nil
+	}
+	topics, err := seglog.OptionsFromProperties(seglog.Options{}, state.Defaults.Topics)
+	if err != nil {
+		return nil
+	}
+	return &serverDefaults{topics, times(state.Defaults.Offsets, time.Millisecond)}
+}
+
+// OffsetsRetention returns the offsetslog.Options.Retention of the directory's broker or server. For a
+// Kafka broker it assumes the default, unless the user's server.properties has another value. The
+// retention of an embedding program is unknown.
+func (d *Dir) OffsetsRetention() (retention time.Duration, known bool) {
+	if minutes, err := strconv.ParseInt(strings.TrimSpace(d.App.Broker.Properties["offsets.retention.minutes"]), 10, 32); err == nil {
+		return times(minutes, time.Minute), true
+	}
+	switch {
+	case d.Open() != nil:
+		return 0, false
+	case d.server != nil:
+		return d.server.offsets, true
+	case d.BelongsToBroker():
+		return kafkaRetention, true
+	}
+	return 0, d.App.Broker.Properties != nil
+}
+
+// times returns seglog.Forever if n is negative, or if the product does not fit.
+func times(n int64, unit time.Duration) time.Duration {
+	if n < 0 || n > int64(1<<63-1)/int64(unit) {
+		return seglog.Forever
+	}
+	return time.Duration(n) * unit
+}
