@@ -46,7 +46,6 @@ func TestWithoutItsStoreNoCommandTakesALogForComplete(t *testing.T) {
 		{"cat", log}, {"cat", d.data}, {"cat", log, "--reverse"}, {"cat", log, "--from", fmt.Sprint("@", firstTime)}, {"dump", log}, {"dump", log, "--kafka"},
 		{"dump", filepath.Join(log, layout.TimeIndexName(0))}, {"verify", filepath.Join(log, layout.LogName(0))}, {"lookup", log, "--offset", "0"},
 		{"recover", log, "--output-dir", copied}, {"trim", log, "--before", fmt.Sprint("@", firstTime+5000), "--yes"},
-		{"offsets", "reset", d.data, "--group", "g", "--topic", "orders", "--to-datetime", fmt.Sprint(firstTime), "--yes"},
 	} {
 		r := run(t, args...)
 		require.Equal(t, 1, r.status, "%v: %s", args, r.stderr)
@@ -54,6 +53,12 @@ func TestWithoutItsStoreNoCommandTakesALogForComplete(t *testing.T) {
 		require.Contains(t, r.stderr, "--remote", "%v", args)
 	}
 	require.NoDirExists(t, copied)
+	reset := []string{"offsets", "reset", d.data, "--group", "g", "--topic", "orders", "--to-datetime", fmt.Sprint(firstTime + 5000), "--yes"}
+	r := run(t, reset...)
+	require.NotZero(t, r.status)
+	require.Contains(t, r.stdout+r.stderr, "--remote")
+	output(t, append(reset, "--remote", d.url)...)
+	require.EqualValues(t, 5, objectsIn(t, "offsets", "list", d.data)[0]["offset"])
 	for _, command := range []string{"cat", "dump"} {
 		require.Equal(t, output(t, command, model, "--from", local), output(t, command, log, "--from", local))
 	}
@@ -66,7 +71,7 @@ func TestWithoutItsStoreNoCommandTakesALogForComplete(t *testing.T) {
 	requireSameKeys(t, objectsIn(t, "ls", model), objectsIn(t, "ls", log), "base_offset", "next_offset", "size", "last_time")
 	require.Equal(t, d.tiers.OffloadedSegments, strings.Count(output(t, "ls", log), " remote\n"))
 	require.NotContains(t, output(t, "ls", log, "--all"), "seglog.tiers: ignored")
-	for _, args := range [][]string{{"ls", d.data}, {"stat", log}, {"stat", d.data}, {"top", d.data, "--topic", "orders"}} {
+	for _, args := range [][]string{{"ls", d.data, "--topic", "orders"}, {"stat", log}, {"stat", d.data}, {"top", d.data, "--topic", "orders"}} {
 		require.EqualValues(t, d.tiers.OffloadedBytes, objectsIn(t, args...)[0]["offloaded_size"], "%v", args)
 	}
 	require.EqualValues(t, d.tiers.OffloadedSegments, objectsIn(t, "stat", log, "--scan")[0]["uncounted_segments"])
