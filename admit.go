@@ -25,8 +25,8 @@ type admission struct {
 }
 
 // admitLocked decides whether a valid batch may be appended now. It checks, in this order, the
-// state of the log, the leader epoch, the producer's epoch and sequence, the condition and MaxBytes.
-// It sets the batch's offsets, and describes the batch in w.
+// state of the log, the leader epoch, the producer's epoch and sequence, the condition, the Dir's
+// reserve and MaxBytes. It sets the batch's offsets, and describes the batch in w.
 //
 // If the producer has sent the batch before, the result describes the original batch and has
 // Duplicate set. The condition is not checked then, because appending the original batch has made the
@@ -57,12 +57,17 @@ func (l *Log) admitLocked(w *write, b record.Batch, opts *AppendOptions, key *ke
 		if first, err := l.admitProducerLocked(w, b, opts); err != nil || first.Duplicate {
 			return first, err
 		}
-		if b.IsControl() { // exempt from MaxBytes: readers may need the marker to advance their holds
+		if b.IsControl() { // exempt from the reserve and MaxBytes: readers may need the marker to advance their holds
 			return AppendResult{}, opts.unconditional()
 		}
 	}
 	if opts != nil {
 		if err := l.checkConditionLocked(&opts.If, key); err != nil {
+			return AppendResult{}, err
+		}
+	}
+	if l.owner != nil {
+		if err := l.owner.admitBytes(b.Size()); err != nil {
 			return AppendResult{}, err
 		}
 	}

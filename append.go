@@ -138,7 +138,7 @@ func (l *Log) AppendBatch(b []byte, opts *AppendOptions) (AppendResult, error) {
 // admitAndWrite performs steps 2 to 4 for a valid batch. After an error it tries to remove the cause,
 // and then retries. It waits for free space only if the argument `wait` is true.
 func (l *Log) admitAndWrite(ctx context.Context, wait bool, b record.Batch, opts *AppendOptions) (at AppendResult, err error) {
-	for relieved := false; ; {
+	for relieved, drawn := false, false; ; {
 		var key keyLookup
 		if opts != nil && opts.If.onKey {
 			key, err = l.lookUpKey(ctx, opts.If.key)
@@ -162,6 +162,8 @@ func (l *Log) admitAndWrite(ctx context.Context, wait bool, b record.Batch, opts
 			err, relieved = nil, true
 		case l.freedSpaceFor(err):
 			err = nil
+		case vfs.IsNoSpace(err) && !drawn && !errors.Is(err, ErrFailed) && l.owner != nil && l.owner.drawOnReserve(err):
+			err, drawn = nil, true
 		case errors.Is(err, ErrFull) && wait:
 			err = l.WaitForRoom(ctx, b.Size())
 		case errors.Is(err, ErrFull):

@@ -21,6 +21,7 @@ import (
 	"github.com/seglog/seglog/internal/logfiles"
 	"github.com/seglog/seglog/internal/scrub"
 	"github.com/seglog/seglog/internal/topicconfig"
+	"github.com/seglog/seglog/internal/upkeep"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/segment"
@@ -31,12 +32,14 @@ import (
 // All methods may be called from any goroutine.
 //
 //   - Get a log: [Dir.EnsurePartition], [Dir.Partition], [Dir.CreatePartition], [Dir.Load].
+//   - Change many partitions at once: [Dir.CreatePartitions], [Dir.DeletePartitions].
 //   - List: [Dir.Topics], [Dir.Partitions], [Dir.Leftovers], [Dir.Refresh].
 //   - Read settings: [Dir.TopicOptions], [Dir.TopicProperties], [Dir.TopicSettings].
 //   - Change settings: [Dir.AlterTopic] and [Dir.SetTopicOptions] until Close,
 //     [Dir.StoreTopicSettings] permanently.
 //   - Make smaller: [Dir.DeletePartition], [Dir.Maintain], [Dir.Clean].
-//   - Operate: [Dir.Stats], [Dir.CleanerStats], [Dir.CheckFiles], [Dir.KeepSynced],
+//   - Operate: [Dir.Stats], [Dir.CleanerStats], [Dir.CheckFiles], [Dir.CheckSpace],
+//     [Dir.KeepSynced],
 //     [Dir.Close].
 //   - Find damage: [Dir.Scrub], [Dir.Damage], [Dir.ScrubStats].
 //   - Back up: [Dir.Backup], [Dir.Ship], [Dir.RemoteStats].
@@ -73,8 +76,9 @@ type Dir struct {
 	topics       *topicconfig.Set[Options]
 	journal      *journal.Journal // nil without DirOptions.Journal
 	deletions    *deletions.List
-	serial       atomic.Int64 // the serial number of the newest partition
-	phaseChanges atomic.Int64 // counts the calls of partition.setPhase
+	reserve      *upkeep.Reserve // nil without DirOptions.ReserveBytes
+	serial       atomic.Int64    // the serial number of the newest partition
+	phaseChanges atomic.Int64    // counts the calls of partition.setPhase
 
 	places   *segment.Places
 	open     handles.Dir
@@ -172,10 +176,16 @@ func (d *Dir) checkDirectory() error {
 // start reads the directory. It durably removes the clean-shutdown marker before any log is
 // touched, so that the marker is absent after any later crash (KAFKA-10471).
 func (d *Dir) start(given Options) error {
+	if err := d.openReserve(false); err != nil {
+		return err
+	}
 	if err := d.linkStore(); err != nil {
 		return err
 	}
 	if err := d.identify(); err != nil {
+		return err
+	}
+	if err := d.openReserve(true); err != nil {
 		return err
 	}
 	if err := d.readCleanMarker(); err != nil {
@@ -380,6 +390,7 @@ func (d *Dir) closeOnce() error {
 	d.mu.closed = true
 	d.mu.Unlock()
 	d.working.Wait()
+	d.reserve.Release()
 	errs := d.closeLogs()
 	d.remote.cache.Close()
 	if d.opts.ReadOnly {
@@ -400,17 +411,14 @@ func (d *Dir) closed(errs []error) error {
 }
 
 func (d *Dir) closeLogs() []error {
-	all := d.all()
-	errs := make([]error, len(all))
-	inParallel(d.opts.RecoveryThreads, len(all), func(i int) {
-		p := all[i]
+	return d.forEach(d.all(), func(p *partition) error {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		if l := p.log.Load(); l != nil {
-			errs[i] = l.close()
+			return l.close()
 		}
+		return nil
 	})
-	return errs
 }
 
 // isSound reports whether every log was closed cleanly. A log that was never opened is unchanged,

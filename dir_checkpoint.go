@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io/fs"
 	"math"
+	"slices"
 	"sync"
 
 	"github.com/seglog/seglog/internal/checkpoint"
@@ -117,6 +118,7 @@ func highWatermark(p *partition) (int64, bool) {
 
 // write durably writes the checkpoint, unless its content is unchanged.
 func (d *Dir) write(f *checkpoint.OffsetsFile, of values) error {
+	d.reserve.Release()
 	d.checkpoints.Lock()
 	defer d.checkpoints.Unlock()
 	return d.writeLocked(f, of)
@@ -163,16 +165,20 @@ func (d *Dir) writeCheckpoints() error {
 
 func (d *Dir) writeCleaned() error { return d.write(&d.checkpoints.cleaned, d.checkpoints.cleanedTo) }
 
-// forget durably removes the lines of tp, which was deleted or is about to be created, from all
+// forget durably removes the lines of partitions, which were deleted or are about to be created, from all
 // checkpoints.
-func (d *Dir) forget(tp topicPartition) error {
+func (d *Dir) forget(parts []*partition) error {
+	forgotten := make(map[topicPartition]bool, len(parts))
+	for _, p := range parts {
+		forgotten[p.topicPartition] = true
+	}
 	c := &d.checkpoints
 	c.Lock()
 	defer c.Unlock()
 	absent := func(of values) values {
 		return func(p *partition) (int64, bool) {
-			if p.topicPartition == tp {
-				return 0, false // tp may be registered already, because it is being created
+			if forgotten[p.topicPartition] {
+				return 0, false // p may be registered already, because it is being created
 			}
 			return of(p)
 		}
@@ -182,7 +188,11 @@ func (d *Dir) forget(tp topicPartition) error {
 		file *checkpoint.OffsetsFile
 		of   values
 	}{{&c.recovery, recoveryPoint}, {&c.start, logStart}, {&c.high, highWatermark}, {&c.cleaned, c.cleanedTo}} {
-		if _, listed := w.file.Find(tp.topic, tp.partition); listed || !w.file.Known() {
+		listed := func(p *partition) bool {
+			_, found := w.file.Find(p.topic, p.partition)
+			return found
+		}
+		if slices.ContainsFunc(parts, listed) || !w.file.Known() {
 			errs = append(errs, d.writeLocked(w.file, absent(w.of)))
 		}
 	}

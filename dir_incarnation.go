@@ -59,7 +59,7 @@ func (p *partition) readTopicID() [16]byte {
 	return id
 }
 
-// KeepOffsets registers a store of committed offsets with the Dir. offsetslog.Open calls it. A Dir
+// KeepOffsets registers a store of committed offsets with the Dir. A Dir
 // has one store at a time; call the returned function to unregister the store.
 //
 // The Dir calls forget for each partition that it deletes. KeepOffsets also calls forget immediately
@@ -69,6 +69,18 @@ func (p *partition) readTopicID() [16]byte {
 // If forget fails, DirEvents.MaintenanceFailed gets the error, and the call is repeated when the next
 // store registers.
 func (d *Dir) KeepOffsets(forget func(topic string, partition int32, until int64) error) (release func()) {
+	return d.KeepOffsetsInBulk(func(topic string, partitions []int32, until int64) error {
+		var errs []error
+		for _, n := range partitions {
+			errs = append(errs, forget(topic, n, until))
+		}
+		return errors.Join(errs...)
+	})
+}
+
+// KeepOffsetsInBulk is like KeepOffsets, but calls forget once for all the partitions of a topic that are
+// deleted together. offsetslog.Open calls it.
+func (d *Dir) KeepOffsetsInBulk(forget func(topic string, partitions []int32, until int64) error) (release func()) {
 	if d.opts.ReadOnly {
 		return func() {}
 	}
@@ -78,10 +90,6 @@ func (d *Dir) KeepOffsets(forget func(topic string, partition int32, until int64
 }
 
 const forgetOffsets = "remove the committed offsets of a deleted partition"
-
-func (p *partition) key() deletions.Partition {
-	return deletions.Partition{Topic: p.topic, N: p.partition}
-}
 
 func (d *Dir) has(p deletions.Partition) bool {
 	_, err := d.partition(topicPartition{p.Topic, p.N})
@@ -117,13 +125,13 @@ func (d *Dir) offsetsEnds() deletions.Ends {
 	return ends
 }
 
-// noteDeletion records the deletion before the partition is renamed, so that its committed offsets
-// cannot survive a crash. Call undo if the rename fails.
-func (p *partition) noteDeletion() (undo func(), err error) {
-	if p.topic == brokermeta.OffsetsTopic || !p.dir.hasTopic(brokermeta.OffsetsTopic) {
-		return func() {}, nil
+// noteDeletion records the deletion before the partitions are renamed, so that their committed offsets
+// cannot survive a crash. Call undo for the partitions that are not renamed.
+func (d *Dir) noteDeletion(topic string, parts []*partition) (undo func(kept []int32), err error) {
+	if topic == brokermeta.OffsetsTopic || !d.hasTopic(brokermeta.OffsetsTopic) {
+		return func([]int32) {}, nil
 	}
-	return p.dir.deletions.Deleting(p.key())
+	return d.deletions.Deleting(topic, numbersOf(parts))
 }
 
 // Revision returns a counter that increases by one for each partition that is added or removed, and

@@ -17,6 +17,7 @@ type maintenance struct {
 	*upkeep.Scheduler
 	removals upkeep.Removals
 	flush    upkeep.Alarm // when a log may have to be flushed
+	urgent   urgentRetention
 }
 
 func (d *Dir) initMaintenance() {
@@ -43,6 +44,10 @@ func (d *Dir) startMaintenance() {
 		upkeep.Every("deleted files", deletionCheckInterval, d.checkUnsyncedFiles),
 		d.retention(time.Now().Add(d.opts.InitialTaskDelay)),
 		{Name: "removal", At: m.removals.At, Step: m.removals.RemoveNext},
+		{Name: "retention", At: m.urgent.At, Step: d.retainUrgently},
+	}
+	if d.reserve != nil {
+		tasks = append(tasks, upkeep.Every("reserve", reserveCheckInterval, d.relieveDisk))
 	}
 	if d.opts.ManualMaintenance {
 		return

@@ -44,6 +44,13 @@ type DirOptions struct {
 	// are synced each time half of the journal fills up. Default: 16 MiB.
 	JournalBytes int64
 
+	// ReserveBytes keeps disk space for the writes that must work on a full disk: settings, checkpoints,
+	// transaction markers and Kafka's internal topics, which hold groups and transactions. The file
+	// seglog.reserve holds the space, but at most an eighth of the disk. Other appends, except for
+	// replicated ones, get ErrNoSpace once less than a quarter as much is free beside it; see
+	// Dir.CheckSpace. 0 means no reserve. A negative value also removes the file.
+	ReserveBytes int64
+
 	// Remote continuously uploads the directory to a remote store, so that the data survives the loss
 	// of the disk.
 	Remote RemoteOptions
@@ -60,7 +67,7 @@ type DirOptions struct {
 	// LookupBytes is like Options.LookupBytes, but is one limit shared by all logs.
 	LookupBytes int64
 	// RecoveryThreads is num.recovery.threads.per.data.dir: how many logs are
-	// opened or closed at a time. Default: 2.
+	// opened or closed at a time. From 32 partitions on, more are closed at a time. Default: 2.
 	RecoveryThreads int
 
 	// RetentionCheckInterval is log.retention.check.interval.ms: the time between

@@ -1,21 +1,15 @@
 package seglog
 
 import (
-	"cmp"
-	"crypto/rand"
-	"encoding/hex"
 	"errors"
 	"fmt"
-	"io/fs"
 	"math"
-	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/seglog/seglog/internal/checkpoint"
-	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
@@ -58,6 +52,14 @@ type partition struct {
 
 	warned    bool      // the default retention warning was given; guarded by maintenance
 	lastFlush time.Time // guarded by maintenance
+}
+
+func numbersOf(parts []*partition) []int32 {
+	numbers := make([]int32, len(parts))
+	for i, p := range parts {
+		numbers[i] = p.partition
+	}
+	return numbers
 }
 
 type setAside struct {
@@ -187,78 +189,6 @@ func isDamage(err error) bool {
 	return errors.Is(err, ErrCorrupt) || errors.Is(err, ErrNotALog)
 }
 
-// CreateOptions are choices for CreatePartition. nil means none.
-type CreateOptions struct {
-	// TopicID is written to partition.metadata, unless it is zero. A broker in KRaft mode requires a
-	// topic id, which must be the same in all partitions of a topic.
-	TopicID [16]byte
-}
-
-// CreatePartition creates an empty partition and opens it. It returns ErrPartitionExists if the
-// partition already exists. On success the new partition is durable.
-func (d *Dir) CreatePartition(topic string, n int32, opts *CreateOptions) (*Log, error) {
-	l, err := d.create(topicPartition{topic, n}, opts)
-	if err != nil {
-		return nil, fmt.Errorf("create partition %.300s-%d: %w", topic, n, err)
-	}
-	return l, nil
-}
-
-func (d *Dir) create(tp topicPartition, opts *CreateOptions) (*Log, error) {
-	if _, err := (layout.Dir{Topic: tp.topic, Partition: tp.partition}).Name(); err != nil {
-		return nil, err
-	}
-	if d.opts.ReadOnly {
-		return nil, ErrReadOnly
-	}
-	if layout.ReservedDir(tp.String()) {
-		return nil, fmt.Errorf("%w: Kafka reserves the name", ErrPartitionExists)
-	}
-	if err := d.begin(); err != nil {
-		return nil, err
-	}
-	defer d.working.Done()
-	p, id := d.newPartition(tp), cmp.Or(opts, &CreateOptions{}).TopicID
-	p.topicID.Store(&id) // before anyone can list p
-	p.setPhase(phaseAbsent)
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if err := d.add(p); err != nil {
-		return nil, err
-	}
-	l, err := p.createLocked(opts)
-	if err == nil {
-		return l, nil
-	}
-	if _, serr := d.opts.FS.Stat(p.path); errors.Is(serr, fs.ErrNotExist) || errors.Is(err, ErrPartitionExists) {
-		p.gone = true
-		d.drop(p)
-	} else {
-		p.setPhase(phaseLive)
-		p.put(err) // partly created: a later Partition call may complete it
-	}
-	return nil, err
-}
-
-// add registers p, so that no other goroutine creates it.
-func (d *Dir) add(p *partition) error {
-	if !filepath.IsLocal(p.String()) { // Windows reserves device names, as in aux.events-0
-		return &layout.NameError{Name: p.topic, Rule: layout.RuleTopicDevice}
-	}
-	ignoresCase := vfs.IgnoresCase(d.opts.FS, d.file(layout.LockFileName))
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.mu.partitions[p.topicPartition] != nil {
-		return ErrPartitionExists
-	}
-	if ignoresCase && d.mu.perFolded[strings.ToLower(p.topic)] > d.mu.perTopic[p.topic] {
-		return &layout.NameError{Name: p.topic, Rule: layout.RuleTopicCase}
-	}
-	d.mu.partitions[p.topicPartition] = p
-	d.countLocked(p.topic, 1)
-	return nil
-}
-
 func (d *Dir) drop(p *partition) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -284,102 +214,41 @@ func (d *Dir) hasTopic(topic string) bool {
 	return d.mu.perTopic[topic] > 0
 }
 
-func (p *partition) createLocked(opts *CreateOptions) (*Log, error) {
-	fsys := p.dir.opts.FS
-	if _, err := fsys.Stat(p.path); err == nil {
-		return nil, fmt.Errorf("%w: directory %s", ErrPartitionExists, p.path)
-	} else if !errors.Is(err, fs.ErrNotExist) {
-		return nil, err
-	}
-	// Drop the checkpoint lines of an earlier partition of this name. Otherwise they would be applied
-	// to the new partition after a crash.
-	if err := p.dir.forget(p.topicPartition); err != nil {
-		return nil, err
-	}
-	if err := p.dir.deletions.Creating(p.key()); err != nil {
-		return nil, err
-	}
-	p.setPhase(phaseLive)
-	err := vfs.MakeDirectory(fsys, p.path)
-	if err == nil && opts != nil && opts.TopicID != [16]byte{} {
-		m := checkpoint.PartitionMetadata{TopicID: opts.TopicID}
-		err = checkpoint.WritePartitionMetadata(fsys, filepath.Join(p.path, layout.PartitionMetadataName), m)
-	}
-	var l *Log
-	if err == nil {
-		l, err = p.openLog(p.dir.TopicOptions(p.topic))
-	}
-	if err != nil {
-		return nil, errors.Join(err, vfs.RemoveTree(fsys, p.path))
-	}
-	p.log.Store(l)
-	p.dir.closeExcessFiles(true)
-	p.dir.maintenance.flushMayBeDue(l.settings().FlushInterval)
-	return l, nil
-}
+const (
+	// manyPartitions is the number of partitions from which a change of all of them shares its syncs.
+	manyPartitions = 32
+	// sharedWorkers is how many partitions are then changed at a time. unsharedWorkers is that number for a
+	// file system that syncs each file by itself.
+	sharedWorkers, unsharedWorkers = 256, 16
+	// workerFiles keeps the workers well within the limit of descriptors, of which each takes up to six.
+	workerFiles = 32
+)
 
-// DeletePartition deletes a partition as Kafka does: it closes the log and renames the partition's
-// directory. Maintenance removes that directory after DirOptions.Log.FileDeleteDelay
-// (file.delete.delay.ms). A partition that was set aside can be deleted too. The offsets that
-// consumer groups have committed for the partition in this Dir are removed.
-func (d *Dir) DeletePartition(topic string, n int32) error {
-	p, err := d.partition(topicPartition{topic, n})
-	if err == nil {
-		err = p.delete()
-	}
-	if err != nil {
-		return fmt.Errorf("delete partition %.300s-%d: %w", topic, n, err)
-	}
-	return nil
-}
-
-func (p *partition) delete() error {
-	d := p.dir
-	if d.opts.ReadOnly {
-		return ErrReadOnly
-	}
-	if err := d.begin(); err != nil {
-		return err
-	}
-	defer d.working.Done()
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.gone {
-		return ErrNoPartition
-	}
-	p.setPhase(phaseDeleting)
-	defer func() {
-		if !p.gone {
-			p.setPhase(phaseLive)
+// forEach calls the function `do` for the partitions concurrently. If there are many, the syncs in their
+// directories are shared, as are those of the directories in `also`.
+func (d *Dir) forEach(parts []*partition, do func(p *partition) error, also ...string) []error {
+	workers := d.opts.RecoveryThreads
+	var group *vfs.SyncGroup
+	if len(parts) >= manyPartitions && !d.opts.ReadOnly {
+		most := unsharedWorkers
+		if group = vfs.NewSyncGroup(d.opts.FS, d.path); group != nil {
+			most = sharedWorkers
 		}
-	}()
-	if l := p.log.Load(); l != nil {
-		l.close() // ignore the error: the data is about to be deleted
+		workers = max(workers, min(most, d.opts.MaxOpenSegments, vfs.FileLimit()/workerFiles))
 	}
-	var id [16]byte
-	rand.Read(id[:])
-	name, err := layout.Dir{Topic: p.topic, Partition: p.partition, State: layout.Deleted, ID: hex.EncodeToString(id[:])}.Name()
-	if err != nil {
-		return err
+	defer group.Close()
+	for _, dir := range also {
+		defer group.Share(dir)()
 	}
-	undo, err := p.noteDeletion()
-	if err != nil {
-		return err
-	}
-	if err := d.opts.FS.Rename(p.path, d.file(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		undo()
-		return err
-	}
-	p.gone = true
-	p.setPhase(phaseAbsent)
-	err = d.opts.FS.SyncDir(d.path)
-	d.report(forgetOffsets, d.deletions.Deleted(p.key()))
-	d.drop(p)
-	d.mu.Lock()
-	d.mu.doubtful = d.mu.doubtful || err != nil
-	d.mu.others = append(d.mu.others, PartitionInfo{Topic: p.topic, Partition: p.partition, Name: name, State: PartitionDeleted})
-	d.mu.Unlock()
-	d.maintenance.removals.AddDir(d.opts.Log.FileDeleteDelay, d.file(name))
-	// Kafka rewrites the checkpoints now too.
-	return errors.Join(err, d.forget(p.topicPartition))
+	errs := make([]error, len(parts))
+	var left atomic.Int64
+	left.Store(int64(len(parts)))
+	group.AddWorkers(min(workers, len(parts)))
+	inParallel(workers, len(parts), func(i int) {
+		defer group.Share(parts[i].path)()
+		if errs[i] = do(parts[i]); left.Add(-1) < int64(workers) {
+			group.AddWorkers(-1)
+		}
+	})
+	return errs
 }

@@ -111,13 +111,8 @@ func (d *Dir) closeExcessFiles(wait bool) (tooMany bool) {
 // If there are no such files, it removes the segments that retention has kept only because they were
 // not shipped yet. It reports whether it has removed anything.
 func (d *Dir) freeSpace() (some bool) {
-	some = d.remote.cache.Empty()
-	for _, p := range d.all() {
-		if l := p.log.Load(); l != nil {
-			some = l.removeUnreadable() || some
-		}
-	}
-	if d.maintenance.removals.RemoveAllNow() || some {
+	cached := d.remote.cache.Empty()
+	if d.removeDeleted() || cached {
 		return true
 	}
 	for _, p := range d.all() {
@@ -126,6 +121,16 @@ func (d *Dir) freeSpace() (some bool) {
 		}
 	}
 	return some && d.maintenance.removals.RemoveAllNow()
+}
+
+// removeDeleted immediately removes the files of deleted data, and reports whether there were any.
+func (d *Dir) removeDeleted() (some bool) {
+	for _, p := range d.all() {
+		if l := p.log.Load(); l != nil {
+			some = l.removeUnreadable() || some
+		}
+	}
+	return d.maintenance.removals.RemoveAllNow() || some
 }
 
 // startJournal replays a journal left by a crash, even if DirOptions.Journal is off now. If the

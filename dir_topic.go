@@ -48,12 +48,14 @@ func (d *Dir) changeTopic(verb, topic string, change func() error) error {
 	if err == nil {
 		defer d.working.Done()
 		if err = ErrReadOnly; !d.opts.ReadOnly {
+			d.reserve.Release()
 			err = change()
 		}
 	}
 	if err != nil {
 		return fmt.Errorf("%s topic %.300s: %w", verb, topic, err)
 	}
+	d.retainSoon(topic)
 	return nil
 }
 

@@ -67,7 +67,7 @@ var floors = map[string][]string{
 	"internal/properties":  {"fault", "record"},
 	"internal/topicconfig": {"fault", "internal/brokermeta", "internal/checkpoint", "internal/layout", "internal/properties", "internal/topicfile", "internal/vfs"},
 	"internal/scrub":       {"internal/layout", "internal/vfs", "internal/waiting", "verify"},
-	"internal/upkeep":      {"internal/vfs"},
+	"internal/upkeep":      {"internal/layout", "internal/vfs"},
 	"": {"internal/scrub", "internal/tier", "internal/trace", "remote", "internal/recovery", "internal/resume", "internal/journal", "internal/properties", "internal/upkeep", "verify", "repair", "fault", "internal/logfiles", "internal/segmentset",
 		"internal/handles", "internal/topicconfig", "internal/keyindex", "internal/backup", "internal/retention", "internal/lookup", "internal/replay", "internal/waiting",
 		"internal/deletions", "segment", "record", "index", "timeindex", "internal/vfs", "internal/layout", "internal/checkpoint",

@@ -198,6 +198,8 @@ type dirServices interface {
 	closeLog(*Log) error
 	closeExcessFiles(wait bool) (tooMany bool)
 	freeSpace() (some bool)
+	admitBytes(n int) error
+	drawOnReserve(cause error) (retry bool)
 	maintains() bool
 	limitsRemovals() bool
 	removeLater(delay time.Duration, paths ...string)

@@ -13,28 +13,32 @@ import (
 // that were deleted elsewhere. It loads all partitions of __consumer_offsets, and continues if one of
 // those partitions fails to load or write. (OffsetMetadataManager.onPartitionsDeleted)
 func (s *Store) PartitionsDeleted(ctx context.Context, deleted []TopicPartition) error {
-	return s.forget(ctx, deleted, func(int32, entry) bool { return true })
+	return s.forget(ctx, deleted, func(TopicPartition, int32, entry) bool { return true })
 }
 
-// forgetDeleted is the callback that the Dir invokes for a partition that it has deleted.
-func (s *Store) forgetDeleted(topic string, n int32, until int64) error {
-	now := s.dir.Incarnation(topic, n)
-	return s.forget(context.Background(), []TopicPartition{{topic, n}}, func(partition int32, e entry) bool {
-		return until == math.MaxInt64 || now.Outdates(partition, e.record, e.CommitTimestamp)
+// forgetDeleted is the callback that the Dir invokes for partitions that it has deleted.
+func (s *Store) forgetDeleted(topic string, partitions []int32, until int64) error {
+	deleted := make([]TopicPartition, len(partitions))
+	now := make(map[int32]seglog.Incarnation, len(partitions))
+	for i, n := range partitions {
+		deleted[i], now[n] = TopicPartition{topic, n}, s.dir.Incarnation(topic, n)
+	}
+	return s.forget(context.Background(), deleted, func(tp TopicPartition, partition int32, e entry) bool {
+		return until == math.MaxInt64 || now[tp.Partition].Outdates(partition, e.record, e.CommitTimestamp)
 	})
 }
 
 // forget removes committed offsets for the deleted partitions. It removes an offset only if the
-// predicate `outdated` returns true. The predicate receives the number of the __consumer_offsets
-// partition that stores the offset, and the offset's entry.
-func (s *Store) forget(ctx context.Context, deleted []TopicPartition, outdated func(int32, entry) bool) error {
+// predicate `outdated` returns true. The predicate receives the deleted partition, the number of the
+// __consumer_offsets partition that stores the offset, and the offset's entry.
+func (s *Store) forget(ctx context.Context, deleted []TopicPartition, outdated func(TopicPartition, int32, entry) bool) error {
 	deleted = slices.Compact(slices.SortedFunc(slices.Values(deleted), comparePartitions))
 	return s.each(ctx, func(p *partition) error {
 		removed := false
 		err := p.update(func(e *encoder) error {
 			for _, g := range p.mu.groups {
 				for _, tp := range deleted {
-					if last, ok := g.lastCommit(tp); ok && outdated(p.n, last) {
+					if last, ok := g.lastCommit(tp); ok && outdated(tp, p.n, last) {
 						e.remove(g, tp)
 					}
 				}

@@ -2,6 +2,7 @@ package offsetslog
 
 import (
 	"errors"
+	"sync"
 	"syscall"
 	"testing"
 
@@ -76,6 +77,38 @@ func TestOffsetsGoWithTheirPartitionInEveryCrash(t *testing.T) {
 			after.close()
 		}
 		require.Len(t, seen, 2)
+	}
+}
+
+func TestOffsetsGoWithPartitionsThatAreDeletedTogetherInEveryCrash(t *testing.T) {
+	both := []TopicPartition{orders, {"orders", 1}}
+	for _, withStore := range []bool{true, false} {
+		h, disk := committedHouse(t)
+		h.topic(both[1], 3)
+		h.commit("g", both[1], 2)
+		if !withStore {
+			require.NoError(t, h.Store.Close())
+		}
+		var mu sync.Mutex
+		var crashes []logtest.Crash
+		disk.OnCrash(2, 1, nil, func(c logtest.Crash) {
+			mu.Lock()
+			defer mu.Unlock()
+			crashes = append(crashes, c)
+		})
+		require.NoError(t, h.dir.DeletePartitions("orders", []int32{0, 1}))
+		require.NoError(t, h.dir.CreatePartitions("orders", []int32{0, 1}, nil))
+		disk.OnOp(nil)
+		for _, c := range crashes {
+			after := houseOn(t, c.Disk)
+			for _, tp := range both {
+				log, err := after.dir.EnsurePartition(tp.Topic, tp.Partition)
+				require.NoError(t, err, "%s", c)
+				require.Equal(t, map[int64]int64{0: -1, 3: 2}[log.Offsets().End], after.at("g", tp), "%s", c)
+			}
+			require.EqualValues(t, 2, after.at("g", payments), "%s", c)
+			after.close()
+		}
 	}
 }
 

@@ -222,7 +222,7 @@ func Open(dir *seglog.Dir, opts Options) (*Store, error) {
 		return nil, fmt.Errorf("open offsets: %w", err)
 	}
 	ctx, stop := context.WithCancel(context.Background())
-	release := dir.KeepOffsets(s.forgetDeleted)
+	release := dir.KeepOffsetsInBulk(s.forgetDeleted)
 	s.stop = func() { stop(); release() }
 	if opts.RetentionCheckInterval > 0 {
 		s.done.Add(1)

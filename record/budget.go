@@ -7,22 +7,32 @@ import "sync"
 // already returned do not count; see DecodeOptions.KeepBudget.
 const DecompressionBudget = 256 << 20
 
+// SetDecompressionBudget replaces DecompressionBudget for this process. A batch that needs more than the
+// whole budget is decompressed while no other large batch is.
+func SetDecompressionBudget(bytes int) {
+	shared.mu.Lock()
+	shared.limit = max(bytes, 0)
+	shared.mu.Unlock()
+	shared.give(0)
+}
+
 // budget tracks the use of DecompressionBudget. It serves waiting goroutines one at a time.
 type budget struct {
 	turn  sync.Mutex // held by the first waiter
 	mu    sync.Mutex
+	limit int
 	used  int
 	freed chan struct{} // nil unless a goroutine is waiting
 }
 
-var shared budget
+var shared = budget{limit: DecompressionBudget}
 
 func (b *budget) take(n int) {
 	b.turn.Lock()
 	defer b.turn.Unlock()
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for b.used+n > DecompressionBudget {
+	for b.used > 0 && b.used+n > b.limit {
 		freed := make(chan struct{})
 		b.freed = freed
 		b.mu.Unlock()

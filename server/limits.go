@@ -46,7 +46,7 @@ type Limits struct {
 func (l *Limits) fillDefaults() error {
 	l.Connections = cmp.Or(l.Connections, min(10_000, vfs.FileLimit()/2))
 	l.InFlight = cmp.Or(l.InFlight, 64)
-	l.RequestMemory = cmp.Or(l.RequestMemory, 256<<20)
+	l.RequestMemory = cmp.Or(l.RequestMemory, defaultRequestMemory)
 	l.LoginTimeout = cmp.Or(l.LoginTimeout, 10*time.Second)
 	l.TransferTimeout = cmp.Or(l.TransferTimeout, time.Minute)
 	l.Topics, l.Partitions = cmp.Or(l.Topics, 10_000), cmp.Or(l.Partitions, 20_000)

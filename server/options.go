@@ -108,8 +108,8 @@ type Fault struct {
 func (o Options) withDefaults() (Options, error) {
 	o.Partitions = cmp.Or(o.Partitions, 1)
 	o.NodeID = number(cmp.Or(o.NodeID, 1))
-	o.MaxRequestBytes = cmp.Or(o.MaxRequestBytes, 100<<20)
-	o.MaxFetchBytes = min(cmp.Or(o.MaxFetchBytes, 55<<20), properties.MaxFetchBytes)
+	o.MaxRequestBytes = cmp.Or(o.MaxRequestBytes, defaultMaxRequestBytes)
+	o.MaxFetchBytes = min(cmp.Or(o.MaxFetchBytes, defaultMaxFetchBytes), properties.MaxFetchBytes)
 	o.IdleTimeout = cmp.Or(o.IdleTimeout, 10*time.Minute)
 	o.RemoteFetchWait = cmp.Or(o.RemoteFetchWait, 500*time.Millisecond)
 	o.RemoteListTimeout = cmp.Or(o.RemoteListTimeout, 30*time.Second)

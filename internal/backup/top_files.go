@@ -36,7 +36,7 @@ const (
 
 // TopFiles tracks the files at the top of a log directory: seglog's own files, and any others, such as
 // a server's users file. It omits the offset checkpoints, because a restore generates them,
-// and the state of the scrub, which describes this disk only.
+// and the state of the scrub and the reserve, which concern this disk only.
 type TopFiles struct {
 	fs         vfs.FS
 	dir        string
@@ -151,7 +151,7 @@ func isBackedUp(fsys vfs.FS, dir string, e fs.DirEntry) bool {
 	f, _ := layout.ParseFile(name)
 	switch name {
 	case layout.LogStartName, layout.HighWatermarkName, layout.RecoveryPointName, layout.CleanerOffsetName, layout.CleanShutdownName, layout.RemoteStateName,
-		layout.ScrubStateName:
+		layout.ScrubStateName, layout.ReserveName:
 		return false
 	}
 	return e.Type()&^fs.ModeSymlink == 0 && f.State == layout.Live && !vfs.IsDir(fsys, dir, e) && isName(name) && name == strings.ToValidUTF8(name, "") &&

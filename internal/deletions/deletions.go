@@ -39,10 +39,10 @@ type Partition struct {
 	N     int32
 }
 
-// Forget removes the committed offsets of a partition. If the argument `until` is math.MaxInt64, it
+// Forget removes the committed offsets of partitions. If the argument `until` is math.MaxInt64, it
 // removes all of them. Otherwise `until` is the Time of the Moment that List.At returns, and Forget
 // removes only the commits made before that moment.
-type Forget func(topic string, n int32, until int64) error
+type Forget func(topic string, partitions []int32, until int64) error
 
 type note struct {
 	at *Moment
@@ -116,38 +116,48 @@ func (l *List) Load(exists func(Partition) bool) error {
 // At returns the moment at which p was deleted, or nil if p has no offsets waiting to be removed.
 func (l *List) At(p Partition) *Moment { return (*l.notes.Load())[p].at }
 
-// Deleting records that p is about to be deleted. The caller must call Deleted if the deletion
-// succeeds, and the returned function `undo` if it fails.
-func (l *List) Deleting(p Partition) (undo func(), err error) {
+// Deleting records that partitions are about to be deleted. The caller must call Deleted for those that it
+// then deletes, and the returned function `undo` for the others.
+func (l *List) Deleting(topic string, partitions []int32) (undo func(kept []int32), err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	before := (*l.notes.Load())[p]
-	l.set(p, note{l.now(), before.certain})
-	// Deleting must work on a full disk, since it frees space. Creating saves the note again.
+	before, now := *l.notes.Load(), l.now()
+	restore := func(p Partition) note { return before[p] }
+	l.set(topic, partitions, func(p Partition) note { return note{now, before[p].certain} })
+	// Deleting must work on a full disk, since it frees space. Creating saves the notes again.
 	if err := l.save(); err != nil && !vfs.IsNoSpace(err) {
-		l.set(p, before)
+		l.set(topic, partitions, restore)
 		return nil, err
 	}
-	return func() {
+	return func(kept []int32) {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.set(p, before) // Load drops the saved note, since p exists
+		l.set(topic, kept, restore) // Load drops the saved notes, since the partitions exist
 	}, nil
 }
 
-// Deleted removes the offsets of p, if a store is attached.
-func (l *List) Deleted(p Partition) error {
-	if l.At(p) == nil {
+// Deleted removes the offsets of the partitions, if a store is attached.
+func (l *List) Deleted(topic string, partitions []int32) error {
+	if partitions = those(topic, partitions, l.noted); len(partitions) == 0 {
 		return nil
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.absent.Store(p, time.Now())
+	for _, n := range partitions {
+		l.absent.Store(Partition{topic, n}, time.Now())
+	}
 	if l.forget == nil {
 		return nil
 	}
 	l.sweep()
-	return l.settle(p, math.MaxInt64)
+	return l.settle(topic, partitions, math.MaxInt64)
+}
+
+func (l *List) noted(p Partition) bool { return l.At(p) != nil }
+
+// those returns the partitions for which the function `wanted` returns true.
+func those(topic string, partitions []int32, wanted func(Partition) bool) []int32 {
+	return slices.DeleteFunc(slices.Clone(partitions), func(n int32) bool { return !wanted(Partition{topic, n}) })
 }
 
 // sweep handles the partitions that were deleted more than lateCommits ago. It removes any offsets
@@ -157,30 +167,47 @@ func (l *List) sweep() {
 		return
 	}
 	l.swept = time.Now()
-	for p, at := range l.absent.Range {
-		if time.Since(at.(time.Time)) > lateCommits && l.settle(p.(Partition), math.MaxInt64) == nil {
-			l.absent.Delete(p)
+	old := map[string][]int32{}
+	for key, at := range l.absent.Range {
+		if p := key.(Partition); time.Since(at.(time.Time)) > lateCommits {
+			old[p.Topic] = append(old[p.Topic], p.N)
+		}
+	}
+	for topic, partitions := range old {
+		if l.settle(topic, partitions, math.MaxInt64) == nil {
+			l.dropAbsent(topic, partitions)
 		}
 	}
 }
 
-// Creating ensures that a new partition p does not inherit the offsets of a deleted partition with
-// the same name.
-func (l *List) Creating(p Partition) error {
+func (l *List) dropAbsent(topic string, partitions []int32) {
+	for _, n := range partitions {
+		l.absent.Delete(Partition{topic, n})
+	}
+}
+
+// Creating ensures that new partitions do not inherit the offsets of deleted partitions with the same
+// names.
+func (l *List) Creating(topic string, partitions []int32) error {
 	// Do not lock yet, because that could deadlock: the offset store creates its own partitions while
 	// l.forget, which runs under l.mu, waits for the store.
-	if _, absent := l.absent.Load(p); !absent && l.At(p) == nil {
+	partitions = those(topic, partitions, func(p Partition) bool {
+		_, absent := l.absent.Load(p)
+		return absent || l.noted(p)
+	})
+	if len(partitions) == 0 {
 		return nil
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.forget == nil || l.settle(p, math.MaxInt64) != nil {
-		l.set(p, note{l.now(), true})
+	if l.forget == nil || l.settle(topic, partitions, math.MaxInt64) != nil {
+		now := l.now()
+		l.set(topic, partitions, func(Partition) note { return note{now, true} })
 		if err := l.save(); err != nil {
 			return err
 		}
 	}
-	l.absent.Delete(p)
+	l.dropAbsent(topic, partitions)
 	return nil
 }
 
@@ -189,12 +216,20 @@ func (l *List) Attach(forget Forget) (release func(), err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.forget = &forget
+	type deletion struct {
+		topic string
+		until int64
+	}
+	pending := map[deletion][]int32{}
 	for p, n := range *l.notes.Load() {
-		until := int64(math.MaxInt64)
+		d := deletion{p.Topic, math.MaxInt64}
 		if n.certain { // keep later commits, because a broker may have served the new partition meanwhile
-			until = n.at.Time
+			d.until = n.at.Time
 		}
-		err = errors.Join(err, l.settle(p, until))
+		pending[d] = append(pending[d], p.N)
+	}
+	for d, partitions := range pending {
+		err = errors.Join(err, l.settle(d.topic, partitions, d.until))
 	}
 	return func() {
 		l.mu.Lock()
@@ -205,23 +240,29 @@ func (l *List) Attach(forget Forget) (release func(), err error) {
 	}, err
 }
 
-// settle removes the offsets of p, and then its note.
-func (l *List) settle(p Partition, until int64) error {
-	if err := (*l.forget)(p.Topic, p.N, until); err != nil {
-		return fmt.Errorf("%s-%d: %w", p.Topic, p.N, err)
+// settle removes the offsets of the partitions, and then their notes.
+func (l *List) settle(topic string, partitions []int32, until int64) error {
+	if err := (*l.forget)(topic, partitions, until); err != nil {
+		if len(partitions) > 1 {
+			return fmt.Errorf("%d partitions of %s: %w", len(partitions), topic, err)
+		}
+		return fmt.Errorf("%s-%d: %w", topic, partitions[0], err)
 	}
-	if l.At(p) == nil {
+	if partitions = those(topic, partitions, l.noted); len(partitions) == 0 {
 		return nil
 	}
-	l.set(p, note{})
+	l.set(topic, partitions, func(Partition) note { return note{} })
 	return l.save()
 }
 
-// set replaces the note of p. The zero note removes it.
-func (l *List) set(p Partition, n note) {
+// set replaces the notes of the partitions. The zero note removes a note.
+func (l *List) set(topic string, partitions []int32, noteOf func(Partition) note) {
 	notes := maps.Clone(*l.notes.Load())
-	if notes[p] = n; n.at == nil {
-		delete(notes, p)
+	for _, n := range partitions {
+		p := Partition{topic, n}
+		if notes[p] = noteOf(p); notes[p].at == nil {
+			delete(notes, p)
+		}
 	}
 	l.notes.Store(&notes)
 }

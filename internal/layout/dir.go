@@ -24,6 +24,9 @@ const (
 // ScrubStateName is the file in which a log directory keeps the progress and findings of its scrub.
 const ScrubStateName = "seglog.scrub"
 
+// ReserveName is the file that holds a log directory's reserve of disk space. Its content has no meaning.
+const ReserveName = "seglog.reserve"
+
 // ErrName matches every *NameError with errors.Is.
 var ErrName = errors.New("name breaks a rule of the directory layout")
 

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
+	"sort"
 	"sync"
 	"time"
 
@@ -51,10 +52,14 @@ func (q *Removals) AddDir(delay time.Duration, path string) {
 	q.add(removal{path: path, dir: true, at: time.Now().Add(max(0, delay))})
 }
 
+// add queues items that have the same removal time, after the other items of that time.
 func (q *Removals) add(list ...removal) {
+	if len(list) == 0 {
+		return
+	}
 	q.mu.Lock()
-	q.queue = append(q.queue, list...)
-	slices.SortStableFunc(q.queue, func(a, b removal) int { return a.at.Compare(b.at) })
+	at := sort.Search(len(q.queue), func(i int) bool { return q.queue[i].at.After(list[0].at) })
+	q.queue = slices.Insert(q.queue, at, list...)
 	q.mu.Unlock()
 	q.Added()
 }
@@ -138,7 +143,9 @@ func (q *Removals) removeDir(r removal) error {
 	entries, err := q.FS.ReadDir(r.path)
 	if err == nil && len(entries) == 0 {
 		if err = q.FS.Remove(r.path); err == nil {
-			err = q.FS.SyncDir(filepath.Dir(r.path))
+			if !q.dirIsDueBeside(r.path) {
+				err = q.FS.SyncDir(filepath.Dir(r.path))
+			}
 			q.DirGone(filepath.Base(r.path))
 		}
 	}
@@ -159,6 +166,14 @@ func (q *Removals) removeDir(r removal) error {
 	}
 	q.add(append(content, r)...)
 	return nil
+}
+
+// dirIsDueBeside reports whether the next item is a directory with the same parent as path, and is due. Its
+// removal then syncs the parent for both. If a crash comes first, the next open removes path again.
+func (q *Removals) dirIsDueBeside(path string) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return len(q.queue) > 0 && q.queue[0].dir && !q.queue[0].at.After(time.Now()) && filepath.Dir(q.queue[0].path) == filepath.Dir(path)
 }
 
 // RemoveAllNow immediately removes all queued files and directories, ignoring their delays and the

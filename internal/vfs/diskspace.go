@@ -13,3 +13,19 @@ func TotalSpace(dir string) int64 {
 	}
 	return -1
 }
+
+// TotalSpaceOf is like TotalSpace, but returns -1 if fsys is not the operating system's.
+func TotalSpaceOf(fsys FS, dir string) int64 {
+	if !isOS(fsys) {
+		return -1
+	}
+	return TotalSpace(dir)
+}
+
+func isOS(fsys FS) bool {
+	switch fsys.(type) {
+	case osFS, *timedOS:
+		return true
+	}
+	return false
+}

@@ -101,6 +101,9 @@ func (m *osMapping) Flush() error {
 	if !m.writable || m.memory == nil {
 		return nil
 	}
+	if synced, err := syncInGroup(m.file); synced {
+		return err
+	}
 	// On Linux, msync is equivalent to an fdatasync of the file. On Windows, Flush also calls
 	// FlushFileBuffers. On macOS, msync does not flush the drive's cache, so a full sync must follow.
 	if err := m.memory.Flush(); err != nil {

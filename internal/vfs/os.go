@@ -31,6 +31,13 @@ func (osFS) Remove(name string) error                     { return MarkNoSpace(r
 // SyncDir waits longer for a free file descriptor than other calls do, because a failed sync puts the
 // log into the failed state.
 func (osFS) SyncDir(name string) error {
+	if synced, err := syncDirInGroup(name); synced {
+		return err
+	}
+	return syncDirAlone(name)
+}
+
+func syncDirAlone(name string) error {
 	for began := time.Now(); ; {
 		_, err := withDescriptor(func() (any, error) { return nil, syncDir(name) })
 		if !IsShortage(err) || time.Since(began) > 10*time.Second {
@@ -121,6 +128,9 @@ func (f *osFile) WriteAt(b []byte, off int64) (int, error) {
 func (f *osFile) Close() error { return MarkNoSpace(f.File.Close()) }
 
 func (f *osFile) Sync() error {
+	if synced, err := syncInGroup(f.File); synced {
+		return err
+	}
 	if f.timed != nil {
 		defer f.timed.report(time.Now())
 	}

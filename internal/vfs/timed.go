@@ -23,8 +23,11 @@ func (t *timedOS) OpenFile(name string, flag int, perm fs.FileMode) (File, error
 }
 
 func (t *timedOS) SyncDir(name string) error {
+	if synced, err := syncDirInGroup(name); synced { // the group reports its rounds
+		return err
+	}
 	defer t.report(time.Now())
-	return t.osFS.SyncDir(name)
+	return syncDirAlone(name)
 }
 
 func (t *timedOS) report(began time.Time) { t.synced(time.Since(began)) }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
+	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -82,20 +84,52 @@ func (d *dirDriver) create(topic string) {
 	}
 }
 
+func (c *claim) mayGo() {
+	c.exists = false
+	for i := range c.appended {
+		c.appended[i].must = false
+	}
+}
+
 func (d *dirDriver) delete(topic string) {
-	d.claims.set(topic, func(c *claim) {
-		c.exists = false
-		for i := range c.appended {
-			c.appended[i].must = false
-		}
-	})
+	d.claims.set(topic, (*claim).mayGo)
 	if d.note(d.dir.DeletePartition(topic, 0)) {
 		d.claims.set(topic, func(c *claim) { *c = claim{absent: true} })
 	}
 }
 
+// wide are the partitions of the topic "m", which are created and deleted together.
+var wide = []string{"m", "m-1", "m-2"}
+
+// partitionOf returns the partition of a claim: "m-1", or "m" for partition 0.
+func partitionOf(name string) (topic string, n int32) {
+	topic, number, _ := strings.Cut(name, "-")
+	i, _ := strconv.Atoi(number)
+	return topic, int32(i)
+}
+
+func (d *dirDriver) claimWide(change func(*claim)) {
+	for _, name := range wide {
+		d.claims.set(name, change)
+	}
+}
+
+func (d *dirDriver) createWide() {
+	d.claimWide(func(c *claim) { c.absent = false })
+	if d.note(d.dir.CreatePartitions("m", numbersBelow(int32(len(wide))), &seglog.CreateOptions{TopicID: [16]byte{1}})) {
+		d.claimWide(func(c *claim) { c.exists = true })
+	}
+}
+
+func (d *dirDriver) deleteWide() {
+	d.claimWide((*claim).mayGo)
+	if d.note(d.dir.DeletePartitions("m", numbersBelow(int32(len(wide))))) {
+		d.claimWide(func(c *claim) { *c = claim{absent: true} })
+	}
+}
+
 func (d *dirDriver) log(topic string) *seglog.Log {
-	l, err := d.dir.Partition(topic, 0)
+	l, err := d.dir.Partition(partitionOf(topic))
 	d.note(err)
 	return l
 }
@@ -168,6 +202,8 @@ func (d *dirDriver) run(t testing.TB, disk *logtest.Disk) {
 		if round == 0 {
 			d.create("a")
 			d.create("b")
+			d.createWide()
+			d.append("m-1", 2)
 		}
 		d.append("a", 5)
 		d.append("b", 4)
@@ -183,6 +219,9 @@ func (d *dirDriver) run(t testing.TB, disk *logtest.Disk) {
 			d.append("c", 1)
 		} else {
 			d.delete("c")
+			d.deleteWide()
+			d.createWide()
+			d.append("m-1", 1)
 			d.note(dir.Maintain(t.Context()))
 		}
 		d.append("b", 3)
@@ -201,7 +240,7 @@ func requireDirSurvived(t testing.TB, disk *logtest.Disk, told map[string]claim,
 	d, err := seglog.OpenDir("logs", opts)
 	require.NoError(t, err, what)
 	for topic, c := range told {
-		l, err := d.Partition(topic, 0)
+		l, err := d.Partition(partitionOf(topic))
 		if err != nil {
 			require.ErrorIs(t, err, seglog.ErrNoPartition, "%s: %s", what, topic)
 			require.False(t, c.exists, "%s: %s is gone", what, topic)
@@ -234,7 +273,7 @@ func requireDirReadable(t testing.TB, disk *logtest.Disk, told map[string]claim,
 	}
 	require.NoError(t, err, what)
 	for topic, c := range told {
-		l, err := d.Partition(topic, 0)
+		l, err := d.Partition(partitionOf(topic))
 		if err != nil { // where nothing was begun yet there is nothing to read
 			require.False(t, c.exists, "%s: %s cannot be read: %v", what, topic, err)
 			continue

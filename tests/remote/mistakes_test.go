@@ -265,6 +265,15 @@ func TestPartitionsWithCommitsAreDeletedAndCreatedUnderSync(t *testing.T) {
 	changes.Wait()
 	require.Zero(t, failures.Load(), "deletions that ran into the timeout")
 	commit(0) // as a slow consumer does
+	all, began := []int32{0, 1, 2, 3}, time.Now()
+	require.NoError(t, w.CreatePartitions("orders", all, nil))
+	for _, n := range all {
+		commit(n)
+	}
+	require.NoError(t, w.DeletePartitions("orders", all))
+	commit(0)
+	require.NoError(t, w.CreatePartitions("orders", all[:2], nil))
+	require.Less(t, time.Since(began), w.RemoteOptions().Timeout, "a change of several partitions ran into the timeout")
 	w.write(w.log("orders", 0), 1)
 	left, err := groups.Fetch(t.Context(), offsetslog.FetchRequest{Group: "g"})
 	require.NoError(t, err)

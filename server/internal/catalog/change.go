@@ -51,7 +51,7 @@ func (c *Catalog) Create(name string, partitions int32, settings map[string]stri
 	t := &Topic{Name: name, ID: NewID(), Partitions: partitions}
 	err := c.store(name, settings)
 	if err == nil {
-		err = c.addPartitions(t, 0, partitions)
+		err = c.dir.CreatePartitions(name, numbersBelow(partitions), &seglog.CreateOptions{TopicID: t.ID})
 	}
 	if err == nil {
 		err = c.note(unfinished{})
@@ -82,6 +82,16 @@ func (c *Catalog) store(name string, settings map[string]string) error {
 	return c.dir.StoreTopicSettings(name, settings)
 }
 
+func numbersBelow(n int32) []int32 {
+	numbers := make([]int32, n)
+	for i := range n {
+		numbers[i] = i
+	}
+	return numbers
+}
+
+// addPartitions creates one partition after the other, so that a crash leaves no hole in a topic that
+// clients use.
 func (c *Catalog) addPartitions(t *Topic, from, to int32) error {
 	for n := from; n < to; n++ {
 		if _, err := c.dir.CreatePartition(t.Name, n, &seglog.CreateOptions{TopicID: t.ID}); err != nil {
@@ -138,7 +148,7 @@ func (c *Catalog) Delete(t *Topic) error {
 		if vfs.IsNoSpace(err) {
 			// Deleting is how an operator makes room, so it goes on without the note.
 			// The next Create of this name replaces the stored settings.
-			return c.deletePartitions(t.Name)
+			return c.deleteOneByOne(t.Name)
 		}
 		if err != nil {
 			return err
@@ -151,8 +161,21 @@ func (c *Catalog) partitionsOf(topic string) []seglog.PartitionInfo {
 	return slices.DeleteFunc(c.dir.Partitions(), func(p seglog.PartitionInfo) bool { return p.Topic != topic })
 }
 
-// deletePartitions begins with the last, so that what is left has no hole.
+// deletePartitions deletes the partitions of the unfinished topic together.
 func (c *Catalog) deletePartitions(topic string) error {
+	var numbers []int32
+	for _, p := range c.partitionsOf(topic) {
+		numbers = append(numbers, p.Partition)
+	}
+	err := c.dir.DeletePartitions(topic, numbers)
+	if vfs.IsNoSpace(err) { // usually only the checkpoints were not written
+		return c.deleteOneByOne(topic)
+	}
+	return err
+}
+
+// deleteOneByOne begins with the last partition, so that a crash leaves no hole.
+func (c *Catalog) deleteOneByOne(topic string) error {
 	for _, p := range slices.Backward(c.partitionsOf(topic)) {
 		err := c.dir.DeletePartition(topic, p.Partition)
 		if gone := c.serial(topic, p.Partition) == 0; err != nil && !(gone && vfs.IsNoSpace(err)) {

@@ -11,8 +11,9 @@ import (
 const (
 	// Small is what a request always gets, so that logins and heartbeats never wait.
 	Small = 32 << 10
-	// overrun is how far finished responses can exceed the budget.
-	overrun = 256 << 20
+	// Finished responses can exceed the budget by its own size, but by no less than leastOverrun and no
+	// more than mostOverrun.
+	leastOverrun, mostOverrun = 16 << 20, 256 << 20
 	// patience is how long a request waits for memory at a time.
 	patience = 5 * time.Second
 )
@@ -81,6 +82,7 @@ func (l *Lease) Borrow(n int) bool { return l.add(n, l.memory.Max/2-int64(n)) }
 // Hold counts a response that is already built. It fails only far beyond the budget, which
 // takes clients that do not read.
 func (l *Lease) Hold(n int) error {
+	overrun := min(max(l.memory.Max, leastOverrun), mostOverrun)
 	if !l.add(n, l.memory.Max+overrun+l.held) {
 		return ErrMemory
 	}

@@ -44,6 +44,7 @@ type serve struct {
 	metrics                string
 	openMetrics            bool
 	remote                 remoteFlags
+	memory, reserve        app.SizeFlag
 }
 
 func newServeCommand(a *app.App) *cobra.Command {
@@ -90,6 +91,8 @@ The server logs to stderr. -v logs every request.`,
 	app.AddEnumFlag(cmd, flags, s.sync, "sync", "", "whether acks=all waits for fsync, and for --remote")
 	s.remote.add(cmd)
 	flags.BoolVar(&s.journal, "journal", false, "let all partitions share one fsync")
+	flags.Var(&s.memory, "memory", "fit the server into this much memory (default: the container's limit)")
+	flags.Var(&s.reserve, "disk-reserve", "space for settings and groups on a full disk (default 32MiB)")
 	flags.BoolVar(&s.network, networkFlag, false, "allow non-loopback listeners without authentication")
 	flags.BoolVar(&s.unencrypted, unencryptedFlag, false, "allow non-loopback listeners with passwords but no TLS")
 	flags.StringVar(&s.users, "users", "", "read passwords and rights from `FILE`; see logtool users")
@@ -126,6 +129,9 @@ func (s *serve) run(cmd *cobra.Command, args []string) (err error) {
 	}
 	config, err := s.configure(args)
 	if err != nil {
+		return err
+	}
+	if err := s.fitResources(cmd, &config); err != nil {
 		return err
 	}
 	config.Server.Observer, config.Dir.FS = hooks.Server.Observer, hooks.Dir.FS
