@@ -54,6 +54,7 @@ func (l *Log) offload(ctx context.Context) error {
 	for target, idle := l.set().Active.Base(), 0; err == nil && idle < 2; {
 		before := l.view.Load()
 		if err = l.shipping.to.Wait(ctx); err == nil {
+			l.tiers.failed.Store(nil) // report only an error of this round
 			l.tiers.asked.Store(true)
 			err = l.shipping.to.TierNow(ctx)
 		}

@@ -294,6 +294,9 @@ func (w *Writer) admit(ctx context.Context, s *State) (t ties, err error) {
 	case slices.Contains(tie.Owners, last.Owner), w.restoring:
 		return t, nil
 	case copied != nil && w.Mode != OnceClosed && (copied.Head == s.Seq || copied.Earlier && w.Mode == takeOver):
+		if copied.Earlier {
+			return t, w.refuseExpired(ctx, s)
+		}
 		return t, nil
 	case copied != nil && w.Mode != OnceClosed && copied.Earlier:
 		return t, ErrNeedsTakeOver

@@ -157,8 +157,9 @@ func (w *Writer) clean(ctx context.Context) error {
 		return err
 	}
 	var now *State
+	var shipped bool
 	err = w.inTurn(ctx, func() error {
-		now = w.state.clone()
+		now, shipped = w.state.clone(), w.local != nil
 		// Ignore the snapshots of a later writer.
 		h.snapshots = slices.DeleteFunc(h.snapshots, func(ref snapshotRef) bool { return ref.seq > now.Seq })
 		return nil
@@ -179,8 +180,12 @@ func (w *Writer) clean(ctx context.Context) error {
 	if err == nil {
 		keepTiered, err = w.mayBeRevived(ctx, s, now, sizes)
 	}
+	var listed []*tier.Segment
+	if err == nil && !shipped {
+		listed, err = w.listedSegments(s.History)
+	}
 	if err == nil {
-		err = w.removeBefore(ctx, s, sizes, keepTiered)
+		err = w.removeBefore(ctx, s, sizes, keepTiered, listed)
 	}
 	if err != nil {
 		return err
@@ -217,9 +222,13 @@ func (w *Writer) mayBeRevived(ctx context.Context, s, now *State, uploads map[st
 }
 
 // removeBefore removes the objects that neither the snapshot s nor a later point needs. It removes the
-// older snapshots first, so that no point loses its objects while it still seems restorable.
-func (w *Writer) removeBefore(ctx context.Context, s *State, uploads map[string]int64, keepTiered bool) error {
+// older snapshots first, so that no point loses its objects while it still seems restorable. It also keeps
+// the segments in `listed`.
+func (w *Writer) removeBefore(ctx context.Context, s *State, uploads map[string]int64, keepTiered bool, listed []*tier.Segment) error {
 	needed := map[string]bool{}
+	for _, r := range listed {
+		needed[r.Key+tier.LogSuffix] = true
+	}
 	for _, f := range s.files {
 		for _, e := range f.Extents {
 			needed[e.Object] = true

@@ -318,8 +318,8 @@ func (s *State) AllLocal() *State {
 				f.Files[layout.LogName(r.BaseOffset)] = File{Stamp{Modified: time.UnixMilli(r.Modified).UnixNano()}, r.Size, whole[:1]}
 			}
 		}
-		if f.Log.LocalStart > 0 { // an empty first segment has no remote copy
-			f.Log.Start = max(f.Log.Start, f.Remote[0].BaseOffset)
+		if first := f.Remote[0]; f.Log.LocalStart > 0 && f.Log.Start < first.BaseOffset { // an empty segment has no remote copy
+			f.Files[layout.LogName(f.Log.Start)] = File{Stamp: Stamp{Modified: time.UnixMilli(first.Modified).UnixNano()}}
 		}
 		f.Remote, f.Log.LocalStart = nil, 0
 	})

@@ -120,3 +120,21 @@ func TestALostSnapshotRevealsNoAbortedRecordOfAnOffloadedSegment(t *testing.T) {
 		})
 	}
 }
+
+func TestAnEmptyFirstSegmentKeepsTheLogStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSimulated(t)
+		testkit.AppendEach(t, s.Log, testkit.One(1, "deleted"))
+		testkit.Roll(t, s.Log)
+		_, err := s.AppendReplicated(testkit.PlainBatch(t, 9, 9), nil)
+		require.NoError(t, err)
+		require.NoError(t, s.TruncateTo(5)) // leaves an empty segment at offset 1
+		require.NoError(t, s.DeleteBefore(2))
+		s.offloadEach(3)
+		require.EqualValues(t, 5, testkit.Bases(t, s.Log)[0])
+		s.kill()
+		s.open()
+		require.EqualValues(t, 2, s.Offsets().Start)
+		s.remote.RequireRestores(t, s.Log)
+	})
+}
