@@ -1,9 +1,11 @@
 package remote_test
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -20,9 +22,9 @@ import (
 // runHistory changes and ships a directory for longer than the window. After a kill it goes on,
 // with the same disk or with an empty one. At the end it checks every promised point, and that the
 // clean-up leaves only what the last one needs. It returns the number of the first process's requests.
-func runHistory(t *testing.T, seed uint64, steps int, losesDisk bool, faults func(simstore.Request) simstore.Fault) int {
+func runHistory(t *testing.T, seed uint64, steps int, tiered, losesDisk bool, faults func(simstore.Request) simstore.Fault) int {
 	w := newWorld(t, seed, nil)
-	w.store.Page = 3
+	w.store.Page, w.tiered = 3, tiered
 	first := w.client
 	first.SetFaults(faults)
 	var promises []promise
@@ -34,9 +36,10 @@ func runHistory(t *testing.T, seed uint64, steps int, losesDisk bool, faults fun
 			w.disk = logtest.NewDisk(logtest.DiskOptions{})
 		}
 		require.NoError(t, w.takeOver())
-		if got := pictureOf(t, w.Dir); len(promises) > 0 {
+		if got := w.look(); len(promises) > 0 {
 			require.Contains(t, []picture{promises[len(promises)-1].want, tried}, got)
 		}
+		tried = w.look()
 	}
 	if err := w.open(); err != nil {
 		require.True(t, first.Killed(), err)
@@ -44,7 +47,7 @@ func runHistory(t *testing.T, seed uint64, steps int, losesDisk bool, faults fun
 	}
 	for range steps {
 		w.step()
-		tried = pictureOf(t, w.Dir)
+		tried = w.look()
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 		err := w.Ship(ctx)
 		cancel()
@@ -53,7 +56,10 @@ func runHistory(t *testing.T, seed uint64, steps int, losesDisk bool, faults fun
 		} else {
 			require.True(t, w.client.Killed(), err)
 		}
-		if pass(5*time.Second + time.Millisecond); w.client.Killed() {
+		if pass(5*time.Second + time.Millisecond); tiered {
+			require.Equal(t, tried, w.look(), "tiering changes nothing that a program sees")
+		}
+		if w.client.Killed() {
 			restart()
 		}
 	}
@@ -63,17 +69,25 @@ func runHistory(t *testing.T, seed uint64, steps int, losesDisk bool, faults fun
 		restart()
 	}
 	w.ship()
-	promises = append(promises, promise{time.Now(), pictureOf(t, w.Dir)})
+	promises = append(promises, promise{time.Now(), w.look()})
 	requireKept(t, w.store, promises)
 	requireSound(t, w.store)
 
 	w.write(w.log("last", 0), 1) // an upload that failed after the last change goes with the next one
-	last := pictureOf(t, w.Dir)
+	last := w.look()
 	pass(4 * window)
-	require.NoError(t, w.RemoteStats().CleanupErr)
-	require.Equal(t, last, restored(t, w.store.Client(), time.Time{}))
-	requireOnlyNeeded(t, w.store)
+	w.requireTidy(last)
 	return requests
+}
+
+// requireTidy requires that the Dir and the only point that is left have the picture `want`.
+func (w *world) requireTidy(want picture) {
+	w.Helper()
+	stats := w.RemoteStats()
+	require.NoError(w, cmp.Or(stats.Err, stats.CleanupErr, stats.TierErr))
+	require.Equal(w, want, w.look())
+	requireKept(w.T, w.store, []promise{{want: want}})
+	requireOnlyNeeded(w.T, w.store)
 }
 
 // requireOnlyNeeded checks that a restore of the only point that is left reads every object, apart
@@ -84,9 +98,12 @@ func requireOnlyNeeded(t *testing.T, store *simstore.Store) {
 	reader, unread := store.Client(), store.Objects()
 	restored(t, reader, time.Time{})
 	for _, r := range reader.Requests() {
+		stem := strings.TrimSuffix(r.Key, ".log") // a tiered segment has two more objects
 		delete(unread, r.Key)
+		delete(unread, stem+".indexes")
+		delete(unread, stem+".rsm-manifest")
 	}
-	require.LessOrEqual(t, len(unread), 4)
+	require.LessOrEqual(t, len(unread), 6)
 	for key, data := range unread {
 		require.Regexp(t, `^entries/\d+$`, key)
 		require.Less(t, len(data), 400, key)
@@ -94,17 +111,23 @@ func requireOnlyNeeded(t *testing.T, store *simstore.Store) {
 }
 
 func TestEveryPromisedPointSurvivesAFaultAtAnyRequest(t *testing.T) {
-	const steps = 14
+	failEachRequest(t, 14, false, effort.Size(211, 1))
+}
+
+func TestEveryPromisedPointOfTieredTopicsSurvivesAFaultAtAnyRequest(t *testing.T) {
+	failEachRequest(t, 8, true, effort.Size(601, 1))
+}
+
+func failEachRequest(t *testing.T, steps int, tiered bool, every int) {
 	var requests int
-	synctest.Test(t, func(t *testing.T) { requests = runHistory(t, 1, steps, false, nil) })
+	synctest.Test(t, func(t *testing.T) { requests = runHistory(t, 1, steps, tiered, false, nil) })
 	require.Greater(t, requests, 100)
 	kinds := []simstore.Fault{simstore.Fail, simstore.FailAfter, simstore.OwnConflict, simstore.Late, simstore.Hang, simstore.Kill, simstore.KillAfter}
-	every := effort.Size(211, 1)
 	for i := 0; i < requests*len(kinds); i += every {
 		at, kind := i/len(kinds), kinds[i%len(kinds)]
 		t.Run(fmt.Sprintf("request %d fault %d", at, kind), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				runHistory(t, 1, steps, at%2 == 0, func(r simstore.Request) simstore.Fault {
+				runHistory(t, 1, steps, tiered, at%2 == 0, func(r simstore.Request) simstore.Fault {
 					if r.N == at {
 						return kind
 					}
@@ -118,12 +141,20 @@ func TestEveryPromisedPointSurvivesAFaultAtAnyRequest(t *testing.T) {
 // Here faults come in runs that outlast the retries, so that the writer gives an entry up while it
 // may still succeed.
 func TestEveryPromisedPointSurvivesRandomFaults(t *testing.T) {
-	for seed := range uint64(effort.Size(2, 200)) {
+	failRandomly(t, false, effort.Size(2, 200))
+}
+
+func TestEveryPromisedPointOfTieredTopicsSurvivesRandomFaults(t *testing.T) {
+	failRandomly(t, true, effort.Size(1, 60))
+}
+
+func failRandomly(t *testing.T, tiered bool, seeds int) {
+	for seed := range uint64(seeds) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var mu sync.Mutex
 				random, run := rand.New(rand.NewPCG(seed, 2)), 0
-				runHistory(t, seed, 25, seed%2 == 0, func(r simstore.Request) simstore.Fault {
+				runHistory(t, seed, 25, tiered, seed%2 == 0, func(r simstore.Request) simstore.Fault {
 					mu.Lock()
 					defer mu.Unlock()
 					switch n := random.IntN(400); {

@@ -4,9 +4,15 @@
 package remote_test
 
 import (
+	"context"
 	"fmt"
+	"io"
+	"maps"
 	"math/rand/v2"
+	"path"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -82,9 +88,25 @@ func restored(t *testing.T, store remote.Store, at time.Time) picture {
 	return pictureAt(t, disk, "copy")
 }
 
+// restoredLazily is like restored, but reads the tiered segments from the store.
+func restoredLazily(t *testing.T, store remote.Store, at time.Time) picture {
+	t.Helper()
+	disk := logtest.NewDisk(logtest.DiskOptions{})
+	_, err := seglog.RestoreFrom(t.Context(), store, "copy", seglog.RestoreFromOptions{At: at, FS: disk.FS(), KeepRemote: true})
+	require.NoError(t, err)
+	opts := dirOptions(disk, store)
+	opts.Remote.NoShipping = true
+	return pictureWith(t, "copy", opts)
+}
+
 func pictureAt(t *testing.T, disk *logtest.Disk, path string) picture {
 	t.Helper()
-	d, err := seglog.OpenDir(path, dirOptions(disk, nil))
+	return pictureWith(t, path, dirOptions(disk, nil))
+}
+
+func pictureWith(t *testing.T, path string, opts seglog.DirOptions) picture {
+	t.Helper()
+	d, err := seglog.OpenDir(path, opts)
 	require.NoError(t, err)
 	defer func() { require.NoError(t, d.Close()) }()
 	return pictureOf(t, d)
@@ -116,6 +138,32 @@ type world struct {
 	disk   *logtest.Disk
 	change func(*seglog.DirOptions) // may be nil
 	rand   *rand.Rand
+
+	tiered  bool        // step also changes tiered topics
+	looking atomic.Bool // see look
+}
+
+// link is the store as the Dir of a world sees it.
+type link struct {
+	*simstore.Client
+	looking *atomic.Bool
+	sound   *simstore.Client
+}
+
+func (l link) Read(ctx context.Context, key string, position, length int64) (io.ReadCloser, error) {
+	if l.looking.Load() {
+		return l.sound.Read(ctx, key, position, length)
+	}
+	return l.Client.Read(ctx, key, position, length)
+}
+
+// look returns the picture of the Dir. Its reads of offloaded segments do not fail, and are not counted.
+func (w *world) look() picture {
+	w.Helper()
+	w.looking.Store(w.tiered)
+	defer w.looking.Store(false)
+	defer synctest.Wait() // for the read-ahead
+	return pictureOf(w.T, w.Dir)
 }
 
 func newWorld(t *testing.T, seed uint64, change func(*seglog.DirOptions)) *world {
@@ -134,12 +182,12 @@ func started(t *testing.T, change func(*seglog.DirOptions)) *world {
 // other returns another machine with an empty disk, for the same store.
 func (w *world) other() *world {
 	o := newWorld(w.T, w.rand.Uint64(), w.change)
-	o.store, o.client = w.store, w.store.Client()
+	o.store, o.client, o.tiered = w.store, w.store.Client(), w.tiered
 	return o
 }
 
 func (w *world) open() (err error) {
-	opts := dirOptions(w.disk, w.client)
+	opts := dirOptions(w.disk, link{w.client, &w.looking, w.store.Client()})
 	if w.change != nil {
 		w.change(&opts)
 	}
@@ -194,6 +242,10 @@ func (w *world) ship() { require.NoError(w, w.Ship(w.Context())) }
 
 // step makes one random change of the kinds that a history must follow.
 func (w *world) step() {
+	if w.tiered && w.rand.IntN(5) > 0 {
+		w.stepOfTiers()
+		return
+	}
 	topic := []string{"plain", "keyed", "txn"}[w.rand.IntN(3)]
 	l := w.log(topic, w.rand.Int32N(2))
 	w.write(l, 1+w.rand.IntN(12))
@@ -215,6 +267,59 @@ func (w *world) step() {
 		require.NoError(w, w.DeletePartition(topic, 0))
 	case n == 6:
 		require.NoError(w, l.Close()) // the Dir opens it again
+	}
+}
+
+// tieredLog returns a partition of a tiered topic.
+func (w *world) tieredLog(topic string, n int32) *seglog.Log {
+	l := w.log(topic, n)
+	if len(w.TopicSettings(topic)) == 0 {
+		w.setTiers(topic, false)
+	}
+	return l
+}
+
+func (w *world) setTiers(topic string, disabled bool) {
+	settings := map[string]string{"remote.storage.enable": "true", "retention.bytes": "7000", "local.retention.bytes": "1"}
+	if disabled {
+		settings["remote.log.copy.disable"], settings["local.retention.bytes"] = "true", "-2"
+	} else if w.rand.IntN(2) == 0 {
+		settings["local.retention.bytes"] = "2000"
+	}
+	require.NoError(w, w.StoreTopicSettings(topic, settings))
+}
+
+// stepOfTiers adds segments to a tiered topic, and makes one more change. No time passes meanwhile.
+func (w *world) stepOfTiers() {
+	topic := []string{"cold", "coldtxn"}[w.rand.IntN(2)]
+	l := w.tieredLog(topic, 0)
+	for range 1 + w.rand.IntN(3) {
+		if w.write(l, 1+w.rand.IntN(6)); topic == "coldtxn" {
+			w.transact(l)
+		}
+		testkit.Roll(w, l)
+	}
+	w.write(l, 1)
+	at, local := l.Offsets(), l.Tiers().LocalStart
+	switch n := w.rand.IntN(12); {
+	case n < 2:
+		require.NoError(w, l.DeleteBefore(at.Start+w.rand.Int64N(at.End-at.Start)/2))
+	case n < 5:
+		_, err := l.ApplyRetention(w.Context())
+		require.NoError(w, err)
+	case n < 7 && topic == "cold":
+		require.NoError(w, l.TruncateTo(local+w.rand.Int64N(at.End-local)))
+		w.write(l, 3)
+	case n == 7:
+		require.NoError(w, w.DeletePartition(topic, 0))
+		if w.rand.IntN(2) == 0 { // the same offsets again, before the store knows of the deletion
+			l = w.tieredLog(topic, 0)
+			w.write(l, 20)
+		}
+	case n == 8:
+		require.NoError(w, l.Close()) // the Dir opens it again
+	case n == 9:
+		w.setTiers(topic, w.rand.IntN(2) == 0)
 	}
 }
 
@@ -245,9 +350,13 @@ type promise struct {
 // requireKept restores every promise of the window, and the newest one whatever its age.
 func requireKept(t *testing.T, store *simstore.Store, promises []promise) {
 	t.Helper()
+	tiered := slices.ContainsFunc(slices.Collect(maps.Keys(store.Objects())), func(key string) bool { return path.Ext(key) == ".indexes" })
 	for i, p := range promises {
 		if time.Since(p.at) < window || i == len(promises)-1 {
 			require.Equal(t, p.want, restored(t, store.Client(), p.at), "point %d at %v", i, p.at)
+			if tiered {
+				require.Equal(t, p.want, restoredLazily(t, store.Client(), p.at), "point %d at %v, KeepRemote", i, p.at)
+			}
 		}
 	}
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/effort"
 	"github.com/seglog/seglog/logtest"
 	"github.com/seglog/seglog/record"
 )
@@ -47,7 +48,7 @@ func TestRandomHistoriesOfFailuresAndCrashes(t *testing.T) {
 }
 
 func TestRandomHistoriesOfFailuresAndCrashesWithTiers(t *testing.T) {
-	for seed := *testkit.HistorySeeds; seed < *testkit.HistorySeeds+uint64(*testkit.Histories/10); seed++ {
+	for seed := *testkit.HistorySeeds; seed < *testkit.HistorySeeds+uint64(*testkit.Histories/effort.Long(20, 1)); seed++ {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) { runTroubled(t, seed, testkit.NewRemote(seed)) })

@@ -326,9 +326,28 @@ func (m *model) DeleteBefore(t *rapid.T) {
 // forgetLeading follows the removal of segments, after requiring that only
 // segments wholly below the start have gone.
 func (m *model) forgetLeading(t *rapid.T) {
-	m.first = testkit.Segments(t, m.log)[0].BaseOffset
+	m.first = m.firstBase(t)
+	if start := m.log.Offsets().Start; m.remote != nil && start != m.start { // by the offsets of an empty segment
+		m.requireNoBatch(t, min(start, m.start), max(start, m.start))
+		m.start = start
+	}
 	require.LessOrEqual(t, m.first, m.start)
 	m.batches = slices.DeleteFunc(m.batches, func(b modelBatch) bool { return b.base < m.first })
+}
+
+// firstBase returns the base offset of the first segment, or the log start if that segment was empty and is
+// offloaded. Such a segment is in neither tier, because it has no records.
+func (m *model) firstBase(t *rapid.T) int64 {
+	first := testkit.Segments(t, m.log)[0]
+	if start := m.log.Offsets().Start; first.Offloaded && start < first.BaseOffset {
+		m.requireNoBatch(t, start, first.BaseOffset)
+		return start
+	}
+	return first.BaseOffset
+}
+
+func (m *model) requireNoBatch(t *rapid.T, from, to int64) {
+	require.False(t, slices.ContainsFunc(m.batches, func(b modelBatch) bool { return b.base < to && b.last >= from }), "in [%d, %d)", from, to)
 }
 
 // Retention follows the three rules over the segments as they are.
@@ -540,7 +559,7 @@ func (m *model) reopened(t *rapid.T, active int64) {
 	require.GreaterOrEqual(t, end, least)
 	require.LessOrEqual(t, end, max(m.end, least))
 	m.end = end
-	m.first = testkit.Segments(t, m.log)[0].BaseOffset
+	m.first = m.firstBase(t)
 	testkit.WaitForTail(t, m.log) // the same history gives the same files each time
 }
 
@@ -685,7 +704,10 @@ func (m *model) MaxTimestamp(t *rapid.T) {
 
 // Check is what holds after every step.
 func (m *model) Check(t *rapid.T) {
-	m.remote.Settle()
+	if m.remote.Settle(); m.remote != nil && m.first < m.firstBase(t) {
+		require.Equal(t, m.start, m.log.Offsets().Start)
+		m.forgetLeading(t) // offloading has removed segments without a record to read
+	}
 	at := m.log.Offsets()
 	require.Equal(t, m.start, at.Start)
 	require.Equal(t, m.end, at.End)
@@ -700,6 +722,8 @@ func (m *model) Check(t *rapid.T) {
 		require.Equal(t, i == len(all)-1, s.Active)
 		if s.Active {
 			require.Equal(t, m.end, s.NextOffset)
+		} else if s.Offloaded && s.NextOffset < all[i+1].BaseOffset { // an empty segment was in between
+			m.requireNoBatch(t, s.NextOffset, all[i+1].BaseOffset)
 		} else {
 			require.Equal(t, all[i+1].BaseOffset, s.NextOffset)
 			require.Less(t, s.BaseOffset, s.NextOffset)
@@ -716,7 +740,7 @@ func (m *model) Check(t *rapid.T) {
 			total += s.Size
 		}
 	}
-	require.Equal(t, m.first, all[0].BaseOffset)
+	require.Equal(t, m.first, m.firstBase(t))
 	size, err := m.log.Size()
 	require.NoError(t, err)
 	require.Equal(t, total, size)

@@ -50,9 +50,10 @@ func Some[T any](cases iter.Seq[T]) iter.Seq[T] {
 	}
 }
 
-// Long returns the argument `full` if SEGLOG_LONG is set, as .ci/long does, and `short` otherwise.
+// Long returns the argument `full` if the tests run with -sample 1 and SEGLOG_LONG, as in .ci/long, and
+// `short` otherwise.
 func Long[T any](short, full T) T {
-	if os.Getenv("SEGLOG_LONG") != "" {
+	if *sample == 1 && os.Getenv("SEGLOG_LONG") != "" {
 		return full
 	}
 	return short
