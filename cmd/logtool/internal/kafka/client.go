@@ -54,6 +54,7 @@ type Client struct {
 	timeout  time.Duration
 	dialer   *dialer
 	producer *producer // nil before the first append
+	lost     error     // see ErrUnreachable
 }
 
 // Connect connects to one of the URL's brokers, and logs in.
@@ -195,10 +196,14 @@ type dialer struct {
 
 type dialFailure struct {
 	address   string
-	err       error
-	handshake bool // the error is from the TLS handshake
-	reached   bool // an earlier connection to this address succeeded
+	cause     error
+	err       error // the cause without the address
+	handshake bool  // the error is from the TLS handshake
+	reached   bool  // an earlier connection to this address succeeded
 }
+
+func (f *dialFailure) Error() string { return f.err.Error() }
+func (f *dialFailure) Unwrap() error { return f.cause }
 
 func (d *dialer) dial(ctx context.Context, network, address string) (conn net.Conn, err error) {
 	ctx, cancel := context.WithTimeout(ctx, d.timeout)
@@ -224,11 +229,11 @@ func (d *dialer) dial(ctx context.Context, network, address string) (conn net.Co
 		d.reached[address], d.failure = true, nil
 		return conn, nil
 	}
-	d.failure = &dialFailure{address, err, handshake, d.reached[address]}
+	d.failure = &dialFailure{address, err, err, handshake, d.reached[address]}
 	if op := (*net.OpError)(nil); !handshake && errors.As(err, &op) {
-		d.failure.err = op.Err // without the address
+		d.failure.err = op.Err
 	}
-	return nil, err
+	return nil, d.failure
 }
 
 // lastFailure returns the failure of the last dial, or nil, and forgets it.
@@ -248,7 +253,7 @@ func isTimeout(err error) bool {
 // isBroken reports whether a connection was closed or has failed.
 func isBroken(err error) bool {
 	var op *net.OpError
-	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.ErrClosedPipe) || errors.As(err, &op) ||
+	return errors.As(err, new(*dialFailure)) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.ErrClosedPipe) || errors.As(err, &op) ||
 		strings.Contains(err.Error(), "has died") || err.Error() == "unknown broker" // franz-go does not export these errors
 }
 
@@ -276,23 +281,20 @@ func (c *Client) retry(ctx context.Context, attempt func(context.Context) error)
 	limited, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	var last error
-	for pause := retryPause / 4; ; pause = min(2*pause, 5*retryPause) {
+	for pause := retryPause / 4; c.lost == nil; pause = min(2*pause, 5*retryPause) {
 		err := attempt(limited)
 		failed := c.dialer.lastFailure()
-		var code *kerr.Error
 		switch {
 		case err == nil:
 			return nil
 		case ctx.Err() != nil:
 			return ctx.Err()
-		case limited.Err() != nil && last == nil:
-			return fmt.Errorf("%s: no answer within %v", c.URL, c.timeout)
-		case limited.Err() != nil:
-			return fmt.Errorf("%w; gave up after %v", last, c.timeout)
-		case failed != nil && !errors.As(err, &code):
-			if !failed.reached {
-				return fmt.Errorf("cannot connect to %s, which %s advertises: %w", failed.address, c.URL, failed.err)
-			}
+		case limited.Err() != nil || isTimeout(err) && failed == nil:
+			return c.giveUp(last)
+		case failed != nil && !isAnswer(err) && !failed.reached:
+			c.lost = unreachable{fmt.Errorf("cannot connect to %s, which %s advertises: %w", failed.address, c.URL, failed.err)}
+			return c.lost
+		case failed != nil && !isAnswer(err):
 			err = fmt.Errorf("lost the connection to %s: %w", failed.address, failed.err)
 		case !passing(err):
 			return err
@@ -301,9 +303,29 @@ func (c *Client) retry(ctx context.Context, attempt func(context.Context) error)
 		select {
 		case <-time.After(pause):
 		case <-limited.Done():
-			return cmp.Or(ctx.Err(), fmt.Errorf("%w; gave up after %v", last, c.timeout))
+			if ctx.Err() != nil {
+				return ctx.Err()
+			}
+			return c.giveUp(last)
 		}
 	}
+	return c.lost
+}
+
+// isAnswer reports whether an error comes from a broker's response, and not from the connection.
+func isAnswer(err error) bool { return errors.As(err, new(*kerr.Error)) || errors.Is(err, errAgain) }
+
+// giveUp returns the error for a call that has timed out. last is its last passing error, or nil.
+func (c *Client) giveUp(last error) error {
+	err := fmt.Errorf("%s: no answer within %v", c.URL, c.timeout)
+	if last != nil {
+		err = fmt.Errorf("%w; gave up after %v", last, c.timeout)
+	}
+	if isAnswer(last) {
+		return err
+	}
+	c.lost = unreachable{err}
+	return c.lost
 }
 
 // ask sends a request to the broker that is responsible for it. check returns the error in a response.

@@ -15,6 +15,13 @@ import (
 // ErrSettings marks an error in the options of Connect.
 var ErrSettings = errors.New("invalid settings")
 
+// ErrUnreachable marks the error of a call that got no answer. Later calls of the client fail at once.
+var ErrUnreachable = errors.New("the broker is unreachable")
+
+type unreachable struct{ error }
+
+func (e unreachable) Unwrap() []error { return []error{e.error, ErrUnreachable} }
+
 type settingsError struct{ error }
 
 func (e settingsError) Unwrap() []error { return []error{e.error, ErrSettings} }

@@ -67,6 +67,9 @@ func (c *Client) askLeaders(ctx context.Context, parts []*Partition, build func(
 ) (map[*Partition]error, error) {
 	failed, pending, began := map[*Partition]error{}, parts, time.Now()
 	answered := 0
+	if len(parts) == 0 {
+		return failed, nil
+	}
 	err := c.retry(ctx, func(ctx context.Context) error {
 		if len(failed) > 0 {
 			if err := c.relocate(ctx, pending, failed); err != nil {
@@ -123,7 +126,7 @@ func (c *Client) askLeaders(ctx context.Context, parts []*Partition, build func(
 		return nil, err
 	}
 	for _, p := range pending {
-		failed[p] = err
+		failed[p], c.lost = errors.New(err.Error()), nil // other leaders answer, so the cluster is reachable
 	}
 	return failed, nil
 }

@@ -235,7 +235,7 @@ func (c *Client) Problems(ctx context.Context) ([]error, error) {
 			}
 			return nil
 		})
-		if err != nil {
+		if c.lost = nil; err != nil {
 			problems = append(problems, fmt.Errorf("broker %d: %w", b.NodeID, err))
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/interrupt"
+	"github.com/seglog/seglog/cmd/logtool/internal/kafka"
 	"github.com/seglog/seglog/cmd/logtool/internal/stores"
 	"github.com/seglog/seglog/internal/brokermeta"
 	"github.com/seglog/seglog/internal/layout"
@@ -159,7 +160,8 @@ func (s *Selection) HandleError(ctx context.Context, t Target, err error) error 
 	if err == nil || ctx.Err() != nil {
 		return app.Interrupted(ctx)
 	}
-	if s.Single || interrupt.ClosedPipe(err) || errors.Is(err, seglog.ErrLocked) || errors.Is(err, seglog.ErrOption) || errors.Is(err, app.ErrUsage) {
+	if s.Single || interrupt.ClosedPipe(err) || errors.Is(err, seglog.ErrLocked) || errors.Is(err, seglog.ErrOption) || errors.Is(err, app.ErrUsage) ||
+		errors.Is(err, kafka.ErrUnreachable) {
 		return err
 	}
 	s.CannotRead(t, err)
@@ -169,7 +171,7 @@ func (s *Selection) HandleError(ctx context.Context, t Target, err error) error 
 // CannotRead prints why a partition cannot be read, and returns its state. A partition that has
 // disappeared counts as deleted, because a broker may be running.
 func (s *Selection) CannotRead(t Target, err error) (state string) {
-	if _, serr := s.App.FS.Stat(t.Path); errors.Is(serr, fs.ErrNotExist) {
+	if _, serr := s.App.FS.Stat(t.Path); t.Broker == nil && errors.Is(serr, fs.ErrNotExist) || errors.As(err, new(*kafka.MissingError)) {
 		return layout.Deleted.String()
 	}
 	s.App.Report(fmt.Errorf("%s: %w", t.Path, err))
@@ -190,6 +192,8 @@ func (s *Selection) Failure(verb string) error {
 	switch {
 	case s.Unreadable > 0:
 		return errors.New(what)
+	case s.Damaged > 0 && len(ByBroker(s.Logs)) > 0:
+		return app.Hint(app.Damagef("%s", what), "logtool verify on the broker's log directory")
 	case s.Damaged > 0:
 		return app.Hint(app.Damagef("%s", what), "logtool verify "+s.String())
 	}

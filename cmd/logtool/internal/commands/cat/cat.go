@@ -54,11 +54,16 @@ Records in a damaged batch are skipped and reported on stderr, and the exit
 status is 3.
 
 A PATH may be the URL of a partition in a store. A cluster's store lacks the newest
-transaction markers, so --committed stops at the first transaction that is open in it.`,
+transaction markers, so --committed stops at the first transaction that is open in it.
+
+A PATH may be kafka://HOST:PORT/TOPIC. There, --group starts at a consumer group's offsets,
+or at --from where it has none, and commits what was printed or filtered out. cat reads all
+partitions without joining the group, so the group must have no running consumers.`,
 		Example: "  logtool cat orders-0 --from -10\n" +
 			`  logtool cat orders-0 --from @-1h --follow --format '%o %T %k %v\n'` + "\n" +
 			"  logtool cat /var/lib/kafka/data --key user-42 --last\n" +
 			"  logtool cat s3://bucket/prefix/orders-0 --from @2026-09-01 -n 10\n" +
+			"  logtool cat kafka://localhost:9092/orders --group audit --follow\n" +
 			"  logtool cat orders-0 -o json | jq .key",
 		GroupID:           app.GroupInspect,
 		Args:              app.SomeArgs("DIR"),
@@ -77,7 +82,10 @@ transaction markers, so --committed stops at the first transaction that is open 
 	flags.BoolVar(&opts.committed, "committed", false, "skip aborted records, and stop at the first open transaction")
 	flags.BoolVarP(&opts.reverse, "reverse", "r", false, "newest first; several partitions are merged by time")
 	flags.BoolVar(&opts.last, "last", false, "only the last matching record of each partition, for each --key")
+	flags.StringVar(&opts.groupName, "group", "", "for kafka://: continue at the offsets of this `GROUP`, and commit new ones")
+	app.CompleteFlag(cmd, "group")
 	cmd.MarkFlagsMutuallyExclusive("follow", "reverse", "last")
+	cmd.MarkFlagsMutuallyExclusive("group", "reverse", "last")
 	logdir.AddTopicFlag(cmd, &opts.topics)
 	opts.filter.addFlags(cmd)
 	app.AllowOutput(cmd, "raw")
@@ -90,7 +98,7 @@ type catOptions struct {
 	topics                   []string
 	filter                   recordFilter
 	limit                    int64
-	format                   string
+	format, groupName        string
 	follow, control          bool
 	committed, reverse, last bool
 	key, value               *app.EnumFlag
@@ -112,6 +120,12 @@ func (o *catOptions) check(cmd *cobra.Command) error {
 			return app.UsageErrorf("--%s applies only to text output, not to -o %s", flag, cmd.Flag("output").Value)
 		}
 	}
+	switch {
+	case cmd.Flags().Changed("group") && o.groupName == "":
+		return app.UsageErrorf("--group is empty")
+	case o.groupName != "" && o.span.To.Base == app.OffsetAtTime:
+		return app.UsageErrorf("--group cannot be combined with a time in --to: the records up to a time need not end at one offset")
+	}
 	return o.filter.prepare(cmd.Context())
 }
 
@@ -128,8 +142,11 @@ func (o *catOptions) run(cmd *cobra.Command, args []string) (err error) {
 	if err != nil {
 		return err
 	}
-	if o.follow && slices.ContainsFunc(s.Logs, func(t logdir.Target) bool { return stores.IsURL(t.Path) }) {
+	if o.follow && slices.ContainsFunc(s.Logs, func(t logdir.Target) bool { return t.Broker == nil && stores.IsURL(t.Path) }) {
 		return app.UsageErrorf("--follow does not apply to a store")
+	}
+	if c.text.position && len(logdir.ByBroker(s.Logs)) > 0 {
+		return app.UsageErrorf("%%p in --format needs files, and does not apply to a broker")
 	}
 	c.selection = s
 	s.Logs = slices.DeleteFunc(s.Logs, func(t logdir.Target) bool { return t.Implicit && t.Internal() && len(o.topics) == 0 })
@@ -137,7 +154,20 @@ func (o *catOptions) run(cmd *cobra.Command, args []string) (err error) {
 	if !cmd.Flags().Changed("format") && len(s.Logs) > 1 && (mixed || o.last || o.filter.searches()) {
 		c.text, _ = parseFormat(labelledFormat, o.key.Value, o.value.Value)
 	}
-	if err := c.read(cmd.Context()); err != nil && !errors.Is(err, errEnough) {
+	if o.groupName != "" {
+		if c.group, err = openGroup(cmd.Context(), s, o.groupName); err != nil {
+			return err
+		}
+	}
+	if err = c.read(cmd.Context()); errors.Is(err, errEnough) {
+		err = nil
+	}
+	if uncommitted := c.group.commit(cmd.Context()); uncommitted != nil && err != nil {
+		o.app.Report(uncommitted)
+	} else if uncommitted != nil {
+		return uncommitted
+	}
+	if err != nil {
 		return err
 	}
 	return c.result()
@@ -148,6 +178,7 @@ type catter struct {
 	*catOptions
 	selection *logdir.Selection
 	text      recordFormat
+	group     *group // nil without --group
 
 	printed, unmarked int64
 	damage, misfit    error
@@ -261,13 +292,20 @@ func (c *catter) followAll(ctx context.Context, sources []*source) error {
 		}
 		now := c.app.Now().UnixMilli()
 		sources = slices.DeleteFunc(sources, func(s *source) bool { return s.next >= s.to || s.late || s.until <= now })
-		if err := c.app.Out.Flush(); err != nil || len(sources) == 0 {
+		if err := cmp.Or(c.app.Out.Flush(), c.group.commit(ctx)); err != nil || len(sources) == 0 {
 			return err
 		}
 		select {
 		case <-time.After(followEvery):
 		case <-ctx.Done():
 			return app.Interrupted(ctx)
+		}
+		var followed []logdir.Target
+		for _, s := range sources {
+			followed = append(followed, s.Target)
+		}
+		if err := logdir.RefreshBrokers(c.app, followed); err != nil {
+			return err
 		}
 		for _, s := range sources {
 			if err := s.refresh(); err != nil {

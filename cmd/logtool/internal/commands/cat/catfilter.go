@@ -11,6 +11,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/schema"
 	"github.com/seglog/seglog/record"
 )
@@ -99,7 +100,7 @@ func (f *recordFilter) wantsKeyAndHeaders(r *record.Record) bool {
 // outcomes determines whether a batch's transaction was aborted. It reads ahead to the marker, so it is
 // correct without a .txnindex and after a hanging transaction.
 type outcomes struct {
-	log     *seglog.Log
+	log     logdir.Reader
 	open    map[int64]int64    // first offsets of open transactions, by producer; nil until needed
 	markers map[int64][]marker // the markers in [asked, next), by producer
 	count   int                // number of cached markers

@@ -23,7 +23,7 @@ import (
 type source struct {
 	*catter
 	logdir.Target
-	log      *seglog.Log
+	log      logdir.Reader
 	locator  logdir.Locator
 	flat     *storefs.Flat // may be nil
 	outcomes outcomes
@@ -32,6 +32,7 @@ type source struct {
 	since, until int64 // the requested time range
 	late         bool  // a record at or after until was seen
 	scanned      int   // bytes read by the last scan
+	consumed     int64 // for --group: all below this offset was printed or filtered out; -1 at first
 
 	stride int64 // number of offsets in the next backward step
 	held   []hit // matches of the last backward step, oldest first
@@ -48,12 +49,12 @@ type hit struct {
 var errEnough = errors.New("enough records")
 
 func (c *catter) openSource(t logdir.Target) (*source, error) {
-	log, err := logdir.OpenTarget(c.app, t)
+	log, err := logdir.OpenReader(c.app, t)
 	if err != nil {
 		return nil, err
 	}
 	s := &source{catter: c, Target: t, log: log, locator: logdir.NewLocator(c.app.FS, t.Path),
-		outcomes: outcomes{log: log}, since: math.MinInt64, until: math.MaxInt64, stride: 64}
+		outcomes: outcomes{log: log}, since: math.MinInt64, until: math.MaxInt64, stride: 64, consumed: -1}
 	if err := cmp.Or(s.bound(), s.locateOffloaded()); err != nil {
 		s.close()
 		return nil, err
@@ -82,7 +83,7 @@ func (s *source) close() {
 // bound resolves --from and --to in this log. A time in --to cannot become an offset, because a later
 // record may have an older timestamp.
 func (s *source) bound() (err error) {
-	from, to, at := s.span.From, s.span.To, s.log.Offsets()
+	from, to, at := s.group.start(s, s.span.From), s.span.To, s.log.Offsets()
 	if from.Base == app.OffsetAbsolute && !s.selection.Single {
 		from.N = min(max(from.N, at.Start), at.End)
 	}
@@ -102,7 +103,7 @@ func (s *source) bound() (err error) {
 		return err
 	}
 	f, _ := layout.ParseFile(filepath.Base(s.File))
-	segments, err := s.app.Segments(s.log)
+	segments, err := s.app.Segments(s.log.(*seglog.Log)) // a broker has no files
 	i := slices.IndexFunc(segments, func(info seglog.SegmentInfo) bool { return info.BaseOffset == f.Base })
 	if i < 0 || f.Kind != layout.Log || f.State != layout.Live {
 		return cmp.Or(err, app.Hint(fmt.Errorf("%s is not a .log segment", s.File), "logtool dump "+typed.ShellWord(s.File)))
@@ -135,9 +136,12 @@ func (s *source) scan(ctx context.Context, from, to int64, take func(*hit) error
 	if s.scanned = 0; from >= to {
 		return nil
 	}
-	stats, err := s.log.Stats()
-	if err != nil {
-		return err
+	var stats seglog.Stats
+	if log, ok := s.log.(*seglog.Log); ok {
+		var err error
+		if stats, err = log.Stats(); err != nil {
+			return err
+		}
 	}
 	passed := from
 	pass := func(next int64) {
@@ -233,7 +237,10 @@ func (s *source) forward(ctx context.Context) error {
 	}
 	from := s.next
 	s.next = max(from, end)
-	return s.scan(ctx, from, end, s.print)
+	if err = s.scan(ctx, from, end, s.print); err == nil {
+		s.consumed = s.next
+	}
+	return err
 }
 
 // newest returns the last matching record that has not been consumed, or nil. A log can only be read
@@ -293,6 +300,9 @@ func (s *source) print(h *hit) (err error) {
 		err = out.Emit(obj)
 	} else {
 		err = s.printText(h)
+	}
+	if err == nil {
+		s.consumed = h.Offset + 1
 	}
 	if s.printed++; err == nil && s.printed == s.limit {
 		return errEnough

@@ -10,5 +10,5 @@ import (
 
 // Commands returns the commands of this package.
 func Commands(a *app.App) []*cobra.Command {
-	return []*cobra.Command{logdir.ReadsStores(newCatCommand(a))}
+	return []*cobra.Command{logdir.ReachesBrokers(logdir.ReadsStores(newCatCommand(a)))}
 }

@@ -1,17 +1,20 @@
 package edit
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/kafka"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/internal/brokermeta"
 	"github.com/seglog/seglog/record"
@@ -23,6 +26,8 @@ const (
 	appendMaxBytes = 1 << 20
 	// appendLinger is how long a batch waits for more input, like a producer's linger.ms.
 	appendLinger = 200 * time.Millisecond
+	// appendMaxWaiting bounds the memory of the unfinished batches for many partitions.
+	appendMaxWaiting = 16 << 20
 )
 
 func newAppendCommand(a *app.App) *cobra.Command {
@@ -44,14 +49,19 @@ as printed by cat -o json: keys, values, headers and times are preserved, and bl
 are skipped. A bad line ends the command; the records before it are appended.
 
 An incomplete batch that a crash left at the end of the log is truncated first, with a
-warning. If valid batches follow the damage, append refuses: see repair, or --set-aside.`,
+warning. If valid batches follow the damage, append refuses: see repair, or --set-aside.
+
+DIR may be kafka://HOST:PORT/TOPIC, or one partition: kafka://HOST:PORT/TOPIC/0. A record
+with a key goes to the partition that Kafka's Java producer would choose. Other records go
+to the partitions in turn, a batch to each. Every batch waits for acks=all, as with --sync.`,
 		Example: `  printf 'k1\tv1\nk2\tv2\n' | logtool append orders-0 --key-delim '\t'` + "\n" +
+			"  echo hello | logtool append kafka://localhost:9092/greetings --create\n" +
 			"  logtool cat orders-0 -o json | logtool append copy-0 --input json --codec zstd --create",
 		GroupID:           app.GroupChange,
 		Args:              app.OneArg("DIR"),
 		ValidArgsFunction: app.CompleteDirs,
 		Annotations: app.ExitStatus("0 done, 1 could not write or refused, 2 usage or bad input, 3 the log must be repaired\n" +
-			"first, 5 locked by another process."),
+			"first, 4 no such topic, 5 locked by another process."),
 		RunE: func(cmd *cobra.Command, args []string) error { return opts.run(cmd, args[0]) },
 	}
 	flags := cmd.Flags()
@@ -59,7 +69,7 @@ warning. If valid batches follow the damage, append refuses: see repair, or --se
 	flags.StringVar(&opts.keyDelim, "key-delim", "", "`STRING` that separates key and value; \\t is a tab")
 	flags.IntVar(&opts.batch, "batch", 100, "at most `N` records in a batch")
 	app.AddEnumFlag(cmd, flags, opts.codec, "codec", "", "compression codec")
-	flags.BoolVar(&opts.create, "create", false, "create the log if it does not exist")
+	flags.BoolVar(&opts.create, "create", false, "create the log or the topic if it does not exist")
 	flags.BoolVar(&opts.setAside, "set-aside", false, "truncate the log at damage left by a crash; later valid batches are saved in .cut files")
 	flags.BoolVar(&opts.sync, "sync", false, "fsync after each batch, not only at the end")
 	flags.Var((*app.SizeFlag)(&opts.maxLine), "max-line", "maximum length of an input line")
@@ -95,12 +105,15 @@ func (o *appendOptions) run(cmd *cobra.Command, dir string) error {
 	if err != nil {
 		return err
 	}
-	if !o.create {
-		if dir, err = logdir.OnePath(o.app, dir); err != nil {
-			return err
-		}
+	a := &appender{max: o.batch, maxBytes: appendMaxBytes, codec: codec}
+	if kafka.IsURL(dir) {
+		sending, cancel := kafka.Lingering(cmd.Context())
+		defer cancel()
+		err = o.connect(sending, a, dir)
+	} else {
+		a.lanes = []*lane{{}}
+		a.lanes[0].log, err = o.open(dir)
 	}
-	log, err := o.open(dir)
 	if err != nil {
 		return err
 	}
@@ -109,20 +122,29 @@ func (o *appendOptions) run(cmd *cobra.Command, dir string) error {
 	if o.input.Value == "json" {
 		parse = in.json
 	}
-	a := &appender{
-		log: log, max: o.batch,
-		builder: record.NewBuilder(record.BuilderOptions{Codec: codec}), codec: codec,
+	err = a.all(cmd.Context(), app.ReadLines(cmd.Context(), o.app.Stdin, o.maxLine), parse)
+	for _, l := range a.lanes {
+		err = errors.Join(err, l.log.Close())
 	}
-	failed := a.all(cmd.Context(), app.ReadLines(cmd.Context(), o.app.Stdin, o.maxLine), parse)
-	err = errors.Join(failed, log.Close())
-	if printErr := o.print(a); err == nil {
-		err = printErr
+	used := slices.DeleteFunc(slices.Clone(a.lanes), func(l *lane) bool { return l.records == 0 })
+	if len(used) == 0 {
+		used = []*lane{{}}
+	}
+	for _, l := range used {
+		printErr := o.print(l, len(a.lanes) > 1 && l.records > 0)
+		err = cmp.Or(err, printErr)
 	}
 	return err
 }
 
 // open opens the log for writing. It creates a missing log only with --create.
 func (o *appendOptions) open(dir string) (batchSink, error) {
+	if !o.create {
+		var err error
+		if dir, err = logdir.OnePath(o.app, dir); err != nil {
+			return nil, err
+		}
+	}
 	if err := o.check(dir); err != nil {
 		return nil, err
 	}
@@ -150,11 +172,18 @@ func (o *appendOptions) open(dir string) (batchSink, error) {
 	})
 }
 
-// print reports the records that were appended, even if a later line failed.
-func (o *appendOptions) print(a *appender) error {
-	out := o.app.Out
+// print reports the records that were appended, even if a later line failed. named adds the partition.
+func (o *appendOptions) print(a *lane, named bool) error {
+	out, what := o.app.Out, app.Plural(a.records, "record", "records")
+	if named {
+		what += " to " + a.partition.String()
+	}
 	if out.JSON() {
-		obj := out.Object("appended").Int("records", a.records)
+		obj := out.Object("appended")
+		if named {
+			obj.String("topic", a.partition.Topic).Int("partition", int64(a.partition.Number))
+		}
+		obj.Int("records", a.records)
 		if o.DryRun {
 			obj.Bool("dry_run", true)
 		}
@@ -164,22 +193,34 @@ func (o *appendOptions) print(a *appender) error {
 		return out.Emit(obj.Int("first_offset", a.first).Int("next_offset", a.next))
 	}
 	if o.DryRun {
-		return out.Linef("would append %s at offsets [%d, %d) (dry run)", app.Plural(a.records, "record", "records"), a.first, a.next)
+		return out.Linef("would append %s at offsets [%d, %d) (dry run)", what, a.first, a.next)
 	}
 	if a.records == 0 {
 		return out.Linef("appended no records")
 	}
-	return out.Linef("appended %s at offsets [%d, %d)", app.Plural(a.records, "record", "records"), a.first, a.next)
+	return out.Linef("appended %s at offsets [%d, %d)", what, a.first, a.next)
 }
 
 // appender groups records into batches and appends them.
 type appender struct {
-	log     batchSink
-	max     int // records in a batch
-	codec   record.Codec
-	builder *record.Builder
-	pending int // records in the builder
-	size    int // their approximate size in bytes
+	lanes    []*lane // one for a log, or one for each partition of a topic
+	turn     int     // the lane for records without a key
+	max      int     // records in a batch
+	maxBytes int     // their approximate size
+	overhead int     // added to the size of each record
+	codec    record.Codec
+
+	added, addedBytes int   // since all lanes were flushed
+	failed            error // of an append; nothing is appended after it
+}
+
+// lane is the batch that is being built for one log.
+type lane struct {
+	log       batchSink
+	partition *kafka.Partition // set for a broker
+	builder   *record.Builder  // may be nil
+	pending   int              // records in the builder
+	size      int              // their approximate size in bytes
 
 	records     int64 // appended
 	first, next int64 // their offsets
@@ -208,6 +249,9 @@ func (a *appender) all(ctx context.Context, lines <-chan app.InputLine, parse fu
 			if err == nil {
 				err = a.add(r)
 			}
+			if a.failed != nil {
+				return a.failed
+			}
 			if errors.Is(err, errBlankLine) {
 				number++
 				continue
@@ -219,11 +263,6 @@ func (a *appender) all(ctx context.Context, lines <-chan app.InputLine, parse fu
 				return errors.Join(a.flush(), app.UsageErrorf("line %d: %v", number, err))
 			}
 			number++
-			if a.pending >= a.max || a.size >= appendMaxBytes {
-				if err := a.flush(); err != nil {
-					return err
-				}
-			}
 			timer.Reset(appendLinger)
 		case <-timer.C:
 			if err := a.flush(); err != nil {
@@ -235,43 +274,80 @@ func (a *appender) all(ctx context.Context, lines <-chan app.InputLine, parse fu
 	}
 }
 
+// add adds a record to its lane, and appends the batches that are full. An error that is not a.failed is
+// about the record.
 func (a *appender) add(r record.Record) error {
-	size := record.RecordSize(r, 0, 0)
+	size := record.RecordSize(r, 0, 0) + a.overhead
+	l := a.laneFor(r)
 	// Flush first, so that a large record does not push the pending batch over the limit.
-	if a.pending > 0 && a.size+size > appendMaxBytes {
-		if err := a.flush(); err != nil {
-			return err
+	for l.pending > 0 && l.size+size > a.maxBytes {
+		if a.flushLane(l); a.failed != nil {
+			return a.failed
 		}
+		l = a.laneFor(r)
 	}
-	if err := a.builder.Append(r); err != nil {
+	if l.builder == nil {
+		l.builder = record.NewBuilder(record.BuilderOptions{Codec: a.codec})
+	}
+	if err := l.builder.Append(r); err != nil {
 		return err
 	}
-	a.pending++
-	a.size += size
-	return nil
+	l.pending, l.size = l.pending+1, l.size+size
+	if l.pending >= a.max || l.size >= a.maxBytes {
+		a.flushLane(l)
+	}
+	// A steady input must not hold back the records of a partition that gets few.
+	a.added, a.addedBytes = a.added+1, a.addedBytes+size
+	if len(a.lanes) > 1 && (a.added/len(a.lanes) >= a.max || a.addedBytes >= appendMaxWaiting) {
+		return a.flush()
+	}
+	return a.failed
 }
 
-func (a *appender) flush() error {
-	if a.pending == 0 {
-		return nil
+func (a *appender) laneFor(r record.Record) *lane {
+	if r.Key == nil || len(a.lanes) == 1 {
+		return a.lanes[a.turn]
 	}
-	b, err := a.builder.Build()
-	if err != nil {
-		return err
+	return a.lanes[seglog.PartitionFor(r.Key, int32(len(a.lanes)))]
+}
+
+// flush appends the pending records of all lanes.
+func (a *appender) flush() error {
+	for _, l := range a.lanes {
+		a.flushLane(l)
+	}
+	a.added, a.addedBytes = 0, 0
+	return a.failed
+}
+
+// flushLane appends the pending records of a lane, or sets a.failed.
+func (a *appender) flushLane(l *lane) {
+	if l.pending == 0 || a.failed != nil {
+		return
 	}
 	// Build the batch here, because Append would replace a timestamp of 0 with the current time.
-	at, err := a.log.AppendBatch(b, nil)
-	if err != nil {
-		return err
+	b, err := l.builder.Build()
+	var at seglog.AppendResult
+	if err == nil {
+		at, err = l.log.AppendBatch(b, nil)
 	}
-	if a.records == 0 {
-		a.first = at.BaseOffset
+	if a.failed = err; err != nil {
+		return
 	}
-	a.records += int64(a.pending)
-	a.next = at.LastOffset + 1
-	a.pending, a.size = 0, 0
-	a.builder.Reset(record.BuilderOptions{Codec: a.codec})
-	return nil
+	if l.records == 0 {
+		l.first = at.BaseOffset
+	}
+	l.records += int64(l.pending)
+	l.next = at.LastOffset + 1
+	l.pending, l.size = 0, 0
+	if len(a.lanes) == 1 {
+		l.builder.Reset(record.BuilderOptions{Codec: a.codec})
+	} else {
+		l.builder = nil // the buffers of thousands of partitions would add up
+	}
+	if l == a.lanes[a.turn] {
+		a.turn = (a.turn + 1) % len(a.lanes)
+	}
 }
 
 // check refuses an append that would harm the enclosing log directory.

@@ -5,9 +5,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 )
 
 // Commands returns the commands of this package.
 func Commands(a *app.App) []*cobra.Command {
-	return []*cobra.Command{newAppendCommand(a), newCompactCommand(a), newPackCommand(a), newTrimCommand(a)}
+	return []*cobra.Command{logdir.ReachesBrokers(newAppendCommand(a), "set-aside", "force"), newCompactCommand(a), newPackCommand(a), newTrimCommand(a)}
 }

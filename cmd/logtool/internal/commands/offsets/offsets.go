@@ -14,6 +14,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/kafka"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/offsetslog"
 )
@@ -38,8 +39,11 @@ Groups on other brokers are omitted, with a warning. The number of partitions of
 __consumer_offsets comes from --partitions or the broker's metadata. Otherwise it is
 Kafka's default of 50, unless the groups in the directory contradict that.
 
-A change to a partition that has other replicas needs --all-replicas-stopped.`,
-		Example:     "  logtool offsets list /var/lib/kafka\n  logtool offsets reset /var/lib/kafka --group billing --to-earliest",
+A change to a partition that has other replicas needs --all-replicas-stopped.
+
+Except for dump, DIR may be kafka://HOST:PORT of a running broker. A group can be changed
+there while it has no members. A broker does not tell the time of a commit.`,
+		Example:     "  logtool offsets list kafka://localhost:9092\n  logtool offsets list /var/lib/kafka\n  logtool offsets reset /var/lib/kafka --group billing --to-earliest",
 		GroupID:     app.GroupOffsets,
 		Args:        app.NoCommand,
 		RunE:        func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
@@ -49,7 +53,10 @@ A change to a partition that has other replicas needs --all-replicas-stopped.`,
 		newOffsetsGroupsCommand, newOffsetsListCommand, newOffsetsGetCommand, newOffsetsDumpCommand, newOffsetsExportCommand,
 		newOffsetsSetCommand, newOffsetsResetCommand, newOffsetsImportCommand, newOffsetsDeleteCommand,
 	} {
-		cmd.AddCommand(command(a))
+		sub := command(a)
+		if cmd.AddCommand(sub); sub.Name() != "dump" {
+			logdir.ReachesBrokers(sub, "partitions")
+		}
 	}
 	return cmd
 }
@@ -72,9 +79,14 @@ func (f *offsetsFlags) add(cmd *cobra.Command) {
 	cmd.Flag("partitions").DefValue = ""
 }
 
-// Dir is the offsets store of a log directory, open for reading or for writing.
+// Dir is the offsets store of a log directory, open for reading or for writing, or the offsets of a
+// running broker.
 type Dir struct {
-	*offsetslog.Store
+	coordinator
+	store   *offsetslog.Store // the coordinator of a directory
+	cluster *kafka.Groups     // the coordinator of a broker
+	client  *kafka.Client
+
 	app  *app.App
 	path string
 	logs *readOnlyLogs // set when open for reading
@@ -166,6 +178,9 @@ func (d *Dir) CloseLogs() error { return d.logs.close() }
 
 // look opens the offsets read-only. The caller closes them.
 func (f *offsetsFlags) look(ctx context.Context, path string) (*Dir, error) {
+	if kafka.IsURL(path) {
+		return f.connect(ctx, path, nil)
+	}
 	p, err := f.place(path)
 	if err == nil && p.present == 0 {
 		err = fmt.Errorf("%s has no partition of %s", path, offsetslog.Topic)
@@ -182,9 +197,10 @@ func (f *offsetsFlags) look(ctx context.Context, path string) (*Dir, error) {
 
 func (f *offsetsFlags) openToLook(path string, p offsetsPlace) (d *Dir, err error) {
 	d = &Dir{app: f.app, path: path, offsetsPlace: p, logs: &readOnlyLogs{app: f.app, targets: p.targets, open: map[offsetslog.TopicPartition]openedLog{}}}
-	d.Store, err = offsetslog.OpenReadOnly(d.logs, p.count, offsetslog.Options{
+	d.store, err = offsetslog.OpenReadOnly(d.logs, p.count, offsetslog.Options{
 		Partitions: p.count, Elsewhere: p.broker, MembersGone: !logdir.HeldByWriter(f.app.FS, p.dirs[0].Path),
 	})
+	d.coordinator = d.store
 	return d, err
 }
 
@@ -234,13 +250,13 @@ func (f *offsetsFlags) change(ctx context.Context, path string) (*Dir, error) {
 	if err != nil {
 		return nil, err
 	}
-	d.Store, err = offsetslog.Open(d.dir, offsetslog.Options{
+	d.store, err = offsetslog.Open(d.dir, offsetslog.Options{
 		Partitions: p.count, Elsewhere: p.broker, RetentionCheckInterval: -1, Retention: -1, InitialRebalanceDelay: -1,
 	})
 	if err != nil {
 		return nil, errors.Join(err, d.dir.Close())
 	}
-	if p.broker && !p.certain {
+	if d.coordinator = d.store; p.broker && !p.certain {
 		if err := d.confirmCount(ctx, p.count); err != nil {
 			return nil, d.Close(err)
 		}
@@ -251,12 +267,12 @@ func (f *offsetsFlags) change(ctx context.Context, path string) (*Dir, error) {
 // confirmCount checks a guessed partition count before a write, because the count decides which
 // partition a group is written to. At least one group must exist, and all must agree with the count.
 func (d *Dir) confirmCount(ctx context.Context, count int32) error {
-	err := d.Load(ctx)
+	err := d.store.Load(ctx)
 	var misplaced *offsetslog.MisplacedError
 	switch {
 	case ctx.Err() != nil, errors.As(err, &misplaced):
 		return err
-	case d.Stats().Groups > 0: // an unreadable partition does not block the others
+	case d.store.Stats().Groups > 0: // an unreadable partition does not block the others
 		return nil
 	case err != nil:
 		return err
@@ -268,12 +284,15 @@ func (d *Dir) confirmCount(ctx context.Context, count int32) error {
 // Close closes the directory and returns the command's final error, given its error so far. It reports
 // unreadable offsets, and what recovery did to the logs that were opened for writing.
 func (d *Dir) Close(err error) error {
-	st := d.Stats()
+	if d.cluster != nil {
+		return err
+	}
+	st := d.store.Stats()
 	var errs []error
 	if d.dir != nil {
 		errs = append(errs, d.reportRecoveries())
 	}
-	if errs = append(errs, d.Store.Close()); d.dir != nil {
+	if errs = append(errs, d.store.Close()); d.dir != nil {
 		errs = append(errs, d.dir.Close())
 	} else {
 		errs = append(errs, d.logs.close())
@@ -377,6 +396,15 @@ func (d *Dir) log(tp offsetslog.TopicPartition) (*seglog.Log, error) {
 	return d.logs.Partition(tp.Topic, tp.Partition)
 }
 
+// reader is like log, and also returns the partitions of a broker.
+func (d *Dir) reader(tp offsetslog.TopicPartition) (logdir.Reader, error) {
+	if d.cluster == nil {
+		return d.log(tp)
+	}
+	p, err := d.onBroker(tp)
+	return logdir.BrokerReader(d.app, p), err
+}
+
 // empty removes the members of a group before it is changed. This process holds the lock, so the broker
 // that they were connected to has stopped.
 func (d *Dir) empty(ctx context.Context, group string) error {
@@ -388,7 +416,7 @@ func (d *Dir) empty(ctx context.Context, group string) error {
 		return err
 	}
 	d.app.Warnf("group %q had %s when its broker stopped, and is treated as empty", group, app.Plural(int64(g.MemberCount), "member", "members"))
-	return d.RemoveMembers(ctx, group)
+	return d.store.RemoveMembers(ctx, group)
 }
 
 // find returns the wanted groups without duplicates, or all groups if wanted is empty. In that case it

@@ -142,7 +142,7 @@ func (d *Dir) lagsWithExpiry(ctx context.Context, group string) ([]offsetslog.La
 	if !known || home.Open() != nil {
 		return lags, nil
 	}
-	times, err := d.ExpiryTimes(ctx, group, retention, home.Logs.TopicOptions)
+	times, err := d.store.ExpiryTimes(ctx, group, retention, home.Logs.TopicOptions)
 	for i, l := range lags {
 		if at, expires := times[l.TopicPartition]; expires {
 			lags[i].ExpireTimestamp = at
@@ -168,7 +168,11 @@ func (d *Dir) lagRow(ctx context.Context, table *app.Table, group string, l offs
 
 // OldestUnread returns the timestamp of the first record that a group has not read, or NoTimestamp.
 func (d *Dir) OldestUnread(ctx context.Context, l offsetslog.Lag) int64 {
-	if log, err := d.log(l.TopicPartition); err == nil && l.Lag > 0 {
+	if d.cluster != nil {
+		if p, err := d.cluster.Partition(ctx, l.TopicPartition); err == nil && l.Lag > 0 {
+			return p.FirstTime(ctx, max(l.Offset, l.Start))
+		}
+	} else if log, err := d.log(l.TopicPartition); err == nil && l.Lag > 0 {
 		for r, err := range log.Records(ctx, max(l.Offset, l.Start), &seglog.IterOptions{SkipDamaged: true}) {
 			if err == nil {
 				return r.Timestamp

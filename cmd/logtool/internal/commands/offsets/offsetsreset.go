@@ -230,6 +230,9 @@ func (d *Dir) partitionsOf(ctx context.Context, group string, topics map[string]
 			}
 		}
 		if len(tps) == from {
+			if d.cluster != nil {
+				return nil, app.NotFoundf("there is no topic %q", topic)
+			}
 			return nil, app.NotFoundf("the directory has no partition of topic %q", topic)
 		}
 		slices.SortFunc(tps[from:], func(a, b offsetslog.TopicPartition) int { return int(a.Partition) - int(b.Partition) })
@@ -275,8 +278,8 @@ func (t *resetTable) reset(ctx context.Context, r offsetslog.ResetRequest) error
 }
 
 func (t *resetTable) move(ctx context.Context, r offsetslog.ResetRequest) ([]offsetslog.ResetRow, error) {
-	r.Clamp, r.Execute = t.flags.clamp, t.dir != nil
-	if r.Execute {
+	r.Clamp, r.Execute = t.flags.clamp, t.dir != nil || t.cluster != nil && !t.flags.DryRun
+	if t.dir != nil {
 		if err := t.empty(ctx, r.Group); err != nil {
 			return nil, err
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/kafka"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/offsetslog"
 )
@@ -90,9 +91,9 @@ func (o *offsetsSetOptions) set(ctx context.Context, d *Dir, group string, tp of
 
 // resolve resolves --offset in the partition's log, and warns if it is out of range.
 func (o *offsetsSetOptions) resolve(d *Dir, tp offsetslog.TopicPartition) (int64, error) {
-	log, err := d.log(tp)
+	log, err := d.reader(tp)
 	if err != nil {
-		if o.offset.Base != app.OffsetAbsolute || o.offset.N < 0 {
+		if o.offset.Base != app.OffsetAbsolute || o.offset.N < 0 || d.cluster != nil {
 			return 0, err
 		}
 		if !errors.Is(err, seglog.ErrNoPartition) { // no warning: it may be on another broker, or be created later
@@ -251,6 +252,9 @@ func (f *offsetsFlags) addChangeFlags(cmd *cobra.Command, yes string) {
 // open opens the offsets for a change or its dry run, and runs all safety checks before anything is
 // written. nil groups means all groups; nil topics means the topics for which they have offsets.
 func (f *offsetsFlags) open(ctx context.Context, path string, groups, topics []string) (*Dir, error) {
+	if kafka.IsURL(path) {
+		return f.connect(ctx, path, topics)
+	}
 	p, err := f.place(path)
 	if err != nil {
 		return nil, err
@@ -312,6 +316,9 @@ func (f *offsetsFlags) checkChange(ctx context.Context, path string, p offsetsPl
 // write removes a group's members and applies change. If several log directories were named, they are
 // open read-only, so it opens the one that holds the group for writing.
 func (f *offsetsFlags) write(ctx context.Context, d *Dir, group string, change func(*Dir) error) error {
+	if d.cluster != nil { // the broker refuses a change that would disturb members
+		return change(d)
+	}
 	if d.dir != nil {
 		if err := d.empty(ctx, group); err != nil {
 			return err

@@ -10,5 +10,5 @@ import (
 
 // Commands returns the commands of this package.
 func Commands(a *app.App) []*cobra.Command {
-	return []*cobra.Command{logdir.ReadsStores(newLsCommand(a)), logdir.ReadsStores(newStatCommand(a)), newTopCommand(a), newReportCommand(a)}
+	return []*cobra.Command{logdir.ReachesBrokers(logdir.ReadsStores(newLsCommand(a)), "from", "to", "all"), logdir.ReadsStores(newStatCommand(a)), newTopCommand(a), newReportCommand(a)}
 }

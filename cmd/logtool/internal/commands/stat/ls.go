@@ -41,9 +41,13 @@ dirty offset and DIRTY is the size that awaits compaction.
 
 For a tiered log, TIER says where each segment is: local, both or remote. SEGMENTS and SIZE
 count the local disk, and OFFLOADED is the size that is only in the store. A PATH may be the
-URL of a store or of a partition in it. There, TIER is backup for a segment that is not tiered.`,
+URL of a store or of a partition in it. There, TIER is backup for a segment that is not tiered.
+
+A PATH may be kafka://HOST:PORT[/TOPIC]. A broker tells only of whole partitions, and not of
+their segments or their compaction. END is then the high watermark.`,
 		Example: `  logtool ls orders-0
   logtool ls /var/lib/kafka/data
+  logtool ls kafka://localhost:9092/orders
   logtool ls s3://bucket/prefix/orders-0
   logtool ls orders-0 -o json | jq -s 'map(.size) | add'`,
 		GroupID:           app.GroupInspect,
@@ -64,7 +68,7 @@ func (o *lsOptions) run(a *app.App, args []string) error {
 	switch {
 	case err != nil:
 		return err
-	case s.Single:
+	case s.Single && s.Logs[0].Broker == nil:
 		return o.segments(a, s.Logs[0].Path)
 	case o.span.IsSet():
 		return app.UsageErrorf("--from and --to need a single partition, but %s selects several", s)
@@ -346,9 +350,13 @@ func listPartitions(s *logdir.Selection, all bool) error {
 	if len(s.Dirs) > 1 {
 		columns = append(columns, app.Left("DIRECTORY"))
 	}
+	brokers, err := askBrokers(s)
+	if err != nil {
+		return err
+	}
 	table := out.Table(columns...)
 	for _, t := range s.Logs {
-		if err := listPartition(s, table, t, tiered); err != nil {
+		if err := listPartition(s, table, t, tiered, brokers); err != nil {
 			return err
 		}
 	}
@@ -364,10 +372,12 @@ func listPartitions(s *logdir.Selection, all bool) error {
 	return app.EndTable(out, table, len(s.Logs), s.Unread())
 }
 
-func listPartition(s *logdir.Selection, table *app.Table, t logdir.Target, tiered bool) error {
+func listPartition(s *logdir.Selection, table *app.Table, t logdir.Target, tiered bool, brokers brokerFigures) (err error) {
 	f := partitionFigures{lastTime: record.NoTimestamp}
-	log, err := logdir.OpenTarget(s.App, t)
-	if err == nil {
+	var log *seglog.Log
+	if t.Broker != nil {
+		f, err = brokers.of(t.Broker)
+	} else if log, err = logdir.OpenTarget(s.App, t); err == nil {
 		f, err = figuresOf(s.App, log)
 		log.Close()
 	}
@@ -383,15 +393,21 @@ func listPartition(s *logdir.Selection, table *app.Table, t logdir.Target, tiere
 	}
 	if !out.JSON() {
 		to, dirty := f.clean(out)
-		cells := []any{topic, t.Partition, f.Start, f.End, f.Segments, out.Size(f.Size), to, dirty, app.TimeTextSeconds(f.lastTime), app.Styled(style, state)}
+		size := "-"
+		if f.Size >= 0 {
+			size = out.Size(f.Size)
+		}
+		cells := []any{topic, t.Partition, f.Start, f.End, app.OrDash(int64(f.Segments)), size, to, dirty, app.TimeTextSeconds(f.lastTime), app.Styled(style, state)}
 		if tiered {
 			cells = append(cells, f.tiers.LocalStart, out.Size(f.tiers.OffloadedBytes))
 		}
 		return table.Row(append(cells, directory)...)
 	}
 	obj := out.Object("partition").String("topic", topic).Int("partition", int64(t.Partition)).
-		Int("start_offset", f.Start).Int("end_offset", f.End).Int("segments", int64(f.Segments)).
-		Int("size", f.Size).Time("last_time", f.lastTime).String("state", state)
+		Int("start_offset", f.Start).Int("end_offset", f.End)
+	app.OptionalInt(obj, "segments", int64(f.Segments))
+	app.OptionalInt(obj, "size", f.Size)
+	obj.Time("last_time", f.lastTime).String("state", state)
 	if f.compacted {
 		obj.Int("cleaned_to", f.FirstDirty).Int("clean_size", f.CleanBytes).Int("dirty_size", f.DirtyBytes)
 	} else {

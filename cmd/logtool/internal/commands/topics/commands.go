@@ -24,7 +24,8 @@ DIR is kafka://HOST:PORT or a log directory. The topic may follow it after a sla
 Settings have Kafka's names, such as retention.ms and cleanup.policy.
 
 A change to a directory locks it, and follows the rules of logtool serve. To turn
-remote.storage.enable on there, name the store with --remote URL.`,
+remote.storage.enable on there, name the store with --remote URL. The files of a deleted
+topic stay in the directory until the server runs again.`,
 		Example: "  logtool topics create kafka://localhost:9092/orders --partitions 3\n" +
 			"  logtool topics alter kafka://localhost:9092/orders --set retention.ms=86400000\n  logtool topics list data",
 		GroupID:     app.GroupChange,

@@ -12,6 +12,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/kafka"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/txn"
@@ -70,8 +71,8 @@ func newTransactionsAbortCommand(a *app.App) *cobra.Command {
 		Use:   "abort DIR ID",
 		Short: "abort the transaction of an id in all its partitions",
 		Long: `Abort the open transaction of a transactional id, as its timeout would: its records and
-offsets are discarded, and its producer cannot commit it. Stop the broker first. For a
-hanging transaction, use the command that find-hanging prints.`,
+offsets are discarded, and its producer cannot commit it. For a directory, stop the broker
+first. For a hanging transaction, use the command that find-hanging prints.`,
 		Example:           "  logtool transactions abort /var/lib/kafka/data billing-1 --yes",
 		Args:              dirAndID,
 		ValidArgsFunction: app.CompleteDirs,
@@ -93,7 +94,13 @@ func dirAndID(_ *cobra.Command, args []string) error {
 	return nil
 }
 
-func transactionalIDs(ctx context.Context, a *app.App, path string) (*logdir.Dir, []txn.Metadata, error) {
+// transactionalIDs returns the ids of a directory, or those of a broker with a nil Dir. If an id is
+// wanted, it may omit the others.
+func transactionalIDs(ctx context.Context, a *app.App, path string, wanted ...string) (*logdir.Dir, []txn.Metadata, error) {
+	if kafka.IsURL(path) {
+		ids, err := idsOnBroker(ctx, a, path, wanted)
+		return nil, ids, err
+	}
 	if _, err := a.FS.Stat(path); err != nil {
 		return nil, nil, err
 	}
@@ -109,7 +116,7 @@ func transactionalIDs(ctx context.Context, a *app.App, path string) (*logdir.Dir
 }
 
 func transactionalID(ctx context.Context, a *app.App, path, id string) (*logdir.Dir, txn.Metadata, error) {
-	d, ids, err := transactionalIDs(ctx, a, path)
+	d, ids, err := transactionalIDs(ctx, a, path, id)
 	if i := slices.IndexFunc(ids, func(m txn.Metadata) bool { return m.ID == id }); i >= 0 {
 		return d, ids[i], nil
 	}
@@ -180,12 +187,7 @@ func abortTransactionalID(ctx context.Context, a *app.App, g *logdir.Guard, path
 	if m.State != txn.Ongoing {
 		return app.NotFoundf("%q has no undecided transaction: its state is %s", id, m.State)
 	}
-	var touched []logdir.Target
-	for _, p := range d.Partitions {
-		if p.Topic == txn.Topic || slices.Contains(m.Partitions, txn.TopicPartition{Topic: p.Topic, Partition: p.Partition}) {
-			touched = append(touched, d.Target(p))
-		}
-	}
+	touched := touchedBy(d, m)
 	switch err := g.Allow(touched, g.CheckReplicas, g.CheckEnd); {
 	case err != nil:
 		return err
@@ -194,7 +196,12 @@ func abortTransactionalID(ctx context.Context, a *app.App, g *logdir.Guard, path
 	case !g.Yes:
 		return app.UsageErrorf("abort discards what %q has written to %s: pass --yes to confirm", id, strings.Join(partitionsOfTransaction(m), ", "))
 	}
-	if err := abortStored(ctx, d, id, touched); err != nil {
+	if d == nil {
+		err = fence(ctx, a, path, m)
+	} else {
+		err = abortStored(ctx, d, id, touched)
+	}
+	if err != nil {
 		return err
 	}
 	if out := a.Out; out.JSON() {

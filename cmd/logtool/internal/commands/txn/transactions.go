@@ -11,6 +11,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/kafka"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/layout"
@@ -44,7 +45,10 @@ If the directory has __transaction_state, STATUS shows what will happen:
   unknown     its coordinator may be on another broker
 
 --abort PRODUCER ends a hanging transaction in one partition. read_committed
-consumers then skip its records. Stop the broker first.`,
+consumers then skip its records. Stop the broker first.
+
+DIR may also be kafka://HOST:PORT[/TOPIC[/PARTITION]], here and in the subcommands. The
+broker then keeps running. STATUS is unknown if the user may not see all transactional ids.`,
 		Example:           "  logtool transactions /var/lib/kafka/data\n  logtool transactions orders-0 --abort 4711 --yes",
 		GroupID:           app.GroupInspect,
 		Args:              app.OneArg("DIR"),
@@ -57,6 +61,8 @@ consumers then skip its records. Stop the broker first.`,
 				return app.UsageErrorf("--yes requires --abort")
 			case abort && opts.abort < 0:
 				return app.UsageErrorf("--abort %d: want a producer id, 0 or above", opts.abort)
+			case abort && kafka.IsURL(args[0]):
+				return opts.endOnBroker(cmd.Context(), args[0])
 			case abort:
 				if _, ok, err := logdir.Find(a, args[0]); err == nil && ok {
 					return app.UsageErrorf("--abort needs the directory of one partition, but %s is a log directory", args[0])
@@ -70,8 +76,10 @@ consumers then skip its records. Stop the broker first.`,
 	cmd.Flags().Int64Var(&opts.abort, "abort", -1, "abort the open transaction of this producer id")
 	opts.AddConfirmFlags(cmd, "confirm the abort")
 	opts.AddReplicasFlag(cmd)
-	cmd.AddCommand(newTransactionsListCommand(a), newTransactionsDescribeCommand(a), newFindHangingCommand(a), newTransactionsAbortCommand(a))
-	return cmd
+	for _, sub := range []*cobra.Command{newTransactionsListCommand(a), newTransactionsDescribeCommand(a), newFindHangingCommand(a), newTransactionsAbortCommand(a)} {
+		cmd.AddCommand(logdir.ReachesBrokers(sub))
+	}
+	return logdir.ReachesBrokers(cmd)
 }
 
 func newFindHangingCommand(a *app.App) *cobra.Command {
@@ -130,7 +138,11 @@ func (o *transactionsOptions) find(ctx context.Context, path string) (open []Tra
 	if err != nil {
 		return nil, false, err
 	}
-	open, err = OpenTransactions(ctx, s)
+	if kafka.IsURL(path) {
+		open, err = openOnBroker(ctx, s)
+	} else {
+		open, err = OpenTransactions(ctx, s)
+	}
 	return open, !s.Single, err
 }
 
@@ -241,11 +253,8 @@ func (o *transactionsOptions) end(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
-	if err := o.review(ctx, dir); err != nil || o.DryRun {
+	if err := o.confirm(ctx, dir); err != nil || o.DryRun {
 		return err
-	}
-	if !o.Yes {
-		return app.UsageErrorf("--abort permanently hides the transaction's records from read_committed consumers: pass --yes to confirm")
 	}
 	log, err := o.app.OpenToWrite(dir, seglog.Options{RefuseCut: true})
 	if err != nil {
@@ -265,23 +274,40 @@ func (o *transactionsOptions) end(ctx context.Context, dir string) error {
 	return out.Linef("aborted the transaction of producer %d: the marker is at offset %d", o.abort, at.LastOffset)
 }
 
+// confirm reviews an abort, and requires --yes unless this is a dry run.
+func (o *transactionsOptions) confirm(ctx context.Context, dir string) error {
+	if err := o.review(ctx, dir); err != nil || o.DryRun || o.Yes {
+		return err
+	}
+	return app.UsageErrorf("--abort permanently hides the transaction's records from read_committed consumers: pass --yes to confirm")
+}
+
 // review refuses to abort a committed transaction, and warns if it is still running. In a dry run it
 // also prints the transaction.
 func (o *transactionsOptions) review(ctx context.Context, dir string) error {
 	open, _, err := o.find(ctx, dir)
 	open = slices.DeleteFunc(open, func(t Transaction) bool { return t.ProducerID != o.abort })
 	switch {
-	case len(open) == 0 && o.DryRun:
+	case len(open) == 0 && (o.DryRun || kafka.IsURL(dir)):
 		return cmp.Or(err, fmt.Errorf("producer %d: %w", o.abort, seglog.ErrNoTransaction))
 	case len(open) == 0:
 		return nil // AbortTransaction reports the error
 	}
 	switch t := open[0]; t.Status {
 	case txn.Committing:
+		if t.Log.Broker != nil {
+			return o.Refuse(o.app, fmt.Sprintf("%q has committed, and only its marker is missing", t.ID), "wait until the broker has written it")
+		}
 		return o.Refuse(o.app, fmt.Sprintf("%q has committed, and only its marker is missing", t.ID), "start the broker, which writes it")
 	case txn.Running:
+		var whole string
+		if t.Log.Broker != nil {
+			whole = t.Log.Broker.Client.URL
+		} else {
+			whole = t.Log.Home.Path
+		}
 		o.app.Warnf("%q is not hanging, and can still commit in its other partitions; to abort it in all of them: logtool transactions abort %s %s --yes",
-			t.ID, typed.ShellWord(t.Log.Home.Path), typed.ShellWord(t.ID))
+			t.ID, typed.ShellWord(whole), typed.ShellWord(t.ID))
 	}
 	if o.DryRun {
 		o.app.Notef("would abort this transaction (dry run):")

@@ -1,0 +1,95 @@
+package cat
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/kafka"
+	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/offsetslog"
+)
+
+// group is the consumer group of --group. cat does not join it: like a consumer with manually assigned
+// partitions, it reads them all and commits from outside. A nil group does nothing.
+type group struct {
+	app       *app.App
+	name      string
+	groups    *kafka.Groups
+	committed map[offsetslog.TopicPartition]int64
+	sources   []*source
+}
+
+func partitionOf(t logdir.Target) offsetslog.TopicPartition {
+	return offsetslog.TopicPartition{Topic: t.Topic, Partition: t.Partition}
+}
+
+// openGroup reads the group's offsets. It refuses a group with members, because no commit would succeed.
+func openGroup(ctx context.Context, s *logdir.Selection, name string) (*group, error) {
+	if len(s.Logs) == 0 {
+		return nil, nil
+	}
+	first := s.Logs[0].Broker
+	if slices.ContainsFunc(s.Logs, func(t logdir.Target) bool { return t.Broker == nil || t.Broker.Client != first.Client }) {
+		return nil, app.Hint(app.UsageErrorf("--group needs the topics of one running broker"), "kafka://HOST:PORT/TOPIC")
+	}
+	g := &group{app: s.App, name: name, groups: first.Client.Groups(), committed: map[offsetslog.TopicPartition]int64{}}
+	if err := g.groups.CheckEmpty(ctx, name); err != nil {
+		return nil, fmt.Errorf("--group %s: %w", name, err)
+	}
+	fetched, err := g.groups.Fetch(ctx, offsetslog.FetchRequest{Group: name})
+	for _, f := range fetched {
+		if f.Offset >= 0 {
+			g.committed[f.TopicPartition] = f.Offset
+		}
+	}
+	return g, err
+}
+
+// start returns where a source begins: at the committed offset, or else at from.
+func (g *group) start(s *source, from app.OffsetFlag) app.OffsetFlag {
+	if g == nil {
+		return from
+	}
+	g.sources = append(g.sources, s)
+	offset, ok := g.committed[partitionOf(s.Target)]
+	if !ok {
+		return from
+	}
+	if s.span.From.IsSet() {
+		g.app.WarnOnce("--from applies only to partitions in which group %q has no offset; see logtool offsets reset", g.name)
+	}
+	at := s.log.Offsets()
+	held := min(max(offset, at.Start), at.End)
+	if held != offset {
+		g.app.Warnf("the group's offset %d is outside of %s, which holds [%d, %d): starting at %d", offset, s.Name(), at.Start, at.End, held)
+	}
+	return app.OffsetFlag{Base: app.OffsetAbsolute, N: held}
+}
+
+// commit writes the output, and then commits what was read. If the output fails, nothing is committed.
+func (g *group) commit(ctx context.Context) error {
+	if g == nil {
+		return nil
+	}
+	if err := g.app.Out.Flush(); err != nil {
+		return err
+	}
+	r := offsetslog.CommitRequest{Group: g.name}
+	for _, s := range g.sources {
+		if before, ok := g.committed[partitionOf(s.Target)]; s.consumed >= 0 && (!ok || before != s.consumed) {
+			r.Offsets = append(r.Offsets, offsetslog.Commit{TopicPartition: partitionOf(s.Target), Offset: s.consumed, LeaderEpoch: -1})
+		}
+	}
+	ctx, cancel := kafka.Lingering(ctx)
+	defer cancel()
+	if err := g.groups.Commit(ctx, r); err != nil {
+		g.sources = nil // the run ends, and must not report this twice
+		return fmt.Errorf("--group %s: the last records were printed, but are not committed: %w", g.name, err)
+	}
+	for _, o := range r.Offsets {
+		g.committed[o.TopicPartition] = o.Offset
+	}
+	return nil
+}

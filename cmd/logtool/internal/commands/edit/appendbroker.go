@@ -1,0 +1,87 @@
+package edit
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strconv"
+	"strings"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/kafka"
+	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+)
+
+// connect gives the appender a lane for each partition that a kafka:// URL names. The lanes write until
+// sending ends.
+func (o *appendOptions) connect(sending context.Context, a *appender, url string) error {
+	if u, err := kafka.ParseURL(url); err == nil && (u.Topic == "" || strings.ContainsAny(u.Topic, "*?[")) {
+		return app.UsageErrorf("append needs one topic, as in %s/orders", u.Cluster())
+	}
+	c, u, err := logdir.Connect(o.app, url)
+	if err != nil {
+		return err
+	}
+	ctx := o.app.Context()
+	if o.create {
+		if _, err = c.Topic(ctx, u.Topic); errors.As(err, new(*kafka.MissingError)) {
+			if o.DryRun {
+				a.lanes = []*lane{{log: &dryRunSink{}}}
+				return nil
+			}
+			_, err = c.CreateTopic(ctx, u.Topic, -1, -1, nil)
+		}
+		if err != nil && !kafka.IsExisting(err) {
+			return err
+		}
+	}
+	parts, err := logdir.Partitions(o.app, c, u)
+	if missing := (*kafka.MissingError)(nil); errors.As(err, &missing) && missing.Partition < 0 {
+		return app.Hint(missing, "the same command with --create, or logtool topics list "+c.URL)
+	} else if err != nil {
+		return err
+	} else if len(parts) == 0 {
+		return fmt.Errorf("topic %q has no partition yet", u.Topic)
+	}
+	if o.DryRun {
+		if err := c.Refresh(ctx, parts); err != nil {
+			return err
+		}
+	}
+	for _, p := range parts {
+		l := &lane{log: brokerSink{sending, p}, partition: p}
+		if o.DryRun {
+			l.log, err = &dryRunSink{p.Offsets().End}, errors.Join(err, p.Err)
+		}
+		a.lanes = append(a.lanes, l)
+	}
+	a.turn = rand.N(len(a.lanes))
+	// A batch must fit the topic's limit with its header, the deltas of its records and a codec's framing.
+	a.maxBytes, a.overhead = maxMessageBytes(ctx, c, parts[0].Topic)/16*15-128, 16
+	return err
+}
+
+// maxMessageBytes returns the topic's limit for a batch, but at most appendMaxBytes.
+func maxMessageBytes(ctx context.Context, c *kafka.Client, topic string) int {
+	all, _ := c.Settings(ctx, topic) // a producer need not have the right to see them
+	for _, s := range all[topic] {
+		if n, err := strconv.Atoi(s.Value); s.Name == "max.message.bytes" && err == nil {
+			return min(n, appendMaxBytes)
+		}
+	}
+	return appendMaxBytes
+}
+
+// brokerSink appends to a partition of a broker.
+type brokerSink struct {
+	ctx       context.Context
+	partition *kafka.Partition
+}
+
+func (s brokerSink) AppendBatch(batch []byte, _ *seglog.AppendOptions) (seglog.AppendResult, error) {
+	return s.partition.Append(s.ctx, batch)
+}
+
+func (brokerSink) Close() error { return nil }

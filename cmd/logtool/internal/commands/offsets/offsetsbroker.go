@@ -1,0 +1,55 @@
+package offsets
+
+import (
+	"context"
+
+	"github.com/seglog/seglog/cmd/logtool/internal/kafka"
+	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/offsetslog"
+)
+
+// coordinator keeps the offsets of groups. It is an *offsetslog.Store, or the *kafka.Groups of a running
+// broker.
+type coordinator interface {
+	Groups(context.Context) ([]offsetslog.GroupListing, error)
+	DescribeGroup(ctx context.Context, group string) (offsetslog.GroupDescription, error)
+	Fetch(context.Context, offsetslog.FetchRequest) ([]offsetslog.Fetched, error)
+	Lags(ctx context.Context, group string) ([]offsetslog.Lag, error)
+	Reset(context.Context, offsetslog.ResetRequest) ([]offsetslog.ResetRow, error)
+	Commit(context.Context, offsetslog.CommitRequest) error
+	DeleteGroup(ctx context.Context, group string) error
+	DeleteOffsets(ctx context.Context, group string, partitions []offsetslog.TopicPartition) error
+}
+
+// connect opens the offsets of the broker at a kafka:// URL. The partitions of topics are listed, so that
+// a reset can name a whole topic.
+func (f *offsetsFlags) connect(ctx context.Context, url string, topics []string) (*Dir, error) {
+	c, err := logdir.ConnectWhole(f.app, url)
+	if err != nil {
+		return nil, err
+	}
+	d := &Dir{app: f.app, path: c.URL, cluster: c.Groups(), client: c}
+	d.coordinator = d.cluster
+	if len(topics) == 0 {
+		return d, nil
+	}
+	all, err := c.Topics(ctx)
+	for _, t := range all {
+		for _, p := range t.Partitions {
+			d.partitions = append(d.partitions, offsetslog.TopicPartition{Topic: t.Name, Partition: p.Number})
+		}
+	}
+	return d, err
+}
+
+// onBroker returns a partition of the broker with its current offsets.
+func (d *Dir) onBroker(tp offsetslog.TopicPartition) (*kafka.Partition, error) {
+	p, err := d.cluster.Partition(d.app.Context(), tp)
+	if err == nil {
+		err = d.client.Refresh(d.app.Context(), []*kafka.Partition{p})
+	}
+	if err != nil {
+		return nil, err
+	}
+	return p, p.Err
+}
