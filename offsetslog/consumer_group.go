@@ -36,6 +36,7 @@ func (s *state) replayConsumer(k keyView, value []byte) error {
 // changed. After an error the group is unchanged. p.order and p.mu must be held.
 func (p *partition) changeConsumer(g *group, change func(*consumergroup.Group) error) error {
 	c := g.consumer()
+	epoch, members := c.Epoch, len(c.Members)
 	c.Begin()
 	defer c.Rollback()
 	if err := change(c); err != nil {
@@ -45,6 +46,9 @@ func (p *partition) changeConsumer(g *group, change func(*consumergroup.Group) e
 	defer e.free()
 	if err := p.storeConsumer(g, e, c); err != nil {
 		return err
+	}
+	if c.Epoch != epoch {
+		p.store.logRebalanced(g, c.Epoch, len(c.Members), consumerChange(members, len(c.Members)))
 	}
 	p.maybeDowngrade(g)
 	return nil
@@ -101,9 +105,15 @@ func (p *partition) watchMember(g *group, id string) {
 		if p.mu.closed || g.modern != watched || watched.consumer.Members[id] != m {
 			return // stale timer: every edit creates a new Member and a new timer
 		}
+		reason := sessionExpired
+		if m.Deadline().Before(m.SessionEnd) {
+			reason = missedRevoking
+		}
 		if p.leaveConsumer(g, Member{ID: id}) != nil {
 			watched.timers[id].Reset(expiryRetry)
+			return
 		}
+		p.store.logExpelled(g, id, m.ClientID, m.ClientHost, reason)
 	})
 }
 

@@ -23,8 +23,12 @@ func (p *partition) upgrade(g *group, join func(*consumergroup.Group) error) err
 	if err := join(next); err != nil {
 		return err
 	}
-	if err := p.storeConsumer(g, e, next); err != nil || old == nil {
+	if err := p.storeConsumer(g, e, next); err != nil {
 		return err
+	}
+	p.store.logRebalanced(g, next.Epoch, len(next.Members), "a member joined")
+	if old == nil {
+		return nil
 	}
 	g.classic = nil
 	old.endPhase()
@@ -107,7 +111,7 @@ func (p *partition) maybeDowngrade(g *group) {
 	for _, m := range c.members {
 		p.beginSession(g, m)
 	}
-	p.prepareRebalance(g) // only a rebalance can tell a member that it is the leader
+	p.prepareRebalance(g, "the group went back to the classic protocol") // only a rebalance can tell a member that it is the leader
 }
 
 // readyToDowngrade reports whether all members use the classic protocol, have the same epoch, and have

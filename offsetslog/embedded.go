@@ -30,7 +30,7 @@ func (p *partition) dropInProcess(g *group) {
 	case 0:
 		c.nextGeneration()
 	default:
-		p.prepareRebalance(g)
+		p.prepareRebalance(g, "the members of an earlier process were removed")
 	}
 }
 

@@ -52,6 +52,8 @@ type classic struct {
 
 	// leaderless means that the group was loaded with members but without a leader.
 	leaderless bool
+	// reason says why the latest rebalance began.
+	reason string
 	// newcomer means that a member joined during the initial delay.
 	newcomer bool
 	// toSync holds the ids of the members that have not yet called SyncGroup in this generation.

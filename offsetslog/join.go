@@ -233,7 +233,7 @@ func (p *partition) join(r *JoinRequest) (*member, chan joinReply, error) {
 	wait := m.update(r)
 	c.add(m)
 	p.beginSession(g, m)
-	p.rebalance(g)
+	p.rebalance(g, "a member joined")
 	return m, wait, nil
 }
 
@@ -304,7 +304,7 @@ func (p *partition) rejoin(g *group, r *JoinRequest) (*member, chan joinReply, e
 		return m, answered(c.joined(m)), nil
 	default:
 		wait := m.update(r)
-		p.rebalance(g)
+		p.rebalance(g, "a member joined again")
 		return m, wait, nil
 	}
 }
@@ -334,7 +334,7 @@ func (p *partition) comeBack(g *group, old *member, r *JoinRequest) (*member, ch
 		}
 		m.reply(result, nil)
 	case c.state == Stable, c.state == CompletingRebalance:
-		p.prepareRebalance(g)
+		p.prepareRebalance(g, "a static member was replaced")
 	default:
 		p.maybeCompleteJoin(g)
 	}
@@ -380,7 +380,7 @@ func (p *partition) giveUp(id string, m *member, wait chan joinReply, isNew bool
 	m.reply(JoinResult{}, context.Canceled) // clears the pending join; the reply is never read
 	m.renewSession()
 	if isNew && m.instanceID == "" {
-		p.removeMember(g, m, ErrUnknownMember)
+		p.removeMember(g, m, "a member left")
 	}
 	return reply, false
 }

@@ -36,18 +36,18 @@ func (p *partition) leave(group string, m Member) error {
 	if err := g.classic.check(&m); err != nil {
 		return err
 	}
-	p.removeMember(g, g.classic.members[m.ID], ErrUnknownMember)
+	p.removeMember(g, g.classic.members[m.ID], "a member left")
 	return nil
 }
 
 // removeMember removes a member, and starts or continues a rebalance for the remaining members.
 // (removeMemberAndUpdateClassicGroup)
-func (p *partition) removeMember(g *group, m *member, why error) {
+func (p *partition) removeMember(g *group, m *member, reason string) {
 	c := g.classic
-	c.remove(m, why)
+	c.remove(m, ErrUnknownMember)
 	switch c.state {
 	case Stable, CompletingRebalance:
-		p.prepareRebalance(g)
+		p.prepareRebalance(g, reason)
 	case PreparingRebalance:
 		p.maybeCompleteJoin(g)
 	}

@@ -10,18 +10,19 @@ import (
 
 // rebalance starts a rebalance. If a rebalance is already in its join phase, it completes that phase if
 // possible. (maybePrepareRebalanceOrCompleteJoin)
-func (p *partition) rebalance(g *group) {
+func (p *partition) rebalance(g *group, reason string) {
 	if g.classic.state == PreparingRebalance {
 		p.maybeCompleteJoin(g)
 	} else {
-		p.prepareRebalance(g)
+		p.prepareRebalance(g, reason)
 	}
 }
 
 // prepareRebalance asks all members to rejoin. If the group was empty, it waits for
 // Options.InitialRebalanceDelay so that more members can join.
-func (p *partition) prepareRebalance(g *group) {
+func (p *partition) prepareRebalance(g *group, reason string) {
 	c := g.classic
+	c.reason = reason
 	if c.state == CompletingRebalance {
 		c.propagate(nil, ErrRebalancing)
 	}
@@ -87,6 +88,7 @@ func (p *partition) completeJoin(g *group) {
 	c.endPhase()
 	for _, m := range slices.Backward(c.sorted()) { // in reverse, so the leader is not replaced repeatedly
 		if m.join == nil && m.instanceID == "" {
+			p.store.logExpelled(g, m.id, m.clientID, m.clientHost, missedJoin)
 			c.remove(m, ErrUnknownMember)
 		}
 	}
@@ -96,6 +98,7 @@ func (p *partition) completeJoin(g *group) {
 	}
 	c.newcomer = false
 	c.nextGeneration()
+	p.store.logRebalanced(g, c.generation, len(c.members), c.reason)
 	if c.state == Empty {
 		p.writeGroup(g, nil)
 		return
@@ -131,10 +134,11 @@ func (p *partition) expireSync(g *group) {
 	}
 	for id := range maps.Clone(c.toSync) {
 		if m := c.members[id]; m != nil {
+			p.store.logExpelled(g, m.id, m.clientID, m.clientHost, missedSync)
 			c.remove(m, ErrUnknownMember)
 		}
 	}
-	p.prepareRebalance(g)
+	p.prepareRebalance(g, "a member was expelled")
 }
 
 // writeGroup writes the record of a group, and returns the last offset for awaitApplied. If the write

@@ -42,7 +42,8 @@ func (p *partition) beginSession(g *group, m *member) {
 		if p.mu.closed || g.classic != c || c.members[m.id] != m || time.Now().Before(m.deadline) || m.join != nil || m.sync != nil {
 			return
 		}
-		p.removeMember(g, m, ErrUnknownMember)
+		p.store.logExpelled(g, m.id, m.clientID, m.clientHost, sessionExpired)
+		p.removeMember(g, m, "a member was expelled")
 	})
 }
 
@@ -56,7 +57,7 @@ func (p *partition) beginSessionsLocked() {
 		if g.classic != nil {
 			p.dropInProcess(g)
 			if g.classic.leaderless && g.classic.state == Stable {
-				p.prepareRebalance(g)
+				p.prepareRebalance(g, "the group was loaded without a leader")
 			}
 			for _, m := range g.classic.members {
 				p.beginSession(g, m)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -85,6 +86,8 @@ type Options struct {
 	// ExpireFailed, if not nil, is called with the error of a failed background round of Expire. The
 	// next round tries again.
 	ExpireFailed func(error)
+	// Logger, if not nil, gets a line for each rebalance and each expelled member. The group waits for it.
+	Logger *slog.Logger
 }
 
 // NoMetadata is a value for Options.MaxMetadata that allows only empty metadata, like

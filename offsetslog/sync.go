@@ -100,7 +100,7 @@ func (p *partition) finishSync(g *group, c *classic, generation int32, assignmen
 	}
 	if err != nil {
 		c.propagate(nil, err)
-		p.prepareRebalance(g)
+		p.prepareRebalance(g, "the assignment could not be stored")
 		return
 	}
 	c.propagate(assignments, nil)

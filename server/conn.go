@@ -144,6 +144,9 @@ func (c *conn) logClosing(reason error) {
 	if user := c.may.User(); user != access.Anonymous {
 		args = append(args, "user", user)
 	}
+	if c.clientID != "" {
+		args = append(args, "client", c.clientName())
+	}
 	var network *net.OpError
 	if c.ctx.Err() != nil || reason == io.EOF || reason == errDropped ||
 		errors.As(reason, &network) && (network.Op == "read" || !network.Timeout()) {

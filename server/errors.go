@@ -57,6 +57,24 @@ const (
 	invalidRegularExpression int16 = 128
 )
 
+// Codes that other packages raise, and that the server logs.
+const (
+	offsetMetadataTooLarge      int16 = 12
+	inconsistentGroupProtocol   int16 = 23
+	invalidGroupID              int16 = 24
+	invalidSessionTimeout       int16 = 26
+	invalidCommitOffsetSize     int16 = 28
+	invalidTimestamp            int16 = 32
+	unsupportedSASLMechanism    int16 = 33
+	illegalSASLState            int16 = 34
+	unsupportedForMessageFormat int16 = 43
+	invalidTransactionTimeout   int16 = 50
+	invalidRecord               int16 = 87
+	duplicateResource           int16 = 92
+	unacceptableCredential      int16 = 93
+	unsupportedAssignor         int16 = 112
+)
+
 // refuse returns an error with the code that the client gets.
 func refuse(code int16, format string, args ...any) error { return auth.Refuse(code, format, args...) }
 
@@ -77,15 +95,33 @@ func (s *Server) code(err error) int16 {
 	return code
 }
 
-// code also logs a limit that the present request has met, since many clients show only the code.
+// code also logs why the present request is invalid, or which limit it has met, since many clients
+// show only the code.
 func (c *conn) code(err error) int16 {
 	code := c.Server.code(err)
 	switch code {
 	case policyViolation, messageTooLarge, recordListTooLarge, int16(offsetslog.ErrGroupFull):
 		c.warn(&c.usage.refusals, "a request met a limit", "kind", c.header.key.Name(),
-			"peer", c.socket.RemoteAddr().String(), "user", c.may.User(), "reason", *messageOf(err))
+			"peer", c.socket.RemoteAddr().String(), "client", c.clientName(), "user", c.may.User(), "reason", *messageOf(err))
+	default:
+		if isInvalid(code) || code == corruptMessage && errors.Is(err, seglog.ErrInvalidBatch) {
+			c.logInvalid(code, err)
+		}
 	}
 	return code
+}
+
+// isInvalid reports whether a code says that the request is wrong in itself, so that no retry helps.
+func isInvalid(code int16) bool {
+	switch code {
+	case offsetMetadataTooLarge, invalidTopic, invalidRequiredAcks, inconsistentGroupProtocol, invalidGroupID, invalidSessionTimeout,
+		invalidCommitOffsetSize, invalidTimestamp, unsupportedSASLMechanism, illegalSASLState, unsupportedVersion, invalidPartitions,
+		invalidReplicationFactor, invalidReplicaAssignment, invalidConfig, invalidRequest, unsupportedForMessageFormat, invalidTxnState,
+		invalidTransactionTimeout, unsupportedCompression, invalidRecord, duplicateResource, unacceptableCredential, unsupportedAssignor,
+		mismatchedEndpointType, unsupportedEndpointType, invalidRegularExpression:
+		return true
+	}
+	return false
 }
 
 // translate also logs the errors that are the server's fault.
@@ -105,10 +141,10 @@ func (s *Server) translate(err error) int16 {
 	case errors.Is(err, seglog.ErrNotShipped), errors.Is(err, seglog.ErrTakenOver):
 		return code // the Dir logs the cause, once
 	case errors.Is(err, seglog.ErrRemoteUnavailable):
-		s.warn(&s.usage.outages, "cannot read from the remote store", "cause", err)
+		s.logRepeating(&s.usage.outages, err.Error(), slog.LevelWarn, "cannot read from the remote store", "cause", err)
 		return kafkaStorageError
 	case code == corruptMessage && !errors.Is(err, seglog.ErrInvalidBatch): // clients ask again and again
-		s.logLimited(&s.usage.damage, slog.LevelError, "a request failed", "cause", err)
+		s.logFailure(err)
 	case code == kafkaStorageError && errors.Is(err, seglog.ErrClosed):
 		return notLeaderOrFollower // the topic is being deleted
 	case code == unknownServerError && errors.Is(err, seglog.ErrOption):
@@ -117,7 +153,7 @@ func (s *Server) translate(err error) int16 {
 		code = kafkaStorageError
 	}
 	if code == unknownServerError || code == kafkaStorageError || code == int16(offsetslog.ErrNotCoordinator) || errors.Is(err, txn.ErrNotAvailable) {
-		s.log.Error("a request failed", "cause", err)
+		s.logFailure(err)
 	}
 	return code
 }

@@ -28,6 +28,7 @@ type fetcher struct {
 	changed chan struct{}
 	timer   *time.Timer
 	watched []*seglog.Log
+	repeats fetchRepeats
 }
 
 // fetchPartition is a partition that a client reads.
@@ -101,6 +102,8 @@ func (c *conn) fetch(body []byte) error {
 	if err := cmp.Or(copied.hold(&c.lease), c.chargeFetch(&r)); err != nil {
 		return err
 	}
+	c.observeThrottle(r.throttle)
+	c.checkRepeatedFetches(r.parts)
 	err := c.sendFetch(r, copied.b)
 	if r.sessionID != 0 {
 		f.session.sent()

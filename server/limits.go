@@ -81,7 +81,7 @@ type usage struct {
 	produced, fetched limit.Rates
 	closings, denials limit.Lines
 	refusals          limit.Lines
-	damage, outages   limit.Lines
+	outages           limit.Lines
 }
 
 func newUsage(l Limits) *usage {
@@ -112,17 +112,7 @@ func (s *Server) RequestMemory() int64 { return s.usage.memory.Used() }
 
 // warn logs something that any client can cause.
 func (s *Server) warn(lines *limit.Lines, message string, args ...any) {
-	s.logLimited(lines, slog.LevelWarn, message, args...)
-}
-
-func (s *Server) logLimited(lines *limit.Lines, level slog.Level, message string, args ...any) {
-	ok, skipped := lines.Allow()
-	if skipped > 0 {
-		args = append(args, "skipped_lines", skipped)
-	}
-	if ok {
-		s.log.Log(context.Background(), level, message, args...)
-	}
+	s.logRepeating(lines, "", slog.LevelWarn, message, args...)
 }
 
 // throttle counts bytes against the user's quota, and returns the pause in milliseconds.

@@ -44,6 +44,7 @@ func (s *Server) ServeListener(l net.Listener, opts ListenerOptions) error {
 		return fmt.Errorf("serve on %s: %w", l.Addr(), err)
 	}
 	defer context.AfterFunc(s.running, closeListener)()
+	defer s.trackCertificates(e.certificates)()
 	for {
 		socket, err := s.accept(l)
 		if err != nil {

@@ -69,11 +69,13 @@ func (o ListenerOptions) Check(addr net.Addr, server Options) error {
 // endpoint is a listener's options, ready for use.
 type endpoint struct {
 	ListenerOptions
-	advertised address
+	advertised   address
+	certificates *certs.Loader // nil without TLSFiles
 }
 
 func (o ListenerOptions) endpoint(addr net.Addr, server Options) (e *endpoint, err error) {
 	advertised, ok := parseAddress(o.Advertise)
+	var certificates *certs.Loader
 	switch files := o.TLSFiles != (TLSFiles{}); {
 	case o.Advertise != "" && (!ok || net.ParseIP(advertised.host).IsUnspecified()):
 		return nil, &seglog.OptionError{Field: "Advertise", Value: strconv.Quote(o.Advertise), Want: "a host:port that clients can connect to"}
@@ -82,9 +84,10 @@ func (o ListenerOptions) endpoint(addr net.Addr, server Options) (e *endpoint, e
 	case files && o.TLS != nil:
 		return nil, errors.New("a listener takes TLS or TLSFiles, not both")
 	case files:
-		if o.TLS, err = certs.Load(certs.Files(o.TLSFiles), server.Logger); err != nil {
+		if certificates, err = certs.Load(certs.Files(o.TLSFiles), server.Logger); err != nil {
 			return nil, err
 		}
+		o.TLS = certificates.Config()
 	}
 	switch tcp, ok := addr.(*net.TCPAddr); {
 	case !ok || tcp.IP.IsLoopback() || server.AllowUnauthenticatedNetwork:
@@ -93,5 +96,5 @@ func (o ListenerOptions) endpoint(addr net.Addr, server Options) (e *endpoint, e
 	case o.TLS == nil && !server.AllowUnencryptedNetwork:
 		return nil, ErrUnencrypted
 	}
-	return &endpoint{o, advertised}, nil
+	return &endpoint{o, advertised, certificates}, nil
 }

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -23,6 +24,38 @@ func (s *Server) Connections() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.conns)
+}
+
+// Throttled counts the responses to Produce or Fetch that told a client to pause because of a quota,
+// and adds up those pauses.
+func (s *Server) Throttled(kind kmsg.Key) (responses int64, pauses time.Duration) {
+	if t := s.throttled.of(kind); t != nil {
+		return t.responses.Load(), millis(t.millis.Load())
+	}
+	return 0, 0
+}
+
+type throttled struct{ produce, fetch throttleCount }
+
+type throttleCount struct{ responses, millis atomic.Int64 }
+
+func (t *throttled) of(kind kmsg.Key) *throttleCount {
+	switch kind {
+	case kmsg.Produce:
+		return &t.produce
+	case kmsg.Fetch:
+		return &t.fetch
+	}
+	return nil
+}
+
+// observeThrottle counts the pause of the present response.
+func (c *conn) observeThrottle(millis int32) {
+	if millis > 0 {
+		t := c.throttled.of(c.header.key)
+		t.responses.Add(1)
+		t.millis.Add(int64(millis))
+	}
 }
 
 func (c *conn) observeRequest() {

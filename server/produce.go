@@ -37,6 +37,7 @@ func (c *conn) produce(body []byte) error {
 	}
 	var failed error
 	a.resp.ThrottleMillis = c.throttle(c.size)
+	c.observeThrottle(a.resp.ThrottleMillis)
 	a.resp.Topics = resized(a.resp.Topics, len(req.Topics))
 	for i, in := range req.Topics {
 		out := &a.resp.Topics[i]

@@ -7,7 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -15,6 +17,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/server/access"
 	"github.com/seglog/seglog/server/internal/admin"
+	"github.com/seglog/seglog/server/internal/certs"
 )
 
 // Security says who may do what. ListenerOptions turn on TLS and SASL.
@@ -56,15 +59,50 @@ const (
 func (s *Server) followUsers() {
 	problem := ""
 	for ; s.running.Err() == nil; sleep(s.running, time.Second) {
-		changed, err := s.opts.Security.Users.Reload()
-		if err != nil && err.Error() != problem {
-			s.log.Error("keeping the old users and rights", "cause", err)
-		} else if changed {
-			s.log.Info("reloaded the users file")
-		}
-		problem = fmt.Sprint(err)
+		problem = fmt.Sprint(s.reloadUsers(problem))
 		s.usage.produced.Sweep()
 		s.usage.fetched.Sweep()
+	}
+}
+
+// reloadUsers logs its error, unless that has the text `known`.
+func (s *Server) reloadUsers(known string) error {
+	changed, err := s.opts.Security.Users.Reload()
+	if err != nil && err.Error() != known {
+		s.log.Error("keeping the old users and rights", "cause", err)
+	} else if changed {
+		s.log.Info("reloaded the users file")
+	}
+	return err
+}
+
+// Reload reads the users file and the TLSFiles of all listeners now. Without it, the server notices a
+// change within a second. If a file is bad, its last good content stays in use, and Reload logs and
+// returns the error.
+func (s *Server) Reload() (err error) {
+	if s.opts.Security.Users != nil {
+		err = s.reloadUsers("")
+	}
+	s.mu.Lock()
+	loaders := slices.Collect(maps.Keys(s.certificates))
+	s.mu.Unlock()
+	for _, l := range loaders {
+		err = errors.Join(err, l.Reload())
+	}
+	return err
+}
+
+// trackCertificates includes l, which may be nil, in Reload until the result is called.
+func (s *Server) trackCertificates(l *certs.Loader) (forget func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if l != nil {
+		s.certificates[l] = struct{}{}
+	}
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		delete(s.certificates, l)
 	}
 }
 
@@ -166,7 +204,7 @@ func (c *conn) bareLoginStep() error {
 // denied hears of every missing right.
 func (c *conn) denied(reason error) {
 	if ended := c.may.Ended(); ended == nil {
-		c.warn(&c.usage.denials, "denied a request", "kind", c.header.key.Name(), "peer", c.socket.RemoteAddr().String(), "reason", reason)
+		c.warn(&c.usage.denials, "denied a request", "kind", c.header.key.Name(), "peer", c.socket.RemoteAddr().String(), "client", c.clientName(), "reason", reason)
 	} else if c.ctx.Err() == nil { // a client gives up on a denial, but logs in again after a close
 		c.logClosing(ended)
 		c.abort()

@@ -12,6 +12,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,6 +26,7 @@ import (
 	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/server/internal/catalog"
+	"github.com/seglog/seglog/server/internal/certs"
 	"github.com/seglog/seglog/txn"
 )
 
@@ -47,6 +49,8 @@ type Server struct {
 	retries      retries
 	referrals    referrals
 	usage        *usage
+	lines        logLines
+	throttled    throttled
 	sessionIDs   atomic.Int32
 	store        *waiting.Limit // nil unless the Dir has Remote.Sync
 
@@ -54,8 +58,9 @@ type Server struct {
 	stop    context.CancelFunc
 	serving sync.WaitGroup // listeners and connections
 
-	mu    sync.Mutex
-	conns map[*conn]struct{}
+	mu           sync.Mutex
+	conns        map[*conn]struct{}
+	certificates map[*certs.Loader]struct{} // of the listeners with TLSFiles
 }
 
 // New prepares a server and loads the consumer groups. It opens the Dir's
@@ -63,7 +68,7 @@ type Server struct {
 // others. Close the Dir after Shutdown.
 func New(dir *seglog.Dir, opts Options) (*Server, error) {
 	opts, err := opts.withDefaults()
-	s := &Server{dir: dir, opts: opts, log: opts.Logger, requests: requests(), conns: map[*conn]struct{}{}}
+	s := &Server{dir: dir, opts: opts, log: opts.Logger, requests: requests(), conns: map[*conn]struct{}{}, certificates: map[*certs.Loader]struct{}{}}
 	if err == nil {
 		err = s.open()
 	}
@@ -100,6 +105,7 @@ func (s *Server) open() (err error) {
 		return errors.Join(err, s.groups.Close())
 	}
 	s.topics.All() // takes in the internal topics
+	s.warnOfHoles()
 	return nil
 }
 
@@ -123,6 +129,7 @@ func (s *Server) openGroups() (err error) {
 	}
 	opts := s.opts.Groups
 	opts.TopicID, opts.Topics = catalog.NewID(), s.topics
+	opts.Logger = cmp.Or(opts.Logger, slog.New(limitedHandler{s.log.Handler(), &s.lines.groups}))
 	if t := s.topics.Named(offsetslog.Topic); t != nil {
 		opts.TopicID = t.ID
 		if t.Partitions == s.topics.OffsetsPartitions() {

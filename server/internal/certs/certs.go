@@ -26,7 +26,8 @@ type Files struct {
 	ClientOptional      bool
 }
 
-type loader struct {
+// Loader has the certificates of one listener.
+type Loader struct {
 	Files
 	log *slog.Logger
 
@@ -38,20 +39,37 @@ type loader struct {
 }
 
 // Load reads the files. Handshakes read them again, at most once a second.
-func Load(files Files, log *slog.Logger) (*tls.Config, error) {
+func Load(files Files, log *slog.Logger) (*Loader, error) {
 	if files.Cert == "" {
 		return nil, errors.New("TLS needs the server's certificate")
 	}
 	files.Key = cmp.Or(files.Key, files.Cert)
-	l := &loader{Files: files, log: log}
+	l := &Loader{Files: files, log: log}
 	if err := l.load(); err != nil {
 		return nil, err
 	}
 	l.report(nil)
-	return &tls.Config{ClientAuth: l.config.ClientAuth, GetConfigForClient: l.current}, nil
+	return l, nil
 }
 
-func (l *loader) current(*tls.ClientHelloInfo) (*tls.Config, error) {
+// Config returns a configuration that always uses the latest good files.
+func (l *Loader) Config() *tls.Config {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return &tls.Config{ClientAuth: l.config.ClientAuth, GetConfigForClient: l.current}
+}
+
+// Reload reads the files now. It logs a problem even if it has logged the same one before.
+func (l *Loader) Reload() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	err := l.load()
+	l.checked, l.problem = time.Now(), ""
+	l.report(err)
+	return err
+}
+
+func (l *Loader) current(*tls.ClientHelloInfo) (*tls.Config, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if time.Since(l.checked) >= checkInterval {
@@ -61,7 +79,7 @@ func (l *loader) current(*tls.ClientHelloInfo) (*tls.Config, error) {
 	return l.config, nil
 }
 
-func (l *loader) report(err error) {
+func (l *Loader) report(err error) {
 	problem := ""
 	if err != nil {
 		problem = "keeping the old certificates: " + err.Error()
@@ -74,7 +92,7 @@ func (l *loader) report(err error) {
 	l.problem = problem
 }
 
-func (l *loader) load() (err error) {
+func (l *Loader) load() (err error) {
 	var texts [3]string
 	for i, path := range []string{l.Cert, l.Key, l.ClientCA} {
 		if texts[i], err = readPEM(path); err != nil {
@@ -95,7 +113,7 @@ func (l *loader) load() (err error) {
 	return nil
 }
 
-func (l *loader) parse(cert, key, authorities []byte) (*tls.Config, error) {
+func (l *Loader) parse(cert, key, authorities []byte) (*tls.Config, error) {
 	pair, err := tls.X509KeyPair(cert, key)
 	if err == nil {
 		pair.Leaf, err = x509.ParseCertificate(pair.Certificate[0])

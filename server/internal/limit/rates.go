@@ -45,28 +45,3 @@ func (r *Rates) Sweep() {
 	now := time.Now()
 	maps.DeleteFunc(r.meters, func(_ string, m meter) bool { return m.aheadAt(now) == 0 })
 }
-
-const linesPerMinute = 100
-
-// Lines keeps clients from filling the disk through the server's log.
-type Lines struct {
-	mu               sync.Mutex
-	since            time.Time
-	written, skipped int
-}
-
-// Allow reports whether to write a line, and how many were skipped before it.
-func (l *Lines) Allow() (ok bool, skipped int) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if time.Since(l.since) >= time.Minute {
-		l.since, l.written = time.Now(), 0
-	}
-	if l.written == linesPerMinute {
-		l.skipped++
-		return false, 0
-	}
-	l.written++
-	skipped, l.skipped = l.skipped, 0
-	return true, skipped
-}

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/brokerdir"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/server/servertest"
 )
@@ -47,4 +48,12 @@ func TestCommandsKnowTheServersOwnRetention(t *testing.T) {
 		require.NoError(t, json.Unmarshal([]byte(run(t, "offsets", "list", data, "-o", "json").stdout), &offset))
 		require.Equal(t, c.offsets, max(0, offset.Expires.Sub(offset.Committed)), c.setting)
 	}
+}
+
+func TestOffsetsOfABrokerExpireAfterKafkasDefault(t *testing.T) {
+	data := t.TempDir()
+	require.NoError(t, brokerdir.Unpack(brokerdir.Clean, data))
+	var offset struct{ Committed, Expires time.Time }
+	require.NoError(t, json.Unmarshal([]byte(run(t, "offsets", "list", data, "-n", "1", "-o", "json").stdout), &offset))
+	require.InDelta(t, 7*24, offset.Expires.Sub(offset.Committed).Hours(), 1) // the group became empty soon after its commit
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"sync/atomic"
 	"syscall"
 )
 
@@ -25,23 +26,40 @@ func (e Error) Unwrap() error { return context.Canceled }
 func WithSignals(parent context.Context) (ctx context.Context, stop func()) {
 	signal.Ignore(syscall.SIGPIPE)
 	ctx, cancel := context.WithCancelCause(parent)
-	caught := make(chan os.Signal, 1)
+	caught := make(chan os.Signal, 8) // a SIGHUP that is passed over must not displace a SIGTERM
 	signal.Notify(caught, os.Interrupt, syscall.SIGTERM)
 	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores SIGHUP
 		signal.Notify(caught, syscall.SIGHUP)
 	}
 	go func() {
-		select {
-		case sig := <-caught:
-			signal.Stop(caught)
-			if s, ok := sig.(syscall.Signal); ok {
-				cancel(Error{Signal: s})
+		for ctx.Err() == nil {
+			select {
+			case sig := <-caught:
+				if s, ok := sig.(syscall.Signal); ok && (s != syscall.SIGHUP || hangupReceivers.Load() == 0) {
+					signal.Stop(caught)
+					cancel(Error{Signal: s})
+				}
+			case <-ctx.Done():
 			}
-		case <-ctx.Done():
 		}
 	}()
 	return ctx, func() {
 		signal.Stop(caught)
 		cancel(nil)
+	}
+}
+
+// hangupReceivers counts the callers of Hangups. It is global because signals are.
+var hangupReceivers atomic.Int32
+
+// Hangups sends SIGHUP to the returned channel until stop is called, even under nohup. In that time
+// the signal does not end the context of WithSignals.
+func Hangups() (hangups <-chan os.Signal, stop func()) {
+	caught := make(chan os.Signal, 1)
+	hangupReceivers.Add(1)
+	signal.Notify(caught, syscall.SIGHUP)
+	return caught, func() {
+		signal.Stop(caught)
+		hangupReceivers.Add(-1)
 	}
 }

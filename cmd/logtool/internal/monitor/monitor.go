@@ -96,36 +96,6 @@ func (m *Monitor) Close() {
 	}
 }
 
-func (m *Monitor) health(w http.ResponseWriter, _ *http.Request) {
-	err := errors.New("the server is starting or stopping")
-	if s := m.watched.Load(); s != nil {
-		if err = s.dir.CheckFiles(); err == nil {
-			err = errors.Join(append(s.failedPartitions(), s.srv.Transactions().Stats().Problems...)...)
-		}
-		err = errors.Join(err, remoteHealth(s.dir.RemoteStats(), s.dir.RemoteOptions().Interval))
-	}
-	if err != nil {
-		http.Error(w, err.Error(), http.StatusServiceUnavailable)
-		return
-	}
-	fmt.Fprintln(w, "ok")
-}
-
-// failedPartitions has an error for each partition that could not be opened, or that
-// refuses writes after an I/O error. It opens none.
-func (s *watched) failedPartitions() (errs []error) {
-	for _, p := range s.dir.Partitions() {
-		if p.Err == nil && p.Open {
-			stats, _ := s.stats(p) // an error means that it was just deleted
-			p.Err = stats.Failed
-		}
-		if p.Err != nil {
-			errs = append(errs, fmt.Errorf("%s: %w", p.Name, p.Err))
-		}
-	}
-	return errs
-}
-
 func (s *watched) stats(p seglog.PartitionInfo) (seglog.Stats, error) {
 	log, err := s.dir.Partition(p.Topic, p.Partition)
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/seglog/seglog/internal/vfs"
 )
@@ -27,6 +28,8 @@ var (
 	openCount     = describe("seglog_open_transactions", "Open transactions.")
 	oldestOpen    = describe("seglog_oldest_open_transaction_seconds", "Age of the oldest open transaction, or 0.")
 	stalled       = describe("seglog_stalled_partitions", "Partitions in which a transaction has long held up read_committed consumers.")
+	throttled     = describe("seglog_throttled_requests_total", "Requests whose client was told to pause because of a quota.", "kind")
+	throttleTime  = describe("seglog_throttle_seconds_total", "The sum of the pauses that quotas have asked for.", "kind")
 	endedByResult = describe("seglog_transactions_total", "Transactions that have ended.", "result")
 )
 
@@ -60,13 +63,24 @@ func (m *Monitor) Describe(chan<- *prometheus.Desc) {}
 
 // Collect reads the server's state.
 func (m *Monitor) Collect(metrics chan<- prometheus.Metric) {
-	if s, out := m.watched.Load(), scrape(metrics); s != nil {
+	s, out := m.watched.Load(), scrape(metrics)
+	if s.collectHealth(out); s != nil {
 		out.gauge(connections, float64(s.srv.Connections()))
 		out.gauge(requestMemory, float64(s.srv.RequestMemory()))
 		collectRemote(out, s.dir.RemoteStats())
 		s.collectLogs(out)
 		s.collectGroups(out)
 		s.collectTransactions(out)
+		s.collectScrub(out)
+		s.collectThrottling(out)
+	}
+}
+
+func (s *watched) collectThrottling(out scrape) {
+	for _, kind := range []kmsg.Key{kmsg.Produce, kmsg.Fetch} {
+		responses, pauses := s.srv.Throttled(kind)
+		out <- prometheus.MustNewConstMetric(throttled, prometheus.CounterValue, float64(responses), kind.Name())
+		out <- prometheus.MustNewConstMetric(throttleTime, prometheus.CounterValue, pauses.Seconds(), kind.Name())
 	}
 }
 

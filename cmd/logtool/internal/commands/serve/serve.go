@@ -15,6 +15,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/interrupt"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/monitor"
 	"github.com/seglog/seglog/internal/tuning"
@@ -26,9 +27,6 @@ const (
 	networkFlag     = "allow-unauthenticated-network"
 	unencryptedFlag = "allow-unencrypted-network"
 	metricsFlag     = "allow-unauthenticated-metrics"
-	// stopPatience is the shutdown timeout. It is below the ten seconds after which a container is
-	// killed.
-	stopPatience = 5 * time.Second
 )
 
 type serve struct {
@@ -44,6 +42,7 @@ type serve struct {
 	metrics                string
 	openMetrics            bool
 	remote                 remoteFlags
+	hangups                <-chan os.Signal
 	memory, reserve        app.SizeFlag
 }
 
@@ -64,7 +63,7 @@ the same order.
 
 A non-loopback address requires --tls-cert, and --users or --tls-client-ca. These apply
 to every --listen, unless a prefix sets its protocol: PLAINTEXT://, SSL://,
-SASL_PLAINTEXT:// or SASL_SSL://. Their files are reloaded without a restart.
+SASL_PLAINTEXT:// or SASL_SSL://. Their files are reloaded when they change, and at SIGHUP.
 
 With --remote the server uploads its changes to a store once a second. With --sync
 remote it acknowledges a write only when the store has it. After the loss of DIR,
@@ -112,6 +111,9 @@ func (s *serve) run(cmd *cobra.Command, args []string) (err error) {
 	if s.logFormat.Value == "json" {
 		s.app.Stderr = monitor.JSONLog{To: s.app.Stderr}
 	}
+	hangups, release := interrupt.Hangups()
+	defer release()
+	s.hangups = hangups
 	ctx := cmd.Context()
 	if err := s.openStore(cmd); err != nil {
 		return err
@@ -168,15 +170,18 @@ func (s *serve) serve(ctx context.Context, config server.Config, sockets []net.L
 	if config.Dir.Remote.Sync { // clients must not read from a server that can acknowledge nothing
 		config.Dir.Events.ShippingEnded = func(error) { ended <- errTakenOver }
 	}
+	log, began := config.Server.Logger, time.Now()
 	dir, err := s.openDir(ctx, config)
 	if err != nil {
 		return err
 	}
+	found, afterClose := dir.Partitions(), func() {}
 	defer func() {
 		// After a takeover the store lacks only records that were never acknowledged.
 		if closed := s.closeDir(ctx, dir); !errors.Is(err, errTakenOver) || !errors.Is(closed, seglog.ErrNotShipped) {
 			err = errors.Join(err, closed)
 		}
+		afterClose()
 	}()
 	srv, err := server.New(dir, config.Server)
 	if err != nil {
@@ -186,18 +191,19 @@ func (s *serve) serve(ctx context.Context, config server.Config, sockets []net.L
 		go func() { ended <- srv.ServeListener(socket, config.Listeners[i].ListenerOptions) }()
 	}
 	watcher.Serving(dir, srv)
+	recovered := logStart(log, dir, began, found)
 	s.announce(dir.Path(), sockets, config.Listeners)
 	if err := monitor.NotifyReady(); err != nil {
 		s.app.Warnf("cannot notify systemd that the server is ready: %v", err)
 	}
-	select {
-	case <-ctx.Done():
-	case err = <-ended:
+	err = awaitEnd(ctx, log, srv, s.hangups, ended)
+	stopping := time.Now()
+	afterClose = func() {
+		recovered()
+		logStop(log, stopping, err)
 	}
 	watcher.Stopping()
-	patience, cancel := context.WithTimeout(context.Background(), stopPatience)
-	defer cancel()
-	return errors.Join(err, srv.Shutdown(patience))
+	return errors.Join(err, shutDown(log, srv, stopPatience))
 }
 
 // refuseEmptySecurityFlags keeps an unset shell variable from silently disabling authentication or TLS.

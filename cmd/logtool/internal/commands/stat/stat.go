@@ -194,12 +194,20 @@ func (s *figures) count(ctx context.Context, segments []seglog.SegmentInfo) erro
 			s.app.Notef("%s: the log is empty, but its index is not", path)
 		}
 		done += info.Size
-		s.last = max(s.last, info.MaxTimestamp)
+		s.last = later(s.last, info.MaxTimestamp)
 	}
 	if s.unread > 0 {
 		s.first, s.last = record.NoTimestamp, lastTimeOf(segments)
 	}
 	return nil
+}
+
+// later returns the later of two timestamps. NoTimestamp is -1, so max would prefer it to a time before 1970.
+func later(a, b int64) int64 {
+	if a == record.NoTimestamp || b != record.NoTimestamp && b > a {
+		return b
+	}
+	return a
 }
 
 func (s *figures) segment(ctx context.Context, w *segment.Walker, path string, info seglog.SegmentInfo, progress func(int64)) error {
@@ -237,12 +245,12 @@ func (s *figures) part(w *segment.Walker) error {
 	}
 	s.batches++
 	if s.profile != nil { // a backup has no index that would say it
-		s.last = max(s.last, p.Summary.MaxTimestamp)
+		s.last = later(s.last, p.Summary.MaxTimestamp)
 	}
 	s.magics[p.Summary.Magic]++
 	attributes := attributesOf(head, p.Summary.Magic)
 	s.codecs[attributes.Codec()&7]++
-	if s.first == record.NoTimestamp || s.profile != nil {
+	if s.first == record.NoTimestamp || s.profile != nil || s.last < 0 && p.Summary.MaxTimestamp < 0 {
 		return s.decode(w)
 	}
 	s.countHeader(head, p.Summary.Magic, attributes)
@@ -285,6 +293,9 @@ func (s *figures) decode(w *segment.Walker) error {
 	for err == nil && s.it.Next() {
 		if s.first == record.NoTimestamp {
 			s.first = s.it.Record().Timestamp
+		}
+		if b.MaxTimestamp() < 0 { // neither headers nor indexes show times before 1970
+			s.last = later(s.last, s.it.Record().Timestamp)
 		}
 		if b.IsControl() {
 			s.control++

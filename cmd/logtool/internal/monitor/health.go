@@ -1,0 +1,128 @@
+package monitor
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"path/filepath"
+	"slices"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/typed"
+)
+
+var (
+	unhealthy       = describe("seglog_unhealthy", "1 if /healthz answers 503 for this cause.", "cause")
+	damagedSegments = describe("seglog_damaged_segments", "Local segments in which damage was found.")
+	scrubFinished   = describe("seglog_scrub_finished_timestamp_seconds", "End of the latest complete round of the scrub, or 0.")
+	scrubRunning    = describe("seglog_scrub_running", "1 during a round of the scrub.")
+	scrubRead       = describe("seglog_scrub_read_bytes_total", "Bytes that the scrub has read.")
+	scrubFailures   = describe("seglog_scrub_failures_total", "Segments that the scrub could not check.")
+)
+
+// notServing is the only cause while the server starts or stops.
+const notServing = "not_serving"
+
+// causes are all other reasons for a 503. /healthz and seglog_unhealthy both come from this table, so
+// that no reason lacks its metric.
+var causes = []struct {
+	name  string
+	check func(*watched) []error
+}{
+	{"files_moved", func(s *watched) []error { return oneOrNone(s.dir.CheckFiles()) }},
+	{"disk_full", func(s *watched) []error { return oneOrNone(s.dir.CheckSpace()) }},
+	{"failed_partition", (*watched).failedPartitions},
+	{"damaged_segment", (*watched).damagedPartitions},
+	{"transaction_state", (*watched).transactionProblems},
+	{"remote_store", func(s *watched) []error {
+		return oneOrNone(remoteHealth(s.dir.RemoteStats(), s.dir.RemoteOptions().Interval))
+	}},
+}
+
+func oneOrNone(err error) []error {
+	if err == nil {
+		return nil
+	}
+	return []error{err}
+}
+
+// maxReasons is how many lines /healthz has for one cause.
+const maxReasons = 20
+
+func (m *Monitor) health(w http.ResponseWriter, _ *http.Request) {
+	s := m.watched.Load()
+	if s == nil {
+		http.Error(w, "the server is starting or stopping", http.StatusServiceUnavailable)
+		return
+	}
+	var reasons []error
+	for _, c := range causes {
+		found := c.check(s)
+		if more := len(found) - maxReasons; more > 0 {
+			found = append(found[:maxReasons], fmt.Errorf("and %d more like these", more))
+		}
+		reasons = append(reasons, found...)
+	}
+	if len(reasons) > 0 {
+		http.Error(w, errors.Join(reasons...).Error(), http.StatusServiceUnavailable)
+		return
+	}
+	fmt.Fprintln(w, "ok")
+}
+
+// collectHealth accepts a nil s, which is a server that starts or stops.
+func (s *watched) collectHealth(out scrape) {
+	out.gauge(unhealthy, oneIf(s == nil), notServing)
+	for _, c := range causes {
+		out.gauge(unhealthy, oneIf(s != nil && len(c.check(s)) > 0), c.name)
+	}
+}
+
+// failedPartitions has an error for each partition that could not be opened, or that
+// refuses writes after an I/O error. It opens none.
+func (s *watched) failedPartitions() (errs []error) {
+	for _, p := range s.dir.Partitions() {
+		if p.Err == nil && p.Open {
+			stats, _ := s.stats(p) // an error means that it was just deleted
+			p.Err = stats.Failed
+		}
+		switch {
+		case errors.Is(p.Err, seglog.ErrCorrupt):
+			errs = append(errs, fmt.Errorf("%s: %w; run: logtool repair %s --yes", p.Name, p.Err, typed.ShellWord(filepath.Join(s.dir.Path(), p.Name))))
+		case p.Err != nil:
+			errs = append(errs, fmt.Errorf("%s: %w", p.Name, p.Err))
+		}
+	}
+	return errs
+}
+
+// damagedPartitions has an error for the first damaged segment of each partition.
+func (s *watched) damagedPartitions() (errs []error) {
+	samePartition := func(a, b seglog.SegmentDamage) bool { return a.Topic == b.Topic && a.Partition == b.Partition }
+	for _, d := range slices.CompactFunc(s.dir.Damage(), samePartition) {
+		errs = append(errs, fmt.Errorf("%s-%d is damaged: %s; run: %s", d.Topic, d.Partition, d.Problem, d.Command))
+	}
+	return errs
+}
+
+// transactionProblems has an error for each partition of __transaction_state that was not loaded.
+func (s *watched) transactionProblems() (errs []error) {
+	for _, err := range s.srv.Transactions().Stats().Problems {
+		errs = append(errs, fmt.Errorf("%w; the server loads it again only at a restart", err))
+	}
+	return errs
+}
+
+func (s *watched) collectScrub(out scrape) {
+	out.gauge(damagedSegments, float64(len(s.dir.Damage())))
+	stats, finished := s.dir.ScrubStats(), 0.0
+	if !stats.Finished.IsZero() {
+		finished = float64(stats.Finished.UnixMilli()) / 1000
+	}
+	out.gauge(scrubFinished, finished)
+	out.gauge(scrubRunning, oneIf(stats.Running))
+	out <- prometheus.MustNewConstMetric(scrubRead, prometheus.CounterValue, float64(stats.Bytes))
+	out <- prometheus.MustNewConstMetric(scrubFailures, prometheus.CounterValue, float64(stats.Failures))
+}

@@ -1,0 +1,86 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"strings"
+
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/server/internal/catalog"
+	"github.com/seglog/seglog/server/internal/limit"
+)
+
+// logLines limits the kinds of lines that clients cause again and again.
+type logLines struct{ failures, invalid, groups limit.Lines }
+
+// logRepeating logs a line, unless one about the same subject was logged recently. Subjects that differ
+// only in numbers, such as offsets and partitions, are the same.
+func (s *Server) logRepeating(lines *limit.Lines, subject string, level slog.Level, message string, args ...any) {
+	subject = strings.Map(func(r rune) rune {
+		if r >= '0' && r <= '9' {
+			return -1
+		}
+		return r
+	}, subject[:min(len(subject), maxMessage)])
+	ok, skipped := lines.AllowAbout(subject)
+	if skipped > 0 {
+		args = append(args, "skipped_lines", skipped)
+	}
+	if ok {
+		s.log.Log(context.Background(), level, message, args...)
+	}
+}
+
+// logFailure logs an error that is the server's fault. Clients retry after it.
+func (s *Server) logFailure(err error) {
+	subject := err.Error()
+	if vfs.IsNoSpace(err) {
+		subject = "the disk is full" // for every topic
+	}
+	s.logRepeating(&s.lines.failures, subject, slog.LevelError, "a request failed", "cause", err)
+}
+
+// logInvalid logs the refusal of the present request, since many clients show only the code.
+func (c *conn) logInvalid(code int16, err error) {
+	kind, reason := c.header.key.Name(), *messageOf(err)
+	c.logRepeating(&c.lines.invalid, kind+c.clientName()+reason, slog.LevelWarn, "refused an invalid request",
+		"kind", kind, "client", c.clientName(), "peer", c.socket.RemoteAddr().String(), "user", c.may.User(), "code", code, "reason", reason)
+}
+
+// clientName returns the client id of the latest request, short enough for a line of the log.
+func (c *conn) clientName() string { return fmt.Sprintf("%.200s", c.clientID) }
+
+// limitedHandler applies a limit to the logger of another package.
+type limitedHandler struct {
+	slog.Handler
+	lines *limit.Lines
+}
+
+func (h limitedHandler) Handle(ctx context.Context, r slog.Record) error {
+	ok, skipped := h.lines.Allow()
+	if !ok {
+		return nil
+	}
+	if skipped > 0 {
+		r = r.Clone()
+		r.Add("skipped_lines", skipped)
+	}
+	return h.Handler.Handle(ctx, r)
+}
+
+// warnOfHoles logs each topic that lacks a partition below its last one.
+func (s *Server) warnOfHoles() {
+	for _, t := range s.topics.All() {
+		var missing []int32
+		for n := int32(0); n < t.Partitions && !catalog.Internal(t.Name) && len(missing) < 100; n++ {
+			if s.dir.Incarnation(t.Name, n).Serial == 0 {
+				missing = append(missing, n)
+			}
+		}
+		if missing != nil {
+			s.log.Warn("a topic lacks the directories of some partitions; restore them, or create them empty, while the server is stopped",
+				"topic", t.Name, "partitions", missing)
+		}
+	}
+}
