@@ -1,8 +1,10 @@
 package limit
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -14,15 +16,17 @@ const (
 	// Finished responses can exceed the budget by its own size, but by no less than leastOverrun and no
 	// more than mostOverrun.
 	leastOverrun, mostOverrun = 16 << 20, 256 << 20
-	// patience is how long a request waits for memory at a time.
-	patience = 5 * time.Second
+	// A request stops waiting for memory if no waiting request has got any for patience, or after
+	// longestWait.
+	patience, longestWait = 5 * time.Second, time.Minute
 )
 
 // ErrMemory says that a request or response found no room.
 var ErrMemory = errors.New("other requests use all memory (queued.max.request.bytes)")
 
 // Memory is a budget that requests draw on as their bytes arrive. Half-read requests could
-// use it up and wait for each other, so one request at a time may overdraw it.
+// use it up and wait for each other, so one request at a time may overdraw it. Waiting
+// requests get memory in the order in which they first had to wait, so none starves.
 type Memory struct {
 	Max int64
 
@@ -31,7 +35,16 @@ type Memory struct {
 
 	mu        sync.Mutex
 	overdrawn bool
-	freed     chan struct{} // closed to wake the waiters
+	queue     []*waiter // sorted by ticket
+	tickets   int64
+	served    time.Time // when a waiter last got memory
+}
+
+// waiter is a call of Take that waits.
+type waiter struct {
+	lease   *Lease
+	n       int
+	granted chan struct{}
 }
 
 // Used returns the bytes that are leased.
@@ -43,10 +56,19 @@ func (m *Memory) Spare() int64 { return max(0, m.Max-m.Max/4-m.Used()) }
 // Lease returns an empty lease.
 func (m *Memory) Lease() Lease { return Lease{memory: m} }
 
-func (m *Memory) wakeLocked() {
-	if m.freed != nil {
-		close(m.freed)
-		m.freed = nil
+// serveLocked gives memory to the first waiters, as far as there is room.
+func (m *Memory) serveLocked() {
+	for len(m.queue) > 0 {
+		w := m.queue[0]
+		switch {
+		case w.lease.add(w.n, m.Max-int64(w.n)):
+		case !m.overdrawn && w.lease.add(w.n, m.Max):
+			m.overdrawn, w.lease.overdraws = true, true
+		default:
+			return
+		}
+		m.queue, m.served = slices.Delete(m.queue, 0, 1), time.Now()
+		close(w.granted)
 	}
 }
 
@@ -56,6 +78,7 @@ type Lease struct {
 	small     int
 	held      int64
 	overdraws bool
+	ticket    int64 // its place in the queue; 0 until the request has had to wait
 }
 
 // add takes n bytes if no more than mark are in use before.
@@ -91,38 +114,54 @@ func (l *Lease) Hold(n int) error {
 
 // Take waits for n bytes.
 func (l *Lease) Take(ctx context.Context, n int) error {
-	if l.add(n, l.memory.Max-int64(n)) {
+	m := l.memory
+	if (n <= Small-l.small || l.overdraws || m.waiters.Load() == 0) && l.add(n, m.Max-int64(n)) {
 		return nil
 	}
-	l.memory.waiters.Add(1)
-	defer l.memory.waiters.Add(-1)
-	timeout := time.After(patience)
-	for freed := l.takeOrQueue(n); freed != nil; freed = l.takeOrQueue(n) {
+	m.waiters.Add(1)
+	defer m.waiters.Add(-1)
+	w, began := l.enqueue(n), time.Now()
+	for left := patience; ; {
 		select {
-		case <-freed:
-		case <-timeout:
-			return ErrMemory
+		case <-w.granted:
+			return nil
+		case <-time.After(left):
 		case <-ctx.Done():
-			return ctx.Err()
+		}
+		if left = m.leaveUnlessMoving(w, ctx.Err() != nil || time.Since(began) >= longestWait); left <= 0 {
+			return cmp.Or(ctx.Err(), ErrMemory)
 		}
 	}
-	return nil
 }
 
-func (l *Lease) takeOrQueue(n int) <-chan struct{} {
-	m := l.memory
+func (l *Lease) enqueue(n int) *waiter {
+	m, w := l.memory, &waiter{l, n, make(chan struct{})}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	switch {
-	case l.add(n, m.Max-int64(n)):
-		return nil
-	case !m.overdrawn && l.add(n, m.Max):
-		m.overdrawn, l.overdraws = true, true
-		return nil
-	case m.freed == nil:
-		m.freed = make(chan struct{})
+	if l.ticket == 0 {
+		m.tickets++
+		l.ticket = m.tickets
 	}
-	return m.freed
+	at, _ := slices.BinarySearchFunc(m.queue, l.ticket, func(w *waiter, ticket int64) int { return cmp.Compare(w.lease.ticket, ticket) })
+	m.queue = slices.Insert(m.queue, at, w)
+	m.serveLocked()
+	return w
+}
+
+// leaveUnlessMoving returns how much longer w should wait. If that is 0, it has removed w from the queue.
+func (m *Memory) leaveUnlessMoving(w *waiter, must bool) time.Duration {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	at := slices.Index(m.queue, w)
+	if at < 0 { // it has just got its memory
+		return patience
+	}
+	if left := patience - time.Since(m.served); left > 0 && !must {
+		return left
+	}
+	m.queue = slices.Delete(m.queue, at, at+1)
+	m.serveLocked()
+	return 0
 }
 
 // Complete says that no Take follows, so another request may overdraw.
@@ -131,7 +170,7 @@ func (l *Lease) Complete() {
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		m.overdrawn, l.overdraws = false, false
-		m.wakeLocked()
+		m.serveLocked()
 	}
 }
 
@@ -139,12 +178,12 @@ func (l *Lease) Complete() {
 func (l *Lease) Release() {
 	l.Complete()
 	m, held := l.memory, l.held
-	if l.small, l.held = 0, 0; held == 0 {
+	if l.small, l.held, l.ticket = 0, 0, 0; held == 0 {
 		return
 	}
 	if m.used.Add(-held); m.waiters.Load() > 0 {
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		m.wakeLocked()
+		m.serveLocked()
 	}
 }
