@@ -73,6 +73,7 @@ func (d *Dir) checkDirectory() error {
 		switch _, ours := layout.ParseFile(e.Name()); {
 		case ours:
 			return nil
+		case strings.HasPrefix(e.Name(), layout.RemoteStateName): // a new log claims its store before it has a segment
 		case !strings.HasPrefix(e.Name(), ".") && e.Name() != "lost+found":
 			foreign = e.Name()
 		}

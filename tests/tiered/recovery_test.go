@@ -138,3 +138,14 @@ func TestAnEmptyFirstSegmentKeepsTheLogStart(t *testing.T) {
 		s.remote.RequireRestores(t, s.Log)
 	})
 }
+
+func TestANewLogOpensAfterACrashWhileItClaimsItsStore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for _, name := range []string{layout.RemoteStateName + ".tmp", layout.RemoteStateName} {
+			s := &simulated{t: t, disk: logtest.NewDisk(logtest.DiskOptions{}), remote: testkit.NewRemote(1), opts: testkit.Small}
+			require.NoError(t, s.disk.FS().MkdirAll("log", 0o755))
+			require.NoError(t, s.disk.WriteFile("log/"+name, []byte(`{"version":1,"histories":{}}`)))
+			s.open()
+		}
+	})
+}
