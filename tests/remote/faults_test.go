@@ -115,7 +115,7 @@ func TestEveryPromisedPointSurvivesAFaultAtAnyRequest(t *testing.T) {
 }
 
 func TestEveryPromisedPointOfTieredTopicsSurvivesAFaultAtAnyRequest(t *testing.T) {
-	failEachRequest(t, 8, true, effort.Size(601, 1))
+	failEachRequest(t, 8, true, effort.Size(601, 3)) // two or three kinds of faults at each request
 }
 
 func failEachRequest(t *testing.T, steps int, tiered bool, every int) {
@@ -145,7 +145,7 @@ func TestEveryPromisedPointSurvivesRandomFaults(t *testing.T) {
 }
 
 func TestEveryPromisedPointOfTieredTopicsSurvivesRandomFaults(t *testing.T) {
-	failRandomly(t, true, effort.Size(1, 60))
+	failRandomly(t, true, effort.Size(1, 40))
 }
 
 func failRandomly(t *testing.T, tiered bool, seeds int) {

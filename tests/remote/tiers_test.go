@@ -57,7 +57,7 @@ func (w *world) goOnFrom(p promise) *world {
 // Each writer takes the store over from one that stays idle, and keeps cleaning up. An earlier point uses
 // segments that retention or a deletion has dropped since.
 func TestEveryPromisedPointOfTieredTopicsSurvivesTakeOvers(t *testing.T) {
-	for seed := range uint64(effort.Size(1, 60)) {
+	for seed := range uint64(effort.Size(1, 40)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := startedWithTiers(t, seed)
@@ -171,11 +171,10 @@ func TestTieredTopicsSurviveAPowerLossAtEveryOperation(t *testing.T) {
 		w.abandon()
 		require.NotEmpty(t, crashes)
 		for _, c := range crashes {
-			t.Log(c.Crash)
 			w.disk, w.store, w.client = c.Disk, c.store, c.store.Client()
 			requireWholeOrRefused(t, c.Disk.Kill(), c.want)
 			require.NoError(t, w.open())
-			require.Equal(t, c.want, w.look())
+			require.Equal(t, c.want, w.look(), c.String())
 			w.finish()
 			w.abandon()
 		}

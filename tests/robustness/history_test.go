@@ -33,6 +33,8 @@ type troubled struct {
 	next   int
 	faulty bool // something was made to fail since the disk was last healed
 	said   []string
+
+	undecided bool // a removal has failed since the open, so the disk may have a later log start
 }
 
 // A log does what it promises through any history: what was durable is there, nothing
@@ -65,7 +67,11 @@ func runTroubled(t *testing.T, seed uint64, remote *testkit.Remote) {
 	}
 	if remote != nil {
 		h.opts.Tiered, h.opts.LocalRetentionBytes = true, 1+h.random.Int64N(2)*1000
-		t.Cleanup(h.abandon)
+		t.Cleanup(func() {
+			if h.abandon(); t.Failed() {
+				t.Log(strings.Join(h.said[max(0, len(h.said)-20):], "\n"))
+			}
+		})
 	}
 	h.mustOpen()
 	for range 60 {
@@ -94,7 +100,7 @@ func (h *troubled) stepOfTiers() {
 		testkit.Pass(testkit.RemoteWindow)
 		h.say("a window has passed")
 	case 2:
-		if !h.faulty {
+		if !h.faulty && !h.undecided {
 			testkit.RequireNeedsStore(h.t, h.log, h.opts.FS)
 			h.remote.RequireRestores(h.t, h.log)
 		}
@@ -195,7 +201,7 @@ func (h *troubled) open() bool {
 	}
 	l, err := seglog.Open("log", h.opts)
 	h.remote.Settle()
-	h.log = l
+	h.log, h.undecided = l, false
 	if err != nil {
 		h.say("open: %v", err)
 		h.requireClosed()
@@ -288,6 +294,7 @@ func (h *troubled) remove(what string, to int64, remove func() error) {
 	if err == nil { // else it may still be done, by the next open
 		done(h.log.Offsets().Start)
 	}
+	h.undecided = h.undecided || err != nil
 	h.say("%s below %d: %v", what, to, err)
 }
 
