@@ -43,6 +43,9 @@ const (
 	leastCost = 64 << 10
 	// unreadFor is how long a piece is protected from eviction while it waits for its reader.
 	unreadFor = 10 * time.Second
+	// abandonedAfter replaces unreadFor if the cache has no room for a reader, for the pieces that were
+	// read ahead or partly read. A reader for which there is still no room is woken after this time.
+	abandonedAfter = 100 * time.Millisecond
 	// The numbers of parallel downloads that a reader waits for, and that read ahead. The limits are
 	// separate, so that scans do not delay look-ups.
 	parallelDemands, parallelAhead = 64, 16
@@ -66,6 +69,7 @@ type Cache struct {
 	used     int64 // the cost of all pieces
 	inMemory int   // the number of ready pieces that are not in a file
 	serial   int64
+	refused  []func() // the Access.Wake of the readers for which there was no room
 }
 
 // object is the .log object or the indexes object of a segment.
@@ -91,7 +95,7 @@ type piece struct {
 	element *list.Element // in Cache.lru
 	pins    int           // readers that use the piece or wait for it
 	dropped bool
-	wake    func() // called when the download ends
+	wake    func() // called when the download ends; nil again once the piece was read
 	// run is how many bytes a scan has read in sequence when it reaches the end of the piece. continued
 	// says that the read-ahead after the piece has begun.
 	run       int64
@@ -224,6 +228,34 @@ func (c *Cache) unreadLocked() (cost int64) {
 		}
 	}
 	return cost
+}
+
+// admitLocked reports whether there is room for a download of a reader that does not wait. Such a reader
+// must find its bytes when it comes back. If there is no room, `wake` is called a little later.
+func (c *Cache) admitLocked(wake func()) bool {
+	excess := c.unreadLocked() - c.limitLocked()*3/4
+	for e := c.lru.Front(); e != nil && excess > 0; e = e.Next() {
+		p := e.Value.(*piece)
+		if _, unread := c.unread[p]; unread && p.wake == nil && time.Since(p.at) >= abandonedAfter {
+			delete(c.unread, p)
+			excess -= p.cost()
+		}
+	}
+	if excess <= 0 {
+		return true
+	}
+	if c.refused = append(c.refused, wake); len(c.refused) == 1 {
+		time.AfterFunc(abandonedAfter, func() {
+			c.mu.Lock()
+			refused := c.refused
+			c.refused = nil
+			c.mu.Unlock()
+			for _, wake := range refused {
+				wake()
+			}
+		})
+	}
+	return false
 }
 
 // startLocked adds a piece, and starts its download.

@@ -146,7 +146,7 @@ func (f *File) reserve(suffix string, position, need int64) (p *piece, ready boo
 	case p != nil && p.element != nil:
 		c.hits.Add(1)
 		c.lru.MoveToBack(p.element)
-		if p.pins, p.at = p.pins+1, time.Now(); suffix == IndexesSuffix {
+		if p.pins, p.at, p.wake = p.pins+1, time.Now(), nil; suffix == IndexesSuffix {
 			delete(c.unread, p)
 		}
 		return p, true, nil
@@ -164,8 +164,7 @@ func (f *File) reserve(suffix string, position, need int64) (p *piece, ready boo
 		p = nil
 	}
 	if p == nil {
-		// A reader that does not wait must find its bytes when it comes back, so they must fit.
-		if f.access.Wake != nil && c.unreadLocked() > c.limitLocked()*3/4 {
+		if f.access.Wake != nil && !c.admitLocked(f.access.Wake) {
 			return nil, false, ErrPending
 		}
 		from, to := f.request(suffix, position, need)

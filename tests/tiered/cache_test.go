@@ -96,6 +96,43 @@ func TestManyConsumersShareASmallCache(t *testing.T) {
 	})
 }
 
+// The consumer leaves half-read pieces and read-ahead behind, and relies on Notify alone.
+func TestAConsumerThatSeeksDoesNotWaitForWhatItHasAbandoned(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := simstore.New()
+		opts := tieredOptions(store.Client(), 64<<20)
+		opts.Remote.CacheBytes = 4 << 20
+		l := testkit.OpenLog(t, t.TempDir(), opts)
+		for range 16 {
+			testkit.AppendEach(t, l, seglog.Record{Value: make([]byte, 600_000)})
+		}
+		testkit.Roll(t, l)
+		require.Greater(t, fill(t, l, 1), 2*opts.Remote.CacheBytes)
+		ready := make(chan struct{}, 1)
+		l.Notify(ready)
+		store.Latency = 20 * time.Millisecond
+		for offset := int64(14); offset >= 0; offset -= 2 {
+			deadline := time.After(time.Second) // on the bubble's clock
+			for {
+				res, err := l.Read(offset, 1_190_000, &seglog.ReadOptions{NoWait: true})
+				require.NoError(t, err)
+				if !res.Pending {
+					require.Greater(t, res.NextOffset, offset)
+					break
+				}
+				select {
+				case <-ready:
+				case <-deadline:
+					require.FailNow(t, "no records", "at offset %d", offset)
+				}
+			}
+			synctest.Wait()
+			require.LessOrEqual(t, cacheSize(t, l.Dir()), opts.Remote.CacheBytes)
+		}
+		testkit.CloseLog(t, l)
+	})
+}
+
 func TestRemoteRecordsAreReadableWhenTheCacheCannotBeWritten(t *testing.T) {
 	w := newTwins(t, 1, 20_000)
 	w.write(100, 2_000)
