@@ -338,8 +338,9 @@ func (c *Cache) dropLocked(files []string, p *piece) []string {
 	return files
 }
 
-// unpin ends a use of p. If `broken` is true, it also drops p.
-func (c *Cache) unpin(p *piece, broken bool) {
+// unpin ends a use of p. If `broken` is true, it also drops p. A reader that does not wait must not
+// evict, because it may yet have to protect p for its next attempt.
+func (c *Cache) unpin(p *piece, broken, evict bool) {
 	c.mu.Lock()
 	if broken {
 		c.dropLocked(nil, p)
@@ -350,7 +351,7 @@ func (c *Cache) unpin(p *piece, broken bool) {
 	if last {
 		c.remove([]string{p.name})
 	}
-	if over {
+	if over && evict {
 		c.evict()
 	}
 }

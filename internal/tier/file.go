@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/seglog/seglog/internal/trace"
@@ -56,6 +57,8 @@ type File struct {
 	// failed is the error of a download that the reader has waited for. A scanner ignores an error when
 	// it looks ahead, and must not wait a second time for the same range.
 	failed error
+	// used has the pieces that a reader which does not wait has read. Its next attempt needs them again.
+	used []*piece
 }
 
 // File returns the .log object of s, which is a segment of the list.
@@ -116,7 +119,7 @@ func (f *File) use(suffix string, position, need int64, read func(*piece, io.Rea
 		} else {
 			err = errors.Join(read(p, file), file.Close())
 		}
-		if f.cache.unpin(p, err != nil); err == nil {
+		if f.cache.unpin(p, err != nil, f.access.Wake == nil); err == nil {
 			return nil
 		} else if !again {
 			return unavailable(fmt.Errorf("read the cache: %w", err))
@@ -131,7 +134,7 @@ func (f *File) pin(suffix string, position, need int64) (*piece, error) {
 		return p, err
 	}
 	if f.failed = f.wait(p); f.failed != nil {
-		f.cache.unpin(p, false)
+		f.cache.unpin(p, false, true)
 		return nil, f.failed
 	}
 	return p, nil
@@ -148,6 +151,9 @@ func (f *File) reserve(suffix string, position, need int64) (p *piece, ready boo
 		c.lru.MoveToBack(p.element)
 		if p.pins, p.at, p.wake = p.pins+1, time.Now(), nil; suffix == IndexesSuffix {
 			delete(c.unread, p)
+		}
+		if f.access.Wake != nil && !slices.Contains(f.used, p) {
+			f.used = append(f.used, p)
 		}
 		return p, true, nil
 	case need <= 0:
@@ -174,6 +180,11 @@ func (f *File) reserve(suffix string, position, need int64) (p *piece, ready boo
 	}
 	if f.access.Wake != nil {
 		p.wake, c.unread[p] = f.access.Wake, struct{}{}
+		for _, used := range f.used {
+			if !used.dropped {
+				c.unread[used] = struct{}{}
+			}
+		}
 		return nil, false, ErrPending
 	}
 	p.pins++

@@ -166,3 +166,28 @@ func TestPackingDelaysTieringOnlyWithinTheLocalLimits(t *testing.T) {
 	require.NoError(t, l.Offload(t.Context()))
 	require.Equal(t, 3, l.Tiers().OffloadedSegments)
 }
+
+func TestAReadThatDoesNotWaitMayNeedMoreThanTheCacheHolds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := simstore.New()
+		store.Latency = 20 * time.Millisecond
+		opts := tieredOptions(store.Client(), 8<<20)
+		opts.Remote.CacheBytes = 1 << 20
+		l := testkit.OpenLog(t, t.TempDir(), opts)
+		for range 4 {
+			testkit.AppendEach(t, l, seglog.Record{Value: make([]byte, 600_000)})
+		}
+		seal(t, l, 2, 10)
+		require.NoError(t, l.Offload(t.Context()))
+		ready := make(chan struct{}, 1)
+		l.Notify(ready)
+		for offset, began := int64(1), time.Now(); offset < 5; {
+			require.Less(t, time.Since(began), time.Minute, "offset %d, in simulated time", offset)
+			res, err := l.Read(offset, 1<<20, &seglog.ReadOptions{NoWait: true})
+			require.NoError(t, err)
+			if offset = res.NextOffset; res.Pending {
+				<-ready
+			}
+		}
+	})
+}
