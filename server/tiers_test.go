@@ -175,7 +175,7 @@ func TestALostObjectIsLoggedByNameButNotWithoutEnd(t *testing.T) {
 	for range 300 {
 		is(t, 2, s.fetch(patient(fetchRequest(1))).ErrorCode)
 	}
-	require.InDelta(t, 100, len(s.log.with(key)), 10)
+	require.InDelta(t, 5, len(s.log.with(key)), 4) // a repeat is logged every 30 seconds
 	is(t, 2, firstOffset(t, s.fetch(patient(fetchRequest(2)))))
 }
 
