@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
-	"strings"
 	"time"
 
 	"github.com/seglog/seglog/internal/layout"
@@ -82,16 +80,8 @@ func (d *Dir) ScrubStats() ScrubStats { return ScrubStats(d.scrubber.Stats()) }
 func (d *Dir) describeDamage(found scrub.Damage) SegmentDamage {
 	return SegmentDamage{
 		Topic: found.Topic, Partition: found.N, BaseOffset: found.Offset, Problem: found.Problem, Found: found.Found,
-		Command: repairCommand(d.file(found.Partition.String())),
+		Command: scrub.RepairCommand(d.file(found.Partition.String())),
 	}
-}
-
-// repairCommand quotes the path for a shell if necessary.
-func repairCommand(path string) string {
-	if plain, _ := regexp.MatchString(`^[\pL\pN_@%+=:,./\\~-]+$`, path); !plain {
-		path = "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
-	}
-	return "logtool repair " + path + " --yes"
 }
 
 func (d *Dir) newScrubber() *scrub.Scrubber {

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/seglog/seglog/internal/waiting"
@@ -25,6 +27,14 @@ type Damage struct {
 }
 
 func (d Damage) place() place { return place{d.Partition, d.Offset} }
+
+// RepairCommand returns the command line that repairs a partition. It quotes the path for a shell if necessary.
+func RepairCommand(path string) string {
+	if plain, _ := regexp.MatchString(`^[\pL\pN_@%+=:,./\\~-]+$`, path); !plain {
+		path = "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
+	}
+	return "logtool repair " + path + " --yes"
+}
 
 type finding struct {
 	Damage

@@ -10,7 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/cmd/logtool/internal/typed"
+	"github.com/seglog/seglog/internal/scrub"
 )
 
 var (
@@ -90,7 +90,7 @@ func (s *watched) failedPartitions() (errs []error) {
 		}
 		switch {
 		case errors.Is(p.Err, seglog.ErrCorrupt):
-			errs = append(errs, fmt.Errorf("%s: %w; run: logtool repair %s --yes", p.Name, p.Err, typed.ShellWord(filepath.Join(s.dir.Path(), p.Name))))
+			errs = append(errs, fmt.Errorf("%s: %w; run: %s", p.Name, p.Err, scrub.RepairCommand(filepath.Join(s.dir.Path(), p.Name))))
 		case p.Err != nil:
 			errs = append(errs, fmt.Errorf("%s: %w", p.Name, p.Err))
 		}
