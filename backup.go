@@ -60,6 +60,32 @@ func (d *Dir) Backup(ctx context.Context, target string) (BackupResult, error) {
 	return backupInto(ctx, target, d.opts.ReadOnly, backup.Config{FS: d.opts.FS, Source: d.path, Directory: true}, newDirSource(d, backup.OnceOpen))
 }
 
+// BackupTo is like the function [BackupTo] for a Dir that is open for writing. Appends and reads continue,
+// and the point has all partitions as they were at one moment. Offloaded segments are downloaded, as in
+// Backup. The store must not be that of DirOptions.Remote. BackupTo ignores opts.FS.
+func (d *Dir) BackupTo(ctx context.Context, store remote.Store, opts BackupOptions) (res BackupResult, err error) {
+	err = d.untilClose(ctx, func(ctx context.Context) error {
+		switch own := d.opts.Remote.Store; {
+		case opts.Window < 0:
+			return &OptionError{Field: "Window", Value: opts.Window.String(), Want: "0 or above"}
+		case own != nil && own.String() == store.String():
+			return errors.New("the directory already ships to this store; a single backup needs another store")
+		}
+		if err := refuseStoreInside(d.opts.FS, d.path, store, "store"); err != nil {
+			return err
+		}
+		res, err = backupOnce(ctx, backup.Config{
+			Store: store, FS: d.opts.FS, Source: d.path, Directory: true, Mode: backup.OnceOpen,
+			Window: cmp.Or(opts.Window, defaultRemoteWindow), Timeout: opts.Timeout, Progress: opts.Progress,
+		}, newDirSource(d, backup.OnceOpen))
+		return err
+	})
+	if err != nil {
+		return res, fmt.Errorf("back up %s to %s: %w", d.path, store, err)
+	}
+	return res, nil
+}
+
 // backupInto replaces the backup in the directory target.
 func backupInto(ctx context.Context, target string, readOnly bool, c backup.Config, live backup.Live) (res BackupResult, err error) {
 	defer func() {

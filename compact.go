@@ -29,6 +29,10 @@ type CompactOptions struct {
 	// Now is the time against which tombstone expiry and compaction lags are measured. The zero value
 	// means the current time.
 	Now time.Time
+	// MinLag, DeleteRetention and SegmentBytes, if above 0, replace the log's MinCompactionLag,
+	// DeleteRetention and SegmentBytes in this call.
+	MinLag, DeleteRetention time.Duration
+	SegmentBytes            int64
 }
 
 // CompactProgress says how far a compaction is.
@@ -91,6 +95,7 @@ func (l *Log) compact(ctx context.Context, c *compaction.Cleaner, opts CompactOp
 		return CompactResult{}, fmt.Errorf("compact: %w: the log has remote segments; see Options.RemoteDeleteOnDisable", ErrOffloaded)
 	}
 	o := rewrite.CompactOptions{DryRun: opts.DryRun, Full: opts.Full, MapBytes: opts.MapBytes, BytesPerSecond: opts.BytesPerSecond, Now: opts.Now}
+	o.MinLag, o.DeleteRetention, o.SegmentBytes = opts.MinLag, opts.DeleteRetention, opts.SegmentBytes
 	if opts.Progress != nil {
 		o.Progress = func(p rewrite.CompactProgress) { opts.Progress(CompactProgress(p)) }
 	}

@@ -42,7 +42,8 @@ import (
 //     [Dir.KeepSynced],
 //     [Dir.Close].
 //   - Find damage: [Dir.Scrub], [Dir.Damage], [Dir.ScrubStats].
-//   - Back up: [Dir.Backup], [Dir.Ship], [Dir.RemoteStats].
+//   - Repair one partition: [Dir.Repair], [Dir.Reindex].
+//   - Back up: [Dir.Backup], [Dir.BackupTo], [Dir.Ship], [Dir.RemoteStats].
 type Dir struct {
 	path string
 	opts DirOptions // resolved

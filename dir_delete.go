@@ -51,7 +51,7 @@ func (d *Dir) delete(topic string, numbers []int32) error {
 	defer d.working.Done()
 	d.reserve.Release()
 	for _, p := range parts {
-		p.mu.Lock()
+		p.lockOnline()
 		defer p.mu.Unlock()
 		if p.gone {
 			return ErrNoPartition

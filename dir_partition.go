@@ -41,7 +41,12 @@ type partition struct {
 	log  atomic.Pointer[Log] // the most recently opened log; written under mu
 	gone bool                // deleted, or its creation failed; guarded by mu
 
-	// setAside holds the reason why the log cannot be opened, or nil. It is written under mu.
+	// online is not nil while a repair keeps the log closed, and is closed at the end of the repair. It is
+	// guarded by mu.
+	online chan struct{}
+
+	// setAside holds the reason why the log cannot be opened, or nil. It is written under mu, or by
+	// the repair that has taken the partition offline.
 	setAside atomic.Pointer[setAside]
 
 	// The fields `given` and highWatermark hold the checkpointed values from when the Dir was opened.
@@ -91,7 +96,7 @@ func (d *Dir) newPartition(tp topicPartition) *partition {
 // Partition returns the log of a partition, or ErrNoPartition. The first call opens the log, and
 // later calls return the same *Log. You can keep using the log until the Dir is closed.
 //
-// A damaged log is set aside: every call returns the same error until you open the Dir again. After
+// A damaged log is set aside: every call returns the same error until you call Repair. After
 // any other error, the next call tries to open the log again. To recover a log that returns
 // ErrFailed, close the log and call Partition again.
 func (d *Dir) Partition(topic string, n int32) (*Log, error) {
@@ -137,6 +142,9 @@ func (p *partition) open() (*Log, error) {
 func (p *partition) openLocked(opts Options) (*Log, error) {
 	if l := p.log.Load(); l != nil && !l.closed() {
 		return l, nil
+	}
+	if p.online != nil {
+		return nil, ErrOffline
 	}
 	if aside := p.setAside.Load(); aside != nil && isDamage(aside.err) && !opts.ReadOnly {
 		return nil, aside.err

@@ -29,6 +29,9 @@ var (
 	ErrTruncated = errors.New("log was truncated below the read position")
 	// ErrClosed: the log was closed.
 	ErrClosed = errors.New("log is closed")
+	// ErrOffline: Dir.Repair or Dir.Reindex has closed the partition for a while, so try again. The error
+	// also matches ErrClosed.
+	ErrOffline = fmt.Errorf("%w for a repair", ErrClosed)
 	// ErrReadOnly: the log was opened with Options.ReadOnly.
 	ErrReadOnly = errors.New("log is read-only")
 	// ErrFailed: an earlier write or sync failed and left the state of the files unknown. Reads still

@@ -26,6 +26,10 @@ func newForRepair(dir string, fsys vfs.FS, indexInterval int) (*closedLog, error
 	if indexInterval < 0 || indexInterval > math.MaxInt32 {
 		return nil, &fault.OptionError{Field: "IndexIntervalBytes", Value: fmt.Sprint(indexInterval), Want: fmt.Sprint("1 to ", math.MaxInt32)}
 	}
+	hosted, ok := fsys.(logfiles.Hosted)
+	if ok {
+		fsys = hosted.FS
+	}
 	dir, err := vfs.Abs(fsys, dir)
 	if err != nil {
 		return nil, err
@@ -34,6 +38,7 @@ func newForRepair(dir string, fsys vfs.FS, indexInterval int) (*closedLog, error
 		fsys = vfs.OS
 	}
 	files := logfiles.New(fsys, logfiles.Located(fsys, dir), false)
+	files.Host = hosted.Host
 	files.SegmentOptions = func() segment.Options {
 		return segment.Options{
 			FS: fsys, AheadBytes: aheadBytes, IndexMaxBytes: logfiles.DefaultIndexBytes,
@@ -59,7 +64,7 @@ func (l *closedLog) lockAndList(change bool) (logfiles.Segments, error) {
 		return found, logfiles.NotALog(entries)
 	}
 	if !change {
-		if l.LockedElsewhere() {
+		if l.Host == nil && l.LockedElsewhere() {
 			return found, &vfs.LockError{Name: filepath.Join(l.Path, layout.LockFileName)}
 		}
 		return found.WithoutBegun(l.FS, l.Path), l.ReadState()

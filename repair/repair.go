@@ -162,7 +162,7 @@ func (r *repairing) run(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
-	r.findings = findings{ctx: ctx, log: l, dir: found, mine: r.opts.Apply, jobs: r.opts.Jobs, onProgress: r.opts.Progress}
+	r.findings = findings{ctx: ctx, log: l, dir: found, mine: r.opts.Apply || l.Host != nil, jobs: r.opts.Jobs, onProgress: r.opts.Progress}
 	if err := r.checkLog(); err != nil {
 		return err
 	}

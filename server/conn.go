@@ -65,7 +65,11 @@ func newConn(s *Server, socket net.Conn, e *endpoint, ip netip.Addr) *conn {
 	c := &conn{Server: s, endpoint: e, socket: socket, raw: raw, in: bufio.NewReader(socket), peerHost: peer.host}
 	c.advertised = address{cmp.Or(advertised.host, local.host), cmp.Or(advertised.port, local.port)}
 	c.arrived = c.advertised == local && net.ParseIP(local.host).IsLoopback()
-	c.may = auth.NewSession((*auth.Config)(&s.opts.Security), ip, e.SASL, c.denied)
+	security := (*auth.Config)(&s.opts.Security)
+	if e.Trusted {
+		security = &auth.Config{}
+	}
+	c.may = auth.NewSession(security, ip, e.SASL, c.denied)
 	c.loginBy = time.Now().Add(s.opts.Limits.LoginTimeout)
 	c.lease, c.kept = s.usage.memory.Lease(), s.usage.sessions.Lease()
 	c.ctx, c.cancel = context.WithCancel(s.running)

@@ -31,6 +31,9 @@ type ListenerOptions struct {
 	TLS *tls.Config
 	// SASL makes clients log in with a password of Security.Users.
 	SASL bool
+	// Trusted gives every client all rights, whatever Security says. It is for a listener that is not on
+	// the network and checks its clients itself, such as a Unix socket that only you may use.
+	Trusted bool
 }
 
 // TLSFiles are paths of PEM files. New connections use changed files within a second. While
@@ -79,6 +82,8 @@ func (o ListenerOptions) endpoint(addr net.Addr, server Options) (e *endpoint, e
 	switch files := o.TLSFiles != (TLSFiles{}); {
 	case o.Advertise != "" && (!ok || net.ParseIP(advertised.host).IsUnspecified()):
 		return nil, &seglog.OptionError{Field: "Advertise", Value: strconv.Quote(o.Advertise), Want: "a host:port that clients can connect to"}
+	case o.Trusted && (o.SASL || addr.Network() != "unix"):
+		return nil, errors.New("a trusted listener must be a Unix socket without SASL")
 	case o.SASL && server.Security.Users == nil:
 		return nil, errors.New("SASL needs users (--users or Security.Users)")
 	case files && o.TLS != nil:

@@ -103,7 +103,7 @@ func isAny(err error, targets ...error) bool {
 // isFatal reports whether neither waiting nor a new transaction helps.
 func isFatal(err error) bool {
 	if isAny(err, ErrNotAvailable, ErrConcurrent) {
-		return isAny(err, seglog.ErrClosed, seglog.ErrFailed, seglog.ErrCorrupt, seglog.ErrTakenOver, errUnusable, errElsewhere)
+		return !errors.Is(err, seglog.ErrOffline) && isAny(err, seglog.ErrClosed, seglog.ErrFailed, seglog.ErrCorrupt, seglog.ErrTakenOver, errUnusable, errElsewhere)
 	}
 	return isAny(err, ErrFenced, ErrUnknownProducer, ErrInvalidState, ErrInvalidTimeout, ErrInvalidID, ErrTooManyIDs)
 }

@@ -27,7 +27,7 @@ func (w *Rewriter) resetFirstDirty(start int64) error {
 
 // chooseLocked computes the cleanable range. If the argument `ready` is set, the range is also capped
 // at the recovery point; see Rewriter.prepare. The caller holds the log's lock.
-func (w *Rewriter) chooseLocked(now time.Time, ready bool) (compaction.Choice, error) {
+func (w *Rewriter) chooseLocked(policy compaction.Policy, now time.Time, ready bool) (compaction.Choice, error) {
 	stable, err := w.log.Stable()
 	if err != nil {
 		return compaction.Choice{}, err
@@ -50,21 +50,21 @@ func (w *Rewriter) chooseLocked(now time.Time, ready bool) (compaction.Choice, e
 		if s == set.Active {
 			break
 		}
-		e, err := w.extentOf(s, set.After(s.Base()).Base() > firstDirty)
+		e, err := w.extentOf(s, policy, set.After(s.Base()).Base() > firstDirty)
 		if err != nil {
 			return compaction.Choice{}, err
 		}
 		b.Sealed = append(b.Sealed, e)
 	}
-	return compaction.Choose(b, firstDirty, w.log.Settings().Policy, now.UnixMilli()), nil
+	return compaction.Choose(b, firstDirty, policy, now.UnixMilli()), nil
 }
 
 // extentOf describes a segment for compaction.Choose. It reads timestamps only for a dirty segment,
-// and only if a compaction lag is configured.
-func (w *Rewriter) extentOf(s *segment.Segment, dirty bool) (compaction.Extent, error) {
+// and only if the policy has a compaction lag.
+func (w *Rewriter) extentOf(s *segment.Segment, policy compaction.Policy, dirty bool) (compaction.Extent, error) {
 	size, err := s.Size()
 	e := compaction.Extent{Base: s.Base(), Size: size, Largest: record.NoTimestamp, First: record.NoTimestamp}
-	if o := w.log.Settings(); err != nil || !dirty || o.MinLag <= 0 && o.MaxLag <= 0 {
+	if err != nil || !dirty || policy.MinLag <= 0 && policy.MaxLag <= 0 {
 		return e, err
 	}
 	if err := w.log.Acquire(s); err != nil {
@@ -98,7 +98,7 @@ func withTimes(e compaction.Extent, s *segment.Segment) (compaction.Extent, erro
 func (w *Rewriter) choose(now time.Time, reset bool) (compaction.Choice, error) {
 	w.log.Lock()
 	defer w.log.Unlock()
-	choice, err := w.chooseLocked(now, false)
+	choice, err := w.chooseLocked(w.log.Settings().Policy, now, false)
 	if err == nil && reset && choice.Reset {
 		err = w.resetFirstDirty(choice.FirstDirty)
 	}
@@ -137,7 +137,7 @@ func (w *Rewriter) SealIfDue(now time.Time) {
 	if err != nil {
 		return
 	}
-	active, err := w.extentOf(w.log.Look().Set.Active, true)
+	active, err := w.extentOf(w.log.Look().Set.Active, w.log.Settings().Policy, true)
 	w.mu.Lock()
 	stuck := w.paused > 0 || w.uncleanable != nil
 	w.mu.Unlock()

@@ -1,9 +1,11 @@
 package rewrite
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/seglog/seglog/compaction"
@@ -64,6 +66,15 @@ func (w *Rewriter) Compactions() int64 {
 	return w.succeeded
 }
 
+// settings returns the log's settings, with those that the caller has replaced.
+func (c *compactRun) settings() Settings {
+	s := c.log.Settings()
+	s.MinLag = cmp.Or(max(0, c.opts.MinLag), s.MinLag)
+	s.DeleteRetention = cmp.Or(max(0, c.opts.DeleteRetention), s.DeleteRetention)
+	s.SegmentBytes = cmp.Or(min(max(0, c.opts.SegmentBytes), math.MaxInt32), s.SegmentBytes)
+	return s
+}
+
 func (c *compactRun) reportProgress(p compaction.Progress) {
 	if c.opts.Progress != nil {
 		c.opts.Progress(CompactProgress{Pass: c.res.Passes, Rewriting: p.Rewriting, Done: p.Done, Total: p.Total})
@@ -94,7 +105,7 @@ func (c *compactRun) passes(ctx context.Context) error {
 		c.res.FirstDirty = d.FirstDirty
 		if d.FirstDirty >= d.FirstUncleanable {
 			if c.res.Passes > 0 {
-				c.noteCleaned(c.opts.Now, expired)
+				c.noteCleaned(c.opts.Now.Add(c.settings().DeleteRetention), expired)
 			}
 			return nil
 		}
@@ -111,7 +122,7 @@ func (c *compactRun) round(full bool) (compaction.Choice, error) {
 	c.log.Lock()
 	defer c.log.Unlock()
 	c.generation = c.log.Look().Generation
-	d, err := c.chooseLocked(c.opts.Now, !c.opts.DryRun)
+	d, err := c.chooseLocked(c.settings().Policy, c.opts.Now, !c.opts.DryRun)
 	if err != nil {
 		return d, err
 	}
@@ -139,6 +150,8 @@ func (c *compactRun) pass(ctx context.Context, d compaction.Choice) error {
 		return err
 	}
 	r.FirstDirty, r.FirstUncleanable, r.Now = d.FirstDirty, d.FirstUncleanable, c.opts.Now
+	o := c.settings()
+	r.SegmentBytes, r.DeleteRetention = o.SegmentBytes, o.DeleteRetention
 	res, err := c.cleaner.Clean(ctx, r, func(g compaction.Group) error { return c.replace(ctx, g) })
 	c.add(res)
 	if err != nil || c.opts.DryRun {

@@ -17,6 +17,9 @@ type (
 		BytesPerSecond int64
 		Progress       func(CompactProgress)
 		Now            time.Time
+
+		MinLag, DeleteRetention time.Duration
+		SegmentBytes            int64
 	}
 	CompactProgress struct {
 		Pass        int

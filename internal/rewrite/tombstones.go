@@ -22,11 +22,11 @@ type tombstones struct {
 // noteCleaned is called after a compaction, which may have set new delete horizons. It schedules a
 // scan for the time at which those horizons expire, so no scan is needed if the log is compacted
 // again before then.
-func (w *Rewriter) noteCleaned(now time.Time, swept int64) {
+func (w *Rewriter) noteCleaned(horizon time.Time, swept int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	t := &w.tombstones
-	*t = tombstones{lookAt: now.Add(w.log.Settings().DeleteRetention).UnixMilli(), swept: max(t.swept, swept)}
+	*t = tombstones{lookAt: horizon.UnixMilli(), swept: max(t.swept, swept)}
 }
 
 // expiredHorizon returns the latest delete horizon of the log if that horizon has passed and has not

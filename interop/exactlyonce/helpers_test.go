@@ -78,12 +78,12 @@ func stored(t *testing.T, path, topic string, isolation seglog.Isolation) (value
 	return values
 }
 
-// copyDir leaves out the offset and time indexes, which are large and get rebuilt.
+// copyDir leaves out the offset and time indexes, which are large and get rebuilt, and the server's socket.
 func copyDir(t *testing.T, from string) string {
 	to := t.TempDir()
 	require.NoError(t, fs.WalkDir(os.DirFS(from), ".", func(name string, e fs.DirEntry, err error) error {
 		switch {
-		case err != nil || strings.HasSuffix(name, ".index") || strings.HasSuffix(name, ".timeindex"):
+		case err != nil || e.Type() == fs.ModeSocket || strings.HasSuffix(name, ".index") || strings.HasSuffix(name, ".timeindex"):
 			return err
 		case e.IsDir():
 			return os.MkdirAll(filepath.Join(to, name), 0o755)

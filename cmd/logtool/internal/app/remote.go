@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -28,6 +29,7 @@ type Stores struct {
 	ctx       context.Context
 	remoteURL string
 	views     []*storefs.View
+	shownAs   *strings.Replacer
 	needed    atomic.Pointer[seglog.NeedsStoreError] // see storefs.Absent
 }
 
@@ -100,8 +102,14 @@ func (a *App) Shown(text string) string {
 	for _, v := range a.views {
 		text = v.Restore(text)
 	}
+	if a.shownAs != nil {
+		text = a.shownAs.Replace(text)
+	}
 	return text
 }
+
+// ShowAs makes Shown replace texts: each pair of arguments has a text and what the user wrote for it.
+func (a *App) ShowAs(pairs ...string) { a.shownAs = strings.NewReplacer(pairs...) }
 
 // ReadRemote returns the options with which a log, or a log directory, reads its offloaded segments.
 // If the user has named no store, the log still opens, and only such reads fail.

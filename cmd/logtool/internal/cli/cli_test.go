@@ -94,6 +94,7 @@ func TestScript(t *testing.T) {
 			"makelog":   scriptMakelog,
 			"hold":      scriptHold,
 			"holddir":   scriptHoldDir,
+			"serve":     scriptServe,
 			"remember":  scriptRemember,
 			"unchanged": scriptUnchanged,
 			"protect":   scriptProtect,

@@ -79,7 +79,7 @@ func newRoot(a *app.App) *cobra.Command {
 	root := &cobra.Command{
 		Use:     "logtool",
 		Short:   "Inspect and repair commit logs in Kafka's format, or serve them as a broker",
-		Long:    "Inspect and repair commit logs in Kafka's format, or serve them as a broker.\n\n" + logdir.PathsHelp + "\n\n" + logdir.URLHelp + "\n\n" + logdir.BrokerHelp + "\n\n" + app.ValuesHelp,
+		Long:    "Inspect and repair commit logs in Kafka's format, or serve them as a broker.\n\n" + logdir.PathsHelp + "\n\n" + logdir.HeldHelp + "\n\n" + logdir.URLHelp + "\n\n" + logdir.BrokerHelp + "\n\n" + app.ValuesHelp,
 		Example: "  logtool demo\n  logtool serve data\n  logtool ls orders-0",
 		Args:    app.NoCommand,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -93,7 +93,7 @@ func CheckPaths(a *app.App, cmd *cobra.Command, args []string) (err error) {
 			}
 		}
 	}
-	return nil
+	return throughServer(a, cmd, args)
 }
 
 // IsURL reports whether an argument is a URL, and not the path of an existing file.

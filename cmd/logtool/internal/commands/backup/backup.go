@@ -12,6 +12,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/control"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/layout"
@@ -23,10 +24,11 @@ func newBackupCommand(a *app.App) *cobra.Command {
 	opts := backupOptions{app: a}
 	cmd := &cobra.Command{
 		Use:   "backup DIR URL",
-		Short: "copy a closed log directory to a store",
+		Short: "copy a log directory to a store",
 		Long: `Copy a log directory to a store, with its topics, settings, groups and transactions. It may
-be the directory of a Kafka broker. The server or broker must be stopped, and no file in DIR
-changes. To back up a running server, use "logtool serve --remote".
+be the directory of a Kafka broker. That broker must be stopped, but "logtool serve" may be
+running: the backup then has all partitions as they were at one moment. No file in DIR
+changes. To back up continuously, use "logtool serve --remote".
 
 The store must be empty, or hold earlier backups of this directory. Each run adds one point
 that can be restored, and uploads only what the store lacks. So an interrupted backup
@@ -77,9 +79,16 @@ func (o *backupOptions) run(ctx context.Context, dir, url string) error {
 	progress := o.app.Progress("backing up")
 	o.FS, o.Progress = o.app.FS, progress.Update
 	res, err := seglog.BackupTo(ctx, dir, store, o.BackupOptions)
+	var lock *vfs.LockError
+	if errors.As(err, &lock) {
+		if server, refused := control.Find(dir); refused != nil {
+			return refused
+		} else if server != nil {
+			res, err = server.BackupTo(ctx, store, o.BackupOptions)
+		}
+	}
 	progress.Clear()
 
-	var lock *vfs.LockError
 	switch {
 	case err == nil:
 		return o.print(dir, store, res)

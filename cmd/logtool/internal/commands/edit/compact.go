@@ -12,6 +12,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/control"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/internal/layout"
 )
@@ -105,14 +106,7 @@ func (o *compactOptions) one(ctx context.Context, s *logdir.Selection, t logdir.
 	if err := o.CheckEnd(t); err != nil {
 		return err
 	}
-	log, err := o.open(s, t)
-	if err != nil {
-		return err
-	}
-	res, err := o.compact(ctx, log, t.Path)
-	if err = errors.Join(err, log.Close()); err == nil && !o.DryRun && t.Implicit {
-		err = o.removeMarked(t.Path)
-	}
+	res, err := o.compact(ctx, s, t)
 	if err != nil {
 		return err
 	}
@@ -157,20 +151,28 @@ func (o *compactOptions) removeMarked(dir string) error {
 	return nil
 }
 
-func (o *compactOptions) compact(ctx context.Context, log *seglog.Log, dir string) (seglog.CompactResult, error) {
-	progress := o.app.Progress("compacting " + dir)
-	defer progress.Clear()
-	return log.Compact(ctx, &seglog.CompactOptions{
+// compact compacts one log, through the server if one holds it.
+func (o *compactOptions) compact(ctx context.Context, s *logdir.Selection, t logdir.Target) (res seglog.CompactResult, err error) {
+	opts := seglog.CompactOptions{
 		DryRun: o.DryRun, Full: o.full, MapBytes: o.mapBytes, BytesPerSecond: o.rate, Now: o.app.Now(),
-		Progress: func(p seglog.CompactProgress) {
-			// Building the key map and rewriting each read about the same number of bytes.
-			done, total := p.Done, 2*p.Total
-			if p.Rewriting {
-				done += p.Total
-			}
-			progress.Update(done, total)
-		},
-	})
+		MinLag: o.minLag, DeleteRetention: o.deleteRetention, SegmentBytes: o.segmentBytes,
+	}
+	progress := o.app.Progress("compacting " + t.Path)
+	defer progress.Clear()
+	if server, err := o.ServerOf(t); err != nil {
+		return res, err
+	} else if server != nil {
+		return server.Compact(ctx, t.Dir, opts, progress.Update)
+	}
+	log, err := o.open(s, t)
+	if err != nil {
+		return res, err
+	}
+	res, err = control.Compact(ctx, log, opts, progress.Update)
+	if err = errors.Join(err, log.Close()); err == nil && !o.DryRun && t.Implicit {
+		err = o.removeMarked(t.Path)
+	}
+	return res, err
 }
 
 // open opens the log for writing, or read-only in a dry run.

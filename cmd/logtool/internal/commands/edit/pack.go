@@ -11,6 +11,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/control"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/record"
 )
@@ -78,29 +79,41 @@ func (o *packOptions) one(ctx context.Context, t logdir.Target, partition string
 	if err := o.CheckEnd(t); err != nil {
 		return err
 	}
+	res, err := o.pack(ctx, t)
+	if err == nil || len(res.Segments) > 0 {
+		o.app.LogHeading(partition)
+		if o.app.Out.JSON() {
+			err = errors.Join(err, o.emit(res.PackResult, partition))
+		} else {
+			err = errors.Join(err, o.print(res.PackResult), o.printSkipped(res))
+		}
+	}
+	return err
+}
+
+// pack packs one log, through the server if one holds it.
+func (o *packOptions) pack(ctx context.Context, t logdir.Target) (res control.Packed, err error) {
+	codec, _ := record.ParseCodec(o.codec.Value) // "topic" parses as None, which selects the log's codec
+	progress := o.app.Progress("packing " + t.Path)
+	defer progress.Clear()
+	how := seglog.PackOptions{
+		DryRun: o.DryRun, Active: o.active, Compression: codec, BatchBytes: int(min(o.batchBytes, math.MaxInt32)),
+		BytesPerSecond: o.rate, Progress: progress.Update,
+	}
+	if server, err := o.ServerOf(t); err != nil {
+		return res, err
+	} else if server != nil {
+		return server.Pack(ctx, t.Dir, how)
+	}
 	opts := t.Settings().Options
 	opts.ReadOnly, opts.RefuseCut, opts.Pack = o.DryRun, true, false
 	opts.ProducerIDExpiration = math.MaxInt64 // the owner's expiration setting is unknown here
 	log, err := openExisting(o.app, t.Path, opts)
 	if err != nil {
-		return err
+		return res, err
 	}
-	codec, _ := record.ParseCodec(o.codec.Value) // "topic" parses as None, which selects the log's codec
-	progress := o.app.Progress("packing " + t.Path)
-	res, err := log.Pack(ctx, &seglog.PackOptions{
-		DryRun: o.DryRun, Active: o.active, Compression: codec, BatchBytes: int(min(o.batchBytes, math.MaxInt32)),
-		BytesPerSecond: o.rate, Progress: progress.Update,
-	})
-	progress.Clear()
-	if err == nil || len(res.Segments) > 0 {
-		o.app.LogHeading(partition)
-		if o.app.Out.JSON() {
-			err = errors.Join(err, o.emit(res, partition))
-		} else {
-			err = errors.Join(err, o.print(res), o.printSkipped(res, log))
-		}
-	}
-	return errors.Join(err, log.Close())
+	res, err = control.Pack(ctx, log, how)
+	return res, errors.Join(err, log.Close())
 }
 
 func (o *packOptions) emit(r seglog.PackResult, partition string) error {
@@ -137,10 +150,9 @@ func (o *packOptions) print(r seglog.PackResult) error {
 }
 
 // printSkipped prints what was not packed, and why.
-func (o *packOptions) printSkipped(r seglog.PackResult, log *seglog.Log) error {
-	out, end := o.app.Out, log.Offsets().End
-	stable, err := log.LastStableOffset()
-	if err == nil && r.WaitingBytes > 0 {
+func (o *packOptions) printSkipped(r control.Packed) (err error) {
+	out, end, stable := o.app.Out, r.End, r.LastStable
+	if r.WaitingBytes > 0 {
 		err = out.Linef("skipped %s of batches that producers may still retry", out.Size(r.WaitingBytes))
 	}
 	switch {

@@ -14,6 +14,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/offsets"
+	"github.com/seglog/seglog/cmd/logtool/internal/control"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/internal/logfiles"
 	"github.com/seglog/seglog/internal/retention"
@@ -97,7 +98,7 @@ func (o *trimOptions) run(ctx context.Context, args []string) error {
 	for _, plan := range plans {
 		done := plan
 		if !o.DryRun {
-			done, err = o.trim(plan)
+			done, err = o.trim(ctx, plan)
 		}
 		if err == nil {
 			total.segments = append(total.segments, done.local().segments...)
@@ -282,8 +283,10 @@ func (o *trimOptions) ask(ctx context.Context, plans []trimmed) error {
 }
 
 // trim carries out a plan, and returns what was done.
-func (o *trimOptions) trim(plan trimmed) (trimmed, error) {
-	done, err := o.openAndDelete(plan)
+func (o *trimOptions) trim(ctx context.Context, plan trimmed) (trimmed, error) {
+	n := len(plan.segments)
+	deleted, err := o.delete(ctx, plan.Target, control.Trim{Start: plan.start, Active: n > plan.removed && plan.segments[n-1].Active})
+	done := trimmed{Target: plan.Target, segments: slices.Concat(plan.segments[:plan.removed], deleted.Segments), start: deleted.Start}
 	if errors.Is(err, seglog.ErrNoSpace) && plan.removed > 0 && plan.removed == len(plan.segments) && !o.before.IsSet() {
 		o.app.WarnOnce("the disk is still full: free more space before you start a writer")
 		return plan, nil
@@ -291,23 +294,19 @@ func (o *trimOptions) trim(plan trimmed) (trimmed, error) {
 	return done, err
 }
 
-func (o *trimOptions) openAndDelete(plan trimmed) (trimmed, error) {
-	log, err := o.app.OpenToWrite(plan.Path, seglog.Options{RefuseCut: true})
+// delete deletes the records, through the server if one holds the log.
+func (o *trimOptions) delete(ctx context.Context, t logdir.Target, trim control.Trim) (control.Trimmed, error) {
+	if server, err := t.Server(); err != nil {
+		return control.Trimmed{}, err
+	} else if server != nil {
+		return server.Trim(ctx, t.Dir, trim)
+	}
+	log, err := o.app.OpenToWrite(t.Path, seglog.Options{RefuseCut: true})
 	if err != nil {
-		return trimmed{}, err
+		return control.Trimmed{}, err
 	}
-	before, err := log.Segments()
-	if err == nil {
-		err = deleteSegments(log, plan)
-	}
-	after, failed := log.Segments()
-	done := trimmed{Target: plan.Target, segments: slices.Clone(plan.segments[:plan.removed]), start: log.Offsets().Start}
-	for _, s := range before {
-		if len(after) > 0 && s.BaseOffset < after[0].BaseOffset {
-			done.segments = append(done.segments, s)
-		}
-	}
-	return done, errors.Join(err, failed, log.Close())
+	done, err := trim.Apply(log)
+	return done, errors.Join(err, log.Close())
 }
 
 func (o *trimOptions) print(t trimmed, partition string) error {
@@ -425,22 +424,6 @@ func (o *trimOptions) mayFree(t logdir.Target) bool {
 	return true
 }
 
-// deleteSegments deletes what the user has confirmed, and no record that was appended since. It
-// frees the sealed segments first, since the roll that replaces the active one needs a little space.
-func deleteSegments(log *seglog.Log, plan trimmed) error {
-	err := log.DeleteBefore(plan.start)
-	if n := len(plan.segments); err != nil || n == plan.removed || !plan.segments[n-1].Active {
-		return err
-	}
-	if err := log.DeleteBefore(plan.start); err != nil { // a second call waits for the removal
-		return err
-	}
-	if _, err := log.Roll(); err != nil {
-		return err
-	}
-	return log.DeleteBefore(plan.start)
-}
-
 // spaceToOpen is enough for the state files and indexes that opening a log may have to create.
 const spaceToOpen = 1 << 20
 
@@ -451,6 +434,9 @@ func (o *trimOptions) freeFullDisks(plans []trimmed) error {
 		free, err := o.app.FS.FreeSpace(plan.Path)
 		// The list of remote segments must change before the files do, and only the library does that.
 		if o.DryRun || len(plan.segments) == 0 || o.app.IsTiered(plan.Path) || err != nil || free >= spaceToOpen {
+			continue
+		}
+		if plan.Home != nil && plan.Home.IsServed() { // the server has the log open already
 			continue
 		}
 		// After ENOSPC the next log may still free space, and trim tries this one again.

@@ -58,19 +58,33 @@ func (o *reindexOptions) run(ctx context.Context, args []string, one bool) error
 	}
 	err = s.Visit(ctx, func(t logdir.Target) error {
 		o.partition = s.Label(t)
-		return o.reindex(ctx, t.Path, one)
+		return o.reindex(ctx, t, one)
 	})
 	return cmp.Or(err, s.Failure("could not be fully reindexed"))
 }
 
-func (o *reindexOptions) reindex(ctx context.Context, dir string, one bool) error {
+func (o *reindexOptions) reindex(ctx context.Context, t logdir.Target, one bool) error {
+	dir := t.Path
+	server, err := t.Server()
+	if err != nil {
+		return err
+	}
+	if server != nil && t.Implicit && t.Internal() && len(o.topics) == 0 {
+		o.app.WarnOnce("%s is skipped, because the running server cannot take it offline", t.Topic)
+		return nil
+	}
 	o.app.Verbosef("reindexing %s", dir)
 	progress := o.app.Progress("reindexing")
 	opts := seglog.ReindexOptions{DryRun: o.DryRun, Progress: progress.Update}
 	if one {
 		opts.Only = []int64{o.only}
 	}
-	report, err := seglog.Reindex(ctx, dir, opts)
+	var report seglog.ReindexReport
+	if server != nil {
+		report, err = server.Reindex(ctx, t.Dir, opts)
+	} else {
+		report, err = seglog.Reindex(ctx, dir, opts)
+	}
 	progress.Clear()
 	if errors.Is(err, seglog.ErrOption) {
 		return app.Hint(app.NotFoundf("%s has no segment with base offset %d", dir, o.only), "logtool ls "+dir)

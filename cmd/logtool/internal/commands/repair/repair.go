@@ -28,7 +28,10 @@ files named after the segment, the position and a hash. Indexes that disagree wi
 log are rebuilt. The command is safe to interrupt and to run again.
 
 A batch whose only fault is its length field is kept. If the end of the log is lost, an
-empty batch covers the lost offsets, so that consumers can reach the log end offset.`,
+empty batch covers the lost offsets, so that consumers can reach the log end offset.
+
+If "logtool serve" holds the directory, the server does the work. It takes a damaged
+partition offline meanwhile, also without --yes. All other partitions stay available.`,
 		Example:           "  logtool repair orders-0\n  logtool repair /var/lib/kafka/data --topic orders --yes",
 		GroupID:           app.GroupCheck,
 		Args:              app.SomeArgs("DIR"),
@@ -58,7 +61,7 @@ func (o *repairOptions) run(ctx context.Context, args []string) error {
 	o.DryRun = !o.apply
 	s, err := logdir.SelectWhole(o.app, args, o.topics)
 	if err == nil {
-		if len(o.topics) == 0 {
+		if len(o.topics) == 0 && !slices.ContainsFunc(s.Dirs, (*logdir.Dir).IsServed) {
 			s.Logs = s.WithMetadata()
 		}
 		err = o.Allow(s.Logs)
@@ -93,6 +96,13 @@ func (o *repairOptions) repair(ctx context.Context, t logdir.Target, lookFirst b
 	progress := o.app.Progress("checking " + t.Name())
 	defer progress.Clear()
 	metadata := t.Topic == brokermeta.MetadataTopic
+	if server, err := t.Server(); err != nil {
+		return seglog.RepairReport{}, err
+	} else if server != nil && metadata {
+		return seglog.RepairReport{}, fmt.Errorf("%s can be repaired only while the server is stopped", t.Name())
+	} else if server != nil { // the server always looks first
+		return server.Repair(ctx, t.Dir, seglog.RepairOptions{Apply: o.apply, Progress: progress.Update})
+	}
 	if lookFirst || metadata || o.DryRun {
 		plan, err := seglog.Repair(ctx, t.Path, seglog.RepairOptions{Progress: progress.Update})
 		if err == nil && metadata && losesRecords(plan) {

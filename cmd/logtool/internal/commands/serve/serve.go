@@ -190,6 +190,7 @@ func (s *serve) serve(ctx context.Context, config server.Config, sockets []net.L
 	for i, socket := range sockets {
 		go func() { ended <- srv.ServeListener(socket, config.Listeners[i].ListenerOptions) }()
 	}
+	stopCommands := s.takeCommands(dir, srv, config)
 	watcher.Serving(dir, srv)
 	recovered := logStart(log, dir, began, found)
 	s.announce(dir.Path(), sockets, config.Listeners)
@@ -203,6 +204,7 @@ func (s *serve) serve(ctx context.Context, config server.Config, sockets []net.L
 		logStop(log, stopping, err)
 	}
 	watcher.Stopping()
+	stopCommands()
 	return errors.Join(err, shutDown(log, srv, stopPatience))
 }
 

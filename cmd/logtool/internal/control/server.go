@@ -1,0 +1,214 @@
+package control
+
+import (
+	"context"
+	"encoding/gob"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/waiting"
+)
+
+const (
+	// progressEvery is the time between two progress updates.
+	progressEvery = 100 * time.Millisecond
+	// lastWords is how long a stopping server waits for a caller to take its result.
+	lastWords = time.Second
+	// acceptPause follows a failed accept, such as one without a free descriptor.
+	acceptPause = 100 * time.Millisecond
+)
+
+var errStopping = errors.New("the server is stopping")
+
+// Options are the settings of a Server.
+type Options struct {
+	Logger *slog.Logger
+	// MapBytes is the memory for a compaction whose caller names none.
+	MapBytes int64
+}
+
+// Server answers on the socket of a log directory.
+type Server struct {
+	dir    *seglog.Dir
+	opts   Options
+	socket net.Listener
+	kafka  chan net.Conn
+	stores sync.Map // by the ID of a storeRequest, the channel that takes its connection
+
+	running context.Context
+	stop    context.CancelCauseFunc
+	serving sync.WaitGroup
+}
+
+// Listen creates the socket in dir, which is open for writing, and answers requests until Close. It returns
+// errors.ErrUnsupported on a system that cannot restrict who connects to a socket.
+func Listen(dir *seglog.Dir, opts Options) (*Server, error) {
+	// This process holds the directory's lock, so a socket that exists is that of a killed server.
+	path := filepath.Join(dir.Path(), layout.SocketName)
+	if info, err := os.Lstat(path); err == nil && info.Mode().Type() == os.ModeSocket {
+		_ = os.Remove(path) // listen reports a socket that stays
+	}
+	socket, err := listen(dir.Path())
+	if err != nil {
+		return nil, err
+	}
+	s := &Server{dir: dir, opts: opts, socket: socket, kafka: make(chan net.Conn)}
+	s.running, s.stop = waiting.WithStop(context.Background())
+	s.serving.Go(s.accept)
+	return s, nil
+}
+
+// Close removes the socket, cancels the running requests and waits for them. Call it before you close the
+// directory.
+func (s *Server) Close() {
+	s.stop(errStopping)
+	s.socket.Close()
+	_ = os.Remove(filepath.Join(s.dir.Path(), layout.SocketName)) // the next server removes it
+	s.serving.Wait()
+}
+
+func (s *Server) accept() {
+	for s.running.Err() == nil {
+		conn, err := s.socket.Accept()
+		if err != nil {
+			_ = waiting.Sleep(s.running, acceptPause)
+			continue
+		}
+		s.serving.Go(func() {
+			if !s.serve(conn) {
+				conn.Close()
+			}
+		})
+	}
+}
+
+// serve answers a connection, and reports whether it has handed the connection on.
+func (s *Server) serve(conn net.Conn) (handedOn bool) {
+	defer context.AfterFunc(s.running, func() {
+		conn.SetReadDeadline(time.Now())
+		conn.SetWriteDeadline(time.Now().Add(lastWords))
+	})()
+	line, err := readLine(conn)
+	if err != nil {
+		return false
+	}
+	words := strings.Fields(line)
+	if len(words) < 3 || words[0] != magic || words[1] != version {
+		fmt.Fprintf(conn, "the server speaks version %s of the protocol; use the logtool that runs the server\n", version)
+		return false
+	}
+	switch words[2] {
+	case kindWork:
+		fmt.Fprintln(conn, accepted)
+		s.work(conn)
+	case kindKafka:
+		fmt.Fprintln(conn, accepted)
+		select {
+		case s.kafka <- conn:
+			return true
+		case <-s.running.Done():
+		}
+	case kindStore:
+		if taker, ok := s.stores.LoadAndDelete(words[len(words)-1]); ok {
+			fmt.Fprintln(conn, accepted)
+			taker.(chan net.Conn) <- conn
+			return true
+		}
+		fmt.Fprintln(conn, "the request has ended")
+	default:
+		fmt.Fprintln(conn, "the server does not know this kind of connection")
+	}
+	return false
+}
+
+// call is a request that the server works on. The work never waits for the caller, except for the answers of
+// its store. So a suspended caller keeps no partition offline.
+type call struct {
+	*Server
+	progress atomic.Pointer[[2]int64]
+	requests chan *storeRequest
+}
+
+func (c *call) setProgress(done, total int64) { c.progress.Store(&[2]int64{done, total}) }
+
+func (s *Server) work(conn net.Conn) {
+	var r request
+	if err := gob.NewDecoder(conn).Decode(&r); err != nil {
+		return
+	}
+	ctx, cancel := context.WithCancel(s.running)
+	defer cancel()
+	go func() {
+		_, _ = io.Copy(io.Discard, conn) // it ends when the caller cancels or dies
+		cancel()
+	}()
+	log := s.opts.Logger.With("command", r.command())
+	if r.Backup == nil {
+		log = log.With("topic", r.Topic, "partition", r.Partition)
+	}
+	log.Info("running a command for logtool")
+	c, ended := &call{Server: s, requests: make(chan *storeRequest)}, make(chan *result, 1)
+	go func() {
+		res, err := c.do(ctx, &r)
+		if err != nil && s.running.Err() != nil {
+			err = errStopping
+		}
+		if res.Err = toWire(err); err != nil {
+			log.Warn("a command for logtool failed", "cause", err)
+		}
+		ended <- &res
+	}()
+	tick := time.NewTicker(progressEvery)
+	defer tick.Stop()
+	for out := gob.NewEncoder(conn); ; {
+		var u update
+		select {
+		case <-tick.C:
+			u.Progress = c.progress.Swap(nil)
+		case u.Store = <-c.requests:
+		case u.Result = <-ended:
+		}
+		if u != (update{}) && out.Encode(u) != nil {
+			cancel()
+		}
+		if u.Result != nil {
+			return
+		}
+	}
+}
+
+// Kafka returns the listener for the connections that speak Kafka's protocol.
+func (s *Server) Kafka() net.Listener {
+	l := kafkaListener{server: s}
+	l.open, l.close = context.WithCancel(context.Background())
+	return l
+}
+
+type kafkaListener struct {
+	server *Server
+	open   context.Context
+	close  context.CancelFunc
+}
+
+func (l kafkaListener) Accept() (net.Conn, error) {
+	select {
+	case conn := <-l.server.kafka:
+		return conn, nil
+	case <-l.open.Done():
+		return nil, net.ErrClosed
+	}
+}
+
+func (l kafkaListener) Close() error   { l.close(); return nil }
+func (l kafkaListener) Addr() net.Addr { return l.server.socket.Addr() }

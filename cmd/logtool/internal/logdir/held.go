@@ -1,0 +1,98 @@
+package logdir
+
+import (
+	"fmt"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/control"
+	"github.com/seglog/seglog/cmd/logtool/internal/kafka"
+)
+
+// HeldHelp is the paragraph of the help that explains changes to a directory that a server holds.
+const HeldHelp = `If "logtool serve" holds a log directory, the commands that change the directory work
+through that server. Run them as the server's user, or as root.`
+
+// throughServer replaces the first argument with a kafka:// URL, if the command changes a directory that a
+// server holds, and can do that through Kafka's protocol. A dry run only reads the files.
+func throughServer(a *app.App, cmd *cobra.Command, args []string) error {
+	if !TakesBrokers(cmd) || len(args) == 0 || kafka.IsURL(args[0]) || !changes(cmd) {
+		return nil
+	}
+	dir, path := args[0], ""
+	family := cmd.Parent().Name()
+	if paths, _ := expand(a, dir); len(paths) == 1 && family != "topics" { // the command reports an error
+		dir = paths[0]
+	}
+	switch t := TargetAt(a, dir); {
+	case At(a, dir) != nil:
+	case t.Home != nil && family == "offsets":
+		dir = t.Home.Path
+	case t.Home != nil && family != "topics":
+		dir, path = t.Home.Path, fmt.Sprintf("/%s/%d", t.Topic, t.Partition)
+	default:
+		dir, path = filepath.Dir(filepath.Clean(dir)), "/"+filepath.Base(dir)
+	}
+	server, err := control.Find(dir)
+	if server == nil {
+		return err
+	}
+	for flag := range strings.FieldsSeq(cmd.Annotations[reachesBrokersKey]) {
+		if cmd.Flags().Changed(flag) && !needlessOnServer[flag] {
+			return app.UsageErrorf("--%s does not apply while a server holds %s", flag, dir)
+		}
+	}
+	url := Through(a, "server.invalid", server.DialKafka) // no host has that name
+	if path == "" {
+		a.ShowAs(url, dir)
+	} else {
+		a.ShowAs(url+path, args[0], url, dir)
+	}
+	args[0] = url + path
+	return nil
+}
+
+// needlessOnServer has the flags for checks and stores that a running server has settled at its start.
+var needlessOnServer = map[string]bool{"force": true, "metadata-dir": true, "remote": true, "all-replicas-stopped": true}
+
+// changes reports whether this run of a command may change its directory.
+func changes(cmd *cobra.Command) bool {
+	isSet := func(name string) bool {
+		set, _ := cmd.Flags().GetBool(name) // a flag that the command lacks is not set
+		return set
+	}
+	switch {
+	case isSet("dry-run"):
+		return false
+	case cmd.Flag("execute") != nil: // without a confirmation it only shows the change
+		return isSet("execute") || isSet("yes")
+	case cmd.Flag("abort") != nil:
+		return cmd.Flag("abort").Changed
+	}
+	return cmd.Flag("yes") != nil || cmd.Flag("force") != nil
+}
+
+// IsServed reports whether "logtool serve" holds the directory.
+func (d *Dir) IsServed() bool {
+	server, err := control.Find(d.Path)
+	return server != nil || err != nil
+}
+
+// ServerOf is like Target.Server, but returns nil in a dry run, which only reads the files.
+func (g *Guard) ServerOf(t Target) (*control.Client, error) {
+	if g.DryRun {
+		return nil, nil
+	}
+	return t.Server()
+}
+
+// Server returns a client of the "logtool serve" that holds the log's directory, or nil if there is none.
+func (t Target) Server() (*control.Client, error) {
+	if t.Home == nil {
+		return nil, nil
+	}
+	return control.Find(t.Home.Path)
+}

@@ -1,0 +1,184 @@
+package seglog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/seglog/seglog/internal/brokermeta"
+	"github.com/seglog/seglog/internal/logfiles"
+	"github.com/seglog/seglog/internal/waiting"
+)
+
+// Repair is like the function [Repair] for a partition of an open Dir, also one that was set aside. It
+// ignores opts.FS.
+//
+// Repair first verifies the partition while it stays in use. Only if that finds a fault does Repair take
+// the partition offline, also for a dry run. It closes the log, so the *Log that you hold returns ErrClosed
+// from then on. Until Repair returns, Partition returns ErrOffline, and DeletePartition waits. The other
+// partitions are not affected. Repair then opens the log again, also after an error.
+//
+// Repair does not take a partition of __consumer_offsets or __transaction_state offline, because a
+// coordinator keeps their content in memory. Close the Dir to repair those.
+func (d *Dir) Repair(ctx context.Context, topic string, n int32, opts RepairOptions) (report RepairReport, err error) {
+	err = d.workOn(ctx, topicPartition{topic, n}, func(ctx context.Context, p *partition) error {
+		var sound bool
+		if report, sound = p.verifyInUse(ctx, opts); sound {
+			return nil
+		}
+		return p.whileOffline(ctx, opts.Apply, func(fsys FS) (err error) {
+			opts.FS = fsys
+			report, err = Repair(ctx, p.path, opts)
+			return err
+		})
+	})
+	return report, err
+}
+
+// Reindex is like the function [Reindex] for a partition of an open Dir. It ignores opts.FS, and always
+// takes the partition offline, as [Dir.Repair] describes.
+func (d *Dir) Reindex(ctx context.Context, topic string, n int32, opts ReindexOptions) (report ReindexReport, err error) {
+	err = d.workOn(ctx, topicPartition{topic, n}, func(ctx context.Context, p *partition) error {
+		return p.whileOffline(ctx, !opts.DryRun, func(fsys FS) (err error) {
+			opts.FS = fsys
+			report, err = Reindex(ctx, p.path, opts)
+			return err
+		})
+	})
+	return report, err
+}
+
+// workOn calls work with a partition, and with a context that Close ends.
+func (d *Dir) workOn(ctx context.Context, tp topicPartition, work func(context.Context, *partition) error) error {
+	p, err := d.partition(tp)
+	if err != nil {
+		return fmt.Errorf("partition %.300s-%d: %w", tp.topic, tp.partition, err)
+	}
+	return d.untilClose(ctx, func(ctx context.Context) error { return work(ctx, p) })
+}
+
+// untilClose calls work with a context that Close ends. Close waits for work.
+func (d *Dir) untilClose(ctx context.Context, work func(context.Context) error) error {
+	if d.opts.ReadOnly {
+		return ErrReadOnly
+	}
+	if err := d.begin(); err != nil {
+		return err
+	}
+	defer d.working.Done()
+	ctx, cancel := waiting.WithStop(ctx)
+	defer cancel(nil)
+	defer context.AfterFunc(d.running, func() { cancel(ErrClosed) })()
+	return work(ctx)
+}
+
+func (p *partition) hasCoordinator() bool {
+	return p.topic == brokermeta.OffsetsTopic || p.topic == brokermeta.TransactionsTopic
+}
+
+// verifyInUse reports whether the partition needs no repair. If so, it returns the report of such a repair.
+func (p *partition) verifyInUse(ctx context.Context, opts RepairOptions) (report RepairReport, sound bool) {
+	l, err := p.open()
+	if err != nil || l.mayMaintain() != nil {
+		return report, false
+	}
+	for _, damage := range p.dir.Damage() { // only the next open removes a segment from that list
+		if damage.Topic == p.topic && damage.Partition == p.partition {
+			return report, false
+		}
+	}
+	found, err := Verify(ctx, p.path, VerifyOptions{FS: p.dir.opts.FS, Jobs: opts.Jobs, Progress: opts.Progress, FailFast: true})
+	if err != nil || found.Damage > 0 || found.Warnings > 0 && !p.hasCoordinator() {
+		return report, false
+	}
+	return RepairReport{Batches: found.Batches, Records: found.Records, End: l.end.Load()}, true
+}
+
+// whileOffline closes the log, calls work, and opens the log again. The function `work` gets the file
+// system through which package repair accepts the Dir's lock as its own.
+func (p *partition) whileOffline(ctx context.Context, changes bool, work func(FS) error) (err error) {
+	if err := waiting.Err(ctx); err != nil {
+		return err
+	}
+	if p.hasCoordinator() {
+		return fmt.Errorf("%s cannot be taken offline, because a coordinator keeps its content in memory: stop the server, or close the directory, first", p.topicPartition)
+	}
+	l, err := p.takeOffline()
+	if err != nil {
+		return fmt.Errorf("partition %s: %w", p.topicPartition, err)
+	}
+	defer func() {
+		if failed := p.bringOnline(); err == nil && failed != nil && changes {
+			err = fmt.Errorf("partition %s does not open: %w", p.topicPartition, failed)
+		}
+	}()
+	if err := p.shipClosed(ctx, l); err != nil {
+		return err
+	}
+	// From here on shipments skip the partition, and those that have captured its files start again.
+	p.setAside.Store(&setAside{ErrOffline, time.Now()})
+	p.setPhase(phaseLive)
+	if l != nil {
+		l.publish(func(v *view) { v.truncate(l.end.Load()) })
+	}
+	return work(logfiles.Hosted{FS: p.dir.opts.FS, Host: p})
+}
+
+// takeOffline closes the log and returns it. It returns nil if the log was never opened.
+func (p *partition) takeOffline() (*Log, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch {
+	case p.gone:
+		return nil, ErrNoPartition
+	case p.online != nil:
+		return nil, ErrOffline
+	}
+	p.online = make(chan struct{})
+	p.setPhase(phaseDeleting) // a shipment now accepts the closed log, and does not open it again
+	p.dir.logger().Warn("partition taken offline for a repair", "topic", p.topic, "partition", p.partition)
+	l := p.log.Load()
+	if l != nil {
+		_ = l.close() // the repair and the next open treat a failed close as a crash
+	}
+	return l, nil
+}
+
+// shipClosed waits until the remote store has the end of the closed log. Otherwise later points could have
+// the commit of a transaction without its records in this partition. If the store does not answer, only
+// RemoteOptions.Sync makes that an error.
+func (p *partition) shipClosed(ctx context.Context, l *Log) error {
+	d := p.dir
+	if d.remote.Shipper == nil || l == nil || p.setAside.Load() != nil || !l.hasUnshipped() {
+		return nil
+	}
+	limited, cancel := context.WithTimeout(ctx, d.opts.Remote.Timeout)
+	defer cancel()
+	if err := d.Ship(limited); err != nil && d.opts.Remote.Sync && ctx.Err() == nil {
+		return fmt.Errorf("%s cannot be taken offline: %w", p.topicPartition, errors.Join(ErrNotShipped, err))
+	}
+	return waiting.Err(ctx)
+}
+
+func (p *partition) bringOnline() error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	defer p.setPhase(phaseLive)
+	close(p.online)
+	p.online, p.brokerClosed = nil, false
+	if _, err := p.openLocked(p.dir.TopicOptions(p.topic)); err != nil {
+		return err
+	}
+	p.dir.logger().Warn("partition is online again", "topic", p.topic, "partition", p.partition)
+	return nil
+}
+
+// lockOnline takes p.mu as soon as the partition is not offline.
+func (p *partition) lockOnline() {
+	for p.mu.Lock(); p.online != nil; p.mu.Lock() {
+		online := p.online
+		p.mu.Unlock()
+		<-online
+	}
+}

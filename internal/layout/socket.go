@@ -1,0 +1,4 @@
+package layout
+
+// SocketName is the Unix socket in a log directory on which "logtool serve" takes commands.
+const SocketName = "seglog.sock"
