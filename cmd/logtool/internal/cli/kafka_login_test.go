@@ -93,6 +93,7 @@ func TestTheFilesOfOtherClientsAreUnderstood(t *testing.T) {
 		java + stores + "ssl.truststore.location=$JKS\n":      "trust.jks is a JKS store, but only PEM is supported",
 		java + stores + "ssl.keystore.location=$P12\n":        "trust.p12 is a PKCS12 store",
 		java + stores + "sasl.mechanism=GSSAPI\n":             `"GSSAPI" is not supported`,
+		strings.Replace(java, "pass ", `\upass `, 1):          "line 3: want four hex digits",
 		java + "security.protocol=TLS\n":                      "security.protocol",
 		strings.Replace(java, "' ;", " ;", 1):                 "sasl.jaas.config: want",
 		strings.Replace(java, "plain.Plain", "x.Krb5", 1):     "Krb5LoginModule is not supported",
@@ -101,7 +102,7 @@ func TestTheFilesOfOtherClientsAreUnderstood(t *testing.T) {
 		got := run(t, "topics", "list", secure, "--client-config", write("client.properties", places.Replace(text)))
 		assert.Equal(t, reason == "", got.status == 0, "%s\n%s", text, got.stderr)
 		assert.Contains(t, got.stderr, reason, text)
-		assert.NotContains(t, got.stderr, `"word"`)
+		assert.NotContains(t, got.stderr, `"word`)
 	}
 
 	password := write("password", brokerscript.Password+"\r\n")

@@ -291,10 +291,10 @@ func (c *Client) retry(ctx context.Context, attempt func(context.Context) error)
 			return ctx.Err()
 		case limited.Err() != nil || isTimeout(err) && failed == nil:
 			return c.giveUp(last)
-		case failed != nil && !isAnswer(err) && !failed.reached:
+		case failed != nil && isBroken(err) && !failed.reached:
 			c.lost = unreachable{fmt.Errorf("cannot connect to %s, which %s advertises: %w", failed.address, c.URL, failed.err)}
 			return c.lost
-		case failed != nil && !isAnswer(err):
+		case failed != nil && isBroken(err):
 			err = fmt.Errorf("lost the connection to %s: %w", failed.address, failed.err)
 		case !passing(err):
 			return err

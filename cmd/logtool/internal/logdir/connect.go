@@ -17,6 +17,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/kafka"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/brokermeta"
+	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/layout"
 )
 
@@ -142,7 +143,9 @@ func security(a *app.App) (s kafka.Security, err error) {
 		if !ok {
 			props, err = ParseServerProperties(text)
 		}
-		if err == nil {
+		if bad := (*checkpoint.CorruptError)(nil); errors.As(err, &bad) { // its text may have the password
+			err = fmt.Errorf("line %d: want %s", bad.Line, bad.Expected)
+		} else if err == nil {
 			s, err = kafka.SecurityOf(props)
 		}
 		if err != nil {
