@@ -34,6 +34,8 @@ type BrokerOptions struct {
 	Classpath string
 	// SASL adds a listener named SASL_PLAINTEXT. Config must give it mechanisms.
 	SASL bool
+	// Keystore, a PEM file with a key and its certificate, adds a listener named SASL_SSL. It needs SASL.
+	Keystore string
 	// Features are levels other than the defaults, such as "share.version=0".
 	Features []string
 }
@@ -44,6 +46,7 @@ type BrokerOptions struct {
 type Broker struct {
 	Addr     string // host:port of the client listener
 	SASLAddr string // with BrokerOptions.SASL
+	TLSAddr  string // with BrokerOptions.Keystore
 	LogDir   string // the log directory: one folder per partition
 
 	tb         testing.TB
@@ -91,12 +94,17 @@ func StartKafka(tb testing.TB, opts BrokerOptions) *Broker {
 
 func (b *Broker) writeProperties(opts BrokerOptions) {
 	b.tb.Helper()
-	client, sasl, controller := freePorts(b.tb)
+	addrs := freeAddresses(b.tb, 4)
+	client, sasl, secure, controller := addrs[0], addrs[1], addrs[2], addrs[3]
 	b.Addr = client
 	listeners := "PLAINTEXT://" + client
 	if opts.SASL {
 		b.SASLAddr = sasl
 		listeners += ",SASL_PLAINTEXT://" + sasl
+	}
+	if opts.Keystore != "" {
+		b.TLSAddr = secure
+		listeners += ",SASL_SSL://" + secure
 	}
 	config := map[string]string{
 		"process.roles":                     "broker,controller",
@@ -135,6 +143,11 @@ func (b *Broker) writeProperties(opts BrokerOptions) {
 	if opts.SASL {
 		config["listener.security.protocol.map"] = "PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT"
 	}
+	if opts.Keystore != "" {
+		config["listener.security.protocol.map"] += ",SASL_SSL:SASL_SSL"
+		config["listener.name.sasl_ssl.ssl.keystore.type"] = "PEM"
+		config["listener.name.sasl_ssl.ssl.keystore.location"] = filepath.ToSlash(opts.Keystore)
+	}
 	maps.Copy(config, opts.Config)
 	var text strings.Builder
 	for _, key := range slices.Sorted(maps.Keys(config)) {
@@ -145,13 +158,8 @@ func (b *Broker) writeProperties(opts BrokerOptions) {
 	}
 }
 
-// freePorts returns three loopback addresses nobody listens on. Another process
+// freeAddresses returns loopback addresses nobody listens on. Another process
 // may take one before Kafka does; the start then fails and says so.
-func freePorts(tb testing.TB) (string, string, string) {
-	addrs := freeAddresses(tb, 3)
-	return addrs[0], addrs[1], addrs[2]
-}
-
 func freeAddresses(tb testing.TB, n int) []string {
 	tb.Helper()
 	addrs := make([]string, n)

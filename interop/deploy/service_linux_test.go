@@ -59,11 +59,15 @@ func TestContainerFile(t *testing.T) {
 	out, err := build.CombinedOutput()
 	require.NoError(t, err, "%s", out)
 
+	binary, err := os.Stat(root + "/logtool")
+	require.NoError(t, err)
+	require.Less(t, binary.Size(), int64(45_000_000), "the stripped binary must stay below 45 MB")
+
 	user, err := strconv.Atoi(find(t, `^USER ([1-9]\d*):`, file))
 	require.NoError(t, err)
 	var args []string
-	require.NoError(t, json.Unmarshal([]byte(find(t, `^CMD (.*)`, strings.ReplaceAll(file, "0.0.0.0:9092", "127.0.0.1:0"))), &args))
-	cmd := exec.Command(find(t, `^ENTRYPOINT \["(.*)"\]`, file), append(args, "--metrics", "127.0.0.1:0")...)
+	require.NoError(t, json.Unmarshal([]byte(find(t, `^CMD (.*)`, strings.NewReplacer("0.0.0.0:9092", "127.0.0.1:0", ":9404", ":0").Replace(file))), &args))
+	cmd := exec.Command(find(t, `^ENTRYPOINT \["(.*)"\]`, file), args...)
 	cmd.Dir, cmd.Env, cmd.SysProcAttr = "/", []string{}, &syscall.SysProcAttr{Chroot: root, Pdeathsig: syscall.SIGKILL}
 	owner := os.Getuid()
 	if attr := cmd.SysProcAttr; owner == 0 {
@@ -74,7 +78,16 @@ func TestContainerFile(t *testing.T) {
 		attr.UidMappings = []syscall.SysProcIDMap{{ContainerID: user, HostID: owner, Size: 1}}
 		attr.GidMappings = []syscall.SysProcIDMap{{ContainerID: user, HostID: os.Getgid(), Size: 1}}
 	}
-	useAndStop(t, interop.StartProcess(t, cmd))
+	p := interop.StartProcess(t, cmd)
+	said(t, p, `serving .* on (\S+)\n`)
+	require.Contains(t, find(t, `^CMD (.*)`, file), `"--metrics", "127.0.0.1:9404"`)
+	require.NoError(t, json.Unmarshal([]byte(find(t, `^HEALTHCHECK .*CMD (.*)`, strings.ReplaceAll(file, "127.0.0.1:9404", said(t, p, metricsLine)))), &args))
+	check := exec.Command(args[0], args[1:]...)
+	check.Dir, check.Env, check.SysProcAttr = cmd.Dir, cmd.Env, cmd.SysProcAttr
+	out, err = check.CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	require.Equal(t, "ok\n", string(out))
+	useAndStop(t, p)
 	info, err := os.Stat(root + "/data/orders-0")
 	require.NoError(t, err)
 	require.EqualValues(t, owner, info.Sys().(*syscall.Stat_t).Uid)

@@ -18,10 +18,12 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/seglog/seglog/internal/testkit/pki"
 	"github.com/seglog/seglog/interop"
 )
 
@@ -46,6 +48,7 @@ func scenarios() []scenario {
 type broker struct {
 	addr, saslAddr, dir string
 	isKafka             bool
+	secureAddr, ca      string // of Kafka only
 }
 
 // settings are given to both brokers.
@@ -70,8 +73,10 @@ const (
 func startKafka(t *testing.T) broker {
 	const login = "listener.name.sasl_plaintext.%s.sasl.jaas.config"
 	config := map[string]string{
-		fmt.Sprintf(login, "plain"):         fmt.Sprintf("org.apache.kafka.common.security.plain.PlainLoginModule required user_%s=%q;", plainUser, password),
-		fmt.Sprintf(login, "scram-sha-256"): "org.apache.kafka.common.security.scram.ScramLoginModule required;",
+		fmt.Sprintf(login, "plain"):                             fmt.Sprintf("org.apache.kafka.common.security.plain.PlainLoginModule required user_%s=%q;", plainUser, password),
+		fmt.Sprintf(login, "scram-sha-256"):                     "org.apache.kafka.common.security.scram.ScramLoginModule required;",
+		"listener.name.sasl_ssl.sasl.enabled.mechanisms":        "SCRAM-SHA-256",
+		"listener.name.sasl_ssl.scram-sha-256.sasl.jaas.config": "org.apache.kafka.common.security.scram.ScramLoginModule required;",
 		// Maintenance, batching and a busy machine would make the answers depend on time.
 		"broker.session.timeout.ms":              "600000",
 		"log.cleaner.backoff.ms":                 "3600000",
@@ -82,11 +87,12 @@ func startKafka(t *testing.T) broker {
 		"controller.quorum.append.linger.ms":     "0",
 	}
 	maps.Copy(config, settings)
+	ca := pki.New(t)
 	b := interop.StartKafka(t, interop.BrokerOptions{
-		Classpath: interop.BuildJava(t, "differential/pom.xml"), SASL: true, Config: config,
+		Classpath: interop.BuildJava(t, "differential/pom.xml"), SASL: true, Keystore: ca.Issue("kafka", time.Hour), Config: config,
 		Features: []string{"eligible.leader.replicas.version=0"}, // is for several replicas, and sets min.insync.replicas
 	})
-	return broker{b.Addr, b.SASLAddr, b.LogDir, true}
+	return broker{b.Addr, b.SASLAddr, b.LogDir, true, b.TLSAddr, ca.Path}
 }
 
 func startServer(t *testing.T) broker {
@@ -106,7 +112,7 @@ func startServer(t *testing.T) broker {
 		return len(addrs) == 2
 	})
 	t.Cleanup(func() { require.Empty(t, regexp.MustCompile(`.*(level=ERROR|panic).*`).FindAllString(p.Output(), 5)) })
-	return broker{addrs[0][1], addrs[1][1], dir, false}
+	return broker{addrs[0][1], addrs[1][1], dir, false, "", ""}
 }
 
 // A run is one scenario with one seed, on both brokers.
@@ -165,6 +171,7 @@ func TestAnswersAreKafkas(t *testing.T) {
 		require.Empty(t, unused, "these differences do not occur: remove them from the test and from the page")
 		require.Empty(t, uncovered(served, runs), "these requests are served and not compared")
 	}
+	t.Run("logtool", func(t *testing.T) { runLogtoolScripts(t, kafka) })
 }
 
 // versions has the range of versions of each request.
