@@ -38,7 +38,7 @@ func TestServeReadsABrokersFile(t *testing.T) {
 	got := serveOnce(t, "--config", file)
 	require.Zero(t, got.status, got.stderr)
 	require.Regexp(t, `^serving .*größe on 127.0.0.1:\d+\nserving .* advertised as kafka:9092\n$`, got.stdout)
-	require.Regexp(t, `(?s)did you mean log.retention.hours.*no effect here: process.roles.*try: .*kcat -b 127.0.0.1:`, got.stderr)
+	require.Regexp(t, `(?s)did you mean log.retention.hours.*no effect here: process.roles.*try: .*logtool append kafka://127.0.0.1:`, got.stderr)
 	require.FileExists(t, filepath.Join(data, ".kafka_cleanshutdown"))
 	verified := run(t, "verify", data)
 	require.Zero(t, verified.status)

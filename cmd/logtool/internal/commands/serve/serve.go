@@ -301,5 +301,5 @@ func (s *serve) announce(path string, sockets []net.Listener, listeners []server
 	if first.IP.IsUnspecified() {
 		first.IP = net.IPv4(127, 0, 0, 1)
 	}
-	s.app.Suggest(fmt.Sprintf("echo hello | kcat -b %s -t greetings -P && kcat -b %[1]s -t greetings -C -e", &first))
+	s.app.Suggest(fmt.Sprintf("echo hello | logtool append kafka://%s/greetings --create && logtool cat kafka://%[1]s/greetings", &first))
 }
