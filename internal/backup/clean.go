@@ -200,9 +200,10 @@ func (w *Writer) clean(ctx context.Context) error {
 	})
 }
 
-// mayBeRevived reports whether a point after the horizon snapshot s may use tiered segments that s does not
-// use, although they are older than s. That is so if an entry after s has revived segments, or if another
-// writer has added entries that this writer has not seen.
+// mayBeRevived reports whether the clean-up must keep all tiered segments. Normally no later point uses an
+// old segment that the horizon snapshot s lacks. But a writer that goes on from an earlier point adds such
+// segments again. That may have happened if an entry after s has Revives set, or if the store has entries
+// that this writer has not seen.
 func (w *Writer) mayBeRevived(ctx context.Context, s, now *State, uploads map[string]int64) (bool, error) {
 	tiered := false
 	for key := range uploads {
