@@ -53,12 +53,13 @@ func (l *Log) offload(ctx context.Context) error {
 	// lost, which the second then replaces.
 	for target, idle := l.set().Active.Base(), 0; err == nil && idle < 2; {
 		before := l.view.Load()
-		if err = l.shipping.to.Wait(ctx); err == nil {
-			l.tiers.failed.Store(nil) // report only an error of this round
+		err = l.shipping.to.Wait(ctx)
+		earlier := l.tiers.failed.Load() // the store may have been away then
+		if err == nil {
 			l.tiers.asked.Store(true)
 			err = l.shipping.to.TierNow(ctx)
 		}
-		if failed := l.tiers.failed.Load(); err == nil && failed != nil {
+		if failed := l.tiers.failed.Load(); err == nil && failed != nil && failed != earlier {
 			err = *failed
 		}
 		if idle++; before.remote.End() < target && l.view.Load().remote != before.remote {
