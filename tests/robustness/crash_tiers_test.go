@@ -189,9 +189,9 @@ func TestNoFailingCallLeavesARecordInNeitherTier(t *testing.T) {
 			remote.Connect(&opts)
 			l, err := seglog.Open("log", opts)
 			if err == nil {
-				start = tierAndRemove(t, l)
-				remote.Disconnect()
 				defer l.Close()
+				start = tierAndRemove(t, l, disk)
+				remote.Disconnect()
 			}
 			require.True(t, err == nil || testkit.Known(err), "%s: %v", disk, err)
 			killed = disk.Kill()
@@ -224,7 +224,7 @@ func TestNoFailingCallLeavesARecordInNeitherTier(t *testing.T) {
 const deletedByTheWorkload = 29
 
 // tierAndRemove uploads, removes local segments and removes remote segments. It returns the log start.
-func tierAndRemove(t *testing.T, l *seglog.Log) int64 {
+func tierAndRemove(t *testing.T, l *seglog.Log, disk *logtest.Disk) int64 {
 	ctx, cancel := context.WithTimeout(t.Context(), testkit.RemoteWindow) // shipping waits for a failing disk
 	defer cancel()
 	for _, step := range []func() error{
@@ -237,7 +237,7 @@ func tierAndRemove(t *testing.T, l *seglog.Log) int64 {
 	} {
 		synctest.Wait()
 		err := step()
-		require.True(t, err == nil || testkit.Known(err) || ctx.Err() != nil, err)
+		require.True(t, err == nil || disk.Failed() > 0, "%s: %v", disk, err)
 	}
 	testkit.Pass(2 * testkit.RemoteWindow)
 	return l.Offsets().Start
