@@ -70,7 +70,11 @@ func TestWithoutItsStoreNoCommandTakesALogForComplete(t *testing.T) {
 
 	requireSameKeys(t, objectsIn(t, "ls", model), objectsIn(t, "ls", log), "base_offset", "next_offset", "size", "last_time")
 	require.Equal(t, d.tiers.OffloadedSegments, strings.Count(output(t, "ls", log), " remote\n"))
-	require.NotContains(t, output(t, "ls", log, "--all"), "seglog.tiers: ignored")
+	for _, file := range objectsIn(t, "ls", log, "--all") {
+		if name, _ := file["name"].(string); strings.HasPrefix(name, layout.TiersName) || name == layout.OffloadedName {
+			require.Equal(t, "state", file["class"], name)
+		}
+	}
 	for _, args := range [][]string{{"ls", d.data, "--topic", "orders"}, {"stat", log}, {"stat", d.data}, {"top", d.data, "--topic", "orders"}} {
 		require.EqualValues(t, d.tiers.OffloadedBytes, objectsIn(t, args...)[0]["offloaded_size"], "%v", args)
 	}
@@ -180,6 +184,7 @@ func TestVerifyFindsWhatBreaksTheTiers(t *testing.T) {
 		require.Contains(t, r.stdout, `"kind":"`+c.kind+`"`, name)
 		require.Contains(t, r.stderr, "logtool restore", name)
 		require.Equal(t, 3, run(t, "verify", dir, "--remote", d.url).status, name)
+		require.Equal(t, 3, run(t, "cat", dir, "--remote", d.url).status, name)
 		require.Equal(t, 3, run(t, "repair", dir, "--yes").status, name)
 		require.FileExists(t, filepath.Join(dir, layout.OffloadedName))
 		copied := filepath.Join(t.TempDir(), "copy")

@@ -44,7 +44,7 @@ func (v *View) findUploads(only layout.Dir) error {
 	if err != nil {
 		return err
 	}
-	v.deeper = l.deeper
+	v.deeper, v.old = l.deeper, l.old
 	for _, topic := range slices.Sorted(maps.Keys(l.topics)) {
 		if only.Topic == "" || topic == only.Topic {
 			if err := v.addTopic(topic, l.topics[topic]); err != nil {

@@ -31,6 +31,7 @@ type objects struct {
 // listing holds the segments of a cluster's store, by topic, topic id and partition.
 type listing struct {
 	topics map[string]map[string]map[int32][]objects
+	old    bool   // the store holds a backup of seglog 0.2
 	deeper string // a longer prefix under which there are segments, or ""
 }
 
@@ -38,7 +39,7 @@ type listing struct {
 // be added in the order of their keys.
 func (l *listing) add(o remote.Object, only int32) {
 	m := segmentKey.FindStringSubmatch(o.Key)
-	if m == nil {
+	if l.old = l.old || o.Key == layout.BackupManifestName; m == nil {
 		return
 	}
 	topic, id := m[2], m[3]

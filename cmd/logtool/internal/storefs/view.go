@@ -56,6 +56,7 @@ type View struct {
 	below      []string                              // the elements of Path after Root
 	partitions map[string]func() (*Partition, error) // by name; "." is the only log of its store
 	deeper     string                                // see listing
+	old        bool                                  // see listing
 	damage     []seglog.Problem                      // see TakeDamage
 }
 
@@ -163,6 +164,8 @@ func (v *View) Mount(fsys vfs.FS) (vfs.FS, error) {
 
 func (v *View) nothing(only layout.Dir) error {
 	switch root := strings.TrimRight(v.Root, "/"); {
+	case v.old:
+		return fmt.Errorf("%s holds a backup of seglog 0.2, which must be restored to be read", root)
 	case v.deeper != "":
 		return fmt.Errorf("the segments in %s have a longer prefix, as in %s/%.300s", root, root, v.deeper)
 	case only.Topic != "":
