@@ -49,6 +49,12 @@ func (l *Log) adoptRemote(stored *tier.List) error {
 	if l.files.Foreign() && !l.opts.ReadOnly { // a broker may have rewritten the local segments
 		list = list.Below(v.start)
 	}
+	if end := list.End(); list != nil && end < v.start {
+		// Unless compaction or a repair has left an empty segment there, the first local segment is lost.
+		if h := l.files.ReadHistory(); v.start > max(h.CleanedTo, l.files.State.KnownGaps) && !h.LeftOut(end, v.start) {
+			l.files.NoteMissing(OffsetRange{First: end, Next: v.start})
+		}
+	}
 	l.publish(func(v *view) {
 		if v.remote = list; list != nil && list.Start < v.start {
 			v.local = v.start
