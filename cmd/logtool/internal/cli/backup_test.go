@@ -276,6 +276,9 @@ func TestRestoreReadsTheBackupsOfTheLibrary(t *testing.T) {
 		url, target := storeAt(t, c.backup).String(), t.TempDir()
 		require.Zero(t, run(t, "verify", url).status, c.backup)
 		require.Contains(t, run(t, "ls", c.backup).stderr, "its URL is "+url)
+		if strings.HasPrefix(c.backup, release) {
+			require.Contains(t, run(t, "ls", url).stderr, "holds a backup of seglog 0.2")
+		}
 		require.Regexp(t, `\norders-0 +(0 +3|3 +20) +[1-9]`, run(t, "restore", url, "--dry-run").stdout)
 		require.Regexp(t, "^try: logtool "+c.try+"\n$", runTransfer(t, app.Env{}, "restore", url, target).stderr)
 		require.Equal(t, c.records, catJSON(t, filepath.Join(target, c.log)), c.backup)

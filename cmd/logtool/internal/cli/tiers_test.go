@@ -55,8 +55,8 @@ func TestWithoutItsStoreNoCommandTakesALogForComplete(t *testing.T) {
 	require.NoDirExists(t, copied)
 	reset := []string{"offsets", "reset", d.data, "--group", "g", "--topic", "orders", "--to-datetime", fmt.Sprint(firstTime + 5000), "--yes"}
 	r := run(t, reset...)
-	require.NotZero(t, r.status)
-	require.Contains(t, r.stdout+r.stderr, "--remote")
+	require.Equal(t, 1, r.status)
+	require.Contains(t, r.stderr, "--remote")
 	output(t, append(reset, "--remote", d.url)...)
 	require.EqualValues(t, 5, objectsIn(t, "offsets", "list", d.data)[0]["offset"])
 	for _, command := range []string{"cat", "dump"} {

@@ -2,6 +2,7 @@ package offsets
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
@@ -244,12 +246,13 @@ func (d *Dir) partitionsOf(ctx context.Context, group string, topics map[string]
 // resetTable resets offsets and prints one row per partition.
 type resetTable struct {
 	*Dir
-	flags  *resetFlags
-	table  *app.Table
-	rows   int
-	failed int
-	damage bool // some failures were caused by damage
-	isNew  bool // the current group does not exist yet
+	flags       *resetFlags
+	table       *app.Table
+	rows        int
+	failed      int
+	damage      bool  // some failures were caused by damage
+	unavailable error // a row needed offloaded records, and could not read them
+	isNew       bool  // the current group does not exist yet
 }
 
 func (d *Dir) resetTable(flags *resetFlags) *resetTable {
@@ -269,6 +272,9 @@ func (t *resetTable) reset(ctx context.Context, r offsetslog.ResetRequest) error
 		if t.rows++; row.Err != nil {
 			t.failed++
 			t.damage = t.damage || app.IsDamage(row.Err)
+			if errors.Is(row.Err, seglog.ErrRemoteUnavailable) {
+				t.unavailable = row.Err
+			}
 		}
 		if err := t.row(r.Group, row); err != nil {
 			return err
@@ -332,6 +338,9 @@ func (t *resetTable) end(err error) error {
 	}
 	if !t.flags.execute && !t.app.Quiet && t.failed < max(t.rows, 1) {
 		t.app.Notef("nothing was changed (dry run); pass --yes to apply")
+	}
+	if t.unavailable != nil && !t.damage {
+		return t.unavailable
 	}
 	if t.failed > 0 {
 		errorf := app.NotFoundf

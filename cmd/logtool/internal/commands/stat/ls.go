@@ -275,6 +275,8 @@ func describe(e fs.DirEntry, live map[int64]bool) (what, class string) {
 	switch {
 	case e.Name() == layout.TiersName:
 		return "list of remote segments", "state"
+	case e.Name() == layout.TiersSpareName:
+		return "space for the next list of remote segments", "state"
 	case e.Name() == layout.OffloadedName:
 		return "keeps Kafka from loading a log with offloaded segments", "state"
 	case e.Name() == layout.RemoteCacheName:
