@@ -79,11 +79,8 @@ var buffers = sync.Pool{New: func() any { return new([256 << 10]byte) }}
 // transfer downloads p, and passes its bytes to the function `write` with their position in the piece.
 // The result `disk` is the error of that function.
 func (c *Cache) transfer(p *piece, write func(b []byte, at int64) error) (disk, err error) {
-	s, position, length := p.segment, p.from, p.to-p.from
-	compressed := s.Chunks != nil && p.suffix == LogSuffix
-	if compressed {
-		position, length = s.Chunks.frames(p.from, p.to)
-	}
+	s, compressed := p.segment, p.compressed()
+	position, length := p.stored()
 	buf := buffers.Get().(*[256 << 10]byte)
 	defer buffers.Put(buf)
 	var invalid error // what is wrong with the object
@@ -109,6 +106,16 @@ func (c *Cache) transfer(p *piece, write func(b []byte, at int64) error) (disk, 
 		return nil, s.damage(p.suffix, p.from, invalid)
 	}
 	return disk, nil
+}
+
+func (p *piece) compressed() bool { return p.segment.Chunks != nil && p.suffix == LogSuffix }
+
+// stored returns the range of the object that holds p.
+func (p *piece) stored() (position, length int64) {
+	if p.compressed() {
+		return p.segment.Chunks.frames(p.from, p.to)
+	}
+	return p.from, p.to - p.from
 }
 
 // maxWindow bounds the memory that a zstd frame can claim.

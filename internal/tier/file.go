@@ -175,7 +175,8 @@ func (f *File) reserve(suffix string, position, need int64) (p *piece, ready boo
 		}
 		from, to := f.request(suffix, position, need)
 		if p = c.startLocked(f.Segment, suffix, from, to, c.demands); f.access.Trace != nil {
-			f.access.Trace.Request(f.Key+suffix, from, to-from)
+			position, length := p.stored()
+			f.access.Trace.Request(f.Key+suffix, position, length)
 		}
 	}
 	if f.access.Wake != nil {

@@ -319,6 +319,8 @@ func TestTheObjectsOfAivensPluginAreRead(t *testing.T) {
 		require.EqualValues(t, c.end, objectsIn(t, "ls", root)[0]["end_offset"])
 		require.Contains(t, output(t, "verify", root), strconv.Itoa(c.end)+" records\nno records are missing\nok\n")
 	}
+	// The segment at offset 14 has 740 bytes, and its compressed object has 500.
+	require.Contains(t, output(t, "lookup", storeAt(t, testdata+"aiven/zstd").String()+"/txn-0", "--offset", "20"), "request  500 bytes at position 0")
 	for _, command := range []string{"ls", "stat", "cat", "dump", "verify"} {
 		r := run(t, command, storeAt(t, testdata+"aiven/encrypted").String()+"/txn-0")
 		require.Equal(t, 1, r.status)
