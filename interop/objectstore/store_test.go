@@ -35,6 +35,7 @@ func TestSeaweedFS(t *testing.T) {
 		t.Parallel() // the losers of a race wait for SeaweedFS's lock for many seconds
 		return func() remote.Store { return open(t, server.URL(t.Name())) }
 	}}.Run)
+	parallel("tiers", func(t *testing.T) { largerThanItsDisk(t, server) })
 	parallel("every point", func(t *testing.T) { everyPoint(t, server.URL("interval"), false) })
 	parallel("every point with Sync", func(t *testing.T) { everyPoint(t, server.URL("sync"), true) })
 	parallel("clean-up", func(t *testing.T) { cleanUp(t, server.URL("clean up+ü")) })
