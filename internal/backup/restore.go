@@ -191,14 +191,25 @@ func (r *Restore) restore(ctx context.Context, p *Point, dirs []string) error {
 			complete <- f
 		}
 	}
-	ranges := requests(slices.Concat(needs...))
-	download := func(ctx context.Context, i int) error {
-		return p.client.fetch(ctx, ranges[i], func(x wanted) {
-			r.Downloaded.Add(x.Size)
-			r.progress.add(x.Size)
-			if x.to.folder.missing.Add(-1) == 0 {
-				complete <- x.to.folder
-			}
+	// The time of a small range is the store's latency, and each recent shipment is such a range. So they
+	// are read with many more requests at a time.
+	var small, large [][]wanted
+	for _, extents := range requests(slices.Concat(needs...)) {
+		if last := extents[len(extents)-1]; last.At+last.Size-extents[0].At < smallExtent {
+			small = append(small, extents)
+		} else {
+			large = append(large, extents)
+		}
+	}
+	download := func(ctx context.Context, parallel int, ranges [][]wanted) error {
+		return inParallel(ctx, parallel, len(ranges), func(ctx context.Context, i int) error {
+			return p.client.fetch(ctx, ranges[i], func(x wanted) {
+				r.Downloaded.Add(x.Size)
+				r.progress.add(x.Size)
+				if x.to.folder.missing.Add(-1) == 0 {
+					complete <- x.to.folder
+				}
+			})
 		})
 	}
 	finish := func(ctx context.Context, _ int) error {
@@ -209,9 +220,12 @@ func (r *Restore) restore(ctx context.Context, p *Point, dirs []string) error {
 			return waiting.Err(ctx)
 		}
 	}
-	return inParallel(ctx, 2, 2, func(ctx context.Context, i int) error {
-		if i == 0 {
-			return inParallel(ctx, parallelTransfers, len(ranges), download)
+	return inParallel(ctx, 3, 3, func(ctx context.Context, i int) error {
+		switch i {
+		case 0:
+			return download(ctx, parallelTransfers, large)
+		case 1:
+			return download(ctx, parallelHeaders, small)
 		}
 		return inParallel(ctx, parallelTransfers, len(folders), finish)
 	})

@@ -64,8 +64,10 @@ func TestATakeOverReadsALongHistoryOnce(t *testing.T) {
 			old.write(l, 1)
 			old.ship()
 		}
-		next := old.other()
+		next, began := old.other(), time.Now()
+		old.store.Latency = time.Millisecond
 		require.NoError(t, next.takeOver())
+		require.Less(t, time.Since(began), 55*old.store.Latency, "round trips, on the fake clock")
 		reads := map[string]int{}
 		for _, r := range next.client.Requests() {
 			if r.Verb == "read" {
