@@ -1,9 +1,8 @@
-//go:build linux || darwin || freebsd
-
 package cli
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -14,6 +13,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -34,6 +34,18 @@ func succeeds(t *testing.T, args ...string) string {
 	got := run(t, args...)
 	require.Zero(t, got.status, "%v: %s", args, got.stderr)
 	return got.stdout
+}
+
+// staysLocked reports whether this system's server has no socket. If so, it checks that a change is refused.
+func staysLocked(t *testing.T) bool {
+	if slices.Contains([]string{"linux", "darwin", "freebsd"}, runtime.GOOS) {
+		return false
+	}
+	data := t.TempDir()
+	servedOrders(t, data)
+	require.NoFileExists(t, filepath.Join(data, layout.SocketName))
+	require.Equal(t, 5, run(t, "reindex", filepath.Join(data, "orders-0")).status)
+	return true
 }
 
 func eventually(t *testing.T, what string, holds func() bool) {
@@ -88,6 +100,9 @@ func (l *checkedLoad) advances(t *testing.T, by int64) {
 }
 
 func TestDamageIsRepairedUnderLoadWithTheCommandOfTheAlert(t *testing.T) {
+	if staysLocked(t) {
+		return
+	}
 	data := filepath.Join(t.TempDir(), "data")
 	topics := []string{"orders", "clicks", "users"}
 	for _, topic := range topics {
@@ -170,10 +185,18 @@ func servedOrders(t *testing.T, data string) *served {
 }
 
 func TestAnInterruptedOrKilledCommandEndsItsWorkInTheServer(t *testing.T) {
+	if staysLocked(t) {
+		return
+	}
 	data := t.TempDir()
 	s := servedOrders(t, data)
+	program := "logtool"
+	if launcher := os.Getenv("SEGLOG_EMULATED"); launcher != "" { // as in useEmulator
+		program = filepath.Join(t.TempDir(), "logtool")
+		require.NoError(t, os.Symlink(launcher, program))
+	}
 	for i, signal := range []syscall.Signal{syscall.SIGINT, syscall.SIGKILL} {
-		slow := exec.Command("logtool", "pack", filepath.Join(data, "orders-0"), "--active", "--max-rate", "10")
+		slow := exec.Command(program, "pack", filepath.Join(data, "orders-0"), "--active", "--max-rate", "10")
 		require.NoError(t, slow.Start())
 		eventually(t, "the work begins", func() bool { return strings.Count(s.text(), "running a command") == i+1 })
 		require.NoError(t, slow.Process.Signal(signal))
@@ -193,6 +216,9 @@ func TestAnInterruptedOrKilledCommandEndsItsWorkInTheServer(t *testing.T) {
 }
 
 func TestOnlyTheServersUserMayUseItsSocket(t *testing.T) {
+	if staysLocked(t) {
+		return
+	}
 	top, err := os.MkdirTemp("", "held") // unlike t.TempDir, it has no private parent
 	require.NoError(t, err)
 	t.Cleanup(func() { os.RemoveAll(top) })
@@ -216,9 +242,11 @@ func TestOnlyTheServersUserMayUseItsSocket(t *testing.T) {
 	err = errors.Join(os.Chmod(tool, 0o755), os.WriteFile(filepath.Join(tool, "logtool"), program, 0o755))
 	syscall.ForkLock.RUnlock()
 	require.NoError(t, err)
+	var stranger syscall.SysProcAttr // Windows lacks the field, so the source cannot name it
+	require.NoError(t, json.Unmarshal([]byte(`{"Credential": {"Uid": 1234, "Gid": 1234}}`), &stranger))
 	for _, command := range []string{"repair DIR --yes", "trim DIR/orders-0 --before end --yes", "backup DIR file:///nowhere", "topics delete DIR orders --yes"} {
 		cmd := exec.Command(filepath.Join(tool, "logtool"), strings.Fields(strings.ReplaceAll(strings.ReplaceAll(command, "DIR", data), "/nowhere", filepath.Join(top, "store")))...)
-		cmd.Dir, cmd.SysProcAttr = top, &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 1234, Gid: 1234}}
+		cmd.Dir, cmd.SysProcAttr = top, &stranger
 		output, err := cmd.CombinedOutput()
 		require.Equal(t, app.StatusFailed, cmd.ProcessState.ExitCode(), "%s: %v: %s", command, err, output)
 		require.Contains(t, string(output), "takes commands only from user 0 and root", command)
@@ -228,6 +256,9 @@ func TestOnlyTheServersUserMayUseItsSocket(t *testing.T) {
 }
 
 func TestTheSocketOfAKilledServerIsHarmless(t *testing.T) {
+	if staysLocked(t) {
+		return
+	}
 	short, err := os.MkdirTemp("/tmp", "held")
 	require.NoError(t, err)
 	t.Cleanup(func() { os.RemoveAll(short) })
@@ -264,6 +295,9 @@ func TestTheSocketOfAKilledServerIsHarmless(t *testing.T) {
 }
 
 func TestTheSocketWorksInADirectoryWithALongPath(t *testing.T) {
+	if staysLocked(t) {
+		return
+	}
 	data := filepath.Join(t.TempDir(), strings.Repeat("long", 40))
 	s := servedOrders(t, data)
 	if runtime.GOOS != "linux" {

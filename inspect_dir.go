@@ -1,0 +1,59 @@
+package seglog
+
+import "context"
+
+// Repair is like the function [Repair] for a partition of an open Dir, also one that was set aside. It
+// ignores opts.FS.
+//
+// Repair first verifies the partition while it stays in use. Only if that finds a fault does Repair take
+// the partition offline, also for a dry run. It closes the log, so the *Log that you hold returns ErrClosed
+// from then on. Until Repair returns, Partition returns ErrOffline, and DeletePartition waits. The other
+// partitions are not affected. Repair then opens the log again, also after an error.
+//
+// Repair does not take a partition of __consumer_offsets or __transaction_state offline, because a
+// coordinator keeps their content in memory. Close the Dir to repair those.
+func (d *Dir) Repair(ctx context.Context, topic string, n int32, opts RepairOptions) (report RepairReport, err error) {
+	err = d.workOn(ctx, topicPartition{topic, n}, func(ctx context.Context, p *partition) error {
+		var sound bool
+		if report, sound = p.verifyInUse(ctx, opts); sound {
+			return nil
+		}
+		return p.whileOffline(ctx, opts.Apply, func(fsys FS) (err error) {
+			opts.FS = fsys
+			report, err = Repair(ctx, p.path, opts)
+			return err
+		})
+	})
+	return report, err
+}
+
+// Reindex is like the function [Reindex] for a partition of an open Dir. It ignores opts.FS, and always
+// takes the partition offline, as [Dir.Repair] describes.
+func (d *Dir) Reindex(ctx context.Context, topic string, n int32, opts ReindexOptions) (report ReindexReport, err error) {
+	err = d.workOn(ctx, topicPartition{topic, n}, func(ctx context.Context, p *partition) error {
+		return p.whileOffline(ctx, !opts.DryRun, func(fsys FS) (err error) {
+			opts.FS = fsys
+			report, err = Reindex(ctx, p.path, opts)
+			return err
+		})
+	})
+	return report, err
+}
+
+// verifyInUse reports whether the partition needs no repair. If so, it returns the report of such a repair.
+func (p *partition) verifyInUse(ctx context.Context, opts RepairOptions) (report RepairReport, sound bool) {
+	l, err := p.open()
+	if err != nil || l.mayMaintain() != nil {
+		return report, false
+	}
+	for _, damage := range p.dir.Damage() { // only the next open removes a segment from that list
+		if damage.Topic == p.topic && damage.Partition == p.partition {
+			return report, false
+		}
+	}
+	found, err := Verify(ctx, p.path, VerifyOptions{FS: p.dir.opts.FS, Jobs: opts.Jobs, Progress: opts.Progress, FailFast: true})
+	if err != nil || found.Damage > 0 || found.Warnings > 0 && !p.hasCoordinator() {
+		return report, false
+	}
+	return RepairReport{Batches: found.Batches, Records: found.Records, End: l.end.Load()}, true
+}
