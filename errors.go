@@ -358,6 +358,7 @@ var kafkaErrors = []struct {
 	{ErrNoSpace, kafkaStorageError},
 	{ErrFull, kafkaStorageError},
 	{ErrNotShipped, kafkaStorageError},
+	{ErrOffline, kafkaStorageError},
 	{ErrRemoteUnavailable, kafkaStorageError},
 	{ErrNeedsStore, kafkaStorageError},
 	{ErrTakenOver, kafkaStorageError},

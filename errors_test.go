@@ -44,6 +44,7 @@ func TestEveryErrorHasItsKafkaCode(t *testing.T) {
 		"ErrNotShipped":           {seglog.ErrNotShipped, 56, "KAFKA_STORAGE_ERROR", true},
 		"ErrRemoteUnavailable":    {seglog.ErrRemoteUnavailable, 56, "KAFKA_STORAGE_ERROR", true},
 		"ErrNeedsStore":           {seglog.ErrNeedsStore, 56, "KAFKA_STORAGE_ERROR", true},
+		"ErrOffline":              {seglog.ErrOffline, 56, "KAFKA_STORAGE_ERROR", true},
 		"ErrTakenOver":            {seglog.ErrTakenOver, 56, "KAFKA_STORAGE_ERROR", true},
 		"ErrLocked":               {seglog.ErrLocked, 56, "KAFKA_STORAGE_ERROR", true},
 		"ErrOverlap":              {&seglog.OverlapError{}, 2, "CORRUPT_MESSAGE", true},
