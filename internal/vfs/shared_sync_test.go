@@ -20,7 +20,7 @@ func TestASharedSyncBeginsAfterTheCallsThatWaitForIt(t *testing.T) {
 		var written, durable, rounds atomic.Int64
 		g := &SyncGroup{workers: workers, syncAll: func() error {
 			covered := written.Load()
-			time.Sleep(30 * time.Millisecond)
+			time.Sleep(30 * time.Millisecond) // the duration of the sync, during which other workers write
 			durable.Store(covered)
 			rounds.Add(1)
 			return nil
