@@ -42,12 +42,18 @@ func (c *conn) extendTopic(in kmsg.CreatePartitionsRequestTopic, dryRun bool) er
 		return refuse(invalidReplicaAssignment, "%d assignments for %d new partitions", len(in.Assignment), added)
 	}
 	for _, a := range in.Assignment {
-		if err := c.checkReplicas(a.Replicas); err != nil {
+		if err := c.checkAssignment(a.Replicas); err != nil {
 			return err
 		}
 	}
 	if dryRun {
 		return c.topics.Room(0, in.Count-t.Partitions)
 	}
-	return c.topics.Extend(t, in.Count)
+	if err := c.topics.Extend(t, in.Count); err != nil {
+		return err
+	}
+	for _, a := range in.Assignment {
+		c.noteOneCopy(in.Topic, len(a.Replicas))
+	}
+	return nil
 }

@@ -66,6 +66,12 @@ func (c *conn) createRequested(broker brokerSettings, in kmsg.CreateTopicsReques
 	if err != nil {
 		return err
 	}
+	if !dryRun {
+		c.noteOneCopy(in.Topic, int(in.ReplicationFactor))
+		for _, a := range in.ReplicaAssignment {
+			c.noteOneCopy(in.Topic, len(a.Replicas))
+		}
+	}
 	out.TopicID, out.NumPartitions, out.ReplicationFactor = t.ID, t.Partitions, 1
 	if !c.may.Allows(kmsg.ACLOperationDescribeConfigs, kmsg.ACLResourceTypeTopic, in.Topic) {
 		out.ConfigErrorCode = topicAuthorization
@@ -86,11 +92,11 @@ func (c *conn) createRequested(broker brokerSettings, in kmsg.CreateTopicsReques
 }
 
 func (c *conn) requestedPartitions(in kmsg.CreateTopicsRequestTopic) (int32, error) {
-	switch {
+	switch err := c.checkReplicationFactor(in.ReplicationFactor); {
 	case len(in.ReplicaAssignment) > 0:
 		return c.assignedPartitions(in)
-	case in.ReplicationFactor != 1 && in.ReplicationFactor != useDefault:
-		return 0, refuse(invalidReplicationFactor, "replication factor %d, but this server is a single broker: use 1 or -1", in.ReplicationFactor)
+	case err != nil:
+		return 0, err
 	case in.NumPartitions == useDefault:
 		return c.opts.Partitions, nil
 	}
@@ -107,7 +113,7 @@ func (c *conn) assignedPartitions(in kmsg.CreateTopicsRequestTopic) (int32, erro
 			return 0, refuse(invalidReplicaAssignment, "the assignment must name the partitions 0 to %d, each once", len(seen)-1)
 		}
 		seen[a.Partition] = true
-		if err := c.checkReplicas(a.Replicas); err != nil {
+		if err := c.checkAssignment(a.Replicas); err != nil {
 			return 0, err
 		}
 	}

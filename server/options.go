@@ -36,6 +36,12 @@ type Options struct {
 	// NodeID is node.id. A broker's meta.properties in the directory wins. Default: 1.
 	// For the id 0, set Zero.
 	NodeID int32
+	// ClusterID is cluster.id. A directory stores the id of its first start, and New refuses another
+	// id with seglog.ErrIdentity. Default: the directory's id, which is random for a new one.
+	ClusterID string
+	// AcceptAnyReplicationFactor is seglog.accept.any.replication.factor: a new topic may ask for
+	// several replicas. The server still keeps one copy, and logs that once.
+	AcceptAnyReplicationFactor bool
 	// Groups are the settings of consumer groups. A new group waits for more members only
 	// if you set InitialRebalanceDelay. The server sets Sync, TopicID and Topics.
 	Groups offsetslog.Options
@@ -121,7 +127,7 @@ func (o Options) withDefaults() (Options, error) {
 	o.Transactions.MaxIDs = cmp.Or(o.Transactions.MaxIDs, 100_000)
 	var err error
 	o.overrides, err = byAddress(o.ConnectionOverrides)
-	err = errors.Join(err, o.Limits.fillDefaults(), o.Security.fillDefaults())
+	err = errors.Join(err, o.Limits.fillDefaults(), o.Security.fillDefaults(), checkClusterID(o.ClusterID))
 	return o, errors.Join(
 		err,
 		inRange("Sync", o.Sync, seglog.SyncAlways, seglog.SyncNever),

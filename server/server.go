@@ -52,6 +52,7 @@ type Server struct {
 	lines        logLines
 	throttled    throttled
 	sessionIDs   atomic.Int32
+	oneCopy      sync.Once      // for noteOneCopy
 	store        *waiting.Limit // nil unless the Dir has Remote.Sync
 
 	running context.Context // ends with Shutdown
@@ -67,10 +68,11 @@ type Server struct {
 // offsetslog.Store and txn.Coordinator: use Groups and Transactions instead of opening
 // others. Close the Dir after Shutdown.
 func New(dir *seglog.Dir, opts Options) (*Server, error) {
+	nodeGiven := opts.NodeID != 0
 	opts, err := opts.withDefaults()
 	s := &Server{dir: dir, opts: opts, log: opts.Logger, requests: requests(), conns: map[*conn]struct{}{}, certificates: map[*certs.Loader]struct{}{}}
 	if err == nil {
-		err = s.open()
+		err = s.open(nodeGiven)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("serve %s: %w", dir.Path(), err)
@@ -86,7 +88,7 @@ func New(dir *seglog.Dir, opts Options) (*Server, error) {
 	return s, nil
 }
 
-func (s *Server) open() (err error) {
+func (s *Server) open(nodeGiven bool) (err error) {
 	if s.dir.TopicOptions(txn.Topic).ReadOnly {
 		return seglog.ErrReadOnly
 	}
@@ -97,7 +99,9 @@ func (s *Server) open() (err error) {
 		return err
 	}
 	s.topics.TopicLimit, s.topics.PartitionLimit = s.opts.Limits.Topics, s.opts.Limits.Partitions
-	s.clusterID, s.nodeID = s.topics.Identity(s.opts.NodeID)
+	if err := s.takeIdentity(nodeGiven); err != nil {
+		return err
+	}
 	if err := s.openGroups(); err != nil {
 		return err
 	}

@@ -68,7 +68,7 @@ func createRequest(name string, partitions int32, replicas int16, settings ...st
 }
 
 func TestCreateAndExtendTopics(t *testing.T) {
-	b, c := start(t)
+	b, c := start(t, option(func(o *server.Options) { o.AcceptAnyReplicationFactor = false }))
 	is(t, 1, ask(c, createRequest("a.b", -1, -1)).Topics[0].NumPartitions)
 	before := b.Dir().Topics()
 	dry := createRequest("x", 1, 1)

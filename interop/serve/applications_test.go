@@ -39,17 +39,18 @@ func TestStreamsWordCount(t *testing.T) {
 }
 
 // TestConnect copies a file through a topic with a distributed worker, which keeps its
-// own state in compacted topics and joins a group of the type "connect".
+// own state in compacted topics and joins a group of the type "connect". It keeps its default of three
+// replicas for those topics, which a single Kafka broker refuses.
 func TestConnect(t *testing.T) {
 	t.Parallel()
-	s := interop.StartServer(t, "")
+	s := interop.StartServer(t, "", "--set", "seglog.accept.any.replication.factor=true", "--set", "min.insync.replicas=2")
 	settings := []string{
 		"bootstrap.servers=" + s.Addr, "group.id=workers", "listeners=http://127.0.0.1:0", "plugin.discovery=service_load",
 		"key.converter=org.apache.kafka.connect.storage.StringConverter", "value.converter=org.apache.kafka.connect.storage.StringConverter",
 		"offset.flush.interval.ms=100",
 	}
 	for _, kind := range []string{"config", "offset", "status"} {
-		settings = append(settings, kind+".storage.topic=connect-"+kind, kind+".storage.replication.factor=1")
+		settings = append(settings, kind+".storage.topic=connect-"+kind)
 	}
 	cmd := interop.JavaCommand(t, interop.Classpath(t), "org.apache.kafka.connect.cli.ConnectDistributed", writeFile(t, settings...))
 	cmd.Args = slices.Insert(cmd.Args, 1, "-Dinterop.level=INFO")
@@ -69,6 +70,7 @@ func TestConnect(t *testing.T) {
 	require.Equal(t, "compact", c.setting("connect-config", "cleanup.policy"))
 	worker.Stop()
 	s.Stop()
+	require.Len(t, regexp.MustCompile(`keeping one copy.* topic=connect-\w+ replicas=3`).FindAllString(s.Output(), -1), 1)
 }
 
 // put reports success. Connect refuses changes during a rebalance.

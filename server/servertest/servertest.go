@@ -51,9 +51,9 @@ func WithTopic(name string, partitions int32, settings ...string) Option {
 // WithDir serves the given log directory instead of an empty one.
 func WithDir(path string) Option { return func(c *config) { c.path = path } }
 
-// WithOptions lets edit change the settings. A test broker differs from a server in three
-// defaults: it does not wait for the disk, it takes any session timeout, and it logs
-// warnings to the test.
+// WithOptions lets edit change the settings. A test broker differs from a server in four
+// defaults: it does not wait for the disk, it takes any session timeout, it accepts any
+// replication factor, and it logs warnings to the test.
 func WithOptions(edit func(*server.Options, *seglog.DirOptions)) Option {
 	return func(c *config) { edit(&c.server, &c.dir) }
 }
@@ -84,6 +84,8 @@ func New(tb testing.TB, opts ...Option) *Broker {
 		Groups: offsetslog.Options{MinSessionTimeout: time.Millisecond},
 		Logger: slog.New(slog.NewTextHandler(tb.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})),
 		Faults: b.faults.next,
+
+		AcceptAnyReplicationFactor: true,
 	}
 	for _, opt := range opts {
 		opt(&b.config)

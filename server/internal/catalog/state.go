@@ -110,10 +110,14 @@ func (c *Catalog) mark(u unfinished) error {
 }
 
 // Identity returns the ids in a broker's meta.properties. Without that file the cluster
-// id is the directory's own, and the node is the given one. Call it before serving.
-func (c *Catalog) Identity(node int32) (clusterID string, nodeID int32) {
+// id is the directory's own, and the node is the given one. A directory that was never served takes
+// the given cluster id, unless that is empty. Call it before Start.
+func (c *Catalog) Identity(cluster string, node int32) (clusterID string, nodeID int32) {
 	m, err := checkpoint.ReadMetaProperties(c.fs(), filepath.Join(c.dir.Path(), layout.MetaPropertiesName))
 	if err != nil || m.ClusterID == "" || m.NodeID < 0 {
+		if neverStarted := c.state.OffsetsPartitions == 0; neverStarted && cluster != "" {
+			c.state.ClusterID = cluster
+		}
 		return c.state.ClusterID, node
 	}
 	return m.ClusterID, m.NodeID
