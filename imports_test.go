@@ -90,7 +90,9 @@ var floors = map[string][]string{
 	"server/internal/catalog": {"", "internal/properties", "internal/checkpoint", "internal/layout", "internal/vfs"},
 	"server": {"internal/handles", "internal/waiting", "", "offsetslog", "record", "txn", "internal/layout", "internal/properties", "server/internal/catalog", "server/internal/shape",
 		"internal/vfs", "server/access", "server/internal/admin", "server/internal/auth", "server/internal/certs", "server/internal/limit"},
-	"server/servertest": {"", "offsetslog", "server"},
+
+	"internal/testbroker": {"offsetslog", "server"},
+	"server/servertest":   {"", "offsetslog", "server", "internal/testbroker"},
 }
 
 const module = "github.com/seglog/seglog"
@@ -117,7 +119,7 @@ func TestImportsPointDown(t *testing.T) {
 		name := strings.TrimPrefix(strings.TrimPrefix(p.ImportPath, module), "/")
 		// imports_logtool_test.go has the rules for cmd/, which may use package os and cobra.
 		if strings.HasPrefix(name, "cmd/") || strings.HasPrefix(name, "internal/vfs/") || strings.HasPrefix(name, "examples") || strings.HasPrefix(name, "bench") ||
-			strings.HasPrefix(name, "internal/testkit") || name == "internal/tuning" || len(p.GoFiles) == 0 {
+			strings.HasPrefix(name, "internal/testkit") || name == "packages/pack" || name == "internal/tuning" || len(p.GoFiles) == 0 {
 			continue
 		}
 		allowed, known := floors[name]

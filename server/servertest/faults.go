@@ -1,15 +1,11 @@
 package servertest
 
 import (
-	"context"
-	"errors"
-	"fmt"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/seglog/seglog/offsetslog"
+	"github.com/seglog/seglog/internal/testbroker"
 	"github.com/seglog/seglog/server"
 )
 
@@ -47,26 +43,13 @@ func (b *Broker) LoseAcks(n int) { b.Inject(kmsg.Produce, n, server.Fault{DropRe
 
 // Inject applies a fault to the next n requests of a kind. It replaces the fault that was
 // planned for that kind, so an n of 0 ends it.
-func (b *Broker) Inject(kind kmsg.Key, n int, fault server.Fault) {
-	b.faults.mu.Lock()
-	defer b.faults.mu.Unlock()
-	p := b.faults.of(kind)
-	p.fault, p.left = fault, n
-}
+func (b *Broker) Inject(kind kmsg.Key, n int, fault server.Fault) { b.faults.Inject(kind, n, fault) }
 
 // Delay makes every request wait for d. Delay(0) ends that.
-func (b *Broker) Delay(d time.Duration) {
-	b.faults.mu.Lock()
-	defer b.faults.mu.Unlock()
-	b.faults.delay = d
-}
+func (b *Broker) Delay(d time.Duration) { b.faults.Delay(d) }
 
 // Requests returns how many requests of a kind have arrived.
-func (b *Broker) Requests(kind kmsg.Key) int {
-	b.faults.mu.Lock()
-	defer b.faults.mu.Unlock()
-	return b.faults.of(kind).seen
-}
+func (b *Broker) Requests(kind kmsg.Key) int { return b.faults.Requests(kind) }
 
 // CloseConnections cuts off all clients. They can connect again.
 func (b *Broker) CloseConnections() { b.Server().CloseConnections() }
@@ -74,47 +57,5 @@ func (b *Broker) CloseConnections() { b.Server().CloseConnections() }
 // ForgetGroup removes a group with its members and committed offsets.
 func (b *Broker) ForgetGroup(group string) {
 	b.tb.Helper()
-	ctx, groups := context.Background(), b.Server().Groups()
-	var err error = offsetslog.ErrNonEmptyGroup
-	for errors.Is(err, offsetslog.ErrNonEmptyGroup) { // a member can join between the two calls
-		if err = groups.RemoveMembers(ctx, group); err == nil {
-			err = groups.DeleteGroup(ctx, group)
-		}
-	}
-	if err != nil {
-		b.check(fmt.Errorf("forget group %q: %w", group, err))
-	}
-}
-
-type faults struct {
-	mu    sync.Mutex
-	delay time.Duration
-	plans map[kmsg.Key]*plan
-}
-
-type plan struct {
-	fault      server.Fault
-	left, seen int
-}
-
-func (f *faults) of(kind kmsg.Key) *plan {
-	if f.plans == nil {
-		f.plans = map[kmsg.Key]*plan{}
-	}
-	if f.plans[kind] == nil {
-		f.plans[kind] = new(plan)
-	}
-	return f.plans[kind]
-}
-
-func (f *faults) next(kind kmsg.Key) (fault server.Fault) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	p := f.of(kind)
-	if p.seen++; p.left > 0 {
-		p.left--
-		fault = p.fault
-	}
-	fault.Delay += f.delay
-	return fault
+	b.check(testbroker.ForgetGroup(b.Server(), group))
 }

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testbroker"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/server"
 )
@@ -61,11 +62,11 @@ func WithOptions(edit func(*server.Options, *seglog.DirOptions)) Option {
 // Broker is a running broker. Call CreateTopic, ForgetGroup and Restart from the test's
 // goroutine, and the other methods from any.
 type Broker struct {
-	tb       testing.TB
-	config   config
-	listener *net.TCPListener
-	run      atomic.Pointer[run]
-	faults   faults
+	tb     testing.TB
+	config config
+	port   testbroker.Port
+	run    atomic.Pointer[run]
+	faults testbroker.Faults
 }
 
 // run is a broker between a start and a stop.
@@ -83,7 +84,7 @@ func New(tb testing.TB, opts ...Option) *Broker {
 		Sync:   seglog.SyncNever,
 		Groups: offsetslog.Options{MinSessionTimeout: time.Millisecond},
 		Logger: slog.New(slog.NewTextHandler(tb.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})),
-		Faults: b.faults.next,
+		Faults: b.faults.Next,
 
 		AcceptAnyReplicationFactor: true,
 	}
@@ -93,10 +94,10 @@ func New(tb testing.TB, opts ...Option) *Broker {
 	if b.config.path == "" {
 		b.config.path = tb.TempDir()
 	}
-	var err error
-	b.listener, err = net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	socket, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	b.check(err)
-	tb.Cleanup(func() { b.listener.Close() })
+	tb.Cleanup(func() { socket.Close() })
+	b.port.Socket = socket
 	b.start()
 	tb.Cleanup(func() { b.run.Load().stop() })
 	for _, create := range b.config.topics {
@@ -114,7 +115,8 @@ func (b *Broker) check(err error) {
 
 func (b *Broker) start() {
 	b.tb.Helper()
-	b.check(b.listener.SetDeadline(time.Time{}))
+	listener, err := b.port.Lend()
+	b.check(err)
 	b.config.dir.Served = true
 	dir, err := seglog.OpenDir(b.config.path, b.config.dir)
 	b.check(err)
@@ -123,7 +125,7 @@ func (b *Broker) start() {
 		b.check(errors.Join(err, dir.Close()))
 	}
 	served := make(chan error, 1)
-	go func() { served <- srv.Serve(keptPort{b.listener}) }()
+	go func() { served <- srv.Serve(listener) }()
 	b.run.Store(&run{dir: dir, server: srv, stop: sync.OnceFunc(func() {
 		err := errors.Join(srv.Shutdown(context.Background()), dir.Close())
 		if end := <-served; !errors.Is(end, server.ErrServerClosed) {
@@ -135,14 +137,8 @@ func (b *Broker) start() {
 	})})
 }
 
-// keptPort stays bound when the server closes it, so no other test can take the port
-// during a restart.
-type keptPort struct{ *net.TCPListener }
-
-func (l keptPort) Close() error { return l.SetDeadline(time.Now()) }
-
 // Addr returns the host:port for a client's bootstrap servers.
-func (b *Broker) Addr() string { return b.listener.Addr().String() }
+func (b *Broker) Addr() string { return b.port.Socket.Addr().String() }
 
 // Dir returns the broker's logs, to read or write records without a client. Restart
 // replaces it.

@@ -3,6 +3,7 @@ package serve
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"os"
 	"time"
@@ -68,15 +69,27 @@ func logRecovery(log *slog.Logger, dir *seglog.Dir, began time.Time, partitions 
 		"damaged_partitions", damaged, "failed_partitions", failed, "elapsed", time.Since(began).Round(time.Millisecond))
 }
 
-// awaitEnd reloads the server's files at each hangup, until ctx ends or `ended` has an error.
-func awaitEnd(ctx context.Context, log *slog.Logger, srv *server.Server, hangups <-chan os.Signal, ended <-chan error) error {
+// awaitEnd reloads the server's files at each hangup and runs the commands of --test, until ctx or the
+// commands end, or `ended` has an error.
+func (s *serve) awaitEnd(ctx context.Context, log *slog.Logger, dir *seglog.Dir, srv *server.Server, ended <-chan error) error {
 	for {
 		select {
-		case <-hangups:
+		case <-s.hangups:
 			if err := srv.Reload(); err != nil { // the server has logged the causes
 				log.Error("SIGHUP: some files could not be reloaded, and their old content stays in use")
 			} else {
 				log.Info("SIGHUP: the users and certificates are up to date")
+			}
+		case line, open := <-s.test.commands:
+			reason := errStdinEnded
+			if line.Err != nil {
+				return fmt.Errorf("cannot read a command: %w", line.Err)
+			} else if open {
+				reason = s.runTestCommand(line.Text, dir, srv)
+			}
+			if reason != nil {
+				log.Info("stopping", "reason", reason)
+				return nil
 			}
 		case <-ctx.Done():
 			log.Info("stopping", "reason", context.Cause(ctx))

@@ -16,11 +16,22 @@ import (
 // defaultReserve is the default of --disk-reserve.
 const defaultReserve = 32 << 20
 
+// reserveFlag is a size that may also be 0.
+type reserveFlag struct{ app.SizeFlag }
+
+func (f *reserveFlag) Set(s string) error {
+	if s == "0" {
+		f.SizeFlag = 0
+		return nil
+	}
+	return f.SizeFlag.Set(s)
+}
+
 // fitResources gives the server a reserve on its disk, and fits it into --memory or the limit of its
 // container.
 func (s *serve) fitResources(cmd *cobra.Command, config *server.Config) error {
 	if config.Dir.ReserveBytes = defaultReserve; cmd.Flags().Changed("disk-reserve") {
-		config.Dir.ReserveBytes = cmp.Or(int64(s.reserve), -1)
+		config.Dir.ReserveBytes = cmp.Or(int64(s.reserve.SizeFlag), -1)
 	}
 	memory := int64(s.memory)
 	if memory == 0 {

@@ -42,8 +42,10 @@ type serve struct {
 	metrics                string
 	openMetrics            bool
 	remote                 remoteFlags
+	test                   testMode
 	hangups                <-chan os.Signal
-	memory, reserve        app.SizeFlag
+	memory                 app.SizeFlag
+	reserve                reserveFlag
 }
 
 func newServeCommand(a *app.App) *cobra.Command {
@@ -70,6 +72,10 @@ remote it acknowledges a write only when the store has it. After the loss of DIR
 --restore brings it back, and takes the store over from any other server. A topic with
 remote.storage.enable=true keeps its older segments only in the store. --restore leaves
 them there, and DIR then cannot be served without --remote.
+
+--test runs a broker for a test, only on loopback. By default it takes a free port, does
+not sync, and accepts any replication factor. It prints its address as JSON, reads commands
+that create topics and inject faults from stdin, and stops when stdin ends.
 
 The server logs to stderr. -v logs every request.`,
 		Example: "  logtool serve data\n  logtool serve data --listen 127.0.0.1:19092 --set num.partitions=6\n" +
@@ -101,6 +107,7 @@ The server logs to stderr. -v logs every request.`,
 	flags.StringVar(&s.metrics, "metrics", "", "serve /metrics and /healthz on `HOST:PORT`")
 	flags.BoolVar(&s.openMetrics, metricsFlag, false, "allow --metrics on a non-loopback address")
 	app.AddEnumFlag(cmd, flags, s.logFormat, "log-format", "", "format of the log on stderr")
+	s.test.add(cmd)
 	cmd.PreRunE = refuseEmptySecurityFlags
 	s.AddForceFlag(cmd)
 	s.AddReplicasFlag(cmd)
@@ -114,7 +121,8 @@ func (s *serve) run(cmd *cobra.Command, args []string) (err error) {
 	hangups, release := interrupt.Hangups()
 	defer release()
 	s.hangups = hangups
-	ctx := cmd.Context()
+	ctx, cancel := s.followStdin(cmd)
+	defer cancel()
 	if err := s.openStore(cmd); err != nil {
 		return err
 	}
@@ -157,7 +165,13 @@ func (s *serve) run(cmd *cobra.Command, args []string) (err error) {
 			return err
 		}
 		defer os.RemoveAll(config.Path)
-		s.app.Warnf("no DIR given: the data is removed when the server stops")
+		if s.test.temporary = true; !s.test.on {
+			s.app.Warnf("no DIR given: the data is removed when the server stops")
+		}
+	}
+	if s.test.on {
+		s.skipDiskWaits(cmd, &config)
+		return s.serveTest(ctx, config, sockets, watcher)
 	}
 	return s.serve(ctx, config, sockets, watcher)
 }
@@ -197,7 +211,7 @@ func (s *serve) serve(ctx context.Context, config server.Config, sockets []net.L
 	if err := monitor.NotifyReady(); err != nil {
 		s.app.Warnf("cannot notify systemd that the server is ready: %v", err)
 	}
-	err = awaitEnd(ctx, log, srv, s.hangups, ended)
+	err = s.awaitEnd(ctx, log, dir, srv, ended)
 	stopping := time.Now()
 	afterClose = func() {
 		recovered()
@@ -223,6 +237,9 @@ func (s *serve) bind(l server.Listener, opts server.Options) (net.Listener, erro
 	tcp, err := net.ResolveTCPAddr("tcp", l.Address)
 	if err != nil {
 		return nil, app.UsageErrorf("cannot listen on %q, want HOST:PORT: %v", l.Address, err)
+	}
+	if err := s.test.checkAddress(l.Address, tcp); err != nil {
+		return nil, err
 	}
 	if err := l.Check(tcp, opts); err != nil {
 		refused := app.UsageErrorf("cannot listen on %s: %v", l.Address, err)
@@ -264,6 +281,10 @@ func (s *serve) startMonitor(config *server.Config) (*monitor.Monitor, error) {
 
 // announce prints a line for each listener. Clients can connect from then on.
 func (s *serve) announce(path string, sockets []net.Listener, listeners []server.Listener) {
+	if s.test.on {
+		s.announceTest(path, sockets)
+		return
+	}
 	out := s.app.Out
 	for i, socket := range sockets {
 		where, protocol := socket.Addr().String(), listeners[i].Protocol()

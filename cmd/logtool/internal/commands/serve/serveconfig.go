@@ -34,6 +34,7 @@ func (s *serve) configure(args []string) (server.Config, error) {
 		delete(props, "listeners")
 		delete(props, "advertised.listeners")
 	}
+	s.test.addDefaults(props)
 	config, err := server.ConfigFromProperties(props)
 	if err != nil {
 		return config, app.UsageErrorf("%v", err)
@@ -126,7 +127,9 @@ func (s *serve) listeners(config server.Config) ([]server.Listener, error) {
 		}
 	}
 	if len(all)+len(s.listen) == 0 {
-		s.listen = []string{defaultListen}
+		if s.listen = []string{defaultListen}; s.test.on {
+			s.listen = []string{testListen}
+		}
 	}
 	for _, address := range s.listen {
 		l, err := config.Listener(address)
