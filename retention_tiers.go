@@ -226,11 +226,11 @@ func (l *Log) rollForLocalRetention(ctx context.Context) error {
 
 // planOffload returns the remote copies of the segments that local retention may remove, and the local
 // start after their removal. A copy counts only if the store's history has recorded it.
-func (l *Log) planOffload(ctx context.Context, v *view) (copies []*tier.Segment, local int64, err error) {
+func (l *Log) planOffload(ctx context.Context) (copies []*tier.Segment, local int64, err error) {
 	if _, err := l.removeOffloaded(); err != nil { // a crash or a failure has left local copies
 		return nil, 0, err
 	}
-	v = l.view.Load()
+	v := l.view.Load()
 	past, err := l.pastLocalRetention(ctx, v)
 	recorded, local := l.tiers.recorded.Load(), v.localStart()
 	for _, s := range past {

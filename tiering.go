@@ -169,8 +169,8 @@ func (l *Log) maintaining(do func(*view) error) error {
 func (l *Log) applyLocalRetention(ctx context.Context) error {
 	var copies []*tier.Segment
 	var local int64
-	planErr := l.maintaining(func(v *view) (err error) {
-		copies, local, err = l.planOffload(ctx, v)
+	planErr := l.maintaining(func(*view) (err error) {
+		copies, local, err = l.planOffload(ctx)
 		return err
 	})
 	if len(copies) == 0 {

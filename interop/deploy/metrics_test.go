@@ -130,6 +130,8 @@ func TestMetricsAgreeWithTheClients(t *testing.T) {
 	require.GreaterOrEqual(t, value("sync_duration_seconds_count"), 7.0)
 
 	shipping := interop.StartServer(t, "", "--metrics", "127.0.0.1:0", "--remote", "file://"+filepath.ToSlash(t.TempDir()))
+	printed, err := exec.Command(interop.LogtoolPath(t), "topics", "create", "kafka://"+shipping.Addr+"/cold", "--set", "remote.storage.enable=true").CombinedOutput()
+	require.NoError(t, err, "%s", printed)
 	page += get(t, "http://"+said(t, shipping.Process, metricsLine)+"/metrics")
 	manual := read(t, "docs/monitoring.md")
 	for _, name := range regexp.MustCompile(`\b(seglog|process|go)_\w+`).FindAllString(manual+read(t, dashboardFile), -1) {

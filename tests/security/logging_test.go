@@ -67,8 +67,9 @@ func TestAFullDiskIsLoggedTwiceAMinute(t *testing.T) {
 
 func TestAnExpelledMemberIsLogged(t *testing.T) {
 	limited(t, "", func(t *testing.T, b *broker, l *pipes) {
-		is(t, 0, l.dial().join("billing"))
-		pass(11 * time.Minute)
+		is(t, 0, ask(l.dial(), &kmsg.JoinGroupRequest{Version: 2, Group: "billing", SessionTimeoutMillis: 600_000, RebalanceTimeoutMillis: 60_000,
+			ProtocolType: "any", Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "any"}}}).ErrorCode)
+		pass(2 * time.Minute)
 		require.Regexp(t, `msg="expelled a member" group=billing member=\S+ .*reason="it did not ask`, b.logged())
 	})
 }

@@ -29,7 +29,7 @@ type tieredDir struct {
 }
 
 // firstTime is the timestamp of offset 0 in a tieredDir, twelve hours before the clock of runIn.
-const firstTime = 1788264000_000
+const firstTime int64 = 1788264000_000
 
 func newTieredDir(t *testing.T, url string) tieredDir {
 	d := tieredDir{data: filepath.Join(t.TempDir(), "data"), model: filepath.Join(t.TempDir(), "data"), url: url}
