@@ -15,9 +15,14 @@ import (
 	"github.com/seglog/seglog/remote"
 )
 
-// snapshotEntries is the number of entries after which a snapshot is written. So it is roughly the most
-// entries that a restore has to replay.
-const snapshotEntries = 1000
+// A restore makes two requests for each entry after the newest snapshot, so these constants bound its time.
+// A snapshot is written after snapshotEntries entries, but not more often than once in snapshotPause unless
+// there are maxEntries.
+const (
+	snapshotEntries = 100
+	snapshotPause   = 100 * time.Second
+	maxEntries      = 1000
+)
 
 // tidying is the state of merging, snapshots and clean-up.
 type tidying struct {
@@ -27,8 +32,8 @@ type tidying struct {
 	topicIDs  sync.Map      // the topic id of each folder, by the folder's path
 }
 
-// period is the time between two snapshots, and between two clean-ups. An object can outlive the window
-// by up to two periods.
+// period is the longest time between a change and a snapshot, and the time between two clean-ups. An object can
+// outlive the window by up to two periods.
 func (w *Writer) period() time.Duration { return w.Window / 24 }
 
 // Tidy does any background work that is pending: merging, a snapshot and the clean-up. If no work is
@@ -65,7 +70,8 @@ func (w *Writer) tidyUp(ctx context.Context, failing bool) error {
 		// A writer that is always restarted within one period would never write a snapshot. So until
 		// the first clean-up, the age of the newest snapshot also triggers a snapshot.
 		old := t.cleaned.IsZero() && now.Sub(t.snapshots[len(t.snapshots)-1].written) >= w.period()
-		snapshot = entries >= snapshotEntries || entries > 0 && (now.Sub(t.changed) >= w.period() || old)
+		many := entries >= maxEntries || entries >= snapshotEntries && now.Sub(t.changed) >= snapshotPause
+		snapshot = many || entries > 0 && (now.Sub(t.changed) >= w.period() || old)
 		snapshot = snapshot && w.local != nil && !failing
 		clean = (snapshot || w.horizon(t.snapshots, now) > 0) && now.Sub(t.cleaned) >= w.period()
 		return nil

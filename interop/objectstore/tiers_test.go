@@ -75,25 +75,24 @@ func largerThanItsDisk(t *testing.T, store *interop.SeaweedFS) {
 	t.Logf("the directory had at most %d MiB, with %d MiB of local retention and %d MiB of cache", peak>>20, tieredPartitions*localRetention>>20, cacheBytes>>20)
 	assert.Less(t, peak, 2*tieredPartitions*localRetention+cacheBytes)
 
-	// A restore reads each shipment since the last snapshot. With the default window there are up to 1,000.
-	assert.Zero(t, s.Stop())
-	s.start(store.Endpoint, "--sync", "remote")
-	s.awaitAddresses()
-	producer := s.client(kgo.ProducerLinger(0))
-	for range interop.Size(40, 800) {
-		model.produce(t, producer, 0, 1)
-	}
-	s.Kill()
-	require.NoError(t, os.RemoveAll(s.dir))
+	// A restore reads each shipment since the last snapshot. There are up to 100 of them at one shipment a
+	// second, and up to 1,000 with "--sync remote".
 	link := newSlowLink(t, store.Endpoint, 20*time.Millisecond)
-	began = time.Now()
-	s.start(link.Endpoint, "--restore")
-	s.awaitFirstRecord()
-	took, requests, bytes := time.Since(began), link.requests.Load(), link.downloaded.Load()
-	s.awaitAddresses()
-	t.Logf("on an empty disk, the first fetch had remote records after %.2f s, %d requests and %d MiB; the server's peak memory is %d MiB",
-		took.Seconds(), requests, bytes>>20, s.peakMemory()>>20)
-	assert.Less(t, bytes, tieredPartitions*localRetention)
+	for _, shipments := range []int{100, 100, 100, 100, 100, 900}[:interop.Size(1, 6)] {
+		s.shipOneByOne(store, model, shipments)
+		s.Kill()
+		require.NoError(t, os.RemoveAll(s.dir))
+		link.requests.Store(0)
+		link.downloaded.Store(0)
+		began = time.Now()
+		s.start(link.Endpoint, "--restore")
+		s.awaitFirstRecord()
+		took, requests, bytes := time.Since(began), link.requests.Load(), link.downloaded.Load()
+		s.awaitAddresses()
+		t.Logf("on an empty disk, %d shipments after a snapshot, the first fetch had remote records after %.2f s, %d requests and %d MiB; the server's peak memory is %d MiB",
+			shipments, took.Seconds(), requests, bytes>>20, s.peakMemory()>>20)
+		assert.Less(t, bytes, tieredPartitions*localRetention)
+	}
 
 	model.produce(t, s.client(), 0, 1<<20)
 	tail := model.whole("read_committed", 0)
@@ -116,6 +115,21 @@ func largerThanItsDisk(t *testing.T, store *interop.SeaweedFS) {
 		})
 	}
 	require.Zero(t, s.Stop())
+}
+
+// shipOneByOne makes the server write a snapshot, and then the given number of shipments.
+func (s *tieredServer) shipOneByOne(store *interop.SeaweedFS, model *ledger, shipments int) {
+	assert.Zero(s.t, s.Stop())
+	s.start(store.Endpoint, "--remote-window", "10s", "--remote-interval", "100ms")
+	s.awaitAddresses()
+	time.Sleep(2 * time.Second) // with this window, a snapshot follows the claim after half a second
+	assert.Zero(s.t, s.Stop())
+	s.start(store.Endpoint, "--sync", "remote")
+	s.awaitAddresses()
+	producer := s.client(kgo.ProducerLinger(0))
+	for range shipments {
+		model.produce(s.t, producer, 0, 1)
+	}
 }
 
 // duringOutage makes the store refuse reads until the function `read` has been given two storage errors.

@@ -86,12 +86,12 @@ func TestALargeBacklogCatchesUpInLittleMemory(t *testing.T) {
 	}
 }
 
-// With the default settings, a burst of more than 1,000 entries and then a change every few minutes.
+// With the default settings, a burst of entries, then one a second, and then a change every few minutes.
 func TestTheDefaultWindowKeepsADay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := started(t, func(o *seglog.DirOptions) {
 			defaults(o)
-			o.Remote.Interval = effort.Size(time.Minute, 0)
+			o.Remote.Interval = effort.Size(10*time.Second, 0)
 		})
 		l := w.log("orders", 0)
 		type point struct {
@@ -105,11 +105,17 @@ func TestTheDefaultWindowKeepsADay(t *testing.T) {
 			points = append(points, point{time.Now(), l.Offsets().End})
 			pass(pause)
 		}
-		for range 1300 {
-			change(time.Second)
+		for range 1040 {
+			change(time.Millisecond)
 		}
+		pass(15 * time.Second)
 		snapshots, _ := storeBytes(w.store, "snapshots/")
 		require.Equal(t, 2, snapshots, "the first one, and one after 1,000 entries")
+		for range 260 {
+			change(time.Second)
+		}
+		snapshots, _ = storeBytes(w.store, "snapshots/")
+		require.Equal(t, 4, snapshots, "one for every 100 entries")
 		for range 90 {
 			change(20 * time.Minute)
 		}
