@@ -1,6 +1,7 @@
 package tier
 
 import (
+	"cmp"
 	"container/list"
 	"context"
 	"io"
@@ -262,10 +263,10 @@ func (c *Cache) admitLocked(wake func()) bool {
 func (c *Cache) startLocked(s *Segment, suffix string, from, to int64, slots chan struct{}) *piece {
 	c.serial++
 	p := &piece{object: object{s.Key, suffix}, segment: s, from: from, to: to, done: make(chan struct{}), run: to - from}
-	if c.Dir != "" {
-		p.name = filepath.Join(c.Dir, strconv.FormatInt(c.serial, 10))
-	}
 	c.pieces[p.object], c.used = append(c.pieces[p.object], p), c.used+p.cost()
+	if c.Dir != "" {
+		p.name = cmp.Or(c.reuseFileLocked(to-from), filepath.Join(c.Dir, strconv.FormatInt(c.serial, 10)))
+	}
 	c.downloads.Go(func() {
 		select {
 		case slots <- struct{}{}:
@@ -278,6 +279,29 @@ func (c *Cache) startLocked(s *Segment, suffix string, from, to int64, slots cha
 		c.finish(p)
 	})
 	return p
+}
+
+// reuseFileLocked drops a piece of the given size that evict would drop now, and returns the name of its
+// file. It returns "" if there is no such piece. Overwriting pages in the page cache takes much less CPU
+// time than freeing them and allocating others.
+func (c *Cache) reuseFileLocked(size int64) string {
+	for e, excess := c.lru.Front(), c.used-c.limitLocked(); e != nil && excess > 0; e = e.Next() {
+		p := e.Value.(*piece)
+		if !c.evictableLocked(p) {
+			continue
+		}
+		if p.data == nil && p.to-p.from == size {
+			c.dropLocked(nil, p)
+			return p.name
+		}
+		excess -= p.cost()
+	}
+	return ""
+}
+
+func (c *Cache) evictableLocked(p *piece) bool {
+	_, unread := c.unread[p]
+	return p.pins == 0 && (!unread || time.Since(p.at) >= unreadFor)
 }
 
 // finish publishes the result of a download. A failure stays only for a reader that does not wait.
@@ -307,8 +331,7 @@ func (c *Cache) evict() {
 	limit := c.limitLocked()
 	for e := c.lru.Front(); e != nil && c.used > limit; {
 		p := e.Value.(*piece)
-		_, unread := c.unread[p]
-		if e = e.Next(); p.pins == 0 && (!unread || time.Since(p.at) >= unreadFor) {
+		if e = e.Next(); c.evictableLocked(p) {
 			files = c.dropLocked(files, p)
 		}
 	}

@@ -59,7 +59,7 @@ func (c *Cache) download(p *piece) (data []byte, err error) {
 }
 
 func (c *Cache) downloadToFile(p *piece) (disk, err error) {
-	const flags = os.O_WRONLY | os.O_CREATE | os.O_TRUNC
+	const flags = os.O_WRONLY | os.O_CREATE // the file may be that of an evicted piece of the same size
 	f, disk := c.FS.OpenFile(p.name, flags, 0o600)
 	if disk != nil && c.FS.MkdirAll(c.Dir, 0o755) == nil {
 		f, disk = c.FS.OpenFile(p.name, flags, 0o600)

@@ -71,9 +71,9 @@ func newOffloaded(t *testing.T, server *interop.SeaweedFS, segments, segmentByte
 	return o
 }
 
-// open returns the log with an empty cache on the disk.
-func (o offloaded) open(t *testing.T, store remote.Store) *seglog.Log {
-	l, err := seglog.Open(o.dir, seglog.Options{Remote: seglog.RemoteOptions{Store: store, NoShipping: true}})
+// open returns the log with an empty cache on the disk. A size of 0 selects the default.
+func (o offloaded) open(t *testing.T, store remote.Store, cacheBytes int64) *seglog.Log {
+	l, err := seglog.Open(o.dir, seglog.Options{Remote: seglog.RemoteOptions{Store: store, NoShipping: true, CacheBytes: cacheBytes}})
 	require.NoError(t, err)
 	return l
 }
@@ -103,7 +103,7 @@ func benchLookUps(t *testing.T, logs ...offloaded) {
 			var requests, bytes [2]int64
 			var indexes int64
 			for range size(2, 40) {
-				l, s := o.open(t, store), o.segments[random.IntN(len(o.segments))]
+				l, s := o.open(t, store, 0), o.segments[random.IntN(len(o.segments))]
 				// The two look-ups are in different quarters of the segment, so the cache has none of the second one's records.
 				quarter := (s.NextOffset - s.BaseOffset) / 4
 				index := int64(len(readAll(t, o.store, s.Object[:len(s.Object)-len(".log")]+".indexes", 0, 1<<30)))
@@ -148,41 +148,47 @@ func benchScan(t *testing.T, o offloaded) {
 		objects, total = append(objects, remote.Object{Key: s.Object, Size: s.Size}), total+s.Size
 	}
 	end := o.segments[len(o.segments)-1].NextOffset
+	records := func(l *seglog.Log, _ string) {
+		var next int64
+		for r, err := range l.Records(t.Context(), 0, nil) {
+			if err != nil || r.Offset != next {
+				t.Fatal(r.Offset, next, err)
+			}
+			next++
+		}
+		require.Equal(t, end, next)
+	}
+	fetches := func(l *seglog.Log, _ string) {
+		ready, opts := make(chan struct{}, 1), &seglog.ReadOptions{NoWait: true, Buffer: make([]byte, 1<<20)}
+		l.Notify(ready)
+		var bytes int64
+		for next := int64(0); next < end; {
+			res, err := l.Read(next, 1<<20, opts)
+			require.NoError(t, err)
+			if next, bytes = res.NextOffset, bytes+int64(len(res.Batches)); res.Pending {
+				<-ready
+			}
+		}
+		require.Equal(t, total, bytes)
+	}
+	const smallCache = 192 << 20 // the smallest that allows the full read-ahead
 	variants := []struct {
-		name string
-		read func(l *seglog.Log, dir string)
+		name  string
+		cache int64
+		read  func(l *seglog.Log, dir string)
 	}{
-		{"plain download into files", func(_ *seglog.Log, dir string) {
+		{"plain download into files", 0, func(_ *seglog.Log, dir string) {
 			_, err := download(t.Context(), store, objects, dir, false)
 			require.NoError(t, err)
 		}},
-		{"plain download that discards the bytes", func(*seglog.Log, string) { discard(t, store, objects) }},
-		{"`Records`", func(l *seglog.Log, _ string) {
-			var next int64
-			for r, err := range l.Records(t.Context(), 0, nil) {
-				if err != nil || r.Offset != next {
-					t.Fatal(r.Offset, next, err)
-				}
-				next++
-			}
-			require.Equal(t, end, next)
-		}},
-		{"`Read` of 1 MiB with `NoWait`, as a fetch", func(l *seglog.Log, _ string) {
-			ready, opts := make(chan struct{}, 1), &seglog.ReadOptions{NoWait: true, Buffer: make([]byte, 1<<20)}
-			l.Notify(ready)
-			var bytes int64
-			for next := int64(0); next < end; {
-				res, err := l.Read(next, 1<<20, opts)
-				require.NoError(t, err)
-				if next, bytes = res.NextOffset, bytes+int64(len(res.Batches)); res.Pending {
-					<-ready
-				}
-			}
-			require.Equal(t, total, bytes)
-		}},
+		{"plain download that discards the bytes", 0, func(*seglog.Log, string) { discard(t, store, objects) }},
+		{"`Records`, filling the cache", 0, records},
+		{"`Records`, five times the cache", smallCache, records},
+		{"`Read` as a fetch, filling the cache", 0, fetches},
+		{"`Read` as a fetch, five times the cache", smallCache, fetches},
 	}
 	results := interleave(len(variants), func(i int) figures {
-		l, dir := o.open(t, store), t.TempDir()
+		l, dir := o.open(t, store, variants[i].cache), t.TempDir()
 		touchFreeMemory(size(1<<20, 3<<29))
 		start := time.Now()
 		variants[i].read(l, dir)
