@@ -16,6 +16,7 @@ import (
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/properties"
 	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/server/access"
 )
 
 // Config is what a server.properties file of Kafka says.
@@ -43,7 +44,12 @@ type Listener struct {
 // lists. It refuses wrong values, and settings that ask for a security which the server cannot
 // give. It opens the users file that seglog.users.file names.
 func ConfigFromProperties(props map[string]string) (Config, error) {
-	var c Config
+	return ConfigWithUsers(props, nil)
+}
+
+// ConfigWithUsers is ConfigFromProperties with users that apply unless seglog.users.file is set.
+func ConfigWithUsers(props map[string]string, users *access.Store) (Config, error) {
+	c := Config{Server: Options{Security: Security{Users: users}}}
 	p := parser{values: map[string]string{}}
 	ofDir := map[string]string{}
 	for _, key := range slices.Sorted(maps.Keys(props)) {

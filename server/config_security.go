@@ -16,7 +16,8 @@ func (p *parser) security(s *Security) {
 		s.Users, err = access.Open(path)
 		p.errs = append(p.errs, err)
 	}
-	if class := p.values["authorizer.class.name"]; class != "" && path == "" {
+	hasUsers := path != "" || s.Users != nil
+	if class := p.values["authorizer.class.name"]; class != "" && !hasUsers {
 		p.refuse("authorizer.class.name", class, "a users file for the ACLs, too (seglog.users.file)")
 	}
 	mechanisms := p.values["sasl.enabled.mechanisms"]
@@ -25,14 +26,14 @@ func (p *parser) security(s *Security) {
 			s.Mechanisms = append(s.Mechanisms, m)
 		}
 	}
-	if len(listItems(mechanisms)) > 0 && len(s.Mechanisms) == 0 && path != "" {
+	if len(listItems(mechanisms)) > 0 && len(s.Mechanisms) == 0 && hasUsers {
 		p.refuse("sasl.enabled.mechanisms", mechanisms, "PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512 among them")
 	}
 	for principal := range strings.SplitSeq(p.values["super.users"], ";") {
 		principal = strings.TrimSpace(principal)
 		if name, ok := strings.CutPrefix(principal, "User:"); ok && name != "" {
 			s.SuperUsers = append(s.SuperUsers, name)
-		} else if principal != "" && !strings.Contains(principal, ":") && path != "" {
+		} else if principal != "" && !strings.Contains(principal, ":") && hasUsers {
 			p.refuse("super.users", principal, "User:NAME;User:NAME")
 		}
 	}

@@ -2,11 +2,14 @@ package deploy_test
 
 import (
 	"encoding/json"
+	"fmt"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -15,6 +18,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/seglog/seglog/interop"
@@ -46,51 +50,107 @@ func TestUnit(t *testing.T) {
 	useAndStop(t, p)
 }
 
-// TestContainerFile builds the binary with the file's command. It runs it as the file's
-// user, in a root directory that has nothing but the binary and /data.
-func TestContainerFile(t *testing.T) {
-	file := read(t, "deploy/Containerfile")
+// image is a root directory with what the container file's commands build, and nothing else.
+type image struct {
+	t          *testing.T
+	file, root string
+	owner      int
+	attr       *syscall.SysProcAttr
+}
+
+func (i *image) all(pattern string) (groups []string) {
+	for _, match := range regexp.MustCompile("(?m)"+pattern).FindAllStringSubmatch(i.file, -1) {
+		groups = append(groups, match[1])
+	}
+	return groups
+}
+
+func buildImage(t *testing.T) *image {
 	root, err := os.MkdirTemp(filepath.Dir(interop.LogtoolPath(t)), "root") // where programs may run
 	require.NoError(t, err)
-	defer os.RemoveAll(root)
+	t.Cleanup(func() { os.RemoveAll(root) })
 	require.NoError(t, os.Chmod(root, 0o755))
-	build := exec.Command("sh", "-c", "umask 022; "+find(t, `^RUN (.*)`, file))
+	i := &image{t, strings.ReplaceAll(read(t, "deploy/Containerfile"), "0.0.0.0:9092", "127.0.0.1:0"), root, os.Getuid(),
+		&syscall.SysProcAttr{Chroot: root, Pdeathsig: syscall.SIGKILL}}
+	script := i.all(`^RUN (.*)`)
+	user, err := strconv.Atoi(find(t, `^USER ([1-9]\d*):`, i.file))
+	require.NoError(t, err)
+	if i.owner == 0 {
+		i.owner, i.attr.Credential = user, &syscall.Credential{Uid: uint32(user), Gid: uint32(user)}
+		for _, path := range i.all(fmt.Sprintf(`^COPY .*--chown=%d:%[1]d /out(\S+)`, user)) {
+			script = append(script, fmt.Sprintf(`chown -R %d:%[1]d "$OUT%s"`, user, path))
+		}
+	} else {
+		i.attr.Cloneflags = syscall.CLONE_NEWUSER
+		i.attr.UidMappings = []syscall.SysProcIDMap{{ContainerID: user, HostID: i.owner, Size: 1}}
+		i.attr.GidMappings = []syscall.SysProcIDMap{{ContainerID: user, HostID: os.Getgid(), Size: 1}}
+	}
+	build := exec.Command("sh", "-ec", "umask 022\n"+strings.Join(script, "\n"))
 	build.Dir, build.Env = interop.Path(".."), append(os.Environ(), "OUT="+root)
 	out, err := build.CombinedOutput()
 	require.NoError(t, err, "%s", out)
+	return i
+}
 
-	binary, err := os.Stat(root + "/logtool")
+// command runs the JSON array of an instruction as the file's user, with the file's variables and more.
+func (i *image) command(array string, environ ...string) *exec.Cmd {
+	var args []string
+	require.NoError(i.t, json.Unmarshal([]byte(array), &args))
+	cmd := exec.Command(args[0], args[1:]...)
+	cmd.Dir, cmd.Env, cmd.SysProcAttr = "/", append(i.all(`^ENV (.*)`), environ...), i.attr
+	return cmd
+}
+
+func (i *image) start(environ ...string) *interop.Process {
+	array := find(i.t, `^ENTRYPOINT (.*)\]`, i.file) + "," + find(i.t, `^CMD \[(.*)`, i.file)
+	return interop.StartProcess(i.t, i.command(strings.ReplaceAll(array, ":9404", ":0"), environ...))
+}
+
+func (i *image) requireOwned(path string) {
+	info, err := os.Stat(i.root + path)
+	require.NoError(i.t, err)
+	require.EqualValues(i.t, i.owner, info.Sys().(*syscall.Stat_t).Uid)
+}
+
+// TestContainerFile runs the image's command without variables, and then with those of compose files.
+func TestContainerFile(t *testing.T) {
+	i := buildImage(t)
+	binary, err := os.Stat(i.root + "/logtool")
 	require.NoError(t, err)
 	require.Less(t, binary.Size(), int64(45_000_000), "the stripped binary must stay below 45 MB")
 
-	user, err := strconv.Atoi(find(t, `^USER ([1-9]\d*):`, file))
-	require.NoError(t, err)
-	var args []string
-	require.NoError(t, json.Unmarshal([]byte(find(t, `^CMD (.*)`, strings.NewReplacer("0.0.0.0:9092", "127.0.0.1:0", ":9404", ":0").Replace(file))), &args))
-	cmd := exec.Command(find(t, `^ENTRYPOINT \["(.*)"\]`, file), args...)
-	cmd.Dir, cmd.Env, cmd.SysProcAttr = "/", []string{}, &syscall.SysProcAttr{Chroot: root, Pdeathsig: syscall.SIGKILL}
-	owner := os.Getuid()
-	if attr := cmd.SysProcAttr; owner == 0 {
-		owner, attr.Credential = user, &syscall.Credential{Uid: uint32(user), Gid: uint32(user)}
-		require.NoError(t, os.Chown(root+"/data", user, user))
-	} else {
-		attr.Cloneflags = syscall.CLONE_NEWUSER
-		attr.UidMappings = []syscall.SysProcIDMap{{ContainerID: user, HostID: owner, Size: 1}}
-		attr.GidMappings = []syscall.SysProcIDMap{{ContainerID: user, HostID: os.Getgid(), Size: 1}}
-	}
-	p := interop.StartProcess(t, cmd)
+	p := i.start()
 	said(t, p, `serving .* on (\S+)\n`)
-	require.Contains(t, find(t, `^CMD (.*)`, file), `"--metrics", "127.0.0.1:9404"`)
-	require.NoError(t, json.Unmarshal([]byte(find(t, `^HEALTHCHECK .*CMD (.*)`, strings.ReplaceAll(file, "127.0.0.1:9404", said(t, p, metricsLine)))), &args))
-	check := exec.Command(args[0], args[1:]...)
-	check.Dir, check.Env, check.SysProcAttr = cmd.Dir, cmd.Env, cmd.SysProcAttr
-	out, err = check.CombinedOutput()
+	require.Contains(t, find(t, `^CMD (.*)`, i.file), `"--metrics", "127.0.0.1:9404"`)
+	out, err := i.command(find(t, `^HEALTHCHECK .*CMD (.*)`, strings.ReplaceAll(i.file, "127.0.0.1:9404", said(t, p, metricsLine)))).CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	require.Equal(t, "ok\n", string(out))
 	useAndStop(t, p)
-	info, err := os.Stat(root + "/data/orders-0")
+	require.NotContains(t, p.Output(), "warning")
+	i.requireOwned("/data/orders-0")
+
+	v := readService(t, "interop/deploy/testdata/two-listeners.yaml").Environment
+	c := awaitListeners(t, i.start(v.onLoopback("")...), "broker:29092", "localhost:9092")
+	c.stop()
+	i.requireOwned(v["KAFKA_LOG_DIRS"] + "/seglog.server")
+
+	swap := readService(t, "deploy/compose.yaml")
+	v = swap.Environment
+	require.FileExists(t, interop.Path("..", "deploy", swap.Build.Context, swap.Build.Dockerfile))
+	require.Equal(t, []string{"kafka-data:" + v["KAFKA_LOG_DIRS"]}, swap.Volumes)
+	c = awaitListeners(t, i.start(v.onLoopback("")...), "kafka:19092", "localhost:9092")
+	admin := kadm.NewClient(c.client("kafka:19092", nil))
+	_, err = admin.CreateTopic(t.Context(), -1, 3, map[string]*string{"min.insync.replicas": kadm.StringPtr("2")}, "orders")
 	require.NoError(t, err)
-	require.EqualValues(t, owner, info.Sys().(*syscall.Stat_t).Uid)
+	require.Equal(t, v["CLUSTER_ID"], c.use("orders", "kafka:19092", nil).Cluster)
+	c.use("payments", "localhost:9092", nil)
+	described, err := admin.DescribeBrokerConfigs(t.Context(), 1)
+	require.NoError(t, err)
+	require.True(t, slices.ContainsFunc(described[0].Configs, func(s kadm.Config) bool {
+		return s.Key == "seglog.allow.unauthenticated.network" && s.MaybeValue() == "true"
+	}), "the file's own listeners are beyond loopback")
+	c.stop()
+	i.requireOwned(v["KAFKA_LOG_DIRS"] + "/orders-2")
 }
 
 // Go derives GOMAXPROCS from the CPUs and the container's limit, which this test shares with the

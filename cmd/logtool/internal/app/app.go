@@ -32,7 +32,9 @@ type Env struct {
 	StdinTerminal, StdoutTerminal, StderrTerminal bool
 
 	Getenv func(string) string
-	Now    func() time.Time
+	// Environ lists all variables as NAME=VALUE.
+	Environ func() []string
+	Now     func() time.Time
 	// FS is the file system for the files that a command reads itself, and for OpenLog and OpenToWrite.
 	FS vfs.FS
 }
@@ -47,6 +49,7 @@ func System() Env {
 		StdoutTerminal: isTerminal(os.Stdout),
 		StderrTerminal: isTerminal(os.Stderr),
 		Getenv:         os.Getenv,
+		Environ:        os.Environ,
 		Now:            time.Now,
 		FS:             vfs.OS,
 	}

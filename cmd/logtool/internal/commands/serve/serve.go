@@ -46,6 +46,8 @@ type serve struct {
 	hangups                <-chan os.Signal
 	memory                 app.SizeFlag
 	reserve                reserveFlag
+	env                    bool
+	variables              *variables // empty without --env
 }
 
 func newServeCommand(a *app.App) *cobra.Command {
@@ -66,6 +68,9 @@ the same order.
 A non-loopback address requires --tls-cert, and --users or --tls-client-ca. These apply
 to every --listen, unless a prefix sets its protocol: PLAINTEXT://, SSL://,
 SASL_PLAINTEXT:// or SASL_SSL://. Their files are reloaded when they change, and at SIGHUP.
+
+--env reads settings from KAFKA_* variables and CLUSTER_ID, as the apache/kafka image
+does: KAFKA_NUM_PARTITIONS is num.partitions. They override --config, and flags override them.
 
 With --remote the server uploads its changes to a store once a second. With --sync
 remote it acknowledges a write only when the store has it. After the loss of DIR,
@@ -92,7 +97,8 @@ The server logs to stderr. -v logs every request.`,
 	flags.StringSliceVar(&s.listen, "listen", nil, "listen on `HOST:PORT` (default "+defaultListen+")")
 	flags.StringSliceVar(&s.advertise, "advertise", nil, "advertise `HOST:PORT` to a listener's clients")
 	flags.StringVar(&s.config, "config", "", "read Kafka's broker settings from `FILE`")
-	flags.StringArrayVar(&s.set, "set", nil, "a broker setting as `KEY=VALUE`; overrides --config")
+	flags.BoolVar(&s.env, "env", false, "read broker settings from KAFKA_* variables")
+	flags.StringArrayVar(&s.set, "set", nil, "a broker setting as `KEY=VALUE`; overrides --config and --env")
 	app.AddEnumFlag(cmd, flags, s.sync, "sync", "", "whether acks=all waits for fsync, and for --remote")
 	s.remote.add(cmd)
 	flags.BoolVar(&s.journal, "journal", false, "let all partitions share one fsync")
@@ -187,7 +193,7 @@ func (s *serve) serve(ctx context.Context, config server.Config, sockets []net.L
 	log, began := config.Server.Logger, time.Now()
 	dir, err := s.openDir(ctx, config)
 	if err != nil {
-		return err
+		return s.blameLogDirs(err)
 	}
 	found, afterClose := dir.Partitions(), func() {}
 	defer func() {
@@ -245,9 +251,12 @@ func (s *serve) bind(l server.Listener, opts server.Options) (net.Listener, erro
 		refused := app.UsageErrorf("cannot listen on %s: %v", l.Address, err)
 		switch {
 		case errors.Is(err, server.ErrNotLoopback):
+			if s.env {
+				return nil, app.Hint(refused, s.permit(networkFlag, networkKey)+" if you trust the whole network, or a listener on 127.0.0.1 or with SASL_SSL")
+			}
 			return nil, app.Hint(refused, fmt.Sprintf("--listen 127.0.0.1:%d, or --users with --tls-cert, or --%s if you trust the whole network", tcp.Port, networkFlag))
 		case errors.Is(err, server.ErrUnencrypted):
-			return nil, app.Hint(refused, "--tls-cert and --tls-key, or --"+unencryptedFlag)
+			return nil, app.Hint(refused, "--tls-cert and --tls-key, or "+s.permit(unencryptedFlag, unencryptedKey))
 		}
 		return nil, refused
 	}

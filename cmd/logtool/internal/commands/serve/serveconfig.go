@@ -18,7 +18,7 @@ import (
 	"github.com/seglog/seglog/server"
 )
 
-// configure builds the server's configuration. Flags override the --config file.
+// configure builds the server's configuration. Flags override variables, which override the --config file.
 func (s *serve) configure(args []string) (server.Config, error) {
 	props, err := s.properties()
 	if err != nil {
@@ -28,18 +28,30 @@ func (s *serve) configure(args []string) (server.Config, error) {
 		if args[0] == "" {
 			return server.Config{}, app.UsageErrorf("DIR is an empty string; omit it to use a temporary directory")
 		}
-		delete(props, "log.dirs")
+		for _, key := range []string{"log.dirs", "log.dir"} {
+			if props[key] != args[0] {
+				s.variables.drop(key)
+			}
+			delete(props, key)
+		}
 	}
 	if len(s.listen) > 0 {
-		delete(props, "listeners")
-		delete(props, "advertised.listeners")
+		for _, key := range []string{"listeners", "advertised.listeners"} {
+			s.variables.drop(key)
+			delete(props, key)
+		}
 	}
 	s.test.addDefaults(props)
-	config, err := server.ConfigFromProperties(props)
+	s.mentionVariables()
+	users, err := s.usersFromVariables(props)
 	if err != nil {
-		return config, app.UsageErrorf("%v", err)
+		return server.Config{}, err
 	}
-	if err := s.reportIgnored(config.Ignored); err != nil {
+	config, err := server.ConfigWithUsers(props, users)
+	if err != nil {
+		return config, s.blameVariables(app.UsageErrorf("%v", err))
+	}
+	if err := s.reportIgnored(s.reportVariables(config.Ignored)); err != nil {
 		return config, err
 	}
 	if len(args) > 0 {
@@ -59,11 +71,13 @@ func (s *serve) configure(args []string) (server.Config, error) {
 	if value := strings.TrimSpace(props[hasStore]); value != "" && strings.EqualFold(value, "true") != (s.remote.store != nil) {
 		s.app.Warnf("%s=%s has no effect: --remote URL gives the server its remote store", hasStore, value)
 	}
-	config.Server.AllowUnauthenticatedNetwork = s.network
-	config.Server.AllowUnencryptedNetwork = s.unencrypted
+	config.Server.AllowUnauthenticatedNetwork = config.Server.AllowUnauthenticatedNetwork || s.network
+	config.Server.AllowUnencryptedNetwork = config.Server.AllowUnencryptedNetwork || s.unencrypted
 	config.Server.Logger, config.Dir.Logger = s.logger(slog.LevelInfo), s.logger(slog.LevelWarn)
-	config.Listeners, err = s.listeners(config)
-	return config, err
+	if config.Listeners, err = s.listeners(config); err != nil {
+		return config, err
+	}
+	return config, s.checkLogins(users, config.Listeners)
 }
 
 func (s *serve) properties() (map[string]string, error) {
@@ -77,18 +91,23 @@ func (s *serve) properties() (map[string]string, error) {
 			return nil, app.UsageErrorf("%s: %v", s.config, err)
 		}
 	}
+	if err := s.addVariables(props); err != nil {
+		return nil, err
+	}
 	for _, setting := range s.set {
 		key, value, ok := strings.Cut(setting, "=")
 		if !ok {
 			return nil, app.UsageErrorf("--set %q, want KEY=VALUE", setting)
 		}
 		props[key] = value
+		s.variables.drop(key)
 	}
 	for key, path := range map[string]string{
 		"seglog.users.file": s.users, "ssl.keystore.location": s.tls.Cert, "seglog.ssl.key.location": s.tls.Key, "ssl.truststore.location": s.tls.ClientCA,
 	} {
 		if path != "" {
 			props[key] = path
+			s.variables.drop(key)
 		}
 	}
 	if s.tls.ClientCA != "" && props["ssl.client.auth"] != "requested" {
@@ -120,8 +139,9 @@ func (s *serve) reportIgnored(ignored []seglog.UnknownPropertyError) error {
 func (s *serve) listeners(config server.Config) ([]server.Listener, error) {
 	all := config.Listeners
 	for i, l := range all {
-		// Kafka's sample file says PLAINTEXT://:9092.
-		if strings.HasPrefix(l.Address, ":") && l.Protocol() == "PLAINTEXT" && !s.network {
+		// Kafka's sample file says PLAINTEXT://:9092. In a container nobody could reach loopback, so
+		// with --env the server refuses to start instead.
+		if strings.HasPrefix(l.Address, ":") && l.Protocol() == "PLAINTEXT" && !config.Server.AllowUnauthenticatedNetwork && !s.env {
 			all[i].Address = "127.0.0.1" + l.Address
 			s.app.Warnf("listening on %s only; --%s opens %s to the network", all[i].Address, networkFlag, l.Address)
 		}
@@ -165,11 +185,14 @@ func (s *serve) logger(level slog.Level) *slog.Logger {
 
 // protect runs the safety checks on an existing directory, before the server changes anything in it.
 func (s *serve) protect(config *server.Config) error {
-	s.app.Broker.MetadataDir = cmp.Or(s.app.Broker.MetadataDir, config.Dir.MetadataDir)
+	metadataDir := config.Dir.MetadataDir
 	config.Dir.MetadataDir = ""
 	home := logdir.At(s.app, config.Path)
 	if config.Path == "" || home == nil {
 		return nil
+	}
+	if home.BelongsToBroker() { // only Kafka writes to metadata.log.dir
+		s.app.Broker.MetadataDir = cmp.Or(s.app.Broker.MetadataDir, metadataDir)
 	}
 	if err := home.Open(); err != nil {
 		return err
