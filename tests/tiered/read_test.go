@@ -54,16 +54,18 @@ func (w *twins) requireOneRange(offset int64, lookUp func(*seglog.Log) error) {
 	t := w.t
 	batch, err := w.local.Read(offset, 1, nil)
 	require.NoError(t, err)
-	l, err := seglog.Open(w.tiered.Dir(), seglog.Options{ReadOnly: true, Remote: w.opts.Remote})
+	client, remote := w.store.Client(), w.opts.Remote // the writer's client also counts its background requests
+	remote.Store = client
+	l, err := seglog.Open(w.tiered.Dir(), seglog.Options{ReadOnly: true, Remote: remote})
 	require.NoError(t, err)
 	defer l.Close()
-	before := len(w.client.Requests())
+	before := len(client.Requests())
 	require.NoError(t, lookUp(l))
-	requests := w.client.Requests()[before:]
+	requests := client.Requests()[before:]
 	require.Len(t, requests, 2, "offset %d", offset)
 	require.Equal(t, []string{".indexes", ".log"}, []string{filepath.Ext(requests[0].Key), filepath.Ext(requests[1].Key)})
 	records := l.RemoteStats().Reads.Bytes - int64(len(w.store.Objects()[requests[0].Key]))
 	require.LessOrEqual(t, records, int64(64<<10+len(batch.Batches)), "offset %d", offset)
 	require.NoError(t, lookUp(l))
-	require.Len(t, w.client.Requests(), before+2, "the cache has both ranges")
+	require.Len(t, client.Requests(), before+2, "the cache has both ranges")
 }
