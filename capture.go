@@ -215,6 +215,7 @@ func (c *capture) appendSmallFiles(files []backup.Source) ([]backup.Source, erro
 		case err != nil:
 			return nil, err
 		case f.State != layout.Live || e.IsDir():
+		case f.Kind == layout.Snapshot && f.Base < c.state.LocalStart: // it is about to be removed, and no restore reads it
 		case f.Kind == layout.Snapshot && f.Base <= c.state.End && !slices.ContainsFunc(c.queued, queued):
 			var info fs.FileInfo
 			if info, err = l.opts.FS.Stat(path); err == nil {

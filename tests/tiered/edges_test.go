@@ -1,6 +1,7 @@
 package tiered_test
 
 import (
+	"os"
 	"path/filepath"
 	"testing"
 
@@ -92,4 +93,18 @@ func TestAnotherProgramMayRewriteSegmentsThatAreTieredAndLocal(t *testing.T) {
 	r, err := l.Get(2)
 	require.NoError(t, err)
 	require.Equal(t, "other", string(r.Value))
+}
+
+// Offloading removes a segment before its producer snapshot, and a shipment may come in between.
+func TestAProducerSnapshotOfAnOffloadedSegmentIsNotShipped(t *testing.T) {
+	w := newTwins(t, 1, 2000)
+	w.write(50, 500)
+	w.offload()
+	const content = "a snapshot that is about to be removed"
+	require.NoError(t, os.WriteFile(filepath.Join(w.tiered.Dir(), "00000000000000000001.snapshot"), []byte(content), 0o644))
+	w.write(50, 500)
+	require.NoError(t, w.tiered.Ship(t.Context()))
+	for key, data := range w.store.Objects() {
+		require.NotContains(t, string(data), content, key)
+	}
 }
