@@ -3,11 +3,12 @@ VERSION := $(shell sed -n 's/^const Number = "\(.*\)"$$/\1/p' internal/version/v
 # The first run compiles GoReleaser. To use an installed one: make dist GORELEASER=goreleaser
 GORELEASER ?= go run github.com/goreleaser/goreleaser/v2@v2.11.2
 BENCH ?= .
+DIST ?= dist
 
-.PHONY: help test lint check bench dist
+.PHONY: help test lint check bench packages dist
 
 help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z]+:.*## / { printf "make %-6s %s\n", $$1, $$2 }' Makefile
+	@awk -F ':.*## ' '/^[a-z]+:.*## / { printf "make %-8s %s\n", $$1, $$2 }' Makefile
 
 test: ## run the tests that need only Go
 	go test ./...
@@ -20,5 +21,11 @@ check: lint test ## the gate before a commit: lint and test
 bench: ## run the library's benchmarks; BENCH=Append selects some
 	go test ./bench -run '^$$' -bench '$(BENCH)' -benchmem -timeout 0
 
-dist: ## build static archives of logtool for Linux, macOS and Windows, with checksums, in dist/
+packages: ## build the Python wheel and the npm packages for this machine, in dist/
+	rm -rf '$(DIST)/wheels' '$(DIST)/npm'
+	CGO_ENABLED=0 go build -ldflags='-s -w' -o '$(DIST)/logtool' ./cmd/logtool
+	go run ./packages/pack '$(DIST)' '$(DIST)/logtool'
+
+dist: ## build archives of logtool, wheels and npm packages for Linux, macOS and Windows, with checksums, in dist/
 	VERSION=$(VERSION) $(GORELEASER) release --snapshot --clean
+	go run ./packages/pack dist dist/*/logtool* >>dist/checksums.txt

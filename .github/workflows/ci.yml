@@ -60,6 +60,8 @@ jobs:
           path: |
             dist/*.tar.gz
             dist/*.zip
+            dist/wheels
+            dist/npm
             dist/checksums.txt
 
   bench:
