@@ -92,14 +92,14 @@ type urgentRetention struct {
 
 // retainSoon has retention applied to a topic now, if the disk is full. Otherwise the next round applies it,
 // as in Kafka, which leaves time to correct a wrong setting.
-func (d *Dir) retainSoon(topic string) {
+func (d *Dir) retainSoon(topics ...string) {
 	if d.opts.ManualMaintenance || !errors.Is(d.CheckSpace(), ErrNoSpace) {
 		return
 	}
 	u := &d.maintenance.urgent
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	u.topics = append(u.topics, topic)
+	u.topics = append(u.topics, topics...)
 	u.Set(time.Now())
 	d.maintenance.Wake()
 }

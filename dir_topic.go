@@ -44,19 +44,25 @@ func (d *Dir) AlterTopic(topic string, set map[string]string, unset ...string) e
 }
 
 func (d *Dir) changeTopic(verb, topic string, change func() error) error {
-	err := d.begin()
-	if err == nil {
-		defer d.working.Done()
-		if err = ErrReadOnly; !d.opts.ReadOnly {
-			d.reserve.Release()
-			err = change()
-		}
-	}
-	if err != nil {
+	if err := d.change(change); err != nil {
 		return fmt.Errorf("%s topic %.300s: %w", verb, topic, err)
 	}
+	d.logger().Info("settings changed", "topic", topic)
 	d.retainSoon(topic)
 	return nil
+}
+
+// change runs a change of settings, which must work on a full disk too.
+func (d *Dir) change(do func() error) error {
+	if err := d.begin(); err != nil {
+		return err
+	}
+	defer d.working.Done()
+	if d.opts.ReadOnly {
+		return ErrReadOnly
+	}
+	d.reserve.Release()
+	return do()
 }
 
 // SetTopicOptions is like AlterTopic, but takes complete Options, which replace earlier changes.
@@ -107,8 +113,8 @@ func (d *Dir) CheckTopicSettings(topic string, settings map[string]string) (Opti
 
 // StoreTopicSettings replaces a topic's own settings, using Kafka's names, and writes them to the
 // directory. The settings apply immediately, replacing any AlterTopic changes, and again after every
-// later OpenDir. Settings that are not given come from DirOptions.Log. A nil map removes the stored
-// settings.
+// later OpenDir. Settings that are not given come from BrokerSettings and DirOptions.Log. A nil map
+// removes the stored settings.
 //
 // Stored settings override the topic's settings in a broker's metadata, until the broker changes the
 // topic's settings. For a topic listed in DirOptions.Topics, stored settings are ignored and new
@@ -132,12 +138,22 @@ func (d *Dir) isBrokers() bool {
 // adoptSettings loads the topic settings stored in the directory. It must run before any maintenance.
 // The argument `given` is DirOptions.Log before defaults were filled in.
 func (d *Dir) adoptSettings(given Options) error {
-	if !d.isBrokers() {
-		d.topics = topicconfig.New(d.opts.FS, d.path, topicOwner{d}, d.opts.Log, d.opts.Topics)
-	} else if err := d.adoptBrokerSettings(given); err != nil {
-		return err
+	defaults, kafka := d.opts.Log, topicconfig.Kafka{Used: d.isBrokers()}
+	if kafka.Used {
+		// The broker's server.properties is not available, so assuming Kafka's default of seven days
+		// would be a guess. Keep records for ever instead.
+		defaults.RetentionTime = cmp.Or(given.RetentionTime, Forever)
+		if err := d.readBroker(&kafka, given); err != nil {
+			return err
+		}
 	}
+	if kafka.Unreadable {
+		// Delete nothing, because the metadata may configure a longer retention for any topic.
+		defaults.CleanupPolicy = CleanupNone
+	}
+	d.topics = topicconfig.New(d.opts.FS, d.path, topicOwner{d}, defaults, d.opts.Topics, kafka)
 	err := d.topics.Load()
+	d.warnOfUnknownRetention()
 	if err != nil && d.opts.ReadOnly {
 		d.findings = append(d.findings, err)
 		return nil
@@ -163,35 +179,32 @@ func (d *Dir) warnOfTiersWithoutStore() {
 	}
 }
 
-func (d *Dir) adoptBrokerSettings(given Options) (err error) {
-	defaults := d.opts.Log
-	// The broker's server.properties is not available, so assuming Kafka's default of seven days
-	// would be a guess. Keep records for ever instead.
-	defaults.RetentionTime = cmp.Or(given.RetentionTime, Forever)
-	hasRetention := given.RetentionTime != 0 || given.RetentionBytes != 0 || given.CleanupPolicy != CleanupDelete
+// readBroker fills in what a Kafka broker has left in the directory.
+func (d *Dir) readBroker(kafka *topicconfig.Kafka, given Options) (err error) {
+	kafka.HasRetention = given.RetentionTime != 0 || given.RetentionBytes != 0 || given.CleanupPolicy != CleanupDelete
 	switch d.metadata, err = brokermeta.Read(d.opts.FS, cmp.Or(d.opts.MetadataDir, d.path)); {
 	case err == nil:
 	case !errors.Is(err, brokermeta.ErrNone):
-		// Delete nothing, because the unreadable metadata may configure a longer retention for any
-		// topic.
 		d.findings = append(d.findings, err)
-		defaults.CleanupPolicy, hasRetention = CleanupNone, false
+		kafka.Unreadable, kafka.HasRetention = true, false
 	case d.opts.MetadataDir != "":
 		return &OptionError{Field: "MetadataDir", Value: d.opts.MetadataDir, Want: "a directory that holds " + brokermeta.DirName}
 	}
-	var here []topicconfig.Partition
+	kafka.Metadata = d.metadata
 	for _, p := range d.all() {
-		here = append(here, topicconfig.Partition{Topic: p.topic, Path: p.path, Compacted: d.checkpoints.firstDirty(p) > 0})
+		kafka.Partitions = append(kafka.Partitions, topicconfig.Partition{Topic: p.topic, Path: p.path, Compacted: d.checkpoints.firstDirty(p) > 0})
 	}
-	d.topics = topicconfig.New(d.opts.FS, d.path, topicOwner{d}, defaults, d.opts.Topics)
-	unknown := d.topics.AdoptBroker(d.metadata, here, hasRetention)
+	return nil
+}
+
+func (d *Dir) warnOfUnknownRetention() {
+	unknown := d.topics.UnknownRetention()
 	if len(unknown) > 0 && !d.opts.ReadOnly {
 		d.logger().Warn("the broker's retention for these topics is unknown, so none is applied", "topics", unknown)
 	}
 	if f := d.opts.Events.UnknownRetention; f != nil && len(unknown) > 0 {
 		f(unknown)
 	}
-	return nil
 }
 
 // topicOwner implements topicconfig.Owner.
@@ -244,16 +257,16 @@ func (d topicOwner) CheckChange(topic string, before, now Options) error {
 
 var errPolicyChanged = fmt.Errorf("%w: the topic is not compacted any more", ErrCompactionAborted)
 
-func (d topicOwner) Changed(topic string, before, now *Options) {
-	d.logger().Info("settings changed", "topic", topic)
-	if !d.hasTopic(topic) {
+func (d topicOwner) Changed(earlier map[string]*Options) {
+	if !slices.ContainsFunc(slices.Collect(maps.Keys(earlier)), d.hasTopic) {
 		return
 	}
 	for _, p := range d.all() {
-		l := p.log.Load()
-		if p.topic != topic || l == nil || l.closed() {
+		l, before := p.log.Load(), earlier[p.topic]
+		if before == nil || l == nil || l.closed() {
 			continue
 		}
+		now := d.TopicOptions(p.topic)
 		if before.CleanupPolicy.Compacts() && !now.CleanupPolicy.Compacts() {
 			l.abortCompaction(errPolicyChanged) // as LogManager.updateTopicConfig
 		}

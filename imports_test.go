@@ -69,7 +69,7 @@ var floors = map[string][]string{
 	"internal/scrub":       {"internal/layout", "internal/vfs", "internal/waiting", "verify"},
 	"internal/upkeep":      {"internal/layout", "internal/vfs"},
 	"": {"internal/scrub", "internal/tier", "internal/trace", "remote", "internal/recovery", "internal/resume", "internal/journal", "internal/properties", "internal/upkeep", "verify", "repair", "fault", "internal/logfiles", "internal/segmentset",
-		"internal/handles", "internal/topicconfig", "internal/keyindex", "internal/backup", "internal/retention", "internal/lookup", "internal/replay", "internal/waiting",
+		"internal/handles", "internal/topicconfig", "internal/topicfile", "internal/keyindex", "internal/backup", "internal/retention", "internal/lookup", "internal/replay", "internal/waiting",
 		"internal/deletions", "segment", "record", "index", "timeindex", "internal/vfs", "internal/layout", "internal/checkpoint",
 		"internal/txnindex", "internal/producerstate", "internal/leaderepoch", "internal/brokermeta", "compaction", "internal/rewrite", "internal/linger"},
 	"offsetslog": {"internal/waiting", "", "record", "internal/wire", "offsetslog/internal/consumergroup"},

@@ -162,7 +162,7 @@ func TestAPlainOpenKeepsCompactedTopics(t *testing.T) {
 	is(t, seglog.CleanupCompact, dir.TopicOptions(offsetslog.Topic).CleanupPolicy)
 	require.NoError(t, dir.Close())
 
-	for _, content := range []string{"", `{"version":1,"topics":{"t"`, `{"version":1}`, `{"version":2,"topics":{}}`} {
+	for _, content := range []string{"", `{"version":1,"topics":{"t"`, `{"version":1}`, `{"version":3,"topics":{}}`} {
 		require.NoError(t, os.WriteFile(filepath.Join(path, "seglog.topics"), []byte(content), 0o644))
 		_, err = seglog.OpenDir(path, seglog.DirOptions{})
 		require.ErrorContains(t, err, "seglog.topics")

@@ -17,54 +17,72 @@ const policy = "cleanup.policy"
 type Partition struct {
 	Topic, Path string
 	Compacted   bool // according to the cleaner's checkpoint
+
+	otherID bool // its topic id differs from the id in the metadata
 }
 
-// AdoptBroker applies the topic settings that a broker had. The metadata may be nil. The argument
-// `here` lists the partitions in the directory, and hasRetention says whether the program has set a
-// retention limit or cleanup policy for the directory. AdoptBroker returns the sorted names of the
-// topics whose retention is unknown.
-func (s *Set[O]) AdoptBroker(metadata *brokermeta.Metadata, here []Partition, hasRetention bool) (unknown []string) {
-	s.metadata = metadata
-	settings := s.brokerSettings()
+// Kafka describes a directory that a Kafka broker has used. The zero value is for any other directory.
+type Kafka struct {
+	Used bool
+	// Metadata is nil if the directory has none, or if it is Unreadable.
+	Metadata   *brokermeta.Metadata
+	Unreadable bool
+	Partitions []Partition
+	// HasRetention says whether the program has set a retention limit or cleanup policy for the directory.
+	HasRetention bool
+}
+
+// UnknownRetention returns the sorted names of a Kafka broker's topics whose retention is unknown.
+func (s *Set[O]) UnknownRetention() []string { return slices.Clone(s.base.Load().unknown) }
+
+// adopt applies the topic settings that a Kafka broker had.
+func (b *baseline[O]) adopt() {
+	if !b.kafka.Used {
+		return
+	}
+	b.adopted, b.kept = map[string]O{}, map[string]Settings{}
+	settings, hasRetention := b.brokerSettings(), b.kafka.HasRetention
 	present, doubtful := map[string]bool{}, map[string]bool{}
-	for _, p := range here {
+	for _, p := range b.kafka.Partitions {
 		if settings[p.Topic] == nil {
 			settings[p.Topic] = Settings{}
+			if !b.kafka.Unreadable {
+				settings[p.Topic] = merged(b.changed)
+			}
 		}
 		_, hasPolicy := settings[p.Topic][policy]
 		present[p.Topic] = true
-		doubtful[p.Topic] = doubtful[p.Topic] || s.contradicts(p, hasPolicy || hasRetention)
+		doubtful[p.Topic] = doubtful[p.Topic] || b.contradicts(p, hasPolicy || hasRetention)
 	}
 	for topic, props := range settings {
-		if _, fixed := s.fixed[topic]; fixed {
+		if _, fixed := b.fixed[topic]; fixed {
 			continue
 		}
-		o, kept, safe := s.lenient(topic, props)
+		o, kept, safe := b.lenient(topic, props)
 		if safe = safe && !doubtful[topic]; !safe {
-			o = s.owner.KeepingAll(o)
+			o = b.owner.KeepingAll(o)
 		}
-		s.adopted[topic] = o
-		s.config(topic).kept = kept
+		b.adopted[topic], b.kept[topic] = o, kept
 		if known := safe && (hasRetention || saysRetention(props)); present[topic] && !known {
-			unknown = append(unknown, topic)
+			b.unknown = append(b.unknown, topic)
 		}
 	}
-	slices.Sort(unknown)
-	return unknown
+	slices.Sort(b.unknown)
 }
 
-func (s *Set[O]) brokerDefaults() (defaults Settings) {
-	if s.metadata != nil {
-		defaults, _ = properties.DefaultsIn(s.metadata.BrokerSettings())
+// brokerDefaults returns the defaults of topics that were changed on a running broker or server.
+func (b *baseline[O]) brokerDefaults() (defaults Settings) {
+	if b.metadata != nil {
+		defaults, _ = properties.DefaultsIn(b.metadata.BrokerSettings())
 	}
-	return defaults
+	return merged(defaults, b.changed)
 }
 
 // brokerSettings returns the settings of Kafka's internal topics, and of the topics in the metadata.
-func (s *Set[O]) brokerSettings() map[string]Settings {
-	settings, defaults := brokermeta.InternalTopics(), s.brokerDefaults()
-	if s.metadata != nil {
-		for name, t := range s.metadata.Topics {
+func (b *baseline[O]) brokerSettings() map[string]Settings {
+	settings, defaults := brokermeta.InternalTopics(), b.brokerDefaults()
+	if b.metadata != nil {
+		for name, t := range b.metadata.Topics {
 			settings[name] = merged(defaults, settings[name], t.Settings)
 		}
 	}
@@ -75,12 +93,17 @@ func (s *Set[O]) brokerSettings() map[string]Settings {
 // the partition's topic id differs from the id in the metadata, or the broker compacted the partition
 // although no cleanup policy is known, so the policy must have come from its server.properties.
 func (s *Set[O]) contradicts(p Partition, policyKnown bool) bool {
-	t := s.metadata.Topic(p.Topic)
-	if t == nil || brokermeta.IsInternal(p.Topic) {
-		return false
+	return s.metadata.Topic(p.Topic) != nil && !brokermeta.IsInternal(p.Topic) && (p.otherID || p.Compacted && !policyKnown)
+}
+
+// compareIDs reads the topic ids of the partitions that the metadata knows.
+func (s *Set[O]) compareIDs() {
+	for i, p := range s.kafka.Partitions {
+		if t := s.metadata.Topic(p.Topic); t != nil && !brokermeta.IsInternal(p.Topic) {
+			own, err := checkpoint.ReadPartitionMetadata(s.fs, filepath.Join(p.Path, layout.PartitionMetadataName))
+			s.kafka.Partitions[i].otherID = err == nil && own.TopicID != t.ID
+		}
 	}
-	own, err := checkpoint.ReadPartitionMetadata(s.fs, filepath.Join(p.Path, layout.PartitionMetadataName))
-	return err == nil && own.TopicID != t.ID || p.Compacted && !policyKnown
 }
 
 // saysRetention reports whether the settings, which must be valid, determine which records retention
@@ -96,9 +119,18 @@ func saysRetention(props Settings) bool {
 // result `kept` holds the settings that O cannot represent. The result `safe` is false if a known
 // setting has a value that seglog cannot honor, or if a broker tiers the topic, because removing
 // records could then be wrong.
-func (s *Set[O]) lenient(topic string, props Settings) (o O, kept Settings, safe bool) {
-	usable := Settings{}
-	kept, safe = Settings{}, true
+func (b *baseline[O]) lenient(topic string, props Settings) (o O, kept Settings, safe bool) {
+	usable, kept, safe := b.sortOut(topic, props)
+	o, err := b.apply(topic, usable)
+	if err != nil {
+		return b.defaultsOf(topic), kept, false
+	}
+	return o, kept, safe
+}
+
+// sortOut separates the settings that O can represent from the others.
+func (s *Set[O]) sortOut(topic string, props Settings) (usable, kept Settings, safe bool) {
+	usable, kept, safe = Settings{}, Settings{}, true
 	for key, value := range props {
 		p := properties.OfTopics().Get(key)
 		ok := p != nil
@@ -113,12 +145,14 @@ func (s *Set[O]) lenient(topic string, props Settings) (o O, kept Settings, safe
 			kept[key] = value
 		}
 	}
-	o, err := s.owner.With(s.defaultsOf(topic), usable)
+	return usable, kept, safe
+}
+
+// apply returns the defaults of a topic with valid settings, or an error if the two contradict each other.
+func (b *baseline[O]) apply(topic string, usable Settings) (O, error) {
+	o, err := b.owner.With(b.defaultsOf(topic), usable)
 	if err != nil { // the default retention may have dropped below the topic's local retention
-		o, err = s.owner.With(s.defaultsOf(topic), merged(usable, withoutLocalLimits))
+		o, err = b.owner.With(b.defaultsOf(topic), merged(usable, withoutLocalLimits))
 	}
-	if err != nil {
-		return s.defaultsOf(topic), kept, false
-	}
-	return o, kept, safe
+	return o, err
 }

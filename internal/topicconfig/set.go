@@ -1,7 +1,7 @@
 // Package topicconfig decides which settings each topic of a log directory has. In increasing order
-// of precedence, the settings come from the directory's defaults, Kafka's settings for its internal
-// topics, a broker's metadata, the file seglog.topics, the program's options for the topic, and
-// changes at run time.
+// of precedence, the settings come from the program's defaults, the defaults in a broker's metadata and
+// in the file seglog.topics, Kafka's settings for its internal topics, the topic's settings in the
+// metadata and in the file, the program's options for the topic, and changes at run time.
 package topicconfig
 
 import (
@@ -34,71 +34,62 @@ type Owner[O any] interface {
 	KeepingAll(O) O
 	// CheckChange returns an error if a topic may not go from one valid set of options to another.
 	CheckChange(topic string, before, now O) error
-	// Changed is called after each change. Calls are never concurrent.
-	Changed(topic string, before, now *O)
+	// Changed is called after each change, with the earlier options of the topics that it concerns.
+	// Calls are never concurrent.
+	Changed(before map[string]*O)
 	// IfUnused calls the function `forget` if the topic has no partition. No partition can be created
 	// during that call.
 	IfUnused(topic string, forget func())
 }
 
-// Set holds the settings of all topics. Call AdoptBroker and Load first; after that, the Set is safe
-// for concurrent use.
+// Set holds the settings of all topics. Call Load first; after that, the Set is safe for concurrent use.
 type Set[O any] struct {
 	fs       vfs.FS
 	dir      string
 	owner    Owner[O]
-	defaults O
-	internal map[string]O // replaces defaults for Kafka's own topics
+	static   O            // the program's defaults
 	fixed    map[string]O // the program's options for single topics
-	adopted  map[string]O // from the broker's metadata
-	metadata *brokermeta.Metadata
+	kafka    Kafka
+	metadata *brokermeta.Metadata // of kafka
 
 	mu      sync.Mutex // held during a change
 	configs sync.Map   // topic -> *config[O], created on demand
 	stored  map[string]topicfile.Topic
+
+	adding sync.Mutex // held while a config is created, or base is replaced
+	base   atomic.Pointer[baseline[O]]
 }
 
 type config[O any] struct {
 	live atomic.Pointer[O] // a published value never changes
 
 	// Guarded by Set.mu.
-	base  O
-	given Settings // the settings passed to Alter, which override base
-	kept  Settings // a broker's settings that O cannot hold
+	base   O
+	source source   // of base
+	given  Settings // the settings passed to Alter, which override base
+	kept   Settings // a broker's settings that O cannot hold
 }
+
+// source says where the base of a config comes from.
+type source int8
+
+const (
+	inherited source = iota // from the baseline
+	stored                  // from the baseline and the topic's stored settings
+	replaced                // from Replace
+)
 
 // New returns the Set of the log directory dir. It reads nothing.
-func New[O any](fsys vfs.FS, dir string, owner Owner[O], defaults O, fixed map[string]O) *Set[O] {
-	s := &Set[O]{fs: fsys, dir: dir, owner: owner, defaults: defaults, internal: map[string]O{}, fixed: fixed, adopted: map[string]O{}}
-	for topic, settings := range brokermeta.InternalTopics() {
-		s.internal[topic] = owner.Internal(defaults, settings)
-	}
-	return s
-}
-
-func (s *Set[O]) defaultsOf(topic string) O {
-	if o, ok := s.internal[topic]; ok {
-		return o
-	}
-	return s.defaults
-}
-
-// initial returns the options that a topic has before stored settings and run-time changes are
-// applied.
-func (s *Set[O]) initial(topic string) O {
-	if o, ok := s.fixed[topic]; ok {
-		return o
-	}
-	if o, ok := s.adopted[topic]; ok {
-		return o
-	}
-	return s.defaultsOf(topic)
+func New[O any](fsys vfs.FS, dir string, owner Owner[O], defaults O, fixed map[string]O, kafka Kafka) *Set[O] {
+	return &Set[O]{fs: fsys, dir: dir, owner: owner, static: defaults, fixed: fixed, kafka: kafka, metadata: kafka.Metadata}
 }
 
 func (s *Set[O]) config(topic string) *config[O] {
 	c, ok := s.configs.Load(topic)
 	if !ok {
-		now := s.initial(topic)
+		s.adding.Lock()
+		defer s.adding.Unlock()
+		now := s.base.Load().initial(topic)
 		fresh := &config[O]{base: now}
 		fresh.live.Store(&now)
 		c, _ = s.configs.LoadOrStore(topic, fresh)
@@ -115,7 +106,7 @@ func (s *Set[O]) Options(topic string) O {
 	if c, ok := s.configs.Load(topic); ok {
 		return *c.(*config[O]).live.Load()
 	}
-	return s.initial(topic)
+	return s.base.Load().initial(topic)
 }
 
 // All returns every setting of a topic, including defaults and settings that have no effect.
@@ -147,7 +138,7 @@ func (s *Set[O]) Alter(topic string, set Settings, unset []string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c := s.config(topic)
-	given, defaults, base := merged(c.given), s.owner.Format(s.defaultsOf(topic)), s.owner.Format(c.base)
+	given, defaults, base := merged(c.given), s.owner.Format(s.base.Load().defaultsOf(topic)), s.owner.Format(c.base)
 	var errs []error
 	for _, key := range unset {
 		if _, both := set[key]; both {
@@ -185,10 +176,10 @@ func (s *Set[O]) Replace(topic string, o O) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c := s.config(topic)
-	c.base, c.given = o, nil
+	c.base, c.source, c.given = o, replaced, nil
 	s.publish(topic, c, o)
 }
 
 func (s *Set[O]) publish(topic string, c *config[O], next O) {
-	s.owner.Changed(topic, c.live.Swap(&next), &next)
+	s.owner.Changed(map[string]*O{topic: c.live.Swap(&next)})
 }

@@ -3,7 +3,9 @@ package topicconfig
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"maps"
+	"path/filepath"
 
 	"github.com/seglog/seglog/fault"
 	"github.com/seglog/seglog/internal/brokermeta"
@@ -11,14 +13,26 @@ import (
 	"github.com/seglog/seglog/internal/topicfile"
 )
 
-// Load applies the settings in seglog.topics.
-func (s *Set[O]) Load() (err error) {
-	s.stored, err = topicfile.Read(s.fs, s.dir, s.metadata)
+// Load applies the settings of a Kafka broker, and those in seglog.topics. After an error, the Set has the
+// settings that could be applied.
+func (s *Set[O]) Load() error {
+	s.compareIDs()
+	content, err := topicfile.Read(s.fs, s.dir, s.metadata)
+	b, invalid := s.newBaseline(content.Broker)
+	if invalid != nil {
+		err = fmt.Errorf("the broker settings in %s cannot be applied: %w", filepath.Join(s.dir, topicfile.Name), invalid)
+		b, _ = s.newBaseline(topicfile.Broker{})
+	}
+	s.base.Store(b)
+	for topic, kept := range b.kept {
+		s.config(topic).kept = kept
+	}
+	s.stored = content.Topics
 	for topic, t := range s.stored {
 		if _, fixed := s.fixed[topic]; !fixed {
 			c := s.config(topic)
-			o, kept := s.optionsWith(topic, t.Settings)
-			c.base, c.kept = o, kept
+			o, kept := b.optionsWith(topic, t.Settings)
+			c.base, c.source, c.kept = o, stored, kept
 			c.live.Store(&o)
 		}
 	}
@@ -28,10 +42,10 @@ func (s *Set[O]) Load() (err error) {
 // optionsWith applies a topic's own settings on top of the directory's defaults. It never rejects a
 // setting, because a newer seglog may have stored it. If it is unsure which records may be removed,
 // it returns options that keep all records.
-func (s *Set[O]) optionsWith(topic string, own Settings) (o O, kept Settings) {
-	o, kept, safe := s.lenient(topic, merged(s.brokerDefaults(), brokermeta.InternalTopics()[topic], own))
-	if _, hasPolicy := own[policy]; !safe || !hasPolicy && s.owner.Format(s.initial(topic))[policy] == "" {
-		o = s.owner.KeepingAll(o)
+func (b *baseline[O]) optionsWith(topic string, own Settings) (o O, kept Settings) {
+	o, kept, safe := b.lenient(topic, merged(b.brokerDefaults(), brokermeta.InternalTopics()[topic], own))
+	if _, hasPolicy := own[policy]; !safe || !hasPolicy && b.owner.Format(b.initial(topic))[policy] == "" {
+		o = b.owner.KeepingAll(o)
 	}
 	return o, kept
 }
@@ -71,14 +85,15 @@ func (s *Set[O]) check(topic string, settings Settings) (o O, kept Settings, err
 		}
 		return o, nil, err
 	}
-	o, kept = s.optionsWith(topic, settings)
+	b := s.base.Load()
+	o, kept = b.optionsWith(topic, settings)
 	before, checked := s.own(topic), maps.Clone(settings)
 	for key, value := range kept { // accept unchanged settings that a newer Kafka has set
 		if old, ok := before[key]; ok && old == value {
 			delete(checked, key)
 		}
 	}
-	_, err = s.owner.With(s.defaultsOf(topic), checked)
+	_, err = s.owner.With(b.defaultsOf(topic), checked)
 	if err == nil {
 		err = cmp.Or(s.checkTiers(topic, checked), s.owner.CheckChange(topic, s.Options(topic), o))
 	}
@@ -97,9 +112,9 @@ func (s *Set[O]) Store(topic string, settings Settings) error {
 		return err
 	}
 	c := s.config(topic)
-	c.base, c.given, c.kept = o, nil, kept
+	c.base, c.source, c.given, c.kept = o, stored, nil, kept
 	s.publish(topic, c, o)
-	if len(settings)+len(kept) == 0 && maps.Equal(s.owner.Format(o), s.owner.Format(s.initial(topic))) {
+	if len(settings)+len(kept) == 0 && maps.Equal(s.owner.Format(o), s.owner.Format(s.base.Load().initial(topic))) {
 		s.owner.IfUnused(topic, func() { s.configs.Delete(topic) }) // a deleted topic leaves nothing in memory
 	}
 	return nil
@@ -117,7 +132,7 @@ func (s *Set[O]) write(topic string, settings Settings) error {
 	if needed {
 		next[topic] = topicfile.Topic{Settings: maps.Clone(settings), Replaces: topicfile.Fingerprint(brokers)}
 	}
-	if err := topicfile.Write(s.fs, s.dir, next); err != nil {
+	if err := topicfile.Write(s.fs, s.dir, topicfile.Content{Topics: next, Broker: s.Broker()}); err != nil {
 		return err
 	}
 	s.stored = next

@@ -1,5 +1,5 @@
 // Package topicfile reads and writes seglog.topics, the stored settings of the topics of a
-// log directory.
+// log directory, and the broker settings that give them defaults.
 package topicfile
 
 import (
@@ -20,7 +20,10 @@ import (
 const Name = "seglog.topics"
 
 const (
-	version  = 1
+	// A file has version 2 only if it has broker settings. A seglog that does not know them then refuses
+	// to write to the directory, instead of applying a shorter retention.
+	topicsOnly, withBroker = 1, 2
+
 	maxBytes = 64 << 20
 )
 
@@ -32,9 +35,24 @@ type Topic struct {
 	Replaces string `json:"replaces,omitempty"`
 }
 
+// Broker has the broker settings that were changed at run time, with Kafka's names and values.
+type Broker struct {
+	Cluster map[string]string `json:"cluster,omitempty"`
+	Node    map[string]string `json:"node,omitempty"`
+}
+
+// IsZero reports whether there are no settings.
+func (b Broker) IsZero() bool { return len(b.Cluster)+len(b.Node) == 0 }
+
+// Content is all that the file stores.
+type Content struct {
+	Topics map[string]Topic `json:"topics"`
+	Broker Broker           `json:"broker,omitzero"`
+}
+
 type file struct {
-	Version int              `json:"version"`
-	Topics  map[string]Topic `json:"topics"`
+	Version int `json:"version"`
+	Content
 }
 
 // Fingerprint returns a hash of the id and the settings of a broker's topic, or "" if t is nil.
@@ -46,33 +64,40 @@ func Fingerprint(t *brokermeta.Topic) string {
 	return fmt.Sprintf("%x", sum[:8])
 }
 
-// Read returns the stored topics of a log directory. It omits the topics that a broker has changed
+// Read returns the stored settings of a log directory. It omits the topics that a broker has changed
 // since they were stored. The argument `broker` may be nil.
-func Read(fsys vfs.FS, dir string, broker *brokermeta.Metadata) (map[string]Topic, error) {
+func Read(fsys vfs.FS, dir string, broker *brokermeta.Metadata) (Content, error) {
 	path := filepath.Join(dir, Name)
 	b, err := vfs.ReadFile(fsys, path, maxBytes)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
+		return Content{}, nil
 	}
 	if err != nil {
-		return nil, err
+		return Content{}, err
 	}
 	var f file
 	if err := json.Unmarshal(bytes.TrimPrefix(b, []byte("\ufeff")), &f); err != nil {
-		return nil, fmt.Errorf("%s is damaged: %w; repair the file, because it determines which topics are retained", path, err)
+		return Content{}, fmt.Errorf("%s is damaged: %w; repair the file, because it determines which topics are retained", path, err)
 	}
-	if f.Version != version || f.Topics == nil {
-		return nil, fmt.Errorf("%s has version %d and %d topics, want version %d with a list of topics", path, f.Version, len(f.Topics), version)
+	if f.Version != topicsOnly && f.Version != withBroker || f.Topics == nil {
+		return Content{}, fmt.Errorf("%s has version %d and %d topics, want version %d or %d with a list of topics", path, f.Version, len(f.Topics), topicsOnly, withBroker)
 	}
 	maps.DeleteFunc(f.Topics, func(name string, t Topic) bool {
 		return broker.Topic(name) != nil && t.Replaces != Fingerprint(broker.Topic(name))
 	})
-	return f.Topics, nil
+	return f.Content, nil
 }
 
-// Write replaces the file atomically and durably. The map `topics` must not be nil.
-func Write(fsys vfs.FS, dir string, topics map[string]Topic) error {
-	b, err := json.MarshalIndent(file{version, topics}, "", "  ")
+// Write replaces the file atomically and durably.
+func Write(fsys vfs.FS, dir string, c Content) error {
+	f := file{withBroker, c}
+	if c.Broker.IsZero() {
+		f.Version = topicsOnly
+	}
+	if c.Topics == nil {
+		f.Topics = map[string]Topic{}
+	}
+	b, err := json.MarshalIndent(f, "", "  ")
 	if err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/properties"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
@@ -43,7 +44,8 @@ type Defaults struct {
 
 // DefaultsOf returns the defaults of a server on the Catalog's Dir.
 func (c *Catalog) DefaultsOf(offsetsRetention time.Duration) (d Defaults) {
-	all, t := c.dir.TopicProperties(""), &d.Topics // no topic is named "", so "" selects the Dir's defaults
+	given := c.dir.Options().Log // without the stored broker settings, which every Dir applies itself
+	all, t := properties.FormatTopic(&given), &d.Topics
 	t.Policy, t.Time, t.Bytes = all["cleanup.policy"], all["retention.ms"], all["retention.bytes"]
 	t.LocalTime, t.LocalBytes = all["local.retention.ms"], all["local.retention.bytes"]
 	if d.OffsetsMillis = offsetsRetention.Milliseconds(); offsetsRetention < 0 {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/testkit/brokerdir"
 	"github.com/seglog/seglog/offsetslog"
@@ -48,6 +49,23 @@ func TestCommandsKnowTheServersOwnRetention(t *testing.T) {
 		require.NoError(t, json.Unmarshal([]byte(run(t, "offsets", "list", data, "-o", "json").stdout), &offset))
 		require.Equal(t, c.offsets, max(0, offset.Expires.Sub(offset.Committed)), c.setting)
 	}
+}
+
+func TestCommandsKnowAStoredDefaultOfRetention(t *testing.T) {
+	data := t.TempDir()
+	t.Run("served", func(t *testing.T) {
+		servertest.Start(t, servertest.WithDir(data), servertest.WithTopic("orders", 1))
+	})
+	expect := func(millis, want string) {
+		dir := testkit.OpenDir(t, data, testkit.Manual)
+		err := dir.StoreBrokerSettings(seglog.BrokerSettings{Cluster: map[string]string{"log.retention.ms": millis}})
+		require.NoError(t, errors.Join(err, dir.Close()))
+		page := run(t, "report", data, "--topic", "orders", "--html", "-").stdout
+		require.True(t, strings.Contains(page, fmt.Sprintf(`"retention":%q`, want)), run(t, "top", data).stdout)
+	}
+	expect("604800000", "7d") // Kafka's default, but not a guess
+	require.Zero(t, serveOnce(t, data, "--listen", "127.0.0.1:0", "--set", "log.retention.hours=720").status)
+	expect("172800000", "2d")
 }
 
 func TestOffsetsOfABrokerExpireAfterKafkasDefault(t *testing.T) {

@@ -132,7 +132,10 @@ func (t Target) Settings() TopicSettings {
 	s.Options = d.Logs.TopicOptions(t.Topic)
 	cluster, _ := d.Cluster()
 	own, broker := d.Logs.TopicSettings(t.Topic), map[string]string{}
-	says := func(key string) bool { return own[key]+broker["log."+key] != "" }
+	stored := d.Logs.BrokerSettings()
+	says := func(key string) bool {
+		return own[key]+broker["log."+key]+stored.Cluster["log."+key]+stored.Node["log."+key] != ""
+	}
 	if cluster.Topic(t.Topic) != nil {
 		broker, s.PolicyKnown = cluster.BrokerSettings(), true
 	}

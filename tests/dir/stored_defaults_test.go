@@ -1,0 +1,160 @@
+package dir_test
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/brokerdir"
+)
+
+type settings = map[string]string
+
+func openWithDefaults(t *testing.T, path string, opts seglog.DirOptions) *seglog.Dir {
+	opts.ManualMaintenance = true
+	d, err := seglog.OpenDir(path, opts)
+	require.NoError(t, err)
+	t.Cleanup(func() { d.Close() })
+	return d
+}
+
+// The order is AlterTopic, the settings of the topic, of the node, of the cluster, and of the program.
+func TestEachTopicHasItsStrongestSetting(t *testing.T) {
+	r, path := rand.New(rand.NewPCG(1, 1)), t.TempDir()
+	opts := seglog.DirOptions{Log: seglog.Options{SegmentAge: time.Second}, Topics: map[string]seglog.Options{"fixed": {SegmentAge: 2 * time.Second}}}
+	d := openWithDefaults(t, path, opts)
+	_, err := d.CreatePartition("a", 0, nil)
+	require.NoError(t, err)
+	altered, own, broker := settings{}, settings{}, settings{}
+	maybe := func(key, value string) settings {
+		if value == "" {
+			return nil
+		}
+		return settings{key: value}
+	}
+	for step := range 200 {
+		topic, value := []string{"a", "b"}[r.IntN(2)], []string{"", fmt.Sprint(step + 1)}[r.IntN(2)]
+		switch r.IntN(8) {
+		case 0:
+			require.NoError(t, d.Close())
+			d = openWithDefaults(t, path, opts)
+			clear(altered)
+		case 1:
+			altered[topic] = fmt.Sprint(step + 1)
+			require.NoError(t, d.AlterTopic(topic, settings{"segment.ms": altered[topic]}))
+		case 2, 3:
+			own[topic], altered[topic] = value, ""
+			require.NoError(t, d.StoreTopicSettings(topic, maybe("segment.ms", value)))
+		default:
+			broker[[]string{"node", "cluster"}[r.IntN(2)]] = value
+			require.NoError(t, d.StoreBrokerSettings(seglog.BrokerSettings{Cluster: maybe("log.roll.ms", broker["cluster"]), Node: maybe("log.roll.ms", broker["node"])}))
+		}
+		for _, topic := range []string{"a", "b", "never named", "__consumer_offsets"} {
+			want := "1000"
+			for _, value := range []string{broker["cluster"], broker["node"], own[topic], altered[topic]} {
+				if value != "" {
+					want = value
+				}
+			}
+			require.Equal(t, want, d.TopicProperties(topic)["segment.ms"], "step %d, topic %s", step, topic)
+		}
+		require.Equal(t, "2000", d.TopicProperties("fixed")["segment.ms"])
+	}
+}
+
+func TestStoredDefaultsDecideWhatRetentionDeletes(t *testing.T) {
+	const day = "86400000"
+	for name, c := range map[string]struct {
+		metadata []brokerdir.Change
+		damaged  bool
+		given    time.Duration
+		stored   settings
+		emptied  bool
+	}{
+		"a stored limit":            {stored: settings{"log.retention.ms": day}, emptied: true},
+		"over the program's limit":  {given: time.Hour, stored: settings{"log.retention.ms": "-1"}},
+		"under the topic's setting": {metadata: []brokerdir.Change{brokerdir.SetTopic("events", "retention.ms", "-1")}, stored: settings{"log.retention.ms": day}},
+		"unreadable metadata":       {damaged: true, stored: settings{"log.retention.ms": day, "log.cleanup.policy": "delete"}},
+	} {
+		for _, reopen := range []bool{false, true} {
+			path, opts := stoppedBroker(t, "events"), seglog.DirOptions{Log: seglog.Options{RetentionTime: c.given}}
+			if c.metadata != nil {
+				require.NoError(t, brokerdir.Apply(path, c.metadata...))
+			}
+			if c.damaged {
+				testkit.WriteFile(t, filepath.Join(path, "__cluster_metadata-0", "00000000000000000000.log"), []byte("x"))
+			}
+			d := openWithDefaults(t, path, opts)
+			require.NoError(t, d.StoreBrokerSettings(seglog.BrokerSettings{Cluster: c.stored}))
+			if reopen {
+				require.NoError(t, d.Close())
+				d = openWithDefaults(t, path, opts)
+			}
+			require.NoError(t, d.Maintain(t.Context()))
+			log, err := d.Partition("events", 0)
+			require.NoError(t, err)
+			require.Equal(t, c.emptied, log.Offsets().Start > 0, name)
+			require.Equal(t, seglog.CleanupCompact, d.TopicOptions("__consumer_offsets").CleanupPolicy, name)
+		}
+	}
+}
+
+// An earlier release refuses version 2, so it cannot apply a shorter retention than the stored one.
+func TestOnlyAFileWithBrokerSettingsHasVersion2(t *testing.T) {
+	d := openWithDefaults(t, t.TempDir(), seglog.DirOptions{})
+	for i, stored := range []settings{{"log.retention.ms": "-1"}, nil} {
+		require.NoError(t, d.StoreBrokerSettings(seglog.BrokerSettings{Node: stored}))
+		require.NoError(t, d.StoreTopicSettings("t", settings{"segment.ms": "5"}))
+		content, err := os.ReadFile(filepath.Join(d.Path(), "seglog.topics"))
+		require.NoError(t, err)
+		require.Contains(t, string(content), fmt.Sprintf(`"version": %d,`, 2-i))
+	}
+}
+
+func TestStoredDefaultsThatCannotApplyAllowOnlyReading(t *testing.T) {
+	path := t.TempDir()
+	store := func(broker string) {
+		testkit.WriteFile(t, filepath.Join(path, "seglog.topics"), []byte(`{"version":2,"topics":{},"broker":{"node":{`+broker+`}}}`))
+	}
+	opts := seglog.DirOptions{Log: seglog.Options{MinCompactionLag: time.Hour}}
+	for _, broker := range []string{`"log.retention.ms":"long"`, `"log.cleaner.max.compaction.lag.ms":"5"`} {
+		store(broker)
+		_, err := seglog.OpenDir(path, opts)
+		require.ErrorIs(t, err, seglog.ErrOption)
+		require.ErrorContains(t, err, "seglog.topics")
+		require.NoError(t, openWithDefaults(t, path, seglog.DirOptions{ReadOnly: true, Log: opts.Log}).Close())
+	}
+	store(`"of.a.newer.seglog":"1"`)
+	d := openWithDefaults(t, path, opts)
+	stored := d.BrokerSettings()
+	stored.Node["log.roll.ms"] = "5"
+	want := maps.Clone(stored.Node)
+	require.NoError(t, d.StoreBrokerSettings(stored))
+	require.Equal(t, want, d.BrokerSettings().Node)
+}
+
+func TestATopicThatIsCreatedDuringAChangeGetsTheNewDefault(t *testing.T) {
+	d := openWithDefaults(t, t.TempDir(), seglog.DirOptions{Log: seglog.Options{Sync: seglog.SyncNever, AheadBytes: -1}})
+	for round := 1; round <= 20; round++ {
+		var both sync.WaitGroup
+		errs := make([]error, 2)
+		both.Go(func() { _, errs[0] = d.CreatePartition(fmt.Sprint("t", round), 0, nil) })
+		both.Go(func() {
+			errs[1] = d.StoreBrokerSettings(seglog.BrokerSettings{Node: settings{"log.roll.ms": fmt.Sprint(round)}})
+		})
+		both.Wait()
+		require.Equal(t, []error{nil, nil}, errs)
+		for _, p := range d.Partitions() {
+			require.Equal(t, time.Duration(round)*time.Millisecond, d.TopicOptions(p.Topic).SegmentAge, p.Topic)
+		}
+	}
+}
