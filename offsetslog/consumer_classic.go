@@ -67,7 +67,7 @@ func (s *Store) updateClassic(c *consumergroup.Group, m *consumergroup.Member, r
 	}
 	c.Subscribe(m, sub.Topics)
 	c.SubscribePattern(m, "")
-	s.renew(m)
+	s.renew(r.Group, m)
 	return s.byIDs(sub.Owned), nil
 }
 
@@ -92,7 +92,7 @@ func (p *partition) asClassic(g *group, who Member, do func(*consumergroup.Group
 		case m.Epoch != who.Generation:
 			return ErrIllegalGeneration
 		}
-		p.store.renew(m)
+		p.store.renew(g.id, m)
 		do(c, m)
 		return nil
 	})

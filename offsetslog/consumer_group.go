@@ -130,7 +130,7 @@ func (g *modern) stopTimers() {
 // resumeConsumer starts the members' session timers after a consumer group has been loaded.
 func (p *partition) resumeConsumer(g *group) {
 	for _, m := range g.consumer().Members {
-		p.store.renew(m)
+		p.store.renew(g.id, m)
 		if m.ClientHost == InProcess && m.InstanceID == "" {
 			m.SessionEnd = time.Now()
 		}
@@ -142,8 +142,8 @@ func (p *partition) resumeConsumer(g *group) {
 	g.consumer().Index()
 }
 
-func (s *Store) renew(m *consumergroup.Member) {
-	timeout := s.opts.ConsumerSessionTimeout
+func (s *Store) renew(group string, m *consumergroup.Member) {
+	timeout := s.timesOf(group).SessionTimeout
 	if m.Classic != nil {
 		timeout = m.Classic.SessionTimeout
 	}

@@ -154,7 +154,7 @@ func (p *partition) consumerHeartbeat(r *ConsumerHeartbeatRequest, answer func(*
 func (s *Store) answerHeartbeat(c *consumergroup.Group, r *ConsumerHeartbeatRequest) (ConsumerHeartbeatResult, error) {
 	result := ConsumerHeartbeatResult{Member: r.Member}
 	epoch, owned := r.Member.Generation, setOf(r.Owned)
-	m, err := s.sender(c, r.Member)
+	m, err := s.sender(c, r.Group, r.Member)
 	if err != nil {
 		return result, err
 	}
@@ -174,7 +174,7 @@ func (s *Store) answerHeartbeat(c *consumergroup.Group, r *ConsumerHeartbeatRequ
 	before, missed := m.Assigned, epoch != m.Epoch // an earlier response was lost
 	c.Refresh(m, s.lookup, time.Now())
 	c.Reconcile(m, owned, time.Now())
-	result.Member.Generation, result.Interval = m.Epoch, s.opts.ConsumerHeartbeatInterval
+	result.Member.Generation, result.Interval = m.Epoch, s.timesOf(r.Group).HeartbeatInterval
 	if m.State == consumergroup.Unreleased || c.Epoch > c.TargetEpoch {
 		result.Interval = min(result.Interval, waitingInterval)
 	}
@@ -189,7 +189,7 @@ func (s *Store) answerHeartbeat(c *consumergroup.Group, r *ConsumerHeartbeatRequ
 
 // sender finds the member that sent a heartbeat, or adds the member if it is joining. It renews the
 // member's session and returns an editable copy of the member.
-func (s *Store) sender(c *consumergroup.Group, who Member) (m *consumergroup.Member, err error) {
+func (s *Store) sender(c *consumergroup.Group, group string, who Member) (m *consumergroup.Member, err error) {
 	holder := c.Static(who.InstanceID)
 	switch {
 	case who.Generation != JoinEpoch:
@@ -203,7 +203,7 @@ func (s *Store) sender(c *consumergroup.Group, who Member) (m *consumergroup.Mem
 	}
 	if err == nil {
 		m.Classic = nil
-		s.renew(m)
+		s.renew(group, m)
 	}
 	return m, err
 }

@@ -79,6 +79,9 @@ type Options struct {
 	// ConsumerHeartbeatInterval is group.consumer.heartbeat.interval.ms. Default: 5 seconds,
 	// or a third of ConsumerSessionTimeout if that is less.
 	ConsumerHeartbeatInterval time.Duration
+	// GroupTimes, if not nil, returns the times that replace these two for one group. It is called at
+	// each heartbeat, from several goroutines at a time, and must not call the Store.
+	GroupTimes func(group string) ConsumerTimes
 
 	// Authorize, if not nil, is called before every operation on a group. An error rejects the
 	// operation with ErrGroupAuthorization. It may be called from several goroutines at a time.
