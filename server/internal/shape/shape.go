@@ -47,6 +47,7 @@ const (
 	blob
 	array
 	structure
+	optional // a byte, and then the structure in fields unless the byte is -1
 )
 
 // Of learns the layout of a request.
@@ -64,6 +65,14 @@ func learn(req kmsg.Request, v reflect.Value) field {
 	}
 	original := reflect.ValueOf(v.Interface())
 	defer v.Set(original)
+	if v.Kind() == reflect.Pointer && v.Type().Elem().Kind() == reflect.Struct {
+		v.Set(reflect.New(v.Type().Elem()))
+		members := learnStruct(req, v.Elem())
+		if members.kind == absent {
+			return field{}
+		}
+		return field{kind: optional, fields: []field{members}}
+	}
 	before := req.AppendTo(nil)
 	f := change(v)
 	after := req.AppendTo(nil)
@@ -148,6 +157,10 @@ func (w *walker) walk(f *field) {
 		w.take(max(0, w.length(f.size)))
 	case array:
 		for n := w.length(f.size); n > 0 && w.enter(); n-- {
+			w.walk(&f.fields[0])
+		}
+	case optional:
+		if present := w.take(1); len(present) == 1 && int8(present[0]) != -1 {
 			w.walk(&f.fields[0])
 		}
 	case structure:
