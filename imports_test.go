@@ -85,11 +85,12 @@ var floors = map[string][]string{
 	"server/internal/auth":    {"server/access", "internal/x500"},
 	"server/internal/admin":   {"server/access", "server/internal/auth"},
 	"server/internal/certs":   {"internal/vfs"},
+	"server/internal/dynamic": {"internal/layout", "internal/vfs"},
 	"server/internal/limit":   {},
 	"server/internal/shape":   {},
 	"server/internal/catalog": {"", "internal/properties", "internal/checkpoint", "internal/layout", "internal/vfs"},
 	"server": {"internal/handles", "internal/waiting", "", "offsetslog", "record", "txn", "internal/layout", "internal/properties", "server/internal/catalog", "server/internal/shape",
-		"internal/vfs", "server/access", "server/internal/admin", "server/internal/auth", "server/internal/certs", "server/internal/limit"},
+		"internal/vfs", "server/access", "server/internal/admin", "server/internal/auth", "server/internal/certs", "server/internal/dynamic", "server/internal/limit"},
 
 	"internal/testbroker": {"offsetslog", "server"},
 	"server/servertest":   {"", "offsetslog", "server", "internal/testbroker"},

@@ -57,6 +57,12 @@ func comparableSetting(table *properties.Table, key string) bool {
 	return s.Origin == properties.Kafka && !slices.Contains(otherDefaults, key) && !slices.Contains(ofThisBroker, key)
 }
 
+// needsRestart reports a broker setting that Kafka can change while it runs, and the server cannot.
+func needsRestart(table *properties.Table, key string) bool {
+	s := table.Get(key)
+	return s != nil && s.Dynamic && !s.Changeable()
+}
+
 func (c configClient) describe(resources ...kmsg.DescribeConfigsRequestResource) (lines []string) {
 	resp := c.ask(&kmsg.DescribeConfigsRequest{IncludeSynonyms: true, IncludeDocumentation: true, Resources: resources})
 	for _, r := range resp.(*kmsg.DescribeConfigsResponse).Resources {
@@ -66,7 +72,7 @@ func (c configClient) describe(resources ...kmsg.DescribeConfigsRequestResource)
 		}
 		lines = append(lines, fmt.Sprint(r.ResourceType, " ", r.ResourceName, " error ", r.ErrorCode))
 		for _, e := range r.Configs {
-			line := fmt.Sprintln(r.ResourceName, e.Name, nullable(e.Value), e.ConfigType, e.Source, "read-only", e.ReadOnly, "sensitive", e.IsSensitive, "documented", e.Documentation != nil)
+			line := fmt.Sprintln(r.ResourceName, e.Name, nullable(e.Value), e.ConfigType, e.Source, "read-only", e.ReadOnly || needsRestart(table, e.Name), "sensitive", e.IsSensitive, "documented", e.Documentation != nil)
 			for _, s := range e.ConfigSynonyms {
 				line += fmt.Sprintln(" ", s.Name, nullable(s.Value), s.Source)
 			}

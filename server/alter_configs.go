@@ -37,7 +37,7 @@ func (c *conn) incrementalAlterConfigs(req *kmsg.IncrementalAlterConfigsRequest,
 	}
 }
 
-// alterConfigs replaces all of a topic's own settings.
+// alterConfigs replaces all of a resource's own settings.
 func (c *conn) alterConfigs(req *kmsg.AlterConfigsRequest, resp *kmsg.AlterConfigsResponse) {
 	var all []alteration
 	for _, in := range req.Resources {
@@ -69,7 +69,7 @@ func (c *conn) alterEach(all []alteration, dryRun bool) []error {
 	for i, a := range all {
 		if named[a.configResource] > 1 {
 			results[i] = refuse(invalidRequest, "the request names %.249q twice", a.name)
-		} else if results[i] = a.check(); results[i] == nil {
+		} else if results[i] = cmp.Or(a.check(), c.ctx.Err()); results[i] == nil {
 			results[i] = c.alter(a, dryRun)
 		}
 	}
@@ -103,16 +103,25 @@ func (c *conn) alter(a alteration, dryRun bool) error {
 	if err := c.may.Settings(a.kind, a.name); err != nil {
 		return err
 	}
-	if a.kind != kmsg.ConfigResourceTypeTopic {
-		return refuse(invalidRequest, "only the settings of topics can change while the server runs")
+	switch a.kind {
+	case kmsg.ConfigResourceTypeTopic:
+		return c.alterTopic(a, dryRun)
+	case kmsg.ConfigResourceTypeBroker:
+		return c.alterBroker(a, dryRun)
+	case kmsg.ConfigResourceTypeGroupConfig:
+		return c.alterGroup(a, dryRun)
 	}
+	return errNoSettings
+}
+
+func (c *conn) alterTopic(a alteration, dryRun bool) error {
 	if a.name == "" {
 		return refuse(invalidRequest, "the request names no topic")
 	}
 	t, err := c.topicNamed(a.name)
 	if err != nil { // as with Kafka, a wrong name or setting comes first
 		settings := map[string]string{}
-		wrong := cmp.Or(checkTopicName(a.name), a.apply(settings, nil))
+		wrong := cmp.Or(checkTopicName(a.name), a.apply(properties.OfTopics(), settings, nil))
 		_, invalid := c.dir.CheckTopicSettings(a.name, settings)
 		return cmp.Or(wrong, invalid, err)
 	}
@@ -120,18 +129,18 @@ func (c *conn) alter(a alteration, dryRun bool) error {
 		return err
 	}
 	return c.topics.Configure(t, dryRun, func(settings map[string]string) error {
-		return a.apply(settings, c.dir.TopicProperties(a.name))
+		return a.apply(properties.OfTopics(), settings, c.dir.TopicProperties(a.name))
 	})
 }
 
-// apply changes a topic's own settings. inEffect has the lists that it inherits.
-func (a alteration) apply(settings, inEffect map[string]string) error {
+// apply changes a resource's own settings. inEffect has the lists that it inherits.
+func (a alteration) apply(known *properties.Table, settings, inEffect map[string]string) error {
 	if a.replace {
 		clear(settings)
 	}
 	for _, change := range a.changes {
 		value := orEmpty(change.Value)
-		switch s := properties.OfTopics().Get(change.Name); {
+		switch s := known.Get(change.Name); {
 		case change.Op == kmsg.IncrementalAlterConfigOpDelete:
 			delete(settings, change.Name)
 			continue

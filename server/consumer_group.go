@@ -11,7 +11,7 @@ import (
 )
 
 func (c *conn) consumerGroupHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest, resp *kmsg.ConsumerGroupHeartbeatResponse) {
-	if err := c.checkHeartbeat(req); err != nil {
+	if err := cmp.Or(c.checkConsumerProtocol(), c.checkHeartbeat(req)); err != nil {
 		resp.ErrorCode, resp.ErrorMessage = c.explain(err)
 		return
 	}
@@ -75,7 +75,7 @@ func (c *conn) consumerGroupDescribe(req *kmsg.ConsumerGroupDescribeRequest, res
 }
 
 func (c *conn) describeConsumerGroup(out *kmsg.ConsumerGroupDescribeResponseGroup) error {
-	if err := cmp.Or(c.may.Group(out.Group), checkGroupID(out.Group)); err != nil {
+	if err := cmp.Or(c.checkConsumerProtocol(), c.may.Group(out.Group), checkGroupID(out.Group)); err != nil {
 		return err
 	}
 	d, err := c.groups.DescribeGroup(c.ctx, out.Group)

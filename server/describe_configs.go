@@ -3,7 +3,6 @@ package server
 import (
 	"cmp"
 	"slices"
-	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -47,18 +46,26 @@ func (c *conn) configsOf(broker brokerSettings, r configResource) ([]configEntry
 	if err := c.may.Settings(r.kind, r.name); err != nil {
 		return nil, err
 	}
-	switch node, err := strconv.Atoi(r.name); {
-	case r.kind == kmsg.ConfigResourceTypeTopic:
+	switch r.kind {
+	case kmsg.ConfigResourceTypeTopic:
 		if _, err := c.topicNamed(r.name); err != nil {
 			return nil, cmp.Or(checkTopicName(r.name), err)
 		}
 		return broker.describeTopic(c.dir.TopicSettings(r.name), c.dir.TopicProperties(r.name)), nil
-	case r.kind != kmsg.ConfigResourceTypeBroker:
-		return nil, refuse(invalidRequest, "only topics and the broker have settings")
-	case r.name == "": // the dynamic defaults of the cluster
-		return nil, nil
-	case err != nil || node != int(c.nodeID):
-		return nil, refuse(invalidRequest, "this is broker %d, not %.100q", c.nodeID, r.name)
+	case kmsg.ConfigResourceTypeBroker:
+		if err := c.checkBrokerName(r.name); err != nil {
+			return nil, err
+		} else if r.name == "" {
+			return broker.describeCluster(), nil
+		}
+		return broker.describeBroker(), nil
+	case kmsg.ConfigResourceTypeGroupConfig:
+		if err := checkGroupName(r.name); err != nil {
+			return nil, err
+		}
+		return c.describeGroupSettings(broker, r.name), nil
 	}
-	return broker.describeBroker(), nil
+	return nil, errNoSettings
 }
+
+var errNoSettings = refuse(invalidRequest, "only topics, groups and the broker have settings")

@@ -16,45 +16,53 @@ import (
 
 // Kafka's error codes (Errors.java), as far as the server raises them itself.
 const (
-	unknownServerError       int16 = -1
-	corruptMessage           int16 = 2
-	unknownTopicOrPartition  int16 = 3
-	leaderNotAvailable       int16 = 5
-	notLeaderOrFollower      int16 = 6
-	requestTimedOut          int16 = 7
-	messageTooLarge          int16 = 10
-	coordinatorNotAvailable  int16 = 15
-	invalidTopic             int16 = 17
-	recordListTooLarge       int16 = 18
-	notEnoughReplicas        int16 = 19
-	invalidRequiredAcks      int16 = 21
-	topicAuthorization       int16 = 29
-	unsupportedVersion       int16 = 35
-	topicAlreadyExists       int16 = 36
-	invalidPartitions        int16 = 37
-	invalidReplicationFactor int16 = 38
-	invalidReplicaAssignment int16 = 39
-	invalidConfig            int16 = 40
-	invalidRequest           int16 = 42
-	policyViolation          int16 = 44
-	invalidProducerEpoch     int16 = 47
-	invalidTxnState          int16 = 48
-	concurrentTransactions   int16 = 51
-	txnIDAuthorization       int16 = 53
-	operationNotAttempted    int16 = 55
-	kafkaStorageError        int16 = 56
-	fetchSessionIDNotFound   int16 = 70
-	invalidFetchSessionEpoch int16 = 71
-	topicDeletionDisabled    int16 = 73
-	unsupportedCompression   int16 = 76
-	memberIDRequired         int16 = 79
-	producerFenced           int16 = 90
-	unknownTopicID           int16 = 100
-	fetchSessionTopicIDError int16 = 106
-	mismatchedEndpointType   int16 = 114
-	unsupportedEndpointType  int16 = 115
-	transactionAbortable     int16 = 120
-	invalidRegularExpression int16 = 128
+	unknownServerError          int16 = -1
+	corruptMessage              int16 = 2
+	unknownTopicOrPartition     int16 = 3
+	leaderNotAvailable          int16 = 5
+	notLeaderOrFollower         int16 = 6
+	requestTimedOut             int16 = 7
+	messageTooLarge             int16 = 10
+	coordinatorNotAvailable     int16 = 15
+	invalidTopic                int16 = 17
+	recordListTooLarge          int16 = 18
+	notEnoughReplicas           int16 = 19
+	invalidRequiredAcks         int16 = 21
+	topicAuthorization          int16 = 29
+	unsupportedVersion          int16 = 35
+	topicAlreadyExists          int16 = 36
+	invalidPartitions           int16 = 37
+	invalidReplicationFactor    int16 = 38
+	invalidReplicaAssignment    int16 = 39
+	invalidConfig               int16 = 40
+	invalidRequest              int16 = 42
+	policyViolation             int16 = 44
+	invalidProducerEpoch        int16 = 47
+	invalidTxnState             int16 = 48
+	concurrentTransactions      int16 = 51
+	txnIDAuthorization          int16 = 53
+	operationNotAttempted       int16 = 55
+	kafkaStorageError           int16 = 56
+	logDirNotFound              int16 = 57
+	tokenAuthDisabled           int16 = 61
+	tokenRequestNotAllowed      int16 = 64
+	fetchSessionIDNotFound      int16 = 70
+	invalidFetchSessionEpoch    int16 = 71
+	topicDeletionDisabled       int16 = 73
+	unsupportedCompression      int16 = 76
+	memberIDRequired            int16 = 79
+	preferredLeaderNotAvailable int16 = 80
+	eligibleLeadersNotAvailable int16 = 83
+	electionNotNeeded           int16 = 84
+	noReassignmentInProgress    int16 = 85
+	producerFenced              int16 = 90
+	invalidUpdateVersion        int16 = 95
+	unknownTopicID              int16 = 100
+	fetchSessionTopicIDError    int16 = 106
+	mismatchedEndpointType      int16 = 114
+	unsupportedEndpointType     int16 = 115
+	transactionAbortable        int16 = 120
+	invalidRegularExpression    int16 = 128
 )
 
 // Codes that other packages raise, and that the server logs.
@@ -118,7 +126,7 @@ func isInvalid(code int16) bool {
 		invalidCommitOffsetSize, invalidTimestamp, unsupportedSASLMechanism, illegalSASLState, unsupportedVersion, invalidPartitions,
 		invalidReplicationFactor, invalidReplicaAssignment, invalidConfig, invalidRequest, unsupportedForMessageFormat, invalidTxnState,
 		invalidTransactionTimeout, unsupportedCompression, invalidRecord, duplicateResource, unacceptableCredential, unsupportedAssignor,
-		mismatchedEndpointType, unsupportedEndpointType, invalidRegularExpression:
+		invalidUpdateVersion, mismatchedEndpointType, unsupportedEndpointType, invalidRegularExpression:
 		return true
 	}
 	return false

@@ -205,9 +205,9 @@ func (c *conn) readAll(parts []fetchPartition, copied *buffer) (wait time.Durati
 	case copied.hold(&c.lease) != nil || ready:
 		return 0
 	case total == 0 && away: // the Java client retries at once, so the error waits
-		return c.opts.RemoteFetchWait
+		return c.tuned.Load().RemoteFetchWait
 	case total == 0 && pending:
-		return max(wait, c.opts.RemoteFetchWait)
+		return max(wait, c.tuned.Load().RemoteFetchWait)
 	case away || total >= int(req.MinBytes):
 		return 0
 	}

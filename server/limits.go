@@ -86,9 +86,15 @@ type usage struct {
 
 func newUsage(l Limits) *usage {
 	return &usage{
-		connections: limit.Connections{Max: number(l.Connections), PerAddress: number(cmp.Or(l.ConnectionsPerAddress, 1000)), ExemptLocal: l.ConnectionsPerAddress == 0},
-		memory:      limit.Memory{Max: l.RequestMemory},
-		sessions:    limit.Memory{Max: l.RequestMemory},
+		memory:   limit.Memory{Max: l.RequestMemory},
+		sessions: limit.Memory{Max: l.RequestMemory},
+	}
+}
+
+func (o *Options) connectionLimits() limit.ConnectionLimits {
+	l := &o.Limits
+	return limit.ConnectionLimits{
+		Max: number(l.Connections), PerAddress: number(cmp.Or(l.ConnectionsPerAddress, 1000)), ExemptLocal: l.ConnectionsPerAddress == 0, Overrides: o.overrides,
 	}
 }
 

@@ -29,7 +29,7 @@ type listing struct {
 }
 
 func (c *conn) listOffsets(req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffsetsResponse) {
-	timeout := c.opts.RemoteListTimeout
+	timeout := c.tuned.Load().RemoteListTimeout
 	if req.Version >= 10 && req.TimeoutMillis > 0 {
 		timeout = millis(int64(req.TimeoutMillis))
 	}

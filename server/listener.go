@@ -56,7 +56,7 @@ func (s *Server) ServeListener(l net.Listener, opts ListenerOptions) error {
 
 func (s *Server) admit(socket net.Conn, e *endpoint) {
 	peer, _ := netip.ParseAddrPort(socket.RemoteAddr().String())
-	if err := s.usage.connections.Add(peer.Addr(), s.opts.overrides); err != nil {
+	if err := s.usage.connections.Add(peer.Addr(), s.tuned.Load().connectionLimits()); err != nil {
 		s.warn(&s.usage.closings, "refusing a connection", "peer", socket.RemoteAddr().String(), "reason", err)
 		socket.Close()
 		return

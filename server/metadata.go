@@ -60,20 +60,24 @@ func (c *conn) describeTopic(req *kmsg.MetadataRequest, t *catalog.Topic) kmsg.M
 		AuthorizedOperations: c.may.Operations(req.IncludeTopicAuthorizedOperations, kmsg.ACLResourceTypeTopic, t.Name),
 		Partitions:           make([]kmsg.MetadataResponseTopicPartition, t.Partitions),
 	}
-	self := []int32{c.nodeID}
 	for n := range t.Partitions {
-		p := &out.Partitions[n]
-		p.Partition, p.Leader, p.Replicas, p.ISR = n, c.nodeID, self, self
-		if c.topics.Unused(t, n) {
-			continue
-		}
-		if log, err := c.topics.Log(t, n); err == nil {
-			p.LeaderEpoch = log.LeaderEpoch()
-		} else {
-			p.ErrorCode, p.Leader, p.LeaderEpoch, p.ISR, p.OfflineReplicas = leaderNotAvailable, -1, noEpoch, nil, self
-		}
+		out.Partitions[n] = c.describePartition(t, n)
 	}
 	return out
+}
+
+func (c *conn) describePartition(t *catalog.Topic, n int32) kmsg.MetadataResponseTopicPartition {
+	self := []int32{c.nodeID}
+	p := kmsg.MetadataResponseTopicPartition{Partition: n, Leader: c.nodeID, Replicas: self, ISR: self}
+	if c.topics.Unused(t, n) {
+		return p
+	}
+	if log, err := c.topics.Log(t, n); err == nil {
+		p.LeaderEpoch = log.LeaderEpoch()
+	} else {
+		p.ErrorCode, p.Leader, p.LeaderEpoch, p.ISR, p.OfflineReplicas = leaderNotAvailable, -1, noEpoch, nil, self
+	}
+	return p
 }
 
 func (c *conn) describeCluster(req *kmsg.DescribeClusterRequest, resp *kmsg.DescribeClusterResponse) {

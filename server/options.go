@@ -43,7 +43,7 @@ type Options struct {
 	// several replicas. The server still keeps one copy, and logs that once.
 	AcceptAnyReplicationFactor bool
 	// Groups are the settings of consumer groups. A new group waits for more members only
-	// if you set InitialRebalanceDelay. The server sets Sync, TopicID and Topics.
+	// if you set InitialRebalanceDelay. The server sets Sync, TopicID, Topics and GroupTimes.
 	Groups offsetslog.Options
 	// Transactions are the settings of transactions. The server sets Sync and TopicID.
 	Transactions txn.Options

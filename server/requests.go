@@ -41,8 +41,7 @@ func requests() map[kmsg.Key]*request {
 		kmsg.ConsumerGroupHeartbeat: answer(0, 1, (*conn).consumerGroupHeartbeat),
 		kmsg.ConsumerGroupDescribe:  answer(0, 1, (*conn).consumerGroupDescribe),
 
-		// From version 4 on, AddPartitionsToTxn is for brokers only.
-		kmsg.AddPartitionsToTxn:   answer(0, 3, (*conn).addPartitionsToTxn),
+		kmsg.AddPartitionsToTxn:   answer(0, 5, (*conn).addPartitionsToTxn),
 		kmsg.AddOffsetsToTxn:      answer(0, 4, (*conn).addOffsetsToTxn),
 		kmsg.TxnOffsetCommit:      answer(0, 6, (*conn).txnOffsetCommit),
 		kmsg.EndTxn:               answer(0, 5, (*conn).endTxn),
@@ -59,6 +58,20 @@ func requests() map[kmsg.Key]*request {
 		kmsg.IncrementalAlterConfigs: answer(0, 1, (*conn).incrementalAlterConfigs),
 		kmsg.DescribeLogDirs:         answer(1, 5, (*conn).describeLogDirs),
 		kmsg.DescribeProducers:       answer(0, 0, (*conn).describeProducers),
+		kmsg.DescribeTopicPartitions: answer(0, 0, (*conn).describeTopicPartitions),
+		kmsg.ListConfigResources:     answer(0, 1, (*conn).listConfigResources),
+
+		kmsg.UpdateFeatures:             answer(0, 2, (*conn).updateFeatures),
+		kmsg.DescribeQuorum:             answer(0, 2, (*conn).describeQuorum),
+		kmsg.ElectLeaders:               answer(0, 2, (*conn).electLeaders),
+		kmsg.AlterPartitionAssignments:  answer(0, 1, (*conn).alterPartitionReassignments),
+		kmsg.ListPartitionReassignments: answer(0, 0, (*conn).listPartitionReassignments),
+		kmsg.AlterReplicaLogDirs:        answer(1, 2, (*conn).alterReplicaLogDirs),
+
+		kmsg.CreateDelegationToken:   answer(1, 3, (*conn).createDelegationToken),
+		kmsg.RenewDelegationToken:    answer(1, 2, (*conn).renewDelegationToken),
+		kmsg.ExpireDelegationToken:   answer(1, 2, (*conn).expireDelegationToken),
+		kmsg.DescribeDelegationToken: answer(1, 3, (*conn).describeDelegationToken),
 
 		kmsg.SASLHandshake:                answer(0, 1, (*conn).saslHandshake),
 		kmsg.SASLAuthenticate:             answer(0, 2, (*conn).saslAuthenticate),

@@ -27,6 +27,7 @@ import (
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/server/internal/catalog"
 	"github.com/seglog/seglog/server/internal/certs"
+	"github.com/seglog/seglog/server/internal/dynamic"
 	"github.com/seglog/seglog/txn"
 )
 
@@ -41,6 +42,10 @@ type Server struct {
 	clusterID string
 	nodeID    int32
 	requests  map[kmsg.Key]*request
+
+	tuning  sync.Mutex              // held while the broker's settings change
+	tuned   atomic.Pointer[Options] // opts with those settings
+	dynamic *dynamic.Store
 
 	topics       *catalog.Catalog
 	groups       *offsetslog.Store
@@ -102,6 +107,9 @@ func (s *Server) open(nodeGiven bool) (err error) {
 	if err := s.takeIdentity(nodeGiven); err != nil {
 		return err
 	}
+	if err := s.openSettings(); err != nil {
+		return err
+	}
 	if err := s.openGroups(); err != nil {
 		return err
 	}
@@ -132,7 +140,7 @@ func (s *Server) openGroups() (err error) {
 		return err
 	}
 	opts := s.opts.Groups
-	opts.TopicID, opts.Topics = catalog.NewID(), s.topics
+	opts.TopicID, opts.Topics, opts.GroupTimes = catalog.NewID(), s.topics, s.groupTimes
 	opts.Logger = cmp.Or(opts.Logger, slog.New(limitedHandler{s.log.Handler(), &s.lines.groups}))
 	if t := s.topics.Named(offsetslog.Topic); t != nil {
 		opts.TopicID = t.ID

@@ -44,17 +44,28 @@ func fieldValues(server *Options, dir *seglog.DirOptions) map[string]string {
 
 // brokerSettings are the broker's settings by their source.
 type brokerSettings struct {
+	stored   seglog.BrokerSettings
 	static   map[string]string
 	defaults map[string]string // those that differ from the table's on this machine or directory
 
-	ofTopics     map[string]string // static, as defaults of topics
+	ofTopics     map[string]string // stored and static, as defaults of topics
 	topicOptions seglog.Options    // of a topic without settings
 }
 
 func (c *conn) brokerSettings() brokerSettings {
 	b := brokerSettings{static: map[string]string{}, defaults: map[string]string{}, topicOptions: c.dir.TopicOptions("")}
+	b.stored = c.dir.BrokerSettings()
+	changed := maps.Clone(b.stored.Cluster)
+	maps.Copy(changed, b.stored.Node)
 	server, dir := c.opts, c.dir.Options()
-	server.NodeID, dir.Log = cmp.Or(c.nodeID, Zero), b.topicOptions
+	server.NodeID = cmp.Or(c.nodeID, Zero)
+	// In a broker's directory, the Dir has other defaults than the program for these two.
+	if changed["log.retention.ms"] == "" {
+		dir.Log.RetentionTime = b.topicOptions.RetentionTime
+	}
+	if _, set := changed["log.cleanup.policy"]; !set {
+		dir.Log.CleanupPolicy = b.topicOptions.CleanupPolicy
+	}
 	server.Groups, server.Transactions = c.groups.Options(), c.transactions.Options()
 	now := fieldValues(&server, &dir)
 
@@ -85,7 +96,9 @@ func (c *conn) brokerSettings() brokerSettings {
 		}
 	}
 	c.addSettingsWithoutField(b.static)
-	b.ofTopics, _ = properties.DefaultsIn(b.static)
+	all := maps.Clone(b.static)
+	maps.Copy(all, changed)
+	b.ofTopics, _ = properties.DefaultsIn(all)
 	return b
 }
 
@@ -143,7 +156,7 @@ type (
 // synonyms lists the values of a broker setting and of its other names, strongest first. As in
 // Kafka, the list starts at the setting itself, so it is empty for one without a value.
 func (b brokerSettings) synonyms(key string) (all []synonym) {
-	s, names := brokerSetting(key), []string{key}
+	s, names := describedSetting(key), []string{key}
 	if s.Name != key {
 		names = append(names, s.Name)
 	} else if s.Topic != "" && key != "log.flush.scheduler.interval.ms" {
@@ -152,11 +165,16 @@ func (b brokerSettings) synonyms(key string) (all []synonym) {
 			names = append(names, other.Name)
 		}
 	}
-	for _, name := range names {
-		if value, set := b.static[name]; set {
-			all = append(all, synonym{Name: name, Value: &value, Source: kmsg.ConfigSourceStaticBrokerConfig})
+	add := func(values map[string]string, source kmsg.ConfigSource) {
+		for _, name := range names {
+			if value, set := values[name]; set {
+				all = append(all, synonym{Name: name, Value: &value, Source: source})
+			}
 		}
 	}
+	add(b.stored.Node, kmsg.ConfigSourceDynamicBrokerConfig)
+	add(b.stored.Cluster, kmsg.ConfigSourceDynamicDefaultBrokerConfig)
+	add(b.static, kmsg.ConfigSourceStaticBrokerConfig)
 	for _, name := range names {
 		if other := properties.OfBrokers().Get(name); other != nil && other.Default != properties.Null {
 			all = append(all, synonym{Name: name, Value: kmsg.StringPtr(cmp.Or(b.defaults[name], other.Default)), Source: kmsg.ConfigSourceDefaultConfig})
@@ -187,19 +205,35 @@ func byName(a, b configEntry) int { return strings.Compare(a.Name, b.Name) }
 // describeBroker lists the broker's settings.
 func (b brokerSettings) describeBroker() (entries []configEntry) {
 	values := maps.Clone(b.static)
+	maps.Copy(values, b.stored.Cluster)
+	maps.Copy(values, b.stored.Node)
 	for _, s := range properties.OfBrokers().Rows {
 		if _, set := values[s.Name]; !set && s.Origin != properties.Kafka3 {
 			values[s.Name] = cmp.Or(b.defaults[s.Name], s.Default)
 		}
 	}
 	for key, value := range values {
-		s := brokerSetting(key)
+		s := describedSetting(key)
 		e := newEntry(key, s, value, b.synonyms(key))
-		e.ReadOnly = !s.Dynamic || key != s.Name
+		e.ReadOnly = !s.Changeable() || key != s.Name
 		entries = append(entries, e)
 	}
 	slices.SortFunc(entries, byName)
 	return entries
+}
+
+// describeCluster lists the settings that are stored for all brokers.
+func (b brokerSettings) describeCluster() (entries []configEntry) {
+	for key, value := range b.stored.Cluster {
+		entries = append(entries, newEntry(key, describedSetting(key), value, []synonym{{Name: key, Value: &value, Source: kmsg.ConfigSourceDynamicDefaultBrokerConfig}}))
+	}
+	slices.SortFunc(entries, byName)
+	return entries
+}
+
+// describedSetting is brokerSetting for a key that may be stored, also by a newer seglog.
+func describedSetting(key string) *properties.Setting {
+	return cmp.Or(brokerSetting(key), properties.OfRunningBrokers().Get(key), &properties.Setting{Name: key, Type: properties.String})
 }
 
 // describeTopic lists the settings of a topic that stores own, and has the values in effect.

@@ -69,10 +69,10 @@ func (p transactor) end(version int16, commit bool) *kmsg.EndTxnResponse {
 
 func TestTransactionVersionIsAnnouncedWithItsRequests(t *testing.T) {
 	_, c := start(t)
-	for version, supported := range map[int16]int{3: 0, 4: 1} {
+	for version, supported := range map[int16]int{3: 1, 4: 3} {
 		r := ask(c, &kmsg.ApiVersionsRequest{Version: version})
 		require.Len(t, r.SupportedFeatures, supported)
-		is(t, []kmsg.ApiVersionsResponseFinalizedFeature{{Name: "transaction.version", MinVersionLevel: 2, MaxVersionLevel: 2}}, r.FinalizedFeatures)
+		require.Contains(t, r.FinalizedFeatures, kmsg.ApiVersionsResponseFinalizedFeature{Name: "transaction.version", MinVersionLevel: 2, MaxVersionLevel: 2})
 		for _, k := range r.ApiKeys {
 			require.GreaterOrEqual(t, k.MaxVersion, map[kmsg.Key]int16{kmsg.Produce: 12, kmsg.EndTxn: 5, kmsg.TxnOffsetCommit: 5}[kmsg.Key(k.ApiKey)])
 		}

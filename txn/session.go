@@ -143,6 +143,18 @@ func (c *Coordinator) AddPartitions(ctx context.Context, s Session, partitions .
 	return c.include(ctx, s, partitions, nil)
 }
 
+// Lacks answers an AddPartitionsToTxn that only verifies. For each partition, it reports whether the
+// partition is missing from the session's open transaction.
+func (c *Coordinator) Lacks(ctx context.Context, s Session, partitions ...TopicPartition) (missing []bool, err error) {
+	err = c.as(ctx, s, func(e *entry) error {
+		for _, tp := range partitions {
+			missing = append(missing, e.State != Ongoing || !e.has(tp))
+		}
+		return nil
+	})
+	return missing, err
+}
+
 // AddOffsets answers AddOffsetsToTxn. It lets the transaction commit offsets of a group.
 func (c *Coordinator) AddOffsets(ctx context.Context, s Session, group string) error {
 	return c.include(ctx, s, nil, []string{group})

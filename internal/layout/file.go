@@ -28,6 +28,7 @@ const (
 	UntouchedName             = "seglog.untouched" + DeletedSuffix
 	CheckpointLockName        = "seglog.checkpoints.lock"
 	ServerStateName           = "seglog.server"
+	ServerSettingsName        = "seglog.settings"
 )
 
 // Names of the files of a preallocated segment that has no base offset yet. Only seglog creates these

@@ -26,6 +26,12 @@ var allowed = map[string][]string{
 		`ApiVersions \(plain\) ApiKeys.MaxVersion: 5 / [34]`,
 		`ApiVersions \(plain\) FinalizedFeaturesEpoch: \d+ / 1`,
 	},
+	"`metadata.version`": {
+		`ApiVersions \(plain\) (Finalized|Supported)Features.M(in|ax)Version(Level)?: (7|33) / 25`,
+	},
+	"DescribeTopicPartitions names the empty topic.": {
+		`DescribeTopicPartitions \(an empty name\) Topics.(ErrorCode: -1 / 17|AuthorizedOperations: .*)`,
+	},
 	"WriteTxnMarkers version 0": {
 		`ApiVersions \(plain\) ApiKeys.MinVersion: 1 / 0`,
 		`WriteTxnMarkers \(no markers\) : a closed connection / an answer`,
@@ -41,8 +47,17 @@ var allowed = map[string][]string{
 	"A client changes an internal topic.": {
 		`(CreatePartitions|AlterConfigs|IncrementalAlterConfigs) \(an internal topic\) .*ErrorCode: 0 / 17`,
 	},
-	"A client changes a setting of the broker.": {
-		`(AlterConfigs|IncrementalAlterConfigs) \(the broker\) Resources.ErrorCode: 0 / 42`,
+	"A client changes a broker setting that the server reads only at its start, or does not know.": {
+		`IncrementalAlterConfigs \((a setting that only Kafka can change|an unknown setting of the broker)\) Resources.ErrorCode: 0 / 42`,
+	},
+	"A group's heartbeat interval or session timeout is outside of `group.consumer.min.*` and `max.*`.": {
+		`IncrementalAlterConfigs \(a short interval\) Resources.ErrorCode: 40 / 0`,
+	},
+	"ListConfigResources asks for loggers.": {
+		`ListConfigResources \(loggers\) ConfigResources: present / absent`,
+	},
+	"DescribeQuorum": {
+		`DescribeQuorum \(the metadata log\) .*((HighWatermark|LogEndOffset): \d+ / 0|Listeners: .*)`,
 	},
 	"A client subtracts from a list that was set with spaces.": {
 		`DescribeConfigs \(a list with a space\) .*Value: "compact,delete" / "compact"`,

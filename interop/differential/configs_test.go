@@ -11,6 +11,10 @@ var configScenarios = []scenario{{name: "configs", play: configs}}
 const (
 	topicConfig  = kmsg.ConfigResourceTypeTopic
 	brokerConfig = kmsg.ConfigResourceTypeBroker
+	groupConfig  = kmsg.ConfigResourceTypeGroupConfig
+
+	// jitter is the topic setting whose default brokerConfigs changes while the other scenarios run.
+	jitter = "segment.jitter.ms"
 )
 
 func configsOf(kind kmsg.ConfigResourceType, name string, keys ...string) *kmsg.DescribeConfigsRequest {

@@ -41,7 +41,7 @@ type scenario struct {
 }
 
 func scenarios() []scenario {
-	return slices.Concat(clusterScenarios, logScenarios, groupScenarios, transactionScenarios, securityScenarios, configScenarios)
+	return slices.Concat(clusterScenarios, logScenarios, groupScenarios, transactionScenarios, securityScenarios, configScenarios, operatorScenarios)
 }
 
 // broker is one side of the comparison.

@@ -87,7 +87,7 @@ func (f flattener) entries(path string, list reflect.Value) {
 	repeats := map[string]int{}
 	for i := range list.Len() {
 		key := cmp.Or(f.key(list.Index(i)), strconv.Itoa(i))
-		if f.ownOnly && f.foreign(list.Index(i)) {
+		if f.ownOnly && f.foreign(list.Index(i)) || key == strconv.Quote(jitter) && !strings.HasPrefix(f.prefix, "brokerconfigs") {
 			continue
 		}
 		if repeats[key]++; repeats[key] > 1 {
@@ -110,6 +110,9 @@ func (f flattener) key(entry reflect.Value) string {
 }
 
 func (f flattener) foreign(entry reflect.Value) bool {
+	if r, ok := entry.Interface().(kmsg.ListConfigResourcesResponseConfigResource); ok {
+		return !strings.HasPrefix(r.Name, f.prefix)
+	}
 	for _, name := range []string{"Group", "TransactionalID", "Topic", "User", "Entity"} {
 		if v := reflect.Indirect(entry.FieldByName(name)); v.IsValid() {
 			return !strings.Contains(asJSON(v.Interface()), `"`+f.prefix)

@@ -183,9 +183,7 @@ func logins(s *session) {
 func denied(s *session) {
 	t, group, m := oneOf(s, s.create("t", 1), s.missing()), s.name("g"), member{id: "m"}
 	p := producer{name: s.name("x")}
-	s.conn = s.dial(s.saslAddr)
-	s.conn.roundTrip(&kmsg.SASLHandshakeRequest{Version: 1, Mechanism: "PLAIN"})
-	s.conn.roundTrip(plainLogin(plainUser, password))
+	s.logIn()
 	s.since(kmsg.WriteTxnMarkers, 1)
 	const label = "denied"
 	ask(s, label, metadataOf(t.name))
@@ -203,6 +201,17 @@ func denied(s *session) {
 	ask(s, label, configsOf(topicConfig, t.name))
 	ask(s, label, replacement(topicConfig, t.name, "retention.ms=1"))
 	ask(s, label, change(topicConfig, t.name, kmsg.IncrementalAlterConfigOpDelete, "retention.ms"))
+	ask(s, label, change(oneOf(s, brokerConfig, groupConfig), "1", kmsg.IncrementalAlterConfigOpDelete, "nope"))
+	ask(s, label, configsOf(oneOf(s, brokerConfig, groupConfig), "1"))
+	ask(s, label, resourcesOf(topicConfig))
+	ask(s, label, pageOf(10, nil, t.name))
+	ask(s, label, pageOf(10, nil))
+	ask(s, label, election(0, t, 0))
+	ask(s, label, s.reassignment(t, 0, []int32{1}))
+	ask(s, label, reassignmentsOf(t, 0))
+	ask(s, label, move(s.dir, t, 0))
+	ask(s, label, quorumOf("__cluster_metadata", 0))
+	ask(s, label, featureUpdate("group.version", 1, upgrade))
 	ask(s, label, joinOf(group, m, t))
 	ask(s, label, syncOf(group, m))
 	ask(s, label, heartbeatOf(group, m))

@@ -31,9 +31,22 @@ func (s *session) initProducer(label, name string) producer {
 	return producer{name, r.ProducerID, r.ProducerEpoch}
 }
 
+// add has the fields of all versions.
 func (p producer) add(t topic, partitions ...int32) *kmsg.AddPartitionsToTxnRequest {
 	return &kmsg.AddPartitionsToTxnRequest{
 		TransactionalID: p.name, ProducerID: p.id, ProducerEpoch: p.epoch, Topics: []kmsg.AddPartitionsToTxnRequestTopic{{Topic: t.name, Partitions: partitions}},
+		Transactions: []kmsg.AddPartitionsToTxnRequestTransaction{{
+			TransactionalID: p.name, ProducerID: p.id, ProducerEpoch: p.epoch, Topics: []kmsg.AddPartitionsToTxnRequestTransactionTopic{{Topic: t.name, Partitions: partitions}},
+		}},
+	}
+}
+
+// verify asks, as a broker does, whether partitions are part of the transaction.
+func (s *session) verify(label string, p producer, t topic, partitions ...int32) {
+	if s.version(kmsg.AddPartitionsToTxn) >= 4 {
+		req := p.add(t, partitions...)
+		req.Transactions[0].VerifyOnly = true
+		ask(s, label+", verified", req)
 	}
 }
 
@@ -82,6 +95,7 @@ func (s *session) protocol(second bool) {
 // intrude sends each request of a transaction for a producer that has no right to.
 func (s *session) intrude(label string, p producer, t topic) {
 	ask(s, label, p.add(t, 0))
+	s.verify(label, p, t, 0)
 	ask(s, label, p.addGroup(s.name("g")))
 	ask(s, label, p.produce(s, t, 1, 0))
 	ask(s, label, p.commitOffset(s.name("g"), nobody, t, 0, 1))
@@ -109,10 +123,13 @@ func oddTransactions(s *session) {
 		ask(s, "a partition that was not added", p.produce(s, t, 0, 0))
 		ask(s, "a group that was not added", p.commitOffset(group, nobody, t, 0, 1))
 	}
+	s.verify("no transaction", p, t, 0)
 	ask(s, "an unknown partition", p.add(t, 0, 9))
 	ask(s, "an unknown topic", p.add(s.missing(), 0))
 	ask(s, "a partition twice", p.add(t, 0, 0, 2))
 	ask(s, "no partitions", p.add(t))
+	s.verify("some partitions", p, t, 0, 1, 2)
+	s.verify("an unknown partition", p, t, 0, 9)
 	ask(s, "a group", p.addGroup(group))
 	nameless := p.produce(s, t, 0, 0)
 	nameless.TransactionID = nil

@@ -3,6 +3,8 @@ package security_test
 import (
 	"fmt"
 	"maps"
+	"os"
+	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
@@ -26,18 +28,21 @@ type need struct {
 	rights string // such as "read topic, read group"
 	with   fields
 	since  int16
+	before int16 // 0 means no limit
 	// lists is a name that the response leaves out, without an error, if the last right is missing.
 	lists string
 }
 
 var (
-	brokerSettings = fields{"ResourceType": 4, "ResourceName": "1"}
+	brokerSettings = fields{"ResourceType": 4, "ResourceName": "1", "Name": "log.retention.ms"}
+	groupSettings  = fields{"ResourceType": 32, "ResourceName": groupName, "Name": "consumer.session.timeout.ms", "Value": "50000"}
 	newTopic       = fields{"Topic": topicName + "-new", "TopicID": nil, "AllowAutoTopicCreation": true}
 )
 
 // needs must have every request that the server lists. nil says that it needs no right.
 var needs = map[kmsg.Key][]need{
 	kmsg.ApiVersions: nil, kmsg.SASLHandshake: nil, kmsg.SASLAuthenticate: nil, kmsg.DescribeCluster: nil,
+	kmsg.CreateDelegationToken: nil, kmsg.RenewDelegationToken: nil, kmsg.ExpireDelegationToken: nil, kmsg.DescribeDelegationToken: nil,
 
 	kmsg.Metadata: {{rights: "describe topic"}, {rights: "describe topic", with: fields{"Topics": nil}, lists: topicName},
 		{rights: "describe topic, create topic", with: newTopic}},
@@ -63,7 +68,7 @@ var needs = map[kmsg.Key][]need{
 	kmsg.ConsumerGroupDescribe:  {{rights: "describe group, describe topic", with: fields{"Groups": modernJoin["Group"]}}},
 
 	kmsg.InitProducerID:       {{rights: "write txn"}, {rights: "idempotent_write cluster", with: fields{"TransactionalID": nil}}},
-	kmsg.AddPartitionsToTxn:   {{rights: "write txn, write topic"}},
+	kmsg.AddPartitionsToTxn:   {{rights: "write txn, write topic", before: 4}, {rights: "cluster_action cluster", since: 4}},
 	kmsg.AddOffsetsToTxn:      {{rights: "write txn, read group"}},
 	kmsg.TxnOffsetCommit:      {{rights: "write txn, read group, read topic"}},
 	kmsg.EndTxn:               {{rights: "write txn"}},
@@ -76,10 +81,19 @@ var needs = map[kmsg.Key][]need{
 	kmsg.DeleteTopics:            {{rights: "delete topic", with: fields{"Topic": nil}}},
 	kmsg.CreatePartitions:        {{rights: "alter topic"}},
 	kmsg.DeleteRecords:           {{rights: "delete topic"}},
-	kmsg.DescribeConfigs:         {{rights: "describe_configs topic"}, {rights: "describe_configs cluster", with: brokerSettings}},
-	kmsg.AlterConfigs:            {{rights: "alter_configs topic"}, {rights: "alter_configs cluster", with: brokerSettings}},
-	kmsg.IncrementalAlterConfigs: {{rights: "alter_configs topic"}, {rights: "alter_configs cluster", with: brokerSettings}},
+	kmsg.DescribeConfigs:         {{rights: "describe_configs topic"}, {rights: "describe_configs cluster", with: brokerSettings}, {rights: "describe_configs group", with: groupSettings}},
+	kmsg.AlterConfigs:            {{rights: "alter_configs topic"}, {rights: "alter_configs cluster", with: brokerSettings}, {rights: "alter_configs group", with: groupSettings}},
+	kmsg.IncrementalAlterConfigs: {{rights: "alter_configs topic"}, {rights: "alter_configs cluster", with: brokerSettings}, {rights: "alter_configs group", with: groupSettings}},
 	kmsg.DescribeLogDirs:         {{rights: "describe cluster", since: 3}, {rights: "describe cluster", lists: topicName}},
+	kmsg.DescribeTopicPartitions: {{rights: "describe topic"}, {rights: "describe topic", with: fields{"Topics": nil, "ResponsePartitionLimit": 100}, lists: topicName}},
+	kmsg.ListConfigResources:     {{rights: "describe_configs cluster"}, {rights: "describe_configs cluster", since: 1, lists: topicName}},
+
+	kmsg.UpdateFeatures:             {{rights: "alter cluster", with: fields{"Feature": "transaction.version", "MaxVersionLevel": 1, "AllowDowngrade": true, "UpgradeType": 2}}},
+	kmsg.DescribeQuorum:             {{rights: "describe cluster", with: fields{"Topic": "__cluster_metadata", "Partitions": []kmsg.DescribeQuorumRequestTopicPartition{{}}}}},
+	kmsg.ElectLeaders:               {{rights: "alter cluster"}, {rights: "alter cluster", with: fields{"Topics": nil}, lists: topicName}},
+	kmsg.AlterPartitionAssignments:  {{rights: "alter cluster"}},
+	kmsg.ListPartitionReassignments: {{rights: "describe cluster"}},
+	kmsg.AlterReplicaLogDirs:        {{rights: "alter cluster"}},
 
 	kmsg.DescribeACLs:                 {{rights: "describe cluster"}},
 	kmsg.CreateACLs:                   {{rights: "alter cluster"}},
@@ -175,7 +189,8 @@ func (b *broker) grantOnly(rights string) {
 
 // state changes with every write, also to a coordinator's log.
 func (b *broker) state() string {
-	state := fmt.Sprintf("%p", b.users.Policy())
+	settings, _ := os.ReadFile(filepath.Join(b.dir.Path(), "seglog.settings")) // missing until the first change
+	state := fmt.Sprintf("%p %v %s", b.users.Policy(), b.dir.BrokerSettings(), settings)
 	for _, p := range b.dir.Partitions() {
 		log, err := b.dir.Partition(p.Topic, p.Partition)
 		require.NoError(b.t, err)
@@ -203,12 +218,12 @@ func TestEveryServedRequestNeedsItsRights(t *testing.T) {
 			forms, listed := needs[key]
 			require.True(t, listed, "%s needs a rule in server/internal/auth, and an entry here", key.Name())
 			if forms == nil {
-				c.must(key.Request())
+				c.must(b.request(key, served.MinVersion, nil))
 			}
 			for _, n := range forms {
 				b.furnish(admin)
 				var requests []kmsg.Request
-				for version := max(n.since, served.MinVersion); version <= served.MaxVersion; version++ {
+				for version := max(n.since, served.MinVersion); version <= served.MaxVersion && (n.before == 0 || version < n.before); version++ {
 					requests = append(requests, b.request(key, version, n.with))
 				}
 				n.checkDenied(b, c, requests)

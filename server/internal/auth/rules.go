@@ -11,6 +11,7 @@ const (
 	describe        = kmsg.ACLOperationDescribe
 	describeConfigs = kmsg.ACLOperationDescribeConfigs
 	alterConfigs    = kmsg.ACLOperationAlterConfigs
+	clusterAction   = kmsg.ACLOperationClusterAction
 	idempotentWrite = kmsg.ACLOperationIdempotentWrite
 )
 
@@ -55,7 +56,7 @@ var rules = [kmsg.MaxKey + 1]rule{
 	kmsg.ConsumerGroupDescribe:  {group: describe, topic: describe},
 
 	kmsg.InitProducerID:       {txnID: write, cluster: idempotentWrite},
-	kmsg.AddPartitionsToTxn:   {txnID: write, topic: write},
+	kmsg.AddPartitionsToTxn:   {txnID: write, topic: write, cluster: clusterAction},
 	kmsg.AddOffsetsToTxn:      {txnID: write, group: read, whole: true},
 	kmsg.TxnOffsetCommit:      {txnID: write, group: read, topic: read},
 	kmsg.EndTxn:               {txnID: write, whole: true},
@@ -72,6 +73,21 @@ var rules = [kmsg.MaxKey + 1]rule{
 	kmsg.AlterConfigs:            {topic: alterConfigs, group: alterConfigs, cluster: alterConfigs},
 	kmsg.IncrementalAlterConfigs: {topic: alterConfigs, group: alterConfigs, cluster: alterConfigs},
 	kmsg.DescribeLogDirs:         {cluster: describe, whole: true},
+	kmsg.DescribeTopicPartitions: {topic: describe},
+	kmsg.ListConfigResources:     {cluster: describeConfigs, whole: true},
+
+	kmsg.UpdateFeatures:             {cluster: alter},
+	kmsg.DescribeQuorum:             {cluster: describe},
+	kmsg.ElectLeaders:               {cluster: alter},
+	kmsg.AlterPartitionAssignments:  {cluster: alter},
+	kmsg.ListPartitionReassignments: {cluster: describe},
+	kmsg.AlterReplicaLogDirs:        {cluster: alter},
+
+	// These are always refused.
+	kmsg.CreateDelegationToken:   {free: true},
+	kmsg.RenewDelegationToken:    {free: true},
+	kmsg.ExpireDelegationToken:   {free: true},
+	kmsg.DescribeDelegationToken: {free: true},
 
 	kmsg.DescribeACLs:                 {cluster: describe},
 	kmsg.CreateACLs:                   {cluster: alter},
