@@ -75,9 +75,7 @@ func ConfigWithUsers(props map[string]string, users *access.Store) (Config, erro
 	c.Listeners = p.listeners(c.tls)
 	c.Server.ConnectionOverrides = p.connectionOverrides()
 	p.security(&c.Server.Security)
-	if len(p.values) > 0 {
-		c.Server.given = &givenSettings{p.values, fieldValues(&c.Server, &c.Dir)}
-	}
+	c.Server.given = &givenSettings{p.values, fieldValues(&c.Server, &c.Dir)}
 	return c, errors.Join(p.errs...)
 }
 

@@ -34,12 +34,14 @@ func TestCommandsKnowTheServersOwnRetention(t *testing.T) {
 		offsets          time.Duration
 	}{
 		{"", "7d?", 0}, // a program has served the directory
-		{"num.partitions=1", "7d", 7 * day},
+		{"none", "7d", 7 * day},
 		{"log.retention.hours=720", "30d", 30 * day},
 		{"offsets.retention.minutes=60", "7d", time.Hour},
 		{"log.retention.ms=-1", "forever", 0},
 	} {
-		if c.setting != "" {
+		if c.setting == "none" {
+			require.Zero(t, serveOnce(t, data, "--listen", "127.0.0.1:0").status)
+		} else if c.setting != "" {
 			require.Zero(t, serveOnce(t, data, "--listen", "127.0.0.1:0", "--set", c.setting).status)
 		}
 		page := run(t, "report", data, "--topic", "orders", "--html", "-").stdout
