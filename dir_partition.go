@@ -227,7 +227,7 @@ const (
 	manyPartitions = 32
 	// sharedWorkers is how many partitions are then changed at a time. unsharedWorkers is that number for a
 	// file system that syncs each file by itself.
-	sharedWorkers, unsharedWorkers = 256, 16
+	sharedWorkers, unsharedWorkers = 1024, 16
 	// workerFiles keeps the workers well within the limit of descriptors, of which each takes up to six.
 	workerFiles = 32
 )
