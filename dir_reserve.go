@@ -71,13 +71,14 @@ func (p *partition) drawOnReserve(cause error) bool {
 	return true
 }
 
-// relieveDisk removes deleted data without its delay if the disk is full, and keeps some space free for
-// the writes that may use the reserve.
+// relieveDisk empties the cache and removes deleted data without its delay if the disk is full. It keeps
+// some space free for the writes that may use the reserve.
 func (d *Dir) relieveDisk() error {
 	err := d.CheckSpace()
 	if !errors.Is(err, ErrNoSpace) {
 		return err
 	}
+	d.remote.cache.Empty()
 	d.removeDeleted()
 	d.reserve.Release()
 	return nil

@@ -40,6 +40,8 @@ type CacheConfig struct {
 const (
 	// maxInMemory is the size of a cache that is in memory, or that cannot write its files.
 	maxInMemory = 64 << 20
+	// keepFree is the disk space that the cache leaves to appends. It allows for parallel downloads.
+	keepFree = 128 << 20
 	// leastCost is the size that a smaller piece counts as. It bounds the number of pieces.
 	leastCost = 64 << 10
 	// unreadFor is how long a piece is protected from eviction while it waits for its reader.

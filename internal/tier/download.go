@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"sync"
 
 	"github.com/klauspost/compress/zstd"
@@ -59,6 +60,9 @@ func (c *Cache) download(p *piece) (data []byte, err error) {
 }
 
 func (c *Cache) downloadToFile(p *piece) (disk, err error) {
+	if free, err := c.FS.FreeSpace(filepath.Dir(c.Dir)); err == nil && free < keepFree {
+		return vfs.ErrNoSpace, nil
+	}
 	const flags = os.O_WRONLY | os.O_CREATE // the file may be that of an evicted piece of the same size
 	f, disk := c.FS.OpenFile(p.name, flags, 0o600)
 	if disk != nil && c.FS.MkdirAll(c.Dir, 0o755) == nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/testkit/simstore"
+	"github.com/seglog/seglog/logtest"
 )
 
 // fill appends batches of 16 KB, and returns their size.
@@ -139,4 +140,26 @@ func TestRemoteRecordsAreReadableWhenTheCacheCannotBeWritten(t *testing.T) {
 	w.offload()
 	testkit.WriteFile(t, filepath.Join(w.tiered.Dir(), "remote-log-index-cache"), nil) // a file, where the directory belongs
 	w.requireSameReads(w.tiered)
+}
+
+func TestTheCacheLeavesTheEndOfTheDiskToAppends(t *testing.T) {
+	const capacity = 1 << 30
+	disk := logtest.NewDisk(logtest.DiskOptions{Capacity: capacity})
+	opts := tieredOptions(simstore.New().Client(), 1<<20)
+	opts.FS, opts.SegmentIndexBytes = disk.FS(), 4096
+	l := testkit.OpenLog(t, "/orders-0", opts)
+	seal(t, l, 5, 2000)
+	require.NoError(t, l.Offload(t.Context()))
+	cached := func() int {
+		files, _ := disk.ReadDir("/orders-0/remote-log-index-cache") // it is created with its first file
+		return len(files)
+	}
+	disk.SetCapacity(100 << 20)
+	require.Len(t, testkit.ReadAll(t, l, 0), 5)
+	require.Zero(t, cached())
+
+	disk.SetCapacity(capacity)
+	l = testkit.Reopen(t, l, opts)
+	require.Len(t, testkit.ReadAll(t, l, 0), 5)
+	require.NotZero(t, cached())
 }
