@@ -125,10 +125,15 @@ func (d *Dir) RemoteStats() RemoteStats {
 		}
 	}
 	for _, p := range d.all() {
-		if l := p.log.Load(); l != nil && stats.TierErr == nil {
-			if err := l.tiers.failed.Load(); err != nil {
-				stats.TierErr = fmt.Errorf("partition %s: %w", p.topicPartition, *err)
-			}
+		l := p.log.Load()
+		if l == nil {
+			continue
+		}
+		if err := l.tiers.failed.Load(); err != nil && stats.TierErr == nil {
+			stats.TierErr = fmt.Errorf("partition %s: %w", p.topicPartition, *err)
+		}
+		if err := l.recentRemoteDamage(); err != nil && stats.Damage == nil {
+			stats.Damage = fmt.Errorf("partition %s: %w", p.topicPartition, err)
 		}
 	}
 	return stats

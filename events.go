@@ -177,6 +177,7 @@ func (l *Log) notifyDamaged(err error) error {
 			l.logger().Warn("damage in the log", "cause", damage)
 		}
 		l.tellOwnerOfDamage(damage)
+		l.noteRemoteDamage(damage)
 		// TryLock, because a callback that reads the log may hit the same damage.
 		if f := l.opts.Events.Damaged; f != nil && l.notified.damage.TryLock() {
 			defer l.notified.damage.Unlock()

@@ -3,6 +3,7 @@ package seglog
 import (
 	"iter"
 	"math"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -26,12 +27,45 @@ type tiers struct {
 	failed atomic.Pointer[error] // why the last round of tiering has failed
 	asked  atomic.Bool           // the next round must not skip anything
 
+	damage atomic.Pointer[remoteDamage] // the latest that a read has met
+
 	// Only keepTiers uses the remaining fields. They say what its earlier rounds have seen.
 	interval   time.Duration
 	checked    time.Time
 	settings   *Options
 	planned    *tier.List
 	plannedFor *segment.Segment
+}
+
+// remoteDamage is damage in an object of an offloaded segment.
+type remoteDamage struct {
+	*CorruptionError
+	met time.Time
+}
+
+// remoteDamageLasts is how long such damage is reported. Only a read can tell that an object was put back.
+const remoteDamageLasts = 15 * time.Minute
+
+func (l *Log) noteRemoteDamage(damage *CorruptionError) {
+	if l.view.Load().hasObject(damage) {
+		l.tiers.damage.Store(&remoteDamage{damage, time.Now()})
+	}
+}
+
+// recentRemoteDamage returns nil if no read has met damage lately, or if the segment was deleted since.
+func (l *Log) recentRemoteDamage() error {
+	if d := l.tiers.damage.Load(); d != nil && time.Since(d.met) < remoteDamageLasts && l.view.Load().hasObject(d.CorruptionError) {
+		return d.CorruptionError
+	}
+	return nil
+}
+
+// hasObject reports whether the damage is in an object of an offloaded segment.
+func (v *view) hasObject(damage *CorruptionError) bool {
+	for s := range v.offloaded(max(v.start, damage.BaseOffset)) {
+		return strings.HasPrefix(damage.File, s.Key)
+	}
+	return false
 }
 
 // localStart returns the lowest offset that is read from local segments.

@@ -190,6 +190,9 @@ type RemoteStats struct {
 	// stopped permanently. CleanupErr is the reason why the last clean-up of the store failed. TierErr is
 	// the reason why a log cannot tier or offload its segments.
 	Err, CleanupErr, TierErr error
+	// Damage is a lost or damaged object that a read has met in the last 15 minutes, unless its records
+	// were deleted since.
+	Damage error
 	// Gaps are the ranges of offsets that retention removed before they were shipped.
 	Gaps []BackupGap
 	// Requests, FailedRequests and UploadedBytes are the totals of shipping and tiering since the open.
@@ -208,13 +211,14 @@ type RemoteReads = tier.Stats
 // after the loss.
 type BackupGap = backup.Gap
 
-// RemoteStats is like [Dir.RemoteStats]. For a log in a Dir, Lag and TierErr are the log's own, and the
-// other fields describe the Dir.
+// RemoteStats is like [Dir.RemoteStats]. For a log in a Dir, Lag, TierErr and Damage are the log's own,
+// and the other fields describe the Dir.
 func (l *Log) RemoteStats() RemoteStats {
 	stats := remoteStats(l.tiers.store, l.shipping.to, l.tiers.cache, l.hasUnshipped())
 	if err := l.tiers.failed.Load(); err != nil {
 		stats.TierErr = *err
 	}
+	stats.Damage = l.recentRemoteDamage()
 	return stats
 }
 

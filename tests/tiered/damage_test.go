@@ -41,13 +41,14 @@ func TestABadObjectIsAnErrorThatNamesIt(t *testing.T) {
 			good := w.store.Objects()[key]
 			w.store.Set(key, damage(good))
 			w.reopen()
+			require.NoError(t, w.tiered.RemoteStats().Damage)
 			_, getErr := w.tiered.Get(s.BaseOffset)
 			offset := s.BaseOffset
 			if key == indexes {
 				offset = s.LastOffset // a read at the base offset needs no index
 			}
 			_, readErr := w.tiered.Read(offset, 1<<20, nil)
-			for _, err := range []error{getErr, readErr} {
+			for _, err := range []error{getErr, readErr, w.tiered.RemoteStats().Damage} {
 				var bad *seglog.CorruptionError
 				require.ErrorAs(t, err, &bad, "%s %s", name, key)
 				require.Equal(t, key, bad.File)
@@ -67,6 +68,9 @@ func TestABadObjectIsAnErrorThatNamesIt(t *testing.T) {
 			w.store.Set(key, good)
 		}
 	}
+	require.Error(t, w.tiered.RemoteStats().Damage)
+	require.NoError(t, w.tiered.DeleteBefore(s.NextOffset))
+	require.NoError(t, w.tiered.RemoteStats().Damage)
 }
 
 func TestNoFlippedBitGivesAWrongRecord(t *testing.T) {

@@ -73,7 +73,9 @@ func (p *Partition) fetch(ctx context.Context, offset int64, size int32) (batche
 			return nothing
 		}
 		out := &resp.Topics[0].Partitions[0]
-		if err := refused(out.ErrorCode, nil); err != nil {
+		if out.ErrorCode == kerr.KafkaStorageError.Code {
+			return refused(out.ErrorCode, kmsg.StringPtr("the broker cannot read the records from its disk or its remote store; its log has the cause"))
+		} else if err := refused(out.ErrorCode, nil); err != nil {
 			return err
 		}
 		for rest := out.RecordBatches; ; {

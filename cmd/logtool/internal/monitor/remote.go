@@ -98,6 +98,8 @@ func remoteHealth(stats seglog.RemoteStats, interval time.Duration) error {
 	case stats.Lag > limit && !firstUpload:
 		late := fmt.Errorf("remote store %s is %v behind, and the limit is %v", stats.Store, stats.Lag.Round(time.Second), limit)
 		return errors.Join(late, stats.Err)
+	case stats.Damage != nil:
+		return fmt.Errorf("remote store %s has lost or damaged offloaded records: %w; run: logtool verify %[1]s", stats.Store, stats.Damage)
 	case stats.TierErr != nil && stats.Err == nil: // an outage of the store counts as lag
 		return fmt.Errorf("remote store %s: segments cannot leave the disk: %w", stats.Store, stats.TierErr)
 	}

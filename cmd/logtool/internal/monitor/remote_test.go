@@ -34,6 +34,7 @@ func TestWhenShippingIsUnhealthy(t *testing.T) {
 		{seglog.RemoteStats{Lag: time.Hour}, time.Second, "<nil>"},
 		{seglog.RemoteStats{Lag: time.Hour, Err: away}, time.Second, "remote store s is 1h0m0s behind, and the limit is 1m0s\nno route"},
 		{seglog.RemoteStats{Point: now, Err: errors.New("partition t-0 is not shipped")}, time.Second, "remote store s: partition t-0 is not shipped"},
+		{seglog.RemoteStats{Point: now, Damage: away}, time.Second, "remote store s has lost or damaged offloaded records: no route; run: logtool verify s"},
 		{seglog.RemoteStats{Point: now, TierErr: away}, time.Second, "remote store s: segments cannot leave the disk: no route"},
 		{seglog.RemoteStats{Point: now, Lag: time.Second, Err: away, TierErr: away}, time.Second, "<nil>"},
 	} {
