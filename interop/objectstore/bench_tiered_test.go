@@ -1,10 +1,13 @@
 package objectstore
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"io"
 	"math/rand/v2"
 	"os"
+	"path/filepath"
 	"runtime"
 	"sync"
 	"testing"
@@ -181,6 +184,9 @@ func benchScan(t *testing.T, o offloaded) {
 			_, err := download(t.Context(), store, objects, dir, false)
 			require.NoError(t, err)
 		}},
+		{"plain download into files, in ranges of 4 MiB", 0, func(_ *seglog.Log, dir string) {
+			require.NoError(t, downloadRanges(t.Context(), store, objects, dir))
+		}},
 		{"plain download that discards the bytes", 0, func(*seglog.Log, string) { discard(t, store, objects) }},
 		{"`Records`, filling the cache", 0, records},
 		{"`Records`, five times the cache", smallCache, records},
@@ -192,18 +198,44 @@ func benchScan(t *testing.T, o offloaded) {
 		touchFreeMemory(size(1<<20, 3<<29))
 		start := time.Now()
 		variants[i].read(l, dir)
-		f := figures{"rate": float64(total) / 1e6 / time.Since(start).Seconds(), "requests": float64(len(objects)), "bytes": 1}
-		if reads := l.RemoteStats().Reads; reads.Requests > 0 {
-			f["requests"], f["bytes"] = float64(reads.Requests), float64(reads.Bytes)/float64(total)
-		}
+		f := figures{"rate": float64(total) / 1e6 / time.Since(start).Seconds()}
+		require.LessOrEqual(t, l.RemoteStats().Reads.Bytes, total+total/20, "a scan downloads each byte about once")
 		require.NoError(t, errors.Join(l.Close(), os.RemoveAll(dir)))
 		return f
 	})
-	out := newTable("reader", "MB/s", "÷ download into files", "÷ download that discards", "requests", "bytes downloaded ÷ read")
+	out := newTable("reader", "MB/s", "÷ download into files", "÷ download in ranges", "÷ download that discards")
 	for i, f := range results {
-		out.row("%s|%.0f|%.2f|%.2f|%.0f|%.2f", variants[i].name, f["rate"], f["rate"]/results[0]["rate"], f["rate"]/results[1]["rate"], f["requests"], f["bytes"])
+		out.row("%s|%.0f|%.2f|%.2f|%.2f", variants[i].name, f["rate"], f["rate"]/results[0]["rate"], f["rate"]/results[1]["rate"], f["rate"]/results[2]["rate"])
 	}
 	out.print()
+}
+
+// downloadRanges makes the requests of a scan: twelve at a time, for consecutive ranges.
+func downloadRanges(ctx context.Context, store remote.Store, objects []remote.Object, dir string) error {
+	const rangeBytes = 4 << 20
+	errs := make([]error, 12)
+	var wg sync.WaitGroup
+	for worker := range errs {
+		wg.Go(func() {
+			f, err := os.Create(filepath.Join(dir, fmt.Sprint(worker)))
+			n, buf := 0, make([]byte, 256<<10)
+			for _, o := range objects {
+				for at := int64(0); at < o.Size && err == nil; at, n = at+rangeBytes, n+1 {
+					if n%len(errs) != worker {
+						continue
+					}
+					var r io.ReadCloser
+					if r, err = store.Read(ctx, o.Key, at, rangeBytes); err == nil {
+						_, err = io.CopyBuffer(struct{ io.Writer }{f}, r, buf)
+						err = errors.Join(err, r.Close())
+					}
+				}
+			}
+			errs[worker] = errors.Join(err, f.Close())
+		})
+	}
+	wg.Wait()
+	return errors.Join(errs...)
 }
 
 // discard downloads all objects at the same time.
