@@ -60,7 +60,7 @@ var floors = map[string][]string{
 	"internal/recovery":   {"record", "segment", "internal/leaderepoch", "internal/logfiles", "internal/producerstate", "internal/replay", "internal/resume", "internal/vfs"},
 	"verify": {"internal/tier", "internal/waiting", "internal/resume", "internal/journal", "internal/brokermeta", "fault", "internal/keyindex", "record", "segment", "internal/checkpoint", "internal/indexfile", "internal/layout", "internal/leaderepoch",
 		"internal/logfiles", "internal/producerstate", "internal/txnindex", "internal/vfs"},
-	"repair": {"internal/tier", "internal/waiting", "verify", "fault", "record", "segment", "index", "timeindex", "internal/checkpoint", "internal/indexfile", "internal/layout",
+	"repair": {"internal/backup", "internal/crc32c", "remote", "internal/tier", "internal/waiting", "verify", "fault", "record", "segment", "index", "timeindex", "internal/checkpoint", "internal/indexfile", "internal/layout",
 		"internal/leaderepoch", "internal/logfiles", "internal/producerstate", "internal/txnindex", "internal/vfs"},
 	"compaction":           {"internal/waiting", "record", "segment", "internal/txnindex", "internal/layout", "internal/vfs"},
 	"internal/topicfile":   {"internal/brokermeta", "internal/vfs"},

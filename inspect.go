@@ -147,7 +147,9 @@ const (
 // Repair also splits a segment whose offsets span more than 31 bits, rebuilds wrong indexes
 // and unreadable leader epochs, and renames damaged snapshots and state files.
 //
-// Repair reads and changes only local segments. It cannot rebuild a damaged list of remote segments.
+// Repair changes only local segments. With RepairOptions.Remote it replaces a damaged segment by its tiered
+// copy, if there is an intact one, and fails if the store does not answer. It cannot rebuild a damaged list
+// of remote segments.
 //
 // Repair refuses a log that has disk read errors; copy such a log with Recover. RepairReport.Left
 // lists the other problems that Repair does not fix: gaps, batches with an unknown codec or over the
@@ -164,6 +166,7 @@ func Repair(ctx context.Context, dir string, opts RepairOptions) (RepairReport, 
 //   - Apply makes the repairs. Without it Repair only reports them.
 //   - IndexIntervalBytes is for rebuilt indexes, as in Options.
 //   - Jobs, Progress and FS are as in VerifyOptions.
+//   - Remote is the store of a tiered log.
 type RepairOptions = repair.RepairOptions
 
 // RepairReport is what Repair did, or would do. Its fields are declared in
@@ -171,6 +174,8 @@ type RepairOptions = repair.RepairOptions
 //
 //   - Applied is true if a file was changed. Damage counts the problems of severity Damage.
 //   - Removed lists each DamagedRange. Mended lists batches whose length was corrected.
+//   - Downloaded names the files that were replaced by their tiered copies, and InStore those for which
+//     that needs RepairOptions.Remote.
 //   - Rebuilt names the files that were rebuilt. SetAside names the files renamed to ".cut".
 //   - Missing has the offsets lost at the end of the log, and Gaps has the offsets of lost segments.
 //     Filled is the offset range of the empty batch that Repair writes in place of a lost end.

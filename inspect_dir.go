@@ -3,7 +3,7 @@ package seglog
 import "context"
 
 // Repair is like the function [Repair] for a partition of an open Dir, also one that was set aside. It
-// ignores opts.FS.
+// uses the Dir's file system and store, whatever opts has.
 //
 // Repair first verifies the partition while it stays in use. Only if that finds a fault does Repair take
 // the partition offline, also for a dry run. It closes the log, so the *Log that you hold returns ErrClosed
@@ -19,7 +19,7 @@ func (d *Dir) Repair(ctx context.Context, topic string, n int32, opts RepairOpti
 			return nil
 		}
 		return p.whileOffline(ctx, opts.Apply, func(fsys FS) (err error) {
-			opts.FS = fsys
+			opts.FS, opts.Remote = fsys, d.opts.Remote.Store
 			report, err = Repair(ctx, p.path, opts)
 			return err
 		})

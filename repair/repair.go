@@ -18,6 +18,7 @@ import (
 	"github.com/seglog/seglog/internal/txnindex"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
+	"github.com/seglog/seglog/remote"
 	"github.com/seglog/seglog/segment"
 	"github.com/seglog/seglog/verify"
 )
@@ -36,6 +37,8 @@ type RepairOptions struct {
 
 	// FS is where the files live; see Options.FS.
 	FS vfs.FS
+	// Remote is the store of a tiered log. With it, a damaged segment is replaced by its tiered copy.
+	Remote remote.Store
 }
 
 // RepairReport is what Repair did, or would do.
@@ -44,6 +47,10 @@ type RepairReport struct {
 	Applied bool
 	// Removed lists the byte ranges that are removed from .log files, in order.
 	Removed []DamagedRange
+	// Downloaded names the .log files that are replaced by their tiered copies, so that they lose no record.
+	// InStore names those for which that needs RepairOptions.Remote. In a dry run, the other fields may
+	// still describe these files as damaged, except Removed and Gaps.
+	Downloaded, InStore []string
 	// Rebuilt names the derived files that are rebuilt: indexes, transaction indexes, and the leader
 	// epoch checkpoint.
 	Rebuilt []string
@@ -78,7 +85,7 @@ type RepairReport struct {
 
 // Needed reports whether there is anything to repair.
 func (r *RepairReport) Needed() bool {
-	return len(r.Removed)+len(r.Rebuilt)+len(r.SetAside)+len(r.Gaps) > 0 || r.Missing.First < r.Missing.Next
+	return len(r.Removed)+len(r.Downloaded)+len(r.Rebuilt)+len(r.SetAside)+len(r.Gaps) > 0 || r.Missing.First < r.Missing.Next
 }
 
 // DamagedRange is a byte range of a .log file that holds no good batch. On each side it is bounded by
@@ -162,15 +169,16 @@ func (r *repairing) run(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
-	r.findings = findings{ctx: ctx, log: l, dir: found, mine: r.opts.Apply || l.Host != nil, jobs: r.opts.Jobs, onProgress: r.opts.Progress}
-	if err := r.checkLog(); err != nil {
+	if err := r.examine(ctx, l, found); err != nil {
 		return err
 	}
-	if err := r.readable(); err != nil {
+	if changed, err := r.useCopies(); err != nil {
 		return err
-	}
-	if err := r.plan(); err != nil {
-		return err
+	} else if changed {
+		*r = repairing{opts: r.opts, lastTime: record.NoTimestamp, report: RepairReport{Applied: true, Downloaded: r.report.Downloaded}}
+		if err := r.examine(ctx, l, found); err != nil {
+			return err
+		}
 	}
 	if !r.opts.Apply || !r.report.Needed() {
 		return nil
@@ -180,6 +188,18 @@ func (r *repairing) run(ctx context.Context, dir string) error {
 	}
 	r.report.Applied = true
 	return nil
+}
+
+// examine finds the faults of the log, and plans their repair.
+func (r *repairing) examine(ctx context.Context, l *closedLog, found logfiles.Segments) error {
+	r.findings = findings{ctx: ctx, log: l, dir: found, mine: r.opts.Apply || l.Host != nil, jobs: r.opts.Jobs, onProgress: r.opts.Progress}
+	if err := r.checkLog(); err != nil {
+		return err
+	}
+	if err := r.readable(); err != nil {
+		return err
+	}
+	return r.plan()
 }
 
 // readable returns an error if any part of the log could not be read. Repair must not remove such

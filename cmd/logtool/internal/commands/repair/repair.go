@@ -29,6 +29,7 @@ log are rebuilt. The command is safe to interrupt and to run again.
 
 A batch whose only fault is its length field is kept. If the end of the log is lost, an
 empty batch covers the lost offsets, so that consumers can reach the log end offset.
+With --remote, or through a server, a damaged segment is replaced by its tiered copy.
 
 If "logtool serve" holds the directory, the server does the work. It takes a damaged
 partition offline meanwhile, also without --yes. All other partitions stay available.`,
@@ -104,7 +105,7 @@ func (o *repairOptions) repair(ctx context.Context, t logdir.Target, lookFirst b
 		return server.Repair(ctx, t.Dir, seglog.RepairOptions{Apply: o.apply, Progress: progress.Update})
 	}
 	if lookFirst || metadata || o.DryRun {
-		plan, err := seglog.Repair(ctx, t.Path, seglog.RepairOptions{Progress: progress.Update})
+		plan, err := seglog.Repair(ctx, t.Path, seglog.RepairOptions{Progress: progress.Update, Remote: o.app.Remote})
 		if err == nil && metadata && losesRecords(plan) {
 			err = o.CheckInternal(t)
 		}
@@ -112,7 +113,7 @@ func (o *repairOptions) repair(ctx context.Context, t logdir.Target, lookFirst b
 			return plan, err
 		}
 	}
-	return seglog.Repair(ctx, t.Path, seglog.RepairOptions{Apply: true, Progress: progress.Update})
+	return seglog.Repair(ctx, t.Path, seglog.RepairOptions{Apply: true, Progress: progress.Update, Remote: o.app.Remote})
 }
 
 func losesRecords(r seglog.RepairReport) bool {
@@ -125,6 +126,10 @@ func (o *repairOptions) result(t logdir.Target, r seglog.RepairReport) error {
 	dir := typed.ShellWord(t.Path)
 	if others := t.OtherReplicas(); len(others) > 0 && losesRecords(r) {
 		o.app.Warnf("%s may still have the lost records of %s: if so, move this replica out of the log directory and let the broker fetch it again", logdir.NodesText(others), t.Name())
+	}
+	for _, name := range r.InStore {
+		o.app.Warnf("%s: the remote store has a copy of %s; %s", t.Name(), name,
+			o.word("its records are readable again once the segment is offloaded", "with --remote URL the repair downloads it, and loses no record"))
 	}
 	for _, producer := range r.Undecided {
 		o.app.Warnf("%s: a transaction marker of producer %d may be lost; the transaction stays open until that producer's next marker: see logtool transactions", t.Name(), producer)
@@ -153,6 +158,9 @@ func (o *repairOptions) print(r seglog.RepairReport) error {
 		return o.emit(r)
 	}
 	o.app.LogHeading(o.partition)
+	for _, name := range r.Downloaded {
+		out.Linef("%s %s by its copy in the remote store", name, o.word("was replaced", "would be replaced"))
+	}
 	for _, m := range r.Mended {
 		out.Linef("%s: position %d: only the length is wrong; the batch %s", m.File, m.Position, o.word("is kept", "would be kept"))
 	}
@@ -211,6 +219,9 @@ func (o *repairOptions) summary(r seglog.RepairReport) error {
 	if !r.Needed() {
 		return o.app.Out.Linef("nothing to repair")
 	}
+	if len(r.Downloaded) > 0 && !losesRecords(r) {
+		return o.app.Out.Linef("no record %s", o.word("is lost", "would be lost (dry run)"))
+	}
 	bytes := int64(0)
 	for _, d := range r.Removed {
 		bytes += d.Length
@@ -253,7 +264,7 @@ func (o *repairOptions) emit(r seglog.RepairReport) error {
 	for _, group := range []struct {
 		kind  string
 		names []string
-	}{{"rebuilt", r.Rebuilt}, {"set_aside", r.SetAside}} {
+	}{{"downloaded", r.Downloaded}, {"rebuilt", r.Rebuilt}, {"set_aside", r.SetAside}} {
 		for _, name := range group.names {
 			if err := out.Emit(o.app.LogObject(group.kind, o.partition).Text("file", name)); err != nil {
 				return err
