@@ -59,10 +59,10 @@ func (c *conn) joinRequest(req *kmsg.JoinGroupRequest) (offsetslog.JoinRequest, 
 	for _, p := range req.Protocols {
 		r.Protocols = append(r.Protocols, offsetslog.Protocol{Name: p.Name, Metadata: p.Metadata})
 	}
-	switch {
+	switch opts := c.groups.Options(); { // in Kafka's order
 	case r.Group == "" || len(r.Group) > math.MaxInt16:
 		return r, offsetslog.ErrInvalidGroupID
-	case r.SessionTimeout <= 0:
+	case r.SessionTimeout < opts.MinSessionTimeout || r.SessionTimeout > opts.MaxSessionTimeout:
 		return r, offsetslog.ErrInvalidSessionTimeout
 	case r.ProtocolType == "":
 		return r, offsetslog.ErrInconsistentProtocol

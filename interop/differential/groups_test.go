@@ -200,6 +200,7 @@ func classicGroup(s *session) {
 	refused("a bad session timeout", s.name("other"), func(r *request) { r.SessionTimeoutMillis = oneOf[int32](s, -1, 0, 5999, 1_800_001) })
 	refused("no protocols", s.name("other"), func(r *request) { r.Protocols = nil })
 	refused("no protocol type", s.name("other"), func(r *request) { r.ProtocolType = "" })
+	refused("no protocol type and a short session", s.name("other"), func(r *request) { r.ProtocolType, r.SessionTimeoutMillis = "", 3000 })
 	refused("an unknown member", s.name("other"), func(r *request) { r.MemberID = "stranger" })
 	peek(s, &kmsg.DeleteGroupsRequest{Groups: []string{s.name("other")}})
 
