@@ -10,27 +10,45 @@ import (
 	"github.com/seglog/seglog/interop"
 )
 
-// TestKafkaTools runs the tools of the current Kafka, and with them its Java client.
+// TestKafkaTools runs the tools of the current Kafka, and with them its Java client. The long form runs every tool.
 func TestKafkaTools(t *testing.T) {
 	t.Parallel()
 	s := interop.StartServer(t, "")
-	k := kafkaTools{t, interop.StartTools(t), s.Addr}
+	k := kafkaTools{t, interop.StartTools(t), s.Addr, s.LogDir, map[string]bool{}}
 	k.topicsAndConfigs()
 	k.consoleAndGroups()
 	k.verifiableAndPerf()
+	k.clusterTools()
+	if interop.Size(0, 1) == 1 {
+		k.otherTools()
+		k.refusedTools()
+	}
 	// It gives itself ten seconds in all, so it runs when the JVM has loaded the classes.
 	k.says("ClientCompatibilityTest --topic compat --num-cluster-nodes 1 --offsets-for-times-supported true --cluster-id-supported true "+
 		"--expect-record-too-large-exception false --create-topics-supported true --describe-acls-supported true "+
 		"--describe-configs-supported true --idempotent-producer-supported true", "SUCCESS")
 	k.says("TopicCommand --delete --topic orders")
 	require.NotContains(t, k.says("TopicCommand --list", "perf"), "orders")
+	if interop.Size(0, 1) == 1 {
+		k.requireEveryToolRanOrIsListed()
+	}
 	s.Stop()
 }
 
 type kafkaTools struct {
 	t *testing.T
 	*interop.Tools
-	addr string
+	addr, dir string
+	ran       map[string]bool // classes, as Try takes them
+}
+
+const toolsPackage = "org.apache.kafka.tools."
+
+// start runs a tool in its own JVM.
+func (k kafkaTools) start(line string) *interop.Process {
+	words := strings.Fields(line)
+	k.ran[words[0]] = true
+	return interop.StartJava(k.t, toolsPackage+words[0], words[1:]...)
 }
 
 // says runs a command line, and matches its output with the patterns.
@@ -40,6 +58,7 @@ func (k kafkaTools) says(line string, patterns ...string) string {
 		line += " --bootstrap-server " + k.addr
 	}
 	words := strings.Fields(line)
+	k.ran[words[0]] = true
 	out := k.Run(words[0], words[1:]...)
 	for _, pattern := range patterns {
 		assert.Regexp(k.t, pattern, out, line)
@@ -67,6 +86,7 @@ func (k kafkaTools) topicsAndConfigs() {
 func (k kafkaTools) consoleAndGroups() {
 	const groups, consumer = "consumer.group.ConsumerGroupCommand ", "consumer.ConsoleConsumer --topic lines --group g --from-beginning "
 	require.Zero(k.t, k.Try("one\ntwo\nthrée\n", "ConsoleProducer", "--bootstrap-server", k.addr, "--topic", "lines").Exit)
+	k.ran["ConsoleProducer"] = true
 	k.says(consumer+"--max-messages 2", "(?m)^one\ntwo\n")
 	k.says(groups+"--list --state", `g\s+Empty`)
 	k.says(groups+"--describe --group g", `g\s+lines\s+0\s+2\s+3\s+1\s`)
@@ -86,8 +106,9 @@ func (k kafkaTools) consoleAndGroups() {
 
 func (k kafkaTools) verifiableAndPerf() {
 	// It flushes when its JVM ends, so it needs its own.
-	sent := interop.RunJava(k.t, "", "org.apache.kafka.tools.VerifiableProducer", "--bootstrap-server", k.addr, "--topic", "orders", "--max-messages", "1000")
-	assert.Equal(k.t, 1000, strings.Count(sent.Stdout, "producer_send_success"))
+	sent := k.start("VerifiableProducer --topic orders --max-messages 1000 --bootstrap-server " + k.addr)
+	interop.Await(k.t, "the producer ends", sent.Exited)
+	assert.Equal(k.t, 1000, strings.Count(sent.Output(), "producer_send_success"))
 	read := k.says("VerifiableConsumer --topic orders --group-id v --max-messages 1000 --verbose --group-instance-id one "+
 		"--assignment-strategy org.apache.kafka.clients.consumer.CooperativeStickyAssignor", `"success":true`)
 	assert.Equal(k.t, 1000, strings.Count(read, "record_data"))
