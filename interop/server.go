@@ -74,14 +74,19 @@ func (s *Server) Stop() {
 // binary, such as -test.run.
 func StartFranzSuite(tb testing.TB, addr string, records int, flags ...string) *Process {
 	tb.Helper()
-	const kgo = "github.com/twmb/franz-go/pkg/kgo"
-	program := filepath.Join(programDir(tb), "kgo.exe")
-	require.NoError(tb, run("go", "-C", Path(), "test", "-c", "-vet=off", "-o", program, kgo))
-	source, err := exec.Command("go", "-C", Path(), "list", "-f", "{{.Dir}}", kgo).Output()
+	env := []string{"KGO_SEEDS=" + addr, "KGO_TEST_RF=1", "KGO_LOG_LEVEL=none", fmt.Sprint("KGO_TEST_RECORDS=", records)}
+	return StartSuite(tb, "github.com/twmb/franz-go/pkg/kgo", env, flags...)
+}
+
+// StartSuite runs the tests of a package that this module depends on, with additional environment variables.
+func StartSuite(tb testing.TB, pkg string, env []string, flags ...string) *Process {
+	tb.Helper()
+	program := filepath.Join(programDir(tb), filepath.Base(pkg)+".exe")
+	require.NoError(tb, run("go", "-C", Path(), "test", "-c", "-vet=off", "-o", program, pkg))
+	source, err := exec.Command("go", "-C", Path(), "list", "-f", "{{.Dir}}", pkg).Output()
 	require.NoError(tb, err)
 	cmd := exec.Command(program, append([]string{"-test.v", "-test.timeout=10m", "-test.parallel=6"}, flags...)...)
-	cmd.Dir = strings.TrimSpace(string(source))
-	cmd.Env = append(os.Environ(), "KGO_SEEDS="+addr, "KGO_TEST_RF=1", "KGO_LOG_LEVEL=none", fmt.Sprint("KGO_TEST_RECORDS=", records))
+	cmd.Dir, cmd.Env = strings.TrimSpace(string(source)), append(os.Environ(), env...)
 	return StartProcess(tb, cmd)
 }
 
