@@ -8,7 +8,8 @@ import (
 )
 
 // MakeDirectory creates a directory and any missing parents. It syncs the parent of each directory
-// that it creates, so that the new names are durable.
+// that it creates, so that the new names are durable. After an error it removes those directories, because
+// the next call would take them for durable.
 func MakeDirectory(fsys FS, path string) error {
 	var made []string // the missing directories, whose parents must be synced
 	for dir := filepath.Clean(path); ; dir = filepath.Dir(dir) {
@@ -21,15 +22,14 @@ func MakeDirectory(fsys FS, path string) error {
 		}
 		made = append(made, dir)
 	}
-	if err := fsys.MkdirAll(path, 0o755); err != nil {
-		return err
+	err := fsys.MkdirAll(path, 0o755)
+	for i := 0; i < len(made) && err == nil; i++ {
+		err = fsys.SyncDir(filepath.Dir(made[i]))
 	}
-	for _, dir := range made {
-		if err := fsys.SyncDir(filepath.Dir(dir)); err != nil {
-			return err
-		}
+	for i := 0; i < len(made) && err != nil; i++ {
+		_ = fsys.Remove(made[i]) // it fails if somebody uses the directory already
 	}
-	return nil
+	return err
 }
 
 func MakeEmpty(fsys FS, path string) error {

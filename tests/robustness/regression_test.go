@@ -2,6 +2,7 @@ package robustness_test
 
 import (
 	"errors"
+	"io"
 	"io/fs"
 	"iter"
 	"math"
@@ -571,5 +572,18 @@ func TestALogThatWasCopiedHasItsNamesOnDiskOnceItIsOpen(t *testing.T) {
 		require.Equal(t, testkit.Span(5, 10), testkit.OffsetsOf(testkit.ReadAll(t, after, 5)), "%s", state)
 		require.Equal(t, int64(5), after.Offsets().Start, "%s", state)
 		testkit.CloseLog(t, after)
+	}
+}
+
+func TestALogWhoseDirectoryFailedToSyncOnceSurvivesAPowerCut(t *testing.T) {
+	disk := logtest.NewDisk(logtest.DiskOptions{})
+	opts := seglog.Options{FS: disk.FS(), SegmentIndexBytes: 4096}
+	disk.Fail(logtest.Calls{Kind: logtest.SyncDir, Nth: 1}, io.ErrShortWrite)
+	_, err := seglog.Open("data/orders-0", opts)
+	require.ErrorIs(t, err, io.ErrShortWrite)
+	testkit.Plain(t, testkit.OpenLog(t, "data/orders-0", opts), 1)
+	for after := range disk.States(10, 1) {
+		opts.FS = after.FS()
+		require.EqualValues(t, 1, testkit.OpenLog(t, "data/orders-0", opts).Offsets().End, after)
 	}
 }
