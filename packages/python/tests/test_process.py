@@ -104,10 +104,12 @@ def test_an_interrupted_call_does_not_shift_later_answers(kafka_broker: Broker) 
     previous = signal.signal(signal.SIGALRM, signal.default_int_handler)
     os.kill(kafka_broker.pid, signal.SIGSTOP)
     try:
+        os.waitpid(kafka_broker.pid, os.WUNTRACED)  # its threads run on until the signal is delivered
         signal.setitimer(signal.ITIMER_REAL, 0.5)
         with pytest.raises(KeyboardInterrupt):
             kafka_broker.topics()
     finally:
+        signal.setitimer(signal.ITIMER_REAL, 0)
         os.kill(kafka_broker.pid, signal.SIGCONT)
         signal.signal(signal.SIGALRM, previous)
     assert kafka_broker.requests("Produce") == 0
