@@ -216,8 +216,9 @@ func cleanUp(t *testing.T, url string) {
 	require.Equal(t, w.want, restore(t, watched, time.Time{}))
 	require.Empty(t, verify(t, store).Damage)
 
-	// Close may have interrupted a merge, whose objects no point needs.
-	needed := slices.DeleteFunc(keys("segments/"), func(key string) bool { _, read := watched.read.Load(key); return !read })
+	// Close may have interrupted a merge, whose objects no point needs. The records may be in no segment yet.
+	all := slices.Concat(keys("segments/"), keys("packs/"), keys("entries/"))
+	needed := slices.DeleteFunc(all, func(key string) bool { _, read := watched.read.Load(key); return !read })
 	require.NotEmpty(t, needed)
 	victim := needed[0]
 	require.NoError(t, store.Delete(t.Context(), victim))
