@@ -1,0 +1,155 @@
+package raftstore_test
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/logtest"
+	"github.com/seglog/seglog/raftstore"
+)
+
+func on(disk *logtest.Disk) raftstore.Options {
+	return raftstore.Options{FS: disk.FS(), SegmentBytes: 2000}
+}
+
+// requireRecovered checks that the disk has one of the states, and that the store can go on from it.
+func requireRecovered(t *testing.T, disk *logtest.Disk, allowed []state, context any) {
+	t.Helper()
+	store, err := raftstore.Open("node/raft", on(disk))
+	require.NoError(t, err, "%v", context)
+	defer store.Close()
+	next := nextStep(rand.New(rand.NewPCG(uint64(disk.Ops()), 0)), requireOneOf(t, store, allowed, context))
+	require.NoError(t, next.do(store), "%v, then %s", context, next.name)
+	require.NoError(t, next.after.differs(store), "%v, then %s", context, next.name)
+}
+
+// crashes collects the disks that kills and power losses leave.
+type crashes struct {
+	sync.Mutex
+	list    []logtest.Crash
+	checked int
+}
+
+func watch(disk *logtest.Disk, seed uint64) *crashes {
+	c := new(crashes)
+	disk.OnCrash(size(3, 12), seed, nil, func(crash logtest.Crash) {
+		c.Lock()
+		defer c.Unlock()
+		c.list = append(c.list, crash)
+	})
+	return c
+}
+
+// require checks the crashes since its last call.
+func (c *crashes) require(t *testing.T, during string, allowed ...state) {
+	t.Helper()
+	c.Lock()
+	list := c.list
+	c.list, c.checked = nil, c.checked+len(list)
+	c.Unlock()
+	for _, crash := range list {
+		requireRecovered(t, crash.Disk, allowed, fmt.Sprintf("%s: %v", during, crash))
+	}
+}
+
+func TestEachCallIsDurableAndWholeAfterACrashAtAnyOperation(t *testing.T) {
+	for seed := range uint64(size(2, 40)) {
+		disk, random, model := logtest.NewDisk(logtest.DiskOptions{}), rand.New(rand.NewPCG(seed, 1)), state{}
+		crashes := watch(disk, seed)
+		store := open(t, "node/raft", on(disk))
+		crashes.require(t, "open", model)
+		for range 30 {
+			next := nextStep(random, model)
+			require.NoError(t, next.do(store))
+			crashes.require(t, next.name, append(next.partial, model, next.after)...)
+			model = next.after
+			for after := range disk.States(2, seed) {
+				requireRecovered(t, after, []state{model}, "after "+next.name)
+			}
+		}
+		require.NoError(t, store.Close())
+		crashes.require(t, "close", model)
+		require.Greater(t, crashes.checked, 300)
+	}
+}
+
+func TestNoValueIsLostByACrashWhileTheValuesAreRewritten(t *testing.T) {
+	disk := logtest.NewDisk(logtest.DiskOptions{})
+	store, crashes := open(t, "node/raft", on(disk)), new(crashes)
+	withTerm := func(term int) state {
+		return state{Values: map[string][]byte{"LastVoteCand": []byte("a"), "CurrentTerm": fmt.Append(nil, term)}}
+	}
+	require.NoError(t, store.Set([]byte("LastVoteCand"), []byte("a")))
+	for term := range 1010 {
+		if term == 1000 {
+			crashes = watch(disk, 1)
+		}
+		require.NoError(t, store.Set([]byte("CurrentTerm"), fmt.Append(nil, term)))
+		crashes.require(t, "set", withTerm(term-1), withTerm(term))
+	}
+	disk.OnOp(nil)
+	require.NoError(t, store.Close())
+	values, err := seglog.Open("node/raft/raft-values-0", seglog.Options{FS: disk.FS(), ReadOnly: true})
+	require.NoError(t, err)
+	defer values.Close()
+	require.Less(t, values.Offsets().End-values.Offsets().Start, int64(20), "replaced values are deleted")
+}
+
+// A call that fails is repeated, as raft does. After a failed sync the store is opened again first.
+func TestAStoreGoesOnAfterAFaultAtAnyCall(t *testing.T) {
+	const steps = 14
+	workload := func(disk *logtest.Disk) {
+		random, model := rand.New(rand.NewPCG(7, 2)), state{}
+		reopen := func() *raftstore.Store {
+			store, err := raftstore.Open("node/raft", on(disk))
+			if err != nil {
+				disk.Heal()
+				store, err = raftstore.Open("node/raft", on(disk))
+			}
+			require.NoError(t, err, "%v", disk)
+			return store
+		}
+		store := reopen()
+		for range steps {
+			next := nextStep(random, model)
+			for tries := 0; ; tries++ {
+				err := next.do(store)
+				if err == nil {
+					break
+				}
+				require.Less(t, tries, 2, "%v: %s: %v", disk, next.name, err)
+				if disk.Heal(); errors.Is(err, seglog.ErrFailed) || tries > 0 && strings.Contains(err.Error(), "flush") {
+					_ = store.Close() // it reports the failure again
+					store = reopen()
+				}
+				requireOneOf(t, store, append(next.partial, model, next.after), fmt.Sprint(disk, ": ", next.name, ": ", err))
+				if next.name == "store" && next.after.differs(store) == nil {
+					require.ErrorIs(t, err, seglog.ErrFailed, "%v", disk)
+					break
+				}
+			}
+			model = next.after
+		}
+		disk.Heal()
+		require.NoError(t, model.differs(store), "%v", disk)
+		for after := range disk.States(2, 1) {
+			requireRecovered(t, after, []state{model}, disk)
+		}
+		_ = store.Close() // it fails if the fault was in the background
+	}
+	var faults, failed int
+	for disk := range logtest.Faults(logtest.NewDisk(logtest.DiskOptions{}), workload) {
+		if faults++; faults%size(3, 1) == 0 {
+			workload(disk)
+			failed += min(1, disk.Failed())
+		}
+	}
+	require.Greater(t, failed, 50)
+}
