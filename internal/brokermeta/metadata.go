@@ -3,7 +3,7 @@
 // The source is the newest snapshot in __cluster_metadata-0 and the log after it.
 //
 // The settings in a broker's server.properties are not part of this metadata.
-// Nothing here writes.
+// Only the first snapshot of a new cluster is written here.
 package brokermeta
 
 import (

@@ -136,7 +136,6 @@ func (m *Metadata) changePartition(d *decoder) {
 }
 
 func (m *Metadata) configure(d *decoder) {
-	const topicResource, brokerResource = 2, 4
 	resource := d.uint8()
 	name, _ := d.text()
 	key, _ := d.text()
