@@ -100,17 +100,22 @@ func startsWith(path, key, value string) error {
 	return srv.Shutdown(context.Background())
 }
 
-func TestEveryValueThatKafkaAcceptsIsAccepted(t *testing.T) {
-	var probes []string
+// probes returns lines of a scope, a key and a value.
+func probes() (all []string) {
 	for scope, table := range settingTables {
 		for _, s := range table.Rows {
 			if s.Origin == properties.Kafka || s.Origin == properties.Internal {
 				for _, value := range probesOf(s) {
-					probes = append(probes, scope+"\t"+s.Name+"\t"+value)
+					all = append(all, scope+"\t"+s.Name+"\t"+value)
 				}
 			}
 		}
 	}
+	return all
+}
+
+// askKafka returns "true" for each probe that Kafka accepts.
+func askKafka(t *testing.T, probes []string) []string {
 	path := filepath.Join(t.TempDir(), "probes")
 	require.NoError(t, os.WriteFile(path, []byte(strings.Join(probes, "\n")+"\n"), 0o644))
 	res := RunJava(t, "", "KafkaSettings", path)
@@ -118,7 +123,38 @@ func TestEveryValueThatKafkaAcceptsIsAccepted(t *testing.T) {
 	verdicts := strings.Fields(res.Stdout)
 	require.Len(t, verdicts, len(probes))
 	require.Greater(t, strings.Count(res.Stdout, "true"), len(probes)/3)
+	return verdicts
+}
 
+func TestKafkaAcceptsEveryValueThatAHandOverWrites(t *testing.T) {
+	var written []string
+	for _, probe := range probes() {
+		fields := strings.Split(probe, "\t")
+		scope, given := fields[0], map[string]string{fields[1]: fields[2]}
+		if _, err := server.ConfigFromProperties(given); scope == "broker" && err != nil {
+			continue
+		}
+		// The command sets the node's id itself, and the bounds for the times of groups.
+		if fields[1] == "broker.id" || strings.HasPrefix(fields[1], "group.consumer.") {
+			continue
+		}
+		accepted, _ := settingTables[scope].ForKafka(given)
+		for key, value := range accepted {
+			written = append(written, scope+"\t"+key+"\t"+value)
+		}
+	}
+	var refused []string
+	for i, verdict := range askKafka(t, written) {
+		if verdict != "true" {
+			refused = append(refused, written[i])
+		}
+	}
+	require.Empty(t, strings.Join(slices.Sorted(slices.Values(refused)), "\n"))
+}
+
+func TestEveryValueThatKafkaAcceptsIsAccepted(t *testing.T) {
+	probes := probes()
+	verdicts := askKafka(t, probes)
 	data := filepath.Join(t.TempDir(), "data")
 	for i, probe := range probes {
 		fields := strings.Split(probe, "\t")
