@@ -32,10 +32,13 @@ func openManual(t *testing.T, variables ...string) manual {
 		return interop.JavaCommand(t, interop.Classpath(t), "org.apache.kafka."+class).Args
 	}
 	for name, program := range map[string][]string{
-		"logtool":                  {interop.LogtoolPath(t)},
-		"kafka-topics.sh":          java("tools.TopicCommand"),
-		"kafka-consumer-groups.sh": java("tools.consumer.group.ConsumerGroupCommand"),
-		"connect-mirror-maker.sh":  java("connect.mirror.MirrorMaker"),
+		"kafka-server-start.sh":        interop.JavaCommand(t, interop.Classpath(t), "kafka.Kafka").Args,
+		"kafka-storage.sh":             interop.JavaCommand(t, interop.Classpath(t), "kafka.tools.StorageTool").Args,
+		"kafka-reassign-partitions.sh": java("tools.reassign.ReassignPartitionsCommand"),
+		"logtool":                      {interop.LogtoolPath(t)},
+		"kafka-topics.sh":              java("tools.TopicCommand"),
+		"kafka-consumer-groups.sh":     java("tools.consumer.group.ConsumerGroupCommand"),
+		"connect-mirror-maker.sh":      java("connect.mirror.MirrorMaker"),
 	} {
 		script := "#!/bin/sh\nexec '" + strings.Join(program, "' '") + "' \"$@\"\n"
 		require.NoError(t, os.WriteFile(filepath.Join(bin, name), []byte(script), 0o755))
@@ -53,12 +56,6 @@ func (m manual) command(name, prefix string) *exec.Cmd {
 }
 
 func (m manual) run(name string) { mustRun(m.t, m.command(name, "")) }
-
-func (m manual) output(name string) string {
-	out, err := m.command(name, "").CombinedOutput()
-	require.NoError(m.t, err, "%s", out)
-	return string(out)
-}
 
 func (m manual) start(name string) *interop.Process {
 	return interop.StartProcess(m.t, m.command(name, "exec "))
@@ -94,18 +91,17 @@ func TestMirrorMaker(t *testing.T) {
 	last.Stop()
 }
 
-// TestHandOver serves a stopped broker's directory and gives it back. Then it brings in a
-// topic that was created there meanwhile, and one from a directory of seglog's own.
-func TestHandOver(t *testing.T) {
+// TestServeABrokersDirectory serves a stopped broker's directory, and gives it back.
+func TestServeABrokersDirectory(t *testing.T) {
 	t.Parallel()
 	home := t.TempDir()
 	broker := interop.StartKafka(t, interop.BrokerOptions{Dir: home, Config: map[string]string{"offsets.topic.num.partitions": "3"}})
 	halfRead(at(t, broker.Addr), "known")
 	broker.Stop()
 
-	inside := openManual(t, "KAFKA="+broker.Addr, "KAFKA_DIR="+broker.LogDir, "DIR="+broker.LogDir, "TOPIC=inside", "GROUP=inside")
+	m := openManual(t, "KAFKA="+broker.Addr, "KAFKA_DIR="+broker.LogDir, "GROUP=known")
 	serve := func() *interop.Process {
-		p := inside.start("serve")
+		p := m.start("serve")
 		p.Await("the server starts", func() bool { return strings.Contains(p.Output(), "serving") })
 		return p
 	}
@@ -123,49 +119,17 @@ func TestHandOver(t *testing.T) {
 	}
 	require.Equal(t, []int32{1, 2, 2, 2, 2}, epochs)
 	require.Contains(t, served.Output(), "the leader epoch is not bumped")
-	halfRead(c, "inside")
 	require.Zero(t, served.Stop())
 
-	own := interop.StartServer(t, "")
-	halfRead(at(t, own.Addr), "own")
-	for range 3 {
-		own.Kill()
-		own.Start()
-		at(t, own.Addr).size("own") // opens its logs
-	}
-	own.Stop()
-	outside := openManual(t, "KAFKA="+broker.Addr, "KAFKA_DIR="+broker.LogDir, "DIR="+own.LogDir, "TOPIC=own", "GROUP=own")
-	step := func(name string) { inside.run(name); outside.run(name) }
-
 	before := len(readFile(t, filepath.Join(home, "kafka.out")))
-	step("take-out")
+	m.run("export")
 	broker.Start()
 	c = at(t, broker.Addr)
 	c.expect("known", numbers(0, 90))
 	c.expect("known", numbers(60, 90), kgo.ConsumerGroup("known"))
 	require.GreaterOrEqual(t, c.leaderEpoch("known"), epochs[len(epochs)-1])
-	step("create")
-	broker.Stop()
-	require.Empty(t, inside.output("epochs"))
-	require.Contains(t, outside.output("epochs"), "restart the broker")
-	broker.Start()
-	c = at(t, broker.Addr)
-	interop.Await(t, "the broker has loaded its groups", func() bool { // or it logs errors when it stops
-		groups, err := c.admin.ListGroups(limited(t))
-		return err == nil && slices.Contains(groups.Groups(), "known") && c.committed("known") == 90
-	})
-	broker.Stop()
-	require.Empty(t, outside.output("epochs"))
-	step("put-in")
-	broker.Start()
-	step("offsets")
-	c = at(t, broker.Addr)
-	for _, topic := range []string{"inside", "own"} {
-		c.produce(topic, 3, numbers(60, 90)...)
-		c.expect(topic, numbers(0, 90))
-		c.expect(topic, numbers(30, 90), kgo.ConsumerGroup(topic))
-	}
-	require.GreaterOrEqual(t, c.leaderEpoch("own"), int32(3))
+	m.run("offsets")
+	require.Equal(t, 60, c.committed("known"))
 	for line := range strings.Lines(readFile(t, filepath.Join(home, "kafka.out"))[before:]) {
 		assert.NotRegexp(t, aboutData, line, "the broker complains")
 	}
@@ -181,7 +145,7 @@ func (c cluster) leaderEpoch(topic string) int32 {
 
 // aboutData matches the errors of a broker, and its warnings about logs, groups and
 // producers. Every restart also brings warnings of the controller and its connections.
-var aboutData = regexp.MustCompile(`(ERROR|FATAL) |WARN \S*(Log|Partition|Replica|Coordinator|Producer|Epoch|Index|Group|Offset|Checkpoint)|\b(known|inside|own)-\d|__consumer_offsets|__transaction_state|stray`)
+var aboutData = regexp.MustCompile(`(ERROR|FATAL) |WARN \S*(Log|Partition|Replica|Coordinator|Producer|Epoch|Index|Group|Offset|Checkpoint)|\bknown-\d|__consumer_offsets|__transaction_state|stray`)
 
 // halfRead makes a topic of 60 records, of which a group of the same name has read 30.
 func halfRead(c cluster, topic string) {

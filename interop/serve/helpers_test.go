@@ -41,11 +41,19 @@ type cluster struct {
 	addr   string
 	client *kgo.Client
 	admin  *kadm.Client
+	login  []kgo.Opt
 }
 
-func at(t *testing.T, addr string) cluster {
-	client := connect(t, addr, kgo.ProducerBatchCompression(kgo.GzipCompression())) // every client has gzip
-	return cluster{t, addr, client, kadm.NewClient(client)}
+func at(t *testing.T, addr string, login ...kgo.Opt) cluster {
+	c := cluster{t: t, addr: addr, login: login}
+	c.client = c.connect(kgo.ProducerBatchCompression(kgo.GzipCompression())) // every client has gzip
+	c.admin = kadm.NewClient(c.client)
+	return c
+}
+
+// connect returns another client of the same user.
+func (c cluster) connect(opts ...kgo.Opt) *kgo.Client {
+	return connect(c.t, c.addr, slices.Concat(c.login, opts)...)
 }
 
 func (c cluster) create(topic string, partitions int32, settings ...string) {
@@ -80,7 +88,7 @@ func (c cluster) produce(topic string, partitions int, values ...string) {
 // consume reads at least n records.
 func (c cluster) consume(topic string, n int, opts ...kgo.Opt) (records []*kgo.Record) {
 	c.t.Helper()
-	client, ctx := connect(c.t, c.addr, append(opts, kgo.ConsumeTopics(topic))...), limited(c.t)
+	client, ctx := c.connect(append(opts, kgo.ConsumeTopics(topic))...), limited(c.t)
 	defer client.Close()
 	for len(records) < n {
 		fetches := client.PollFetches(ctx)

@@ -15,6 +15,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/cat"
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/dump"
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/edit"
+	"github.com/seglog/seglog/cmd/logtool/internal/commands/handover"
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/offsets"
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/repair"
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/serve"
@@ -32,6 +33,7 @@ func commandPackages() []func(*app.App) []*cobra.Command {
 		cat.Commands,
 		dump.Commands,
 		edit.Commands,
+		handover.Commands,
 		offsets.Commands,
 		repair.Commands,
 		serve.Commands,

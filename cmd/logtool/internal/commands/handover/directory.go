@@ -1,0 +1,236 @@
+package handover
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/typed"
+	"github.com/seglog/seglog/internal/brokermeta"
+	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/vfs"
+)
+
+// This file reads what the directory says about itself, and refuses one that Kafka could not use.
+
+// served is what a server has left in the directory. docs/format/server-files.md describes the files.
+type served struct {
+	// These are from seglog.server.
+	ClusterID         string `json:"cluster_id"`
+	OffsetsPartitions int32  `json:"offsets_partitions"`
+	Unfinished        struct{ Topic string }
+	Defaults          struct {
+		Topics        map[string]string // nil if they are unknown
+		OffsetsMillis int64             `json:"offsets_retention_ms"`
+	}
+	// These are from seglog.settings.
+	Groups   map[string]map[string]string
+	Features map[string]int16
+}
+
+func (h *handover) file(name string) string { return filepath.Join(h.path, name) }
+
+func (h *handover) readServed() (s served, err error) {
+	for _, name := range []string{layout.ServerStateName, layout.ServerSettingsName} {
+		data, err := vfs.ReadFile(h.app.FS, h.file(name), 4<<20)
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		} else if err != nil {
+			return s, err
+		}
+		if err := json.Unmarshal(bytes.TrimPrefix(data, []byte("\ufeff")), &s); err != nil {
+			return s, app.Damagef("%s is damaged: %v", h.file(name), err)
+		}
+	}
+	return s, nil
+}
+
+// dirOptions returns options with which a Dir removes no record. They have the defaults of the last
+// server, so that the server which settles the directory records them again.
+func (h *handover) dirOptions() (seglog.DirOptions, error) {
+	log, err := seglog.OptionsFromProperties(seglog.Options{RefuseCut: true}, h.served.Defaults.Topics)
+	if err != nil {
+		return seglog.DirOptions{}, app.Damagef("%s is damaged: %v", h.file(layout.ServerStateName), err)
+	}
+	return seglog.DirOptions{FS: h.app.FS, Log: log, ManualMaintenance: true, LookupBytes: -1}, nil
+}
+
+// preview checks the directory and plans the hand-over, without a change.
+func (h *handover) preview(network *network) (_ *plan, err error) {
+	home, isLogDir, err := logdir.Find(h.app, h.path)
+	if err != nil {
+		return nil, err
+	}
+	if h.home = home; !isLogDir {
+		return nil, app.Hint(fmt.Errorf("%s is not a log directory: Kafka needs a directory of partitions, each named TOPIC-NUMBER", h.path),
+			"the parent directory; or move a single log into a new directory, as DIR/TOPIC-0")
+	}
+	if held, _ := vfs.LockHeld(h.app.FS, h.file(layout.LockFileName)); held && !h.DryRun {
+		return nil, &vfs.LockError{Name: h.file(layout.LockFileName)}
+	} else if held {
+		h.Refused = true
+		h.app.Warnf("a real run would be refused while another process has %s open", h.path)
+	}
+	if err := h.checkOwner(); err != nil {
+		return nil, err
+	}
+	if h.served, err = h.readServed(); err != nil {
+		return nil, err
+	}
+	opts, err := h.dirOptions()
+	if err != nil {
+		return nil, err
+	}
+	opts.ReadOnly, opts.Remote = true, h.app.ReadRemote(h.path)
+	dir, err := seglog.OpenDir(h.path, opts)
+	if err != nil {
+		return nil, err
+	}
+	defer dir.Close()
+	if err := errors.Join(h.checkLeftovers(dir), h.checkLocal(dir), h.checkMissing(dir)); err != nil {
+		return nil, err
+	}
+	p, err := h.plan(dir, network)
+	if err == nil {
+		for _, t := range p.cluster.Topics {
+			h.warnOfExpired(dir, t)
+		}
+	}
+	return p, err
+}
+
+// warnOfExpired names a topic whose retention has not been applied. A program may have kept its records
+// by options of its own, which the directory does not store.
+func (h *handover) warnOfExpired(dir *seglog.Dir, t *brokermeta.Topic) {
+	limit, _ := strconv.ParseInt(t.Settings[retentionTime], 10, 64)
+	if limit < 0 || !strings.Contains(t.Settings[policy], "delete") {
+		return
+	}
+	for n := range t.Partitions {
+		log, err := dir.Partition(t.Name, n)
+		if err != nil {
+			continue // it is missing, or the open for writing reports the error
+		}
+		segments, _ := h.app.Segments(log)
+		if len(segments) > 0 && segments[0].MaxTimestamp >= 0 && h.app.Now().UnixMilli()-segments[0].MaxTimestamp > limit {
+			h.app.Warnf("topic %s has records older than its %s, which Kafka deletes at once; to keep them: logtool topics alter %s %[1]s --set %[2]s=-1",
+				t.Name, retentionTime, typed.ShellWord(h.path))
+			return
+		}
+	}
+}
+
+// checkOwner refuses a directory that is a broker's already. New metadata would replace its cluster's.
+func (h *handover) checkOwner() error {
+	unused, err := brokermeta.NeverStarted(h.app.FS, h.path)
+	if err != nil {
+		return err
+	}
+	identity, err := h.home.Identity()
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	// A program writes meta.properties too. A broker's metadata can be in ZooKeeper or in another directory.
+	ours := func(p layout.Dir) bool {
+		return h.home.Has(filepath.Join(h.home.Target(p).Name(), layout.SeglogStateName))
+	}
+	elsewhere := err == nil && !h.home.Has(brokermeta.DirName) && (identity.Version == 0 || !slices.ContainsFunc(h.home.Partitions, ours))
+	if !unused || elsewhere || h.app.Broker.MetadataDir+h.config.Dir.MetadataDir != "" {
+		return app.Hint(fmt.Errorf("refused: Kafka has formatted or used %s, so it belongs to a cluster already", h.path),
+			"start that broker; docs/cluster.md says what to do first about topics that seglog has created there")
+	}
+	if _, err := h.home.Cluster(); err != nil && !errors.Is(err, brokermeta.ErrNone) {
+		return app.Hint(app.Damagef("the metadata of an earlier hand-over is damaged: %v", err),
+			"remove "+typed.ShellWord(h.file(brokermeta.DirName))+", and then check the settings of the topics")
+	}
+	return nil
+}
+
+func (h *handover) checkLeftovers(dir *seglog.Dir) error {
+	for _, p := range dir.Leftovers() {
+		if p.State == seglog.PartitionFuture || p.State == seglog.PartitionUnknown && p.Name != brokermeta.TempDirName {
+			if err := h.Refuse(h.app, fmt.Sprintf("Kafka does not start beside the directory %s, which is not a partition", h.file(p.Name)), "move it elsewhere"); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// checkLocal refuses offloaded segments. Kafka would need a plugin that reads them.
+func (h *handover) checkLocal(dir *seglog.Dir) error {
+	for _, p := range dir.Partitions() {
+		if !h.app.IsTiered(h.file(p.Name)) {
+			continue
+		}
+		log, err := dir.Partition(p.Topic, p.Partition)
+		if err != nil {
+			return err
+		}
+		if tiers := log.Tiers(); tiers.OffloadedSegments > 0 {
+			// After a crash the store lacks the newest records, so the backup comes first.
+			return h.Refuse(h.app, fmt.Sprintf("%s has %s only in the remote store, where Kafka would not find them", p.Name, app.Plural(int64(tiers.OffloadedSegments), "segment", "segments")),
+				fmt.Sprintf("logtool backup %s %s && logtool restore %[2]s COPY, and hand over COPY", typed.ShellWord(h.path), typed.ShellWord(tiers.Store)))
+		}
+	}
+	return nil
+}
+
+// checkMissing refuses a partition that has had records and has no directory, such as one on a disk that
+// is not mounted.
+func (h *handover) checkMissing(dir *seglog.Dir) error {
+	deleted := map[layout.Dir]bool{}
+	for _, p := range dir.Leftovers() {
+		deleted[layout.Dir{Topic: p.Topic, Partition: p.Partition}] = true
+	}
+	lines, _, _ := checkpoint.ReadOffsets(h.app.FS, h.file(layout.HighWatermarkName)) // the next open rewrites a damaged file
+	for _, line := range lines {
+		p := layout.Dir{Topic: line.Topic, Partition: line.Partition}
+		if line.Offset > 0 && !deleted[p] && p.Topic != h.served.Unfinished.Topic && dir.Incarnation(p.Topic, p.Partition).Serial == 0 {
+			t := h.home.Target(p)
+			if err := h.UnlessForced(t, fmt.Sprintf("%s is missing, with its records below offset %d", t.Path, line.Offset)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// offsetsRetention returns the offsetslog.Options.Retention of the last server.
+func (s served) offsetsRetention() time.Duration {
+	if ms := s.Defaults.OffsetsMillis; ms >= 0 {
+		return time.Duration(ms) * time.Millisecond
+	}
+	return seglog.Forever
+}
+
+// load opens all logs, which recovers them after a crash.
+func (h *handover) load(ctx context.Context, dir *seglog.Dir) error {
+	if err := dir.Load(ctx, nil); err != nil {
+		return err
+	}
+	for _, p := range dir.Partitions() {
+		log, err := dir.Partition(p.Topic, p.Partition)
+		if app.IsDamage(err) {
+			return app.Hint(err, "logtool repair "+typed.ShellWord(h.file(p.Name)))
+		} else if err != nil {
+			return err
+		}
+		if err := h.app.ReportRecovery(h.file(p.Name), log); err != nil {
+			return err
+		}
+	}
+	return nil
+}
