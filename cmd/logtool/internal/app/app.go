@@ -19,7 +19,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/seglog/seglog"
-	"github.com/seglog/seglog/cmd/logtool/internal/kafka"
+	"github.com/seglog/seglog/internal/kafka"
 	"github.com/seglog/seglog/internal/vfs"
 )
 

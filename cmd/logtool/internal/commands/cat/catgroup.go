@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/cmd/logtool/internal/kafka"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/internal/kafka"
 	"github.com/seglog/seglog/offsetslog"
 )
 

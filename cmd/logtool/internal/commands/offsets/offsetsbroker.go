@@ -3,8 +3,8 @@ package offsets
 import (
 	"context"
 
-	"github.com/seglog/seglog/cmd/logtool/internal/kafka"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/internal/kafka"
 	"github.com/seglog/seglog/offsetslog"
 )
 

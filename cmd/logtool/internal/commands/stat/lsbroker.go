@@ -3,8 +3,8 @@ package stat
 import (
 	"maps"
 
-	"github.com/seglog/seglog/cmd/logtool/internal/kafka"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/internal/kafka"
 )
 
 // brokerFigures holds what brokers tell of their partitions.

@@ -10,9 +10,9 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/cmd/logtool/internal/kafka"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/internal/brokermeta"
+	"github.com/seglog/seglog/internal/kafka"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/server"

@@ -7,7 +7,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -197,7 +196,7 @@ func (p PEM) read() ([]byte, error) {
 	if p.Path == "" { // a properties file joins continued lines
 		return pemMarker.ReplaceAll([]byte(p.Text), []byte("\n$1\n")), nil
 	}
-	if entries, err := os.ReadDir(p.Path); err == nil {
+	if entries, err := vfs.OS.ReadDir(p.Path); err == nil {
 		var all []byte
 		for _, e := range entries {
 			text, _ := vfs.ReadFile(vfs.OS, filepath.Join(p.Path, e.Name()), maxPEMBytes) // the caller notices if none is readable

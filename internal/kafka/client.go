@@ -1,4 +1,4 @@
-// Package kafka is logtool's client for a running broker: seglog's server, or any Kafka cluster. It
+// Package kafka is the client for a running broker: seglog's server, or any Kafka cluster. It
 // returns the library's types, so that a command prints them as it does for a directory.
 //
 // franz-go provides the connections, the logins and the routing to coordinators. Records travel as
