@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/seglog/seglog/internal/upkeep"
@@ -18,6 +20,7 @@ type maintenance struct {
 	removals upkeep.Removals
 	flush    upkeep.Alarm // when a log may have to be flushed
 	urgent   urgentRetention
+	pauses   atomic.Int32 // see PauseRetention
 }
 
 func (d *Dir) initMaintenance() {
@@ -123,6 +126,15 @@ func (d *Dir) Maintain(ctx context.Context) error {
 	return nil
 }
 
+// PauseRetention postpones the background rounds of retention until resume is called. Holds are not
+// stored, and recovery can take longer than InitialTaskDelay. So call it right after OpenDir, open the
+// logs, create their holds, and resume. Maintain, Close and an append beyond RetentionBytes still apply
+// retention. A second call of resume does nothing.
+func (d *Dir) PauseRetention() (resume func()) {
+	d.maintenance.pauses.Add(1)
+	return sync.OnceFunc(func() { d.maintenance.pauses.Add(-1) })
+}
+
 // retention is the task that applies retention to one log after the other.
 func (d *Dir) retention(first time.Time) upkeep.Task {
 	next := first
@@ -132,6 +144,10 @@ func (d *Dir) retention(first time.Time) upkeep.Task {
 		Name: "retention",
 		At:   func() time.Time { return next },
 		Step: func(ctx context.Context, now time.Time) error {
+			if d.maintenance.pauses.Load() > 0 {
+				next = now.Add(time.Second)
+				return nil
+			}
 			if left == nil {
 				began, left = now, slices.Clone(d.all())
 			}

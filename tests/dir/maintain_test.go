@@ -81,6 +81,23 @@ func TestRetentionIsAppliedOnItsOwn(t *testing.T) {
 	})
 }
 
+func TestPausedRetentionWaitsForEveryResume(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := testkit.OpenDir(t, t.TempDir(), seglog.DirOptions{Log: seglog.Options{RetentionTime: time.Hour}})
+		first, second := d.PauseRetention(), d.PauseRetention()
+		l := testkit.Create(t, d, "old", 0)
+		testkit.AppendEach(t, l, aged(3, 2*time.Hour)...)
+		first()
+		first()
+		testkit.Maintain(10 * time.Minute)
+		require.Zero(t, l.Offsets().Start)
+		second()
+		testkit.Maintain(2 * time.Second)
+		require.EqualValues(t, 3, l.Offsets().Start)
+		require.NoError(t, d.Close())
+	})
+}
+
 // A log that nobody has asked for is retained as well.
 func TestLogsThatWereNotOpenedAreRetained(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
