@@ -57,6 +57,18 @@ type Client struct {
 	lost     error     // see ErrUnreachable
 }
 
+// Check returns the error that Connect would return for the options, without connecting.
+func (o *Options) Check() error {
+	_, err := o.tlsConfig()
+	if err == nil {
+		_, err = o.mechanisms()
+	}
+	if err != nil {
+		return settingsError{err}
+	}
+	return nil
+}
+
 // Connect connects to one of the URL's brokers, and logs in.
 func Connect(ctx context.Context, u URL, opts Options) (*Client, error) {
 	config, err := opts.tlsConfig()
@@ -82,7 +94,10 @@ func Connect(ctx context.Context, u URL, opts Options) (*Client, error) {
 			return nil, ctx.Err()
 		}
 		if !errors.Is(err, kerr.UnsupportedSaslMechanism) || i == len(mechanisms)-1 {
-			err = c.explainGreeting(err, &opts.Security, mechanism, patience)
+			outage := isTimeout(err) || isBroken(err) && !errors.As(err, new(*tls.CertificateVerificationError))
+			if err = c.explainGreeting(err, &opts.Security, mechanism, patience); outage {
+				err = unreachable{err}
+			}
 			break
 		}
 	}
@@ -90,9 +105,11 @@ func Connect(ctx context.Context, u URL, opts Options) (*Client, error) {
 }
 
 func (c *Client) options(u URL, s *Security, mechanism string) []kgo.Opt {
-	// Later versions of these requests name topics only by id.
 	versions := kversion.Stable()
-	for key, version := range map[kmsg.Key]int16{kmsg.Produce: 12, kmsg.Fetch: 12, kmsg.OffsetCommit: 9, kmsg.OffsetFetch: 9} {
+	for key, version := range map[kmsg.Key]int16{
+		kmsg.Fetch: 12, kmsg.OffsetCommit: 9, kmsg.OffsetFetch: 9, // later versions name topics only by id
+		kmsg.Produce: 11, kmsg.AddPartitionsToTxn: 3, kmsg.EndTxn: 4, // later versions select the transactions of KIP-890
+	} {
 		versions.SetMaxKeyVersion(key.Int16(), version)
 	}
 	opts := []kgo.Opt{

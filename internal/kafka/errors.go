@@ -3,6 +3,7 @@ package kafka
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -88,6 +89,21 @@ func (e *MissingError) Unwrap() []error {
 func IsDenied(err error) bool {
 	var code *kerr.Error
 	return errors.As(err, &code) && strings.HasSuffix(code.Message, "_AUTHORIZATION_FAILED")
+}
+
+// IsPassing reports whether a new client may succeed later where a call has failed: the cluster, a leader
+// or a coordinator was away, or a transaction has timed out.
+func IsPassing(err error) bool {
+	var code *kerr.Error
+	if errors.Is(err, ErrUnreachable) || errors.Is(err, errAgain) {
+		return true
+	}
+	return errors.As(err, &code) && (passing(err) || slices.Contains(endsProducer, code) || code == kerr.KafkaStorageError)
+}
+
+// IsBadSetting reports whether a broker refused a topic's settings.
+func IsBadSetting(err error) bool {
+	return errors.Is(err, kerr.InvalidConfig) || errors.Is(err, kerr.PolicyViolation)
 }
 
 // IsExisting reports whether a topic was not created because it exists.

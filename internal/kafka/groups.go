@@ -50,6 +50,15 @@ func (g *Groups) Groups(ctx context.Context) (all []offsetslog.GroupListing, err
 	return all, err
 }
 
+// Names returns the names of the groups that the user may see, sorted.
+func (g *Groups) Names(ctx context.Context) (names []string, err error) {
+	listed, err := g.list(ctx)
+	for _, in := range listed {
+		names = append(names, in.Group)
+	}
+	return names, err
+}
+
 // DescribeGroup returns the listing of a group, without its members.
 func (g *Groups) DescribeGroup(ctx context.Context, group string) (d offsetslog.GroupDescription, err error) {
 	for _, describe := range []func(context.Context, string) (offsetslog.GroupListing, error){g.describeClassic, g.describeConsumer, g.describeOther} {

@@ -126,7 +126,7 @@ func (c *Client) askLeaders(ctx context.Context, parts []*Partition, build func(
 		return nil, err
 	}
 	for _, p := range pending {
-		failed[p], c.lost = errors.New(err.Error()), nil // other leaders answer, so the cluster is reachable
+		failed[p], c.lost = again{errors.New(err.Error())}, nil // other leaders answer, so the cluster is reachable
 	}
 	return failed, nil
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -30,9 +31,19 @@ func (p *Partition) Batches(ctx context.Context, from int64, opts *seglog.IterOp
 	if opts != nil && opts.To > 0 {
 		end = min(end, opts.To)
 	}
+	return p.batches(ctx, from, end, false)
+}
+
+// CommittedBatches yields the batches in [from, to) without those of aborted transactions. It stops at the
+// last stable offset.
+func (p *Partition) CommittedBatches(ctx context.Context, from, to int64) iter.Seq2[record.Batch, error] {
+	return p.batches(ctx, from, min(to, p.stable), true)
+}
+
+func (p *Partition) batches(ctx context.Context, from, end int64, committed bool) iter.Seq2[record.Batch, error] {
 	return func(yield func(record.Batch, error) bool) {
 		for next, size := from, int32(minFetchBytes); next < end; size = min(4*size, maxFetchBytes) {
-			batches, err := p.fetch(ctx, next, size)
+			batches, aborted, err := p.fetch(ctx, next, size, committed)
 			if err != nil {
 				yield(record.Batch{}, fmt.Errorf("read offset %d: %w", next, err))
 				return
@@ -48,7 +59,7 @@ func (p *Partition) Batches(ctx context.Context, from int64, opts *seglog.IterOp
 					next = max(next, b.BaseOffset()) + 1 // the checksum covers the batch's last offset
 					continue
 				}
-				if next = b.NextOffset(); !yield(b, nil) {
+				if next = b.NextOffset(); !aborted.covers(b) && !yield(b, nil) {
 					return
 				}
 			}
@@ -56,12 +67,42 @@ func (p *Partition) Batches(ctx context.Context, from int64, opts *seglog.IterOp
 	}
 }
 
-// fetch returns at least one batch that ends after offset.
-func (p *Partition) fetch(ctx context.Context, offset int64, size int32) (batches []record.Batch, err error) {
+// abortedIn has the first offsets of the aborted transactions in one response, ascending, by producer.
+type abortedIn map[int64][]int64
+
+// covers reports whether a batch belongs to an aborted transaction. Call it for each batch, in order.
+func (a abortedIn) covers(b record.Batch) bool {
+	firsts := a[b.ProducerID()]
+	if !b.IsTransactional() || len(firsts) == 0 || b.LastOffset() < firsts[0] {
+		return false
+	}
+	if b.IsControl() && Marker(b) == record.Abort {
+		a[b.ProducerID()] = firsts[1:]
+	}
+	return !b.IsControl()
+}
+
+// Marker returns the type of a control batch, or record.UnknownControl if compaction has emptied it.
+func Marker(b record.Batch) record.ControlType {
+	for r, err := range b.Records(nil) {
+		if err == nil {
+			if kind, _, err := record.ParseControl(r.Key); err == nil {
+				return kind
+			}
+		}
+	}
+	return record.UnknownControl
+}
+
+// fetch returns at least one batch that ends after offset. It lists aborted transactions only if committed is set.
+func (p *Partition) fetch(ctx context.Context, offset int64, size int32, committed bool) (batches []record.Batch, aborted abortedIn, err error) {
 	in := kmsg.NewFetchRequestTopicPartition()
 	in.Partition, in.FetchOffset, in.PartitionMaxBytes = p.Number, offset, size
 	req := kmsg.NewPtrFetchRequest()
 	req.MaxWaitMillis, req.MinBytes, req.MaxBytes = fetchWaitMs, 1, size
+	if committed {
+		req.IsolationLevel = 1
+	}
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: p.Topic, Partitions: []kmsg.FetchRequestTopicPartition{in}}}
 	// A broker sends nothing while it throttles the user, or waits for a remote store.
 	nothing := again{errors.New("the broker sends no records, although its log ends after that offset")}
@@ -77,6 +118,13 @@ func (p *Partition) fetch(ctx context.Context, offset int64, size int32) (batche
 			return refused(out.ErrorCode, kmsg.StringPtr("the broker cannot read the records from its disk or its remote store; its log has the cause"))
 		} else if err := refused(out.ErrorCode, nil); err != nil {
 			return err
+		}
+		aborted = abortedIn{}
+		for _, t := range out.AbortedTransactions {
+			aborted[t.ProducerID] = append(aborted[t.ProducerID], t.FirstOffset)
+		}
+		for _, firsts := range aborted {
+			slices.Sort(firsts)
 		}
 		for rest := out.RecordBatches; ; {
 			b, err := record.Parse(rest)
@@ -94,7 +142,7 @@ func (p *Partition) fetch(ctx context.Context, offset int64, size int32) (batche
 			}
 		}
 	})
-	return batches, err
+	return batches, aborted, err
 }
 
 // FirstTime returns the timestamp of the first record at or after an offset that is no control record, or
@@ -124,6 +172,23 @@ type producer struct {
 // The positions of fields in a batch of magic 2.
 const crcAt, producerIDAt, producerEpochAt, baseSequenceAt = 17, 43, 51, 53
 
+// sign writes the producer and a sequence number into a batch.
+func (p *producer) sign(b record.Batch, sequence int32) {
+	batch := b.Bytes()
+	binary.BigEndian.PutUint64(batch[producerIDAt:], uint64(p.id))
+	binary.BigEndian.PutUint16(batch[producerEpochAt:], uint16(p.epoch))
+	binary.BigEndian.PutUint32(batch[baseSequenceAt:], uint32(sequence))
+	binary.BigEndian.PutUint32(batch[crcAt:], b.ComputeCRC())
+}
+
+// produceError returns the error in a partition's response, with the most exact message.
+func produceError(out *kmsg.ProduceResponseTopicPartition) error {
+	if len(out.ErrorRecords) > 0 && out.ErrorRecords[0].ErrorMessage != nil {
+		return refused(out.ErrorCode, out.ErrorRecords[0].ErrorMessage)
+	}
+	return refused(out.ErrorCode, out.ErrorMessage)
+}
+
 // Append sends a batch of magic 2, and waits until all in-sync replicas have it. It writes an idempotent
 // producer's id into the batch, so that a retry stores nothing twice. After an error, append no more.
 func (p *Partition) Append(ctx context.Context, batch []byte) (seglog.AppendResult, error) {
@@ -135,10 +200,7 @@ func (p *Partition) Append(ctx context.Context, batch []byte) (seglog.AppendResu
 	if err != nil {
 		return seglog.AppendResult{}, fmt.Errorf("append to %s: %w", p, err)
 	}
-	binary.BigEndian.PutUint64(batch[producerIDAt:], uint64(c.producer.id))
-	binary.BigEndian.PutUint16(batch[producerEpochAt:], uint16(c.producer.epoch))
-	binary.BigEndian.PutUint32(batch[baseSequenceAt:], uint32(p.sequence))
-	binary.BigEndian.PutUint32(batch[crcAt:], b.ComputeCRC())
+	c.producer.sign(b, p.sequence)
 	req := &kmsg.ProduceRequest{Acks: -1, TimeoutMillis: c.timeoutMillis(), Topics: []kmsg.ProduceRequestTopic{{
 		Topic: p.Topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: p.Number, Records: batch}},
 	}}}
@@ -146,10 +208,8 @@ func (p *Partition) Append(ctx context.Context, batch []byte) (seglog.AppendResu
 	err = askLeader(ctx, p, req, func(resp *kmsg.ProduceResponse) error {
 		return only(resp.Topics, func(t *kmsg.ProduceResponseTopic) error {
 			return only(t.Partitions, func(out *kmsg.ProduceResponseTopicPartition) error {
-				if base = out.BaseOffset; len(out.ErrorRecords) > 0 && out.ErrorRecords[0].ErrorMessage != nil {
-					return refused(out.ErrorCode, out.ErrorRecords[0].ErrorMessage)
-				}
-				return refused(out.ErrorCode, out.ErrorMessage)
+				base = out.BaseOffset
+				return produceError(out)
 			})
 		})
 	})

@@ -121,15 +121,7 @@ func (c *Client) timeoutMillis() int32 { return int32(c.timeout.Milliseconds()) 
 // CreateTopic creates a topic, and waits until the metadata has it. -1 for partitions or replicas selects
 // the broker's default.
 func (c *Client) CreateTopic(ctx context.Context, name string, partitions int32, replicas int16, settings map[string]string) (Topic, error) {
-	in := kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: partitions, ReplicationFactor: replicas}
-	for _, key := range slices.Sorted(maps.Keys(settings)) {
-		in.Configs = append(in.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: kmsg.StringPtr(settings[key])})
-	}
-	req := &kmsg.CreateTopicsRequest{Topics: []kmsg.CreateTopicsRequestTopic{in}, TimeoutMillis: c.timeoutMillis()}
-	_, err := ask(ctx, c, req, func(resp *kmsg.CreateTopicsResponse) error {
-		return only(resp.Topics, func(t *kmsg.CreateTopicsResponseTopic) error { return topicError(name, t.ErrorCode, t.ErrorMessage) })
-	})
-	if err != nil {
+	if err := c.createTopic(ctx, name, partitions, replicas, settings, false); err != nil {
 		return Topic{}, err
 	}
 	t := Topic{Name: name}
@@ -141,6 +133,23 @@ func (c *Client) CreateTopic(ctx context.Context, name string, partitions int32,
 		return err == nil || IsDenied(err)
 	})
 	return t, nil
+}
+
+// CheckTopic is a dry run of CreateTopic with the broker's default number of replicas.
+func (c *Client) CheckTopic(ctx context.Context, name string, partitions int32, settings map[string]string) error {
+	return c.createTopic(ctx, name, partitions, -1, settings, true)
+}
+
+func (c *Client) createTopic(ctx context.Context, name string, partitions int32, replicas int16, settings map[string]string, dryRun bool) error {
+	in := kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: partitions, ReplicationFactor: replicas}
+	for _, key := range slices.Sorted(maps.Keys(settings)) {
+		in.Configs = append(in.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: kmsg.StringPtr(settings[key])})
+	}
+	req := &kmsg.CreateTopicsRequest{Topics: []kmsg.CreateTopicsRequestTopic{in}, TimeoutMillis: c.timeoutMillis(), ValidateOnly: dryRun}
+	_, err := ask(ctx, c, req, func(resp *kmsg.CreateTopicsResponse) error {
+		return only(resp.Topics, func(t *kmsg.CreateTopicsResponseTopic) error { return topicError(name, t.ErrorCode, t.ErrorMessage) })
+	})
+	return err
 }
 
 // await waits a few seconds until a change is visible. Kafka's brokers learn of a change after its

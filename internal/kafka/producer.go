@@ -1,0 +1,172 @@
+package kafka
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/seglog/seglog/record"
+)
+
+// endsProducer has the codes after which only a new Producer can continue.
+var endsProducer = []*kerr.Error{
+	kerr.ProducerFenced, kerr.InvalidProducerEpoch, kerr.InvalidProducerIDMapping, kerr.InvalidTxnState, kerr.TransactionAbortable,
+	kerr.UnknownProducerID, kerr.OutOfOrderSequenceNumber, kerr.DuplicateSequenceNumber,
+}
+
+// Producer writes transactions. After any error, use it only to abort.
+type Producer struct {
+	producer
+	c           *Client
+	name        string
+	coordinator int32 // -1 if unknown
+	sequences   map[sequenceKey]int32
+}
+
+type sequenceKey struct {
+	topic  string
+	id     [16]byte
+	number int32
+}
+
+// Producer takes a transactional id over. When it returns, earlier producers of that id are fenced, and
+// the markers of their last transaction are written.
+func (c *Client) Producer(ctx context.Context, transactionalID string, timeout time.Duration) (*Producer, error) {
+	p := &Producer{c: c, name: transactionalID, coordinator: -1, sequences: map[sequenceKey]int32{}}
+	req := kmsg.NewPtrInitProducerIDRequest()
+	req.TransactionalID, req.TransactionTimeoutMillis = &p.name, int32(timeout.Milliseconds())
+	resp, err := ask(ctx, c, req, func(resp *kmsg.InitProducerIDResponse) error { return refused(resp.ErrorCode, nil) })
+	if err != nil {
+		return nil, fmt.Errorf("the transactional id %q: %w", p.name, err)
+	}
+	p.producer = producer{resp.ProducerID, resp.ProducerEpoch}
+	return p, nil
+}
+
+// ID returns the producer id.
+func (p *Producer) ID() int64 { return p.id }
+
+// ask sends a request to the coordinator. It repeats the request only after an answer. A request without
+// an answer may still arrive, and a late EndTxn would end the next transaction in its middle (KIP-890).
+func (p *Producer) ask(ctx context.Context, req kmsg.Request, check func(context.Context, kmsg.Response) error) error {
+	return p.c.retry(ctx, func(ctx context.Context) error {
+		if p.coordinator < 0 {
+			found, err := (&kmsg.FindCoordinatorRequest{CoordinatorKey: p.name, CoordinatorType: 1}).RequestWith(ctx, p.c.kgo)
+			if err != nil {
+				return err
+			} else if err := refused(found.ErrorCode, found.ErrorMessage); err != nil {
+				return err
+			}
+			p.coordinator = found.NodeID
+		}
+		resp, err := p.c.kgo.Broker(int(p.coordinator)).Request(ctx, req)
+		if err != nil {
+			p.c.lost = unreachable{fmt.Errorf("%s: no answer from the coordinator of transactions: %v", p.c.URL, err)}
+			return p.c.lost
+		}
+		if err = check(ctx, resp); errors.Is(err, kerr.NotCoordinator) || errors.Is(err, kerr.CoordinatorNotAvailable) {
+			p.coordinator = -1
+		}
+		return err
+	})
+}
+
+// PartitionError is an error that concerns one partition of a request.
+type PartitionError struct {
+	Partition *Partition
+	Err       error
+}
+
+func (e *PartitionError) Error() string { return fmt.Sprintf("%s: %v", e.Partition.URL(), e.Err) }
+func (e *PartitionError) Unwrap() error { return e.Err }
+
+// Begin begins a transaction that writes to the given partitions.
+func (p *Producer) Begin(ctx context.Context, parts []*Partition) error {
+	req := &kmsg.AddPartitionsToTxnRequest{TransactionalID: p.name, ProducerID: p.id, ProducerEpoch: p.epoch}
+	asked := answers{}
+	for _, part := range parts {
+		if asked[part.Topic] == nil {
+			asked[part.Topic] = map[int32]*Partition{}
+		}
+		asked[part.Topic][part.Number] = part
+	}
+	for topic, numbers := range asked {
+		req.Topics = append(req.Topics, kmsg.AddPartitionsToTxnRequestTopic{Topic: topic, Partitions: slices.Collect(maps.Keys(numbers))})
+	}
+	return p.ask(ctx, req, func(ctx context.Context, resp kmsg.Response) (skipped error) {
+		for _, t := range resp.(*kmsg.AddPartitionsToTxnResponse).Topics {
+			for _, out := range t.Partitions {
+				part, err := asked[t.Topic][out.Partition], refused(out.ErrorCode, nil)
+				switch {
+				case err == nil:
+				case errors.Is(err, kerr.OperationNotAttempted):
+					skipped = err
+				case part != nil && errors.Is(err, kerr.UnknownTopicOrPartition): // the topic may be new; the metadata decides
+					gone := map[*Partition]error{}
+					if err := p.c.relocate(ctx, []*Partition{part}, gone); err != nil {
+						return err
+					}
+					return &PartitionError{part, cmp.Or(gone[part], error(again{err}))}
+				case part != nil && errors.Is(err, kerr.TopicAuthorizationFailed):
+					return &PartitionError{part, err}
+				default:
+					return err
+				}
+			}
+		}
+		return skipped
+	})
+}
+
+// Send appends one transactional batch to each partition, and returns their base offsets. It writes the
+// producer into the batches.
+func (p *Producer) Send(ctx context.Context, batches map[*Partition]record.Batch) (map[*Partition]int64, error) {
+	for part, b := range batches {
+		key := sequenceKey{part.Topic, part.topicID, part.Number}
+		p.sign(b, p.sequences[key])
+		p.sequences[key] = record.IncrementSequence(p.sequences[key], b.Count())
+	}
+	bases := map[*Partition]int64{}
+	failed, err := p.c.askLeaders(ctx, slices.Collect(maps.Keys(batches)), func(asked answers) kmsg.Request {
+		req := &kmsg.ProduceRequest{TransactionID: &p.name, Acks: -1, TimeoutMillis: p.c.timeoutMillis()}
+		for topic, parts := range asked {
+			t := kmsg.ProduceRequestTopic{Topic: topic}
+			for n, part := range parts {
+				t.Partitions = append(t.Partitions, kmsg.ProduceRequestTopicPartition{Partition: n, Records: batches[part].Bytes()})
+			}
+			req.Topics = append(req.Topics, t)
+		}
+		return req
+	}, func(resp kmsg.Response, asked answers, done func(*Partition, error)) {
+		for _, t := range resp.(*kmsg.ProduceResponse).Topics {
+			for i, out := range t.Partitions {
+				if part := asked.take(t.Topic, out.Partition); part != nil {
+					bases[part] = out.BaseOffset
+					done(part, produceError(&t.Partitions[i]))
+				}
+			}
+		}
+	})
+	for part, err := range failed {
+		if !isAnswer(err) && !errors.As(err, new(*MissingError)) {
+			err = again{err}
+		}
+		return nil, &PartitionError{part, err}
+	}
+	return bases, err
+}
+
+// End commits or aborts the transaction.
+func (p *Producer) End(ctx context.Context, commit bool) error {
+	req := &kmsg.EndTxnRequest{TransactionalID: p.name, ProducerID: p.id, ProducerEpoch: p.epoch, Commit: commit}
+	return p.ask(ctx, req, func(_ context.Context, resp kmsg.Response) error {
+		return refused(resp.(*kmsg.EndTxnResponse).ErrorCode, nil)
+	})
+}
