@@ -30,9 +30,10 @@ var toolLayers = [][]string{
 
 // commandImports lists the only imports between packages of commands.
 var commandImports = map[string][]string{
-	"commands/edit":   {"commands/offsets"},                                    // trim warns of unread records
-	"commands/repair": {"commands/backup"},                                     // verify takes a URL
-	"commands/stat":   {"commands/offsets", "commands/repair", "commands/txn"}, // report includes their results
+	"commands/copying": {"commands/offsets"},                                    // copy reads the groups of a directory
+	"commands/edit":    {"commands/offsets"},                                    // trim warns of unread records
+	"commands/repair":  {"commands/backup"},                                     // verify takes a URL
+	"commands/stat":    {"commands/offsets", "commands/repair", "commands/txn"}, // report includes their results
 }
 
 // maxToolPackageLines limits the size of a package of logtool, without its tests.

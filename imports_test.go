@@ -92,7 +92,9 @@ var floors = map[string][]string{
 	"server": {"internal/handles", "internal/waiting", "", "offsetslog", "record", "txn", "internal/layout", "internal/properties", "server/internal/catalog", "server/internal/shape",
 		"internal/vfs", "server/access", "server/internal/admin", "server/internal/auth", "server/internal/certs", "server/internal/dynamic", "server/internal/limit"},
 
-	"internal/kafka": {"", "offsetslog", "record", "txn", "internal/vfs"},
+	"internal/kafka":  {"", "offsetslog", "record", "txn", "internal/vfs"},
+	"internal/mirror": {"", "compaction", "offsetslog", "record", "internal/brokermeta", "internal/checkpoint", "internal/kafka", "internal/layout", "internal/waiting"},
+	"forward":         {"", "offsetslog", "internal/kafka", "internal/mirror", "internal/waiting"},
 
 	"internal/testbroker": {"offsetslog", "server"},
 	"server/servertest":   {"", "offsetslog", "server", "internal/testbroker"},

@@ -16,11 +16,12 @@ import (
 	"github.com/seglog/seglog/interop"
 )
 
-// manual runs the commands of docs/cluster.md as they stand there.
+// manual runs the commands of a page, by default docs/cluster.md, as they stand there.
 type manual struct {
-	t   *testing.T
-	dir string
-	env []string
+	t    *testing.T
+	page string
+	dir  string
+	env  []string
 }
 
 // openManual puts logtool and Kafka's scripts on the path, and sets the page's variables.
@@ -38,18 +39,17 @@ func openManual(t *testing.T, variables ...string) manual {
 		"logtool":                      {interop.LogtoolPath(t)},
 		"kafka-topics.sh":              java("tools.TopicCommand"),
 		"kafka-consumer-groups.sh":     java("tools.consumer.group.ConsumerGroupCommand"),
-		"connect-mirror-maker.sh":      java("connect.mirror.MirrorMaker"),
 	} {
 		script := "#!/bin/sh\nexec '" + strings.Join(program, "' '") + "' \"$@\"\n"
 		require.NoError(t, os.WriteFile(filepath.Join(bin, name), []byte(script), 0o755))
 	}
-	return manual{t, t.TempDir(), slices.Concat(os.Environ(), variables, []string{"PATH=" + bin + ":" + os.Getenv("PATH")})}
+	return manual{t, "cluster.md", t.TempDir(), slices.Concat(os.Environ(), variables, []string{"PATH=" + bin + ":" + os.Getenv("PATH")})}
 }
 
 // command is the code block after the comment <!-- run: NAME -->.
 func (m manual) command(name, prefix string) *exec.Cmd {
-	block := regexp.MustCompile("(?s)<!-- run: " + name + " -->\n```sh\n(.*?)```").FindStringSubmatch(readFile(m.t, "../../docs/cluster.md"))
-	require.NotNil(m.t, block, "docs/cluster.md has no step %s", name)
+	block := regexp.MustCompile("(?s)<!-- run: " + name + " -->\n```sh\n(.*?)```").FindStringSubmatch(readFile(m.t, "../../docs/"+m.page))
+	require.NotNil(m.t, block, "docs/%s has no step %s", m.page, name)
 	cmd := exec.Command("bash", "-euc", prefix+block[1])
 	cmd.Dir, cmd.Env = m.dir, m.env
 	return cmd
@@ -61,6 +61,31 @@ func (m manual) start(name string) *interop.Process {
 	return interop.StartProcess(m.t, m.command(name, "exec "))
 }
 
+const mirrorMaker = "org.apache.kafka.connect.mirror.MirrorMaker"
+
+// mirrorSettings returns a file with which MirrorMaker copies committed records and groups, and keeps the names of topics.
+func mirrorSettings(t *testing.T, from, to string, more ...string) string {
+	return writeFile(t, append(more, "old.bootstrap.servers = "+from, "new.bootstrap.servers = "+to, `clusters = old, new
+old->new.enabled = true
+replication.policy.class = org.apache.kafka.connect.mirror.IdentityReplicationPolicy
+old.consumer.isolation.level = read_committed
+sync.group.offsets.enabled = true
+sync.group.offsets.interval.seconds = 1
+emit.checkpoints.interval.seconds = 1
+refresh.groups.interval.seconds = 2
+new.plugin.discovery = service_load
+new.offset.flush.interval.ms = 1000
+emit.heartbeats.enabled = false
+sync.topic.acls.enabled = false
+replication.factor = 1
+checkpoints.topic.replication.factor = 1
+heartbeats.topic.replication.factor = 1
+offset-syncs.topic.replication.factor = 1
+config.storage.replication.factor = 1
+offset.storage.replication.factor = 1
+status.storage.replication.factor = 1`)...)
+}
+
 func TestMirrorMaker(t *testing.T) {
 	t.Parallel()
 	first, broker, last := interop.StartServer(t, ""), interop.StartKafka(t, interop.BrokerOptions{}), interop.StartServer(t, "")
@@ -70,16 +95,13 @@ func TestMirrorMaker(t *testing.T) {
 	read := 300
 	from.expect("orders", numbers(0, read), kgo.ConsumerGroup("billing"))
 	for _, to := range []cluster{at(t, broker.Addr), at(t, last.Addr)} {
-		m := openManual(t, "FROM="+from.addr, "TO="+to.addr)
-		m.run("mirror-settings")
-		mirror := m.start("mirror")
+		mirror := interop.StartJava(t, mirrorMaker, mirrorSettings(t, from.addr, to.addr, "offset.lag.max = 0"), "--clusters", "new")
 		n := from.size("orders")
 		mirror.Await("the old records are copied", func() bool { return to.size("orders") == n })
 		from.produce("orders", 3, numbers(n, n+30)...)
 		n += 30
 		from.expect("orders", numbers(read, n), kgo.ConsumerGroup("billing"))
 		mirror.Await("the group is copied", func() bool { return to.committed("billing") == n })
-		m.run("mirror-check")
 		mirror.Kill()
 		to.expect("orders", numbers(0, n))
 		require.Equal(t, "compact", to.setting("orders", "cleanup.policy"))

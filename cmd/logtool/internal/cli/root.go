@@ -13,6 +13,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/backup"
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/cat"
+	"github.com/seglog/seglog/cmd/logtool/internal/commands/copying"
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/dump"
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/edit"
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/handover"
@@ -31,6 +32,7 @@ func commandPackages() []func(*app.App) []*cobra.Command {
 	return []func(*app.App) []*cobra.Command{
 		backup.Commands,
 		cat.Commands,
+		copying.Commands,
 		dump.Commands,
 		edit.Commands,
 		handover.Commands,

@@ -46,7 +46,7 @@ func checkBrokers(a *app.App, cmd *cobra.Command, args []string) error {
 		if len(names) == 0 {
 			break
 		}
-		if name := names[min(i, len(names)-1)]; !logsName.MatchString(name) && !strings.Contains(name, "URL") {
+		if name := names[min(i, len(names)-1)]; !logsName.MatchString(name) && !strings.Contains(name, "URL") && name != "FROM" && name != "TO" {
 			continue
 		}
 		if logs++; kafka.IsURL(arg) {
@@ -58,12 +58,12 @@ func checkBrokers(a *app.App, cmd *cobra.Command, args []string) error {
 	name := strings.TrimPrefix(cmd.CommandPath(), "logtool ")
 	if brokers > 0 && !TakesBrokers(cmd) {
 		return app.Hint(app.UsageErrorf("%s needs files, and cannot work on a broker", name),
-			"the broker's log directory; cat, append, ls, offsets, transactions, topics and health take kafka://")
+			"the broker's log directory; cat, append, ls, offsets, transactions, topics, copy and health take kafka://")
 	}
 	for _, flag := range app.ClientFlags {
 		switch f := cmd.Root().PersistentFlags().Lookup(flag); {
 		case !f.Changed || flag == "timeout" && TakesBrokers(cmd):
-		case brokers == 0:
+		case brokers == 0 && !cmd.Flags().Changed("forward"):
 			return app.UsageErrorf("--%s applies only to a kafka:// URL", flag)
 		case strings.TrimSpace(f.Value.String()) == "": // an unset shell variable must not disable TLS or the login
 			return app.UsageErrorf("--%s is empty", flag)
@@ -107,7 +107,7 @@ func Connect(a *app.App, arg string) (*kafka.Client, kafka.URL, error) {
 	opts := kafka.Options{Timeout: a.Timeout, Dial: a.Dialers[u.Cluster()]}
 	if opts.Dial != nil {
 		opts.Timeout = cmp.Or(opts.Timeout, kafka.MaxTimeout)
-	} else if opts.Security, err = security(a); err != nil {
+	} else if opts.Security, err = Security(a); err != nil {
 		return nil, u, err
 	}
 	a.Verbosef("connecting to %s", u.Cluster())
@@ -132,27 +132,35 @@ func ConnectWhole(a *app.App, arg string) (*kafka.Client, error) {
 // ConfigVariable is the environment variable that gives --client-config its default.
 const ConfigVariable = "LOGTOOL_CLIENT_CONFIG"
 
-// security combines the file of --client-config with the flags, which override it.
-func security(a *app.App) (s kafka.Security, err error) {
+// SecurityIn reads the TLS and SASL settings in a client's properties file.
+func SecurityIn(a *app.App, path string) (s kafka.Security, err error) {
+	text, err := readSmall(path)
+	if err != nil {
+		return s, err
+	}
+	props, ok := kafka.LibrdkafkaProperties(text)
+	if !ok {
+		props, err = ParseServerProperties(text)
+	}
+	if bad := (*checkpoint.CorruptError)(nil); errors.As(err, &bad) { // its text may have the password
+		err = fmt.Errorf("line %d: want %s", bad.Line, bad.Expected)
+	} else if err == nil {
+		s, err = kafka.SecurityOf(props)
+	}
+	if err != nil {
+		return s, app.UsageErrorf("%s: %v", path, err)
+	}
+	if !s.TLS && !s.SASL && a.Security == (kafka.Security{}) && (s != kafka.Security{} || props["sasl.jaas.config"] != "") {
+		a.Warnf("%s: without security.protocol=SSL, SASL_SSL or SASL_PLAINTEXT, its TLS and SASL settings have no effect", path)
+	}
+	return s, nil
+}
+
+// Security combines the file of --client-config with the flags, which override it.
+func Security(a *app.App) (s kafka.Security, err error) {
 	if path := cmp.Or(a.ClientConfig, a.Getenv(ConfigVariable)); path != "" {
-		text, err := readSmall(path)
-		if err != nil {
+		if s, err = SecurityIn(a, path); err != nil {
 			return s, err
-		}
-		props, ok := kafka.LibrdkafkaProperties(text)
-		if !ok {
-			props, err = ParseServerProperties(text)
-		}
-		if bad := (*checkpoint.CorruptError)(nil); errors.As(err, &bad) { // its text may have the password
-			err = fmt.Errorf("line %d: want %s", bad.Line, bad.Expected)
-		} else if err == nil {
-			s, err = kafka.SecurityOf(props)
-		}
-		if err != nil {
-			return s, app.UsageErrorf("%s: %v", path, err)
-		}
-		if !s.TLS && !s.SASL && a.Security == (kafka.Security{}) && (s != kafka.Security{} || props["sasl.jaas.config"] != "") {
-			a.Warnf("%s: without security.protocol=SSL, SASL_SSL or SASL_PLAINTEXT, its TLS and SASL settings have no effect", path)
 		}
 	}
 	flags := a.Security

@@ -65,7 +65,7 @@ func changes(cmd *cobra.Command) bool {
 		return set
 	}
 	switch {
-	case isSet("dry-run"):
+	case isSet("dry-run"), cmd.Name() == "copy": // it only reads its first argument
 		return false
 	case cmd.Flag("execute") != nil: // without a confirmation it only shows the change
 		return isSet("execute") || isSet("yes")

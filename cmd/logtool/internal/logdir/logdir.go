@@ -234,6 +234,16 @@ func listed(a *app.App, path string) *Dir {
 	return d
 }
 
+// Forget closes the log directories that this run has listed, so that it lists them again.
+func Forget(a *app.App) {
+	for path := range a.LogDirs {
+		if d := listed(a, path); d != nil {
+			d.Close() // it was only read
+		}
+	}
+	clear(a.LogDirs)
+}
+
 // Close closes the directory if it was opened. The App calls it at the end of the run.
 func (d *Dir) Close() error {
 	if d.Logs == nil {

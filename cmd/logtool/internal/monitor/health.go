@@ -39,6 +39,7 @@ var causes = []struct {
 	{"remote_store", func(s *watched) []error {
 		return oneOrNone(remoteHealth(s.dir.RemoteStats(), s.dir.RemoteOptions().Interval))
 	}},
+	{"forwarding", (*watched).forwardingProblems},
 }
 
 func oneOrNone(err error) []error {

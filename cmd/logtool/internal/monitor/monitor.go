@@ -16,6 +16,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/forward"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/server"
 )
@@ -24,11 +25,15 @@ import (
 type Monitor struct {
 	http    http.Server
 	watched atomic.Pointer[watched] // nil while the server starts or stops
+
+	forwarder *forward.Forwarder
 }
 
 type watched struct {
 	dir *seglog.Dir
 	srv *server.Server
+	// forwarder is nil unless the server forwards.
+	forwarder *forward.Forwarder
 }
 
 // Start serves on l until Close, and sets the hooks in config. Call it before the Dir is
@@ -75,10 +80,17 @@ func limitConnections() func(net.Conn, http.ConnState) {
 	}
 }
 
+// Forwarding adds a forwarder's lag and errors. Call it before Serving.
+func (m *Monitor) Forwarding(f *forward.Forwarder) {
+	if m != nil {
+		m.forwarder = f
+	}
+}
+
 // Serving marks the server as accepting requests.
 func (m *Monitor) Serving(dir *seglog.Dir, srv *server.Server) {
 	if m != nil {
-		m.watched.Store(&watched{dir, srv})
+		m.watched.Store(&watched{dir, srv, m.forwarder})
 	}
 }
 

@@ -68,6 +68,7 @@ func (m *Monitor) Collect(metrics chan<- prometheus.Metric) {
 		out.gauge(connections, float64(s.srv.Connections()))
 		out.gauge(requestMemory, float64(s.srv.RequestMemory()))
 		collectRemote(out, s.dir.RemoteStats())
+		s.collectForwarding(out)
 		s.collectLogs(out)
 		s.collectGroups(out)
 		s.collectTransactions(out)

@@ -14,6 +14,7 @@ import (
 	"github.com/seglog/seglog/internal/backup"
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/topicfile"
 	"github.com/seglog/seglog/internal/trace"
 	"github.com/seglog/seglog/record"
 )
@@ -27,12 +28,23 @@ func (v *View) findLogs() error {
 		return markDamage(err)
 	}
 	point.State = point.AllOffloaded()
+	if stored, ok := point.Folders["."]; ok {
+		if f, ok := stored.Files[topicfile.Name]; ok {
+			v.settings = &node{size: f.Size, open: func() (io.ReaderAt, error) { return v.openStored(topicfile.Name, f), nil }}
+		}
+	}
 	for name, f := range point.Folders {
 		if _, notPartition := layout.ParseDir(name); f.Log != nil && (notPartition == nil || name == ".") {
 			v.add(name, func() (*Partition, error) { return v.loadLog(point, name), nil })
 		}
 	}
 	return nil
+}
+
+// Settings returns the settings of topics that the store's newest point has. Call it after Mount.
+func (v *View) Settings() (topicfile.Content, error) {
+	root := func() (folder, error) { return folder{topicfile.Name: v.settings}, nil }
+	return topicfile.Read(&overlay{dirs: map[string]func() (folder, error){key(v.Root): root}}, v.Root, nil)
 }
 
 func (v *View) loadLog(point *backup.Point, name string) *Partition {

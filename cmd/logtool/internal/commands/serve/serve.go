@@ -42,6 +42,7 @@ type serve struct {
 	metrics                string
 	openMetrics            bool
 	remote                 remoteFlags
+	forward                forwardFlags
 	test                   testMode
 	hangups                <-chan os.Signal
 	memory                 app.SizeFlag
@@ -78,6 +79,10 @@ remote it acknowledges a write only when the store has it. After the loss of DIR
 remote.storage.enable=true keeps its older segments only in the store. --restore leaves
 them there, and DIR then cannot be served without --remote.
 
+With --forward the server copies its topics and groups to a Kafka cluster, as "logtool copy
+--follow" does, and waits out outages. Retention keeps the records that are not forwarded
+yet, up to --forward-hold in each partition.
+
 --test runs a broker for a test, only on loopback. By default it takes a free port, does
 not sync, and accepts any replication factor. It prints its address as JSON, reads commands
 that create topics and inject faults from stdin, and stops when stdin ends.
@@ -101,6 +106,7 @@ The server logs to stderr. -v logs every request.`,
 	flags.StringArrayVar(&s.set, "set", nil, "a broker setting as `KEY=VALUE`; overrides --config and --env")
 	app.AddEnumFlag(cmd, flags, s.sync, "sync", "", "whether acks=all waits for fsync, and for --remote")
 	s.remote.add(cmd)
+	s.forward.add(cmd)
 	flags.BoolVar(&s.journal, "journal", false, "let all partitions share one fsync")
 	flags.Var(&s.memory, "memory", "fit the server into this much memory (default: the container's limit)")
 	flags.Var(&s.reserve, "disk-reserve", "space for settings and groups on a full disk (default 32MiB)")
@@ -130,6 +136,9 @@ func (s *serve) run(cmd *cobra.Command, args []string) (err error) {
 	ctx, cancel := s.followStdin(cmd)
 	defer cancel()
 	if err := s.openStore(cmd); err != nil {
+		return err
+	}
+	if err := s.checkForwarding(cmd); err != nil {
 		return err
 	}
 	hooks := server.Config{Server: server.Options{Logger: s.logger(slog.LevelInfo)}}
@@ -203,10 +212,16 @@ func (s *serve) serve(ctx context.Context, config server.Config, sockets []net.L
 		}
 		afterClose()
 	}()
+	resumeRetention := dir.PauseRetention() // until a forwarder has its holds
 	srv, err := server.New(dir, config.Server)
 	if err != nil {
 		return err
 	}
+	stopForwarding, err := s.startForwarding(dir, srv, log, watcher)
+	if err != nil {
+		return errors.Join(err, shutDown(log, srv, stopPatience))
+	}
+	resumeRetention()
 	for i, socket := range sockets {
 		go func() { ended <- srv.ServeListener(socket, config.Listeners[i].ListenerOptions) }()
 	}
@@ -225,6 +240,7 @@ func (s *serve) serve(ctx context.Context, config server.Config, sockets []net.L
 	}
 	watcher.Stopping()
 	stopCommands()
+	stopForwarding()
 	return errors.Join(err, shutDown(log, srv, stopPatience))
 }
 
@@ -319,6 +335,9 @@ func (s *serve) announce(path string, sockets []net.Listener, listeners []server
 			when = "before each acknowledgement"
 		}
 		fmt.Fprintf(out, "shipping to %s %s\n", app.VisibleLines(store.String()), when)
+	}
+	if s.forward.url != "" && !out.JSON() {
+		fmt.Fprintf(out, "forwarding to %s\n", s.forward.url)
 	}
 	if s.metrics != "" && !out.JSON() {
 		fmt.Fprintf(out, "metrics on http://%s/metrics\n", s.metrics)

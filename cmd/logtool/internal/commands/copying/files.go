@@ -1,0 +1,185 @@
+package copying
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io/fs"
+	"maps"
+	"path/filepath"
+	"slices"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/commands/offsets"
+	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/cmd/logtool/internal/storefs"
+	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/mirror"
+	"github.com/seglog/seglog/internal/properties"
+	"github.com/seglog/seglog/offsetslog"
+)
+
+// files is a source that reads log directories or a store, without a lock.
+type files struct {
+	app    *app.App
+	path   string
+	store  *storefs.View // nil for a directory
+	topics mirror.Patterns
+	logs   map[offsetslog.TopicPartition]*fileLog
+}
+
+// fileLog is a partition. If it cannot be read, Log is a *mirror.Unreadable and log is nil.
+type fileLog struct {
+	mirror.Log
+	log  *seglog.Log
+	id   [16]byte
+	path string
+}
+
+func (l *fileLog) close() {
+	if l.log != nil {
+		l.log.Close() // it was only read
+		l.log, l.Log = nil, &mirror.Unreadable{Err: seglog.ErrClosed}
+	}
+}
+
+func openFiles(a *app.App, path string, topics mirror.Patterns, follow bool) (_ *files, err error) {
+	f := &files{app: a, path: path, topics: topics}
+	if !logdir.IsURL(a, path) {
+		return f, cmp.Or(logdir.RefuseBackup(a, path), logdir.RefuseUnfinished(a, path))
+	}
+	if follow {
+		return nil, app.UsageErrorf("--follow needs a directory or a cluster as FROM: a store is read at its newest point")
+	}
+	if f.store, err = a.OpenURL(path); err != nil {
+		return nil, err
+	}
+	f.path = f.store.Path
+	return f, a.Mount(f.store)
+}
+
+func (f *files) Topics(context.Context) ([]mirror.Topic, error) {
+	logdir.Forget(f.app)
+	s, err := logdir.SelectWhole(f.app, []string{f.path}, nil)
+	if err != nil {
+		return nil, err
+	}
+	var list mirror.Listing
+	before := f.logs
+	f.logs = map[offsetslog.TopicPartition]*fileLog{}
+	defer closeAll(before)
+	for _, t := range s.Logs {
+		tp := offsetslog.TopicPartition{Topic: t.Topic, Partition: t.Partition}
+		switch {
+		case t.Topic == "":
+			return nil, app.UsageErrorf("%s is neither a log directory nor named like a partition, such as orders-0", t.Path)
+		case !f.topics.Select(t.Topic):
+			continue
+		case f.logs[tp] != nil:
+			return nil, app.UsageErrorf("%s and %s are the same partition", f.logs[tp].path, t.Path)
+		}
+		meta, _ := checkpoint.ReadPartitionMetadata(f.app.FS, filepath.Join(t.Path, layout.PartitionMetadataName)) // a log needs no id
+		l := before[tp]
+		if l != nil && l.log != nil && l.id == meta.TopicID {
+			delete(before, tp)
+		} else if l = f.open(t.Path, meta.TopicID); l == nil {
+			continue
+		}
+		f.logs[tp] = l
+		list.Add(tp, l.id, l)
+	}
+	return list.Topics(), nil
+}
+
+// open returns nil for a partition that was deleted meanwhile.
+func (f *files) open(path string, id [16]byte) *fileLog {
+	log, err := f.app.OpenLog(path)
+	if err == nil {
+		return &fileLog{mirror.Local{Log: log}, log, id, path}
+	}
+	if _, gone := f.app.FS.Stat(path); errors.Is(gone, fs.ErrNotExist) {
+		return nil
+	}
+	return &fileLog{&mirror.Unreadable{Err: err}, nil, id, path}
+}
+
+func (f *files) Refresh(_ context.Context, logs []mirror.Log) error {
+	for _, log := range logs {
+		l := log.(*fileLog)
+		if l.log == nil || f.store != nil {
+			continue
+		}
+		if err := l.log.Refresh(); err != nil {
+			l.close()
+			if _, gone := f.app.FS.Stat(l.path); !errors.Is(gone, fs.ErrNotExist) {
+				l.Log = &mirror.Unreadable{Err: err}
+			}
+		}
+	}
+	return nil
+}
+
+// Settings keeps records for ever unless it knows the source's retention.
+func (f *files) Settings(_ context.Context, topic string) (map[string]string, error) {
+	settings := map[string]string{"retention.ms": "-1", "retention.bytes": "-1"}
+	if f.store != nil {
+		stored, err := f.store.Settings()
+		for _, broker := range []map[string]string{stored.Broker.Cluster, stored.Broker.Node} {
+			for _, key := range mirror.Inherited {
+				if value := broker["log."+key]; value != "" {
+					settings[key] = value
+				}
+			}
+		}
+		maps.Copy(settings, stored.Topics[topic].Settings)
+		return settings, err
+	}
+	for tp, l := range f.logs {
+		if tp.Topic != topic {
+			continue
+		}
+		if home := logdir.At(f.app, filepath.Join(l.path, "..")); home != nil {
+			t := home.Target(layout.Dir{Topic: topic, Partition: tp.Partition})
+			if err := t.Home.Open(); err != nil {
+				return nil, err
+			}
+			known := t.Settings()
+			all := properties.FormatTopic(&known.Options)
+			settings["cleanup.policy"] = all["cleanup.policy"]
+			if known.TimeKnown {
+				settings["retention.ms"], settings["retention.bytes"] = all["retention.ms"], all["retention.bytes"]
+			}
+			settings["max.message.bytes"] = all["max.message.bytes"]
+			maps.Copy(settings, t.Home.Logs.TopicSettings(topic))
+			break
+		}
+	}
+	return settings, nil
+}
+
+func (f *files) Groups(ctx context.Context) ([]offsetslog.GroupOffset, error) {
+	logdir.Forget(f.app) // a read-only store of offsets shows one moment
+	s, err := logdir.SelectWhole(f.app, []string{f.path}, nil)
+	if err != nil || len(s.Dirs) == 0 || !slices.ContainsFunc(s.Logs, func(t logdir.Target) bool { return t.Topic == offsetslog.Topic }) {
+		return nil, err
+	}
+	dir, err := offsets.OpenReadOnly(ctx, f.app, f.path)
+	if err != nil {
+		return nil, err
+	}
+	all, err := mirror.OffsetsIn(ctx, dir)
+	return all, dir.Close(err)
+}
+
+func (f *files) Close() error {
+	closeAll(f.logs)
+	return nil
+}
+
+func closeAll(logs map[offsetslog.TopicPartition]*fileLog) {
+	for _, l := range logs {
+		l.close()
+	}
+}

@@ -1,0 +1,162 @@
+package forward
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/mirror"
+	"github.com/seglog/seglog/offsetslog"
+)
+
+// source shows a Dir to the copier, and holds its logs.
+type source struct {
+	dir       *seglog.Dir
+	topics    mirror.Patterns
+	groups    *offsetslog.Store
+	holdBytes int64
+
+	mu       sync.Mutex
+	parts    map[offsetslog.TopicPartition]*held
+	revision int64 // of the Dir when parts was complete, or -1
+	released bool
+}
+
+// held is a partition with its hold. If it cannot be opened, Log is a *mirror.Unreadable and log is nil.
+type held struct {
+	mirror.Log
+	id   [16]byte
+	log  *seglog.Log
+	hold *seglog.Hold
+	// origin is the log's start when the forwarder began, or 0 for a later partition.
+	origin int64
+	next   int64 // guarded by source.mu
+}
+
+func (h *held) Bounds() (mirror.Bounds, error) {
+	b, err := h.Log.Bounds()
+	b.Missed = max(0, b.Start-h.origin)
+	return b, err
+}
+
+func newSource(dir *seglog.Dir, opts Options) *source {
+	return &source{dir: dir, topics: slices.Clone(opts.Topics), groups: opts.Groups, holdBytes: max(0, cmp.Or(opts.HoldBytes, DefaultHoldBytes)), revision: -1}
+}
+
+// scan holds new partitions, and releases those that are gone.
+func (s *source) scan() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.revision != s.dir.Revision() {
+		s.listLocked()
+	}
+}
+
+func (s *source) listLocked() {
+	if s.released {
+		return
+	}
+	before := s.parts
+	s.parts, s.revision = map[offsetslog.TopicPartition]*held{}, s.dir.Revision()
+	for _, info := range s.dir.Partitions() {
+		if !s.topics.Select(info.Topic) {
+			continue
+		}
+		tp := offsetslog.TopicPartition{Topic: info.Topic, Partition: info.Partition}
+		id := s.dir.Incarnation(tp.Topic, tp.Partition).TopicID
+		log, err := s.dir.Partition(tp.Topic, tp.Partition)
+		if known := before[tp]; known != nil && known.log == log {
+			s.parts[tp] = known
+			delete(before, tp)
+			continue
+		}
+		var hold *seglog.Hold
+		if err == nil {
+			hold, err = log.Hold("forward", seglog.FromStart, s.holdBytes)
+		}
+		if err == nil {
+			origin := hold.Info().Offset
+			if before != nil && before[tp] == nil { // retention may have been faster than this scan
+				origin = 0
+			}
+			s.parts[tp] = &held{mirror.Local{Log: log, Sync: true}, id, log, hold, origin, origin}
+		} else if !errors.Is(err, seglog.ErrNoPartition) {
+			s.parts[tp] = &held{Log: &mirror.Unreadable{Err: err}, id: id}
+		}
+	}
+	releaseAll(before)
+}
+
+func releaseAll(parts map[offsetslog.TopicPartition]*held) {
+	for _, p := range parts {
+		if p.hold != nil {
+			p.hold.Release()
+		}
+	}
+}
+
+func (s *source) release() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.released = true
+	releaseAll(s.parts)
+}
+
+func (s *source) advance(l mirror.Log, next int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	p := l.(*held)
+	if p.next = next; next >= p.hold.Info().Offset {
+		p.hold.Advance(next)
+	} else if lower, err := p.log.Hold("forward", next, s.holdBytes); err == nil { // otherwise the copier finds the cause
+		p.hold.Release()
+		p.hold = lower
+	}
+}
+
+func (s *source) stats() (all []PartitionStats) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for tp, p := range s.parts {
+		if p.log != nil {
+			all = append(all, PartitionStats{tp.Topic, tp.Partition, p.next, p.log.Offsets().End})
+		}
+	}
+	slices.SortFunc(all, func(a, b PartitionStats) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	})
+	return all
+}
+
+// Topics lists the Dir even if its revision is the same, because a repair replaces a log.
+func (s *source) Topics(context.Context) ([]mirror.Topic, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.listLocked()
+	var list mirror.Listing
+	for tp, p := range s.parts {
+		list.Add(tp, p.id, p)
+	}
+	return list.Topics(), nil
+}
+
+func (s *source) Refresh(context.Context, []mirror.Log) error { return nil }
+
+func (s *source) Settings(_ context.Context, topic string) (map[string]string, error) {
+	all, settings := s.dir.TopicProperties(topic), map[string]string{}
+	for _, key := range mirror.Inherited {
+		settings[key] = all[key]
+	}
+	maps.Copy(settings, s.dir.TopicSettings(topic))
+	return settings, nil
+}
+
+func (s *source) Groups(ctx context.Context) ([]offsetslog.GroupOffset, error) {
+	return mirror.OffsetsIn(ctx, s.groups)
+}
+
+func (s *source) Close() error { return nil }

@@ -1,0 +1,376 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/seglog/seglog/internal/kafka"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/offsetslog"
+	"github.com/seglog/seglog/record"
+)
+
+// DefaultName is the name of a copy that was given none.
+const DefaultName = "default"
+
+// transactionTimeout is how long a killed copy holds up the target's read_committed consumers.
+const transactionTimeout = time.Minute
+
+// CheckName returns an error if a copy cannot have that name.
+func CheckName(name string) error {
+	if layout.CheckTopic(name) != nil {
+		return fmt.Errorf("the name %.300q is invalid, want at most 249 letters, digits, '.', '_' and '-'", name)
+	}
+	return nil
+}
+
+// ToCluster returns a cluster as a target. It gets the committed records, each once. name distinguishes the
+// copies to one cluster. merge allows partitions that already have records.
+func ToCluster(c Cluster, name string, merge bool) Target {
+	return &clusterTarget{Cluster: c, name: cmp.Or(name, DefaultName), merge: merge, run: rand.Text()}
+}
+
+type clusterTarget struct {
+	Cluster
+	name  string
+	merge bool
+	run   string
+	// owned is true once this run has taken the copy over. It then never does so again.
+	owned bool
+}
+
+type clusterSink struct {
+	*clusterTarget
+	c        *Copier
+	client   *kafka.Client
+	producer *kafka.Producer
+	state    destination
+
+	positions    map[offsetslog.TopicPartition]*position
+	destinations map[offsetslog.TopicPartition]destination
+	// unsaved are records of the state topic for the next transaction.
+	unsaved []record.Record
+	packer  packer
+	// budget is the size of a transaction. It adapts to the speed of the link.
+	budget int
+}
+
+// destination is a partition of the target.
+type destination struct {
+	*kafka.Partition
+	maxBatch int
+}
+
+func (t *clusterTarget) open(ctx context.Context, c *Copier) (sink, error) {
+	client, err := kafka.Connect(ctx, t.URL, t.Options)
+	if err != nil {
+		return nil, err
+	}
+	s := &clusterSink{clusterTarget: t, c: c, client: client, destinations: map[offsetslog.TopicPartition]destination{}, budget: minBudget}
+	if err := s.takeOver(ctx); err != nil {
+		client.Close()
+		return nil, err
+	}
+	return s, nil
+}
+
+func (s *clusterSink) close() error { return s.client.Close() }
+
+// takeOver fences earlier runs, and reads the positions that they have committed.
+func (s *clusterSink) takeOver(ctx context.Context) (err error) {
+	if err := s.findState(ctx); err != nil {
+		return err
+	}
+	reader := &stateReader{name: s.name, values: map[string][]byte{}, open: map[int64][]record.Record{}}
+	// A run that was replaced must not fence its successor.
+	if err := s.readState(ctx, reader); err != nil {
+		return err
+	}
+	if s.producer, err = s.client.Producer(ctx, "seglog-copy-"+s.name, transactionTimeout); err != nil {
+		return err
+	}
+	if err := s.readState(ctx, reader); err != nil {
+		return err
+	}
+	if len(reader.open) > 0 {
+		return fmt.Errorf("%w: an earlier transaction of the copy %q is still open", errStale, s.name)
+	}
+	if s.positions, err = reader.positions(); err != nil {
+		return fmt.Errorf("%s: %w", s.state.URL(), err)
+	}
+	if !s.owned {
+		s.unsaved = append(s.unsaved, stateRecord(s.name, owner{stateVersion, s.run}))
+		err = s.transact(ctx, nil)
+		s.owned = err == nil
+	}
+	return err
+}
+
+func (s *clusterSink) findState(ctx context.Context) error {
+	t, err := s.client.Topic(ctx, StateTopic)
+	if errors.As(err, new(*kafka.MissingError)) {
+		t, err = s.create(ctx, StateTopic, 1, map[string]string{"cleanup.policy": "compact", "segment.bytes": "16777216"})
+	}
+	if err != nil {
+		return err
+	}
+	settings, err := s.settings(ctx, StateTopic)
+	if err != nil {
+		return err
+	}
+	if policy := settings["cleanup.policy"]; policy != "compact" {
+		return fmt.Errorf("the topic %s has cleanup.policy=%s, want compact: it stores how far the copy is", StateTopic, policy)
+	}
+	if len(t.Partitions) == 0 {
+		return fmt.Errorf("%w: it does not show the topic %s yet", errStale, StateTopic)
+	}
+	s.state = destination{t.Partitions[0], maxBatchOf(settings)}
+	return nil
+}
+
+func (s *clusterSink) readState(ctx context.Context, reader *stateReader) error {
+	if err := reader.read(ctx, s.state.Partition, &s.c.it); err != nil {
+		return fmt.Errorf("%s: %w", s.state.URL(), err)
+	}
+	switch run, err := reader.owner(); {
+	case err != nil:
+		return fmt.Errorf("%s: %w", s.state.URL(), err)
+	case s.owned && run == "":
+		return fmt.Errorf("%w: %s has lost the position of the copy %q", ErrDiverged, s.state.URL(), s.name)
+	case s.owned && run != s.run:
+		return fmt.Errorf("%w: %q", ErrFenced, s.name)
+	}
+	return nil
+}
+
+func (s *clusterSink) settings(ctx context.Context, topic string) (map[string]string, error) {
+	all, err := s.client.Settings(ctx, topic)
+	if errors.As(err, new(*kafka.MissingError)) { // another broker may not know a new topic yet
+		err = fmt.Errorf("%w: %v", errStale, err)
+	}
+	settings := map[string]string{}
+	for _, setting := range all[topic] {
+		settings[setting.Name] = setting.Value
+	}
+	return settings, err
+}
+
+// maxBatchOf returns the size of the largest batch that a topic accepts.
+func maxBatchOf(settings map[string]string) int {
+	most := record.MaxBatchBytes
+	for _, key := range []string{"max.message.bytes", "segment.bytes"} {
+		if n, err := strconv.Atoi(settings[key]); err == nil && n > 0 {
+			most = min(most, n)
+		}
+	}
+	return most
+}
+
+// create creates a topic without the settings that the cluster refuses. Managed services refuse many.
+func (s *clusterSink) create(ctx context.Context, name string, partitions int32, settings map[string]string) (kafka.Topic, error) {
+	t, err := s.client.CreateTopic(ctx, name, partitions, -1, settings)
+	if kafka.IsBadSetting(err) && s.client.CheckTopic(ctx, name, partitions, nil) == nil {
+		accepted := map[string]string{}
+		for _, key := range slices.Sorted(maps.Keys(settings)) {
+			accepted[key] = settings[key]
+			// With another cleanup policy the target would delete records that the source keeps.
+			if err := s.client.CheckTopic(ctx, name, partitions, accepted); kafka.IsBadSetting(err) && key != "cleanup.policy" {
+				s.c.warnf("the target's default replaces %s=%s: %v", key, settings[key], err)
+				delete(accepted, key)
+			} else if err != nil {
+				return t, err
+			}
+		}
+		t, err = s.client.CreateTopic(ctx, name, partitions, -1, accepted)
+	}
+	if kafka.IsExisting(err) { // another copy was faster, or an answer was lost
+		return s.client.Topic(ctx, name)
+	}
+	return t, err
+}
+
+// findTopic returns a topic of the target, which it creates unless it was there before.
+func (s *clusterSink) findTopic(ctx context.Context, t Topic) (kafka.Topic, error) {
+	found, err := s.client.Topic(ctx, t.Name)
+	if !errors.As(err, new(*kafka.MissingError)) {
+		return found, err
+	}
+	for n := range t.Logs {
+		if s.positions[offsetslog.TopicPartition{Topic: t.Name, Partition: n}] != nil && !s.c.opts.Force.Match(t.Name) {
+			return found, fmt.Errorf("%w: it was deleted in the target", ErrRecreated)
+		}
+	}
+	settings, err := s.c.source.Settings(ctx, t.Name)
+	if err != nil {
+		return found, err
+	}
+	settings = portable(settings)
+	settings["message.timestamp.type"] = "CreateTime"
+	return s.create(ctx, t.Name, t.Partitions, settings)
+}
+
+func (s *clusterSink) attach(ctx context.Context, t Topic, parts []*partition) error {
+	found, err := s.findTopic(ctx, t)
+	if err != nil {
+		return err
+	}
+	if t.ID == found.ID && idText(t.ID) != "" {
+		return errors.New("source and target are the same topic: they have the same id")
+	}
+	settings, err := s.settings(ctx, t.Name)
+	if err != nil {
+		return err
+	}
+	if settings["message.timestamp.type"] == "LogAppendTime" {
+		s.c.warnf("the topic %s has message.timestamp.type=LogAppendTime in the target, so its records get new timestamps", t.Name)
+	}
+	if found, err = s.widen(ctx, t, found); err != nil {
+		return err
+	}
+	for _, p := range parts {
+		d := destination{found.Partitions[p.Partition], maxBatchOf(settings)}
+		s.destinations[p.TopicPartition] = d
+		if err := s.c.fail(ctx, s.place(ctx, p, d, idText(found.ID)), p); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// widen adds the partitions that the target lacks, and refreshes all.
+func (s *clusterSink) widen(ctx context.Context, t Topic, found kafka.Topic) (kafka.Topic, error) {
+	if err := s.client.Refresh(ctx, found.Partitions); err != nil || len(found.Partitions) >= int(t.Partitions) {
+		return found, err
+	}
+	// Partitions cannot be removed again, so a topic that is not ours stays as it is.
+	for _, d := range found.Partitions {
+		if err := s.checkVacant(d); err != nil && s.positions[offsetslog.TopicPartition{Topic: t.Name, Partition: d.Number}] == nil {
+			return found, err
+		}
+	}
+	err := s.client.AddPartitions(ctx, t.Name, t.Partitions)
+	if err == nil {
+		found, err = s.client.Topic(ctx, t.Name)
+	}
+	if err == nil && len(found.Partitions) < int(t.Partitions) {
+		err = fmt.Errorf("%w: it does not show the new partitions of %s yet", errStale, t.Name)
+	}
+	if err != nil {
+		return found, err
+	}
+	return found, s.client.Refresh(ctx, found.Partitions)
+}
+
+func (s *clusterSink) checkVacant(d *kafka.Partition) error {
+	if o := d.Offsets(); o.End > o.Start && !s.merge {
+		return fmt.Errorf("%w, and the copy %q has not written them", ErrOccupied, s.name)
+	}
+	return d.Err
+}
+
+// place checks the stored position of a partition, or makes its first one. That is committed before any
+// record, so that the aborted records of a killed run do not make the target look occupied.
+func (s *clusterSink) place(ctx context.Context, p *partition, d destination, targetID string) (err error) {
+	pos, from := s.positions[p.TopicPartition], p.bounds.Start
+	switch end := d.Offsets().End; {
+	case d.Err != nil:
+		return d.Err
+	case pos == nil:
+		if err = s.checkVacant(d.Partition); err == nil {
+			from, err = s.c.seek(ctx, p, s.c.opts.From)
+			from -= p.bounds.Missed // the first read then reports ErrOvertaken, and so does a later run
+		}
+	case differ(pos.TargetID, targetID):
+		err = fmt.Errorf("%w: its id in the target is %s, and the copy began with %s", ErrRecreated, targetID, pos.TargetID)
+	case end < pos.TargetEnd:
+		err = fmt.Errorf("%w: the target ends at offset %d, but had the copied records up to %d", ErrDiverged, end, pos.TargetEnd)
+	default:
+		if err = pos.check(ctx, p, &s.c.it); err == nil {
+			pos.SourceID = cmp.Or(p.id, pos.SourceID)
+			s.c.begin(p, pos.Next)
+			return nil
+		}
+	}
+	switch {
+	case err != nil && !s.c.forced(p, err):
+		return err
+	case errors.Is(err, ErrOvertaken):
+		s.c.warnf("%s: %v; the copy continues after them", p, err)
+		pos.Next = from
+	case err != nil:
+		s.c.warnf("%s: %v; the copy begins again at offset %d", p, err, from)
+		for _, full := range pos.full {
+			s.unsaved = append(s.unsaved, stateRecord(pageKey(s.name, p.TopicPartition, full), nil))
+		}
+		fallthrough
+	default:
+		o := d.Offsets()
+		pos = &position{Version: stateVersion, mark: mark{SourceID: p.id, Next: from, Last: -1}, TargetID: targetID, TargetStart: o.End, TargetEnd: o.End, Foreign: -1}
+		if o.End > o.Start {
+			pos.Foreign = o.Start
+		}
+	}
+	s.positions[p.TopicPartition] = pos
+	s.unsaved = append(s.unsaved, stateRecord(positionKey(s.name, p.TopicPartition), pos))
+	s.c.begin(p, pos.Next)
+	return nil
+}
+
+func (*clusterSink) limit(b Bounds) int64 { return b.Stable }
+
+func (s *clusterSink) translate(p *partition, o offsetslog.GroupOffset) int64 {
+	pos := s.positions[p.TopicPartition]
+	if pos.Foreign >= 0 {
+		s.c.warnf("the topic %s has records of other writers in the target, and groups are not moved past those", p.Topic)
+	}
+	return pos.translate(o.Offset)
+}
+
+// confirm is needed because a commit names its topic only by name, and the broker accepts any offset.
+func (s *clusterSink) confirm(ctx context.Context, parts []*partition) error {
+	all, ids := make([]*kafka.Partition, len(parts)), map[string]string{}
+	for i, p := range parts {
+		if _, known := ids[p.Topic]; !known {
+			t, err := s.client.Topic(ctx, p.Topic)
+			if errors.As(err, new(*kafka.MissingError)) {
+				return fmt.Errorf("%w: %v", errStale, err)
+			} else if err != nil {
+				return err
+			}
+			ids[p.Topic] = idText(t.ID)
+		}
+		if differ(ids[p.Topic], s.positions[p.TopicPartition].TargetID) {
+			return fmt.Errorf("%w: the topic %s has another id", errStale, p.Topic)
+		}
+		all[i] = s.destinations[p.TopicPartition].Partition
+	}
+	if err := s.client.Refresh(ctx, all); err != nil {
+		return err
+	}
+	for i, p := range parts {
+		if d := all[i]; d.Err != nil {
+			return fmt.Errorf("%w: %s: %v", errStale, d.URL(), d.Err)
+		} else if d.Offsets().End < s.positions[p.TopicPartition].TargetEnd {
+			return fmt.Errorf("%w: %s ends below the copied records", errStale, d.URL())
+		}
+	}
+	return nil
+}
+
+func (s *clusterSink) groups() (groupStore, error) { return s.client.Groups(), nil }
+
+func (s *clusterSink) finish(parts []*partition) error {
+	for _, p := range parts {
+		if p.next == p.bounds.Stable && p.next < p.bounds.End && s.c.opts.To == nil {
+			s.c.warnf("%s is copied up to offset %d, where a transaction is open", p, p.next)
+		}
+	}
+	return nil
+}

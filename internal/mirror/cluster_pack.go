@@ -1,0 +1,86 @@
+package mirror
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/seglog/seglog/record"
+)
+
+// ErrTooLarge means that a record does not fit into a batch of the target's topic.
+var ErrTooLarge = errors.New("a record is too large for the target")
+
+// usualBatch is the size of the batches that are sent, before compression, unless the topic's limit is lower.
+const usualBatch = 1 << 20
+
+// packed is a batch to send. Its runs count their target offsets from the batch's base offset.
+type packed struct {
+	record.Batch
+	runs []run
+}
+
+// packer puts records into transactional batches. The batches are valid until reset.
+type packer struct {
+	builder record.Builder
+	arena   []byte
+	size    int // of all batches since reset
+
+	maxBatch int
+	runs     []run
+	batches  []packed
+}
+
+func (k *packer) reset() { k.arena, k.size = k.arena[:0], 0 }
+
+// begin begins the batches of one partition.
+func (k *packer) begin(maxBatch int) {
+	k.builder.Reset(record.BuilderOptions{})
+	k.maxBatch, k.runs, k.batches = maxBatch, nil, nil
+}
+
+// add adds a record. A batch has the codec of its first record.
+func (k *packer) add(r *record.Record, codec record.Codec) error {
+	// The builder's size is an upper bound. An eighth more covers what a codec can add to the record.
+	size := record.RecordSize(*r, 1<<20, 1<<62)
+	if k.builder.Len() > 0 && k.builder.Size()+size+size/8+64 > min(k.maxBatch, usualBatch) {
+		if err := k.flush(); err != nil {
+			return err
+		}
+	}
+	if k.builder.Len() == 0 {
+		k.builder.Reset(record.BuilderOptions{Codec: codec, LeaderEpoch: record.NoLeaderEpoch, Transactional: true, Producer: &record.Producer{}})
+	}
+	if n := len(k.runs); n > 0 && k.runs[n-1].source+k.runs[n-1].count == r.Offset {
+		k.runs[n-1].count++
+	} else {
+		k.runs = append(k.runs, run{r.Offset, int64(k.builder.Len()), 1})
+	}
+	return k.builder.Append(*r)
+}
+
+// pending returns the bytes since reset, with the batch that is not finished.
+func (k *packer) pending() int { return k.size + k.builder.RecordsSize() }
+
+// flush finishes the current batch, if there is one.
+func (k *packer) flush() error {
+	if k.builder.Len() == 0 {
+		return nil
+	}
+	encoded, err := k.builder.Build()
+	if err != nil {
+		return err
+	}
+	if len(encoded) > k.maxBatch {
+		return fmt.Errorf("%w: that at offset %d needs a batch of %d bytes, and max.message.bytes or segment.bytes allows %d",
+			ErrTooLarge, k.runs[0].source, len(encoded), k.maxBatch)
+	}
+	if len(encoded) > cap(k.arena)-len(k.arena) { // earlier batches keep the old one
+		k.arena = make([]byte, 0, max(len(encoded), min(2*cap(k.arena)+len(encoded), maxBudget+usualBatch)))
+	}
+	at := len(k.arena)
+	k.arena = append(k.arena, encoded...)
+	b, err := record.Parse(k.arena[at:])
+	k.batches, k.runs, k.size = append(k.batches, packed{b, k.runs}), nil, k.size+len(encoded)
+	k.builder.Reset(record.BuilderOptions{})
+	return err
+}

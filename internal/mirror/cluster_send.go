@@ -1,0 +1,269 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/seglog/seglog/internal/kafka"
+	"github.com/seglog/seglog/record"
+)
+
+// The size of a transaction stays between these. It doubles after a transaction that took less than
+// quickTransaction, and halves after one that took ten times as long.
+const (
+	minBudget, maxBudget = 64 << 10, 8 << 20
+	quickTransaction     = time.Second
+)
+
+// shipment is what one transaction writes to one partition.
+type shipment struct {
+	source *partition // nil for the state topic
+	destination
+	batches []packed
+	mark    mark // after the shipment
+}
+
+func (s *clusterSink) copy(ctx context.Context, parts []*partition) error {
+	if len(s.unsaved) > 0 {
+		if err := s.transact(ctx, nil); err != nil {
+			return err
+		}
+	}
+	s.packer.reset()
+	budget := s.c.stepBytes(s.budget)
+	var all []*shipment
+	for _, p := range parts {
+		if s.packer.size >= budget {
+			break
+		}
+		sh, err := s.gather(ctx, p, min(budget, s.packer.size+max(budget/len(parts), minBudget)))
+		if err == nil {
+			all = append(all, sh)
+		} else if err := s.c.failSource(ctx, err, p); err != nil {
+			return err
+		}
+	}
+	if len(all) == 0 {
+		return nil
+	}
+	began, full := time.Now(), s.packer.size >= budget/2
+	if err := s.transact(ctx, all); err != nil {
+		return err
+	}
+	if took := time.Since(began); took < quickTransaction && full {
+		s.budget = min(2*s.budget, maxBudget)
+	} else if took > 10*quickTransaction {
+		s.budget = max(s.budget/2, minBudget)
+	}
+	for _, sh := range all {
+		var records, bytes int64
+		for _, b := range sh.batches {
+			records, bytes = records+int64(b.Count()), bytes+int64(b.Size())
+		}
+		s.c.advance(sh.source, sh.mark.Next, records, bytes)
+	}
+	return nil
+}
+
+// gather reads committed records of a partition, until the packer has `budget` bytes.
+func (s *clusterSink) gather(ctx context.Context, p *partition, budget int) (*shipment, error) {
+	pos := s.positions[p.TopicPartition]
+	if err := pos.checkBounds(p); err != nil {
+		return nil, err
+	}
+	sh := &shipment{source: p, destination: s.destinations[p.TopicPartition], mark: pos.mark}
+	s.packer.begin(sh.maxBatch)
+	if err := s.pack(ctx, sh, budget); err != nil {
+		return nil, err
+	}
+	err := s.packer.flush()
+	if sh.batches = s.packer.batches; err != nil {
+		return nil, err
+	}
+	return sh, pos.checkLast(ctx, p, &s.c.it)
+}
+
+// pack gives records to the packer, and moves the shipment's mark past them.
+func (s *clusterSink) pack(ctx context.Context, sh *shipment, budget int) error {
+	p, m, k := sh.source, &sh.mark, &s.packer
+	// What lies between Last and Next had no committed record. After a truncation it may have some.
+	from := m.Next
+	if m.Last >= 0 {
+		from = max(m.Last+1, p.bounds.Start)
+	}
+	for b, err := range p.log.Batches(ctx, from, p.until, true) {
+		if err != nil {
+			return err
+		}
+		if b.IsControl() {
+			continue
+		}
+		var last *record.Record
+		for r, err := range b.Records(&s.c.it) {
+			if err != nil {
+				return err
+			}
+			if r.Offset < from {
+				continue
+			}
+			if r.Offset >= p.until {
+				break
+			}
+			if err := k.add(r, b.Codec()); err != nil {
+				return err
+			}
+			if last, from = r, r.Offset+1; k.pending() >= budget {
+				m.Next, m.Last, m.Digest = from, r.Offset, digest(r)
+				return nil
+			}
+		}
+		if last != nil { // it survives the one step that ended the loop
+			m.Last, m.Digest = last.Offset, digest(last)
+		}
+	}
+	m.Next = max(p.until, m.Last+1)
+	return nil
+}
+
+// transact writes shipments, their positions and the unsaved records in one transaction. After an error the
+// positions in memory are wrong, so the session must end.
+func (s *clusterSink) transact(ctx context.Context, all []*shipment) error {
+	// An interrupt ends the transaction, if it can: an open one holds up the target's consumers.
+	late, cancel := kafka.Lingering(ctx)
+	defer cancel()
+	parts := []*kafka.Partition{s.state.Partition}
+	for _, sh := range all {
+		if len(sh.batches) > 0 {
+			parts = append(parts, sh.Partition)
+		}
+	}
+	err := s.producer.Begin(late, parts)
+	if err == nil {
+		if err = s.write(late, all); err == nil {
+			return s.producer.End(late, true)
+		}
+		_ = s.producer.End(late, false) // otherwise the next session or the timeout aborts it
+	}
+	var refusal *kafka.PartitionError
+	if errors.As(err, new(*kafka.MissingError)) {
+		return fmt.Errorf("%w: %v", errStale, err)
+	} else if !errors.As(err, &refusal) {
+		return err
+	}
+	for _, sh := range all {
+		if sh.Partition == refusal.Partition {
+			if err = refusal.Err; !isForcible(err) {
+				err = fmt.Errorf("the target refuses a record at or after offset %d: %w", sh.batches[0].runs[0].source, err)
+			}
+			return cmp.Or(s.c.fail(ctx, err, sh.source), errRestart)
+		}
+	}
+	return err
+}
+
+func (s *clusterSink) write(ctx context.Context, all []*shipment) error {
+	if err := s.send(ctx, all); err != nil {
+		return err
+	}
+	for _, sh := range all {
+		p := sh.source
+		pos := s.positions[p.TopicPartition]
+		for _, gone := range pos.forget(p.bounds.Start, p.oldestGroup) {
+			s.unsaved = append(s.unsaved, stateRecord(pageKey(s.name, p.TopicPartition, gone), nil))
+		}
+		pos.mark = sh.mark
+		s.unsaved = append(s.unsaved, stateRecord(positionKey(s.name, p.TopicPartition), pos))
+	}
+	s.packer.begin(s.state.maxBatch)
+	for i := range s.unsaved {
+		if err := s.packer.add(&s.unsaved[i], record.LZ4); err != nil {
+			return fmt.Errorf("%s: %w", s.state.URL(), err)
+		}
+	}
+	if err := s.packer.flush(); err != nil {
+		return fmt.Errorf("%s: %w", s.state.URL(), err)
+	}
+	s.unsaved = nil
+	return s.send(ctx, []*shipment{{destination: s.state, batches: s.packer.batches}})
+}
+
+// send sends the batches in rounds, because a request has at most one batch for each partition.
+func (s *clusterSink) send(ctx context.Context, all []*shipment) error {
+	for round := 0; ; round++ {
+		batches := map[*kafka.Partition]record.Batch{}
+		for _, sh := range all {
+			if round < len(sh.batches) {
+				batches[sh.Partition] = sh.batches[round].Batch
+			}
+		}
+		if len(batches) == 0 {
+			return nil
+		}
+		bases, err := s.producer.Send(ctx, batches)
+		if err != nil {
+			return err
+		}
+		for _, sh := range all {
+			if round < len(sh.batches) && sh.source != nil {
+				if err := s.pair(ctx, sh, round, bases[sh.Partition]); err != nil {
+					return err
+				}
+			}
+		}
+	}
+}
+
+// pair notes where the target has put a batch.
+func (s *clusterSink) pair(ctx context.Context, sh *shipment, round int, base int64) error {
+	tp := sh.source.TopicPartition
+	pos := s.positions[tp]
+	expected := pos.TargetEnd
+	if round == 0 && pos.TargetEnd > pos.TargetStart {
+		expected++ // the marker of the previous transaction
+	}
+	if base < expected {
+		return fmt.Errorf("%w: %s has put a batch at offset %d, want at least %d", errStale, sh.URL(), base, expected)
+	}
+	if base > expected && pos.Foreign < 0 {
+		if foreign, err := s.hasRecords(ctx, sh.Partition, pos.TargetEnd, base); err != nil {
+			return err
+		} else if foreign {
+			pos.Foreign = pos.TargetEnd
+		}
+	}
+	for _, r := range sh.batches[round].runs {
+		if pos.pair(run{r.source, base + r.target, r.count}) {
+			full := pos.full[len(pos.full)-1]
+			s.unsaved = append(s.unsaved, stateRecord(pageKey(s.name, tp, full), storedPage{stateVersion, full}))
+		}
+	}
+	return nil
+}
+
+// hasRecords reports whether a range of the target may have committed records, and not only the aborted
+// ones of a killed run.
+func (s *clusterSink) hasRecords(ctx context.Context, d *kafka.Partition, from, to int64) (bool, error) {
+	if err := s.client.Refresh(ctx, []*kafka.Partition{d}); err != nil || d.Err != nil {
+		return false, cmp.Or(err, d.Err)
+	}
+	if stable, _ := d.LastStableOffset(); stable < to {
+		return true, nil
+	}
+	for b, err := range d.CommittedBatches(ctx, max(from, d.Offsets().Start), to) {
+		if kafka.IsDenied(err) {
+			return true, nil
+		} else if err != nil {
+			return false, err
+		} else if b.IsControl() || b.Count() == 0 {
+			continue
+		}
+		if b.ProducerID() == s.producer.ID() && !s.c.opts.Force.Match(d.Topic) {
+			err = &kafka.PartitionError{Partition: d, Err: fmt.Errorf("%w: the target has copied records at offset %d, but has lost their position", ErrDiverged, b.BaseOffset())}
+		}
+		return true, err
+	}
+	return false, nil
+}

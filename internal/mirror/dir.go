@@ -1,0 +1,281 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/compaction"
+	"github.com/seglog/seglog/offsetslog"
+	"github.com/seglog/seglog/record"
+)
+
+// dirStep is how many bytes a step appends before it syncs.
+const dirStep = 32 << 20
+
+// ToDir returns a directory as a target. It gets the source's batches as they are, so the end of each log
+// is its position. open is called for each session, after the source has answered.
+func ToDir(open func() (*seglog.Dir, error)) Target { return dirTarget(open) }
+
+type dirTarget func() (*seglog.Dir, error)
+
+type dirSink struct {
+	c       *Copier
+	dir     *seglog.Dir
+	store   *offsetslog.Store // nil until there is a group
+	logs    map[offsetslog.TopicPartition]*replica
+	builder record.Builder
+}
+
+// replica is a log of the target.
+type replica struct {
+	*seglog.Log
+	mark
+}
+
+func (open dirTarget) open(_ context.Context, c *Copier) (sink, error) {
+	dir, err := open()
+	if err != nil {
+		return nil, err
+	}
+	return &dirSink{c: c, dir: dir, logs: map[offsetslog.TopicPartition]*replica{}}, nil
+}
+
+func (s *dirSink) close() (err error) {
+	if s.store != nil {
+		err = s.store.Close()
+	}
+	return errors.Join(err, s.dir.Close())
+}
+
+func (s *dirSink) attach(ctx context.Context, t Topic, parts []*partition) error {
+	var missing []int32
+	id := t.ID
+	for n := range t.Partitions {
+		if in := s.dir.Incarnation(t.Name, n); in.Serial == 0 {
+			missing = append(missing, n)
+		} else if id = in.TopicID; differ(idText(id), idText(t.ID)) {
+			return fmt.Errorf("%w, or the target has another of this name: its id is %s in the source, and %s in the target", ErrRecreated, idText(t.ID), idText(id))
+		}
+	}
+	if len(missing) == int(t.Partitions) {
+		if err := s.storeSettings(ctx, t.Name); err != nil {
+			return err
+		}
+	}
+	if len(missing) > 0 {
+		if err := s.dir.CreatePartitions(t.Name, missing, &seglog.CreateOptions{TopicID: id}); err != nil {
+			return err
+		}
+	}
+	for _, p := range parts {
+		if err := s.c.fail(ctx, s.place(ctx, p), p); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *dirSink) storeSettings(ctx context.Context, topic string) error {
+	settings, err := s.c.source.Settings(ctx, topic)
+	if err != nil {
+		return err
+	}
+	settings, accepted := portable(settings), map[string]string{}
+	for _, key := range slices.Sorted(maps.Keys(settings)) {
+		accepted[key] = settings[key]
+		if _, err := s.dir.CheckTopicSettings(topic, accepted); err != nil {
+			s.c.warnf("the target's default replaces %s=%s: %v", key, settings[key], err)
+			delete(accepted, key)
+		}
+	}
+	return s.dir.StoreTopicSettings(topic, accepted)
+}
+
+// place checks that a log of the target is the beginning of the source's.
+func (s *dirSink) place(ctx context.Context, p *partition) error {
+	log, err := s.dir.Partition(p.Topic, p.Partition)
+	if err != nil {
+		return err
+	}
+	o := log.Offsets()
+	r := &replica{log, mark{Next: o.End, Last: -1}}
+	if o.End == 0 || o.End == o.Start && s.c.opts.From != nil {
+		r.Next, err = s.c.seek(ctx, p, s.c.opts.From)
+	} else {
+		err = r.noteLast(ctx, &s.c.it)
+	}
+	if err == nil {
+		err = r.check(ctx, p, &s.c.it)
+	}
+	if errors.Is(err, ErrOvertaken) && s.c.forced(p, err) {
+		s.c.warnf("%s: %v; the copy continues after them", p, err)
+		r.Next, err = p.bounds.Start, nil
+	}
+	if err == nil {
+		s.logs[p.TopicPartition] = r
+		s.c.begin(p, r.Next)
+	}
+	return err
+}
+
+// noteLast reads the last record of the replica into its mark.
+func (r *replica) noteLast(ctx context.Context, it *record.Iterator) error {
+	o := r.Offsets()
+	for b, err := range r.Batches(ctx, max(o.Start, o.End-1), nil) {
+		if err != nil {
+			return err
+		}
+		for last, err := range b.Records(it) {
+			if err != nil {
+				return err
+			}
+			r.Last, r.Digest = last.Offset, digest(last)
+		}
+	}
+	return nil
+}
+
+func (*dirSink) limit(b Bounds) int64 { return b.End }
+
+func (s *dirSink) copy(ctx context.Context, parts []*partition) error {
+	budget := s.c.stepBytes(dirStep)
+	share := max(budget/max(1, len(parts)), min(budget, dirStep/4))
+	for _, p := range parts {
+		if budget <= 0 {
+			break
+		}
+		size, err := s.replicate(ctx, p, share)
+		if budget -= size; err != nil {
+			if err := s.c.failSource(ctx, err, p); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// replicate appends about `budget` bytes to one log, and syncs it.
+func (s *dirSink) replicate(ctx context.Context, p *partition, budget int) (size int, err error) {
+	r := s.logs[p.TopicPartition]
+	if err := r.checkBounds(p); err != nil {
+		return 0, err
+	}
+	var records int64
+	from, next, never := r.Next, p.until, seglog.SyncNever
+	if r.Last >= 0 { // after a truncation the source may have records where it had a gap
+		from = max(r.Offsets().End, p.bounds.Start)
+	}
+	for b, err := range p.log.Batches(ctx, from, p.until, false) {
+		if err == nil && size == 0 {
+			err = r.checkLast(ctx, p, &s.c.it)
+		}
+		if err == nil {
+			b, err = s.fit(r, b, from)
+		}
+		if err == nil {
+			_, err = r.AppendReplicated(b.Bytes(), &seglog.AppendOptions{Sync: &never})
+		}
+		if err == nil && b.BaseOffset() < from && r.Offsets().Start == b.BaseOffset() {
+			err = r.DeleteBefore(from) // the first batch begins below the first offset
+		}
+		if err != nil {
+			return size, errors.Join(err, s.settle(ctx, p, r.Next, records, size))
+		}
+		if r.Next, size = b.NextOffset(), size+b.Size(); !b.IsControl() {
+			records += int64(b.Count())
+		}
+		if size >= budget {
+			next = r.Next
+			break
+		}
+	}
+	return size, s.settle(ctx, p, max(next, r.Next), records, size)
+}
+
+// settle syncs what replicate has appended, and moves the position.
+func (s *dirSink) settle(ctx context.Context, p *partition, next, records int64, size int) error {
+	r := s.logs[p.TopicPartition]
+	if size == 0 && next == p.next {
+		return nil
+	}
+	if err := r.Sync(); err != nil {
+		return err
+	}
+	r.Next = next
+	s.c.advance(p, next, records, int64(size))
+	return r.noteLast(context.WithoutCancel(ctx), &s.c.it)
+}
+
+// fit returns a batch in the form in which a replica can append it.
+func (s *dirSink) fit(r *replica, b record.Batch, from int64) (_ record.Batch, err error) {
+	if b.Magic() < record.MagicV2 {
+		if b, err = s.convert(b); err != nil {
+			return b, err
+		}
+	}
+	switch o := r.Offsets(); {
+	case o.Start == o.End && o.End != b.BaseOffset():
+		return b, r.TruncateFullyAndStartAt(b.BaseOffset())
+	case o.Start < o.End && b.BaseOffset() < max(from, o.End): // the source has packed it with copied batches, or deleted its beginning
+		return compaction.Slice(b, max(from, o.End), b.NextOffset())
+	}
+	return b, nil
+}
+
+// convert returns a message set of Kafka 0.10 or older as a batch with the same offsets.
+func (s *dirSink) convert(old record.Batch) (record.Batch, error) {
+	s.builder.Reset(record.BuilderOptions{})
+	for r, err := range old.Records(&s.c.it) {
+		if err != nil {
+			return old, err
+		}
+		if r.Offset > old.LastOffset() { // a malformed wrapper; the log ends where its header says
+			break
+		}
+		if s.builder.Len() == 0 {
+			s.builder.Reset(record.BuilderOptions{BaseOffset: r.Offset, LeaderEpoch: record.NoLeaderEpoch, Codec: old.Codec()})
+		}
+		if err := s.builder.AppendAt(r.Offset, *r); err != nil {
+			return old, err
+		}
+	}
+	encoded, err := s.builder.Build()
+	if err != nil {
+		return old, err
+	}
+	return record.Parse(encoded)
+}
+
+func (s *dirSink) translate(p *partition, o offsetslog.GroupOffset) int64 {
+	has := s.logs[p.TopicPartition].Offsets()
+	return max(has.Start, min(o.Offset, has.End))
+}
+
+func (*dirSink) confirm(context.Context, []*partition) error { return nil } // the copy has the lock
+
+func (s *dirSink) groups() (groupStore, error) {
+	if s.store == nil {
+		store, err := offsetslog.Open(s.dir, offsetslog.Options{Retention: -1, RetentionCheckInterval: -1})
+		if err != nil {
+			return nil, err
+		}
+		s.store = store
+	}
+	return s.store, nil
+}
+
+func (s *dirSink) finish(parts []*partition) error {
+	for _, p := range parts {
+		r := s.logs[p.TopicPartition]
+		if stable, err := r.LastStableOffset(); err != nil {
+			return err
+		} else if stable < r.Offsets().End {
+			s.c.warnf("%s has an open transaction at offset %d: read_committed consumers stop there until a later copy brings its end", p, stable)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,151 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/seglog/seglog/offsetslog"
+)
+
+// groupStore has the groups of a target.
+type groupStore interface {
+	fetcher
+	Commit(context.Context, offsetslog.CommitRequest) error
+}
+
+// groupMover copies the offsets of groups during one session.
+type groupMover struct {
+	c    *Copier
+	sink sink
+	due  time.Time
+	// offsets were read, and are still to be moved if fresh is set.
+	offsets []offsetslog.GroupOffset
+	fresh   bool
+	// reached has the offsets that the target is known to have reached.
+	reached map[offsetslog.GroupOffset]bool
+}
+
+func newGroupMover(c *Copier, s sink) *groupMover { return &groupMover{c: c, sink: s} }
+
+// read reads the source's groups once, or with Follow from time to time.
+func (g *groupMover) read(ctx context.Context) (err error) {
+	c, began := g.c, time.Now()
+	if c.opts.NoGroups {
+		g.noteOldest()
+		return nil
+	}
+	if !g.due.IsZero() && (!c.opts.Follow || began.Before(g.due)) {
+		return nil
+	}
+	g.offsets, err = c.source.Groups(ctx)
+	// A source with many groups spends at most a tenth of the time on them.
+	g.due, g.fresh = began.Add(max(groupsEvery*c.opts.Interval, 10*time.Since(began))), err == nil
+	if err != nil {
+		return g.fail(ctx, fmt.Errorf("read the groups of the source: %w", err))
+	}
+	g.noteOldest()
+	return nil
+}
+
+func (g *groupMover) noteOldest() {
+	for _, p := range g.c.parts {
+		p.oldestGroup = math.MaxInt64
+	}
+	for _, o := range g.offsets {
+		if p := g.c.parts[o.TopicPartition]; p != nil {
+			p.oldestGroup = min(p.oldestGroup, o.Offset)
+		}
+	}
+}
+
+// fail sets the error of the groups, which may be nil. It returns an error that must end the session.
+func (g *groupMover) fail(ctx context.Context, err error) error {
+	if ctx.Err() != nil || isPassing(err) {
+		return err
+	}
+	if err != nil && g.c.opts.Persist {
+		g.c.warnf("%v", err)
+	}
+	g.c.mu.Lock()
+	defer g.c.mu.Unlock()
+	g.c.groupErr = err
+	return nil
+}
+
+// move commits the offsets that were read, as far as the target has their records.
+func (g *groupMover) move(ctx context.Context) error {
+	if !g.fresh {
+		return nil
+	}
+	wanted, reached := map[string][]offsetslog.GroupOffset{}, map[offsetslog.GroupOffset]bool{}
+	concerned := map[*partition]bool{}
+	for _, o := range g.offsets {
+		if p := g.c.parts[o.TopicPartition]; p != nil && p.active {
+			if o.Offset = g.sink.translate(p, o); g.reached[o] {
+				reached[o] = true
+			} else {
+				wanted[o.Group], concerned[p] = append(wanted[o.Group], o), true
+			}
+		}
+	}
+	if len(concerned) > 0 {
+		if err := g.sink.confirm(ctx, slices.Collect(maps.Keys(concerned))); err != nil {
+			return err
+		}
+	}
+	g.fresh, g.reached = false, reached
+	var first error
+	for _, group := range slices.Sorted(maps.Keys(wanted)) {
+		switch err := g.moveGroup(ctx, group, wanted[group]); {
+		case ctx.Err() != nil || isPassing(err):
+			return err
+		case errors.Is(err, offsetslog.ErrNonEmptyGroup):
+			g.c.warnf("the group %q has members in the target, so its offsets are not moved", group)
+		case err != nil && first == nil:
+			first = fmt.Errorf("move the group %q: %w", group, err)
+		}
+	}
+	return g.fail(ctx, first)
+}
+
+// moveGroup moves a group's offsets forward. It never moves one back: the group may have read on in the target.
+func (g *groupMover) moveGroup(ctx context.Context, group string, offsets []offsetslog.GroupOffset) error {
+	store, err := g.sink.groups()
+	if err != nil {
+		return err
+	}
+	fetched, err := store.Fetch(ctx, offsetslog.FetchRequest{Group: group})
+	if err != nil {
+		return err
+	}
+	has := map[offsetslog.TopicPartition]int64{}
+	for _, f := range fetched {
+		has[f.TopicPartition] = f.Offset
+	}
+	commit := offsetslog.CommitRequest{Group: group}
+	for _, o := range offsets {
+		if at, ok := has[o.TopicPartition]; !ok || at < o.Offset {
+			commit.Offsets = append(commit.Offsets, offsetslog.Commit{TopicPartition: o.TopicPartition, Offset: o.Offset, LeaderEpoch: -1})
+		} else if at > o.Offset {
+			g.c.warnf("the group %q has a higher offset in the target for the topic %s, and is not moved back", group, o.Topic)
+		}
+	}
+	if len(commit.Offsets) > 0 {
+		if err := store.Commit(ctx, commit); err != nil {
+			return err
+		}
+		g.c.moved[group] = true
+		g.c.mu.Lock()
+		g.c.totals.Groups = len(g.c.moved)
+		g.c.mu.Unlock()
+	}
+	for _, o := range offsets {
+		g.reached[o] = true
+	}
+	return nil
+}

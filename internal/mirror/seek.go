@@ -1,0 +1,57 @@
+package mirror
+
+import (
+	"context"
+
+	"github.com/seglog/seglog"
+)
+
+// Seeker is a log in which Options.From and Options.To find an offset.
+type Seeker interface {
+	Offsets() seglog.Offsets
+	OffsetForTime(timestamp int64) (seglog.TimestampOffset, bool, error)
+}
+
+type seeker struct {
+	ctx context.Context
+	*partition
+}
+
+func (s seeker) Offsets() seglog.Offsets {
+	return seglog.Offsets{Start: s.bounds.Start, Durable: s.bounds.End, End: s.bounds.End}
+}
+
+// OffsetForTime skips markers. Their time is that of the commit, so among old records they come far too early.
+func (s seeker) OffsetForTime(timestamp int64) (at seglog.TimestampOffset, found bool, err error) {
+	if at, found, err = s.log.OffsetForTime(s.ctx, timestamp); err != nil || !found {
+		return at, false, err
+	}
+	for b, err := range s.log.Batches(s.ctx, at.Offset, s.bounds.End, false) {
+		if err != nil {
+			return at, false, err
+		}
+		if b.IsControl() || b.MaxTimestamp() < timestamp {
+			continue
+		}
+		for r, err := range b.Records(nil) {
+			if err != nil {
+				return at, false, err
+			} else if r.Offset >= at.Offset && r.Timestamp >= timestamp {
+				return seglog.TimestampOffset{Offset: r.Offset, Timestamp: r.Timestamp}, true, nil
+			}
+		}
+	}
+	return at, false, nil
+}
+
+// seek returns the offset that Options.From or Options.To selects within a log. nil selects its start.
+func (c *Copier) seek(ctx context.Context, p *partition, find func(Seeker) (int64, error)) (int64, error) {
+	if find == nil {
+		return p.bounds.Start, nil
+	}
+	offset, err := find(seeker{ctx, p})
+	if err != nil {
+		return -1, err
+	}
+	return max(p.bounds.Start, min(offset, p.bounds.End)), nil
+}

@@ -1,0 +1,201 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"iter"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/brokermeta"
+	"github.com/seglog/seglog/offsetslog"
+	"github.com/seglog/seglog/record"
+)
+
+// Source is what a copy reads.
+type Source interface {
+	// Topics lists the topics to copy. A partition keeps its Log for as long as it exists.
+	Topics(context.Context) ([]Topic, error)
+	// Refresh updates the Bounds of logs.
+	Refresh(context.Context, []Log) error
+	// Settings returns what a new topic needs to behave like this one, with Kafka's names.
+	Settings(ctx context.Context, topic string) (map[string]string, error)
+	// Groups returns the committed offsets of all groups.
+	Groups(context.Context) ([]offsetslog.GroupOffset, error)
+	// Close releases the logs and connections. The next call of Topics opens them again.
+	Close() error
+}
+
+// Topic is a topic of a source.
+type Topic struct {
+	Name string
+	ID   [16]byte // zero if it has none
+	// Logs has the partitions to copy. Partitions also counts the others.
+	Logs       map[int32]Log
+	Partitions int32
+}
+
+// Listing groups the partitions of a directory into topics.
+type Listing struct{ topics map[string]Topic }
+
+// Add adds a partition. id may be zero.
+func (l *Listing) Add(tp offsetslog.TopicPartition, id [16]byte, log Log) {
+	if l.topics == nil {
+		l.topics = map[string]Topic{}
+	}
+	t := l.topics[tp.Topic]
+	if t.Logs == nil {
+		t.Name, t.Logs = tp.Topic, map[int32]Log{}
+	}
+	t.ID, t.Partitions, t.Logs[tp.Partition] = cmp.Or(t.ID, id), max(t.Partitions, tp.Partition+1), log
+	l.topics[t.Name] = t
+}
+
+// Topics returns the topics, sorted by name.
+func (l *Listing) Topics() []Topic {
+	return slices.SortedFunc(maps.Values(l.topics), func(a, b Topic) int { return cmp.Compare(a.Name, b.Name) })
+}
+
+// Log is a partition of a source.
+type Log interface {
+	// Bounds returns an error that matches seglog.ErrClosed or seglog.ErrNoPartition if the partition is gone.
+	Bounds() (Bounds, error)
+	// Batches yields the batches that overlap [from, to), with control batches. committed leaves aborted ones out.
+	Batches(ctx context.Context, from, to int64, committed bool) iter.Seq2[record.Batch, error]
+	OffsetForTime(ctx context.Context, timestamp int64) (seglog.TimestampOffset, bool, error)
+}
+
+// Bounds are the offsets of a log. Below Stable all transactions have ended.
+type Bounds struct {
+	Start, Stable, End int64
+	// Missed is how far Start has moved since the copy began, if the source knows that. It shows a loss
+	// before the target has a position.
+	Missed int64
+}
+
+func isGone(err error) bool {
+	return errors.Is(err, seglog.ErrClosed) || errors.Is(err, seglog.ErrNoPartition)
+}
+
+// Local is a log in a directory or a store.
+type Local struct {
+	Log *seglog.Log
+	// Sync is for a log that this process writes. Bounds then syncs it, so that no record is copied that a
+	// power loss could still take.
+	Sync bool
+}
+
+func (l Local) Bounds() (Bounds, error) {
+	stable, err := l.Log.LastStableOffset()
+	if end := l.Log.Offsets().End; err == nil && l.Sync {
+		err = l.Log.SyncLocal(end) // the markers of the stable records lie above stable
+	}
+	o := l.Log.Offsets()
+	return Bounds{Start: o.Start, Stable: max(o.Start, min(stable, o.Durable)), End: o.End}, err
+}
+
+func (l Local) Batches(ctx context.Context, from, to int64, committed bool) iter.Seq2[record.Batch, error] {
+	if from >= to { // To 0 would mean no limit
+		return func(func(record.Batch, error) bool) {}
+	}
+	opts := &seglog.IterOptions{To: to}
+	if committed {
+		opts.Isolation = seglog.ReadCommitted
+	}
+	return l.Log.Batches(ctx, from, opts)
+}
+
+func (l Local) OffsetForTime(ctx context.Context, timestamp int64) (seglog.TimestampOffset, bool, error) {
+	if timestamp < 0 { // no index has times before 1970
+		return seglog.TimestampOffset{Offset: l.Log.Offsets().Start}, true, nil
+	}
+	return l.Log.OffsetForTimeContext(ctx, timestamp)
+}
+
+// Unreadable is a log that could not be opened.
+type Unreadable struct {
+	Log
+	Err error
+}
+
+func (u *Unreadable) Bounds() (Bounds, error) { return Bounds{}, u.Err }
+
+// Patterns are names of topics, or globs.
+type Patterns []string
+
+// Check returns an error for a malformed glob.
+func (p Patterns) Check() error {
+	for _, pattern := range p {
+		if _, err := path.Match(pattern, ""); err != nil || pattern == "" {
+			return errors.New("\"" + pattern + "\" is neither a topic nor a glob")
+		}
+	}
+	return nil
+}
+
+// Match reports whether one of the patterns matches.
+func (p Patterns) Match(topic string) bool {
+	return slices.ContainsFunc(p, func(pattern string) bool {
+		ok, _ := path.Match(pattern, topic)
+		return ok
+	})
+}
+
+// Select reports whether a topic is copied. No pattern selects all topics, except for the internal ones,
+// which mean nothing in another cluster.
+func (p Patterns) Select(topic string) bool {
+	return !brokermeta.IsInternal(topic) && topic != StateTopic && (len(p) == 0 || p.Match(topic))
+}
+
+// Coordinator is the part of offsetslog.Store that OffsetsIn needs.
+type Coordinator interface {
+	Groups(context.Context) ([]offsetslog.GroupListing, error)
+	fetcher
+}
+
+type fetcher interface {
+	Fetch(context.Context, offsetslog.FetchRequest) ([]offsetslog.Fetched, error)
+}
+
+// OffsetsIn returns the committed offsets of all groups.
+func OffsetsIn(ctx context.Context, c Coordinator) (all []offsetslog.GroupOffset, err error) {
+	groups, err := c.Groups(ctx)
+	for _, g := range groups {
+		if err == nil && g.Offsets > 0 {
+			all, err = appendOffsets(ctx, all, c, g.Group)
+		}
+	}
+	return all, err
+}
+
+func appendOffsets(ctx context.Context, all []offsetslog.GroupOffset, c fetcher, group string) ([]offsetslog.GroupOffset, error) {
+	fetched, err := c.Fetch(ctx, offsetslog.FetchRequest{Group: group})
+	for _, f := range fetched {
+		if f.Offset >= 0 {
+			all = append(all, offsetslog.GroupOffset{Group: group, TopicPartition: f.TopicPartition, Offset: f.Offset})
+		}
+	}
+	return all, err
+}
+
+// Inherited has the settings that a copy needs even if the topic has them from its broker: they decide
+// which records it accepts and keeps.
+var Inherited = []string{"cleanup.policy", "retention.ms", "retention.bytes", "max.message.bytes"}
+
+// portable removes the settings that concern only the source's cluster, or would change or refuse the
+// timestamps of copied records.
+func portable(settings map[string]string) map[string]string {
+	kept := map[string]string{}
+	maps.Copy(kept, settings)
+	maps.DeleteFunc(kept, func(key, _ string) bool {
+		return slices.ContainsFunc([]string{
+			"seglog.", "internal.", "confluent.", "remote.", "local.retention.", "leader.replication.", "follower.replication.", "min.insync.replicas", "unclean.leader.",
+			"message.timestamp.type", "message.timestamp.before.", "message.timestamp.difference.",
+		}, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
+	})
+	return kept
+}

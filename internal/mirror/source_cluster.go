@@ -1,0 +1,113 @@
+package mirror
+
+import (
+	"context"
+	"iter"
+	"slices"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/kafka"
+	"github.com/seglog/seglog/offsetslog"
+	"github.com/seglog/seglog/record"
+)
+
+// Cluster is a running broker or cluster.
+type Cluster struct {
+	URL kafka.URL
+	kafka.Options
+}
+
+// Source returns the cluster as a source. A topic or a partition in its URL narrows the selection.
+func (c Cluster) Source(topics Patterns) Source { return &clusterSource{Cluster: c, topics: topics} }
+
+type clusterSource struct {
+	Cluster
+	topics Patterns
+	client *kafka.Client
+	known  map[string]Topic
+}
+
+func (s *clusterSource) Topics(ctx context.Context) (topics []Topic, err error) {
+	if s.client == nil {
+		if s.client, err = kafka.Connect(ctx, s.URL, s.Options); err != nil {
+			return nil, err
+		}
+	}
+	listed, err := s.client.Topics(ctx)
+	if err != nil {
+		return nil, err
+	}
+	known := map[string]Topic{}
+	for _, in := range listed {
+		if !s.topics.Select(in.Name) || s.URL.Topic != "" && !(Patterns{s.URL.Topic}).Match(in.Name) {
+			continue
+		}
+		t := Topic{Name: in.Name, ID: in.ID, Partitions: int32(len(in.Partitions)), Logs: map[int32]Log{}}
+		for _, p := range in.Partitions {
+			if before := s.known[in.Name]; before.ID == in.ID && before.Logs[p.Number] != nil {
+				t.Logs[p.Number] = before.Logs[p.Number]
+			} else if s.URL.Partition < 0 || s.URL.Partition == p.Number {
+				t.Logs[p.Number] = remoteLog{p}
+			}
+		}
+		if len(t.Logs) > 0 {
+			topics, known[t.Name] = append(topics, t), t
+		}
+	}
+	s.known = known
+	return topics, nil
+}
+
+func (s *clusterSource) Refresh(ctx context.Context, logs []Log) error {
+	parts := make([]*kafka.Partition, len(logs))
+	for i, l := range logs {
+		parts[i] = l.(remoteLog).Partition
+	}
+	return s.client.Refresh(ctx, parts)
+}
+
+func (s *clusterSource) Settings(ctx context.Context, topic string) (map[string]string, error) {
+	all, err := s.client.Settings(ctx, topic)
+	settings := map[string]string{}
+	for _, setting := range all[topic] {
+		if setting.Own || slices.Contains(Inherited, setting.Name) {
+			settings[setting.Name] = setting.Value
+		}
+	}
+	return settings, err
+}
+
+func (s *clusterSource) Groups(ctx context.Context) (all []offsetslog.GroupOffset, err error) {
+	groups := s.client.Groups()
+	names, err := groups.Names(ctx)
+	for _, name := range names {
+		if err == nil {
+			all, err = appendOffsets(ctx, all, groups, name)
+		}
+	}
+	return all, err
+}
+
+func (s *clusterSource) Close() error {
+	if s.client != nil {
+		s.client.Close()
+	}
+	s.client, s.known = nil, nil
+	return nil
+}
+
+// remoteLog is a partition of a cluster.
+type remoteLog struct{ *kafka.Partition }
+
+func (l remoteLog) Bounds() (Bounds, error) {
+	o := l.Offsets()
+	stable, _ := l.LastStableOffset() // it never fails
+	return Bounds{Start: o.Start, Stable: stable, End: o.End}, l.Err
+}
+
+func (l remoteLog) Batches(ctx context.Context, from, to int64, committed bool) iter.Seq2[record.Batch, error] {
+	if committed || to == 0 { // To 0 would mean no limit
+		return l.CommittedBatches(ctx, from, to)
+	}
+	return l.Partition.Batches(ctx, from, &seglog.IterOptions{To: to})
+}

@@ -1,0 +1,160 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/seglog/seglog/internal/kafka"
+	"github.com/seglog/seglog/offsetslog"
+	"github.com/seglog/seglog/record"
+)
+
+// StateTopic is the compacted topic in which a target cluster stores the positions of all copies.
+// docs/format/copy-state.md describes its records.
+const StateTopic = "_seglog_copy"
+
+const stateVersion = 1
+
+// owner names the run that has last taken a copy over.
+type owner struct {
+	Version int    `json:"version"`
+	Run     string `json:"run"`
+}
+
+type storedPage struct {
+	Version int `json:"version"`
+	page
+}
+
+func positionKey(name string, tp offsetslog.TopicPartition) string {
+	return fmt.Sprintf("%s/%s/%d", name, tp.Topic, tp.Partition)
+}
+
+func pageKey(name string, tp offsetslog.TopicPartition, p page) string {
+	return fmt.Sprintf("%s/%d", positionKey(name, tp), p.sourceEnd)
+}
+
+// stateRecord returns a record of the state topic. A nil value gives a tombstone.
+func stateRecord(key string, value any) record.Record {
+	r := record.Record{Timestamp: time.Now().UnixMilli(), Key: []byte(key)}
+	if value != nil {
+		r.Value, _ = json.Marshal(value) // these types always encode
+	}
+	return r
+}
+
+// stateReader collects the committed records of one copy. It follows the markers itself, because an open
+// transaction of another copy would hold up a read_committed reader.
+type stateReader struct {
+	name   string
+	next   int64
+	values map[string][]byte
+	open   map[int64][]record.Record // by producer
+}
+
+// read continues up to the end of the partition.
+func (s *stateReader) read(ctx context.Context, p *kafka.Partition, it *record.Iterator) error {
+	if err := p.Client.Refresh(ctx, []*kafka.Partition{p}); err != nil || p.Err != nil {
+		return cmp.Or(err, p.Err)
+	}
+	for b, err := range p.Batches(ctx, max(s.next, p.Offsets().Start), nil) {
+		if err != nil {
+			return err
+		}
+		s.next = b.NextOffset()
+		producer := b.ProducerID()
+		if b.IsControl() {
+			if kafka.Marker(b) == record.Commit {
+				s.apply(s.open[producer]...)
+			}
+			delete(s.open, producer)
+			continue
+		}
+		for r, err := range b.Records(it) {
+			if err != nil {
+				return err
+			}
+			if name, _, _ := strings.Cut(string(r.Key), "/"); name != s.name {
+				continue
+			} else if b.IsTransactional() {
+				s.open[producer] = append(s.open[producer], r.Clone())
+			} else {
+				s.apply(r.Clone())
+			}
+		}
+	}
+	return nil
+}
+
+func (s *stateReader) apply(records ...record.Record) {
+	for _, r := range records {
+		if s.values[string(r.Key)] = r.Value; r.Value == nil {
+			delete(s.values, string(r.Key))
+		}
+	}
+}
+
+func (s *stateReader) decode(key string, into any) error {
+	var head struct{ Version int }
+	err := json.Unmarshal(s.values[key], &head)
+	if err == nil && head.Version != stateVersion {
+		err = fmt.Errorf("it has version %d, and this seglog reads version %d", head.Version, stateVersion)
+	}
+	if err == nil {
+		err = json.Unmarshal(s.values[key], into)
+	}
+	if paged, ok := into.(interface{ measure() error }); ok && err == nil {
+		err = paged.measure()
+	}
+	if err != nil {
+		return fmt.Errorf("the record %.300q: %w", key, err)
+	}
+	return nil
+}
+
+// owner returns the run that owns the copy, or "".
+func (s *stateReader) owner() (string, error) {
+	var o owner
+	if s.values[s.name] == nil {
+		return "", nil
+	}
+	err := s.decode(s.name, &o)
+	return o.Run, err
+}
+
+func (s *stateReader) positions() (map[offsetslog.TopicPartition]*position, error) {
+	positions, pages := map[offsetslog.TopicPartition]*position{}, map[offsetslog.TopicPartition][]page{}
+	for key := range s.values {
+		fields := strings.Split(key, "/")
+		if len(fields) == 1 {
+			continue
+		}
+		n, err := strconv.ParseInt(fields[min(2, len(fields)-1)], 10, 32)
+		tp := offsetslog.TopicPartition{Topic: fields[1], Partition: int32(n)}
+		switch {
+		case err != nil || len(fields) < 3 || len(fields) > 4:
+			err = errors.New("unknown key " + strconv.Quote(key[:min(len(key), 300)]))
+		case len(fields) == 3:
+			positions[tp] = new(position)
+			err = s.decode(key, positions[tp])
+		default:
+			var p storedPage
+			err = s.decode(key, &p)
+			pages[tp] = append(pages[tp], p.page)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	for tp, p := range positions {
+		p.full = slices.SortedFunc(slices.Values(pages[tp]), func(a, b page) int { return cmp.Compare(a.sourceEnd, b.sourceEnd) })
+	}
+	return positions, nil
+}
