@@ -52,7 +52,7 @@ func (s side) log(topic string, n int32) *seglog.Log {
 func (s side) add(from, to int) {
 	var batch []seglog.Record
 	for n := from; n < to; n++ {
-		batch = append(batch, seglog.Record{Timestamp: int64(1e12 - n/10), Key: fmt.Appendf(nil, "k%d", n), Value: []byte(strconv.Itoa(n))})
+		batch = append(batch, seglog.Record{Timestamp: 1e12 - int64(n/10), Key: fmt.Appendf(nil, "k%d", n), Value: []byte(strconv.Itoa(n))})
 	}
 	_, err := s.log("orders", 0).Append(batch, nil)
 	require.NoError(s.t, err)
