@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"math"
+	"sync/atomic"
 
 	"github.com/seglog/seglog/index"
 	"github.com/seglog/seglog/record"
@@ -280,6 +281,21 @@ func (s *Segment) KnownNewest() (newest TimestampOffset, known bool) {
 	return s.newest.TimestampOffset, s.newest.known
 }
 
+// WatchNewest is like KnownNewest, for a caller that keeps the timestamp. If the timestamp is known, it
+// holds until NewestChanges returns another number than before this call. Use it only for sealed segments.
+func (s *Segment) WatchNewest() (timestamp int64, known bool) {
+	s.newest.Lock()
+	defer s.newest.Unlock()
+	s.newest.watched = s.newest.known
+	return s.newest.Timestamp, s.newest.known
+}
+
+// NewestChanges counts how often a result of WatchNewest has become wrong, in any segment. That is rare:
+// a sealed segment changes only when it is truncated or found damaged.
+func NewestChanges() uint64 { return newestChanges.Load() }
+
+var newestChanges atomic.Uint64
+
 func (s *Segment) lastTimeEntry() (TimestampOffset, bool) {
 	if s.open.time == nil {
 		return TimestampOffset{-1, s.base}, false
@@ -291,9 +307,18 @@ func (s *Segment) lastTimeEntry() (TimestampOffset, bool) {
 	return TimestampOffset{e.Timestamp, e.Offset}, ok
 }
 
-func (s *Segment) setNewest(t TimestampOffset) {
+func (s *Segment) setNewest(t TimestampOffset) { s.changeNewest(t, true) }
+
+// forgetNewest makes the next LargestTimestamp read the files.
+func (s *Segment) forgetNewest() { s.changeNewest(TimestampOffset{-1, s.base}, false) }
+
+func (s *Segment) changeNewest(t TimestampOffset, known bool) {
 	s.newest.Lock()
-	s.newest.TimestampOffset, s.newest.known = t, true
+	if s.newest.watched && (!known || t != s.newest.TimestampOffset) {
+		s.newest.watched = false
+		newestChanges.Add(1)
+	}
+	s.newest.TimestampOffset, s.newest.known = t, known
 	s.newest.Unlock()
 }
 

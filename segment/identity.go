@@ -139,9 +139,7 @@ func (s *Segment) identifyLocked(now fs.FileInfo, first bool) (err error) {
 		return nil
 	}
 	if id.shortened = id.lostIn(now); id.shortened {
-		s.newest.Lock()
-		s.newest.known = false // the cached value covers only the remaining batches
-		s.newest.Unlock()
+		s.forgetNewest() // the cached value covers only the remaining batches
 		var c Scanner
 		id.lostFrom = s.base
 		c.Reset(s, s.trustedPosition(), s.size.Load())

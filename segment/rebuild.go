@@ -46,7 +46,7 @@ func (s *Segment) Reindex(o ReindexOptions) (Recovery, error) {
 			err = p.count()
 			// Discard the largest timestamp that the dry run found, so that it is read from the
 			// existing time index.
-			s.newest.known = false
+			s.forgetNewest()
 		} else {
 			err = p.rebuild(true, true)
 		}

@@ -91,8 +91,8 @@ type TimestampOffset struct {
 // Programs use a Segment to read a single segment, outside any log. The following methods manage a
 // segment as part of a log, and are meant only for package seglog: recovery (Plan, Apply, Mark,
 // Rewrite), idle files (Park, Wake, CloseIdle), the position cache (Remember, RecordAt, TimeAt), the
-// transaction index (DistrustAborted, ListAborted) and renaming. For those tasks, programs should use
-// seglog.Log, or packages verify and repair.
+// table of times (WatchNewest), the transaction index (DistrustAborted, ListAborted) and renaming. For
+// those tasks, programs should use seglog.Log, or packages verify and repair.
 type Segment struct {
 	base int64
 	dir  string
@@ -129,7 +129,8 @@ type Segment struct {
 	newest struct {
 		sync.Mutex
 		TimestampOffset
-		known bool
+		known   bool
+		watched bool // see WatchNewest
 	}
 
 	listed   fs.FileInfo // the log file's state in a directory listing, or nil; see Listed

@@ -31,7 +31,7 @@ type TimeSearch struct {
 // segment whose largest timestamp is high enough. First also searches later segments if the matching
 // records of that segment are below the log start offset.
 func (r TimeSearch) First(set *segmentset.Set, start, timestamp int64) (segment.TimestampOffset, bool, error) {
-	for s := range set.From(start) {
+	for s := range set.From(max(start, segmentset.FirstReaching(set, timestamp))) {
 		if newest, known := s.KnownNewest(); known && newest.Timestamp < timestamp {
 			continue
 		}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sort"
 	"sync"
+	"sync/atomic"
 
 	"github.com/huandu/skiplist"
 	"github.com/seglog/seglog/segment"
@@ -30,6 +31,8 @@ type Of[S Member] struct {
 	len    int
 	Active S     // the last segment
 	last   int64 // its base offset
+
+	times atomic.Pointer[timeTable] // made by FirstReaching
 }
 
 // A run is a skip list of adjacent segments. A new Set shares all unchanged runs with the previous
