@@ -196,7 +196,8 @@ type Options struct {
 	// mappings for look-ups, without holding a descriptor.
 	MaxOpenSegments int
 	// LookupBytes limits the memory that speeds up Get and OffsetForTime. The memory is allocated on
-	// demand. Default: 48 MiB, enough for nine million records. Maximum: 64 GiB. A negative value
+	// demand. Default: 48 MiB, enough for the positions of nine million records. It also holds
+	// decompressed batches that were read twice within a short time. Maximum: 64 GiB. A negative value
 	// disables this cache and memory-mapped reads. Both are always disabled on Windows and on 32-bit
 	// platforms. A Dir uses DirOptions.LookupBytes instead.
 	LookupBytes int64

@@ -135,8 +135,8 @@ func (l *Log) checkFound(c *segment.Scanner, offset int64, found error) error {
 // An offset outside the log, or at the log end, gives an *OffsetError. An offset without a record,
 // because it was compacted away or holds a transaction marker, gives a *GapError with the offset of
 // the next record, where Records would continue. Damage gives a *CorruptionError. The batch is
-// checked and, if compressed, decompressed: the cost is that of one batch, and one allocation, or
-// two if the record has headers.
+// checked and, if compressed, decompressed: the cost is at most that of one batch, and one allocation,
+// or two if the record has headers. Further gets in that batch cost less; see Options.LookupBytes.
 func (l *Log) Get(offset int64) (Record, error) {
 	rec, _, err := l.GetBuffer(offset, nil)
 	return rec, err
@@ -241,6 +241,7 @@ func (l *Log) getCached(r *lookup.Reader, offset int64, buf []byte) (rec Record,
 		}
 	}
 	if unknown {
+		r.Records.SetOptions(l.decodeOptions(false))
 		return s.RememberRecord(&r.Scan, &r.Records, offset, l.boundOf(set, s), buf)
 	}
 	return rec, buf, found

@@ -234,8 +234,12 @@ var nowhere = func() Batch {
 	return b
 }()
 
-// Position returns the byte position in the batch of the record that Next would decode. It is
-// meaningless for compressed and legacy batches.
+// Encoded returns the encoded records of the current batch of magic 2, after decompression. They are valid
+// until the next Reset. The result `whole` is false for a batch that decompresses to more than 4 MiB.
+func (it *Iterator) Encoded() (records []byte, whole bool) { return it.data, !it.large }
+
+// Position returns the byte position in the batch of the record that Next would decode. In a compressed
+// batch it is HeaderSize plus the position in the result of Encoded. It is meaningless for legacy batches.
 func (it *Iterator) Position() int { return HeaderSize + it.pos }
 
 // Next decodes the next record, for Record to return. It returns false when there are no more records

@@ -30,12 +30,17 @@ func (s *Segment) RecordAt(it *record.Iterator, offset int64, buf []byte) (rec r
 	if !ok {
 		return rec, buf, false, false
 	}
-	memory := s.mappedTo(int64(v.end))
-	if memory == nil || s.manyFaults(v, memory, i) {
+	memory := s.bytesOf(v)
+	if memory == nil {
 		return rec, buf, false, false
 	}
-	prefetch.Bytes(addressOf(memory)+uintptr(v.start+v.at(i)), likelyRecord)
-	rec, buf, found = s.copyAt(it, v, memory[v.start:v.end], i, buf)
+	if v.copyBytes == 0 {
+		if s.manyFaults(v, memory, i) {
+			return rec, buf, false, false
+		}
+		prefetch.Bytes(addressOf(memory)+uintptr(v.at(i)), likelyRecord)
+	}
+	rec, buf, found = s.copyAt(it, v, memory, i, buf)
 	return rec, buf, found, false
 }
 
@@ -51,8 +56,8 @@ func (s *Segment) manyFaults(v *interval, memory []byte, i int) bool {
 	if !vfs.KnowsResident || int64(v.end-v.start) <= smallPage*int64(v.records) {
 		return false
 	}
-	from := v.start + v.at(i)
-	return !s.memory.resident(memory[from:min(v.end, from+copyChunk)])
+	from := v.at(i)
+	return !s.memory.resident(memory[from:min(v.end-v.start, from+copyChunk)])
 }
 
 // RememberRecord is like Remember followed by RecordAt, but it takes the record from the bytes that it
@@ -93,6 +98,9 @@ func (s *Segment) copyAt(it *record.Iterator, v *interval, memory []byte, i int,
 // reads only the record's bytes. Otherwise the record is alone in its batch, and decode parses that
 // batch.
 func (v *interval) decode(it *record.Iterator, memory []byte, i int, check bool) *record.Record {
+	if v.copyBytes > 0 {
+		return v.decodeCopied(it, memory, i)
+	}
 	place := v.at(i)
 	data := memory[place:]
 	if v.batches > 0 {
@@ -121,18 +129,20 @@ func checkOf(b []byte) uint16 { return uint16(crc32c.Sum(b)) }
 // Remember caches the record positions of the index interval that contains offset, and reports whether
 // it did. b is the upper bound of the segment's offsets. The segment must be acquired. When the
 // position cache is full, an insertion costs more time than it saves. Remember then caches the interval
-// only with a probability of 1/16 (crowdedOneOf). A frequently read interval is still cached soon.
+// only with a probability of 1/16 (crowdedOneOf), or if it has missed the cache shortly before. A compressed
+// interval is cached only in that second case, and is decompressed within the limits of `it`.
 func (s *Segment) Remember(c *Scanner, it *record.Iterator, offset int64, b Bound) bool {
 	return s.remember(c, it, offset, b) != nil
 }
 
 func (s *Segment) remember(c *Scanner, it *record.Iterator, offset int64, b Bound) *interval {
-	owner := s.memory.ownerOf(s.opts.Places)
-	if s.opts.Places.crowded.Load() && rand.Uint32()%crowdedOneOf != 0 {
+	p := s.opts.Places
+	owner, size := s.memory.ownerOf(p), s.size.Load()
+	slot, _ := s.open.index.SlotAbove(offset)
+	again := p.missedAgain(owner, slot)
+	if !again && (s.memory.compressed.Load() || p.crowded.Load() && rand.Uint32()%crowdedOneOf != 0) {
 		return nil
 	}
-	size := s.size.Load()
-	slot, _ := s.open.index.SlotAbove(offset)
 	var from index.Entry
 	if slot > 0 {
 		from, _ = s.open.index.IfAt(slot - 1)
@@ -150,11 +160,22 @@ func (s *Segment) remember(c *Scanner, it *record.Iterator, offset int64, b Boun
 	}
 	w := placeWalks.Get().(*placeWalk)
 	defer placeWalks.Put(w)
-	if !s.seekInterval(c, offset, slot, b, size) || !w.walk(c, it, size, to) {
-		*w = placeWalk{places: w.places[:0], batches: w.batches[:0], checks: w.checks[:0]}
+	walk := func(copyLimit int64) bool {
+		w.reset(int(copyLimit))
+		return s.seekInterval(c, offset, slot, b, size) && w.walk(c, it, size, to)
+	}
+	ok := walk(0)
+	if s.memory.compressed.Store(w.compressed); w.compressed {
+		if !again {
+			return nil
+		}
+		ok = walk(min(maxCopyBytes, p.budget/copyShare))
+	}
+	if !ok {
+		w.reset(0)
 	}
 	v := newInterval(owner, slot, s.opts.ReadOnly, w)
-	s.opts.Places.add(v)
+	p.add(v)
 	return v
 }
 
@@ -169,6 +190,13 @@ type placeWalk struct {
 	records           int
 	newest            int64
 	falls             bool // a timestamp decreases, or there is a control batch
+	compressed        bool // the walk has met a compressed batch
+	copyLimit         int  // the most bytes in `copied`; 0 if positions refer to the file
+	copied            []byte
+}
+
+func (w *placeWalk) reset(copyLimit int) {
+	*w = placeWalk{places: w.places[:0], batches: w.batches[:0], checks: w.checks[:0], copied: w.copied[:0], copyLimit: copyLimit}
 }
 
 // walkedBatch is a non-empty batch and its position relative to the start of its interval.
@@ -192,7 +220,6 @@ func (b walkedBatch) appendTo(table []byte, first int64) []byte {
 // after the batch that the previous index entry points at. It ends with the batch that the entry `to`
 // points at.
 func (w *placeWalk) walk(c *Scanner, it *record.Iterator, size int64, to index.Entry) bool {
-	*w = placeWalk{places: w.places[:0], batches: w.batches[:0], checks: w.checks[:0]}
 	w.start = c.Position()
 	for c.Position() < size && c.last < to.Offset {
 		h, err := c.Header()
@@ -203,7 +230,11 @@ func (w *placeWalk) walk(c *Scanner, it *record.Iterator, size int64, to index.E
 			break
 		}
 		batch, err := c.Checked()
-		if err != nil || h.Magic != record.MagicV2 || batch.Codec() != record.None || h.LastOffset > to.Offset {
+		if err != nil || h.Magic != record.MagicV2 || h.LastOffset > to.Offset {
+			return false
+		}
+		if batch.Codec() != record.None && w.copyLimit == 0 {
+			w.compressed = true
 			return false
 		}
 		if batch.IsControl() {
@@ -220,13 +251,20 @@ func (w *placeWalk) walk(c *Scanner, it *record.Iterator, size int64, to index.E
 
 // take stores the positions of the records in b.
 func (w *placeWalk) take(b record.Batch, it *record.Iterator, pos int64) bool {
-	if it.Reset(b) != nil {
-		return false
+	if w.copyLimit > 0 {
+		return w.takeCopy(b, it, pos)
 	}
+	at := uint32(pos - w.start)
+	return it.Reset(b) == nil && w.takeRecords(b, it, at, at+record.HeaderSize)
+}
+
+// takeRecords reads the records of b from `it`. The batch is at the position batchAt, and its records at recordsAt.
+func (w *placeWalk) takeRecords(b record.Batch, it *record.Iterator, batchAt, recordsAt uint32) bool {
+	encoded, _ := it.Encoded()
 	last := b.BaseOffset() - 1
 	before := w.records
 	for {
-		at := it.Position()
+		at := it.Position() - record.HeaderSize
 		if !it.Next() {
 			return it.Err() == nil
 		}
@@ -235,7 +273,7 @@ func (w *placeWalk) take(b record.Batch, it *record.Iterator, pos int64) bool {
 			w.first = offset
 		}
 		if w.records == before {
-			w.batches = append(w.batches, walkedBatch{uint32(pos - w.start), b.Origin(), b.CRC()})
+			w.batches = append(w.batches, walkedBatch{batchAt, b.Origin(), b.CRC()})
 		}
 		i := offset - w.first
 		if offset <= last || offset > b.LastOffset() || i > maxIntervalBytes/2 {
@@ -244,8 +282,8 @@ func (w *placeWalk) take(b record.Batch, it *record.Iterator, pos int64) bool {
 		for int64(len(w.places)) < i {
 			w.places, w.checks = append(w.places, 0), append(w.checks, 0)
 		}
-		w.places = append(w.places, uint32(pos-w.start)+uint32(at))
-		w.checks = append(w.checks, checkOf(b.Bytes()[at:it.Position()]))
+		w.places = append(w.places, recordsAt+uint32(at))
+		w.checks = append(w.checks, checkOf(encoded[at:it.Position()-record.HeaderSize]))
 		last = offset
 		w.falls = w.falls || w.records > 0 && it.Record().Timestamp < w.newest
 		w.newest = it.Record().Timestamp

@@ -15,6 +15,8 @@ type logMemory struct {
 	owner   atomic.Uint64 // the segment's key in the position cache; 0 if nothing is cached
 	current atomic.Pointer[[]byte]
 	failed  atomic.Bool
+	// compressed is set if the last interval that Remember has read had a compressed batch.
+	compressed atomic.Bool
 
 	found atomic.Int32 // number of consecutive page cache hits; see resident
 

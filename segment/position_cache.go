@@ -24,8 +24,9 @@ import (
 // or truncated. A file may also be truncated externally, or a disk may return different bytes, so each
 // look-up verifies what it reads. It uses the batch CRC if the record is alone in its batch, and a
 // two-byte checksum of the record otherwise. If another process may truncate and rewrite the log, the
-// batch's CRC field must also equal the cached CRC. Compressed batches, control batches and old message
-// formats are not cached. On a cache miss the look-up scans the interval.
+// batch's CRC field must also equal the cached CRC. Control batches and old message formats are not
+// cached. For compressed batches, see position_cache_compressed.go. On a cache miss the look-up scans the
+// interval.
 //
 // Huge pages for this memory give no measurable gain, and the kernel offers none for a mapped file
 // that is being written.
@@ -39,6 +40,8 @@ type Places struct {
 	table  atomic.Pointer[placeTable] // made on first use
 
 	crowded atomic.Bool // the last insertion caused an eviction
+
+	misses [1 << missBits]atomic.Uint64 // see missedAgain
 
 	mayRest bool
 	// resting counts the segments that are idle, with their files closed and their mappings kept. See
@@ -110,6 +113,7 @@ type known struct {
 	// below. If every batch has one record, batch entries and record checksums are omitted. The
 	// table is empty if look-ups must scan the interval.
 	records, batches int32
+	copyBytes        int32 // size of the decompressed records after the table, or 0
 }
 
 // Layout of an interval's table, with sizes in bytes. Positions are relative to known.start, and
@@ -125,16 +129,16 @@ const (
 func newInterval(owner uint64, slot int, shared bool, w *placeWalk) *interval {
 	k := known{
 		owner: owner, slot: int32(slot), shared: shared, start: uint32(w.start), end: uint32(w.end), first: w.first,
-		newest: w.newest, rising: !w.falls, wide: w.end-w.start > 1<<16, records: int32(len(w.places)),
+		newest: w.newest, rising: !w.falls, wide: max(w.end-w.start, int64(len(w.copied))) > 1<<16, records: int32(len(w.places)),
 	}
-	if len(w.batches) < w.records {
-		k.batches = int32(len(w.batches))
+	if len(w.batches) < w.records || len(w.copied) > 0 {
+		k.batches, k.copyBytes = int32(len(w.batches)), int32(len(w.copied))
 	}
 	if k.length() > maxIntervalBytes {
-		k.records, k.batches = 0, 0
+		k.records, k.batches, k.copyBytes = 0, 0, 0
 	}
 	// Allocate at least one extra byte, so that an empty table does not point into another object.
-	memory := make([]uint64, (int(unsafe.Sizeof(interval{}))+k.length())/8+1)
+	memory := make([]uint64, (int(unsafe.Sizeof(interval{}))+k.length()+int(k.copyBytes))/8+1)
 	v := (*interval)(unsafe.Pointer(unsafe.SliceData(memory)))
 	v.known = k
 	v.used.Store(true)
@@ -151,6 +155,7 @@ func newInterval(owner uint64, slot int, shared bool, w *placeWalk) *interval {
 	for i := range int(v.batches) {
 		table = w.batches[i].appendTo(table, v.first)
 	}
+	copy(v.copied(), w.copied)
 	return v
 }
 
@@ -211,16 +216,19 @@ func (v *interval) batchOf(place uint32) (at uint32, o record.Origin, crc uint32
 
 // size returns the memory that v uses, including an average allocator overhead of one sixteenth.
 func (v *interval) size() int64 {
-	n := int64(unsafe.Sizeof(*v)) + int64(v.length())
+	n := int64(unsafe.Sizeof(*v)) + int64(v.length()) + int64(v.copyBytes)
 	return n + n/16
 }
 
-// ways returns the group of hash table slots for an interval. The hash multiplies the owner and the
-// index slot by constants derived from √2 and the golden ratio. Both inputs are sequential numbers,
-// which these constants spread evenly.
+// hashOf multiplies the owner and the index slot by constants derived from √2 and the golden ratio. Both
+// inputs are sequential numbers, which these constants spread evenly.
+func hashOf(owner uint64, slot int) uint64 {
+	return owner*0x6a09e667f3bcc909 + uint64(slot)*0x9e3779b97f4a7c15
+}
+
+// ways returns the group of hash table slots for an interval.
 func (t *placeTable) ways(owner uint64, slot int) []atomic.Pointer[interval] {
-	h := (owner*0x6a09e667f3bcc909 + uint64(slot)*0x9e3779b97f4a7c15) >> t.shift
-	return t.slots[h*placeWays:][:placeWays]
+	return t.slots[hashOf(owner, slot)>>t.shift*placeWays:][:placeWays]
 }
 
 // find returns the cached interval that ends with the index entry number `slot`, or nil. i is the

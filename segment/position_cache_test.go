@@ -12,12 +12,20 @@ import (
 
 // placed is an open segment of n records in batches of the given length.
 func placed(t *testing.T, p *Places, n, batch int64) *Segment {
+	return placedWith(t, p, n, batch, record.None)
+}
+
+func placedWith(t *testing.T, p *Places, n, batch int64, codec record.Codec) *Segment {
 	t.Helper()
-	s, err := Create(t.TempDir(), 0, Options{FS: vfs.OS, IndexIntervalBytes: 400, Places: p})
+	opts := Options{FS: vfs.OS, IndexIntervalBytes: 400, Places: p}
+	if codec != record.None {
+		opts.IndexIntervalBytes = 1
+	}
+	s, err := Create(t.TempDir(), 0, opts)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, s.Retire()) })
 	for first := int64(0); first < n; first += batch {
-		b := record.NewBuilder(record.BuilderOptions{BaseOffset: first})
+		b := record.NewBuilder(record.BuilderOptions{BaseOffset: first, Codec: codec})
 		for i := range batch {
 			require.NoError(t, b.Append(record.Record{Timestamp: first + i, Value: make([]byte, 40)}))
 		}
@@ -120,8 +128,8 @@ func TestPlacesKeepToTheirMemory(t *testing.T) {
 	}
 }
 
-func TestCompressedAndDamagedBatchesAreNotRemembered(t *testing.T) {
-	s, err := Create(t.TempDir(), 0, Options{FS: vfs.OS, IndexIntervalBytes: 1, Places: newPlaces(1 << 20)})
+func TestDamagedBatchesAndLargeCompressedOnesAreNotCached(t *testing.T) {
+	s, err := Create(t.TempDir(), 0, Options{FS: vfs.OS, IndexIntervalBytes: 1, Places: newPlaces(300 * copyShare)})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, s.Retire()) })
 	for i := range int64(4) {
@@ -141,13 +149,35 @@ func TestCompressedAndDamagedBatchesAreNotRemembered(t *testing.T) {
 	require.NoError(t, s.Seal())
 	for _, offset := range []int64{1, 2} {
 		lookAt(t, s, offset)
+		lookAt(t, s, offset)
 		found, unknown := lookAt(t, s, offset)
 		require.False(t, found, "offset %d", offset)
 		require.False(t, unknown, "offset %d: it is not tried again and again", offset)
 	}
 	lookAt(t, s, 3)
+	lookAt(t, s, 3)
 	found, _ := lookAt(t, s, 3)
 	require.True(t, found)
+}
+
+func TestACompressedBatchIsCachedAtItsSecondMissWithinTheBudget(t *testing.T) {
+	p := newPlaces(20_000)
+	s := placedWith(t, p, 3000, 30, record.Zstd)
+	require.NoError(t, s.Seal())
+	for offset := int64(0); offset < 3000; offset += 300 { // each is in another interval
+		lookAt(t, s, offset)
+	}
+	require.Zero(t, p.bytes, "one get does not cache a batch")
+
+	hits := 0
+	for offset := range int64(3000) {
+		if found, _ := lookAt(t, s, offset); found {
+			hits++
+		}
+		require.LessOrEqual(t, p.bytes, p.budget)
+	}
+	require.GreaterOrEqual(t, hits, 3000-3*100, "each of 100 batches misses twice, and again if it is evicted at once")
+	require.Greater(t, p.bytes, p.budget/2, "the copies count against the budget")
 }
 
 // The table begins small, and grows as long as the budget allows; nothing is forgotten for that.

@@ -61,11 +61,10 @@ const maxTimeIntervals = 4
 // It verifies the checksums of that record and the previous one, so the result is right even if
 // other bytes of the file have changed.
 func (s *Segment) bisect(it *record.Iterator, v *interval, timestamp int64) (at TimestampOffset, ok bool) {
-	memory := s.mappedTo(int64(v.end))
+	memory := s.bytesOf(v)
 	if memory == nil {
 		return at, false
 	}
-	memory = memory[v.start:v.end]
 	defer s.memory.catch(debug.SetPanicOnFault(true), &ok)
 	ok = true
 	i := sort.Search(int(v.records), func(i int) bool {

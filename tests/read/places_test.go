@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"strings"
 	"testing"
 
 	"github.com/seglog/seglog"
@@ -47,7 +48,7 @@ func TestARememberedPlaceHoldsTheRecordThatWalkingFinds(t *testing.T) {
 		opts := testkit.Quick
 		opts.SegmentBytes = rapid.SampledFrom([]int64{16_000, 50_000}).Draw(t, "segment bytes")
 		opts.IndexIntervalBytes = rapid.SampledFrom([]int{1, 300, 4096}).Draw(t, "index interval")
-		opts.LookupBytes = rapid.SampledFrom([]int64{1, 1000, 0}).Draw(t, "memory")
+		opts.LookupBytes = rapid.SampledFrom([]int64{1, 1000, 20_000, 0}).Draw(t, "memory")
 		l := testkit.OpenLog(t, dir, opts)
 		random := rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 1))
 		fill := func() {
@@ -87,7 +88,7 @@ func anyBatch(t testkit.TB, random *rand.Rand, next int64) (b []byte, last int64
 	base := next + int64([]int{0, 0, 0, 1, 7}[random.IntN(5)])
 	o := record.BuilderOptions{BaseOffset: base}
 	if random.IntN(4) == 0 {
-		o.Codec = record.Zstd
+		o.Codec = record.Codec(1 + random.IntN(4))
 	}
 	if random.IntN(4) == 0 {
 		o.TimestampType, o.LogAppendTime = record.LogAppendTime, 1000+base
@@ -200,5 +201,43 @@ func TestLookUpsBeyondTheMemoryForPlacesFindTheSame(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, want[offset], got)
 		}
+	}
+}
+
+func TestAReaderDoesNotServeACachedBatchThatItsWriterHasReplaced(t *testing.T) {
+	dir, opts := t.TempDir(), testkit.Quick
+	opts.Compression, opts.IndexIntervalBytes = record.LZ4, 1
+	writer := testkit.OpenLog(t, dir, opts)
+	write := func(value string) {
+		for range 5 {
+			_, err := writer.Append([]seglog.Record{testkit.One(1, value), testkit.One(1, value)}, nil)
+			require.NoError(t, err)
+		}
+	}
+	write(strings.Repeat("a", 200))
+	reader := testkit.OpenLog(t, dir, seglog.Options{ReadOnly: true})
+	for range 3 {
+		_, err := reader.Get(4)
+		require.NoError(t, err)
+	}
+	require.NoError(t, writer.ForceTruncateTo(2))
+	write(strings.Repeat("b", 200))
+	r, err := reader.Get(4)
+	require.NoError(t, err)
+	require.Equal(t, strings.Repeat("b", 200), string(r.Value))
+}
+
+func TestRepeatedGetsKeepTheLimitOfDecompression(t *testing.T) {
+	opts := testkit.Quick
+	opts.Compression, opts.IndexIntervalBytes = record.Zstd, 1
+	l := testkit.OpenLog(t, t.TempDir(), opts)
+	for range 4 {
+		testkit.AppendEach(t, l, testkit.One(1, strings.Repeat("a", 5000)))
+	}
+	opts.MaxDecompressedBytes = 1000
+	l = testkit.Reopen(t, l, opts)
+	for range 4 {
+		_, err := l.Get(2)
+		require.ErrorIs(t, err, record.ErrTooLarge)
 	}
 }
