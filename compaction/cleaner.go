@@ -16,7 +16,8 @@ import (
 // Options are the settings of a Cleaner. Settings that can differ between logs are in Round.
 type Options struct {
 	// MapBytes is the maximum memory of the key map. Each key takes SlotBytes. Kafka:
-	// log.cleaner.dedupe.buffer.size. 0 means 128 MiB.
+	// log.cleaner.dedupe.buffer.size. 0 means 128 MiB. A round takes up to 3% more, to note which offsets
+	// are superseded.
 	MapBytes int64
 	// LoadFactor is the share of the map that is used. Kafka:
 	// log.cleaner.io.buffer.load.factor. 0 means 0.9.
@@ -244,6 +245,7 @@ const (
 // mapKeys is the first pass.
 func (c *Cleaner) mapKeys(ctx context.Context, r *Round, all []source, res *Result) error {
 	c.makeMap(r.FirstUncleanable - r.FirstDirty)
+	c.keys.replaced.reset(r.FirstDirty, r.FirstUncleanable-r.FirstDirty, c.opts.MapBytes/replacedShare)
 	limit := c.limit()
 	txns := newTransactions(r.Aborted, r.FirstDirty, r.Start)
 	var dirty []source
@@ -261,6 +263,7 @@ func (c *Cleaner) mapKeys(ctx context.Context, r *Round, all []source, res *Resu
 			return err
 		}
 		if full {
+			c.keys.replaced.disable() // the rest of the last batch has not been seen
 			break
 		}
 		// Unused offsets at the end of the segment count as clean too.

@@ -30,6 +30,8 @@ type KeyMap struct {
 	len    int
 	latest int64
 	warm   int64 // see touch
+
+	replaced replaced
 }
 
 type slot struct {
@@ -61,6 +63,7 @@ func (m *KeyMap) Clear() {
 	clear(m.slots[:m.used])
 	m.seeds = [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}
 	m.len, m.used, m.latest = 0, 0, -1
+	m.replaced.disable()
 	m.homes = len(m.slots)
 	for m.homes > fewHomes {
 		m.homes = (m.homes + 1) / 2
@@ -84,6 +87,11 @@ func (m *KeyMap) put(h keyHash, offset int64) bool {
 		m.slots[i].hash = h
 		m.used = max(m.used, i+1)
 		m.len++
+	} else {
+		m.replaced.add(m.slots[i].place - 1)
+	}
+	if offset <= m.latest { // in a malformed batch, an offset may not identify one record
+		m.replaced.disable()
 	}
 	m.slots[i].place = offset + 1
 	m.latest = offset

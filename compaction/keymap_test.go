@@ -134,3 +134,19 @@ func BenchmarkKeyMap(b *testing.B) {
 		m.Put(keys[i%len(keys)], int64(i))
 	}
 }
+
+func TestTheMapNotesReplacedOffsetsOnlyWhileOffsetsIncrease(t *testing.T) {
+	m := NewKeyMap(10)
+	m.replaced.reset(100, 1000, 8)
+	for i, key := range []string{"a", "b", "a", "c", "a"} {
+		require.True(t, m.Put([]byte(key), 100+int64(i)))
+	}
+	for i, want := range []bool{true, false, true, false, false} {
+		require.Equal(t, want, m.replaced.has(100+int64(i)), "record %d", i)
+	}
+	for offset, want := range map[int64]bool{99: false, 100: true, 227: true, 228: false} {
+		require.Equal(t, want, m.replaced.covers(offset), "offset %d", offset)
+	}
+	require.True(t, m.Put([]byte("d"), 102))
+	require.False(t, m.replaced.covers(102), "the bit of that offset is for another key")
+}

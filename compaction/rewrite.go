@@ -113,11 +113,7 @@ func (r *rewriter) judgeRecords(b record.Batch, v verdict) (kept int, stamp, sam
 			q := &r.asked[i]
 			fate := v.discard
 			if fate == Kept && !b.IsControl() {
-				found := int64(-1)
-				if q.keyed && q.offset <= latest {
-					found = r.keys.get(r.hashes[i])
-				}
-				fate = keep(q, latest, found, tombstones)
+				fate = keep(q, latest, r.lastOffsetOf(q), tombstones)
 			}
 			if len(r.fates) == 0 {
 				r.first = q.offset
@@ -141,20 +137,38 @@ type question struct {
 	offset           int64
 	keyed, tombstone bool
 	foreign          bool // the message's magic differs from its wrapper's magic
+	hash             int  // index in rewriter.hashes, or -1 if the key map's `replaced` has the answer
+}
+
+// lastOffsetOf returns an offset above that of q if a later record has its key.
+func (r *rewriter) lastOffsetOf(q *question) int64 {
+	switch {
+	case !q.keyed || q.offset > r.keys.Latest():
+		return -1
+	case q.hash >= 0:
+		return r.keys.get(r.hashes[q.hash])
+	case r.keys.replaced.has(q.offset):
+		return q.offset + 1
+	}
+	return q.offset
 }
 
 // ask reads the next chunk of b's records into r.asked and prefetches their slots: see KeyMap.touch.
 // It returns false if no records remain.
 func (r *rewriter) ask(b record.Batch) bool {
 	r.asked, r.hashes = r.asked[:0], r.hashes[:0]
+	dirty := b.BaseOffset() >= r.keys.replaced.first
 	for len(r.asked) < atOnce && r.it.Next() {
 		rec := r.it.Record()
-		q := question{offset: rec.Offset, keyed: rec.Key != nil, tombstone: rec.Value == nil}
+		q := question{offset: rec.Offset, keyed: rec.Key != nil, tombstone: rec.Value == nil, hash: -1}
 		// KAFKA-4298: some Kafka versions wrote wrappers whose inner messages have a different magic.
 		if m := r.it.LegacyMessage(); m != nil && m[magicPosition] != byte(b.Magic()) {
 			q.foreign = true
 		}
-		r.asked, r.hashes = append(r.asked, q), append(r.hashes, r.keys.hash(rec.Key))
+		if !dirty || !r.keys.replaced.covers(q.offset) {
+			q.hash, r.hashes = len(r.hashes), append(r.hashes, r.keys.hash(rec.Key))
+		}
+		r.asked = append(r.asked, q)
 	}
 	r.keys.touch(r.hashes)
 	return len(r.asked) > 0
