@@ -40,6 +40,7 @@ func dirOptions(disk *logtest.Disk, store remote.Store) seglog.DirOptions {
 	opts.FS, opts.ManualMaintenance = disk.FS(), true
 	opts.Log.SegmentBytes, opts.Log.SegmentIndexBytes, opts.Log.Sync, opts.Log.FileDeleteDelay = 3000, 1024, seglog.SyncNever, -1
 	opts.Cleaner.MapBytes = 1 << 20
+	opts.Log.ProducerIDExpiration = 20 * 24 * time.Hour // a long test lets more than the default of a day pass
 	opts.Remote = seglog.RemoteOptions{Store: store, Window: window}
 	return opts
 }
