@@ -8,6 +8,7 @@ import (
 	"os/signal"
 	"sync/atomic"
 	"syscall"
+	"time"
 )
 
 // Error is the cause of a context that a signal has ended.
@@ -19,7 +20,8 @@ func (e Error) Error() string { return fmt.Sprintf("ended by signal: %v", e.Sign
 func (e Error) Unwrap() error { return context.Canceled }
 
 // WithSignals returns a context that ends at the first SIGINT, SIGTERM or, except under nohup,
-// SIGHUP. A second signal ends the process at once. stop releases the signals.
+// SIGHUP. A signal that comes a second later ends the process at once. An earlier one is ignored,
+// because timeout(1) signals both the process and its group. stop releases the signals.
 //
 // A write to a closed pipe then returns an error and does not kill the process, so commands
 // can clean up.
@@ -36,7 +38,7 @@ func WithSignals(parent context.Context) (ctx context.Context, stop func()) {
 			select {
 			case sig := <-caught:
 				if s, ok := sig.(syscall.Signal); ok && (s != syscall.SIGHUP || hangupReceivers.Load() == 0) {
-					signal.Stop(caught)
+					time.AfterFunc(time.Second, func() { signal.Stop(caught) })
 					cancel(Error{Signal: s})
 				}
 			case <-ctx.Done():

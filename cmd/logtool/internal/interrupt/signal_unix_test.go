@@ -7,6 +7,7 @@ import (
 	"os/signal"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -22,4 +23,14 @@ func TestTheEndOfTheTerminalEndsACommandUnlessStartedToOutliveIt(t *testing.T) {
 	}
 	<-ctx.Done()
 	require.Equal(t, Error{Signal: syscall.SIGHUP}, context.Cause(ctx))
+}
+
+func TestASignalThatIsSentTwiceDoesNotKillTheProcess(t *testing.T) {
+	ctx, stop := WithSignals(t.Context())
+	defer stop()
+	require.NoError(t, syscall.Kill(syscall.Getpid(), syscall.SIGTERM))
+	<-ctx.Done()
+	require.NoError(t, syscall.Kill(syscall.Getpid(), syscall.SIGTERM))
+	time.Sleep(200 * time.Millisecond) // the signal must arrive before stop, and nothing can wait for it
+	require.Equal(t, Error{Signal: syscall.SIGTERM}, context.Cause(ctx))
 }
