@@ -247,3 +247,7 @@ func dirSuffix(s State) string {
 	}
 	return ""
 }
+
+// IsRaftLog reports whether a directory's name is that of a log of package raftstore. A raft node must
+// not continue on a log that has lost records.
+func IsRaftLog(name string) bool { return name == "raft-entries-0" || name == "raft-values-0" }

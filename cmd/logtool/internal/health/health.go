@@ -46,6 +46,8 @@ func OfLog(p seglog.Problem, path string, cluster *brokermeta.Metadata) Finding 
 		f.Stops, f.Fix = true, writeTopicID(path, cluster)
 	case file.Kind == layout.Log && f.Partition == brokermeta.DirName:
 		f.Lost, f.Fix = true, restoreMetadata
+	case file.Kind == layout.Log && layout.IsRaftLog(f.Partition):
+		f.Lost, f.Fix = true, ReplaceRaftNode
 	default:
 		f.Lost = file.Kind == layout.Log || p.Kind == "missing_start" || p.Kind == "manifest_bad"
 		f.Stops = file.Kind == layout.LeaderEpochCheckpoint && !parsesAsEpochs(filepath.Join(path, p.File))
@@ -56,6 +58,9 @@ func OfLog(p seglog.Problem, path string, cluster *brokermeta.Metadata) Finding 
 
 // RestoreTiered is the advice for a tiered log that cannot be used where it is.
 const RestoreTiered = "logtool restore URL NEW_DIR makes a complete directory from the store"
+
+// ReplaceRaftNode is the advice for a raft store that has lost records.
+const ReplaceRaftNode = "remove this node from its raft cluster, delete its directory, and add it again"
 
 const restoreMetadata = "restore " + brokermeta.DirName + " from a backup or from another controller"
 

@@ -10,9 +10,11 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	"github.com/seglog/seglog/cmd/logtool/internal/health"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/brokermeta"
+	"github.com/seglog/seglog/internal/layout"
 )
 
 func newRepairCommand(a *app.App) *cobra.Command {
@@ -96,7 +98,7 @@ func (o *repairOptions) run(ctx context.Context, args []string) error {
 func (o *repairOptions) repair(ctx context.Context, t logdir.Target, lookFirst bool) (seglog.RepairReport, error) {
 	progress := o.app.Progress("checking " + t.Name())
 	defer progress.Clear()
-	metadata := t.Topic == brokermeta.MetadataTopic
+	metadata, raft := t.Topic == brokermeta.MetadataTopic, layout.IsRaftLog(t.Name())
 	if server, err := t.Server(); err != nil {
 		return seglog.RepairReport{}, err
 	} else if server != nil && metadata {
@@ -104,10 +106,12 @@ func (o *repairOptions) repair(ctx context.Context, t logdir.Target, lookFirst b
 	} else if server != nil { // the server always looks first
 		return server.Repair(ctx, t.Dir, seglog.RepairOptions{Apply: o.apply, Progress: progress.Update})
 	}
-	if lookFirst || metadata || o.DryRun {
+	if lookFirst || metadata || raft || o.DryRun {
 		plan, err := seglog.Repair(ctx, t.Path, seglog.RepairOptions{Progress: progress.Update, Remote: o.app.Remote})
 		if err == nil && metadata && losesRecords(plan) {
 			err = o.CheckInternal(t)
+		} else if err == nil && raft && losesRecords(plan) {
+			err = o.UnlessForced(t, t.Name()+" belongs to a raft node, which must not forget entries or votes; "+health.ReplaceRaftNode)
 		}
 		if err != nil || o.DryRun || !plan.Needed() {
 			return plan, err
