@@ -153,6 +153,11 @@ func Start(dir *seglog.Dir, url string, opts Options) (*Forwarder, error) {
 	resume := dir.PauseRetention() // the scan may have to recover logs
 	f.source.scan()
 	resume()
+	for _, pattern := range opts.Topics {
+		if !slices.ContainsFunc(dir.Partitions(), func(p seglog.PartitionInfo) bool { return mirror.Patterns{pattern}.Match(p.Topic) }) {
+			log.Warn("no topic to forward matches yet", "pattern", pattern)
+		}
+	}
 	ctx, stop := context.WithCancel(context.Background())
 	f.stop = stop
 	f.running.Go(func() {

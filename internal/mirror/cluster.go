@@ -54,6 +54,7 @@ type clusterSink struct {
 	state    destination
 
 	positions    map[offsetslog.TopicPartition]*position
+	others       map[string]string // see stateReader
 	destinations map[offsetslog.TopicPartition]destination
 	// unsaved are records of the state topic for the next transaction.
 	unsaved []record.Record
@@ -88,7 +89,7 @@ func (s *clusterSink) takeOver(ctx context.Context) (err error) {
 	if err := s.findState(ctx); err != nil {
 		return err
 	}
-	reader := &stateReader{name: s.name, values: map[string][]byte{}, open: map[int64][]record.Record{}}
+	reader := &stateReader{name: s.name, values: map[string][]byte{}, open: map[int64][]record.Record{}, others: map[string]string{}}
 	// A run that was replaced must not fence its successor.
 	if err := s.readState(ctx, reader); err != nil {
 		return err
@@ -102,6 +103,7 @@ func (s *clusterSink) takeOver(ctx context.Context) (err error) {
 	if len(reader.open) > 0 {
 		return fmt.Errorf("%w: an earlier transaction of the copy %q is still open", errStale, s.name)
 	}
+	s.others = reader.others
 	if s.positions, err = reader.positions(); err != nil {
 		return fmt.Errorf("%s: %w", s.state.URL(), err)
 	}
@@ -270,7 +272,11 @@ func (s *clusterSink) widen(ctx context.Context, t Topic, found kafka.Topic) (ka
 
 func (s *clusterSink) checkVacant(d *kafka.Partition) error {
 	if o := d.Offsets(); o.End > o.Start && !s.merge {
-		return fmt.Errorf("%w, and the copy %q has not written them", ErrOccupied, s.name)
+		err := fmt.Errorf("%w, and the copy %q has not written them", ErrOccupied, s.name)
+		if other := s.others[d.Topic]; other != "" {
+			err = fmt.Errorf("%w; the copy %.300q has written to this topic", err, other)
+		}
+		return err
 	}
 	return d.Err
 }
@@ -284,6 +290,9 @@ func (s *clusterSink) place(ctx context.Context, p *partition, d destination, ta
 		return d.Err
 	case pos == nil:
 		if err = s.checkVacant(d.Partition); err == nil {
+			if other := s.others[p.Topic+"/"+p.id]; other != "" {
+				s.c.warnf("the copy %.300q has copied the topic %s from a source with the same topic id; if that is this source, its records arrive twice", other, p.Topic)
+			}
 			from, err = s.c.seek(ctx, p, s.c.opts.From)
 			from -= p.bounds.Missed // the first read then reports ErrOvertaken, and so does a later run
 		}
@@ -294,6 +303,7 @@ func (s *clusterSink) place(ctx context.Context, p *partition, d destination, ta
 	default:
 		if err = pos.check(ctx, p, &s.c.it); err == nil {
 			pos.SourceID = cmp.Or(p.id, pos.SourceID)
+			s.c.warnIfFromIgnored(p)
 			s.c.begin(p, pos.Next)
 			return nil
 		}

@@ -41,7 +41,22 @@ func (open dirTarget) open(_ context.Context, c *Copier) (sink, error) {
 	if err != nil {
 		return nil, err
 	}
+	// Nothing is written if a topic differs: the user may have swapped source and target.
+	for _, t := range c.topics {
+		if err := checkSameTopic(dir, t); err != nil {
+			return nil, errors.Join(fmt.Errorf("%s: %w", t.Name, err), dir.Close())
+		}
+	}
 	return &dirSink{c: c, dir: dir, logs: map[offsetslog.TopicPartition]*replica{}}, nil
+}
+
+func checkSameTopic(dir *seglog.Dir, t Topic) error {
+	for n := range t.Partitions {
+		if id := idText(dir.Incarnation(t.Name, n).TopicID); differ(id, idText(t.ID)) {
+			return fmt.Errorf("%w, or the target has another of this name: its id is %s in the source, and %s in the target", ErrRecreated, idText(t.ID), id)
+		}
+	}
+	return nil
 }
 
 func (s *dirSink) close() (err error) {
@@ -52,13 +67,16 @@ func (s *dirSink) close() (err error) {
 }
 
 func (s *dirSink) attach(ctx context.Context, t Topic, parts []*partition) error {
+	if err := checkSameTopic(s.dir, t); err != nil {
+		return err
+	}
 	var missing []int32
 	id := t.ID
 	for n := range t.Partitions {
 		if in := s.dir.Incarnation(t.Name, n); in.Serial == 0 {
 			missing = append(missing, n)
-		} else if id = in.TopicID; differ(idText(id), idText(t.ID)) {
-			return fmt.Errorf("%w, or the target has another of this name: its id is %s in the source, and %s in the target", ErrRecreated, idText(t.ID), idText(id))
+		} else {
+			id = in.TopicID
 		}
 	}
 	if len(missing) == int(t.Partitions) {
@@ -106,6 +124,7 @@ func (s *dirSink) place(ctx context.Context, p *partition) error {
 	if o.End == 0 || o.End == o.Start && s.c.opts.From != nil {
 		r.Next, err = s.c.seek(ctx, p, s.c.opts.From)
 	} else {
+		s.c.warnIfFromIgnored(p)
 		err = r.noteLast(ctx, &s.c.it)
 	}
 	if err == nil {
@@ -186,7 +205,7 @@ func (s *dirSink) replicate(ctx context.Context, p *partition, budget int) (size
 			return size, errors.Join(err, s.settle(ctx, p, r.Next, records, size))
 		}
 		if r.Next, size = b.NextOffset(), size+b.Size(); !b.IsControl() {
-			records += int64(b.Count())
+			records += min(int64(b.Count()), b.NextOffset()-from) // the first batch may begin below `from`
 		}
 		if size >= budget {
 			next = r.Next

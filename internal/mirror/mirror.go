@@ -125,7 +125,8 @@ type Copier struct {
 	pace     waiting.Pace
 	it       record.Iterator
 	warned   map[string]bool
-	moved    map[string]bool // groups
+	moved    map[string]bool                    // groups
+	begun    map[offsetslog.TopicPartition]bool // in any session
 
 	mu       sync.Mutex
 	totals   Totals
@@ -144,7 +145,8 @@ func New(source Source, target Target, opts Options) *Copier {
 	opts.Interval = cmp.Or(opts.Interval, DefaultInterval)
 	return &Copier{
 		source: source, target: target, opts: opts, pace: waiting.Pace{BytesPerSecond: opts.BytesPerSecond},
-		warned: map[string]bool{}, moved: map[string]bool{}, failures: map[offsetslog.TopicPartition]failure{},
+		warned: map[string]bool{}, moved: map[string]bool{}, begun: map[offsetslog.TopicPartition]bool{},
+		failures: map[offsetslog.TopicPartition]failure{},
 	}
 }
 
@@ -380,9 +382,16 @@ func (c *Copier) refresh(ctx context.Context, parts []*partition) (good []*parti
 
 // begin makes a partition active.
 func (c *Copier) begin(p *partition, next int64) {
-	p.active, p.first, p.next = true, next, next
+	p.active, p.first, p.next, c.begun[p.TopicPartition] = true, next, next, true
 	if c.opts.Advanced != nil {
 		c.opts.Advanced(p.log, next)
+	}
+}
+
+// warnIfFromIgnored is called for a partition in which the target has a position.
+func (c *Copier) warnIfFromIgnored(p *partition) {
+	if c.opts.From != nil && !c.begun[p.TopicPartition] {
+		c.warnf("the topic %s continues where an earlier copy has ended, so --from has no effect on it", p.Topic)
 	}
 }
 

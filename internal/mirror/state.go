@@ -57,6 +57,17 @@ type stateReader struct {
 	next   int64
 	values map[string][]byte
 	open   map[int64][]record.Record // by producer
+	// others has the name of some other copy, by "TOPIC" and by "TOPIC/SOURCE_ID". It is only for messages.
+	others map[string]string
+}
+
+func (s *stateReader) noteOther(r *record.Record) {
+	var m mark
+	if fields := strings.Split(string(r.Key), "/"); len(fields) == 3 && json.Unmarshal(r.Value, &m) == nil {
+		if s.others[fields[1]] = fields[0]; m.SourceID != "" {
+			s.others[fields[1]+"/"+m.SourceID] = fields[0]
+		}
+	}
 }
 
 // read continues up to the end of the partition.
@@ -82,7 +93,7 @@ func (s *stateReader) read(ctx context.Context, p *kafka.Partition, it *record.I
 				return err
 			}
 			if name, _, _ := strings.Cut(string(r.Key), "/"); name != s.name {
-				continue
+				s.noteOther(r)
 			} else if b.IsTransactional() {
 				s.open[producer] = append(s.open[producer], r.Clone())
 			} else {

@@ -270,11 +270,20 @@ func TestCopyMovesNoGroupPastTheRecordsOfOthers(t *testing.T) {
 	other, _ := twoSides(t)
 	other.add(7, 9)
 	stops(t, "its id in the source is", other.path(), to.url)
-	stops(t, `the target already has records, and the copy "other" has not written them`, other.path(), to.url, "--name", "other")
+	stops(t, `the target already has records, and the copy "other" has not written them; the copy "default" has written`, other.path(), to.url, "--name", "other")
 	succeeds(t, "copy", other.path(), to.url, "--name", "other", "--merge")
 	succeeds(t, "copy", from.path(), to.url)
 	require.Equal(t, "0 1 2 100 3 4 5 7 8", to.values())
 	stops(t, "are the same topic", from.path(), from.url, "--merge")
+}
+
+func TestCopyWarnsOfAnIgnoredStartAndOfASecondNameForItsSource(t *testing.T) {
+	from, to := twoSides(t)
+	from.add(0, 5)
+	require.Empty(t, run(t, "copy", from.path(), to.url, "--from", "3").stderr)
+	require.Contains(t, run(t, "copy", from.path(), to.url, "--from", "start").stderr, "--from has no effect")
+	require.Equal(t, "3 4", to.values())
+	require.Contains(t, run(t, "copy", from.path(), to.url, "--name", "typo", "--merge").stderr, `the copy "default" has copied the topic orders`)
 }
 
 // Each answer of a copy is lost in turn. Its request has taken effect, as at a kill right after it.

@@ -44,6 +44,7 @@ func newCopyCommand(a *app.App) *cobra.Command {
 		Long: `Copy topics with their settings, their records and the offsets of their groups. FROM and TO
 are each a log directory or kafka://HOST:PORT. FROM can also be the URL of a remote store.
 FROM is only read, so its writer may be running. Run the same command again to continue.
+--from applies only to partitions that were not copied before.
 
 A cluster gets the committed records, with their keys, headers, timestamps and partitions.
 They get new offsets, and those of the groups are translated. The copy writes transactions,
@@ -253,14 +254,14 @@ func (c *copyCommand) explain(err error) error {
 	}
 	add("--force TOPIC continues without the deleted records", mirror.ErrOvertaken)
 	if kafka.IsURL(c.to) {
-		add("--force TOPIC copies it again from its start; --name, if FROM is another source than before", mirror.ErrRecreated, mirror.ErrDiverged)
+		add("another --name, if FROM is another source than before; otherwise --force TOPIC copies it again from its start", mirror.ErrRecreated, mirror.ErrDiverged)
 	} else {
-		add("logtool topics delete "+typed.ShellWord(c.to)+" TOPIC, and copy it again", mirror.ErrRecreated, mirror.ErrDiverged)
+		add("check that FROM and TO are not swapped; if TO has only an outdated copy of the topic: logtool topics delete "+typed.ShellWord(c.to)+" TOPIC", mirror.ErrRecreated, mirror.ErrDiverged)
 	}
 	add("the --name of the copy that wrote them; or --merge, to append to them", mirror.ErrOccupied)
 	add("raise max.message.bytes of the topic in the target, and copy again", mirror.ErrTooLarge)
 	add("a different --name for each source", mirror.ErrFenced)
-	add("run the command again to continue; --follow waits out outages", kafka.ErrUnreachable)
+	add("check the address, and run the command again to continue; --follow waits out outages", kafka.ErrUnreachable)
 	if advice == nil {
 		return err
 	}
