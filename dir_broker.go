@@ -73,7 +73,7 @@ func checkBrokerSettings(settings, before map[string]string) error {
 		want, ok := s.Check(value)
 		switch {
 		case !s.Changeable():
-			want, ok = "no change: this setting is read only at the start", false
+			want, ok = "its present value: this setting changes only with a restart", false
 		case ok && s.Topic == "retention.ms" && s.Normal(value) == "0": // as in DirOptionsFromProperties
 			want, ok = "-1, or 1 or more", false
 		}

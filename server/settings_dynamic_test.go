@@ -93,7 +93,7 @@ func TestAWrongBrokerSettingChangesNothing(t *testing.T) {
 	for setting, reason := range map[string]string{
 		"log.retension.ms=5":                    "did you mean log.retention.ms",
 		"ssl.keystore.password=secret":          "unknown property",
-		"log.retention.hours=5":                 "only at the start",
+		"log.retention.hours=5":                 "only with a restart",
 		"log.retention.ms=0":                    "-1, or 1 or more",
 		"log.cleaner.max.compaction.lag.ms=100": "topic lagging",
 		"max.connections=0":                     "1 or more",

@@ -158,7 +158,7 @@ func (c *Client) explainGreeting(err error, s *Security, mechanism string, patie
 	case errors.Is(err, kerr.SaslAuthenticationFailed):
 		return fmt.Errorf("the broker refused the login of %.100q with %s: the user or the password is wrong", s.User, mechanism)
 	case errors.Is(err, kerr.UnsupportedSaslMechanism):
-		return fmt.Errorf("the broker does not offer %s; choose another --mechanism", mechanism)
+		return fmt.Errorf("the broker does not offer %s; --mechanism selects PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512", mechanism)
 	case errors.Is(err, kerr.IllegalSaslState):
 		return errors.New("this listener takes no SASL login; omit the user")
 	case errors.As(err, &unverified):

@@ -116,12 +116,15 @@ const asyncDispose = Symbol.asyncDispose ?? Symbol.for('nodejs.asyncDispose')
  */
 async function startBroker({ topics = {}, settings = {}, directory, ...unknown } = {}) {
   for (const name of Object.keys(unknown)) throw new TypeError(`seglog: unknown option ${name}, want topics, settings or directory`)
-  if (typeof topics !== 'object' || Array.isArray(topics)) throw new TypeError('seglog: topics must have names with partitions, such as { orders: 3 }')
+  if (typeof topics !== 'object' || Symbol.iterator in topics) throw new TypeError('seglog: topics must have names with partitions, such as { orders: 3 }')
   const args = ['serve', '--test', ...Object.entries(settings).map(([key, value]) => `--set=${key}=${value}`)]
   const logtool = new Logtool(binaryPath(), directory === undefined ? args : [...args, '--', directory])
   try {
     const broker = newBroker(logtool, await logtool.ready)
-    for (const [name, partitions] of Object.entries(topics)) await broker.createTopic(name, partitions)
+    const existing = await broker.topics() // in a directory that is kept
+    for (const [name, partitions] of Object.entries(topics)) {
+      if (!(name in existing) || existing[name] !== partitions) await broker.createTopic(name, partitions)
+    }
     return broker
   } catch (error) {
     await logtool.stop()
@@ -138,8 +141,10 @@ function newBroker(logtool, ready) {
   /** @type {(command: string, fields?: object) => Promise<void>} */
   const run = async (command, fields) => void (await logtool.call(command, fields))
   /** @type {Broker['inject']} */
-  const inject = (request, count, { error, delayMs, dropResponse, ...unknown } = {}) =>
-    run('inject', { ...unknown, request, count, error, delay_ms: delayMs, drop_response: dropResponse })
+  const inject = async (request, count, { error, delayMs, dropResponse, ...unknown } = {}) => {
+    for (const name of Object.keys(unknown)) throw new TypeError(`seglog: unknown option ${name}, want error, delayMs or dropResponse`)
+    await run('inject', { request, count, error, delay_ms: delayMs, drop_response: dropResponse })
+  }
   const stop = async () => {
     const failure = await logtool.stop()
     if (!failure) return

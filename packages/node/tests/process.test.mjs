@@ -47,6 +47,7 @@ test('a killed broker is reported, and only a temporary directory is removed', a
   const broker = await startBroker({ directory: kept })
   assert.deepEqual(await broker.topics(), { orders: 2 })
   await broker.stop()
+  await (await startBroker({ directory: kept, topics: { orders: 2 } })).stop()
 })
 
 test('a failed start names its cause', async () => {
@@ -63,7 +64,7 @@ test('a refused command leaves the broker usable', async () => {
   await assert.rejects(broker.failProduces(1, 'NO_SUCH_ERROR'), /NO_SUCH_ERROR/)
   await assert.rejects(broker.failProduces(Infinity), /count is Infinity/)
   // @ts-expect-error the types refuse it too
-  await assert.rejects(broker.inject('Fetch', 1, { delay: 5 }), /no field "delay"/)
+  await assert.rejects(broker.inject('Fetch', 1, { delay: 5 }), /unknown option delay, want error, delayMs/)
   assert.deepEqual(await broker.topics(), {})
   await broker.stop()
 })

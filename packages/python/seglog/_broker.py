@@ -49,8 +49,10 @@ def start_broker(
         raise TypeError(f'topics is {topics!r}, want names with partitions, such as {{"orders": 3}}')
     broker = Broker(settings or {}, directory)
     try:
+        existing = broker.topics()  # in a directory that is kept
         for name, partitions in (topics or {}).items():
-            broker.create_topic(name, partitions)
+            if (name, partitions) not in existing.items():
+                broker.create_topic(name, partitions)
     except BaseException:
         broker.stop()
         raise

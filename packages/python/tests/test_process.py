@@ -68,6 +68,15 @@ def test_a_given_directory_stays_also_after_a_kill(tmp_path: Path, as_setting: b
         broker.stop()
     with start_broker(**options) as broker:
         assert broker.topics() == {"orders": 2}
+    start_broker(topics={"orders": 2}, **options).stop()
+    with pytest.raises(BrokerError, match="already exists"):
+        start_broker(topics={"orders": 3}, **options)
+
+
+def test_a_setting_of_kafka_without_effect_is_accepted() -> None:
+    with start_broker(settings={"offsets.topic.replication.factor": 1}) as broker:
+        pass
+    assert "offsets.topic.replication.factor has no effect" in broker.log
 
 
 @pytest.mark.parametrize(

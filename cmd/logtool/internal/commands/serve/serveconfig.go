@@ -15,6 +15,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/monitor"
 	"github.com/seglog/seglog/internal/brokermeta"
 	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/properties"
 	"github.com/seglog/seglog/server"
 )
 
@@ -121,8 +122,10 @@ func (s *serve) properties() (map[string]string, error) {
 func (s *serve) reportIgnored(ignored []seglog.UnknownPropertyError) error {
 	var keys []string
 	for _, e := range ignored {
-		switch {
-		case slices.ContainsFunc(s.set, func(setting string) bool { return strings.HasPrefix(setting, e.Key+"=") }):
+		switch isSet := slices.ContainsFunc(s.set, func(setting string) bool { return strings.HasPrefix(setting, e.Key+"=") }); {
+		case isSet && properties.OfBrokers().Get(e.Key) != nil:
+			s.app.Warnf("--set: %s has no effect here", e.Key)
+		case isSet:
 			return app.UsageErrorf("--set: %v", &e)
 		case len(e.Near) > 0:
 			s.app.Warnf("%s: ignoring %v", s.config, &e)
