@@ -68,6 +68,14 @@ func (g *Guard) UnlessForced(t Target, reason string) error {
 	return g.Refuse(t.Home.App, reason, "--force "+t.Topic+", if you are sure")
 }
 
+// CheckRaft refuses to remove records from a log of a raft store, unless --force names it.
+func (g *Guard) CheckRaft(a *app.App, t Target, advice string) error {
+	if !layout.IsRaftLog(t.Name()) || slices.Contains(g.force, t.Topic) {
+		return nil
+	}
+	return g.Refuse(a, t.Name()+" belongs to a raft node, which must not forget entries or votes", advice+"; or --force "+t.Topic)
+}
+
 // CheckInternal refuses changes to Kafka's internal topics.
 func (g *Guard) CheckInternal(t Target) error {
 	if !t.Internal() {

@@ -110,8 +110,8 @@ func (o *repairOptions) repair(ctx context.Context, t logdir.Target, lookFirst b
 		plan, err := seglog.Repair(ctx, t.Path, seglog.RepairOptions{Progress: progress.Update, Remote: o.app.Remote})
 		if err == nil && metadata && losesRecords(plan) {
 			err = o.CheckInternal(t)
-		} else if err == nil && raft && losesRecords(plan) {
-			err = o.UnlessForced(t, t.Name()+" belongs to a raft node, which must not forget entries or votes; "+health.ReplaceRaftNode)
+		} else if err == nil && losesRecords(plan) {
+			err = o.CheckRaft(o.app, t, health.ReplaceRaftNode)
 		}
 		if err != nil || o.DryRun || !plan.Needed() {
 			return plan, err
