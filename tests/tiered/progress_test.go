@@ -51,21 +51,17 @@ func TestAWriterThatNeverPausesDoesNotStopSnapshots(t *testing.T) {
 		opts := inBackground(store.Client(), logtest.NewDisk(logtest.DiskOptions{}))
 		opts.Remote.Window = time.Minute
 		l := testkit.OpenLog(t, "/orders-0", opts)
-		var newest []string
-		for i := range 40 {
+		seen := map[string]bool{}
+		for i := 0; len(seen) < 4; i++ {
+			require.Less(t, i, 400, "the snapshots so far: %v", seen)
 			seal(t, l, 1, 10)
 			time.Sleep(500 * time.Millisecond) // simulated time
-			if i%20 == 19 {
-				var last string
-				for key := range store.Objects() {
-					if strings.HasPrefix(key, "snapshots/") {
-						last = max(last, key)
-					}
+			for key := range store.Objects() {
+				if strings.HasPrefix(key, "snapshots/") {
+					seen[key] = true
 				}
-				newest = append(newest, last)
 			}
 		}
-		require.Less(t, newest[0], newest[1])
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		require.NoError(t, l.Offload(ctx))
