@@ -129,10 +129,13 @@ func TestMetricsAgreeWithTheClients(t *testing.T) {
 	require.GreaterOrEqual(t, value("connections"), 3.0)
 	require.GreaterOrEqual(t, value("sync_duration_seconds_count"), 7.0)
 
-	shipping := interop.StartServer(t, "", "--metrics", "127.0.0.1:0", "--remote", "file://"+filepath.ToSlash(t.TempDir()))
+	shipping := interop.StartServer(t, "", "--metrics", "127.0.0.1:0", "--remote", "file://"+filepath.ToSlash(t.TempDir()),
+		"--forward", "kafka://"+interop.StartServer(t, "").Addr)
 	printed, err := exec.Command(interop.LogtoolPath(t), "topics", "create", "kafka://"+shipping.Addr+"/cold", "--set", "remote.storage.enable=true").CombinedOutput()
 	require.NoError(t, err, "%s", printed)
-	page += get(t, "http://"+said(t, shipping.Process, metricsLine)+"/metrics")
+	url := "http://" + said(t, shipping.Process, metricsLine) + "/metrics"
+	shipping.Await("the forwarder has the topic", func() bool { return strings.Contains(get(t, url), "seglog_forward_lag{") })
+	page += get(t, url)
 	manual := read(t, "docs/monitoring.md")
 	for _, name := range regexp.MustCompile(`\b(seglog|process|go)_\w+`).FindAllString(manual+read(t, dashboardFile), -1) {
 		require.Regexp(t, `\b`+name+`\b`, page)
