@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"os"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -33,29 +35,50 @@ func requireRecovered(t *testing.T, disk *logtest.Disk, allowed []state, context
 // crashes collects the disks that kills and power losses leave.
 type crashes struct {
 	sync.Mutex
-	list    []logtest.Crash
+	list    []crash
+	allowed [][]state // for each call that has returned
 	checked int
+}
+
+// crash is a disk that was copied during the calls with the numbers `first` to `last`. A background task of
+// the log copies it while the calls go on.
+type crash struct {
+	disk        *logtest.Disk
+	before      logtest.Op
+	first, last int
 }
 
 func watch(disk *logtest.Disk, seed uint64) *crashes {
 	c := new(crashes)
-	disk.OnCrash(size(3, 12), seed, nil, func(crash logtest.Crash) {
+	call := func() int {
 		c.Lock()
 		defer c.Unlock()
-		c.list = append(c.list, crash)
+		return len(c.allowed)
+	}
+	disk.OnOp(func(op logtest.Op) {
+		first := call()
+		killed, states := disk.Kill(), disk.States(size(3, 12), seed+uint64(op.N))
+		last := call()
+		disks := append(slices.Collect(states), killed)
+		c.Lock()
+		defer c.Unlock()
+		for _, disk := range disks {
+			c.list = append(c.list, crash{disk, op, first, last})
+		}
 	})
 	return c
 }
 
-// require checks the crashes since its last call.
+// require checks the crashes since its last call. `allowed` is what a crash in the latest call may leave.
 func (c *crashes) require(t *testing.T, during string, allowed ...state) {
 	t.Helper()
 	c.Lock()
 	list := c.list
-	c.list, c.checked = nil, c.checked+len(list)
+	c.list, c.allowed, c.checked = nil, append(c.allowed, allowed), c.checked+len(list)
 	c.Unlock()
 	for _, crash := range list {
-		requireRecovered(t, crash.Disk, allowed, fmt.Sprintf("%s: %v", during, crash))
+		allowed := slices.Concat(c.allowed[crash.first : crash.last+1]...)
+		requireRecovered(t, crash.disk, allowed, fmt.Sprintf("%s: before %v: %v", during, crash.before, crash.disk))
 	}
 }
 
@@ -152,4 +175,30 @@ func TestAStoreGoesOnAfterAFaultAtAnyCall(t *testing.T) {
 		}
 	}
 	require.Greater(t, failed, 50)
+}
+
+func TestOnlyTheLastBatchMayHaveLostItsBaseOffset(t *testing.T) {
+	for _, torn := range []int{2, 1} {
+		disk := logtest.NewDisk(logtest.DiskOptions{})
+		store := open(t, "node/raft", on(disk))
+		for term := range 3 {
+			require.NoError(t, store.SetUint64([]byte("term"), uint64(term)))
+		}
+		const name = "node/raft/raft-values-0/00000000000000000000.log"
+		after := disk.Kill()
+		data, err := after.ReadFile(name)
+		require.NoError(t, err)
+		f, err := after.FS().OpenFile(name, os.O_RDWR, 0)
+		require.NoError(t, err)
+		_, err = f.WriteAt(make([]byte, 8), int64(torn*len(data)/3))
+		require.NoError(t, errors.Join(err, f.Close()))
+		if torn == 1 {
+			_, err = raftstore.Open("node/raft", on(after))
+			require.ErrorIs(t, err, seglog.ErrCorrupt)
+			continue
+		}
+		term, err := open(t, "node/raft", on(after)).GetUint64([]byte("term"))
+		require.NoError(t, err)
+		require.EqualValues(t, 1, term)
+	}
 }

@@ -102,6 +102,10 @@ func openLog(path string, opts Options, o seglog.Options) (*seglog.Log, error) {
 	// Only the last batch can be unsynced. A node that cut off earlier ones would forget what it has promised.
 	o.RefuseCut = true
 	l, err := seglog.Open(path, o)
+	if isTornLastBatch(cmp.Or(o.FS, seglog.OSFS()), path, err) {
+		o.RefuseCut = false
+		l, err = seglog.Open(path, o)
+	}
 	if err != nil {
 		return nil, err
 	}
