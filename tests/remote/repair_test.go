@@ -110,6 +110,7 @@ func TestARepairOfASoundPartitionKeepsItOnline(t *testing.T) {
 		w := started(t, nil)
 		l := w.log("orders", 0)
 		w.write(l, 60)
+		synctest.Wait() // the files of a roll that is still in progress can look as if they needed a repair
 		report, err := w.Repair(t.Context(), "orders", 0, seglog.RepairOptions{Apply: true})
 		require.NoError(t, err)
 		require.False(t, report.Needed())

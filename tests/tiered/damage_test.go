@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
@@ -120,13 +121,23 @@ func TestASegmentWhoseObjectWasLostIsUploadedAgainBeforeItsFilesGo(t *testing.T)
 
 func TestADamagedLocalSegmentIsNotTiered(t *testing.T) {
 	w := newTwins(t, 4, 20_000)
+	w.opts.RemoteCopyDisabled = true // or the segment may be tiered before it is damaged
+	w.reopen()
 	w.write(200, 2_000)
 	bad := testkit.Segments(t, w.tiered)[2]
+	require.NoError(t, w.tiered.Close())
 	testkit.Edit(t, testkit.SegmentFile(w.tiered.Dir(), bad.BaseOffset, ".log"), func(b []byte) []byte { return flipped(b, 65) })
+	w.opts.RemoteCopyDisabled = false
+	w.reopen()
 	for range 2 {
-		require.ErrorIs(t, w.tiered.Offload(t.Context()), seglog.ErrCorrupt)
+		// If the segment was shipped before the damage, the merge finds the damage before tiering does.
+		if err := w.tiered.Offload(t.Context()); !errors.Is(err, seglog.ErrCorrupt) {
+			require.ErrorContains(t, err, "differs from its copy in the store")
+		}
 	}
-	require.ErrorContains(t, w.tiered.RemoteStats().TierErr, "repair")
+	require.EventuallyWithT(t, func(t *assert.CollectT) {
+		assert.Regexp(t, "repair|logtool verify", w.tiered.RemoteStats().TierErr)
+	}, 20*time.Second, 10*time.Millisecond)
 	require.Equal(t, bad.BaseOffset, w.tiered.Tiers().LocalStart)
 }
 
