@@ -204,40 +204,43 @@ func TestLookUpsBeyondTheMemoryForPlacesFindTheSame(t *testing.T) {
 	}
 }
 
-func TestAReaderDoesNotServeACachedBatchThatItsWriterHasReplaced(t *testing.T) {
-	dir, opts := t.TempDir(), testkit.Quick
+// compressedLog returns the directory of a closed log, whose first segment has five batches with the value.
+func compressedLog(t *testing.T, value string) string {
+	opts := testkit.Quick
 	opts.Compression, opts.IndexIntervalBytes = record.LZ4, 1
-	writer := testkit.OpenLog(t, dir, opts)
-	write := func(value string) {
-		for range 5 {
-			_, err := writer.Append([]seglog.Record{testkit.One(1, value), testkit.One(1, value)}, nil)
-			require.NoError(t, err)
-		}
+	l := testkit.OpenLog(t, t.TempDir(), opts)
+	for range 5 {
+		_, err := l.Append([]seglog.Record{testkit.One(1, value), testkit.One(1, value)}, nil)
+		require.NoError(t, err)
 	}
-	write(strings.Repeat("a", 200))
+	_, err := l.Roll()
+	require.NoError(t, errors.Join(err, l.Close()))
+	return l.Dir()
+}
+
+func TestAReaderDoesNotServeACachedBatchThatAnotherProcessHasReplaced(t *testing.T) {
+	dir := compressedLog(t, strings.Repeat("a", 200))
 	reader := testkit.OpenLog(t, dir, seglog.Options{ReadOnly: true})
 	for range 3 {
 		_, err := reader.Get(4)
 		require.NoError(t, err)
 	}
-	require.NoError(t, writer.ForceTruncateTo(2))
-	write(strings.Repeat("b", 200))
+	other, err := os.ReadFile(testkit.SegmentFile(compressedLog(t, strings.Repeat("b", 200)), 0, ".log"))
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(testkit.SegmentFile(dir, 0, ".log"), other, 0o644))
 	r, err := reader.Get(4)
 	require.NoError(t, err)
 	require.Equal(t, strings.Repeat("b", 200), string(r.Value))
 }
 
 func TestRepeatedGetsKeepTheLimitOfDecompression(t *testing.T) {
-	opts := testkit.Quick
-	opts.Compression, opts.IndexIntervalBytes = record.Zstd, 1
-	l := testkit.OpenLog(t, t.TempDir(), opts)
+	value := strings.Repeat("a", 5000)
+	limited := testkit.OpenLog(t, compressedLog(t, value), seglog.Options{MaxDecompressedBytes: 1000})
+	unlimited := testkit.OpenLog(t, compressedLog(t, value), seglog.Options{LookupBytes: -1})
 	for range 4 {
-		testkit.AppendEach(t, l, testkit.One(1, strings.Repeat("a", 5000)))
-	}
-	opts.MaxDecompressedBytes = 1000
-	l = testkit.Reopen(t, l, opts)
-	for range 4 {
-		_, err := l.Get(2)
+		_, err := unlimited.Get(4) // logs share their decoders, so this leaves one with the default limit
+		require.NoError(t, err)
+		_, err = limited.Get(4)
 		require.ErrorIs(t, err, record.ErrTooLarge)
 	}
 }
