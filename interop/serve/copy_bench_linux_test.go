@@ -1,3 +1,5 @@
+//go:build measure
+
 package serve_test
 
 import (
@@ -19,7 +21,7 @@ import (
 	"github.com/seglog/seglog/interop"
 )
 
-var copyRounds = flag.Int("copy.rounds", 0, "measure logtool copy beside MirrorMaker 2, in this many rounds")
+var copyRounds = flag.Int("copy.rounds", 3, "rounds of the measurement beside MirrorMaker 2")
 
 const benchRecords, benchPartitions, benchValue = 2_000_000, 6, 200
 
@@ -67,9 +69,7 @@ func fillForCopy(t *testing.T, path, topic string) {
 
 // TestCopyBesideMirrorMaker prints the table of docs/copy.md.
 func TestCopyBesideMirrorMaker(t *testing.T) {
-	if *copyRounds == 0 {
-		t.Skip("a measurement: pass -copy.rounds")
-	}
+	require.Positive(t, *copyRounds)
 	broker := interop.StartKafka(t, interop.BrokerOptions{})
 	kafka, url := at(t, broker.Addr), "kafka://"+broker.Addr
 	// The options of connect-mirror-maker.sh, with the optimizing compiler that the other tests turn off.
