@@ -171,8 +171,10 @@ func backupTo(ctx context.Context, dir string, store remote.Store, opts BackupOp
 			defer lock.Close()
 		}
 	}
-	if journal.Exists(fsys, d.path) {
-		return res, errors.New(`its journal holds records that the logs may lack; open the directory once, or run "logtool replay"`)
+	if lacking, err := journal.Lacking(fsys, d.path); err != nil {
+		return res, err
+	} else if lacking > 0 {
+		return res, errors.New(`its journal holds records that the logs lack; open the directory once, or run "logtool replay"`)
 	}
 	if err := d.Refresh(); err != nil {
 		// List the directory again, because OpenDir listed it before the lock was taken.

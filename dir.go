@@ -75,7 +75,7 @@ type Dir struct {
 	cleaner      *Cleaner
 	scrubber     *scrub.Scrubber
 	topics       *topicconfig.Set[Options]
-	journal      *journal.Journal // nil without DirOptions.Journal
+	journal      *journal.Journal // nil if the Dir uses none
 	deletions    *deletions.List
 	reserve      *upkeep.Reserve // nil without DirOptions.ReserveBytes
 	serial       atomic.Int64    // the serial number of the newest partition

@@ -36,8 +36,14 @@ type DirOptions struct {
 	// directory.
 	MetadataDir string
 
-	// Journal makes the synced appends to all partitions share one fsync. That includes offset
-	// commits and transaction markers. Set it if many partitions receive small appends concurrently.
+	// AutoJournal lets partitions share one fsync through a journal, while several of them keep waiting
+	// for small syncs. That includes offset commits and transaction markers. At other times there is no
+	// journal and no extra write. AppDirOptions sets it.
+	//
+	// It has no effect in a directory that a Kafka broker could start on: one that a broker has used,
+	// or that has a meta.properties. Nor has it on a partition that is a symbolic link.
+	AutoJournal bool
+	// Journal uses the journal from the first sync until Close, under any load and in any directory.
 	// After a crash, a Kafka broker refuses the directory until OpenDir or "logtool replay" has run.
 	Journal bool
 	// JournalBytes is the maximum size of the journal on disk, from 1 KiB to 256 MiB. The partitions
@@ -295,10 +301,10 @@ func identityFits(i *Identity) error {
 }
 
 // AppDirOptions returns the settings that suit a Dir inside an application: AppOptions for
-// every topic, and maintenance that starts after a second. Entries of Topics inherit
-// nothing, so start each from AppOptions too.
+// every topic, AutoJournal, and maintenance that starts after a second. Entries of Topics
+// inherit nothing, so start each from AppOptions too.
 func AppDirOptions() DirOptions {
-	return DirOptions{Log: AppOptions(), Topics: map[string]Options{}, InitialTaskDelay: time.Second}
+	return DirOptions{Log: AppOptions(), Topics: map[string]Options{}, AutoJournal: true, InitialTaskDelay: time.Second}
 }
 
 // DirOptionsFromProperties returns base with broker settings applied: the settings for log

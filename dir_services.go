@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/journal"
+	"github.com/seglog/seglog/internal/logfiles"
 )
 
 // openLog opens the partition's log, with the partition as its dirServices.
@@ -17,7 +18,10 @@ func (p *partition) openLog(opts Options) (*Log, error) {
 	l.opened.Join(&p.dir.open, p.onLog((*Log).park), p.onLog((*Log).giveUpFiles))
 	p.dir.remote.attach(l)
 	l.live = p.dir.topics.Live(p.topic)
-	l.sync.journal = p.dir.journal.Stream(p.path, func() error { return l.syncTo(l.end.Load()) })
+	// A program that opens the target of a link would not find the journal.
+	if j := p.dir.journal; j != nil && (p.dir.opts.Journal || !logfiles.Linked(opts.FS, p.path)) {
+		l.sync.journal = j.Stream(p.path, func() error { return l.syncTo(l.end.Load()) })
+	}
 	l, err := l.open()
 	if err != nil {
 		return nil, err
@@ -133,7 +137,7 @@ func (d *Dir) removeDeleted() (some bool) {
 	return d.maintenance.removals.RemoveAllNow() || some
 }
 
-// startJournal replays a journal left by a crash, even if DirOptions.Journal is off now. If the
+// startJournal replays a journal left by a crash, even if the Dir uses none now. If the
 // replay fails for a log, it is retried when that log is opened.
 func (d *Dir) startJournal() error {
 	logs, err := journal.Replay(d.opts.FS, d.path, false)
@@ -147,8 +151,10 @@ func (d *Dir) startJournal() error {
 			}
 		}
 	}
-	if d.opts.Journal {
-		d.journal = journal.New(d.opts.FS, d.path, d.opts.JournalBytes, func(err error) { _ = d.report("journal", err) })
+	// A broker refuses a directory with a journal, also after a kill. isBrokers covers every
+	// meta.properties but that of Identity.
+	if d.opts.Journal || d.opts.AutoJournal && d.opts.Identity == nil && !d.isBrokers() {
+		d.journal = journal.New(d.opts.FS, d.path, d.opts.JournalBytes, !d.opts.Journal, func(err error) { _ = d.report("journal", err) })
 	}
 	return err
 }

@@ -91,7 +91,7 @@ func (l *Log) notifyOpened() {
 	r := &l.recovery
 	level := slog.LevelInfo
 	lost := slices.ContainsFunc(r.Cut, func(c Cut) bool { return !c.Zeros })
-	if lost || len(r.SetAside)+len(r.Damaged)+len(r.Missing) > 0 || r.Restarted || r.StateLost {
+	if lost || len(r.SetAside)+len(r.Damaged)+len(r.Missing) > 0 || r.Restarted || r.StateLost || r.JournalMissing {
 		level = slog.LevelWarn
 	}
 	attrs := []any{"clean", r.Clean, "scanned_segments", r.Scanned, "start", l.logStart(), "end", l.end.Load()}
@@ -110,6 +110,9 @@ func (l *Log) notifyOpened() {
 	}
 	if r.StateLost {
 		attrs = append(attrs, "state_lost", true)
+	}
+	if r.JournalMissing {
+		attrs = append(attrs, "journal_missing", true)
 	}
 	if len(r.SetAside) > 0 {
 		attrs = append(attrs, "set_aside", r.SetAside)
@@ -203,6 +206,10 @@ type Recovery struct {
 	// the Dir's last checkpoint. Open cannot detect the loss if a broker was the last writer, or if
 	// the lock file is missing too.
 	StateLost bool
+	// JournalMissing is true if the log was using the journal of a Dir, and that journal is not there:
+	// it was deleted, or the partition was copied or moved without it. If the power was cut before
+	// that, the log may lack its newest records.
+	JournalMissing bool
 	// Scanned counts the segments in which Open checked every batch.
 	Scanned int
 	// Cut lists the byte ranges that were cut off segment files because a crash left them incomplete.

@@ -34,6 +34,9 @@ import (
 // selects Kafka's policy for that topic. For example, retention deletes nothing from
 // __consumer_offsets-3.
 //
+// If the log is a partition of a Dir, Open finds the records that a power cut has left only in the
+// Dir's journal. It does so with Options.ReadOnly too, and then changes no file.
+//
 // ErrLocked means that another Log, a Dir or a Kafka broker has the directory open for
 // writing.
 func Open(dir string, opts Options) (*Log, error) {
@@ -75,6 +78,9 @@ func (l *Log) open() (opened *Log, err error) {
 		if l.owner == nil {
 			store := newLink(l.opts.Remote, l.opts.FS, l.files.Path, true, l.logger())
 			store.attach(l)
+		}
+		if l.opts.FS, _, err = logfiles.WithJournal(l.opts.FS, l.files.Path); err != nil {
+			return nil, err
 		}
 		return l.openAgain(false)
 	}

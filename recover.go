@@ -108,7 +108,7 @@ func (l *Log) nothingLost(end int64) {
 // addFileFindings copies the findings of l.files into the Recovery report.
 func (l *Log) addFileFindings() {
 	r, f := &l.recovery, &l.files.Findings
-	r.StateLost, r.Missing, r.Split = f.StateLost, f.Missing, f.Split
+	r.StateLost, r.JournalMissing, r.Missing, r.Split = f.StateLost, f.JournalMissing, f.Missing, f.Split
 	r.Removed, r.Swapped, r.SetAside = f.Removed, f.Swapped, f.SetAside
 }
 

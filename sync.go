@@ -21,7 +21,7 @@ import (
 type syncing struct {
 	sync.Mutex
 	group        waiting.SyncGroup
-	journal      *journal.Stream // nil without DirOptions.Journal
+	journal      *journal.Stream // nil if the log uses no journal
 	queue        *syncQueue      // nil for a standalone log
 	queued       bool            // the log is in the sync queue; guarded by the append lock
 	journalBytes atomic.Int64    // the value of appending.bytes that is durable in the journal
@@ -70,12 +70,17 @@ func (l *Log) commit(offset int64) error {
 // commitLocally is commit without asking for a shipment.
 func (l *Log) commitLocally(offset int64) error {
 	stream, bytes, end := l.sync.journal, l.append.bytes.Load(), l.end.Load()
-	switch {
-	case stream == nil:
+	if stream == nil {
 		return l.syncTo(offset)
-	case l.safeOffset() >= offset:
+	}
+	safe := l.safeOffset()
+	if safe >= offset {
 		return nil
-	case stream.Commit(&l.durable, offset, l.checkExists):
+	}
+	if stream.BeginWait(safe, bytes-l.safeBytes()) {
+		defer stream.EndWait()
+	}
+	if stream.Commit(&l.durable, offset, l.checkExists) {
 		if stream.Safe() >= end {
 			l.sync.journalBytes.Store(bytes)
 		}
@@ -88,6 +93,9 @@ func (l *Log) commitLocally(offset int64) error {
 	}
 	return err
 }
+
+// safeBytes is the value of appending.bytes that is on disk, in the journal or in the log's files.
+func (l *Log) safeBytes() int64 { return max(l.sync.durableBytes.Load(), l.sync.journalBytes.Load()) }
 
 // leaveJournalLocked fsyncs the journaled records in the log's own files and resets the journal
 // stream. It must precede a truncation, because a journal replay would otherwise undo the truncation.
@@ -296,7 +304,7 @@ func (l *Log) takeUnsyncedLocked() unsynced {
 func (l *Log) syncDue(lastOffset int64) bool {
 	o := l.settings()
 	return o.FlushMessages > 0 && lastOffset+1-l.safeOffset() >= o.FlushMessages ||
-		o.FlushBytes > 0 && l.append.bytes.Load()-max(l.sync.durableBytes.Load(), l.sync.journalBytes.Load()) >= o.FlushBytes
+		o.FlushBytes > 0 && l.append.bytes.Load()-l.safeBytes() >= o.FlushBytes
 }
 
 // flushEvery syncs in the background, at most once in each interval.

@@ -41,7 +41,7 @@ func newForRepair(dir string, fsys vfs.FS, indexInterval int) (*closedLog, error
 	files.Host = hosted.Host
 	files.SegmentOptions = func() segment.Options {
 		return segment.Options{
-			FS: fsys, AheadBytes: aheadBytes, IndexMaxBytes: logfiles.DefaultIndexBytes,
+			FS: files.FS, AheadBytes: aheadBytes, IndexMaxBytes: logfiles.DefaultIndexBytes,
 			IndexIntervalBytes: int64(cmp.Or(indexInterval, logfiles.DefaultIndexIntervalBytes)),
 		}
 	}
@@ -66,6 +66,9 @@ func (l *closedLog) lockAndList(change bool) (logfiles.Segments, error) {
 	if !change {
 		if l.Host == nil && l.LockedElsewhere() {
 			return found, &vfs.LockError{Name: filepath.Join(l.Path, layout.LockFileName)}
+		}
+		if l.FS, _, err = logfiles.WithJournal(l.FS, l.Path); err != nil { // a real run replays the journal first
+			return found, err
 		}
 		return found.WithoutBegun(l.FS, l.Path), l.ReadState()
 	}

@@ -52,7 +52,7 @@ func (v *verification) directory() error {
 	if err := v.segments(jobs); err != nil {
 		return err
 	}
-	if err := v.others(pinned.Found); err != nil {
+	if err := v.others(pinned); err != nil {
 		return err
 	}
 	if err := v.brokersStart(found.Bases[0]); err != nil {
@@ -79,7 +79,8 @@ func (v *verification) measure(jobs []*segmentCheck) error {
 }
 
 // others checks the files that are not part of a segment, and reports unexpected files.
-func (v *verification) others(found logfiles.Found) error {
+func (v *verification) others(pinned *logfiles.Pinned) error {
+	found := pinned.Found
 	dead := map[string]bool{}
 	for _, f := range found.Leftovers {
 		dead[f.Name] = true
@@ -93,9 +94,11 @@ func (v *verification) others(found logfiles.Found) error {
 		case e.Name() == layout.TiersName, e.Name() == layout.TiersSpareName, e.Name() == layout.OffloadedName, e.Name() == layout.RemoteCacheName: // see tiers
 		// Damage to these files loses no records.
 		case keyindex.IsFile(e.Name()), resume.IsFile(e.Name()), e.Name() == checkpoint.GapsName:
-		case journal.IsTag(e.Name()) && v.writer():
+		case journal.IsTag(e.Name()) && pinned.InJournal > 0:
+			err = v.fileProblem(Warning, "journal_pending", e.Name(), "the newest records are only in the journal of the log directory: run logtool replay there")
+		case journal.IsTag(e.Name()) && v.files().JournalMissing(found.Entries):
+			err = v.fileProblem(Warning, "journal_pending", e.Name(), "the newest records may be only in a journal that is not here: run logtool replay where the log came from")
 		case journal.IsTag(e.Name()):
-			err = v.fileProblem(Warning, "journal_pending", e.Name(), "the newest records may be only in the journal of the log directory: run logtool replay there")
 		case !ours && cut && e.Type().IsRegular():
 			err = v.fileProblem(Note, "set_aside", e.Name(), "data that a recovery or a repair removed from the log and saved: ignored")
 		case !ours:

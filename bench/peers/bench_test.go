@@ -135,7 +135,7 @@ func TestEveryStoreSaysHowItIsSetUp(t *testing.T) {
 }
 
 func TestARunWithAnEarlierBuildAndTheJournal(t *testing.T) {
-	f := flags{reps: 2, box: time.Millisecond, scale: 0.001, limit: time.Minute, stores: "seglog,seglog, journal,bbolt",
+	f := flags{reps: 2, box: time.Millisecond, scale: 0.001, limit: time.Minute, stores: "seglog,seglog, journal off,bbolt",
 		works: "^(sync-partitions-16|scan-1)$", dir: t.TempDir(), before: os.Args[0], near: 1.3}
 	r, err := f.run(t.Context())
 	require.NoError(t, err)
@@ -145,5 +145,5 @@ func TestARunWithAnEarlierBuildAndTheJournal(t *testing.T) {
 		count[res.Store]++
 	}
 	// bbolt keeps the log that it scans.
-	require.Equal(t, map[string]int{"floors": 2, report.Ours: 6, report.Before: 6, "seglog, journal": 2, "bbolt": 5}, count)
+	require.Equal(t, map[string]int{"floors": 2, report.Ours: 6, report.Before: 6, "seglog, journal off": 2, "bbolt": 5}, count)
 }

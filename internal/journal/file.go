@@ -3,6 +3,8 @@ package journal
 import (
 	"errors"
 	"fmt"
+	"io"
+	"io/fs"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -15,8 +17,8 @@ import (
 // maxGrowth is the maximum number of bytes that are preallocated beyond the last entry.
 const maxGrowth = 1 << 20
 
-// file is the journal file on disk. A new file is used each time the log directory is opened, so an
-// earlier file that could not be replayed is left untouched.
+// file is the journal file on disk. A new file is used each time the journal engages, so an earlier
+// file that could not be replayed is left untouched.
 type file struct {
 	fsys  vfs.FS
 	root  string
@@ -24,6 +26,7 @@ type file struct {
 
 	creating sync.Mutex
 	handle   vfs.File
+	lock     io.Closer // tells readers that the writer is running
 	size     int64
 }
 
@@ -40,14 +43,18 @@ func (f *file) create() error {
 		return err
 	}
 	path := filepath.Join(dir, fmt.Sprintf("%s%016x%s", versionPrefix, rand.Uint64(), fileSuffix))
+	lock, err := f.fsys.Lock(lockOf(path), vfs.Exclusive)
+	if err != nil {
+		return errors.Join(err, removeFiles(f.fsys, f.root, path))
+	}
 	handle, err := f.fsys.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o644)
 	if err != nil {
-		return errors.Join(err, removeFiles(f.fsys, f.root))
+		return errors.Join(err, lock.Close(), removeFiles(f.fsys, f.root, path))
 	}
 	if err := errors.Join(f.fsys.SyncDir(dir), f.fsys.SyncDir(f.root)); err != nil {
-		return errors.Join(err, handle.Close(), removeFiles(f.fsys, f.root, path))
+		return errors.Join(err, handle.Close(), lock.Close(), removeFiles(f.fsys, f.root, path))
 	}
-	f.handle = handle
+	f.handle, f.lock, f.size = handle, lock, 0
 	return nil
 }
 
@@ -78,22 +85,29 @@ func (f *file) sync() error {
 	return err
 }
 
+// close closes the file, and removes it unless keep is set. Afterwards create makes a new one.
 func (f *file) close(keep bool) error {
-	if f.handle == nil {
+	f.creating.Lock()
+	defer f.creating.Unlock()
+	handle := f.handle
+	if handle == nil {
 		return nil
 	}
-	if err := f.handle.Close(); err != nil || keep {
+	f.handle = nil
+	if err := errors.Join(handle.Close(), f.lock.Close()); err != nil || keep {
 		return err
 	}
-	return removeFiles(f.fsys, f.root, f.handle.Name())
+	return removeFiles(f.fsys, f.root, handle.Name())
 }
 
-// removeFiles removes the given journal files, and also the journal directory if no journal file
-// remains.
+// removeFiles removes the given journal files with their lock files, and also the journal directory if
+// no journal file remains.
 func removeFiles(fsys vfs.FS, root string, paths ...string) error {
 	for _, path := range paths {
-		if err := fsys.Remove(path); err != nil {
-			return err
+		for _, name := range []string{path, lockOf(path)} {
+			if err := fsys.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				return err
+			}
 		}
 	}
 	if left, err := listFiles(fsys, root); err != nil || len(left) > 0 {

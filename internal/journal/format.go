@@ -30,6 +30,9 @@ const (
 	headerSize = 24
 )
 
+// lockOf returns the path of the file that the writer of a journal file holds locked.
+func lockOf(path string) string { return strings.TrimSuffix(path, fileSuffix) + ".lock" }
+
 func appendEntry(b []byte, id uint64, position int64, data []byte) []byte {
 	start := len(b)
 	b = append(b, magic+"\x00\x00\x00\x00"...)

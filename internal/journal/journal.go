@@ -9,6 +9,8 @@
 // its name. A log fsyncs the segment and removes the tag before it truncates or replaces the segment.
 // So an entry whose tag exists is always valid, and entries never need to be ordered or erased.
 //
+// A journal that is used on demand exists only while several logs wait for syncs: see demand.go.
+//
 // The journal never fails an append. Whenever it cannot accept a write, the log fsyncs its own files.
 package journal
 
@@ -35,9 +37,11 @@ const (
 // filled, the logs that have entries in the other half are fsynced, so that the other half can be
 // reused.
 type Journal struct {
-	fsys   vfs.FS
-	file   file
-	report func(error)
+	fsys     vfs.FS
+	file     file
+	onDemand bool
+	report   func(error)
+	closing  chan struct{}
 
 	turn    waiting.SyncGroup // elects the goroutine that writes the file
 	written atomic.Int64      // the number of the last group that was synced or abandoned
@@ -45,6 +49,9 @@ type Journal struct {
 	stopped atomic.Bool
 
 	mu          sync.Mutex // never held during I/O
+	phase       phase
+	demand      demand
+	followers   map[*Stream]struct{} // on demand: the streams that may have tags
 	open, spare group
 	position    int64                // file position of the next group
 	half        int64                // the half that is being filled: 0 or 1
@@ -66,16 +73,27 @@ type group struct {
 }
 
 // New returns a journal for the log directory at root. The journal's file is created on first use and
-// holds at most `size` bytes. If an error stops the journal, the function `report` is called with
-// that error.
-func New(fsys vfs.FS, root string, size int64, report func(error)) *Journal {
-	return &Journal{
-		fsys: fsys, file: file{fsys: fsys, root: root, limit: size}, report: report,
-		open: group{number: 1}, users: map[*Stream]struct{}{},
+// holds at most `size` bytes. Unless onDemand is set, the journal is used from the first sync until
+// Close. If an error stops the journal, the function `report` is called with that error.
+func New(fsys vfs.FS, root string, size int64, onDemand bool, report func(error)) *Journal {
+	j := &Journal{
+		fsys: fsys, file: file{fsys: fsys, root: root, limit: size}, onDemand: onDemand, report: report, closing: make(chan struct{}),
+		open: group{number: 1}, users: map[*Stream]struct{}{}, followers: map[*Stream]struct{}{},
 	}
+	if !onDemand {
+		j.phase = engaged
+	}
+	return j
 }
 
 func (j *Journal) halfSize() int64 { return j.file.limit / 2 }
+
+func (j *Journal) unawaitedLimit() int {
+	if j.onDemand {
+		return onDemandBytes
+	}
+	return maxUnawaited
+}
 
 // await blocks until the group with that number is synced or abandoned.
 func (j *Journal) await(number int64) {
@@ -136,7 +154,7 @@ func (j *Journal) store(b []byte, at int64) bool {
 // placeLocked picks the file position for a group, and switches halves if needed. It never waits, so
 // a stuck log does not block the other logs.
 func (j *Journal) placeLocked(g group) (at int64, ok bool) {
-	if j.stopped.Load() {
+	if j.stopped.Load() || j.phase != engaged {
 		return 0, false
 	}
 	if j.position+int64(len(g.bytes)) > (j.half+1)*j.halfSize() {
@@ -173,6 +191,15 @@ func (j *Journal) syncEarlierLocked() {
 	})
 }
 
+// drain waits for the group that is being written, and abandons the open group. The journal must be
+// stopped or retiring, so that nothing is written afterwards.
+func (j *Journal) drain() {
+	j.mu.Lock()
+	last := j.open.number
+	j.mu.Unlock()
+	j.await(last)
+}
+
 // Close must be called after all logs are closed. It removes the journal file, unless a failed log
 // still needs the file. Closing a nil Journal does nothing.
 func (j *Journal) Close() error {
@@ -180,10 +207,8 @@ func (j *Journal) Close() error {
 		return nil
 	}
 	j.stopped.Store(true)
-	j.mu.Lock()
-	last := j.open.number
-	j.mu.Unlock()
-	j.await(last) // nobody writes after this group
+	close(j.closing)
+	j.drain()
 	j.background.Wait()
 	needed := slices.ContainsFunc(slices.AppendSeq(j.earlier, maps.Keys(j.users)), (*Stream).hasTagOnDisk)
 	return j.file.close(needed)

@@ -30,6 +30,7 @@ type Replayed struct {
 	Err       error
 
 	tags []tag
+	lost []patch // what Writes counts, if it was not restored
 }
 
 // Exists reports whether a log directory has a journal.
@@ -45,18 +46,9 @@ func Replay(fsys vfs.FS, root string, dryRun bool) ([]Replayed, error) {
 	if !Exists(fsys, root) {
 		return nil, nil
 	}
-	entries, err := fsys.ReadDir(root)
+	logs, err := taggedLogs(fsys, root)
 	if err != nil {
 		return nil, err
-	}
-	var logs []Replayed
-	for _, e := range entries {
-		if name, err := layout.ParseDir(e.Name()); err != nil || name.State != layout.Live || e.Type().IsRegular() {
-			continue
-		}
-		if log := findTags(fsys, filepath.Join(root, e.Name())); log.Err != nil || len(log.tags) > 0 {
-			logs = append(logs, log)
-		}
 	}
 	files, err := replay(fsys, root, logs, dryRun)
 	if err != nil || dryRun {
@@ -84,6 +76,20 @@ func ReplayOne(fsys vfs.FS, root, dir string) error {
 	return errors.Join(err, logs[0].Err)
 }
 
+// taggedLogs returns the partitions that have tags or cannot be listed.
+func taggedLogs(fsys vfs.FS, root string) (logs []Replayed, err error) {
+	entries, err := fsys.ReadDir(root)
+	for _, e := range entries {
+		if name, err := layout.ParseDir(e.Name()); err != nil || name.State != layout.Live || e.Type().IsRegular() {
+			continue
+		}
+		if log := findTags(fsys, filepath.Join(root, e.Name())); log.Err != nil || len(log.tags) > 0 {
+			logs = append(logs, log)
+		}
+	}
+	return logs, err
+}
+
 func findTags(fsys vfs.FS, dir string) Replayed {
 	entries, err := fsys.ReadDir(dir)
 	log := Replayed{Dir: dir, Err: err, Overtaken: err == nil}
@@ -99,6 +105,9 @@ func findTags(fsys vfs.FS, dir string) Replayed {
 func listFiles(fsys vfs.FS, root string) (paths []string, err error) {
 	dir := filepath.Join(root, layout.JournalDirName)
 	entries, err := fsys.ReadDir(dir)
+	if errors.Is(err, fs.ErrNotExist) { // a running writer has retired the journal
+		return nil, nil
+	}
 	for _, e := range entries {
 		if name := e.Name(); strings.HasPrefix(name, "v") && strings.HasSuffix(name, fileSuffix) {
 			paths = append(paths, filepath.Join(dir, name))
@@ -107,16 +116,31 @@ func listFiles(fsys vfs.FS, root string) (paths []string, err error) {
 	return paths, err
 }
 
-// replay applies the journal files one at a time, and returns their paths.
+// replay applies all journal files, removes the tags, and returns the paths of the files.
 func replay(fsys vfs.FS, root string, logs []Replayed, dryRun bool) ([]string, error) {
 	files, err := listFiles(fsys, root)
+	if err == nil {
+		err = apply(fsys, files, logs, dryRun)
+	}
 	if err != nil {
 		return nil, err
 	}
+	for i := range logs {
+		if log := &logs[i]; log.Err == nil && !dryRun {
+			log.Err = removeTags(fsys, log.Dir, log.tags)
+		}
+	}
+	return files, nil
+}
+
+// apply restores the entries of the journal files, one file at a time.
+func apply(fsys vfs.FS, files []string, logs []Replayed, dryRun bool) error {
 	for _, path := range files {
 		found, err := readEntries(fsys, path, logs)
-		if err != nil {
-			return nil, fmt.Errorf("replay the journal: %w", err)
+		if errors.Is(err, fs.ErrNotExist) { // a running writer has replayed or retired the file
+			continue
+		} else if err != nil {
+			return fmt.Errorf("replay the journal: %w", err)
 		}
 		for i := range logs {
 			log := &logs[i]
@@ -127,12 +151,7 @@ func replay(fsys vfs.FS, root string, logs []Replayed, dryRun bool) ([]string, e
 			}
 		}
 	}
-	for i := range logs {
-		if log := &logs[i]; log.Err == nil && !dryRun {
-			log.Err = removeTags(fsys, log.Dir, log.tags)
-		}
-	}
-	return files, nil
+	return nil
 }
 
 func readEntries(fsys vfs.FS, path string, logs []Replayed) (map[uint64][]entry, error) {
@@ -169,14 +188,18 @@ func (r *Replayed) restore(fsys vfs.FS, t tag, entries []entry, countOnly bool) 
 	defer func() { err = errors.Join(err, f.Close()) }()
 	slices.SortFunc(entries, func(a, b entry) int { return cmp.Compare(a.position, b.position) })
 	present, end, stranded := make([]byte, maxUnawaited), entries[0].position, false
+	var lost []entry
 	for _, e := range entries {
 		stranded = stranded || e.position > end && nothingAt(f, end)
-		end = e.position + int64(len(e.data))
+		end = e.end()
 		// An entry whose bytes cannot be read from the segment counts as lost.
 		if n, _ := vfs.ReadFull(f, present[:len(e.data)], e.position); !bytes.Equal(present[:n], e.data) {
 			r.Writes, r.Bytes = r.Writes+1, r.Bytes+int64(len(e.data))
 			if stranded {
 				r.Stranded++
+			}
+			if countOnly {
+				lost = append(lost, entry{e.position, bytes.Clone(e.data)}) // a copy, so that the file's content is freed
 			}
 		}
 		if countOnly {
@@ -185,6 +208,9 @@ func (r *Replayed) restore(fsys vfs.FS, t tag, entries []entry, countOnly bool) 
 		if _, err := vfs.WriteFull(f, e.data, e.position); err != nil {
 			return err
 		}
+	}
+	if len(lost) > 0 {
+		r.lost = append(r.lost, patch{t, lost})
 	}
 	if countOnly {
 		return nil

@@ -42,6 +42,7 @@ type Stream struct {
 	voided    int64 // counts abandoned runs
 	unawaited int
 	skipNext  bool
+	demand    streamDemand
 }
 
 // Stream returns a new Stream for the log in dir, or nil if j is nil. The function syncLog must fsync
@@ -50,7 +51,7 @@ func (j *Journal) Stream(dir string, syncLog func() error) *Stream {
 	if j == nil {
 		return nil
 	}
-	return &Stream{journal: j, dir: dir, syncLog: syncLog, to: noRun}
+	return &Stream{journal: j, dir: dir, syncLog: syncLog, to: noRun, demand: streamDemand{countedAt: -1}}
 }
 
 // Write describes bytes that a log has written to a segment.
@@ -70,7 +71,10 @@ func (s *Stream) Add(w Write) {
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if s.skipNext || len(w.Bytes) > maxUnawaited-s.unawaited {
+	if s.current.Load() != t { // no entry may follow the drain of a retiring journal
+		return
+	}
+	if s.skipNext || len(w.Bytes) > j.unawaitedLimit()-s.unawaited {
 		s.skipNext = false
 		return
 	}
@@ -150,9 +154,9 @@ func (s *Stream) voidLocked() {
 	s.voided++
 }
 
-// Follow creates a tag for a segment, so that Add copies its writes from now on. On failure the log
-// continues to fsync its own files. The function checkPath must return an error if the log's
-// directory was moved. s must not be nil.
+// Follow creates a tag for a segment, so that Add copies its writes from now on. On failure, and while
+// the journal is not engaged, the log continues to fsync its own files. The function checkPath must
+// return an error if the log's directory was moved. s must not be nil.
 func (s *Stream) Follow(segment int64, checkPath func() error) {
 	follows := func() bool { t := s.current.Load(); return t != nil && t.segment == segment }
 	if follows() || s.journal.stopped.Load() || !s.files.TryLock() {
@@ -160,7 +164,7 @@ func (s *Stream) Follow(segment int64, checkPath func() error) {
 	}
 	defer s.files.Unlock()
 	fsys := s.journal.fsys
-	if s.closed || follows() || checkPath() != nil || s.journal.file.create() != nil {
+	if s.closed || follows() || !s.enlist() || checkPath() != nil || s.journal.file.create() != nil {
 		return
 	}
 	if _, err := fsys.Stat(filepath.Join(s.dir, layout.UntouchedName)); err != nil {
@@ -173,6 +177,18 @@ func (s *Stream) Follow(segment int64, checkPath func() error) {
 	}
 	s.tags = append(s.tags, t)
 	s.current.Store(&t)
+}
+
+// enlist reports whether the journal is engaged. If so, it cannot be retired without s. The caller holds
+// s.files.
+func (s *Stream) enlist() bool {
+	j := s.journal
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if j.phase == engaged && j.onDemand {
+		j.followers[s] = struct{}{}
+	}
+	return j.phase == engaged
 }
 
 // Tagged reports whether a replay could write to the log.
@@ -201,6 +217,11 @@ func (s *Stream) Release(below int64) error {
 		return err
 	}
 	s.tags = slices.DeleteFunc(s.tags, func(t tag) bool { return t.segment < below })
+	if s.closed && len(s.tags) == 0 { // the journal must not keep a closed log in memory
+		s.journal.mu.Lock()
+		defer s.journal.mu.Unlock()
+		delete(s.journal.followers, s)
+	}
 	return nil
 }
 

@@ -134,6 +134,30 @@ func (d *Dir) lockAndReplay() error {
 	return err
 }
 
+// WithJournal returns the file system through which to read the log in dir without a replay, and the
+// number of appends that only a journal has. See journal.View.
+func WithJournal(fsys vfs.FS, dir string) (vfs.FS, int64, error) {
+	if p, ok := fsys.(*Pinned); ok && p.isLog(dir) {
+		return p, p.InJournal, nil
+	}
+	if abs, err := vfs.Abs(fsys, dir); err == nil { // "." has no parent in its name
+		dir = abs
+	}
+	return journal.View(fsys, logDirectories(fsys, dir), dir)
+}
+
+// JournalMissing reports whether the log has a tag, but its log directory has no journal. Such a log was
+// copied or moved away from its journal, and may lack the newest records. The entries are those of
+// the log's directory.
+func (d *Dir) JournalMissing(entries []fs.DirEntry) bool {
+	i := slices.IndexFunc(entries, func(e fs.DirEntry) bool { return journal.IsTag(e.Name()) })
+	if i < 0 || slices.ContainsFunc(logDirectories(d.FS, d.Path), func(root string) bool { return journal.Exists(d.FS, root) }) {
+		return false
+	}
+	still, _ := d.has(entries[i].Name()) // a writer that retires its journal removes the tags first
+	return still
+}
+
 // journalRoots returns the log directories whose journal may have records of this log.
 func (d *Dir) journalRoots() []string {
 	if d.Host != nil {
@@ -176,7 +200,7 @@ func (d *Dir) lockOwn() error {
 			return err
 		}
 		home, err := d.FS.Stat(d.Path)
-		if d.dirInfo = home; err != nil || !linked(d.FS, d.Path) {
+		if d.dirInfo = home; err != nil || !Linked(d.FS, d.Path) {
 			return err
 		}
 		// The Dir's lock does not exclude a process that opens the symlink's target directly.

@@ -95,7 +95,7 @@ type Host interface {
 // Findings records the problems that opening the log found in its files, and the repairs that it
 // made. The fields have the same meaning as in seglog.Recovery.
 type Findings struct {
-	StateLost                  bool
+	StateLost, JournalMissing  bool
 	Missing                    []segment.OffsetRange
 	Split                      []int64
 	Removed, Swapped, SetAside []string

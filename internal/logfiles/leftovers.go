@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/journal"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/segment"
@@ -256,6 +257,7 @@ func (d *Dir) RemoveFiles(files []layout.File, meant func(layout.File) bool) err
 			return err
 		}
 		d.Findings.Removed = append(d.Findings.Removed, f.Name)
+		d.Findings.JournalMissing = d.Findings.JournalMissing || journal.IsTag(f.Name) // a replay leaves no tag
 	}
 	if len(d.Findings.Removed) == removed {
 		return nil

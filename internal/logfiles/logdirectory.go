@@ -10,9 +10,10 @@ import (
 )
 
 // IsLogDirectory reports whether path is a log directory, the parent of partition directories. Kafka
-// at startup and OpenDir both create the files that IsLogDirectory checks for.
+// at startup and OpenDir both create the files that IsLogDirectory checks for. A journal counts too, so
+// that the loss of those files does not hide it.
 func IsLogDirectory(fsys vfs.FS, path string) bool {
-	for _, name := range []string{layout.MetaPropertiesName, layout.RecoveryPointName} {
+	for _, name := range []string{layout.MetaPropertiesName, layout.RecoveryPointName, layout.JournalDirName} {
 		if _, err := fsys.Stat(filepath.Join(path, name)); err == nil {
 			return true
 		}
@@ -30,8 +31,8 @@ func Located(fsys vfs.FS, dir string) string {
 	return dir
 }
 
-// linked reports whether dir itself, not just an ancestor, is a symlink.
-func linked(fsys vfs.FS, dir string) bool {
+// Linked reports whether dir itself, not just an ancestor, is a symlink.
+func Linked(fsys vfs.FS, dir string) bool {
 	parent, name := filepath.Split(dir)
 	return vfs.Resolve(fsys, dir) != filepath.Join(vfs.Resolve(fsys, filepath.Clean(parent)), name)
 }

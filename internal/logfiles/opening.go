@@ -44,6 +44,7 @@ func (d *Dir) surveyReadOnly(known []int64) (Segments, error) {
 		}
 		d.State.LogStartOffset = max(d.State.LogStartOffset, later.State.LogStartOffset)
 	}
+	d.Findings.JournalMissing = d.JournalMissing(found.Entries)
 	_, err = d.findMissing(&found.Segments)
 	return found.Segments, err
 }

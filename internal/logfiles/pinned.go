@@ -19,6 +19,9 @@ import (
 type Pinned struct {
 	vfs.FS
 	Found
+	// InJournal counts the appends that only a journal has. The segments are presented with them.
+	InJournal int64
+
 	dir      *Dir
 	dirInfo  fs.FileInfo
 	resolved string
@@ -40,7 +43,11 @@ var errNotHeld = errors.New("a writer replaced the segment, and the limit of ope
 // [from, to). It uses at most half of the process's file descriptor limit. If a writer replaces a
 // segment that is not held open, opening that segment fails.
 func Pin(fsys vfs.FS, path string, from, to int64) (_ *Pinned, err error) {
-	p := &Pinned{FS: fsys, dir: New(fsys, path, true), pins: map[int64]*pin{}, free: vfs.FileLimit() / 2}
+	fsys, inJournal, err := WithJournal(fsys, path)
+	if err != nil {
+		return nil, err
+	}
+	p := &Pinned{FS: fsys, InJournal: inJournal, dir: New(fsys, path, true), pins: map[int64]*pin{}, free: vfs.FileLimit() / 2}
 	if p.dirInfo, err = fsys.Stat(path); err != nil {
 		return nil, err
 	}

@@ -58,7 +58,27 @@ func (l heldLock) Named() (bool, error) {
 
 // SameFile reports whether two results of Stat describe the same file or directory. It always reports
 // true for a file system without file identities, such as an in-memory file system.
-func SameFile(a, b fs.FileInfo) bool { return os.SameFile(a, b) || !isReal(a) }
+func SameFile(a, b fs.FileInfo) bool {
+	a, b = original(a), original(b)
+	return os.SameFile(a, b) || !isReal(a)
+}
+
+// Resized returns info with another size. For SameFile it still describes the same file.
+func Resized(info fs.FileInfo, size int64) fs.FileInfo { return resized{original(info), size} }
+
+type resized struct {
+	fs.FileInfo
+	size int64
+}
+
+func (r resized) Size() int64 { return r.size }
+
+func original(info fs.FileInfo) fs.FileInfo {
+	if r, ok := info.(resized); ok {
+		return r.FileInfo
+	}
+	return info
+}
 
 // isReal reports whether info comes from the operating system.
 func isReal(info fs.FileInfo) bool { return os.SameFile(info, info) }

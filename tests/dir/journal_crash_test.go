@@ -47,8 +47,11 @@ func (d *dirDriver) runJournaled(disk *logtest.Disk) {
 	d.note(dir.Close())
 }
 
-// requireReplayed returns how many appends only the journal had.
+// requireReplayed returns how many appends only the journal had. A reader must find them before the replay.
 func requireReplayed(t testing.TB, disk *logtest.Disk, told map[string]claim, what string) (restored int64) {
+	if journal.Exists(disk.FS(), "logs") {
+		requireDirReadable(t, disk, told, what+", before the replay")
+	}
 	logs, err := journal.Replay(disk.FS(), "logs", false)
 	require.NoError(t, err, what)
 	for _, l := range logs {
@@ -62,6 +65,10 @@ func requireReplayed(t testing.TB, disk *logtest.Disk, told map[string]claim, wh
 
 func TestAJournalSurvivesAPowerCutAtEveryOperation(t *testing.T) {
 	t.Parallel()
+	requireEveryPowerCutSurvived(t, (*dirDriver).runJournaled)
+}
+
+func requireEveryPowerCutSurvived(t *testing.T, run func(*dirDriver, *logtest.Disk)) {
 	disk, d := logtest.NewDisk(logtest.DiskOptions{}), newJournalDriver(t)
 	type crash struct {
 		disk *logtest.Disk
@@ -74,7 +81,7 @@ func TestAJournalSurvivesAPowerCutAtEveryOperation(t *testing.T) {
 		defer d.claims.Unlock()
 		crashes = append(crashes, crash{disk.Kill(), (&claims{partitions: d.claims.partitions}).copy(), op})
 	})
-	d.runJournaled(disk)
+	run(d, disk)
 	disk.OnOp(nil)
 	require.Empty(t, d.errs)
 	var states, restored int64
@@ -94,13 +101,17 @@ func TestAJournalSurvivesAPowerCutAtEveryOperation(t *testing.T) {
 
 func TestNoFailureCostsAJournalWhatItHolds(t *testing.T) {
 	t.Parallel()
+	requireEveryFailureSurvived(t, (*dirDriver).runJournaled)
+}
+
+func requireEveryFailureSurvived(t *testing.T, run func(*dirDriver, *logtest.Disk)) {
 	n := 0
-	for disk := range logtest.Faults(logtest.NewDisk(logtest.DiskOptions{}), newJournalDriver(t).runJournaled) {
+	for disk := range logtest.Faults(logtest.NewDisk(logtest.DiskOptions{}), func(disk *logtest.Disk) { run(newJournalDriver(t), disk) }) {
 		if n++; n%*testkit.FaultsEvery != 0 {
 			continue
 		}
 		d := newJournalDriver(t)
-		d.runJournaled(disk)
+		run(d, disk)
 		require.Zero(t, disk.Open()+disk.Mapped()+disk.Locked(), "%s: something is left open", disk)
 		for state := range disk.States(2, uint64(n)) {
 			requireReplayed(t, state, d.claims.copy(), fmt.Sprintf("after %s (%v), %s", disk, errors.Join(d.errs...), state))

@@ -15,7 +15,7 @@ import (
 // All are the stores, seglog first.
 func All() []work.Spec {
 	return []work.Spec{
-		seglogSpec, seglogCallsSpec, seglogJournalSpec,
+		seglogSpec, seglogCallsSpec, seglogJournalOffSpec,
 		tidwallSpec, tidwallHeapSpec, raftWALSpec, bboltSpec, pebbleSpec, badgerSpec, etcdSpec, natsSpec,
 		kafkaSpec,
 	}

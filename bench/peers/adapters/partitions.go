@@ -13,15 +13,21 @@ import (
 	"github.com/seglog/seglog/bench/peers/work"
 )
 
-var seglogJournalSpec = work.Spec{
-	Name: "seglog, journal", Of: "seglog", Only: []string{"sync-partitions", "commit"},
-	How: "as seglog, with DirOptions.Journal: all partitions share one sync",
+var seglogJournalOffSpec = work.Spec{
+	Name: "seglog, journal off", Of: "seglog", Only: []string{"sync-partitions", "commit"},
+	How: "as seglog, without DirOptions.AutoJournal: each partition syncs its own files",
 	OpenOffsets: func(dir string, _ int) (work.OffsetStore, error) {
-		return openSeglogOffsets(dir, seglog.DirOptions{Journal: true})
+		return openSeglogOffsets(dir, withoutJournal())
 	},
 	OpenPartitions: func(dir string, partitions, _ int) (work.PartitionStore, error) {
-		return openSeglogPartitions(dir, partitions, seglog.DirOptions{Journal: true})
+		return openSeglogPartitions(dir, partitions, withoutJournal())
 	},
+}
+
+func withoutJournal() seglog.DirOptions {
+	opts := seglog.AppDirOptions()
+	opts.AutoJournal = false
+	return opts
 }
 
 // seglogPartitions is one topic of a Dir.

@@ -15,13 +15,15 @@ import (
 var seglogSpec = work.Spec{
 	Name: "seglog", Segments: true,
 	How: "default options: segments of 1 GiB (64 MiB in the logs that are made to be read and cut, of which half is dropped), " +
-		"checksums on; SyncNever where nothing waits for the disk, SyncAlways where it does",
-	Open:        func(dir string, o work.Options) (work.Log, error) { return openSeglog(dir, o, seglog.Options{}) },
-	OpenZstd:    openSeglogZstd,
-	OpenKeys:    func(dir string) (work.KeyStore, error) { return openSeglogKeys(dir, seglog.Options{}) },
-	OpenOffsets: func(dir string, _ int) (work.OffsetStore, error) { return openSeglogOffsets(dir, seglog.DirOptions{}) },
+		"checksums on; SyncNever where nothing waits for the disk, SyncAlways where it does; a Dir has AppDirOptions",
+	Open:     func(dir string, o work.Options) (work.Log, error) { return openSeglog(dir, o, seglog.Options{}) },
+	OpenZstd: openSeglogZstd,
+	OpenKeys: func(dir string) (work.KeyStore, error) { return openSeglogKeys(dir, seglog.Options{}) },
+	OpenOffsets: func(dir string, _ int) (work.OffsetStore, error) {
+		return openSeglogOffsets(dir, seglog.AppDirOptions())
+	},
 	OpenPartitions: func(dir string, partitions, _ int) (work.PartitionStore, error) {
-		return openSeglogPartitions(dir, partitions, seglog.DirOptions{})
+		return openSeglogPartitions(dir, partitions, seglog.AppDirOptions())
 	},
 }
 

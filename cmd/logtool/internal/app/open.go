@@ -7,8 +7,10 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/journal"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/logfiles"
 	"github.com/seglog/seglog/internal/vfs"
@@ -34,7 +36,7 @@ func (a *App) openLog(dir string, opts seglog.Options) (*seglog.Log, error) {
 	if !info.IsDir() {
 		return nil, Hint(fmt.Errorf("%s is a file, not the directory of a log", dir), "logtool dump "+dir)
 	}
-	a.WarnIfJournalPending(filepath.Join(dir, ".."))
+	a.WarnOfJournal(dir)
 	a.CheckRemote(dir)
 	log, err := seglog.Open(dir, opts)
 	if errors.Is(err, seglog.ErrNotALog) {
@@ -58,22 +60,28 @@ func (a *App) Pin(dir string) (release func()) {
 	}
 	before := a.FS
 	a.FS = pinned
+	a.WarnOfJournal(dir)
 	return func() {
 		a.FS = before
 		pinned.Close()
 	}
 }
 
-// WarnIfJournalPending warns if a stopped writer left a journal in dir. Read-only commands do not
-// replay it.
-func (a *App) WarnIfJournalPending(dir string) {
-	if _, err := a.FS.Stat(filepath.Join(dir, layout.JournalDirName)); err != nil {
+// WarnOfJournal warns if the segment files in dir may lack records, because those are only in a journal.
+// Read-only commands show such records if they are given a directory and the journal is there.
+func (a *App) WarnOfJournal(dir string) {
+	entries, _ := a.FS.ReadDir(dir) // the command reports errors itself
+	if !slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return journal.IsTag(e.Name()) }) {
 		return
 	}
-	if running, _ := vfs.LockHeld(a.FS, filepath.Join(dir, layout.LockFileName)); !running {
-		a.Warnf("the newest records may be only in the journal: run logtool replay %s", dir)
+	if _, appends, _ := logfiles.WithJournal(a.FS, dir); appends > 0 {
+		a.WarnOnce("the segment files are incomplete, the newest records are only in the journal: run logtool replay %s", filepath.Join(dir, ".."))
+	} else if abs, err := vfs.Abs(a.FS, dir); err == nil && logfiles.New(a.FS, abs, true).JournalMissing(entries) {
+		a.WarnOnce(journalMissing, dir)
 	}
 }
+
+const journalMissing = "%s: the journal that it was using is not here: after a power cut, the newest records may be missing"
 
 // OpenToWrite opens the log in dir for writing and reports on stderr what recovery did. It fails if
 // recovery would truncate valid batches, unless opts allow that.
@@ -130,6 +138,9 @@ func (a *App) ReportRecovery(dir string, log *seglog.Log) error {
 	}
 	if r.StateLost {
 		a.Warnf("%s: the state file is lost: records that were deleted from the start of the log may reappear", dir)
+	}
+	if r.JournalMissing {
+		a.Warnf(journalMissing, dir)
 	}
 	if r.Restarted {
 		a.Warnf("%s: all segments are missing: the log continues at offset %d", dir, s.End)

@@ -36,11 +36,21 @@ func TestReplayPutsBackWhatAPowerCutTook(t *testing.T) {
 		}
 	}
 	orders := filepath.Join(cut, "orders-0")
+	requireAKillNeedsNoReplay(t, cut)
 	require.NoError(t, os.Truncate(testkit.SegmentFile(orders, 0, ".log"), synced))
 	requireAHoleIsNamed(t, cut)
 	want(0, "run logtool replay first", "verify", cut)
-	want(0, "logtool replay", "cat", orders)
-	want(0, "logtool replay", "ls", cut)
+	for _, args := range [][]string{{"cat", orders}, {"dump", orders}, {"stat", orders}, {"ls", orders}, {"ls", cut}, {"dump", testkit.SegmentFile(orders, 0, ".log")}} {
+		want(0, "the segment files are incomplete, the newest records are only in the journal: run logtool replay "+cut, args...)
+	}
+	want(0, `"offset":3`, "cat", orders, "-o", "json")
+	want(0, `"base_offset":3`, "dump", orders, "-o", "json")
+	want(0, `"offset":3`, "lookup", orders, "--offset", "3", "-o", "json")
+	want(1, "logtool replay", "backup", cut, "file://"+filepath.ToSlash(t.TempDir()))
+	alone := filepath.Join(t.TempDir(), "orders-0")
+	require.NoError(t, os.CopyFS(alone, os.DirFS(orders)))
+	want(0, "the newest records may be missing", "cat", alone)
+	want(0, "a journal that is not here", "verify", alone)
 	want(0, "logtool replay", "verify", orders)
 	want(1, "not a log directory", "replay", orders)
 	want(0, "would restore 3 appends", "replay", cut, "--dry-run")
@@ -48,6 +58,16 @@ func TestReplayPutsBackWhatAPowerCutTook(t *testing.T) {
 	want(0, `"partition":"orders-0","appends":3`, "replay", cut, "-o", "json")
 	want(0, "there is no journal", "replay", cut)
 	require.Len(t, testkit.ReadAll(t, testkit.OpenLog(t, orders, seglog.Options{ReadOnly: true}), 0), 4)
+}
+
+// requireAKillNeedsNoReplay uses a directory whose segments have all that its journal has.
+func requireAKillNeedsNoReplay(t *testing.T, dir string) {
+	orders := filepath.Join(dir, "orders-0")
+	for _, args := range [][]string{{"verify", dir}, {"verify", orders}, {"cat", orders}, {"ls", dir}, {"backup", dir, "file://" + filepath.ToSlash(t.TempDir())}} {
+		got := run(t, args...)
+		require.Zero(t, got.status, "%v", got)
+		require.NotContains(t, got.stdout+got.stderr, "journal", args)
+	}
 }
 
 // requireAHoleIsNamed damages the second of three entries in a copy of the journal.

@@ -12,6 +12,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/brokermeta"
 	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/journal"
 	"github.com/seglog/seglog/internal/layout"
 )
 
@@ -26,7 +27,9 @@ func (c *check) subdirectory(name string) {
 	case name == layout.JournalDirName && !c.Running && c.Broker:
 		c.stops("journal_pending", name, "logtool replay "+c.word("."), journalPending)
 	case name == layout.JournalDirName && !c.Running:
-		c.add(seglog.Warning, "journal_pending", name, "logtool replay "+c.word("."), journalPending)
+		if lacking, err := journal.Lacking(c.fsys, c.Path); lacking > 0 || err != nil {
+			c.add(seglog.Warning, "journal_pending", name, "logtool replay "+c.word("."), journalPending)
+		}
 	case layout.ReservedDir(name):
 	case err != nil && c.Broker:
 		c.stops("foreign_directory", name, c.moveOut(name), "this directory is not named TOPIC-NUMBER")

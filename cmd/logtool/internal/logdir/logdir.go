@@ -96,7 +96,6 @@ func (d *Dir) Target(p layout.Dir) Target {
 // It disables mmap, because a scan would keep every page resident.
 func (d *Dir) Open() (err error) {
 	if d.Logs == nil {
-		d.App.WarnIfJournalPending(d.Path)
 		opts := seglog.DirOptions{ReadOnly: true, LookupBytes: -1, MetadataDir: d.MetadataDir(), Log: d.App.Broker.Defaults, Remote: d.App.ReadRemote(d.Path)}
 		if d.server = d.readServerDefaults(); d.server != nil {
 			opts.Log = d.server.topics
@@ -116,6 +115,7 @@ func OpenTarget(a *app.App, t Target) (*seglog.Log, error) {
 		return nil, err
 	}
 	a.Verbosef("opening %s read-only", t.Path)
+	a.WarnOfJournal(t.Path)
 	a.CheckRemote(t.Path)
 	return t.Home.Logs.Partition(t.Topic, t.Partition)
 }

@@ -140,6 +140,8 @@ func (t dumped) read(a *app.App, dump func(files []string) error) error {
 	if t.isDir {
 		flatten = a.Flatten
 		defer a.Pin(t.path)()
+	} else {
+		a.WarnOfJournal(filepath.Dir(t.path))
 	}
 	release, err := flatten(t.path)
 	defer release()

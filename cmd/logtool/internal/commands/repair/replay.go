@@ -21,11 +21,12 @@ func newReplayCommand(a *app.App) *cobra.Command {
 		Use:   "replay LOG_DIR",
 		Short: "restore records from the journal after a crash",
 		Long: `Restore the records that exist only in the journal to their partitions, and remove the
-journal. A log directory has a journal after a crash with "logtool serve --journal" or
-DirOptions.Journal.
+journal. A log directory has a journal after a crash that came while its partitions shared
+their syncs.
 
-seglog does this automatically when it opens the directory for writing. Run it before you
-start a Kafka broker on the directory or copy a partition. It is safe to interrupt and repeat.`,
+seglog does this automatically when it opens the directory for writing, and its readers find
+the records without it. Run it before you start a Kafka broker on the directory or copy a
+partition. It is safe to interrupt and repeat.`,
 		Example:           "  logtool replay /var/lib/seglog --dry-run\n  logtool replay /var/lib/seglog",
 		GroupID:           app.GroupCheck,
 		Args:              app.OneArg("LOG_DIR"),

@@ -222,3 +222,12 @@ func TestARefusalNamesItsCauseAndNoSecret(t *testing.T) {
 	w.accepted(t)
 	require.Contains(t, w.printed(t, w.blameLogDirs(fs.ErrPermission)), "a volume at KAFKA_LOG_DIRS")
 }
+
+func TestTheJournalEngagesByItselfUnlessItsFlagIsGiven(t *testing.T) {
+	for _, c := range []struct{ given, value, auto bool }{{auto: true}, {given: true}, {given: true, value: true}} {
+		w := environment()
+		w.journalGiven, w.journal = c.given, c.value
+		dir := w.accepted(t).Dir
+		require.Equal(t, [2]bool{c.auto, c.value}, [2]bool{dir.AutoJournal, dir.Journal}, "%+v", c)
+	}
+}

@@ -35,7 +35,7 @@ type serve struct {
 	listen, advertise, set []string
 	config                 string
 	sync, logFormat        *app.EnumFlag
-	journal                bool
+	journal, journalGiven  bool
 	network, unencrypted   bool
 	users                  string
 	tls                    server.TLSFiles
@@ -107,7 +107,7 @@ The server logs to stderr. -v logs every request.`,
 	app.AddEnumFlag(cmd, flags, s.sync, "sync", "", "whether acks=all waits for fsync, and for --remote")
 	s.remote.add(cmd)
 	s.forward.add(cmd)
-	flags.BoolVar(&s.journal, "journal", false, "let all partitions share one fsync")
+	flags.BoolVar(&s.journal, "journal", false, "share fsyncs always, or with =false never (default: under load)")
 	flags.Var(&s.memory, "memory", "fit the server into this much memory (default: the container's limit)")
 	flags.Var(&s.reserve, "disk-reserve", "space for settings and groups on a full disk (default 32MiB)")
 	flags.BoolVar(&s.network, networkFlag, false, "allow non-loopback listeners without authentication")
@@ -152,6 +152,7 @@ func (s *serve) run(cmd *cobra.Command, args []string) (err error) {
 			return err
 		}
 	}
+	s.journalGiven = cmd.Flags().Changed("journal")
 	config, err := s.configure(args)
 	if err != nil {
 		return err

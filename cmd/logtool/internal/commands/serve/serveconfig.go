@@ -58,7 +58,7 @@ func (s *serve) configure(args []string) (server.Config, error) {
 	if len(args) > 0 {
 		config.Path = args[0]
 	}
-	config.Dir.Served = true
+	config.Dir.Served, config.Dir.AutoJournal = true, !s.journalGiven
 	if config.Dir.Journal = s.journal; s.sync.Value == "never" {
 		if s.journal {
 			return config, app.UsageErrorf("--journal cannot be combined with --sync never: it only speeds up fsync")

@@ -1,0 +1,185 @@
+package journal
+
+import (
+	"errors"
+	"maps"
+	"math"
+	"slices"
+	"time"
+)
+
+// This file decides when a journal that is used on demand engages, and when it is retired.
+
+const (
+	// period is the time over which shared waits are counted. A wait for a sync is shared if at least
+	// `several` logs wait then.
+	period  = time.Second
+	several = 3
+	// Engaging and retiring cost each log about three syncs, so a journal engages only after this many
+	// shared waits in one period. The first wait of each log in the period does not count, because a
+	// single round over many partitions would not repay the cost.
+	engageAt = 32
+	// retireBelow is the number of shared waits that a period needs to keep the journal.
+	retireBelow = 8
+	// onDemandBytes replaces maxUnawaited. At about this size, writing twice costs as much time as
+	// the shared sync saves, and a journal that nobody asked for must not make appends slower.
+	onDemandBytes = 32 << 10
+)
+
+// A phase says whether a journal accepts entries.
+type phase int
+
+const (
+	idle phase = iota
+	engaged
+	retiring
+)
+
+// demand measures how much the logs would gain from a shared sync. Journal.mu guards it.
+type demand struct {
+	waiting  int       // the number of logs that wait for a sync now
+	since    time.Time // the start of the period
+	shared   int       // the shared waits of the period
+	watching bool      // the goroutine that retires the journal is running
+}
+
+// streamDemand is the share of one log in demand. Journal.mu guards it.
+type streamDemand struct {
+	waiters   int
+	countedIn time.Time // the period of the last shared wait
+	countedAt int64     // the durable offset at that wait
+}
+
+// BeginWait notes that a caller waits for `bytes` bytes after the offset `durable` to be synced. If it
+// returns true, the caller must call EndWait afterwards. s must not be nil.
+func (s *Stream) BeginWait(durable, bytes int64) bool {
+	j := s.journal
+	if !j.onDemand || bytes > onDemandBytes {
+		return false
+	}
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if s.demand.waiters++; s.demand.waiters == 1 {
+		j.demand.waiting++
+	}
+	// Callers that share one sync of their log count once.
+	if j.demand.waiting >= several && s.demand.countedAt != durable {
+		s.demand.countedAt = durable
+		j.countLocked(s)
+	}
+	return true
+}
+
+// EndWait ends what BeginWait began.
+func (s *Stream) EndWait() {
+	s.journal.mu.Lock()
+	defer s.journal.mu.Unlock()
+	if s.demand.waiters--; s.demand.waiters == 0 {
+		s.journal.demand.waiting--
+	}
+}
+
+// countLocked counts a shared wait, and engages the journal if there have been enough.
+func (j *Journal) countLocked(s *Stream) {
+	d := &j.demand
+	if j.phase != idle {
+		d.shared++
+		return
+	}
+	if now := time.Now(); now.Sub(d.since) > period {
+		d.since, d.shared = now, 0
+	}
+	if !s.demand.countedIn.Equal(d.since) {
+		s.demand.countedIn = d.since
+		return
+	}
+	if d.shared++; d.shared < engageAt || j.stopped.Load() {
+		return
+	}
+	j.phase = engaged
+	if !d.watching {
+		d.watching = true
+		j.background.Go(j.watch)
+	}
+}
+
+// watch retires the journal after a period with little demand. If a log cannot leave the journal,
+// watch tries again after each period.
+func (j *Journal) watch() {
+	for {
+		select {
+		case <-j.closing:
+			return
+		case <-time.After(period):
+		}
+		j.mu.Lock()
+		wanted := j.phase == engaged && j.demand.shared >= retireBelow && !j.stopped.Load()
+		if j.demand.shared = 0; !wanted {
+			j.phase = retiring
+		}
+		j.mu.Unlock()
+		if wanted {
+			continue
+		}
+		retired := j.retire()
+		j.mu.Lock()
+		j.phase, j.demand.since, j.demand.watching = idle, time.Time{}, !retired
+		j.mu.Unlock()
+		if retired {
+			return
+		}
+	}
+}
+
+// retire syncs the logs, and removes their tags and then the file. It reports whether nothing is
+// left. Appends continue meanwhile, and sync their own logs. The phase must be retiring, in which no
+// stream gets a tag and no group is written.
+func (j *Journal) retire() bool {
+	j.mu.Lock()
+	streams := slices.Collect(maps.Keys(j.followers))
+	j.mu.Unlock()
+	for _, s := range streams {
+		s.unfollow()
+	}
+	j.drain()
+	streams = slices.DeleteFunc(streams, (*Stream).leave)
+
+	j.mu.Lock()
+	clear(j.followers)
+	for _, s := range streams {
+		j.followers[s] = struct{}{}
+	}
+	if len(streams) == 0 {
+		clear(j.users)
+		j.earlier, j.position, j.half = nil, 0, 0
+		j.open.bytes, j.spare = nil, group{} // up to maxGroupBytes each
+	}
+	j.mu.Unlock()
+	if len(streams) > 0 {
+		return false
+	}
+	if err := j.file.close(false); err != nil { // the file has no valid entry, and the next open removes it
+		j.report(errors.Join(errNotRemoved, err))
+	}
+	return true
+}
+
+var errNotRemoved = errors.New("the unused journal could not be removed")
+
+// unfollow stops the copying of writes. It waits for a Follow that is under way.
+func (s *Stream) unfollow() {
+	s.files.Lock()
+	defer s.files.Unlock()
+	s.current.Store(nil)
+}
+
+// leave syncs the log and removes its tags. It reports whether the log no longer needs the journal.
+func (s *Stream) leave() bool {
+	s.files.Lock()
+	closed, tagged := s.closed, len(s.tags) > 0
+	s.files.Unlock()
+	if tagged && !closed && s.syncLog() == nil {
+		return s.Release(math.MaxInt64) == nil
+	}
+	return !s.hasTagOnDisk()
+}

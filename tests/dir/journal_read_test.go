@@ -1,0 +1,65 @@
+package dir_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/logtest"
+)
+
+func TestAReaderFindsTheJournalsRecordsAndFollowsTheNextWriter(t *testing.T) {
+	disk, _ := journaled(t, "a", "b")
+	cut := powerCut(disk)
+	before := cut.Ops()
+	reader := testkit.OpenLog(t, "logs/a-0", seglog.Options{FS: cut.FS(), ReadOnly: true})
+	require.Len(t, testkit.ReadAll(t, reader, 0), 4)
+	require.Equal(t, before, cut.Ops(), "a reader changes nothing")
+
+	writer := testkit.Partition(t, testkit.OpenDir(t, "logs", journalOptions(cut)), "a", 0)
+	require.NoError(t, writer.TruncateTo(2))
+	require.NoError(t, reader.Refresh())
+	testkit.AppendEach(t, writer, testkit.Many(3, 5000)...)
+	require.NoError(t, reader.Refresh())
+	require.Equal(t, testkit.ReadAll(t, writer, 0), testkit.ReadAll(t, reader, 0), "the journal's old records hide the new ones")
+}
+
+func TestAReaderLeavesTheJournalOfARunningWriterUnread(t *testing.T) {
+	disk, _ := journaled(t, "a")
+	disk.Fail(logtest.Calls{Kind: logtest.Read, Name: "*.journal"}, vfs.ErrTooLarge)
+	require.Len(t, testkit.ReadAll(t, testkit.OpenLog(t, "logs/a-0", seglog.Options{FS: disk.FS(), ReadOnly: true}), 0), 4)
+
+	cut := powerCut(disk)
+	cut.Fail(logtest.Calls{Kind: logtest.Read, Name: "*.journal"}, vfs.ErrTooLarge)
+	_, err := seglog.Open("logs/a-0", seglog.Options{FS: cut.FS(), ReadOnly: true})
+	require.ErrorContains(t, err, "journal", "after a crash an unreadable journal is an error")
+}
+
+func TestRecoverAndAPreviewOfARepairSeeTheJournalsRecords(t *testing.T) {
+	disk, _ := journaled(t, "a")
+	cut := powerCut(disk)
+	_, err := seglog.Recover(t.Context(), "logs/a-0", "copy", seglog.RecoverOptions{FS: cut.FS()})
+	require.NoError(t, err)
+	require.Len(t, testkit.ReadAll(t, testkit.OpenLog(t, "copy", seglog.Options{FS: cut.FS(), ReadOnly: true}), 0), 4)
+	preview, err := seglog.Repair(t.Context(), "logs/a-0", seglog.RepairOptions{FS: cut.FS()})
+	require.NoError(t, err)
+	require.EqualValues(t, 4, preview.End)
+}
+
+func TestALogSaysThatItsJournalIsMissing(t *testing.T) {
+	for _, deleted := range []bool{false, true} {
+		disk, _ := journaled(t, "a")
+		cut := powerCut(disk)
+		if deleted {
+			require.NoError(t, vfs.RemoveTree(cut.FS(), journalDir))
+		}
+		for _, readOnly := range []bool{true, false} {
+			stats, err := testkit.OpenLog(t, "logs/a-0", seglog.Options{FS: cut.FS(), ReadOnly: readOnly, SegmentIndexBytes: 1024}).Stats()
+			require.NoError(t, err)
+			require.Equal(t, deleted, stats.Recovery.JournalMissing)
+		}
+	}
+}
