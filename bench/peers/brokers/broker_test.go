@@ -6,11 +6,15 @@ package brokers
 
 import (
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -76,9 +80,62 @@ func startKafka(t *testing.T, settings ...string) *broker {
 		strings.Join(settings, "\n"),
 	}, "\n")), 0o644))
 	require.Zero(t, interop.RunJava(t, "", "kafka.tools.StorageTool", "format", "-t", "c2VnbG9nLWludGVyb3AtMQ", "-c", file).Exit)
-	return launch(t, addr, exec.Command("java", "-Xms1g", "-Xmx1g", "-server", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20",
+	return launch(t, addr, exec.Command("java", slices.Concat([]string{"-Xms1g", "-Xmx1g"}, kafkaJVM(t), []string{"kafka.Kafka", file})...))
+}
+
+// kafkaJVM returns the flags that kafka-run-class.sh gives to the broker and to the tools.
+func kafkaJVM(t *testing.T) []string {
+	return []string{"-server", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20",
 		"-XX:InitiatingHeapOccupancyPercent=35", "-XX:+ExplicitGCInvokesConcurrent", "-XX:MaxInlineLevel=15", "-Djava.awt.headless=true",
-		"-Dlog4j2.configurationFile="+interop.Path("java", "log4j2.properties"), "-cp", interop.Classpath(t), "kafka.Kafka", file))
+		"-Dlog4j2.configurationFile=" + interop.Path("java", "log4j2.properties"), "-cp", interop.Classpath(t)}
+}
+
+// startTunedKafka gives Kafka the sockets of logtool serve: a receive buffer of 2 MiB, which is twice
+// the setting, a send buffer that the kernel sizes, and Reno.
+func startTunedKafka(t *testing.T) *broker {
+	b := startKafka(t, "socket.receive.buffer.bytes=1048576", "socket.send.buffer.bytes=-1")
+	b.useReno()
+	return b
+}
+
+// useReno sets the congestion control of the broker's listener, which its connections inherit. Kafka has
+// no setting for that, so the test borrows the socket from its child process.
+func (b *broker) useReno() {
+	process, err := unix.PidfdOpen(b.Pid(), 0)
+	require.NoError(b.t, err)
+	defer unix.Close(process)
+	open, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", b.Pid()))
+	require.NoError(b.t, err)
+	for _, e := range open {
+		n, _ := strconv.Atoi(e.Name())
+		fd, err := unix.PidfdGetfd(process, n, 0)
+		if err == unix.EBADF { // closed meanwhile
+			continue
+		}
+		require.NoError(b.t, err)
+		found := isListener(fd, int(netip.MustParseAddrPort(b.addr).Port()))
+		if found {
+			err = unix.SetsockoptString(fd, unix.IPPROTO_TCP, unix.TCP_CONGESTION, "reno")
+		}
+		require.NoError(b.t, errors.Join(err, unix.Close(fd)))
+		if found {
+			return
+		}
+	}
+	b.t.Fatal("the broker has no listener on ", b.addr)
+}
+
+func isListener(fd, port int) bool {
+	if listens, _ := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_ACCEPTCONN); listens != 1 {
+		return false
+	}
+	switch name, _ := unix.Getsockname(fd); name := name.(type) {
+	case *unix.SockaddrInet4:
+		return name.Port == port
+	case *unix.SockaddrInet6:
+		return name.Port == port
+	}
+	return false
 }
 
 func (b *broker) connect(opts ...kgo.Opt) *kgo.Client {

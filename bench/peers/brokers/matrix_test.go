@@ -64,19 +64,12 @@ func TestMatrix(t *testing.T) {
 	require.NotEmpty(t, loads(), "no row begins with %q", *rows)
 	for _, policy := range []string{"never", "always"} {
 		t.Run(policy, func(t *testing.T) {
-			kafka := startKafka(t) // a new one, so that the partitions of the first table cost it nothing
+			kafka := startTunedKafka(t) // a new one, so that the partitions of the first table cost it nothing
 			printStarts("Kafka", 1, func() *broker { return kafka })
 			if policy == "always" {
 				kafka.settings = map[string]*string{"flush.messages": kadm.StringPtr("1")}
 			}
-			for range *warmups {
-				for _, l := range []load{{100, 1, "plain"}, {100, 16, "lz4"}} {
-					c := kafka.gather(l)
-					c.throughput()
-					c.percentiles()
-					c.leave()
-				}
-			}
+			kafka.warmUp()
 			var ours *broker
 			printStarts("seglog --sync "+policy, *rounds, func() *broker {
 				if ours != nil {
@@ -91,17 +84,17 @@ func TestMatrix(t *testing.T) {
 	}
 }
 
-// TestJournal prints what --journal changes. A cell has the medians without / with it.
-func TestJournal(t *testing.T) {
-	without, with := startSeglog(t, "always"), startSeglog(t, "always", "--journal")
-	a, b := samples{}, samples{}
-	fmt.Println("| value | clients | produce, 1000/s | CPU ms per million |\n| --- | ---: | ---: | ---: |")
-	for _, l := range []load{{100, 16, "plain"}, {100, 256, "plain"}, {100, 256, "lz4"}} {
-		for range *rounds {
-			a[l], b[l] = append(a[l], without.carry(l)), append(b[l], with.carry(l))
+// warmUp writes and reads -warm records, in large and in small requests.
+func (b *broker) warmUp() {
+	const size = 100
+	kinds := []load{{size, 1, "plain"}, {size, 16, "lz4"}, {size, 16, "plain"}}
+	for i := 0; i*max(1, *floodBytes/size) < *warmRecords; i++ {
+		c := b.gather(kinds[i%len(kinds)])
+		c.throughput()
+		if i%4 == 0 {
+			c.percentiles()
 		}
-		fmt.Printf("| %d B %s | %d | %.0f / %.0f | %.0f / %.0f |\n", l.size, l.codec, l.clients,
-			a.median(l, produceRate), b.median(l, produceRate), a.median(l, cpuTime), b.median(l, cpuTime))
+		c.leave()
 	}
 }
 
@@ -201,13 +194,6 @@ type crowd struct {
 	load
 	topic            string
 	writers, readers []*kgo.Client
-}
-
-// carry measures one flood.
-func (b *broker) carry(l load) []float64 {
-	c := b.gather(l)
-	defer c.leave()
-	return c.throughput()
 }
 
 func (b *broker) gather(l load) *crowd {

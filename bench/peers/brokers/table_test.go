@@ -11,8 +11,9 @@ import (
 )
 
 var (
-	warmups = flag.Int("warmups", 5, "rounds that do not count")
-	rounds  = flag.Int("rounds", 3, "rounds that count")
+	warmups     = flag.Int("warmups", 5, "rounds of transactions that do not count")
+	warmRecords = flag.Int("warm", 10_000_000, "records that Kafka gets before it is measured; its CPU time per record falls until about the default")
+	rounds      = flag.Int("rounds", 3, "rounds that count")
 )
 
 var value = bytes.Repeat([]byte("0123456789"), 10)
