@@ -43,7 +43,7 @@ func (d *Dir) KeepSynced(ctx context.Context) {
 		time.Sleep(backgroundSyncDelay)
 		due, needed = q.take(due), needed[:0]
 		for _, s := range due {
-			if s.needed() {
+			if s.needed() && !s.log.SharesSync(s.log.end.Load()) {
 				needed = append(needed, s)
 			} else {
 				s.run()

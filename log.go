@@ -19,7 +19,7 @@ import (
 // may be called from any goroutine.
 //
 //   - Write: [Log.Append], [Log.AppendContext], [Log.AppendAsync], [Log.AppendBatch],
-//     [Log.AppendLater], [Log.Sync], [Log.WaitDurable], [Log.Close].
+//     [Log.AppendLater], [Log.Sync], [Log.WaitDurable], [Log.SharesSync], [Log.Close].
 //   - Read: [Log.Get], [Log.Records], [Log.Batches], [Log.Read], [Log.Wait], [Log.Notify],
 //     [Log.Refresh].
 //   - Find: [Log.RecordForTime], [Log.OffsetForTime], [Log.LatestByKey],

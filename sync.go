@@ -94,6 +94,11 @@ func (l *Log) commitLocally(offset int64) error {
 	return err
 }
 
+// SharesSync reports whether the unsynced records below offset are in the journal of the log's Dir. One
+// sync then serves all such partitions, so a caller can wait for them in turn. Other partitions are
+// synced sooner if each has a goroutine. The answer is a hint, and can change at any time.
+func (l *Log) SharesSync(offset int64) bool { return l.sync.journal.Covers(&l.durable, offset) }
+
 // safeBytes is the value of appending.bytes that is on disk, in the journal or in the log's files.
 func (l *Log) safeBytes() int64 { return max(l.sync.durableBytes.Load(), l.sync.journalBytes.Load()) }
 

@@ -87,8 +87,15 @@ func (c *conn) sendAcks() {
 	}
 }
 
+// syncAll starts goroutines only for the partitions that need a sync of their own.
 func (s *Server) syncAll(ctx context.Context, writes []write) {
-	writes = slices.DeleteFunc(writes, func(w write) bool { return w.log.Offsets().Durable >= w.end })
+	writes = slices.DeleteFunc(writes, func(w write) bool {
+		if w.log.SharesSync(w.end) {
+			s.syncEach(ctx, []write{w})
+			return true
+		}
+		return w.log.Offsets().Durable >= w.end
+	})
 	if len(writes) <= 1 {
 		s.syncEach(ctx, writes)
 		return

@@ -21,8 +21,8 @@ const (
 	engageAt = 32
 	// retireBelow is the number of shared waits that a period needs to keep the journal.
 	retireBelow = 8
-	// onDemandBytes replaces maxUnawaited. At about this size, writing twice costs as much time as
-	// the shared sync saves, and a journal that nobody asked for must not make appends slower.
+	// onDemandBytes is the largest wait that counts, and the largest write that is copied. At about this
+	// size, writing twice costs as much time as the shared sync saves.
 	onDemandBytes = 32 << 10
 )
 
@@ -100,6 +100,14 @@ func (j *Journal) countLocked(s *Stream) {
 	if !d.watching {
 		d.watching = true
 		j.background.Go(j.watch)
+	}
+}
+
+// countGroupLocked counts the logs of a synced group as shared waits. BeginWait misses them if one
+// goroutine waits for them in turn.
+func (j *Journal) countGroupLocked(g group) {
+	if n := len(g.streams); n >= several && len(g.bytes) <= n*onDemandBytes {
+		j.demand.shared += n
 	}
 }
 

@@ -88,13 +88,6 @@ func New(fsys vfs.FS, root string, size int64, onDemand bool, report func(error)
 
 func (j *Journal) halfSize() int64 { return j.file.limit / 2 }
 
-func (j *Journal) unawaitedLimit() int {
-	if j.onDemand {
-		return onDemandBytes
-	}
-	return maxUnawaited
-}
-
 // await blocks until the group with that number is synced or abandoned.
 func (j *Journal) await(number int64) {
 	if j.written.Load() >= number {
@@ -124,6 +117,7 @@ func (j *Journal) writeGroup() {
 	defer j.mu.Unlock()
 	if ok {
 		j.position = at + int64(len(g.bytes))
+		j.countGroupLocked(g)
 	} else {
 		for _, s := range g.streams {
 			s.voidLocked()

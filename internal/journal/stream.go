@@ -74,7 +74,7 @@ func (s *Stream) Add(w Write) {
 	if s.current.Load() != t { // no entry may follow the drain of a retiring journal
 		return
 	}
-	if s.skipNext || len(w.Bytes) > j.unawaitedLimit()-s.unawaited {
+	if s.skipNext || len(w.Bytes) > maxUnawaited-s.unawaited || j.onDemand && len(w.Bytes) > onDemandBytes {
 		s.skipNext = false
 		return
 	}
@@ -117,7 +117,7 @@ func (s *Stream) Commit(synced *atomic.Int64, offset int64, exists func() error)
 	j.mu.Lock()
 	s.unawaited = 0
 	to, number, voided := s.to, s.group, s.voided
-	helps := s.from <= synced.Load() && offset <= to
+	helps := s.coversLocked(synced, offset)
 	if !helps {
 		if number = 0; j.open.full { // flush the full group, since no other caller may do so
 			number = j.open.number
@@ -137,6 +137,20 @@ func (s *Stream) Commit(synced *atomic.Int64, offset int64, exists func() error)
 	}
 	s.safe.Store(max(s.safe.Load(), to))
 	return true
+}
+
+// Covers reports whether Commit would rely on the journal now.
+func (s *Stream) Covers(synced *atomic.Int64, offset int64) bool {
+	if s == nil || s.current.Load() == nil {
+		return false
+	}
+	s.journal.mu.Lock()
+	defer s.journal.mu.Unlock()
+	return s.coversLocked(synced, offset)
+}
+
+func (s *Stream) coversLocked(synced *atomic.Int64, offset int64) bool {
+	return s.from <= synced.Load() && offset <= s.to
 }
 
 // Safe returns the offset below which Commit has made all records durable.

@@ -153,6 +153,32 @@ func TestTheJournalEngagesUnderLoadAndIsRetiredAfterIt(t *testing.T) {
 	})
 }
 
+// The server waits like this for the partitions of a request.
+func TestWaitingInTurnKeepsTheJournal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk, o := newOnDemand(t)
+		o.engage()
+		o.append("b", 1)
+		logs := []*seglog.Log{o.log("a"), o.log("b"), o.log("slow1")}
+		for range 20 {
+			time.Sleep(200 * time.Millisecond) // on the bubble's clock
+			require.Equal(t, []string{".journal"}, syncsDuring(disk, func() {
+				for _, l := range logs {
+					ticket, err := l.AppendAsync(testkit.Many(1, 1000))
+					require.NoError(t, err)
+					require.True(t, l.SharesSync(ticket.LastOffset+1))
+				}
+				for _, l := range logs {
+					require.NoError(t, l.Sync())
+				}
+			}))
+		}
+		large, err := logs[0].AppendAsync([]seglog.Record{{Value: make([]byte, 33<<10)}})
+		require.NoError(t, err)
+		require.False(t, logs[0].SharesSync(large.LastOffset+1))
+	})
+}
+
 func TestOtherLoadsGetNoJournal(t *testing.T) {
 	for name, c := range map[string]struct {
 		load   func(onDemand)
