@@ -63,7 +63,7 @@ func parse(args []string) (flags, error) {
 	set.DurationVar(&f.limit, "limit", 20*time.Minute, "a process that takes longer has failed")
 	set.StringVar(&f.stores, "stores", "", "stores, separated by commas without spaces; all if empty")
 	set.StringVar(&f.works, "works", "", "regular expression of the IDs of workloads; all if empty")
-	set.BoolVar(&f.growth, "growth", false, "logs of 1, 4 and 16 GiB and of 10, 100 and 5,000 segments as well: takes 40 GB of disk and hours")
+	set.BoolVar(&f.growth, "growth", false, "all workloads on logs of 1, 4 and 16 GiB and of 10, 100 and 5,000 segments: takes 40 GB of disk and hours")
 	set.StringVar(&f.dir, "dir", "", "where to make a directory for the stores, on the disk that is to be measured; among temporary files if empty")
 	set.StringVar(&f.out, "out", "", "directory for results.md, results.json and the pictures; none are written if empty")
 	set.StringVar(&f.from, "from", "", "a results.json of an earlier run to report, in place of a run")
@@ -317,8 +317,9 @@ func (f flags) store(ctx context.Context, dir, store string, works []work.Work, 
 		if w.Log != "" {
 			root = filepath.Join(dir, w.Log)
 		}
-		// seglog makes its log anew each time, since the way of writing affects its reads.
-		kept := works[0].Kept && !strings.HasPrefix(store, report.Ours)
+		// seglog makes its log again each time, since the way of writing affects its reads. Large logs
+		// take too long for that.
+		kept := works[0].Kept && !strings.HasPrefix(store, report.Ours) || works[0].Large && !f.growth
 		if _, err := os.Stat(root); err == nil && kept && w.Makes {
 			continue
 		}
@@ -364,11 +365,11 @@ func (f flags) child(ctx context.Context, job work.Job) work.Result {
 		}
 		job.Profile = filepath.Join(f.profile, fmt.Sprintf("%s-%s-%d.pprof", strings.ReplaceAll(job.Store, "/", "-"), job.Work, job.Seed))
 	}
-	if reason := work.Lacks(job, adapters.All()); reason != "" {
-		return work.Result{Store: job.Store, Work: job.Work, Skipped: reason}
-	}
 	if f.cold = job.Cold; job.Store == report.Before {
 		f.program, job.Store = f.before, report.Ours
+	}
+	if reason := work.Lacks(job, adapters.All()); reason != "" {
+		return work.Result{Store: job.Store, Work: job.Work, Skipped: reason}
 	}
 	text, err := json.Marshal(job)
 	if err != nil {

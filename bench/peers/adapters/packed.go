@@ -41,11 +41,18 @@ func (l seglogLingering) Append(records []work.Record) (int64, error) {
 }
 
 func openPebbleZstd(dir string, o work.Options) (work.Log, error) {
-	return openPebbleWith(dir, o, func(p *pebble.Options) {
-		p.ApplyCompressionSettings(func() pebble.DBCompressionSettings {
-			return pebble.UniformDBCompressionSettings(sstable.ZstdCompression)
-		})
-	})
+	o.Codec = "zstd"
+	return openPebble(dir, o)
+}
+
+// pebbleCodec sets the compression for work.Options.Codec. pebble has no lz4, so its default, Snappy, stays.
+func pebbleCodec(codec string) func(*pebble.Options) {
+	profile := map[string]*sstable.CompressionProfile{"none": sstable.NoCompression, "zstd": sstable.ZstdCompression}[codec]
+	return func(p *pebble.Options) {
+		if profile != nil {
+			p.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return pebble.UniformDBCompressionSettings(profile) })
+		}
+	}
 }
 
 func (l *pebbleLog) Pack() error {

@@ -22,8 +22,9 @@ var pebbleSpec = work.Spec{
 	Notes: map[string]string{"fill": "its write-ahead logs are allocated ahead, and kept to be used again", "time": bisected,
 		"append": "NoSync acknowledges before the data is written to a file: a kill loses it",
 		"packed": "after a manual compaction; it compresses with Snappy by default", "packed-zstd": "after a manual compaction; scans its cache of decompressed blocks",
-		"drop":    "DeleteRange, synced, and then a compaction of that range",
-		"compact": "keeps no log: its manual compaction of the whole key range"},
+		"get-events": "reads its cache of decompressed blocks; Snappy in place of lz4",
+		"drop":       "DeleteRange, synced, and then a compaction of that range",
+		"compact":    "keeps no log: its manual compaction of the whole key range"},
 }
 
 func openPebbleDB(dir string, changes ...func(*pebble.Options)) (*pebble.DB, error) {
@@ -59,10 +60,8 @@ type pebbleLog struct {
 	dropped int64
 }
 
-func openPebble(dir string, o work.Options) (work.Log, error) { return openPebbleWith(dir, o) }
-
-func openPebbleWith(dir string, o work.Options, changes ...func(*pebble.Options)) (work.Log, error) {
-	db, err := openPebbleDB(dir, changes...)
+func openPebble(dir string, o work.Options) (work.Log, error) {
+	db, err := openPebbleDB(dir, pebbleCodec(o.Codec))
 	if err != nil {
 		return nil, err
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/offsetslog"
+	"github.com/seglog/seglog/record"
 
 	"github.com/seglog/seglog/bench/peers/work"
 )
@@ -49,6 +50,12 @@ func openSeglog(dir string, o work.Options, opts seglog.Options) (*seglogLog, er
 		opts.Sync = seglog.SyncAlways
 	}
 	opts.SegmentBytes = o.SegmentBytes
+	if o.Codec != "" {
+		var err error
+		if opts.Compression, err = record.ParseCodec(o.Codec); err != nil {
+			return nil, err
+		}
+	}
 	if o.Compacted {
 		opts.CleanupPolicy = seglog.CleanupCompact
 	}

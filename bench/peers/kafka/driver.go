@@ -47,6 +47,9 @@ type Request struct {
 	MaxBytes int64 `json:"max_bytes,omitempty"`
 	// SegmentBytes is segment.bytes, below 1 MiB internal.segment.bytes; 0 means 1 GiB.
 	SegmentBytes int `json:"segment_bytes,omitempty"`
+	// Codec and InOrder are those of the harness's workloads.
+	Codec   string `json:"codec,omitempty"`
+	InOrder bool   `json:"in_order,omitempty"`
 	// Unclean has open recover the log, as behind a crash.
 	Unclean bool `json:"unclean,omitempty"`
 	// Seed is for the random numbers of get and time.

@@ -35,6 +35,8 @@ type job struct {
 	Sync         bool   `json:"sync"`
 	SegmentBytes int    `json:"segment_bytes"`
 	TailBytes    int64  `json:"tail_bytes"`
+	Codec        string `json:"codec"`
+	InOrder      bool   `json:"in_order"`
 }
 
 // jobResult is what the harness reads: figures by their names there.
@@ -126,7 +128,7 @@ func (j job) request(op string) Request {
 	return Request{
 		Op: op, Dir: j.log(), Records: j.Records, Batch: j.Batch, Value: j.Value, Threads: j.Goroutines, Sync: j.Sync,
 		Seconds: float64(j.BoxNs) / 1e9, Warmup: min(jobWarmup, 6*float64(j.BoxNs)/1e9), MaxBytes: j.MaxBytes,
-		SegmentBytes: j.SegmentBytes, Seed: j.Seed,
+		SegmentBytes: j.SegmentBytes, Seed: j.Seed, Codec: j.Codec, InOrder: j.InOrder,
 	}
 }
 

@@ -34,7 +34,7 @@ const (
 	cleaning  = "Compaction"
 	offsets   = "Offset commits"
 	resources = "Memory and disk"
-	growing   = "Growth"
+	growing   = "Large logs"
 )
 
 const mib = 1 << 20
@@ -78,6 +78,10 @@ func Rows() []Row {
 		add(reading, "time-"+log, "ns/op", "ns", 1, false, "")
 		add(reading, "scan-"+log, "rec/s", "krec/s", 1e3, true, "")
 	}
+	for _, codec := range work.Codecs {
+		add(reading, "get-events-"+codec, "ns/op", "ns", 1, false, "")
+		add(reading, "get-next-events-"+codec, "ns/op", "ns", 1, false, "")
+	}
 	for _, id := range []string{"packed", "packed-zstd"} {
 		add(reading, id, "rec/s", "krec/s", 1e3, true, "scan")
 	}
@@ -117,13 +121,13 @@ func Rows() []Row {
 		add(resources, id, "anon", "MiB", mib, false, "peak anonymous memory")
 		add(resources, id, "rss", "MiB", mib, false, "peak RSS with mapped files")
 	}
-	rows = append(rows, Row{ID: "anon", Group: resources, Title: "peak anonymous memory of all workloads but compaction and growth",
+	rows = append(rows, Row{ID: "anon", Group: resources, Title: "peak anonymous memory of all workloads but compaction, JSON events and large logs",
 		Unit: "MiB", Figure: "anon", PerUnit: mib, MostOf: notCompaction})
 	for _, id := range []string{"fill-100", "fill-1", "packed", "packed-zstd"} {
 		add(resources, id, "bytes/rec", "B/rec", 1, false, "disk per record")
 	}
 	for _, w := range work.Works() {
-		if !w.Growth {
+		if !w.Large {
 			continue
 		}
 		switch {
@@ -150,7 +154,7 @@ func Rows() []Row {
 // notCompaction is true for the workloads whose memory must not grow with the log.
 func notCompaction(workID string) bool {
 	i := slices.IndexFunc(work.Works(), func(w work.Work) bool { return w.ID == workID })
-	return i >= 0 && !work.Works()[i].Growth && work.Works()[i].Keys == 0
+	return i >= 0 && !work.Works()[i].Large && work.Works()[i].Keys == 0 && work.Works()[i].Codec == ""
 }
 
 type state int

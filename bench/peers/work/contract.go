@@ -27,6 +27,8 @@ type Options struct {
 	// most, so that there are several. 0 means what the store does by itself.
 	SegmentBytes int64
 	Exactly      bool
+	// Codec is that of Params. A store without that codec uses the most similar one, and says so in its Notes.
+	Codec string
 	// Compacted: the last record of each key is kept, and Cleaner is going to be used.
 	Compacted bool
 }

@@ -23,4 +23,7 @@ var FloorRows = []Floor{
 	{"memory", "memory read in order, 256 MiB", "GB/s", true},
 	{"crc", "CRC-32C of memory in order, in pieces below 4 KiB", "GB/s", true},
 	{"crc-whole", "CRC-32C of memory in order, in pieces of 16 KiB", "GB/s", true},
+	{"lz4", "decompressing a batch of 100 JSON events in the CPU's cache, lz4", "ns", false},
+	{"zstd", "decompressing a batch of 100 JSON events in the CPU's cache, zstd", "ns", false},
+	{"list", "listing the names of 15,000 files, unsorted", "ms", false},
 }

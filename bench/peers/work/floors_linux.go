@@ -3,6 +3,7 @@ package work
 import (
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -11,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/seglog/seglog/internal/crc32c"
+	"github.com/seglog/seglog/record"
 )
 
 // floorRecord is the size of a Kafka batch of one record of 16 and 128 bytes.
@@ -25,7 +27,7 @@ func runFloors(job Job) (map[string]float64, error) {
 		return nil, err
 	}
 	for _, f := range []func(*task) error{
-		floorWrite, floorAllocated, floorMap, floorSyncGrowing, floorSyncAllocated, floorPread, floorMemory,
+		floorWrite, floorAllocated, floorMap, floorSyncGrowing, floorSyncAllocated, floorPread, floorMemory, floorCodecs, floorList,
 	} {
 		if err := f(t); err != nil {
 			return nil, err
@@ -195,4 +197,58 @@ func floorMemory(t *task) error {
 		return errors.New("impossible sum")
 	}
 	return errors.Join(err, unix.Munmap(memory))
+}
+
+// floorCodecs decompresses several batches in turn, so that the processor cannot learn the branches of one.
+func floorCodecs(t *task) error {
+	const size = 100
+	source := NewSource(eventValue)
+	source.useEvents()
+	for _, codec := range []record.Codec{record.LZ4, record.Zstd} {
+		batches := make([]record.Batch, ring/size)
+		for i := range batches {
+			b := record.NewBuilder(record.BuilderOptions{Codec: codec})
+			for _, r := range source.Batch(int64(i*size), size) {
+				if err := b.Append(record.Record{Timestamp: r.Time, Key: r.Key, Value: r.Value}); err != nil {
+					return err
+				}
+			}
+			data, err := b.Build()
+			if err == nil {
+				batches[i], err = record.Parse(data)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		var it record.Iterator
+		if err := t.perOp(codec.String(), 1<<62, func(i int64) error { return it.Reset(batches[int(i)%len(batches)]) }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// floorList lists a directory with as many names as 5,000 segments have.
+func floorList(t *task) error {
+	dir := filepath.Join(t.Dir, "list")
+	defer os.RemoveAll(dir)
+	file := filepath.Join(dir, "file")
+	err := errors.Join(os.Mkdir(dir, 0o755), os.WriteFile(file, nil, 0o644))
+	for i := 0; i < 15_000 && err == nil; i++ {
+		err = os.Link(file, filepath.Join(dir, fmt.Sprintf("%020d.index", i)))
+	}
+	if err != nil {
+		return err
+	}
+	err = t.perOp("list", 1<<62, func(int64) error {
+		d, err := os.Open(dir)
+		if err != nil {
+			return err
+		}
+		_, err = d.Readdirnames(-1)
+		return errors.Join(err, d.Close())
+	})
+	t.figures["list"] /= 1e6
+	return err
 }

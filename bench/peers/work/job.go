@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime/pprof"
+	"slices"
 	"strings"
 	"time"
 )
@@ -45,6 +46,11 @@ type Params struct {
 	Goroutines int `json:"goroutines,omitempty"`
 	// Partitions is how many logs the goroutines append to.
 	Partitions int `json:"partitions,omitempty"`
+	// Codec, if not "", says that the values are JSON events, and how the log compresses them:
+	// "none", "lz4" or "zstd".
+	Codec string `json:"codec,omitempty"`
+	// InOrder: gets ask for one offset after the other, not for random ones.
+	InOrder bool `json:"in_order,omitempty"`
 	// Cold: the log is not in the page cache.
 	Cold bool `json:"cold,omitempty"`
 	// Sync: each append waits for the disk.
@@ -85,6 +91,9 @@ func Lacking(reason string) error { return lacking(reason) }
 // Lacks returns why a store cannot do a job, if that is known without trying.
 func Lacks(job Job, specs []Spec) string {
 	spec, _ := find(job.Store, specs) // Run reports an unknown store
+	if w, _ := workOf(job.Work); len(w.Stores) > 0 && !slices.Contains(w.Stores, job.Store) {
+		return "is not measured in this workload"
+	}
 	return longest(spec.Lacks, job.Work)
 }
 
@@ -129,7 +138,7 @@ func run(job Job, specs []Spec) (map[string]float64, error) {
 	if err != nil {
 		return nil, err
 	}
-	if reason := longest(spec.Lacks, job.Work); reason != "" {
+	if reason := Lacks(job, specs); reason != "" {
 		return nil, lacking(reason)
 	}
 	w, err := workOf(job.Work)
@@ -155,6 +164,9 @@ func (s Spec) do(w Work, job Job) (map[string]float64, error) {
 	}
 	t := &task{Job: job, spec: s, figures: map[string]float64{}, random: rand.New(rand.NewPCG(job.Seed, 1)),
 		source: NewSource(max(16, job.Value))}
+	if job.Codec != "" {
+		t.source.useEvents()
+	}
 	t.memory = watchMemory()
 	if err := w.run(t); err != nil {
 		return nil, err
@@ -211,7 +223,7 @@ func (t *task) open(sync bool, writers int) (Log, error) {
 	if err := os.MkdirAll(t.Dir, 0o755); err != nil {
 		return nil, err
 	}
-	return t.spec.Open(t.Dir, Options{Sync: sync, Writers: writers, SegmentBytes: t.SegmentBytes, Exactly: t.Exactly})
+	return t.spec.Open(t.Dir, Options{Sync: sync, Writers: writers, SegmentBytes: t.SegmentBytes, Exactly: t.Exactly, Codec: t.Codec})
 }
 
 // lacks is the error of a log that is no T.

@@ -108,6 +108,9 @@ func (s *Source) useEvents() {
 		event := fmt.Appendf(nil, `{"event":%q,"user":%d,"item":"SKU-%04d","price":%d.%02d,"country":%q,"device":%q,"member":%t}`,
 			oneOf("viewed", "viewed", "added", "removed", "ordered"), random.IntN(1e6), random.IntN(1e4), random.IntN(200), random.IntN(100),
 			oneOf("US", "DE", "FR", "GB", "JP", "BR", "IN", "CA"), oneOf("android", "ios", "desktop"), random.IntN(4) == 0)
+		if s.size >= eventValue {
+			event = fmt.Appendf(event[:len(event)-1], `,"session":"%016x","source":"checkout-service","currency":"EUR"}`, random.Uint64())
+		}
 		copy(s.records[i].Value[8:], append(event, bytes.Repeat([]byte{' '}, s.size)...))
 	}
 }

@@ -23,7 +23,10 @@ func fill(t *task) error {
 			return errors.Join(err, l.Close())
 		}
 	}
-	if err := l.Close(); err != nil {
+	if p, ok := l.(Packer); ok && t.Codec != "" && t.spec.Module != "" { // a peer may compress only now
+		err = p.Pack()
+	}
+	if err := errors.Join(err, l.Close()); err != nil {
 		return err
 	}
 	t.figures["rec/s"] = float64(t.Records) / time.Since(start).Seconds()
@@ -68,12 +71,11 @@ func gets(t *task) error {
 // the measurement, and then at random: what is found, cached or mapped when it is first
 // needed is so afterwards.
 func (t *task) warm(g Getter) error {
-	const step = 16
 	var r Record
 	reader := g.Reader()
-	begin, limit := time.Now(), 4*t.box()
-	if t.Exactly && t.SegmentBytes > 0 { // thousands of segments take seconds to open
-		limit *= 4
+	step, begin, limit := int64(16), time.Now(), 4*t.box()
+	if t.Exactly { // gigabytes, and thousands of segments, take seconds
+		step, limit = int64(t.Batch), 4*limit
 	}
 	for offset := int64(0); offset < t.Records; offset += step {
 		if err := reader.Get(offset, &r); err != nil {
@@ -103,8 +105,12 @@ func (t *task) look(g Getter, goroutines int, box time.Duration) error {
 		reader := g.Reader()
 		wg.Go(func() {
 			var r Record
-			ops[i], took[i], errs[i] = repeat(box, 1<<62, func(int64) error {
+			first := random.Int64N(t.Records)
+			ops[i], took[i], errs[i] = repeat(box, 1<<62, func(n int64) error {
 				offset := random.Int64N(t.Records)
+				if t.InOrder {
+					offset = (first + n) % t.Records
+				}
 				if err := reader.Get(offset, &r); err != nil {
 					return fmt.Errorf("get %d: %w", offset, err)
 				}
@@ -132,6 +138,11 @@ func times(t *task) error {
 		f, err := lacks[TimeFinder](l)
 		if err != nil {
 			return err
+		}
+		if g, ok := l.(Getter); ok && t.Exactly {
+			if err := t.warm(g); err != nil {
+				return err
+			}
 		}
 		one := func(int64) error {
 			n := t.random.Int64N(t.Records)

@@ -1,6 +1,9 @@
 package work
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // Work is a workload.
 type Work struct {
@@ -16,8 +19,10 @@ type Work struct {
 	Params
 	// Segments: only for stores that have segments.
 	Segments bool
-	// Growth: part of the runs that need much disk and time.
-	Growth bool
+	// Stores, if not empty, are the only stores that take part. A large log takes long to make.
+	Stores []string
+	// Large: the log has a gigabyte or more. Growth: the workload runs only with -growth.
+	Large, Growth bool
 
 	run func(*task) error
 }
@@ -25,6 +30,7 @@ type Work struct {
 const (
 	smallValue = 128
 	largeValue = 1 << 10
+	eventValue = 190
 	// bytesPerRecord is what a small record takes in a batch of 100.
 	bytesPerRecord = 154
 	// segmented is the size of segments in logs that are cut in half: there have to be
@@ -42,6 +48,7 @@ func Works() []Work {
 	all.dense()
 	all.keyed()
 	all.reads()
+	all.compressed()
 	return append(all, growth()...)
 }
 
@@ -119,6 +126,31 @@ func (all *works) reads() {
 	}
 }
 
+// compressed adds gets in logs of JSON events.
+func (all *works) compressed() {
+	for _, codec := range Codecs {
+		name, first := "events-"+codec, len(*all)
+		p := Params{Batch: 100, Value: eventValue, Records: 2_000_000, SegmentBytes: segmented, Goroutines: 1, Codec: codec}
+		all.add(name, p, fill, "fill-"+name, "make the log, JSON events, codec "+codec)
+		all.add(name, p, gets, "get-"+name, "get by offset, JSON events, codec "+codec)
+		p.InOrder = true
+		all.add(name, p, gets, "get-next-"+name, "get of the next offset, JSON events, codec "+codec)
+		(*all)[first].Kept = true
+		for i := first; i < len(*all); i++ {
+			(*all)[i].Stores = []string{"seglog", "pebble", "kafka"}
+		}
+	}
+}
+
+// Codecs are the values of Params.Codec.
+var Codecs = []string{"none", "lz4", "zstd"}
+
+// inEveryRun are the workloads of growth that need no -growth, and largeStores take part in them.
+var (
+	inEveryRun  = []string{"fill-4gib", "get-4gib", "fill-5000segments", "get-5000segments", "scan-5000segments", "time-5000segments", "open-5000segments"}
+	largeStores = []string{"seglog", "kafka", "bbolt", "tidwall/wal"}
+)
+
 // growth are the same on logs of other sizes, and with other
 // numbers of segments.
 func growth() []Work {
@@ -134,7 +166,8 @@ func growth() []Work {
 			{ID: "cold-" + name, Title: "get by offset, cold cache, " + words, run: coldGets},
 			{ID: "drop-" + name, Title: "drop the first half, " + words, run: drop},
 		} {
-			w.Log, w.Params, w.Segments, w.Growth = name, p, segments, true
+			w.Log, w.Params, w.Segments, w.Stores = name, p, segments, largeStores
+			w.Large, w.Growth = true, !slices.Contains(inEveryRun, w.ID)
 			// The gets themselves would warm a smaller log.
 			if w.Cold = w.ID == "cold-"+name; !w.Cold || bytes >= 16<<30 {
 				all = append(all, w)
@@ -147,7 +180,7 @@ func growth() []Work {
 	for _, n := range []int64{10, 100, 5000} {
 		add(fmt.Sprintf("%dsegments", n), fmt.Sprintf("1 GiB in %d segments", n), 1<<30, 1<<30/n, true)
 	}
-	return append(all, Work{ID: "open-killed-900mib", Title: "open after SIGKILL, 900 MiB in one segment", Growth: true,
+	return append(all, Work{ID: "open-killed-900mib", Title: "open after SIGKILL, 900 MiB in one segment", Large: true, Growth: true,
 		Params: Params{Batch: 100, Value: smallValue, TailBytes: 900 << 20}, run: openKilled})
 }
 

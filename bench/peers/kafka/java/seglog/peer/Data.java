@@ -7,6 +7,8 @@ import org.apache.kafka.common.record.internal.MemoryRecordsBuilder;
 import org.apache.kafka.common.record.internal.Record;
 
 import java.nio.ByteBuffer;
+import java.nio.charset.StandardCharsets;
+import java.util.Locale;
 import java.util.SplittableRandom;
 
 /**
@@ -25,6 +27,11 @@ final class Data {
     private static final int APART = 61; // in the noise
     private static final ByteBuffer NOISE = noise();
 
+    // Value i begins at i * valuesApart of allValues. See use.
+    private static ByteBuffer allValues = NOISE;
+    private static int valuesApart = APART;
+    private static Compression compression = Compression.NONE;
+
     private final ByteBuffer[] keys = new ByteBuffer[RING];
     private final ByteBuffer[] values = new ByteBuffer[RING];
     private final ByteBuffer encoded;
@@ -33,8 +40,8 @@ final class Data {
         if (batch < 1 || valueBytes < 2 * Long.BYTES || valueBytes > NOISE.capacity() - RING * APART)
             throw new IllegalArgumentException("batch of " + batch + ", value of " + valueBytes + " bytes");
         for (int i = 0; i < RING; i++) {
-            keys[i] = prepared(i, KEY);
-            values[i] = prepared(i, valueBytes);
+            keys[i] = prepared(NOISE, i * APART, KEY);
+            values[i] = prepared(allValues, i * valuesApart, valueBytes);
         }
         encoded = ByteBuffer.allocate(61 + batch * (KEY + valueBytes + 24));
     }
@@ -45,9 +52,34 @@ final class Data {
         return ByteBuffer.wrap(b);
     }
 
-    private static ByteBuffer prepared(int i, int size) {
+    /** Chooses the values for the next request: random bytes if codec is null, and otherwise JSON events. */
+    static void use(String codec, int valueBytes) {
+        compression = codec == null ? Compression.NONE : Compression.of(codec).build();
+        allValues = codec == null ? NOISE : events(valueBytes);
+        valuesApart = codec == null ? APART : valueBytes;
+    }
+
+    /** Events with the fields of those in work/packed.go, each after eight bytes for its number. */
+    private static ByteBuffer events(int size) {
+        SplittableRandom r = new SplittableRandom(1);
+        StringBuilder all = new StringBuilder();
+        for (int i = 0; i < RING; i++) {
+            String event = String.format(Locale.ROOT, "        {\"event\":\"%s\",\"user\":%d,\"item\":\"SKU-%04d\",\"price\":%d.%02d,"
+                    + "\"country\":\"%s\",\"device\":\"%s\",\"member\":%b,\"session\":\"%016x\",\"source\":\"checkout-service\",\"currency\":\"EUR\"}",
+                    oneOf(r, "viewed", "viewed", "added", "removed", "ordered"), r.nextInt(1_000_000), r.nextInt(10_000), r.nextInt(200), r.nextInt(100),
+                    oneOf(r, "US", "DE", "FR", "GB", "JP", "BR", "IN", "CA"), oneOf(r, "android", "ios", "desktop"), r.nextInt(4) == 0, r.nextLong());
+            all.append(event + " ".repeat(size), 0, size);
+        }
+        return ByteBuffer.wrap(all.toString().getBytes(StandardCharsets.US_ASCII));
+    }
+
+    private static String oneOf(SplittableRandom random, String... words) {
+        return words[random.nextInt(words.length)];
+    }
+
+    private static ByteBuffer prepared(ByteBuffer from, int at, int size) {
         byte[] b = new byte[size];
-        NOISE.get(i * APART, b);
+        from.get(at, b);
         return ByteBuffer.wrap(b);
     }
 
@@ -64,7 +96,7 @@ final class Data {
     /** Encodes a batch, as a producer does. It is valid until the next call. */
     MemoryRecords encode(long first, int count) {
         encoded.clear();
-        MemoryRecordsBuilder builder = MemoryRecords.builder(encoded, Compression.NONE, TimestampType.CREATE_TIME, 0);
+        MemoryRecordsBuilder builder = MemoryRecords.builder(encoded, compression, TimestampType.CREATE_TIME, 0);
         for (long n = first; n < first + count; n++) {
             int i = (int) (n % RING);
             builder.append(time(n), keys[i].putLong(8, n), values[i].putLong(0, n));
@@ -85,7 +117,7 @@ final class Data {
         if (r.timestamp() != time(number) || key.remaining() != KEY
                 || key.getLong(key.position()) != NOISE.getLong(noise) || key.getLong(key.position() + 8) != number
                 || value.getLong(value.position()) != number
-                || value.getLong(value.limit() - 8) != NOISE.getLong(noise + value.remaining() - 8))
+                || value.getLong(value.limit() - 8) != allValues.getLong((int) (number % RING) * valuesApart + value.remaining() - 8))
             throw new IllegalStateException("number " + number + ": wrong record " + r);
     }
 }

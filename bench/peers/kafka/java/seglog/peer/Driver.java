@@ -35,6 +35,7 @@ public final class Driver {
         try {
             Request r = JSON.readValue(line, Request.class);
             result.put("op", r.op());
+            Data.use(r.codec(), r.value());
             result.putAll(run(r));
         } catch (Exception | LinkageError | AssertionError e) {
             e.printStackTrace();

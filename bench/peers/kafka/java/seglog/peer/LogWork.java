@@ -185,7 +185,8 @@ final class LogWork {
         Box.Timed t = Box.run(r, 16, thread -> {
             SplittableRandom random = new SplittableRandom(r.seed() + thread);
             Reader reader = new Reader(log);
-            return () -> reader.get(random.nextLong(end));
+            long[] next = {random.nextLong(end)};
+            return () -> reader.get(r.inOrder() ? next[0]++ % end : random.nextLong(end));
         });
         return Driver.timed(t.ops(), t.seconds(), 1, "end", end);
     }

@@ -17,6 +17,8 @@ record Request(
         double warmup,
         long maxBytes,
         int segmentBytes,
+        String codec,
+        boolean inOrder,
         boolean unclean,
         long seed,
         long[] counts) {
