@@ -7,6 +7,9 @@ import "hash/crc32"
 
 var table = crc32.MakeTable(crc32.Castagnoli)
 
+// maxShort is the input size above which hash/crc32 is faster than short, because it works on three parts at once.
+const maxShort = 512
+
 // Sum is the checksum of b.
 func Sum(b []byte) uint32 { return Update(0, b) }
 
@@ -15,6 +18,9 @@ func Sum(b []byte) uint32 { return Update(0, b) }
 func Update(sum uint32, b []byte) uint32 {
 	if len(b) >= leastFolded && canFold() {
 		return ^fold(^sum, b, &folds)
+	}
+	if len(b) <= maxShort && hasShort() {
+		return ^short(^sum, b)
 	}
 	return crc32.Update(sum, table, b)
 }

@@ -13,7 +13,7 @@ import (
 // each distance from a whole cache line.
 func TestSumsAreThoseOfTheStandardLibrary(t *testing.T) {
 	if !canFold() {
-		t.Log("NOT TESTED: this processor has no AVX-512, so the standard library is compared with itself")
+		t.Log("NOT TESTED: this processor has no AVX-512, so fold does not run")
 	}
 	b := make([]byte, 3000)
 	for i := range b {

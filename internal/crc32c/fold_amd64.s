@@ -113,3 +113,54 @@ done:
 	MOVL DX, ret+40(FP)
 	RET
 
+// func short(state uint32, b []byte) uint32
+TEXT ·short(SB), NOSPLIT, $0-36
+	MOVL state+0(FP), AX
+	MOVQ b_base+8(FP), SI
+	MOVQ b_len+16(FP), CX
+	JMP  more
+
+four:
+	CRC32Q (SI), AX
+	CRC32Q 8(SI), AX
+	CRC32Q 16(SI), AX
+	CRC32Q 24(SI), AX
+	ADDQ   $32, SI
+
+more:
+	SUBQ $32, CX
+	JGE  four
+
+	// The low five bits of CX are still those of the length.
+	TESTB  $16, CL
+	JZ     eight
+	CRC32Q (SI), AX
+	CRC32Q 8(SI), AX
+	ADDQ   $16, SI
+
+eight:
+	TESTB  $8, CL
+	JZ     half
+	CRC32Q (SI), AX
+	ADDQ   $8, SI
+
+half:
+	TESTB  $4, CL
+	JZ     two
+	CRC32L (SI), AX
+	ADDQ   $4, SI
+
+two:
+	TESTB  $2, CL
+	JZ     one
+	CRC32W (SI), AX
+	ADDQ   $2, SI
+
+one:
+	TESTB  $1, CL
+	JZ     done
+	CRC32B (SI), AX
+
+done:
+	MOVL AX, ret+32(FP)
+	RET
