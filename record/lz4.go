@@ -202,23 +202,26 @@ func (f *lz4Frame) bound(p lz4Part) int {
 	return min(f.maxBlock, len(p.data)*255)
 }
 
+// boundOfAll parses all blocks, and returns the sum of their bounds, or `most` if that is less.
+func (f *lz4Frame) boundOfAll(blocks []byte, most int) (bound int, _ error) {
+	for {
+		p, rest, err := f.next(blocks)
+		if err != nil || p.data == nil {
+			return bound, err
+		}
+		bound, blocks = min(bound+f.bound(p), most), rest
+	}
+}
+
 func decodeLZ4(buf, src []byte, old bool, limit int) ([]byte, error) {
 	f, blocks, err := parseLZ4(src, old)
 	if err != nil {
 		return nil, err
 	}
 	// Allow one block beyond the limit, so that a full buffer never makes a valid block look damaged.
-	most := limit + f.maxBlock
-	bound := 0
-	for rest := blocks; ; {
-		var p lz4Part
-		if p, rest, err = f.next(rest); err != nil {
-			return nil, err
-		}
-		if p.data == nil {
-			break
-		}
-		bound = min(bound+f.bound(p), most)
+	bound, err := f.boundOfAll(blocks, limit+f.maxBlock)
+	if err != nil {
+		return nil, err
 	}
 	buf = withCapacity(buf, bound)
 	for {
