@@ -196,10 +196,10 @@ type Options struct {
 	// mappings for look-ups, without holding a descriptor.
 	MaxOpenSegments int
 	// LookupBytes limits the memory that speeds up Get and OffsetForTime. The memory is allocated on
-	// demand. Default: 48 MiB, enough for the positions of nine million records. It also holds
-	// decompressed batches that were read twice within a short time. Maximum: 64 GiB. A negative value
-	// disables this cache and memory-mapped reads. Both are always disabled on Windows and on 32-bit
-	// platforms. A Dir uses DirOptions.LookupBytes instead.
+	// demand. Default: 48 MiB, enough for the positions of nine million records, or of 30 million
+	// small ones in batches of 100. It also holds decompressed batches that were read twice within a
+	// short time. Maximum: 64 GiB. A negative value disables this cache and memory-mapped reads. Both
+	// are always disabled on Windows and on 32-bit platforms. A Dir uses DirOptions.LookupBytes instead.
 	LookupBytes int64
 	// AheadBytes is how many zero bytes seglog may preallocate at the end of the active segment, so
 	// that appends need no system call. A roll, Close, or an Open after a crash removes the zeros.

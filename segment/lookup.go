@@ -38,7 +38,11 @@ func (s *Segment) RecordAt(it *record.Iterator, offset int64, buf []byte) (rec r
 		if s.manyFaults(v, memory, i) {
 			return rec, buf, false, false
 		}
-		prefetch.Bytes(addressOf(memory)+uintptr(v.at(i)), likelyRecord)
+		size := likelyRecord
+		if v.shift > 0 {
+			size = min(len(v.groupOf(memory, i)), 2*groupBytes)
+		}
+		prefetch.Bytes(addressOf(memory)+uintptr(v.at(i)), size)
 	}
 	rec, buf, found = s.copyAt(it, v, memory, i, buf)
 	return rec, buf, found, false
@@ -101,6 +105,9 @@ func (v *interval) decode(it *record.Iterator, memory []byte, i int, check bool)
 	if v.copyBytes > 0 {
 		return v.decodeCopied(it, memory, i)
 	}
+	if v.shift > 0 {
+		return v.decodeInGroup(it, memory, i, check)
+	}
 	place := v.at(i)
 	data := memory[place:]
 	if v.batches > 0 {
@@ -140,7 +147,13 @@ func (s *Segment) remember(c *Scanner, it *record.Iterator, offset int64, b Boun
 	owner, size := s.memory.ownerOf(p), s.size.Load()
 	slot, _ := s.open.index.SlotAbove(offset)
 	again := p.missedAgain(owner, slot)
-	if !again && (s.memory.compressed.Load() || p.crowded.Load() && rand.Uint32()%crowdedOneOf != 0) {
+	if !again && s.memory.compressed.Load() {
+		if s.memory.current.Load() == nil && !s.opts.ReadOnly {
+			s.mappedTo(size) // the caller then copies the batch without a system call
+		}
+		return nil
+	}
+	if !again && p.crowded.Load() && rand.Uint32()%crowdedOneOf != 0 {
 		return nil
 	}
 	var from index.Entry
@@ -162,6 +175,7 @@ func (s *Segment) remember(c *Scanner, it *record.Iterator, offset int64, b Boun
 	defer placeWalks.Put(w)
 	walk := func(copyLimit int64) bool {
 		w.reset(int(copyLimit))
+		w.mayGroup = copyLimit == 0 && p.grouped.Load()
 		return s.seekInterval(c, offset, slot, b, size) && w.walk(c, it, size, to)
 	}
 	ok := walk(0)
@@ -193,6 +207,8 @@ type placeWalk struct {
 	compressed        bool // the walk has met a compressed batch
 	copyLimit         int  // the most bytes in `copied`; 0 if positions refer to the file
 	copied            []byte
+	mayGroup          bool
+	shift             uint8 // see known.shift
 }
 
 func (w *placeWalk) reset(copyLimit int) {
@@ -240,7 +256,7 @@ func (w *placeWalk) walk(c *Scanner, it *record.Iterator, size int64, to index.E
 		if batch.IsControl() {
 			// Look-ups by time need the timestamp of a control batch, but its position is not cached.
 			w.falls = true
-		} else if !w.take(batch, it, c.Position()) {
+		} else if !w.take(batch, it, c.Position(), h.LastOffset == to.Offset || c.Position()+int64(h.Size) == size) {
 			return false
 		}
 		c.Advance()
@@ -249,10 +265,15 @@ func (w *placeWalk) walk(c *Scanner, it *record.Iterator, size int64, to index.E
 	return w.records > 0
 }
 
-// take stores the positions of the records in b.
-func (w *placeWalk) take(b record.Batch, it *record.Iterator, pos int64) bool {
+// take stores the positions of the records in b. `last` says that b ends the interval.
+func (w *placeWalk) take(b record.Batch, it *record.Iterator, pos int64, last bool) bool {
 	if w.copyLimit > 0 {
 		return w.takeCopy(b, it, pos)
+	}
+	if count := int64(b.Count()); w.mayGroup && pos == w.start && last && count == int64(b.LastOffsetDelta())+1 {
+		if w.shift = groupShift(count, int64(b.Size())); w.shift > 0 {
+			return w.takeGroups(b, it)
+		}
 	}
 	at := uint32(pos - w.start)
 	return it.Reset(b) == nil && w.takeRecords(b, it, at, at+record.HeaderSize)
@@ -285,8 +306,12 @@ func (w *placeWalk) takeRecords(b record.Batch, it *record.Iterator, batchAt, re
 		w.places = append(w.places, recordsAt+uint32(at))
 		w.checks = append(w.checks, checkOf(encoded[at:it.Position()-record.HeaderSize]))
 		last = offset
-		w.falls = w.falls || w.records > 0 && it.Record().Timestamp < w.newest
-		w.newest = it.Record().Timestamp
-		w.records++
+		w.count(it.Record())
 	}
+}
+
+func (w *placeWalk) count(r *record.Record) {
+	w.falls = w.falls || w.records > 0 && r.Timestamp < w.newest
+	w.newest = r.Timestamp
+	w.records++
 }

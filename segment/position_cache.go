@@ -40,6 +40,7 @@ type Places struct {
 	table  atomic.Pointer[placeTable] // made on first use
 
 	crowded atomic.Bool // the last insertion caused an eviction
+	grouped atomic.Bool // see position_cache_groups.go
 
 	misses [1 << missBits]atomic.Uint64 // see missedAgain
 
@@ -103,6 +104,7 @@ type known struct {
 	rising bool  // timestamps never decrease, and there is no control batch
 	wide   bool  // positions take four bytes, not two
 	shared bool  // another process may write to the log
+	shift  uint8 // the table has one entry for 1<<shift records
 	slot   int32 // slot of the index entry that ends the interval
 
 	start, end uint32 // start of the first batch and end of the last
@@ -131,6 +133,9 @@ func newInterval(owner uint64, slot int, shared bool, w *placeWalk) *interval {
 		owner: owner, slot: int32(slot), shared: shared, start: uint32(w.start), end: uint32(w.end), first: w.first,
 		newest: w.newest, rising: !w.falls, wide: max(w.end-w.start, int64(len(w.copied))) > 1<<16, records: int32(len(w.places)),
 	}
+	if w.shift > 0 && len(w.places) > 0 {
+		k.shift, k.records = w.shift, int32(w.records)
+	}
 	if len(w.batches) < w.records || len(w.copied) > 0 {
 		k.batches, k.copyBytes = int32(len(w.batches)), int32(len(w.copied))
 	}
@@ -143,7 +148,7 @@ func newInterval(owner uint64, slot int, shared bool, w *placeWalk) *interval {
 	v.known = k
 	v.used.Store(true)
 	table := v.table()[:0]
-	for i := range int(v.records) {
+	for i := range v.entries() {
 		place := w.places[i]
 		if table = le.AppendUint16(table, uint16(place)); v.wide {
 			table = le.AppendUint16(table, uint16(place>>16))
@@ -170,7 +175,10 @@ func (v *interval) table() []byte {
 }
 
 // length returns the size of the table in bytes.
-func (k *known) length() int { return k.width()*int(k.records) + placeBatch*int(k.batches) }
+func (k *known) length() int { return k.width()*k.entries() + placeBatch*int(k.batches) }
+
+// entries is the number of positions in the table.
+func (k *known) entries() int { return (int(k.records)-1)>>k.shift + 1 }
 
 // width is how many bytes the table has for each record.
 func (k *known) width() int {
@@ -183,9 +191,10 @@ func (k *known) width() int {
 	return 2
 }
 
-// at returns the position of record i relative to start, or 0 if that offset has no record.
+// at returns the position of record i relative to start, or 0 if that offset has no record. With groups,
+// it is the position of the group.
 func (v *interval) at(i int) uint32 {
-	b := v.table()[v.width()*i:]
+	b := v.table()[v.width()*(i>>v.shift):]
 	if v.wide {
 		return le.Uint32(b)
 	}
@@ -193,12 +202,12 @@ func (v *interval) at(i int) uint32 {
 }
 
 // check returns the checksum of record i. The table must have batch entries.
-func (v *interval) check(i int) uint16 { return le.Uint16(v.table()[v.width()*(i+1)-2:]) }
+func (v *interval) check(i int) uint16 { return le.Uint16(v.table()[v.width()*(i>>v.shift+1)-2:]) }
 
 // batchOf returns the position, origin and CRC of the last batch that begins at or before `place`, a
 // position relative to the start of the interval. The table must have batch entries.
 func (v *interval) batchOf(place uint32) (at uint32, o record.Origin, crc uint32) {
-	table := v.table()[v.width()*int(v.records):]
+	table := v.table()[v.width()*v.entries():]
 	low, high := 0, int(v.batches)
 	for high-low > 1 {
 		if middle := (low + high) / 2; le.Uint32(table[placeBatch*middle:])&^placeAppended <= place {
@@ -275,6 +284,9 @@ func (p *Places) add(v *interval) {
 	crowded := way == nil
 	if crowded {
 		way = t.leastUsed(v)
+	}
+	if (crowded || p.bytes+v.size() > p.budget) && !p.grouped.Load() {
+		p.useGroupsLocked(t)
 	}
 	p.bytes -= forget(way)
 	way.Store(v)

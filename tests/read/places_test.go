@@ -244,3 +244,19 @@ func TestRepeatedGetsKeepTheLimitOfDecompression(t *testing.T) {
 		require.ErrorIs(t, err, record.ErrTooLarge)
 	}
 }
+
+// With more batches than the cache has room for, it keeps the positions of groups of records.
+func TestLookUpsInGroupsFindTheSame(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 1))
+	l := testkit.OpenLog(t, t.TempDir(), seglog.Options{Sync: seglog.SyncNever, IndexIntervalBytes: 1, SegmentBytes: 200_000, LookupBytes: 9000})
+	for range 40 {
+		records, size := make([]seglog.Record, 32+random.IntN(120)), 1+random.IntN(900)
+		for i := range records {
+			offset := l.Offsets().End + int64(i)
+			records[i] = testkit.One(1000+offset/3*3, fmt.Sprintf("%0*d", random.IntN(size), offset))
+		}
+		_, err := l.Append(records, nil)
+		require.NoError(t, err)
+	}
+	requireSameAnswers(t, l, testkit.OpenLog(t, l.Dir(), seglog.Options{ReadOnly: true, LookupBytes: -1}), random)
+}
