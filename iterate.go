@@ -64,11 +64,40 @@ func (l *Log) Records(ctx context.Context, from int64, opts *IterOptions) iter.S
 		w := l.walk(ctx, from, opts)
 		defer walks.Put(w)
 		for w.next() {
-			if !w.yieldRecords(it, yield) {
+			if !w.yieldRecords(it, yield) || !w.yieldSingles(it, yield) {
 				return
 			}
 		}
 	}
+}
+
+// yieldSingles is the fast path of Records for batches of one record. It continues after the current batch
+// while such batches are in the buffer, and reports whether the iteration continues.
+func (w *walk) yieldSingles(it *record.Iterator, yield func(Record, error) bool) bool {
+	if w.err != nil || w.phase != loaded || w.batch.Count() != 1 {
+		return true
+	}
+	w.leaveBatch()
+	for singles := []byte(nil); ; {
+		if len(singles) == 0 {
+			if singles = w.scan.HeldSingles(min(w.to, w.limit())); len(singles) == 0 {
+				break
+			}
+		}
+		r, size := it.NextSingle(singles)
+		// These checks also hide the CPU stall before r can be copied.
+		if r == nil || r.Offset < w.from || !w.mayUseBuffer(w.log.view.Load()) || w.ctx.Err() != nil {
+			break
+		}
+		w.scan.PassSingle(r.Offset, size)
+		if singles, w.from = singles[size:], r.Offset+1; r.Offset%4 == 0 {
+			w.scan.Ahead(0)
+		}
+		if !yield(*r, nil) {
+			return false
+		}
+	}
+	return true
 }
 
 // yieldRecords yields the records of the current batch, or the walk's error. It reports whether to
@@ -236,8 +265,7 @@ func (w *walk) next() (more bool) {
 func (w *walk) leavePhase() error {
 	switch w.phase {
 	case loaded:
-		w.from, w.phase = w.batch.LastOffset()+1, positioned
-		w.scan.Advance()
+		w.leaveBatch()
 	case atEnd:
 		w.phase = seeking
 		return w.await()
@@ -248,6 +276,11 @@ func (w *walk) leavePhase() error {
 		}
 	}
 	return nil
+}
+
+func (w *walk) leaveBatch() {
+	w.from, w.phase = w.batch.LastOffset()+1, positioned
+	w.scan.Advance()
 }
 
 // step loads the next batch, and waits for one if the walk follows the log.
@@ -334,7 +367,7 @@ func (w *walk) noticeTruncation() error {
 
 // load reads the batch that contains w.from or, if that offset is in a gap, the next batch.
 func (w *walk) load() error {
-	if w.phase == positioned && w.loadHeld() {
+	if w.phase == positioned && (w.loadHeld() || w.loadNextSegment()) {
 		return nil
 	}
 	a := attempt{set: w.boundIn, generation: w.generation}
@@ -416,10 +449,15 @@ func (w *walk) limitScan(set *segmentset.Set, s *segment.Segment) {
 	w.sealed, w.boundIn = b.Sealed, set
 }
 
-// loadHeld is the fast path, for a batch that is already in the buffer. It reports false for
-// readers of committed records, and if the log has changed other than by appends.
+// mayUseBuffer reports false for readers of committed records, and if the log has changed other than by
+// appends.
+func (w *walk) mayUseBuffer(v *view) bool {
+	return w.opts.Isolation != ReadCommitted && !w.log.closed() && v.generation == w.generation && v.set == w.boundIn
+}
+
+// loadHeld is the fast path, for a batch that is already in the buffer.
 func (w *walk) loadHeld() bool {
-	if v := w.log.view.Load(); w.opts.Isolation == ReadCommitted || w.log.closed() || v.generation != w.generation || v.set != w.boundIn {
+	if !w.mayUseBuffer(w.log.view.Load()) {
 		return false
 	}
 	b, ok := w.scan.Held()
@@ -428,6 +466,22 @@ func (w *walk) loadHeld() bool {
 	}
 	w.batch, w.position, w.phase = b, w.scan.Position(), loaded
 	return true
+}
+
+// loadNextSegment is the fast path at the end of a segment, for logs with thousands of small segments.
+// See segment.Scanner.ReadClosed.
+func (w *walk) loadNextSegment() bool {
+	v := w.log.view.Load()
+	if !w.scan.Finished() || !w.mayUseBuffer(v) || w.from < v.localStart() {
+		return false
+	}
+	w.phase = seeking
+	next := v.set.After(w.scan.Segment().Base())
+	if next == nil || next.Base() != w.from || !w.scan.ReadClosed(next, w.log.boundOf(v.set, next)) {
+		return false
+	}
+	w.sealed = true
+	return w.log.overtaken(w.from) == nil && w.loadHeld()
 }
 
 // loadBySeek finds the segment and the batch by offset.

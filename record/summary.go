@@ -1,5 +1,11 @@
 package record
 
+import (
+	"math"
+
+	"github.com/seglog/seglog/internal/crc32c"
+)
+
 // Summary holds the facts about a batch that a scan over a log needs. They all come from the batch's
 // header.
 type Summary struct {
@@ -41,4 +47,26 @@ func (b Batch) Summary() Summary {
 		BaseOffset: b.BaseOffset(), LastOffset: b.LastOffset(), MaxTimestamp: b.MaxTimestamp(),
 		LeaderEpoch: b.LeaderEpoch(), ProducerID: b.ProducerID(), Transactional: b.IsTransactional(),
 	}
+}
+
+// ParseChecked is Parse, Check and Summary in one step, for scans of many small batches. It also returns
+// the bytes after the batch. Unless b begins with a valid batch of magic 2, the batch has the size 0, and
+// Parse and Check tell why.
+func ParseChecked(b []byte, s *Summary) (_ Batch, after []byte) {
+	if len(b) < HeaderSize {
+		return Batch{}, nil
+	}
+	h := (*[HeaderSize]byte)(b)
+	size := int64(int32(be.Uint32(h[lengthPos:]))) + LogOverhead
+	if h[magicPos] != magicV2 || size < HeaderSize || size > int64(min(len(b), math.MaxInt32)) {
+		return Batch{}, nil
+	}
+	s.Magic, s.Size, s.BaseOffset = MagicV2, int(size), int64(be.Uint64(h[baseOffsetPos:]))
+	s.LastOffset = s.BaseOffset + int64(int32(be.Uint32(h[lastOffsetDeltaPos:])))
+	s.MaxTimestamp, s.LeaderEpoch = int64(be.Uint64(h[maxTimestampPos:])), int32(be.Uint32(h[leaderEpochPos:]))
+	s.ProducerID, s.Transactional = int64(be.Uint64(h[producerIDPos:])), Attributes(be.Uint16(h[attributesPos:])).Transactional()
+	if crc32c.Sum(b[attributesPos:size]) != be.Uint32(h[crcPos:]) {
+		return Batch{}, nil
+	}
+	return Batch{b[:size:size]}, b[size:]
 }

@@ -237,27 +237,51 @@ func (c *Scanner) Checked() (record.Batch, error) {
 }
 
 // Held is the fast path of Checked. It handles the common case: a valid, in-order batch of magic 2
-// that is already buffered together with the next frame. It touches no file, so the segment need
-// not be acquired. For any other batch it returns false and does not move.
+// that is already buffered together with the next frame, or ends a sealed segment. It touches no file, so the
+// segment need not be acquired. For any other batch it returns false and does not move.
 func (c *Scanner) Held() (record.Batch, bool) {
 	off := c.pos - c.start
 	if c.seen || c.suspect != 0 || off < 0 || off >= int64(len(c.buf)) {
 		return record.Batch{}, false
 	}
-	batch, err := record.Parse(c.buf[off:])
-	if err != nil || batch.Magic() != record.MagicV2 {
+	batch, after := record.ParseChecked(c.buf[off:], &c.head)
+	if batch.Size() == 0 {
 		return record.Batch{}, false
 	}
-	size, first, last := int64(batch.Size()), batch.BaseOffset(), batch.LastOffset()
-	next, err := record.ParseFrame(c.buf[off+size:])
-	if err != nil || next.Magic < record.MagicV0 || next.Magic > record.MagicV2 || int64(next.Size) > c.end-c.pos-size ||
-		first <= c.last || last < first || next.Offset <= last ||
-		last-c.seg.base >= MaxSpan || c.bound.Sealed && last >= c.bound.Upper ||
-		batch.ComputeCRC() != batch.CRC() {
+	size, first, last := int64(c.head.Size), c.head.BaseOffset, c.head.LastOffset
+	if left := c.end - c.pos - size; left != 0 || !c.bound.Sealed {
+		next, err := record.ParseFrame(after)
+		if err != nil || uint8(next.Magic) > uint8(record.MagicV2) || int64(next.Size) > left || next.Offset <= last {
+			return record.Batch{}, false
+		}
+	}
+	if first <= c.last || last < first || last-c.seg.base >= MaxSpan || c.bound.Sealed && last >= c.bound.Upper {
 		return record.Batch{}, false
 	}
-	c.head, c.seen, c.size = batch.Summary(), true, size
+	c.seen, c.size = true, size
 	return batch, true
+}
+
+// HeldSingles is like Held, but returns many batches of one record, all with offsets below limit. See
+// record.CheckSingles. Call PassSingle for each batch that you have used.
+func (c *Scanner) HeldSingles(limit int64) []byte {
+	off := c.pos - c.start
+	if c.seen || c.suspect != 0 || off < 0 || off >= int64(len(c.buf)) {
+		return nil
+	}
+	if c.bound.Sealed {
+		limit = min(limit, c.bound.Upper)
+	}
+	if limit-c.seg.base > MaxSpan {
+		limit = c.seg.base + MaxSpan
+	}
+	return record.CheckSingles(c.buf[off:], c.last, limit)
+}
+
+// PassSingle is Advance for a batch from HeldSingles.
+func (c *Scanner) PassSingle(offset int64, size int) {
+	c.passed, c.before, c.last = c.pos, c.last, offset
+	c.pos += int64(size)
 }
 
 // Advance moves to the next batch. Before the call, Header, Batch or Checked must have returned the

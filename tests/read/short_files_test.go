@@ -76,7 +76,7 @@ func TestShortIndexesAreMadeWhole(t *testing.T) {
 					require.NoError(t, os.Truncate(testkit.SegmentFile(dir, base, suffix), size))
 				}
 				l := testkit.OpenLog(t, dir, testkit.Quick)
-				require.Len(t, testkit.ReadAll(t, l, 0), 300)
+				require.Len(t, testkit.ReadAll(t, l, base), int(300-base)) // starts with a look-up
 				testkit.CloseLog(t, l)
 				require.Equal(t, testkit.IndexEntries(t, whole, base), testkit.IndexEntries(t, dir, base))
 				require.Equal(t, testkit.TimeEntries(t, whole, base), testkit.TimeEntries(t, dir, base))
