@@ -214,8 +214,8 @@ func Open(dir string, base int64, opts Options) *Segment {
 		opts.AheadBytes = 0
 	}
 	s := &Segment{base: base, dir: dir, opts: opts, anchor: -1, created: time.Now()}
-	s.logSuffix.Store(&opts.Suffix)
-	s.indexSuffix.Store(&opts.Suffix)
+	s.logSuffix.Store(&s.opts.Suffix)
+	s.indexSuffix.Store(&s.opts.Suffix)
 	s.size.Store(-1)
 	s.newest.TimestampOffset = TimestampOffset{-1, base}
 	return s

@@ -1,6 +1,7 @@
 package layout
 
 import (
+	"math"
 	"path"
 	"strconv"
 	"strings"
@@ -422,11 +423,15 @@ func parseKRaftCheckpoint(name string) (File, bool) {
 }
 
 func parseInt63(digits string) (int64, bool) {
-	if !allDigits(digits) {
-		return 0, false
+	var n uint64
+	for i := range len(digits) {
+		digit := uint64(digits[i] - '0')
+		if digit > 9 || n > math.MaxInt64/10 {
+			return 0, false
+		}
+		n = n*10 + digit
 	}
-	n, err := strconv.ParseInt(digits, 10, 64)
-	return n, err == nil
+	return int64(n), digits != "" && n <= math.MaxInt64
 }
 
 func parseInt31(digits string) (int32, bool) {

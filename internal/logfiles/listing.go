@@ -34,6 +34,7 @@ func (d *Dir) List() (Listing, error) {
 }
 
 func (d *Dir) listOf(entries []fs.DirEntry) (found Listing) {
+	found.Live = make([]layout.File, 0, len(entries))
 	for _, e := range entries {
 		f, ok := layout.ParseFile(e.Name())
 		if !ok || !d.IsFile(e) {

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/vfs"
@@ -53,6 +54,9 @@ func List(fsys vfs.FS, dir string) ([]int64, error) {
 func snapshotsAmong(files []fs.DirEntry) []int64 {
 	var offsets []int64
 	for _, file := range files {
+		if !strings.HasSuffix(file.Name(), layout.Snapshot.Suffix()) {
+			continue
+		}
 		name, ok := layout.ParseFile(file.Name())
 		if ok && name.Kind == layout.Snapshot && name.State == layout.Live && file.Type().IsRegular() {
 			offsets = append(offsets, name.Base) // names sort by offset
@@ -62,13 +66,13 @@ func snapshotsAmong(files []fs.DirEntry) []int64 {
 }
 
 // Stray returns the snapshots that a log does not need when it is opened, given the offsets of all
-// snapshots and the base offsets of the segments. A snapshot at a segment's base offset is needed. Of
+// snapshots and the ascending base offsets of the segments. A snapshot at a segment's base offset is needed. Of
 // the other snapshots, only the latest is needed, and only if its offset is >= the last segment's
 // base offset, because a clean close then took it at the log end.
 func Stray(snapshots, bases []int64) []int64 {
 	var stray []int64
 	for _, offset := range snapshots {
-		if !slices.Contains(bases, offset) {
+		if _, found := slices.BinarySearch(bases, offset); !found {
 			stray = append(stray, offset)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"iter"
 	"math"
+	"math/bits"
 	"math/rand/v2"
 	"slices"
 	"sort"
@@ -80,9 +81,12 @@ func (sharedSource) Seed(int64)   {}
 func newRuns[S Member](segments []S) (runs []*run[S]) {
 	for chunk := range slices.Chunk(segments, maxRun) {
 		list := skiplist.New(byOffsetDescending{})
+		list.SetMaxLevel(bits.Len(maxRun)) // each insertion and search visits every level
 		list.SetRandSource(sharedSource{})
-		for _, s := range chunk {
-			list.Set(&offsetKey{s.Base()}, s)
+		keys := make([]offsetKey, len(chunk))
+		for i, s := range chunk {
+			keys[i].offset = s.Base()
+			list.Set(&keys[i], s)
 		}
 		runs = append(runs, &run[S]{chunk[0].Base(), list})
 	}

@@ -82,11 +82,13 @@ var direntTypes = map[byte]fs.FileMode{unix.DT_REG: 0, unix.DT_DIR: fs.ModeDir, 
 // parseDirents reads records of struct linux_dirent64.
 func parseDirents(dir string, buf []byte) (entries []fs.DirEntry, ok bool) {
 	const lengthAt, typeAt, nameAt = 16, 18, 19
+	const usualSize = 48 // of the record for a segment's file
+	all := make([]dirent, 0, len(buf)/usualSize+4)
 	for len(buf) > 0 {
 		record := buf[:binary.NativeEndian.Uint16(buf[lengthAt:])]
 		buf = buf[len(record):]
 		name, _, _ := bytes.Cut(record[nameAt:], []byte{0})
-		e := &dirent{dir: dir, name: string(name)}
+		e := dirent{dir: dir, name: string(name)}
 		if e.name == "." || e.name == ".." {
 			continue
 		}
@@ -97,9 +99,13 @@ func parseDirents(dir string, buf []byte) (entries []fs.DirEntry, ok bool) {
 			}
 			e.mode = info.Mode().Type()
 		}
-		entries = append(entries, e)
+		all = append(all, e)
 	}
-	slices.SortFunc(entries, func(a, b fs.DirEntry) int { return strings.Compare(a.Name(), b.Name()) })
+	entries = slices.Grow(entries, len(all))
+	for i := range all {
+		entries = append(entries, &all[i])
+	}
+	slices.SortFunc(entries, func(a, b fs.DirEntry) int { return strings.Compare(a.(*dirent).name, b.(*dirent).name) })
 	return entries, true
 }
 
