@@ -25,7 +25,12 @@ func (c *Cleaner) cleanGroup(ctx context.Context, r *Round, sources []source, to
 	out := writer{round: r, sources: sources, dry: c.opts.DryRun, most: c.segmentBytes, set: segment.Set{Bytes: c.buf[:0]}}
 	defer func() { c.buf = out.set.Bytes[:0] }()
 	g := Group{Next: sources[len(sources)-1].next}
-	if err = out.begin(sources[0].base); err == nil {
+	if len(sources) == 1 && !out.dry {
+		out.same = new(sameStart)
+	} else {
+		err = out.begin(sources[0].base)
+	}
+	if err == nil {
 		for _, s := range sources {
 			g.Sources = append(g.Sources, s.seg)
 			if err = c.cleanSegment(ctx, r, s, &out, &g, total, res); err != nil {
@@ -75,16 +80,67 @@ func (c *Cleaner) cleanSegment(ctx context.Context, r *Round, s source, out *wri
 			res.Kept.add(kept)
 		}
 		out.changed = out.changed || !o.same
-		if err := out.add(o); err != nil {
-			return err
-		}
-		if err := c.step(ctx, b.Size()+len(o.bytes), Progress{Rewriting: true, Done: res.Read.Bytes, Total: total}); err != nil {
+		if err := c.write(ctx, out, b, o, Progress{Rewriting: true, Done: res.Read.Bytes, Total: total}); err != nil {
 			return err
 		}
 		scan.Advance()
 	}
 	if errors.Is(err, io.EOF) {
 		return nil
+	}
+	return err
+}
+
+// sameStart describes the first batches of a segment, which are unchanged and not written yet. A segment
+// that loses no record is never copied.
+type sameStart struct {
+	bytes   int64
+	aborted []segment.AbortedTxn
+}
+
+// write passes the outcome of b to out, unless the segment is unchanged so far.
+func (c *Cleaner) write(ctx context.Context, out *writer, b record.Batch, o outcome, p Progress) error {
+	if same := out.same; same != nil {
+		if o.same && o.last-out.sources[0].base <= math.MaxInt32 && same.bytes+int64(b.Size()) <= out.most {
+			if same.bytes += int64(b.Size()); o.aborts != nil {
+				same.aborted = append(same.aborted, *o.aborts)
+			}
+			return c.step(ctx, b.Size(), p)
+		}
+		out.same = nil
+		if err := c.copyStart(ctx, out, *same, p); err != nil {
+			return err
+		}
+	}
+	if err := out.add(o); err != nil {
+		return err
+	}
+	return c.step(ctx, b.Size()+len(o.bytes), p)
+}
+
+// copyStart creates the new segment, and reads the unchanged batches again to write them.
+func (c *Cleaner) copyStart(ctx context.Context, out *writer, same sameStart, p Progress) error {
+	s := out.sources[0]
+	if err := out.begin(s.base); err != nil || same.bytes == 0 {
+		return err
+	}
+	var scan segment.Scanner
+	b, err := out.round.seek(&scan, s, s.base)
+	for ; err == nil; b, err = out.round.next(&scan, s) {
+		o := outcome{bytes: b.Bytes(), first: b.BaseOffset(), last: b.LastOffset(), maxTimestamp: b.MaxTimestamp()}
+		if len(same.aborted) > 0 && same.aborted[0].LastOffset <= o.last {
+			o.aborts, same.aborted = &same.aborted[0], same.aborted[1:]
+		}
+		if err := out.add(o); err != nil {
+			return err
+		}
+		scan.Advance()
+		if err := c.step(ctx, 2*b.Size(), p); err != nil || scan.Position() >= same.bytes {
+			return err
+		}
+	}
+	if errors.Is(err, io.EOF) { // which the caller would take for the end of the segment
+		err = fmt.Errorf("%s has become shorter: %w", s.seg.Name(), io.ErrUnexpectedEOF)
 	}
 	return err
 }
@@ -98,6 +154,7 @@ type writer struct {
 	most    int64 // maximum size of a segment, in bytes
 	changed bool  // the output differs from the input
 
+	same *sameStart // not nil while the writing is deferred
 	out  *segment.Segment
 	done []*segment.Segment
 	set  segment.Set // batches that are buffered but not written yet

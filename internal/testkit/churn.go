@@ -171,21 +171,25 @@ func (c *Churn) Beside(t *testing.T, rounds int, readers ...func() error) {
 // by seed. The test fails if the reader starves, that is, if it is still running after 150 rounds.
 func Lockstep(t *testing.T, dir string, segments int, seed uint64) (*Churn, vfs.FS) {
 	disk, opts := crashfs.New(crashfs.Options{}), ChurnOptions()
-	opts.FS = disk
+	writer := faultfs.New(disk)
+	opts.FS = writer
 	c := NewChurn(t, OpenLog(t, dir, opts), segments)
 	c.Pack = seed%3 == 2
 
 	// Each operation of the writer receives twice from the channel `turn`. The first receive shows
 	// that the writer has reached the operation, and the second lets the operation run.
 	turn, stop, ended := make(chan struct{}), make(chan struct{}), make(chan struct{})
-	disk.OnOp(func(crashfs.Op) {
+	wait := func() {
 		for range 2 {
 			select {
 			case <-turn:
 			case <-stop:
 			}
 		}
-	})
+	}
+	disk.OnOp(func(crashfs.Op) { wait() })
+	// Reads take time too. They are all that compaction does to a segment that stays as it is.
+	writer.Do(faultfs.Op(faultfs.Read, faultfs.Stat), func(faultfs.Call) error { wait(); return nil })
 	go func() {
 		defer close(ended)
 		for round := 0; ; round++ {
