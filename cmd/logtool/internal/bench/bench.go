@@ -16,7 +16,7 @@ import (
 	"github.com/seglog/seglog"
 )
 
-// Options configure a run. All fields except Only, Started and Reopen are required.
+// Options configure a run. All fields except Only, Started, Reopen and Open are required.
 type Options struct {
 	// Time is how long each workload runs. An append workload also stops after maxAppended bytes.
 	Time time.Duration
@@ -35,6 +35,8 @@ type Options struct {
 	Started func(name string)
 	// Reopen has the options that open the log again with its remote store, or is nil without a store.
 	Reopen *seglog.Options
+	// Open has the options for the workload "open", which is always read-only.
+	Open seglog.Options
 }
 
 // A Workload is one way to use a log.
@@ -91,10 +93,13 @@ var workloads = slices.Concat([]workload{
 	{Workload{"get-hot", fmt.Sprintf("by offset, the same %d records repeatedly", hotRecords)}, get(hot)},
 	{Workload{"get-random", "by offset, uniform over the sample"}, get(random)},
 	{Workload{"get-zipf", "by offset, skewed: Zipf, s = 1.1"}, get(zipf)},
+	{Workload{"get-next", "by offset, each after the previous one"}, getAll(true)},
+	{Workload{"get-anywhere", "by offset, uniform over the whole log, without a warm-up"}, getAll(false)},
 	{Workload{"time-hot", fmt.Sprintf("by time, the same %d timestamps repeatedly", hotRecords)}, byTime(hot)},
 	{Workload{"time-random", "by time, uniform over the sample"}, byTime(random)},
 	{Workload{"time-zipf", "by time, skewed: Zipf, s = 1.1"}, byTime(zipf)},
 	{Workload{"scan", "all records in order, verifying checksums"}, scan},
+	{Workload{"open", "open the log read-only, and get one record"}, open},
 }, appends, remotes)
 
 // bench is one run.

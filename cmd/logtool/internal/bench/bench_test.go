@@ -234,9 +234,9 @@ func TestThePageIsWellFormedAndHasAllThereIs(t *testing.T) {
 	}
 	require.NotContains(t, text, "scratch")
 	require.NotContains(t, text, "ended early")
-	require.Equal(t, 4, strings.Count(text, "<svg "), "a picture of each kind")
+	require.Equal(t, 5, strings.Count(text, "<svg "), "a picture of each kind")
 	require.Equal(t, len(localNames())-1, strings.Count(text, "<polyline "), "a line of each with single operations")
-	for _, picture := range strings.SplitAfter(text, "</svg>")[:4] {
+	for _, picture := range strings.SplitAfter(text, "</svg>")[:5] {
 		_, picture, _ = strings.Cut(picture, "<svg ")
 		d := xml.NewDecoder(strings.NewReader("<svg " + picture))
 		for {
@@ -269,5 +269,33 @@ func TestFiguresAreFormatted(t *testing.T) {
 	}
 	for n, want := range map[float64]string{1: "1", 10: "10", 100: "100", 1e4: "10 k", 1e6: "1 M"} {
 		require.Equal(t, want, whole(Short(n)))
+	}
+}
+
+func TestLookupsInTheWholeLogPassGaps(t *testing.T) {
+	dir := t.TempDir()
+	w, err := seglog.Open(dir, seglog.Options{CleanupPolicy: seglog.CleanupCompact, Sync: seglog.SyncNever})
+	require.NoError(t, err)
+	for _, key := range "abxxxxxxxcd" {
+		_, err := w.Append([]seglog.Record{{Key: []byte{byte(key)}, Value: []byte("v")}}, nil)
+		require.NoError(t, err)
+	}
+	_, err = w.Roll()
+	require.NoError(t, err)
+	_, err = w.Compact(t.Context(), nil)
+	require.NoError(t, err)
+	require.NoError(t, w.Close())
+
+	b := &bench{opts: quick(t), log: opened(t, dir)}
+	b.opts.Goroutines = 1
+	require.NoError(t, b.draw(t.Context()))
+	for inOrder, share := range map[bool]float64{true: 5. / 6, false: 5. / 11} { // of lookups that find a record
+		var r Result
+		for ; r.Ops < 2000; b.opts.Time *= 2 {
+			r = Result{}
+			require.NoError(t, getAll(inOrder)(t.Context(), b, &r))
+		}
+		require.InDelta(t, share, float64(r.Records)/float64(r.Ops), 0.05)
+		require.Equal(t, 2*r.Records, r.Bytes)
 	}
 }

@@ -2,6 +2,7 @@ package bench
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -134,6 +135,54 @@ func get(c choice) func(context.Context, *bench, *Result) error {
 			}
 		})
 	}
+}
+
+// getAll looks up offsets of the whole local log, in order or at random. Unlike the sample, they may need
+// more memory than the caches have. An offset without a record counts as a lookup too.
+func getAll(inOrder bool) func(context.Context, *bench, *Result) error {
+	return func(ctx context.Context, b *bench, r *Result) error {
+		start, end := b.log.Tiers().LocalStart, b.log.Offsets().End
+		return b.measure(ctx, r, 0, func(worker int) op {
+			random, next := b.rand(worker), b.targets[worker%len(b.targets)].offset
+			var buf []byte
+			return func() (_, _ int64, err error) {
+				offset := next
+				if !inOrder {
+					offset = start + random.Int64N(end-start)
+				} else if offset >= end {
+					offset = start
+				}
+				var rec seglog.Record
+				if rec, buf, err = b.log.GetBuffer(offset, buf); err != nil {
+					var gap *seglog.GapError
+					if errors.As(err, &gap) {
+						next, err = gap.Next, nil
+					}
+					return 0, 0, err
+				}
+				if next = offset + 1; rec.Offset != offset {
+					err = fmt.Errorf("%w: offset %d, want %d", ErrWrong, rec.Offset, offset)
+				}
+				return 1, int64(size(&rec)), err
+			}
+		})
+	}
+}
+
+// open measures opening the log, up to its first answer, and closing it.
+func open(ctx context.Context, b *bench, r *Result) error {
+	opts, t := b.opts.Open, &b.targets[0]
+	opts.ReadOnly = true
+	return b.measure(ctx, r, 0, func(int) op {
+		return func() (int64, int64, error) {
+			l, err := seglog.Open(b.log.Dir(), opts)
+			if err != nil {
+				return 0, 0, err
+			}
+			_, err = t.get(l, nil)
+			return 1, int64(t.size), errors.Join(err, l.Close())
+		}
+	})
 }
 
 // byTime looks up the first record that is not older than a target.

@@ -110,11 +110,11 @@ type line struct {
 
 // kinds lists the charts, each with the name prefix of its workloads.
 var kinds = []struct{ prefix, title string }{
-	{"get-", "Lookup by offset"}, {"time-", "Lookup by time"}, {"append-", "Append"}, {"sync-", "Append and sync"},
+	{"get-", "Lookup by offset"}, {"time-", "Lookup by time"}, {"open", "Open"}, {"append-", "Append"}, {"sync-", "Append and sync"},
 	{"remote-get-", "Remote lookup by offset"}, {"remote-time-", "Remote lookup by time"},
 }
 
-var colors = []string{"#d9822b", "#2b6cb0", "#2f855a"}
+var colors = []string{"#d9822b", "#2b6cb0", "#2f855a", "#9b2c2c", "#6b46c1"}
 
 func plots(results []Result) []plot {
 	var all []plot

@@ -35,7 +35,8 @@ The log in DIR is only read, so a writer may be running. Appends go to a tempora
 log to read is also created there.
 
 --sample records are chosen at random for the lookups. Each is read once before the
-measurement, so the results are for a warm page cache. Every result is checked.
+measurement, so the results are for a warm page cache. get-next and get-anywhere use the
+whole log instead. They show what its compression and its size cost. Every result is checked.
 
 The remote workloads run if the log has offloaded segments, and need --remote. They make one
 lookup at a time, and also count its requests and bytes. The other workloads use the local
@@ -120,7 +121,7 @@ func (o *benchOptions) run(ctx context.Context, args []string) (err error) {
 	} else {
 		dir, what = args[0], args[0]
 	}
-	log, err := o.app.OpenLog(dir)
+	log, err := o.app.OpenLogWithCache(dir)
 	if err != nil {
 		return err
 	}
@@ -258,7 +259,7 @@ func (o *benchOptions) measure(ctx context.Context, log *seglog.Log, p *bench.Pa
 	var err error
 	p.Results, err = bench.Run(ctx, log, bench.Options{
 		Time: o.time, Goroutines: int(o.goroutines), Sample: int(o.sample), Seed: o.seed, Scratch: o.scratch,
-		Reopen: reopen, Only: o.chosen, Started: func(name string) { say("measuring " + name) },
+		Open: o.app.ReadOptions(log.Dir()), Reopen: reopen, Only: o.chosen, Started: func(name string) { say("measuring " + name) },
 	})
 	if note != "" {
 		say("")
