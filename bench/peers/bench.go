@@ -65,7 +65,7 @@ func parse(args []string) (flags, error) {
 	set.StringVar(&f.works, "works", "", "regular expression of the IDs of workloads; all if empty")
 	set.BoolVar(&f.growth, "growth", false, "all workloads on logs of 1, 4 and 16 GiB and of 10, 100 and 5,000 segments: takes 40 GB of disk and hours")
 	set.StringVar(&f.dir, "dir", "", "where to make a directory for the stores, on the disk that is to be measured; among temporary files if empty")
-	set.StringVar(&f.out, "out", "", "directory for results.md, results.json and the pictures; none are written if empty")
+	set.StringVar(&f.out, "out", "", "directory for results.md, results.json, rows.md and the pictures; none are written if empty")
 	set.StringVar(&f.from, "from", "", "a results.json of an earlier run to report, in place of a run")
 	set.StringVar(&f.profile, "profile", "", "directory for a CPU profile of each process; the rates suffer a little")
 	set.StringVar(&f.before, "before", "", "an earlier build of this program: its seglog takes turns with ours, and the rows that differ are listed")

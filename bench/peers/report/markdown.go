@@ -13,7 +13,8 @@ func (r *Run) markdown(w io.Writer, lines []Line) {
 	p := func(format string, args ...any) { fmt.Fprintf(w, format+"\n", args...) }
 	m := r.Machine
 	p("# Benchmark results\n")
-	p("Written by `bench/peers`; how to read and repeat it is in [README.md](README.md).\n")
+	p("Written by `bench/peers`; how to read and repeat it is in [README.md](README.md).")
+	p("The harness also writes `rows.md`, which has every store in every row, with spread and a picture.\n")
 	p("| | |")
 	p("| --- | --- |")
 	p("| took | %v |", m.Took.Round(time.Second))
@@ -27,14 +28,14 @@ func (r *Run) markdown(w io.Writer, lines []Line) {
 	p("| repetitions | %d, rates of %v, scale %g, %d MiB of memory touched before each process |", r.Settings.Reps, r.Settings.Box,
 		r.Settings.Scale, r.Settings.Warm>>20)
 	if r.Settings.Fewer {
-		p("| fewer repetitions | for peers far from the best, or when the time was over; the [single rows](rows.md) say where |")
+		p("| fewer repetitions | for peers far from the best, or when the time was over; `rows.md` says where |")
 	}
 	p("| quiet? | %s |\n", m.quiet())
 
 	p("## Summary\n")
 	p("Medians. \"seglog / best peer\" is how many times better seglog is: above 1 it wins, **below 1 it loses**.")
 	p("The last two columns leave out peers that lost acknowledged records when they were killed in this run%s.", r.lost())
-	p("A second setting of a store is only in the [single rows](rows.md), and never counts as the best peer.\n")
+	p("A second setting of a store never counts as the best peer.\n")
 	p("| work | unit | seglog | best peer | | seglog / best peer | best that lost nothing | seglog / that |")
 	p("| --- | --- | ---: | --- | ---: | ---: | --- | ---: |")
 	group := ""
@@ -45,12 +46,6 @@ func (r *Run) markdown(w io.Writer, lines []Line) {
 		}
 		p("| %s | %s | %s | %s | %s | %s | %s | %s |", l.Title, l.Unit, ours(l), name(l.Best), value(l.Best), lossMarked(l.Factor(l.Best)),
 			name(l.Safe), lossMarked(l.Factor(l.Safe)))
-		for _, c := range l.Cells {
-			if l.Ours = &c; c.Store.Name == Ours+", journal" && l.MostOf == nil {
-				p("| the same with `Journal` | %s | %s | %s | %s | %s | %s | %s |", l.Unit, ours(l), name(l.Best), value(l.Best),
-					lossMarked(l.Factor(l.Best)), name(l.Safe), lossMarked(l.Factor(l.Safe)))
-			}
-		}
 	}
 
 	p("\n## Floors\n")

@@ -27,7 +27,7 @@ var headlines = [][2]string{
 
 func TestPublishedFiguresAreThoseMeasured(t *testing.T) {
 	const docs, readme = "../../../docs/benchmarks", "../../../README.md"
-	run, err := Read(filepath.Join(docs, "results.json"))
+	run, err := Read("../results.json")
 	require.NoError(t, err)
 	read := func(path ...string) string {
 		text, err := os.ReadFile(filepath.Join(path...))
@@ -40,7 +40,6 @@ func TestPublishedFiguresAreThoseMeasured(t *testing.T) {
 	require.Regexp(t, rows, read(readme))
 	for path, want := range map[string]string{
 		docs + "/results.md": read(dir, "results.md"),
-		docs + "/rows.md":    read(dir, "rows.md"),
 		readme:               rows.ReplaceAllString(read(readme), "${1}"+headlineRows(t, run)),
 	} {
 		if *update {
@@ -73,11 +72,6 @@ func headlineRows(t *testing.T, run *Run) (rows string) {
 			return number(v)
 		}
 		rows += fmt.Sprintf("| %s | %s %s | %s (%s) |\n", h[1], round(l.Ours), unit, round(l.Best), name(l.Best))
-		for _, c := range l.Cells {
-			if c.Store.Name == Ours+", journal" && c.Summary != nil {
-				rows += fmt.Sprintf("| the same with a [journal](docs/journal.md) | %s %s | %s (%s) |\n", round(&c), unit, round(l.Best), name(l.Best))
-			}
-		}
 	}
 	return rows
 }

@@ -73,11 +73,12 @@ func gets(t *task) error {
 func (t *task) warm(g Getter) error {
 	var r Record
 	reader := g.Reader()
-	step, begin, limit := int64(16), time.Now(), 4*t.box()
+	step, passes, begin, limit := int64(16), int64(1), time.Now(), 4*t.box()
 	if t.Exactly { // gigabytes, and thousands of segments, take seconds
-		step, limit = int64(t.Batch), 4*limit
+		step, passes, limit = int64(t.Batch), 2, 4*limit
 	}
-	for offset := int64(0); offset < t.Records; offset += step {
+	for n := int64(0); n < passes*t.Records; n += step {
+		offset := n % t.Records
 		if err := reader.Get(offset, &r); err != nil {
 			return fmt.Errorf("get %d: %w", offset, err)
 		}
