@@ -49,6 +49,7 @@ func TestAScanReportsDamageInAClosedSegment(t *testing.T) {
 	}{
 		"a value":                    {func(b []byte, n int) []byte { b[5*n-3] ^= 1; return b }, 54, 55},
 		"a base offset":              {func(b []byte, n int) []byte { b[4*n+6] ^= 1; return b }, 54, 55},
+		"a base offset, by a little": {func(b []byte, n int) []byte { b[4*n+7] = 57; return b }, 54, 55},
 		"the last base offset":       {func(b []byte, n int) []byte { b[9*n+6] ^= 1; return b }, 59, 60},
 		"truncated within a batch":   {func(b []byte, n int) []byte { return b[:7*n+9] }, 57, 60},
 		"truncated at a batch's end": {func(b []byte, n int) []byte { return b[:7*n] }, 57, 60},
