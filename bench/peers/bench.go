@@ -40,6 +40,7 @@ type flags struct {
 	growth   bool
 	dir, out string
 	from     string
+	resume   string
 	profile  string
 	before   string
 	near     float64
@@ -67,6 +68,7 @@ func parse(args []string) (flags, error) {
 	set.StringVar(&f.dir, "dir", "", "where to make a directory for the stores, on the disk that is to be measured; among temporary files if empty")
 	set.StringVar(&f.out, "out", "", "directory for results.md, results.json, rows.md and the pictures; none are written if empty")
 	set.StringVar(&f.from, "from", "", "a results.json of an earlier run to report, in place of a run")
+	set.StringVar(&f.resume, "resume", "", "a results.json of a run on this machine that has ended early: add repetitions to it, up to -reps")
 	set.StringVar(&f.profile, "profile", "", "directory for a CPU profile of each process; the rates suffer a little")
 	set.StringVar(&f.before, "before", "", "an earlier build of this program: its seglog takes turns with ours, and the rows that differ are listed")
 	set.Float64Var(&f.near, "near", 0, "repeat a peer only where it is within this factor of the best peer; 0 repeats all")
@@ -204,18 +206,27 @@ func (f flags) run(ctx context.Context) (*report.Run, error) {
 	for _, s := range specs {
 		r.Stores = append(r.Stores, report.Store{Name: s.Name, Of: s.Of, Module: s.Module, Version: versionOf(s), How: s.How, Notes: s.Notes})
 	}
-	if r.Results, err = f.duels(ctx, specs, dir); err != nil {
+	var earlier report.Run
+	if f.resume != "" {
+		earlier, err = f.resumed(r)
+	} else {
+		r.Results, err = f.duels(ctx, specs, dir)
+	}
+	if err != nil {
 		return nil, err
 	}
-	for rep := 0; rep < f.reps && !f.late(r, rep); rep++ {
+	for rep := nextRepetition(earlier.Results); rep < f.reps && !f.late(r, rep); rep++ {
 		results, err := f.repetition(ctx, r, specs, works, dir, rep)
 		if err != nil {
 			return nil, err
 		}
 		r.Results = append(r.Results, results...)
 	}
-	r.Machine.Took = time.Since(r.Machine.Date)
-	r.Machine.Stolen, r.Machine.Others = usage().since(begin)
+	r.Machine.Took = earlier.Machine.Took + time.Since(r.Machine.Date)
+	stolen, others := usage().since(begin)
+	if r.Machine.Stolen, r.Machine.Others = stolen, others; stolen >= 0 { // the less quiet part counts
+		r.Machine.Stolen, r.Machine.Others = max(stolen, earlier.Machine.Stolen), max(others, earlier.Machine.Others)
+	}
 	return r, nil
 }
 

@@ -147,3 +147,20 @@ func TestARunWithAnEarlierBuildAndTheJournal(t *testing.T) {
 	// bbolt keeps the log that it scans.
 	require.Equal(t, map[string]int{"floors": 2, report.Ours: 6, report.Before: 6, "seglog, journal off": 2, "bbolt": 5}, count)
 }
+
+func TestARunIsResumed(t *testing.T) {
+	out := t.TempDir()
+	f := flags{reps: 1, box: time.Millisecond, scale: 0.001, limit: time.Minute, stores: "seglog", works: "^append-1$", dir: t.TempDir()}
+	first, err := f.run(t.Context())
+	require.NoError(t, err)
+	require.NoError(t, first.Write(out))
+	f.reps, f.resume = 2, filepath.Join(out, "results.json")
+	r, err := f.run(t.Context())
+	require.NoError(t, err)
+	require.Equal(t, first.Results, r.Results[:2])
+	require.Len(t, r.Results, 4)
+	require.Equal(t, 1, r.Results[3].Rep)
+	f.box *= 2
+	_, err = f.run(t.Context())
+	require.ErrorContains(t, err, "another -box")
+}

@@ -3,12 +3,41 @@
 package main
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/seglog/seglog/bench/peers/report"
 	"github.com/seglog/seglog/bench/peers/work"
 )
+
+// resumed gives r the results of the run that -resume names, and returns that run.
+func (f flags) resumed(r *report.Run) (report.Run, error) {
+	earlier, err := report.Read(f.resume)
+	if err != nil {
+		return report.Run{}, err
+	}
+	if a, b := earlier.Settings, r.Settings; a.Box != b.Box || a.Scale != b.Scale || a.Warm != b.Warm || earlier.Machine.CPU != r.Machine.CPU {
+		return report.Run{}, fmt.Errorf("-resume: %s has another -box, -scale, -warm or processor", f.resume)
+	}
+	if r.Machine.Commit != earlier.Machine.Commit {
+		r.Machine.Commit = earlier.Machine.Commit + ", then " + r.Machine.Commit
+	}
+	r.Results, r.Settings.Fewer = earlier.Results, true
+	r.Settings.Reps = max(r.Settings.Reps, nextRepetition(earlier.Results))
+	r.Settings.Command = earlier.Settings.Command + " && " + r.Settings.Command
+	return *earlier, nil
+}
+
+// nextRepetition ignores the duels, which do all their repetitions first. Each repetition begins with the floors.
+func nextRepetition(results []work.Result) (rep int) {
+	for _, res := range results {
+		if res.Store == work.Floors {
+			rep = max(rep, res.Rep+1)
+		}
+	}
+	return rep
+}
 
 // again returns whether a store is to do a workload in the next repetition.
 func (f flags) again(r *report.Run) func(work.Spec, work.Work) bool {

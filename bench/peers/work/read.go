@@ -140,7 +140,7 @@ func times(t *task) error {
 		if err != nil {
 			return err
 		}
-		if g, ok := l.(Getter); ok && t.Exactly {
+		if g, ok := l.(Getter); ok {
 			if err := t.warm(g); err != nil {
 				return err
 			}
