@@ -158,7 +158,8 @@ func TestAJobOfAnUnknownStoreOrWorkloadIsAnError(t *testing.T) {
 	require.NotEmpty(t, Run(Job{Store: "empty", Work: "no such"}, specs).Error)
 	require.Equal(t, "cannot see", Run(Job{Store: "empty", Work: "scan-100"}, specs).Skipped)
 	require.Equal(t, "keeps no keys", Run(Job{Store: "empty", Work: "compact-2m"}, specs).Skipped)
-	require.Equal(t, "has no segments", Run(Job{Store: "empty", Work: "get-10segments"}, specs).Skipped)
+	require.Equal(t, "is not measured in this workload", Run(Job{Store: "empty", Work: "get-4gib"}, specs).Skipped)
+	require.Equal(t, "has no segments", Run(Job{Store: "bbolt", Work: "get-10segments"}, []Spec{{Name: "bbolt"}}).Skipped)
 }
 
 func TestAStoreThatIsNoCodeOfOursDoesItsJobsItself(t *testing.T) {
