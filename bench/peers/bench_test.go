@@ -160,6 +160,10 @@ func TestARunIsResumed(t *testing.T) {
 	require.Equal(t, first.Results, r.Results[:2])
 	require.Len(t, r.Results, 4)
 	require.Equal(t, 1, r.Results[3].Rep)
+	f.stores = "bbolt"
+	r, err = f.run(t.Context())
+	require.NoError(t, err)
+	require.Equal(t, []string{"seglog", "bbolt"}, []string{r.Stores[0].Name, r.Stores[1].Name})
 	f.box *= 2
 	_, err = f.run(t.Context())
 	require.ErrorContains(t, err, "another -box")

@@ -23,6 +23,10 @@ func (f flags) resumed(r *report.Run) (report.Run, error) {
 	if r.Machine.Commit != earlier.Machine.Commit {
 		r.Machine.Commit = earlier.Machine.Commit + ", then " + r.Machine.Commit
 	}
+	added := slices.DeleteFunc(r.Stores, func(s report.Store) bool {
+		return slices.ContainsFunc(earlier.Stores, func(e report.Store) bool { return e.Name == s.Name })
+	})
+	r.Stores = append(earlier.Stores, added...)
 	r.Results, r.Settings.Fewer = earlier.Results, true
 	r.Settings.Reps = max(r.Settings.Reps, nextRepetition(earlier.Results))
 	r.Settings.Command = earlier.Settings.Command + " && " + r.Settings.Command

@@ -19,6 +19,7 @@ var headlines = [][2]string{
 	{"sync-1", "append and sync, 1 writer"},
 	{"sync-16", "append and sync, 16 writers"},
 	{"get-100-1", "find a record by offset"},
+	{"get-events-lz4", "the same among JSON events, compressed with lz4"},
 	{"scan-100", "read in order"},
 	{"open-clean", "open after a clean close"},
 	{"open-killed", "open after a kill"},
