@@ -246,9 +246,7 @@ func formatAsABroker(o *seglog.DirOptions) {
 
 func TestALinkedPartitionStaysOutOfTheJournal(t *testing.T) {
 	path, elsewhere := t.TempDir(), t.TempDir()
-	if err := os.Symlink(elsewhere, filepath.Join(path, "linked-0")); err != nil {
-		t.Skip("this system makes no symbolic links:", err)
-	}
+	require.NoError(t, os.Symlink(elsewhere, filepath.Join(path, "linked-0")))
 	synctest.Test(t, func(t *testing.T) {
 		o, _ := openOnDemand(newJournalDriver(t), vfs.OS, path)
 		o.engage()
