@@ -28,6 +28,7 @@ type Stream struct {
 	syncLog func() error
 
 	safe    atomic.Int64
+	checked atomic.Int64        // the segment existed after the group with this number was written
 	current atomic.Pointer[tag] // the tag of the segment whose writes are being copied
 
 	files  sync.Mutex // guards tags and closed; acquired before Journal.mu
@@ -126,8 +127,12 @@ func (s *Stream) Commit(synced *atomic.Int64, offset int64, exists func() error)
 	j.mu.Unlock()
 
 	j.await(number)
-	if helps && s.safe.Load() < to && exists() != nil {
-		return false
+	if helps && s.checked.Load() < number { // one check serves all callers of the written groups
+		written := j.written.Load()
+		if exists() != nil {
+			return false
+		}
+		s.checked.Store(written)
 	}
 
 	j.mu.Lock()
