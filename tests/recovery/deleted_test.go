@@ -69,13 +69,14 @@ func TestNoAppendIsAcknowledgedIntoADeletedFile(t *testing.T) {
 			requireRefusesAppends(t, l)
 			require.ErrorIs(t, l.Close(), seglog.ErrFailed)
 		})
-		for _, journal := range []bool{false, true} {
-			t.Run(fmt.Sprintf("%s, journal %v", name, journal), func(t *testing.T) {
+		// With a journal, the deletion comes before an even and an odd sync: each must have its own check.
+		for appends, journal := range map[int]bool{2: false, 3: true, 4: true} {
+			t.Run(fmt.Sprintf("%s, journal %v, %d appends", name, journal, appends), func(t *testing.T) {
 				fsys, path := deletable(t)
 				d, err := seglog.OpenDir(path, seglog.DirOptions{FS: fsys, Journal: journal, ManualMaintenance: true})
 				require.NoError(t, err)
 				l := testkit.Create(t, d, "t", 0)
-				testkit.AppendEach(t, l, testkit.Many(3, 1)...)
+				testkit.AppendEach(t, l, testkit.Many(appends, 1)...)
 				require.NoError(t, d.CheckFiles())
 				require.NoError(t, remove(fsys, l.Dir()))
 				requireRefusesAppends(t, l)
