@@ -39,9 +39,10 @@ var javaLoads = []javaLoad{{100, 2_000_000, -1}, {1024, 300_000, -1}, {100, 60_0
 // TestJavaTools prints a table in Markdown for Kafka's own ProducerPerformance and ConsumerPerformance.
 // seglog has its defaults, so it syncs before it acknowledges. Kafka does not.
 func TestJavaTools(t *testing.T) {
+	const floor = 2 // it has no consumer groups
 	var all table
-	brokers := []*broker{startSeglog(t, "always"), startTunedKafka(t)}
-	columns := []notes{all.column("seglog"), all.column("Kafka")}
+	brokers := []*broker{startSeglog(t, "always"), startTunedKafka(t), startBare(t, "always")}
+	columns := []notes{all.column("seglog"), all.column("Kafka"), all.column("floor")}
 	for flags := range strings.FieldsFuncSeq(*variants, func(r rune) bool { return r == ',' }) {
 		brokers, columns = append(brokers, startSeglog(t, "always", strings.Fields(flags)...)), append(columns, all.column("`"+flags+"`"))
 	}
@@ -56,7 +57,7 @@ func TestJavaTools(t *testing.T) {
 		for i, l := range javaLoads {
 			for turn := range brokers { // each round starts with another broker
 				n := (round + turn) % len(brokers)
-				brokers[n].runJavaTools(l, i == 0, columns[n])
+				brokers[n].runJavaTools(l, i == 0 && n != floor, columns[n])
 			}
 		}
 	}

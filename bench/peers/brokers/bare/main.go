@@ -4,7 +4,7 @@
 // It reads a batch from the socket, checks its CRC, decompresses it, writes it to a file, and
 // serves it with sendfile. It looks at no record, and has no index on disk, producer state,
 // limits or recovery. It tunes its sockets as logtool does, and understands only the clients of
-// the matrix.
+// the matrix and Kafka's Java producer.
 //
 //	bare DIR ADDRESS never|always
 package main
@@ -61,10 +61,7 @@ func handle(c net.Conn, b []byte) {
 	var records io.LimitedReader
 	switch resp := resp.(type) {
 	case *kmsg.ProduceResponse:
-		t := req.(*kmsg.ProduceRequest).Topics[0]
-		p := t.Partitions[0]
-		base := partitions(t.Topic)[p.Partition].append(p.Records, os.Args[3] == "always")
-		resp.Topics = []kmsg.ProduceResponseTopic{{Topic: t.Topic, Partitions: []kmsg.ProduceResponseTopicPartition{{Partition: p.Partition, BaseOffset: base}}}}
+		resp.Topics = []kmsg.ProduceResponseTopic{produce(req.(*kmsg.ProduceRequest).Topics[0])}
 	case *kmsg.FetchResponse:
 		t := req.(*kmsg.FetchRequest).Topics[0]
 		p := t.Partitions[0]
@@ -83,6 +80,17 @@ func handle(c net.Conn, b []byte) {
 		defer io.Copy(c, &records)
 	}
 	c.Write(out)
+}
+
+// produce writes all batches of a request to the file of the first, so that one sync covers them. Only
+// Kafka's Java producer sends several, and nothing reads its records from this server.
+func produce(t kmsg.ProduceRequestTopic) kmsg.ProduceResponseTopic {
+	out, file := kmsg.ProduceResponseTopic{Topic: t.Topic}, partitions(t.Topic)[t.Partitions[0].Partition]
+	for i, p := range t.Partitions {
+		base := file.append(p.Records, os.Args[3] == "always" && i == len(t.Partitions)-1)
+		out.Partitions = append(out.Partitions, kmsg.ProduceResponseTopicPartition{Partition: p.Partition, BaseOffset: base, LogAppendTime: -1})
+	}
+	return out
 }
 
 func administer(req kmsg.Request, resp kmsg.Response, self *net.TCPAddr) {
