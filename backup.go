@@ -11,6 +11,7 @@ import (
 	"github.com/seglog/seglog/internal/backup"
 	"github.com/seglog/seglog/internal/journal"
 	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/logfiles"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/remote"
 )
@@ -24,6 +25,9 @@ type BackupResult struct {
 	Logs map[string]Offsets
 	// Bytes is the size of the backup. Copied is how much this call has written.
 	Bytes, Copied int64
+	// JournalMissing names the logs that may lack their newest records; see Recovery.JournalMissing.
+	// Only the function BackupTo sets it, because an open for writing has reported that already.
+	JournalMissing []string
 }
 
 func backupResult(s *backup.State, copied int64) BackupResult {
@@ -183,8 +187,14 @@ func backupTo(ctx context.Context, dir string, store remote.Store, opts BackupOp
 	if len(d.all()) == 0 && d.metadata == nil {
 		return res, fmt.Errorf("%w: it holds no partition", ErrNotALog)
 	}
-	return backupOnce(ctx, backup.Config{
+	res, err = backupOnce(ctx, backup.Config{
 		Store: store, FS: fsys, Source: d.path, Directory: true, Mode: backup.OnceClosed, Needs: d.remote.needs,
 		Window: cmp.Or(opts.Window, defaultRemoteWindow), Timeout: opts.Timeout, Progress: opts.Progress,
 	}, newDirSource(d, backup.OnceClosed))
+	for _, p := range d.all() {
+		if logfiles.LacksJournal(fsys, p.path) {
+			res.JournalMissing = append(res.JournalMissing, filepath.Base(p.path))
+		}
+	}
+	return res, err
 }

@@ -183,6 +183,7 @@ type RepairOptions = repair.RepairOptions
 //     transaction marker may have been lost.
 //   - Left lists the first thousand problems that remain after the repair.
 //   - Batches, Records and End describe the log afterwards.
+//   - JournalMissing is true if the log may lack its newest records; see [Recovery].
 type RepairReport = repair.RepairReport
 
 // DamagedRange is a part of a .log file without a good batch. Its fields are declared in
@@ -228,6 +229,7 @@ type RecoverOptions = repair.RecoverOptions
 //   - Start, End, Segments, Batches, Records and Bytes describe the new log.
 //   - Kept lists each OffsetRange that was copied. LeftOut lists each DamagedRange that was not.
 //   - Stopped is true if the copy ended at damage. Behind counts the good batches after it.
+//   - JournalMissing is true if the source may lack its newest records; see [Recovery].
 type RecoverReport = repair.RecoverReport
 
 // Reindex rebuilds the offset and time indexes of a log, as a broker's recovery does. It also
@@ -250,7 +252,7 @@ func Reindex(ctx context.Context, dir string, opts ReindexOptions) (ReindexRepor
 type ReindexOptions = repair.ReindexOptions
 
 // ReindexReport is what Reindex did, or would do. Its field Segments lists each
-// [ReindexedSegment]. See [repair.ReindexReport].
+// [ReindexedSegment], and JournalMissing is as in [Recovery]. See [repair.ReindexReport].
 type ReindexReport = repair.ReindexReport
 
 // ReindexedSegment is a segment whose indexes were rebuilt. Its fields are declared in

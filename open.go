@@ -82,7 +82,10 @@ func (l *Log) open() (opened *Log, err error) {
 		if l.opts.FS, _, err = logfiles.WithJournal(l.opts.FS, l.files.Path); err != nil {
 			return nil, err
 		}
-		return l.openAgain(false)
+		if opened, err = l.openAgain(false); err == nil && opened.recovery.JournalMissing {
+			l.logger().Warn("opened without its journal: the newest records may be missing", "journal_missing", true)
+		}
+		return opened, err
 	}
 	o := opening{Log: l}
 	if err = l.files.Claim(o.plan); err == nil {

@@ -63,6 +63,9 @@ type RecoverReport struct {
 	// is the number of good batches after that range in the selected segments.
 	Stopped bool
 	Behind  int64
+	// JournalMissing is true if the source may lack its newest records; see Recovery.JournalMissing.
+	// The copy does not record that.
+	JournalMissing bool
 }
 
 // Recover copies the readable batches of a log to a new log. [github.com/seglog/seglog.Recover] has the
@@ -107,6 +110,7 @@ func (r *recovering) run(ctx context.Context, dir, newDir string) error {
 		return err
 	}
 	defer source.Close()
+	r.report.JournalMissing = r.log.JournalMissing(source.Entries)
 	if err := r.bounds(); err != nil {
 		return err
 	}

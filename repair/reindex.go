@@ -39,6 +39,9 @@ type ReindexOptions struct {
 // ReindexReport lists, for each segment, what Reindex did or would do in a dry run.
 type ReindexReport struct {
 	Segments []ReindexedSegment
+	// JournalMissing is true if the log may lack its newest records; see Recovery.JournalMissing.
+	// Except after a dry run, the journal can no longer restore them.
+	JournalMissing bool
 }
 
 // ReindexedSegment is a segment whose indexes were rebuilt.
@@ -83,6 +86,7 @@ func (r *reindexing) run(dir string) (err error) {
 		return err
 	}
 	defer r.log.Unlock()
+	r.report.JournalMissing = logfiles.LacksJournal(r.log.FS, r.log.Path)
 	if r.dir, err = r.log.lockAndList(!r.opts.DryRun); err != nil {
 		return err
 	}

@@ -81,6 +81,9 @@ type RepairReport struct {
 	// Batches and Records count what is in the log after the repair, and End is
 	// its log end offset.
 	Batches, Records, End int64
+	// JournalMissing is true if the log may lack its newest records; see Recovery.JournalMissing.
+	// Except after a dry run, the journal can no longer restore them.
+	JournalMissing bool
 }
 
 // Needed reports whether there is anything to repair.
@@ -165,6 +168,7 @@ func (r *repairing) run(ctx context.Context, dir string) error {
 		return err
 	}
 	defer l.Unlock()
+	r.report.JournalMissing = logfiles.LacksJournal(l.FS, l.Path)
 	found, err := l.lockAndList(r.opts.Apply)
 	if err != nil {
 		return err
@@ -175,7 +179,7 @@ func (r *repairing) run(ctx context.Context, dir string) error {
 	if changed, err := r.useCopies(); err != nil {
 		return err
 	} else if changed {
-		*r = repairing{opts: r.opts, lastTime: record.NoTimestamp, report: RepairReport{Applied: true, Downloaded: r.report.Downloaded}}
+		*r = repairing{opts: r.opts, lastTime: record.NoTimestamp, report: RepairReport{Applied: true, Downloaded: r.report.Downloaded, JournalMissing: r.report.JournalMissing}}
 		if err := r.examine(ctx, l, found); err != nil {
 			return err
 		}

@@ -97,7 +97,7 @@ func (v *verification) others(pinned *logfiles.Pinned) error {
 		case journal.IsTag(e.Name()) && pinned.InJournal > 0:
 			err = v.fileProblem(Warning, "journal_pending", e.Name(), "the newest records are only in the journal of the log directory: run logtool replay there")
 		case journal.IsTag(e.Name()) && v.files().JournalMissing(found.Entries):
-			err = v.fileProblem(Warning, "journal_pending", e.Name(), "the newest records may be only in a journal that is not here: run logtool replay where the log came from")
+			err = v.fileProblem(Warning, "journal_pending", e.Name(), "the newest records may be only in a journal that is not here: put the log and its journal together again before any write or repair")
 		case journal.IsTag(e.Name()):
 		case !ours && cut && e.Type().IsRegular():
 			err = v.fileProblem(Note, "set_aside", e.Name(), "data that a recovery or a repair removed from the log and saved: ignored")

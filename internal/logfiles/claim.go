@@ -158,6 +158,16 @@ func (d *Dir) JournalMissing(entries []fs.DirEntry) bool {
 	return still
 }
 
+// LacksJournal is JournalMissing for the log in dir. It returns false if dir cannot be listed.
+func LacksJournal(fsys vfs.FS, dir string) bool {
+	dir, err := vfs.Abs(fsys, dir)
+	if err != nil {
+		return false
+	}
+	entries, _ := fsys.ReadDir(dir)
+	return New(fsys, dir, true).JournalMissing(entries)
+}
+
 // journalRoots returns the log directories whose journal may have records of this log.
 func (d *Dir) journalRoots() []string {
 	if d.Host != nil {

@@ -1,6 +1,9 @@
 package dir_test
 
 import (
+	"bytes"
+	"log/slog"
+	"regexp"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -9,6 +12,7 @@ import (
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/logtest"
+	"github.com/seglog/seglog/remote"
 )
 
 func TestAReaderFindsTheJournalsRecordsAndFollowsTheNextWriter(t *testing.T) {
@@ -60,6 +64,48 @@ func TestALogSaysThatItsJournalIsMissing(t *testing.T) {
 			stats, err := testkit.OpenLog(t, "logs/a-0", seglog.Options{FS: cut.FS(), ReadOnly: readOnly, SegmentIndexBytes: 1024}).Stats()
 			require.NoError(t, err)
 			require.Equal(t, deleted, stats.Recovery.JournalMissing)
+		}
+	}
+}
+
+func TestEveryReaderSaysThatTheJournalIsMissing(t *testing.T) {
+	for _, deleted := range []bool{false, true} {
+		disk, _ := journaled(t, "a")
+		crashed := func() vfs.FS { // with replayed records, unless the journal is deleted
+			fsys := powerCut(disk).FS()
+			if deleted {
+				require.NoError(t, vfs.RemoveTree(fsys, journalDir))
+			} else {
+				require.NoError(t, testkit.OpenLog(t, "logs/a-0", seglog.Options{FS: fsys, SegmentIndexBytes: 1024}).Close())
+			}
+			return fsys
+		}
+		var logged bytes.Buffer
+		d := testkit.OpenDir(t, "logs", seglog.DirOptions{FS: crashed(), ReadOnly: true, Logger: slog.New(slog.NewTextHandler(&logged, nil))})
+		require.NoError(t, testkit.Partition(t, d, "a", 0).Refresh())
+		warnings := regexp.MustCompile(`level=WARN .*a-0.* journal_missing=true`).FindAllString(logged.String(), -1)
+
+		store, err := remote.NewDirectory(t.TempDir(), nil)
+		require.NoError(t, err)
+		backedUp, err := seglog.BackupTo(t.Context(), "logs", store, seglog.BackupOptions{FS: crashed()})
+		require.NoError(t, err)
+		if deleted {
+			require.Len(t, warnings, 1)
+			require.Equal(t, []string{"a-0"}, backedUp.JournalMissing)
+		} else {
+			require.Empty(t, warnings)
+			require.Empty(t, backedUp.JournalMissing)
+		}
+		for _, dryRun := range []bool{true, false} {
+			recovered, err := seglog.Recover(t.Context(), "logs/a-0", "copy", seglog.RecoverOptions{FS: crashed(), DryRun: dryRun})
+			require.NoError(t, err)
+			require.Equal(t, deleted, recovered.JournalMissing)
+			repaired, err := seglog.Repair(t.Context(), "logs/a-0", seglog.RepairOptions{FS: crashed(), Apply: !dryRun})
+			require.NoError(t, err)
+			require.Equal(t, deleted, repaired.JournalMissing)
+			reindexed, err := seglog.Reindex(t.Context(), "logs/a-0", seglog.ReindexOptions{FS: crashed(), DryRun: dryRun})
+			require.NoError(t, err)
+			require.Equal(t, deleted, reindexed.JournalMissing)
 		}
 	}
 }

@@ -76,8 +76,16 @@ func (a *App) WarnOfJournal(dir string) {
 	}
 	if _, appends, _ := logfiles.WithJournal(a.FS, dir); appends > 0 {
 		a.WarnOnce("the segment files are incomplete, the newest records are only in the journal: run logtool replay %s", filepath.Join(dir, ".."))
-	} else if abs, err := vfs.Abs(a.FS, dir); err == nil && logfiles.New(a.FS, abs, true).JournalMissing(entries) {
-		a.WarnOnce(journalMissing, dir)
+	} else {
+		a.WarnOfMissingJournal(dir)
+	}
+}
+
+// WarnOfMissingJournal warns if the log in dir was separated from its journal. Call it before a change,
+// which removes the evidence.
+func (a *App) WarnOfMissingJournal(dir string) {
+	if logfiles.LacksJournal(a.FS, dir) {
+		a.WarnOnce(journalMissing, filepath.Clean(dir))
 	}
 }
 
@@ -140,7 +148,7 @@ func (a *App) ReportRecovery(dir string, log *seglog.Log) error {
 		a.Warnf("%s: the state file is lost: records that were deleted from the start of the log may reappear", dir)
 	}
 	if r.JournalMissing {
-		a.Warnf(journalMissing, dir)
+		a.WarnOnce(journalMissing, filepath.Clean(dir))
 	}
 	if r.Restarted {
 		a.Warnf("%s: all segments are missing: the log continues at offset %d", dir, s.End)

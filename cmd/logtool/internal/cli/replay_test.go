@@ -2,13 +2,16 @@ package cli
 
 import (
 	"bytes"
+	"cmp"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/testkit"
 )
 
@@ -88,4 +91,51 @@ func requireAHoleIsNamed(t *testing.T, sound string) {
 	saved, err := filepath.Glob(filepath.Join(dir, "orders-0", "*.cut*"))
 	require.NoError(t, err)
 	require.Len(t, saved, 1)
+}
+
+// afterAPowerCut returns a directory whose partition orders-0 has four records. Only the journal has the
+// last three.
+func afterAPowerCut(t *testing.T) string {
+	live, cut := t.TempDir(), t.TempDir()
+	d := testkit.OpenDir(t, live, seglog.DirOptions{Journal: true, ManualMaintenance: true, JournalBytes: 1 << 20, Log: seglog.Options{SegmentIndexBytes: 1024}})
+	l := testkit.Create(t, d, "orders", 0)
+	testkit.AppendEach(t, l, testkit.Recent(1)...)
+	synced := testkit.Segments(t, l)[0].Size
+	testkit.AppendEach(t, l, testkit.Recent(3)...)
+	for _, name := range []string{"orders-0", layout.JournalDirName} {
+		require.NoError(t, os.CopyFS(filepath.Join(cut, name), os.DirFS(filepath.Join(live, name))))
+	}
+	require.NoError(t, os.Truncate(testkit.SegmentFile(filepath.Join(cut, "orders-0"), 0, ".log"), synced))
+	return cut
+}
+
+func TestCommandsWarnOnceOfAMissingJournal(t *testing.T) {
+	gone := afterAPowerCut(t)
+	require.NoError(t, os.RemoveAll(filepath.Join(gone, layout.JournalDirName)))
+	other := testkit.OpenDir(t, t.TempDir(), seglog.DirOptions{})
+	testkit.AppendEach(t, testkit.Create(t, other, "other", 0), testkit.Recent(1)...)
+	require.NoError(t, other.Close())
+	for _, command := range []string{
+		"backup DIR URL", "recover LOG --output-dir NEW", "repair LOG", "repair DIR --yes", "reindex DIR", "replay DIR", "append LOG",
+		"handover DIR --dry-run --listen localhost:9092",
+		"copy DIR NEW", "copy OTHER DIR", "topics create DIR new", "report DIR --html NEW", "stat DIR", "cat DIR",
+	} {
+		t.Run(command, func(t *testing.T) {
+			dir, fresh := t.TempDir(), filepath.Join(t.TempDir(), "new")
+			require.NoError(t, os.CopyFS(dir, os.DirFS(gone)))
+			paths := map[string]string{"DIR": dir, "LOG": filepath.Join(dir, "orders-0"), "NEW": fresh, "URL": "file://" + filepath.ToSlash(fresh), "OTHER": other.Path()}
+			args := strings.Fields(command)
+			for i, arg := range args {
+				args[i] = cmp.Or(paths[arg], arg)
+			}
+			got := run(t, args...)
+			require.Equal(t, 1, strings.Count(got.stderr, "the newest records may be missing"), "%v", got)
+		})
+	}
+	orders := filepath.Join(gone, "orders-0")
+	require.NoError(t, os.Remove(testkit.SegmentFile(orders, 0, ".index")))
+	for _, path := range []string{gone, orders} {
+		require.Regexp(t, `^try: first, if the journal .* put it back .*\ntry: logtool reindex `, run(t, "verify", path).stderr)
+	}
+	require.Contains(t, run(t, "verify", gone).stdout, "the newest records may be missing: the journal is not here")
 }

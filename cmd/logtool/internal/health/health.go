@@ -14,6 +14,7 @@ import (
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/leaderepoch"
+	"github.com/seglog/seglog/internal/logfiles"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
@@ -36,6 +37,8 @@ func OfLog(p seglog.Problem, path string, cluster *brokermeta.Metadata) Finding 
 	file, _ := layout.ParseFile(p.File)
 	damage := p.Severity == seglog.Damage
 	switch {
+	case p.Kind == "journal_pending" && logfiles.LacksJournal(vfs.OS, path):
+		f.Fix = PutJournalBack
 	case p.Severity == seglog.Note, p.Kind == "orphan", p.Kind == "bad_codec", p.Kind == "too_large":
 	case file.Kind == layout.OffsetIndex, file.Kind == layout.TimeIndex, file.Kind == layout.TxnIndex:
 		f.Fix = "logtool reindex " + typed.ShellWord(path)
@@ -55,6 +58,10 @@ func OfLog(p seglog.Problem, path string, cluster *brokermeta.Metadata) Finding 
 	}
 	return f
 }
+
+// PutJournalBack is the advice for a log that was separated from its journal. It precedes other advice.
+const PutJournalBack = "first, if the journal (" + layout.JournalDirName + ") still exists, put it back next to the partitions and run " +
+	"logtool replay there: a repair, a reindex or a write makes the loss final"
 
 // RestoreTiered is the advice for a tiered log that cannot be used where it is.
 const RestoreTiered = "logtool restore URL NEW_DIR makes a complete directory from the store"

@@ -106,6 +106,16 @@ func (d *Dir) Open() (err error) {
 	return err
 }
 
+// WarnOfMissingJournal warns of each partition in the log directory at path that was separated from its
+// journal. It serves commands that do not open their logs through OpenTarget.
+func WarnOfMissingJournal(a *app.App, path string) {
+	if d, ok, _ := Find(a, path); ok { // the command reports errors itself
+		for _, p := range d.Partitions {
+			a.WarnOfMissingJournal(d.PartitionPath(p))
+		}
+	}
+}
+
 // OpenTarget opens a log for reading. The caller closes it.
 func OpenTarget(a *app.App, t Target) (*seglog.Log, error) {
 	if !t.Implicit || t.Topic == brokermeta.MetadataTopic || stores.IsURL(t.Path) {

@@ -73,6 +73,7 @@ func (o *reindexOptions) reindex(ctx context.Context, t logdir.Target, one bool)
 		o.app.WarnOnce("%s is skipped, because the running server cannot take it offline", t.Topic)
 		return nil
 	}
+	o.app.WarnOfMissingJournal(dir)
 	o.app.Verbosef("reindexing %s", dir)
 	progress := o.app.Progress("reindexing")
 	opts := seglog.ReindexOptions{DryRun: o.DryRun, Progress: progress.Update}

@@ -96,6 +96,7 @@ func (o *repairOptions) run(ctx context.Context, args []string) error {
 // repair repairs a log, or only plans the repair in a dry run. With lookFirst it plans first, so that a
 // healthy log is never locked.
 func (o *repairOptions) repair(ctx context.Context, t logdir.Target, lookFirst bool) (seglog.RepairReport, error) {
+	o.app.WarnOfMissingJournal(t.Path)
 	progress := o.app.Progress("checking " + t.Name())
 	defer progress.Clear()
 	metadata, raft := t.Topic == brokermeta.MetadataTopic, layout.IsRaftLog(t.Name())

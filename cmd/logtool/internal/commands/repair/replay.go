@@ -49,6 +49,7 @@ func (o *replayOptions) run(dir string) error {
 		return cmp.Or(err, app.Hint(fmt.Errorf("%s is not a log directory", dir), "pass the directory that contains the partitions"))
 	}
 	if !journal.Exists(o.app.FS, dir) {
+		logdir.WarnOfMissingJournal(o.app, dir)
 		return o.print(false, nil)
 	}
 	lock, err := o.app.FS.Lock(filepath.Join(dir, layout.LockFileName), vfs.Exclusive)

@@ -19,6 +19,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/health"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/logfiles"
 )
 
 func newVerifyCommand(a *app.App) *cobra.Command {
@@ -296,6 +297,9 @@ func damageSummary(r seglog.VerifyReport) string {
 // suggest prints the command that fixes the findings.
 func (o *verifyOptions) suggest(path string, r seglog.VerifyReport) {
 	r.Problems = slices.DeleteFunc(slices.Clone(r.Problems), func(p seglog.Problem) bool { return isRemote(o.app, path, p) })
+	if logfiles.LacksJournal(o.app.FS, path) {
+		o.app.Suggest(health.PutJournalBack)
+	}
 	if try := o.advise(path, r); try != "" {
 		o.app.Suggest(try)
 	} else if r.Offloaded > 0 && r.Damage == 0 {

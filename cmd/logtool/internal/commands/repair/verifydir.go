@@ -32,6 +32,7 @@ type DirReport struct {
 	doubt           string // why it is unknown whether the broker will start
 	offloaded       bool   // some segments are only in a remote store, and were not checked
 	journal         bool   // a journal awaits replay
+	separated       bool   // a log was separated from its journal
 }
 
 func (r *DirReport) take(f health.Finding) {
@@ -47,6 +48,7 @@ func (r *DirReport) take(f health.Finding) {
 		r.gaps++
 	}
 	r.journal = r.journal || f.Kind == "journal_pending"
+	r.separated = r.separated || f.Fix == health.PutJournalBack
 	r.offloaded = r.offloaded || f.Kind == "offloaded"
 	r.repaired = r.repaired || f.Kind == "set_aside"
 	if f.Kind == "metadata_bad" {
@@ -59,7 +61,7 @@ func (r *DirReport) take(f health.Finding) {
 		cause = "the full disk of " + cause
 	}
 	r.stops.AddIf(f.Stops, cause)
-	r.fixes.AddIf(f.Fix != "", f.Fix)
+	r.fixes.AddIf(f.Fix != "" && f.Fix != health.PutJournalBack, f.Fix)
 }
 
 // Damaged reports whether a log is damaged or the broker would not start.
@@ -161,6 +163,9 @@ func (o *verifyOptions) all(ctx context.Context, s *logdir.Selection) error {
 	if err := o.print(r); err != nil {
 		return err
 	}
+	if r.separated {
+		o.app.Suggest(health.PutJournalBack)
+	}
 	for _, fix := range r.fixes.List {
 		// repair rebuilds the indexes too.
 		if !r.fixes.Seen[strings.Replace(fix, "logtool reindex", "logtool repair", 1)+" --yes"] {
@@ -188,6 +193,8 @@ func (r *DirReport) MissingText() string {
 		return "records are missing or damaged in " + r.lost.String()
 	case r.Failed > 0:
 		return "records may be missing in the partitions that could not be checked"
+	case r.separated:
+		return "the newest records may be missing: the journal is not here"
 	case r.journal:
 		return "the newest records may be only in the journal: run logtool replay first"
 	case r.offloaded:
