@@ -199,7 +199,8 @@ func (l *Log) tellOwnerOfDamage(err error) {
 
 // Recovery is what Open found in the directory and did about it.
 type Recovery struct {
-	// Clean: the log was closed properly and nothing was changed since.
+	// Clean: the log was closed properly and nothing was changed since. For a read-only log it is
+	// also false while a writer has the log open.
 	Clean bool
 	// StateLost is true if both state files were damaged or deleted. Records that DeleteBefore
 	// removed from the first segment may then reappear. In a Dir this affects only deletions since

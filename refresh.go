@@ -223,7 +223,7 @@ func (l *Log) findEnd(remote *tier.List) error {
 		return errStale
 	}
 	preallocated := r.Zeros && r.Damage == nil // a writer preallocates zeros for its next appends
-	l.recovery.Clean = r.Damage == nil && (r.Cut == 0 || preallocated)
+	l.recovery.Clean = l.writerClosed && r.Damage == nil && (r.Cut == 0 || preallocated)
 	l.recovery.Cut, l.recovery.Damaged = nil, nil
 	if r.Damage != nil {
 		l.recovery.Damaged = []error{r.Damage}

@@ -109,3 +109,17 @@ func TestEveryReaderSaysThatTheJournalIsMissing(t *testing.T) {
 		}
 	}
 }
+
+func TestAReaderCallsOnlyAClosedLogClean(t *testing.T) {
+	disk, d := journaled(t, "a")
+	clean := func(disk *logtest.Disk) bool {
+		alone := testkit.Stats(t, testkit.OpenLog(t, "logs/a-0", seglog.Options{FS: disk.FS(), ReadOnly: true})).Recovery.Clean
+		dir := testkit.OpenDir(t, "logs", seglog.DirOptions{FS: disk.FS(), ReadOnly: true})
+		require.Equal(t, alone, testkit.Stats(t, testkit.Partition(t, dir, "a", 0)).Recovery.Clean)
+		return alone
+	}
+	require.False(t, clean(powerCut(disk)))
+	require.False(t, clean(disk), "it is open")
+	require.NoError(t, d.dir.Close())
+	require.True(t, clean(disk))
+}
