@@ -154,6 +154,11 @@ type writer struct {
 	most    int64 // maximum size of a segment, in bytes
 	changed bool  // the output differs from the input
 
+	// With indexBatches, an index entry describes one batch instead of a whole write, and entries are as
+	// dense as after appends. A truncation then keeps the entries of all batches below it.
+	indexBatches         bool
+	interval, sinceEntry int64 // bytes between index entries, and since the last one
+
 	same *sameStart // not nil while the writing is deferred
 	out  *segment.Segment
 	done []*segment.Segment
@@ -172,6 +177,7 @@ func (w *writer) begin(base int64) error {
 	// how the sources were indexed.
 	entries := max(1, w.round.IndexBytes/timeIndexEntrySize-2)
 	o.IndexIntervalBytes = max(o.IndexIntervalBytes, 2*w.bytes()/entries)
+	w.interval, w.sinceEntry = o.IndexIntervalBytes, 0
 	var err error
 	w.out, err = segment.Create(w.round.Dir, base, o)
 	return err
@@ -190,7 +196,8 @@ func (w *writer) add(o outcome) error {
 	if w.dry || len(o.bytes) == 0 {
 		return nil
 	}
-	if len(w.set.Bytes) > 0 && len(w.set.Bytes)+len(o.bytes) > setBytes {
+	alone := w.indexBatches && w.sinceEntry > w.interval
+	if alone || len(w.set.Bytes)+len(o.bytes) > setBytes {
 		if err := w.flush(); err != nil {
 			return err
 		}
@@ -209,6 +216,11 @@ func (w *writer) add(o outcome) error {
 	if o.aborts != nil {
 		w.set.Aborted = append(w.set.Aborted, *o.aborts)
 	}
+	if alone {
+		w.sinceEntry = int64(len(o.bytes))
+		return w.flush()
+	}
+	w.sinceEntry += int64(len(o.bytes))
 	return nil
 }
 

@@ -2,6 +2,7 @@ package retention_test
 
 import (
 	"fmt"
+	"os"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -47,6 +48,30 @@ func TestATruncationInsideABatchKeepsTheRecordsBelowIt(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestATruncationInsideABatchKeepsTheIndexEntriesBelowIt(t *testing.T) {
+	indexes := func(offset int64) (both [2][]byte) {
+		l := testkit.OpenLog(t, t.TempDir(), testkit.Quick)
+		for i := range int64(22) {
+			_, err := l.Append([]seglog.Record{{Timestamp: 1000 + i, Value: make([]byte, 490)}, {Timestamp: 993 + i, Value: make([]byte, 490)}}, nil)
+			require.NoError(t, err)
+		}
+		require.NoError(t, l.TruncateTo(offset))
+		testkit.CloseLog(t, l)
+		testkit.RequireSound(t, l.Dir())
+		for i, suffix := range []string{".index", ".timeindex"} {
+			var err error
+			both[i], err = os.ReadFile(testkit.SegmentFile(l.Dir(), 0, suffix))
+			require.NoError(t, err)
+		}
+		return both
+	}
+	between, inside := indexes(38), indexes(39)
+	require.Len(t, between[0], 4*8)
+	require.Equal(t, between[0], inside[0])
+	require.Len(t, inside[1], 5*12, "four entries and the closing one")
+	require.Equal(t, between[1][:4*12], inside[1][:4*12])
 }
 
 func storedIn(t *testing.T, l *seglog.Log) (all []seglog.Record) {
