@@ -14,6 +14,7 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/record"
 )
 
 // Options configure a run. All fields except Only, Started, Reopen and Open are required.
@@ -35,7 +36,7 @@ type Options struct {
 	Started func(name string)
 	// Reopen has the options that open the log again with its remote store, or is nil without a store.
 	Reopen *seglog.Options
-	// Open has the options for the workload "open", which is always read-only.
+	// Open has the options for the workloads that open the log again, always read-only.
 	Open seglog.Options
 }
 
@@ -64,11 +65,13 @@ func Names() []string {
 type Result struct {
 	Workload
 	// Ops counts lookups, appends or scans. Records and Bytes count what they read or wrote; Bytes
-	// includes only keys and values.
+	// includes only keys and values, uncompressed.
 	Ops, Records, Bytes int64
 	Elapsed             time.Duration
 	// Requests and Downloaded count the requests to a remote store, and their bytes.
 	Requests, Downloaded int64
+	// Codec is the compression of an append workload's batches.
+	Codec record.Codec
 	// Latency is the time per operation in nanoseconds, including one clock read. It is nil for a scan.
 	Latency *hdrhistogram.Histogram
 	// NotPossible says why the workload was skipped for this log, which is not an error. The
@@ -84,6 +87,14 @@ func (r *Result) PerSecond(n int64) float64 {
 	return float64(n) / r.Elapsed.Seconds()
 }
 
+// Megabytes formats MB/s. It returns a dash for a workload that returns no keys or values.
+func (r *Result) Megabytes() string {
+	if r.Bytes == 0 {
+		return "-"
+	}
+	return fmt.Sprintf("%.1f", r.PerSecond(r.Bytes)/1e6)
+}
+
 type workload struct {
 	Workload
 	run func(ctx context.Context, b *bench, r *Result) error
@@ -94,7 +105,7 @@ var workloads = slices.Concat([]workload{
 	{Workload{"get-random", "by offset, uniform over the sample"}, get(random)},
 	{Workload{"get-zipf", "by offset, skewed: Zipf, s = 1.1"}, get(zipf)},
 	{Workload{"get-next", "by offset, each after the previous one"}, getAll(true)},
-	{Workload{"get-anywhere", "by offset, uniform over the whole log, without a warm-up"}, getAll(false)},
+	{Workload{"get-anywhere", "by offset, uniform over the whole log, from an empty cache"}, getAll(false)},
 	{Workload{"time-hot", fmt.Sprintf("by time, the same %d timestamps repeatedly", hotRecords)}, byTime(hot)},
 	{Workload{"time-random", "by time, uniform over the sample"}, byTime(random)},
 	{Workload{"time-zipf", "by time, skewed: Zipf, s = 1.1"}, byTime(zipf)},

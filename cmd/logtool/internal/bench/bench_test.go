@@ -299,3 +299,14 @@ func TestLookupsInTheWholeLogPassGaps(t *testing.T) {
 		require.Equal(t, 2*r.Records, r.Bytes)
 	}
 }
+
+func TestGetsOverTheWholeLogDoNotUseTheCacheOfOtherWorkloads(t *testing.T) {
+	for _, inOrder := range []bool{false, true} {
+		b := &bench{opts: quick(t), log: made(t, 100)}
+		require.NoError(t, b.draw(t.Context()))
+		require.NoError(t, b.log.Close()) // any lookup in it fails
+		var r Result
+		require.NoError(t, getAll(inOrder)(t.Context(), b, &r))
+		require.Positive(t, r.Records)
+	}
+}

@@ -139,8 +139,17 @@ func get(c choice) func(context.Context, *bench, *Result) error {
 
 // getAll looks up offsets of the whole local log, in order or at random. Unlike the sample, they may need
 // more memory than the caches have. An offset without a record counts as a lookup too.
+//
+// It opens the log again, so that the result does not depend on what earlier workloads have cached.
 func getAll(inOrder bool) func(context.Context, *bench, *Result) error {
-	return func(ctx context.Context, b *bench, r *Result) error {
+	return func(ctx context.Context, b *bench, r *Result) (err error) {
+		opts := b.opts.Open
+		opts.ReadOnly, opts.LookupBytes = true, 0 // the default cache
+		l, err := seglog.Open(b.log.Dir(), opts)
+		if err != nil {
+			return err
+		}
+		defer func() { err = errors.Join(err, l.Close()) }()
 		start, end := b.log.Tiers().LocalStart, b.log.Offsets().End
 		return b.measure(ctx, r, 0, func(worker int) op {
 			random, next := b.rand(worker), b.targets[worker%len(b.targets)].offset
@@ -153,7 +162,7 @@ func getAll(inOrder bool) func(context.Context, *bench, *Result) error {
 					offset = start
 				}
 				var rec seglog.Record
-				if rec, buf, err = b.log.GetBuffer(offset, buf); err != nil {
+				if rec, buf, err = l.GetBuffer(offset, buf); err != nil {
 					var gap *seglog.GapError
 					if errors.As(err, &gap) {
 						next, err = gap.Next, nil

@@ -24,6 +24,16 @@ type Page struct {
 	Failed  string // the error that ended the run early, or ""
 }
 
+// Compression names the codec of the append workloads. It returns "" if none of them ran.
+func (p *Page) Compression() string {
+	for _, r := range p.Results {
+		if Appends(r.Name) && r.NotPossible == "" {
+			return r.Codec.String()
+		}
+	}
+	return ""
+}
+
 //go:embed page.html
 var pageText string
 
@@ -32,7 +42,7 @@ func (p *Page) WriteHTML(w io.Writer) error {
 	t, err := template.New("page").Funcs(template.FuncMap{
 		"rate":    func(r *Result) string { return Short(r.PerSecond(r.Ops)) },
 		"records": func(r *Result) string { return Short(r.PerSecond(r.Records)) },
-		"mb":      func(r *Result) string { return fmt.Sprintf("%.1f", r.PerSecond(r.Bytes)/1e6) },
+		"mb":      (*Result).Megabytes,
 		"mean":    func(r *Result) string { return Duration(r.Latency.Mean()) },
 		"max":     func(r *Result) string { return Duration(float64(r.Latency.Max())) },
 		"at":      func(q float64, r *Result) string { return Duration(float64(r.Latency.ValueAtQuantile(q))) },

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/record"
 )
 
 // scan reads the log from its start, repeatedly, until the time is up. It may stop in the middle of a
@@ -74,12 +75,15 @@ func appendTo(sync seglog.SyncPolicy, batch int) func(context.Context, *bench, *
 		if len(b.records) < batch {
 			return notPossible(fmt.Sprintf("%d records take more than %d MiB", batch, maxBatchBytes>>20))
 		}
+		if r.Codec, err = b.codec(ctx); err != nil {
+			return err
+		}
 		dir, err := os.MkdirTemp(b.opts.Scratch, "logtool-bench-")
 		if err != nil {
 			return err
 		}
 		defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-		l, err := seglog.Open(dir, seglog.Options{Sync: sync, MaxMessageBytes: anyBatch})
+		l, err := seglog.Open(dir, seglog.Options{Sync: sync, Compression: r.Codec, MaxMessageBytes: anyBatch})
 		if err != nil {
 			return err
 		}
@@ -100,6 +104,23 @@ func appendTo(sync seglog.SyncPolicy, batch int) func(context.Context, *bench, *
 		}
 		return errors.Join(err, l.Close())
 	}
+}
+
+// codec returns the most frequent compression among the first sampled records.
+func (b *bench) codec(ctx context.Context) (most record.Codec, _ error) {
+	counts := map[record.Codec]int{}
+	for _, t := range b.targets[:min(len(b.targets), 100)] {
+		for batch, err := range b.log.Batches(ctx, t.offset, nil) {
+			if err != nil {
+				return most, err
+			}
+			if counts[batch.Codec()]++; counts[batch.Codec()] > counts[most] {
+				most = batch.Codec()
+			}
+			break
+		}
+	}
+	return most, nil
 }
 
 // take copies records from the log and gives them the current time. It copies at least one, and

@@ -32,11 +32,14 @@ the throughput of appending its records, with and without fsync.
 
 The log in DIR is only read, so a writer may be running. Appends go to a temporary log in
 --scratch: pass a directory on the disk that you want to measure. With --synthetic, the
-log to read is also created there.
+log to read is also created there. Appends use the codec that most sampled records have, at
+its default level. MB/s counts keys and values, uncompressed.
 
 --sample records are chosen at random for the lookups. Each is read once before the
 measurement, so the results are for a warm page cache. get-next and get-anywhere use the
-whole log instead. They show what its compression and its size cost. Every result is checked.
+whole log instead. They show what its compression and its size cost. Each opens the log
+again and starts with an empty lookup cache, so its rate may rise with --time. Every result
+is checked.
 
 The remote workloads run if the log has offloaded segments, and need --remote. They make one
 lookup at a time, and also count its requests and bytes. The other workloads use the local
@@ -316,6 +319,9 @@ func (o *benchOptions) showText(p *bench.Page) error {
 	if p.Scratch.Dir != "" {
 		out.Linef("%s", p.Scratch)
 	}
+	if codec := p.Compression(); codec != "" {
+		out.Linef("compression of appends: %s, as in the log", codec)
+	}
 	if err := out.Linef(""); err != nil { // also returns the errors of earlier writes
 		return err
 	}
@@ -326,7 +332,7 @@ func (o *benchOptions) showText(p *bench.Page) error {
 		if r.NotPossible != "" {
 			continue
 		}
-		row := []any{r.Name, bench.Short(r.PerSecond(r.Ops)), bench.Short(r.PerSecond(r.Records)), fmt.Sprintf("%.1f", r.PerSecond(r.Bytes)/1e6)}
+		row := []any{r.Name, bench.Short(r.PerSecond(r.Ops)), bench.Short(r.PerSecond(r.Records)), r.Megabytes()}
 		if h := r.Latency; h != nil {
 			row = append(row, bench.Duration(h.Mean()))
 			for _, q := range []float64{50, 90, 99, 99.9} {
@@ -363,6 +369,9 @@ func (o *benchOptions) showJSON(p *bench.Page) error {
 		if s.FileSystem != "" {
 			obj.String("file_system", s.FileSystem).Bool("in_memory", s.InMemory)
 		}
+	}
+	if codec := p.Compression(); codec != "" {
+		obj.String("compression", codec)
 	}
 	obj.Bool("complete", p.Failed == "")
 	obj.Array("results", func() {
