@@ -189,7 +189,8 @@ func (l *Log) openEmpty(remote *tier.List) error {
 		return err
 	}
 	if !l.files.HasOwnState() {
-		return ErrNotALog
+		entries, _ := l.opts.FS.ReadDir(l.files.Path) // they only improve the message
+		return logfiles.NotALog(entries)
 	}
 	base, err := l.files.NextBase()
 	if err != nil {

@@ -108,7 +108,7 @@ func refuseLogDirectory(entries []fs.DirEntry) (err error) {
 		case f.Kind == layout.Log:
 			return nil
 		case f.Kind == layout.MetaProperties, f.Kind == layout.RecoveryPoint, f.Kind == layout.CleanShutdown, e.IsDir() && notPartition == nil:
-			err = fmt.Errorf("%w: it holds %q and no segment; use OpenDir, or open one of its partitions", fault.ErrNotALog, e.Name())
+			err = fmt.Errorf("%w: it holds %q and no segment; use OpenDir, or open one of its partitions", logDirectoryError{}, e.Name())
 		}
 	}
 	return err

@@ -73,7 +73,7 @@ func (d *Dir) IsFile(e fs.DirEntry) bool {
 func NotALog(entries []fs.DirEntry) error {
 	for _, e := range entries {
 		if _, err := layout.ParseDir(e.Name()); e.IsDir() && err == nil && !layout.ReservedDir(e.Name()) {
-			return fmt.Errorf("%w: it holds partition directories, such as %s", fault.ErrNotALog, e.Name())
+			return fmt.Errorf("%w: it holds partition directories, such as %s", logDirectoryError{}, e.Name())
 		}
 		if f, ok := layout.ParseFile(e.Name()); ok && f.Kind.Segment() {
 			return fmt.Errorf("%w: it holds %s and no .log file", fault.ErrNotALog, f.Name)
@@ -81,3 +81,10 @@ func NotALog(entries []fs.DirEntry) error {
 	}
 	return fault.ErrNotALog
 }
+
+// logDirectoryError is ErrNotALog for a directory of partitions. It has its own text, because the manual
+// calls such a directory a log directory.
+type logDirectoryError struct{}
+
+func (logDirectoryError) Error() string { return "a log directory, not a single log" }
+func (logDirectoryError) Unwrap() error { return fault.ErrNotALog }
