@@ -87,7 +87,8 @@ type Dir struct {
 	remote   dirShipping
 
 	lock        io.Closer
-	wasClean    bool  // the clean-shutdown marker existed at the open
+	wasClean    bool // the clean-shutdown marker existed at the open
+	restored    restoredFromJournal
 	brokerEpoch int64 // from that marker, or -1
 	findings    []error
 	metadata    *brokermeta.Metadata // nil unless the directory has a broker's metadata

@@ -133,6 +133,10 @@ type DirStats struct {
 	OpenSegments int
 	// Clean: the directory was shut down properly before it was opened.
 	Clean bool
+	// RestoredPartitions and RestoredAppends count what OpenDir put back from the journal, because the
+	// segment files lacked it after a power cut.
+	RestoredPartitions int
+	RestoredAppends    int64
 	// Findings are problems with the directory's own files, such as checkpoints and
 	// meta.properties. Damaged lines are ignored.
 	Findings []error
@@ -147,6 +151,7 @@ func (d *Dir) Stats() DirStats {
 	st := DirStats{
 		Partitions: len(all), OpenSegments: int(d.open.Count()), Clean: d.wasClean,
 		Findings: slices.Clone(d.findings), ToRemove: d.maintenance.removals.Len(),
+		RestoredPartitions: d.restored.partitions, RestoredAppends: d.restored.appends,
 	}
 	for _, p := range all {
 		if l := p.log.Load(); l != nil && !l.closed() {

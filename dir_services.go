@@ -137,6 +137,12 @@ func (d *Dir) removeDeleted() (some bool) {
 	return d.maintenance.removals.RemoveAllNow() || some
 }
 
+// restoredFromJournal counts what the replay in OpenDir has put back.
+type restoredFromJournal struct {
+	partitions int
+	appends    int64
+}
+
 // startJournal replays a journal left by a crash, even if the Dir uses none now. If the
 // replay fails for a log, it is retried when that log is opened.
 func (d *Dir) startJournal() error {
@@ -145,6 +151,8 @@ func (d *Dir) startJournal() error {
 		if l.Overtaken && l.Writes > 0 {
 			d.findings = append(d.findings, fmt.Errorf("%s has lost %d appends: a broker loaded it without the journal", l.Dir, l.Writes))
 		} else if l.Writes > 0 && l.Err == nil {
+			d.restored.partitions++
+			d.restored.appends += l.Writes
 			d.logger().Info("restored records from the journal", "log", l.Dir, "appends", l.Writes, "bytes", l.Bytes)
 			if l.Stranded > 0 {
 				d.logger().Warn("cannot restore some appends from the journal", "log", l.Dir, "appends", l.Stranded, "cause", journal.StrandedCause)
@@ -154,7 +162,7 @@ func (d *Dir) startJournal() error {
 	// A broker refuses a directory with a journal, also after a kill. isBrokers covers every
 	// meta.properties but that of Identity.
 	if d.opts.Journal || d.opts.AutoJournal && d.opts.Identity == nil && !d.isBrokers() {
-		d.journal = journal.New(d.opts.FS, d.path, d.opts.JournalBytes, !d.opts.Journal, func(err error) { _ = d.report("journal", err) })
+		d.journal = journal.New(d.opts.FS, d.path, d.opts.JournalBytes, !d.opts.Journal, d.logger(), func(err error) { _ = d.report("journal", err) })
 	}
 	return err
 }

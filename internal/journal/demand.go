@@ -114,6 +114,7 @@ func (j *Journal) countGroupLocked(g group) {
 // watch retires the journal after a period with little demand. If a log cannot leave the journal,
 // watch tries again after each period.
 func (j *Journal) watch() {
+	j.logger.Debug("the journal engaged")
 	for {
 		select {
 		case <-j.closing:
@@ -134,6 +135,7 @@ func (j *Journal) watch() {
 		j.phase, j.demand.since, j.demand.watching = idle, time.Time{}, !retired
 		j.mu.Unlock()
 		if retired {
+			j.logger.Debug("the journal was retired")
 			return
 		}
 	}

@@ -16,6 +16,7 @@ package journal
 
 import (
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"sync"
@@ -40,6 +41,7 @@ type Journal struct {
 	fsys     vfs.FS
 	file     file
 	onDemand bool
+	logger   *slog.Logger
 	report   func(error)
 	closing  chan struct{}
 
@@ -75,9 +77,9 @@ type group struct {
 // New returns a journal for the log directory at root. The journal's file is created on first use and
 // holds at most `size` bytes. Unless onDemand is set, the journal is used from the first sync until
 // Close. If an error stops the journal, the function `report` is called with that error.
-func New(fsys vfs.FS, root string, size int64, onDemand bool, report func(error)) *Journal {
+func New(fsys vfs.FS, root string, size int64, onDemand bool, logger *slog.Logger, report func(error)) *Journal {
 	j := &Journal{
-		fsys: fsys, file: file{fsys: fsys, root: root, limit: size}, onDemand: onDemand, report: report, closing: make(chan struct{}),
+		fsys: fsys, file: file{fsys: fsys, root: root, limit: size}, onDemand: onDemand, logger: logger, report: report, closing: make(chan struct{}),
 		open: group{number: 1}, users: map[*Stream]struct{}{}, followers: map[*Stream]struct{}{},
 	}
 	if !onDemand {

@@ -1,10 +1,13 @@
 package dir_test
 
 import (
+	"bytes"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -150,6 +153,19 @@ func TestTheJournalEngagesUnderLoadAndIsRetiredAfterIt(t *testing.T) {
 			require.Equal(t, []string{".log"}, syncsDuring(disk, func() { o.append("a", 1) }))
 		}
 		require.Empty(t, o.errs)
+	})
+}
+
+func TestEngagingAndRetiringAreLogged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var logged bytes.Buffer
+		_, o := newOnDemand(t, func(o *seglog.DirOptions) {
+			o.Logger = slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelDebug}))
+		})
+		o.engage()
+		rest()
+		require.Equal(t, []string{`DEBUG msg="the journal engaged"`, `DEBUG msg="the journal was retired"`},
+			regexp.MustCompile(`\w+ msg="the journal.*"`).FindAllString(logged.String(), -1))
 	})
 }
 

@@ -73,3 +73,9 @@ func TestServeLogsEachStartAndStop(t *testing.T) {
 	require.Regexp(t, `(?s)lacks the directories.* topic=orders partitions=\[2\].* clean=false partitions=3 .*`+
 		`unclean stop" partitions=3 scanned_segments=3 cut_partitions=1 cut_bytes=30 damaged_partitions=0 failed_partitions=0 `, s.log())
 }
+
+func TestServeLogsWhatTheJournalRestored(t *testing.T) {
+	dir := afterAPowerCut(t)
+	require.Contains(t, serveOnce(t, dir, "--listen", "127.0.0.1:0").stderr, `level=INFO msg="restored records from the journal" partitions=1 appends=3`)
+	require.NotContains(t, serveOnce(t, dir, "--listen", "127.0.0.1:0").stderr, "restored records")
+}

@@ -20,9 +20,13 @@ const stopPatience = 5 * time.Second
 // logStart logs the start. After a crash it also logs what the recovery did, when that has ended.
 // Closing the Dir ends the recovery early. Call the result after that.
 func logStart(log *slog.Logger, dir *seglog.Dir, began time.Time, partitions []seglog.PartitionInfo) (wait func()) {
-	crashed := !dir.Stats().Clean && len(partitions) > 0 // a new directory has no marker either
+	stats := dir.Stats()
+	crashed := !stats.Clean && len(partitions) > 0 // a new directory has no marker either
 	log.Info("started", "version", version.Number, "dir", dir.Path(), "clean", !crashed, "partitions", len(partitions),
 		"pid", os.Getpid(), "elapsed", time.Since(began).Round(time.Millisecond))
+	if stats.RestoredAppends > 0 {
+		log.Info("restored records from the journal", "partitions", stats.RestoredPartitions, "appends", stats.RestoredAppends)
+	}
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
