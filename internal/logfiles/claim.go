@@ -158,6 +158,15 @@ func (d *Dir) JournalMissing(entries []fs.DirEntry) bool {
 	return still
 }
 
+// JournalDirectory returns the log directory whose journal has records of the log in dir: its parent or,
+// for a symlink, the parent of its target.
+func JournalDirectory(fsys vfs.FS, dir string) string {
+	if parent := filepath.Join(dir, ".."); journal.Exists(fsys, parent) {
+		return parent
+	}
+	return filepath.Join(vfs.Resolve(fsys, dir), "..")
+}
+
 // LacksJournal is JournalMissing for the log in dir. It returns false if dir cannot be listed.
 func LacksJournal(fsys vfs.FS, dir string) bool {
 	dir, err := vfs.Abs(fsys, dir)

@@ -75,7 +75,7 @@ func (a *App) WarnOfJournal(dir string) {
 		return
 	}
 	if _, appends, _ := logfiles.WithJournal(a.FS, dir); appends > 0 {
-		a.WarnOnce("the segment files are incomplete, the newest records are only in the journal: run logtool replay %s", filepath.Join(dir, ".."))
+		a.WarnOnce("the segment files are incomplete, the newest records are only in the journal: run logtool replay %s", logfiles.JournalDirectory(a.FS, dir))
 	} else {
 		a.WarnOfMissingJournal(dir)
 	}

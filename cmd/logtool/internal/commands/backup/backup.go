@@ -16,6 +16,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/logfiles"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/remote"
 )
@@ -127,7 +128,7 @@ func (o *backupOptions) logDirectory(arg string, store remote.Store) (string, er
 		default:
 			try := "logtool recover " + typed.ShellWord(t.Path) + " --output-dir COPY copies one partition"
 			if t.Topic != "" {
-				try = fmt.Sprintf("logtool backup %s %s; restore can select a --topic", typed.ShellWord(filepath.Join(t.Path, "..")), shellURL(store))
+				try = fmt.Sprintf("logtool backup %s %s; restore can select a --topic", typed.ShellWord(filepath.Join(logfiles.Located(o.app.FS, t.Path), "..")), shellURL(store))
 			}
 			return "", app.Hint(fmt.Errorf("%s is a single partition, and backup copies a whole log directory", t.Path), try)
 		}
