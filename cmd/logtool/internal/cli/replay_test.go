@@ -139,3 +139,19 @@ func TestCommandsWarnOnceOfAMissingJournal(t *testing.T) {
 	}
 	require.Contains(t, run(t, "verify", gone).stdout, "the newest records may be missing: the journal is not here")
 }
+
+func TestVerifySumsUpTheZerosThatAKillLeaves(t *testing.T) {
+	live, killed := testkit.OpenDir(t, t.TempDir(), seglog.DirOptions{Log: seglog.Options{SegmentIndexBytes: 1024}}), t.TempDir()
+	for n := range int32(3) {
+		l := testkit.Create(t, live, "orders", n)
+		testkit.AppendEach(t, l, testkit.Recent(1)...)
+		dir := testkit.CopyDir(t, l.Dir(), filepath.Join(killed, filepath.Base(l.Dir())))
+		require.NoError(t, os.Truncate(testkit.SegmentFile(dir, 0, ".log"), 4096))
+	}
+	got := run(t, "verify", killed).stdout
+	require.Equal(t, 1, strings.Count(got, "zero bytes at"), got)
+	require.Contains(t, got, "warning: zero bytes also end 2 other segments")
+	require.Contains(t, got, "ok, 3 warnings")
+	require.Equal(t, 3, strings.Count(run(t, "verify", killed, "-v").stdout, "zero bytes at"))
+	require.Equal(t, 3, strings.Count(run(t, "verify", killed, "-o", "json").stdout, `"zero_tail"`))
+}

@@ -74,6 +74,7 @@ type verifyOptions struct {
 	topics     []string
 	padded     int64 // number of index files that end in padding
 	lastPadded health.Finding
+	zeroTails  int64 // the segments that end in zeros; only the first is printed
 }
 
 // dispatch checks a store if the argument is a URL, and otherwise files.
@@ -187,7 +188,8 @@ func (o *verifyOptions) check(ctx context.Context, path string, found func(seglo
 	return report, err
 }
 
-// problem prints one finding. Notes about padding are only counted; printPadding prints them.
+// problem prints one finding. Notes about padding and repeated zero tails are only counted; printPadding
+// prints them.
 func (o *verifyOptions) problem(f health.Finding, withDir bool) error {
 	out := o.app.Out
 	if !withDir {
@@ -206,6 +208,11 @@ func (o *verifyOptions) problem(f health.Finding, withDir bool) error {
 		o.padded, o.lastPadded = o.padded+1, f
 		return nil
 	}
+	if f.Severity == seglog.Warning && f.Kind == "zero_tail" && f.Partition != "" && !o.app.Verbose {
+		if o.zeroTails++; o.zeroTails > 1 { // a kill leaves one in every partition
+			return nil
+		}
+	}
 	return o.line(f)
 }
 
@@ -219,6 +226,9 @@ func (o *verifyOptions) line(f health.Finding) error {
 }
 
 func (o *verifyOptions) printPadding() {
+	if o.zeroTails > 1 {
+		o.app.Out.Linef("warning: zero bytes also end %s; -v lists them", app.Plural(o.zeroTails-1, "other segment", "other segments"))
+	}
 	if o.padded == 1 {
 		o.line(o.lastPadded)
 	} else if o.padded > 1 {
