@@ -102,6 +102,7 @@ func TestScript(t *testing.T) {
 			"metadata":  scriptMetadata,
 			"hang":      scriptHang,
 			"pick":      scriptPick,
+			"powercut":  scriptPowerCut(t),
 			"fileurl":   scriptFileURL,
 		},
 	})

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rogpeppe/go-internal/testscript"
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
@@ -107,6 +108,13 @@ func afterAPowerCut(t *testing.T) string {
 	}
 	require.NoError(t, os.Truncate(testkit.SegmentFile(filepath.Join(cut, "orders-0"), 0, ".log"), synced))
 	return cut
+}
+
+// scriptPowerCut returns the command "powercut DIR", which copies the result of afterAPowerCut to DIR.
+func scriptPowerCut(t *testing.T) func(*testscript.TestScript, bool, []string) {
+	return func(ts *testscript.TestScript, _ bool, args []string) {
+		ts.Check(os.CopyFS(ts.MkAbs(args[0]), os.DirFS(afterAPowerCut(t))))
+	}
 }
 
 func TestCommandsWarnOnceOfAMissingJournal(t *testing.T) {
