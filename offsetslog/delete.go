@@ -82,7 +82,8 @@ func (g *group) isSubscribed(topic string) bool {
 
 // DeleteGroup removes a group and its offsets, and returns once the removal is on disk. It returns
 // ErrNonEmptyGroup if the group has members, and ErrGroupNotFound if the group does not exist. A crash
-// during the call may leave the group with some of its offsets.
+// during the call may leave the group with some of its offsets. While a share.Coordinator is open, use its
+// DeleteGroup, which also removes the states of a share group.
 func (s *Store) DeleteGroup(ctx context.Context, group string) error {
 	p, err := s.group(ctx, Delete, group)
 	if err != nil {

@@ -19,8 +19,8 @@
 //
 // A tombstone removes its key. A group with members also has a group metadata record. A Store can read
 // what a broker wrote, and a broker can read what a Store wrote. A Store coordinates classic groups
-// and, with Options.Topics, the consumer groups of KIP-848. It preserves the records of share and
-// streams groups, but does not coordinate those groups.
+// and, with Options.Topics, the consumer groups of KIP-848. It stores the members of share groups
+// for package share. It preserves the records of streams groups, but does not coordinate those groups.
 //
 // # Promises
 //

@@ -80,6 +80,9 @@ const (
 	ErrUnsupportedAssignor Error = 112
 	// ErrStaleMemberEpoch: a member of a KIP-848 group sent an outdated member epoch.
 	ErrStaleMemberEpoch Error = 113
+	// ErrInvalidRecordState: a member of a share group acknowledges a record that it does not hold, for
+	// example because its lock has expired.
+	ErrInvalidRecordState Error = 121
 	// ErrInvalidPattern: the subscription pattern is not a valid RE2 regular expression.
 	ErrInvalidPattern Error = 128
 )
@@ -143,6 +146,8 @@ func (e Error) name() string {
 		return "UNSUPPORTED_ASSIGNOR"
 	case ErrStaleMemberEpoch:
 		return "STALE_MEMBER_EPOCH"
+	case ErrInvalidRecordState:
+		return "INVALID_RECORD_STATE"
 	case ErrInvalidPattern:
 		return "INVALID_REGULAR_EXPRESSION"
 	default:

@@ -71,6 +71,8 @@ func (t KeyType) ofConsumerGroup() bool {
 	return t >= ConsumerGroupKey && t <= ConsumerGroupCurrentAssignmentKey || t == ConsumerGroupRegexKey
 }
 
+func (t KeyType) ofShareGroup() bool { return t >= ShareGroupMemberKey && t <= ShareGroupStateKey }
+
 func (t KeyType) isGroup() bool {
 	return t == ConsumerGroupKey || t == ShareGroupKey || t == StreamsGroupKey
 }

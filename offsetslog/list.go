@@ -108,7 +108,7 @@ type MemberDescription struct {
 	// and the leader sent them.
 	Metadata, Assignment []byte
 
-	// The remaining fields are set only in a ConsumerGroup. Target is the member's target assignment.
+	// The remaining fields are set only in a ConsumerGroup, and Epoch and Rack also in a ShareGroup. Target is the member's target assignment.
 	// Classic is true if the member uses JoinGroup.
 	Epoch         int32
 	Rack, Pattern string
@@ -131,6 +131,8 @@ func (s *Store) DescribeGroup(ctx context.Context, group string) (GroupDescripti
 	d := GroupDescription{GroupListing: g.listing()}
 	if c := g.consumer(); c != nil {
 		s.describeConsumer(c, &d)
+	} else if g.share() != nil && s.opts.Topics != nil {
+		s.describeShare(g, &d)
 	} else if g.modern != nil {
 		for id := range g.modern.members {
 			d.Members = append(d.Members, MemberDescription{ID: id})

@@ -15,13 +15,17 @@ type modern struct {
 	keys    map[string]struct{} // encoded keys of the group's live records
 
 	// The field `consumer` is set only for a KIP-848 consumer group, and only if the Store has
-	// Options.Topics. For any other group, the Store tracks only the members and keys above.
+	// Options.Topics. Of a streams group, the Store tracks only the members and keys above.
 	consumer *consumergroup.Group
-	timers   map[string]*time.Timer // by member id; a timer removes its member at Member.Deadline
+	share    *consumergroup.Share   // set only for a share group
+	timers   map[string]*time.Timer // by member id; a timer removes its member at the end of its session
 }
 
 // kind derives the group's type from the keys of its records.
 func (g *modern) kind() GroupType {
+	if g.share != nil {
+		return ShareGroup
+	}
 	if len(g.timers) > 0 {
 		return ConsumerGroup
 	}

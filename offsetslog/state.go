@@ -69,9 +69,15 @@ func (s *state) replay(offset, producerID int64, key, value []byte) error {
 		return s.replayGroup(k, value)
 	case s.assigns && k.kind.ofConsumerGroup():
 		return cmp.Or(s.replayModern(k, key, value), s.replayConsumer(k, value))
+	case s.assigns && k.kind.ofShareGroup():
+		return cmp.Or(s.replayModern(k, key, value), s.replayShare(k, value))
 	case k.kind.Known():
 		s.skipped[k.kind]++
-		return s.replayModern(k, key, value)
+		err := s.replayModern(k, key, value)
+		if k.kind.ofShareGroup() {
+			_ = s.replayShare(k, value) // only for SharedTopics: this Store does not coordinate the group
+		}
+		return err
 	default:
 		s.skipped[k.kind]++
 		return nil

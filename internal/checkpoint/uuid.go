@@ -1,6 +1,9 @@
 package checkpoint
 
-import "encoding/base64"
+import (
+	"crypto/sha256"
+	"encoding/base64"
+)
 
 // A UUID is the id of a topic or a log directory. The zero value means "no id"; Kafka never assigns
 // the zero id.
@@ -27,3 +30,9 @@ func (id UUID) String() string { return base64.RawURLEncoding.EncodeToString(id[
 
 // IsZero reports whether id is the zero value.
 func (id UUID) IsZero() bool { return id == UUID{} }
+
+// TopicIDFor returns the id that clients see for a topic that stores none.
+func TopicIDFor(name string) UUID {
+	sum := sha256.Sum256([]byte(name))
+	return UUID(sum[:])
+}

@@ -1,6 +1,6 @@
 // Package consumergroup holds the state of a KIP-848 group: its members, the target assignment, each
 // member's reconciliation toward its target, and the records that store this state. It has no locks,
-// timers or I/O.
+// timers or I/O. The type Share holds the members of a share group, which has similar records.
 //
 // To change a group, call Begin, make the changes, and append the result of Records to the log. Then
 // call Commit or, if the append failed, Rollback. The cost of these calls is proportional to the

@@ -1,11 +1,12 @@
 package catalog
 
 import (
-	"crypto/sha256"
 	"maps"
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/seglog/seglog/internal/checkpoint"
 )
 
 // view indexes the topics. It only grows: any other change makes a new view.
@@ -34,8 +35,7 @@ func (v *view) add(t *Topic) {
 	// Clients need ids. A program need not store one, and a copied directory has
 	// the id of its original.
 	if t.ID == [16]byte{} || v.byID[t.ID] != nil {
-		sum := sha256.Sum256([]byte(t.Name))
-		t.ID = [16]byte(sum[:])
+		t.ID = checkpoint.TopicIDFor(t.Name)
 	}
 	v.byName[t.Name], v.byID[t.ID], v.byFolded[fold(t.Name)], v.sorted = t, t, t.Name, nil
 	if !Internal(t.Name) {
