@@ -74,6 +74,7 @@ var floors = map[string][]string{
 		"internal/txnindex", "internal/producerstate", "internal/leaderepoch", "internal/brokermeta", "compaction", "internal/rewrite", "internal/linger"},
 	"offsetslog": {"internal/waiting", "", "record", "internal/wire", "offsetslog/internal/consumergroup"},
 	"txn":        {"internal/waiting", "", "internal/brokermeta", "internal/checkpoint", "internal/layout", "offsetslog", "record", "internal/vfs", "internal/wire"},
+	"share":      {"internal/waiting", "", "internal/brokermeta", "internal/checkpoint", "offsetslog", "record", "internal/wire"},
 	"consumer":   {"internal/waiting", "", "offsetslog", "record", "txn", "internal/layout"},
 	"embedded":   {"", "consumer", "offsetslog", "txn"},
 	"logtest":    {"", "internal/vfs", "internal/vfs/crashfs", "internal/vfs/faultfs"},
@@ -89,10 +90,10 @@ var floors = map[string][]string{
 	"server/internal/limit":   {},
 	"server/internal/shape":   {},
 	"server/internal/catalog": {"", "internal/properties", "internal/checkpoint", "internal/layout", "internal/vfs"},
-	"server": {"internal/handles", "internal/waiting", "", "offsetslog", "record", "txn", "internal/layout", "internal/properties", "server/internal/catalog", "server/internal/shape",
+	"server": {"share", "internal/brokermeta", "internal/wire", "internal/handles", "internal/waiting", "", "offsetslog", "record", "txn", "internal/layout", "internal/properties", "server/internal/catalog", "server/internal/shape",
 		"internal/vfs", "server/access", "server/internal/admin", "server/internal/auth", "server/internal/certs", "server/internal/dynamic", "server/internal/limit"},
 
-	"internal/kafka":  {"", "offsetslog", "record", "txn", "internal/vfs"},
+	"internal/kafka":  {"", "share", "internal/wire", "offsetslog", "record", "txn", "internal/vfs"},
 	"internal/mirror": {"", "compaction", "offsetslog", "record", "internal/brokermeta", "internal/checkpoint", "internal/kafka", "internal/layout", "internal/waiting"},
 	"forward":         {"", "offsetslog", "internal/kafka", "internal/mirror", "internal/waiting"},
 

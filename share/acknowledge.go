@@ -1,0 +1,176 @@
+package share
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/seglog/seglog/offsetslog"
+)
+
+// The types of acknowledgements, with the values of Kafka's protocol.
+const (
+	// Gap says that the offset has no record.
+	Gap int8 = iota
+	// Accept says that the record was processed.
+	Accept
+	// Release makes the record available for another delivery.
+	Release
+	// Reject says that the record cannot be processed.
+	Reject
+	// Renew extends the lock by Settings.LockDuration from now.
+	Renew
+)
+
+// Ack acknowledges the offsets from First to Last. Types has one type for all, or one for each.
+type Ack struct {
+	First, Last int64
+	Types       []int8
+}
+
+// Acks are the acknowledgements for one partition, in ascending order.
+type Acks struct {
+	Partition
+	Ranges []Ack
+}
+
+// Acknowledge applies a member's acknowledgements, and returns the result for each partition once the changes
+// are on disk. Concurrent calls share fsyncs.
+//
+// offsetslog.ErrInvalidRecordState means that the member does not hold one of the records. After that error
+// and after ErrInvalidRequest, nothing has changed in the partition. After an error of a log, the outcome
+// is unknown. As in Kafka, offsets below the start offset are ignored.
+func (c *Coordinator) Acknowledge(ctx context.Context, group, member string, all []Acks) []error {
+	set, errs, positions := c.Settings(group), make([]error, len(all)), make([]position, len(all))
+	for i, acks := range all {
+		p, err := c.find(group, acks.Partition)
+		if errs[i] = cmp.Or(checkAcks(acks.Ranges), err); errs[i] == nil {
+			positions[i], errs[i] = p.acknowledge(member, acks.Ranges, &set)
+		}
+	}
+	for i, err := range c.await(ctx, positions...) {
+		errs[i] = cmp.Or(errs[i], err)
+	}
+	return errs
+}
+
+func checkAcks(acks []Ack) error {
+	next := int64(0)
+	for _, a := range acks {
+		invalid := func(why string) error {
+			return fmt.Errorf("%w: the acknowledgement of offsets %d to %d %s", offsetslog.ErrInvalidRequest, a.First, a.Last, why)
+		}
+		switch {
+		case a.First < next || a.Last < a.First || a.Last >= endless:
+			return invalid("is not in ascending order")
+		case len(a.Types) != 1 && int64(len(a.Types)) != a.Last-a.First+1:
+			return invalid(fmt.Sprintf("has %d types", len(a.Types)))
+		}
+		for _, kind := range a.Types {
+			if kind < Gap || kind > Renew {
+				return invalid(fmt.Sprintf("has the unknown type %d", kind))
+			}
+		}
+		next = a.Last + 1
+	}
+	return nil
+}
+
+// runs yields each run of offsets that have the same type.
+func (a Ack) runs(yield func(Ack) bool) {
+	if len(a.Types) == 1 {
+		yield(a)
+		return
+	}
+	for i, j := 0, 0; i < len(a.Types); i = j {
+		for j < len(a.Types) && a.Types[j] == a.Types[i] {
+			j++
+		}
+		if !yield(Ack{a.First + int64(i), a.First + int64(j) - 1, a.Types[i : i+1]}) {
+			return
+		}
+	}
+}
+
+func (p *partition) acknowledge(member string, acks []Ack, set *Settings) (position, error) {
+	if err := p.lock(); err != nil {
+		return position{}, err
+	}
+	defer p.mu.Unlock()
+	now := time.Now()
+	p.expire(now, set)
+	if err := p.checkHeld(member, acks, set); err != nil {
+		p.saveOrLog()
+		return position{}, err
+	}
+	for _, a := range acks {
+		for run := range a.runs {
+			spans := p.between(run.First, run.Last)
+			for i := range spans {
+				p.settle(&spans[i], run.Types[0], now, set)
+			}
+		}
+	}
+	// Even if nothing has changed, the start offset that made it so may not be on disk yet.
+	err := p.save()
+	return p.position(), err
+}
+
+// checkHeld returns an error unless the member holds all the records.
+func (p *partition) checkHeld(member string, acks []Ack, set *Settings) error {
+	for _, a := range acks {
+		for run := range a.runs {
+			switch {
+			case run.Types[0] == Renew && set.NoRenew:
+				return fmt.Errorf("%w: share.renew.acknowledge.enable is false", offsetslog.ErrInvalidRecordState)
+			case run.Last < p.start:
+				continue
+			case len(p.spans) == 0:
+				return fmt.Errorf("%w: offset %d was not delivered", offsetslog.ErrInvalidRecordState, run.Last)
+			case run.Last >= p.end():
+				return fmt.Errorf("%w: offset %d was not delivered", offsetslog.ErrInvalidRequest, run.Last)
+			}
+			for _, s := range p.spans[p.index(run.First) : p.index(run.Last)+1] {
+				if !s.absent() && (s.state != acquired || s.member != member) {
+					return fmt.Errorf("%w: the member does not hold offset %d; its lock may have expired (share.record.lock.duration.ms)",
+						offsetslog.ErrInvalidRecordState, max(s.first, run.First))
+				}
+			}
+		}
+	}
+	return nil
+}
+
+func (p *partition) settle(s *span, kind int8, now time.Time, set *Settings) {
+	switch {
+	case s.absent():
+	case kind == Accept:
+		s.become(acknowledged)
+	case kind == Gap:
+		s.become(archived)
+	case kind == Renew:
+		s.deadline = now.Add(set.LockDuration)
+		p.watch(s.deadline)
+	default:
+		p.fail(s, set, kind == Reject)
+	}
+}
+
+// ReleaseAll releases the records that a member holds, as Release does. Call it when the member stops
+// fetching, after its last Fetch has been canceled. It does not wait for the disk.
+func (c *Coordinator) ReleaseAll(group, member string) {
+	set := c.Settings(group)
+	for _, p := range c.partitionsOf(group) {
+		if p.lock() != nil {
+			continue
+		}
+		for i := range p.spans {
+			if s := &p.spans[i]; s.state == acquired && s.member == member {
+				p.fail(s, &set, false)
+			}
+		}
+		p.saveOrLog()
+		p.mu.Unlock()
+	}
+}

@@ -1,0 +1,122 @@
+package share
+
+import (
+	"encoding/binary"
+	"fmt"
+	"math"
+
+	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/wire"
+	"github.com/seglog/seglog/offsetslog"
+)
+
+// This file has the records of __share_group_state: ShareSnapshotKey.json, ShareSnapshotValue.json,
+// ShareUpdateKey.json and ShareUpdateValue.json.
+
+// The types of keys. A snapshot replaces the state of its partition, and an update adds to it.
+const snapshotKey, updateKey = 0, 1
+
+// Partition identifies a partition by the id of its topic, so a new topic of the same name has other ones.
+type Partition struct {
+	TopicID [16]byte
+	Number  int32
+}
+
+// key names the state of one group in one partition.
+type key struct {
+	group string
+	Partition
+}
+
+// home returns the partition of the state topic that has the key's records (SharePartitionKey.asCoordinatorKey).
+func (k key) home(partitions int32) int32 {
+	return offsetslog.PartitionFor(fmt.Sprintf("%s:%s:%d", k.group, checkpoint.UUID(k.TopicID), k.Number), partitions)
+}
+
+func (k key) append(b []byte, kind uint16) []byte {
+	b = binary.BigEndian.AppendUint16(b, kind)
+	b = append(binary.BigEndian.AppendUint16(b, uint16(len(k.group))), k.group...)
+	return binary.BigEndian.AppendUint32(append(b, k.TopicID[:]...), uint32(k.Number))
+}
+
+// epochs are the fields of a snapshot that only a Kafka cluster needs. It fences old writers with them.
+type epochs struct {
+	snapshot, state, leader int32
+	created                 int64
+}
+
+// value is a snapshot or an update. An update has only the snapshot and leader epochs.
+type value struct {
+	epochs
+	start    int64
+	finished int64 // DeliveryCompleteCount
+	written  int64
+	batches  []span
+}
+
+func (v *value) append(b []byte, kind uint16) []byte {
+	be := binary.BigEndian
+	b = be.AppendUint32(append(b, 0, 0), uint32(v.snapshot))
+	if kind == snapshotKey {
+		b = be.AppendUint32(b, uint32(v.state))
+	}
+	b = be.AppendUint64(be.AppendUint32(b, uint32(v.leader)), uint64(v.start))
+	if kind == snapshotKey {
+		b = be.AppendUint64(be.AppendUint64(b, uint64(v.created)), uint64(v.written))
+	}
+	b = binary.AppendUvarint(b, uint64(len(v.batches)+1))
+	for _, s := range v.batches {
+		b = be.AppendUint64(be.AppendUint64(b, uint64(s.first)), uint64(s.last))
+		b = append(be.AppendUint16(append(b, byte(s.state)), uint16(s.count)), 0)
+	}
+	if v.start == noStart {
+		return append(b, 0)
+	}
+	return be.AppendUint32(append(b, 1, 0, 4), uint32(min(v.finished, math.MaxInt32))) // one tag: number 0, of 4 bytes
+}
+
+func decodeError(what, field string, position int, detail string) error {
+	return &offsetslog.DecodeError{What: what, Field: field, Position: position, Detail: detail}
+}
+
+// parseKey decodes only the type of a key that comes from a newer broker.
+func parseKey(b []byte) (k key, kind int16, err error) {
+	r := wire.NewReader("share state key", b, decodeError)
+	if kind = r.Int16("type"); kind != snapshotKey && kind != updateKey {
+		return k, kind, nil
+	}
+	k.group = r.String("group")
+	copy(k.TopicID[:], r.Take("topic id", len(k.TopicID)))
+	k.Number = r.Int32("partition")
+	return k, kind, r.End()
+}
+
+func parseValue(b []byte, kind int16) (v value, err error) {
+	r := wire.NewReader("share state value", b, decodeError)
+	if r.Flexible = true; r.Int16("version") != 0 {
+		r.Fail("version", "only 0 is supported")
+	}
+	if v.snapshot = r.Int32("snapshot epoch"); kind == snapshotKey {
+		v.state = r.Int32("state epoch")
+	}
+	if v.leader, v.start = r.Int32("leader epoch"), r.Int64("start offset"); v.start < noStart || v.start >= endless {
+		r.Fail("start offset", fmt.Sprint(v.start))
+	}
+	if kind == snapshotKey {
+		v.created, v.written = r.Int64("creation time"), r.Int64("write time")
+	}
+	for range r.Count("batches", 20) {
+		s := span{first: r.Int64("first offset"), last: r.Int64("last offset")}
+		if b := r.Take("state", 1); b != nil {
+			s.state = state(b[0])
+		}
+		s.count = r.Int16("delivery count")
+		if s.first < 0 || s.last < s.first || s.last >= endless || s.state < available || s.state > archived || s.count < 0 {
+			r.Fail("batch", fmt.Sprintf("offsets %d to %d, state %d, count %d", s.first, s.last, s.state, s.count))
+		}
+		r.Tags(nil)
+		v.batches = append(v.batches, s)
+	}
+	r.Tags(nil)
+	return v, r.End()
+}

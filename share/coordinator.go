@@ -1,0 +1,291 @@
+package share
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+	"weak"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/waiting"
+	"github.com/seglog/seglog/offsetslog"
+)
+
+// Coordinator keeps the share groups of a Dir. A Dir has one Coordinator at a time.
+type Coordinator struct {
+	dir    *seglog.Dir
+	store  *offsetslog.Store
+	topics offsetslog.Topics
+	opts   Options
+	state  *stateLog
+	remote *waiting.Limit // nil unless the Dir has Remote.Sync
+
+	// A group's lock is held for writing while its states are created, replaced or removed, and for reading
+	// while a member joins. Lock order: a group's lock, then mu or partition.mu, then the locks of the logs.
+	groupLocks [64]sync.RWMutex
+	mu         sync.RWMutex
+	groups     map[string]map[Partition]*partition
+
+	deadLetters deadLetters
+
+	running context.Context
+	stop    context.CancelFunc
+	working sync.WaitGroup
+	close   func() error
+}
+
+// inUse has a key for each Dir with an open Coordinator.
+var inUse sync.Map
+
+// Open loads the share groups of a Dir. The store has their members, and its Options.Topics says which
+// topics exist. The state topic is created when a group first needs it.
+//
+// Close the Coordinator first, then the store, and then the Dir.
+func Open(dir *seglog.Dir, store *offsetslog.Store, opts Options) (*Coordinator, error) {
+	c, err := open(dir, store, store.Options().Topics, opts)
+	if err != nil {
+		return nil, err
+	}
+	for _, p := range c.all() {
+		c.resume(p)
+	}
+	groups, _ := store.Groups(c.running) // the owner of the store reports groups that it cannot load
+	for _, g := range groups {
+		if g.Type == offsetslog.ShareGroup {
+			_ = store.ResumeShareGroup(c.running, g.Group, c.Settings(g.Group).SessionTimeout) // it writes nothing
+		}
+	}
+	if err := c.Reconcile(c.running); err != nil {
+		c.opts.Logger.Error("cannot bring the share groups up to date", "cause", err)
+	}
+	if !opts.HoldDeadLetters {
+		c.working.Go(c.writeDeadLetters)
+	}
+	if c.opts.PruneInterval > 0 {
+		c.working.Go(c.maintainOnTheClock)
+	}
+	return c, nil
+}
+
+// OpenToChange is Open for a tool that calls Progress, SetStarts, DeleteStarts or DeleteGroup. It changes no
+// other group, does no background work, and needs no Options.Topics in the store.
+func OpenToChange(dir *seglog.Dir, store *offsetslog.Store, topics offsetslog.Topics) (*Coordinator, error) {
+	return open(dir, store, topics, Options{})
+}
+
+func open(dir *seglog.Dir, store *offsetslog.Store, topics offsetslog.Topics, opts Options) (*Coordinator, error) {
+	opts, err := opts.withDefaults()
+	switch {
+	case err != nil:
+	case topics == nil:
+		err = &seglog.OptionError{Field: "Topics", Value: "nil", Want: "the topics of the Dir"}
+	case dir.TopicOptions(Topic).ReadOnly:
+		err = fmt.Errorf("%w: see ReadProgress", seglog.ErrReadOnly)
+	default:
+		if _, taken := inUse.LoadOrStore(weak.Make(dir), nil); taken {
+			err = fmt.Errorf("%w: the Dir has a Coordinator already", seglog.ErrLocked)
+		}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("open share groups: %w", err)
+	}
+	c := &Coordinator{dir: dir, store: store, topics: topics, opts: opts, groups: map[string]map[Partition]*partition{}}
+	if remote := dir.RemoteOptions(); remote.Sync {
+		c.remote = waiting.NewLimit(remote.Timeout, seglog.ErrNotShipped)
+	}
+	c.running, c.stop = context.WithCancel(context.Background())
+	c.close, c.deadLetters.ready = sync.OnceValue(c.closeOnce), make(chan struct{}, 1)
+	if err := c.load(); err != nil {
+		return nil, fmt.Errorf("open share groups: %w", errors.Join(err, c.Close()))
+	}
+	return c, nil
+}
+
+func (c *Coordinator) load() error {
+	state, all := loadStateLog(c.dir, c.opts)
+	c.state, c.opts.Partitions = state, state.count
+	for _, problem := range all.problems {
+		c.opts.Logger.Error("some states of share groups cannot be read", "cause", problem)
+	}
+	for k, s := range all.states {
+		home := state.logs[k.home(state.count)]
+		c.add(&partition{key: k, c: c, home: home, stored: *s, savedStart: s.start, written: home.Offsets().End})
+	}
+	if len(state.logs) == 0 {
+		return nil
+	}
+	return state.configure()
+}
+
+// resume compares a loaded state with its log. That cannot wait for the first fetch: if a power loss has
+// shortened the log, new records would have filled the offsets by then.
+func (c *Coordinator) resume(p *partition) {
+	if src, err := c.source(p.Partition); err == nil {
+		p.follow(src)
+	}
+	truncated := p.outdated
+	err := p.save()
+	if err == nil && truncated {
+		err = p.home.SyncLocal(p.written)
+	}
+	if err != nil {
+		c.opts.Logger.Error("the state of a share group is only in memory", "cause", err)
+	}
+	limit := c.Settings(p.group).DeliveryLimit
+	for i, s := range p.spans {
+		if s.state == archiving {
+			p.spans[i].rejected = int(s.count) < limit // the reason is not stored
+			c.deadLetters.add(p)
+		}
+	}
+}
+
+// closeGrace is how long calls may keep waiting for the remote store after Close is called.
+const closeGrace = time.Second
+
+// Close ends the waiting fetches and the background work. Later calls get offsetslog.ErrNotAvailable.
+// Records that members hold are available after the next Open, which also writes the missing dead letters.
+func (c *Coordinator) Close() error { return c.close() }
+
+func (c *Coordinator) closeOnce() error {
+	defer inUse.Delete(weak.Make(c.dir))
+	c.stop()
+	c.remote.EndAfter(closeGrace)
+	c.working.Wait()
+	for _, p := range c.all() {
+		p.mu.Lock()
+		if p.stopTimer(); p.outdated && !p.gone {
+			_ = p.save() // the failure was reported when it began, and nothing that it lost was confirmed
+		}
+		p.mu.Unlock()
+	}
+	var errs []error
+	for _, log := range c.state.all() {
+		if err := log.SyncLocal(log.Offsets().End); c.opts.Sync == seglog.SyncNever && !errors.Is(err, seglog.ErrClosed) {
+			errs = append(errs, err) // with SyncAlways, all that was confirmed is on disk already
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func (c *Coordinator) lockOf(group string) *sync.RWMutex {
+	return &c.groupLocks[offsetslog.PartitionFor(group, int32(len(c.groupLocks)))]
+}
+
+func (c *Coordinator) add(p *partition) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.groups[p.group] == nil {
+		c.groups[p.group] = map[Partition]*partition{}
+	}
+	c.groups[p.group][p.Partition] = p
+}
+
+func (c *Coordinator) forget(p *partition) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if delete(c.groups[p.group], p.Partition); len(c.groups[p.group]) == 0 {
+		delete(c.groups, p.group)
+	}
+}
+
+// find returns the state of a group in a partition.
+func (c *Coordinator) find(group string, id Partition) (*partition, error) {
+	c.mu.RLock()
+	p := c.groups[group][id]
+	c.mu.RUnlock()
+	if p != nil {
+		return p, nil
+	}
+	if err := c.state.check(key{group, id}.home(c.state.count)); err != nil {
+		return nil, err
+	}
+	return nil, errGone
+}
+
+func (c *Coordinator) partitionsOf(group string) []*partition {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	return slices.Collect(maps.Values(c.groups[group]))
+}
+
+func (c *Coordinator) all() (all []*partition) {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	for _, partitions := range c.groups {
+		all = slices.AppendSeq(all, maps.Values(partitions))
+	}
+	return all
+}
+
+// source is a partition that a group reads.
+type source struct {
+	topic  string
+	log    *seglog.Log
+	serial int64
+}
+
+func (c *Coordinator) source(id Partition) (src source, err error) {
+	if src.topic = c.topics.Name(id.TopicID); src.topic == "" {
+		return src, offsetslog.ErrUnknownTopicID
+	}
+	src.serial = c.dir.Incarnation(src.topic, id.Number).Serial
+	if src.log, err = c.dir.Partition(src.topic, id.Number); err != nil {
+		return src, err
+	}
+	if c.topics.Name(id.TopicID) != src.topic || c.dir.Incarnation(src.topic, id.Number).Serial != src.serial {
+		return src, offsetslog.ErrUnknownTopicID // the log may belong to a new topic of this name
+	}
+	return src, nil
+}
+
+// position is an offset in a log, below which all records must be on disk. The zero value needs nothing.
+type position struct {
+	log *seglog.Log
+	end int64
+}
+
+// await waits until the positions are as durable as Options.Sync asks, and returns the error of each. The
+// logs are synced at the same time.
+func (c *Coordinator) await(ctx context.Context, positions ...position) []error {
+	errs := make([]error, len(positions))
+	if c.opts.Sync == seglog.SyncNever {
+		return errs
+	}
+	type wait struct {
+		position
+		err error
+	}
+	var waits []wait
+	for _, at := range positions {
+		if i := slices.IndexFunc(waits, func(w wait) bool { return w.log == at.log }); i >= 0 {
+			waits[i].end = max(waits[i].end, at.end)
+		} else if at.log != nil && at.log.Offsets().Durable < at.end {
+			waits = append(waits, wait{position: at})
+		}
+	}
+	ctx, release := c.remote.Bound(ctx)
+	defer release()
+	var others sync.WaitGroup
+	for i := range waits {
+		do := func() { waits[i].err = waits[i].log.WaitDurable(ctx, waits[i].end) }
+		if i < len(waits)-1 {
+			others.Go(do)
+		} else {
+			do()
+		}
+	}
+	others.Wait()
+	for _, w := range waits {
+		for i := 0; w.err != nil && i < len(positions); i++ {
+			if positions[i].log == w.log {
+				errs[i] = w.err
+			}
+		}
+	}
+	return errs
+}

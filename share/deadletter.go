@@ -1,0 +1,293 @@
+package share
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/waiting"
+	"github.com/seglog/seglog/record"
+)
+
+// This file writes the dead letters of KIP-1191. Their headers and texts are those of Kafka 4.4.
+
+// enableDeadLetters is the setting with which a topic accepts dead letters.
+const enableDeadLetters = "errors.deadletterqueue.group.enable"
+
+const (
+	// maxLetters is how many dead letters of a partition are written before those of the next one.
+	maxLetters = 500
+	// letterBytes is the size at which a batch of dead letters is appended.
+	letterBytes = 256 << 10
+	// letterPause follows a failure that may pass, such as a full disk.
+	letterPause = time.Second
+)
+
+// deadLetters lists the partitions that have archiving records.
+type deadLetters struct {
+	mu      sync.Mutex
+	pending []*partition
+	ready   chan struct{}
+
+	written, dropped atomic.Int64
+}
+
+func (d *deadLetters) add(p *partition) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if !slices.Contains(d.pending, p) {
+		d.pending = append(d.pending, p)
+	}
+	select {
+	case d.ready <- struct{}{}:
+	default:
+	}
+}
+
+func (d *deadLetters) take() (all []*partition) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	all, d.pending = d.pending, nil
+	return all
+}
+
+// DeadLetters counts the dead letters that were written since Open, and the records that were archived
+// without one because their group's dead-letter topic is missing or refuses them.
+func (c *Coordinator) DeadLetters() (written, dropped int64) {
+	return c.deadLetters.written.Load(), c.deadLetters.dropped.Load()
+}
+
+func (c *Coordinator) writeDeadLetters() {
+	for failing := false; ; {
+		select {
+		case <-c.running.Done():
+			return
+		case <-c.deadLetters.ready:
+		}
+		var failed error
+		progressed := false
+		for _, p := range c.deadLetters.take() {
+			if err := c.archive(p); err != nil {
+				failed = err
+				c.deadLetters.add(p)
+			} else {
+				progressed = true
+			}
+		}
+		if failed != nil && !failing && c.running.Err() == nil {
+			c.opts.Logger.Error("cannot write dead letters, and keeps trying", "cause", failed)
+		}
+		if failing = failed != nil; failing && !progressed {
+			_ = waiting.Sleep(c.running, letterPause)
+		}
+	}
+}
+
+// errUndeliverable marks a failure that no retry helps against. Like Kafka, the coordinator then archives
+// the records without dead letters, so that the group goes on.
+var errUndeliverable = errors.New("the dead-letter topic cannot be used")
+
+// archive writes dead letters for the first archiving records of p, and archives the records once the letters
+// are on disk. A crash in between repeats the letters.
+func (c *Coordinator) archive(p *partition) error {
+	if p.lock() != nil {
+		return nil
+	}
+	var due []span
+	n, resets := int64(0), p.resets
+	for _, s := range p.spans {
+		if s.state == archiving && n < maxLetters {
+			s.last = min(s.last, s.first+maxLetters-n-1)
+			due, n = append(due, s), n+s.len()
+		}
+	}
+	if p.mu.Unlock(); n == 0 {
+		return nil
+	}
+	written, err := c.send(p, due)
+	switch c.deadLetters.written.Add(written); {
+	case errors.Is(err, errUndeliverable):
+		c.deadLetters.dropped.Add(n - written)
+		c.opts.Logger.Error("archived records without dead letters", "group", p.group, "topic", c.topics.Name(p.TopicID), "partition", p.Number,
+			"first_offset", due[0].first, "records", n-written, "cause", err)
+	case err != nil:
+		return err
+	}
+	if p.lock() != nil {
+		return nil
+	}
+	defer p.mu.Unlock()
+	for i := 0; i < len(due) && p.resets == resets; i++ {
+		spans := p.between(due[i].first, due[i].last)
+		for j := range spans {
+			spans[j].become(archived)
+		}
+	}
+	if p.saveOrLog(); slices.ContainsFunc(p.spans, func(s span) bool { return s.state == archiving }) {
+		c.deadLetters.add(p)
+	}
+	return nil
+}
+
+// target returns the partition that gets the dead letters of a source partition.
+func (c *Coordinator) target(name string, source int32) (*seglog.Log, error) {
+	refuse := func(format string, args ...any) (*seglog.Log, error) {
+		return nil, fmt.Errorf("%w: %s", errUndeliverable, fmt.Sprintf(format, args...))
+	}
+	switch {
+	case name == "":
+		return refuse("the group has none any more")
+	case strings.HasPrefix(name, "__"):
+		return refuse("the name %.249q begins with __", name)
+	case !c.opts.AnyDeadLetterName && !strings.HasPrefix(name, c.opts.DeadLetterPrefix):
+		return refuse("the name %.249q does not begin with %q (errors.deadletterqueue.topic.name.prefix)", name, c.opts.DeadLetterPrefix)
+	}
+	_, partitions := c.topics.Lookup(name)
+	if partitions == 0 && c.opts.CreateTopic != nil {
+		err := c.opts.CreateTopic(name, map[string]string{enableDeadLetters: "true"})
+		if _, partitions = c.topics.Lookup(name); partitions == 0 && (seglog.KafkaErrorOf(err).Retriable || errors.As(err, new(*fs.PathError))) {
+			return nil, err
+		} else if partitions == 0 {
+			return refuse("topic %.249q cannot be created: %v", name, err)
+		}
+	}
+	switch {
+	case partitions == 0:
+		return refuse("topic %.249q does not exist", name)
+	case !strings.EqualFold(strings.TrimSpace(c.dir.TopicSettings(name)[enableDeadLetters]), "true"):
+		return refuse("topic %q lacks the setting %s=true", name, enableDeadLetters)
+	}
+	log, err := c.dir.Partition(name, source%partitions)
+	if errors.Is(err, seglog.ErrNoPartition) {
+		return refuse("%v", err)
+	}
+	return log, err
+}
+
+// send writes the dead letters of the spans, and returns how many of them are on disk.
+func (c *Coordinator) send(p *partition, due []span) (written int64, err error) {
+	set := c.Settings(p.group)
+	target, err := c.target(set.DeadLetterTopic, p.Number)
+	if err != nil {
+		return 0, err
+	}
+	src, err := c.source(p.Partition)
+	if src.topic == "" || errors.Is(err, seglog.ErrNoPartition) {
+		return 0, fmt.Errorf("%w: the source is deleted", errUndeliverable)
+	} else if err != nil {
+		return 0, err
+	}
+	w := letterWriter{log: target}
+	for _, s := range due {
+		next := s.first
+		if set.CopyRecords {
+			if next, err = c.copyRecords(&w, p, src, s); err != nil {
+				return 0, err
+			}
+		}
+		for ; next <= s.last; next++ {
+			w.add(p.letter(src.topic, s, next))
+		}
+	}
+	// Even with SyncNever, a power loss must not keep the state archived and take the letters.
+	if w.flush(); w.err == nil {
+		w.err = target.SyncLocal(w.end)
+	}
+	if w.err != nil {
+		return 0, w.err
+	}
+	return w.written, w.refusal
+}
+
+// copyRecords adds letters with the keys and values of the span's records, and returns the offset at which it
+// has stopped. A record that is deleted or damaged gets a letter with only the headers.
+func (c *Coordinator) copyRecords(w *letterWriter, p *partition, src source, s span) (next int64, err error) {
+	next = s.first
+	from := max(s.first, src.log.Offsets().Start)
+	if from > s.last {
+		return next, nil
+	}
+	for r, err := range src.log.Records(c.running, from, &seglog.IterOptions{To: s.last + 1, Isolation: seglog.ReadLogEnd, SkipDamaged: true}) {
+		if err != nil && !errors.Is(err, seglog.ErrCorrupt) && !errors.Is(err, seglog.ErrOffsetOutOfRange) {
+			return next, err
+		} else if err != nil || r.Offset < next {
+			continue
+		}
+		for ; next < r.Offset; next++ {
+			w.add(p.letter(src.topic, s, next))
+		}
+		letter := p.letter(src.topic, s, next)
+		letter.Key, letter.Value = slices.Clone(r.Key), slices.Clone(r.Value)
+		w.add(letter)
+		next++
+	}
+	return next, nil
+}
+
+func (p *partition) letter(topic string, s span, offset int64) seglog.Record {
+	header := func(name, value string) record.Header {
+		return record.Header{Key: "__dlq.errors." + name, Value: []byte(value)}
+	}
+	message := "Offset delivery count exceeded the threshold."
+	if s.rejected {
+		message = "Offset rejected by client."
+	}
+	return seglog.Record{Timestamp: time.Now().UnixMilli(), Headers: []record.Header{
+		header("topic", topic), header("partition", strconv.Itoa(int(p.Number))), header("offset", strconv.FormatInt(offset, 10)),
+		header("group", p.group), header("delivery.count", strconv.Itoa(int(s.count))), header("message", message),
+	}}
+}
+
+// letterWriter appends letters in batches. After an error it does nothing.
+type letterWriter struct {
+	log     *seglog.Log
+	letters []seglog.Record
+	bytes   int
+
+	end, written int64
+	err, refusal error
+}
+
+func (w *letterWriter) add(letter seglog.Record) {
+	w.letters = append(w.letters, letter)
+	if w.bytes += len(letter.Key) + len(letter.Value); w.bytes >= letterBytes {
+		w.flush()
+	}
+}
+
+func (w *letterWriter) flush() {
+	w.append(w.letters)
+	clear(w.letters)
+	w.letters, w.bytes = w.letters[:0], 0
+}
+
+// append halves a batch that the topic refuses, to find the letters that it takes. A single letter that is too
+// large loses its key and value.
+func (w *letterWriter) append(letters []seglog.Record) {
+	if len(letters) == 0 || w.err != nil {
+		return
+	}
+	at, err := w.log.Append(letters, &seglog.AppendOptions{Sync: &never})
+	tooLarge := errors.Is(err, seglog.ErrMessageTooLarge) || errors.Is(err, seglog.ErrSetTooLarge)
+	switch {
+	case err == nil:
+		w.end, w.written = at.LastOffset+1, w.written+int64(len(letters))
+	case !tooLarge && !errors.Is(err, seglog.ErrInvalidBatch) && !errors.Is(err, seglog.ErrInvalidTimestamp):
+		w.err = err
+	case len(letters) > 1:
+		w.append(letters[:len(letters)/2])
+		w.append(letters[len(letters)/2:])
+	case tooLarge && (letters[0].Key != nil || letters[0].Value != nil):
+		letters[0].Key, letters[0].Value = nil, nil
+		w.append(letters)
+	default:
+		w.refusal = fmt.Errorf("%w: %w", errUndeliverable, err)
+	}
+}

@@ -1,0 +1,293 @@
+package share
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/seglog/seglog/offsetslog"
+)
+
+// This file creates, replaces and removes the states of a group.
+//
+// The state topic is the truth. The store has a list of the partitions with a state, which Kafka relies on.
+// A state changes first and the list second, and Reconcile corrects the list after a crash.
+
+// emptyInterval caps the heartbeat interval of a member whose topics do not exist yet.
+const emptyInterval = 500 * time.Millisecond
+
+// Heartbeat joins a group, keeps the membership alive, or leaves the group. It returns once the result is on
+// disk, together with the time until the next heartbeat. The first result already has the assignment: every
+// partition of the member's topics.
+//
+// Leaving does not release the member's records; see ReleaseAll.
+func (c *Coordinator) Heartbeat(ctx context.Context, r offsetslog.ShareHeartbeatRequest) (offsetslog.ShareHeartbeatResult, time.Duration, error) {
+	set, lock := c.Settings(r.Group), c.lockOf(r.Group)
+	lock.RLock()
+	result, err := c.store.ShareHeartbeat(ctx, r, offsetslog.ShareLimits{SessionTimeout: set.SessionTimeout, MaxMembers: c.opts.MaxMembers})
+	lock.RUnlock()
+	if err == nil && (result.Unlisted || len(c.missing(r.Group, result.Assignment)) > 0) {
+		err = c.prepare(ctx, r.Group, result.Assignment)
+	}
+	switch {
+	case err != nil:
+		return offsetslog.ShareHeartbeatResult{}, 0, err
+	case r.Member.Generation == offsetslog.LeaveEpoch:
+		return result, 0, nil
+	case len(result.Assignment) == 0:
+		return result, min(set.HeartbeatInterval, emptyInterval), nil
+	}
+	return result, set.HeartbeatInterval, nil
+}
+
+// missing returns the assigned partitions that have no state and can get one.
+func (c *Coordinator) missing(group string, assignment []offsetslog.TopicPartitions) (keys []key) {
+	for _, t := range assignment {
+		for _, n := range t.Partitions {
+			if _, err := c.find(group, Partition{t.TopicID, n}); err == errGone {
+				keys = append(keys, key{group, Partition{t.TopicID, n}})
+			}
+		}
+	}
+	return keys
+}
+
+// prepare gives each assigned partition a state. As in Kafka 4.4, a partition that was added to one of the
+// group's topics starts at 0, so that the records before the next heartbeat are not skipped.
+func (c *Coordinator) prepare(ctx context.Context, group string, assignment []offsetslog.TopicPartitions) error {
+	lock := c.lockOf(group)
+	lock.Lock()
+	defer lock.Unlock()
+	listed, epoch, err := c.store.SharedTopics(ctx, group)
+	if err != nil {
+		return err
+	}
+	keys := c.missing(group, assignment)
+	starts := make([]int64, len(keys))
+	for i, k := range keys {
+		if !slices.ContainsFunc(listed, func(t offsetslog.SharedTopic) bool { return t.ID == k.TopicID }) {
+			starts[i] = noStart
+		}
+	}
+	err = c.begin(ctx, keys, starts, epoch)
+	if err == nil {
+		err = c.list(ctx, group)
+	}
+	if err != nil && !errors.As(err, new(offsetslog.Error)) {
+		return fmt.Errorf("%w: %w", offsetslog.ErrNotCoordinator, err) // clients retry this, but no error of a log
+	}
+	return err
+}
+
+// begin creates or replaces states, so that each has only its start offset. The group's lock must be held.
+func (c *Coordinator) begin(ctx context.Context, keys []key, starts []int64, epoch int32) error {
+	homes, err := c.state.logsFor(keys)
+	if err != nil {
+		return err
+	}
+	positions := make([]position, len(keys))
+	for i, k := range keys {
+		p, _ := c.find(k.group, k.Partition)
+		if p == nil {
+			p = &partition{key: k, c: c, home: homes[i], stored: stored{window: window{start: noStart}}}
+			c.add(p) // before its first record, or Maintain could prune that record
+		}
+		serial := c.dir.Incarnation(c.topics.Name(k.TopicID), k.Number).Serial
+		if err := p.lock(); err != nil {
+			return err
+		}
+		p.replace(starts[i])
+		p.state, p.created, p.serial = epoch, time.Now().UnixMilli(), serial
+		err := p.save()
+		positions[i] = p.position()
+		if p.mu.Unlock(); err != nil {
+			return err
+		}
+	}
+	return cmp.Or(c.await(ctx, positions...)...)
+}
+
+// remove removes states. The group's lock must be held.
+func (c *Coordinator) remove(ctx context.Context, partitions []*partition) error {
+	var positions []position
+	for _, p := range partitions {
+		at, err := p.remove()
+		if err != nil {
+			return err
+		}
+		c.forget(p)
+		positions = append(positions, at)
+	}
+	return cmp.Or(c.await(ctx, positions...)...)
+}
+
+// list makes the store list the partitions that have a state. It keeps the entries whose states are in a
+// broken partition of the state topic. The group's lock must be held.
+func (c *Coordinator) list(ctx context.Context, group string) error {
+	before, _, err := c.store.SharedTopics(ctx, group)
+	if err != nil {
+		return err
+	}
+	var ids []Partition
+	for _, p := range c.partitionsOf(group) {
+		ids = append(ids, p.Partition)
+	}
+	names := map[[16]byte]string{}
+	for _, t := range before {
+		names[t.ID] = t.Name
+		for _, n := range t.Partitions {
+			if id := (Partition{t.ID, n}); c.state.check(key{group, id}.home(c.state.count)) != nil {
+				ids = append(ids, id)
+			}
+		}
+	}
+	slices.SortFunc(ids, comparePartitions)
+	var now []offsetslog.SharedTopic
+	for _, id := range slices.Compact(ids) {
+		if n := len(now); n == 0 || now[n-1].ID != id.TopicID {
+			now = append(now, offsetslog.SharedTopic{ID: id.TopicID, Name: cmp.Or(c.topics.Name(id.TopicID), names[id.TopicID])})
+		}
+		now[len(now)-1].Partitions = append(now[len(now)-1].Partitions, id.Number)
+	}
+	now = slices.DeleteFunc(now, func(t offsetslog.SharedTopic) bool { return t.Name == "" })
+	slices.SortFunc(before, func(a, b offsetslog.SharedTopic) int { return bytes.Compare(a.ID[:], b.ID[:]) })
+	if slices.EqualFunc(before, now, func(a, b offsetslog.SharedTopic) bool {
+		return a.ID == b.ID && slices.Equal(slices.Sorted(slices.Values(a.Partitions)), b.Partitions)
+	}) {
+		return nil
+	}
+	return c.store.SetSharedTopics(ctx, group, now)
+}
+
+func comparePartitions(a, b Partition) int {
+	return cmp.Or(bytes.Compare(a.TopicID[:], b.TopicID[:]), cmp.Compare(a.Number, b.Number))
+}
+
+// checkEmpty returns the epoch of a share group that has no members.
+func (c *Coordinator) checkEmpty(ctx context.Context, group string) (epoch int32, err error) {
+	if _, epoch, err = c.store.SharedTopics(ctx, group); err != nil {
+		return 0, err
+	}
+	d, err := c.store.DescribeGroup(ctx, group)
+	if err == nil && d.MemberCount > 0 {
+		err = offsetslog.ErrNonEmptyGroup
+	}
+	return epoch, err
+}
+
+// Start is the start offset of a group in a partition.
+type Start struct {
+	offsetslog.TopicPartition
+	// Offset is the first offset to deliver. With -1, Settings.Lookback decides.
+	Offset int64
+}
+
+// SetStarts moves start offsets of a group that has no members, and forgets the states of the records in
+// those partitions. It creates the group if necessary, and returns once the change is on disk. An offset
+// outside the log counts as the nearest one inside it when the group next reads. An
+// *offsetslog.PartitionsError lists the partitions that were refused; all others were changed.
+func (c *Coordinator) SetStarts(ctx context.Context, group string, starts []Start) error {
+	lock := c.lockOf(group)
+	lock.Lock()
+	defer lock.Unlock()
+	if _, err := c.store.DescribeGroup(ctx, group); errors.Is(err, offsetslog.ErrGroupNotFound) {
+		if err := c.store.SetSharedTopics(ctx, group, nil); err != nil {
+			return err
+		}
+	}
+	epoch, err := c.checkEmpty(ctx, group)
+	if err != nil {
+		return err
+	}
+	var keys []key
+	var offsets []int64
+	var refused []offsetslog.PartitionError
+	for _, s := range starts {
+		if id, err := c.checkStart(s); err != nil {
+			refused = append(refused, offsetslog.PartitionError{TopicPartition: s.TopicPartition, Err: err})
+		} else {
+			keys, offsets = append(keys, key{group, id}), append(offsets, s.Offset)
+		}
+	}
+	if err := cmp.Or(c.begin(ctx, keys, offsets, epoch), c.list(ctx, group)); err != nil || refused == nil {
+		return err
+	}
+	return &offsetslog.PartitionsError{Partitions: refused}
+}
+
+func (c *Coordinator) checkStart(s Start) (id Partition, err error) {
+	topicID, partitions := c.topics.Lookup(s.Topic)
+	switch id = (Partition{topicID, s.Partition}); {
+	case s.Partition < 0 || s.Partition >= partitions:
+		return id, offsetslog.ErrUnknownPartition
+	case s.Offset < noStart || s.Offset >= endless:
+		return id, fmt.Errorf("%w: the start offset is %d, want -1 or an offset", offsetslog.ErrInvalidRequest, s.Offset)
+	}
+	src, err := c.source(id)
+	if err == nil && s.Offset > 0 {
+		err = c.syncSource(src, s.Offset)
+	}
+	return id, err
+}
+
+// DeleteStarts removes the states of a group without members in all partitions of the topics. It returns the
+// topics in which the group had a state.
+func (c *Coordinator) DeleteStarts(ctx context.Context, group string, topics []string) (had []string, err error) {
+	lock := c.lockOf(group)
+	lock.Lock()
+	defer lock.Unlock()
+	if _, err := c.checkEmpty(ctx, group); err != nil {
+		return nil, err
+	}
+	meant := map[[16]byte]string{}
+	for _, name := range topics {
+		if id, partitions := c.topics.Lookup(name); partitions > 0 {
+			meant[id] = name
+		}
+	}
+	if err := c.checkReachable(ctx, group, func(id [16]byte) bool { return meant[id] != "" }); err != nil {
+		return nil, err
+	}
+	partitions := slices.DeleteFunc(c.partitionsOf(group), func(p *partition) bool { return meant[p.TopicID] == "" })
+	for _, p := range partitions {
+		had = append(had, meant[p.TopicID])
+	}
+	slices.Sort(had)
+	return slices.Compact(had), cmp.Or(c.remove(ctx, partitions), c.list(ctx, group))
+}
+
+// checkReachable returns an error if a state of one of the topics is in a broken partition.
+func (c *Coordinator) checkReachable(ctx context.Context, group string, meant func(topic [16]byte) bool) error {
+	topics, _, err := c.store.SharedTopics(ctx, group)
+	for _, t := range topics {
+		for _, n := range t.Partitions {
+			if meant(t.ID) {
+				err = cmp.Or(err, c.state.check(key{group, Partition{t.ID, n}}.home(c.state.count)))
+			}
+		}
+	}
+	return err
+}
+
+// DeleteGroup is offsetslog.Store.DeleteGroup for a group of any type. It also removes the states of a share
+// group. A crash during the call may leave the group with some of its states.
+func (c *Coordinator) DeleteGroup(ctx context.Context, group string) error {
+	lock := c.lockOf(group)
+	lock.Lock()
+	defer lock.Unlock()
+	if _, err := c.checkEmpty(ctx, group); err == nil {
+		if err := c.checkReachable(ctx, group, func([16]byte) bool { return true }); err != nil {
+			return err
+		}
+		if err := c.remove(ctx, c.partitionsOf(group)); err != nil {
+			return err
+		}
+	} else if !errors.Is(err, offsetslog.ErrGroupNotFound) {
+		return err
+	}
+	return c.store.DeleteGroup(ctx, group)
+}

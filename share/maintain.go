@@ -1,0 +1,116 @@
+package share
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/waiting"
+	"github.com/seglog/seglog/offsetslog"
+)
+
+func (c *Coordinator) maintainOnTheClock() {
+	for waiting.Sleep(c.running, c.opts.PruneInterval) == nil {
+		if err := c.Maintain(c.running); err != nil && c.running.Err() == nil {
+			c.opts.Logger.Error("cannot prune the states of share groups", "cause", err)
+		}
+	}
+}
+
+// Maintain calls Reconcile, and prunes the state topic. A Coordinator calls it every Options.PruneInterval.
+func (c *Coordinator) Maintain(ctx context.Context) error {
+	errs := []error{c.Reconcile(ctx)}
+	for _, log := range c.state.all() {
+		errs = append(errs, c.prune(log))
+	}
+	return errors.Join(errs...)
+}
+
+// Reconcile removes the states of deleted topics and deleted groups. Call it after you delete a topic, or
+// leave that to Maintain.
+//
+// A topic that was missing at Open may be on another disk. Its states stay until a new topic has its name.
+func (c *Coordinator) Reconcile(ctx context.Context) error {
+	c.mu.RLock()
+	names := slices.Collect(maps.Keys(c.groups))
+	c.mu.RUnlock()
+	groups, _ := c.store.Groups(ctx) // reconcile reports a group with states that cannot be loaded
+	for _, g := range groups {
+		if g.Type == offsetslog.ShareGroup {
+			names = append(names, g.Group)
+		}
+	}
+	slices.Sort(names)
+	var first error
+	for _, group := range slices.Compact(names) {
+		if err := c.reconcile(ctx, group); err != nil && first == nil {
+			first = fmt.Errorf("share group %.200q: %w", group, err)
+		}
+	}
+	return first
+}
+
+func (c *Coordinator) reconcile(ctx context.Context, group string) error {
+	lock := c.lockOf(group)
+	lock.Lock()
+	defer lock.Unlock()
+	listed, _, err := c.store.SharedTopics(ctx, group)
+	if errors.Is(err, offsetslog.ErrGroupNotFound) {
+		home := c.dir.Incarnation(offsetslog.Topic, offsetslog.PartitionFor(group, c.store.Partitions()))
+		if st := c.store.Stats(); st.Damaged+st.Undecodable > 0 || home.Serial == 0 || c.state.clustered {
+			return nil // the records of the group may be lost or elsewhere
+		}
+		return c.remove(ctx, c.partitionsOf(group))
+	} else if err != nil {
+		return err
+	}
+	replaced := map[[16]byte]bool{}
+	for _, t := range listed {
+		id, partitions := c.topics.Lookup(t.Name)
+		replaced[t.ID] = replaced[t.ID] || t.Deleting || partitions > 0 && id != t.ID
+	}
+	obsolete := slices.DeleteFunc(c.partitionsOf(group), func(p *partition) bool {
+		p.mu.Lock()
+		seen := p.serial != 0
+		p.mu.Unlock()
+		return !replaced[p.TopicID] && (!seen || c.topics.Name(p.TopicID) != "")
+	})
+	if err := c.remove(ctx, obsolete); err != nil {
+		return err
+	}
+	return c.list(ctx, group)
+}
+
+// prune writes a snapshot of each state of the log into a new segment, and deletes all records before them.
+// It waits until that removes more records than it writes.
+func (c *Coordinator) prune(log *seglog.Log) error {
+	living := func() []*partition {
+		return slices.DeleteFunc(c.all(), func(p *partition) bool { return p.home != log })
+	}
+	if at := log.Offsets(); at.End-at.Start <= 2*int64(len(living()))+updatesPerSnapshot {
+		return nil
+	}
+	end, err := log.Roll()
+	if err != nil {
+		return err
+	}
+	for _, p := range living() { // a state that this list lacks has no record below the end
+		if err := p.lock(); err == errGone {
+			continue
+		} else if err != nil {
+			return err
+		}
+		p.outdated = true
+		err := p.save()
+		if p.mu.Unlock(); err != nil {
+			return err
+		}
+	}
+	if err := log.SyncLocal(log.Offsets().End); err != nil {
+		return err
+	}
+	return log.DeleteBefore(end)
+}

@@ -1,0 +1,146 @@
+package share
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math"
+	"time"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/brokermeta"
+)
+
+// Topic is the name of the topic that stores the states of records.
+const Topic = brokermeta.ShareTopic
+
+// Options are the settings of a Coordinator. The zero value is useful.
+type Options struct {
+	// Partitions is share.coordinator.state.topic.num.partitions. It applies to a new topic. Default: 50.
+	Partitions int32
+	// TopicID is the id of a new topic.
+	TopicID [16]byte
+	// Sync determines whether an acknowledgement is on disk when the call returns, and whether members
+	// get only records that are on disk. The zero value is seglog.SyncAlways.
+	Sync seglog.SyncPolicy
+
+	// Defaults are the settings of a group that has none of its own.
+	Defaults Settings
+	// GroupSettings, if not nil, returns the settings of one group. A field that it leaves at zero is
+	// taken from Defaults. It is called for each request, from several goroutines at a time, and must
+	// not call the Coordinator.
+	GroupSettings func(group string) Settings
+	// MaxMembers is group.share.max.size. Default: 200.
+	MaxMembers int
+	// PruneInterval is share.coordinator.state.topic.prune.interval.ms: the time between two background
+	// calls of Maintain. Default: 5 minutes. A negative value disables them.
+	PruneInterval time.Duration
+
+	// DeadLetterPrefix is errors.deadletterqueue.topic.name.prefix: how the name of a dead-letter topic must
+	// begin. Default: "dlq.". AnyDeadLetterName allows every name.
+	DeadLetterPrefix  string
+	AnyDeadLetterName bool
+	// CreateTopic, if not nil, is called to create a missing dead-letter topic with the given settings.
+	CreateTopic func(name string, settings map[string]string) error
+	// HoldDeadLetters leaves records in the state archiving, for a later Coordinator or a Kafka broker. Set it
+	// if you do not know the options with which the directory is served.
+	HoldDeadLetters bool
+
+	// Logger, if not nil, gets the errors of background work.
+	Logger *slog.Logger
+}
+
+// Settings are the settings of one share group, with the names that Kafka has for them.
+type Settings struct {
+	// Lookback is share.auto.offset.reset: where the group begins in a partition for which it has no start
+	// offset. 0 is the end of the log, a negative value is its start, and any other value is the first
+	// record that is at most so old.
+	Lookback time.Duration
+	// ReadCommitted is share.isolation.level=read_committed.
+	ReadCommitted bool
+	// LockDuration is share.record.lock.duration.ms. Default: 30 seconds.
+	LockDuration time.Duration
+	// DeliveryLimit is share.delivery.count.limit. Default: 5.
+	DeliveryLimit int
+	// MaxLocks is share.partition.max.record.locks: how many records of a partition may be delivered
+	// from its oldest unfinished one on. Default: 2,000. At most 10,000.
+	MaxLocks int
+	// NoRenew is share.renew.acknowledge.enable=false.
+	NoRenew bool
+	// SessionTimeout is share.session.timeout.ms. Default: 45 seconds.
+	SessionTimeout time.Duration
+	// HeartbeatInterval is share.heartbeat.interval.ms. Default: 5 seconds, or a third of the session if
+	// that is less.
+	HeartbeatInterval time.Duration
+	// DeadLetterTopic is errors.deadletterqueue.topic.name. The topic needs the setting
+	// errors.deadletterqueue.group.enable=true. Default: none.
+	DeadLetterTopic string
+	// CopyRecords is errors.deadletterqueue.copy.record.enable: a dead letter gets the key and the value.
+	CopyRecords bool
+}
+
+const (
+	// mostLocks bounds the records of a window even if one batch has more, so that a snapshot fits in a
+	// batch of the state topic.
+	mostLocks     = 10_000
+	maxPartitions = 100_000
+	maxTimeout    = math.MaxInt32 * time.Millisecond
+)
+
+var standard = Settings{LockDuration: 30 * time.Second, DeliveryLimit: 5, MaxLocks: 2000, SessionTimeout: 45 * time.Second, HeartbeatInterval: 5 * time.Second}
+
+// Over returns s with the values of `base` in the fields that s leaves at zero. A heartbeat interval that
+// is not shorter than the session counts as zero.
+func (s Settings) Over(base Settings) Settings {
+	or := func(own, inherited time.Duration) time.Duration {
+		return min(cmp.Or(max(own, 0), inherited), maxTimeout)
+	}
+	if s.SessionTimeout > 0 {
+		base.HeartbeatInterval = min(base.HeartbeatInterval, max(s.SessionTimeout/3, time.Millisecond))
+	}
+	s.LockDuration, s.SessionTimeout = or(s.LockDuration, base.LockDuration), or(s.SessionTimeout, base.SessionTimeout)
+	if s.HeartbeatInterval <= 0 || s.HeartbeatInterval >= s.SessionTimeout {
+		s.HeartbeatInterval = base.HeartbeatInterval
+	}
+	s.DeliveryLimit = min(cmp.Or(max(s.DeliveryLimit, 0), base.DeliveryLimit), math.MaxInt16-1)
+	s.MaxLocks = min(cmp.Or(max(s.MaxLocks, 0), base.MaxLocks), mostLocks)
+	s.Lookback, s.DeadLetterTopic = cmp.Or(s.Lookback, base.Lookback), cmp.Or(s.DeadLetterTopic, base.DeadLetterTopic)
+	s.ReadCommitted, s.NoRenew, s.CopyRecords = s.ReadCommitted || base.ReadCommitted, s.NoRenew || base.NoRenew, s.CopyRecords || base.CopyRecords
+	return s
+}
+
+func (o Options) withDefaults() (Options, error) {
+	given, session := o.Defaults, cmp.Or(o.Defaults.SessionTimeout, standard.SessionTimeout)
+	o.Partitions, o.MaxMembers, o.PruneInterval = cmp.Or(o.Partitions, 50), cmp.Or(o.MaxMembers, 200), cmp.Or(o.PruneInterval, 5*time.Minute)
+	o.Defaults, o.DeadLetterPrefix = given.Over(standard), cmp.Or(o.DeadLetterPrefix, "dlq.")
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	return o, errors.Join(
+		inRange("Partitions", o.Partitions, 1, maxPartitions),
+		inRange("Sync", o.Sync, seglog.SyncAlways, seglog.SyncNever),
+		inRange("MaxMembers", o.MaxMembers, 1, math.MaxInt),
+		inRange("LockDuration", given.LockDuration, 0, maxTimeout),
+		inRange("DeliveryLimit", given.DeliveryLimit, 0, math.MaxInt16-1),
+		inRange("MaxLocks", given.MaxLocks, 0, mostLocks),
+		inRange("SessionTimeout", given.SessionTimeout, 0, maxTimeout),
+		inRange("HeartbeatInterval", given.HeartbeatInterval, 0, session-time.Nanosecond),
+	)
+}
+
+func inRange[T cmp.Ordered](field string, v, low, high T) error {
+	if v < low || v > high {
+		return &seglog.OptionError{Field: field, Value: fmt.Sprint(v), Want: fmt.Sprintf("%v to %v", low, high)}
+	}
+	return nil
+}
+
+// Options returns the options in effect, with their defaults filled in.
+func (c *Coordinator) Options() Options { return c.opts }
+
+// Settings returns the settings in effect for a group.
+func (c *Coordinator) Settings(group string) Settings {
+	if c.opts.GroupSettings == nil {
+		return c.opts.Defaults
+	}
+	return c.opts.GroupSettings(group).Over(c.opts.Defaults)
+}

@@ -1,0 +1,261 @@
+package share
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/offsetslog"
+)
+
+// updatesPerSnapshot is Kafka's share.coordinator.snapshot.update.records.per.snapshot.
+const updatesPerSnapshot = 500
+
+// partition is the state of one group in one partition. Kafka calls it a share-partition.
+//
+// A change is made in memory first, and then appended. If the append fails, the next one is a snapshot. So
+// the state topic can lag, which makes records come again after a crash, but it is never ahead.
+type partition struct {
+	key
+	c    *Coordinator
+	home *seglog.Log // its partition of the state topic
+
+	mu sync.Mutex
+	stored
+	savedStart int64
+	// outdated means that the next record must be a snapshot.
+	outdated bool
+	// written is the offset after its last record in the state topic.
+	written int64
+	// serial is the seglog.Incarnation.Serial of the partition, or 0 if it has not been seen.
+	serial int64
+	// resets counts how often the window was replaced.
+	resets int
+	gone   bool
+
+	timer   *time.Timer // expires locks at `due`
+	due     time.Time   // zero while the timer is stopped
+	waiters []chan<- struct{}
+
+	// recordBytes and batchBytes are sizes in the last batch read. They tell how much to read next.
+	recordBytes, batchBytes int
+	encoded                 []byte
+}
+
+var errGone = fmt.Errorf("%w: the group has no state for the partition; a heartbeat that assigns the partition creates one", offsetslog.ErrUnknownPartition)
+
+// lock returns with p.mu held, unless there is an error.
+func (p *partition) lock() error {
+	p.mu.Lock()
+	err := errGone
+	if p.c.running.Err() != nil {
+		err = offsetslog.ErrNotAvailable
+	} else if !p.gone {
+		return nil
+	}
+	p.mu.Unlock()
+	return err
+}
+
+// replace begins again at an offset, or at noStart.
+func (p *partition) replace(start int64) {
+	p.window, p.outdated = window{start: start}, true
+	p.resets++
+}
+
+// follow adapts the window to what has happened to the log. The group's start offset must not be beyond
+// the end, because the records that get those offsets would be skipped.
+func (p *partition) follow(src source) {
+	if p.serial != 0 && p.serial != src.serial { // a program has created a topic without an id again
+		p.replace(noStart)
+	}
+	if p.serial = src.serial; p.start == noStart {
+		return
+	}
+	at := src.log.Offsets()
+	if p.truncate(at.End) {
+		p.outdated = true
+		p.resets++
+	}
+	if p.start < at.Start {
+		p.skip(p.start, at.Start-1)
+	}
+}
+
+// fail ends a delivery that has not succeeded.
+func (p *partition) fail(s *span, set *Settings, rejected bool) {
+	switch {
+	case !rejected && int(s.count) < set.DeliveryLimit:
+		s.become(available)
+	case set.DeadLetterTopic == "":
+		s.become(archived)
+	default:
+		s.become(archiving)
+		s.rejected = rejected
+		p.c.deadLetters.add(p)
+	}
+}
+
+// expire ends the locks whose time is up.
+func (p *partition) expire(now time.Time, set *Settings) {
+	if p.due.IsZero() || now.Before(p.due) {
+		return
+	}
+	p.due = time.Time{}
+	var next time.Time
+	for i := range p.spans {
+		switch s := &p.spans[i]; {
+		case s.state != acquired:
+		case !now.Before(s.deadline):
+			p.fail(s, set, false)
+		case next.IsZero() || s.deadline.Before(next):
+			next = s.deadline
+		}
+	}
+	if !next.IsZero() {
+		p.watch(next)
+	}
+}
+
+// watch makes the timer fire no later than the deadline.
+func (p *partition) watch(deadline time.Time) {
+	switch {
+	case !p.due.IsZero() && !deadline.Before(p.due):
+		return
+	case p.timer != nil:
+		p.timer.Reset(time.Until(deadline))
+	default:
+		p.timer = time.AfterFunc(time.Until(deadline), func() {
+			set := p.c.Settings(p.group)
+			if p.lock() == nil {
+				defer p.mu.Unlock()
+				p.expire(time.Now(), &set)
+				p.saveOrLog()
+			}
+		})
+	}
+	p.due = deadline
+}
+
+func (p *partition) stopTimer() {
+	if p.due = (time.Time{}); p.timer != nil {
+		p.timer.Stop()
+	}
+}
+
+// wake makes the waiting fetches look again.
+func (p *partition) wake() {
+	for _, ch := range p.waiters {
+		select {
+		case ch <- struct{}{}:
+		default:
+		}
+	}
+}
+
+func (p *partition) notify(ch chan<- struct{}) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.waiters = append(p.waiters, ch)
+}
+
+func (p *partition) stopNotify(ch chan<- struct{}) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.waiters = slices.DeleteFunc(p.waiters, func(other chan<- struct{}) bool { return other == ch })
+}
+
+// save ends a change: it moves the start offset, and appends what has changed. It does not wait for the disk.
+func (p *partition) save() error {
+	p.tidy()
+	changed := slices.ContainsFunc(p.spans, func(s span) bool { return s.unsaved })
+	if !changed && p.start == p.savedStart && !p.outdated {
+		return nil
+	}
+	kind := uint16(updateKey)
+	if p.outdated || p.updates >= updatesPerSnapshot {
+		kind = snapshotKey
+	}
+	v := value{epochs: p.epochs, start: p.start, finished: p.finished(), written: time.Now().UnixMilli(), batches: p.takeBatches(kind == snapshotKey)}
+	if kind == snapshotKey && p.written > 0 {
+		v.snapshot++
+	}
+	p.tidy()
+	if changed || p.start != p.savedStart {
+		p.wake()
+	}
+	p.savedStart = p.start
+	p.encoded = p.key.append(p.encoded[:0], kind)
+	keyBytes := len(p.encoded)
+	p.encoded = v.append(p.encoded, kind)
+	err := p.append(p.encoded[:keyBytes], p.encoded[keyBytes:])
+	if cap(p.encoded) > 4<<10 {
+		p.encoded = nil
+	}
+	if p.outdated = err != nil; err != nil {
+		return err
+	}
+	if p.snapshot, p.updates = v.snapshot, p.updates+1; kind == snapshotKey {
+		p.updates = 0
+	}
+	return nil
+}
+
+// takeBatches returns the unsaved spans, or all, as they are stored. A lock is not stored, and neither is
+// the delivery that it belongs to.
+func (p *partition) takeBatches(all bool) (batches []span) {
+	for i := range p.spans {
+		s := &p.spans[i]
+		b := span{s.first, s.last, status{state: s.state, count: s.count}}
+		if b.state == acquired {
+			b.state, b.count = available, b.count-1
+		}
+		switch n := len(batches); {
+		case !all && !s.unsaved, b.status == status{}:
+		case n > 0 && batches[n-1].status == b.status && batches[n-1].last+1 == b.first:
+			batches[n-1].last = b.last
+		default:
+			batches = append(batches, b)
+		}
+		s.unsaved = false
+	}
+	return batches
+}
+
+var never = seglog.SyncNever
+
+func (p *partition) append(key, value []byte) error {
+	at, err := p.home.Append([]seglog.Record{{Timestamp: time.Now().UnixMilli(), Key: key, Value: value}}, &seglog.AppendOptions{Sync: &never})
+	if err != nil {
+		return fmt.Errorf("store the state of share group %.200q: %w", p.group, err)
+	}
+	p.written = at.LastOffset + 1
+	return nil
+}
+
+// saveOrLog is save for a change that no caller waits for. Of a series of failures, it logs the first.
+func (p *partition) saveOrLog() {
+	failedBefore := p.outdated
+	if err := p.save(); err != nil && !failedBefore {
+		p.c.opts.Logger.Error("the state of a share group is only in memory", "cause", err)
+	}
+}
+
+// remove writes the tombstone, and returns where it ends.
+func (p *partition) remove() (position, error) {
+	if err := p.lock(); err != nil {
+		return position{}, err
+	}
+	defer p.mu.Unlock()
+	if err := p.append(p.key.append(nil, snapshotKey), nil); err != nil {
+		return position{}, err
+	}
+	p.gone, p.spans = true, nil
+	p.stopTimer()
+	p.wake()
+	return p.position(), nil
+}
+
+func (p *partition) position() position { return position{p.home, p.written} }

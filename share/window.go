@@ -1,0 +1,189 @@
+package share
+
+import (
+	"slices"
+	"sort"
+	"time"
+)
+
+// state is the state of a record. The values are stored, and are those of Kafka's RecordState.
+type state int8
+
+const (
+	available state = iota
+	acquired
+	acknowledged
+	archiving // waits for its dead letter
+	archived
+)
+
+func (s state) finished() bool { return s == acknowledged || s == archived }
+
+// span is a run of offsets with the same status. first and last are included.
+type span struct {
+	first, last int64
+	status
+}
+
+type status struct {
+	state state
+	count int16 // of deliveries
+	// unsaved marks a change that the state topic does not have yet.
+	unsaved bool
+	// rejected tells why a record is archiving.
+	rejected bool
+	// An acquired record belongs to the member until the deadline.
+	member   string
+	deadline time.Time
+}
+
+func (s *span) len() int64 { return s.last - s.first + 1 }
+
+// absent reports offsets that were never delivered and never will be: gaps, markers and aborted records.
+func (s *span) absent() bool { return s.state == archived && s.count == 0 }
+
+// become changes the state of records that are no longer held by a member.
+func (s *span) become(next state) {
+	s.status = status{state: next, count: s.count, unsaved: true}
+}
+
+// noStart is the start offset of a partition that the group has not read yet.
+const noStart = -1
+
+// window has the states of a partition's records. All records below start are finished. The spans follow
+// each other without a gap from start on, and all records after them are available.
+//
+// A span takes the same memory whatever its length, so that a gap of any size costs as much as one record.
+type window struct {
+	start int64
+	spans []span
+}
+
+func (w *window) end() int64 {
+	if len(w.spans) == 0 {
+		return w.start
+	}
+	return w.spans[len(w.spans)-1].last + 1
+}
+
+// index returns the span that has the offset, or len(w.spans) for an offset after them.
+func (w *window) index(offset int64) int {
+	return sort.Search(len(w.spans), func(i int) bool { return w.spans[i].last >= offset })
+}
+
+// cut makes a span begin at the offset, and returns its index.
+func (w *window) cut(offset int64) int {
+	i := w.index(offset)
+	if i == len(w.spans) || w.spans[i].first >= offset {
+		return i
+	}
+	w.spans = slices.Insert(w.spans, i, w.spans[i])
+	w.spans[i].last, w.spans[i+1].first = offset-1, offset
+	return i + 1
+}
+
+// between returns spans that have exactly the offsets from first to last, except those below the start.
+// The caller may change their status, until the next call of a method.
+func (w *window) between(first, last int64) []span {
+	if first = max(first, w.start); first > last {
+		return nil
+	}
+	if end := w.end(); last >= end {
+		w.spans = append(w.spans, span{first: end, last: last})
+	}
+	i := w.cut(first)
+	j := w.cut(last + 1)
+	return w.spans[i:j]
+}
+
+// nextAvailable returns the first available span that has offsets at or after `from`, without those before.
+// After the window, it has no last offset.
+func (w *window) nextAvailable(from int64) span {
+	for _, s := range w.spans[w.index(from):] {
+		if s.state == available {
+			s.first = max(s.first, from)
+			return s
+		}
+	}
+	return span{first: max(from, w.end()), last: endless}
+}
+
+const endless = 1<<63 - 2
+
+// skip archives the available offsets from first to last.
+func (w *window) skip(first, last int64) {
+	spans := w.between(first, last)
+	for i := range spans {
+		if spans[i].state == available {
+			spans[i].become(archived)
+		}
+	}
+}
+
+// count returns the number of offsets in the spans that match.
+func (w *window) count(matches func(*span) bool) (n int64) {
+	for i := range w.spans {
+		if matches(&w.spans[i]) {
+			n += w.spans[i].len()
+		}
+	}
+	return n
+}
+
+// locks is the number of records that count against Settings.MaxLocks.
+func (w *window) locks() int64 { return w.count(func(s *span) bool { return !s.absent() }) }
+
+func (w *window) finished() int64 { return w.count(func(s *span) bool { return s.state.finished() }) }
+
+// tidy moves the start over the finished records at the front, and joins equal neighbours.
+func (w *window) tidy() {
+	kept := w.spans[:0]
+	for _, s := range w.spans {
+		switch n := len(kept); {
+		case n == 0 && s.state.finished():
+			w.start = s.last + 1
+		case n > 0 && kept[n-1].status == s.status:
+			kept[n-1].last = s.last
+		default:
+			kept = append(kept, s)
+		}
+	}
+	clear(w.spans[len(kept):])
+	if w.spans = kept; len(kept) == 0 && cap(kept) > 64 {
+		w.spans = nil
+	}
+}
+
+// truncate forgets the offsets from `end` on, and reports whether there were any.
+func (w *window) truncate(end int64) bool {
+	if w.end() <= end {
+		return false
+	}
+	i := w.cut(end)
+	w.spans, w.start = w.spans[:i], min(w.start, end)
+	return true
+}
+
+// apply merges a stored record into the window. Where batches overlap, the higher delivery count wins, and
+// then the higher state (PersisterStateBatchCombiner).
+func (w *window) apply(start int64, batches []span) {
+	if w.start == noStart && start == noStart && len(batches) > 0 {
+		start = slices.MinFunc(batches, func(a, b span) int { return int(min(max(a.first-b.first, -1), 1)) }).first
+	}
+	if start > w.start {
+		i := w.cut(start)
+		w.spans, w.start = slices.Delete(w.spans, 0, i), start
+	}
+	for _, b := range batches {
+		if b.state == acquired {
+			b.state = available
+		}
+		spans := w.between(b.first, b.last)
+		for i, s := range spans {
+			if b.count > s.count || b.count == s.count && b.state > s.state {
+				spans[i].status = b.status
+			}
+		}
+	}
+	w.tidy()
+}
