@@ -73,8 +73,8 @@ func restoreBeside(ctx context.Context, fsys FS, from, target string) (res Backu
 type RestoreFromOptions struct {
 	// At selects the last restore point at or before this time. Zero selects the newest point.
 	At time.Time
-	// Topics, if not empty, restricts the restore to these topics. __consumer_offsets and
-	// __transaction_state are always restored as well. A directory that was restored with Topics cannot
+	// Topics, if not empty, restricts the restore to these topics. __consumer_offsets, __transaction_state
+	// and __share_group_state are always restored as well. A directory that was restored with Topics cannot
 	// take over shipping to the same store.
 	Topics []string
 	// KeepRemote leaves tiered segments in the store, as TakeOver does. The restored directory then needs
@@ -223,8 +223,8 @@ func (r *restoring) find(ctx context.Context, store remote.Store) error {
 	return nil
 }
 
-// selectTopics returns a copy of the state that has only the given topics, plus __consumer_offsets and
-// __transaction_state. Without those two topics, an open transaction would never end.
+// selectTopics returns a copy of the state that has only the given topics, plus those of the coordinators.
+// Without them, an open transaction would never end, and a share group would lose its progress.
 func selectTopics(all *backup.State, topics []string) (*backup.State, error) {
 	some, found := *all, map[string]bool{}
 	some.Folders = maps.Clone(all.Folders)
@@ -234,7 +234,7 @@ func selectTopics(all *backup.State, topics []string) (*backup.State, error) {
 			continue
 		}
 		found[name.Topic] = true
-		if !slices.Contains(topics, name.Topic) && name.Topic != brokermeta.OffsetsTopic && name.Topic != brokermeta.TransactionsTopic {
+		if !slices.Contains(topics, name.Topic) && name.Topic != brokermeta.OffsetsTopic && name.Topic != brokermeta.TransactionsTopic && name.Topic != brokermeta.ShareTopic {
 			delete(some.Folders, dir)
 		}
 	}

@@ -36,7 +36,7 @@ func (d *Dir) untilClose(ctx context.Context, work func(context.Context) error) 
 }
 
 func (p *partition) hasCoordinator() bool {
-	return p.topic == brokermeta.OffsetsTopic || p.topic == brokermeta.TransactionsTopic
+	return p.topic == brokermeta.OffsetsTopic || p.topic == brokermeta.TransactionsTopic || p.topic == brokermeta.ShareTopic
 }
 
 // whileOffline closes the log, calls work, and opens the log again. The function `work` gets the file

@@ -10,8 +10,8 @@ import "context"
 // from then on. Until Repair returns, Partition returns ErrOffline, and DeletePartition waits. The other
 // partitions are not affected. Repair then opens the log again, also after an error.
 //
-// Repair does not take a partition of __consumer_offsets or __transaction_state offline, because a
-// coordinator keeps their content in memory. Close the Dir to repair those.
+// Repair does not take a partition of __consumer_offsets, __transaction_state or __share_group_state
+// offline, because a coordinator keeps their content in memory. Close the Dir to repair those.
 func (d *Dir) Repair(ctx context.Context, topic string, n int32, opts RepairOptions) (report RepairReport, err error) {
 	err = d.workOn(ctx, topicPartition{topic, n}, func(ctx context.Context, p *partition) error {
 		var sound bool

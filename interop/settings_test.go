@@ -134,8 +134,8 @@ func TestKafkaAcceptsEveryValueThatAHandOverWrites(t *testing.T) {
 		if _, err := server.ConfigFromProperties(given); scope == "broker" && err != nil {
 			continue
 		}
-		// The command sets the node's id itself, and the bounds for the times of groups.
-		if fields[1] == "broker.id" || strings.HasPrefix(fields[1], "group.consumer.") {
+		// The command sets the node's id itself, and the bounds for the settings of groups. TestHandOver checks those.
+		if fields[1] == "broker.id" || strings.HasPrefix(fields[1], "group.consumer.") || strings.HasPrefix(fields[1], "group.share.") {
 			continue
 		}
 		accepted, _ := settingTables[scope].ForKafka(given)

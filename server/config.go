@@ -59,6 +59,8 @@ func ConfigWithUsers(props map[string]string, users *access.Store) (Config, erro
 			c.Ignored = append(c.Ignored, seglog.UnknownPropertyError{Key: key, Near: suggestions(key)})
 		case !s.OfServer:
 			p.values[key], ofDir[key] = value, value
+		case key == properties.DeadLetterPrefix && value == "":
+			p.values[key], c.Server.Shares.AnyDeadLetterName = value, true
 		case value != "":
 			if want, ok := s.Check(value); ok {
 				p.values[key] = value

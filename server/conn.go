@@ -51,8 +51,9 @@ type conn struct {
 	lease         limit.Lease // its memory
 	kept          limit.Lease // the memory of the fetch session
 
-	acks    acks
-	fetcher fetcher
+	acks        acks
+	fetcher     fetcher
+	opensShares bool // it has opened a share session
 }
 
 func newConn(s *Server, socket net.Conn, e *endpoint, ip netip.Addr) *conn {
@@ -80,6 +81,7 @@ func (c *conn) serve() {
 	defer c.end(c)
 	defer c.abort()
 	defer c.hangUp()
+	defer c.endShareSessions()
 	defer c.kept.Release()
 	defer c.acks.close()
 	defer func() {

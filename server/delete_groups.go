@@ -13,7 +13,7 @@ func (c *conn) deleteGroups(req *kmsg.DeleteGroupsRequest, resp *kmsg.DeleteGrou
 		out := kmsg.DeleteGroupsResponseGroup{Group: group}
 		err := c.may.Group(group)
 		if err == nil {
-			err = c.groups.DeleteGroup(c.ctx, group)
+			err = c.shares.DeleteGroup(c.ctx, group)
 		}
 		out.ErrorCode, out.ErrorMessage = c.explain(err)
 		resp.Groups = append(resp.Groups, out)

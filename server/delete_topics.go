@@ -1,6 +1,8 @@
 package server
 
 import (
+	"slices"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -22,6 +24,9 @@ func (c *conn) deleteTopics(req *kmsg.DeleteTopicsRequest, resp *kmsg.DeleteTopi
 			continue // the entry with its name has the answer
 		}
 		resp.Topics = append(resp.Topics, out)
+	}
+	if slices.ContainsFunc(resp.Topics, func(t kmsg.DeleteTopicsResponseTopic) bool { return t.ErrorCode == 0 }) {
+		c.forgetDeletedTopics()
 	}
 	c.shipChanges(resultsOf(resp.Topics, func(r *kmsg.DeleteTopicsResponseTopic) result {
 		return result{&r.ErrorCode, &r.ErrorMessage}

@@ -28,7 +28,11 @@ func (c *conn) describeGroups(req *kmsg.DescribeGroupsRequest, resp *kmsg.Descri
 			Group: group, State: offsetslog.Dead.String(),
 			AuthorizedOperations: c.may.Operations(req.IncludeAuthorizedOperations, kmsg.ACLResourceTypeGroup, group),
 		}
-		switch d, err := c.groups.DescribeGroup(c.ctx, group); {
+		d, err := c.groups.DescribeGroup(c.ctx, group)
+		if err == nil && d.Type == offsetslog.ShareGroup {
+			err = fmt.Errorf("%w: it is a share group", offsetslog.ErrGroupNotFound)
+		}
+		switch {
 		case err == nil:
 			describeGroup(d, &out)
 		case req.Version >= 6 || !errors.Is(err, offsetslog.ErrGroupNotFound): // older versions only say Dead

@@ -62,7 +62,10 @@ const (
 	mismatchedEndpointType      int16 = 114
 	unsupportedEndpointType     int16 = 115
 	transactionAbortable        int16 = 120
+	shareSessionNotFound        int16 = 122
+	invalidShareSessionEpoch    int16 = 123
 	invalidRegularExpression    int16 = 128
+	shareSessionLimit           int16 = 133
 )
 
 // Codes that other packages raise, and that the server logs.
@@ -108,7 +111,7 @@ func (s *Server) code(err error) int16 {
 func (c *conn) code(err error) int16 {
 	code := c.Server.code(err)
 	switch code {
-	case policyViolation, messageTooLarge, recordListTooLarge, int16(offsetslog.ErrGroupFull):
+	case policyViolation, messageTooLarge, recordListTooLarge, shareSessionLimit, int16(offsetslog.ErrGroupFull):
 		c.warn(&c.usage.refusals, "a request met a limit", "kind", c.header.key.Name(),
 			"peer", c.socket.RemoteAddr().String(), "client", c.clientName(), "user", c.may.User(), "reason", *messageOf(err))
 	default:
@@ -176,6 +179,7 @@ var asSettings = strings.NewReplacer(
 	"(Options.SegmentBytes)", "(log.segment.bytes, or the topic's segment.bytes)",
 	"(Options.MaxGroups)", "(seglog.max.groups)",
 	"(Options.MaxGroupSize)", "(group.max.size)",
+	"(Options.MaxMembers)", "(group.share.max.size)",
 	"(Options.MaxIDs)", "(seglog.max.transactional.ids)",
 	"MaxMessageBytes of "+offsetslog.Topic, "max.message.bytes of "+offsetslog.Topic,
 )

@@ -20,13 +20,15 @@ var (
 	groupVersion = feature{"group.version", 0, 1}
 	// At level 2, clients use the second transaction protocol (KIP-890). The server always serves both.
 	transactionVersion = feature{"transaction.version", 0, 2}
-	// The server has no metadata log. Level 25 is 4.0-IV3: the first release with the two features above.
+	// At level 0, the server refuses share groups (KIP-932). Below level 2, they write no dead letters (KIP-1191).
+	shareVersion = feature{"share.version", 0, 2}
+	// The server has no metadata log. Level 25 is 4.0-IV3: the first release with the first two features.
 	metadataVersion = feature{"metadata.version", 25, 25}
 
 	features = []feature{
-		groupVersion, metadataVersion, transactionVersion,
+		groupVersion, metadataVersion, shareVersion, transactionVersion,
 		// These are always off, so a client can only confirm level 0.
-		{name: "eligible.leader.replicas.version"}, {name: "kraft.version"}, {name: "share.version"}, {name: "streams.version"},
+		{name: "eligible.leader.replicas.version"}, {name: "kraft.version"}, {name: "streams.version"},
 	}
 )
 
@@ -55,6 +57,14 @@ func (c *conn) listFeatures(resp *kmsg.ApiVersionsResponse) {
 func (s *Server) checkConsumerProtocol() error {
 	if groupVersion.levelIn(s.dynamic.State()) == 0 {
 		return refuse(unsupportedVersion, "the consumer protocol is turned off: the feature group.version is 0")
+	}
+	return nil
+}
+
+// checkShareGroups returns an error while share.version is 0.
+func (s *Server) checkShareGroups() error {
+	if shareVersion.levelIn(s.dynamic.State()) == 0 {
+		return refuse(unsupportedVersion, "share groups are turned off: the feature share.version is 0")
 	}
 	return nil
 }

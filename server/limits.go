@@ -41,6 +41,9 @@ type Limits struct {
 	Topics, Partitions int
 	// Producers is how many idempotent producers a partition remembers. Default: 100,000.
 	Producers int
+	// ShareSessions is group.share.max.share.sessions: how many members of share groups can fetch at a
+	// time. Default: 2,000.
+	ShareSessions int
 }
 
 func (l *Limits) fillDefaults() error {
@@ -50,7 +53,7 @@ func (l *Limits) fillDefaults() error {
 	l.LoginTimeout = cmp.Or(l.LoginTimeout, 10*time.Second)
 	l.TransferTimeout = cmp.Or(l.TransferTimeout, time.Minute)
 	l.Topics, l.Partitions = cmp.Or(l.Topics, 10_000), cmp.Or(l.Partitions, 20_000)
-	l.Producers = cmp.Or(l.Producers, 100_000)
+	l.Producers, l.ShareSessions = cmp.Or(l.Producers, 100_000), cmp.Or(l.ShareSessions, 2000)
 	return errors.Join(
 		inRange("Connections", number(l.Connections), 0, math.MaxInt),
 		inRange("ConnectionsPerAddress", number(l.ConnectionsPerAddress), 0, math.MaxInt),
@@ -61,6 +64,7 @@ func (l *Limits) fillDefaults() error {
 		inRange("Topics", l.Topics, 1, math.MaxInt),
 		inRange("Partitions", l.Partitions, 1, math.MaxInt),
 		inRange("Producers", l.Producers, 1, math.MaxInt),
+		inRange("ShareSessions", l.ShareSessions, 1, math.MaxInt),
 	)
 }
 
@@ -127,7 +131,7 @@ func (c *conn) throttle(bytes int) int32 {
 	switch c.header.key {
 	case kmsg.Produce:
 		pause = c.usage.produced.Add(c.may.User(), bytes, c.may.Quota().Produce)
-	case kmsg.Fetch:
+	case kmsg.Fetch, kmsg.ShareFetch:
 		pause = c.usage.fetched.Add(c.may.User(), bytes, c.may.Quota().Fetch)
 	}
 	return int32(pause.Milliseconds())

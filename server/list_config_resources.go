@@ -18,7 +18,7 @@ func (c *conn) listConfigResources(req *kmsg.ListConfigResourcesRequest, resp *k
 		kmsg.ConfigResourceTypeBroker:        {strconv.Itoa(int(c.nodeID))},
 		kmsg.ConfigResourceTypeBrokerLogger:  nil,
 		kmsg.ConfigResourceTypeClientMetrics: nil,
-		kmsg.ConfigResourceTypeGroupConfig:   slices.Sorted(maps.Keys(c.dynamic.State().Groups)),
+		kmsg.ConfigResourceTypeGroupConfig:   c.groupsWithSettings(),
 	}
 	for _, t := range c.topics.All() {
 		names[kmsg.ConfigResourceTypeTopic] = append(names[kmsg.ConfigResourceTypeTopic], t.Name)

@@ -27,7 +27,7 @@ func (s *Server) Connections() int {
 }
 
 // Throttled counts the responses to Produce or Fetch that told a client to pause because of a quota,
-// and adds up those pauses.
+// and adds up those pauses. ShareFetch counts as Fetch.
 func (s *Server) Throttled(kind kmsg.Key) (responses int64, pauses time.Duration) {
 	if t := s.throttled.of(kind); t != nil {
 		return t.responses.Load(), millis(t.millis.Load())
@@ -43,7 +43,7 @@ func (t *throttled) of(kind kmsg.Key) *throttleCount {
 	switch kind {
 	case kmsg.Produce:
 		return &t.produce
-	case kmsg.Fetch:
+	case kmsg.Fetch, kmsg.ShareFetch:
 		return &t.fetch
 	}
 	return nil

@@ -16,7 +16,7 @@ import (
 // franz-go names the newest release whose requests a broker has, all of them and in all versions. So one
 // missing request, even one that no client uses, lowers the guess to the release before that request.
 // It says "at least" only of Kafka 3.9, the last release with ZooKeeper, or of the newest that it knows.
-// That one has the requests of share groups, which the server does not serve.
+// That one has the requests of streams groups and of the share coordinator, which the server does not serve.
 func TestFranzGoTakesTheServerForARecentKafka(t *testing.T) {
 	_, c := start(t)
 	versions := kversion.FromApiVersionsResponse(ask(c, &kmsg.ApiVersionsRequest{Version: 3}))
@@ -99,7 +99,7 @@ func TestFeaturesChangeTogetherAndOutlastARestart(t *testing.T) {
 		is(t, want, levels)
 		is(t, epoch, got)
 	}
-	highest, lowered := map[string]int16{"metadata.version": 25, "group.version": 1, "transaction.version": 2}, map[string]int16{"group.version": 0, "transaction.version": 1}
+	highest, lowered := map[string]int16{"metadata.version": 25, "group.version": 1, "share.version": 2, "transaction.version": 2}, map[string]int16{"group.version": 0, "transaction.version": 1}
 	dryRun := featureUpdate(downgrade, lowered)
 	dryRun.ValidateOnly = true
 	is(t, 0, ask(c, dryRun).ErrorCode)
@@ -110,7 +110,7 @@ func TestFeaturesChangeTogetherAndOutlastARestart(t *testing.T) {
 	is(t, 0, ask(c, featureUpdate(downgrade, lowered)).ErrorCode)
 	b.Restart()
 	c = dial(t, b.Addr())
-	expect(2, map[string]int16{"metadata.version": 25, "transaction.version": 1})
+	expect(2, map[string]int16{"metadata.version": 25, "share.version": 2, "transaction.version": 1})
 	is(t, 35, c.joinConsumerGroup("g", "m").ErrorCode) // UNSUPPORTED_VERSION
 	is(t, 35, ask(c, &kmsg.ConsumerGroupDescribeRequest{Groups: []string{"g"}}).Groups[0].ErrorCode)
 

@@ -14,6 +14,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/properties"
 	"github.com/seglog/seglog/offsetslog"
+	"github.com/seglog/seglog/share"
 	"github.com/seglog/seglog/txn"
 )
 
@@ -47,6 +48,10 @@ type Options struct {
 	Groups offsetslog.Options
 	// Transactions are the settings of transactions. The server sets Sync and TopicID.
 	Transactions txn.Options
+	// Shares are the settings of share groups. The server sets Sync, TopicID, GroupSettings and CreateTopic.
+	Shares share.Options
+	// CreateDeadLetterTopics is errors.deadletterqueue.auto.create.topics.enable.
+	CreateDeadLetterTopics bool
 
 	// MaxRequestBytes is socket.request.max.bytes. Default: 100 MiB.
 	MaxRequestBytes int32
@@ -105,7 +110,7 @@ func number[T int | int32](field T) T {
 type Fault struct {
 	// Delay passes before the server handles the request.
 	Delay time.Duration
-	// ErrorCode refuses every partition of a Produce, Fetch or OffsetCommit.
+	// ErrorCode refuses every partition of a Produce, Fetch, OffsetCommit, ShareFetch or ShareAcknowledge.
 	ErrorCode int16
 	// DropResponse handles the request, and then closes the connection without a response.
 	DropResponse bool

@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -39,7 +38,7 @@ func (s *Server) endStoreWaits() (stop func() bool) {
 	}
 	s.store.EndAfter(storeGrace)
 	return time.AfterFunc(storeGrace, func() {
-		_ = errors.Join(s.transactions.Close(), s.groups.Close()) // Shutdown gets the same results
+		_ = s.closeCoordinators() // Shutdown gets the same results
 	}).Stop
 }
 

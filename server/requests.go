@@ -41,6 +41,14 @@ func requests() map[kmsg.Key]*request {
 		kmsg.ConsumerGroupHeartbeat: answer(0, 1, (*conn).consumerGroupHeartbeat),
 		kmsg.ConsumerGroupDescribe:  answer(0, 1, (*conn).consumerGroupDescribe),
 
+		kmsg.ShareGroupHeartbeat:       answer(1, 1, (*conn).shareGroupHeartbeat),
+		kmsg.ShareGroupDescribe:        answer(1, 1, (*conn).shareGroupDescribe),
+		kmsg.ShareFetch:                {min: 1, max: 2, handle: (*conn).shareFetch},
+		kmsg.ShareAcknowledge:          answer(1, 2, (*conn).shareAcknowledge),
+		kmsg.DescribeShareGroupOffsets: answer(0, 1, (*conn).describeShareGroupOffsets),
+		kmsg.AlterShareGroupOffsets:    answer(0, 0, (*conn).alterShareGroupOffsets),
+		kmsg.DeleteShareGroupOffsets:   answer(0, 0, (*conn).deleteShareGroupOffsets),
+
 		kmsg.AddPartitionsToTxn:   answer(0, 5, (*conn).addPartitionsToTxn),
 		kmsg.AddOffsetsToTxn:      answer(0, 4, (*conn).addOffsetsToTxn),
 		kmsg.TxnOffsetCommit:      answer(0, 6, (*conn).txnOffsetCommit),

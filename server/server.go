@@ -28,6 +28,7 @@ import (
 	"github.com/seglog/seglog/server/internal/catalog"
 	"github.com/seglog/seglog/server/internal/certs"
 	"github.com/seglog/seglog/server/internal/dynamic"
+	"github.com/seglog/seglog/share"
 	"github.com/seglog/seglog/txn"
 )
 
@@ -50,6 +51,7 @@ type Server struct {
 	topics       *catalog.Catalog
 	groups       *offsetslog.Store
 	transactions *txn.Coordinator
+	shares       *share.Coordinator
 	memberIDs    memberIDs
 	retries      retries
 	referrals    referrals
@@ -59,6 +61,9 @@ type Server struct {
 	sessionIDs   atomic.Int32
 	oneCopy      sync.Once      // for noteOneCopy
 	store        *waiting.Limit // nil unless the Dir has Remote.Sync
+
+	shareSessions shareSessions
+	inherited     map[string]map[string]string // the settings of groups in a Kafka broker's metadata
 
 	running context.Context // ends with Shutdown
 	stop    context.CancelFunc
@@ -70,12 +75,13 @@ type Server struct {
 }
 
 // New prepares a server and loads the consumer groups. It opens the Dir's
-// offsetslog.Store and txn.Coordinator: use Groups and Transactions instead of opening
-// others. Close the Dir after Shutdown.
+// offsetslog.Store, txn.Coordinator and share.Coordinator: use Groups, Transactions and
+// Shares instead of opening others. Close the Dir after Shutdown.
 func New(dir *seglog.Dir, opts Options) (*Server, error) {
 	nodeGiven := opts.NodeID != 0
 	opts, err := opts.withDefaults()
 	s := &Server{dir: dir, opts: opts, log: opts.Logger, requests: requests(), conns: map[*conn]struct{}{}, certificates: map[*certs.Loader]struct{}{}}
+	s.shareSessions.all = map[shareMember]*shareSession{}
 	if err == nil {
 		err = s.open(nodeGiven)
 	}
@@ -115,6 +121,9 @@ func (s *Server) open(nodeGiven bool) (err error) {
 	}
 	if err := s.openTransactions(); err != nil {
 		return errors.Join(err, s.groups.Close())
+	}
+	if err := s.openShares(); err != nil {
+		return errors.Join(err, s.transactions.Close(), s.groups.Close())
 	}
 	s.topics.All() // takes in the internal topics
 	s.warnOfHoles()
@@ -197,7 +206,11 @@ func (s *Server) Shutdown(ctx context.Context) error {
 		err = waiting.Err(ctx)
 	}
 	s.referrals.close()
-	return errors.Join(err, s.transactions.Close(), s.groups.Close())
+	return errors.Join(err, s.closeCoordinators())
+}
+
+func (s *Server) closeCoordinators() error {
+	return errors.Join(s.shares.Close(), s.transactions.Close(), s.groups.Close())
 }
 
 // begin makes Shutdown wait for a connection or, if c is nil, a listener. It returns false

@@ -66,7 +66,7 @@ func (c *conn) brokerSettings() brokerSettings {
 	if _, set := changed["log.cleanup.policy"]; !set {
 		dir.Log.CleanupPolicy = b.topicOptions.CleanupPolicy
 	}
-	server.Groups, server.Transactions = c.groups.Options(), c.transactions.Options()
+	server.Groups, server.Transactions, server.Shares = c.groups.Options(), c.transactions.Options(), c.shares.Options()
 	now := fieldValues(&server, &dir)
 
 	given := cmp.Or(c.opts.given, &givenSettings{})

@@ -1,11 +1,13 @@
 package server
 
 import (
+	"cmp"
 	"errors"
 	"maps"
 	"strconv"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/brokermeta"
 	"github.com/seglog/seglog/internal/properties"
 	"github.com/seglog/seglog/server/internal/dynamic"
 )
@@ -17,6 +19,9 @@ import (
 func (s *Server) openSettings() (err error) {
 	if s.dynamic, err = dynamic.Open(s.dir.Options().FS, s.dir.Path()); err != nil {
 		return err
+	}
+	if m, err := brokermeta.Read(s.dir.Options().FS, cmp.Or(s.dir.Options().MetadataDir, s.dir.Path())); err == nil { // the Dir reports an error
+		s.inherited = m.Groups
 	}
 	stored := s.dir.BrokerSettings()
 	tuned, err := s.optionsWith(stored)

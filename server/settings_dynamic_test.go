@@ -138,7 +138,8 @@ func TestAGroupHasItsOwnTimes(t *testing.T) {
 	is(t, 1, members("quick"))
 
 	require.Regexp(t, "^40 .*must be less than", c.change(ofGroup, "quick", groupSession+"=123"))
-	require.Regexp(t, "^40 .*share.isolation.level", c.change(ofGroup, "quick", "share.isolation.level=read_committed"))
+	require.Regexp(t, "^40 .*streams.num.standby.replicas", c.change(ofGroup, "quick", "streams.num.standby.replicas=1"))
+	require.Regexp(t, "^40 .*must be less than", c.change(ofGroup, "quick", "share.heartbeat.interval.ms=45000"))
 	require.Regexp(t, "^42 .*UTF-8", c.change(ofGroup, "\xff", interval+"=5"))
 	require.Regexp(t, "^44 .*bytes", c.change(ofGroup, strings.Repeat("g", 4<<20), interval+"=5"))
 	is(t, "", c.change(ofGroup, "third", interval+"=5"))

@@ -142,10 +142,11 @@ func TestEveryExtremeValueStartsTheServer(t *testing.T) {
 		"log.cleaner.max.compaction.lag.ms":    "log.cleaner.min.compaction.lag.ms=0",
 		"group.consumer.session.timeout.ms":    "group.consumer.heartbeat.interval.ms=1",
 		"group.consumer.heartbeat.interval.ms": "group.consumer.session.timeout.ms=2147483647",
+		"group.share.session.timeout.ms":       "group.share.heartbeat.interval.ms=1",
 		"max.connections.per.ip":               "max.connections.per.ip.overrides=127.0.0.1:5",
 	}
 	refused := propertiesOf("log.retention.ms=0", "log.retention.minutes=0", "log.retention.hours=0",
-		"log.cleaner.dedupe.buffer.size=1", "group.consumer.heartbeat.interval.ms=2147483647")
+		"log.cleaner.dedupe.buffer.size=1", "group.consumer.heartbeat.interval.ms=2147483647", "group.share.heartbeat.interval.ms=2147483647")
 	for _, s := range properties.OfBrokers().Rows {
 		if s.Type != properties.Int && s.Type != properties.Long || s.Inert != "" || strings.HasSuffix(s.Name, ".level") {
 			continue

@@ -69,7 +69,7 @@ func (p transactor) end(version int16, commit bool) *kmsg.EndTxnResponse {
 
 func TestTransactionVersionIsAnnouncedWithItsRequests(t *testing.T) {
 	_, c := start(t)
-	for version, supported := range map[int16]int{3: 1, 4: 3} {
+	for version, supported := range map[int16]int{3: 1, 4: 4} {
 		r := ask(c, &kmsg.ApiVersionsRequest{Version: version})
 		require.Len(t, r.SupportedFeatures, supported)
 		require.Contains(t, r.FinalizedFeatures, kmsg.ApiVersionsResponseFinalizedFeature{Name: "transaction.version", MinVersionLevel: 2, MaxVersionLevel: 2})

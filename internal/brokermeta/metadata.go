@@ -34,6 +34,8 @@ type Metadata struct {
 	// NodeID is the node that owns the directory, or checkpoint.NoNodeID.
 	NodeID int32
 	Topics map[string]*Topic
+	// Groups has the settings of each group that has or had any.
+	Groups map[string]map[string]string
 	// Nodes are the brokers that have registered.
 	Nodes map[int32]bool
 	// NextProducerID is the first producer id that the cluster has not given out.

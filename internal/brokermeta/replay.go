@@ -36,7 +36,7 @@ type replay struct {
 
 func newReplay() *replay {
 	return &replay{Metadata: &Metadata{
-		NodeID: checkpoint.NoNodeID, Topics: map[string]*Topic{}, Nodes: map[int32]bool{},
+		NodeID: checkpoint.NoNodeID, Topics: map[string]*Topic{}, Nodes: map[int32]bool{}, Groups: map[string]map[string]string{},
 		byID: map[checkpoint.UUID]*Topic{}, brokers: map[string]map[string]string{},
 	}}
 }
@@ -149,6 +149,11 @@ func (m *Metadata) configure(d *decoder) {
 			m.brokers[name] = map[string]string{}
 		}
 		settings = m.brokers[name]
+	case resource == groupResource:
+		if m.Groups[name] == nil {
+			m.Groups[name] = map[string]string{}
+		}
+		settings = m.Groups[name]
 	default:
 		return
 	}

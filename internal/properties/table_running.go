@@ -35,19 +35,22 @@ const (
 	GroupHeartbeat = "consumer.heartbeat.interval.ms"
 )
 
-// groupRows derives each setting of a group from the broker setting that is its default. The broker
+// groupRows derives each numeric setting of a group from the broker setting that is its default. The broker
 // setting has the prefix "group.".
 func groupRows() (rows []*Setting) {
-	for _, name := range []string{GroupHeartbeat, GroupSession} {
+	for _, name := range []string{GroupHeartbeat, GroupSession, ShareSession, ShareHeartbeat, ShareLockDuration, ShareDeliveryLimit, ShareMaxLocks} {
 		b := OfBrokers().Get("group." + name)
 		rows = append(rows, &Setting{Name: name, Type: b.Type, Default: b.Default, In: b.In, Doc: b.Doc})
+		if name == ShareDeliveryLimit {
+			rows[len(rows)-1].In.High = 25 // Kafka allows a group more than the default
+		}
 	}
-	return rows
+	return append(rows, shareGroupRows()...)
 }
 
 var (
 	// OfRunningBrokers returns the settings of OfBrokers, plus those that are accepted only from clients.
 	OfRunningBrokers = sync.OnceValue(func() *Table { return newTable(slices.Concat(defaultRows(), dirRows(), serverRows(), tuningRows())) })
-	// OfGroups returns the settings of a single consumer group.
+	// OfGroups returns the settings of a single group.
 	OfGroups = sync.OnceValue(func() *Table { return newTable(groupRows()) })
 )

@@ -17,7 +17,7 @@ const (
 
 // serverRows are the broker settings that only a server accepts.
 func serverRows() []*Setting {
-	rows := slices.Concat(nodeRows(), coordinatorRows(), limitRows(), securityRows())
+	rows := slices.Concat(nodeRows(), coordinatorRows(), shareRows(), limitRows(), securityRows())
 	for _, s := range rows {
 		s.OfServer = true
 	}
@@ -136,7 +136,7 @@ func limitRows() []*Setting {
 		{Name: "seglog.max.producers", Type: Int, Default: "100000", In: ints(1), Server: "Limits.Producers", Origin: Seglog,
 			Doc: "Most idempotent producers that a partition remembers."},
 		{Name: "seglog.max.groups", Type: Int, Default: "10000", In: ints(1), Server: "Groups.MaxGroups", Origin: Seglog,
-			Doc: "Most consumer groups."},
+			Doc: "Most groups, of all types."},
 		{Name: "seglog.max.transactional.ids", Type: Int, Default: "100000", In: ints(1), Server: "Transactions.MaxIDs", Origin: Seglog,
 			Doc: "Most transactional ids. A new one evicts the longest-idle id without an open transaction."},
 	}

@@ -93,7 +93,7 @@ func topicRows() []*Setting {
 		{Name: "message.format.version", Type: String, Default: Null, Origin: Kafka3, Inert: "batches are stored in the format of version 2"},
 		{Name: "message.downconversion.enable", Type: Boolean, Default: Null, Origin: Kafka3, Inert: "no old consumers are served"},
 		{Name: "preallocate", Type: Boolean, Default: "false", Inert: "Options.AheadBytes preallocates space instead"},
-		{Name: "errors.deadletterqueue.group.enable", Type: Boolean, Default: "false", Origin: Kafka44, Inert: "share groups are not served"},
+		{Name: "errors.deadletterqueue.group.enable", Type: Boolean, Default: "false", Origin: Kafka44, Doc: "Whether share groups may write dead letters to the topic."},
 		{Name: "unclean.leader.election.enable", Type: Boolean, Default: "false", Inert: inertReplication},
 		{Name: "min.insync.replicas", Type: Int, Default: "1", In: ints(1), Inert: inertReplication},
 		{Name: "leader.replication.throttled.replicas", Type: List, Inert: inertReplication},

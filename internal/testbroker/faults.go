@@ -79,7 +79,7 @@ func ForgetGroup(srv *server.Server, group string) error {
 	var err error = offsetslog.ErrNonEmptyGroup
 	for errors.Is(err, offsetslog.ErrNonEmptyGroup) { // a member can join between the two calls
 		if err = groups.RemoveMembers(ctx, group); err == nil {
-			err = groups.DeleteGroup(ctx, group)
+			err = srv.Shares().DeleteGroup(ctx, group)
 		}
 	}
 	if err != nil {

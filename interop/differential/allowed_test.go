@@ -103,7 +103,17 @@ var allowed = map[string][]string{
 		`ConsumerGroupHeartbeat \(the second member\) HeartbeatIntervalMillis: 5000 / 500`,
 	},
 	"A member's heartbeat names an unknown group.": {
-		`ConsumerGroupHeartbeat \(an unknown group\) ErrorCode: 69 / 25`,
+		`(Consumer|Share)GroupHeartbeat \(an unknown group\) ErrorCode: 69 / 25`,
+	},
+	"A member joins a share group.": {
+		`ShareGroupHeartbeat \(the first member\) Assignment.TopicPartitions: absent / present`,
+		`ShareGroupHeartbeat \(the second member\) Assignment.TopicPartitions.Partitions: \[[01]\] / \[0 1\]`,
+	},
+	"DescribeShareGroupOffsets follows an acknowledgement.": {
+		`DescribeShareGroupOffsets \((a released record|the delivery limit|at the end)\) .*StartOffset: (1 / 2|2 / 9|9 / 1[27])`,
+	},
+	"ShareFetch or ShareAcknowledge names an unknown topic id.": {
+		`Share(Fetch|Acknowledge) \(an unknown topic\) (ErrorCode: -1 / 0|Topics: absent / present|AcquisitionLockTimeoutMillis: 0 / 60000)`,
 	},
 	"An ACL names a host by name, a principal that is no `User:`, or a delegation token.": {
 		`CreateACLs \((a host name|a principal of another type|a delegation token)\) Results.ErrorCode: 0 / 42`,

@@ -79,6 +79,7 @@ func awaitCoordinators(s *session) {
 		return peek(s, commitOf(s.name("g"), nobody, t, 0, 0)).Topics[0].Partitions[0].ErrorCode == 0 &&
 			peek(s, initOf(s.name("x"), timeout)).ErrorCode == 0
 	})
+	s.joinShare(s.name("s"), "m", t, 1)
 }
 
 func coordinators(kind int8, keys ...string) *kmsg.FindCoordinatorRequest {

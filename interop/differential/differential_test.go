@@ -41,7 +41,7 @@ type scenario struct {
 }
 
 func scenarios() []scenario {
-	return slices.Concat(clusterScenarios, logScenarios, groupScenarios, transactionScenarios, securityScenarios, configScenarios, operatorScenarios)
+	return slices.Concat(clusterScenarios, logScenarios, groupScenarios, shareScenarios, transactionScenarios, securityScenarios, configScenarios, operatorScenarios)
 }
 
 // broker is one side of the comparison.
@@ -84,6 +84,9 @@ func startKafka(t *testing.T) broker {
 		"group.coordinator.append.linger.ms":     "0",
 		"group.consumer.assignment.interval.ms":  "0",
 		"group.consumer.assignor.offload.enable": "false",
+		"group.share.assignment.interval.ms":     "0",
+		"group.share.assignor.offload.enable":    "false",
+		"share.coordinator.append.linger.ms":     "0",
 		"controller.quorum.append.linger.ms":     "0",
 	}
 	maps.Copy(config, settings)

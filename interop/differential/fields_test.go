@@ -23,7 +23,7 @@ const present = "present"
 
 // keyFields identify an entry of a list whose order is free. Other lists keep their order.
 var keyFields = []string{
-	"ApiKey", "Group", "TransactionalID", "Topic", "TopicID", "Partition", "MemberID", "ProducerID", "FirstOffset", "Key", "Name", "User", "Mechanism",
+	"ApiKey", "Group", "GroupID", "TransactionalID", "Topic", "TopicID", "Partition", "MemberID", "ProducerID", "FirstOffset", "Key", "Name", "User", "Mechanism",
 	"ResourceType", "ResourceName", "ResourcePatternType", "Principal", "Host", "Operation", "PermissionType", "Entity", "Type",
 }
 
@@ -34,13 +34,15 @@ type flattener struct {
 	out map[string]string
 	// ownOnly leaves out what belongs to other scenarios.
 	ownOnly bool
+	// anyEpoch hides the epochs of a share group. Kafka counts the creation of states too.
+	anyEpoch bool
 }
 
 func (s *session) fields(e exchange) map[string]string {
 	if e.resp == nil {
 		return map[string]string{"": "a closed connection"}
 	}
-	f := flattener{s, map[string]string{"": "an answer"}, strings.HasPrefix(e.label, "all")}
+	f := flattener{s, map[string]string{"": "an answer"}, strings.HasPrefix(e.label, "all"), strings.HasPrefix(kmsg.NameForKey(e.req.Key()), "ShareGroup")}
 	f.walk("", "", reflect.ValueOf(e.resp).Elem())
 	return f.out
 }
@@ -54,7 +56,7 @@ func (f flattener) walk(path, name string, v reflect.Value) {
 	case name == "UnknownTags":
 		tags := v.Interface().(kmsg.Tags)
 		tags.Each(func(n uint32, b []byte) { f.out[fmt.Sprint(path, n)] = fmt.Sprintf("%x", b) })
-	case name == "RecordBatches" && v.Len() > 0:
+	case (name == "RecordBatches" || name == "Records" && v.Type() == reflect.TypeFor[[]byte]()) && v.Len() > 0:
 		f.walk(path, "", reflect.ValueOf(new(decode(v.Bytes()))).Elem())
 	case v.Kind() == reflect.Struct:
 		if p, ok := v.Addr().Interface().(*kmsg.FetchResponseTopicPartition); ok {
@@ -143,6 +145,8 @@ func (f flattener) text(name string, v reflect.Value) string {
 			return "<its own>"
 		} else if name == "SessionID" && x != 0 {
 			return f.aliases[sessionID(x)]
+		} else if f.anyEpoch && strings.HasSuffix(name, "Epoch") && x > 0 {
+			return "<an epoch>"
 		} else if name == "MemberEpoch" && x > 0 && f.isKafka { // clients only send it back
 			return fmt.Sprint(x - 1)
 		}

@@ -36,7 +36,7 @@ func pages(s *session) {
 	}
 	ask(s, "all topics", pageOf(2000, &cursor{Topic: a.name, Partition: 1}))
 	s.awaitTopic("__consumer_offsets", 1) // learns its id
-	ask(s, "odd names", pageOf(10, nil, "a b", "__consumer_offsets", "__share_group_state"))
+	ask(s, "odd names", pageOf(10, nil, "a b", "__consumer_offsets", "__remote_log_metadata"))
 	ask(s, "an empty name", pageOf(10, nil, ""))
 	ask(s, "a cursor after the last partition", pageOf(1, &cursor{Topic: a.name, Partition: oneOf[int32](s, 3, 9)}, names...))
 	ask(s, "a negative cursor", pageOf(1, &cursor{Topic: a.name, Partition: -1}, names...))

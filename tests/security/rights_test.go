@@ -67,6 +67,15 @@ var needs = map[kmsg.Key][]need{
 	kmsg.ConsumerGroupHeartbeat: {{rights: "read group, describe topic", with: modernJoin}},
 	kmsg.ConsumerGroupDescribe:  {{rights: "describe group, describe topic", with: fields{"Groups": modernJoin["Group"]}}},
 
+	kmsg.ShareGroupHeartbeat: {{rights: "read group, describe topic", with: shareJoin}},
+	kmsg.ShareGroupDescribe:  {{rights: "describe group, describe topic", with: shareJoin}},
+	kmsg.ShareFetch:          {{rights: "read group, read topic", with: shareJoin}},
+	kmsg.ShareAcknowledge:    {{rights: "read group", with: fields{"GroupID": shareGroup, "MemberID": "member", "Topics": nil}}}, // see TestAcknowledgingNeedsTheTopic
+	kmsg.DescribeShareGroupOffsets: {{rights: "describe group, describe topic", with: shareJoin},
+		{rights: "describe group, describe topic", with: fields{"GroupID": shareGroup, "Groups": []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: shareGroup}}}, lists: topicName}},
+	kmsg.AlterShareGroupOffsets:  {{rights: "read group, read topic", with: idleShare}},
+	kmsg.DeleteShareGroupOffsets: {{rights: "delete group, read topic", with: idleShare}},
+
 	kmsg.InitProducerID:       {{rights: "write txn"}, {rights: "idempotent_write cluster", with: fields{"TransactionalID": nil}}},
 	kmsg.AddPartitionsToTxn:   {{rights: "write txn, write topic", before: 4}, {rights: "cluster_action cluster", since: 4}},
 	kmsg.AddOffsetsToTxn:      {{rights: "write txn, read group"}},
@@ -108,6 +117,16 @@ var modernJoin = fields{
 	"Group": groupName + "-848", "MemberID": "member", "RebalanceTimeoutMillis": 1000,
 	"SubscribedTopicNames": topicName, "Topics": []kmsg.ConsumerGroupHeartbeatRequestTopic{},
 }
+
+const shareGroup = groupName + "-932"
+
+var (
+	shareJoin = fields{
+		"GroupID": shareGroup, "GroupIDs": shareGroup, "MemberID": "member", "SubscribedTopicNames": topicName,
+		"MaxRecords": 1, "AcknowledgementBatches": nil, "ForgottenTopicsData": nil,
+	}
+	idleShare = fields{"GroupID": shareGroup + "-idle"}
+)
 
 // request makes a request about the topic, the group and the transaction of the tests.
 func (b *broker) request(key kmsg.Key, version int16, with fields) kmsg.Request {
@@ -207,6 +226,21 @@ func (b *broker) furnish(admin *client) {
 	is(b.t, 0, admin.commit(groupName))
 	is(b.t, 0, admin.begin(txnName))
 	is(b.t, 0, admin.must(b.request(kmsg.ConsumerGroupHeartbeat, 1, modernJoin)).(*kmsg.ConsumerGroupHeartbeatResponse).ErrorCode)
+	is(b.t, 0, admin.must(b.request(kmsg.ShareGroupHeartbeat, 1, shareJoin)).(*kmsg.ShareGroupHeartbeatResponse).ErrorCode)
+	is(b.t, 0, admin.must(b.request(kmsg.AlterShareGroupOffsets, 0, idleShare)).(*kmsg.AlterShareGroupOffsetsResponse).ErrorCode)
+}
+
+// An acknowledgement needs a session, so it does not fit the table.
+func TestAcknowledgingNeedsTheTopic(t *testing.T) {
+	b := start(t, server.Options{Sync: seglog.SyncNever})
+	b.furnish(b.pipes(sasl).dial().as("admin"))
+	c := b.pipes(server.ListenerOptions{}).dial()
+	b.grantOnly("read group")
+	c.must(b.request(kmsg.ShareFetch, 2, shareJoin))
+	acks := fields{"GroupID": shareGroup, "MemberID": "member", "ShareSessionEpoch": 1, "AcknowledgeTypes": 1, "ForgottenTopicsData": nil}
+	is(t, 29, c.must(b.request(kmsg.ShareAcknowledge, 2, acks)).(*kmsg.ShareAcknowledgeResponse).Topics[0].Partitions[0].ErrorCode)
+	acks["ShareSessionEpoch"] = 2
+	is(t, 29, c.must(b.request(kmsg.ShareFetch, 2, acks)).(*kmsg.ShareFetchResponse).Topics[0].Partitions[0].AcknowledgeErrorCode)
 }
 
 func TestEveryServedRequestNeedsItsRights(t *testing.T) {

@@ -55,6 +55,14 @@ var rules = [kmsg.MaxKey + 1]rule{
 	kmsg.ConsumerGroupHeartbeat: {group: read, topic: describe, whole: true},
 	kmsg.ConsumerGroupDescribe:  {group: describe, topic: describe},
 
+	kmsg.ShareGroupHeartbeat:       {group: read, topic: describe},
+	kmsg.ShareGroupDescribe:        {group: describe, topic: describe},
+	kmsg.ShareFetch:                {group: read, topic: read},
+	kmsg.ShareAcknowledge:          {group: read, topic: read},
+	kmsg.DescribeShareGroupOffsets: {group: describe, topic: describe},
+	kmsg.AlterShareGroupOffsets:    {group: read, topic: read},
+	kmsg.DeleteShareGroupOffsets:   {group: remove, topic: read},
+
 	kmsg.InitProducerID:       {txnID: write, cluster: idempotentWrite},
 	kmsg.AddPartitionsToTxn:   {txnID: write, topic: write, cluster: clusterAction},
 	kmsg.AddOffsetsToTxn:      {txnID: write, group: read, whole: true},
