@@ -61,7 +61,7 @@ func (g *Groups) Names(ctx context.Context) (names []string, err error) {
 
 // DescribeGroup returns the listing of a group, without its members.
 func (g *Groups) DescribeGroup(ctx context.Context, group string) (d offsetslog.GroupDescription, err error) {
-	for _, describe := range []func(context.Context, string) (offsetslog.GroupListing, error){g.describeClassic, g.describeConsumer, g.describeOther} {
+	for _, describe := range []func(context.Context, string) (offsetslog.GroupListing, error){g.describeClassic, g.describeConsumer, g.describeShare, g.describeOther} {
 		if d.GroupListing, err = describe(ctx, group); !errors.Is(err, offsetslog.ErrGroupNotFound) {
 			break
 		}
@@ -103,7 +103,8 @@ func (g *Groups) describeConsumer(ctx context.Context, group string) (l offsetsl
 	return l, err
 }
 
-// describeOther describes a share group or a streams group. It does not count their members.
+// describeOther describes a streams group, or a share group of a broker before 4.1. It does not count their
+// members.
 func (g *Groups) describeOther(ctx context.Context, group string) (offsetslog.GroupListing, error) {
 	listed, err := g.list(ctx)
 	for _, in := range listed {

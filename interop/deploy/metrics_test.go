@@ -22,6 +22,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/seglog/seglog/interop"
 )
@@ -82,14 +83,23 @@ func (p *produces) OnBrokerWrite(_ kgo.BrokerMetadata, key int16, n int, _, _ ti
 	}
 }
 
-// busyServer has an open transaction, and a group that has committed the first record.
+// busyServer has an open transaction, a group that has committed the first record, and a share group
+// that holds a record which is an hour old.
 // Each call of work adds a record and an error.
 func busyServer(t *testing.T, sent *produces) (metricsAddr string, work func()) {
-	s := interop.StartServer(t, "", "--metrics", "127.0.0.1:0")
+	s := interop.StartServer(t, "", "--metrics", "127.0.0.1:0", "--set", "group.share.record.lock.duration.ms=3600000")
 	client := connect(t, s.Addr, kgo.WithHooks(sent))
 	produce(t, client, "orders")
 	member := connect(t, s.Addr, kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("orders"), kgo.DisableAutoCommit())
 	require.NoError(t, member.CommitRecords(t.Context(), member.PollFetches(t.Context()).Records()...))
+	require.NoError(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: "jobs", Timestamp: time.Now().Add(-time.Hour)}).FirstErr())
+	start := kmsg.AlterShareGroupOffsetsRequest{GroupID: "workers", Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{
+		{Topic: "jobs", Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{}}},
+	}}
+	_, err := start.RequestWith(t.Context(), client)
+	require.NoError(t, err)
+	worker := connect(t, s.Addr, kgo.ShareGroup("workers"), kgo.ConsumeTopics("jobs"))
+	require.Len(t, worker.PollFetches(t.Context()).Records(), 1)
 	slow := connect(t, s.Addr, kgo.TransactionalID("slow"), kgo.TransactionTimeout(10*time.Minute), kgo.WithHooks(sent))
 	require.NoError(t, slow.BeginTransaction())
 	produce(t, slow, "payments")
@@ -113,18 +123,21 @@ func TestMetricsAgreeWithTheClients(t *testing.T) {
 		return v
 	}
 	for series, want := range map[string]int64{
-		`requests_total{kind="Produce"}`:                 sent.requests.Load(),
-		`request_duration_seconds_count{kind="Produce"}`: sent.requests.Load(),
-		`request_bytes_total{kind="Produce"}`:            sent.bytes.Load(),
-		`errors_total{code="36"}`:                        5,
-		`group_lag{group="billing",topic="orders"}`:      5,
-		`group_members{group="billing"}`:                 1,
-		`log_end_offset{partition="0",topic="orders"}`:   6,
-		`open_transactions`:                              1,
+		`requests_total{kind="Produce"}`:                        sent.requests.Load(),
+		`request_duration_seconds_count{kind="Produce"}`:        sent.requests.Load(),
+		`request_bytes_total{kind="Produce"}`:                   sent.bytes.Load(),
+		`errors_total{code="36"}`:                               5,
+		`group_lag{group="billing",topic="orders"}`:             5,
+		`group_members{group="billing"}`:                        1,
+		`log_end_offset{partition="0",topic="orders"}`:          6,
+		`group_lag{group="workers",topic="jobs"}`:               1,
+		`share_records_in_flight{group="workers",topic="jobs"}`: 1,
+		`open_transactions`:                                     1,
 	} {
 		require.EqualValues(t, want, value(series), series)
 	}
 	require.InDelta(t, 6*recordBytes, value(`log_size_bytes{partition="0",topic="orders"}`), 600)
+	require.InDelta(t, 3900, value(`share_oldest_unfinished_seconds{group="workers",topic="jobs"}`), 300)
 	require.Greater(t, value(`response_bytes_total{kind="Fetch"}`), float64(recordBytes))
 	require.GreaterOrEqual(t, value("connections"), 3.0)
 	require.GreaterOrEqual(t, value("sync_duration_seconds_count"), 7.0)

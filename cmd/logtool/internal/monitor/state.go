@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/offsetslog"
 )
 
 // These metrics are read at each scrape, so the series of a deleted topic or group disappear.
@@ -24,7 +25,7 @@ var (
 	logSize       = describe("seglog_log_size_bytes", "Bytes in a partition's .log files.", "topic", "partition")
 	logEnd        = describe("seglog_log_end_offset", "The offset of a partition's next record.", "topic", "partition")
 	groupMembers  = describe("seglog_group_members", "Members of a group.", "group")
-	groupLag      = describe("seglog_group_lag", "Offsets between a group's commits and the ends of a topic's partitions.", "group", "topic")
+	groupLag      = describe("seglog_group_lag", "Offsets between a group's commits and the ends of a topic's partitions. For a share group, the unfinished offsets.", "group", "topic")
 	openCount     = describe("seglog_open_transactions", "Open transactions.")
 	oldestOpen    = describe("seglog_oldest_open_transaction_seconds", "Age of the oldest open transaction, or 0.")
 	stalled       = describe("seglog_stalled_partitions", "Partitions in which a transaction has long held up read_committed consumers.")
@@ -71,6 +72,7 @@ func (m *Monitor) Collect(metrics chan<- prometheus.Metric) {
 		s.collectForwarding(out)
 		s.collectLogs(out)
 		s.collectGroups(out)
+		s.collectDeadLetters(out)
 		s.collectTransactions(out)
 		s.collectScrub(out)
 		s.collectThrottling(out)
@@ -111,6 +113,10 @@ func (s *watched) collectGroups(out scrape) {
 	groups, _ := s.srv.Groups().Groups(ctx)
 	for _, g := range groups {
 		out.gauge(groupMembers, float64(g.MemberCount), g.Group)
+		if g.Type == offsetslog.ShareGroup {
+			s.collectShareGroup(ctx, out, g.Group)
+			continue
+		}
 		lags, _ := s.srv.Groups().Lags(ctx, g.Group)
 		byTopic := map[string]int64{}
 		for _, l := range lags {

@@ -78,8 +78,8 @@ func (h *handover) applyTo(ctx context.Context, dir *seglog.Dir, network *networ
 }
 
 // settle starts and stops a server without a listener. That finishes what only seglog knows about: a topic
-// that was half created or deleted, the commits of deleted partitions, and the members and transactions
-// that lived in a program's own process.
+// that was half created or deleted, the commits of deleted partitions, the members and transactions that
+// lived in a program's own process, and a share group's list of its states.
 func (h *handover) settle(ctx context.Context, dir *seglog.Dir) error {
 	var opts server.Options
 	if h.served.Defaults.Topics != nil { // a server records its defaults only if it was started from settings
@@ -93,12 +93,13 @@ func (h *handover) settle(ctx context.Context, dir *seglog.Dir) error {
 	opts.ClusterID, opts.Groups.Partitions, opts.Transactions.Partitions = given.ClusterID, given.Groups.Partitions, given.Transactions.Partitions
 	opts.Groups.Retention, opts.Groups.RetentionCheckInterval = h.served.offsetsRetention(), -1
 	opts.Transactions.IDExpiration, opts.Transactions.CheckInterval = -1, -1
+	opts.Shares.HoldDeadLetters, opts.Shares.PruneInterval = true, -1
 	srv, err := server.New(dir, opts)
 	if err != nil {
 		return err
 	}
 	// The server only logs that it cannot load a group. Kafka must not get such a directory unnoticed.
-	if err := errors.Join(srv.Groups().Load(ctx), srv.Shutdown(context.Background())); err != nil {
+	if err := errors.Join(srv.Groups().Load(ctx), srv.Shares().Reconcile(ctx), srv.Shutdown(context.Background())); err != nil {
 		return err
 	}
 	open, err := txn.FindOpen(ctx, dir)

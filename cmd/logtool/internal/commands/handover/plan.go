@@ -50,11 +50,37 @@ func (h *handover) plan(dir *seglog.Dir, network *network) (*plan, error) {
 	for _, group := range slices.Sorted(maps.Keys(h.served.Groups)) {
 		p.cluster.Groups[group] = h.forKafka("group "+group, properties.OfGroups(), h.served.Groups[group])
 	}
+	h.planShareVersion(dir, p)
 	if err := cmp.Or(h.planIdentity(p), h.planTopics(dir, p), h.planUsers(p)); err != nil {
 		return nil, err
 	}
 	h.planProperties(dir, p)
 	return p, nil
+}
+
+func hasShareGroups(dir *seglog.Dir) bool {
+	return slices.Contains(dir.Topics(), brokermeta.ShareTopic)
+}
+
+// planShareVersion sets the lowest level that the share groups need. Kafka does not start with a level that
+// it does not know, so a directory without share groups gets none.
+func (h *handover) planShareVersion(dir *seglog.Dir, p *plan) {
+	if !hasShareGroups(dir) {
+		return
+	}
+	level := int16(1)
+	for _, settings := range p.cluster.Groups {
+		if settings[properties.DeadLetterTopic] != "" {
+			level = 2
+		}
+	}
+	if lowered, set := h.served.Features["share.version"]; set {
+		level = min(level, lowered)
+	}
+	if level > 0 {
+		p.cluster.Features["share.version"] = level
+		h.app.WarnOnce("%s", [...]string{1: "the directory has share groups, so it needs Kafka 4.2 or later", 2: "a share group has a dead-letter topic, so the directory needs Kafka 4.4 or later"}[level])
+	}
 }
 
 // forKafka adjusts settings, and reports each adjustment.
@@ -119,6 +145,9 @@ func (h *handover) planTopics(dir *seglog.Dir, p *plan) error {
 			if t.ID, byProgram = cmp.Or(t.ID, id), byProgram || id.IsZero(); !id.IsZero() && id != t.ID {
 				h.app.WarnOnce("topic %s: partition %d has another topic id than the first partition, and gets that one's", name, n)
 			}
+		}
+		if (t.ID.IsZero() || taken[t.ID] != "") && hasShareGroups(dir) { // their states name the topic by the id that clients were told
+			t.ID = checkpoint.TopicIDFor(name)
 		}
 		if other := taken[t.ID]; other != "" {
 			h.app.WarnOnce("topic %s gets a new id, because %s has the same", name, other)

@@ -53,9 +53,11 @@ func (h *handover) planProperties(dir *seglog.Dir, p *plan) {
 			p.properties["offsets.topic.num.partitions"] = count
 		case brokermeta.TransactionsTopic:
 			p.properties["transaction.state.log.num.partitions"] = count
+		case brokermeta.ShareTopic:
+			p.properties["share.coordinator.state.topic.num.partitions"] = count
 		}
 	}
-	fitGroupTimes(p)
+	fitGroupSettings(p)
 	maps.Copy(p.properties, p.network.properties)
 	maps.Copy(p.properties, map[string]string{
 		"process.roles": "broker,controller", "node.id": fmt.Sprint(p.cluster.NodeID), "log.dirs": filepath.ToSlash(dir.Path()),
@@ -68,35 +70,55 @@ func (h *handover) planProperties(dir *seglog.Dir, p *plan) {
 	})
 }
 
-// fitGroupTimes widens Kafka's bounds for the times of the consumer protocol, which seglog does not have. It
-// also writes down a heartbeat interval that seglog derives from a short session.
-func fitGroupTimes(p *plan) {
-	const session, heartbeat = properties.GroupSession, properties.GroupHeartbeat
-	number := func(text string) int64 {
-		n, _ := strconv.ParseInt(text, 10, 64)
-		return n
-	}
-	kafkas := map[string]properties.Range{session: {Low: 45_000, High: 60_000}, heartbeat: {Low: 5_000, High: 15_000}}
-	needed := maps.Clone(kafkas)
+// kafkaBounds has Kafka's default bounds for the settings of a group, which seglog does not have.
+var kafkaBounds = map[string]properties.Range{
+	properties.GroupSession: {Low: 45_000, High: 60_000}, properties.GroupHeartbeat: {Low: 5_000, High: 15_000},
+	properties.ShareSession: {Low: 45_000, High: 60_000}, properties.ShareHeartbeat: {Low: 5_000, High: 15_000},
+	properties.ShareLockDuration: {Low: 15_000, High: 60_000}, properties.ShareDeliveryLimit: {Low: 2, High: 10},
+	properties.ShareMaxLocks: {Low: 100, High: 4_000},
+}
+
+func number(text string) int64 {
+	n, _ := strconv.ParseInt(text, 10, 64)
+	return n
+}
+
+// fitHeartbeats writes down each heartbeat interval that seglog derives from a short session.
+func fitHeartbeats(p *plan, session, heartbeat string) {
 	fit := func(settings map[string]string, prefix string, inherited int64) (interval int64) {
 		if limit := number(settings[prefix+session]) / 3; settings[prefix+heartbeat] == "" && settings[prefix+session] != "" && limit < inherited {
 			settings[prefix+heartbeat] = strconv.FormatInt(max(limit, 1), 10)
 		}
-		for key, r := range needed {
-			if n := number(settings[prefix+key]); n > 0 {
-				needed[key] = properties.Range{Low: min(r.Low, n), High: max(r.High, n)}
-			}
-		}
 		return cmp.Or(number(settings[prefix+heartbeat]), inherited)
 	}
-	interval := fit(p.properties, "group.", kafkas[heartbeat].Low)
+	interval := fit(p.properties, "group.", kafkaBounds[heartbeat].Low)
 	for _, settings := range p.cluster.Groups {
 		fit(settings, "", interval)
 	}
-	for key, r := range needed {
-		if name := strings.TrimPrefix(key, "consumer."); r != kafkas[key] {
-			p.properties["group.consumer.min."+name], p.properties["group.consumer.max."+name] = fmt.Sprint(r.Low), fmt.Sprint(r.High)
+}
+
+// fitGroupSettings widens Kafka's bounds until they include the settings of the broker and of all groups.
+func fitGroupSettings(p *plan) {
+	fitHeartbeats(p, properties.GroupSession, properties.GroupHeartbeat)
+	fitHeartbeats(p, properties.ShareSession, properties.ShareHeartbeat)
+	for key, bounds := range kafkaBounds {
+		r := bounds
+		include := func(value string) {
+			if n := number(value); n > 0 {
+				r = properties.Range{Low: min(r.Low, n), High: max(r.High, n)}
+			}
 		}
+		include(p.properties["group."+key])
+		for _, settings := range p.cluster.Groups {
+			include(settings[key])
+		}
+		if kind, name, _ := strings.Cut(key, "."); r != bounds {
+			p.properties["group."+kind+".min."+name], p.properties["group."+kind+".max."+name] = fmt.Sprint(r.Low), fmt.Sprint(r.High)
+		}
+	}
+	const sessions, members = "group.share.max.share.sessions", "group.share.max.size"
+	if n := number(p.properties[sessions]); n > 0 && n < cmp.Or(number(p.properties[members]), 200) { // Kafka refuses that
+		p.properties[members] = p.properties[sessions]
 	}
 }
 

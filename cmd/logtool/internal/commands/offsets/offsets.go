@@ -17,6 +17,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/internal/kafka"
 	"github.com/seglog/seglog/offsetslog"
+	"github.com/seglog/seglog/share"
 )
 
 func newOffsetsCommand(a *app.App) *cobra.Command {
@@ -38,6 +39,9 @@ Pass all directories of a broker together, as /disk1,/disk2 or as its server.pro
 Groups on other brokers are omitted, with a warning. The number of partitions of
 __consumer_offsets comes from --partitions or the broker's metadata. Otherwise it is
 Kafka's default of 50, unless the groups in the directory contradict that.
+
+A share group has start offsets instead of commits. groups, list, get, reset and delete
+work for it too.
 
 A change to a partition that has other replicas needs --all-replicas-stopped.
 
@@ -92,6 +96,10 @@ type Dir struct {
 	logs *readOnlyLogs // set when open for reading
 	dir  *seglog.Dir   // set when open for writing
 	offsetsPlace
+
+	shares       *share.Coordinator          // opened for the first change of a share group
+	stored       map[string][]share.Progress // read for the first look at a share group
+	unreadShares error
 
 	spellings map[string]string // see warnIfNew
 }
@@ -290,6 +298,9 @@ func (d *Dir) Close(err error) error {
 	}
 	st := d.store.Stats()
 	var errs []error
+	if d.shares != nil {
+		errs = append(errs, d.shares.Close())
+	}
 	if d.dir != nil {
 		errs = append(errs, d.reportRecoveries())
 	}
@@ -320,6 +331,9 @@ func (d *Dir) Close(err error) error {
 	if st.Damaged > 0 {
 		return app.Hint(app.Damagef("%s of %s cannot be read: the offsets committed there are missing from the results", app.Plural(int64(st.Damaged), "range", "ranges"), offsetslog.Topic),
 			"logtool verify "+d.path)
+	}
+	if d.unreadShares != nil {
+		return app.Hint(app.Damagef("some states of share groups are missing from the results: %v", d.unreadShares), "logtool verify "+d.path)
 	}
 	return nil
 }

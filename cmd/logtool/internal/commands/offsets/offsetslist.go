@@ -81,6 +81,11 @@ the difference, not counting offsets below the log start offset. An offset commi
 transaction appears once the transaction commits. An offset below the start or past the
 end of the log is out of range: the consumer then applies its auto.offset.reset.
 
+For a share group, OFFSET is its oldest unfinished offset, and LAG does not count the later
+ones that are finished. Its rows also have the records that members hold, which a running
+Kafka does not tell, and the time of the oldest unfinished record. Their JSON type is
+"share_offset".
+
 In JSON, "expires" is when the offset is removed if its group stays as it is. It is null
 while the group consumes the topic, and if the retention is unlimited or unknown. For a Kafka
 broker 7 days are assumed, unless DIR is its server.properties.`,
@@ -108,6 +113,13 @@ func (d *Dir) list(ctx context.Context, wanted []string, limit int64, behind boo
 	out := d.app.Out
 	table := out.Table(app.Left("GROUP"), app.Left("TOPIC"), app.Right("PARTITION"), app.Right("OFFSET"), app.Right("NEXT"), app.Right("LAG"), app.Left("COMMITTED"))
 	for _, g := range groups {
+		if g.Type == offsetslog.ShareGroup {
+			var err error
+			if limit, err = d.listShare(ctx, table, g.Group, limit, behind); err != nil {
+				return err
+			}
+			continue
+		}
 		lags, err := d.lagsWithExpiry(ctx, g.Group)
 		if err != nil {
 			return err
@@ -238,6 +250,9 @@ func newOffsetsGetCommand(a *app.App) *cobra.Command {
 }
 
 func (d *Dir) get(ctx context.Context, group string, tp offsetslog.TopicPartition) error {
+	if d.isShare(ctx, group) {
+		return d.getShare(ctx, group, tp)
+	}
 	lags, err := d.lagsWithExpiry(ctx, group)
 	if err != nil {
 		return err
@@ -273,6 +288,9 @@ func (d *Dir) WarnOfUnread(ctx context.Context, starts map[offsetslog.TopicParti
 	groups, unreadable := d.Groups(ctx)
 	for _, g := range groups {
 		lags, err := d.Lags(ctx, g.Group)
+		if g.Type == offsetslog.ShareGroup {
+			lags, err = d.shareLags(ctx, g.Group)
+		}
 		unreadable = cmp.Or(unreadable, err)
 		for _, l := range lags {
 			if from, to := max(l.Offset, l.Start), starts[l.TopicPartition]; l.Err == nil && from < to {

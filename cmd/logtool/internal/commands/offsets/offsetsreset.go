@@ -62,7 +62,10 @@ The flags are those of kafka-consumer-groups.sh --reset-offsets. It resets the t
 partition is out of range, that partition is not changed. --clamp uses the nearest valid
 offset instead, as Kafka's tool always does.
 
-A group with members cannot be reset. When the broker is stopped, groups have no members.`,
+A group with members cannot be reset. When the broker is stopped, groups have no members.
+
+For a share group it moves the start offsets, and forgets which later records were finished.
+--all-groups leaves share groups out.`,
 		Example: `  logtool offsets reset /var/lib/kafka --group billing --to-earliest
   logtool offsets reset /var/lib/kafka --group billing --topic orders:0,1 --shift-by -100 --execute`,
 		Args:              args("DIR"),
@@ -187,7 +190,7 @@ func (o *offsetsResetOptions) reset(ctx context.Context, d *Dir, to offsetslog.T
 			return err
 		}
 		for _, g := range all {
-			if len(topics) > 0 || g.Offsets > 0 {
+			if g.Type != offsetslog.ShareGroup && (len(topics) > 0 || g.Offsets > 0) {
 				groups = append(groups, g.Group)
 			}
 		}
@@ -289,6 +292,9 @@ func (t *resetTable) move(ctx context.Context, r offsetslog.ResetRequest) ([]off
 		if err := t.empty(ctx, r.Group); err != nil {
 			return nil, err
 		}
+	}
+	if t.isShare(ctx, r.Group) {
+		return t.resetShare(ctx, r, !t.flags.DryRun)
 	}
 	rows, err := t.Reset(ctx, r)
 	if err != nil || r.Execute || t.flags.DryRun {

@@ -14,6 +14,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/internal/kafka"
 	"github.com/seglog/seglog/offsetslog"
+	"github.com/seglog/seglog/share"
 )
 
 type offsetsSetOptions struct {
@@ -158,10 +159,11 @@ func (o *offsetsDeleteOptions) run(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	return d.Close(o.delete(ctx, d, args[1], meant, len(args) == 2))
+	return d.Close(o.delete(ctx, d, args[1], meant, args[2:]))
 }
 
-func (o *offsetsDeleteOptions) delete(ctx context.Context, d *Dir, group string, meant func(offsetslog.TopicPartition) bool, all bool) error {
+func (o *offsetsDeleteOptions) delete(ctx context.Context, d *Dir, group string, meant func(offsetslog.TopicPartition) bool, part []string) error {
+	all := len(part) == 0
 	g, err := d.DescribeGroup(ctx, group)
 	if err != nil {
 		if errors.Is(err, offsetslog.ErrGroupNotFound) {
@@ -169,7 +171,15 @@ func (o *offsetsDeleteOptions) delete(ctx context.Context, d *Dir, group string,
 		}
 		return err
 	}
-	fetched, err := d.Fetch(ctx, offsetslog.FetchRequest{Group: group})
+	var fetched []offsetslog.Fetched
+	switch {
+	case g.Type != offsetslog.ShareGroup:
+		fetched, err = d.Fetch(ctx, offsetslog.FetchRequest{Group: group})
+	case len(part) > 1:
+		err = app.UsageErrorf("%q is a share group, whose offsets can be deleted only for a whole topic", group)
+	default:
+		fetched, err = d.fetchShare(ctx, group)
+	}
 	if err != nil {
 		return err
 	}
@@ -195,6 +205,9 @@ func (o *offsetsDeleteOptions) delete(ctx context.Context, d *Dir, group string,
 		}
 	}
 	err = o.write(ctx, d, group, func(d *Dir) error {
+		if g.Type == offsetslog.ShareGroup {
+			return d.deleteShare(ctx, group, part)
+		}
 		if all {
 			return d.DeleteGroup(ctx, group)
 		}
@@ -283,25 +296,30 @@ func (f *offsetsFlags) checkChange(ctx context.Context, path string, p offsetsPl
 		return err
 	}
 	defer d.logs.close()
-	if groups == nil {
+	named := groups != nil
+	if !named {
 		all, _ := d.Groups(ctx) // the command itself reports read errors
 		for _, g := range all {
 			groups = append(groups, g.Group)
 		}
 	}
-	written, read := map[int32]bool{}, map[string]bool{}
+	written, read, shares := map[int32]bool{}, map[string]bool{}, false
 	for _, topic := range topics {
 		read[topic] = true
 	}
 	for _, group := range groups {
 		written[offsetslog.PartitionFor(group, p.count)] = true
 		committed, _ := d.Fetch(ctx, offsetslog.FetchRequest{Group: group})
+		if named && d.isShare(ctx, group) {
+			shares = true
+			committed, _ = d.fetchShare(ctx, group)
+		}
 		for _, c := range committed {
 			read[c.Topic] = read[c.Topic] || topics == nil
 		}
 	}
 	for _, tp := range p.partitions {
-		if t := p.targets[tp]; t.Topic == offsetslog.Topic && written[t.Partition] {
+		if t := p.targets[tp]; t.Topic == offsetslog.Topic && written[t.Partition] || t.Topic == share.Topic && shares {
 			err = f.Allow([]logdir.Target{t}, f.CheckReplicas, f.CheckEnd)
 		} else if read[t.Topic] && !f.DryRun {
 			err = f.CheckEnd(t)
