@@ -267,6 +267,9 @@ func (b *Broker) Stop() {
 	}
 }
 
+// Pid returns the id of the broker's process.
+func (b *Broker) Pid() int { return b.process.Process.Pid }
+
 // Kill ends the broker without a word of warning: nothing is closed or trimmed.
 func (b *Broker) Kill() {
 	if b.process == nil {

@@ -17,13 +17,13 @@ import (
 // hangsInGC can hang when Go collects garbage: a finalizer closes its decoder during a call.
 const hangsInGC = "TestDecompressPools"
 
-const notHere = "-test.skip=^TestTxnEtl$|^TestShare|^" + hangsInGC + "$"
+const notHere = "-test.skip=^TestTxnEtl$|^" + hangsInGC + "$"
 
 // TestFranzSuite runs franz-go's own tests, except those of transactions, which
-// ../exactlyonce runs, and of share groups. franz-passes.txt lists the tests that must
+// ../exactlyonce runs. franz-passes.txt lists the tests that must
 // pass rather than skip. Only add to it.
 func TestFranzSuite(t *testing.T) {
-	s := interop.StartServer(t, "", quickHeartbeats)
+	s := interop.StartServer(t, "", quickHeartbeats, quickShareHeartbeats)
 	suite := interop.StartFranzSuite(t, s.Addr, interop.Size(50_000, 500_000), notHere)
 	requirePasses(t, suite, mustPass(t)...)
 	t.Setenv("GOGC", "off")
@@ -40,7 +40,7 @@ func TestFranzSuiteAcrossAKill(t *testing.T) {
 		t.Skip("part of .ci/long")
 	}
 	const records = 500_000
-	s := interop.StartServer(t, "", quickHeartbeats)
+	s := interop.StartServer(t, "", quickHeartbeats, quickShareHeartbeats)
 	c := at(t, s.Addr)
 	suite := interop.StartFranzSuite(t, s.Addr, records, notHere)
 	suite.Await("the groups are at work", func() bool { return c.size() > 3*records })

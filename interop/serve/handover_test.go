@@ -36,7 +36,8 @@ import (
 
 // quickKafka makes Kafka apply retention at once, and keeps it small.
 const quickKafka = " --set log.initial.task.delay.ms=100 --set log.retention.check.interval.ms=200 --set log.cleaner.dedupe.buffer.size=4194304" +
-	" --set group.initial.rebalance.delay.ms=0 --set offsets.topic.num.partitions=4 --set transaction.state.log.num.partitions=4"
+	" --set group.initial.rebalance.delay.ms=0 --set offsets.topic.num.partitions=4 --set transaction.state.log.num.partitions=4" +
+	" --set share.coordinator.state.topic.num.partitions=4 " + quickShareHeartbeats
 
 var (
 	committedOnly = kgo.FetchIsolationLevel(kgo.ReadCommitted())
@@ -302,6 +303,10 @@ func TestHandOver(t *testing.T) {
 				classpath = interop.BuildJava(t, "differential/pom.xml") // Kafka 4.4
 				s = openShop(t, false)
 			}
+			if s.openQueue(); !killed {
+				s.create("dlq.jobs", 1, "errors.deadletterqueue.group.enable=true")
+				s.alterGroup("workers", "errors.deadletterqueue.topic.name=dlq.jobs")
+			}
 			before, epoch := s.state(), s.leaderEpoch("orders")
 			require.EqualValues(t, 2, epoch)
 			if killed {
@@ -316,12 +321,16 @@ func TestHandOver(t *testing.T) {
 			require.Equal(t, "1048576", s.settingOf(kmsg.ConfigResourceTypeBroker, "1", "log.segment.bytes"))
 			s.alter(kmsg.ConfigResourceTypeTopic, "old", "segment.ms", "1000000") // Kafka checks all settings of the topic
 			s.goOn()
+			if s.continueQueue(); !killed {
+				require.Equal(t, "4", header(s.consume("dlq.jobs", 1)[0], "offset"))
+			}
 			requireNoComplaint(t, kafka)
 
 			kafka.Kill()
 			out, err := s.manual.command("preview", "").CombinedOutput()
 			require.Error(t, err)
 			require.Contains(t, string(out), "belongs to a cluster already")
+			s.returnQueue()
 		})
 	}
 }

@@ -72,28 +72,20 @@ func (k kafkaTools) otherTools() {
 func (k kafkaTools) refusedTools() {
 	const unsupported = "does not support "
 	for line, want := range map[string]string{
-		"AclCommand BROKER --list":                                                       "start it with --users", // ../secure runs it with users
-		"ClientMetricsCommand BROKER --alter --name x --interval 1000":                   "only topics, groups and the broker have settings",
-		"kafka.admin.ConfigCommand BROKER --describe --broker-logger 1":                  "only topics, groups and the broker have settings",
-		"DelegationTokenCommand BROKER --describe --command-config " + writeFile(k.t):    "Delegation Token requests are not allowed",
-		"ClusterTool unregister BROKER --id 2":                                           unsupported + "the broker unregistration",
-		"MetadataQuorumCommand BROKER remove-controller -i 2 -d AAAAAAAAAAAAAAAAAAAAAg":  unsupported + "REMOVE_RAFT_VOTER",
-		"FeatureCommand BROKER upgrade --release-version 4.0":                            "kraft.version cannot have level 1",
-		"consumer.group.ShareGroupCommand BROKER --describe --group v":                   unsupported + "SHARE_GROUP_DESCRIBE",
-		"streams.StreamsGroupCommand BROKER --describe --group v":                        unsupported + "STREAMS_GROUP_DESCRIBE",
-		"ShareConsumerPerformance BROKER --topic input --num-records 1 --timeout 120000": unsupported + "the share group protocol",
+		"AclCommand BROKER --list":                                                      "start it with --users", // ../secure runs it with users
+		"ClientMetricsCommand BROKER --alter --name x --interval 1000":                  "only topics, groups and the broker have settings",
+		"kafka.admin.ConfigCommand BROKER --describe --broker-logger 1":                 "only topics, groups and the broker have settings",
+		"DelegationTokenCommand BROKER --describe --command-config " + writeFile(k.t):   "Delegation Token requests are not allowed",
+		"ClusterTool unregister BROKER --id 2":                                          unsupported + "the broker unregistration",
+		"MetadataQuorumCommand BROKER remove-controller -i 2 -d AAAAAAAAAAAAAAAAAAAAAg": unsupported + "REMOVE_RAFT_VOTER",
+		"FeatureCommand BROKER upgrade --release-version 4.0":                           "kraft.version cannot have level 1",
+		"streams.StreamsGroupCommand BROKER --describe --group v":                       unsupported + "STREAMS_GROUP_DESCRIBE",
 	} {
 		words := strings.Fields(strings.Replace(line, "BROKER", "--bootstrap-server "+k.addr, 1))
 		result := k.Try("", words[0], words[1:]...)
 		assert.Contains(k.t, result.Stdout+result.Stderr, want, line)
 	}
 	k.ran["AclCommand"] = true
-	for _, line := range []string{"consumer.ConsoleShareConsumer --topic input", "VerifiableShareConsumer --topic input --group-id s"} {
-		words := strings.Fields(line + " --bootstrap-server " + k.addr)
-		consumer := interop.StartJava(k.t, toolsPackage+words[0], words[1:]...) // it can keep running after the error
-		consumer.Await(words[0]+" logs the error", func() bool { return strings.Contains(consumer.Output(), unsupported+"the share group protocol") })
-		consumer.Kill()
-	}
 }
 
 // requireEveryToolRanOrIsListed compares the programs in Kafka's jar with the manual's table of those that do not work.

@@ -18,6 +18,7 @@ func TestKafkaTools(t *testing.T) {
 	k.topicsAndConfigs()
 	k.consoleAndGroups()
 	k.verifiableAndPerf()
+	k.shareTools()
 	k.clusterTools()
 	if interop.Size(0, 1) == 1 {
 		k.otherTools()
