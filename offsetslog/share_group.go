@@ -257,12 +257,23 @@ func (p *partition) watchShareMember(g *group, id string, timeout time.Duration)
 // removed unless it sends a heartbeat within the timeout. Without this call, a Store leaves such members
 // alone.
 func (s *Store) ResumeShareGroup(ctx context.Context, name string, timeout time.Duration) error {
-	return s.changeShare(ctx, name, func(p *partition, g *group, members *consumergroup.Share) error {
-		for id := range members.Members {
-			p.watchShareMember(g, id, timeout)
-		}
-		return nil
-	})
+	p, err := s.group(ctx, Read, name)
+	if err != nil {
+		return err
+	}
+	p.lock()
+	defer p.unlock()
+	g := p.mu.groups[name]
+	switch {
+	case p.mu.closed:
+		return ErrNotAvailable
+	case g.share() == nil:
+		return ErrGroupNotFound
+	}
+	for id := range g.share().Members {
+		p.watchShareMember(g, id, timeout)
+	}
+	return nil
 }
 
 // SharedTopics returns the partitions for which a share group has a state, and the epoch of the group.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/share"
 )
 
@@ -124,8 +125,11 @@ func (c *conn) acquire(session *shareSession, req *kmsg.ShareFetchRequest, parti
 	}
 	fail := func(p share.Partition, err error) {
 		out := resp.of(p)
-		if out.ErrorCode, out.ErrorMessage = c.explain(err); out.ErrorCode == notLeaderOrFollower {
+		switch out.ErrorCode, out.ErrorMessage = c.explain(err); out.ErrorCode {
+		case notLeaderOrFollower:
 			out.CurrentLeader.LeaderID, out.CurrentLeader.LeaderEpoch = leaderFor(out.ErrorCode)
+		case requestTimedOut, coordinatorNotAvailable, int16(offsetslog.ErrNotCoordinator), int16(offsetslog.ErrOutOfRange):
+			out.ErrorCode = kafkaStorageError // the Java client retries this one, and throws for the others
 		}
 	}
 	for _, p := range partitions {

@@ -3,6 +3,7 @@ package server_test
 import (
 	"fmt"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -10,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit/simstore"
 	"github.com/seglog/seglog/remote"
 	"github.com/seglog/seglog/server"
 	"github.com/seglog/seglog/server/servertest"
@@ -37,7 +39,11 @@ func shareJoin(id string) *kmsg.ShareGroupHeartbeatRequest {
 }
 
 func joinShare(t *testing.T, b *servertest.Broker, id string) *sharer {
-	c := dial(t, b.Addr())
+	return dial(t, b.Addr()).joinShare(id)
+}
+
+func (c *client) joinShare(id string) *sharer {
+	t := c.t
 	is(t, 0, c.setGroup("q", "share.auto.offset.reset", "earliest"))
 	joined := ask(c, shareJoin(id))
 	is(t, 0, joined.ErrorCode)
@@ -216,4 +222,40 @@ func TestARestoreHasTheShareGroupsOfItsPoint(t *testing.T) {
 		is(t, 3, dial(t, restored.Addr()).produce("t", 0, batch("instead")).BaseOffset)
 		is(t, []string{"0:1-1*2", "0:3-3*1"}, joinShare(t, restored, "m").take(5))
 	}
+}
+
+func TestShareGroupsWaitForTheStore(t *testing.T) {
+	t.Parallel()
+	s := startShipped(t, simstore.New(), seglog.RemoteOptions{Sync: true})
+	s.produce("t", 0, batch("a", "b", "c"))
+	s.joinShare("m")
+	s = startShipped(t, s.store.Clone(), briefOutage)
+	m := &sharer{s.client, "m", s.topic("t").TopicID, 0}
+	s.away.Store(true)
+	for range 2 { // no record goes out before the store has the first start offset
+		is(t, kerr.KafkaStorageError.Code, ask(m.client, m.request(5, 0)).Topics[0].Partitions[0].ErrorCode)
+	}
+	s.away.Store(false)
+	eventually(t, func() bool {
+		topics := ask(m.client, m.request(5, 0)).Topics
+		return len(topics) > 0 && slices.ContainsFunc(topics[0].Partitions, func(p kmsg.ShareFetchResponseTopicPartition) bool { return len(p.AcquiredRecords) > 0 })
+	})
+	s.away.Store(true)
+	is(t, kerr.RequestTimedOut.Code, m.ack(0, share.Accept))
+	s.away.Store(false)
+	is(t, 0, retried(t, func() int16 { return m.ack(0, share.Accept) }))
+	is(t, []string{"0:1-2*1"}, s.successor(t).joinShare("m").take(5))
+}
+
+func TestAShareGroupReadsOffloadedSegments(t *testing.T) {
+	t.Parallel()
+	s, _ := startTiered(t, seglog.RemoteOptions{})
+	m, got := s.joinShare("m"), map[string]bool{}
+	for len(got) < 8 {
+		for _, offsets := range m.take(1) {
+			got[offsets] = true
+		}
+	}
+	require.Contains(t, got, "1:0-0*1")
+	require.Contains(t, got, "0:3-3*1")
 }

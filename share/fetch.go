@@ -107,27 +107,37 @@ func (f *fetch) open(pt *part, id Partition) (err error) {
 		return err
 	}
 	pt.follow(pt.src)
-	started := pt.start != noStart
+	start, started := pt.start, pt.start != noStart && !pt.starting
 	if pt.mu.Unlock(); started {
 		return nil
 	}
-	start, err := f.firstOffset(pt.src)
-	if err == nil {
-		err = pt.lock()
+	if start == noStart {
+		if start, err = f.firstOffset(pt.src); err != nil {
+			return err
+		}
 	}
-	if err != nil {
+	return pt.startAt(f.ctx, start)
+}
+
+// startAt sets the first start offset, unless another fetch was faster, and waits until it is on disk. If a
+// crash lost a start at the end of the log, the group would skip what was appended in between.
+func (p *partition) startAt(ctx context.Context, start int64) error {
+	if err := p.lock(); err != nil {
 		return err
 	}
-	if pt.start == noStart {
-		pt.replace(start)
+	if p.start == noStart {
+		p.replace(start)
+		p.starting = true
 	}
-	err = pt.save()
-	at := pt.position()
-	if pt.mu.Unlock(); err != nil {
-		return err
+	err := p.save()
+	at := p.position()
+	if p.mu.Unlock(); err == nil {
+		err = p.c.await(ctx, at)[0]
 	}
-	// If a crash lost a start at the end of the log, the group would skip what was appended in between.
-	return f.c.await(f.ctx, at)[0]
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.starting = p.starting && err != nil
+	return err
 }
 
 // firstOffset applies Settings.Lookback.

@@ -27,6 +27,8 @@ type partition struct {
 	savedStart int64
 	// outdated means that the next record must be a snapshot.
 	outdated bool
+	// starting means that the first start offset may not be on disk yet.
+	starting bool
 	// written is the offset after its last record in the state topic.
 	written int64
 	// serial is the seglog.Incarnation.Serial of the partition, or 0 if it has not been seen.

@@ -7,11 +7,14 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/seglog/seglog"
@@ -493,4 +496,46 @@ func FuzzStateRecords(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestMembersWorkBesideEachOtherAndMaintenance(t *testing.T) {
+	const records = 1500
+	w := newWorld(t, Settings{Lookback: -1, MaxLocks: 50, DeliveryLimit: 3, LockDuration: time.Hour, DeadLetterTopic: "dlq.jobs"},
+		func(w *world) { w.given.Sync, w.given.PruneInterval = seglog.SyncNever, time.Millisecond })
+	w.create("dlq.jobs", acceptsLetters)
+	running, stop := context.WithCancel(ctx)
+	var accepted [records]atomic.Int32
+	var members sync.WaitGroup
+	defer members.Wait()
+	defer stop()
+	for _, member := range []string{"a", "b", "c", "d"} {
+		w.join(member)
+		r := w.request(member, 2)
+		r.Exact, r.MaxWait = true, time.Hour // a lost wake-up would stall the test
+		members.Go(func() {
+			for running.Err() == nil {
+				results, _ := w.Fetch(running, r)
+				for _, a := range results[0].Acquired {
+					for offset := a.First; offset <= a.Last; offset++ {
+						kind := Release
+						if offset%10 != 0 && (offset%3 != 0 || a.Deliveries > 1) {
+							kind = Accept
+							accepted[offset].Add(1)
+						}
+						assert.NoError(t, w.try(member, Ack{offset, offset, []int8{kind}}))
+					}
+				}
+			}
+		})
+	}
+	w.add(slices.Repeat([]int{30}, records/30)...)
+	require.Eventually(t, func() bool { return w.at().Start == records }, time.Minute, time.Millisecond)
+	stop()
+	members.Wait()
+	for offset := range accepted {
+		require.EqualValues(t, min(offset%10, 1), accepted[offset].Load(), offset)
+	}
+	require.Len(t, w.letters(), records/10)
+	w.reopen()
+	require.EqualValues(t, records, w.at().Start)
 }

@@ -38,6 +38,8 @@ type scenario struct {
 	play func(*session)
 	// alone is for a scenario whose names have no prefix, so that two runs of it would meet.
 	alone bool
+	// few is for a scenario that needs only two seeds to cover its versions. The short form runs three.
+	few bool
 }
 
 func scenarios() []scenario {
@@ -141,6 +143,9 @@ func TestAnswersAreKafkas(t *testing.T) {
 		var turn sync.Mutex
 		var broken atomic.Bool // spares the other seeds the wait
 		for seed := range *seeds {
+			if sc.few && seed >= interop.Size(3, *seeds) && *only == "" {
+				break
+			}
 			prefix := fmt.Sprintf("%s%d-", sc.name, seed)
 			r := run{sc, seed, newSession(kafka, prefix, seed, served), newSession(ours, prefix, seed, served)}
 			runs = append(runs, r)

@@ -3,11 +3,11 @@ package differential_test
 import "github.com/twmb/franz-go/pkg/kmsg"
 
 var shareScenarios = []scenario{
-	{name: "sharemembers", play: shareMembers},
-	{name: "sharesessions", play: shareSessions},
-	{name: "sharerecords", play: shareRecords},
-	{name: "shareoffsets", play: shareOffsets},
-	{name: "shareletters", play: deadLetters},
+	{name: "sharemembers", play: shareMembers, few: true},
+	{name: "sharesessions", play: shareSessions, few: true},
+	{name: "sharerecords", play: shareRecords, few: true},
+	{name: "shareoffsets", play: shareOffsets, few: true},
+	{name: "shareletters", play: deadLetters, few: true},
 }
 
 const gap, accept, release, reject, renew = 0, 1, 2, 3, 4

@@ -1,6 +1,7 @@
 package serve_test
 
 import (
+	"errors"
 	"fmt"
 	"os/exec"
 	"path/filepath"
@@ -15,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/interop"
 )
 
@@ -201,4 +203,26 @@ func TestLogtoolOffsetsOfAShareGroup(t *testing.T) {
 	says("delete "+s.LogDir+" workers --yes", `deleted jobs-0 of workers \(offset 5\)`, "deleted group workers")
 	refuses("list "+s.LogDir+" --group workers", "no group")
 	s.Stop()
+}
+
+func TestAHandOverKeepsTheShareStateOfATopicWithoutAnID(t *testing.T) {
+	t.Parallel()
+	path := t.TempDir()
+	dir, err := seglog.OpenDir(path, seglog.AppDirOptions())
+	require.NoError(t, err)
+	_, err = dir.EnsurePartition("jobs", 0)
+	require.NoError(t, errors.Join(err, dir.Close()))
+	s := interop.StartServer(t, path, "--set=offsets.topic.num.partitions=1", "--set=share.coordinator.state.topic.num.partitions=1")
+	c := at(t, s.Addr)
+	c.produce("jobs", 1, "0", "1")
+	c.alterGroup("workers", "share.auto.offset.reset=earliest")
+	c.work("workers", "jobs", map[string]kgo.AckStatus{"1": kgo.AckRelease}, "0:1", "1:1")
+	s.Stop()
+	require.NoFileExists(t, filepath.Join(path, "jobs-0", "partition.metadata"))
+	out, err := tryLogtool(t, "handover --listen 127.0.0.1:9092 --yes "+path)
+	require.NoError(t, err, out)
+	require.FileExists(t, filepath.Join(path, "jobs-0", "partition.metadata"))
+	out, err = tryLogtool(t, "offsets list "+path)
+	require.NoError(t, err, out)
+	require.Contains(t, out, "workers jobs 0 1 2 1 ")
 }
