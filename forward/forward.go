@@ -25,6 +25,7 @@ import (
 	"github.com/seglog/seglog/internal/mirror"
 	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/offsetslog"
+	"github.com/seglog/seglog/share"
 )
 
 // The causes in Stats.Stopped. Match them with errors.Is.
@@ -66,6 +67,9 @@ type Options struct {
 	Topics []string
 	// Groups, if not nil, has consumer groups whose offsets are translated and forwarded too.
 	Groups *offsetslog.Store
+	// Shares has the share groups among Groups, whose start offsets and settings are forwarded. If it is nil,
+	// Logger gets a warning for each share group.
+	Shares *share.Coordinator
 	// Merge allows partitions in which the cluster already has records, such as those of other sources.
 	Merge bool
 	// Force has the names or globs of topics that continue after ErrOvertaken, with a hole, and that begin

@@ -9,8 +9,10 @@ import (
 	"sync"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/brokermeta"
 	"github.com/seglog/seglog/internal/mirror"
 	"github.com/seglog/seglog/offsetslog"
+	"github.com/seglog/seglog/share"
 )
 
 // source shows a Dir to the copier, and holds its logs.
@@ -18,6 +20,8 @@ type source struct {
 	dir       *seglog.Dir
 	topics    mirror.Patterns
 	groups    *offsetslog.Store
+	shares    *share.Coordinator
+	metadata  func() *brokermeta.Metadata // nil unless the Dir is a Kafka broker's
 	holdBytes int64
 
 	mu       sync.Mutex
@@ -44,7 +48,11 @@ func (h *held) Bounds() (mirror.Bounds, error) {
 }
 
 func newSource(dir *seglog.Dir, opts Options) *source {
-	return &source{dir: dir, topics: slices.Clone(opts.Topics), groups: opts.Groups, holdBytes: max(0, cmp.Or(opts.HoldBytes, DefaultHoldBytes)), revision: -1}
+	metadata := sync.OnceValue(func() *brokermeta.Metadata {
+		m, _ := brokermeta.Read(dir.Options().FS, cmp.Or(dir.Options().MetadataDir, dir.Path())) // the Dir reports an error
+		return m
+	})
+	return &source{dir: dir, shares: opts.Shares, metadata: metadata, topics: slices.Clone(opts.Topics), groups: opts.Groups, holdBytes: max(0, cmp.Or(opts.HoldBytes, DefaultHoldBytes)), revision: -1}
 }
 
 // scan holds new partitions, and releases those that are gone.
@@ -155,8 +163,17 @@ func (s *source) Settings(_ context.Context, topic string) (map[string]string, e
 	return settings, nil
 }
 
-func (s *source) Groups(ctx context.Context) ([]offsetslog.GroupOffset, error) {
-	return mirror.OffsetsIn(ctx, s.groups)
+func (s *source) Groups(ctx context.Context) (mirror.Groups, error) {
+	return mirror.GroupsIn(ctx, s.groups, func(ctx context.Context, group string) ([]share.Progress, error) {
+		if s.shares == nil {
+			return nil, errors.New("forward.Options.Shares is nil")
+		}
+		return s.shares.Progress(ctx, group)
+	})
+}
+
+func (s *source) GroupSettings(_ context.Context, group string) (map[string]string, error) {
+	return mirror.GroupSettingsIn(s.dir.Options().FS, s.dir.Path(), s.metadata(), group)
 }
 
 func (s *source) Close() error { return nil }

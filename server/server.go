@@ -23,11 +23,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/dynamic"
 	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/server/internal/catalog"
 	"github.com/seglog/seglog/server/internal/certs"
-	"github.com/seglog/seglog/server/internal/dynamic"
 	"github.com/seglog/seglog/share"
 	"github.com/seglog/seglog/txn"
 )

@@ -8,8 +8,8 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/brokermeta"
+	"github.com/seglog/seglog/internal/dynamic"
 	"github.com/seglog/seglog/internal/properties"
-	"github.com/seglog/seglog/server/internal/dynamic"
 )
 
 // This file changes the broker's settings while the server runs. The Dir stores them, and applies the

@@ -12,9 +12,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/seglog/seglog/internal/dynamic"
 	"github.com/seglog/seglog/internal/properties"
 	"github.com/seglog/seglog/offsetslog"
-	"github.com/seglog/seglog/server/internal/dynamic"
 	"github.com/seglog/seglog/share"
 )
 

@@ -108,3 +108,8 @@ func IsBadSetting(err error) bool {
 
 // IsExisting reports whether a topic was not created because it exists.
 func IsExisting(err error) bool { return errors.Is(err, kerr.TopicAlreadyExists) }
+
+// IsUnsupported reports whether the broker does not know a request, or has its feature turned off.
+func IsUnsupported(err error) bool {
+	return errors.Is(err, errUnsupported) || errors.Is(err, kerr.UnsupportedVersion)
+}

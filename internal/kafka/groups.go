@@ -50,13 +50,18 @@ func (g *Groups) Groups(ctx context.Context) (all []offsetslog.GroupListing, err
 	return all, err
 }
 
-// Names returns the names of the groups that the user may see, sorted.
-func (g *Groups) Names(ctx context.Context) (names []string, err error) {
+// Names returns the names of the groups that the user may see, sorted: those that commit offsets, and the
+// share groups.
+func (g *Groups) Names(ctx context.Context) (committing, shares []string, err error) {
 	listed, err := g.list(ctx)
 	for _, in := range listed {
-		names = append(names, in.Group)
+		if strings.EqualFold(in.GroupType, offsetslog.ShareGroup.String()) {
+			shares = append(shares, in.Group)
+		} else {
+			committing = append(committing, in.Group)
+		}
 	}
-	return names, err
+	return committing, shares, err
 }
 
 // DescribeGroup returns the listing of a group, without its members.
@@ -97,7 +102,7 @@ func (g *Groups) describeConsumer(ctx context.Context, group string) (l offsetsl
 			return refused(out.ErrorCode, out.ErrorMessage)
 		})
 	})
-	if errors.Is(err, errUnsupported) || errors.Is(err, kerr.UnsupportedVersion) {
+	if IsUnsupported(err) {
 		err = offsetslog.ErrGroupNotFound
 	}
 	return l, err

@@ -4,11 +4,10 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/seglog/seglog/internal/wire"
@@ -16,7 +15,7 @@ import (
 	"github.com/seglog/seglog/share"
 )
 
-// This file has the methods of share.Coordinator for the share groups of a cluster.
+// This file has the methods of share.Coordinator for the share groups of a cluster, and their settings.
 
 func (g *Groups) describeShare(ctx context.Context, group string) (l offsetslog.GroupListing, err error) {
 	_, err = ask(ctx, g.c, &kmsg.ShareGroupDescribeRequest{GroupIDs: []string{group}}, func(resp *kmsg.ShareGroupDescribeResponse) error {
@@ -25,7 +24,7 @@ func (g *Groups) describeShare(ctx context.Context, group string) (l offsetslog.
 			return refused(out.ErrorCode, out.ErrorMessage)
 		})
 	})
-	if errors.Is(err, errUnsupported) || errors.Is(err, kerr.UnsupportedVersion) {
+	if IsUnsupported(err) {
 		err = offsetslog.ErrGroupNotFound
 	}
 	return l, err
@@ -101,4 +100,42 @@ func (g *Groups) DeleteStarts(ctx context.Context, group string, topics []string
 		return err
 	})
 	return topics, err
+}
+
+// Settings returns a group's own settings.
+func (g *Groups) Settings(ctx context.Context, group string) (map[string]string, error) {
+	req, own := kmsg.NewPtrDescribeConfigsRequest(), map[string]string{}
+	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: group}}
+	_, err := ask(ctx, g.c, req, func(resp *kmsg.DescribeConfigsResponse) error {
+		return only(resp.Resources, func(r *kmsg.DescribeConfigsResponseResource) error {
+			for _, s := range r.Configs {
+				if s.Value != nil && s.Source == kmsg.ConfigSourceGroupConfig {
+					own[s.Name] = *s.Value
+				}
+			}
+			return refused(r.ErrorCode, r.ErrorMessage)
+		})
+	})
+	return own, err
+}
+
+// AddSettings sets some settings of a group, all or none.
+func (g *Groups) AddSettings(ctx context.Context, group string, settings map[string]string) error {
+	in := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: group}
+	for _, key := range slices.Sorted(maps.Keys(settings)) {
+		in.Configs = append(in.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: key, Op: kmsg.IncrementalAlterConfigOpSet, Value: kmsg.StringPtr(settings[key])})
+	}
+	req := &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{in}}
+	_, err := ask(ctx, g.c, req, func(resp *kmsg.IncrementalAlterConfigsResponse) error {
+		return only(resp.Resources, func(r *kmsg.IncrementalAlterConfigsResponseResource) error {
+			return refused(r.ErrorCode, r.ErrorMessage)
+		})
+	})
+	return err
+}
+
+// HasTopic reports whether the cluster is known to have a topic, such as one for dead letters.
+func (g *Groups) HasTopic(ctx context.Context, topic string) bool {
+	_, err := g.c.Topic(ctx, topic)
+	return err == nil
 }

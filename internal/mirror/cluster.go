@@ -376,6 +376,8 @@ func (s *clusterSink) confirm(ctx context.Context, parts []*partition) error {
 
 func (s *clusterSink) groups() (groupStore, error) { return s.client.Groups(), nil }
 
+func (s *clusterSink) shares() (shareStore, error) { return s.client.Groups(), nil }
+
 func (s *clusterSink) finish(parts []*partition) error {
 	for _, p := range parts {
 		if p.next == p.bounds.Stable && p.next < p.bounds.End && s.c.opts.To == nil {

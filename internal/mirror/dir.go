@@ -26,6 +26,7 @@ type dirSink struct {
 	c       *Copier
 	dir     *seglog.Dir
 	store   *offsetslog.Store // nil until there is a group
+	shared  dirShares         // without a Coordinator until there is a share group
 	logs    map[offsetslog.TopicPartition]*replica
 	builder record.Builder
 }
@@ -60,8 +61,11 @@ func checkSameTopic(dir *seglog.Dir, t Topic) error {
 }
 
 func (s *dirSink) close() (err error) {
+	if s.shared.Coordinator != nil {
+		err = s.shared.Close()
+	}
 	if s.store != nil {
-		err = s.store.Close()
+		err = errors.Join(err, s.store.Close())
 	}
 	return errors.Join(err, s.dir.Close())
 }

@@ -23,9 +23,9 @@ type groupMover struct {
 	c    *Copier
 	sink sink
 	due  time.Time
-	// offsets were read, and are still to be moved if fresh is set.
-	offsets []offsetslog.GroupOffset
-	fresh   bool
+	// source was read, and is still to be moved if fresh is set.
+	source Groups
+	fresh  bool
 	// reached has the offsets that the target is known to have reached.
 	reached map[offsetslog.GroupOffset]bool
 }
@@ -42,11 +42,16 @@ func (g *groupMover) read(ctx context.Context) (err error) {
 	if !g.due.IsZero() && (!c.opts.Follow || began.Before(g.due)) {
 		return nil
 	}
-	g.offsets, err = c.source.Groups(ctx)
+	g.source, err = c.source.Groups(ctx)
 	// A source with many groups spends at most a tenth of the time on them.
 	g.due, g.fresh = began.Add(max(groupsEvery*c.opts.Interval, 10*time.Since(began))), err == nil
 	if err != nil {
 		return g.fail(ctx, fmt.Errorf("read the groups of the source: %w", err))
+	}
+	for _, group := range slices.Sorted(maps.Keys(g.source.Shares)) {
+		if err := g.source.Shares[group]; err != nil {
+			c.warnf("the share group %q is not moved, or only in part: read its start offsets: %v", group, err)
+		}
 	}
 	g.noteOldest()
 	return nil
@@ -56,8 +61,8 @@ func (g *groupMover) noteOldest() {
 	for _, p := range g.c.parts {
 		p.oldestGroup = math.MaxInt64
 	}
-	for _, o := range g.offsets {
-		if p := g.c.parts[o.TopicPartition]; p != nil {
+	for _, o := range g.source.Offsets {
+		if p := g.c.parts[o.TopicPartition]; p != nil && o.Offset >= 0 {
 			p.oldestGroup = min(p.oldestGroup, o.Offset)
 		}
 	}
@@ -84,9 +89,12 @@ func (g *groupMover) move(ctx context.Context) error {
 	}
 	wanted, reached := map[string][]offsetslog.GroupOffset{}, map[offsetslog.GroupOffset]bool{}
 	concerned := map[*partition]bool{}
-	for _, o := range g.offsets {
+	for _, o := range g.source.Offsets {
 		if p := g.c.parts[o.TopicPartition]; p != nil && p.active {
-			if o.Offset = g.sink.translate(p, o); g.reached[o] {
+			if o.Offset >= 0 {
+				o.Offset = g.sink.translate(p, o)
+			}
+			if g.reached[o] {
 				reached[o] = true
 			} else {
 				wanted[o.Group], concerned[p] = append(wanted[o.Group], o), true
@@ -100,10 +108,14 @@ func (g *groupMover) move(ctx context.Context) error {
 	}
 	g.fresh, g.reached = false, reached
 	var first error
-	for _, group := range slices.Sorted(maps.Keys(wanted)) {
+	// Share groups come last, so that a target whose share coordinator is away still gets the others.
+	names := slices.Sorted(maps.Keys(wanted))
+	for _, group := range slices.Concat(slices.DeleteFunc(slices.Clone(names), g.isShare), slices.DeleteFunc(names, func(name string) bool { return !g.isShare(name) })) {
 		switch err := g.moveGroup(ctx, group, wanted[group]); {
-		case ctx.Err() != nil || isPassing(err):
+		case ctx.Err() != nil:
 			return err
+		case isPassing(err):
+			return fmt.Errorf("move the group %q: %w", group, err)
 		case errors.Is(err, offsetslog.ErrNonEmptyGroup):
 			g.c.warnf("the group %q has members in the target, so its offsets are not moved", group)
 		case err != nil && first == nil:
@@ -113,12 +125,24 @@ func (g *groupMover) move(ctx context.Context) error {
 	return g.fail(ctx, first)
 }
 
-// moveGroup moves a group's offsets forward. It never moves one back: the group may have read on in the target.
+func (g *groupMover) isShare(group string) bool {
+	_, is := g.source.Shares[group]
+	return is
+}
+
 func (g *groupMover) moveGroup(ctx context.Context, group string, offsets []offsetslog.GroupOffset) error {
+	if g.isShare(group) {
+		return g.moveShareGroup(ctx, group, offsets)
+	}
 	store, err := g.sink.groups()
 	if err != nil {
 		return err
 	}
+	return g.moveOffsets(ctx, store, group, offsets)
+}
+
+// moveOffsets moves a group's offsets forward. It never moves one back: the group may have read on in the target.
+func (g *groupMover) moveOffsets(ctx context.Context, store groupStore, group string, offsets []offsetslog.GroupOffset) error {
 	fetched, err := store.Fetch(ctx, offsetslog.FetchRequest{Group: group})
 	if err != nil {
 		return err
@@ -131,7 +155,7 @@ func (g *groupMover) moveGroup(ctx context.Context, group string, offsets []offs
 	for _, o := range offsets {
 		if at, ok := has[o.TopicPartition]; !ok || at < o.Offset {
 			commit.Offsets = append(commit.Offsets, offsetslog.Commit{TopicPartition: o.TopicPartition, Offset: o.Offset, LeaderEpoch: -1})
-		} else if at > o.Offset {
+		} else if at > o.Offset && o.Offset >= 0 {
 			g.c.warnf("the group %q has a higher offset in the target for the topic %s, and is not moved back", group, o.Topic)
 		}
 	}

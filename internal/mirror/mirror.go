@@ -80,6 +80,7 @@ type sink interface {
 	// confirm returns an error if the target no longer has what was copied to the partitions.
 	confirm(ctx context.Context, parts []*partition) error
 	groups() (groupStore, error)
+	shares() (shareStore, error)
 	// finish ends a complete copy.
 	finish(parts []*partition) error
 	close() error

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"iter"
 	"maps"
 	"path"
@@ -12,8 +13,12 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/brokermeta"
+	"github.com/seglog/seglog/internal/dynamic"
+	"github.com/seglog/seglog/internal/kafka"
+	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/record"
+	"github.com/seglog/seglog/share"
 )
 
 // Source is what a copy reads.
@@ -24,8 +29,10 @@ type Source interface {
 	Refresh(context.Context, []Log) error
 	// Settings returns what a new topic needs to behave like this one, with Kafka's names.
 	Settings(ctx context.Context, topic string) (map[string]string, error)
-	// Groups returns the committed offsets of all groups.
-	Groups(context.Context) ([]offsetslog.GroupOffset, error)
+	// Groups returns the offsets of all groups.
+	Groups(context.Context) (Groups, error)
+	// GroupSettings returns a group's own settings.
+	GroupSettings(ctx context.Context, group string) (map[string]string, error)
 	// Close releases the logs and connections. The next call of Topics opens them again.
 	Close() error
 }
@@ -151,7 +158,16 @@ func (p Patterns) Select(topic string) bool {
 	return !brokermeta.IsInternal(topic) && topic != StateTopic && (len(p) == 0 || p.Match(topic))
 }
 
-// Coordinator is the part of offsetslog.Store that OffsetsIn needs.
+// Groups are the groups of a source.
+type Groups struct {
+	// Offsets has committed offsets, and the start offsets of share groups. A start offset is -1 until the
+	// group has read the partition.
+	Offsets []offsetslog.GroupOffset
+	// Shares has the share groups, each with nil or the reason why start offsets are missing.
+	Shares map[string]error
+}
+
+// Coordinator is the part of offsetslog.Store that GroupsIn needs.
 type Coordinator interface {
 	Groups(context.Context) ([]offsetslog.GroupListing, error)
 	fetcher
@@ -161,15 +177,53 @@ type fetcher interface {
 	Fetch(context.Context, offsetslog.FetchRequest) ([]offsetslog.Fetched, error)
 }
 
-// OffsetsIn returns the committed offsets of all groups.
-func OffsetsIn(ctx context.Context, c Coordinator) (all []offsetslog.GroupOffset, err error) {
+// ProgressFunc is share.Coordinator.Progress.
+type ProgressFunc func(ctx context.Context, group string) ([]share.Progress, error)
+
+// GroupsIn returns the offsets of all groups.
+func GroupsIn(ctx context.Context, c Coordinator, progress ProgressFunc) (all Groups, err error) {
 	groups, err := c.Groups(ctx)
 	for _, g := range groups {
-		if err == nil && g.Offsets > 0 {
-			all, err = appendOffsets(ctx, all, c, g.Group)
+		if err == nil && g.Type == offsetslog.ShareGroup {
+			err = all.addShare(ctx, progress, g.Group)
+		} else if err == nil && g.Offsets > 0 {
+			all.Offsets, err = appendOffsets(ctx, all.Offsets, c, g.Group)
 		}
 	}
 	return all, err
+}
+
+// addShare returns only an error that must end the session.
+func (g *Groups) addShare(ctx context.Context, progress ProgressFunc, group string) error {
+	all, err := progress(ctx, group)
+	if ctx.Err() != nil || errors.Is(err, kafka.ErrUnreachable) {
+		return err
+	}
+	for _, p := range all {
+		if p.Err != nil && p.Start < 0 {
+			err = cmp.Or(err, fmt.Errorf("%s: %w", p.TopicPartition, p.Err))
+		} else {
+			g.Offsets = append(g.Offsets, offsetslog.GroupOffset{Group: group, TopicPartition: p.TopicPartition, Offset: p.Start})
+		}
+	}
+	if g.Shares == nil {
+		g.Shares = map[string]error{}
+	}
+	g.Shares[group] = err
+	return nil
+}
+
+// GroupSettingsIn returns the settings that a server on a directory applies to a group. metadata is that of
+// the directory's Kafka broker, or nil.
+func GroupSettingsIn(fsys vfs.FS, dir string, metadata *brokermeta.Metadata, group string) (map[string]string, error) {
+	stored, err := dynamic.Open(fsys, dir)
+	if err != nil {
+		return nil, err
+	}
+	if settings, changed := stored.State().Groups[group]; changed || metadata == nil {
+		return settings, nil
+	}
+	return metadata.Groups[group], nil
 }
 
 func appendOffsets(ctx context.Context, all []offsetslog.GroupOffset, c fetcher, group string) ([]offsetslog.GroupOffset, error) {

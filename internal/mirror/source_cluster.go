@@ -7,7 +7,6 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/kafka"
-	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/record"
 )
 
@@ -77,15 +76,24 @@ func (s *clusterSource) Settings(ctx context.Context, topic string) (map[string]
 	return settings, err
 }
 
-func (s *clusterSource) Groups(ctx context.Context) (all []offsetslog.GroupOffset, err error) {
+func (s *clusterSource) Groups(ctx context.Context) (all Groups, err error) {
 	groups := s.client.Groups()
-	names, err := groups.Names(ctx)
+	names, shares, err := groups.Names(ctx)
 	for _, name := range names {
 		if err == nil {
-			all, err = appendOffsets(ctx, all, groups, name)
+			all.Offsets, err = appendOffsets(ctx, all.Offsets, groups, name)
+		}
+	}
+	for _, name := range shares {
+		if err == nil {
+			err = all.addShare(ctx, groups.Progress, name)
 		}
 	}
 	return all, err
+}
+
+func (s *clusterSource) GroupSettings(ctx context.Context, group string) (map[string]string, error) {
+	return s.client.Groups().Settings(ctx, group)
 }
 
 func (s *clusterSource) Close() error {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -85,6 +86,7 @@ func TestCopy(t *testing.T) {
 	broker := interop.StartKafka(t, interop.BrokerOptions{})
 	t.Run("every kind of record", func(t *testing.T) { copyGoldens(t, broker) })
 	t.Run("the manual", func(t *testing.T) { followCopyManual(t, broker) })
+	t.Run("a share group", func(t *testing.T) { copyShareGroup(t, broker) })
 	t.Run("kills and an outage", func(t *testing.T) { copyThroughKills(t, broker) })
 }
 
@@ -119,6 +121,31 @@ func copyGoldens(t *testing.T, broker *interop.Broker) {
 	}
 	source.Stop()
 	laptop.Stop()
+}
+
+// copyShareGroup moves a share group to Kafka, which refuses one of its settings, and back.
+func copyShareGroup(t *testing.T, broker *interop.Broker) {
+	source, back := interop.StartServer(t, ""), t.TempDir()
+	from, to := at(t, source.Addr), at(t, broker.Addr)
+	from.create("jobs", 1)
+	from.produce("jobs", 1, numbers(0, 6)...)
+	from.alterGroup("workers", "share.auto.offset.reset=earliest", "share.isolation.level=read_committed", "share.delivery.count.limit=25")
+	from.work("workers", "jobs", map[string]kgo.AckStatus{"4": kgo.AckRelease}, "0:1", "1:1", "2:1", "3:1", "4:1", "5:1")
+	out, err := logtool(t, "copy", source.LogDir, "kafka://"+broker.Addr, "--name", "jobs").CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	require.Contains(t, string(out), `"workers" loses share.delivery.count.limit=25`)
+	source.Stop()
+
+	out, err = logtool(t, "copy", "kafka://"+broker.Addr, back, "--topic", "jobs").CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	require.NotContains(t, string(out), "warning")
+	settings, err := os.ReadFile(filepath.Join(back, "seglog.settings"))
+	require.NoError(t, err)
+	require.Contains(t, string(settings), `"workers":{"share.auto.offset.reset":"earliest","share.isolation.level":"read_committed"}`)
+	laptop := interop.StartServer(t, back)
+	at(t, laptop.Addr).work("workers", "jobs", nil, "4:1", "5:1")
+	laptop.Stop()
+	to.work("workers", "jobs", nil, "4:1", "5:1")
 }
 
 func followCopyManual(t *testing.T, broker *interop.Broker) {

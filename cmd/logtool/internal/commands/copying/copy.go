@@ -54,6 +54,9 @@ the position in the topic ` + mirror.StateTopic + `, under --name. Each source n
 A directory gets the batches as they are, with their offsets, leader epochs and transaction
 markers. It is created if it is missing. "logtool serve" can then serve it.
 
+A share group gets its start offsets and its settings. Records after a start offset that
+it had finished are delivered again. A warning names each group that is not moved.
+
 A partition stops with an error if the source has deleted records that were not copied, if
 its topic was re-created, or if one side has lost the last copied record. With --force it
 continues after the deleted records. In a cluster it otherwise begins again, which can

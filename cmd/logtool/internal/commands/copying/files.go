@@ -14,6 +14,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/commands/offsets"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/cmd/logtool/internal/storefs"
+	"github.com/seglog/seglog/internal/brokermeta"
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/mirror"
@@ -26,6 +27,7 @@ type files struct {
 	app    *app.App
 	path   string
 	store  *storefs.View // nil for a directory
+	home   *logdir.Dir   // of the groups, once they are read
 	topics mirror.Patterns
 	logs   map[offsetslog.TopicPartition]*fileLog
 }
@@ -159,18 +161,27 @@ func (f *files) Settings(_ context.Context, topic string) (map[string]string, er
 	return settings, nil
 }
 
-func (f *files) Groups(ctx context.Context) ([]offsetslog.GroupOffset, error) {
+func (f *files) Groups(ctx context.Context) (all mirror.Groups, err error) {
 	logdir.Forget(f.app) // a read-only store of offsets shows one moment
 	s, err := logdir.SelectWhole(f.app, []string{f.path}, nil)
 	if err != nil || len(s.Dirs) == 0 || !slices.ContainsFunc(s.Logs, func(t logdir.Target) bool { return t.Topic == offsetslog.Topic }) {
-		return nil, err
+		return all, err
 	}
+	f.home = s.Dirs[0]
 	dir, err := offsets.OpenReadOnly(ctx, f.app, f.path)
 	if err != nil {
-		return nil, err
+		return all, err
 	}
-	all, err := mirror.OffsetsIn(ctx, dir)
+	all, err = mirror.GroupsIn(ctx, dir, dir.Progress)
 	return all, dir.Close(err)
+}
+
+func (f *files) GroupSettings(_ context.Context, group string) (map[string]string, error) {
+	metadata, err := f.home.Cluster()
+	if err != nil && !errors.Is(err, brokermeta.ErrNone) || metadata == nil && f.home.BelongsToBroker() {
+		f.app.WarnOnce("the share group %q is moved without the settings in the broker's metadata: %v", group, err)
+	}
+	return mirror.GroupSettingsIn(f.app.FS, f.home.Path, metadata, group)
 }
 
 func (f *files) Close() error {

@@ -13,7 +13,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/control"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
-	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/dirtopics"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/share"
@@ -29,42 +29,11 @@ type shareCoordinator interface {
 	DeleteGroup(ctx context.Context, group string) error
 }
 
-// dirTopics is the offsetslog.Topics of a log directory.
-type dirTopics struct {
-	ids    map[string][16]byte
-	names  map[[16]byte]string
-	counts map[string]int32
-}
-
-func (t dirTopics) Name(id [16]byte) string { return t.names[id] }
-
-func (t dirTopics) Lookup(name string) ([16]byte, int32) { return t.ids[name], t.counts[name] }
-
-func (t dirTopics) Names() (names []string) {
-	for name := range t.ids {
-		names = append(names, name)
-	}
-	return names
-}
-
-// topics gives the topics the ids that a server gives them.
-func (d *Dir) topics() dirTopics {
-	t := dirTopics{map[string][16]byte{}, map[[16]byte]string{}, map[string]int32{}}
-	incarnation := d.logs.Incarnation
+func (d *Dir) topics() dirtopics.Topics {
 	if d.dir != nil {
-		incarnation = d.dir.Incarnation
+		return dirtopics.Of(d.partitions, d.dir.Incarnation)
 	}
-	for _, tp := range d.partitions {
-		t.ids[tp.Topic] = cmp.Or(t.ids[tp.Topic], incarnation(tp.Topic, tp.Partition).TopicID)
-		t.counts[tp.Topic] = max(t.counts[tp.Topic], tp.Partition+1)
-	}
-	for _, name := range slices.Sorted(slices.Values(t.Names())) {
-		if id := t.ids[name]; id == [16]byte{} || t.names[id] != "" {
-			t.ids[name] = checkpoint.TopicIDFor(name)
-		}
-		t.names[t.ids[name]] = name
-	}
-	return t
+	return dirtopics.Of(d.partitions, d.logs.Incarnation)
 }
 
 func (d *Dir) isShare(ctx context.Context, group string) bool {
@@ -85,8 +54,8 @@ func (d *Dir) shareCoordinator() (_ shareCoordinator, err error) {
 	return d.shares, err
 }
 
-// progress returns the progress of a share group. InFlight is -1 if it is unknown.
-func (d *Dir) progress(ctx context.Context, group string) ([]share.Progress, error) {
+// Progress returns the progress of a share group. InFlight is -1 if it is unknown.
+func (d *Dir) Progress(ctx context.Context, group string) ([]share.Progress, error) {
 	if d.logs == nil {
 		c, err := d.shareCoordinator()
 		if err != nil {
@@ -106,9 +75,9 @@ func (d *Dir) progress(ctx context.Context, group string) ([]share.Progress, err
 	return d.stored[group], ctx.Err()
 }
 
-// liveProgress is progress, with the records in flight. Only the process that holds a directory knows them.
+// liveProgress is Progress, with the records in flight. Only the process that holds a directory knows them.
 func (d *Dir) liveProgress(ctx context.Context, group string) ([]share.Progress, error) {
-	all, err := d.progress(ctx, group)
+	all, err := d.Progress(ctx, group)
 	if err != nil || d.logs == nil || !logdir.HeldByWriter(d.app.FS, d.dirs[0].Path) {
 		return all, err
 	}
@@ -158,7 +127,7 @@ func (d *Dir) shareLag(p share.Progress) offsetslog.Lag {
 
 // shareLags is Lags for a share group.
 func (d *Dir) shareLags(ctx context.Context, group string) (lags []offsetslog.Lag, err error) {
-	all, err := d.progress(ctx, group)
+	all, err := d.Progress(ctx, group)
 	for _, p := range all {
 		lags = append(lags, d.shareLag(p))
 	}
@@ -297,7 +266,7 @@ func (d *Dir) resetShare(ctx context.Context, r offsetslog.ResetRequest, execute
 
 // fetchShare is Fetch for all offsets of a share group.
 func (d *Dir) fetchShare(ctx context.Context, group string) (fetched []offsetslog.Fetched, err error) {
-	all, err := d.progress(ctx, group)
+	all, err := d.Progress(ctx, group)
 	for _, p := range all {
 		fetched = append(fetched, offsetslog.Fetched{TopicPartition: p.TopicPartition, Committed: offsetslog.Committed{Offset: p.Start}})
 	}

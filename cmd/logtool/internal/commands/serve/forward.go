@@ -65,7 +65,7 @@ func (s *serve) startForwarding(dir *seglog.Dir, srv *server.Server, log *slog.L
 	}
 	opts := s.forward.Options
 	if opts.Logger = log; !s.forward.noGroups {
-		opts.Groups = srv.Groups()
+		opts.Groups, opts.Shares = srv.Groups(), srv.Shares()
 	}
 	f, err := forward.Start(dir, s.forward.url, opts)
 	if err != nil {
