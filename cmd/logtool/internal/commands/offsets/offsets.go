@@ -40,8 +40,8 @@ Groups on other brokers are omitted, with a warning. The number of partitions of
 __consumer_offsets comes from --partitions or the broker's metadata. Otherwise it is
 Kafka's default of 50, unless the groups in the directory contradict that.
 
-A share group has start offsets instead of commits. groups, list, get, reset and delete
-work for it too.
+A share group has start offsets instead of commits. All commands but dump work for
+it too. Two kinds of group cannot have the same name, so pass --share to create one.
 
 A change to a partition that has other replicas needs --all-replicas-stopped.
 
@@ -75,6 +75,7 @@ const (
 type offsetsFlags struct {
 	app        *app.App
 	partitions int64
+	share      bool // --share
 	logdir.Guard
 }
 

@@ -26,6 +26,7 @@ type resetFlags struct {
 
 func (f *resetFlags) add(cmd *cobra.Command) {
 	f.addChangeFlags(cmd, logdir.YesActs)
+	f.addShareFlag(cmd)
 	cmd.Flags().BoolVar(&f.clamp, "clamp", false, "replace an out-of-range offset with the nearest valid one, as Kafka's tool does")
 	cmd.Flags().BoolVar(&f.execute, "execute", false, "the same as --yes")
 }
@@ -65,9 +66,10 @@ offset instead, as Kafka's tool always does.
 A group with members cannot be reset. When the broker is stopped, groups have no members.
 
 For a share group it moves the start offsets, and forgets which later records were finished.
---all-groups leaves share groups out.`,
+A new group is a classic one unless you pass --share. --all-groups leaves share groups out.`,
 		Example: `  logtool offsets reset /var/lib/kafka --group billing --to-earliest
-  logtool offsets reset /var/lib/kafka --group billing --topic orders:0,1 --shift-by -100 --execute`,
+  logtool offsets reset /var/lib/kafka --group billing --topic orders:0,1 --shift-by -100 --execute
+  logtool offsets reset kafka://localhost:9092 --group workers --share --topic jobs --to-earliest --yes`,
 		Args:              args("DIR"),
 		ValidArgsFunction: app.CompleteDirs,
 		Annotations:       app.ExitStatus(offsetsWriteStatus),
@@ -91,6 +93,7 @@ For a share group it moves the start offsets, and forgets which later records we
 	cmd.MarkFlagsMutuallyExclusive(resetModes...)
 	cmd.MarkFlagsOneRequired(resetModes...)
 	cmd.MarkFlagsMutuallyExclusive("group", "all-groups")
+	cmd.MarkFlagsMutuallyExclusive("share", "all-groups")
 	for _, name := range []string{"topic", "to-offset", "shift-by", "to-datetime", "by-duration"} {
 		app.CompleteFlag(cmd, name)
 	}
@@ -263,7 +266,7 @@ func (d *Dir) resetTable(flags *resetFlags) *resetTable {
 }
 
 func (t *resetTable) reset(ctx context.Context, r offsetslog.ResetRequest) error {
-	t.isNew = len(r.Partitions) > 0 && t.warnIfNew(ctx, r.Group)
+	t.isNew = len(r.Partitions) > 0 && t.warnIfNew(ctx, r.Group, t.flags.share)
 	rows, err := t.move(ctx, r)
 	if err != nil {
 		return fmt.Errorf("group %q: %w", r.Group, err)
@@ -288,12 +291,16 @@ func (t *resetTable) reset(ctx context.Context, r offsetslog.ResetRequest) error
 
 func (t *resetTable) move(ctx context.Context, r offsetslog.ResetRequest) ([]offsetslog.ResetRow, error) {
 	r.Clamp, r.Execute = t.flags.clamp, t.dir != nil || t.cluster != nil && !t.flags.DryRun
+	isShare, err := t.flags.changesShare(ctx, t.Dir, r.Group)
+	if err != nil {
+		return nil, err
+	}
 	if t.dir != nil {
 		if err := t.empty(ctx, r.Group); err != nil {
 			return nil, err
 		}
 	}
-	if t.isShare(ctx, r.Group) {
+	if isShare {
 		return t.resetShare(ctx, r, !t.flags.DryRun)
 	}
 	rows, err := t.Reset(ctx, r)

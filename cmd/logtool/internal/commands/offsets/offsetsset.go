@@ -31,7 +31,9 @@ func newOffsetsSetCommand(a *app.App) *cobra.Command {
 		Short: "commit one offset",
 		Long: `Commit an offset for a group, as a consumer with manually assigned partitions does. The
 group is created if it does not exist. Unlike reset, set also commits an offset that is
-out of range.`,
+out of range.
+
+For a share group it sets the start offset. A new group is one only with --share.`,
 		Example:           "  logtool offsets set /var/lib/kafka billing orders 0 --offset 41022\n  logtool offsets set /var/lib/kafka billing orders 0 --offset @2026-09-01",
 		Args:              args("DIR", "GROUP", "TOPIC", "PARTITION"),
 		ValidArgsFunction: app.CompleteDirs,
@@ -49,6 +51,7 @@ out of range.`,
 		},
 	}
 	opts.addChangeFlags(cmd, logdir.YesAnyway)
+	opts.addShareFlag(cmd)
 	cmd.Flags().Var(app.NewOffsetFlag(&opts.offset, a.Now), "offset", "the next offset to read: start, end, N, -N from the end, or @TIME")
 	cmd.Flags().StringVar(&opts.metadata, "metadata", "", "metadata string to store with the offset")
 	cmd.Flags().Int32Var(&opts.leaderEpoch, "leader-epoch", -1, "leader epoch of the last consumed record; -1 means unknown")
@@ -62,15 +65,36 @@ func (o *offsetsSetOptions) set(ctx context.Context, d *Dir, group string, tp of
 	if err != nil {
 		return err
 	}
-	before, err := d.Fetch(ctx, offsetslog.FetchRequest{Group: group, Partitions: []offsetslog.TopicPartition{tp}})
+	isShare, err := o.changesShare(ctx, d, group)
+	if err != nil {
+		return fmt.Errorf("group %q: %w", group, err)
+	}
+	before, commit := offsetslog.Committed{Offset: -1}, (*Dir).Commit
+	var fetched []offsetslog.Fetched
+	switch {
+	case !isShare:
+		fetched, err = d.Fetch(ctx, offsetslog.FetchRequest{Group: group, Partitions: []offsetslog.TopicPartition{tp}})
+	case o.metadata != "" || o.leaderEpoch != -1:
+		err = app.UsageErrorf("a share group stores neither --metadata nor --leader-epoch")
+	default:
+		commit = (*Dir).setStarts
+		if fetched, err = d.fetchShare(ctx, group); err == nil && d.cluster != nil {
+			err = d.checkShareEmpty(ctx, group)
+		}
+	}
 	if err != nil {
 		return err
 	}
-	isNew := d.warnIfNew(ctx, group)
+	for _, f := range fetched {
+		if f.TopicPartition == tp {
+			before = f.Committed
+		}
+	}
+	isNew := d.warnIfNew(ctx, group, isShare)
 	if !o.DryRun {
 		err = o.write(ctx, d, group, func(d *Dir) error {
-			return d.Commit(ctx, offsetslog.CommitRequest{Group: group, Offsets: []offsetslog.Commit{{
-				TopicPartition: tp, Offset: offset, LeaderEpoch: o.leaderEpoch, Metadata: o.metadata, TopicID: before[0].TopicID,
+			return commit(d, ctx, offsetslog.CommitRequest{Group: group, Offsets: []offsetslog.Commit{{
+				TopicPartition: tp, Offset: offset, LeaderEpoch: o.leaderEpoch, Metadata: o.metadata, TopicID: before.TopicID,
 			}}})
 		})
 	}
@@ -80,14 +104,14 @@ func (o *offsetsSetOptions) set(ctx context.Context, d *Dir, group string, tp of
 	out := o.app.Out
 	if out.JSON() {
 		obj := out.Object("committed").Text("group", group).Text("topic", tp.Topic).Int("partition", int64(tp.Partition))
-		app.OptionalInt(obj, "old_offset", before[0].Offset)
+		app.OptionalInt(obj, "old_offset", before.Offset)
 		return out.Emit(obj.Int("offset", offset).Flag("new_group", isNew).Flag("dry_run", o.DryRun))
 	}
 	remark := ""
 	if o.DryRun {
 		remark = " (dry run)"
 	}
-	return out.Linef("group %s, %s: %s -> %d%s", app.Escaped(group), app.Escaped(tp.String()), app.OrDash(before[0].Offset), offset, remark)
+	return out.Linef("group %s, %s: %s -> %d%s", app.Escaped(group), app.Escaped(tp.String()), app.OrDash(before.Offset), offset, remark)
 }
 
 // resolve resolves --offset in the partition's log, and warns if it is out of range.
@@ -310,7 +334,7 @@ func (f *offsetsFlags) checkChange(ctx context.Context, path string, p offsetsPl
 	for _, group := range groups {
 		written[offsetslog.PartitionFor(group, p.count)] = true
 		committed, _ := d.Fetch(ctx, offsetslog.FetchRequest{Group: group})
-		if named && d.isShare(ctx, group) {
+		if named && (f.share || d.isShare(ctx, group)) {
 			shares = true
 			committed, _ = d.fetchShare(ctx, group)
 		}
@@ -356,7 +380,7 @@ func (f *offsetsFlags) write(ctx context.Context, d *Dir, group string, change f
 }
 
 // warnIfNew warns of a group that does not exist yet, which is often a typo.
-func (d *Dir) warnIfNew(ctx context.Context, group string) bool {
+func (d *Dir) warnIfNew(ctx context.Context, group string, isShare bool) bool {
 	if _, err := d.DescribeGroup(ctx, group); !errors.Is(err, offsetslog.ErrGroupNotFound) {
 		return false
 	}
@@ -367,11 +391,14 @@ func (d *Dir) warnIfNew(ctx context.Context, group string) bool {
 			d.spellings[plain(g.Group)] = g.Group
 		}
 	}
+	text := fmt.Sprintf("group %q is new", group)
 	if similar, ok := d.spellings[plain(group)]; ok {
-		d.app.Warnf("group %q is new; did you mean %q?", group, similar)
-	} else {
-		d.app.Warnf("group %q is new", group)
+		text += fmt.Sprintf("; did you mean %q?", similar)
 	}
+	if !isShare {
+		text += " (for share consumers, pass --share)"
+	}
+	d.app.Warnf("%s", text)
 	return true
 }
 

@@ -1,13 +1,14 @@
 package offsets
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/spf13/cobra"
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
@@ -41,6 +42,52 @@ func (d *Dir) isShare(ctx context.Context, group string) bool {
 	return err == nil && g.Type == offsetslog.ShareGroup
 }
 
+func (f *offsetsFlags) addShareFlag(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&f.share, "share", false, "create a new group as a share group, and refuse other kinds")
+}
+
+// changesShare reports whether a change is one of a share group, which may be new.
+func (f *offsetsFlags) changesShare(ctx context.Context, d *Dir, group string) (bool, error) {
+	if !f.share {
+		return d.isShare(ctx, group), nil
+	}
+	g, err := d.DescribeGroup(ctx, group)
+	switch {
+	case err == nil && g.Type != offsetslog.ShareGroup:
+		return false, app.Hint(fmt.Errorf("the name belongs to a %s group, so no share group can have it", g.Type), "another name, or logtool offsets delete first")
+	case !errors.Is(err, offsetslog.ErrGroupNotFound):
+		return true, err
+	case d.broker && !slices.ContainsFunc(d.partitions, func(tp offsetslog.TopicPartition) bool { return tp.Topic == share.Topic }):
+		return false, app.Hint(fmt.Errorf("the broker's directory has no partition of %s, and only the broker can create that topic", share.Topic), "start the broker, and pass kafka://HOST:PORT")
+	}
+	return true, nil
+}
+
+// checkShareEmpty refuses a share group with members.
+func (d *Dir) checkShareEmpty(ctx context.Context, group string) error {
+	g, err := d.DescribeGroup(ctx, group)
+	switch {
+	case errors.Is(err, offsetslog.ErrGroupNotFound):
+		return nil
+	case err == nil && g.State != offsetslog.Empty:
+		return fmt.Errorf("%w: its state is %s; stop its consumers first", offsetslog.ErrNonEmptyGroup, g.State)
+	}
+	return err
+}
+
+// setStarts is Commit for a share group.
+func (d *Dir) setStarts(ctx context.Context, r offsetslog.CommitRequest) error {
+	var starts []share.Start
+	for _, o := range r.Offsets {
+		starts = append(starts, share.Start{TopicPartition: o.TopicPartition, Offset: o.Offset})
+	}
+	c, err := d.shareCoordinator()
+	if err != nil {
+		return err
+	}
+	return c.SetStarts(ctx, r.Group, starts)
+}
+
 // shareCoordinator returns the coordinator through which share groups are changed.
 func (d *Dir) shareCoordinator() (_ shareCoordinator, err error) {
 	switch {
@@ -61,7 +108,11 @@ func (d *Dir) Progress(ctx context.Context, group string) ([]share.Progress, err
 		if err != nil {
 			return nil, err
 		}
-		return c.Progress(ctx, group)
+		all, err := c.Progress(ctx, group)
+		if errors.Is(err, offsetslog.ErrGroupNotFound) { // it is about to be created
+			return nil, nil
+		}
+		return all, err
 	}
 	if d.stored == nil {
 		var numbers []int32
@@ -226,8 +277,8 @@ func (d *Dir) getShare(ctx context.Context, group string, tp offsetslog.TopicPar
 
 // resetShare is Reset for a share group.
 func (d *Dir) resetShare(ctx context.Context, r offsetslog.ResetRequest, execute bool) ([]offsetslog.ResetRow, error) {
-	if g, err := d.DescribeGroup(ctx, r.Group); err != nil || g.State != offsetslog.Empty {
-		return nil, cmp.Or(err, fmt.Errorf("%w: its state is %s; stop its consumers first", offsetslog.ErrNonEmptyGroup, g.State))
+	if err := d.checkShareEmpty(ctx, r.Group); err != nil {
+		return nil, err
 	}
 	lags, err := d.shareLags(ctx, r.Group)
 	if err != nil {
@@ -253,15 +304,7 @@ func (d *Dir) resetShare(ctx context.Context, r offsetslog.ResetRequest, execute
 	if !execute || len(commit.Offsets) == 0 {
 		return rows, nil
 	}
-	var starts []share.Start
-	for _, o := range commit.Offsets {
-		starts = append(starts, share.Start{TopicPartition: o.TopicPartition, Offset: o.Offset})
-	}
-	c, err := d.shareCoordinator()
-	if err != nil {
-		return nil, err
-	}
-	return rows, c.SetStarts(ctx, r.Group, starts)
+	return rows, d.setStarts(ctx, commit)
 }
 
 // fetchShare is Fetch for all offsets of a share group.

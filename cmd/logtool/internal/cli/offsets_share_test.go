@@ -1,0 +1,45 @@
+package cli
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog/cmd/logtool/internal/app"
+)
+
+// placesWithWorkers returns the URL of a server and a closed directory. Both have the share group workers
+// at offset 40, and the classic group billing.
+func placesWithWorkers(t *testing.T) []string {
+	from, dir := withWorkers(t), t.TempDir()
+	from.commit("billing", 20)
+	succeeds(t, "copy", from.url, dir)
+	return []string{from.url, dir}
+}
+
+func TestOffsetsCreatesAShareGroup(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "offsets.csv")
+	require.NoError(t, os.WriteFile(file, []byte("orders,0,10\n"), 0o600))
+	for _, place := range placesWithWorkers(t) {
+		for group, args := range map[string][]string{
+			"a": {"offsets", "reset", place, "--group", "a", "--topic", "orders", "--to-earliest", "--yes"},
+			"b": {"offsets", "set", place, "b", "orders", "0", "--offset", "start"},
+			"c": {"offsets", "import", place, file, "--group", "c", "--yes"},
+			"d": {"offsets", "reset", place, "--group", "d", "--from-file", file, "--yes"},
+		} {
+			require.Regexp(t, "is new.*--share", run(t, append(args, "--dry-run")...).stderr)
+			require.Equal(t, app.StatusOK, run(t, append(args, "--share", "--dry-run")...).status)
+			require.Equal(t, app.StatusNotFound, run(t, "offsets", "list", place, "--group", group).status)
+			got := run(t, append(args, "--share")...)
+			require.Equal(t, app.StatusOK, got.status, got.stderr)
+			require.Regexp(t, `orders +0 +10 +100 +90 .*share group`, succeeds(t, "offsets", "list", place, "--group", group))
+		}
+		require.Contains(t, succeeds(t, "offsets", "set", place, "workers", "orders", "0", "--offset", "50"), "40 -> 50")
+		require.Equal(t, app.StatusUsage, run(t, "offsets", "set", place, "workers", "orders", "0", "--offset", "50", "--metadata", "x").status)
+		got := run(t, "offsets", "reset", place, "--group", "billing", "--share", "--to-earliest", "--yes")
+		require.Equal(t, app.StatusFailed, got.status)
+		require.Contains(t, got.stderr, "belongs to a Classic group")
+	}
+}
