@@ -43,3 +43,19 @@ func TestOffsetsCreatesAShareGroup(t *testing.T) {
 		require.Contains(t, got.stderr, "belongs to a Classic group")
 	}
 }
+
+func TestOffsetsExportsAShareGroup(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "offsets.csv")
+	for _, place := range placesWithWorkers(t) {
+		got := run(t, "offsets", "export", place, "--group", "workers")
+		require.Equal(t, "orders,0,40\n", got.stdout)
+		require.Equal(t, got.stdout, run(t, "offsets", "export", place, "--share").stdout)
+		require.NoError(t, os.WriteFile(file, []byte(got.stdout), 0o600))
+		succeeds(t, "offsets", "reset", place, "--group", "workers", "--to-latest", "--yes")
+		require.Regexp(t, `workers +orders +0 +100 +40`, succeeds(t, "offsets", "import", place, file, "--group", "workers", "--yes"))
+
+		got = run(t, "offsets", "export", place)
+		require.Equal(t, "orders,0,20\n", got.stdout)
+		require.Regexp(t, `share group "workers".*--share`, got.stderr)
+	}
+}

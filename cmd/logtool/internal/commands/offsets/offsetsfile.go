@@ -26,7 +26,11 @@ func newOffsetsExportCommand(a *app.App) *cobra.Command {
 starts with the group. Both import and kafka-consumer-groups.sh --from-file read this format.
 
 A name that begins with =, +, - or @, or has control characters, is escaped for spreadsheets
-with a leading apostrophe and escapes such as \n. Only import reads such a name back.`,
+with a leading apostrophe and escapes such as \n. Only import reads such a name back.
+
+For a share group it prints the start offsets. The file does not tell the kind of a group, so
+import needs --share to create one. Without --group, share groups are left out with a
+warning; --share exports them instead of the others.`,
 		Example:           "  logtool offsets export /var/lib/kafka --group billing > billing.csv",
 		Args:              args("DIR"),
 		ValidArgsFunction: app.CompleteDirs,
@@ -39,22 +43,33 @@ with a leading apostrophe and escapes such as \n. Only import reads such a name 
 			if err != nil {
 				return err
 			}
-			return d.Close(d.export(cmd.Context(), groups))
+			return d.Close(d.export(cmd.Context(), groups, flags.share))
 		},
 	}
 	flags.add(cmd)
 	addGroupFlag(cmd, &groups, "only the offsets of this `GROUP`; may be repeated")
+	cmd.Flags().BoolVar(&flags.share, "share", false, "only the start offsets of share groups")
 	return cmd
 }
 
-func (d *Dir) export(ctx context.Context, wanted []string) error {
+func (d *Dir) export(ctx context.Context, wanted []string, onlyShares bool) error {
 	groups, err := d.find(ctx, wanted)
 	if err != nil {
 		return err
 	}
 	var all []offsetslog.GroupOffset
 	for _, g := range groups {
-		fetched, err := d.Fetch(ctx, offsetslog.FetchRequest{Group: g.Group})
+		var fetched []offsetslog.Fetched
+		switch isShare := g.Type == offsetslog.ShareGroup; {
+		case isShare && (onlyShares || len(wanted) > 0):
+			fetched, err = d.exportShare(ctx, g.Group)
+		case isShare:
+			d.app.Warnf("skipped the share group %q: export it with --share or --group", g.Group)
+		case !onlyShares:
+			fetched, err = d.Fetch(ctx, offsetslog.FetchRequest{Group: g.Group})
+		case len(wanted) > 0:
+			err = app.UsageErrorf("--share: %q is a %s group", g.Group, g.Type)
+		}
 		if err != nil {
 			return err
 		}

@@ -316,6 +316,22 @@ func (d *Dir) fetchShare(ctx context.Context, group string) (fetched []offsetslo
 	return fetched, err
 }
 
+// exportShare is fetchShare without the partitions that have no start offset.
+func (d *Dir) exportShare(ctx context.Context, group string) (fetched []offsetslog.Fetched, err error) {
+	all, err := d.Progress(ctx, group)
+	for _, p := range all {
+		switch {
+		case p.Start >= 0:
+			fetched = append(fetched, offsetslog.Fetched{TopicPartition: p.TopicPartition, Committed: offsetslog.Committed{Offset: p.Start}})
+		case p.Err != nil:
+			return nil, fmt.Errorf("group %q, %s: %w", group, p.TopicPartition, p.Err)
+		default:
+			d.app.Warnf("skipped %s of group %q, which has not read it yet", app.Escaped(p.TopicPartition.String()), group)
+		}
+	}
+	return fetched, err
+}
+
 // deleteShare deletes a share group or, if a topic is given, its states in that topic.
 func (d *Dir) deleteShare(ctx context.Context, group string, topic []string) error {
 	c, err := d.shareCoordinator()
