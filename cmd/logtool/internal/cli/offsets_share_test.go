@@ -59,3 +59,9 @@ func TestOffsetsExportsAShareGroup(t *testing.T) {
 		require.Regexp(t, `share group "workers".*--share`, got.stderr)
 	}
 }
+
+func TestOffsetsGroupsCountsStartOffsets(t *testing.T) {
+	for _, place := range placesWithWorkers(t) {
+		require.Regexp(t, `workers +Share +Empty +0 +1\n`, succeeds(t, "offsets", "groups", place))
+	}
+}

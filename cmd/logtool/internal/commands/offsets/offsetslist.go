@@ -25,7 +25,7 @@ func newOffsetsGroupsCommand(a *app.App) *cobra.Command {
 
 While a broker is running, STATE is the state that it last recorded. When it is stopped,
 no group has members, so all are Empty. For newer group types STATE only shows whether
-the group has members.`,
+the group has members. For a share group, OFFSETS counts the start offsets.`,
 		Example:           "  logtool offsets groups /var/lib/kafka\n  logtool offsets groups /var/lib/kafka -o json | jq -r .group",
 		Args:              args("DIR"),
 		ValidArgsFunction: app.CompleteDirs,
@@ -50,6 +50,9 @@ func (d *Dir) listGroups(ctx context.Context, limit int64) error {
 	for i, g := range groups {
 		if int64(i) == limit {
 			break
+		}
+		if g.Type == offsetslog.ShareGroup {
+			g.Offsets = d.countStarts(ctx, g.Group)
 		}
 		var err error
 		if out.JSON() {

@@ -316,6 +316,20 @@ func (d *Dir) fetchShare(ctx context.Context, group string) (fetched []offsetslo
 	return fetched, err
 }
 
+// countStarts counts the partitions in which a share group has a start offset.
+func (d *Dir) countStarts(ctx context.Context, group string) (n int) {
+	all, err := d.Progress(ctx, group)
+	if err != nil { // Kafka 4.0 lists share groups, but does not tell their offsets
+		d.app.Warnf("cannot count the start offsets of group %q: %v", group, err)
+	}
+	for _, p := range all {
+		if p.Start >= 0 {
+			n++
+		}
+	}
+	return n
+}
+
 // exportShare is fetchShare without the partitions that have no start offset.
 func (d *Dir) exportShare(ctx context.Context, group string) (fetched []offsetslog.Fetched, err error) {
 	all, err := d.Progress(ctx, group)
