@@ -132,6 +132,9 @@ func stateNamed(name string) offsetslog.State {
 	return offsetslog.Stable
 }
 
+// StopConsumers is the advice for a group that has members.
+const StopConsumers = "stop its consumers first (one that has crashed stays a member until its session timeout)"
+
 // CheckEmpty returns an error that matches offsetslog.ErrNonEmptyGroup if the group has members.
 func (g *Groups) CheckEmpty(ctx context.Context, group string) error {
 	d, err := g.DescribeGroup(ctx, group)
@@ -139,7 +142,7 @@ func (g *Groups) CheckEmpty(ctx context.Context, group string) error {
 	case errors.Is(err, offsetslog.ErrGroupNotFound):
 		return nil
 	case err == nil && d.State != offsetslog.Empty:
-		return fmt.Errorf("%w: its state is %s; stop its consumers first", offsetslog.ErrNonEmptyGroup, d.State)
+		return fmt.Errorf("%w: its state is %s; %s", offsetslog.ErrNonEmptyGroup, d.State, StopConsumers)
 	}
 	return err
 }
@@ -274,7 +277,7 @@ func (g *Groups) Commit(ctx context.Context, r offsetslog.CommitRequest) error {
 		for _, t := range resp.Topics {
 			for _, p := range t.Partitions {
 				if p.ErrorCode == kerr.UnknownMemberID.Code {
-					return fmt.Errorf("%w; stop its consumers first", offsetslog.ErrNonEmptyGroup)
+					return fmt.Errorf("%w; %s", offsetslog.ErrNonEmptyGroup, StopConsumers)
 				} else if err := refused(p.ErrorCode, nil); err != nil {
 					return fmt.Errorf("commit the offset of %s-%d: %w", t.Topic, p.Partition, err)
 				}

@@ -65,3 +65,21 @@ func TestOffsetsGroupsCountsStartOffsets(t *testing.T) {
 		require.Regexp(t, `workers +Share +Empty +0 +1\n`, succeeds(t, "offsets", "groups", place))
 	}
 }
+
+func TestRefusalsOfAShareGroupNameTheCause(t *testing.T) {
+	s := withWorkers(t)
+	got := run(t, "cat", s.url+"/orders", "--group", "workers")
+	require.Equal(t, app.StatusNotFound, got.status)
+	require.Empty(t, got.stdout)
+	require.Contains(t, got.stderr, "it is a share group")
+
+	s.joinShare("workers")
+	for _, args := range [][]string{
+		{"delete", s.url, "workers", "--yes"}, {"delete", s.url, "workers", "orders", "--yes"}, {"delete", s.url, "workers", "--dry-run"},
+		{"reset", s.url, "--group", "workers", "--to-earliest"}, {"set", s.url, "workers", "orders", "0", "--offset", "10"},
+	} {
+		got := run(t, append([]string{"offsets"}, args...)...)
+		require.Equal(t, app.StatusFailed, got.status, args)
+		require.Regexp(t, "stop its consumers first.*session timeout", got.stderr, args)
+	}
+}

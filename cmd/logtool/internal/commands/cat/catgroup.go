@@ -25,7 +25,7 @@ func partitionOf(t logdir.Target) offsetslog.TopicPartition {
 	return offsetslog.TopicPartition{Topic: t.Topic, Partition: t.Partition}
 }
 
-// openGroup reads the group's offsets. It refuses a group with members, because no commit would succeed.
+// openGroup reads the group's offsets. It refuses a group with members and a share group, because no commit would succeed.
 func openGroup(ctx context.Context, s *logdir.Selection, name string) (*group, error) {
 	if len(s.Logs) == 0 {
 		return nil, nil
@@ -35,6 +35,10 @@ func openGroup(ctx context.Context, s *logdir.Selection, name string) (*group, e
 		return nil, app.Hint(app.UsageErrorf("--group needs the topics of one running broker"), "kafka://HOST:PORT/TOPIC")
 	}
 	g := &group{app: s.App, name: name, groups: first.Client.Groups(), committed: map[offsetslog.TopicPartition]int64{}}
+	if d, err := g.groups.DescribeGroup(ctx, name); err == nil && d.Type == offsetslog.ShareGroup { // CheckEmpty meets an error again
+		return nil, app.Hint(app.NotFoundf("--group %s: it is a share group, which has no committed offsets", name),
+			"another group; or --from with a start offset that logtool offsets list shows")
+	}
 	if err := g.groups.CheckEmpty(ctx, name); err != nil {
 		return nil, fmt.Errorf("--group %s: %w", name, err)
 	}

@@ -219,7 +219,7 @@ func (o *offsetsDeleteOptions) delete(ctx context.Context, d *Dir, group string,
 	}
 	if o.DryRun {
 		if g.State != offsetslog.Empty {
-			return fmt.Errorf("group %q has members, and a broker is running: %w", group, offsetslog.ErrNonEmptyGroup)
+			return fmt.Errorf("group %q has members, and a broker is running: %w; %s", group, offsetslog.ErrNonEmptyGroup, kafka.StopConsumers)
 		}
 		return o.print(group, gone, all)
 	}
@@ -237,7 +237,9 @@ func (o *offsetsDeleteOptions) delete(ctx context.Context, d *Dir, group string,
 		}
 		return d.DeleteOffsets(ctx, group, tps)
 	})
-	if err != nil {
+	if errors.Is(err, offsetslog.ErrNonEmptyGroup) || errors.Is(err, offsetslog.ErrSubscribed) {
+		return fmt.Errorf("group %q: %w; %s", group, err, kafka.StopConsumers)
+	} else if err != nil {
 		return err
 	}
 	return o.print(group, gone, all)

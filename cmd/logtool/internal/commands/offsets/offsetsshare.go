@@ -15,6 +15,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/control"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
 	"github.com/seglog/seglog/internal/dirtopics"
+	"github.com/seglog/seglog/internal/kafka"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/share"
@@ -70,7 +71,7 @@ func (d *Dir) checkShareEmpty(ctx context.Context, group string) error {
 	case errors.Is(err, offsetslog.ErrGroupNotFound):
 		return nil
 	case err == nil && g.State != offsetslog.Empty:
-		return fmt.Errorf("%w: its state is %s; stop its consumers first", offsetslog.ErrNonEmptyGroup, g.State)
+		return fmt.Errorf("%w: its state is %s; %s", offsetslog.ErrNonEmptyGroup, g.State, kafka.StopConsumers)
 	}
 	return err
 }
