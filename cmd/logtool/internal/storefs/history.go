@@ -16,6 +16,7 @@ import (
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/topicfile"
 	"github.com/seglog/seglog/internal/trace"
+	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/record"
 )
 
@@ -29,8 +30,11 @@ func (v *View) findLogs() error {
 	}
 	point.State = point.AllOffloaded()
 	if stored, ok := point.Folders["."]; ok {
-		if f, ok := stored.Files[topicfile.Name]; ok {
-			v.settings = &node{size: f.Size, open: func() (io.ReaderAt, error) { return v.openStored(topicfile.Name, f), nil }}
+		v.settings = folder{}
+		for _, name := range []string{topicfile.Name, layout.ServerSettingsName} {
+			if f, ok := stored.Files[name]; ok {
+				v.settings[name] = &node{size: f.Size, open: func() (io.ReaderAt, error) { return v.openStored(name, f), nil }}
+			}
 		}
 	}
 	for name, f := range point.Folders {
@@ -43,8 +47,13 @@ func (v *View) findLogs() error {
 
 // Settings returns the settings of topics that the store's newest point has. Call it after Mount.
 func (v *View) Settings() (topicfile.Content, error) {
-	root := func() (folder, error) { return folder{topicfile.Name: v.settings}, nil }
-	return topicfile.Read(&overlay{dirs: map[string]func() (folder, error){key(v.Root): root}}, v.Root, nil)
+	return topicfile.Read(v.SettingsFiles(), v.Root, nil)
+}
+
+// SettingsFiles has, at v.Root, the files of the newest point with the settings of topics and groups.
+func (v *View) SettingsFiles() vfs.FS {
+	root := func() (folder, error) { return v.settings, nil }
+	return &overlay{dirs: map[string]func() (folder, error){key(v.Root): root}}
 }
 
 func (v *View) loadLog(point *backup.Point, name string) *Partition {

@@ -57,7 +57,7 @@ type View struct {
 	partitions map[string]func() (*Partition, error) // by name; "." is the only log of its store
 	deeper     string                                // see listing
 	old        bool                                  // see listing
-	settings   *node                                 // seglog.topics, or nil
+	settings   folder                                // see SettingsFiles
 	damage     []seglog.Problem                      // see TakeDamage
 }
 

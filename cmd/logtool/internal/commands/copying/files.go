@@ -181,6 +181,9 @@ func (f *files) GroupSettings(_ context.Context, group string) (map[string]strin
 	if err != nil && !errors.Is(err, brokermeta.ErrNone) || metadata == nil && f.home.BelongsToBroker() {
 		f.app.WarnOnce("the share group %q is moved without the settings in the broker's metadata: %v", group, err)
 	}
+	if f.store != nil {
+		return mirror.GroupSettingsIn(f.store.SettingsFiles(), f.store.Root, metadata, group)
+	}
 	return mirror.GroupSettingsIn(f.app.FS, f.home.Path, metadata, group)
 }
 

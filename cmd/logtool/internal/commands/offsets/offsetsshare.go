@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -14,8 +15,10 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/control"
 	"github.com/seglog/seglog/cmd/logtool/internal/logdir"
+	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/dirtopics"
 	"github.com/seglog/seglog/internal/kafka"
+	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/share"
@@ -35,7 +38,15 @@ func (d *Dir) topics() dirtopics.Topics {
 	if d.dir != nil {
 		return dirtopics.Of(d.partitions, d.dir.Incarnation)
 	}
-	return dirtopics.Of(d.partitions, d.logs.Incarnation)
+	return dirtopics.Of(d.partitions, func(topic string, n int32) seglog.Incarnation {
+		in := d.logs.Incarnation(topic, n)
+		if in.TopicID == [16]byte{} { // a store is not opened as a Dir
+			path := d.targets[offsetslog.TopicPartition{Topic: topic, Partition: n}].Path
+			meta, _ := checkpoint.ReadPartitionMetadata(d.app.FS, filepath.Join(path, layout.PartitionMetadataName)) // a log needs no id
+			in.TopicID = meta.TopicID
+		}
+		return in
+	})
 }
 
 func (d *Dir) isShare(ctx context.Context, group string) bool {
