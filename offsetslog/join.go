@@ -205,6 +205,8 @@ func (p *partition) join(r *JoinRequest) (*member, chan joinReply, error) {
 		return nil, nil, err
 	}
 	switch {
+	case g.isShare():
+		return nil, nil, fmt.Errorf("%w: %.200q is a share group, so a consumer group needs another name", ErrInconsistentProtocol, r.Group)
 	case g.modern != nil, !c.supports(r.ProtocolType, r.Protocols):
 		return nil, nil, ErrInconsistentProtocol
 	case c.state == Dead:

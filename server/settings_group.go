@@ -113,8 +113,19 @@ func (c *conn) alterGroup(a alteration, dryRun bool) error {
 	}
 	if err == nil && !dryRun {
 		c.log.Info("changed the settings of a group", "user", c.may.User(), "group", a.name, "settings", c.dynamic.State().Groups[a.name])
+		c.warnOfDeadLetterTopic(a.name)
 	}
 	return err
+}
+
+// warnOfDeadLetterTopic logs a dead-letter topic that cannot be used. It is no error, because the topic may
+// be created later.
+func (s *Server) warnOfDeadLetterTopic(group string) {
+	if topic := s.shareSettings(group).DeadLetterTopic; topic != "" {
+		if err := s.shares.CheckDeadLetterTopic(topic); err != nil {
+			s.log.Warn("a share group would give up records without dead letters", "group", group, "cause", err)
+		}
+	}
 }
 
 // checkGroupSettings accepts every setting that is unchanged, because a newer seglog may have stored it.

@@ -259,3 +259,32 @@ func TestAShareGroupReadsOffloadedSegments(t *testing.T) {
 	require.Contains(t, got, "1:0-0*1")
 	require.Contains(t, got, "0:3-3*1")
 }
+
+func TestTheLogSaysWhatAShareGroupMayLose(t *testing.T) {
+	var log journal
+	b, c := start(t, log.option())
+	is(t, 0, c.setGroup("q", "errors.deadletterqueue.topic.name", "dlq.t"))
+	require.Len(t, log.with(`topic \"dlq.t\" does not exist`), 1)
+	b.CreateTopic("dlq.t", 1)
+	is(t, 0, c.setGroup("q", "errors.deadletterqueue.topic.name", "dlq.t"))
+	require.Len(t, log.with("lacks the setting errors.deadletterqueue.group.enable=true"), 1)
+	is(t, 0, c.setGroup("q", "errors.deadletterqueue.topic.name", ""))
+	require.Len(t, log.with("without dead letters"), 2)
+
+	c.produce("t", 0, batch("a", "b", "c", "d", "e", "f"))
+	m := joinShare(t, b, "m")
+	is(t, []string{"0:0-1*1"}, m.take(2))
+	jobs, err := b.Dir().Partition("t", 0)
+	require.NoError(t, err)
+	require.NoError(t, jobs.DeleteBefore(5))
+	is(t, []string{"0:5-5*1"}, m.take(2))
+	lines := log.with("records were deleted")
+	require.Len(t, lines, 1)
+	require.Contains(t, lines[0], "group=q topic=t partition=0 offsets=3 log_start_offset=5", "the member still holds two")
+
+	joined := ask(c, &kmsg.JoinGroupRequest{
+		Version: 3, Group: "q", SessionTimeoutMillis: 10_000, ProtocolType: "consumer", Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "range"}},
+	})
+	is(t, kerr.InconsistentGroupProtocol.Code, joined.ErrorCode)
+	require.Len(t, log.with(`\"q\" is a share group`), 1)
+}

@@ -136,37 +136,49 @@ func (c *Coordinator) archive(p *partition) error {
 	return nil
 }
 
-// target returns the partition that gets the dead letters of a source partition.
-func (c *Coordinator) target(name string, source int32) (*seglog.Log, error) {
-	refuse := func(format string, args ...any) (*seglog.Log, error) {
-		return nil, fmt.Errorf("%w: %s", errUndeliverable, fmt.Sprintf(format, args...))
-	}
+func undeliverable(format string, args ...any) error {
+	return fmt.Errorf("%w: %s", errUndeliverable, fmt.Sprintf(format, args...))
+}
+
+// CheckDeadLetterTopic returns the reason why a topic would get no dead letters now, or nil. A missing topic
+// is no reason if Options.CreateTopic is set.
+func (c *Coordinator) CheckDeadLetterTopic(name string) error {
+	_, partitions := c.topics.Lookup(name)
 	switch {
 	case name == "":
-		return refuse("the group has none any more")
+		return undeliverable("the group has none any more")
 	case strings.HasPrefix(name, "__"):
-		return refuse("the name %.249q begins with __", name)
+		return undeliverable("the name %.249q begins with __", name)
 	case !c.opts.AnyDeadLetterName && !strings.HasPrefix(name, c.opts.DeadLetterPrefix):
-		return refuse("the name %.249q does not begin with %q (errors.deadletterqueue.topic.name.prefix)", name, c.opts.DeadLetterPrefix)
+		return undeliverable("the name %.249q does not begin with %q (errors.deadletterqueue.topic.name.prefix)", name, c.opts.DeadLetterPrefix)
+	case partitions == 0 && c.opts.CreateTopic == nil:
+		return undeliverable("topic %.249q does not exist", name)
+	case partitions > 0 && !strings.EqualFold(strings.TrimSpace(c.dir.TopicSettings(name)[enableDeadLetters]), "true"):
+		return undeliverable("topic %q lacks the setting %s=true", name, enableDeadLetters)
 	}
+	return nil
+}
+
+// target returns the partition that gets the dead letters of a source partition.
+func (c *Coordinator) target(name string, source int32) (*seglog.Log, error) {
 	_, partitions := c.topics.Lookup(name)
-	if partitions == 0 && c.opts.CreateTopic != nil {
-		err := c.opts.CreateTopic(name, map[string]string{enableDeadLetters: "true"})
+	if err := c.CheckDeadLetterTopic(name); err != nil {
+		return nil, err
+	}
+	if partitions == 0 {
+		var err error
+		if c.opts.CreateTopic != nil { // otherwise a client has created the topic just now
+			err = c.opts.CreateTopic(name, map[string]string{enableDeadLetters: "true"})
+		}
 		if _, partitions = c.topics.Lookup(name); partitions == 0 && (seglog.KafkaErrorOf(err).Retriable || errors.As(err, new(*fs.PathError))) {
 			return nil, err
 		} else if partitions == 0 {
-			return refuse("topic %.249q cannot be created: %v", name, err)
+			return nil, undeliverable("topic %.249q cannot be created: %v", name, err)
 		}
-	}
-	switch {
-	case partitions == 0:
-		return refuse("topic %.249q does not exist", name)
-	case !strings.EqualFold(strings.TrimSpace(c.dir.TopicSettings(name)[enableDeadLetters]), "true"):
-		return refuse("topic %q lacks the setting %s=true", name, enableDeadLetters)
 	}
 	log, err := c.dir.Partition(name, source%partitions)
 	if errors.Is(err, seglog.ErrNoPartition) {
-		return refuse("%v", err)
+		return nil, undeliverable("%v", err)
 	}
 	return log, err
 }

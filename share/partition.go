@@ -81,8 +81,9 @@ func (p *partition) follow(src source) {
 		p.outdated = true
 		p.resets++
 	}
-	if p.start < at.Start {
-		p.skip(p.start, at.Start-1)
+	if n := p.skip(p.start, at.Start-1); n > 0 {
+		p.c.opts.Logger.Warn("records were deleted before a share group had finished them",
+			"group", p.group, "topic", src.topic, "partition", p.Number, "offsets", n, "log_start_offset", at.Start)
 	}
 }
 

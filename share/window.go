@@ -110,14 +110,16 @@ func (w *window) nextAvailable(from int64) span {
 
 const endless = 1<<63 - 2
 
-// skip archives the available offsets from first to last.
-func (w *window) skip(first, last int64) {
+// skip archives the available offsets from first to last, and returns their number.
+func (w *window) skip(first, last int64) (n int64) {
 	spans := w.between(first, last)
 	for i := range spans {
 		if spans[i].state == available {
 			spans[i].become(archived)
+			n += spans[i].len()
 		}
 	}
+	return n
 }
 
 // count returns the number of offsets in the spans that match.
