@@ -26,7 +26,7 @@ var (
 	shareRecords = flag.Int("share.records", 2_000_000, "records in the measurement of share groups")
 )
 
-const sharePartitions = 4
+const sharePartitions, firstRecords = 4, 5
 
 // measured is a broker in the measurement of share groups.
 type measured struct {
@@ -86,12 +86,16 @@ func (m *measured) consumeAll(consumers int) (perCPU, perSecond float64) {
 // firstRecord returns the milliseconds from subscribing in a new group to its first record.
 func (m *measured) firstRecord() (java, franz float64) {
 	var ofJava, ofFranz []float64
-	res := interop.RunJava(m.t, "", "testdata/FirstRecord.java", m.addr, "jobs", m.newGroup(), m.newGroup(), m.newGroup(), m.newGroup())
+	args := []string{m.addr, "jobs"}
+	for range 1 + firstRecords {
+		args = append(args, m.newGroup())
+	}
+	res := interop.RunJava(m.t, "", "testdata/FirstRecord.java", args...)
 	for _, match := range regexp.MustCompile(`after (\d+) us`).FindAllStringSubmatch(res.Stdout, -1) {
 		ofJava = append(ofJava, m.number(match[1])/1000)
 	}
-	require.Len(m.t, ofJava, 4, res.Stdout+res.Stderr)
-	for range 3 {
+	require.Len(m.t, ofJava, 1+firstRecords, res.Stdout+res.Stderr)
+	for range firstRecords {
 		group, began := m.newGroup(), time.Now()
 		member := m.connect(kgo.ShareGroup(group), kgo.ConsumeTopics("jobs"))
 		require.NotEmpty(m.t, member.PollFetches(limited(m.t)).Records())
@@ -120,7 +124,9 @@ func TestShareGroupsBesideKafka(t *testing.T) {
 	for _, m := range brokers {
 		m.fill()
 	}
-	brokers[0].consumeAll(16) // warms up the JVM
+	for run := 0; run**shareRecords < 10_000_000; run++ { // Kafka's CPU time per record falls until then
+		brokers[0].consumeAll([]int{16, 1}[run%2])
+	}
 	figures := make([][4][]float64, len(brokers))
 	for range *shareRounds {
 		for i, m := range brokers {
