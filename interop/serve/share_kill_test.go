@@ -55,10 +55,11 @@ func TestShareKills(t *testing.T) {
 	}
 	const kills, perKill = 50, 300
 	for n := range kills {
+		var before int64
 		for values := numbers(n*perKill, (n+1)*perKill); len(values) > 0; values = values[30:] {
+			before = q.clock.Load() // the members may finish the last records before produce returns
 			c.produce("jobs", jobPartitions, values[:30]...)
 		}
-		before := q.clock.Load()
 		s.Await("new confirmations", func() bool { return q.clock.Load() > before })
 		time.Sleep(rand.N(5 * time.Millisecond)) // varies the moment of the kill
 		s.Kill()
