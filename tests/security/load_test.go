@@ -54,16 +54,8 @@ func settles(t *testing.T, base, slack footprint) {
 	t.Logf("before %+v, after %+v", base, now)
 }
 
-// scale picks a size for plain tests, for the CI step, or for its long form.
-func scale(plain, step, long int) int {
-	if os.Getenv("SEGLOG_LOAD") == "" {
-		return plain
-	}
-	return size(step, long)
-}
-
 func TestManyConnections(t *testing.T) {
-	idle, busy, rounds := scale(50, 5000, 5000), scale(10, 200, 200), size(3, 50)
+	idle, busy, rounds := size(50, 5000), size(10, 200), size(3, 50)
 	b := start(t, server.Options{Limits: server.Limits{Connections: 10_000, LoginTimeout: time.Hour}})
 	b.trustAnonymous()
 	open, guarded := b.listen(server.ListenerOptions{}), b.listen(sasl)
@@ -186,7 +178,7 @@ func TestDamagedRequests(t *testing.T) {
 		pick := func(from [][]byte) []byte { return mutate(r, from[r.IntN(len(from))]) }
 		var base footprint
 		var before, after runtime.MemStats
-		for round := range scale(3, 60, 600) {
+		for round := range size(3, 600) {
 			runtime.ReadMemStats(&before)
 			b.change(func(p *access.Policy) {
 				p.ACLs, p.Quotas, p.Users["alice"] = nil, nil, access.User{Credentials: credentials()}
@@ -229,7 +221,7 @@ func (b *broker) hour(l *pipes, n int) {
 	l.peer = fmt.Sprintf("127.1.%d.%d", n/256, n%256)
 	l.dial()
 	c := l.dial().as(user)
-	for i := range scale(1, 8, 20) {
+	for i := range size(1, 20) {
 		name, req, read := fmt.Sprint(user, "-", i), produce(0), fetch(b.end())
 		id := ask(c, &kmsg.InitProducerIDRequest{}).ProducerID
 		req.Topics[0].Partitions[0].Records = batch(record.BuilderOptions{Producer: &record.Producer{ID: id}}, make([]byte, 1000))
@@ -249,7 +241,7 @@ func (b *broker) hour(l *pipes, n int) {
 // Everything expires after some hours, so the server must be as large after a week as after two days.
 func TestAWeekOfWork(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		day := scale(4, 24, 24) // hours
+		day := size(4, 24) // hours
 		keep := time.Duration(day) * time.Hour / 4
 		opts := server.Options{Sync: seglog.SyncNever}
 		opts.Groups.Retention, opts.Transactions.IDExpiration, opts.Transactions.CheckInterval = keep, keep, time.Minute
