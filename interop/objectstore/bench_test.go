@@ -139,8 +139,8 @@ func benchRequests(t *testing.T, server *interop.SeaweedFS) {
 	for _, d := range dirs {
 		before = append(before, d.RemoteStats())
 	}
-	start, pause := time.Now(), size(20*time.Millisecond, 500*time.Millisecond)
-	for n := range size(3, 40) {
+	start, rounds, pause := time.Now(), size(3, 40), size(20*time.Millisecond, 500*time.Millisecond)
+	for n := range rounds {
 		for i := range partitions[1] { // both get the same records
 			for _, logs := range logs {
 				_, err := logs[i%len(logs)].Append(records, nil)
@@ -149,10 +149,11 @@ func benchRequests(t *testing.T, server *interop.SeaweedFS) {
 		}
 		time.Sleep(time.Until(start.Add(time.Duration(n+1) * pause))) // keeps the rate
 	}
-	out, seconds := newTable("busy partitions", "requests per second", "uploaded MB/s"), time.Since(start).Seconds()
+	out, seconds := newTable("busy partitions", "requests per second", "appended MB/s", "uploaded MB/s"), time.Since(start).Seconds()
+	appended := float64(rounds*partitions[1]*recordBytes) / 1e6 / seconds
 	for i, d := range dirs {
 		stats := d.RemoteStats()
-		out.row("%d|%.2f|%.2f", partitions[i], float64(stats.Requests-before[i].Requests)/seconds, float64(stats.UploadedBytes-before[i].UploadedBytes)/1e6/seconds)
+		out.row("%d|%.2f|%.2f|%.2f", partitions[i], float64(stats.Requests-before[i].Requests)/seconds, appended, float64(stats.UploadedBytes-before[i].UploadedBytes)/1e6/seconds)
 	}
 	for i, d := range dirs {
 		require.NoError(t, d.Ship(t.Context()))

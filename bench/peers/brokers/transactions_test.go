@@ -108,7 +108,7 @@ func embedded(t *testing.T, policy seglog.SyncPolicy) transactor {
 		}
 	}
 	ctx := t.Context()
-	dir, err := seglog.OpenDir(t.TempDir(), txn.Configure(seglog.DirOptions{Log: seglog.Options{Sync: policy}}))
+	dir, err := seglog.OpenDir(t.TempDir(), txn.Configure(seglog.DirOptions{AutoJournal: true, Log: seglog.Options{Sync: policy}}))
 	check(err)
 	store, err := offsetslog.Open(dir, offsetslog.Options{})
 	check(err)
