@@ -3,6 +3,7 @@ package cli
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/server"
 )
 
 func TestReplayPutsBackWhatAPowerCutTook(t *testing.T) {
@@ -44,7 +46,8 @@ func TestReplayPutsBackWhatAPowerCutTook(t *testing.T) {
 	require.NoError(t, os.Truncate(testkit.SegmentFile(orders, 0, ".log"), synced))
 	requireAHoleIsNamed(t, cut)
 	want(0, "run logtool replay first", "verify", cut)
-	for _, args := range [][]string{{"cat", orders}, {"dump", orders}, {"stat", orders}, {"ls", orders}, {"ls", cut}, {"dump", testkit.SegmentFile(orders, 0, ".log")}} {
+	for _, args := range [][]string{{"cat", orders}, {"dump", orders}, {"stat", orders}, {"ls", orders}, {"ls", cut}, {"dump", testkit.SegmentFile(orders, 0, ".log")},
+		{"recover", orders, "--output-dir", filepath.Join(t.TempDir(), "new")}} {
 		want(0, "the segment files are incomplete, the newest records are only in the journal: run logtool replay "+cut, args...)
 	}
 	want(0, `"offset":3`, "cat", orders, "-o", "json")
@@ -162,4 +165,51 @@ func TestVerifySumsUpTheZerosThatAKillLeaves(t *testing.T) {
 	require.Contains(t, got, "ok, 3 warnings")
 	require.Equal(t, 3, strings.Count(run(t, "verify", killed, "-v").stdout, "zero bytes at"))
 	require.Equal(t, 3, strings.Count(run(t, "verify", killed, "-o", "json").stdout, `"zero_tail"`))
+}
+
+// withoutPartition0 returns a directory of the server after a power cut, and the path outside it to which
+// orders-0 was moved.
+func withoutPartition0(t *testing.T) (dir, moved string) {
+	dir, moved = t.TempDir(), filepath.Join(t.TempDir(), "orders-0")
+	d := testkit.OpenDir(t, dir, seglog.DirOptions{})
+	testkit.AppendEach(t, testkit.Create(t, d, "orders", 1), testkit.Recent(1)...)
+	require.NoError(t, d.Close())
+	require.NotContains(t, run(t, "verify", dir).stdout, "orders-0", "a Go program may use any numbers")
+
+	d = testkit.OpenDir(t, dir, seglog.DirOptions{})
+	s, err := server.New(d, server.Options{})
+	require.NoError(t, err)
+	require.NoError(t, errors.Join(s.Shutdown(t.Context()), d.Close()))
+	require.NoError(t, os.CopyFS(dir, os.DirFS(afterAPowerCut(t))))
+	require.NoError(t, os.Rename(filepath.Join(dir, "orders-0"), moved))
+	return dir, moved
+}
+
+func TestCommandsWarnOfAMissingPartition(t *testing.T) {
+	dir, _ := withoutPartition0(t)
+	got := run(t, "verify", dir)
+	require.Zero(t, got.status, "%v", got)
+	require.Contains(t, got.stdout, "records may be missing: there is no directory of orders-0\n")
+	for _, args := range [][]string{
+		{"cat", dir}, {"cat", filepath.Join(dir, "orders")}, {"ls", dir}, {"copy", dir, t.TempDir()}, {"replay", dir, "--dry-run"},
+		{"backup", dir, "file://" + filepath.ToSlash(t.TempDir())},
+	} {
+		got := run(t, args...)
+		require.Zero(t, got.status, "%v", got)
+		require.Equal(t, 1, strings.Count(got.stderr, "lacks partitions of its topics: orders-0"), "%v: %v", args, got)
+	}
+}
+
+func TestReplayKeepsTheJournalForAMissingPartition(t *testing.T) {
+	dir, moved := withoutPartition0(t)
+	got := run(t, "replay", dir)
+	require.Equal(t, 1, got.status, "%v", got)
+	require.Contains(t, got.stderr, "orders-0; a replay discards")
+	require.NoError(t, os.Rename(moved, filepath.Join(dir, "orders-0")))
+	require.Contains(t, run(t, "replay", dir).stdout, "restored 3 appends")
+
+	dir, _ = withoutPartition0(t)
+	got = run(t, "replay", dir, "--yes")
+	require.Contains(t, got.stdout, "removed the journal")
+	require.Contains(t, got.stderr, "orders-0; a replay discards")
 }

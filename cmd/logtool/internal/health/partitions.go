@@ -120,8 +120,8 @@ func (c *check) assigned(p layout.Dir, node int32) checkpoint.UUID {
 	return checkpoint.UUID{}
 }
 
-// absentPartitions reports partitions that the checkpoint or the metadata lists for this directory, but
-// that do not exist.
+// absentPartitions reports partitions that do not exist, although the checkpoint, the metadata or the
+// numbers of the other partitions say that this directory has them.
 func (c *check) absentPartitions() {
 	if c.Running {
 		return
@@ -148,6 +148,11 @@ func (c *check) absentPartitions() {
 	for p, reason := range reasons {
 		if _, present := c.partitions[p]; !present {
 			c.lost("partition_missing", fmt.Sprintf("%s-%d", p.Topic, p.Partition), restorePartition, "the partition is missing: "+reason)
+		}
+	}
+	for _, p := range c.Missing {
+		if reasons[p] == "" {
+			c.add(seglog.Warning, "partition_missing", fmt.Sprintf("%s-%d", p.Topic, p.Partition), restorePartition, "the partition is missing, and its topic has a later one")
 		}
 	}
 	slices.SortFunc(c.found[first:], func(a, b Finding) int { return strings.Compare(a.File, b.File) })

@@ -96,6 +96,7 @@ func (d *Dir) Target(p layout.Dir) Target {
 // It disables mmap, because a scan would keep every page resident.
 func (d *Dir) Open() (err error) {
 	if d.Logs == nil {
+		d.warnOfMissing()
 		opts := seglog.DirOptions{ReadOnly: true, LookupBytes: -1, MetadataDir: d.MetadataDir(), Log: d.App.Broker.Defaults, Remote: d.App.ReadRemote(d.Path)}
 		if d.server = d.readServerDefaults(); d.server != nil {
 			opts.Log = d.server.topics
@@ -104,16 +105,6 @@ func (d *Dir) Open() (err error) {
 		d.Logs, err = seglog.OpenDir(d.Path, opts)
 	}
 	return err
-}
-
-// WarnOfMissingJournal warns of each partition in the log directory at path that was separated from its
-// journal. It serves commands that do not open their logs through OpenTarget.
-func WarnOfMissingJournal(a *app.App, path string) {
-	if d, ok, _ := Find(a, path); ok { // the command reports errors itself
-		for _, p := range d.Partitions {
-			a.WarnOfMissingJournal(d.PartitionPath(p))
-		}
-	}
 }
 
 // OpenTarget opens a log for reading. The caller closes it.

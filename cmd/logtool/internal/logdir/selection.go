@@ -283,6 +283,9 @@ func expand(a *app.App, arg string) ([]string, error) {
 				partitions = append(partitions, d.PartitionPath(p))
 			}
 		}
+		if partitions != nil {
+			d.warnOfMissing()
+		}
 	}
 	if partitions == nil {
 		return []string{arg}, nil

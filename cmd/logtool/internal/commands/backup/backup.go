@@ -77,7 +77,7 @@ func (o *backupOptions) run(ctx context.Context, dir, url string) error {
 	if dir, err = o.logDirectory(dir, store); err != nil {
 		return err
 	}
-	logdir.WarnOfMissingJournal(o.app, dir)
+	logdir.WarnIfIncomplete(o.app, dir)
 	progress := o.app.Progress("backing up")
 	o.FS, o.Progress = o.app.FS, progress.Update
 	res, err := seglog.BackupTo(ctx, dir, store, o.BackupOptions)

@@ -243,7 +243,7 @@ func (c *copyCommand) target() (mirror.Target, error) {
 	case home != nil && home.BelongsToBroker():
 		return nil, app.Hint(fmt.Errorf("%s belongs to a Kafka broker, whose metadata would not have the copied topics", c.to), "kafka://HOST:PORT of the running broker as TO")
 	}
-	logdir.WarnOfMissingJournal(a, c.to)
+	logdir.WarnIfIncomplete(a, c.to)
 	opts := seglog.DirOptions{ManualMaintenance: true, Log: seglog.Options{RefuseCut: true}, Remote: a.WriteRemote(c.to)}
 	return mirror.ToDir(func() (*seglog.Dir, error) { return seglog.OpenDir(c.to, opts) }), nil
 }

@@ -120,7 +120,7 @@ func (o *compactOptions) openInDir(s *logdir.Selection, t logdir.Target) (*seglo
 		for _, t := range s.Logs {
 			opts.Topics[t.Topic] = o.options(t)
 		}
-		logdir.WarnOfMissingJournal(o.app, t.Home.Path)
+		logdir.WarnIfIncomplete(o.app, t.Home.Path)
 		o.app.Verbosef("opening %s for writing", t.Home.Path)
 		d, err := seglog.OpenDir(t.Home.Path, opts)
 		if err != nil {

@@ -77,7 +77,7 @@ func (h *handover) preview(network *network) (_ *plan, err error) {
 		return nil, app.Hint(fmt.Errorf("%s is not a log directory: Kafka needs a directory of partitions, each named TOPIC-NUMBER", h.path),
 			"the parent directory; or move a single log into a new directory, as DIR/TOPIC-0")
 	}
-	logdir.WarnOfMissingJournal(h.app, h.path)
+	logdir.WarnIfIncomplete(h.app, h.path)
 	if held, _ := vfs.LockHeld(h.app.FS, h.file(layout.LockFileName)); held && !h.DryRun {
 		return nil, &vfs.LockError{Name: h.file(layout.LockFileName)}
 	} else if held {

@@ -252,7 +252,7 @@ func (f *offsetsFlags) change(ctx context.Context, path string) (*Dir, error) {
 	if err != nil {
 		return nil, err
 	}
-	logdir.WarnOfMissingJournal(f.app, path)
+	logdir.WarnIfIncomplete(f.app, path)
 	f.app.Verbosef("opening %s for writing", path)
 	d := &Dir{app: f.app, path: path, offsetsPlace: p}
 	opts := seglog.DirOptions{ManualMaintenance: true, Log: seglog.Options{RefuseCut: true}, Remote: f.app.WriteRemote(path)}

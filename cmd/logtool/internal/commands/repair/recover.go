@@ -68,7 +68,7 @@ func (o *recoverOptions) run(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
-	o.app.WarnOfMissingJournal(dir)
+	o.app.WarnOfJournal(dir)
 	o.app.Verbosef("copying %s to %s", dir, o.output)
 	fsys, release, err := withOffloaded(o.app, dir)
 	if err != nil {

@@ -26,16 +26,19 @@ their syncs.
 
 seglog does this automatically when it opens the directory for writing, and its readers find
 the records without it. Run it before you start a Kafka broker on the directory or copy a
-partition. It is safe to interrupt and repeat.`,
+partition. It is safe to interrupt and repeat. The directory must not be in use.
+
+If a topic of the server lacks a partition, nothing is changed without --yes: the journal may
+have the only copy of that partition's newest records.`,
 		Example:           "  logtool replay /var/lib/seglog --dry-run\n  logtool replay /var/lib/seglog",
 		GroupID:           app.GroupCheck,
 		Args:              app.OneArg("LOG_DIR"),
 		ValidArgsFunction: app.CompleteDirs,
-		Annotations: app.ExitStatus("0 done, or there is no journal, 1 could not read or write, 2 usage, 3 records are lost\n" +
-			"because a broker started before the replay, 5 locked by another process."),
+		Annotations: app.ExitStatus("0 done, or there is no journal, 1 could not read or write, or a partition is missing,\n" +
+			"2 usage, 3 records are lost because a broker started before the replay, 5 locked by\nanother process."),
 		RunE: func(_ *cobra.Command, args []string) error { return opts.run(args[0]) },
 	}
-	opts.AddConfirmFlags(cmd, logdir.YesAnyway)
+	opts.AddConfirmFlags(cmd, "remove the journal even if a partition is missing")
 	return cmd
 }
 
@@ -45,12 +48,20 @@ type replayOptions struct {
 }
 
 func (o *replayOptions) run(dir string) error {
-	if _, ok, err := logdir.Find(o.app, dir); !ok {
+	home, ok, err := logdir.Find(o.app, dir)
+	if !ok {
 		return cmp.Or(err, app.Hint(fmt.Errorf("%s is not a log directory", dir), "pass the directory that contains the partitions"))
 	}
 	if !journal.Exists(o.app.FS, dir) {
-		logdir.WarnOfMissingJournal(o.app, dir)
+		logdir.WarnIfIncomplete(o.app, dir)
 		return o.print(false, nil)
+	}
+	if missing := home.MissingText(); missing != "" {
+		missing += "; a replay discards what the journal has of them"
+		if !o.Yes && !o.DryRun {
+			return app.Hint(errors.New(missing), "put the partitions back first, or pass --yes")
+		}
+		o.app.Warnf("%s", missing)
 	}
 	lock, err := o.app.FS.Lock(filepath.Join(dir, layout.LockFileName), vfs.Exclusive)
 	if err != nil {

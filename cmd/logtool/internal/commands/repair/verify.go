@@ -34,8 +34,9 @@ For log directories it reports whether records are missing and whether the broke
 start, and prints the commands that repair what it finds. It compares the logs with the
 checkpoints and the metadata, and checks meta.properties, names and owners.
 
-A finding is damage, a warning or a note. Only damage makes the exit status 3. A warning
-loses no record, and is repaired when the log is next opened for writing.
+A finding is damage, a warning or a note. Only damage makes the exit status 3. Most warnings
+are repaired when the log is next opened for writing. A warning of a missing journal or
+partition means that records may be missing, and the summary says so.
 After a bad batch the check continues at the next valid one. A writer may be running: an
 incomplete batch at the end of the log is then not reported as damage.
 

@@ -25,7 +25,7 @@ type DirReport struct {
 	Problems, Warnings, notes         int64
 	gaps                              int64 // offset gaps that are not provably data loss
 
-	damaged, lost, stops, fixes app.OrderedSet
+	damaged, lost, absent, stops, fixes app.OrderedSet
 
 	broker, running bool
 	repaired        bool   // there are .cut files from an earlier repair
@@ -56,6 +56,7 @@ func (r *DirReport) take(f health.Finding) {
 	}
 	r.damaged.AddIf(f.Severity == seglog.Damage && f.Partition != "", filepath.Join(f.Dir, f.Partition))
 	r.lost.AddIf(f.Lost, cmp.Or(f.Partition, f.File))
+	r.absent.AddIf(f.Kind == "partition_missing", f.File)
 	cause := filepath.Join(f.Dir, f.Partition, f.File)
 	if f.Kind == "disk_full" {
 		cause = "the full disk of " + cause
@@ -136,6 +137,7 @@ func (o *verifyOptions) checkDirs(s *logdir.Selection, r *DirReport, take func(h
 			continue
 		}
 		dir := health.Directory{Path: d.Path, Broker: d.BelongsToBroker() || o.app.Broker.Properties != nil, Running: logdir.HeldByWriter(o.app.FS, d.Path)}
+		dir.Missing = d.Missing()
 		if dir.Cluster, dir.ClusterErr = d.Cluster(); errors.Is(dir.ClusterErr, brokermeta.ErrNone) {
 			r.doubt = "no " + brokermeta.DirName + " was found; pass all log directories of the broker"
 		}
@@ -193,6 +195,8 @@ func (r *DirReport) MissingText() string {
 		return "records are missing or damaged in " + r.lost.String()
 	case r.Failed > 0:
 		return "records may be missing in the partitions that could not be checked"
+	case len(r.absent.List) > 0:
+		return "records may be missing: there is no directory of " + r.absent.String()
 	case r.separated:
 		return "the newest records may be missing: the journal is not here"
 	case r.journal:

@@ -65,7 +65,7 @@ func (c *change) inDirectory(create bool, do func(*kafka.Client) error) (err err
 		}
 		home.Close() // Windows cannot change the files while they are open for reading
 	}
-	logdir.WarnOfMissingJournal(c.app, c.where)
+	logdir.WarnIfIncomplete(c.app, c.where)
 	c.app.Verbosef("opening %s for writing", c.where)
 	dir, err := seglog.OpenDir(c.where, opts)
 	if errors.Is(err, seglog.ErrLocked) {

@@ -111,7 +111,7 @@ func transactionalIDs(ctx context.Context, a *app.App, path string, wanted ...st
 	if err := d.Open(); err != nil {
 		return nil, nil, err
 	}
-	logdir.WarnOfMissingJournal(a, d.Path)
+	logdir.WarnIfIncomplete(a, d.Path)
 	ids, err := txn.Read(ctx, d.Logs)
 	return d, ids, err
 }
