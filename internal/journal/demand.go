@@ -4,6 +4,7 @@ import (
 	"errors"
 	"maps"
 	"math"
+	"runtime"
 	"slices"
 	"time"
 )
@@ -58,7 +59,6 @@ func (s *Stream) BeginWait(durable, bytes int64) bool {
 		return false
 	}
 	j.mu.Lock()
-	defer j.mu.Unlock()
 	if s.demand.waiters++; s.demand.waiters == 1 {
 		j.demand.waiting++
 	}
@@ -66,6 +66,13 @@ func (s *Stream) BeginWait(durable, bytes int64) bool {
 	if j.demand.waiting >= several && s.demand.countedAt != durable {
 		s.demand.countedAt = durable
 		j.countLocked(s)
+	}
+	yield := j.phase == idle && j.demand.waiting == several-1 && s.demand.waiters == 1
+	j.mu.Unlock()
+	// A goroutine keeps its processor during a short fsync. With two processors, a third log would never
+	// begin to wait at the same time, however many are ready to.
+	if yield {
+		runtime.Gosched()
 	}
 	return true
 }

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -192,6 +193,32 @@ func TestWaitingInTurnKeepsTheJournal(t *testing.T) {
 		large, err := logs[0].AppendAsync([]seglog.Record{{Value: make([]byte, 33<<10)}})
 		require.NoError(t, err)
 		require.False(t, logs[0].SharesSync(large.LastOffset+1))
+	})
+}
+
+// Of two processors, one is in an fsync. The syncs of the other never block, like short fsyncs. A
+// transaction and a produce request start such a goroutine for each partition.
+func TestTheJournalEngagesWithTwoProcessors(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	synctest.Test(t, func(t *testing.T) {
+		disk, o := newOnDemand(t)
+		var logs []*seglog.Log
+		for n := range int32(10) {
+			logs = append(logs, testkit.Create(t, o.dir, "t", n))
+		}
+		o.beside(1, func() {
+			for range 10 {
+				var syncs sync.WaitGroup
+				for _, l := range logs {
+					syncs.Go(func() {
+						_, err := l.Append(testkit.Many(1, 1000), nil)
+						assert.NoError(t, err)
+					})
+				}
+				syncs.Wait()
+			}
+		})
+		require.True(t, journal.Exists(disk.FS(), "logs"))
 	})
 }
 
