@@ -25,7 +25,7 @@ func (r *Run) markdown(w io.Writer, lines []Line) {
 	}
 	p("| seglog | %s |", commit)
 	p("| command | `%s` |", r.Settings.Command)
-	p("| repetitions | %d, rates of %v, scale %g, %d MiB of memory touched before each process |", r.Settings.Reps, r.Settings.Box,
+	p("| repetitions | up to %d, rates of %v, scale %g, %d MiB of memory touched before each process |", r.Settings.Reps, r.Settings.Box,
 		r.Settings.Scale, r.Settings.Warm>>20)
 	if r.Settings.Fewer {
 		p("| fewer repetitions | for peers far from the best, or when the time was over; `rows.md` says where |")
@@ -34,7 +34,7 @@ func (r *Run) markdown(w io.Writer, lines []Line) {
 
 	p("## Summary\n")
 	p("Medians. \"seglog / best peer\" is how many times better seglog is: above 1 it wins, **below 1 it loses**.")
-	p("The last two columns leave out peers that lost acknowledged records when they were killed in this run%s.", r.lost())
+	p("In rows of appends without a sync, the last two columns leave out peers that lost acknowledged records when they were killed in this run%s.", r.lost())
 	p("A second setting of a store never counts as the best peer.\n")
 	p("| work | unit | seglog | best peer | | seglog / best peer | best that lost nothing | seglog / that |")
 	p("| --- | --- | ---: | --- | ---: | ---: | --- | ---: |")
