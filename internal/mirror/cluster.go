@@ -101,7 +101,7 @@ func (s *clusterSink) takeOver(ctx context.Context) (err error) {
 		return err
 	}
 	if len(reader.open) > 0 {
-		return fmt.Errorf("%w: an earlier transaction of the copy %q is still open", errStale, s.name)
+		return fmt.Errorf("%w: %s has no marker for an earlier transaction of the copy %q", ErrHanging, s.state.URL(), s.name)
 	}
 	s.others = reader.others
 	if s.positions, err = reader.positions(); err != nil {

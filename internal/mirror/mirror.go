@@ -181,7 +181,13 @@ var errRestart = errors.New("the session must begin again")
 // errStale ends a session because the target is not as the session knows it. The next one finds the cause.
 var errStale = errors.New("the target has changed")
 
-func isPassing(err error) bool { return kafka.IsPassing(err) || errors.Is(err, errStale) }
+// ErrHanging means that the target's coordinator has ended a transaction of the copy, but the state topic has no
+// marker for it. The position is then unknown. It is retried, because a new leader may not show the marker yet.
+var ErrHanging = errors.New("the target has a hanging transaction")
+
+func isPassing(err error) bool {
+	return kafka.IsPassing(err) || errors.Is(err, errStale) || errors.Is(err, ErrHanging)
+}
 
 // Run copies until the target has what the source had at the start, or with Follow until ctx ends. Without
 // Follow, a partition that fails does not stop the others, and Run returns the errors of all.

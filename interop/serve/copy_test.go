@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -230,10 +231,11 @@ func copyThroughKills(t *testing.T, broker *interop.Broker) {
 		return interop.StartProcess(t, logtool(t, append(slices.Clone(args), "--follow", "--timeout", "3s")...))
 	}
 	stopLoad := writeLoad(t, source.Addr, topic, partitions)
-	writing := func() bool {
+	state := func() string {
 		all, _ := to.admin.DescribeTransactions(limited(t), "seglog-copy-killed")
-		return all["seglog-copy-killed"].State == "Ongoing"
+		return all["seglog-copy-killed"].State
 	}
+	writing := func() bool { return state() == "Ongoing" }
 	kills, hits := 0, 0
 	for ; kills < interop.Size(4, 10) || hits < interop.Size(1, 3); kills++ {
 		require.Less(t, kills, 100, "too few kills have left records of an open transaction")
@@ -257,7 +259,13 @@ func copyThroughKills(t *testing.T, broker *interop.Broker) {
 	outward, inward := start(out), start(in)
 	outward.Await("records arrive", func() bool { return to.size(topic) > size+partitions })
 	before := len(outward.Output())
+	// Kafka 4.3.1 can lose the markers of a decided transaction when it restarts (KAFKA-20734). So it is killed
+	// during a transaction or between two, while the copy is suspended and cannot end one.
+	require.NoError(t, syscall.Kill(outward.Pid(), syscall.SIGSTOP))
+	time.Sleep(500 * time.Millisecond) // Kafka handles the request that was already sent
+	interop.Await(t, "Kafka has no markers to write", func() bool { return slices.Contains([]string{"Ongoing", "CompleteCommit"}, state()) })
 	broker.Kill()
+	require.NoError(t, syscall.Kill(outward.Pid(), syscall.SIGCONT))
 	outward.Await("the copy notices the outage", func() bool { return strings.Contains(outward.Output()[before:], "trying again") })
 	stopLoad()
 	before = len(outward.Output())

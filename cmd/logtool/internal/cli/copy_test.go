@@ -375,6 +375,30 @@ func TestCopyDoesNotRepeatItselfWithoutItsPosition(t *testing.T) {
 	require.Equal(t, "0 1 2 3 4 5", to.values())
 }
 
+func TestCopyNamesAHangingTransactionAndContinuesAfterItsAbort(t *testing.T) {
+	from, to := twoSides(t)
+	from.add(0, 3)
+	succeeds(t, "copy", from.path(), to.url)
+	from.add(3, 6)
+	hanging := &seglog.AppendOptions{Producer: &seglog.Producer{ID: 5055, Transactional: true}}
+	_, err := to.log("orders", 0).Append(from.records()[3:], hanging)
+	require.NoError(t, err)
+	_, err = to.log(mirror.StateTopic, 0).Append([]seglog.Record{{Key: []byte("default/orders/0"), Value: []byte("{}")}}, hanging)
+	require.NoError(t, err)
+	got := stops(t, "the target has a hanging transaction", from.path(), to.url)
+	_, advice, _ := strings.Cut(got.stderr, "try: logtool ")
+	found := run(t, strings.Fields(advice)...).stdout
+	require.Regexp(t, `_seglog_copy-0 +5055 .* hanging`, found)
+	require.Regexp(t, `orders-0 +5055 .* hanging`, found)
+
+	following := startCopy(t, from.path(), to.url, "--follow")
+	require.Eventually(t, func() bool { return strings.Contains(following.text(), "hanging transaction") }, time.Minute, time.Millisecond)
+	for _, topic := range []string{"orders", mirror.StateTopic} {
+		succeeds(t, "transactions", to.url+"/"+topic+"/0", "--abort", "5055", "--yes")
+	}
+	require.Eventually(t, func() bool { return to.values() == "0 1 2 3 4 5" }, time.Minute, time.Millisecond)
+}
+
 func TestCopySplitsBatchesAboveTheTargetsLimit(t *testing.T) {
 	from, to := twoSides(t)
 	to.CreateTopic("orders", 1, "max.message.bytes=500")

@@ -264,6 +264,7 @@ func (c *copyCommand) explain(err error) error {
 	}
 	add("the --name of the copy that wrote them; or --merge, to append to them", mirror.ErrOccupied)
 	add("raise max.message.bytes of the topic in the target, and copy again", mirror.ErrTooLarge)
+	add("logtool transactions find-hanging "+typed.ShellWord(c.to), mirror.ErrHanging)
 	add("a different --name for each source", mirror.ErrFenced)
 	add("check the address, and run the command again to continue; --follow waits out outages", kafka.ErrUnreachable)
 	if advice == nil {
