@@ -60,6 +60,17 @@ func TestOffsetsExportsAShareGroup(t *testing.T) {
 	}
 }
 
+func TestAResetOfAllGroupsNamesTheShareGroupsThatItSkips(t *testing.T) {
+	for _, place := range placesWithWorkers(t) {
+		export := func() string { return run(t, "offsets", "export", place, "--share").stdout }
+		before := export()
+		got := run(t, "offsets", "reset", place, "--all-groups", "--to-latest", "--yes")
+		require.Contains(t, got.stderr, `skipped the share group "workers"`)
+		require.Equal(t, before, export())
+		require.Contains(t, run(t, "offsets", "describe", place, "--group", "workers").stdout, "orders")
+	}
+}
+
 func TestOffsetsGroupsCountsStartOffsets(t *testing.T) {
 	for _, place := range placesWithWorkers(t) {
 		require.Regexp(t, `workers +Share +Empty +0 +1\n`, succeeds(t, "offsets", "groups", place))

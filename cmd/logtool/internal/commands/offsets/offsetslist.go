@@ -75,8 +75,9 @@ func newOffsetsListCommand(a *app.App) *cobra.Command {
 	var behind bool
 	var limit int64
 	cmd := &cobra.Command{
-		Use:   "list DIR",
-		Short: "list committed offsets and their lag",
+		Use:     "list DIR",
+		Aliases: []string{"describe"},
+		Short:   "list committed offsets and their lag",
 		Long: `List committed offsets, and compare them with the logs in the directory.
 
 OFFSET is the next offset that the group will read, NEXT is the log end offset, and LAG is

@@ -193,7 +193,9 @@ func (o *offsetsResetOptions) reset(ctx context.Context, d *Dir, to offsetslog.T
 			return err
 		}
 		for _, g := range all {
-			if g.Type != offsetslog.ShareGroup && (len(topics) > 0 || g.Offsets > 0) {
+			if g.Type == offsetslog.ShareGroup {
+				d.app.Warnf("skipped the share group %q: reset it with --group", g.Group)
+			} else if len(topics) > 0 || g.Offsets > 0 {
 				groups = append(groups, g.Group)
 			}
 		}
