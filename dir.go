@@ -205,7 +205,9 @@ func (d *Dir) start(given Options) error {
 	if err := d.list(); err != nil {
 		return err
 	}
-	d.warnOfMissingPartitions()
+	if err := d.warnOfMissingPartitions(); err != nil {
+		return err
+	}
 	if err := d.loadDeletions(); err != nil {
 		return err
 	}

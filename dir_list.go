@@ -7,7 +7,8 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/journal"
 	"github.com/seglog/seglog/internal/waiting"
 )
 
@@ -90,24 +91,22 @@ func (d *Dir) Leftovers() []PartitionInfo {
 }
 
 // warnOfMissingPartitions logs the partitions that the checkpoints list but that have no directory. The
-// next checkpoints drop their lines, so the warning appears at one start only.
-func (d *Dir) warnOfMissingPartitions() {
-	d.checkpoints.Lock()
-	listed := slices.Concat(d.checkpoints.high.Lines(), d.checkpoints.recovery.Lines())
-	d.checkpoints.Unlock()
-	leftovers, warned := d.Leftovers(), map[topicPartition]bool{}
-	for _, line := range listed {
-		tp := topicPartition{line.Topic, line.Partition}
-		// A crash may have come between the renaming of a deleted partition and the next checkpoint.
-		renamed := func(i PartitionInfo) bool {
-			truncated := len(i.Name) == layout.MaxName && strings.HasPrefix(tp.topic, i.Topic)
-			return i.State != PartitionUnknown && i.Partition == tp.partition && (i.Topic == tp.topic || truncated)
-		}
-		if _, err := d.partition(tp); err != nil && !warned[tp] && !slices.ContainsFunc(leftovers, renamed) {
-			warned[tp] = true
-			d.logger().Warn("the directory of a partition is missing, with all its records", "topic", tp.topic, "partition", tp.partition, "checkpointed_offset", line.Offset)
-		}
+// next checkpoints drop their lines, so that warning appears at one start only. It also logs a journal
+// that is kept for such partitions, at every start.
+func (d *Dir) warnOfMissingPartitions() error {
+	missing, err := checkpoint.MissingPartitions(d.opts.FS, d.path)
+	if err != nil {
+		return err
 	}
+	for _, p := range missing {
+		d.logger().Warn("the directory of a partition is missing, with all its records", "topic", p.Topic, "partition", p.Partition, "checkpointed_offset", p.Offset)
+	}
+	missing, err = journal.KeptFor(d.opts.FS, d.path)
+	for _, p := range missing {
+		d.logger().Warn("the journal is kept for a missing partition; put the partition back, or discard the journal with logtool replay --yes",
+			"topic", p.Topic, "partition", p.Partition)
+	}
+	return err
 }
 
 // Topics lists the topics that have a live or set-aside partition.

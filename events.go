@@ -87,6 +87,8 @@ func (l *Log) logger() *slog.Logger {
 	return slog.New(slog.DiscardHandler)
 }
 
+const openedWithoutJournal = "opened without its journal: the newest records may be missing"
+
 func (l *Log) notifyOpened() {
 	r := &l.recovery
 	level := slog.LevelInfo
@@ -118,6 +120,9 @@ func (l *Log) notifyOpened() {
 		attrs = append(attrs, "set_aside", r.SetAside)
 	}
 	l.logger().Log(context.Background(), level, "opened", attrs...)
+	if r.JournalMissing {
+		l.logger().Warn(openedWithoutJournal)
+	}
 	if f := l.opts.Events.Opened; f != nil {
 		f(*r)
 	}

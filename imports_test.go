@@ -43,7 +43,7 @@ var floors = map[string][]string{
 	"internal/tier": {"internal/waiting", "record", "remote", "segment", "internal/crc32c", "internal/layout", "internal/leaderepoch", "internal/segmentset", "internal/trace",
 		"internal/txnindex", "internal/vfs"},
 	"internal/backup":     {"internal/tier", "internal/waiting", "fault", "remote", "internal/crc32c", "internal/vfs", "internal/layout", "internal/checkpoint"},
-	"internal/journal":    {"internal/crc32c", "internal/layout", "internal/vfs", "internal/waiting"},
+	"internal/journal":    {"internal/checkpoint", "internal/crc32c", "internal/layout", "internal/vfs", "internal/waiting"},
 	"internal/waiting":    {},
 	"internal/trace":      {"index", "timeindex", "record"},
 	"segment":             {"internal/trace", "fault", "record", "index", "timeindex", "internal/crc32c", "internal/mapped", "internal/prefetch", "internal/vfs", "internal/layout", "internal/txnindex"},

@@ -83,7 +83,7 @@ func (l *Log) open() (opened *Log, err error) {
 			return nil, err
 		}
 		if opened, err = l.openAgain(false); err == nil && opened.recovery.JournalMissing {
-			l.logger().Warn("opened without its journal: the newest records may be missing", "journal_missing", true)
+			l.logger().Warn(openedWithoutJournal, "journal_missing", true)
 		}
 		return opened, err
 	}

@@ -100,11 +100,11 @@ func (f *file) close(keep bool) error {
 	return removeFiles(f.fsys, f.root, handle.Name())
 }
 
-// removeFiles removes the given journal files with their lock files, and also the journal directory if
-// no journal file remains.
+// removeFiles removes the given journal files with the files that belong to them, and also the journal
+// directory if no journal file remains.
 func removeFiles(fsys vfs.FS, root string, paths ...string) error {
 	for _, path := range paths {
-		for _, name := range []string{path, lockOf(path)} {
+		for _, name := range []string{path, lockOf(path), missingOf(path)} {
 			if err := fsys.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return err
 			}

@@ -39,9 +39,19 @@ func Exists(fsys vfs.FS, root string) bool {
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
+// HasFile is like Exists, but returns false if the journal's directory has no journal file.
+func HasFile(fsys vfs.FS, root string) bool {
+	if !Exists(fsys, root) {
+		return false
+	}
+	files, err := listFiles(fsys, root)
+	return err != nil || len(files) > 0
+}
+
 // Replay restores the writes that the partitions of a log directory have lost, and removes the
-// journal. If a partition fails, the other partitions are still replayed and the journal is kept. If
-// dryRun is set, Replay only counts the lost writes. The caller must have locked the directory.
+// journal. If a partition fails or is missing (see KeptFor), the other partitions are still replayed and
+// the journal is kept. If dryRun is set, Replay only counts the lost writes. The caller must have locked
+// the directory.
 func Replay(fsys vfs.FS, root string, dryRun bool) ([]Replayed, error) {
 	if !Exists(fsys, root) {
 		return nil, nil
@@ -54,10 +64,9 @@ func Replay(fsys vfs.FS, root string, dryRun bool) ([]Replayed, error) {
 	if err != nil || dryRun {
 		return logs, err
 	}
-	for _, log := range logs {
-		if log.Err != nil {
-			return logs, nil
-		}
+	files, err = unneeded(fsys, root, files)
+	if err != nil || slices.ContainsFunc(logs, func(log Replayed) bool { return log.Err != nil }) {
+		return logs, err
 	}
 	return logs, removeFiles(fsys, root, files...)
 }
@@ -116,13 +125,14 @@ func listFiles(fsys vfs.FS, root string) (paths []string, err error) {
 	return paths, err
 }
 
-// replay applies all journal files, removes the tags, and returns the paths of the files.
+// replay applies all journal files, removes the tags, and returns the paths of the files. If there is no
+// file, the tags stay, so that each log reports its missing journal.
 func replay(fsys vfs.FS, root string, logs []Replayed, dryRun bool) ([]string, error) {
 	files, err := listFiles(fsys, root)
 	if err == nil {
 		err = apply(fsys, files, logs, dryRun)
 	}
-	if err != nil {
+	if err != nil || len(files) == 0 {
 		return nil, err
 	}
 	for i := range logs {

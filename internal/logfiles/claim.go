@@ -151,7 +151,7 @@ func WithJournal(fsys vfs.FS, dir string) (vfs.FS, int64, error) {
 // the log's directory.
 func (d *Dir) JournalMissing(entries []fs.DirEntry) bool {
 	i := slices.IndexFunc(entries, func(e fs.DirEntry) bool { return journal.IsTag(e.Name()) })
-	if i < 0 || slices.ContainsFunc(logDirectories(d.FS, d.Path), func(root string) bool { return journal.Exists(d.FS, root) }) {
+	if i < 0 || slices.ContainsFunc(logDirectories(d.FS, d.Path), func(root string) bool { return journal.HasFile(d.FS, root) }) {
 		return false
 	}
 	still, _ := d.has(entries[i].Name()) // a writer that retires its journal removes the tags first

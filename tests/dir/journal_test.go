@@ -48,7 +48,7 @@ func powerCut(disk *logtest.Disk) (cut *logtest.Disk) {
 func journalFile(t *testing.T, disk *logtest.Disk) string {
 	names, err := disk.ReadDir(journalDir)
 	require.NoError(t, err)
-	names = slices.DeleteFunc(names, func(name string) bool { return path.Ext(name) == ".lock" })
+	names = slices.DeleteFunc(names, func(name string) bool { return path.Ext(name) != ".journal" })
 	require.Len(t, names, 1)
 	return path.Join(journalDir, names[0])
 }

@@ -213,3 +213,39 @@ func TestReplayKeepsTheJournalForAMissingPartition(t *testing.T) {
 	require.Contains(t, got.stdout, "removed the journal")
 	require.Contains(t, got.stderr, "orders-0; a replay discards")
 }
+
+func TestWritersKeepTheJournalForAMissingLastPartition(t *testing.T) {
+	dir, moved := afterAPowerCut(t), filepath.Join(t.TempDir(), "orders-0")
+	require.NoError(t, os.WriteFile(filepath.Join(dir, layout.RecoveryPointName), []byte("0\n1\norders 0 1\n"), 0o644))
+	require.NoError(t, os.Rename(filepath.Join(dir, "orders-0"), moved))
+	for _, topic := range []string{"a", "b"} { // the first writer drops orders-0 from the checkpoint
+		got := run(t, "verify", dir, "-o", "json")
+		require.Contains(t, got.stdout, `"records_may_be_missing":true`)
+		require.Contains(t, run(t, "verify", dir).stderr, "try: put the partition back")
+		require.Equal(t, 1, run(t, "replay", dir).status)
+		require.Contains(t, run(t, "handover", dir, "--dry-run", "--listen", "localhost:9092").stderr, "the journal is kept for the missing partition orders-0")
+		got = run(t, "topics", "create", dir, topic)
+		require.Zero(t, got.status, "%v", got)
+		require.Contains(t, got.stderr, "lacks partitions of its topics: orders-0")
+	}
+	discarded := t.TempDir()
+	require.NoError(t, os.CopyFS(discarded, os.DirFS(dir)))
+	require.Contains(t, run(t, "replay", discarded, "--yes").stdout, "removed the journal")
+	require.NoDirExists(t, filepath.Join(discarded, layout.JournalDirName))
+
+	require.NoError(t, os.Rename(moved, filepath.Join(dir, "orders-0")))
+	require.Contains(t, run(t, "replay", dir).stdout, "restored 3 appends")
+	require.NoDirExists(t, filepath.Join(dir, layout.JournalDirName))
+	require.NotContains(t, run(t, "verify", dir, "-o", "json").stdout, "records_may_be_missing")
+}
+
+func TestAnEmptyJournalDirectoryCountsAsAMissingJournal(t *testing.T) {
+	dir := afterAPowerCut(t)
+	require.NoError(t, os.RemoveAll(filepath.Join(dir, layout.JournalDirName)))
+	require.NoError(t, os.Mkdir(filepath.Join(dir, layout.JournalDirName), 0o755))
+	require.Contains(t, run(t, "verify", dir, "-o", "json").stdout, `"records_may_be_missing":true`)
+	for _, command := range []string{"verify", "ls", "replay", "cat"} {
+		got := run(t, command, dir)
+		require.Contains(t, got.stdout+got.stderr, "the newest records may be missing", command)
+	}
+}

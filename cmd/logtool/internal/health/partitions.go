@@ -28,7 +28,11 @@ func (c *check) subdirectory(name string) {
 		c.stops("journal_pending", name, "logtool replay "+c.word("."), journalPending)
 	case name == layout.JournalDirName && !c.Running:
 		if lacking, err := journal.Lacking(c.fsys, c.Path); lacking > 0 || err != nil {
-			c.add(seglog.Warning, "journal_pending", name, "logtool replay "+c.word("."), journalPending)
+			fix := "logtool replay " + c.word(".")
+			if len(c.Missing) > 0 {
+				fix = "" // the missing partitions must be put back first
+			}
+			c.add(seglog.Warning, "journal_pending", name, fix, journalPending)
 		}
 	case layout.ReservedDir(name):
 	case err != nil && c.Broker:
@@ -144,15 +148,18 @@ func (c *check) absentPartitions() {
 			reasons[p] = fmt.Sprintf("the checkpoint says that it reached offset %d", end)
 		}
 	}
-	first := len(c.found)
+	first, fix := len(c.found), restorePartition
+	if !c.Broker {
+		fix = "put the partition back if it was moved, or restore it from a backup"
+	}
 	for p, reason := range reasons {
 		if _, present := c.partitions[p]; !present {
-			c.lost("partition_missing", fmt.Sprintf("%s-%d", p.Topic, p.Partition), restorePartition, "the partition is missing: "+reason)
+			c.lost("partition_missing", fmt.Sprintf("%s-%d", p.Topic, p.Partition), fix, "the partition is missing: "+reason)
 		}
 	}
 	for _, p := range c.Missing {
 		if reasons[p] == "" {
-			c.add(seglog.Warning, "partition_missing", fmt.Sprintf("%s-%d", p.Topic, p.Partition), restorePartition, "the partition is missing, and its topic has a later one")
+			c.add(seglog.Warning, "partition_missing", fmt.Sprintf("%s-%d", p.Topic, p.Partition), fix, "the partition is missing: it was here before, or its topic has a later one")
 		}
 	}
 	slices.SortFunc(c.found[first:], func(a, b Finding) int { return strings.Compare(a.File, b.File) })

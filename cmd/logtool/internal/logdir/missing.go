@@ -3,19 +3,42 @@ package logdir
 import (
 	"fmt"
 	"path/filepath"
+	"slices"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/internal/brokermeta"
+	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/journal"
 	"github.com/seglog/seglog/internal/layout"
 )
 
 // maxMissing bounds the result of Missing, since a partition can have any number.
 const maxMissing = 100
 
-// Missing returns the partitions that have no directory although a later one of their topic has. It
-// looks only at directories of the server, which numbers a topic's partitions without gaps. A Go program
-// may use any numbers, a broker has only some partitions, and a running server may be deleting a topic.
+// Missing returns the partitions that should have a directory, but have none. It returns none while a
+// writer runs, which may be deleting a topic.
 func (d *Dir) Missing() (missing []layout.Dir) {
+	// Errors are ignored: verify reports the files that cannot be read.
+	listed, _ := journal.KeptFor(d.App.FS, d.Path)
+	if !d.BelongsToBroker() { // a broker moves partitions between its directories
+		checkpointed, _ := checkpoint.MissingPartitions(d.App.FS, d.Path)
+		listed, missing = append(listed, checkpointed...), d.gaps()
+	}
+	for _, line := range listed {
+		if p := (layout.Dir{Topic: line.Topic, Partition: line.Partition}); len(missing) < maxMissing && !slices.Contains(missing, p) {
+			missing = append(missing, p)
+		}
+	}
+	if missing == nil || HeldByWriter(d.App.FS, d.Path) {
+		return nil
+	}
+	return missing
+}
+
+// gaps returns the partitions that have no directory although a later one of their topic has. It looks
+// only at directories of the server, which numbers a topic's partitions without gaps. A Go program may
+// use any numbers.
+func (d *Dir) gaps() (missing []layout.Dir) {
 	internal := brokermeta.InternalTopics() // their partitions are created on demand
 	var next layout.Dir
 	for _, p := range d.Partitions {
@@ -30,7 +53,7 @@ func (d *Dir) Missing() (missing []layout.Dir) {
 	if missing == nil {
 		return nil
 	}
-	if _, err := d.App.FS.Stat(filepath.Join(d.Path, layout.ServerStateName)); err != nil || d.BelongsToBroker() || HeldByWriter(d.App.FS, d.Path) {
+	if _, err := d.App.FS.Stat(filepath.Join(d.Path, layout.ServerStateName)); err != nil {
 		return nil
 	}
 	return missing

@@ -19,6 +19,7 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/brokermeta"
 	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/journal"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/vfs"
 )
@@ -192,6 +193,12 @@ func (h *handover) checkLocal(dir *seglog.Dir) error {
 // checkMissing refuses a partition that has had records and has no directory, such as one on a disk that
 // is not mounted.
 func (h *handover) checkMissing(dir *seglog.Dir) error {
+	if kept, err := journal.KeptFor(h.app.FS, h.path); err != nil {
+		return err
+	} else if len(kept) > 0 {
+		return app.Hint(fmt.Errorf("the journal is kept for the missing partition %s-%d, and Kafka does not start with a journal", kept[0].Topic, kept[0].Partition),
+			"put the partition back, or discard the journal with logtool replay "+typed.ShellWord(h.path)+" --yes")
+	}
 	deleted := map[layout.Dir]bool{}
 	for _, p := range dir.Leftovers() {
 		deleted[layout.Dir{Topic: p.Topic, Partition: p.Partition}] = true

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -28,8 +29,8 @@ seglog does this automatically when it opens the directory for writing, and its 
 the records without it. Run it before you start a Kafka broker on the directory or copy a
 partition. It is safe to interrupt and repeat. The directory must not be in use.
 
-If a topic of the server lacks a partition, nothing is changed without --yes: the journal may
-have the only copy of that partition's newest records.`,
+If a partition is known to be missing, nothing is changed without --yes: the journal may have
+the only copy of its newest records.`,
 		Example:           "  logtool replay /var/lib/seglog --dry-run\n  logtool replay /var/lib/seglog",
 		GroupID:           app.GroupCheck,
 		Args:              app.OneArg("LOG_DIR"),
@@ -52,11 +53,12 @@ func (o *replayOptions) run(dir string) error {
 	if !ok {
 		return cmp.Or(err, app.Hint(fmt.Errorf("%s is not a log directory", dir), "pass the directory that contains the partitions"))
 	}
-	if !journal.Exists(o.app.FS, dir) {
+	if !journal.HasFile(o.app.FS, dir) {
 		logdir.WarnIfIncomplete(o.app, dir)
-		return o.print(false, nil)
-	}
-	if missing := home.MissingText(); missing != "" {
+		if !journal.Exists(o.app.FS, dir) {
+			return o.print(false, nil)
+		}
+	} else if missing := home.MissingText(); missing != "" {
 		missing += "; a replay discards what the journal has of them"
 		if !o.Yes && !o.DryRun {
 			return app.Hint(errors.New(missing), "put the partitions back first, or pass --yes")
@@ -69,6 +71,9 @@ func (o *replayOptions) run(dir string) error {
 	}
 	defer lock.Close()
 	logs, err := journal.Replay(o.app.FS, dir, o.DryRun)
+	if err == nil && o.Yes && !o.DryRun && !slices.ContainsFunc(logs, func(l journal.Replayed) bool { return l.Err != nil }) {
+		err = journal.Discard(o.app.FS, dir)
+	}
 	if err != nil {
 		return err
 	}

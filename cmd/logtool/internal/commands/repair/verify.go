@@ -36,7 +36,8 @@ checkpoints and the metadata, and checks meta.properties, names and owners.
 
 A finding is damage, a warning or a note. Only damage makes the exit status 3. Most warnings
 are repaired when the log is next opened for writing. A warning of a missing journal or
-partition means that records may be missing, and the summary says so.
+partition means that records may be missing, and the summary says so. In JSON, a known loss
+is "records_missing", and a possible one is "records_may_be_missing".
 After a bad batch the check continues at the next valid one. A writer may be running: an
 incomplete batch at the end of the log is then not reported as damage.
 

@@ -236,6 +236,7 @@ func (o *verifyOptions) print(r *DirReport) error {
 			Int("damaged_partitions", int64(len(r.damaged.List))).Int("unchecked_partitions", int64(r.Failed)).
 			Int("segments", r.segments).Int("batches", r.batches).Int("records", r.records).Int("bytes", r.bytes).
 			Int("problems", r.Problems).Int("warnings", r.Warnings).Int("notes", r.notes).Bool("records_missing", len(r.lost.List) > 0)
+		obj.Flag("records_may_be_missing", len(r.absent.List) > 0 || r.separated || r.Failed > 0)
 		if obj.Flag("offloaded_unchecked", r.offloaded); word != "" {
 			obj.String("broker_starts", word)
 		}
