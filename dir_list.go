@@ -103,7 +103,7 @@ func (d *Dir) warnOfMissingPartitions() error {
 	}
 	missing, err = journal.KeptFor(d.opts.FS, d.path)
 	for _, p := range missing {
-		d.logger().Warn("the journal is kept for a missing partition; put the partition back, or discard the journal with logtool replay --yes",
+		d.logger().Warn("the journal is kept for a missing partition, until one of that name exists; put the original back first, or discard the journal with logtool replay --yes",
 			"topic", p.Topic, "partition", p.Partition)
 	}
 	return err
