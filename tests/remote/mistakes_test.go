@@ -228,6 +228,7 @@ func TestAGapInAPartitionThatWasNeverShippedIsListed(t *testing.T) {
 			_, err := l.ApplyRetention(t.Context())
 			require.NoError(t, err)
 		}
+		pass(time.Minute) // a shipment that began during the appends gives up, or it would store the first records
 		w.client.SetFaults(nil)
 		w.ship()
 		gaps := w.RemoteStats().Gaps
