@@ -37,20 +37,26 @@ type SegmentInfo struct {
 }
 
 // Segments describes the segments from the oldest on. It opens each local segment, and sends no request to
-// the remote store.
+// the remote store. If another process keeps replacing the segments of a read-only log, Segments may leave
+// out those that were created during the call. None of the result is Active then.
 func (l *Log) Segments() (infos []SegmentInfo, err error) {
-	known := map[[3]int64]SegmentInfo{}
+	const attemptsForAll = 3
+	known, active, attempts := map[[3]int64]SegmentInfo{}, l.set().Active.Base(), 0
 	err = l.retrying(func() (err error) {
-		infos, err = l.describeAll(known)
+		last := int64(math.MaxInt64)
+		if attempts++; l.opts.ReadOnly && attempts > attemptsForAll {
+			last = active // each refresh brings new segments, which can be replaced before they are read
+		}
+		infos, err = l.describeUpTo(last, known)
 		return err
 	})
 	return infos, err
 }
 
-// describeAll describes all segments. It reuses the descriptions of sealed segments that an earlier
-// attempt stored in the map `known`. Otherwise a writer that keeps replacing segments could force
-// endless retries.
-func (l *Log) describeAll(known map[[3]int64]SegmentInfo) ([]SegmentInfo, error) {
+// describeUpTo describes the segments with a base offset up to `last`, and at least one local one. It reuses
+// the descriptions of sealed segments that an earlier attempt stored in the map `known`. Otherwise a writer
+// that keeps replacing segments could force endless retries.
+func (l *Log) describeUpTo(last int64, known map[[3]int64]SegmentInfo) ([]SegmentInfo, error) {
 	if l.closed() {
 		return nil, fmt.Errorf("segments: %w", ErrClosed)
 	}
@@ -66,6 +72,11 @@ func (l *Log) describeAll(known map[[3]int64]SegmentInfo) ([]SegmentInfo, error)
 		})
 	}
 	for s := range set.From(from) {
+		if n := len(infos); n > 0 {
+			if infos[n-1].NextOffset = s.Base(); s.Base() > last && !infos[n-1].Offloaded {
+				break
+			}
+		}
 		_, next := set.Around(s.Base())
 		key := [3]int64{v.generation, s.Base(), next}
 		info, ok := known[key]
@@ -87,9 +98,6 @@ func (l *Log) describeAll(known map[[3]int64]SegmentInfo) ([]SegmentInfo, error)
 		info.NextOffset = end
 		if info.Active {
 			info.LastOffset = max(end, s.Base()) - 1
-		}
-		if n := len(infos); n > 0 {
-			infos[n-1].NextOffset = s.Base()
 		}
 		infos = append(infos, info)
 	}
