@@ -77,9 +77,6 @@ func (f *OffsetsFile) Find(topic string, n int32) (offset int64, listed bool) {
 // damaged or a Write failed.
 func (f *OffsetsFile) Known() bool { return f.known }
 
-// Lines returns the entries that were last read or written. The caller must not change them.
-func (f *OffsetsFile) Lines() []OffsetEntry { return f.lines }
-
 // Write replaces the file's contents with the entries, unless the contents would not change. Existing
 // partitions keep their order in the file, and new partitions are added at the end.
 func (f *OffsetsFile) Write(entries []OffsetEntry) error {

@@ -156,7 +156,11 @@ func TestReadersMissNothingBesideACompactionOfManySegments(t *testing.T) {
 
 func TestReadersMissNothingBesideAWriterThatNeverPauses(t *testing.T) {
 	for name := range readersOf(t, testkit.NewChurn(t, testkit.OpenLog(t, t.TempDir(), testkit.ChurnOptions()), 0), nil, "") {
-		for seed := range uint64(effort.Size(2, 15)) {
+		seeds := effort.Size(2, 15)
+		if name == "figures" {
+			seeds = 30 // few seeds make Segments retry until it leaves out the newest segments
+		}
+		for seed := range uint64(seeds) {
 			t.Run(fmt.Sprint(name, "/", seed), func(t *testing.T) {
 				c, fsys := testkit.Lockstep(t, "/topic-0", 8, seed)
 				read := readersOf(t, c, fsys, "")[name]

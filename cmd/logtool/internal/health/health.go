@@ -94,7 +94,7 @@ type Directory struct {
 	// Cluster is the broker's metadata, from any of its directories. If it is nil, ClusterErr says why.
 	Cluster    *brokermeta.Metadata
 	ClusterErr error
-	Missing    []layout.Dir // the gaps in the numbers of its topics' partitions
+	Missing    []layout.Dir // the partitions that should have a directory here, but have none
 }
 
 // Check checks the log directories of one broker. properties is its server.properties, or nil.

@@ -101,7 +101,7 @@ func (h *handover) preview(network *network) (_ *plan, err error) {
 		return nil, err
 	}
 	defer dir.Close()
-	if err := errors.Join(h.checkLeftovers(dir), h.checkLocal(dir), h.checkMissing(dir)); err != nil {
+	if err := errors.Join(h.checkLeftovers(dir), h.checkLocal(dir), h.checkMissing()); err != nil {
 		return nil, err
 	}
 	p, err := h.plan(dir, network)
@@ -192,22 +192,20 @@ func (h *handover) checkLocal(dir *seglog.Dir) error {
 
 // checkMissing refuses a partition that has had records and has no directory, such as one on a disk that
 // is not mounted.
-func (h *handover) checkMissing(dir *seglog.Dir) error {
+func (h *handover) checkMissing() error {
 	if kept, err := journal.KeptFor(h.app.FS, h.path); err != nil {
 		return err
 	} else if len(kept) > 0 {
 		return app.Hint(fmt.Errorf("the journal is kept for the missing partition %s-%d, and Kafka does not start with a journal", kept[0].Topic, kept[0].Partition),
 			"put the partition back, or discard the journal with logtool replay "+typed.ShellWord(h.path)+" --yes")
 	}
-	deleted := map[layout.Dir]bool{}
-	for _, p := range dir.Leftovers() {
-		deleted[layout.Dir{Topic: p.Topic, Partition: p.Partition}] = true
+	missing, err := checkpoint.MissingPartitions(h.app.FS, h.path)
+	if err != nil {
+		return err
 	}
-	lines, _, _ := checkpoint.ReadOffsets(h.app.FS, h.file(layout.HighWatermarkName)) // the next open rewrites a damaged file
-	for _, line := range lines {
-		p := layout.Dir{Topic: line.Topic, Partition: line.Partition}
-		if line.Offset > 0 && !deleted[p] && p.Topic != h.served.Unfinished.Topic && dir.Incarnation(p.Topic, p.Partition).Serial == 0 {
-			t := h.home.Target(p)
+	for _, line := range missing {
+		if line.Offset > 0 && line.Topic != h.served.Unfinished.Topic {
+			t := h.home.Target(layout.Dir{Topic: line.Topic, Partition: line.Partition})
 			if err := h.UnlessForced(t, fmt.Sprintf("%s is missing, with its records below offset %d", t.Path, line.Offset)); err != nil {
 				return err
 			}
