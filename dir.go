@@ -14,6 +14,7 @@ import (
 
 	"github.com/seglog/seglog/internal/brokermeta"
 	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/condition"
 	"github.com/seglog/seglog/internal/deletions"
 	"github.com/seglog/seglog/internal/handles"
 	"github.com/seglog/seglog/internal/journal"
@@ -39,8 +40,7 @@ import (
 //     [Dir.StoreTopicSettings] permanently.
 //   - Make smaller: [Dir.DeletePartition], [Dir.Maintain], [Dir.Clean].
 //   - Operate: [Dir.Stats], [Dir.CleanerStats], [Dir.CheckFiles], [Dir.CheckSpace],
-//     [Dir.KeepSynced],
-//     [Dir.Close].
+//     [Dir.HealthProblems], [Dir.KeepSynced], [Dir.Close].
 //   - Find damage: [Dir.Scrub], [Dir.Damage], [Dir.ScrubStats].
 //   - Repair one partition: [Dir.Repair], [Dir.Reindex].
 //   - Back up: [Dir.Backup], [Dir.BackupTo], [Dir.Ship], [Dir.RemoteStats].
@@ -74,6 +74,7 @@ type Dir struct {
 	maintenance  maintenance
 	cleaner      *Cleaner
 	scrubber     *scrub.Scrubber
+	conditions   condition.Board
 	topics       *topicconfig.Set[Options]
 	journal      *journal.Journal // nil if the Dir uses none
 	deletions    *deletions.List
@@ -125,6 +126,7 @@ func openDir(path string, opts DirOptions) (*Dir, error) {
 	}
 	d := &Dir{path: path, opts: opts, places: newPositionCache(opts.LookupBytes, opts.MaxOpenSegments), brokerEpoch: -1}
 	d.mu.partitions, d.mu.perTopic, d.mu.perFolded = map[topicPartition]*partition{}, map[string]int{}, map[string]int{}
+	d.conditions.Checked = isChecked
 	vfs.OnShortage(d, func(d *Dir, flush bool) { d.open.GiveUp(flush) })
 	d.unsynced.added = make(chan struct{}, 1)
 	d.deletions = deletions.New(opts.FS, path)

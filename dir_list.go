@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/condition"
 	"github.com/seglog/seglog/internal/journal"
 	"github.com/seglog/seglog/internal/waiting"
 )
@@ -99,14 +100,25 @@ func (d *Dir) warnOfMissingPartitions() error {
 		return err
 	}
 	for _, p := range missing {
-		d.logger().Warn("the directory of a partition is missing, with all its records", "topic", p.Topic, "partition", p.Partition, "checkpointed_offset", p.Offset)
+		d.missingPartition(p, "directory").Raise(d.logger(), "the directory of a partition is missing, with all its records",
+			"advice", "put it back and restart", "topic", p.Topic, "partition", p.Partition, "checkpointed_offset", p.Offset)
 	}
 	missing, err = journal.KeptFor(d.opts.FS, d.path)
 	for _, p := range missing {
-		d.logger().Warn("the journal is kept for a missing partition, until one of that name exists; put the original back first, or discard the journal with logtool replay --yes",
+		d.missingPartition(p, "journal").Raise(d.logger(), "the journal is kept for a missing partition, until one of that name exists; put the original back first, or discard the journal with logtool replay --yes",
 			"topic", p.Topic, "partition", p.Partition)
 	}
 	return err
+}
+
+// missingPartition lasts until Close, or until the rest of the topic is deleted. A new partition of the same
+// name does not end it, because any client may create one.
+func (d *Dir) missingPartition(p checkpoint.OffsetEntry, what string) condition.Condition {
+	hadOthers := d.hasTopic(p.Topic)
+	return condition.Condition{
+		Cause: condition.MissingPartition, Subject: what + " " + topicPartition{p.Topic, p.Partition}.String(),
+		Lasts: func() bool { return !hadOthers || d.hasTopic(p.Topic) },
+	}
 }
 
 // Topics lists the topics that have a live or set-aside partition.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -284,11 +283,4 @@ func (d *Dir) watchTransactions() error {
 		}
 	}
 	return nil
-}
-
-func (d *Dir) logger() *slog.Logger {
-	if d.opts.Logger != nil {
-		return d.opts.Logger.With("dir", d.path)
-	}
-	return slog.New(slog.DiscardHandler)
 }

@@ -12,7 +12,9 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/brokermeta"
+	"github.com/seglog/seglog/internal/condition"
 	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/scrub"
 	"github.com/seglog/seglog/segment"
 )
 
@@ -81,7 +83,10 @@ func (d *loggedDamage) isNew(damage *CorruptionError) bool {
 }
 
 func (l *Log) logger() *slog.Logger {
-	if l.opts.Logger != nil {
+	switch {
+	case l.owner != nil:
+		return l.owner.reportingLogger(l.opts.Logger).With("log", l.files.Path)
+	case l.opts.Logger != nil:
 		return l.opts.Logger.With("log", l.files.Path)
 	}
 	return slog.New(slog.DiscardHandler)
@@ -123,9 +128,25 @@ func (l *Log) notifyOpened() {
 	if r.JournalMissing {
 		l.logger().Warn(openedWithoutJournal)
 	}
+	for _, m := range r.Missing {
+		l.reportMissing(m)
+	}
+	if r.Restarted {
+		lost := condition.Condition{Cause: condition.MissingSegment, Subject: l.files.Path, Lasts: func() bool { return !l.closed() }}
+		lost.Raise(l.logger(), "all segments are missing, so the log starts again without records; the next start accepts the loss", "end", l.end.Load())
+	}
 	if f := l.opts.Events.Opened; f != nil {
 		f(*r)
 	}
+}
+
+// reportMissing reports a lost segment until retention has passed it, or the log is closed, as by a repair.
+func (l *Log) reportMissing(m OffsetRange) {
+	missing := condition.Condition{
+		Cause: condition.MissingSegment, Subject: l.files.Path + " " + m.String(),
+		Lasts: func() bool { return !l.closed() && l.logStart() < m.Next },
+	}
+	missing.Raise(l.logger(), "a segment is missing", "lost", m.String(), "repair", scrub.RepairCommand(l.files.Path))
 }
 
 func (l *Log) notifySealed(next int64) {

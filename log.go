@@ -2,6 +2,7 @@ package seglog
 
 import (
 	"fmt"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -214,6 +215,7 @@ type dirServices interface {
 	served() bool
 	leaderEpochLimit() int32
 
+	reportingLogger(*slog.Logger) *slog.Logger
 	reportFailure(what string, err error)
 	reportLate(Transaction)
 	reportDamage(*Log, *CorruptionError)

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"strings"
 
+	"github.com/seglog/seglog/internal/condition"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/server/internal/catalog"
 	"github.com/seglog/seglog/server/internal/limit"
@@ -79,7 +80,12 @@ func (s *Server) warnOfHoles() {
 			}
 		}
 		if missing != nil {
-			s.log.Warn("a topic lacks the directories of some partitions; restore them, or create them empty, while the server is stopped",
+			exists := func() bool {
+				now := s.topics.Named(t.Name)
+				return now != nil && now.ID == t.ID
+			}
+			holes := condition.Condition{Cause: condition.MissingPartition, Subject: t.Name, Lasts: exists}
+			holes.Raise(s.log, "a topic lacks the directories of some partitions; restore them, or create them empty, while the server is stopped",
 				"topic", t.Name, "partitions", missing)
 		}
 	}

@@ -80,7 +80,7 @@ type Server struct {
 func New(dir *seglog.Dir, opts Options) (*Server, error) {
 	nodeGiven := opts.NodeID != 0
 	opts, err := opts.withDefaults()
-	s := &Server{dir: dir, opts: opts, log: opts.Logger, requests: requests(), conns: map[*conn]struct{}{}, certificates: map[*certs.Loader]struct{}{}}
+	s := &Server{dir: dir, opts: opts, log: dir.ReportingLogger(opts.Logger), requests: requests(), conns: map[*conn]struct{}{}, certificates: map[*certs.Loader]struct{}{}}
 	s.shareSessions.all = map[shareMember]*shareSession{}
 	if err == nil {
 		err = s.open(nodeGiven)

@@ -93,6 +93,7 @@ func open(dir *seglog.Dir, store *offsetslog.Store, topics offsetslog.Topics, op
 	if err != nil {
 		return nil, fmt.Errorf("open share groups: %w", err)
 	}
+	opts.Logger = dir.ReportingLogger(opts.Logger)
 	c := &Coordinator{dir: dir, store: store, topics: topics, opts: opts, groups: map[string]map[Partition]*partition{}}
 	if remote := dir.RemoteOptions(); remote.Sync {
 		c.remote = waiting.NewLimit(remote.Timeout, seglog.ErrNotShipped)

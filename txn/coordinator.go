@@ -131,7 +131,7 @@ func load(dir *seglog.Dir, store *offsetslog.Store, opts Options) (*Coordinator,
 	state, loaded := loadStateLog(dir, cluster, opts)
 	c := &Coordinator{
 		dir: dir, store: store, opts: opts, ids: ids, state: state, cluster: cluster, entries: map[string]*entry{},
-		logger: cmp.Or(topic.Logger, slog.New(slog.DiscardHandler)),
+		logger: dir.ReportingLogger(topic.Logger),
 	}
 	if remote := dir.RemoteOptions(); remote.Sync {
 		c.remote = waiting.NewLimit(remote.Timeout, seglog.ErrNotShipped)

@@ -3,6 +3,7 @@ package monitor
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"path/filepath"
 	"slices"
@@ -10,7 +11,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/condition"
 	"github.com/seglog/seglog/internal/scrub"
+	"github.com/seglog/seglog/internal/vfs"
 )
 
 var (
@@ -26,20 +29,43 @@ var (
 const notServing = "not_serving"
 
 // causes are all other reasons for a 503. /healthz and seglog_unhealthy both come from this table, so
-// that no reason lacks its metric.
+// that no reason lacks its metric. The reasons of a cause are those that its check finds, and the
+// logged conditions of that name.
 var causes = []struct {
 	name  string
-	check func(*watched) []error
+	check func(*watched) []error // may be nil
 }{
 	{"files_moved", func(s *watched) []error { return oneOrNone(s.dir.CheckFiles()) }},
 	{"disk_full", func(s *watched) []error { return oneOrNone(s.dir.CheckSpace()) }},
 	{"failed_partition", (*watched).failedPartitions},
 	{"damaged_segment", (*watched).damagedPartitions},
+	{string(condition.MissingSegment), nil},
+	{string(condition.MissingPartition), nil},
+	{"uncleanable_partition", (*watched).uncleanablePartitions},
 	{"transaction_state", (*watched).transactionProblems},
-	{"remote_store", func(s *watched) []error {
+	{string(condition.RemoteStore), func(s *watched) []error {
 		return oneOrNone(remoteHealth(s.dir.RemoteStats(), s.dir.RemoteOptions().Interval))
 	}},
-	{"forwarding", (*watched).forwardingProblems},
+	{string(condition.Forwarding), (*watched).forwardingProblems},
+	{string(condition.Logged), nil},
+}
+
+// reasons returns the reasons for a 503 by their cause.
+func (s *watched) reasons() map[string][]error {
+	found := map[string][]error{}
+	for _, c := range causes {
+		found[c.name] = nil
+		if c.check != nil {
+			found[c.name] = c.check(s)
+		}
+	}
+	for _, c := range s.dir.HealthProblems() {
+		if _, known := found[c.Cause]; !known {
+			c.Cause = string(condition.Logged)
+		}
+		found[c.Cause] = append(found[c.Cause], errors.New(c.Text))
+	}
+	return found
 }
 
 func oneOrNone(err error) []error {
@@ -59,8 +85,9 @@ func (m *Monitor) health(w http.ResponseWriter, _ *http.Request) {
 		return
 	}
 	var reasons []error
+	byCause := s.reasons()
 	for _, c := range causes {
-		found := c.check(s)
+		found := byCause[c.name]
 		if more := len(found) - maxReasons; more > 0 {
 			found = append(found[:maxReasons], fmt.Errorf("and %d more like these", more))
 		}
@@ -76,8 +103,12 @@ func (m *Monitor) health(w http.ResponseWriter, _ *http.Request) {
 // collectHealth accepts a nil s, which is a server that starts or stops.
 func (s *watched) collectHealth(out scrape) {
 	out.gauge(unhealthy, oneIf(s == nil), notServing)
+	var byCause map[string][]error
+	if s != nil {
+		byCause = s.reasons()
+	}
 	for _, c := range causes {
-		out.gauge(unhealthy, oneIf(s != nil && len(c.check(s)) > 0), c.name)
+		out.gauge(unhealthy, oneIf(len(byCause[c.name]) > 0), c.name)
 	}
 }
 
@@ -104,6 +135,18 @@ func (s *watched) damagedPartitions() (errs []error) {
 	samePartition := func(a, b seglog.SegmentDamage) bool { return a.Topic == b.Topic && a.Partition == b.Partition }
 	for _, d := range slices.CompactFunc(s.dir.Damage(), samePartition) {
 		errs = append(errs, fmt.Errorf("%s-%d is damaged: %s; run: %s", d.Topic, d.Partition, d.Problem, d.Command))
+	}
+	return errs
+}
+
+// uncleanablePartitions has an error for each partition whose compaction has failed, unless another
+// cause explains that.
+func (s *watched) uncleanablePartitions() (errs []error) {
+	failed := s.dir.CleanerStats().Uncleanable
+	for _, name := range slices.Sorted(maps.Keys(failed)) {
+		if err := failed[name]; !errors.Is(err, seglog.ErrCorrupt) && !vfs.IsNoSpace(err) {
+			errs = append(errs, fmt.Errorf("%s cannot be compacted: %w", name, err))
+		}
 	}
 	return errs
 }

@@ -1,0 +1,117 @@
+package condition
+
+// treatment is what a Board does with a warning or error that is logged without Raise.
+type treatment struct {
+	// cause, if not empty, is reported for the time Recent.
+	cause Cause
+	// checkedBy names the health check that finds the state by itself, and sees it end.
+	checkedBy string
+}
+
+// notice is a line about something that is handled, that a client has caused, or that the operator has chosen.
+var notice = treatment{}
+
+func recent(cause Cause) treatment     { return treatment{cause: cause} }
+func checkedBy(cause string) treatment { return treatment{checkedBy: cause} }
+
+func isReported(message string) bool {
+	t, listed := messages[message]
+	return !listed || t.cause != ""
+}
+
+// messages classifies each warning and error that is logged without Raise. One that is missing here is
+// reported as recent(Logged), and fails TestEveryWarningIsClassified.
+var messages = map[string]treatment{
+	// Logs
+	"opened": notice, // a loss that the recovery has found gets a line of its own
+	"opened without its journal: the newest records may be missing":                 recent(Logged),
+	"cannot restore some appends from the journal":                                  recent(Logged),
+	"log failed, it must be opened again to write":                                  checkedBy("failed_partition"),
+	"partition set aside":                                                           checkedBy("failed_partition"),
+	"partition taken offline for a repair":                                          checkedBy("failed_partition"),
+	"partition is online again":                                                     notice,
+	"damage in the log":                                                             checkedBy("damaged_segment"),
+	"a segment is damaged":                                                          checkedBy("damaged_segment"),
+	"a damaged segment was repaired or removed":                                     notice,
+	"cannot read the state of the scrub, so the scrub starts again":                 notice,
+	"damaged file in the log directory":                                             notice, // a checkpoint, which is written again
+	"only one replica was changed: copy it to the others before any of them starts": notice,
+	"the leader epoch is not bumped after this crash, so that the original broker can still load the directory; " +
+		"if records were lost in a power loss, running consumers may skip new ones": notice,
+	"cannot write a producer snapshot: a crash would lose the state of producers whose records were deleted": recent(Logged),
+
+	// Maintenance
+	"maintenance":    recent(Logged),
+	"packing failed": recent(Logged),
+	"cannot delete the files of removed segments":                                                recent(Logged),
+	"compaction failed; the log is marked uncleanable":                                           checkedBy("uncleanable_partition"),
+	"compaction ended early":                                                                     notice, // a failure also marks the log uncleanable
+	"resetting the first dirty offset, which is outside the log":                                 notice,
+	"a timestamp in the future blocks retention":                                                 notice,
+	"deleting records older than 7 days, which is the default; set RetentionTime to change that": notice,
+	"the broker's retention for these topics is unknown, so none is applied":                     notice,
+
+	// The remote store
+	"cannot reach the remote store; shipping begins when it answers":         checkedBy("remote_store"),
+	"cannot ship to the remote store":                                        checkedBy("remote_store"),
+	"cannot tier segments":                                                   checkedBy("remote_store"),
+	"shipping has stopped":                                                   checkedBy("remote_store"),
+	"shipping has caught up":                                                 notice,
+	"another process is taking the store over; shipping pauses":              checkedBy("remote_store"),
+	"cannot read from the remote store":                                      notice, // an outage; a lost object is damage in the log
+	"cannot clean up the remote store":                                       notice, // an outage, or else a metric shows that the store grows
+	"cannot write the last point to the remote store, which has all records": notice,
+	"a file that is not seglog's own is not shipped":                         notice,
+	"the store is empty, so there is nothing to restore":                     notice,
+	"these topics have remote.storage.enable=true, but there is no remote store, so their segments stay on disk":          notice,
+	"the store has lost objects of offloaded segments, which cannot be read any more":                                     recent(RemoteStore),
+	"the store has lost objects; their files are shipped again":                                                           recent(RemoteStore),
+	"the store has lost a tiered segment; it is uploaded again":                                                           recent(RemoteStore),
+	"a local file cannot be read, or differs from its copy in the store; run logtool verify":                              recent(RemoteStore),
+	"the remote history has a gap: retention removed records before they were shipped":                                    recent(RemoteStore),
+	"the disk is full, so retention has removed records that the remote store does not have; its history will have a gap": recent(RemoteStore),
+
+	// Forwarding
+	"forwarding":                      checkedBy("forwarding"),
+	"forwarding has stopped":          checkedBy("forwarding"),
+	"forwarding waits":                notice, // an outage of the cluster
+	"no topic to forward matches yet": notice,
+
+	// Coordinators
+	"transaction coordinator":                             checkedBy("transaction_state"),
+	"transaction is still open after the maximum timeout": notice,
+	"last stable offset is not advancing":                 notice,
+	"the restored directory may lack acknowledged writes, so transactional producers and group members must start again": notice,
+	"transaction timed out":                                       notice,
+	"transaction has been open for a long time":                   notice,
+	"expelled a member":                                           notice,
+	"some consumer groups are unavailable":                        recent(Logged),
+	"cannot bring the share groups up to date":                    recent(Logged),
+	"some states of share groups cannot be read":                  recent(Logged),
+	"the state of a share group is only in memory":                recent(Logged),
+	"cannot prune the states of share groups":                     recent(Logged),
+	"cannot write dead letters, and keeps trying":                 recent(Logged),
+	"archived records without dead letters":                       recent(Logged),
+	"records were deleted before a share group had finished them": notice, // retention, as for any consumer
+	"a share group would give up records without dead letters":    notice,
+
+	// The server
+	"a request failed":                                             notice, // the part that has failed reports its own state
+	"refused an invalid request":                                   notice,
+	"a request met a limit":                                        notice,
+	"denied a request":                                             notice,
+	"refusing a connection":                                        notice,
+	"closing a connection":                                         notice,
+	"closing a connection after a panic":                           recent(Logged),
+	"cannot accept a connection":                                   recent(Logged),
+	"a problem with the TLS files":                                 recent(Logged),
+	"keeping the old users and rights":                             recent(Logged),
+	"the stored limits and timeouts of the broker are not applied": recent(Logged),
+	"node.id has no effect, because the directory's meta.properties has another id": notice,
+	"a client was sent to the advertised address and has not produced or consumed since; " +
+		"if it times out, it cannot reach that address: advertise one that it can reach": notice,
+	"keeping one copy of this topic, and of all others that ask for more (seglog.accept.any.replication.factor)": notice,
+	"SIGHUP: some files could not be reloaded, and their old content stays in use":                               notice, // each file has its own line
+	"disconnected the remaining clients; completing their changes":                                               notice,
+	"a command for logtool failed": notice, // its caller gets the error
+}
