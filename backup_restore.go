@@ -181,6 +181,7 @@ func (r *restoring) takeOver(ctx context.Context, store remote.Store, dir string
 	if err := backup.TakeOver(ctx, c, true); err != nil {
 		return nil, errors.Join(err, r.EndIfEmpty())
 	}
+	r.Claimed = true
 	if err := r.find(ctx, store); errors.Is(err, ErrNoPoint) {
 		if empty, lerr := r.IsEmpty(); lerr != nil || !empty {
 			return nil, errors.Join(fmt.Errorf("%s holds an unfinished restore from another store: %w", dir, err), lerr)
@@ -314,9 +315,9 @@ func (r *restoring) finishLog(ctx context.Context, dir string, want backup.Log) 
 }
 
 // passEpoch raises the log's leader epoch above the argument `seen`, which is the log's epoch in the
-// newest restore point. This is necessary because clients may have seen that epoch, and they ignore a
-// leader with a lower epoch. passEpoch does nothing if no server has ever run on the log's directory,
-// or if the new epoch would exceed the limit in a broker's metadata.
+// newest restore point. It matters in a broker's directory, whose metadata does not allow the epoch
+// floor: clients may have seen that epoch, and they ignore a leader with a lower one. passEpoch does
+// nothing if no server has ever run on the log's directory, or if the metadata forbids this epoch too.
 func (l *Log) passEpoch(seen int32) error {
 	root, err := l.files.ServedDirectory()
 	if err != nil || root == "" || l.LeaderEpoch() > seen || seen >= brokermeta.LeaderEpochLimit(l.opts.FS, root, filepath.Base(l.files.Path)) {

@@ -31,7 +31,7 @@ func (d *Dir) linkStore() error {
 		return nil
 	}
 	r.source = newDirSource(d, backup.Continuous)
-	return r.claim(backup.Config{FS: d.opts.FS, Source: d.path, Directory: true, Needs: r.needs, Tier: d.keepTiers}, r.source, func(cause error) {
+	err := r.claim(backup.Config{FS: d.opts.FS, Source: d.path, Directory: true, Sync: r.opts.Sync, Needs: r.needs, Tier: d.keepTiers}, r.source, func(cause error) {
 		for _, p := range d.all() {
 			if l := p.log.Load(); l != nil {
 				l.arrivals.announce() // wake the callers that wait for the store
@@ -41,6 +41,10 @@ func (d *Dir) linkStore() error {
 			f(cause)
 		}
 	})
+	if err != nil {
+		return err
+	}
+	return r.NoteSync()
 }
 
 // findOffloaded looks for a partition with offloaded segments, and notes where they are. It ignores the

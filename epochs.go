@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"path/filepath"
 
+	"github.com/seglog/seglog/internal/backup"
 	"github.com/seglog/seglog/internal/brokermeta"
+	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/leaderepoch"
 	"github.com/seglog/seglog/record"
@@ -35,6 +37,7 @@ func (l *Log) SetLeaderEpoch(epoch int32) error {
 	defer l.append.Unlock()
 	err := l.writableLocked()
 	if err == nil {
+		l.epochs.WithdrawLeast(epoch, l.end.Load())
 		err = l.fenceLocked(&epoch, true)
 	}
 	if err == nil {
@@ -70,29 +73,67 @@ func (l *Log) fenceLocked(epoch *int32, newer bool) error {
 	return nil
 }
 
-// beginEpochAfterCrash raises the leader epoch of a recovered log that Kafka clients read. The crash
-// may have lost records that clients have already fetched. The new epoch lets the clients detect the
+// epochPolicy says which leader epochs a log may choose by itself.
+type epochPolicy struct {
+	root   string // the log directory, or "" for a standalone log that no server has served
+	served bool   // Kafka clients read the log
+}
+
+func (l *Log) epochPolicy() (epochPolicy, error) {
+	root, err := l.files.ServedDirectory()
+	if l.owner != nil {
+		return epochPolicy{l.owner.LogDirectory(), root != "" || l.owner.served()}, err
+	}
+	return epochPolicy{root, root != ""}, err
+}
+
+// epochLimit returns the highest epoch with which the directory's Kafka broker can still load the log.
+func (l *Log) epochLimit(root string) int32 {
+	if l.owner != nil {
+		return l.owner.leaderEpochLimit()
+	}
+	return brokermeta.LeaderEpochLimit(l.opts.FS, root, filepath.Base(l.files.Path))
+}
+
+// beginEpochAfterCrash raises the leader epoch of a recovered or truncated log that Kafka clients read. The
+// log may have lost records that clients have already fetched. The new epoch lets the clients detect the
 // truncation, so that they do not skip the new records that reuse those offsets (KIP-320).
 func (l *Log) beginEpochAfterCrash() error {
 	if l.opts.Replicated {
 		return nil
 	}
-	root, err := l.files.ServedDirectory()
-	if err != nil || root == "" && (l.owner == nil || !l.owner.served()) {
+	policy, err := l.epochPolicy()
+	if err != nil || !policy.served {
 		return err
 	}
-	var limit int32
-	if l.owner != nil {
-		limit = l.owner.leaderEpochLimit()
-	} else {
-		limit = brokermeta.LeaderEpochLimit(l.opts.FS, root, filepath.Base(l.files.Path))
-	}
-	if l.epochs.Current() >= limit {
+	if l.epochs.Current() >= l.epochLimit(policy.root) {
 		l.logger().Warn("the leader epoch is not bumped after this crash, so that the original broker can still load the directory; "+
 			"if records were lost in a power loss, running consumers may skip new ones", "epoch", l.epochs.Current())
 		return nil
 	}
 	return l.epochs.Advance(l.end.Load())
+}
+
+// adoptEpochFloor makes a log of a restored directory continue above every epoch that the lost directory
+// may have used. That includes a new log, because the lost directory may have had it too. A log that no
+// server serves keeps the epochs that its program has chosen, which are below any floor.
+func (l *Log) adoptEpochFloor() error {
+	if l.opts.ReadOnly || l.opts.Replicated {
+		return nil
+	}
+	policy, err := l.epochPolicy()
+	if err != nil || policy.root == "" {
+		return err
+	}
+	floor, err := checkpoint.ReadEpochFloor(l.opts.FS, policy.root)
+	if err != nil || floor <= l.epochs.Least || floor > l.epochLimit(policy.root) {
+		return err
+	}
+	latest, _ := l.epochs.Latest()
+	if epoch := max(latest.Epoch, l.epochs.Least); policy.served || epoch == 0 || epoch >= backup.EpochsPerClaim {
+		l.epochs.Least, l.epochs.Provisional = floor, !policy.served
+	}
+	return nil
 }
 
 // readEpochs reads the leader epoch checkpoint. If the file is lost or damaged, collectEpochs
@@ -101,7 +142,10 @@ func (l *Log) readEpochs() error {
 	e := &l.epochs
 	e.FS, e.Path = l.opts.FS, filepath.Join(l.files.Path, layout.LeaderEpochCheckpointName)
 	e.ReadOnly, e.Replicated, e.Least = l.opts.ReadOnly, l.opts.Replicated, l.opts.LeaderEpoch
-	return e.Read(l.files.PutAside)
+	if err := e.Read(l.files.PutAside); err != nil {
+		return err
+	}
+	return l.adoptEpochFloor()
 }
 
 // collectEpochs rebuilds the leader epochs from the batch headers, if the checkpoint was lost.

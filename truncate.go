@@ -50,8 +50,9 @@ func (l *Log) truncateTo(offset int64, force bool) error {
 		return fmt.Errorf("truncate to offset %d: %w", offset, err)
 	}
 	defer unlock()
+	end := l.end.Load()
 	switch set := l.set(); {
-	case offset >= l.end.Load():
+	case offset >= end:
 		err = l.forgetEmptyEpochsLocked()
 	case offset < set.First().Base() || offset < l.view.Load().local:
 		err = l.restartWithoutRemote(offset)
@@ -59,6 +60,9 @@ func (l *Log) truncateTo(offset int64, force bool) error {
 		if err = l.truncateRemote(offset); err == nil {
 			err = l.truncateLocked(set, offset)
 		}
+	}
+	if err == nil && offset < end {
+		err = l.beginEpochAfterCrash()
 	}
 	if err != nil {
 		err = l.failLocked(err)
@@ -88,7 +92,12 @@ func (l *Log) TruncateFullyAndStartAt(offset int64) error {
 		return fmt.Errorf("truncate fully: %w", err)
 	}
 	defer unlock()
-	if err := l.restartWithoutRemote(offset); err != nil {
+	end := l.end.Load()
+	err = l.restartWithoutRemote(offset)
+	if err == nil && offset < end {
+		err = l.beginEpochAfterCrash()
+	}
+	if err != nil {
 		return fmt.Errorf("truncate fully and start at offset %d: %w", offset, l.failLocked(err))
 	}
 	return nil

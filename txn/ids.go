@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"math"
+	"math/rand/v2"
 	"path/filepath"
 	"sync"
 	"time"
@@ -19,6 +20,8 @@ const (
 	idBlock   = 1000
 	// firstID lies far above the ids of a Kafka cluster, which counts from 0.
 	firstID = 1 << 48
+	// clockSlack is by how many milliseconds a burst of blocks may be ahead of the clock.
+	clockSlack = 100
 )
 
 // ProducerIDs hands out producer ids, each one once. It reserves them on disk in blocks
@@ -53,6 +56,11 @@ func OpenProducerIDs(dir *seglog.Dir) (*ProducerIDs, error) {
 	if _, err := fmt.Sscanf(string(b), idsFormat, &ids.end); err != nil || ids.end < firstID || ids.end > math.MaxInt64/2 {
 		return nil, fmt.Errorf("open producer ids: %w: %s is damaged or of a newer version; if the clock is right, you can remove it",
 			seglog.ErrCorrupt, ids.path)
+	}
+	// While the clock is behind the file, blocks follow each other, and a directory that this one was
+	// restored from has used the next ones.
+	if ids.end > (time.Now().UnixMilli()+clockSlack)*idBlock {
+		ids.end += (1<<20 + rand.Int64N(1<<24)) * idBlock
 	}
 	ids.next = ids.end
 	return ids, nil

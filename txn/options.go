@@ -44,6 +44,10 @@ type Options struct {
 	// AlarmAfter is the limit for Events.LongTransaction and Events.Stalled. Default: 5
 	// minutes. Negative: no alarms.
 	AlarmAfter time.Duration
+	// NoProducers is for a tool that opens a directory between two runs of its server, and lets no producer
+	// write. Otherwise Open fences all producers if the directory last ran with Remote.Sync, now runs
+	// without, and could not tell its store.
+	NoProducers bool
 
 	Events Events
 }

@@ -14,10 +14,23 @@ import (
 // saw acknowledged. A producer that went on would commit a transaction whose first records are
 // lost. A member of a group would commit offsets past input whose output is lost.
 //
-// So it aborts the open transactions, forgets all transactional ids, and removes the members of all
-// groups. Raising the epochs would not do: a producer may have reached the next epoch already.
+// It also handles a directory that last ran with Remote.Sync, now runs without, and could not tell its
+// store. A restore would let the current producers continue, although it lacks their next writes. So they
+// are fenced now, and continue with ids that the store does not have.
 func (c *Coordinator) resetAfterRestore() error {
-	fsys, marker := c.dir.TopicOptions(Topic).FS, filepath.Join(c.dir.Path(), layout.RewoundName)
+	err := c.resetClients(layout.RewoundName, "the restored directory may lack acknowledged writes")
+	if err != nil || c.dir.RemoteOptions().Sync || c.opts.NoProducers {
+		return err
+	}
+	return c.resetClients(layout.SyncedName, "the directory no longer waits for its remote store, and could not tell the store")
+}
+
+// resetClients does nothing unless the directory has the named marker file, which it removes at the end.
+//
+// It aborts the open transactions, forgets all transactional ids, and removes the members of all
+// groups. Raising the epochs would not do: a producer may have reached the next epoch already.
+func (c *Coordinator) resetClients(name, reason string) error {
+	fsys, marker := c.dir.TopicOptions(Topic).FS, filepath.Join(c.dir.Path(), name)
 	if _, err := fsys.Stat(marker); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	} else if err != nil {
@@ -37,7 +50,7 @@ func (c *Coordinator) resetAfterRestore() error {
 	ctx := context.Background()
 	groups, _ := c.store.Groups(ctx) // a group that cannot be loaded takes no commits
 	for _, g := range groups {
-		if g.MemberCount > 0 {
+		if g.MemberCount > 0 && (ids > 0 || name == layout.RewoundName) {
 			err = errors.Join(err, c.store.RemoveMembers(ctx, g.Group))
 		}
 	}
@@ -45,10 +58,10 @@ func (c *Coordinator) resetAfterRestore() error {
 		err = errors.Join(fsys.Remove(marker), fsys.SyncDir(c.dir.Path()))
 	}
 	if err != nil {
-		return fmt.Errorf("reset the clients of a restored directory: %w", err)
+		return fmt.Errorf("reset the clients, because %s: %w", reason, err)
 	}
 	if ids > 0 {
-		c.logger.Warn("the restored directory may lack acknowledged writes, so transactional producers and group members must start again", "transactional_ids", ids)
+		c.logger.Warn(reason+", so transactional producers and group members must start again", "transactional_ids", ids)
 	}
 	return nil
 }

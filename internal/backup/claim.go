@@ -198,6 +198,11 @@ func (w *Writer) addClaim(ctx context.Context, s *State, t ties) error {
 		e.History = w.id
 	}
 	tied := w.Mode == Continuous || w.Mode == takeOver
+	floor, err := w.reserveEpochs(s, w.restoring || tied && t.Histories[s.History].Restored != nil)
+	if err != nil {
+		return err
+	}
+	claim.LeaderEpoch, claim.Async = floor, !w.Sync && w.Mode != takeOver
 	if claim.Owner = s.Claim.Owner; tied {
 		claim.Owner = w.id
 		// Write seglog.remote before the entry, so that the directory recognizes its own claim after a

@@ -33,6 +33,8 @@ type Restore struct {
 	Finish func(ctx context.Context, dir string, log Log) error
 	// Progress, if not nil, is called with the number of bytes restored so far. Calls do not overlap.
 	Progress func(done, total int64)
+	// Claimed says that TakeOver has claimed the store for the target.
+	Claimed bool
 
 	// Downloaded is how many bytes of files the restore has fetched.
 	Downloaded atomic.Int64
@@ -172,7 +174,15 @@ func (r *Restore) Run(ctx context.Context, p *Point) error {
 			return err
 		}
 	}
-	return r.restore(ctx, p, logs)
+	if p.Claim.Directory {
+		if err := r.writeEpochFloor(p); err != nil {
+			return err
+		}
+	}
+	if err := r.restore(ctx, p, logs); err != nil || !p.Async {
+		return err
+	}
+	return r.markRewound()
 }
 
 // restore downloads the given folders. It finishes each folder as soon as the folder has all its bytes.
@@ -359,17 +369,6 @@ func (r *Restore) writeCheckpoints(s *State, logs []string) error {
 		}
 	}
 	return nil
-}
-
-// markRewound writes layout.RewoundName to a target that has transactions.
-func (r *Restore) markRewound() error {
-	entries, err := r.FS.ReadDir(r.Target)
-	for _, e := range entries {
-		if d, err := layout.ParseDir(e.Name()); err == nil && d.Topic == "__transaction_state" {
-			return vfs.WriteFileAtomic(r.FS, filepath.Join(r.Target, layout.RewoundName), nil)
-		}
-	}
-	return err
 }
 
 // Tie writes seglog.remote, so that the restored directory may continue the history of p. If p is nil

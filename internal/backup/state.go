@@ -113,6 +113,10 @@ type Claim struct {
 	Identity  string    `json:"identity,omitempty"` // the directory's cluster and node, if known
 	Directory bool      `json:"directory"`          // true for a log directory, false for a single log
 	Time      time.Time `json:"time"`
+	// LeaderEpoch is the directory's epoch floor, or 0 if it was never restored.
+	LeaderEpoch int32 `json:"leader_epoch,omitempty"`
+	// Async says that the directory acknowledges writes before the store has them.
+	Async bool `json:"async,omitempty"`
 }
 
 // Gap is a range of offsets that retention removed before it was shipped.
@@ -148,6 +152,10 @@ type State struct {
 	UploadsFrom int64 `json:"uploads_from,omitempty"`
 	// Revived is the number of the last entry that has Revives set.
 	Revived int64 `json:"revived,omitempty"`
+	// LeaderEpoch is the highest leader epoch that any claim or log of the history has had.
+	LeaderEpoch int32 `json:"leader_epoch,omitempty"`
+	// Async says that the last point may lack acknowledged writes: its writer, or a later one, has Claim.Async.
+	Async bool `json:"async,omitempty"`
 
 	version1 bool // read from the manifest of a backup of version 1
 }
@@ -215,6 +223,8 @@ func (s *State) apply(e *entry) error {
 			s.Mark = 0
 		}
 		s.Claim = *e.Claim
+		s.LeaderEpoch = max(s.LeaderEpoch, s.Claim.LeaderEpoch)
+		s.Async = s.Async || s.Claim.Async
 	}
 	s.Mark = max(s.Mark, e.Mark)
 	s.History, s.Seq, s.Written, s.Closed = e.History, e.Seq, e.Time, e.Closes
@@ -222,7 +232,7 @@ func (s *State) apply(e *entry) error {
 		s.Revived = e.Seq
 	}
 	if e.Point {
-		s.Time, s.Staged = e.Time, nil
+		s.Time, s.Staged, s.Async = e.Time, nil, s.Claim.Async
 	}
 	for name, f := range e.Staged {
 		if err := f.check(); err != nil {
@@ -258,6 +268,7 @@ func (s *State) change(c change) error {
 	}
 	if c.Log != nil {
 		folder.Log = c.Log
+		s.LeaderEpoch = max(s.LeaderEpoch, c.Log.LeaderEpoch)
 	}
 	for _, name := range c.Removed {
 		delete(folder.Files, name)

@@ -20,7 +20,7 @@ import (
 // logs. Each file is replaced by a rename, so a reader never sees a partial file.
 var ownFiles = []string{
 	"seglog.topics", layout.ServerStateName, "seglog.producer-ids", "seglog.deleted-partitions", layout.MetaPropertiesName,
-	layout.RewoundName, layout.ServerSettingsName,
+	layout.RewoundName, layout.ServerSettingsName, layout.SyncedName, layout.EpochFloorName,
 }
 
 const (

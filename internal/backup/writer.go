@@ -23,6 +23,8 @@ type Config struct {
 	Source    string // an absolute path
 	Directory bool   // Source is a log directory, not one log
 	Mode      Mode
+	// Sync says that the source acknowledges no write before the store has it.
+	Sync bool
 	// Window is how long a point stays restorable after a newer point has been written.
 	Window time.Duration
 	// Timeout is how long a request may stall, and how long a failing request is retried.

@@ -472,6 +472,11 @@ const (
 	// RewoundName is the empty file that marks a restored directory which may lack acknowledged
 	// writes. The transaction coordinator resets its clients, and removes the file.
 	RewoundName = "seglog.rewound"
+	// SyncedName is the empty file that marks a log directory whose store counts as complete: a restore
+	// from it lets transactional producers continue.
+	SyncedName = "seglog.synced"
+	// EpochFloorName is the file with the lowest leader epoch for new batches in a restored log directory.
+	EpochFloorName = "seglog.epoch-floor"
 
 	// TiersName is the file that lists the remote segments of a log.
 	TiersName = "seglog.tiers"

@@ -16,6 +16,8 @@ type History struct {
 	ReadOnly   bool
 	Replicated bool
 	Least      int32 // the lowest epoch for new batches
+	// Provisional says that the program has not asked for Least. See WithdrawLeast.
+	Provisional bool
 
 	*Cache // nil before Read
 	// Found collects the epochs of the batches that were read while the log was being opened.
@@ -100,6 +102,16 @@ func (h *History) Truncate(end int64) error {
 func (h *History) Advance(end int64) error {
 	h.current, h.advanced = h.current+1, true
 	return h.Truncate(end)
+}
+
+// WithdrawLeast gives up a provisional Least in favour of a lower epoch that the program has chosen. It does
+// nothing if a record has a higher epoch than that one. Begin must follow.
+func (h *History) WithdrawLeast(epoch int32, end int64) {
+	last, _ := h.EpochForOffset(end - 1)
+	if h.Provisional && h.current == h.Least && max(last, 0) <= epoch && epoch < h.Least {
+		h.Least, h.current, h.Provisional = epoch, epoch, false
+		h.TruncateFromEnd(end)
+	}
 }
 
 // Unsaved reports whether the file lacks the epoch that Advance began.

@@ -288,7 +288,7 @@ func TestClientsOfAnEarlierPointSeeAHigherLeaderEpoch(t *testing.T) {
 		_, err := seglog.RestoreFrom(t.Context(), o.client, "data", seglog.RestoreFromOptions{At: at, FS: o.disk.FS()})
 		require.NoError(t, err)
 		require.NoError(t, o.takeOver())
-		require.EqualValues(t, 8, o.log("orders", 0).LeaderEpoch())
+		require.Greater(t, o.log("orders", 0).LeaderEpoch(), int32(7))
 	})
 }
 

@@ -92,7 +92,7 @@ func (h *handover) settle(ctx context.Context, dir *seglog.Dir) error {
 	given := h.config.Server
 	opts.ClusterID, opts.Groups.Partitions, opts.Transactions.Partitions = given.ClusterID, given.Groups.Partitions, given.Transactions.Partitions
 	opts.Groups.Retention, opts.Groups.RetentionCheckInterval = h.served.offsetsRetention(), -1
-	opts.Transactions.IDExpiration, opts.Transactions.CheckInterval = -1, -1
+	opts.Transactions.IDExpiration, opts.Transactions.CheckInterval, opts.Transactions.NoProducers = -1, -1, true
 	opts.Shares.HoldDeadLetters, opts.Shares.PruneInterval = true, -1
 	srv, err := server.New(dir, opts)
 	if err != nil {

@@ -16,6 +16,7 @@ import (
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/server"
+	"github.com/seglog/seglog/txn"
 )
 
 // check refuses a change that would harm the directory, before anything is written.
@@ -74,7 +75,9 @@ func (c *change) inDirectory(create bool, do func(*kafka.Client) error) (err err
 		return err
 	}
 	defer func() { err = errors.Join(err, dir.Close()) }()
-	srv, err := server.New(dir, server.Options{NoAutoCreate: true, Groups: offsetslog.Options{Retention: -1, RetentionCheckInterval: -1}})
+	srv, err := server.New(dir, server.Options{
+		NoAutoCreate: true, Groups: offsetslog.Options{Retention: -1, RetentionCheckInterval: -1}, Transactions: txn.Options{NoProducers: true},
+	})
 	if err != nil {
 		return err
 	}
