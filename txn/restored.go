@@ -61,7 +61,7 @@ func (c *Coordinator) resetClients(name, reason string) error {
 		return fmt.Errorf("reset the clients, because %s: %w", reason, err)
 	}
 	if ids > 0 {
-		c.logger.Warn(reason+", so transactional producers and group members must start again", "transactional_ids", ids)
+		c.logger.Warn("transactional producers and group members must start again", "reason", reason, "transactional_ids", ids)
 	}
 	return nil
 }

@@ -78,10 +78,10 @@ var messages = map[string]treatment{
 	"no topic to forward matches yet": notice,
 
 	// Coordinators
-	"transaction coordinator":                             checkedBy("transaction_state"),
-	"transaction is still open after the maximum timeout": notice,
-	"last stable offset is not advancing":                 notice,
-	"the restored directory may lack acknowledged writes, so transactional producers and group members must start again": notice,
+	"transaction coordinator":                                     checkedBy("transaction_state"),
+	"transaction is still open after the maximum timeout":         notice,
+	"last stable offset is not advancing":                         notice,
+	"transactional producers and group members must start again":  notice,
 	"transaction timed out":                                       notice,
 	"transaction has been open for a long time":                   notice,
 	"expelled a member":                                           notice,
