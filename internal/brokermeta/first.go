@@ -55,6 +55,8 @@ type NewCluster struct {
 	// The dynamic settings of all brokers, of this node, and of each group.
 	Defaults, Node map[string]string
 	Groups         map[string]map[string]string
+	// NextProducerID is the first producer id that Kafka gives out.
+	NextProducerID int64
 
 	Credentials []Credential
 	ACLs        []ACL
@@ -160,8 +162,7 @@ func (c *NewCluster) snapshot(now int64) ([]byte, error) {
 	return w.file, w.err
 }
 
-// records yields the metadata records, each without the end of its outermost structure. There is none
-// for producer ids: Kafka's begin at 0, and seglog's at 2^48.
+// records yields the metadata records, each without the end of its outermost structure.
 func (c *NewCluster) records(add func(encoder)) {
 	const first = "metadata.version"
 	add(newRecord(featureRecord, 0).text(first).int16(c.Features[first]))
@@ -190,6 +191,10 @@ func (c *NewCluster) records(add func(encoder)) {
 	configure(brokerResource, strconv.Itoa(int(c.NodeID)), c.Node)
 	for _, group := range slices.Sorted(maps.Keys(c.Groups)) {
 		configure(groupResource, group, c.Groups[group])
+	}
+	if c.NextProducerID > 0 {
+		const noBroker, noEpoch = -1, -1 // as in ProducerIdsImage.java
+		add(newRecord(producerIDsRecord, 0).int32(noBroker).int64(noEpoch).int64(c.NextProducerID))
 	}
 	for _, s := range c.Credentials {
 		add(newRecord(scramRecord, 0).text(s.User).int8(s.Mechanism).bytes(s.Salt).bytes(s.StoredKey).bytes(s.ServerKey).int32(s.Iterations))

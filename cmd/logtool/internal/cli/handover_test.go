@@ -21,6 +21,7 @@ import (
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/server/access"
+	"github.com/seglog/seglog/server/servertest"
 )
 
 type handedOver struct {
@@ -110,6 +111,19 @@ func TestARepeatedHandOverHasWhatChangedSince(t *testing.T) {
 	dir := testkit.OpenDir(t, data, testkit.Manual)
 	require.NoError(t, errors.Join(dir.DeletePartition("orders", 0), dir.CreatePartitions("orders", []int32{0}, &seglog.CreateOptions{TopicID: [16]byte{9}}), dir.Close()))
 	require.Equal(t, "-1", handOver(t, data).Topics["orders"].Settings["retention.ms"])
+}
+
+func TestKafkaGivesOutNoProducerIDOfTheDirectory(t *testing.T) {
+	from, data := newSide(t, servertest.WithTopic("orders", 1)), t.TempDir()
+	for _, id := range []int64{1 << 50, 4006, 0} { // seglog's own, and two of a Kafka cluster
+		_, err := from.log("orders", 0).Append([]seglog.Record{{Value: []byte("v")}}, &seglog.AppendOptions{Producer: &seglog.Producer{ID: id}})
+		require.NoError(t, err)
+	}
+	require.Zero(t, run(t, "copy", "kafka://"+from.Addr(), data).status)
+	handOver(t, data)
+	metadata, err := brokermeta.Read(vfs.OS, data)
+	require.NoError(t, err)
+	require.EqualValues(t, 4007, metadata.NextProducerID)
 }
 
 func TestHandOverFinishesWhatOnlySeglogKnows(t *testing.T) {

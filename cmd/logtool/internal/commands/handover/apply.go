@@ -59,6 +59,10 @@ func (h *handover) applyTo(ctx context.Context, dir *seglog.Dir, network *networ
 			return nil, err
 		}
 	}
+	p.cluster.NextProducerID, err = h.nextProducerID(ctx, dir)
+	if err != nil {
+		return nil, err
+	}
 	if err := h.removeDeleted(); err != nil {
 		return nil, err
 	}
