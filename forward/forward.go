@@ -34,10 +34,13 @@ var (
 	ErrOvertaken = mirror.ErrOvertaken
 	// ErrRecreated means that a topic was created again in the Dir, or deleted in the cluster.
 	ErrRecreated = mirror.ErrRecreated
-	// ErrDiverged means that one side no longer has the last forwarded record, as after a truncation.
+	// ErrDiverged means that one side has lost forwarded records or their commit, as after a truncation or a restore.
 	ErrDiverged = mirror.ErrDiverged
 	// ErrOccupied means that a partition of the cluster has records of others. See Options.Merge.
 	ErrOccupied = mirror.ErrOccupied
+	// ErrLoop means that a partition has records that other copies have brought from the cluster, to which they
+	// would now return.
+	ErrLoop = mirror.ErrLoop
 	// ErrTooLarge means that a record exceeds max.message.bytes of the cluster's topic.
 	ErrTooLarge = mirror.ErrTooLarge
 	// ErrFenced means that a later forwarder or copy has the same Options.Name. It stops all partitions for good.

@@ -243,6 +243,28 @@ func (p *Partition) OffsetForTime(ctx context.Context, timestamp int64) (at segl
 	return at, found, cmp.Or(err, failed[p])
 }
 
+// EndOffsetForEpoch is like seglog.Log.EndOffsetForEpoch. The epoch is -1 also if the broker lacks the request.
+func (p *Partition) EndOffsetForEpoch(ctx context.Context, epoch int32) (seglog.EpochEnd, error) {
+	in := kmsg.NewOffsetForLeaderEpochRequestTopicPartition()
+	in.Partition, in.LeaderEpoch = p.Number, epoch
+	req := kmsg.NewPtrOffsetForLeaderEpochRequest()
+	req.ReplicaID = -1
+	req.Topics = []kmsg.OffsetForLeaderEpochRequestTopic{{Topic: p.Topic, Partitions: []kmsg.OffsetForLeaderEpochRequestTopicPartition{in}}}
+	end := seglog.EpochEnd{Epoch: -1, EndOffset: -1}
+	err := askLeader(ctx, p, req, func(resp *kmsg.OffsetForLeaderEpochResponse) error {
+		return only(resp.Topics, func(t *kmsg.OffsetForLeaderEpochResponseTopic) error {
+			return only(t.Partitions, func(out *kmsg.OffsetForLeaderEpochResponseTopicPartition) error {
+				end = seglog.EpochEnd{Epoch: out.LeaderEpoch, EndOffset: out.EndOffset}
+				return refused(out.ErrorCode, nil)
+			})
+		})
+	})
+	if errors.Is(err, errUnsupported) {
+		return end, nil
+	}
+	return end, err
+}
+
 // Figures is what a broker tells of a partition besides its offsets.
 type Figures struct {
 	Size     int64 // of the leader's local files; -1 if the broker does not tell this user

@@ -289,19 +289,16 @@ func (s *clusterSink) place(ctx context.Context, p *partition, d destination, ta
 	case d.Err != nil:
 		return d.Err
 	case pos == nil:
-		if err = s.checkVacant(d.Partition); err == nil {
-			if other := s.others[p.Topic+"/"+p.id]; other != "" {
-				s.c.warnf("the copy %.300q has copied the topic %s from a source with the same topic id; if that is this source, its records arrive twice", other, p.Topic)
-			}
-			from, err = s.c.seek(ctx, p, s.c.opts.From)
-			from -= p.bounds.Missed // the first read then reports ErrOvertaken, and so does a later run
-		}
+		from, err = s.begin(ctx, p, d, targetID)
 	case differ(pos.TargetID, targetID):
 		err = fmt.Errorf("%w: its id in the target is %s, and the copy began with %s", ErrRecreated, targetID, pos.TargetID)
 	case end < pos.TargetEnd:
 		err = fmt.Errorf("%w: the target ends at offset %d, but had the copied records up to %d", ErrDiverged, end, pos.TargetEnd)
 	default:
 		if err = pos.check(ctx, p, &s.c.it); err == nil {
+			err = pos.checkTail(ctx, p)
+		}
+		if err == nil {
 			pos.SourceID = cmp.Or(p.id, pos.SourceID)
 			s.c.warnIfFromIgnored(p)
 			s.c.begin(p, pos.Next)
@@ -313,7 +310,7 @@ func (s *clusterSink) place(ctx context.Context, p *partition, d destination, ta
 		return err
 	case errors.Is(err, ErrOvertaken):
 		s.c.warnf("%s: %v; the copy continues after them", p, err)
-		pos.Next = from
+		pos.Next, pos.Skipped = from, 0
 	case err != nil:
 		s.c.warnf("%s: %v; the copy begins again at offset %d", p, err, from)
 		for _, full := range pos.full {
@@ -331,6 +328,23 @@ func (s *clusterSink) place(ctx context.Context, p *partition, d destination, ta
 	s.unsaved = append(s.unsaved, stateRecord(positionKey(s.name, p.TopicPartition), pos))
 	s.c.begin(p, pos.Next)
 	return nil
+}
+
+// begin returns the source offset at which a partition without a position begins.
+func (s *clusterSink) begin(ctx context.Context, p *partition, d destination, targetID string) (int64, error) {
+	from, err := s.c.seek(ctx, p, s.c.opts.From)
+	if err != nil {
+		return 0, err
+	}
+	// A loop comes first, because the advice for an occupied target would close it.
+	_, err = s.c.inflows.origins(p, from, targetID)
+	if err := cmp.Or(err, s.checkVacant(d.Partition)); err != nil {
+		return 0, err
+	}
+	if other := s.others[p.Topic+"/"+p.id]; other != "" {
+		s.c.warnf("the copy %.300q has copied the topic %s from a source with the same topic id; if that is this source, its records arrive twice", other, p.Topic)
+	}
+	return from - p.bounds.Missed, nil // the first read then reports ErrOvertaken, and so does a later run
 }
 
 func (*clusterSink) limit(b Bounds) int64 { return b.Stable }

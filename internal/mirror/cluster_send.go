@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/seglog/seglog/internal/kafka"
@@ -74,12 +75,17 @@ func (s *clusterSink) gather(ctx context.Context, p *partition, budget int) (*sh
 	if err := pos.checkBounds(p); err != nil {
 		return nil, err
 	}
+	origins, err := s.c.inflows.origins(p, pos.unchecked(), pos.TargetID)
+	if err != nil {
+		return nil, err
+	}
+	pos.Origins = slices.Compact(slices.Sorted(slices.Values(append(origins, pos.Origins...))))
 	sh := &shipment{source: p, destination: s.destinations[p.TopicPartition], mark: pos.mark}
 	s.packer.begin(sh.maxBatch)
 	if err := s.pack(ctx, sh, budget); err != nil {
 		return nil, err
 	}
-	err := s.packer.flush()
+	err = s.packer.flush()
 	if sh.batches = s.packer.batches; err != nil {
 		return nil, err
 	}
@@ -89,12 +95,12 @@ func (s *clusterSink) gather(ctx context.Context, p *partition, budget int) (*sh
 // pack gives records to the packer, and moves the shipment's mark past them.
 func (s *clusterSink) pack(ctx context.Context, sh *shipment, budget int) error {
 	p, m, k := sh.source, &sh.mark, &s.packer
-	// What lies between Last and Next had no committed record. After a truncation it may have some.
-	from := m.Next
-	if m.Last >= 0 {
-		from = max(m.Last+1, p.bounds.Start)
-	}
+	copied := *m // what earlier shipments have copied
+	open, from := m.stillOpen(p), max(m.unchecked(), p.bounds.Start)
 	for b, err := range p.log.Batches(ctx, from, p.until, true) {
+		if err == nil && b.IsControl() {
+			open, err = copied.endTransaction(open, b)
+		}
 		if err != nil {
 			return err
 		}
@@ -116,15 +122,24 @@ func (s *clusterSink) pack(ctx context.Context, sh *shipment, budget int) error 
 				return err
 			}
 			if last, from = r, r.Offset+1; k.pending() >= budget {
-				m.Next, m.Last, m.Digest = from, r.Offset, digest(r)
-				return nil
+				break
 			}
 		}
-		if last != nil { // it survives the one step that ended the loop
-			m.Last, m.Digest = last.Offset, digest(last)
+		if last == nil {
+			continue
+		}
+		if b.IsTransactional() && !slices.Contains(open, b.ProducerID()) {
+			open = append(open, b.ProducerID())
+		}
+		m.noteLast(b, last) // it survives the one step that ended the loop
+		if m.Open = slices.Clone(open); k.pending() >= budget {
+			m.Next = from
+			return nil
 		}
 	}
-	m.Next = max(p.until, m.Last+1)
+	if m.Next = max(p.until, m.Last+1); m.Last < 0 {
+		m.Skipped = max(0, m.Next-from)
+	}
 	return nil
 }
 

@@ -156,7 +156,7 @@ func (r *replica) noteLast(ctx context.Context, it *record.Iterator) error {
 			if err != nil {
 				return err
 			}
-			r.Last, r.Digest = last.Offset, digest(last)
+			r.mark.noteLast(b, last)
 		}
 	}
 	return nil

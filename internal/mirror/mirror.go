@@ -120,6 +120,7 @@ type Copier struct {
 
 	parts    map[offsetslog.TopicPartition]*partition
 	topics   []Topic
+	inflows  inflows
 	relist   bool
 	turn     int // rotates the partitions, so that none starves
 	sessions int // that have failed since the last progress
@@ -324,6 +325,12 @@ func (c *Copier) step(ctx context.Context, s sink) (behind bool, err error) {
 	parts, err := c.refresh(ctx, c.where(func(p *partition) bool { return c.due(p) || p.active && p.next < p.goal }))
 	if err != nil {
 		return false, err
+	}
+	_, toCluster := s.(*clusterSink)
+	if toCluster && slices.ContainsFunc(parts, func(p *partition) bool { return !p.active || p.next != p.bounds.Stable }) {
+		if err := c.readInflows(ctx); err != nil {
+			return false, err
+		}
 	}
 	fresh := map[string][]*partition{}
 	for _, p := range parts {

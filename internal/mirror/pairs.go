@@ -70,6 +70,8 @@ type position struct {
 	Version int `json:"version"`
 	mark
 	TargetID string `json:"target_id,omitempty"`
+	// Origins has the ids of the topics from which other copies had brought records of this one into the source.
+	Origins []string `json:"origins,omitempty"`
 	// The copied records lie in [TargetStart, TargetEnd).
 	TargetStart int64 `json:"target_start"`
 	TargetEnd   int64 `json:"target_end"`

@@ -33,6 +33,9 @@ type Source interface {
 	Groups(context.Context) (Groups, error)
 	// GroupSettings returns a group's own settings.
 	GroupSettings(ctx context.Context, group string) (map[string]string, error)
+	// Positions returns the source's own StateTopic with its current Bounds, or nil if no copy has written to
+	// the source.
+	Positions(context.Context) (Log, error)
 	// Close releases the logs and connections. The next call of Topics opens them again.
 	Close() error
 }
@@ -74,6 +77,7 @@ type Log interface {
 	// Batches yields the batches that overlap [from, to), with control batches. committed leaves aborted ones out.
 	Batches(ctx context.Context, from, to int64, committed bool) iter.Seq2[record.Batch, error]
 	OffsetForTime(ctx context.Context, timestamp int64) (seglog.TimestampOffset, bool, error)
+	EndOffsetForEpoch(ctx context.Context, epoch int32) (seglog.EpochEnd, error)
 }
 
 // Bounds are the offsets of a log. Below Stable all transactions have ended.
@@ -121,6 +125,10 @@ func (l Local) OffsetForTime(ctx context.Context, timestamp int64) (seglog.Times
 		return seglog.TimestampOffset{Offset: l.Log.Offsets().Start}, true, nil
 	}
 	return l.Log.OffsetForTimeContext(ctx, timestamp)
+}
+
+func (l Local) EndOffsetForEpoch(_ context.Context, epoch int32) (seglog.EpochEnd, error) {
+	return l.Log.EndOffsetForEpoch(epoch), nil
 }
 
 // Unreadable is a log that could not be opened.

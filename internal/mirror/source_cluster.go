@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"context"
+	"errors"
 	"iter"
 	"slices"
 
@@ -24,6 +25,7 @@ type clusterSource struct {
 	topics Patterns
 	client *kafka.Client
 	known  map[string]Topic
+	state  *kafka.Partition // of StateTopic, once it was found
 }
 
 func (s *clusterSource) Topics(ctx context.Context) (topics []Topic, err error) {
@@ -96,11 +98,24 @@ func (s *clusterSource) GroupSettings(ctx context.Context, group string) (map[st
 	return s.client.Groups().Settings(ctx, group)
 }
 
+func (s *clusterSource) Positions(ctx context.Context) (Log, error) {
+	if s.state == nil || s.state.Err != nil {
+		t, err := s.client.Topic(ctx, StateTopic)
+		if errors.As(err, new(*kafka.MissingError)) {
+			return nil, nil
+		} else if err != nil || len(t.Partitions) == 0 {
+			return nil, err
+		}
+		s.state = t.Partitions[0]
+	}
+	return remoteLog{s.state}, s.client.Refresh(ctx, []*kafka.Partition{s.state})
+}
+
 func (s *clusterSource) Close() error {
 	if s.client != nil {
 		s.client.Close()
 	}
-	s.client, s.known = nil, nil
+	s.client, s.known, s.state = nil, nil, nil
 	return nil
 }
 

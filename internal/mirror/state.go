@@ -34,7 +34,7 @@ type storedPage struct {
 }
 
 func positionKey(name string, tp offsetslog.TopicPartition) string {
-	return fmt.Sprintf("%s/%s/%d", name, tp.Topic, tp.Partition)
+	return name + "/" + partitionKey(tp)
 }
 
 func pageKey(name string, tp offsetslog.TopicPartition, p page) string {

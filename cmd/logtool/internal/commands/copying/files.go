@@ -30,6 +30,9 @@ type files struct {
 	home   *logdir.Dir   // of the groups, once they are read
 	topics mirror.Patterns
 	logs   map[offsetslog.TopicPartition]*fileLog
+	// statePath is where mirror.StateTopic is, or will be once a copy writes to the source.
+	statePath string
+	state     *fileLog // nil until it was found
 }
 
 // fileLog is a partition. If it cannot be read, Log is a *mirror.Unreadable and log is nil.
@@ -74,6 +77,9 @@ func (f *files) Topics(context.Context) ([]mirror.Topic, error) {
 	defer closeAll(before)
 	for _, t := range s.Logs {
 		tp := offsetslog.TopicPartition{Topic: t.Topic, Partition: t.Partition}
+		if t.Topic == mirror.StateTopic || f.statePath == "" {
+			f.statePath = filepath.Join(filepath.Dir(t.Path), mirror.StateTopic+"-0")
+		}
 		switch {
 		case t.Topic == "":
 			return nil, app.UsageErrorf("%s is neither a log directory nor named like a partition, such as orders-0", t.Path)
@@ -187,7 +193,20 @@ func (f *files) GroupSettings(_ context.Context, group string) (map[string]strin
 	return mirror.GroupSettingsIn(f.app.FS, f.home.Path, metadata, group)
 }
 
+func (f *files) Positions(ctx context.Context) (mirror.Log, error) {
+	if f.state != nil && f.state.log != nil {
+		return f.state, f.Refresh(ctx, []mirror.Log{f.state})
+	}
+	if f.state = f.open(f.statePath, [16]byte{}); f.state == nil {
+		return nil, nil
+	}
+	return f.state, nil
+}
+
 func (f *files) Close() error {
+	if f.state != nil {
+		f.state.close()
+	}
 	closeAll(f.logs)
 	return nil
 }
