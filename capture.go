@@ -29,6 +29,7 @@ const maxSmallFile = 64 << 20
 type capture struct {
 	captureMark
 	queued    []*producerstate.Snapshot // not yet on disk
+	recent    []byte                    // see producerstate.RecentName; nil if the log has not read it
 	overtaken bool
 	// independent makes the cut list offloaded segments as files, for a backup in another store.
 	independent bool
@@ -89,6 +90,9 @@ func (l *Log) captureLocked() (c capture, err error) {
 	c.state = backup.Log{
 		Start: min(v.start, end), End: end, HighWatermark: l.HighWatermark(), RecoveryPoint: v.set.Active.Base(),
 		Producers: l.producers.any, LeaderEpoch: c.files.epoch,
+	}
+	if l.producers.Manager != nil {
+		c.recent = l.producers.Recent()
 	}
 	if v.offloads() {
 		c.state.LocalStart = v.local
@@ -207,6 +211,9 @@ func (c *capture) appendSmallFiles(files []backup.Source) ([]backup.Source, erro
 		source.Data = s.Bytes()
 		files = append(files, source)
 	}
+	if c.recent != nil { // the file may be older or newer than the capture
+		files = append(files, backup.Source{Name: producerstate.RecentName, Size: int64(len(c.recent)), Data: c.recent})
+	}
 	found, err := vfs.List(l.opts.FS, l.files.Path)
 	for _, e := range found.Entries {
 		f, _ := layout.ParseFile(e.Name())
@@ -223,7 +230,8 @@ func (c *capture) appendSmallFiles(files []backup.Source) ([]backup.Source, erro
 				source.Open = backup.StaticSource(l.opts.FS, path, info.Size()).Open
 				files = append(files, source)
 			}
-		case f.Kind == layout.LeaderEpochCheckpoint, f.Kind == layout.PartitionMetadata, f.Name == checkpoint.GapsName:
+		case f.Kind == layout.LeaderEpochCheckpoint, f.Kind == layout.PartitionMetadata, f.Name == checkpoint.GapsName,
+			f.Name == producerstate.RecentName && c.recent == nil:
 			var data []byte
 			if data, err = vfs.ReadFile(l.opts.FS, path, maxSmallFile); err == nil {
 				files = append(files, backup.Source{Name: e.Name(), Size: int64(len(data)), Data: data})

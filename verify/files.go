@@ -93,7 +93,7 @@ func (v *verification) others(pinned *logfiles.Pinned) error {
 		case !ours && strings.HasPrefix(e.Name(), "."), e.IsDir() && e.Name() == "lost+found":
 		case e.Name() == layout.TiersName, e.Name() == layout.TiersSpareName, e.Name() == layout.OffloadedName, e.Name() == layout.RemoteCacheName: // see tiers
 		// Damage to these files loses no records.
-		case keyindex.IsFile(e.Name()), resume.IsFile(e.Name()), e.Name() == checkpoint.GapsName:
+		case keyindex.IsFile(e.Name()), resume.IsFile(e.Name()), producerstate.IsRecentFile(e.Name()), e.Name() == checkpoint.GapsName:
 		case journal.IsTag(e.Name()) && pinned.InJournal > 0:
 			err = v.fileProblem(Warning, "journal_pending", e.Name(), "the newest records are only in the journal of the log directory: run logtool replay there")
 		case journal.IsTag(e.Name()) && v.files().JournalMissing(found.Entries):

@@ -110,7 +110,7 @@ func TestSnapshotThatCannotBeWrittenCanBeTriedAgain(t *testing.T) {
 			b.onDisk(1, 2)
 			left, err := b.fs.ReadDir(benchDir)
 			require.NoError(t, err)
-			require.Len(t, left, 2)
+			require.Len(t, left, 3, "the two snapshots, and the recent batches")
 		})
 	}
 }

@@ -27,7 +27,8 @@
 // TruncateAndReload loads the newest valid snapshot, and the caller applies the later batches. The
 // log takes a snapshot at the base offset of each new segment, and at the end offset on close.
 // Snapshots are deleted with their segments. A damaged snapshot is removed, and the state is rebuilt
-// from the previous snapshot or from the log.
+// from the previous snapshot or from the log. A snapshot has only the last batch of each producer, so the
+// file RecentName is written with it.
 //
 // A snapshot of truncated records must never be used for the records that replace them, or a new
 // batch could be mistaken for a duplicate. So truncation makes the removal of snapshots durable

@@ -61,6 +61,11 @@ type Manager struct {
 	// generation counts truncations. A snapshot that was captured before a truncation is not
 	// published after that truncation.
 	generation uint64
+	// recent is the content of RecentName for the newest snapshot, or nil.
+	recent []byte
+	// answered is the offset of a snapshot that New found without RecentName, or 0. Its writer expected no
+	// retries, so a replay of the batches below it gives no reason to expect any.
+	answered int64
 }
 
 // New returns an empty Manager. It lists the snapshots in the log's directory, but does not load any;
@@ -76,13 +81,19 @@ func New(dir string, o Options) (*Manager, error) {
 		o.MaxTransactionTimeout = defaultTimeout
 	}
 	var err error
-	snapshots := snapshotsAmong(o.Entries)
-	if o.Entries == nil {
-		snapshots, err = List(o.FS, dir)
+	entries := o.Entries
+	if entries == nil {
+		entries, err = o.FS.ReadDir(dir)
 	}
 	o.Entries = nil
-	m := &Manager{dir: dir, opts: o, snapshots: snapshots, began: time.Now()}
+	m := &Manager{dir: dir, opts: o, snapshots: snapshotsAmong(entries), began: time.Now()}
 	m.clear(0)
+	if err == nil {
+		err = m.readRecent(entries)
+	}
+	if m.recent == nil {
+		m.answered, _ = m.LatestSnapshot()
+	}
 	return m, err
 }
 

@@ -23,8 +23,8 @@ type Reload struct {
 // TruncateAndReload resets the state for a log with the offset range [start, end). It durably removes
 // the snapshots with an offset > end or <= start. Unless the state is already at the offset `end`, it
 // then loads the newest snapshot, or starts empty if there is no snapshot. Producers that have
-// expired at the time `now` are not loaded. The caller must then apply the batches from Reload.From
-// on.
+// expired at the time `now` are not loaded, unless they may still retry a batch. The caller must then
+// apply the batches from Reload.From on.
 //
 // Like Kafka, it keeps producers that wrote below the log start, as long as the process runs or a
 // snapshot above the log start contains them.
@@ -103,11 +103,10 @@ func (m *Manager) Load(snapshot []byte, offset, now int64) error {
 func (m *Manager) adopt(entries []Entry, offset, now int64) {
 	m.clear(len(entries))
 	for _, e := range entries {
-		if !e.HasOpenTxn() && m.expired(e.Timestamp, now) {
-			continue
-		}
 		m.add(e.ProducerID).restore(e)
 	}
+	m.addRecent(now)
+	m.RemoveIdle(now, len(m.all))
 	m.linkAll()
 	m.end = offset
 }

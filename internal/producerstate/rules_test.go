@@ -321,7 +321,7 @@ func TestKafkasRules(t *testing.T) {
 			require.Equal(b, int64(2), b.reload(0, 3).From)
 			require.Equal(b, Entry{1, 0, 1, 1, 0, 1000, NoCoordinatorEpoch, 0}, b.entry(1))
 			b.duplicates(txn(data(1, 0, 1, 2, 2)), 1, 1, 1000)
-			b.refuses(txn(data(1, 0, 0, 2, 2)), ErrOutOfOrderSequence, 0, 2) // only the last batch is known
+			b.duplicates(txn(data(1, 0, 0, 2, 2)), 0, 0, 1000) // Kafka knows only the last batch
 			b.appends(txn(data(1, 0, 2, 2, 2)))
 			b.unstable(0)
 		}},

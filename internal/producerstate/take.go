@@ -15,6 +15,7 @@ type Snapshot struct {
 	offset     int64
 	generation uint64
 	data       []byte
+	recent     []byte // the content of RecentName, or nil to leave that file as it is
 	fs         vfs.FS
 	path       string
 	written    bool
@@ -40,7 +41,10 @@ func (m *Manager) Capture(offset int64) *Snapshot {
 	if m.end <= m.lastSnapshot || m.opts.ReadOnly {
 		return nil
 	}
-	return m.captured(m)
+	s := m.captured(m)
+	m.recent = m.encodeRecent()
+	s.recent = m.recent
+	return s
 }
 
 // CaptureOf captures the state of `other`, a second Manager for the same log, in order to recreate a
@@ -71,15 +75,31 @@ func (m *Manager) Current(s *Snapshot) bool { return s.generation == m.generatio
 
 // Write writes the snapshot under a temporary name, and fsyncs it if sync is set. Without sync, a
 // power loss may leave an unparsable snapshot, which costs a replay from the previous snapshot. Only
-// one snapshot per offset may be in progress. After an error there is no file.
+// one snapshot may be in progress. After an error there is no file.
 func (s *Snapshot) Write(sync bool) error {
 	temp := s.path + layout.TempSuffix
-	if err := writeTemp(s.fs, temp, s.data, sync); err != nil {
-		_ = s.fs.Remove(temp) // if this fails, the .tmp name marks the file as a leftover
+	err := writeTemp(s.fs, temp, s.data, sync)
+	if err == nil && s.recent != nil {
+		err = writeTemp(s.fs, s.recentTemp(), s.recent, sync)
+	}
+	if err != nil {
+		_ = s.discard() // if this fails, the .tmp name marks a file as a leftover
 		return err
 	}
 	s.written = true
 	return nil
+}
+
+func (s *Snapshot) recentTemp() string {
+	return filepath.Join(filepath.Dir(s.path), RecentName+layout.TempSuffix)
+}
+
+// discard removes the temporary files.
+func (s *Snapshot) discard() error {
+	if s.recent != nil {
+		_ = s.fs.Remove(s.recentTemp()) // the next snapshot overwrites it
+	}
+	return s.fs.Remove(s.path + layout.TempSuffix)
 }
 
 // Publish renames a written snapshot to its final name. If the log was truncated since the capture,
@@ -90,12 +110,21 @@ func (m *Manager) Publish(s *Snapshot) (published bool, err error) {
 		return false, nil
 	}
 	s.written = false
-	temp := s.path + layout.TempSuffix
 	if !m.Current(s) {
-		return false, m.opts.FS.Remove(temp)
+		return false, s.discard()
 	}
-	if err := m.opts.FS.Rename(temp, s.path); err != nil {
-		_ = m.opts.FS.Remove(temp)
+	switch latest, _ := m.LatestSnapshot(); {
+	case s.recent == nil:
+	case s.offset < latest: // a write that was retried must not replace newer batches
+		err = m.opts.FS.Remove(s.recentTemp())
+	default:
+		err = m.opts.FS.Rename(s.recentTemp(), m.recentPath())
+	}
+	if err == nil {
+		err = m.opts.FS.Rename(s.path+layout.TempSuffix, s.path)
+	}
+	if err != nil {
+		_ = s.discard()
 		return false, err
 	}
 	if at, found := slices.BinarySearch(m.snapshots, s.offset); !found {
