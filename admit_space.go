@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/seglog/seglog/internal/retention"
 	"github.com/seglog/seglog/internal/waiting"
-	"github.com/seglog/seglog/segment"
 )
 
 // admitSizeLocked enforces MaxBytes for a batch of n bytes.
@@ -52,11 +52,13 @@ func (l *Log) reclaimSpace(ctx context.Context, n int) error {
 		if !errors.Is(err, ErrFull) {
 			return err
 		}
-		switch upper := l.upperOf(set.After(set.First().Base())); {
+		facts := l.retentionFacts(set)
+		first, _ := l.plannerSegment(set, set.First()) // removePassed reports the error
+		switch {
 		case !l.settings().CleanupPolicy.Deletes():
 			return fmt.Errorf("%w; its CleanupPolicy deletes nothing, so call Compact or DeleteBefore", err)
-		case !progress || !l.holds.Passed(upper, size):
-			return fmt.Errorf("%w; %s", err, l.holds.Remedy(upper, size))
+		case !progress || !facts.Passed(first, size):
+			return fmt.Errorf("%w; %s", err, facts.Remedy(first, size))
 		}
 		removed, err := l.removePassed(ctx, n)
 		l.notifyRemoved(removed)
@@ -81,17 +83,19 @@ func (l *Log) removePassed(ctx context.Context, n int) (RetentionResult, error) 
 	if err != nil {
 		return RetentionResult{}, err
 	}
-	removed, err := l.detachLeading(ctx, func(s, next *segment.Segment) (bool, error) {
-		remove := size+int64(n) > l.settings().MaxBytes && l.holds.Passed(l.upperOf(next), size)
-		bytes, err := s.Size()
-		size -= bytes
-		return remove, err
+	set := l.set()
+	facts := l.retentionFacts(set)
+	chosen, chooseErr := facts.Choose(ctx, func(s retention.Segment) (bool, error) {
+		remove := size+int64(n) > l.settings().MaxBytes && facts.Passed(s, size)
+		size -= s.Size
+		return remove, nil
 	})
+	removed, err := l.detach(set, chosen)
 	if removed.Start = l.logStart(); removed.Segments > 0 {
 		l.holds.Lose(l.set().First().Base())
 	}
 	l.startRemoval()
-	return removed, err
+	return removed, errors.Join(chooseErr, err)
 }
 
 // spaceCheckInterval is how often a writer that waits for space checks whether a compaction or a new

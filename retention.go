@@ -231,15 +231,38 @@ func (l *Log) retentionFacts(set *segmentset.Set) retention.Log {
 		Start: l.view.Load().localStart(), Replicated: l.opts.Replicated, HighWatermark: l.HighWatermark(), Holds: &l.holds,
 		Segments: func(yield func(retention.Segment, error) bool) {
 			for s := range set.Ascending() {
-				size, err := s.Size()
-				if !yield(retention.Segment{Base: s.Base(), Next: l.upperOf(set.After(s.Base())), Size: size, Active: s == set.Active}, err) {
+				if !yield(l.plannerSegment(set, s)) {
 					return
 				}
 			}
 		},
 		Newest:  func(s retention.Segment) (TimestampOffset, error) { return l.newestOf(set.Floor(s.Base)) },
 		ModTime: func(s retention.Segment) (int64, error) { return set.Floor(s.Base).ModTime() },
+		Position: func(s retention.Segment, offset int64) int64 {
+			if local := set.Floor(s.Base); local != nil && local.Base() == s.Base {
+				if position, err := l.positionOf(local, offset); err == nil {
+					return position
+				}
+			}
+			return s.Size // retention does not wait for the remote store, and keeps a segment when in doubt
+		},
 	}
+}
+
+func (l *Log) plannerSegment(set *segmentset.Set, s *segment.Segment) (retention.Segment, error) {
+	size, err := s.Size()
+	return retention.Segment{Base: s.Base(), Next: l.upperOf(set.After(s.Base())), Size: size, Active: s == set.Active}, err
+}
+
+// positionOf returns the position in s of the first batch that ends at or after offset.
+func (l *Log) positionOf(s *segment.Segment, offset int64) (int64, error) {
+	if err := l.acquireHere(s); err != nil {
+		return 0, err
+	}
+	defer s.Release()
+	var c segment.Scanner
+	err := s.SeekOffset(&c, offset)
+	return c.Position(), err
 }
 
 // newestOf returns the largest timestamp of s. It opens the segment only if the timestamp is not

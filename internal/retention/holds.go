@@ -73,31 +73,44 @@ func (h *Holds) All(yield func(*Info) bool) {
 	}
 }
 
-// keep looks for a hold that protects the segment whose exclusive end offset is `upper`. The argument
-// `bytes` is the total size of that segment and all later segments. The result `kept` reports whether
-// there is such a hold, and `some` whether there are any holds at all.
-func (h *Holds) keep(upper, bytes int64) (by Info, kept, some bool) {
-	for info := range h.All {
-		if some = true; info.Offset < upper && (info.MaxBytes == 0 || bytes <= info.MaxBytes) {
+// keep looks for a hold that protects the segment s. The argument `bytes` is the total size of that
+// segment and all later segments. The result `kept` reports whether there is such a hold, and `some`
+// whether there are any holds at all.
+func (l Log) keep(s Segment, bytes int64) (by Info, kept, some bool) {
+	if l.Holds == nil {
+		return by, false, false
+	}
+	var inside []Info // holds that are within their limits only if enough of s lies before them
+	for info := range l.Holds.All {
+		some = true
+		switch {
+		case info.Offset >= s.Next:
+		case info.MaxBytes == 0 || bytes <= info.MaxBytes:
 			return *info, true, true
+		case info.Offset > s.Base && bytes-s.Size <= info.MaxBytes:
+			inside = append(inside, *info)
+		}
+	}
+	for _, info := range inside { // Position may cost I/O, so the holds are not locked here
+		if bytes-l.Position(s, info.Offset) <= info.MaxBytes {
+			return info, true, true
 		}
 	}
 	return by, false, some
 }
 
-// Passed reports whether there is at least one hold, and no hold protects the segment whose exclusive
-// end offset is `upper`. The argument `bytes` is the total size of that segment and all later
-// segments.
-func (h *Holds) Passed(upper, bytes int64) bool {
-	_, kept, some := h.keep(upper, bytes)
+// Passed reports whether there is at least one hold, and no hold protects the segment s. The argument
+// `bytes` is the total size of that segment and all later segments.
+func (l Log) Passed(s Segment, bytes int64) bool {
+	_, kept, some := l.keep(s, bytes)
 	return some && !kept
 }
 
 // Remedy returns advice on how to free a segment for which Passed is false.
-func (h *Holds) Remedy(upper, bytes int64) string {
-	switch by, kept, some := h.keep(upper, bytes); {
+func (l Log) Remedy(s Segment, bytes int64) string {
+	switch by, kept, some := l.keep(s, bytes); {
 	case kept:
-		return fmt.Sprintf("advance the hold %.64q from offset %d to %d, or call DeleteBefore", by.Name, by.Offset, upper)
+		return fmt.Sprintf("advance the hold %.64q from offset %d to %d, or call DeleteBefore", by.Name, by.Offset, s.Next)
 	case !some:
 		return "the log has no Hold, so call DeleteBefore"
 	}

@@ -33,6 +33,9 @@ type Log struct {
 	HighWatermark int64
 
 	Holds *Holds // may be nil
+	// Position returns how many bytes of a segment precede the batch with an offset, or the segment's size
+	// if that is not known. It may cost I/O, and is needed only with Holds.
+	Position func(s Segment, offset int64) int64
 
 	// Newest returns the largest timestamp of a segment, or -1. ModTime returns the modification
 	// time of its file. Both may cost I/O, so the planner calls them only if it needs the age.
@@ -85,8 +88,8 @@ func (l Log) Plan(ctx context.Context, p Policy, now int64) (Plan, error) {
 			plan.HeldBy = v.future
 			return false, err
 		}
-		if v.reason != BelowStart && l.Holds != nil {
-			if _, kept, _ := l.Holds.keep(s.Next, v.bytes); kept {
+		if v.reason != BelowStart {
+			if _, kept, _ := l.keep(s, v.bytes); kept {
 				return false, nil
 			}
 		}

@@ -121,3 +121,24 @@ func TestAHoldOutsideOfTheLogIsRefused(t *testing.T) {
 	_, err = l.Hold("reader", 0, 0)
 	require.ErrorIs(t, err, seglog.ErrClosed)
 }
+
+func TestTheLimitOfAHoldCountsFromItsOffset(t *testing.T) {
+	for _, c := range []struct {
+		spare, start int64
+	}{{0, 0}, {-1, 50}} {
+		l := testkit.OpenLog(t, t.TempDir(), seglog.Options{Sync: seglog.SyncNever, RetentionTime: -1, RetentionBytes: 1})
+		for i := range 60 {
+			if i == 50 {
+				testkit.Roll(t, l)
+			}
+			_, err := l.Append([]seglog.Record{{Value: make([]byte, 500)}}, nil)
+			require.NoError(t, err)
+		}
+		size, err := l.Size()
+		require.NoError(t, err)
+		h, err := l.Hold("reader", 45, size/60*15+c.spare)
+		require.NoError(t, err)
+		require.Equal(t, c.start, retained(t, l))
+		require.Equal(t, c.start > 45, h.Info().Lost)
+	}
+}
