@@ -122,7 +122,7 @@ func (c *capture) addStoredState() {
 // valid reports whether the bytes of the captured segments are unchanged. Closing the log invalidates
 // the capture, because recovery may truncate the log when it is reopened.
 func (f captureFiles) valid() bool {
-	return f.log.generation() == f.view.generation && f.log.closed() == f.closed
+	return f.log.generation() == f.view.generation && f.log.closed() == f.closed && f.log.life.next.Load() == nil
 }
 
 // cut lists the files for a backup. If the argument `grown` is true, it lists only the active

@@ -39,34 +39,64 @@ func (p *partition) hasCoordinator() bool {
 	return p.topic == brokermeta.OffsetsTopic || p.topic == brokermeta.TransactionsTopic || p.topic == brokermeta.ShareTopic
 }
 
+// changes says which files of a partition some work may change.
+type changes int
+
+const (
+	changesNothing changes = iota
+	changesIndexes
+	changesRecords
+)
+
 // whileOffline closes the log, calls work, and opens the log again. The function `work` gets the file
 // system through which package repair accepts the Dir's lock as its own.
-func (p *partition) whileOffline(ctx context.Context, changes bool, work func(FS) error) (err error) {
+//
+// Unless the work changes records, shipments keep reading the closed log, and nothing waits for the store.
+func (p *partition) whileOffline(ctx context.Context, what changes, work func(FS) error) (err error) {
 	if err := waiting.Err(ctx); err != nil {
 		return err
 	}
 	if p.hasCoordinator() {
 		return fmt.Errorf("%s cannot be taken offline, because a coordinator keeps its content in memory: stop the server, or close the directory, first", p.topicPartition)
 	}
+	// Most of the wait for the store happens here, while the partition is online.
+	began, answers := time.Now(), false
+	if what == changesRecords {
+		if answers, err = p.shipEnd(ctx, p.dir.opts.Remote.Timeout); err != nil {
+			return err
+		}
+	}
+	patience := time.Second + 2*time.Since(began)
 	l, err := p.takeOffline()
 	if err != nil {
 		return fmt.Errorf("partition %s: %w", p.topicPartition, err)
 	}
 	defer func() {
-		if failed := p.bringOnline(); err == nil && failed != nil && changes {
+		if failed := p.bringOnline(); err == nil && failed != nil && what != changesNothing {
 			err = fmt.Errorf("partition %s does not open: %w", p.topicPartition, failed)
 		}
 	}()
-	if err := p.shipClosed(ctx, l); err != nil {
-		return err
+	if answers {
+		if _, err := p.shipEnd(ctx, patience); err != nil {
+			return err
+		}
 	}
-	// From here on shipments skip the partition, and those that have captured its files start again.
-	p.setAside.Store(&setAside{ErrOffline, time.Now()})
-	p.setPhase(phaseLive)
-	if l != nil {
-		l.publish(func(v *view) { v.truncate(l.end.Load()) })
+	wasAside := p.setAside.Swap(&setAside{ErrOffline, time.Now()}) != nil
+	if what == changesRecords || wasAside {
+		// From here on shipments skip the partition, and those that have captured its files start again.
+		p.setPhase(phaseLive)
+		if l != nil {
+			l.publish(func(v *view) { v.truncate(l.end.Load()) })
+			l.endWaits()
+		}
 	}
 	return work(logfiles.Hosted{FS: p.dir.opts.FS, Host: p})
+}
+
+// endWaits makes the callers that wait on a closed log return an error.
+func (l *Log) endWaits() {
+	l.life.resumes.Store(false)
+	l.arrivals.announce()
 }
 
 // takeOffline closes the log and returns it. It returns nil if the log was never opened.
@@ -83,26 +113,35 @@ func (p *partition) takeOffline() (*Log, error) {
 	p.setPhase(phaseDeleting) // a shipment now accepts the closed log, and does not open it again
 	p.dir.logger().Warn("partition taken offline for a repair", "topic", p.topic, "partition", p.partition)
 	l := p.log.Load()
-	if l != nil {
-		_ = l.close() // the repair and the next open treat a failed close as a crash
+	if l != nil && !l.closed() {
+		l.life.offline.Store(true)
+		l.life.resumes.Store(true)
+		if err := l.close(); err != nil { // the repair and the next open treat a failed close as a crash
+			l.endWaits()
+		}
+		l.arrivals.announce() // the close has synced the log
 	}
 	return l, nil
 }
 
-// shipClosed waits until the remote store has the end of the closed log. Otherwise later points could have
-// the commit of a transaction without its records in this partition. If the store does not answer, only
-// RemoteOptions.Sync makes that an error.
-func (p *partition) shipClosed(ctx context.Context, l *Log) error {
-	d := p.dir
+// shipEnd waits until the remote store has the end of the log. Otherwise later points could have the commit
+// of a transaction without its records in this partition. It reports whether the store has answered within
+// the limit. If not, only RemoteOptions.Sync makes that an error.
+func (p *partition) shipEnd(ctx context.Context, limit time.Duration) (answers bool, _ error) {
+	d, l := p.dir, p.log.Load()
 	if d.remote.Shipper == nil || l == nil || p.setAside.Load() != nil || !l.hasUnshipped() {
-		return nil
+		return true, nil
 	}
-	limited, cancel := context.WithTimeout(ctx, d.opts.Remote.Timeout)
+	if !d.opts.Remote.Sync && d.remote.Status().Err != nil {
+		return false, nil
+	}
+	limited, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	if err := d.Ship(limited); err != nil && d.opts.Remote.Sync && ctx.Err() == nil {
-		return fmt.Errorf("%s cannot be taken offline: %w", p.topicPartition, errors.Join(ErrNotShipped, err))
+	err := d.Ship(limited)
+	if err != nil && d.opts.Remote.Sync && ctx.Err() == nil {
+		return false, fmt.Errorf("%s cannot be taken offline: %w", p.topicPartition, errors.Join(ErrNotShipped, err))
 	}
-	return waiting.Err(ctx)
+	return err == nil, waiting.Err(ctx)
 }
 
 func (p *partition) bringOnline() error {
@@ -112,6 +151,9 @@ func (p *partition) bringOnline() error {
 	close(p.online)
 	p.online, p.brokerClosed = nil, false
 	if _, err := p.openLocked(p.dir.TopicOptions(p.topic)); err != nil {
+		if l := p.log.Load(); l != nil {
+			l.endWaits()
+		}
 		return err
 	}
 	p.dir.logger().Warn("partition is online again", "topic", p.topic, "partition", p.partition)

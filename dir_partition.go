@@ -158,15 +158,32 @@ func (p *partition) openLocked(opts Options) (*Log, error) {
 		p.put(err)
 		return nil, err
 	}
-	if before, known := highWatermark(p); known && opts.Replicated && !opts.ReadOnly {
-		// Restore the previous high watermark, as a broker does from its checkpoint.
-		l.SetHighWatermark(min(before, l.end.Load()))
-	}
-	p.setAside.Store(nil)
-	p.log.Store(l)
+	p.adopt(l)
 	p.dir.closeExcessFiles(true)
 	p.dir.maintenance.flushMayBeDue(l.settings().FlushInterval)
 	return l, nil
+}
+
+// adopt makes a reopened log the partition's log. It is the one place where state passes from one Log to the next.
+// What must also outlive the process, such as a producer's recent batches, is in the log's files.
+func (p *partition) adopt(l *Log) {
+	if before, known := highWatermark(p); known && l.opts.Replicated && !l.opts.ReadOnly {
+		// Restore the previous high watermark, as a broker does from its checkpoint.
+		l.SetHighWatermark(min(before, l.end.Load()))
+	}
+	if earlier := p.log.Load(); earlier != nil {
+		l.holds = earlier.holds
+		l.append.Lock()
+		l.append.lastStamp = earlier.append.lastStamp
+		l.append.Unlock()
+		if l.end.Load() < earlier.end.Load() { // other records may get the offsets that callers wait for
+			earlier.life.resumes.Store(false)
+		}
+		earlier.life.next.Store(l)
+		earlier.arrivals.announce()
+	}
+	p.setAside.Store(nil)
+	p.log.Store(l)
 }
 
 // put sets the partition aside.

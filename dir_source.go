@@ -161,7 +161,7 @@ func (s *dirSource) openAll(all []*partition) (parts []*partition, logs []*Log, 
 	parts, logs = make([]*partition, 0, len(all)), make([]*Log, 0, len(all))
 	for _, p := range all {
 		switch l, aside := p.log.Load(), p.setAside.Load(); {
-		case aside != nil && s.continuous:
+		case aside != nil && s.continuous && p.phase.Load() == phaseLive:
 			skipped = errors.Join(skipped, fmt.Errorf("partition %s is not shipped: %w", p.topicPartition, aside.err))
 		case l == nil && p.phase.Load() == phaseDeleting: // it was never opened, so it has not changed
 		case l == nil:

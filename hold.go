@@ -7,7 +7,8 @@ import (
 )
 
 // Hold prevents retention from deleting records that you have not read yet. Create a Hold with
-// [Log.Hold]. A Hold exists only in memory, and is not safe for concurrent use.
+// [Log.Hold]. A Hold exists only in memory, and is not safe for concurrent use. In a Dir it belongs to the
+// partition, so it stays in force when the log is closed and opened again, as by Dir.Reindex.
 type Hold struct{ hold retention.Hold }
 
 // HoldInfo describes a hold.

@@ -8,7 +8,8 @@ import "context"
 // Repair first verifies the partition while it stays in use. Only if that finds a fault does Repair take
 // the partition offline, also for a dry run. It closes the log, so the *Log that you hold returns ErrClosed
 // from then on. Until Repair returns, Partition returns ErrOffline, and DeletePartition waits. The other
-// partitions are not affected. Repair then opens the log again, also after an error.
+// partitions are not affected. Repair then opens the log again, also after an error. The new log has the
+// holds of the old one, and recognizes the same retries of producers.
 //
 // Repair does not take a partition of __consumer_offsets, __transaction_state or __share_group_state
 // offline, because a coordinator keeps their content in memory. Close the Dir to repair those.
@@ -18,7 +19,11 @@ func (d *Dir) Repair(ctx context.Context, topic string, n int32, opts RepairOpti
 		if report, sound = p.verifyInUse(ctx, opts); sound {
 			return nil
 		}
-		return p.whileOffline(ctx, opts.Apply, func(fsys FS) (err error) {
+		what := changesNothing
+		if opts.Apply {
+			what = changesRecords
+		}
+		return p.whileOffline(ctx, what, func(fsys FS) (err error) {
 			opts.FS, opts.Remote = fsys, d.opts.Remote.Store
 			report, err = Repair(ctx, p.path, opts)
 			return err
@@ -31,7 +36,11 @@ func (d *Dir) Repair(ctx context.Context, topic string, n int32, opts RepairOpti
 // takes the partition offline, as [Dir.Repair] describes.
 func (d *Dir) Reindex(ctx context.Context, topic string, n int32, opts ReindexOptions) (report ReindexReport, err error) {
 	err = d.workOn(ctx, topicPartition{topic, n}, func(ctx context.Context, p *partition) error {
-		return p.whileOffline(ctx, !opts.DryRun, func(fsys FS) (err error) {
+		what := changesIndexes
+		if opts.DryRun {
+			what = changesNothing
+		}
+		return p.whileOffline(ctx, what, func(fsys FS) (err error) {
 			opts.FS = fsys
 			report, err = Reindex(ctx, p.path, opts)
 			return err

@@ -56,7 +56,7 @@ type Log struct {
 	tasks     tasks               // sync_tasks.go
 	maintain  maintaining         // retention.go
 	removal   removalQueue        // removal.go
-	holds     retention.Holds     // hold.go
+	holds     *retention.Holds    // hold.go; shared by all logs of a partition
 	keys      keys                // keys.go
 	opened    *handles.Log        // handles.go
 	notified  notifiedEvents      // events.go
@@ -76,6 +76,11 @@ type life struct {
 	background sync.WaitGroup
 	close      sync.Once
 	closeErr   error
+
+	// offline is set if a Dir has closed the log for a repair or a reindex. As long as resumes is set, callers
+	// that wait for durability keep waiting, and they continue on next, the partition's following log.
+	offline, resumes atomic.Bool
+	next             atomic.Pointer[Log]
 }
 
 const (
@@ -86,6 +91,14 @@ const (
 
 func (l *Log) closed() bool { return l.life.stage.Load() != stageOpen }
 func (l *Log) ended() bool  { return l.life.stage.Load() == stageEnded }
+
+// errClosed is the error of a call on the closed log.
+func (l *Log) errClosed() error {
+	if l.life.offline.Load() {
+		return ErrOffline
+	}
+	return ErrClosed
+}
 
 // start runs work in a goroutine that Close waits for. After Close has begun it does nothing.
 func (l *Log) start(work func()) {
@@ -128,7 +141,7 @@ func (l *Log) Dir() string { return l.files.Path }
 func (l *Log) writableLocked() error {
 	switch {
 	case l.closed():
-		return ErrClosed
+		return l.errClosed()
 	case l.opts.ReadOnly:
 		return ErrReadOnly
 	case l.append.failed != nil:
@@ -227,6 +240,7 @@ func newLog(dir string, opts Options) *Log {
 	l := &Log{files: logfiles.New(opts.FS, dir, opts.ReadOnly), opts: opts, opened: new(handles.Log), places: newPositionCache(opts.LookupBytes, opts.MaxOpenSegments)}
 	l.files.SegmentOptions = l.segmentOptions
 	l.view.Store(new(view))
+	l.holds = new(retention.Holds)
 	l.arrivals.ring = l.arrivals.Ring
 	l.append.later.Log = lingering{l}
 	l.unstable.Store(noTransaction)

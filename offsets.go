@@ -184,7 +184,7 @@ func (l *Log) lastStable() int64 {
 // check refuses offsets outside [start, end], and reading a closed log.
 func (l *Log) check(offset int64) error {
 	if l.closed() {
-		return ErrClosed
+		return l.errClosed()
 	}
 	if at := l.Offsets(); offset < at.Start || offset > at.End {
 		return &OffsetError{Offset: offset, Start: at.Start, End: at.End}

@@ -219,7 +219,7 @@ func (l *Log) forgetProducers(offset int64) error {
 // knowProducersLocked loads the producers of a read-only log on first use.
 func (l *Log) knowProducersLocked() error {
 	if l.closed() {
-		return ErrClosed
+		return l.errClosed()
 	}
 	if !l.opts.ReadOnly || l.producers.Manager != nil {
 		return nil

@@ -228,7 +228,7 @@ func (l *Log) nearsRetentionTime() bool {
 // retentionFacts describes the local segments in set to the planner. The caller holds maintain while it uses the result.
 func (l *Log) retentionFacts(set *segmentset.Set) retention.Log {
 	return retention.Log{
-		Start: l.view.Load().localStart(), Replicated: l.opts.Replicated, HighWatermark: l.HighWatermark(), Holds: &l.holds,
+		Start: l.view.Load().localStart(), Replicated: l.opts.Replicated, HighWatermark: l.HighWatermark(), Holds: l.holds,
 		Segments: func(yield func(retention.Segment, error) bool) {
 			for s := range set.Ascending() {
 				if !yield(l.plannerSegment(set, s)) {

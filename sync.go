@@ -330,11 +330,16 @@ func (l *Log) flushEvery(interval time.Duration) {
 // offset is above the log end, it first waits for those records to be appended.
 //
 // WaitDurable can fail with the error of ctx, ErrClosed or ErrFailed. After such an error, the
-// records may or may not be present when the log is reopened. For ErrNoSpace, see Sync.
+// records may or may not be present when the log is reopened. For ErrNoSpace, see Sync. A wait continues
+// while Dir.Reindex has the partition offline.
 func (l *Log) WaitDurable(ctx context.Context, offset int64) error {
 	if ctx.Done() == nil && offset <= l.end.Load() {
 		return l.commitDurably(offset)
 	}
+	return l.awaitDurable(ctx, offset)
+}
+
+func (l *Log) awaitDurable(ctx context.Context, offset int64) error {
 	for requested, generation := int64(-1), l.generation(); ; {
 		// First wait until the records are appended, then until they are synced.
 		appended := offset <= l.end.Load()
@@ -344,6 +349,10 @@ func (l *Log) WaitDurable(ctx context.Context, offset int64) error {
 		}
 		end := l.end.Load()
 		err := l.durableOrWhyNot(offset)
+		if next := l.life.next.Load(); err == errNotYet && next != nil {
+			l.arrivals.offsets.Remove(w)
+			return next.awaitDurable(ctx, offset)
+		}
 		if err == errNotYet && min(offset, end) > requested {
 			requested = min(offset, end)
 			l.requestSync(requested)
@@ -374,8 +383,10 @@ func (l *Log) durableOrWhyNot(offset int64) error {
 	switch {
 	case l.append.failed != nil:
 		return l.failureLocked()
+	case l.closed() && l.life.resumes.Load():
+		return cmp.Or(l.storeRefusal(), errNotYet)
 	case l.closed():
-		return ErrClosed
+		return l.errClosed()
 	}
 	return cmp.Or(l.storeRefusal(), l.writeAgainLocked(), errNotYet)
 }

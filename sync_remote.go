@@ -67,12 +67,18 @@ func (l *Log) awaitShipped(offset int64) error {
 	for {
 		w := l.arrivals.offsets.Add(readLimit{isolation: ReadLogEnd, durable: true}, offset-1)
 		shipped, err := l.shipping.end.Load() >= min(offset, l.end.Load()), l.storeRefusal()
-		if !shipped && err == nil && l.closed() {
-			err = ErrClosed
+		if !shipped && err == nil && l.closed() && !l.life.resumes.Load() {
+			err = l.errClosed()
 		}
 		if shipped || err != nil {
 			l.arrivals.offsets.Remove(w)
 			return err
+		}
+		if next := l.life.next.Load(); next != nil {
+			l.arrivals.offsets.Remove(w)
+			l = next
+			l.requestShipment(offset)
+			continue
 		}
 		if l.arrivals.offsets.Sleep(ctx, w) != nil {
 			return l.shipping.to.WithCause(fmt.Errorf("%w within %v", ErrNotShipped, l.shipping.timeout))

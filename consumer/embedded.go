@@ -81,8 +81,8 @@ func (c *Consumer) refreshDue() error {
 	return c.dir.Refresh()
 }
 
-// beingCreated reports whether err is about a partition whose writer, in another process, has made
-// the directory and no segment yet. The consumer looks again after the next refresh.
-func (c *Consumer) beingCreated(err error) bool {
-	return c.readOnly && errors.Is(err, seglog.ErrNotALog)
+// notYetOpen reports whether err is about a partition that is offline for a repair, or whose writer, in
+// another process, has made the directory and no segment yet. The consumer looks again later.
+func (c *Consumer) notYetOpen(err error) bool {
+	return errors.Is(err, seglog.ErrOffline) || c.readOnly && errors.Is(err, seglog.ErrNotALog)
 }

@@ -290,7 +290,9 @@ func (c *Consumer) readable(p *partition) (f fetched, ok bool) {
 func (c *Consumer) read(f *fetched, most int) error {
 	p := f.p
 	log, err := c.dir.Partition(p.Topic, p.Partition)
-	if c.beingCreated(err) {
+	if c.notYetOpen(err) {
+		p.reader.close()
+		p.reader.log = nil // await then looks again after RetryBackoff
 		f.to = f.from
 		return nil
 	}
@@ -315,7 +317,7 @@ func (c *Consumer) read(f *fetched, most int) error {
 	f.to = r.place
 	var cut *seglog.TruncationError
 	switch {
-	case err == nil:
+	case err == nil, errors.Is(err, seglog.ErrClosed) && c.reopened(p, log):
 		return nil
 	case errors.As(err, &cut):
 		f.records = nil
@@ -325,6 +327,12 @@ func (c *Consumer) read(f *fetched, most int) error {
 	default:
 		return &PartitionError{p.TopicPartition, f.to.position, err}
 	}
+}
+
+// reopened reports whether the partition has got another log, or is about to.
+func (c *Consumer) reopened(p *partition, closed *seglog.Log) bool {
+	log, err := c.dir.Partition(p.Topic, p.Partition)
+	return err == nil && log != closed || errors.Is(err, seglog.ErrOffline)
 }
 
 // accept moves a partition behind what was read, which is delivered then.
@@ -391,7 +399,11 @@ func (c *Consumer) await(ctx context.Context) error {
 	c.mu.Unlock()
 	for _, p := range order {
 		f, ok := c.readable(p)
-		if !ok || p.reader.log == nil {
+		if !ok {
+			continue
+		}
+		if p.reader.log == nil {
+			due = min(due, c.opts.RetryBackoff)
 			continue
 		}
 		watchers.Go(func() {

@@ -169,7 +169,7 @@ func (c *Consumer) locate(ctx context.Context, only ...offsetslog.TopicPartition
 
 // later notes when to try again, if there is any use in it.
 func (c *Consumer) later(err error) error {
-	if !retriable(err) && !c.beingCreated(err) || storageFault(err) {
+	if !retriable(err) && !c.notYetOpen(err) || storageFault(err) {
 		return err
 	}
 	c.mu.Lock()
@@ -202,7 +202,7 @@ func (c *Consumer) locateOne(p unlocated, f offsetslog.Fetched) error {
 		return c.later(f.Err)
 	}
 	log, err := c.dir.Partition(p.Topic, p.Partition)
-	if c.beingCreated(err) {
+	if c.notYetOpen(err) {
 		return c.later(err)
 	}
 	if err != nil {

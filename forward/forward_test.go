@@ -338,3 +338,28 @@ func TestTheExampleOfTheManual(t *testing.T) {
 	require.Equal(t, []string{"tea"}, values(t, central.Dir()))
 	require.Equal(t, "-1", central.Dir().TopicSettings("orders")["retention.ms"])
 }
+
+func TestRetentionWaitsThroughAReindex(t *testing.T) {
+	central := newLink(t)
+	central.down.Store(true)
+	dir, log := open(t, t.TempDir(), nil)
+	f := start(t, dir, central.url, forward.Options{})
+	want := add(t, log, 0, 10)
+	require.Zero(t, expire(t, log))
+	_, err := dir.Reindex(t.Context(), "orders", 0, seglog.ReindexOptions{Progress: func(int64, int64) {
+		n := int32(len(dir.Partitions())) // a new partition makes the forwarder list the offline one too
+		_, _ = dir.EnsurePartition("other", n)
+		for began := time.Now(); time.Since(began) < time.Minute && len(f.Stats().Partitions) <= int(n); {
+			time.Sleep(time.Millisecond)
+		}
+	}})
+	require.NoError(t, err)
+	log, err = dir.Partition("orders", 0)
+	require.NoError(t, err)
+	require.Zero(t, expire(t, log))
+
+	central.down.Store(false)
+	require.NoError(t, flush(t, f))
+	require.Equal(t, want, values(t, central.Dir()))
+	require.Len(t, log.Holds(), 1)
+}

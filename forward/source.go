@@ -30,12 +30,18 @@ type source struct {
 	released bool
 }
 
-// held is a partition with its hold. If it cannot be opened, Log is a *mirror.Unreadable and log is nil.
+// held is the log of a partition. If that cannot be opened, Log is a *mirror.Unreadable and log is nil.
 type held struct {
 	mirror.Log
-	id   [16]byte
-	log  *seglog.Log
-	hold *seglog.Hold
+	id  [16]byte
+	log *seglog.Log
+	*progress
+}
+
+// progress belongs to a partition, and stays the same when its log is opened again.
+type progress struct {
+	serial int64
+	hold   *seglog.Hold // nil until the partition has been opened
 	// origin is the log's start when the forwarder began, or 0 for a later partition.
 	origin int64
 	next   int64 // guarded by source.mu
@@ -75,28 +81,45 @@ func (s *source) listLocked() {
 			continue
 		}
 		tp := offsetslog.TopicPartition{Topic: info.Topic, Partition: info.Partition}
-		id := s.dir.Incarnation(tp.Topic, tp.Partition).TopicID
+		in := s.dir.Incarnation(tp.Topic, tp.Partition)
 		log, err := s.dir.Partition(tp.Topic, tp.Partition)
-		if known := before[tp]; known != nil && known.log == log {
-			s.parts[tp] = known
+		if errors.Is(err, seglog.ErrNoPartition) || s.dir.Incarnation(tp.Topic, tp.Partition).Serial != in.Serial {
+			continue // the revision has changed, so the next scan lists the partition again
+		}
+		known, at := before[tp], &progress{serial: in.Serial}
+		if known != nil && known.serial == in.Serial {
+			at = known.progress
 			delete(before, tp)
-			continue
 		}
-		var hold *seglog.Hold
-		if err == nil {
-			hold, err = log.Hold("forward", seglog.FromStart, s.holdBytes)
+		if err == nil && at.hold == nil {
+			err = s.holdStart(log, at, before != nil && known == nil)
 		}
-		if err == nil {
-			origin := hold.Info().Offset
-			if before != nil && before[tp] == nil { // retention may have been faster than this scan
-				origin = 0
-			}
-			s.parts[tp] = &held{mirror.Local{Log: log, Sync: true}, id, log, hold, origin, origin}
-		} else if !errors.Is(err, seglog.ErrNoPartition) {
-			s.parts[tp] = &held{Log: &mirror.Unreadable{Err: err}, id: id}
+		switch {
+		case errors.Is(err, seglog.ErrOffline) && known != nil && known.progress == at:
+			s.parts[tp] = known // Flush still waits for its records
+		case err != nil:
+			s.parts[tp] = &held{Log: &mirror.Unreadable{Err: err}, id: in.TopicID, progress: at}
+		case known != nil && known.log == log:
+			s.parts[tp] = known
+		default:
+			s.parts[tp] = &held{mirror.Local{Log: log, Sync: true}, in.TopicID, log, at}
+		}
+		if errors.Is(err, seglog.ErrClosed) || errors.Is(err, seglog.ErrCorrupt) {
+			s.revision = -1 // a repair may bring the partition back, and does not change the revision
 		}
 	}
 	releaseAll(before)
+}
+
+// holdStart holds a log from its start. The argument `later` says that the partition was created after the
+// forwarder began.
+func (s *source) holdStart(log *seglog.Log, at *progress, later bool) (err error) {
+	at.hold, err = log.Hold("forward", seglog.FromStart, s.holdBytes)
+	if err == nil && !later { // in a later partition, retention may have been faster than the scan
+		at.origin = at.hold.Info().Offset
+		at.next = at.origin
+	}
+	return err
 }
 
 func releaseAll(parts map[offsetslog.TopicPartition]*held) {

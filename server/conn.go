@@ -51,7 +51,10 @@ type conn struct {
 	lease         limit.Lease // its memory
 	kept          limit.Lease // the memory of the fetch session
 
-	acks        acks
+	acks acks
+	// offline has the batches that met a partition under repair. Those in flight behind them get the same
+	// retriable error, although they are out of order.
+	offline     retries
 	fetcher     fetcher
 	opensShares bool // it has opened a share session
 }

@@ -58,6 +58,9 @@ func (c *conn) produce(body []byte) error {
 					in.Topic = t.Name
 				}
 				c.retries.refused(in.Topic, p, result.ErrorCode)
+				if errors.Is(err, seglog.ErrOffline) {
+					c.offline.refused(in.Topic, p, result.ErrorCode)
+				}
 			}
 		}
 	}
@@ -109,9 +112,13 @@ func (c *conn) appendBatch(a *ack, t *catalog.Topic, records []byte, result *kms
 	} else {
 		at, err = log.AppendBatch(records, &opts)
 	}
+	if errors.Is(err, seglog.ErrOutOfOrderSequence) && c.offline.due(t.Name, result.Partition, batch) != batch.BaseSequence() {
+		err = fmt.Errorf("an earlier batch must be sent again, because the log was %w", seglog.ErrOffline)
+	}
 	if err != nil {
 		return fmt.Errorf("%s-%d: %w", t.Name, result.Partition, err)
 	}
+	c.offline.stored(t.Name, result.Partition, batch)
 	c.retries.stored(t.Name, result.Partition, batch)
 	result.BaseOffset = at.BaseOffset
 	if batch.TimestampType() == record.LogAppendTime {

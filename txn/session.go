@@ -238,7 +238,11 @@ func (c *Coordinator) Produce(ctx context.Context, s Session, tp TopicPartition,
 		// A log takes any sequence from a producer that it does not know. With V2 every
 		// transaction counts from 0, so a batch that overtook a refused one can be caught.
 		if s.V2 && sequence != 0 && e.written[log] == 0 {
-			if _, known := producerIn(log, s.ProducerID); !known {
+			all, err := log.Producers()
+			if err != nil {
+				return err
+			}
+			if !slices.ContainsFunc(all, func(p seglog.ProducerInfo) bool { return p.ID == s.ProducerID }) {
 				return fmt.Errorf("%w: the first batch in %s has sequence %d", seglog.ErrOutOfOrderSequence, tp, sequence)
 			}
 		}

@@ -132,7 +132,7 @@ func (m *Manager) Restore(image *Image, end int64) error {
 		p.safeUntil = time.Since(m.began) + m.retryWindow()
 	}
 	if len(image.unwritten) > 0 {
-		m.recent = m.encodeRecent()
+		m.captureRecent()
 	}
 	for _, s := range image.unwritten {
 		if err != nil || m.HasSnapshot(s.offset) {

@@ -61,8 +61,10 @@ type Manager struct {
 	// generation counts truncations. A snapshot that was captured before a truncation is not
 	// published after that truncation.
 	generation uint64
-	// recent is the content of RecentName for the newest snapshot, or nil.
-	recent []byte
+	// recent is the content of RecentName for the newest snapshot, or nil. recentTime is when it was
+	// captured or written, in milliseconds since the epoch.
+	recent     []byte
+	recentTime int64
 	// answered is the offset of a snapshot that New found without RecentName, or 0. Its writer expected no
 	// retries, so a replay of the batches below it gives no reason to expect any.
 	answered int64

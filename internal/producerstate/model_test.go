@@ -358,6 +358,7 @@ func (x *modelTest) capture(t *rapid.T) {
 	if s == nil {
 		return
 	}
+	s.recent = nil // unlike a log, the model takes other snapshots while this one is in progress
 	require.NoError(t, s.Write(false))
 	x.pending, x.pendingModel, x.stale = s, &modelSnapshot{producers: x.saved()}, false
 }
@@ -441,6 +442,7 @@ func (x *modelTest) restart(t *rapid.T) {
 
 func (x *modelTest) reloadBoth(t *rapid.T, end int64) {
 	x.stale = true
+	x.m.recent = nil // the model knows only Kafka's snapshots
 	from, damaged := x.reload(end)
 	r, err := x.m.TruncateAndReload(x.start, end, x.now)
 	require.NoError(t, err)

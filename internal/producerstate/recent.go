@@ -3,12 +3,12 @@ package producerstate
 import (
 	"encoding/binary"
 	"errors"
+	"hash/crc32"
 	"io/fs"
 	"path/filepath"
 	"slices"
 	"time"
 
-	"github.com/seglog/seglog/internal/crc32c"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/vfs"
 )
@@ -28,6 +28,10 @@ const (
 	recentVersion    = 1
 	recentHeaderSize = 6
 )
+
+func recentChecksum(data []byte) uint32 {
+	return crc32.Checksum(data[4:], crc32.MakeTable(crc32.Castagnoli))
+}
 
 // IsRecentFile reports whether name is RecentName, or the temporary name under which that file is written.
 func IsRecentFile(name string) bool {
@@ -50,30 +54,37 @@ func (m *Manager) readRecent(entries []fs.DirEntry) error {
 		return nil
 	}
 	be := binary.BigEndian
-	if err == nil && len(data) >= recentHeaderSize && be.Uint32(data) == crc32c.Sum(data[4:]) && be.Uint16(data[4:]) == recentVersion {
-		m.recent = data
+	if err == nil && len(data) >= recentHeaderSize && be.Uint32(data) == recentChecksum(data) && be.Uint16(data[4:]) == recentVersion {
+		var info fs.FileInfo
+		if info, err = m.opts.FS.Stat(m.recentPath()); err == nil {
+			m.recent, m.recentTime = data, info.ModTime().UnixMilli()
+		}
 	}
 	return err
 }
 
-// encodeRecent returns the content of RecentName for the current state, or nil if a snapshot lacks nothing.
+// captureRecent sets m.recent from the current state. It is nil if a snapshot lacks nothing.
+func (m *Manager) captureRecent() {
+	m.recent, m.recentTime = m.encodeRecent(), time.Now().UnixMilli()
+}
+
 func (m *Manager) encodeRecent() []byte {
 	data := make([]byte, recentHeaderSize)
-	running, now := time.Since(m.began), time.Now()
+	running := time.Since(m.began)
 	for _, p := range m.all {
-		var until int64
+		var mayRetry int64
 		if p.safeUntil > running && p.entry().LastOffset >= m.answered {
-			until = now.Add(p.safeUntil - running).UnixMilli()
+			mayRetry = 1
 		}
-		if p.known > 1 || p.known == 1 && until > 0 {
-			data = p.appendBatches(appendVarints(data, p.id, int64(p.epoch), until))
+		if p.known > 1 || p.known == 1 && mayRetry == 1 {
+			data = p.appendBatches(appendVarints(data, p.id, int64(p.epoch), mayRetry))
 		}
 	}
 	if len(data) == recentHeaderSize {
 		return nil
 	}
 	binary.BigEndian.PutUint16(data[4:], recentVersion)
-	binary.BigEndian.PutUint32(data, crc32c.Sum(data[4:]))
+	binary.BigEndian.PutUint32(data, recentChecksum(data))
 	return data
 }
 
@@ -82,10 +93,13 @@ func (m *Manager) addRecent(now int64) {
 	if m.recent == nil {
 		return
 	}
-	running := time.Since(m.began)
+	var safeUntil time.Duration
+	if age, window := now-m.recentTime, m.retryWindow().Milliseconds(); -window < age && age < window {
+		safeUntil = time.Since(m.began) + time.Duration(window-max(age, 0))*time.Millisecond
+	}
 	for r := (varints{data: m.recent[recentHeaderSize:]}); len(r.data) > 0; {
 		var saved producer
-		id, epoch, until := r.next(), int16(r.next()), r.next()
+		id, epoch, mayRetry := r.next(), int16(r.next()), r.next()
 		saved.readBatches(&r)
 		if r.failed {
 			return
@@ -102,8 +116,8 @@ func (m *Manager) addRecent(now int64) {
 			continue
 		}
 		p.batches, p.known = saved.batches, uint8(i+1)
-		if now < until && until <= now+2*longestRetry.Milliseconds() { // a later time comes from a wrong clock
-			p.safeUntil = running + min(time.Duration(until-now)*time.Millisecond, m.retryWindow())
+		if mayRetry == 1 {
+			p.safeUntil = safeUntil
 		}
 	}
 }

@@ -42,7 +42,7 @@ func (m *Manager) Capture(offset int64) *Snapshot {
 		return nil
 	}
 	s := m.captured(m)
-	m.recent = m.encodeRecent()
+	m.captureRecent()
 	s.recent = m.recent
 	return s
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/simstore"
 )
 
 // reopens has every way in which orders-0 gets a new Log. Each returns the world that then has it.
@@ -133,9 +134,120 @@ func TestARetryWithOldTimestampsIsRecognizedAfterEveryReopen(t *testing.T) {
 				w = reopen(w)
 				require.True(t, send())
 				pass(16 * time.Minute)
-				w = reopen(w)
+				w = reopens["restart"](w)
 				require.False(t, send(), "no client retries for so long, and the producer has expired")
 			})
 		})
 	}
+}
+
+func synced(o *seglog.DirOptions) { o.Remote.Sync, o.Log.Sync = true, seglog.SyncAlways }
+
+func (w *world) outage(fault simstore.Fault) {
+	w.client.SetFaults(func(simstore.Request) simstore.Fault { return fault })
+}
+
+func TestAHoldSurvivesAReopen(t *testing.T) {
+	for name, reopen := range map[string]func(*world) *world{"reindex": reopens["reindex"], "close": reopens["close"], "repair": func(w *world) *world {
+		w.damageFirstBatch(w.log("orders", 0))
+		_, err := w.Repair(w.Context(), "orders", 0, seglog.RepairOptions{Apply: true})
+		require.NoError(w, err)
+		return w
+	}} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := started(t, nil)
+				w.write(w.log("orders", 0), 60)
+				hold, err := w.log("orders", 0).Hold("reader", 5, 0)
+				require.NoError(t, err)
+				l := reopen(w).log("orders", 0)
+				require.Equal(t, []seglog.HoldInfo{{Name: "reader", Offset: 5}}, l.Holds())
+				require.NoError(t, w.StoreTopicSettings("orders", map[string]string{"retention.bytes": "1"}))
+				w.ship()
+				require.NoError(t, w.Maintain(t.Context()))
+				require.Zero(t, l.Offsets().Start)
+				hold.Advance(l.Offsets().End)
+				require.NoError(t, w.Maintain(t.Context()))
+				require.Positive(t, l.Offsets().Start)
+			})
+		})
+	}
+}
+
+func TestAnAppendThatWaitsForTheStoreOutlastsAReindex(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := started(t, synced)
+		l := w.log("orders", 0)
+		w.write(l, 1)
+		w.outage(simstore.Fail)
+		done := make(chan error, 2)
+		go func() {
+			_, err := l.Append([]seglog.Record{{Value: []byte("a")}}, nil)
+			done <- err
+		}()
+		ticket, err := l.AppendAsync([]seglog.Record{{Value: []byte("b")}})
+		require.NoError(t, err)
+		go func() { done <- ticket.Durable(t.Context()) }()
+		pass(time.Second)
+		for range 2 {
+			began := time.Now()
+			reopens["reindex"](w)
+			require.Zero(t, time.Since(began), "the reindex does not wait for the store")
+			pass(time.Second)
+			require.Empty(t, done)
+		}
+		w.outage(simstore.None)
+		require.NoError(t, <-done)
+		require.NoError(t, <-done)
+		require.Equal(t, l.Offsets().End, restored(t, w.store.Client(), time.Time{})["orders-0"].End)
+	})
+}
+
+func TestARepairWaitsForTheStoreWhileThePartitionIsOnline(t *testing.T) {
+	for _, sync := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			w := started(t, func(o *seglog.DirOptions) { o.Remote.Sync = sync })
+			l := w.log("orders", 0)
+			w.write(l, 60)
+			w.ship()
+			w.outage(simstore.Hang)
+			w.write(l, 3)
+			w.damageFirstBatch(l)
+			done := make(chan error, 1)
+			go func() {
+				_, err := w.Repair(t.Context(), "orders", 0, seglog.RepairOptions{Apply: true})
+				done <- err
+			}()
+			for ; len(done) == 0; pass(100 * time.Millisecond) {
+				_, err := w.Partition("orders", 0)
+				require.NoError(t, err)
+			}
+			if sync {
+				require.ErrorIs(t, <-done, seglog.ErrNotShipped)
+			} else {
+				require.NoError(t, <-done)
+			}
+		})
+	}
+}
+
+func TestAPartitionIsShippedWhileItIsReindexed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := started(t, nil)
+		l := w.log("orders", 0)
+		w.outage(simstore.Fail)
+		w.write(l, 60)
+		resume, done := make(chan struct{}), make(chan error, 1)
+		go func() {
+			_, err := w.Reindex(t.Context(), "orders", 0, seglog.ReindexOptions{Progress: func(int64, int64) { <-resume }})
+			done <- err
+		}()
+		pass(time.Minute)
+		w.outage(simstore.None)
+		w.ship()
+		during := restored(t, w.store.Client(), time.Time{})["orders-0"].End
+		close(resume)
+		require.NoError(t, <-done)
+		require.Equal(t, l.Offsets().End, during)
+	})
 }
