@@ -350,10 +350,13 @@ func TestHandOverOfAProgramsDirectory(t *testing.T) {
 	require.NoError(t, dir.StoreTopicSettings("events", map[string]string{"remote.storage.enable": "true", "local.retention.bytes": "1", "segment.bytes": "200"}))
 	events, err := dir.EnsurePartition("events", 0)
 	require.NoError(t, err)
-	for _, value := range numbers(0, 20) {
+	for _, value := range numbers(0, 19) {
 		_, err := events.Append([]seglog.Record{{Value: []byte(value), Timestamp: lastMonth.UnixMilli()}}, nil)
 		require.NoError(t, err)
 	}
+	// Kafka must not give out the id 0 again, or it takes the first batch of the next producer for a retry of this one.
+	_, err = events.Append([]seglog.Record{{Value: []byte("19")}}, &seglog.AppendOptions{Producer: &seglog.Producer{ID: 0}})
+	require.NoError(t, err)
 	require.NoError(t, events.Offload(t.Context()))
 	require.Positive(t, events.Tiers().OffloadedSegments)
 	groups, err := offsetslog.Open(dir, offsetslog.Options{Partitions: 4})
