@@ -80,7 +80,7 @@ func (d *Dir) BackupTo(ctx context.Context, store remote.Store, opts BackupOptio
 		}
 		res, err = backupOnce(ctx, backup.Config{
 			Store: store, FS: d.opts.FS, Source: d.path, Directory: true, Mode: backup.OnceOpen,
-			Window: cmp.Or(opts.Window, defaultRemoteWindow), Timeout: opts.Timeout, Progress: opts.Progress,
+			Window: cmp.Or(opts.Window, defaultRemoteWindow), WindowOmitted: opts.Window == 0, Timeout: opts.Timeout, Progress: opts.Progress,
 		}, newDirSource(d, backup.OnceOpen))
 		return err
 	})
@@ -127,7 +127,8 @@ func backupOnce(ctx context.Context, c backup.Config, live backup.Live) (BackupR
 
 // BackupOptions are choices for BackupTo. The zero value is useful.
 type BackupOptions struct {
-	// Window is how long the earlier points in the store stay restorable. Default: 24 hours.
+	// Window is how long the earlier points in the store stay restorable. Default: 24 hours, or the
+	// last window that was given for the store, if that is longer.
 	Window time.Duration
 	// Timeout is how long a request may stall, or keep failing. Default: 30 seconds.
 	Timeout time.Duration
@@ -189,7 +190,7 @@ func backupTo(ctx context.Context, dir string, store remote.Store, opts BackupOp
 	}
 	res, err = backupOnce(ctx, backup.Config{
 		Store: store, FS: fsys, Source: d.path, Directory: true, Mode: backup.OnceClosed, Needs: d.remote.needs,
-		Window: cmp.Or(opts.Window, defaultRemoteWindow), Timeout: opts.Timeout, Progress: opts.Progress,
+		Window: cmp.Or(opts.Window, defaultRemoteWindow), WindowOmitted: opts.Window == 0, Timeout: opts.Timeout, Progress: opts.Progress,
 	}, newDirSource(d, backup.OnceClosed))
 	for _, p := range d.all() {
 		if logfiles.LacksJournal(fsys, p.path) {

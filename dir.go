@@ -116,7 +116,7 @@ func OpenDir(path string, opts DirOptions) (*Dir, error) {
 }
 
 func openDir(path string, opts DirOptions) (*Dir, error) {
-	given := opts.Log
+	given := opts
 	opts, err := opts.resolve()
 	if err != nil {
 		return nil, err
@@ -179,7 +179,7 @@ func (d *Dir) checkDirectory() error {
 
 // start reads the directory. It durably removes the clean-shutdown marker before any log is
 // touched, so that the marker is absent after any later crash (KAFKA-10471).
-func (d *Dir) start(given Options) error {
+func (d *Dir) start(given DirOptions) error {
 	if err := d.openReserve(false); err != nil {
 		return err
 	}

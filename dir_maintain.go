@@ -193,7 +193,7 @@ func (d *Dir) warnOfDefaultRetention(p *partition, l *Log) {
 		return
 	}
 	p.warned = true
-	d.logger().Warn("deleting records older than 7 days, which is the default; set RetentionTime to change that", "topic", p.topic, "partition", p.partition)
+	d.logger().Warn("deleting records older than 7 days, which is the default; set retention.ms to change that", "topic", p.topic, "partition", p.partition)
 	if f := d.opts.Events.DefaultRetention; f != nil {
 		f(p.topic, p.partition)
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"math"
 	"time"
 
@@ -31,6 +32,13 @@ type DirOptions struct {
 	// only a few settings, start from a copy of Log, or use OptionsFromProperties. For an internal
 	// topic, CleanupDelete (the zero value) selects Kafka's policy for that topic.
 	Topics map[string]Options
+	// TransientSettings keeps the directory from remembering these options. It is for a tool that
+	// opens the directory of another program.
+	//
+	// Otherwise the directory remembers each explicit setting that decides what is deleted or tiered.
+	// If a later OpenDir leaves such a setting at zero, and the default would delete more, the
+	// remembered value applies. docs/settings.md lists the settings.
+	TransientSettings bool
 	// MetadataDir is metadata.log.dir: the directory that holds __cluster_metadata-0. Set it for a
 	// broker that has several directories. seglog only reads MetadataDir. "" means the Dir's own
 	// directory.
@@ -146,6 +154,8 @@ type DirOptions struct {
 	// levels holds a broker's compression level for each codec. It is used for topics whose codec
 	// differs from Log.Compression.
 	levels [record.Zstd + 1]string
+	// named has the settings of Log that DirOptionsFromProperties was given, even as zeros.
+	named map[string]bool
 }
 
 // DirEvents are callbacks for events that an operator may want to know about. Any callback may be
@@ -322,7 +332,11 @@ func DirOptionsFromProperties(base DirOptions, props map[string]string) (DirOpti
 	if err := errors.Join(append(errs, brokerNames(err, names)...)...); err != nil {
 		return base, err
 	}
-	o.Log = settings
+	o.Log, o.named = settings, map[string]bool{}
+	maps.Copy(o.named, base.named)
+	for key := range defaults {
+		o.named[key] = true
+	}
 	for _, s := range properties.OfDirs().Rows {
 		if value, given := props[s.Name]; given && s.Dir != "" {
 			s.Set(&o, s.Dir, value)

@@ -88,8 +88,7 @@ func (d *Dir) set(topic string, o Options) error {
 	); err != nil {
 		return err
 	}
-	d.topics.Replace(topic, next)
-	return nil
+	return d.topics.Replace(topic, next)
 }
 
 // stays refuses to change an option that is fixed when a log is opened.
@@ -136,14 +135,15 @@ func (d *Dir) isBrokers() bool {
 }
 
 // adoptSettings loads the topic settings stored in the directory. It must run before any maintenance.
-// The argument `given` is DirOptions.Log before defaults were filled in.
-func (d *Dir) adoptSettings(given Options) error {
+// The argument `given` has the options before defaults were filled in.
+func (d *Dir) adoptSettings(given DirOptions) error {
+	remembered := d.recallTopics(given)
 	defaults, kafka := d.opts.Log, topicconfig.Kafka{Used: d.isBrokers()}
 	if kafka.Used {
 		// The broker's server.properties is not available, so assuming Kafka's default of seven days
 		// would be a guess. Keep records for ever instead.
-		defaults.RetentionTime = cmp.Or(given.RetentionTime, Forever)
-		if err := d.readBroker(&kafka, given); err != nil {
+		defaults.RetentionTime = cmp.Or(given.Log.RetentionTime, Forever)
+		if err := d.readBroker(&kafka, given.Log); err != nil {
 			return err
 		}
 	}
@@ -152,7 +152,11 @@ func (d *Dir) adoptSettings(given Options) error {
 		defaults.CleanupPolicy = CleanupNone
 	}
 	d.topics = topicconfig.New(d.opts.FS, d.path, topicOwner{d}, defaults, d.opts.Topics, kafka)
+	d.topics.Remember(remembered, d.opts.ReadOnly || d.opts.TransientSettings)
 	err := d.topics.Load()
+	if err == nil {
+		err = d.topics.Save()
+	}
 	d.warnOfUnknownRetention()
 	if err != nil && d.opts.ReadOnly {
 		d.findings = append(d.findings, err)
@@ -237,6 +241,8 @@ func (d topicOwner) Internal(o Options, settings map[string]string) Options {
 	}
 	return with
 }
+
+func (d topicOwner) HasStore() bool { return d.opts.Remote.Store != nil }
 
 func (topicOwner) KeepingAll(o Options) Options {
 	o.CleanupPolicy, o.RemoteDeleteOnDisable = CleanupNone, false

@@ -55,6 +55,7 @@ func (k *link) claim(c backup.Config, live backup.Live, stopped func(error)) err
 		return err
 	}
 	c.Store, c.Window, c.Timeout, c.Progress, c.Logger = o.Store, o.Window, o.Timeout, o.Progress, k.logger
+	c.WindowOmitted = o.windowOmitted
 	k.Shipper = backup.NewShipper(c, live, o.Interval)
 	k.Stopped = stopped
 	ctx, optional := context.Background(), !o.Sync && backup.HasShipped(c.FS, c.Source)

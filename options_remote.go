@@ -29,7 +29,7 @@ type RemoteOptions struct {
 	// Interval is the time between two shipments. Default: 1 second.
 	Interval time.Duration
 	// Window is how long a restore point is kept. The newest restore point never expires. Default: 24
-	// hours.
+	// hours, or the last window that was given for the store, if that is longer.
 	Window time.Duration
 	// Timeout is how long a request to the store may stall. With Sync, Timeout also limits calls that
 	// take no context: such a call returns ErrNotShipped if it has waited this long for the store. A
@@ -45,6 +45,8 @@ type RemoteOptions struct {
 	// NoShipping uses the store only to read remote segments. ReadOnly implies it. Use it to change a
 	// single partition of a Dir that ships to the store: the Dir ships the changes at its next start.
 	NoShipping bool
+
+	windowOmitted bool // Window was 0
 }
 
 const (
@@ -61,6 +63,7 @@ func (o *RemoteOptions) resolve(readOnly bool) error {
 		return nil
 	}
 	setDefault(&o.Interval, defaultRemoteInterval)
+	o.windowOmitted = o.Window == 0 || o.windowOmitted && o.Window == defaultRemoteWindow
 	setDefault(&o.Window, defaultRemoteWindow)
 	setDefault(&o.Timeout, backup.DefaultTimeout)
 	setDefault(&o.CacheBytes, defaultCacheBytes)

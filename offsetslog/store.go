@@ -11,6 +11,7 @@ import (
 	"weak"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/topicfile"
 	"github.com/seglog/seglog/internal/waiting"
 )
 
@@ -212,6 +213,9 @@ type Store struct {
 // Closing the Store does not close the Dir. Close the Store first, and then the Dir.
 func Open(dir *seglog.Dir, opts Options) (*Store, error) {
 	opts, err := opts.withDefaults()
+	if err == nil {
+		opts.Retention, err = dir.RememberedLimit(topicfile.OffsetsRetention, opts.Retention, leastRetention)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("open offsets: %w", err)
 	}

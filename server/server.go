@@ -19,11 +19,13 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/dynamic"
+	"github.com/seglog/seglog/internal/topicfile"
 	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/server/internal/catalog"
@@ -149,6 +151,11 @@ func (s *Server) openGroups() (err error) {
 		return err
 	}
 	opts := s.opts.Groups
+	// offsetslog.Open would find the same value, but the tools that read seglog.server need it too.
+	opts.Retention, err = s.dir.RememberedLimit(topicfile.OffsetsRetention, opts.Retention, 7*24*time.Hour)
+	if err != nil {
+		return err
+	}
 	opts.TopicID, opts.Topics, opts.GroupTimes = catalog.NewID(), s.topics, s.groupTimes
 	opts.Logger = cmp.Or(opts.Logger, slog.New(limitedHandler{s.log.Handler(), &s.lines.groups}))
 	if t := s.topics.Named(offsetslog.Topic); t != nil {

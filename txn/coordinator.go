@@ -115,10 +115,16 @@ func Open(dir *seglog.Dir, store *offsetslog.Store, opts Options) (*Coordinator,
 }
 
 func load(dir *seglog.Dir, store *offsetslog.Store, opts Options) (*Coordinator, error) {
+	given := opts.IDExpiration
 	opts, err := opts.withDefaults()
 	if err != nil {
 		return nil, err
 	}
+	expiration, err := dir.RememberedLimit("transactional.id.expiration.ms", given, opts.IDExpiration)
+	if err != nil {
+		return nil, err
+	}
+	opts.IDExpiration = cmp.Or(expiration, opts.IDExpiration)
 	ids, err := OpenProducerIDs(dir)
 	if err != nil {
 		return nil, err

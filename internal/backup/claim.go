@@ -203,6 +203,10 @@ func (w *Writer) addClaim(ctx context.Context, s *State, t ties) error {
 		return err
 	}
 	claim.LeaderEpoch, claim.Async = floor, !w.Sync && w.Mode != takeOver
+	claim.WindowMillis = s.Claim.WindowMillis
+	if w.Window > 0 && !w.WindowOmitted {
+		claim.WindowMillis = w.Window.Milliseconds()
+	}
 	if claim.Owner = s.Claim.Owner; tied {
 		claim.Owner = w.id
 		// Write seglog.remote before the entry, so that the directory recognizes its own claim after a

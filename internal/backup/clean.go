@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -34,7 +35,16 @@ type tidying struct {
 
 // period is the longest time between a change and a snapshot, and the time between two clean-ups. An object can
 // outlive the window by up to two periods.
-func (w *Writer) period() time.Duration { return w.Window / 24 }
+func (w *Writer) period() time.Duration { return w.window() / 24 }
+
+// window returns how long a point stays restorable. A default never shortens the window of the history.
+func (w *Writer) window() time.Duration {
+	if !w.WindowOmitted {
+		return w.Window
+	}
+	ms := min(max(w.recalled.Load(), 0), math.MaxInt64/int64(time.Millisecond))
+	return max(w.Window, time.Duration(ms)*time.Millisecond)
+}
 
 // Tidy does any background work that is pending: merging, a snapshot and the clean-up. If no work is
 // pending, Tidy makes no request. If shipping is failing, Tidy only cleans up, which may be what a
@@ -138,13 +148,14 @@ func (w *Writer) writeSnapshot(ctx context.Context, s *State) (snapshotRef, erro
 // horizon returns the index of the newest snapshot from which all points of the window can be reached.
 // It skips snapshots that a wrong clock has dated more than one window into the future.
 func (w *Writer) horizon(snapshots []snapshotRef, now time.Time) (n int) {
-	if w.Window <= 0 {
+	window := w.window()
+	if window <= 0 {
 		return len(snapshots) - 1
 	}
 	for i, ref := range snapshots {
-		if age := now.Sub(ref.written); age >= w.Window {
+		if age := now.Sub(ref.written); age >= window {
 			n = i
-		} else if age > -w.Window {
+		} else if age > -window {
 			break
 		}
 	}

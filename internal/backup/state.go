@@ -117,6 +117,8 @@ type Claim struct {
 	LeaderEpoch int32 `json:"leader_epoch,omitempty"`
 	// Async says that the directory acknowledges writes before the store has them.
 	Async bool `json:"async,omitempty"`
+	// WindowMillis is the last window that this writer or an earlier one was given explicitly, or 0.
+	WindowMillis int64 `json:"window_ms,omitempty"`
 }
 
 // Gap is a range of offsets that retention removed before it was shipped.

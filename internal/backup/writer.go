@@ -27,6 +27,8 @@ type Config struct {
 	Sync bool
 	// Window is how long a point stays restorable after a newer point has been written.
 	Window time.Duration
+	// WindowOmitted says that Window is only a default. A longer window of an earlier writer then stays.
+	WindowOmitted bool
 	// Timeout is how long a request may stall, and how long a failing request is retried.
 	Timeout time.Duration
 	// Progress, if not nil, is called with the byte counts of large uploads. Calls do not overlap.
@@ -48,6 +50,7 @@ type Writer struct {
 	restoring bool // the directory is empty, and may take over any history
 
 	uploaded atomic.Int64 // bytes of files
+	recalled atomic.Int64 // Claim.WindowMillis of the writer's claim
 	fenced   atomic.Pointer[error]
 	origin   atomic.Pointer[tier.Origin] // nil before the claim
 
@@ -118,6 +121,7 @@ func (w *Writer) inTurn(ctx context.Context, do func() error) error {
 
 // begin adopts the state after the writer's claim.
 func (w *Writer) begin(ctx context.Context, s *State, h history) error {
+	w.recalled.Store(s.Claim.WindowMillis)
 	if len(h.snapshots) == 0 { // every history begins with a snapshot
 		s.UploadsFrom = s.Seq + 1
 		ref, err := w.writeSnapshot(ctx, s)

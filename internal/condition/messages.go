@@ -43,13 +43,14 @@ var messages = map[string]treatment{
 	// Maintenance
 	"maintenance":    recent(Logged),
 	"packing failed": recent(Logged),
-	"cannot delete the files of removed segments":                                                recent(Logged),
-	"compaction failed; the log is marked uncleanable":                                           checkedBy("uncleanable_partition"),
-	"compaction ended early":                                                                     notice, // a failure also marks the log uncleanable
-	"resetting the first dirty offset, which is outside the log":                                 notice,
-	"a timestamp in the future blocks retention":                                                 notice,
-	"deleting records older than 7 days, which is the default; set RetentionTime to change that": notice,
-	"the broker's retention for these topics is unknown, so none is applied":                     notice,
+	"cannot delete the files of removed segments":                                               recent(Logged),
+	"compaction failed; the log is marked uncleanable":                                          checkedBy("uncleanable_partition"),
+	"compaction ended early":                                                                    notice, // a failure also marks the log uncleanable
+	"resetting the first dirty offset, which is outside the log":                                notice,
+	"keeping settings of an earlier start that this one omits; set them to change them":         notice,
+	"a timestamp in the future blocks retention":                                                notice,
+	"deleting records older than 7 days, which is the default; set retention.ms to change that": notice,
+	"the broker's retention for these topics is unknown, so none is applied":                    notice,
 
 	// The remote store
 	"cannot reach the remote store; shipping begins when it answers":         checkedBy("remote_store"),

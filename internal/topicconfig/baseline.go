@@ -15,10 +15,11 @@ import (
 // baseline is what topics inherit. It never changes: new broker settings give a new baseline.
 type baseline[O any] struct {
 	*Set[O]
-	broker   topicfile.Broker
-	changed  Settings     // the defaults of topics among the broker settings, if they have an effect
-	defaults O            // the program's defaults, with those in changed
-	internal map[string]O // replaces defaults for Kafka's own topics
+	broker    topicfile.Broker
+	changed   Settings     // the defaults of topics among the broker settings, if they have an effect
+	defaults  O            // the program's defaults, with those in changed
+	internal  map[string]O // replaces defaults for Kafka's own topics
+	inherited map[string]O // replaces defaults for topics that an earlier start has configured
 
 	// These come from a Kafka broker's metadata.
 	adopted map[string]O
@@ -52,12 +53,16 @@ func (s *Set[O]) newBaseline(broker topicfile.Broker) (*baseline[O], error) {
 	for topic, settings := range brokermeta.InternalTopics() {
 		b.internal[topic] = s.owner.Internal(b.defaults, settings)
 	}
+	b.inherit()
 	b.adopt()
 	return b, nil
 }
 
 func (b *baseline[O]) defaultsOf(topic string) O {
 	if o, ok := b.internal[topic]; ok {
+		return o
+	}
+	if o, ok := b.inherited[topic]; ok {
 		return o
 	}
 	return b.defaults
@@ -96,7 +101,7 @@ func (s *Set[O]) StoreBroker(broker topicfile.Broker, present []string, dryRun b
 	if dryRun {
 		return nil
 	}
-	if err := topicfile.Write(s.fs, s.dir, topicfile.Content{Topics: s.stored, Broker: broker}); err != nil {
+	if err := s.writeFile(s.stored, broker); err != nil {
 		return err
 	}
 	s.adding.Lock()

@@ -32,6 +32,8 @@ type Owner[O any] interface {
 	Internal(defaults O, settings Settings) O
 	// KeepingAll returns options that neither delete nor compact.
 	KeepingAll(O) O
+	// HasStore reports whether topics can be tiered.
+	HasStore() bool
 	// CheckChange returns an error if a topic may not go from one valid set of options to another.
 	CheckChange(topic string, before, now O) error
 	// Changed is called after each change, with the earlier options of the topics that it concerns.
@@ -55,6 +57,9 @@ type Set[O any] struct {
 	mu      sync.Mutex // held during a change
 	configs sync.Map   // topic -> *config[O], created on demand
 	stored  map[string]topicfile.Topic
+	// remembered is in effect, and saved is in the file. See remembered.go.
+	remembered, saved topicfile.Remembered
+	transient         bool
 
 	adding sync.Mutex // held while a config is created, or base is replaced
 	base   atomic.Pointer[baseline[O]]
@@ -163,6 +168,9 @@ func (s *Set[O]) Alter(topic string, set Settings, unset []string) error {
 	if err := errors.Join(append(errs, err)...); err != nil {
 		return err
 	}
+	if err := s.rememberChange(topic, next); err != nil {
+		return err
+	}
 	c.given = given
 	for _, key := range unset {
 		delete(c.kept, key)
@@ -172,12 +180,16 @@ func (s *Set[O]) Alter(topic string, set Settings, unset []string) error {
 }
 
 // Replace sets a topic's options in memory, and discards earlier run-time changes.
-func (s *Set[O]) Replace(topic string, o O) {
+func (s *Set[O]) Replace(topic string, o O) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if err := s.rememberChange(topic, o); err != nil {
+		return err
+	}
 	c := s.config(topic)
 	c.base, c.source, c.given = o, replaced, nil
 	s.publish(topic, c, o)
+	return nil
 }
 
 func (s *Set[O]) publish(topic string, c *config[O], next O) {

@@ -18,6 +18,7 @@ import (
 func (s *Set[O]) Load() error {
 	s.compareIDs()
 	content, err := topicfile.Read(s.fs, s.dir, s.metadata)
+	s.saved = content.Remembered
 	b, invalid := s.newBaseline(content.Broker)
 	if invalid != nil {
 		err = fmt.Errorf("the broker settings in %s cannot be applied: %w", filepath.Join(s.dir, topicfile.Name), invalid)
@@ -104,6 +105,9 @@ func (s *Set[O]) check(topic string, settings Settings) (o O, kept Settings, err
 func (s *Set[O]) Store(topic string, settings Settings) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if err := s.forgetIfUnused(topic); err != nil {
+		return err
+	}
 	o, kept, err := s.check(topic, settings)
 	if err == nil {
 		err = s.write(topic, settings)
@@ -132,7 +136,7 @@ func (s *Set[O]) write(topic string, settings Settings) error {
 	if needed {
 		next[topic] = topicfile.Topic{Settings: maps.Clone(settings), Replaces: topicfile.Fingerprint(brokers)}
 	}
-	if err := topicfile.Write(s.fs, s.dir, topicfile.Content{Topics: next, Broker: s.Broker()}); err != nil {
+	if err := s.writeFile(next, s.Broker()); err != nil {
 		return err
 	}
 	s.stored = next

@@ -48,6 +48,8 @@ func (b Broker) IsZero() bool { return len(b.Cluster)+len(b.Node) == 0 }
 type Content struct {
 	Topics map[string]Topic `json:"topics"`
 	Broker Broker           `json:"broker,omitzero"`
+	// Remembered needs no version of its own: a seglog that does not know it behaves as it always has.
+	Remembered Remembered `json:"remembered,omitzero"`
 }
 
 type file struct {

@@ -335,6 +335,7 @@ func TestARoundThatIsCalledOffAtItsEndMovesNoCheckpoint_355(t *testing.T) {
 			disk := logtest.NewDisk(logtest.DiskOptions{})
 			opts := compactedDir
 			opts.FS = disk.FS()
+			opts.TransientSettings = true // the hook below must not write to the disk
 			opts.Events.Uncleanable = func(topic string, _ int32, cause error) { t.Errorf("%s is set aside: %v", topic, cause) }
 			d := testkit.OpenDir(t, "logs", opts)
 			l := testkit.Create(t, d, "topic", 0)

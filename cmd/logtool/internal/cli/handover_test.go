@@ -18,6 +18,7 @@ import (
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/testkit/pki"
+	"github.com/seglog/seglog/internal/topicfile"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/server/access"
@@ -42,10 +43,13 @@ func handOver(t *testing.T, data string, flags ...string) (h handedOver) {
 	return h
 }
 
+// noSettings opens a directory without changing what it remembers.
+var noSettings = seglog.DirOptions{ManualMaintenance: true, TransientSettings: true}
+
 // servedDirectory has the topic "orders", with an id and the given settings. A server has run on it with the flags.
 func servedDirectory(t *testing.T, settings map[string]string, flags ...string) string {
 	data := t.TempDir()
-	dir := testkit.OpenDir(t, data, testkit.Manual)
+	dir := testkit.OpenDir(t, data, noSettings)
 	require.NoError(t, errors.Join(dir.StoreTopicSettings("orders", settings), dir.CreatePartitions("orders", []int32{0}, &seglog.CreateOptions{TopicID: ordersID}), dir.Close()))
 	r := serveOnce(t, append([]string{data, "--listen", "127.0.0.1:0", "--set", "offsets.topic.num.partitions=2"}, flags...)...)
 	require.Zero(t, r.status, r.stderr)
@@ -73,7 +77,7 @@ func TestHandOverWritesTheRetentionThatHeld(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			data := servedDirectory(t, c.own, c.serve...)
-			dir := testkit.OpenDir(t, data, testkit.Manual)
+			dir := testkit.OpenDir(t, data, noSettings)
 			require.NoError(t, errors.Join(dir.StoreBrokerSettings(seglog.BrokerSettings{Node: c.stored}), dir.Close()))
 			require.Zero(t, runWithInput(t, "line\n", "append", filepath.Join(data, "other-0"), "--create").status)
 			for range 2 {
@@ -189,4 +193,37 @@ func TestHandOverPrintsTheSecurityOfTheServer(t *testing.T) {
 	require.Equal(t, 1, r.status)
 	require.Contains(t, r.stderr, "names the network 10.0.0.0/8")
 	require.Empty(t, r.stdout)
+}
+
+func TestHandOverWritesTheRetentionThatAProgramHasSet(t *testing.T) {
+	forever := seglog.Options{RetentionTime: seglog.Forever}
+	for _, opts := range []seglog.DirOptions{{Log: forever}, {Topics: map[string]seglog.Options{"orders": forever}}} {
+		data := servedDirectory(t, nil)
+		opts.ManualMaintenance = true
+		require.NoError(t, testkit.OpenDir(t, data, opts).Close())
+		for range 2 {
+			require.Equal(t, "-1", handOver(t, data).Topics["orders"].Settings["retention.ms"])
+		}
+	}
+}
+
+func TestToolsLeaveTheRememberedSettingsAlone(t *testing.T) {
+	data := servedDirectory(t, nil, "--set", "log.retention.hours=2000", "--set", "offsets.retention.minutes=90")
+	remembered := func() topicfile.Remembered {
+		file, err := topicfile.Read(vfs.OS, data, nil)
+		require.NoError(t, err)
+		return file.Remembered
+	}
+	want := topicfile.Remembered{Defaults: map[string]string{"retention.ms": "7200000000"}, Limits: map[string]int64{topicfile.OffsetsRetention: 5400000}}
+	require.Equal(t, want, remembered())
+	for _, args := range [][]string{
+		{"topics", "create", data, "new"},
+		{"offsets", "set", data, "billing", "orders", "0", "--offset", "0"},
+		{"copy", servedDirectory(t, nil), data},
+		{"handover", data, "--listen", "127.0.0.1:9092", "--yes"},
+	} {
+		r := run(t, args...)
+		require.Zero(t, r.status, r.stderr)
+		require.Equal(t, want, remembered(), args[0])
+	}
 }

@@ -22,7 +22,7 @@ func TestCommandsKnowTheServersOwnRetention(t *testing.T) {
 	t.Run("served", func(t *testing.T) {
 		servertest.Start(t, servertest.WithDir(data), servertest.WithTopic("orders", 1))
 	})
-	dir := testkit.OpenDir(t, data, testkit.Manual)
+	dir := testkit.OpenDir(t, data, noSettings)
 	store, err := offsetslog.Open(dir, offsetslog.Options{})
 	require.NoError(t, err)
 	err = store.Commit(t.Context(), offsetslog.CommitRequest{Group: "billing", Offsets: []offsetslog.Commit{{TopicPartition: offsetslog.TopicPartition{Topic: "orders"}}}})
@@ -36,8 +36,10 @@ func TestCommandsKnowTheServersOwnRetention(t *testing.T) {
 		{"", "7d?", 0}, // a program has served the directory
 		{"none", "7d", 7 * day},
 		{"log.retention.hours=720", "30d", 30 * day},
-		{"offsets.retention.minutes=60", "7d", time.Hour},
+		{"offsets.retention.minutes=60", "30d", time.Hour},
 		{"log.retention.ms=-1", "forever", 0},
+		{"none", "forever", 0},
+		{"log.retention.hours=168", "7d", 7 * day},
 	} {
 		if c.setting == "none" {
 			require.Zero(t, serveOnce(t, data, "--listen", "127.0.0.1:0").status)

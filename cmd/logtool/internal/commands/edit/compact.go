@@ -116,7 +116,7 @@ func (o *compactOptions) one(ctx context.Context, s *logdir.Selection, t logdir.
 // openInDir opens a log through its log directory, so that the cleaner checkpoint is updated.
 func (o *compactOptions) openInDir(s *logdir.Selection, t logdir.Target) (*seglog.Log, error) {
 	if o.opened[t.Home] == nil {
-		opts := seglog.DirOptions{ManualMaintenance: true, Topics: map[string]seglog.Options{}, Remote: o.app.WriteRemote(t.Home.Path)}
+		opts := seglog.DirOptions{ManualMaintenance: true, TransientSettings: true, Topics: map[string]seglog.Options{}, Remote: o.app.WriteRemote(t.Home.Path)}
 		for _, t := range s.Logs {
 			opts.Topics[t.Topic] = o.options(t)
 		}

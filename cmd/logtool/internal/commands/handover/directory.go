@@ -65,7 +65,7 @@ func (h *handover) dirOptions() (seglog.DirOptions, error) {
 	if err != nil {
 		return seglog.DirOptions{}, app.Damagef("%s is damaged: %v", h.file(layout.ServerStateName), err)
 	}
-	return seglog.DirOptions{FS: h.app.FS, Log: log, ManualMaintenance: true, LookupBytes: -1}, nil
+	return seglog.DirOptions{FS: h.app.FS, Log: log, ManualMaintenance: true, TransientSettings: true, LookupBytes: -1}, nil
 }
 
 // preview checks the directory and plans the hand-over, without a change.

@@ -13,6 +13,7 @@ import (
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/properties"
+	"github.com/seglog/seglog/internal/topicconfig"
 	"github.com/seglog/seglog/internal/topicfile"
 	"github.com/seglog/seglog/server"
 )
@@ -30,7 +31,8 @@ type plan struct {
 
 func (h *handover) plan(dir *seglog.Dir, network *network) (*plan, error) {
 	// A Dir that only reads tolerates a damaged file.
-	if _, err := topicfile.Read(h.app.FS, h.path, nil); err != nil {
+	file, err := topicfile.Read(h.app.FS, h.path, nil)
+	if err != nil {
 		return nil, app.Damagef("%v", err)
 	}
 	p, stored := &plan{network: network}, dir.BrokerSettings()
@@ -51,7 +53,7 @@ func (h *handover) plan(dir *seglog.Dir, network *network) (*plan, error) {
 		p.cluster.Groups[group] = h.forKafka("group "+group, properties.OfGroups(), h.served.Groups[group])
 	}
 	h.planShareVersion(dir, p)
-	if err := cmp.Or(h.planIdentity(p), h.planTopics(dir, p), h.planUsers(p)); err != nil {
+	if err := cmp.Or(h.planIdentity(p), h.planTopics(dir, p, file.Remembered), h.planUsers(p)); err != nil {
 		return nil, err
 	}
 	h.planProperties(dir, p)
@@ -124,7 +126,7 @@ func (h *handover) planIdentity(p *plan) error {
 	return nil
 }
 
-func (h *handover) planTopics(dir *seglog.Dir, p *plan) error {
+func (h *handover) planTopics(dir *seglog.Dir, p *plan, remembered topicfile.Remembered) error {
 	numbers := map[string][]int32{}
 	for _, partition := range dir.Partitions() {
 		numbers[partition.Topic] = append(numbers[partition.Topic], partition.Partition)
@@ -157,7 +159,7 @@ func (h *handover) planTopics(dir *seglog.Dir, p *plan) error {
 			t.ID = newID()
 		}
 		// Where seglog takes the directory for a broker's, it does not apply the defaults that a server records.
-		t.Settings = h.topicSettings(dir, name, !byProgram && earlier == nil && !h.home.Has(layout.MetaPropertiesName))
+		t.Settings = h.topicSettings(dir, name, !byProgram && earlier == nil && !h.home.Has(layout.MetaPropertiesName), remembered)
 		taken[t.ID], p.cluster.Topics = name, append(p.cluster.Topics, t)
 	}
 	return nil
@@ -187,7 +189,7 @@ func (h *handover) countPartitions(topic string, numbers []int32) (int32, error)
 
 // topicSettings returns a topic's own settings. They always say which records are deleted, so that no
 // default of any broker can. hadDefaults says whether the defaults of the last server applied to the topic.
-func (h *handover) topicSettings(dir *seglog.Dir, topic string, hadDefaults bool) map[string]string {
+func (h *handover) topicSettings(dir *seglog.Dir, topic string, hadDefaults bool, remembered topicfile.Remembered) map[string]string {
 	keepAll := map[string]string{policy: "delete", retentionTime: "-1", retentionBytes: "-1"}
 	settings := maps.Clone(keepAll)
 	inherit := func(defaults map[string]string) {
@@ -197,20 +199,29 @@ func (h *handover) topicSettings(dir *seglog.Dir, topic string, hadDefaults bool
 			}
 		}
 	}
+	keep := func(earlier map[string]string) {
+		maps.Copy(settings, topicconfig.Untiered(topicconfig.Omitted(earlier, settings, nil)))
+	}
 	if !brokermeta.IsInternal(topic) {
 		if hadDefaults {
 			inherit(h.served.Defaults.Topics)
+		}
+		if !remembered.IsZero() { // a program may have set longer limits since the last server
+			keep(remembered.Defaults)
 		}
 		stored := dir.BrokerSettings()
 		maps.Copy(stored.Cluster, stored.Node)
 		defaults, _ := properties.DefaultsIn(stored.Cluster)
 		inherit(defaults)
+		if own, ok := remembered.Topics[topic]; ok {
+			keep(own)
+		}
 	}
 	maps.Copy(settings, brokermeta.InternalTopics()[topic])
 	maps.Copy(settings, dir.TopicSettings(topic))
 	// A Dir neither deletes nor compacts if the policy is an empty list, which older Kafkas refuse, or if it
 	// cannot trust the settings.
-	if dir.TopicOptions(topic).CleanupPolicy == seglog.CleanupNone {
+	if settings[policy] == "" || dir.TopicOptions(topic).CleanupPolicy == seglog.CleanupNone {
 		maps.Copy(settings, keepAll)
 		maps.Copy(settings, brokermeta.InternalTopics()[topic])
 	}

@@ -62,6 +62,9 @@ func (s *serve) openStore(cmd *cobra.Command) (err error) {
 		}
 		return nil
 	}
+	if !flags.Changed("remote-window") {
+		r.window = 0 // the store may remember a longer one
+	}
 	switch {
 	case strings.TrimSpace(r.url) == "": // an unset shell variable must not disable the backup
 		return app.UsageErrorf("--remote is empty, want a URL")

@@ -56,7 +56,7 @@ func (c *change) inDirectory(create bool, do func(*kafka.Client) error) (err err
 	if err := c.check(create); err != nil {
 		return err
 	}
-	opts := seglog.DirOptions{Served: true, ManualMaintenance: true, Log: seglog.Options{RefuseCut: true}, Remote: c.app.WriteRemote(c.where)}
+	opts := seglog.DirOptions{Served: true, ManualMaintenance: true, TransientSettings: true, Log: seglog.Options{RefuseCut: true}, Remote: c.app.WriteRemote(c.where)}
 	if c.app.Remote != nil {
 		opts.Remote = c.app.ReadRemote(c.where)
 	}

@@ -1,0 +1,71 @@
+package topicfile
+
+import (
+	"encoding/json"
+	"maps"
+	"path/filepath"
+
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/vfs"
+)
+
+// OffsetsRetention is a name in Remembered.Limits.
+const OffsetsRetention = "offsets.retention.ms"
+
+// Remembered has the last explicit value of each setting that decides what is deleted, as a program or
+// the flags of a server gave it. Its maps never change: the methods return copies.
+type Remembered struct {
+	// Defaults and Topics have Kafka's names for the settings of topics.
+	Defaults map[string]string            `json:"defaults,omitempty"`
+	Topics   map[string]map[string]string `json:"topics,omitempty"`
+	// Limits are other times, in milliseconds. -1 means no limit.
+	Limits map[string]int64 `json:"limits,omitempty"`
+}
+
+// IsZero reports whether nothing is remembered.
+func (r Remembered) IsZero() bool { return len(r.Defaults)+len(r.Topics)+len(r.Limits) == 0 }
+
+// Equal reports whether both have the same content.
+func (r Remembered) Equal(other Remembered) bool {
+	return maps.Equal(r.Defaults, other.Defaults) && maps.Equal(r.Limits, other.Limits) && maps.EqualFunc(r.Topics, other.Topics, maps.Equal)
+}
+
+// WithTopic returns r with the settings of a topic. A nil map removes them.
+func (r Remembered) WithTopic(topic string, settings map[string]string) Remembered {
+	r.Topics = with(r.Topics, topic, settings)
+	if settings == nil {
+		delete(r.Topics, topic)
+	}
+	return r
+}
+
+// WithLimit returns r with a limit, unless that is 0.
+func (r Remembered) WithLimit(name string, ms int64) Remembered {
+	if ms != 0 {
+		r.Limits = with(r.Limits, name, ms)
+	}
+	return r
+}
+
+func with[V any](m map[string]V, key string, value V) map[string]V {
+	next := make(map[string]V, len(m)+1)
+	maps.Copy(next, m)
+	next[key] = value
+	return next
+}
+
+// RememberedByServer returns the defaults in seglog.server, which is all that releases up to 0.3.0 have
+// remembered. It returns nothing for a file that cannot be read, which a server refuses.
+func RememberedByServer(fsys vfs.FS, dir string) Remembered {
+	var state struct {
+		Defaults struct {
+			Topics  map[string]string
+			Offsets int64 `json:"offsets_retention_ms"`
+		}
+	}
+	data, err := vfs.ReadFile(fsys, filepath.Join(dir, layout.ServerStateName), 1<<16)
+	if err != nil || json.Unmarshal(data, &state) != nil {
+		return Remembered{}
+	}
+	return Remembered{Defaults: state.Defaults.Topics}.WithLimit(OffsetsRetention, state.Defaults.Offsets)
+}
