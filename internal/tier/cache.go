@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"container/list"
 	"context"
+	"errors"
 	"io"
 	"path/filepath"
 	"slices"
@@ -65,14 +66,15 @@ type Cache struct {
 
 	downloaded, hits atomic.Int64
 
-	mu       sync.Mutex
-	pieces   map[object][]*piece
-	lru      list.List // of the *piece that are ready, least recently used first
-	unread   map[*piece]struct{}
-	used     int64 // the cost of all pieces
-	inMemory int   // the number of ready pieces that are not in a file
-	serial   int64
-	refused  []func() // the Access.Wake of the readers for which there was no room
+	mu         sync.Mutex
+	pieces     map[object][]*piece
+	lru        list.List // of the *piece that are ready, least recently used first
+	unread     map[*piece]struct{}
+	used       int64 // the cost of all pieces
+	inMemory   int   // the number of ready pieces that are not in a file
+	serial     int64
+	badIndexes map[string]bool // see NoteBadIndexes
+	refused    []func()        // the Access.Wake of the readers for which there was no room
 }
 
 // object is the .log object or the indexes object of a segment.
@@ -83,6 +85,7 @@ type object struct{ key, suffix string }
 type piece struct {
 	object
 	segment  *Segment
+	list     *List // has the segment; may be nil
 	from, to int64
 	name     string        // of its file
 	done     chan struct{} // closed when the download has ended
@@ -110,7 +113,7 @@ func (p *piece) cost() int64 { return max(p.to-p.from, leastCost) }
 // NewCache returns an empty cache. It removes the files that an earlier process has left in c.Dir.
 func NewCache(c CacheConfig) *Cache {
 	cache := &Cache{
-		CacheConfig: c, pieces: map[object][]*piece{}, unread: map[*piece]struct{}{},
+		CacheConfig: c, pieces: map[object][]*piece{}, unread: map[*piece]struct{}{}, badIndexes: map[string]bool{},
 		demands: make(chan struct{}, parallelDemands), ahead: make(chan struct{}, parallelAhead),
 	}
 	cache.ctx, cache.stop = context.WithCancel(context.Background())
@@ -262,9 +265,9 @@ func (c *Cache) admitLocked(wake func()) bool {
 }
 
 // startLocked adds a piece, and starts its download.
-func (c *Cache) startLocked(s *Segment, suffix string, from, to int64, slots chan struct{}) *piece {
+func (c *Cache) startLocked(in *List, s *Segment, suffix string, from, to int64, slots chan struct{}) *piece {
 	c.serial++
-	p := &piece{object: object{s.Key, suffix}, segment: s, from: from, to: to, done: make(chan struct{}), run: to - from}
+	p := &piece{object: object{s.Key, suffix}, segment: s, list: in, from: from, to: to, done: make(chan struct{}), run: to - from}
 	c.pieces[p.object], c.used = append(c.pieces[p.object], p), c.used+p.cost()
 	if c.Dir != "" {
 		p.name = cmp.Or(c.reuseFileLocked(to-from), filepath.Join(c.Dir, strconv.FormatInt(c.serial, 10)))
@@ -274,6 +277,9 @@ func (c *Cache) startLocked(s *Segment, suffix string, from, to int64, slots cha
 		case slots <- struct{}{}:
 			c.evict()
 			p.data, p.err = c.download(p)
+			if errors.As(p.err, new(objectError)) && suffix == IndexesSuffix && !s.Foreign {
+				p.data, p.err = c.rebuildPiece(p, p.err)
+			}
 			<-slots
 		case <-c.ctx.Done():
 			p.err = errClosed

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"path"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -133,17 +134,25 @@ const plainChunk = 4 << 20
 func (d *Description) Objects(logKey string) (_ *Segment, indexes, manifest []byte) {
 	s := d.Segment
 	s.Key = strings.TrimSuffix(logKey, LogSuffix)
-	var txns []byte
 	for _, t := range d.Aborted {
-		txns, s.AbortedFrom = txnindex.AppendEntry(txns, t), min(s.AbortedFrom, t.FirstOffset)
+		s.AbortedFrom = min(s.AbortedFrom, t.FirstOffset)
 	}
-	checkpoint, epochs := d.epochs()
-	for i, content := range [Sections][]byte{d.offsets, d.times, d.Producers, checkpoint, txns} {
+	sections, epochs := d.sections()
+	for i, content := range sections {
 		s.Sections[i], indexes = Section{int32(len(indexes)), int32(len(content))}, append(indexes, content...)
 	}
 	s.IndexCRC = crc32c.Sum(indexes)
-	manifest, _ = json.Marshal(s.manifest(epochs)) // the type always encodes
-	return &s, indexes, manifest
+	return &s, indexes, s.encodeManifest(epochs)
+}
+
+// sections returns the content of each section, and the first offset of each epoch within the segment.
+func (d *Description) sections() ([Sections][]byte, map[int32]int64) {
+	var txns []byte
+	for _, t := range d.Aborted {
+		txns = txnindex.AppendEntry(txns, t)
+	}
+	checkpoint, epochs := d.epochs()
+	return [Sections][]byte{d.offsets, d.times, d.Producers, checkpoint, txns}, epochs
 }
 
 // epochs returns the leader epoch checkpoint up to the end of the segment, and the first offset of each
@@ -171,7 +180,13 @@ func (d *Description) epochs() (checkpoint []byte, within map[int32]int64) {
 // idLength is the length of a topic id or a segment id in a key.
 const idLength = 22
 
-func (s *Segment) manifest(epochs map[int32]int64) Manifest {
+// segmentKeys matches the keys of .log objects.
+var segmentKeys = regexp.MustCompile(`^segments/[^/]+-[\w-]{22}/\d+/\d{20}-[\w-]{22}\.log$`)
+
+// IsLogKey reports whether a key has the form that Description.Objects needs.
+func IsLogKey(key string) bool { return segmentKeys.MatchString(key) }
+
+func (s *Segment) encodeManifest(epochs map[int32]int64) []byte {
 	section := func(i int) *ManifestSection { return (*ManifestSection)(&s.Sections[i]) }
 	m := Manifest{
 		Version: "1",
@@ -194,5 +209,6 @@ func (s *Segment) manifest(epochs map[int32]int64) Manifest {
 	partition, _ := strconv.ParseInt(path.Base(dir), 10, 32)
 	id.ID, id.Partition.TopicID = s.Key[len(s.Key)-idLength:], topic[len(topic)-idLength:]
 	id.Partition.Name.Topic, id.Partition.Name.Partition = topic[:len(topic)-idLength-1], int32(partition)
-	return m
+	data, _ := json.Marshal(m) // the type always encodes
+	return data
 }

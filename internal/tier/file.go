@@ -174,7 +174,7 @@ func (f *File) reserve(suffix string, position, need int64) (p *piece, ready boo
 			return nil, false, ErrPending
 		}
 		from, to := f.request(suffix, position, need)
-		if p = c.startLocked(f.Segment, suffix, from, to, c.demands); f.access.Trace != nil {
+		if p = c.startLocked(f.list, f.Segment, suffix, from, to, c.demands); f.access.Trace != nil {
 			position, length := p.stored()
 			f.access.Trace.Request(f.Key+suffix, position, length)
 		}
@@ -255,7 +255,7 @@ func (c *Cache) readAheadLocked(f *File, p *piece) bool {
 	for s := range f.list.Between(f.BaseOffset, f.access.Until) {
 		// A scan that goes on needs no index, but each fetch of a consumer begins with a look-up.
 		if s != f.Segment && f.access.Wake != nil && s.IndexesSize() <= room && c.findLocked(object{s.Key, IndexesSuffix}, 0) == nil {
-			c.startLocked(s, IndexesSuffix, 0, s.IndexesSize(), c.ahead)
+			c.startLocked(f.list, s, IndexesSuffix, 0, s.IndexesSize(), c.ahead)
 		}
 		for position < s.Size {
 			next := c.findLocked(object{s.Key, LogSuffix}, position)
@@ -264,7 +264,7 @@ func (c *Cache) readAheadLocked(f *File, p *piece) bool {
 				if room -= max(to-from, leastCost); room < 0 {
 					return false
 				}
-				next = c.startLocked(s, LogSuffix, from, to, c.ahead)
+				next = c.startLocked(f.list, s, LogSuffix, from, to, c.ahead)
 				next.run, c.unread[next] = run+to-position, struct{}{}
 			}
 			run, position, pieces = run+next.to-position, next.to, pieces+1

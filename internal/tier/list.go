@@ -117,6 +117,11 @@ func (l *List) From(start int64) *List {
 	return l.without(gone, start)
 }
 
+// Replace returns the list with another description of the segment `old`.
+func (l *List) Replace(old, now *Segment) *List {
+	return &List{l.Origin, l.Start, l.set.Replace([]*Segment{old}, now)}
+}
+
 // Below returns the list without the segments that have offsets at or above the offset `end`.
 func (l *List) Below(end int64) *List {
 	if l.End() <= end {

@@ -173,12 +173,16 @@ func (f *File) scan(c *segment.Scanner, t target, offset int64, failed error) er
 }
 
 // Section returns one section of the indexes object of s.
-func (c *Cache) Section(a Access, s *Segment, section int) (data []byte, err error) {
+func (c *Cache) Section(a Access, s *Segment, section int) ([]byte, error) {
+	return c.section(a, nil, s, section)
+}
+
+func (c *Cache) section(a Access, list *List, s *Segment, section int) (data []byte, err error) {
 	x := s.Sections[section]
 	if x.Size == 0 {
 		return nil, nil
 	}
-	err = c.File(a, nil, s).use(IndexesSuffix, 0, 1, func(_ *piece, r io.ReaderAt) error {
+	err = c.File(a, list, s).use(IndexesSuffix, 0, 1, func(_ *piece, r io.ReaderAt) error {
 		data = make([]byte, x.Size) // the download has shown that the object has this size
 		_, err := vfs.ReadFull(r, data, int64(x.At))
 		return err
@@ -194,7 +198,7 @@ func (c *Cache) Aborted(a Access, dst []txnindex.Entry, list *List, from, to, un
 		if s.AbortedFrom >= to {
 			continue
 		}
-		data, err := c.Section(a, s, TxnIndex)
+		data, err := c.section(a, list, s, TxnIndex)
 		if err != nil {
 			return dst, false, err
 		}
