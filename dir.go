@@ -207,6 +207,9 @@ func (d *Dir) start(given DirOptions) error {
 	if err := d.list(); err != nil {
 		return err
 	}
+	if err := d.loadExpected(); err != nil {
+		return err
+	}
 	if err := d.warnOfMissingPartitions(); err != nil {
 		return err
 	}
@@ -402,7 +405,7 @@ func (d *Dir) closeOnce() error {
 	if d.opts.ReadOnly {
 		return d.closed(errs)
 	}
-	errs = append(errs, d.journal.Close(), d.writeCheckpoints())
+	errs = append(errs, d.journal.Close(), d.writeCheckpoints(), d.noteSettings())
 	if errors.Join(errs...) == nil && d.isSound() {
 		errs = append(errs, checkpoint.WriteCleanShutdown(d.opts.FS, d.file(layout.CleanShutdownName), d.brokerEpoch))
 	}

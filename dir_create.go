@@ -82,10 +82,11 @@ func (d *Dir) create(topic string, numbers []int32, opts *CreateOptions) ([]*par
 		}
 		return nil
 	}, d.path)
+	recordErr := d.recordCreated(parts, cmp.Or(opts, &CreateOptions{}).TopicID)
 	if err := failed.Load(); err != nil {
 		return nil, *err
 	}
-	return parts, nil
+	return parts, recordErr
 }
 
 // register adds absent partitions to the Dir. It returns them locked, also after an error.
@@ -132,6 +133,9 @@ func (d *Dir) clearNames(topic string, parts []*partition) error {
 		} else if !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
+	}
+	if err := d.remote.expected.Flush(); err != nil { // the file may still have the ids of deleted partitions
+		return err
 	}
 	// Old checkpoint lines would be applied to the new partitions after a crash.
 	if err := d.forget(parts); err != nil {

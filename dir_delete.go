@@ -79,7 +79,11 @@ func (d *Dir) deleteLocked(topic string, parts []*partition) error {
 	})
 	var leftovers []PartitionInfo
 	kept := len(parts)
-	undo, err := d.noteDeletion(topic, parts)
+	relist, err := d.recordDeleted(parts)
+	undo := func([]int32) {}
+	if err == nil {
+		undo, err = d.noteDeletion(topic, parts)
+	}
 	for err == nil && kept > 0 {
 		var leftover PartitionInfo
 		if leftover, err = parts[kept-1].renameLocked(); err != nil {
@@ -88,6 +92,7 @@ func (d *Dir) deleteLocked(topic string, parts []*partition) error {
 			leftovers, kept = append(leftovers, leftover), kept-1
 		}
 	}
+	relist(parts[:kept])
 	if len(leftovers) == 0 {
 		return err
 	}

@@ -112,13 +112,15 @@ func (d *Dir) warnOfMissingPartitions() error {
 }
 
 // missingPartition lasts until Close, or until the rest of the topic is deleted. A new partition of the same
-// name does not end it, because any client may create one.
+// name does not end it, because any client may create one. If the Dir still expects the partition, the
+// condition ends when that partition opens or is deleted.
 func (d *Dir) missingPartition(p checkpoint.OffsetEntry, what string) condition.Condition {
-	hadOthers := d.hasTopic(p.Topic)
-	return condition.Condition{
-		Cause: condition.MissingPartition, Subject: what + " " + topicPartition{p.Topic, p.Partition}.String(),
-		Lasts: func() bool { return !hadOthers || d.hasTopic(p.Topic) },
+	tp, hadOthers := topicPartition{p.Topic, p.Partition}, d.hasTopic(p.Topic)
+	lasts := func() bool { return !hadOthers || d.hasTopic(p.Topic) }
+	if expected, err := d.partition(tp); err == nil { // see addAbsent
+		lasts = func() bool { return expected.log.Load() == nil && expected.phase.Load() != phaseAbsent }
 	}
+	return condition.Condition{Cause: condition.MissingPartition, Subject: what + " " + tp.String(), Lasts: lasts}
 }
 
 // Topics lists the topics that have a live or set-aside partition.

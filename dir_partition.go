@@ -149,6 +149,10 @@ func (p *partition) openLocked(opts Options) (*Log, error) {
 	if aside := p.setAside.Load(); aside != nil && isDamage(aside.err) && !opts.ReadOnly {
 		return nil, aside.err
 	}
+	if err := p.checkExpected(); err != nil {
+		p.put(err)
+		return nil, err
+	}
 	l, err := p.openLog(opts)
 	p.brokerClosed = false // from now on the log's own state file decides
 	if p.deletedMeanwhile(err) {

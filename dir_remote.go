@@ -17,6 +17,8 @@ type dirShipping struct {
 	link
 	source *dirSource  // nil unless the Dir ships
 	needs  tier.Origin // where the offloaded segments are, if there are any
+
+	expected expectations
 }
 
 // linkStore refuses a directory with offloaded segments unless it has a store, and registers the directory

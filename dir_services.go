@@ -17,6 +17,7 @@ func (p *partition) openLog(opts Options) (*Log, error) {
 	l.places = p.dir.places
 	l.opened.Join(&p.dir.open, p.onLog((*Log).park), p.onLog((*Log).giveUpFiles))
 	p.dir.remote.attach(l)
+	l.tiers.replaces = p.dir.remote.expected.Get(p.String()).Unshipped()
 	l.live = p.dir.topics.Live(p.topic)
 	// A program that opens the target of a link would not find the journal.
 	if j := p.dir.journal; j != nil && (p.dir.opts.Journal || !logfiles.Linked(opts.FS, p.path)) {

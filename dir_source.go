@@ -68,6 +68,9 @@ func (s *dirSource) Cut(full bool) (m backup.Moment, err error) {
 		for _, p := range all {
 			m.Folders = append(m.Folders, filepath.Base(p.path))
 		}
+		if m.Deleted, err = s.recordedDeletions(m.Folders); err != nil {
+			return m, err
+		}
 	}
 	changed := map[*partition]*capture{}
 	for i, p := range parts {
@@ -102,6 +105,9 @@ func (s *dirSource) Cut(full bool) (m backup.Moment, err error) {
 		}
 		s.revision, s.topFiles = revision, before
 		s.skipped.Store(&skipped)
+		if s.continuous {
+			s.recordShipped(m.Deleted, func(p *partition) bool { return s.marks[p] != captureMark{} })
+		}
 	}
 	return m, nil
 }
@@ -167,10 +173,22 @@ func (s *dirSource) openAll(all []*partition) (parts []*partition, logs []*Log, 
 		case l == nil:
 			return nil, nil, nil, fmt.Errorf("%w: partition %s is not open", backup.ErrChanged, p.topicPartition)
 		default:
+			if err := s.checkShippable(l); err != nil {
+				skipped = errors.Join(skipped, fmt.Errorf("partition %s is not shipped: %w", p.topicPartition, err))
+				continue
+			}
 			parts, logs = append(parts, p), append(logs, l)
 		}
 	}
 	return parts, logs, skipped, nil
+}
+
+// checkShippable returns an error if shipping the log would remove records that it has not deleted.
+func (s *dirSource) checkShippable(l *Log) error {
+	if !s.continuous {
+		return nil
+	}
+	return l.checkAgainstCopy()
 }
 
 // changes increases whenever a partition is added or removed, or enters another phase.

@@ -174,8 +174,8 @@ type RepairOptions = repair.RepairOptions
 //
 //   - Applied is true if a file was changed. Damage counts the problems of severity Damage.
 //   - Removed lists each DamagedRange. Mended lists batches whose length was corrected.
-//   - Downloaded names the files that were replaced by their tiered copies, and InStore those for which
-//     that needs RepairOptions.Remote.
+//   - Downloaded names the files that were fetched from the store, and InStore the tiered segments for
+//     which that needs RepairOptions.Remote.
 //   - Rebuilt names the files that were rebuilt. SetAside names the files renamed to ".cut".
 //   - Missing has the offsets lost at the end of the log, and Gaps has the offsets of lost segments.
 //     Filled is the offset range of the empty batch that Repair writes in place of a lost end.

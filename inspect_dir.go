@@ -1,9 +1,17 @@
 package seglog
 
-import "context"
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/seglog/seglog/internal/backup"
+	"github.com/seglog/seglog/internal/layout"
+)
 
 // Repair is like the function [Repair] for a partition of an open Dir, also one that was set aside. It
-// uses the Dir's file system and store, whatever opts has.
+// uses the Dir's file system and store, whatever opts has. If records are damaged and the store does not answer,
+// it returns ErrRemoteUnavailable.
 //
 // Repair first verifies the partition while it stays in use. Only if that finds a fault does Repair take
 // the partition offline, also for a dry run. It closes the log, so the *Log that you hold returns ErrClosed
@@ -15,9 +23,14 @@ import "context"
 // offline, because a coordinator keeps their content in memory. Close the Dir to repair those.
 func (d *Dir) Repair(ctx context.Context, topic string, n int32, opts RepairOptions) (report RepairReport, err error) {
 	err = d.workOn(ctx, topicPartition{topic, n}, func(ctx context.Context, p *partition) error {
-		var sound bool
-		if report, sound = p.verifyInUse(ctx, opts); sound {
+		var sound, derived bool
+		if report, sound, derived = p.verifyInUse(ctx, opts); sound {
 			return nil
+		}
+		if o := d.opts.Remote; o.Store != nil && !derived { // wait for the store while the partition is online
+			if err := backup.NewReader(o.Store, o.Timeout).Ping(ctx); err != nil {
+				return fmt.Errorf("%s is not repaired, because the store may have its records intact: %w: %w", p.topicPartition, ErrRemoteUnavailable, err)
+			}
 		}
 		what := changesNothing
 		if opts.Apply {
@@ -50,19 +63,25 @@ func (d *Dir) Reindex(ctx context.Context, topic string, n int32, opts ReindexOp
 }
 
 // verifyInUse reports whether the partition needs no repair. If so, it returns the report of such a repair.
-func (p *partition) verifyInUse(ctx context.Context, opts RepairOptions) (report RepairReport, sound bool) {
+// The result `derived` says that all faults found are in files that can be rebuilt.
+func (p *partition) verifyInUse(ctx context.Context, opts RepairOptions) (report RepairReport, sound, derived bool) {
 	l, err := p.open()
 	if err != nil || l.mayMaintain() != nil {
-		return report, false
+		return report, false, false
 	}
 	for _, damage := range p.dir.Damage() { // only the next open removes a segment from that list
 		if damage.Topic == p.topic && damage.Partition == p.partition {
-			return report, false
+			return report, false, false
 		}
 	}
 	found, err := Verify(ctx, p.path, VerifyOptions{FS: p.dir.opts.FS, Jobs: opts.Jobs, Progress: opts.Progress, FailFast: true})
 	if err != nil || found.Damage > 0 || found.Warnings > 0 && !p.hasCoordinator() {
-		return report, false
+		return report, false, err == nil && !slices.ContainsFunc(found.Problems, isInRecords)
 	}
-	return RepairReport{Batches: found.Batches, Records: found.Records, End: l.end.Load()}, true
+	return RepairReport{Batches: found.Batches, Records: found.Records, End: l.end.Load()}, true, false
+}
+
+func isInRecords(p Problem) bool {
+	f, _ := layout.ParseFile(p.File)
+	return f.Kind == layout.Log
 }

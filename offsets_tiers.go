@@ -20,6 +20,11 @@ type tiers struct {
 	recorded atomic.Pointer[tier.List] // the list in the store's newest point
 	unsaved  atomic.Bool               // the file seglog.tiers may differ from the view
 
+	// replaces says that the store may still have a deleted partition of this name. unchecked says that the
+	// log was opened before the store was claimed, and has not been compared with its copy since.
+	replaces  bool
+	unchecked atomic.Bool
+
 	// marked says that the marker of offloaded segments exists, unless its last change has failed. The
 	// maintain lock guards both fields.
 	marked, markerInDoubt bool

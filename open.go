@@ -91,6 +91,9 @@ func (l *Log) open() (opened *Log, err error) {
 	if err = l.files.Claim(o.plan); err == nil {
 		err = l.claimStore(o.remote, l.lacksLocally(o.remote, o.found))
 	}
+	if err == nil && l.source != nil {
+		err = o.fetchAfterClaim()
+	}
 	if err == nil {
 		if err = l.files.Prepare(o.found, o.apply); err != nil && o.toRecover != nil { // a sync may have failed
 			err = errors.Join(err, l.files.Points.Forget())
@@ -138,9 +141,14 @@ type opening struct {
 	toRecover *recovery.Plan        // nil for a log that is new, or was closed cleanly
 }
 
-// plan reads the log and decides whether it needs recovery or must be refused. It changes no file.
+// plan reads the log and decides whether it needs recovery or must be refused. Apart from fetching
+// absent files, it changes nothing.
 func (o *opening) plan() (err error) {
-	if o.found, err = o.files.Survey(); err == nil {
+	o.found, err = o.files.Survey()
+	if err == nil {
+		_, err = o.fetchAbsent()
+	}
+	if err == nil {
 		o.remote, err = o.readRemote(o.found)
 	}
 	if o.clean, o.toRecover = o.files.State.Clean, nil; err != nil || len(o.found.Bases) == 0 {

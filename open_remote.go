@@ -56,6 +56,7 @@ func (k *link) claim(c backup.Config, live backup.Live, stopped func(error)) err
 	}
 	c.Store, c.Window, c.Timeout, c.Progress, c.Logger = o.Store, o.Window, o.Timeout, o.Progress, k.logger
 	c.WindowOmitted = o.windowOmitted
+	c.LostIndexes = k.cache.NoteBadIndexes
 	k.Shipper = backup.NewShipper(c, live, o.Interval)
 	k.Stopped = stopped
 	ctx, optional := context.Background(), !o.Sync && backup.HasShipped(c.FS, c.Source)
@@ -111,6 +112,11 @@ func (s *logSource) Cut(full bool) (m backup.Moment, err error) {
 	continuous := s.Shipper != nil
 	if !continuous {
 		if err := s.mayMaintain(); err != nil {
+			return m, err
+		}
+	}
+	if continuous && !s.shut {
+		if err := s.checkAgainstCopy(); err != nil {
 			return m, err
 		}
 	}

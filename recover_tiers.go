@@ -39,8 +39,11 @@ func startOf(list *tier.List, local int64) int64 {
 
 // adoptRemote adds the remote segments to a log whose local segments are open.
 func (l *Log) adoptRemote(stored *tier.List) error {
-	if l.tiers.opening = nil; stored == nil {
+	l.tiers.opening = nil
+	if stored == nil && l.opts.ReadOnly {
 		return nil
+	} else if stored == nil {
+		return l.recordOffloaded(false)
 	}
 	// Only sealed segments can have a remote copy. The list may have more if a repair has shortened the log,
 	// or if the writer has rolled since this reader listed the segments.
@@ -103,6 +106,9 @@ func (l *Log) settleRemoteFiles(changed bool) (err error) {
 	}
 	if changed || l.tiers.marked != v.offloads() {
 		err = l.writeRemote(v.remote)
+	}
+	if err == nil {
+		err = l.recordOffloaded(v.offloads())
 	}
 	if err == nil {
 		err = l.saveStart(v.start)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/retention"
 	"github.com/seglog/seglog/internal/tier"
 	"github.com/seglog/seglog/internal/vfs"
@@ -58,9 +59,27 @@ func (l *Log) setMarker(marked bool) error {
 	} else if marked {
 		change = tier.Mark
 	}
-	err := change(l.opts.FS, l.files.Path)
+	var err error
+	if !marked {
+		err = l.recordOffloaded(false)
+	}
+	if err == nil {
+		err = change(l.opts.FS, l.files.Path)
+	}
+	if err == nil && marked {
+		err = l.recordOffloaded(true)
+	}
 	t.marked, t.markerInDoubt = marked, err != nil
 	return err
+}
+
+// recordOffloaded repeats the marker in the log's state, so that the loss of both the marker and the list is
+// not taken for a deletion.
+func (l *Log) recordOffloaded(offloaded bool) error {
+	if l.files.StateNow().Offloaded == offloaded {
+		return nil
+	}
+	return l.files.ChangeState(func(st *checkpoint.State) { st.Offloaded = offloaded })
 }
 
 func (l *Log) publishRemote(list *tier.List) {

@@ -108,6 +108,7 @@ func (l *Log) tierOnce(ctx context.Context, folder string, due bool) error {
 	}
 	// Offloading goes on after an error, because it may free the space that the list needs.
 	err := l.reconcileRemote(origin)
+	err = errors.Join(err, l.rebuildIndexes(ctx))
 	before := l.view.Load()
 	if !l.settings().offloadsMore() || before.remote != nil && before.remote.History != origin.History {
 		return err
@@ -120,6 +121,39 @@ func (l *Log) tierOnce(ctx context.Context, folder string, due bool) error {
 		l.keepSpare()
 	}
 	return errors.Join(err, l.copySealed(ctx, folder, origin))
+}
+
+// rebuildIndexes uploads the indexes and the manifests that the store has lost, or that a read has found
+// damaged.
+func (l *Log) rebuildIndexes(ctx context.Context) error {
+	cache, list := l.tiers.cache, l.view.Load().remote
+	for _, s := range cache.BadIndexes(list) {
+		// Only a local segment has a snapshot at its base offset, and the log needs no other.
+		producers, _ := vfs.ReadFile(l.opts.FS, filepath.Join(l.files.Path, layout.SnapshotName(s.Next)), maxSmallFile)
+		rebuilt, indexes, manifest, err := cache.Rebuild(ctx, list, s, producers, l.epochs.Entries())
+		if errors.Is(err, ErrCorrupt) { // the records are damaged too, which their readers report
+			cache.ForgetBadIndexes(s.Key)
+			continue
+		}
+		if err == nil {
+			err = l.shipping.to.ReplaceIndexes(ctx, rebuilt, indexes, manifest)
+		}
+		if err == nil {
+			err = l.maintaining(func(v *view) error {
+				if !v.remote.Has(s) || *rebuilt == *s {
+					return nil
+				}
+				return l.saveRemote(v.remote.Replace(s, rebuilt))
+			})
+		}
+		if err != nil {
+			return fmt.Errorf("rebuild %s: %w", s.Key+tier.IndexesSuffix, err)
+		}
+		cache.ForgetBadIndexes(s.Key)
+		l.shipping.to.Request()
+		l.logger().Warn("rebuilt the lost indexes of a tiered segment", "object", s.Key+tier.IndexesSuffix)
+	}
+	return nil
 }
 
 // keepSpare reserves the disk space for the next list. If that fails, a later round tries again.

@@ -16,7 +16,10 @@ import (
 )
 
 // closedLog gives access to the files of a log without opening it as a seglog.Log.
-type closedLog struct{ *logfiles.Dir }
+type closedLog struct {
+	*logfiles.Dir
+	locked bool // before lockAndList
+}
 
 // aheadBytes is the number of bytes preallocated at a time for a new segment, so that the segment can
 // be written through mmap.
@@ -45,7 +48,7 @@ func newForRepair(dir string, fsys vfs.FS, indexInterval int) (*closedLog, error
 			IndexIntervalBytes: int64(cmp.Or(indexInterval, logfiles.DefaultIndexIntervalBytes)),
 		}
 	}
-	return &closedLog{files}, nil
+	return &closedLog{Dir: files}, nil
 }
 
 // lockAndList lists the segments of a log that has no other writer. If the argument `change` is true,
@@ -72,8 +75,10 @@ func (l *closedLog) lockAndList(change bool) (logfiles.Segments, error) {
 		}
 		return found.WithoutBegun(l.FS, l.Path), l.ReadState()
 	}
-	if err := l.Lock(); err != nil {
-		return found, err
+	if !l.locked {
+		if err := l.Lock(); err != nil {
+			return found, err
+		}
 	}
 	if err := l.ReadState(); err != nil {
 		return found, err

@@ -37,7 +37,7 @@ type RepairOptions struct {
 
 	// FS is where the files live; see Options.FS.
 	FS vfs.FS
-	// Remote is the store of a tiered log. With it, a damaged segment is replaced by its tiered copy.
+	// Remote is the store to which the log ships. With it, Repair first fetches what is lost or damaged.
 	Remote remote.Store
 }
 
@@ -47,9 +47,9 @@ type RepairReport struct {
 	Applied bool
 	// Removed lists the byte ranges that are removed from .log files, in order.
 	Removed []DamagedRange
-	// Downloaded names the .log files that are replaced by their tiered copies, so that they lose no record.
-	// InStore names those for which that needs RepairOptions.Remote. In a dry run, the other fields may
-	// still describe these files as damaged, except Removed and Gaps.
+	// Downloaded names the files that are fetched from the store, wholly or in part. InStore names the
+	// tiered segments for which that needs RepairOptions.Remote. In a dry run, the other fields may
+	// still describe these files as damaged, except Removed, Gaps and Missing.
 	Downloaded, InStore []string
 	// Rebuilt names the derived files that are rebuilt: indexes, transaction indexes, and the leader
 	// epoch checkpoint.
@@ -144,6 +144,7 @@ type repairing struct {
 	findings
 	opts   RepairOptions
 	report RepairReport
+	store  *copies // nil without RepairOptions.Remote
 
 	segments []outline
 	epochs   leaderepoch.Collector // collected from the batches
@@ -169,6 +170,10 @@ func (r *repairing) run(ctx context.Context, dir string) error {
 	}
 	defer l.Unlock()
 	r.report.JournalMissing = logfiles.LacksJournal(l.FS, l.Path)
+	r.store = newCopies(ctx, l, r.opts)
+	if done, err := r.fetchWhole(l); done || err != nil {
+		return err
+	}
 	found, err := l.lockAndList(r.opts.Apply)
 	if err != nil {
 		return err
@@ -180,6 +185,9 @@ func (r *repairing) run(ctx context.Context, dir string) error {
 		return err
 	} else if changed {
 		*r = repairing{opts: r.opts, lastTime: record.NoTimestamp, report: RepairReport{Applied: true, Downloaded: r.report.Downloaded, JournalMissing: r.report.JournalMissing}}
+		if found, err = l.ListSegments(); err != nil {
+			return err
+		}
 		if err := r.examine(ctx, l, found); err != nil {
 			return err
 		}

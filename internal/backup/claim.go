@@ -186,7 +186,11 @@ func (w *Writer) newestState(ctx context.Context, known *State) (*State, error) 
 	if err != nil {
 		return nil, err
 	}
-	return h.state(ctx, time.Time{})
+	s, err := h.state(ctx, time.Time{})
+	if isDamage(err) {
+		return w.salvageOwn(ctx, h, err)
+	}
+	return s, err
 }
 
 // addClaim writes a claim as the next entry after the state s. It sets w.state if the claim has made w
@@ -207,6 +211,8 @@ func (w *Writer) addClaim(ctx context.Context, s *State, t ties) error {
 	if w.Window > 0 && !w.WindowOmitted {
 		claim.WindowMillis = w.Window.Milliseconds()
 	}
+	copied := t.Histories[s.History].Restored
+	claim.Earlier = !w.restoring && (s.Claim.Earlier || copied != nil && copied.Earlier)
 	if claim.Owner = s.Claim.Owner; tied {
 		claim.Owner = w.id
 		// Write seglog.remote before the entry, so that the directory recognizes its own claim after a

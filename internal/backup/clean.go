@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -68,7 +67,7 @@ func (w *Writer) tidyUp(ctx context.Context, failing bool) error {
 	var snapshot, clean bool
 	err := w.inTurn(ctx, func() error {
 		t, now := &w.tidy, time.Now()
-		if w.state == nil {
+		if w.state == nil || w.state.salvaged {
 			return nil
 		}
 		entries := w.state.Seq - t.snapshots[len(t.snapshots)-1].seq
@@ -109,13 +108,7 @@ func (w *Writer) snapshot(ctx context.Context) error {
 		if err := w.settle(ctx); err != nil {
 			return err
 		}
-		s = w.state.clone()
-		s.UploadsFrom = s.Seq + 1
-		for _, pending := range []map[fileKey]*staged{w.staged, w.preloads} {
-			for _, p := range pending {
-				s.UploadsFrom = min(s.UploadsFrom, p.from)
-			}
-		}
+		s = w.forSnapshot()
 		return nil
 	})
 	if err != nil {
@@ -129,6 +122,18 @@ func (w *Writer) snapshot(ctx context.Context) error {
 		w.tidy.snapshots, w.tidy.changed = append(w.tidy.snapshots, ref), time.Time{}
 		return nil
 	})
+}
+
+// forSnapshot returns a copy of the state with UploadsFrom set.
+func (w *Writer) forSnapshot() *State {
+	s := w.state.clone()
+	s.UploadsFrom = s.Seq + 1
+	for _, pending := range []map[fileKey]*staged{w.staged, w.preloads} {
+		for _, p := range pending {
+			s.UploadsFrom = min(s.UploadsFrom, p.from)
+		}
+	}
+	return s
 }
 
 func isExists(err error) bool { return errors.Is(err, remote.ErrExists) }
@@ -345,20 +350,22 @@ func (w *Writer) noteMissing(s *State, uploads map[string]int64, noEntries bool)
 	var lost []string
 	for _, folder := range s.Folders {
 		for _, r := range folder.Remote {
-			for _, e := range objectsOf(r) {
-				if folder.Log != nil && r.BaseOffset < folder.Log.LocalStart && uploads[e.Object] != e.Size {
-					lost = append(lost, e.Object)
+			objects := objectsOf(r)
+			_, hasManifest := uploads[r.Key+tier.ManifestSuffix]
+			switch {
+			case uploads[objects[0].Object] != r.Size:
+				if folder.Log != nil && r.BaseOffset < folder.Log.LocalStart {
+					lost = append(lost, objects[0].Object)
 				}
+			case w.LostIndexes != nil && (uploads[objects[1].Object] != objects[1].Size || !hasManifest):
+				w.LostIndexes(r.Key)
 			}
 		}
 	}
 	if len(lost) > 0 {
-		w.Logger.Error("the store has lost objects of offloaded segments, which cannot be read any more", "objects", len(lost), "first", slices.Min(lost))
+		lostOffloaded.Raise(w.Logger, "the store has lost objects of offloaded segments, which cannot be read any more", "objects", len(lost), "first", slices.Min(lost))
+	} else {
+		lostOffloaded.Clear(w.Logger)
 	}
-	if len(missing) > 0 {
-		w.Logger.Warn("the store has lost objects; their files are shipped again", "objects", len(missing))
-		maps.Copy(missing, w.missing)
-		w.missing = missing
-		w.compareAgain()
-	}
+	w.shipAgain(missing)
 }

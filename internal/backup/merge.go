@@ -3,7 +3,6 @@ package backup
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -144,7 +143,6 @@ func toRepack(extents []Extent, used map[string]int64) []bool {
 
 // moveAll performs the uploads, and then commits each move whose file still has the old extents.
 func (w *Writer) moveAll(ctx context.Context, moves map[*reader]move, uploads []*upload) error {
-	failed := make([]error, len(uploads))
 	err := inParallel(ctx, mergeTransfers, len(uploads), func(ctx context.Context, i int) error {
 		u := uploads[i]
 		for len(u.pieces) > 0 {
@@ -156,7 +154,7 @@ func (w *Writer) moveAll(ctx context.Context, moves map[*reader]move, uploads []
 			// Drop the piece and retry without it. If the local file is damaged, the store thus keeps
 			// its good copy.
 			if from := bad.from; (errors.Is(err, errMismatch) || !errors.Is(err, ErrChanged)) && from.check() == nil {
-				failed[i] = fmt.Errorf("%s: %w", moves[from].key.dir, err)
+				w.reportLocalDamage(moves[from].key, err)
 			}
 			u.pieces = slices.DeleteFunc(u.pieces, func(p piece) bool { return p.from == bad.from })
 		}
@@ -164,9 +162,6 @@ func (w *Writer) moveAll(ctx context.Context, moves map[*reader]move, uploads []
 	})
 	if err != nil {
 		return err
-	}
-	if err := errors.Join(failed...); err != nil {
-		w.Logger.Error("a local file cannot be read, or differs from its copy in the store; run logtool verify", "cause", err)
 	}
 	return w.inTurn(ctx, func() error {
 		if err := w.settle(ctx); err != nil {

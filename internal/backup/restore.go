@@ -329,10 +329,7 @@ func (r *Restore) finish(ctx context.Context, f *targetFolder, p *Point) error {
 	}
 	path := filepath.Join(r.Target, f.dir)
 	if l := f.log; l != nil && !p.version1 { // version 1 has the state files
-		state := checkpoint.AppendState(nil, checkpoint.State{
-			LogStartOffset: max(l.Start, l.LocalStart), RecoveryPoint: l.RecoveryPoint, DurableEnd: l.RecoveryPoint, Producers: l.Producers,
-			FirstDirty: l.FirstDirty, KnownGaps: l.KnownGaps, Joined: l.Joined, Packed: l.Packed,
-		})
+		state := checkpoint.AppendState(nil, l.State())
 		if err := vfs.WriteCopiesAtomic(r.FS, state, filepath.Join(path, layout.SeglogStateName), filepath.Join(path, layout.SeglogStateCopyName)); err != nil {
 			return err
 		}

@@ -30,6 +30,10 @@ const (
 func (w *Writer) Ship(ctx context.Context, live Live, closes bool) error {
 	return w.inTurn(ctx, func() error {
 		err := w.claim(ctx)
+		if err == nil && !w.checked && w.Mode == Continuous {
+			err = w.checkEntries(ctx)
+			w.checked = err == nil
+		}
 		for cuts := 1; err == nil; cuts++ {
 			if err = w.shipOnce(ctx, live, closes); !errors.Is(err, ErrChanged) || cuts == maxCuts {
 				break
@@ -86,10 +90,15 @@ func (w *Writer) shipOnce(ctx context.Context, live Live, closes bool) error {
 	}
 	// A single backup adds a point even if nothing has changed, because the caller has asked for a
 	// backup with the current time.
-	if e.Closes = closes; len(e.Changes) > 0 || closes || w.doubt || w.Mode != Continuous || w.state.Time.IsZero() {
+	needsPoint := w.state.Time.IsZero() || w.state.salvaged || w.state.Claim.Earlier
+	if e.Closes = closes; len(e.Changes) > 0 || closes || w.doubt || w.Mode != Continuous || needsPoint {
 		if err := w.commit(ctx, e, payload); err != nil {
 			return err
 		}
+	}
+	if err := w.closeHole(ctx); err != nil {
+		w.compareAgain()
+		return err
 	}
 	for _, key := range used {
 		delete(w.preloads, key)
@@ -216,9 +225,14 @@ func (s *shipment) compareContent(ctx context.Context, it *item, stamp Stamp, cu
 			versions = append(versions, p.File)
 		}
 	}
+	damaged := false
+	defer func() {
+		if err == nil && !damaged {
+			s.localDamage(key).Clear(s.Logger)
+		}
+	}()
 	for _, f := range versions {
-		lost := slices.ContainsFunc(f.Extents, func(e Extent) bool { return s.missing[e.Object] })
-		if stamp.Edges != "" && f.Stamp == stamp && f.Size == it.Size && !lost {
+		if stamp.Edges != "" && f.Stamp == stamp && f.Size == it.Size && !s.lacksAny(f) {
 			return f, nil
 		}
 	}
@@ -237,6 +251,10 @@ func (s *shipment) compareContent(ctx context.Context, it *item, stamp Stamp, cu
 			}
 			prefix.Size, prefix.Extents = prefix.Size+e.Size, f.Extents[:i+1:i+1]
 		}
+		if prefix.Size != f.Size && s.Mode == Continuous && !s.lacksAny(f) && it.differsOnlyByDamage(s.buffer(), f) {
+			s.reportLocalDamage(key, errMismatch)
+			prefix, damaged = f, true
+		}
 		if prefix.Size != f.Size {
 			prefix.Stamp = Stamp{}
 		}
@@ -245,6 +263,11 @@ func (s *shipment) compareContent(ctx context.Context, it *item, stamp Stamp, cu
 		}
 	}
 	return best, nil
+}
+
+// lacksAny reports whether the store has lost an object of f.
+func (s *shipment) lacksAny(f File) bool {
+	return slices.ContainsFunc(f.Extents, func(e Extent) bool { return s.missing[e.Object] })
 }
 
 // hold protects the new bytes of a file against the file's removal. It reads them into memory if they
@@ -308,10 +331,18 @@ func (s *shipment) entry() (e *entry, payload []piece, err error) {
 	}
 	if s.Folders != nil {
 		for _, dir := range absent(s.state.Folders, s.Folders, func(dir string) string { return dir }) {
-			e.Changes = append(e.Changes, change{Path: dir, Deleted: true})
+			if s.isDeleted(dir) {
+				e.Changes = append(e.Changes, change{Path: dir, Deleted: true})
+			}
 		}
 	}
 	return e, payload, nil
+}
+
+// isDeleted reports whether a folder that the directory lacks may leave the store. A history of single
+// backups needs no record of that, because it may be a broker's, and never has a log's only copy.
+func (s *shipment) isDeleted(dir string) bool {
+	return s.Deleted[dir] || s.state.Folders[dir].Log == nil || s.state.Claim.Earlier || s.state.Claim.Owner == ""
 }
 
 // absent returns, sorted, the keys of the map `have` that are not the name of any element of `present`.
@@ -366,7 +397,9 @@ func (s *shipment) finish(e *entry) {
 			s.local[cut.Path] = make(map[string]Source, len(cut.Files))
 		}
 		if folder := s.state.Folders[cut.Path]; !cut.Grown && len(folder.Remote) > 0 {
+			s.stateMu.Lock()
 			folder.Remote = cut.Remote.Slice() // equal, but shares its memory with the log
+			s.stateMu.Unlock()
 		}
 		for _, source := range cut.Files {
 			s.local[cut.Path][source.Name] = source
@@ -383,7 +416,10 @@ func (s *shipment) finish(e *entry) {
 		}
 	}
 	clear(s.staged)
-	s.missing = nil
+	if s.missing != nil {
+		s.missing = nil
+		lostObjects.Clear(s.Logger)
+	}
 	if s.Shipped != nil {
 		s.Shipped()
 	}

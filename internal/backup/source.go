@@ -31,6 +31,9 @@ type Moment struct {
 	// Folders has the path of every folder. It may be nil if no folder was removed. A folder that has
 	// no element in Cuts stays unchanged in the store.
 	Folders []string
+	// Deleted has the logs whose deletion is recorded. Any other log that is not in Folders is only absent,
+	// and stays in the store.
+	Deleted map[string]bool
 	// Shipped, if not nil, is called once the store has the moment.
 	Shipped func()
 }

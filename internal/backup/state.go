@@ -20,6 +20,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/tier"
 )
 
@@ -94,6 +95,14 @@ type Log struct {
 	LocalStart int64 `json:"local_start,omitempty"`
 }
 
+// State returns the content of seglog.state for a restored log.
+func (l *Log) State() checkpoint.State {
+	return checkpoint.State{
+		LogStartOffset: max(l.Start, l.LocalStart), RecoveryPoint: l.RecoveryPoint, DurableEnd: l.RecoveryPoint, Producers: l.Producers,
+		FirstDirty: l.FirstDirty, KnownGaps: l.KnownGaps, Joined: l.Joined, Packed: l.Packed,
+	}
+}
+
 // Folder is one directory: either the top directory, whose path is ".", or a direct subdirectory.
 type Folder struct {
 	Log   *Log            `json:"log,omitempty"` // nil unless the folder is a log
@@ -119,6 +128,9 @@ type Claim struct {
 	Async bool `json:"async,omitempty"`
 	// WindowMillis is the last window that this writer or an earlier one was given explicitly, or 0.
 	WindowMillis int64 `json:"window_ms,omitempty"`
+	// Earlier says that the directory goes on from an earlier point. A state has it until the next point, which
+	// removes all that the directory lacks.
+	Earlier bool `json:"earlier,omitempty"`
 }
 
 // Gap is a range of offsets that retention removed before it was shipped.
@@ -159,6 +171,7 @@ type State struct {
 	// Async says that the last point may lack acknowledged writes: its writer, or a later one, has Claim.Async.
 	Async bool `json:"async,omitempty"`
 
+	salvaged bool // read past a hole in the chain, and no snapshot closes the hole yet
 	version1 bool // read from the manifest of a backup of version 1
 }
 
@@ -235,6 +248,7 @@ func (s *State) apply(e *entry) error {
 	}
 	if e.Point {
 		s.Time, s.Staged, s.Async = e.Time, nil, s.Claim.Async
+		s.Claim.Earlier = false
 	}
 	for name, f := range e.Staged {
 		if err := f.check(); err != nil {

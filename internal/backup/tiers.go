@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -123,7 +122,7 @@ func (c *comparer) Write(b []byte) (int, error) {
 // segment uploaded again under a new key, and returns ErrChanged.
 func (w *Writer) Complete(ctx context.Context, d *tier.Description, f File) (*tier.Segment, error) {
 	key := f.Extents[0].Object
-	if !segmentKeys.MatchString(key) { // the history is damaged, or another program has written it
+	if !tier.IsLogKey(key) { // the history is damaged, or another program has written it
 		return nil, errors.Join(ErrChanged, w.uploadAgain(ctx, key))
 	}
 	s, indexes, manifest := d.Objects(key)
@@ -144,8 +143,23 @@ func (w *Writer) Complete(ctx context.Context, d *tier.Description, f File) (*ti
 	return s, nil
 }
 
-// segmentKeys matches the results of segmentKey.
-var segmentKeys = regexp.MustCompile(`^segments/[^/]+-[\w-]{22}/\d+/\d{20}-[\w-]{22}\.log$`)
+// ReplaceIndexes replaces the indexes object and the manifest of a tiered segment. A reader that finds the
+// object missing, or has the checksum of the old one, rebuilds the indexes for itself.
+func (w *Writer) ReplaceIndexes(ctx context.Context, s *tier.Segment, indexes, manifest []byte) error {
+	if err := w.Fenced(); err != nil {
+		return err
+	}
+	if err := w.delete(ctx, []string{s.Key + tier.IndexesSuffix, s.Key + tier.ManifestSuffix}); err != nil {
+		return err
+	}
+	if err := w.createBytes(ctx, s.Key+tier.IndexesSuffix, indexes); err != nil && !isExists(err) {
+		return err
+	}
+	if err := w.createBytes(ctx, s.Key+tier.ManifestSuffix, manifest); !isExists(err) {
+		return err
+	}
+	return nil
+}
 
 // uploadAgain makes the next point upload the local file of an object under a new key.
 func (w *Writer) uploadAgain(ctx context.Context, key string) error {
@@ -255,7 +269,7 @@ func (s *shipment) diffRemote(c *change, cut Cut) (revives bool, err error) {
 	}
 	for len(old) > 0 || len(now) > 0 {
 		switch {
-		case len(old) > 0 && len(now) > 0 && old[0].Key == now[0].Key:
+		case len(old) > 0 && len(now) > 0 && old[0].Key == now[0].Key && old[0].IndexCRC == now[0].IndexCRC:
 			old, now = old[1:], now[1:]
 		case len(now) == 0 || len(old) > 0 && old[0].BaseOffset <= now[0].BaseOffset:
 			c.Untiered, old = append(c.Untiered, old[0].BaseOffset), old[1:]
@@ -314,8 +328,7 @@ func (s *State) AllLocal() *State {
 		f.dropBelow(f.Log.LocalStart)
 		for _, r := range f.Remote {
 			if r.BaseOffset < f.Log.LocalStart {
-				whole := objectsOf(r)
-				f.Files[layout.LogName(r.BaseOffset)] = File{Stamp{Modified: time.UnixMilli(r.Modified).UnixNano()}, r.Size, whole[:1]}
+				f.Files[layout.LogName(r.BaseOffset)] = TieredFile(r)
 			}
 		}
 		if first := f.Remote[0]; f.Log.LocalStart > 0 && f.Log.Start < first.BaseOffset { // an empty segment has no remote copy

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/partitionlist"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
@@ -36,7 +37,7 @@ const (
 
 // TopFiles tracks the files at the top of a log directory: seglog's own files, and any others, such as
 // a server's users file. It omits the offset checkpoints, because a restore generates them,
-// and the state of the scrub and the reserve, which concern this disk only.
+// and the state of the scrub, the reserve and the list of partitions, which concern this disk only.
 type TopFiles struct {
 	fs         vfs.FS
 	dir        string
@@ -151,7 +152,7 @@ func isBackedUp(fsys vfs.FS, dir string, e fs.DirEntry) bool {
 	f, _ := layout.ParseFile(name)
 	switch name {
 	case layout.LogStartName, layout.HighWatermarkName, layout.RecoveryPointName, layout.CleanerOffsetName, layout.CleanShutdownName, layout.RemoteStateName,
-		layout.ScrubStateName, layout.ReserveName:
+		layout.ScrubStateName, layout.ReserveName, partitionlist.FileName:
 		return false
 	}
 	return e.Type()&^fs.ModeSymlink == 0 && f.State == layout.Live && !vfs.IsDir(fsys, dir, e) && isName(name) && name == strings.ToValidUTF8(name, "") &&

@@ -30,6 +30,10 @@ type verifying struct {
 	history
 	progress progress
 	pending  []wanted
+	segments []storedSegment
+	queued   map[string]bool // the keys of the whole segments that were added to `segments`
+	// indexes has the newest description of each indexes object. A rebuilt object has a new checksum.
+	indexes map[string]Extent
 
 	mu     sync.Mutex
 	report Report
@@ -37,13 +41,18 @@ type verifying struct {
 	damage map[string]*DamageError
 }
 
-// Verify reads every entry and snapshot, and checks every byte that any point uses.
+func (v *verifying) reset(h history) {
+	*v = verifying{history: h, queued: map[string]bool{}, indexes: map[string]Extent{}, seen: map[string]bool{}, damage: map[string]*DamageError{}}
+}
+
+// Verify reads every entry and snapshot, and checks every byte that any point uses, and every batch.
 func Verify(ctx context.Context, store remote.Store, timeout time.Duration, report func(done, total int64)) (Report, error) {
 	h, err := newClient(store, timeout).listHistory(ctx)
 	if err != nil {
 		return Report{}, err
 	}
-	v := &verifying{history: h, seen: map[string]bool{}, damage: map[string]*DamageError{}}
+	v := new(verifying)
+	v.reset(h)
 	v.progress.report = report
 	if report != nil {
 		err = v.list(ctx, "", "", func(o remote.Object) bool {
@@ -114,6 +123,12 @@ func (v *verifying) run(ctx context.Context) error {
 	}
 	if s != nil {
 		v.report.Gaps = s.Gaps
+		for dir, folder := range s.Folders {
+			v.addSegments(dir, folder, func(int64, bool) bool { return true })
+		}
+	}
+	for _, e := range v.indexes {
+		v.pending = append(v.pending, wanted{Extent: e})
 	}
 	return v.flush(ctx)
 }
@@ -125,6 +140,7 @@ func (v *verifying) walk(ctx context.Context, s *State, last int64) (*State, err
 			if e.Point {
 				v.notePoint(e.Time)
 			}
+			v.addRemoved(s, e)
 			for x := range e.extents {
 				v.pending = append(v.pending, wanted{Extent: *x})
 			}
@@ -192,7 +208,8 @@ func (v *verifying) addRemote(r *tier.Segment, queued bool) {
 		return
 	}
 	objects := objectsOf(r)
-	if v.pending = append(v.pending, wanted{Extent: objects[1]}); !queued {
+	v.indexes[r.Key] = objects[1]
+	if !queued {
 		v.pending = append(v.pending, wanted{Extent: objects[0]})
 	}
 }
@@ -205,19 +222,38 @@ func (v *verifying) notePoint(t time.Time) {
 }
 
 func (v *verifying) flush(ctx context.Context) error {
-	ranges := requests(v.pending)
+	sound, damaged, err := v.checkSegments(ctx)
+	if err != nil {
+		return err
+	}
+	var unread []wanted
+	for _, x := range v.pending {
+		if sound[x.Extent] {
+			v.count(x)
+		} else {
+			unread = append(unread, x)
+		}
+	}
+	ranges := requests(unread)
 	v.pending = nil
-	return inParallel(ctx, parallelTransfers, len(ranges), func(ctx context.Context, i int) error {
-		return v.note(v.fetch(ctx, ranges[i], func(x wanted) {
-			v.progress.add(max(0, min(x.Size, v.progress.left())))
-			v.mu.Lock()
-			defer v.mu.Unlock()
-			if v.report.Bytes += x.Size; !v.seen[x.Object] && !strings.HasPrefix(x.Object, entriesPrefix) {
-				v.seen[x.Object] = true
-				v.report.Objects++
-			}
-		}))
+	err = inParallel(ctx, parallelTransfers, len(ranges), func(ctx context.Context, i int) error {
+		return v.note(v.fetch(ctx, ranges[i], v.count))
 	})
+	for _, damage := range damaged { // last, because the object itself may be damaged
+		_ = v.note(damage)
+	}
+	return err
+}
+
+func (v *verifying) count(x wanted) {
+	v.progress.add(max(0, min(x.Size, v.progress.left())))
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.report.Bytes += x.Size
+	if !v.seen[x.Object] && !strings.HasPrefix(x.Object, entriesPrefix) {
+		v.seen[x.Object] = true
+		v.report.Objects++
+	}
 }
 
 // errCleanedUp means that the writer's clean-up has removed points while Verify was checking them.
@@ -231,7 +267,7 @@ func (v *verifying) dropCleanedUp(ctx context.Context) error {
 		return err
 	}
 	// Verify the remaining history. A second clean-up during this run is unlikely.
-	*v = verifying{history: now, seen: map[string]bool{}, damage: map[string]*DamageError{}}
+	v.reset(now)
 	if err := v.run(ctx); err != nil || len(v.damage) == 0 {
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -39,6 +40,8 @@ type Config struct {
 	// Tier, if not nil, is called whenever merging may have given sealed segments objects of their own,
 	// and at least once for each Tidy. Calls do not overlap.
 	Tier func(context.Context)
+	// LostIndexes, if not nil, gets the key of each tiered segment whose indexes or manifest the store has lost.
+	LostIndexes func(key string)
 }
 
 // Writer adds entries to the history in a store. One goroutine calls Ship, a second goroutine may call
@@ -60,6 +63,10 @@ type Writer struct {
 	// while an entry is written.
 	turn  chan struct{}
 	state *State // nil before the claim
+	// stateMu is held too while state changes, so that Copy need not wait for a request.
+	stateMu sync.Mutex
+	// checked is true once checkEntries has succeeded.
+	checked bool
 	// doubt is true while it is unknown whether the last attempt to write an entry has succeeded.
 	doubt bool
 	// attempts counts the requests that have tried to create the entry after state.
@@ -122,7 +129,7 @@ func (w *Writer) inTurn(ctx context.Context, do func() error) error {
 // begin adopts the state after the writer's claim.
 func (w *Writer) begin(ctx context.Context, s *State, h history) error {
 	w.recalled.Store(s.Claim.WindowMillis)
-	if len(h.snapshots) == 0 { // every history begins with a snapshot
+	if len(h.snapshots) == 0 && !s.salvaged { // every history begins with a snapshot
 		s.UploadsFrom = s.Seq + 1
 		ref, err := w.writeSnapshot(ctx, s)
 		if err != nil {
@@ -142,6 +149,8 @@ func (w *Writer) begin(ctx context.Context, s *State, h history) error {
 		}
 		w.noteMissing(s, sizes, false)
 	}
+	w.stateMu.Lock()
+	defer w.stateMu.Unlock()
 	w.state, w.tidy.snapshots, w.attempts, w.marked = s, h.snapshots, 0, time.Now()
 	w.origin.Store(&tier.Origin{History: s.History, Store: w.Store.String()})
 	return nil
@@ -199,7 +208,10 @@ func (w *Writer) commit(ctx context.Context, e *entry, payload []piece) error {
 			return err
 		}
 	}
-	if err := w.state.apply(stored); err != nil {
+	w.stateMu.Lock()
+	err = w.state.apply(stored)
+	w.stateMu.Unlock()
+	if err != nil {
 		return w.fence(&DamageError{entryKey(e.Seq), err})
 	}
 	w.doubt, w.attempts = false, 0

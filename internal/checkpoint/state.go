@@ -21,6 +21,7 @@ const (
 	keyFirstDirty     = "first-dirty-offset"
 	keyKnownGaps      = "known-gaps-offset"
 	keyJoined         = "joined-offset"
+	keyOffloaded      = "offloaded"
 	keyPacked         = "packed-offset"
 	keySequence       = "sequence"
 	keyPadding        = "padding"
@@ -50,6 +51,7 @@ const (
 //	known-gaps-offset 0             only if there may be gaps between segments
 //	joined-offset 0                 only if the log was packed
 //	packed-offset 0                 only if it is packed in the background
+//	offloaded 1                     only while segments are only in the remote store
 //	durable-end-offset 41022
 //	clean-end-offset 41022
 //	clean-segment 0
@@ -86,6 +88,8 @@ type State struct {
 	// Joined is the offset below which packing may have merged batches. Packed is the offset below
 	// which background packing is complete.
 	Joined, Packed int64
+	// Offloaded is true while the log has records below LogStartOffset in the remote store.
+	Offloaded bool
 	// Clean is set by a clean close, nil otherwise.
 	Clean *CleanMark
 
@@ -148,7 +152,7 @@ func ParseState(data []byte) (State, error) {
 
 func knownStateKey(key string) bool {
 	switch key {
-	case keyLogStartOffset, keyRecoveryPoint, keyProducers, keyFirstDirty, keyKnownGaps, keyJoined, keyPacked, keyDurableEnd, keyCleanEndOffset, keyCleanSegment, keyCleanSize, keySequence:
+	case keyLogStartOffset, keyRecoveryPoint, keyProducers, keyFirstDirty, keyKnownGaps, keyJoined, keyPacked, keyOffloaded, keyDurableEnd, keyCleanEndOffset, keyCleanSegment, keyCleanSize, keySequence:
 		return true
 	}
 	return false
@@ -174,6 +178,7 @@ func stateOf(values map[string]int64) (State, error) {
 		KnownGaps:      values[keyKnownGaps],
 		Joined:         values[keyJoined],
 		Packed:         values[keyPacked],
+		Offloaded:      values[keyOffloaded] != 0,
 		Sequence:       values[keySequence],
 	}
 	end, hasEnd := values[keyCleanEndOffset]
@@ -222,6 +227,9 @@ func AppendState(dst []byte, s State) []byte {
 	}
 	if s.KnownGaps != 0 {
 		lines = append(lines, stateLine{keyKnownGaps, number(s.KnownGaps)})
+	}
+	if s.Offloaded {
+		lines = append(lines, stateLine{keyOffloaded, "1"})
 	}
 	if s.Joined != 0 {
 		lines = append(lines, stateLine{keyJoined, number(s.Joined)})

@@ -65,10 +65,9 @@ var messages = map[string]treatment{
 	"a file that is not seglog's own is not shipped":                         notice,
 	"the store is empty, so there is nothing to restore":                     notice,
 	"these topics have remote.storage.enable=true, but there is no remote store, so their segments stay on disk":          notice,
-	"the store has lost objects of offloaded segments, which cannot be read any more":                                     recent(RemoteStore),
-	"the store has lost objects; their files are shipped again":                                                           recent(RemoteStore),
+	"fetched absent files from the remote store":                                                                          notice,
+	"rebuilt the lost indexes of a tiered segment":                                                                        notice,
 	"the store has lost a tiered segment; it is uploaded again":                                                           recent(RemoteStore),
-	"a local file cannot be read, or differs from its copy in the store; run logtool verify":                              recent(RemoteStore),
 	"the remote history has a gap: retention removed records before they were shipped":                                    recent(RemoteStore),
 	"the disk is full, so retention has removed records that the remote store does not have; its history will have a gap": recent(RemoteStore),
 

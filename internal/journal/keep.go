@@ -26,14 +26,14 @@ func KeptFor(fsys vfs.FS, root string) ([]checkpoint.OffsetEntry, error) {
 	for i, path := range lists {
 		lists[i] = missingOf(path)
 	}
-	return checkpoint.MissingPartitions(fsys, root, lists...)
+	return checkpoint.MissingOrEmpty(fsys, root, lists...)
 }
 
 // unneeded returns the journal files from which no missing partition can need records. For each of the
 // others, it stores the list of those partitions.
 func unneeded(fsys vfs.FS, root string, files []string) (paths []string, err error) {
 	for _, path := range files {
-		missing, err := checkpoint.MissingPartitions(fsys, root, missingOf(path))
+		missing, err := checkpoint.MissingOrEmpty(fsys, root, missingOf(path))
 		if err != nil {
 			return nil, err
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/seglog/seglog/internal/journal"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/record"
 	"github.com/seglog/seglog/segment"
 )
 
@@ -71,6 +72,19 @@ func (d *Dir) look(s Segments, i int) *segment.Segment {
 	o := d.SegmentOptions()
 	o.ReadOnly, o.Open, o.Suffix = true, nil, s.Suffix[s.Bases[i]]
 	return segment.Open(d.Path, s.Bases[i], o)
+}
+
+// EndOf returns the offset after the last batch of segment i whose header can be read.
+func (d *Dir) EndOf(s Segments, i int) (end int64, err error) {
+	seg := d.look(s, i)
+	defer seg.Retire()
+	if err := seg.Acquire(); err != nil {
+		return 0, err
+	}
+	defer seg.Release()
+	end = seg.Base()
+	err = seg.Headers(func(h record.Summary) { end = h.LastOffset + 1 })
+	return end, err
 }
 
 // RemoveBegun removes the segments that withoutBegun omitted.

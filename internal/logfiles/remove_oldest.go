@@ -6,12 +6,14 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/vfs"
 )
 
 // RemoveOldest removes the segments below the offset `next` from a log that is not open, and returns
 // how many it removed. `next` must be the base offset of a segment, or the log end offset.
-// RemoveOldest writes no data, so it works on a disk that is too full to open the log (opening may
+// RemoveOldest needs no space, so it works on a disk that is too full to open the log (opening may
 // have to create an index). The caller must have called Lock.
 //
 // A crash leaves a valid log without some of its oldest segments. The next Open updates the state
@@ -40,6 +42,13 @@ func (d *Dir) RemoveOldest(next int64) (removed int, err error) {
 		if err := d.removeSegment(base); err != nil {
 			return i, err
 		}
+	}
+	if d.Foreign() || d.State.LogStartOffset >= next {
+		return n, nil
+	}
+	// Without this record the segments would count as lost, and would be fetched from the remote store.
+	if err := d.ChangeState(func(st *checkpoint.State) { st.LogStartOffset = next }); !vfs.IsNoSpace(err) {
+		return n, err
 	}
 	return n, nil
 }

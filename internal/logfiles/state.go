@@ -61,6 +61,7 @@ func (d *Dir) ReadState() (err error) {
 		KnownGaps:      state.KnownGaps,
 		Joined:         state.Joined,
 		Packed:         state.Packed,
+		Offloaded:      state.Offloaded,
 	}
 	return nil
 }

@@ -222,11 +222,7 @@ func TestARepairWaitsForTheStoreWhileThePartitionIsOnline(t *testing.T) {
 				_, err := w.Partition("orders", 0)
 				require.NoError(t, err)
 			}
-			if sync {
-				require.ErrorIs(t, <-done, seglog.ErrNotShipped)
-			} else {
-				require.NoError(t, <-done)
-			}
+			require.ErrorIs(t, <-done, seglog.ErrRemoteUnavailable)
 		})
 	}
 }

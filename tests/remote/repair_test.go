@@ -86,9 +86,10 @@ func TestARepairInAnOpenDirStopsNoOtherPartitionAndIsShipped(t *testing.T) {
 
 				report, err := finish()
 				require.NoError(t, err)
-				require.Len(t, report.Removed, 1)
+				require.Empty(t, report.Removed)
+				require.Equal(t, []string{"00000000000000000000.log"}, report.Downloaded)
 				l := w.log("orders", 0)
-				require.Equal(t, records[report.Removed[0].LastOffset+1:], testkit.ReadAll(t, l, 0))
+				require.Equal(t, records, testkit.ReadAll(t, l, 0))
 				require.NoError(t, w.Scrub(t.Context()))
 				require.Empty(t, w.Damage())
 

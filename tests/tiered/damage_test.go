@@ -6,7 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -25,49 +24,67 @@ func flipped(data []byte, at int) []byte {
 	return data
 }
 
+var objectDamages = map[string]func([]byte) []byte{
+	"missing":   func([]byte) []byte { return nil },
+	"empty":     func([]byte) []byte { return []byte{} },
+	"truncated": func(b []byte) []byte { return b[:30] },
+	"flipped":   func(b []byte) []byte { return flipped(b, 65) },
+}
+
+func TestBadIndexesAreRebuiltFromTheirSegment(t *testing.T) {
+	for name, damage := range objectDamages {
+		w := newTwins(t, 1, 10_000)
+		w.write(100, 1_000)
+		w.offload()
+		for _, key := range keysWith(w.store, ".indexes") {
+			w.store.Set(key, damage(w.store.Objects()[key]))
+		}
+		w.reopen()
+		w.requireSameReads(w.tiered)
+		require.NoError(t, w.tiered.RemoteStats().Damage, name)
+
+		w.offload()
+		require.NoError(t, w.tiered.Ship(t.Context()))
+		report, err := seglog.VerifyBackup(t.Context(), w.client, seglog.VerifyBackupOptions{})
+		require.NoError(t, err)
+		require.Empty(t, report.Damage, name)
+		w.reopen()
+		w.requireSameReads(w.tiered)
+	}
+}
+
 func TestABadObjectIsAnErrorThatNamesIt(t *testing.T) {
 	w := newTwins(t, 1, 30_000)
 	w.both(func(l *seglog.Log) error { testkit.Plain(t, l, 1); return nil })
 	w.write(200, 2_000)
 	w.offload()
 	s := testkit.Segments(t, w.tiered)[1]
-	indexes := strings.TrimSuffix(s.Object, ".log") + ".indexes"
-	for name, damage := range map[string]func([]byte) []byte{
-		"missing":   func([]byte) []byte { return nil },
-		"empty":     func([]byte) []byte { return []byte{} },
-		"truncated": func(b []byte) []byte { return b[:30] },
-		"flipped":   func(b []byte) []byte { return flipped(b, 65) },
-	} {
-		for _, key := range []string{s.Object, indexes} {
-			good := w.store.Objects()[key]
-			w.store.Set(key, damage(good))
-			w.reopen()
-			require.NoError(t, w.tiered.RemoteStats().Damage)
-			_, getErr := w.tiered.Get(s.BaseOffset)
-			offset := s.BaseOffset
-			if key == indexes {
-				offset = s.LastOffset // a read at the base offset needs no index
-			}
-			_, readErr := w.tiered.Read(offset, 1<<20, nil)
-			for _, err := range []error{getErr, readErr, w.tiered.RemoteStats().Damage} {
-				var bad *seglog.CorruptionError
-				require.ErrorAs(t, err, &bad, "%s %s", name, key)
-				require.Equal(t, key, bad.File)
-				require.NotErrorIs(t, err, seglog.ErrOffsetOutOfRange)
-			}
-
-			found, skipped := testkit.OffsetsFrom(t, w.tiered, 0)
-			all, _ := testkit.OffsetsFrom(t, w.local, 0)
-			inside := func(offset int64) bool { return s.BaseOffset <= offset && offset < s.NextOffset }
-			require.Equal(t, key == s.Object, len(skipped) > 0, "%s %s", name, key)
-			require.Equal(t, slices.DeleteFunc(all, inside), slices.DeleteFunc(found, inside), "the other segments are readable")
-
-			report, err := seglog.VerifyBackup(t.Context(), w.client, seglog.VerifyBackupOptions{})
-			require.NoError(t, err)
-			require.Len(t, report.Damage, 1)
-			require.Equal(t, key, report.Damage[0].Object)
-			w.store.Set(key, good)
+	key := s.Object
+	for name, damage := range objectDamages {
+		good := w.store.Objects()[key]
+		w.store.Set(key, damage(good))
+		w.reopen()
+		require.NoError(t, w.tiered.RemoteStats().Damage)
+		_, getErr := w.tiered.Get(s.BaseOffset)
+		_, readErr := w.tiered.Read(s.BaseOffset, 1<<20, nil)
+		for _, err := range []error{getErr, readErr, w.tiered.RemoteStats().Damage} {
+			var bad *seglog.CorruptionError
+			require.ErrorAs(t, err, &bad, "%s %s", name, key)
+			require.Equal(t, key, bad.File)
+			require.NotErrorIs(t, err, seglog.ErrOffsetOutOfRange)
 		}
+
+		found, skipped := testkit.OffsetsFrom(t, w.tiered, 0)
+		all, _ := testkit.OffsetsFrom(t, w.local, 0)
+		inside := func(offset int64) bool { return s.BaseOffset <= offset && offset < s.NextOffset }
+		require.NotEmpty(t, skipped, name)
+		require.Equal(t, slices.DeleteFunc(all, inside), slices.DeleteFunc(found, inside), "the other segments are readable")
+
+		report, err := seglog.VerifyBackup(t.Context(), w.client, seglog.VerifyBackupOptions{})
+		require.NoError(t, err)
+		require.Len(t, report.Damage, 1)
+		require.Equal(t, key, report.Damage[0].Object)
+		w.store.Set(key, good)
 	}
 	require.Error(t, w.tiered.RemoteStats().Damage)
 	require.NoError(t, w.tiered.DeleteBefore(s.NextOffset))
@@ -178,9 +195,13 @@ func TestALogWithOffloadedSegmentsNeverLooksComplete(t *testing.T) {
 		func() { require.NoError(t, os.Remove(list)) },
 	} {
 		damage()
-		_, err := seglog.Open(l.Dir(), seglog.Options{Remote: seglog.RemoteOptions{Store: store, NoShipping: true}})
+		_, err := seglog.Open(l.Dir(), seglog.Options{ReadOnly: true, Remote: seglog.RemoteOptions{Store: store}})
 		require.ErrorIs(t, err, seglog.ErrCorrupt)
 		require.ErrorContains(t, err, "seglog.tiers")
+
+		writer := testkit.OpenLog(t, l.Dir(), seglog.Options{Remote: seglog.RemoteOptions{Store: store, NoShipping: true}})
+		require.Len(t, testkit.ReadAll(t, writer, 0), 500, "a writer fetches the list")
+		require.NoError(t, writer.Close())
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/journal"
 	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/partitionlist"
 )
 
 // maxMissing bounds the result of Missing, since a partition can have any number.
@@ -33,6 +34,14 @@ func (d *Dir) Missing() (missing []layout.Dir) {
 		return nil
 	}
 	return missing
+}
+
+// isExpected reports whether path is that of a partition which its log directory has not deleted.
+func isExpected(a *app.App, path string) bool {
+	path = filepath.Clean(path)
+	list, _ := partitionlist.Read(a.FS, filepath.Dir(path)) // the caller reports that the path does not exist
+	_, err := layout.ParseDir(filepath.Base(path))
+	return err == nil && list.Get(filepath.Base(path)).Exists()
 }
 
 // gaps returns the partitions that have no directory although a later one of their topic has. It looks

@@ -62,6 +62,7 @@ type Selection struct {
 	Damaged, Unreadable int // logs that could not be read
 
 	wholeBroker bool // a broker was named without a topic
+	takesAbsent bool // see SelectToRepair
 }
 
 // AddTopicFlag adds --topic, whose values are the topics argument of Select.
@@ -73,8 +74,12 @@ func AddTopicFlag(cmd *cobra.Command, topics *[]string) {
 // Select finds the logs that args name, and filters them by topics unless that is empty. A log
 // directory selects all its partitions except the metadata log. The partitions of brokers are refreshed.
 func Select(a *app.App, args, topics []string) (*Selection, error) {
-	s := &Selection{App: a, Args: args}
-	paths, err := ExpandAll(a, args)
+	return (&Selection{App: a, Args: args}).find(topics)
+}
+
+func (s *Selection) find(topics []string) (*Selection, error) {
+	a := s.App
+	paths, err := ExpandAll(a, s.Args)
 	if err != nil {
 		return nil, err
 	}
@@ -111,7 +116,11 @@ func (s *Selection) add(path string, several bool) error {
 		return err
 	}
 	info, err := s.App.FS.Stat(path)
-	if release(); err != nil {
+	release()
+	if err != nil && s.takesAbsent && isExpected(s.App, path) {
+		s.Logs = append(s.Logs, TargetAt(s.App, path))
+		return nil
+	} else if err != nil {
 		return err
 	}
 	if !info.IsDir() {
@@ -172,6 +181,18 @@ func SelectWhole(a *app.App, args, topics []string) (*Selection, error) {
 	s, err := Select(a, args, topics)
 	if err != nil {
 		return nil, err
+	}
+	return s, s.wholeLogs()
+}
+
+// SelectToRepair is like SelectWhole, but an argument may name a partition whose directory is absent.
+func SelectToRepair(a *app.App, args, topics []string) (*Selection, error) {
+	s, err := (&Selection{App: a, Args: args, takesAbsent: true}).find(topics)
+	if err != nil {
+		return nil, err
+	}
+	for _, d := range s.Dirs {
+		d.warnOfMissing()
 	}
 	return s, s.wholeLogs()
 }

@@ -31,7 +31,7 @@ log are rebuilt. The command is safe to interrupt and to run again.
 
 A batch whose only fault is its length field is kept. If the end of the log is lost, an
 empty batch covers the lost offsets, so that consumers can reach the log end offset.
-With --remote, or through a server, a damaged segment is replaced by its tiered copy.
+With --remote, or through a server, it first fetches what the store has intact.
 
 If "logtool serve" holds the directory, the server does the work. It takes a damaged
 partition offline meanwhile, also without --yes. All other partitions stay available.`,
@@ -62,7 +62,7 @@ type repairOptions struct {
 func (o *repairOptions) run(ctx context.Context, args []string) error {
 	o.apply = (o.apply || o.Yes) && !o.DryRun
 	o.DryRun = !o.apply
-	s, err := logdir.SelectWhole(o.app, args, o.topics)
+	s, err := logdir.SelectToRepair(o.app, args, o.topics)
 	if err == nil {
 		if len(o.topics) == 0 && !slices.ContainsFunc(s.Dirs, (*logdir.Dir).IsServed) {
 			s.Logs = s.WithMetadata()

@@ -1,0 +1,349 @@
+package seglog
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"path/filepath"
+	"slices"
+
+	"github.com/seglog/seglog/internal/backup"
+	"github.com/seglog/seglog/internal/checkpoint"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/partitionlist"
+	"github.com/seglog/seglog/internal/refetch"
+	"github.com/seglog/seglog/internal/scrub"
+	"github.com/seglog/seglog/internal/vfs"
+)
+
+// This file compares the directory with what it should contain, according to seglog.partitions and to the
+// remote store. A partition that is absent, or is that of another topic, stays in the Dir and does not open.
+// So nobody creates an empty one in its place, and shipments leave its copy as it is.
+
+// expectations is a Dir's record of what it should contain.
+type expectations struct {
+	*partitionlist.List
+	// copied says that the directory ships, has shipped or was restored. Otherwise the list has only the partitions that
+	// have a topic id, and an absent partition is forgotten.
+	copied bool
+	// brokers says that the directory is a Kafka broker's. Unless it is copied it gets no list, because the
+	// broker's metadata has the ids.
+	brokers bool
+}
+
+// loadExpected compares the listed directory with seglog.partitions, and brings that file up to date.
+func (d *Dir) loadExpected() (err error) {
+	x := &d.remote.expected
+	_, untied := d.opts.FS.Stat(d.file(layout.RemoteStateName))
+	x.copied = d.opts.Remote.ships() || untied == nil
+	x.brokers = d.isBrokers()
+	if x.List, err = partitionlist.Read(d.opts.FS, d.path); err != nil {
+		return err
+	}
+	for _, name := range settingsFiles {
+		if err := d.fetchSettings(name); err != nil {
+			return err
+		}
+	}
+	next := d.judgePresent()
+	var candidates []string
+	if len(x.Names()) == 0 && backup.HasShipped(d.opts.FS, d.path) && d.remote.Shipper != nil && d.remote.Origin().History == "" {
+		// An earlier version wrote the directory, and the store is away.
+		missing, _ := checkpoint.MissingPartitions(d.opts.FS, d.path) // warnOfMissingPartitions returns the error
+		for _, p := range missing {
+			candidates = append(candidates, topicPartition{p.Topic, p.Partition}.String())
+		}
+	}
+	if err := d.expectAbsent(next, append(candidates, x.Names()...)); err != nil {
+		return err
+	}
+	return d.noteSettings()
+}
+
+// judgePresent returns the entries for the partitions that have a directory.
+func (d *Dir) judgePresent() map[string]partitionlist.Entry {
+	x, next := &d.remote.expected, map[string]partitionlist.Entry{}
+	listedIDs := map[string][][16]byte{} // by topic
+	for _, name := range x.Names() {
+		if dir, err := layout.ParseDir(name); err == nil && x.Get(name).Exists() && x.Get(name).TopicID != [16]byte{} {
+			listedIDs[dir.Topic] = append(listedIDs[dir.Topic], x.Get(name).TopicID)
+		}
+	}
+	_, notServed := d.opts.FS.Stat(d.file(layout.ServerStateName))
+	for _, p := range d.all() {
+		e, id := x.Get(p.String()), p.readTopicID()
+		switch ids := listedIDs[p.topic]; {
+		case id == [16]byte{} && e.Exists(), id == e.TopicID && e.Exists():
+		case x.brokers && !p.isUntouched(): // a broker has loaded the partition, and has checked its id
+			e = created(e, id, e.Exists())
+		case e.Exists() && e.TopicID != [16]byte{}:
+		case e.Exists():
+			e.TopicID = id
+		case id == [16]byte{} || notServed != nil || slices.Contains(ids, id): // a program may give any ids
+			e = created(e, id, false)
+		case len(ids) > 0:
+			e = created(e, ids[0], false)
+		default:
+			listedIDs[p.topic] = d.acceptedIDs(p.topic)
+			if ids = listedIDs[p.topic]; len(ids) > 0 && !slices.Contains(ids, id) {
+				id = ids[0]
+			}
+			e = created(e, id, false)
+		}
+		if e.TopicID != [16]byte{} {
+			p.topicID.Store(&e.TopicID)
+		}
+		next[p.String()] = e
+	}
+	return next
+}
+
+// created returns the entry of a new partition, whose name had the entry e.
+func created(e partitionlist.Entry, id [16]byte, replaces bool) partitionlist.Entry {
+	if replaces || e.Unshipped() {
+		return partitionlist.Entry{State: partitionlist.Replaced, TopicID: id}
+	}
+	return partitionlist.Entry{State: partitionlist.Present, TopicID: id}
+}
+
+func (p *partition) isUntouched() bool {
+	_, err := p.dir.opts.FS.Stat(filepath.Join(p.path, layout.UntouchedName))
+	return err == nil
+}
+
+// acceptedIDs returns the ids for a topic that the list does not have: the id of more than half of its
+// partitions, or else the ids of all.
+func (d *Dir) acceptedIDs(topic string) [][16]byte {
+	all := d.all()
+	first, _ := slices.BinarySearchFunc(all, topicPartition{topic, 0}, func(p *partition, tp topicPartition) int { return p.compare(tp) })
+	counts, total := map[[16]byte]int{}, 0
+	for _, p := range all[first:] {
+		if p.topic != topic {
+			break
+		}
+		if id := p.readTopicID(); id != [16]byte{} {
+			counts[id]++
+			total++
+		}
+	}
+	for id, n := range counts {
+		if n > total/2 {
+			return [][16]byte{id}
+		}
+	}
+	return slices.Collect(maps.Keys(counts))
+}
+
+// expectAbsent adds to the Dir the absent partitions among `names` and among the store's logs. It stores
+// their entries together with those in `next`.
+func (d *Dir) expectAbsent(next map[string]partitionlist.Entry, names []string) error {
+	x := &d.remote.expected
+	if d.remote.Shipper != nil {
+		names = append(names, d.remote.Logs()...)
+	}
+	leftovers := map[topicPartition]string{}
+	for _, l := range d.Leftovers() {
+		if l.State == PartitionDeleted {
+			leftovers[topicPartition{l.Topic, l.Partition}] = l.Name
+		}
+	}
+	for _, name := range names {
+		dir, err := layout.ParseDir(name)
+		tp, e := topicPartition{dir.Topic, dir.Partition}, x.Get(name)
+		if _, seen := next[name]; seen || err != nil || dir.State != layout.Live {
+			continue
+		}
+		switch {
+		case !x.copied:
+			e.State = partitionlist.Unlisted
+		case e.State == partitionlist.Deleted:
+		case leftovers[tp] != "" && d.isLeftoverOf(leftovers[tp], e): // another program has deleted it, or the disk was full
+			e.State = partitionlist.Deleted
+		case d.addAbsent(tp, e.TopicID):
+			e = created(e, e.TopicID, false)
+		}
+		next[name] = e
+	}
+	var changed []string
+	for name := range next {
+		changed = append(changed, name)
+	}
+	slices.Sort(changed)
+	return d.record(changed, func(name string, _ partitionlist.Entry) partitionlist.Entry { return next[name] })
+}
+
+// isLeftoverOf reports whether the directory of a deleted partition is the one that the entry describes.
+func (d *Dir) isLeftoverOf(name string, e partitionlist.Entry) bool {
+	m, _ := checkpoint.ReadPartitionMetadata(d.opts.FS, filepath.Join(d.file(name), layout.PartitionMetadataName)) // no file means no id
+	return !e.Exists() || m.TopicID == e.TopicID && (e.State == partitionlist.Present || e.TopicID != [16]byte{})
+}
+
+// addAbsent registers a partition that has no directory, unless the Dir has one of that name.
+func (d *Dir) addAbsent(tp topicPartition, id [16]byte) bool {
+	p := d.newPartition(tp)
+	if id != [16]byte{} {
+		p.topicID.Store(&id)
+	}
+	d.checkpoints.Lock()
+	d.checkpoints.applyTo(p)
+	d.checkpoints.Unlock()
+	if d.add(p, false) != nil {
+		return false
+	}
+	p.put(p.absence())
+	return true
+}
+
+// record changes the entries of names. It leaves out what a directory without a store does not need. A full
+// disk is no error, because deleting must work then. The next change or Close writes the entries.
+func (d *Dir) record(names []string, to func(name string, e partitionlist.Entry) partitionlist.Entry) error {
+	x := &d.remote.expected
+	err := x.Change(names, func(name string, e partitionlist.Entry) partitionlist.Entry {
+		switch e = to(name, e); {
+		case x.copied:
+		case x.brokers || !e.Exists() || e.TopicID == [16]byte{}:
+			e.State = partitionlist.Unlisted
+		default:
+			e.State = partitionlist.Present
+		}
+		return e
+	})
+	if vfs.IsNoSpace(err) {
+		return nil
+	}
+	return err
+}
+
+// recordCreated lists new partitions. After a crash before it, the next open lists them.
+func (d *Dir) recordCreated(parts []*partition, id [16]byte) error {
+	var names []string
+	for _, p := range parts {
+		if p.phase.Load() == phaseLive && p.log.Load() != nil {
+			names = append(names, p.String())
+		}
+	}
+	return d.record(names, func(name string, e partitionlist.Entry) partitionlist.Entry {
+		dir, _ := layout.ParseDir(name)
+		if p, err := d.partition(topicPartition{dir.Topic, dir.Partition}); err != nil || p.phase.Load() != phaseLive { // deleted meanwhile
+			return e
+		}
+		return created(e, id, false)
+	})
+}
+
+// recordDeleted records a deletion before its first rename. Call undo for the partitions that are not renamed.
+func (d *Dir) recordDeleted(parts []*partition) (undo func(kept []*partition), err error) {
+	before := map[string]partitionlist.Entry{}
+	undo = func(kept []*partition) {
+		_ = d.record(namesOf(kept), func(name string, _ partitionlist.Entry) partitionlist.Entry { return before[name] }) // the next open lists them too
+	}
+	return undo, d.record(namesOf(parts), func(name string, e partitionlist.Entry) partitionlist.Entry {
+		before[name], e.State = e, partitionlist.Deleted
+		return e
+	})
+}
+
+func namesOf(parts []*partition) []string {
+	names := make([]string, len(parts))
+	for i, p := range parts {
+		names[i] = p.String()
+	}
+	return names
+}
+
+// recordedDeletions returns the deleted partitions that the store may still have, except those whose names
+// are in use again.
+func (d *Dir) recordedDeletions(present []string) (names map[string]bool, err error) {
+	list := d.remote.expected.List
+	if d.opts.ReadOnly {
+		if list, err = partitionlist.Read(d.opts.FS, d.path); err != nil {
+			return nil, err
+		}
+	}
+	names = map[string]bool{}
+	for name := range list.Unshipped() {
+		names[name] = true
+	}
+	for _, name := range present {
+		delete(names, name)
+	}
+	return names, nil
+}
+
+// recordShipped drops the records of the deletions that the store now has. `gone` has the names that the
+// shipment has removed, and `shipped` says whether it has a partition's current log.
+func (d *Dir) recordShipped(gone map[string]bool, shipped func(*partition) bool) {
+	var names []string
+	for name := range d.remote.expected.Unshipped() {
+		names = append(names, name)
+	}
+	if len(names) == 0 {
+		return
+	}
+	_ = d.record(names, func(name string, e partitionlist.Entry) partitionlist.Entry { // a later shipment repeats this
+		dir, _ := layout.ParseDir(name)
+		d.mu.RLock()
+		p := d.mu.partitions[topicPartition{dir.Topic, dir.Partition}]
+		d.mu.RUnlock()
+		switch {
+		case e.State == partitionlist.Deleted && gone[name]:
+			e.State = partitionlist.Unlisted
+		case e.State == partitionlist.Replaced && (gone[name] || p != nil && shipped(p)):
+			e.State = partitionlist.Present
+		}
+		return e
+	})
+}
+
+func (p *partition) absence() error {
+	return fmt.Errorf("its directory %s is absent or empty, and was not deleted; put it back, or fetch its copy from the remote store with %s, or delete the topic",
+		p.path, scrub.RepairCommand(p.path))
+}
+
+// checkExpected returns an error if the partition's directory is not the one that the Dir has recorded.
+func (p *partition) checkExpected() error {
+	d := p.dir
+	e := d.remote.expected.Get(p.String())
+	if !e.Exists() || d.opts.ReadOnly {
+		return nil
+	}
+	if d.remote.expected.copied {
+		if vacant, err := refetch.IsVacant(d.opts.FS, p.path); err != nil {
+			return err
+		} else if vacant && p.mayHaveRecords(e) {
+			return p.absence()
+		}
+	}
+	if e.TopicID == [16]byte{} {
+		return nil
+	}
+	path := filepath.Join(p.path, layout.PartitionMetadataName)
+	m, err := checkpoint.ReadPartitionMetadata(d.opts.FS, path)
+	if errors.Is(err, fs.ErrNotExist) && d.remote.expected.copied { // or the next shipment would remove it from the store
+		if err := checkpoint.WritePartitionMetadata(d.opts.FS, path, checkpoint.PartitionMetadata{TopicID: e.TopicID}); !vfs.IsNoSpace(err) {
+			return err
+		}
+	}
+	if err == nil && !m.TopicID.IsZero() && m.TopicID != e.TopicID {
+		return fmt.Errorf("its directory belongs to another topic of this name: it has the topic id %s, want %s; move it away, and put the original back, or delete the topic",
+			m.TopicID, checkpoint.UUID(e.TopicID))
+	}
+	return nil
+}
+
+// mayHaveRecords is false for a vacant directory that a crash during the partition's creation may have left.
+func (p *partition) mayHaveRecords(e partitionlist.Entry) bool {
+	d := p.dir
+	if _, err := d.opts.FS.Stat(p.path); err != nil || p.highWatermark > 0 {
+		return true
+	}
+	if _, err := d.opts.FS.Stat(filepath.Join(p.path, layout.PartitionMetadataName)); err == nil || e.Unshipped() {
+		return false // the open fetches the segments that the store has
+	}
+	if d.remote.Shipper == nil {
+		return true
+	}
+	stored, known := d.remote.Copy(p.String())
+	return !known || stored != nil && stored.Log != nil && stored.Log.End > 0
+}

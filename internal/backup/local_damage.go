@@ -1,0 +1,64 @@
+package backup
+
+import (
+	"log/slog"
+	"path"
+	"slices"
+
+	"github.com/seglog/seglog/internal/condition"
+	"github.com/seglog/seglog/internal/layout"
+	"github.com/seglog/seglog/internal/tier"
+	"github.com/seglog/seglog/record"
+	"github.com/seglog/seglog/segment"
+)
+
+// This file keeps damage on the local disk from replacing an intact copy in the store.
+
+// localDamage lasts until the file is compared again, which a repair causes, or until it is deleted.
+func (w *Writer) localDamage(key fileKey) condition.Condition {
+	stored := func() bool {
+		w.stateMu.Lock()
+		defer w.stateMu.Unlock()
+		_, exists := w.state.file(key.dir, key.name)
+		return exists
+	}
+	return condition.Condition{Cause: condition.RemoteStore, Subject: "local damage " + path.Join(key.dir, key.name), Level: slog.LevelError, Lasts: stored}
+}
+
+func (w *Writer) reportLocalDamage(key fileKey, cause error) {
+	w.localDamage(key).Raise(w.Logger, "a local file cannot be read, or differs from its copy in the store; run logtool verify",
+		"file", path.Join(key.dir, key.name), "cause", cause)
+}
+
+// differsOnlyByDamage reports whether the file is a segment that begins with the stored version f, except for
+// extents in which the local batches are damaged. The store then keeps its bytes, for a repair.
+func (it *item) differsOnlyByDamage(buf []byte, f File) bool {
+	name, _ := layout.ParseFile(it.Name)
+	if name.Kind != layout.Log || it.cut.Log == nil || f.Size > it.Size || it.open() != nil || it.file == nil {
+		return false
+	}
+	var damaged [][2]int64 // from, to
+	inDamage := false
+	err := tier.EachBatch(it.file, name.Base, it.cut.Log.End, it.Size, func(_ record.Batch, position int64, damage *segment.CorruptionError) error {
+		if damage != nil && !inDamage {
+			damaged = append(damaged, [2]int64{position, it.Size})
+		} else if damage == nil && inDamage {
+			damaged[len(damaged)-1][1] = position
+		}
+		inDamage = damage != nil
+		return nil
+	})
+	var position int64
+	for _, e := range f.Extents {
+		if err != nil {
+			break
+		}
+		if !slices.ContainsFunc(damaged, func(d [2]int64) bool { return d[0] < position+e.Size && position < d[1] }) {
+			if sum, err := it.checksum(buf, position, e.Size); err != nil || sum != e.CRC {
+				return false
+			}
+		}
+		position += e.Size
+	}
+	return err == nil
+}

@@ -1,0 +1,189 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/seglog/seglog/internal/condition"
+	"github.com/seglog/seglog/remote"
+)
+
+// A lost or damaged entry leaves a hole in the chain, which no restore can pass. The directory that wrote
+// the chain still has everything, so it goes on: it claims the number after the last entry, ships what
+// the readable entries do not describe, and writes a snapshot from which readers start.
+
+// The conditions of a store that has lost objects. The first two end with the next point.
+var (
+	lostHistory   = condition.Condition{Cause: condition.RemoteStore, Subject: "lost history"}
+	lostObjects   = condition.Condition{Cause: condition.RemoteStore, Subject: "lost objects"}
+	lostOffloaded = condition.Condition{Cause: condition.RemoteStore, Subject: "lost offloaded segments", Level: slog.LevelError}
+)
+
+// salvage returns what the readable snapshots and entries say. The result is no point. It has the number of
+// the newest entry and its writer, and files that may be those of different moments.
+func (h history) salvage(ctx context.Context) (*State, error) {
+	s, _, err := h.base(ctx, len(h.snapshots))
+	if err != nil {
+		return nil, err
+	}
+	var numbers []int64
+	err = h.list(ctx, entriesPrefix, entryKey(s.Seq), func(o remote.Object) bool {
+		if seq, rest, ok := seqIn(o.Key, entriesPrefix); ok && rest == "" {
+			numbers = append(numbers, seq)
+		}
+		return true
+	})
+	if err != nil {
+		return nil, err
+	}
+	last := max(s.Seq, h.newest().seq)
+	for some := range slices.Chunk(numbers, parallelHeaders) {
+		entries := make([]*entry, len(some))
+		err := inParallel(ctx, len(some), len(some), func(ctx context.Context, i int) (err error) {
+			if entries[i], err = h.readEntry(ctx, some[i]); isDamage(err) {
+				return nil
+			}
+			return err
+		})
+		if err != nil {
+			return nil, err
+		}
+		for i, e := range entries {
+			last = max(last, some[i])
+			if e != nil && e.Seq == some[i] && isHistory(e.History) && (s.History == "" || e.History == s.History) {
+				s.applyAfterHole(e)
+			}
+		}
+	}
+	if s.Seq < last {
+		s.Seq, s.Closed = last, false
+	}
+	for _, folder := range s.Folders {
+		for name, f := range folder.Files {
+			f.Edges = "" // so that the writer compares the whole file
+			folder.Files[name] = f
+		}
+	}
+	s.Staged, s.salvaged = nil, true
+	return s, nil
+}
+
+// applyAfterHole is like apply, but skips the changes that do not fit the state.
+func (s *State) applyAfterHole(e *entry) {
+	if e.Seq != s.Seq+1 {
+		s.Closed = false
+		if e.Claim == nil && e.Writer != s.Claim.Owner { // the hole has this writer's claim
+			s.Claim.Owner, s.Mark = e.Writer, 0
+		}
+	}
+	head := *e
+	head.Changes, head.Staged = nil, nil
+	s.History, s.Seq = e.History, e.Seq-1
+	_ = s.apply(&head) // it fails only for the fields above
+	for _, c := range e.Changes {
+		_ = s.change(change{Path: c.Path, Deleted: c.Deleted, Log: c.Log, Removed: c.Removed})
+		folder := s.Folders[c.Path]
+		if folder == nil {
+			continue
+		}
+		for _, sp := range c.Splices {
+			_ = s.change(change{Path: c.Path, Splices: []splice{sp}})
+		}
+		if before := folder.Remote; folder.changeRemote(c) != nil {
+			folder.Remote = before
+		}
+	}
+}
+
+// salvageOwn returns the salvaged state if the directory has written the history. Otherwise it returns
+// `damage`, the error that reading the history has given. The method admit then checks that the directory
+// is still the writer.
+func (w *Writer) salvageOwn(ctx context.Context, h history, damage error) (*State, error) {
+	if w.Mode != Continuous {
+		return nil, damage
+	}
+	t, err := readTies(w.FS, w.Source)
+	if err != nil {
+		return nil, err
+	}
+	s, err := h.salvage(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for history, tie := range t.Histories {
+		if s.History == "" && tie.Store == w.Store.String() && len(tie.Owners) > 0 { // nothing is readable
+			s.History, s.Claim.Owner = history, tie.Owners[0]
+		}
+	}
+	if len(t.Histories[s.History].Owners) == 0 {
+		return nil, damage
+	}
+	s.Claim.Directory = s.Claim.Directory || s.Claim.Source == "" && w.Directory
+	lostHistory.Raise(w.Logger, "the history in the store has lost an object; the directory ships again, and later points are complete", "cause", damage)
+	return s, nil
+}
+
+// closeHole writes the snapshot that makes the first point after a hole readable.
+func (w *Writer) closeHole(ctx context.Context) error {
+	if !w.state.salvaged {
+		return nil
+	}
+	ref, err := w.writeSnapshot(ctx, w.forSnapshot())
+	if err == nil {
+		w.state.salvaged, w.tidy.snapshots = false, append(w.tidy.snapshots, ref)
+		lostHistory.Clear(w.Logger)
+	}
+	return err
+}
+
+// maxChecked bounds the bytes that checkEntries downloads.
+const maxChecked = 16 << 20
+
+// checkEntries reads the newest extents that lie in entries, and has the files shipped again whose entries
+// are lost or damaged. A writer calls it once, before its first point.
+func (w *Writer) checkEntries(ctx context.Context) error {
+	var all []wanted
+	for _, f := range w.state.files {
+		for _, e := range f.Extents {
+			if strings.HasPrefix(e.Object, entriesPrefix) {
+				all = append(all, wanted{Extent: e})
+			}
+		}
+	}
+	slices.SortStableFunc(all, func(a, b wanted) int { return strings.Compare(b.Object, a.Object) })
+	var n int
+	for size := int64(0); n < len(all) && size < maxChecked; n++ {
+		size += all[n].Size
+	}
+	ranges := requests(all[:n])
+	errs := make([]error, len(ranges))
+	err := inParallel(ctx, parallelHeaders, len(ranges), func(ctx context.Context, i int) error {
+		if errs[i] = w.fetch(ctx, ranges[i], func(wanted) {}); isDamage(errs[i]) {
+			return nil
+		}
+		return errs[i]
+	})
+	bad := map[string]bool{}
+	for _, err := range errs {
+		if damage := new(DamageError); errors.As(err, &damage) {
+			bad[damage.Object] = true
+		}
+	}
+	w.shipAgain(bad)
+	return err
+}
+
+// shipAgain makes the next point upload the files that use the objects.
+func (w *Writer) shipAgain(objects map[string]bool) {
+	if len(objects) == 0 {
+		return
+	}
+	lostObjects.Raise(w.Logger, "the store has lost objects; their files are shipped again", "objects", len(objects))
+	maps.Copy(objects, w.missing)
+	w.missing = objects
+	w.compareAgain()
+}

@@ -1,0 +1,239 @@
+package remote_test
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/vfs"
+)
+
+// withCold returns a closed directory in which most records of cold-0 are only in the store.
+func withCold(t *testing.T) (*world, picture) {
+	w := started(t, nil)
+	w.write(w.log("other", 0), 3)
+	l := w.log("cold", 0)
+	require.NoError(t, w.StoreTopicSettings("cold", map[string]string{"remote.storage.enable": "true", "local.retention.bytes": "5000"}))
+	w.write(l, 100)
+	require.NoError(t, l.Offload(t.Context()))
+	require.Positive(t, l.Tiers().OffloadedSegments)
+	want := pictureOf(t, w.Dir)
+	require.NoError(t, w.Close())
+	return w, want
+}
+
+func (w *world) move(from, to string) { require.NoError(w, w.disk.FS().Rename(from, to)) }
+
+func (w *world) remove(paths ...string) {
+	for _, path := range paths {
+		if w.disk.FS().Remove(path) != nil {
+			require.NoError(w, vfs.RemoveTree(w.disk.FS(), path))
+		}
+	}
+}
+
+// outliveWindow ships other-0 until the clean-up has removed all points that exist now.
+func (w *world) outliveWindow() {
+	for range 12 {
+		w.write(w.log("other", 0), 1)
+		pass(window / 4)
+	}
+}
+
+func (w *world) problems() string { return fmt.Sprint(w.HealthProblems()) }
+
+func TestAnAbsentPartitionKeepsItsCopy(t *testing.T) {
+	for name, change := range map[string]func(*world){
+		"moved away":        func(*world) {},
+		"empty mount point": func(w *world) { require.NoError(w, vfs.MakeDirectory(w.disk.FS(), "data/cold-0")) },
+		"without the list":  func(w *world) { w.remove("data/seglog.partitions") },
+		"store away":        func(w *world) { w.client.SetFaults(away) },
+		"without the list, store away": func(w *world) {
+			w.remove("data/seglog.partitions")
+			w.client.SetFaults(away)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w, want := withCold(t)
+				w.move("data/cold-0", "unmounted")
+				change(w)
+				for range 2 {
+					require.NoError(t, w.open())
+					w.client.SetFaults(nil)
+					_, err := w.EnsurePartition("cold", 0)
+					require.ErrorContains(t, err, "was not deleted")
+					w.outliveWindow()
+					require.Equal(t, want["cold-0"], restored(t, w.store.Client(), time.Time{})["cold-0"])
+					require.ErrorContains(t, w.RemoteStats().Err, "cold-0 is not shipped")
+					require.Equal(t, seglog.PartitionSetAside, w.Partitions()[0].State)
+					if name != "empty mount point" {
+						require.Contains(t, w.problems(), "topic=cold, partition=0")
+					}
+					require.NoError(t, w.Close())
+				}
+
+				require.NoError(t, w.open())
+				w.remove("data/cold-0")
+				w.move("unmounted", "data/cold-0")
+				require.Equal(t, want["cold-0"], pictureOf(t, w.Dir)["cold-0"])
+				w.write(w.log("cold", 0), 5)
+				w.ship()
+				require.NoError(t, w.RemoteStats().Err)
+				require.Empty(t, w.HealthProblems())
+				require.Equal(t, pictureOf(t, w.Dir), restored(t, w.store.Client(), time.Time{}))
+			})
+		})
+	}
+}
+
+func TestTheJournalIsKeptForAnEmptyMountPoint(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, _ := withCold(t)
+		w.change = func(o *seglog.DirOptions) { o.Journal, o.Log.Sync, o.Log.SegmentBytes = true, seglog.SyncAlways, 1<<20 }
+		require.NoError(t, w.open())
+		w.write(w.log("cold", 0), 5)
+		want := pictureOf(t, w.Dir)
+		w.abandon()
+		for disk := range w.disk.States(1, 1) {
+			w.disk = disk
+		}
+		w.move("data/cold-0", "unmounted")
+		require.NoError(t, vfs.MakeDirectory(w.disk.FS(), "data/cold-0"))
+		require.NoError(t, w.open())
+		require.Contains(t, w.problems(), "the journal is kept")
+		require.NoError(t, w.Close())
+
+		w.remove("data/cold-0")
+		w.move("unmounted", "data/cold-0")
+		require.NoError(t, w.open())
+		require.Equal(t, want, pictureOf(t, w.Dir))
+	})
+}
+
+func TestARepairFetchesAnAbsentPartition(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, want := withCold(t)
+		w.remove("data/cold-0")
+		require.NoError(t, w.open())
+		for _, apply := range []bool{false, true} {
+			report, err := w.Repair(t.Context(), "cold", 0, seglog.RepairOptions{Apply: apply})
+			require.NoError(t, err)
+			require.NotEmpty(t, report.Downloaded)
+			_, err = w.Partition("cold", 0)
+			require.Equal(t, apply, err == nil, "%v", err)
+		}
+		require.Equal(t, want, pictureOf(t, w.Dir))
+		require.Empty(t, w.HealthProblems())
+	})
+}
+
+func TestARecordedDeletionReachesTheStore(t *testing.T) {
+	deleteCold := func(w *world) {
+		require.NoError(w, w.open())
+		require.NoError(w, w.DeletePartition("cold", 0))
+		require.NoError(w, w.Maintain(w.Context())) // removes the renamed directory
+	}
+	for name, remove := range map[string]func(*world){
+		"during an outage, before a kill": func(w *world) {
+			w.client.SetFaults(away)
+			deleteCold(w)
+			w.abandon()
+		},
+		"without shipping": func(w *world) {
+			w.change = func(o *seglog.DirOptions) { o.Remote.NoShipping = true }
+			deleteCold(w)
+			require.NoError(w, w.Close())
+			w.change = nil
+		},
+		"of an absent partition": func(w *world) {
+			w.remove("data/cold-0")
+			deleteCold(w)
+			require.Empty(w, w.HealthProblems())
+			require.NoError(w, w.Close())
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w, _ := withCold(t)
+				remove(w)
+				require.NoError(t, w.open())
+				w.outliveWindow()
+				require.Equal(t, []string{"other"}, w.Topics())
+				require.NotContains(t, restored(t, w.store.Client(), time.Time{}), "cold-0")
+				objects, _ := storeBytes(w.store, "segments/cold")
+				require.Zero(t, objects)
+			})
+		})
+	}
+}
+
+func TestANewPartitionFetchesNothingOfItsPredecessor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := started(t, func(o *seglog.DirOptions) { o.Remote.Interval = time.Hour })
+		w.write(testkit.Create(t, w.Dir, "orders", 0), 60)
+		w.ship()
+		w.client.SetFaults(away)
+		require.NoError(t, w.DeletePartition("orders", 0))
+		testkit.Plain(t, testkit.Create(t, w.Dir, "orders", 0), 1)
+		want := pictureOf(t, w.Dir)
+		w.abandon()
+		require.NoError(t, w.open())
+		require.EqualValues(t, 1, want["orders-0"].End)
+		require.Equal(t, want, pictureOf(t, w.Dir))
+		w.ship()
+		require.Equal(t, want, restored(t, w.store.Client(), time.Time{}))
+	})
+}
+
+func TestAPartitionOfADeletedTopicDoesNotOpenInItsSuccessor(t *testing.T) {
+	for _, ships := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			w := started(t, func(o *seglog.DirOptions) {
+				if !ships {
+					o.Remote = seglog.RemoteOptions{}
+				}
+			})
+			w.write(w.log("orders", 0), 3)
+			require.NoError(t, w.DeletePartition("orders", 0))
+			w.move("data/"+w.Leftovers()[0].Name, "deleted")
+			pass(time.Second) // for another topic id
+			w.write(w.log("orders", 0), 5)
+			want := pictureOf(t, w.Dir)
+			require.NoError(t, w.Close())
+
+			w.move("data/orders-0", "current")
+			w.move("deleted", "data/orders-0")
+			require.NoError(t, w.open())
+			_, err := w.Partition("orders", 0)
+			require.ErrorContains(t, err, "belongs to another topic")
+			require.Equal(t, want["orders-0"].TopicID, w.Incarnation("orders", 0).TopicID)
+			require.NoError(t, w.Close())
+			if ships {
+				require.Equal(t, want, restored(t, w.store.Client(), time.Time{}))
+			}
+
+			w.remove("data/orders-0")
+			w.move("current", "data/orders-0")
+			require.NoError(t, w.open())
+			require.Equal(t, want, pictureOf(t, w.Dir))
+		})
+	}
+}
+
+func TestAbsentSettingsAreFetched(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, want := withCold(t)
+		w.remove("data/seglog.topics")
+		w.client.SetFaults(away)
+		require.ErrorContains(t, w.open(), "seglog.topics is absent")
+		w.client.SetFaults(nil)
+		require.NoError(t, w.open())
+		require.Equal(t, want, pictureOf(t, w.Dir))
+	})
+}

@@ -1,0 +1,183 @@
+package remote_test
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/vfs"
+)
+
+// filesOf returns the paths of the files of a partition whose names contain a text.
+func (w *world) filesOf(partition, text string) (paths []string) {
+	entries, err := w.disk.FS().ReadDir("data/" + partition)
+	require.NoError(w, err)
+	for _, e := range entries {
+		if strings.Contains(e.Name(), text) {
+			paths = append(paths, "data/"+partition+"/"+e.Name())
+		}
+	}
+	return paths
+}
+
+// edit changes a file and keeps its time, as a failing disk does.
+func (w *world) edit(path string, change func(f vfs.File, size int64) error) {
+	f, err := w.disk.FS().OpenFile(path, os.O_RDWR, 0)
+	require.NoError(w, err)
+	info, err := f.Stat()
+	require.NoError(w, err)
+	require.NoError(w, errors.Join(change(f, info.Size()), f.Sync(), f.Close(), w.disk.FS().SetModTime(path, info.ModTime())))
+}
+
+func damageEnd(f vfs.File, size int64) error {
+	_, err := f.WriteAt([]byte("xx"), size-5)
+	return err
+}
+
+// withBoth is like withCold, and also has several segments in plain-0, which is not tiered.
+func withBoth(t *testing.T) (*world, picture) {
+	w, _ := withCold(t)
+	require.NoError(t, w.open())
+	w.write(w.log("plain", 0), 60)
+	want := pictureOf(t, w.Dir)
+	require.NoError(t, w.Close())
+	return w, want
+}
+
+var losses = map[string]func(w *world, partition string, segments []string){
+	"first segment":  func(w *world, p string, s []string) { w.removeSegment(p, s[0]) },
+	"second segment": func(w *world, p string, s []string) { w.removeSegment(p, s[1]) },
+	"last segment":   func(w *world, p string, s []string) { w.removeSegment(p, s[len(s)-1]) },
+	"one .log file":  func(w *world, _ string, s []string) { w.remove(s[1]) },
+	"all segments":   func(w *world, p string, _ []string) { w.remove(w.filesOf(p, "00000")...) },
+	"end of a segment": func(w *world, _ string, s []string) {
+		w.edit(s[1], func(f vfs.File, size int64) error { return f.Truncate(size / 2) })
+	},
+	"end of the log": func(w *world, _ string, s []string) {
+		w.edit(s[len(s)-1], func(f vfs.File, size int64) error { return f.Truncate(size / 2) })
+	},
+	"list of tiered segments": func(w *world, p string, _ []string) { w.remove(w.filesOf(p, "seglog.tiers")...) },
+	"topic id":                func(w *world, p string, _ []string) { w.remove(w.filesOf(p, "partition.metadata")...) },
+	"list and marker": func(w *world, p string, _ []string) {
+		w.remove(append(w.filesOf(p, "seglog.tiers"), w.filesOf(p, "needs-remote-store")...)...)
+	},
+	"state and first segment": func(w *world, p string, s []string) {
+		w.remove(w.filesOf(p, "seglog.state")...)
+		w.removeSegment(p, s[0])
+	},
+}
+
+func (w *world) removeSegment(partition, path string) {
+	w.remove(w.filesOf(partition, path[len(path)-24:len(path)-4])...)
+}
+
+func (w *world) lose(loss string) {
+	for _, p := range []string{"cold-0", "plain-0"} {
+		losses[loss](w, p, w.filesOf(p, ".log"))
+	}
+}
+
+func TestAnOpenFetchesLostFiles(t *testing.T) {
+	for name := range losses {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w, want := withBoth(t)
+				w.lose(name)
+				require.NoError(t, w.open())
+				require.Equal(t, want, pictureOf(t, w.Dir))
+				require.NotContains(t, w.problems(), "missing_segment")
+				w.ship()
+				require.Equal(t, want, restored(t, w.store.Client(), time.Time{}))
+			})
+		})
+	}
+}
+
+func TestALossDuringAnOutageIsNotShipped(t *testing.T) {
+	for name := range losses {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w, want := withBoth(t)
+				w.lose(name)
+				w.client.SetFaults(away)
+				require.NoError(t, w.open())
+				require.NoError(t, w.Load(t.Context(), nil))
+				w.client.SetFaults(nil)
+				pass(time.Minute)
+				require.Equal(t, want, restored(t, w.store.Client(), time.Time{}))
+				for _, topic := range []string{"cold", "plain"} {
+					_, err := w.Repair(t.Context(), topic, 0, seglog.RepairOptions{Apply: true})
+					require.NoError(t, err)
+				}
+				require.Equal(t, want, pictureOf(t, w.Dir))
+				w.ship()
+				require.NoError(t, w.RemoteStats().Err)
+			})
+		})
+	}
+}
+
+func TestARepairFetchesWhatTheStoreHasIntact(t *testing.T) {
+	for _, when := range []string{"active", "just rolled", "merged", "restarted"} {
+		t.Run(when, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := started(t, defaults)
+				l := w.log("orders", 0)
+				w.write(l, 5)
+				w.ship()
+				w.write(l, 5)
+				w.ship()
+				if when != "active" {
+					testkit.Roll(t, l)
+					w.write(l, 1)
+				}
+				if when == "merged" {
+					pass(time.Hour)
+				}
+				want := pictureOf(t, w.Dir)
+				if when == "restarted" {
+					require.NoError(t, w.Close())
+				}
+				w.damageFirstBatch(l)
+				if when == "restarted" {
+					require.NoError(t, w.open())
+					w.ship()
+				}
+				report, err := w.Repair(t.Context(), "orders", 0, seglog.RepairOptions{Apply: true})
+				require.NoError(t, err)
+				require.Empty(t, report.Removed)
+				require.Equal(t, want, pictureOf(t, w.Dir))
+				w.ship()
+				require.Equal(t, want, restored(t, w.store.Client(), time.Time{}))
+				require.Empty(t, w.HealthProblems())
+			})
+		})
+	}
+}
+
+func TestARepairWithoutTheStoreShipsNoLoss(t *testing.T) {
+	for _, segment := range []int{0, 1, -1} {
+		t.Run(fmt.Sprint(segment), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w, want := withBoth(t)
+				segments := w.filesOf("plain-0", ".log")
+				w.edit(segments[(segment+len(segments))%len(segments)], damageEnd)
+				report, err := seglog.Repair(t.Context(), "data/plain-0", seglog.RepairOptions{Apply: true, FS: w.disk.FS()})
+				require.NoError(t, err)
+				require.Len(t, report.Removed, 1)
+				require.NoError(t, w.open())
+				w.ship()
+				require.Equal(t, want, pictureOf(t, w.Dir))
+				require.Equal(t, want, restored(t, w.store.Client(), time.Time{}))
+			})
+		})
+	}
+}
