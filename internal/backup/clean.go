@@ -209,15 +209,16 @@ func (w *Writer) clean(ctx context.Context) error {
 	if err == nil {
 		err = w.removeBefore(ctx, s, sizes, keepTiered, listed)
 	}
+	if err == nil {
+		err = w.addUsedEntries(ctx, now, sizes)
+	}
 	if err != nil {
 		return err
 	}
 	return w.inTurn(ctx, func() error {
 		w.tidy.cleaned = time.Now()
-		// If somebody else has removed our oldest snapshots, assume that the entries were removed too.
-		emptied := h.snapshots[0].seq > w.tidy.snapshots[0].seq && n == 0
 		w.tidy.snapshots = slices.DeleteFunc(h.snapshots, func(ref snapshotRef) bool { return ref.seq < s.Seq })
-		w.noteMissing(now, sizes, emptied)
+		w.noteMissing(now, sizes)
 		return nil
 	})
 }
@@ -335,14 +336,43 @@ func (c *client) listUploads(ctx context.Context) (map[string]int64, error) {
 	return sizes, c.list(ctx, segmentsPrefix, "", add)
 }
 
+// addUsedEntries adds to `sizes` the entries that hold bytes of the files of s. It skips the pages of the
+// listing that have none of them.
+func (c *client) addUsedEntries(ctx context.Context, s *State, sizes map[string]int64) error {
+	var used []int64
+	for _, f := range s.files {
+		for _, e := range f.Extents {
+			if seq, _, ok := seqIn(e.Object, entriesPrefix); ok {
+				used = append(used, seq)
+			}
+		}
+	}
+	slices.Sort(used)
+	listed := "" // the last key so far
+	for _, seq := range used {
+		if entryKey(seq) <= listed {
+			continue
+		}
+		page, more, err := Reader{c}.List(ctx, entriesPrefix, entryKey(seq-1))
+		for _, o := range page {
+			sizes[o.Key], listed = o.Size, o.Key
+		}
+		if !more {
+			return err
+		}
+	}
+	return nil
+}
+
 // noteMissing finds the objects that s uses and the store has lost, and makes the next point upload
-// their files again. `uploads` is the result of listUploads, and s must be older than that listing. If
-// noEntries is true, all entry objects count as lost too.
-func (w *Writer) noteMissing(s *State, uploads map[string]int64, noEntries bool) {
+// their files again. `uploads` is the result of listUploads and addUsedEntries, and s must be older than
+// those listings.
+func (w *Writer) noteMissing(s *State, uploads map[string]int64) {
 	missing := map[string]bool{}
 	for _, f := range s.files {
 		for _, e := range f.Extents {
-			if (noEntries || !strings.HasPrefix(e.Object, entriesPrefix)) && uploads[e.Object] != e.Of {
+			// For an entry, Extent.Of omits the header.
+			if size := uploads[e.Object]; size < e.At+e.Size || size != e.Of && !strings.HasPrefix(e.Object, entriesPrefix) {
 				missing[e.Object] = true
 			}
 		}

@@ -144,10 +144,13 @@ func (w *Writer) begin(ctx context.Context, s *State, h history) error {
 	}
 	if w.Mode != takeOver {
 		sizes, err := w.listUploads(ctx)
+		if err == nil {
+			err = w.addUsedEntries(ctx, s, sizes)
+		}
 		if err != nil {
 			return err
 		}
-		w.noteMissing(s, sizes, false)
+		w.noteMissing(s, sizes)
 	}
 	w.stateMu.Lock()
 	defer w.stateMu.Unlock()

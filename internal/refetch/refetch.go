@@ -211,7 +211,8 @@ func (l *Log) absentSegment(s stored, found logfiles.Segments, i int) (bool, err
 	switch {
 	case s.next > above: // a truncation or a compaction has put other segments in its place
 		return false, nil
-	case i == len(found.Bases) && i > 0 && s.base >= l.durableEnd() && !orphan && (st.Clean == nil || st.Clean.Segment != s.base): // a truncation
+	case i == len(found.Bases) && i > 0 && s.base >= l.durableEnd() && !orphan && (st.Clean == nil || st.Clean.Segment != s.base) &&
+		!l.followsLog(s, found): // a truncation
 		return false, nil
 	case i > 0:
 		end, err := l.Files.EndOf(found, i-1)
@@ -228,6 +229,29 @@ func (l *Log) absentSegment(s stored, found logfiles.Segments, i int) (bool, err
 		}
 	}
 	return false, nil
+}
+
+// followsLog reports whether the last local segment is, with its whole content, the stored segment before s.
+// A truncation that removes s always changes that segment, because one to s.base keeps s as an empty segment.
+func (l *Log) followsLog(s stored, found logfiles.Segments) bool {
+	name := layout.LogName(found.Bases[len(found.Bases)-1])
+	if l.Copy == nil || l.Copy.Files[name].Size == 0 {
+		return false
+	}
+	f, err := l.Files.FS.OpenFile(l.path(name), os.O_RDONLY, 0)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	var position int64
+	for _, e := range l.Copy.Files[name].Extents {
+		if !e.Matches(f, position) {
+			return false
+		}
+		position += e.Size
+	}
+	end, err := l.Files.EndOf(found, len(found.Bases)-1)
+	return err == nil && end == s.base
 }
 
 // mayBeCompacted reports whether a compaction since the last shipment may have removed the segment before

@@ -101,3 +101,54 @@ func TestVerifyFindsABatchThatWasDamagedBeforeItWasShipped(t *testing.T) {
 		})
 	}
 }
+
+func TestALostEntryIsFoundWhileShipping(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := started(t, func(o *seglog.DirOptions) { o.Log.SegmentBytes = 1 << 30 })
+		_, err := w.log("orders", 0).Append([]seglog.Record{{Value: make([]byte, 500_000)}}, nil) // too large to be moved to a pack
+		require.NoError(t, err)
+		w.ship()
+		for key, data := range w.store.Objects() {
+			if len(data) > 500_000 {
+				w.store.Set(key, nil)
+			}
+		}
+		w.outliveWindow()
+		require.Equal(t, pictureOf(t, w.Dir), restored(t, w.store.Client(), time.Time{}))
+		require.Empty(t, w.HealthProblems())
+	})
+}
+
+func TestATakeOverNeedsNoIndexesObject(t *testing.T) {
+	for seed := range uint64(6) {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, seed, nil)
+			require.NoError(t, w.open())
+			l := w.log("cold", 0)
+			require.NoError(t, w.StoreTopicSettings("cold", map[string]string{"remote.storage.enable": "true", "local.retention.bytes": "1"}))
+			for range 6 {
+				testkit.Roll(t, l)
+				for range 3 {
+					w.transact(l)
+				}
+			}
+			require.NoError(t, l.Offload(t.Context()))
+			want := pictureOf(t, w.Dir)
+			require.NoError(t, w.Close())
+			for key := range w.store.Objects() {
+				if strings.HasSuffix(key, ".indexes") {
+					w.store.Set(key, nil)
+				}
+			}
+			require.Equal(t, want, restored(t, w.store.Client(), time.Time{}))
+			successor := w.other()
+			require.NoError(t, successor.takeOver())
+			got := pictureOf(t, successor.Dir)
+			require.Equal(t, want["cold-0"].Committed, got["cold-0"].Committed, "seed %d", seed)
+			require.Equal(t, want["cold-0"].Producers, got["cold-0"].Producers, "seed %d", seed)
+			require.Equal(t, want, got)
+			successor.outliveWindow()
+			requireSound(t, w.store)
+		})
+	}
+}

@@ -3,7 +3,9 @@ package remote_test
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -178,6 +180,81 @@ func TestARepairWithoutTheStoreShipsNoLoss(t *testing.T) {
 				require.Equal(t, want, pictureOf(t, w.Dir))
 				require.Equal(t, want, restored(t, w.store.Client(), time.Time{}))
 			})
+		})
+	}
+}
+
+// The history has compactions, truncations and deletions, whose results a fetch must not undo.
+func TestAnyLostSegmentOfARandomHistoryIsFetched(t *testing.T) {
+	for seed := range uint64(10) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t, seed, nil)
+				w.tiered = seed%3 == 0
+				require.NoError(t, w.open())
+				for range 3 {
+					for range 15 {
+						w.step()
+					}
+					pass(time.Minute)
+					w.ship()
+					want := w.look()
+					if w.rand.IntN(2) == 0 {
+						require.NoError(t, w.Close())
+					}
+					w.abandon()
+					for _, name := range slices.Sorted(maps.Keys(want)) {
+						segments := w.filesOf(name, ".log")
+						lost := segments[w.rand.IntN(len(segments))]
+						t.Log(lost, segments)
+						w.removeSegment(name, lost)
+					}
+					require.NoError(t, w.open())
+					got := w.look()
+					for name := range want {
+						require.Equal(t, want[name].Start, got[name].Start, name)
+						require.Equal(t, want[name].End, got[name].End, name)
+						require.Equal(t, len(want[name].Records), len(got[name].Records), name)
+					}
+					require.Equal(t, want, got)
+				}
+			})
+		})
+	}
+}
+
+func TestAnUnshippedTruncationIsNotUndone(t *testing.T) {
+	for _, below := range []int64{0, 1, 10} {
+		for segment := 1; segment < 3; segment++ {
+			synctest.Test(t, func(t *testing.T) {
+				w := started(t, nil)
+				l := w.log("orders", 0)
+				w.write(l, 80)
+				w.ship()
+				w.client.SetFaults(away)
+				require.NoError(t, l.TruncateTo(testkit.Segments(t, l)[segment].BaseOffset-below))
+				want := pictureOf(t, w.Dir)
+				w.abandon()
+				require.NoError(t, w.open())
+				require.Equal(t, want, pictureOf(t, w.Dir))
+			})
+		}
+	}
+}
+
+func TestAStandaloneLogFetchesLostFiles(t *testing.T) {
+	for _, pattern := range []string{"00000000000000000000.", "0000", "."} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, 1, nil)
+			opts := seglog.Options{FS: w.disk.FS(), SegmentBytes: 3000, SegmentIndexBytes: 1024, Remote: seglog.RemoteOptions{Store: w.client}}
+			l := testkit.OpenLog(t, "data/orders-0", opts)
+			w.write(l, 60)
+			want := testkit.ReadAll(t, l, 0)
+			require.NoError(t, l.Close())
+			w.remove(slices.DeleteFunc(w.filesOf("orders-0", pattern), func(path string) bool { return strings.HasSuffix(path, "seglog.remote") })...)
+			l = testkit.OpenLog(t, "data/orders-0", opts)
+			require.Equal(t, want, testkit.ReadAll(t, l, 0), pattern)
+			require.NoError(t, l.Close())
 		})
 	}
 }
