@@ -297,8 +297,8 @@ func (d *Dir) recordShipped(gone map[string]bool, shipped func(*partition) bool)
 }
 
 func (p *partition) absence() error {
-	return fmt.Errorf("its directory %s is absent or empty, and was not deleted; put it back, or fetch its copy from the remote store with %s, or delete the topic",
-		p.path, scrub.RepairCommand(p.path))
+	return fmt.Errorf("its directory %s is %w; put it back, or fetch its copy from the remote store with %s, or delete the topic",
+		p.path, errAbsent, scrub.RepairCommand(p.path))
 }
 
 // checkExpected returns an error if the partition's directory is not the one that the Dir has recorded.
@@ -326,8 +326,8 @@ func (p *partition) checkExpected() error {
 		}
 	}
 	if err == nil && !m.TopicID.IsZero() && m.TopicID != e.TopicID {
-		return fmt.Errorf("its directory belongs to another topic of this name: it has the topic id %s, want %s; move it away, and put the original back, or delete the topic",
-			m.TopicID, checkpoint.UUID(e.TopicID))
+		return fmt.Errorf("%w: it has the topic id %s, want %s; move it away, and put the original back, or delete the topic",
+			errOtherTopic, m.TopicID, checkpoint.UUID(e.TopicID))
 	}
 	return nil
 }

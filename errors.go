@@ -345,6 +345,12 @@ var (
 	kafkaInvalidRecord           = KafkaError{87, "INVALID_RECORD", false}
 )
 
+// These errors keep a partition offline until an operator acts, as a failed disk does in Kafka.
+var (
+	errAbsent     = errors.New("absent or empty, and was not deleted")
+	errOtherTopic = errors.New("its directory belongs to another topic of this name")
+)
+
 // kafkaErrors is searched from the top. Storage failures come first, and specific errors
 // before general ones.
 var kafkaErrors = []struct {
@@ -361,6 +367,8 @@ var kafkaErrors = []struct {
 	{ErrOffline, kafkaStorageError},
 	{ErrRemoteUnavailable, kafkaStorageError},
 	{ErrNeedsStore, kafkaStorageError},
+	{errAbsent, kafkaStorageError},
+	{errOtherTopic, kafkaStorageError},
 	{ErrTakenOver, kafkaStorageError},
 	{ErrOutOfOrderSequence, kafkaOutOfOrderSequence},
 	{ErrInvalidProducerEpoch, kafkaInvalidProducerEpoch},

@@ -2,7 +2,6 @@ package seglog
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"path/filepath"
 
@@ -10,6 +9,7 @@ import (
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/logfiles"
 	"github.com/seglog/seglog/internal/refetch"
+	"github.com/seglog/seglog/internal/scrub"
 )
 
 // A log is compared with its copy in the store before it is first shipped, so that a shipment never takes an
@@ -47,7 +47,7 @@ func (o *opening) fetchAbsent() (fetched bool, err error) {
 			return false, err
 		}
 		if err := r.FindCopy(); err != nil {
-			return false, fmt.Errorf("files of the log are absent, and the remote store cannot be asked for them: %w", err)
+			return false, fmt.Errorf("files of the log are absent, and cannot be fetched: %w: %w", ErrRemoteUnavailable, err)
 		}
 	}
 	if vacant, _ := refetch.IsVacant(o.opts.FS, o.files.Path); vacant && o.owner == nil && r.Copy != nil && r.Copy.Log != nil {
@@ -60,7 +60,7 @@ func (o *opening) fetchAbsent() (fetched bool, err error) {
 	}
 	names, err := r.Absent(o.found)
 	if err != nil {
-		return false, fmt.Errorf("fetch absent files from the remote store: %w", err)
+		return false, fmt.Errorf("files of the log are absent, and cannot be fetched: %w: %w", ErrRemoteUnavailable, err)
 	} else if len(names) == 0 {
 		return false, nil
 	}
@@ -115,10 +115,8 @@ func (l *Log) checkAgainstCopy() error {
 	r.DryRun = true
 	names, err := r.Absent(found)
 	if len(names) > 0 {
-		return fmt.Errorf("%w: %s; open the log again to fetch it", errAbsentFile, names[0])
+		return fmt.Errorf("it lacks %s, which the remote store has; to fetch it, run %s", names[0], scrub.RepairCommand(l.files.Path))
 	}
 	l.tiers.unchecked.Store(err != nil)
 	return err
 }
-
-var errAbsentFile = errors.New("a file that only the remote store has is absent")

@@ -68,6 +68,7 @@ func TestAnAbsentPartitionKeepsItsCopy(t *testing.T) {
 					w.client.SetFaults(nil)
 					_, err := w.EnsurePartition("cold", 0)
 					require.ErrorContains(t, err, "was not deleted")
+					require.Equal(t, "KAFKA_STORAGE_ERROR", seglog.KafkaErrorOf(err).Name)
 					w.outliveWindow()
 					require.Equal(t, want["cold-0"], restored(t, w.store.Client(), time.Time{})["cold-0"])
 					require.ErrorContains(t, w.RemoteStats().Err, "cold-0 is not shipped")
@@ -212,6 +213,7 @@ func TestAPartitionOfADeletedTopicDoesNotOpenInItsSuccessor(t *testing.T) {
 			require.NoError(t, w.open())
 			_, err := w.Partition("orders", 0)
 			require.ErrorContains(t, err, "belongs to another topic")
+			require.Equal(t, "KAFKA_STORAGE_ERROR", seglog.KafkaErrorOf(err).Name)
 			require.Equal(t, want["orders-0"].TopicID, w.Incarnation("orders", 0).TopicID)
 			require.NoError(t, w.Close())
 			if ships {
