@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"sync/atomic"
 
 	"github.com/seglog/seglog/internal/linger"
@@ -26,7 +25,7 @@ import (
 // appending is the state of the write path. Its lock also guards producers, epochs, admission and
 // removal.
 type appending struct {
-	sync.Mutex
+	appendLock
 	failed     error // first cause; once set, writing is refused
 	pending    pending
 	unsynced   []*segment.Segment  // segments that may hold bytes that are not on disk

@@ -101,6 +101,9 @@ func (l *Log) writtenLocked(active *segment.Segment, w *write) {
 	}
 	l.markUnsyncedLocked(active)
 	l.applyLocked(w.producers, w.LastOffset+1)
+	if l.append.beforeUnlock != nil { // a backup must have the records before it has anything that a reader did with them
+		l.settleLocked(w.LastOffset + 1)
+	}
 	before := l.end.Swap(w.LastOffset + 1)
 	l.append.bytes.Add(int64(len(w.Bytes))) // after l.end is updated; see commit
 	if stream := l.sync.journal; stream != nil {

@@ -31,6 +31,8 @@ type capture struct {
 	queued    []*producerstate.Snapshot // not yet on disk
 	recent    []byte                    // see producerstate.RecentName; nil if the log has not read it
 	overtaken bool
+	// transactional says that the log may have records of transactions.
+	transactional bool
 	// independent makes the cut list offloaded segments as files, for a backup in another store.
 	independent bool
 }
@@ -53,18 +55,22 @@ type captureFiles struct {
 	closed bool
 }
 
-// captureAll briefly blocks appends to all logs, and captures the state of each log. The result is a
-// consistent cut: if it includes an append, it includes all earlier appends to any log. A closed log
-// is an error unless mayBeClosed accepts its index. The function `still`, if not nil, is called while
-// appends are blocked, and returns false if the list of partitions has changed.
+// captureAll captures the state of each log. The result is a consistent cut: if it includes an append, it
+// includes all earlier appends to any log. It waits for no log's I/O, because a call that holds the append
+// lock counts as not begun. A closed log is an error unless mayBeClosed accepts its index. The function
+// `still`, if not nil, is called while no append can finish, and returns false if the list of partitions has
+// changed.
 func captureAll(logs []*Log, mayBeClosed func(i int) bool, still func() bool) (at time.Time, all []capture, err error) {
 	all = make([]capture, len(logs))
 	for _, l := range logs {
-		l.append.Lock()
+		l.observe()
+	}
+	for _, l := range logs {
+		l.settled.Lock()
 	}
 	at = time.Now()
 	for i, l := range logs {
-		if all[i], err = l.captureLocked(); err == nil && l.closed() && !mayBeClosed(i) {
+		if all[i], err = l.captureSettled(); err == nil && all[i].files.closed && !mayBeClosed(i) {
 			err = fmt.Errorf("%w: %s was closed", backup.ErrChanged, l.files.Path)
 		}
 		if err != nil {
@@ -75,7 +81,7 @@ func captureAll(logs []*Log, mayBeClosed func(i int) bool, still func() bool) (a
 		err = fmt.Errorf("%w: a partition was created or deleted", backup.ErrChanged)
 	}
 	for _, l := range logs {
-		l.append.Unlock()
+		l.settled.Unlock()
 	}
 	for i := 0; i < len(all) && err == nil; i++ {
 		all[i].addStoredState()
@@ -83,29 +89,30 @@ func captureAll(logs []*Log, mayBeClosed func(i int) bool, still func() bool) (a
 	return at, all, err
 }
 
-func (l *Log) captureLocked() (c capture, err error) {
-	v, end := l.view.Load(), l.end.Load()
-	c.files = captureFiles{l, v, l.epochs.Current(), len(l.producers.snapshots), l.closed()}
-	c.queued, c.overtaken = slices.Clone(l.producers.snapshots), l.shipping.overtaken.Load()
-	c.state = backup.Log{
-		Start: min(v.start, end), End: end, HighWatermark: l.HighWatermark(), RecoveryPoint: v.set.Active.Base(),
-		Producers: l.producers.any, LeaderEpoch: c.files.epoch,
+// captureSettled captures the settledState. The caller holds the settled lock.
+func (l *Log) captureSettled() (c capture, err error) {
+	s := &l.settled
+	// Tiering changes the view without the append lock. The newer view fits, except during a roll or a truncation.
+	if now := l.view.Load(); now.set.Active == s.view.set.Active && now.generation == s.view.generation {
+		s.view = now
 	}
-	if l.producers.Manager != nil {
-		c.recent = l.producers.Recent()
+	v := s.view
+	c.files, c.activeSize = captureFiles{l, v, s.epoch, len(s.queued), s.closed}, s.activeSize
+	c.queued, c.recent, c.transactional, c.overtaken = s.queued, s.recent, s.transactional, l.shipping.overtaken.Load()
+	c.state = backup.Log{
+		Start: min(v.start, s.end), End: s.end, HighWatermark: s.end, RecoveryPoint: v.set.Active.Base(),
+		Producers: s.producers, LeaderEpoch: s.epoch,
+	}
+	if l.opts.Replicated {
+		c.state.HighWatermark = min(l.watermark.Load(), s.end)
 	}
 	if v.offloads() {
 		c.state.LocalStart = v.local
 	}
-	if l.opts.ReadOnly { // a read-only log may not have loaded its producers
-		c.state.Producers = !l.noProducers() || !l.writerClosed
-	}
-	c.activeSize, err = v.set.Active.Size()
-	return c, err
+	return c, s.sizeErr
 }
 
-// addStoredState adds the values from the state file. Reading them may have to wait for an fsync, so
-// addStoredState runs after appends have resumed.
+// addStoredState adds the values from the state file.
 func (c *capture) addStoredState() {
 	l := c.files.log
 	st := l.files.StateNow()
@@ -193,6 +200,45 @@ func (f captureFiles) remoteSource(s *tier.Segment) backup.Source {
 		Name: layout.LogName(s.BaseOffset), Size: s.Size, ID: s, Sealed: true,
 		Open: func() (vfs.File, error) { return f.log.tiers.cache.Open(a, f.view.remote, s), nil },
 	}
+}
+
+// tail describes what was appended since the capture `last`, which the store has. It reads through the
+// log's open descriptors, so it works after the directory was removed or made unreadable. The result is nil if
+// the log has changed in a way that needs more than that.
+func (c *capture) tail(path string, last captureMark) (*capture, backup.Cut) {
+	f, set := last.files, c.files.view.set
+	if f.log != c.files.log || f.closed || !f.valid() || !set.Has(f.view.set.Active) {
+		return nil, backup.Cut{}
+	}
+	t := &capture{captureMark: captureMark{f, c.activeSize, last.state}}
+	t.state.End, t.state.HighWatermark, t.state.LeaderEpoch = c.state.End, c.state.HighWatermark, c.state.LeaderEpoch
+	t.state.Producers, t.state.KnownGaps = c.state.Producers, c.state.KnownGaps
+	cut := backup.Cut{Path: path, Log: &t.state, Grown: true}
+	for s := range set.From(f.view.set.Active.Base()) {
+		size := c.activeSize
+		if s != set.Active {
+			size = s.End()
+		}
+		source := f.segmentSource(s, size)
+		source.Sealed = false
+		source.Open = func() (vfs.File, error) { return vfs.ReadOnlyFile(source.Name, size, time.Now(), openSegment{s}), nil }
+		cut.Files = append(cut.Files, source)
+	}
+	return t, cut
+}
+
+// openSegment reads a segment's log file through the segment's own descriptor.
+type openSegment struct{ *segment.Segment }
+
+func (s openSegment) ReadAt(p []byte, position int64) (int, error) {
+	if err := s.Acquire(); err != nil {
+		return 0, err
+	}
+	defer s.Release()
+	if file := s.View().Log; file != nil {
+		return file.ReadAt(p, position)
+	}
+	return 0, fs.ErrNotExist
 }
 
 // appendSmallFiles adds the producer snapshots, and the other files that cannot be rebuilt.

@@ -137,7 +137,7 @@ func (p *partition) shipEnd(ctx context.Context, limit time.Duration) (answers b
 	}
 	limited, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	err := d.Ship(limited)
+	err := d.Ship(limited) // it succeeds if the partition cannot be read, which a repair may be about to fix
 	if err != nil && d.opts.Remote.Sync && ctx.Err() == nil {
 		return false, fmt.Errorf("%s cannot be taken offline: %w", p.topicPartition, errors.Join(ErrNotShipped, err))
 	}

@@ -177,13 +177,19 @@ func (p *partition) adopt(l *Log) {
 	}
 	if earlier := p.log.Load(); earlier != nil {
 		l.holds = earlier.holds
+		l.shipping.overtaken.Store(earlier.shipping.overtaken.Load())
 		l.append.Lock()
 		l.append.lastStamp = earlier.append.lastStamp
 		l.append.Unlock()
 		if l.end.Load() < earlier.end.Load() { // other records may get the offsets that callers wait for
 			earlier.life.resumes.Store(false)
 		}
+		earlier.settled.Lock()
+		l.settled.Lock()
+		l.shipping.ordered = min(earlier.shipping.ordered, l.end.Load())
+		l.settled.Unlock()
 		earlier.life.next.Store(l)
+		earlier.settled.Unlock()
 		earlier.arrivals.announce()
 	}
 	p.setAside.Store(nil)

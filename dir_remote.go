@@ -86,7 +86,7 @@ func (d *Dir) keepTiers(ctx context.Context) {
 func (d *Dir) stopShipping() {
 	if d.remote.Shipper != nil {
 		d.remote.Stop(ErrClosed)
-		_, _, _, _ = d.remote.source.openAll(d.remote.source.present()) // finishShipping reports the same errors
+		_, _, _ = d.remote.source.newSelection(true).openAll(d.remote.source.present(), true) // finishShipping reports the same errors
 	}
 }
 
@@ -96,7 +96,13 @@ func (d *Dir) finishShipping() error {
 		return nil
 	}
 	d.remote.source.closed = true
-	return d.remote.finishShipping(d.hasUnshipped)
+	err := d.remote.finishShipping(d.hasUnshipped)
+	for p := range d.remote.source.reported {
+		if l := p.log.Load(); err == nil && l != nil {
+			err = l.leftOut(l.end.Load())
+		}
+	}
+	return err
 }
 
 // hasUnshipped reports whether any open log has records that the store is not known to have.
@@ -112,6 +118,9 @@ func (d *Dir) hasUnshipped() bool {
 // Ship waits until the remote store has everything that the directory held when Ship was called:
 // records, topics and settings. While the store is unreachable, Ship keeps waiting until ctx ends.
 // The other possible errors are ErrTakenOver, ErrClosed, and an *OptionError if the Dir does not ship.
+//
+// Ship does not wait for a partition that cannot be opened or read. RemoteStats.Err names such partitions,
+// and Log.Ship fails for them.
 func (d *Dir) Ship(ctx context.Context) error { return shipNow(ctx, d.remote.Shipper) }
 
 // RemoteOptions returns DirOptions.Remote, with its defaults filled in if it has a store.

@@ -17,8 +17,8 @@ import (
 type dirSource struct {
 	*Dir
 	// `continuous` is true for background shipping, and false for a one-time backup. Background
-	// shipping skips a partition that cannot be opened, and leaves the partition's copy in the store
-	// unchanged. A one-time backup fails on such a partition.
+	// shipping skips a partition that cannot be opened or read, and leaves the partition's copy in the
+	// store unchanged. A one-time backup fails on such a partition.
 	continuous  bool
 	independent bool // see capture.independent
 	closed      bool // Dir.Close has closed the logs; do not reopen them
@@ -29,12 +29,20 @@ type dirSource struct {
 	revision int64
 	topFiles int64
 
+	// dir_source_faults.go owns the next three fields.
+	faults   map[*partition]*readFault
+	reported map[*partition]bool
+	opening  map[*partition]chan struct{} // closed when openBriefly's attempt has ended
+
 	skipped atomic.Pointer[error] // why the last shipment skipped partitions
 }
 
 func newDirSource(d *Dir, mode backup.Mode) *dirSource {
 	continuous := mode == backup.Continuous
-	return &dirSource{Dir: d, continuous: continuous, independent: mode == backup.OnceOpen, top: backup.NewTopFiles(d.opts.FS, d.path, continuous, d.logger())}
+	return &dirSource{
+		Dir: d, continuous: continuous, independent: mode == backup.OnceOpen, top: backup.NewTopFiles(d.opts.FS, d.path, continuous, d.logger()),
+		faults: map[*partition]*readFault{}, reported: map[*partition]bool{}, opening: map[*partition]chan struct{}{},
+	}
 }
 
 // Cut takes a point-in-time snapshot of the directory. It reads the directory's top-level files before
@@ -43,7 +51,9 @@ func newDirSource(d *Dir, mode backup.Mode) *dirSource {
 func (s *dirSource) Cut(full bool) (m backup.Moment, err error) {
 	revision := s.changes()
 	all := s.present()
-	parts, logs, skipped, err := s.openAll(all)
+	chosen := s.newSelection(full)
+	// The first shipment waits for all logs, because any of them may have records that the store lacks.
+	parts, logs, err := chosen.openAll(all, !s.continuous || s.marks == nil)
 	if err != nil {
 		return m, err
 	}
@@ -51,7 +61,10 @@ func (s *dirSource) Cut(full bool) (m backup.Moment, err error) {
 	if err != nil {
 		return m, err
 	}
-	at, captures, err := captureAll(logs, func(i int) bool { return s.closed || parts[i].phase.Load() == phaseDeleting }, func() bool { return s.changes() == revision })
+	mayBeClosed := func(i int) bool {
+		return s.closed || parts[i].phase.Load() == phaseDeleting || s.opening[parts[i]] != nil && !logs[i].settled.failed
+	}
+	at, captures, err := captureAll(logs, mayBeClosed, func() bool { return s.changes() == revision && chosen.stillSkipped() })
 	if err != nil {
 		return m, err
 	}
@@ -72,26 +85,17 @@ func (s *dirSource) Cut(full bool) (m backup.Moment, err error) {
 			return m, err
 		}
 	}
-	changed := map[*partition]*capture{}
 	for i, p := range parts {
-		c, last := &captures[i], s.marks[p]
-		if !full && c.captureMark == last {
-			continue
-		}
-		c.overtaken, c.independent = c.overtaken && s.continuous, s.independent
-		cut, err := c.cut(filepath.Base(p.path), p.readTopicID(), !full && c.files == last.files)
-		if err != nil && p.phase.Load() != phaseLive {
-			return m, fmt.Errorf("%w: %v", backup.ErrChanged, err)
-		} else if err != nil {
+		if err := chosen.add(p, &captures[i]); err != nil {
 			return m, err
 		}
-		m.Cuts, changed[p] = append(m.Cuts, cut), c
 	}
+	m.Cuts, m.Unreadable = append(m.Cuts, chosen.finish(parts)...), chosen.unreadable
 	m.Shipped = func() {
 		if s.marks == nil {
 			s.marks = map[*partition]captureMark{}
 		}
-		for p, c := range changed {
+		for p, c := range chosen.changed {
 			if s.marks[p] = c.captureMark; s.continuous {
 				c.shipped()
 			}
@@ -104,7 +108,7 @@ func (s *dirSource) Cut(full bool) (m backup.Moment, err error) {
 			s.marks = kept
 		}
 		s.revision, s.topFiles = revision, before
-		s.skipped.Store(&skipped)
+		chosen.report()
 		if s.continuous {
 			s.recordShipped(m.Deleted, func(p *partition) bool { return s.marks[p] != captureMark{} })
 		}
@@ -115,10 +119,8 @@ func (s *dirSource) Cut(full bool) (m backup.Moment, err error) {
 // ownFolders describes the folders that are not partitions: the top-level directory and, if present, a
 // broker's metadata log.
 func (s *dirSource) ownFolders(full bool) (cuts []backup.Cut, folders []string, err error) {
-	if s.lock != nil && !s.closed { // if the directory is being deleted, do not ship it as an empty directory
-		if named, err := vfs.LockNamed(s.lock); err == nil && !named {
-			return nil, nil, fmt.Errorf("%w: %s or its lock file was deleted or moved", ErrMoved, s.path)
-		}
+	if err := s.checkLock(); err != nil { // if the directory is being deleted, do not ship it as an empty directory
+		return nil, nil, err
 	}
 	cuts, folders = []backup.Cut{s.topCut()}, []string{"."}
 	metadata, err := backup.StaticFolder(s.opts.FS, s.path, brokermeta.DirName)
@@ -128,6 +130,16 @@ func (s *dirSource) ownFolders(full bool) (cuts []backup.Cut, folders []string, 
 		}
 	}
 	return cuts, folders, err
+}
+
+// checkLock returns ErrMoved if the whole directory is gone.
+func (s *dirSource) checkLock() error {
+	if s.lock != nil && !s.closed {
+		if named, err := vfs.LockNamed(s.lock); err == nil && !named {
+			return fmt.Errorf("%w: %s or its lock file was deleted or moved", ErrMoved, s.path)
+		}
+	}
+	return nil
 }
 
 // topCut returns the files of the top-level directory. Without RemoteOptions.Sync, writes are
@@ -144,15 +156,20 @@ func (s *dirSource) topCut() backup.Cut {
 	return cut
 }
 
-// openAll opens and returns the logs of the partitions. The result `skipped` joins the errors of the
-// partitions that were skipped because they could not be opened.
-func (s *dirSource) openAll(all []*partition) (parts []*partition, logs []*Log, skipped, err error) {
-	var unopened []*partition
+// openAll opens and returns the logs of the partitions, and skips those that do not open. Unless the argument
+// `wait` is true, it does not wait for a slow open. It then returns the closed log, if there is one.
+func (s *selection) openAll(all []*partition, wait bool) (parts []*partition, logs []*Log, err error) {
+	var unopened, unhurried []*partition
 	for _, p := range all {
-		if l := p.log.Load(); !s.closed && (l == nil || l.closed()) && p.phase.Load() == phaseLive {
+		switch l := p.log.Load(); {
+		case s.closed || l != nil && !l.closed() || p.phase.Load() != phaseLive:
+		case wait || l != nil && p.setAside.Load() == nil && l.settledNow().failed: // recovery may change the records of a failed log
 			unopened = append(unopened, p)
+		default:
+			unhurried = append(unhurried, p)
 		}
 	}
+	s.openBriefly(unhurried)
 	errs := make([]error, len(unopened))
 	inParallel(s.opts.RecoveryThreads, len(unopened), func(i int) {
 		if s.continuous {
@@ -162,25 +179,26 @@ func (s *dirSource) openAll(all []*partition) (parts []*partition, logs []*Log, 
 		}
 	})
 	if err := errors.Join(errs...); err != nil {
-		return nil, nil, nil, err
+		return nil, nil, err
 	}
 	parts, logs = make([]*partition, 0, len(all)), make([]*Log, 0, len(all))
 	for _, p := range all {
 		switch l, aside := p.log.Load(), p.setAside.Load(); {
 		case aside != nil && s.continuous && p.phase.Load() == phaseLive:
-			skipped = errors.Join(skipped, fmt.Errorf("partition %s is not shipped: %w", p.topicPartition, aside.err))
-		case l == nil && p.phase.Load() == phaseDeleting: // it was never opened, so it has not changed
+			s.skip(p, l, aside.err)
+		case l == nil && (p.phase.Load() == phaseDeleting || s.opening[p] != nil): // it was never opened, so it has not changed
+			s.skip(p, l, nil)
 		case l == nil:
-			return nil, nil, nil, fmt.Errorf("%w: partition %s is not open", backup.ErrChanged, p.topicPartition)
+			return nil, nil, fmt.Errorf("%w: partition %s is not open", backup.ErrChanged, p.topicPartition)
 		default:
 			if err := s.checkShippable(l); err != nil {
-				skipped = errors.Join(skipped, fmt.Errorf("partition %s is not shipped: %w", p.topicPartition, err))
+				s.skip(p, l, err)
 				continue
 			}
 			parts, logs = append(parts, p), append(logs, l)
 		}
 	}
-	return parts, logs, skipped, nil
+	return parts, logs, nil
 }
 
 // checkShippable returns an error if shipping the log would remove records that it has not deleted.

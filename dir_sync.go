@@ -2,6 +2,7 @@ package seglog
 
 import (
 	"context"
+	"sync"
 	"time"
 )
 
@@ -31,7 +32,10 @@ func (d *Dir) KeepSynced(ctx context.Context) {
 			l.queueUnsynced()
 		}
 	}
-	var due, needed []queuedSync
+	var due []queuedSync
+	var running sync.WaitGroup
+	defer running.Wait()
+	slots := make(chan struct{}, backgroundSyncs)
 	for {
 		select {
 		case <-q.added:
@@ -41,15 +45,17 @@ func (d *Dir) KeepSynced(ctx context.Context) {
 			return
 		}
 		time.Sleep(backgroundSyncDelay)
-		due, needed = q.take(due), needed[:0]
+		due = q.take(due)
 		for _, s := range due {
-			if s.needed() && !s.log.SharesSync(s.log.end.Load()) {
-				needed = append(needed, s)
-			} else {
+			// No round waits for the previous one, so a slow partition delays only itself.
+			ownSync := s.needed() && !s.log.SharesSync(s.log.end.Load())
+			running.Go(func() {
+				if ownSync {
+					slots <- struct{}{}
+					defer func() { <-slots }()
+				}
 				s.run()
-			}
+			})
 		}
-		inParallel(backgroundSyncs, len(needed), func(i int) { needed[i].run() })
-		clear(needed)
 	}
 }

@@ -25,6 +25,10 @@ type EpochEnd struct {
 // LeaderEpoch returns the leader epoch that new batches get. On a follower it is the latest epoch in
 // the log.
 func (l *Log) LeaderEpoch() int32 {
+	// A server asks all partitions for one Metadata response, which must not wait for a slow one.
+	if s := l.settledNow(); s.view != nil {
+		return s.epoch
+	}
 	l.append.Lock()
 	defer l.append.Unlock()
 	return l.epochs.Current()

@@ -21,7 +21,7 @@ import (
 // for the files that have it as a prefix: "dir" for dir.go and dir_list.go.
 var layers = []struct{ name, files string }{
 	{"state", "log offsets results events handles options validate config errors"},
-	{"producers", "producers epochs"},
+	{"producers", "producers epochs settled"},
 	{"syncing and rolling", "sync roll"},
 	{"removing", "retention removal truncate hold"},
 	{"recovering", "recover refresh"},

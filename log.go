@@ -50,6 +50,7 @@ type Log struct {
 	admission admission           // admit.go
 	producers producers           // producers.go
 	epochs    leaderepoch.History // epochs.go
+	settled   settled             // settled.go
 	sync      syncing             // sync.go
 	shipping  shipping            // sync_remote.go
 	tiers     tiers               // offsets_tiers.go
@@ -66,6 +67,19 @@ type Log struct {
 	places       *segment.Places
 	recovery     Recovery // guarded by the append lock once the log is open
 	writerClosed bool     // read-only logs only: the writer closed the log; guarded by the append lock
+}
+
+// appendLock is a mutex that can run a function at the end of each critical section.
+type appendLock struct {
+	sync.Mutex
+	beforeUnlock func() // nil unless the log keeps a settledState
+}
+
+func (a *appendLock) Unlock() {
+	if a.beforeUnlock != nil {
+		a.beforeUnlock()
+	}
+	a.Mutex.Unlock()
 }
 
 // life tracks the log's stage from open to closed, and the goroutines that Close waits for.

@@ -106,6 +106,9 @@ func (l *Log) open() (opened *Log, err error) {
 	if o.toRecover != nil {
 		l.savePointLocked()
 	}
+	if l.shipping.to != nil || l.owner != nil && l.owner.served() {
+		l.observe()
+	}
 	l.addFileFindings()
 	l.notifyOpened()
 	if l.append.tail.segment != nil {

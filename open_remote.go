@@ -170,7 +170,14 @@ func (s *logSource) closeStandalone() error {
 }
 
 // Ship waits until the remote store has everything that the log held when Ship was called. See [Dir.Ship].
-func (l *Log) Ship(ctx context.Context) error { return shipNow(ctx, l.shipping.to) }
+// It returns ErrNotShipped if shipments leave the log out.
+func (l *Log) Ship(ctx context.Context) error {
+	end := l.end.Load()
+	if err := shipNow(ctx, l.shipping.to); err != nil {
+		return err
+	}
+	return l.leftOut(end)
+}
 
 func shipNow(ctx context.Context, to *backup.Shipper) error {
 	err := errNoShipping

@@ -384,11 +384,11 @@ func (l *Log) durableOrWhyNot(offset int64) error {
 	case l.append.failed != nil:
 		return l.failureLocked()
 	case l.closed() && l.life.resumes.Load():
-		return cmp.Or(l.storeRefusal(), errNotYet)
+		return cmp.Or(l.waitRefusal(offset), errNotYet)
 	case l.closed():
 		return l.errClosed()
 	}
-	return cmp.Or(l.storeRefusal(), l.writeAgainLocked(), errNotYet)
+	return cmp.Or(l.waitRefusal(offset), l.writeAgainLocked(), errNotYet)
 }
 
 // requestSync starts a background commit of everything below offset.

@@ -270,13 +270,16 @@ func (l *Log) publishTruncated(keep []*segment.Segment, offset, lowest int64) {
 	l.watermark.Store(min(l.watermark.Load(), offset))
 	l.end.Store(offset)
 	l.lowerDurable(offset)
+	l.settled.Lock()
 	l.shipping.end.Store(min(l.shipping.end.Load(), lowest))
+	l.shipping.ordered = min(l.shipping.ordered, lowest)
 	l.publish(func(v *view) {
 		if v.set = segmentset.New(keep); !v.offloads() {
 			v.start, v.local = max(keep[0].Base(), min(v.start, offset)), 0
 		}
 		v.truncate(lowest)
 	})
+	l.settled.Unlock()
 	l.notified.sealed.Store(-1)
 	l.append.replicated.Next = min(l.append.replicated.Next, lowest)
 	l.arrivals.announce()

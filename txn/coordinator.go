@@ -308,21 +308,24 @@ func (c *Coordinator) write(e *entry, next Metadata) error {
 }
 
 func (c *Coordinator) settle(e *entry) error {
-	if e.end == 0 || c.opts.Sync == seglog.SyncNever {
+	if e.end == 0 {
 		return nil
 	}
-	if err := c.awaitStore(e.log, e.end); err != nil {
-		return unavailable(err)
+	if c.opts.Sync != seglog.SyncNever {
+		if err := c.awaitStore(e.log, e.end); err != nil {
+			return unavailable(err)
+		}
 	}
 	return c.settleLocally(e)
 }
 
 // settleLocally is settle for a record that no client relies on before a later write is shipped.
 func (c *Coordinator) settleLocally(e *entry) error {
+	settle := syncTo
 	if c.opts.Sync == seglog.SyncNever {
-		return nil
+		settle = (*seglog.Log).OrderShipment
 	}
-	if err := syncTo(e.log, e.end); err != nil {
+	if err := settle(e.log, e.end); err != nil {
 		return unavailable(err)
 	}
 	e.end = 0
@@ -338,7 +341,7 @@ func (e *entry) wrote(log *seglog.Log, end int64) {
 
 func (c *Coordinator) syncWritten(e *entry) error {
 	if c.opts.Sync == seglog.SyncNever {
-		return nil
+		return e.written.order()
 	}
 	return e.written.sync()
 }

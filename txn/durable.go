@@ -35,6 +35,10 @@ func (p positions) sync() error {
 	)
 	for log, end := range p {
 		if log.Offsets().Durable >= end {
+			err := log.OrderShipment(end)
+			mu.Lock()
+			all = errors.Join(all, err)
+			mu.Unlock()
 			continue
 		}
 		slots <- struct{}{}
@@ -50,11 +54,16 @@ func (p positions) sync() error {
 	return all
 }
 
+// order is sync for a coordinator that does not sync. It keeps only the order in the remote store.
+func (p positions) order() (err error) {
+	for log, end := range p {
+		err = errors.Join(err, log.OrderShipment(end))
+	}
+	return err
+}
+
 func syncTo(log *seglog.Log, end int64) error {
-	switch at := log.Offsets(); {
-	case at.Durable >= end:
-		return nil
-	case at.End < end:
+	if log.Offsets().End < end {
 		return fmt.Errorf("%s: %w", log.Dir(), seglog.ErrTruncated)
 	}
 	return log.SyncLocal(end)

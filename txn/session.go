@@ -282,9 +282,7 @@ func (c *Coordinator) CommitOffsets(ctx context.Context, s Session, group string
 // dependOn makes the commit wait until a partition is on disk below an offset.
 func (c *Coordinator) dependOn(e *entry, tp TopicPartition, offset int64) {
 	if log, err := c.dir.Partition(tp.Topic, tp.Partition); err == nil {
-		if at := log.Offsets(); at.Durable < min(offset, at.End) {
-			e.wrote(log, min(offset, at.End))
-		}
+		e.wrote(log, min(offset, log.Offsets().End))
 	}
 }
 

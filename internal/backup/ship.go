@@ -65,7 +65,7 @@ type item struct {
 func (it *item) key() fileKey     { return fileKey{it.cut.Path, it.Name} }
 func (it *item) remaining() int64 { return it.Size - it.stored.Size }
 
-func (w *Writer) shipOnce(ctx context.Context, live Live, closes bool) error {
+func (w *Writer) shipOnce(ctx context.Context, live Live, closes bool) (err error) {
 	var used []fileKey // preloaded segments that compaction has swapped in or abandoned before this cut
 	for key, p := range w.preloads {
 		if p.released.Load() {
@@ -78,6 +78,7 @@ func (w *Writer) shipOnce(ctx context.Context, live Live, closes bool) error {
 	}
 	s := &shipment{Writer: w, Moment: m}
 	defer s.close()
+	defer func() { err = s.reportUnreadable(ctx, err) }()
 	if err := s.compare(ctx); err != nil {
 		return err
 	}

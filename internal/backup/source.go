@@ -36,6 +36,9 @@ type Moment struct {
 	Deleted map[string]bool
 	// Shipped, if not nil, is called once the store has the moment.
 	Shipped func()
+	// Unreadable, if not nil, gets the error of reading a file in a folder. If it returns true, the writer takes
+	// a new cut, which may leave that folder out.
+	Unreadable func(dir string, err error) (again bool)
 }
 
 // Cut is a folder at one moment.

@@ -33,7 +33,8 @@ type Dir struct {
 
 	// State is what the state files hold. Once the log is open, use StateNow and ChangeState.
 	State      checkpoint.State
-	mu         sync.Mutex // guards State and stateFiles; the last in lock order
+	mu         sync.Mutex // guards State and stateFiles
+	reading    sync.Mutex // is also held for a change of State, but never during I/O; the last in lock order
 	stateFiles checkpoint.StateFiles
 	mode       writeMode
 	pending    atomic.Bool // the state files are stale, and must be written before the next write to the log

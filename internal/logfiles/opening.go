@@ -135,7 +135,8 @@ func (d *Dir) Unwritten() bool { return !d.Foreign() && d.pending.Load() }
 func (d *Dir) Adopt(later *Dir) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.State, d.lastWriter = later.State, later.lastWriter
+	d.lastWriter = later.lastWriter
+	d.setState(later.State)
 }
 
 // AcceptGapsBelow records that gaps below offset are not data loss. The next ChangeState persists
@@ -143,5 +144,7 @@ func (d *Dir) Adopt(later *Dir) {
 func (d *Dir) AcceptGapsBelow(offset int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.State.KnownGaps = max(d.State.KnownGaps, offset)
+	next := d.State
+	next.KnownGaps = max(next.KnownGaps, offset)
+	d.setState(next)
 }

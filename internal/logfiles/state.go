@@ -138,7 +138,7 @@ func (d *Dir) ChangeState(change func(*checkpoint.State)) error {
 	change(&next)
 	if d.mode == deferWrite {
 		if same, closed := d.stateFiles.Says(next); same || closed {
-			d.State = next
+			d.setState(next)
 			d.pending.Store(closed)
 			return nil
 		}
@@ -148,7 +148,7 @@ func (d *Dir) ChangeState(change func(*checkpoint.State)) error {
 	if err != nil && !owed {
 		return err
 	}
-	d.State = next
+	d.setState(next)
 	d.pending.Store(owed)
 	return nil
 }
@@ -170,10 +170,17 @@ func (d *Dir) SyncState() error {
 	return d.stateFiles.Sync()
 }
 
-// StateNow returns a copy of the current state.
+// setState replaces the state. The caller holds d.mu.
+func (d *Dir) setState(next checkpoint.State) {
+	d.reading.Lock()
+	defer d.reading.Unlock()
+	d.State = next
+}
+
+// StateNow returns a copy of the current state. It does not wait for a change that is being written.
 func (d *Dir) StateNow() checkpoint.State {
-	d.mu.Lock()
-	defer d.mu.Unlock()
+	d.reading.Lock()
+	defer d.reading.Unlock()
 	return d.State
 }
 
