@@ -104,10 +104,11 @@ func (c *conn) shareAcknowledge(req *kmsg.ShareAcknowledgeRequest, resp *kmsg.Sh
 	}
 }
 
-// leaderFor returns the leader of a partition's result. Clients read it only beside an error about the
-// leader, and then -1 makes them ask for metadata.
+// leaderFor returns the leader of a partition's result. Kafka leaves it at 0, but franz-go then sends its next
+// fetches to the node 0. So each error that can end comes with -1, which makes clients ask for metadata.
 func leaderFor(code int16) (id, epoch int32) {
-	if code == notLeaderOrFollower {
+	switch code {
+	case notLeaderOrFollower, kafkaStorageError, corruptMessage, unknownServerError:
 		return -1, -1
 	}
 	return 0, 0

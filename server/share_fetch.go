@@ -125,12 +125,12 @@ func (c *conn) acquire(session *shareSession, req *kmsg.ShareFetchRequest, parti
 	}
 	fail := func(p share.Partition, err error) {
 		out := resp.of(p)
-		switch out.ErrorCode, out.ErrorMessage = c.explain(err); out.ErrorCode {
-		case notLeaderOrFollower:
-			out.CurrentLeader.LeaderID, out.CurrentLeader.LeaderEpoch = leaderFor(out.ErrorCode)
+		out.ErrorCode, out.ErrorMessage = c.explain(err)
+		switch out.ErrorCode {
 		case requestTimedOut, coordinatorNotAvailable, int16(offsetslog.ErrNotCoordinator), int16(offsetslog.ErrOutOfRange):
 			out.ErrorCode = kafkaStorageError // the Java client retries this one, and throws for the others
 		}
+		out.CurrentLeader.LeaderID, out.CurrentLeader.LeaderEpoch = leaderFor(out.ErrorCode)
 	}
 	for _, p := range partitions {
 		if err := c.checkSharePartition(p); err != nil {

@@ -233,7 +233,9 @@ func TestShareGroupsWaitForTheStore(t *testing.T) {
 	m := &sharer{s.client, "m", s.topic("t").TopicID, 0}
 	s.away.Store(true)
 	for range 2 { // no record goes out before the store has the first start offset
-		is(t, kerr.KafkaStorageError.Code, ask(m.client, m.request(5, 0)).Topics[0].Partitions[0].ErrorCode)
+		refused := ask(m.client, m.request(5, 0)).Topics[0].Partitions[0]
+		is(t, kerr.KafkaStorageError.Code, refused.ErrorCode)
+		is(t, -1, refused.CurrentLeader.LeaderID) // with 0, franz-go never fetches this partition from the node 1 again
 	}
 	s.away.Store(false)
 	eventually(t, func() bool {
