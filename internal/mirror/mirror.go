@@ -26,9 +26,10 @@ import (
 const (
 	// DefaultInterval is the default of Options.Interval.
 	DefaultInterval = 200 * time.Millisecond
-	// The times between two listings of topics, two copies of groups, and two attempts for a failed
-	// partition, in intervals.
-	listEvery, groupsEvery, retryEvery = 10, 10, 150
+	// The times between two listings of topics, and two copies of groups, in intervals.
+	listEvery, groupsEvery = 10, 10
+	// The pause before the next attempt for a failed partition doubles from firstRetry to lastRetry intervals.
+	firstRetry, lastRetry = 2, 150
 	// maxPause limits the pause between two sessions, in intervals.
 	maxPause = 25
 	// maxSessions is how many sessions in a row may fail without Follow.
@@ -138,8 +139,9 @@ type Copier struct {
 }
 
 type failure struct {
-	err error
-	at  time.Time
+	err   error
+	at    time.Time
+	pause time.Duration // before the next attempt
 }
 
 // New returns a Copier. It closes the source when Run ends.
@@ -317,7 +319,7 @@ func (c *Copier) where(wanted func(*partition) bool) (parts []*partition) {
 // due reports whether a partition is to be attached.
 func (c *Copier) due(p *partition) bool {
 	f, failed := c.failures[p.TopicPartition] // only this goroutine changes the map
-	return !p.active && (!failed || c.opts.Persist && time.Since(f.at) > retryEvery*c.opts.Interval)
+	return !p.active && (!failed || c.opts.Persist && time.Since(f.at) > f.pause)
 }
 
 // step copies a bounded amount. It reports whether there is more to copy right away.
@@ -452,9 +454,14 @@ func (c *Copier) fail(ctx context.Context, err error, parts ...*partition) error
 		if p.active = false; wasActive && c.forced(p, err) {
 			continue // attach moves its position
 		}
+		if c.opts.Follow && errors.Is(err, seglog.ErrOffline) {
+			c.relist = true
+			continue
+		}
 		named := fmt.Errorf("%s: %w", p, err)
+		pause := min(max(2*c.failures[p.TopicPartition].pause, firstRetry*c.opts.Interval), lastRetry*c.opts.Interval)
 		c.mu.Lock()
-		c.failures[p.TopicPartition] = failure{named, time.Now()}
+		c.failures[p.TopicPartition] = failure{named, time.Now(), pause}
 		c.mu.Unlock()
 		if c.opts.Persist {
 			c.warnf("%v", named)
