@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -91,6 +92,8 @@ type RestoreFromOptions struct {
 	Progress func(done, total int64)
 	// FS is the file system of the target. Default: the operating system's.
 	FS FS
+	// Logger gets the warning of TakeOver that the store is empty. Default: slog.Default().
+	Logger *slog.Logger
 }
 
 // RestorePoint describes one restore point in the history that a store holds.
@@ -158,9 +161,10 @@ func restoreFrom(ctx context.Context, store remote.Store, target string, opts Re
 //     the store's current writer.
 //
 // A fenced writer can add nothing to the history. The result `restored` is nil unless TakeOver has
-// restored a point. TakeOver uses only the fields Timeout, Progress and FS of opts.
+// restored a point. If both dir and the store are empty, as with a mistyped store, TakeOver logs a warning
+// and the directory starts without records. It uses only the fields Timeout, Progress, FS and Logger of opts.
 func TakeOver(ctx context.Context, store remote.Store, dir string, opts RestoreFromOptions) (restored *RestorePoint, err error) {
-	r := &restoring{opts: RestoreFromOptions{Timeout: opts.Timeout, Progress: opts.Progress, FS: opts.FS, KeepRemote: true}}
+	r := &restoring{opts: RestoreFromOptions{Timeout: opts.Timeout, Progress: opts.Progress, FS: opts.FS, Logger: opts.Logger, KeepRemote: true}}
 	if restored, err = r.takeOver(ctx, store, dir); err != nil {
 		return nil, fmt.Errorf("take over %s: %w", store, err)
 	}
@@ -186,6 +190,7 @@ func (r *restoring) takeOver(ctx context.Context, store remote.Store, dir string
 		if empty, lerr := r.IsEmpty(); lerr != nil || !empty {
 			return nil, errors.Join(fmt.Errorf("%s holds an unfinished restore from another store: %w", dir, err), lerr)
 		}
+		cmp.Or(r.opts.Logger, slog.Default()).Warn("the store is empty, so there is nothing to restore", "store", store.String(), "dir", r.Target)
 		return nil, r.End()
 	} else if err != nil {
 		return nil, err

@@ -49,7 +49,7 @@ var floors = map[string][]string{
 	"internal/backup":     {"record", "segment", "internal/partitionlist", "internal/condition", "internal/tier", "internal/waiting", "fault", "remote", "internal/crc32c", "internal/vfs", "internal/layout", "internal/checkpoint"},
 	"internal/journal":    {"internal/checkpoint", "internal/crc32c", "internal/layout", "internal/vfs", "internal/waiting"},
 	"internal/waiting":    {},
-	"internal/condition":  {},
+	"internal/condition":  {"internal/properties"},
 	"internal/trace":      {"index", "timeindex", "record"},
 	"segment":             {"internal/trace", "fault", "record", "index", "timeindex", "internal/crc32c", "internal/mapped", "internal/prefetch", "internal/vfs", "internal/layout", "internal/txnindex"},
 	"internal/brokermeta": {"record", "segment", "internal/checkpoint", "internal/layout", "internal/vfs"},

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/properties"
 	"github.com/seglog/seglog/offsetslog"
 	"github.com/seglog/seglog/server/internal/auth"
 	"github.com/seglog/seglog/server/internal/catalog"
@@ -172,16 +173,10 @@ func (s *Server) translate(err error) int16 {
 // maxMessage keeps a message that quotes the client's input within a string of the protocol.
 const maxMessage = 2000
 
-// asSettings names a limit as an operator sets it. The packages below name their Go options.
+// asSettings names the limits that both the broker and a topic have. properties.ForOperator names the others.
 var asSettings = strings.NewReplacer(
 	"(Options.MaxMessageBytes)", "(message.max.bytes, or the topic's max.message.bytes)",
-	"(Options.MaxDecompressedRecordBytes)", "(max.decompressed.message.bytes)",
 	"(Options.SegmentBytes)", "(log.segment.bytes, or the topic's segment.bytes)",
-	"(Options.MaxGroups)", "(seglog.max.groups)",
-	"(Options.MaxGroupSize)", "(group.max.size)",
-	"(Options.MaxMembers)", "(group.share.max.size)",
-	"(Options.MaxIDs)", "(seglog.max.transactional.ids)",
-	"MaxMessageBytes of "+offsetslog.Topic, "max.message.bytes of "+offsetslog.Topic,
 )
 
 // messageOf is the text of an error for the client, or nil.
@@ -193,7 +188,8 @@ func messageOf(err error) *string {
 	if err == offsetslog.ErrGroupFull { // a classic join gets the bare code
 		text += " (Options.MaxGroupSize)"
 	}
-	text = strings.ToValidUTF8(asSettings.Replace(text[:min(len(text), maxMessage)]), "?")
+	text = asSettings.Replace(text[:min(len(text), maxMessage)])
+	text = strings.ToValidUTF8(properties.ForOperator(text), "?")
 	return &text
 }
 

@@ -90,6 +90,17 @@ func ShippedTo(fsys vfs.FS, dir string) (urls []string) {
 	return slices.Compact(urls)
 }
 
+// IsRestoredCopy reports whether a directory was restored, and has not claimed the store since.
+func IsRestoredCopy(fsys vfs.FS, dir string) bool {
+	t, _ := readTies(fsys, dir) // Claim reports the error
+	for _, tie := range t.Histories {
+		if tie.Restored != nil {
+			return true
+		}
+	}
+	return false
+}
+
 // identityOf describes the cluster and node of a directory, or returns "" if they are unknown. The
 // result distinguishes directories that have the same path on different machines.
 func identityOf(fsys vfs.FS, dir string) string {
@@ -249,6 +260,9 @@ func (w *Writer) addClaim(ctx context.Context, s *State, t ties) error {
 		if err := t.write(w.FS, w.Source, e.History, tie{Owners: []string{w.id}, Store: w.Store.String()}); err != nil {
 			return err
 		}
+	}
+	if s.Time.IsZero() && w.Mode == Continuous {
+		w.Logger.Info("the store is empty, so a new history begins", "store", w.Store.String())
 	}
 	return w.begin(ctx, s, h)
 }

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/seglog/seglog/internal/properties"
 )
 
 // Cause is the kind of a condition, and the label of its metric.
@@ -172,6 +174,9 @@ func (h *handler) WithGroup(name string) slog.Handler {
 
 func (h *handler) Handle(ctx context.Context, r slog.Record) error {
 	o, raised := ctx.Value(orderKey{}).(order)
+	if r.Level >= slog.LevelWarn && !o.handled {
+		r = forOperator(r)
+	}
 	switch {
 	case r.Level < slog.LevelWarn || o.handled:
 	case raised:
@@ -188,6 +193,30 @@ func (h *handler) Handle(ctx context.Context, r slog.Record) error {
 	}
 	return h.out.Handle(context.WithValue(ctx, orderKey{}, order{handled: true}), r)
 }
+
+// forOperator returns r with the names of settings in its errors, where they have those of Go options.
+func forOperator(r slog.Record) slog.Record {
+	next := slog.NewRecord(r.Time, r.Level, r.Message, r.PC)
+	r.Attrs(func(a slog.Attr) bool {
+		if err, ok := a.Value.Any().(error); ok {
+			original := fmt.Sprint(err)
+			if text := properties.ForOperator(original); text != original {
+				a.Value = slog.AnyValue(reworded{err, text})
+			}
+		}
+		next.AddAttrs(a)
+		return true
+	})
+	return next
+}
+
+type reworded struct {
+	cause error
+	text  string
+}
+
+func (e reworded) Error() string { return e.text }
+func (e reworded) Unwrap() error { return e.cause }
 
 func (h *handler) isChecked(r slog.Record) (checked bool) {
 	r.Attrs(func(a slog.Attr) bool {

@@ -13,6 +13,7 @@ import (
 	"github.com/seglog/seglog/index"
 	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/producerstate"
+	"github.com/seglog/seglog/internal/properties"
 	"github.com/seglog/seglog/internal/txnindex"
 	"github.com/seglog/seglog/internal/vfs"
 	"github.com/seglog/seglog/offsetslog"
@@ -121,6 +122,9 @@ func Hint(err error, try string) error {
 	return &hinted{err, try}
 }
 
+// TakesOver must accompany each advice that makes a directory the writer of a store.
+const TakesOver = "that takes the store over, and a server that still writes to it stops or loses its backup"
+
 type hinted struct {
 	error
 	try string
@@ -139,7 +143,7 @@ func (a *App) Report(err error) {
 		err = Hint(fmt.Errorf("%s: this needs offloaded records, which are only in the remote store %.300q", needs.Path, needs.Store),
 			"--remote "+Visible(typed.ShellWord(needs.Store))+", if that is your store")
 	}
-	a.Notef("%v", err)
+	a.Notef("%s", properties.ForOperator(err.Error()))
 	if try := a.advice(err); try != "" {
 		fmt.Fprintf(a.StderrAfterOut(), "try: %s\n", try)
 	}

@@ -193,3 +193,26 @@ func TestServeRefusesWrongRemoteFlags(t *testing.T) {
 		require.NoDirExists(t, data)
 	}
 }
+
+func TestTheAdviceAfterARestoreDoesNoHarm(t *testing.T) {
+	url := urlOfStore(t, t.TempDir())
+	production := startServing(t, t.TempDir(), "--remote", url, "--sync", "remote", "--set", "log.retention.ms=-1")
+	require.Zero(t, production.produce("first"))
+	for _, flags := range [][]string{nil, {"--at", time.Now().Add(time.Hour).UTC().Format(time.RFC3339)}, {"--keep-remote"}} {
+		copied := filepath.Join(t.TempDir(), "copy")
+		restored := run(t, append([]string{"restore", url, copied}, flags...)...)
+		require.Zero(t, restored.status, restored.stderr)
+		require.Regexp(t, `--restore; that takes the store over`, restored.stderr)
+		_, try, _ := strings.Cut(restored.stderr, "try: logtool ")
+		if args := strings.Fields(strings.ReplaceAll(try, "'", "")); args[0] == "serve" {
+			rehearsal := startServing(t, args[1:]...)
+			require.Zero(t, rehearsal.produce("only in the copy"))
+			require.Zero(t, rehearsal.stop())
+			require.Contains(t, rehearsal.text(), "nothing is backed up")
+			require.Regexp(t, `(?m)^t .* forever `, run(t, "top", copied).stdout)
+		} else {
+			require.Zero(t, run(t, args...).status)
+		}
+		require.Zero(t, production.produce("still the writer"))
+	}
+}

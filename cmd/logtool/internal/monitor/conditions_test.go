@@ -1,17 +1,24 @@
 package monitor
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"io"
+	"io/fs"
+	"net"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/remote"
 	"github.com/seglog/seglog/server"
 )
 
@@ -95,5 +102,68 @@ func TestAMissingPartitionIsReportedUntilItIsBack(t *testing.T) {
 		m = serveDir(t, path, seglog.DirOptions{})
 		m.expect(200, "^ok")
 		m.stop()
+	}
+}
+
+func TestLostObjectsAreReported(t *testing.T) {
+	path, home := t.TempDir(), t.TempDir()
+	store, err := remote.NewDirectory(home, nil)
+	require.NoError(t, err)
+	opts := seglog.DirOptions{Remote: seglog.RemoteOptions{Store: store}, Topics: map[string]seglog.Options{"orders": {Tiered: true, LocalRetentionBytes: 1}}}
+	m := serveDir(t, path, opts)
+	log := testkit.Create(t, m.dir, "orders", 0)
+	for range 3 {
+		testkit.Roll(t, log)
+		_, err := log.Append([]seglog.Record{{Value: []byte("v")}}, nil)
+		require.NoError(t, err)
+	}
+	require.NoError(t, log.Offload(t.Context()))
+	require.EqualValues(t, 2, log.Tiers().LocalStart)
+	m.expect(200, "^ok")
+	m.stop()
+
+	require.NoError(t, filepath.WalkDir(home, func(name string, _ fs.DirEntry, err error) error {
+		if strings.HasPrefix(filepath.Base(name), "00000000000000000000-") && filepath.Ext(name) == ".log" {
+			return os.Remove(name)
+		}
+		return err
+	}))
+	m = serveDir(t, path, opts)
+	defer m.stop()
+	require.NoError(t, m.dir.Ship(t.Context()))
+	m.expect(503, "lost objects of offloaded segments")
+}
+
+func TestWhatClientsDoWrongIsNotReported(t *testing.T) {
+	m := serveDir(t, t.TempDir(), seglog.DirOptions{})
+	defer m.stop()
+	testkit.Create(t, m.dir, "orders", 0)
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	go m.watched.Load().srv.Serve(listener)
+	frame := func(req kmsg.Request) []byte { return kmsg.NewRequestFormatter().AppendRequest(nil, req, 0) }
+	produce := frame(&kmsg.ProduceRequest{Version: 7, Acks: -1, Topics: []kmsg.ProduceRequestTopic{
+		{Topic: "orders", Partitions: []kmsg.ProduceRequestTopicPartition{{Records: bytes.Repeat([]byte{2}, 100)}, {Partition: 9}}},
+	}})
+	fetch := func(offset int64) []byte {
+		return frame(&kmsg.FetchRequest{Version: 4, ReplicaID: -1, MaxWaitMillis: 50, MinBytes: 1, Topics: []kmsg.FetchRequestTopic{
+			{Topic: "orders", Partitions: []kmsg.FetchRequestTopicPartition{{FetchOffset: offset, PartitionMaxBytes: 100}}},
+		}})
+	}
+	for _, sent := range [][]byte{
+		nil, []byte("GET / HTTP/1.1\r\n\r\n"), produce, produce[:20], fetch(0), fetch(99),
+		frame(&kmsg.SASLHandshakeRequest{Version: 1, Mechanism: "PLAIN"}),
+		frame(&kmsg.SASLAuthenticateRequest{SASLAuthBytes: []byte("\x00nobody\x00wrong")}),
+		frame(&kmsg.CreateTopicsRequest{Topics: []kmsg.CreateTopicsRequestTopic{{Topic: "no/name", NumPartitions: 1, ReplicationFactor: 1}}}),
+		frame(&kmsg.HeartbeatRequest{Group: "billing", MemberID: "unknown"}),
+		frame(&kmsg.EndTxnRequest{TransactionalID: "unknown"}),
+	} {
+		conn, err := net.Dial("tcp", listener.Addr().String())
+		require.NoError(t, err)
+		_, err = conn.Write(sent)
+		require.NoError(t, errors.Join(err, conn.(*net.TCPConn).CloseWrite()))
+		_, _ = io.Copy(io.Discard, conn) // the server may reset the connection
+		require.NoError(t, conn.Close())
+		m.expect(200, "^ok")
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/condition"
+	"github.com/seglog/seglog/internal/properties"
 	"github.com/seglog/seglog/internal/scrub"
 	"github.com/seglog/seglog/internal/vfs"
 )
@@ -94,7 +95,7 @@ func (m *Monitor) health(w http.ResponseWriter, _ *http.Request) {
 		reasons = append(reasons, found...)
 	}
 	if len(reasons) > 0 {
-		http.Error(w, errors.Join(reasons...).Error(), http.StatusServiceUnavailable)
+		http.Error(w, properties.ForOperator(errors.Join(reasons...).Error()), http.StatusServiceUnavailable)
 		return
 	}
 	fmt.Fprintln(w, "ok")

@@ -265,7 +265,7 @@ func (o *restoreOptions) print(point seglog.RestorePoint) error {
 		err = out.Linef("restored %s to %s: %s, %s downloaded", pointText(point), o.dir, contents(out, point.BackupResult), out.Size(point.Copied))
 	}
 	if !o.DryRun && len(o.Topics) == 0 {
-		o.app.Suggest(o.nextStep())
+		o.suggest()
 	}
 	return err
 }
@@ -297,22 +297,27 @@ func (o *restoreOptions) printContents(point seglog.RestorePoint) {
 	table.Flush()
 }
 
-// nextStep returns the command that puts the restored directory to use.
-func (o *restoreOptions) nextStep() string {
+// suggest says how to use the restored directory. The restore may be a rehearsal beside the store's
+// writer, so the suggested command leaves the store alone.
+func (o *restoreOptions) suggest() {
 	has := func(name string) bool {
 		_, err := o.app.FS.Stat(filepath.Join(o.dir, name))
 		return err == nil
 	}
 	dir := typed.ShellWord(o.dir)
-	try := "logtool serve " + dir
+	if has(layout.SeglogStateName) { // a single log
+		o.app.Suggest("logtool stat " + dir)
+		return
+	}
+	if has(layout.RemoteStateName) && !o.app.Quiet { // otherwise it cannot continue the history
+		o.app.Notef("to replace the original, run logtool serve %s --remote %s --restore; %s", dir, shellURL(o.store), app.TakesOver)
+	}
 	switch {
-	case has(layout.SeglogStateName): // a single log
-		return "logtool stat " + dir
-	case has(layout.RemoteStateName): // otherwise it cannot continue the history
-		try += " --remote " + shellURL(o.store) + " --restore"
+	case o.KeepRemote: // a server would need the store
+		o.app.Suggest("logtool ls " + dir)
+	case has(brokermeta.MetadataTopic + "-0"):
+		o.app.Suggest("logtool serve " + dir + ", or start Kafka on it in place of the original")
+	default:
+		o.app.Suggest("logtool serve " + dir)
 	}
-	if has(brokermeta.MetadataTopic + "-0") {
-		try += ", or start Kafka on it"
-	}
-	return try
 }

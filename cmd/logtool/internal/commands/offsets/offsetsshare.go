@@ -66,7 +66,7 @@ func (f *offsetsFlags) changesShare(ctx context.Context, d *Dir, group string) (
 	g, err := d.DescribeGroup(ctx, group)
 	switch {
 	case err == nil && g.Type != offsetslog.ShareGroup:
-		return false, app.Hint(fmt.Errorf("the name belongs to a %s group, so no share group can have it", g.Type), "another name, or logtool offsets delete first")
+		return false, app.Hint(fmt.Errorf("the name belongs to a %s group, so no share group can have it", g.Type), "another name, or logtool offsets delete first, which discards that group's offsets")
 	case !errors.Is(err, offsetslog.ErrGroupNotFound):
 		return true, err
 	case d.broker && !slices.ContainsFunc(d.partitions, func(tp offsetslog.TopicPartition) bool { return tp.Topic == share.Topic }):

@@ -61,7 +61,7 @@ func (o *replayOptions) run(dir string) error {
 	} else if missing := home.MissingText(); missing != "" {
 		missing += "; a replay discards what the journal has of them"
 		if !o.Yes && !o.DryRun {
-			return app.Hint(errors.New(missing), "put the partitions back first, or pass --yes")
+			return app.Hint(errors.New(missing), "put the partitions back first, or pass --yes, which discards their records in the journal")
 		}
 		o.app.Warnf("%s", missing)
 	}

@@ -82,6 +82,8 @@ func (s *serve) configureRemote(config *server.Config) error {
 	if s.remote.store == nil {
 		if urls := backup.ShippedTo(vfs.OS, config.Path); config.Path != "" && len(urls) > 0 {
 			s.app.Warnf("%s has shipped to %s, but without --remote nothing is backed up or tiered", config.Path, strings.Join(urls, " and "))
+		} else if config.Path != "" && backup.IsRestoredCopy(vfs.OS, config.Path) {
+			s.app.Warnf("%s is a restored copy, and without --remote nothing is backed up or tiered", config.Path)
 		}
 		return nil
 	}
@@ -134,8 +136,7 @@ func (s *serve) takeOver(ctx context.Context, dir string) error {
 		return nil
 	}
 	s.remote.restore = false
-	vacant, _, _ := backup.IsVacant(vfs.OS, dir) // TakeOver reports the error
-	point, err := seglog.TakeOver(ctx, s.remote.store, dir, seglog.RestoreFromOptions{Progress: s.progress("restoring")})
+	point, err := seglog.TakeOver(ctx, s.remote.store, dir, seglog.RestoreFromOptions{Progress: s.progress("restoring"), Logger: s.logger(slog.LevelInfo)})
 	log := s.logger(slog.LevelInfo).With("store", s.remote.store.String())
 	switch {
 	case err != nil && ctx.Err() != nil:
@@ -145,8 +146,6 @@ func (s *serve) takeOver(ctx context.Context, dir string) error {
 		return s.explainRefusal(err, dir)
 	case point != nil:
 		log.Info("restored the directory", "point", backup.FormatTime(point.Time), "partitions", len(point.Logs), "size", app.SizeText(point.Bytes))
-	case vacant:
-		log.Warn("the store is empty, so there is nothing to restore")
 	}
 	return nil
 }
@@ -158,7 +157,11 @@ func (s *serve) explainRefusal(err error, dir string) error {
 	var needs *seglog.NeedsStoreError
 	switch vacant, _, _ := backup.IsVacant(vfs.OS, dir); {
 	case errors.As(err, &needs):
-		return app.Hint(app.UsageErrorf("%s has segments that are only in a remote store", needs.Path), "the same command with --remote "+typed.ShellWord(needs.Store))
+		refusal, flag := app.UsageErrorf("%s has segments that are only in a remote store", needs.Path), "--remote "+typed.ShellWord(needs.Store)
+		if backup.IsRestoredCopy(vfs.OS, dir) {
+			return app.Hint(refusal, "the same command with "+flag+"; "+app.TakesOver)
+		}
+		return app.Hint(refusal, "the same command with "+flag)
 	case s.remote.store == nil || err == nil:
 		return err
 	case errors.As(err, &damage):
@@ -168,11 +171,11 @@ func (s *serve) explainRefusal(err error, dir string) error {
 	case !errors.Is(err, seglog.ErrTakenOver) && !errors.Is(err, seglog.ErrInvalidBackup):
 		return err
 	case errors.Is(err, backup.ErrNeedsTakeOver):
-		return app.Hint(app.UsageErrorf("%w", err), "the same command with --restore")
+		return app.Hint(app.UsageErrorf("%w", err), "the same command with --restore, to go on from the earlier time; "+app.TakesOver)
 	case vacant:
-		return app.Hint(app.UsageErrorf("%w", err), "--restore to continue the store's history, or another --remote; --restore takes the store from a server that still runs")
+		return app.Hint(app.UsageErrorf("%w", err), "--restore to continue the store's history ("+app.TakesOver+"), or another --remote")
 	}
-	return app.Hint(app.UsageErrorf("%w", err), "--restore with an empty DIR to continue the store's history, or another --remote for this directory")
+	return app.Hint(app.UsageErrorf("%w", err), "--restore with an empty DIR to continue the store's history ("+app.TakesOver+"), or another --remote for this directory")
 }
 
 // openDir opens the directory. With --sync remote that includes its upload, which a signal may end.

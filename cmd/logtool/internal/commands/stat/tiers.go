@@ -93,7 +93,7 @@ func storeText(p *storefs.Partition) string {
 
 // localPolicy returns the limits after which a tiered topic's segments leave the disk.
 func localPolicy(o seglog.Options) retention.Policy {
-	p := retention.Policy{Bytes: cmp.Or(o.LocalRetentionBytes, o.RetentionBytes), Time: cmp.Or(o.LocalRetentionTime, o.RetentionTime)}
+	p := retention.Policy{Bytes: cmp.Or(o.LocalRetentionBytes, o.RetentionBytes), Time: cmp.Or(o.LocalRetentionTime, o.RetentionTime), CapsTime: true}
 	if o.LocalRetentionBytes == -2 { // Kafka's value for "the same"
 		p.Bytes = o.RetentionBytes
 	}
