@@ -39,7 +39,8 @@ func (d *Dir) logger() *slog.Logger { return d.ReportingLogger(d.opts.Logger).Wi
 
 func (p *partition) reportingLogger(log *slog.Logger) *slog.Logger { return p.dir.ReportingLogger(log) }
 
-// isChecked reports whether CheckSpace or Partitions shows the state that has caused err.
+// isChecked reports whether CheckSpace, Partitions or RemoteStats shows the state that has caused err.
 func isChecked(err error) bool {
-	return vfs.IsNoSpace(err) || errors.Is(err, ErrFailed) || errors.Is(err, ErrOffline) || errors.Is(err, ErrClosed)
+	return vfs.IsNoSpace(err) || errors.Is(err, ErrFailed) || errors.Is(err, ErrOffline) || errors.Is(err, ErrClosed) ||
+		errors.Is(err, ErrNotShipped)
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"maps"
 	"math"
 	"slices"
@@ -15,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/condition"
 	"github.com/seglog/seglog/server/access"
 	"github.com/seglog/seglog/server/internal/admin"
 	"github.com/seglog/seglog/server/internal/certs"
@@ -68,8 +70,12 @@ func (s *Server) followUsers() {
 // reloadUsers logs its error, unless that has the text `known`.
 func (s *Server) reloadUsers(known string) error {
 	changed, err := s.opts.Security.Users.Reload()
+	outdated := condition.Condition{Cause: condition.Logged, Subject: "users", Level: slog.LevelError, Repeats: true}
+	if err == nil {
+		outdated.Clear(s.log)
+	}
 	if err != nil && err.Error() != known {
-		s.log.Error("keeping the old users and rights", "cause", err)
+		outdated.Raise(s.log, "keeping the old users and rights", "cause", err)
 	} else if changed {
 		s.log.Info("reloaded the users file")
 	}

@@ -24,6 +24,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/condition"
 	"github.com/seglog/seglog/internal/dynamic"
 	"github.com/seglog/seglog/internal/topicfile"
 	"github.com/seglog/seglog/internal/waiting"
@@ -82,7 +83,8 @@ type Server struct {
 func New(dir *seglog.Dir, opts Options) (*Server, error) {
 	nodeGiven := opts.NodeID != 0
 	opts, err := opts.withDefaults()
-	s := &Server{dir: dir, opts: opts, log: dir.ReportingLogger(opts.Logger), requests: requests(), conns: map[*conn]struct{}{}, certificates: map[*certs.Loader]struct{}{}}
+	opts.Logger = dir.ReportingLogger(opts.Logger)
+	s := &Server{dir: dir, opts: opts, log: opts.Logger, requests: requests(), conns: map[*conn]struct{}{}, certificates: map[*certs.Loader]struct{}{}}
 	s.shareSessions.all = map[shareMember]*shareSession{}
 	if err == nil {
 		err = s.open(nodeGiven)
@@ -169,7 +171,11 @@ func (s *Server) openGroups() (err error) {
 	}
 	// Some clients give up on COORDINATOR_LOAD_IN_PROGRESS, so nothing is loaded later.
 	if err := s.groups.Load(context.Background()); err != nil {
-		s.log.Error("some consumer groups are unavailable", "cause", err)
+		unloaded := condition.Condition{
+			Cause: condition.Logged, Subject: offsetslog.Topic, Level: slog.LevelError,
+			Lasts: func() bool { return s.groups.Stats().Loaded < int(s.groups.Partitions()) },
+		}
+		unloaded.Raise(s.log, "some consumer groups are unavailable", "cause", err)
 	}
 	var defaults catalog.Defaults
 	if s.opts.given != nil { // a program without Kafka's settings may set each topic's retention in its code

@@ -3,11 +3,13 @@ package server
 import (
 	"cmp"
 	"errors"
+	"log/slog"
 	"maps"
 	"strconv"
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/brokermeta"
+	"github.com/seglog/seglog/internal/condition"
 	"github.com/seglog/seglog/internal/dynamic"
 	"github.com/seglog/seglog/internal/properties"
 )
@@ -26,10 +28,12 @@ func (s *Server) openSettings() (err error) {
 	stored := s.dir.BrokerSettings()
 	tuned, err := s.optionsWith(stored)
 	if err != nil { // a host name may not resolve now, and only a running server can correct the setting
-		s.log.Error("the stored limits and timeouts of the broker are not applied", "cause", err)
-		tuned = &s.opts
+		s.tuned.Store(&s.opts)
+		untuned := condition.Condition{Cause: condition.Logged, Subject: "stored limits", Level: slog.LevelError, Lasts: func() bool { return s.tuned.Load() == &s.opts }}
+		untuned.Raise(s.log, "the stored limits and timeouts of the broker are not applied", "cause", err)
+	} else {
+		s.tuned.Store(tuned)
 	}
-	s.tuned.Store(tuned)
 	if len(stored.Cluster)+len(stored.Node) > 0 {
 		s.log.Info("stored broker settings override the given ones", "cluster", stored.Cluster, "node", stored.Node)
 	}

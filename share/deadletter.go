@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/condition"
 	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/record"
 )
@@ -81,8 +83,11 @@ func (c *Coordinator) writeDeadLetters() {
 				progressed = true
 			}
 		}
-		if failed != nil && !failing && c.running.Err() == nil {
-			c.opts.Logger.Error("cannot write dead letters, and keeps trying", "cause", failed)
+		stuck := condition.Condition{Cause: condition.Logged, Subject: "dead letters", Level: slog.LevelError}
+		if failed == nil {
+			stuck.Clear(c.opts.Logger)
+		} else if !failing && c.running.Err() == nil {
+			stuck.Raise(c.opts.Logger, "cannot write dead letters, and keeps trying", "cause", failed)
 		}
 		if failing = failed != nil; failing && !progressed {
 			_ = waiting.Sleep(c.running, letterPause)

@@ -43,6 +43,8 @@ type Condition struct {
 	Lasts func() bool
 	// Level can make the line an error.
 	Level slog.Level
+	// Repeats logs each line, for a caller that decides by itself when to repeat one.
+	Repeats bool
 }
 
 // Raise logs a warning, and reports it until Clear is called or c.Lasts returns false. While the condition
@@ -180,7 +182,8 @@ func (h *handler) Handle(ctx context.Context, r slog.Record) error {
 	switch {
 	case r.Level < slog.LevelWarn || o.handled:
 	case raised:
-		if !h.board.put(key{o.Cause, o.Subject}, &entry{Report{o.Cause, h.text(r), r.Time}, o.Lasts, h.out}) {
+		isNew := h.board.put(key{o.Cause, o.Subject}, &entry{Report{o.Cause, h.text(r), r.Time}, o.Lasts, h.out})
+		if !isNew && !o.Repeats {
 			return nil
 		}
 	case isReported(r.Message) && !h.isChecked(r):

@@ -85,28 +85,23 @@ var messages = map[string]treatment{
 	"transaction timed out":                                       notice,
 	"transaction has been open for a long time":                   notice,
 	"expelled a member":                                           notice,
-	"some consumer groups are unavailable":                        recent(Logged),
 	"cannot bring the share groups up to date":                    recent(Logged),
 	"some states of share groups cannot be read":                  recent(Logged),
 	"the state of a share group is only in memory":                recent(Logged),
 	"cannot prune the states of share groups":                     recent(Logged),
-	"cannot write dead letters, and keeps trying":                 recent(Logged),
 	"archived records without dead letters":                       recent(Logged),
 	"records were deleted before a share group had finished them": notice, // retention, as for any consumer
 	"a share group would give up records without dead letters":    notice,
 
 	// The server
-	"a request failed":                                             notice, // the part that has failed reports its own state
-	"refused an invalid request":                                   notice,
-	"a request met a limit":                                        notice,
-	"denied a request":                                             notice,
-	"refusing a connection":                                        notice,
-	"closing a connection":                                         notice,
-	"closing a connection after a panic":                           recent(Logged),
-	"cannot accept a connection":                                   recent(Logged),
-	"a problem with the TLS files":                                 recent(Logged),
-	"keeping the old users and rights":                             recent(Logged),
-	"the stored limits and timeouts of the broker are not applied": recent(Logged),
+	"a request failed":                   notice, // the part that has failed reports its own state
+	"refused an invalid request":         notice,
+	"a request met a limit":              notice,
+	"denied a request":                   notice,
+	"refusing a connection":              notice,
+	"closing a connection":               notice,
+	"closing a connection after a panic": recent(Logged),
+	"cannot accept a connection":         recent(Logged),
 	"node.id has no effect, because the directory's meta.properties has another id": notice,
 	"a client was sent to the advertised address and has not produced or consumed since; " +
 		"if it times out, it cannot reach that address: advertise one that it can reach": notice,

@@ -52,7 +52,8 @@ func (c *client) scram(user, password string) (code int16, first, final string) 
 
 func TestAFailedLoginEndsTheConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := start(t, server.Options{}).pipes(sasl)
+		b := start(t, server.Options{})
+		l := b.pipes(sasl)
 		code, first, final := l.dial().scram("alice", password)
 		is(t, 0, code)
 		refused := func(want int16, attempt func(*client) int16) {
@@ -80,6 +81,7 @@ func TestAFailedLoginEndsTheConnection(t *testing.T) {
 		refused(34, func(c *client) int16 { return c.step("\x00alice\x00" + password).ErrorCode })
 		refused(33, func(c *client) int16 { return c.handshake("GSSAPI") })
 		is(t, l.dial().plain("alice", "wrong"), l.dial().plain("nobody", "wrong"))
+		require.Empty(t, b.dir.HealthProblems())
 	})
 }
 
@@ -115,12 +117,20 @@ func TestTheServerFollowsTheUsersFile(t *testing.T) {
 		require.False(t, alice.served())
 		require.True(t, admin.served())
 
+		good, err := os.ReadFile(path)
+		require.NoError(t, err)
 		require.NoError(t, os.WriteFile(path, []byte("{"), 0o600))
 		pass(5 * time.Second)
 		is(t, 1, strings.Count(b.logged(), "keeping the old users"))
 		alice = l.dial()
 		is(t, 0, alice.plain("alice", "new").ErrorCode)
 		is(t, 29, alice.produce(1))
+
+		pass(16 * time.Minute)
+		require.Len(t, b.dir.HealthProblems(), 1)
+		require.NoError(t, os.WriteFile(path, good, 0o600))
+		pass(2 * time.Second)
+		require.Empty(t, b.dir.HealthProblems())
 	})
 }
 
@@ -141,11 +151,13 @@ func TestCertificatesAreReloadedAndExpire(t *testing.T) {
 		is(t, "localhost", ask(early, &kmsg.MetadataRequest{}).Brokers[0].Host)
 		require.False(t, l.dial().served())
 		require.Contains(t, b.logged(), "does not speak TLS")
+		require.Empty(t, b.dir.HealthProblems())
 
 		require.NoError(t, os.WriteFile(files.Cert, nil, 0o600))
 		pass(time.Second)
 		require.True(t, l.dial().withTLS(oldClient).served())
 		require.Contains(t, b.logged(), "keeping the old certificates")
+		require.Len(t, b.dir.HealthProblems(), 1)
 
 		formerAuthority := next.Client(old.Issue("shop", time.Hour))
 		require.NoError(t, os.Rename(next.Issue("server", time.Hour), files.Cert))
@@ -153,6 +165,7 @@ func TestCertificatesAreReloadedAndExpire(t *testing.T) {
 		pass(time.Second)
 		is(t, 29, l.dial().withTLS(nextClient).produce(1))
 		require.False(t, l.dial().withTLS(formerAuthority).served())
+		require.Empty(t, b.dir.HealthProblems())
 
 		is(t, 0, early.produce(1))
 		pass(5 * time.Minute)

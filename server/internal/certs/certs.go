@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/seglog/seglog/internal/condition"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
@@ -86,8 +87,11 @@ func (l *Loader) report(err error) {
 	} else if end := l.config.Certificates[0].Leaf.NotAfter; time.Now().After(end) {
 		problem = fmt.Sprintf("%s expired at %v, so clients refuse it", l.Cert, end)
 	}
-	if problem != "" && problem != l.problem {
-		l.log.Warn("a problem with the TLS files", "cause", problem)
+	unusable := condition.Condition{Cause: condition.Logged, Subject: fmt.Sprint("TLS ", l.Files), Repeats: true}
+	if problem == "" {
+		unusable.Clear(l.log)
+	} else if problem != l.problem {
+		unusable.Raise(l.log, "a problem with the TLS files", "cause", problem)
 	}
 	l.problem = problem
 }
