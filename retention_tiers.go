@@ -210,6 +210,7 @@ func (o *Options) offloadsMore() bool { return o.Tiered && !o.RemoteCopyDisabled
 
 func (o *Options) localPolicy() retention.Policy {
 	p := o.retentionPolicy()
+	p.CapsTime = true // offloading loses no record, so a timestamp in the future need not delay it
 	if o.LocalRetentionBytes != 0 && o.LocalRetentionBytes != sameAsTotal {
 		p.Bytes = o.LocalRetentionBytes
 	}

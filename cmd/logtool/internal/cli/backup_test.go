@@ -251,7 +251,7 @@ func TestTransfersShowProgressOnATerminal(t *testing.T) {
 	for _, c := range [][]string{{"backing up", "backup", data, url}, {"checking", "verify", url}, {"restoring", "restore", url, t.TempDir()}} {
 		r := runIn(t, env, c[1:]...)
 		require.Zero(t, r.status, r.stderr)
-		require.Regexp(t, "\r\x1b\\[K"+c[0]+` 100% of [\d.]+ KiB`+"\r\x1b\\[K(try: .*\n)?$", r.stderr)
+		require.Regexp(t, "\r\x1b\\[K"+c[0]+` 100% of [\d.]+ KiB`+"\r\x1b\\[K(logtool: to replace .*\n)?(try: .*\n)?$", r.stderr)
 	}
 }
 
@@ -269,7 +269,7 @@ func TestRestoreReadsTheBackupsOfTheLibrary(t *testing.T) {
 	const release = "../../../../tests/remote/testdata/version1" // a directory, and its backup by seglog 0.2.0
 	now := catJSON(t, filepath.Join(data, "orders-0"))
 	for _, c := range []struct{ backup, log, records, try string }{
-		{ofDir, "orders-0", now, `serve \S+ --remote \S+ --restore`},
+		{ofDir, "orders-0", now, `serve \S+`},
 		{ofLog, ".", now, `stat \S+`},
 		{release + "/backup", ".", catJSON(t, release+"/data"), `serve \S+`},
 	} {
@@ -280,7 +280,7 @@ func TestRestoreReadsTheBackupsOfTheLibrary(t *testing.T) {
 			require.Contains(t, run(t, "ls", url).stderr, "holds a backup of seglog 0.2")
 		}
 		require.Regexp(t, `\norders-0 +(0 +3|3 +20) +[1-9]`, run(t, "restore", url, "--dry-run").stdout)
-		require.Regexp(t, "^try: logtool "+c.try+"\n$", runTransfer(t, app.Env{}, "restore", url, target).stderr)
+		require.Regexp(t, "(^|takes the store over.*\n)try: logtool "+c.try+"\n$", runTransfer(t, app.Env{}, "restore", url, target).stderr)
 		require.Equal(t, c.records, catJSON(t, filepath.Join(target, c.log)), c.backup)
 	}
 }

@@ -31,11 +31,11 @@ func TestServeAndRestoreWithOffloadedSegments(t *testing.T) {
 	require.Zero(t, run(t, "restore", url, thin, "--keep-remote").status)
 	require.Equal(t, "offloaded\nlocal\n", run(t, "cat", filepath.Join(whole, "t-0")).stdout)
 	require.Zero(t, startServing(t, whole).stop())
-	for _, dir := range []string{path, thin} {
+	for dir, effect := range map[string]string{path: "", thin: "; " + app.TakesOver} {
 		require.NoFileExists(t, testkit.SegmentFile(filepath.Join(dir, "t-0"), 0, ".log"))
 		refused := startServing(t, dir)
 		require.Equal(t, app.StatusUsage, refused.stop(), refused.text())
-		require.Contains(t, refused.text(), "try: the same command with --remote "+typed.ShellWord(url)+"\n")
+		require.Contains(t, refused.text(), "try: the same command with --remote "+typed.ShellWord(url)+effect+"\n")
 	}
 
 	s := startServing(t, thin, "--remote", url, "--restore", "--set", "remote.log.index.file.cache.total.size.bytes=1")

@@ -105,8 +105,8 @@ func TestAMissingPartitionIsReportedUntilItIsBack(t *testing.T) {
 	}
 }
 
-func TestLostObjectsAreReported(t *testing.T) {
-	path, home := t.TempDir(), t.TempDir()
+// offloadTwo makes a closed directory in which orders-0 has three records. Two are only in the store at home.
+func offloadTwo(t *testing.T, path, home string) seglog.DirOptions {
 	store, err := remote.NewDirectory(home, nil)
 	require.NoError(t, err)
 	opts := seglog.DirOptions{Remote: seglog.RemoteOptions{Store: store}, Topics: map[string]seglog.Options{"orders": {Tiered: true, LocalRetentionBytes: 1}}}
@@ -121,14 +121,19 @@ func TestLostObjectsAreReported(t *testing.T) {
 	require.EqualValues(t, 2, log.Tiers().LocalStart)
 	m.expect(200, "^ok")
 	m.stop()
+	return opts
+}
 
+func TestLostObjectsAreReported(t *testing.T) {
+	path, home := t.TempDir(), t.TempDir()
+	opts := offloadTwo(t, path, home)
 	require.NoError(t, filepath.WalkDir(home, func(name string, _ fs.DirEntry, err error) error {
 		if strings.HasPrefix(filepath.Base(name), "00000000000000000000-") && filepath.Ext(name) == ".log" {
 			return os.Remove(name)
 		}
 		return err
 	}))
-	m = serveDir(t, path, opts)
+	m := serveDir(t, path, opts)
 	defer m.stop()
 	require.NoError(t, m.dir.Ship(t.Context()))
 	m.expect(503, "lost objects of offloaded segments")
@@ -166,4 +171,20 @@ func TestWhatClientsDoWrongIsNotReported(t *testing.T) {
 		require.NoError(t, conn.Close())
 		m.expect(200, "^ok")
 	}
+}
+
+func TestTheAdviceForADamagedListOfTiersWorks(t *testing.T) {
+	path := t.TempDir()
+	opts := offloadTwo(t, path, t.TempDir())
+	require.NoError(t, os.WriteFile(filepath.Join(path, "orders-0", "seglog.tiers"), []byte("damaged"), 0o644))
+	m := serveDir(t, path, seglog.DirOptions{})
+	_, err := m.dir.Partition("orders", 0)
+	require.ErrorIs(t, err, seglog.ErrCorrupt)
+	m.expect(503, `^orders-0: .*seglog.tiers.*; restart the server with --remote URL, [^;]*\n$`)
+	m.stop()
+
+	m = serveDir(t, path, opts)
+	defer m.stop()
+	require.Len(t, testkit.ReadAll(t, testkit.Partition(t, m.dir, "orders", 0), 0), 3)
+	m.expect(200, "^ok")
 }

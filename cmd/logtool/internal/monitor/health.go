@@ -12,6 +12,7 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/condition"
+	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/properties"
 	"github.com/seglog/seglog/internal/scrub"
 	"github.com/seglog/seglog/internal/vfs"
@@ -121,7 +122,10 @@ func (s *watched) failedPartitions() (errs []error) {
 			stats, _ := s.stats(p) // an error means that it was just deleted
 			p.Err = stats.Failed
 		}
+		var damage *seglog.CorruptionError
 		switch {
+		case errors.As(p.Err, &damage) && damage.File == layout.TiersName && s.dir.RemoteOptions().Store == nil:
+			errs = append(errs, fmt.Errorf("%s: %w; restart the server with --remote URL, and it fetches the file from that store", p.Name, p.Err))
 		case errors.Is(p.Err, seglog.ErrCorrupt):
 			errs = append(errs, fmt.Errorf("%s: %w; run: %s", p.Name, p.Err, scrub.RepairCommand(filepath.Join(s.dir.Path(), p.Name))))
 		case p.Err != nil:
