@@ -2,7 +2,10 @@ package seglog
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
+	"path/filepath"
 	"slices"
 
 	"github.com/seglog/seglog/internal/backup"
@@ -66,7 +69,7 @@ func (d *Dir) Reindex(ctx context.Context, topic string, n int32, opts ReindexOp
 // The result `derived` says that all faults found are in files that can be rebuilt.
 func (p *partition) verifyInUse(ctx context.Context, opts RepairOptions) (report RepairReport, sound, derived bool) {
 	l, err := p.open()
-	if err != nil || l.mayMaintain() != nil {
+	if err != nil || l.mayMaintain() != nil || l.lacksSegmentFile() {
 		return report, false, false
 	}
 	for _, damage := range p.dir.Damage() { // only the next open removes a segment from that list
@@ -79,6 +82,13 @@ func (p *partition) verifyInUse(ctx context.Context, opts RepairOptions) (report
 		return report, false, err == nil && !slices.ContainsFunc(found.Problems, isInRecords)
 	}
 	return RepairReport{Batches: found.Batches, Records: found.Records, End: l.end.Load()}, true, false
+}
+
+// lacksSegmentFile finds what Verify cannot tell from a deletion: a first segment that the open log still uses.
+func (l *Log) lacksSegmentFile() bool {
+	first := l.set().First()
+	_, err := l.opts.FS.Stat(filepath.Join(l.files.Path, layout.LogName(first.Base())))
+	return errors.Is(err, fs.ErrNotExist) && l.set().First() == first
 }
 
 func isInRecords(p Problem) bool {

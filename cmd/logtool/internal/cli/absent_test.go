@@ -1,0 +1,29 @@
+package cli
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestRepairFetchesAnAbsentPartition(t *testing.T) {
+	url, data := urlOfStore(t, t.TempDir()), t.TempDir()
+	partition := filepath.Join(data, "t-0")
+	s := startServing(t, data, "--remote", url)
+	require.Zero(t, s.produce("one"))
+	require.Zero(t, s.stop())
+
+	require.NoError(t, os.RemoveAll(partition))
+	s = startServing(t, data, "--remote", url)
+	require.EqualValues(t, 56, s.produce("refused"))
+	require.Contains(t, s.text(), "logtool repair ")
+	require.Contains(t, run(t, "repair", partition, "--yes").stdout, "no record is lost")
+	require.Zero(t, s.produce("two"))
+	require.Zero(t, s.stop())
+
+	require.NoError(t, os.RemoveAll(partition))
+	require.Contains(t, run(t, "repair", partition, "--yes", "--remote", url).stdout, "no record is lost")
+	require.Equal(t, "one\ntwo\n", run(t, "cat", partition).stdout)
+}
