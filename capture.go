@@ -101,7 +101,7 @@ func (l *Log) captureSettled() (c capture, err error) {
 	c.queued, c.recent, c.transactional, c.overtaken = s.queued, s.recent, s.transactional, l.shipping.overtaken.Load()
 	c.state = backup.Log{
 		Start: min(v.start, s.end), End: s.end, HighWatermark: s.end, RecoveryPoint: v.set.Active.Base(),
-		Producers: s.producers, LeaderEpoch: s.epoch,
+		Producers: s.producers, LeaderEpoch: s.epoch, Truncations: s.truncations,
 	}
 	if l.opts.Replicated {
 		c.state.HighWatermark = min(l.watermark.Load(), s.end)

@@ -161,6 +161,9 @@ func (o *opening) plan() (err error) {
 	if !o.closedCleanly(segments[len(segments)-1], o.clean) && (o.owner == nil || !o.owner.BrokerClosed()) {
 		o.toRecover, err = o.recoverer().Plan(segments)
 	}
+	if err == nil && o.toRecover != nil {
+		err = o.fetchTornTail()
+	}
 	return err
 }
 

@@ -47,7 +47,7 @@ func (o *opening) fetchAbsent() (fetched bool, err error) {
 			return false, err
 		}
 		if err := r.FindCopy(); err != nil {
-			return false, fmt.Errorf("files of the log are absent, and cannot be fetched: %w: %w", ErrRemoteUnavailable, err)
+			return false, cannotFetch(err)
 		}
 	}
 	if vacant, _ := refetch.IsVacant(o.opts.FS, o.files.Path); vacant && o.owner == nil && r.Copy != nil && r.Copy.Log != nil {
@@ -60,13 +60,36 @@ func (o *opening) fetchAbsent() (fetched bool, err error) {
 	}
 	names, err := r.Absent(o.found)
 	if err != nil {
-		return false, fmt.Errorf("files of the log are absent, and cannot be fetched: %w: %w", ErrRemoteUnavailable, err)
+		return false, cannotFetch(err)
 	} else if len(names) == 0 {
 		return false, nil
 	}
 	o.logger().Warn("fetched absent files from the remote store", "files", len(names), "first", names[0])
 	o.found, err = o.files.Survey()
 	return true, err
+}
+
+// fetchTornTail fetches the records that recovery would cut although the store has them, and then plans again.
+func (o *opening) fetchTornTail() error {
+	plans := o.toRecover.Segments
+	if len(plans) == 0 {
+		return nil
+	}
+	last := plans[len(plans)-1]
+	r, _ := o.copies(o.files)
+	base := o.found.Bases[o.toRecover.First+len(plans)-1]
+	fetched, err := r.TornTail(base, last.Bytes, last.NextOffset)
+	if err != nil {
+		return cannotFetch(err)
+	} else if !fetched {
+		return nil
+	}
+	o.logger().Warn("fetched absent files from the remote store", "files", 1, "first", layout.LogName(base))
+	return o.plan()
+}
+
+func cannotFetch(err error) error {
+	return fmt.Errorf("files of the log are absent, and cannot be fetched: %w: %w", ErrRemoteUnavailable, err)
 }
 
 // mustAskStore reports whether a log that has a copy shows signs of a loss. Without a store it refuses a log

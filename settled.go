@@ -16,13 +16,14 @@ type settled struct {
 // settledState is a copy of some state under the append lock, as of the last time that the lock was released.
 // Work that covers many logs, such as a shipment, reads it instead of taking that lock, which is held during I/O.
 type settledState struct {
-	view       *view // nil until the log is observed
-	end        int64
-	activeSize int64
-	sizeErr    error
-	epoch      int32
-	queued     []*producerstate.Snapshot // not yet on disk
-	recent     []byte                    // see producerstate.RecentName; nil if the log has not read it
+	view        *view // nil until the log is observed
+	end         int64
+	activeSize  int64
+	sizeErr     error
+	epoch       int32
+	queued      []*producerstate.Snapshot // not yet on disk
+	recent      []byte                    // see producerstate.RecentName; nil if the log has not read it
+	truncations int64
 
 	producers, transactional, closed, failed bool
 }
@@ -49,6 +50,9 @@ func (l *Log) settleLocked(end int64) {
 	l.settled.Lock()
 	defer l.settled.Unlock()
 	s := &l.settled
+	if s.view == nil || s.view.generation != l.generation() {
+		s.truncations = l.files.StateNow().Truncations
+	}
 	s.view, s.end, s.activeSize, s.sizeErr, s.epoch = l.view.Load(), end, size, err, l.epochs.Current()
 	s.producers, s.transactional, s.closed, s.failed = l.producers.any, l.producers.transactional, l.closed(), l.append.failed != nil
 	if !slices.Equal(s.queued, l.producers.snapshots) {

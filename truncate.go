@@ -171,6 +171,7 @@ func (l *Log) lowerState(last *segment.Segment, offset int64) error {
 		st.KnownGaps = min(st.KnownGaps, offset)
 		// A batch that cannot be split is removed whole, so only the segment's base is certain.
 		st.DurableEnd = min(st.DurableEnd, last.Base())
+		st.Truncations++
 	})
 	if err != nil {
 		return err
@@ -326,6 +327,7 @@ func (l *Log) restartLocked(offset int64) error {
 			st.RecoveryPoint, st.Producers = offset, false
 			st.FirstDirty, st.KnownGaps = 0, 0
 			st.DurableEnd = min(st.DurableEnd, offset)
+			st.Truncations++
 		})
 	}
 	if err != nil {

@@ -93,13 +93,15 @@ type Log struct {
 	LeaderEpoch   int32 `json:"leader_epoch,omitempty"`
 	// LocalStart is 0, or the offset below which the records are only in remote segments.
 	LocalStart int64 `json:"local_start,omitempty"`
+	// Truncations is checkpoint.State.Truncations.
+	Truncations int64 `json:"truncations,omitempty"`
 }
 
 // State returns the content of seglog.state for a restored log.
 func (l *Log) State() checkpoint.State {
 	return checkpoint.State{
 		LogStartOffset: max(l.Start, l.LocalStart), RecoveryPoint: l.RecoveryPoint, DurableEnd: l.RecoveryPoint, Producers: l.Producers,
-		FirstDirty: l.FirstDirty, KnownGaps: l.KnownGaps, Joined: l.Joined, Packed: l.Packed,
+		FirstDirty: l.FirstDirty, KnownGaps: l.KnownGaps, Joined: l.Joined, Packed: l.Packed, Truncations: l.Truncations,
 	}
 }
 

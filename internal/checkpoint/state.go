@@ -22,6 +22,7 @@ const (
 	keyKnownGaps      = "known-gaps-offset"
 	keyJoined         = "joined-offset"
 	keyOffloaded      = "offloaded"
+	keyTruncations    = "truncations"
 	keyPacked         = "packed-offset"
 	keySequence       = "sequence"
 	keyPadding        = "padding"
@@ -52,6 +53,7 @@ const (
 //	joined-offset 0                 only if the log was packed
 //	packed-offset 0                 only if it is packed in the background
 //	offloaded 1                     only while segments are only in the remote store
+//	truncations 1                   only if the log was truncated
 //	durable-end-offset 41022
 //	clean-end-offset 41022
 //	clean-segment 0
@@ -90,6 +92,9 @@ type State struct {
 	Joined, Packed int64
 	// Offloaded is true while the log has records below LogStartOffset in the remote store.
 	Offloaded bool
+	// Truncations counts the truncations. While it equals the count of the log's copy in the remote store, the
+	// log has removed none of that copy's last records on purpose.
+	Truncations int64
 	// Clean is set by a clean close, nil otherwise.
 	Clean *CleanMark
 
@@ -152,7 +157,7 @@ func ParseState(data []byte) (State, error) {
 
 func knownStateKey(key string) bool {
 	switch key {
-	case keyLogStartOffset, keyRecoveryPoint, keyProducers, keyFirstDirty, keyKnownGaps, keyJoined, keyPacked, keyOffloaded, keyDurableEnd, keyCleanEndOffset, keyCleanSegment, keyCleanSize, keySequence:
+	case keyLogStartOffset, keyRecoveryPoint, keyProducers, keyFirstDirty, keyKnownGaps, keyJoined, keyPacked, keyOffloaded, keyTruncations, keyDurableEnd, keyCleanEndOffset, keyCleanSegment, keyCleanSize, keySequence:
 		return true
 	}
 	return false
@@ -179,6 +184,7 @@ func stateOf(values map[string]int64) (State, error) {
 		Joined:         values[keyJoined],
 		Packed:         values[keyPacked],
 		Offloaded:      values[keyOffloaded] != 0,
+		Truncations:    values[keyTruncations],
 		Sequence:       values[keySequence],
 	}
 	end, hasEnd := values[keyCleanEndOffset]
@@ -230,6 +236,9 @@ func AppendState(dst []byte, s State) []byte {
 	}
 	if s.Offloaded {
 		lines = append(lines, stateLine{keyOffloaded, "1"})
+	}
+	if s.Truncations != 0 {
+		lines = append(lines, stateLine{keyTruncations, number(s.Truncations)})
 	}
 	if s.Joined != 0 {
 		lines = append(lines, stateLine{keyJoined, number(s.Joined)})

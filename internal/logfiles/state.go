@@ -62,6 +62,7 @@ func (d *Dir) ReadState() (err error) {
 		Joined:         state.Joined,
 		Packed:         state.Packed,
 		Offloaded:      state.Offloaded,
+		Truncations:    state.Truncations,
 	}
 	return nil
 }

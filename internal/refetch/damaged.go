@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"io"
+	"math"
 	"os"
 	"slices"
 
@@ -28,6 +29,17 @@ func (l *Log) Damaged(base, next int64, damaged []Range) (covered int64, err err
 		}
 	}
 	return 0, nil
+}
+
+// TornTail fetches what follows the last intact batch of a log that was not closed, unless a truncation may
+// have removed it. That batch ends at `position` in the segment `base`, before the offset `end`.
+func (l *Log) TornTail(base, position, end int64) (fetched bool, err error) {
+	l.dropForeignCopy()
+	if l.Copy == nil || l.Files.Foreign() || l.Copy.Log.End <= end || l.Copy.Log.Truncations != l.Files.State.Truncations {
+		return false, nil
+	}
+	covered, err := l.Damaged(base, math.MaxInt64, []Range{{position, math.MaxInt64}})
+	return covered > 0, err
 }
 
 func (l *Log) mend(s stored, next int64, damaged []Range) (covered int64, err error) {

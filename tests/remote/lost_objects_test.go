@@ -152,3 +152,22 @@ func TestATakeOverNeedsNoIndexesObject(t *testing.T) {
 		})
 	}
 }
+
+func TestALostEntryLosesNoOffloadedSegment(t *testing.T) {
+	for _, suffix := range []string{"2", "3", "4", "5", "6", ""} { // the last case loses all entries
+		synctest.Test(t, func(t *testing.T) {
+			w, want := withCold(t)
+			for key := range w.store.Objects() {
+				if strings.HasPrefix(key, "entries/") && strings.HasSuffix(key, suffix) {
+					w.store.Set(key, nil)
+				}
+			}
+			require.NoError(t, w.open(), suffix)
+			w.outliveWindow()
+			require.Equal(t, want["cold-0"], pictureOf(t, w.Dir)["cold-0"], suffix)
+			require.Equal(t, pictureOf(t, w.Dir), restored(t, w.store.Client(), time.Time{}), suffix)
+			require.Empty(t, w.HealthProblems(), suffix)
+			requireSound(t, w.store)
+		})
+	}
+}

@@ -223,6 +223,42 @@ func TestAnyLostSegmentOfARandomHistoryIsFetched(t *testing.T) {
 	}
 }
 
+func TestRecoveryFetchesATornTailThatWasShipped(t *testing.T) {
+	last := func(w *world) string { return slices.Max(w.filesOf("orders-0", ".log")) }
+	for name, tear := range map[string]func(*world){
+		"cut":     func(w *world) { w.edit(last(w), func(f vfs.File, _ int64) error { return f.Truncate(100) }) },
+		"damaged": func(w *world) { w.edit(last(w), func(f vfs.File, _ int64) error { return damageEnd(f, 90) }) },
+		"power cut": func(w *world) {
+			for disk := range w.disk.States(3, w.rand.Uint64()) {
+				w.disk = disk
+			}
+		},
+	} {
+		for seed := range uint64(4) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t, seed, nil)
+				require.NoError(t, w.open())
+				l := w.log("orders", 0)
+				w.write(l, 40)
+				require.NoError(t, l.TruncateTo(30))
+				testkit.Roll(t, l)
+				for range 4 {
+					w.transact(l)
+				}
+				w.ship()
+				want := pictureOf(t, w.Dir)
+				w.abandon()
+				tear(w)
+				require.NoError(t, w.open())
+				require.Equal(t, want["orders-0"].End, w.log("orders", 0).Offsets().End, "%s, seed %d", name, seed)
+				require.Equal(t, want, pictureOf(t, w.Dir))
+				w.ship()
+				require.Equal(t, want, restored(t, w.store.Client(), time.Time{}))
+			})
+		}
+	}
+}
+
 func TestAnUnshippedTruncationIsNotUndone(t *testing.T) {
 	for _, below := range []int64{0, 1, 10} {
 		for segment := 1; segment < 3; segment++ {
@@ -255,6 +291,30 @@ func TestAStandaloneLogFetchesLostFiles(t *testing.T) {
 			l = testkit.OpenLog(t, "data/orders-0", opts)
 			require.Equal(t, want, testkit.ReadAll(t, l, 0), pattern)
 			require.NoError(t, l.Close())
+		})
+	}
+}
+
+func TestARepairFetchesWhatAnOpenLogHasLost(t *testing.T) {
+	for _, name := range []string{"first segment", "second segment", "last segment", "one .log file", "all segments"} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w, want := withBoth(t)
+				require.NoError(t, w.open())
+				w.ship()
+				w.lose(name)
+				w.outliveWindow()
+				for _, topic := range []string{"cold", "plain"} {
+					require.Equal(t, want[topic+"-0"], restored(t, w.store.Client(), time.Time{})[topic+"-0"])
+					_, err := w.Repair(t.Context(), topic, 0, seglog.RepairOptions{Apply: true})
+					require.NoError(t, err)
+				}
+				for _, p := range []string{"cold-0", "plain-0"} {
+					require.Equal(t, want[p], pictureOf(t, w.Dir)[p])
+				}
+				w.ship()
+				require.NoError(t, w.RemoteStats().Err)
+			})
 		})
 	}
 }
