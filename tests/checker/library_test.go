@@ -1,0 +1,277 @@
+package checker
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/embedded"
+	"github.com/seglog/seglog/internal/testkit/effort"
+	"github.com/seglog/seglog/internal/testkit/simstore"
+	"github.com/seglog/seglog/internal/vfs/crashfs"
+)
+
+// machine runs an application with an embedded node on a simulated disk and store.
+type machine struct {
+	t       *testing.T
+	random  *rand.Rand
+	history *history
+	found   violations
+	steps   []string
+
+	disk       *crashfs.FS
+	store      *simstore.Store
+	client     *simstore.Client
+	syncRemote bool
+	storeAway  atomic.Bool
+
+	node *embedded.Node
+	// dead is set at the moment of a crash. The process runs on with its old disk, but its answers no longer count.
+	dead atomic.Bool
+	application
+}
+
+const dataDir = "data"
+
+func (m *machine) remote() seglog.RemoteOptions {
+	return seglog.RemoteOptions{Store: m.client, Sync: m.syncRemote, Interval: 2 * time.Millisecond, Window: 300 * time.Millisecond, Timeout: *patience, CacheBytes: 1 << 20}
+}
+
+// open starts the application, and restores the directory first if the disk is empty.
+func (m *machine) open() {
+	m.client = m.store.Client()
+	m.client.SetFaults(func(simstore.Request) simstore.Fault {
+		if m.storeAway.Load() {
+			return simstore.Fail
+		}
+		return simstore.None
+	})
+	if !m.storeAway.Load() {
+		_, err := seglog.TakeOver(m.t.Context(), m.client, dataDir, seglog.RestoreFromOptions{FS: m.disk})
+		m.must(err)
+	}
+	var err error
+	m.node, err = embedded.Open(dataDir, func(o *embedded.Options) {
+		base := seglog.AppOptions()
+		base.SegmentBytes, base.SegmentIndexBytes, base.FileDeleteDelay = 1500, 4096, time.Millisecond
+		limited, offloaded, keyed := base, base, base
+		limited.RetentionBytes = 1
+		offloaded.Tiered, offloaded.LocalRetentionBytes = true, 3000
+		keyed.CleanupPolicy, keyed.MinCleanableDirtyRatio = seglog.CleanupCompact, 0.1
+		o.Dir.Log, o.Dir.Topics = base, map[string]seglog.Options{plain: limited, tiered: offloaded, compacted: keyed}
+		o.Dir.FS, o.Dir.Remote, o.Dir.Served, o.Dir.ManualMaintenance = m.disk, m.remote(), true, true
+		o.Dir.Journal, o.Dir.JournalBytes = m.random.IntN(2) == 0, 32<<10
+		o.Groups.Partitions, o.Transactions.Partitions = 2, 2
+	})
+	m.must(err)
+	m.dead.Store(false)
+	m.resume()
+}
+
+func (m *machine) must(err error) {
+	m.t.Helper()
+	require.NoError(m.t, err, "after %q", m.steps[max(0, len(m.steps)-8):])
+}
+
+// crash ends the process at a random disk operation of a round of work, or after the round. It sets
+// the disk to what left returns at that moment.
+func (m *machine) crash(left func(*crashfs.FS) *crashfs.FS) {
+	disk, store := m.disk, m.store
+	var next *crashfs.FS
+	cut := sync.OnceFunc(func() {
+		m.dead.Store(true)
+		store = store.Clone()
+		next = left(disk)
+	})
+	at := disk.Ops() + 1 + m.random.IntN(120)
+	disk.OnOp(func(op crashfs.Op) {
+		if op.N >= at {
+			cut()
+		}
+	})
+	m.work(oneOf(m.random, m.operations()...).run)
+	cut()
+	m.client.Kill()
+	m.storeAway.Store(false)
+	go m.node.Close() // releases the goroutines of the old process; it may wait for the store
+	m.disk, m.store = next, store
+}
+
+func (m *machine) powerCut() {
+	seed, n := m.random.Uint64(), m.random.IntN(12)
+	m.crash(func(disk *crashfs.FS) (left *crashfs.FS) {
+		var state crashfs.State
+		for state = range disk.States(12, seed) {
+			if state.N > n {
+				break
+			}
+		}
+		return state.FS()
+	})
+}
+
+func (m *machine) loseDisk() {
+	m.crash(func(*crashfs.FS) *crashfs.FS { return crashfs.New(crashfs.Options{}) })
+	if !m.syncRemote {
+		point, err := seglog.RestoreFrom(m.t.Context(), m.store.Client(), "", seglog.RestoreFromOptions{DryRun: true})
+		m.must(err)
+		m.history.allowLoss(point.Time)
+	}
+}
+
+// step is a fault, or a call that an operator's code makes beside the work.
+type step struct {
+	name string
+	run  func()
+}
+
+// operations run beside the clients. An error counts only if the process is alive and the store works.
+func (m *machine) operations() []step {
+	ctx, dir := m.t.Context(), m.node.Dir()
+	p := oneOf(m.random, allPartitions...)
+	onLog := func(p partition, f func(*seglog.Log) error) error {
+		log, err := dir.Partition(p.topic, p.n)
+		if err != nil {
+			return err
+		}
+		return f(log)
+	}
+	call := func(name string, f func() error) step {
+		return step{name, func() {
+			if err := f(); err != nil && !m.dead.Load() && !m.storeAway.Load() {
+				m.found.add(wrongBehavior, "%s: %v", name, err)
+			}
+		}}
+	}
+	steps := []step{
+		{"nothing", func() {}},
+		call("retention", func() error { return dir.Maintain(ctx) }),
+		call("compaction", func() error { return dir.Clean(ctx) }),
+		call("reindex "+p.String(), func() error { return errorOf(dir.Reindex(ctx, p.topic, p.n, seglog.ReindexOptions{})) }),
+		call("repair "+p.String(), func() error { return errorOf(dir.Repair(ctx, p.topic, p.n, seglog.RepairOptions{Apply: true})) }),
+		call("roll "+p.String(), func() error { return onLog(p, func(l *seglog.Log) error { return errorOf(l.Roll()) }) }),
+		call("pack", func() error {
+			return onLog(partition{ledger, 0}, func(l *seglog.Log) error { return errorOf(l.Pack(ctx, nil)) })
+		}),
+	}
+	if m.storeAway.Load() {
+		return steps
+	}
+	return append(steps,
+		call("offload", func() error {
+			return onLog(partition{tiered, p.n % 2}, func(l *seglog.Log) error { return l.Offload(ctx) })
+		}),
+		call("ship", func() error { return dir.Ship(ctx) }))
+}
+
+// errorOf returns the error of a call with two results.
+func errorOf[T any](_ T, err error) error { return err }
+
+// faults end with an open node and a working store.
+func (m *machine) faults() []step {
+	return []step{
+		{"power cut", func() {
+			m.powerCut()
+			m.open()
+		}},
+		{"kill", func() {
+			m.crash((*crashfs.FS).Kill)
+			m.open()
+		}},
+		{"kill, then power cut", func() {
+			m.crash((*crashfs.FS).Kill)
+			m.open()
+			m.powerCut()
+			m.open()
+		}},
+		{"close, with changed options", func() {
+			m.must(m.node.Close())
+			m.syncRemote = m.random.IntN(2) == 0
+			m.open()
+		}},
+		{"lost disk", func() {
+			m.loseDisk()
+			m.open()
+		}},
+		{"outage, power cut, start, lost disk", func() {
+			m.powerCut()
+			m.syncRemote = false
+			m.storeAway.Store(true)
+			m.open()
+			m.work(func() {})
+			m.loseDisk()
+			m.open()
+		}},
+		{"advance the holds", m.advanceHolds},
+	}
+}
+
+// runLibrary runs a seeded schedule, and returns what is wrong.
+func runLibrary(t *testing.T, seed uint64, steps int, plant func(*machine)) *machine {
+	m := &machine{t: t, random: rand.New(rand.NewPCG(seed, 5)), history: newHistory(), found: violations{},
+		disk: crashfs.New(crashfs.Options{}), store: simstore.New(), syncRemote: seed%2 == 0}
+	m.application = newApplication(m.history)
+	m.open()
+	m.must(m.node.Dir().Ship(t.Context()))
+	plant(m)
+	for range steps {
+		operation := oneOf(m.random, m.operations()...)
+		fault := oneOf(m.random, m.faults()...)
+		m.steps = append(m.steps, operation.name)
+		m.work(operation.run)
+		m.steps = append(m.steps, fault.name)
+		fault.run()
+	}
+	m.finish(t.Context())
+	m.history.check(m.found)
+	return m
+}
+
+func (m *machine) finish(ctx context.Context) {
+	m.work(func() {})
+	m.drain()
+	final := snapshot{name: "the directory", at: time.Now(), final: true, reads: m.readAll(m.node.Dir())}
+	m.history.addSnapshot(final)
+	m.history.checkCopied(m.found, final, ledger)
+	m.must(m.node.Close())
+
+	disk := crashfs.New(crashfs.Options{})
+	m.must(errorOf(seglog.RestoreFrom(ctx, m.store.Client(), dataDir, seglog.RestoreFromOptions{FS: disk})))
+	restored, err := seglog.OpenDir(dataDir, seglog.DirOptions{FS: disk, ReadOnly: true})
+	m.must(err)
+	m.history.addSnapshot(snapshot{name: "the last restore", at: final.at, final: true, reads: m.readAll(restored)})
+	m.must(restored.Close())
+}
+
+func TestTheLibraryKeepsEveryRecordWithAllFeaturesOn(t *testing.T) {
+	const steps = 20
+	for seed := range uint64(effort.Size(2, effort.Long(10, 2000/steps))) {
+		t.Run(fmt.Sprint("seed=", *firstSeed+seed), func(t *testing.T) {
+			t.Parallel()
+			m := runLibrary(t, *firstSeed+seed, steps, func(*machine) {})
+			require.Empty(t, m.found.String(), "after %q", m.steps)
+			t.Log(m.history)
+		})
+	}
+}
+
+func TestTheCheckerNoticesADiskThatIgnoresSyncs(t *testing.T) {
+	m := runLibrary(t, 1, 0, func(m *machine) {
+		m.must(m.node.Close())
+		disk, store := m.disk.Kill(), m.store.Clone()
+		m.open()
+		m.work(func() {})
+		m.work(func() {})
+		m.crash(func(*crashfs.FS) *crashfs.FS { return disk })
+		m.store = store
+		m.open()
+	})
+	require.Contains(t, m.found, lost)
+}
