@@ -34,7 +34,8 @@ func (d *Dir) TopicOptions(topic string) Options { return d.topics.Options(topic
 func (d *Dir) TopicProperties(topic string) map[string]string { return d.topics.All(topic) }
 
 // AlterTopic changes a topic's settings, using Kafka's names. The change lasts until Close; use
-// StoreTopicSettings to make it permanent. The keys in unset revert to their values in
+// StoreTopicSettings to make it permanent. A later start that omits a changed setting still deletes no
+// more than this one: see DirOptions.TransientSettings. The keys in unset revert to their values in
 // DirOptions.Log. After an error nothing has changed. For the errors, see [OptionsFromProperties].
 //
 // The change applies to all logs of the topic, starting with the next append and the next round of

@@ -143,7 +143,7 @@ func Start(dir *seglog.Dir, url string, opts Options) (*Forwarder, error) {
 	if err != nil {
 		return nil, fmt.Errorf("forward: %w", err)
 	}
-	log := cmp.Or(opts.Logger, slog.New(slog.DiscardHandler)).With("cluster", cluster.URL.Cluster())
+	log := dir.ReportingLogger(opts.Logger).With("cluster", cluster.URL.Cluster())
 	f := &Forwarder{source: newSource(dir, opts), interval: cmp.Or(opts.Interval, mirror.DefaultInterval)}
 	f.copier = mirror.New(f.source, mirror.ToCluster(cluster, opts.Name, opts.Merge), mirror.Options{
 		Follow: true, Persist: true, Interval: f.interval, BytesPerSecond: opts.BytesPerSecond, Force: slices.Clone(opts.Force), NoGroups: opts.Groups == nil,

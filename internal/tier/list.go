@@ -226,7 +226,7 @@ func ReadList(fsys vfs.FS, dir string) (*List, error) {
 func listDamage(cause error) error {
 	return &segment.CorruptionError{
 		File: layout.TiersName, FirstOffset: -1, LastOffset: -1,
-		Err: fmt.Errorf("the list of remote segments is unusable: %w; restore the directory from its store", cause),
+		Err: fmt.Errorf("the list of remote segments is unusable: %w; the remote store has a copy", cause),
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 
 func TestTakeOverWarnsOfAnEmptyStore(t *testing.T) {
 	home := t.TempDir()
-	require.NoError(t, appendOne(t.Context(), filepath.Join(home, "lost"), filepath.Join(home, "backup")))
+	require.NoError(t, appendOne(t.Context(), filepath.Join(home, "lost"), filepath.Join(home, "backup"), true))
 	for name, empty := range map[string]bool{"backup": false, "mistyped": true} {
 		store, err := remote.NewDirectory(filepath.Join(home, name), nil)
 		require.NoError(t, err)
@@ -28,4 +28,5 @@ func TestTakeOverWarnsOfAnEmptyStore(t *testing.T) {
 			require.Empty(t, log.String())
 		}
 	}
+	require.ErrorContains(t, appendOne(t.Context(), t.TempDir(), filepath.Join(home, "other"), false), "has nothing to restore")
 }

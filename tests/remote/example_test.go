@@ -11,13 +11,14 @@ import (
 	"github.com/seglog/seglog/remote"
 )
 
-func appendOne(ctx context.Context, path, backupPath string) error {
+func appendOne(ctx context.Context, path, backupPath string, firstRun bool) error {
 	store, err := remote.NewDirectory(backupPath, nil) // or s3.Open(ctx, "s3://bucket/prefix")
 	if err != nil {
 		return err
 	}
 	// This restores the directory if it is empty, and otherwise does nothing.
-	if _, err := seglog.TakeOver(ctx, store, path, seglog.RestoreFromOptions{}); err != nil {
+	restored, err := seglog.TakeOver(ctx, store, path, seglog.RestoreFromOptions{})
+	if err != nil {
 		return err
 	}
 	opts := seglog.AppDirOptions()
@@ -25,6 +26,9 @@ func appendOne(ctx context.Context, path, backupPath string) error {
 	dir, err := seglog.OpenDir(path, opts)
 	if err != nil {
 		return err
+	}
+	if restored == nil && len(dir.Topics()) == 0 && !firstRun { // a mistyped store is empty too
+		return errors.Join(fmt.Errorf("%s has nothing to restore", store), dir.Close())
 	}
 	orders, err := dir.EnsurePartition("orders", 0)
 	if err == nil {
@@ -42,8 +46,8 @@ func Example_lostDisk() {
 	}
 	defer os.RemoveAll(home)
 	path := filepath.Join(home, "data")
-	for range 2 {
-		if err := errors.Join(appendOne(context.Background(), path, filepath.Join(home, "backup")), os.RemoveAll(path)); err != nil {
+	for run := range 2 {
+		if err := errors.Join(appendOne(context.Background(), path, filepath.Join(home, "backup"), run == 0), os.RemoveAll(path)); err != nil {
 			panic(err)
 		}
 	}

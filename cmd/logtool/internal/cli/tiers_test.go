@@ -182,9 +182,19 @@ func TestVerifyFindsWhatBreaksTheTiers(t *testing.T) {
 		r := run(t, "verify", dir, "-o", "json")
 		require.Equal(t, 3, r.status, name)
 		require.Contains(t, r.stdout, `"kind":"`+c.kind+`"`, name)
-		require.Contains(t, r.stderr, "logtool restore", name)
 		require.Equal(t, 3, run(t, "verify", dir, "--remote", d.url).status, name)
 		require.Equal(t, 3, run(t, "cat", dir, "--remote", d.url).status, name)
+
+		if c.kind != "tiers_bad" {
+			require.Contains(t, r.stderr, "logtool restore", name)
+			continue
+		}
+		require.Contains(t, r.stderr, " --remote URL --yes", name)
+		require.NoError(t, c.breaks(log))
+		repaired := run(t, "repair", log, "--remote", d.url, "--yes")
+		require.Zero(t, repaired.status, name+repaired.stdout+repaired.stderr)
+		require.Contains(t, repaired.stdout, "no record is lost", name)
+		require.Zero(t, run(t, "verify", log, "--remote", d.url).status, name)
 		require.Equal(t, 3, run(t, "repair", dir, "--yes").status, name)
 		require.FileExists(t, filepath.Join(dir, layout.OffloadedName))
 		copied := filepath.Join(t.TempDir(), "copy")

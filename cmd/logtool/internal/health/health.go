@@ -43,6 +43,8 @@ func OfLog(p seglog.Problem, path string, cluster *brokermeta.Metadata) Finding 
 	case file.Kind == layout.OffsetIndex, file.Kind == layout.TimeIndex, file.Kind == layout.TxnIndex:
 		f.Fix = "logtool reindex " + typed.ShellWord(path)
 	case !damage:
+	case p.Kind == "tiers_bad":
+		f.Lost, f.Fix = true, FetchTiers(path)
 	case p.File == layout.TiersName:
 		f.Lost, f.Fix = true, RestoreTiered
 	case file.Kind == layout.PartitionMetadata:
@@ -62,6 +64,11 @@ func OfLog(p seglog.Problem, path string, cluster *brokermeta.Metadata) Finding 
 // PutJournalBack is the advice for a log that was separated from its journal. It precedes other advice.
 const PutJournalBack = "first, if the journal (" + layout.JournalDirName + ") still exists, put it back next to the partitions and run " +
 	"logtool replay there: a repair, a reindex or a write makes the loss final"
+
+// FetchTiers returns the advice for a log whose seglog.tiers is lost or damaged. Only the store has a copy.
+func FetchTiers(path string) string {
+	return "logtool repair " + typed.ShellWord(path) + " --remote URL --yes"
+}
 
 // RestoreTiered is the advice for a tiered log that cannot be used where it is.
 const RestoreTiered = "logtool restore URL NEW_DIR makes a complete directory from the store"

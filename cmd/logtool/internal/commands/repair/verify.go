@@ -336,6 +336,8 @@ func (o *verifyOptions) advise(path string, r seglog.VerifyReport) string {
 		}
 	}
 	switch {
+	case slices.ContainsFunc(r.Problems, func(p seglog.Problem) bool { return p.Kind == "tiers_bad" }):
+		return health.FetchTiers(filepath.Clean(strings.TrimSuffix(path, layout.TiersName)))
 	case file == layout.TiersName:
 		return health.RestoreTiered
 	case filepath.Base(path) == file:
