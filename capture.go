@@ -115,7 +115,7 @@ func (l *Log) captureSettled() (c capture, err error) {
 // addStoredState adds the values from the state file.
 func (c *capture) addStoredState() {
 	l := c.files.log
-	st := l.files.StateNow()
+	st := l.files.LastState()
 	c.state.KnownGaps, c.state.Joined, c.state.Producers = st.KnownGaps, st.Joined, c.state.Producers || st.Producers
 	if l.files.Foreign() && l.opts.ReadOnly { // compute KnownGaps as opening the log for writing would
 		c.state.KnownGaps = l.unexplained(c.state.End)

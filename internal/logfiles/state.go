@@ -178,8 +178,15 @@ func (d *Dir) setState(next checkpoint.State) {
 	d.State = next
 }
 
-// StateNow returns a copy of the current state. It does not wait for a change that is being written.
+// StateNow returns a copy of the current state.
 func (d *Dir) StateNow() checkpoint.State {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.State
+}
+
+// LastState is like StateNow, but does not wait for a change that is being written.
+func (d *Dir) LastState() checkpoint.State {
 	d.reading.Lock()
 	defer d.reading.Unlock()
 	return d.State
