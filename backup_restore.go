@@ -92,7 +92,7 @@ type RestoreFromOptions struct {
 	Progress func(done, total int64)
 	// FS is the file system of the target. Default: the operating system's.
 	FS FS
-	// Logger gets the warning of TakeOver that the store is empty. Default: slog.Default().
+	// Logger gets the warnings that TakeOver has found an empty store, and that a point has left partitions out. Default: slog.Default().
 	Logger *slog.Logger
 }
 
@@ -108,6 +108,9 @@ type RestorePoint struct {
 	Oldest, Newest time.Time
 	// Gaps are the ranges of offsets that retention removed before they were shipped.
 	Gaps []BackupGap
+	// LeftOut names the partitions that the writer could not ship at this point. They are restored as they were
+	// last shipped, so they may lack records of transactions that are committed in other partitions.
+	LeftOut []string
 }
 
 // RestoreFrom downloads one restore point from a store into the directory `target`, which must be
@@ -135,7 +138,7 @@ func restoreFrom(ctx context.Context, store remote.Store, target string, opts Re
 		return RestorePoint{}, err
 	}
 	defer func() { err = errors.Join(err, r.Close()) }()
-	if err := r.Run(ctx, r.point); err != nil {
+	if err := r.download(ctx); err != nil {
 		return RestorePoint{}, err
 	}
 	whole := r.point
@@ -195,7 +198,7 @@ func (r *restoring) takeOver(ctx context.Context, store remote.Store, dir string
 	} else if err != nil {
 		return nil, err
 	}
-	if err := r.Run(ctx, r.point); err != nil {
+	if err := r.download(ctx); err != nil {
 		return nil, err
 	}
 	point := r.result()
@@ -227,6 +230,14 @@ func (r *restoring) find(ctx context.Context, store remote.Store) error {
 	}
 	r.store, r.point = store, point
 	return nil
+}
+
+func (r *restoring) download(ctx context.Context) error {
+	if len(r.point.LeftOut) > 0 {
+		cmp.Or(r.opts.Logger, slog.Default()).Warn("some partitions are older than the restored point, and may lack records of committed transactions",
+			"store", r.store.String(), "partitions", r.point.LeftOut)
+	}
+	return r.Run(ctx, r.point)
 }
 
 // selectTopics returns a copy of the state that has only the given topics, plus those of the coordinators.
@@ -274,7 +285,7 @@ func (r *restoring) result() RestorePoint {
 	if p == nil {
 		return RestorePoint{}
 	}
-	res := RestorePoint{BackupResult: backupResult(p.State, r.Downloaded.Load()), Source: p.Claim.Source, Oldest: p.Oldest, Gaps: p.Gaps}
+	res := RestorePoint{BackupResult: backupResult(p.State, r.Downloaded.Load()), Source: p.Claim.Source, Oldest: p.Oldest, Gaps: p.Gaps, LeftOut: p.LeftOut}
 	res.LogBytes = map[string]int64{}
 	for dir, folder := range p.Folders {
 		if folder.Log == nil {

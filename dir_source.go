@@ -91,6 +91,9 @@ func (s *dirSource) Cut(full bool) (m backup.Moment, err error) {
 		}
 	}
 	m.Cuts, m.Unreadable = append(m.Cuts, chosen.finish(parts)...), chosen.unreadable
+	for _, p := range chosen.sortedLeftOut() {
+		m.LeftOut = append(m.LeftOut, filepath.Base(p.path))
+	}
 	m.Shipped = func() {
 		if s.marks == nil {
 			s.marks = map[*partition]captureMark{}

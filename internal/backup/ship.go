@@ -91,7 +91,7 @@ func (w *Writer) shipOnce(ctx context.Context, live Live, closes bool) (err erro
 	}
 	// A single backup adds a point even if nothing has changed, because the caller has asked for a
 	// backup with the current time.
-	needsPoint := w.state.Time.IsZero() || w.state.salvaged || w.state.Claim.Earlier
+	needsPoint := w.state.Time.IsZero() || w.state.salvaged || w.state.Claim.Earlier || !slices.Equal(e.LeftOut, w.state.LeftOut)
 	if e.Closes = closes; len(e.Changes) > 0 || closes || w.doubt || w.Mode != Continuous || needsPoint {
 		if err := w.commit(ctx, e, payload); err != nil {
 			return err
@@ -292,7 +292,7 @@ func (s *shipment) hold(it *item) (err error) {
 
 // entry returns the point's entry, and the pieces of its payload.
 func (s *shipment) entry() (e *entry, payload []piece, err error) {
-	e = &entry{Time: s.Time.UTC(), Point: true}
+	e = &entry{Time: s.Time.UTC(), Point: true, LeftOut: s.LeftOut}
 	var size int64
 	for i, cut := range s.Cuts {
 		c := change{Path: cut.Path}

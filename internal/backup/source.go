@@ -34,6 +34,8 @@ type Moment struct {
 	// Deleted has the logs whose deletion is recorded. Any other log that is not in Folders is only absent,
 	// and stays in the store.
 	Deleted map[string]bool
+	// LeftOut has the logs that may have changed, but cannot be read or depend on one that cannot. It is sorted.
+	LeftOut []string
 	// Shipped, if not nil, is called once the store has the moment.
 	Shipped func()
 	// Unreadable, if not nil, gets the error of reading a file in a folder. If it returns true, the writer takes

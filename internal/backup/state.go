@@ -163,6 +163,8 @@ type State struct {
 	// Staged are files that were uploaded for the next point, by path.
 	Staged map[string]File `json:"staged,omitempty"`
 	Gaps   []Gap           `json:"gaps,omitempty"`
+	// LeftOut has the logs whose state is older than the last point.
+	LeftOut []string `json:"left_out,omitempty"`
 	// UploadsFrom is set in a snapshot. A later entry may use a pack or segment object that the
 	// snapshot does not use only if the entry number in the object's key is >= UploadsFrom.
 	UploadsFrom int64 `json:"uploads_from,omitempty"`
@@ -192,6 +194,7 @@ type entry struct {
 	Changes []change        `json:"changes,omitempty"`
 	Staged  map[string]File `json:"staged,omitempty"`
 	Gaps    []Gap           `json:"gaps,omitempty"`
+	LeftOut []string        `json:"left_out,omitempty"` // see State.LeftOut
 	// Revives says that the entry adds remote segments which the previous point does not use, and which
 	// are not new. That happens when a writer goes on from an earlier point.
 	Revives bool `json:"revives,omitempty"`
@@ -250,7 +253,7 @@ func (s *State) apply(e *entry) error {
 	}
 	if e.Point {
 		s.Time, s.Staged, s.Async = e.Time, nil, s.Claim.Async
-		s.Claim.Earlier = false
+		s.Claim.Earlier, s.LeftOut = false, e.LeftOut
 	}
 	for name, f := range e.Staged {
 		if err := f.check(); err != nil {

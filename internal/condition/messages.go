@@ -63,7 +63,8 @@ var messages = map[string]treatment{
 	"cannot clean up the remote store":                                       notice, // an outage, or else a metric shows that the store grows
 	"cannot write the last point to the remote store, which has all records": notice,
 	"a file that is not seglog's own is not shipped":                         notice,
-	"the store is empty, so there is nothing to restore":                     notice,
+	"some partitions are older than the restored point, and may lack records of committed transactions":                   recent(Logged),
+	"the store is empty, so there is nothing to restore":                                                                  notice,
 	"these topics have remote.storage.enable=true, but there is no remote store, so their segments stay on disk":          notice,
 	"fetched absent files from the remote store":                                                                          notice,
 	"rebuilt the lost indexes of a tiered segment":                                                                        notice,

@@ -177,6 +177,12 @@ func TestAnUnreadablePartitionIsLeftOutOfShipments(t *testing.T) {
 					}
 					require.True(t, w.reportsBad())
 					require.ErrorContains(t, w.RemoteStats().Err, "partition bad-0 is not shipped")
+					leftOut := func() []string {
+						point, err := seglog.RestoreFrom(t.Context(), w.store.Client(), "", seglog.RestoreFromOptions{DryRun: true})
+						require.NoError(t, err)
+						return point.LeftOut
+					}
+					require.Equal(t, []string{"bad-0"}, leftOut())
 					got := restored(t, w.store.Client(), time.Time{})
 					require.Equal(t, healthy.Offsets().End, got["healthy-0"].End)
 					require.Equal(t, before.Records, got["bad-0"].Records[:len(before.Records)])
@@ -199,6 +205,7 @@ func TestAnUnreadablePartitionIsLeftOutOfShipments(t *testing.T) {
 					require.NoError(t, bad.Sync())
 					require.False(t, w.reportsBad())
 					require.NoError(t, w.RemoteStats().Err)
+					require.Empty(t, leftOut())
 					require.Equal(t, pictureOf(t, w.Dir), restored(t, w.store.Client(), time.Time{}))
 				})
 			})

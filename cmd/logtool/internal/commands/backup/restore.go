@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -164,6 +165,7 @@ func (o *restoreOptions) restore(ctx context.Context) (seglog.RestorePoint, erro
 	progress := o.app.Progress("restoring")
 	defer progress.Clear()
 	o.FS, o.Progress = o.app.FS, progress.Update
+	o.Logger = slog.New(slog.DiscardHandler) // print has the same warning
 	return seglog.RestoreFrom(ctx, o.store, o.dir, o.RestoreFromOptions)
 }
 
@@ -247,6 +249,9 @@ func (o *restoreOptions) print(point seglog.RestorePoint) error {
 		o.printContents(point)
 	}
 	printGaps(out, point.Gaps)
+	for _, name := range point.LeftOut {
+		o.app.Warnf("%.300q could not be shipped at this point, so it is older, and may lack records of committed transactions", name)
+	}
 	var err error
 	switch {
 	case out.JSON():
