@@ -24,8 +24,8 @@ import (
 // expectations is a Dir's record of what it should contain.
 type expectations struct {
 	*partitionlist.List
-	// copied says that the directory ships, has shipped or was restored. Otherwise the list has only the partitions that
-	// have a topic id, and an absent partition is forgotten.
+	// copied says that the directory ships, has shipped or was restored. Otherwise the list has only the
+	// partitions that have a topic id, and an absent partition is forgotten.
 	copied bool
 	// brokers says that the directory is a Kafka broker's. Unless it is copied it gets no list, because the
 	// broker's metadata has the ids.
@@ -35,8 +35,7 @@ type expectations struct {
 // loadExpected compares the listed directory with seglog.partitions, and brings that file up to date.
 func (d *Dir) loadExpected() (err error) {
 	x := &d.remote.expected
-	_, untied := d.opts.FS.Stat(d.file(layout.RemoteStateName))
-	x.copied = d.opts.Remote.ships() || untied == nil
+	x.copied = d.opts.Remote.ships() || d.exists(d.file(layout.RemoteStateName))
 	x.brokers = d.isBrokers()
 	if x.List, err = partitionlist.Read(d.opts.FS, d.path); err != nil {
 		return err
@@ -70,17 +69,17 @@ func (d *Dir) judgePresent() map[string]partitionlist.Entry {
 			listedIDs[dir.Topic] = append(listedIDs[dir.Topic], x.Get(name).TopicID)
 		}
 	}
-	_, notServed := d.opts.FS.Stat(d.file(layout.ServerStateName))
+	served := d.exists(d.file(layout.ServerStateName))
 	for _, p := range d.all() {
 		e, id := x.Get(p.String()), p.readTopicID()
 		switch ids := listedIDs[p.topic]; {
-		case id == [16]byte{} && e.Exists(), id == e.TopicID && e.Exists():
-		case x.brokers && !p.isUntouched(): // a broker has loaded the partition, and has checked its id
+		case id == [16]byte{} && e.Exists(), id == e.TopicID && e.Exists(): // as listed
+		case x.brokers && !d.exists(filepath.Join(p.path, layout.UntouchedName)): // a broker has loaded the partition, and has checked its id
 			e = created(e, id, e.Exists())
-		case e.Exists() && e.TopicID != [16]byte{}:
+		case e.Exists() && e.TopicID != [16]byte{}: // another id, which checkExpected refuses
 		case e.Exists():
 			e.TopicID = id
-		case id == [16]byte{} || notServed != nil || slices.Contains(ids, id): // a program may give any ids
+		case id == [16]byte{} || !served || slices.Contains(ids, id): // a program may give any ids
 			e = created(e, id, false)
 		case len(ids) > 0:
 			e = created(e, ids[0], false)
@@ -107,8 +106,8 @@ func created(e partitionlist.Entry, id [16]byte, replaces bool) partitionlist.En
 	return partitionlist.Entry{State: partitionlist.Present, TopicID: id}
 }
 
-func (p *partition) isUntouched() bool {
-	_, err := p.dir.opts.FS.Stat(filepath.Join(p.path, layout.UntouchedName))
+func (d *Dir) exists(path string) bool {
+	_, err := d.opts.FS.Stat(path)
 	return err == nil
 }
 
@@ -335,10 +334,10 @@ func (p *partition) checkExpected() error {
 // mayHaveRecords is false for a vacant directory that a crash during the partition's creation may have left.
 func (p *partition) mayHaveRecords(e partitionlist.Entry) bool {
 	d := p.dir
-	if _, err := d.opts.FS.Stat(p.path); err != nil || p.highWatermark > 0 {
+	if !d.exists(p.path) || p.highWatermark > 0 {
 		return true
 	}
-	if _, err := d.opts.FS.Stat(filepath.Join(p.path, layout.PartitionMetadataName)); err == nil || e.Unshipped() {
+	if d.exists(filepath.Join(p.path, layout.PartitionMetadataName)) || e.Unshipped() {
 		return false // the open fetches the segments that the store has
 	}
 	if d.remote.Shipper == nil {
