@@ -337,6 +337,9 @@ func DirOptionsFromProperties(base DirOptions, props map[string]string) (DirOpti
 	for key := range defaults {
 		o.named[key] = true
 	}
+	if maps.Equal(explicitSettings(o.Log, o.named), explicitSettings(o.Log, nil)) {
+		o.named = nil // the fields say it all, so the result equals the same options written in code
+	}
 	for _, s := range properties.OfDirs().Rows {
 		if value, given := props[s.Name]; given && s.Dir != "" {
 			s.Set(&o, s.Dir, value)
