@@ -49,7 +49,6 @@ func TestRecordForTimeNamesNoMarker(t *testing.T) {
 
 func TestCloseAppliesRetentionAndWarnsOfTheDefault(t *testing.T) {
 	path, opts := t.TempDir(), seglog.AppDirOptions()
-	opts.TransientSettings = true // otherwise the later starts would keep all records too
 	starts := map[string]int64{"default": 1, "rescued": 0, "chosen": 1, "preset": 0, "brief": 1, "small": 1}
 	d := testkit.OpenDir(t, path, seglog.DirOptions{ManualMaintenance: true}) // the directory would remember the preset's retention
 	for topic := range starts {
