@@ -159,6 +159,7 @@ func (m *machine) begin(p **txn.Producer, id string) (tx *txn.Tx, err error) {
 }
 
 func (m *machine) appendIn(tx *txn.Tx, attempt write) error {
+	attempt.unsynced = true
 	w := m.history.send(attempt)
 	at, err := tx.Append(m.t.Context(), w.partition.topic, w.partition.n, recordFor(w))
 	err = m.alive(err)

@@ -116,7 +116,7 @@ func (h *history) checkReads(v violations) {
 		}
 	}
 	for _, w := range h.writes {
-		if w.offset >= 0 {
+		if w.offset >= 0 && (!w.unsynced || w.result().outcome == done) {
 			place("an acknowledgement", read{partition: w.partition, offset: w.offset, epoch: -1, id: w.id}, w)
 		}
 	}

@@ -124,7 +124,7 @@ func (w *world) transactOnce(client *kgo.Client, name string, random *rand.Rand,
 func (w *world) process(ctx context.Context) {
 	for ctx.Err() == nil {
 		session, err := kgo.NewGroupTransactSession(w.options(kgo.TransactionalID(copier), kgo.TransactionTimeout(20*time.Second),
-			kgo.ConsumerGroup(copier), kgo.ConsumeTopics(ledger), kgo.RequireStableFetchOffsets())...)
+			kgo.ConsumerGroup(copier), kgo.ConsumeTopics(ledger))...)
 		if err != nil {
 			panic(err)
 		}

@@ -43,6 +43,8 @@ type write struct {
 	offset    int64  // -1 unless an answer had it
 	source    string // the id of the record that an exactly-once copier made this one from
 	txn       *transaction
+	// unsynced says that only the commit makes the record durable, and its offset a promise.
+	unsynced bool
 }
 
 type transaction struct {

@@ -3,6 +3,7 @@ package checker
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -54,7 +55,7 @@ func (m *machine) open() {
 		return simstore.None
 	})
 	if !m.storeAway.Load() {
-		_, err := seglog.TakeOver(m.t.Context(), m.client, dataDir, seglog.RestoreFromOptions{FS: m.disk})
+		_, err := seglog.TakeOver(m.t.Context(), m.client, dataDir, seglog.RestoreFromOptions{FS: m.disk, Logger: slog.New(slog.DiscardHandler)})
 		m.must(err)
 	}
 	var err error
