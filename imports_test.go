@@ -68,7 +68,7 @@ var floors = map[string][]string{
 	"repair": {"internal/backup", "internal/refetch", "remote", "internal/tier", "internal/waiting", "verify", "fault", "record", "segment", "index", "timeindex", "internal/checkpoint", "internal/indexfile", "internal/layout",
 		"internal/leaderepoch", "internal/logfiles", "internal/producerstate", "internal/txnindex", "internal/vfs"},
 	"compaction":           {"internal/waiting", "record", "segment", "internal/txnindex", "internal/layout", "internal/vfs"},
-	"internal/topicfile":   {"internal/layout", "internal/brokermeta", "internal/vfs"},
+	"internal/topicfile":   {"internal/crc32c", "internal/layout", "internal/brokermeta", "internal/vfs"},
 	"internal/properties":  {"fault", "record"},
 	"internal/topicconfig": {"fault", "internal/brokermeta", "internal/checkpoint", "internal/layout", "internal/properties", "internal/topicfile", "internal/vfs"},
 	"internal/scrub":       {"internal/layout", "internal/vfs", "internal/waiting", "verify"},

@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 
 	"github.com/seglog/seglog/internal/brokermeta"
+	"github.com/seglog/seglog/internal/crc32c"
 	"github.com/seglog/seglog/internal/vfs"
 )
 
@@ -55,6 +56,21 @@ type Content struct {
 type file struct {
 	Version int `json:"version"`
 	Content
+	// Checksum is absent in a file that an earlier release or a person has written.
+	Checksum string `json:"crc32c,omitempty"`
+}
+
+// checksum returns the CRC-32C of a file's JSON object without the checksum, with sorted keys and no spaces.
+func checksum(text []byte) (string, error) {
+	var object map[string]any
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.UseNumber()
+	if err := decoder.Decode(&object); err != nil {
+		return "", err
+	}
+	delete(object, "crc32c")
+	canonical, err := json.Marshal(object)
+	return fmt.Sprintf("%08x", crc32c.Sum(canonical)), err
 }
 
 // Fingerprint returns a hash of the id and the settings of a broker's topic, or "" if t is nil.
@@ -78,11 +94,15 @@ func Read(fsys vfs.FS, dir string, broker *brokermeta.Metadata) (Content, error)
 		return Content{}, err
 	}
 	var f file
-	if err := json.Unmarshal(bytes.TrimPrefix(b, []byte("\ufeff")), &f); err != nil {
+	b = bytes.TrimPrefix(b, []byte("\ufeff"))
+	if err := json.Unmarshal(b, &f); err != nil {
 		return Content{}, fmt.Errorf("%s is damaged: %w; repair the file, because it determines which topics are retained", path, err)
 	}
 	if f.Version != topicsOnly && f.Version != withBroker || f.Topics == nil {
 		return Content{}, fmt.Errorf("%s has version %d and %d topics, want version %d or %d with a list of topics", path, f.Version, len(f.Topics), topicsOnly, withBroker)
+	}
+	if sum, err := checksum(b); f.Checksum != "" && (err != nil || sum != f.Checksum) {
+		return Content{}, fmt.Errorf(`%s is damaged or was edited: its checksum is wrong; check its values, because they determine which topics are retained, and set "crc32c" to ""`, path)
 	}
 	maps.DeleteFunc(f.Topics, func(name string, t Topic) bool {
 		return broker.Topic(name) != nil && t.Replaces != Fingerprint(broker.Topic(name))
@@ -92,14 +112,20 @@ func Read(fsys vfs.FS, dir string, broker *brokermeta.Metadata) (Content, error)
 
 // Write replaces the file atomically and durably.
 func Write(fsys vfs.FS, dir string, c Content) error {
-	f := file{withBroker, c}
+	f := file{Version: withBroker, Content: c}
 	if c.Broker.IsZero() {
 		f.Version = topicsOnly
 	}
 	if c.Topics == nil {
 		f.Topics = map[string]Topic{}
 	}
-	b, err := json.MarshalIndent(f, "", "  ")
+	b, err := json.Marshal(f)
+	if err == nil {
+		f.Checksum, err = checksum(b)
+	}
+	if err == nil {
+		b, err = json.MarshalIndent(f, "", "  ")
+	}
 	if err != nil {
 		return err
 	}

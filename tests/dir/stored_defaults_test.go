@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"regexp"
 	"sync"
 	"testing"
 	"time"
@@ -118,6 +119,27 @@ func TestOnlyAFileWithBrokerSettingsHasVersion2(t *testing.T) {
 		require.NoError(t, err)
 		require.Contains(t, string(content), fmt.Sprintf(`"version": %d,`, 2-i))
 	}
+}
+
+func TestAChangedByteInTheStoredSettingsStopsAWriter(t *testing.T) {
+	d := openWithDefaults(t, t.TempDir(), seglog.DirOptions{})
+	require.NoError(t, d.StoreTopicSettings("t", settings{"retention.ms": "-1"}))
+	require.NoError(t, d.Close())
+	edit := func(pattern, replacement string) {
+		path := filepath.Join(d.Path(), "seglog.topics")
+		content, err := os.ReadFile(path)
+		require.NoError(t, err)
+		testkit.WriteFile(t, path, regexp.MustCompile(pattern).ReplaceAll(content, []byte(replacement)))
+	}
+	edit("\n", "\r\n")
+	require.NoError(t, openWithDefaults(t, d.Path(), seglog.DirOptions{}).Close())
+
+	edit(`"-1"`, `"11"`)
+	_, err := seglog.OpenDir(d.Path(), seglog.DirOptions{})
+	require.ErrorContains(t, err, "seglog.topics is damaged or was edited")
+
+	edit(`"crc32c": "\w+"`, `"crc32c": ""`)
+	require.Equal(t, "11", openWithDefaults(t, d.Path(), seglog.DirOptions{}).TopicSettings("t")["retention.ms"])
 }
 
 func TestStoredDefaultsThatCannotApplyAllowOnlyReading(t *testing.T) {
