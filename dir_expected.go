@@ -296,7 +296,7 @@ func (d *Dir) recordShipped(gone map[string]bool, shipped func(*partition) bool)
 }
 
 func (p *partition) absence() error {
-	return fmt.Errorf("its directory %s is %w; put it back, or fetch its copy from the remote store with %s, or delete the topic",
+	return fmt.Errorf("its directory %s is %w; put it back, or fetch its copy with %s (add --remote URL unless a server has the store), or delete the topic",
 		p.path, errAbsent, scrub.RepairCommand(p.path))
 }
 
@@ -325,7 +325,7 @@ func (p *partition) checkExpected() error {
 		}
 	}
 	if err == nil && !m.TopicID.IsZero() && m.TopicID != e.TopicID {
-		return fmt.Errorf("%w: it has the topic id %s, want %s; move it away, and put the original back, or delete the topic",
+		return fmt.Errorf("%w: it has the topic id %s, want %s; move it away, and then put the original back or delete the topic; deleting the topic first deletes this directory too",
 			errOtherTopic, m.TopicID, checkpoint.UUID(e.TopicID))
 	}
 	return nil

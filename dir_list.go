@@ -101,7 +101,7 @@ func (d *Dir) warnOfMissingPartitions() error {
 	}
 	for _, p := range missing {
 		d.missingPartition(p, "directory").Raise(d.logger(), "the directory of a partition is missing, with all its records",
-			"advice", "put it back and restart", "topic", p.Topic, "partition", p.Partition, "checkpointed_offset", p.Offset)
+			"advice", "put it back; without a remote store, also restart", "topic", p.Topic, "partition", p.Partition, "checkpointed_offset", p.Offset)
 	}
 	missing, err = journal.KeptFor(d.opts.FS, d.path)
 	for _, p := range missing {

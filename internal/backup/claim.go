@@ -306,7 +306,7 @@ func (w *Writer) admit(ctx context.Context, s *State) (t ties, err error) {
 	}
 	for _, tie := range t.Histories {
 		if s.History == "" && tie.Store == w.Store.String() {
-			return t, fmt.Errorf("it is empty, although this directory has shipped to it; mount it, or remove %s to begin a new history",
+			return t, fmt.Errorf("it is empty, although this directory has shipped to it; mount it, or remove %s to begin a new history, unless the directory has offloaded segments",
 				filepath.Join(w.Source, layout.RemoteStateName))
 		}
 	}

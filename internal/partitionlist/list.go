@@ -133,6 +133,9 @@ func (l *List) Get(name string) Entry {
 
 // Names returns all listed names in order.
 func (l *List) Names() []string {
+	if l == nil {
+		return nil
+	}
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return slices.Sorted(maps.Keys(l.entries))

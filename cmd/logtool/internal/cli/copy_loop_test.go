@@ -22,7 +22,7 @@ func TestCopySendsNoRecordBackToItsOrigin(t *testing.T) {
 		copies(source(a), b.url)
 		copies(source(b), c.url)
 		for _, from := range []side{b, c} {
-			require.NotContains(t, stops(t, "loop", source(from), a.url).stderr, "--merge")
+			require.NotContains(t, stops(t, "loop", source(from), a.url).stderr, "--merge, to append")
 			stops(t, "loop", source(from), a.url, "--merge", "--force", "orders")
 		}
 		require.Len(t, a.records(), 10)

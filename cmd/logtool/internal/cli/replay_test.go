@@ -15,6 +15,7 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/remote"
 	"github.com/seglog/seglog/server"
 )
 
@@ -198,6 +199,22 @@ func TestCommandsWarnOfAMissingPartition(t *testing.T) {
 		require.Zero(t, got.status, "%v", got)
 		require.Equal(t, 1, strings.Count(got.stderr, "lacks partitions of its topics: orders-0"), "%v: %v", args, got)
 	}
+}
+
+func TestCommandsWarnOfAMissingPartitionBesideAWriter(t *testing.T) {
+	dir := t.TempDir()
+	store, err := remote.NewDirectory(t.TempDir(), nil)
+	require.NoError(t, err)
+	opts := seglog.DirOptions{Remote: seglog.RemoteOptions{Store: store}}
+	d := testkit.OpenDir(t, dir, opts)
+	for n := range int32(2) {
+		testkit.AppendEach(t, testkit.Create(t, d, "orders", n), testkit.Recent(1)...)
+	}
+	require.NoError(t, d.Close())
+	require.NoError(t, os.RemoveAll(filepath.Join(dir, "orders-1")))
+	testkit.OpenDir(t, dir, opts)
+	require.Contains(t, run(t, "verify", dir).stdout, "records may be missing: there is no directory of orders-1\n")
+	require.Contains(t, run(t, "copy", dir, t.TempDir()).stderr, "lacks partitions of its topics: orders-1")
 }
 
 func TestReplayKeepsTheJournalForAMissingPartition(t *testing.T) {

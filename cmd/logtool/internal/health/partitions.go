@@ -127,9 +127,6 @@ func (c *check) assigned(p layout.Dir, node int32) checkpoint.UUID {
 // absentPartitions reports partitions that do not exist, although the checkpoint, the metadata or the
 // numbers of the other partitions say that this directory has them.
 func (c *check) absentPartitions() {
-	if c.Running {
-		return
-	}
 	_, err := c.fsys.Stat(c.path(layout.CleanShutdownName))
 	stopped := err == nil
 	reasons := map[layout.Dir]string{}
@@ -147,6 +144,9 @@ func (c *check) absentPartitions() {
 		if end > 0 && (stopped || c.assigned(p, c.id.NodeID) == c.id.DirectoryID && !c.id.DirectoryID.IsZero()) {
 			reasons[p] = fmt.Sprintf("the checkpoint says that it reached offset %d", end)
 		}
+	}
+	if c.Running {
+		clear(reasons) // only c.Missing is valid beside a writer
 	}
 	first, fix := len(c.found), restorePartition
 	if !c.Broker {

@@ -1,7 +1,9 @@
 package logdir
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 	"slices"
 
@@ -16,9 +18,40 @@ import (
 // maxMissing bounds the result of Missing, since a partition can have any number.
 const maxMissing = 100
 
-// Missing returns the partitions that should have a directory, but have none. It returns none while a
+// Missing returns the partitions that should have a directory, but have none.
+func (d *Dir) Missing() []layout.Dir {
+	missing := d.listedButAbsent()
+	for _, p := range d.inferMissing() {
+		if len(missing) < maxMissing && !slices.Contains(missing, p) {
+			missing = append(missing, p)
+		}
+	}
+	return missing
+}
+
+// listedButAbsent uses seglog.partitions. That is valid beside a writer, which records a deletion before it
+// renames the directory.
+func (d *Dir) listedButAbsent() (missing []layout.Dir) {
+	if d.BelongsToBroker() {
+		return nil
+	}
+	list, _ := partitionlist.Read(d.App.FS, d.Path) // a list that cannot be read is empty
+	for _, name := range list.Names() {
+		p, err := layout.ParseDir(name)
+		if err != nil || !list.Get(name).Exists() || len(missing) == maxMissing {
+			continue
+		}
+		path := filepath.Join(d.Path, name)
+		if _, err := d.App.FS.Stat(path); errors.Is(err, fs.ErrNotExist) && isExpected(d.App, path) {
+			missing = append(missing, layout.Dir{Topic: p.Topic, Partition: p.Partition})
+		}
+	}
+	return missing
+}
+
+// inferMissing uses the journal, the checkpoints and the numbers of the partitions. It returns none while a
 // writer runs, which may be deleting a topic.
-func (d *Dir) Missing() (missing []layout.Dir) {
+func (d *Dir) inferMissing() (missing []layout.Dir) {
 	// Errors are ignored: verify reports the files that cannot be read.
 	listed, _ := journal.KeptFor(d.App.FS, d.Path)
 	if !d.BelongsToBroker() { // a broker moves partitions between its directories

@@ -263,6 +263,7 @@ func (c *copyCommand) explain(err error) error {
 		add("check that FROM and TO are not swapped; if TO has only an outdated copy of the topic: logtool topics delete "+typed.ShellWord(c.to)+" TOPIC", mirror.ErrRecreated, mirror.ErrDiverged)
 	}
 	add("the --name of the copy that wrote them; or --merge, to append to them", mirror.ErrOccupied)
+	add("copy in one direction only; after a move, --merge --from OFFSET copies back what was written since", mirror.ErrLoop)
 	add("raise max.message.bytes of the topic in the target, and copy again", mirror.ErrTooLarge)
 	add("logtool transactions find-hanging "+typed.ShellWord(c.to), mirror.ErrHanging)
 	add("a different --name for each source", mirror.ErrFenced)
