@@ -29,6 +29,8 @@ type tidying struct {
 	snapshots []snapshotRef // in the store, oldest first
 	changed   time.Time     // when Tidy first saw an entry after the newest snapshot
 	cleaned   time.Time     // when the last clean-up finished
+	listed    time.Time     // when findLostEntries last listed the entries
+	seen      int64         // the number of the newest entry at the last call of findLostEntries
 	topicIDs  sync.Map      // the topic id of each folder, by the folder's path
 }
 
@@ -65,6 +67,10 @@ func (w *Writer) whileTidying(ctx context.Context, do func() error) error {
 
 func (w *Writer) tidyUp(ctx context.Context, failing bool) error {
 	var snapshot, clean bool
+	var listErr error
+	if !failing {
+		listErr = w.findLostEntries(ctx)
+	}
 	err := w.inTurn(ctx, func() error {
 		t, now := &w.tidy, time.Now()
 		if w.state == nil || w.state.salvaged {
@@ -97,7 +103,7 @@ func (w *Writer) tidyUp(ctx context.Context, failing bool) error {
 	if clean {
 		err = errors.Join(err, w.clean(ctx))
 	}
-	return err
+	return errors.Join(err, listErr)
 }
 
 func (w *Writer) snapshot(ctx context.Context) error {

@@ -161,7 +161,7 @@ func Find(ctx context.Context, store remote.Store, timeout time.Duration, at tim
 	p := &Point{client: h.client}
 	p.Head, err = h.state(ctx, time.Time{})
 	if err != nil && (at.IsZero() || !isDamage(err)) {
-		return nil, err
+		return nil, h.withAdvice(err, err)
 	}
 	if p.State = p.Head; p.Head == nil || !at.IsZero() && at.Before(p.Head.Time) {
 		if p.State, err = h.state(ctx, at); err != nil {

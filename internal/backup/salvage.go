@@ -3,10 +3,12 @@ package backup
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/seglog/seglog/internal/condition"
 	"github.com/seglog/seglog/remote"
@@ -22,6 +24,18 @@ var (
 	lostObjects   = condition.Condition{Cause: condition.RemoteStore, Subject: "lost objects"}
 	lostOffloaded = condition.Condition{Cause: condition.RemoteStore, Subject: "lost offloaded segments", Level: slog.LevelError}
 )
+
+// withAdvice adds the remedy to err, if `cause` is the loss of an entry that no snapshot follows.
+func (h history) withAdvice(err, cause error) error {
+	var damage *DamageError
+	if !errors.As(cause, &damage) || !errors.Is(damage, remote.ErrNotFound) {
+		return err
+	}
+	if seq, _, ok := seqIn(damage.Object, entriesPrefix); !ok || seq <= h.newest().seq {
+		return err
+	}
+	return fmt.Errorf("%w; if the directory that wrote it still exists, a restart of its writer ships the contents again", err)
+}
 
 // salvage returns what the readable snapshots and entries say. The result is no point. It has the number of
 // the newest entry and its writer, and files that may be those of different moments.
@@ -123,7 +137,7 @@ func (w *Writer) salvageOwn(ctx context.Context, h history, damage error) (*Stat
 		return nil, damage
 	}
 	s.Claim.Directory = s.Claim.Directory || s.Claim.Source == "" && w.Directory
-	lostHistory.Raise(w.Logger, "the history in the store has lost an object; the directory ships again, and later points are complete", "cause", damage)
+	w.noteHole(s, damage)
 	return s, nil
 }
 
@@ -138,6 +152,69 @@ func (w *Writer) closeHole(ctx context.Context) error {
 		lostHistory.Clear(w.Logger)
 	}
 	return err
+}
+
+const (
+	// listPause is the time between two listings of the newest entries.
+	listPause = time.Minute
+	// listedEntries is how many entries such a listing covers at least. They fit in one page.
+	listedEntries = 900
+)
+
+// findLostEntries lists the newest entries, once in listPause and only if the writer has just added one.
+// If a restore needs one that is lost, the next point ships its bytes again and closes the hole. The caller
+// holds w.tidying, so no clean-up removes entries meanwhile.
+func (w *Writer) findLostEntries(ctx context.Context) error {
+	var snapshot, last int64
+	err := w.inTurn(ctx, func() error {
+		if w.state == nil || w.state.salvaged {
+			return nil
+		}
+		switch t := &w.tidy; {
+		case t.listed.IsZero(): // the claim has just read the entries
+			t.listed = time.Now()
+		case t.seen != w.state.Seq && time.Since(t.listed) >= listPause:
+			snapshot, last = t.snapshots[len(t.snapshots)-1].seq, w.state.Seq
+			t.listed = time.Now()
+		}
+		w.tidy.seen = w.state.Seq
+		return nil
+	})
+	if err != nil || last == 0 {
+		return err
+	}
+	after, absent := min(snapshot, max(last-listedEntries, 0)), map[string]bool{}
+	for seq := after + 1; seq <= last; seq++ {
+		absent[entryKey(seq)] = true
+	}
+	err = w.list(ctx, entriesPrefix, entryKey(after), func(o remote.Object) bool {
+		delete(absent, o.Key)
+		return o.Key < entryKey(last)
+	})
+	if err != nil || len(absent) == 0 {
+		return err
+	}
+	return w.inTurn(ctx, func() error {
+		used := map[string]bool{}
+		for _, f := range w.state.files {
+			for _, e := range f.Extents {
+				if absent[e.Object] {
+					used[e.Object] = true
+				}
+			}
+		}
+		w.shipAgain(used)
+		if newest := slices.Max(slices.Collect(maps.Keys(absent))); newest > entryKey(snapshot) {
+			w.noteHole(w.state, &DamageError{newest, remote.ErrNotFound})
+		}
+		return nil
+	})
+}
+
+// noteHole makes the next point after s write a snapshot, from which readers start.
+func (w *Writer) noteHole(s *State, damage error) {
+	s.salvaged = true
+	lostHistory.Raise(w.Logger, "the history in the store has lost an object; the directory ships again, and later points are complete", "cause", damage)
 }
 
 // maxChecked bounds the bytes that checkEntries downloads.

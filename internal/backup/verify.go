@@ -70,7 +70,8 @@ func Verify(ctx context.Context, store remote.Store, timeout time.Duration, repo
 		v.progress.add(v.progress.total - v.progress.done)
 	}
 	for _, key := range slices.Sorted(maps.Keys(v.damage)) {
-		v.report.Damage = append(v.report.Damage, v.damage[key])
+		damage := v.damage[key]
+		v.report.Damage = append(v.report.Damage, &DamageError{key, v.withAdvice(damage.Err, damage)})
 	}
 	return v.report, err
 }

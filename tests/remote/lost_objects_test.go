@@ -171,3 +171,21 @@ func TestALostEntryLosesNoOffloadedSegment(t *testing.T) {
 		})
 	}
 }
+
+func TestARunningWriterClosesAHoleWithinAMinute(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := started(t, defaults)
+		for range 3 {
+			w.write(w.log("orders", 0), 3)
+			w.ship()
+		}
+		keys := slices.DeleteFunc(slices.Sorted(maps.Keys(w.store.Objects())), func(key string) bool { return !strings.Contains(key, "entries/") })
+		w.store.Set(keys[len(keys)-1], nil)
+		for range 7 {
+			w.write(w.log("orders", 0), 1)
+			pass(10 * time.Second)
+		}
+		require.Equal(t, pictureOf(t, w.Dir), restored(t, w.store.Client(), time.Time{}))
+		require.Empty(t, w.HealthProblems())
+	})
+}

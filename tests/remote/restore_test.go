@@ -168,6 +168,7 @@ func TestAHoleInTheChainNamesTheLastGoodPoint(t *testing.T) {
 		w.store.Set("entries/00000000000000000005", nil) // after the claim, the empty point and two more
 		_, err := seglog.RestoreFrom(t.Context(), w.client, "", seglog.RestoreFromOptions{DryRun: true})
 		require.ErrorContains(t, err, "entries/00000000000000000005: no such object; the last point before it is at 2000-01-01T00:00:02Z")
+		require.ErrorContains(t, err, "a restart of its writer")
 		requireKept(t, w.store, promises[:2])
 	})
 }
