@@ -30,6 +30,8 @@ type expectations struct {
 	// brokers says that the directory is a Kafka broker's. Unless it is copied it gets no list, because the
 	// broker's metadata has the ids.
 	brokers bool
+	// found says that the list had entries when the directory was opened.
+	found bool
 }
 
 // loadExpected compares the listed directory with seglog.partitions, and brings that file up to date.
@@ -40,6 +42,7 @@ func (d *Dir) loadExpected() (err error) {
 	if x.List, err = partitionlist.Read(d.opts.FS, d.path); err != nil {
 		return err
 	}
+	x.found = len(x.Names()) > 0
 	for _, name := range settingsFiles {
 		if err := d.fetchSettings(name); err != nil {
 			return err

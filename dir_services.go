@@ -17,6 +17,7 @@ func (p *partition) openLog(opts Options) (*Log, error) {
 	l.places = p.dir.places
 	l.opened.Join(&p.dir.open, p.onLog((*Log).park), p.onLog((*Log).giveUpFiles))
 	p.dir.remote.attach(l)
+	l.tiers.listed = p.dir.remote.expected.found
 	l.tiers.replaces = p.dir.remote.expected.Get(p.String()).Unshipped()
 	l.live = p.dir.topics.Live(p.topic)
 	// A program that opens the target of a link would not find the journal.

@@ -349,6 +349,7 @@ var (
 var (
 	errAbsent     = errors.New("absent or empty, and was not deleted")
 	errOtherTopic = errors.New("its directory belongs to another topic of this name")
+	errOlderCopy  = errors.New("its directory is older than its copy in the remote store")
 )
 
 // kafkaErrors is searched from the top. Storage failures come first, and specific errors
@@ -369,6 +370,7 @@ var kafkaErrors = []struct {
 	{ErrNeedsStore, kafkaStorageError},
 	{errAbsent, kafkaStorageError},
 	{errOtherTopic, kafkaStorageError},
+	{errOlderCopy, kafkaStorageError},
 	{ErrTakenOver, kafkaStorageError},
 	{ErrOutOfOrderSequence, kafkaOutOfOrderSequence},
 	{ErrInvalidProducerEpoch, kafkaInvalidProducerEpoch},

@@ -24,6 +24,9 @@ type tiers struct {
 	// log was opened before the store was claimed, and has not been compared with its copy since.
 	replaces  bool
 	unchecked atomic.Bool
+	// listed says that the log's Dir was opened with seglog.partitions. The versions before that file did
+	// not count truncations.
+	listed bool
 
 	// marked says that the marker of offloaded segments exists, unless its last change has failed. The
 	// maintain lock guards both fields.

@@ -162,7 +162,10 @@ func (o *opening) plan() (err error) {
 		o.toRecover, err = o.recoverer().Plan(segments)
 	}
 	if err == nil && o.toRecover != nil {
-		err = o.fetchTornTail()
+		return o.fetchTornTail()
+	}
+	if err == nil && o.clean != nil && o.closedCleanly(segments[len(segments)-1], o.clean) {
+		return o.completeOlderCopy()
 	}
 	return err
 }

@@ -78,11 +78,38 @@ func (o *opening) fetchTornTail() error {
 	last := plans[len(plans)-1]
 	r, _ := o.copies(o.files)
 	base := o.found.Bases[o.toRecover.First+len(plans)-1]
-	fetched, err := r.TornTail(base, last.Bytes, last.NextOffset)
+	return o.fetchTail(r, base, last.Bytes, last.NextOffset)
+}
+
+// completeOlderCopy is like fetchTornTail for a partition that was closed cleanly. If the store has more
+// records, the directory has been replaced by an older copy of itself.
+func (o *opening) completeOlderCopy() error {
+	r, _ := o.copies(o.files)
+	if !o.tiers.listed || !r.CopyIsLonger(o.clean.EndOffset) {
+		return nil
+	}
+	if err := o.refuseOlderCopy(r, o.clean.EndOffset); err != nil {
+		return err
+	}
+	return o.fetchTail(r, o.clean.Segment, o.clean.Size, o.clean.EndOffset)
+}
+
+// refuseOlderCopy returns an error for an older copy of a partition that lacks more than the newest records.
+func (o *opening) refuseOlderCopy(r *refetch.Log, end int64) error {
+	if !o.tiers.listed || !r.CopyIsLonger(end) || !r.CopyHasLaterChanges() {
+		return nil
+	}
+	return fmt.Errorf("%w: it ends at offset %d, and the copy at %d; move the directory away, and then put the newer one back, or fetch the copy with %s",
+		errOlderCopy, end, r.Copy.Log.End, scrub.RepairCommand(o.files.Path))
+}
+
+// fetchTail fetches what follows `position` in the segment `base`, where the log ends at the offset `end`.
+func (o *opening) fetchTail(r *refetch.Log, base, position, end int64) error {
+	fetched, err := r.TornTail(base, position, end)
 	if err != nil {
 		return cannotFetch(err)
 	} else if !fetched {
-		return nil
+		return o.refuseOlderCopy(r, end)
 	}
 	o.logger().Warn("fetched absent files from the remote store", "files", 1, "first", layout.LogName(base))
 	return o.plan()

@@ -163,15 +163,17 @@ func (l *Log) Absent(found logfiles.Segments) (names []string, err error) {
 	if err != nil {
 		return names, err
 	}
+	var fetched bool
 	for _, s := range l.segments() {
-		var fetched bool
+		continues := fetched && l.CopyIsLonger(s.base)
+		fetched = false
 		switch i, present := slices.BinarySearch(found.Bases, s.base); {
 		case s.next <= l.Files.State.LogStartOffset && (s.base < s.next || len(found.Bases) > 0): // retention, DeleteRecords or offloading
 		case present && found.Suffix[s.base] != "":
 		case present:
 			fetched, err = l.absentPart(s, found, i, repaired[s.base])
 		default:
-			fetched, err = l.absentSegment(s, found, i)
+			fetched, err = l.absentSegment(s, found, i, continues)
 		}
 		if err != nil {
 			return names, err
@@ -205,14 +207,15 @@ func (l *Log) absentList() (bool, error) {
 }
 
 // absentSegment fetches the segment s, which would come before found.Bases[i], unless it was deleted.
-func (l *Log) absentSegment(s stored, found logfiles.Segments, i int) (bool, error) {
+// `continues` says that the segment before s was just fetched, and that no truncation can have removed s.
+func (l *Log) absentSegment(s stored, found logfiles.Segments, i int, continues bool) (bool, error) {
 	st, above := l.Files.State, baseAt(found, i)
 	orphan := slices.ContainsFunc(found.Orphans, func(f layout.File) bool { return f.Base == s.base })
 	switch {
 	case s.next > above: // a truncation or a compaction has put other segments in its place
 		return false, nil
 	case i == len(found.Bases) && i > 0 && s.base >= l.durableEnd() && !orphan && (st.Clean == nil || st.Clean.Segment != s.base) &&
-		!l.followsLog(s, found): // a truncation
+		!continues && !l.followsLog(s, found): // a truncation
 		return false, nil
 	case i > 0:
 		end, err := l.Files.EndOf(found, i-1)

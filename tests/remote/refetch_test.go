@@ -318,3 +318,81 @@ func TestARepairFetchesWhatAnOpenLogHasLost(t *testing.T) {
 		})
 	}
 }
+
+// copyPartition copies the files of a closed partition to a new directory.
+func (w *world) copyPartition(partition, to string) {
+	require.NoError(w, vfs.MakeDirectory(w.disk.FS(), to))
+	for _, path := range w.filesOf(partition, "") {
+		data, err := vfs.ReadFile(w.disk.FS(), path, 1<<30)
+		require.NoError(w, err)
+		require.NoError(w, vfs.WriteFileAtomic(w.disk.FS(), to+strings.TrimPrefix(path, "data/"+partition), data))
+	}
+}
+
+func TestAnOlderCopyOfAPartitionIsCompleted(t *testing.T) {
+	for _, added := range []int{1, 60} {
+		for _, whileOpen := range []bool{false, true} {
+			synctest.Test(t, func(t *testing.T) {
+				w, _ := withBoth(t)
+				w.copyPartition("plain-0", "older")
+				require.NoError(t, w.open())
+				w.write(w.log("plain", 0), added)
+				want := pictureOf(t, w.Dir)
+				require.NoError(t, w.Close())
+				w.remove("data/plain-0")
+				if whileOpen {
+					require.NoError(t, w.open())
+				}
+				w.move("older", "data/plain-0")
+				if !whileOpen {
+					require.NoError(t, w.open())
+				}
+				require.Equal(t, want, pictureOf(t, w.Dir))
+				w.ship()
+				require.Equal(t, want, restored(t, w.store.Client(), time.Time{}))
+			})
+		}
+	}
+}
+
+func TestAnOlderCopyThatCannotBeCompletedStaysOffline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, _ := withCold(t)
+		w.copyPartition("cold-0", "older")
+		require.NoError(t, w.open())
+		w.write(w.log("cold", 0), 100)
+		require.NoError(t, w.log("cold", 0).Offload(t.Context()))
+		want := pictureOf(t, w.Dir)
+		require.NoError(t, w.Close())
+		w.remove("data/cold-0")
+		w.move("older", "data/cold-0")
+		for range 2 {
+			require.NoError(t, w.open())
+			_, err := w.Partition("cold", 0)
+			require.ErrorContains(t, err, "older than its copy")
+			w.outliveWindow()
+			require.Equal(t, seglog.PartitionSetAside, w.Partitions()[0].State)
+			require.ErrorContains(t, w.RemoteStats().Err, "older than its copy")
+			require.Equal(t, want["cold-0"], restored(t, w.store.Client(), time.Time{})["cold-0"])
+			require.NoError(t, w.Close())
+		}
+		require.NoError(t, w.open())
+		w.move("data/cold-0", "older")
+		_, err := w.Repair(t.Context(), "cold", 0, seglog.RepairOptions{Apply: true})
+		require.NoError(t, err)
+		require.Equal(t, want["cold-0"], pictureOf(t, w.Dir)["cold-0"])
+	})
+}
+
+func TestATruncationWithoutTheStoreIsNotTakenForAnOlderCopy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, before := withBoth(t)
+		l := testkit.OpenLog(t, "data/plain-0", seglog.Options{FS: w.disk.FS()})
+		end := before["plain-0"].End - 5
+		require.NoError(t, l.TruncateTo(end))
+		require.NoError(t, l.Close())
+		require.NoError(t, w.open())
+		w.ship()
+		require.Equal(t, end, restored(t, w.store.Client(), time.Time{})["plain-0"].End)
+	})
+}
