@@ -77,6 +77,8 @@ func (d *Dir) judgePresent() map[string]partitionlist.Entry {
 		e, id := x.Get(p.String()), p.readTopicID()
 		switch ids := listedIDs[p.topic]; {
 		case id == [16]byte{} && e.Exists(), id == e.TopicID && e.Exists(): // as listed
+		case e.State == partitionlist.Discarded && id == e.TopicID:
+			p.discarded = true
 		case x.brokers && !d.exists(filepath.Join(p.path, layout.UntouchedName)): // a broker has loaded the partition, and has checked its id
 			e = created(e, id, e.Exists())
 		case e.Exists() && e.TopicID != [16]byte{}: // another id, which checkExpected refuses
@@ -159,7 +161,7 @@ func (d *Dir) expectAbsent(next map[string]partitionlist.Entry, names []string) 
 		switch {
 		case !x.copied:
 			e.State = partitionlist.Unlisted
-		case e.State == partitionlist.Deleted:
+		case e.State == partitionlist.Deleted, e.State == partitionlist.Discarded:
 		case leftovers[tp] != "" && d.isLeftoverOf(leftovers[tp], e): // another program has deleted it, or the disk was full
 			e.State = partitionlist.Deleted
 		case d.addAbsent(tp, e.TopicID):
@@ -242,6 +244,9 @@ func (d *Dir) recordDeleted(parts []*partition) (undo func(kept []*partition), e
 	}
 	return undo, d.record(namesOf(parts), func(name string, e partitionlist.Entry) partitionlist.Entry {
 		before[name], e.State = e, partitionlist.Deleted
+		if vacant, _ := refetch.IsVacant(d.opts.FS, d.file(name)); vacant && e.TopicID != [16]byte{} { // an unreadable directory is not absent
+			e.State = partitionlist.Discarded
+		}
 		return e
 	})
 }
@@ -307,6 +312,9 @@ func (p *partition) absence() error {
 func (p *partition) checkExpected() error {
 	d := p.dir
 	e := d.remote.expected.Get(p.String())
+	if p.discarded && !d.opts.ReadOnly {
+		return fmt.Errorf("%w, and its settings are gone; move the directory away, or delete the topic again", errDiscarded)
+	}
 	if !e.Exists() || d.opts.ReadOnly {
 		return nil
 	}

@@ -55,6 +55,8 @@ type partition struct {
 	highWatermark int64 // -1 if there is none
 	brokerClosed  bool  // the last writer shut down cleanly; guarded by mu
 
+	discarded bool // the partition was deleted while its directory was absent; set when the Dir is opened
+
 	warned    bool      // the default retention warning was given; guarded by maintenance
 	lastFlush time.Time // guarded by maintenance
 }

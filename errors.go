@@ -349,6 +349,7 @@ var (
 var (
 	errAbsent     = errors.New("absent or empty, and was not deleted")
 	errOtherTopic = errors.New("its directory belongs to another topic of this name")
+	errDiscarded  = errors.New("it was deleted while its directory was absent")
 	errOlderCopy  = errors.New("its directory is older than its copy in the remote store")
 )
 
@@ -370,6 +371,7 @@ var kafkaErrors = []struct {
 	{ErrNeedsStore, kafkaStorageError},
 	{errAbsent, kafkaStorageError},
 	{errOtherTopic, kafkaStorageError},
+	{errDiscarded, kafkaStorageError},
 	{errOlderCopy, kafkaStorageError},
 	{ErrTakenOver, kafkaStorageError},
 	{ErrOutOfOrderSequence, kafkaOutOfOrderSequence},

@@ -38,6 +38,9 @@ const (
 	Present  State = "present"
 	Deleted  State = "deleted"
 	Replaced State = "replaced" // present, after an earlier partition of this name was deleted
+	// Discarded is like Deleted, for a partition whose directory was absent and may come back. It lasts
+	// until the name is used again.
+	Discarded State = "discarded"
 )
 
 const unlistedWord = "unlisted"
@@ -52,7 +55,9 @@ type Entry struct {
 func (e Entry) Exists() bool { return e.State == Present || e.State == Replaced }
 
 // Unshipped reports whether the store may still have a deleted partition of this name.
-func (e Entry) Unshipped() bool { return e.State == Deleted || e.State == Replaced }
+func (e Entry) Unshipped() bool {
+	return e.State == Deleted || e.State == Replaced || e.State == Discarded
+}
 
 // List is the content of the file. It is safe for concurrent use. A nil *List is empty.
 type List struct {

@@ -239,3 +239,35 @@ func TestAbsentSettingsAreFetched(t *testing.T) {
 		require.Equal(t, want, pictureOf(t, w.Dir))
 	})
 }
+
+func TestAPartitionThatWasDeletedWhileAbsentStaysOffline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, _ := withCold(t)
+		w.move("data/cold-0", "unmounted")
+		require.NoError(t, w.open())
+		require.NoError(t, w.DeletePartition("cold", 0))
+		w.ship()
+		require.NoError(t, w.Close())
+		require.NoError(t, w.open())
+		require.Equal(t, []string{"other"}, w.Topics())
+		require.NoError(t, w.Close())
+
+		w.move("unmounted", "data/cold-0")
+		segments := w.filesOf("cold-0", ".log")
+		for range 2 {
+			require.NoError(t, w.open())
+			_, err := w.Partition("cold", 0)
+			require.ErrorContains(t, err, "was deleted while its directory was absent")
+			w.outliveWindow()
+			require.Equal(t, segments, w.filesOf("cold-0", ".log"))
+			require.NoError(t, w.Close())
+		}
+
+		require.NoError(t, w.open())
+		require.NoError(t, w.DeletePartition("cold", 0))
+		w.write(w.log("cold", 0), 3)
+		w.ship()
+		require.NoError(t, w.RemoteStats().Err)
+		require.Equal(t, pictureOf(t, w.Dir), restored(t, w.store.Client(), time.Time{}))
+	})
+}
