@@ -79,7 +79,8 @@ func TestATakeOverReadsALongHistoryOnce(t *testing.T) {
 			often += min(1, max(0, n-2))
 		}
 		require.Greater(t, len(reads), points)
-		require.Less(t, often, points/3)
+		// The first shipment checks entries in the background, 64 at a time, and may have begun two rounds.
+		require.Less(t, often, points/2)
 		want := pictureOf(t, old.Dir)
 		pass(5 * window)
 		require.Equal(t, want, restored(t, next.client, time.Time{}))
