@@ -151,6 +151,9 @@ func (l *Log) takeOffDiskInOrder(gone []*segment.Segment, start int64) error {
 			return err
 		}
 	}
+	if l.shipping.to != nil {
+		_ = l.saveStart(start) // without this record, the next open may fetch the segments from the store again
+	}
 	return nil
 }
 

@@ -291,10 +291,12 @@ func (h *troubled) step() {
 func (h *troubled) remove(what string, to int64, remove func() error) {
 	done := h.model.Deleting(to)
 	err := remove()
-	if err == nil { // else it may still be done, by the next open
+	// On a failing disk retention may be unable to record its removal, which the store's copy then undoes.
+	unrecorded := what == "retain" && h.faulty && h.remote != nil
+	if err == nil && !unrecorded { // else it may still be done, by the next open
 		done(h.log.Offsets().Start)
 	}
-	h.undecided = h.undecided || err != nil
+	h.undecided = h.undecided || err != nil || unrecorded
 	h.say("%s below %d: %v", what, to, err)
 }
 
