@@ -27,6 +27,8 @@ type tiers struct {
 	// listed says that the log's Dir was opened with seglog.partitions. The versions before that file did
 	// not count truncations.
 	listed bool
+	// closedEnd is the log end of the last clean close, if the open could not compare it with the store's copy.
+	closedEnd *int64
 
 	// marked says that the marker of offloaded segments exists, unless its last change has failed. The
 	// maintain lock guards both fields.

@@ -84,14 +84,18 @@ func (o *opening) fetchTornTail() error {
 // completeOlderCopy is like fetchTornTail for a partition that was closed cleanly. If the store has more
 // records, the directory has been replaced by an older copy of itself.
 func (o *opening) completeOlderCopy() error {
-	r, _ := o.copies(o.files)
-	if !o.tiers.listed || !r.CopyIsLonger(o.clean.EndOffset) {
+	r, known := o.copies(o.files)
+	end := o.clean.EndOffset
+	if o.tiers.listed && !known {
+		o.tiers.closedEnd = &end
+	}
+	if !o.tiers.listed || !r.CopyIsLonger(end) {
 		return nil
 	}
-	if err := o.refuseOlderCopy(r, o.clean.EndOffset); err != nil {
+	if err := o.refuseOlderCopy(r, end); err != nil {
 		return err
 	}
-	return o.fetchTail(r, o.clean.Segment, o.clean.Size, o.clean.EndOffset)
+	return o.fetchTail(r, o.clean.Segment, o.clean.Size, end)
 }
 
 // refuseOlderCopy returns an error for an older copy of a partition that lacks more than the newest records.
@@ -162,6 +166,10 @@ func (l *Log) checkAgainstCopy() error {
 		return err
 	}
 	r, _ := l.copies(files)
+	if end := l.tiers.closedEnd; end != nil && r.CopyIsLonger(*end) {
+		return fmt.Errorf("%w: it ended at offset %d when it was opened, and the copy ends at %d; save its newer records, move the directory away, and fetch the copy with %s",
+			errOlderCopy, *end, r.Copy.Log.End, scrub.RepairCommand(l.files.Path))
+	}
 	r.DryRun = true
 	names, err := r.Absent(found)
 	if len(names) > 0 {

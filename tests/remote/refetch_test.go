@@ -355,6 +355,26 @@ func TestAnOlderCopyOfAPartitionIsCompleted(t *testing.T) {
 	}
 }
 
+func TestAnOlderCopyThatOpensDuringAnOutageIsNotShipped(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, _ := withBoth(t)
+		w.copyPartition("plain-0", "older")
+		require.NoError(t, w.open())
+		w.write(w.log("plain", 0), 1)
+		want := pictureOf(t, w.Dir)["plain-0"]
+		require.NoError(t, w.Close())
+		w.remove("data/plain-0")
+		w.move("older", "data/plain-0")
+		w.client.SetFaults(away)
+		require.NoError(t, w.open())
+		w.write(w.log("plain", 0), 3)
+		w.client.SetFaults(nil)
+		pass(time.Minute)
+		require.ErrorContains(t, w.RemoteStats().Err, "older than its copy")
+		require.Equal(t, want, restored(t, w.store.Client(), time.Time{})["plain-0"])
+	})
+}
+
 func TestAnOlderCopyThatCannotBeCompletedStaysOffline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, _ := withCold(t)
