@@ -223,7 +223,7 @@ func (w *world) loseTieredSegment() {
 	base := strings.TrimSuffix(oneOf(w.random, segments[:len(segments)-1]...), "log")
 	w.logf("  remove %s*", base)
 	for _, suffix := range []string{"log", "index", "timeindex"} {
-		w.must(os.Remove(base + suffix))
+		w.must(os.RemoveAll(base + suffix)) // an earlier fault may have taken an index
 	}
 	w.start()
 	w.auditServer("the server after a lost segment")
