@@ -105,10 +105,9 @@ func (c *conn) shareAcknowledge(req *kmsg.ShareAcknowledgeRequest, resp *kmsg.Sh
 }
 
 // leaderFor returns the leader of a partition's result. Kafka leaves it at 0, but franz-go then sends its next
-// fetches to the node 0. So each error that can end comes with -1, which makes clients ask for metadata.
+// fetches to the node 0. So each error comes with -1, which means that the leader is unknown.
 func leaderFor(code int16) (id, epoch int32) {
-	switch code {
-	case notLeaderOrFollower, kafkaStorageError, corruptMessage, unknownServerError:
+	if code != 0 {
 		return -1, -1
 	}
 	return 0, 0

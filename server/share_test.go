@@ -1,13 +1,16 @@
 package server_test
 
 import (
+	"context"
 	"fmt"
 	"path/filepath"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/seglog/seglog"
@@ -289,4 +292,32 @@ func TestTheLogSaysWhatAShareGroupMayLose(t *testing.T) {
 	})
 	is(t, kerr.InconsistentGroupProtocol.Code, joined.ErrorCode)
 	require.Len(t, log.with(`\"q\" is a share group`), 1)
+}
+
+// franz-go takes a leader of 0 beside an error for the partition's new leader.
+func TestAShareConsumerContinuesAfterARefusedAcknowledgement(t *testing.T) {
+	t.Parallel()
+	b := servertest.New(t, servertest.WithTopic("t", 1))
+	c := dial(t, b.Addr())
+	is(t, 0, c.setGroup("q", "share.auto.offset.reset", "earliest"))
+	c.produce("t", 0, batch("late"))
+	refusals := make(chan error, 100)
+	worker, err := kgo.NewClient(kgo.SeedBrokers(b.Addr()), kgo.ShareGroup("q"), kgo.ConsumeTopics("t"), kgo.FetchMaxWait(50*time.Millisecond), kgo.MaxConcurrentFetches(0),
+		kgo.ShareAckCallback(func(_ *kgo.Client, results kgo.ShareAckResults) { refusals <- results.Error() }))
+	require.NoError(t, err)
+	defer worker.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	defer cancel()
+	late := worker.PollFetches(ctx).Records()
+	require.Len(t, late, 1)
+
+	b.Inject(kmsg.ShareAcknowledge, 1, server.Fault{ErrorCode: kerr.InvalidRecordState.Code})
+	late[0].Ack(kgo.AckAccept)
+	require.NoError(t, worker.FlushAcks(ctx))
+	require.ErrorIs(t, <-refusals, kerr.InvalidRecordState)
+
+	c.produce("t", 0, batch("next"))
+	next := worker.PollFetches(ctx).Records()
+	require.Len(t, next, 1)
+	is(t, "next", string(next[0].Value))
 }

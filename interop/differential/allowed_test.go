@@ -112,6 +112,9 @@ var allowed = map[string][]string{
 	"DescribeShareGroupOffsets follows an acknowledgement.": {
 		`DescribeShareGroupOffsets \((a released record|the delivery limit|at the end)\) .*StartOffset: (1 / 2|2 / 9|9 / 1[27])`,
 	},
+	"ShareFetch or ShareAcknowledge has an error for a partition.": {
+		`Share(Fetch|Acknowledge) \(.*\) .*CurrentLeader.Leader(ID|Epoch): 0 / -1`,
+	},
 	"ShareFetch or ShareAcknowledge names an unknown topic id.": {
 		`Share(Fetch|Acknowledge) \(an unknown topic\) (ErrorCode: -1 / 0|Topics: absent / present|AcquisitionLockTimeoutMillis: 0 / 60000)`,
 	},
