@@ -41,7 +41,7 @@ func (d *Dir) recallTopics(given DirOptions) topicfile.Remembered {
 	next := earlier
 	next.Defaults, next.Topics = topicconfig.Updated(earlier.Defaults, defaults), map[string]map[string]string{}
 	d.opts.Log = topicconfig.Keep(topicOwner{d}, d.opts.Log, d.omitted(d.opts.Log, earlier.Defaults, defaults))
-	newDefault := len(topicconfig.Anew(earlier.Defaults, defaults)) > 0
+	newDefault := len(topicconfig.Changed(earlier.Defaults, defaults)) > 0
 	for topic, settings := range earlier.Topics {
 		if len(settings) == 0 && newDefault { // as in Kafka, only a topic's own settings outrank a default
 			continue

@@ -16,8 +16,8 @@ func TestAPollWaitsWhileItsPartitionIsOffline(t *testing.T) {
 		require.Equal(t, []string{"a"}, poll(t, c))
 		done := make(chan error, 1)
 		go func() {
-			time.Sleep(time.Second)
-			_, err := h.dir.Reindex(t.Context(), "orders", 0, seglog.ReindexOptions{Progress: func(int64, int64) { time.Sleep(time.Second) }})
+			time.Sleep(time.Second)                                                                                                            // on the fake clock: the poll is waiting by then
+			_, err := h.dir.Reindex(t.Context(), "orders", 0, seglog.ReindexOptions{Progress: func(int64, int64) { time.Sleep(time.Second) }}) // keeps the partition offline
 			h.write(orders, "b")
 			done <- err
 		}()

@@ -350,7 +350,7 @@ func TestRetentionWaitsThroughAReindex(t *testing.T) {
 		n := int32(len(dir.Partitions())) // a new partition makes the forwarder list the offline one too
 		_, _ = dir.EnsurePartition("other", n)
 		for began := time.Now(); time.Since(began) < time.Minute && len(f.Stats().Partitions) <= int(n); {
-			time.Sleep(time.Millisecond)
+			time.Sleep(time.Millisecond) // polls, because the forwarder has no event for a listing
 		}
 	}})
 	require.NoError(t, err)

@@ -80,7 +80,7 @@ func TestRetriesAreRecognizedAfterARepair(t *testing.T) {
 
 func TestProducesGoOnBesideARemovedPartition(t *testing.T) {
 	if runtime.GOOS == "windows" {
-		t.Skip("open files cannot be removed")
+		t.Skip("Windows cannot remove a directory with open files, so this fault does not exist there")
 	}
 	s := startShipped(t, simstore.New(), seglog.RemoteOptions{Sync: true})
 	is(t, 0, s.produce("t", 1, batch("kept")).ErrorCode)

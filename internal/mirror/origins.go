@@ -19,7 +19,7 @@ var ErrLoop = errors.New("the copies form a loop")
 // inflows are the positions of the copies that write to the source. They say where its records came from.
 //
 // A copy writes its position before it commits its records, and the position lists the origins of those
-// records. So whoever reads the bounds of a log first, and then the positions, knows every origin of the
+// records. So a caller that reads the bounds of a log first, and then the positions, knows every origin of the
 // records within those bounds, however many copies lie in between.
 type inflows struct {
 	log  Log // of the source's StateTopic

@@ -25,7 +25,7 @@ type Range struct{ From, To int64 }
 func (l *Log) Damaged(base, next int64, damaged []Range) (covered int64, err error) {
 	for _, s := range l.segments() {
 		if s.base == base {
-			return l.mend(s, next, damaged)
+			return l.repairRanges(s, next, damaged)
 		}
 	}
 	return 0, nil
@@ -42,7 +42,7 @@ func (l *Log) TornTail(base, position, end int64) (fetched bool, err error) {
 	return covered > 0, err
 }
 
-func (l *Log) mend(s stored, next int64, damaged []Range) (covered int64, err error) {
+func (l *Log) repairRanges(s stored, next int64, damaged []Range) (covered int64, err error) {
 	name := layout.LogName(s.base)
 	if s.tiered != nil && s.next == next { // its batches were checked before it was tiered
 		if err := l.download(name, *s.tiered); err == nil {

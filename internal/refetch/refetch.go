@@ -293,7 +293,7 @@ func (l *Log) absentPart(s stored, found logfiles.Segments, i int, repaired bool
 	if err != nil || end >= want || l.Files.ReadHistory().LeftOut(end, want) {
 		return false, err
 	}
-	covered, err := l.mend(s, baseAt(found, i+1), []Range{{info.Size(), math.MaxInt64}})
+	covered, err := l.repairRanges(s, baseAt(found, i+1), []Range{{info.Size(), math.MaxInt64}})
 	return covered > 0, err
 }
 

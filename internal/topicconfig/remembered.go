@@ -43,8 +43,8 @@ func valueOf(s Settings, key string) string {
 	return properties.OfTopics().Get(key).Default
 }
 
-// Anew returns the given settings that differ from the earlier ones.
-func Anew(earlier, given Settings) Settings {
+// Changed returns the given settings that differ from the earlier ones.
+func Changed(earlier, given Settings) Settings {
 	anew := maps.Clone(given)
 	maps.DeleteFunc(anew, func(key, value string) bool {
 		old, ok := earlier[key]
@@ -57,7 +57,7 @@ func Anew(earlier, given Settings) Settings {
 // so it also ends an earlier policy that the start omits.
 func Updated(earlier, given Settings) Settings {
 	next := merged(earlier)
-	if deletesByLimit(Anew(earlier, given)) {
+	if deletesByLimit(Changed(earlier, given)) {
 		delete(next, policy)
 	}
 	return merged(next, given)
@@ -78,7 +78,7 @@ func Omitted(earlier, now, given Settings) Settings {
 		return omits(policy) && strings.Contains(valueOf(now, policy), action) && !strings.Contains(valueOf(earlier, policy), action)
 	}
 	switch {
-	case gains("compact"), gains("delete") && deletesByLimit(given) && !deletesByLimit(Anew(earlier, given)):
+	case gains("compact"), gains("delete") && deletesByLimit(given) && !deletesByLimit(Changed(earlier, given)):
 		kept[policy] = valueOf(earlier, policy)
 	case gains("delete") && !deletesByLimit(given): // the earlier policy could make appends without a key fail
 		kept[policy] = ""

@@ -62,7 +62,7 @@ func (w *world) produce(ctx context.Context, name string, random *rand.Rand, par
 		op := w.history.send(newWrite(name, random, partitions))
 		client.Produce(w.running, recordOf(op), func(r *kgo.Record, err error) { w.history.answer(op, r.Offset, err) })
 		if sent > 600 { // the first records quickly fill some segments
-			time.Sleep(time.Duration(random.IntN(20)) * time.Millisecond)
+			time.Sleep(time.Duration(random.IntN(20)) * time.Millisecond) // limits the rate
 		}
 	}
 	_ = client.Flush(w.running) // unanswered writes stay unknown
@@ -89,7 +89,7 @@ func (w *world) transact(ctx context.Context, name string, random *rand.Rand, pa
 			return
 		}
 		w.logf("%s: %v", name, err)
-		time.Sleep(50 * time.Millisecond)
+		time.Sleep(50 * time.Millisecond) // backs off while the server is down
 	}
 }
 
@@ -105,7 +105,7 @@ func (w *world) transactOnce(client *kgo.Client, name string, random *rand.Rand,
 			w.history.end(t, failed)
 			return err
 		}
-		time.Sleep(time.Duration(random.IntN(20)) * time.Millisecond)
+		time.Sleep(time.Duration(random.IntN(20)) * time.Millisecond) // keeps the transaction open for faults to hit it
 	}
 	if random.IntN(4) == 0 {
 		w.history.end(t, failed)
@@ -134,7 +134,7 @@ func (w *world) process(ctx context.Context) {
 		}
 		session.Close()
 		w.logf("%s: %v", copier, err)
-		time.Sleep(50 * time.Millisecond)
+		time.Sleep(50 * time.Millisecond) // backs off while the server is down
 	}
 }
 
@@ -183,7 +183,7 @@ func (w *world) follow(ctx context.Context, r *reader) {
 }
 
 func (w *world) poll(ctx context.Context, client *kgo.Client, r *reader) []*kgo.Record {
-	time.Sleep(20 * time.Millisecond)
+	time.Sleep(20 * time.Millisecond) // lets records gather, so that a poll returns several
 	fetches := client.PollFetches(ctx)
 	fetches.EachError(func(topic string, n int32, err error) { w.logf("%s: %s-%d: %v", r.name, topic, n, err) })
 	return fetches.Records()

@@ -46,7 +46,7 @@ var commands = []action{
 	}},
 	{"restore to an earlier time", nil, func(w *world) {
 		w.progress(producer, teller)
-		time.Sleep(300 * time.Millisecond)
+		time.Sleep(300 * time.Millisecond) // longer than --remote-interval, so that a point precedes the time
 		at := time.Now().Add(-100 * time.Millisecond)
 		w.progress(producer)
 		w.stop()

@@ -44,9 +44,9 @@ var faults = []action{
 	}},
 	{"lost answers", nil, func(w *world) { w.withoutAnswers(func() {}) }},
 	{"delayed EndTxn", nil, (*world).repeatEndTxn},
-	{"store outage", nil, func(w *world) { w.withStore(storeAway, func() { time.Sleep(w.moment(1500)) }) }},
+	{"store outage", nil, func(w *world) { w.withStore(storeAway, func() { time.Sleep(w.moment(1500)) }) }}, // the length of the fault
 	{"slow store", nil, func(w *world) { w.withStore(storeSlow, func() { w.progress(producer, teller) }) }},
-	{"store loses answers", nil, func(w *world) { w.withStore(storeLosesAnswers, func() { time.Sleep(w.moment(1000)) }) }},
+	{"store loses answers", nil, func(w *world) { w.withStore(storeLosesAnswers, func() { time.Sleep(w.moment(1000)) }) }}, // the length of the fault
 	{"kill beside a slow store", nil, func(w *world) {
 		w.withStore(storeSlow, func() { w.withoutAnswers(w.server.kill) })
 		w.start()
@@ -58,7 +58,7 @@ var faults = []action{
 	}},
 	{"target loses answers", nil, func(w *world) {
 		w.target.proxy.dropping.Store(true)
-		time.Sleep(w.moment(600))
+		time.Sleep(w.moment(600)) // the length of the fault
 		w.target.proxy.disconnect()
 	}},
 	{"lost disk with --sync remote", nil, func(w *world) {
@@ -89,7 +89,7 @@ func (w *world) moment(ms int) time.Duration {
 // withoutAnswers runs f while the server has performed requests whose answers the clients never get.
 func (w *world) withoutAnswers(f func()) {
 	w.server.proxy.dropping.Store(true)
-	time.Sleep(w.moment(300))
+	time.Sleep(w.moment(300)) // lets unanswered requests gather
 	f()
 	w.server.proxy.disconnect()
 }
@@ -129,7 +129,7 @@ func (w *world) repeatEndTxn() {
 	defer conn.Close()
 	go func() { _, _ = io.Copy(io.Discard, conn) }()
 	for range 10 {
-		time.Sleep(w.moment(40))
+		time.Sleep(w.moment(40)) // spreads the copies over several transactions
 		_, err = conn.Write(frame)
 		w.must(err)
 	}
@@ -262,7 +262,7 @@ func (w *world) startWithoutPartition() {
 	away := w.newPath("unmounted")
 	w.must(os.Rename(w.path(p.String()), away))
 	if w.tryStart() {
-		time.Sleep(window + window/2)
+		time.Sleep(window + window/2) // lets the clean-up pass the last point with the partition
 		if _, err := os.Stat(w.path(p.String())); err == nil {
 			w.logf("  the server has fetched the partition")
 			return
@@ -281,7 +281,7 @@ func (w *world) movePartitionAway() {
 	w.useSync("remote")
 	name, away := w.path("plain-1"), w.newPath("moved")
 	w.must(os.Rename(name, away))
-	time.Sleep(w.moment(600))
+	time.Sleep(w.moment(600)) // lets a shipment meet the absent directory
 	w.progress(keyed, teller)
 	w.server.kill()
 	w.must(os.Rename(away, name))

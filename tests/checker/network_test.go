@@ -68,7 +68,7 @@ func (p *proxy) serve(client net.Conn) {
 	// A client takes a connection that closes at once for a wrong protocol, so this waits for a stopped server.
 	server, err := p.dial()
 	for deadline := time.Now().Add(*patience); err != nil && time.Now().Before(deadline); {
-		time.Sleep(10 * time.Millisecond)
+		time.Sleep(10 * time.Millisecond) // keeps clients from reconnecting in a busy loop
 		server, err = p.dial()
 	}
 	if err != nil {
@@ -88,7 +88,7 @@ func (p *proxy) serve(client net.Conn) {
 	}()
 	dropped := false // answers are ordered, so none can follow a dropped one
 	copyFrames(client, server, func([]byte) bool {
-		time.Sleep(time.Duration(p.delay.Load()))
+		time.Sleep(time.Duration(p.delay.Load())) // the injected delay
 		dropped = dropped || p.dropping.Load()
 		return !dropped
 	})
@@ -172,7 +172,7 @@ func (s *store) serve(w http.ResponseWriter, r *http.Request) {
 		s.mock.ServeHTTP(httptest.NewRecorder(), r)
 		panic(http.ErrAbortHandler)
 	case fault == storeSlow:
-		time.Sleep(100 * time.Millisecond)
+		time.Sleep(100 * time.Millisecond) // the injected delay
 	}
 	s.mock.ServeHTTP(w, r)
 }

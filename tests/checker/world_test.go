@@ -75,7 +75,7 @@ func eventually(condition func() bool) bool {
 		if time.Now().After(deadline) {
 			return false
 		}
-		time.Sleep(pause)
+		time.Sleep(pause) // polls, because the condition is in another process
 	}
 	return true
 }

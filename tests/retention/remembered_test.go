@@ -173,7 +173,7 @@ func TestOnlyAnExplicitValueShortensTheWindowOfAStore(t *testing.T) {
 		"continuous": func(t *testing.T, path string, store remote.Store, window time.Duration) {
 			d := start{opts: seglog.DirOptions{Remote: seglog.RemoteOptions{Store: store, Window: window, Interval: time.Hour}}}.open(t, path)
 			require.NoError(t, d.Ship(t.Context()))
-			time.Sleep(3 * time.Hour)
+			time.Sleep(3 * time.Hour) // on the fake clock
 			require.NoError(t, d.Close())
 		},
 		"single": func(t *testing.T, path string, store remote.Store, window time.Duration) {
@@ -191,7 +191,7 @@ func TestOnlyAnExplicitValueShortensTheWindowOfAStore(t *testing.T) {
 					ship(t, path, store, window)
 					point, err := seglog.RestoreFrom(t.Context(), store, "", seglog.RestoreFromOptions{DryRun: true})
 					require.NoError(t, err)
-					time.Sleep(48 * time.Hour)
+					time.Sleep(48 * time.Hour) // on the fake clock
 					return point.Oldest
 				}
 				first := oldestAfter(month)
