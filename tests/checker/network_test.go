@@ -68,7 +68,7 @@ func (p *proxy) serve(client net.Conn) {
 	// A client takes a connection that closes at once for a wrong protocol, so this waits for a stopped server.
 	server, err := p.dial()
 	for deadline := time.Now().Add(*patience); err != nil && time.Now().Before(deadline); {
-		time.Sleep(10 * time.Millisecond) // keeps clients from reconnecting in a busy loop
+		time.Sleep(10 * time.Millisecond) // polls until the server listens
 		server, err = p.dial()
 	}
 	if err != nil {
