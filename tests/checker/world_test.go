@@ -250,15 +250,22 @@ func (w *world) auditValues() {
 	}
 }
 
+// worldDir makes a directory in TMPDIR, which CI puts in memory. t.TempDir would use GOTMPDIR.
+func worldDir(t *testing.T) string {
+	dir, err := os.MkdirTemp(*keep, "checker")
+	require.NoError(t, err)
+	if *keep != "" {
+		t.Log("the files are in", dir)
+	} else {
+		t.Cleanup(func() { os.RemoveAll(dir) })
+	}
+	return dir
+}
+
 func newWorld(t *testing.T, seed uint64) *world {
-	w := &world{t: t, logtool: logtool(t), root: t.TempDir(), random: rand.New(rand.NewPCG(seed, 1)), history: newHistory(),
+	w := &world{t: t, logtool: logtool(t), root: worldDir(t), random: rand.New(rand.NewPCG(seed, 1)), history: newHistory(),
 		found: violations{}, ran: map[string]bool{}, values: map[string]func() string{}, store: newStore(t), running: t.Context()}
 	var err error
-	if *keep != "" {
-		w.root, err = os.MkdirTemp(*keep, "checker")
-		require.NoError(t, err)
-		t.Log("the files are in", w.root)
-	}
 	w.sync = oneOf(w.random, "remote", "always")
 	w.server = &server{w: w, dir: filepath.Join(w.root, "data"), log: filepath.Join(w.root, "server.log"), proxy: newProxy(t)}
 	w.target = &server{w: w, dir: filepath.Join(w.root, "target"), log: filepath.Join(w.root, "target.log"), proxy: newProxy(t)}
