@@ -226,6 +226,18 @@ func removeBackwards(segments []*segment.Segment) error {
 // removes the snapshots above offset. It skips the replay if the log has never had a batch with a
 // producer id.
 func (l *Log) truncateProducers(segments []*segment.Segment, offset int64) error {
+	// The queued snapshots up to offset stay valid. Without them a later reload would replay from an older
+	// snapshot, through segments from which compaction may have removed markers.
+	for _, s := range l.producers.snapshots {
+		if s.Offset() <= offset && s.Offset() >= segments[0].Base() {
+			err := s.Write(true)
+			if err == nil {
+				_, err = l.producers.Publish(s)
+			}
+			l.tasks.snapshotsUnnamed.Store(true)
+			l.warnOfSnapshot(err)
+		}
+	}
 	l.producers.snapshots = nil
 	if err := l.reloadProducers(segments, offset, !l.producers.any); err != nil {
 		return err
