@@ -21,6 +21,9 @@ type removalQueue struct {
 	failed    bool               // the last attempt failed
 	diskFull  atomic.Bool        // an append got ENOSPC since the last DeleteBefore
 	undelayed atomic.Bool        // skip FileDeleteDelay; see applyRetentionBytes
+	// unrecorded is 0, or the end of the shipped segments whose removal the state file does not have yet.
+	// After a crash the next open would fetch them again.
+	unrecorded atomic.Int64
 
 	turn  sync.Mutex  // held while files are removed; taken before tasks.turn
 	asked atomic.Bool // a removal goroutine has started, but does not hold the turn lock yet
@@ -152,9 +155,24 @@ func (l *Log) takeOffDiskInOrder(gone []*segment.Segment, start int64) error {
 		}
 	}
 	if l.shipping.to != nil {
-		_ = l.saveStart(start) // without this record, the next open may fetch the segments from the store again
+		l.removal.unrecorded.Store(start)
+		_ = l.recordRemoval() // raiseRecoveryPoint and the next deletion try again
 	}
 	return nil
+}
+
+// recordRemoval saves the log start after a removal that could not save it. The caller holds a lock that
+// excludes truncations.
+func (l *Log) recordRemoval() error {
+	start := l.removal.unrecorded.Load()
+	if start == 0 {
+		return nil
+	}
+	err := l.saveStart(min(start, l.set().First().Base())) // a truncation may have lowered the start
+	if err == nil {
+		l.removal.unrecorded.CompareAndSwap(start, 0)
+	}
+	return err
 }
 
 // removeSegment removes the files of a segment, and its producer snapshot.

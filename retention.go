@@ -1,6 +1,7 @@
 package seglog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -101,7 +102,7 @@ func (l *Log) removeUnreadable() bool {
 
 // deleteBefore saves the new log start and detaches the segments below it. On a full disk it removes
 // the segments first, to free space for the state file. If the new start equals the first segment's
-// base offset, a failure to save it for lack of space is harmless.
+// base offset, a failure to save it for lack of space is harmless, unless a store has those segments.
 func (l *Log) deleteBefore(offset int64) (removed RetentionResult, err error) {
 	l.maintain.Lock()
 	defer l.maintain.Unlock()
@@ -113,7 +114,8 @@ func (l *Log) deleteBefore(offset int64) (removed RetentionResult, err error) {
 		return removed, &OffsetError{Offset: offset, Start: at.Start, End: at.End}
 	}
 	if offset <= l.logStart() { // still remove segments that a crash has left below the start
-		return l.retain(context.Background(), retention.Unlimited)
+		removed, err = l.retain(context.Background(), retention.Unlimited)
+		return removed, cmp.Or(err, l.recordRemoval())
 	}
 	l.abortCompaction(rewrite.ErrRemoved)
 	wait := l.removalIsUrgent()
@@ -132,7 +134,7 @@ func (l *Log) deleteBefore(offset int64) (removed RetentionResult, err error) {
 	}
 	if full && rerr == nil {
 		err = l.syncAndMoveStart(offset)
-		if errors.Is(err, ErrNoSpace) && l.set().First().Base() == offset {
+		if errors.Is(err, ErrNoSpace) && l.set().First().Base() == offset && l.shipping.to == nil {
 			err = nil
 		}
 	}

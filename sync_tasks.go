@@ -144,9 +144,11 @@ func (l *Log) raiseRecoveryPoint(point int64) {
 	l.append.Lock()
 	producers := l.producers.any
 	l.append.Unlock()
+	removed := min(l.removal.unrecorded.Load(), l.set().First().Base())
 	_ = l.files.ChangeState(func(st *checkpoint.State) {
 		st.RecoveryPoint, st.DurableEnd = max(st.RecoveryPoint, point), max(st.DurableEnd, point)
 		st.Producers = st.Producers || producers
+		st.LogStartOffset = max(st.LogStartOffset, min(removed, st.RecoveryPoint))
 	})
 }
 

@@ -214,6 +214,8 @@ func (l *Log) absentSegment(s stored, found logfiles.Segments, i int, continues 
 	switch {
 	case s.next > above: // a truncation or a compaction has put other segments in its place
 		return false, nil
+	case i == len(found.Bases) && l.Copy != nil && st.Truncations > l.Copy.Log.Truncations && s.next > l.durableEnd(): // an unshipped truncation
+		return false, nil
 	case i == len(found.Bases) && i > 0 && s.base >= l.durableEnd() && !orphan && (st.Clean == nil || st.Clean.Segment != s.base) &&
 		!continues && !l.followsLog(s, found): // a truncation
 		return false, nil

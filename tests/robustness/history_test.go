@@ -58,6 +58,13 @@ func TestRandomHistoriesOfFailuresAndCrashesWithTiers(t *testing.T) {
 	}
 }
 
+// In these histories an open has fetched segments that a deletion on a full disk, or a truncation, had removed.
+func TestAnOpenFetchesNothingThatWasRemoved(t *testing.T) {
+	for _, seed := range []uint64{265, 397, 471} {
+		synctest.Test(t, func(t *testing.T) { runTroubled(t, seed, testkit.NewRemote(seed)) })
+	}
+}
+
 func runTroubled(t *testing.T, seed uint64, remote *testkit.Remote) {
 	h := &troubled{t: t, random: rand.New(rand.NewPCG(seed, 77)), model: &logtest.Model{}, remote: remote}
 	h.disk = logtest.NewDisk(logtest.DiskOptions{WindowsLike: h.oneIn(4)})
