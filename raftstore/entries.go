@@ -1,8 +1,10 @@
 package raftstore
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math"
 	"sync"
 	"sync/atomic"
@@ -19,6 +21,7 @@ var ErrNotContiguous = errors.New("the entries would not be contiguous")
 // from Offsets.Start to Offsets.Durable, so an entry appears only after its fsync.
 type entries struct {
 	log          *seglog.Log
+	logger       *slog.Logger
 	segmentBytes int64
 	closed       atomic.Bool
 
@@ -26,18 +29,22 @@ type entries struct {
 		sync.Mutex
 		commit      uint64 // the commit index that the next entries get
 		activeBytes int64  // the size of the last segment
-		records     []seglog.Record
-		keys        []byte
+		// mayBeReplaced is true while a snapshot may have replaced all entries, although raft has not deleted
+		// them: from the open, or from a failed deletion of all, until the next append.
+		mayBeReplaced bool
+		records       []seglog.Record
+		keys          []byte
 	}
 }
 
 func (e *entries) open(path string, opts Options) (err error) {
+	e.logger = cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
 	e.log, err = openLog(path, opts, seglog.Options{StartOffset: 1})
 	return err
 }
 
 func (e *entries) load(segmentBytes int64) (err error) {
-	e.segmentBytes = segmentBytes
+	e.segmentBytes, e.mu.mayBeReplaced = segmentBytes, true
 	if e.mu.commit, err = e.storedCommit(); err != nil {
 		return err
 	}
@@ -120,6 +127,11 @@ func (s *Store) StoreLog(log *raft.Log) error { return s.StoreLogs([]*raft.Log{l
 // StoreLogs appends all of the entries or none, with one fsync. Their indexes must go on after the last
 // entry without a gap; otherwise the error matches ErrNotContiguous. An empty store takes any first index
 // above 0. StoreLogs does not retain the entries.
+//
+// There is one exception. Raft stores a restored or received snapshot first, and then deletes all entries.
+// If the node stops in between, or that deletion fails, raft goes on after the snapshot without deleting
+// them. So the first entries after Open, or after such a failure, may begin at a later index. The store then
+// deletes its entries itself.
 func (s *Store) StoreLogs(logs []*raft.Log) error {
 	if len(logs) == 0 {
 		return nil
@@ -142,11 +154,19 @@ func (e *entries) appendLocked(logs []*raft.Log) error {
 	if first == 0 || first > math.MaxInt64-uint64(len(logs)) {
 		return fmt.Errorf("an index must be from 1 to %d", int64(math.MaxInt64-1))
 	}
+	replaced := e.mu.mayBeReplaced && last > 0 && first > last+1
 	for i, log := range logs {
-		if (i > 0 || last > 0) && log.Index != last+1 {
+		if (i > 0 || last > 0 && !replaced) && log.Index != last+1 {
 			return fmt.Errorf("%w: index %d after %d", ErrNotContiguous, log.Index, last)
 		}
 		last = log.Index
+	}
+	if replaced {
+		o := e.log.Offsets()
+		e.logger.Warn("deleting the raft entries that a snapshot has replaced", "from", o.Start, "to", o.Durable-1, "next", first)
+		if err := e.log.DeleteBefore(o.Durable); err != nil {
+			return err
+		}
 	}
 	if err := e.prepareLocked(int64(first)); err != nil {
 		return err
@@ -163,6 +183,7 @@ func (e *entries) appendLocked(logs []*raft.Log) error {
 	e.mu.records, e.mu.keys = records, keys
 	if err == nil {
 		e.mu.commit, e.mu.activeBytes = min(e.mu.commit, last), e.mu.activeBytes+batchOverhead+size
+		e.mu.mayBeReplaced = false
 	}
 	return err
 }
@@ -207,7 +228,11 @@ func (e *entries) deleteLocked(from, to uint64) error {
 	case err != nil || first == 0 || from > to || to < first || from > last:
 		return err
 	case from <= first:
-		if err := e.log.DeleteBefore(int64(min(to, last) + 1)); err != nil || to < last {
+		if to < last {
+			return e.log.DeleteBefore(int64(to + 1))
+		}
+		e.mu.mayBeReplaced = true
+		if err := e.log.DeleteBefore(int64(last + 1)); err != nil {
 			return err
 		}
 		e.mu.commit = 0
@@ -232,11 +257,21 @@ func (s *Store) StageCommitIndex(index uint64) error {
 }
 
 // GetCommitIndex returns the commit index that was stored with the last entry, or 0 if there is no entry.
-// It is never above LastIndex.
+// It is never above LastIndex, and it stays below the last committed configuration that the store has. At its
+// start, raft 1.8.0 reads configurations only from the entries after the result, and would forget its cluster.
 func (s *Store) GetCommitIndex() (uint64, error) {
 	s.entries.mu.Lock()
 	defer s.entries.mu.Unlock()
-	return s.entries.storedCommit()
+	commit, err := s.entries.storedCommit()
+	first, _, _ := s.entries.bounds() // storedCommit has returned its error
+	var log raft.Log
+	for index := commit; err == nil && index >= max(first, 1); index-- {
+		_, err = s.entries.get(index, &log)
+		if err == nil && (log.Type == raft.LogConfiguration || log.Type == raft.LogAddPeerDeprecated || log.Type == raft.LogRemovePeerDeprecated) {
+			return index - 1, nil
+		}
+	}
+	return commit, err
 }
 
 func (e *entries) storedCommit() (uint64, error) {

@@ -66,6 +66,12 @@ func (s state) differs(store *raftstore.Store) error {
 		}
 	}
 	want := append([]uint64{0}, s.Commits...)[len(s.Commits)]
+	for _, e := range slices.Backward(s.Entries) {
+		if e.Index <= want && (e.Type == raft.LogConfiguration || e.Type == raft.LogAddPeerDeprecated || e.Type == raft.LogRemovePeerDeprecated) {
+			want = e.Index - 1
+			break
+		}
+	}
 	if commit, err := store.GetCommitIndex(); err != nil || commit != want {
 		return fmt.Errorf("commit index %d (%v), want %d", commit, err, want)
 	}
