@@ -22,7 +22,8 @@ func checkClusterID(id string) error {
 // takeIdentity sets the ids of the cluster and the node. nodeGiven says that the options had a NodeID.
 func (s *Server) takeIdentity(nodeGiven bool) error {
 	s.clusterID, s.nodeID = s.topics.Identity(s.opts.ClusterID, s.opts.NodeID)
-	if want := s.opts.ClusterID; want != "" && want != s.clusterID {
+	// Up to 0.3.0, a directory has stored the quotes that a file of variables had around its id.
+	if want := s.opts.ClusterID; want != "" && want != s.clusterID && want != strings.Trim(s.clusterID, `"'`) {
 		return fmt.Errorf("%w: it belongs to the cluster %q, but cluster.id (CLUSTER_ID) is %q; set the directory's id, or none",
 			seglog.ErrIdentity, s.clusterID, want)
 	}

@@ -3,7 +3,6 @@ package catalog
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/seglog/seglog"
@@ -49,7 +48,7 @@ func (c *Catalog) Create(name string, partitions int32, settings map[string]stri
 		return nil, err
 	}
 	t := &Topic{Name: name, ID: NewID(), Partitions: partitions}
-	err := c.store(name, settings)
+	err := c.dir.StoreTopicSettings(name, settings)
 	if err == nil {
 		err = c.dir.CreatePartitions(name, numbersBelow(partitions), &seglog.CreateOptions{TopicID: t.ID})
 	}
@@ -62,24 +61,6 @@ func (c *Catalog) Create(name string, partitions int32, settings map[string]stri
 	t.serial = c.serial(name, partitions-1)
 	c.show(t, began)
 	return t, nil
-}
-
-// store also writes down a compaction that is only the server's default. A program that
-// opens the directory without that default would otherwise delete old keys.
-func (c *Catalog) store(name string, settings map[string]string) error {
-	const key = "cleanup.policy"
-	o, err := c.dir.CheckTopicSettings(name, settings)
-	if err != nil {
-		return err
-	}
-	if _, given := settings[key]; !given && o.CleanupPolicy.Compacts() {
-		pinned := map[string]string{key: o.CleanupPolicy.String()}
-		maps.Copy(pinned, settings)
-		if _, err := c.dir.CheckTopicSettings(name, pinned); err == nil {
-			settings = pinned
-		}
-	}
-	return c.dir.StoreTopicSettings(name, settings)
 }
 
 func numbersBelow(n int32) []int32 {
@@ -133,7 +114,7 @@ func (c *Catalog) Configure(t *Topic, dryRun bool, edit func(settings map[string
 			_, err := c.dir.CheckTopicSettings(t.Name, settings)
 			return err
 		}
-		return c.store(t.Name, settings)
+		return c.dir.StoreTopicSettings(t.Name, settings)
 	})
 }
 

@@ -50,9 +50,13 @@ func readVariables(environ []string) (*variables, error) {
 	var errs []error
 	for _, pair := range slices.Sorted(slices.Values(environ)) {
 		name, value, _ := strings.Cut(pair, "=")
+		name = cleanName(name)
 		key := keyOf(name)
 		switch {
-		case name != "CLUSTER_ID" && !strings.HasPrefix(name, variablePrefix):
+		case !isBrokerVariable(name):
+			if meant := strings.ToUpper(strings.TrimLeft(name, "-\"' ")); isBrokerVariable(meant) && hasEffect(keyOf(meant)) {
+				v.unused = append(v.unused, name)
+			}
 		case v.values[key] != "": // CLUSTER_ID comes before KAFKA_CLUSTER_ID
 			v.unused = append(v.unused, name)
 		default:
@@ -82,6 +86,10 @@ var (
 func (v *variables) add(name, key, value string) error {
 	// The image writes the variables into a properties file, where a backslash continues a line.
 	value = strings.TrimSpace(continuation.ReplaceAllString(value, ""))
+	value, err := unquote(name, key, value)
+	if err != nil && isApplied(key) {
+		return err
+	}
 	setting, valid := properties.OfBrokers().Get(key), false
 	if setting != nil {
 		_, valid = setting.Check(value)
@@ -178,6 +186,7 @@ func (s *serve) mentionVariables() {
 	var names []string
 	for _, pair := range s.app.Environ() {
 		name, value, _ := strings.Cut(pair, "=")
+		name = cleanName(name)
 		key := keyOf(name)
 		alsoOfClients := slices.ContainsFunc([]string{"ssl.", "compression.", "connections.", "fetch.", "message.", "cluster."},
 			func(prefix string) bool { return strings.HasPrefix(key, prefix) })
