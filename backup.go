@@ -28,6 +28,9 @@ type BackupResult struct {
 	// JournalMissing names the logs that may lack their newest records; see Recovery.JournalMissing.
 	// Only the function BackupTo sets it, because an open for writing has reported that already.
 	JournalMissing []string
+	// CleanupRefused, if not empty, is the store's reason for refusing to delete objects that no point
+	// needs. The backup is complete.
+	CleanupRefused string
 }
 
 func backupResult(s *backup.State, copied int64) BackupResult {
@@ -119,10 +122,14 @@ func backupInto(ctx context.Context, target string, readOnly bool, c backup.Conf
 func backupOnce(ctx context.Context, c backup.Config, live backup.Live) (BackupResult, error) {
 	w := backup.NewWriter(c)
 	s, err := w.Once(ctx, live)
-	if err != nil {
+	if err != nil && !errors.Is(err, backup.ErrDeletionRefused) {
 		return BackupResult{}, err
 	}
-	return backupResult(s, w.Uploaded()), nil
+	res := backupResult(s, w.Uploaded())
+	if err != nil {
+		res.CleanupRefused = err.Error()
+	}
+	return res, nil
 }
 
 // BackupOptions are choices for BackupTo. The zero value is useful.

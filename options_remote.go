@@ -31,7 +31,8 @@ type RemoteOptions struct {
 	// Window is how long a restore point is kept. The newest restore point never expires. Default: 24
 	// hours, or the last window that was given for the store, if that is longer.
 	Window time.Duration
-	// Timeout is how long a request to the store may stall. With Sync, Timeout also limits calls that
+	// Timeout is how long a request to the store may stall. A large request that has stalled gets more time
+	// in its next attempt, so a slow link makes progress. With Sync, Timeout also limits calls that
 	// take no context: such a call returns ErrNotShipped if it has waited this long for the store. A
 	// read of remote records returns ErrRemoteUnavailable after this time. Default: 30 seconds.
 	Timeout time.Duration

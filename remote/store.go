@@ -22,6 +22,8 @@ type Store interface {
 	// The object appears whole or not at all, and is durable when Create returns nil. If reading body
 	// fails, the object must not appear. After any other error the object may or may not exist. If the
 	// process is killed, Create may leave a temporary object named key + "." + any suffix.
+	//
+	// The bodies that seglog passes implement Digester.
 	Create(ctx context.Context, key string, body io.Reader, size int64) error
 
 	// Read returns `length` bytes of an object, starting at `position`, or fewer bytes if the object
@@ -38,6 +40,12 @@ type Store interface {
 
 	// String returns the URL of the store, without credentials.
 	String() string
+}
+
+// Digester is a body of Store.Create that can compute its MD5 digest in a separate pass. A store that must
+// send a checksum before the body then needs no copy of it. Call MD5 before the first Read.
+type Digester interface {
+	MD5() ([]byte, error)
 }
 
 // MaxDelete is the largest number of keys in one call of Store.Delete.

@@ -141,6 +141,7 @@ func (w *Writer) Claim(ctx context.Context) error {
 
 func (w *Writer) claim(ctx context.Context) error {
 	var s *State
+	var asked yieldRequest
 	lost := 0
 	for probed := false; w.state == nil; probed = true {
 		var err error
@@ -155,7 +156,7 @@ func (w *Writer) claim(ctx context.Context) error {
 			err = w.probe(ctx, s.Seq+1)
 		}
 		if err == nil && lost > 1 {
-			err = w.askToYield(ctx)
+			err = w.askToYield(ctx, &asked)
 		}
 		if err == nil {
 			err = w.addClaim(ctx, s, t)
@@ -169,8 +170,8 @@ func (w *Writer) claim(ctx context.Context) error {
 			return err
 		}
 	}
-	if lost > 1 {
-		_ = w.delete(ctx, []string{yieldKey}) // if the object stays, this writer pauses once
+	if asked.key != "" && w.Mode == takeOver { // other writers have done it in begin
+		_ = w.delete(ctx, []string{asked.key}) // the next writer skips an object that stays
 	}
 	return nil
 }
@@ -193,11 +194,7 @@ func (w *Writer) newestState(ctx context.Context, known *State) (*State, error) 
 			return known, err
 		}
 	}
-	h, err := w.listHistory(ctx)
-	if err != nil {
-		return nil, err
-	}
-	s, err := h.state(ctx, time.Time{})
+	h, s, err := w.head(ctx)
 	if isDamage(err) {
 		return w.salvageOwn(ctx, h, err)
 	}

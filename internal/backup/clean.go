@@ -30,6 +30,7 @@ type tidying struct {
 	changed   time.Time     // when Tidy first saw an entry after the newest snapshot
 	cleaned   time.Time     // when the last clean-up finished
 	listed    time.Time     // when findLostEntries last listed the entries
+	refusal   error         // why the last clean-up could not delete
 	seen      int64         // the number of the newest entry at the last call of findLostEntries
 	topicIDs  sync.Map      // the topic id of each folder, by the folder's path
 }
@@ -102,6 +103,8 @@ func (w *Writer) tidyUp(ctx context.Context, failing bool) error {
 	}
 	if clean {
 		err = errors.Join(err, w.clean(ctx))
+	} else {
+		err = errors.Join(err, w.tidy.refusal)
 	}
 	return errors.Join(err, listErr)
 }
@@ -215,6 +218,12 @@ func (w *Writer) clean(ctx context.Context) error {
 	if err == nil {
 		err = w.removeBefore(ctx, s, sizes, keepTiered, listed)
 	}
+	var refusal error
+	if errors.Is(err, ErrDeletionRefused) {
+		refusal, err = err, nil
+	} else if err == nil {
+		w.yielded.Store(0) // the requests are gone
+	}
 	if err == nil {
 		err = w.addUsedEntries(ctx, now, sizes)
 	}
@@ -224,8 +233,9 @@ func (w *Writer) clean(ctx context.Context) error {
 	return w.inTurn(ctx, func() error {
 		w.tidy.cleaned = time.Now()
 		w.tidy.snapshots = slices.DeleteFunc(h.snapshots, func(ref snapshotRef) bool { return ref.seq < s.Seq })
+		w.tidy.refusal = refusal
 		w.noteMissing(now, sizes)
-		return nil
+		return refusal
 	})
 }
 
@@ -255,25 +265,14 @@ func (w *Writer) mayBeRevived(ctx context.Context, s, now *State, uploads map[st
 // older snapshots first, so that no point loses its objects while it still seems restorable. It also keeps
 // the segments in `listed`.
 func (w *Writer) removeBefore(ctx context.Context, s *State, uploads map[string]int64, keepTiered bool, listed []*tier.Segment) error {
-	needed := map[string]bool{}
+	needed := s.objects()
 	for _, r := range listed {
-		needed[r.Key+tier.LogSuffix] = true
-	}
-	for _, f := range s.files {
-		for _, e := range f.Extents {
-			needed[e.Object] = true
-		}
-	}
-	for r := range s.remoteSegments {
 		needed[r.Key+tier.LogSuffix] = true
 	}
 	for key := range uploads {
 		if keepTiered && strings.HasSuffix(key, tier.IndexesSuffix) {
 			needed[logKeyOf(key)] = true
 		}
-	}
-	for _, seq := range s.Fences {
-		needed[entryKey(seq)] = true
 	}
 	if err := w.removeUpTo(ctx, snapshotsPrefix, s.Seq-1, needed); err != nil {
 		return err
@@ -283,7 +282,7 @@ func (w *Writer) removeBefore(ctx context.Context, s *State, uploads map[string]
 	}
 	var keys []string
 	for key := range uploads {
-		if from, ours := uploadedFrom(s.History, key); ours && from < s.UploadsFrom && !needed[logKeyOf(key)] {
+		if s.supersedes(key, needed) {
 			keys = append(keys, key)
 		}
 	}
@@ -292,6 +291,36 @@ func (w *Writer) removeBefore(ctx context.Context, s *State, uploads map[string]
 		return err
 	}
 	return w.removeVersion1(ctx)
+}
+
+// objects returns the keys of the objects that s uses. Of a tiered segment it has only the .log object.
+func (s *State) objects() map[string]bool {
+	keys := map[string]bool{}
+	for _, f := range s.files {
+		for _, e := range f.Extents {
+			keys[e.Object] = true
+		}
+	}
+	for r := range s.remoteSegments {
+		keys[r.Key+tier.LogSuffix] = true
+	}
+	for _, seq := range s.Fences {
+		keys[entryKey(seq)] = true
+	}
+	return keys
+}
+
+// supersedes reports whether neither the snapshot s nor a later point needs an object. `needed` includes
+// s.objects().
+func (s *State) supersedes(key string, needed map[string]bool) bool {
+	if seq, _, ok := seqIn(key, snapshotsPrefix); ok {
+		return seq < s.Seq
+	}
+	if seq, _, ok := seqIn(key, entriesPrefix); ok {
+		return seq <= s.Seq && !needed[key]
+	}
+	from, ours := uploadedFrom(s.History, key)
+	return ours && from < s.UploadsFrom && !needed[logKeyOf(key)]
 }
 
 // removeUpTo removes the objects under prefix whose number is <= last, except the keys in `needed`.
@@ -359,7 +388,7 @@ func (c *client) addUsedEntries(ctx context.Context, s *State, sizes map[string]
 		if entryKey(seq) <= listed {
 			continue
 		}
-		page, more, err := Reader{c}.List(ctx, entriesPrefix, entryKey(seq-1))
+		page, more, err := c.listPage(ctx, entriesPrefix, entryKey(seq-1))
 		for _, o := range page {
 			sizes[o.Key], listed = o.Size, o.Key
 		}

@@ -3,28 +3,25 @@ package backup
 import (
 	"bytes"
 	"context"
+	"crypto/md5"
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/seglog/seglog/internal/pages"
 	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/remote"
 )
 
 const (
-	// DefaultTimeout is how long a request may go without progress before it is cancelled.
-	DefaultTimeout = 30 * time.Second
-
-	firstBackoff = 10 * time.Millisecond
-	maxBackoff   = 2 * time.Second
 	// parallelTransfers is how many large objects are uploaded or downloaded at a time.
 	parallelTransfers = 8
+	// pageBytes is the size that is assumed for a page of a listing, and for a request that deletes as many keys.
+	pageBytes = 1 << 20
 )
 
 // client makes the requests to a store. It retries failed requests, and cancels stalled requests.
@@ -37,6 +34,7 @@ type client struct {
 	failed   func(error) // if not nil, is called with the error of each attempt that the store has failed
 
 	requests, failures atomic.Int64
+	link               link
 }
 
 func newClient(store remote.Store, timeout time.Duration) *client {
@@ -55,61 +53,6 @@ func newClient(store remote.Store, timeout time.Duration) *client {
 type localError struct{ error }
 
 func (e localError) Unwrap() error { return e.error }
-
-var errStalled = errors.New("the store does not answer")
-
-// attempt makes one request. It must call alive whenever it transfers bytes, to reset the stall timer.
-type attempt func(ctx context.Context, alive func()) error
-
-// do retries a request with exponential backoff until the request succeeds, fails permanently, or has
-// been failing for c.patience.
-func (c *client) do(ctx context.Context, verb, key string, try attempt) error {
-	var giveUp time.Time
-	for pause := firstBackoff; ; pause = min(2*pause, maxBackoff) {
-		if err := waiting.Err(ctx); err != nil {
-			return err
-		}
-		err := c.once(ctx, try)
-		var local localError
-		switch {
-		case err == nil, errors.Is(err, remote.ErrExists):
-			return err
-		case errors.As(err, &local):
-			return local.error
-		case ctx.Err() != nil:
-			return waiting.Err(ctx)
-		case errors.Is(err, remote.ErrNotFound):
-			return &DamageError{key, remote.ErrNotFound}
-		}
-		c.failures.Add(1)
-		err = fmt.Errorf("%s: %w", strings.TrimSpace(verb+" "+key), err)
-		if c.failed != nil {
-			c.failed(err)
-		}
-		if giveUp.IsZero() {
-			giveUp = time.Now().Add(c.patience)
-		}
-		if c.patience == 0 || errors.Is(err, remote.ErrRefused) || time.Now().After(giveUp) {
-			return err
-		}
-		if ended := waiting.Sleep(ctx, pause/2+rand.N(pause/2)); ended != nil {
-			return fmt.Errorf("%w; before that: %v", ended, err)
-		}
-	}
-}
-
-func (c *client) once(ctx context.Context, try attempt) error {
-	c.requests.Add(1)
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	watchdog := time.AfterFunc(c.timeout, func() { cancel(errStalled) })
-	defer watchdog.Stop()
-	err := try(ctx, func() { watchdog.Reset(c.timeout) })
-	if err != nil && errors.Is(context.Cause(ctx), errStalled) {
-		return fmt.Errorf("%w for %v", errStalled, c.timeout)
-	}
-	return err
-}
 
 // body wraps the data stream of one attempt, and calls alive on each read. An HTTP client may still
 // read an upload's body after the request has returned, so the method end disconnects the body from the
@@ -142,9 +85,37 @@ func (b *body) end() error {
 	return b.err
 }
 
+// content opens the bytes of an object, once for each pass over them. The argument `sending` is false for
+// the pass that computes a digest. The caller calls `release` after the pass.
+type content func(sending bool) (r io.Reader, release func())
+
+// uploadBody implements remote.Digester.
+type uploadBody struct {
+	body
+	open content
+}
+
+func (b *uploadBody) MD5() ([]byte, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.from == nil {
+		return nil, io.ErrClosedPipe
+	}
+	r, release := b.open(false)
+	defer release()
+	sum := md5.New()
+	_, b.err = io.Copy(sum, &body{from: r, alive: b.alive})
+	if b.err != nil {
+		return nil, b.err
+	}
+	return sum.Sum(nil), nil
+}
+
 // send is one attempt to create an object.
-func (c *client) send(ctx context.Context, alive func(), key string, from io.Reader, size int64) error {
-	b := &body{from: from, alive: alive}
+func (c *client) send(ctx context.Context, alive func(), key string, open content, size int64) error {
+	r, release := open(true)
+	defer release()
+	b := &uploadBody{body{from: r, alive: alive}, open}
 	err := c.store.Create(ctx, key, b, size)
 	if local := b.end(); local != nil {
 		return localError{local}
@@ -153,15 +124,17 @@ func (c *client) send(ctx context.Context, alive func(), key string, from io.Rea
 }
 
 func (c *client) createBytes(ctx context.Context, key string, data []byte) error {
-	return c.do(ctx, "write", key, func(ctx context.Context, alive func()) error {
-		return c.send(ctx, alive, key, bytes.NewReader(data), int64(len(data)))
+	size := int64(len(data))
+	open := func(bool) (io.Reader, func()) { return bytes.NewReader(data), func() {} }
+	return c.do(ctx, request{verb: "write", key: key, size: size}, func(ctx context.Context, alive func()) error {
+		return c.send(ctx, alive, key, open, size)
 	})
 }
 
 // read calls the function `use` with a range of an object. Each retry calls `use` again, from the start
 // of the range.
 func (c *client) read(ctx context.Context, key string, position, length int64, use func(io.Reader) error) error {
-	return c.do(ctx, "read", key, func(ctx context.Context, alive func()) error {
+	return c.do(ctx, request{verb: "read", key: key, size: length}, func(ctx context.Context, alive func()) error {
 		r, err := c.store.Read(ctx, key, position, length)
 		if err != nil {
 			return err
@@ -184,30 +157,50 @@ func (c *client) readAll(ctx context.Context, key string, position, length int64
 func (c *client) list(ctx context.Context, prefix, after string, visit func(remote.Object) bool) error {
 	for more := true; more; {
 		var page []remote.Object
-		err := c.do(ctx, "list", prefix, func(ctx context.Context, _ func()) (err error) {
-			page, more, err = c.store.List(ctx, prefix, after)
-			return err
-		})
-		if err != nil {
+		var err error
+		if page, more, err = c.listPage(ctx, prefix, after); err != nil {
 			return err
 		}
 		for _, o := range page {
-			if o.Key <= after {
-				return fmt.Errorf("%w: it does not list its objects in order", remote.ErrRefused)
-			}
 			if after = o.Key; !visit(o) {
 				return nil
 			}
 		}
-		more = more && len(page) > 0
 	}
 	return nil
 }
 
+// listPage is like remote.Store.List, with retries.
+func (c *client) listPage(ctx context.Context, prefix, after string) (page []remote.Object, more bool, err error) {
+	cursor := new(pages.Cursor)
+	r := request{verb: "list", key: prefix, size: pageBytes, position: cursor.Skipped}
+	err = c.do(ctx, r, func(ctx context.Context, alive func()) (err error) {
+		page, more, err = c.store.List(cursor.In(ctx, alive), prefix, after)
+		return err
+	})
+	if err != nil {
+		return nil, false, err
+	}
+	for _, o := range page {
+		if o.Key <= after {
+			return nil, false, fmt.Errorf("%w: it does not list its objects in order", remote.ErrRefused)
+		}
+		after = o.Key
+	}
+	return page, more && len(page) > 0, nil
+}
+
+// ErrDeletionRefused means that the credentials or the bucket do not allow a deletion. Shipping does not
+// depend on deletions.
+var ErrDeletionRefused = errors.New("old objects stay")
+
 func (c *client) delete(ctx context.Context, keys []string) error {
 	for batch := range slices.Chunk(keys, remote.MaxDelete) {
-		err := c.do(ctx, "delete", batch[0], func(ctx context.Context, _ func()) error { return c.store.Delete(ctx, batch...) })
-		if err != nil {
+		r := request{verb: "delete", key: batch[0], size: pageBytes * int64(len(batch)) / remote.MaxDelete}
+		err := c.do(ctx, r, func(ctx context.Context, _ func()) error { return c.store.Delete(ctx, batch...) })
+		if errors.Is(err, remote.ErrRefused) {
+			return fmt.Errorf("%w: %w", ErrDeletionRefused, err)
+		} else if err != nil {
 			return err
 		}
 	}
@@ -218,16 +211,26 @@ func (c *client) delete(ctx context.Context, keys []string) error {
 // then both extend the chain.
 func (c *client) probe(ctx context.Context, from int64) error {
 	key := packKey(from) // named like a pack, so that the clean-up removes the object after a kill
-	if err := c.createBytes(ctx, key, []byte("first")); err != nil && !errors.Is(err, remote.ErrExists) {
+	if err := c.createBytes(ctx, key, []byte("first")); err != nil && !isExists(err) {
 		return err
 	}
 	err := c.createBytes(ctx, key, []byte("second"))
-	if err == nil {
-		err = fmt.Errorf("%w: it ignores conditional writes (If-None-Match), so it cannot keep a second writer out", remote.ErrRefused)
-	} else if errors.Is(err, remote.ErrExists) {
-		err = nil
+	replaced := err == nil
+	if isExists(err) { // a store may also say so after it has lost the answer to a write that it has performed
+		var found []byte
+		found, err = c.readAll(ctx, key, 0, 16)
+		replaced = string(found) == "second"
 	}
-	return errors.Join(err, c.delete(ctx, []string{key}))
+	switch {
+	case replaced:
+		err = fmt.Errorf("%w: it ignores conditional writes (If-None-Match), so it cannot keep a second writer out", remote.ErrRefused)
+	case isDamage(err): // the clean-up of another writer has removed the object
+		return nil
+	case err != nil:
+		return err
+	}
+	_ = c.delete(ctx, []string{key}) // the clean-up tries again, and reports a failure
+	return err
 }
 
 // inParallel calls the function `do` for each i in [0, n), with at most `limit` calls at a time. The

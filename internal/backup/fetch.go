@@ -62,7 +62,8 @@ func (c *client) fetch(ctx context.Context, extents []wanted, fetched func(wante
 	buf := fetchBuffers.Get().(*[256 << 10]byte)
 	defer fetchBuffers.Put(buf)
 	key, last := extents[0].Object, extents[len(extents)-1]
-	return c.do(ctx, "read", key, func(ctx context.Context, alive func()) error {
+	r := request{verb: "read", key: key, size: last.At + last.Size - extents[0].At, position: func() int { return -len(extents) }}
+	return c.do(ctx, r, func(ctx context.Context, alive func()) error {
 		at := extents[0].At // a retry starts at the first extent that is not complete yet
 		r, err := c.store.Read(ctx, key, at, last.At+last.Size-at)
 		if err != nil {

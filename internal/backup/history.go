@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -117,6 +118,24 @@ func (h history) state(ctx context.Context, at time.Time) (*State, error) {
 	return s, nil
 }
 
+// head lists the history, and returns the state after its newest entry. It starts again if a clean-up has
+// removed what it was reading.
+func (c *client) head(ctx context.Context) (h history, s *State, err error) {
+	if h, err = c.listHistory(ctx); err != nil {
+		return h, nil, err
+	}
+	for {
+		if s, err = h.state(ctx, time.Time{}); !isDamage(err) {
+			return h, s, err
+		}
+		now, listErr := c.listHistory(ctx)
+		if listErr != nil || now.newest().seq <= h.newest().seq {
+			return h, nil, cmp.Or(listErr, err)
+		}
+		h = now
+	}
+}
+
 func (h history) newest() snapshotRef {
 	if len(h.snapshots) == 0 {
 		return snapshotRef{}
@@ -154,12 +173,8 @@ type Point struct {
 // Find returns the newest point whose time is <= at. If `at` is zero, it returns the newest point of
 // all.
 func Find(ctx context.Context, store remote.Store, timeout time.Duration, at time.Time) (*Point, error) {
-	h, err := newClient(store, timeout).listHistory(ctx)
-	if err != nil {
-		return nil, err
-	}
-	p := &Point{client: h.client}
-	p.Head, err = h.state(ctx, time.Time{})
+	h, head, err := newClient(store, timeout).head(ctx)
+	p := &Point{Head: head, client: h.client}
 	if err != nil && (at.IsZero() || !isDamage(err)) {
 		return nil, h.withAdvice(err, err)
 	}

@@ -12,17 +12,7 @@ import (
 
 // List is like remote.Store.List, with retries.
 func (r Reader) List(ctx context.Context, prefix, after string) (page []remote.Object, more bool, err error) {
-	err = r.c.do(ctx, "list", prefix, func(ctx context.Context, _ func()) (err error) {
-		page, more, err = r.c.store.List(ctx, prefix, after)
-		return err
-	})
-	for _, o := range page {
-		if o.Key <= after {
-			return nil, false, fmt.Errorf("%w: it does not list its objects in order", remote.ErrRefused)
-		}
-		after = o.Key
-	}
-	return page, more && len(page) > 0, err
+	return r.c.listPage(ctx, prefix, after)
 }
 
 // HasHistory reports whether the store has an entry or a snapshot.

@@ -251,8 +251,8 @@ func (s *Shipper) keepTidy(ctx context.Context) {
 		before := s.mu.TidyErr
 		s.mu.TidyErr = err
 		s.mu.Unlock()
-		pause := s.interval // so that Tidy runs at most once per interval, however frequent shipments are
-		if err != nil {
+		pause := s.interval                                    // so that Tidy runs at most once per interval, however frequent shipments are
+		if err != nil && !errors.Is(err, ErrDeletionRefused) { // a refusal must not delay merging and tiering
 			pause = max(pause, min(s.period(), outageReport))
 		}
 		if err != nil && before == nil {

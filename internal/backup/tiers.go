@@ -149,10 +149,15 @@ func (w *Writer) ReplaceIndexes(ctx context.Context, s *tier.Segment, indexes, m
 	if err := w.Fenced(); err != nil {
 		return err
 	}
-	if err := w.delete(ctx, []string{s.Key + tier.IndexesSuffix, s.Key + tier.ManifestSuffix}); err != nil {
-		return err
+	refusal := w.delete(ctx, []string{s.Key + tier.IndexesSuffix, s.Key + tier.ManifestSuffix})
+	if refusal != nil && !errors.Is(refusal, ErrDeletionRefused) { // a lost object needs no deletion
+		return refusal
 	}
-	if err := w.createBytes(ctx, s.Key+tier.IndexesSuffix, indexes); err != nil && !isExists(err) {
+	if err := w.createBytes(ctx, s.Key+tier.IndexesSuffix, indexes); isExists(err) && refusal != nil {
+		if found, err := w.readAll(ctx, s.Key+tier.IndexesSuffix, 0, int64(len(indexes))+1); err != nil || !bytes.Equal(found, indexes) {
+			return cmp.Or(err, refusal)
+		}
+	} else if err != nil && !isExists(err) {
 		return err
 	}
 	if err := w.createBytes(ctx, s.Key+tier.ManifestSuffix, manifest); !isExists(err) {

@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"errors"
+	"io"
 	"path"
 	"path/filepath"
 	"slices"
@@ -95,11 +96,16 @@ func (n naming) packs(pieces []piece) (uploads []*upload) {
 // computed are certain to describe the object. The clean-up removes any objects of failed attempts.
 func (w *Writer) put(ctx context.Context, u *upload, moved func(int64)) error {
 	key, size := u.newKey(), totalSize(u.pieces)
-	return w.do(ctx, "write", path.Dir(key), func(ctx context.Context, alive func()) error {
+	return w.do(ctx, request{verb: "write", key: path.Dir(key), size: size}, func(ctx context.Context, alive func()) error {
 		r := &pieceReader{pieces: u.pieces, moved: moved}
-		defer r.close()
 		key = u.newKey()
-		err := w.send(ctx, alive, key, r, size)
+		err := w.send(ctx, alive, key, func(sending bool) (io.Reader, func()) {
+			if sending {
+				return r, r.close
+			}
+			first := &pieceReader{pieces: u.pieces}
+			return first, first.close
+		}, size)
 		if isExists(err) { // the key is new, so the store's own client must have retried the request
 			err = errors.New("the object exists already")
 		}

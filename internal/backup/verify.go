@@ -34,6 +34,7 @@ type verifying struct {
 	queued   map[string]bool // the keys of the whole segments that were added to `segments`
 	// indexes has the newest description of each indexes object. A rebuilt object has a new checksum.
 	indexes map[string]Extent
+	last    *State // the state after the last entry, or nil if damage hides it
 
 	mu     sync.Mutex
 	report Report
@@ -63,7 +64,7 @@ func Verify(ctx context.Context, store remote.Store, timeout time.Duration, repo
 	if err == nil {
 		err = v.run(ctx)
 	}
-	if err == nil && len(v.damage) > 0 {
+	if err == nil {
 		err = v.dropCleanedUp(ctx)
 	}
 	if err == nil {
@@ -122,6 +123,7 @@ func (v *verifying) run(ctx context.Context) error {
 		}
 		v.adopt(s)
 	}
+	v.last = s
 	if s != nil {
 		v.report.Gaps = s.Gaps
 		for dir, folder := range s.Folders {
@@ -257,24 +259,49 @@ func (v *verifying) count(x wanted) {
 	}
 }
 
-// errCleanedUp means that the writer's clean-up has removed points while Verify was checking them.
-var errCleanedUp = errors.New("the clean-up has removed old points meanwhile; verify again")
-
-// dropCleanedUp verifies the store again if a concurrent clean-up has run, so that the objects which
-// the clean-up removed do not count as damage.
+// dropCleanedUp forgets the missing objects that a concurrent clean-up has removed with their points. The
+// clean-up removes old snapshots first, so the oldest snapshot tells which objects those are. If the walk
+// has not reached the last entry, or no point that it has checked is left whole, dropCleanedUp verifies the
+// remaining history again.
 func (v *verifying) dropCleanedUp(ctx context.Context) error {
-	now, err := v.listHistory(ctx)
-	if err != nil || len(v.snapshots) == 0 || len(now.snapshots) == 0 || now.snapshots[0].seq <= v.snapshots[0].seq {
-		return err
+	for len(v.damage) > 0 {
+		now, err := v.listHistory(ctx)
+		if err != nil || len(now.snapshots) == 0 || len(v.snapshots) > 0 && now.snapshots[0].seq <= v.snapshots[0].seq {
+			return err
+		}
+		oldest, err := v.readSnapshot(ctx, now.snapshots[0])
+		if err != nil && !isDamage(err) {
+			return err
+		}
+		if err != nil || v.last == nil || v.last.Seq < oldest.Seq && v.lacksAny(v.last) {
+			v.reset(now)
+			if err := v.run(ctx); err != nil {
+				return err
+			}
+			continue
+		}
+		needed := oldest.objects()
+		if v.last.Seq > oldest.Seq { // it may have revived older objects
+			maps.Copy(needed, v.last.objects())
+		}
+		maps.DeleteFunc(v.damage, func(key string, damage *DamageError) bool {
+			return errors.Is(damage, remote.ErrNotFound) && oldest.supersedes(key, needed)
+		})
+		if oldest.Time.After(v.report.Oldest) && !oldest.Time.After(v.report.Newest) {
+			v.report.Oldest = oldest.Time
+		}
+		return nil
 	}
-	// Verify the remaining history. A second clean-up during this run is unlikely.
-	v.reset(now)
-	if err := v.run(ctx); err != nil || len(v.damage) == 0 {
-		return err
+	return nil
+}
+
+// lacksAny reports whether an object that s uses is damaged or missing.
+func (v *verifying) lacksAny(s *State) bool {
+	used := s.objects()
+	for key := range v.damage {
+		if used[logKeyOf(key)] {
+			return true
+		}
 	}
-	if again, err := v.listHistory(ctx); err != nil || len(again.snapshots) == 0 || again.snapshots[0].seq <= now.snapshots[0].seq {
-		return err
-	}
-	clear(v.damage)
-	return errCleanedUp
+	return false
 }

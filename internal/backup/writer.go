@@ -55,6 +55,7 @@ type Writer struct {
 	uploaded atomic.Int64 // bytes of files
 	recalled atomic.Int64 // Claim.WindowMillis of the writer's claim
 	fenced   atomic.Pointer[error]
+	yielded  atomic.Int64                // how many requests to yield are handled, but could not be deleted
 	origin   atomic.Pointer[tier.Origin] // nil before the claim
 
 	tidying chan struct{} // a mutex that is taken before turn; see whileTidying
@@ -151,6 +152,7 @@ func (w *Writer) begin(ctx context.Context, s *State, h history) error {
 			return err
 		}
 		w.noteMissing(s, sizes)
+		w.skipYieldRequests(ctx, sizes)
 	}
 	w.stateMu.Lock()
 	defer w.stateMu.Unlock()
@@ -167,11 +169,14 @@ func (w *Writer) createEntry(ctx context.Context, e *entry, payload []piece) (*e
 		return nil, err
 	}
 	key, size := entryKey(e.Seq), totalSize(payload)
-	err = w.do(ctx, "write", key, func(ctx context.Context, alive func()) error {
-		w.attempts++
+	open := func(bool) (io.Reader, func()) {
 		r := &pieceReader{pieces: payload}
-		defer r.close()
-		return w.send(ctx, alive, key, io.MultiReader(bytes.NewReader(header), r), int64(len(header))+size)
+		return io.MultiReader(bytes.NewReader(header), r), r.close
+	}
+	write := request{verb: "write", key: key, size: int64(len(header)) + size}
+	err = w.do(ctx, write, func(ctx context.Context, alive func()) error {
+		w.attempts++
+		return w.send(ctx, alive, key, open, write.size)
 	})
 	if errors.Is(err, remote.ErrExists) {
 		var other *entry
@@ -255,7 +260,7 @@ func (w *Writer) settle(ctx context.Context) error {
 }
 
 // Once makes a single backup: it claims the store, ships one point and cleans up. It returns the
-// state at that point.
+// state at that point. The point is complete also if the error matches ErrDeletionRefused.
 func (w *Writer) Once(ctx context.Context, live Live) (*State, error) {
 	err := w.Ship(ctx, live, false)
 	if err == nil {

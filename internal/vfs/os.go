@@ -15,6 +15,9 @@ type osFS struct{}
 
 var _ FS = OS
 
+// TempDir returns the operating system's directory for temporary files.
+func TempDir() string { return os.TempDir() }
+
 func (osFS) OpenFile(name string, flag int, perm fs.FileMode) (File, error) {
 	f, err := withDescriptor(func() (*os.File, error) { return openFile(name, flag, perm) })
 	if err != nil {

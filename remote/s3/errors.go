@@ -9,7 +9,6 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/smithy-go"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
@@ -22,6 +21,12 @@ type answer struct {
 	status        int // 0 for one key of a DeleteObjects request
 	code, message string
 	region        string // of the bucket, if the service names it
+}
+
+// fromS3 reports whether the answer has an error code of S3. For any other answer, such as a proxy's page,
+// the SDK makes up a code from the status.
+func (a answer) fromS3() bool {
+	return a.code != "" && a.code != strings.ReplaceAll(http.StatusText(a.status), " ", "")
 }
 
 // answerIn returns the zero value unless err is an answer of S3 with the status of an error.
@@ -60,6 +65,9 @@ func (s *Store) explain(ctx context.Context, err error) error {
 	if a := answerIn(err); a.status != 0 {
 		return s.classify(a)
 	}
+	if errors.Is(err, errWebPage) {
+		return errWebPage
+	}
 	var call, inner *smithy.OperationError
 	var transport *url.Error
 	var certificate *tls.CertificateVerificationError
@@ -85,7 +93,7 @@ func (s *Store) classify(a answer) error {
 	var cause string
 	switch a.code {
 	case "ExpiredToken", "ExpiredTokenException", "TokenRefreshRequired":
-		if cache, ok := s.client.Options().Credentials.(*aws.CredentialsCache); ok {
+		if cache, ok := s.credentials.(invalidator); ok {
 			cache.Invalidate()
 		}
 		return fmt.Errorf("the credentials have expired (%v)", a)
@@ -99,15 +107,23 @@ func (s *Store) classify(a answer) error {
 		cause = "access is denied"
 	case "AuthorizationHeaderMalformed", "IllegalLocationConstraintException", "InvalidRegion", "InvalidRegionName":
 		cause = s.wrongRegion(a)
-	case "InvalidBucketName", "InvalidArgument", "InvalidRequest", "InvalidObjectState", "EntityTooLarge", "KeyTooLongError":
+	case "InvalidObjectState":
+		cause = "the object is in an archive storage class; restore it, and remove the lifecycle rule"
+	case "InvalidBucketName", "InvalidArgument", "InvalidRequest", "ExcessHeaderValues", "EntityTooLarge", "KeyTooLongError":
 		cause = "it does not accept this request"
 	default:
 		switch a.status {
 		case http.StatusMovedPermanently, http.StatusFound, http.StatusTemporaryRedirect, http.StatusPermanentRedirect:
+			if !a.fromS3() && a.region == "" {
+				return notFromS3(a)
+			}
 			cause = s.wrongRegion(a)
 		case http.StatusUnauthorized, http.StatusForbidden:
 			cause = "access is denied"
 		case http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusNotImplemented:
+			if !a.fromS3() && a.status != http.StatusNotImplemented {
+				return notFromS3(a)
+			}
 			cause = "it does not know this request; check the endpoint"
 		case http.StatusRequestEntityTooLarge:
 			cause = "it, or a proxy, limits the size of a request"
@@ -116,6 +132,11 @@ func (s *Store) classify(a answer) error {
 		}
 	}
 	return fmt.Errorf("%w: %s (%v)", remote.ErrRefused, cause, a)
+}
+
+// notFromS3 is no refusal, because a proxy gives such answers while the service behind it is away.
+func notFromS3(a answer) error {
+	return fmt.Errorf("the answer is not from an S3 service; if this lasts, check the endpoint (%v)", a)
 }
 
 func (s *Store) wrongRegion(a answer) string {

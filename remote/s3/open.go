@@ -9,16 +9,13 @@ import (
 	"net/url"
 	"regexp"
 	"strings"
+	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
 	"github.com/aws/aws-sdk-go-v2/config"
-	"github.com/aws/aws-sdk-go-v2/credentials/ec2rolecreds"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/smithy-go/logging"
-
-	"github.com/seglog/seglog/internal/waiting"
-	"github.com/seglog/seglog/remote"
 )
 
 const (
@@ -26,14 +23,26 @@ const (
 	defaultRegion = "us-east-1"
 	// idleConnections keeps the connections of parallel requests open. The SDK keeps 10.
 	idleConnections = 64
+	// credentialsTimeout limits a request for credentials. The SDK does not cancel those.
+	credentialsTimeout = 30 * time.Second
 )
+
+// loadConfig reads the AWS SDK's usual sources.
+func loadConfig(ctx context.Context) (aws.Config, error) {
+	client := awshttp.NewBuildableClient().WithTimeout(credentialsTimeout).WithTransportOptions(func(t *http.Transport) {
+		t.MaxIdleConnsPerHost = idleConnections
+		useHTTP1(t)
+	})
+	return config.LoadDefaultConfig(ctx, config.WithLogger(logging.Nop{}), config.WithHTTPClient(client))
+}
 
 // Open returns the store at a URL of the form s3://bucket/prefix. It makes no request to the bucket.
 //
 // The credentials, the region and the endpoint come from the AWS SDK's usual sources: variables
 // such as AWS_ACCESS_KEY_ID, AWS_PROFILE, AWS_REGION and AWS_ENDPOINT_URL, the files in ~/.aws, and
 // the role of the container or machine. The default region is us-east-1. If no source has
-// credentials, the error matches [remote.ErrRefused].
+// credentials, the error matches [remote.ErrRefused], or [ErrRoleUnavailable] if the machine may have
+// a role. The store reads the files again when they change.
 //
 // If an endpoint is set, requests name the bucket in their path, and otherwise in the host name.
 // Add ?path-style=false or ?path-style=true to the URL to choose.
@@ -42,15 +51,15 @@ func Open(ctx context.Context, storeURL string) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	cfg, err := config.LoadDefaultConfig(ctx,
-		config.WithLogger(logging.Nop{}),
-		config.WithHTTPClient(awshttp.NewBuildableClient().WithTransportOptions(func(t *http.Transport) {
-			t.MaxIdleConnsPerHost = idleConnections
-		})))
+	source := newFileCredentials()
+	cfg, err := source.load(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("read the AWS settings: %w", err)
 	}
-	client := s3.NewFromConfig(cfg, at.configure)
+	client := s3.NewFromConfig(cfg, at.configure, func(o *s3.Options) {
+		o.HTTPSignerV4 = new(signer)
+		o.HTTPClient = cfg.HTTPClient.(*awshttp.BuildableClient).WithTimeout(0) // the caller limits its requests
+	})
 	store, err := New(client, at.bucket, at.prefix)
 	if err == nil {
 		err = checkEndpoint(client.Options().BaseEndpoint)
@@ -61,6 +70,7 @@ func Open(ctx context.Context, storeURL string) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
+	store.credentials = source
 	return store, nil
 }
 
@@ -116,19 +126,6 @@ func checkEndpoint(endpoint *string) error {
 	u, err := url.Parse(*endpoint)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.User != nil || u.RawQuery != "" {
 		return errors.New("the endpoint (AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL or endpoint_url) must have the form https://host:port or http://host:port")
-	}
-	return nil
-}
-
-// checkCredentials asks only the SDK's last resort, the role of an EC2 machine. A source that the
-// user has configured may be away for a moment, so its errors are left to the requests.
-func checkCredentials(ctx context.Context, source aws.CredentialsProvider) error {
-	if !aws.IsCredentialsProvider(source, (*ec2rolecreds.Provider)(nil)) {
-		return nil
-	}
-	if _, err := source.Retrieve(ctx); err != nil {
-		return cmp.Or(waiting.Err(ctx), fmt.Errorf(
-			"%w: there are no AWS credentials; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE, or give the machine a role", remote.ErrRefused))
 	}
 	return nil
 }

@@ -126,6 +126,35 @@ func TestMissingCredentialsAreExplained(t *testing.T) {
 	require.ErrorIs(t, err, remote.ErrRefused)
 	require.ErrorContains(t, err, "there are no AWS credentials; set AWS_ACCESS_KEY_ID")
 
+	t.Setenv("AWS_EC2_METADATA_DISABLED", "") // the client above still makes no request
+	err = checkCredentials(t.Context(), aws.NewCredentialsCache(lastResort))
+	require.ErrorIs(t, err, ErrRoleUnavailable)
+	requireRetriable(t, err, "not an EC2 machine), so there are no AWS credentials")
+
 	away := aws.CredentialsProviderFunc(func(context.Context) (aws.Credentials, error) { return aws.Credentials{}, errors.New("away") })
 	require.NoError(t, checkCredentials(t.Context(), aws.NewCredentialsCache(away)), "a configured source may come back")
+}
+
+func TestRenewedKeysInTheCredentialsFileAreUsed(t *testing.T) {
+	mock := s3test.NewMock(t)
+	mock.Profile = s3test.Amazon
+	mock.Setenv(t)
+	file := filepath.Join(t.TempDir(), "credentials")
+	write := func(secret string) {
+		text := "[default]\naws_access_key_id = " + s3test.AccessKey + "\naws_secret_access_key = " + secret + "\n"
+		require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
+	}
+	write("revoked")
+	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", file)
+	t.Setenv("AWS_ACCESS_KEY_ID", "")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "")
+	store, err := Open(t.Context(), "s3://bucket")
+	require.NoError(t, err)
+	require.ErrorContains(t, store.Delete(t.Context(), "k"), "the credentials are wrong")
+	write(s3test.SecretKey)
+	require.NoError(t, store.Delete(t.Context(), "k"))
+	for _, halfWritten := range []string{"", "[default]\naws_access_key_id = x\n"} {
+		require.NoError(t, os.WriteFile(file, []byte(halfWritten), 0o600))
+		require.NoError(t, store.Delete(t.Context(), "k"))
+	}
 }

@@ -1,8 +1,9 @@
 // Package s3 is a [remote.Store] in a bucket of Amazon S3 or of a compatible service. The service
-// must honor If-None-Match in a PUT.
+// must honor If-None-Match in a PUT, or be Google Cloud Storage.
 //
-// The store needs the permissions s3:PutObject, s3:GetObject and s3:DeleteObject below its prefix,
-// and s3:ListBucket. It makes no multipart uploads, so a killed process leaves no parts.
+// The store needs the permissions s3:PutObject and s3:GetObject below its prefix, and s3:ListBucket.
+// The clean-up also needs s3:DeleteObject. The store makes no multipart uploads, so a killed process
+// leaves no parts.
 //
 // Only a program that imports this package links the AWS SDK.
 package s3
@@ -21,11 +22,12 @@ import (
 	"unicode"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+	"github.com/aws/smithy-go/middleware"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
+	"github.com/seglog/seglog/internal/pages"
 	"github.com/seglog/seglog/remote"
 )
 
@@ -34,16 +36,19 @@ type Store struct {
 	client *s3.Client
 	bucket string
 	prefix string // empty, or with a slash at the end
+	http   s3.HTTPClient
+	// credentials are those of the client, or a source that the client would have cached for ever.
+	credentials aws.CredentialsProvider
+	// google is set once the endpoint's name or an answer has shown that the service is Google's.
+	// googleSignature is set once it has refused an AWS signature beside its own header.
+	google, googleSignature atomic.Bool
 }
 
 var _ remote.Store = (*Store)(nil)
 
-// continueThreshold is the size from which a PUT waits for "100 Continue". That costs a round trip,
-// and saves sending a body that the service rejects.
-const continueThreshold = 4 << 20
-
 // New returns the store below prefix in a bucket, for a program that has its own client. prefix may
-// be empty. The store's requests do not use the client's retries and optional checksums.
+// be empty. The store's requests do not use the client's retries and optional checksums. They use
+// HTTP/1.1, unless the client has a transport of its own type.
 func New(client *s3.Client, bucket, prefix string) (*Store, error) {
 	prefix = strings.TrimSuffix(prefix, "/")
 	switch {
@@ -54,67 +59,20 @@ func New(client *s3.Client, bucket, prefix string) (*Store, error) {
 	case !bucketName.MatchString(bucket):
 		return nil, fmt.Errorf("invalid bucket name %.300q: want letters, digits, dots and hyphens", bucket)
 	case prefix == "":
-		return &Store{client, bucket, ""}, nil
 	case prefix == "." || !fs.ValidPath(prefix) || strings.ContainsFunc(prefix, unicode.IsControl):
 		return nil, fmt.Errorf(`invalid prefix %.300q: want names between single slashes, without "." and ".." and control characters`, prefix)
+	default:
+		prefix += "/"
 	}
-	return &Store{client, bucket, prefix + "/"}, nil
+	o := client.Options()
+	s := &Store{client: client, bucket: bucket, prefix: prefix, http: withoutHTTP2(o.HTTPClient), credentials: o.Credentials}
+	s.google.Store(isGoogleEndpoint(aws.ToString(o.BaseEndpoint)))
+	return s, nil
 }
 
 // String returns the store's s3 URL.
 func (s *Store) String() string {
 	return (&url.URL{Scheme: "s3", Host: s.bucket, Path: strings.TrimSuffix("/"+s.prefix, "/")}).String()
-}
-
-// oneAttempt leaves retries to the caller. It also turns off the SDK's optional checksums, which
-// several services reject. The objects have their own.
-func oneAttempt(o *s3.Options) {
-	o.Retryer = aws.NopRetryer{}
-	o.RequestChecksumCalculation = aws.RequestChecksumCalculationWhenRequired
-	o.ResponseChecksumValidation = aws.ResponseChecksumValidationWhenRequired
-	o.ContinueHeaderThresholdBytes = continueThreshold
-}
-
-// Create sends one conditional PUT. It reads body once, as it sends it, so the signature does not
-// cover the body.
-func (s *Store) Create(ctx context.Context, key string, body io.Reader, size int64) error {
-	in := &s3.PutObjectInput{Bucket: &s.bucket, Key: aws.String(s.prefix + key), ContentLength: &size, IfNoneMatch: aws.String("*")}
-	sent := &upload{from: io.LimitReader(body, size)}
-	if size > 0 {
-		in.Body = sent
-	}
-	_, err := s.client.PutObject(ctx, in, oneAttempt, s3.WithAPIOptions(v4.SwapComputePayloadSHA256ForUnsignedPayloadMiddleware))
-	switch a := answerIn(err); {
-	case a.status == http.StatusPreconditionFailed:
-		return remote.ErrExists
-	case a.status == 0 && err != nil && sent.healthy.Load():
-		// A server that rejects a PUT may close the connection while the body arrives. Its answer
-		// is then lost, in every attempt, so ask for the cause.
-		if r, cause := s.Read(ctx, key, 0, 1); cause == nil {
-			_ = r.Close()
-			return remote.ErrExists
-		} else if errors.Is(cause, remote.ErrRefused) {
-			return cause
-		}
-	case a.status == http.StatusNotImplemented:
-		return fmt.Errorf("%w: it does not support conditional writes (If-None-Match), so it cannot keep a second writer out (%v)", remote.ErrRefused, a)
-	}
-	return s.explain(ctx, err)
-}
-
-// upload is the body of a PUT.
-type upload struct {
-	from    io.Reader
-	healthy atomic.Bool // reading has begun, and has not failed
-}
-
-func (u *upload) Read(p []byte) (int, error) {
-	n, err := u.from.Read(p)
-	failed := err != nil && err != io.EOF
-	if u.healthy.Store(!failed); failed {
-		n = 0 // these bytes could complete the object
-	}
-	return n, err
 }
 
 // Read sends one GET for a range.
@@ -123,7 +81,7 @@ func (s *Store) Read(ctx context.Context, key string, position, length int64) (i
 	if length < math.MaxInt64-position {
 		span += fmt.Sprint(position + length - 1)
 	}
-	out, err := s.client.GetObject(ctx, &s3.GetObjectInput{Bucket: &s.bucket, Key: aws.String(s.prefix + key), Range: &span}, oneAttempt)
+	out, err := s.client.GetObject(ctx, &s3.GetObjectInput{Bucket: &s.bucket, Key: aws.String(s.prefix + key), Range: &span}, s.configure)
 	switch a := answerIn(err); {
 	case a.status == http.StatusRequestedRangeNotSatisfiable:
 		return http.NoBody, nil
@@ -170,7 +128,8 @@ func (d *download) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// List returns the first page of a listing that has any object.
+// List returns the first page of a listing that has any object. The delete markers of a versioned bucket
+// can make many pages before it empty. A retry by seglog continues after those.
 func (s *Store) List(ctx context.Context, prefix, after string) (page []remote.Object, more bool, err error) {
 	in := &s3.ListObjectsV2Input{Bucket: &s.bucket, Prefix: aws.String(s.prefix + prefix)}
 	if after > prefix {
@@ -179,8 +138,12 @@ func (s *Store) List(ctx context.Context, prefix, after string) (page []remote.O
 		}
 		in.StartAfter = aws.String(s.prefix + after)
 	}
+	cursor, listing := pages.From(ctx), s.String()+"\x00"+prefix+"\x00"+after
+	if token := cursor.Token(listing); token != "" {
+		in.ContinuationToken = &token
+	}
 	for {
-		out, err := s.client.ListObjectsV2(ctx, in, oneAttempt)
+		out, err := s.client.ListObjectsV2(ctx, in, s.configure)
 		if err != nil {
 			return nil, false, s.explain(ctx, err)
 		}
@@ -203,7 +166,17 @@ func (s *Store) List(ctx context.Context, prefix, after string) (page []remote.O
 			return nil, false, errors.New("the listing is incomplete, and has no token for the next page")
 		}
 		in.ContinuationToken = out.NextContinuationToken
+		cursor.Advance(listing, *in.ContinuationToken)
 	}
+}
+
+// onlyContentMD5 replaces the checksum that the SDK adds to a DeleteObjects request. Some services know
+// only Content-MD5, and some refuse a request with two checksums.
+func onlyContentMD5(stack *middleware.Stack) error {
+	// If a later SDK has other names for these steps, the request is still valid for Amazon.
+	_, _ = stack.Initialize.Remove("AWSChecksum:SetupInputContext")
+	_, _ = stack.Finalize.Remove("AWSChecksum:ComputeInputPayloadChecksum")
+	return smithyhttp.AddContentChecksumMiddleware(stack)
 }
 
 // Delete sends one DeleteObjects request.
@@ -216,8 +189,7 @@ func (s *Store) Delete(ctx context.Context, keys ...string) error {
 		objects[i].Key = aws.String(s.prefix + key)
 	}
 	in := &s3.DeleteObjectsInput{Bucket: &s.bucket, Delete: &types.Delete{Objects: objects, Quiet: aws.Bool(true)}}
-	// This request needs a checksum, and some services know only Content-MD5.
-	out, err := s.client.DeleteObjects(ctx, in, oneAttempt, s3.WithAPIOptions(smithyhttp.AddContentChecksumMiddleware))
+	out, err := s.client.DeleteObjects(ctx, in, s.configure, s3.WithAPIOptions(onlyContentMD5))
 	if err != nil {
 		return s.explain(ctx, err)
 	}

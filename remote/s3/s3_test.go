@@ -25,7 +25,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit/s3test"
 	"github.com/seglog/seglog/internal/testkit/storetest"
 	"github.com/seglog/seglog/remote"
@@ -101,7 +100,10 @@ func TestAnswersAreRefusedOrRetriable(t *testing.T) {
 		{403, "", "access is denied", true},
 		{401, "Unauthorized", "access is denied", true},
 		{404, "NoSuchBucket", "the bucket bucket does not exist", true},
-		{404, "", "check the endpoint", true},
+		{404, "", "check the endpoint", false},
+		{405, "", "check the endpoint", false},
+		{200, "", "a web page", false},
+		{403, "InvalidObjectState", "archive storage class", true},
 		{301, "PermanentRedirect", "set AWS_REGION=eu-west-3", true},
 		{400, "AuthorizationHeaderMalformed", "set AWS_REGION=eu-west-3", true},
 		{400, "EntityTooLarge", "EntityTooLarge", true},
@@ -123,7 +125,8 @@ func TestAnswersAreRefusedOrRetriable(t *testing.T) {
 				requests.Add(1)
 				w.Header().Set("X-Amz-Bucket-Region", "eu-west-3")
 				if c.code == "" {
-					http.Error(w, "<html><body>A proxy's page<br></body></html>", c.status)
+					w.WriteHeader(c.status)
+					fmt.Fprint(w, "<html><body>A proxy's page<br></body></html>")
 				} else {
 					s3test.Fail(w, c.status, c.code)
 				}
@@ -140,7 +143,9 @@ func TestAnswersAreRefusedOrRetriable(t *testing.T) {
 				}
 				require.Less(t, len(err.Error()), 200, err)
 			}
-			require.EqualValues(t, 4, requests.Load(), "one attempt per call")
+			if c.status != http.StatusOK { // after that, Create asks for the cause
+				require.EqualValues(t, 4, requests.Load(), "one attempt per call")
+			}
 		})
 	}
 }
@@ -196,7 +201,7 @@ func TestAnOwnClientGetsNewCredentialsWhenTheyExpire(t *testing.T) {
 }
 
 func TestCreateStreamsOnePlainPUT(t *testing.T) {
-	for size, expect := range map[int64]string{1 << 20: "", continueThreshold: "100-continue"} {
+	for size, expect := range map[int64]string{2 << 20: "", continueThreshold: "100-continue"} {
 		begun := make(chan struct{})
 		store := open(t, s3test.Serve(t, func(_ http.ResponseWriter, r *http.Request) {
 			assert.Equal(t, []any{"PUT", "/bucket/p/k", size, "*", expect, "UNSIGNED-PAYLOAD", ""},
@@ -214,8 +219,19 @@ func TestCreateStreamsOnePlainPUT(t *testing.T) {
 			<-begun
 			feed.Write(make([]byte, size/2))
 		}()
-		require.NoError(t, store.Create(t.Context(), "k", body, size))
+		require.NoError(t, store.Create(t.Context(), "k", zeros{body, size}, size))
 	}
+}
+
+// zeros is a body that knows its digest.
+type zeros struct {
+	io.Reader
+	size int64
+}
+
+func (z zeros) MD5() ([]byte, error) {
+	sum := md5.Sum(make([]byte, z.size))
+	return sum[:], nil
 }
 
 func TestARejectionSurvivesAConnectionThatClosesDuringTheBody(t *testing.T) {
@@ -328,24 +344,4 @@ func TestDeleteReportsEachKeyThatRemains(t *testing.T) {
 	require.NoError(t, result("NoSuchKey"))
 	requireRetriable(t, result("InternalError"), "b remains: InternalError")
 	require.ErrorIs(t, result("AccessDenied"), remote.ErrRefused)
-}
-
-func TestOpenDirRefusesAServerWithoutConditionalWrites(t *testing.T) {
-	ignoring, rejecting := s3test.NewMock(t), s3test.NewMock(t)
-	ignoring.Unconditional = true
-	for at, want := range map[s3test.Endpoint]string{
-		ignoring.Endpoint: "it ignores conditional writes",
-		s3test.Serve(t, func(w http.ResponseWriter, r *http.Request) {
-			if r.Header.Get("If-None-Match") != "" {
-				s3test.Fail(w, http.StatusNotImplemented, "NotImplemented")
-			} else {
-				rejecting.ServeHTTP(w, r)
-			}
-		}): "it does not support conditional writes",
-	} {
-		_, err := seglog.OpenDir(t.TempDir(), seglog.DirOptions{Remote: seglog.RemoteOptions{Store: open(t, at)}})
-		require.ErrorIs(t, err, remote.ErrRefused)
-		require.ErrorContains(t, err, want)
-	}
-	require.Empty(t, ignoring.Keys())
 }

@@ -44,7 +44,15 @@ var faults = []action{
 	}},
 	{"lost answers", nil, func(w *world) { w.withoutAnswers(func() {}) }},
 	{"delayed EndTxn", nil, (*world).repeatEndTxn},
-	{"store outage", nil, func(w *world) { w.withStore(storeAway, func() { time.Sleep(w.moment(1500)) }) }}, // the length of the fault
+	{"store outage", nil, func(w *world) { w.withStore(storeAway, func() { time.Sleep(w.moment(1500)) }) }},                         // the length of the fault
+	{"a proxy answers for the store", nil, func(w *world) { w.withStore(storeBehindProxy, func() { time.Sleep(w.moment(1000)) }) }}, // the length of the fault
+	{"store refuses deletions", nil, func(w *world) {
+		w.withStore(storeKeepsObjects, func() {
+			w.server.kill()
+			w.start()
+			w.progress(producer, teller)
+		})
+	}},
 	{"slow store", nil, func(w *world) { w.withStore(storeSlow, func() { w.progress(producer, teller) }) }},
 	{"store loses answers", nil, func(w *world) { w.withStore(storeLosesAnswers, func() { time.Sleep(w.moment(1000)) }) }}, // the length of the fault
 	{"kill beside a slow store", nil, func(w *world) {

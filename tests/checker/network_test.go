@@ -141,6 +141,8 @@ const (
 	storeAway
 	storeSlow
 	storeLosesAnswers // it performs every third request without an answer
+	storeBehindProxy  // a proxy answers with pages of its own
+	storeKeepsObjects // it refuses deletions
 	storeForgets      // it acknowledges uploads and stores nothing, which no store may do
 )
 
@@ -165,6 +167,13 @@ func (s *store) serve(w http.ResponseWriter, r *http.Request) {
 	switch fault := storeFault(s.fault.Load()); {
 	case fault == storeAway:
 		s3test.Fail(w, http.StatusServiceUnavailable, "ServiceUnavailable")
+		return
+	case fault == storeBehindProxy:
+		w.WriteHeader([]int{http.StatusNotFound, http.StatusOK, http.StatusBadGateway}[n%3])
+		fmt.Fprint(w, "<html>No route.</html>")
+		return
+	case fault == storeKeepsObjects && r.Method == http.MethodPost:
+		s3test.Fail(w, http.StatusForbidden, "AccessDenied")
 		return
 	case fault == storeForgets && r.Method == http.MethodPut:
 		return

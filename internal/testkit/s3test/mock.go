@@ -16,24 +16,26 @@ import (
 	"time"
 )
 
-// Mock is an in-memory server for the four S3 requests that seglog makes. It does not check
-// signatures. Set its fields before the first request.
+// Mock is an in-memory server for the four S3 requests that seglog makes. Set its fields before the first
+// request.
 type Mock struct {
 	Endpoint
+	Profile
 	// Page, if not 0, is the maximum number of keys in one page of a listing.
 	Page int
 	// EmptyPages makes each listing start with an empty page that has a continuation token.
 	EmptyPages bool
-	// Unconditional makes the mock ignore If-None-Match, as some servers do.
-	Unconditional bool
+	// NoDeletes refuses each key of a deletion, as for credentials without s3:DeleteObject.
+	NoDeletes bool
 
 	mu      sync.Mutex
 	objects map[string][]byte
+	markers map[string]bool // the keys whose current version is a delete marker
 }
 
 // NewMock starts a server with one empty bucket, named by Bucket. The server stops when the test ends.
 func NewMock(tb testing.TB) *Mock {
-	m := &Mock{objects: map[string][]byte{}}
+	m := &Mock{objects: map[string][]byte{}, markers: map[string]bool{}}
 	m.Endpoint = Serve(tb, m.ServeHTTP)
 	return m
 }
@@ -60,9 +62,15 @@ func (m *Mock) Keys() []string {
 
 func (m *Mock) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	bucket, key, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
-	switch body, err := io.ReadAll(r.Body); {
+	body, err := io.ReadAll(r.Body)
+	if m.Google {
+		w.Header().Set("X-GUploader-UploadID", "id")
+	}
+	switch status, code := m.refusal(r, body); {
 	case err != nil:
 		Fail(w, http.StatusBadRequest, "IncompleteBody")
+	case status != 0:
+		Fail(w, status, code)
 	case bucket != Bucket:
 		Fail(w, http.StatusNotFound, "NoSuchBucket")
 	case r.Method == http.MethodPut && r.ContentLength < 0:
@@ -81,11 +89,12 @@ func (m *Mock) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (m *Mock) put(w http.ResponseWriter, r *http.Request, key string, body []byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if _, exists := m.objects[key]; exists && r.Header.Get("If-None-Match") == "*" && !m.Unconditional {
+	if _, exists := m.objects[key]; exists && m.onlyIfAbsent(r) {
 		Fail(w, http.StatusPreconditionFailed, "PreconditionFailed")
 		return
 	}
 	m.objects[key] = body
+	delete(m.markers, key)
 }
 
 func (m *Mock) get(w http.ResponseWriter, r *http.Request, key string) {
@@ -96,6 +105,7 @@ func (m *Mock) get(w http.ResponseWriter, r *http.Request, key string) {
 		Fail(w, http.StatusNotFound, "NoSuchKey")
 		return
 	}
+	w.Header().Set("Content-Type", "application/octet-stream")
 	http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(data))
 }
 
@@ -119,11 +129,17 @@ func (m *Mock) list(w http.ResponseWriter, r *http.Request) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	page.IsTruncated = m.EmptyPages && !continued
-	for _, key := range slices.Sorted(maps.Keys(m.objects)) {
-		if key > after && strings.HasPrefix(key, query.Get("prefix")) && !page.IsTruncated {
-			page.Contents, after = append(page.Contents, object{key, len(m.objects[key])}), key
-			page.IsTruncated = len(page.Contents) == size
+	keys := slices.AppendSeq(slices.Collect(maps.Keys(m.objects)), maps.Keys(m.markers))
+	slices.Sort(keys)
+	for _, key := range keys {
+		if key <= after || !strings.HasPrefix(key, query.Get("prefix")) || page.IsTruncated {
+			continue
 		}
+		if !m.markers[key] {
+			page.Contents = append(page.Contents, object{key, len(m.objects[key])})
+		}
+		after, size = key, size-1
+		page.IsTruncated = size == 0
 	}
 	if page.IsTruncated {
 		page.NextContinuationToken = "after " + after
@@ -139,8 +155,20 @@ func (m *Mock) delete(w http.ResponseWriter, body []byte) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, o := range request.Object {
-		delete(m.objects, o.Key)
+	type failure struct{ Key, Code string }
+	var result struct {
+		XMLName xml.Name `xml:"DeleteResult"`
+		Error   []failure
 	}
-	fmt.Fprint(w, "<DeleteResult></DeleteResult>")
+	for _, o := range request.Object {
+		if m.NoDeletes {
+			result.Error = append(result.Error, failure{o.Key, "AccessDenied"})
+			continue
+		}
+		delete(m.objects, o.Key)
+		if m.Versioned {
+			m.markers[o.Key] = true
+		}
+	}
+	_ = xml.NewEncoder(w).Encode(result) // the client may have disconnected
 }

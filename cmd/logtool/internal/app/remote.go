@@ -33,10 +33,20 @@ type Stores struct {
 	needed    atomic.Pointer[seglog.NeedsStoreError] // see storefs.Absent
 }
 
+// OpenStore is like stores.Open, and makes a mistake in the settings a usage error.
+func OpenStore(ctx context.Context, url string) (remote.Store, error) {
+	store, err := stores.Open(ctx, url)
+	if err != nil && !stores.MayPass(err) {
+		return nil, UsageErrorf("%w", err)
+	}
+	return store, err
+}
+
 // OpenRemote opens the store of --remote. It makes no request.
 func (a *App) OpenRemote() (err error) {
-	if a.Remote, err = stores.Open(a.ctx, a.remoteURL); err != nil {
-		return UsageErrorf("--remote: %w", err)
+	a.Remote, err = OpenStore(a.ctx, a.remoteURL)
+	if err != nil {
+		return fmt.Errorf("--remote: %w", err)
 	}
 	if local, ok := a.Remote.(*remote.Directory); ok { // its objects would count as missing
 		_, err = a.FS.Stat(local.Path())

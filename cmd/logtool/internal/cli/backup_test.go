@@ -218,6 +218,23 @@ func TestAStoreThatCannotBeUsedIsNotDamaged(t *testing.T) {
 	require.NoDirExists(t, target)
 }
 
+// A service manager does not restart a server after status 2. The service for the role is a mock on loopback.
+func TestARoleWithoutCredentialsIsNoUsageError(t *testing.T) {
+	away := s3test.Serve(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNotFound) })
+	away.Setenv(t)
+	t.Setenv("AWS_ACCESS_KEY_ID", "")
+	t.Setenv("AWS_EC2_METADATA_SERVICE_ENDPOINT", string(away))
+	for disabled, want := range map[string]int{"true": app.StatusUsage, "false": app.StatusFailed} {
+		t.Setenv("AWS_EC2_METADATA_DISABLED", disabled)
+		const url = "s3://" + s3test.Bucket
+		for _, args := range [][]string{{"serve", t.TempDir(), "--listen", "127.0.0.1:0", "--remote", url}, {"verify", url}, {"ls", url}} {
+			r := run(t, args...)
+			require.Equal(t, want, r.status, r.stderr)
+			require.Contains(t, r.stderr, "there are no AWS credentials")
+		}
+	}
+}
+
 func TestRestoreNamesWhatIsWrongWithItsDisk(t *testing.T) {
 	t.Parallel()
 	data, url := filepath.Join(t.TempDir(), "data"), storeAt(t, t.TempDir())

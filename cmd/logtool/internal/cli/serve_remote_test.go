@@ -180,6 +180,8 @@ func TestServeRefusesWrongRemoteFlags(t *testing.T) {
 		"--sync remote needs --remote":     {data, "--sync", "remote"},
 		"--remote-window needs --remote":   {data, "--remote-window", "1h"},
 		"--remote-interval needs --remote": {data, "--remote-interval", "1s"},
+		"--remote-timeout needs --remote":  {data, "--remote-timeout", "1s"},
+		"--remote-timeout is 48h":          {data, "--remote", url, "--remote-timeout", "2d"},
 		"--remote is empty":                {data, "--remote", ""},
 		"want 1ms to 24h":                  {data, "--remote", url, "--remote-interval", "2d"},
 		"want an age":                      {data, "--remote", url, "--remote-window", "0s"},

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"strings"
 
 	"github.com/seglog/seglog/internal/waiting"
 	"github.com/seglog/seglog/remote"
@@ -20,6 +21,7 @@ type storeRequest struct {
 	Key, After       string // Key is the prefix of a List
 	Keys             []string
 	Position, Length int64
+	MD5              []byte // of the body of a Create, or nil
 }
 
 // storeAnswer is what the method has returned. The chunks of a Read follow it.
@@ -85,6 +87,14 @@ func (b *bodyReader) Read(p []byte) (int, error) {
 	return n, nil
 }
 
+// digestedBody implements remote.Digester.
+type digestedBody struct {
+	io.Reader
+	md5 []byte
+}
+
+func (b digestedBody) MD5() ([]byte, error) { return b.md5, nil }
+
 // callersStore is the server's view of the caller's store.
 type callersStore struct {
 	call *call
@@ -141,7 +151,14 @@ func (s callersStore) ask(ctx context.Context, r storeRequest) (storeAnswer, err
 }
 
 func (s callersStore) Create(ctx context.Context, key string, body io.Reader, size int64) error {
-	conn, err := s.begin(ctx, storeRequest{Method: "Create", Key: key, Length: size})
+	r := storeRequest{Method: "Create", Key: key, Length: size}
+	if d, ok := body.(remote.Digester); ok && strings.HasPrefix(s.url, "s3:") {
+		var err error
+		if r.MD5, err = d.MD5(); err != nil {
+			return err
+		}
+	}
+	conn, err := s.begin(ctx, r)
 	if err != nil {
 		return err
 	}
@@ -201,7 +218,11 @@ func (c *Client) answer(ctx context.Context, r *storeRequest, store remote.Store
 	var download io.ReadCloser
 	switch r.Method {
 	case "Create":
-		err = store.Create(ctx, r.Key, upload, r.Length)
+		var body io.Reader = upload
+		if r.MD5 != nil {
+			body = digestedBody{upload, r.MD5}
+		}
+		err = store.Create(ctx, r.Key, body, r.Length)
 	case "Read":
 		download, err = store.Read(ctx, r.Key, r.Position, r.Length)
 	case "List":

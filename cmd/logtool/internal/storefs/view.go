@@ -84,7 +84,9 @@ func Open(ctx context.Context, url string, timeout time.Duration, warn func(form
 	v := &View{Path: root, ctx: ctx, timeout: timeout, warn: warn, partitions: map[string]func() (*Partition, error){}}
 	for {
 		store, err := stores.Open(ctx, root+query)
-		if err != nil {
+		if stores.MayPass(err) {
+			return nil, err
+		} else if err != nil {
 			return nil, marked{err, ErrURL}
 		}
 		v.Store, v.Root, v.reader = store, root, backup.NewReader(store, timeout)

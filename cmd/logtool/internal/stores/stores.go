@@ -53,6 +53,9 @@ func Open(ctx context.Context, storeURL string) (remote.Store, error) {
 	return store, nil
 }
 
+// MayPass reports whether an error of Open is a failure that may pass, and not a mistake in the settings.
+func MayPass(err error) bool { return errors.Is(err, s3.ErrRoleUnavailable) }
+
 func notAURL(arg string) error {
 	if dir, err := remote.NewDirectory(arg, nil); err == nil && !strings.Contains(arg, "@") {
 		return fmt.Errorf("remote store: want %s; for the directory %s, write %s", forms, arg, dir)

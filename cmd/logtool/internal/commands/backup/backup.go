@@ -93,6 +93,9 @@ func (o *backupOptions) run(ctx context.Context, dir, url string) error {
 
 	switch {
 	case err == nil:
+		if res.CleanupRefused != "" {
+			o.app.Warnf("the backup is complete, but %s", app.Visible(res.CleanupRefused))
+		}
 		return o.print(dir, store, res)
 	case ctx.Err() != nil:
 		o.app.Notef("the backup was interrupted; run the same command again to continue it")

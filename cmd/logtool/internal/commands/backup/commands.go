@@ -13,7 +13,6 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/cmd/logtool/internal/stores"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	engine "github.com/seglog/seglog/internal/backup"
 	"github.com/seglog/seglog/internal/vfs"
@@ -36,9 +35,9 @@ func AddTimeoutFlag(cmd *cobra.Command, timeout *time.Duration) {
 }
 
 func openStore(ctx context.Context, a *app.App, url string) (remote.Store, error) {
-	store, err := stores.Open(ctx, url)
+	store, err := app.OpenStore(ctx, url)
 	if err != nil {
-		return nil, app.UsageErrorf("%w", err)
+		return nil, err
 	}
 	a.Verbosef("using the store %s", store)
 	return store, nil

@@ -14,7 +14,6 @@ import (
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
-	"github.com/seglog/seglog/cmd/logtool/internal/stores"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/backup"
 	"github.com/seglog/seglog/internal/vfs"
@@ -35,24 +34,26 @@ type remoteFlags struct {
 	url              string
 	restore          bool
 	interval, window time.Duration
+	timeout          time.Duration
 
 	store remote.Store // nil without --remote
 }
 
 func (r *remoteFlags) add(cmd *cobra.Command) {
-	r.interval, r.window = time.Second, 24*time.Hour
+	r.interval, r.window, r.timeout = time.Second, 24*time.Hour, remoteTimeout
 	flags := cmd.Flags()
 	flags.StringVar(&r.url, "remote", "", "back up continuously to `URL`: file:///path or s3://bucket/prefix")
 	flags.BoolVar(&r.restore, "restore", false, "restore an empty DIR from --remote, and take the store over")
 	flags.Var((*app.AgeFlag)(&r.interval), "remote-interval", "time between two uploads")
 	flags.Var((*app.AgeFlag)(&r.window), "remote-window", "how long a point in time stays restorable")
+	flags.Var((*app.AgeFlag)(&r.timeout), "remote-timeout", "how long a request to the store may stall before it is repeated")
 }
 
 // openStore checks the flags for a remote store, and opens it. It makes no request.
 func (s *serve) openStore(cmd *cobra.Command) (err error) {
 	r, flags := &s.remote, cmd.Flags()
 	if !flags.Changed("remote") {
-		for _, name := range []string{"restore", "remote-interval", "remote-window"} {
+		for _, name := range []string{"restore", "remote-interval", "remote-window", "remote-timeout"} {
 			if flags.Changed(name) && cmd.Flag(name).Value.String() != "false" {
 				return app.UsageErrorf("--%s needs --remote URL", name)
 			}
@@ -70,11 +71,11 @@ func (s *serve) openStore(cmd *cobra.Command) (err error) {
 		return app.UsageErrorf("--remote is empty, want a URL")
 	case r.interval < time.Millisecond || r.interval > 24*time.Hour:
 		return app.UsageErrorf("--remote-interval is %v, want 1ms to 24h", r.interval)
+	case r.timeout < time.Millisecond || r.timeout > 24*time.Hour:
+		return app.UsageErrorf("--remote-timeout is %v, want 1ms to 24h", r.timeout)
 	}
-	if r.store, err = stores.Open(cmd.Context(), r.url); err != nil {
-		return app.UsageErrorf("%v", err)
-	}
-	return nil
+	r.store, err = app.OpenStore(cmd.Context(), r.url)
+	return err
 }
 
 // configureRemote adds the store to a configuration.
@@ -92,7 +93,7 @@ func (s *serve) configureRemote(config *server.Config) error {
 	}
 	config.Dir.Remote = seglog.RemoteOptions{
 		Store: s.remote.store, Sync: s.sync.Value == "remote", Interval: s.remote.interval, Window: s.remote.window,
-		Timeout: remoteTimeout, CacheBytes: config.Dir.Remote.CacheBytes, Progress: s.progress("uploading to the remote store"),
+		Timeout: s.remote.timeout, CacheBytes: config.Dir.Remote.CacheBytes, Progress: s.progress("uploading to the remote store"),
 	}
 	return nil
 }
@@ -136,7 +137,9 @@ func (s *serve) takeOver(ctx context.Context, dir string) error {
 		return nil
 	}
 	s.remote.restore = false
-	point, err := seglog.TakeOver(ctx, s.remote.store, dir, seglog.RestoreFromOptions{Progress: s.progress("restoring"), Logger: s.logger(slog.LevelInfo)})
+	point, err := seglog.TakeOver(ctx, s.remote.store, dir, seglog.RestoreFromOptions{
+		Timeout: max(s.remote.timeout, backup.DefaultTimeout), Progress: s.progress("restoring"), Logger: s.logger(slog.LevelInfo),
+	})
 	log := s.logger(slog.LevelInfo).With("store", s.remote.store.String())
 	switch {
 	case err != nil && ctx.Err() != nil:

@@ -1,0 +1,154 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/seglog/seglog/internal/waiting"
+	"github.com/seglog/seglog/remote"
+)
+
+const (
+	// DefaultTimeout is how long a request may go without progress before it is cancelled.
+	DefaultTimeout = 30 * time.Second
+
+	firstBackoff = 10 * time.Millisecond
+	maxBackoff   = 2 * time.Second
+
+	// bytesPerTimeout is the least that a link must carry within one timeout: 4 KiB a second at 10 seconds.
+	bytesPerTimeout = 40 << 10
+	// maxDoublings keeps the time of an attempt from overflowing.
+	maxDoublings = 14
+)
+
+var errStalled = errors.New("the store does not answer")
+
+// request describes what client.do repeats.
+type request struct {
+	verb, key string
+	size      int64 // the bytes that it transfers at most
+	// position, if not nil, returns a number that grows when an attempt leaves less for the next one to do.
+	position func() int
+}
+
+// attempt makes one request. It must call alive whenever it transfers bytes, to reset the stall timer.
+type attempt func(ctx context.Context, alive func()) error
+
+// link decides how long an attempt may be silent. A proxy that buffers a whole request or answer hides
+// the progress of a slow transfer. So each stall doubles the time, up to what the bytes in flight justify.
+// The doublings outlast a request, because the next one uses the same link.
+type link struct {
+	mu        sync.Mutex
+	doublings int
+	inFlight  int64
+}
+
+// begin returns how often the timeout is doubled for an attempt, and the highest useful number.
+func (l *link) begin(size int64) (doublings, limit int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.inFlight += size
+	for limit < maxDoublings && bytesPerTimeout<<limit < l.inFlight {
+		limit++
+	}
+	return min(l.doublings, limit), limit
+}
+
+// end follows begin. Later attempts get more time than this one if it has stalled, and less if it was quick.
+func (l *link) end(size int64, doublings int, stalled, quick bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.inFlight -= size
+	switch {
+	case stalled:
+		l.doublings = max(l.doublings, doublings+1)
+	case quick:
+		l.doublings = min(l.doublings, doublings-1)
+	}
+}
+
+// do retries a request with exponential backoff until the request succeeds, fails permanently, or has
+// been failing without progress for c.patience.
+func (c *client) do(ctx context.Context, r request, try attempt) error {
+	if r.position == nil {
+		r.position = func() int { return 0 }
+	}
+	var giveUp time.Time
+	for pause := firstBackoff; ; pause = min(2*pause, maxBackoff) {
+		if err := waiting.Err(ctx); err != nil {
+			return err
+		}
+		position := r.position()
+		longer, err := c.once(ctx, r.size, try)
+		var local localError
+		switch {
+		case err == nil, errors.Is(err, remote.ErrExists):
+			return err
+		case errors.As(err, &local):
+			return local.error
+		case ctx.Err() != nil:
+			return waiting.Err(ctx)
+		case errors.Is(err, remote.ErrNotFound):
+			return &DamageError{r.key, remote.ErrNotFound}
+		}
+		c.failures.Add(1)
+		err = fmt.Errorf("%s: %w", strings.TrimSpace(r.verb+" "+r.key), err)
+		if c.failed != nil {
+			c.failed(err)
+		}
+		if c.patience == 0 || errors.Is(err, remote.ErrRefused) {
+			return err
+		}
+		switch {
+		case r.position() != position:
+			giveUp, pause = time.Now().Add(c.patience), firstBackoff
+		case giveUp.IsZero():
+			giveUp = time.Now().Add(c.patience)
+		case time.Now().After(giveUp) && !(longer && c.answers(ctx)):
+			return err
+		}
+		if ended := waiting.Sleep(ctx, pause/2+rand.N(pause/2)); ended != nil {
+			return fmt.Errorf("%w; before that: %v", ended, err)
+		}
+	}
+}
+
+// once makes one attempt. The result `longer` is true if it has stalled, and the next one gets more time.
+func (c *client) once(ctx context.Context, size int64, try attempt) (longer bool, err error) {
+	c.requests.Add(1)
+	size = min(size, bytesPerTimeout<<maxDoublings)
+	doublings, limit := c.link.begin(size)
+	timeout := max(c.timeout, c.timeout<<doublings)
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	watchdog := time.AfterFunc(timeout, func() { cancel(errStalled) })
+	defer watchdog.Stop()
+	began := time.Now()
+	err = try(ctx, func() { watchdog.Reset(timeout) })
+	stalled := err != nil && errors.Is(context.Cause(ctx), errStalled)
+	longer = stalled && doublings < limit
+	// A small request says nothing about the time that a large one needs.
+	quick := err == nil && doublings > 0 && doublings < limit && time.Since(began) < timeout/8
+	c.link.end(size, doublings, longer, quick)
+	if stalled {
+		err = fmt.Errorf("%w for %v", errStalled, timeout)
+	}
+	return longer, err
+}
+
+// answers reports whether the store answers a small request. That tells a slow link from an outage.
+func (c *client) answers(ctx context.Context) bool {
+	_, err := c.once(ctx, 0, func(ctx context.Context, _ func()) error {
+		r, err := c.store.Read(ctx, yieldKey(0), 0, 1)
+		if err == nil {
+			_ = r.Close()
+		}
+		return err
+	})
+	return err == nil || errors.Is(err, remote.ErrNotFound)
+}

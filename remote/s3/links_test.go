@@ -1,0 +1,160 @@
+package s3
+
+import (
+	"bytes"
+	"context"
+	"encoding/pem"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/stretchr/testify/require"
+
+	"github.com/seglog/seglog"
+	"github.com/seglog/seglog/internal/backup"
+	"github.com/seglog/seglog/internal/testkit"
+	"github.com/seglog/seglog/internal/testkit/s3test"
+	"github.com/seglog/seglog/internal/testkit/storetest"
+	"github.com/seglog/seglog/remote"
+)
+
+func TestASilentConnectionIsReplaced(t *testing.T) {
+	mock := s3test.NewMock(t)
+	var silent atomic.Value
+	var cancel atomic.Value
+	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if silent.CompareAndSwap("", r.RemoteAddr) || silent.Load() == r.RemoteAddr {
+			cancel.Load().(context.CancelFunc)() // as the caller's timeout does
+			<-r.Context().Done()
+			return
+		}
+		mock.ServeHTTP(w, r)
+	}))
+	server.EnableHTTP2 = true
+	server.StartTLS()
+	defer server.Close()
+	authority := filepath.Join(t.TempDir(), "ca.pem")
+	require.NoError(t, os.WriteFile(authority, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600))
+	s3test.Endpoint(server.URL).Setenv(t)
+	t.Setenv("AWS_CA_BUNDLE", authority)
+	opened, err := Open(t.Context(), "s3://bucket")
+	require.NoError(t, err)
+	own, err := New(s3.New(s3.Options{BaseEndpoint: &server.URL, UsePathStyle: true, Region: "auto", HTTPClient: server.Client(), Credentials: aws.AnonymousCredentials{}}), "bucket", "")
+	require.NoError(t, err)
+	for _, store := range []*Store{opened, own} {
+		silent.Store("")
+		for _, want := range []error{context.Canceled, nil} {
+			ctx, stop := context.WithCancel(t.Context())
+			cancel.Store(stop)
+			_, _, err := store.List(ctx, "", "")
+			require.ErrorIs(t, err, want)
+			stop()
+		}
+	}
+}
+
+// slowProxy takes a whole request, passes it on over one slow link, and does the same with the answer.
+// A client that gives up does not get its share of the link back.
+func slowProxy(t *testing.T, to http.Handler, bytesPerSecond int) s3test.Endpoint {
+	var link sync.Mutex
+	carry := func(n int) {
+		for ; n > 0 && t.Context().Err() == nil; n -= 16 << 10 {
+			link.Lock()
+			time.Sleep(time.Duration(min(n, 16<<10)) * time.Second / time.Duration(bytesPerSecond)) // the link
+			link.Unlock()
+		}
+	}
+	return s3test.Serve(t, func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		carry(len(body))
+		if r.Context().Err() != nil {
+			return
+		}
+		r.Body = io.NopCloser(bytes.NewReader(body))
+		answer := httptest.NewRecorder()
+		to.ServeHTTP(answer, r)
+		carry(answer.Body.Len())
+		maps.Copy(w.Header(), answer.Header())
+		w.WriteHeader(answer.Code)
+		_, _ = w.Write(answer.Body.Bytes())
+	})
+}
+
+// As with 5 MB at 1 Mbit/s and a timeout of 10 seconds, the transfer takes four timeouts.
+func TestTransfersMakeProgressBehindASlowProxy(t *testing.T) {
+	const timeout, size = 100 * time.Millisecond, 1_000_000
+	store := func(prefix string) remote.Store {
+		slowProxy(t, s3test.NewMock(t), int(size*time.Second/(4*timeout))).Setenv(t)
+		s, err := Open(t.Context(), "s3://bucket/"+prefix)
+		require.NoError(t, err)
+		return s
+	}
+	shipped, single := store("shipped"), store("single")
+	t.Run("shipping", func(t *testing.T) {
+		t.Parallel()
+		dir, err := openDir(t.TempDir(), seglog.RemoteOptions{Store: shipped, Timeout: timeout})
+		require.NoError(t, err)
+		defer dir.Close()
+		put(t, testkit.Create(t, dir, "t", 0), size)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		require.NoError(t, dir.Ship(ctx))
+		require.EqualValues(t, 1, restoredEnd(t, shipped, timeout))
+	})
+	t.Run("a single backup", func(t *testing.T) {
+		t.Parallel()
+		path := t.TempDir()
+		dir := testkit.OpenDir(t, path, seglog.DirOptions{})
+		put(t, testkit.Create(t, dir, "t", 0), size)
+		require.NoError(t, dir.Close())
+		_, err := seglog.BackupTo(t.Context(), path, single, seglog.BackupOptions{Timeout: timeout})
+		require.NoError(t, err)
+		report, err := seglog.VerifyBackup(t.Context(), single, seglog.VerifyBackupOptions{Timeout: timeout})
+		require.NoError(t, err)
+		require.Empty(t, report.Damage)
+		require.Greater(t, report.Bytes, int64(size))
+	})
+}
+
+func TestAListingGetsPastManyDeleteMarkers(t *testing.T) {
+	const markers, timeout = 60, 200 * time.Millisecond
+	mock := s3test.NewMock(t)
+	mock.Profile, mock.Page = s3test.AmazonLocked, 1
+	var lists atomic.Int64
+	store := open(t, s3test.Serve(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodGet {
+			time.Sleep(timeout / 20) // the pages together take three timeouts
+			if lists.Add(1)%25 == 0 {
+				s3test.Fail(w, http.StatusServiceUnavailable, "SlowDown")
+				return
+			}
+		}
+		mock.ServeHTTP(w, r)
+	}))
+	var keys []string
+	for i := range markers {
+		keys = append(keys, fmt.Sprintf("e/%03d", i))
+	}
+	require.NoError(t, store.Delete(t.Context(), keys...))
+	require.NoError(t, storetest.Put(t.Context(), store, "e/live", nil))
+	reader := backup.NewReader(store, timeout)
+	page, _, err := reader.List(t.Context(), "e/", "")
+	require.NoError(t, err)
+	require.Equal(t, []remote.Object{{Key: "e/live"}}, page)
+	require.Less(t, lists.Load(), int64(markers+20), "no retry starts from the first page")
+
+	require.NoError(t, storetest.Put(t.Context(), store, "e/001", nil))
+	page, _, err = reader.List(t.Context(), "e/", "")
+	require.NoError(t, err)
+	require.Equal(t, []remote.Object{{Key: "e/001"}}, page, "a new listing does")
+}
