@@ -53,6 +53,13 @@ type Security = kafka.Security
 // PEM is the path of a PEM file, or the text of one.
 type PEM = kafka.PEM
 
+// OAuth says where the tokens of the mechanism OAUTHBEARER come from.
+type OAuth = kafka.OAuth
+
+// AWSCredentials gives the keys for the mechanism AWS_MSK_IAM. Your program implements it, so that this
+// package does not link the AWS SDK.
+type AWSCredentials = kafka.AWSCredentials
+
 // SecurityFromProperties reads the TLS and SASL settings of a Java or librdkafka client.
 func SecurityFromProperties(props map[string]string) (Security, error) {
 	return kafka.SecurityOf(props)
@@ -196,7 +203,7 @@ type Stats struct {
 	// Waiting is why the cluster cannot be written now, or nil. The forwarder keeps trying.
 	Waiting error
 	// Stopped has the errors that need you: one for each partition that is not forwarded, and one for the
-	// groups. The other partitions continue. Those that have stopped are tried again after 150 intervals.
+	// groups. The other partitions continue. Those that have stopped are tried again, after pauses that grow to 150 intervals.
 	Stopped []error
 }
 

@@ -38,6 +38,8 @@ type BrokerOptions struct {
 	Keystore string
 	// Features are levels other than the defaults, such as "share.version=0".
 	Features []string
+	// Join makes the node another broker in the cluster of that one. Config must give it a node.id.
+	Join *Broker
 }
 
 // A Broker is a Kafka node of one: broker and controller in one process on
@@ -50,6 +52,7 @@ type Broker struct {
 	LogDir   string // the log directory: one folder per partition
 
 	tb         testing.TB
+	controller string // host:port
 	classpath  string
 	dir        string
 	properties string // path of server.properties
@@ -96,7 +99,7 @@ func (b *Broker) writeProperties(opts BrokerOptions) {
 	b.tb.Helper()
 	addrs := freeAddresses(b.tb, 4)
 	client, sasl, secure, controller := addrs[0], addrs[1], addrs[2], addrs[3]
-	b.Addr = client
+	b.Addr, b.controller = client, controller
 	listeners := "PLAINTEXT://" + client
 	if opts.SASL {
 		b.SASLAddr = sasl
@@ -147,6 +150,9 @@ func (b *Broker) writeProperties(opts BrokerOptions) {
 		config["listener.security.protocol.map"] += ",SASL_SSL:SASL_SSL"
 		config["listener.name.sasl_ssl.ssl.keystore.type"] = "PEM"
 		config["listener.name.sasl_ssl.ssl.keystore.location"] = filepath.ToSlash(opts.Keystore)
+	}
+	if opts.Join != nil {
+		config["process.roles"], config["listeners"], config["controller.quorum.voters"] = "broker", listeners, "1@"+opts.Join.controller
 	}
 	maps.Copy(config, opts.Config)
 	var text strings.Builder

@@ -38,6 +38,10 @@ func startShipped(t *testing.T, store *simstore.Store, remote seglog.RemoteOptio
 }
 
 func serveShipped(t *testing.T, path string, store *simstore.Store, remote seglog.RemoteOptions, edits ...func(*server.Options)) *shipped {
+	return serveShippedOn(t, nil, path, store, remote, edits...)
+}
+
+func serveShippedOn(t *testing.T, fsys seglog.FS, path string, store *simstore.Store, remote seglog.RemoteOptions, edits ...func(*server.Options)) *shipped {
 	s := &shipped{store: store, link: store.Client()}
 	s.link.SetFaults(func(simstore.Request) simstore.Fault {
 		if s.away.Load() {
@@ -48,7 +52,7 @@ func serveShipped(t *testing.T, path string, store *simstore.Store, remote seglo
 	remote.Store, remote.Interval = s.link, time.Hour
 	logger := slog.New(slog.NewTextHandler(&s.log, nil))
 	var err error
-	s.dir, err = seglog.OpenDir(path, seglog.DirOptions{Remote: remote, Served: true, Logger: logger})
+	s.dir, err = seglog.OpenDir(path, seglog.DirOptions{FS: fsys, Remote: remote, Served: true, Logger: logger})
 	require.NoError(t, err)
 	opts := server.Options{Logger: logger}
 	opts.Groups.Partitions, opts.Transactions.Partitions = 1, 1

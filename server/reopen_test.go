@@ -4,7 +4,6 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"runtime"
 	"testing"
 	"time"
 
@@ -14,6 +13,8 @@ import (
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/testkit"
 	"github.com/seglog/seglog/internal/testkit/simstore"
+	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/logtest"
 	"github.com/seglog/seglog/record"
 )
 
@@ -79,12 +80,10 @@ func TestRetriesAreRecognizedAfterARepair(t *testing.T) {
 }
 
 func TestProducesGoOnBesideARemovedPartition(t *testing.T) {
-	if runtime.GOOS == "windows" {
-		t.Skip("Windows cannot remove a directory with open files, so this fault does not exist there")
-	}
-	s := startShipped(t, simstore.New(), seglog.RemoteOptions{Sync: true})
+	disk, store := logtest.NewDisk(logtest.DiskOptions{}), simstore.New() // Windows removes no directory with open files
+	s := serveShippedOn(t, disk.FS(), "/data", store, seglog.RemoteOptions{Sync: true})
 	is(t, 0, s.produce("t", 1, batch("kept")).ErrorCode)
-	require.NoError(t, os.RemoveAll(filepath.Join(s.dir.Path(), "t-1")))
+	require.NoError(t, vfs.RemoveTree(disk.FS(), filepath.Join(s.dir.Path(), "t-1")))
 	require.NotZero(t, s.produce("t", 1, batch("refused")).ErrorCode)
 	p := s.transactor()
 	is(t, []int16{0, 0, 0, 0}, []int16{s.produce("t", 0, batch("a")).ErrorCode, s.commit(1), p.append(12, 0), p.end(5, true).ErrorCode})

@@ -36,6 +36,17 @@ func ParseProperties(data []byte) (map[string]string, error) {
 	return properties, nil
 }
 
+// LinesOfProperties returns the number of the line on which each key of ParseProperties was last given.
+func LinesOfProperties(data []byte) map[string]int {
+	numbers, lines := map[string]int{}, propertyLines{rest: data}
+	for lines.next() {
+		key, _ := splitProperty(lines.logical)
+		name, _ := unescape(key)
+		numbers[name] = lines.first
+	}
+	return numbers
+}
+
 // propertyLines joins continued lines and drops blank lines and comments.
 type propertyLines struct {
 	rest    []byte

@@ -83,7 +83,8 @@ func Connect(ctx context.Context, u URL, opts Options) (*Client, error) {
 	c := &Client{URL: u.Cluster(), timeout: cmp.Or(opts.Timeout, requestTimeout)}
 	c.dialer = &dialer{open: opts.Dial, tls: config, timeout: patience / time.Duration(len(u.Seeds)), reached: map[string]bool{}}
 	for i, mechanism := range mechanisms {
-		if c.kgo, err = kgo.NewClient(c.options(u, &opts.Security, mechanism)...); err != nil {
+		c.kgo, err = kgo.NewClient(c.options(u, &opts.Security, mechanism)...)
+		if err != nil {
 			return nil, settingsError{err}
 		}
 		if err = c.greet(ctx, patience); err == nil {
@@ -92,6 +93,9 @@ func Connect(ctx context.Context, u URL, opts Options) (*Client, error) {
 		c.Close()
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
+		}
+		if errors.As(err, new(*loginError)) {
+			break
 		}
 		if !errors.Is(err, kerr.UnsupportedSaslMechanism) || i == len(mechanisms)-1 {
 			outage := isTimeout(err) || isBroken(err) && !errors.As(err, new(*tls.CertificateVerificationError))
@@ -126,6 +130,10 @@ func (c *Client) options(u URL, s *Security, mechanism string) []kgo.Opt {
 		return append(opts, kgo.SASL(login.AsSha256Mechanism()))
 	case ScramSHA512:
 		return append(opts, kgo.SASL(login.AsSha512Mechanism()))
+	case OAuthBearer:
+		return append(opts, kgo.SASL(s.OAuth.mechanism(c.timeout)))
+	case MSKIAM:
+		return append(opts, kgo.SASL(iamMechanism(s.AWS)))
 	}
 	return opts
 }
@@ -155,10 +163,14 @@ func (c *Client) explainGreeting(err error, s *Security, mechanism string, patie
 		err = failed.err
 	}
 	switch {
+	case mechanism == OAuthBearer && (errors.Is(err, kerr.SaslAuthenticationFailed) || strings.Contains(err.Error(), "unexpected data in oauth response")):
+		return errors.New("the broker refused the token: it has expired, or has the wrong issuer, audience, scope or extensions")
+	case mechanism == MSKIAM && errors.Is(err, kerr.SaslAuthenticationFailed):
+		return fmt.Errorf("the broker refused the AWS credentials, or their policy lacks kafka-cluster:Connect: %.300s", err.Error())
 	case errors.Is(err, kerr.SaslAuthenticationFailed):
 		return fmt.Errorf("the broker refused the login of %.100q with %s: the user or the password is wrong", s.User, mechanism)
 	case errors.Is(err, kerr.UnsupportedSaslMechanism):
-		return fmt.Errorf("the broker does not offer %s; --mechanism selects PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512", mechanism)
+		return fmt.Errorf("the broker does not offer %s; --mechanism selects PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512, and --client-config also the others", mechanism)
 	case errors.Is(err, kerr.IllegalSaslState):
 		return errors.New("this listener takes no SASL login; omit the user")
 	case errors.As(err, &unverified):

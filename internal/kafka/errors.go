@@ -109,6 +109,14 @@ func IsBadSetting(err error) bool {
 // IsExisting reports whether a topic was not created because it exists.
 func IsExisting(err error) bool { return errors.Is(err, kerr.TopicAlreadyExists) }
 
+// HasPartitions reports whether partitions were not added because the topic has them already.
+func HasPartitions(err error) bool { return errors.Is(err, kerr.InvalidPartitions) }
+
+// MayBeCodec reports whether a broker may have refused a batch because of its compression.
+func MayBeCodec(err error) bool {
+	return errors.Is(err, kerr.UnsupportedCompressionType) || errors.Is(err, kerr.UnsupportedForMessageFormat)
+}
+
 // IsUnsupported reports whether the broker does not know a request, or has its feature turned off.
 func IsUnsupported(err error) bool {
 	return errors.Is(err, errUnsupported) || errors.Is(err, kerr.UnsupportedVersion)

@@ -138,19 +138,15 @@ func (e again) Unwrap() []error { return []error{e.error, errAgain} }
 
 // relocate updates the leaders of partitions. One that is gone gets a *MissingError in failed.
 func (c *Client) relocate(ctx context.Context, parts []*Partition, failed map[*Partition]error) error {
-	topics := map[string]*kmsg.MetadataResponseTopic{}
+	ids := map[string][16]byte{}
 	for _, p := range parts {
-		topics[p.Topic] = nil
+		ids[p.Topic] = p.topicID
 	}
-	resp, err := metadataRequest(slices.Collect(maps.Keys(topics))...).RequestWith(ctx, c.kgo)
+	topics, err := c.lookUp(ctx, slices.Collect(maps.Keys(ids)), func(t *kmsg.MetadataResponseTopic) bool {
+		return isKnown(t) && (t.ErrorCode != 0 || t.TopicID == ids[*t.Topic])
+	})
 	if err != nil {
 		return err
-	}
-	for i, t := range resp.Topics {
-		if t.Topic != nil {
-			slices.SortFunc(t.Partitions, func(a, b kmsg.MetadataResponseTopicPartition) int { return cmp.Compare(a.Partition, b.Partition) })
-			topics[*t.Topic] = &resp.Topics[i]
-		}
 	}
 	for _, p := range parts {
 		switch t := topics[p.Topic]; {

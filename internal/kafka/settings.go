@@ -20,6 +20,8 @@ const (
 	Plain       = "PLAIN"
 	ScramSHA256 = "SCRAM-SHA-256"
 	ScramSHA512 = "SCRAM-SHA-512"
+	OAuthBearer = "OAUTHBEARER"
+	MSKIAM      = "AWS_MSK_IAM"
 )
 
 // Security says how a connection is encrypted, and who logs in. The zero value is PLAINTEXT.
@@ -34,22 +36,57 @@ type Security struct {
 	// Mechanism may be empty. Connect then uses the strongest one that the broker offers.
 	Mechanism      string
 	User, Password string
+	// OAuth is for the mechanism OAUTHBEARER.
+	OAuth OAuth
+	// AWS gives the credentials for the mechanism AWS_MSK_IAM. AWSProfile is the profile that the client's
+	// settings name, for the code that sets AWS.
+	AWS        AWSCredentials
+	AWSProfile string
 }
+
+// SettingError is an error in the value of one of the keys of a client's settings.
+type SettingError struct {
+	Keys []string
+	Err  error
+}
+
+func (e *SettingError) Error() string { return e.Err.Error() }
+func (e *SettingError) Unwrap() error { return e.Err }
+
+// blame returns nil for a nil error.
+func blame(err error, keys ...string) error {
+	if err == nil {
+		return nil
+	}
+	return &SettingError{keys, err}
+}
+
+// The keys that Java and librdkafka have for one setting.
+var (
+	mechanismKeys = []string{"sasl.mechanism", "sasl.mechanisms"}
+	caKeys        = []string{"ssl.truststore.location", "ssl.ca.location", "ssl.truststore.certificates", "ssl.ca.pem"}
+	certKeys      = []string{"ssl.keystore.location", "ssl.certificate.location", "ssl.keystore.certificate.chain", "ssl.certificate.pem"}
+	keyKeys       = slices.Concat([]string{"ssl.key.location", "ssl.keystore.key", "ssl.key.pem"}, certKeys)
+)
+
+const jaasKey = "sasl.jaas.config"
 
 // PEM is the path of a PEM file, or the text of one.
 type PEM struct{ Path, Text string }
 
 // LibrdkafkaProperties parses the configuration file of a librdkafka client, in which a backslash is an
-// ordinary character. It returns false if the file has no key that only librdkafka knows.
-func LibrdkafkaProperties(text []byte) (map[string]string, bool) {
-	props := map[string]string{}
-	for line := range strings.Lines(strings.TrimPrefix(string(text), "\ufeff")) {
+// ordinary character. It also returns the line of each key. ok is false if the file has no key that only
+// librdkafka knows.
+func LibrdkafkaProperties(text []byte) (props map[string]string, lines map[string]int, ok bool) {
+	props, lines = map[string]string{}, map[string]int{}
+	for i, line := range strings.Split(strings.TrimPrefix(string(text), "\ufeff"), "\n") {
 		if key, value, ok := strings.Cut(strings.TrimSpace(line), "="); ok && !strings.HasPrefix(key, "#") {
-			props[strings.TrimSpace(key)] = strings.TrimSpace(value)
+			key = strings.TrimSpace(key)
+			props[key], lines[key] = strings.TrimSpace(value), i+1
 		}
 	}
-	own := []string{"sasl.username", "sasl.password", "ssl.ca.location", "ssl.certificate.location", "ssl.key.location"}
-	return props, props["sasl.jaas.config"] == "" && slices.ContainsFunc(own, func(key string) bool { return props[key] != "" })
+	own := []string{"sasl.username", "sasl.password", "ssl.ca.location", "ssl.certificate.location", "ssl.key.location", "sasl.oauthbearer.client.secret"}
+	return props, lines, props[jaasKey] == "" && slices.ContainsFunc(own, func(key string) bool { return props[key] != "" })
 }
 
 // SecurityOf reads the settings of a Java or librdkafka client. It ignores keys that are not about
@@ -60,7 +97,7 @@ func SecurityOf(props map[string]string) (s Security, err error) {
 	case "", "PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL":
 		s.TLS, s.SASL = strings.HasSuffix(protocol, "SSL"), strings.HasPrefix(protocol, "SASL")
 	default:
-		return s, fmt.Errorf("security.protocol is %.50q, want PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL", protocol)
+		return s, blame(fmt.Errorf("security.protocol is %.50q, want PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL", protocol), "security.protocol")
 	}
 	s.CA = PEM{cmp.Or(get("ssl.truststore.location"), get("ssl.ca.location")), cmp.Or(get("ssl.truststore.certificates"), get("ssl.ca.pem"))}
 	if s.CA.Path == "probe" { // librdkafka's word for the system's authorities
@@ -75,10 +112,27 @@ func SecurityOf(props map[string]string) (s Security, err error) {
 
 	s.Mechanism = strings.ToUpper(cmp.Or(get("sasl.mechanism"), get("sasl.mechanisms")))
 	s.User, s.Password = get("sasl.username"), props["sasl.password"]
-	if jaas := get("sasl.jaas.config"); jaas != "" && s.SASL {
-		s.User, s.Password, err = parseJAAS(jaas)
+	if !s.SASL {
+		return s, nil
 	}
-	return s, err
+	var options map[string]string
+	if jaas := get(jaasKey); jaas != "" {
+		if options, err = parseJAAS(jaas); err != nil {
+			return s, blame(err, jaasKey)
+		}
+		s.User, s.Password = options["username"], options["password"]
+	}
+	// Amazon's handler logs in with the same credentials and rights as its own mechanism.
+	if s.Mechanism == OAuthBearer && strings.HasPrefix(get("sasl.login.callback.handler.class"), "software.amazon.msk.") {
+		s.Mechanism = MSKIAM
+	}
+	switch s.Mechanism {
+	case OAuthBearer:
+		s.OAuth = oauthOf(get, options)
+	case MSKIAM:
+		s.AWSProfile, err = awsProfileOf(options)
+	}
+	return s, blame(err, jaasKey)
 }
 
 var (
@@ -87,15 +141,16 @@ var (
 	jaasEscape = regexp.MustCompile(`\\(.)`)
 )
 
-// parseJAAS returns the user and the password in the value of sasl.jaas.config.
-func parseJAAS(config string) (user, password string, err error) {
+// parseJAAS returns the options in the value of sasl.jaas.config.
+func parseJAAS(config string) (map[string]string, error) {
 	malformed := errors.New(`sasl.jaas.config: want MODULE required username="NAME" password="PASSWORD";`)
 	module := jaasModule.FindStringSubmatch(config)
 	if module == nil {
-		return "", "", malformed
+		return nil, malformed
 	}
-	if !strings.HasSuffix(module[1], "ScramLoginModule") && !strings.HasSuffix(module[1], "PlainLoginModule") {
-		return "", "", fmt.Errorf("sasl.jaas.config: %.100s is not supported, want ScramLoginModule or PlainLoginModule", module[1])
+	known := []string{"ScramLoginModule", "PlainLoginModule", "OAuthBearerLoginModule", "IAMLoginModule"}
+	if !slices.ContainsFunc(known, func(name string) bool { return strings.HasSuffix(module[1], name) }) {
+		return nil, fmt.Errorf("sasl.jaas.config: %.100s is not supported, want %s", module[1], strings.Join(known, ", "))
 	}
 	options, rest := map[string]string{}, config[len(module[0]):]
 	for m := jaasOption.FindStringSubmatch(rest); m != nil; m = jaasOption.FindStringSubmatch(rest) {
@@ -103,11 +158,13 @@ func parseJAAS(config string) (user, password string, err error) {
 	}
 	switch rest = strings.TrimSpace(rest); {
 	case rest != ";" && rest != "":
-		return "", "", malformed
+		return nil, malformed
+	case rest == "" && len(options) == 0:
+		return nil, errors.New("sasl.jaas.config has no options and no semicolon; if it goes on in the next line, end this one with a backslash")
 	case strings.EqualFold(options["tokenauth"], "true"):
-		return "", "", errors.New("sasl.jaas.config: delegation tokens are not supported")
+		return nil, errors.New("sasl.jaas.config: delegation tokens are not supported")
 	}
-	return options["username"], options["password"], nil
+	return options, nil
 }
 
 // mechanisms returns the SASL mechanisms to try, in order. Without a login that is one empty name. PLAIN
@@ -117,8 +174,15 @@ func (s *Security) mechanisms() ([]string, error) {
 	switch {
 	case !s.SASL:
 		return []string{""}, nil
+	case s.Mechanism == OAuthBearer:
+		return []string{OAuthBearer}, s.OAuth.check()
+	case s.Mechanism == MSKIAM && s.AWS == nil:
+		return nil, errors.New("AWS_MSK_IAM needs credentials: set Security.AWS")
+	case s.Mechanism == MSKIAM:
+		return []string{MSKIAM}, nil
 	case s.Mechanism != "" && !slices.Contains(all, s.Mechanism):
-		return nil, fmt.Errorf("the SASL mechanism %.50q is not supported, want %s", s.Mechanism, strings.Join(all, ", "))
+		names := strings.Join(append(all, OAuthBearer, MSKIAM), ", ")
+		return nil, blame(fmt.Errorf("the SASL mechanism %.50q is not supported, want %s", s.Mechanism, names), mechanismKeys...)
 	case s.User == "":
 		return nil, errors.New("SASL needs a user: pass --user")
 	case s.Password == "":
@@ -143,10 +207,11 @@ func (s *Security) tlsConfig() (*tls.Config, error) {
 	if s.CA != (PEM{}) {
 		text, err := s.CA.read()
 		if err != nil {
-			return nil, err
+			return nil, blame(err, caKeys...)
 		}
-		if config.RootCAs = x509.NewCertPool(); !config.RootCAs.AppendCertsFromPEM(text) {
-			return nil, fmt.Errorf("%s has no certificate", s.CA.name())
+		config.RootCAs = x509.NewCertPool()
+		if !config.RootCAs.AppendCertsFromPEM(text) {
+			return nil, blame(fmt.Errorf("%s has no certificate", s.CA.name()), caKeys...)
 		}
 	}
 	if s.AnyHost && !s.AnyCertificate {
@@ -161,25 +226,25 @@ func (s *Security) tlsConfig() (*tls.Config, error) {
 	}
 	if s.Cert == (PEM{}) {
 		if s.Key != (PEM{}) {
-			return nil, errors.New("the client's key needs a certificate: pass --client-cert")
+			return nil, blame(errors.New("the client's key needs a certificate: pass --client-cert"), keyKeys...)
 		}
 		return config, nil
 	}
 	keyFile := cmp.Or(s.Key, s.Cert)
 	cert, err := s.Cert.read()
 	if err != nil {
-		return nil, err
+		return nil, blame(err, certKeys...)
 	}
 	key, err := keyFile.read()
 	if err != nil {
-		return nil, err
+		return nil, blame(err, keyKeys...)
 	}
 	if bytes.Contains(key, []byte("ENCRYPTED PRIVATE KEY")) || bytes.Contains(key, []byte("Proc-Type: 4,ENCRYPTED")) {
-		return nil, fmt.Errorf("the key in %s is encrypted, which is not supported; openssl pkey -in FILE decrypts it", keyFile.name())
+		return nil, blame(fmt.Errorf("the key in %s is encrypted, which is not supported; openssl pkey -in FILE decrypts it", keyFile.name()), keyKeys...)
 	}
 	pair, err := tls.X509KeyPair(cert, key)
 	if err != nil {
-		return nil, fmt.Errorf("the client's certificate in %s: %w", s.Cert.name(), err)
+		return nil, blame(fmt.Errorf("the client's certificate in %s: %w", s.Cert.name(), err), certKeys...)
 	}
 	config.Certificates = []tls.Certificate{pair}
 	return config, nil

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -37,15 +38,69 @@ func (c *Client) Topics(ctx context.Context) ([]Topic, error) {
 }
 
 // Topic returns one topic, or a *MissingError. It never creates the topic.
-func (c *Client) Topic(ctx context.Context, name string) (Topic, error) {
-	resp, err := ask(ctx, c, metadataRequest(name), func(resp *kmsg.MetadataResponse) error {
-		return only(resp.Topics, func(t *kmsg.MetadataResponseTopic) error { return topicError(name, t.ErrorCode, nil) })
+func (c *Client) Topic(ctx context.Context, name string) (t Topic, err error) {
+	err = c.retry(ctx, func(ctx context.Context) error {
+		found, err := c.lookUp(ctx, []string{name}, isKnown)
+		if err != nil {
+			return err
+		}
+		if found[name] == nil {
+			return errors.New("the broker's response omits the topic")
+		}
+		t = c.topicOf(found[name])
+		return topicError(name, found[name].ErrorCode, nil)
 	})
 	if err != nil {
 		return Topic{}, err
 	}
-	resp.Topics[0].Topic = &name
-	return c.topicOf(&resp.Topics[0]), nil
+	return t, nil
+}
+
+func isKnown(t *kmsg.MetadataResponseTopic) bool {
+	return t.ErrorCode != kerr.UnknownTopicOrPartition.Code
+}
+
+// secondOpinion is how long lookUp waits for the other brokers.
+const secondOpinion = 2 * time.Second
+
+// lookUp returns the metadata of topics, by name. Each broker learns of a change at its own time. So if the
+// function `current` rejects what the first broker says of a topic, lookUp asks the others, and prefers an
+// answer that the function accepts.
+func (c *Client) lookUp(ctx context.Context, names []string, current func(*kmsg.MetadataResponseTopic) bool) (map[string]*kmsg.MetadataResponseTopic, error) {
+	first, err := metadataRequest(names...).RequestWith(ctx, c.kgo)
+	if err != nil {
+		return nil, err
+	}
+	found := map[string]*kmsg.MetadataResponseTopic{}
+	var mu sync.Mutex
+	add := func(resp *kmsg.MetadataResponse) {
+		mu.Lock()
+		defer mu.Unlock()
+		for i, t := range resp.Topics {
+			if t.Topic != nil && (found[*t.Topic] == nil || current(&t)) {
+				slices.SortFunc(t.Partitions, func(a, b kmsg.MetadataResponseTopicPartition) int { return cmp.Compare(a.Partition, b.Partition) })
+				found[*t.Topic] = &resp.Topics[i]
+			}
+		}
+	}
+	add(first)
+	doubted := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return found[name] == nil || current(found[name]) })
+	if len(doubted) == 0 || len(first.Brokers) < 2 {
+		return found, nil
+	}
+	limited, cancel := context.WithTimeout(ctx, secondOpinion)
+	defer cancel()
+	var asking sync.WaitGroup
+	for _, b := range first.Brokers {
+		asking.Go(func() {
+			if resp, err := metadataRequest(doubted...).RequestWith(limited, c.kgo.Broker(int(b.NodeID))); err == nil {
+				add(resp)
+			}
+		})
+	}
+	asking.Wait()
+	c.dialer.lastFailure() // a broker that is away is not the failure of the caller's request
+	return found, ctx.Err()
 }
 
 func metadataRequest(topics ...string) *kmsg.MetadataRequest {
@@ -94,7 +149,17 @@ func (c *Client) Settings(ctx context.Context, topics ...string) (map[string][]S
 		for _, name := range some {
 			req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: name})
 		}
-		resp, err := ask(ctx, c, req, func(*kmsg.DescribeConfigsResponse) error { return nil })
+		resp, err := ask(ctx, c, req, func(resp *kmsg.DescribeConfigsResponse) error {
+			for _, r := range resp.Resources {
+				if r.ErrorCode != kerr.UnknownTopicOrPartition.Code {
+					continue
+				}
+				if _, err := c.Topic(ctx, r.ResourceName); err == nil { // this broker does not know a new topic yet
+					return again{refused(r.ErrorCode, r.ErrorMessage)}
+				}
+			}
+			return nil
+		})
 		if err != nil {
 			return nil, err
 		}
@@ -124,6 +189,11 @@ func (c *Client) CreateTopic(ctx context.Context, name string, partitions int32,
 	if err := c.createTopic(ctx, name, partitions, replicas, settings, false); err != nil {
 		return Topic{}, err
 	}
+	return c.AwaitTopic(ctx, name), nil
+}
+
+// AwaitTopic returns a topic that was just created. The result has no partitions if no broker shows it in time.
+func (c *Client) AwaitTopic(ctx context.Context, name string) Topic {
 	t := Topic{Name: name}
 	c.await(ctx, func(ctx context.Context) bool {
 		found, err := c.Topic(ctx, name)
@@ -132,7 +202,7 @@ func (c *Client) CreateTopic(ctx context.Context, name string, partitions int32,
 		}
 		return err == nil || IsDenied(err)
 	})
-	return t, nil
+	return t
 }
 
 // CheckTopic is a dry run of CreateTopic with the broker's default number of replicas.

@@ -6,9 +6,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
-	"strconv"
 	"time"
 
 	"github.com/seglog/seglog/internal/kafka"
@@ -34,7 +31,9 @@ func CheckName(name string) error {
 // ToCluster returns a cluster as a target. It gets the committed records, each once. name distinguishes the
 // copies to one cluster. merge allows partitions that already have records.
 func ToCluster(c Cluster, name string, merge bool) Target {
-	return &clusterTarget{Cluster: c, name: cmp.Or(name, DefaultName), merge: merge, run: rand.Text()}
+	return &clusterTarget{
+		Cluster: c, name: cmp.Or(name, DefaultName), merge: merge, run: rand.Text(), refusedCodecs: map[record.Codec]bool{}, raises: map[string]int{},
+	}
 }
 
 type clusterTarget struct {
@@ -44,6 +43,9 @@ type clusterTarget struct {
 	run   string
 	// owned is true once this run has taken the copy over. It then never does so again.
 	owned bool
+	// refusedCodecs are the codecs for which the cluster has refused a batch.
+	refusedCodecs map[record.Codec]bool
+	raises        map[string]int // see raiseLimit
 }
 
 type clusterSink struct {
@@ -67,6 +69,8 @@ type clusterSink struct {
 type destination struct {
 	*kafka.Partition
 	maxBatch int
+	// raisable says that the topic's max.message.bytes is its own, and stands for the limit of the source.
+	raisable bool
 }
 
 func (t *clusterTarget) open(ctx context.Context, c *Copier) (sink, error) {
@@ -127,13 +131,13 @@ func (s *clusterSink) findState(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if policy := settings["cleanup.policy"]; policy != "compact" {
+	if policy := settings["cleanup.policy"].Value; policy != "compact" {
 		return fmt.Errorf("the topic %s has cleanup.policy=%s, want compact: it stores how far the copy is", StateTopic, policy)
 	}
 	if len(t.Partitions) == 0 {
 		return fmt.Errorf("%w: it does not show the topic %s yet", errStale, StateTopic)
 	}
-	s.state = destination{t.Partitions[0], maxBatchOf(settings)}
+	s.state = destination{Partition: t.Partitions[0], maxBatch: settings.maxBatch()}
 	return nil
 }
 
@@ -152,54 +156,8 @@ func (s *clusterSink) readState(ctx context.Context, reader *stateReader) error 
 	return nil
 }
 
-func (s *clusterSink) settings(ctx context.Context, topic string) (map[string]string, error) {
-	all, err := s.client.Settings(ctx, topic)
-	if errors.As(err, new(*kafka.MissingError)) { // another broker may not know a new topic yet
-		err = fmt.Errorf("%w: %v", errStale, err)
-	}
-	settings := map[string]string{}
-	for _, setting := range all[topic] {
-		settings[setting.Name] = setting.Value
-	}
-	return settings, err
-}
-
-// maxBatchOf returns the size of the largest batch that a topic accepts.
-func maxBatchOf(settings map[string]string) int {
-	most := record.MaxBatchBytes
-	for _, key := range []string{"max.message.bytes", "segment.bytes"} {
-		if n, err := strconv.Atoi(settings[key]); err == nil && n > 0 {
-			most = min(most, n)
-		}
-	}
-	return most
-}
-
-// create creates a topic without the settings that the cluster refuses. Managed services refuse many.
-func (s *clusterSink) create(ctx context.Context, name string, partitions int32, settings map[string]string) (kafka.Topic, error) {
-	t, err := s.client.CreateTopic(ctx, name, partitions, -1, settings)
-	if kafka.IsBadSetting(err) && s.client.CheckTopic(ctx, name, partitions, nil) == nil {
-		accepted := map[string]string{}
-		for _, key := range slices.Sorted(maps.Keys(settings)) {
-			accepted[key] = settings[key]
-			// With another cleanup policy the target would delete records that the source keeps.
-			if err := s.client.CheckTopic(ctx, name, partitions, accepted); kafka.IsBadSetting(err) && key != "cleanup.policy" {
-				s.c.warnf("the target's default replaces %s=%s: %v", key, settings[key], err)
-				delete(accepted, key)
-			} else if err != nil {
-				return t, err
-			}
-		}
-		t, err = s.client.CreateTopic(ctx, name, partitions, -1, accepted)
-	}
-	if kafka.IsExisting(err) { // another copy was faster, or an answer was lost
-		return s.client.Topic(ctx, name)
-	}
-	return t, err
-}
-
 // findTopic returns a topic of the target, which it creates unless it was there before.
-func (s *clusterSink) findTopic(ctx context.Context, t Topic) (kafka.Topic, error) {
+func (s *clusterSink) findTopic(ctx context.Context, t Topic, settings map[string]string) (kafka.Topic, error) {
 	found, err := s.client.Topic(ctx, t.Name)
 	if !errors.As(err, new(*kafka.MissingError)) {
 		return found, err
@@ -209,17 +167,17 @@ func (s *clusterSink) findTopic(ctx context.Context, t Topic) (kafka.Topic, erro
 			return found, fmt.Errorf("%w: it was deleted in the target", ErrRecreated)
 		}
 	}
-	settings, err := s.c.source.Settings(ctx, t.Name)
-	if err != nil {
-		return found, err
-	}
-	settings = portable(settings)
-	settings["message.timestamp.type"] = "CreateTime"
 	return s.create(ctx, t.Name, t.Partitions, settings)
 }
 
 func (s *clusterSink) attach(ctx context.Context, t Topic, parts []*partition) error {
-	found, err := s.findTopic(ctx, t)
+	wanted, err := s.c.source.Settings(ctx, t.Name)
+	if err != nil {
+		return err
+	}
+	wanted = portable(wanted)
+	wanted["message.timestamp.type"] = "CreateTime"
+	found, err := s.findTopic(ctx, t, wanted)
 	if err != nil {
 		return err
 	}
@@ -230,14 +188,12 @@ func (s *clusterSink) attach(ctx context.Context, t Topic, parts []*partition) e
 	if err != nil {
 		return err
 	}
-	if settings["message.timestamp.type"] == "LogAppendTime" {
-		s.c.warnf("the topic %s has message.timestamp.type=LogAppendTime in the target, so its records get new timestamps", t.Name)
-	}
+	s.warnOfDifferences(t.Name, wanted, settings)
 	if found, err = s.widen(ctx, t, found); err != nil {
 		return err
 	}
 	for _, p := range parts {
-		d := destination{found.Partitions[p.Partition], maxBatchOf(settings)}
+		d := destination{found.Partitions[p.Partition], settings.maxBatch(), settings.hasLimitOf(wanted)}
 		s.destinations[p.TopicPartition] = d
 		if err := s.c.fail(ctx, s.place(ctx, p, d, idText(found.ID)), p); err != nil {
 			return err
@@ -258,7 +214,7 @@ func (s *clusterSink) widen(ctx context.Context, t Topic, found kafka.Topic) (ka
 		}
 	}
 	err := s.client.AddPartitions(ctx, t.Name, t.Partitions)
-	if err == nil {
+	if err == nil || kafka.HasPartitions(err) { // an answer was lost, or a broker did not show them yet
 		found, err = s.client.Topic(ctx, t.Name)
 	}
 	if err == nil && len(found.Partitions) < int(t.Partitions) {
@@ -301,6 +257,7 @@ func (s *clusterSink) place(ctx context.Context, p *partition, d destination, ta
 		if err == nil {
 			pos.SourceID = cmp.Or(p.id, pos.SourceID)
 			s.c.warnIfFromIgnored(p)
+			s.warnIfDeleted(p, pos, d)
 			s.c.begin(p, pos.Next)
 			return nil
 		}

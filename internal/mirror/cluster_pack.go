@@ -10,6 +10,17 @@ import (
 // ErrTooLarge means that a record does not fit into a batch of the target's topic.
 var ErrTooLarge = errors.New("a record is too large for the target")
 
+type tooLargeError struct {
+	offset      int64
+	size, limit int
+}
+
+func (e *tooLargeError) Error() string {
+	return fmt.Sprintf("%v: that at offset %d needs a batch of %d bytes, and max.message.bytes or segment.bytes allows %d", ErrTooLarge, e.offset, e.size, e.limit)
+}
+
+func (e *tooLargeError) Unwrap() error { return ErrTooLarge }
+
 // usualBatch is the size of the batches that are sent, before compression, unless the topic's limit is lower.
 const usualBatch = 1 << 20
 
@@ -71,8 +82,7 @@ func (k *packer) flush() error {
 		return err
 	}
 	if len(encoded) > k.maxBatch {
-		return fmt.Errorf("%w: that at offset %d needs a batch of %d bytes, and max.message.bytes or segment.bytes allows %d",
-			ErrTooLarge, k.runs[0].source, len(encoded), k.maxBatch)
+		return &tooLargeError{offset: k.runs[0].source, size: len(encoded), limit: k.maxBatch}
 	}
 	if len(encoded) > cap(k.arena)-len(k.arena) { // earlier batches keep the old one
 		k.arena = make([]byte, 0, max(len(encoded), min(2*cap(k.arena)+len(encoded), maxBudget+usualBatch)))

@@ -41,6 +41,9 @@ func (s *clusterSink) copy(ctx context.Context, parts []*partition) error {
 			break
 		}
 		sh, err := s.gather(ctx, p, min(budget, s.packer.size+max(budget/len(parts), minBudget)))
+		if tooLarge := (*tooLargeError)(nil); errors.As(err, &tooLarge) && s.raiseLimit(ctx, p, tooLarge.size) {
+			return errRestart
+		}
 		if err == nil {
 			all = append(all, sh)
 		} else if err := s.c.failSource(ctx, err, p); err != nil {
@@ -118,7 +121,7 @@ func (s *clusterSink) pack(ctx context.Context, sh *shipment, budget int) error 
 			if r.Offset >= p.until {
 				break
 			}
-			if err := k.add(r, b.Codec()); err != nil {
+			if err := k.add(r, s.acceptedCodec(b.Codec())); err != nil {
 				return err
 			}
 			if last, from = r, r.Offset+1; k.pending() >= budget {
@@ -170,6 +173,9 @@ func (s *clusterSink) transact(ctx context.Context, all []*shipment) error {
 	}
 	for _, sh := range all {
 		if sh.Partition == refusal.Partition {
+			if kafka.MayBeCodec(refusal.Err) && s.giveUpCodec(sh.batches) {
+				return errRestart
+			}
 			if err = refusal.Err; !isForcible(err) {
 				err = fmt.Errorf("the target refuses a record at or after offset %d: %w", sh.batches[0].runs[0].source, err)
 			}
@@ -177,6 +183,28 @@ func (s *clusterSink) transact(ctx context.Context, all []*shipment) error {
 		}
 	}
 	return err
+}
+
+// acceptedCodec returns the codec for records of a batch that has the codec `own`. Some managed services
+// take only gzip, or no compression.
+func (s *clusterSink) acceptedCodec(own record.Codec) record.Codec {
+	for _, codec := range []record.Codec{own, record.Gzip} {
+		if !s.refusedCodecs[codec] {
+			return codec
+		}
+	}
+	return record.None
+}
+
+// giveUpCodec stops using one codec of refused batches, gzip last. It returns false if they have none.
+func (s *clusterSink) giveUpCodec(refused []packed) bool {
+	for _, codec := range []record.Codec{record.Zstd, record.LZ4, record.Snappy, record.Gzip} {
+		if slices.ContainsFunc(refused, func(b packed) bool { return b.Codec() == codec }) {
+			s.refusedCodecs[codec] = true
+			return true
+		}
+	}
+	return false
 }
 
 func (s *clusterSink) write(ctx context.Context, all []*shipment) error {
@@ -194,7 +222,7 @@ func (s *clusterSink) write(ctx context.Context, all []*shipment) error {
 	}
 	s.packer.begin(s.state.maxBatch)
 	for i := range s.unsaved {
-		if err := s.packer.add(&s.unsaved[i], record.LZ4); err != nil {
+		if err := s.packer.add(&s.unsaved[i], record.None); err != nil {
 			return fmt.Errorf("%s: %w", s.state.URL(), err)
 		}
 	}

@@ -398,6 +398,9 @@ func (c *Copier) refresh(ctx context.Context, parts []*partition) (good []*parti
 
 // begin makes a partition active.
 func (c *Copier) begin(p *partition, next int64) {
+	if !c.begun[p.TopicPartition] {
+		c.sessions = 0
+	}
 	p.active, p.first, p.next, c.begun[p.TopicPartition] = true, next, next, true
 	if c.opts.Advanced != nil {
 		c.opts.Advanced(p.log, next)

@@ -40,7 +40,7 @@ func size[T any](quick, measured T) T {
 var distances = []time.Duration{0, 20 * time.Millisecond}
 
 // benchmarks asserts no time. docs/benchmarks/remote.md has the method.
-func benchmarks(t *testing.T, server *interop.SeaweedFS) {
+func benchmarks(t *testing.T, server *interop.S3Server) {
 	t.Run("appends", func(t *testing.T) { benchAppends(t, server) })
 	t.Run("requests", func(t *testing.T) { benchRequests(t, server) })
 	t.Run("acknowledgements", func(t *testing.T) { benchAcknowledgements(t, server) })
@@ -50,7 +50,7 @@ func benchmarks(t *testing.T, server *interop.SeaweedFS) {
 
 var prefixes atomic.Int64
 
-func emptyStore(t *testing.T, server *interop.SeaweedFS) remote.Store {
+func emptyStore(t *testing.T, server *interop.S3Server) remote.Store {
 	return open(t, server.URL(fmt.Sprint("bench/", prefixes.Add(1))))
 }
 
@@ -79,7 +79,7 @@ func discardDir(t *testing.T, d *seglog.Dir) {
 	require.Zero(t, stats.FailedRequests)
 }
 
-func benchAppends(t *testing.T, server *interop.SeaweedFS) {
+func benchAppends(t *testing.T, server *interop.S3Server) {
 	const bytesPerSecond, perAppend = 50_000_000, 10
 	names := []string{"none", "none again", "discards the bytes", "SeaweedFS"}
 	length, records := size(50*time.Millisecond, 3500*time.Millisecond), noise(perAppend)
@@ -127,7 +127,7 @@ func benchAppends(t *testing.T, server *interop.SeaweedFS) {
 }
 
 // benchRequests runs both directories at the same time, because it counts and does not time.
-func benchRequests(t *testing.T, server *interop.SeaweedFS) {
+func benchRequests(t *testing.T, server *interop.S3Server) {
 	partitions, records := []int{1, size(10, 1000)}, noise(1)
 	var dirs []*seglog.Dir
 	var logs [][]*seglog.Log
@@ -181,7 +181,7 @@ func repeat(t *testing.T, goroutines int, length time.Duration, do func() error)
 	return slices.Concat(took...)
 }
 
-func benchAcknowledgements(t *testing.T, server *interop.SeaweedFS) {
+func benchAcknowledgements(t *testing.T, server *interop.S3Server) {
 	writers, length, records := []int{1, 16}, size(20*time.Millisecond, time.Second), noise(1)
 	results := interleave(len(distances)*len(writers), func(i int) figures {
 		store := &distant{Store: emptyStore(t, server), delay: distances[i/len(writers)]}
@@ -217,7 +217,7 @@ func benchAcknowledgements(t *testing.T, server *interop.SeaweedFS) {
 	out.print()
 }
 
-func benchRestore(t *testing.T, server *interop.SeaweedFS) {
+func benchRestore(t *testing.T, server *interop.S3Server) {
 	source, records, appends := emptyStore(t, server), noise(100), size(5, 1000)
 	d, logs := openDir(t, 4, seglog.SyncNever, seglog.RemoteOptions{})
 	for i := range appends * len(logs) {

@@ -27,7 +27,7 @@ const (
 
 // tieredBenchmarks asserts the numbers of requests and bytes, and no time. docs/benchmarks/tiered.md has
 // the method.
-func tieredBenchmarks(t *testing.T, server *interop.SeaweedFS) {
+func tieredBenchmarks(t *testing.T, server *interop.S3Server) {
 	large := newOffloaded(t, server, 8, size(200<<10, 128<<20))
 	many := newOffloaded(t, server, size(10, 5000), 130<<10)
 	t.Run("look-ups", func(t *testing.T) { benchLookUps(t, large, many) })
@@ -45,7 +45,7 @@ type offloaded struct {
 // timeOf returns the timestamp of the record at offset.
 func timeOf(offset int64) int64 { return 1_700_000_000_000 + offset/4 }
 
-func newOffloaded(t *testing.T, server *interop.SeaweedFS, segments, segmentBytes int) offloaded {
+func newOffloaded(t *testing.T, server *interop.S3Server, segments, segmentBytes int) offloaded {
 	o := offloaded{dir: t.TempDir(), store: emptyStore(t, server)}
 	opts := seglog.Options{Sync: seglog.SyncNever, RetentionTime: seglog.Forever}
 	l, err := seglog.Open(o.dir, opts)

@@ -18,7 +18,7 @@ func open(t *testing.T, url string) remote.Store {
 	return store
 }
 
-// TestSeaweedFS has all tests of this package, because a server takes long to start.
+// TestSeaweedFS has most tests of this package, because a server takes long to start.
 func TestSeaweedFS(t *testing.T) {
 	server := interop.StartSeaweedFS(t)
 	server.Setenv(t)

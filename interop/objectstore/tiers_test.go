@@ -41,7 +41,7 @@ var (
 
 // largerThanItsDisk puts a topic through "logtool serve" that is twenty times its local retention,
 // reads it back, and serves it again after the loss of the disk. It logs times, and asserts none.
-func largerThanItsDisk(t *testing.T, store *interop.SeaweedFS) {
+func largerThanItsDisk(t *testing.T, store *interop.S3Server) {
 	interop.Classpath(t) // so that a broken build fails before the long part
 	s := &tieredServer{t: t, dir: filepath.Join(t.TempDir(), "data"), store: store.URL("tiers"), addr: "127.0.0.1:0"}
 	s.start(store.Endpoint, "--sync", "never", "--remote-window", "10s", "--remote-interval", "500ms")
@@ -118,7 +118,7 @@ func largerThanItsDisk(t *testing.T, store *interop.SeaweedFS) {
 }
 
 // shipOneByOne makes the server write a snapshot, and then the given number of shipments.
-func (s *tieredServer) shipOneByOne(store *interop.SeaweedFS, model *ledger, shipments int) {
+func (s *tieredServer) shipOneByOne(store *interop.S3Server, model *ledger, shipments int) {
 	assert.Zero(s.t, s.Stop())
 	s.start(store.Endpoint, "--remote-window", "10s", "--remote-interval", "100ms")
 	s.awaitAddresses()

@@ -29,7 +29,8 @@ type state struct {
 	Defaults Defaults `json:"defaults,omitzero"`
 }
 
-// Defaults are the server's settings that decide how long records and committed offsets stay.
+// Defaults are the server's settings that decide which records it accepts, and how long records and
+// committed offsets stay.
 type Defaults struct {
 	Topics struct {
 		Policy     string `json:"cleanup.policy"`
@@ -40,6 +41,8 @@ type Defaults struct {
 	} `json:"topics"`
 	// OffsetsMillis is offsetslog.Options.Retention, with -1 for any negative value.
 	OffsetsMillis int64 `json:"offsets_retention_ms"`
+	// MaxMessageBytes is message.max.bytes, which a copy of a topic needs.
+	MaxMessageBytes string `json:"message_max_bytes,omitempty"`
 }
 
 // DefaultsOf returns the defaults of a server on the Catalog's Dir.
@@ -48,7 +51,8 @@ func (c *Catalog) DefaultsOf(offsetsRetention time.Duration) (d Defaults) {
 	all, t := properties.FormatTopic(&given), &d.Topics
 	t.Policy, t.Time, t.Bytes = all["cleanup.policy"], all["retention.ms"], all["retention.bytes"]
 	t.LocalTime, t.LocalBytes = all["local.retention.ms"], all["local.retention.bytes"]
-	if d.OffsetsMillis = offsetsRetention.Milliseconds(); offsetsRetention < 0 {
+	d.MaxMessageBytes, d.OffsetsMillis = all["max.message.bytes"], offsetsRetention.Milliseconds()
+	if offsetsRetention < 0 {
 		d.OffsetsMillis = -1
 	}
 	return d

@@ -36,9 +36,9 @@ func (c *Clients) addFlags(root *cobra.Command, flags *pflag.FlagSet) {
 	flags.StringVar(&c.Security.Key.Path, "client-key", "", "for kafka://: its private key, a PEM `FILE` (default: --client-cert)")
 	flags.StringVar(&c.Security.User, "user", "", "for kafka://: log in as this `USER`")
 	flags.StringVar(&c.PasswordFile, "password-file", "", "for kafka://: read the password from `FILE` (default: $"+kafka.PasswordVariable+")")
-	flags.StringVar(&c.Security.Mechanism, "mechanism", "", "for kafka://: the SASL mechanism's `NAME`: SCRAM-SHA-512, SCRAM-SHA-256 or PLAIN (default: the first that is offered; PLAIN only with TLS)")
+	flags.StringVar(&c.Security.Mechanism, "mechanism", "", "for kafka://: the SASL mechanism's `NAME`: SCRAM-SHA-512, SCRAM-SHA-256, PLAIN or AWS_MSK_IAM (default: the first of those three that is offered; PLAIN only with TLS)")
 	flags.Var((*AgeFlag)(&c.Timeout), "timeout", "for kafka://: give up after this time without an answer (default: 10s to connect, then 30s)")
-	CompleteFlag(root, "mechanism", kafka.ScramSHA512, kafka.ScramSHA256, kafka.Plain)
+	CompleteFlag(root, "mechanism", kafka.ScramSHA512, kafka.ScramSHA256, kafka.Plain, kafka.MSKIAM)
 	CompleteFlag(root, "user")
 	CompleteFlag(root, "timeout")
 }

@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"net"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,7 +14,6 @@ import (
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
 	"github.com/seglog/seglog/cmd/logtool/internal/typed"
 	"github.com/seglog/seglog/internal/brokermeta"
-	"github.com/seglog/seglog/internal/checkpoint"
 	"github.com/seglog/seglog/internal/kafka"
 	"github.com/seglog/seglog/internal/layout"
 )
@@ -127,82 +124,6 @@ func ConnectWhole(a *app.App, arg string) (*kafka.Client, error) {
 	}
 	c, _, err := Connect(a, arg)
 	return c, err
-}
-
-// ConfigVariable is the environment variable that gives --client-config its default.
-const ConfigVariable = "LOGTOOL_CLIENT_CONFIG"
-
-// SecurityIn reads the TLS and SASL settings in a client's properties file.
-func SecurityIn(a *app.App, path string) (s kafka.Security, err error) {
-	text, err := readSmall(path)
-	if err != nil {
-		return s, err
-	}
-	props, ok := kafka.LibrdkafkaProperties(text)
-	if !ok {
-		props, err = ParseServerProperties(text)
-	}
-	if bad := (*checkpoint.CorruptError)(nil); errors.As(err, &bad) { // its text may have the password
-		err = fmt.Errorf("line %d: want %s", bad.Line, bad.Expected)
-	} else if err == nil {
-		s, err = kafka.SecurityOf(props)
-	}
-	if err != nil {
-		return s, app.UsageErrorf("%s: %v", path, err)
-	}
-	if !s.TLS && !s.SASL && a.Security == (kafka.Security{}) && (s != kafka.Security{} || props["sasl.jaas.config"] != "") {
-		a.Warnf("%s: without security.protocol=SSL, SASL_SSL or SASL_PLAINTEXT, its TLS and SASL settings have no effect", path)
-	}
-	return s, nil
-}
-
-// Security combines the file of --client-config with the flags, which override it.
-func Security(a *app.App) (s kafka.Security, err error) {
-	if path := cmp.Or(a.ClientConfig, a.Getenv(ConfigVariable)); path != "" {
-		if s, err = SecurityIn(a, path); err != nil {
-			return s, err
-		}
-	}
-	flags := a.Security
-	s.TLS = s.TLS || flags.TLS || flags.CA.Path != "" || flags.Cert.Path != "" || flags.Key.Path != ""
-	s.SASL = s.SASL || flags.User != "" || flags.Mechanism != "" || a.PasswordFile != ""
-	if flags.CA.Path != "" {
-		s.CA, s.AnyCertificate = flags.CA, false
-	}
-	if flags.Cert.Path != "" {
-		s.Cert, s.Key = flags.Cert, flags.Key
-	}
-	if flags.User != "" && s.User != "" && flags.User != s.User {
-		s.Password = "" // it is another user's
-	}
-	s.Key, s.User, s.Mechanism = cmp.Or(flags.Key, s.Key), cmp.Or(flags.User, s.User), cmp.Or(strings.ToUpper(flags.Mechanism), s.Mechanism)
-	s.Password = cmp.Or(s.Password, a.Getenv(kafka.PasswordVariable))
-	if a.PasswordFile != "" {
-		text, err := readSmall(a.PasswordFile)
-		if err != nil {
-			return s, err
-		}
-		line, _, _ := strings.Cut(strings.TrimPrefix(string(text), "\ufeff"), "\n")
-		if s.Password = strings.TrimSuffix(line, "\r"); s.Password == "" {
-			return s, app.UsageErrorf("the first line of %s is empty, want the password", a.PasswordFile)
-		}
-	}
-	return s, nil
-}
-
-// readSmall reads a file of settings. It may be a pipe, as from a shell's <(command).
-func readSmall(path string) ([]byte, error) {
-	const limit = 1 << 20
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	text, err := io.ReadAll(io.LimitReader(f, limit+1))
-	if len(text) > limit {
-		return nil, app.UsageErrorf("%s is larger than %s", path, app.SizeText(limit))
-	}
-	return text, err
 }
 
 // Partitions returns the partitions that a URL names: all, those of a topic or a glob, or one. As in a

@@ -1,15 +1,13 @@
 package logdir
 
 import (
-	"encoding/json"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/seglog/seglog"
 	"github.com/seglog/seglog/internal/layout"
-	"github.com/seglog/seglog/internal/vfs"
+	"github.com/seglog/seglog/internal/topicfile"
 )
 
 // serverDefaults are the settings with which logtool serve last ran on a directory.
@@ -24,21 +22,15 @@ func (d *Dir) readServerDefaults() *serverDefaults {
 	if d.App.Broker.Properties != nil || !d.Has(layout.ServerStateName) || d.BelongsToBroker() {
 		return nil
 	}
-	var state struct {
-		Defaults struct {
-			Topics  map[string]string
-			Offsets int64 `json:"offsets_retention_ms"`
-		}
-	}
-	data, err := vfs.ReadFile(d.App.FS, filepath.Join(d.Path, layout.ServerStateName), 1<<16)
-	if err != nil || json.Unmarshal(data, &state) != nil || state.Defaults.Topics == nil {
+	defaults := topicfile.ReadServerDefaults(d.App.FS, d.Path)
+	if defaults.Topics == nil {
 		return nil
 	}
-	topics, err := seglog.OptionsFromProperties(seglog.Options{}, state.Defaults.Topics)
+	topics, err := seglog.OptionsFromProperties(seglog.Options{}, defaults.OfTopics())
 	if err != nil {
 		return nil
 	}
-	return &serverDefaults{topics, times(state.Defaults.Offsets, time.Millisecond)}
+	return &serverDefaults{topics, times(defaults.Offsets, time.Millisecond)}
 }
 
 // OffsetsRetention returns the offsetslog.Options.Retention of the directory's broker or server. For a

@@ -31,7 +31,7 @@ func (v *View) findLogs() error {
 	point.State = point.AllOffloaded()
 	if stored, ok := point.Folders["."]; ok {
 		v.settings = folder{}
-		for _, name := range []string{topicfile.Name, layout.ServerSettingsName} {
+		for _, name := range []string{topicfile.Name, layout.ServerSettingsName, layout.ServerStateName} {
 			if f, ok := stored.Files[name]; ok {
 				v.settings[name] = &node{size: f.Size, open: func() (io.ReaderAt, error) { return v.openStored(name, f), nil }}
 			}

@@ -194,13 +194,8 @@ func (c *copyCommand) cluster(arg string, security func(*app.App) (kafka.Securit
 		return cluster, app.UsageErrorf("%w", err)
 	}
 	cluster.Timeout = c.app.Timeout
-	if cluster.Security, err = security(c.app); err != nil {
-		return cluster, err
-	}
-	if err := cluster.Check(); err != nil {
-		return cluster, app.UsageErrorf("%w", err)
-	}
-	return cluster, nil
+	cluster.Security, err = security(c.app)
+	return cluster, err
 }
 
 func (c *copyCommand) source() (mirror.Source, error) {

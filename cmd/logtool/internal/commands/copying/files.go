@@ -19,6 +19,7 @@ import (
 	"github.com/seglog/seglog/internal/layout"
 	"github.com/seglog/seglog/internal/mirror"
 	"github.com/seglog/seglog/internal/properties"
+	"github.com/seglog/seglog/internal/topicfile"
 	"github.com/seglog/seglog/offsetslog"
 )
 
@@ -133,10 +134,14 @@ func (f *files) Refresh(_ context.Context, logs []mirror.Log) error {
 func (f *files) Settings(_ context.Context, topic string) (map[string]string, error) {
 	settings := map[string]string{"retention.ms": "-1", "retention.bytes": "-1"}
 	if f.store != nil {
+		settings["cleanup.policy"], settings["max.message.bytes"] = "delete", properties.OfTopics().Get("max.message.bytes").Default
 		stored, err := f.store.Settings()
-		for _, broker := range []map[string]string{stored.Broker.Cluster, stored.Broker.Node} {
+		cluster, _ := properties.DefaultsIn(stored.Broker.Cluster)
+		node, _ := properties.DefaultsIn(stored.Broker.Node)
+		served := topicfile.ReadServerDefaults(f.store.SettingsFiles(), f.store.Root).OfTopics()
+		for _, defaults := range []map[string]string{served, stored.Remembered.Defaults, cluster, node, stored.Remembered.Topics[topic]} {
 			for _, key := range mirror.Inherited {
-				if value := broker["log."+key]; value != "" {
+				if value, ok := defaults[key]; ok {
 					settings[key] = value
 				}
 			}

@@ -46,7 +46,8 @@ With --input lines, each line is a value, or with --key-delim a key and a value.
 without the delimiter has no key. Records get the current time. Every byte except the
 newline is stored, including a carriage return. With --input json, each line is an object
 as printed by cat -o json: keys, values, headers and times are preserved, and blank lines
-are skipped. A bad line ends the command; the records before it are appended.
+are skipped. A key or value that is an object, a list or a number is stored as its JSON
+text. A bad line ends the command; the records before it are appended.
 
 An incomplete batch that a crash left at the end of the log is truncated first, with a
 warning. If valid batches follow the damage, append refuses: see repair, or --set-aside.

@@ -68,9 +68,9 @@ func (p *lineParser) json(text []byte) (record.Record, error) {
 		Type        *string         `json:"type"`
 		Offset      json.RawMessage `json:"offset"` // ignored: the log assigns a new one
 		Time        json.RawMessage `json:"time"`
-		Key         *string         `json:"key"`
+		Key         jsonText        `json:"key"`
 		KeyBase64   []byte          `json:"key_base64"`
-		Value       *string         `json:"value"`
+		Value       jsonText        `json:"value"`
 		ValueBase64 []byte          `json:"value_base64"`
 		Headers     jsonHeaders     `json:"headers"`
 
@@ -118,10 +118,10 @@ func (all *jsonHeaders) UnmarshalJSON(text []byte) error {
 	}
 	for in.More() {
 		var h struct {
-			Key         *string `json:"key"`
-			KeyBase64   []byte  `json:"key_base64"`
-			Value       *string `json:"value"`
-			ValueBase64 []byte  `json:"value_base64"`
+			Key         jsonText `json:"key"`
+			KeyBase64   []byte   `json:"key_base64"`
+			Value       jsonText `json:"value"`
+			ValueBase64 []byte   `json:"value_base64"`
 		}
 		if err := in.Decode(&h); err != nil {
 			return err
@@ -167,14 +167,31 @@ func unmarshalObject(text []byte, into any) error {
 	return nil
 }
 
-// jsonBytes is the inverse of Object.Bytes.
-func jsonBytes(text *string, encoded []byte) []byte {
+// jsonText is the text of a JSON string, or any other JSON value as it was written. It is nil for null.
+type jsonText []byte
+
+func (t *jsonText) UnmarshalJSON(raw []byte) error {
+	var text string
 	switch {
-	case text != nil:
-		return []byte(*text)
+	case string(raw) == "null":
+		*t = nil
+	case raw[0] != '"':
+		*t = bytes.Clone(raw)
 	default:
-		return encoded
+		if err := json.Unmarshal(raw, &text); err != nil {
+			return err
+		}
+		*t = append(jsonText{}, text...)
 	}
+	return nil
+}
+
+// jsonBytes is the inverse of Object.Bytes.
+func jsonBytes(text jsonText, encoded []byte) []byte {
+	if text != nil {
+		return text
+	}
+	return encoded
 }
 
 // jsonTime is the inverse of Object.Time. A missing or null time means no timestamp.

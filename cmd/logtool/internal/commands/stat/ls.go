@@ -357,9 +357,14 @@ func listPartitions(s *logdir.Selection, all bool) error {
 		return err
 	}
 	table := out.Table(columns...)
-	for _, t := range s.Logs {
-		if err := listPartition(s, table, t, tiered, brokers); err != nil {
-			return err
+	for _, late := range []bool{false, true} { // a broker's internal topics have dozens of partitions
+		for _, t := range s.Logs {
+			if late != (t.Broker != nil && t.Internal()) {
+				continue
+			}
+			if err := listPartition(s, table, t, tiered, brokers); err != nil {
+				return err
+			}
 		}
 	}
 	for _, d := range s.Dirs {
