@@ -117,6 +117,7 @@ var notInTheLibrary = []string{"testing", "github.com/stretchr/testify", "pgrego
 var doors = []string{"syscall", "golang.org/x/sys/unix", "golang.org/x/sys/windows", "github.com/edsrzf/mmap-go"}
 
 func TestImportsPointDown(t *testing.T) {
+	requireThatOnlyTheS3PackageLinksTheAWSSDK(t)
 	out, err := exec.Command("go", "list", "-json=ImportPath,Dir,GoFiles,Imports", "./...").Output()
 	require.NoError(t, err)
 	for dec := json.NewDecoder(strings.NewReader(string(out))); ; {
@@ -193,7 +194,7 @@ func requireNoBareCause(t *testing.T, path string) {
 	}
 }
 
-func TestOnlyTheS3PackageLinksTheAWSSDK(t *testing.T) {
+func requireThatOnlyTheS3PackageLinksTheAWSSDK(t *testing.T) {
 	out, err := exec.Command("go", "list", "-f", "{{.ImportPath}} {{.Deps}}", "./...").Output()
 	require.NoError(t, err)
 	var linking []string

@@ -198,7 +198,7 @@ func (s *Shipper) ship(ctx context.Context, closes bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.mu.reported.IsZero() {
-		s.Logger.Warn("shipping has caught up", "after", began.Sub(s.mu.Current).Round(time.Second))
+		s.Logger.Warn("shipping has caught up", "after", time.Since(s.mu.Current).Round(time.Second))
 	}
 	point.Current, point.TidyErr = began, s.mu.TidyErr
 	s.mu.Status, s.mu.reported = point, time.Time{}

@@ -172,7 +172,7 @@ func (c *Client) explainGreeting(err error, s *Security, mechanism string, patie
 	case errors.Is(err, kerr.UnsupportedSaslMechanism):
 		return fmt.Errorf("the broker does not offer %s; --mechanism selects PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512, and --client-config also the others", mechanism)
 	case errors.Is(err, kerr.IllegalSaslState):
-		return errors.New("this listener takes no SASL login; omit the user")
+		return errors.New("this listener takes no SASL login; omit the user and the mechanism")
 	case errors.As(err, &unverified):
 		return fmt.Errorf("%w; the certificate must name this host, and come from an authority of the system or of --tls-ca", err)
 	case isTimeout(err):

@@ -328,6 +328,7 @@ func TestErrorsInAClientFileNameItsLine(t *testing.T) {
 	const sasl = "# comment\r\nsecurity.protocol=SASL_SSL\r\n"
 	for text, want := range map[string]string{
 		"\n\nsecurity.protocol=\"SSL\"":                                    "line 3: security.protocol is",
+		"a=b\nsecurity.protocl=SSL":                                        "line 2: unknown key",
 		sasl + "sasl.mechanism=GSSAPI":                                     "line 3: the SASL mechanism",
 		sasl + "a=b\\\n c\nsasl.jaas.config=a.PlainLoginModule required\n": "line 5: sasl.jaas.config has no options",
 		sasl + "ssl.truststore.location=absent.pem":                        "line 3: open absent.pem",

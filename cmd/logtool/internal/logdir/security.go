@@ -6,6 +6,7 @@ import (
 	"io"
 	"maps"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
@@ -41,6 +42,11 @@ func (f *clientFile) read(a *app.App) (s kafka.Security, err error) {
 	}
 	if s, err = kafka.SecurityOf(props); err != nil {
 		return s, f.locate(err)
+	}
+	for _, key := range slices.Sorted(maps.Keys(props)) {
+		if strings.HasPrefix(strings.ToLower(key), "security") && key != "security.providers" && props["security.protocol"] == "" && key != "security.protocol" {
+			return s, app.UsageErrorf("%s: line %d: unknown key %.100q, want security.protocol", f.path, lines[key], key)
+		}
 	}
 	if !s.TLS && !s.SASL && a.Security == (kafka.Security{}) && (s != kafka.Security{} || props["sasl.jaas.config"] != "") {
 		a.Warnf("%s: without security.protocol=SSL, SASL_SSL or SASL_PLAINTEXT, its TLS and SASL settings have no effect", f.path)

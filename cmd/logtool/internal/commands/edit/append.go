@@ -47,7 +47,8 @@ without the delimiter has no key. Records get the current time. Every byte excep
 newline is stored, including a carriage return. With --input json, each line is an object
 as printed by cat -o json: keys, values, headers and times are preserved, and blank lines
 are skipped. A key or value that is an object, a list or a number is stored as its JSON
-text. A bad line ends the command; the records before it are appended.
+text. Without "time", a record gets the current time; "time": null stores none. A bad
+line ends the command; the records before it are appended.
 
 An incomplete batch that a crash left at the end of the log is truncated first, with a
 warning. If valid batches follow the damage, append refuses: see repair, or --set-aside.

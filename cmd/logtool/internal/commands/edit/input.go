@@ -100,6 +100,9 @@ func (p *lineParser) json(text []byte) (record.Record, error) {
 	if err != nil {
 		return record.Record{}, err
 	}
+	if in.Time == nil { // a search by time would skip a record without one
+		timestamp = p.now().UnixMilli()
+	}
 	r := record.Record{Timestamp: timestamp, Key: jsonBytes(in.Key, in.KeyBase64), Value: jsonBytes(in.Value, in.ValueBase64)}
 	r.Headers = in.Headers
 	return r, nil
@@ -194,7 +197,7 @@ func jsonBytes(text jsonText, encoded []byte) []byte {
 	return encoded
 }
 
-// jsonTime is the inverse of Object.Time. A missing or null time means no timestamp.
+// jsonTime is the inverse of Object.Time. A null time means no timestamp.
 func jsonTime(raw json.RawMessage) (int64, error) {
 	if len(raw) == 0 || string(raw) == "null" {
 		return record.NoTimestamp, nil

@@ -86,6 +86,9 @@ var (
 func (v *variables) add(name, key, value string) error {
 	// The image writes the variables into a properties file, where a backslash continues a line.
 	value = strings.TrimSpace(continuation.ReplaceAllString(value, ""))
+	if strings.HasPrefix(value, "#") && comment.MatchString(value) && !isPath(key) { // it is not an empty policy
+		return nil
+	}
 	value, err := unquote(name, key, value)
 	if err != nil && isApplied(key) {
 		return err

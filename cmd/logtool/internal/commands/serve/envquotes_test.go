@@ -61,6 +61,8 @@ func TestAnAmbiguousValueIsRefused(t *testing.T) {
 	}
 	require.Equal(t, "/a #1/$b", environment(`KAFKA_LOG_DIRS='/a #1/$b'`).accepted(t).Path)
 
+	require.Zero(t, environment("KAFKA_LOG_CLEANUP_POLICY= # the default").accepted(t).Dir.Log.CleanupPolicy)
+
 	w := environment("kafka_log_dirs=/hush", `"KAFKA_NUM_PARTITIONS=2"`, "- KAFKA_NODE_ID=1", "kafka_home=/opt", `KAFKA_HEAP_OPTS="-Xmx1g`)
 	w.accepted(t)
 	require.Regexp(t, `no effect here: .*KAFKA_NUM_PARTITIONS.*, - KAFKA_NODE_ID, KAFKA_HEAP_OPTS, kafka_log_dirs\n`, w.stderr.String())

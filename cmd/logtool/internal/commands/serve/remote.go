@@ -37,6 +37,8 @@ type remoteFlags struct {
 	timeout          time.Duration
 
 	store remote.Store // nil without --remote
+	// restoreTimeout is 0 unless the flag was given. No client waits during a restore, so its default is longer.
+	restoreTimeout time.Duration
 }
 
 func (r *remoteFlags) add(cmd *cobra.Command) {
@@ -62,6 +64,9 @@ func (s *serve) openStore(cmd *cobra.Command) (err error) {
 			return app.UsageErrorf("--sync remote needs --remote URL")
 		}
 		return nil
+	}
+	if flags.Changed("remote-timeout") {
+		r.restoreTimeout = r.timeout
 	}
 	if !flags.Changed("remote-window") {
 		r.window = 0 // the store may remember a longer one
@@ -138,12 +143,12 @@ func (s *serve) takeOver(ctx context.Context, dir string) error {
 	}
 	s.remote.restore = false
 	point, err := seglog.TakeOver(ctx, s.remote.store, dir, seglog.RestoreFromOptions{
-		Timeout: max(s.remote.timeout, backup.DefaultTimeout), Progress: s.progress("restoring"), Logger: s.logger(slog.LevelInfo),
+		Timeout: s.remote.restoreTimeout, Progress: s.progress("restoring"), Logger: s.logger(slog.LevelInfo),
 	})
 	log := s.logger(slog.LevelInfo).With("store", s.remote.store.String())
 	switch {
 	case err != nil && ctx.Err() != nil:
-		log.Info("the restore was interrupted; the same command resumes it")
+		log.Info("the restore was interrupted; the same command resumes it", "cause", err)
 		return waiting.Err(ctx)
 	case err != nil:
 		return s.explainRefusal(err, dir)
