@@ -282,11 +282,16 @@ func (h *history) checkValue(v violations, name, value string) {
 
 // checkForwarded compares the forwarder's target with reads of the source from before and after. Of a
 // partition that the forwarder reports as stopped, it checks only that nothing has arrived twice.
-func (h *history) checkForwarded(v violations, before, target, after []read, stopped func(partition) bool) {
+func (h *history) checkForwarded(v violations, before, target, after []read, writing bool, stopped func(partition) bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.checkOrder(v, "the forwarder's target", target)
 	arrived, source := h.contentsOf(target), h.contentsOf(after)
+	for _, w := range h.writes {
+		if writing && w.key != "" { // during a slow read, compaction may use a key's record that lies past the read's end
+			arrived.newest[w.key], source.newest[w.key] = max(arrived.newest[w.key], w.seq), max(source.newest[w.key], w.seq)
+		}
+	}
 	for _, r := range before {
 		if w := h.writes[r.id]; w != nil && !stopped(r.partition) && arrived.lacks(w) {
 			v.add(badForward, "the target lacks %v", w)

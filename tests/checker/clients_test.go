@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // options are franz-go's defaults, which keep five requests in flight, but with shorter waits after an error.
@@ -206,10 +207,30 @@ func (w *world) consume(ctx context.Context, r *reader) {
 	}
 }
 
-// work is a member of a share group, and accepts each record.
+// work is a member of a share group, and accepts each record. franz-go 1.21.7 stops fetching for good once a
+// share fetch has had no answer for five seconds, so a client that sends no more fetches is replaced.
 func (w *world) work(ctx context.Context, r *reader) {
+	for ctx.Err() == nil {
+		fetching, stop := context.WithCancel(ctx)
+		w.workUntil(fetching, r, fetchWatch{time.AfterFunc(fetchSilence, stop)})
+		stop()
+	}
+}
+
+const fetchSilence = 10 * time.Second
+
+// fetchWatch is a hook that delays its timer with each share fetch.
+type fetchWatch struct{ *time.Timer }
+
+func (f fetchWatch) OnBrokerWrite(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, _ error) {
+	if key == kmsg.ShareFetch.Int16() {
+		f.Reset(fetchSilence)
+	}
+}
+
+func (w *world) workUntil(ctx context.Context, r *reader, watch fetchWatch) {
 	answers := make(chan kgo.ShareAckResults, 1000)
-	client := w.connect(kgo.ShareGroup(r.name), kgo.ConsumeTopics(r.topics...), kgo.ShareAckCallback(func(_ *kgo.Client, results kgo.ShareAckResults) {
+	client := w.connect(kgo.WithHooks(watch), kgo.ShareGroup(r.name), kgo.ConsumeTopics(r.topics...), kgo.ShareAckCallback(func(_ *kgo.Client, results kgo.ShareAckResults) {
 		select {
 		case answers <- results:
 		default:

@@ -104,7 +104,7 @@ func TestWrongCopiesAndValuesAreFound(t *testing.T) {
 	}
 	forwarded := func(source, target []read, stopped bool) []string {
 		return kinds(func(v violations) {
-			e.checkForwarded(v, source, target, source, func(partition) bool { return stopped })
+			e.checkForwarded(v, source, target, source, false, func(partition) bool { return stopped })
 		})
 	}
 	require.Empty(t, forwarded(all, all, false))

@@ -31,6 +31,8 @@ const (
 // world is one server with its store, the cluster that it forwards to, and its clients.
 // Only the schedule's goroutine changes it.
 type world struct {
+	quiet bool // the writers have stopped
+
 	t       *testing.T
 	logtool string
 	root    string
@@ -239,7 +241,7 @@ func (w *world) auditTarget(afterLoss bool) {
 		target := w.cat(w.target.url(), topics...)
 		after := w.cat(w.server.url(), topics...)
 		reasons := w.server.unhealthy()
-		w.history.checkForwarded(v, before, target, after, func(p partition) bool { return afterLoss && strings.Contains(reasons, p.String()) })
+		w.history.checkForwarded(v, before, target, after, !w.quiet, func(p partition) bool { return afterLoss && strings.Contains(reasons, p.String()) })
 	})
 }
 
@@ -337,6 +339,7 @@ func (w *world) drive(seed uint64, schedule []action) {
 		stopped <- struct{}{}
 	}()
 	w.await("the writers have all answers", func() bool { return len(stopped) > 0 })
+	w.quiet = true
 	w.finish()
 	giveUp()
 	readers.Wait()
