@@ -149,6 +149,10 @@ func TestFollowersCatchUpAfterAnAbsenceAndAfterARestore(t *testing.T) {
 		start(id)
 	}
 	requireEqual()
+	for _, n := range nodes { // the commit index stays below the first entry until that is deleted
+		_ = n.Snapshot().Error() // it fails if raft has just taken one
+	}
+	requireEqual()
 
 	away := (withLeader(apply) + 1) % 3
 	committed, err := nodes[away].store.GetCommitIndex()

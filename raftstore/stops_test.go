@@ -94,10 +94,17 @@ func startPair(t *testing.T, dirs [2]string, recorded bool) *pair {
 		n := &node{store: s.Store, history: new(history)}
 		n.Raft, err = raft.NewRaft(c, n.history, s, s, snapshots, transports[id])
 		require.NoError(t, err)
-		t.Cleanup(func() { n.stop(t) })
 		p.nodes[id], p.stores[id] = n, s
 	}
+	t.Cleanup(p.stop)
 	return p
+}
+
+// stop ends the leader first, which would otherwise wait for the follower's answer.
+func (p *pair) stop() {
+	for _, n := range p.nodes {
+		n.stop(p.t)
+	}
 }
 
 // apply returns the commands once the given nodes have applied one more.
@@ -119,9 +126,7 @@ func TestANodeRecoversFromAStopAtEachCall(t *testing.T) {
 	p.apply(1)
 	require.NoError(t, p.nodes[0].Snapshot().Error())
 	p.apply(1)
-	for _, n := range p.nodes {
-		n.stop(t)
-	}
+	p.stop()
 	for id, s := range p.stores {
 		var deletions int
 		for moment, dir := range s.stops {

@@ -48,7 +48,7 @@ func (c *Catalog) Create(name string, partitions int32, settings map[string]stri
 		return nil, err
 	}
 	t := &Topic{Name: name, ID: NewID(), Partitions: partitions}
-	err := c.dir.StoreTopicSettings(name, settings)
+	err := c.store(name, settings)
 	if err == nil {
 		err = c.dir.CreatePartitions(name, numbersBelow(partitions), &seglog.CreateOptions{TopicID: t.ID})
 	}
@@ -103,6 +103,14 @@ func (c *Catalog) Extend(t *Topic, partitions int32) error {
 	})
 }
 
+// store checks first, because clients expect a refusal in Kafka's words, without a prefix.
+func (c *Catalog) store(name string, settings map[string]string) error {
+	if _, err := c.dir.CheckTopicSettings(name, settings); err != nil {
+		return err
+	}
+	return c.dir.StoreTopicSettings(name, settings)
+}
+
 // Configure lets edit change the topic's own settings. It stores them unless dryRun is set.
 func (c *Catalog) Configure(t *Topic, dryRun bool, edit func(settings map[string]string) error) error {
 	return c.change(t, func(*Topic) error {
@@ -114,7 +122,7 @@ func (c *Catalog) Configure(t *Topic, dryRun bool, edit func(settings map[string
 			_, err := c.dir.CheckTopicSettings(t.Name, settings)
 			return err
 		}
-		return c.dir.StoreTopicSettings(t.Name, settings)
+		return c.store(t.Name, settings)
 	})
 }
 
