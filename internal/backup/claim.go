@@ -245,12 +245,12 @@ func (w *Writer) addClaim(ctx context.Context, s *State, t ties) error {
 	}
 	// If this process was paused for a long time, the entry's number may have been free only because
 	// the clean-up had removed an older entry with that number. In that case the store has a snapshot
-	// that is newer than s.
+	// with that number or a later one.
 	h, err := w.listHistory(ctx)
 	if err != nil {
 		return err
 	}
-	if h.newest().seq > s.Seq {
+	if h.newest().seq >= s.Seq {
 		return errOutdated
 	}
 	if tied {

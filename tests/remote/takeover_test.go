@@ -3,6 +3,10 @@ package remote_test
 import (
 	"context"
 	"errors"
+	"maps"
+	"path"
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -320,5 +324,33 @@ func TestATakeOverSucceedsAgainstAWriterThatNeverPauses(t *testing.T) {
 		require.NoError(t, err)
 		require.Greater(t, acknowledged, int64(100))
 		require.Equal(t, acknowledged, point.Logs["orders-0"].End)
+	})
+}
+
+// The clean-up frees the number that the claim is about to take, and the newest snapshot has that very number.
+func TestAClaimDoesNotTakeTheNumberOfARemovedEntry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		old := started(t, nil)
+		l := old.log("orders", 0)
+		old.write(l, 1)
+		pass(3 * window)
+		next := old.other()
+		var once sync.Once
+		next.client.SetFaults(func(r simstore.Request) simstore.Fault {
+			if r.Verb == "create" && strings.HasPrefix(r.Key, "entries/") {
+				once.Do(func() {
+					require.NoError(t, l.DeleteBefore(1)) // one entry without bytes of files
+					time.Sleep(3 * window)                // the claim's pause, on the fake clock
+					objects := old.store.Objects()
+					require.Contains(t, strings.Join(slices.Collect(maps.Keys(objects)), " "), "snapshots/"+path.Base(r.Key))
+					require.NotContains(t, objects, r.Key)
+				})
+			}
+			return simstore.None
+		})
+		_, err := seglog.TakeOver(t.Context(), next.client, "data", seglog.RestoreFromOptions{FS: next.disk.FS(), Timeout: time.Hour})
+		require.NoError(t, err)
+		old.write(l, 1)
+		require.ErrorIs(t, old.Ship(t.Context()), seglog.ErrTakenOver)
 	})
 }
