@@ -558,6 +558,11 @@ func (m *producersModel) DeleteBefore(t *rapid.T) {
 	offset := rapid.Int64Range(m.start, m.watermark).Draw(t, "offset")
 	testkit.DeleteBefore(t, m.log, offset) // the same history gives the same files each time
 	m.start = max(m.start, offset)
+	// An offloaded segment without records has no remote copy that could keep the start inside it.
+	if start := m.log.Offsets().Start; m.start < m.local && start == m.local &&
+		!slices.ContainsFunc(m.history, func(b pBatch) bool { return b.base < start && b.last >= m.start }) {
+		m.start = start
+	}
 	m.first = testkit.Bases(t, m.log)[0]
 	m.epochsFrom(m.start)
 }
