@@ -134,7 +134,7 @@ func (s *Store) classify(a answer) error {
 	return fmt.Errorf("%w: %s (%v)", remote.ErrRefused, cause, a)
 }
 
-// notFromS3 is no refusal, because a proxy gives such answers while the service behind it is away.
+// notFromS3 returns a retriable error, because a proxy gives such answers during an outage of the service.
 func notFromS3(a answer) error {
 	return fmt.Errorf("the answer is not from an S3 service; if this lasts, check the endpoint (%v)", a)
 }

@@ -25,7 +25,7 @@ func isGoogleEndpoint(endpoint string) bool {
 	return err == nil && strings.HasSuffix(strings.TrimSuffix(strings.ToLower(u.Hostname()), "."), ".googleapis.com")
 }
 
-// isGoogleAnswer recognizes the service behind a private endpoint or a proxy.
+// isGoogleAnswer recognizes Google also through a private endpoint or a proxy.
 func isGoogleAnswer(h http.Header) bool {
 	return h.Get("X-Guploader-Uploadid") != "" || h.Get("Server") == "UploadServer"
 }

@@ -70,7 +70,7 @@ func slowProxy(t *testing.T, to http.Handler, bytesPerSecond int) s3test.Endpoin
 	carry := func(n int) {
 		for ; n > 0 && t.Context().Err() == nil; n -= 16 << 10 {
 			link.Lock()
-			time.Sleep(time.Duration(min(n, 16<<10)) * time.Second / time.Duration(bytesPerSecond)) // the link
+			time.Sleep(time.Duration(min(n, 16<<10)) * time.Second / time.Duration(bytesPerSecond)) // simulates the transfer time
 			link.Unlock()
 		}
 	}
