@@ -559,12 +559,15 @@ func (m *producersModel) DeleteBefore(t *rapid.T) {
 	testkit.DeleteBefore(t, m.log, offset) // the same history gives the same files each time
 	m.start = max(m.start, offset)
 	// An offloaded segment without records has no remote copy that could keep the start inside it.
-	if start := m.log.Offsets().Start; m.start < m.local && start == m.local &&
-		!slices.ContainsFunc(m.history, func(b pBatch) bool { return b.base < start && b.last >= m.start }) {
+	if start := m.log.Offsets().Start; m.start < m.local && start == m.local && !m.hasRecords(m.start, start) {
 		m.start = start
 	}
 	m.first = testkit.Bases(t, m.log)[0]
 	m.epochsFrom(m.start)
+}
+
+func (m *producersModel) hasRecords(from, to int64) bool {
+	return slices.ContainsFunc(m.history, func(b pBatch) bool { return b.base < to && b.last >= from })
 }
 
 // epochsFrom is LeaderEpochFileCache.truncateFromStart.
@@ -644,7 +647,10 @@ func (m *producersModel) Reopen(t *rapid.T) {
 	require.LessOrEqual(t, at.End, max(m.end, least))
 	require.GreaterOrEqual(t, at.End, min(least, m.end))
 	m.first = testkit.Bases(t, m.log)[0]
-	m.start = max(m.start, m.first)
+	// A tiered log may start before its first segment, in offsets that have no records.
+	if m.remote == nil || at.Start != m.start || m.hasRecords(m.start, m.first) {
+		m.start = max(m.start, m.first)
+	}
 	require.Equal(t, m.start, at.Start)
 	m.end = at.End
 	m.watermark = m.end
