@@ -9,6 +9,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
+
+	_ "github.com/seglog/seglog/internal/testkit/effort" // for the seed of rapid
 )
 
 func TestBuilderRefusesOptionsThatContradict(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/seglog/seglog/internal/checkpoint"
+	_ "github.com/seglog/seglog/internal/testkit/effort" // for the seed of rapid
 	"github.com/seglog/seglog/internal/vfs"
 )
 

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	_ "github.com/seglog/seglog/internal/testkit/effort" // for the seed of rapid
 	"github.com/seglog/seglog/offsetslog"
 )
 

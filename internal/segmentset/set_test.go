@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	_ "github.com/seglog/seglog/internal/testkit/effort" // for the seed of rapid
 	"github.com/seglog/seglog/segment"
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"

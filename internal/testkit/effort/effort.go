@@ -15,9 +15,12 @@ import (
 var sample = flag.Int("sample", 11, "of long lists of cases, try every nth; 1 tries them all, at full size")
 
 func init() {
-	// This only sets a default. The command line is parsed later and overrides it.
-	if err := flag.Set("rapid.checks", "15"); err != nil {
-		panic(err)
+	// These are only defaults. The command line is parsed later and overrides them.
+	// With the fixed seed, a commit has the same result in each run. -rapid.seed 0 draws a new one.
+	for name, value := range map[string]string{"rapid.checks": "15", "rapid.seed": "1"} {
+		if err := flag.Set(name, value); err != nil {
+			panic(err)
+		}
 	}
 	debug.SetGCPercent(400) // test heaps are tiny, so the default would collect constantly
 	tempInMemory()

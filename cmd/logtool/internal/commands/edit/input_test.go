@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/seglog/seglog/cmd/logtool/internal/app"
+	_ "github.com/seglog/seglog/internal/testkit/effort" // for the seed of rapid
 	"github.com/seglog/seglog/record"
 )
 
